@@ -48,6 +48,17 @@ func (r *Rule) Lint() (why string, never bool) {
 	return LintPrincipal(r.Principal)
 }
 
+// CheckNew rejects an ACL that is invalid, or that a broker would accept although it can never match.
+func (r *Rule) CheckNew() error {
+	if err := r.Check(); err != nil {
+		return err
+	}
+	if why, never := r.Lint(); never {
+		return invalid(why)
+	}
+	return nil
+}
+
 // lintResource is the part of Lint that checks the resource name.
 func (r *Rule) lintResource() (why string, never bool) {
 	prefixed, flag := r.Pattern == kmsg.ACLResourcePatternTypePrefixed, "--"+ResourceFlag(r.Resource)

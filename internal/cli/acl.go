@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,42 +31,26 @@ func (f *clientFlags) acls(ctx context.Context, fn func(context.Context, aclClie
 	return f.groups(ctx, func(ctx context.Context, c groupClient) error { return fn(ctx, aclClient{c}) })
 }
 
-// aclError converts the error code of an ACL response to a readable error.
-func aclError(what string, code int16, message *string, needs kmsg.ACLOperation) error {
-	err := kerr.ErrorForCode(code)
+// aclError converts the error of an ACL request to a readable error.
+func aclError(what string, err error, needs kmsg.ACLOperation) error {
 	switch {
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return fmt.Errorf("%s: permission denied: this user needs %s on the cluster", what, acl.OperationName(needs))
 	case errors.Is(err, kerr.SecurityDisabled):
 		return fmt.Errorf("%s: ACLs are disabled on this cluster, so every client has full access. To enable them, set authorizer.class.name on the brokers", what)
 	}
-	return brokerError(what, err, *cmp.Or(message, new(string)))
+	return brokerError(what, err, "")
 }
 
 // find returns the ACLs that match at least one filter, sorted and without duplicates.
 func (c aclClient) find(ctx context.Context, filters []acl.Filter) ([]acl.Rule, error) {
-	req := kmsg.NewPtrDescribeACLsRequest()
-	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
-	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
-	resp, err := req.RequestWith(ctx, c.raw)
+	all, err := c.query().ACLs(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("listing ACLs: %w", err)
+		return nil, aclError("listing ACLs", err, kmsg.ACLOperationDescribe)
 	}
-	if resp.ErrorCode != 0 {
-		return nil, aclError("listing ACLs", resp.ErrorCode, resp.ErrorMessage, kmsg.ACLOperationDescribe)
-	}
-	out := []acl.Rule{}
-	for _, of := range resp.Resources {
-		for _, x := range of.ACLs {
-			r := acl.Rule{Resource: of.ResourceType, Pattern: of.ResourcePatternType, Name: of.ResourceName, Principal: x.Principal, Host: x.Host,
-				Operation: x.Operation, Permission: x.PermissionType}
-			if slices.ContainsFunc(filters, func(f acl.Filter) bool { return f.Matches(&r) }) {
-				out = append(out, r)
-			}
-		}
-	}
-	slices.SortFunc(out, func(a, b acl.Rule) int { return a.Compare(&b) })
-	return out, nil
+	return slices.DeleteFunc(all, func(r acl.Rule) bool {
+		return !slices.ContainsFunc(filters, func(f acl.Filter) bool { return f.Matches(&r) })
+	}), nil
 }
 
 // shownRule is the printable form of an ACL.
@@ -180,25 +163,15 @@ func (f *clientFlags) warn(why string) {
 }
 
 func (f *clientFlags) addRules(ctx context.Context, cmd *cobra.Command, c aclClient, rules []acl.Rule) error {
-	req := kmsg.NewPtrCreateACLsRequest()
-	for i := range rules {
-		r, x := &rules[i], kmsg.NewCreateACLsRequestCreation()
-		x.ResourceType, x.ResourceName, x.ResourcePatternType = r.Resource, r.Name, r.Pattern
-		x.Principal, x.Host, x.Operation, x.PermissionType = r.Principal, r.Host, r.Operation, r.Permission
-		req.Creations = append(req.Creations, x)
-	}
-	resp, err := req.RequestWith(ctx, c.raw)
+	results, err := c.query().CreateACLs(ctx, rules...)
 	if err != nil {
 		return fmt.Errorf("adding ACLs: %w", err)
 	}
-	if len(resp.Results) != len(rules) {
-		return fmt.Errorf("adding ACLs: the broker returned %d results for %d ACLs", len(resp.Results), len(rules))
-	}
 	out := showRules(rules)
 	var errs []error
-	for i, x := range resp.Results {
-		if x.ErrorCode != 0 {
-			err := aclError("ACL "+rules[i].String(), x.ErrorCode, x.ErrorMessage, kmsg.ACLOperationAlter)
+	for i, err := range results {
+		if err != nil {
+			err := aclError("ACL "+rules[i].String(), err, kmsg.ACLOperationAlter)
 			out[i].Error = err.Error()
 			errs = append(errs, err)
 		}
@@ -257,13 +230,13 @@ func (f *clientFlags) removeRules(ctx context.Context, cmd *cobra.Command, c acl
 	var errs []error
 	for i := 0; execute && i < len(rules); i += removeBatch {
 		some := rules[i:min(i+removeBatch, len(rules))]
-		results, err := c.removeExact(ctx, some)
+		results, err := c.query().DeleteACLs(ctx, some...)
 		if err != nil {
-			return err
+			return fmt.Errorf("removing ACLs: %w", err)
 		}
-		for j, x := range results {
-			if x.ErrorCode != 0 {
-				err := aclError("ACL "+some[j].String(), x.ErrorCode, x.ErrorMessage, kmsg.ACLOperationAlter)
+		for j, err := range results {
+			if err != nil {
+				err := aclError("ACL "+some[j].String(), err, kmsg.ACLOperationAlter)
 				out[i+j].Error = err.Error()
 				errs = append(errs, err)
 			}
@@ -282,25 +255,6 @@ func (f *clientFlags) removeRules(ctx context.Context, cmd *cobra.Command, c acl
 		Executed bool        `json:"executed"`
 		Rules    []shownRule `json:"rules"`
 	}{execute, out}, errs)
-}
-
-// removeExact deletes the given ACLs with exact filters, so that ACLs added since the listing are kept.
-func (c aclClient) removeExact(ctx context.Context, rules []acl.Rule) ([]kmsg.DeleteACLsResponseResult, error) {
-	req := kmsg.NewPtrDeleteACLsRequest()
-	for i := range rules {
-		r, x := &rules[i], kmsg.NewDeleteACLsRequestFilter()
-		x.ResourceType, x.ResourceName, x.ResourcePatternType = r.Resource, &r.Name, r.Pattern
-		x.Principal, x.Host, x.Operation, x.PermissionType = &r.Principal, &r.Host, r.Operation, r.Permission
-		req.Filters = append(req.Filters, x)
-	}
-	resp, err := req.RequestWith(ctx, c.raw)
-	if err != nil {
-		return nil, fmt.Errorf("removing ACLs: %w", err)
-	}
-	if len(resp.Results) != len(rules) {
-		return nil, fmt.Errorf("removing ACLs: the broker returned %d results for %d ACLs", len(resp.Results), len(rules))
-	}
-	return resp.Results, nil
 }
 
 // completeOperations provides shell completion for ACL operations.

@@ -52,12 +52,8 @@ type rolePreset struct {
 }
 
 var rolePresets = [...]rolePreset{
-	{"produce", "the permissions to produce to --topic, and to use --transactional-id if given", []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic}, map[kmsg.ACLResourceType][]kmsg.ACLOperation{
-		kmsg.ACLResourceTypeTopic: {kmsg.ACLOperationWrite}, kmsg.ACLResourceTypeTransactionalId: {kmsg.ACLOperationWrite},
-	}},
-	{"consume", "the permissions to consume from --topic as a member of --group", []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup}, map[kmsg.ACLResourceType][]kmsg.ACLOperation{
-		kmsg.ACLResourceTypeTopic: {kmsg.ACLOperationRead}, kmsg.ACLResourceTypeGroup: {kmsg.ACLOperationRead},
-	}},
+	{"produce", "the permissions to produce to --topic, and to use --transactional-id if given", acl.Producer().Needs, acl.Producer().Operations},
+	{"consume", "the permissions to consume from --topic as a member of --group", acl.Consumer().Needs, acl.Consumer().Operations},
 	{"producer", "", []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic}, map[kmsg.ACLResourceType][]kmsg.ACLOperation{
 		kmsg.ACLResourceTypeTopic:           {kmsg.ACLOperationWrite, kmsg.ACLOperationDescribe, kmsg.ACLOperationCreate},
 		kmsg.ACLResourceTypeTransactionalId: {kmsg.ACLOperationWrite, kmsg.ACLOperationDescribe},
@@ -181,24 +177,13 @@ func (f *ruleFlags) rules() ([]acl.Rule, error) {
 	out := make([]acl.Rule, len(filters))
 	for i := range filters {
 		rule, _ := filters[i].Rule()
-		if err := checkNewRule(&rule); err != nil {
+		if err := rule.CheckNew(); err != nil {
 			return nil, err
 		}
 		out[i] = rule
 	}
 	slices.SortFunc(out, func(a, b acl.Rule) int { return a.Compare(&b) })
 	return slices.Compact(out), nil
-}
-
-// checkNewRule rejects an ACL that is invalid, or that a broker would accept although it can never match.
-func checkNewRule(r *acl.Rule) error {
-	if err := r.Check(); err != nil {
-		return err
-	}
-	if why, never := r.Lint(); never {
-		return errors.New(why)
-	}
-	return nil
 }
 
 // checkHosts rejects a host flag without its corresponding principal flag. The host would be ignored, and the ACLs

@@ -249,9 +249,9 @@ func (f *scriptFlags) alterPasswords(cmd *cobra.Command, user string, set []scri
 	if why, _ := acl.LintPrincipal(acl.UserType + user); len(upserts) > 0 && why != "" {
 		f.warn(why)
 	}
-	return f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
-		if err := alterUser(ctx, admin, user, deletions, upserts); err != nil {
-			return err
+	return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
+		if err := c.query().AlterUser(ctx, user, deletions, upserts); err != nil {
+			return userError(user, err, "")
 		}
 		return f.printUsers(cmd, []string{user}, nil)
 	})

@@ -50,7 +50,7 @@ func (f *scriptFlags) runDescribe(cmd *cobra.Command, entities []scriptEntity) e
 			if e.named {
 				names = []string{e.name}
 			}
-			users, err = c.DescribeUserSCRAMs(ctx, names...)
+			users, err = c.query().Users(ctx, names...)
 			// Ignore ResourceNotFound, which the broker returns for a user that has quotas but no password.
 			if err != nil && !isTooOld(err) && !errors.Is(err, kerr.ResourceNotFound) {
 				return userError(e.name, err, "")

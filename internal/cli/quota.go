@@ -16,7 +16,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/query"
 )
@@ -31,12 +30,12 @@ func newQuota(env *Env) *cobra.Command {
 
 // Quota entity types, as named in the Kafka protocol.
 const (
-	quotaUser     = "user"
-	quotaClientID = "client-id"
-	quotaIP       = "ip"
+	quotaUser     = query.QuotaUser
+	quotaClientID = query.QuotaClientID
+	quotaIP       = query.QuotaIP
 )
 
-var quotaTypes = []string{quotaUser, quotaClientID, quotaIP}
+var quotaTypes = query.QuotaTypes()
 
 // quotaHelp describes the quotas of Apache Kafka 4.3 and Ottla. The cluster decides which keys and values are valid.
 const quotaHelp = `Quotas for users, client ids, or both combined:
@@ -55,7 +54,7 @@ every application that sets no client id.
 Quotas for IP addresses:
   connection_creation_rate   new connections per second to each broker`
 
-var quotaKeys = []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate", "producer_birth_rate", "producer_birth_rate_trial"}
+var quotaKeys = query.QuotaKeys(true)
 
 // quotaFlags holds the flags that select a quota entity.
 type quotaFlags struct {
@@ -139,28 +138,11 @@ func quotaError(entity kadm.ClientQuotaEntity, err error, message string) error 
 	return brokerError(what, err, message)
 }
 
-// quotas lists the quotas of an entity. If the exactly parameter is false, it also lists combinations that include the
-// entity, such as a user with each client id.
+// quotas is like query.Client.FindQuotas, with sorted entities and a readable error.
 func (c groupClient) quotas(ctx context.Context, exactly bool, entity kadm.ClientQuotaEntity, more ...kadm.DescribeClientQuotaComponent) (out kadm.DescribedClientQuotas, err error) {
-	for _, e := range entity {
-		match := kadm.DescribeClientQuotaComponent{Type: e.Type, MatchName: e.Name}
-		if e.Name == nil {
-			match.MatchType = kmsg.QuotasMatchTypeDefault
-		}
-		more = append(more, match)
-	}
-	err = query.Retry(ctx, func() error {
-		out, err = c.DescribeClientQuotas(ctx, exactly, more)
-		return err
-	})
+	out, err = c.query().FindQuotas(ctx, exactly, entity, more...)
 	if err != nil {
 		return nil, quotaError(entity, err, "")
-	}
-	for _, q := range out {
-		slices.SortFunc(q.Entity, func(a, b kadm.ClientQuotaEntityComponent) int {
-			return cmp.Compare(slices.Index(quotaTypes, a.Type), slices.Index(quotaTypes, b.Type))
-		})
-		slices.SortFunc(q.Values, func(a, b kadm.ClientQuotaValue) int { return strings.Compare(a.Key, b.Key) })
 	}
 	slices.SortFunc(out, func(a, b kadm.DescribedClientQuota) int {
 		return strings.Compare(entityName(a.Entity), entityName(b.Entity))
@@ -168,25 +150,16 @@ func (c groupClient) quotas(ctx context.Context, exactly bool, entity kadm.Clien
 	return out, nil
 }
 
-// alterQuotas sets and removes quotas of one entity, or only validates the change. The request is idempotent, so it is
-// safe to retry.
+// alterQuotas is like query.Client.AlterQuotas, with a readable error.
 func (c groupClient) alterQuotas(ctx context.Context, entity kadm.ClientQuotaEntity, ops []kadm.AlterClientQuotaOp, validateOnly bool) error {
-	alter := c.AlterClientQuotas
-	if validateOnly {
-		alter = c.ValidateAlterClientQuotas
-	}
-	message := ""
-	err := query.Retry(ctx, func() error {
-		altered, err := alter(ctx, []kadm.AlterClientQuotaEntry{{Entity: entity, Ops: ops}})
-		for _, a := range altered {
-			err, message = a.Err, a.ErrMessage
-		}
-		return err
-	})
+	err := c.query().AlterQuotas(ctx, entity, ops, validateOnly)
 	if err == nil {
 		return nil
 	}
-	hint := ""
+	message, hint := "", ""
+	if refusal, is := errors.AsType[*query.Refusal](err); is {
+		message = refusal.Message
+	}
 	for _, op := range ops {
 		if !slices.Contains(quotaKeys, op.Key) && strings.Contains(message, op.Key) {
 			hint = didYouMean(op.Key, quotaKeys)

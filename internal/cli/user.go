@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ottla/internal/acl"
+	"ottla/internal/query"
 )
 
 func newUser(env *Env) *cobra.Command {
@@ -22,19 +23,12 @@ func newUser(env *Env) *cobra.Command {
 	return cmd
 }
 
-// mechanisms lists the SCRAM mechanisms. A user has a separate credential for each.
-var mechanisms = []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512}
-
 func mechanismNames() (out []string) {
-	for _, m := range mechanisms {
+	for _, m := range query.Mechanisms() {
 		out = append(out, m.String())
 	}
 	return out
 }
-
-// iterationsDefault is the highest SCRAM iteration count that Kafka accepts. It costs a client a few milliseconds per
-// connection, and an attacker the same per guessed password.
-const iterationsDefault = 16384
 
 type userMechanism struct {
 	Mechanism  string `json:"mechanism"`
@@ -62,8 +56,8 @@ func userError(name string, err error, message string) error {
 var errUsersDenied = errors.New("permission denied: listing users needs DESCRIBE on the cluster, and changing them needs ALTER")
 
 // describeUsers returns the SCRAM mechanisms of the given users, or of all users if names is empty.
-func describeUsers(ctx context.Context, admin *kadm.Client, names ...string) (found kadm.DescribedUserSCRAMs, errs []error, err error) {
-	found, err = admin.DescribeUserSCRAMs(ctx, names...)
+func describeUsers(ctx context.Context, q *query.Client, names ...string) (found kadm.DescribedUserSCRAMs, errs []error, err error) {
+	found, err = q.Users(ctx, names...)
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		err = errUsersDenied
 	}
@@ -79,38 +73,16 @@ func describeUsers(ctx context.Context, admin *kadm.Client, names ...string) (fo
 	return found, errs, nil
 }
 
-// superUsers reads super.users from a broker, and reports whether the value was available. Apache Kafka hides it as
-// sensitive, and every cluster requires the DESCRIBE_CONFIGS permission.
-func superUsers(ctx context.Context, admin *kadm.Client) (principals []string, available bool) {
-	brokers, err := admin.ListBrokers(ctx)
-	if err != nil || len(brokers) == 0 {
-		return nil, false
-	}
-	found, err := admin.DescribeBrokerConfigs(ctx, brokers[0].NodeID)
-	if err != nil || len(found) == 0 {
-		return nil, false
-	}
-	for _, c := range found[0].Configs {
-		if c.Key == "super.users" && !c.Sensitive {
-			for principal := range strings.SplitSeq(c.MaybeValue(), ";") {
-				principals = append(principals, strings.TrimSpace(principal))
-			}
-			return principals, true
-		}
-	}
-	return nil, false
-}
-
 func newUserList(f *clientFlags) *cobra.Command {
 	return &cobra.Command{
 		Use: "list [USER]...", Aliases: []string{"ls", "describe"}, Short: "List users with their SCRAM mechanisms and super user status", ValidArgsFunction: f.completeUsers,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
-				found, errs, err := describeUsers(ctx, admin, names...)
+			return f.query(cmd.Context(), func(ctx context.Context, q *query.Client) error {
+				found, errs, err := describeUsers(ctx, q, names...)
 				if err != nil {
 					return err
 				}
-				supers, available := superUsers(ctx, admin)
+				supers, available := q.SuperUsers(ctx)
 				heading := []string{"USER", "MECHANISMS"}
 				if available {
 					heading = append(heading, "SUPER USER")
@@ -157,20 +129,20 @@ func (c *credentialFlags) add(cmd *cobra.Command, mechanisms string) {
 	p := cmd.Flags()
 	p.StringVar(&c.file, "password-file", "", "file with the password; - is standard input")
 	p.StringSliceVar(&c.mechanisms, "mechanism", nil, mechanisms)
-	p.Int32Var(&c.iterations, "iterations", iterationsDefault, "SCRAM iteration count, 4096 to 16384; higher values slow down password guessing")
+	p.Int32Var(&c.iterations, "iterations", query.ScramIterations, "SCRAM iteration count, 4096 to 16384; higher values slow down password guessing")
 	_ = cmd.RegisterFlagCompletionFunc("mechanism", cobra.FixedCompletions(mechanismNames(), cobra.ShellCompDirectiveNoFileComp))
 }
 
 // chosen validates the flags and returns the mechanisms in --mechanism, or defaults if that flag is unset.
 func (c *credentialFlags) chosen(defaults []kadm.ScramMechanism) (out []kadm.ScramMechanism, err error) {
-	if c.iterations < 4096 || c.iterations > iterationsDefault {
-		return nil, usageError{fmt.Errorf("--iterations %d: want 4096 to %d", c.iterations, iterationsDefault)}
+	if c.iterations < 4096 || c.iterations > query.ScramIterations {
+		return nil, usageError{fmt.Errorf("--iterations %d: want 4096 to %d", c.iterations, query.ScramIterations)}
 	}
 	names, err := choices("--mechanism", c.mechanisms, mechanismNames())
 	if err != nil || len(names) == 0 {
 		return defaults, err
 	}
-	for _, m := range mechanisms {
+	for _, m := range query.Mechanisms() {
 		if slices.Contains(names, m.String()) {
 			out = append(out, m)
 		}
@@ -188,7 +160,7 @@ func newUserAdd(f *clientFlags) *cobra.Command {
 		Example: `  ottla user add payments
   ottla acl add --user payments --produce --topic orders`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			chosen, err := c.chosen(mechanisms)
+			chosen, err := c.chosen(query.Mechanisms())
 			if err != nil {
 				return err
 			}
@@ -234,27 +206,24 @@ func (f *clientFlags) setPassword(cmd *cobra.Command, name string, c *credential
 		return usageError{errors.New("the user name is empty; check for an unset shell variable")}
 	}
 	var to []kadm.ScramMechanism
-	err := f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
-		current, err := mechanismsOf(ctx, admin, name)
-		if err == nil {
-			to, err = choose(current)
+	err := f.query(cmd.Context(), func(ctx context.Context, q *query.Client) error {
+		current, err := q.MechanismsOf(ctx, name)
+		if err != nil {
+			return userError(name, err, "")
 		}
+		to, err = choose(current)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	password, err := f.env.newPassword(c.file, name) // outside f.admin, so that the prompt has no deadline
+	password, err := f.env.newPassword(c.file, name) // outside f.query, so that the prompt has no deadline
 	if err != nil {
 		return err
 	}
-	return f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
-		var upserts []kadm.UpsertSCRAM
-		for _, m := range to {
-			upserts = append(upserts, kadm.UpsertSCRAM{User: name, Mechanism: m, Iterations: c.iterations, Password: password})
-		}
-		if err := alterUser(ctx, admin, name, nil, upserts); err != nil {
-			return err
+	return f.query(cmd.Context(), func(ctx context.Context, q *query.Client) error {
+		if err := q.SetPassword(ctx, name, password, to, c.iterations); err != nil {
+			return userError(name, err, "")
 		}
 		return f.printUsers(cmd, []string{name}, nil)
 	})
@@ -271,46 +240,6 @@ func (f *clientFlags) printUsers(cmd *cobra.Command, names []string, errs []erro
 	return f.finish(cmd, out, errs)
 }
 
-// mechanismsOf returns the mechanisms for which a user has a credential, or nil if the user does not exist.
-func mechanismsOf(ctx context.Context, admin *kadm.Client, name string) (out []kadm.ScramMechanism, err error) {
-	found, err := admin.DescribeUserSCRAMs(ctx, name)
-	user := found[name]
-	switch {
-	case errors.Is(err, kerr.ResourceNotFound), err == nil && errors.Is(user.Err, kerr.ResourceNotFound):
-		return nil, nil
-	case err != nil:
-		return nil, userError(name, err, "")
-	case user.Err != nil:
-		return nil, userError(name, user.Err, user.ErrMessage)
-	}
-	for _, c := range user.CredInfos {
-		out = append(out, c.Mechanism)
-	}
-	return out, nil
-}
-
-// alterUser sends one request per change, because brokers reject a request that changes the same user twice.
-func alterUser(ctx context.Context, admin *kadm.Client, name string, deletions []kadm.DeleteSCRAM, upserts []kadm.UpsertSCRAM) error {
-	change := func(d []kadm.DeleteSCRAM, u []kadm.UpsertSCRAM) error {
-		done, err := admin.AlterUserSCRAMs(ctx, d, u)
-		if err == nil {
-			err = done[name].Err
-		}
-		return userError(name, err, done[name].ErrMessage)
-	}
-	for i := range deletions {
-		if err := change(deletions[i:i+1], nil); err != nil {
-			return err
-		}
-	}
-	for i := range upserts {
-		if err := change(nil, upserts[i:i+1]); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func newUserRemove(f *clientFlags) *cobra.Command {
 	return &cobra.Command{
 		Use: "remove USER...", Aliases: []string{"rm", "delete"}, Short: "Remove users", Args: wantArgs(1, -1, "at least one user name"), ValidArgsFunction: f.completeUsers,
@@ -319,23 +248,12 @@ func newUserRemove(f *clientFlags) *cobra.Command {
 A user's ACLs are kept, and apply to any later user with the same name. To remove them, use "ottla
 acl remove --user USER".`,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
+			return f.query(cmd.Context(), func(ctx context.Context, q *query.Client) error {
 				var errs []error
 				var removed []string
 				for _, name := range names {
-					current, err := mechanismsOf(ctx, admin, name)
-					if err == nil && len(current) == 0 {
-						err = userError(name, kerr.ResourceNotFound, "")
-					}
-					var deletions []kadm.DeleteSCRAM
-					for _, m := range current {
-						deletions = append(deletions, kadm.DeleteSCRAM{User: name, Mechanism: m})
-					}
-					if err == nil {
-						err = alterUser(ctx, admin, name, deletions, nil)
-					}
-					if err != nil {
-						errs = append(errs, err)
+					if err := q.DeleteUser(ctx, name); err != nil {
+						errs = append(errs, userError(name, err, ""))
 						continue
 					}
 					removed = append(removed, name)
@@ -350,8 +268,8 @@ acl remove --user USER".`,
 func (f *clientFlags) completeUsers(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	f.timeout = completionTimeout
 	var names []string
-	err := f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
-		found, _, err := describeUsers(ctx, admin)
+	err := f.query(cmd.Context(), func(ctx context.Context, q *query.Client) error {
+		found, _, err := describeUsers(ctx, q)
 		for _, user := range found.Sorted() {
 			if strings.HasPrefix(user.User, prefix) && !slices.Contains(args, user.User) {
 				names = append(names, user.User)

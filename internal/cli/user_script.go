@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ottla/internal/query"
 )
 
 var (
@@ -56,8 +58,8 @@ func credentials(user string, set []scriptSetting, unset []string) (upserts []ka
 		if value[1] == "" || iterations == -1 {
 			iterations, err = kafkaIterations, nil
 		}
-		if err != nil || iterations < kafkaIterations || iterations > iterationsDefault {
-			return nil, nil, fmt.Errorf("--add-config %s: iterations: want %d to %d", m, kafkaIterations, iterationsDefault)
+		if err != nil || iterations < kafkaIterations || iterations > query.ScramIterations {
+			return nil, nil, fmt.Errorf("--add-config %s: iterations: want %d to %d", m, kafkaIterations, query.ScramIterations)
 		}
 		upserts = append(upserts, kadm.UpsertSCRAM{User: user, Mechanism: m, Iterations: int32(iterations), Password: value[2]})
 	}
@@ -72,7 +74,7 @@ func credentials(user string, set []scriptSetting, unset []string) (upserts []ka
 }
 
 func mechanismOf(flag, name string) (kadm.ScramMechanism, error) {
-	for _, m := range mechanisms {
+	for _, m := range query.Mechanisms() {
 		if m.String() == name {
 			return m, nil
 		}

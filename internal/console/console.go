@@ -142,6 +142,17 @@ func routes() []route {
 		{pattern: "GET /group", handle: (*request).group, needs: "DESCRIBE group name"},
 		{pattern: "POST /group/reset", handle: (*request).resetGroup, needs: "READ group name, READ topic topic"},
 		{pattern: "POST /group/delete", handle: (*request).deleteGroup, needs: "DELETE group name"},
+		{pattern: "GET /users", handle: (*request).users, needs: "DESCRIBE cluster"},
+		{pattern: "POST /users", handle: (*request).createUser, needs: "ALTER cluster"},
+		{pattern: "GET /user", handle: (*request).showUser, needs: "DESCRIBE cluster"},
+		{pattern: "POST /user/password", handle: (*request).changePassword, needs: "ALTER cluster"},
+		{pattern: "POST /user/delete", handle: (*request).deleteUser, needs: "ALTER cluster"},
+		{pattern: "GET /acls", handle: (*request).acls, needs: "DESCRIBE cluster"},
+		{pattern: "POST /acls", handle: (*request).addACLs, needs: "ALTER cluster"},
+		{pattern: "POST /acl/delete", handle: (*request).deleteACL, needs: "ALTER cluster"},
+		{pattern: "GET /quotas", handle: (*request).quotas, needs: "DESCRIBE_CONFIGS cluster"},
+		{pattern: "POST /quotas", handle: (*request).setQuota, needs: "ALTER_CONFIGS cluster"},
+		{pattern: "POST /quota/remove", handle: (*request).removeQuota, needs: "ALTER_CONFIGS cluster"},
 		{pattern: "GET /broker", handle: (*request).broker, needs: "DESCRIBE cluster, READ topic"},
 	}
 }

@@ -18,7 +18,7 @@ import (
 const everyChange = "?name=t&topic=t&partition=0&offset=0"
 
 func changeForm() url.Values {
-	return form("name", "new", "confirm", "t", "key", "retention.ms", "value", "1", "partitions", "3")
+	return form("name", "new", "user", "u", "confirm", "t", "key", "retention.ms", "value", "1", "partitions", "3")
 }
 
 // TestReadOnly checks that no route of a read-only console modifies the cluster, with either POST or GET.

@@ -27,9 +27,9 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 		"name": phrase.Typed, "number": number, "bytes": size, "rate": rate, "span": phrase.Span, "percent": phrase.Percent, "time": clock,
 		"moment": moment,
 		"plain":  func(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) },
-	}).ParseFS(files, "pages/layout.html", "pages/chart.html", "pages/record.html"))
+	}).ParseFS(files, "pages/layout.html", "pages/access.html", "pages/chart.html", "pages/record.html"))
 	out := map[string]*template.Template{}
-	for _, name := range []string{"producers", "topics", "topic", "messages", "message", "groups", "group", "broker", "confirm", "problem", "signin"} {
+	for _, name := range []string{"producers", "topics", "topic", "messages", "message", "groups", "group", "broker", "users", "user", "acls", "quotas", "access_note", "confirm", "problem", "signin"} {
 		out[name] = template.Must(template.Must(layout.Clone()).ParseFS(files, path.Join("pages", name+".html")))
 	}
 	return out
@@ -122,6 +122,8 @@ func (r *request) isRefresh() bool { return r.get("refresh") != "" }
 // notices holds the confirmations shown after a change. The URL carries only the key, so that a crafted link cannot
 // inject its own text.
 var notices = map[string]string{
+	"user-created": "The user was created.", "password": "The password was changed.", "user-deleted": "The user was deleted.",
+	"acl-added": "The ACLs were added.", "acl-deleted": "The ACL was deleted.", "quota-set": "The quota was set.", "quota-removed": "The quota was removed.",
 	"created": "The topic was created.", "configured": "The configuration was changed.", "grown": "The partitions were added.",
 	"deleted": "The topic was deleted.", "sent": "The record was sent. This is how it is stored.", "written": "The record was sent.",
 	"reset": "The offsets were reset.", "group-deleted": "The group was deleted.", "emptied": "The records were deleted.",

@@ -1,0 +1,123 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// ScramIterations is the highest SCRAM iteration count that Kafka accepts. It costs a client a few milliseconds per
+// connection, and an attacker the same per guessed password.
+const ScramIterations = 16384
+
+// Mechanisms returns the SCRAM mechanisms. A user has a separate credential for each.
+func Mechanisms() []kadm.ScramMechanism {
+	return []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512}
+}
+
+// Users describes the SCRAM credentials of the given users, or of all users if names is empty.
+func (c *Client) Users(ctx context.Context, names ...string) (kadm.DescribedUserSCRAMs, error) {
+	req := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	// kadm sends a null list. If Kafka 4.3.1 denies such a request, it never responds.
+	req.Users = make([]kmsg.DescribeUserSCRAMCredentialsRequestUser, len(names))
+	for i, name := range names {
+		req.Users[i].Name = name
+	}
+	resp, err := req.RequestWith(ctx, c.raw)
+	if err != nil {
+		return nil, err
+	}
+	out := kadm.DescribedUserSCRAMs{}
+	for _, x := range resp.Results {
+		user := kadm.DescribedUserSCRAM{User: x.User, Err: kerr.ErrorForCode(x.ErrorCode), ErrMessage: *cmp.Or(x.ErrorMessage, new(string))}
+		for _, info := range x.CredentialInfos {
+			user.CredInfos = append(user.CredInfos, kadm.CredInfo{Mechanism: kadm.ScramMechanism(info.Mechanism), Iterations: info.Iterations})
+		}
+		out[x.User] = user
+	}
+	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// MechanismsOf returns the mechanisms for which a user has a credential, or nil if the user does not exist.
+func (c *Client) MechanismsOf(ctx context.Context, name string) (out []kadm.ScramMechanism, err error) {
+	found, err := c.Users(ctx, name)
+	if err = cmp.Or(err, refusal(found[name].Err, found[name].ErrMessage)); errors.Is(err, kerr.ResourceNotFound) {
+		return nil, nil
+	}
+	for _, info := range found[name].CredInfos {
+		out = append(out, info.Mechanism)
+	}
+	return out, err
+}
+
+// AlterUser changes a user's credentials. It sends one request per change, because brokers reject a request that
+// changes the same user twice.
+func (c *Client) AlterUser(ctx context.Context, name string, deletions []kadm.DeleteSCRAM, upserts []kadm.UpsertSCRAM) error {
+	change := func(d []kadm.DeleteSCRAM, u []kadm.UpsertSCRAM) error {
+		done, err := c.admin.AlterUserSCRAMs(ctx, d, u)
+		return cmp.Or(err, refusal(done[name].Err, done[name].ErrMessage))
+	}
+	for i := range deletions {
+		if err := change(deletions[i:i+1], nil); err != nil {
+			return err
+		}
+	}
+	for i := range upserts {
+		if err := change(nil, upserts[i:i+1]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// SetPassword creates or replaces a user's credentials. The brokers receive only salted hashes.
+func (c *Client) SetPassword(ctx context.Context, name, password string, mechanisms []kadm.ScramMechanism, iterations int32) error {
+	var upserts []kadm.UpsertSCRAM
+	for _, m := range mechanisms {
+		upserts = append(upserts, kadm.UpsertSCRAM{User: name, Mechanism: m, Iterations: iterations, Password: password})
+	}
+	return c.AlterUser(ctx, name, nil, upserts)
+}
+
+// DeleteUser deletes all credentials of a user. It returns kerr.ResourceNotFound if there are none.
+func (c *Client) DeleteUser(ctx context.Context, name string) error {
+	current, err := c.MechanismsOf(ctx, name)
+	if len(current) == 0 {
+		return cmp.Or(err, error(kerr.ResourceNotFound))
+	}
+	var deletions []kadm.DeleteSCRAM
+	for _, m := range current {
+		deletions = append(deletions, kadm.DeleteSCRAM{User: name, Mechanism: m})
+	}
+	return c.AlterUser(ctx, name, deletions, nil)
+}
+
+// SuperUsers reads super.users from a broker, and reports whether the value was available. Apache Kafka hides it as
+// sensitive, and every cluster requires the DESCRIBE_CONFIGS permission.
+func (c *Client) SuperUsers(ctx context.Context) (principals []string, available bool) {
+	brokers, err := c.admin.ListBrokers(ctx)
+	if err != nil || len(brokers) == 0 {
+		return nil, false
+	}
+	found, err := c.admin.DescribeBrokerConfigs(ctx, brokers[0].NodeID)
+	if err != nil || len(found) == 0 {
+		return nil, false
+	}
+	for _, s := range found[0].Configs {
+		if s.Key == "super.users" && !s.Sensitive {
+			for principal := range strings.SplitSeq(s.MaybeValue(), ";") {
+				principals = append(principals, strings.TrimSpace(principal))
+			}
+			return principals, true
+		}
+	}
+	return nil, false
+}
