@@ -15,7 +15,7 @@ const (
 	hiddenDefault = "ottla.default"
 )
 
-var errDefault = errors.New("it is missing, and its default is invalid or too large")
+var errDefault = errors.New("the value is missing, and its default is invalid or too large")
 
 // hideDefaults hides the defaults in a parsed schema from the library. It would expand nested ones, which can take
 // exponential time and memory. It would also reject invalid ones, which decoding does not need.

@@ -173,7 +173,7 @@ func (t *avroType) encodeRecord(dst []byte, v map[string]any) (_ []byte, err err
 			b, err = m.fallback()
 			dst = append(dst, b...)
 		default:
-			err = errors.New("it is missing, and has no default")
+			err = errors.New("the value is missing, and has no default")
 		}
 		if err != nil {
 			return nil, inField(m.name, err)

@@ -96,7 +96,7 @@ func TestAvroInput(t *testing.T) {
 		{money, `1.001`, `want at most 2 digits after the point, got 1.001`},
 		{money, `1e28`, `want at most 28 digits before the point, got 1e28`},
 		{money, `1e999999999`, `the number exceeds the limit of 1000 digits`},
-		{orderSchema, `{"id":1}`, `field customer: it is missing, and has no default`},
+		{orderSchema, `{"id":1}`, `field customer: the value is missing, and has no default`},
 		{orderSchema, `{} {}`, `invalid JSON: more text follows the value`},
 		{orderSchema, strings.Replace(order, "count", "cuont", 1), `field items[0].cuont: shop.Item has no such field`},
 		{orderSchema, strings.Replace(order, ":2}", ":2147483648}", 1), `field items[0].count: want int, got 2147483648`},

@@ -22,7 +22,7 @@ const (
 )
 
 var (
-	errSlow    = fmt.Errorf("%w: it did not provide the schemas within %v", ErrUnavailable, waitMax)
+	errSlow    = fmt.Errorf("%w: the schemas did not arrive within %v", ErrUnavailable, waitMax)
 	errSkipped = fmt.Errorf("the schema id was not looked up, because those of many similar records were %w", ErrNotFound)
 )
 

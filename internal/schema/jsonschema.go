@@ -51,7 +51,7 @@ func (r references) Load(address string) (any, error) {
 		}
 	}
 	if best == "" {
-		return nil, errors.New("it is not among the schema's references in the registry")
+		return nil, errors.New("the URL is not among the schema's references in the registry")
 	}
 	return parseJSON([]byte(r[best]))
 }

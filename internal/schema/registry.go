@@ -77,7 +77,7 @@ func (r *registry) RoundTrip(req *http.Request) (*http.Response, error) {
 }
 
 // errForbidden may apply to a single schema, so it does not stop requests for others.
-var errForbidden = fmt.Errorf("%w: it denies access (HTTP status 403)", ErrUnavailable)
+var errForbidden = fmt.Errorf("%w: access was denied (HTTP status 403)", ErrUnavailable)
 
 // classify converts an error of sr.Client. It drops the response body, in which a proxy might repeat the login.
 func classify(err error) error {
@@ -86,11 +86,11 @@ func classify(err error) error {
 		case http.StatusNotFound:
 			return ErrNotFound
 		case http.StatusUnauthorized:
-			return fmt.Errorf("%w: it requires a valid login (HTTP status 401)", ErrUnavailable)
+			return fmt.Errorf("%w: a valid login is required (HTTP status 401)", ErrUnavailable)
 		case http.StatusForbidden:
 			return errForbidden
 		}
-		return fmt.Errorf("%w: it returned HTTP status %d", ErrUnavailable, response.StatusCode)
+		return fmt.Errorf("%w: the response has HTTP status %d", ErrUnavailable, response.StatusCode)
 	}
 	if errors.As(err, new(*http.MaxBytesError)) {
 		return fmt.Errorf("the schema exceeds the limit of %d MiB", schemaBytesMax>>20)

@@ -146,7 +146,7 @@ func (s *Session) latest(of subject) (*compiled, error) {
 	case !id.possible():
 		return nil, fmt.Errorf("subject %v: the response of the schema registry has no valid id", of)
 	}
-	// If the registry was reset, the id stands for another schema now. Nobody could read what the old one encodes.
+	// If the registry was reset, the id stands for another schema now. Records in the old one would be unreadable.
 	if c := cache.get(id); c != nil && c.text != latest.Schema.Schema {
 		cache.forget(id)
 	}
