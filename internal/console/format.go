@@ -3,21 +3,30 @@ package console
 import (
 	"bytes"
 	"cmp"
-	"encoding/hex"
+	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"html/template"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/match"
 	"ottla/internal/query"
+	"ottla/internal/schema"
 )
 
 const (
 	// previewBytes limits the displayed size of a key or value in a list. wholeBytes is the limit on the page of a
 	// single record.
 	previewBytes, wholeBytes = 1 << 10, 256 << 10
+	// decodedBytesMax is the largest text that is shown as JSON. Hits after it are not marked.
+	decodedBytesMax = 1 << 20
 	// headersShown limits the record headers that are displayed. The limit grows with the space allowed for a value:
 	// this many headers are shown for each KiB.
 	headersShown = 10
@@ -37,39 +46,48 @@ const (
 
 // formatter formats the records of one request for display.
 type formatter struct {
-	format   string
-	maxBytes int       // display limit for a key or value
-	registry *registry // nil if no schema registry is configured
+	format      string
+	maxBytes    int // display limit for a key or value
+	schemas     *schema.Session
+	hasRegistry bool
+	message     string       // the local Protobuf type that the user chose for values; may be empty
+	search      *match.Query // nil marks nothing
+	in          string       // the part that is searched; empty for all parts
 }
 
-func (r *request) formatter(maxBytes int) (*formatter, error) {
-	f := &formatter{format: cmp.Or(r.get("format"), formatAuto), maxBytes: maxBytes}
+func (r *request) formatter(maxBytes int) (f *formatter, err error) {
+	f = &formatter{
+		format: cmp.Or(r.get("format"), formatAuto), maxBytes: maxBytes, schemas: r.schemas(), hasRegistry: r.c.o.Schemas.HasRegistry(), message: r.get("message"), in: r.get("in"),
+	}
 	if !slices.Contains([]string{formatAuto, formatJSON, formatText, formatHex, formatAvro}, f.format) {
 		return nil, invalid("Unknown display format %.50q. Use auto, json, text, hex or avro.", f.format)
 	}
-	if r.c.o.Schemas.HasRegistry() {
-		f.registry = &registry{r.schemas()}
-	}
-	return f, nil
+	f.search, err = r.matcher()
+	return f, err
 }
 
 // shown is a key or value formatted for display.
 type shown struct {
-	Text string
-	Kind string // one of the format constants, or "null"
-	Note string // explains why Text is truncated or not in the requested format
+	Line, HTML   template.HTML // the one-line form and the expanded form
+	Kind         string        // formatJSON, formatText, formatHex or "null"
+	Schema       string        // describes the schema that decoded it
+	Note         string        // explains why HTML is truncated or not in the requested format
+	Failed       bool          // a schema applies, but decoding failed
+	isCut, isHit bool
 }
 
 type recordRow struct {
 	Topic       string
 	Partition   int32
 	Offset      int64
-	Time        string
+	Time        time.Time
 	ProducerID  int64
 	Bytes       int
 	Key, Value  shown
-	Headers     [][2]string
+	Headers     [][2]template.HTML
+	HeaderHit   template.HTML // the first header with a hit, if the key and the value have none
 	MoreHeaders bool
+	IsCut       bool   // some part is truncated
 	Outcome     string // transaction state; empty for a committed or non-transactional record
 }
 
@@ -80,61 +98,129 @@ var outcomeLabels = map[query.Outcome]string{
 }
 
 func (f *formatter) row(r *query.Record) recordRow {
-	row := recordRow{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Time: clock(r.Timestamp), ProducerID: r.ProducerID, Bytes: r.ValueBytes}
+	row := recordRow{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Time: r.Timestamp, ProducerID: r.ProducerID, Bytes: r.ValueBytes}
 	row.Outcome = outcomeLabels[r.Outcome]
-	// Detect the key's format unless the user selected hex or text, because keys are rarely encoded like values.
-	keyFormat := formatAuto
-	if f.format == formatHex || f.format == formatText {
-		keyFormat = f.format
-	}
-	row.Key, row.Value = f.show(r.Key, r.KeyBytes, keyFormat), f.show(r.Value, r.ValueBytes, f.format)
+	row.Key, row.Value = f.part(&r.Record, true, r.KeyBytes), f.part(&r.Record, false, r.ValueBytes)
 	count := min(len(r.Headers), headersShown*f.maxBytes/previewBytes)
-	for _, h := range r.Headers[:count] {
-		maxBytes := max(f.maxBytes/count, 100)
-		value := "null"
-		if h.Value != nil {
-			value = visible(h.Value, maxBytes)
-		}
-		row.Headers = append(row.Headers, [2]string{visible([]byte(h.Key), maxBytes), value})
-	}
 	row.MoreHeaders = count < len(r.Headers) || r.HeadersClipped
+	row.IsCut = row.MoreHeaders || row.Key.isCut || row.Value.isCut
+	for _, h := range r.Headers[:count] {
+		maxBytes, name := max(f.maxBytes/count, 100), []byte(h.Key)
+		nameMarks, valueMarks := f.marks("headers", name), f.marks("headers", h.Value)
+		value := template.HTML("null")
+		if h.Value != nil {
+			value = newPainter(h.Value, valueMarks, 0, maxBytes).plain()
+		}
+		row.Headers = append(row.Headers, [2]template.HTML{newPainter(name, nameMarks, 0, maxBytes).plain(), value})
+		row.IsCut = row.IsCut || max(len(name), len(h.Value)) > maxBytes
+		if row.HeaderHit == "" && !row.Key.isHit && !row.Value.isHit && len(nameMarks)+len(valueMarks) > 0 {
+			row.HeaderHit = oneLine(name, nameMarks) + "=" + oneLine(h.Value, valueMarks)
+		}
+	}
 	return row
 }
 
-// show formats b for display. size is the original length, which exceeds len(b) if b was truncated.
-func (f *formatter) show(b []byte, size int, format string) (out shown) {
+// marks returns the hits in text, which belongs to the given part of a record.
+func (f *formatter) marks(part string, text []byte) [][2]int {
+	if f.in != "" && f.in != part {
+		return nil
+	}
+	return f.search.Marks(text[:min(len(text), decodedBytesMax)])
+}
+
+// partOf returns the key or the value of a record. The message type applies only to the value.
+func partOf(r *kgo.Record, key bool, message string) (schema.Part, []byte) {
+	if key {
+		return schema.Part{Topic: r.Topic, Key: true, Headers: r.Headers}, r.Key
+	}
+	return schema.Part{Topic: r.Topic, Message: message, Headers: r.Headers}, r.Value
+}
+
+// isRaw reports whether the user selected a format that shows the stored bytes.
+func (f *formatter) isRaw() bool { return f.format == formatHex || f.format == formatText }
+
+func (f *formatter) decode(r *kgo.Record, key bool) ([]byte, schema.Ref, error) {
+	part, b := partOf(r, key, f.message)
+	if b == nil || f.isRaw() {
+		return nil, schema.Ref{}, schema.ErrPlain
+	}
+	return f.schemas.Decode(nil, part, b)
+}
+
+// part formats the key or the value of a record. size is its length before any truncation.
+func (f *formatter) part(r *kgo.Record, key bool, size int) shown {
+	name, b, format := "value", r.Value, f.format
+	if key {
+		name, b = "key", r.Key
+	}
 	if b == nil {
 		return shown{Kind: "null"}
 	}
-	whole := len(b) == size && size <= decodedBytesMax
-	if format == formatAvro || format == formatAuto && f.registry != nil && isFramed(b) {
-		decoded, err := f.registry.decode(b, whole)
-		if err == nil {
-			out = f.show(decoded, len(decoded), formatJSON)
-			out.Kind = formatAvro
-			return out
-		}
-		out.Note, format = "Not shown as Avro: "+err.Error()+". ", formatAuto
+	// Keys are rarely encoded like values, so only the raw formats apply to them.
+	if key && !f.isRaw() || format == formatAvro {
+		format = formatAuto
 	}
-	first := b[:min(len(b), f.maxBytes)]
-	switch isJSON := (format == formatAuto || format == formatJSON) && whole && json.Valid(b); {
-	case isJSON && (format == formatJSON || bytes.ContainsAny(first, "{[")):
-		var indented bytes.Buffer
-		if f.maxBytes > previewBytes && size <= f.maxBytes && depth(b) <= indentDepthMax && json.Indent(&indented, b, "", "  ") == nil {
-			return shown{visible(indented.Bytes(), indented.Len()), formatJSON, out.Note}
-		}
-		out.Kind, out.Text = formatJSON, visible(b, f.maxBytes)
-	case format == formatHex || format != formatText && !isText(first):
-		first = first[:min(len(first), f.maxBytes/4)]
-		out.Kind, out.Text = formatHex, hex.Dump(first)
+	decoded, ref, err := f.decode(r, key)
+	if err == nil && len(b) == size { // truncated Protobuf may decode without an error
+		out := f.show(name, decoded, len(decoded), formatJSON)
+		out.Schema = schemaLabel(ref)
+		return out
+	}
+	out, note := f.show(name, b, size, format), ""
+	switch plain := errors.Is(err, schema.ErrPlain); {
+	case plain && (key || f.format != formatAvro):
+	case plain && !f.hasRegistry:
+		note = "Not shown as Avro: this console has no schema registry. Set console.schema.registry.url or pass --schema-registry."
+	case plain:
+		note = "Not shown as Avro: no schema of a registry applies to the value."
+	case len(b) < size:
+		out.Line, note = "Expand to decode this large record.", "Too large to decode in a list."
+	case key && len(b) == 8:
+		// Most 64-bit numbers start with a zero byte, as a schema id does, so this is no reason for a warning.
+		note = fmt.Sprintf("Probably the 64-bit number %d. %s", int64(binary.BigEndian.Uint64(b)), notDecoded(err))
 	default:
-		out.Kind, out.Text = formatText, visible(b, f.maxBytes)
+		out.Failed, note = true, notDecoded(err)
+	}
+	out.Note = strings.TrimSpace(note + " " + out.Note)
+	return out
+}
+
+func notDecoded(err error) string {
+	return "Not decoded: " + visible([]byte(err.Error()), previewBytes) + "."
+}
+
+var schemaFormats = map[string]string{schema.Avro: "Avro", schema.JSONSchema: "JSON Schema", schema.Protobuf: "Protobuf"}
+
+func schemaLabel(ref schema.Ref) string {
+	label := strings.TrimSpace(schemaFormats[ref.Format] + " " + visible([]byte(ref.Message), lineBytes))
+	if ref.ID == 0 && ref.GUID == "" {
+		return label + ", from a local file"
+	}
+	return label + ", " + ref.String()
+}
+
+// show formats b, which belongs to the given part of a record. size exceeds len(b) if b was truncated.
+func (f *formatter) show(part string, b []byte, size int, format string) shown {
+	whole, first, marks := len(b) == size && size <= decodedBytesMax, b[:min(len(b), f.maxBytes)], f.marks(part, b)
+	out, p := shown{Line: oneLine(b, marks), isHit: len(marks) > 0}, newPainter(b, marks, 0, f.maxBytes)
+	switch isJSON := whole && (format == formatJSON || format == formatAuto && bytes.ContainsAny(first, "{[")) && json.Valid(b); {
+	case isJSON && depth(b) <= indentDepthMax:
+		out.Kind, out.HTML = formatJSON, p.json()
+	case isJSON:
+		out.Kind, out.HTML = formatJSON, p.plain()
+	case format == formatHex || format != formatText && !isText(first):
+		out.Kind, out.HTML = formatHex, p.hex(f.maxBytes/4)
+		if !out.isHit {
+			out.Line = oneLine(fmt.Appendf(nil, "% x", b[:min(len(b), lineBytes)]), nil)
+		}
+	default:
+		out.Kind, out.HTML = formatText, p.plain()
 	}
 	if format == formatJSON && out.Kind != formatJSON && whole {
-		out.Note += "This is not JSON. "
+		out.Note = "This is not JSON. "
 	}
-	if len(first) < size {
-		out.Note += fmt.Sprintf("The first %s of %s bytes.", number(len(first)), number(size))
+	if out.isCut = p.at < size; out.isCut {
+		out.Note += fmt.Sprintf("The first %s of %s bytes.", number(p.at), number(size))
 	}
 	return out
 }
@@ -194,14 +280,4 @@ func visible(b []byte, maxBytes int) string {
 		at += size
 	}
 	return out.String()
-}
-
-// avroAsJSON converts an Avro value to JSON. It returns nil if b cannot be decoded, or if the user selected another
-// format.
-func (f *formatter) avroAsJSON(b []byte) []byte {
-	if f.registry == nil || f.format != formatAuto && f.format != formatAvro {
-		return nil
-	}
-	decoded, _ := f.registry.decode(b, len(b) <= decodedBytesMax)
-	return decoded
 }

@@ -18,7 +18,7 @@ import (
 const everyChange = "?name=t&topic=t&partition=0&offset=0"
 
 func changeForm() url.Values {
-	return form("name", "new", "user", "u", "confirm", "t", "key", "retention.ms", "value", "1", "partitions", "3")
+	return form("name", "new", "user", "u", "confirm", "t", "key", "retention.ms", "value", "1", "partitions", "3", "target", "secret", "count", "1", "last", `{"0":0}`)
 }
 
 // TestReadOnly checks that no route of a read-only console modifies the cluster, with either POST or GET.
@@ -171,9 +171,10 @@ func TestHostileText(t *testing.T) {
 	escaped := url.QueryEscape(evil)
 	for _, path := range []string{
 		"/", "/topics", "/topics?filter=" + escaped, "/topic?name=t", "/messages?topic=t&format=text", "/message?topic=t&format=text", "/groups", "/broker",
+		"/message/edit?topic=t", "/messages/forward?topic=t&search=" + escaped,
 		"/group?to=end&name=" + escaped, "/messages?topic=t&search=" + escaped, "/messages/stream?topic=t&format=text&search=script",
 	} {
-		page := s.body(http.StatusOK, path, nil)
+		page := paint.ReplaceAllString(s.body(http.StatusOK, path, nil), "")
 		if strings.Contains(page, "<script>") || strings.Contains(page, `\u003cscript\u003e`) || !strings.Contains(page, "lt;script") {
 			t.Errorf("%s: %s", path, page)
 		}

@@ -28,7 +28,7 @@ import (
 func (s *site) values(path string) string {
 	s.t.Helper()
 	var out []string
-	for _, m := range regexp.MustCompile(`(?:\n|\\n|,|")v-(\d+)`).FindAllStringSubmatch(s.body(http.StatusOK, path, nil), -1) {
+	for _, m := range regexp.MustCompile(`(?:\n|\\n|,|")v-(\d+)`).FindAllStringSubmatch(paint.ReplaceAllString(s.body(http.StatusOK, path, nil), ""), -1) {
 		out = append(out, m[1])
 	}
 	return strings.Join(out, " ")
@@ -142,7 +142,7 @@ func TestOddRecords(t *testing.T) {
 			t.Errorf("%s has %d bytes", path, len(page))
 		}
 	}
-	s.get("/messages?topic=t", "Key: null Value: null", "Key: empty Value: 00000000 ff 00 41", "The first 1,024 of 10,000,000 bytes")
+	s.get("/messages?topic=t", "Key: null Value: null", "Key: empty Value: ff 00 41", "Key empty Value 00000000 ff 00 41", "The first 1,024 of 10,000,000 bytes")
 	s.get("/message?topic=t&offset=1&format=text", `\xff\x00A`)
 	s.get("/message?topic=t&offset=2", `{ "a": [ 1, 2 ] }`)
 	s.get("/message?topic=t&offset=2&format=hex", "7b 22 61 22")

@@ -29,7 +29,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 		"plain":  func(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) },
 	}).ParseFS(files, "pages/layout.html", "pages/access.html", "pages/chart.html", "pages/record.html"))
 	out := map[string]*template.Template{}
-	for _, name := range []string{"producers", "topics", "topic", "messages", "message", "groups", "group", "broker", "users", "user", "acls", "quotas", "access_note", "confirm", "problem", "signin"} {
+	for _, name := range []string{"producers", "topics", "topic", "messages", "message", "edit", "forward", "groups", "group", "broker", "users", "user", "acls", "quotas", "access_note", "confirm", "problem", "signin"} {
 		out[name] = template.Must(template.Must(layout.Clone()).ParseFS(files, path.Join("pages", name+".html")))
 	}
 	return out
@@ -124,6 +124,10 @@ func (r *request) isRefresh() bool { return r.get("refresh") != "" }
 var notices = map[string]string{
 	"user-created": "The user was created.", "password": "The password was changed.", "user-deleted": "The user was deleted.",
 	"acl-added": "The ACLs were added.", "acl-deleted": "The ACL was deleted.", "quota-set": "The quota was set.", "quota-removed": "The quota was removed.",
+	"sent-unchanged": "The record was sent. Its value is unchanged, byte for byte.",
+	"sent-target":    "The record was sent. Its value was encoded with the schema of this topic.",
+	"sent-own":       "The record was sent. This topic has no schema, so the value was encoded with that of the original record.",
+
 	"created": "The topic was created.", "configured": "The configuration was changed.", "grown": "The partitions were added.",
 	"deleted": "The topic was deleted.", "sent": "The record was sent. This is how it is stored.", "written": "The record was sent.",
 	"reset": "The offsets were reset.", "group-deleted": "The group was deleted.", "emptied": "The records were deleted.",

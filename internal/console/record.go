@@ -1,6 +1,7 @@
 package console
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -32,5 +33,20 @@ func (r *request) message() error {
 		_, _ = r.Write(record.Value) // the browser may have disconnected
 		return nil
 	}
+	if r.get("copy") != "" {
+		text, isBase64 := asTyped(record.Value)
+		if decoded, _, err := f.decode(&record.Record, false); err == nil {
+			text, isBase64 = string(decoded), false
+		}
+		r.w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(r).Encode(map[string]any{"text": text, "base64": isBase64}) // the browser may have disconnected
+		return nil
+	}
 	return r.show("message", "messages", fmt.Sprintf("Record %d of %s, partition %d", record.Offset, record.Topic, record.Partition), f.row(record))
+}
+
+// RecordLink returns the URL of a page about the record in Data. It keeps the choices that affect the record's display.
+func (p *page) RecordLink(to string, pairs ...any) string {
+	row, _ := p.Data.(recordRow)
+	return p.Link(to, append(pairs, "topic", row.Topic, "partition", row.Partition, "offset", row.Offset, "format", p.Get("format"), "message", p.Get("message"))...)
 }

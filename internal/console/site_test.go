@@ -150,11 +150,12 @@ func (s *site) body(status int, path string, form url.Values) string {
 	return string(b)
 }
 
-var tags = regexp.MustCompile(`<[^>]*>`)
+// paint matches the tags that colour and mark the text of a record, which do not separate words.
+var tags, paint = regexp.MustCompile(`<[^>]*>`), regexp.MustCompile(`(<|\\u003c)/?(mark|i|i class=j.)(>|\\u003e)`)
 
 // textOf returns the text of an HTML page on one line, without tags.
 func textOf(page string) string {
-	return strings.Join(strings.Fields(html.UnescapeString(tags.ReplaceAllString(page, " "))), " ")
+	return strings.Join(strings.Fields(html.UnescapeString(tags.ReplaceAllString(paint.ReplaceAllString(page, ""), " "))), " ")
 }
 
 // want checks that a page contains each of parts. A part with the prefix "not " must be absent instead.

@@ -1,0 +1,91 @@
+package console
+
+import (
+	"encoding/json"
+	"math"
+	"net/http"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/query"
+)
+
+// forwardPage is the confirmation, or the result, of sending all matches of a search to another topic.
+type forwardPage struct {
+	Target string
+	Count  int64
+	// Last holds the offset of the last counted match in each partition, as JSON. Later matches are not sent, because
+	// the user did not confirm them.
+	Last    string
+	Partial bool          // a limit excluded records from the search
+	Pending int64         // matches in open transactions
+	Result  *query.Sender // nil until sending has started
+	Problem string
+}
+
+var errForwardLive = invalid("A live view has no end, so its records cannot be sent on. Choose another starting point.")
+
+// confirmForward counts the matches, and asks for the topic to send them to.
+func (r *request) confirmForward() error {
+	if r.get("from") == string(query.FromLive) {
+		return errForwardLive
+	}
+	var p forwardPage
+	last := map[int32]int64{}
+	at, err := r.eachHit(func(record *kgo.Record) error {
+		p.Count++
+		last[record.Partition] = max(last[record.Partition], record.Offset)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	text, _ := json.Marshal(last) // marshalling integers cannot fail
+	p.Last, p.Partial, p.Pending = string(text), at.Partial, at.Pending
+	return r.showForward(&p, nil)
+}
+
+func (r *request) forward() error {
+	p := forwardPage{Target: strings.TrimSpace(r.PostFormValue("target")), Last: r.PostFormValue("last"), Partial: r.PostFormValue("partial") != ""}
+	var last map[int32]int64
+	var err error
+	switch p.Count, err = r.integer("count", 0, 1, math.MaxInt64); {
+	case err != nil, p.Count == 0, json.Unmarshal([]byte(p.Last), &last) != nil:
+		return invalid("The confirmation is missing. Start again from the search.")
+	case r.get("from") == string(query.FromLive):
+		return errForwardLive
+	case p.Target == "", p.Target == r.get("topic"):
+		return r.showForward(&p, invalid("Enter a topic other than the one that you searched."))
+	}
+	if p.Result, err = r.cluster.Sender(r.ctx, p.Target); err != nil {
+		return r.showForward(&p, err)
+	}
+	left := p.Count
+	at, err := r.eachHit(func(record *kgo.Record) error {
+		if offset, found := last[record.Partition]; !found || record.Offset > offset {
+			return nil
+		}
+		if left--; left < 0 {
+			return &problem{http.StatusConflict, "The search now finds more records than you confirmed, for example because a transaction was committed."}
+		}
+		return p.Result.Add(r.ctx, record)
+	})
+	if err == nil {
+		p.Partial, p.Pending = at.Partial, at.Pending
+		err = p.Result.Flush(r.ctx)
+	}
+	return r.showForward(&p, err)
+}
+
+// Records returns the confirmed number of records as text.
+func (p *forwardPage) Records() string { return recordCount(p.Count) }
+
+func (r *request) showForward(p *forwardPage, err error) error {
+	status := http.StatusOK
+	if err != nil {
+		explained := r.explain(err)
+		status, p.Problem = explained.status, explained.text
+	}
+	return r.render(status, "forward", r.page("messages", "Send records of "+r.get("topic")+" to another topic", p))
+}
