@@ -27,7 +27,7 @@ func (r *request) groupRow(g query.Group, positions []query.Position) groupRow {
 	row := groupRow{Group: g, Topics: topics[:min(len(topics), readersShown)], More: max(len(topics)-readersShown, 0), Lag: query.Lag(positions)}
 	row.Unread = query.Unread(positions)
 	past, trend := r.lagHistory(g.Name, positions)
-	row.past, row.Outlook = past, outlook(row.Lag, cmp.Or(r.trend("group", g.Name, row.Lag), trend))
+	row.past, row.Outlook = past, outlook(row.Lag, r.trend("group", g.Name, row.Lag).orPast(trend))
 	return row
 }
 

@@ -108,3 +108,11 @@ func pastTrend(lag, written *curve) Trend {
 	}
 	return Trend{}
 }
+
+// orPast returns past if t shows no movement. A page that has seen a constant lag may be between two bursts of writes.
+func (t Trend) orPast(past Trend) Trend {
+	if past.Known && t.PerSecond == 0 && !t.sawTooth {
+		return past
+	}
+	return t
+}

@@ -47,7 +47,7 @@ func TestPastTrend(t *testing.T) {
 	for i := range written {
 		written[i], stuck[i], sawTooth[i] = 100, float64(3000*i), float64(3000*i%5500)
 	}
-	if got := outlook(1, pastTrend(&stuck, &written)); got != "growing by 100/s" {
+	if got := outlook(1, Trend{Known: true}.orPast(pastTrend(&stuck, &written))); got != "growing by 100/s" {
 		t.Errorf("stuck: %s", got)
 	}
 	if got := pastTrend(&sawTooth, &written); got.Known {
