@@ -37,13 +37,18 @@ func sortStable[T any](rows []T, compare func(a, b T) int) {
 	if slices.IsSortedFunc(rows, compare) {
 		return
 	}
-	order, before := make([]int, len(rows)), slices.Clone(rows)
+	order := make([]int, len(rows)) // the index of the row that belongs at each place
 	for i := range order {
 		order[i] = i
 	}
-	slices.SortFunc(order, func(i, k int) int { return cmp.Or(compare(before[i], before[k]), i-k) })
-	for to, from := range order {
-		rows[to] = before[from]
+	slices.SortFunc(order, func(i, k int) int { return cmp.Or(compare(rows[i], rows[k]), i-k) })
+	for first := range order { // rotate each cycle of the permutation
+		row, to := rows[first], first
+		for from := order[to]; from != first; from = order[to] {
+			rows[to], order[to] = rows[from], to
+			to = from
+		}
+		rows[to], order[to] = row, to
 	}
 }
 

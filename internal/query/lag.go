@@ -211,7 +211,8 @@ func (c *Client) withOffsets(ctx context.Context, names []string, only map[strin
 	if len(names) == 0 {
 		return nil, ctx.Err()
 	}
-	topics, err := c.Topics(ctx, slices.Compact(slices.Sorted(slices.Values(names)))...)
+	// kgo has just requested these topics to resolve the ids in OffsetFetch. A page cannot afford to do so again.
+	topics, err := c.topics(ctx, slices.Compact(slices.Sorted(slices.Values(names))), c.limits != Limits{})
 	if err != nil {
 		return nil, err
 	}

@@ -104,7 +104,7 @@ func (c *Client) PlanReset(ctx context.Context, positions []Position, r Reset) (
 	if err != nil {
 		return nil, err
 	}
-	var partitions []TopicPartition
+	partitions := make([]TopicPartition, 0, len(positions))
 	for _, name := range names {
 		if t := topics[name]; t.Err != nil {
 			return nil, &TopicError{name, t.Err}

@@ -110,7 +110,7 @@ type Cluster struct {
 }
 
 // Cluster returns the brokers and all topics that the user may see.
-func (c *Client) Cluster(ctx context.Context) (*Cluster, error) { return c.metadata(ctx, nil) }
+func (c *Client) Cluster(ctx context.Context) (*Cluster, error) { return c.metadata(ctx, nil, false) }
 
 // Topic returns one topic.
 func (c *Client) Topic(ctx context.Context, name string) (*Topic, error) {
@@ -127,11 +127,15 @@ func (c *Client) Topic(ctx context.Context, name string) (*Topic, error) {
 // Topics returns one Topic for each name, in the same order, with Err set if the topic does not exist. Without names,
 // it returns all topics that the user may see, sorted by name.
 func (c *Client) Topics(ctx context.Context, names ...string) ([]*Topic, error) {
+	return c.topics(ctx, names, false)
+}
+
+func (c *Client) topics(ctx context.Context, names []string, cached bool) ([]*Topic, error) {
 	var requested []kmsg.MetadataRequestTopic
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		requested = append(requested, kmsg.MetadataRequestTopic{Topic: &name})
 	}
-	cluster, err := c.metadata(ctx, requested)
+	cluster, err := c.metadata(ctx, requested, cached && !slices.Contains(names, "")) // the cache rejects an empty name
 	if err != nil {
 		return nil, err
 	} else if len(names) == 0 {
@@ -145,11 +149,16 @@ func (c *Client) Topics(ctx context.Context, names ...string) ([]*Topic, error) 
 }
 
 // metadata sends a Metadata request. It avoids kadm, whose maps take several times as much memory for 100,000
-// partitions.
-func (c *Client) metadata(ctx context.Context, topics []kmsg.MetadataRequestTopic) (*Cluster, error) {
+// partitions. If cached is set, it may reuse the responses of the last few seconds.
+func (c *Client) metadata(ctx context.Context, topics []kmsg.MetadataRequestTopic, cached bool) (_ *Cluster, err error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics, req.AllowAutoTopicCreation = topics, false
-	resp, err := req.RequestWith(ctx, c.raw)
+	var resp *kmsg.MetadataResponse
+	if cached {
+		resp, err = c.raw.RequestCachedMetadata(ctx, req, 0)
+	} else {
+		resp, err = req.RequestWith(ctx, c.raw)
+	}
 	if err != nil {
 		return nil, err
 	}
