@@ -8,7 +8,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -96,6 +98,13 @@ func TestSearchReportsUndecodedRecords(t *testing.T) {
 	}
 }
 
+// processorTime returns the time that the process, including the broker and its console, has spent on a processor.
+func (s *site) processorTime() time.Duration {
+	var usage syscall.Rusage
+	s.must(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
+
 // BenchmarkSearch measures an HTTP request that finds one of a million orders.
 func BenchmarkSearch(b *testing.B) {
 	s, _ := siteWithOrders(b)
@@ -119,9 +128,11 @@ func BenchmarkSearch(b *testing.B) {
 		for _, topic := range []string{"json", "avro"} {
 			b.Run(search+"/"+topic, func(b *testing.B) {
 				s := &site{t: b, url: s.url}
+				start := s.processorTime()
 				for b.Loop() {
 					s.get("/messages/stream?topic="+topic+"&search="+search, "Searched 1,000,000 records and found 1.", "not could not be decoded")
 				}
+				b.ReportMetric((s.processorTime()-start).Seconds()/float64(b.N), "cpu-s/op")
 			})
 		}
 	}

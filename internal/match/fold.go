@@ -24,20 +24,28 @@ func fold(dst, b []byte, unescape bool) []byte {
 	}
 	const ones, highBits = 0x0101010101010101, 0x8080808080808080
 	for len(b) > 0 {
-		size := 1
-		switch c := b[0]; {
-		case len(b) >= 8 && binary.LittleEndian.Uint64(b)&highBits == 0:
+		for ; len(b) >= 8; b = b[8:] {
+			word := binary.LittleEndian.Uint64(b)
+			if word&highBits != 0 {
+				break
+			}
 			// Convert eight ASCII characters in one step. The first sum sets the high bit of each byte from 'A' on,
 			// and the second of each byte after 'Z'.
-			word := binary.LittleEndian.Uint64(b)
 			upper := (word + (0x80-'A')*ones) &^ (word + (0x7f-'Z')*ones) & highBits
-			dst, size = binary.LittleEndian.AppendUint64(dst, word|upper>>2), 8
-		case c < utf8.RuneSelf && (c < 'A' || c > 'Z'):
-			dst = append(dst, c)
-		default:
-			dst, size = foldFirst(dst, b, false)
+			dst = binary.LittleEndian.AppendUint64(dst, word|upper>>2)
 		}
-		b = b[size:]
+		for ; len(b) > 0 && b[0] < utf8.RuneSelf; b = b[1:] {
+			c := b[0]
+			if 'A' <= c && c <= 'Z' {
+				c += 'a' - 'A'
+			}
+			dst = append(dst, c)
+		}
+		if len(b) > 0 {
+			var size int
+			dst, size = foldFirst(dst, b, false)
+			b = b[size:]
+		}
 	}
 	return dst
 }

@@ -250,6 +250,31 @@ async function incident(page, cluster) {
 for (const [cluster, address] of [["ottla", OTTLA_TEAM_CONSOLE], ...(KAFKA_CONSOLE ? [["kafka", KAFKA_TEAM_CONSOLE]] : [])]) {
   await check(`${cluster}: behind nginx, correct a failed order and move a group past it`, address, { ...desk, timezoneId: "Asia/Kolkata" }, (page) => incident(page, cluster));
 }
+// timeRange expects a browser in Europe/Berlin, where 02:30 is skipped on 2026-03-29 and occurs twice on 2026-10-25.
+async function timeRange(page) {
+  await follow(page, "Messages");
+  await follow(page, "orders");
+  await says(page, "Until, in Europe/Berlin");
+  const first = page.url(), time = page.locator("input[name=time]"), until = page.locator("input[name=until]");
+  const submit = async () => {
+    await Promise.all([page.waitForEvent("load"), press(page, "Show")]);
+    return ["time", "until"].map((name) => new URL(page.url()).searchParams.get(name));
+  };
+  await page.goto(`${first}&from=time&time=2026-10-25T01:30`);
+  assert.equal(await time.inputValue(), "2026-10-25T02:30");
+  assert.deepEqual(await submit(), ["2026-10-25T01:30:00Z", ""]);
+  await time.fill("2026-03-29T02:30");
+  assert.match(await time.evaluate((field) => field.validationMessage), /does not exist/);
+  await time.fill("2026-03-29T01:30");
+  await until.fill("2026-03-29T03:30");
+  assert.deepEqual(await submit(), ["2026-03-29T00:30:00Z", "2026-03-29T01:30:00Z"]);
+  await page.goto(`${first}&search=customer%3DALICE`);
+  await follow(page, "Older");
+  await says(page, "Newer");
+  const shown = page.locator("#records time").first();
+  assert.equal((await shown.textContent()).slice(0, 19), new Date(await shown.getAttribute("datetime")).toLocaleString("sv", { timeZone: "Europe/Berlin" }));
+}
+
 const clusters = [["ottla", OTTLA_CONSOLE], ...(KAFKA_CONSOLE ? [["kafka", KAFKA_CONSOLE]] : [])];
 await Promise.all(clusters.map(([cluster, address]) => check(`${cluster}: the investigation finds the leak`, address, desk, async (page) => {
   await press(page, "Investigate");
@@ -266,6 +291,7 @@ for (const [cluster, address] of clusters) {
     }
   }
   await check(`${cluster}: search and download, on a phone`, address, phone, search);
+  await check(`${cluster}: pages and times in the viewer's zone`, address, { ...desk, timezoneId: "Europe/Berlin" }, timeRange);
   await check(`${cluster}: create, change, send, watch, delete`, address, desk, changes);
   await check(`${cluster}: reset offsets without a mouse`, address, desk, resetByKeyboard);
   await check(`${cluster}: inspect and reset a share group`, address, desk, (page) => shareGroup(page, cluster));
