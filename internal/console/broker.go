@@ -48,7 +48,7 @@ func (r *request) broker() (err error) {
 	p.Disks, err = r.cluster.Disks(r.ctx, p.Cluster)
 	p.Missing.Disks = r.errorText(err)
 	quotas, err := r.cluster.Quotas(r.ctx)
-	p.Missing.Quotas = r.errorText(err)
+	p.Missing.Quotas = r.errorText(r.needing(err, need("DESCRIBE_CONFIGS", "cluster", "")))
 	p.Quotas, p.Pager = paged(r, quotas)
 	written, _ := r.cluster.Written(r.ctx, p.Cluster)
 	p.Records, p.Uncounted = r.growth("cluster", "", written), written == query.Unknown

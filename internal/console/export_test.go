@@ -20,3 +20,12 @@ func Changes() (paths []string) {
 	}
 	return paths
 }
+
+// Needs returns route.needs by the pattern of each route.
+func Needs() map[string]string {
+	out := map[string]string{}
+	for _, r := range routes() {
+		out[r.pattern] = r.needs
+	}
+	return out
+}

@@ -95,7 +95,7 @@ func (r *request) addLags(rows []groupRow) error {
 	}
 	for i, d := range details {
 		if rows[i] = r.groupRow(rows[i].Group, d.Positions); len(d.Positions) == 0 {
-			rows[i].Outlook, rows[i].unused = cmp.Or(r.errorText(groupProblem(d)), rows[i].Outlook), d.Err == nil
+			rows[i].Outlook, rows[i].unused = cmp.Or(r.errorText(r.needing(groupProblem(d), need("DESCRIBE", "group", d.Name))), rows[i].Outlook), d.Err == nil
 		}
 	}
 	return nil
@@ -282,7 +282,7 @@ func (r *request) resetGroup() error {
 		err = r.cluster.Commit(r.ctx, d.Group, moves)
 	}
 	for _, m := range moves {
-		err = cmp.Or(err, m.Err)
+		err = cmp.Or(err, r.needing(m.Err, need("READ", "group", d.Name), need("READ", "topic", m.Topic)))
 	}
 	if err != nil {
 		return err

@@ -94,6 +94,20 @@ func (r *request) loadPermissions(resources ...resource) {
 	}
 }
 
+func (r *request) loadTopicPermissions(names []string) {
+	topics := make([]resource, len(names))
+	for i, name := range names {
+		topics[i] = resource{kmsg.ACLResourceTypeTopic, name}
+	}
+	r.loadPermissions(topics...)
+}
+
+// WithPermissions returns topics, after loading the permissions on all of them for May.
+func (p *page) WithPermissions(topics []string) []string {
+	p.r.loadTopicPermissions(topics)
+	return topics
+}
+
 func (r *request) permissionsOn(on resource) query.Permissions {
 	if _, loaded := r.access.known[on]; !loaded {
 		r.loadPermissions(on)

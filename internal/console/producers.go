@@ -34,7 +34,7 @@ func (r *request) producers() error {
 		p.Report, p.Leaks, p.Rows = &report, r.leaksOf(&report), slices.Clone(report.Rows(false))
 		p.Charts = r.producerCharts(&report)
 	case query.IsDenied(err):
-		p.Missing = "The clients that create producers are only shown to users with DESCRIBE on the cluster."
+		p.Missing = "The clients that create producers are only shown to users with DESCRIBE on the cluster. " + r.howToGet(need("DESCRIBE", "cluster", ""))
 	case !errors.Is(err, sources.ErrUnsupported):
 		return err
 	}

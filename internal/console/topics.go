@@ -104,6 +104,11 @@ func (r *request) topics() error {
 	if err != nil {
 		return err
 	}
+	names := make([]string, len(rows))
+	for i := range rows {
+		names[i] = rows[i].Name
+	}
+	r.loadTopicPermissions(names)
 	return r.show("topics", "topics", "Topics", map[string]any{"Rows": rows, "Pager": pager, "Readers": readers, "Copies": r.copies(excluded)})
 }
 
@@ -128,8 +133,9 @@ func (r *request) topic() error {
 	}
 	return r.show("topic", "topics", t.Name, map[string]any{
 		"Topic": rows[0], "Charts": r.topicCharts(t), "Readers": readers, "Partitions": partitions, "Pager": pager,
-		"Changed": settings[:defaults], "Defaults": settings[defaults:], "SettingsMissing": r.errorText(err),
-		"Copies": r.copies(func(name string) bool { return name != t.Name }),
+		"Changed": settings[:defaults], "Defaults": settings[defaults:],
+		"SettingsMissing": r.errorText(r.needing(err, need("DESCRIBE_CONFIGS", "topic", t.Name))),
+		"Copies":          r.copies(func(name string) bool { return name != t.Name }),
 	})
 }
 
