@@ -63,12 +63,13 @@ func TestDenialsNameTheRemedy(t *testing.T) {
 		s.commit(name, name, 0)
 		var f url.Values
 		if method == http.MethodPost {
-			f = form("name", name, "target", name, "confirm", name, "user", "u", "key", "retention.ms", "value", "-1", "partitions", "3")
+			f = form("name", name, "target", "t", "count", "1", "last", `{"0":0}`, "confirm", name,
+				"user", "u", "key", "retention.ms", "value", "-1", "partitions", "3", "to", "0")
 			if strings.HasPrefix(path, "/quota") {
 				f.Set("value", "1")
 			}
 		}
-		path += "?partition=0&offset=0&to=end&as=csv&from=start&" + form("name", name, "topic", name, "target", name).Encode()
+		path += "?partition=0&offset=0&to=end&as=csv&from=start&" + form("name", name, "topic", name).Encode()
 		s.user = "ann"
 		for try := 0; ; try++ {
 			resp := s.open(t.Context(), path, f)

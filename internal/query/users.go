@@ -29,6 +29,11 @@ func (c *Client) Users(ctx context.Context, names ...string) (kadm.DescribedUser
 		req.Users[i].Name = name
 	}
 	resp, err := req.RequestWith(ctx, c.raw)
+	if err == nil && resp.ErrorCode == 0 && len(names)+len(resp.Results) == 0 {
+		// Some implementations list all users only for null, which is safe now that the request was allowed.
+		req.Users = nil
+		resp, err = req.RequestWith(ctx, c.raw)
+	}
 	if err != nil {
 		return nil, err
 	}
