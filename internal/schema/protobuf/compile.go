@@ -51,7 +51,7 @@ func (s sourceMap) read(path string) (string, error) { return s[path], nil }
 // fileSet is a set of paths.
 type fileSet map[string]bool
 
-// compiler links parsed files with protodesc. protocompile has a linker too, but it would add too much to the binary.
+// compiler links parsed files with protodesc. protocompile's own linker is omitted to keep the binary small.
 type compiler struct {
 	registry protoregistry.Files
 	// exports maps a file to itself and its transitive public imports. The set is nil while the file is being compiled.
@@ -176,17 +176,17 @@ func (c *compiler) link(file *descriptorpb.FileDescriptorProto, visible fileSet)
 	// Public imports are flattened, because protodesc takes exponential time to follow them.
 	file.Dependency, file.PublicDependency, file.WeakDependency = slices.Sorted(maps.Keys(visible)), nil, nil
 	file.Service, file.SourceCodeInfo = nil, nil
-	local, fields := map[protoreflect.FullName]bool{}, map[protoreflect.FullName]*descriptorpb.FieldDescriptorProto{}
+	local, fields := map[protoreflect.FullName]proto.Message{}, map[protoreflect.FullName]*descriptorpb.FieldDescriptorProto{}
 	err := walk.DescriptorProtos(file, func(name protoreflect.FullName, element proto.Message) error {
 		if len(name) > nameBytesMax {
 			return errLongName
 		}
 		switch element := element.(type) {
 		case *descriptorpb.DescriptorProto:
-			local[name] = true
+			local[name] = element
 			addUnknownField(element, file.GetSyntax() == "editions")
 		case *descriptorpb.EnumDescriptorProto:
-			local[name] = true
+			local[name] = element
 		case *descriptorpb.FieldDescriptorProto:
 			fields[name] = element
 		}
@@ -197,11 +197,18 @@ func (c *compiler) link(file *descriptorpb.FileDescriptorProto, visible fileSet)
 	}
 	isType := func(name protoreflect.FullName) bool {
 		desc, err := c.registry.FindDescriptorByName(name)
-		return local[name] || err == nil && visible[desc.ParentFile().Path()]
+		return local[name] != nil || err == nil && visible[desc.ParentFile().Path()]
 	}
 	for name, field := range fields {
 		qualify(field.TypeName, name, isType)
 		qualify(field.Extendee, name, isType)
+		// protodesc can infer the kind, but then ignores the feature message_encoding.
+		target := protoreflect.FullName(strings.TrimPrefix(field.GetTypeName(), "."))
+		imported, _ := c.registry.FindDescriptorByName(target)
+		_, isImported := imported.(protoreflect.MessageDescriptor)
+		if _, isLocal := local[target].(*descriptorpb.DescriptorProto); field.Type == nil && (isLocal || isImported) {
+			field.Type = descriptorpb.FieldDescriptorProto_TYPE_MESSAGE.Enum()
+		}
 	}
 	desc, err := protodesc.NewFile(file, &c.registry)
 	if err != nil {
