@@ -35,6 +35,8 @@ type consumeFlags struct {
 	isolation    string
 	idle         time.Duration
 	format       *lineFormat
+	schemas      schemaFlags
+	decoder      recordDecoder
 
 	script, kcat                 bool     // The command line is that of kafka-console-consumer.sh, or of kcat -C.
 	fromBeginning                bool     // The script has --from-beginning.
@@ -54,6 +56,11 @@ func newConsume(env *Env) *cobra.Command {
 	f := &consumeFlags{}
 	cmd := f.command(env)
 	cmd.Flags().StringVar(&f.share, "share", "", "read the topic as a queue, as a member of this share group")
+	f.schemas.add(cmd.Flags())
+	cmd.Long += `
+
+With --schema-registry or --proto-file, keys and values that have a schema are printed as JSON, and
+-o json adds key_decoded and value_decoded. Undecodable data is printed raw, with a note on stderr.`
 	return cmd
 }
 
@@ -172,6 +179,10 @@ func (f *consumeFlags) origin() (origin, error) {
 func (f *consumeFlags) run(cmd *cobra.Command, topic string) error {
 	from, err := f.origin()
 	if err != nil {
+		return err
+	}
+	f.decoder.notes = cmd.ErrOrStderr()
+	if f.decoder.session, err = f.schemas.session(cmd.Context(), topic); err != nil {
 		return err
 	}
 	if f.share != "" {
@@ -424,8 +435,11 @@ func (c *consumption) print(fetches kgo.Fetches) (done bool, err error) {
 func (c *consumption) printRecord(r *kgo.Record) error {
 	w := c.cmd.OutOrStdout()
 	if c.flags.output == outputText {
-		_, err := w.Write(c.flags.format.line(r))
+		_, err := w.Write(c.flags.format.line(c.flags.decoder.shown(r, c.flags.format)))
 		return err
 	}
-	return query.AsJSON(r).WriteLine(w)
+	line := query.AsJSON(r)
+	line.KeyDecoded, line.KeyError = c.flags.decoder.decode(r, true)
+	line.ValueDecoded, line.ValueError = c.flags.decoder.decode(r, false)
+	return line.WriteLine(w)
 }

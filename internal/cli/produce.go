@@ -35,6 +35,7 @@ type produceFlags struct {
 	partition    int32
 	acks         string
 	compression  string
+	schemas      schemaFlags
 
 	binary        bool
 	batchBytesMax int32
@@ -50,7 +51,16 @@ type produceFlags struct {
 // batchBytesMaxDefault fits below the default of max.message.bytes, as the Java client's max.request.size does.
 const batchBytesMaxDefault = 1_000_000
 
-func newProduce(env *Env) *cobra.Command { return new(produceFlags).command(env) }
+func newProduce(env *Env) *cobra.Command {
+	f := &produceFlags{}
+	cmd := f.command(env)
+	f.schemas.add(cmd.Flags())
+	cmd.Long += `
+
+With --schema-registry or --proto-file, keys and values that have a schema are read as JSON, and
+encoded with its latest version. Null remains null, and --input json keeps encoded data unchanged.`
+	return cmd
+}
 
 func (f *produceFlags) command(env *Env) *cobra.Command {
 	cmd := &cobra.Command{
@@ -147,6 +157,9 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) error {
 	parser, err := f.parser(cmd.ErrOrStderr())
 	if err != nil {
 		return usageError{err}
+	}
+	if parser.encoder, err = f.encoder(ctx, topic, parser.note); err != nil {
+		return err
 	}
 	missing, err := f.look(ctx, topic, limits)
 	if err != nil {
@@ -272,6 +285,9 @@ func (p *production) lines(ctx context.Context, client *kgo.Client, parser *line
 			return err
 		} else if record == nil {
 			continue
+		}
+		if err := parser.encoder.encode(record); err != nil {
+			return fmt.Errorf("line %d: %w", number, err)
 		}
 		if ctx.Err() != nil {
 			return nil // the failure that ended it is kept

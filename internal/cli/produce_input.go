@@ -28,6 +28,7 @@ type lineParser struct {
 	separator            string
 	nullKeys, nullValues []string // texts that stand for null
 	topic                *recordLimits
+	encoder              recordEncoder
 
 	blank    int           // line number of the first blank line since the last record, or 0
 	previous *query.Record // topic, partition and offset of the previous JSON line

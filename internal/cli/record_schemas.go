@@ -1,0 +1,137 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/schema"
+)
+
+// decodeNotesMax limits the undecodable keys and values that consume reports on stderr.
+const decodeNotesMax = 10
+
+// session returns a session for the records of a topic, or nil if the flags name no schemas.
+func (f *schemaFlags) session(ctx context.Context, topic string) (*schema.Session, error) {
+	schemas, err := f.open()
+	if schemas == nil {
+		return nil, err
+	}
+	session := schemas.Session(ctx)
+	if schemas.HasRegistry() {
+		return session, nil
+	}
+	for _, key := range []bool{false, true} {
+		if _, found, err := session.Lookup(schema.Part{Topic: topic, Key: key}); found || err != nil {
+			return session, err
+		}
+	}
+	return nil, usageError{fmt.Errorf("--proto-file needs the topic's message type: add --proto-type %s=MESSAGE", topic)}
+}
+
+// partOf returns the key or the value of a record, with its name.
+func partOf(r *kgo.Record, key bool) (part schema.Part, name string, data *[]byte) {
+	if part = (schema.Part{Topic: r.Topic, Key: key, Headers: r.Headers}); key {
+		return part, "key", &r.Key
+	}
+	return part, "value", &r.Value
+}
+
+// recordDecoder decodes the records that consume prints. Without a session, it decodes nothing.
+type recordDecoder struct {
+	session  *schema.Session
+	notes    io.Writer
+	failures int
+}
+
+// decode returns the JSON of a key or value, or else the reason why it is undecodable. Plain data has neither.
+func (d *recordDecoder) decode(r *kgo.Record, key bool) (text []byte, reason string) {
+	part, name, data := partOf(r, key)
+	text, _, err := d.session.Decode(nil, part, *data)
+	if err == nil || errors.Is(err, schema.ErrPlain) {
+		return text, ""
+	}
+	if d.failures++; d.failures <= decodeNotesMax {
+		fmt.Fprintf(d.notes, "partition %d offset %d: the %s is printed raw: %v\n", r.Partition, r.Offset, name, err)
+	} else if d.failures == decodeNotesMax+1 {
+		fmt.Fprintln(d.notes, "further undecodable records are printed raw without a note; -o json has the reason for each")
+	}
+	return nil, err.Error()
+}
+
+// shown returns the record with JSON in place of the decodable parts that the format prints.
+func (d *recordDecoder) shown(r *kgo.Record, format *lineFormat) *kgo.Record {
+	if d.session == nil {
+		return r
+	}
+	shown := *r
+	for i, printed := range []bool{format.key, format.value} {
+		if _, _, data := partOf(&shown, i == 0); printed {
+			if text, _ := d.decode(r, i == 0); text != nil {
+				*data = text
+			}
+		}
+	}
+	return &shown
+}
+
+// recordEncoder encodes the records that produce writes. Without a session, it changes nothing.
+type recordEncoder struct {
+	session *schema.Session
+	topic   string
+	saved   bool                // The input is that of --input json, whose data may be encoded already.
+	refs    map[bool]schema.Ref // by Part.Key; lacks a part that has no schema
+	note    func(string)
+}
+
+// encoder looks up the topic's schemas once, so that a registry that is down stops the command before it writes.
+func (f *produceFlags) encoder(ctx context.Context, topic string, note func(string)) (e recordEncoder, err error) {
+	e = recordEncoder{topic: topic, saved: f.input == outputJSON, refs: map[bool]schema.Ref{}, note: note}
+	if e.session, err = f.schemas.session(ctx, topic); e.session == nil || err != nil {
+		return e, err
+	}
+	for _, key := range []bool{false, true} {
+		switch ref, found, err := e.session.Lookup(schema.Part{Topic: topic, Key: key}); {
+		case err != nil:
+			return e, fmt.Errorf("nothing was written: %w", err)
+		case found:
+			e.refs[key] = ref
+		case !key:
+			note("topic " + typed(topic) + " has no schema for values, so they are written unchanged")
+		}
+	}
+	return e, nil
+}
+
+// encode replaces the JSON in the key and the value of a record.
+func (e *recordEncoder) encode(r *kgo.Record) error {
+	return cmp.Or(e.encodePart(r, true), e.encodePart(r, false))
+}
+
+func (e *recordEncoder) encodePart(r *kgo.Record, key bool) (err error) {
+	part, name, data := partOf(r, key)
+	ref, found := e.refs[key]
+	if !found || *data == nil {
+		return nil
+	}
+	if part.Topic = e.topic; e.saved {
+		if _, _, err := e.session.Decode(nil, part, *data); err == nil {
+			return nil
+		} else if errors.Is(err, schema.ErrUnavailable) {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		if !json.Valid(*data) {
+			e.note("some " + name + "s are neither JSON nor decodable with a schema: they are restored unchanged")
+			return nil
+		}
+	}
+	if *data, err = e.session.Encode(ref, *data); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}

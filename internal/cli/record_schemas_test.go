@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+)
+
+func TestRecordsWithSchemas(t *testing.T) {
+	const source, order = `syntax = "proto3"; message Order { int32 id = 1; }`, `{"id":7}` + "\n"
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.Contains(r.URL.Path, "/down-") {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintf(w, `{"id":1,"version":1,"schemaType":"PROTOBUF","schema":%q}`, source)
+	}))
+	defer registry.Close()
+	b, file := newRecordsBroker(t), t.TempDir()+"/order.proto"
+	b.must(os.WriteFile(file, []byte(source), 0o600))
+	remote, local := " --schema-registry "+registry.URL, " --proto-file "+file+" --proto-type local=Order"
+	b.ok("", "topic create framed copy local down")
+	b.ok("{}|"+order+"{}|NULL\n", "produce framed --key-separator | --null-value NULL"+remote)
+	saved := b.ok("", "consume framed -o json"+remote)
+	if !strings.Contains(saved, `"key_decoded":{"id":0},"value_decoded":{"id":7}`) {
+		t.Errorf("no decoded fields in %s", saved)
+	}
+	b.ok(saved+`{"value":"{}"}`, "produce copy --input json"+remote)
+	b.ok(order+"{}\n", "produce local"+local)
+	b.ok(strings.Repeat("hi\n", 20), "produce local")
+	for line, want := range map[string]string{
+		"produce framed" + remote: "line 1: value: the data does not match schema 1: field id: ",
+		"produce down" + remote:   "nothing was written",
+		"produce down" + local:    "--proto-type down=MESSAGE",
+	} {
+		if code, _, errs := b.run(`{"id":"x"}`, line); code == 0 || !strings.Contains(errs, want) {
+			t.Errorf("%s: exit code %d: %s", line, code, errs)
+		}
+	}
+	const frame = "\x00\x00\x00\x00\x01\x00"
+	b.prints(map[string]string{
+		"consume down":                  "",
+		"consume copy --null-text NULL": frame + "\x08\x07\nNULL\n" + frame + "\n",
+		"consume framed --group g -n 1 --key-separator |" + remote: `{"id":0}|` + order,
+	})
+	code, out, errs := b.run("", "consume local"+local)
+	if code != 0 || out != order+`{"id":0}`+"\n"+strings.Repeat("hi\n", 20) ||
+		strings.Count(errs, "\n") != decodeNotesMax+1 || !strings.Contains(errs, "offset 2: the value is printed raw") {
+		t.Errorf("exit code %d: %q, %s", code, out, errs)
+	}
+}
