@@ -245,7 +245,7 @@ func TestAvro(t *testing.T) {
 		return kgo.SliceRecord(append([]byte{0, 0, 0, 0, id}, body...))
 	}
 	s.topic("t", 1, framed(1, "\x54\x02\x08Oslo"), framed(9, "x"), framed(2, "x"), framed(1, "\x54\x02\x7e"), framed(3, "\xfe\xff\xff\xff\xff\xff\xff\x7f\x00"), kgo.StringRecord("plain"))
-	s.get("/messages?topic=t", `{"id":42,"to":{"name":"Oslo"}}`, "schema 9: not found in the schema registry", "does not match schema 2", "does not match schema 1", "does not match schema 3", "plain")
+	s.get("/messages?topic=t", `{"id":42,"to":{"name":"Oslo"}}`, "schema 9: not found in the schema registry", "schema 2: invalid schema", "does not match schema 1", "does not match schema 3", "plain")
 	s.get("/messages/stream?topic=t&search=Oslo", "found 1")
 	s.get("/messages/download?topic=t&as=jsonl&from=start&limit=1", `"value_avro":{"id":42,`)
 	registry.Close()

@@ -11,7 +11,7 @@ import (
 const (
 	// lineBytes limits the one-line form of a key or value. leadBytes is the context kept before its first hit, which
 	// must leave space for the hit on a phone.
-	lineBytes, leadBytes = 160, 12
+	lineBytes, leadBytes = 160, 24
 	// markupFactor limits the HTML of a text to this multiple of its display limit. Without it, escapes, colours, marks
 	// and indentation could make a page dozens of times as large as its records.
 	markupFactor = 8

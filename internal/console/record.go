@@ -39,7 +39,8 @@ func (r *request) message() error {
 			text, isBase64 = string(decoded), false
 		}
 		r.w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(r).Encode(map[string]any{"text": text, "base64": isBase64}) // the browser may have disconnected
+		// The browser may have disconnected.
+		_ = json.NewEncoder(r).Encode(map[string]any{"text": text, "base64": isBase64})
 		return nil
 	}
 	return r.show("message", "messages", fmt.Sprintf("Record %d of %s, partition %d", record.Offset, record.Topic, record.Partition), f.row(record))

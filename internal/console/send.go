@@ -146,7 +146,7 @@ func (r *request) encodeField(d *draft, f *draftField, old *kgo.Record) (out enc
 	out.data = []byte(f.Text)
 	if out.ref.Format != "" {
 		if out.data, err = r.schemas().Encode(out.ref, out.data); err != nil {
-			return out, invalid("Failed to encode the %s (%s): %v.", f.Name, schemaLabel(out.ref), err)
+			return out, invalid("Failed to encode the %s: %v.", f.Name, err)
 		}
 	} else if n := bytes.Count(was, []byte("\r\n")); n > 0 && n == bytes.Count(was, []byte("\n")) && isText(was) {
 		out.data = []byte(strings.ReplaceAll(f.Text, "\n", "\r\n"))

@@ -54,7 +54,7 @@ func TestRowsAndCopies(t *testing.T) {
 	s, long := newSite(t), `{"pad":"`+strings.Repeat("x", 5000)+`","<b>":"Needle"}`
 	s.topic("t", 1, kgo.KeyStringRecord("needle", long), &kgo.Record{Value: []byte{0xff}, Headers: []kgo.RecordHeader{{Key: "why", Value: []byte("late")}}})
 	for path, want := range map[string]string{
-		"/messages/stream?search=needle":          `…xxx","&lt;b&gt;":"<mark>Needle</mark>"}</span></summary>`,
+		"/messages/stream?search=needle":          `…xxxxxxxxxxxxxxx","&lt;b&gt;":"<mark>Needle</mark>"}</span></summary>`,
 		"/messages/stream?search=needle&in=value": `Key: </span>needle</span>`,
 		"/messages/stream?search=pad":             `data-whole="/message?offset=0&amp;partition=0&amp;search=pad&amp;topic=t"`,
 		"/messages/stream?search=late":            `header</span> why=<mark>late</mark>`,
@@ -89,7 +89,7 @@ func TestEditKeepsUnchangedParts(t *testing.T) {
 	s.wantStored("t", 5, &kgo.Record{Key: records[0].Key, Value: []byte("a\r\nc"), Headers: append(headers, kgo.RecordHeader{Key: "new", Value: []byte("1")})})
 	s.body(http.StatusOK, path+"&offset=1", s.filledForm(path+"&offset=1", "null", "", "key", "/g==", "key_as", "base64"))
 	s.wantStored("t", 6, &kgo.Record{Key: []byte{0xfe}, Value: []byte{}})
-	s.want(http.StatusBadRequest, path, s.filledForm(path, "key", "my key"), "not valid base64", "my key")
+	s.want(http.StatusBadRequest, path, s.filledForm(path, "key", "my key"), "key is not valid base64", "my key")
 	s.want(http.StatusNotFound, path, s.filledForm(path, "target", "mistyped", "value", "my work"), "no such topic", "my work")
 	s.get("/topics", "not mistyped")
 }
@@ -111,7 +111,7 @@ func TestSendWithSchemas(t *testing.T) {
 		s.topic(topic, 1)
 	}
 	const frame, edit = "\x00\x00\x00\x00", "/message/edit?topic=t"
-	s.want(http.StatusBadRequest, "/messages?topic=t", form("value", `{"amount":"lots"}`), `{"amount":"lots"}`, "Nothing was sent", "Failed to encode the value (Avro, schema 1)")
+	s.want(http.StatusBadRequest, "/messages?topic=t", form("value", `{"amount":"lots"}`), `{"amount":"lots"}`, "Nothing was sent", "Failed to encode the value: the data does not match schema 1")
 	s.want(http.StatusOK, "/messages?topic=t", form("key", `"k"`, "value", `{"amount":1}`), "Avro, schema 1", "Avro, schema 2")
 	s.wantStored("t", 0, kgo.KeyStringRecord(frame+"\x02\x02k", frame+"\x01\x02"))
 	s.get("/message?topic=t&format=avro", `"amount": 1`)

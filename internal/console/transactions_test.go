@@ -29,7 +29,7 @@ func TestOpenTransactionHidesNoLaterRecords(t *testing.T) {
 	s.topic("t", 1, kgo.StringRecord("v-0"))
 	s.must(s.transaction("before", 1).EndTransaction(t.Context(), kgo.TryAbort))
 	// Wait for the abort marker, which the broker writes after the EndTxn response.
-	s.await("/messages?topic=t&uncommitted=1", "aborted transaction Key")
+	s.await("/messages?topic=t&uncommitted=1", "aborted transaction Value")
 	s.transaction("open", 2)
 	aborts, commits := s.transaction("aborts", 3), s.transaction("commits", 4)
 	s.produce("t", kgo.StringRecord("v-5"))
