@@ -21,7 +21,7 @@ test-long:
 	LONG_TESTS=1 $(GO) test -timeout 30m ./...
 
 # Packages without any concurrency are left out: it makes their tests ten times as slow, and could find nothing.
-SEQUENTIAL := producer|group|diagnose|evidence|explain|logline|phrase|report|autopsy|lint|docs|config|logfile|logcheck|compact|txn|share|clientlog|internal/clients|test/model
+SEQUENTIAL := producer|group|diagnose|evidence|explain|logline|phrase|report|autopsy|lint|docs|config|logfile|logcheck|compact|txn|share|match|clientlog|internal/clients|test/model
 # make lint runs vet. Many tests wait for timers, so a third package keeps two cores busy.
 RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -vet=off -p $$(($$(nproc) + 1)) -timeout 30m $$($(GO) list ./... | grep -vE '/($(SEQUENTIAL))$$')
 # These tests repeat one workload with a fault at each step, or compare long histories with a model. They take a third of the time, so only

@@ -103,7 +103,7 @@ func (s *selection) line(record *query.Record, decode bool) query.RecordJSON {
 func (s *selection) decodedFields(p schema.Part, data []byte) (decoded, avro []byte, reason string) {
 	decoded, ref, err := s.schemas.Decode(nil, p, data)
 	if err == nil && ref.Format == schema.Avro {
-		avro = decoded
+		avro = s.schemas.RawAvro(p, data)
 	} else if err != nil && !errors.Is(err, schema.ErrPlain) {
 		reason = err.Error()
 	}

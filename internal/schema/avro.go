@@ -43,8 +43,9 @@ type avroType struct {
 	name    string       // the full name of a named type, otherwise the name of the kind
 	members []avroMember // the fields of a record, branches of a union, or symbols of an enum
 	byName  map[string]int
-	items   *avroType // of an array or map
-	size    int       // of a fixed
+	items   *avroType    // of an array or map
+	size    int          // of a fixed
+	library *avro.Schema // set only for a whole schema
 
 	logical          logicalType
 	precision, scale int // digits in all, and after the point; times have a scale too
@@ -121,8 +122,28 @@ func compileAvro(texts []string) (t *avroType, err error) {
 		if t, err = names.compile(parsed.Root(), ""); err != nil {
 			return nil, err
 		}
+		t.library = parsed
 	}
 	return t, nil
+}
+
+// RawAvro converts data that Decode has accepted as Avro to JSON in which logical types have their underlying values.
+// The fields key_avro and value_avro of downloads have this form. It returns nil if that fails.
+func (s *Session) RawAvro(p Part, data []byte) []byte {
+	f, _ := readFrame(p, data)
+	c := s.known[f.id]
+	if c == nil || c.avro == nil {
+		return nil
+	}
+	var value any
+	if _, err := c.avro.library.Decode(f.body, &value); err != nil {
+		return nil
+	}
+	text, err := c.avro.library.EncodeJSON(value)
+	if err != nil {
+		return nil
+	}
+	return text
 }
 
 // avroNames holds the named types by full name.

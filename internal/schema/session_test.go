@@ -237,3 +237,16 @@ func BenchmarkDecodeAvro(b *testing.B) {
 		out, _, _ = s.Decode(out[:0], Part{Topic: "t"}, data)
 	}
 }
+
+// Scripts rely on the form of value_avro in downloads.
+func TestRawAvro(t *testing.T) {
+	s, _ := open(t, sr.Schema{Schema: `{"type":"record","name":"r","fields":[
+		{"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}},{"name":"n","type":["int","long"]}]}`})
+	data := []byte{0, 0, 0, 0, 1, 10, 2, 14}
+	if decoded, _, err := s.Decode(nil, Part{}, data); err != nil || !strings.Contains(string(decoded), "1970-01-01") {
+		t.Fatalf("decoded %s, %v", decoded, err)
+	}
+	if got, want := string(s.RawAvro(Part{}, data)), `{"at":5,"n":7}`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
