@@ -91,6 +91,7 @@ func TestBehindProxy(t *testing.T) {
 	links := regexp.MustCompile(`[\w-]+="(/[^"]*)"`)
 	for _, path := range []string{
 		"/", "/topics", "/topic?name=t", "/messages?topic=t", "/messages?topic=t&from=live", "/message?topic=t", "/groups", "/group?name=g&to=end", "/broker",
+		"/users", "/quotas", "/message/edit?topic=t", "/messages/forward?topic=t&search=needle",
 	} {
 		for _, link := range links.FindAllStringSubmatch(s.body(http.StatusOK, path, nil), -1) {
 			if !strings.HasPrefix(link[1], "/kafka/") {

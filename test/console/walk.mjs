@@ -39,7 +39,7 @@ async function check(name, address, options, steps) {
 const says = (page, text) => page.locator("main").getByText(text).first().waitFor();
 const follow = (page, name) => page.getByRole("link", { name, exact: true }).first().click();
 const press = (page, name) => page.getByRole("button", { name, exact: true }).click();
-const fill = (page, label, text) => page.getByLabel(label).first().fill(text);
+const fill = (page, label, text) => page.getByLabel(label).filter({ visible: true }).first().fill(text);
 const unfold = (page, text) => page.locator("summary", { hasText: text }).click();
 const choose = (page, name, value) => page.locator(`select[name=${name}]`).selectOption(value);
 
@@ -158,7 +158,7 @@ async function resetByKeyboard(page) {
   const reach = async (text) => {
     for (let i = 0; i < 60; i++) {
       await page.keyboard.press("Tab");
-      if ((await page.evaluate(() => document.activeElement.textContent)) === text) return page.keyboard.press("Enter");
+      if ((await page.evaluate(() => document.activeElement.ariaLabel ?? document.activeElement.textContent)) === text) return page.keyboard.press("Enter");
     }
     assert.fail(`the Tab key does not reach ${text}`);
   };
@@ -190,6 +190,38 @@ async function shareGroup(page, cluster) {
   await says(page, /^3,000$/);
 }
 
+// access creates a user, and gives it ACLs and a quota.
+async function access(page) {
+  const enter = async (fields) => {
+    for (const [name, text] of Object.entries(fields)) await page.locator(`details input[name=${name}]`).fill(text);
+  };
+  await signIn(page, "admin");
+  await follow(page, "Access");
+  await unfold(page, "Create a user");
+  await enter({ name: "mailer", password: "a long password", again: "a long password" });
+  await looksRightEverywhere(page, "ottla", "users");
+  await press(page, "Create");
+  await says(page, "The user was created.");
+  await follow(page, "ACLs");
+  await unfold(page, "Add ACLs");
+  await enter({ user: "mailer", topic: "orders", group: "mails" });
+  await looksRightEverywhere(page, "ottla", "acls");
+  await press(page, "Add");
+  await says(page, "The ACLs were added.");
+  await follow(page, "Quotas");
+  await unfold(page, "Set a quota");
+  await enter({ user: "mailer", value: "1000000" });
+  await choose(page, "key", "consumer_byte_rate");
+  await press(page, "Set");
+  await says(page, "The quota was set.");
+  await unfold(page, "Set a quota");
+  await looksRightEverywhere(page, "ottla", "quotas");
+  await follow(page, "Users");
+  await follow(page, "reader");
+  await says(page, "Change the password");
+  await looksRightEverywhere(page, "ottla", "user");
+}
+
 // incident resolves the incident that incident.go stages and verifies. The browser is 5:30 hours ahead of UTC.
 async function incident(page, cluster) {
   const address = page.url();
@@ -216,6 +248,11 @@ async function incident(page, cluster) {
   await looksRightEverywhere(page, cluster, "search");
   const [download] = await Promise.all([page.waitForEvent("download"), follow(page, "CSV")]);
   assert.match(readFileSync(await download.path(), "utf8"), /^partition,.*\n1,36759,.*order-73519.*EURO.*\n$/);
+  await follow(page, "Send all matches to a topic");
+  await says(page, "matches 1 record.");
+  await looksRightEverywhere(page, cluster, "forward");
+  await follow(page, "Back to the search");
+  await unfold(page, "order-73519");
 
   const live = await page.context().newPage();
   await live.goto(`${address}messages?topic=checkout-retry&from=live`);
@@ -233,6 +270,7 @@ async function incident(page, cluster) {
   await says(live, "order-73519");
   console.log(`     ${cluster}: the live view showed the record ${Date.now() - sent} ms after the click on Send`);
   await says(page, "The record was sent.");
+  await looksRightEverywhere(page, cluster, "record");
 
   await follow(page, "Groups");
   await follow(page, "shipping");
@@ -247,9 +285,13 @@ async function incident(page, cluster) {
   assert.equal((await live.reload()).status(), 401);
 }
 
-for (const [cluster, address] of [["ottla", OTTLA_TEAM_CONSOLE], ...(KAFKA_CONSOLE ? [["kafka", KAFKA_TEAM_CONSOLE]] : [])]) {
-  await check(`${cluster}: behind nginx, correct a failed order and move a group past it`, address, { ...desk, timezoneId: "Asia/Kolkata" }, (page) => incident(page, cluster));
+async function withSignIn() {
+  for (const [cluster, address] of [["ottla", OTTLA_TEAM_CONSOLE], ...(KAFKA_CONSOLE ? [["kafka", KAFKA_TEAM_CONSOLE]] : [])]) {
+    await check(`${cluster}: behind nginx, correct a failed order and move a group past it`, address, { ...desk, timezoneId: "Asia/Kolkata" }, (page) => incident(page, cluster));
+  }
+  await check("ottla: create a user with ACLs and a quota", SECURED_CONSOLE, desk, access);
 }
+
 // timeRange expects a browser in Europe/Berlin, where 02:30 is skipped on 2026-03-29 and occurs twice on 2026-10-25.
 async function timeRange(page) {
   await follow(page, "Messages");
@@ -276,13 +318,14 @@ async function timeRange(page) {
 }
 
 const clusters = [["ottla", OTTLA_CONSOLE], ...(KAFKA_CONSOLE ? [["kafka", KAFKA_CONSOLE]] : [])];
-await Promise.all(clusters.map(([cluster, address]) => check(`${cluster}: the investigation finds the leak`, address, desk, async (page) => {
+// The investigations mostly wait, so other checks run at the same time.
+await Promise.all([withSignIn(), ...clusters.map(([cluster, address]) => check(`${cluster}: the investigation finds the leak`, address, desk, async (page) => {
   await press(page, "Investigate");
   await page.getByLabel("Progress of the investigation").waitFor();
   await page.locator("#verdict").waitFor({ timeout: 120_000 });
   assert.match(await page.locator("#investigation").innerText(), /ottla-storm-mails/);
   await says(page, cluster === "ottla" ? "producer_birth_rate=1" : "What to do");
-})));
+}))]);
 for (const [cluster, address] of clusters) {
   for (const [device, options] of Object.entries({ desk, phone })) {
     for (const colorScheme of ["light", "dark"]) {
