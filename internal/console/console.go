@@ -3,7 +3,8 @@
 //
 // The console has no permissions itself. Each request connects to the cluster as the requesting user, through package
 // query, and the broker authorizes it. Pages are rendered on the server, and a small script refreshes them. The only
-// data kept between requests are samples (trend.go, history.go) and investigations (investigate.go).
+// data kept between requests are sessions (sessions.go), samples (trend.go, history.go) and investigations
+// (investigate.go).
 package console
 
 import (
