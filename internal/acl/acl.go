@@ -201,3 +201,7 @@ type Requester struct {
 	Principal string // TYPE:NAME
 	Host      netip.Addr
 }
+
+// NoTopicTag is a tagged field of DescribeCluster, which is empty in a request. In the response, it has one byte for
+// each of the operations WRITE and CREATE that the user may perform on no topic at all. Other brokers ignore it.
+const NoTopicTag = 0x4f41

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/acl"
 	"ottla/internal/sources"
 	"ottla/internal/wire"
 )
@@ -50,6 +51,11 @@ func (b *Broker) handleDescribeCluster(_ context.Context, r *wire.Request) wire.
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = b.clusterOperations(r)
 	}
+	req.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if tag == acl.NoTopicTag {
+			resp.UnknownTags.Set(tag, b.deniedOnAllTopics(r))
+		}
+	})
 	return b.withSources(r, req, resp)
 }
 
@@ -92,4 +98,19 @@ func (b *Broker) forwardSources(r *wire.Request, resp *kmsg.DescribeClusterRespo
 		}
 		return resp, nil
 	})
+}
+
+// deniedOnAllTopics returns the content of acl.NoTopicTag. It tells users only about themselves, so it needs no
+// permission.
+func (b *Broker) deniedOnAllTopics(r *wire.Request) (denied []byte) {
+	if b.o.Rules == nil {
+		return nil
+	}
+	if !b.o.Rules.AllowedSome(requesterOf(r), opWrite, ofTopic) {
+		denied = append(denied, byte(opWrite))
+	}
+	if !b.o.Rules.AllowedSome(requesterOf(r), opCreate, ofTopic) && !b.allowedOnCluster(r, opCreate) {
+		denied = append(denied, byte(opCreate))
+	}
+	return denied
 }

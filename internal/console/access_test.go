@@ -104,6 +104,7 @@ func TestOnlyAllowedActionsAreOffered(t *testing.T) {
 	s.grant("DESCRIBE_CONFIGS", "cluster", "kafka-cluster")
 	for _, c := range []struct{ op, kind, name, offer, pages string }{
 		{"READ", "topic", "t", `href="/messages?`, "/topics /topic?name=t /group?name=t /messages"},
+		{"WRITE", "topic", "other", "Edit and send", "/messages?topic=t"},
 		{"WRITE", "topic", "t", `method="post"`, "/messages?topic=t /message" + everyChange},
 		{"ALTER_CONFIGS", "topic", "t", `method="post"`, "/topic?name=t"},
 		{"ALTER", "topic", "t", "/topic/grow", "/topic?name=t"},
@@ -122,6 +123,7 @@ func TestOnlyAllowedActionsAreOffered(t *testing.T) {
 			s.grant(c.op, c.kind, c.name)
 		}
 	}
+	s.get("/topics", "not Create a topic")
 	s.grant("CREATE", "topic", "ann-", "prefix", "1")
 	s.get("/topics", "Create a topic")
 	s.want(http.StatusOK, "/topics", form("name", "ann-1"), "was created")

@@ -80,7 +80,7 @@ func (r *request) loadPermissions(resources ...resource) {
 	found := make([]query.Permissions, len(resources))
 	var requests sync.WaitGroup
 	for i, on := range resources {
-		if r.cluster != nil && (on.name != "" || on.kind == kmsg.ACLResourceTypeCluster) {
+		if r.cluster != nil && (on.name != "" || on.kind != kmsg.ACLResourceTypeGroup) {
 			requests.Go(func() { found[i] = r.cluster.Permissions(ctx, on.kind, on.name) })
 		}
 	}
@@ -115,10 +115,13 @@ func (r *request) permissionsOn(on resource) query.Permissions {
 	return r.access.known[on]
 }
 
-// lacks reports whether the user is known to lack p. That is never the case for CREATE: an ACL may allow it for one
-// name or prefix, and brokers do not report such ACLs to their user.
+// lacks reports whether the user is known to lack p. A topic without a name stands for any topic. Only that proves a
+// lack of CREATE, which an ACL of either the topic or the cluster can grant.
 func (r *request) lacks(p permission) bool {
-	return p.op != kmsg.ACLOperationCreate && r.permissionsOn(p.resource).Denies(p.op)
+	if p.op == kmsg.ACLOperationCreate {
+		p.resource = resource{kind: kmsg.ACLResourceTypeTopic}
+	}
+	return r.permissionsOn(p.resource).Denies(p.op)
 }
 
 // May reports whether to offer an action that needs the operation op on a "topic", a "group" or the "cluster". It is

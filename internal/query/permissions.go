@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/acl"
 )
 
 // Permissions holds the operations that a user may and may not perform on one resource. An operation that is neither
@@ -35,10 +37,13 @@ func permissionsOf(code int16, operations int32) Permissions {
 }
 
 // Permissions returns the user's permissions on a topic, a group or the cluster. They are unknown if the request fails,
-// the broker is too old, or the resource does not exist.
+// the broker is too old, or the resource does not exist. A topic without a name stands for any topic.
 func (c *Client) Permissions(ctx context.Context, kind kmsg.ACLResourceType, name string) Permissions {
 	switch kind {
 	case kmsg.ACLResourceTypeTopic:
+		if name == "" {
+			return c.anyTopicPermissions(ctx)
+		}
 		return c.topicPermissions(ctx, name)
 	case kmsg.ACLResourceTypeGroup:
 		return c.groupPermissions(ctx, name)
@@ -57,6 +62,24 @@ func (c *Client) clusterPermissions(ctx context.Context) Permissions {
 		return Permissions{}
 	}
 	return permissionsOf(resp.ErrorCode, resp.ClusterAuthorizedOperations)
+}
+
+// anyTopicPermissions returns the operations that are denied on all topics. Only Ottla reports them.
+func (c *Client) anyTopicPermissions(ctx context.Context) (p Permissions) {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.UnknownTags.Set(acl.NoTopicTag, nil)
+	resp, err := req.RequestWith(ctx, c.raw)
+	if err != nil {
+		return p
+	}
+	resp.UnknownTags.Each(func(tag uint32, operations []byte) {
+		if tag == acl.NoTopicTag {
+			for _, op := range operations {
+				p.denied |= 1 << op
+			}
+		}
+	})
+	return p
 }
 
 // topicPermissions prefers DescribeTopicPartitions, because Metadata lists every partition of the topic.
