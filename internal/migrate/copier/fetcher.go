@@ -131,7 +131,8 @@ func (f *fetcher) round(ctx context.Context, due []*cursor) {
 		return
 	}
 	f.ensureCompared(ctx, due)
-	if due = slices.DeleteFunc(due, func(c *cursor) bool { return !c.compared }); len(due) == 0 {
+	// Filter a copy, because the caller passes its slice on to drain.
+	if due = slices.DeleteFunc(slices.Clone(due), func(c *cursor) bool { return !c.compared }); len(due) == 0 {
 		return
 	}
 	deliveries := f.fetchNext(ctx, due)

@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"ottla/internal/disk"
 	"ottla/internal/longtest"
 	"ottla/internal/migrate"
@@ -188,6 +190,45 @@ func TestManyPartitions(t *testing.T) {
 			if !p.Closed {
 				r.t.Fatalf("got %+v", p)
 			}
+		}
+	})
+}
+
+// A large response makes two fetchers share the partitions of a leader.
+func TestBacklogOfSeveralPartitions(t *testing.T) {
+	scenario(t, "one of which fails", 4, func(r *rig) {
+		const batches = 5
+		failing := r.logs[1]
+		for _, l := range r.logs {
+			l.add(plain(0, 1))
+		}
+		r.start()
+		r.stop()
+		r.edit(func() {
+			for _, l := range r.logs {
+				for l != failing && l.end < batches {
+					l.add(sized(l.end, 1, fetchBytesMax/8))
+				}
+			}
+			failing.fetchErr = kerr.KafkaStorageError.Code // fails the comparison in the round that finds the backlog
+			failing.add(plain(1, batches-1))
+		})
+		r.start()
+		r.expect("0 [0 1 2 3 4] 5", "")
+		for i, p := range r.copier.Progress() {
+			if (p.End == batches) == (r.logs[i] == failing) {
+				r.t.Errorf("during the failure: %+v", p)
+			}
+		}
+		r.then(func() { failing.fetchErr = 0 })
+		for _, p := range r.verify() {
+			if p.End != batches || p.Problem != "" {
+				r.t.Errorf("after the failure: %+v", p)
+			}
+		}
+		r.stop()
+		if m := r.copier.o.Memory; len(m.fast)+len(m.slow)+len(m.large) != 0 {
+			r.t.Error("memory is still reserved")
 		}
 	})
 }
