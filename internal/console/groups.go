@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/http"
 	"net/url"
 	"strings"
 
@@ -257,7 +258,7 @@ func (r *request) resetScope(positions []query.Position, to query.Target) (map[s
 func (r *request) passRecord(m *query.Move) error {
 	from, unreadable := m.To, error(nil)
 	q := query.Read{Topic: m.Topic, Partition: m.Partition, From: query.FromOffset, Offset: from, Limit: 1, ScanMax: scanDefault}
-	_, err := r.cluster.Read(r.ctx, q, query.Sink{
+	at, err := r.cluster.Read(r.ctx, q, query.Sink{
 		Record: func(record *query.Record) error {
 			m.To = record.Offset + 1
 			return nil
@@ -266,10 +267,16 @@ func (r *request) passRecord(m *query.Move) error {
 			unreadable = invalid("Failed to find the record: %v. Reset to an offset instead.", err)
 		},
 	})
-	if err = cmp.Or(err, unreadable); err == nil && m.To == from {
+	switch err = cmp.Or(err, unreadable); {
+	case err != nil:
+		return err
+	case at.Pending > 0: // These records precede the one that was found, and may yet be committed.
+		return &problem{http.StatusConflict, "The next record belongs to an open transaction, or to one whose outcome is unknown. " +
+			"Wait for it to end, look for a hanging transaction on the Broker page, or reset to an offset."}
+	case m.To == from:
 		return invalid("There is no record to skip at or after offset %d.", from)
 	}
-	return err
+	return nil
 }
 
 func (r *request) resetGroup() error {

@@ -116,3 +116,16 @@ func TestEmptyTopic(t *testing.T) {
 	}
 	s.get("/topic?name=c", "Records 1 ")
 }
+
+// The records of an open transaction may yet be committed, so a skip must not pass them on its way to a later record.
+func TestSkipStopsAtAnOpenTransaction(t *testing.T) {
+	s := newSite(t)
+	s.topic("t", 1, kgo.StringRecord("before"))
+	s.transaction("open", 1, 2)
+	s.produce("t", kgo.StringRecord("after"))
+	s.commit("g", "t", 0)
+	const skip = "/group/reset?name=g&topic=t&partition=0&to=past&number="
+	s.want(http.StatusOK, skip+"0", form(), "Lag 3 ")
+	s.want(http.StatusConflict, skip+"1", form(), "open transaction")
+	s.get("/group?name=g", "Lag 3 ")
+}
