@@ -107,6 +107,16 @@ func classify(err error) error {
 	return fmt.Errorf("%w: invalid response: %.200s", ErrUnavailable, err.Error())
 }
 
+// classifySubject is like classify, but accepts only a registry's own codes, 40401 and up, as proof that a subject does
+// not exist. A wrong URL or a proxy also causes status 404, and records would then be sent without their encoding.
+func classifySubject(err error) error {
+	response, ok := errors.AsType[*sr.ResponseError](err)
+	if ok && response.StatusCode == http.StatusNotFound && response.ErrorCode/100 != http.StatusNotFound {
+		return fmt.Errorf("%w: the response has HTTP status 404 without a registry's error code; check the URL", ErrUnavailable)
+	}
+	return classify(err)
+}
+
 // sources is a schema with everything that it references.
 type sources struct {
 	main     sr.Schema

@@ -133,7 +133,7 @@ func (s *Session) latest(of subject) (*compiled, error) {
 	s.budget.renew()
 	err := s.budget.spend(s.ctx, func(ctx context.Context) (err error) {
 		if latest, err = cache.registry.client.SchemaByVersion(ctx, of.String(), -1); err != nil {
-			return classify(err)
+			return classifySubject(err)
 		}
 		return nil
 	})

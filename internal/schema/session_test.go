@@ -46,7 +46,7 @@ func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	http.NotFound(w, r)
+	http.Error(w, `{"error_code":40401}`, http.StatusNotFound)
 }
 
 func (m *mock) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -194,6 +194,13 @@ func TestOutageAndRecovery(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestWrongURLIsNoMissingSubject(t *testing.T) {
+	s, m := open(t, sr.Schema{Schema: `"int"`})
+	m.status.Store(http.StatusNotFound)
+	_, _, err := s.Lookup(Part{Topic: "1"})
+	wantError(t, err, "check the URL")
 }
 
 func TestLookupNoticesReusedID(t *testing.T) {
