@@ -126,7 +126,7 @@ func (r *request) encodeField(d *draft, f *draftField, old *kgo.Record) (out enc
 	part, was := partOf(old, f == &d.Key, r.get("message"))
 	switch {
 	case f.isUnchanged():
-		return encoded{data: was, notice: "sent-unchanged"}, nil
+		return r.encodeUnchanged(d.Target, f, part, was)
 	case f.Null && f.Text != "":
 		return out, invalid("A tombstone has no value. Remove the value, or clear the tombstone checkbox.")
 	case f.Null, part.Key && f.Text == "":
@@ -138,7 +138,7 @@ func (r *request) encodeField(d *draft, f *draftField, old *kgo.Record) (out enc
 		return out, nil
 	case f.As == asSchema:
 		if out.ref, out.notice, err = r.schemaFor(d.Target, part, was); err != nil {
-			return out, &problem{http.StatusBadGateway, fmt.Sprintf("Failed to find the schema of the %s: %v. Try again, or choose the encoding “as typed”.", f.Name, err)}
+			return out, f.lookupFailed(err)
 		}
 	case f.As != asText:
 		return out, invalid("Unknown encoding %.50q. Use text or base64.", f.As)
@@ -152,6 +152,37 @@ func (r *request) encodeField(d *draft, f *draftField, old *kgo.Record) (out enc
 		out.data = []byte(strings.ReplaceAll(f.Text, "\n", "\r\n"))
 	}
 	return out, nil
+}
+
+func (f *draftField) lookupFailed(err error) error {
+	return &problem{http.StatusBadGateway, fmt.Sprintf("Failed to find the schema of the %s: %v. Try again, or choose the encoding “as typed”.", f.Name, err)}
+}
+
+// encodeUnchanged keeps the bytes of a key or value that the user has not edited. The exception is plain text on its
+// way to another topic that has a schema, whose consumers could not read it.
+func (r *request) encodeUnchanged(target string, f *draftField, part schema.Part, was []byte) (encoded, error) {
+	same := encoded{data: was, notice: "sent-unchanged"}
+	if f.As != asSchema || len(was) == 0 || target == part.Topic {
+		return same, nil
+	}
+	if _, _, err := r.schemas().Decode(nil, part, was); !errors.Is(err, schema.ErrPlain) {
+		return same, nil
+	}
+	wanted := schema.Part{Topic: target, Key: part.Key}
+	if _, _, err := r.schemas().Decode(nil, wanted, was); err == nil { // Protobuf without a prefix can look like text.
+		return same, nil
+	}
+	ref, found, err := r.schemas().Lookup(wanted)
+	if err != nil {
+		return encoded{}, f.lookupFailed(err)
+	} else if !found {
+		return same, nil
+	}
+	data, err := r.schemas().Encode(ref, was)
+	if err != nil {
+		return encoded{}, invalid("Failed to encode the %s: %v. Correct it, or choose the encoding “as typed”.", f.Name, err)
+	}
+	return encoded{data, ref, "sent-target"}, nil
 }
 
 // schemaFor returns the schema for a key or value that replaces was: that of the target topic, or else that of was.

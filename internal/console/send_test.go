@@ -127,6 +127,13 @@ func TestSendWithSchemas(t *testing.T) {
 	s.get("/messages?topic=bare", "Value: 00 00 00 00 09 78", "Key: null not decoded", "schema 9")
 	s.want(http.StatusBadGateway, "/message/edit?topic=bare&offset=2", form("value", "{}"), "Nothing was sent", "schema 9")
 
+	// Plain text gets the schema of the target, even if it is not edited.
+	s.topic("dead", 1, kgo.KeyStringRecord("k", `{"amount":4}`))
+	const dead = "/message/edit?topic=dead"
+	s.want(http.StatusBadRequest, dead, s.filledForm(dead, "target", "t"), "Nothing was sent", "Failed to encode the key")
+	s.want(http.StatusOK, dead, s.filledForm(dead, "target", "u"), "the schema of this topic")
+	s.wantStored("u", 1, kgo.KeyStringRecord("k", frame+"\x03\x08"))
+
 	unchanged := s.filledForm(edit, "target", "late")
 	registry.Close()
 	s.want(http.StatusBadGateway, "/messages?topic=late", form("value", "my work"), "Nothing was sent", "my work")
