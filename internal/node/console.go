@@ -72,7 +72,7 @@ func (n *Node) consoleUser(r *http.Request, given console.Credentials) (u consol
 		}
 		return u, console.ErrRejected
 	}
-	if who.Principal != wire.Anonymous {
+	if u.Principal = who.Principal; who.Principal != wire.Anonymous {
 		u.Name = strings.TrimPrefix(who.Principal, "User:")
 	} else if n.consoleRequiresLogin() {
 		u.Name = c.name

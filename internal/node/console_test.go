@@ -74,6 +74,11 @@ func TestConsoleAdmitsLikeKafkaListeners(t *testing.T) {
 				t.Errorf("%s: attempt %d with %q: %s, want %s", name, i, a.login, got, a.want)
 			}
 		}
+		if name == "no authentication" { // An ACL for the name that signed in would have no effect.
+			if _, page := getWith(t, n, broker, "/topic?name=salaries", "ann:short", nil); !strings.Contains(page, "--user ANONYMOUS") {
+				t.Errorf("the denial does not name the principal that the broker sees: %s", page)
+			}
+		}
 		stop(t, n)
 	}
 }
