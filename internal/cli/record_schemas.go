@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -133,5 +134,7 @@ func (e *recordEncoder) encodePart(r *kgo.Record, key bool) (err error) {
 	if *data, err = e.session.Encode(ref, *data); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
+	// Readers would prefer an outdated id in a header to the new one. Records may share their slice of headers.
+	r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool { return h.Key == part.IDHeader() })
 	return nil
 }

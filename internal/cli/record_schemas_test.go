@@ -46,6 +46,10 @@ func TestRecordsWithSchemas(t *testing.T) {
 		"consume copy --null-text NULL": frame + "\x08\x07\nNULL\n" + frame + "\n",
 		"consume framed --group g -n 1 --key-separator |" + remote: `{"id":0}|` + order,
 	})
+	b.ok(order, "produce copy --header __value_schema_id=outdated --header other=kept"+remote)
+	if got := b.ok("", "consume copy -o json"); strings.Contains(got, "outdated") || !strings.Contains(got, "kept") {
+		t.Errorf("wrong headers after encoding: %s", got)
+	}
 	code, out, errs := b.run("", "consume local"+local)
 	if code != 0 || out != order+`{"id":0}`+"\n"+strings.Repeat("hi\n", 20) ||
 		strings.Count(errs, "\n") != decodeNotesMax+1 || !strings.Contains(errs, "offset 2: the value is printed raw") {
