@@ -47,7 +47,7 @@ itself, at http://127.0.0.1:9464/.`,
 	}
 	p := cmd.Flags()
 	f.connectionFlags.add(p)
-	p.BoolVar(&o.Writable, "allow-changes", false, "allow creating, changing and deleting topics, producing records and resetting offsets")
+	p.BoolVar(&o.Writable, "allow-changes", false, "allow producing records, and changing topics, groups, users, ACLs and quotas")
 	schemas.add(p)
 	h.add(p)
 	p.DurationVar(&f.timeout, "timeout", 15*time.Second, "how long to wait for the cluster at startup")
