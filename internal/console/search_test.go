@@ -90,6 +90,7 @@ func TestSearchReportsUndecodedRecords(t *testing.T) {
 	s.want(http.StatusBadRequest, download+"id=2", nil, warning, "undecoded=skip")
 	_, links := s.listing("/messages?topic=t&search=id=2")
 	s.get(links["JSON lines"], `"offset":2`)
+	s.get(links["Send all matches to a topic"], "matches 1 record", "cannot be decoded are omitted")
 	s.get(download, `"value_error":"`)
 	resp := s.open(t.Context(), download+"id=3", nil)
 	defer resp.Body.Close()
