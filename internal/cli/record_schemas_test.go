@@ -9,6 +9,19 @@ import (
 	"testing"
 )
 
+func TestRegistryLoginFile(t *testing.T) {
+	empty := t.TempDir() + "/login"
+	if err := os.WriteFile(empty, []byte("\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for file, want := range map[string]string{empty: "is empty", "alice:hunter2": "want the name of a file"} {
+		_, err := readRegistryLogin(file)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: got %v, want %q without the password", file, err, want)
+		}
+	}
+}
+
 func TestRecordsWithSchemas(t *testing.T) {
 	const source, order = `syntax = "proto3"; message Order { int32 id = 1; }`, `{"id":7}` + "\n"
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -3,6 +3,8 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -40,11 +42,7 @@ func (f *schemaFlags) open() (s *schema.Schemas, err error) {
 		return nil, usageError{fmt.Errorf("--schema-registry: %w", err)}
 	}
 	if f.loginFile != "" {
-		text, err := userfile.Read(f.loginFile, registryLoginBytesMax)
-		if err == nil {
-			o.RegistryLogin, err = userfile.Secret(text)
-		}
-		if err != nil {
+		if o.RegistryLogin, err = readRegistryLogin(f.loginFile); err != nil {
 			return nil, usageError{fmt.Errorf("--schema-registry-login: %w", err)}
 		}
 	}
@@ -55,4 +53,20 @@ func (f *schemaFlags) open() (s *schema.Schemas, err error) {
 		return nil, usageError{err}
 	}
 	return s, nil
+}
+
+func readRegistryLogin(file string) (string, error) {
+	text, err := userfile.Read(file, registryLoginBytesMax)
+	if failed, ok := errors.AsType[*fs.PathError](err); ok && strings.Contains(file, ":") {
+		// The argument may be the login itself, so the error must not repeat it.
+		return "", fmt.Errorf("want the name of a file that contains USER:PASSWORD: %w", failed.Err)
+	}
+	if err != nil {
+		return "", err
+	}
+	login, err := userfile.Secret(text)
+	if err == nil && login == "" {
+		err = fmt.Errorf("%s is empty: want USER:PASSWORD", file)
+	}
+	return login, err
 }

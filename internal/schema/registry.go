@@ -38,13 +38,17 @@ func newRegistry(o Options) (*registry, error) {
 	}
 	transport := certs.Transport()
 	if o.RegistryCA != "" {
-		pem, err := certs.Read(o.RegistryCA)
+		var trusted []*x509.Certificate
+		file, err := certs.Read(o.RegistryCA)
+		if err == nil {
+			trusted, err = certs.Trusted(file, "", o.RegistryCA)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("failed to read the CA of the schema registry: %w", err)
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
-		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("the CA file of the schema registry, %s, contains no PEM certificate", o.RegistryCA)
+		for _, ca := range trusted {
+			transport.TLSClientConfig.RootCAs.AddCert(ca)
 		}
 	}
 	r := &registry{transport: transport}
@@ -94,6 +98,10 @@ func classify(err error) error {
 	}
 	if errors.As(err, new(*http.MaxBytesError)) {
 		return fmt.Errorf("the schema exceeds the limit of %d MiB", schemaBytesMax>>20)
+	}
+	if errors.As(err, new(x509.UnknownAuthorityError)) {
+		return fmt.Errorf("%w: its certificate is signed by an unknown CA; set --schema-registry-ca, "+
+			"or console.schema.registry.ca.location on a broker", ErrUnavailable)
 	}
 	if request, ok := errors.AsType[*url.Error](err); ok {
 		return fmt.Errorf("%w: %.200s", ErrUnavailable, request.Err.Error())

@@ -218,6 +218,12 @@ func TestPrivateCAAndLogin(t *testing.T) {
 	o := Options{Registry: server.URL, RegistryLogin: "alice:hunter2"}
 	_, err := must(newRegistry(o)).fetch(t.Context(), Ref{ID: 1})
 	wantError(t, err, "certificate")
+	wantError(t, err, "--schema-registry-ca")
+	o.RegistryCA = writeFile(t, "empty.pem", "")
+	_, err = newRegistry(o)
+	wantError(t, err, "empty.pem")
+	o.RegistryCA = writeFile(t, "ca.cer", string(server.Certificate().Raw))
+	must(must(newRegistry(o)).fetch(t.Context(), Ref{ID: 1}))
 	o.RegistryCA = writeFile(t, "ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
 	if _, err := must(newRegistry(o)).fetch(t.Context(), Ref{ID: 1}); err != nil {
 		t.Error(err)
