@@ -33,11 +33,14 @@ type lagRange struct {
 type lagTrend struct {
 	first, last sample
 	buckets     []lagRange // oldest first; only those that have samples
+	refreshes   int        // the number of samples that came within lagFallMin of the previous one
 }
 
 func (l *lagTrend) observe(lag float64, now time.Time) Trend {
 	if l.buckets == nil || now.Sub(l.last.at) > commitIntervalMax {
 		*l = lagTrend{first: sample{lag, now}, last: sample{lag, now}}
+	} else if now.Sub(l.last.at) <= lagFallMin {
+		l.refreshes++
 	}
 	age, value := now.Sub(l.first.at), float32(lag-l.first.value)
 	number := int32(age / lagBucket)
@@ -69,10 +72,12 @@ func (l *lagTrend) trend(value float32, number int32, age time.Duration) Trend {
 	}
 	enough, noise := number+1 >= lagBucketsMin, lagMargin*rise+lagNoise
 	lows, highs := low.low-oldLow.low, high.high-oldHigh.high
+	// A few samples that are far apart can miss every rise of a saw-tooth.
+	riseKnown := enough || age >= lagFallMin && l.refreshes >= 2
 	switch {
 	case enough && max(lows, highs) < -noise && value < high.high:
 		return slope(lows, low.number-oldLow.number)
-	case age >= lagFallMin && high.high-value > lagMargin*riseRate*float32(commitIntervalMax.Seconds())+lagNoise:
+	case riseKnown && high.high-value > lagMargin*riseRate*float32(commitIntervalMax.Seconds())+lagNoise:
 		return slope(value-high.high, number-high.number) // it fell by more than it can rise between two commits
 	case enough && min(lows, highs) > noise && value > low.low:
 		return slope(highs, high.number-oldHigh.number)

@@ -42,6 +42,19 @@ func TestLagTrend(t *testing.T) {
 	}
 }
 
+// TestLagTrendOfRareSamples checks a consumer that commits every 5 seconds, with samples that see its lag only fall.
+// Once they have fallen for 75 seconds, they cannot be told from a consumer that catches up.
+func TestLagTrendOfRareSamples(t *testing.T) {
+	for _, pause := range []int64{4, 19} {
+		var trend lagTrend
+		for at := int64(4); at < 75; at += pause {
+			if got := trend.observe(float64(at%5*40), time.Unix(at, 0)); got.PerSecond != 0 {
+				t.Fatalf("a sample every %d s, second %d: %+v", pause, at, got)
+			}
+		}
+	}
+}
+
 func TestPastTrend(t *testing.T) {
 	var written, stuck, sawTooth curve
 	for i := range written {
