@@ -106,7 +106,7 @@ func TestEmptyTopic(t *testing.T) {
 	s.topic("t", 2, spread(3, 4)...)
 	s.want(http.StatusBadRequest, "/topic/empty?name=t", form("confirm", "u"), "Nothing was deleted")
 	s.get("/topic?name=t", "Records 7 ")
-	s.want(http.StatusOK, "/topic/empty?name=t", form("confirm", "t"), "The records were deleted", "Records 0 ")
+	s.want(http.StatusOK, "/topic/empty?name=t", form("confirm", "t"), "The records were deleted", "The size includes them", "Records 0 ")
 
 	_, err := s.admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, "c")
 	s.must(err)

@@ -130,7 +130,7 @@ var notices = map[string]string{
 
 	"created": "The topic was created.", "configured": "The configuration was changed.", "grown": "The partitions were added.",
 	"deleted": "The topic was deleted.", "sent": "The record was sent. This is how it is stored.", "written": "The record was sent.",
-	"reset": "The offsets were reset.", "group-deleted": "The group was deleted.", "emptied": "The records were deleted.",
+	"reset": "The offsets were reset.", "group-deleted": "The group was deleted.", "emptied": "The records were deleted. The size includes them until their segments are removed.",
 }
 
 // done redirects the browser to a page that shows the given notice.
