@@ -21,7 +21,7 @@ func (n *Node) consoleSampling() *console.Sampling {
 	topics := func() map[string]int {
 		sizes := map[string]int{}
 		for _, t := range n.catalog.Topics() {
-			sizes[t.Name] = int(t.PartitionCount())
+			sizes[t.Name] = t.PartitionCount()
 		}
 		return sizes
 	}
