@@ -1,14 +1,17 @@
 package console
 
 import (
+	"cmp"
 	"encoding/json"
 	"math"
 	"net/http"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/internal/query"
+	"ottla/internal/schema"
 )
 
 // forwardPage is the confirmation, or the result, of sending all matches of a search to another topic.
@@ -61,7 +64,7 @@ func (r *request) forward() error {
 	if p.Result, err = r.cluster.Sender(r.ctx, p.Target); err != nil {
 		return r.showForward(&p, err)
 	}
-	left := p.Count
+	left, key, value := p.Count, r.forwardedPart(p.Target, true), r.forwardedPart(p.Target, false)
 	at, err := r.eachHit(func(record *kgo.Record) error {
 		if offset, found := last[record.Partition]; !found || record.Offset > offset {
 			return nil
@@ -69,13 +72,41 @@ func (r *request) forward() error {
 		if left--; left < 0 {
 			return &problem{http.StatusConflict, "The search now finds more records than you confirmed, for example because a transaction was committed."}
 		}
-		return p.Result.Add(r.ctx, record)
+		sent := *record
+		var keyErr, valueErr error
+		sent.Key, keyErr = key(record)
+		sent.Value, valueErr = value(record)
+		if err := cmp.Or(keyErr, valueErr); err != nil {
+			return invalid("Failed to encode the record at offset %d of partition %d: %v.", record.Offset, record.Partition, err)
+		}
+		return p.Result.Add(r.ctx, &sent)
 	})
 	if err == nil {
 		p.Partial, p.Pending = at.Partial, at.Pending
 		err = p.Result.Flush(r.ctx)
 	}
 	return r.showForward(&p, err)
+}
+
+// forwardedPart returns a function that gives the key or the value to send for a record. It encodes plain text if the
+// target has a schema, whose consumers could not read it otherwise.
+func (r *request) forwardedPart(target string, key bool) func(*kgo.Record) ([]byte, error) {
+	wanted, message, exact := schema.Part{Topic: target, Key: key}, r.get("message"), r.PostFormValue("exact") != ""
+	lookup := sync.OnceValues(func() (schema.Ref, error) {
+		ref, _, err := r.schemas().Lookup(wanted)
+		return ref, err
+	})
+	return func(record *kgo.Record) ([]byte, error) {
+		part, data := partOf(record, key, message)
+		if exact || len(data) == 0 || !isText(data) || !r.isPlain(part, wanted, data) {
+			return data, nil
+		}
+		ref, err := lookup()
+		if err != nil || ref.Format == "" {
+			return data, err
+		}
+		return r.schemas().Encode(ref, data)
+	}
 }
 
 // Records returns the confirmed number of records as text.

@@ -87,6 +87,9 @@ func (s *selection) text(buffer *[]byte, p schema.Part, data []byte) ([]byte, er
 	} else if errors.Is(err, schema.ErrPlain) {
 		return data, nil
 	}
+	if p.Key && len(data) == 8 && (errors.Is(err, schema.ErrNotFound) || errors.Is(err, schema.ErrMismatch)) {
+		return data, nil // a 64-bit number that starts with a zero byte
+	}
 	return data, err
 }
 

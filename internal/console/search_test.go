@@ -69,6 +69,12 @@ func TestSearchDecodes(t *testing.T) {
 	}
 }
 
+func TestSearchWithNumbersAsKeys(t *testing.T) {
+	s, _ := siteWithOrders(t)
+	s.topic("t", 1, kgo.KeySliceRecord(binary.BigEndian.AppendUint64(nil, 1<<24), []byte("a")))
+	s.get("/messages/stream?topic=t&search=b", "found 0", "not could not be decoded")
+}
+
 func TestSearchWhileTheRegistryIsDown(t *testing.T) {
 	s, registry := siteWithOrders(t)
 	registry.Close()

@@ -165,11 +165,8 @@ func (r *request) encodeUnchanged(target string, f *draftField, part schema.Part
 	if f.As != asSchema || len(was) == 0 || target == part.Topic {
 		return same, nil
 	}
-	if _, _, err := r.schemas().Decode(nil, part, was); !errors.Is(err, schema.ErrPlain) {
-		return same, nil
-	}
 	wanted := schema.Part{Topic: target, Key: part.Key}
-	if _, _, err := r.schemas().Decode(nil, wanted, was); err == nil { // Protobuf without a prefix can look like text.
+	if !r.isPlain(part, wanted, was) {
 		return same, nil
 	}
 	ref, found, err := r.schemas().Lookup(wanted)
@@ -183,6 +180,15 @@ func (r *request) encodeUnchanged(target string, f *draftField, part schema.Part
 		return encoded{}, invalid("Failed to encode the %s: %v. Correct it, or choose the encoding “as typed”.", f.Name, err)
 	}
 	return encoded{data, ref, "sent-target"}, nil
+}
+
+// isPlain reports whether data has no schema, neither where it comes from nor where it goes.
+func (r *request) isPlain(from, to schema.Part, data []byte) bool {
+	if _, _, err := r.schemas().Decode(nil, from, data); !errors.Is(err, schema.ErrPlain) {
+		return false
+	}
+	_, _, err := r.schemas().Decode(nil, to, data) // Protobuf without a prefix can look like text.
+	return err != nil
 }
 
 // schemaFor returns the schema for a key or value that replaces was: that of the target topic, or else that of was.

@@ -133,6 +133,12 @@ func TestSendWithSchemas(t *testing.T) {
 	s.want(http.StatusBadRequest, dead, s.filledForm(dead, "target", "t"), "Nothing was sent", "Failed to encode the key")
 	s.want(http.StatusOK, dead, s.filledForm(dead, "target", "u"), "the schema of this topic")
 	s.wantStored("u", 1, kgo.KeyStringRecord("k", frame+"\x03\x08"))
+	const all = "/messages/forward?topic=dead&search=amount"
+	s.want(http.StatusBadRequest, all, form("count", "1", "last", `{"0":0}`, "target", "t"), "Sent 0 of 1", "Failed to encode")
+	s.want(http.StatusOK, all, form("count", "1", "last", `{"0":0}`, "target", "u"), "Sent 1 record")
+	s.wantStored("u", 2, kgo.KeyStringRecord("k", frame+"\x03\x08"))
+	s.want(http.StatusOK, all, form("count", "1", "last", `{"0":0}`, "target", "u", "exact", "1"), "Sent 1 record")
+	s.wantStored("u", 3, kgo.KeyStringRecord("k", `{"amount":4}`))
 
 	unchanged := s.filledForm(edit, "target", "late")
 	registry.Close()
