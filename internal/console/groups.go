@@ -28,7 +28,7 @@ func (r *request) groupRow(g query.Group, positions []query.Position) groupRow {
 	row := groupRow{Group: g, Topics: topics[:min(len(topics), readersShown)], More: max(len(topics)-readersShown, 0), Lag: query.Lag(positions)}
 	row.Unread = query.Unread(positions)
 	past, trend := r.lagHistory(g.Name, positions)
-	row.past, row.Outlook = past, outlook(row.Lag, r.trend("group", g.Name, row.Lag).orPast(trend))
+	row.past, row.Outlook = past, outlook(row.Lag, r.trend("group", g.Name, positions).orPast(trend))
 	return row
 }
 
@@ -161,7 +161,7 @@ func (r *request) group() error {
 	shown, pager := paged(r, positions)
 	rows := make([]positionRow, len(shown))
 	for i, p := range shown {
-		rows[i] = positionRow{p, outlook(p.Lag(), r.trend(fmt.Sprint(p.TopicPartition), name, p.Lag())), query.InFlight(shown[i : i+1])}
+		rows[i] = positionRow{p, outlook(p.Lag(), r.trend(fmt.Sprint(p.TopicPartition), name, shown[i:i+1])), query.InFlight(shown[i : i+1])}
 		if p.Err != nil {
 			rows[i].Outlook = "unknown: " + p.Err.Error()
 		} else if p.Uncommitted() && p.Lag() == 0 {

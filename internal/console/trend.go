@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ottla/internal/phrase"
+	"ottla/internal/query"
 )
 
 const (
@@ -91,13 +92,17 @@ func (t *trends) observe(key seriesKey, value float64, now time.Time) Trend {
 	})
 }
 
-// trend records a lag and returns its rate of change, without the effect of single commits. Samples are kept per user,
-// because users see different parts of the cluster.
-func (r *request) trend(kind, name string, value int64) Trend {
-	if value < 0 {
+// trend records the total lag of positions, and returns its rate of change without the effect of single commits.
+// Samples are kept per user, because users see different parts of the cluster.
+func (r *request) trend(kind, name string, positions []query.Position) Trend {
+	lag, end := float64(query.Lag(positions)), 0.0
+	if lag < 0 {
 		return Trend{}
 	}
-	return r.c.lags.update(seriesKey{r.user.Name, kind, name}, time.Now(), func(l *lagTrend) Trend { return l.observe(float64(value), time.Now()) })
+	for _, p := range positions {
+		end += float64(p.End)
+	}
+	return r.c.lags.update(seriesKey{r.user.Name, kind, name}, time.Now(), func(l *lagTrend) Trend { return l.observe(lag, end, time.Now()) })
 }
 
 // growth is like trend, for a counter. If the counter decreases, because its topic was recreated or its broker

@@ -9,6 +9,9 @@ import (
 // The lag of a consumer that keeps up is a saw-tooth: it rises until the next commit, and then drops. The slope between
 // two samples therefore means nothing. But the lowest and the highest lag are the same in every window that is longer
 // than the commit interval, so the trend compares these between the oldest and the newest window.
+//
+// Samples that are almost in step with the commits see the saw-tooth as a slow drift. The lag alone cannot tell that
+// from a real change, so the margin of error comes from the records that are written between two samples.
 const (
 	lagBucket = 5 * time.Second
 	// The lengths of a window, of the shortest observation that is compared, and of the longest, in buckets.
@@ -24,21 +27,24 @@ const (
 
 // lagRange summarizes the samples of one bucket. Lags are relative to the first sample, so that float32 suffices.
 type lagRange struct {
-	number         int32
-	low, high      float32
-	rise, riseRate float32 // the largest increase from one sample to the next, in total and per second
+	number    int32
+	low, high float32
+	written   float32 // the most records that were written from one sample to the next
+	riseRate  float32 // the fastest increase of the lag from one sample to the next, per second
 }
 
 // lagTrend finds the trend of one lag.
 type lagTrend struct {
 	first, last sample
+	end         float64    // at the last sample
 	buckets     []lagRange // oldest first; only those that have samples
 	refreshes   int        // the number of samples that came within lagFallMin of the previous one
 }
 
-func (l *lagTrend) observe(lag float64, now time.Time) Trend {
+// observe adds a sample. end is the sum of the end offsets from which lag was computed.
+func (l *lagTrend) observe(lag, end float64, now time.Time) Trend {
 	if l.buckets == nil || now.Sub(l.last.at) > commitIntervalMax {
-		*l = lagTrend{first: sample{lag, now}, last: sample{lag, now}}
+		*l = lagTrend{first: sample{lag, now}, last: sample{lag, now}, end: end}
 	} else if now.Sub(l.last.at) <= lagFallMin {
 		l.refreshes++
 	}
@@ -49,9 +55,9 @@ func (l *lagTrend) observe(lag float64, now time.Time) Trend {
 		l.buckets = append(l.buckets, lagRange{number: number, low: value, high: value})
 	}
 	b, rise := &l.buckets[len(l.buckets)-1], float32(lag-l.last.value)
-	b.low, b.high, b.rise = min(b.low, value), max(b.high, value), max(b.rise, rise)
+	b.low, b.high, b.written = min(b.low, value), max(b.high, value), max(b.written, float32(end-l.end))
 	b.riseRate = max(b.riseRate, rise/float32(max(now.Sub(l.last.at), time.Millisecond).Seconds()))
-	l.last = sample{lag, now}
+	l.last, l.end = sample{lag, now}, end
 	return l.trend(value, number, age)
 }
 
@@ -60,29 +66,32 @@ func (l *lagTrend) trend(value float32, number int32, age time.Duration) Trend {
 	oldest := l.buckets[0].number
 	oldLow, oldHigh := l.extremes(oldest, oldest+lagWindow-1)
 	low, high := l.extremes(number-lagWindow, number)
-	// Samples miss the tip of a tooth by up to one rise. The largest rise is ignored, because it may be a single burst.
-	var largest, rise, riseRate float32
-	rising := false
+	// Samples miss the tip of a tooth by up to the records written between two of them. The largest such number is
+	// ignored, because it may be a single burst.
+	var largest, written, riseRate float32
+	active := false // records were written recently
 	for _, b := range l.buckets {
-		largest, rise, riseRate = max(largest, b.rise), max(rise, min(largest, b.rise)), max(riseRate, b.riseRate)
-		rising = rising || b.rise > 0 && b.number >= number-2
+		largest, written, riseRate = max(largest, b.written), max(written, min(largest, b.written)), max(riseRate, b.riseRate)
+		active = active || b.written > 0 && b.number >= number-2
 	}
 	slope := func(change float32, buckets int32) Trend {
 		return Trend{Known: true, PerSecond: float64(change) / (float64(max(buckets, 1)) * lagBucket.Seconds())}
 	}
-	enough, noise := number+1 >= lagBucketsMin, lagMargin*rise+lagNoise
+	enough, noise := number+1 >= lagBucketsMin, lagMargin*written+lagNoise
 	lows, highs := low.low-oldLow.low, high.high-oldHigh.high
 	// A few samples that are far apart can miss every rise of a saw-tooth.
 	riseKnown := enough || age >= lagFallMin && l.refreshes >= 2
+	// If no sample has seen a whole rise, commits are less than two samples apart.
+	tooth := max(riseRate*float32(commitIntervalMax.Seconds()), 2*largest)
 	switch {
 	case enough && max(lows, highs) < -noise && value < high.high:
 		return slope(lows, low.number-oldLow.number)
-	case riseKnown && high.high-value > lagMargin*riseRate*float32(commitIntervalMax.Seconds())+lagNoise:
+	case riseKnown && high.high-value > lagMargin*tooth+lagNoise:
 		return slope(value-high.high, number-high.number) // it fell by more than it can rise between two commits
 	case enough && min(lows, highs) > noise && value > low.low:
 		return slope(highs, high.number-oldHigh.number)
 	}
-	return Trend{Known: enough || age >= trendMin && high.high-low.low <= lagNoise, sawTooth: enough && rising}
+	return Trend{Known: enough || age >= trendMin && high.high-low.low <= lagNoise, sawTooth: enough && active && high.high > low.low}
 }
 
 // extremes returns the buckets with the lowest and the highest lag in a range of numbers, which must contain a bucket.

@@ -23,14 +23,14 @@ func TestLagTrend(t *testing.T) {
 		"catches up":       {1e6, 150, 150, 0, 135, "shrinking"},
 		"recovers quickly": {1e6, 0, 1000, -200, 80, "shrinking"},
 	} {
-		for _, interval := range []float64{5, 30, 60} {
+		for _, interval := range []float64{0.1, 5, 30, 60} {
 			for seed := range uint64(20) {
 				random, trend := rand.New(rand.NewPCG(seed, 0)), lagTrend{}
 				phase := random.Float64() * interval
 				for at, pause := c.opened, 1.2; at < 600; at, pause = at+pause, 2.5+random.Float64()/5 {
 					commit := math.Floor((at-phase)/interval)*interval + phase
 					lag := math.Floor(c.backlog + 100*at - c.before*min(commit, 0) - c.after*max(commit, 0))
-					got := outlook(int64(lag), trend.observe(lag, time.UnixMilli(int64(at*1000))))
+					got := outlook(int64(lag), trend.observe(lag, 100*at, time.UnixMilli(int64(at*1000))))
 					early := at < c.from && (c.want != "steady" || got == "measuring…" || got == "caught up")
 					if !early && !strings.HasPrefix(got, c.want) {
 						t.Errorf("a consumer that %s and commits every %v s, seed %d, second %.0f: %s", name, interval, seed, at, got)
@@ -42,14 +42,20 @@ func TestLagTrend(t *testing.T) {
 	}
 }
 
-// TestLagTrendOfRareSamples checks a consumer that commits every 5 seconds, with samples that see its lag only fall.
-// Once they have fallen for 75 seconds, they cannot be told from a consumer that catches up.
-func TestLagTrendOfRareSamples(t *testing.T) {
-	for _, pause := range []int64{4, 19} {
-		var trend lagTrend
-		for at := int64(4); at < 75; at += pause {
-			if got := trend.observe(float64(at%5*40), time.Unix(at, 0)); got.PerSecond != 0 {
-				t.Fatalf("a sample every %d s, second %d: %+v", pause, at, got)
+// TestLagTrendAtAnySampleRate checks a consumer that keeps up. Samples that are almost in step with its commits see the
+// lag only rise, or only fall, for minutes.
+func TestLagTrendAtAnySampleRate(t *testing.T) {
+	for _, interval := range []float64{0.1, 0.5, 1, 2.6, 5, 30, 60} {
+		for _, pause := range []float64{0.99, 2.505, 3, 4, 4.97, 5.03, 10.1, 19, 29.5, 31, 59} {
+			for _, phase := range []float64{0, 0.3, 0.6, 0.99} {
+				var trend lagTrend
+				for at := phase * interval; at < 600; at += pause {
+					got := trend.observe(math.Floor(1000*math.Mod(at, interval)), 1000*at, time.UnixMilli(int64(at*1000)))
+					if got.PerSecond != 0 {
+						t.Errorf("a commit every %v s, a sample every %v s, phase %v, second %.0f: %+v", interval, pause, phase, at, got)
+						break
+					}
+				}
 			}
 		}
 	}
