@@ -104,6 +104,7 @@ type request struct {
 	cluster *query.Client
 
 	unchecked []string // see notChecked
+	topSent   bool     // see withProgress
 
 	access access
 	order  string // set by sortRows

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -34,18 +35,25 @@ func (r *request) confirmForward() error {
 	if r.get("from") == string(query.FromLive) {
 		return errForwardLive
 	}
-	var p forwardPage
+	var at query.Progress
+	var count atomic.Int64
 	last := map[int32]int64{}
-	at, err := r.eachHit(func(record *kgo.Record) error {
-		p.Count++
-		last[record.Partition] = max(last[record.Partition], record.Offset)
-		return nil
+	report := func() string {
+		return "Counting the matches: " + number(count.Load()) + " so far. Nothing has been sent yet."
+	}
+	err := r.withProgress("forward", r.forwardPage(nil), report, func() (err error) {
+		at, err = r.eachHit(func(record *kgo.Record) error {
+			count.Add(1)
+			last[record.Partition] = max(last[record.Partition], record.Offset)
+			return nil
+		})
+		return err
 	})
 	if err != nil {
 		return err
 	}
 	text, _ := json.Marshal(last) // marshalling integers cannot fail
-	p.Last, p.Partial, p.Pending = string(text), at.Partial, at.Pending
+	p := forwardPage{Count: count.Load(), Last: string(text), Partial: at.Partial, Pending: at.Pending}
 	return r.showForward(&p, nil)
 }
 
@@ -64,6 +72,16 @@ func (r *request) forward() error {
 	if p.Result, err = r.cluster.Sender(r.ctx, p.Target); err != nil {
 		return r.showForward(&p, err)
 	}
+	var confirmed atomic.Int64
+	report := func() string {
+		return "Sending: at least " + number(confirmed.Load()) + " of " + p.Records() + " are stored. Keep this page open."
+	}
+	err = r.withProgress("forward", r.forwardPage(nil), report, func() error { return r.sendHits(&p, last, &confirmed) })
+	return r.showForward(&p, err)
+}
+
+// sendHits sends the matches up to the offsets in last, and counts those that the brokers have confirmed.
+func (r *request) sendHits(p *forwardPage, last map[int32]int64, confirmed *atomic.Int64) error {
 	left, key, value := p.Count, r.forwardedPart(p.Target, true), r.forwardedPart(p.Target, false)
 	at, err := r.eachHit(func(record *kgo.Record) error {
 		if offset, found := last[record.Partition]; !found || record.Offset > offset {
@@ -79,13 +97,15 @@ func (r *request) forward() error {
 		if err := cmp.Or(keyErr, valueErr); err != nil {
 			return invalid("Failed to encode the record at offset %d of partition %d: %v.", record.Offset, record.Partition, err)
 		}
-		return p.Result.Add(r.ctx, &sent)
+		err := p.Result.Add(r.ctx, &sent)
+		confirmed.Store(p.Result.Sent)
+		return err
 	})
-	if err == nil {
-		p.Partial, p.Pending = at.Partial, at.Pending
-		err = p.Result.Flush(r.ctx)
+	if err != nil {
+		return err
 	}
-	return r.showForward(&p, err)
+	p.Partial, p.Pending = at.Partial, at.Pending
+	return p.Result.Flush(r.ctx)
 }
 
 // forwardedPart returns a function that gives the key or the value to send for a record. It encodes plain text if the
@@ -118,5 +138,9 @@ func (r *request) showForward(p *forwardPage, err error) error {
 		explained := r.explain(err)
 		status, p.Problem = explained.status, explained.text
 	}
-	return r.render(status, "forward", r.page("messages", "Send records of "+r.get("topic")+" to another topic", p))
+	return r.render(status, "forward", r.forwardPage(p))
+}
+
+func (r *request) forwardPage(p *forwardPage) *page {
+	return r.page("messages", "Send records of "+r.get("topic")+" to another topic", p)
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// silenceMax is the longest time for which a download sends nothing. Proxies commonly give up after 30 or 60 seconds.
+// silenceMax is the longest time for which a response sends nothing. Proxies commonly give up after 30 or 60 seconds.
 const silenceMax = 15 * time.Second
 
 // fileWriter writes the body of a download, and keeps it alive while a search finds nothing. A file has no place for

@@ -147,17 +147,35 @@ func (r *request) show(name, section, title string, data any) error {
 	return r.render(http.StatusOK, name, r.page(section, title, data))
 }
 
+// render sends a page. After withProgress has started the response, it sends only the rest, and cannot set the status.
 func (r *request) render(status int, name string, p *page) error {
-	var b bytes.Buffer
-	if err := templates()[name].ExecuteTemplate(&b, "layout", p); err != nil {
-		return &problem{http.StatusInternalServerError, "Failed to render the page: " + err.Error()}
+	part := "layout"
+	if r.topSent {
+		part = "rest"
 	}
+	text, err := p.execute(name, part)
+	if err != nil {
+		return err
+	}
+	if !r.topSent {
+		r.startPage(status)
+	}
+	_, _ = r.Write(text) // An error only means that the browser has disconnected.
+	return nil
+}
+
+func (r *request) startPage(status int) {
 	r.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	r.w.WriteHeader(status)
-	// Replace invalid UTF-8, which form fields may have copied from the URL query. Ignore a write error, because it
-	// only means that the browser has disconnected.
-	_, _ = r.Write(bytes.ToValidUTF8(b.Bytes(), []byte("\ufffd")))
-	return nil
+}
+
+// execute returns a part of the layout. It replaces invalid UTF-8, which form fields may have copied from the URL.
+func (p *page) execute(name, part string) ([]byte, error) {
+	var b bytes.Buffer
+	if err := templates()[name].ExecuteTemplate(&b, part, p); err != nil {
+		return nil, &problem{http.StatusInternalServerError, "Failed to render the page: " + err.Error()}
+	}
+	return bytes.ToValidUTF8(b.Bytes(), []byte("\ufffd")), nil
 }
 
 // problem is an error with an HTTP status and a message for the user.

@@ -1,0 +1,39 @@
+package console
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestSlowPageReportsProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, c := range []struct {
+			takes           time.Duration
+			status, reports int
+		}{
+			{silenceMax - time.Second, http.StatusBadRequest, 0},
+			{silenceMax + 5*progressInterval/2, http.StatusOK, 3},
+		} {
+			response := httptest.NewRecorder()
+			r := New(Options{Bootstrap: []string{"broker"}}).newRequest(response, httptest.NewRequest(http.MethodGet, "/", nil))
+			r.fail(r.withProgress("forward", r.page("", "Title", nil), func() string { return "<busy>" }, func() error {
+				<-time.After(c.takes)
+				return invalid("It failed.")
+			}))
+			<-time.After(silenceMax) // No report may follow the page.
+			body := response.Body.String()
+			if response.Code != c.status || !strings.HasPrefix(body, "<!doctype") || !strings.HasSuffix(body, "</html>\n") {
+				t.Errorf("after %v: status %d, %s", c.takes, response.Code, body)
+			}
+			for text, want := range map[string]int{"<main": 1, "&lt;busy&gt;": c.reports, "It failed.": 1} {
+				if got := strings.Count(body, text); got != want {
+					t.Errorf("after %v, the page has %q %d times, want %d", c.takes, text, got, want)
+				}
+			}
+		}
+	})
+}
