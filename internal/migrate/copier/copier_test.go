@@ -98,7 +98,7 @@ func TestPassingFaults(t *testing.T) {
 		"permission":     {func(r *rig) { r.src.fetchErr = kerr.TopicAuthorizationFailed.Code }, "needs READ"},
 		"full disk": {func(r *rig) {
 			r.faults.Add(disk.Fault{Kind: disk.FaultNoSpace, Ops: disk.OpWrite, Path: "t-0", Times: disk.Forever})
-		}, "partition 0, offset 4: failed to store"},
+		}, "partition 0, offset 4: failed to store the copied batches: the disk of this Ottla is full"},
 	} {
 		scenario(t, name, 1, func(r *rig) {
 			r.src.add(plain(0, 2), plain(2, 2))

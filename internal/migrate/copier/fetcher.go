@@ -242,6 +242,8 @@ func (c *Copier) store(ctx context.Context, d *delivery) error {
 	ticket, err := d.write(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = errNotDurable
+	} else if errors.Is(err, seglog.ErrDiskFull) {
+		err = errDiskFull
 	}
 	bytes, stateErr := d.advance(ctx, d.batches)
 	c.window.add(ticket, bytes)

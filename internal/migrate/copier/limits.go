@@ -40,7 +40,10 @@ const (
 	burst = 250 * time.Millisecond
 )
 
-var errNotDurable = errors.New("copied batches do not become durable; the disk may be full, or the store unreachable")
+var (
+	errNotDurable = errors.New("copied batches do not become durable; the disk may be full, or the store unreachable")
+	errDiskFull   = errors.New("the disk of this Ottla is full, or below log.free.disk.min.bytes; the copy continues when you free space")
+)
 
 // Memory limits the number of fetch responses in memory, for any number of volumes, sources and leaders.
 type Memory struct{ fast, slow, large semaphore }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -191,7 +193,7 @@ func (m *Manager) admit(j *job, p *proposal, f findings, sources map[string]migr
 	return nil
 }
 
-// estimate reports the duration for the new topics, and warns if they do not fit.
+// estimate reports the duration for the new topics, and warns if they do not fit or take too long.
 func (m *Manager) estimate(j *job, p *proposal, f findings) {
 	e := migrate.Estimate{BytesPerSecond: f.rate, Measured: true}
 	var unknown []string
@@ -214,6 +216,15 @@ func (m *Manager) estimate(j *job, p *proposal, f findings) {
 	if len(p.fresh) > 0 && len(unknown) == 0 && (e.BytesPerSecond > 0 || e.Bytes == 0) {
 		j.result.Estimate = &e
 	}
+	j.warnAbout("the copy may miss tombstones and keep deleted keys, because it takes longer than delete.retention.ms; raise that setting on the source for these topics",
+		filter(p.names, func(name string) bool { return dropsTombstonesWithin(f.topics[name], e.Seconds) }))
+}
+
+// dropsTombstonesWithin reports whether compaction on the source can remove a tombstone of this age.
+func dropsTombstonesWithin(t survey.Topic, seconds float64) bool {
+	setting := func(key string) string { return cmp.Or(t.Own[key], t.Inherited[key]) }
+	ms, err := strconv.ParseFloat(setting("delete.retention.ms"), 64)
+	return err == nil && ms < 1000*seconds && strings.Contains(setting("cleanup.policy"), "compact")
 }
 
 func reportGroups(ctx context.Context, j *job, p *proposal) {

@@ -11,7 +11,7 @@ import (
 	"ottla/internal/phrase"
 )
 
-// spreadTimeout limits the wait until all volumes have stored that topics are open.
+// spreadTimeout limits the wait until all volumes have applied the start or the end of a copy.
 const spreadTimeout = 15 * time.Second
 
 func (m *Manager) finish(ctx context.Context, j *job) error {

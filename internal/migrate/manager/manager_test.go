@@ -3,6 +3,7 @@ package manager
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -197,6 +198,45 @@ func TestStatusAndMetrics(t *testing.T) {
 		f.do(migrate.Abort, "mail")
 		f.pass(0)
 		f.equal("", f.scrape())
+	})
+}
+
+func TestStartWaitsForTheLogs(t *testing.T) {
+	for loading, problem := range map[time.Duration]string{10 * time.Second: "", time.Hour: "partition 0: its log is being loaded"} {
+		run(t, func(f *fixture) {
+			began := time.Now()
+			f.with(func() { f.onReport = func(_ string, p *migrate.Progress) { p.Loaded = time.Since(began) > loading } })
+			f.succeed(f.request(migrate.Start, "mail"), 2*spreadTimeout)
+			f.equal(problem, f.mail().Problem)
+		})
+	}
+}
+
+func TestTimeLeftOfACopyThatKeepsUp(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.with(func() { f.limit = 6 })
+		f.do(migrate.Start, "mail")
+		f.pass(copyingInterval / 2)
+		for range rateSamples {
+			f.produce(f.client, 8)
+			f.with(func() { f.limit += 8 })
+			f.pass(copyingInterval)
+		}
+		f.equal("4 0.5", f.mail().Lag, f.mail().SecondsLeft)
+	})
+}
+
+func TestSlowCopyWarnsAboutTombstones(t *testing.T) {
+	run(t, func(f *fixture) {
+		for name, c := range map[string][2]string{"short": {"compact,delete", "1000"}, "long": {"compact", "86400000"}, "plain": {"delete", "1000"}} {
+			f.must(f.source.CreateTopic(name, 1, map[string]string{"cleanup.policy": c[0], "delete.retention.ms": c[1]}))
+		}
+		for _, operation := range []migrate.Operation{migrate.Check, migrate.Start} {
+			request := f.request(operation, "mail|short|long|plain")
+			request.BytesPerSecond = new(int64(10))
+			warnings := filter(f.succeed(request, time.Minute).Warnings, func(w string) bool { return strings.Contains(w, "tombstones") })
+			f.has(warnings, "delete.retention.ms", ": short]")
+		}
 	})
 }
 

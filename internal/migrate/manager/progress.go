@@ -17,6 +17,7 @@ const (
 	staleAfter    = 15 * time.Second // without a fetch, after which contact with the source counts as lost
 	openTooLong   = 3 * time.Second  // after which a transaction that holds up a copy is reported
 	rateSamples   = 15               // one for each copyingInterval
+	keepsUpFactor = 3                // a copy keeps up if it copies this many times its lag within rateSamples
 	storeInterval = 5 * time.Minute  // between writes of a growing source's ends to the catalog
 )
 
@@ -120,8 +121,8 @@ type trackedPartition struct {
 }
 
 type sample struct {
-	at         time.Time
-	bytes, lag int64
+	at              time.Time
+	bytes, end, lag int64
 }
 
 func (m *Manager) trackerLocked(id topicID) *tracker {
@@ -195,7 +196,7 @@ func (t *tracker) sample(s summary) {
 		t.samples = nil
 	case s.source.at.IsZero() && s.end == 0: // nothing has been fetched yet
 	case n == 0 || time.Since(t.samples[n-1].at) >= copyingInterval:
-		t.samples = append(t.samples[max(0, n+1-rateSamples):], sample{time.Now(), t.bytes, t.source.after(s.end)})
+		t.samples = append(t.samples[max(0, n+1-rateSamples):], sample{time.Now(), t.bytes, s.end, t.source.after(s.end)})
 	}
 }
 
@@ -224,11 +225,16 @@ func (t *tracker) describe(c topicCopy, list []migrate.Progress) migrate.Topic {
 		out.Lag = &lag
 	}
 	out.Problem = cmp.Or(out.Problem, t.openTransaction(list))
-	var shrinks float64
+	var shrinks float64 // offsets per second
 	if n := len(t.samples); n > 1 {
 		first, last := t.samples[0], t.samples[n-1]
 		seconds := last.at.Sub(first.at).Seconds()
 		out.BytesPerSecond, shrinks = float64(last.bytes-first.bytes)/seconds, float64(first.lag-last.lag)/seconds
+		// The lag of a copy that keeps up with a busy source never shrinks, because it consists of the latest writes.
+		// The time left is then the time to copy these.
+		if copied := last.end - first.end; copied >= max(first.lag, lag)*keepsUpFactor {
+			shrinks = float64(copied) / seconds
+		}
 	}
 	switch {
 	case out.Lag == nil || out.Problem != "":

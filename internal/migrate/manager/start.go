@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"slices"
 	"time"
 
 	"ottla/internal/catalog"
@@ -27,7 +28,24 @@ func (m *Manager) start(ctx context.Context, j *job) error {
 	if err := m.tidy(); err != nil {
 		j.warnf("%v; the broker will retry", err)
 	}
+	m.awaitLogs(ctx, j)
 	return nil
+}
+
+// awaitLogs waits until the volumes have opened the logs of the job's topics, so that a status right after the start
+// does not report them as a problem. It leaves real problems to the status.
+func (m *Manager) awaitLogs(ctx context.Context, j *job) {
+	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
+	defer cancel()
+	j.setPending("opening the logs; the copy continues if you interrupt")
+	for pause := time.Millisecond; ; pause = min(2*pause, attemptInterval) {
+		cs := filter(m.copies().in(migrate.Copying), func(c topicCopy) bool { return j.patterns.match(c.Name) })
+		r := m.poll(ctx, cs)
+		loading := slices.ContainsFunc(cs, func(c topicCopy) bool { return !summarize(r.of(c)).loaded })
+		if !loading || r.err != nil || !sleep(ctx, pause) {
+			return
+		}
+	}
 }
 
 // begin creates the new topics in one step. Then it moves the running ones to the request's connection, and sets the
