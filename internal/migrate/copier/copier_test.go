@@ -2,6 +2,8 @@ package copier
 
 import (
 	"bytes"
+	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -55,6 +57,21 @@ func TestRedirectionIsNoHole(t *testing.T) {
 		r.verify()
 		r.expect("0 [0 2] 4", "diverged: differs")
 	})
+}
+
+// TestCorruptBaseOffsetIsNoHole cuts a response at every position after the corrupt batch.
+func TestCorruptBaseOffsetIsNoHole(t *testing.T) {
+	good, corrupt, next := plain(0, 2).Bytes(), plain(2+64, 2).Bytes(), plain(4, 2).Bytes()
+	for cut := range len(next) + 1 {
+		r := read{first: true, data: slices.Concat(good, corrupt, next[:cut]), route: route{part: &part{epochBase: 100}}}
+		if batches, _ := r.parse(100); len(batches) != 1 {
+			t.Fatalf("with %d bytes of the next batch, %d batches are accepted, want 1", cut, len(batches))
+		}
+		r.offset, r.data = 2, slices.Concat(corrupt, next)
+		if batches, err := r.parse(100); len(batches) != 0 || !errors.Is(err, batch.ErrCorrupt) {
+			t.Fatalf("the next read returns %d batches, and %v", len(batches), err)
+		}
+	}
 }
 
 func TestLogStart(t *testing.T) {

@@ -21,9 +21,10 @@ func (r *read) parse(limit int64) (batches []batch.Batch, err error) {
 	next, afterHole := r.offset, false
 	for data := r.data; len(data) > 0; {
 		b, err := batch.Parse(data)
+		if errors.Is(err, batch.ErrTruncated) && (len(batches) > 0 || !r.first) {
+			break // Kafka cuts the data at the size limit.
+		}
 		switch {
-		case errors.Is(err, batch.ErrTruncated) && (len(batches) > 0 || !r.first):
-			return batches, nil // Kafka cuts the data at the size limit.
 		case errors.Is(err, batch.ErrOldMagic):
 			return batches, wrap(oldBatch, err)
 		case err != nil:
@@ -44,6 +45,10 @@ func (r *read) parse(limit int64) (batches []batch.Batch, err error) {
 		}
 		batches, data = append(batches, b), data[b.Size():]
 		next, afterHole = h.LastOffset()+1, h.BaseOffset > next
+	}
+	// Only the batch after it tells a hole from a corrupt base offset, so leave such a batch to the next read.
+	if afterHole && len(batches) > 1 && next < limit {
+		batches = batches[:len(batches)-1]
 	}
 	return batches, nil
 }
