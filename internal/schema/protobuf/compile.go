@@ -94,6 +94,8 @@ func compile(ctx context.Context, src source, paths []string) (files *Files, err
 		return nil, err
 	}
 	files.types = resolver{dynamicpb.NewTypes(&c.registry)}
+	_, err = c.registry.FindDescriptorByName(decimalName)
+	files.hasDecimal = err == nil
 	return files, nil
 }
 

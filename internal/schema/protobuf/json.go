@@ -12,17 +12,20 @@ import (
 
 // AppendJSON decodes data, and appends it to dst as compact JSON in Protobuf's standard mapping. Fields have the names
 // and the order of the .proto file, and those without presence appear even if they are zero. Fields that the schema
-// lacks are listed under "_unknown_fields". On failure, it returns dst unchanged.
+// lacks are listed under "_unknown_fields", and decimals are numbers. On failure, it returns dst unchanged.
 func (m *Message) AppendJSON(dst, data []byte) ([]byte, error) {
 	out := bytes.NewBuffer(dst)
 	text, err := m.decode(data)
 	if err == nil {
 		err = json.Compact(out, text) // protojson adds spaces that differ between builds.
 	}
+	if err == nil {
+		text, err = m.replaceDecimals(out.Bytes()[len(dst):], readableDecimal)
+	}
 	if err != nil {
 		return dst, fmt.Errorf("failed to decode as %s: %s", m.Name(), reason(err))
 	}
-	return out.Bytes(), nil
+	return append(out.Bytes()[:len(dst)], text...), nil
 }
 
 func (m *Message) decode(data []byte) ([]byte, error) {
@@ -51,6 +54,12 @@ func (m *Message) decode(data []byte) ([]byte, error) {
 // lowerCamelCase. On failure, it returns dst unchanged, and an error with the path of the field.
 func (m *Message) AppendBinary(dst, text []byte) ([]byte, error) {
 	if jsonCost(text) > decodedBytesMax {
+		return dst, errSize
+	}
+	text, err := m.replaceDecimals(text, standardDecimal)
+	if err != nil {
+		return dst, err
+	} else if jsonCost(text) > decodedBytesMax { // Each decimal has become a message.
 		return dst, errSize
 	}
 	w := rewriter{types: m.files.types, encoding: true}

@@ -77,6 +77,7 @@ var roundTrips = []struct{ schema, data, json string }{
 	{`syntax = "proto3"; import "confluent/meta.proto"; enum Status { option allow_alias = true; OK = 0; FINE = 0; }
 		message A { Status Status = 1 [(confluent.field_meta) = {doc: "x"}]; } service S { rpc A(A) returns (A); }`, "", `{"Status":"OK"}`},
 	{`syntax = "proto3"; package google.protobuf; message Duration { string seconds = 1; }`, "\x08\x01", `"1s"`},
+	{bill, sized(1, sized(1, "\x01\xe2\x40")+"\x10\x06\x18\x02"), `{"net_total":1234.56}`},
 }
 
 func TestRoundTrip(t *testing.T) {

@@ -17,6 +17,8 @@ type Files struct {
 	names []string
 	// implicit holds the entry types that the source declares only through a map<K, V> field.
 	implicit map[protoreflect.FullName]bool
+	// hasDecimal reports whether the files declare the type decimalName.
+	hasDecimal bool
 }
 
 // Message is a message type. It is safe for concurrent use.
