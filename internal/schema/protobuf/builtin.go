@@ -68,6 +68,7 @@ func (builtin) declarations() map[string]string {
 
 		"confluent/meta.proto":          "",
 		"confluent/type/decimal.proto":  `message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }`,
+		"confluent/type/variant.proto":  `message Variant { bytes metadata = 1; bytes value = 2; }`,
 		"confluent/types/decimal.proto": `import public "confluent/type/decimal.proto";`,
 
 		"google/type/calendar_period.proto": `enum CalendarPeriod { CALENDAR_PERIOD_UNSPECIFIED = 0; DAY = 1; WEEK = 2;

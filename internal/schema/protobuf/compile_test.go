@@ -82,6 +82,8 @@ func TestBadSource(t *testing.T) {
 		`import "b";`:                     `not found: "b"`,
 		"message A { optional B b = 1; }": "A.b",
 
+		"enum E { U = 0; V = 0; } enum F {} message A {}": "at least one value",
+
 		"package google; message protobuf { message Any {} }":  "conflict",
 		"package google.protobuf; message A {} message Any {}": "conflict",
 		"package " + strings.Repeat("a . ", 300) + "a;":        "a name has more than",
@@ -102,7 +104,7 @@ func TestLoad(t *testing.T) {
 		"api/shop/item.proto":  "package shop; /* caf\xe9 */ message Item { message Order {} }",
 		"api/.old/item.proto":  "invalid;",
 		"api/docs/README":      "invalid;",
-		"lib/id.proto":         "message ID {}",
+		"lib/id.proto":         "message\u00a0ID {}",
 	} {
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			t.Fatal(err)

@@ -77,6 +77,10 @@ var roundTrips = []struct{ schema, data, json string }{
 	{`syntax = "proto3"; import "confluent/meta.proto"; enum Status { option allow_alias = true; OK = 0; FINE = 0; }
 		message A { Status Status = 1 [(confluent.field_meta) = {doc: "x"}]; } service S { rpc A(A) returns (A); }`, "", `{"Status":"OK"}`},
 	{`syntax = "proto3"; package google.protobuf; message Duration { string seconds = 1; }`, "\x08\x01", `"1s"`},
+	// Karapace returns such text for a descriptor.
+	{"syntax = \"proto3\"; message A {\n  reserved 9, 20 to 536870911, \"y\", \"z\";\n E e = 1; enum E { U = 0; V = 0; } }", "", `{"e":"U"}`},
+	{`import "confluent/type/variant.proto"; message A { optional confluent.type.Variant v = 1; }`,
+		sized(1, sized(1, "a")+sized(2, "b")), `{"v":{"metadata":"YQ==","value":"Yg=="}}`},
 	{bill, sized(1, sized(1, "\x01\xe2\x40")+"\x10\x06\x18\x02"), `{"net_total":1234.56}`},
 }
 

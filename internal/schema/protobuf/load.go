@@ -88,6 +88,6 @@ func (d directories) find(importer, name string) (string, bool) {
 
 func (directories) read(path string) (string, error) {
 	text, err := userfile.Read(path, fileBytesMax)
-	// Only a line feed ends a comment for the parser.
-	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(userfile.Latin1(text))), err
+	// Only a line feed ends a comment for the parser. Text that was copied from a web page has no-break spaces.
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n", "\u00a0", " ").Replace(string(userfile.Latin1(text))), err
 }

@@ -50,16 +50,15 @@ func (c *compiler) parse(src source, path string) (*descriptorpb.FileDescriptorP
 }
 
 func (c *compiler) parseText(path, text string) (*descriptorpb.FileDescriptorProto, error) {
-	handler := reporter.NewHandler(nil)
-	tree, err := parser.Parse(path, strings.NewReader(text), handler)
+	tree, err := parser.Parse(path, strings.NewReader(splitReserved(text)), reporter.NewHandler(nil))
 	if err != nil {
 		return nil, errors.New(reason(err))
 	}
 	if err := prepare(tree, 0); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	result, err := parser.ResultFromAST(tree, true, handler)
-	if err != nil {
+	result, err := parser.ResultFromAST(tree, true, reporter.NewHandler(reporter.NewReporter(ignoreAliases, nil)))
+	if err != nil && !errors.Is(err, reporter.ErrInvalidSource) { // That error means that all reports were ignored.
 		return nil, errors.New(reason(err))
 	}
 	file := result.FileDescriptorProto()
@@ -71,6 +70,7 @@ func (c *compiler) parseText(path, text string) (*descriptorpb.FileDescriptorPro
 			}
 			return interpret(element.Options)
 		case *descriptorpb.EnumDescriptorProto:
+			allowAliases(element)
 			return interpret(element.Options)
 		case *descriptorpb.FieldDescriptorProto:
 			for _, option := range element.Options.GetUninterpretedOption() {
@@ -127,7 +127,7 @@ func interpret(options interface {
 			text = "features {" + option.GetAggregateValue() + "}"
 		case name == explicitEntry:
 			text = "map_entry:" + value
-		case name == "packed", name == "allow_alias":
+		case name == "packed":
 			text = name + ":" + value
 		default:
 			continue
