@@ -136,7 +136,7 @@ func (s *Session) RawAvro(p Part, data []byte) []byte {
 		return nil
 	}
 	var value any
-	if _, err := c.avro.library.Decode(f.body, &value); err != nil {
+	if rest, err := c.avro.library.Decode(f.body, &value); err != nil || len(rest) > 0 {
 		return nil
 	}
 	text, err := c.avro.library.EncodeJSON(value)

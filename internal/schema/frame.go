@@ -59,6 +59,25 @@ func readFrame(p Part, data []byte) (f frame, found bool) {
 	return frame{id: schemaID{number: binary.BigEndian.Uint32(data[1:])}, body: data[prefixBytes:]}, true
 }
 
+// decodeBody is like appendJSON for the body of a frame. If the whole schema is of the type bytes, Confluent's
+// serializers omit Avro's length.
+func (t *avroType) decodeBody(dst, body []byte, schemaBytes int) ([]byte, error) {
+	if t.kind == avroBytes {
+		body = append(binary.AppendVarint(nil, int64(len(body))), body...)
+	}
+	return t.appendJSON(dst, body, schemaBytes)
+}
+
+// encodeBody is the inverse of decodeBody.
+func (t *avroType) encodeBody(dst, text []byte) ([]byte, error) {
+	out, err := t.appendBinary(dst, text)
+	if err != nil || t.kind != avroBytes {
+		return out, err
+	}
+	_, n := binary.Varint(out[len(dst):])
+	return slices.Delete(out, len(dst), len(dst)+n), nil
+}
+
 // readIndex appends to dst the path to a message type within its .proto file. The path is stored as a count and that
 // many positions, all zigzag varints. A count of zero stands for the first message.
 func readIndex(dst []int, data []byte) (index []int, rest []byte, err error) {

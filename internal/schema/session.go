@@ -64,7 +64,7 @@ func (s *Session) Decode(dst []byte, p Part, data []byte) ([]byte, Ref, error) {
 	ref := c.ref
 	switch {
 	case c.avro != nil:
-		out, err = c.avro.appendJSON(dst, f.body, c.bytes)
+		out, err = c.avro.decodeBody(dst, f.body, c.bytes)
 	case c.proto != nil:
 		out, ref.Message, err = s.decodeProtobuf(dst, c.proto, f)
 	default:
@@ -197,7 +197,7 @@ func (s *Session) Encode(ref Ref, text []byte) (out []byte, err error) {
 	}
 	switch {
 	case c.avro != nil:
-		return ref.encoded(c.avro.appendBinary(out, text))
+		return ref.encoded(c.avro.encodeBody(out, text))
 	case c.json != nil:
 		v, err := c.json.validator(s.ctx)
 		if err != nil {

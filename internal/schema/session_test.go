@@ -263,3 +263,19 @@ func TestRawAvro(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestBytesSchemaHasNoLength(t *testing.T) {
+	for _, c := range [][3]string{{`"bytes"`, "\x02bc", `"\u0002bc"`}, {`"bytes"`, "", `""`}, {money, "\x01\xe2\x40", "1234.56"}} {
+		s, _ := open(t, sr.Schema{Schema: c[0]})
+		data := []byte("\x00\x00\x00\x00\x01" + c[1])
+		if got, _, err := s.Decode(nil, Part{}, data); string(got) != c[2] {
+			t.Errorf("decoded %s, %v, want %s", got, err, c[2])
+		}
+		if got, err := s.Encode(Ref{ID: 1}, []byte(c[2])); string(got) != string(data) {
+			t.Errorf("encoded %q, %v, want %q", got, err, data)
+		}
+		if got := s.RawAvro(Part{}, data); got != nil {
+			t.Errorf("%q was misread as %s", data, got)
+		}
+	}
+}
