@@ -283,7 +283,7 @@ func (p *production) lines(ctx context.Context, client *kgo.Client, parser *line
 		record, err := parser.parse(number, scanner.Bytes())
 		if err != nil {
 			return err
-		} else if record == nil {
+		} else if record == nil || parser.encoder.isBlankLine(record) {
 			continue
 		}
 		if err := parser.encoder.encode(record); err != nil {

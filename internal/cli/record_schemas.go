@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -107,6 +108,12 @@ func (f *produceFlags) encoder(ctx context.Context, topic string, note func(stri
 		}
 	}
 	return e, nil
+}
+
+// isBlankLine reports whether a record comes from a blank line where JSON is expected. Editors leave such lines.
+func (e *recordEncoder) isBlankLine(r *kgo.Record) bool {
+	_, found := e.refs[false]
+	return found && !e.saved && r.Key == nil && r.Value != nil && len(bytes.TrimSpace(r.Value)) == 0
 }
 
 // encode replaces the JSON in the key and the value of a record.

@@ -35,14 +35,15 @@ func TestRecordsWithSchemas(t *testing.T) {
 	b, file := newRecordsBroker(t), t.TempDir()+"/order.proto"
 	b.must(os.WriteFile(file, []byte(source), 0o600))
 	remote, local := " --schema-registry "+registry.URL, " --proto-file "+file+" --proto-type local=Order"
-	b.ok("", "topic create framed copy local down")
+	b.ok("", "topic create framed copy local down nulls")
 	b.ok("{}|"+order+"{}|NULL\n", "produce framed --key-separator | --null-value NULL"+remote)
 	saved := b.ok("", "consume framed -o json"+remote)
 	if !strings.Contains(saved, `"key_decoded":{"id":0},"value_decoded":{"id":7}`) {
 		t.Errorf("no decoded fields in %s", saved)
 	}
 	b.ok(saved+`{"value":"{}"}`, "produce copy --input json"+remote)
-	b.ok(order+"{}\n", "produce local"+local)
+	b.ok(order+" \n{}\n\n", "produce local"+local)
+	b.ok("\n", "produce nulls --empty-as-null"+remote)
 	b.ok(strings.Repeat("hi\n", 20), "produce local")
 	for line, want := range map[string]string{
 		"produce framed" + remote: "line 1: value: the data does not match schema 1: field id: ",
@@ -55,8 +56,9 @@ func TestRecordsWithSchemas(t *testing.T) {
 	}
 	const frame = "\x00\x00\x00\x00\x01\x00"
 	b.prints(map[string]string{
-		"consume down":                  "",
-		"consume copy --null-text NULL": frame + "\x08\x07\nNULL\n" + frame + "\n",
+		"consume nulls --null-text NULL":                           "NULL\n",
+		"consume down":                                             "",
+		"consume copy --null-text NULL":                            frame + "\x08\x07\nNULL\n" + frame + "\n",
 		"consume framed --group g -n 1 --key-separator |" + remote: `{"id":0}|` + order,
 	})
 	b.ok(order, "produce copy --header __value_schema_id=outdated --header other=kept"+remote)

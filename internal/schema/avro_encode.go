@@ -15,7 +15,9 @@ import (
 
 func (t *avroType) appendBinary(dst, text []byte) ([]byte, error) {
 	value, err := parseJSON(text)
-	if err != nil {
+	if err != nil && t.kind == avroString {
+		return nil, fmt.Errorf("want a string in double quotes: %w", err)
+	} else if err != nil {
 		return nil, err
 	}
 	return t.encode(dst, value)

@@ -103,7 +103,11 @@ func (t *avroType) appendTime(dst []byte, n int64) []byte {
 }
 
 func (t *avroType) parseTime(text string) (int64, error) {
-	at, err := time.Parse(timeLayouts[t.logical], text)
+	iso := strings.Replace(text, " ", "T", 1) // SQL and Python print a space
+	at, err := time.Parse(timeLayouts[t.logical], iso)
+	if err != nil && t.logical == logicalTimestamp {
+		at, err = time.Parse("2006-01-02T15:04:05Z0700", iso)
+	}
 	if err != nil {
 		return 0, t.want(text)
 	}

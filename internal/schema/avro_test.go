@@ -92,6 +92,8 @@ func TestAvroInput(t *testing.T) {
 		{`["null","double"]`, `"-Infinity"`, `"-Infinity"`},
 		{`["null","string"]`, `{"string":"a"}`, `"a"`},
 		{millis, `"2026-01-01T01:00:00+01:00"`, `"2026-01-01T00:00:00.000Z"`},
+		{millis, `"2026-01-01 01:00:00.5+0100"`, `"2026-01-01T00:00:00.500Z"`},
+		{`"string"`, `1a`, `want a string in double quotes: invalid JSON: more text follows the value`},
 		{money, `"1.5"`, `1.50`},
 		{money, `1.001`, `want at most 2 digits after the point, got 1.001`},
 		{money, `1e28`, `want at most 28 digits before the point, got 1e28`},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -69,6 +70,7 @@ func newValidator(text string, named references) (*validator, error) {
 	c, v := jsonschema.NewCompiler(), &validator{}
 	c.DefaultDraft(jsonschema.Draft7) // as in Confluent's registry
 	c.UseLoader(named)
+	c.UseRegexpEngine(compilePattern)
 	document, err := parseJSON([]byte(text))
 	if err == nil {
 		err = c.AddResource(address, document)
@@ -81,6 +83,19 @@ func newValidator(text string, named references) (*validator, error) {
 	}
 	v.meter(reflect.ValueOf(v.schema), map[*jsonschema.Schema]bool{})
 	return v, nil
+}
+
+// patternEscape matches an escaped backslash, or \uXXXX unless it is half of a surrogate pair.
+var patternEscape = regexp.MustCompile(`\\\\|\\u(?i:[0-9a-cef][0-9a-f]|d[0-7])[[:xdigit:]]{2}`)
+
+// compilePattern compiles a regular expression, and accepts ECMAScript's \uXXXX for Go's \x{XXXX}.
+func compilePattern(pattern string) (jsonschema.Regexp, error) {
+	return regexp.Compile(patternEscape.ReplaceAllStringFunc(pattern, func(escape string) string {
+		if digits, ok := strings.CutPrefix(escape, `\u`); ok {
+			return `\x{` + digits + `}`
+		}
+		return escape
+	}))
 }
 
 // meter makes each subschema below value count its steps. The library cannot cancel a validation, but it checks a

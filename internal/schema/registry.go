@@ -71,13 +71,20 @@ func newRegistry(o Options) (*registry, error) {
 	return r, err
 }
 
-// RoundTrip limits the size of responses, which sr.Client reads whole.
+// RoundTrip limits the size of responses, which sr.Client reads whole. It also explains a refused login that has
+// spaces around it, as `echo` on Windows writes. They are not trimmed, because they may be part of a password.
 func (r *registry) RoundTrip(req *http.Request) (*http.Response, error) {
 	resp, err := r.transport.RoundTrip(req)
-	if err == nil {
-		resp.Body = http.MaxBytesReader(nil, resp.Body, schemaBytesMax)
+	if err != nil {
+		return nil, err
 	}
-	return resp, err
+	user, password, _ := req.BasicAuth()
+	if login := user + ":" + password; resp.StatusCode == http.StatusUnauthorized && login != strings.TrimSpace(login) {
+		_ = resp.Body.Close()
+		return nil, errors.New("the login was refused (HTTP status 401); check the spaces before or after it")
+	}
+	resp.Body = http.MaxBytesReader(nil, resp.Body, schemaBytesMax)
+	return resp, nil
 }
 
 // errForbidden may apply to a single schema, so it does not stop requests for others.

@@ -279,3 +279,21 @@ func TestBytesSchemaHasNoLength(t *testing.T) {
 		}
 	}
 }
+
+func TestPatternWithUnicodeEscapes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := open(t, sr.Schema{Type: sr.TypeJSON, Schema: `{"pattern":"^[\\u0020-\\u00FF]\\\\u0041$"}`})
+		must(s.Encode(Ref{ID: 1}, []byte(`"é\\u0041"`)))
+		_, err := s.Encode(Ref{ID: 1}, []byte(`"€\\u0041"`))
+		wantError(t, err, "does not match pattern")
+	})
+}
+
+func TestLoginWithTrailingSpace(t *testing.T) {
+	r := must(newRegistry(Options{Registry: "http://registry.invalid", RegistryLogin: "alice:hunter2 "}))
+	r.transport = &mock{}
+	_, err := r.fetch(t.Context(), Ref{ID: 1})
+	if wantError(t, err, "check the spaces"); !errors.Is(err, ErrUnavailable) {
+		t.Errorf("got %v, want ErrUnavailable", err)
+	}
+}
