@@ -192,6 +192,7 @@ func invalid(format string, args ...any) error {
 
 // explain converts an error to an HTTP status and a message for the user.
 func (r *request) explain(err error) *problem {
+	err = r.orSignedOut(err)
 	if known, is := errors.AsType[*problem](err); is {
 		return known
 	}
@@ -224,11 +225,11 @@ func (r *request) errorText(err error) string {
 	if err == nil {
 		return ""
 	}
-	return r.explain(r.orSignedOut(err)).text
+	return r.explain(err).text
 }
 
 func (r *request) fail(err error) {
-	p := r.explain(r.orSignedOut(err))
+	p := r.explain(err)
 	if r.render(p.status, "problem", r.page("", http.StatusText(p.status), p.text)) != nil {
 		http.Error(r.w, p.text, p.status)
 	}

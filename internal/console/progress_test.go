@@ -1,12 +1,15 @@
 package console
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"ottla/internal/query"
 )
 
 func TestSlowPageReportsProgress(t *testing.T) {
@@ -36,4 +39,16 @@ func TestSlowPageReportsProgress(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestForwardReportsTheEndOfItsSession(t *testing.T) {
+	response := httptest.NewRecorder()
+	r := New(Options{Bootstrap: []string{"broker"}}).newRequest(response, httptest.NewRequest(http.MethodPost, "/", nil))
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	r.session = &session{ctx: ctx}
+	err := r.showForward(&forwardPage{Count: 5, Result: &query.Sender{Sent: 2}}, ctx.Err())
+	if body := response.Body.String(); err != nil || !strings.Contains(body, "Sent 2 of 5") || !strings.Contains(body, "You are signed out") {
+		t.Errorf("%s, %v", body, err)
+	}
 }
