@@ -50,6 +50,8 @@ type User struct {
 // ErrLoginEnded is the error for the dialer in User.Connect to return when the user's credentials are no longer valid.
 var ErrLoginEnded error = &problem{http.StatusForbidden, "Your credentials are no longer valid. Reload the page to sign in."}
 
+var errStreamTimeout = &problem{http.StatusGatewayTimeout, "The limit of one hour for a search, a download or a live view was reached."}
+
 // Options configure a Console. User and Bootstrap are required.
 type Options struct {
 	// User authenticates a request that has the given credentials. It is called for every request, also within a
@@ -244,12 +246,12 @@ func (c *Console) serve(w http.ResponseWriter, req *http.Request, to route) {
 	if !r.authenticate() {
 		return
 	}
-	limit := pageTimeout
+	limit, cause := pageTimeout, context.DeadlineExceeded
 	if to.streams {
-		limit = streamTimeout
+		limit, cause = streamTimeout, errStreamTimeout
 		w.Header().Set("X-Accel-Buffering", "no") // makes nginx pass on each chunk immediately
 	}
-	ctx, cancel := context.WithTimeout(req.Context(), limit)
+	ctx, cancel := context.WithTimeoutCause(req.Context(), limit, cause)
 	defer cancel()
 	r.ctx = ctx
 	if r.session != nil {

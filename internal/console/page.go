@@ -212,6 +212,8 @@ func (r *request) explain(err error) *problem {
 		return &problem{http.StatusConflict, "The group has members. Stop its consumers first."}
 	case hasCode:
 		return &problem{http.StatusBadRequest, "The broker rejected the request: " + err.Error()}
+	case errors.Is(context.Cause(r.ctx), errStreamTimeout):
+		return errStreamTimeout
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(r.ctx.Err(), context.DeadlineExceeded):
 		return &problem{http.StatusGatewayTimeout, "The cluster at " + r.bootstrap() + " did not respond in time. If you requested a change, it may still take effect."}
 	case errors.As(err, new(*net.OpError)):

@@ -9,8 +9,29 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"ottla/internal/query"
 )
+
+func TestTimeLimitIsNamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := New(Options{Bootstrap: []string{"broker"}, User: func(*http.Request, Credentials) (User, error) {
+			return User{Connect: []kgo.Opt{kgo.DisableClientMetrics(), kgo.Dialer(new(kfake.VirtualNetwork).DialContext)}}, nil
+		}})
+		for streams, want := range map[bool]string{true: "limit of one hour", false: "did not respond in time"} {
+			response := httptest.NewRecorder()
+			c.serve(response, httptest.NewRequest(http.MethodGet, "/", nil), route{streams: streams, handle: func(r *request) error {
+				<-r.ctx.Done()
+				return r.ctx.Err()
+			}})
+			if !strings.Contains(response.Body.String(), want) {
+				t.Errorf("want %q in %s", want, response.Body)
+			}
+		}
+	})
+}
 
 func TestSlowPageReportsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
