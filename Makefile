@@ -30,9 +30,11 @@ LOOPS := AtEveryOperation|^Test(CorruptStore|FlippedBits|Model|AgainstHistory|Tr
 LOOPS := $(LOOPS)|^Test(FlippedBitsOnAVolume|LostFiles|CheckFindsDamage|DamagedStore|AcceptLoss|ExportOfDamagedStore|MarksFollowTheAge)$$
 LOOPS := $(LOOPS)|^Test(SharedWalk|VolumeHistories|QueueHistories|CompactedTransactions|CompactionFailures|DyingDisk|DamagedLocalCopy)$$
 LOOPS := $(LOOPS)|^TestUpgrade(Command|Owner)Interrupted$$
+LOOPS := $(LOOPS)|^Test(CheckAfterKill|ImportSurvivesCrashes|OffsetStoreReplayIsIdempotent|OverlayAgainstMem|EachObjectIsNeeded)$$
 # These check a bound on memory or size with very large inputs, which the race detector makes ten times as slow.
 LOOPS := $(LOOPS)|^Test(ReplayOfAThousandClusters|FetchAsksForMemory|TailsEndAtTheEnd|LogsStayBounded|DecodedBytesBoundAllocation)$$
 LOOPS := $(LOOPS)|^Test(Throughput|CheckpointIsBounded|UploadsAreBounded|LargeCatalogCrossesSlowLink|OffsetFetchNamesTooMany|DescribeConfigsIsBounded)$$
+LOOPS := $(LOOPS)|^Test(CompactionCostStaysFlat|LongValues|LongEntries)$$
 
 # TestFromAnotherModule builds a module of its own, without the race detector.
 race:
