@@ -60,6 +60,8 @@ lint:
 # It checks the code that is newer than GOLANGCI_SINCE, including tests.
 GOLANGCI_SINCE := 256aa1d
 
+# Each clone has its own cache. Cached findings keep the paths of their clone, and --new-from-rev drops those of another.
+golangci: export GOLANGCI_LINT_CACHE = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ottla/golangci$(CURDIR)
 golangci:
 	@git cat-file -e $(GOLANGCI_SINCE)^{commit} || git fetch --quiet --unshallow
 	bash scripts/tool.sh github.com/golangci/golangci-lint/v2/cmd/golangci-lint 2.12.2 run --new-from-rev $(GOLANGCI_SINCE)
