@@ -214,8 +214,7 @@ func ParseTrusted(b []byte) (Batch, error) {
 	if err := h.checkCounts(); err != nil {
 		return Batch{}, err
 	}
-	size := int(h.Size())
-	return Batch{b[:size:size]}, nil
+	return Batch{b[:h.Size()]}, nil // Only Join may use the capacity.
 }
 
 // A compacted batch may hold fewer records than offsets, or none, never more;
@@ -235,7 +234,7 @@ func (h Header) checkCounts() error {
 func (b Batch) Header() Header { return decodeHeader(b.b) }
 
 // Bytes is the whole batch, header included, not a copy.
-func (b Batch) Bytes() []byte { return b.b }
+func (b Batch) Bytes() []byte { return b.b[:len(b.b):len(b.b)] }
 
 // Size is the length of the whole batch in bytes.
 func (b Batch) Size() int { return len(b.b) }
@@ -247,7 +246,7 @@ func (b Batch) Patch(baseOffset int64, leaderEpoch int32) {
 	binary.BigEndian.PutUint32(b.b[atLeaderEpoch:], uint32(leaderEpoch))
 }
 
-func (b Batch) payload() []byte     { return b.b[HeaderSize:] }
+func (b Batch) payload() []byte     { return b.Bytes()[HeaderSize:] }
 func (b Batch) storedCRC() uint32   { return binary.BigEndian.Uint32(b.b[atCRC:]) }
 func (b Batch) computedCRC() uint32 { return crc32.Checksum(b.b[atAttributes:], castagnoli) }
 

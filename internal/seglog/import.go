@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"math"
 	"math/bits"
-	"sync"
 	"time"
 
 	"ottla/internal/batch"
@@ -27,11 +26,9 @@ const (
 	// ImportBatchesMax is the maximum number of batches that Import writes in one call to the file system. Their index
 	// entries must fit between indexPendingMax and indexPendingLimit.
 	ImportBatchesMax = indexPendingLimit - indexPendingMax
-	// importBufferBytes is the size of the buffer in which they are joined. A larger batch is written alone.
-	importBufferBytes = 128 << 10
+	// importBytesMax is the maximum size of that call. A larger batch is written alone.
+	importBytesMax = 1 << 20
 )
-
-var importBuffers = sync.Pool{New: func() any { return new([importBufferBytes]byte) }}
 
 // Import appends batches with their own offsets and leader epochs. They must ascend from the end of the log, and may
 // leave holes. A batch may exceed segment.bytes. sourceEnd is a hint: later holes up to there cost no additional I/O.
@@ -121,15 +118,7 @@ func (im *importer) importRun() error {
 		}
 		n = im.fitting(s, t, cfg)
 	}
-	data := im.batches[im.next].Bytes()
-	if n > 1 {
-		buf := importBuffers.Get().(*[importBufferBytes]byte)
-		defer importBuffers.Put(buf)
-		data = buf[:0]
-		for _, b := range im.batches[im.next:][:n] {
-			data = append(data, b.Bytes()...)
-		}
-	}
+	data := batch.Join(im.batches[im.next:][:n])
 	s.refs.Add(1)
 	defer s.release()
 	if err := im.writeLocked(s, data, !cfg.pageCache()); err != nil {
@@ -146,7 +135,7 @@ func (im *importer) fitting(s *segment, t *tail, cfg *Config) (n int) {
 		cfg.indexEntriesMax()-t.onFile[0]-len(t.Offsets), cfg.timeEntriesMax()-t.onFile[1]-len(t.Times))
 	for end, bytes := im.End(), int64(0); n < limit; n++ {
 		h := im.batches[im.next+n].Header()
-		if bytes += h.Size(); n > 0 && bytes > importBufferBytes || s.size+bytes > segmentBytesMax(cfg) ||
+		if bytes += h.Size(); n > 0 && bytes > importBytesMax || s.size+bytes > segmentBytesMax(cfg) ||
 			h.LastOffset()-s.base > math.MaxInt32 || offsetMayTear(end, h.BaseOffset) {
 			break
 		}

@@ -19,7 +19,7 @@ const (
 	responseBytesMax      = 16 << 20
 	largeResponseBytesMax = 128 << 20
 
-	// fetchesMax leaders are read at a time. Up to slowFetchesMax reads stop counting after slowAfter, so that
+	// fetchesMax reads run at a time. Up to slowFetchesMax reads stop counting after slowAfter, so that
 	// unresponsive brokers do not hold up the others.
 	fetchesMax     = 4
 	slowFetchesMax = 8

@@ -194,7 +194,7 @@ func TestManyPartitions(t *testing.T) {
 	})
 }
 
-// A large response makes two fetchers share the partitions of a leader.
+// A large response makes several fetchers share the partitions of a leader.
 func TestBacklogOfSeveralPartitions(t *testing.T) {
 	scenario(t, "one of which fails", 4, func(r *rig) {
 		const batches = 5
