@@ -44,7 +44,7 @@ type Log struct {
 // Checked is the result of checking a log.
 type Checked struct {
 	Problems []Problem
-	Batches  int64 // includes segments below the log start that await removal
+	Batches  int64 // may include segments below the log start that await removal
 	Start    int64 // the log start, or the first segment's base offset if the log start is lost
 	End      int64 // the offset after the last batch
 	Holes    int64 // compaction may have left gaps below this offset
@@ -217,6 +217,9 @@ func (c *Checked) start() error {
 		if len(c.bases) > 0 {
 			c.Start = c.bases[0]
 		}
+	}
+	if n := len(c.bases); n > 0 && lastExpired(c.fsys, c.log.Dir, c.bases[n-1], s) {
+		c.bases = nil
 	}
 	c.End = c.Start
 	return err

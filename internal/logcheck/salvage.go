@@ -109,7 +109,7 @@ func (s *salvage) segments(checkpoint int64) error {
 		if !last {
 			limit = bases[i+1]
 		}
-		if limit <= s.start.Start {
+		if limit <= s.start.Start || last && lastExpired(s.FS, s.Dir, base, s.start) {
 			continue // the segment is below the log start and awaits removal
 		}
 		next, err := s.segment(base, limit, last)

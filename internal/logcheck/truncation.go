@@ -19,7 +19,8 @@ type Truncation struct {
 	Position int64
 	Bytes    int64 // total over all segments
 	// Readable is the offset of the first intact batch in the removed bytes, or -1 if there is none. Such a batch
-	// indicates corruption, because killing the broker never leaves an intact batch after a torn write.
+	// indicates corruption, because killing the broker never leaves an intact batch after a torn write. Batches of
+	// expired segments do not count.
 	Readable int64
 }
 
@@ -40,6 +41,10 @@ func FindTruncation(before, after disk.FS, dir string) (Truncation, error) {
 	if names, err = before.List(dir); err != nil {
 		return cut, err
 	}
+	var expired int64 // Check reports an unreadable log start. Here, it only means that every batch counts.
+	if s, err := logfile.ReadStart(before, filepath.Join(dir, logfile.StartFileName)); err == nil {
+		expired = min(s.Start, s.Recovery)
+	}
 	for _, base := range segmentBases(names) {
 		name := logfile.SegmentName(base, logfile.LogSuffix)
 		from := int64(0)
@@ -53,7 +58,7 @@ func FindTruncation(before, after disk.FS, dir string) (Truncation, error) {
 			}
 			from = info.Size
 		}
-		if err := cut.add(before, dir, name, from); err != nil {
+		if err := cut.add(before, dir, name, from, expired); err != nil {
 			return cut, err
 		}
 	}
@@ -71,8 +76,8 @@ func segmentBases(names []string) (bases []int64) {
 	return bases
 }
 
-// add records that a file was truncated at the position from.
-func (c *Truncation) add(fsys disk.FS, dir, name string, from int64) error {
+// add records that a file was truncated at the position from. Batches below the offset expired are no loss.
+func (c *Truncation) add(fsys disk.FS, dir, name string, from, expired int64) error {
 	f, size, err := openSized(fsys, filepath.Join(dir, name))
 	if err != nil {
 		return err
@@ -88,7 +93,7 @@ func (c *Truncation) add(fsys disk.FS, dir, name string, from int64) error {
 	if c.Readable >= 0 {
 		return nil
 	}
-	at, h, err := findBatch(f, from, size, findTriesMax, func(batch.Header) bool { return true })
+	at, h, err := findBatch(f, from, size, findTriesMax, func(h batch.Header) bool { return h.LastOffset() >= expired })
 	if at >= 0 {
 		c.Readable = h.BaseOffset
 	}
