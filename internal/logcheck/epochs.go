@@ -30,6 +30,9 @@ func (c *Checked) addEpoch(name string, h *batch.Header, pos int64) {
 		c.report(name, false, "batch at byte %d has leader epoch %d, lower than the preceding epoch %d", pos, h.LeaderEpoch, c.runs[n-1].epoch)
 		c.disorder = true
 	case n > 0 && h.LeaderEpoch == c.runs[n-1].epoch:
+		if c.runs[n-1].last < c.Start { // The log may start in a hole, which has no epoch.
+			c.runs[n-1].first = h.BaseOffset
+		}
 		c.runs[n-1].last = h.LastOffset()
 	case h.LeaderEpoch >= 0 && n < logfile.EpochBytesMax/4:
 		c.runs = append(c.runs, epochRun{h.LeaderEpoch, h.BaseOffset, h.LastOffset()})

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"ottla/internal/batch"
 	"ottla/internal/disk"
 	"ottla/internal/logfile"
 	"ottla/internal/seglog"
@@ -136,6 +137,26 @@ func TestOnlyCopiedEpochsMayDescend(t *testing.T) {
 		c, err := Log{FS: mem, Dir: "data/t-0", EpochBase: base, EpochMax: 9}.Check()
 		if err != nil || len(c.Problems) != problems {
 			t.Errorf("base %d: %v, %v", base, c.Problems, err)
+		}
+	}
+}
+
+// If the log starts in a hole, its first epoch may start anywhere up to the first remaining batch.
+func TestLogStartInAHole(t *testing.T) {
+	mem := disk.NewMem()
+	if err := mem.MkdirAll("data/t-0"); err != nil {
+		t.Fatal(err)
+	}
+	var segment []byte
+	for _, offset := range []int64{0, 20, 30} {
+		segment = batch.AppendEmpty(segment, batch.Header{BaseOffset: offset, LeaderEpoch: 1, ProducerID: batch.NoProducerID})
+	}
+	put(t, mem, logfile.SegmentName(0, logfile.LogSuffix), segment)
+	put(t, mem, logfile.StartFileName, logfile.EncodeStart(logfile.StartFile{Start: 1, Sparse: 30}))
+	for from, want := range map[int64]int{0: 0, 1: 0, 20: 0, 21: 1} {
+		put(t, mem, logfile.EpochFileName, logfile.EncodeEpochs([]logfile.EpochStart{{Epoch: 1, Offset: from}}))
+		if problems, err := Check(mem, "data/t-0"); err != nil || len(problems) != want {
+			t.Errorf("epoch from offset %d: got %v, %v, want %d problems", from, problems, err, want)
 		}
 	}
 }
