@@ -283,7 +283,7 @@ func (f *family) step(random *rand.Rand, chain []uint32) {
 			must(f.t, err)
 			f.trim(v)
 			return
-		case <-time.After(time.Duration(random.IntN(500)) * time.Millisecond):
+		case <-time.After(randomWait(random, 500, time.Millisecond)):
 		}
 		fallthrough
 	case action == 14:
@@ -292,7 +292,7 @@ func (f *family) step(random *rand.Rand, chain []uint32) {
 		}
 		f.open(v.o.Number)
 	default:
-		<-time.After(time.Duration(random.IntN(40)) * time.Second)
+		<-time.After(randomWait(random, 40, time.Second))
 	}
 }
 

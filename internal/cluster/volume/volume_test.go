@@ -172,6 +172,12 @@ func (u *user) close() {
 	}
 }
 
+// randomWait returns less than n units, but never zero. The race detector of Go 1.26 can crash if two goroutines of a
+// synctest bubble receive from timers that are already due, and without Keep the first sweep has such a timer.
+func randomWait(random *rand.Rand, n int, unit time.Duration) time.Duration {
+	return max(time.Duration(random.IntN(n))*unit, time.Nanosecond)
+}
+
 // distant is a store that delays each Create, so that changes overlap with commits.
 type distant struct{ objects.Store }
 
@@ -210,10 +216,10 @@ func TestSurvives(t *testing.T) {
 					}
 					if random.IntN(10) == 0 {
 						v.evict()
-						<-time.After(time.Duration(random.IntN(400)) * time.Millisecond)
+						<-time.After(randomWait(random, 400, time.Millisecond))
 					} else if random.IntN(5) == 0 {
 						// Pause for less than the 10 ms that a commit to the store takes.
-						<-time.After(time.Duration(random.IntN(5)) * time.Millisecond)
+						<-time.After(randomWait(random, 5, time.Millisecond))
 					}
 				}
 				closed := random.IntN(3) == 0
