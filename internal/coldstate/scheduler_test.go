@@ -1,6 +1,7 @@
 package coldstate
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"testing"
 	"testing/synctest"
@@ -76,6 +77,35 @@ func (w *wideStore) add(n int) float64 {
 
 func (w *wideStore) sublevels() int { return int(w.db.Metrics().Levels[0].Sublevels) }
 
+// checkFilters looks up old entries, and checks that filters spare them the reads of level 0. A lookup consults only
+// the tables whose range includes its key. Their number does not follow from the sublevels, which give the depth of the
+// deepest range, and it varies between runs, because Pebble's memtables fill at random.
+func (w *wideStore) checkFilters() {
+	levels, err := w.db.SSTables()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	var consulted int64
+	before := w.db.Metrics().Filter.Hits
+	for n := range 5 * widePartitions {
+		part, key := wideKey(n)
+		if _, found, err := w.Get(part, key, nil); !found || err != nil {
+			w.t.Fatalf("Get(%d, %d): found %v, %v", part, key, found, err)
+		}
+		k := makeEntryKey(part, key)
+		for _, table := range levels[0] {
+			if bytes.Compare(table.Smallest.UserKey, k[:]) <= 0 && bytes.Compare(k[:], table.Largest.UserKey) <= 0 {
+				consulted++
+			}
+		}
+	}
+	saved := w.db.Metrics().Filter.Hits - before
+	w.t.Logf("filters saved %d of %d reads in %d sublevels", saved, consulted, w.sublevels())
+	if consulted == 0 || saved < consulted*9/10 {
+		w.t.Error("filters must save at least 90 % of the reads of level 0")
+	}
+}
+
 func TestCompactionCostStaysFlat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := openWide(t)
@@ -96,17 +126,7 @@ func TestCompactionCostStaysFlat(t *testing.T) {
 			}
 			w.add(50)
 		}
-		const lookups = 200
-		before := w.db.Metrics().Filter.Hits
-		for n := range lookups {
-			part, key := wideKey(n)
-			if _, found, err := w.Get(part, key, nil); !found || err != nil {
-				t.Fatalf("Get(%d, %d): found %v, %v", part, key, found, err)
-			}
-		}
-		if hits := w.db.Metrics().Filter.Hits - before; hits < int64(lookups*w.shares.level0Sublevels) {
-			t.Errorf("filters saved %d reads in %d lookups through %d sublevels", hits, lookups, w.sublevels())
-		}
+		w.checkFilters()
 
 		if err := w.Flush(); err != nil {
 			t.Fatal(err)
