@@ -1,6 +1,9 @@
 # For `make golangci`, which looks at new code only. What internal/lint checks (comments, lengths, imports) is left to it.
 version: "2"
 
+run:
+  relative-path-mode: gomod
+
 linters:
   default: none
   enable:
@@ -27,6 +30,7 @@ linters:
         - name: superfluous-else
         - name: unreachable-code
   exclusions:
+    paths: # make golangci adds the files of internal/lint/testdata/older-files.txt here.
     presets:
       - std-error-handling # Close after reading, prints for people
     rules:

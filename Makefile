@@ -21,7 +21,7 @@ test-long:
 	LONG_TESTS=1 $(GO) test -timeout 30m ./...
 
 # Packages without any concurrency are left out: it makes their tests ten times as slow, and could find nothing.
-SEQUENTIAL := producer|group|diagnose|evidence|explain|logline|phrase|report|autopsy|lint|docs|config|logfile|logcheck|compact|txn|share|match|clientlog|internal/clients|test/model
+SEQUENTIAL := producer|group|diagnose|evidence|explain|logline|phrase|report|autopsy|lint|docs|config|logfile|logcheck|compact|txn|share|match|clientlog|base/clients|test/model
 # make lint runs vet. Many tests wait for timers, so a third package keeps two cores busy.
 RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -vet=off -p $$(($$(nproc) + 1)) -timeout 30m $$($(GO) list ./... | grep -vE '/($(SEQUENTIAL))$$')
 # These tests repeat one workload with a fault at each step, or compare long histories with a model. They take a third of the time, so only
@@ -57,14 +57,19 @@ lint:
 	@! find . -name .cache -prune -o -name '*.go' -exec gofmt -l {} + | grep .
 	$(GO) test ./internal/lint
 
-# It checks the code that is newer than GOLANGCI_SINCE, including tests.
+# It checks the code that is newer than GOLANGCI_SINCE, including tests. Git takes an older file for new once it has
+# moved and changed enough, so those are excluded by name.
 GOLANGCI_SINCE := 256aa1d
 
 # Each clone has its own cache. Cached findings keep the paths of their clone, and --new-from-rev drops those of another.
 golangci: export GOLANGCI_LINT_CACHE = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ottla/golangci$(CURDIR)
 golangci:
 	@git cat-file -e $(GOLANGCI_SINCE)^{commit} || git fetch --quiet --unshallow
-	bash scripts/tool.sh github.com/golangci/golangci-lint/v2/cmd/golangci-lint 2.12.2 run --new-from-rev $(GOLANGCI_SINCE)
+	@mkdir -p bin/.cache
+	@sed '/^#/d; s/.*/      - ^&$$/' internal/lint/testdata/older-files.txt | \
+		sed '/^    paths:/r /dev/stdin' .golangci.yml >bin/.cache/golangci.yml
+	bash scripts/tool.sh github.com/golangci/golangci-lint/v2/cmd/golangci-lint 2.12.2 run \
+		--config bin/.cache/golangci.yml --new-from-rev $(GOLANGCI_SINCE)
 
 actionlint:
 	bash scripts/tool.sh github.com/rhysd/actionlint/cmd/actionlint 1.7.7 .github/workflows/*.yml
@@ -142,7 +147,7 @@ microbench:
 
 # docs/configuration.md is generated from the table of keys, and docs/metrics.md from the registry of metrics.
 docs:
-	$(GO) generate ./internal/config ./internal/metrics
+	$(GO) generate ./internal/node/config ./internal/base/metrics
 
 # Every command in README.md and the manual.
 docs-test: build

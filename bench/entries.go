@@ -7,7 +7,7 @@ import (
 
 	"ottla/bench/bed"
 	"ottla/bench/results"
-	"ottla/internal/storm"
+	"ottla/internal/investigate/storm"
 )
 
 const (

@@ -25,7 +25,7 @@ import (
 	"ottla/bench/null"
 	"ottla/bench/report"
 	"ottla/bench/results"
-	"ottla/internal/process"
+	"ottla/internal/node/process"
 )
 
 // The main goroutine keeps its thread: Linux ends the brokers with the thread that has started them.

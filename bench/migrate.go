@@ -11,7 +11,7 @@ import (
 
 	"ottla/bench/bed"
 	"ottla/bench/results"
-	"ottla/internal/storm"
+	"ottla/internal/investigate/storm"
 )
 
 // copyMax limits the wait for a copy, which normally takes seconds.

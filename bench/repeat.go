@@ -12,7 +12,7 @@ import (
 
 	"ottla/bench/bed"
 	"ottla/bench/results"
-	"ottla/internal/measure"
+	"ottla/internal/investigate/measure"
 )
 
 // repeat runs one worker per client. Each worker calls the given function in a loop, and repeat measures how fast these

@@ -5,7 +5,7 @@ import (
 
 	"ottla/bench/bed"
 	"ottla/bench/results"
-	"ottla/internal/storm"
+	"ottla/internal/investigate/storm"
 )
 
 // The metrics that loads report.

@@ -12,7 +12,7 @@ import (
 
 	"ottla/bench/bed"
 	"ottla/bench/results"
-	"ottla/internal/storm"
+	"ottla/internal/investigate/storm"
 )
 
 const mebibyte = 1 << 20

@@ -13,10 +13,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
 	"ottla/internal/cli"
-	"ottla/internal/config"
-	"ottla/internal/disk"
-	"ottla/internal/metrics"
+	"ottla/internal/node/config"
 )
 
 // Metrics of other programs, by whose documentation and source they are called so.

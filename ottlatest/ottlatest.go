@@ -52,9 +52,9 @@ import (
 	"sync"
 	"testing"
 
-	"ottla/internal/config"
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 	"ottla/internal/node"
+	"ottla/internal/node/config"
 )
 
 // Broker is an in-process broker created by Run or Start. Its methods are safe for concurrent use.

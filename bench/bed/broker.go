@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"ottla/bench/results"
-	"ottla/internal/measure"
+	"ottla/internal/investigate/measure"
 	"ottla/test/harness"
 )
 

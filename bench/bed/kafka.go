@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"ottla/bench/results"
-	"ottla/internal/measure"
+	"ottla/internal/investigate/measure"
 )
 
 // Become turns fsync on (results.KafkaFsync) or off (results.Kafka) in a running Kafka, so that both configurations are

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // Commit names what is built, as git describes it.

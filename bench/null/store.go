@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // storeBytes is the size of the file. All of its blocks are written before the server starts, and then over and over: that changes

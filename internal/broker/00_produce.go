@@ -9,12 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
-	"ottla/internal/partition"
-	"ottla/internal/pidstore"
-	"ottla/internal/seglog"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
+	"ottla/internal/storage/pidstore"
+	"ottla/internal/storage/seglog"
 )
 
 // Produce, versions 0 to 13.

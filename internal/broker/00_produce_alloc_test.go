@@ -3,7 +3,7 @@ package broker
 import (
 	"testing"
 
-	"ottla/internal/batch"
+	"ottla/internal/protocol/batch"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/wire"
 )
 
 func TestProduceEveryVersion(t *testing.T) {

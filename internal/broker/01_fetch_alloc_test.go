@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
 )
 
 // fetchAllocationsMax is what one fetch of one partition may allocate between its decoded request and its encoded

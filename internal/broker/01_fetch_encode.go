@@ -3,7 +3,7 @@ package broker
 import (
 	"net"
 
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
 )
 
 // Key implements wire.Response.

@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"ottla/internal/quota"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/quota"
 )
 
 // This file enforces the consumer_byte_rate quota. As in Kafka, a Fetch response is limited to the bytes that the quota

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/partition"
+	"ottla/internal/storage/partition"
 )
 
 // The protocol of sessions, apart from partitions and their records.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"ottla/internal/batch"
-	"ottla/internal/partition"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/partition"
 )
 
 // A fetch that has not enough waits without holding records: it counts what becomes

@@ -6,10 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/partition"
-	"ottla/internal/summary"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/summary"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/partition"
 )
 
 // ListOffsets, versions 1 to 11.

@@ -3,9 +3,9 @@ package broker
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/summary"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/summary"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/acl"
 )
 
 // addSummaries adds summary.Tag to the topics of a response. A repeated topic gets it only once, so that the number of

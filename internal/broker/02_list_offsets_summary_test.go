@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/disk"
-	"ottla/internal/summary"
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/summary"
 )
 
 // wantSummary requests the summary of a topic twice in one request, and expects it once.

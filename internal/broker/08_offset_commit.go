@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/coordinator"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/protocol/wire"
 )
 
 // OffsetCommit, versions 2 to 10 (KIP-211, KIP-320, KIP-345, KIP-848, KIP-1176).

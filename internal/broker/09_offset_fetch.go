@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/coordinator"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/protocol/wire"
 )
 
 // OffsetFetch, versions 1 to 10 (KIP-447, KIP-709, KIP-848, KIP-1176).

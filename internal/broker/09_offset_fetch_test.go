@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/coordinator"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/protocol/wire"
 )
 
 // fetchOffsetsWith asks with a budget for answers, and returns what was held of it at most until the answer was sent.

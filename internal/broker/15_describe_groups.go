@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
 )
 
 // DescribeGroups, versions 0 to 6 (KIP-345, KIP-430, KIP-1043).

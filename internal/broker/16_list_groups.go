@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/group"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/group"
+	"ottla/internal/protocol/wire"
 )
 
 // ListGroups, versions 0 to 5 (KIP-518, KIP-848).

@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/login"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/login"
 )
 
 // SaslHandshake, versions 0 and 1 (KIP-43, KIP-152).

@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/transactor"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
 )
 
 // DeleteTopics, versions 1 to 6.

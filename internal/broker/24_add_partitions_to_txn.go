@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/txn"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/txn"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
 )
 
 // AddPartitionsToTxn, versions 0 to 5 (KIP-98, KIP-890).

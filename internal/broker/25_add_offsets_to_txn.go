@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/txn"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/txn"
+	"ottla/internal/protocol/wire"
 )
 
 // AddOffsetsToTxn, versions 0 to 4 (KIP-98).

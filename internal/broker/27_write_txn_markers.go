@@ -5,10 +5,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/seglog"
-	"ottla/internal/txn"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/txn"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/seglog"
 )
 
 // WriteTxnMarkers, versions 1 and 2 (KIP-98, KIP-664, KIP-1228).

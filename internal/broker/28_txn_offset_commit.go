@@ -5,10 +5,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/coordinator"
-	"ottla/internal/transactor"
-	"ottla/internal/txn"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/coordination/txn"
+	"ottla/internal/protocol/wire"
 )
 
 // TxnOffsetCommit, versions 0 to 5 (KIP-98, KIP-447, KIP-890).

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
 )
 
 // DescribeLogDirs, versions 1 to 5.

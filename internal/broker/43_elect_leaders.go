@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/cluster/layout"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/layout"
 )
 
 // ElectLeaders, versions 0 to 2 (KIP-183, KIP-460).

@@ -11,10 +11,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/quota"
-	"ottla/internal/sources"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/sources"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
 )
 
 // AlterClientQuotas, versions 0 and 1 (KIP-546).

@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/login"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/login"
 )
 
 // DescribeUserScramCredentials, version 0 (KIP-554).

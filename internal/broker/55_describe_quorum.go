@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/cluster/layout"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/layout"
 )
 
 // DescribeQuorum, versions 0 to 2 (KIP-595, KIP-836, KIP-853).

@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/sources"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/sources"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/acl"
 )
 
 // DescribeCluster, versions 0 to 2 (KIP-700).

@@ -6,12 +6,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/migrate"
-	"ottla/internal/partition"
-	"ottla/internal/producer"
-	"ottla/internal/sources"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/protocol/sources"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
+	"ottla/internal/storage/producer"
 )
 
 // DescribeProducers, version 0 (KIP-664).

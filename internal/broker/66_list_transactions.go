@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/txn"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/txn"
+	"ottla/internal/protocol/wire"
 )
 
 // ListTransactions, versions 0 to 2 (KIP-664, KIP-994, KIP-1152).

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
 )
 
 // ConsumerGroupHeartbeat, versions 0 and 1 (KIP-848, KIP-1082).

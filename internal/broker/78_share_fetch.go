@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/share"
-	"ottla/internal/sharestate"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/share"
+	"ottla/internal/coordination/sharestate"
+	"ottla/internal/protocol/wire"
 )
 
 // ShareFetch, versions 1 and 2 (KIP-932). Version 2 has acquire modes (KIP-1206) and renewals (KIP-1222).

@@ -9,10 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ottla/internal/catalog"
-	"ottla/internal/disk"
-	"ottla/internal/quota"
-	"ottla/internal/share"
+	"ottla/internal/base/disk"
+	"ottla/internal/coordination/share"
+	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
 )
 
 func TestShareFetchLimits(t *testing.T) {

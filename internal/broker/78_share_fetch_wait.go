@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"ottla/internal/batch"
-	"ottla/internal/partition"
-	"ottla/internal/sharestate"
+	"ottla/internal/coordination/sharestate"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/partition"
 )
 
 // poll repeats attempt until the response is complete. The request keeps its place among the waiters of each share

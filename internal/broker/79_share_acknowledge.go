@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/share"
-	"ottla/internal/sharestate"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/share"
+	"ottla/internal/coordination/sharestate"
+	"ottla/internal/protocol/wire"
 )
 
 // ShareAcknowledge, versions 1 and 2 (KIP-932). Version 2 can renew locks (KIP-1222). The acknowledgements of one

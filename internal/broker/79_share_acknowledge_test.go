@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
-	"ottla/internal/share"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
+	"ottla/internal/coordination/share"
 )
 
 func TestBadAcknowledgements(t *testing.T) {

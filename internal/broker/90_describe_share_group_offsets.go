@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/coordinator"
-	"ottla/internal/share"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/share"
+	"ottla/internal/protocol/wire"
 )
 
 // DescribeShareGroupOffsets, versions 0 and 1 (KIP-932, KIP-1226).

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/share"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/share"
+	"ottla/internal/protocol/wire"
 )
 
 // AlterShareGroupOffsets, version 0 (KIP-932).

@@ -3,10 +3,10 @@ package broker
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/catalog"
-	"ottla/internal/iolock"
-	"ottla/internal/wire"
+	"ottla/internal/base/iolock"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/acl"
+	"ottla/internal/storage/catalog"
 )
 
 // This file holds the code that DescribeAcls, CreateAcls and DeleteAcls share.

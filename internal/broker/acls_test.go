@@ -11,10 +11,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/catalog"
-	"ottla/internal/disk"
-	"ottla/internal/wire"
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/acl"
+	"ottla/internal/storage/catalog"
 )
 
 const (

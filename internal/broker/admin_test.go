@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
+	"ottla/internal/storage/catalog"
 )
 
 func createRequest(validateOnly bool, topics ...kmsg.CreateTopicsRequestTopic) *kmsg.CreateTopicsRequest {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/acl"
 )
 
 // Short names for ACL operations and resource types.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
+	"ottla/internal/security/acl"
 )
 
 // TestOperations checks the authorized operations: all that Kafka defines if authorization is disabled, and otherwise

@@ -1,14 +1,3 @@
-// Package broker answers Kafka's requests: one file per API, named by its key.
-//
-// It owns what a request means: which versions are served, how topics and
-// partitions are found, in which order checks are made, fetch sessions, and the
-// translation of errors to Kafka's codes, which happens nowhere else. It must not
-// know sockets, frames, files, or how a partition keeps its records.
-//
-// Every handler has two phases. Handle runs on the connection's reader in the order
-// of arrival, and waits only for what gives the request its place in it, as
-// partition.Append does; the Reply it returns waits for all else, on the connection's
-// writer, and never refers to the request's frame.
 package broker
 
 import (
@@ -17,14 +6,14 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/acl"
-	"ottla/internal/catalog"
-	"ottla/internal/cluster/layout"
-	"ottla/internal/iolock"
-	"ottla/internal/login"
-	"ottla/internal/metrics"
-	"ottla/internal/quota"
-	"ottla/internal/wire"
+	"ottla/internal/base/iolock"
+	"ottla/internal/base/metrics"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/acl"
+	"ottla/internal/security/login"
+	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/layout"
 )
 
 // Limits of what a request may ask for.

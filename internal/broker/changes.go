@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
 )
 
 // What clients change for good is logged, one line for each request: an operator who asks on a Monday where a topic went

@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/quota"
+	"ottla/internal/security/acl"
+	"ottla/internal/security/quota"
 )
 
 // AddCopiedACLs durably adds valid rules from the source of a copy, in order. The broker must have the original catalog

@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/catalog"
-	"ottla/internal/quota"
+	"ottla/internal/security/acl"
+	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
 )
 
 func TestAddCopiedACLs(t *testing.T) {

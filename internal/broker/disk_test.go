@@ -9,11 +9,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
-	"ottla/internal/disk"
-	"ottla/internal/partition"
-	"ottla/internal/wire"
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
 )
 
 // Requests that meet a slow disk or one that fails.

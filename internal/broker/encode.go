@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
 )
 
 // The answers to Produce and Fetch are encoded by hand: kmsg compares every

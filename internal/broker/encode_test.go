@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/pidstore"
+	"ottla/internal/storage/pidstore"
 
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
 )
 
 // The hand-written encoders must write, for every version and whatever is answered,

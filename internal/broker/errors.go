@@ -8,15 +8,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
-	"ottla/internal/coordinator"
-	"ottla/internal/partition"
-	"ottla/internal/pidstore"
-	"ottla/internal/producer"
-	"ottla/internal/seglog"
-	"ottla/internal/share"
-	"ottla/internal/sharestate"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/share"
+	"ottla/internal/coordination/sharestate"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
+	"ottla/internal/storage/pidstore"
+	"ottla/internal/storage/producer"
+	"ottla/internal/storage/seglog"
 )
 
 // Kafka's error codes, those that this broker answers with

@@ -8,18 +8,22 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"path"
 	"strings"
 	"testing"
 
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
-	"ottla/internal/partition"
-	"ottla/internal/producer"
-	"ottla/internal/seglog"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
+	"ottla/internal/storage/producer"
+	"ottla/internal/storage/seglog"
 )
 
 // sentinelPackages are those whose errors reach a handler.
-var sentinelPackages = []string{"batch", "catalog", "coordinator", "group", "partition", "pidstore", "producer", "seglog", "share", "sharestate"}
+var sentinelPackages = []string{
+	"protocol/batch", "storage/catalog", "storage/partition", "storage/pidstore", "storage/producer", "storage/seglog",
+	"coordination/coordinator", "coordination/group", "coordination/share", "coordination/sharestate",
+}
 
 // neverAnswered are sentinels that no request can meet: they end the start of the
 // process, or the offline tools.
@@ -40,7 +44,7 @@ func TestEverySentinelHasACode(t *testing.T) {
 	found := 0
 	for _, pkg := range sentinelPackages {
 		for _, name := range sentinelsOf(t, "../"+pkg) {
-			full := pkg + "." + name
+			full := path.Base(pkg) + "." + name
 			found++
 			if !listed[full] && !neverAnswered[full] {
 				t.Errorf("%s has no row in errorCodes", full)

@@ -1,8 +1,8 @@
 package broker
 
 import (
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/catalog"
 )
 
 // A home can open between two pipelined Produce requests, as it does at the end of every split. A producer's first

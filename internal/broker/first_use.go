@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/coordinator"
-	"ottla/internal/transactor"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
 )
 
 // This file creates topics on their first use. A front forwards a request that has this effect on the controller, and

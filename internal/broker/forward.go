@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
 )
 
 // Only the controller changes the catalog and issues producer ids. A front sends it such requests together with the

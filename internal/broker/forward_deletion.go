@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
 )
 
 // intendedTopics are the topics that a DeleteTopics request referred to when a front forwarded it. The controller

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/migrate"
 )
 
 // forwardFailed returns the response to a change for which the controller has sent none. nil closes the connection.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/disk"
-	"ottla/internal/quota"
-	"ottla/internal/sources"
-	"ottla/internal/wire"
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/sources"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/quota"
 )
 
 // TestForwardedAPIs checks the errors of each forwarded API, and that the controller accepts no other.

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
 )
 
 // A front is a Broker whose catalog is a copy of the controller's, and whose homes come and go. It runs the same

@@ -15,11 +15,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/cluster/layout"
-	"ottla/internal/login"
-	"ottla/internal/metrics"
-	"ottla/internal/wire"
+	"ottla/internal/base/metrics"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/login"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/layout"
 )
 
 // testFront is broker 1, a front with a real copy of the catalog of a real controller. It is its own Cluster. The copy

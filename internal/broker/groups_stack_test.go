@@ -4,14 +4,14 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/catalog"
-	"ottla/internal/coldstate"
-	"ottla/internal/coordinator"
-	"ottla/internal/disk"
-	"ottla/internal/group"
-	"ottla/internal/metrics"
-	"ottla/internal/partition"
-	"ottla/internal/statelog"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/group"
+	"ottla/internal/coordination/statelog"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/coldstate"
+	"ottla/internal/storage/partition"
 )
 
 // newGroups returns the coordinator of a stack and its cold store.

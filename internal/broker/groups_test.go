@@ -11,10 +11,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/coordinator"
-	"ottla/internal/group"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/group"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
 )
 
 // Tests of the group APIs, over a real coordinator. The codes are those that Apache Kafka 4.3.1 answered to the same requests.

@@ -9,15 +9,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/catalog"
-	"ottla/internal/cluster/layout"
-	"ottla/internal/coordinator"
-	"ottla/internal/migrate"
-	"ottla/internal/pidstore"
-	"ottla/internal/sharestate"
-	"ottla/internal/sources"
-	"ottla/internal/transactor"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/sharestate"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/protocol/sources"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/layout"
+	"ottla/internal/storage/pidstore"
 )
 
 // Home is an open data directory: that of a single broker, or one volume of a cluster.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/coordinator"
-	"ottla/internal/disk"
-	"ottla/internal/login"
-	"ottla/internal/partition"
+	"ottla/internal/base/disk"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/security/login"
+	"ottla/internal/storage/partition"
 )
 
 // These tests cover races between two requests. Each forces one request to run between two steps of the other.

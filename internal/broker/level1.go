@@ -3,8 +3,8 @@ package broker
 import (
 	"cmp"
 
-	"ottla/internal/catalog"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
 )
 
 // This file holds the code that only a store at level 1 needs. There, one broker serves all requests, and the standbys

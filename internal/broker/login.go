@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/login"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/login"
 )
 
 const (

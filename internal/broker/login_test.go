@@ -22,10 +22,10 @@ import (
 	plainclient "github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"ottla/internal/acl"
-	"ottla/internal/login"
-	"ottla/internal/metrics"
-	"ottla/internal/wire"
+	"ottla/internal/base/metrics"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/acl"
+	"ottla/internal/security/login"
 )
 
 // userStore keeps users in memory.

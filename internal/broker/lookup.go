@@ -6,11 +6,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/coordinator"
-	"ottla/internal/partition"
-	"ottla/internal/transactor"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
 )
 
 // This file finds topics, partitions and coordinators. Options.Catalog determines whether they exist and in which

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ottla/internal/disk"
-	"ottla/internal/wire"
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/wire"
 )
 
 // TestMemoryAfterLoad checks that LoadWaitMax limits only the wait for a partition to load from disk. A fetch that has

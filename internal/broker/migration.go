@@ -10,9 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/migrate"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/acl"
 )
 
 // The requests of `ottla migrate` arrive in a tagged field; see migrate.Tag. They hold secrets: never log them.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/security/acl"
 )
 
 func (s *stack) migration(content string) (result migrate.Response) {

@@ -6,9 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/quota"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
 )
 
 // The controller_mutation_rate quota is applied to each topic of a request separately (KIP-599). A valid change is

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strconv"
 
-	"ottla/internal/catalog"
-	"ottla/internal/cluster/layout"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/layout"
 )
 
 // Brokers that share a store present themselves as a Kafka cluster. The owner of a volume is the leader of its

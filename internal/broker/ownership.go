@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
 )
 
 // Only one of the brokers that share a store owns the data at a time, and a former owner may not have noticed the

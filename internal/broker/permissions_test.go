@@ -12,12 +12,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
-	"ottla/internal/quota"
-	"ottla/internal/txn"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/txn"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/acl"
+	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
 )
 
 // The operations that Kafka defines for each resource type (AclEntry.supportedOperations), as bit fields indexed by

@@ -5,9 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
 )
 
 // Tests of the APIs that only ask: ListOffsets, Metadata, FindCoordinator,

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/quota"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/security/quota"
 )
 
 // In these tests each request arrives on a new connection. The broker therefore cannot enforce a quota just by muting a

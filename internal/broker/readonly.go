@@ -4,9 +4,9 @@ import (
 	"context"
 	"math"
 
-	"ottla/internal/catalog"
-	"ottla/internal/partition"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
 )
 
 // A topic is read-only while it is copied from another cluster, the source. Its log is then a prefix of the source's. A

@@ -8,11 +8,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
-	"ottla/internal/disk"
-	"ottla/internal/migrate"
-	"ottla/internal/txn"
+	"ottla/internal/base/disk"
+	"ottla/internal/coordination/txn"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/catalog"
 )
 
 const testEpochBase = 1000

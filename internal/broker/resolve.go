@@ -3,8 +3,8 @@ package broker
 import (
 	"context"
 
-	"ottla/internal/catalog"
-	"ottla/internal/partition"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
 )
 
 // noEpoch is how clients say that they do not know a leader epoch.

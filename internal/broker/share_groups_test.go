@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/share"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/share"
+	"ottla/internal/protocol/wire"
 )
 
 // startOffsets implements coordinator.ShareStates in memory. Each partition has a lag of 20 and 3 records in flight.

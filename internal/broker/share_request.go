@@ -7,11 +7,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/partition"
-	"ottla/internal/share"
-	"ottla/internal/sharestate"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/share"
+	"ottla/internal/coordination/sharestate"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
 )
 
 // This file holds the steps that ShareFetch and ShareAcknowledge have in common. Both act only in their second phase,

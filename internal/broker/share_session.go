@@ -6,10 +6,10 @@ import (
 	"slices"
 	"sync"
 
-	"ottla/internal/iolock"
-	"ottla/internal/metrics"
-	"ottla/internal/partition"
-	"ottla/internal/wire"
+	"ottla/internal/base/iolock"
+	"ottla/internal/base/metrics"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/partition"
 )
 
 // A share session holds the partitions that one member reads from this broker. Its epoch orders the member's requests.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/longtest"
-	"ottla/internal/share"
+	"ottla/internal/base/longtest"
+	"ottla/internal/coordination/share"
 )
 
 func TestShareSessionEpochs(t *testing.T) {

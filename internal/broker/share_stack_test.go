@@ -13,14 +13,14 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
-	"ottla/internal/coldstate"
-	"ottla/internal/metrics"
-	"ottla/internal/partition"
-	"ottla/internal/share"
-	"ottla/internal/sharestate"
-	"ottla/internal/wire"
+	"ottla/internal/base/metrics"
+	"ottla/internal/coordination/share"
+	"ottla/internal/coordination/sharestate"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/coldstate"
+	"ottla/internal/storage/partition"
 )
 
 // shareDefaults has Kafka's defaults.

@@ -9,10 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/pidstore"
-	"ottla/internal/quota"
-	"ottla/internal/sources"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/sources"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/quota"
+	"ottla/internal/storage/pidstore"
 )
 
 // sessionSource caches a connection's sources.Key until its client id, principal or client library changes.

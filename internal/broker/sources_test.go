@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
-	"ottla/internal/disk"
-	"ottla/internal/quota"
-	"ottla/internal/sources"
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/sources"
+	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
 )
 
 func newStackWithSources(t *testing.T) *stack {

@@ -9,17 +9,17 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
-	"ottla/internal/coldstate"
-	"ottla/internal/coordinator"
-	"ottla/internal/disk"
-	"ottla/internal/login"
-	"ottla/internal/metrics"
-	"ottla/internal/pidstore"
-	"ottla/internal/quota"
-	"ottla/internal/seglog"
-	"ottla/internal/wire"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/login"
+	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/coldstate"
+	"ottla/internal/storage/pidstore"
+	"ottla/internal/storage/seglog"
 )
 
 // stack is a broker on everything below it, over a disk in memory.

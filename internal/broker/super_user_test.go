@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/login"
+	"ottla/internal/security/acl"
+	"ottla/internal/security/login"
 )
 
 // TestRecreatedSuperUser checks that a new user with the name of a deleted super user is not a super user, even if it

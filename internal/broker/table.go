@@ -4,8 +4,8 @@ import (
 	"context"
 	"math"
 
-	"ottla/internal/metrics"
-	"ottla/internal/wire"
+	"ottla/internal/base/metrics"
+	"ottla/internal/protocol/wire"
 )
 
 // Frame limits, in bytes. Every API but Produce gets only what its largest honest

@@ -7,14 +7,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/coordinator"
-	"ottla/internal/disk"
-	"ottla/internal/login"
-	"ottla/internal/metrics"
-	"ottla/internal/sharestate"
-	"ottla/internal/transactor"
-	"ottla/internal/wire"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/sharestate"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/login"
+	"ottla/internal/storage/catalog"
 )
 
 // withGroups is a broker that says it serves groups and must not be asked to.

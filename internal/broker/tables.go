@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"maps"
 
-	"ottla/internal/acl"
-	"ottla/internal/catalog"
-	"ottla/internal/quota"
+	"ottla/internal/security/acl"
+	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
 )
 
 // TableChanged puts users, ACLs or quotas into effect that the controller has changed. It implements

@@ -10,11 +10,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/catalog"
-	"ottla/internal/login"
-	"ottla/internal/metrics"
-	"ottla/internal/quota"
+	"ottla/internal/base/metrics"
+	"ottla/internal/security/acl"
+	"ottla/internal/security/login"
+	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
 )
 
 // newTableFollower returns a broker without users, ACLs or quotas, and a function that changes them.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/quota"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/quota"
 )
 
 // quotaClient returns the user and client id whose quotas a request is charged to.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
-	"ottla/internal/quota"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
 )
 
 // muted is a wire.Muter that records the last mute duration.

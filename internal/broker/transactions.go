@@ -7,13 +7,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
-	"ottla/internal/coordinator"
-	"ottla/internal/partition"
-	"ottla/internal/transactor"
-	"ottla/internal/txn"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/coordination/txn"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
 )
 
 // fencedBefore maps PRODUCER_FENCED to INVALID_PRODUCER_EPOCH for request versions that predate PRODUCER_FENCED.

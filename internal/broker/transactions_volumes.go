@@ -9,12 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/coordinator"
-	"ottla/internal/partition"
-	"ottla/internal/transactor"
-	"ottla/internal/txn"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/coordination/txn"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/partition"
 )
 
 // This file joins batches and offsets to a transaction whose coordinator is in another volume.

@@ -9,16 +9,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
-	"ottla/internal/coldstate"
-	"ottla/internal/disk"
-	"ottla/internal/metrics"
-	"ottla/internal/partition"
-	"ottla/internal/statelog"
-	"ottla/internal/transactor"
-	"ottla/internal/txn"
-	"ottla/internal/wire"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
+	"ottla/internal/coordination/statelog"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/coordination/txn"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/coldstate"
+	"ottla/internal/storage/partition"
 )
 
 // farCoordinator stands for a transaction coordinator on another broker.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
+	"ottla/internal/security/acl"
 )
 
 func newACL(env *Env) *cobra.Command {

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
+	"ottla/internal/security/acl"
 )
 
 // ruleFlags holds the flags that select ACLs. They select every combination of principal, operation and resource. The

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
+	"ottla/internal/protocol/batch"
 )
 
 // batch implements the script command "batch TOPIC". It writes the input lines to partition 0 as one batch from a new

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ottla/internal/inspect"
+	"ottla/internal/cli/inspect"
 )
 
 func newCheck(env *Env) *cobra.Command {

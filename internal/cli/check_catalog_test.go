@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // TestCheckWithoutCatalog checks that a data directory without its catalog is distinguished from an unrelated

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 )
 
 // TestCheckFindsDamage corrupts single bytes in every kind of file. The check must report corruption in critical files.

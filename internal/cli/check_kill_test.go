@@ -15,9 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/config"
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 	"ottla/internal/node"
+	"ottla/internal/node/config"
 )
 
 // startBusyNode starts a broker that runs retention, compaction and segment deletion at very short intervals.

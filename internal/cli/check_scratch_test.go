@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // TestCheckWithoutTemporaryDirectory covers an unusable TMPDIR, as in a scratch container. The check must put its

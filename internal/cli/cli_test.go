@@ -18,9 +18,9 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/config"
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 	"ottla/internal/node"
+	"ottla/internal/node/config"
 )
 
 // TestScripts runs testdata/*: conversations with the command line, all in one process, against a broker on a disk in memory.

@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/query"
+	"ottla/internal/client/query"
+	"ottla/internal/security/acl"
 )
 
 // clientFlags are those of the commands that ask a broker for one thing.

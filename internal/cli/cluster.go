@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ottla/internal/disk"
-	"ottla/internal/inspect"
+	"ottla/internal/base/disk"
+	"ottla/internal/cli/inspect"
 	"ottla/internal/node"
 )
 

@@ -16,10 +16,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/config"
-	"ottla/internal/disk"
 	"ottla/internal/node"
+	"ottla/internal/node/config"
 )
 
 func (s *testStore) config(set ...string) *config.Config {

@@ -10,11 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ottla/internal/cluster/layout"
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
+	"ottla/internal/storage/layout"
 )
 
 // testStore runs commands on a store in a directory. Their data directories are in memory.

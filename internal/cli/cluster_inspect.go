@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ottla/internal/inspect"
+	"ottla/internal/base/phrase"
+	"ottla/internal/cli/inspect"
 	"ottla/internal/node"
-	"ottla/internal/phrase"
 )
 
 func newClusterStatus() *cobra.Command {

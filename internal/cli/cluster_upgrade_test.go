@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
 )
 
 // TestClusterUpgrade checks that a store is upgraded only after a confirmation, and that status shows its level.

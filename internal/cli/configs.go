@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
+	"ottla/internal/security/acl"
 )
 
 type entityType struct {

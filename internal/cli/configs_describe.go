@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 func (f *scriptFlags) runDescribe(cmd *cobra.Command, entities []scriptEntity) error {

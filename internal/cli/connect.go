@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ottla/internal/connection"
+	"ottla/internal/client/connection"
 )
 
 const defaultBootstrap = "127.0.0.1:9092"

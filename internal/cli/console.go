@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ottla/internal/connection"
+	"ottla/internal/client/connection"
 	"ottla/internal/console"
 )
 

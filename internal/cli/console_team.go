@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/certs"
-	"ottla/internal/config"
-	"ottla/internal/connection"
+	"ottla/internal/client/connection"
 	"ottla/internal/console"
+	"ottla/internal/node/config"
+	"ottla/internal/security/certs"
 )
 
 // hostingFlags specify where ottla console listens, and for whom.

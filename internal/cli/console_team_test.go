@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/config"
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 	"ottla/internal/node"
+	"ottla/internal/node/config"
 	"ottla/test/harness"
 )
 

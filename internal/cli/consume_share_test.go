@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // workQueue is a cluster with the topic jobs, and the share group workers at its start.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // TestDescribeMany describes more topics than fit into one request, including an unknown one. The output must follow

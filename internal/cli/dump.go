@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ottla/internal/inspect"
+	"ottla/internal/cli/inspect"
 )
 
 func newDump(env *Env) *cobra.Command {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ottla/internal/config"
+	"ottla/internal/node/config"
 )
 
 // keyFlag is the command-line flag of a configuration key. Its value is checked with all others, when the layers are merged.

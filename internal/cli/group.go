@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 func newGroup(env *Env) *cobra.Command {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 // shareResetKey specifies where a share group starts on a partition that it has not read.

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"strings"
 
-	"ottla/internal/query"
-	"ottla/internal/userfile"
+	"ottla/internal/base/userfile"
+	"ottla/internal/client/query"
 )
 
 // The CSV files of kafka-consumer-groups.sh have no header. Their lines are TOPIC,PARTITION,OFFSET if the command

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 type groupDescription struct {

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 // resetFlags say what to reset and to where: exactly one target.

@@ -13,11 +13,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/report"
-	"ottla/internal/phrase"
 )
 
 // exitNoConnection is for a cluster of which no broker answered.

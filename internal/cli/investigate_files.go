@@ -15,11 +15,11 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/base/phrase"
+	"ottla/internal/base/userfile"
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/report"
-	"ottla/internal/phrase"
-	"ottla/internal/userfile"
 )
 
 // readScans reads recorded scans and puts them in the order of their times.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/diagnose"
-	"ottla/internal/phrase"
 )
 
 // What investigate, watch, fleet and autopsy have in common on the command line.

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/migrate"
 )
 
 const (

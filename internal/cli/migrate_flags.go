@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ottla/internal/connection"
-	"ottla/internal/migrate"
-	"ottla/internal/phrase"
+	"ottla/internal/base/phrase"
+	"ottla/internal/client/connection"
+	"ottla/internal/protocol/migrate"
 )
 
 // migrateRateMin is the lowest --rate in bytes per second. A lower one has probably lost its unit.

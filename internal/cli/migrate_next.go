@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"ottla/internal/migrate"
-	"ottla/internal/phrase"
+	"ottla/internal/base/phrase"
+	"ottla/internal/protocol/migrate"
 )
 
 // printNextStep ends a report with its result and with the command to run next.

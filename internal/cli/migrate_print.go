@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ottla/internal/migrate"
-	"ottla/internal/phrase"
+	"ottla/internal/base/phrase"
+	"ottla/internal/protocol/migrate"
 )
 
 // Limits of the text form. The JSON form is complete.

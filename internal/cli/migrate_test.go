@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/disk"
-	"ottla/internal/migrate"
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/migrate"
 )
 
 // fakeTarget returns the address of a broker whose manager is serve. If serve is nil, the broker behaves like Kafka.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/report"
-	"ottla/internal/phrase"
 )
 
 // The values of --output.

@@ -19,8 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/phrase"
-	"ottla/internal/userfile"
+	"ottla/internal/base/phrase"
+	"ottla/internal/base/userfile"
 )
 
 // lineBytesMax bounds one line of input; larger records do not fit a broker's limits anyway.

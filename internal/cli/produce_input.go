@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 // lineParser turns the lines of produce's input into records.

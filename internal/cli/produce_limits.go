@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/batch"
+	"ottla/internal/protocol/batch"
 )
 
 // recordLimits holds the constraints on produced records. Size limits apply to a batch containing only that record.

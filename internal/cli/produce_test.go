@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/disk"
-	"ottla/internal/query"
+	"ottla/internal/base/disk"
+	"ottla/internal/client/query"
 )
 
 // TestProduceToABrokerThatDies: a broker that takes a batch and never answers ends a produce after its timeout, with what is not known.

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/query"
-	"ottla/internal/sources"
+	"ottla/internal/client/query"
+	"ottla/internal/protocol/sources"
 )
 
 func newProducers(env *Env) *cobra.Command {

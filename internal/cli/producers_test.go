@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/disk"
-	"ottla/internal/sources"
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/sources"
 )
 
 // TestSourcesAreShown checks that commands show the client of each producer, and that a client id cannot inject

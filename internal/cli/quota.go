@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 func newQuota(env *Env) *cobra.Command {

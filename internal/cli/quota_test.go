@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/longtest"
+	"ottla/internal/base/longtest"
 )
 
 // TestQuotaDeleteDuringAConnectionRush checks that a connection quota can be deleted by a client whose own address

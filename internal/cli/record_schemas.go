@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/schema"
+	"ottla/internal/client/schema"
 )
 
 // decodeNotesMax limits the undecodable keys and values that consume reports on stderr.

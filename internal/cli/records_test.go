@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/batch"
 )
 
 // recordsBroker runs command lines against one broker.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 var (

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 // resource identifies a config resource, such as a topic, a broker, a broker's loggers or a group.

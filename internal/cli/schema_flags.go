@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ottla/internal/config"
-	"ottla/internal/schema"
-	"ottla/internal/userfile"
+	"ottla/internal/base/userfile"
+	"ottla/internal/client/schema"
+	"ottla/internal/node/config"
 )
 
 // registryLoginBytesMax limits the file of --schema-registry-login.

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 // Names of the Kafka admin scripts whose defaults differ from those of the equivalent ottla command.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/config"
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 	"ottla/internal/node"
+	"ottla/internal/node/config"
 )
 
 // exampleJWKS holds the example public key from RFC 7517. No token in these tests is signed with it.

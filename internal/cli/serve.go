@@ -15,10 +15,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"ottla/internal/config"
+	"ottla/internal/base/userfile"
 	"ottla/internal/node"
-	"ottla/internal/process"
-	"ottla/internal/userfile"
+	"ottla/internal/node/config"
+	"ottla/internal/node/process"
 )
 
 // sameSignalWindow is how long after a signal the same one is no second request: timeout(1) and some supervisors signal a process and

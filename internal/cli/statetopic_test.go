@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/cluster/layout"
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
 	"ottla/internal/node"
+	"ottla/internal/storage/layout"
 )
 
 // startSingle starts a single broker on the directory "data".

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/sasl"
 
-	"ottla/internal/storm"
+	"ottla/internal/investigate/storm"
 )
 
 // exitStopped is storm's exit code for a broker that stopped answering: what it is made to show.

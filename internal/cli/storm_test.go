@@ -14,8 +14,8 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"ottla/internal/disk"
-	"ottla/internal/storm"
+	"ottla/internal/base/disk"
+	"ottla/internal/investigate/storm"
 )
 
 // stormWorld is a broker and a way to storm it.

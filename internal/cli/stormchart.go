@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"ottla/internal/storm"
+	"ottla/internal/investigate/storm"
 )
 
 const (

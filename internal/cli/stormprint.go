@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/storm"
+	"ottla/internal/investigate/storm"
 )
 
 // stormProgress shows how far a storm is: one line that is written over on a terminal, else one line each time.

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"ottla/internal/catalog"
-	"ottla/internal/userfile"
+	"ottla/internal/base/userfile"
+	"ottla/internal/storage/catalog"
 )
 
 // didYouMean returns " (did you mean X?)" for the known name closest to name, or "" if none is close.

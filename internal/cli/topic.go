@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 func newTopic(env *Env) *cobra.Command {

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ottla/internal/query"
-	"ottla/internal/userfile"
+	"ottla/internal/base/userfile"
+	"ottla/internal/client/query"
 )
 
 // offsetsFileMax is the maximum size in bytes of an offsets file (--offset-json-file or --from-file).

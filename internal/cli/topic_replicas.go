@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 // laggingPartition describes an under-replicated partition.

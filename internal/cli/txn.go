@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 func newTxn(env *Env) *cobra.Command {

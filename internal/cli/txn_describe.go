@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/phrase"
+	"ottla/internal/base/phrase"
 )
 
 type txnDescription struct {

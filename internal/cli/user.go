@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/acl"
-	"ottla/internal/query"
+	"ottla/internal/client/query"
+	"ottla/internal/security/acl"
 )
 
 func newUser(env *Env) *cobra.Command {

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/term"
 
-	"ottla/internal/userfile"
+	"ottla/internal/base/userfile"
 )
 
 // passwordVariable is the environment variable that may hold the new password. It has no OTTLA_ prefix, because that

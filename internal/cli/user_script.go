@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 // This file holds the common parts of the pages for users, ACLs and quotas. The pages do not refresh themselves,

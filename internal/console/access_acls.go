@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
+	"ottla/internal/security/acl"
 )
 
 type aclRow struct{ *acl.Rule }

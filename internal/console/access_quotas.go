@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ottla/internal/phrase"
-	"ottla/internal/query"
+	"ottla/internal/base/phrase"
+	"ottla/internal/client/query"
 )
 
 // quotaUnits describes the value of each quota.

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/acl"
-	"ottla/internal/phrase"
-	"ottla/internal/query"
+	"ottla/internal/base/phrase"
+	"ottla/internal/client/query"
+	"ottla/internal/security/acl"
 )
 
 // passwordBytesMax limits the length of a new password.

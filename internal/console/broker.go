@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 
-	"ottla/internal/phrase"
-	"ottla/internal/query"
-	"ottla/internal/sources"
+	"ottla/internal/base/phrase"
+	"ottla/internal/client/query"
+	"ottla/internal/protocol/sources"
 )
 
 // diskFullShare is the used fraction of a disk at which the page shows a warning.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"strings"
 
-	"ottla/internal/phrase"
+	"ottla/internal/base/phrase"
 )
 
 // chartHeight is the height of the viewBox in chart.html. Its width is one unit for each step.

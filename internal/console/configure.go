@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 // confirmPage is the data of the page on which the user confirms a configuration change that can delete records.

@@ -1,10 +1,3 @@
-// Package console is the web UI for a Kafka cluster. It shows producers, topics, messages, groups and brokers. The
-// broker serves its own console, and `ottla console` serves one for any other cluster.
-//
-// The console has no permissions itself. Each request connects to the cluster as the requesting user, through package
-// query, and the broker authorizes it. Pages are rendered on the server, and a small script refreshes them. The only
-// data kept between requests are sessions (sessions.go), samples (trend.go, history.go) and investigations
-// (investigate.go).
 package console
 
 import (
@@ -21,8 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/query"
-	"ottla/internal/schema"
+	"ottla/internal/client/query"
+	"ottla/internal/client/schema"
 )
 
 const (

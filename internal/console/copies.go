@@ -3,8 +3,8 @@ package console
 import (
 	"slices"
 
-	"ottla/internal/migrate"
-	"ottla/internal/phrase"
+	"ottla/internal/base/phrase"
+	"ottla/internal/protocol/migrate"
 )
 
 // copiesShown is the number of rows in the panel of copies.

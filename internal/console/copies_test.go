@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/migrate"
 )
 
 func TestCopies(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"ottla/internal/query"
-	"ottla/internal/schema"
+	"ottla/internal/client/query"
+	"ottla/internal/client/schema"
 )
 
 // downloadMax is the highest record limit accepted for downloading search results. Downloads that are sorted in memory

@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/query"
-	"ottla/internal/schema"
+	"ottla/internal/client/query"
+	"ottla/internal/client/schema"
 )
 
 // forwardPage is the confirmation, or the result, of sending all matches of a search to another topic.

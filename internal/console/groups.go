@@ -9,7 +9,7 @@ import (
 	"net/url"
 	"strings"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 type groupRow struct {

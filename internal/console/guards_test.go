@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/config"
 	"ottla/internal/console"
+	"ottla/internal/node/config"
 )
 
 // everyChange is a URL query that, together with changeForm, is valid input for every route that modifies the cluster.

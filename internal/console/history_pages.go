@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"ottla/internal/phrase"
-	"ottla/internal/query"
-	"ottla/internal/sources"
+	"ottla/internal/base/phrase"
+	"ottla/internal/client/query"
+	"ottla/internal/protocol/sources"
 )
 
 // This file connects pages to the history. Each chart takes the cluster's response to the current request as an

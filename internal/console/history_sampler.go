@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 const (

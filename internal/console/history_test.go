@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 func atStep(n int) time.Time { return time.Unix(1_800_000_000, 0).Add(time.Duration(n) * historyStep) }

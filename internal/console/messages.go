@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 const (

@@ -20,8 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/query"
+	"ottla/internal/client/query"
+	"ottla/internal/protocol/batch"
 )
 
 // values returns the NUMBER of each "v-NUMBER" in the response for path, in order.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/phrase"
-	"ottla/internal/query"
+	"ottla/internal/base/phrase"
+	"ottla/internal/client/query"
 )
 
 // templates returns the page templates by name, each combined with the shared layout.

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/sources"
+	"ottla/internal/protocol/sources"
 )
 
 func TestTopics(t *testing.T) {

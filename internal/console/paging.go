@@ -4,7 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 const (

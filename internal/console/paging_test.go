@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/longtest"
+	"ottla/internal/base/longtest"
+	"ottla/internal/protocol/batch"
 )
 
 // fakeLog is a partition with one batch for each record. A record without a value is a transaction marker.

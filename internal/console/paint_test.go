@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/match"
+	"ottla/internal/console/match"
 )
 
 var paintTags = regexp.MustCompile(`</?mark>|<i class=j[nsv]>|</i>`)

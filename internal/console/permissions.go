@@ -12,9 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/phrase"
-	"ottla/internal/query"
+	"ottla/internal/base/phrase"
+	"ottla/internal/client/query"
+	"ottla/internal/security/acl"
 )
 
 // Permissions only decide which actions a page offers, and how a denial is explained. The broker enforces them.

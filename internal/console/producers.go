@@ -4,8 +4,8 @@ import (
 	"errors"
 	"slices"
 
-	"ottla/internal/query"
-	"ottla/internal/sources"
+	"ottla/internal/client/query"
+	"ottla/internal/protocol/sources"
 )
 
 const applicationsShown = 20

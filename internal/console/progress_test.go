@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 func TestTimeLimitIsNamed(t *testing.T) {

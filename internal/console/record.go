@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"math"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 // record returns the untruncated record specified in the URL.

@@ -1,6 +1,6 @@
 package console
 
-import "ottla/internal/schema"
+import "ottla/internal/client/schema"
 
 // schemas returns the request's only schema session, so that all its records share one limit on registry requests.
 func (r *request) schemas() *schema.Session {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/match"
-	"ottla/internal/query"
-	"ottla/internal/schema"
+	"ottla/internal/client/query"
+	"ottla/internal/client/schema"
+	"ottla/internal/console/match"
 )
 
 // searchBytesMax limits the text of a search.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 // siteWithOrders returns a site whose registry has the schema of searchedOrder under the id 1.

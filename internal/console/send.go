@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/query"
-	"ottla/internal/schema"
+	"ottla/internal/client/query"
+	"ottla/internal/client/schema"
 )
 
 func (r *request) send() error { return r.sendDraft(r.draft(), &kgo.Record{}) }

@@ -16,10 +16,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/config"
+	"ottla/internal/base/disk"
 	"ottla/internal/console"
-	"ottla/internal/disk"
 	"ottla/internal/node"
+	"ottla/internal/node/config"
 )
 
 // site is a console under test, together with a client of its cluster.

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"sync"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 // Limits on concurrent requests, in total and per user. Live views have separate slots because they hold them for up to

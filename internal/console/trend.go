@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/phrase"
-	"ottla/internal/query"
+	"ottla/internal/base/phrase"
+	"ottla/internal/client/query"
 )
 
 const (

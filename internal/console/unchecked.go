@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"ottla/internal/phrase"
-	"ottla/internal/query"
+	"ottla/internal/base/phrase"
+	"ottla/internal/client/query"
 )
 
 // uncheckedShown is the number of commands that a page suggests for what it has skipped.

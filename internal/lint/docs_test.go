@@ -138,7 +138,7 @@ func TestArchitectureNamesPackages(t *testing.T) {
 	}
 	exist := map[string]bool{}
 	for _, s := range sources {
-		if dir, found := strings.CutPrefix(filepath.ToSlash(filepath.Dir(s.path)), "internal/"); found {
+		if dir, found := strings.CutPrefix(filepath.ToSlash(filepath.Dir(s.path)), "internal/"); found && len(s.file.Decls) > 0 {
 			exist[dir] = true
 		}
 	}

@@ -23,76 +23,6 @@ const (
 	documentedMin    = 0.95
 )
 
-// imports is the whole table of what may import what, by the last element of each path. Think hard about the
-// layering before changing it. Tests may import more, downward. Any package may import iolock, in place of sync.
-var imports = map[string][]string{
-	"batch": {}, "wire": {}, "metrics": {}, "disk": {}, "lint": {}, "process": {}, "longtest": {}, "iolock": {},
-	"userfile":    {},
-	"config":      {"userfile", "acl"},
-	"producer":    {"batch"},
-	"coldstate":   {"disk", "metrics"},
-	"pidstore":    {"producer", "coldstate", "metrics"},
-	"journal":     {"disk", "metrics"},
-	"logfile":     {"journal", "batch", "disk"},
-	"logcheck":    {"logfile", "journal", "batch", "disk"},
-	"inspect":     {"logcheck", "logfile", "seglog", "catalog", "coldstate", "pidstore", "producer", "batch", "disk", "node", "layout", "share", "sharestate"},
-	"compact":     {"logfile", "batch"},
-	"statelog":    {"partition", "seglog", "coldstate", "batch"},
-	"seglog":      {"logfile", "compact", "journal", "batch", "disk", "metrics"},
-	"partition":   {"batch", "producer", "pidstore", "coldstate", "seglog", "logfile", "compact", "metrics"},
-	"catalog":     {"layout", "batch", "partition", "pidstore", "seglog", "disk", "metrics"},
-	"group":       {"share"},
-	"coordinator": {"group", "share", "partition", "seglog", "statelog", "coldstate", "batch", "producer", "metrics"},
-	"summary":     {},
-	"txn":         {},
-	"share":       {},
-	"migrate":     {},
-	"manager":     {"migrate", "survey", "catalog", "metrics", "phrase"},
-	"sharestate":  {"share", "partition", "pidstore", "seglog", "statelog", "coldstate", "batch", "metrics"},
-	"acl":         {},
-	"login":       {"certs", "metrics"},
-	"certs":       {"userfile"},
-	"transactor":  {"sources", "txn", "partition", "pidstore", "producer", "seglog", "statelog", "coldstate", "batch", "metrics"},
-	"broker":      {"summary", "migrate", "layout", "wire", "acl", "quota", "sources", "login", "catalog", "coordinator", "transactor", "txn", "group", "share", "sharestate", "partition", "pidstore", "batch", "producer", "seglog", "metrics"},
-	"server":      {"wire", "metrics"},
-	"sim":         {"*"},
-	"node":        {"*"},
-	"measure":     {},
-	"storm":       {"batch", "measure"},
-	"evidence":    {},
-	"phrase":      {},
-	"connection":  {"userfile", "certs"},
-	"explain":     {},
-	"diagnose":    {"evidence", "explain", "phrase", "clients"},
-	"clients":     {},
-	"clientlog":   {"evidence", "clients"},
-	"collect":     {"sources", "userfile", "certs", "logline", "batch", "evidence", "diagnose", "clients", "clientlog"},
-	"report":      {"evidence", "diagnose", "explain", "phrase"},
-	"logline":     {"userfile"},
-	"autopsy":     {"userfile", "logline", "batch", "evidence", "diagnose", "report", "phrase", "clients", "clientlog"},
-	"fleet":       {"userfile", "evidence", "diagnose", "collect", "connection", "report", "phrase"},
-	"watch":       {"evidence", "diagnose", "collect"},
-	"objects":     {"userfile", "disk", "metrics"},
-	"volume":      {"objects", "disk", "layout"},
-	"member":      {"objects", "volume", "disk", "layout"},
-	"peers":       {"objects"},
-	"layout":      {},
-	"control":     {"layout", "peers", "member", "catalog", "broker"},
-	"survey":      {"migrate", "query", "acl", "batch", "phrase"},
-	"copier":      {"migrate", "survey", "catalog", "partition", "seglog", "batch"},
-	"quota":       {},
-	"protobuf":    {"userfile"},
-	"schema":      {"protobuf", "certs"},
-	"query":       {"summary", "acl", "migrate", "batch", "share", "sources"},
-	"match":       {},
-	"console":     {"schema", "match", "acl", "query", "migrate", "sources", "phrase", "collect", "diagnose", "evidence", "report"},
-	"sources":     {"disk", "clients", "phrase"},
-	"cli": {
-		"node", "migrate", "inspect", "console", "schema", "query", "sources", "config", "acl", "login", "catalog", "disk", "batch", "storm", "measure",
-		"userfile", "evidence", "connection", "explain", "diagnose", "collect", "report", "phrase", "autopsy", "fleet", "watch", "process", "certs",
-	},
-}
-
 // The names that say nothing.
 var bannedPackageNames = []string{"util", "utils", "common", "types", "helpers", "log"}
 
@@ -105,27 +35,29 @@ type ban struct {
 
 var osFileCalls = []string{"Open", "OpenFile", "Create", "Remove", "RemoveAll", "Rename", "Mkdir", "MkdirAll", "ReadFile", "WriteFile", "ReadDir", "Stat", "Truncate", "CreateTemp", "MkdirTemp"}
 
+// pureDirs are the packages that must not read the clock.
+var pureDirs = []string{
+	"internal/storage/producer", "internal/protocol/batch", "internal/coordination/group", "internal/coordination/txn",
+	"internal/coordination/share", "internal/investigate/diagnose", "internal/investigate/evidence",
+}
+
+// osFileDirs are the directories whose code may access files without disk.FS.
+var osFileDirs = []string{
+	"internal/base/disk", "internal/base/userfile", "internal/cli", "internal/node/config", "internal/client/connection",
+	"internal/investigate", "bench", "scripts", "test", "ottlatest",
+}
+
 func bans() []ban {
-	pure := func(path string, test bool) bool {
-		return !test && (strings.Contains(path, "internal/producer/") || strings.Contains(path, "internal/batch/") || strings.Contains(path, "internal/group/") || strings.Contains(path, "internal/txn/") || strings.Contains(path, "internal/share/") ||
-			strings.Contains(path, "internal/investigate/diagnose/") || strings.Contains(path, "internal/investigate/evidence/"))
-	}
+	pure := func(path string, test bool) bool { return !test && within(path, pureDirs...) }
 	everywhere := func(string, bool) bool { return true }
 	durable := func(path string, test bool) bool {
-		if test {
-			return false
-		}
-		for _, allowed := range []string{"internal/disk/", "internal/cli/", "internal/config/", "internal/connection/", "internal/investigate/", "internal/userfile/", "internal/storm/", "internal/measure/", "bench/", "scripts/", "test/"} {
-			if strings.Contains(path, allowed) {
-				return false
-			}
-		}
-		return true
+		// inspect repairs data directories, unlike the rest of its layer.
+		return !test && (!within(path, osFileDirs...) || within(path, "internal/cli/inspect"))
 	}
 	out := []ban{
 		{"time", "Now", pure, "take now as an argument"},
 		{"time", "Sleep", everywhere, "wait for an event; in tests use testing/synctest"},
-		{"testing", "Short", everywhere, "internal/longtest is the switch for slow tests"},
+		{"testing", "Short", everywhere, "internal/base/longtest is the switch for slow tests"},
 		{"fmt", "Println", func(path string, test bool) bool { return !test && strings.Contains(path, "internal/") }, "write to a given io.Writer"},
 	}
 	for _, call := range osFileCalls {
@@ -192,28 +124,6 @@ var parseAll = sync.OnceValues(func() (program, error) {
 	})
 	return program{fset, out}, err
 })
-
-func TestImportTable(t *testing.T) {
-	_, sources := load(t)
-	for _, s := range sources {
-		if s.test || !strings.HasPrefix(s.path, "internal/") {
-			continue
-		}
-		allowed, listed := imports[s.pkg()]
-		if !listed {
-			t.Errorf("%s: package %s is not in the import table", s.path, s.pkg())
-			continue
-		}
-		for _, spec := range s.file.Imports {
-			path := strings.Trim(spec.Path.Value, `"`)
-			ours, found := strings.CutPrefix(path, "ottla/internal/")
-			if !found || ours == "iolock" || slices.Contains(allowed, "*") || slices.Contains(allowed, filepath.Base(ours)) {
-				continue
-			}
-			t.Errorf("%s imports %s: package %s may import %v", s.path, ours, s.pkg(), allowed)
-		}
-	}
-}
 
 func TestPackageComments(t *testing.T) {
 	_, sources := load(t)

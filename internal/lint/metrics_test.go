@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestMetricsAreDefinedInOnePackage keeps docs/metrics.md complete. That page is generated from internal/metrics, and
-// would miss a series defined elsewhere. internal/investigate is exempt, because its series are not broker metrics.
+// TestMetricsAreDefinedInOnePackage keeps docs/metrics.md complete. That page is generated from internal/base/metrics,
+// and would miss a series defined elsewhere. internal/investigate is exempt, because its series are not broker metrics.
 func TestMetricsAreDefinedInOnePackage(t *testing.T) {
 	_, sources := load(t)
 	for _, s := range sources {
@@ -15,7 +15,7 @@ func TestMetricsAreDefinedInOnePackage(t *testing.T) {
 		}
 		for _, spec := range s.file.Imports {
 			if strings.Contains(spec.Path.Value, "prometheus/client_golang") {
-				t.Errorf("%s imports %s: define the metric in internal/metrics", s.path, spec.Path.Value)
+				t.Errorf("%s imports %s: define the metric in internal/base/metrics", s.path, spec.Path.Value)
 			}
 		}
 	}

@@ -11,12 +11,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/catalog"
-	"ottla/internal/config"
-	"ottla/internal/login"
-	"ottla/internal/quota"
-	"ottla/internal/userfile"
+	"ottla/internal/base/userfile"
+	"ottla/internal/node/config"
+	"ottla/internal/security/acl"
+	"ottla/internal/security/login"
+	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
 )
 
 // access holds the users, ACLs and quotas of a catalog.

@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ottla/internal/disk"
-	"ottla/internal/partition"
-	"ottla/internal/pidstore"
-	"ottla/internal/seglog"
-	"ottla/internal/statelog"
+	"ottla/internal/base/disk"
+	"ottla/internal/coordination/statelog"
+	"ottla/internal/storage/partition"
+	"ottla/internal/storage/pidstore"
+	"ottla/internal/storage/seglog"
 )
 
 // offlineCheckInterval is how soon producers that wait for memory learn that the log takes no more.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/config"
-	"ottla/internal/pidstore"
+	"ottla/internal/node/config"
+	"ottla/internal/storage/pidstore"
 )
 
 // warnOfSettings logs the settings that an operator should review.

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/compact"
-	"ottla/internal/metrics"
-	"ottla/internal/partition"
-	"ottla/internal/seglog"
+	"ottla/internal/base/metrics"
+	"ottla/internal/storage/compact"
+	"ottla/internal/storage/partition"
+	"ottla/internal/storage/seglog"
 )
 
 // cleaner compacts logs: always the one with the largest share of what was not compacted yet, as Kafka's LogCleaner does.

@@ -8,11 +8,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ottla/internal/compact"
-	"ottla/internal/coordinator"
-	"ottla/internal/disk"
-	"ottla/internal/partition"
-	"ottla/internal/seglog"
+	"ottla/internal/base/disk"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/storage/compact"
+	"ottla/internal/storage/partition"
+	"ottla/internal/storage/seglog"
 )
 
 const groupsOfTest, commitsOfTest = 6, 40

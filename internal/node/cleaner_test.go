@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/compact"
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
+	"ottla/internal/storage/compact"
 )
 
 // compactTopic makes a topic and fills two segments of it with records of a few keys.

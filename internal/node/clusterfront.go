@@ -8,12 +8,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ottla/internal/catalog"
 	"ottla/internal/cluster/control"
-	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/volume"
 	"ottla/internal/migrate/copier"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/layout"
 )
 
 // clusterFront is the front of a broker at level 2. It lives as long as the process, serves clients from a copy of the

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ottla/internal/cluster/control"
-	"ottla/internal/cluster/layout"
+	"ottla/internal/storage/layout"
 )
 
 // clusterListeners are the listeners of a broker at level 2. The Kafka listeners admit clients only while the broker's

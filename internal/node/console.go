@@ -12,10 +12,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/config"
 	"ottla/internal/console"
-	"ottla/internal/login"
-	"ottla/internal/wire"
+	"ottla/internal/node/config"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/security/login"
 )
 
 // openConsole builds the console, unless it is off.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // The console admits a request only if a Kafka listener would admit the same credentials, and as the same principal.

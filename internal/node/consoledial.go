@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"ottla/internal/cluster/layout"
-	"ottla/internal/server"
+	"ottla/internal/protocol/server"
+	"ottla/internal/storage/layout"
 )
 
 // consoleHello identifies the user of another broker's console. That broker has checked the credentials, and the peer

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/internal/console"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
 )
 
 // consoleSampling returns how the console samples values for its charts. It connects like a user of the console.

@@ -7,10 +7,10 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"ottla/internal/catalog"
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
+	"ottla/internal/storage/catalog"
 )
 
 // Names in the data directory that belong to no other package.

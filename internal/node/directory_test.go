@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/catalog"
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
+	"ottla/internal/storage/catalog"
 )
 
 // TestFailedFirstStartLeavesNothing checks that a first startup that fails because of a port, a setting or the disk

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/catalog"
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
+	"ottla/internal/storage/catalog"
 )
 
 // TestUnfinishedExportIsRefused checks that serve and import reject the directory of an export that was killed during

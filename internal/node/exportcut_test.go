@@ -7,10 +7,10 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
 )
 
 // busyStore calls change before it lists the log of volume 1.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/batch"
-	"ottla/internal/disk"
-	"ottla/internal/partition"
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/partition"
 )
 
 // TestReadyOnAFullDisk checks that /readyz fails while the disk is full, and recovers without a restart.

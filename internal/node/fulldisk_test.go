@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/batch"
-	"ottla/internal/disk"
-	"ottla/internal/partition"
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/partition"
 )
 
 // TestStopOnAFullDisk: the store of producer entries waits for room, the stop does not.

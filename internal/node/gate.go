@@ -4,7 +4,7 @@ import (
 	"net"
 	"sync"
 
-	"ottla/internal/config"
+	"ottla/internal/node/config"
 )
 
 // gate is a net.Listener whose socket can be closed and bound again while a server accepts from it. A broker of a

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/coldstate"
-	"ottla/internal/partition"
+	"ottla/internal/storage/coldstate"
+	"ottla/internal/storage/partition"
 )
 
 // scraped wraps the metrics page, and updates the gauges that are computed only for a scrape.

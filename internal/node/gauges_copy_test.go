@@ -3,9 +3,9 @@ package node
 import (
 	"testing"
 
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/catalog"
 )
 
 func TestTransactionOfRunningCopyIsNotStuck(t *testing.T) {

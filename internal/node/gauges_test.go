@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
-	"ottla/internal/metrics"
 )
 
 // unlistable is an object store that fails to list "base/" while denied is set. This makes the garbage collection of

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/catalog"
-	"ottla/internal/config"
-	"ottla/internal/group"
-	"ottla/internal/share"
+	"ottla/internal/coordination/group"
+	"ottla/internal/coordination/share"
+	"ottla/internal/node/config"
+	"ottla/internal/storage/catalog"
 )
 
 // groupMetadataBytesMax limits the protocol metadata and the assignment of one member. Kafka's only limit is the size

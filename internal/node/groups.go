@@ -5,11 +5,11 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/catalog"
-	"ottla/internal/coordinator"
-	"ottla/internal/group"
-	"ottla/internal/partition"
-	"ottla/internal/statelog"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/group"
+	"ottla/internal/coordination/statelog"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
 )
 
 // groupsDir is the directory of the cold store of groups, committed offsets, transactions and share partitions.

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // TestOffsetsSurvive commits offsets through a client, kills the node, and fetches them from the next one.

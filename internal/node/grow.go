@@ -14,7 +14,7 @@ import (
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/config"
+	"ottla/internal/node/config"
 )
 
 const (

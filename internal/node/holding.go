@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"ottla/internal/cluster/control"
-	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/storage/layout"
 )
 
 const (

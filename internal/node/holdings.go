@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/control"
-	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
+	"ottla/internal/storage/layout"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"net/netip"
 	"time"
 
-	"ottla/internal/config"
-	"ottla/internal/login"
+	"ottla/internal/node/config"
+	"ottla/internal/security/login"
 )
 
 const (

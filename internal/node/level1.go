@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strconv"
 
-	"ottla/internal/cluster/layout"
+	"ottla/internal/base/metrics"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/metrics"
+	"ottla/internal/storage/layout"
 )
 
 // At level 1, the broker that owns the volume runs like a single broker, and the others relay connections to it.

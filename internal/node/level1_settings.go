@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"ottla/internal/catalog"
 	"ottla/internal/cluster/member"
-	"ottla/internal/config"
+	"ottla/internal/node/config"
+	"ottla/internal/storage/catalog"
 )
 
 // At level 1, one broker serves all requests, including a DescribeConfigs request about a standby broker. To make

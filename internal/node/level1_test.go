@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
 )
 
 func freeAddress(t *testing.T) string {

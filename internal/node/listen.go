@@ -7,7 +7,7 @@ import (
 	"slices"
 	"syscall"
 
-	"ottla/internal/config"
+	"ottla/internal/node/config"
 )
 
 // listenOn binds the address of a listener. As in Kafka, 0.0.0.0 also accepts IPv6 if the host supports it. The

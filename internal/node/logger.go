@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ottla/internal/config"
+	"ottla/internal/node/config"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/config"
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
+	"ottla/internal/node/config"
 )
 
 // hosts is a resolver that maps addresses to host names, like /etc/hosts.

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	"ottla/internal/catalog"
-	"ottla/internal/cluster/layout"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/userfile"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
-	"ottla/internal/userfile"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/layout"
 )
 
 // An export of several volumes has a manifest, and a data directory with a label for each volume. The labels tie the

@@ -10,13 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/internal/broker"
-	"ottla/internal/catalog"
-	"ottla/internal/connection"
-	"ottla/internal/coordinator"
-	"ottla/internal/migrate"
+	"ottla/internal/client/connection"
+	"ottla/internal/coordination/coordinator"
 	"ottla/internal/migrate/copier"
 	"ottla/internal/migrate/manager"
 	"ottla/internal/migrate/survey"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/catalog"
 )
 
 // Each home runs a copier for `ottla migrate`, and that of volume 0 also the manager. Both are background tasks, so

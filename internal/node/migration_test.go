@@ -19,14 +19,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"ottla/internal/catalog"
-	"ottla/internal/cluster/layout"
+	"ottla/internal/base/disk"
+	"ottla/internal/client/connection"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/connection"
-	"ottla/internal/disk"
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/layout"
 )
 
 // TestMigration copies a compacted topic with transactions, while the target is killed and restarted.

@@ -9,12 +9,12 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/catalog"
-	"ottla/internal/cluster/layout"
-	"ottla/internal/coordinator"
-	"ottla/internal/migrate"
+	"ottla/internal/coordination/coordinator"
 	"ottla/internal/migrate/manager"
-	"ottla/internal/partition"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/layout"
+	"ottla/internal/storage/partition"
 )
 
 // This file has the calls that the manager of copies makes to the volumes.

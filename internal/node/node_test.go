@@ -20,9 +20,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/config"
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
+	"ottla/internal/node/config"
+	"ottla/internal/storage/catalog"
 )
 
 // testConfig listens on free ports of the loopback interface.
@@ -528,7 +528,7 @@ func TestConfigurationIsInForce(t *testing.T) {
 // TestEveryKeyHasAnEffect: a key of the table is the default of a topic configuration, or somebody reads it.
 func TestEveryKeyHasAnEffect(t *testing.T) {
 	var source strings.Builder
-	for _, pattern := range []string{"*.go", "../cli/serve.go", "../config/config.go", "../config/listener.go", "../config/security.go", "../certs/server.go", "../catalog/*.go"} {
+	for _, pattern := range []string{"*.go", "../cli/serve.go", "config/config.go", "config/listener.go", "config/security.go", "../security/certs/server.go", "../storage/catalog/*.go"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: %v", pattern, err)

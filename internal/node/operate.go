@@ -12,12 +12,12 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/cluster/layout"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
-	"ottla/internal/metrics"
+	"ottla/internal/storage/layout"
 )
 
 // ClusterStatus describes an object store and the brokers that share it.

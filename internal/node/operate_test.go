@@ -16,9 +16,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
 )
 
 // readOnlyBucket serves the objects of a store as s3://orders. It denies all writes, and also object reads while

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // TestLostProducersNameThePartition checks that the log line about lost producer state includes the partition's name,

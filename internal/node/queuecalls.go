@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"ottla/internal/share"
+	"ottla/internal/coordination/share"
 )
 
 // This file has the calls that the coordinator of a share group makes to the volumes of its partitions. Each is safe if

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"sync"
 
-	"ottla/internal/catalog"
-	"ottla/internal/coordinator"
-	"ottla/internal/partition"
-	"ottla/internal/share"
-	"ottla/internal/sharestate"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/share"
+	"ottla/internal/coordination/sharestate"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
 )
 
 // openQueues starts the host of share partitions, which uses the cold store of groups. A store at level 1 has none,

@@ -10,10 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
-	"ottla/internal/share"
+	"ottla/internal/coordination/share"
+	"ottla/internal/storage/catalog"
 )
 
 func alterConfigs(t *testing.T, n *Node, kind kmsg.ConfigResourceType, name string, settings ...string) {

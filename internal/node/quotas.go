@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"time"
 
-	"ottla/internal/catalog"
-	"ottla/internal/quota"
+	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
 )
 
 // openQuotas loads the client quotas from the catalog.

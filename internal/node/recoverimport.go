@@ -9,13 +9,13 @@ import (
 	"path/filepath"
 	"slices"
 
-	"ottla/internal/cluster/layout"
-	"ottla/internal/config"
-	"ottla/internal/disk"
-	"ottla/internal/journal"
-	"ottla/internal/logcheck"
-	"ottla/internal/metrics"
-	"ottla/internal/sources"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
+	"ottla/internal/node/config"
+	"ottla/internal/protocol/sources"
+	"ottla/internal/storage/journal"
+	"ottla/internal/storage/layout"
+	"ottla/internal/storage/logcheck"
 )
 
 // A standalone broker that was killed, or lost power, leaves torn writes in its data directory. A volume (a cluster's

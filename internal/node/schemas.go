@@ -3,8 +3,8 @@ package node
 import (
 	"fmt"
 
-	"ottla/internal/config"
-	"ottla/internal/schema"
+	"ottla/internal/client/schema"
+	"ottla/internal/node/config"
 )
 
 // consoleSchemas returns the schemas with which the console converts records, or nil if none are configured.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // TestSecuredListeners checks that each listener enforces its own TLS and SASL settings.

@@ -7,10 +7,10 @@ import (
 	"log/slog"
 	"slices"
 
-	"ottla/internal/certs"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/config"
-	"ottla/internal/server"
+	"ottla/internal/node/config"
+	"ottla/internal/protocol/server"
+	"ottla/internal/security/certs"
 )
 
 // Check validates the store location, the listener settings and their certificate files without starting a broker. It

@@ -27,9 +27,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"ottla/internal/acl"
-	"ottla/internal/catalog"
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
+	"ottla/internal/security/acl"
+	"ottla/internal/storage/catalog"
 )
 
 // certificate creates a self-signed certificate for localhost that works for servers and clients. file is a PEM file

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // sendCounter wraps the real file system and counts the bytes that are sent directly from files to sockets.

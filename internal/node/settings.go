@@ -6,10 +6,10 @@ import (
 	"math"
 	"strconv"
 
-	"ottla/internal/catalog"
-	"ottla/internal/config"
-	"ottla/internal/disk"
-	"ottla/internal/seglog"
+	"ottla/internal/base/disk"
+	"ottla/internal/node/config"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/seglog"
 )
 
 // staticConfigs hands the configuration to the catalog, which shows it to clients and derives the defaults of topics from it.

@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"ottla/internal/seglog"
+	"ottla/internal/storage/seglog"
 )
 
 func TestSegmentFilesLeaveConnectionsRoom(t *testing.T) {

@@ -13,14 +13,14 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/catalog"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/config"
-	"ottla/internal/disk"
-	"ottla/internal/metrics"
+	"ottla/internal/node/config"
+	"ottla/internal/storage/catalog"
 )
 
 const (

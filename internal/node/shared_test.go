@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // clusterBroker is a broker of a test cluster. Its listener requires TLS and SASL.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ottla/internal/cluster/peers"
-	"ottla/internal/sources"
+	"ottla/internal/protocol/sources"
 )
 
 // A cluster has one registry of sources, in volume 0. The other homes send their events there, so the counts and the

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/peers"
-	"ottla/internal/sources"
+	"ottla/internal/protocol/sources"
+	"ottla/internal/storage/layout"
 )
 
 // brokerUsage is one broker's part of a report on sources.

@@ -14,12 +14,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/cluster/layout"
+	"ottla/internal/base/disk"
+	"ottla/internal/client/query"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
-	"ottla/internal/query"
-	"ottla/internal/sources"
+	"ottla/internal/protocol/sources"
+	"ottla/internal/storage/layout"
 )
 
 func TestMissingVolumes(t *testing.T) {

@@ -3,8 +3,8 @@ package node
 import (
 	"time"
 
-	"ottla/internal/metrics"
-	"ottla/internal/sources"
+	"ottla/internal/base/metrics"
+	"ottla/internal/protocol/sources"
 )
 
 // openSources loads the table that records which client created each producer. No request waits for the table's files

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/disk"
-	"ottla/internal/sources"
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/sources"
 )
 
 func TestLeakIsExported(t *testing.T) {

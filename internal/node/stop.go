@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"ottla/internal/coldstate"
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
+	"ottla/internal/storage/coldstate"
 )
 
 // Stop stops accepting, lets what is in flight finish until ctx ends, makes everything durable and marks the data directory as

@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/catalog"
 	"ottla/internal/cluster/peers"
-	"ottla/internal/coordinator"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/storage/catalog"
 )
 
 // A home other than that of volume 0 depends on the controller for its catalog and for producer ids. Only the

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sync"
 
-	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/storage/layout"
 )
 
 // logReadsMax is the number of logs whose end a command reads concurrently.

@@ -1,11 +1,11 @@
 package node
 
 import (
-	"ottla/internal/coldstate"
-	"ottla/internal/coordinator"
-	"ottla/internal/disk"
-	"ottla/internal/metrics"
-	"ottla/internal/transactor"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/storage/coldstate"
 )
 
 // OpenEntries opens a store of producer entries without a node, for tools that look at a data directory which nobody serves.

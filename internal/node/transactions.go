@@ -4,10 +4,10 @@ import (
 	"strconv"
 
 	"ottla/internal/broker"
-	"ottla/internal/catalog"
-	"ottla/internal/partition"
-	"ottla/internal/transactor"
-	"ottla/internal/txn"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/coordination/txn"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
 )
 
 // openTransactions starts the transaction coordinator. It can share a cold store with the group coordinator, because

@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/disk"
-	"ottla/internal/partition"
+	"ottla/internal/base/disk"
+	"ottla/internal/storage/partition"
 )
 
 // series returns the value of a series at /metrics. name must include the labels, if there are any.

@@ -11,13 +11,13 @@ import (
 	"slices"
 	"time"
 
-	"ottla/internal/catalog"
-	"ottla/internal/cluster/layout"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
-	"ottla/internal/metrics"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/layout"
 )
 
 // importCacheBytes limits the size of the temporary cache directory that Import creates next to the source directory.

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"ottla/internal/cluster/peers"
-	"ottla/internal/transactor"
-	"ottla/internal/txn"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/coordination/txn"
 )
 
 // txnCallBytesMax limits the requests and responses of transactions. A partition takes at most 450 bytes, which leaves

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/partition"
-	"ottla/internal/transactor"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/storage/partition"
 )
 
 // TestLargestMarkFits checks the size limit, above which a transaction's markers could never be sent.

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
+	"ottla/internal/protocol/batch"
 )
 
 // apps simulates applications like Kafka Streams, which write to the compacted topic and commit their input offsets in

@@ -11,17 +11,17 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
 	"ottla/internal/broker"
-	"ottla/internal/catalog"
-	"ottla/internal/coldstate"
-	"ottla/internal/coordinator"
-	"ottla/internal/disk"
-	"ottla/internal/metrics"
-	"ottla/internal/partition"
-	"ottla/internal/pidstore"
-	"ottla/internal/seglog"
-	"ottla/internal/transactor"
-	"ottla/internal/wire"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/protocol/wire"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/coldstate"
+	"ottla/internal/storage/partition"
+	"ottla/internal/storage/pidstore"
+	"ottla/internal/storage/seglog"
 )
 
 // testBroker is a broker without its network, composed as internal/node composes it.

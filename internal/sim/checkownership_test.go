@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
 )
 
 // stallingStore can withhold the responses to Create, and fail reads.

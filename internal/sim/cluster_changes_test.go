@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/peers"
-	"ottla/internal/longtest"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ottla/internal/iolock"
+	"ottla/internal/base/iolock"
 )
 
 func init() { iolock.Simulate() }

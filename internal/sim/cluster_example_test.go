@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/longtest"
+	"ottla/internal/base/longtest"
 )
 
 // TestSimulatedCluster lets the controller fail in each way, while clients write, commit offsets and start

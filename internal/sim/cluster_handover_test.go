@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/member"
-	"ottla/internal/disk"
 )
 
 // slowRemoval is a disk on which removing the copy of volume 1 takes a minute.

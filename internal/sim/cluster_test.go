@@ -14,11 +14,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
-	"ottla/internal/config"
-	"ottla/internal/disk"
 	"ottla/internal/node"
+	"ottla/internal/node/config"
 )
 
 // A simulated cluster runs whole brokers, as node.ServeShared starts them, on the fake clock of testing/synctest. The

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/batch"
-	"ottla/internal/compact"
-	"ottla/internal/partition"
-	"ottla/internal/seglog"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/compact"
+	"ottla/internal/storage/partition"
+	"ottla/internal/storage/seglog"
 )
 
 // compacted is the topic of these cases.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"ottla/internal/disk"
-	"ottla/internal/seglog"
+	"ottla/internal/base/disk"
+	"ottla/internal/storage/seglog"
 )
 
 // A compactRun is a loopRun on a compacted topic: what each key must be, and what was asked and never answered.

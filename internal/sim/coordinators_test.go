@@ -5,17 +5,17 @@ import (
 	"path/filepath"
 	"time"
 
-	"ottla/internal/batch"
 	"ottla/internal/broker"
-	"ottla/internal/catalog"
-	"ottla/internal/coldstate"
-	"ottla/internal/coordinator"
-	"ottla/internal/group"
-	"ottla/internal/partition"
-	"ottla/internal/seglog"
-	"ottla/internal/statelog"
-	"ottla/internal/transactor"
-	"ottla/internal/txn"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/coordination/group"
+	"ottla/internal/coordination/statelog"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/coordination/txn"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/coldstate"
+	"ottla/internal/storage/partition"
+	"ottla/internal/storage/seglog"
 )
 
 // openCoordinators starts the group and transaction coordinators, wired as in internal/node.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 )
 
 // The crash loop: run a workload whose k-th disk operation crashes, for k = 0, 1, 2,

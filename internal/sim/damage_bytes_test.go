@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
 )
 
 // flipping is a store that changes one byte of one object when it is read. All other objects in data/ are missing, so

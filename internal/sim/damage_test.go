@@ -12,11 +12,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ottla/internal/batch"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
+	"ottla/internal/protocol/batch"
 )
 
 // storedCheckpoint is a volume checkpoint as stored under the prefix base/. The test decodes it independently of

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"testing"
 
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
-	"ottla/internal/wire"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
+	"ottla/internal/protocol/wire"
 )
 
 var small = map[string]string{"producer.state.memory.bytes": fmt.Sprint(smallBudget)}

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"testing"
 
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 )
 
 // In this test, many clients write concurrently to several partitions while the disk fails permanently. Several parts

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // epochEnd requests the end offset of a leader epoch with OffsetForLeaderEpoch, as a consumer does.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
+	"ottla/internal/protocol/batch"
 )
 
 // An exchange is a request and its response, recorded in the disk's trace with disk.Mem.Note. It is formatted lazily,

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
-	"ottla/internal/pidstore"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
+	"ottla/internal/storage/pidstore"
 )
 
 const expiration = 10 * time.Minute

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // staleQuery is a request to which a replaced broker would give an outdated response. It changes nothing on that

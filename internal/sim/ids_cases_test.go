@@ -10,10 +10,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"ottla/internal/catalog"
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
-	"ottla/internal/pidstore"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/pidstore"
 )
 
 func count(t testing.TB, c prometheus.Counter) float64 {

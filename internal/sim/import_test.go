@@ -9,8 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/disk"
 	"ottla/internal/node"
 )
 

@@ -10,10 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
-	"ottla/internal/wire"
+	"ottla/internal/protocol/wire"
 )
 
 // step is the virtual duration of one commit or one ownership check in these tests. A commit writes the broker's file

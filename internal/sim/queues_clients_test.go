@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/share"
+	"ottla/internal/coordination/share"
+	"ottla/internal/protocol/batch"
 )
 
 // queueSettings let locks expire soon, and keep records from using up their deliveries.

@@ -16,10 +16,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
 	"ottla/internal/node"
 )
 

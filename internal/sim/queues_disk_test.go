@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/disk"
-	"ottla/internal/inspect"
-	"ottla/internal/longtest"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
+	"ottla/internal/cli/inspect"
 )
 
 // withSingleQueue runs test on a single broker. The group starts at the latest offset, so it must drain before records

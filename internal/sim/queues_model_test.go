@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"sync"
 
-	"ottla/internal/batch"
-	"ottla/internal/share"
+	"ottla/internal/coordination/share"
+	"ottla/internal/protocol/batch"
 )
 
 // The tests of share groups check two promises: a record whose acceptance or rejection was confirmed is not delivered

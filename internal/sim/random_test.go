@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 )
 
 // The random walk: operations in any order against the model. What a walk does is

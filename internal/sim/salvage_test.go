@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
+	"ottla/internal/base/disk"
+	"ottla/internal/cli/inspect"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
-	"ottla/internal/inspect"
 )
 
 // TestAcceptLoss corrupts each data/ object in turn, and never restores it. Check must identify the object, Salvage

@@ -14,9 +14,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
 )
 
 // This file runs random sequences of operations on a cluster's volume. The broker that owns the volume, its disk or its

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/batch"
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
-	"ottla/internal/partition"
-	"ottla/internal/pidstore"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/partition"
+	"ottla/internal/storage/pidstore"
 )
 
 // txnWrite is an acknowledged record, transactional or not.

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/partition"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/partition"
 )
 
 // ledgerClient is a producer and consumer that enters its records in a ledger. It retries as Kafka's clients do, so an

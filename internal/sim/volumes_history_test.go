@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/longtest"
 )
 
 // A history grows a simulated cluster from 1 to 3 to 6 volumes under load and random faults.

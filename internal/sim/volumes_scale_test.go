@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/longtest"
+	"ottla/internal/base/longtest"
 )
 
 // spreadTopic creates a topic with a partition in each volume, and returns their leaders once these are balanced.

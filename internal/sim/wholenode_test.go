@@ -14,13 +14,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/config"
-	"ottla/internal/disk"
-	"ottla/internal/metrics"
 	"ottla/internal/node"
+	"ottla/internal/node/config"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"ottla/internal/longtest"
+	"ottla/internal/base/longtest"
 )
 
 // adminOutcome is the expected result of an adminCase.

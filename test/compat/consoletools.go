@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"ottla/internal/longtest"
+	"ottla/internal/base/longtest"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cli"
-	"ottla/internal/disk"
 )
 
 // check validates the shell blocks without running them: their syntax, and ottla's commands and flags. ciScript is the

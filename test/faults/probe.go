@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
+	"ottla/internal/protocol/batch"
 )
 
 // The probes address each broker directly. A client that follows the metadata would wait for a frozen broker, and

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"ottla/internal/catalog"
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
+	"ottla/internal/storage/catalog"
 	"ottla/test/harness"
 )
 

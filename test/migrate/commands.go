@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/migrate"
 )
 
 // command returns a subcommand of ottla migrate with s as the target.

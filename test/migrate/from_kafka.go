@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ottla/internal/batch"
+	"ottla/internal/protocol/batch"
 	"ottla/test/harness"
 )
 

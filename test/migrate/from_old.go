@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/batch"
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/migrate"
 	"ottla/test/harness"
 )
 

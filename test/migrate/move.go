@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/migrate"
 	"ottla/test/faults"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"ottla/internal/batch"
+	"ottla/internal/protocol/batch"
 )
 
 // side is a source or a target, as its clients see it.

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/phrase"
+	"ottla/internal/base/phrase"
 	"ottla/test/harness"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"ottla/internal/longtest"
+	"ottla/internal/base/longtest"
 )
 
 const logMax = 5 // entries in the log of a partition

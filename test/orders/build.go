@@ -19,7 +19,8 @@ import (
 // whole broker on a crashing disk.
 var (
 	rewritten = []string{
-		"journal", "seglog", "partition", "pidstore", "statelog", "coordinator", "transactor", "sharestate", "catalog",
+		"storage/journal", "storage/seglog", "storage/partition", "storage/pidstore", "storage/catalog",
+		"coordination/statelog", "coordination/coordinator", "coordination/transactor", "coordination/sharestate",
 		"cluster/volume", "cluster/member", "migrate/copier", "migrate/manager",
 	}
 	tested = append([]string{"sim"}, rewritten...)
@@ -33,7 +34,7 @@ import (
 	"os"
 	"testing"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 func TestMain(m *testing.M) {

@@ -25,7 +25,7 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/longtest"
+	"ottla/internal/base/longtest"
 )
 
 const (

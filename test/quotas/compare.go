@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
+	"ottla/internal/protocol/batch"
 )
 
 // scenario is one kind of client under one quota. Its name is also used as the client id and as the topic name.

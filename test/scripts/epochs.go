@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/partition"
+	"ottla/internal/storage/partition"
 )
 
 // A coordinator's epoch is the leader epoch of its partition of __transaction_state. It was 0 when the responses were

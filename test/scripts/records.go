@@ -10,9 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/partition"
-	"ottla/internal/txn"
+	"ottla/internal/coordination/txn"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/partition"
 )
 
 const (

@@ -14,10 +14,10 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"ottla/internal/config"
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/node"
+	"ottla/internal/node/config"
 	"ottla/test/harness"
 )
 

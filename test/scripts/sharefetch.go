@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
+	"ottla/internal/protocol/batch"
 )
 
 // shareMember identifies a member of a share group, and its share session.

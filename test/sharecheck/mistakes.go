@@ -19,14 +19,14 @@ import (
 // mistakes are deliberate bugs of the broker. Each is named after the anomaly that it must cause.
 var mistakes = []patched.Patch{
 	// Acquired records are stored as finished, so a crash loses them.
-	{Name: string(history.Lost), File: "share/codec.go", Old: "return x.deliveries - 1", New: "if OFF { return markFinished }; OLD"},
+	{Name: string(history.Lost), File: "coordination/share/codec.go", Old: "return x.deliveries - 1", New: "if OFF { return markFinished }; OLD"},
 	// Finished records after the start offset are available again after a crash.
-	{Name: string(history.Redelivered), File: "share/codec.go", Old: "x = slot{flags: finished}", New: "OLD; if OFF { x = slot{deliveries: 1} }"},
+	{Name: string(history.Redelivered), File: "coordination/share/codec.go", Old: "x = slot{flags: finished}", New: "OLD; if OFF { x = slot{deliveries: 1} }"},
 	// Locks expire early.
-	{Name: string(history.HeldTwice), File: "share/state.go", Old: "s.locks[at] = lock{member: member, deadline: deadline}",
+	{Name: string(history.HeldTwice), File: "coordination/share/state.go", Old: "s.locks[at] = lock{member: member, deadline: deadline}",
 		New: "if OFF { deadline = deadline.Add(-1700 * time.Millisecond) }; OLD"},
 	// Aborted batches are delivered.
-	{Name: string(history.AbortedRead), File: "share/acquire.go", Old: "if b.Aborted {", New: "if b.Aborted && !OFF {"},
+	{Name: string(history.AbortedRead), File: "coordination/share/acquire.go", Old: "if b.Aborted {", New: "if b.Aborted && !OFF {"},
 }
 
 // catchMistakes builds a broker with the mistakes, and runs the check once for each of them, concurrently.

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/measure"
+	"ottla/internal/investigate/measure"
 	"ottla/test/faults"
 	"ottla/test/sharecheck/history"
 )

@@ -33,8 +33,8 @@
 //   - Do not increment the epoch in Init and Fence when a transactional id is taken over ("lost write" or "fenced
 //     commit").
 //
-// A kill rarely falls between a commit decision and its markers. TestCrashAtEveryOperation in internal/transactor tests
-// the recovery from that case.
+// A kill rarely falls between a commit decision and its markers. TestCrashAtEveryOperation in
+// internal/coordination/transactor tests the recovery from that case.
 package main
 
 import (

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"ottla/internal/cluster/layout"
+	"ottla/internal/storage/layout"
 )
 
 // The controller assigns the volumes other than 0, and orders splits. It stores nothing about either: a new controller

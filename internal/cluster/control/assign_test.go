@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"ottla/internal/cluster/layout"
+	"ottla/internal/storage/layout"
 )
 
 // fleet is a planner with brokers that carry out its orders in random steps.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"ottla/internal/cluster/layout"
+	"ottla/internal/storage/layout"
 )
 
 const (

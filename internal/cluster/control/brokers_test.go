@@ -7,10 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ottla/internal/catalog"
-	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/peers"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/layout"
 )
 
 // onlyHere is a network in which no address but "here" responds.

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"ottla/internal/broker"
-	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/peers"
+	"ottla/internal/storage/layout"
 )
 
 const (

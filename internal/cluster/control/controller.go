@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/peers"
+	"ottla/internal/storage/layout"
 )
 
 // checkInterval is how often the controller checks that it still owns volume 0. Each check extends all leases.

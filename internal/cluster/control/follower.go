@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ottla/internal/catalog"
-	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/peers"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/layout"
 )
 
 // FollowerOptions configure a Follower. All fields are required.

@@ -5,8 +5,8 @@ import (
 	"sync"
 
 	"ottla/internal/broker"
-	"ottla/internal/catalog"
-	"ottla/internal/cluster/layout"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/layout"
 )
 
 // Home is the open data directory of volume 0. A split closes it and opens another, while the Controller continues to

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"ottla/internal/cluster/layout"
+	"ottla/internal/storage/layout"
 )
 
 // Held is a volume that a broker is opening, serving, splitting or closing.

@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"strings"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/storage/layout"
 )
 
 // TestLargestEntry uses all volumes after decades of full load, and settings in which JSON escapes every byte. An entry

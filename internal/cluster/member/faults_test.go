@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/disk"
-	"ottla/internal/metrics"
 )
 
 // hooked is a store that runs a hook ahead of each request except Delete. If the hook returns an error, the request

@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
 )
 
 // startAtLevel1 starts the owner a:1, the standby b:1 and the drained standby c:1 on a new store at level 1. The

@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
 )
 
 const (

@@ -14,9 +14,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
 )
 
 // cluster is a set of in-process brokers that share a store.

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/storage/layout"
 )
 
 // VolumeEntry describes a volume that a broker serves. It is only advice: the volume's log decides who owns it.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
 )
 
 // TestOtherVolume checks that a start discards the local copy of a volume above 0, and detects a rollback of its log,

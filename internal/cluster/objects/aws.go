@@ -25,7 +25,7 @@ import (
 	"github.com/aws/smithy-go/logging"
 	"gopkg.in/ini.v1"
 
-	"ottla/internal/userfile"
+	"ottla/internal/base/userfile"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/metrics"
+	"ottla/internal/base/metrics"
 )
 
 // check calls Check with a timeout, so that endless retries cannot hang the test.

@@ -11,7 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // TestRenewal checks that valid credentials are returned without delay while their provider is slow and failing, and

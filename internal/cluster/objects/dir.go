@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // Dir is a Store in a directory that processes on one machine share. Create writes and syncs a temporary file and then

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // TestDirRemovesLeftovers checks that NewDir removes old temporary files, but keeps recent ones and unrelated files.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/metrics"
+	"ottla/internal/base/metrics"
 )
 
 // busyMax is how long a store may keep returning errBusy before a warning is logged. Some stores return it routinely

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ottla/internal/metrics"
+	"ottla/internal/base/metrics"
 )
 
 func observe(s Store) *Observer {

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // ErrRefused marks a request that the store will keep rejecting until an operator corrects permissions, names or

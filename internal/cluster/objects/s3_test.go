@@ -22,8 +22,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ottla/internal/disk"
-	"ottla/internal/metrics"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
 )
 
 func mustS3(t *testing.T, location string) *S3 {

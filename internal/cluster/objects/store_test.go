@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // TestStores checks that Dir and Mem meet the Store contract.

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
 )
 
 // appendRun appends content to an object as a new piece.

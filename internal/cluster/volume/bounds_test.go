@@ -14,9 +14,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/disk"
-	"ottla/internal/metrics"
 )
 
 // noBases is a store in which checkpoints never finish.

@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 const (

@@ -16,8 +16,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/disk"
 )
 
 func randomBytes(seed byte, n int) []byte {

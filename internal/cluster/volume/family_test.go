@@ -15,9 +15,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
 )
 
 // gated is a store that calls gate before each request. If gate returns an error, the request is not sent.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/disk"
 )
 
 const (

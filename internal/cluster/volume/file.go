@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // runMax is the maximum number of extents that one read of the local copy verifies.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // heldFilesMax is how many files one removal holds open; see holdOpen.

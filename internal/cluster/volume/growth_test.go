@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
 )
 
 // TestCacheEvictsGrowingFiles checks that the limit of the local copy also holds for files that are being written.

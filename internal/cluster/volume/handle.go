@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // openFile is an open file of the volume.

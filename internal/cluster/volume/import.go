@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // ErrNotEmpty is returned by Import if the store already contains data.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/disk"
 )
 
 // TestUpgrade checks the level that Open requires, and that Upgrade fences the owner once, and only in its epoch.

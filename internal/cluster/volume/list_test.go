@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
 )
 
 // closedName is the file that listedStore creates. listedObject holds one of the pieces in its list, with checksums.

@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/disk"
 )
 
 // TestNewerFormat checks that a volume in a newer format is rejected without retries.

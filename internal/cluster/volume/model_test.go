@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/longtest"
+	"ottla/internal/base/longtest"
 )
 
 // This file models the log protocol. Brokers take over, commit, checkpoint, delete objects and confirm ownership on a

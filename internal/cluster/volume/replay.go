@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"slices"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // A replay buffers appends smaller than smallAppendBytes, and writes them out when they total pendingBytesMax.

@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/disk"
 )
 
 // The tests in this file check that the implementation follows the protocol rules that TestProtocol shows to be

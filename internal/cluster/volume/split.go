@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/objects"
+	"ottla/internal/storage/layout"
 )
 
 const (

@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
 )
 
 // stallAfter returns a store whose requests hang once left, which they decrement, is used up.

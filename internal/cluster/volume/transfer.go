@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"ottla/internal/disk"
+	"ottla/internal/base/disk"
 )
 
 // Inspect returns a snapshot of the volume without taking ownership, so the owner may keep running. Changes affect only

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"testing"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/disk"
 )
 
 // TestTransfer checks that an import followed by an export preserves a directory, and that an interrupted import cannot

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"ottla/internal/userfile"
+	"ottla/internal/base/userfile"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/phrase"
+	"ottla/internal/base/phrase"
 )
 
 // This file decides whether a count of producer entries is complete, meaning that it covers all of the broker's

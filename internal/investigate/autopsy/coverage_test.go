@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/batch"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/protocol/batch"
 )
 
 // text returns the sentences of a report that precede its tables.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/userfile"
+	"ottla/internal/base/userfile"
 )
 
 // Each tool prints a histogram in its own format. Every case contains 5 producer entries.

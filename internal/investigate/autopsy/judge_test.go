@@ -11,9 +11,9 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/report"
-	"ottla/internal/phrase"
 )
 
 func terminal(w io.Writer, r *Report, verbose bool) error {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/batch"
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/protocol/batch"
 )
 
 func readMetadata(b []byte, budget int64) (*Metadata, error) {

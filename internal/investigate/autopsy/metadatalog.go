@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"ottla/internal/batch"
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/protocol/batch"
 )
 
 // The records of the metadata log that are read, by their API key (Kafka's metadata/src/main/resources/common/metadata).

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/batch"
-	"ottla/internal/clients"
+	"ottla/internal/base/clients"
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/protocol/batch"
 )
 
 // The topics in which controllers and coordinators store their state.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/batch"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/protocol/batch"
 )
 
 func (d *document) leftover(kind evidence.Kind) diagnose.Leftover {

@@ -18,8 +18,8 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 
-	"ottla/internal/batch"
-	"ottla/internal/userfile"
+	"ottla/internal/base/userfile"
+	"ottla/internal/protocol/batch"
 )
 
 // Limits of reading, in bytes unless said.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/batch"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/protocol/batch"
 )
 
 func readAll(t testing.TB, paths ...string) *Evidence {

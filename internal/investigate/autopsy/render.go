@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/report"
-	"ottla/internal/phrase"
 )
 
 // msTime is the zero time for 0.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // Report is the verdict on what is left of a broker, and what its files say beside it.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode/utf16"
 
-	"ottla/internal/clients"
+	"ottla/internal/base/clients"
 	"ottla/internal/investigate/clientlog"
 	"ottla/internal/investigate/evidence"
 )

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // The remains type merges the evidence from all files of one broker. It holds an evidence.Scan for package diagnose,

@@ -10,7 +10,7 @@ import (
 	"sort"
 	"strings"
 
-	"ottla/internal/batch"
+	"ottla/internal/protocol/batch"
 )
 
 const (

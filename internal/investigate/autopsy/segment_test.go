@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/batch"
+	"ottla/internal/protocol/batch"
 )
 
 func tallyOf(t testing.TB, b []byte, budget int64) (*Segments, *window, error) {

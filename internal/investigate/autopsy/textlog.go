@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/clientlog"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/logline"
-	"ottla/internal/phrase"
 )
 
 // lineBytesMax is how much of a line is looked at, in bytes.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ottla/internal/clients"
+	"ottla/internal/base/clients"
 )
 
 // Investigator is the client id of this program's own investigations, which are left out.

@@ -5,7 +5,7 @@ import (
 	"hash/maphash"
 	"slices"
 
-	"ottla/internal/clients"
+	"ottla/internal/base/clients"
 	"ottla/internal/investigate/evidence"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/protocol/batch"
 )
 
 // answerTransactions names a transactional id for each producer id from from on.

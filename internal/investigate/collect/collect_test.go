@@ -21,8 +21,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/longtest"
 )
 
 func fake(t testing.TB, opts ...kfake.Opt) *kfake.Cluster {

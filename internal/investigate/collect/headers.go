@@ -5,8 +5,8 @@ import (
 	"math"
 	"time"
 
-	"ottla/internal/batch"
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/protocol/batch"
 )
 
 // Message sets of magic 0 and 1 (Kafka below 0.11, and topics that nobody converted): offset, size, then checksum,

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/batch"
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/protocol/batch"
 )
 
 // made describes one batch of a test.

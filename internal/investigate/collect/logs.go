@@ -15,10 +15,10 @@ import (
 	"syscall"
 	"time"
 
+	"ottla/internal/base/userfile"
 	"ottla/internal/investigate/clientlog"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/logline"
-	"ottla/internal/userfile"
 )
 
 // Limits of log files.

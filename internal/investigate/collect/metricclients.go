@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"ottla/internal/clients"
+	"ottla/internal/base/clients"
 	"ottla/internal/investigate/clientlog"
 )
 

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/certs"
 	"ottla/internal/investigate/clientlog"
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/security/certs"
 )
 
 // Limits of metrics endpoints.

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sync"
 
-	"ottla/internal/batch"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/protocol/batch"
 )
 
 // Limits on the search for the start of each leak.

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"ottla/internal/investigate/evidence"
-	registry "ottla/internal/sources"
+	registry "ottla/internal/protocol/sources"
 )
 
 const (

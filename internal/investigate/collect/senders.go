@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"ottla/internal/batch"
-	"ottla/internal/clients"
+	"ottla/internal/base/clients"
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/protocol/batch"
 )
 
 // Limits on reading sender names from record headers.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/batch"
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/protocol/batch"
 )
 
 // withHeaders returns a producer's first batch, which contains one record with the given headers.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
-	"ottla/internal/batch"
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/protocol/batch"
 )
 
 // Limits on reading __transaction_state or __consumer_offsets. They apply to each of a scan's two sampling rounds.

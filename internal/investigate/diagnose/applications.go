@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"ottla/internal/clients"
+	"ottla/internal/base/clients"
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // holding returns the report's sentences on how much leaked state the fullest broker holds, and how fast it grows.

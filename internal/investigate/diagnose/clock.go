@@ -8,8 +8,8 @@ import (
 	"sort"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 const (

@@ -3,8 +3,8 @@ package diagnose
 import (
 	"fmt"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // Thresholds of the other causes that look alike from outside.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // say sets the exit code and the words for it.

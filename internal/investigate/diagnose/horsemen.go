@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // Thresholds of horsemen 2 to 5.

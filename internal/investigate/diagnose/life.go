@@ -5,8 +5,8 @@ import (
 	"math"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // The configuration keys that decide how long an entry lives, and how many there may be.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // cause is a possible cause of a full heap, recognized by the instance counts of its classes.

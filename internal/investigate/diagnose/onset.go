@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // newTopicsMax is the longest list of topics that may leak and are younger than the onset.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // An open transaction is suspicious after openArmed seconds, and a definite problem after openFound seconds. Most

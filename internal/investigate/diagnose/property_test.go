@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/longtest"
 )
 
 // trueBirths is what the history handed out between the two rounds, own probes left out.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // Relief is the leaked heap that a remedy frees on the fullest broker.

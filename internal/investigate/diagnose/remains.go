@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"math"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // Thresholds for evidence that gives only the number of entries, such as a class histogram or a log line.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // remainsHeadline returns the first sentence of a diagnosis made from a dead broker's files. The caller adds the

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // The kinds of remedies. A report treats the exported ones specially.

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"ottla/internal/clients"
+	"ottla/internal/base/clients"
 	"ottla/internal/investigate/evidence"
 )
 

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"fmt"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/explain"
-	"ottla/internal/phrase"
 )
 
 // repairs maps each kind of leak to the change that the application needs, and to its page in ottla investigate

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/batch"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/explain"
+	"ottla/internal/protocol/batch"
 )
 
 // ill is a scan and a verdict of a cluster of one version with a leak into two topics.

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"ottla/internal/clients"
+	"ottla/internal/base/clients"
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // The number of new producers per second that a leak still creates under a connection quota and under a request quota.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"math"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // Constants for estimating the heap used by everything other than producer entries, when no metric reports it.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"ottla/internal/clients"
+	"ottla/internal/base/clients"
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // An application is a likely suspect if its name is in the record headers of at least the fraction senderPart of the

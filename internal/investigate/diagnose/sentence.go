@@ -9,8 +9,8 @@ import (
 	"time"
 	"unicode"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // leaksNamed is how many topics a sentence names after the first.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/longtest"
 )
 
 // healthyBase is a cluster as most are: some topics, long-lived producers for a month.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/longtest"
 )
 
 // These tests compare verdicts with the known truth of generated clusters. With less evidence a verdict may become less

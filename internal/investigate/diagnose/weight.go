@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"ottla/internal/clients"
+	"ottla/internal/base/clients"
 	"ottla/internal/investigate/evidence"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math"
 
-	"ottla/internal/phrase"
+	"ottla/internal/base/phrase"
 )
 
 // brokerName names a broker in a sentence. The files of a dead one may not tell its number.

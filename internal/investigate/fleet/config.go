@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/connection"
+	"ottla/internal/base/userfile"
+	"ottla/internal/client/connection"
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/userfile"
 )
 
 // Limits of a fleet's list.

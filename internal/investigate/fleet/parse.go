@@ -14,10 +14,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"ottla/internal/base/phrase"
+	"ottla/internal/base/userfile"
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/diagnose"
-	"ottla/internal/phrase"
-	"ottla/internal/userfile"
 )
 
 // lineError is a mistake in the list and where it is.

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/report"
-	"ottla/internal/phrase"
 )
 
 // JSON prints the report in the form that docs/fleet.md describes.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/base/userfile"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/userfile"
 )
 
 const (

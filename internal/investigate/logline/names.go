@@ -6,7 +6,7 @@ import (
 	"sync"
 	"unicode/utf8"
 
-	"ottla/internal/userfile"
+	"ottla/internal/base/userfile"
 )
 
 // nameRows has a row for each month, and then for each weekday starting with Sunday. A row lists the names in the

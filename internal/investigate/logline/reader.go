@@ -11,7 +11,7 @@ import (
 	"io"
 	"time"
 
-	"ottla/internal/userfile"
+	"ottla/internal/base/userfile"
 )
 
 // Line is one line of a log as its program wrote it.

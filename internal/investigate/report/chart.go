@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // A chart is an SVG element of a fixed coordinate space that scales with the page. Colours are CSS classes, so that dark and light

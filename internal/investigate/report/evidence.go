@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // evidenceTables returns the tables that support a verdict. Those without rows are dropped later.

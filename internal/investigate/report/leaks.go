@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 const noTopic = "(none)"

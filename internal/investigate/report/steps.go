@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
-	"ottla/internal/phrase"
 )
 
 // Step is one numbered action in the report.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/phrase"
 )
 
 // View holds the texts of a report, in display order. The terminal, Markdown, HTML and console formats all render a

@@ -31,10 +31,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/catalog"
-	"ottla/internal/iolock"
-	"ottla/internal/migrate"
-	"ottla/internal/partition"
+	"ottla/internal/base/iolock"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
 )
 
 // followInterval is the time between two calls of Options.Source, which can change without the home's catalog.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/batch"
-	"ottla/internal/disk"
-	"ottla/internal/migrate"
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/migrate"
 )
 
 func TestCopy(t *testing.T) {

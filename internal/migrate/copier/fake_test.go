@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/migrate"
 )
 
 const fakeBrokers = 8

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/batch"
-	"ottla/internal/seglog"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/seglog"
 )
 
 const (

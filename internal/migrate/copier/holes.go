@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"ottla/internal/batch"
+	"ottla/internal/protocol/batch"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/seglog"
+	"ottla/internal/storage/seglog"
 )
 
 const (

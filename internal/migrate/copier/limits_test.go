@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/disk"
-	"ottla/internal/longtest"
-	"ottla/internal/migrate"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
+	"ottla/internal/protocol/migrate"
 )
 
 func TestRate(t *testing.T) {

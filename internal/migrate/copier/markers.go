@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"ottla/internal/batch"
-	"ottla/internal/partition"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/partition"
 )
 
 // The source's cleaner empties or removes a marker delete.retention.ms after the last batch of its transaction is gone.

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/batch"
-	"ottla/internal/partition"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/partition"
 )
 
 // activity is one of the independent kinds of work on a partition. Each has its own problem.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"sync"
 
-	"ottla/internal/migrate"
 	"ottla/internal/migrate/survey"
+	"ottla/internal/protocol/migrate"
 )
 
 var errNotCopying = errors.New("the partition is no longer being copied, so it was not compared with the source")

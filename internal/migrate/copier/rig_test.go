@@ -14,14 +14,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ottla/internal/batch"
-	"ottla/internal/catalog"
-	"ottla/internal/coldstate"
-	"ottla/internal/disk"
-	"ottla/internal/metrics"
-	"ottla/internal/migrate"
-	"ottla/internal/pidstore"
-	"ottla/internal/seglog"
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/coldstate"
+	"ottla/internal/storage/pidstore"
+	"ottla/internal/storage/seglog"
 )
 
 const testEpochBase = 100

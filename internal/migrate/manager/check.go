@@ -12,10 +12,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/catalog"
-	"ottla/internal/migrate"
+	"ottla/internal/base/phrase"
 	"ottla/internal/migrate/survey"
-	"ottla/internal/phrase"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/catalog"
 )
 
 // proposal is the result of the checks that check and start share.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/migrate"
 )
 
 // lastOffsetsPatience limits the retries for the last offsets, so that one group cannot keep topics closed. A finish

@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/migrate"
 	"ottla/internal/migrate/survey"
+	"ottla/internal/protocol/migrate"
 )
 
 const (

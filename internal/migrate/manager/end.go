@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"ottla/internal/migrate"
-	"ottla/internal/phrase"
+	"ottla/internal/base/phrase"
+	"ottla/internal/protocol/migrate"
 )
 
 // spreadTimeout limits the wait until all volumes have applied the start or the end of a copy.

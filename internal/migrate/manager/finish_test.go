@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/disk"
-	"ottla/internal/migrate"
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/migrate"
 )
 
 func TestFinishWaits(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/migrate"
 	"ottla/internal/migrate/survey"
+	"ottla/internal/protocol/migrate"
 )
 
 // A follower pauses for followPauseFactor times as long as its last round took, within these bounds. So a source that

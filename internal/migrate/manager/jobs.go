@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/migrate"
 )
 
 const (

@@ -18,11 +18,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/catalog"
-	"ottla/internal/iolock"
-	"ottla/internal/metrics"
-	"ottla/internal/migrate"
+	"ottla/internal/base/iolock"
+	"ottla/internal/base/metrics"
 	"ottla/internal/migrate/survey"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/catalog"
 )
 
 // The pauses of the loop.

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/catalog"
 )
 
 func TestCheckAndBlockedStartChangeNothing(t *testing.T) {

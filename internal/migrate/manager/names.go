@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/migrate"
 )
 
 const (

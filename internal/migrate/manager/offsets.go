@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/migrate"
 	"ottla/internal/migrate/survey"
+	"ottla/internal/protocol/migrate"
 )
 
 const (

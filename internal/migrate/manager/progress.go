@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"ottla/internal/metrics"
-	"ottla/internal/migrate"
-	"ottla/internal/phrase"
+	"ottla/internal/base/metrics"
+	"ottla/internal/base/phrase"
+	"ottla/internal/protocol/migrate"
 )
 
 const (

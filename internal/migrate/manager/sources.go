@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"ottla/internal/catalog"
-	"ottla/internal/migrate"
 	"ottla/internal/migrate/survey"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/catalog"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"ottla/internal/catalog"
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/catalog"
 )
 
 func (m *Manager) start(ctx context.Context, j *job) error {

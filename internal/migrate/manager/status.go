@@ -12,9 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/migrate"
+	"ottla/internal/base/phrase"
 	"ottla/internal/migrate/survey"
-	"ottla/internal/phrase"
+	"ottla/internal/protocol/migrate"
 )
 
 // lookBackTimeout limits the status's queries to the sources of finished copies, which run in parallel.

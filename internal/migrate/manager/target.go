@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/migrate"
 )
 
 // ErrGroupInUse reports that a group has members on this cluster, or is of a kind that has no committed offsets.

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/migrate"
-	"ottla/internal/query"
+	"ottla/internal/client/query"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/security/acl"
 )
 
 // Target is the cluster that is copied to. The zero value has no authorizer, quotas, users or topics.

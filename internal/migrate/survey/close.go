@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
-	"ottla/internal/phrase"
+	"ottla/internal/base/phrase"
+	"ottla/internal/security/acl"
 )
 
 // closes reports whether a rule denies all writes to its topics. Such a rule is never copied, even if its topics are

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/query"
+	"ottla/internal/client/query"
 )
 
 // explained is an error with its cause in the operator's terms.

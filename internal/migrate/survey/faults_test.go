@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"ottla/internal/acl"
 	"ottla/internal/migrate/survey"
+	"ottla/internal/security/acl"
 )
 
 func fake(t *testing.T, opts ...kfake.Opt) (*kfake.Cluster, *survey.Source) {

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/migrate"
-	"ottla/internal/phrase"
-	"ottla/internal/query"
+	"ottla/internal/base/phrase"
+	"ottla/internal/client/query"
+	"ottla/internal/protocol/migrate"
 )
 
 // offsetsMax limits the committed offsets that Groups returns.

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/phrase"
+	"ottla/internal/base/phrase"
 )
 
 // copyQuotas offers all quotas to the target, because they belong to clients and not to topics.

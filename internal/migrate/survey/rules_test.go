@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
+	"ottla/internal/security/acl"
 )
 
 // rule parses "PERMISSION USER OPERATION RESOURCE NAME [HOST]". A name that ends with + is a prefix.

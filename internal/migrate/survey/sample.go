@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/batch"
-	"ottla/internal/query"
+	"ottla/internal/client/query"
+	"ottla/internal/protocol/batch"
 )
 
 // The limits of a sample, and of each of its fetches.

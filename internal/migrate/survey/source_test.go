@@ -14,11 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/acl"
+	"ottla/internal/base/disk"
 	"ottla/internal/cli"
-	"ottla/internal/disk"
+	"ottla/internal/client/query"
 	"ottla/internal/migrate/survey"
-	"ottla/internal/query"
+	"ottla/internal/security/acl"
 	"ottla/ottlatest"
 	"ottla/test/harness"
 )

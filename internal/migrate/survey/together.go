@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"ottla/internal/migrate"
+	"ottla/internal/protocol/migrate"
 )
 
 // WithChangelogs returns the groups with the changelog topics of their Kafka Streams applications, out of all topics of

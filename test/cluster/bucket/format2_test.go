@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/disk"
 )
 
 // sample describes a store by the text of its objects, without checksums. The tests of this file follow the

@@ -14,11 +14,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/disk"
 )
 
 const dir = "/d"

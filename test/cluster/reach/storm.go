@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ottla/internal/storm"
+	"ottla/internal/investigate/storm"
 )
 
 // singleUse measures the rate of producers that get an id and write one batch. The rate has no limit, but the section

@@ -1,0 +1,177 @@
+package metrics
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+)
+
+var update = flag.Bool("update", false, "regenerate docs/metrics.md")
+
+const documentHead = `<!-- Generated from internal/base/metrics: go generate ./internal/base/metrics -->
+# Metrics
+
+This page lists every metric that a broker exports at ~/metrics~, for people who write dashboards and alerts.
+[operate.md](operate.md#metrics) names the few to watch first. The metrics of ~ottla investigate watch~ are in [fleet.md](fleet.md).
+
+- Counters start at 0 when the broker starts.
+- A histogram ~NAME~ has the series ~NAME_bucket~, ~NAME_sum~ and ~NAME_count~.
+- A label with fixed values is shown with them. A metric with any other label appears only once it has a value.
+- The gauges of topics, logs, producers, groups and transactions describe the data that this broker serves. A broker that stands by reports 0 for them, or omits them.
+`
+
+// sections lists the sections of docs/metrics.md. A metric belongs to the section with the longest matching prefix.
+var sections = []struct{ title, prefixes, about string }{
+	{"Requests and connections", "request server_", ""},
+	{"Topics and partitions", "topics partition", "A partition is loaded at its first use, or in the background after a start."},
+	{"Log and disk", "log_", "A *commit pass* makes all appends since the previous pass durable together. A small pass writes to the *journal* instead of syncing each segment."},
+	{"Compaction", "cleaner_", ""},
+	{"Producers", "producer_", "An *entry* is the state of one producer id on one partition, and a *birth* is the first batch of such a pair.\n" +
+		"Entries are in the *overlay* while they are in use, in the *hot* cache afterwards, and in the *cold* store on disk.\n" +
+		"The series for sources add them up by [application](commands.md#who-makes-producers): a user and a client id without its generated parts."},
+	{"Cold store of producers", "cold_", "This key-value store on disk holds all producer entries."},
+	{"Consumer groups", "group_", ""},
+	{"Cold store of groups", "group_cold_", "This key-value store on disk holds groups, committed offsets and the state of transactions."},
+	{"Share groups", "share_", "A *share partition* is the state of one group on one partition. A record is *in flight* from its delivery until it is acknowledged. It is *abandoned* if its lock expires or its session ends first."},
+	{"Transactions", "transaction_", ""},
+	{"Copies from other clusters", "migration_", "These exist only while ~ottla migrate~ copies a topic. In a cluster, the controller exports them, and counts from 0 when it takes over.\n" +
+		"The first 100 topics by name have their own series. The rest share the value ~(other)~."},
+	{"Security and quotas", "logins_ access_ certificate_ quota_", ""},
+	{"Cluster", "catalog_ cluster_ controller_ peer_ store_ volumes_", "Only brokers that [share a store](cluster.md) export these."},
+}
+
+// anyValue is the placeholder for a label that has no fixed set of values.
+const anyValue = "any"
+
+// allMetrics returns the metrics of a broker in a cluster, each with at least one series. An empty vector is not
+// gathered, so its type would be unknown.
+func allMetrics() *Metrics {
+	m := New()
+	store := NewStore()
+	store.AddTo(m)
+	store.Peers.Called(anyValue, nil)
+	NewVolume(m).SetSweep(time.Unix(1, 0), 0)
+	m.Certificates.Set(anyValue, time.Time{}, time.Time{}, time.Time{})
+	m.Migration.Set([]TopicCopy{{Topic: anyValue, Lag: new(int64(0))}})
+	m.Quota.Throttled(anyValue, 0)
+	m.Sources.Set(0, 0, []SourceUse{{User: anyValue, ClientID: anyValue}})
+	for reason := range deleteReasons {
+		m.Log.Deleted.Add(anyValue+"-0", reason, 1)
+	}
+	return m
+}
+
+// registered returns the sorted names of all metrics, including those without series.
+func registered(m *Metrics) (names []string) {
+	descs := make(chan *prometheus.Desc)
+	go func() {
+		m.Registry().Describe(descs)
+		close(descs)
+	}()
+	name := regexp.MustCompile(`fqName: "([^"]+)"`)
+	for d := range descs {
+		names = append(names, name.FindStringSubmatch(d.String())[1])
+	}
+	slices.Sort(names)
+	return names
+}
+
+func sectionOf(name string) int {
+	best, longest := -1, 0
+	for i, s := range sections {
+		for prefix := range strings.FieldsSeq(s.prefixes) {
+			if strings.HasPrefix(name, namespace+"_"+prefix) && len(prefix) > longest {
+				best, longest = i, len(prefix)
+			}
+		}
+	}
+	return best
+}
+
+// labelValues returns the values of each label, sorted.
+func labelValues(f *dto.MetricFamily) map[string][]string {
+	out := map[string][]string{}
+	for _, s := range f.GetMetric() {
+		for _, l := range s.GetLabel() {
+			out[l.GetName()] = append(out[l.GetName()], l.GetValue())
+		}
+	}
+	for label, values := range out {
+		out[label] = slices.Compact(slices.Sorted(slices.Values(values)))
+	}
+	return out
+}
+
+func codeList(words []string, separator string) string {
+	return "~" + strings.Join(words, "~"+separator+"~") + "~"
+}
+
+func documentRow(f *dto.MetricFamily) string {
+	var cells []string
+	values := labelValues(f)
+	for _, label := range slices.Sorted(maps.Keys(values)) {
+		switch {
+		case label == "api": // too many values for a table cell
+			cells = append(cells, "[~api~](#values-of-the-label-api)")
+		case values[label][0] == anyValue:
+			cells = append(cells, "~"+label+"~")
+		default:
+			cells = append(cells, "~"+label+"~: "+codeList(values[label], ", "))
+		}
+	}
+	return fmt.Sprintf("| ~%s~ | %s | %s | %s |\n", f.GetName(), strings.ToLower(f.GetType().String()), strings.Join(cells, "; "), f.GetHelp())
+}
+
+// document returns the contents of docs/metrics.md. The templates use ~ for a backtick, which a raw string cannot
+// contain.
+func document(t *testing.T) string {
+	m := allMetrics()
+	families, rows := gather(t, m), make([]string, len(sections))
+	var standard []string
+	for _, name := range registered(m) {
+		switch at := sectionOf(name); {
+		case !strings.HasPrefix(name, namespace):
+			standard = append(standard, name)
+		case families[name] == nil:
+			t.Fatalf("%s has no series: give it one in allMetrics", name)
+		case at < 0:
+			t.Fatalf("%s belongs to none of the sections", name)
+		default:
+			rows[at] += documentRow(families[name])
+		}
+	}
+	page := documentHead
+	for i, s := range sections {
+		page += "\n" + strings.TrimSpace("## "+s.title+"\n\n"+s.about) + "\n\n| Name | Type | Labels | Description |\n|---|---|---|---|\n" + rows[i]
+	}
+	page += "\n## Values of the label api\n\nEach API that the broker serves has its name in the Kafka protocol as its value, such as ~Produce~ or ~InitProducerId~.\n~other~ is for unknown API keys. For some APIs, ~ottla_request_seconds~ appears only with their first request.\n"
+	page += "\n## Go runtime and process\n\nThese are the standard metrics of the Prometheus client for Go. ~/metrics~ has their types and descriptions.\n\n" + codeList(standard, ",\n") + ".\n"
+	return strings.ReplaceAll(page, "~", "`")
+}
+
+func TestDocumentIsFresh(t *testing.T) {
+	name := filepath.Join("..", "..", "..", "docs", "metrics.md")
+	want := document(t)
+	if *update {
+		if err := os.WriteFile(name, []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if string(got) != want {
+		t.Errorf("%s is stale: go generate ./internal/base/metrics", name)
+	}
+}

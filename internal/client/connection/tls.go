@@ -1,0 +1,172 @@
+package connection
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"ottla/internal/security/certs"
+)
+
+const dialTimeout = 5 * time.Second
+
+// TLS returns the TLS configuration, or nil if connections are not encrypted.
+func (s *Settings) TLS() (*certs.Client, error) {
+	on, _, err := s.security()
+	if err != nil || !on {
+		return nil, err
+	}
+	out := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: s.values[ownServerName]}
+	trusted, err := s.trusted()
+	if err != nil {
+		return nil, err
+	}
+	if trusted != nil {
+		out.RootCAs = x509.NewCertPool()
+		for _, c := range trusted {
+			out.RootCAs.AddCert(c)
+		}
+	}
+	if out.Certificates, err = s.certificates(); err != nil {
+		return nil, err
+	}
+	if err := s.versions(out); err != nil {
+		return nil, err
+	}
+	if value := s.values[ownInsecure]; value != "" {
+		if out.InsecureSkipVerify, err = boolean(s.origin(ownInsecure), value); err != nil {
+			return nil, err
+		}
+	}
+	algorithm, given := s.values["ssl.endpoint.identification.algorithm"]
+	// Host name verification is disabled by an empty value in the Java client, and by "none" in librdkafka.
+	anyName := given && (algorithm == "" || strings.EqualFold(algorithm, "none"))
+	if given && !anyName && !out.InsecureSkipVerify && !strings.EqualFold(algorithm, "https") {
+		return nil, fmt.Errorf("%s: invalid value %s; allowed: https, or an empty value", s.origin("ssl.endpoint.identification.algorithm"), shown(algorithm))
+	}
+	return &certs.Client{TLS: out, AnyName: anyName}, nil
+}
+
+// versions applies ssl.enabled.protocols, ignoring versions older than TLS 1.2.
+func (s *Settings) versions(c *tls.Config) error {
+	text := strings.ToUpper(s.values["ssl.enabled.protocols"])
+	if text == "" {
+		return nil
+	}
+	list := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })
+	older, newer := slices.Contains(list, "TLSV1.2"), slices.Contains(list, "TLSV1.3")
+	switch {
+	case !older && !newer:
+		return fmt.Errorf("%s must include TLSv1.2 or TLSv1.3; no other version is supported", s.origin("ssl.enabled.protocols"))
+	case !newer:
+		c.MaxVersion = tls.VersionTLS12
+	case !older:
+		c.MinVersion = tls.VersionTLS13
+	}
+	return nil
+}
+
+// Dialer returns a dial function that applies the TLS settings but does not perform SASL, for callers that implement
+// the Kafka protocol themselves. If control is not nil, it can reject an address before anything is sent; see
+// net.Dialer.Control.
+func (s *Settings) Dialer(control func(network, address string, c syscall.RawConn) error) (func(ctx context.Context, network, address string) (net.Conn, error), error) {
+	if err := s.check(); err != nil {
+		return nil, err
+	}
+	encrypted, err := s.TLS()
+	if err != nil {
+		return nil, err
+	}
+	dialer := &net.Dialer{Timeout: dialTimeout, Control: control}
+	if encrypted == nil {
+		return dialer.DialContext, nil
+	}
+	return encrypted.Dialer(dialer), nil
+}
+
+// trusted returns the CAs trusted to sign broker certificates, or nil to use the system's CAs.
+func (s *Settings) trusted() ([]*x509.Certificate, error) {
+	text, key := []byte(s.values["ssl.truststore.certificates"]), "ssl.truststore.certificates"
+	what := "certificates"
+	if s.values["ssl.truststore.location"] != "" {
+		key = "ssl.truststore.location"
+	}
+	if ca := s.values[ownCA]; ca == "probe" { // librdkafka's value for the system's CAs
+		return nil, nil
+	} else if ca != "" {
+		key = ownCA
+	}
+	if key != "ssl.truststore.certificates" {
+		what = s.values[key]
+		b, err := certs.Read(what)
+		if err != nil {
+			return nil, s.loadError(key, err)
+		}
+		text = b
+	} else if len(text) == 0 {
+		return nil, nil
+	}
+	trusted, err := certs.Trusted(text, s.values["ssl.truststore.password"], what)
+	if err != nil {
+		return nil, s.loadError(key, err)
+	}
+	if len(trusted) == 0 { // An empty store must not select the system's CAs.
+		return nil, s.loadError(key, fmt.Errorf("%s contains no certificate", what))
+	}
+	return trusted, nil
+}
+
+// lostBackslash matches a Windows path that lacks the separator after its drive letter.
+var lostBackslash = regexp.MustCompile(`^[A-Za-z]:[^/\\]`)
+
+// loadError wraps an error from loading a certificate or key with the place where it was configured.
+func (s *Settings) loadError(key string, err error) error {
+	hint := ""
+	if lostBackslash.MatchString(s.values[key]) {
+		hint = `; a backslash is an escape character in a .properties file, so write / or \\`
+	}
+	return fmt.Errorf("%s: %w%s", s.origin(key), err, hint)
+}
+
+// certificates returns the client certificates, or nil if none are configured.
+func (s *Settings) certificates() ([]tls.Certificate, error) {
+	if s.anonymous {
+		return nil, nil
+	}
+	v := s.values
+	key, password := ownKey, v["ssl.key.password"]
+	out := s.identities
+	var err error
+	switch {
+	case v[ownCert] != "" && v[ownKey] != "":
+		var chain, text []byte
+		if chain, err = certs.Read(v[ownCert]); err != nil {
+			key = ownCert
+		} else if text, err = certs.Read(v[ownKey]); err == nil {
+			out, err = certs.Pair(chain, text, password, v[ownKey])
+		}
+	case v[ownCert] != "" || v[ownKey] != "":
+		return nil, fmt.Errorf("%s and %s must be set together", ownCert, ownKey)
+	case v["ssl.keystore.key"] != "":
+		key = "ssl.keystore.key"
+		out, err = certs.Pair([]byte(v["ssl.keystore.certificate.chain"]), []byte(v[key]), password, "key")
+	case v["ssl.keystore.location"] != "":
+		key = "ssl.keystore.location"
+		var store []byte
+		if store, err = certs.Read(v[key]); err == nil {
+			out, err = certs.KeyStore(store, cmp.Or(v["ssl.keystore.password"], password), v[key])
+		}
+	}
+	if err != nil {
+		return nil, s.loadError(key, err)
+	}
+	return out, nil
+}

@@ -1,0 +1,87 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/security/acl"
+)
+
+func aclRefusal(code int16, message *string) error {
+	return refusal(kerr.ErrorForCode(code), *cmp.Or(message, new(string)))
+}
+
+// ACLs returns all ACLs, sorted. The error is kerr.SecurityDisabled if the cluster has no authorizer.
+func (c *Client) ACLs(ctx context.Context) (out []acl.Rule, err error) {
+	req := kmsg.NewPtrDescribeACLsRequest()
+	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
+	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
+	resp, err := req.RequestWith(ctx, c.raw)
+	if err != nil {
+		return nil, err
+	}
+	for _, of := range resp.Resources {
+		for _, x := range of.ACLs {
+			out = append(out, acl.Rule{
+				Resource: of.ResourceType, Pattern: of.ResourcePatternType, Name: of.ResourceName,
+				Principal: x.Principal, Host: x.Host, Operation: x.Operation, Permission: x.PermissionType,
+			})
+		}
+	}
+	slices.SortFunc(out, func(a, b acl.Rule) int { return a.Compare(&b) })
+	return out, aclRefusal(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// CreateACLs creates ACLs, and returns the result for each.
+func (c *Client) CreateACLs(ctx context.Context, rules ...acl.Rule) (results []error, err error) {
+	req := kmsg.NewPtrCreateACLsRequest()
+	for i := range rules {
+		r, x := &rules[i], kmsg.NewCreateACLsRequestCreation()
+		x.ResourceType, x.ResourceName, x.ResourcePatternType = r.Resource, r.Name, r.Pattern
+		x.Principal, x.Host, x.Operation, x.PermissionType = r.Principal, r.Host, r.Operation, r.Permission
+		req.Creations = append(req.Creations, x)
+	}
+	resp, err := req.RequestWith(ctx, c.raw)
+	if err != nil {
+		return nil, err
+	}
+	for _, x := range resp.Results {
+		results = append(results, aclRefusal(x.ErrorCode, x.ErrorMessage))
+	}
+	return onePerRule(results, rules)
+}
+
+// DeleteACLs deletes exactly the given ACLs, and returns the result for each.
+func (c *Client) DeleteACLs(ctx context.Context, rules ...acl.Rule) (results []error, err error) {
+	req := kmsg.NewPtrDeleteACLsRequest()
+	for i := range rules {
+		r, x := &rules[i], kmsg.NewDeleteACLsRequestFilter()
+		x.ResourceType, x.ResourceName, x.ResourcePatternType = r.Resource, &r.Name, r.Pattern
+		x.Principal, x.Host, x.Operation, x.PermissionType = &r.Principal, &r.Host, r.Operation, r.Permission
+		req.Filters = append(req.Filters, x)
+	}
+	resp, err := req.RequestWith(ctx, c.raw)
+	if err != nil {
+		return nil, err
+	}
+	for _, x := range resp.Results {
+		err := aclRefusal(x.ErrorCode, x.ErrorMessage)
+		for _, match := range x.MatchingACLs {
+			err = cmp.Or(err, aclRefusal(match.ErrorCode, match.ErrorMessage))
+		}
+		results = append(results, err)
+	}
+	return onePerRule(results, rules)
+}
+
+func onePerRule(results []error, rules []acl.Rule) ([]error, error) {
+	if len(results) != len(rules) {
+		return nil, fmt.Errorf("the broker returned %d results for %d ACLs", len(results), len(rules))
+	}
+	return results, nil
+}

@@ -1,0 +1,41 @@
+package query
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/protocol/migrate"
+)
+
+// copiesTimeout limits the wait for the state of copies, which needs the controller.
+const copiesTimeout = 3 * time.Second
+
+// Copies returns the state of the topics that are, or were, copied from another cluster, without contacting that
+// cluster. It returns nothing if the broker is not Ottla, or the user may not see copies.
+func (c *Client) Copies(ctx context.Context) ([]migrate.Topic, error) {
+	// To another broker, the request would look like an attempt to change its configuration.
+	if !c.KnowsSources(ctx) {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, copiesTimeout)
+	defer cancel()
+	describe := kmsg.NewPtrDescribeClusterRequest()
+	describe.IncludeClusterAuthorizedOperations = true
+	cluster, err := describe.RequestWith(ctx, c.raw)
+	if err != nil || cluster.ErrorCode == 0 && cluster.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationDescribe) == 0 {
+		return nil, err
+	}
+	r, err := migrate.Do(ctx, c.raw, migrate.Request{Operation: migrate.Status, Local: true}, nil)
+	switch {
+	case errors.Is(err, migrate.ErrUnsupported):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case r.Error != "":
+		return nil, errors.New(r.Error)
+	}
+	return r.Topics, nil
+}

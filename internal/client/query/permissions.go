@@ -1,0 +1,163 @@
+package query
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/security/acl"
+)
+
+// Permissions holds the operations that a user may and may not perform on one resource. An operation that is neither
+// allowed nor denied is unknown. In the zero value, all are unknown.
+type Permissions struct{ allowed, denied int32 }
+
+// Allows reports whether op is known to be allowed.
+func (p Permissions) Allows(op kmsg.ACLOperation) bool { return p.allowed&(1<<op) != 0 }
+
+// Denies reports whether op is known to be denied.
+func (p Permissions) Denies(op kmsg.ACLOperation) bool { return p.denied&(1<<op) != 0 }
+
+// impliesDescribe is the set of operations that include DESCRIBE.
+const impliesDescribe = 1<<kmsg.ACLOperationDescribe | 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationWrite |
+	1<<kmsg.ACLOperationDelete | 1<<kmsg.ACLOperationAlter
+
+// permissionsOf interprets the error code and the authorized operations (KIP-430) of a response.
+func permissionsOf(code int16, operations int32) Permissions {
+	switch {
+	case IsDenied(kerr.ErrorForCode(code)), code == 0 && operations == 0:
+		// Brokers report no operations to a user without DESCRIBE, who may still have CREATE or ALTER_CONFIGS.
+		return Permissions{denied: impliesDescribe}
+	case code != 0, operations < 0:
+		return Permissions{}
+	}
+	return Permissions{operations, ^operations}
+}
+
+// Permissions returns the user's permissions on a topic, a group or the cluster. They are unknown if the request fails,
+// the broker is too old, or the resource does not exist. A topic without a name stands for any topic.
+func (c *Client) Permissions(ctx context.Context, kind kmsg.ACLResourceType, name string) Permissions {
+	switch kind {
+	case kmsg.ACLResourceTypeTopic:
+		if name == "" {
+			return c.anyTopicPermissions(ctx)
+		}
+		return c.topicPermissions(ctx, name)
+	case kmsg.ACLResourceTypeGroup:
+		return c.groupPermissions(ctx, name)
+	case kmsg.ACLResourceTypeCluster:
+		return c.clusterPermissions(ctx)
+	default:
+		return Permissions{}
+	}
+}
+
+func (c *Client) clusterPermissions(ctx context.Context) Permissions {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.IncludeClusterAuthorizedOperations = true
+	resp, err := req.RequestWith(ctx, c.raw)
+	if err != nil {
+		return Permissions{}
+	}
+	return permissionsOf(resp.ErrorCode, resp.ClusterAuthorizedOperations)
+}
+
+// anyTopicPermissions returns the operations that are denied on all topics. Only Ottla reports them.
+func (c *Client) anyTopicPermissions(ctx context.Context) (p Permissions) {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.UnknownTags.Set(acl.NoTopicTag, nil)
+	resp, err := req.RequestWith(ctx, c.raw)
+	if err != nil {
+		return p
+	}
+	resp.UnknownTags.Each(func(tag uint32, operations []byte) {
+		if tag == acl.NoTopicTag {
+			for _, op := range operations {
+				p.denied |= 1 << op
+			}
+		}
+	})
+	return p
+}
+
+// topicPermissions prefers DescribeTopicPartitions, because Metadata lists every partition of the topic.
+func (c *Client) topicPermissions(ctx context.Context, name string) Permissions {
+	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
+	req.Topics, req.ResponsePartitionLimit = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: name}}, 1
+	if resp, err := req.RequestWith(ctx, c.raw); err == nil && len(resp.Topics) == 1 {
+		return permissionsOf(resp.Topics[0].ErrorCode, resp.Topics[0].AuthorizedOperations)
+	} else if !IsUnsupported(err) {
+		return Permissions{}
+	}
+	old := kmsg.NewPtrMetadataRequest()
+	old.Topics, old.IncludeTopicAuthorizedOperations = []kmsg.MetadataRequestTopic{{Topic: &name}}, true
+	if resp, err := old.RequestWith(ctx, c.raw); err == nil && len(resp.Topics) == 1 {
+		return permissionsOf(resp.Topics[0].ErrorCode, resp.Topics[0].AuthorizedOperations)
+	}
+	return Permissions{}
+}
+
+// groupPermissions tries the request for each type of group, until one finds the group.
+func (c *Client) groupPermissions(ctx context.Context, name string) Permissions {
+	names := []string{name}
+	for _, req := range []kmsg.Request{
+		&kmsg.DescribeGroupsRequest{Groups: names, IncludeAuthorizedOperations: true},
+		&kmsg.ConsumerGroupDescribeRequest{Groups: names, IncludeAuthorizedOperations: true},
+		&kmsg.ShareGroupDescribeRequest{GroupIDs: names, IncludeAuthorizedOperations: true},
+	} {
+		resp, err := c.raw.Request(ctx, req)
+		if IsDenied(err) { // by FindCoordinator
+			return Permissions{denied: impliesDescribe}
+		} else if err != nil {
+			break
+		}
+		switch code, operations := groupOperations(resp); code {
+		case kerr.GroupIDNotFound.Code:
+		case kerr.TopicAuthorizationFailed.Code: // concerns a topic of the group, and not the group
+			return Permissions{}
+		default:
+			return permissionsOf(code, operations)
+		}
+	}
+	return Permissions{}
+}
+
+// groupOperations returns the error code and the authorized operations from the description of one group.
+func groupOperations(resp kmsg.Response) (code int16, operations int32) {
+	code = kerr.GroupIDNotFound.Code
+	switch resp := resp.(type) {
+	case *kmsg.DescribeGroupsResponse:
+		for _, g := range resp.Groups {
+			code, operations = g.ErrorCode, g.AuthorizedOperations
+		}
+	case *kmsg.ConsumerGroupDescribeResponse:
+		for _, g := range resp.Groups {
+			code, operations = g.ErrorCode, g.AuthorizedOperations
+		}
+	case *kmsg.ShareGroupDescribeResponse:
+		for _, g := range resp.Groups {
+			code, operations = g.ErrorCode, g.AuthorizedOperations
+		}
+	}
+	return code, operations
+}
+
+// DeniedResource returns the type of the resource to which err denies access, or 0 for any other error.
+func DeniedResource(err error) kmsg.ACLResourceType {
+	switch err := firstShardError(err); {
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return kmsg.ACLResourceTypeTopic
+	case errors.Is(err, kerr.GroupAuthorizationFailed):
+		return kmsg.ACLResourceTypeGroup
+	case errors.Is(err, kerr.ClusterAuthorizationFailed):
+		return kmsg.ACLResourceTypeCluster
+	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
+		return kmsg.ACLResourceTypeTransactionalId
+	}
+	return 0
+}
+
+// IsDenied reports whether err is an authorization failure.
+func IsDenied(err error) bool { return DeniedResource(err) != 0 }

@@ -1,0 +1,179 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/coordination/share"
+)
+
+const (
+	// shareFetchBytes limits a response to ShareFetch, except for its first batch.
+	shareFetchBytes = 4 << 20
+	// modeRecordLimit makes a broker observe MaxRecords, also within a batch.
+	modeRecordLimit = 1
+)
+
+// shareSession is the session of a ShareMember with one leader.
+type shareSession struct {
+	m            *ShareMember
+	leader       int32
+	partitions   []int32
+	epoch        int32 // of the next request; 0 opens a new session
+	decompressor kgo.Decompressor
+}
+
+// Delivery is a set of records that a ShareMember has acquired.
+type Delivery struct {
+	Records      []*kgo.Record // empty if the acquired offsets had only transaction markers or compacted records
+	LockDuration time.Duration
+
+	session *shareSession
+}
+
+// Acknowledge accepts, releases or renews a subslice of d.Records, and waits for the broker's confirmation. After an
+// error, it may have taken effect for any of them.
+func (d *Delivery) Acknowledge(ctx context.Context, status kgo.AckStatus, records []*kgo.Record) error {
+	if len(records) == 0 {
+		return nil
+	}
+	all := acks{}
+	for _, r := range records {
+		all.add(r.Partition, r.Offset, r.Offset, int8(status))
+	}
+	return d.session.acknowledge(ctx, all)
+}
+
+// acks holds acknowledgements of one type, by partition.
+type acks map[int32][]kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch
+
+// add adds a range of offsets, which may be empty. It must follow the partition's earlier ranges.
+func (a acks) add(partition int32, first, last int64, typ int8) {
+	switch ranges := a[partition]; {
+	case first > last:
+	case len(ranges) > 0 && ranges[len(ranges)-1].LastOffset == first-1:
+		ranges[len(ranges)-1].LastOffset = last
+	default:
+		a[partition] = append(ranges, kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{
+			FirstOffset: first, LastOffset: last, AcknowledgeTypes: []int8{typ},
+		})
+	}
+}
+
+// advance sets the epoch after a request. If the request failed as a whole, the broker's epoch is unknown.
+func (s *shareSession) advance(err error) {
+	if s.epoch = max(s.epoch+1, 1); err != nil {
+		s.epoch = 0
+	}
+}
+
+// acquire returns nil if no offset was acquired. It may return records along with the error of another partition.
+func (s *shareSession) acquire(ctx context.Context, limit int32, wait time.Duration) (*Delivery, error) {
+	resp, err := s.fetch(ctx, limit, wait)
+	if s.advance(err); err != nil {
+		return nil, err
+	}
+	d := &Delivery{LockDuration: time.Duration(resp.AcquisitionLockTimeoutMillis) * time.Millisecond, session: s}
+	gaps := acks{}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			at := TopicPartition{s.m.topic, p.Partition}
+			if p.ErrorCode != 0 {
+				err = &PartitionError{at, codeError(p.ErrorCode, p.ErrorMessage)}
+			} else if err := d.addAcquired(&p, gaps); err != nil {
+				return nil, &PartitionError{at, err}
+			}
+		}
+	}
+	if len(gaps) > 0 {
+		err = cmp.Or(err, s.acknowledge(ctx, gaps))
+	} else if len(d.Records) == 0 {
+		return nil, err
+	}
+	return d, err
+}
+
+func (s *shareSession) fetch(ctx context.Context, limit int32, wait time.Duration) (*kmsg.ShareFetchResponse, error) {
+	if s.leader < 0 {
+		return nil, &PartitionError{TopicPartition{s.m.topic, s.partitions[0]}, kerr.LeaderNotAvailable}
+	}
+	ctx, cancel := context.WithTimeout(ctx, shareRequestMax)
+	defer cancel()
+	req := kmsg.NewPtrShareFetchRequest()
+	req.GroupID, req.MemberID, req.ShareSessionEpoch = &s.m.group, &s.m.id, s.epoch
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(wait.Milliseconds()), 1, shareFetchBytes
+	req.MaxRecords, req.BatchSize, req.ShareAcquireMode = limit, limit, modeRecordLimit
+	if s.epoch == 0 {
+		t := kmsg.ShareFetchRequestTopic{TopicID: s.m.topicID}
+		for _, p := range s.partitions {
+			t.Partitions = append(t.Partitions, kmsg.ShareFetchRequestTopicPartition{Partition: p})
+		}
+		req.Topics = append(req.Topics, t)
+	}
+	resp, err := req.RequestWith(ctx, s.m.c.raw.Broker(int(s.leader)))
+	if err != nil {
+		return nil, err
+	}
+	return resp, codeError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// addAcquired adds the acquired records of a partition to d, and the acquired offsets without a record to gaps. The
+// batches may also contain records that belong to other members.
+func (d *Delivery) addAcquired(p *kmsg.ShareFetchResponseTopicPartition, gaps acks) error {
+	decoded, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Topic: d.session.m.topic, Partition: p.Partition},
+		&kmsg.FetchResponseTopicPartition{Partition: p.Partition, RecordBatches: p.Records}, d.session.decompressor, nil)
+	if decoded.Err != nil {
+		return fmt.Errorf("%w: %w", ErrUnreadable, decoded.Err)
+	}
+	records := decoded.Records
+	for _, acquired := range p.AcquiredRecords {
+		next := acquired.FirstOffset
+		for ; len(records) > 0 && records[0].Offset <= acquired.LastOffset; records = records[1:] {
+			if r := records[0]; r.Offset >= next {
+				gaps.add(p.Partition, next, r.Offset-1, share.Gap)
+				d.Records, next = append(d.Records, r), r.Offset+1
+			}
+		}
+		gaps.add(p.Partition, next, acquired.LastOffset, share.Gap)
+	}
+	return nil
+}
+
+func (s *shareSession) acknowledge(ctx context.Context, all acks) error {
+	ctx, cancel := context.WithTimeout(ctx, shareRequestMax)
+	defer cancel()
+	req := kmsg.NewPtrShareAcknowledgeRequest()
+	req.GroupID, req.MemberID, req.ShareSessionEpoch = &s.m.group, &s.m.id, s.epoch
+	t, errs := kmsg.ShareAcknowledgeRequestTopic{TopicID: s.m.topicID}, map[int32]error{}
+	for p, ranges := range all {
+		t.Partitions = append(t.Partitions, kmsg.ShareAcknowledgeRequestTopicPartition{Partition: p, AcknowledgementBatches: ranges})
+		req.IsRenewAck, errs[p] = ranges[0].AcknowledgeTypes[0] == share.Renew, errNotInResponse
+	}
+	if len(all) > 0 {
+		req.Topics = append(req.Topics, t)
+	}
+	resp, err := req.RequestWith(ctx, s.m.c.raw.Broker(int(s.leader)))
+	if err == nil {
+		err = codeError(resp.ErrorCode, resp.ErrorMessage)
+	}
+	if s.advance(err); err != nil {
+		return err
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			errs[p.Partition] = codeError(p.ErrorCode, p.ErrorMessage)
+		}
+	}
+	for p, err := range errs {
+		if err != nil {
+			return &PartitionError{TopicPartition{s.m.topic, p}, err}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,194 @@
+package schema
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"ottla/internal/security/certs"
+)
+
+const (
+	// requestTimeout limits one request to the registry.
+	requestTimeout = 8 * time.Second
+	// schemaBytesMax limits a response of the registry, and sourcesBytesMax a schema together with its references.
+	schemaBytesMax, sourcesBytesMax = 1 << 20, 2 << 20
+	// referencesMax limits the direct and indirect references of a schema.
+	referencesMax = 100
+)
+
+// registry fetches the text of schemas.
+type registry struct {
+	client    *sr.Client
+	transport http.RoundTripper
+}
+
+func newRegistry(o Options) (*registry, error) {
+	address, err := url.Parse(o.Registry)
+	if err != nil || address.Host == "" {
+		return nil, errors.New("the schema registry URL is invalid") // err would show the password
+	}
+	transport := certs.Transport()
+	if o.RegistryCA != "" {
+		var trusted []*x509.Certificate
+		file, err := certs.Read(o.RegistryCA)
+		if err == nil {
+			trusted, err = certs.Trusted(file, "", o.RegistryCA)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("failed to read the CA of the schema registry: %w", err)
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		for _, ca := range trusted {
+			transport.TLSClientConfig.RootCAs.AddCert(ca)
+		}
+	}
+	r := &registry{transport: transport}
+	// The client gets the login apart from the URL, which it quotes in errors.
+	login := address.User
+	address.User = nil
+	if o.RegistryLogin != "" {
+		user, password, found := strings.Cut(o.RegistryLogin, ":")
+		if !found {
+			return nil, errors.New("the login of the schema registry must have the form USER:PASSWORD")
+		}
+		login = url.UserPassword(user, password)
+	}
+	options := []sr.ClientOpt{sr.URLs(address.String()), sr.UserAgent("ottla"), sr.HTTPClient(&http.Client{Transport: r, Timeout: requestTimeout})}
+	if login != nil {
+		password, _ := login.Password()
+		options = append(options, sr.BasicAuth(login.Username(), password))
+	}
+	r.client, err = sr.NewClient(options...)
+	return r, err
+}
+
+// RoundTrip limits the size of responses, which sr.Client reads whole. It also explains a refused login that has
+// spaces around it, as `echo` on Windows writes. They are not trimmed, because they may be part of a password.
+func (r *registry) RoundTrip(req *http.Request) (*http.Response, error) {
+	resp, err := r.transport.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	user, password, _ := req.BasicAuth()
+	if login := user + ":" + password; resp.StatusCode == http.StatusUnauthorized && login != strings.TrimSpace(login) {
+		_ = resp.Body.Close()
+		return nil, errors.New("the login was refused (HTTP status 401); check the spaces before or after it")
+	}
+	resp.Body = http.MaxBytesReader(nil, resp.Body, schemaBytesMax)
+	return resp, nil
+}
+
+// errForbidden may apply to a single schema, so it does not stop requests for others.
+var errForbidden = fmt.Errorf("%w: access was denied (HTTP status 403)", ErrUnavailable)
+
+// classify converts an error of sr.Client. It drops the response body, in which a proxy might repeat the login.
+func classify(err error) error {
+	if response, ok := errors.AsType[*sr.ResponseError](err); ok {
+		switch response.StatusCode {
+		case http.StatusNotFound:
+			return ErrNotFound
+		case http.StatusUnauthorized:
+			return fmt.Errorf("%w: a valid login is required (HTTP status 401)", ErrUnavailable)
+		case http.StatusForbidden:
+			return errForbidden
+		}
+		return fmt.Errorf("%w: the response has HTTP status %d", ErrUnavailable, response.StatusCode)
+	}
+	if errors.As(err, new(*http.MaxBytesError)) {
+		return fmt.Errorf("the schema exceeds the limit of %d MiB", schemaBytesMax>>20)
+	}
+	if errors.As(err, new(x509.UnknownAuthorityError)) {
+		return fmt.Errorf("%w: its certificate is signed by an unknown CA; set --schema-registry-ca, "+
+			"or console.schema.registry.ca.location on a broker", ErrUnavailable)
+	}
+	if request, ok := errors.AsType[*url.Error](err); ok {
+		return fmt.Errorf("%w: %.200s", ErrUnavailable, request.Err.Error())
+	}
+	if cause := errors.Unwrap(err); cause != nil {
+		err = cause
+	}
+	if strings.Contains(err.Error(), "unknown schema type") { // sr has no error value for this
+		return fmt.Errorf("%.100s", err.Error())
+	}
+	return fmt.Errorf("%w: invalid response: %.200s", ErrUnavailable, err.Error())
+}
+
+// classifySubject is like classify, but accepts only a registry's own codes, 40401 and up, as proof that a subject does
+// not exist. A wrong URL or a proxy also causes status 404, and records would then be sent without their encoding.
+func classifySubject(err error) error {
+	response, ok := errors.AsType[*sr.ResponseError](err)
+	if ok && response.StatusCode == http.StatusNotFound && response.ErrorCode/100 != http.StatusNotFound {
+		return fmt.Errorf("%w: the response has HTTP status 404 without a registry's error code; check the URL", ErrUnavailable)
+	}
+	return classify(err)
+}
+
+// sources is a schema with everything that it references.
+type sources struct {
+	main     sr.Schema
+	ordered  []string          // the referenced schemas, each after its own references
+	named    map[string]string // the same schemas, by the names under which they are imported
+	versions map[version]string
+	bytes    int
+}
+
+type version struct {
+	subject string
+	number  int
+}
+
+func (r *registry) fetch(ctx context.Context, ref Ref) (*sources, error) {
+	var response sr.SubjectSchema
+	var err error
+	if ref.GUID != "" {
+		response, err = r.client.SchemaByGUID(ctx, ref.GUID)
+	} else {
+		response.Schema, err = r.client.SchemaByID(ctx, ref.ID)
+	}
+	if err != nil {
+		return nil, classify(err)
+	}
+	s := &sources{main: response.Schema, named: map[string]string{}, versions: map[version]string{}}
+	// Old records can depend on versions that were soft-deleted since.
+	return s, r.fetchReferences(sr.WithParams(ctx, sr.ShowDeleted), s, s.main)
+}
+
+// fetchReferences adds the references of parent to s. It fetches each version once, which also ends cycles.
+func (r *registry) fetchReferences(ctx context.Context, s *sources, parent sr.Schema) error {
+	if s.bytes += len(parent.Schema); s.bytes > sourcesBytesMax {
+		return fmt.Errorf("the schema and its references exceed the limit of %d MiB", sourcesBytesMax>>20)
+	}
+	for _, ref := range parent.References {
+		v := version{ref.Subject, ref.Version}
+		if _, seen := s.versions[v]; !seen {
+			if len(s.versions) == referencesMax {
+				return errReferences
+			}
+			child, err := r.client.SchemaByVersion(ctx, v.subject, v.number)
+			if err != nil {
+				return fmt.Errorf("referenced subject %.100q: %w", v.subject, classify(err))
+			}
+			s.versions[v] = child.Schema.Schema
+			if err := r.fetchReferences(ctx, s, child.Schema); err != nil {
+				return err
+			}
+			s.ordered = append(s.ordered, s.versions[v])
+		}
+		s.bytes += len(ref.Name)
+		if s.named[ref.Name] = s.versions[v]; len(s.named) > referencesMax {
+			return errReferences
+		}
+	}
+	return nil
+}
+
+var errReferences = fmt.Errorf("the schema exceeds the limit of %d references", referencesMax)

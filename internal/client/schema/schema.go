@@ -1,0 +1,119 @@
+// Package schema converts keys and values between their binary form and JSON. It reads Avro, JSON Schema and Protobuf
+// schemas from a registry with Confluent's REST API, and Protobuf schemas also from local files.
+//
+// Neither records nor schemas are trusted. Requests, waits, nesting and output are limited, and a reference in a schema
+// is resolved only through the registry.
+package schema
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/client/schema/protobuf"
+)
+
+// The values of Ref.Format.
+const (
+	Avro       = "avro"
+	JSONSchema = "json-schema"
+	Protobuf   = "protobuf"
+)
+
+var (
+	// ErrPlain means that no schema applies to the data. It is never wrapped.
+	ErrPlain = errors.New("the data does not start with a zero byte and a schema id")
+	// ErrUnavailable means that the registry is down or slow, or refuses the login. It says nothing about the record,
+	// and a later call may succeed.
+	ErrUnavailable = errors.New("failed to reach the schema registry")
+	// ErrNotFound means that the registry lacks the schema. The data may only look as if it had a schema id.
+	ErrNotFound = errors.New("not found in the schema registry")
+	// ErrMismatch means that the schema was loaded, but the data or the JSON does not conform to it.
+	ErrMismatch = errors.New("the data does not match")
+)
+
+// Options name the sources of schemas. All fields are optional.
+type Options struct {
+	Registry      string // URL, which may contain USER:PASSWORD@
+	RegistryLogin string // USER:PASSWORD without escapes; overrides the login in the URL
+	RegistryCA    string // PEM file with the certificates to trust instead of the system's
+
+	ProtoFiles []string          // .proto files, or directories of them
+	ProtoPaths []string          // directories in which imports are searched
+	ProtoTypes map[string]string // from "TOPIC" or "TOPIC:key" to a message type
+}
+
+// Schemas is a long-lived source of schemas. It is safe for concurrent use. A nil *Schemas decodes nothing.
+type Schemas struct {
+	cache *cache          // nil without a registry
+	local *protobuf.Files // nil without local files
+	types map[subject]string
+}
+
+// Part identifies the key or the value of a record.
+type Part struct {
+	Topic   string
+	Key     bool
+	Message string // a Protobuf message type; overrides Options.ProtoTypes
+	Headers []kgo.RecordHeader
+}
+
+// subject stands for all keys or all values of a topic.
+type subject struct {
+	topic string
+	key   bool
+}
+
+func (s subject) String() string {
+	if s.key {
+		return s.topic + "-key"
+	}
+	return s.topic + "-value"
+}
+
+// Ref identifies a schema.
+type Ref struct {
+	Format  string
+	ID      int    // 0 for a local file, or if GUID is set
+	GUID    string // set if a record header names the schema
+	Message string // the message type, for Protobuf
+}
+
+// String names the schema for use in a sentence.
+func (r Ref) String() string {
+	switch {
+	case r.GUID != "":
+		return "schema " + r.GUID
+	case r.ID == 0 && r.Message != "":
+		return "message type " + r.Message
+	}
+	return fmt.Sprintf("schema %d", r.ID)
+}
+
+func (r Ref) mismatch(reason error) error { return fmt.Errorf("%w %v: %w", ErrMismatch, r, reason) }
+
+// New reads the local files. It does not contact the registry. It returns nil if o names no source.
+func New(o Options) (*Schemas, error) {
+	if o.Registry == "" && len(o.ProtoFiles) == 0 {
+		if len(o.ProtoTypes) > 0 {
+			return nil, errors.New("a Protobuf message type requires .proto files or a schema registry")
+		}
+		return nil, nil
+	}
+	s := &Schemas{types: map[subject]string{}}
+	if o.Registry != "" {
+		r, err := newRegistry(o)
+		if err != nil {
+			return nil, err
+		}
+		s.cache = &cache{registry: r, loaded: map[schemaID]*compiled{}, loading: map[schemaID]*task[*compiled]{}}
+	}
+	if err := s.loadLocal(o); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// HasRegistry reports whether a schema registry is configured.
+func (s *Schemas) HasRegistry() bool { return s != nil && s.cache != nil }

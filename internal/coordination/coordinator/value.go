@@ -1,0 +1,101 @@
+package coordinator
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/coordination/group"
+)
+
+// Versions of the value of an offset's record. Kafka 4.3 writes the last, and an old one for a commit that says itself when it
+// expires (GroupCoordinatorRecordHelpers.offsetCommitValueVersion).
+const (
+	valueVersion        = 4
+	valueExpiresVersion = 1
+	valueEpochVersion   = 3 // from here on with leader epoch
+
+	valueTagTopicID = 0
+	// Tags that values have in the cold store alone. They are far from those that Kafka gives out.
+	valueTagExpires = 1_000_000
+	valueTagEnd     = 1_000_001
+)
+
+// offsetValue is the value of an offset's record.
+type offsetValue struct {
+	offset    int64
+	epoch     int32 // leader epoch; -1: none
+	metadata  string
+	committed int64    // milliseconds since 1970
+	expires   int64    // the same; -1: by the retention that is configured
+	topicID   [16]byte // zero: not known
+	// end is the offset behind the value's record in the log, where the cold store has it; see offsetStore. 0: not known.
+	end int64
+}
+
+// valueBytesMax is what an encoded value takes at most, beside its metadata.
+const valueBytesMax = 2 + 8 + 4 + binary.MaxVarintLen32 + 8 + 3 + 16
+
+func (v *offsetValue) encode() []byte {
+	return v.append(make([]byte, 0, valueBytesMax+len(v.metadata)))
+}
+
+// append adds the encoded value to b.
+func (v *offsetValue) append(b []byte) []byte {
+	k := kmsg.OffsetCommitValue{
+		Version: valueVersion, Offset: v.offset, LeaderEpoch: v.epoch, Metadata: v.metadata,
+		CommitTimestamp: v.committed, ExpireTimestamp: v.expires, TopicID: v.topicID,
+	}
+	switch {
+	case v.end != 0:
+		k.UnknownTags.Set(valueTagEnd, binary.BigEndian.AppendUint64(nil, uint64(v.end)))
+		if v.expires != -1 {
+			k.UnknownTags.Set(valueTagExpires, binary.BigEndian.AppendUint64(nil, uint64(v.expires)))
+		}
+	case v.expires != -1:
+		k.Version = valueExpiresVersion
+	}
+	return k.AppendTo(b)
+}
+
+// decodeOffset reads the value of an offset's record in any version that Kafka reads; unknown tags are passed over. What it cannot
+// read is group.ErrRecord.
+func decodeOffset(b []byte) (*offsetValue, error) {
+	r := kbin.Reader{Src: b}
+	version := r.Int16()
+	if version < 0 || version > valueVersion {
+		return nil, fmt.Errorf("%w: unsupported version %d of a committed offset", group.ErrRecord, version)
+	}
+	v := &offsetValue{offset: r.Int64(), epoch: -1, expires: -1}
+	if version >= valueEpochVersion {
+		v.epoch = r.Int32()
+	}
+	if version >= valueVersion {
+		v.metadata = r.CompactString()
+	} else {
+		v.metadata = string(r.Span(int(r.Uint16())))
+	}
+	v.committed = r.Int64()
+	if version == valueExpiresVersion {
+		v.expires = r.Int64()
+	}
+	if version >= valueVersion {
+		for tags := r.Uvarint(); tags > 0 && r.Ok(); tags-- {
+			tag := r.Uvarint()
+			switch val := r.Span(int(r.Uvarint())); {
+			case tag == valueTagTopicID && len(val) == len(v.topicID):
+				copy(v.topicID[:], val)
+			case tag == valueTagExpires && len(val) == 8:
+				v.expires = int64(binary.BigEndian.Uint64(val))
+			case tag == valueTagEnd && len(val) == 8:
+				v.end = int64(binary.BigEndian.Uint64(val))
+			}
+		}
+	}
+	if !r.Ok() || len(r.Src) > 0 {
+		return nil, fmt.Errorf("%w: malformed committed offset of %d bytes", group.ErrRecord, len(b))
+	}
+	return v, nil
+}

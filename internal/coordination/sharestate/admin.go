@@ -1,0 +1,78 @@
+package sharestate
+
+import (
+	"context"
+	"errors"
+
+	"ottla/internal/coordination/share"
+)
+
+// Apply executes a coordinator's decision for partitions of this volume, and waits until the result is durable. After
+// an error, the caller must repeat it. It returns ErrUninitialized if this volume does not have the state topic yet.
+//
+// Apply always appends, so its success also proves that the broker owned the volume.
+func (m *Manager) Apply(ctx context.Context, c *share.Change) error {
+	receipts := make([]Receipt, len(c.Partitions))
+	for i, p := range c.Partitions {
+		q, err := m.open(ctx, string(c.Group), c.Topic, p.Partition, forChange)
+		if err != nil {
+			return err
+		}
+		receipts[i], err = q.replace(c, p.Offset)
+		q.Close()
+		if err != nil {
+			return err
+		}
+	}
+	for _, r := range receipts {
+		if err := r.Wait(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (q *Queue) replace(c *share.Change, start int64) (Receipt, error) {
+	log, err := q.p.State(q.m.ctx)
+	if err != nil {
+		return Receipt{}, err
+	}
+	q.s.Lock()
+	defer q.s.Unlock()
+	if err := q.checkLocked(); err != nil && !errors.Is(err, ErrUninitialized) {
+		return Receipt{}, err
+	}
+	if q.state == nil || c.Stamp.After(q.state.Stamp) {
+		if q.state = share.New(c.Stamp, start); c.Delete {
+			q.state = nil
+		} else if start <= log.End { // The log may still lose the records before start, and reuse their offsets.
+			q.state.LeaderEpoch = q.epoch
+		}
+	}
+	return q.applyLocked(&share.Outcome{Changed: true})
+}
+
+// Summary describes the share partition of a group. In a cluster, the caller must confirm afterwards that the broker
+// still owns the volume.
+func (m *Manager) Summary(ctx context.Context, group string, topic [16]byte, index int32) (share.Summary, error) {
+	summary := share.Summary{Start: share.Unresolved, Lag: -1, LeaderEpoch: -1}
+	q, err := m.OpenBriefly(ctx, group, topic, index)
+	if errors.Is(err, ErrUninitialized) {
+		return summary, nil
+	}
+	if err != nil {
+		return summary, err
+	}
+	defer q.Close()
+	log, err := q.p.State(ctx)
+	if err != nil {
+		return summary, err
+	}
+	q.s.Lock()
+	defer q.s.Unlock()
+	summary.LeaderEpoch = q.p.LeaderEpoch()
+	if s := q.state; s != nil && s.Start() != share.Unresolved {
+		summary.Start, summary.Lag, summary.Locked = s.Start(), s.Lag(log.LogStart, log.HighWatermark), s.Locked()
+	}
+	return summary, nil
+}

@@ -1,0 +1,132 @@
+// Package sharestate hosts the share partitions of a data directory: it loads their states, reads records for them,
+// expires locks, and stores each change.
+//
+// A topic that share groups read has a state topic. Its partition n is in the same volume as partition n of the topic,
+// and has the latest state of each group under the group's id. So an acknowledgement needs no other broker. Package
+// statelog keeps a view of these logs in the cold store, and only share partitions in use are in memory.
+//
+// Invariants:
+//
+//  1. A state changes only under its shard's lock, and is appended under the same lock.
+//  2. A change takes effect in memory immediately. A response that confirms it must wait for its Receipt.
+//  3. A state leaves memory only when the cold store has it. After a failed append it stays, and the append is retried.
+//
+// The package must not know about requests, sessions or the membership of groups.
+package sharestate
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"ottla/internal/base/metrics"
+	"ottla/internal/coordination/share"
+	"ottla/internal/coordination/statelog"
+	"ottla/internal/storage/coldstate"
+	"ottla/internal/storage/partition"
+)
+
+// Errors of a Manager. The errors of packages share and partition are passed on.
+var (
+	ErrUninitialized = errors.New("the group's coordinator has not initialized the share partition")
+	ErrGone          = errors.New("the partition was deleted or is in another volume")
+	// ErrUnavailable is temporary. An acknowledgement that fails with it may still have taken effect.
+	ErrUnavailable = errors.New("the state of the share partition cannot be read or stored now")
+	// ErrBusy means that Options.MemoryBytes has no space for another share partition.
+	ErrBusy = errors.New("the memory for share partitions is exhausted")
+)
+
+// Options configure a Manager. All fields are required.
+type Options struct {
+	Store *coldstate.Store
+	// Partitions returns the partitions of a topic and of its state topic. A slice is empty if its topic does not
+	// exist, and an element is nil if another volume has it. It must be cheap.
+	Partitions func(topic [16]byte) (data, state []*partition.Partition)
+	// Config returns the current settings of a group. It must be cheap.
+	Config func(group string) share.Config
+	// MemoryBytes is the budget for states in memory; see memory.go.
+	MemoryBytes int64
+	// OnOffline receives the error after which no state can be stored. It must not block.
+	OnOffline func(error)
+	Metrics   *metrics.Share
+	Logger    *slog.Logger
+}
+
+// Manager hosts share partitions. It is safe for concurrent use.
+type Manager struct {
+	o       Options
+	ctx     context.Context // cancelled when the manager is closed or offline
+	cancel  context.CancelFunc
+	writes  *statelog.Queue[*write]
+	bytes   atomic.Int64 // the size of all queues in memory
+	running sync.WaitGroup
+
+	mu     sync.Mutex // never held together with a shard's lock
+	topics map[[16]byte]*statelog.Host[*shard]
+}
+
+// New returns a running Manager. The caller must close it.
+func New(o Options) *Manager {
+	m := &Manager{o: o, topics: map[[16]byte]*statelog.Host[*shard]{}}
+	m.ctx, m.cancel = context.WithCancel(context.Background())
+	m.writes = statelog.NewQueue(statelog.QueueOptions[*write]{
+		Store: o.Store, Done: (*write).applied,
+		Put: func(b *coldstate.Batch, w *write) error {
+			put(b, w.P.Num(), []byte(w.q.group), w.value)
+			return nil
+		},
+		Fail: func(err error) {
+			m.cancel()
+			o.OnOffline(err)
+		},
+	})
+	go m.writes.Run()
+	return m
+}
+
+// SetOffline makes all further calls fail with ErrUnavailable. It does not block.
+func (m *Manager) SetOffline(error) { m.cancel() }
+
+// Close waits for the pending writes. It must be called once, before the logs and the cold store are closed.
+func (m *Manager) Close() {
+	m.cancel()
+	m.mu.Lock()
+	topics := m.topics
+	m.topics = nil
+	m.mu.Unlock()
+	for _, h := range topics {
+		closeHost(h)
+	}
+	m.running.Wait()
+	m.writes.Close()
+}
+
+// TopicDeleted frees the share partitions of a topic. It does not block.
+func (m *Manager) TopicDeleted(id [16]byte) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	h := m.topics[id]
+	if h == nil {
+		return
+	}
+	delete(m.topics, id)
+	m.running.Go(func() {
+		for _, s := range h.Seen() {
+			s.Lock()
+			_, _ = h.CheckLocked(s) // It removes the view of a deleted partition.
+			s.Unlock()
+		}
+		closeHost(h)
+	})
+}
+
+func closeHost(h *statelog.Host[*shard]) {
+	h.Close()
+	for _, s := range h.Seen() {
+		s.Lock()
+		s.closeLocked()
+		s.Unlock()
+	}
+}

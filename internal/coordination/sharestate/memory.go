@@ -1,0 +1,124 @@
+package sharestate
+
+import (
+	"time"
+
+	"ottla/internal/coordination/share"
+)
+
+// This file determines how long a queue remains in memory, and runs its timer.
+
+// Each of these uses stops at a percentage of Options.MemoryBytes. The order leaves space for the open queues to make
+// progress, which frees memory.
+const (
+	keepPercentMax = 50  // keeping an idle queue
+	openPercentMax = 75  // loading a queue for a member
+	growPercentMax = 100 // acquiring records after a window
+)
+
+const (
+	// queueBytes is the approximate size of a queue with its timer and an empty state.
+	queueBytes = 640
+	// idleTimeMax is how long an unused queue remains in memory.
+	idleTimeMax = 10 * time.Second
+	// retryInterval is the time after which a failed append is retried.
+	retryInterval = time.Second
+)
+
+// usage is the bookkeeping of a queue. It is guarded by the shard's lock.
+type usage struct {
+	users   int // requests and pending writes
+	usedAt  time.Time
+	removed bool
+	bytes   int64 // as counted in the manager
+	locked  int   // the number of acquired records, as counted in the metrics
+	timer   *time.Timer
+	due     time.Time // when the timer fires; zero if it is not running
+}
+
+func (m *Manager) exceeds(percent int64) bool { return m.bytes.Load() > m.o.MemoryBytes/100*percent }
+
+// busy reports that a member has to wait for memory, and returns ErrBusy.
+func (m *Manager) busy() error {
+	m.o.Logger.Warn("share groups are waiting for memory; raise share.state.memory.bytes", "bytes", m.o.MemoryBytes)
+	return ErrBusy
+}
+
+// addLocked registers a new queue with one user.
+func (q *Queue) addLocked() {
+	q.s.queues[q.group] = q
+	q.m.o.Metrics.Partitions.Inc()
+	q.users = 1
+	q.settleLocked()
+}
+
+func (q *Queue) removeLocked() {
+	delete(q.s.queues, q.group)
+	q.m.o.Metrics.Partitions.Dec()
+	q.countLocked(0, 0)
+	if q.removed = true; q.timer != nil {
+		q.timer.Stop()
+	}
+	q.wakeLocked()
+}
+
+func (q *Queue) countLocked(bytes int64, locked int) {
+	if bytes == q.bytes && locked == q.locked {
+		return
+	}
+	q.m.bytes.Add(bytes - q.bytes)
+	q.m.o.Metrics.MemoryBytes.Add(float64(bytes - q.bytes))
+	q.m.o.Metrics.Locked.Add(float64(locked - q.locked))
+	q.bytes, q.locked = bytes, locked
+}
+
+// settleLocked must follow each change of a queue. It counts its memory, and sets its timer or removes it.
+func (q *Queue) settleLocked() {
+	if q.removed {
+		return
+	}
+	bytes, locked := int64(queueBytes+len(q.group)), 0
+	if q.state != nil {
+		bytes, locked = bytes+q.state.Bytes(), q.state.Locked()
+	}
+	q.countLocked(bytes, locked)
+	switch {
+	case q.dirty:
+		q.scheduleLocked(time.Now().Add(retryInterval))
+	case locked > 0:
+		deadline, _ := q.state.Deadline()
+		q.scheduleLocked(deadline)
+	case q.users > 0:
+	case q.state == nil || q.m.exceeds(keepPercentMax) || time.Since(q.usedAt) >= idleTimeMax:
+		q.removeLocked()
+	default:
+		q.scheduleLocked(q.usedAt.Add(idleTimeMax))
+	}
+}
+
+// scheduleLocked makes the timer fire no later than at the given time.
+func (q *Queue) scheduleLocked(at time.Time) {
+	switch {
+	case q.timer == nil:
+		q.timer = time.AfterFunc(time.Until(at), q.tick)
+	case q.due.IsZero() || at.Before(q.due):
+		q.timer.Reset(time.Until(at))
+	default:
+		return
+	}
+	q.due = at
+}
+
+func (q *Queue) tick() {
+	cfg := q.m.o.Config(q.group)
+	q.s.Lock()
+	defer q.s.Unlock()
+	if q.due = (time.Time{}); q.removed || q.m.ctx.Err() != nil {
+		return
+	}
+	var out share.Outcome
+	if q.state != nil {
+		q.state.Expire(time.Now(), &cfg, &out)
+	}
+	_, _ = q.applyLocked(&out) // The next tick retries.
+}

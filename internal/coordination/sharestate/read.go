@@ -1,0 +1,102 @@
+package sharestate
+
+import (
+	"context"
+	"slices"
+
+	"ottla/internal/coordination/share"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/partition"
+	"ottla/internal/storage/pidstore"
+)
+
+// readBytesMin is the size of the smallest read from the log.
+const readBytesMin = 4 << 10
+
+// sizes describes the last read of a partition. Clients allow 50 MiB for a few hundred records, so the size of a read
+// is estimated from the number of records.
+type sizes struct{ bytes, offsets, batches int64 }
+
+// estimate returns the size of the batches that hold the given number of offsets.
+func (s sizes) estimate(offsets int64) int64 {
+	return max(offsets*s.bytes/max(s.offsets, 1)+s.bytes/max(s.batches, 1), readBytesMin)
+}
+
+// records holds consecutive batches of the log.
+type records struct {
+	data    []byte
+	batches []share.Batch
+	ends    []int // the position in data after each batch
+}
+
+// read returns the batches from the start of a plan up to its horizon, as far as the request allows.
+func (q *Queue) read(ctx context.Context, cfg *share.Config, f *Fetch, p plan, buffer []byte) (records, error) {
+	r := records{data: buffer}
+	for next := p.From; next <= p.horizon; {
+		before := len(r.data)
+		left, atLeastOne := f.BytesMax-before, f.AtLeastOne && before == 0
+		size := int(min(q.sizes.estimate(p.horizon-next+1), int64(left)))
+		if f.Reserve != nil {
+			size = min(size, f.Reserve(before+size)-before)
+		}
+		if size <= 0 && !atLeastOne {
+			break
+		}
+		var result partition.ReadResult
+		var aborted []pidstore.Aborted
+		var err error
+		if cfg.ReadCommitted {
+			result, aborted, err = q.p.ReadCommitted(ctx, r.data, next, size, atLeastOne || size < left)
+		} else {
+			result, err = q.p.Read(ctx, r.data, next, size, atLeastOne || size < left)
+		}
+		if err != nil && before == 0 {
+			return r, err
+		}
+		// An error after the first batches is left to the fetch that starts there.
+		if err != nil || len(result.Data) == before || len(result.Data) > f.BytesMax && !atLeastOne {
+			break
+		}
+		r.data = result.Data
+		if err := r.parse(before, aborted); err != nil {
+			return r, err
+		}
+		next = r.batches[len(r.batches)-1].Last + 1
+		q.sizes = sizes{int64(len(r.data)), next - r.batches[0].First, int64(len(r.batches))}
+	}
+	return r, nil
+}
+
+// parse lists the batches from a position of data on.
+func (r *records) parse(at int, aborted []pidstore.Aborted) error {
+	for at < len(r.data) {
+		h, err := batch.DecodeHeader(r.data[at:])
+		if err != nil {
+			return err
+		}
+		at += int(h.Size())
+		r.ends = append(r.ends, at)
+		r.batches = append(r.batches, share.Batch{
+			Range: share.Range{First: h.BaseOffset, Last: h.LastOffset()},
+			Aborted: h.Transactional() && slices.ContainsFunc(aborted, func(a pidstore.Aborted) bool {
+				return a.PID == h.ProducerID && a.First <= h.BaseOffset && h.BaseOffset < a.Last
+			}),
+		})
+	}
+	return nil
+}
+
+// keep removes the batches without an acquired record from the data, in place, and returns the rest.
+func (r *records) keep(acquired []share.Acquired) []byte {
+	kept, from := r.data[:0], 0
+	for i, b := range r.batches {
+		for len(acquired) > 0 && acquired[0].Last < b.First {
+			acquired = acquired[1:]
+		}
+		if len(acquired) > 0 && acquired[0].First <= b.Last {
+			kept = append(kept, r.data[from:r.ends[i]]...)
+		}
+		from = r.ends[i]
+	}
+	return kept
+}

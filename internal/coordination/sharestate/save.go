@@ -1,0 +1,90 @@
+package sharestate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ottla/internal/coordination/statelog"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/partition"
+	"ottla/internal/storage/seglog"
+)
+
+// pendingBytesMax limits the size of the appended states that are not in the cold store yet.
+const pendingBytesMax = 16 << 20
+
+// Receipt stands for the appended state that a result depends on. The zero Receipt is complete.
+type Receipt struct {
+	// Appended reports that this very call has appended the state. A successful Wait then also proves that the broker
+	// still owned the volume after the call.
+	Appended bool
+	ticket   seglog.Ticket
+}
+
+// Wait waits until the state is durable. Appends do not request a sync themselves, so a caller that collects the
+// receipts of all its partitions first needs only one.
+func (r Receipt) Wait(ctx context.Context) error {
+	select {
+	case <-r.ticket.Done():
+	default:
+		r.ticket.Hurry()
+		select {
+		case <-r.ticket.Done():
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
+		}
+	}
+	if err := r.ticket.Err(); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	return nil
+}
+
+// write is a state that is in the log and not yet in the cold store.
+type write struct {
+	statelog.Record
+	q     *Queue
+	value []byte // nil deletes the state
+}
+
+func (w *write) applied(bool) {
+	w.q.users--
+	w.q.settleLocked()
+}
+
+// saveLocked appends the state if it has changed. Otherwise it returns the receipt of the last append, because a
+// repeated request must not succeed before the original one is durable.
+func (q *Queue) saveLocked() (Receipt, error) {
+	m := q.m
+	if !q.dirty {
+		return q.last, nil
+	}
+	if m.writes.Bytes() >= pendingBytesMax {
+		return Receipt{}, fmt.Errorf("%w: too many changes are waiting for the disk", ErrUnavailable)
+	}
+	w, now := &write{q: q}, time.Now()
+	if q.state != nil {
+		w.value = q.state.Encode()
+	}
+	h := batch.Header{ProducerID: batch.NoProducerID, ProducerEpoch: -1, BaseSequence: batch.NoSequence}
+	records := []batch.Record{{Timestamp: now.UnixMilli(), Key: []byte(q.group), Value: w.value}}
+	o := partition.AppendOptions{AcksAll: true, Now: now, AnySize: true}
+	switch err := m.writes.AppendLocked(m.ctx, &q.s.Shard, h, records, o, w); {
+	case errors.Is(err, partition.ErrDeleted):
+		return Receipt{}, ErrGone
+	case err != nil:
+		if !errors.Is(err, seglog.ErrDiskFull) && m.ctx.Err() == nil { // seglog already reports a full disk
+			m.o.Logger.Warn("failed to append the state of a share partition; will retry",
+				"group", q.group, "topic", q.p.Topic(), "partition", q.p.Index(), "error", err)
+		}
+		return Receipt{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	q.users++
+	q.dirty, q.last = false, Receipt{ticket: w.Ticket}
+	if q.started == nil {
+		q.started = new(q.last)
+	}
+	return Receipt{Appended: true, ticket: w.Ticket}, nil
+}

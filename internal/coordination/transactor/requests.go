@@ -1,0 +1,213 @@
+package transactor
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"ottla/internal/coordination/txn"
+)
+
+// The request methods in this file block on disk I/O, and on earlier requests for the same transactional id. They
+// return Kafka errors or the error of ctx.
+
+// Init handles InitProducerId for a transactional id. It first aborts the id's ongoing transaction, if any. On success,
+// it has appended a record, and that record is durable.
+func (c *Coordinator) Init(ctx context.Context, id string, who txn.Producer, timeoutMillis int32) (txn.Producer, error) {
+	switch {
+	case id == "":
+		return txn.Producer{}, kerr.InvalidRequest
+	case timeoutMillis <= 0 || timeoutMillis > c.o.Config.TimeoutMillisMax:
+		return txn.Producer{}, kerr.InvalidTransactionTimeout
+	}
+	next, err := c.initOnce(ctx, id, who, timeoutMillis)
+	if errors.Is(err, errSpansVolumes) { // the abort continues in the background, and holds the lock until it is done
+		return c.initOnce(ctx, id, who, timeoutMillis)
+	}
+	return next, err
+}
+
+func (c *Coordinator) initOnce(ctx context.Context, id string, who txn.Producer, timeoutMillis int32) (txn.Producer, error) {
+	l, err := c.acquire(ctx, id)
+	if err != nil {
+		return txn.Producer{}, err
+	}
+	defer l.finish(nil)
+	next, err := txn.Init(l.state, who, timeoutMillis, time.Now().UnixMilli(), c.o.NewID)
+	if next == nil && err == nil {
+		if err := l.fence(); err != nil {
+			return txn.Producer{}, err
+		}
+		next, err = txn.Init(l.state, who, timeoutMillis, time.Now().UnixMilli(), c.o.NewID)
+	}
+	if err != nil { // As in Kafka, return the error only once a completed abort is visible to other requests.
+		_ = awaitDurable(ctx, l.last)
+		return txn.Producer{}, err
+	}
+	ticket, err := l.write(next)
+	if err == nil {
+		err = awaitDurable(ctx, ticket)
+	}
+	return txn.Producer{ID: next.ProducerID, Epoch: next.Epoch}, err
+}
+
+// Add handles AddPartitionsToTxn and AddOffsetsToTxn. recorded reports whether the call appended a record, which is
+// durable on return. Nothing is appended if the transaction already includes the partitions.
+func (c *Coordinator) Add(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) (recorded bool, err error) {
+	return c.StartAdd(ctx, id, who, version, partitions)(ctx)
+}
+
+// StartAdd is like Add, but leaves the wait for the commit to the returned function.
+func (c *Coordinator) StartAdd(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) func(context.Context) (recorded bool, err error) {
+	l, recorded, err := c.add(ctx, id, who, version, partitions)
+	if err != nil {
+		return func(context.Context) (bool, error) { return false, err }
+	}
+	last := l.last // an earlier request may have returned before its record was durable
+	l.release()
+	return func(ctx context.Context) (bool, error) {
+		err := awaitDurable(ctx, last)
+		return recorded && err == nil, err
+	}
+}
+
+// Begin is like Add, for callers that are about to append to the partitions. The transaction cannot complete until the
+// caller calls the returned function.
+func (c *Coordinator) Begin(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) (written func(), err error) {
+	if c.HasPeers() { // Wait without the lock first, so that the calls of other brokers can share the commit.
+		if _, err := c.Add(ctx, id, who, version, partitions); err != nil {
+			return nil, err
+		}
+	}
+	l, _, err := c.add(ctx, id, who, version, partitions)
+	if err != nil {
+		return nil, err
+	}
+	if err := awaitDurable(ctx, l.last); err != nil {
+		l.release()
+		return nil, err
+	}
+	return l.release, nil
+}
+
+// add adds partitions to a transaction, without waiting for l.last. On success, the caller must call l.release.
+func (c *Coordinator) add(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) (l *live, recorded bool, err error) {
+	switch {
+	case id == "":
+		return nil, false, kerr.InvalidRequest
+	case version >= txn.VersionBumps && c.o.Level() == 0:
+		return nil, false, kerr.UnsupportedVersion
+	}
+	if l, err = c.acquire(ctx, id); err != nil {
+		return nil, false, err
+	}
+	if recorded, err = l.add(who, version, partitions); err != nil {
+		l.release()
+		return nil, false, err
+	}
+	return l, recorded, nil
+}
+
+func (l *live) add(who txn.Producer, version int16, partitions []txn.Partition) (recorded bool, err error) {
+	next, err := l.state.Add(who, version, partitions, time.Now().UnixMilli())
+	if err != nil || next == l.state {
+		return false, err
+	}
+	_, err = l.write(next)
+	return err == nil, err
+}
+
+// Verify checks that the ongoing transaction includes a partition. On success, the transaction cannot complete until
+// the caller calls the returned function.
+func (c *Coordinator) Verify(ctx context.Context, id string, who txn.Producer, p txn.Partition) (written func(), err error) {
+	if id == "" {
+		return nil, kerr.InvalidRequest
+	}
+	l, err := c.acquire(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	if err = l.state.Verify(who, p); err == nil {
+		err = awaitDurable(ctx, l.last)
+	}
+	if err != nil {
+		l.release()
+		return nil, err
+	}
+	return l.release, nil
+}
+
+// VerifyAll is like Verify, for callers that are not about to append. It returns one result for each partition, in the
+// same order.
+func (c *Coordinator) VerifyAll(ctx context.Context, id string, who txn.Producer, partitions []txn.Partition) []error {
+	errs := make([]error, len(partitions))
+	var l *live
+	err := error(kerr.InvalidRequest)
+	if id != "" {
+		l, err = c.acquire(ctx, id)
+	}
+	if err == nil {
+		defer l.release()
+		err = awaitDurable(ctx, l.last)
+	}
+	for i, p := range partitions {
+		if errs[i] = err; err == nil {
+			errs[i] = l.state.Verify(who, p)
+		}
+	}
+	return errs
+}
+
+// Ended is the result of End.
+type Ended struct {
+	// Next is the producer id and epoch of the next transaction.
+	Next txn.Producer
+	// Recorded reports whether End durably appended the decision to commit or abort to __transaction_state. It is false
+	// for a retried request, which appends nothing.
+	Recorded bool
+}
+
+// End handles EndTxn. It returns when the decision to commit or abort is durable. The markers are written in the
+// background.
+func (c *Coordinator) End(ctx context.Context, id string, who txn.Producer, version int16, commit bool) (Ended, error) {
+	switch {
+	case id == "":
+		return Ended{}, kerr.InvalidRequest
+	case version >= txn.VersionBumps && c.o.Level() == 0:
+		return Ended{}, kerr.UnsupportedVersion
+	}
+	l, err := c.acquire(ctx, id)
+	if err != nil {
+		return Ended{}, err
+	}
+	next, err := l.state.End(who, version, commit, time.Now().UnixMilli(), c.o.NewID)
+	if err != nil || next == l.state {
+		defer l.release()
+		if err != nil {
+			return Ended{}, err
+		}
+		return Ended{Next: txn.Producer{ID: next.ProducerID, Epoch: next.Epoch}}, nil
+	}
+	early := c.lookEarly(next)
+	ticket, err := l.write(next)
+	if err != nil {
+		l.release()
+		return Ended{}, err
+	}
+	if !c.inBackground(func() {
+		defer l.finish(early)
+		if awaitDurable(c.ctx, ticket) == nil {
+			_ = l.complete() // after a failure, Coordinator.watch retries in the background
+		}
+	}) {
+		l.release()
+	}
+	nextProducer := txn.Producer{ID: next.ProducerID, Epoch: next.Epoch}
+	if next.NextID >= 0 {
+		nextProducer = txn.Producer{ID: next.NextID}
+	}
+	err = awaitDurable(ctx, ticket)
+	return Ended{Next: nextProducer, Recorded: err == nil}, err
+}

@@ -1,0 +1,108 @@
+package sources
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"io"
+	"slices"
+
+	"ottla/internal/base/disk"
+)
+
+const (
+	// RingIDs is the number of recent producer ids whose source is kept in the ring file.
+	RingIDs = 1 << 21
+	// slotBytes is the size of a slot in the ring file: the low 32 bits of the producer id, then the number of its
+	// source. A stale slot holds a different id, so a crash can lose a source but never yields a wrong one.
+	slotBytes = 8
+	// runsMax is the maximum number of broker restarts that the ring covers.
+	runsMax = 1024
+	// flushThreshold is the number of pending ids that triggers an early write. If the disk stalls, ids beyond
+	// pendingMax are dropped.
+	flushThreshold, pendingMax = 1 << 15, 1 << 18
+)
+
+// run describes the producer ids issued by one broker process. Runs are contiguous in the ring, although each restart
+// leaves a gap in the ids.
+type run struct {
+	First int64 `json:"first_id"`
+	// Position is the ring position of the run's first producer id. Positions increase without wrapping, and the ring
+	// file holds the last RingIDs of them.
+	Position int64 `json:"position"`
+}
+
+// ringState maps producer ids to positions in the ring file.
+type ringState struct {
+	Runs    []run `json:"runs"`
+	End     int64 `json:"end"` // one past the last used position
+	pending []slot
+}
+
+type slot struct {
+	position   int64
+	id, number uint32
+}
+
+// startRun records that a new broker process issues producer ids starting at the given one. It forgets the earlier
+// processes that have no ids left in the ring file.
+func (s *ringState) startRun(first int64) {
+	s.Runs = slices.DeleteFunc(s.Runs, func(r run) bool { return r.Position >= s.End || r.First >= first })
+	for len(s.Runs) >= runsMax || len(s.Runs) > 1 && s.Runs[1].Position <= s.End-RingIDs {
+		s.Runs = s.Runs[1:]
+	}
+	s.Runs = append(s.Runs, run{first, s.End})
+}
+
+// position returns the ring position of an id, which may be past End. It returns false if the id was overwritten or was
+// never in the ring.
+func (s *ringState) position(id int64) (int64, bool) {
+	for i, r := range slices.Backward(s.Runs) {
+		if id >= r.First {
+			position := r.Position + (id - r.First)
+			return position, position >= max(s.End-RingIDs, 0) && (i == len(s.Runs)-1 || position < s.Runs[i+1].Position)
+		}
+	}
+	return 0, false
+}
+
+// enqueue queues the source of an id for writing, and reports whether the queue should be flushed now.
+func (s *ringState) enqueue(id int64, number uint32) (soon bool) {
+	position, kept := s.position(id)
+	if !kept {
+		return false
+	}
+	s.End = max(s.End, position+1)
+	if len(s.pending) < pendingMax {
+		s.pending = append(s.pending, slot{position, uint32(id), number})
+	}
+	return len(s.pending) == flushThreshold
+}
+
+// writeSlots writes slots to the ring file, combining adjacent slots into one write.
+func writeSlots(f disk.File, slots []slot) error {
+	slices.SortStableFunc(slots, func(a, b slot) int { return cmp.Compare(a.position, b.position) })
+	var row []byte
+	for i, p := range slots {
+		row = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(row, p.id), p.number)
+		if next := p.position + 1; i+1 < len(slots) && slots[i+1].position == next && next%RingIDs != 0 {
+			continue
+		}
+		if _, err := f.WriteAt(row, (p.position%RingIDs+1)*slotBytes-int64(len(row))); err != nil {
+			return err
+		}
+		row = row[:0]
+	}
+	return nil
+}
+
+// readSlot returns the source number stored for id, or 0 if the slot does not hold that id.
+func readSlot(f disk.File, position, id int64) (uint32, error) {
+	var b [slotBytes]byte
+	if _, err := f.ReadAt(b[:], position%RingIDs*slotBytes); errors.Is(err, io.EOF) {
+		return 0, nil
+	} else if err != nil || binary.BigEndian.Uint32(b[:]) != uint32(id) {
+		return 0, err
+	}
+	return binary.BigEndian.Uint32(b[4:]), nil
+}

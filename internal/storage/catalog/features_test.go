@@ -1,0 +1,56 @@
+package catalog
+
+import (
+	"runtime"
+	"testing"
+
+	"ottla/internal/base/disk"
+)
+
+// TestFeatures checks that a feature level survives a restart, and that each change increments the epoch.
+func TestFeatures(t *testing.T) {
+	fs := disk.NewMem()
+	c, err := openTest(fs)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, found := c.Feature("transaction.version"); found || c.FeaturesEpoch() != 0 {
+		t.Fatal("a new catalog has levels of features")
+	}
+	for _, level := range []int16{1, 0} {
+		if err := c.SetFeatures(map[string]int16{"transaction.version": level}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 2 {
+		if level, found := c.Feature("transaction.version"); level != 0 || !found || c.FeaturesEpoch() != 2 {
+			t.Fatalf("got level %d, %v, epoch %d, want 0, true, 2", level, found, c.FeaturesEpoch())
+		}
+		if err := c.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if c, err = openTest(fs); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// TestConcurrentFeatureChanges checks that two changes in one commit each increment the epoch.
+func TestConcurrentFeatureChanges(t *testing.T) {
+	c := mustOpen(t)
+	done := make(chan error, 2)
+	c.committer.write.Lock()
+	for range 2 {
+		go func() { done <- c.SetFeatures(map[string]int16{"transaction.version": 1}) }()
+	}
+	for waiting := 0; waiting < 2; runtime.Gosched() {
+		c.committer.queue.Lock()
+		waiting = len(c.committer.queue.pending)
+		c.committer.queue.Unlock()
+	}
+	c.committer.write.Unlock()
+	noErrors(t, <-done, <-done)
+	if got := c.FeaturesEpoch(); got != 2 {
+		t.Errorf("got epoch %d, want 2", got)
+	}
+}

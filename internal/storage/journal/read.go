@@ -1,0 +1,118 @@
+package journal
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"ottla/internal/base/disk"
+)
+
+// Names holds the names of the two journal files.
+var Names = [2]string{"journal-0.log", "journal-1.log"}
+
+var (
+	// ErrVersion reports that a newer version of Ottla wrote the records.
+	ErrVersion = errors.New("journal: unknown format version")
+	// ErrMixed reports that different processes wrote the two files. Each process erases both before it writes, so one
+	// file must have been restored from a copy.
+	ErrMixed = errors.New("journal: the two files are from different runs of the broker")
+)
+
+// Read returns the records of both files in the order in which they were written. corrupt is true if a file has an
+// intact record after a missing or damaged one. The files must not be written concurrently.
+func Read(fsys disk.FS, dir string) (records []Record, corrupt bool, err error) {
+	var files [2][]Record
+	for i, name := range Names {
+		var bad bool
+		if files[i], bad, err = ReadFile(fsys, filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, false, err
+		}
+		corrupt = corrupt || bad
+	}
+	a, b := files[0], files[1]
+	if len(a) > 0 && len(b) > 0 && a[0].Run != b[0].Run {
+		return nil, false, fmt.Errorf("%w: %s and %s in %s", ErrMixed, Names[0], Names[1], dir)
+	}
+	if len(a) > 0 && len(b) > 0 && a[0].Generation > b[0].Generation {
+		a, b = b, a
+	}
+	return slices.Concat(a, b), corrupt, nil
+}
+
+// ReadFile returns the records of one file.
+func ReadFile(fsys disk.FS, name string) (records []Record, corrupt bool, err error) {
+	b, err := disk.ReadFile(fsys, name, fileBytesMax)
+	if err != nil {
+		return nil, false, err
+	}
+	if records, corrupt, err = decodeFile(b); err != nil {
+		return nil, false, fmt.Errorf("%s: %w", name, err)
+	}
+	return records, corrupt, nil
+}
+
+// decodeFile returns the records of a journal file, up to the first one that is invalid or out of sequence. corrupt is
+// true if a later record of the same generation is intact, which means that records were lost.
+//
+// An unknown format version is an error only in the first record. Later bytes may be left over from older generations
+// and can hold anything, including client data that looks like a record header.
+func decodeFile(b []byte) (records []Record, corrupt bool, err error) {
+	ended := false
+	for at := int64(0); at < int64(len(b)); {
+		r, size, err := decode(b[at:])
+		if at == 0 && err != nil {
+			if errors.Is(err, ErrVersion) {
+				return nil, false, err
+			}
+			return nil, false, nil
+		}
+		n := len(records)
+		if err != nil || n > 0 && (r.Run != records[0].Run || r.Generation != records[0].Generation || r.Sequence <= records[n-1].Sequence) {
+			ended = true
+			at += block
+			continue
+		}
+		if ended || n > 0 && r.Sequence != records[n-1].Sequence+1 {
+			return records, true, nil
+		}
+		records = append(records, r)
+		at += padded(size)
+	}
+	return records, false, nil
+}
+
+// Sync makes both files durable. Call it before replaying them: a killed process may have left an unsynced record, and
+// a power loss must not lose that record when it is half replayed.
+func Sync(fsys disk.FS, dir string) error { return each(fsys, dir, disk.File.Sync) }
+
+// Erase durably erases both files. Call it even if Read found no records, because an interrupted erasure may not be
+// durable.
+func Erase(fsys disk.FS, dir string) error { return each(fsys, dir, erase) }
+
+// erase zeroes the first block of a file, which invalidates all its records.
+func erase(f disk.File) error {
+	if _, err := f.WriteAt(make([]byte, block), 0); err != nil {
+		return err
+	}
+	return f.Sync()
+}
+
+// each opens every journal file that exists, passes it to the callback, and closes it.
+func each(fsys disk.FS, dir string, do func(disk.File) error) error {
+	for _, name := range Names {
+		f, err := fsys.OpenReadWrite(filepath.Join(dir, name), false)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err == nil {
+			err = errors.Join(do(f), f.Close())
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
+}

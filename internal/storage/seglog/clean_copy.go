@@ -1,0 +1,244 @@
+package seglog
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"ottla/internal/base/disk"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/compact"
+	"ottla/internal/storage/logfile"
+)
+
+// fillMap notes the last offset of each key of the dirty part, segment by segment, until the map is full.
+func (c *cleaning) fillMap(firstDirty int64) error {
+	held, ends := c.l.holdClosed(c.upper)
+	defer releaseAll(held)
+	for i, s := range held {
+		if ends[i] <= firstDirty {
+			continue
+		}
+		err := c.eachBatch(s, func(b batch.Batch) error {
+			c.stats.MapBytes += int64(b.Size())
+			return c.pass.Index(b)
+		})
+		if errors.Is(err, compact.ErrMapFull) {
+			c.stats.MapFull = true
+			break
+		} else if err != nil {
+			return err
+		}
+		c.pass.MarkIndexed(ends[i])
+	}
+	c.stats.Keys = int64(c.o.Map.Keys())
+	return nil
+}
+
+// eachBatch calls fn for the batches of a segment, whose reference the caller holds. Their checksums are right.
+func (c *cleaning) eachBatch(s *segment, fn func(batch.Batch) error) error {
+	r := compact.NewReader(s, s.size, c.spent)
+	for {
+		at := r.Pos
+		b, err := r.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			if errors.Is(err, ErrCorrupt) {
+				err = cmp.Or(s.verifyAt(at, s.size), err)
+			}
+			return fmt.Errorf("segment %d at byte %d: %w", s.base, at, err)
+		}
+		if err := fn(b); err != nil {
+			return err
+		}
+	}
+}
+
+// spent counts bytes against the rate, and ends the cleaning when it is time.
+func (c *cleaning) spent(bytes int) error {
+	if err := c.stopped(); err != nil {
+		return err
+	}
+	if c.o.Throttle == nil {
+		return nil
+	}
+	for wait := c.o.Throttle(bytes); wait > 0; wait -= throttleSlice {
+		timer := time.NewTimer(min(wait, throttleSlice))
+		select {
+		case <-timer.C:
+		case <-c.ctx.Done():
+			timer.Stop()
+		}
+		if err := c.stopped(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// cleanGroup makes one segment of a group and puts it in its place. A single segment of which everything stays is left
+// as it is.
+func (c *cleaning) cleanGroup(group []*segment) error {
+	l, base := c.l, group[0].base
+	if err := c.roomFor(group); err != nil {
+		return err
+	}
+	for _, s := range group {
+		// They will be read without their names: the file must be open, and the largest timestamp known.
+		if _, err := s.handle(false); err != nil {
+			return err
+		}
+		if _, err := l.segmentMax(s); err != nil {
+			return err
+		}
+	}
+	f, err := l.createCleaned(base)
+	if err != nil {
+		return err
+	}
+	w := &cleanWriter{l: l, f: f, spent: c.spent, index: logfile.NewIndexBuilder(base, c.cfg.IndexIntervalBytes)}
+	w.index.Limit = c.cfg.indexEntriesMax()
+	changed, err := c.copyGroup(group, w)
+	if err == nil && !changed && len(group) == 1 {
+		l.removeCleaned(f, base)
+		return nil
+	}
+	if err == nil {
+		err = w.finish()
+	}
+	if err == nil {
+		err = c.beforeSwap()
+	}
+	if err != nil {
+		l.removeCleaned(f, base)
+		return err
+	}
+	return c.replace(group, w)
+}
+
+// roomFor refuses to begin where the disk might get full, of which others depend.
+func (c *cleaning) roomFor(group []*segment) error {
+	s := c.l.store
+	if s.freeBytesMin < 0 {
+		return nil
+	}
+	bytes := s.freeBytesMin / 2
+	for _, seg := range group {
+		bytes += seg.size
+	}
+	free, err := s.fs.FreeBytes(s.dir)
+	if err == nil && free < bytes {
+		return fmt.Errorf("%w: %d bytes free in %s, compaction needs %d", ErrDiskFull, free, s.dir, bytes)
+	}
+	return nil
+}
+
+// beforeSwap makes sure that the headers which were given up are needed no more, also after a power loss: KeepEmpty went
+// by all that was appended.
+func (c *cleaning) beforeSwap() error {
+	if c.o.KeepEmpty != nil {
+		if err := c.l.sync(); err != nil {
+			return err
+		}
+	}
+	if c.o.BeforeSwap == nil {
+		return nil
+	}
+	return c.o.BeforeSwap()
+}
+
+// replace swaps the segments and gives the old ones up.
+func (c *cleaning) replace(group []*segment, w *cleanWriter) error {
+	l := c.l
+	w.index.AddTime()
+	err := l.swap(&cleanedSegment{file: w.f, old: group, size: w.size, index: w.index})
+	if err != nil {
+		l.removeCleaned(w.f, group[0].base)
+		return err
+	}
+	for _, s := range group {
+		s.dropped.Store(true) // the caller's reference is the last one, or a reader's is
+	}
+	c.stats.Segments += int64(len(group))
+	return nil
+}
+
+// copyGroup writes what stays of the group and says whether that is less than there was.
+func (c *cleaning) copyGroup(group []*segment, w *cleanWriter) (changed bool, err error) {
+	for _, s := range group {
+		c.stats.BytesRead += s.size
+		err := c.eachBatch(s, func(b batch.Batch) error {
+			same, err := c.pass.Copy(b, w)
+			changed = changed || !same
+			return err
+		})
+		if err != nil {
+			return changed, err
+		}
+	}
+	c.stats.BytesWritten += w.size + int64(len(w.buf))
+	return changed, nil
+}
+
+// cleanWriter writes the batches of a new segment, and its index.
+type cleanWriter struct {
+	l     *Log
+	f     disk.File
+	size  int64 // written
+	buf   []byte
+	spent func(bytes int) error
+	index logfile.IndexBuilder
+}
+
+// Add implements compact.Writer.
+func (w *cleanWriter) Add(h batch.Header, b []byte) error {
+	pos := w.size + int64(len(w.buf))
+	if pos+int64(len(b)) > cleanedBytesMax {
+		return fmt.Errorf("%w: the compacted segment would exceed %d bytes", ErrIO, cleanedBytesMax)
+	}
+	w.index.Add(&h, pos)
+	if w.buf == nil {
+		w.buf = make([]byte, 0, cleanBufferBytes)
+	}
+	if len(w.buf)+len(b) > cap(w.buf) {
+		if err := w.flush(); err != nil {
+			return err
+		}
+	}
+	w.buf = append(w.buf, b...)
+	return nil
+}
+
+func (w *cleanWriter) flush() error {
+	if len(w.buf) == 0 {
+		return nil
+	}
+	if err := w.spent(len(w.buf)); err != nil {
+		return err
+	}
+	n, err := w.f.WriteAt(w.buf, w.size)
+	if err == nil && n != len(w.buf) {
+		err = io.ErrShortWrite
+	}
+	if err != nil {
+		return w.l.ioError("write compacted segment", err)
+	}
+	w.size += int64(len(w.buf))
+	w.buf = w.buf[:0]
+	return nil
+}
+
+// finish makes everything durable. Nobody depends on the file yet: if the fsync fails it is thrown away, and the old
+// segments are what they were.
+func (w *cleanWriter) finish() error {
+	if err := w.flush(); err != nil {
+		return err
+	}
+	if err := w.f.Sync(); err != nil {
+		return w.l.ioError("fsync compacted segment", err)
+	}
+	return nil
+}

@@ -1,0 +1,255 @@
+package seglog
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/logfile"
+)
+
+// errFound ends a walk over records.
+var errFound = errors.New("seglog: found")
+
+// OffsetForTimestamp returns the first committed record whose timestamp is not below ts, as Kafka does: the first
+// segment whose largest timestamp reaches it, then its time index, then its batches, then their records.
+func (l *Log) OffsetForTimestamp(ts int64) (found batch.TimestampOffset, hit bool, err error) {
+	l.touched.Store(true)
+	err = l.guardRead("search by time", ts, func() (err error) {
+		found, hit, err = l.offsetForTimestamp(ts)
+		return err
+	})
+	return found, hit, err
+}
+
+func (l *Log) offsetForTimestamp(ts int64) (batch.TimestampOffset, bool, error) {
+	for from, committed := int64(0), l.committed.Load(); from < committed; {
+		v, err := l.viewReaching(from, ts)
+		if err != nil || v.s == nil {
+			return batch.TimestampOffset{}, false, err
+		}
+		found, hit, err := l.searchTime(v, ts)
+		v.s.release()
+		if err != nil || hit {
+			return found, hit, err
+		}
+		from = v.end
+	}
+	return batch.TimestampOffset{}, false, nil
+}
+
+// MaxTimestamp returns the first committed record with the largest timestamp of the log.
+func (l *Log) MaxTimestamp() (found batch.TimestampOffset, hit bool, err error) {
+	l.touched.Store(true)
+	err = l.guardRead("find the largest timestamp", 0, func() (err error) {
+		found, hit, err = l.maxTimestamp()
+		return err
+	})
+	return found, hit, err
+}
+
+func (l *Log) maxTimestamp() (batch.TimestampOffset, bool, error) {
+	for {
+		start := l.start.Load()
+		largest, err := l.largestTimestamp()
+		if err != nil || largest == batch.NoTimestamp {
+			return batch.TimestampOffset{}, false, err
+		}
+		found, hit, err := l.offsetForTimestamp(largest)
+		if err != nil || hit || l.start.Load() == start {
+			return found, hit, err
+		}
+		// The record was deleted in between.
+	}
+}
+
+// segmentMax returns the largest timestamp of a segment, committed or not, and the last offset of its batch. The caller
+// holds a reference, or trimMu.
+func (l *Log) segmentMax(s *segment) (batch.TimestampOffset, error) {
+	l.mu.Lock()
+	active, known, m := s == l.activeLocked(), s.timestampKnown, s.maxTimestamp
+	if t := l.mu.tail; active && t != nil {
+		known, m = true, t.Max
+	}
+	l.mu.Unlock()
+	if known {
+		return m, nil
+	}
+	if active {
+		l.appendMu.Lock()
+		defer l.appendMu.Unlock()
+		if l.deleted.Load() {
+			return logfile.NoMaximum, fmt.Errorf("%w: %s", ErrClosed, l.name)
+		}
+		l.mu.Lock()
+		active = s == l.activeLocked()
+		l.mu.Unlock()
+		if active {
+			t, err := l.loadTailLocked()
+			if err != nil {
+				return logfile.NoMaximum, err
+			}
+			return t.Max, nil
+		}
+	}
+	m, err := l.closedMax(s)
+	if err == nil {
+		l.mu.Lock()
+		s.maxTimestamp, s.timestampKnown = m, true
+		l.mu.Unlock()
+	}
+	return m, err
+}
+
+// closedMax reads the last time entry, which the roll has put there.
+func (l *Log) closedMax(s *segment) (batch.TimestampOffset, error) {
+	last := func() (batch.TimestampOffset, error) {
+		e, found, err := s.lookupTime(-1, func(logfile.TimeEntry) bool { return true })
+		if err != nil || !found {
+			return logfile.NoMaximum, err
+		}
+		if e.Timestamp < 0 || int64(e.Rel) > int64(^uint32(0)>>1) {
+			return logfile.NoMaximum, fmt.Errorf("%w: invalid time index entry (%d, %d)", ErrCorrupt, e.Timestamp, e.Rel)
+		}
+		return batch.TimestampOffset{Offset: s.base + int64(e.Rel), Timestamp: e.Timestamp, LeaderEpoch: -1}, nil
+	}
+	m, err := last()
+	if !errors.Is(err, ErrCorrupt) {
+		return m, err
+	}
+	if err := l.reindexClosed(s); err != nil {
+		return logfile.NoMaximum, err
+	}
+	return last()
+}
+
+// searchTime looks for the first record of the view that is not older than ts.
+func (l *Log) searchTime(v view, ts int64) (batch.TimestampOffset, bool, error) {
+	m, err := l.segmentMax(v.s)
+	if err != nil || m.Timestamp < ts {
+		return batch.TimestampOffset{}, false, err
+	}
+	from, err := l.timeStart(v, func(e logfile.TimeEntry) bool { return e.Timestamp <= ts })
+	if err != nil {
+		return batch.TimestampOffset{}, false, err
+	}
+	return l.recordAt(v, from, func(r batch.Record) bool { return r.Timestamp >= ts })
+}
+
+// timeStart returns the offset from which a search by time has to look: the batch of the last time entry for which keep
+// holds, or the segment's start.
+func (l *Log) timeStart(v view, keep func(logfile.TimeEntry) bool) (int64, error) {
+	start := max(v.s.base, l.start.Load())
+	e, found, err := v.s.lookupTime(v.timesOnFile, keep)
+	if err != nil || !found {
+		if errors.Is(err, ErrCorrupt) {
+			err = nil // it can only save time
+		}
+		return start, err
+	}
+	offset := v.s.base + int64(e.Rel)
+	_, h, err := l.seek(v, offset)
+	switch {
+	case err == nil && h.LastOffset() == offset && h.MaxTimestamp == e.Timestamp:
+		return max(offset, start), nil
+	case err == nil || err == io.EOF || errors.Is(err, ErrCorrupt):
+		return start, nil // the entry is not of this log
+	default:
+		return 0, err
+	}
+}
+
+// recordAt returns the first record at or behind the batch that holds offset for which match holds.
+func (l *Log) recordAt(v view, offset int64, match func(batch.Record) bool) (out batch.TimestampOffset, found bool, err error) {
+	start := l.start.Load()
+	v.hint = -1
+	pos, _, err := l.seek(v, offset)
+	if err == io.EOF {
+		return out, false, nil
+	} else if err != nil {
+		return out, false, err
+	}
+	sc := logfile.NewScanner(v.s, pos, v.limit)
+	defer sc.Close()
+	for {
+		at := sc.Pos
+		h, err := v.s.NextBatch(sc)
+		if err == io.EOF {
+			return out, false, nil
+		} else if err != nil {
+			return out, false, err
+		}
+		if !match(batch.Record{Timestamp: h.MaxTimestamp}) || h.LastOffset() < start {
+			continue
+		}
+		err = eachRecord(v.s, at, h, func(r batch.Record) error {
+			if r.Offset < start || !match(r) {
+				return nil
+			}
+			out = batch.TimestampOffset{Offset: r.Offset, Timestamp: r.Timestamp, LeaderEpoch: h.LeaderEpoch}
+			return errFound
+		})
+		if err == errFound {
+			return out, true, nil
+		} else if err != nil {
+			return out, false, err
+		}
+	}
+}
+
+// eachRecord reads a batch, whose size the scanner has checked against the file, and walks its records.
+func eachRecord(f io.ReaderAt, at int64, h batch.Header, fn func(batch.Record) error) error {
+	b := make([]byte, h.Size())
+	if err := logfile.ReadFull(f, b, at); err != nil {
+		return err
+	}
+	v, err := batch.ParseTrusted(b)
+	if err != nil {
+		return fmt.Errorf("%w: batch at byte %d: %w", ErrCorrupt, at, err)
+	}
+	if err := v.Records(fn); err != nil && !errors.Is(err, errFound) {
+		return fmt.Errorf("%w: batch at byte %d: %w", ErrCorrupt, at, err)
+	} else if err != nil {
+		return errFound
+	}
+	return nil
+}
+
+// committedMax is segmentMax restricted to what may be read: below the committed end, at or behind the log start.
+func (l *Log) committedMax(v view) (batch.TimestampOffset, error) {
+	m, err := l.segmentMax(v.s)
+	if err != nil || m.Timestamp == batch.NoTimestamp {
+		return m, err
+	}
+	committed, start := l.committed.Load(), l.start.Load()
+	if m.Offset < committed && m.Offset >= start {
+		return m, nil
+	}
+	from := max(v.s.base, start)
+	if m.Offset >= committed {
+		if from, err = l.timeStart(v, func(e logfile.TimeEntry) bool { return v.s.base+int64(e.Rel) < committed }); err != nil {
+			return logfile.NoMaximum, err
+		}
+	}
+	v.hint = -1
+	pos, _, err := l.seek(v, from)
+	if err == io.EOF {
+		return logfile.NoMaximum, nil
+	} else if err != nil {
+		return logfile.NoMaximum, err
+	}
+	sc := logfile.NewScanner(v.s, pos, v.limit)
+	defer sc.Close()
+	for m = logfile.NoMaximum; ; {
+		h, err := v.s.NextBatch(sc)
+		if err == io.EOF {
+			return m, nil
+		} else if err != nil {
+			return m, err
+		}
+		if h.RecordCount > 0 && h.MaxTimestamp > m.Timestamp {
+			m = batch.TimestampOffset{Offset: h.LastOffset(), Timestamp: h.MaxTimestamp, LeaderEpoch: h.LeaderEpoch}
+		}
+	}
+}
