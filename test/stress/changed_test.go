@@ -1,0 +1,46 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"testing"
+)
+
+func TestChangedTests(t *testing.T) {
+	if _, err := exec.LookPath("git"); err != nil {
+		t.Skip(err)
+	}
+	t.Chdir(t.TempDir())
+	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
+	must := func(_ string, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	write := func(name, code string) {
+		must("", os.MkdirAll(filepath.Dir(name), 0o755))
+		must("", os.WriteFile(name, []byte("package p\n"+code), 0o644))
+	}
+	const indirect = "func TestIndirect() { helper() }; func helper() { f(limit) }; "
+	write("a/a_test.go", indirect+"const limit = 1; func TestSame() { f(1) }; func TestEdited() { f(1) }")
+	write("a/old_test.go", "func TestMoved() {}")
+	must(git("init", "-q"))
+	must(git("add", "."))
+	must(git("-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-qm", "Start"))
+
+	write("a/a_test.go", indirect+"const limit = 2; func TestSame() {\nf(1) // why\n}; func TestEdited() { f(2) }")
+	must("", os.Remove("a/old_test.go"))
+	write("b/new_test.go", "func TestMoved() {}; func FuzzNew() {}; func TestMain() {}")
+	write("b/testdata/x_test.go", "func TestData() {}")
+	got, err := changedTests("HEAD")
+	want := map[string][]string{"a": {"TestIndirect", "TestEdited"}, "b": {"FuzzNew"}}
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+	if _, err := changedTests("missing"); err == nil {
+		t.Error("a commit that does not exist was accepted")
+	}
+}
