@@ -8,7 +8,7 @@ QUEUESTIME ?= 30
 STORE ?= dir
 GROW ?= 3,6
 
-.PHONY: build test test-long race race-long orders rules lint golangci fuzz compat compat-all through investigate cluster reach bench bench-100m microbench docs docs-test release release-test deploy-test actionlint govulncheck console package-test formats upgrade-test
+.PHONY: build test test-long race race-long stress orders rules lint golangci fuzz compat compat-all through investigate cluster reach bench bench-100m microbench docs docs-test release release-test deploy-test actionlint govulncheck console package-test formats upgrade-test
 
 build:
 	$(GO) build -ldflags "-s -w -X ottla/internal/cli.Version=$(VERSION)" -o bin/ottla ./cmd/ottla
@@ -21,27 +21,22 @@ test-long:
 	LONG_TESTS=1 $(GO) test -timeout 30m ./...
 
 # Packages without any concurrency are left out: it makes their tests ten times as slow, and could find nothing.
-SEQUENTIAL := producer|group|diagnose|evidence|explain|logline|phrase|report|autopsy|lint|docs|config|logfile|logcheck|compact|txn|share|match|clientlog|base/clients|test/model
-# make lint runs vet. Many tests wait for timers, so a third package keeps two cores busy.
-RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -vet=off -p $$(($$(nproc) + 1)) -timeout 30m $$($(GO) list ./... | grep -vE '/($(SEQUENTIAL))$$')
-# These tests repeat one workload with a fault at each step, or compare long histories with a model. They take a third of the time, so only
-# race-long has them.
-LOOPS := AtEveryOperation|^Test(CorruptStore|FlippedBits|Model|AgainstHistory|TransactionsAgainstLog|TransactionCrashes|PendingOffsetsOnDisk)$$
-LOOPS := $(LOOPS)|^Test(FlippedBitsOnAVolume|LostFiles|CheckFindsDamage|DamagedStore|AcceptLoss|ExportOfDamagedStore|MarksFollowTheAge)$$
-LOOPS := $(LOOPS)|^Test(SharedWalk|VolumeHistories|QueueHistories|CompactedTransactions|CompactionFailures|DyingDisk|DamagedLocalCopy)$$
-LOOPS := $(LOOPS)|^TestUpgrade(Command|Owner)Interrupted$$
-LOOPS := $(LOOPS)|^Test(CheckAfterKill|ImportSurvivesCrashes|OffsetStoreReplayIsIdempotent|OverlayAgainstMem|EachObjectIsNeeded)$$
-# These check a bound on memory or size with very large inputs, which the race detector makes ten times as slow.
-LOOPS := $(LOOPS)|^Test(ReplayOfAThousandClusters|FetchAsksForMemory|TailsEndAtTheEnd|LogsStayBounded|DecodedBytesBoundAllocation)$$
-LOOPS := $(LOOPS)|^Test(Throughput|CheckpointIsBounded|UploadsAreBounded|LargeCatalogCrossesSlowLink|OffsetFetchNamesTooMany|DescribeConfigsIsBounded)$$
-LOOPS := $(LOOPS)|^Test(CompactionCostStaysFlat|LongValues|LongEntries)$$
+SEQUENTIAL := test/docs test/model $(addprefix internal/, lint node/config console/match base/phrase base/clients \
+	$(addprefix investigate/, autopsy clientlog diagnose evidence explain logline report) \
+	$(addprefix coordination/, group share txn) $(addprefix storage/, compact logcheck logfile producer)) \
+	bench/report test/compat/report
 
-# TestFromAnotherModule builds a module of its own, without the race detector.
-race:
-	$(RACE) -skip '$(LOOPS)|TestFromAnotherModule'
+# race-long adds the tests that call longtest.Slow. go list fails if a package of SEQUENTIAL does not exist. Many tests
+# wait for timers, so a third package keeps two cores busy. make lint runs vet.
+race-long: export SLOW_TESTS = 1
+race race-long:
+	sequential=$$($(GO) list $(addprefix ./,$(SEQUENTIAL))) && packages=$$($(GO) list ./...) && \
+		CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -vet=off -p $$(($$(nproc) + 1)) -timeout 30m \
+		$$(echo "$$packages" | grep -vxF "$$sequential")
 
-race-long:
-	$(RACE) -run '$(LOOPS)'
+# Each new or changed test, 20 times, shuffled, beside a processor load. STRESS="-base COMMIT" and others: see test/stress.
+stress:
+	$(GO) run ./test/stress $(STRESS)
 
 # The tests under crashes and faults with goroutines in random orders: one minute with fixed seeds, or 45 with new ones if LONG_TESTS=1. ORDERS="-seed 7" and others: see test/orders.
 orders:

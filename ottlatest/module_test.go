@@ -7,11 +7,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"ottla/internal/base/longtest"
 )
 
 // TestFromAnotherModule runs testdata/module and the example in docs/testing.md as a separate module, which can use
 // only the public API. It needs no network, because its dependencies are already in the module cache.
 func TestFromAnotherModule(t *testing.T) {
+	longtest.Slow(t)
 	root, err := filepath.Abs("..")
 	if err != nil {
 		t.Fatal(err)

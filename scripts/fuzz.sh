@@ -10,7 +10,9 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cache=$("$go" env GOCACHE)/fuzz/ottla # where go test keeps the inputs that it has found
 
-for package in $(grep -rl --include='*_test.go' '^func Fuzz' internal | xargs -n 1 dirname | sort -u); do
+# Unlike the list of a loop, an assignment fails if no target is found.
+packages=$(grep -rl --include='*_test.go' '^func Fuzz' internal | xargs -n 1 dirname | sort -u)
+for package in $packages; do
   # go test -fuzz takes one target, and would link the package again for each.
   "$go" test -c -vet=off -fuzz . -o "$work/test" "./$package"
   for target in $(grep -hoE '^func Fuzz\w+' "$package"/*_test.go | cut -c 6-); do

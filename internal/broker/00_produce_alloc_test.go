@@ -3,6 +3,7 @@ package broker
 import (
 	"testing"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/protocol/batch"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,7 +16,7 @@ const produceAllocationsMax = 10
 
 // TestProduceAllocations holds the hot path of a produce to a handful of allocations a request and none a record.
 func TestProduceAllocations(t *testing.T) {
-	if raceDetector {
+	if longtest.Race {
 		t.Skip("the race detector has sync.Pool allocate")
 	}
 	for _, c := range []struct {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/coordination/coordinator"
 	"ottla/internal/protocol/wire"
 )
@@ -32,6 +33,7 @@ func fetchOffsetsWith(t *testing.T, s *stack, budget *wire.Budget, req *kmsg.Off
 
 // TestOffsetFetchNamesTooMany: the bound is of the whole request, in every version, and nothing is built beyond it.
 func TestOffsetFetchNamesTooMany(t *testing.T) {
+	longtest.Slow(t)
 	s := withOffsets(t)
 	topic := s.topic("orders", 1)
 	s.do(commitRequest("g", topic, 7, 0), 9)

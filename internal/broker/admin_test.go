@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/storage/catalog"
 )
 
@@ -296,6 +297,7 @@ func TestDescribeConfigs(t *testing.T) {
 
 // TestDescribeConfigsIsBounded: a small request cannot make an answer of any size.
 func TestDescribeConfigsIsBounded(t *testing.T) {
+	longtest.Slow(t)
 	s := newStack(t)
 	s.topic("a", 1)
 	req := configRequest(2, "a")

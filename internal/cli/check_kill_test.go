@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/node"
 	"ottla/internal/node/config"
 )
@@ -226,6 +227,7 @@ func assertHealthy(t *testing.T, fsys *disk.Mem, what string) {
 // TestCheckAfterKill simulates kills and power losses of a busy broker, including kills during recovery. The check must
 // find no problem after any of them, nor after a restart and clean shutdown.
 func TestCheckAfterKill(t *testing.T) {
+	longtest.Slow(t)
 	mem := disk.NewMem()
 	n, err := startBusyNode(mem)
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/node/config"
 	"ottla/internal/storage/catalog"
 )
@@ -258,6 +259,7 @@ func TestPortInUse(t *testing.T) {
 // TestStartFailsAtEveryOperation: whatever mutating operation of a start fails, Start returns an error or works, nothing hangs, and
 // the next start on the same disk works.
 func TestStartFailsAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
 	for at := int64(0); ; at++ {
 		mem := disk.NewMem()
 		n := start(t, mem)

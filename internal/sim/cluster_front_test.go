@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/peers"
 )
 
@@ -112,6 +113,7 @@ func TestConsoleReadsFromAnotherBroker(t *testing.T) {
 
 // An update of more than a MiB takes a second call, whose timeout grows until the transfer fits.
 func TestLargeCatalogCrossesSlowLink(t *testing.T) {
+	longtest.Slow(t)
 	simulate(t, securedCluster(1), func(t *testing.T, c *simCluster) {
 		c.stop(3)
 		k, req := c.clientOf("admin"), &kmsg.CreateACLsRequest{Version: 3}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/storage/seglog"
 )
 
@@ -193,6 +194,7 @@ func TestCompactionCrashes(t *testing.T) {
 
 // TestCompactionFailures lets one operation fail and those after it succeed.
 func TestCompactionFailures(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	for _, kind := range []disk.FaultKind{disk.FaultError, disk.FaultNoSpace} {
 		for k := int64(0); ; k += loopStride() {

@@ -316,6 +316,7 @@ func crashLoop(t *testing.T, stride int64, passes string, workload func(*loopRun
 func loopStride() int64 { return longtest.Or[int64](23, 1) }
 
 func TestCrashAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	for _, passes := range []string{byFsync, bySyncFS} {
 		n, err := crashLoop(t, loopStride(), passes, storageWorkload)
@@ -360,6 +361,7 @@ func TestCrashDuringRecovery(t *testing.T) {
 // TestFailAtEveryOperation lets one operation fail and everything after it succeed:
 // the broker must go on or go offline, and after a restart the history must hold.
 func TestFailAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	for _, c := range []struct {
 		kind   disk.FaultKind

@@ -300,7 +300,10 @@ func (h corruption) apply(t *testing.T, store objects.Store) (restore func()) {
 // TestDamagedStore corrupts each object in turn, and starts a new owner. Each record must be served, or an error must
 // identify the object. Once the object is restored, all data must be served, both without a restart and by the next
 // owner.
-func TestDamagedStore(t *testing.T) { withFilledStores(t, testDamagedStore) }
+func TestDamagedStore(t *testing.T) {
+	longtest.Slow(t)
+	withFilledStores(t, testDamagedStore)
+}
 
 func testDamagedStore(t *testing.T, filled *objects.Mem, before *acked) {
 	outcomes := map[string]int{}
@@ -356,7 +359,10 @@ func localFiles(t *testing.T, fsys disk.FS, dir string) map[string][]byte {
 // TestDamagedLocalCopy corrupts, in turn, each file on the local disk of a broker whose durable data is in an object
 // store. The broker must serve the right records or log the file's name, and the corruption must never reach the object
 // store.
-func TestDamagedLocalCopy(t *testing.T) { withFilledStores(t, testDamagedLocalCopy) }
+func TestDamagedLocalCopy(t *testing.T) {
+	longtest.Slow(t)
+	withFilledStores(t, testDamagedLocalCopy)
+}
 
 func testDamagedLocalCopy(t *testing.T, filled *objects.Mem, before *acked) {
 	// serving starts a broker, and reads and writes through it. Its local files then hold both bytes fetched from the

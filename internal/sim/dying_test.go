@@ -116,6 +116,7 @@ func runDyingDisk(t *testing.T, fault disk.Fault) error {
 // TestDyingDisk checks that acknowledged batches survive a crash, even if several parts of the broker hit disk errors
 // concurrently.
 func TestDyingDisk(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	for at := int64(0); at < 60; at += longtest.Or[int64](5, 1) {
 		for what, ops := range map[string]disk.OpKind{

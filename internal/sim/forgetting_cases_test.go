@@ -304,6 +304,7 @@ func TestStaleStore(t *testing.T) {
 // changed. The store is rebuilt, at this start or, where the damage is deep in a table
 // and shows only in use, at the next; nothing is answered from what is damaged.
 func TestCorruptStore(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	s := newStoreWorld(t)
 	s.b.stop(t)

@@ -34,6 +34,7 @@ func (q *queueClient) restart() {
 // TestQueueFaultAtEveryOperation covers the first use of share groups, acknowledgements, a reset, the deletion of the
 // group, and a shutdown.
 func TestQueueFaultAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	for i, x := range []struct {
 		name         string

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/cli/inspect"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
@@ -18,7 +19,10 @@ import (
 
 // TestAcceptLoss corrupts each data/ object in turn, and never restores it. Check must identify the object, Salvage
 // must keep every intact batch, and no offset may be reused.
-func TestAcceptLoss(t *testing.T) { withFilledStores(t, testAcceptLoss) }
+func TestAcceptLoss(t *testing.T) {
+	longtest.Slow(t)
+	withFilledStores(t, testAcceptLoss)
+}
 
 func testAcceptLoss(t *testing.T, filled *objects.Mem, before *acked) {
 	corruptions := slices.DeleteFunc(storeCorruptions(t, filled), func(h corruption) bool { return !strings.HasPrefix(h.target, "data/") })
@@ -41,7 +45,10 @@ func testAcceptLoss(t *testing.T, filled *objects.Mem, before *acked) {
 
 // TestExportOfDamagedStore corrupts each data/ object in turn. A plain export must fail with the object's name and
 // leave no file, unless a later commit has replaced the corrupt bytes.
-func TestExportOfDamagedStore(t *testing.T) { withFilledStores(t, testExportOfDamagedStore) }
+func TestExportOfDamagedStore(t *testing.T) {
+	longtest.Slow(t)
+	withFilledStores(t, testExportOfDamagedStore)
+}
 
 func testExportOfDamagedStore(t *testing.T, filled *objects.Mem, _ *acked) {
 	export := func(t *testing.T, store objects.Store) (map[string][]byte, error) {

@@ -278,6 +278,7 @@ func (r *sharedWalk) setStoreFaults() {
 
 // TestSharedWalk runs a random mix of all operations and failures on a volume.
 func TestSharedWalk(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	walks, steps := longtest.Or(2, 12), longtest.Or(300, 1500)
 	var taken, faults, noResponse atomic.Int64

@@ -247,6 +247,7 @@ func (w *txnWorld) readCommitted(s partition.State) map[string]string {
 // TestCompactedTransactions checks the compaction of open, committed and aborted transactions, before and after each
 // way in which a broker can lose its in-memory state.
 func TestCompactedTransactions(t *testing.T) {
+	longtest.Slow(t)
 	for _, way := range ways {
 		for _, bumps := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, epochs that rise %v", way.name, bumps), func(t *testing.T) {
@@ -365,6 +366,7 @@ func txnWorkload(w *txnWorld) {
 // TestTransactionCrashes crashes at every disk operation of the workload. Consumers must see exactly the committed
 // records, with or without the cold store, and also after further compactions.
 func TestTransactionCrashes(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	for k, crashed := int64(0), true; crashed; k += loopStride() {
 		w := newTxnWorld(t)

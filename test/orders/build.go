@@ -64,6 +64,15 @@ func newBuilder() (*builder, error) {
 
 func (b *builder) packageDir(pkg string) string { return filepath.Join(b.root, "internal", pkg) }
 
+// files returns the files of a package that match pattern. It fails if there are none, as after the package has moved.
+func (b *builder) files(pkg, pattern string) ([]string, error) {
+	names, err := filepath.Glob(filepath.Join(b.packageDir(pkg), pattern))
+	if err == nil && len(names) == 0 {
+		err = fmt.Errorf("internal/%s has no files %s", pkg, pattern)
+	}
+	return names, err
+}
+
 // command returns a command that runs a package's test binary in the package's directory, where its test data is.
 func (b *builder) command(pkg string, args ...string) *exec.Cmd {
 	cmd := exec.Command(filepath.Join(b.dir, path.Base(pkg)+".test"), args...)
@@ -76,7 +85,7 @@ func (b *builder) build(packages *regexp.Regexp) (places int, err error) {
 	var w rewriter
 	o := overlay{dir: b.dir, Replace: map[string]string{}}
 	for _, pkg := range rewritten {
-		names, err := filepath.Glob(filepath.Join(b.packageDir(pkg), "*.go"))
+		names, err := b.files(pkg, "*.go")
 		if err != nil {
 			return 0, err
 		}
@@ -155,7 +164,7 @@ var canaries = regexp.MustCompile(`Canary|Caught|Noticed`)
 // tests returns the names of a package's tests, except those that match the pattern canaries. If underFaults is set, it
 // considers only the files that inject faults or use a shared store (see faultWords).
 func (b *builder) tests(pkg string, underFaults bool) (names []string, err error) {
-	files, err := filepath.Glob(filepath.Join(b.packageDir(pkg), "*_test.go"))
+	files, err := b.files(pkg, "*_test.go")
 	if err != nil {
 		return nil, err
 	}

@@ -111,3 +111,15 @@ func TestPlantedRace(t *testing.T) {
 		t.Error("the race was not found")
 	}
 }
+
+func TestEachPackageHasTests(t *testing.T) {
+	b := &builder{root: filepath.Join("..", "..")}
+	for _, pkg := range tested {
+		if names, err := b.tests(pkg, false); len(names) == 0 {
+			t.Errorf("%s has no tests: %v", pkg, err)
+		}
+	}
+	if _, err := b.tests("moved", true); err == nil {
+		t.Error("a package that does not exist was accepted")
+	}
+}

@@ -21,7 +21,7 @@
 //
 // With -run TestRandomAgainstKafka -random 300 instead of -rewrite, both brokers get the same random requests for 300
 // transactional ids. That takes a few minutes. -random-seed selects other requests. TestRandomSharesAgainstKafka does
-// the same for share groups.
+// the same for share groups. Without -kafka, both tests start their own Apache Kafka.
 //
 // # The language
 //

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	randomCount = flag.Int("random", 0, "compare Ottla with the broker at -kafka on this `number` of random request sequences; needs -restart")
+	randomCount = flag.Int("random", 0, "compare Ottla with Apache Kafka on this `number` of random request sequences")
 	randomSeed  = flag.Uint64("random-seed", 1, "the `seed` for -random")
 )
 
@@ -36,8 +36,9 @@ func TestRandomAgainstKafka(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), randomTimeMax)
 	defer cancel()
 	ottla, again := startOttla(t)
+	reference, restartReference := startKafka(t)
 	now := time.Now().UnixMilli()
-	addrs, suffix := [2]string{ottla, *kafka}, fmt.Sprintf(".random.%x", now)
+	addrs, suffix := [2]string{ottla, reference}, fmt.Sprintf(".random.%x", now)
 	random := func(i int) *rand.Rand { return rand.New(rand.NewPCG(*randomSeed, uint64(i))) }
 	// These ids collide neither with ids that a broker allocates nor with those of an earlier run.
 	producer := func(i int) string { return fmt.Sprintf("%d/%d", now*1_000_000+int64(i), firstEpoch(random(i))) }
@@ -55,7 +56,7 @@ func TestRandomAgainstKafka(t *testing.T) {
 		}
 	}
 	first.close()
-	for i, restart := range []func(context.Context) (string, error){again, restartKafka} {
+	for i, restart := range []func(context.Context) (string, error){again, restartReference} {
 		if addrs[i], err = restart(ctx); err != nil {
 			t.Fatal(err)
 		}

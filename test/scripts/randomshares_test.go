@@ -24,8 +24,9 @@ func TestRandomSharesAgainstKafka(t *testing.T) {
 		t.Skip("-random is not set")
 	}
 	ottla, _ := startOttla(t, shareSettings...)
+	reference, _ := startKafka(t, shareSettings...)
 	for i := range *randomCount {
-		p, err := openPair(t.Context(), [2]string{ottla, *kafka}, fmt.Sprintf(".random.%x", time.Now().UnixMicro()))
+		p, err := openPair(t.Context(), [2]string{ottla, reference}, fmt.Sprintf(".random.%x", time.Now().UnixMicro()))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -93,6 +93,21 @@ func startBroker(t *testing.T, settings ...string) (addr string, again func(cont
 	return startOttla(t, settings...)
 }
 
+// startKafka returns the broker at -kafka, or else starts an Apache Kafka with recordedSettings and the given settings.
+func startKafka(t *testing.T, settings ...string) (addr string, again func(context.Context) (addr string, err error)) {
+	if *kafka != "" {
+		return *kafka, restartKafka
+	}
+	k, err := harness.StartKafka(t.Context(), harness.KafkaOptions{
+		Version: harness.KafkaVersion, Dir: t.TempDir(), Settings: slices.Concat(recordedSettings, settings),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(k.Kill)
+	return k.Address, func(ctx context.Context) (string, error) { return k.Address, errors.Join(k.Stop(ctx), k.Start(ctx)) }
+}
+
 func restartKafka(ctx context.Context) (addr string, err error) {
 	if *restart == "" {
 		return "", errors.New("this script needs -restart")

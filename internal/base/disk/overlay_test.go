@@ -8,6 +8,8 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+
+	"ottla/internal/base/longtest"
 )
 
 // TestOverlayBehaves runs the common file system checks on an overlay of an empty directory.
@@ -23,6 +25,7 @@ func TestOverlayBehaves(t *testing.T) {
 // TestOverlayAgainstMem applies the same random operations to a Mem and to an overlay of its copy. Both must have the
 // same contents, and the underlying copy must not change.
 func TestOverlayAgainstMem(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range uint64(50) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		m := NewMem()

@@ -3,7 +3,20 @@
 // faults and crash points.
 package longtest
 
-import "os"
+import (
+	"os"
+	"testing"
+)
+
+// Slow marks a test that takes too long under the race detector, such as one that repeats a workload with a fault at
+// each step, or checks a bound with a very large input. Under the race detector, the test is skipped unless
+// SLOW_TESTS=1 is set, as in `make race-long`. Without the race detector, it always runs.
+func Slow(t testing.TB) {
+	t.Helper()
+	if Race && os.Getenv("SLOW_TESTS") != "1" {
+		t.Skip("slow under the race detector; set SLOW_TESTS=1")
+	}
+}
 
 // Enabled reports whether the long form of the tests was requested.
 func Enabled() bool { return os.Getenv("LONG_TESTS") == "1" }

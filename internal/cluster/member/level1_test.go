@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
 )
@@ -202,6 +203,7 @@ func (f *freezing) Delete(ctx context.Context, names []string) error {
 // TestUpgradeCommandInterrupted ends the command at each of its requests: with an owner and a dead old broker, and
 // without an owner. The cluster must settle on one level, and a second command must finish the upgrade.
 func TestUpgradeCommandInterrupted(t *testing.T) {
+	longtest.Slow(t)
 	for _, owned := range []bool{true, false} {
 		for requests, done := int64(0), false; !done && !t.Failed(); requests++ {
 			synctest.Test(t, func(t *testing.T) {
@@ -232,6 +234,7 @@ func TestUpgradeCommandInterrupted(t *testing.T) {
 // TestUpgradeOwnerInterrupted freezes the owner at each of its requests during an upgrade. The others must finish
 // without it, and it must follow them when it wakes up.
 func TestUpgradeOwnerInterrupted(t *testing.T) {
+	longtest.Slow(t)
 	for requests, done := int64(0), false; !done && !t.Failed(); requests++ {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFreezing(1 << 40)

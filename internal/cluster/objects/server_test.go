@@ -8,8 +8,8 @@ import (
 )
 
 // TestServer checks that a real S3 server meets the Store contract. OTTLA_TEST_STORE sets the location; the endpoint
-// and credentials come from the usual AWS settings. `go run ./test/harness/run store s3 DIR` starts a server and prints
-// its settings.
+// and credentials come from the usual AWS settings. `go run ./test/harness/run with-store s3 COMMAND` provides all of
+// them.
 func TestServer(t *testing.T) {
 	location := os.Getenv("OTTLA_TEST_STORE")
 	if location == "" {

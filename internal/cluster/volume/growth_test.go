@@ -142,6 +142,7 @@ func TestDeletesWithoutTimes(t *testing.T) {
 // TestUploadsAreBounded checks the write amplification and the file fragmentation for partitions that grow at different
 // rates. It also checks that the space of a deleted topic is reclaimed.
 func TestUploadsAreBounded(t *testing.T) {
+	longtest.Slow(t)
 	for _, c := range []struct {
 		partitions int
 		ratio      float64 // the maximum number of bytes that checkpoints upload per byte written
@@ -203,6 +204,7 @@ func (zeroFile) ReadAt(p []byte, _ int64) (int, error)   { clear(p); return len(
 // TestThroughput simulates a broker with 256 MiB of requests in flight and an infinitely fast CPU. As in the broker,
 // one goroutine syncs, and each sync acknowledges the writes that preceded it.
 func TestThroughput(t *testing.T) {
+	longtest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		const inFlight, partitions, request = 256, 40, 1 << 20
 		requests := longtest.Or(1500, 10_000)

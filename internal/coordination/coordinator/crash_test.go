@@ -311,10 +311,16 @@ func afterwards(mem *disk.Mem, k int64) map[string]*disk.Mem {
 func stride() int64 { return longtest.Or[int64](11, 1) }
 
 // TestCrashAtEveryOperation crashes the disk at operation 0, 3, 6 ... until a run is untouched.
-func TestCrashAtEveryOperation(t *testing.T) { crashes(t, disk.FaultCrash) }
+func TestCrashAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
+	crashes(t, disk.FaultCrash)
+}
 
 // TestFailAtEveryOperation fails one operation, and kills the process at the end.
-func TestFailAtEveryOperation(t *testing.T) { crashes(t, disk.FaultError) }
+func TestFailAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
+	crashes(t, disk.FaultError)
+}
 
 func crashes(t *testing.T, kind disk.FaultKind) {
 	runs := 0

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/base/longtest"
 )
 
 // ledger gives out memory up to a limit, in bytes, and remembers what it gave.
@@ -34,6 +36,7 @@ func answerBytes(g *kmsg.OffsetFetchResponseGroup) (n int64, partitions int) {
 
 // TestFetchAsksForMemory: an answer is asked for while it is built, and is no more than what was given.
 func TestFetchAsksForMemory(t *testing.T) {
+	longtest.Slow(t)
 	inWorld(t, worldOptions{}, func(t *testing.T, w *world) {
 		const committed = 1200
 		metadata := strings.Repeat("m", 1000)

@@ -114,6 +114,7 @@ func wantSteps(steps []offsetStep) map[string]int64 {
 // TestOffsetStoreReplayIsIdempotent applies part of a log, and then replays it from an earlier position to its end. The
 // result must equal that of applying the log once.
 func TestOffsetStoreReplayIsIdempotent(t *testing.T) {
+	longtest.Slow(t)
 	cold, err := openCold(disk.NewMem(), "/offsets", coldstate.MemoryBytesMin, metrics.New().Groups.Cold)
 	if err != nil {
 		t.Fatal(err)

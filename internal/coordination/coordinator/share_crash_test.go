@@ -120,6 +120,7 @@ func TestShareCrashBetweenSteps(t *testing.T) {
 }
 
 func TestShareFaultAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
 	for _, kind := range []disk.FaultKind{disk.FaultCrash, disk.FaultError} {
 		for k, fired := int64(0), true; fired && !t.Failed(); k += longtest.Or[int64](13, 1) {
 			synctest.Test(t, func(t *testing.T) {

@@ -247,6 +247,7 @@ func TestLogLosesTransaction(t *testing.T) {
 // TestPendingOffsetsOnDisk checks that the pending offsets of open transactions are kept on disk. Committing 20,000 or
 // more of them may grow the Go heap by at most 4 MiB.
 func TestPendingOffsetsOnDisk(t *testing.T) {
+	longtest.Slow(t)
 	const perCommit, growthMax = 1000, 4 << 20
 	commits := longtest.Or(20, 200)
 	w, err := openWorld(disk.OS(), worldOptions{partitions: 1, dir: t.TempDir()})

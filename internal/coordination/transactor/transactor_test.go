@@ -190,6 +190,7 @@ func (p *scenario) checkOutcomes(values map[string]int, open bool) error {
 
 // TestCrashAtEveryOperation checks that transactions remain atomic after a crash between any two disk operations.
 func TestCrashAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
 	runs := 0
 	for at := int64(0); ; at += longtest.Or[int64](7, 1) {
 		untouched := false

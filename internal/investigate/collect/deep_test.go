@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/protocol/batch"
 )
@@ -134,6 +135,7 @@ func TestTailsSeeALeakInBothRounds(t *testing.T) {
 
 // A log whose newest batches are many small ones after large ones must be read at its end, and only there.
 func TestTailsEndAtTheEnd(t *testing.T) {
+	longtest.Slow(t)
 	c := fake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "large", "dense"))
 	now := time.Now().UnixMilli()
 	for i := range 120 { // 2,000 offsets, some 30 KiB each

@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/investigate/clientlog"
 	"ottla/internal/investigate/evidence"
 )
@@ -141,6 +142,7 @@ func TestLogsWithUnclearDates(t *testing.T) {
 }
 
 func TestLogsStayBounded(t *testing.T) {
+	longtest.Slow(t)
 	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
 	line := func(client string) {

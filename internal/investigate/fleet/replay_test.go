@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
@@ -150,6 +151,7 @@ func readScan(path string) (*evidence.Scan, error) {
 }
 
 func TestReplayOfAThousandClusters(t *testing.T) {
+	longtest.Slow(t)
 	files, _ := record(t, 1000, 50)
 	var mu sync.Mutex
 	reading, most := 0, 0

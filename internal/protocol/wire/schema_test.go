@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/base/longtest"
 )
 
 // fill gives every field of a message a random value that encodes to something, lists up to three elements.
@@ -106,6 +108,7 @@ func TestSchemasMatchTheCodec(t *testing.T) {
 // TestDecodedBytesBoundAllocation measures what kmsg allocates for bodies made of the smallest elements,
 // which cost the most by the byte.
 func TestDecodedBytesBoundAllocation(t *testing.T) {
+	longtest.Slow(t)
 	for _, key := range keys() {
 		lengths := []int{40, 40, 40}
 		if k := kmsg.Key(key); k == kmsg.ShareFetch || k == kmsg.ShareAcknowledge {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/base/metrics"
 )
 
@@ -263,6 +264,7 @@ func checkNumbers(t *testing.T, where string, c *Catalog) {
 // TestCrashAtEveryOperation crashes at operation 0, 1, 2 ... until a run is untouched. Whatever the disk kept: every
 // acknowledged step is there, the one under way as a whole or not at all.
 func TestCrashAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
 	crashed := func(err error) bool { return errors.Is(err, disk.ErrCrashed) || errors.Is(err, ErrBroken) }
 	for k := int64(0); ; k++ {
 		mem := disk.NewMem()
@@ -304,6 +306,7 @@ func TestCrashDuringRecovery(t *testing.T) {
 // TestErrorAtEveryOperation injects one error at each operation in turn: the step fails, or not, but never both; the
 // catalog goes on, or is offline after a failed fsync; the next start agrees with what was acknowledged.
 func TestErrorAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
 	for _, kind := range []disk.FaultKind{disk.FaultError, disk.FaultNoSpace, disk.FaultShortWrite} {
 		for k := int64(0); ; k++ {
 			mem := disk.NewMem()

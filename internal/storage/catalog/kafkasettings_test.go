@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 )
 
 // everySetting holds a value for every topic key of Kafka 2.8 to 4.3. All values differ from the defaults, except for
@@ -155,6 +156,7 @@ func TestHarmlessBrokerKeys(t *testing.T) {
 // TestLongValues checks that values too long for the change log are rejected, and that the total size of long values is
 // limited.
 func TestLongValues(t *testing.T) {
+	longtest.Slow(t)
 	const key = "leader.replication.throttled.replicas"
 	c := mustOpen(t)
 	ratio := map[string]string{"min.cleanable.dirty.ratio": "0.5" + strings.Repeat("0", stringBytesMax)}

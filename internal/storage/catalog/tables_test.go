@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 )
 
 func mustOpenTest(t *testing.T, fsys disk.FS) *Catalog {
@@ -67,6 +68,7 @@ func TestTables(t *testing.T) {
 
 // TestLongEntries checks that entries of the maximum length survive a compaction, and that their total size is limited.
 func TestLongEntries(t *testing.T) {
+	longtest.Slow(t)
 	fsys := disk.NewMem()
 	c := mustOpenTest(t, fsys)
 	long := strings.Repeat("x", stringBytesMax-8)

@@ -68,6 +68,7 @@ func dataFiles(t *testing.T, fs disk.FS) []string {
 
 // TestFlippedBits flips one bit at a time in every file: never a panic, never something else than what was written.
 func TestFlippedBits(t *testing.T) {
+	longtest.Slow(t)
 	w := newWorkload(12)
 	mem := damaged(t, w)
 	found := map[string]int{}
@@ -102,6 +103,7 @@ func TestFlippedBits(t *testing.T) {
 
 // TestLostFiles removes, empties, cuts and fills with zeros each file in turn.
 func TestLostFiles(t *testing.T) {
+	longtest.Slow(t)
 	w := newWorkload(12)
 	mem := damaged(t, w)
 	for _, name := range dataFiles(t, mem) {

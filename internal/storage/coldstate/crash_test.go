@@ -151,6 +151,7 @@ func stride() int64 { return longtest.Or[int64](9, 1) }
 // TestCrashAtEveryOperation crashes at operation 0, 1, 2 ... until a run is untouched, and looks at what a kill and what power
 // losses of several kinds leave: always the state after some number of whole batches, none that was flushed missing.
 func TestCrashAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
 	w := newWorkload(44)
 	for k := int64(0); ; k += stride() {
 		mem := newTestFS(t)
@@ -182,6 +183,7 @@ func TestCrashAtEveryOperation(t *testing.T) {
 // TestFailAtEveryOperation fails one operation with EIO: either nobody notices, or the store goes offline; in both cases what is on
 // the disk is whole.
 func TestFailAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
 	w := newWorkload(44)
 	for k := int64(0); ; k += stride() {
 		mem := newTestFS(t)

@@ -35,6 +35,7 @@ func writeByte(t *testing.T, fs disk.FS, name string, at int, b byte) {
 // TestFlippedBitsOnAVolume checks that corruption is reported with the object's name, is never fatal, and never reverts
 // the store to an older state. Reads must succeed again once the file is restored.
 func TestFlippedBitsOnAVolume(t *testing.T) {
+	longtest.Slow(t)
 	w := newWorkload(12)
 	mem := damaged(t, w)
 	found := map[string]int{}

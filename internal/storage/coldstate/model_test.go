@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"ottla/internal/base/longtest"
 )
 
 // model is what a store should hold.
@@ -185,6 +187,7 @@ func randomChange(rng *rand.Rand) change {
 
 // TestModel compares a store with maps over random batches, flushes and restarts.
 func TestModel(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range uint64(6) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		fs, m := newTestFS(t), newModel()

@@ -107,6 +107,7 @@ func (w *wideStore) checkFilters() {
 }
 
 func TestCompactionCostStaysFlat(t *testing.T) {
+	longtest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := openWide(t)
 		defer closeTest(t, w.Store)

@@ -241,6 +241,7 @@ func (s *sourceLog) copyUntilCrash(t *testing.T, fs disk.FS, at int64) (durable 
 }
 
 func TestImportSurvivesCrashes(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range longtest.Or[uint64](4, 12) {
 		s := newSourceLog(t, seed)
 		for at, more := longtest.Or(int64(seed)*7, 0), true; more && !t.Failed(); at += longtest.Or[int64](29, 1) {

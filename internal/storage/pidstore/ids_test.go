@@ -5,6 +5,7 @@ import (
 	"sync"
 	"testing"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/base/metrics"
 )
 
@@ -179,6 +180,7 @@ func TestRecentlyIssuedByMarks(t *testing.T) {
 // TestMarksFollowTheAge issues ids for 40 days at several rates, with and without restarts. An id must count as
 // recently issued for nearly the whole expiration, and never for longer.
 func TestMarksFollowTheAge(t *testing.T) {
+	longtest.Slow(t)
 	const hour, day = 3600, 24 * 3600
 	for _, c := range []struct {
 		name          string

@@ -308,6 +308,7 @@ func (p *play) drop() {
 }
 
 func TestAgainstHistory(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range longtest.Or[uint64](10, 60) {
 		if err := run(t, 1000+seed, 1000, sabotage{}); err != nil {
 			t.Fatal(err)

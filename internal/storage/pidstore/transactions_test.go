@@ -195,6 +195,7 @@ func (p *txnModel) compareNext(from int64, aborted []Aborted) error {
 }
 
 func TestTransactionsAgainstLog(t *testing.T) {
+	longtest.Slow(t)
 	late := 0
 	for seed := range longtest.Or[uint64](16, 200) {
 		r := rand.New(rand.NewPCG(seed, 3))

@@ -281,6 +281,7 @@ func cleanCrashLoop(t *testing.T, seed uint64, lost bool, fault disk.Fault) {
 }
 
 func TestCleanCrashAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range crashSeeds(t) {
 		for _, lost := range []bool{false, true} {
 			cleanCrashLoop(t, seed, lost, disk.Fault{Kind: disk.FaultCrash})
@@ -289,6 +290,7 @@ func TestCleanCrashAtEveryOperation(t *testing.T) {
 }
 
 func TestCleanErrorAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range crashSeeds(t) {
 		for i, kind := range []disk.FaultKind{disk.FaultError, disk.FaultNoSpace, disk.FaultShortWrite} {
 			cleanCrashLoop(t, seed*3+uint64(i)+50, false, disk.Fault{Kind: kind})

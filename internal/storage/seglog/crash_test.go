@@ -428,18 +428,21 @@ func crashSeeds(t *testing.T) uint64 {
 func crashStride() int64 { return longtest.Or[int64](23, 1) }
 
 func TestCrashAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range crashSeeds(t) {
 		crashLoop(t, seed, 25, false, disk.Fault{Kind: disk.FaultCrash})
 	}
 }
 
 func TestCrashAtEveryOperationPageCache(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range crashSeeds(t) {
 		crashLoop(t, seed+100, 25, true, disk.Fault{Kind: disk.FaultCrash})
 	}
 }
 
 func TestErrorAtEveryOperation(t *testing.T) {
+	longtest.Slow(t)
 	for i, kind := range []disk.FaultKind{disk.FaultError, disk.FaultNoSpace, disk.FaultShortWrite} {
 		crashLoop(t, uint64(200+i), 25, false, disk.Fault{Kind: kind})
 	}

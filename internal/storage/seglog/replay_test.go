@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/longtest"
 	"ottla/internal/storage/journal"
 	"ottla/internal/storage/logcheck"
 	"ottla/internal/storage/logfile"
@@ -26,6 +27,7 @@ func journalConfig() *Config {
 
 // TestCrashAtEveryOperationOfTheJournal is TestCrashAtEveryOperation with a journal that turns every few passes.
 func TestCrashAtEveryOperationOfTheJournal(t *testing.T) {
+	longtest.Slow(t)
 	kinds := []disk.FaultKind{disk.FaultCrash, disk.FaultError, disk.FaultNoSpace, disk.FaultShortWrite}
 	for i, kind := range kinds {
 		journalCrashLoop(t, uint64(300+i), disk.Fault{Kind: kind})

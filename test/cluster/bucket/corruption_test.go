@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/objects"
 )
 
@@ -140,6 +141,7 @@ func text(t *testing.T, store objects.Store, object string) string {
 // TestEachObjectIsNeeded checks that, in a store without unused objects, the loss of any object except the newest log
 // object is detected.
 func TestEachObjectIsNeeded(t *testing.T) {
+	longtest.Slow(t)
 	atBothLevels(t, func(t *testing.T, level int) {
 		sound := objects.NewMem()
 		fill(t, sound, level)

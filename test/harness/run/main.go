@@ -32,6 +32,7 @@ var commands = []struct {
 	{"keep", "DIR (internal)", withArgument(keep)},
 	{"port", "", port},
 	{"store", "s3|delayed DIR", store},
+	{"with-store", "s3|delayed COMMAND...", withStore},
 	{"certificates", "DIR", withArgument(certificates)},
 	{"classpath", "VERSION", printing(harness.KafkaClassPath)},
 	{"released", "COMMIT", printing(harness.Released)},

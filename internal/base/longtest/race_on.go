@@ -1,0 +1,6 @@
+//go:build race
+
+package longtest
+
+// Race reports whether the race detector is enabled.
+const Race = true
