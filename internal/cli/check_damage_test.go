@@ -14,6 +14,7 @@ import (
 // TestCheckFindsDamage corrupts single bytes in every kind of file. The check must report corruption in critical files.
 // A successful repair must fix the problem, change no other file, and leave a directory on which a broker starts.
 func TestCheckFindsDamage(t *testing.T) {
+	t.Parallel()
 	longtest.Slow(t)
 	mem := disk.NewMem()
 	n, err := startBusyNode(mem)

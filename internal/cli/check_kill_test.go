@@ -227,6 +227,7 @@ func assertHealthy(t *testing.T, fsys *disk.Mem, what string) {
 // TestCheckAfterKill simulates kills and power losses of a busy broker, including kills during recovery. The check must
 // find no problem after any of them, nor after a restart and clean shutdown.
 func TestCheckAfterKill(t *testing.T) {
+	t.Parallel()
 	longtest.Slow(t)
 	mem := disk.NewMem()
 	n, err := startBusyNode(mem)

@@ -97,7 +97,7 @@ func Run(ctx context.Context, env Env) int {
 	root := newRoot(&env)
 	env.script = adminScriptOf(env.Args)
 	env.Args = translate(root, env.Args)
-	root.SetArgs(env.Args)
+	root.SetArgs(append([]string{}, env.Args...)) // With nil, cobra would read os.Args.
 	root.SetIn(env.Stdin)
 	env.out = &countedWriter{Writer: env.Stdout}
 	root.SetOut(env.out)

@@ -34,6 +34,7 @@ import (
 //
 // Ids, addresses and times are replaced by their names.
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		w := &world{t: t, fs: disk.NewMem()}
 		t.Cleanup(w.kill)

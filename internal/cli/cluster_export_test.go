@@ -206,6 +206,7 @@ func TestExportDuringSplit(t *testing.T) {
 }
 
 func TestMixedUpExportIsRefused(t *testing.T) {
+	t.Parallel()
 	s := splitStore(t)
 	s.run("cluster export good", 0)
 	s.run("cluster export other", 0)

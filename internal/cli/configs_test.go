@@ -150,6 +150,7 @@ func TestBrokerConfigs(t *testing.T) {
 
 // TestRetry simulates an overloaded broker that fails twice and accepts the third request.
 func TestRetry(t *testing.T) {
+	t.Parallel()
 	c := cluster(t)
 	asked := 0
 	c.ControlKey(int16(kmsg.AlterClientQuotas), func(request kmsg.Request) (kmsg.Response, error, bool) {

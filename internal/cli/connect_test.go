@@ -42,6 +42,7 @@ func write(t *testing.T, name, text string) string {
 // TestSecuredCluster checks that one client.properties authenticates every command, and that wrong or missing
 // credentials fail.
 func TestSecuredCluster(t *testing.T) {
+	t.Parallel()
 	certified := httptest.NewTLSServer(nil) // its certificate is for 127.0.0.1
 	defer certified.Close()
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"), kfake.TLS(certified.TLS.Clone()),
@@ -83,6 +84,7 @@ key.serializer=x
 // TestBootstrapPrecedence checks that all commands accept the same ways to specify brokers, and that the most explicit
 // one wins.
 func TestBootstrapPrecedence(t *testing.T) {
+	t.Parallel()
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	if err != nil {
 		t.Fatal(err)
@@ -134,6 +136,7 @@ func TestStormClusterIDOnlyFromFlag(t *testing.T) {
 // TestWrongAdvertisedAddress checks that the error contains the bootstrap address, the unreachable advertised address,
 // and the setting to fix.
 func TestWrongAdvertisedAddress(t *testing.T) {
+	t.Parallel()
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	if err != nil {
 		t.Fatal(err)
@@ -170,6 +173,7 @@ func TestWrongAdvertisedAddress(t *testing.T) {
 
 // TestConsumeWaitsForTheCoordinator checks that consume retries while the coordinator loads committed offsets.
 func TestConsumeWaitsForTheCoordinator(t *testing.T) {
+	t.Parallel()
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	if err != nil {
 		t.Fatal(err)

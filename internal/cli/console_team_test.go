@@ -69,6 +69,7 @@ func TestTeamConsoleRefusesToStart(t *testing.T) {
 }
 
 func TestTeamConsoleUsesOnlyTheVisitorsCredentials(t *testing.T) {
+	t.Parallel()
 	dir, at := teamCluster(t)
 	file := write(t, "operator.properties", "bootstrap.servers="+at[1]+"\nsecurity.protocol=SASL_PLAINTEXT\n"+
 		`sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="admin";`)

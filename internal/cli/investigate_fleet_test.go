@@ -46,6 +46,7 @@ func writeText(t *testing.T, path, text string) string {
 }
 
 func TestFleetCommand(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	list := writeText(t, filepath.Join(dir, "fleet.yaml"),
 		"defaults: {interval: 1s, timeout: 20s}\nclusters:\n  - {name: alive, bootstrap: '"+fakeCluster(t)+"', labels: {team: example}}\n  - {name: dead, bootstrap: '"+nobody(t)+"'}\n"+
@@ -126,6 +127,7 @@ func TestFleetUsage(t *testing.T) {
 }
 
 func TestWatchOnce(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "ottla.prom")
 	cluster := fakeCluster(t)
 	code, out, problems := command(t, nil, "investigate", "watch", "-b", cluster, "--once", "--interval", "1s", "--max-bytes", "64m", "--cluster", "north", "-q")

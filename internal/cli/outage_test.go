@@ -12,6 +12,7 @@ import (
 
 // TestOutageIsReported checks that a waiting consumer reports a broker outage once, and resumes after the restart.
 func TestOutageIsReported(t *testing.T) {
+	t.Parallel()
 	for _, mode := range []string{"--follow", "--group=readers"} {
 		broker := ottlatest.Run(t, ottlatest.Topic("orders", 1))
 		produce := func(line string) {

@@ -19,6 +19,7 @@ import (
 
 // TestProduceToABrokerThatDies: a broker that takes a batch and never answers ends a produce after its timeout, with what is not known.
 func TestProduceToABrokerThatDies(t *testing.T) {
+	t.Parallel()
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	if err != nil {
 		t.Fatal(err)

@@ -168,6 +168,7 @@ func TestLastRecordsAfterTransactions(t *testing.T) {
 
 // TestLastRecordsAfterCompaction checks --from -N on a log with offset gaps and an empty last batch.
 func TestLastRecordsAfterCompaction(t *testing.T) {
+	t.Parallel()
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	if err != nil {
 		t.Fatal(err)
@@ -206,6 +207,7 @@ func TestLastRecordsAfterCompaction(t *testing.T) {
 // TestConsoleScripts checks the emulation of Kafka's console scripts and kcat. test/compat verifies the expected values
 // against the real tools.
 func TestConsoleScripts(t *testing.T) {
+	t.Parallel()
 	b := newRecordsBroker(t)
 	const producer, keyed = "kafka-console-producer.sh ", " --property parse.key=true --property key.separator=:"
 	dir := t.TempDir()
@@ -291,6 +293,7 @@ func TestRestoreWarnsOfRetention(t *testing.T) {
 }
 
 func TestFollowReadsAddedPartitions(t *testing.T) {
+	t.Parallel()
 	b := newRecordsBroker(t)
 	b.ok("", "topic create t -p 1")
 	b.ok("old\n", "produce t")

@@ -47,6 +47,7 @@ func startSecuredBroker(t *testing.T) []string {
 
 // TestSecurityErrors checks that commands explain TLS, authentication and authorization failures, and suggest a fix.
 func TestSecurityErrors(t *testing.T) {
+	t.Parallel()
 	at := startSecuredBroker(t)
 	plain, login, encrypted := at[0], at[1], at[2]
 	as := " -X sasl.mechanism=SCRAM-SHA-256 -X user=admin -X pass="

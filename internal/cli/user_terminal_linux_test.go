@@ -127,6 +127,7 @@ func (x *terminal) wait() (how, shown string) {
 // TestPasswordPrompt checks that the password is prompted for twice and never echoed, and that echo is restored however
 // the process exits.
 func TestPasswordPrompt(t *testing.T) {
+	t.Parallel()
 	const first, second = "Password for alice: ", "Again: "
 	for name, c := range map[string]struct {
 		inputs    []string

@@ -26,6 +26,7 @@ func authenticates(t *testing.T, c *kfake.Cluster, mechanism, user, password str
 
 // TestUser checks that the latest password works with each of a user's mechanisms until the user is removed.
 func TestUser(t *testing.T) {
+	t.Parallel()
 	c := aclCluster(t)
 	file := write(t, "password", "from, a file\r\n")
 	const sha256, sha512 = "SCRAM-SHA-256", "SCRAM-SHA-512"

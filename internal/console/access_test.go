@@ -46,6 +46,7 @@ func (s *site) attribute(path, pattern string) string {
 
 // TestDenialsNameTheRemedy requests each route without ACLs, and grants what the page names until nothing is denied.
 func TestDenialsNameTheRemedy(t *testing.T) {
+	t.Parallel()
 	s := siteWithACLs(t)
 	command := regexp.MustCompile(`ottla acl add --user ann --operation (\w+) --(cluster|topic|group) ?([\w-]*)`)
 	for pattern, needs := range console.Needs() {

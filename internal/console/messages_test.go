@@ -99,6 +99,7 @@ func TestGaps(t *testing.T) {
 // TestLive checks that a live view delivers new records, frees its slot when the browser disconnects, and reports when
 // the cluster goes down.
 func TestLive(t *testing.T) {
+	t.Parallel()
 	broker := newSite(t)
 	broker.topic("t", 2, kgo.StringRecord("old"))
 	s := siteFor(t, broker.node.Addr())
@@ -134,6 +135,7 @@ func TestLive(t *testing.T) {
 }
 
 func TestOddRecords(t *testing.T) {
+	t.Parallel()
 	s, large := newSite(t), bytes.Repeat([]byte("0123456789"), 1_000_000)
 	s.topic("t", 1, &kgo.Record{}, &kgo.Record{Key: []byte{}, Value: []byte{0xff, 0, 'A'}}, kgo.StringRecord(`{"a":[1,2]}`), kgo.SliceRecord(large),
 		kgo.KeyStringRecord("=1+1", "@SUM(A1)"), kgo.KeyStringRecord("-5", " +x"), kgo.StringRecord("a,\"b\"\nc"), kgo.StringRecord(strings.Repeat("[", 9000)+strings.Repeat("]", 9000)))
@@ -178,6 +180,7 @@ func TestOddRecords(t *testing.T) {
 // TestBadBatches checks that a batch that is corrupt or too large when decompressed is reported, and that the records
 // after it are still shown.
 func TestBadBatches(t *testing.T) {
+	t.Parallel()
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
 	if err != nil {
 		t.Fatal(err)
@@ -209,6 +212,7 @@ func TestBadBatches(t *testing.T) {
 
 // TestBrokenDownload checks that the client sees an error if a download fails midway.
 func TestBrokenDownload(t *testing.T) {
+	t.Parallel()
 	broker := newSite(t)
 	broker.topic("t", 1)
 	for range 40 {

@@ -56,6 +56,7 @@ func TestLongLists(t *testing.T) {
 }
 
 func TestGroups(t *testing.T) {
+	t.Parallel()
 	s, day := newSite(t), time.Now().UTC().Truncate(time.Hour).Add(-24*time.Hour)
 	var records []*kgo.Record
 	for i := range 100 {
@@ -92,6 +93,7 @@ func TestGroups(t *testing.T) {
 // TestProducers checks that the producers page reports a leak and its remedy, and that the investigation finds the same
 // leak.
 func TestProducers(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.topic("mails", 1)
 	s.get("/", "No client creates producers continuously")
@@ -121,6 +123,7 @@ func TestProducers(t *testing.T) {
 // TestOtherKafka runs the console against a cluster other than Ottla. It checks that sensitive values remain hidden,
 // and that a hanging transaction and an unreachable cluster are reported.
 func TestOtherKafka(t *testing.T) {
+	t.Parallel()
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(3))
 	if err != nil {
 		t.Fatal(err)

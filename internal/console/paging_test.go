@@ -151,6 +151,7 @@ func randomLogs(seed uint64) (logs []fakeLog, records []batch.Record) {
 }
 
 func TestPagesNeitherSkipNorRepeat(t *testing.T) {
+	t.Parallel()
 	const since, until = "&from=time&time=1970-01-01T00:00:10", "&until=1970-01-01T01:00:45%2B01:00"
 	for seed := range longtest.Or[uint64](3, 60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

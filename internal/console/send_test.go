@@ -217,6 +217,7 @@ func TestForwardStopsAtARejectedRecord(t *testing.T) {
 }
 
 func TestForwardReportsAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(2))
 	if err != nil {
 		t.Fatal(err)

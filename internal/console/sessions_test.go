@@ -55,6 +55,7 @@ func firstWith(lines *bufio.Scanner, texts ...string) string {
 
 // With a session lifetime of one millisecond, almost every request must reauthenticate, which needs valid credentials.
 func TestLiveViewEndsWithItsSession(t *testing.T) {
+	t.Parallel()
 	s := siteWithUsers(t, "connections.max.reauth.ms=1", "stays", "removed", "changed")
 	views := map[string]*bufio.Scanner{"stays": s.watch("stays"), "removed": s.watch("removed"), "changed": s.watch("changed")}
 	_, err := s.admin.AlterUserSCRAMs(t.Context(), []kadm.DeleteSCRAM{{User: "removed", Mechanism: kadm.ScramSha256}}, nil)

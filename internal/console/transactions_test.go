@@ -25,6 +25,7 @@ func (s *site) transaction(id string, numbers ...int) *kgo.Client {
 }
 
 func TestOpenTransactionHidesNoLaterRecords(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.topic("t", 1, kgo.StringRecord("v-0"))
 	s.must(s.transaction("before", 1).EndTransaction(t.Context(), kgo.TryAbort))

@@ -14,6 +14,7 @@ import (
 
 // TestReadyOnAFullDisk checks that /readyz fails while the disk is full, and recovers without a restart.
 func TestReadyOnAFullDisk(t *testing.T) {
+	t.Parallel()
 	n := start(t, disk.NewMem(), "log.free.disk.min.bytes=0")
 	createTopic(t, n, "t", 1)
 	p, err := n.catalog.Partition("t", 0)

@@ -13,6 +13,7 @@ import (
 
 // TestStopOnAFullDisk: the store of producer entries waits for room, the stop does not.
 func TestStopOnAFullDisk(t *testing.T) {
+	t.Parallel()
 	mem := disk.NewMem()
 	n := start(t, mem, "producer.state.memory.bytes=1048576")
 	createTopic(t, n, "t", 1)

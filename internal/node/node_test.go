@@ -259,6 +259,7 @@ func TestPortInUse(t *testing.T) {
 // TestStartFailsAtEveryOperation: whatever mutating operation of a start fails, Start returns an error or works, nothing hangs, and
 // the next start on the same disk works.
 func TestStartFailsAtEveryOperation(t *testing.T) {
+	t.Parallel()
 	longtest.Slow(t)
 	for at := int64(0); ; at++ {
 		mem := disk.NewMem()

@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"ottla/internal/base/longtest"
 	"ottla/test/faults"
 )
 
@@ -24,7 +25,8 @@ import (
 // then stand in for ottla.
 func TestMain(m *testing.M) {
 	if len(os.Args) < 2 || os.Args[1] != "serve" {
-		os.Exit(m.Run())
+		longtest.RunWaiting(m)
+		return
 	}
 	if err := serveForgetfully(os.Args[2:]); err != nil {
 		log.Fatal(err)
@@ -62,6 +64,7 @@ func serveForgetfully(args []string) error {
 // TestForgetfulBroker checks that txncheck detects brokers that keep their data across a kill, but then treat committed
 // transactions as aborted. It tests a single broker and a cluster.
 func TestForgetfulBroker(t *testing.T) {
+	t.Parallel()
 	for name, args := range map[string][]string{
 		"alone":   nil,
 		"cluster": {"-store", "dir", "-check-store=false", "-fault", "kill", "-fault", "kill-all", "-fault", "kill-next", "-fault", "terminate"},

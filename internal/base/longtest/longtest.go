@@ -4,6 +4,7 @@
 package longtest
 
 import (
+	"flag"
 	"os"
 	"testing"
 )
@@ -27,4 +28,13 @@ func Or[T any](short, long T) T {
 		return long
 	}
 	return short
+}
+
+// RunWaiting is the TestMain of a package whose parallel tests mostly wait for real timers. It runs eight at a time
+// unless -parallel is set. With the default of one for each processor, a small machine would be idle.
+func RunWaiting(m *testing.M) {
+	if err := flag.Set("test.parallel", "8"); err != nil {
+		panic("BUG: " + err.Error())
+	}
+	m.Run()
 }

@@ -155,6 +155,7 @@ var rights = []struct {
 // TestEachPermissionDeniedInTurn gives a principal everything but one right. The scan must go on, and the ledger must name
 // the right that is missing.
 func TestEachPermissionDeniedInTurn(t *testing.T) {
+	t.Parallel()
 	for i, missing := range rights {
 		t.Run(missing.name, func(t *testing.T) {
 			var acls []kfake.ACL
@@ -214,6 +215,7 @@ func instead(of map[string]string) kgo.Opt {
 }
 
 func TestHalfOfTheBrokersAreSilent(t *testing.T) {
+	t.Parallel()
 	c := fake(t)
 	churn(t, c, "payments", 5)
 	addrs, nobody := c.ListenAddrs(), hole(t)
@@ -253,6 +255,7 @@ func TestHalfOfTheBrokersAreSilent(t *testing.T) {
 }
 
 func TestNobodyAnswers(t *testing.T) {
+	t.Parallel()
 	c := fake(t)
 	addrs, nobody := c.ListenAddrs(), hole(t)
 	closed := "127.0.0.1:1"
@@ -431,6 +434,7 @@ func TestBudgetsHold(t *testing.T) {
 
 // TestTimeMax: a scan of a cluster that falls silent behind its metadata ends when its time is over.
 func TestTimeMax(t *testing.T) {
+	t.Parallel()
 	c := fake(t)
 	churn(t, c, "payments", 3)
 	done := make(chan struct{})
@@ -610,6 +614,7 @@ func TestTenThousandPartitions(t *testing.T) {
 
 // TestTLSToAClearBroker must end.
 func TestTLSToAClearBroker(t *testing.T) {
+	t.Parallel()
 	c := fake(t)
 	o := quick(c)
 	o.Timeout = time.Second

@@ -83,6 +83,7 @@ func TestGroupsOfReaders(t *testing.T) {
 
 // Groups beyond the limit are counted but not described. An empty list is reported as denied if ACLs hide the groups.
 func TestGroupsLeftOut(t *testing.T) {
+	t.Parallel()
 	for n, want := range map[int]evidence.State{0: evidence.Denied, groupsMax + 10: evidence.Partly} {
 		c := fake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "leak"))
 		write(t, c, "leak", 0, leak(100, 50, time.Now().UnixMilli()-60_000, 1000)...)

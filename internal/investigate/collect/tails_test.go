@@ -18,6 +18,7 @@ func tailsOf(scan *evidence.Scan, topic string, round int) []evidence.Tail {
 
 // The partition's leader changes between the scan's two samples, and the new leader is not ready immediately.
 func TestSecondRoundFollowsTheLeader(t *testing.T) {
+	t.Parallel()
 	c := fake(t, kfake.NumBrokers(2), kfake.SeedTopics(1, "leak"))
 	now := time.Now().UnixMilli()
 	write(t, c, "leak", 0, leak(100, 50, now-60_000, 1000)...)
@@ -37,6 +38,7 @@ func TestSecondRoundFollowsTheLeader(t *testing.T) {
 }
 
 func TestBrokerFreezesBetweenTheRounds(t *testing.T) {
+	t.Parallel()
 	c := fake(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "leak"))
 	now := time.Now().UnixMilli()
 	for p := range int32(2) {
@@ -88,6 +90,7 @@ func TestLeakThatStartsBetweenTheRounds(t *testing.T) {
 }
 
 func TestSecondRoundFitsIntoTheTimeLimit(t *testing.T) {
+	t.Parallel()
 	c := fake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "leak"))
 	write(t, c, "leak", 0, leak(100, 10, time.Now().UnixMilli()-60_000, 1000)...)
 	o := quick(c)

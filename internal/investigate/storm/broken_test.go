@@ -135,6 +135,7 @@ func TestConnectionsBreak(t *testing.T) {
 
 // TestEveryConnectionBreaks: of a broker that never took what the storm writes nothing is said but that.
 func TestEveryConnectionBreaks(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, disk.NewMem())
 	o := small(n.Addr())
 	o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -242,6 +243,7 @@ func (c *brokenConn) Read(b []byte) (int, error) {
 
 // TestKilledBroker: a broker that goes away is named so.
 func TestKilledBroker(t *testing.T) {
+	t.Parallel()
 	for _, mode := range []Mode{Fast, Faithful, Wide, Control} {
 		n := startNode(t, disk.NewMem())
 		o := small(n.Addr())

@@ -281,6 +281,7 @@ func TestABDrawsBothCurves(t *testing.T) {
 
 // TestDescribedProducers: the brokers' own count is there where they can be asked for it, and a note where not.
 func TestDescribedProducers(t *testing.T) {
+	t.Parallel()
 	fake, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.MaxVersions(kversion.V2_3_0()))
 	if err != nil {
 		t.Fatal(err)
@@ -422,6 +423,7 @@ func (c *countedConn) Close() error {
 
 // TestInterrupt: the topics are deleted also when the storm is broken off.
 func TestInterrupt(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, disk.NewMem())
 	for _, mode := range []Mode{Fast, Faithful, Wide, Control} {
 		o := small(n.Addr())
