@@ -47,6 +47,7 @@ func TestCorrectBroker(t *testing.T) {
 }
 
 func TestControls(t *testing.T) {
+	t.Parallel()
 	for control, fault := range map[string]string{controlUncommittedReads: "aborted read: ", controlResends: "duplicate: "} {
 		t.Run(control, func(t *testing.T) {
 			t.Parallel()
@@ -58,6 +59,7 @@ func TestControls(t *testing.T) {
 }
 
 func TestFaultyBroker(t *testing.T) {
+	t.Parallel()
 	commits := 0
 	for _, c := range []struct {
 		name    string
