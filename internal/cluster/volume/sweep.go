@@ -38,7 +38,8 @@ const (
 // sweepLoop periodically deletes obsolete objects until the volume stops. Neither commits nor checkpoints wait for it.
 func (v *Volume) sweepLoop() {
 	interval := v.o.Keep / sweepsPerKeep
-	timer := time.NewTimer(min(interval, firstSweepWait))
+	// A timer that is already due can crash the race detector in a synctest bubble.
+	timer := time.NewTimer(max(min(interval, firstSweepWait), time.Nanosecond))
 	defer timer.Stop()
 	for last := (time.Time{}); ; {
 		select {
