@@ -74,7 +74,6 @@ type Log struct {
 		wanted     int64    // target file size in bytes; raised when a record does not fit
 		small      bool     // growing a file failed despite free space, for example because of a quota
 		broken     bool     // the files could not be created, or are closed
-		warned     bool     // a write error was already reported
 	}
 }
 
@@ -243,7 +242,11 @@ func (w *Log) write(f disk.File, direct *disk.File, b []byte, at int64) error {
 		*direct = nil
 	}
 	if _, err := f.WriteAt(b, at); err != nil {
-		w.warnOnce(err)
+		w.o.Metrics.BackgroundErrors.Inc()
+		if !disk.NoSpaceLeft(err) { // a full disk is logged elsewhere; the logger limits repetitions
+			w.o.Logger.Warn("failed to write to the journal; writes remain durable but are slower; check the disk",
+				"dir", w.o.Dir, "error", err)
+		}
 		return errNotWritten
 	}
 	if err := f.Sync(); disk.NoSpaceLeft(err) {
@@ -252,21 +255,6 @@ func (w *Log) write(f disk.File, direct *disk.File, b []byte, at int64) error {
 		return fmt.Errorf("fsync journal: %w", err)
 	}
 	return nil
-}
-
-// warnOnce logs the first write error, unless the disk is full, which is logged elsewhere.
-func (w *Log) warnOnce(err error) {
-	w.mu.Lock()
-	first := !w.mu.warned
-	w.mu.warned = true
-	w.mu.Unlock()
-	if !first {
-		return
-	}
-	w.o.Metrics.BackgroundErrors.Inc()
-	if !disk.NoSpaceLeft(err) {
-		w.o.Logger.Warn("failed to write to the journal; writes remain durable but are slower; check the disk", "dir", w.o.Dir, "error", err)
-	}
 }
 
 // Release erases the inactive file, and grows it if necessary. All data appended before the last call to Options.Full

@@ -1,6 +1,8 @@
 package journal
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -64,6 +66,9 @@ func decodeFile(b []byte) (records []Record, corrupt bool, err error) {
 	for at := int64(0); at < int64(len(b)); {
 		r, size, err := decode(b[at:])
 		if at == 0 && err != nil {
+			if firstIsCorrupt(b) {
+				return nil, true, nil
+			}
 			if errors.Is(err, ErrVersion) {
 				return nil, false, err
 			}
@@ -75,13 +80,40 @@ func decodeFile(b []byte) (records []Record, corrupt bool, err error) {
 			at += block
 			continue
 		}
-		if ended || n > 0 && r.Sequence != records[n-1].Sequence+1 {
+		// The checksum does not cover the version, but a process writes only one version.
+		if n > 0 && r.Version > records[0].Version {
+			return nil, true, nil
+		}
+		if ended || n > 0 && (r.Sequence != records[n-1].Sequence+1 || r.Version != records[0].Version) {
 			return records, true, nil
 		}
 		records = append(records, r)
 		at += padded(size)
 	}
 	return records, false, nil
+}
+
+// firstIsCorrupt reports whether the invalid record at the start of b was once complete, which is the case if the next
+// intact record belongs to the same generation. An erased file has no header, and a torn first record is followed only
+// by records of other generations.
+func firstIsCorrupt(b []byte) bool {
+	if len(b) < headBytes || [headBytes]byte(b) == [headBytes]byte{} {
+		return false
+	}
+	for at := block; at < len(b); at += block {
+		next, _, err := decode(b[at:])
+		if err != nil {
+			continue
+		}
+		id := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, next.Run), next.Generation)
+		if bytes.Equal(b[16:32], id) {
+			return true
+		}
+		// If the corruption is in the id itself, the record is valid with the id of its successor.
+		_, _, err = decode(slices.Concat(b[:16], id, b[32:at]))
+		return err == nil
+	}
+	return false
 }
 
 // Sync makes both files durable. Call it before replaying them: a killed process may have left an unsynced record, and
@@ -92,9 +124,13 @@ func Sync(fsys disk.FS, dir string) error { return each(fsys, dir, disk.File.Syn
 // durable.
 func Erase(fsys disk.FS, dir string) error { return each(fsys, dir, erase) }
 
-// erase zeroes the first block of a file, which invalidates all its records.
+// sectorBytes is the size of the largest write that a power loss cannot tear.
+const sectorBytes = 512
+
+// erase zeroes the first sector of a file, which invalidates all its records. A longer write could be torn so that it
+// keeps the header, and would then look like corruption.
 func erase(f disk.File) error {
-	if _, err := f.WriteAt(make([]byte, block), 0); err != nil {
+	if _, err := f.WriteAt(make([]byte, sectorBytes), 0); err != nil {
 		return err
 	}
 	return f.Sync()
