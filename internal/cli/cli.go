@@ -109,6 +109,10 @@ func Run(ctx context.Context, env Env) int {
 	if err == nil {
 		cmd, err = root.ExecuteContextC(ctx)
 	}
+	// A closed pipe is not a failure: the reader, such as head, has all that it wants.
+	if failed := env.out.failed.Load(); err == nil && failed != nil && !errors.Is(*failed, syscall.EPIPE) {
+		err = fmt.Errorf("the command ran, but failed to write its output: %w", *failed)
+	}
 	var usage usageError
 	var usage64 usage64Error
 	var code exitError

@@ -87,15 +87,21 @@ func (f *clientFlags) repeat(ctx context.Context, step func() error) error {
 	}
 }
 
-// countedWriter counts the writes to a command's output.
+// countedWriter counts the writes to a command's output, and keeps the first error for Run to report.
 type countedWriter struct {
 	io.Writer
 	writes atomic.Int64
+	failed atomic.Pointer[error]
 }
 
 func (w *countedWriter) Write(p []byte) (int, error) {
 	w.writes.Add(1)
-	return w.Writer.Write(p)
+	n, err := w.Writer.Write(p)
+	if err != nil {
+		failure := err // a copy, so that only a failed write allocates
+		w.failed.CompareAndSwap(nil, &failure)
+	}
+	return n, err
 }
 
 // effects returns a number that grows whenever the command prints something, or sends a change.
