@@ -95,6 +95,30 @@ groups:
           summary: "the data directory of {{ $labels.instance }} is offline: nothing is written or acknowledged until a restart"
           description: "A write or an fsync failed. Check the disk, and then restart the broker."
           runbook: docs/runbooks/offline.md
+  - name: ottla-damage
+    rules:
+      # Startup finds most damage before the first scrape, where increase() would miss it. So these rules test the value.
+      - alert: OttlaRecordsLost
+        expr: ottla_log_missing_offsets_total > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "acknowledged records are missing on {{ $labels.instance }}"
+          description: "Save the broker's log, and follow the runbook before you restart."
+          runbook: docs/runbooks/data-damaged.md
+      - alert: OttlaStoreObjectDamaged
+        expr: ottla_log_damage_errors_total > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} needs an object of the store that is missing or corrupt"
+          description: "Save the broker's log, and follow the runbook before you restart."
+          runbook: docs/runbooks/data-damaged.md
+      - alert: OttlaStateDamaged
+        expr: ottla_producer_state_lost_offsets_total > 0 or ottla_group_bad_records_total > 0 or ottla_transaction_bad_records_total > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "state of producers, groups or transactions is lost or unreadable on {{ $labels.instance }}"
+          description: "Save the broker's log, and follow the runbook before you restart."
+          runbook: docs/runbooks/data-damaged.md
   - name: ottla-transactions
     rules:
       # The broker aborts a transaction that takes longer than its timeout, and no timeout is above transaction.max.timeout.ms.

@@ -287,3 +287,62 @@ tests:
               description: "The source may delete records before they are copied. The status of the copy names the cause."
               runbook: docs/runbooks/migration-stuck.md
       - {eval_time: 22m, alertname: OttlaMigrationStuck, exp_alerts: []}
+  - name: OttlaRecordsLost fires from the first scrape until a restart
+    interval: 1m
+    input_series:
+      - series: ottla_log_missing_offsets_total{instance="o1"}
+        values: 3x9 0x9
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: OttlaRecordsLost
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: o1}
+            exp_annotations:
+              summary: "acknowledged records are missing on o1"
+              description: "Save the broker's log, and follow the runbook before you restart."
+              runbook: docs/runbooks/data-damaged.md
+      - {eval_time: 15m, alertname: OttlaRecordsLost, exp_alerts: []}
+  - name: OttlaStoreObjectDamaged fires from the first scrape until a restart
+    interval: 1m
+    input_series:
+      - series: ottla_log_damage_errors_total{instance="o1"}
+        values: 3x9 0x9
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: OttlaStoreObjectDamaged
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: o1}
+            exp_annotations:
+              summary: "o1 needs an object of the store that is missing or corrupt"
+              description: "Save the broker's log, and follow the runbook before you restart."
+              runbook: docs/runbooks/data-damaged.md
+      - {eval_time: 15m, alertname: OttlaStoreObjectDamaged, exp_alerts: []}
+  - name: OttlaStateDamaged fires from the first scrape until a restart
+    interval: 1m
+    input_series:
+      - series: ottla_producer_state_lost_offsets_total{instance="o1"}
+        values: 3x9 0x9
+      - series: ottla_group_bad_records_total{instance="o2"}
+        values: 3x9 0x9
+      - series: ottla_transaction_bad_records_total{instance="o3"}
+        values: 3x9 0x9
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: OttlaStateDamaged
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: o1}
+            exp_annotations:
+              summary: "state of producers, groups or transactions is lost or unreadable on o1"
+              description: "Save the broker's log, and follow the runbook before you restart."
+              runbook: docs/runbooks/data-damaged.md
+          - exp_labels: {severity: warning, instance: o2}
+            exp_annotations:
+              summary: "state of producers, groups or transactions is lost or unreadable on o2"
+              description: "Save the broker's log, and follow the runbook before you restart."
+              runbook: docs/runbooks/data-damaged.md
+          - exp_labels: {severity: warning, instance: o3}
+            exp_annotations:
+              summary: "state of producers, groups or transactions is lost or unreadable on o3"
+              description: "Save the broker's log, and follow the runbook before you restart."
+              runbook: docs/runbooks/data-damaged.md
+      - {eval_time: 15m, alertname: OttlaStateDamaged, exp_alerts: []}
