@@ -1,6 +1,7 @@
 package transactor
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
@@ -33,7 +34,9 @@ func (c *Coordinator) watch() {
 			}
 		}
 		if now := time.Now(); !now.Before(measureAt) {
-			c.measure(now)
+			if err := c.measure(now); err != nil && c.ctx.Err() == nil {
+				c.log.Warn("failed to count open transactions; their metrics are too low until a retry succeeds", "error", err)
+			}
 			measureAt = now.Add(measurePauseFactor * time.Since(now))
 		}
 		select {
@@ -112,24 +115,26 @@ func (c *Coordinator) correctDue(p *partition.Partition, d statelog.Due, due int
 }
 
 // measure updates the metrics of open transactions. It finds them in the deadline index, because their deadlines all
-// lie within the maximum transaction timeout.
-func (c *Coordinator) measure(now time.Time) {
+// lie within the maximum transaction timeout. It counts all that it can read, and returns the first read error.
+func (c *Coordinator) measure(now time.Time) (failed error) {
 	open, oldest := 0, now
 	until := now.Add(time.Duration(c.o.Config.TimeoutMillisMax) * time.Millisecond)
 	for _, s := range c.host.All() {
 		p, err := c.enter(c.ctx, s)
 		if err != nil {
-			return
+			continue // the partition has moved or is not loaded; the host logs a failed load
 		}
 		var from []byte
 		for more := true; more; more = from != nil {
 			ids, next, err := statelog.DueUntil(c.o.Store, p.Num(), spaceDue, from, until.UnixMilli())
 			if err != nil {
-				return
+				failed = cmp.Or(failed, err)
+				break
 			}
 			from = next
 			for _, d := range ids {
 				t, err := c.read(p, d.ID)
+				failed = cmp.Or(failed, err)
 				if err == nil && t != nil && t.State == txn.Ongoing && c.due(t) == d.At {
 					open++
 					if began := time.UnixMilli(t.StartMillis); began.Before(oldest) {
@@ -141,6 +146,7 @@ func (c *Coordinator) measure(now time.Time) {
 	}
 	c.o.Metrics.Open.Set(float64(open))
 	c.o.Metrics.OldestSeconds.Set(now.Sub(oldest).Seconds())
+	return failed
 }
 
 // sourceOf describes the client that created a producer.

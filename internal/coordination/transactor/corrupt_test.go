@@ -1,0 +1,44 @@
+package transactor
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	dto "github.com/prometheus/client_model/go"
+
+	"ottla/internal/coordination/txn"
+)
+
+// TestCorruptStateIsReported checks that an undecodable entry is reported, and does not hide the other entries.
+func TestCorruptStateIsReported(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		for _, id := range []string{"good", "bad"} {
+			if err := w.write(id, must(w.c.Init(t.Context(), id, noProducer, timeoutMillis)), 0, 0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		pass(time.Second)
+		b := w.store.NewBatch()
+		defer b.Close()
+		for _, s := range w.c.host.All() {
+			if p := must(w.c.enter(t.Context(), s)); must(w.c.read(p, "bad")) != nil {
+				b.PutBytes(p.Num(), stateKey("bad"), []byte{0})
+			}
+		}
+		if err := b.Commit(); err != nil {
+			t.Fatal(err)
+		}
+		listed := ""
+		err := w.c.List(t.Context(), func(id string, _ *txn.Txn) error { listed += id; return nil })
+		var m dto.Metric
+		err = errors.Join(err, w.c.o.Metrics.BadRecords.Write(&m))
+		if bad := m.GetCounter().GetValue(); err != nil || listed != "good" || bad != 1 {
+			t.Errorf("listed %q, %v bad records, %v", listed, bad, err)
+		}
+		err = errors.Join(w.c.measure(time.Now()), w.c.o.Metrics.Open.Write(&m))
+		if open := m.GetGauge().GetValue(); !errors.Is(err, txn.ErrRecord) || open != 1 {
+			t.Errorf("%v open transactions, %v", open, err)
+		}
+	})
+}
