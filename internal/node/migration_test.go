@@ -246,6 +246,13 @@ func TestMigrationThroughCluster(t *testing.T) {
 	if resp, err := migrate.Do(cluster.ctx, cluster.Client, finish, func(*migrate.Response) { takeOver() }); err != nil || resp.Error != "" {
 		t.Fatalf("finish: %+v, %v", resp, err)
 	}
+	// The client still knows the stopped broker, and may ask it for a coordinator. Only migrate.Do has to cope with
+	// that, so the checks use a client that has never heard of it.
+	poll(t, "the stopped broker to leave the metadata", func() bool {
+		resp, err := kmsg.NewPtrMetadataRequest().RequestWith(cluster.ctx, cluster.SeedBrokers()[0])
+		return err == nil && len(resp.Brokers) == 1
+	})
+	cluster = cluster.with()
 	cluster.awaitRecordsOf(source, "last")
 	cluster.wantCommitted(3)
 	cluster.write("on the cluster")
