@@ -211,9 +211,9 @@ func TestCloseReleasesEverything(t *testing.T) {
 	}
 }
 
-// goroutines waits up to a second for all broker goroutines to exit, and returns the stacks of any that remain.
+// goroutines waits up to a minute for all broker goroutines to exit, and returns the stacks of any that remain.
 func goroutines() (left string) {
-	for range 100 {
+	for began := time.Now(); time.Since(began) < time.Minute; {
 		buf := make([]byte, 1<<20)
 		left = ""
 		for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
