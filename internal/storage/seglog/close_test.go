@@ -36,7 +36,7 @@ func (h hookFS) FreeBytes(dir string) (int64, error) {
 func TestFreeSpaceFollowsWhatIsWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var looks atomic.Int64
-		s := openStore(t, hookFS{FS: disk.NewMem(), free: func() { looks.Add(1) }})
+		s := openTickingStore(t, hookFS{FS: disk.NewMem(), free: func() { looks.Add(1) }})
 		c := testConfig()
 		c.SegmentBytes = 1 << 30
 		l := openLog(t, s, OpenOptions{Config: c})
@@ -62,7 +62,7 @@ func TestCloseWhileALogIsOpened(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			reached, goOn := make(chan struct{}), make(chan struct{})
 			var once atomic.Bool
-			s = openStore(t, hookFS{FS: mem, stat: func(name string) {
+			s = openTickingStore(t, hookFS{FS: mem, stat: func(name string) {
 				if (filepath.Base(name) == suffix || filepath.Ext(name) == suffix) && !once.Swap(true) {
 					close(reached)
 					<-goOn

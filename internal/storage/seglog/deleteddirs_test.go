@@ -38,7 +38,7 @@ func (g gateFS) RemoveAll(name string) error {
 func TestDeletedLogsWaitToBeUnlinked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem, gate := disk.NewMem(), make(chan struct{})
-		s := openStore(t, gateFS{FS: mem, remove: gate})
+		s := openTickingStore(t, gateFS{FS: mem, remove: gate})
 		const limit = deletedDirsMax + unlinksMax // removals in progress have left the queue
 		const logs = limit + 10
 		var deleted atomic.Int64
@@ -81,7 +81,7 @@ func TestNamesShareSyncs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate, syncs := make(chan struct{}), new(atomic.Int64)
 		syncs.Store(-1)
-		s := openStore(t, gateFS{FS: disk.NewMem(), sync: gate, syncs: syncs})
+		s := openTickingStore(t, gateFS{FS: disk.NewMem(), sync: gate, syncs: syncs})
 		syncs.Store(0)
 		var wait sync.WaitGroup
 		var returned atomic.Int64

@@ -184,7 +184,7 @@ func TestLazyCommit(t *testing.T) {
 			flushMillis int64
 			within      time.Duration
 		}{{0, 100 * time.Millisecond}, {1<<63 - 1, 100 * time.Millisecond}, {20, 20 * time.Millisecond}, {5000, 5 * time.Second}} {
-			s := openStore(t, disk.NewMem())
+			s := openTickingStore(t, disk.NewMem())
 			cfg := testConfig()
 			cfg.FlushMillis = c.flushMillis
 			l := openLog(t, s, OpenOptions{Config: cfg})
@@ -218,7 +218,7 @@ func TestLazyCommit(t *testing.T) {
 
 func TestPageCacheMode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := openStore(t, disk.NewMem())
+		s := openTickingStore(t, disk.NewMem())
 		cfg := testConfig()
 		cfg.SegmentBytes, cfg.FlushMessages, cfg.FlushMillis = 1<<20, 10, 3000
 		heard := &recorder{}
@@ -314,7 +314,7 @@ func TestOpenFilesAreBounded(t *testing.T) {
 
 func TestIdleLogsCloseTheirFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := openStore(t, disk.NewMem())
+		s := openTickingStore(t, disk.NewMem())
 		l := openLog(t, s, OpenOptions{})
 		fill(t, l, 10)
 		readAll(t, l, 100)

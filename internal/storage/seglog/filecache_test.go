@@ -131,7 +131,7 @@ func TestSyncFSHoldsNoFiles(t *testing.T) {
 // none.
 func TestHurry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := openStore(t, disk.NewMem())
+		s := openTickingStore(t, disk.NewMem())
 		var tickets []Ticket
 		for i := range 10 {
 			l := openLog(t, s, OpenOptions{Name: fmt.Sprintf("t-%d", i)})

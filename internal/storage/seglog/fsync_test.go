@@ -58,7 +58,7 @@ func (f gatedFile) Sync() error {
 func gatedPass(t *testing.T, n int) (*gatedFS, *Store, []*Log, Ticket) {
 	t.Helper()
 	g := &gatedFS{FS: disk.NewMem(), results: make(chan error)}
-	s := openStoreWith(t, g, -1)
+	s := openTickingStoreWith(t, g, -1)
 	logs := make([]*Log, n)
 	for i := range logs {
 		logs[i] = openLog(t, s, OpenOptions{Name: fmt.Sprintf("t-%d", i)})

@@ -29,7 +29,7 @@ type deferredFixture struct {
 func newDeferredFixture(t *testing.T, logs int) *deferredFixture {
 	t.Helper()
 	w := &deferredFixture{mem: disk.NewMem(), faults: disk.NewFaults()}
-	w.s = openStoreWith(t, disk.NewFaulty(w.mem, w.faults), journalBytesMin)
+	w.s = openTickingStoreWith(t, disk.NewFaulty(w.mem, w.faults), journalBytesMin)
 	for i := range logs {
 		w.logs = append(w.logs, openLog(t, w.s, OpenOptions{Name: fmt.Sprintf("t-%d", i), Config: journalConfig(), TopicID: heldID, Unclean: true}))
 	}

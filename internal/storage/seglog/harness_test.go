@@ -55,16 +55,28 @@ func openStore(t testing.TB, fsys disk.FS) *Store {
 	return openStoreWith(t, fsys, testJournalBytes)
 }
 
+// openStoreWith stops the janitor's ticks, except in benchmarks. On the real clock, a tick would come at an arbitrary
+// step of a slow test, and flush what the test expects in the journal.
 func openStoreWith(t testing.TB, fsys disk.FS, journalBytes int64) *Store {
+	t.Helper()
+	s := openTickingStoreWith(t, fsys, journalBytes)
+	if _, isTest := t.(*testing.T); isTest {
+		s.janitor.ticker.Stop()
+	}
+	return s
+}
+
+// openTickingStore leaves the janitor running, for tests on the clock of synctest.
+func openTickingStore(t testing.TB, fsys disk.FS) *Store {
+	t.Helper()
+	return openTickingStoreWith(t, fsys, testJournalBytes)
+}
+
+func openTickingStoreWith(t testing.TB, fsys disk.FS, journalBytes int64) *Store {
 	t.Helper()
 	s, err := OpenStore(Options{FS: fsys, Dir: "data", FreeBytesMin: -1, Metrics: storeMetrics(), JournalBytes: journalBytes, writeAgainWait: time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
-	}
-	// On the real clock, the janitor would tick at an arbitrary step of a slow test, and flush what the test expects in
-	// the journal. Tests of the janitor use the clock of synctest, which starts in the year 2000.
-	if _, isTest := t.(*testing.T); isTest && time.Now().Year() > 2000 {
-		s.janitor.ticker.Stop()
 	}
 	return s
 }

@@ -38,7 +38,7 @@ func TestPowerLossLeavesAPrefixOfACopy(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			mem, cfg := disk.NewMem(), DefaultConfig()
 			cfg.SegmentBytes = segmentBytes
-			s := openStoreWith(t, mem, -1)
+			s := openTickingStoreWith(t, mem, -1)
 			defer closeStore(t, s)
 			l := openLog(t, s, OpenOptions{Config: cfg})
 			for _, offset := range offsets {
@@ -50,7 +50,7 @@ func TestPowerLossLeavesAPrefixOfACopy(t *testing.T) {
 				}
 			}
 			for seed := range int64(200) {
-				s := openStoreWith(t, mem.CrashClone(0.85, seed), -1)
+				s := openTickingStoreWith(t, mem.CrashClone(0.85, seed), -1)
 				_, err := s.OpenLog(OpenOptions{Name: l.name, Config: cfg, Unclean: true, Replay: wantOffsets(t, offsets)})
 				if closeStore(t, s); err != nil {
 					t.Fatal(err)
@@ -121,7 +121,7 @@ func TestRecoveredEpochSurvivesASecondCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := disk.NewMem()
 		open := func(epoch int32) (*Store, *Log) {
-			s := openStore(t, mem)
+			s := openTickingStore(t, mem)
 			return s, openLog(t, s, OpenOptions{Config: DefaultConfig(), Unclean: true, LeaderEpoch: epoch})
 		}
 		s, l := open(1)

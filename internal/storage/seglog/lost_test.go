@@ -48,7 +48,7 @@ func TestDeletedWhileFlushed(t *testing.T) {
 
 func testDeletedWhileFlushed(t *testing.T) {
 	fsys := &heldWrites{FS: disk.NewMem(), path: "a-0/", entered: make(chan struct{}), proceed: make(chan struct{})}
-	s := openStoreWith(t, fsys, 1<<20)
+	s := openTickingStoreWith(t, fsys, 1<<20)
 	logs := make([]*Log, 2)
 	for i, name := range []string{"a-0", "b-0"} {
 		logs[i] = openLog(t, s, OpenOptions{Name: name, Config: journalConfig(), TopicID: heldID})

@@ -148,11 +148,11 @@ func TestSearchByTimeOpensFewFiles(t *testing.T) { synctest.Test(t, searchByTime
 
 func searchByTimeOpensFewFiles(t *testing.T) {
 	mem := disk.NewMem()
-	s := openStore(t, mem)
+	s := openTickingStore(t, mem)
 	fill(t, openLog(t, s, OpenOptions{}), 400)
 	closeStore(t, s)
 	counting := &openingFS{FS: mem}
-	s = openStore(t, counting)
+	s = openTickingStore(t, counting)
 	l := openLog(t, s, OpenOptions{})
 	if n := len(l.Segments()); n < 50 {
 		t.Fatalf("%d segments", n)

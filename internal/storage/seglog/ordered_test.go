@@ -222,7 +222,7 @@ func TestReadsOnAVolumeNameDamage(t *testing.T) {
 				}
 			}
 			before, v := logFiles(t, mem), &volumeFS{FS: mem}
-			s := openStoreWith(t, v, -1)
+			s := openTickingStoreWith(t, v, -1)
 			defer closeStore(t, s)
 			l := openLog(t, s, OpenOptions{Checkpoint: end, HasCheckpoint: true})
 			if b, err := l.Read(nil, 0, 1<<20, true); err != nil || len(b) != mkBatch(t, 3, 0, 20, 0).Size() {

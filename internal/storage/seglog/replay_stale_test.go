@@ -222,7 +222,7 @@ func TestJournalOfManyFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		s := openStoreWith(t, mem, journalBytes)
+		s := openTickingStoreWith(t, mem, journalBytes)
 		logs, c := manyLogs(t, s, 8)
 		for _, test := range []struct {
 			logs, bytes int
@@ -245,7 +245,7 @@ func TestJournalOfManyFiles(t *testing.T) {
 			ends[i] = l.End()
 		}
 		closeStore(t, s)
-		again := openStoreWith(t, lost, journalBytes)
+		again := openTickingStoreWith(t, lost, journalBytes)
 		for i := range logs {
 			if l := openLog(t, again, OpenOptions{Name: fmt.Sprintf("t-%d", i), Config: c, Unclean: true}); l.End() != ends[i] {
 				t.Errorf("log %d ends at %d after a power loss, expected %d", i, l.End(), ends[i])
@@ -293,7 +293,7 @@ func onePass(t *testing.T, s *Store, logs []*Log, bytes int) (records float64) {
 // enough. The next one finds room.
 func TestJournalGrowsForLargeRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := openStoreWith(t, disk.NewMem(), JournalBytesDefault)
+		s := openTickingStoreWith(t, disk.NewMem(), JournalBytesDefault)
 		logs, _ := manyLogs(t, s, 24)
 		const fileBytes = 100_000
 		if n := onePass(t, s, logs, fileBytes); n != 0 {
@@ -311,7 +311,7 @@ func TestJournalGrowsForLargeRecords(t *testing.T) {
 func TestJournalGrowsWhereSpaceIsShort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := disk.NewMem()
-		s := openStoreWith(t, mem, JournalBytesDefault)
+		s := openTickingStoreWith(t, mem, JournalBytesDefault)
 		logs, _ := manyLogs(t, s, 24)
 		mem.SetCapacity(mem.UsedBytes() + 100<<20)
 		const fileBytes = 100_000
@@ -335,7 +335,7 @@ func TestJournalGrowsWhereSpaceIsShort(t *testing.T) {
 func TestJournalGrowsWhenThereIsSpaceAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := disk.NewMem()
-		s := openStoreWith(t, mem, JournalBytesDefault)
+		s := openTickingStoreWith(t, mem, JournalBytesDefault)
 		logs, _ := manyLogs(t, s, 24)
 		const passes = 20
 		records := func() (n float64) {

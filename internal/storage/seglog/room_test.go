@@ -122,7 +122,7 @@ func TestFilesGiveWay(t *testing.T) {
 func TestGiveWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const files = 3 * closeTriesMax
-		s := openStore(t, disk.NewMem())
+		s := openTickingStore(t, disk.NewMem())
 		var segs []*segment
 		for i := range files {
 			l := openLog(t, s, OpenOptions{Name: fmt.Sprintf("t-%d", i)})

@@ -71,7 +71,7 @@ func TestHeldWithoutFile(t *testing.T) {
 
 func testHeldWithoutFile(t *testing.T) {
 	mem := disk.NewMem()
-	s := openStore(t, mem)
+	s := openTickingStore(t, mem)
 	l := openHeld(t, s)
 	appendHeld(t, l, 20)
 	appendHeld(t, l, 20)
