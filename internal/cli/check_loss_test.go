@@ -13,7 +13,7 @@ import (
 	"ottla/internal/base/longtest"
 )
 
-// TestDamageLosesNothingSilently flips bits in the files of a killed broker. Either the check reports a problem, or a
+// TestDamageLosesNothingSilently flips bits in the files of a killed broker. Either the check reports the damage, or a
 // new broker serves every acknowledged record.
 func TestDamageLosesNothingSilently(t *testing.T) {
 	mem, want := disk.NewMem(), ""
@@ -45,7 +45,15 @@ func TestDamageLosesNothingSilently(t *testing.T) {
 				if err := errors.Join(err, f.Close()); err != nil {
 					t.Fatal(err)
 				}
-				if _, found := runCheck(fsys); found != nil {
+				out, found := runCheck(fsys)
+				if name == "data/catalog.log" && at == len(b)-1 {
+					// After a kill, a corrupt last frame looks like a torn write, which the check reports as a note.
+					if !strings.Contains(out, "the catalog ends in an incomplete write") {
+						t.Errorf("the check does not mention the lost frame: %s", out)
+					}
+					return
+				}
+				if found != nil {
 					return
 				}
 				withBrokerOn(t, fsys, func(run func(command, input string) string) {
