@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/protocol/batch"
+	"ottla/test/harness"
 )
 
 const (
@@ -33,12 +34,14 @@ type data struct {
 	sequence   int32  // the sequence number of the producer's next batch
 	last       []byte // the producer's last batch
 	lastOffset int64
-	upgraded   bool // the store is at level 2, so no other version will read its next checkpoint
+	run        int    // the number of earlier runs
+	checkpoint bool   // whether this run must leave a checkpoint in the store for the next one
+	source     string // the address of the broker from which topics are copied
 }
 
-func (d *data) use(ctx context.Context, address string) error {
-	seed := kgo.SeedBrokers(address)
-	client, err := kgo.NewClient(seed)
+func (d *data) use(ctx context.Context, b *harness.Broker) error {
+	seed := kgo.SeedBrokers(b.Address)
+	client, err := kgo.NewClient(seed, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		return err
 	}
@@ -50,6 +53,12 @@ func (d *data) use(ctx context.Context, address string) error {
 	}
 	if err == nil && d.transactions {
 		err = d.transact(ctx, seed)
+	}
+	if err == nil && d.shares {
+		err = useQueue(ctx, b, client, d.run)
+	}
+	if err == nil && d.copies {
+		err = useCopies(ctx, b, client, d.source, d.run)
 	}
 	if err != nil {
 		return err
@@ -77,7 +86,7 @@ func (d *data) create(ctx context.Context, client *kgo.Client) error {
 // numbers across broker restarts.
 func (d *data) write(ctx context.Context, client *kgo.Client) (err error) {
 	count := batches
-	if d.store && !d.upgraded {
+	if d.checkpoint {
 		count = storeBatches
 	}
 	for range count {

@@ -1,11 +1,12 @@
 // Command formats checks that this version can open the data of every released commit. Run it in the repository, after
 // make build:
 //
-//	go run ./test/formats [-ottla BINARY]
+//	go run ./test/formats [-ottla BINARY] [-only NAME]
 //
 // It builds each released commit, uses it to fill a data directory or a cluster's store, and stops or kills it. This
 // version must then serve all the data and accept more. A store must also survive a downgrade to the commit that wrote
-// it, and then ottla cluster upgrade. Once a copy of a topic has started, the commit must refuse the data directory.
+// it, and at level 1 also ottla cluster upgrade. Once a copy of a topic has started, a commit without ottla migrate
+// must refuse the data directory.
 package main
 
 import (
@@ -16,6 +17,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,14 +28,18 @@ import (
 type format struct {
 	name, commit string
 	transactions bool // whether the commit supports transactions
-	store        bool
+	shares       bool // whether it supports share groups
+	copies       bool // whether it has ottla migrate
+	level        int  // the level of a cluster's store; 0 for a data directory
 }
 
 var formats = []format{
 	{name: "data directory 1", commit: "256aa1d"},
 	{name: "data directory 2", commit: "4d48dda", transactions: true},
 	{name: "data directory 3", commit: "23fa633", transactions: true},
-	{name: "store 1", commit: "23fa633", transactions: true, store: true},
+	{name: "data directory 4", commit: "89fa5f0", transactions: true, shares: true, copies: true},
+	{name: "store 1", commit: "23fa633", transactions: true, level: 1},
+	{name: "store 2", commit: "89fa5f0", transactions: true, shares: true, copies: true, level: 2},
 }
 
 // trialMax is the timeout for testing one format with one kind of shutdown. It excludes the build.
@@ -41,7 +47,13 @@ const trialMax = 3 * time.Minute
 
 func main() {
 	binary := flag.String("ottla", "bin/ottla", "the `binary` of this version")
+	only := flag.String("only", "", "check only the format with this `name`, such as \"store 2\"")
 	flag.Parse()
+	formats = slices.DeleteFunc(formats, func(f format) bool { return *only != "" && f.name != *only })
+	if len(formats) == 0 {
+		fmt.Fprintf(os.Stderr, "no format has the name %q\n", *only)
+		os.Exit(2)
+	}
 	passed, failed := 0, 0
 	for _, f := range formats {
 		for _, shutdown := range []string{"stopped", "killed"} {
@@ -59,7 +71,7 @@ func main() {
 	}
 }
 
-func try(f format, current string, kill bool) error {
+func try(f format, current string, kill bool) (err error) {
 	old, err := harness.Released(context.Background(), f.commit)
 	if err != nil {
 		return err
@@ -68,6 +80,11 @@ func try(f format, current string, kill bool) error {
 	if err != nil {
 		return err
 	}
+	defer func() { // This runs after the source of the copies has exited.
+		if err == nil {
+			err = os.RemoveAll(dir)
+		}
+	}()
 	ctx, cancel := context.WithTimeout(context.Background(), trialMax)
 	defer cancel()
 	o := harness.Options{
@@ -75,34 +92,50 @@ func try(f format, current string, kill bool) error {
 		Settings: []string{"offsets.topic.num.partitions=2"},
 	}
 	binaries, check := []string{old, current}, []string{"check", o.Data}
-	if f.store {
+	if f.level > 0 {
 		o.Store = filepath.Join(dir, "store")
-		binaries, check = append(binaries, old, current, current), []string{"cluster", "check", "--store", o.Store}
+		binaries, check = append(binaries, old), []string{"cluster", "check", "--store", o.Store}
 	}
-	// The runs after the last one of the old version stop cleanly. Otherwise the upgrade would wait for a dead owner.
-	lastOld := max(len(binaries)-3, 0)
+	lastKilled := 0
+	switch f.level {
+	case 1:
+		// The two added runs stop cleanly. Otherwise the upgrade would wait for a dead owner.
+		binaries, lastKilled = append(binaries, current, current), len(binaries)-1
+	case 2:
+		o.Settings = append(o.Settings, fmt.Sprint("store.volumes=", volumes))
+	}
 	d := &data{format: f}
+	if f.copies {
+		source, err := harness.Start(ctx, harness.Options{
+			Binary: old, Data: filepath.Join(dir, "source"), Log: filepath.Join(dir, "source.log"),
+		})
+		if err != nil {
+			return fmt.Errorf("the source of the copies: %w (kept: %s)", err, dir)
+		}
+		defer source.Kill()
+		d.source = source.Address
+	}
 	for i := range binaries {
-		o.Binary = binaries[i]
-		if f.store && i == len(binaries)-1 {
-			d.upgraded = true
+		last := i == len(binaries)-1
+		o.Binary, d.run, d.checkpoint = binaries[i], i, f.level > 0 && !last
+		if f.level == 1 && last {
 			if err := upgrade(ctx, o); err != nil {
 				return fmt.Errorf("%w (kept: %s)", err, dir)
 			}
 		}
-		if err := serve(ctx, o, d, kill && i <= lastOld); err != nil {
+		if err := serve(ctx, o, d, kill && i <= lastKilled); err != nil {
 			return fmt.Errorf("run %d, with %s: %w (kept: %s)", i+1, o.Binary, err, dir)
 		}
 	}
 	if out, err := exec.CommandContext(ctx, current, check...).CombinedOutput(); err != nil {
 		return fmt.Errorf("ottla check: %w (kept: %s)\n%s", err, dir, out)
 	}
-	if !f.store && !kill {
+	if f.level == 0 && !f.copies && !kill {
 		if err := checkRefusal(ctx, o, d, old); err != nil {
 			return fmt.Errorf("after the start of a copy: %w (kept: %s)", err, dir)
 		}
 	}
-	return os.RemoveAll(dir)
+	return nil
 }
 
 // upgrade checks the store, which must still be at level 1, and raises it to level 2.
@@ -127,7 +160,12 @@ func serve(ctx context.Context, o harness.Options, d *data, kill bool) error {
 	if _, err := b.Await(ctx, "msg=ready"); err != nil {
 		return err
 	}
-	if err := d.use(ctx, b.Address); err != nil {
+	if d.level == 2 {
+		if err := harness.AwaitSpread(ctx, []*harness.Broker{b}, volumes); err != nil {
+			return err
+		}
+	}
+	if err := d.use(ctx, b); err != nil {
 		return err
 	}
 	if line, found := b.Find("level=ERROR"); found {
