@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/timing"
 	"ottla/internal/coordination/statelog"
 	"ottla/internal/storage/partition"
 	"ottla/internal/storage/pidstore"
@@ -122,7 +123,7 @@ func (h *home) eachPartitionInParallel(ctx context.Context, visit func(*partitio
 }
 
 func (h *home) retainLoop(ctx context.Context) {
-	every(ctx, h.config.Millis("log.retention.check.interval.ms"), func(time.Time) {
+	timing.Every(ctx, h.config.Millis("log.retention.check.interval.ms"), func(time.Time) {
 		h.catalog.ResumeDeletions()
 		h.eachPartitionInParallel(ctx, func(p *partition.Partition) {
 			_, err := p.Retain(h.background.load, time.Now())
@@ -134,7 +135,7 @@ func (h *home) retainLoop(ctx context.Context) {
 }
 
 func (h *home) sweepLoop(ctx context.Context) {
-	every(ctx, pidstore.SweepInterval, h.producers.Sweep)
+	timing.Every(ctx, pidstore.SweepInterval, h.producers.Sweep)
 }
 
 // fullMax is how long a broker that shares its data waits for space on its disk. Its copy is made anew then, here or elsewhere, and takes less.
@@ -143,7 +144,7 @@ const fullMax = 5 * time.Second
 // watchOffline tells everybody else when the log has gone offline on its own.
 func (h *home) watchOffline(ctx context.Context) {
 	full := time.Time{} // since when
-	every(ctx, offlineCheckInterval, func(now time.Time) {
+	timing.Every(ctx, offlineCheckInterval, func(now time.Time) {
 		if err := h.logs.Offline(); err != nil {
 			h.goOffline(err) // does nothing the second time
 		}
@@ -159,17 +160,4 @@ func (h *home) watchOffline(ctx context.Context) {
 			h.goOffline(err)
 		}
 	})
-}
-
-func every(ctx context.Context, interval time.Duration, do func(now time.Time)) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for {
-		select {
-		case now := <-ticker.C:
-			do(now)
-		case <-ctx.Done():
-			return
-		}
-	}
 }

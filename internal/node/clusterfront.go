@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/control"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/volume"
@@ -95,7 +96,7 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 	c.warnOfSettings()
 	c.checkDrained(ctx)
 	var following sync.WaitGroup
-	following.Go(func() { every(ctx, storePollInterval, func(time.Time) { c.checkDrained(ctx) }) })
+	following.Go(func() { timing.Every(ctx, storePollInterval, func(time.Time) { c.checkDrained(ctx) }) })
 	following.Go(func() { c.sources.sendLoop(ctx) })
 	following.Go(func() {
 		if err := c.follower.Run(ctx); err != nil {

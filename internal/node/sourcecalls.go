@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/protocol/sources"
 )
@@ -91,7 +92,7 @@ func (s *remoteSources) flush(ctx context.Context) error {
 }
 
 func (s *remoteSources) sendLoop(ctx context.Context) {
-	every(ctx, sourcesSendInterval, func(time.Time) {
+	timing.Every(ctx, sourcesSendInterval, func(time.Time) {
 		err := s.flush(ctx)
 		if dropped := s.TakeDropped(); dropped > 0 {
 			s.front.logger.Warn("failed to report new producers to the controller; the producer statistics omit them",

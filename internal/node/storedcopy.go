@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/coordination/coordinator"
 	"ottla/internal/storage/catalog"
@@ -106,7 +107,7 @@ func (h *home) newProducerID() (int64, error) {
 
 func (h *home) raiseLoop(ctx context.Context) {
 	var reported int64
-	every(ctx, raiseInterval, func(time.Time) {
+	timing.Every(ctx, raiseInterval, func(time.Time) {
 		if highest := h.producers.HighestID(); highest > reported {
 			if _, err := h.callIssuer(ctx, &idsRequest{Raise: highest}); err == nil {
 				reported = highest

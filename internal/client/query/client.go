@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/protocol/sources"
 )
 
@@ -112,7 +113,7 @@ func Retry(ctx context.Context, request func() error) error {
 		err := request()
 		// A broker that is out of memory responds with UNKNOWN_SERVER_ERROR.
 		temporary := kerr.IsRetriable(err) && !errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownServerError)
-		if !temporary || try >= retryTries || !pause(ctx, wait) {
+		if !temporary || try >= retryTries || !timing.Sleep(ctx, wait) {
 			return err
 		}
 	}

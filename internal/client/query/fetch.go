@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/protocol/batch"
 )
 
@@ -114,7 +115,7 @@ func (r *reader) round(ctx context.Context) (moved bool, err error) {
 // findLeaders refreshes the partition leaders after a failed fetch. After leaderTries consecutive failures, it returns
 // the fetch error instead.
 func (r *reader) findLeaders(ctx context.Context, why error) error {
-	if r.misses++; r.misses > leaderTries || !pause(ctx, leaderPause) {
+	if r.misses++; r.misses > leaderTries || !timing.Sleep(ctx, leaderPause) {
 		return why
 	}
 	t, err := r.c.Topic(ctx, r.topic.Name)
@@ -130,16 +131,6 @@ func (r *reader) findLeaders(ctx context.Context, why error) error {
 		}
 	}
 	return nil
-}
-
-// pause waits for d. It returns false if ctx is cancelled first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 func (r *reader) request(ctx context.Context, to route, bytesEach int32, cursors ...*cursor) (*kmsg.FetchResponse, error) {

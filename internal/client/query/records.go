@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/base/timing"
 )
 
 // From specifies where a read starts.
@@ -245,7 +247,7 @@ func (r *reading) run(ctx context.Context) error {
 			last = time.Now()
 		case r.From != FromLive && time.Since(last) > stallMax:
 			return errors.New("the broker stopped returning records before the end of the partition")
-		case !pause(ctx, livePause):
+		case !timing.Sleep(ctx, livePause):
 			return ctx.Err()
 		}
 	}

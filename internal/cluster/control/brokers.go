@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/storage/layout"
 )
 
@@ -125,7 +126,7 @@ func (c *Controller) announce(p *peer, id int32, address string, heard time.Time
 		c.publishLocked()
 		c.mu.Unlock()
 	}
-	pause(c.ctx, pollMax)
+	timing.Sleep(c.ctx, pollMax)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p.calling = false

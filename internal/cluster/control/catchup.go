@@ -3,6 +3,8 @@ package control
 import (
 	"context"
 	"sync"
+
+	"ottla/internal/base/timing"
 )
 
 // catchUps lets concurrent callers of CatchUp share one call. A caller cannot join a call that is in progress, because
@@ -31,7 +33,7 @@ func (f *Follower) CatchUp(ctx context.Context) error {
 		if c.err == nil {
 			return f.awaitRevision(ctx, c.revision)
 		}
-		if !pause(ctx, retryPause) {
+		if !timing.Sleep(ctx, retryPause) {
 			return c.err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/storage/layout"
@@ -90,7 +91,7 @@ func StartController(o ControllerOptions) *Controller {
 	handle(c, revisionCall, c.revision)
 	forwardCall.Handle(o.Mux, c.forward)
 	c.calls.Go(func() {
-		for pause(c.ctx, superviseInterval) {
+		for timing.Sleep(c.ctx, superviseInterval) {
 			c.supervise()
 		}
 	})
@@ -146,7 +147,7 @@ func (c *Controller) extendLeases() {
 		next := time.Now().Add(checkInterval)
 		_ = c.checkOwnership(ctx) // after a failure, the leases simply run out
 		cancel()
-		if !pause(c.ctx, time.Until(next)) {
+		if !timing.Sleep(c.ctx, time.Until(next)) {
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/storage/catalog"
@@ -222,7 +223,7 @@ func (f *Follower) attempt(ctx context.Context) error {
 	f.mu.changed.raise()
 	f.mu.Unlock()
 	if err != nil {
-		pause(polling, retryPause)
+		timing.Sleep(polling, retryPause)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/broker"
 	"ottla/internal/cluster/peers"
 )
@@ -35,7 +36,7 @@ func (f *Follower) Forward(ctx context.Context, request *broker.Forwarded) (*bro
 	err := notExecuted(errUnknownController)
 	for f.Await(waiting, responds) == nil {
 		var result *broker.ForwardResult
-		if result, err = f.forwardTo(ctx, &l, request); !errors.Is(err, broker.ErrNoController) || !pause(waiting, retryPause) {
+		if result, err = f.forwardTo(ctx, &l, request); !errors.Is(err, broker.ErrNoController) || !timing.Sleep(waiting, retryPause) {
 			return result, err
 		}
 	}

@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"time"
 )
 
 // signal wakes the goroutines that wait for a change of some state. It is guarded by the lock of that state.
@@ -21,15 +20,6 @@ func (s *signal) raise() {
 		close(s.c)
 		s.c = nil
 	}
-}
-
-// pause waits for d, and reports whether ctx is still active.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }
 
 // either returns a context that is cancelled when ctx or other is.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/storage/layout"
 )
 
@@ -43,7 +44,7 @@ func (c *Controller) watchGrowth() {
 			c.o.Logger.Error("failed to read the number of volumes; some volumes may get no owner", "error", err)
 		}
 		cancel()
-		if !pause(c.ctx, checkInterval) {
+		if !timing.Sleep(c.ctx, checkInterval) {
 			return
 		}
 	}

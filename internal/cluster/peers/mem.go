@@ -11,6 +11,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"ottla/internal/base/timing"
 )
 
 // Mem is a network in memory, for simulations. It works under testing/synctest. The zero value is ready to use.
@@ -121,7 +123,7 @@ func (p *memPort) connect(ctx context.Context, address, name string, timeout tim
 	}
 	f := p.mem.fault(p.address, address, name)
 	if f.Cut {
-		pause(ctx, timeout)
+		timing.Sleep(ctx, timeout)
 		return nil, f, cmp.Or(ctx.Err(), os.ErrDeadlineExceeded)
 	}
 	p.mem.mu.Lock()
@@ -156,7 +158,7 @@ func (p *memPort) Call(ctx context.Context, address, name string, request []byte
 		if f.Twice && r.err != nil {
 			r.err = errors.New(r.err.Error()) // not ErrNotSent, because the copy may reach the handler
 		}
-		if !f.LoseResponse && pause(ctx, f.ResponseDelay) && !p.isCut(to) {
+		if !f.LoseResponse && timing.Sleep(ctx, f.ResponseDelay) && !p.isCut(to) {
 			finished <- r
 		}
 	}()
@@ -165,7 +167,7 @@ func (p *memPort) Call(ctx context.Context, address, name string, request []byte
 
 // deliver runs a call on p after a delay. As with TCP, a request never reaches a later port with the same address.
 func (p *memPort) deliver(caller context.Context, delay time.Duration, name string, request []byte, responseBytesMax int64) result {
-	pause(p.mux.life, delay)
+	timing.Sleep(p.mux.life, delay)
 	ctx, cancel := context.WithCancel(p.mux.life) // the caller's values and deadline do not cross a network
 	defer cancel()
 	if delay == 0 || caller.Err() == nil {

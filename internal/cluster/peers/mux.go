@@ -171,14 +171,3 @@ func within(ctx, life context.Context) (context.Context, context.CancelFunc) {
 		cancel()
 	}
 }
-
-// pause waits for d, and reports whether ctx is still active.
-func pause(ctx context.Context, d time.Duration) bool {
-	if d > 0 {
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-		}
-	}
-	return ctx.Err() == nil
-}

@@ -9,6 +9,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"ottla/internal/base/timing"
 )
 
 const (
@@ -115,7 +117,7 @@ func (p *Port) accept() {
 		nc, err := p.listener.Accept()
 		switch {
 		case err != nil:
-			pause(p.ctx, acceptPause)
+			timing.Sleep(p.ctx, acceptPause)
 		case p.hellos.take():
 			p.running.Go(func() {
 				defer p.hellos.free()

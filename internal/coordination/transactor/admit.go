@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/coordination/txn"
 	"ottla/internal/storage/partition"
 )
@@ -55,7 +56,7 @@ func (c *Coordinator) Admit(ctx context.Context, id string, who txn.Producer, ad
 			}
 			return out, nil
 		}
-		sleep(ctx, wait)
+		timing.Sleep(ctx, wait)
 	}
 	return nil, kerr.CoordinatorLoadInProgress
 }

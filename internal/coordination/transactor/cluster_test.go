@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
 	"ottla/internal/coordination/txn"
@@ -162,7 +163,7 @@ func call[Req, Resp any](ctx context.Context, x *cluster, name, address string, 
 	var resp atomic.Pointer[Resp]
 	pass(time.Millisecond)
 	if !(*x.network.Load())(name, to, func() { resp.Store(must(serve(x.at(to).service(), context.Background(), sent))) }) {
-		sleep(ctx, CallTimeout)
+		timing.Sleep(ctx, CallTimeout)
 		return nil, context.DeadlineExceeded
 	}
 	pass(time.Millisecond)

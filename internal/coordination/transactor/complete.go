@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/coordination/txn"
 	"ottla/internal/protocol/batch"
 	"ottla/internal/storage/partition"
@@ -112,7 +113,7 @@ func (l *live) mark(partitions []txn.Partition) (left []txn.Partition, err error
 			ticket.Hurry()
 			tickets = append(tickets, ticket)
 		}
-		if left = refused; len(left) == 0 || sleep(ctx, wait) {
+		if left = refused; len(left) == 0 || timing.Sleep(ctx, wait) {
 			continue
 		}
 		l.warnOfMarkers(len(left), left[len(left)-1], why)
@@ -130,18 +131,6 @@ func (l *live) warnOfMarkers(count int, example txn.Partition, why error) {
 	if l.c.ctx.Err() == nil && !errors.Is(why, seglog.ErrDiskFull) {
 		l.c.log.Warn("failed to write transaction markers to some partitions; will retry", "id", l.id, "partitions", count,
 			"topic", example.Topic, "partition", example.Index, "error", why)
-	}
-}
-
-// sleep waits for d. It returns false if ctx is cancelled first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/coordination/txn"
 	"ottla/internal/storage/partition"
 )
@@ -197,7 +198,7 @@ func (l *live) markRemote(parcels []*parcel, early points) []*parcel {
 		}
 		calls.Wait()
 		parcels = slices.DeleteFunc(parcels, func(p *parcel) bool { return p.done })
-		if len(parcels) == 0 || !sleep(c.ctx, wait) {
+		if len(parcels) == 0 || !timing.Sleep(c.ctx, wait) {
 			return parcels
 		}
 		if time.Now().After(deadline) {

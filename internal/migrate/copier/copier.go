@@ -32,6 +32,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/internal/base/iolock"
+	"ottla/internal/base/timing"
 	"ottla/internal/protocol/migrate"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/partition"
@@ -184,7 +185,7 @@ func (c *Copier) complete(ctx context.Context, a activity, parts []*part) {
 				failed = append(failed, p)
 			}
 		}
-		if parts = failed; len(parts) > 0 && !pause(ctx, backoff(attempt, retryMax)) {
+		if parts = failed; len(parts) > 0 && !timing.Sleep(ctx, backoff(attempt, retryMax)) {
 			return
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/storage/seglog"
 )
 
@@ -61,7 +62,7 @@ func (m *Memory) reserve(ctx context.Context) (release func(), err error) {
 	held, cancel := context.WithCancel(context.Background())
 	slot := make(chan semaphore, 1)
 	go func() {
-		if pause(held, slowAfter) && m.slow.acquire(held) == nil {
+		if timing.Sleep(held, slowAfter) && m.slow.acquire(held) == nil {
 			m.fast.release()
 			slot <- m.slow
 		} else {
@@ -120,7 +121,7 @@ func (w *window) full() bool {
 
 func (w *window) wait(ctx context.Context) error {
 	for start := time.Now(); w.full(); {
-		if !pause(ctx, pauseMin) || time.Since(start) > diskTimeout {
+		if !timing.Sleep(ctx, pauseMin) || time.Since(start) > diskTimeout {
 			return errNotDurable
 		}
 	}
@@ -175,17 +176,6 @@ func each[T any](items []T, fn func(T) error) []error {
 	}
 	wg.Wait()
 	return errs
-}
-
-// pause waits for d, and reports whether ctx is still active.
-func pause(ctx context.Context, d time.Duration) bool {
-	if d > 0 {
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-		}
-	}
-	return ctx.Err() == nil
 }
 
 func backoff(attempt int, limit time.Duration) time.Duration {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/base/timing"
 )
 
 // Values of the protocol.
@@ -88,7 +90,7 @@ func isRedirected(resp *kmsg.FetchResponse) bool {
 
 // fetch sets the results of the reads. It reserves Memory, which the caller must free when it has dropped the data.
 func (l *link) fetch(ctx context.Context, isolation int8, reads ...*read) {
-	pause(ctx, time.Until(l.throttled))
+	timing.Sleep(ctx, time.Until(l.throttled))
 	sent := time.Now()
 	resp, err := l.send(ctx, l.fetchRequest(isolation, reads))
 	if err == nil && isRedirected(resp) {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/protocol/migrate"
 )
 
@@ -62,7 +63,7 @@ func (s *source) run(ctx context.Context) {
 		if s.client, err = s.connect(responseBytesMax, requestTimeout); err == nil {
 			break
 		}
-		if setProblems(s.parts, err); !pause(ctx, retryMax) {
+		if setProblems(s.parts, err); !timing.Sleep(ctx, retryMax) {
 			return
 		}
 	}
@@ -70,7 +71,7 @@ func (s *source) run(ctx context.Context) {
 	s.refresh = make(chan struct{}, 1)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for pause(ctx, startInterval) {
+		for timing.Sleep(ctx, startInterval) {
 			followStarts(ctx, s.parts)
 		}
 	})
@@ -106,7 +107,7 @@ func (s *source) followLeaders(ctx context.Context) {
 		} else {
 			failures = 0
 		}
-		pause(ctx, metadataIntervalMin)
+		timing.Sleep(ctx, metadataIntervalMin)
 		select {
 		case <-time.After(wait - metadataIntervalMin):
 		case <-s.refresh:

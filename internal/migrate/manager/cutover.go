@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/migrate/survey"
 	"ottla/internal/protocol/migrate"
 )
@@ -69,7 +70,7 @@ func (m *Manager) cutOver(ctx context.Context, j *job, cs copies) error {
 		} else if j.setPending("retrying after an error: " + err.Error()); time.Since(healthy) > failingMax {
 			return fmt.Errorf("%w; %s", err, hint)
 		}
-		if !sleep(ctx, attemptInterval) {
+		if !timing.Sleep(ctx, attemptInterval) {
 			return ctx.Err()
 		}
 	}

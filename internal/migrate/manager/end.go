@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ottla/internal/base/phrase"
+	"ottla/internal/base/timing"
 	"ottla/internal/protocol/migrate"
 )
 
@@ -161,7 +162,7 @@ func (m *Manager) awaitEnd(ctx context.Context, j *job, cs copies) (copies, erro
 			j.warnf("a volume has not confirmed the end, and may reject writes until it does: %v", err)
 			break
 		}
-		if !sleep(ctx, attemptInterval) {
+		if !timing.Sleep(ctx, attemptInterval) {
 			return nil, ctx.Err()
 		}
 	}

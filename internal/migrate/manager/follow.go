@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/migrate/survey"
 	"ottla/internal/protocol/migrate"
 )
@@ -65,7 +66,7 @@ func (m *Manager) follow(ctx context.Context, key string, f *follower) {
 	}
 	var identified bool
 	var groupsDue, accessDue time.Time
-	for pause := time.Duration(0); sleep(ctx, pause); {
+	for pause := time.Duration(0); timing.Sleep(ctx, pause); {
 		began, cs := time.Now(), current()
 		pause, err = followPauseMin, nil
 		if len(cs) == 0 {

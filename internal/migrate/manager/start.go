@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/protocol/migrate"
 	"ottla/internal/storage/catalog"
 )
@@ -42,7 +43,7 @@ func (m *Manager) awaitLogs(ctx context.Context, j *job) {
 		cs := filter(m.copies().in(migrate.Copying), func(c topicCopy) bool { return j.patterns.match(c.Name) })
 		r := m.poll(ctx, cs)
 		loading := slices.ContainsFunc(cs, func(c topicCopy) bool { return !summarize(r.of(c)).loaded })
-		if !loading || r.err != nil || !sleep(ctx, pause) {
+		if !loading || r.err != nil || !timing.Sleep(ctx, pause) {
 			return
 		}
 	}
