@@ -12,6 +12,7 @@ import (
 
 	"ottla/bench/bed"
 	"ottla/bench/results"
+	"ottla/internal/base/timing"
 	"ottla/internal/investigate/measure"
 )
 
@@ -51,7 +52,7 @@ func (b *bench) repeat(ctx context.Context, k *bed.Broker, clients []*kgo.Client
 			}
 		})
 	}
-	pause(ctx, time.Until(begin))
+	timing.Sleep(ctx, time.Until(begin))
 	b.beginCounting(k)
 	before, err := b.takeReading(k, 0)
 	if err := wait(ctx, &workers); err != nil {

@@ -202,11 +202,3 @@ func withTopic(ctx context.Context, k *bed.Broker, partitions int, use func(topi
 	defer func() { err = errors.Join(err, k.DeleteTopic(ctx, topic)) }()
 	return use(topic)
 }
-
-// pause waits for d, or until ctx is done.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}

@@ -12,6 +12,7 @@ import (
 
 	"ottla/bench/bed"
 	"ottla/bench/results"
+	"ottla/internal/base/timing"
 	"ottla/internal/investigate/storm"
 )
 
@@ -194,13 +195,13 @@ func (b *bench) partitions(n int64) load {
 			return s, err
 		}
 		s.Values["create"] = time.Since(began).Seconds()
-		pause(ctx, b.seconds(5))
+		timing.Sleep(ctx, b.seconds(5))
 		before, err := k.Usage()
 		if err != nil {
 			return s, err
 		}
 		rest := b.seconds(5)
-		pause(ctx, rest)
+		timing.Sleep(ctx, rest)
 		after, err := k.Usage()
 		if err != nil {
 			return s, err

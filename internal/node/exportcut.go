@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
@@ -94,8 +95,8 @@ func consistentCut(ctx context.Context, store objects.Store, t peers.Transport) 
 		if err := wait(); holds == holdsMax {
 			return nil, noCutError(cmp.Or(err, errors.New("the brokers paused, but the store responded too slowly, or volumes kept changing owners")))
 		}
-		if err := waitFor(ctx, holdPause); err != nil {
-			return nil, err
+		if !timing.Sleep(ctx, holdPause) {
+			return nil, ctx.Err()
 		}
 	}
 }
@@ -110,8 +111,8 @@ func noCutError(cause error) error {
 // later.
 func (c *cutter) search(ctx context.Context, d time.Duration) error {
 	for started, reads := time.Now(), 0; !c.found && (reads < cutReadsMin || time.Since(started) < d); reads++ {
-		if err := waitFor(ctx, cutReadPause); err != nil {
-			return err
+		if !timing.Sleep(ctx, cutReadPause) {
+			return ctx.Err()
 		}
 		again, err := readLogs(ctx, c.store, c.volumes)
 		if err != nil {
@@ -144,15 +145,5 @@ func startHolds(ctx context.Context, t peers.Transport, brokers []member.Entry) 
 	return func() error {
 		calls.Wait()
 		return errors.Join(errs...)
-	}
-}
-
-// waitFor returns nil after d, or an error when ctx ends.
-func waitFor(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
@@ -196,8 +197,8 @@ func (o *GrowOptions) await(ctx context.Context, store objects.Store) error {
 	moduli := make([]uint32, o.Volumes) // the highest with which each volume was served
 	heard, advanced, reported := time.Now(), time.Now(), time.Now()
 	for ready, shown := 0, -1; ready < o.Volumes; {
-		if err := waitFor(ctx, pollInterval); err != nil {
-			return err
+		if !timing.Sleep(ctx, pollInterval) {
+			return ctx.Err()
 		}
 		all, err := member.Entries(ctx, store)
 		if err != nil {

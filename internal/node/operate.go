@@ -14,6 +14,7 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/metrics"
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
@@ -199,8 +200,8 @@ func (s *ClusterStatus) pollBrokers(ctx context.Context, store objects.Store) (e
 		if live == len(all) || time.Since(began) > heartbeatWait {
 			break
 		}
-		if err := waitFor(ctx, pollInterval); err != nil {
-			return err
+		if !timing.Sleep(ctx, pollInterval) {
+			return ctx.Err()
 		}
 	}
 	for i := range s.Brokers {

@@ -5,8 +5,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 
+	"ottla/internal/base/fanout"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
 	"ottla/internal/storage/layout"
@@ -58,18 +58,12 @@ func readVolumes(ctx context.Context, store objects.Store) (all []storedVolume, 
 // readLogs returns a copy of volumes with the current end of each log.
 func readLogs(ctx context.Context, store objects.Store, volumes []storedVolume) ([]storedVolume, error) {
 	volumes = slices.Clone(volumes)
-	errs, slots := make([]error, len(volumes)), make(chan struct{}, logReadsMax)
-	var reads sync.WaitGroup
-	for i := range volumes {
-		slots <- struct{}{}
-		reads.Go(func() {
-			v := &volumes[i]
-			v.last, errs[i] = volume.LastOf(ctx, store, v.Number)
-			v.Modulus = max(v.Modulus, v.last.Modulus)
-			<-slots
-		})
-	}
-	reads.Wait()
+	errs := fanout.All(len(volumes), logReadsMax, func(i int) (err error) {
+		v := &volumes[i]
+		v.last, err = volume.LastOf(ctx, store, v.Number)
+		v.Modulus = max(v.Modulus, v.last.Modulus)
+		return err
+	})
 	return volumes, cmp.Or(errs...)
 }
 

@@ -8,23 +8,13 @@ import (
 	"time"
 
 	"ottla/internal/base/iolock"
+	"ottla/internal/base/timing"
 )
 
 func init() { iolock.Simulate() }
 
 // elapse lets time pass.
 func elapse(d time.Duration) { <-time.After(d) }
-
-// waitFor waits for d or the end of ctx, and reports whether ctx is still active.
-func waitFor(ctx context.Context, d time.Duration) bool {
-	if d > 0 {
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-		}
-	}
-	return ctx.Err() == nil
-}
 
 // within calls check until it returns nil, and returns how long that took. The test fails if it takes more than limit.
 func (c *simCluster) within(limit time.Duration, what string, check func() error) time.Duration {
@@ -55,7 +45,7 @@ func watchClock() *clockWatch {
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &clockWatch{close: cancel}
 	go func() {
-		for last := ""; waitFor(ctx, clockCheckInterval); {
+		for last := ""; timing.Sleep(ctx, clockCheckInterval); {
 			stuck := ""
 			if !w.ticked.Swap(false) {
 				stuck = mutexWaiters()
@@ -71,7 +61,7 @@ func watchClock() *clockWatch {
 
 // tick must be called inside the bubble.
 func (w *clockWatch) tick(ctx context.Context) {
-	for waitFor(ctx, time.Second) {
+	for timing.Sleep(ctx, time.Second) {
 		w.ticked.Store(true)
 	}
 }

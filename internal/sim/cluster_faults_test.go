@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
 )
@@ -214,9 +215,9 @@ func (s simStore) do(ctx context.Context, r storeRequest, latency time.Duration,
 	c.counted.requests[r.op]++
 	half := (latency + time.Duration(c.random.Int64N(int64(latency)+1))) / 2
 	c.mu.Unlock()
-	waitFor(always, half)
+	timing.Sleep(always, half)
 	err := execute(always, c.store)
-	waitFor(ctx, half)
+	timing.Sleep(ctx, half)
 	r.done = true
 	return cmp.Or(s.pass(ctx, r), err)
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/node"
@@ -242,7 +243,7 @@ func (c *simCluster) terminate(id int32) {
 func (c *simCluster) stop(id int32) {
 	c.t.Helper()
 	c.terminate(id)
-	if waitFor(c.process(id).life, simSettleMax) {
+	if timing.Sleep(c.process(id).life, simSettleMax) {
 		c.t.Fatalf("broker %d does not stop", id)
 	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/longtest"
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/node"
@@ -274,7 +275,7 @@ func (q *queueClient) load(ctx context.Context) error {
 		running.Go(func() {
 			defer k.close()
 			defer producer.close()
-			for waitFor(ctx, upTo(rng, 2*time.Second)) {
+			for timing.Sleep(ctx, upTo(rng, 2*time.Second)) {
 				if err := steps[rng.IntN(len(steps))](); !mayRetry(err) {
 					q.l.report("consumer", err)
 				}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/peers"
 )
@@ -143,7 +144,7 @@ func (h *volumeHistory) isolate() {
 			moving.Go(func() { h.report(fmt.Sprintf("takeover after a %s of broker %d", f.name, victim), p.awaitMove()) })
 		} else if first := upTo(h.rng, bystanderPause); p.writes {
 			staying.Go(func() {
-				for pause := first; waitFor(ctx, pause); pause = bystanderPause {
+				for pause := first; timing.Sleep(ctx, pause); pause = bystanderPause {
 					h.report(fmt.Sprintf("broker %d after a %s of broker %d", p.owner, f.name, victim), p.within(0, bystanderMax))
 				}
 			})
@@ -165,7 +166,7 @@ func (h *volumeHistory) endFaults() {
 		h.report("undrain", member.Undrain(c.t.Context(), c.store, id))
 	}
 	for _, id := range h.stopping {
-		if waitFor(c.process(id).life, 2*recoveryMax) {
+		if timing.Sleep(c.process(id).life, 2*recoveryMax) {
 			h.report("stop", fmt.Errorf("broker %d does not exit", id))
 		}
 	}

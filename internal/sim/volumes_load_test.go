@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/base/timing"
 )
 
 // This file has the clients that run throughout a volumeHistory.
@@ -42,7 +44,7 @@ func (h *volumeHistory) startLoad(ctx context.Context) {
 func (h *volumeHistory) repeat(ctx context.Context, what string, pauseMax time.Duration, do func(*rand.Rand) error) {
 	rng := rand.New(rand.NewPCG(h.rng.Uint64(), 0))
 	h.load.Go(func() {
-		for waitFor(ctx, upTo(rng, pauseMax*4/3)-pauseMax/3) && !h.c.t.Failed() {
+		for timing.Sleep(ctx, upTo(rng, pauseMax*4/3)-pauseMax/3) && !h.c.t.Failed() {
 			h.report(what, do(rng))
 		}
 	})

@@ -14,6 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/base/timing"
 )
 
 // reconnectMax is the time that a consumer gets to reconnect to a restarted broker, and to query the end offsets of its
@@ -135,7 +137,7 @@ func (s *suite) killUnder(ctx context.Context, topic string, readers []*idleRead
 		if err := s.killed(ctx); err != nil {
 			return err
 		}
-		pause(ctx, reconnectMax)
+		timing.Sleep(ctx, reconnectMax)
 	}
 	want := []string{"new-1", "new-2", "new-3"}
 	if err := s.writeValues(ctx, topic, want...); err != nil {
@@ -177,20 +179,8 @@ func poll(ctx context.Context, done func() (bool, error)) error {
 		if ok, err := done(); ok || err != nil {
 			return err
 		}
-		if !pause(ctx, 100*time.Millisecond) {
+		if !timing.Sleep(ctx, 100*time.Millisecond) {
 			return context.Cause(ctx)
 		}
-	}
-}
-
-// pause waits for d. It returns false if ctx is done first.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

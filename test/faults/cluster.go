@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/base/timing"
 )
 
 // cluster injects faults into brokers that share a store.
@@ -169,7 +171,7 @@ func (c *cluster) killNext() (outage time.Duration, err error) {
 	if err := c.kill(first); err != nil {
 		return 0, err
 	}
-	Wait(context.Background(), c.upTo(takeOver))
+	timing.Sleep(context.Background(), c.upTo(takeOver))
 	second := (first + 1 + c.random.IntN(len(c.Brokers)-1)) % len(c.Brokers)
 	c.note("%s was killed next", brokerName(second))
 	began := time.Now()
@@ -198,7 +200,7 @@ func (c *cluster) freeze() (time.Duration, error) {
 func (c *cluster) outlast(repair func() error) (time.Duration, error) {
 	const longer = 3 * time.Second
 	outage, err := c.outage(time.Now())
-	Wait(context.Background(), c.upTo(longer))
+	timing.Sleep(context.Background(), c.upTo(longer))
 	return outage, errors.Join(err, repair())
 }
 
@@ -226,7 +228,7 @@ func (c *cluster) interruptStore() (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), startMax)
 	defer cancel()
 	c.store.Kill()
-	Wait(ctx, down)
+	timing.Sleep(ctx, down)
 	if err := c.store.Restart(ctx); err != nil {
 		return 0, err
 	}

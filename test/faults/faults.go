@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"ottla/internal/base/timing"
 )
 
 // startMax is the timeout for a broker to start. It allows for a busy machine.
@@ -46,7 +48,7 @@ func (s *Servers) Inject(ctx context.Context, random *rand.Rand, load Load) (err
 	}
 	for {
 		life := s.KillEvery/2 + time.Duration(random.Int64N(int64(s.KillEvery)))
-		Wait(ctx, min(life, left))
+		timing.Sleep(ctx, min(life, left))
 		if left -= life; left <= 0 || ctx.Err() != nil {
 			return nil
 		}
@@ -101,7 +103,7 @@ func (s *Servers) awaitEnd(broker int) error {
 			return nil
 		}
 		c.Close()
-		Wait(ctx, 10*time.Millisecond)
+		timing.Sleep(ctx, 10*time.Millisecond)
 	}
 	return fmt.Errorf("the broker at %s still accepts connections after SIGTERM", s.Brokers[broker])
 }

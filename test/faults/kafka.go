@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/test/harness"
 )
 
@@ -43,6 +44,6 @@ func (s *Servers) startKafka(ctx context.Context, version string) (addresses []s
 // restartKafka kills the broker, and starts it when its session at the controller has expired.
 func (s *Servers) restartKafka(ctx context.Context) error {
 	s.kafka.Kill()
-	Wait(ctx, 8*time.Second)
+	timing.Sleep(ctx, 8*time.Second)
 	return s.kafka.Start(ctx)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/test/harness"
 )
 
@@ -99,7 +100,7 @@ func (c *cluster) cutPeerPorts(brokers []int, d time.Duration) (outage time.Dura
 		repairs = append(repairs, c.cut(&c.links[b].peers, b))
 	}
 	c.note("repaired after %.1f s", d.Seconds())
-	Wait(context.Background(), d)
+	timing.Sleep(context.Background(), d)
 	for _, repair := range repairs {
 		err = errors.Join(err, repair())
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"ottla/internal/base/timing"
 )
 
 const (
@@ -22,7 +24,7 @@ const (
 func (c *cluster) growUnderFaults(ctx context.Context) error {
 	started, period := time.Now(), c.Duration/time.Duration(6*len(c.Grow))
 	for grown := 0; grown < len(c.Grow) || time.Since(started) < c.Duration; {
-		if Wait(ctx, c.KillEvery/2+c.upTo(c.KillEvery)); ctx.Err() != nil {
+		if !timing.Sleep(ctx, c.KillEvery/2+c.upTo(c.KillEvery)) {
 			return errors.New("the load was interrupted, or reached its limit, before the last fault")
 		}
 		if err := c.awaitAgreement(ctx, c.Settle, false); err != nil {
@@ -124,7 +126,7 @@ func (c *cluster) injectIntoHandover(ctx context.Context, f fault) error {
 func (c *cluster) awaitPause(ctx context.Context, event string) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Settle)
 	defer cancel()
-	for ; ctx.Err() == nil; Wait(ctx, pauseInterval) {
+	for ; ctx.Err() == nil; timing.Sleep(ctx, pauseInterval) {
 		for b, seed := range c.direct.SeedBrokers() {
 			v, err := c.viewOf(ctx, seed)
 			for p, leader := range c.view.leaders {
@@ -138,7 +140,7 @@ func (c *cluster) awaitPause(ctx context.Context, event string) error {
 				if c.note("%s %s on %s", when, event, brokerName(b)); c.random.IntN(3) > 0 {
 					c.victim = b
 				}
-				Wait(ctx, c.upTo(5*pauseInterval))
+				timing.Sleep(ctx, c.upTo(5*pauseInterval))
 				return nil
 			}
 		}

@@ -9,19 +9,13 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-)
 
-// Wait returns after d, or when ctx is done.
-func Wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}
+	"ottla/internal/base/timing"
+)
 
 // Retry calls try until it succeeds, and returns its last error if that takes longer than limit.
 func Retry(ctx context.Context, limit time.Duration, try func(context.Context) error) error {
-	for deadline := time.Now().Add(limit); ; Wait(ctx, probeInterval) {
+	for deadline := time.Now().Add(limit); ; timing.Sleep(ctx, probeInterval) {
 		attempt, cancel := context.WithTimeout(ctx, probeMax)
 		err := try(attempt)
 		if cancel(); err == nil {
@@ -57,6 +51,6 @@ func AwaitBroker(ctx context.Context, client *kgo.Client) error {
 		if ctx.Err() != nil {
 			return fmt.Errorf("the broker does not respond: %w", err)
 		}
-		Wait(ctx, 50*time.Millisecond)
+		timing.Sleep(ctx, 50*time.Millisecond)
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/test/faults"
+	"ottla/internal/base/timing"
 )
 
 // The topics of the load.
@@ -94,7 +94,7 @@ func (s *side) startLoad(topics ...string) *load {
 			for p := range int32(partitions) {
 				s.produce(leakTopic, p, s.newBatch(s.newProducerID()))
 			}
-			faults.Wait(s.ctx, roundInterval)
+			timing.Sleep(s.ctx, roundInterval)
 		}
 		for _, p := range producers {
 			p.end()

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/protocol/migrate"
-	"ottla/test/faults"
 )
 
 // move has the steps that all parts share.
@@ -75,7 +75,7 @@ func (m *move) killTarget(target *single, rounds int64) {
 	target.kill()
 	m.load.awaitRounds(rounds)
 	target.start()
-	faults.Wait(m.ctx, rand.N(roundInterval))
+	timing.Sleep(m.ctx, rand.N(roundInterval))
 	target.kill()
 	target.start()
 	after := target.ends(ordersTopic)

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"ottla/test/faults"
+	"ottla/internal/base/timing"
 )
 
 const (
@@ -75,7 +75,7 @@ func (t *trial) require(ok bool, format string, args ...any) {
 
 // await calls try until it succeeds.
 func (t *trial) await(event string, try func() error) {
-	for deadline := time.Now().Add(waitMax); ; faults.Wait(t.ctx, pollInterval) {
+	for deadline := time.Now().Add(waitMax); ; timing.Sleep(t.ctx, pollInterval) {
 		err := try()
 		if err == nil {
 			return

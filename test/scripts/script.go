@@ -12,6 +12,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/base/timing"
 )
 
 const (
@@ -87,7 +89,8 @@ func (s *Script) Run(ctx context.Context, d *datadriven.TestData) (string, error
 		if err != nil {
 			return "", err
 		}
-		return "", wait(ctx, duration)
+		timing.Sleep(ctx, duration)
+		return "", ctx.Err()
 	case "await":
 		return s.awaitState(ctx, a)
 	case "bump":
@@ -198,19 +201,8 @@ func until(ctx context.Context, try func() (done bool, err error)) error {
 		if done || err != nil || time.Now().After(end) {
 			return err
 		}
-		if err := wait(ctx, pause); err != nil {
-			return err
+		if !timing.Sleep(ctx, pause) {
+			return ctx.Err()
 		}
-	}
-}
-
-func wait(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/test/faults"
+	"ottla/internal/base/timing"
 	"ottla/test/sharecheck/history"
 )
 
@@ -46,15 +46,15 @@ func (l *load) process(ctx context.Context, client *kgo.Client, g history.Group,
 		_ = client.FlushAcks(ctx)
 		return false
 	case n < 4: // The locks expire, and the acknowledgements come too late.
-		faults.Wait(ctx, g.Lock*3/2)
+		timing.Sleep(ctx, g.Lock*3/2)
 	case n < 6: // Only the renewals keep the locks.
 		for range 3 {
 			client.MarkAcks(kgo.AckRenew, records[half:]...)
 			_ = client.FlushAcks(ctx)
-			faults.Wait(ctx, g.Lock*2/5)
+			timing.Sleep(ctx, g.Lock*2/5)
 		}
 	case n < 20:
-		faults.Wait(ctx, g.Lock/10)
+		timing.Sleep(ctx, g.Lock/10)
 	}
 	if acknowledge(records[half:], random); random.IntN(2) == 0 {
 		_ = client.FlushAcks(ctx)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/test/faults"
+	"ottla/internal/base/timing"
 	"ottla/test/sharecheck/history"
 )
 
@@ -56,7 +56,7 @@ func (l *load) produce(ctx context.Context, random *rand.Rand) {
 	defer client.Close()
 	for p := 0; ctx.Err() == nil && !l.draining.Load(); p = (p + 1) % l.Partitions {
 		l.send(ctx, client, p, random, func(value string, err error) { l.decide(err == nil, false, value) })
-		faults.Wait(ctx, l.pause/time.Duration(l.Partitions))
+		timing.Sleep(ctx, l.pause/time.Duration(l.Partitions))
 	}
 	_ = client.Flush(ctx) // It fails only if the run is aborted.
 }
@@ -71,10 +71,10 @@ func (l *load) transact(ctx context.Context, id string, random *rand.Rand) {
 				client.Close()
 				return
 			}
-			faults.Wait(ctx, 2*l.pause)
+			timing.Sleep(ctx, 2*l.pause)
 		}
 		client.Close()
-		faults.Wait(ctx, l.pause)
+		timing.Sleep(ctx, l.pause)
 	}
 }
 
@@ -96,7 +96,7 @@ func (l *load) transaction(ctx context.Context, client *kgo.Client, random *rand
 		l.decide(false, true, values...)
 		return errors.New("failed to write a record")
 	}
-	faults.Wait(ctx, l.pause/4) // Consumers find the transaction open.
+	timing.Sleep(ctx, l.pause/4) // Consumers find the transaction open.
 	commit := random.IntN(3) > 0
 	err := client.EndTransaction(ctx, kgo.TransactionEndTry(commit))
 	l.decide(commit && err == nil, !commit, values...)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/timing"
 	"ottla/test/faults"
 	"ottla/test/sharecheck/history"
 )
@@ -20,7 +21,7 @@ import (
 // watch adds a group's offsets to the history until ctx is done. Requests fail during faults; if they keep failing, the
 // group counts as stuck.
 func (l *load) watch(ctx context.Context, group string) {
-	for ; ctx.Err() == nil; faults.Wait(ctx, watchInterval) {
+	for ; ctx.Err() == nil; timing.Sleep(ctx, watchInterval) {
 		sent := l.now()
 		req := kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
 		resp, err := req.RequestWith(ctx, l.admin)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/internal/base/timing"
 	"ottla/test/faults"
 	"ottla/test/txncheck/history"
 )
@@ -55,7 +56,7 @@ func (c *client) run(ctx context.Context, transaction func(*session) *session) {
 		if s = transaction(s); s != nil && s.ctx.Err() != nil {
 			s = nil
 		}
-		faults.Wait(ctx, c.pause)
+		timing.Sleep(ctx, c.pause)
 	}
 	if s != nil {
 		s.leave()

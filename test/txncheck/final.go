@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/internal/base/timing"
 	"ottla/test/faults"
 	"ottla/test/txncheck/history"
 )
@@ -43,7 +44,7 @@ func (l *load) watchGroup(ctx context.Context) {
 	for ctx.Err() == nil {
 		_, err := l.fetchOffsets(ctx)
 		l.failed(err)
-		faults.Wait(ctx, pollInterval)
+		timing.Sleep(ctx, pollInterval)
 	}
 }
 
@@ -71,7 +72,7 @@ func (l *load) awaitCopies(ctx context.Context) error {
 	}
 	o := history.Operation{Kind: history.GroupOffsets, Name: "end", Begin: l.now(), Outcome: history.Unknown}
 	var before map[string]int64
-	for progress := time.Now(); time.Since(progress) < l.stallMax(); faults.Wait(ctx, pollInterval) {
+	for progress := time.Now(); time.Since(progress) < l.stallMax(); timing.Sleep(ctx, pollInterval) {
 		offsets, err := l.fetchOffsets(ctx)
 		switch {
 		case ctx.Err() != nil:

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/internal/base/timing"
 	"ottla/test/faults"
 	"ottla/test/txncheck/history"
 )
@@ -113,7 +114,7 @@ func (l *load) runClients(ctx context.Context) (err error) {
 	case l.servers != nil:
 		err = l.injectFaults(writing)
 	default:
-		faults.Wait(writing, l.Duration)
+		timing.Sleep(writing, l.Duration)
 	}
 	stop()
 	writers.Wait()

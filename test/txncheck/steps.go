@@ -8,6 +8,7 @@ import (
 	"io"
 	"math/rand/v2"
 
+	"ottla/internal/base/timing"
 	"ottla/test/faults"
 	"ottla/test/txncheck/history"
 )
@@ -45,7 +46,7 @@ func (l *load) followSteps(ctx context.Context, steps io.Reader) error {
 
 // awaitCommits waits until count more transactions have committed.
 func (l *load) awaitCommits(ctx context.Context, count int, step string) error {
-	for want, deadline := l.committed()+count, l.now()+l.settle; l.committed() < want; faults.Wait(ctx, pollInterval) {
+	for want, deadline := l.committed()+count, l.now()+l.settle; l.committed() < want; timing.Sleep(ctx, pollInterval) {
 		if ctx.Err() != nil {
 			return errors.New("the load was interrupted, or reached -values, before the last step")
 		}

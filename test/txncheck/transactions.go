@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/internal/base/timing"
 	"ottla/test/faults"
 	"ottla/test/txncheck/history"
 )
@@ -106,7 +107,7 @@ func (c *client) finish(s *session, o *history.Operation) (next *session) {
 	case crashesInCommit:
 		defer time.AfterFunc(c.crashDelay(), s.crash).Stop()
 	case timesOut:
-		faults.Wait(s.ctx, c.timeout+time.Duration(c.random.Int64N(int64(c.timeout))))
+		timing.Sleep(s.ctx, c.timeout+time.Duration(c.random.Int64N(int64(c.timeout))))
 	case isFenced:
 		next = c.connect(false)
 		taking, cancel := context.WithTimeout(s.ctx, c.settle/2)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
 )
@@ -144,9 +145,6 @@ func (m *member) findDuplicate(ctx context.Context) duplicateResult {
 func every(ctx context.Context, do func()) {
 	for ctx.Err() == nil {
 		do()
-		select {
-		case <-time.After(heartbeatInterval):
-		case <-ctx.Done():
-		}
+		timing.Sleep(ctx, heartbeatInterval)
 	}
 }

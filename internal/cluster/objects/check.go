@@ -10,8 +10,9 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync"
 	"time"
+
+	"ottla/internal/base/fanout"
 )
 
 // ErrUnfit is returned if a store does not provide the guarantees that the Store interface requires.
@@ -97,7 +98,7 @@ func (c *checker) run(ctx context.Context) error {
 	late := c.names[checkRounds/2]
 	raced := slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return name == late })
 	winners := make([][]byte, len(raced))
-	errs := concurrently(len(raced), func(i int) (err error) {
+	errs := fanout.All(len(raced), len(raced), func(i int) (err error) {
 		winners[i], err = c.race(ctx, raced[i])
 		return err
 	})
@@ -142,7 +143,8 @@ const (
 func (c *checker) race(ctx context.Context, name string) (winner []byte, err error) {
 	content := func(i int) []byte { return fmt.Appendf(nil, "request %d", i) }
 	winners := 0
-	for i, err := range concurrently(checkCreates, func(i int) error { return c.s.Create(ctx, name, content(i)) }) {
+	create := func(i int) error { return c.s.Create(ctx, name, content(i)) }
+	for i, err := range fanout.All(checkCreates, checkCreates, create) {
 		if err == nil {
 			winner, winners = content(i), winners+1
 		} else if !errors.Is(err, fs.ErrExist) {
@@ -199,18 +201,7 @@ func (c *checker) list(ctx context.Context, after string, limit int, want []stri
 	return nil
 }
 
-// concurrently calls do for 0 to n-1, each in its own goroutine, and returns the errors.
-func concurrently(n int, do func(i int) error) []error {
-	errs := make([]error, n)
-	var calls sync.WaitGroup
-	for i := range errs {
-		calls.Go(func() { errs[i] = do(i) })
-	}
-	calls.Wait()
-	return errs
-}
-
 // runAll runs the steps concurrently, and returns the error of the first one that failed.
 func runAll(steps ...func() error) error {
-	return cmp.Or(concurrently(len(steps), func(i int) error { return steps[i]() })...)
+	return cmp.Or(fanout.All(len(steps), len(steps), func(i int) error { return steps[i]() })...)
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"ottla/internal/base/fanout"
 )
 
 // sharedLink is a store whose bandwidth is divided evenly among concurrent uploads. It keeps no objects.
@@ -43,7 +45,8 @@ func (w *sharedLink) Create(ctx context.Context, name string, data []byte) error
 var zeros = make([]byte, 16<<20)
 
 func uploadAll(t *testing.T, s Store, prefix string, count, size int) {
-	for _, err := range concurrently(count, func(i int) error { return Retrying(s).Create(t.Context(), fmt.Sprint(prefix, i), zeros[:size]) }) {
+	create := func(i int) error { return Retrying(s).Create(t.Context(), fmt.Sprint(prefix, i), zeros[:size]) }
+	for _, err := range fanout.All(count, count, create) {
 		if err != nil {
 			t.Error(err)
 		}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"ottla/internal/base/fanout"
 )
 
 // descendantFailuresMax is the number of consecutive sweeps that may fail to read a descendant without a warning. A
@@ -132,7 +134,7 @@ func (s *sweeper) readNeeds(number uint32, position uint64, d *descendant) error
 	}
 	lists := b.lists()
 	listed := make([][]string, len(lists))
-	if err := each(len(lists), listReadsMax, func(i int) (err error) {
+	if err := fanout.UntilError(len(lists), listReadsMax, func(i int) (err error) {
 		known := false
 		if listed[i], known = d.lists[lists[i]]; !known {
 			listed[i], err = v.ownObjectsInList(lists[i])

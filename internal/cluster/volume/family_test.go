@@ -17,6 +17,7 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/longtest"
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/objects"
 )
 
@@ -55,10 +56,7 @@ func (s gated) Delete(ctx context.Context, names []string) error {
 }
 
 func delay(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
+	timing.Sleep(ctx, d)
 	return ctx.Err()
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/fanout"
 	"ottla/internal/cluster/objects"
 )
 
@@ -125,7 +126,7 @@ func (v *Volume) fetchFailed(f *file, pieces []piece, err error) error {
 func (v *Volume) assemble(pieces []piece, s span, tries int) ([]byte, error) {
 	wanted := slicePieces(pieces, s)
 	parts, errs := make([][]byte, len(wanted)), make([]error, len(wanted))
-	_ = each(len(wanted), requestsMax, func(i int) error {
+	_ = fanout.UntilError(len(wanted), requestsMax, func(i int) error {
 		parts[i], errs[i] = v.getPiece(wanted[i], tries)
 		return nil
 	})

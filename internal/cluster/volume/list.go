@@ -3,6 +3,8 @@ package volume
 import (
 	"encoding/json"
 	"slices"
+
+	"ottla/internal/base/fanout"
 )
 
 // At level 2, a checkpoint moves the pieces of a file that has stopped changing into a list in a data object. A single
@@ -136,7 +138,7 @@ func (v *Volume) writeLists(b *base) error {
 			s.Pieces = w.fold(s.Pieces)
 		}
 	}
-	return each(len(w.names), packsMax, func(i int) error { return create(v.ctx, v.o.Store, w.names[i], w.data[i]) })
+	return fanout.UntilError(len(w.names), packsMax, func(i int) error { return create(v.ctx, v.o.Store, w.names[i], w.data[i]) })
 }
 
 // fold replaces long sequences of a file's pieces with lists. It keeps the first piece and the end of the file, so that

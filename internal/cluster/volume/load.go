@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"ottla/internal/base/fanout"
 )
 
 const (
@@ -71,7 +73,7 @@ func (v *Volume) restore(b *base) error {
 		f.size, f.low, f.pieces = s.Size, s.Size, s.Pieces
 		v.mu.t.add(f)
 	}
-	return each(len(b.Files), runtime.GOMAXPROCS(0), func(i int) error {
+	return fanout.UntilError(len(b.Files), runtime.GOMAXPROCS(0), func(i int) error {
 		local, err := v.o.Local.Create(v.path(b.Files[i].Name))
 		if err != nil {
 			return err
@@ -109,7 +111,7 @@ func (v *Volume) prefetch(ctx context.Context, b *base) error {
 		total += covering(r).bytes()
 		return total > 2*prefetchBytes
 	})
-	return each(len(requests), readsMax, func(i int) error { return v.prefetchPieces(ctx, requests[i]) })
+	return fanout.UntilError(len(requests), readsMax, func(i int) error { return v.prefetchPieces(ctx, requests[i]) })
 }
 
 // coalesce sorts byte ranges by object and offset, and groups nearby ones into one request.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+
+	"ottla/internal/base/fanout"
 )
 
 // fenceBytesMax is more than the size of any fence.
@@ -19,7 +21,7 @@ func (v *Volume) CheckOwnership(ctx context.Context) error {
 		return err
 	}
 	next := v.last.Load() + 1
-	return each(2, 2, func(i int) error {
+	return fanout.UntilError(2, 2, func(i int) error {
 		start, err := get(ctx, v.log.o, v.log.name(next+uint64(i)), 0, fenceBytesMax)
 		if errors.Is(err, fs.ErrNotExist) || len(start) == fenceBytesMax {
 			return nil

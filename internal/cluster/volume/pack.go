@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"ottla/internal/base/fanout"
 )
 
 const (
@@ -86,10 +88,10 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 
 // upload fills the data objects (packs) of a checkpoint from the files, and writes them to the store.
 func (v *Volume) upload(packs []*pack) error {
-	return each(len(packs), packsMax, func(i int) error {
+	return fanout.UntilError(len(packs), packsMax, func(i int) error {
 		p := packs[i]
 		data := make([]byte, p.stored)
-		err := each(len(p.ranges), packReadsMax, func(j int) error {
+		err := fanout.UntilError(len(p.ranges), packReadsMax, func(j int) error {
 			r := p.ranges[j]
 			end := r.stored().to
 			if err := v.readNow(r.file, data[end-r.Bytes:end], r.from); err != nil {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+
+	"ottla/internal/base/fanout"
 )
 
 const (
@@ -51,7 +53,7 @@ func (l *objectLog) read(ctx context.Context, apply func(changes []byte) error) 
 }
 
 func (l *objectLog) readBatch(ctx context.Context, entries []entry, apply func(changes []byte) error) error {
-	err := each(len(entries), readsMax, func(i int) (err error) {
+	err := fanout.UntilError(len(entries), readsMax, func(i int) (err error) {
 		e := &entries[i]
 		e.changes = make([][]byte, 1)
 		e.head, e.changes[0], err = getHead(ctx, l.o, l.name(e.position))
@@ -93,7 +95,7 @@ func (l *objectLog) readParts(ctx context.Context, entries []entry) error {
 			}
 		}
 	}
-	return each(len(names), requestsMax, func(i int) (err error) {
+	return fanout.UntilError(len(names), requestsMax, func(i int) (err error) {
 		*into[i], err = getSealed(ctx, l.o, names[i])
 		return err
 	})

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/fanout"
 )
 
 // A replay buffers appends smaller than smallAppendBytes, and writes them out when they total pendingBytesMax.
@@ -100,7 +101,7 @@ func (r *replay) flushFile(f *file) error {
 // flush writes all buffered appends to the local copy.
 func (r *replay) flush() error {
 	files := slices.Collect(maps.Keys(r.pending))
-	err := each(len(files), runtime.GOMAXPROCS(0), func(i int) error { return r.write(files[i], r.pending[files[i]]) })
+	err := fanout.UntilError(len(files), runtime.GOMAXPROCS(0), func(i int) error { return r.write(files[i], r.pending[files[i]]) })
 	clear(r.pending)
 	r.pendingBytes = 0
 	return localError(err)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"ottla/internal/base/fanout"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/storage/layout"
 )
@@ -129,7 +130,7 @@ func firstHead(b *base) head {
 // createChildren starts the logs of the children that have none. A late or repeated call is harmless, because fences
 // are never deleted.
 func createChildren(ctx context.Context, store objects.Store, b *base, children []uint32) error {
-	return each(len(children), readsMax, func(i int) error {
+	return fanout.UntilError(len(children), readsMax, func(i int) error {
 		err := objects.Retrying(store).Create(ctx, logNameOf(children[i], 1), firstHead(b).encode(nil))
 		if errors.Is(err, fs.ErrExist) {
 			return nil

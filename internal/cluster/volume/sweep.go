@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/base/fanout"
 	"ottla/internal/cluster/objects"
 )
 
@@ -145,7 +146,7 @@ func (v *Volume) needs(b *base) (map[string]int64, error) {
 		needed[logNameOf(v.o.Number, n)] = 0
 	}
 	lists := b.lists()
-	return needed, each(len(lists), listReadsMax, func(i int) error {
+	return needed, fanout.UntilError(len(lists), listReadsMax, func(i int) error {
 		pieces, err := v.readList(lists[i], optionalTries)
 		count(pieces)
 		return err

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/fanout"
 )
 
 // Inspect returns a snapshot of the volume without taking ownership, so the owner may keep running. Changes affect only
@@ -130,7 +131,7 @@ func (o *Options) inspect(ctx context.Context) (*Volume, error) {
 // because the files are afterwards read directly from the disk, not through v.
 func (v *Volume) complete() error {
 	chunks := v.missingChunks()
-	return each(len(chunks), fetchesMax, func(i int) error {
+	return fanout.UntilError(len(chunks), fetchesMax, func(i int) error {
 		c := chunks[i]
 		data, err := v.assemble(c.pieces, c.span, 0)
 		if errors.Is(err, disk.ErrDamaged) && v.o.ZeroMissing {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"maps"
 	"slices"
+
+	"ottla/internal/base/fanout"
 )
 
 // noteRead records that a range of the file was read successfully.
@@ -21,7 +23,7 @@ func (d directory) VerifyUnread(damaged func(file string, err error)) error {
 	v := d.v
 	chunks := v.missingChunks()
 	found := make([]*objectError, len(chunks))
-	err := each(len(chunks), requestsMax, func(i int) error {
+	err := fanout.UntilError(len(chunks), requestsMax, func(i int) error {
 		_, err := v.assemble(chunks[i].pieces, chunks[i].span, 0)
 		if errors.As(err, &found[i]) {
 			return nil

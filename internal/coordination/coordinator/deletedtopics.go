@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/storage/coldstate"
 )
 
@@ -94,12 +95,12 @@ func (c *Coordinator) deleteLoop() {
 		for _, s := range c.host.All() {
 			s.awaitApplied()
 			for s.removeGone(gone) != sweepWhole {
-				if _, hosted := c.host.At(s.Base().Index); !hosted || c.offline.Load() || pause(c.ctx, sweepRetryInterval) != nil {
+				if _, hosted := c.host.At(s.Base().Index); !hosted || c.offline.Load() || !timing.Sleep(c.ctx, sweepRetryInterval) {
 					break
 				}
 			}
 		}
-		if pause(c.ctx, min(sweepPauseFactor*time.Since(began), sweepPauseMax)) != nil {
+		if !timing.Sleep(c.ctx, min(sweepPauseFactor*time.Since(began), sweepPauseMax)) {
 			return
 		}
 	}

@@ -2,8 +2,9 @@ package coordinator
 
 import (
 	"bytes"
-	"context"
 	"time"
+
+	"ottla/internal/base/timing"
 )
 
 const (
@@ -13,7 +14,7 @@ const (
 
 // flushLoop makes the cold store durable now and then.
 func (c *Coordinator) flushLoop() {
-	c.every(flushInterval, func() {
+	timing.Every(c.ctx, flushInterval, func(time.Time) {
 		if c.offline.Load() {
 			return
 		}
@@ -23,22 +24,10 @@ func (c *Coordinator) flushLoop() {
 	})
 }
 
-func (c *Coordinator) every(interval time.Duration, do func()) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			do()
-		case <-c.ctx.Done():
-			return
-		}
-	}
-}
-
 // expireLoop removes offsets that expired and groups that have nothing left, as GroupCoordinatorShard.cleanupGroupMetadata does.
 func (c *Coordinator) expireLoop() {
-	c.every(time.Duration(c.o.Offsets.RetentionCheckMillis)*time.Millisecond, c.expire)
+	interval := time.Duration(c.o.Offsets.RetentionCheckMillis) * time.Millisecond
+	timing.Every(c.ctx, interval, func(time.Time) { c.expire() })
 }
 
 func (c *Coordinator) expire() {
@@ -171,16 +160,4 @@ func (s *shard) removeIfEmptyLocked(id string, now time.Time) (f *Future, ok boo
 	}
 	f, code = s.removeGroupLocked(l, now)
 	return f, code == 0
-}
-
-// pause returns nil after d, or the error of ctx if that ends first.
-func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/coordination/share"
 )
 
@@ -99,7 +100,7 @@ func (w *changeSender) run(g changingGroup) {
 			slots, delay, since = w.first, shareRetryMin, time.Now()
 			continue
 		}
-		if pause(w.c.ctx, delay) != nil {
+		if !timing.Sleep(w.c.ctx, delay) {
 			return
 		}
 		slots, delay = w.retries, min(2*delay, shareRetryMax)

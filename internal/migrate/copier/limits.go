@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/base/fanout"
 	"ottla/internal/base/timing"
 	"ottla/internal/storage/seglog"
 )
@@ -165,17 +166,7 @@ func (l *limiter) fetchBytes() int {
 
 // each calls fn concurrently for the items, and returns the results in their order.
 func each[T any](items []T, fn func(T) error) []error {
-	errs, slots := make([]error, len(items)), make(semaphore, concurrencyMax)
-	var wg sync.WaitGroup
-	for i, item := range items {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer slots.release()
-			errs[i] = fn(item)
-		})
-	}
-	wg.Wait()
-	return errs
+	return fanout.All(len(items), concurrencyMax, func(i int) error { return fn(items[i]) })
 }
 
 func backoff(attempt int, limit time.Duration) time.Duration {

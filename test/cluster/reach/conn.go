@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/base/timing"
 )
 
 const (
@@ -41,8 +43,8 @@ func withConn(ctx context.Context, brokers []string, f func(*conn) error) error 
 		if !errors.As(err, &netErr) && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) && !kerr.IsRetriable(err) {
 			return err
 		}
-		if cause := pause(ctx, retryPause); cause != nil {
-			return fmt.Errorf("%w; the last error was: %w", cause, err)
+		if !timing.Sleep(ctx, retryPause) {
+			return fmt.Errorf("%w; the last error was: %w", context.Cause(ctx), err)
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/base/timing"
 )
 
 // samplePauseMin is the shortest pause between two latency samples. It equals the default of store.commit.interval.ms,
@@ -51,7 +53,7 @@ func (p *producer) producePaced(ctx context.Context, bytesPerSecond float64, sto
 	interval := time.Duration(float64(len(p.bulk)*len(p.partitions)) / bytesPerSecond * float64(time.Second))
 	next := time.Now().Add(rand.N(interval + 1))
 	return p.produce(ctx, func() []byte {
-		if isClosed(stop) || pause(ctx, time.Until(next)) != nil {
+		if isClosed(stop) || !timing.Sleep(ctx, time.Until(next)) {
 			return nil
 		}
 		next = next.Add(interval)
@@ -86,8 +88,8 @@ func (r *run) sample(ctx context.Context, name string, operation func(*kgo.Clien
 	defer c.Close()
 	var took []time.Duration
 	for range 1 + r.samples {
-		if err := pause(ctx, samplePauseMin+rand.N(samplePauseMin)); err != nil {
-			return err
+		if !timing.Sleep(ctx, samplePauseMin+rand.N(samplePauseMin)) {
+			return context.Cause(ctx)
 		}
 		start := time.Now()
 		if err := operation(c); err != nil {

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/test/harness"
 )
 
@@ -96,7 +97,7 @@ func (r *run) limitRatio(name string, got, limit float64, met bool) {
 }
 
 func (r *run) watchFreeSpace(ctx context.Context) {
-	for pause(ctx, time.Second) == nil {
+	for timing.Sleep(ctx, time.Second) {
 		var stat syscall.Statfs_t
 		if syscall.Statfs(r.dir, &stat) == nil && stat.Bavail*uint64(stat.Bsize) < freeBytesMin {
 			r.abort(fmt.Errorf("the disk of %s is almost full; lower -mib or set TMPDIR", r.dir))
@@ -127,17 +128,6 @@ func isClosed(event <-chan struct{}) bool {
 		return false
 	}
 }
-
-func await[T any](ctx context.Context, event <-chan T) error {
-	select {
-	case <-event:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) error { return await(ctx, time.After(d)) }
 
 // each calls f for all items concurrently, and returns the first error. That error cancels the other calls.
 func each[T any](ctx context.Context, items []T, f func(context.Context, T) error) error {

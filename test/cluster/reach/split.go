@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/internal/base/timing"
 	"ottla/test/harness"
 )
 
@@ -66,7 +67,8 @@ func (r *run) grow(ctx context.Context) error {
 	if err := harness.AwaitSpread(ctx, r.cluster.Brokers, splitVolumes); err != nil {
 		return err
 	}
-	return pause(ctx, splitAftermath)
+	timing.Sleep(ctx, splitAftermath)
+	return context.Cause(ctx)
 }
 
 // useCoordinators stores a transactional id and a group's offset, so that a split must close and open their state too.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/test/cluster/delayed"
 	"ottla/test/harness"
 )
@@ -39,7 +40,7 @@ func takeover(ctx context.Context, r *run) error {
 		produceErr = each(ctx, l, func(ctx context.Context, p *producer) error { return p.produceAcross(ctx, first, r.mib == 0) })
 	}()
 	for l.bytes() < r.mib*mib || slices.ContainsFunc(l, func(p *producer) bool { return p.bytes.Load() == 0 }) {
-		if pause(ctx, 10*time.Millisecond) != nil || isClosed(finished) {
+		if !timing.Sleep(ctx, 10*time.Millisecond) || isClosed(finished) {
 			<-finished
 			return produceErr
 		}

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/base/timing"
 )
 
 const (
@@ -88,8 +90,8 @@ func (r *run) timeTransactions(ctx context.Context, c transactionCase) (took []t
 	}
 	defer client.Close()
 	for range 1 + transactionSamples {
-		if err := pause(ctx, c.rest); err != nil {
-			return nil, err
+		if !timing.Sleep(ctx, c.rest) {
+			return nil, context.Cause(ctx)
 		}
 		start := time.Now()
 		if err := transact(ctx, client); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"ottla/internal/base/timing"
 	"ottla/test/cluster/delayed"
 )
 
@@ -50,8 +51,8 @@ func upload(ctx context.Context, r *run) error {
 	}
 	fmt.Printf("produced to %d partitions: %s\n", r.partitions, rate(all.bytes(), time.Since(start)))
 	r.limitTime("longest wait for an acknowledgement", all.longestWait(), ackWaitMax)
-	if err := pause(ctx, settleTime); err != nil {
-		return err
+	if !timing.Sleep(ctx, settleTime) {
+		return context.Cause(ctx)
 	}
 	counts := r.store.Delayed.Counts()
 	r.limit("uploaded for each byte produced", float64(counts.Total(delayed.Put).Bytes)/float64(all.bytes()), uploadRatioMax, "bytes")
