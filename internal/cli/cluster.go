@@ -11,7 +11,7 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/cli/inspect"
-	"ottla/internal/node"
+	"ottla/internal/node/clustertool"
 )
 
 func newCluster(env *Env) *cobra.Command {
@@ -26,7 +26,7 @@ Stop the directory's broker first, and start the cluster's brokers afterwards. I
 interrupted, run the same command again.`,
 		Example: "  ottla cluster import ./ottla-data --store s3://bucket/orders",
 	}, "imported %[2]s into %[1]s; start brokers with: ottla serve --store %[1]s", func(ctx context.Context, fsys disk.FS, dir, store string, logger *slog.Logger) error {
-		return node.Import(ctx, fsys, dir, store, logger)
+		return clustertool.Import(ctx, fsys, dir, store, logger)
 	}), newClusterExport(env))
 	return cmd
 }
@@ -50,7 +50,7 @@ store is not changed.`,
 	}
 	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "omit corrupt records from the copy, and list them")
 	return newTransfer(env, cmd, "exported %[1]s to %[2]s; check the copy with: ottla check %[2]s", func(ctx context.Context, fsys disk.FS, dir, store string, logger *slog.Logger) error {
-		o := node.ExportOptions{FS: fsys, Location: store, Dir: dir, Logger: logger}
+		o := clustertool.ExportOptions{FS: fsys, Location: store, Dir: dir, Logger: logger}
 		if acceptLoss {
 			return exportSalvaged(ctx, o, cmd.OutOrStdout())
 		}
@@ -60,7 +60,7 @@ store is not changed.`,
 
 // exportVerified exports a cluster's object store to a directory and verifies the result. If the data is corrupt, it
 // prints the problems and exports nothing.
-func exportVerified(ctx context.Context, o node.ExportOptions, w io.Writer) error {
+func exportVerified(ctx context.Context, o clustertool.ExportOptions, w io.Writer) error {
 	o.Finish = func(copied disk.FS, dir string) error {
 		report, err := inspect.VerifyExport(ctx, copied, dir)
 		if report != nil {
@@ -72,7 +72,7 @@ func exportVerified(ctx context.Context, o node.ExportOptions, w io.Writer) erro
 		}
 		return err
 	}
-	err := node.Export(ctx, o)
+	err := clustertool.Export(ctx, o)
 	if errors.Is(err, disk.ErrDamaged) {
 		return fmt.Errorf("%w\nNothing was exported. Restore the object. If it is in data/, --accept-loss copies all intact records instead", err)
 	}
@@ -80,7 +80,7 @@ func exportVerified(ctx context.Context, o node.ExportOptions, w io.Writer) erro
 }
 
 // exportSalvaged exports the intact data of a cluster's object store to a directory, and prints what was lost.
-func exportSalvaged(ctx context.Context, o node.ExportOptions, w io.Writer) error {
+func exportSalvaged(ctx context.Context, o clustertool.ExportOptions, w io.Writer) error {
 	report := &inspect.Report{}
 	var salvageErr error
 	o.ZeroMissing = true
@@ -93,7 +93,7 @@ func exportSalvaged(ctx context.Context, o node.ExportOptions, w io.Writer) erro
 		salvageErr = errors.Join(salvageErr, err)
 		return nil // Keep the exported directory, because the operator may be able to repair the remaining problems.
 	}
-	if err := node.Export(ctx, o); err != nil {
+	if err := clustertool.Export(ctx, o); err != nil {
 		return err
 	}
 	if salvageErr != nil {

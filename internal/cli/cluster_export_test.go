@@ -19,6 +19,7 @@ import (
 	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/node"
+	"ottla/internal/node/clustertool"
 	"ottla/internal/node/config"
 )
 
@@ -142,7 +143,7 @@ func TestExportUnderTransactions(t *testing.T) {
 			}
 		}
 	})
-	err := node.Export(t.Context(), node.ExportOptions{
+	err := clustertool.Export(t.Context(), clustertool.ExportOptions{
 		FS: s.fs, Dir: "backup", Store: laggingStore{s, commits}, Logger: slog.New(slog.DiscardHandler),
 		Finish: func(disk.FS, string) error { stop(); return nil },
 	})

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ottla/internal/node"
+	"ottla/internal/node/clustertool"
 )
 
 func newClusterGrow(env *Env) *cobra.Command {
@@ -31,9 +31,9 @@ it again to see their progress.`,
 			return usageError{errors.New("specify the new number of volumes: --volumes N")}
 		}
 		out, progress := cmd.OutOrStdout(), cmd.ErrOrStderr()
-		grown, err := node.Grow(cmd.Context(), node.GrowOptions{
+		grown, err := clustertool.Grow(cmd.Context(), clustertool.GrowOptions{
 			Location: store, Volumes: volumes, Logger: logger,
-			Confirm: func(p node.GrowPlan) error {
+			Confirm: func(p clustertool.GrowPlan) error {
 				if printGrowPlan(progress, store, p); yes {
 					return nil
 				}
@@ -48,7 +48,7 @@ it again to see their progress.`,
 			},
 		})
 		switch {
-		case errors.Is(err, node.ErrVolumeCount):
+		case errors.Is(err, clustertool.ErrVolumeCount):
 			return usageError{err}
 		case err != nil:
 			return err
@@ -63,7 +63,7 @@ it again to see their progress.`,
 	})
 }
 
-func printGrowPlan(w io.Writer, store string, p node.GrowPlan) {
+func printGrowPlan(w io.Writer, store string, p clustertool.GrowPlan) {
 	printLine(w, "On S3, %d volumes that are never idle cost $%.2f a day in requests, instead of $%.2f for %d.",
 		p.To, p.Cost*float64(p.To), p.Cost*float64(p.From), p.From)
 	printLine(w, "That assumes a commit every %s for each. Idle volumes cost much less, and bulk writes add $0.0014 for each GiB.", p.Interval)

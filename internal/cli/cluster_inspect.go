@@ -16,7 +16,7 @@ import (
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/cli/inspect"
-	"ottla/internal/node"
+	"ottla/internal/node/clustertool"
 )
 
 func newClusterStatus() *cobra.Command {
@@ -36,7 +36,7 @@ opened it.`,
 		if output != outputText && output != outputJSON {
 			return usageError{fmt.Errorf("--output %q: allowed: %s, %s", output, outputText, outputJSON)}
 		}
-		s, err := node.Status(cmd.Context(), store, logger)
+		s, err := clustertool.Status(cmd.Context(), store, logger)
 		switch {
 		case err != nil:
 			return err
@@ -48,8 +48,10 @@ opened it.`,
 	})
 }
 
-func printClusterStatus(w io.Writer, s *node.ClusterStatus) {
-	if !slices.ContainsFunc(s.Brokers, func(b node.BrokerStatus) bool { return b.Lives && (b.Serves() || len(b.Volumes) > 0) }) {
+func printClusterStatus(w io.Writer, s *clustertool.ClusterStatus) {
+	if !slices.ContainsFunc(s.Brokers, func(b clustertool.BrokerStatus) bool {
+		return b.Lives && (b.Serves() || len(b.Volumes) > 0)
+	}) {
 		printLine(w, "no broker is serving")
 	}
 	for _, b := range s.Brokers {
@@ -88,7 +90,7 @@ func printClusterStatus(w io.Writer, s *node.ClusterStatus) {
 }
 
 // brokerState describes the role of a broker. Its published state refers only to volume 0.
-func brokerState(s *node.ClusterStatus, b *node.BrokerStatus) string {
+func brokerState(s *clustertool.ClusterStatus, b *clustertool.BrokerStatus) string {
 	state := string(b.State)
 	if len(s.Volumes) > 1 && len(b.Volumes) > 0 {
 		var numbers []string
@@ -111,7 +113,7 @@ func brokerState(s *node.ClusterStatus, b *node.BrokerStatus) string {
 	return "no heartbeat; last state: " + state
 }
 
-func volumeState(v *node.VolumeStatus) string {
+func volumeState(v *clustertool.VolumeStatus) string {
 	switch {
 	case v.Owner == nil && v.Position == 0:
 		return "no live owner, and no log in the store"
@@ -137,8 +139,8 @@ and are not contacted. The check needs up to 1 GiB for temporary files (TMPDIR).
 if a problem is found.`,
 	}, func(cmd *cobra.Command, store string, _ []string, logger *slog.Logger) error {
 		var report inspect.Report
-		o := node.InspectOptions{FS: env.FS, Temp: os.TempDir(), Location: store, Logger: logger}
-		err := node.InspectStore(cmd.Context(), o, func(v node.Inspected) error {
+		o := clustertool.InspectOptions{FS: env.FS, Temp: os.TempDir(), Location: store, Logger: logger}
+		err := clustertool.InspectStore(cmd.Context(), o, func(v clustertool.Inspected) error {
 			part, err := inspect.CheckVolume(cmd.Context(), v.FS, v.Dir, v.Share, false)
 			if err == nil {
 				report.Add(part)
@@ -162,8 +164,8 @@ func newClusterDump(env *Env) *cobra.Command {
 	}
 	number := cmd.Flags().Uint32("volume", 0, "the `number` of the volume that has the file (default 0)")
 	return onStore(cmd, func(cmd *cobra.Command, store string, args []string, logger *slog.Logger) error {
-		o := node.InspectOptions{FS: env.FS, Temp: os.TempDir(), Location: store, Volume: number, Logger: logger}
-		return node.InspectStore(cmd.Context(), o, func(v node.Inspected) error {
+		o := clustertool.InspectOptions{FS: env.FS, Temp: os.TempDir(), Location: store, Volume: number, Logger: logger}
+		return clustertool.InspectStore(cmd.Context(), o, func(v clustertool.Inspected) error {
 			_, err := inspect.Dump(v.FS, filepath.Join(v.Dir, args[0]), cmd.OutOrStdout())
 			if errors.Is(err, fs.ErrNotExist) && v.Share.Modulus > 1 {
 				if other, found := inspect.VolumeOf(v, args[0]); found && other != *number {
@@ -191,7 +193,7 @@ cluster is unavailable. --undo allows the broker to serve again.`,
 		if err != nil || id < 0 {
 			return usageError{fmt.Errorf("%q is not a broker id (see `ottla cluster status`)", args[0])}
 		}
-		if err := node.Drain(cmd.Context(), store, int32(id), undo, logger); err != nil {
+		if err := clustertool.Drain(cmd.Context(), store, int32(id), undo, logger); err != nil {
 			return err
 		}
 		if undo {

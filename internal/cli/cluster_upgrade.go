@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ottla/internal/node"
+	"ottla/internal/node/clustertool"
 )
 
 func newClusterUpgrade(env *Env) *cobra.Command {
@@ -29,7 +29,7 @@ interrupt it and run it again.`,
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return onStore(cmd, func(cmd *cobra.Command, store string, _ []string, logger *slog.Logger) error {
 		out, progress := cmd.OutOrStdout(), cmd.ErrOrStderr()
-		upgraded, err := node.Upgrade(cmd.Context(), node.UpgradeOptions{
+		upgraded, err := clustertool.Upgrade(cmd.Context(), clustertool.UpgradeOptions{
 			Location: store, Logger: logger,
 			Confirm: func() error {
 				printLine(progress, "This raises %s to level 2. There is no way back: versions that support only level 1 can no longer use it.", store)

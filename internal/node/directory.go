@@ -51,7 +51,7 @@ func checkDirectory(fsys disk.FS, dir string) error {
 	if err := volume.CheckUnmarked(fsys, dir); err != nil {
 		return err
 	}
-	if err := refuseVolumes(fsys, dir); err != nil {
+	if err := RefuseVolumes(fsys, dir); err != nil {
 		return err
 	}
 	err := catalog.CheckDirectory(fsys, dir)

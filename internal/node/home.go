@@ -204,13 +204,13 @@ func (h *home) openStore(name string, memoryBytes int64, m *metrics.Cold, damage
 	return coldstate.Open(o)
 }
 
-// memoryShareMin is the least memory that a home gets of any budget, in bytes.
-const memoryShareMin = 1 << 20
+// MemoryShareMin is the least memory that a home gets of any budget, in bytes.
+const MemoryShareMin = 1 << 20
 
 // memoryShare returns this home's part of one of the broker's budgets. A broker may have to serve all volumes, so the
 // budget is divided by their number.
 func (h *home) memoryShare(key string) int64 {
-	return max(h.config.Int(key)/int64(h.share.Modulus), memoryShareMin)
+	return max(h.config.Int(key)/int64(h.share.Modulus), MemoryShareMin)
 }
 
 func (h *home) shares() pidstore.Shares {

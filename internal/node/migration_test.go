@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -212,6 +211,25 @@ func joinCluster(t *testing.T, store string) (s *side, stop func()) {
 	return s, stop
 }
 
+// splitInTwo grows the store in dir from one volume to two, and waits until both are served.
+func (s *side) splitInTwo(dir string) {
+	s.t.Helper()
+	store, _, err := objects.Open(dir)
+	s.must(err)
+	s.must(volume.Grow(s.ctx, store, 1, 2))
+	served := map[layout.Share]bool{}
+	poll(s.t, "both volumes", func() bool {
+		brokers, err := member.Entries(s.ctx, store)
+		s.must(err)
+		for _, b := range brokers {
+			for _, v := range b.Volumes {
+				served[v.Share] = true
+			}
+		}
+		return served[layout.Share{Number: 0, Modulus: 2}] && served[layout.Share{Number: 1, Modulus: 2}]
+	})
+}
+
 // TestMigrationThroughCluster copies a topic into a cluster that splits and loses its controller, and from there to a
 // single broker.
 func TestMigrationThroughCluster(t *testing.T) {
@@ -226,11 +244,7 @@ func TestMigrationThroughCluster(t *testing.T) {
 	cluster.migrate(migrate.Start, source.connection(), "")
 	cluster.awaitRecordsOf(source, "before the split")
 
-	_, err := Grow(cluster.ctx, GrowOptions{
-		Location: store, Volumes: 2, Logger: slog.New(slog.DiscardHandler),
-		Confirm: func(GrowPlan) error { return nil }, Progress: func(int, time.Duration) {},
-	})
-	cluster.must(err)
+	cluster.splitInTwo(store)
 	transactional.transact("after the split", kgo.TryCommit)
 	cluster.awaitRecordsOf(source, "after the split")
 

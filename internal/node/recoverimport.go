@@ -25,9 +25,9 @@ import (
 // importRecoveryBytesMax limits the changes that the recovery of an import keeps in memory.
 const importRecoveryBytesMax = 1 << 30
 
-// recoveredView returns a view of the directory as it would be after a single broker's crash recovery. It does not
+// RecoveredView returns a view of the directory as it would be after a single broker's crash recovery. It does not
 // modify fsys. For one of several volumes, the recovery also removes the partitions that are not in share.
-func recoveredView(ctx context.Context, fsys disk.FS, dir string, share layout.Share, logger *slog.Logger) (disk.FS, error) {
+func RecoveredView(ctx context.Context, fsys disk.FS, dir string, share layout.Share, logger *slog.Logger) (disk.FS, error) {
 	if clean, err := StoppedCleanly(fsys, dir); clean && share == layout.Whole || err != nil {
 		return fsys, err
 	}

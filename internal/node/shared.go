@@ -101,7 +101,7 @@ func (s *clusterProcess) connect(ctx context.Context) (err error) {
 	if err := checkReachable(c, s.clients, local); err != nil {
 		return err
 	}
-	s.store = observed(opened, s.requests, s.o.Logger)
+	s.store = Observed(opened, s.requests, s.o.Logger)
 	if err := objects.Check(ctx, s.store); err != nil {
 		return fmt.Errorf("store=%s: %w", location, err)
 	}
@@ -176,8 +176,8 @@ func (s *clusterProcess) describe() member.Entry {
 	}
 }
 
-// observed wraps store in an Observer with the retry limits for commands and starting brokers.
-func observed(store objects.Store, m *metrics.Store, logger *slog.Logger) *objects.Observer {
+// Observed wraps store in an Observer with the retry limits for commands and starting brokers.
+func Observed(store objects.Store, m *metrics.Store, logger *slog.Logger) *objects.Observer {
 	o := objects.Observed(store, m, logger)
 	o.SetPatience(storePatience)
 	return o

@@ -11,7 +11,7 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/node"
+	"ottla/internal/node/clustertool"
 )
 
 // tornDirectory returns a single broker's data directory as a power loss may leave it. Some records are only in the
@@ -60,7 +60,7 @@ func TestImportAfterPowerLoss(t *testing.T) {
 	t.Parallel()
 	left, a := tornDirectory(t)
 	before, location := localFiles(t, left, wholeNodeDir), t.TempDir()
-	if err := node.Import(t.Context(), left, wholeNodeDir, location, quiet); err != nil {
+	if err := clustertool.Import(t.Context(), left, wholeNodeDir, location, quiet); err != nil {
 		t.Fatal(err)
 	}
 	if !maps.EqualFunc(before, localFiles(t, left, wholeNodeDir), bytes.Equal) {

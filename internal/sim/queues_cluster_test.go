@@ -21,7 +21,7 @@ import (
 	"ottla/internal/base/timing"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
-	"ottla/internal/node"
+	"ottla/internal/node/clustertool"
 )
 
 // withQueuePair runs test with a share group whose coordinator is the given broker. The group has not joined yet.
@@ -174,7 +174,7 @@ func TestQueueExportAndImport(t *testing.T) {
 			c.within(balanceMax, "growth", func() error { return grownTo(c.store, 2) })
 			q.run(q.work)
 			local = disk.NewMem()
-			q.l.report("export", node.Export(t.Context(), node.ExportOptions{
+			q.l.report("export", clustertool.Export(t.Context(), clustertool.ExportOptions{
 				FS: local, Dir: "/data", Store: c.store.Clone(), Peers: c.peers.Listen(simPeerAddress(9)), Logger: quiet,
 				Finish: func(disk.FS, string) error { return nil },
 			}))
@@ -182,10 +182,10 @@ func TestQueueExportAndImport(t *testing.T) {
 	}
 }
 
-// importedStore returns the result of node.Import, in memory.
+// importedStore returns the result of clustertool.Import, in memory.
 func importedStore(t *testing.T, local disk.FS, dir string) *objects.Mem {
 	location, store := t.TempDir(), objects.NewMem()
-	if err := node.Import(t.Context(), local, dir, location, quiet); err != nil {
+	if err := clustertool.Import(t.Context(), local, dir, location, quiet); err != nil {
 		t.Fatal(err)
 	}
 	files := os.DirFS(location)

@@ -142,7 +142,7 @@ var rules = []rule{
 		pkg:     "cluster/volume", test: "TestSplitDuringSweep", damage: "in the store is missing",
 	},
 	{
-		name: "hold: an export shows all volumes at one moment", file: "node/exportcut.go",
+		name: "hold: an export shows all volumes at one moment", file: "node/clustertool/exportcut.go",
 		old:     "err != nil || len(volumes) == 1",
 		patched: "OLD || OFF",
 		pkg:     "cli", test: "TestExportUnderTransactions", damage: "a transaction is torn",

@@ -30,6 +30,7 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/node"
+	"ottla/internal/node/clustertool"
 	"ottla/internal/protocol/batch"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/layout"
@@ -106,7 +107,7 @@ func Check(ctx context.Context, fsys disk.FS, dir string, repair bool) (*Report,
 	if node.IsExportOfVolumes(fsys, dir) {
 		return checkExport(ctx, fsys, dir, repair)
 	}
-	share, err := node.LabeledShare(fsys, dir)
+	share, err := clustertool.LabeledShare(fsys, dir)
 	if err != nil {
 		return nil, err
 	}

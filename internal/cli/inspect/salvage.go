@@ -9,6 +9,7 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/node"
+	"ottla/internal/node/clustertool"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/coldstate"
 	"ottla/internal/storage/layout"
@@ -18,7 +19,7 @@ import (
 // Salvage removes all corrupt data from a fresh export of a cluster's store, and then checks and repairs the directory.
 // The report's notes list the losses. If only the catalog is still corrupt, it returns both a report and an error.
 func Salvage(ctx context.Context, fsys disk.FS, dir string) (*Report, error) {
-	share, err := node.LabeledShare(fsys, dir)
+	share, err := clustertool.LabeledShare(fsys, dir)
 	if err != nil {
 		return nil, err
 	}

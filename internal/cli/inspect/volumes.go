@@ -10,13 +10,14 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/node"
+	"ottla/internal/node/clustertool"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/layout"
 )
 
 // checkExport checks an export of several volumes.
 func checkExport(ctx context.Context, fsys disk.FS, dir string, repair bool) (*Report, error) {
-	shares, err := node.ExportedVolumes(fsys, dir)
+	shares, err := clustertool.ExportedVolumes(fsys, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +63,7 @@ func (r *Report) Add(part *Report) {
 // deleted: a split leaves their files and keys behind, and the next owner removes them.
 func narrow(view *catalog.View, share layout.Share) error {
 	share = cmp.Or(share, view.Share)
-	if err := node.CheckShare(view.Share, share); err != nil {
+	if err := clustertool.CheckShare(view.Share, share); err != nil {
 		return err
 	}
 	view.Share = share
@@ -77,7 +78,7 @@ func narrow(view *catalog.View, share layout.Share) error {
 }
 
 // VolumeOf returns the number of the volume that has a file of a partition, going by the catalog and the modulus of v.
-func VolumeOf(v node.Inspected, file string) (number uint32, found bool) {
+func VolumeOf(v clustertool.Inspected, file string) (number uint32, found bool) {
 	dir, _, _ := strings.Cut(filepath.ToSlash(filepath.Clean(file)), "/")
 	if view, err := catalog.Inspect(v.FS, v.Dir); err == nil {
 		for p := range partitions(view.Topics) {

@@ -138,7 +138,9 @@ func (v *Volume) writeLists(b *base) error {
 			s.Pieces = w.fold(s.Pieces)
 		}
 	}
-	return fanout.UntilError(len(w.names), packsMax, func(i int) error { return create(v.ctx, v.o.Store, w.names[i], w.data[i]) })
+	return fanout.UntilError(len(w.names), packsMax, func(i int) error {
+		return create(v.ctx, v.o.Store, w.names[i], w.data[i])
+	})
 }
 
 // fold replaces long sequences of a file's pieces with lists. It keeps the first piece and the end of the file, so that

@@ -101,7 +101,9 @@ func (r *replay) flushFile(f *file) error {
 // flush writes all buffered appends to the local copy.
 func (r *replay) flush() error {
 	files := slices.Collect(maps.Keys(r.pending))
-	err := fanout.UntilError(len(files), runtime.GOMAXPROCS(0), func(i int) error { return r.write(files[i], r.pending[files[i]]) })
+	err := fanout.UntilError(len(files), runtime.GOMAXPROCS(0), func(i int) error {
+		return r.write(files[i], r.pending[files[i]])
+	})
 	clear(r.pending)
 	r.pendingBytes = 0
 	return localError(err)

@@ -1,14 +1,17 @@
-package node
+package clustertool
 
 import (
 	"errors"
 	"log/slog"
+	"net"
 	"strings"
 	"testing"
 
 	"ottla/internal/base/disk"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/node"
+	"ottla/internal/node/config"
 	"ottla/internal/storage/catalog"
 )
 
@@ -23,9 +26,18 @@ func TestUnfinishedExportIsRefused(t *testing.T) {
 	if err := errors.Join(disk.WriteFileSynced(v.FS(), "/copy/"+catalog.LogName, nil), v.Close(ctx)); err != nil {
 		t.Fatal(err)
 	}
+	// A broker checks an existing directory before it binds its listeners.
+	errAccepted := errors.New("the directory was accepted")
+	serve := func() error {
+		_, err := node.Start(ctx, node.Options{
+			Config: config.Default().With(map[string]string{"log.dirs": "/backup"}), FS: local,
+			Listen: func(string, string) (net.Listener, error) { return nil, errAccepted },
+		})
+		return err
+	}
 	err = volume.Export(ctx, volume.Options{Store: store, Local: local, Dir: "/backup", Interval: -1}, func(disk.FS) error {
 		for command, err := range map[string]error{
-			"serve":  checkDirectory(local, "/backup"),
+			"serve":  serve(),
 			"import": Import(ctx, local, "/backup", t.TempDir(), slog.New(slog.DiscardHandler)),
 		} {
 			if err == nil || !strings.Contains(err.Error(), "unfinished export") {
@@ -34,7 +46,10 @@ func TestUnfinishedExportIsRefused(t *testing.T) {
 		}
 		return nil
 	})
-	if err = errors.Join(err, checkDirectory(local, "/backup")); err != nil {
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := serve(); !errors.Is(err, errAccepted) {
 		t.Errorf("the finished export: %v", err)
 	}
 }

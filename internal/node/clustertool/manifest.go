@@ -1,4 +1,4 @@
-package node
+package clustertool
 
 import (
 	"encoding/json"
@@ -12,6 +12,7 @@ import (
 	"ottla/internal/base/disk"
 	"ottla/internal/base/userfile"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/node"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/layout"
 )
@@ -20,11 +21,7 @@ import (
 // directories to one export, because volumes from two exports of the same cluster would tear transactions.
 
 const (
-	manifestName = "ottla-export.json"
-	labelName    = "ottla-volume.json"
-	// exportDirPrefix has no hyphen, because "volume-0" could be the directory of a partition.
-	exportDirPrefix = "volume_"
-	exportFormat    = 1
+	exportFormat = 1
 	// manifestBytesMax limits the size of a manifest or a label.
 	manifestBytesMax = 1 << 20
 )
@@ -45,9 +42,6 @@ type volumeLabel struct {
 	exportHead
 	layout.Share
 }
-
-// VolumeName returns the name of a volume's directory in an export of several volumes.
-func VolumeName(number uint32) string { return fmt.Sprintf("%s%d", exportDirPrefix, number) }
 
 func writeExportFile(fsys disk.FS, name string, content any) error {
 	text, err := json.MarshalIndent(content, "", "  ")
@@ -84,8 +78,8 @@ func readExportFile(fsys disk.FS, name string, content any) error {
 // LabeledShare returns the share of a directory in an export of several volumes, and zero for any other directory.
 func LabeledShare(fsys disk.FS, dir string) (layout.Share, error) {
 	var label volumeLabel
-	name := filepath.Join(dir, labelName)
-	if !hasFile(fsys, dir, labelName) {
+	name := filepath.Join(dir, node.LabelName)
+	if !node.HasLabel(fsys, dir) {
 		return label.Share, nil
 	}
 	err := readExportFile(fsys, name, &label)
@@ -95,36 +89,14 @@ func LabeledShare(fsys disk.FS, dir string) (layout.Share, error) {
 	return label.Share, err
 }
 
-// hasFile reports whether dir is known to contain name. If the directory is unreadable, a later step reports the cause.
-func hasFile(fsys disk.FS, dir, name string) bool {
-	_, err := fsys.Stat(filepath.Join(dir, name))
-	return err == nil
-}
-
-// IsExportOfVolumes reports whether dir is an export of several volumes, which may be incomplete.
-func IsExportOfVolumes(fsys disk.FS, dir string) bool {
-	return hasFile(fsys, dir, manifestName) || hasFile(fsys, dir, VolumeName(0)) && !hasFile(fsys, dir, catalog.LogName)
-}
-
-// refuseVolumes returns an error if dir is an export of several volumes, or a part of one.
-func refuseVolumes(fsys disk.FS, dir string) error {
-	const action = "restore the cluster with: ottla cluster import %s --store STORE"
-	switch {
-	case IsExportOfVolumes(fsys, dir):
-		return fmt.Errorf("%s is the export of a cluster with several volumes, which a single broker cannot serve; "+action, dir, dir)
-	case hasFile(fsys, dir, labelName):
-		return fmt.Errorf("%s is only one of several volumes of an export, and lacks the partitions of the others; "+action, dir, filepath.Join(dir, ".."))
-	}
-	return nil
-}
-
 // ExportedVolumes returns the volumes of an export of several. It returns an error unless the directories are exactly
 // those that the export wrote.
 func ExportedVolumes(fsys disk.FS, dir string) ([]layout.Share, error) {
 	var m manifest
-	name := filepath.Join(dir, manifestName)
+	name := filepath.Join(dir, node.ManifestName)
 	if err := readExportFile(fsys, name, &m); errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s has volumes but no %s, so the export was interrupted or copied in part; export or copy it again", dir, manifestName)
+		return nil, fmt.Errorf("%s has volumes but no %s, so the export was interrupted or copied in part; export or copy it again",
+			dir, node.ManifestName)
 	} else if err != nil {
 		return nil, err
 	}
@@ -137,9 +109,10 @@ func ExportedVolumes(fsys disk.FS, dir string) ([]layout.Share, error) {
 		return nil, err
 	}
 	for _, s := range m.Volumes {
-		at := slices.Index(names, VolumeName(s.Number))
+		at := slices.Index(names, node.VolumeName(s.Number))
 		if at < 0 {
-			return nil, fmt.Errorf("%s lacks the directory %s; an export is usable only with all its volumes", dir, VolumeName(s.Number))
+			return nil, fmt.Errorf("%s lacks the directory %s; an export is usable only with all its volumes",
+				dir, node.VolumeName(s.Number))
 		}
 		if err := checkLabel(fsys, filepath.Join(dir, names[at]), volumeLabel{m.exportHead, s}); err != nil {
 			return nil, err
@@ -147,8 +120,9 @@ func ExportedVolumes(fsys disk.FS, dir string) ([]layout.Share, error) {
 		names = slices.Delete(names, at, at+1)
 	}
 	for _, other := range names {
-		if path := filepath.Join(dir, other); strings.HasPrefix(other, exportDirPrefix) && hasFile(fsys, path, labelName) {
-			return nil, fmt.Errorf("%s is not listed in %s; if it is a duplicate or belongs to another export, move it away", path, manifestName)
+		if path := filepath.Join(dir, other); strings.HasPrefix(other, node.ExportDirPrefix) && node.HasLabel(fsys, path) {
+			return nil, fmt.Errorf("%s is not listed in %s; if it is a duplicate or belongs to another export, move it away",
+				path, node.ManifestName)
 		}
 	}
 	return m.Volumes, checkCatalogs(fsys, dir, m.Volumes)
@@ -159,11 +133,12 @@ func checkLabel(fsys disk.FS, dir string, want volumeLabel) error {
 		return err
 	}
 	var got volumeLabel
-	switch err := readExportFile(fsys, filepath.Join(dir, labelName), &got); {
+	switch err := readExportFile(fsys, filepath.Join(dir, node.LabelName), &got); {
 	case err != nil:
 		return fmt.Errorf("failed to identify volume %d: %w", want.Number, err)
 	case got.Export != want.Export:
-		return fmt.Errorf("%s belongs to another export than %s; volumes of different exports cannot be combined", dir, manifestName)
+		return fmt.Errorf("%s belongs to another export than %s; volumes of different exports cannot be combined",
+			dir, node.ManifestName)
 	case got.Share != want.Share:
 		return fmt.Errorf("%s holds volume %d of %d instead of volume %d of %d; put each directory back under its own name",
 			dir, got.Number, got.Modulus, want.Number, want.Modulus)
@@ -176,7 +151,7 @@ func checkLabel(fsys disk.FS, dir string, want volumeLabel) error {
 func checkCatalogs(fsys disk.FS, dir string, shares []layout.Share) error {
 	var controller *catalog.View
 	for _, s := range shares {
-		path := filepath.Join(dir, VolumeName(s.Number))
+		path := filepath.Join(dir, node.VolumeName(s.Number))
 		view, err := catalog.Inspect(fsys, path)
 		if controller == nil {
 			controller = view

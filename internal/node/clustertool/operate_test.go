@@ -1,4 +1,4 @@
-package node
+package clustertool
 
 import (
 	"context"
@@ -26,6 +26,7 @@ import (
 func readOnlyBucket(t *testing.T, store objects.Store) (denyReads *atomic.Bool) {
 	denyReads = new(atomic.Bool)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Connection", "close") // an idle connection would keep the synctest clock from advancing
 		name := strings.TrimPrefix(r.URL.Path, "/orders/")
 		data, err := store.Get(r.Context(), name, 0, -1)
 		switch {
@@ -58,8 +59,6 @@ func readOnlyBucket(t *testing.T, store objects.Store) (denyReads *atomic.Bool) 
 // TestCommandsOnlyRead checks that status, export and check need no write permission, and that they report the cause if
 // reads are denied.
 func TestCommandsOnlyRead(t *testing.T) {
-	defer func(p objects.Patience) { storePatience = p }(storePatience)
-	storePatience.Refusal = time.Nanosecond
 	store, logger := objects.NewMem(), slog.New(slog.DiscardHandler)
 	v, err := volume.Open(t.Context(), volume.Options{Store: store, Local: disk.NewMem(), Dir: "/copy", Interval: -1})
 	if err != nil {
@@ -72,24 +71,27 @@ func TestCommandsOnlyRead(t *testing.T) {
 		_, err := disk.ReadFile(v.FS, filepath.Join(v.Dir, "file"), 10)
 		return err
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
 	denyReads := readOnlyBucket(t, store)
-	for _, want := range []error{nil, objects.ErrGaveUp} {
-		denyReads.Store(want != nil)
-		_, err := Status(ctx, "s3://orders", logger)
-		for command, err := range map[string]error{
-			"status": err,
-			"export": Export(ctx, ExportOptions{
-				FS: disk.NewMem(), Location: "s3://orders", Dir: "/backup", Logger: logger, Finish: func(disk.FS, string) error { return nil },
-			}),
-			"check": InspectStore(ctx, InspectOptions{FS: disk.NewMem(), Temp: "/tmp", Location: "s3://orders", Logger: logger}, read),
-		} {
-			if !errors.Is(err, want) || err != nil && !strings.Contains(err.Error(), "AccessDenied") {
-				t.Errorf("%s: %v, want %v", command, err, want)
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for _, want := range []error{nil, objects.ErrGaveUp} {
+			denyReads.Store(want != nil)
+			_, err := Status(ctx, "s3://orders", logger)
+			for command, err := range map[string]error{
+				"status": err,
+				"export": Export(ctx, ExportOptions{
+					FS: disk.NewMem(), Location: "s3://orders", Dir: "/backup", Logger: logger,
+					Finish: func(disk.FS, string) error { return nil },
+				}),
+				"check": InspectStore(ctx, InspectOptions{FS: disk.NewMem(), Temp: "/tmp", Location: "s3://orders", Logger: logger}, read),
+			} {
+				if !errors.Is(err, want) || err != nil && !strings.Contains(err.Error(), "AccessDenied") {
+					t.Errorf("%s: %v, want %v", command, err, want)
+				}
 			}
 		}
-	}
+	})
 }
 
 // TestCommandOutlastsOutage checks that a command's first request is retried for as long as any other.

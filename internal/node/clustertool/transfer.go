@@ -1,4 +1,4 @@
-package node
+package clustertool
 
 import (
 	"cmp"
@@ -16,6 +16,7 @@ import (
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/node"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/layout"
 )
@@ -32,8 +33,8 @@ type importSource struct {
 // importSources returns a source for each volume of the new store. All imported volumes have the same modulus, so a
 // volume that had yet to be split is the source of several.
 func importSources(fsys disk.FS, dir string) (all []importSource, err error) {
-	if !IsExportOfVolumes(fsys, dir) {
-		if err := cmp.Or(volume.CheckUnmarked(fsys, dir), refuseVolumes(fsys, dir)); err != nil {
+	if !node.IsExportOfVolumes(fsys, dir) {
+		if err := cmp.Or(volume.CheckUnmarked(fsys, dir), node.RefuseVolumes(fsys, dir)); err != nil {
 			return nil, err
 		}
 		if _, err := fsys.Stat(filepath.Join(dir, catalog.LogName)); err != nil {
@@ -51,7 +52,7 @@ func importSources(fsys disk.FS, dir string) (all []importSource, err error) {
 	slots, err := slotsOf(shares)
 	for number, from := range slots {
 		share := layout.Share{Number: uint32(number), Modulus: uint32(len(slots))}
-		all = append(all, importSource{filepath.Join(dir, VolumeName(from.Number)), share})
+		all = append(all, importSource{filepath.Join(dir, node.VolumeName(from.Number)), share})
 	}
 	return all, err
 }
@@ -62,12 +63,12 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 	if err != nil {
 		return err
 	}
-	lock, err := fsys.Lock(filepath.Join(dir, lockName))
+	lock, err := fsys.Lock(filepath.Join(dir, node.LockName))
 	switch {
 	case errors.Is(err, disk.ErrLocked) && len(all) > 1:
-		return fmt.Errorf("%w: another import is reading %s", ErrInUse, dir)
+		return fmt.Errorf("%w: another import is reading %s", node.ErrInUse, dir)
 	case errors.Is(err, disk.ErrLocked):
-		return fmt.Errorf("%w: %s belongs to a running broker; stop it first", ErrInUse, dir)
+		return fmt.Errorf("%w: %s belongs to a running broker; stop it first", node.ErrInUse, dir)
 	case err != nil:
 		return err
 	}
@@ -76,25 +77,27 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 	if err != nil {
 		return err
 	}
-	store := observed(opened, metrics.NewStore(), logger)
+	store := node.Observed(opened, metrics.NewStore(), logger)
 	if err := objects.Check(ctx, store); err != nil {
 		return fmt.Errorf("store=%s: %w", location, err)
 	}
 	o := volume.Options{Store: store, Interval: -1, SecretPrefix: catalog.LogName, Logger: logger}
 	o.Local, o.Dir, o.CacheBytes = disk.NewUnsynced(fsys), filepath.Clean(dir)+".import", importCacheBytes
 	defer func() { err = errors.Join(err, fsys.RemoveAll(o.Dir)) }()
-	recovered, err := recoveredView(ctx, fsys, all[0].dir, all[0].share, logger) // before the store is changed
+	recovered, err := node.RecoveredView(ctx, fsys, all[0].dir, all[0].share, logger) // before the store is changed
 	if err != nil {
 		return err
 	}
 	err = volume.ImportAll(ctx, o, uint32(len(all)), func(number uint32, to disk.FS, toDir string) (err error) {
 		from := all[number]
 		if number > 0 {
-			if recovered, err = recoveredView(ctx, fsys, from.dir, from.share, logger); err != nil {
+			if recovered, err = node.RecoveredView(ctx, fsys, from.dir, from.share, logger); err != nil {
 				return err
 			}
 		}
-		return disk.CopyTree(to, toDir, recovered, from.dir, func(path string) bool { return path == lockName || path == labelName })
+		return disk.CopyTree(to, toDir, recovered, from.dir, func(path string) bool {
+			return path == node.LockName || path == node.LabelName
+		})
 	})
 	if errors.Is(err, volume.ErrNotEmpty) {
 		return fmt.Errorf("%s already contains data; import into another bucket or prefix", location)
@@ -127,7 +130,7 @@ func Export(ctx context.Context, o ExportOptions) (err error) {
 	}
 	var store *objects.Observer
 	if o.Store != nil {
-		store = observed(o.Store, metrics.NewStore(), o.Logger)
+		store = node.Observed(o.Store, metrics.NewStore(), o.Logger)
 	} else if store, err = openCluster(ctx, o.Location, o.Logger); err != nil {
 		return err
 	}
@@ -158,19 +161,20 @@ func (o *ExportOptions) exportVolumes(ctx context.Context, all []storedVolume, f
 		return err
 	}
 	// The lock keeps the cleanup below from removing the volumes of another export into the same directory.
-	lock, err := o.FS.Lock(filepath.Join(o.Dir, lockName))
+	lock, err := o.FS.Lock(filepath.Join(o.Dir, node.LockName))
 	if err != nil {
 		return fmt.Errorf("failed to lock %s: %w", o.Dir, err)
 	}
-	defer func() { err = errors.Join(err, lock.Close(), o.FS.Remove(filepath.Join(o.Dir, lockName))) }()
-	if err := o.checkEmpty(lockName); err != nil {
+	defer func() { err = errors.Join(err, lock.Close(), o.FS.Remove(filepath.Join(o.Dir, node.LockName))) }()
+	if err := o.checkEmpty(node.LockName); err != nil {
 		return err
 	}
 	m := manifest{exportHead{exportFormat, rand.Text()}, time.Now().UTC().Format(time.RFC3339), sharesOf(all)}
 	for _, v := range all {
-		from.Dir = filepath.Join(o.Dir, VolumeName(v.Number))
+		from.Dir = filepath.Join(o.Dir, node.VolumeName(v.Number))
 		finish := func(copied disk.FS) error {
-			if err := writeExportFile(o.FS, filepath.Join(from.Dir, labelName), volumeLabel{m.exportHead, v.Share}); err != nil {
+			label := volumeLabel{m.exportHead, v.Share}
+			if err := writeExportFile(o.FS, filepath.Join(from.Dir, node.LabelName), label); err != nil {
 				return err
 			}
 			return o.Finish(copied, from.Dir)
@@ -180,11 +184,11 @@ func (o *ExportOptions) exportVolumes(ctx context.Context, all []storedVolume, f
 		}
 	}
 	if err == nil {
-		err = writeExportFile(o.FS, filepath.Join(o.Dir, manifestName), m)
+		err = writeExportFile(o.FS, filepath.Join(o.Dir, node.ManifestName), m)
 	}
 	if err != nil {
 		for _, v := range slices.Backward(all) { // until volume 0 is gone, the directory is recognized as incomplete
-			err = errors.Join(err, o.FS.RemoveAll(filepath.Join(o.Dir, VolumeName(v.Number))))
+			err = errors.Join(err, o.FS.RemoveAll(filepath.Join(o.Dir, node.VolumeName(v.Number))))
 		}
 	}
 	return err

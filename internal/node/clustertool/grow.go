@@ -1,4 +1,4 @@
-package node
+package clustertool
 
 import (
 	"cmp"
@@ -15,6 +15,7 @@ import (
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/node"
 	"ottla/internal/node/config"
 )
 
@@ -30,7 +31,7 @@ const (
 // ErrVolumeCount is returned by Grow for a number of volumes that the store cannot have.
 var ErrVolumeCount = errors.New("invalid number of volumes")
 
-// sharedBudgets are the keys that homes pass to memoryShare.
+// sharedBudgets are the keys that the homes of package node pass to memoryShare.
 var sharedBudgets = []string{"producer.state.memory.bytes", "group.state.memory.bytes", "share.state.memory.bytes", "log.cleaner.dedupe.buffer.size"}
 
 // GrowOptions are the arguments of Grow. All are required.
@@ -164,7 +165,7 @@ func sameHeartbeat(a, b *member.Entry) bool {
 
 // planGrowth returns the effects of a growth. If the brokers' settings differ, it assumes the worst.
 func (s *ClusterStatus) planGrowth(from, to int) GrowPlan {
-	p, defaults := GrowPlan{From: from, To: to, MemoryBytes: int64(to) * memoryShareMin}, config.Default()
+	p, defaults := GrowPlan{From: from, To: to, MemoryBytes: int64(to) * node.MemoryShareMin}, config.Default()
 	for _, b := range s.Brokers {
 		if !b.Lives || b.Drained {
 			continue

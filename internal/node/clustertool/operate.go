@@ -1,4 +1,4 @@
-package node
+package clustertool
 
 import (
 	"context"
@@ -18,6 +18,7 @@ import (
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/node"
 	"ottla/internal/storage/layout"
 )
 
@@ -93,7 +94,7 @@ func openCluster(ctx context.Context, location string, logger *slog.Logger) (*ob
 	if err != nil { // omit the location, which may contain a secret
 		return nil, fmt.Errorf("store: %w", err)
 	}
-	store := observed(opened, metrics.NewStore(), logger)
+	store := node.Observed(opened, metrics.NewStore(), logger)
 	if err := objects.CheckReads(ctx, store); err != nil {
 		return nil, fmt.Errorf("store %s: %w", location, err)
 	}

@@ -1,4 +1,4 @@
-package node
+package clustertool
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
+	"ottla/internal/node"
 )
 
 // An export must show all volumes at one moment, or it could have a transaction's marker in one volume, and lack its
@@ -22,38 +23,11 @@ import (
 // A hold only makes equal readings likely. One that is lost, late or repeated costs time, and never consistency.
 
 const (
-	// holdTime is how long a hold delays the next commit of a volume.
-	holdTime = time.Second
-	// holdPause is the time between two holds of an export, in which clients catch up.
-	holdPause = 2 * time.Second
 	// holdsMax is the number of holds after which an export gives up.
 	holdsMax = 8
 	// cutReadsMin is how often an export reads the logs again before each hold. cutReadPause is the delay before each.
 	cutReadsMin, cutReadPause = 3, 10 * time.Millisecond
 )
-
-var holdCall = peers.Call[struct{}, struct{}]{
-	Name: "hold", RequestBytesMax: 1 << 10, ResponseBytesMax: 1 << 10, Timeout: 2 * time.Second,
-}
-
-// handleHolds registers the handler of holdCall. It rejects a hold within holdPause of the last, so that repeated calls
-// and concurrent exports cannot keep the volumes from committing.
-func (c *clusterFront) handleHolds() {
-	var mu sync.Mutex
-	var last time.Time
-	holdCall.Handle(c.process.port.Mux(), func(context.Context, *struct{}) (*struct{}, error) {
-		mu.Lock()
-		defer mu.Unlock()
-		if time.Since(last) < holdPause {
-			return nil, errors.New("the broker has just paused for another export")
-		}
-		last = time.Now()
-		for h := range c.homes.all {
-			h.volume.Hold(holdTime)
-		}
-		return &struct{}{}, nil
-	})
-}
 
 // cutter is the state of one call of consistentCut.
 type cutter struct {
@@ -87,7 +61,7 @@ func consistentCut(ctx context.Context, store objects.Store, t peers.Transport) 
 		}
 		// Read without waiting for the responses: the hold would be over before a call to a dead broker has failed.
 		wait := startHolds(ctx, t, brokers)
-		if err := c.search(ctx, holdTime); c.found || err != nil {
+		if err := c.search(ctx, node.HoldTime); c.found || err != nil {
 			cancel()
 			_ = wait()
 			return c.volumes, err
@@ -95,7 +69,7 @@ func consistentCut(ctx context.Context, store objects.Store, t peers.Transport) 
 		if err := wait(); holds == holdsMax {
 			return nil, noCutError(cmp.Or(err, errors.New("the brokers paused, but the store responded too slowly, or volumes kept changing owners")))
 		}
-		if !timing.Sleep(ctx, holdPause) {
+		if !timing.Sleep(ctx, node.HoldPause) {
 			return nil, ctx.Err()
 		}
 	}
@@ -136,7 +110,7 @@ func startHolds(ctx context.Context, t peers.Transport, brokers []member.Entry) 
 	for i, b := range brokers {
 		if b.State != member.Left || len(b.Volumes) > 0 {
 			calls.Go(func() {
-				if _, err := holdCall.Do(ctx, t, b.Address, &struct{}{}); err != nil {
+				if _, err := node.HoldCall.Do(ctx, t, b.Address, &struct{}{}); err != nil {
 					errs[i] = fmt.Errorf("broker %d: %w", b.ID, err)
 				}
 			})

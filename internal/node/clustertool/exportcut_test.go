@@ -1,4 +1,4 @@
-package node
+package clustertool
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/node"
 )
 
 // busyStore calls change before it lists the log of volume 1.
@@ -41,7 +42,7 @@ func TestConsistentCut(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if v, err = volume.Open(ctx, volume.Options{Store: store, Local: disk.NewMem(), Dir: "/copy", Interval: holdTime, Number: 1}); err != nil {
+		if v, err = volume.Open(ctx, volume.Options{Store: store, Local: disk.NewMem(), Dir: "/copy", Interval: node.HoldTime, Number: 1}); err != nil {
 			t.Fatal(err)
 		}
 		defer v.Close(ctx)
