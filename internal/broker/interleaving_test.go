@@ -1,17 +1,19 @@
 package broker
 
 import (
-	"bytes"
 	"context"
+	"flag"
 	"runtime"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/iolock"
 	"ottla/internal/coordination/coordinator"
 	"ottla/internal/security/login"
 	"ottla/internal/storage/partition"
@@ -19,11 +21,21 @@ import (
 
 // These tests cover races between two requests. Each forces one request to run between two steps of the other.
 
+// TestMain lets synctest.Wait see a request that waits for the catalog. A run of only benchmarks keeps the real
+// mutexes.
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if flag.Lookup("test.run").Value.String() != "^$" {
+		iolock.Simulate()
+	}
+	m.Run()
+}
+
 // gatedFS is a file system that can block the syncs of the catalog.
 type gatedFS struct {
 	disk.FS
-	gate sync.RWMutex  // Syncs block while gate is locked for writing.
-	held chan struct{} // signalled, without blocking, at the start of each sync
+	gate iolock.RWMutex // Syncs block while gate is locked for writing.
+	held chan struct{}  // signalled, without blocking, at the start of each sync
 }
 
 type gatedFile struct {
@@ -60,7 +72,7 @@ func (f *gatedFile) Sync() error {
 	return f.File.Sync()
 }
 
-// during runs second while first is blocked in a sync, and then waits for both to finish.
+// during runs second while first is blocked in a sync, and then waits for both to finish. It needs a synctest bubble.
 func (g *gatedFS) during(first, second func()) {
 	for len(g.held) > 0 {
 		<-g.held
@@ -69,18 +81,10 @@ func (g *gatedFS) during(first, second func()) {
 	var both sync.WaitGroup
 	both.Go(first)
 	<-g.held
-	done := make(chan struct{})
-	both.Go(func() { second(); close(done) })
-	// Spin until second() has either returned, or is waiting like first() for a catalog change to become durable. In
-	// both cases it has read the catalog without the change that first() makes.
-	for stacks, waits := make([]byte, 1<<20), false; !waits; {
-		waits = bytes.Count(stacks[:runtime.Stack(stacks, true)], []byte("catalog.(*committer).propose(")) > 1
-		select {
-		case <-done:
-			waits = true
-		default:
-		}
-	}
+	both.Go(second)
+	// second either returns, or waits like first for a catalog change to become durable. In both cases it has read the
+	// catalog without the change that first makes.
+	synctest.Wait()
 	g.gate.Unlock()
 	both.Wait()
 }
@@ -88,37 +92,41 @@ func (g *gatedFS) during(first, second func()) {
 // TestOffsetsTopicCannotGrowDuringCreation checks that CreatePartitions cannot race with the creation of
 // __consumer_offsets, whose partition count determines where each group is stored.
 func TestOffsetsTopicCannotGrowDuringCreation(t *testing.T) {
-	fs := newGatedFS()
-	s := newStackOn(t, fs)
-	req := kmsg.NewPtrCreatePartitionsRequest()
-	req.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: coordinator.Topic, Count: 5}}
-	var resp kmsg.Response
-	fs.during(func() {
-		if err := s.groups.EnsureTopic(); err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		fs := newGatedFS()
+		s := newStackOn(t, fs)
+		req := kmsg.NewPtrCreatePartitionsRequest()
+		req.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: coordinator.Topic, Count: 5}}
+		var resp kmsg.Response
+		fs.during(func() {
+			if err := s.groups.EnsureTopic(); err != nil {
+				t.Error(err)
+			}
+		}, func() { resp = s.do(req, 3) })
+		if n := len(s.b.topicByName(coordinator.Topic).Partitions); n != 2 {
+			t.Errorf("%s was created with 2 partitions and has %d; %+v", coordinator.Topic, n, resp)
 		}
-	}, func() { resp = s.do(req, 3) })
-	if n := len(s.b.topicByName(coordinator.Topic).Partitions); n != 2 {
-		t.Errorf("%s was created with 2 partitions and has %d; %+v", coordinator.Topic, n, resp)
-	}
+	})
 }
 
 // TestTopicIsCreatedOnce checks that only one creation is logged when two clients use a new topic concurrently.
 func TestTopicIsCreatedOnce(t *testing.T) {
-	fs := newGatedFS()
-	s := newStackOn(t, fs)
-	s.auto = true
-	use := func() {
-		req := kmsg.NewPtrMetadataRequest()
-		req.AllowAutoTopicCreation = true
-		req.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr("new")}}
-		if got := s.do(req, 9).(*kmsg.MetadataResponse).Topics[0]; got.ErrorCode != 0 || len(got.Partitions) != 1 {
-			t.Errorf("%+v", got)
+	synctest.Test(t, func(t *testing.T) {
+		fs := newGatedFS()
+		s := newStackOn(t, fs)
+		s.auto = true
+		use := func() {
+			req := kmsg.NewPtrMetadataRequest()
+			req.AllowAutoTopicCreation = true
+			req.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr("new")}}
+			if got := s.do(req, 9).(*kmsg.MetadataResponse).Topics[0]; got.ErrorCode != 0 || len(got.Partitions) != 1 {
+				t.Errorf("%+v", got)
+			}
 		}
-	}
-	if log := s.loggedBy(func() { fs.during(use, use) }); strings.Count(log, "created topic on first use") != 1 {
-		t.Error(log)
-	}
+		if log := s.loggedBy(func() { fs.during(use, use) }); strings.Count(log, "created topic on first use") != 1 {
+			t.Error(log)
+		}
+	})
 }
 
 // TestUpgradesDoNotLower checks that an upgrade-only update never lowers a feature level, even if a concurrent update

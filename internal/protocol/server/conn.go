@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ottla/internal/base/iolock"
 	"ottla/internal/base/metrics"
 	"ottla/internal/protocol/wire"
 )
@@ -42,7 +43,8 @@ type conn struct {
 	cancel  context.CancelFunc
 
 	answers struct {
-		sync.Mutex
+		iolock.Mutex // lets a test pause the idle check
+
 		writer *writer // nil: none runs
 		busy   bool    // the connection does not rest: the writer stays although nothing waits
 	}

@@ -1,12 +1,12 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
 	"net"
 	"runtime"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -38,11 +38,21 @@ func (c *conn) running() *writer {
 	return c.answers.writer
 }
 
-// atRest says whether all goroutines that wait for frames do it in rest, which is below no handler's stack.
-func atRest() bool {
-	stacks := make([]byte, 1<<20)
-	stacks = stacks[:runtime.Stack(stacks, true)]
-	return bytes.Contains(stacks, []byte("server.(*conn).rest(")) && !bytes.Contains(stacks, []byte("server.(*conn).proceed("))
+// depthConn records the depth of the stack on which the server last called Read.
+type depthConn struct {
+	net.Conn
+	frames atomic.Int64
+}
+
+func (c *depthConn) Read(p []byte) (int, error) {
+	c.frames.Store(int64(runtime.Callers(2, make([]uintptr, 32))))
+	return c.Conn.Read(p)
+}
+
+// atRest reports whether the reader waits at the start of a goroutine, where no handler has grown the stack.
+func (c *depthConn) atRest() bool {
+	const framesMax = 4 // the runtime's, the goroutine's function, and two of input
+	return c.frames.Load() <= framesMax
 }
 
 func pass(d time.Duration) {
@@ -63,7 +73,10 @@ func (c *client) ask(n int) {
 
 func TestConnectionAtRestHoldsNothing(t *testing.T) {
 	bubble(t, echo, Options{}, func(t *testing.T, f *fixture) {
-		c := f.pipes.dial(t)
+		near, far := net.Pipe()
+		c, reader := newClient(t, near), &depthConn{Conn: far}
+		f.pipes.backlog <- reader
+		atRest := reader.atRest
 		for i := range busyRequests - 1 {
 			c.ask(i + 1)
 			if f.only(t).running() == nil || atRest() {

@@ -290,6 +290,7 @@ func TestHalfOpenAttempts(t *testing.T) {
 	var open []net.Conn
 	var early uint64
 	for i := range attempts {
+		dialled := time.Now()
 		c, err := net.Dial("tcp", f.Addrs()[0].String())
 		if err != nil {
 			t.Fatal(err)
@@ -299,6 +300,12 @@ func TestHalfOpenAttempts(t *testing.T) {
 		if open = append(open, c); len(open) > standing {
 			_ = open[0].Close()
 			open = open[1:]
+		}
+		// A server that lags would hold memory for connections that it has yet to find closed.
+		for i%standing == 0 && (value(f.metrics.ConnectionsAccepted) <= float64(i) || value(f.metrics.ConnectionsCurrent) > standing) {
+			if pause(time.Millisecond); time.Since(dialled) > time.Minute {
+				t.Fatalf("%v connections are open after attempt %d", value(f.metrics.ConnectionsCurrent), i)
+			}
 		}
 		if i == attempts/10 {
 			early = heap()

@@ -8,9 +8,10 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"ottla/internal/base/iolock"
 )
 
 // reloadInterval is the minimum time between two checks for changed files. Handshakes trigger these checks.
@@ -31,7 +32,7 @@ type Server struct {
 	current atomic.Pointer[tls.Config]
 
 	reload struct { // The goroutine that checks the files holds this lock.
-		sync.Mutex
+		iolock.Mutex
 		last    time.Time
 		seen    sources           // file contents at the last check, whether usable or not
 		failed  string            // the last read error, so that it is logged only once
