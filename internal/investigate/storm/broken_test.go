@@ -19,10 +19,10 @@ import (
 )
 
 // muteAfter is a way to a broker that falls silent: after so many bytes nothing more arrives.
-func muteAfter(limit int64) func(context.Context, string, string) (net.Conn, error) {
+func muteAfter(dial dialFunc, limit int64) dialFunc {
 	var read atomic.Int64
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
+		conn, err := dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
@@ -49,45 +49,45 @@ func (c *muteConn) Read(b []byte) (int, error) {
 func TestStall(t *testing.T) {
 	for _, mode := range []Mode{Fast, Faithful, Wide, Control} {
 		t.Run(string(mode), func(t *testing.T) {
-			t.Parallel()
-			n := startNode(t, disk.NewMem())
-			o := small(n.Addr())
-			o.Mode, o.MaxProducers, o.Stall, o.Keep, o.Dial = mode, 1<<40, 200*time.Millisecond, true, muteAfter(50_000)
-			s, err := Run(t.Context(), o, nil)
-			if !errors.Is(err, ErrStopped) || s.Ended != EndedStalled || s.Loads[0].Pushes == 0 || !strings.Contains(err.Error(), "no response for 200ms") {
-				t.Errorf("%v\n%+v", err, s)
-			}
+			simulate(t, func(t *testing.T, o Options) {
+				o.Mode, o.MaxProducers, o.Stall, o.Keep, o.Dial = mode, 1<<40, 200*time.Millisecond, true, muteAfter(o.Dial, 50_000)
+				s, err := Run(t.Context(), o, nil)
+				if !errors.Is(err, ErrStopped) || s.Ended != EndedStalled || s.Loads[0].Pushes == 0 || !strings.Contains(err.Error(), "no response for 200ms") {
+					t.Errorf("%v\n%+v", err, s)
+				}
+			})
 		})
 	}
 }
 
 // TestStallAfterTheCap: a broker that falls silent is found out also where the storm's time is up before that is certain.
 func TestStallAfterTheCap(t *testing.T) {
-	n := startNode(t, disk.NewMem())
-	o := small(n.Addr())
-	o.MaxProducers, o.MaxDuration, o.Stall, o.Keep, o.Dial = 1<<40, 100*time.Millisecond, 300*time.Millisecond, true, muteAfter(5_000)
-	s, err := Run(t.Context(), o, nil)
-	if !errors.Is(err, ErrStopped) || s.Ended != EndedStalled {
-		t.Errorf("%v\n%+v", err, s)
-	}
+	simulate(t, func(t *testing.T, o Options) {
+		o.MaxProducers, o.MaxDuration, o.Stall, o.Keep, o.Dial = 1<<40, 100*time.Millisecond, 300*time.Millisecond, true, muteAfter(o.Dial, 5_000)
+		s, err := Run(t.Context(), o, nil)
+		if !errors.Is(err, ErrStopped) || s.Ended != EndedStalled {
+			t.Errorf("%v\n%+v", err, s)
+		}
+	})
 }
 
 // TestStallOfConnections: a broker that resets every connection is as silent as one that says nothing.
 func TestStallOfConnections(t *testing.T) {
-	n := startNode(t, disk.NewMem())
-	o := small(n.Addr())
-	var dialled atomic.Int64
-	o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if dialled.Add(1) > 30 {
-			return nil, &net.OpError{Op: "dial", Err: syscall.ECONNRESET}
+	simulate(t, func(t *testing.T, o Options) {
+		var dialled atomic.Int64
+		dial := o.Dial
+		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if dialled.Add(1) > 30 {
+				return nil, &net.OpError{Op: "dial", Err: syscall.ECONNRESET}
+			}
+			return dial(ctx, network, addr)
 		}
-		return (&net.Dialer{}).DialContext(ctx, network, addr)
-	}
-	o.Mode, o.MaxProducers, o.Stall, o.Keep = Faithful, 1<<40, 500*time.Millisecond, true
-	s, err := Run(t.Context(), o, nil)
-	if !errors.Is(err, ErrStopped) || s.Ended != EndedStalled || s.Loads[0].Pushes == 0 || s.Loads[0].Errors["connection reset"] == 0 {
-		t.Errorf("%v\n%+v", err, s)
-	}
+		o.Mode, o.MaxProducers, o.Stall, o.Keep = Faithful, 1<<40, 500*time.Millisecond, true
+		s, err := Run(t.Context(), o, nil)
+		if !errors.Is(err, ErrStopped) || s.Ended != EndedStalled || s.Loads[0].Pushes == 0 || s.Loads[0].Errors["connection reset"] == 0 {
+			t.Errorf("%v\n%+v", err, s)
+		}
+	})
 }
 
 // TestConnectionsBreak: one broken connection is not the broker's death; a broker that breaks one after the other bears no more; one that
@@ -108,26 +108,26 @@ func TestConnectionsBreak(t *testing.T) {
 			{"again and again, until the time is up", 10_000, 1, 5_000, 1500 * time.Millisecond, EndedGone, "stopped responding after", true},
 		} {
 			t.Run(string(mode)+" "+c.name, func(t *testing.T) {
-				t.Parallel()
-				n := startNode(t, disk.NewMem())
-				o := small(n.Addr())
-				var read, dialled atomic.Int64
-				o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-					conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
-					dialled.Add(1)
-					return &brokenConn{Conn: conn, read: &read, after: c.after, every: c.every}, err
-				}
-				o.Mode, o.MaxProducers, o.MaxDuration, o.Keep = mode, c.producers, c.most, true
-				s, err := Run(t.Context(), o, nil)
-				if errors.Is(err, ErrStopped) != c.stopped || (err == nil) != (c.says == "") || s.Ended != c.ended {
-					t.Fatalf("%v\n%+v", err, s)
-				}
-				if c.says != "" && !strings.Contains(err.Error(), c.says) {
-					t.Errorf("%v does not say %q", err, c.says)
-				}
-				if got := s.Loads[0].Errors["connection closed"]; c.every > 1 && got != 1 || got == 0 || s.Loads[0].Pushes == 0 {
-					t.Errorf("%d connections broke, %d were made: %+v", got, dialled.Load(), s)
-				}
+				simulate(t, func(t *testing.T, o Options) {
+					var read, dialled atomic.Int64
+					dial := o.Dial
+					o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+						conn, err := dial(ctx, network, addr)
+						dialled.Add(1)
+						return &brokenConn{Conn: conn, read: &read, after: c.after, every: c.every}, err
+					}
+					o.Mode, o.MaxProducers, o.MaxDuration, o.Keep = mode, c.producers, c.most, true
+					s, err := Run(t.Context(), o, nil)
+					if errors.Is(err, ErrStopped) != c.stopped || (err == nil) != (c.says == "") || s.Ended != c.ended {
+						t.Fatalf("%v\n%+v", err, s)
+					}
+					if c.says != "" && !strings.Contains(err.Error(), c.says) {
+						t.Errorf("%v does not say %q", err, c.says)
+					}
+					if got := s.Loads[0].Errors["connection closed"]; c.every > 1 && got != 1 || got == 0 || s.Loads[0].Pushes == 0 {
+						t.Errorf("%d connections broke, %d were made: %+v", got, dialled.Load(), s)
+					}
+				})
 			})
 		}
 	}
@@ -135,18 +135,18 @@ func TestConnectionsBreak(t *testing.T) {
 
 // TestEveryConnectionBreaks: of a broker that never took what the storm writes nothing is said but that.
 func TestEveryConnectionBreaks(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, disk.NewMem())
-	o := small(n.Addr())
-	o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
-		return &unwillingConn{Conn: conn}, err
-	}
-	o.MaxProducers = 1000
-	s, err := Run(t.Context(), o, nil)
-	if err == nil || errors.Is(err, ErrStopped) || s.Ended != EndedFailed || !strings.Contains(err.Error(), "the broker responds") || len(s.Left) > 0 {
-		t.Errorf("%v\n%+v", err, s)
-	}
+	simulate(t, func(t *testing.T, o Options) {
+		dial := o.Dial
+		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := dial(ctx, network, addr)
+			return &unwillingConn{Conn: conn}, err
+		}
+		o.MaxProducers = 1000
+		s, err := Run(t.Context(), o, nil)
+		if err == nil || errors.Is(err, ErrStopped) || s.Ended != EndedFailed || !strings.Contains(err.Error(), "the broker responds") || len(s.Left) > 0 {
+			t.Errorf("%v\n%+v", err, s)
+		}
+	})
 }
 
 // TestNoAnswerToTheFirstProducer: who gives up on a broker that takes connections, as a full one does, is told what it did not do.
@@ -249,7 +249,7 @@ func TestKilledBroker(t *testing.T) {
 		o := small(n.Addr())
 		o.Mode, o.MaxProducers, o.Keep, o.Rate = mode, 1<<40, true, 200
 		s, err := Run(t.Context(), o, func(p Progress) {
-			if p.Phase == PhaseStorm {
+			if p.Phase == PhaseStorm && p.Rate > 0 {
 				n.Kill()
 			}
 		})

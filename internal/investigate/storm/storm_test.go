@@ -27,15 +27,21 @@ import (
 	"ottla/internal/base/disk"
 	"ottla/internal/node"
 	"ottla/internal/node/config"
+	"ottla/test/harness"
 )
 
 func startNode(t *testing.T, fs disk.FS) *node.Node {
+	t.Helper()
+	return startNodeOn(t, fs, net.Listen)
+}
+
+func startNodeOn(t *testing.T, fs disk.FS, listen func(network, address string) (net.Listener, error)) *node.Node {
 	t.Helper()
 	c, err := config.Load(config.Input{Set: []string{"listeners=127.0.0.1:0", "http.listener=off", "log.dirs=data", "log.free.disk.min.bytes=0"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := node.Start(t.Context(), node.Options{Config: c, FS: fs, Killable: true})
+	n, err := node.Start(t.Context(), node.Options{Config: c, FS: fs, Killable: true, Listen: listen})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -281,28 +287,29 @@ func TestABDrawsBothCurves(t *testing.T) {
 
 // TestDescribedProducers: the brokers' own count is there where they can be asked for it, and a note where not.
 func TestDescribedProducers(t *testing.T) {
-	t.Parallel()
-	fake, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.MaxVersions(kversion.V2_3_0()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer fake.Close()
-	n := startNode(t, disk.NewMem())
-	for _, c := range []struct {
-		addr  string
-		knows bool
-	}{{n.Addr(), true}, {fake.ListenAddrs()[0], false}} {
-		o := small(c.addr)
+	check := func(t *testing.T, o Options, knows bool) {
 		o.AB, o.Rate, o.MaxProducers, o.MaxDuration = true, 40, 1000, 1500*time.Millisecond
 		s := mustRun(t, o)
 		found := false
 		for _, series := range s.Series {
 			found = found || series.Name == "faithful producers known to the broker" && series.Points[0][1] > 0
 		}
-		if noted := strings.Contains(strings.Join(s.Notes, ""), "DescribeProducers"); found != c.knows || noted == c.knows {
-			t.Errorf("%s: found %v, notes %v", c.addr, found, s.Notes)
+		if noted := strings.Contains(strings.Join(s.Notes, ""), "DescribeProducers"); found != knows || noted == knows {
+			t.Errorf("%s: found %v, notes %v", o.Bootstrap, found, s.Notes)
 		}
 	}
+	simulate(t, func(t *testing.T, o Options) {
+		check(t, o, true)
+
+		var network kfake.VirtualNetwork
+		old, err := kfake.NewCluster(kfake.Ports(9093), kfake.ListenFn(network.Listen), kfake.MaxVersions(kversion.V2_3_0()), kfake.ClusterID("old"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer old.Close()
+		o.Bootstrap, o.Dial, o.ClusterID = old.ListenAddrs(), network.DialContext, "old"
+		check(t, o, false)
+	})
 }
 
 // TestNoTransactions: a broker without them is refused in words, and nothing is left of the attempt.
@@ -372,12 +379,12 @@ func TestBytesAreCapped(t *testing.T) {
 
 // TestSlowestRate: a rate whose second turn is beyond the calendar is no licence to go at full speed.
 func TestSlowestRate(t *testing.T) {
-	n := startNode(t, disk.NewMem())
-	o := small(n.Addr())
-	o.Rate, o.MaxDuration = 1e-12, 50*time.Millisecond
-	if s := mustRun(t, o); s.Loads[0].Pushes != 1 || s.Ended != EndedSeconds {
-		t.Errorf("%+v", s)
-	}
+	simulate(t, func(t *testing.T, o Options) {
+		o.Rate, o.MaxDuration = 1e-12, 50*time.Millisecond
+		if s := mustRun(t, o); s.Loads[0].Pushes != 1 || s.Ended != EndedSeconds {
+			t.Errorf("%+v", s)
+		}
+	})
 }
 
 // TestConnectionsAreCapped: however many are left open, never more than the cap.
@@ -554,12 +561,8 @@ func TestAdvertisedElsewhere(t *testing.T) {
 }
 
 func TestNobodyListens(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := l.Addr().String()
-	if err := l.Close(); err != nil {
+	var addr string
+	if err := harness.FreeAddresses(&addr); err != nil {
 		t.Fatal(err)
 	}
 	s, err := Run(t.Context(), small(addr), nil)
