@@ -34,7 +34,7 @@ import (
 //
 // Ids, addresses and times are replaced by their names.
 func TestScripts(t *testing.T) {
-	t.Parallel()
+	// Not parallel: a completion must finish within completionTimeout, and some parallel tests keep all processors busy.
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		w := &world{t: t, fs: disk.NewMem()}
 		t.Cleanup(w.kill)

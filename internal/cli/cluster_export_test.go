@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"ottla/internal/node"
 	"ottla/internal/node/clustertool"
 	"ottla/internal/node/config"
+	"ottla/test/harness"
 )
 
 func (s *testStore) config(set ...string) *config.Config {
@@ -32,10 +32,7 @@ func (s *testStore) config(set ...string) *config.Config {
 
 // serve starts a broker on the store, and waits until it responds.
 func (s *testStore) serve() (address string, stop func()) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	s.must(err)
-	s.must(l.Close())
-	address = l.Addr().String()
+	s.must(harness.FreeAddresses(&address))
 	o := node.Options{
 		Config: s.config("listeners="+address, "store="+s.dir, "store.commit.interval.ms=5"), FS: disk.NewMem(),
 		Logger: slog.New(slog.NewTextHandler(s.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),

@@ -6,9 +6,11 @@ import (
 	"encoding/pem"
 	"fmt"
 	"net/http/httptest"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -76,7 +78,7 @@ key.serializer=x
 		!strings.Contains(errs, "ignoring settings from the environment that are not needed to connect: KAFKA_TLS_ENABLE (did you mean KAFKA_TLS_ENABLED?)\n") {
 		t.Errorf("no note: exit code %d, %s", code, errs)
 	}
-	if code, _, errs := client(nil, "", "topic", "list", "-b", c.ListenAddrs()[0], "--timeout", "1s"); code == exitOK || !strings.Contains(errs, "--config FILE") {
+	if code, _, errs := client(nil, "", "topic", "list", "-b", c.ListenAddrs()[0], "--timeout", expiringTimeout); code == exitOK || !strings.Contains(errs, "--config FILE") {
 		t.Errorf("in the clear: exit code %d, %s", code, errs)
 	}
 }
@@ -91,7 +93,7 @@ func TestBootstrapPrecedence(t *testing.T) {
 	}
 	defer c.Close()
 	addr := c.ListenAddrs()[0]
-	const unreachable = "127.0.0.1:1"
+	unreachable := nobody(t)
 	silent := write(t, "client.properties", "acks=all\n")
 	for _, command := range clientCommands {
 		for _, way := range []struct {
@@ -142,11 +144,12 @@ func TestWrongAdvertisedAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
+	wrong := netip.MustParseAddrPort(nobody(t))
 	c.ControlKey(int16(kmsg.Metadata), func(request kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		resp := request.ResponseKind().(*kmsg.MetadataResponse)
 		broker := kmsg.NewMetadataResponseBroker()
-		broker.NodeID, broker.Host, broker.Port = 0, "127.0.0.1", 1
+		broker.NodeID, broker.Host, broker.Port = 0, wrong.Addr().String(), int32(wrong.Port())
 		resp.Brokers = append(resp.Brokers, broker)
 		for _, asked := range request.(*kmsg.MetadataRequest).Topics {
 			topic, partition := kmsg.NewMetadataResponseTopic(), kmsg.NewMetadataResponseTopicPartition()
@@ -160,14 +163,20 @@ func TestWrongAdvertisedAddress(t *testing.T) {
 		return resp, nil, true
 	})
 	addr := c.ListenAddrs()[0]
+	var commands sync.WaitGroup
+	defer commands.Wait()
 	for _, args := range [][]string{
-		{"topic", "create", "new", "--timeout", "1s"}, {"produce", "orders", "--timeout", "1s"}, {"consume", "orders", "--timeout", "1s"}, {"group", "list", "--timeout", "1s"},
+		{"topic", "create", "new", "--timeout", expiringTimeout}, {"produce", "orders", "--timeout", expiringTimeout},
+		{"consume", "orders", "--timeout", expiringTimeout}, {"group", "list", "--timeout", expiringTimeout},
 		{"storm", "-n", "20", "--quiet"}, {"investigate", "--quiet"},
 	} {
-		code, out, errs := client(nil, "a line\n", append(args, "-b", addr)...)
-		if code == exitOK || !strings.Contains(errs, addr+" responds, but the cluster advertises 127.0.0.1:1,") || !strings.Contains(errs, "advertised.listeners") {
-			t.Errorf("%v: exit code %d\n%s%s", args, code, out, errs)
-		}
+		commands.Go(func() {
+			code, out, errs := client(nil, "a line\n", append(args, "-b", addr)...)
+			if code == exitOK || !strings.Contains(errs, addr+" responds, but the cluster advertises "+wrong.String()+",") ||
+				!strings.Contains(errs, "advertised.listeners") {
+				t.Errorf("%v: exit code %d\n%s%s", args, code, out, errs)
+			}
+		})
 	}
 }
 

@@ -109,7 +109,7 @@ func TestShareCountSparesDeliveries(t *testing.T) {
 	q := ottlaQueue(t)
 	q.want(0, "group alter workers --set share.delivery.count.limit=2")
 	for _, want := range []string{"a\n", "b\n", "c\n"} {
-		if got := q.want(0, consumeJobs+" -n 1 --idle-timeout 5s"); got != want {
+		if got := q.want(0, consumeJobs+" -n 1 --idle-timeout 1m"); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -157,9 +157,9 @@ func TestShareInterruptedOnAFullPipe(t *testing.T) {
 func TestShareRenewsLocksOnAFullPipe(t *testing.T) {
 	t.Parallel()
 	q := ottlaQueue(t)
-	q.want(0, "group alter workers --set share.record.lock.duration.ms=3000")
+	q.want(0, "group alter workers --set share.record.lock.duration.ms=7500")
 	q.pipe(beforeLine{"b", func() error {
-		if got := q.want(0, consumeJobs+" --idle-timeout 3500ms"); got != "" {
+		if got := q.want(0, consumeJobs+" --idle-timeout 8s"); got != "" {
 			t.Errorf("another member received %q", got)
 		}
 		return nil

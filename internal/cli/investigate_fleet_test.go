@@ -13,17 +13,17 @@ import (
 	"testing"
 
 	"ottla/internal/investigate/fleet"
+	"ottla/test/harness"
 )
 
 // nobody is an address where nothing listens.
 func nobody(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := harness.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
-	return l.Addr().String()
+	return address.String()
 }
 
 // silent is an address where connections are taken and nothing is ever said.

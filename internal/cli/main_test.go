@@ -7,3 +7,7 @@ import (
 )
 
 func TestMain(m *testing.M) { longtest.RunWaiting(m) }
+
+// expiringTimeout is the --timeout of a command that is meant to run into it. The requests before the one that hangs
+// have the same limit, and must meet it on a busy machine.
+const expiringTimeout = "5s"

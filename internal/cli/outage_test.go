@@ -4,8 +4,10 @@ import (
 	"bufio"
 	"context"
 	"io"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"ottla/ottlatest"
 )
@@ -39,6 +41,13 @@ func TestOutageIsReported(t *testing.T) {
 		}
 		produce("one\n")
 		next("one")
+		// A commit is retried only briefly, so one that the kill interrupts would race the restart.
+		b, committed := recordsBroker{t, broker.Addr()}, regexp.MustCompile(`(?m)^orders +0 +1 `)
+		for start := time.Now(); mode != "--follow" && !committed.MatchString(b.groupText("readers")); {
+			if <-time.After(20 * time.Millisecond); time.Since(start) > time.Minute {
+				t.Fatal("the first record was not committed")
+			}
+		}
 		broker.Kill()
 		next("failed to connect to " + broker.Addr() + ", will retry: ")
 		if err := broker.Restart(t.Context()); err != nil {
@@ -48,6 +57,7 @@ func TestOutageIsReported(t *testing.T) {
 		produce("two\n")
 		next("two")
 		cancel()
+		_, _ = io.Copy(t.Output(), read) // A last warning must not block the command.
 		if code := <-done; code != exitOK {
 			t.Errorf("%s: exit code %d", mode, code)
 		}

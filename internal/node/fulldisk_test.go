@@ -22,20 +22,26 @@ func TestStopOnAFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.faults.Add(disk.Fault{Kind: disk.FaultNoSpace, Ops: disk.OpWrite, Path: ".sst", Times: disk.Forever})
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-	defer cancel()
 	acked := int32(0)
 	for {
 		pid, err := n.home.ids.Next()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err = p.Append(ctx, oneRecord(t, pid), partition.AppendOptions{AcksAll: true, Hurry: true, Now: time.Unix(1, 0)}); errors.Is(err, context.DeadlineExceeded) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		_, err = p.Append(ctx, oneRecord(t, pid), partition.AppendOptions{AcksAll: true, Hurry: true, Now: time.Unix(1, 0)})
+		cancel()
+		if errors.Is(err, context.DeadlineExceeded) {
+			if n.faults.Fired() == 0 {
+				continue // the machine is slow
+			}
 			break // the overlay is full
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		acked++
+		if acked++; acked > 1_000_000 {
+			t.Fatal("appends never wait for the full disk")
+		}
 	}
 	over, end := context.WithCancel(t.Context())
 	end()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net"
 	"testing"
 	"time"
 
@@ -24,14 +23,7 @@ type clusterBroker struct {
 
 func startClusterBroker(t *testing.T, store, certificates string) *clusterBroker {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &clusterBroker{address: l.Addr().String(), ended: make(chan error, 1)}
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	s := &clusterBroker{address: freeAddress(t), ended: make(chan error, 1)}
 	c := testConfig(t, "store="+store, "listeners=SASL_SSL://"+s.address, "ssl.keystore.location="+certificates, "bootstrap.user=admin:right",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
 	ctx, cancel := context.WithCancel(context.Background())

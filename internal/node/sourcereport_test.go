@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net"
 	"slices"
 	"sync"
 	"testing"
@@ -57,12 +56,10 @@ func (c *sourcesCluster) must(err error) {
 }
 
 func (c *sourcesCluster) addBroker() (stop func()) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	c.must(err)
-	c.must(l.Close())
-	c.addresses = append(c.addresses, l.Addr().String())
+	address := freeAddress(c.t)
+	c.addresses = append(c.addresses, address)
 	o := Options{FS: disk.NewMem(), Logger: slog.New(slog.NewTextHandler(c.t.Output(), nil))}
-	o.Config = testConfig(c.t, "store="+c.store, "listeners="+l.Addr().String(), "transaction.state.log.num.partitions=6")
+	o.Config = testConfig(c.t, "store="+c.store, "listeners="+address, "transaction.state.log.num.partitions=6")
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- ServeShared(ctx, o) }()

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -197,6 +198,15 @@ func TestKafkasValues(t *testing.T) {
 	}
 }
 
+// processorTime returns the time that the process has computed in user mode. Other processes do not add to it.
+func processorTime(t *testing.T) time.Duration {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		t.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano())
+}
+
 // A file that is none must not keep the start busy, nor fill the log.
 func TestLargeFilesWithoutSense(t *testing.T) {
 	const size = 1 << 20
@@ -208,14 +218,14 @@ func TestLargeFilesWithoutSense(t *testing.T) {
 			for i := 1; file.Len() < size; i++ {
 				fmt.Fprintf(&file, line, i%10_000+1)
 			}
-			began := time.Now()
+			began := processorTime(t)
 			c, err := Load(Input{FileName: "f", File: []byte(file.String())})
-			if took = time.Since(began); err != nil {
+			if took = processorTime(t) - began; err != nil {
 				return err.Error(), took
 			}
 			return strings.Join(c.Adjusted(), " ") + strings.Join(c.NotApplicable(), " "), took
 		}
-		// A file four times as long may take four times as long, whatever the machine does beside it, but not sixteen times.
+		// A file four times as long may take four times as long, but not sixteen times.
 		_, quarter := load(size / 4)
 		said, took := load(size)
 		if took > 10*quarter+time.Second {
