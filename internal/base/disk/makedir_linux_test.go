@@ -24,6 +24,7 @@ func TestMakeDirInUnreadableParent(t *testing.T) {
 		check(t, errors.Join(os.Chown(outer, user, user), os.Chown(data, user, user)))
 	}
 	check(t, os.Chmod(outer, 0o311))
+	t.Cleanup(func() { check(t, os.Chmod(outer, 0o755)) }) // Only root could remove it otherwise.
 	failed := make(chan error)
 	go func() {
 		// Never unlock the thread, so that it exits with the goroutine and its changed fsuid affects nothing else.
