@@ -67,7 +67,7 @@ func TestFaultyBroker(t *testing.T) {
 		fault   string
 	}{
 		{"an acknowledged commit is aborted", func(r kmsg.Request) {
-			// Client c1 copies records. If it lost its last commit, the check would wait stallMax for the group's offsets.
+			// Client c1 copies records. If it lost its last commit, the check would wait stallMax for its offsets.
 			if end, is := r.(*kmsg.EndTxnRequest); is && end.Commit && !strings.Contains(end.TransactionalID, "-c1-") {
 				commits++
 				end.Commit = commits%20 != 10
