@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"sync"
 	"time"
@@ -27,7 +28,7 @@ func (n *Node) scraped(page http.Handler) http.Handler {
 
 func (h *home) refreshGauges(ctx context.Context, now time.Time) {
 	h.refreshProducers()
-	_, _ = refreshStore(h.groupsCold) // after an error the gauge keeps its last value
+	h.refreshStore(h.groupsCold)
 	h.refreshSources(now)
 	if m := h.volumeMetrics; m != nil {
 		u := h.volume.Usage()
@@ -48,16 +49,20 @@ func (h *home) refreshProducers() {
 	m.Producers.EntriesHot.Set(float64(stats.HotEntries))
 	m.Producers.EntriesOverlay.Set(float64(stats.OverlayEntries))
 	m.Producers.CheckpointAgeSeconds.Set(float64(stats.CheckpointAgeSeconds))
-	if entries, err := refreshStore(h.cold); err == nil {
+	if entries, ok := h.refreshStore(h.cold); ok {
 		m.Producers.EntriesCold.Set(float64(entries))
 	}
 }
 
 // refreshStore updates the gauges of a cold store, which sets each of them when it is asked for the value.
-func refreshStore(s *coldstate.Store) (entries int64, err error) {
+func (h *home) refreshStore(s *coldstate.Store) (entries int64, ok bool) {
 	s.MemoryInUse()
 	s.DiskBytes()
-	return s.EntriesEstimate()
+	entries, err := s.EntriesEstimate()
+	if err != nil && !errors.Is(err, coldstate.ErrClosed) {
+		h.logger.Warn("failed to count the entries of a cold store; its metric keeps the last value", "error", err)
+	}
+	return entries, err == nil
 }
 
 func (n *Node) refreshCertificates(now time.Time) {

@@ -34,8 +34,8 @@ type Observer struct {
 		reads, writes bool      // whether reads and writes are currently failing
 		createFailed  time.Time // when the last create failed; zero if it succeeded
 		since         time.Time
-		warned        bool // whether the current outage has been logged
-		warnedExpiry  bool
+		warned        bool   // whether the current outage has been logged
+		warnedExpiry  string // the last expiration logged; it includes a date, so a rule that remains is logged daily
 		patience      Patience
 		gaveUp        map[metrics.StoreRequest]error
 	}
@@ -149,8 +149,8 @@ func (o *Observer) report(kind metrics.StoreRequest, name string, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	starting := o.mu.patience != Patience{}
-	if rule := o.expiry(); rule != "" && !o.mu.warnedExpiry {
-		o.mu.warnedExpiry = true
+	if rule := o.expiry(); rule != "" && rule != o.mu.warnedExpiry {
+		o.mu.warnedExpiry = rule
 		o.logger.Error("a lifecycle rule of the bucket will delete objects that the cluster needs; remove the rule", "expiration", rule)
 	}
 	if starting && isRefusal(err) { // no need to log, because the process will exit with this error

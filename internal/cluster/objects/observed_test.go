@@ -129,17 +129,31 @@ func TestRefusedCommits(t *testing.T) {
 	})
 }
 
-type expiringMem struct{ *Mem }
+type expiringMem struct {
+	*Mem
+	rule string
+}
 
-func (expiringMem) expiry() string { return "a rule" }
+func (m expiringMem) expiry() string { return m.rule }
 
 // TestCommandLogsExpiry checks that a lifecycle rule that expires objects is logged not only by brokers, but also by
 // commands that write to the store, such as an import.
 func TestCommandLogsExpiry(t *testing.T) {
 	var log bytes.Buffer
-	s := Observed(expiringMem{NewMem()}, metrics.NewStore(), slog.New(slog.NewTextHandler(&log, nil)))
+	s := Observed(expiringMem{NewMem(), "a rule"}, metrics.NewStore(), slog.New(slog.NewTextHandler(&log, nil)))
 	s.SetPatience(Patience{Failure: time.Second})
 	if err := s.Create(t.Context(), "data/1", nil); err != nil || !strings.Contains(log.String(), "lifecycle rule") {
 		t.Errorf("%v, log: %s", err, log.String())
+	}
+}
+
+func TestEachExpiryIsLoggedOnce(t *testing.T) {
+	var log bytes.Buffer
+	store := &expiringMem{Mem: NewMem()}
+	s := Observed(store, metrics.NewStore(), slog.New(slog.NewTextHandler(&log, nil)))
+	for _, store.rule = range []string{"first", "first", "second", "second"} {
+		if err := s.Put(t.Context(), "b/1", nil); err != nil || strings.Count(log.String(), "expiration="+store.rule) != 1 {
+			t.Fatalf("%v, log: %s", err, &log)
+		}
 	}
 }

@@ -131,10 +131,15 @@ func (c *Coordinator) replayCold(g *group.Group, id string, rest, val []byte) er
 		return err
 	}
 	if err := g.Replay(group.Record{Key: record, Value: slices.Clone(val)}); err != nil {
-		c.o.Metrics.BadRecords.Inc()
-		c.log.Warn("skipped an unreadable record of a consumer group", "group", id, "error", err)
+		c.skipRecord(err, "group", id)
 	}
 	return nil
+}
+
+// skipRecord counts and logs an unreadable record. where holds the log attributes that identify it.
+func (c *Coordinator) skipRecord(err error, where ...any) {
+	c.o.Metrics.BadRecords.Inc()
+	c.log.Warn("skipped an unreadable record of a consumer group", append(where, "error", err)...)
 }
 
 // pages is an iterator that reads a list one page at a time.

@@ -79,6 +79,7 @@ func (s *shard) deleteOffsets(req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDe
 			}
 			some, err := s.hasOffsetLocked(touched, req.Group, t.Topic, p.Partition)
 			if err != nil {
+				s.c.warn("failed to read committed offsets", "group", l.g.ID(), "error", err)
 				return nil, codeNotAvailable
 			}
 			if some {
@@ -185,6 +186,7 @@ func (s *shard) deleteGroup(id string) (*Future, int16) {
 	}
 	keys, err := s.offsetsLocked(l)
 	if err != nil {
+		s.c.warn("failed to read committed offsets", "group", l.g.ID(), "error", err)
 		return nil, codeNotAvailable
 	}
 	if err := s.removeOffsetsLocked(l, keys, now); err != nil {

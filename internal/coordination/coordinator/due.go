@@ -72,7 +72,7 @@ func (d *dues) put(b *coldstate.Batch, num uint64, r group.Record, kind group.Ki
 	if kind == group.KindOffset && r.Value != nil {
 		v, err := decodeOffset(r.Value)
 		if err != nil {
-			return // nobody will read it
+			return // It never expires, and a fetch reports it.
 		}
 		at = max(at, d.round(d.of(v.committed, v.expires), now))
 	}

@@ -130,7 +130,7 @@ func (c *Coordinator) offsetsFrom(num uint64, prefix, from []byte, pass func(key
 		}
 		v, err := decodeOffset(val)
 		if err != nil {
-			c.o.Metrics.BadRecords.Inc()
+			c.skipRecord(err, "group", id, "topic", topic, "partition", partition)
 			return nil, nil
 		}
 		key = bytes.Clone(key)

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -116,6 +117,7 @@ type worldOptions struct {
 	retention  time.Duration
 	check      time.Duration
 	maxBytes   int32
+	logger     *slog.Logger
 	memory     int64
 	noTopic    bool // at first
 	dir        string
@@ -208,7 +210,7 @@ func openWorld(fs disk.FS, o worldOptions) (w *world, err error) {
 		Config: w.o.configOf,
 		Shares: w.o.shares, Limits: w.o.limits, CopyOf: w.o.copyOf,
 		Offsets: OffsetsConfig{RetentionMillis: w.o.retention.Milliseconds(), RetentionCheckMillis: w.o.check.Milliseconds(), MetadataBytesMax: 4096},
-		Metrics: w.m.Groups,
+		Metrics: w.m.Groups, Logger: w.o.logger,
 	})
 	w.c.Start()
 	return w, nil

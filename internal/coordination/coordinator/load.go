@@ -69,7 +69,7 @@ func (r *replay) fold(b batch.Batch) error {
 func (r *replay) marker(b batch.Batch) error {
 	m, ends, err := b.Marker()
 	if err != nil {
-		r.c.o.Metrics.BadRecords.Inc() // whoever reads the log passes over it
+		r.c.skipRecord(err, "offset", b.Header().BaseOffset)
 	}
 	if err != nil || !ends {
 		return nil
@@ -83,7 +83,7 @@ func (r *replay) record(rec batch.Record) error {
 		return err
 	}
 	one := group.Record{Key: rec.Key, Value: rec.Value}
-	kind, id, err := r.offsets.putRecord(num, one, recordPosition{rec.Offset + 1, r.producer}, r.c.o.Metrics)
+	kind, id, err := r.offsets.putRecord(num, one, recordPosition{rec.Offset + 1, r.producer}, r.c.skipRecord)
 	if err != nil || kind == group.KindUnknown {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -148,8 +149,7 @@ func (f *offsetFetch) entry(key, val []byte, unstable bool) error {
 	}
 	v, err := decodeOffset(val)
 	if err != nil {
-		f.c.o.Metrics.BadRecords.Inc()
-		return nil
+		return f.unreadable(topic, index, err)
 	}
 	if f.gone(topic, v) {
 		return nil
@@ -171,6 +171,13 @@ func (f *offsetFetch) entry(key, val []byte, unstable bool) error {
 	t := &f.out.Topics[len(f.out.Topics)-1]
 	t.Partitions = append(t.Partitions, fetched(index, v, unstable))
 	return nil
+}
+
+// unreadable returns the error for an offset that cannot be decoded. The fetch must fail: a consumer that receives
+// "no offset" resets its position, and skips or repeats records.
+func (f *offsetFetch) unreadable(topic string, index int32, err error) error {
+	f.c.o.Metrics.BadRecords.Inc()
+	return fmt.Errorf("%s-%d: %w", topic, index, err)
 }
 
 // some reads the offsets that are asked for.
@@ -208,7 +215,7 @@ func (f *offsetFetch) block(groupID string, t *kmsg.OffsetFetchResponseGroupTopi
 			if val != nil {
 				var err error
 				if v, err = decodeOffset(val); err != nil {
-					f.c.o.Metrics.BadRecords.Inc()
+					return f.unreadable(t.Topic, index, err)
 				}
 			}
 			if v != nil && (otherTopic(v.topicID, t.TopicID) || f.gone(t.Topic, v)) {

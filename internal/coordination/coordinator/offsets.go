@@ -181,6 +181,8 @@ func (s *shard) hasOffsetsLocked(l *live) (some bool, err error) {
 	})
 	if errors.Is(err, errEnough) {
 		err = nil
+	} else if err != nil {
+		s.c.warn("failed to read committed offsets", "group", l.g.ID(), "error", err)
 	}
 	return some, err
 }

@@ -2,9 +2,9 @@ package coordinator
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
-	"ottla/internal/base/metrics"
 	"ottla/internal/coordination/group"
 	"ottla/internal/protocol/batch"
 	"ottla/internal/storage/coldstate"
@@ -41,12 +41,13 @@ type recordPosition struct {
 }
 
 // putRecord applies a record of any kind, and returns its kind and its group id. For an unreadable record, it
-// increments BadRecords and returns group.KindUnknown.
-func (o *offsetStore) putRecord(num uint64, r group.Record, at recordPosition, m *metrics.Groups) (kind group.Kind, id string, err error) {
+// calls skip and returns group.KindUnknown.
+func (o *offsetStore) putRecord(num uint64, r group.Record, at recordPosition,
+	skip func(err error, where ...any)) (kind group.Kind, id string, err error) {
 	key, kind, id, err := coldKey(r.Key)
 	switch {
 	case err != nil || key == nil:
-		m.BadRecords.Inc()
+		skip(cmp.Or(err, group.ErrRecord), "offset", at.end-1)
 		return group.KindUnknown, "", nil
 	case kind == group.KindOffset:
 		err = o.put(num, key, r.Value, at)
@@ -82,7 +83,7 @@ func (o *offsetStore) put(num uint64, key, value []byte, at recordPosition) erro
 }
 
 // withEnd returns an encoded offset value with its log position set to end. A value that cannot be decoded is returned
-// unchanged, because it is never used.
+// unchanged, so that a fetch reports it.
 func withEnd(value []byte, end int64) []byte {
 	v, err := decodeOffset(value)
 	if err != nil {

@@ -105,7 +105,7 @@ func (p *pending) placeOf(record int) recordPosition {
 func (q *queue) putRecords(p *pending) error {
 	num, d, now := p.P.Num(), q.c.newDues(), time.Now().UnixMilli()
 	for i, r := range p.records {
-		kind, id, err := q.offsets.putRecord(num, r, p.placeOf(i), q.c.o.Metrics)
+		kind, id, err := q.offsets.putRecord(num, r, p.placeOf(i), q.c.skipRecord)
 		if err != nil {
 			return err
 		}

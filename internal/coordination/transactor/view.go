@@ -1,6 +1,7 @@
 package transactor
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -121,7 +122,9 @@ func (c *Coordinator) fold(b *coldstate.Batch, num uint64, records batch.Batch) 
 		}
 		if err != nil || !known {
 			c.o.Metrics.BadRecords.Inc()
-			return nil // skip the unreadable record
+			c.log.Warn("skipped an unreadable record of a transactional id",
+				"id", id, "offset", r.Offset, "error", cmp.Or(err, txn.ErrRecord))
+			return nil
 		}
 		put(b, num, id, coldValue(t), never, c.due(t))
 		return nil
