@@ -97,6 +97,11 @@ func (c *check) checkTruncation(p catalog.PartitionView) error {
 		return err
 	}
 	name := filepath.Join(p.Dir, cut.File)
+	if cut.Readable < 0 && cut.Flipped {
+		c.problem(name, "the batch at position %d has a flipped bit; the next startup will truncate the log there and "+
+			"discard %d bytes. Back up %s before you start the broker", cut.Position, cut.Bytes, p.Dir)
+		return nil
+	}
 	if cut.Readable < 0 {
 		c.torn = append(c.torn, fmt.Sprintf("%s (%d bytes)", name, cut.Bytes))
 		return nil

@@ -78,7 +78,8 @@ var (
 // Invariants:
 //
 //  1. A frame is written only when the one before it is durable. So a broken frame is a torn tail, never acknowledged,
-//     if nothing valid follows it, and damage if something does. On a volume it is always damage.
+//     if nothing valid follows it, and damage if something does, or if only one bit is wrong. On a volume it is
+//     always damage.
 //  2. What a failed write left behind is cut off before the next frame is written.
 //  3. After a failed fsync nothing is written any more: what the disk holds is unknown until the next start.
 type changeLog struct {
@@ -133,13 +134,22 @@ func appendFrame(dst []byte, revision uint64, flag byte, changes []byte) []byte 
 	dst = append(dst, 0, 0, 0, 0)
 	dst = binary.BigEndian.AppendUint64(dst, revision)
 	dst = append(append(dst, flag), changes...)
-	binary.BigEndian.PutUint32(dst[start+8:], frameCRC(dst[start:]))
+	binary.BigEndian.PutUint32(dst[start+8:], frameCRC(dst[start:], dst[start+frameHeadBytes:]))
 	return dst
 }
 
-func frameCRC(frame []byte) uint32 {
-	crc := crc32.Update(0, crcTable, frame[4:8])
-	return crc32.Update(crc, crcTable, frame[frameHeadBytes:])
+func frameCRC(head, payload []byte) uint32 {
+	return crc32.Update(crc32.Checksum(head[4:8], crcTable), crcTable, payload)
+}
+
+var framing = disk.Framing{HeadBytes: frameHeadBytes, Check: checkFrame}
+
+func checkFrame(head, rest []byte) (payloadBytes int, syndrome uint32, ok bool) {
+	n := int(binary.BigEndian.Uint32(head[4:]))
+	if !bytes.Equal(head[:4], frameMagic) || n < frameFixedBytes || n > frameBytesMax || n > len(rest) {
+		return 0, 0, false
+	}
+	return n, binary.BigEndian.Uint32(head[8:]) ^ frameCRC(head, rest[:n]), true
 }
 
 // frame is one whole frame of a file.
@@ -152,17 +162,14 @@ type frame struct {
 
 // nextFrame returns the frame at the start of b, if it is whole.
 func nextFrame(b []byte) (frame, bool) {
-	if len(b) < frameHeadBytes+frameFixedBytes || !bytes.Equal(b[:4], frameMagic) {
+	if len(b) < frameHeadBytes {
 		return frame{}, false
 	}
-	n := int(binary.BigEndian.Uint32(b[4:]))
-	if n < frameFixedBytes || n > frameBytesMax || n > len(b)-frameHeadBytes {
+	n, syndrome, ok := checkFrame(b[:frameHeadBytes], b[frameHeadBytes:])
+	if !ok || syndrome != 0 {
 		return frame{}, false
 	}
 	b = b[:frameHeadBytes+n]
-	if binary.BigEndian.Uint32(b[8:]) != frameCRC(b) {
-		return frame{}, false
-	}
 	p := b[frameHeadBytes:]
 	return frame{binary.BigEndian.Uint64(p), p[8], p[frameFixedBytes:], len(b)}, true
 }
@@ -221,7 +228,7 @@ func checkTail(b []byte, l loaded) error {
 	for from := 0; ; {
 		i := bytes.Index(tail[from:], frameMagic)
 		if i < 0 {
-			return nil
+			return checkLastFrame(b, l)
 		}
 		from += i
 		if f, whole := nextFrame(tail[from:]); whole && f.revision > l.revision && from > 0 {
@@ -230,6 +237,19 @@ func checkTail(b []byte, l loaded) error {
 		}
 		from++
 	}
+}
+
+// checkLastFrame returns an error if the invalid frame at the end of b was written completely.
+func checkLastFrame(b []byte, l loaded) error {
+	// An unwritten sector shows that the frame is torn. A chance match of its checksum must not prevent the startup.
+	if bytes.Contains(b[l.size:], make([]byte, disk.SectorBytes)) {
+		return nil
+	}
+	if bit, found := framing.FlippedBit(b, int(l.size)); found {
+		return fmt.Errorf("%w: a bit of the last frame is flipped: the byte at offset %d is 0x%02x instead of 0x%02x; "+
+			"correct it, or restore the file from a backup", ErrCorrupt, bit/8, b[bit/8], b[bit/8]^1<<(bit%8))
+	}
+	return nil
 }
 
 // parseChangeLog folds the bytes of a change log.

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"testing"
 
 	"ottla/internal/base/disk"
@@ -95,21 +96,36 @@ func TestTornTail(t *testing.T) {
 
 func encodedSnapshotSize() int64 { return int64(len(encodeSnapshot(7, newState()))) }
 
-// TestDamage flips every byte. Behind the last step that is a torn tail; before it, acknowledged steps are lost,
-// and that is an error, never silence.
+// TestDamage checks that no flipped bit is taken for a torn write. In the last frame, the error gives the right byte.
 func TestDamage(t *testing.T) {
-	b := logBytes(t, testChanges())
 	changes := testChanges()
-	last := len(b) - len(appendFrame(nil, 0, 0, changes[len(changes)-1].encode(nil)))
-	for i := range b {
-		bad := bytes.Clone(b)
-		bad[i] ^= 0x40
-		l, err := parseChangeLog(bad)
-		switch {
-		case i < last && err == nil:
-			t.Fatalf("byte %d of %d: damage was not noticed", i, len(b))
-		case i >= last && (err != nil || l.size != int64(last)):
-			t.Fatalf("byte %d, in the last step: size %d, want %d, %v", i, l.size, last, err)
+	b, last := logBytes(t, changes), len(logBytes(t, changes[:len(changes)-1]))
+	for bit := range 8 * len(b) {
+		bad, i := bytes.Clone(b), bit/8
+		bad[i] ^= 1 << (bit % 8)
+		_, err := parseChangeLog(bad)
+		advice := fmt.Sprintf("offset %d is 0x%02x instead of 0x%02x", i, bad[i], b[i])
+		if !errors.Is(err, ErrCorrupt) || i >= last && !strings.Contains(err.Error(), advice) {
+			t.Fatalf("bit %d of byte %d: %v", bit%8, i, err)
+		}
+	}
+}
+
+// TestTornSectors loses each sector of the last frame, at every alignment. The frame ends in "@", which has one bit
+// set, so one of these torn writes differs from the whole frame in a single bit.
+func TestTornSectors(t *testing.T) {
+	step := func(n int) change {
+		return change{kind: kindBrokerConfig, name: "1", settings: []setting{{key: "k", value: strings.Repeat("@", n)}}}
+	}
+	for shift := range disk.SectorBytes {
+		changes := []change{step(200 + shift), step(600)}
+		whole, last := logBytes(t, changes), len(logBytes(t, changes[:1]))
+		for at := last - last%disk.SectorBytes; at < len(whole); at += disk.SectorBytes {
+			b := bytes.Clone(whole)
+			clear(b[max(at, last):min(at+disk.SectorBytes, len(b))])
+			if l, err := parseChangeLog(b); err != nil || l.size != int64(last) {
+				t.Fatalf("shift %d, sector at %d: size %d, expected %d, %v", shift, at, l.size, last, err)
+			}
 		}
 	}
 }

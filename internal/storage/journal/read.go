@@ -23,13 +23,17 @@ var (
 	ErrMixed = errors.New("journal: the two files are from different runs of the broker")
 )
 
-// Read returns the records of both files in the order in which they were written. corrupt is true if a file has an
-// intact record after a missing or damaged one. The files must not be written concurrently.
+// Read returns the records of both files in the order in which they were written. corrupt is true if a record or a file
+// was lost in a way that a crash cannot explain. The files must not be written concurrently.
 func Read(fsys disk.FS, dir string) (records []Record, corrupt bool, err error) {
 	var files [2][]Record
 	for i, name := range Names {
 		var bad bool
-		if files[i], bad, err = ReadFile(fsys, filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if files[i], bad, err = ReadFile(fsys, filepath.Join(dir, name)); errors.Is(err, fs.ErrNotExist) {
+			// Both files are durable before the first record is written to either.
+			bad, err = wasUsed(fsys, filepath.Join(dir, Names[1-i]))
+		}
+		if err != nil {
 			return nil, false, err
 		}
 		corrupt = corrupt || bad
@@ -42,6 +46,15 @@ func Read(fsys disk.FS, dir string) (records []Record, corrupt bool, err error) 
 		a, b = b, a
 	}
 	return slices.Concat(a, b), corrupt, nil
+}
+
+// wasUsed reports whether a journal file exists and holds records or their remains.
+func wasUsed(fsys disk.FS, name string) (bool, error) {
+	b, err := disk.ReadFile(fsys, name, fileBytesMax)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return !disk.IsZero(b), err
 }
 
 // ReadFile returns the records of one file.
@@ -57,7 +70,7 @@ func ReadFile(fsys disk.FS, name string) (records []Record, corrupt bool, err er
 }
 
 // decodeFile returns the records of a journal file, up to the first one that is invalid or out of sequence. corrupt is
-// true if a later record of the same generation is intact, which means that records were lost.
+// true if records were lost: a later record of the same generation is intact, or the invalid one has one flipped bit.
 //
 // An unknown format version is an error only in the first record. Later bytes may be left over from older generations
 // and can hold anything, including client data that looks like a record header.
@@ -66,15 +79,17 @@ func decodeFile(b []byte) (records []Record, corrupt bool, err error) {
 	for at := int64(0); at < int64(len(b)); {
 		r, size, err := decode(b[at:])
 		if at == 0 && err != nil {
-			if firstIsCorrupt(b) {
-				return nil, true, nil
-			}
-			if errors.Is(err, ErrVersion) {
+			// The version is checked first: a newer one may differ from this one in a single bit.
+			if errors.Is(err, ErrVersion) && !firstHasSuccessor(b) {
 				return nil, false, err
 			}
-			return nil, false, nil
+			_, flipped := framing.FlippedBit(b, 0)
+			return nil, flipped || !partlyErased(b) && firstHasSuccessor(b), nil
 		}
 		n := len(records)
+		if err != nil && !ended && isFlippedSuccessor(b, int(at), records[n-1]) {
+			return records, true, nil
+		}
 		if err != nil || n > 0 && (r.Run != records[0].Run || r.Generation != records[0].Generation || r.Sequence <= records[n-1].Sequence) {
 			ended = true
 			at += block
@@ -93,11 +108,37 @@ func decodeFile(b []byte) (records []Record, corrupt bool, err error) {
 	return records, false, nil
 }
 
-// firstIsCorrupt reports whether the invalid record at the start of b was once complete, which is the case if the next
-// intact record belongs to the same generation. An erased file has no header, and a torn first record is followed only
-// by records of other generations.
-func firstIsCorrupt(b []byte) bool {
-	if len(b) < headBytes || [headBytes]byte(b) == [headBytes]byte{} {
+// isFlippedSuccessor reports whether the invalid record at b[at:] is, except for one bit, the record after last.
+func isFlippedSuccessor(b []byte, at int, last Record) bool {
+	bit, found := framing.FlippedBit(b, at)
+	if !found {
+		return false
+	}
+	repaired := bytes.Clone(b[at:])
+	repaired[int(bit/8)-at] ^= 1 << (bit % 8)
+	r, _, err := decode(repaired)
+	return err == nil && r.Run == last.Run && r.Generation == last.Generation && r.Sequence == last.Sequence+1
+}
+
+// partlyErased reports whether the first record has a sector of zeros in its first block. Earlier versions erased that
+// whole block, and a power loss could keep any of its sectors, including the header's.
+func partlyErased(b []byte) bool {
+	if len(b) < block {
+		return false
+	}
+	for at := uint32(0); at < min(binary.BigEndian.Uint32(b[12:]), block); at += disk.SectorBytes {
+		if disk.IsZero(b[at : at+disk.SectorBytes]) {
+			return true
+		}
+	}
+	return false
+}
+
+// firstHasSuccessor reports whether the invalid record at the start of b is followed by an intact record of its
+// generation, which proves that it was once complete. An erased file has no header, and a torn first record is followed
+// only by records of other generations.
+func firstHasSuccessor(b []byte) bool {
+	if len(b) < headBytes || disk.IsZero(b[:headBytes]) {
 		return false
 	}
 	for at := block; at < len(b); at += block {
@@ -124,13 +165,10 @@ func Sync(fsys disk.FS, dir string) error { return each(fsys, dir, disk.File.Syn
 // durable.
 func Erase(fsys disk.FS, dir string) error { return each(fsys, dir, erase) }
 
-// sectorBytes is the size of the largest write that a power loss cannot tear.
-const sectorBytes = 512
-
 // erase zeroes the first sector of a file, which invalidates all its records. A longer write could be torn so that it
 // keeps the header, and would then look like corruption.
 func erase(f disk.File) error {
-	if _, err := f.WriteAt(make([]byte, sectorBytes), 0); err != nil {
+	if _, err := f.WriteAt(make([]byte, disk.SectorBytes), 0); err != nil {
 		return err
 	}
 	return f.Sync()

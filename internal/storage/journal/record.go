@@ -59,6 +59,21 @@ func (r Record) Entries() ([]Entry, error) {
 	return out, nil
 }
 
+// framingBytes is the size of the header up to and including the record's size.
+const framingBytes = 16
+
+var framing = disk.Framing{HeadBytes: framingBytes, Check: checkRecord}
+
+func checkRecord(head, rest []byte) (bodyBytes int, syndrome uint32, ok bool) {
+	version, n := binary.BigEndian.Uint16(head[4:]), int64(binary.BigEndian.Uint32(head[12:]))-framingBytes
+	if binary.BigEndian.Uint32(head) != magic || version < 1 || version > Version ||
+		n < headBytes-framingBytes || n > int64(len(rest)) {
+		return 0, 0, false
+	}
+	crc := crc32.Update(crc32.Checksum(head[12:], castagnoli), castagnoli, rest[:n])
+	return int(n), crc ^ binary.BigEndian.Uint32(head[8:]), true
+}
+
 // decode decodes the record at the start of b. The result aliases b.
 func decode(b []byte) (r Record, size int64, err error) {
 	if len(b) < headBytes || binary.BigEndian.Uint32(b) != magic {
@@ -68,8 +83,8 @@ func decode(b []byte) (r Record, size int64, err error) {
 	if r.Version < 1 || r.Version > Version {
 		return r, 0, fmt.Errorf("%w: %d, expected at most %d", ErrVersion, r.Version, Version)
 	}
-	size = int64(binary.BigEndian.Uint32(b[12:]))
-	if size < headBytes || size > int64(len(b)) || crc32.Checksum(b[12:size], castagnoli) != binary.BigEndian.Uint32(b[8:]) {
+	n, syndrome, ok := checkRecord(b[:framingBytes], b[framingBytes:])
+	if size = int64(framingBytes + n); !ok || syndrome != 0 {
 		return r, 0, errRecord
 	}
 	r.Run, r.Generation, r.Sequence = binary.BigEndian.Uint64(b[16:]), binary.BigEndian.Uint64(b[24:]), binary.BigEndian.Uint64(b[32:])

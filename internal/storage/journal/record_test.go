@@ -19,7 +19,7 @@ func record(run, generation, sequence uint64, data string) []byte {
 // TestFollowingRecords checks that decoding stops at the first record that is invalid or out of sequence.
 func TestFollowingRecords(t *testing.T) {
 	torn := record(1, 3, 8, "lost")
-	torn[55] ^= 1
+	clear(torn[54:])
 	newer := record(1, 3, 8, "newer")
 	newer[5]++
 	for name, c := range map[string]struct {

@@ -153,6 +153,11 @@ func (c *Checked) run() error {
 	}
 	end := int64(-1)
 	for i, base := range c.bases {
+		if i == 0 && base > max(c.Start, c.jump) && !c.holeAllowed(c.Start, base) {
+			c.report(logfile.SegmentName(base, logfile.LogSuffix), false,
+				"the first segment starts at offset %d, but the log starts at %d; a segment or %s is missing",
+				base, c.Start, logfile.StartFileName)
+		}
 		// In a copied log, a hole that is too large for one segment follows an empty segment.
 		jumps := i > 0 && end == c.bases[i-1] && base <= c.jump
 		if end >= 0 && base != end && !jumps && !c.holeAllowed(end, base) {

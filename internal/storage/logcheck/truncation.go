@@ -22,6 +22,7 @@ type Truncation struct {
 	// indicates corruption, because killing the broker never leaves an intact batch after a torn write. Batches of
 	// expired segments do not count.
 	Readable int64
+	Flipped  bool // the first removed batch is intact except for one bit, which also indicates corruption
 }
 
 // FindTruncation compares a log's directory before and after its recovery. Bytes is 0 if nothing was truncated.
@@ -88,6 +89,9 @@ func (c *Truncation) add(fsys disk.FS, dir, name string, from, expired int64) er
 	}
 	if c.Bytes == 0 {
 		c.File, c.Position = name, from
+		if c.Flipped, err = logfile.HasFlippedBit(f, from, size); err != nil {
+			return err
+		}
 	}
 	c.Bytes += size - from
 	if c.Readable >= 0 {

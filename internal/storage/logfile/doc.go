@@ -7,6 +7,7 @@
 //
 //	names.go     names of segment files
 //	scan.go      .log: a sequence of batches
+//	flipped.go   distinguishes a corrupt batch from a torn one
 //	index.go     .index and .timeindex
 //	txnindex.go  .txnindex
 //	texts.go     leader-epoch-checkpoint, partition.metadata, log-start-offset

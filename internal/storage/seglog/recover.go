@@ -199,7 +199,14 @@ func (r *recovery) checkSegment(s *segment, pos, expected int64) (valid, next in
 			err = fmt.Errorf("%w: base offset %d, expected %d", ErrCorrupt, h.BaseOffset, expected)
 		}
 		switch {
-		case err == io.EOF, errors.Is(err, ErrCorrupt):
+		case errors.Is(err, ErrCorrupt):
+			flipped, err := logfile.HasFlippedBit(f, valid, s.size)
+			if flipped {
+				r.l.store.logger.Error("a batch on disk has a flipped bit; truncating the log there, which may lose acknowledged records",
+					"partition", r.l.name, "from", expected, "segment", s.base, "position", valid)
+			}
+			return valid, expected, err
+		case err == io.EOF:
 			return valid, expected, nil
 		case err != nil:
 			return 0, 0, err
