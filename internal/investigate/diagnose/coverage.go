@@ -26,8 +26,14 @@ type Pace struct {
 	// the older records that the rate was computed from.
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
-	// Last is when the last new producer was seen. It is set only if the leak has stopped.
+	// Last is when the last new producer was seen. It is set only if the leak has stopped or is paused.
 	Last time.Time `json:"last,omitzero"`
+	// Paused is set if the leak is silent, but not for clearly longer than in earlier pauses. Activity is then "unknown".
+	// If the silence lasts until Recheck, the leak has stopped.
+	Paused  bool      `json:"paused,omitempty"`
+	Recheck time.Time `json:"recheck,omitzero"`
+	// Mean is set if the leak comes in bursts, and its rates are means that include the pauses.
+	Mean bool `json:"mean,omitempty"`
 }
 
 // Leftover summarizes either the transactional ids or the consumer groups of the whole cluster.
@@ -50,6 +56,10 @@ type Leftover struct {
 	// a separate leak, and HeapShare is their share of all leaked memory.
 	Unattributed bool    `json:"unattributed,omitempty"`
 	HeapShare    float64 `json:"heap_share,omitempty"`
+	// Curve, Onset and Pace are missing unless the coordinators' logs show a leak over time.
+	Curve *Curve `json:"curve,omitempty"`
+	Onset *Onset `json:"onset,omitempty"`
+	Pace  *Pace  `json:"pace,omitempty"`
 
 	seconds float64 // how long the scan measured the rate at the coordinators; 0 if it did not
 	settled float64 // ids or groups that are no sign of a leak, because no new one shares their name prefix

@@ -162,6 +162,8 @@ type Topic struct {
 	Application string `json:"application,omitempty"`
 	// DiskBytesPerDay is the growth of the producer store that this leak causes on Ottla.
 	DiskBytesPerDay float64 `json:"disk_bytes_per_day,omitempty"`
+	// Curve is missing if the scan has no history of the topic.
+	Curve *Curve `json:"curve,omitempty"`
 
 	harmless bool
 }
@@ -209,6 +211,8 @@ type Heap struct {
 	// the rest of the heap allows, UntilFullMost the latest.
 	UntilFull     float64 `json:"seconds_until_full"`
 	UntilFullMost float64 `json:"seconds_until_full_most"`
+	// UntilFullWorst is set if the heap can be full before UntilFull, because all uncertain figures are at their worst.
+	UntilFullWorst *float64 `json:"seconds_until_full_worst,omitempty"`
 	// RestLeast and RestMost are the bytes of what is on the heap beside these entries.
 	RestLeast  float64 `json:"rest_bytes_least"`
 	RestMost   float64 `json:"rest_bytes_most"`
@@ -309,6 +313,11 @@ type Verdict struct {
 	// Partial is set if the forecast may omit a leak. A time of -1 until a heap is full then means unknown, not never.
 	Partial   bool        `json:"forecast_partial,omitempty"`
 	Certainty []Certainty `json:"certainty,omitempty"`
+	// Course is the memory that short-lived clients take on the fullest broker, in the past and as forecast. It is
+	// missing if no leak has a curve.
+	Course []HeapPoint `json:"course,omitempty"`
+	// Covers is a sentence on the topics and the period that the verdict covers.
+	Covers string `json:"covers,omitempty"`
 	// Holding summarizes what the fullest broker holds and gains, for the line below the table of leaks.
 	Holding string `json:"holding,omitempty"`
 	// Migration is a sentence on moving topics to Ottla. It is set only for a leak on a Kafka that can be copied.

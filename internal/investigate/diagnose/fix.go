@@ -28,6 +28,8 @@ type Fix struct {
 	// Points are the live entries, in the order of the scans.
 	Points []FixPoint `json:"points"`
 	Done   time.Time  `json:"done"` // when the last leaked entry is gone, if it goes on so; zero: not known
+	// Recheck is set if a leak is silent, but may only be paused. A scan after this time can decide.
+	Recheck time.Time `json:"recheck,omitzero"`
 }
 
 // FixRow is the number of entries, or the rate of one leak, before and after the remedy. All fields are ready to print.

@@ -61,21 +61,24 @@ type decoder struct {
 
 // fields says how each part of a scan is read, by its name in JSON.
 func (d *decoder) fields(s *Scan) map[string]func() error {
+	tail := func(t *Tail) int {
+		d.producers += len(t.Producers)
+		return len(t.Codecs)
+	}
 	return map[string]func() error{
 		"schema": d.one(&s.Schema), "tool": d.one(&s.Tool), "started": d.one(&s.Started), "ended": d.one(&s.Ended), "interrupted": d.one(&s.Interrupted),
 		"remains": d.one(&s.Remains), "used_once": d.one(&s.UsedOnce),
 		"given": d.one(&s.Given), "cluster": d.one(&s.Cluster), "partitions_left_out": d.one(&s.PartitionsLeftOut), "budget": d.one(&s.Budget),
 		"transactions": d.one(&s.Transactions), "acls": d.one(&s.ACLs), "groups": d.one(&s.Groups),
 
-		"bootstrap":  list(d, &s.Bootstrap, bootstrapMax, func(*string) int { return 0 }),
-		"brokers":    list(d, &s.Brokers, BrokersMax, func(b *Broker) int { return len(b.Configs) + len(b.APIs) }),
-		"topics":     list(d, &s.Topics, TopicsMax, func(t *Topic) int { return len(t.Configs) }),
-		"partitions": list(d, &s.Partitions, PartitionsMax, func(p *Partition) int { return len(p.Replicas) }),
-		"counter":    list(d, &s.Counter, CounterProbesMax, func(*CounterProbe) int { return 0 }),
-		"tails": list(d, &s.Tails, TailsMax, func(t *Tail) int {
-			d.producers += len(t.Producers)
-			return len(t.Codecs)
-		}),
+		"bootstrap":    list(d, &s.Bootstrap, bootstrapMax, func(*string) int { return 0 }),
+		"brokers":      list(d, &s.Brokers, BrokersMax, func(b *Broker) int { return len(b.Configs) + len(b.APIs) }),
+		"topics":       list(d, &s.Topics, TopicsMax, func(t *Topic) int { return len(t.Configs) }),
+		"partitions":   list(d, &s.Partitions, PartitionsMax, func(p *Partition) int { return len(p.Replicas) }),
+		"counter":      list(d, &s.Counter, CounterProbesMax, func(*CounterProbe) int { return 0 }),
+		"tails":        list(d, &s.Tails, TailsMax, tail),
+		"bursts":       list(d, &s.Bursts, BurstsMax, tail),
+		"histories":    list(d, &s.Histories, HistoriesMax, func(h *History) int { return len(h.Samples) }),
 		"clock":        list(d, &s.Clock, ClockPointsMax, func(*ClockPoint) int { return 0 }),
 		"past":         list(d, &s.Past, PastMax, func(*Past) int { return 0 }),
 		"sets":         list(d, &s.Sets, ProducerSetsMax, func(*ProducerSet) int { return 0 }),

@@ -70,6 +70,10 @@ type Scan struct {
 	Metrics      []BrokerMetrics   `json:"metrics,omitempty"`
 	HeapObjects  []HeapObjects     `json:"heap_objects,omitempty"` // of one broker, those that rules know
 	Tallies      []Tally           `json:"tallies,omitempty"`
+	Histories    []History         `json:"histories,omitempty"`
+	// Bursts are the tails that a scan would have read during the latest activity of a leak that is now silent. They
+	// describe its producers. At is the time of their last batch.
+	Bursts []Tail `json:"bursts,omitempty"`
 	// UsedOnce are the different producer ids that wrote one batch, of all partitions together; 0: not counted.
 	UsedOnce int64 `json:"used_once,omitempty"`
 
@@ -559,6 +563,7 @@ const (
 	SourceCounter      = "counter"
 	SourceTails        = "tails"
 	SourceCoordinators = "coordinators" // the tallies
+	SourceHistory      = "history"
 	SourceClock        = "clock"
 	SourceSets         = "describe-producers"
 	SourceTransactions = "transactions"

@@ -1,0 +1,58 @@
+package evidence
+
+// Limits of Scan.Histories and Scan.Bursts.
+const (
+	HistoriesMax      = 25_000
+	HistorySamplesMax = 4_096   // of one history
+	SamplesMax        = 150_000 // of all histories together
+	BurstsMax         = 2_000
+)
+
+// ProducerIDs is the Kind of a History of the id counter. An id takes no heap until its producer writes.
+const ProducerIDs Kind = "producer ids"
+
+// A History shows when the producer entries of one topic were created, or the transactional ids, consumer groups or
+// producer ids of the cluster. If a scan has several histories of the same thing, the first takes precedence, and the
+// others only extend it. All times are in Unix ms.
+type History struct {
+	Kind   Kind   `json:"kind"`
+	Topic  string `json:"topic,omitempty"` // only for producer entries
+	Source string `json:"source"`
+	// From and To bound the period that the samples represent. Within it, a time without a sample had no writes.
+	From int64 `json:"from_ms"`
+	To   int64 `json:"to_ms"`
+	// Complete is set if nothing was written before From.
+	Complete bool `json:"complete,omitempty"`
+	// Unread is the share of the period's records that no sample represents, because reads failed or a limit was reached.
+	Unread float64 `json:"unread_share,omitempty"`
+	// Samples are in the order of their times. If none has anything new, only those that raise PID need to be kept.
+	Samples []Sample `json:"samples,omitempty"`
+}
+
+// A Sample is a short read of a log that represents the records around it, or a slot of time that was counted in full.
+type Sample struct {
+	// From and To are the times of the first and the last new item, or of the batches if there is no new item.
+	From int64 `json:"from_ms"`
+	To   int64 `json:"to_ms"`
+	// New is the number of new items that were seen, such as first batches of producers.
+	New int64 `json:"new,omitempty"`
+	// Weight is the number of items in all partitions that each of them represents. It is 1 for a full count.
+	Weight float64 `json:"weight"`
+	// Span is the time in ms that the represented records would take at the pace of the read, or the length of the slot.
+	// It is 0 if the read shows no pace, as with a single batch.
+	Span int64 `json:"span_ms,omitempty"`
+	// Partition is the partition that was read, or -1 if the sample covers all of them.
+	Partition int32 `json:"partition"`
+	// PID is the highest producer id that was seen, or 0.
+	PID int64 `json:"pid,omitempty"`
+}
+
+// History returns the first history of a kind and topic, or nil.
+func (s *Scan) History(kind Kind, topic string) *History {
+	for i := range s.Histories {
+		if h := &s.Histories[i]; h.Kind == kind && h.Topic == topic {
+			return h
+		}
+	}
+	return nil
+}
