@@ -43,10 +43,15 @@ var importRules = []importRule{{
 	forbidden: layers, except: []string{"protocol/batch", "coordination/share", "base/iolock"},
 	reason: "it only computes",
 }, {
-	packages:  []string{"investigate/diagnose", "investigate/evidence", "investigate/explain", "investigate/report"},
+	packages: []string{
+		"investigate/curve", "investigate/diagnose", "investigate/evidence", "investigate/explain", "investigate/report",
+	},
 	forbidden: layers,
-	except:    []string{"investigate/diagnose", "investigate/evidence", "investigate/explain", "base/phrase", "base/clients"},
-	reason:    "a verdict depends only on the evidence",
+	except: []string{
+		"investigate/curve", "investigate/diagnose", "investigate/evidence", "investigate/explain",
+		"base/phrase", "base/clients",
+	},
+	reason: "a verdict depends only on the evidence",
 }, {
 	packages: []string{"investigate/autopsy"}, forbidden: []string{"investigate/collect", "client"},
 	reason: "an autopsy reads only files",

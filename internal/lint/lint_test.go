@@ -39,6 +39,7 @@ var osFileCalls = []string{"Open", "OpenFile", "Create", "Remove", "RemoveAll", 
 var pureDirs = []string{
 	"internal/storage/producer", "internal/protocol/batch", "internal/coordination/group", "internal/coordination/txn",
 	"internal/coordination/share", "internal/investigate/diagnose", "internal/investigate/evidence",
+	"internal/investigate/curve",
 }
 
 // osFileDirs are the directories whose code may access files without disk.FS.

@@ -120,7 +120,7 @@ func firstOfLeak(past []evidence.Past) int {
 // onsetOf returns the start of a topic's leak, or nil if it is unknown. It prefers the topic's own records, and uses
 // the cluster's history of producer ids only if there is no other leak.
 func (f *findings) onsetOf(t *topicFacts) *Onset {
-	if o := f.pastOf(t); o != nil {
+	if o := f.recordedOnset(t); o != nil {
 		return o
 	}
 	only := t.leak != noLeak && !slices.ContainsFunc(f.ranked, func(other *topicFacts) bool { return other != t && other.leak == realLeak })
@@ -140,6 +140,23 @@ func (f *findings) onsetOf(t *topicFacts) *Onset {
 	o := &Onset{Earliest: momentOf(begun), After: finite(t.births)}
 	o.Why = fmt.Sprintf("the leak started no earlier than %s, the time of the first record in %s", phrase.Moment(o.Earliest, f.scan.Ended), t.name)
 	return o
+}
+
+// recordedOnset dates a leak by its curve. The search backwards from the newest records is more precise, but ends at
+// the first pause, so it counts only if the curve and the ages of the entries agree with it.
+func (f *findings) recordedOnset(t *topicFacts) *Onset {
+	searched := f.pastOf(t)
+	o := &Onset{Latest: f.scan.Ended.Add(-duration(f.leastAge(t)))}
+	switch {
+	case t.trend.recorded():
+		o = t.trend.onset()
+	case f.leastAge(t) == 0 || searched == nil && t.trend == nil:
+		return searched
+	}
+	if searched != nil && !searched.Earliest.After(o.Latest.Add(time.Minute)) && (!o.Known || searched.Known && !searched.Latest.Before(o.Earliest)) {
+		return searched
+	}
+	return f.explainOnset(t, o)
 }
 
 // pastOf dates a leak from the log ranges that were read from its topic. It takes the earliest start in any partition.
@@ -171,6 +188,11 @@ func (f *findings) pastOf(t *topicFacts) *Onset {
 	if out == nil {
 		return nil
 	}
+	return f.explainOnset(t, out)
+}
+
+// explainOnset completes the onset of a topic's leak, and returns it.
+func (f *findings) explainOnset(t *topicFacts, out *Onset) *Onset {
 	out.After = finite(t.births)
 	switch begun := f.begun(t); {
 	case !out.Known:

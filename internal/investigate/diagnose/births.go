@@ -309,7 +309,7 @@ func (f *findings) topicsRate() (perSecond float64, sampled int64) {
 	}
 	for _, t := range f.topics {
 		if twice[t.name] || f.scan.Remains {
-			perSecond, sampled = perSecond+t.births, sampled+t.newborn
+			perSecond, sampled = perSecond+t.current, sampled+t.newborn
 		}
 	}
 	return perSecond, sampled

@@ -14,6 +14,7 @@ var sourceFacts = []struct{ name, matters, permission string }{
 	{evidence.SourceOffsets, "the number of producers has no known upper bound, so expensive requests are skipped", "DESCRIBE on the topics"},
 	{evidence.SourceCounter, "the cluster's rate of new producers is unknown, and so is the share of them that write to the suspect topics", "IDEMPOTENT_WRITE on Cluster"},
 	{evidence.SourceTails, "the rate of new producers in each topic is unknown", "READ on the topics"},
+	{evidence.SourceHistory, "a leak that pauses can be missed, and forecasts assume a constant rate", "READ on the topics"},
 	{evidence.SourceClock, "the start of the leak is unknown", "READ on the topics"},
 	{evidence.SourceSets, "producer entries are estimated from rates, not counted", "READ on the topics"},
 	{evidence.SourceTransactions, "the producers' transactional ids are unknown", "DESCRIBE on the transactional ids"},

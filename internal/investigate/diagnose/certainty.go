@@ -84,7 +84,7 @@ func (f *findings) certainty() (out []Certainty) {
 	for _, l := range f.leftovers {
 		add(l.Basis, "the "+string(l.Kind))
 	}
-	if i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.pace.Activity != Unmeasured }); i >= 0 && !f.ranked[i].pace.From.IsZero() {
+	if i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.pace.Activity != Unmeasured && !t.pace.Mean }); i >= 0 && !f.ranked[i].pace.From.IsZero() {
 		p := &f.ranked[i].pace
 		add(evidence.Counted, fmt.Sprintf("the new producers between %s and %s UTC", p.From.UTC().Format(time.TimeOnly), p.To.UTC().Format(time.TimeOnly)))
 	} else if len(f.ranked) > 0 {

@@ -1,8 +1,11 @@
 package diagnose
 
 import (
+	"slices"
 	"time"
 
+	"ottla/internal/base/phrase"
+	"ottla/internal/investigate/curve"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -26,4 +29,84 @@ type HeapPoint struct {
 	Bytes float64   `json:"bytes"`
 	Least float64   `json:"bytes_least"`
 	Most  float64   `json:"bytes_most"`
+}
+
+const (
+	curveSteps  = 336
+	courseSteps = 168 // on each side of the present
+	// shownMax is the longest past that a verdict shows, in seconds.
+	shownMax = 42 * 86400.0
+)
+
+// shown returns how much of the past a verdict shows: the leak, and a little of the time before it.
+func (t *trend) shown() float64 {
+	return max(min(1.15*(t.curve.To-t.Onset), t.curve.To-t.curve.From, shownMax), 1)
+}
+
+// published returns the trend's curve for the verdict, or nil if it has no history.
+func (t *trend) published() *Curve {
+	if !t.recorded() {
+		return nil
+	}
+	// A step of a few samples would show mostly chance.
+	steps := curveSteps
+	if t.Rhythm.Period < day.Seconds() {
+		steps = min(steps, max(t.Samples/8, 24))
+	}
+	from, step := t.curve.To-t.shown(), t.shown()/float64(steps)
+	c := &Curve{From: momentOf(1000 * from), StepSeconds: step, Rhythm: t.rhythm(), WeeklyGrowth: finite(t.future.Growth), Basis: t.basis}
+	for i := range steps {
+		c.PerSecond = append(c.PerSecond, finite(t.curve.Rate(from+float64(i)*step, from+float64(i+1)*step)))
+	}
+	return c
+}
+
+func (t *trend) rhythm() string {
+	switch {
+	case t.Rhythm.Words != "":
+		return t.Rhythm.Words
+	case t.Bursts:
+		return "in bursts, up to " + phrase.SpanInWords(t.Pause) + " apart"
+	}
+	return "steady"
+}
+
+// course returns Verdict.Course.
+func (f *findings) course() (points []HeapPoint) {
+	past := 0.0
+	for _, t := range f.trends() {
+		if t.recorded() {
+			past = max(past, t.shown())
+		}
+	}
+	if past == 0 || len(f.heap) == 0 || len(f.heap[0].Parts) == 0 {
+		return nil
+	}
+	l, future := f.loaded[f.heap[0].Broker], max(past/2, 1.25*min(f.life.Seconds, outlook))
+	if soonest, latest := f.heap[0].judgedUntilFull(); soonest >= 0 {
+		future = max(1.25*max(soonest, latest), past/5)
+	}
+	for i := -courseSteps; i <= courseSteps; i++ {
+		t := float64(i) / courseSteps * future
+		if i < 0 {
+			t = float64(i) / courseSteps * past
+		}
+		p := HeapPoint{At: momentOf(1000 * (f.at() + t)), Bytes: l.held(t, curve.Likely)}
+		p.Least, p.Most = min(l.held(t, curve.Low), p.Bytes), max(l.held(t, curve.High), p.Bytes)
+		points = append(points, p)
+	}
+	return points
+}
+
+// trends returns the trends of all leaks that have one.
+func (f *findings) trends() (all []*trend) {
+	for _, t := range f.ranked {
+		all = append(all, t.trend)
+	}
+	for _, l := range f.leftovers {
+		if l.Leaks {
+			all = append(all, l.trend)
+		}
+	}
+	return slices.DeleteFunc(all, func(t *trend) bool { return t == nil })
 }

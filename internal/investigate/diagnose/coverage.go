@@ -28,8 +28,8 @@ type Pace struct {
 	To   time.Time `json:"to"`
 	// Last is when the last new producer was seen. It is set only if the leak has stopped or is paused.
 	Last time.Time `json:"last,omitzero"`
-	// Paused is set if the leak is silent, but not for clearly longer than in earlier pauses. Activity is then "unknown".
-	// If the silence lasts until Recheck, the leak has stopped.
+	// Paused is set if the leak is silent, but not for clearly longer than in earlier pauses. Activity is then
+	// "unknown". If the silence lasts until Recheck, the leak has stopped.
 	Paused  bool      `json:"paused,omitempty"`
 	Recheck time.Time `json:"recheck,omitzero"`
 	// Mean is set if the leak comes in bursts, and its rates are means that include the pauses.
@@ -61,6 +61,7 @@ type Leftover struct {
 	Onset *Onset `json:"onset,omitempty"`
 	Pace  *Pace  `json:"pace,omitempty"`
 
+	trend   *trend  // nil if nothing shows the ids or groups over time
 	seconds float64 // how long the scan measured the rate at the coordinators; 0 if it did not
 	settled float64 // ids or groups that are no sign of a leak, because no new one shares their name prefix
 	growing bool    // new ids or groups were seen, so the heap forecast uses PerSecond

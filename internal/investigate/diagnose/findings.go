@@ -10,25 +10,29 @@ import (
 
 // findings are what the rules have found so far; each rule reads what those before it left.
 type findings struct {
-	scan       *evidence.Scan
-	version    releases
-	life       life
-	heapMax    int64   // of any broker, given or by metrics: decides the size of pointers
-	cleaner    float64 // bytes of the log cleaner's buffer
-	partitions map[string][]*evidence.Partition
-	sets       map[partitionKey]*evidence.ProducerSet
-	setsBasis  evidence.Basis
-	counter    CounterBirths
-	remembered entryTotals
-	kink       kink
-	topics     []*topicFacts // every sampled topic, in the order of names
-	byName     map[string]*topicFacts
-	ranked     []*topicFacts // those that leak or may: largest first
-	births     Births
-	missing    []MissingBroker
-	leftovers  []Leftover
-	heap       []Heap
-	loaded     map[int32]*load // by broker
+	scan        *evidence.Scan
+	version     releases
+	life        life
+	heapMax     int64   // of any broker, given or by metrics: decides the size of pointers
+	cleaner     float64 // bytes of the log cleaner's buffer
+	partitions  map[string][]*evidence.Partition
+	sets        map[partitionKey]*evidence.ProducerSet
+	setsBasis   evidence.Basis
+	omitted     float64 // the most entries that partitions can have which were neither counted nor estimated
+	histories   map[historyKey][]*evidence.History
+	bursts      map[string]*topicSample
+	unaccounted issued
+	counter     CounterBirths
+	remembered  entryTotals
+	kink        kink
+	topics      []*topicFacts // every sampled topic, in the order of names
+	byName      map[string]*topicFacts
+	ranked      []*topicFacts // those that leak or may: largest first
+	births      Births
+	missing     []MissingBroker
+	leftovers   []Leftover
+	heap        []Heap
+	loaded      map[int32]*load // by broker
 	// unattributed is the part of loaded that no topic accounts for, by kind and broker.
 	unattributed map[evidence.Kind]map[int32]*load
 	coordinators map[evidence.Kind]map[int32]float64 // each broker's part of the transactional ids and groups
@@ -57,7 +61,7 @@ func examine(s *evidence.Scan) *findings {
 	f := &findings{
 		scan: s, version: releasesOf(&s.Cluster, s.Given), life: lifeOf(&s.Cluster, s.Brokers, s.Given),
 		partitions: partitionsByTopic(s), byName: map[string]*topicFacts{}, sets: exactSets(s), heapMax: s.Given.HeapBytes, remembered: entryTotalsOf(s),
-		cleaner: cleanerBufferOf(s.Brokers), metrics: metricsOf(s),
+		cleaner: cleanerBufferOf(s.Brokers), metrics: metricsOf(s), histories: historiesOf(s), bursts: burstsOf(s),
 	}
 	for _, m := range f.metrics {
 		if s.Given.HeapBytes <= 0 {
@@ -71,6 +75,7 @@ func examine(s *evidence.Scan) *findings {
 	for _, t := range samplesOf(s) {
 		facts := factsOf(t, most, len(f.missing) == 0)
 		facts.stay = f.stay(facts)
+		f.trace(facts)
 		f.judge(facts)
 		f.topics = append(f.topics, facts)
 		f.byName[t.name] = facts
@@ -82,6 +87,7 @@ func examine(s *evidence.Scan) *findings {
 	f.covered = f.coverage()
 	f.heap = f.heaps()
 	f.weigh()
+	f.unaccounted = f.unaccountedIDs()
 	return f
 }
 
@@ -163,7 +169,7 @@ func (f *findings) coverage() float64 {
 				weight = 1
 			}
 			c.whole += weight
-			if t := f.byName[name]; t != nil && (!failed || t.sampleOf(p.Index) != nil) && p.Leader >= 0 && !f.isMissing(p.Leader) {
+			if t := f.byName[name]; t != nil && t.sampled > 0 && (!failed || t.sampleOf(p.Index) != nil) && p.Leader >= 0 && !f.isMissing(p.Leader) {
 				c.part += weight
 			}
 		}
@@ -215,6 +221,7 @@ func (f *findings) verdict() *Verdict {
 	v.Others = f.others()
 	v.Blind = f.blind()
 	v.Ledger = f.ledger(v)
+	v.Covers, v.Course = f.covers(), f.course()
 	v.Sentence, v.Details = f.sentence(v)
 	v.Certainty, v.Holding = f.certainty(), f.holding(v)
 	v.Remedies = withEndTransactions(remedies(s, v), s)

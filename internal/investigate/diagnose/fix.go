@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -86,6 +85,9 @@ func VerifyFix(scans []*evidence.Scan) *Fix {
 	if fix.Stopped && !last.forever && len(first.suspectsToFix()) > 0 {
 		fix.Done = last.gone(stopped)
 	}
+	if last.recheck > 0 {
+		fix.Recheck = momentOf(1000 * last.recheck)
+	}
 	return fix.judge(first, last)
 }
 
@@ -113,6 +115,7 @@ type reading struct {
 	basis     evidence.Basis // of entries
 	source    string
 	perSecond float64 // new entries
+	recheck   float64 // when a leak that may be paused counts as stopped, or 0
 	lastNew   float64 // no new producer came after this
 
 	expiration float64 // seconds
@@ -175,7 +178,7 @@ func (r *reading) read(first, prev *reading) {
 		if t := r.byName[was.name]; t != nil && c.activity == Running {
 			c.after, r.perSecond = t.births, r.perSecond+t.entries
 		} else if t != nil && t.pace.Activity == Stopped {
-			last = float64(t.lastBirth) / 1000
+			last = float64(t.pace.Last.UnixMilli()) / 1000
 		} else if r.basis != evidence.Unchecked && r.entries < 1 {
 			last -= r.stay
 		}
@@ -205,7 +208,7 @@ func complete(b evidence.Basis) bool { return b != evidence.Unchecked && b != ev
 
 // activity returns whether a topic of the first scan still leaks.
 func (r *reading) activity(was *topicFacts, prev *reading) Activity {
-	t, rate := r.byName[was.name], was.whileActive/was.fanOut()
+	t, rate := r.byName[was.name], was.whileActive/was.fanOut
 	if t != nil && t.pace.Activity == Running && t.births >= min(fixNoise*rate, harmlessRate) {
 		// What leaked before needs no more proof than new producers that are not reused.
 		if t.leak != noLeak || t.between >= newbornFew && !t.livesOn() {
@@ -216,12 +219,34 @@ func (r *reading) activity(was *topicFacts, prev *reading) Activity {
 	switch {
 	case was.transactional && !complete(ids.RateBasis) && (!r.counter.Known || r.unexplained()):
 		return Unmeasured // New transactional ids need no record in the topic.
-	case t != nil && (t.bursts || was.bursts) && t.quiet() < longQuiet:
+	case len(r.partitions[was.name]) > 0 && r.mayPause(was.trend, r.factsFor(was.name).trend, r.hasHistory(was.name) || r.idle(prev, was.name)):
 		return Unmeasured
 	case t != nil && t.pace.Activity == Stopped, len(r.missing) == 0 && r.rulesOut(was, rate, prev):
 		return Stopped
 	}
 	return Unmeasured
+}
+
+// mayPause reports whether a silent leak may only be paused, given its trends in the first scan and in this one. Either
+// may be nil. seen must be set if this scan would show new items from the time between the scans.
+func (r *reading) mayPause(was, is *trend, seen bool) bool {
+	var last, patience float64
+	for _, t := range []*trend{was, is} {
+		if t != nil && (t.recorded() || !is.recorded()) {
+			last, patience = max(last, t.End, t.Last), max(patience, t.Patience())
+		}
+	}
+	if patience > 0 && last+patience > r.at() {
+		r.recheck = max(r.recheck, last+patience)
+		return true
+	}
+	return patience > 0 && was.recorded() && !seen
+}
+
+// idle reports whether a topic has got no record since an earlier reading.
+func (r *reading) idle(earlier *reading, topic string) bool {
+	grown, known := r.grown(earlier, topic)
+	return known && grown == 0
 }
 
 // rulesOut reports whether the topic's records, its offsets or the counter show that it does not get new producers at
@@ -230,7 +255,7 @@ func (r *reading) rulesOut(was *topicFacts, rate float64, prev *reading) bool {
 	others := r.birthsSeen()
 	if t := r.byName[was.name]; t != nil {
 		others -= t.localBirths()
-		seen := float64(t.newborn) * float64(t.written) / float64(t.sampled)
+		seen := float64(len(t.birthTimes())+int(t.newbornLeftOut)) * float64(t.written) / float64(t.sampled)
 		if t.leak == noLeak && t.livesOn() || t.common > 0 && rare(seen, float64(t.at-t.common)/1000, rate) {
 			return true
 		}
@@ -238,7 +263,7 @@ func (r *reading) rulesOut(was *topicFacts, rate float64, prev *reading) bool {
 	if len(r.partitions[was.name]) == 0 {
 		return r.listsAllTopics()
 	}
-	if grown, known := r.grown(prev, was.name); known && grown == 0 && rare(0, r.at()-prev.at(), rate) || r.live(r.factsFor(was.name)).bound == 0 {
+	if r.idle(prev, was.name) && rare(0, r.at()-prev.at(), rate) || r.live(r.factsFor(was.name)).bound == 0 {
 		return true
 	}
 	c := &r.counter
@@ -258,10 +283,11 @@ func (r *reading) leftoverChange(was, l *Leftover, first *reading) change {
 	}
 	counted := was.Basis == evidence.Counted && l.Basis == evidence.Counted
 	switch {
-	case l.growing && l.PerSecond >= min(fixNoise*c.before, harmlessRate):
+	case (l.Pace == nil || l.Pace.Activity == Running) && l.growing && l.PerSecond >= min(fixNoise*c.before, harmlessRate):
 		c.activity, c.after = Running, l.PerSecond
-	case len(r.missing) > 0:
-	case complete(l.RateBasis) && rare(l.PerSecond*l.seconds, l.seconds, c.before),
+	case len(r.missing) > 0, r.mayPause(was.trend, l.trend, r.histories[historyKey{l.Kind, ""}] != nil):
+	case l.Pace != nil && l.Pace.Activity == Stopped,
+		complete(l.RateBasis) && rare(r.talliedRate(l.Kind)*l.seconds, l.seconds, c.before),
 		counted && rare(math.Abs(l.Count-was.Count), r.at()-first.at(), c.before):
 		c.activity = Stopped
 	}
@@ -270,7 +296,10 @@ func (r *reading) leftoverChange(was, l *Leftover, first *reading) change {
 
 // factsFor returns the facts of a topic. They are empty if it was not sampled.
 func (f *findings) factsFor(topic string) *topicFacts {
-	return cmp.Or(f.byName[topic], &topicFacts{topicSample: &topicSample{name: topic}})
+	if t := f.byName[topic]; t != nil {
+		return t
+	}
+	return factsOf(&topicSample{name: topic}, 0, true)
 }
 
 // grown returns how many records a topic got since an earlier reading.
@@ -299,7 +328,7 @@ func (r *reading) count(topics []*topicFacts, prev *reading) {
 		case len(parts) == 0:
 			known = known && r.listsAllTopics()
 		case !slices.ContainsFunc(parts, func(p *evidence.Partition) bool { return p.End != 0 && r.sets[partitionKey{p.Topic, p.Index}] == nil }):
-		case t.leak != noLeak || live.exact && live.count > 0:
+		case t.leak != noLeak || t.trend.recorded() || live.exact && live.count > 0:
 			counted, known, r.source = false, known && live.bound >= 0, live.source
 		default:
 			counted, known, live.count = false, known && live.bound >= 0, live.bound
@@ -343,6 +372,13 @@ func (f *findings) metered() (total float64) {
 // predicted returns the most entries that should be left, if they came at the first scan's rate until stopped.
 func (r *reading) predicted(first *reading, stopped float64) float64 {
 	oldest := r.at() - r.stay
+	topics, byCurves := first.suspectsToFix(), 0.0
+	if !slices.ContainsFunc(topics, func(was *topicFacts) bool { return !r.factsFor(was.name).trend.recorded() }) && stopped <= r.at() {
+		for _, was := range topics {
+			byCurves += r.factsFor(was.name).trend.curve.Sum(oldest, r.at())
+		}
+		return byCurves
+	}
 	if first.perSecond <= 0 {
 		return first.entries * float64(order(oldest < first.lastNew))
 	}

@@ -46,6 +46,8 @@ func (fix *Fix) judge(first, last *reading) *Fix {
 		return fix.say(1, "there are fewer entries, but "+running)
 	case running != "":
 		return fix.say(2, running)
+	case unknown != "" && !fix.Recheck.IsZero():
+		return fix.say(3, "the leak is silent, but may only be paused; scan again after "+phrase.Moment(fix.Recheck, last.scan.Ended))
 	case unknown != "" && fix.Falling:
 		return fix.say(1, "there are fewer entries, but the last scan does not show whether "+unknown)
 	case unknown != "":

@@ -16,6 +16,8 @@ const (
 	Fillable = 0.9
 	// heapGuess is what a heap of unknown size is judged by: the size that guides to running Kafka recommend.
 	heapGuess = 6 << 30
+	// doubtSigmas is the error of sampled entries that a forecast allows for, in standard errors.
+	doubtSigmas = 2
 )
 
 // heapSizes are the rows of the table for heaps of an unknown size, in GiB.
@@ -49,6 +51,9 @@ func (f *findings) heaps() []Heap {
 
 // deadline returns the seconds until a heap is full at the soonest, or +Inf if it never is.
 func (h *Heap) deadline() float64 {
+	if h.UntilFullWorst != nil {
+		return *h.UntilFullWorst
+	}
 	if soonest, _ := h.judgedUntilFull(); soonest >= 0 {
 		return soonest
 	}
@@ -109,9 +114,16 @@ func (f *findings) loads() map[int32]*load {
 func (f *findings) topicLoads(t *topicFacts) map[int32]*load {
 	out := map[int32]*load{}
 	live, per, age := f.live(t), f.entrySize(t), math.Min(f.age(t, false), t.stay)
+	var scale, doubt float64
+	if t.forecast != nil {
+		scale, doubt = f.calibrationOf(t), doubtSigmas*t.trend.curve.Error(t.trend.curve.To-t.stay, t.trend.curve.To)
+	}
 	for j, p := range f.partitions[t.name] {
 		entries := pileOf(live.each[j], t.rateIn(p), t.stay, per)
-		if age > 0 {
+		if t.forecast != nil {
+			entries = t.trend.pile(t.forecast, scale*t.partOf(p), live.each[j], t.stay, per)
+			entries.doubt = doubt * entries.bytes * float64(order(!live.exact))
+		} else if age > 0 && t.trend == nil {
 			entries.meanRate = live.each[j] / age
 		}
 		for _, id := range p.Replicas {
@@ -139,8 +151,8 @@ func (f *findings) countedSize(topic string, set *evidence.ProducerSet) (per flo
 // entrySize is the mean bytes of a topic's entries: the batches that a producer wrote to one partition.
 func (f *findings) entrySize(t *topicFacts) float64 {
 	batches, entries := 0.0, 0.0
-	for i := range t.producers {
-		p := &t.producers[i]
+	for i := range t.sample.producers {
+		p := &t.sample.producers[i]
 		if p.born {
 			n := math.Max(float64(p.partitions), 1)
 			batches, entries = batches+math.Min(float64(p.batches), batchesRemembered*n), entries+n
@@ -162,13 +174,19 @@ func (f *findings) heapOf(id int32, l *load) Heap {
 	}
 	h := Heap{Broker: id, EntryBytes: finite(per), EntryBytesBound: l.most, UntilFull: -1, UntilFullMost: -1}
 	h.Source = "computed: rate x (expiration + 10 min) x bytes per entry"
+	if len(e.curves) > 0 {
+		h.Source = "computed: new entries within (expiration + 10 min) x bytes per entry"
+	}
 	if l.most {
 		h.Source += "; assumes the largest entry size for topics that do not leak"
 	}
 	m, metered := f.metrics[id]
 	basis := f.entriesBasis(id)
 	if metered && m.entries >= 0 {
-		e.count, e.bytes, h.Source = m.entries, finite(m.entries*per), h.Source+"; entries now: "+f.metricsSource()
+		for i := range e.curves {
+			e.curves[i].bytes *= calibration(m.entries, e.count)
+		}
+		e.count, e.bytes, e.doubt, h.Source = m.entries, finite(m.entries*per), 0, h.Source+"; entries now: "+f.metricsSource()
 		if basis = evidence.Counted; f.remembered.atLeast {
 			basis = evidence.AtLeast
 		}
@@ -192,8 +210,8 @@ func (f *findings) heapOf(id int32, l *load) Heap {
 	} else {
 		for _, gib := range heapSizes {
 			size := gib * (1 << 30)
-			soonest, latest := f.restOf(l, m, size).untilFull(l, size)
-			h.Sizes = append(h.Sizes, HeapSize{size, shareOf(e.plateau, size), soonest, latest})
+			left := f.restOf(l, m, size).untilFull(l, size, false)
+			h.Sizes = append(h.Sizes, HeapSize{size, shareOf(e.plateau, size), left.soonest, left.latest})
 		}
 	}
 	h.Bytes, h.PerSecond, h.Plateau, h.Share = finite(e.bytes), finite(e.rate), finite(e.plateau), shareOf(e.plateau, h.HeapMax)
@@ -205,14 +223,15 @@ func (f *findings) heapOf(id int32, l *load) Heap {
 func (f *findings) fill(h *Heap, l *load, m brokerMetric) {
 	rest := f.restOf(l, m, h.HeapMax)
 	h.RestLeast, h.RestMost, h.RestSource = finite(rest.least), finite(rest.most), rest.source
-	h.UntilFull, h.UntilFullMost = rest.untilFull(l, h.HeapMax)
 	// A broker whose heap is nearly full mostly collects garbage. That it takes few new producers is no sign of time left.
-	if e := &l.entries; h.UntilFull == 0 && e.rate > 0 && e.meanRate > e.rate {
+	if e := &l.entries; rest.untilFull(l, h.HeapMax, false).soonest == 0 && e.rate > 0 && e.meanRate > e.rate {
 		faster := e.meanRate / e.rate
+		e.steady, e.peak = e.steady+e.byteRate*(faster-1), max(e.peak, e.plateau*faster)
 		e.rate, e.byteRate, e.plateau = e.meanRate, e.byteRate*faster, e.plateau*faster
 		h.Slowed, h.Source = true, h.Source+"; uses the mean rate since the leak began, because the full heap has lowered the current rate"
-		h.UntilFull, h.UntilFullMost = rest.untilFull(l, h.HeapMax)
 	}
+	left := rest.untilFull(l, h.HeapMax, slices.ContainsFunc(f.trends(), func(t *trend) bool { return t.future.Repeats() }))
+	h.UntilFull, h.UntilFullMost, h.UntilFullWorst = left.soonest, left.latest, left.worst
 }
 
 func shareOf(bytes, heap float64) float64 {
@@ -233,6 +252,12 @@ func (f *findings) bomb(heaps []Heap) {
 				continue
 			}
 			bytes := float64(p.End-p.Start) * perRecord * per
+			if t.trend.recorded() { // A leak that is older than its curve may fill the whole log.
+				known := t.trend.curve.Sum(0, t.trend.curve.To) * t.partOf(p) * per
+				if bytes = max(bytes, known); t.trend.Dated {
+					bytes = known
+				}
+			}
 			if bytes > best {
 				best, name = bytes, fmt.Sprintf("%s-%d", t.name, p.Index)
 			}

@@ -50,6 +50,8 @@ func (f *findings) recreated() Horseman {
 	case f.unexplained():
 		h.Status, h.Confidence = Half, Likely
 		h.Sentence = fmt.Sprintf("the cluster hands out %s, and no topic that could be read shows which application uses them", phrase.RateInWords(f.counter.PerSecond, "new producer ids"))
+	case f.unaccounted.ids > 0:
+		h.Status, h.Confidence, h.Sentence = Half, Possible, f.unaccountedWords()
 	case f.historyShowsLeak():
 		h.Status, h.Confidence = Half, Likely
 		h.Sentence = fmt.Sprintf("the cluster handed out %s, and nothing shows which application used them", phrase.RateInWords(f.births.PerSecond, "new producer ids"))
@@ -110,12 +112,18 @@ func (f *findings) recreatedFound(h *Horseman, leaks []*topicFacts) {
 	if slices.ContainsFunc(f.heap, func(h Heap) bool { return h.Slowed }) {
 		now = " now that the broker barely responds"
 	}
-	h.Sentence = fmt.Sprintf("%s gets %s%s; each writes %s (median)", t.name, phrase.RateInWords(t.births, "new producers"), now, phrase.Plural(t.batchesMedian, "batch", "batches"))
+	h.Sentence = fmt.Sprintf("%s gets %s%s", t.name, phrase.RateInWords(t.births, "new producers"), now)
+	if t.newborn > 0 {
+		h.Sentence += fmt.Sprintf("; each writes %s (median)", phrase.Plural(t.batchesMedian, "batch", "batches"))
+	}
 	for _, other := range leaks[1:min(len(leaks), leaksNamed+1)] {
 		h.Sentence += fmt.Sprintf("; %s gets %s", other.name, phrase.RateInWords(other.births, ""))
 	}
 	if more := len(leaks) - leaksNamed - 1; more > 0 {
 		h.Sentence += fmt.Sprintf("; %d more topics leak", more)
+	}
+	if t.pace.Mean {
+		h.Sentence += "; the rate is a mean that includes pauses"
 	}
 	if t.foreign*2 > t.newborn {
 		h.Why = "this cluster did not assign their ids, so the batches are copied from another cluster where the producers are created"
@@ -157,7 +165,7 @@ func (f *findings) counterClears() bool {
 // birthsAccounted returns the producer ids a second that the sampled topics, and transactional ids without a topic, use.
 func (f *findings) birthsAccounted() float64 {
 	if l := f.leftover(evidence.TransactionalIDs); l.Unattributed {
-		return f.birthsSeen() + l.PerSecond
+		return f.birthsSeen() + max(l.PerSecond, f.talliedRate(l.Kind))
 	}
 	return f.birthsSeen()
 }
@@ -171,8 +179,8 @@ func (f *findings) idempotence() Horseman {
 	}
 	var idempotent share
 	for _, t := range topics {
-		idempotent.part += float64(t.idempotent)
-		idempotent.whole += float64(t.batches)
+		idempotent.part += float64(t.sample.idempotent)
+		idempotent.whole += float64(t.sample.batches)
 	}
 	if idempotent.whole <= 0 {
 		if h.Why = f.wouldTell("READ on the topics"); f.remembered.entries > 0 {

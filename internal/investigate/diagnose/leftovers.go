@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"ottla/internal/investigate/curve"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -91,13 +92,15 @@ func (f *findings) transactionalIDsOf(t *topicFacts) (count, rate float64) {
 		return 0, 0
 	}
 	count = math.Max(f.live(t).count, 0)
-	if !math.IsInf(f.age(t, t.over), 1) {
+	if t.trend.recorded() {
+		count = math.Max(count, t.trend.curve.Sum(t.trend.curve.To-lifeOfKind(f.scan, evidence.TransactionalIDs), t.trend.curve.To))
+	} else if !math.IsInf(f.age(t, t.over), 1) {
 		count = math.Max(count, t.whileActive*f.activeSeconds(t, lifeOfKind(f.scan, evidence.TransactionalIDs)))
 	}
 	if t.span == 0 || t.span >= spanLeast {
 		rate = t.births
 	}
-	return finite(part * count / t.fanOut()), part * rate
+	return finite(part * count / t.fanOut), part * rate
 }
 
 // leftover returns the findings on transactional ids or on groups.
@@ -131,15 +134,19 @@ func (f *findings) addLeftovers(loads map[int32]*load) {
 			rate = l.PerSecond
 		}
 		all := pileOf(count, rate, l.LifeSeconds, l.BytesEach)
+		if traced, ok := f.traceLeftover(&l); ok {
+			all, count, rate = traced, traced.count, traced.rate
+		}
 		f.spread(loads, kind, all)
 		// Deploying an application also creates transactional ids or groups. Growth therefore proves a leak only if
 		// many existing ids or groups share a name prefix with the new ones. Without growth, they count as a leak only
 		// if they already take much of a heap.
 		many := count-l.settled >= youngBirths || rate*l.seconds >= counterEnough && (l.Count-l.settled >= namesMany || !complete(l.Basis))
 		proven := many && f.matters(&l, count, rate) || count >= youngBirths && f.matters(&l, count, 0)
+		proven = proven || many && l.trend != nil && f.pileMatters(kind, all)
 		l.suspect = (l.growing || many && l.PerSecond > 0) && f.matters(&l, count, l.PerSecond)
 		i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.transactional })
-		attributed := i >= 0 && ofTopics.at(math.Inf(1)) >= explainedEnough*all.at(math.Inf(1))
+		attributed := i >= 0 && ofTopics.peak >= explainedEnough*max(count, rate*l.LifeSeconds)*l.BytesEach
 		if proven && attributed && !l.Leaks {
 			f.ranked[i].leak = realLeak // Too many ids for an application restart, which reuses its transactional ids.
 		}
@@ -155,9 +162,56 @@ func (f *findings) addLeftovers(loads map[int32]*load) {
 
 // matters reports whether the given number and creation rate of transactional ids or groups exceed ordinary use.
 func (f *findings) matters(l *Leftover, count, rate float64) bool {
+	return f.pileMatters(l.Kind, pileOf(count, rate, l.LifeSeconds, l.BytesEach))
+}
+
+func (f *findings) pileMatters(kind evidence.Kind, p pile) bool {
 	loads := map[int32]*load{}
-	f.spread(loads, l.Kind, pileOf(count, rate, l.LifeSeconds, l.BytesEach))
-	return !f.harmless(rate, loads)
+	f.spread(loads, kind, p)
+	return !f.harmless(p.rate, loads)
+}
+
+// traceLeftover replaces the rate in l by that of its trend, and returns the pile that follows from it. The trend comes
+// from the coordinators' logs, or else from the only topic that leaks transactional ids. ok is false without either.
+func (f *findings) traceLeftover(l *Leftover) (p pile, ok bool) {
+	now := present{witnessed: len(f.missing) == 0 && complete(l.RateBasis)}
+	if l.growing && l.seconds > 0 && f.talliedRate(l.Kind)*l.seconds >= newbornFew {
+		now.pace.Activity, now.rate, now.last = Running, l.PerSecond, f.at()
+	}
+	t, part := f.trendOf(l.Kind, "", now), 1.0
+	topics := slices.DeleteFunc(f.listed(), func(t *topicFacts) bool { return !t.transactional })
+	if t == nil && l.Kind == evidence.TransactionalIDs && len(topics) == 1 && topics[0].pace.Mean && topics[0].trend.recorded() {
+		t, part = topics[0].trend, 1/topics[0].fanOut
+	}
+	if t == nil {
+		return p, false
+	}
+	forecast := t.forecast(l.LifeSeconds)
+	estimate := part * forecast.Held(0, curve.Likely)
+	switch {
+	case l.Basis == evidence.Counted && estimate > 2*l.Count+youngBirths:
+		return p, false // The ids or groups are deleted after use.
+	case l.Basis == evidence.Counted:
+		part *= calibration(min(l.Count, estimate), estimate)
+	case l.Basis == evidence.AtMost || estimate > l.Count || t.Bursts:
+		l.Count, l.Basis, l.At, l.How = finite(estimate), evidence.Estimated, f.scan.Ended, "new ones within their lifetime, from samples of the logs"
+	}
+	l.trend, l.PerSecond, l.growing, l.settled = t, finite(part*t.rate), t.rate > 0, max(l.Count-estimate, 0)
+	if l.Curve, l.Onset, l.Pace = t.published(), t.onset(), &t.pace; t.rate != now.rate {
+		l.RateBasis = evidence.Estimated
+	}
+	for i := range l.Curve.PerSecond {
+		l.Curve.PerSecond[i] *= part
+	}
+	return t.pile(forecast, part, l.Count, l.LifeSeconds, l.BytesEach), true
+}
+
+// talliedRate returns the rate at which the coordinators got new ids or groups during the scan.
+func (f *findings) talliedRate(kind evidence.Kind) float64 {
+	if i := slices.IndexFunc(f.scan.Tallies, func(t evidence.Tally) bool { return t.Kind == kind }); i >= 0 {
+		return finite(f.scan.Tallies[i].PerSecond)
+	}
+	return 0
 }
 
 // idsOfTopics estimates the number and growth of transactional ids from the records of the sampled topics. It returns

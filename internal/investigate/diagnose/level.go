@@ -40,12 +40,17 @@ func (f *findings) level(v *Verdict) Level {
 	switch {
 	case storm && danger && f.scan.Cluster.Vendor != evidence.VendorWarpStream:
 		return Storm
-	case f.leaks(), len(f.ranked) > 0, young, danger, h1 == Found, h1 == Half, h4b == Half, statusOf(v.Horsemen, "H5") == Found:
+	case f.leaks(), len(f.ranked) > 0, young, danger, f.fillsWithin(outlook), h1 == Found, h1 == Half, h4b == Half, statusOf(v.Horsemen, "H5") == Found:
 		return Armed
-	case h1 == NotChecked, f.death() != nil, len(f.missingIDs(false)) > 0, len(slices.DeleteFunc(f.unchecked(), f.switchedOff)) > 0:
+	case h1 == NotChecked, f.missesHistory(), f.death() != nil, len(f.missingIDs(false)) > 0, len(slices.DeleteFunc(f.unchecked(), f.switchedOff)) > 0:
 		return Inconclusive
 	}
 	return Healthy
+}
+
+// fillsWithin reports whether the forecast has a heap of a known size fill up within so many seconds.
+func (f *findings) fillsWithin(seconds float64) bool {
+	return len(f.heap) > 0 && f.heap[0].HeapMax > 0 && f.heap[0].PerSecond > 0 && f.life.Bounded == "" && f.heap[0].deadline() < seconds
 }
 
 // missesVolumes reports whether a part of a live Ottla cluster could not be seen. A missing broker that leads no
@@ -62,7 +67,7 @@ func (f *findings) missesVolumes() bool {
 
 // missesProducers reports whether the cluster may get new producers that the forecast omits.
 func (f *findings) missesProducers() bool {
-	return f.unexplained() || (f.covered < 1 || f.scan.Given.SomeTopics) && !f.counterClears()
+	return f.unexplained() || f.unaccounted.ids > 0 || f.missesHistory() || (f.covered < 1 || f.scan.Given.SomeTopics) && !f.counterClears()
 }
 
 // unchecked returns the kinds of coordinator state of which the scan cannot rule out a leak. Each new transactional id

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"ottla/internal/investigate/curve"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -13,8 +14,7 @@ type liveEntries struct {
 	bound  float64 // by offsets; -1: not known
 	source string
 	exact  bool
-	ages   [9]float64 // of the entries that brokers listed, in the classes of evidence.AgeLimits
-	each   []float64  // for each of the topic's partitions
+	each   []float64 // for each of the topic's partitions
 }
 
 type partitionKey struct {
@@ -41,6 +41,9 @@ func exactSets(s *evidence.Scan) map[partitionKey]*evidence.ProducerSet {
 // age returns the seconds since a topic's leak began, or +Inf if that is unknown. With young set, it also takes the first
 // new producer of the sample for the start, if the sample reaches well before it.
 func (f *findings) age(t *topicFacts, young bool) float64 {
+	if t.trend.recorded() {
+		return t.trend.age()
+	}
 	now := float64(f.scan.Ended.UnixMilli())
 	began := math.Inf(-1)
 	if o := f.pastOf(t); o != nil && o.Known {
@@ -55,7 +58,7 @@ func (f *findings) age(t *topicFacts, young bool) float64 {
 	if young && (t.reached || float64(t.firstBirth-t.common) > overGaps*t.meanGap()) {
 		began = math.Max(began, float64(t.firstBirth))
 	}
-	return math.Max(now-began, 0) / 1000
+	return math.Max((now-began)/1000, f.leastAge(t))
 }
 
 // activeSeconds returns for how long a topic has got new producers within the last life seconds.
@@ -85,14 +88,18 @@ func (f *findings) entriesBound(p *evidence.Partition) float64 {
 	return float64(p.Bound())
 }
 
-// live counts a topic's entries in each partition: exactly where a broker listed them, else from its records or the rate,
+// live counts a topic's entries in each partition: exactly where a broker listed them, else from its curve, its records or the rate,
 // and never above the number of its records.
 func (f *findings) live(t *topicFacts) liveEntries {
 	parts := f.partitions[t.name]
 	out := liveEntries{exact: true, each: make([]float64, len(parts))}
 	density, byRate := f.entriesPerRecord(t), t.whileActive*f.activeSeconds(t, t.stay)
 	if most := f.counter.counterMost(len(f.scan.Brokers)); most > 0 && t.foreign == 0 {
-		byRate = math.Min(byRate, float64(most)*t.fanOut())
+		byRate = math.Min(byRate, float64(most)*t.fanOut)
+	}
+	byCurve := 0.0
+	if t.forecast != nil {
+		byCurve = t.forecast.Held(0, curve.Likely) * f.calibrationOf(t)
 	}
 	for i, p := range parts {
 		set, bound := f.sets[partitionKey{p.Topic, p.Index}], f.entriesBound(p)
@@ -105,11 +112,13 @@ func (f *findings) live(t *topicFacts) liveEntries {
 		switch {
 		case set != nil:
 			out.each[i] = f.carriedOn(t, set, t.rateIn(p))
-			for class, n := range set.Ages {
-				out.ages[class] += float64(n)
-			}
-		case bound == 0:
+		case bound == 0 && !(f.life.keptWithRecords && t.forecast != nil):
 			continue
+		case t.forecast != nil:
+			out.each[i], source = byCurve*t.partOf(p), evidence.SourceHistory+": new entries within an entry's lifetime"
+			if bound > 0 && !f.life.keptWithRecords {
+				out.each[i] = math.Min(out.each[i], bound+t.rateIn(p)*f.scanSeconds())
+			}
 		case bound > 0 && density > 0:
 			out.each[i], source = bound*density, evidence.SourceOffsets+": number of records recent enough to still have a producer entry, multiplied by the producers per record"
 		default:
@@ -192,14 +201,14 @@ func (f *findings) basisOfSets() evidence.Basis {
 		if bound < 0 {
 			bound = math.Inf(1)
 		}
-		if basis = evidence.Estimated; f.factsFor(p.Topic).leak == noLeak && !f.scan.Remains {
+		if basis = evidence.Estimated; f.factsFor(p.Topic).leak == noLeak && !f.scan.Remains && (!f.hasHistory(p.Topic) || f.outlivesRecords(p)) {
 			omitted += bound
 		}
 	}
 	if ever := f.counter.Ever(); ever >= 0 {
 		omitted = min(omitted, float64(ever))
 	}
-	if omitted*f.entryBytes(1) > shareAbsent*f.judgedHeap(float64(f.heapMax)) {
+	if f.omitted = omitted; omitted*f.entryBytes(1) > shareAbsent*f.judgedHeap(float64(f.heapMax)) {
 		return evidence.AtLeast
 	}
 	return basis

@@ -2,41 +2,76 @@ package diagnose
 
 import (
 	"math"
+	"slices"
 
+	"ottla/internal/investigate/curve"
 	"ottla/internal/investigate/evidence"
 )
 
-// A pile models the memory used by producer entries, transactional ids or consumer groups. It grows at a constant rate
-// until items expire as fast as they are created.
+// A pile models the memory used by producer entries, transactional ids or consumer groups. The leaks that have a curve
+// follow its forecast. The others grow at a constant rate until items expire as fast as they are created.
 type pile struct {
 	count, bytes   float64 // the current number of items, and their total size
-	rate, byteRate float64 // growth per second
+	doubt          float64 // the sampling error of bytes, in both directions
+	rate, byteRate float64 // new items and bytes per second
 	plateau        float64 // the size in bytes at which expiry balances growth
-	// the largest size in bytes, now or in the future; adding two values adds their peaks
-	peak     float64
-	meanRate float64 // mean new items per second since the leak started
+	meanRate       float64 // mean new items per second since the leak started
+
+	// The leaks without a curve add steady bytes per second, until the pile has peak bytes.
+	steady, peak float64
+	curves       []scaled
+}
+
+// scaled is a forecast, and the bytes that each of its items adds to a pile.
+type scaled struct {
+	*curve.Forecast
+	bytes float64
 }
 
 // pileOf returns a pile that starts with the given number of items. The parameter rate is in new items per second, life
 // is an item's lifetime in seconds, and per is its size in bytes.
 func pileOf(count, rate, life, per float64) pile {
-	return pile{count: count, bytes: count * per, rate: rate, byteRate: rate * per, plateau: rate * life * per, peak: max(count, rate*life) * per}
+	return pile{
+		count: count, bytes: count * per, rate: rate, byteRate: rate * per, plateau: rate * life * per,
+		steady: rate * per, peak: max(count, rate*life) * per,
+	}
 }
 
 // add adds other, scaled by the factor part, to p.
 func (p *pile) add(other pile, part float64) {
-	p.count, p.bytes = p.count+part*other.count, p.bytes+part*other.bytes
-	p.rate, p.byteRate = p.rate+part*other.rate, p.byteRate+part*other.byteRate
+	p.count, p.bytes, p.doubt = p.count+part*other.count, p.bytes+part*other.bytes, p.doubt+part*other.doubt
+	p.rate, p.byteRate, p.steady = p.rate+part*other.rate, p.byteRate+part*other.byteRate, p.steady+part*other.steady
 	p.plateau, p.peak, p.meanRate = p.plateau+part*other.plateau, p.peak+part*other.peak, p.meanRate+part*other.meanRate
+	for _, c := range other.curves {
+		if i := slices.IndexFunc(p.curves, func(own scaled) bool { return own.Forecast == c.Forecast }); i >= 0 {
+			p.curves[i].bytes += part * c.bytes
+		} else {
+			p.curves = append(p.curves, scaled{c.Forecast, part * c.bytes})
+		}
+	}
 }
 
-// at predicts the size of p in bytes, the given number of seconds from now. To be safe, it never predicts less than the
-// current size.
-func (p *pile) at(seconds float64) float64 {
-	if p.byteRate <= 0 {
-		return p.bytes
+// A projection is the method Held or Peak of a forecast.
+type projection func(*curve.Forecast, float64, curve.Scenario) float64
+
+// project returns the size of p in bytes, the given number of seconds from now.
+func (p *pile) project(of projection, seconds float64, s curve.Scenario) float64 {
+	bytes := p.bytes
+	if p.steady > 0 {
+		bytes = min(bytes+p.steady*seconds, max(p.peak, bytes))
 	}
-	return math.Max(p.bytes, math.Min(p.bytes+p.byteRate*seconds, max(p.peak, p.plateau)))
+	for _, c := range p.curves {
+		bytes += c.bytes * (of(c.Forecast, seconds, s) - c.Held(0, s))
+	}
+	if seconds >= 0 {
+		bytes += p.doubt * float64(order(s == curve.High)-order(s == curve.Low))
+	}
+	return max(bytes, 0)
+}
+
+// at predicts the largest size of p in bytes within the given number of seconds.
+func (p *pile) at(seconds float64) float64 {
+	return p.project((*curve.Forecast).Peak, seconds, curve.Likely)
 }
 
 // load is the state that short-lived clients leave on one broker.
@@ -66,23 +101,33 @@ func (l *load) of(kind evidence.Kind) *pile {
 	return &l.entries
 }
 
-// at predicts the total size of l in bytes, the given number of seconds from now.
+func (l *load) project(of projection, seconds float64, s curve.Scenario) float64 {
+	return finite(l.entries.project(of, seconds, s) + l.ids.project(of, seconds, s) + l.groups.project(of, seconds, s))
+}
+
+// at predicts the largest size of l in bytes within the given number of seconds.
 func (l *load) at(seconds float64) float64 {
-	return l.entries.at(seconds) + l.ids.at(seconds) + l.groups.at(seconds)
+	return l.project((*curve.Forecast).Peak, seconds, curve.Likely)
+}
+
+// held returns the size of l in bytes, the given number of seconds from now. That may be in the past.
+func (l *load) held(seconds float64, s curve.Scenario) float64 {
+	return l.project((*curve.Forecast).Held, seconds, s)
 }
 
 // until returns the seconds until l grows to limit bytes. It returns 0 if l is already that large, and -1 if it never
 // will be.
-func (l *load) until(limit float64) float64 {
-	switch now := l.at(0); {
+func (l *load) until(limit float64, s curve.Scenario) float64 {
+	peak := func(seconds float64) float64 { return l.project((*curve.Forecast).Peak, seconds, s) }
+	switch now := peak(0); {
 	case now >= limit && now > 0:
 		return 0
-	case l.at(math.Inf(1)) <= math.Max(limit, now):
+	case peak(math.Inf(1)) <= math.Max(limit, now):
 		return -1
 	}
 	low, high := 0.0, lifeMax.Seconds()
 	for high-low > 0.01 {
-		if mid := (low + high) / 2; l.at(mid) < limit {
+		if mid := (low + high) / 2; peak(mid) < limit {
 			low = mid
 		} else {
 			high = mid
@@ -112,7 +157,16 @@ func (f *findings) parts(l *load, basis evidence.Basis) (out []HeapPart) {
 // harmless reports whether short-lived clients are created too slowly, and will use too little of each heap, to be
 // called a leak.
 func (f *findings) harmless(perSecond float64, loads map[int32]*load) bool {
-	return perSecond < harmlessRate && f.largestShare(loads, math.Inf(1)) < harmlessShare
+	return perSecond < harmlessRate && f.peakShare(loads) < harmlessShare
+}
+
+// peakShare returns the largest fraction of any heap that client state may take. It follows a trend for two weeks.
+func (f *findings) peakShare(loads map[int32]*load) (part float64) {
+	for _, l := range loads {
+		bytes := max(l.project((*curve.Forecast).Peak, outlook, curve.High), l.entries.plateau+l.ids.plateau+l.groups.plateau)
+		part = max(part, shareOf(bytes, f.judgedHeap(float64(f.heapMax))))
+	}
+	return part
 }
 
 // largestShare predicts the fraction of the heap that client state takes on the fullest broker, the given number of

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sort"
 
+	"ottla/internal/investigate/curve"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -37,10 +38,28 @@ const (
 // topicFacts is what follows from one topic's sample.
 type topicFacts struct {
 	*topicSample
-	leak          leak
-	why           string
-	harmless      bool // its new producers are too few to matter to the heap, even if they are a leak
-	minor         bool // short jobs, too few to matter; leak is noLeak
+	leak     leak
+	why      string
+	harmless bool // its new producers are too few to matter to the heap, even if they are a leak
+	minor    bool // short jobs, too few to matter; leak is noLeak
+
+	newcomers
+	firstBirth, lastBirth int64 // in the newest records
+	flow
+	trend    *trend            // nil if the newest records are all that shows a leak
+	forecast *curve.Forecast   // of the entries in one replica; nil unless the trend is recorded
+	shares   map[int32]float64 // of the trend, by partition
+
+	stay   float64         // seconds that an entry of this topic stays
+	loads  map[int32]*load // what this topic's producers leave on each broker
+	weight float64         // its share of the leaked heap
+	// span and spread are of newborn producers that were summed up in one look: seconds between the first and the last, partitions of each.
+	span, spread float64
+}
+
+// newcomers describes the new producers of a topic: those of its newest records, or of its last burst.
+type newcomers struct {
+	sample        *topicSample
 	transactional bool // most of the new producers have a transactional id
 
 	newborn, total   int64 // distinct ids
@@ -49,26 +68,19 @@ type topicFacts struct {
 	stable           int64 // ids with a transactional id or a risen epoch
 	rose             int64 // newborn ids whose epoch rose later: the same producer comes back
 	share            float64
+	fanOut           float64 // the mean number of partitions that each writes to
 	lifeMedian       float64
 	batchesMedian    float64
 	survival         float64 // -1: not known
 	livedRatio       float64 // median of life over possible life; -1: not known
-	firstBirth       int64
-	lastBirth        int64
 	lives            [9]int64
 	least, most      int64
-	flow
-	stay   float64         // seconds that an entry of this topic stays
-	loads  map[int32]*load // what this topic's producers leave on each broker
-	weight float64         // its share of the leaked heap
-	// span and spread are of newborn producers that were summed up in one look: seconds between the first and the last, partitions of each.
-	span, spread float64
 }
 
 // factsOf summarizes a topic's sample. counterMost is the highest id that this cluster can have handed out, or 0 if that
 // is unknown. intact reports whether all brokers were up, so that clients could write.
 func factsOf(t *topicSample, counterMost int64, intact bool) *topicFacts {
-	f := &topicFacts{topicSample: t, survival: -1, livedRatio: -1, least: -1, most: -1}
+	f := &topicFacts{topicSample: t, newcomers: newcomers{sample: t, survival: -1, livedRatio: -1, least: -1, most: -1}}
 	var lives, ratios, batches []float64
 	var comparable, again int64
 	for i := range t.producers {
@@ -114,7 +126,7 @@ func factsOf(t *topicSample, counterMost int64, intact bool) *topicFacts {
 		f.livedRatio = median(ratios)
 	}
 	f.addSummaries()
-	f.transactional = 2*f.newTransactional > f.newborn
+	f.transactional, f.fanOut = 2*f.newTransactional > f.newborn, f.meanFanOut()
 	f.measure(intact)
 	return f
 }
@@ -139,9 +151,9 @@ func lifeClass(seconds float64) int {
 	return len(evidence.AgeLimits)
 }
 
-// fanOut is how many of the topic's partitions a newborn producer writes to, by the mean over those born in the time that
+// meanFanOut is how many of the topic's partitions a newborn producer writes to, by the mean over those born in the time that
 // all sampled tails cover.
-func (f *topicFacts) fanOut() float64 {
+func (f *topicFacts) meanFanOut() float64 {
 	if f.spread > 0 {
 		return f.spread
 	}
@@ -181,18 +193,31 @@ func (f *topicFacts) fanOut() float64 {
 	return low
 }
 
+// churns reports whether the sampled records have enough new producers to suspect a leak.
+func (f *topicFacts) churns() bool {
+	short := f.lifeMedian < shortLife && f.whileActive/f.fanOut >= birthsPerSecondMin && f.newborn >= newbornFew
+	many := f.share >= newbornShareFound && f.newborn >= newbornEnough && f.whileActive >= entriesPerSecondMin
+	return (short || many) && f.share >= newbornShareNone
+}
+
+const whyReused = "its producers are reused, but new ones have kept appearing for longer than an application restart takes"
+
 // judge decides whether a topic's new producers are a leak, whether or not they still come.
 func (f *findings) judge(t *topicFacts) {
-	short := t.lifeMedian < shortLife && t.whileActive/t.fanOut() >= birthsPerSecondMin && t.newborn >= newbornFew
-	many := t.share >= newbornShareFound && t.newborn >= newbornEnough && t.whileActive >= entriesPerSecondMin
-	if !short && !many || t.share < newbornShareNone {
-		return
+	switch {
+	case t.trend.recorded() && (t.trend.Bursts || t.trend.Age() >= restartSpan || !t.churns()), t.trend != nil && !t.churns():
+		f.judgeTrend(t)
+	case t.churns():
+		f.judgeYoung(t)
 	}
-	f.averageBursts(t)
-	t.harmless = f.harmless(t.whileActive/t.fanOut(), f.topicLoads(t))
+}
+
+// judgeYoung judges a topic whose history is missing, or too short to tell a leak from a restart of many producers.
+func (f *findings) judgeYoung(t *topicFacts) {
+	t.harmless = f.harmless(t.whileActive/t.fanOut, f.topicLoads(t))
 	live := f.live(t)
 	fills, sustained := f.fillsHeap(t, &live), t.goneOn(&f.kink, float64(pidError(f.counter.Model, brokersOf(f.scan))))
-	few := max(live.count/t.fanOut(), float64(t.newborn)) < youngBirths
+	few := max(live.count/t.fanOut, float64(t.newborn)) < youngBirths
 	// A restart also leaves a handful of new producers in a short sample. The topic's age and the cluster's ids may have
 	// other causes, so it takes many entries to prove a leak then, and a count of them if others write to the topic.
 	unproven := t.newborn < newbornEnough && (few || t.share < newbornShareFound && live.source != evidence.SourceSets)
@@ -200,12 +225,12 @@ func (f *findings) judge(t *topicFacts) {
 	case t.span > 0 && (t.newborn < newbornEnough || t.newborn < youngBirths && t.span < restartSpan) && !fills:
 		t.why = "its few new producers appeared within an hour, as in a rolling restart"
 	case t.livesOn() && sustained && t.newborn >= newbornEnough:
-		t.leak, t.why = maybeLeak, "its producers are reused, but new ones have kept appearing for longer than an application restart takes"
+		t.leak, t.why = maybeLeak, whyReused
 	case t.livesOn():
 		t.why = "its new producers are reused"
 	case float64(t.rose) >= survivalHealthy*float64(t.newborn):
 		t.why = "its producers come back with a higher epoch"
-	case t.over && live.count/t.fanOut() < youngBirths && !fills:
+	case t.over && live.count/t.fanOut < youngBirths && !fills:
 		t.why = "the topic no longer gets new producers, and few of their entries remain"
 		if t.pace.Activity != Stopped && t.newborn >= newbornEnough && t.batchesMedian <= batchesRemembered && !f.scan.Remains {
 			t.leak, t.why = maybeLeak, "the scan could not determine whether new producers still appear"
@@ -265,10 +290,15 @@ func SuspectTopics(s *evidence.Scan, most int) []string {
 		return nil
 	}
 	var facts []*topicFacts
+	histories := historiesOf(s)
 	for _, t := range samplesOf(s) {
 		f := factsOf(t, 0, true)
+		past := curve.Of(histories[historyKey{evidence.ProducerEntries, t.name}]...).Shape(0)
+		if sustained(&past) {
+			f.whileActive = max(f.whileActive, past.Mean)
+		}
 		// One long-lived producer that began not long ago is newborn in every topic that it writes to: it takes several.
-		if f.newborn >= newbornFew && f.share >= newbornShareNone || f.future > 0 {
+		if f.newborn >= newbornFew && f.share >= newbornShareNone || f.future > 0 || sustained(&past) {
 			facts = append(facts, f)
 		}
 	}

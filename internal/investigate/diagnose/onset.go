@@ -21,6 +21,13 @@ func (f *findings) onset() Onset {
 		Known: k.known, PIDError: pidError(f.counter.Model, brokersOf(f.scan)), Why: k.why, Curve: k.curve,
 		Before: finite(k.before), After: finite(k.last),
 	}
+	// One kink does not fit the ids of a leak that pauses or grows, so its own curve dates it.
+	if leaks := f.leakTopics(); len(leaks) == 1 && leaks[0].trend != nil && (leaks[0].trend.Bursts || leaks[0].trend.future.Growth > 0) {
+		if own := f.recordedOnset(leaks[0]); own != nil {
+			own.Curve, own.PIDError = o.Curve, o.PIDError
+			return *own
+		}
+	}
 	if !k.known {
 		f.undated(&o)
 		return o

@@ -74,7 +74,7 @@ func TestBurstsLongerThanTheSample(t *testing.T) {
 func TestASteadyLeakHasNoBursts(t *testing.T) {
 	s := patient{perSecond: 100, onset: ago(5 * time.Minute), fixed: ago(-day), life: day}.scan(simulatedNow)
 	s.Sets = []evidence.ProducerSet{{Topic: "t", At: s.Started, Producers: 28_000, Ages: [9]int64{6000, 22_000}}}
-	if examine(s).byName["t"].bursts {
+	if examine(s).byName["t"].trend != nil {
 		t.Error("a steady leak is taken for bursts")
 	}
 }

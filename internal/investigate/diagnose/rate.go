@@ -22,8 +22,6 @@ const (
 	// After longQuiet seconds without a new producer, neither a failed broker nor a wrong client clock can explain the
 	// pause.
 	longQuiet = 3600.0
-	// A leak counts as bursty if the rate in its newest records is more than burstFactor times its long-term mean.
-	burstFactor = 4
 )
 
 // partitionRate holds the counts and rates of new entries in one sampled partition.
@@ -70,7 +68,7 @@ type flow struct {
 	whileActive     float64 // entries per second while the leak was active, even if it has stopped
 	between         float64 // producer entries created between the scan's first and last samples
 	over            bool    // no new producer has appeared for unusually long, possibly because a broker failed
-	bursts          bool    // the leak runs in bursts, so a short pause does not mean that it has stopped
+	current         float64 // new producer ids per second during the scan, even if births is a mean
 	how             string
 }
 
@@ -116,52 +114,7 @@ func (f *topicFacts) measure(intact bool) {
 	scale := float64(f.written) / float64(max(f.sampled, 1))
 	f.entries = finite(f.entries * scale)
 	f.whileActive = math.Max(finite(f.whileActive*scale), f.entries)
-	f.births = finite(f.entries / f.fanOut())
-}
-
-// averageBursts detects a leak that runs in bursts too long to show in the sampled records. If the scan fell between
-// two bursts, it replaces the rates in t with the long-term mean. During a burst it keeps the measured rate, because a
-// leak that has just become faster looks the same.
-func (f *findings) averageBursts(t *topicFacts) {
-	count, seconds := f.accumulated(t)
-	mean := count / seconds
-	t.bursts = !f.scan.Remains && count >= youngBirths && seconds > youngAge && t.quiet() < min(longQuiet, seconds/2) &&
-		t.whileActive > 0 && t.fastest() > burstFactor*count/(seconds-t.quiet())
-	if !t.bursts || t.pace.Activity == Running && t.entries > mean {
-		return
-	}
-	for i := range t.entryRates {
-		r := &t.entryRates[i]
-		r.active *= mean / t.whileActive
-		r.perSecond = r.active
-	}
-	t.whileActive, t.entries, t.births, t.over = mean, mean, mean/t.fanOut(), false
-	t.pace = Pace{Activity: Unmeasured, From: momentOf(float64(t.at) - 1000*seconds), To: momentOf(float64(t.lastBirth))}
-	t.how = "mean rate of a leak that comes in bursts"
-}
-
-// accumulated returns how many producer entries a topic's leak has built up, and over how many seconds. It uses the
-// longest period for which the topic's records, or the ages of its entries, show the leak.
-func (f *findings) accumulated(t *topicFacts) (count, seconds float64) {
-	live := f.live(t)
-	if o := f.pastOf(t); o != nil {
-		count, seconds = live.count, min(f.scan.Ended.Sub(o.Latest).Seconds(), f.life.of(t.topic))
-		// In this case live.count assumes a steady rate, so it cannot reveal bursts. Estimate the count from live.bound
-		// instead, which is derived from the partitions' offsets.
-		if !live.exact && f.entriesPerRecord(t) == 0 {
-			count = live.bound * t.fanOut() / max(t.batchesMedian, 1)
-		}
-	}
-	younger, listed := 0.0, 0.0
-	for _, n := range live.ages {
-		listed += n
-	}
-	for class, limit := range evidence.AgeLimits {
-		if younger += live.ages[class]; live.exact && limit.Seconds() > seconds && younger > 0 && listed-younger >= youngBirths {
-			count, seconds = younger, limit.Seconds()
-		}
-	}
-	return count, seconds
+	f.births = finite(f.entries / f.fanOut)
 }
 
 // history uses older records to predict how many producer entries appear between the scan's two samples of the topic.
@@ -230,7 +183,7 @@ func (f *topicFacts) fastest() float64 {
 		return f.whileActive
 	}
 	ms := min(times[half]-times[0], times[len(times)-1]-times[half])
-	return max(f.whileActive, 1000*f.fanOut()*float64(half)/float64(max(ms, 1)))
+	return max(f.whileActive, 1000*f.fanOut*float64(half)/float64(max(ms, 1)))
 }
 
 // A pause is an interval without new producers. Its bounds are in Unix ms.
@@ -262,6 +215,9 @@ func (f *topicFacts) sampleOf(partition int32) *partitionRate {
 
 // rateIn returns a partition's current rate of new entries: its own if it was sampled, else the mean.
 func (f *topicFacts) rateIn(p *evidence.Partition) float64 {
+	if f.trend != nil {
+		return f.entries * f.partOf(p)
+	}
 	if f.span > 0 && f.span < spanLeast {
 		return 0
 	}
@@ -276,6 +232,9 @@ func (f *topicFacts) rateIn(p *evidence.Partition) float64 {
 
 // partOf returns a partition's share of the topic's new entries.
 func (f *topicFacts) partOf(p *evidence.Partition) float64 {
+	if f.trend != nil {
+		return f.shares[p.Index]
+	}
 	if r := f.sampleOf(p.Index); r != nil {
 		return share{math.Max(r.active, r.perSecond), f.whileActive}.of()
 	}

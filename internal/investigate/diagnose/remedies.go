@@ -50,7 +50,7 @@ func remedies(s *evidence.Scan, v *Verdict) []Remedy {
 	first := slices.Concat(t.who(), free)
 	if t.pressing() {
 		first = slices.Concat(free, t.who())
-		if i := slices.IndexFunc(free, func(r Remedy) bool { return r.Priority == Next }); i >= 0 && (t.died() || t.untilFull() < day.Seconds()) {
+		if i := slices.IndexFunc(free, func(r Remedy) bool { return r.Priority == Next }); i >= 0 && t.urgent() {
 			first[i].Priority = Now
 		}
 	}
@@ -99,10 +99,16 @@ func (t *treatment) pressing() bool {
 	return t.v.Level == Storm || t.died() || t.filled() || t.untilFull() < week.Seconds()
 }
 
+// urgent reports whether the first step cannot wait. The forecast of a topic that may be healthy is no reason for that.
+func (t *treatment) urgent() bool {
+	sure := slices.ContainsFunc(t.leaks, func(l leaker) bool { return !l.unsure() })
+	return t.died() || sure && t.untilFull() < day.Seconds()
+}
+
 // untilFull returns the seconds until the fullest heap is full, or +Inf if it never is or its size is unknown.
 func (t *treatment) untilFull() float64 {
 	if h := t.v.Worst; h != nil && h.HeapMax > 0 && h.UntilFull >= 0 {
-		return h.UntilFull
+		return h.deadline()
 	}
 	return math.Inf(1)
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"ottla/internal/base/phrase"
+	"ottla/internal/investigate/curve"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -15,9 +16,6 @@ const (
 	// cleanerBuffer is the default of log.cleaner.dedupe.buffer.size in all versions. Brokers allocate it at startup,
 	// even if they never use it.
 	cleanerBuffer = 128 << 20
-	// idleHeap is the heap that an idle Kafka 4.3 broker uses in addition to the cleaner's buffer. Class histograms
-	// showed 10 MiB in 2.3, 12 in 2.8, 20 in 3.3, 31 in 3.9 and 36 in 4.3.
-	idleHeap = 36 << 20
 	// partitionHeap is the heap that each replica adds, in bytes.
 	partitionHeap = 16 << 10
 	// busyShare is the largest share of the heap that connections, requests and groups are assumed to need.
@@ -37,7 +35,7 @@ type restOfHeap struct {
 // restOf estimates the heap that a broker uses for everything except the client state in l. It uses the metric of heap
 // usage after garbage collection. Without that metric, it returns the range between an idle and a busy broker.
 func (f *findings) restOf(l *load, m brokerMetric, heapMax float64) restOfHeap {
-	cleaner, entries := f.cleaner, l.at(0)
+	cleaner, entries, idleHeap := f.cleaner, l.at(0), f.idleHeap()
 	r := restOfHeap{least: math.Min(cleaner+idleHeap+float64(l.partitions)*partitionHeap, runnable*heapMax)}
 	if m.afterGC > entries && m.afterGC <= heapMax {
 		r.least = math.Max(m.afterGC-entries, math.Min(r.least, idleHeap))
@@ -78,11 +76,49 @@ func cleanerBufferOf(brokers []evidence.Broker) float64 {
 	return most
 }
 
-// untilFull returns two estimates of the seconds until a heap is full. Each is 0 if the heap is full now, and -1 if the
-// leak levels off first.
+// timeLeft is the number of seconds until a heap is full. Each is 0 if the heap is full now, and -1 if the leak levels
+// off first.
+type timeLeft struct {
+	soonest, latest float64
+	worst           *float64 // nil unless it is before soonest
+}
+
+// untilFull returns the time until a heap is full.
 //
 // The pessimistic estimate assumes that other data takes r.most bytes, and that the broker fails once garbage
 // collection dominates. The optimistic one assumes r.least bytes, and that the whole heap is usable.
-func (r restOfHeap) untilFull(l *load, heapMax float64) (soonest, latest float64) {
-	return l.until(Fillable*heapMax - r.most), l.until(heapMax - r.least)
+//
+// An old leak approaches the limit slowly, since its entries expire, so these ends can be "now" and "never". If narrow
+// is set, the range is therefore limited to the likely times, and the pessimistic estimate is returned separately.
+func (r restOfHeap) untilFull(l *load, heapMax float64, narrow bool) timeLeft {
+	worst, likely := l.until(Fillable*heapMax-r.most, curve.High), l.until(heapMax-r.least, curve.Likely)
+	left := timeLeft{soonest: worst, latest: l.until(heapMax-r.least, curve.Low)}
+	if !narrow || likely <= 0 {
+		return left
+	}
+	if left.latest < 0 || left.latest > lateFactor*likely {
+		left.latest = lateFactor * likely
+	}
+	if soonest := math.Ceil(left.latest / rangeFactor); soonest > worst {
+		left.soonest, left.worst = min(soonest, left.latest), &worst
+	}
+	return left
+}
+
+// A narrowed range ends at most lateFactor times after the likely time, and its ends differ by at most rangeFactor.
+const (
+	lateFactor  = 1.5
+	rangeFactor = 3
+)
+
+// idleHeap returns the heap that an idle broker uses in addition to the cleaner's buffer. Class histograms showed 10
+// MiB in Kafka 2.3, 12 in 2.8, 20 in 3.3, 31 in 3.9 and 36 in 4.3.
+func (f *findings) idleHeap() float64 {
+	switch {
+	case f.version.allBelow(3, 0):
+		return 10 << 20
+	case f.version.allBelow(3, 4):
+		return 20 << 20
+	}
+	return 36 << 20
 }

@@ -61,12 +61,32 @@ func partitionsByTopic(s *evidence.Scan) map[string][]*evidence.Partition {
 	return out
 }
 
-// samplesOf merges the tails by topic, in the order of the topics' names.
+// samplesOf merges the tails by topic, in the order of the topics' names. It includes the topics that have no recent
+// records, but new producers in their history.
 func samplesOf(s *evidence.Scan) []*topicSample {
 	byTopic := map[string][]*evidence.Tail{}
+	for i := range s.Histories {
+		h := &s.Histories[i]
+		if h.Kind == evidence.ProducerEntries && slices.ContainsFunc(h.Samples, func(x evidence.Sample) bool { return x.New > 0 }) {
+			byTopic[h.Topic] = nil
+		}
+	}
+	return mergeTails(s, s.Tails, byTopic)
+}
+
+// burstsOf merges the tails of the latest bursts by topic.
+func burstsOf(s *evidence.Scan) map[string]*topicSample {
+	out := map[string]*topicSample{}
+	for _, t := range mergeTails(s, s.Bursts, map[string][]*evidence.Tail{}) {
+		out[t.name] = t
+	}
+	return out
+}
+
+func mergeTails(s *evidence.Scan, tails []evidence.Tail, byTopic map[string][]*evidence.Tail) []*topicSample {
 	left := evidence.ProducersMax
-	for i := range s.Tails {
-		t := &s.Tails[i]
+	for i := range tails {
+		t := &tails[i]
 		if left -= len(t.Producers); left < 0 {
 			break // more than a scan may hold: it was not written by a collector
 		}

@@ -21,9 +21,12 @@ const leaksNamed = 2
 func (f *findings) sentence(v *Verdict) (string, []string) {
 	prefix := map[Level]string{Storm: "STORM: ", Armed: "ARMED: ", Healthy: "Healthy: ", Inconclusive: "Inconclusive: "}[v.Level]
 	if f.scan.Remains {
-		return prefix + f.remainsHeadline(v), append(f.remainsDetails(v), f.causeWords(v)...)
+		return prefix + f.remainsHeadline(v), slices.Concat(f.remainsDetails(v), f.pauseWords(), f.causeWords(v))
 	}
 	first, then := f.headline(v)
+	if v.Level == Healthy && !f.leaks() {
+		then = append(then, v.Covers)
+	}
 	return prefix + first, slices.DeleteFunc(slices.Concat(f.doubts(v), then), func(s string) bool { return s == "" })
 }
 
@@ -143,7 +146,7 @@ func (f *findings) causeWords(v *Verdict) []string {
 		return f.namedByRequests()
 	}
 	topics := f.leakTopics()
-	each := len(topics) > 0 && !slices.ContainsFunc(topics, func(t *topicFacts) bool { return t.batchesMedian/t.fanOut() >= 1.5 })
+	each := len(topics) > 0 && !slices.ContainsFunc(topics, func(t *topicFacts) bool { return t.newborn == 0 || t.batchesMedian/t.fanOut >= 1.5 })
 	out := []string{f.leakersWords(v, "leak", "leaks") + " " + phrase.List(f.leakedKinds()) + "."}
 	switch {
 	case len(topics) > 0 && topics[0].foreign*2 > topics[0].newborn:
@@ -240,15 +243,22 @@ func (f *findings) doubts(v *Verdict) (out []string) {
 	if f.missesVolumes() {
 		out = append(out, "A part of the cluster could not be checked, so the figures may be too low. -v shows why.")
 	}
-	if i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.pace.Activity == Unmeasured }); i >= 0 {
-		t := f.ranked[i]
-		s := "The current rate of " + t.name + " is unknown."
-		if t.bursts {
-			s = t.name + " leaks in bursts, so its rate is a mean."
+	if w := v.Worst; w != nil && w.UntilFullWorst != nil {
+		s := "If connections and requests need much heap, it can be full %s. --metrics measures that."
+		if w.RestLeast == w.RestMost {
+			s = "Garbage collection can stall the broker %s."
 		}
-		out = append(out, s+" Its last new producer was seen at "+phrase.Moment(t.pace.To, f.scan.Ended)+".")
+		out = append(out, fmt.Sprintf(s, whenWords(*w.UntilFullWorst, *w.UntilFullWorst)))
 	}
-	if len(f.ranked) > 0 && f.unexplained() {
+	out = append(out, f.pauseWords()...)
+	if i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.pace.Activity == Unmeasured && !t.pace.Paused }); i >= 0 {
+		t := f.ranked[i]
+		out = append(out, "The current rate of "+t.name+" is unknown. Its last new producer was seen at "+phrase.Moment(t.pace.To, f.scan.Ended)+".")
+	}
+	if f.missesHistory() {
+		out = append(out, "Some older records were not read, so a leak that pauses can be missed. -v shows why.")
+	}
+	if len(f.ranked) > 0 && (f.unexplained() || f.unaccounted.ids > 0) {
 		out = append(out, "The cluster handed out more producer ids than the topics show. The forecast omits those.")
 	}
 	for _, kind := range f.unchecked() {
@@ -268,6 +278,31 @@ func (f *findings) doubts(v *Verdict) (out []string) {
 		out = append(out, fmt.Sprintf("Do not move %s. A new replica would need %s of heap at once.", w.BombTopic, phrase.Bytes(w.BombBytes)))
 	}
 	return out
+}
+
+// pauseWords returns a sentence on the largest leak that is paused, if there is one.
+func (f *findings) pauseWords() []string {
+	words := func(name string, t *trend) []string {
+		s := fmt.Sprintf("%s has been silent since %s, but has paused for up to %s before.", name, phrase.Moment(t.pace.Last, f.scan.Ended), phrase.SpanInWords(t.Pause))
+		if !t.recorded() {
+			s = name + " is silent now, but may come in bursts, so its rate is a mean."
+		}
+		if !f.scan.Remains {
+			s += " Only a scan after " + phrase.Moment(t.pace.Recheck, f.scan.Ended) + " can show that it has stopped."
+		}
+		return []string{s}
+	}
+	for _, t := range f.ranked {
+		if t.pace.Paused {
+			return words("The leak in "+t.name, t.trend)
+		}
+	}
+	for _, l := range f.leftovers {
+		if l.Unattributed && l.Pace != nil && l.Pace.Paused {
+			return words("The leak of "+string(l.Kind), l.trend)
+		}
+	}
+	return nil
 }
 
 // brokersWords names brokers as the subject of a verb: "broker 3 is", "brokers 1 and 2 are", "12 brokers are".

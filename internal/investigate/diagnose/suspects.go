@@ -63,13 +63,13 @@ func (f *findings) birthsSeen() (perSecond float64) {
 
 // localBirths leaves out the ids of other clusters.
 func (f *topicFacts) localBirths() float64 {
-	return f.births * (1 - share{float64(f.foreign), float64(f.newborn)}.of())
+	return f.current * (1 - share{float64(f.foreign), float64(f.newborn)}.of())
 }
 
 func (f *findings) topicOf(t *topicFacts) Topic {
 	live := f.live(t)
 	out := Topic{
-		Name: t.name, Partitions: t.partitions, Replicas: t.replicas, Sampled: t.sampled, Batches: t.batches, Producers: t.total, Newborn: t.newborn,
+		Name: t.name, Partitions: t.partitions, Replicas: t.replicas, Sampled: t.sample.sampled, Batches: t.sample.batches, Producers: t.total, Newborn: t.newborn,
 		NewbornShare: t.share, BatchesMedian: finite(t.batchesMedian), LifeMedian: finite(t.lifeMedian), BirthsPerSecond: t.births, EntriesPerSecond: t.entries,
 		Live: int64(min(live.count, 1e18)), LiveBound: int64(live.bound), LiveSource: live.source, PIDLeast: t.least, PIDMost: t.most, Lives: t.lives,
 	}
@@ -81,9 +81,9 @@ func (f *findings) topicOf(t *topicFacts) Topic {
 	if f.scan.Cluster.Vendor == evidence.VendorOttla {
 		out.DiskBytesPerDay = finite(t.entries * day.Seconds() * ottlaEntryBytes)
 	}
-	out.IdempotentShare = share{float64(t.idempotent), float64(t.batches)}.of()
+	out.IdempotentShare = share{float64(t.sample.idempotent), float64(t.sample.batches)}.of()
 	out.Who, out.Onset, out.Frees = f.demoteAmbiguous(t.name, f.who(t)), f.onsetOf(t), f.freedBy(t)
-	out.Application = f.applicationName(out.Who)
+	out.Application, out.Curve = f.applicationName(out.Who), t.trend.published()
 	return out
 }
 
@@ -195,8 +195,8 @@ func (f *findings) byTransaction(t *topicFacts, r *consumerIndex) []Suspect {
 	}
 	var out []Suspect
 	for _, known := range f.scan.Transactions.Known {
-		i, found := slices.BinarySearchFunc(t.producers, known.PID, func(p seen, pid int64) int { return cmp.Compare(p.pid, pid) })
-		if !found || !t.producers[i].txn || !t.producers[i].born || !t.transactional {
+		i, found := slices.BinarySearchFunc(t.sample.producers, known.PID, func(p seen, pid int64) int { return cmp.Compare(p.pid, pid) })
+		if !found || !t.sample.producers[i].txn || !t.sample.producers[i].born || !t.transactional {
 			continue
 		}
 		id, _, _ := strings.Cut(known.ID, "#") // the rest is masked

@@ -23,7 +23,8 @@ type History struct {
 	To   int64 `json:"to_ms"`
 	// Complete is set if nothing was written before From.
 	Complete bool `json:"complete,omitempty"`
-	// Unread is the share of the period's records that no sample represents, because reads failed or a limit was reached.
+	// Unread is the share of the period's records that no sample represents, because reads failed or a limit was
+	// reached.
 	Unread float64 `json:"unread_share,omitempty"`
 	// Samples are in the order of their times. If none has anything new, only those that raise PID need to be kept.
 	Samples []Sample `json:"samples,omitempty"`
@@ -38,8 +39,8 @@ type Sample struct {
 	New int64 `json:"new,omitempty"`
 	// Weight is the number of items in all partitions that each of them represents. It is 1 for a full count.
 	Weight float64 `json:"weight"`
-	// Span is the time in ms that the represented records would take at the pace of the read, or the length of the slot.
-	// It is 0 if the read shows no pace, as with a single batch.
+	// Span is the time in ms that the represented records would take at the pace of the read, or the length of the
+	// slot. It is 0 if the read shows no pace, as with a single batch.
 	Span int64 `json:"span_ms,omitempty"`
 	// Partition is the partition that was read, or -1 if the sample covers all of them.
 	Partition int32 `json:"partition"`

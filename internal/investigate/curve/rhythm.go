@@ -1,0 +1,146 @@
+package curve
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"ottla/internal/base/phrase"
+)
+
+const (
+	// A period fits a leak if arcItems of its items fall into one part of the period, which is at most arcMax of it.
+	arcItems = 0.97
+	arcMax   = 0.75
+	// chanceMax is the highest probability with which unrelated bursts may fall into such a part.
+	chanceMax = 0.01
+	// idleDayShare is the share of the busiest weekday below which another counts as idle.
+	idleDayShare = 0.1
+)
+
+// periods are the usual intervals of scheduled jobs.
+var periods = []float64{
+	5 * minute, 10 * minute, 15 * minute, 20 * minute, 30 * minute,
+	hour, 2 * hour, 3 * hour, 4 * hour, 6 * hour, 8 * hour, 12 * hour, day, week,
+}
+
+// Rhythm is the schedule that a leak follows. The zero value means that none was found.
+type Rhythm struct {
+	Period float64
+	// Words is a phrase such as "hourly" or "weekdays, 08:00 to 18:00 UTC".
+	Words string
+	// The leak runs for length seconds from start, which is a Unix time modulo Period.
+	start, length float64
+}
+
+// rhythmOf returns the period of which the leak uses the smallest share.
+func rhythmOf(steps []step) (best Rhythm) {
+	for _, period := range periods {
+		if r, fits := fold(steps, period); fits && (best.Period == 0 || r.length/period < best.length/best.Period) {
+			best = r
+		}
+	}
+	switch best.Period {
+	case 0:
+		return best
+	case week:
+		best.Words = "weekly, " + best.hours("Monday 15:04")
+	case day:
+		best.Words = best.days(steps) + ", " + best.hours("15:04")
+	case hour:
+		best.Words = "hourly"
+	default:
+		best.Words = "every " + phrase.SpanInWords(best.Period)
+	}
+	if daily, fits := fold(steps, day); fits && best.Period <= hour {
+		best.Words += "; " + daily.days(steps) + ", " + daily.hours("15:04")
+	}
+	return best
+}
+
+// fold lays all cycles of a period over each other, and finds the shortest part that has nearly all items.
+func fold(steps []step, period float64) (r Rhythm, fits bool) {
+	type point struct{ phase, count float64 }
+	var points []point
+	needed := arcItems * total(steps)
+	for i := range steps {
+		if s := &steps[i]; s.last-s.first < period*(1-arcMax) { // A longer step has no phase.
+			points = append(points, point{math.Mod(s.first, period), s.count / 2}, point{math.Mod(s.last, period), s.count / 2})
+		}
+	}
+	slices.SortFunc(points, func(a, b point) int { return cmp.Compare(a.phase, b.phase) })
+	r = Rhythm{Period: period, length: period}
+	for i, end, sum := 0, 0, 0.0; i < len(points); i++ {
+		for ; sum < needed && end < i+len(points); end++ {
+			sum += points[end%len(points)].count
+		}
+		length := math.Mod(points[(end-1)%len(points)].phase-points[i].phase+period, period)
+		if sum >= needed && length < r.length {
+			r.start, r.length = points[i].phase, length
+		}
+		sum -= points[i].count
+	}
+	omitted := max(r.length/arcItems-r.length, 1)
+	r.start, r.length = r.start-omitted/2, r.length+omitted
+	// A day needs only one repetition, since so many applications follow it.
+	cycles := float64(len(r.cycles(steps)))
+	share := r.length / period
+	return r, share <= arcMax && cycles >= 2 && (period >= day || cycles > 2 && math.Pow(share, cycles-1) < chanceMax)
+}
+
+// cycles returns the number of items in the active part of each cycle that has any, by the middle of that part.
+func (r *Rhythm) cycles(steps []step) map[float64]float64 {
+	counts := map[float64]float64{}
+	for i := range steps {
+		s := &steps[i]
+		if start := r.start + math.Floor((s.last-r.start)/r.Period)*r.Period; s.first <= start+r.length {
+			counts[start+r.length/2] += s.count
+		}
+	}
+	return counts
+}
+
+func utc(t float64) time.Time { return time.Unix(int64(t), 0).UTC() }
+
+// hours returns the start and the end of the active part, rounded to what samples can show.
+func (r *Rhythm) hours(layout string) string {
+	unit := 5 * time.Minute
+	if r.length > 4*hour {
+		unit = 30 * time.Minute
+	}
+	from, to := utc(r.start).Round(unit), utc(r.start+r.length).Round(unit)
+	if from.Equal(to) {
+		return from.Format(layout) + " UTC"
+	}
+	return fmt.Sprintf("%s to %s UTC", from.Format(layout), to.Format(layout))
+}
+
+// days names the weekdays on which a daily rhythm is active. A weekday that the leak has not reached counts as active.
+func (r *Rhythm) days(steps []step) string {
+	var counts [7]float64
+	first, last := math.Inf(1), math.Inf(-1)
+	for at, count := range r.cycles(steps) {
+		d := utc(at).Weekday()
+		counts[d], first, last = max(counts[d], count), min(first, at), max(last, at)
+	}
+	var idle [7]bool
+	for n := 1.0; n <= 7 && first+n*day < last-hour; n++ {
+		d := utc(first + n*day).Weekday()
+		idle[d] = counts[d] < idleDayShare*slices.Max(counts[:])
+	}
+	var except []string
+	for i := range time.Weekday(7) {
+		if d := (time.Monday + i) % 7; idle[d] {
+			except = append(except, d.String())
+		}
+	}
+	switch {
+	case except == nil:
+		return "daily"
+	case idle == [7]bool{time.Saturday: true, time.Sunday: true}:
+		return "weekdays"
+	}
+	return "daily except " + phrase.List(except)
+}

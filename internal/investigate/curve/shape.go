@@ -1,0 +1,165 @@
+package curve
+
+import (
+	"cmp"
+	"slices"
+)
+
+const (
+	// StrayShare is the share of a leak's rate below which new items are attributed to other applications, such as a
+	// healthy one that restarts.
+	StrayShare = 0.03
+	// denseItems is the number of seen items from which one sample has a rate of its own.
+	denseItems = 4
+	// pauseMax is the longest pause within one leak. After a longer silence, a new leak starts.
+	pauseMax = 8 * day
+	// A leak has stopped once it has been silent for silenceFactor times its longest pause.
+	silenceFactor = 2
+	// A pause of at least nightMin may be a night, so that the next one may include a weekend.
+	nightMin = 6 * hour
+	weekend  = 2 * day
+	// pausedShareMin is the share of its time for which a leak must pause to count as one that comes in bursts.
+	pausedShareMin = 0.15
+)
+
+// Shape describes the latest leak in a curve.
+type Shape struct {
+	// The leak started between Earliest and First, probably at Onset. If Dated is false, it may be older than the
+	// curve.
+	Earliest, Onset, First float64
+	Dated                  bool
+	// Last is the time of the last item that was seen. The samples cannot rule out further ones until End.
+	Last, End float64
+	// Seen is the number of the leak's items that were seen, and Samples the number of samples that have them.
+	Seen    float64
+	Samples int
+	// Mean is the rate over the leak's last week, or over its whole cycles if it is younger.
+	Mean float64
+	// Pause is the length of the longest pause. Bursts is set if the leak pauses regularly.
+	Pause  float64
+	Bursts bool
+	Rhythm Rhythm
+}
+
+// A burst is a run of steps between two pauses.
+type burst struct{ from, to float64 }
+
+// Shape finds the latest leak in c. current is the rate that was measured at the end of the curve, or 0.
+func (c *Curve) Shape(current float64) Shape {
+	steps := c.sustained(current)
+	bursts := burstsOf(steps)
+	if len(bursts) == 0 {
+		return Shape{}
+	}
+	latest := bursts[len(bursts)-1]
+	s := Shape{Onset: bursts[0].from, End: latest.to}
+	steps = slices.DeleteFunc(steps, func(x step) bool { return x.from < s.Onset || x.to > s.End })
+	for i := range steps {
+		s.Seen, s.Samples, s.Last = s.Seen+steps[i].seen, s.Samples+1, max(s.Last, steps[i].last)
+	}
+	var paused, longest float64
+	for i, b := range bursts[1:] {
+		pause := b.from - bursts[i].to
+		s.Pause, paused, longest = max(s.Pause, pause), paused+pause, max(longest, bursts[i].to-bursts[i].from)
+	}
+	s.Rhythm = rhythmOf(steps)
+	s.Pause, longest = max(s.Pause, s.Rhythm.Period-s.Rhythm.length), max(longest, s.Rhythm.length)
+	// One pause may be an outage. A leak that has outlasted all its bursts has become steady.
+	repeats := len(bursts) > 2 && paused >= pausedShareMin*s.Age() && latest.to-latest.from <= silenceFactor*longest+s.Pause
+	s.Bursts = repeats || s.Rhythm.Period > 0
+
+	s.First = max(steps[0].first, s.Onset)
+	s.Earliest = max(min(s.Onset, s.First-4*steps[0].margin()), c.From)
+	s.Dated = c.Complete || s.Onset-c.From > s.Pause
+	switch {
+	case s.Age() >= week:
+		s.Mean = c.Rate(s.End-week, s.End)
+	case s.Bursts && len(bursts) > 1:
+		s.Mean = c.Rate(s.Onset-1, latest.from-1)
+	default:
+		s.Mean = c.Rate(s.Onset-1, s.End)
+	}
+	return s
+}
+
+// Age returns the time from the start of the leak to its last activity.
+func (s *Shape) Age() float64 { return s.End - s.Onset }
+
+// Patience returns the silence after which the leak counts as stopped. It is 0 for a leak that has never paused.
+func (s *Shape) Patience() float64 {
+	if s.Pause >= nightMin && s.Pause < weekend && s.Age() < week {
+		return silenceFactor*s.Pause + weekend
+	}
+	return silenceFactor * s.Pause
+}
+
+// rate returns the rate while the items of a step were created.
+func (s *step) rate() float64 {
+	if s.seen >= denseItems && s.span > 0 {
+		return s.count / max(s.last-s.first+2*s.margin(), 1)
+	}
+	return s.count / max(s.to-s.from, 1)
+}
+
+// sustained returns the steps whose rate is comparable to the current one, and to that at which most items came.
+func (c *Curve) sustained(current float64) []step {
+	byRate := slices.SortedFunc(slices.Values(c.steps), func(a, b step) int { return cmp.Compare(a.rate(), b.rate()) })
+	level := max(current, quantile(byRate, 0.5).rate())
+	return slices.DeleteFunc(slices.Clone(c.steps), func(s step) bool { return s.rate() < StrayShare*level })
+}
+
+// quantile returns the step at which the counts reach a share of their total.
+func quantile(steps []step, share float64) *step {
+	left := share * total(steps)
+	for i := range steps {
+		if left -= steps[i].count; left <= 0 {
+			return &steps[i]
+		}
+	}
+	return &step{}
+}
+
+func total(steps []step) (count float64) {
+	for i := range steps {
+		count += steps[i].count
+	}
+	return count
+}
+
+// burstsOf returns the bursts of the latest leak. It omits a run of steps that is too small to end the silence around
+// it, so that the restart of a healthy application neither dates a leak nor splits a pause.
+func burstsOf(steps []step) (bursts []burst) {
+	type run struct {
+		burst
+		count float64
+	}
+	var runs []run
+	for i := range steps {
+		s := &steps[i]
+		if len(runs) == 0 || s.from > runs[len(runs)-1].to {
+			runs = append(runs, run{burst: burst{from: s.from}})
+		}
+		r := &runs[len(runs)-1]
+		r.to, r.count = s.to, r.count+s.count
+	}
+	const trimmed = 0.1
+	all := total(steps)
+	mean := (1 - 2*trimmed) * all / max(quantile(steps, 1-trimmed).to-quantile(steps, trimmed).from, 1)
+	for i, r := range runs {
+		nearest := pauseMax
+		if i > 0 {
+			nearest = min(nearest, r.from-runs[i-1].to)
+		}
+		if i+1 < len(runs) {
+			nearest = min(nearest, runs[i+1].from-r.to)
+		}
+		if r.count < StrayShare*mean*max(nearest, r.to-r.from) && r.count < trimmed*all {
+			continue
+		}
+		if len(bursts) > 0 && r.from-bursts[len(bursts)-1].to > pauseMax {
+			bursts = nil
+		}
+		bursts = append(bursts, r.burst)
+	}
+	return bursts
+}
