@@ -28,8 +28,8 @@ const (
 	// sideItemsMin is the number of seen items from which one side of a gap has a rate.
 	sideItemsMin = 10
 	// pauseSpans is the gap between two reads, in their spans, that proves a pause without a silent read in it. Reads
-	// are spread by offset, so a steady log has them at most two spans apart.
-	pauseSpans = 6
+	// are spread by offset, so a steady log has them about one span apart.
+	pauseSpans = 12
 	// countMax keeps the sums of a corrupt recording finite.
 	countMax = 1e13
 )
@@ -197,8 +197,8 @@ func (c *Curve) Sum(from, to float64) float64 { return max(c.until(to)-c.until(f
 // Rate returns the mean rate between from and to.
 func (c *Curve) Rate(from, to float64) float64 { return c.Sum(from, to) / max(to-from, 1) }
 
-// Error returns the standard error of Sum, as a share of it.
-func (c *Curve) Error(from, to float64) float64 {
+// Uncertainty returns the standard error of Sum, as a share of it.
+func (c *Curve) Uncertainty(from, to float64) float64 {
 	variance := 0.0
 	for i := range c.steps {
 		if s := &c.steps[i]; s.to > from && s.from < to {

@@ -98,7 +98,7 @@ func (c *Curve) Repeated(s *Shape) Future {
 // if that is a significant rise, and otherwise 1.
 func (c *Curve) rise(end, length, period float64) float64 {
 	now, before := c.Sum(end-length, end), c.Sum(end-period-length, end-period)
-	noise := math.Hypot(c.Error(end-length, end), c.Error(end-period-length, end-period))
+	noise := math.Hypot(c.Uncertainty(end-length, end), c.Uncertainty(end-period-length, end-period))
 	if before < 1 || now/before-1 <= max(trendSigmas*math.Hypot(noise, math.Sqrt(2/before)), trendMin) {
 		return 1
 	}

@@ -204,7 +204,7 @@ func TestPilesAddUp(t *testing.T) {
 	var l load
 	l.entries.add(pileOf(50, 0, 0, 1), 1)
 	l.entries.add(pileOf(0, 1, 50, 1), 1)
-	if got := l.until(90, curve.Likely); math.Abs(got-40) > 0.1 || l.until(101) != -1 {
+	if got := l.until(90, curve.Likely); math.Abs(got-40) > 0.1 || l.until(101, curve.Likely) != -1 {
 		t.Errorf("90 bytes are reached after %v s", got)
 	}
 }

@@ -116,7 +116,7 @@ func (f *findings) topicLoads(t *topicFacts) map[int32]*load {
 	live, per, age := f.live(t), f.entrySize(t), math.Min(f.age(t, false), t.stay)
 	var scale, doubt float64
 	if t.forecast != nil {
-		scale, doubt = f.calibrationOf(t), doubtSigmas*t.trend.curve.Error(t.trend.curve.To-t.stay, t.trend.curve.To)
+		scale, doubt = f.calibrationOf(t), doubtSigmas*t.trend.curve.Uncertainty(t.trend.curve.To-t.stay, t.trend.curve.To)
 	}
 	for j, p := range f.partitions[t.name] {
 		entries := pileOf(live.each[j], t.rateIn(p), t.stay, per)

@@ -118,7 +118,7 @@ func (f *findings) judgeTrend(t *topicFacts) {
 	case t.over && !large && f.live(t).count/t.fanOut < youngBirths:
 		t.why = "the topic no longer gets new producers, and few of their entries remain"
 	case !large && (rate < birthsPerSecondMin || producers < youngBirths && !t.churns()):
-		t.why = "it gets too few new producers to matter"
+		t.why = "the topic gets too few new producers to matter"
 	case t.livesOn() && t.harmless:
 		t.why = "its new producers are reused"
 	case t.harmless && t.batchesMedian > 1:

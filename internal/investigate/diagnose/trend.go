@@ -71,7 +71,7 @@ func (f *findings) trendOf(kind evidence.Kind, topic string, now present) *trend
 	if t.Shape = t.curve.Shape(now.rate); !sustained(&t.Shape) {
 		return nil
 	}
-	if t.curve.Error(t.curve.From, t.curve.To) == 0 && t.Seen >= t.curve.Sum(t.Onset, t.End) {
+	if t.curve.Uncertainty(t.curve.From, t.curve.To) == 0 && t.Seen >= t.curve.Sum(t.Onset, t.End) {
 		t.basis = evidence.Counted
 	}
 	t.settle(now)

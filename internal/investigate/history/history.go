@@ -1,0 +1,154 @@
+// Package history samples the past of topics, to find out when their producers were created.
+//
+// It divides the past into windows of time, and spreads short reads evenly over the offsets of each window. A burst
+// creates offsets, so it is sampled in proportion to its size, however short it is. Each read goes to a partition with
+// a probability that matches the partition's share of the window, so that all reads have the same weight.
+//
+// A coarse pass covers all topics. Two finer passes cover those with the most new producers. The result of a pass
+// replaces the one before only if it is about as complete, so a limit or a slow broker costs precision, not the result.
+package history
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"ottla/internal/investigate/evidence"
+)
+
+// A Log gives access to the partitions of a cluster. It omits whatever it fails to read.
+type Log interface {
+	// Offsets finds each partition's first record that is not older than a time in Unix ms.
+	Offsets(ctx context.Context, parts []*evidence.Partition, at int64) map[*evidence.Partition]Position
+	// Fetch calls done for each read that returns batches, with its index. The calls must not be concurrent. done does
+	// not keep the slice. Many reads may have the same partition.
+	Fetch(ctx context.Context, reads []Request, done func(i int, batches []Batch))
+}
+
+// Position is the offset and the time of a record. Offset is negative if there is no such record.
+type Position struct{ Offset, Time int64 }
+
+// A Request reads about Bytes from the batch that contains Offset, or else from the next one.
+type Request struct {
+	Partition *evidence.Partition
+	Offset    int64
+	Bytes     int32
+}
+
+// Batch describes a record batch. Control batches are included, since they take offsets.
+type Batch struct {
+	Offset, Next int64 // its first offset, and the one after its last
+	Time         int64 // in Unix ms
+	PID          int64 // not positive if there is none
+	// New is set if the batch creates an item, as the first batch of a producer does. Early is set if it is among the
+	// first of its producer, so that it stands for the first one where compaction has removed batches.
+	New, Early bool
+}
+
+// A Topic is a log to sample.
+type Topic struct {
+	// Kind and Name become those of the history.
+	Kind       evidence.Kind
+	Name       string
+	Partitions []*evidence.Partition // all of them, including those without a leader or offsets
+	BatchBytes int64                 // the mean size of its newest batches, or 0
+	// Suspect selects the topic for the finer passes, whatever the coarse one shows.
+	Suspect bool
+}
+
+// Options specify the time and the limits of Read.
+type Options struct {
+	// Now is the time at which the ends of the partitions were read.
+	Now time.Time
+	// Life is how long an item stays on the heap. Compaction keeps the last batch of each producer for that long.
+	Life time.Duration
+	// BytesMax and ReadsMax limit the sum of all requests.
+	BytesMax, ReadsMax int64
+}
+
+const (
+	day = 24 * time.Hour
+	// coarsePeriod includes every day of a week.
+	coarsePeriod = 8 * day
+	// The coarse pass reads once for each coarseRecords records of a topic, within the next two limits. It skips topics
+	// with fewer records, since those cannot matter to a heap.
+	coarseRecords  = 1000
+	coarseReadsMin = 16
+	coarseReadsMax = 384
+	// A read is meant to return batchesPerRead batches.
+	batchesPerRead = 8
+	readBytesMin   = 8 << 10
+	readBytesMax   = 256 << 10
+	// unreadSlack is the share of records by which a finer pass may be less complete than the one that it replaces.
+	unreadSlack = 0.1
+)
+
+// A span is a window of the past by its age, with the number of its reads.
+type span struct {
+	age   time.Duration // of its start; 0 means the start of the log
+	reads float64
+}
+
+// fineSpans has the oldest first. The last two weeks give the entries and the trend, and the last minutes the end of
+// a leak. The others mostly date it.
+var fineSpans = []span{
+	{0, 24}, {42 * day, 64}, {28 * day, 320}, {14 * day, 640}, {7 * day, 900}, {day, 240}, {time.Hour, 32}, {5 * time.Minute, 12},
+}
+
+// refinements are the passes after the coarse one.
+var refinements = []struct {
+	topicsMax int
+	hitsMin   int     // the samples with new items that select a topic
+	density   float64 // the share of the reads of fineSpans
+	budget    float64 // the share of the remaining budget
+}{{20, 1, 1.0 / 6, 0.4}, {5, 5, 1, 1}}
+
+// Read returns the histories of the topics that could be read, in the same order. It returns early if ctx is done.
+func Read(ctx context.Context, log Log, topics []Topic, o Options) []evidence.History {
+	r := &reader{log: log, Options: o}
+	all := make([]*subject, len(topics))
+	for i := range topics {
+		all[i] = &subject{Topic: &topics[i], starts: map[time.Duration]map[*evidence.Partition]int64{}}
+	}
+	r.findOldest(ctx, all)
+	r.pass(ctx, all, []span{{max(coarsePeriod, o.Life), 0}}, 1, 0.5)
+	for _, p := range refinements {
+		chosen := slices.DeleteFunc(slices.Clone(all), func(s *subject) bool { return s.hits < p.hitsMin && !s.Suspect })
+		slices.SortStableFunc(chosen, func(a, b *subject) int { return cmp.Compare(b.priority(), a.priority()) })
+		r.pass(ctx, chosen[:min(len(chosen), p.topicsMax)], fineSpans, p.density, p.budget)
+	}
+	var out []evidence.History
+	for _, s := range all {
+		if s.history != nil && len(out) < evidence.HistoriesMax {
+			out = append(out, *s.history)
+		}
+	}
+	return out
+}
+
+// A subject is a topic, and what has been read of it.
+type subject struct {
+	*Topic
+	// oldest is the time from which retention has left all partitions whole, or 0 if it has deleted nothing.
+	oldest  int64
+	starts  map[time.Duration]map[*evidence.Partition]int64 // the first offset of each window, by its age
+	history *evidence.History
+	reads   int     // that history rests on
+	hits    int     // its samples with new items
+	items   float64 // the new items that they represent
+}
+
+// priority ranks a topic by its new items. A few hits may be restarts that were taken for all the records around them.
+func (s *subject) priority() float64 {
+	const convincing = 5
+	if s.Suspect {
+		return s.items + coarseRecords
+	}
+	trust := min(float64(s.hits)/convincing, 1)
+	return s.items * trust * trust * trust
+}
+
+func (s *subject) readBytes() int64 {
+	return min(max(batchesPerRead*s.BatchBytes, readBytesMin), readBytesMax)
+}

@@ -1,0 +1,192 @@
+package history
+
+import (
+	"context"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sort"
+	"time"
+
+	"ottla/internal/investigate/evidence"
+)
+
+// recordsPerReadMin limits the reads of a small window, which would otherwise overlap.
+const recordsPerReadMin = 24
+
+// reader holds what is left of the limits in its Options.
+type reader struct {
+	log Log
+	Options
+}
+
+// A window is the records of one topic within one span.
+type window struct {
+	from, to int64 // in Unix ms; from is 0 at the start of the log
+	ranges   []offsetRange
+	records  float64
+	located  float64 // the share of the partitions whose offsets are known
+	wanted   float64 // reads
+	planned  int
+	done     int
+	pieces   []piece
+}
+
+type offsetRange struct {
+	part     *evidence.Partition
+	from, to int64
+	through  float64 // the records of this and the previous ranges
+}
+
+func holdsRecords(p *evidence.Partition) bool { return p.Leader >= 0 && p.End > max(p.Start, 0) }
+
+// findOldest sets subject.oldest. Retention deletes whole segments, so partitions start at different times. The part
+// that only some of them still have would look like a lower rate.
+func (r *reader) findOldest(ctx context.Context, subjects []*subject) {
+	var trimmed []*evidence.Partition
+	for _, s := range subjects {
+		var records int64
+		for _, p := range s.Partitions {
+			if records += p.End - p.Start; p.Start > 0 {
+				s.oldest = 1
+			}
+		}
+		for _, p := range s.Partitions {
+			if p.Start > 0 && holdsRecords(p) && p.End-p.Start >= records/int64(2*len(s.Partitions)) {
+				trimmed = append(trimmed, p)
+			}
+		}
+	}
+	first := r.offsets(ctx, trimmed, 1)
+	for _, s := range subjects {
+		for _, p := range s.Partitions {
+			if at := first[p].Time; at < r.Now.UnixMilli() {
+				s.oldest = max(s.oldest, at)
+			}
+		}
+	}
+}
+
+func (r *reader) offsets(ctx context.Context, parts []*evidence.Partition, at int64) map[*evidence.Partition]Position {
+	if len(parts) == 0 || ctx.Err() != nil {
+		return nil
+	}
+	return r.log.Offsets(ctx, parts, at)
+}
+
+// locate finds the offsets at which a window starts, unless an earlier pass has.
+func (r *reader) locate(ctx context.Context, subjects []*subject, age time.Duration) {
+	subjects = slices.DeleteFunc(slices.Clone(subjects), func(s *subject) bool { return s.starts[age] != nil })
+	var parts []*evidence.Partition
+	for _, s := range subjects {
+		for _, p := range s.Partitions {
+			if age > 0 && holdsRecords(p) {
+				parts = append(parts, p)
+			}
+		}
+	}
+	positions := r.offsets(ctx, parts, max(r.Now.Add(-age).UnixMilli(), 1))
+	for _, s := range subjects {
+		s.starts[age] = map[*evidence.Partition]int64{}
+		for _, p := range s.Partitions {
+			switch position, found := positions[p]; {
+			case found && position.Offset < 0:
+				s.starts[age][p] = p.End
+			case found:
+				s.starts[age][p] = min(position.Offset, p.End)
+			case p.Leader >= 0 && p.End >= 0 && (age == 0 || !holdsRecords(p)):
+				s.starts[age][p] = max(p.Start, 0)
+			}
+		}
+	}
+}
+
+// windows divides a topic by the spans. An empty window passes its reads on to the next, because one record from the
+// future moves all later ones into the newest window.
+func (r *reader) windows(s *subject, spans []span, density float64) (out []*window) {
+	carried := 0.0
+	for i, span := range spans {
+		w := &window{to: r.Now.UnixMilli()}
+		if span.age > 0 {
+			w.from = max(r.Now.Add(-span.age).UnixMilli(), 1)
+		}
+		for _, p := range s.Partitions {
+			from, hasFrom := s.starts[span.age][p]
+			to, hasTo := p.End, true
+			if i+1 < len(spans) {
+				w.to = r.Now.Add(-spans[i+1].age).UnixMilli()
+				to, hasTo = s.starts[spans[i+1].age][p]
+			}
+			if !hasFrom || !hasTo {
+				continue
+			}
+			if w.located++; to > from {
+				w.records += float64(to - from)
+				w.ranges = append(w.ranges, offsetRange{p, from, to, w.records})
+			}
+		}
+		w.located /= float64(max(len(s.Partitions), 1))
+		if carried += span.reads * density; w.records > 0 {
+			w.wanted, carried = min(carried, w.records/recordsPerReadMin), 0
+		}
+		if span.reads == 0 && w.records >= coarseRecords {
+			w.wanted = min(max(w.records/coarseRecords, coarseReadsMin), coarseReadsMax)
+		}
+		out = append(out, w)
+	}
+	return out
+}
+
+// pass samples the subjects with a share of the remaining budget, and keeps the results that improve on earlier ones.
+func (r *reader) pass(ctx context.Context, subjects []*subject, spans []span, density, budget float64) {
+	for _, span := range slices.Backward(spans) {
+		r.locate(ctx, subjects, span.age)
+	}
+	windows := make([][]*window, len(subjects))
+	var reads, bytes float64
+	for i, s := range subjects {
+		windows[i] = r.windows(s, spans, density)
+		for _, w := range windows[i] {
+			reads, bytes = reads+math.Ceil(w.wanted), bytes+math.Ceil(w.wanted)*float64(s.readBytes())
+		}
+	}
+	scale := min(budget*float64(r.ReadsMax)/max(reads, 1), budget*float64(r.BytesMax)/max(bytes, 1), 1)
+	var plan []read
+	random := rand.New(rand.NewPCG(uint64(r.Now.Unix()), uint64(reads)))
+	for i, s := range subjects {
+		for _, w := range slices.Backward(windows[i]) {
+			if w.wanted > 0 {
+				n := min(max(int64(math.Ceil(w.wanted)*scale), 1), r.ReadsMax, r.BytesMax/s.readBytes())
+				r.ReadsMax, r.BytesMax = r.ReadsMax-n, r.BytesMax-n*s.readBytes()
+				plan = append(plan, w.plan(random, int(n), int32(s.readBytes()))...)
+			}
+		}
+	}
+	// If time runs out, the reads that were done are still spread over all topics and times.
+	random.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
+	requests := make([]Request, len(plan))
+	for i := range plan {
+		requests[i] = plan[i].Request
+	}
+	if len(plan) > 0 && ctx.Err() == nil {
+		r.log.Fetch(ctx, requests, func(i int, batches []Batch) { plan[i].evaluate(batches, r.Now.UnixMilli()) })
+	}
+	for i, s := range subjects {
+		r.conclude(s, windows[i])
+	}
+}
+
+// plan places one read at random in each of n equal parts of the window. Equal distances could coincide with the rhythm
+// of a leak. Steps of the golden ratio select the partitions, which spreads each one's reads evenly too.
+func (w *window) plan(random *rand.Rand, n int, bytes int32) (reads []read) {
+	w.planned = n
+	turn := random.Float64()
+	for i := range n {
+		turn = math.Mod(turn+math.Phi, 1)
+		x := &w.ranges[sort.Search(len(w.ranges)-1, func(j int) bool { return w.ranges[j].through > turn*w.records })]
+		position := (float64(i) + random.Float64()) / float64(n)
+		offset := x.from + int64(position*float64(x.to-x.from))
+		reads = append(reads, read{Request{x.part, offset, bytes}, w, x, w.from + int64(position*float64(w.to-w.from))})
+	}
+	return reads
+}

@@ -1,0 +1,208 @@
+package history
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"ottla/internal/investigate/evidence"
+)
+
+const (
+	// usedShare is the share of a read's offsets that is evaluated. A read tends to end with a large batch, which
+	// would bias the result against the small batches of a leak.
+	usedShare = 0.75
+	// A read is split where two batches are splitGapMin ms, and splitFactor times the median, apart. It then spans a
+	// pause.
+	splitGapMin = 60_000
+	splitFactor = 20
+	// futureSlack is how far ahead a timestamp may be, in ms, before it counts as false.
+	futureSlack = int64(time.Hour / time.Millisecond)
+	// doneShareMin is the share of its reads that a window needs. With fewer, the unread parts would look like pauses.
+	doneShareMin = 0.5
+)
+
+// A read is a request, and its place in a window.
+type read struct {
+	Request
+	window *window
+	within *offsetRange
+	at     int64 // its time in Unix ms, if the window had been written evenly
+}
+
+// A piece is a sample whose Weight and Span are still those for one record of its window.
+type piece struct {
+	evidence.Sample
+	span    float64
+	thinned bool // compaction has removed batches
+}
+
+// An item is a batch, and the share of a new item that the evaluated offsets have of it.
+type item struct {
+	time, pid int64
+	share     float64
+}
+
+// evaluate adds the result of a read to its window.
+func (r *read) evaluate(batches []Batch, now int64) {
+	if len(batches) == 0 || batches[len(batches)-1].Next <= r.Offset {
+		return
+	}
+	w := r.window
+	w.done++
+	length := min(usedShare*float64(batches[len(batches)-1].Next-r.Offset), w.records/float64(w.planned))
+	thinned := batches[0].Offset > r.Offset
+	for i, b := range batches[1:] {
+		thinned = thinned || b.Offset > batches[i].Next
+	}
+	var items []item
+	seen := map[int64]bool{}
+	for _, b := range batches {
+		overlap := min(float64(b.Next-r.Offset), length) - max(float64(b.Offset-r.Offset), 0)
+		if overlap <= 0 || b.Time <= 0 { // A broker expires an entry without a timestamp immediately.
+			continue
+		}
+		x := item{time: min(b.Time, now), pid: max(b.PID, 0)}
+		if b.Time > now+futureSlack {
+			x.time = r.at
+		}
+		if b.New || thinned && b.Early && !seen[b.PID] {
+			x.share = overlap / float64(b.Next-b.Offset)
+		}
+		if items = append(items, x); thinned {
+			seen[b.PID] = true
+		}
+	}
+	part := float64(r.within.to-r.within.from) / w.records
+	for _, run := range splitAtPauses(items) {
+		p := summarize(run)
+		p.Partition, p.Weight, p.span, p.thinned = r.Partition.Index, p.Weight/length, p.span*part/length, thinned
+		w.pieces = append(w.pieces, p)
+	}
+}
+
+func isNew(x item) bool { return x.share > 0 }
+
+// splitAtPauses sorts the items by time. It returns the runs that have new items, or all items as one if none has.
+func splitAtPauses(items []item) (runs [][]item) {
+	slices.SortFunc(items, func(a, b item) int { return cmp.Compare(a.time, b.time) })
+	if len(items) == 0 {
+		return nil
+	} else if len(items) == 1 || !slices.ContainsFunc(items, isNew) {
+		return [][]item{items}
+	}
+	gaps := make([]int64, len(items)-1)
+	for i := range gaps {
+		gaps[i] = items[i+1].time - items[i].time
+	}
+	limit, start := max(splitFactor*slices.Sorted(slices.Values(gaps))[len(gaps)/2], splitGapMin), 0
+	for i := range items {
+		if i == len(gaps) || gaps[i] > limit {
+			runs, start = append(runs, items[start:i+1]), i+1
+		}
+	}
+	return slices.DeleteFunc(runs, func(run []item) bool { return !slices.ContainsFunc(run, isNew) })
+}
+
+func summarize(run []item) (p piece) {
+	p.From, p.To = run[0].time, run[len(run)-1].time
+	p.span = float64(p.To-p.From) * float64(len(run)) / float64(max(len(run)-1, 1))
+	shares := 0.0
+	for _, x := range run {
+		if p.PID = max(p.PID, x.pid); isNew(x) {
+			if p.New++; p.New == 1 {
+				p.From = x.time
+			}
+			p.To, shares = x.time, shares+x.share
+		}
+	}
+	if p.Weight = 1; p.New > 0 {
+		p.Weight = shares / float64(p.New)
+	}
+	return p
+}
+
+// conclude turns the windows of a pass into a history, and keeps that if it is better than the subject's.
+func (r *reader) conclude(s *subject, windows []*window) {
+	now := r.Now.UnixMilli()
+	h := &evidence.History{Kind: s.Kind, Topic: s.Name, Source: evidence.SourceHistory, From: now, To: now}
+	expired := r.Now.Add(-r.Life).UnixMilli()
+	lost, reads := restoreCompacted(windows, expired), 0
+	for _, w := range slices.Backward(windows) {
+		done := w.located
+		if w.wanted > 0 {
+			done *= float64(w.done) / float64(max(w.planned, 1))
+		}
+		if done == 0 || done < doneShareMin && len(windows) > 1 {
+			break
+		}
+		h.From, h.Unread, reads = w.from, max(h.Unread, 1-done), reads+w.done
+		for _, p := range w.pieces {
+			records := w.records / float64(w.done)
+			p.Weight, p.Span = p.Weight*records/w.located, int64(min(p.span*records, float64(now)))
+			h.Samples = append(h.Samples, p.Sample)
+		}
+	}
+	if h.From == now || s.history != nil && (h.From > max(s.history.From, expired) || h.Unread > s.history.Unread+unreadSlack || reads < s.reads/2) {
+		return
+	}
+	slices.SortFunc(h.Samples, func(a, b evidence.Sample) int {
+		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Weight, b.Weight))
+	})
+	if h.Complete = h.From == 0 && s.oldest == 0 && !lost; h.From == 0 {
+		if h.From = now - 1; len(h.Samples) > 0 {
+			h.From = max(h.Samples[0].From-h.Samples[0].Span/2-1, 1)
+		}
+	}
+	if h.From = max(h.From, s.oldest); lost {
+		h.From = max(h.From, expired)
+	}
+	s.keep(h, reads)
+}
+
+func (s *subject) keep(h *evidence.History, reads int) {
+	h.Samples = slices.DeleteFunc(h.Samples, func(x evidence.Sample) bool { return x.To < h.From })
+	if extra := len(h.Samples) - evidence.HistorySamplesMax; extra > 0 {
+		h.Samples, h.From, h.Complete = h.Samples[extra:], h.Samples[extra].From, false
+	}
+	s.history, s.reads, s.hits, s.items = h, reads, 0, 0
+	for _, x := range h.Samples {
+		if x.New > 0 {
+			s.hits, s.items = s.hits+1, s.items+float64(x.New)*x.Weight
+		}
+	}
+	if s.hits == 0 {
+		var rising []evidence.Sample
+		for _, x := range h.Samples {
+			if len(rising) == 0 || x.PID > rising[len(rising)-1].PID {
+				rising = append(rising, x)
+			}
+		}
+		h.Samples = rising
+	}
+}
+
+// restoreCompacted corrects the reads from before the time expired, whose producers compaction was free to remove.
+// Their loss would look like a rising leak, so those that still show the leak get the density of its newer reads. It
+// reports whether compaction has left no trace of the leak there, so that its start is unknown.
+func restoreCompacted(windows []*window, expired int64) (lost bool) {
+	var density, recent float64
+	var thinned []*piece
+	for _, w := range windows {
+		for i := range w.pieces {
+			switch p := &w.pieces[i]; {
+			case p.From >= expired && p.New > 0:
+				density, recent = density+float64(p.New)*p.Weight, recent+1
+			case p.From < expired && p.thinned:
+				thinned = append(thinned, p)
+			}
+		}
+	}
+	lost = len(thinned) > 0 && recent > 0
+	for _, p := range thinned {
+		if p.New > 0 && recent > 0 {
+			p.Weight, lost = density/recent/float64(p.New), false
+		}
+	}
+	return lost
+}
