@@ -65,8 +65,15 @@ type name struct {
 	// windows has a bit for each fetched offset range that contains a record of this id. It covers only the sampling
 	// round in which the id was first seen.
 	windows uint8
-	offsets int32
 	listed  [2]bool
+	offsets int32
+	// first and last are the times of the records that were read, in Unix seconds. They are 0 if there was none.
+	first, last uint32
+}
+
+// usedApartFrom reports whether the name has a record long before or after a time in Unix ms.
+func (n *name) usedApartFrom(ms int64) bool {
+	return n.last > 0 && max(ms-1000*int64(n.first), 1000*int64(n.last)-ms) > singleUseMax.Milliseconds()
 }
 
 func (n *name) live() bool { return n.written != nil && n.deleted == nil }
@@ -125,7 +132,7 @@ func (c *census) find(sh *shard, id string) *name {
 
 // addRecord counts one record of __transaction_state or __consumer_offsets. The record's key starts with a 16-bit type,
 // a 16-bit length, and the transactional id or group id of that length.
-func (c *census) addRecord(sh *shard, w *window, key []byte, tombstone bool) {
+func (c *census) addRecord(sh *shard, w *window, key []byte, ms int64, tombstone bool) {
 	if len(key) < 4 {
 		return
 	}
@@ -139,9 +146,9 @@ func (c *census) addRecord(sh *shard, w *window, key []byte, tombstone bool) {
 		n.deleted = w
 		return
 	}
-	n.deleted = nil
+	n.deleted, n.last = nil, uint32(max(ms, 0)/1000)
 	if n.written == nil {
-		n.written = w
+		n.written, n.first = w, n.last
 		n.family.logged++
 	}
 	if w.round == n.written.round && !n.recurs() {

@@ -25,6 +25,7 @@ const (
 
 var sourceClock = source{
 	name:        evidence.SourceClock,
+	old:         true,
 	what:        "older batch headers of the suspect topics, to find out when a leak began",
 	permissions: permissionTopic + ", " + permissionRead,
 	run:         runClock,
@@ -59,6 +60,8 @@ func runClock(ctx context.Context, s *step) error {
 	if len(suspects) == 0 {
 		return nil // there is no leak to date
 	}
+	ctx, cancel := withOldTime(ctx, 2*s.o.Timeout)
+	defer cancel()
 	idempotent := map[string]bool{}
 	for i := range s.scan.Tails {
 		if t := &s.scan.Tails[i]; t.Idempotent > 0 {

@@ -100,6 +100,8 @@ type source struct {
 	// always: it is asked whatever Only and Skip say, because everything else rests on it. level0: it is part of a sweep of a
 	// fleet. twice: it is run again, Interval after the end of its first run, with step.round 1.
 	always, level0, twice bool
+	// old is set if the source reads old records. Its timeouts then do not count against a broker.
+	old bool
 	// run asks and writes what it hears into the scan, through its step. A returned error is the same as step.trouble(err, "").
 	run func(ctx context.Context, s *step) error
 	// most is the most that run would ask in all its rounds, for the plan; the scan has brokers, topics and partitions
@@ -117,6 +119,7 @@ var sources = []source{
 	sourceCounter,
 	sourceTails,
 	sourceCoordinators,
+	sourceHistory,
 	sourceClock,
 	sourceSets,
 	sourceTransactions,

@@ -311,13 +311,13 @@ func TestOldNamesAreNotBlamedForNewOnes(t *testing.T) {
 func TestShareGroupsInTheLog(t *testing.T) {
 	c, sh, w := newCensus(stateKinds[1]), &shard{names: map[uint64]*name{}}, &window{}
 	group, member := []byte{0, 11, 0, 1, 'g'}, []byte{0, 10, 0, 1, 'g', 0, 1, 'm'}
-	c.addRecord(sh, w, group, false)
-	c.addRecord(sh, w, member, true)
+	c.addRecord(sh, w, group, 1, false)
+	c.addRecord(sh, w, member, 1, true)
 	n := c.find(sh, "g")
 	if !n.live() || n.family.committed != 1 {
 		t.Errorf("the empty group is not counted as lasting: %+v, %+v", n, n.family)
 	}
-	if c.addRecord(sh, w, group, true); n.live() {
+	if c.addRecord(sh, w, group, 1, true); n.live() {
 		t.Error("the deleted group is still counted")
 	}
 }

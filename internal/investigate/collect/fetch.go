@@ -87,7 +87,7 @@ func (s *step) fetch(ctx context.Context, broker int32, work []stretch, f func(f
 		}
 		req.Topics = append(req.Topics, t)
 	}
-	resp, err := req.RequestWith(ctx, s.at(broker, most))
+	resp, err := req.RequestWith(ctx, s.logsAt(broker, most))
 	if err == nil {
 		err = coded(resp.ErrorCode)
 	}

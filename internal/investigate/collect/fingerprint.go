@@ -60,7 +60,7 @@ func runFingerprint(ctx context.Context, s *step) error {
 	return nil
 }
 
-// fingerprintPlaces are stretches of the topic in which tails saw newborn producers, the most of them first.
+// fingerprintPlaces are stretches of the topic in which tails or bursts saw newborn producers, the most of them first.
 func (s *step) fingerprintPlaces(topic string) []stretch {
 	type place struct {
 		stretch
@@ -73,19 +73,12 @@ func (s *step) fingerprintPlaces(topic string) []stretch {
 			parts[p.Index] = p
 		}
 	}
-	for i := range s.scan.Tails {
-		t := &s.scan.Tails[i]
+	for _, t := range burstsAndTails(s.scan) {
 		p := parts[t.Partition]
 		if t.Topic != topic || p == nil || t.Batches == 0 {
 			continue
 		}
-		n := int(t.NewbornLeftOut)
-		for _, pr := range t.Producers {
-			if pr.Born {
-				n++
-			}
-		}
-		places = append(places, place{stretch{p, t.From, fingerprintBytes}, n})
+		places = append(places, place{stretch{p, t.From, fingerprintBytes}, int(t.Births())})
 	}
 	slices.SortStableFunc(places, func(a, b place) int { return b.newborn - a.newborn })
 	out := make([]stretch, len(places))

@@ -100,10 +100,10 @@ func logName(file string) string { return "log " + file }
 // newbornTopics are the topics in which newborn producers were seen, by producer id.
 func newbornTopics(scan *evidence.Scan) map[int64]string {
 	out := map[int64]string{}
-	for i := range scan.Tails {
-		for _, p := range scan.Tails[i].Producers {
+	for _, t := range burstsAndTails(scan) {
+		for _, p := range t.Producers {
 			if p.Born {
-				out[p.PID] = scan.Tails[i].Topic
+				out[p.PID] = t.Topic
 			}
 		}
 	}

@@ -74,7 +74,7 @@ func (s *step) lookup(ctx context.Context, broker int32, parts []*evidence.Parti
 		req.Topics = append(req.Topics, t)
 		bytes += int64(len(of.topic)) + 8 + offsetBytes*int64(len(of.work))
 	}
-	resp, err := req.RequestWith(ctx, s.at(broker, bytes))
+	resp, err := req.RequestWith(ctx, s.logsAt(broker, bytes))
 	if err != nil {
 		s.trouble(err, "")
 		return

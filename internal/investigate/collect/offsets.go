@@ -32,19 +32,24 @@ var sourceOffsets = source{
 	},
 }
 
+// entryStay returns the longest time for which a broker keeps an idle producer's entry.
+func (s *step) entryStay() time.Duration {
+	if life := diagnose.LifeOf(&s.scan.Cluster, s.scan.Brokers, s.o.Given); life.Seconds > 0 {
+		return life.Stay()
+	}
+	return lifeUnknown
+}
+
 // askOffsets asks leaders only: others refuse.
 func askOffsets(ctx context.Context, s *step) error {
-	stay := lifeUnknown
-	if life := diagnose.LifeOf(&s.scan.Cluster, s.scan.Brokers, s.o.Given); life.Seconds > 0 {
-		stay = life.Stay()
-	}
-	since := max(0, s.now().Add(-stay).UnixMilli())
+	since := max(0, s.now().Add(-s.entryStay()).UnixMilli())
 	var led []*evidence.Partition
 	for i := range s.scan.Partitions {
 		if p := &s.scan.Partitions[i]; p.Leader >= 0 {
 			led = append(led, p)
 		}
 	}
+	s.endsAt = s.now()
 	s.askAt(ctx, led, latest, func(p *evidence.Partition, offset, _ int64) { p.End = max(offset, -1) })
 	s.askAt(ctx, led, earliest, func(p *evidence.Partition, offset, _ int64) {
 		if p.Start = max(offset, -1); p.End >= 0 {

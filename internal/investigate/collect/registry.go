@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
 	registry "ottla/internal/protocol/sources"
 )
@@ -26,7 +27,7 @@ var sourceRegistry = source{
 	permissions: permissionRegistry,
 	twice:       true,
 	run:         runRegistry,
-	most:        func(*step) (int64, int64) { return 2, registryResponseBytes / 16 },
+	most:        func(*step) (int64, int64) { return 2, registryResponseBytes / 2 },
 }
 
 // runRegistry asks an Ottla broker how many producers each client has created. It runs twice per scan. If a client
@@ -38,7 +39,9 @@ func runRegistry(ctx context.Context, s *step) error {
 		s.skip("only Ottla tracks which clients create producers")
 		return nil
 	}
-	report, err := registry.Ask(ctx, s.at(brokers[0], registryResponseBytes), registry.Question{Top: registryClientsMax})
+	ids, topics := suspectProducers(s.scan)
+	question := registry.Question{Top: registryClientsMax, IDs: ids}
+	report, err := registry.Ask(ctx, s.at(brokers[0], registryResponseBytes), question)
 	if errors.Is(err, registry.ErrUnsupported) {
 		s.skip("this version of Ottla does not track which clients create producers")
 		return nil
@@ -56,16 +59,100 @@ func runRegistry(ctx context.Context, s *step) error {
 			found = append(found, attributionOf(&u, s.now().Sub(u.Since).Seconds()))
 		}
 	}
+	creators := creatorsOf(report.OfIDs, topics)
 	s.write(func(scan *evidence.Scan) {
-		if s.round > 0 {
-			if found = since(scan.Attributions, found); !slices.ContainsFunc(found, func(a evidence.Attribution) bool { return a.Inits >= registryIDsMin }) {
-				return
-			}
-			scan.Attributions = slices.DeleteFunc(scan.Attributions, func(a evidence.Attribution) bool { return a.From == registryFrom })
+		var recent []evidence.Attribution
+		if s.round == 0 {
+			s.registryTotals = found
+		} else {
+			recent = since(s.registryTotals, found)
 		}
-		scan.Attributions = append(scan.Attributions, found...)
+		scan.Attributions = slices.DeleteFunc(scan.Attributions, func(a evidence.Attribution) bool { return a.From == registryFrom })
+		scan.Attributions = append(scan.Attributions, relevantClients(found, recent, creators)...)
 	})
 	return nil
+}
+
+// suspectProducers returns the ids of some of the latest new producers of each suspect, and the topic of each id.
+func suspectProducers(scan *evidence.Scan) (ids []int64, topics []string) {
+	tails := burstsAndTails(scan)
+	for _, topic := range diagnose.SuspectTopics(scan, burstTopicsMax) {
+		var born []int64
+		for _, t := range tails {
+			for i := 0; t.Topic == topic && i < len(t.Producers); i++ {
+				if p := &t.Producers[i]; p.Born || p.Transactional && p.Epoch == 0 && p.FirstSequence == 0 {
+					born = append(born, p.PID)
+				}
+			}
+		}
+		slices.Sort(born)
+		born = slices.Compact(born)
+		for _, id := range born[max(len(born)-registry.QuestionIDsMax/burstTopicsMax, 0):] {
+			ids, topics = append(ids, id), append(topics, topic)
+		}
+	}
+	return ids, topics
+}
+
+// creatorsOf counts producers by their client. topics has the topic of each producer.
+func creatorsOf(clients []*registry.Source, topics []string) (creators []evidence.Attribution) {
+	var usages []registry.Usage
+	for i, client := range clients {
+		if client == nil || *client == (registry.Source{}) {
+			continue
+		}
+		at := slices.IndexFunc(usages, func(u registry.Usage) bool { return u.Source == *client })
+		if at < 0 {
+			at, usages = len(usages), append(usages, registry.Usage{Source: *client})
+		}
+		u := &usages[at]
+		if u.IDs++; len(u.Topics) == 0 || u.Topics[len(u.Topics)-1].Name != topics[i] {
+			u.Topics = append(u.Topics, registry.Topic{Name: topics[i]})
+		}
+		u.Topics[len(u.Topics)-1].Births++
+	}
+	for i := range usages {
+		creators = append(creators, attributionOf(&usages[i], 0))
+	}
+	return creators
+}
+
+// relevantClients chooses among the clients' totals, their recent increases, and the creators of the suspects' latest
+// producers. A topic that gets many new producers now is attributed by the increases. A paused leak is attributed to
+// its creators, even if they are not among the broker's top clients, or another client has leaked more in the past.
+func relevantClients(totals, recent, creators []evidence.Attribution) (out []evidence.Attribution) {
+	others, running := totals, map[string]bool{}
+	for _, a := range recent {
+		if a.Inits >= registryIDsMin {
+			others, running[a.Topic] = recent, true
+		}
+	}
+	traced := map[string]int64{}
+	for _, a := range creators {
+		if running[a.Topic] {
+			continue
+		}
+		traced[a.Topic] += a.Matched
+		if i := indexOfClient(totals, &a); i >= 0 {
+			a = totals[i]
+		}
+		out = append(out, a)
+	}
+	for _, a := range others {
+		related := func(b evidence.Attribution) bool { return b.ClientID == a.ClientID && b.Principal == a.Principal }
+		if indexOfClient(out, &a) < 0 && (traced[a.Topic] < burstBirths || slices.ContainsFunc(creators, related)) {
+			out = append(out, a)
+		}
+	}
+	// The limit must not drop a running leak in favor of the many addresses of a paused one.
+	slices.SortStableFunc(out, func(a, b evidence.Attribution) int { return order(running[a.Topic], running[b.Topic]) })
+	return out[:min(len(out), registryClientsMax)]
+}
+
+func indexOfClient(list []evidence.Attribution, a *evidence.Attribution) int {
+	return slices.IndexFunc(list, func(b evidence.Attribution) bool {
+		return b.ClientID == a.ClientID && b.Principal == a.Principal && b.Address == a.Address && b.Software == a.Software
+	})
 }
 
 func attributionOf(u *registry.Usage, seconds float64) evidence.Attribution {
@@ -93,9 +180,8 @@ func withFirstTopic(a evidence.Attribution) evidence.Attribution {
 // between, with the increase of each counter.
 func since(before, now []evidence.Attribution) (out []evidence.Attribution) {
 	for _, a := range now {
-		i := slices.IndexFunc(before, func(b evidence.Attribution) bool {
-			return b.From == a.From && b.ClientID == a.ClientID && b.Principal == a.Principal && b.Address == a.Address && b.Software == a.Software
-		})
+		i := indexOfClient(before, &a)
+		a.Topics = slices.Clone(a.Topics)
 		// Subtract the earlier counts, unless the counter has decreased. A decrease means that the broker evicted this
 		// client's counters and began counting again from zero.
 		if i >= 0 && before[i].Inits <= a.Inits {

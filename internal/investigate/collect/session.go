@@ -69,9 +69,11 @@ type session struct {
 	scan    *evidence.Scan // guarded by mu while a source runs
 
 	// These are kept from the first round for the second. Each is used by one source at a time.
-	firstEnds   map[*evidence.Partition]mark
-	oldestEntry map[*evidence.Partition]int64 // see findOldestEntries
-	censuses    map[evidence.Kind]*census
+	endsAt         time.Time // when the source offsets read the ends of the partitions
+	firstEnds      map[*evidence.Partition]mark
+	oldestEntry    map[*evidence.Partition]int64 // see findOldestEntries
+	censuses       map[evidence.Kind]*census
+	registryTotals []evidence.Attribution
 
 	mu       sync.Mutex
 	brokers  map[int32]*manners
@@ -266,6 +268,7 @@ func (s *session) askWithin(ctx context.Context, timeout time.Duration, broker i
 		resp, err = s.client.Broker(int(broker)).Request(limited, req)
 	}
 	if err != nil && ctx.Err() != nil {
+		s.judge(broker, context.Canceled) // This is no timeout, but the client closes the connection.
 		return nil, context.Cause(ctx)
 	}
 	s.judge(broker, err)

@@ -49,14 +49,16 @@ var sourceSets = source{
 // the broker and this process hold all of it.
 func runSets(ctx context.Context, s *step) error {
 	s.findOldestEntries(ctx)
+	listed := map[string]listedTopic{}
+	defer s.addListedHistories(listed, s.now())
 	for _, work := range s.setRequests(s.stillSmall(ctx, s.setsWanted())) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		again := s.describe(ctx, work)
+		again := s.describe(ctx, work, listed)
 		s.progressed(len(work.parts)-len(again), 0)
 		for _, p := range again { // not a follower any more
-			s.describe(ctx, setRequest{p.Leader, []*evidence.Partition{p}, true})
+			s.describe(ctx, setRequest{p.Leader, []*evidence.Partition{p}, true}, listed)
 			s.did()
 		}
 	}
@@ -230,7 +232,7 @@ func (s *step) setRequests(parts []*evidence.Partition) []setRequest {
 }
 
 // describe asks one broker and writes the counts into the scan. again are those that only the leader can answer.
-func (s *step) describe(ctx context.Context, work setRequest) (again []*evidence.Partition) {
+func (s *step) describe(ctx context.Context, work setRequest, listed map[string]listedTopic) (again []*evidence.Partition) {
 	req := kmsg.NewPtrDescribeProducersRequest()
 	a := ask(work.parts, itself)
 	var most int64
@@ -268,6 +270,7 @@ func (s *step) describe(ctx context.Context, work setRequest) (again []*evidence
 			} else {
 				s.ok()
 				countSet(&set, answer.ActiveProducers)
+				listed[p.Topic] = listed[p.Topic].add(answer.ActiveProducers)
 			}
 			s.write(func(scan *evidence.Scan) {
 				if len(scan.Sets) < evidence.ProducerSetsMax {
@@ -281,7 +284,7 @@ func (s *step) describe(ctx context.Context, work setRequest) (again []*evidence
 }
 
 // countSet counts one partition's producers; At is set.
-func countSet(set *evidence.ProducerSet, producers []kmsg.DescribeProducersResponseTopicPartitionActiveProducer) {
+func countSet(set *evidence.ProducerSet, producers []listedProducer) {
 	now := set.At.UnixMilli()
 	set.LeastPID, set.MostPID = -1, -1
 	for i := range producers {

@@ -159,7 +159,7 @@ func (c *census) decode(cur *cursor, w *window, records []byte) int64 {
 				err = unfolded.Records(func(r batch.Record) error {
 					c.records++
 					if r.Offset >= cur.next && r.Offset < cur.end { // a batch may reach beyond the window
-						c.addRecord(cur.shard, w, r.Key, r.Value == nil)
+						c.addRecord(cur.shard, w, r.Key, h.MaxTimestamp, r.Value == nil)
 					}
 					return nil
 				})

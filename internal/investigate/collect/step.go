@@ -23,6 +23,8 @@ type step struct {
 	// pending is set if the second round is useful even though the first had nothing to read.
 	pending bool
 	waited  time.Duration // for new leaders, in this round
+	// oldFailures is shared with the steps that aside returns.
+	oldFailures *oldFailures
 
 	mu struct {
 		sync.Mutex
@@ -39,14 +41,18 @@ type step struct {
 }
 
 func (s *session) step(src *source) *step {
-	st := &step{session: s, src: src}
+	st := &step{session: s, src: src, oldFailures: &oldFailures{count: map[int32]int{}}}
 	st.mu.line.Name = src.name
 	st.mu.troubles = map[evidence.State]int{}
 	return st
 }
 
 // aside returns a step whose requests do not change this source's state in the ledger.
-func (s *step) aside() *step { return s.session.step(s.src) }
+func (s *step) aside() *step {
+	other := s.session.step(s.src)
+	other.oldFailures = s.oldFailures
+	return other
+}
 
 // adopt adds the failures of a step that aside returned, and that is no longer in use.
 func (s *step) adopt(other *step) {
@@ -193,6 +199,13 @@ func (s *step) runRound(ctx context.Context, round int) {
 	s.mu.line.Requests += after.Requests - before.Requests
 	s.mu.line.Bytes += after.Bytes - before.Bytes
 	s.mu.line.Millis += s.now().Sub(started).Milliseconds()
+}
+
+// untroubled reports whether nothing has failed or was omitted so far.
+func (s *step) untroubled() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.mu.troubles) == 0 && len(s.mu.cut) == 0
 }
 
 // again says whether a second round can tell anything.

@@ -67,8 +67,8 @@ func runTails(ctx context.Context, s *step) error {
 	r := &tailsRun{step: s}
 	r.mu.got = map[*evidence.Partition]*tailCounter{}
 	used := 0
-	for i := range s.scan.Tails {
-		used += len(s.scan.Tails[i].Producers)
+	for _, t := range burstsAndTails(s.scan) {
+		used += len(t.Producers)
 	}
 	r.mu.room = evidence.ProducersMax - used
 	if s.round == 0 {

@@ -144,10 +144,11 @@ func (s *step) addTransaction(out *evidence.TransactionsSeen, id string, pid int
 // seenPIDs are producer ids of the tails: newborn ones, and those in transactions, at most most of each, spread over all tails.
 func seenPIDs(scan *evidence.Scan, most int) (newborn, transactional []int64) {
 	born, txn := map[int64]bool{}, map[int64]bool{}
+	tails := burstsAndTails(scan)
 	for depth, more := 0, true; more; depth++ {
 		more = false
-		for i := range scan.Tails {
-			ps := scan.Tails[i].Producers
+		for _, t := range tails {
+			ps := t.Producers
 			if depth >= len(ps) {
 				continue
 			}
