@@ -77,6 +77,7 @@ func (f *autopsyFlags) run(ctx context.Context, env *Env, args []string, w io.Wr
 		return usage64Error{err}
 	}
 	style := report.Style{Colour: f.colour == "always" || f.colour == "auto" && coloured(env), Width: f.width, Remedies: f.remedies, Verbose: f.verbose}
+	style.ASCII = asciiOnly(env)
 	e, err := autopsy.Read(ctx, args, autopsy.Options{Tool: "ottla " + version(), Now: time.Now(), Given: given, Stdin: env.Stdin, Progress: progress(env.Stderr)})
 	if err != nil && ctx.Err() == nil { // 1 would be the verdict ARMED
 		return usage64Error{err}

@@ -373,7 +373,7 @@ func (f *investigateFlags) print(w io.Writer, env *Env, v *diagnose.Verdict) err
 }
 
 func (f *investigateFlags) style(env *Env) report.Style {
-	return report.Style{Colour: !f.noColor && coloured(env), Width: f.width, Remedies: f.remedies, Verbose: f.verbose}
+	return report.Style{Colour: !f.noColor && coloured(env), ASCII: asciiOnly(env), Width: f.width, Remedies: f.remedies, Verbose: f.verbose}
 }
 
 func (f *investigateFlags) printFix(w io.Writer, env *Env, fix *diagnose.Fix) (err error) {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -166,6 +167,17 @@ func coloured(env *Env) bool {
 		}
 	}
 	return onTerminal(env.Stdout)
+}
+
+// asciiOnly reports whether the environment specifies a dumb terminal, or a locale without UTF-8.
+func asciiOnly(env *Env) bool {
+	vars := map[string]string{}
+	for _, kv := range env.Environ {
+		name, value, _ := strings.Cut(kv, "=")
+		vars[name] = value
+	}
+	locale := strings.ToLower(cmp.Or(vars["LC_ALL"], vars["LC_CTYPE"], vars["LANG"]))
+	return vars["TERM"] == "dumb" || locale != "" && !strings.Contains(locale, "utf")
 }
 
 func onTerminal(w io.Writer) bool {

@@ -3,12 +3,21 @@ package console
 import (
 	"strings"
 	"time"
+
+	"ottla/internal/investigate/diagnose"
 )
 
 // WithInterval sets the sampling interval of investigations, so that tests can shorten them.
 func WithInterval(o Options, interval time.Duration) Options {
 	o.interval = interval
 	return o
+}
+
+// SetVerdict makes v the result of the anonymous user's investigation.
+func (c *Console) SetVerdict(v *diagnose.Verdict) {
+	c.investigations.Lock()
+	defer c.investigations.Unlock()
+	c.investigations.byUser = map[string]*investigation{"": {Verdict: v, cancel: func() {}, expiry: time.NewTimer(time.Hour)}}
 }
 
 // Changes returns the paths of all routes that modify the cluster.

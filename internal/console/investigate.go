@@ -38,6 +38,22 @@ type investigation struct {
 // View returns the report, with the same wording as in `ottla investigate`.
 func (i *investigation) View() *report.View { return report.NewView(i.Verdict) }
 
+// Figures returns the charts of the report.
+func (i *investigation) Figures() []report.Figure { return report.Figures(i.Verdict) }
+
+// FoundLeak reports whether the verdict names a topic that may leak. i may be nil.
+func (i *investigation) FoundLeak() bool {
+	return i != nil && i.Verdict != nil && len(i.Verdict.Leaks()) > 0
+}
+
+// MeanBirths returns the mean number of new producers per second if a leak comes in bursts, and otherwise 0.
+func (i *investigation) MeanBirths() float64 {
+	if v, ok := i.Verdict.Averaged(); ok {
+		return v.Births.PerSecond
+	}
+	return 0
+}
+
 // investigations holds the latest investigation of each user. Results are not shared, because a verdict can reveal data
 // that other users may not see.
 type investigations struct {

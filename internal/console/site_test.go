@@ -27,6 +27,7 @@ type site struct {
 	t       testing.TB
 	url     string
 	node    *node.Node
+	console *console.Console // only if it is standalone
 	client  *kgo.Client
 	admin   *kadm.Client
 	user    string // the user to authenticate as; the password equals the name
@@ -65,7 +66,7 @@ func siteFor(t *testing.T, address string) *site {
 	server := httptest.NewServer(c)
 	t.Cleanup(c.Close)
 	t.Cleanup(server.Close)
-	s := &site{t: t, url: server.URL}
+	s := &site{t: t, url: server.URL, console: c}
 	s.client = s.connect(address)
 	s.admin = kadm.NewClient(s.client)
 	return s

@@ -121,6 +121,24 @@ func (s *svg) axes(fromTime, toTime, most float64, label func(float64) string, s
 	return x, y
 }
 
+// byteAxes is like axes, for sizes up to a little more than highest.
+func (s *svg) byteAxes(fromTime, toTime, highest float64) (x, y scale) {
+	highest = max(highest*1.1, 1)
+	unit := math.Pow(1024, math.Floor(math.Log(highest)/math.Log(1024)))
+	step := round125(highest/unit/ticks) * unit
+	return s.axes(fromTime, toTime, math.Ceil(highest/step)*step, phrase.Bytes, step)
+}
+
+// mark draws a vertical line at x, with a label at height y on the side that has more space.
+func (s *svg) mark(class string, x, y float64, label string) {
+	s.line(class, x, top, x, chartHeight-bottom)
+	anchor, shift := "start", 6.0
+	if x > chartWidth/2 {
+		anchor, shift = "end", -6
+	}
+	s.text("label", anchor, x+shift, y, label)
+}
+
 // clockChart draws the producer-id clock: how many producers were ever made, over time, and the onset.
 func clockChart(o *diagnose.Onset) template.HTML {
 	if len(o.Curve) < 2 {
@@ -138,13 +156,7 @@ func clockChart(o *diagnose.Onset) template.HTML {
 	if o.Known {
 		from, to := x.of(seconds(o.Earliest)), x.of(seconds(o.Latest))
 		s.rect("error", from, top, math.Max(1, to-from), chartHeight-bottom-top)
-		at := x.of(seconds(o.At))
-		s.line("onset", at, top, at, chartHeight-bottom)
-		anchor, shift := "start", 6.0
-		if at > chartWidth/2 {
-			anchor, shift = "end", -6
-		}
-		s.text("label", anchor, at+shift, top+12, "began "+phrase.Clock(o.At))
+		s.mark("onset", x.of(seconds(o.At)), top+12, "began "+phrase.Clock(o.At))
 	}
 	points := make([][2]float64, len(o.Curve))
 	for i, p := range o.Curve {
@@ -175,11 +187,8 @@ func heapChart(h *diagnose.Heap, now time.Time, life float64) template.HTML {
 	}
 	var s svg
 	s.begin(chartHeight, "Heap in use, projected")
-	most := math.Max(level, h.HeapMax) * 1.1
-	unit := math.Pow(1024, math.Floor(math.Log(most)/math.Log(1024)))
-	step := round125(most/unit/ticks) * unit
 	from := seconds(now)
-	x, y := s.axes(from, from+horizon, math.Ceil(most/step)*step, phrase.Bytes, step)
+	x, y := s.byteAxes(from, from+horizon, math.Max(level, h.HeapMax))
 	if h.HeapMax > 0 {
 		s.line("limit", left, y.of(limit), chartWidth-right, y.of(limit))
 		s.text("label", "start", left+6, y.of(limit)-5, phrase.Percent(diagnose.Fillable)+" of -Xmx "+phrase.Bytes(h.HeapMax))
@@ -194,13 +203,7 @@ func heapChart(h *diagnose.Heap, now time.Time, life float64) template.HTML {
 		s.line("grid", left, y.of(h.RestMost), chartWidth-right, y.of(h.RestMost))
 	}
 	if h.UntilFull >= 0 {
-		at := x.of(from + h.UntilFull)
-		s.line("onset", at, top, at, chartHeight-bottom)
-		anchor, shift := "start", 6.0
-		if at > chartWidth/2 {
-			anchor, shift = "end", -6
-		}
-		s.text("label", anchor, at+shift, chartHeight-bottom-8, "full "+phrase.Clock(now.Add(time.Duration(h.UntilFull)*time.Second)))
+		s.mark("onset", x.of(from+h.UntilFull), chartHeight-bottom-8, "full "+phrase.Clock(now.Add(time.Duration(h.UntilFull)*time.Second)))
 	}
 	return s.end()
 }

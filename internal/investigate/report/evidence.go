@@ -42,7 +42,7 @@ func birthsText(b *diagnose.Births) string {
 	if !b.Known {
 		return strings.TrimSpace("Unknown. " + b.How)
 	}
-	s := fmt.Sprintf("%s in the whole cluster (%s).", phrase.RateWithin(b.PerSecond, b.Error), b.Source)
+	s := fmt.Sprintf("%s in the whole cluster during the scan (%s).", phrase.RateWithin(b.PerSecond, b.Error), b.Source)
 	if b.Ever >= 0 {
 		s += fmt.Sprintf(" About %s have been created in total.", count(b.Ever))
 	}
@@ -53,7 +53,7 @@ func birthsText(b *diagnose.Births) string {
 // of leaks already shows the start of each leak.
 func startText(v *diagnose.Verdict) string {
 	o := &v.Onset
-	if !o.Known {
+	if !o.Known || hasCurves(v) {
 		return ""
 	}
 	s := fmt.Sprintf("New producers rose from %s to %s between %s and %s.",
@@ -187,6 +187,9 @@ func heapTable(v *diagnose.Verdict) Table {
 		}
 		if h.HeapMax > 0 {
 			size, full = phrase.Bytes(h.HeapMax), fullCell(h.UntilFull, h.UntilFullMost)
+		}
+		if v.Partial && h.UntilFull < 0 {
+			full = unknown
 		}
 		t.Rows = append(t.Rows, []string{fmt.Sprint(h.Broker), entries, now, "+" + phrase.Bytes(rate*3600), phrase.Bytes(plateau), size, full})
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"ottla/internal/base/phrase"
@@ -19,7 +20,7 @@ const noTopic = "(none)"
 func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
 	t := Table{Head: []string{"Topic", "Application", "Since", "New producers", "Share of leak"}}
 	var shares []float64
-	add := func(name, topic, application, since, rate string, share float64) {
+	add := func(name, topic, application, since, rate string, share float64, c *leakCurve) {
 		if application == "" && finds[name] > 0 {
 			application = fmt.Sprintf("%s (see step %d)", unknown, finds[name])
 		}
@@ -34,26 +35,32 @@ func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
 			at--
 		}
 		t.Rows, shares = slices.Insert(t.Rows, at, row), slices.Insert(shares, at, share)
+		t.curves = slices.Insert(t.curves, at, c)
 	}
 	for i := range v.Suspects {
 		if s := &v.Suspects[i]; !s.Minor {
-			add(s.Name, s.Name, s.Application, sinceCell(s.Onset, v.At), rateCell(s, v.At), s.HeapShare)
+			c := newLeakCurve("New producer entries in "+s.Name, s.Curve, s.Pace)
+			add(s.Name, s.Name, s.Application, sinceCell(s.Onset, v.At), rateCell(s, v.At), s.HeapShare, c)
 		}
 	}
 	for _, l := range v.Leftovers {
 		if !l.Unattributed {
 			continue
 		}
-		application, rate := "", string(l.Kind)+", rate unknown"
+		application, rate, pace := "", string(l.Kind)+", rate unknown", *cmp.Or(l.Pace, &diagnose.Pace{})
 		if l.Prefix != "" {
 			application = string(l.Kind) + " " + l.Prefix
 		}
 		if l.RateBasis != evidence.Unchecked && l.PerSecond > 0 {
 			rate = phrase.RateInWords(l.PerSecond, map[evidence.Kind]string{evidence.TransactionalIDs: "ids", evidence.ConsumerGroups: "groups"}[l.Kind])
+			rate = qualified(rate, pace, false)
+		} else if pace.Activity == diagnose.Stopped && !pace.Last.IsZero() {
+			rate = "stopped " + phrase.Moment(pace.Last, v.At)
 		} else if l.Stopped() {
 			rate = "no new " + string(l.Kind)
 		}
-		add(string(l.Kind), noTopic, application, unknown, rate, l.HeapShare)
+		c := newLeakCurve("New "+string(l.Kind), l.Curve, pace)
+		add(string(l.Kind), noTopic, application, sinceCell(l.Onset, v.At), rate, l.HeapShare, c)
 	}
 	if len(t.Rows) == 1 || v.Cluster.Vendor == evidence.VendorOttla { // Drop the column "Share of leak".
 		t.Head = t.Head[:4]
@@ -78,7 +85,6 @@ func sinceCell(o *diagnose.Onset, now time.Time) string {
 }
 
 func rateCell(t *diagnose.Topic, now time.Time) string {
-	rate := phrase.RateInWords(t.BirthsPerSecond, "")
 	switch {
 	case t.Pace.Activity == diagnose.Stopped && t.Pace.Last.IsZero():
 		return "stopped"
@@ -86,10 +92,30 @@ func rateCell(t *diagnose.Topic, now time.Time) string {
 		return "stopped " + phrase.Moment(t.Pace.Last, now)
 	case t.BirthsPerSecond <= 0:
 		return unknown
-	case t.Maybe:
-		return rate + " (may be healthy)"
-	case t.Pace.Activity == diagnose.Unmeasured:
-		return rate + " (earlier)"
 	}
-	return rate
+	return qualified(phrase.RateInWords(t.BirthsPerSecond, ""), t.Pace, t.Maybe)
 }
+
+// qualified adds a note to a rate, unless it is the current rate of a certain leak.
+func qualified(rate string, pace diagnose.Pace, maybe bool) string {
+	var notes []string
+	switch {
+	case pace.Paused:
+		notes = []string{"mean", "paused"}
+	case pace.Mean:
+		notes = []string{"mean"}
+	case pace.Activity == diagnose.Unmeasured && !maybe:
+		notes = []string{"earlier"}
+	}
+	if maybe {
+		notes = append(notes, "may be healthy")
+	}
+	if notes == nil {
+		return rate
+	}
+	return rate + " (" + strings.Join(notes, ", ") + ")"
+}
+
+// hasCurves reports whether a leak has a curve. The report then omits the start that the producer ids suggest, which is
+// rougher and can differ by days.
+func hasCurves(v *diagnose.Verdict) bool { return cmp.Or(leakTable(v, nil).curves...) != nil }

@@ -18,6 +18,11 @@ func printMarkdown(w io.Writer, v *View) error {
 	m.raw("## " + v.Word + ": " + escape(v.Sentence))
 	m.text(v.Details...)
 	m.table(&v.Leaks)
+	for _, c := range v.Leaks.curves {
+		if c != nil {
+			m.raw("`" + c.sparkline(sparkColumnsMax, sparkBlocks) + "` " + escape(c.title+" over "+c.words+"."))
+		}
+	}
 	m.text(v.Holding)
 	for i := range v.Steps {
 		m.step(&v.Steps[i])
@@ -26,7 +31,7 @@ func printMarkdown(w io.Writer, v *View) error {
 	for i := range v.Tables {
 		m.table(&v.Tables[i])
 	}
-	m.text(v.Footer)
+	m.text(v.Covers, v.Footer)
 	if len(v.Further) > 0 {
 		m.folded("Further remedies", func() {
 			for i := range v.Further {

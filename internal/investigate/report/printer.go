@@ -140,6 +140,9 @@ func (p *printer) table(indent int, t *Table) {
 			p.line(p.paint(colour, strings.TrimRight(head, " ")))
 			p.text(indent+4, last, colour)
 		}
+		if i := n - (len(rows) - len(t.curves)); i >= 0 && t.curves[i] != nil {
+			p.curve(indent+2, t.curves[i])
+		}
 	}
 }
 

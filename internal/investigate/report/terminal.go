@@ -14,6 +14,7 @@ import (
 // Style selects how much a terminal gets, and how it looks.
 type Style struct {
 	Colour   bool
+	ASCII    bool // draw curves without block characters
 	Width    int  // columns; 0 means 100
 	Remedies bool // also the further remedies
 	Verbose  bool // also the further remedies, the details of each step, and the evidence
@@ -59,7 +60,7 @@ func terminal(w io.Writer, v *View, s Style) error {
 	case v.Footer != "":
 		hint = "-v shows the evidence."
 	}
-	p.paragraph(0, v.Footer, strings.TrimSpace(hint+" "+v.Migration))
+	p.paragraph(0, v.Covers, v.Footer, strings.TrimSpace(hint+" "+v.Migration))
 	return p.w.Flush()
 }
 

@@ -23,6 +23,7 @@ type View struct {
 	Steps    []Step
 	Useless  string  // a sentence that lists ineffective remedies, such as "A restart alone does not help."
 	Tables   []Table // the tables shown by default, such as "Also found"
+	Covers   string  // the scope of the verdict, unless Details has it
 	Footer   string
 	// Migration is the sentence on moving topics to Ottla, if any.
 	Migration string
@@ -43,6 +44,8 @@ type Table struct {
 	// Details applies only to the tables in Files.Tables. If it is set, the table always goes into the report's
 	// evidence section. Otherwise it goes into the main section, unless that already lists leaks.
 	Details bool
+
+	curves []*leakCurve // only in the table of leaks: one for each row, or nil if that leak has none
 }
 
 // NewView returns the report on a live cluster.
@@ -52,6 +55,9 @@ func newView(v *diagnose.Verdict, files Files) *View {
 	out := &View{
 		Word: strings.ToUpper(string(v.Level)), Level: v.Level, Sentence: Sentence(v), Details: v.Details, Holding: v.Holding,
 		Footer: footer(v, files), Migration: v.Migration,
+	}
+	if !slices.Contains(v.Details, v.Covers) {
+		out.Covers = v.Covers
 	}
 	out.Leaks = leakTable(v, out.addSteps(v))
 	blind := blindTable(v)

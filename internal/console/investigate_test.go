@@ -1,0 +1,25 @@
+package console_test
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"ottla/internal/investigate/diagnose"
+)
+
+// During a pause the broker sees no new producers, which must not contradict the investigation on the same page.
+func TestPausedLeakIsCharted(t *testing.T) {
+	t.Parallel()
+	const quiet = "No client creates producers continuously"
+	s := siteFor(t, newSite(t).node.Addr())
+	s.get("/", quiet)
+	s.console.SetVerdict(&diagnose.Verdict{Covers: "This covers 1 topic.", Suspects: []diagnose.Topic{{
+		Name: "mails", BirthsPerSecond: 2, Pace: diagnose.Pace{Paused: true},
+		Curve: &diagnose.Curve{StepSeconds: 1800, PerSecond: []float64{4, 0, 4, 0}, Rhythm: "hourly"},
+	}}})
+	s.get("/", "2 a second (mean, paused)", "Over 2 hours: hourly.", "This covers 1 topic.")
+	if page := s.body(http.StatusOK, "/", nil); strings.Contains(page, quiet) || !strings.Contains(page, `<polyline class="bar"`) {
+		t.Error(page)
+	}
+}
