@@ -26,7 +26,8 @@ bootstrap, config (a client.properties), x (settings as for -X), heap, version, 
 timeout and max-bytes.
 
 Level 0 requests one producer id from each broker. Run it once a day with --state DIR: the
-difference between two runs gives the number of new producers per day. Level 1 is a full scan.
+difference between two runs gives the number of new producers per day. A cluster is armed if any day
+of the last week exceeded --births-per-day. Level 1 is a full scan.
 
 The exit code is that of the worst cluster, in this order: 2 storm, 1 armed, 3 inconclusive, 4
 cannot connect, 0 healthy. Verdicts milder than --fail-on give 0. A usage error gives 64.`
@@ -34,7 +35,7 @@ cannot connect, 0 healthy. Verdicts milder than --fail-on give 0. A usage error 
 type fleetFlags struct {
 	state, replay, record, html, markdown, output, failOn string
 	resume                                                time.Duration
-	baseline, escalate, quiet, noColor                    bool
+	baseline, escalate, quiet, noColor, verbose           bool
 	level, concurrency                                    int
 	births                                                float64
 }
@@ -93,6 +94,7 @@ func (f *fleetFlags) add(cmd *cobra.Command) {
 	p.StringVar(&f.markdown, "markdown", "", "also write the table as Markdown to a file; without =FILE, print it instead of text")
 	p.Lookup("markdown").NoOptDefVal = "-"
 	p.BoolVar(&f.noColor, "no-color", false, "disable colours (implied if NO_COLOR is set or the output is not a terminal)")
+	p.BoolVarP(&f.verbose, "verbose", "v", false, "list all healthy clusters, even if there are many")
 	p.BoolVarP(&f.quiet, "quiet", "q", false, "do not show progress")
 	p.StringVar(&f.failOn, "fail-on", "any", "the mildest verdict that gives a non-zero exit code: storm, armed, inconclusive, any, never")
 	completeAnswer(cmd)
@@ -198,7 +200,7 @@ func (f *fleetFlags) print(w io.Writer, env *Env, r *fleet.Report) error {
 	case f.markdown == "-":
 		return fleet.Markdown(w, r)
 	}
-	return fleet.Terminal(w, r, !f.noColor && coloured(env))
+	return fleet.Terminal(w, r, report.Style{Colour: !f.noColor && coloured(env), Verbose: f.verbose})
 }
 
 // fleetProgress shows the last cluster that was done.

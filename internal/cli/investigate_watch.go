@@ -18,7 +18,8 @@ const watchLong = `Investigate one cluster continuously, and serve the results a
 --every sets the interval between full scans. The producer id counter is also read at the
 --counter-every interval, so that new producers are counted, not sampled. While the cluster is
 unreachable, the level metric is 3 and the up metric is 0; the others keep the values and time of
-the last scan. A full scan starts as soon as the cluster responds again.
+the last scan. A full scan starts as soon as the cluster responds again. Old records, which show a
+leak that pauses, are read once an hour.
 
 --once runs one full scan, prints the metrics and exits. --textfile FILE writes them atomically
 after every scan, for node_exporter's textfile collector. With --textfile, no HTTP server runs

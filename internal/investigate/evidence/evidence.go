@@ -271,7 +271,7 @@ type Tail struct {
 func (t *Tail) Births() int64 {
 	n := t.NewbornLeftOut
 	for i := range t.Producers {
-		if p := &t.Producers[i]; p.Born || p.Transactional && p.Epoch == 0 && p.FirstSequence == 0 {
+		if t.Producers[i].Began() {
 			n++
 		}
 	}
@@ -302,6 +302,11 @@ type Producer struct {
 	Records       int32 `json:"records"`
 	FirstTime     int64 `json:"first_time_ms"`
 	LastTime      int64 `json:"last_time_ms"`
+}
+
+// Began reports whether the tail has the producer's first batch. Unlike Born, it includes transactional producers.
+func (p *Producer) Began() bool {
+	return p.Born || p.Transactional && p.Epoch == 0 && p.FirstSequence == 0
 }
 
 // ClockPoint is one reading of the producer-id clock: the highest id of a newborn producer among the batches near a

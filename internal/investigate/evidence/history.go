@@ -57,3 +57,11 @@ func (s *Scan) History(kind Kind, topic string) *History {
 	}
 	return nil
 }
+
+// AddProducerIDs adds a history of the id counter, from consecutive counts. It does nothing if there are none.
+func (s *Scan) AddProducerIDs(counts []Sample) {
+	if n := len(counts); n > 0 && len(s.Histories) < HistoriesMax {
+		h := History{Kind: ProducerIDs, Source: SourceCounter, From: counts[0].From, To: counts[n-1].To, Samples: counts}
+		s.Histories = append(s.Histories, h)
+	}
+}

@@ -307,7 +307,7 @@ func FuzzRecord(f *testing.F) {
 		}
 		s := counted(collect.Options{}, 5)
 		row := newRow("a", nil)
-		row.sweep(s, r, DefaultBirthsPerDay)
+		row.sweep(s, earlier{probe: r, readings: [][]evidence.CounterProbe{r.Probes}}, DefaultBirthsPerDay)
 		row.compare(&r.Row)
 		if row.Level == "" || math.IsNaN(row.BirthsPerSecond) || math.IsInf(row.BirthsPerSecond, 0) {
 			t.Fatalf("%+v", row)

@@ -67,6 +67,9 @@ func (r *Row) birthWords() string {
 	if r.Asked == LevelSweep {
 		rate = phrase.Count(r.BirthsPerSecond*secondsPerDay) + "/day"
 	}
+	if r.BirthsMean {
+		rate += " (mean)"
+	}
 	switch {
 	case !r.BirthsKnown, r.BirthsAtLeast && r.BirthsPerSecond == 0:
 		return "?"
@@ -97,11 +100,13 @@ func (r *Row) changeWords() string {
 func (r *Row) note() string {
 	switch {
 	case r.Asked == LevelSweep && r.Level == diagnose.Armed:
-		return "scan it with --level 1, or use --escalate"
+		return escalateHint
 	case r.Resumed:
 		return "as of " + phrase.Clock(r.At)
 	case r.Escalated:
 		return "escalated"
+	case r.brieflySwept():
+		return "covers only " + phrase.SpanInWords(r.SweptSeconds)
 	}
 	return ""
 }
@@ -131,18 +136,57 @@ var colours = map[diagnose.Level]string{
 	diagnose.Healthy: "\x1b[32m", diagnose.Armed: "\x1b[33m", diagnose.Storm: "\x1b[31m", diagnose.Inconclusive: "\x1b[35m", Unreachable: "\x1b[35m",
 }
 
-// Terminal prints the sentence and one line for each cluster, the most urgent first.
-func Terminal(w io.Writer, r *Report, colour bool) error {
+// healthyRowsMax is the number of uneventful rows above which a terminal only counts them.
+const healthyRowsMax = 10
+
+// uneventful reports whether a cluster is healthy, has no leak, and has not just recovered from one.
+func (r *Row) uneventful() bool {
+	return r.Level == diagnose.Healthy && r.TopTopic == "" && r.Why == "" && r.Was != string(diagnose.Armed) && r.Was != string(diagnose.Storm)
+}
+
+// Terminal prints the sentence and one line for each cluster, the most urgent first. Unless the style is verbose, it
+// omits the healthy clusters if they could scroll the others off the screen.
+func Terminal(w io.Writer, r *Report, style report.Style) error {
+	var shown []Row
+	brief := 0.0
+	for i := range r.Rows {
+		if row := &r.Rows[i]; !row.uneventful() {
+			shown = append(shown, *row)
+		} else if row.brieflySwept() {
+			brief++
+		}
+	}
+	if style.Verbose || len(r.Rows)-len(shown) <= healthyRowsMax {
+		shown = r.Rows
+	}
 	out := bufio.NewWriter(w)
-	fmt.Fprintf(out, "%s\n\n", report.Clean(r.Sentence))
+	fmt.Fprintln(out, report.Clean(r.Sentence))
+	if len(shown) > 0 {
+		fmt.Fprintln(out)
+		printTable(out, shown, len(r.Changes) > 0, style.Colour)
+	}
+	if omitted := len(r.Rows) - len(shown); omitted > 0 {
+		fmt.Fprintf(out, "\n%s healthy clusters are not shown. -v lists them.\n", phrase.Count(float64(omitted)))
+		if brief > 0 {
+			fmt.Fprintf(out, "The sweeps of %s of them cover less than %s, so a leak that pauses can be missed.\n",
+				phrase.Count(brief), phrase.SpanInWords(longWeekend))
+		}
+	}
+	for _, note := range r.Notes {
+		fmt.Fprintf(out, "\nnote: %s\n", report.Clean(note))
+	}
+	return out.Flush()
+}
+
+func printTable(out *bufio.Writer, clusters []Row, changes, colour bool) {
 	rows := [][]string{slices.Clone(heading)}
 	assumed := false
-	for i := range r.Rows {
-		l := r.Rows[i].line()
+	for i := range clusters {
+		l := clusters[i].line()
 		rows = append(rows, l.cells())
-		assumed = assumed || r.Rows[i].HeapAssumed
+		assumed = assumed || clusters[i].HeapAssumed
 	}
-	if len(r.Changes) == 0 {
+	if !changes {
 		for i := range rows {
 			rows[i] = slices.Delete(rows[i], levelColumn+1, levelColumn+2)
 		}
@@ -158,7 +202,7 @@ func Terminal(w io.Writer, r *Report, colour bool) error {
 		for i, cell := range row {
 			pad := strings.Repeat(" ", widths[i]-report.Columns(cell)+2)
 			if colour && n > 0 && i == levelColumn {
-				cell = colours[r.Rows[n-1].Level] + cell + "\x1b[0m"
+				cell = colours[clusters[n-1].Level] + cell + "\x1b[0m"
 			}
 			text.WriteString(cell + pad)
 		}
@@ -167,10 +211,6 @@ func Terminal(w io.Writer, r *Report, colour bool) error {
 	if assumed {
 		fmt.Fprintln(out, "\n~ The heap size is unknown, so 6 GiB is assumed. Set `heap:` in the list.")
 	}
-	for _, note := range r.Notes {
-		fmt.Fprintf(out, "\nnote: %s\n", report.Clean(note))
-	}
-	return out.Flush()
 }
 
 // Markdown prints the report for a ticket or a chat.

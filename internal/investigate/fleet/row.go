@@ -38,6 +38,7 @@ type Row struct {
 	Asked     int               `json:"asked_level"`   // LevelSweep or LevelFull
 	Escalated bool              `json:"escalated,omitempty"`
 	Resumed   bool              `json:"resumed,omitempty"` // by an earlier run, not asked again
+	Covers    string            `json:"covers,omitempty"`  // a sentence on the scope of the verdict
 
 	ClusterID string          `json:"cluster_id,omitempty"`
 	Vendor    evidence.Vendor `json:"vendor,omitempty"`
@@ -46,9 +47,11 @@ type Row struct {
 
 	BirthsKnown     bool    `json:"births_known"`
 	BirthsAtLeast   bool    `json:"births_at_least,omitempty"` // the rate covers only some brokers or topics
+	BirthsMean      bool    `json:"births_mean,omitempty"`     // the rate is a mean that includes pauses
 	BirthsPerSecond float64 `json:"births_per_second"`
 	BirthsError     float64 `json:"births_error_per_second"`
 	BirthsSeconds   float64 `json:"births_over_seconds,omitempty"` // the time between the readings of a sweep
+	SweptSeconds    float64 `json:"swept_seconds,omitempty"`       // the period that the sweeps of the last week cover
 	Ever            int64   `json:"producers_ever"`                // about; -1: not known
 
 	TopTopic    string  `json:"top_topic,omitempty"`
@@ -92,9 +95,11 @@ func (r *Row) ofScan(s *evidence.Scan) {
 // ofVerdict puts in what a full scan's verdict says.
 func (r *Row) ofVerdict(v *diagnose.Verdict) {
 	r.Level, r.Sentence, r.Version, r.Asked = v.Level, v.Sentence, v.Version, LevelFull
+	r.Covers = v.Covers
+	v, mean := v.Averaged()
 	if v.Births.Known {
 		r.BirthsKnown, r.BirthsPerSecond, r.BirthsError, r.BirthsSeconds = true, v.Births.PerSecond, v.Births.Error, 0
-		r.BirthsAtLeast = v.Births.AtLeast
+		r.BirthsAtLeast, r.BirthsMean = v.Births.AtLeast, mean
 	}
 	r.Ever = v.Births.Ever
 	if i := slices.IndexFunc(v.Suspects, func(t diagnose.Topic) bool { return !t.Minor }); i >= 0 {

@@ -12,6 +12,7 @@ import (
 
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/investigate/report"
 )
 
 var sampleAt = time.Date(2026, 11, 23, 8, 0, 0, 0, time.UTC)
@@ -59,12 +60,12 @@ func TestPrint(t *testing.T) {
 		var err error
 		switch r := sample(); d.Cmd {
 		case "text":
-			err = Terminal(&out, r, false)
+			err = Terminal(&out, r, report.Style{})
 		case "colour":
-			err = Terminal(&out, r, true)
+			err = Terminal(&out, r, report.Style{Colour: true})
 		case "unchanged":
 			r.Changes = nil
-			err = Terminal(&out, r, false)
+			err = Terminal(&out, r, report.Style{})
 		case "markdown":
 			err = Markdown(&out, r)
 		case "json":
@@ -81,7 +82,7 @@ func TestPrint(t *testing.T) {
 
 func TestPrintedFormsAreSafe(t *testing.T) {
 	var text, markdown, html bytes.Buffer
-	_ = Terminal(&text, sample(), false)
+	_ = Terminal(&text, sample(), report.Style{})
 	_ = Markdown(&markdown, sample())
 	_ = HTML(&html, sample())
 	if strings.Contains(text.String()+markdown.String()+html.String(), "\x1b") {

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
@@ -161,7 +163,7 @@ func (r *run) cluster(ctx context.Context, c *Cluster) Row {
 		row.Name, row.Labels, row.Resumed = c.Name, c.Labels, true
 		return row
 	}
-	probes, ids := r.ask(ctx, c, level, known.probe, &row)
+	probes, ids := r.ask(ctx, c, level, known, &row)
 	if r.o.Baseline {
 		var was *Row
 		if known.last != nil {
@@ -179,39 +181,57 @@ func (r *run) cluster(ctx context.Context, c *Cluster) Row {
 }
 
 // ask fills the row, within the cluster's time in all.
-func (r *run) ask(ctx context.Context, c *Cluster, level int, before *Record, row *Row) ([]evidence.CounterProbe, evidence.IDModel) {
+func (r *run) ask(ctx context.Context, c *Cluster, level int, before earlier, row *Row) ([]evidence.CounterProbe, evidence.IDModel) {
 	limited, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	row.At = r.o.Now().UTC()
-	scan, err := r.scan(limited, c, level)
+	scan, err := r.scan(limited, c, level, before)
 	if err != nil {
 		row.failed(err)
 		return nil, evidence.IDsUnknown
 	}
 	probes, ids := scan.Counter, scan.Cluster.IDs
 	if level == LevelFull {
-		row.judge(scan)
+		row.judge(scan, r.o.BirthsPerDay)
 		return probes, ids
 	}
 	row.sweep(scan, before, r.o.BirthsPerDay)
 	if !r.o.Escalate || !row.suspicious() {
 		return probes, ids
 	}
-	scan, err = r.scan(limited, c, LevelFull)
+	before.readings = append(before.readings, probes)
+	scan, err = r.scan(limited, c, LevelFull, before)
 	if err != nil {
 		row.Why = "the follow-up full scan failed: " + err.Error()
 		return probes, ids
 	}
 	row.Escalated = true
-	row.judge(scan)
+	row.judge(scan, r.o.BirthsPerDay)
 	return append(slices.Clone(probes), scan.Counter...), scan.Cluster.IDs
 }
 
-// judge is for full scans.
-func (r *Row) judge(s *evidence.Scan) {
-	r.Why = ""
+// judge fills the row from a full scan. If sweeps have counted more than limit ids a day, the scan clears the cluster
+// only if it shows where they went.
+func (r *Row) judge(s *evidence.Scan, limit float64) {
+	sweep, counted := *r, countsIn(s).lastWeek()
 	r.ofScan(s)
 	r.ofVerdict(diagnose.Diagnose(s))
+	if len(counted) > 0 && r.TopTopic == "" && (r.Level == diagnose.Healthy || counted.mean() > r.BirthsPerSecond) {
+		r.ofMean(counted)
+	}
+	exceeded := sweep.Level == diagnose.Armed || counted.busiestDay() > limit && !s.Given.SomeTopics
+	if !exceeded || r.Vendor == evidence.VendorOttla || r.TopTopic != "" || r.Level == diagnose.Storm ||
+		r.Level != diagnose.Inconclusive && counted.accountedFor(s) {
+		return
+	}
+	perDay := phrase.Count(max(counted.busiestDay(), sweep.BirthsPerSecond*secondsPerDay))
+	finding := "counted up to " + perDay + " new producers a day, but the full scan did not find their topic"
+	if r.Why = strings.TrimSuffix(finding+"; "+r.Why, "; "); r.Level != diagnose.Armed {
+		r.Level, r.Sentence = diagnose.Armed, "Sweeps "+finding+"."
+	}
+	if r.UntilFull < 0 {
+		r.HeapShare, r.PeakShare, r.UntilFull, r.HeapAssumed = -1, 0, Unknown, false
+	}
 }
 
 func (r *Row) failed(err error) {
@@ -229,7 +249,7 @@ func (r *Row) failed(err error) {
 var errOverrun = errors.New("no response within the cluster's time limit")
 
 // scan asks once. One that does not end in time is left alone: it must not hold up the other clusters.
-func (r *run) scan(ctx context.Context, c *Cluster, level int) (*evidence.Scan, error) {
+func (r *run) scan(ctx context.Context, c *Cluster, level int, before earlier) (*evidence.Scan, error) {
 	o, err := c.Options(level, r.o.Tool)
 	if err != nil {
 		return nil, err
@@ -258,6 +278,9 @@ func (r *run) scan(ctx context.Context, c *Cluster, level int) (*evidence.Scan, 
 	if got.err != nil {
 		return nil, got.err
 	}
+	if level == LevelFull {
+		got.scan.AddProducerIDs(before.countsUntil(got.scan))
+	}
 	if r.o.Keep != nil {
 		if err := r.o.Keep(c.Name, got.scan); err != nil {
 			r.note("%s: failed to record the scan: %v", c.Name, err)
@@ -285,9 +308,9 @@ func (r *run) recorded(name string, known *Cluster, path string, read func(strin
 		scan.Given.CompactHeaders = scan.Given.CompactHeaders || known.Given.CompactHeaders
 	}
 	if isSweep(scan) {
-		row.sweep(scan, nil, r.o.BirthsPerDay)
+		row.sweep(scan, earlier{}, r.o.BirthsPerDay)
 	} else {
-		row.judge(scan)
+		row.judge(scan, r.o.BirthsPerDay)
 	}
 	return row
 }

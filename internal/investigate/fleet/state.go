@@ -112,7 +112,9 @@ type earlier struct {
 	last  *Record // newest; nil: none
 	today *Record // of the same day, else nil
 	probe *Record // whose probes make births per day; nil: none
-	notes []string
+	// readings has the probes of each day within lookBack, the oldest first.
+	readings [][]evidence.CounterProbe
+	notes    []string
 }
 
 // before reads what is known. Files that cannot be read are noted and passed over.
@@ -125,6 +127,7 @@ func (s *State) before(cluster string, now time.Time) earlier {
 	if err != nil {
 		e.notes = append(e.notes, err.Error())
 	}
+	var age time.Duration // of the oldest reading so far
 	for _, day := range days {
 		r, err := s.read(cluster, day)
 		if err != nil {
@@ -140,13 +143,16 @@ func (s *State) before(cluster string, now time.Time) earlier {
 		if len(r.Probes) == 0 {
 			continue
 		}
-		// The newer readings are kept too, because only those after a restart can be used.
-		older := *r
-		if e.probe != nil {
-			older.Probes = slices.Concat(r.Probes, e.probe.Probes)
+		if age < sweepAge {
+			// The newer readings are kept too, because only those after a restart can be used.
+			older := *r
+			if e.probe != nil {
+				older.Probes = slices.Concat(r.Probes, e.probe.Probes)
+			}
+			e.probe = &older
 		}
-		e.probe = &older
-		if now.Sub(r.Probes[len(r.Probes)-1].At) >= sweepAge {
+		e.readings = slices.Insert(e.readings, 0, r.Probes)
+		if age = now.Sub(r.Probes[len(r.Probes)-1].At); age >= lookBack {
 			break
 		}
 	}

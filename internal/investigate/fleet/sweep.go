@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
 )
@@ -15,10 +16,15 @@ const (
 	secondsPerDay       = 86_400.0
 	// sweepLeast is the shortest time between two readings that makes a rate, in seconds.
 	sweepLeast = 60
+	// longWeekend is the longest usual pause of a leak, in seconds.
+	longWeekend = 4 * secondsPerDay
+
+	escalateHint = "scan it with --level 1, or use --escalate"
 )
 
 // sweep judges a reading of the counter, with an earlier one if there is: the difference is new producers per day.
-func (r *Row) sweep(s *evidence.Scan, earlier *Record, most float64) {
+func (r *Row) sweep(s *evidence.Scan, known earlier, most float64) {
+	earlier := known.probe
 	r.ofScan(s)
 	r.Asked = LevelSweep
 	now := *s
@@ -55,16 +61,52 @@ func (r *Row) sweep(s *evidence.Scan, earlier *Record, most float64) {
 		r.Level, r.UntilFull = diagnose.Healthy, Never
 		r.Sentence = fmt.Sprintf("This cluster has had at most about %d producers.", r.Ever)
 	case earlier == nil:
-		r.inconclusive("this is the first sweep; the next sweep gives a rate")
+		r.inconclusive("the first sweep covers only one moment; the next sweep gives a rate")
 	case s.Ended.Sub(earlier.At).Seconds() < sweepLeast:
 		r.inconclusive("the previous sweep was less than a minute ago, which is too recent to compute a rate")
 	default:
 		r.inconclusive("no broker returned a producer id in both this sweep and the previous one")
 	}
+	r.ofWeek(known.countsUntil(s), most)
 	// On Ottla the rate does not decide the verdict, so neither does the lack of one after a takeover.
 	if s.Cluster.Vendor == evidence.VendorOttla && (r.Level == diagnose.Armed || b.Restarted) {
 		r.harmless()
 	}
+}
+
+// ofWeek corrects the verdict on the last day by the sweeps of the last week, so that a pause does not clear a leak.
+func (r *Row) ofWeek(all counts, limit float64) {
+	recent := all.lastWeek()
+	if len(recent) == 0 {
+		r.Covers = "This covers one reading of the producer id counter, and no topics or groups."
+		return
+	}
+	r.SweptSeconds = recent.seconds()
+	r.Covers = "This covers the producer ids of " + phrase.SpanInWords(r.SweptSeconds) + ", and no topics or groups."
+	if r.brieflySwept() {
+		r.Covers += " A leak that pauses can be missed."
+	}
+	if busiest := recent.busiestDay(); busiest > limit && (r.Level != diagnose.Armed || all.pauses(limit)) {
+		r.ofMean(recent)
+		r.Level, r.UntilFull = diagnose.Armed, Unknown
+		r.Why = "up to " + phrase.Count(busiest) + " a day in the last week; " + escalateHint
+		r.Sentence = fmt.Sprintf("%s The busiest day of the last week had %.0f. %s", r.perDay(), busiest, overLimit(limit))
+	}
+}
+
+// brieflySwept reports whether the row rests on sweeps that may all have fallen into a long weekend.
+func (r *Row) brieflySwept() bool {
+	return r.Asked == LevelSweep && r.SweptSeconds > 0 && r.SweptSeconds < longWeekend
+}
+
+// ofMean sets the rate to the mean of c. The error of the ids does not grow with the period.
+func (r *Row) ofMean(c counts) {
+	r.BirthsError *= r.BirthsSeconds / max(c.seconds(), 1)
+	r.BirthsKnown, r.BirthsMean, r.BirthsPerSecond, r.BirthsSeconds = true, true, c.mean(), c.seconds()
+}
+
+func overLimit(limit float64) string {
+	return fmt.Sprintf("The limit is %.0f. A scan at level 1 finds the application.", limit)
 }
 
 // missedBrokers reports whether a broker of the scan gave no producer id.
@@ -83,7 +125,7 @@ func (r *Row) births(b *diagnose.CounterBirths, most float64) {
 	switch {
 	case r.BirthsPerSecond*secondsPerDay > most:
 		r.Level = diagnose.Armed
-		r.Sentence = fmt.Sprintf("%s The limit is %.0f. A scan at level 1 finds the application.", r.perDay(), most)
+		r.Sentence = r.perDay() + " " + overLimit(most)
 	case b.AtLeast:
 		r.inconclusive("some brokers are missing from this sweep or the previous one, so the rate may be higher")
 	default:

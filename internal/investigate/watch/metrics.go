@@ -2,6 +2,7 @@ package watch
 
 import (
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -58,13 +59,13 @@ func newDescs() *descs {
 	}
 	return &descs{
 		births:         d(MetricPIDBirths, "Producer ids handed out since the watch started, excluding its own probes."),
-		perSecond:      d(MetricBirthsPerSecond, "Producer ids handed out per second, as last measured by polling the producer id counter or by a full scan."),
+		perSecond:      d(MetricBirthsPerSecond, "Producer ids handed out per second, as last measured by polling the producer id counter or by a full scan. While a leak pauses, this is its mean rate."),
 		newborn:        d(MetricNewbornRatio, "Share of new producers among the sampled producers of a topic.", labelTopic),
 		explained:      d(MetricExplainedRatio, "Share of the cluster's new producers that write to a topic.", labelTopic),
 		state:          d(MetricStateHeapBytes, "Heap that producer entries take on a broker now.", labelBroker),
 		plateau:        d(MetricPlateauHeapBytes, "Heap that producer entries will take on a broker if new producers keep their current rate.", labelBroker),
 		heapMax:        d(MetricHeapMaxBytes, "Maximum heap size of a broker. With known=\"false\", the size is unknown and 6 GiB is assumed.", labelBroker, "known"),
-		untilFull:      d(MetricTimeToOOM, "Seconds until a broker's heap is full, or +Inf if it never is.", labelBroker),
+		untilFull:      d(MetricTimeToOOM, "Seconds until a broker's heap is full in the worst case, or +Inf if it never is.", labelBroker),
 		live:           d(MetricLiveEntries, "Producer entries that a broker holds, one for each producer and partition.", labelBroker),
 		level:          d(MetricLevel, "Verdict: 0 healthy, 1 armed, 2 storm, 3 inconclusive or not reachable."),
 		up:             d(MetricUp, "1 if the cluster responded to the last scan."),
@@ -94,6 +95,7 @@ type shown struct {
 	once           bool // a single scan: there is no count over time
 	births         float64
 	rate           float64 // per second; below 0: not known
+	meanRate       float64 // per second, if a leak comes in bursts; otherwise 0
 	initPerProduce float64 // below 0: not known
 	level          int
 	up             bool
@@ -154,7 +156,7 @@ func (m *Metrics) Collect(out chan<- prometheus.Metric) {
 		send(d.births, prometheus.CounterValue, s.births)
 	}
 	if s.rate >= 0 {
-		send(d.perSecond, prometheus.GaugeValue, s.rate)
+		send(d.perSecond, prometheus.GaugeValue, max(s.rate, s.meanRate))
 	}
 	if s.initPerProduce >= 0 {
 		send(d.initPerProduce, prometheus.GaugeValue, s.initPerProduce)
@@ -213,6 +215,18 @@ func (b *brokerState) collect(d *descs, send func(*prometheus.Desc, prometheus.V
 	}
 }
 
+// talliesOf returns the tallies of a scan. For a leak in bursts, they have the verdict's count and mean rate.
+func talliesOf(scan *evidence.Scan, v *diagnose.Verdict) []evidence.Tally {
+	tallies := slices.Clone(scan.Tallies)
+	for _, l := range v.Leftovers {
+		if i := slices.IndexFunc(tallies, func(t evidence.Tally) bool { return t.Kind == l.Kind }); i >= 0 && l.Pace.Intermittent() {
+			t := &tallies[i]
+			t.Count, t.Basis, t.PerSecond, t.RateBasis = l.Count, l.Basis, l.PerSecond, l.RateBasis
+		}
+	}
+	return tallies
+}
+
 func collectTally(t *evidence.Tally, d *descs, send func(*prometheus.Desc, prometheus.ValueType, float64, ...string)) {
 	send(d.leftovers, prometheus.GaugeValue, t.Count, string(t.Kind), string(t.Basis))
 	if t.Seconds > 0 {
@@ -223,6 +237,9 @@ func collectTally(t *evidence.Tally, d *descs, send func(*prometheus.Desc, prome
 // stateOf shows one broker's heap. Where nothing told its size, the row for heapAssumed counts.
 func stateOf(h *diagnose.Heap) brokerState {
 	b := brokerState{broker: h.Broker, entries: h.Entries, bytes: h.Bytes, plateau: h.Plateau, heapMax: h.HeapMax, heapKnown: h.HeapMax > 0, untilFull: h.UntilFull}
+	if h.UntilFullWorst != nil {
+		b.untilFull = *h.UntilFullWorst
+	}
 	if !b.heapKnown {
 		b.heapMax, b.untilFull = heapAssumed, -1
 		for _, size := range h.Sizes {

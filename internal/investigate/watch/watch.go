@@ -51,13 +51,15 @@ type Options struct {
 
 // Watch is one cluster under watch. Run or Once is called once; the metrics may be gathered at any time.
 type Watch struct {
-	o        Options
-	metrics  *Metrics
-	registry *prometheus.Registry
-	births   *births
-	probes   []evidence.CounterProbe // since the last full scan's begin, and its own
-	requests map[string]requestTotals
-	reading  reading // last state of the count
+	o         Options
+	metrics   *Metrics
+	registry  *prometheus.Registry
+	births    *births
+	probes    []evidence.CounterProbe // since the last full scan's begin, and its own
+	requests  map[string]requestTotals
+	reading   reading // last state of the count
+	issued    issued
+	histories histories
 }
 
 type reading struct {
@@ -214,6 +216,7 @@ func (w *Watch) count(scan *evidence.Scan) float64 {
 	if !w.births.known() || len(probes) == 0 {
 		return -1
 	}
+	w.issued.add(probes[len(probes)-1].At, w.births.shown)
 	was, is := w.reading, reading{probes[len(probes)-1].At, w.births.shown, -1, probes}
 	both := slices.Concat(was.probes, probes)
 	b := diagnose.BirthsByCounter(&evidence.Scan{Cluster: evidence.Cluster{IDs: model}, Brokers: scan.Brokers, Counter: both})
@@ -241,8 +244,9 @@ func exported(perSecond float64, atLeast bool) float64 {
 // full makes a full scan and judges it together with the readings since the last one: over minutes the counter is exact where over
 // seconds it is not.
 func (w *Watch) full(ctx context.Context) error {
-	begun := time.Now()
-	scan, err := w.o.Ask(ctx, w.o.Scan)
+	begun, o := time.Now(), w.o.Scan
+	o.Skip = slices.Concat(o.Skip, w.histories.unneeded(begun))
+	scan, err := w.o.Ask(ctx, o)
 	var connect *collect.ErrConnect
 	if err != nil && !errors.As(err, &connect) {
 		err = fmt.Errorf("cannot scan: %w", err)
@@ -258,11 +262,16 @@ func (w *Watch) full(ctx context.Context) error {
 	own := len(scan.Counter)
 	scan.Counter = slices.Clone(w.probes)
 	w.probes = slices.Clone(w.probes[max(0, len(w.probes)-own):])
-	w.show(scan, diagnose.Diagnose(scan), rate, time.Since(begun))
+	w.histories.complete(scan, begun)
+	scan.AddProducerIDs(w.issued.samples)
+	v := diagnose.Diagnose(scan)
+	w.histories.noteVerdict(v)
+	w.show(scan, v, rate, time.Since(begun))
 	return nil
 }
 
 func (w *Watch) show(scan *evidence.Scan, v *diagnose.Verdict, rate float64, took time.Duration) {
+	v, intermittent := v.Averaged()
 	perProduce := w.perProduce(scan.Metrics)
 	var brokers []brokerState
 	for i := range v.Heap {
@@ -280,12 +289,15 @@ func (w *Watch) show(scan *evidence.Scan, v *diagnose.Verdict, rate float64, too
 		if rate < 0 && v.Births.Known {
 			s.rate = exported(v.Births.PerSecond, v.Births.AtLeast)
 		}
+		if s.meanRate = 0; intermittent {
+			s.meanRate = v.Births.PerSecond
+		}
 		if s.initPerProduce = perProduce; perProduce < 0 {
 			s.initPerProduce = -1
 		}
 		s.lastScan, s.duration, s.bytes = scan.Ended, took, s.bytes+scan.Budget.Bytes
 		s.brokers, s.sources = brokers, scan.Sources[:min(len(scan.Sources), evidence.SourcesMax)]
-		s.tallies = scan.Tallies
+		s.tallies = talliesOf(scan, v)
 		s.topics = nextTopics(s.topics, v, w.o.Topics)
 	})
 	if first || was != v.Exit {

@@ -1,0 +1,137 @@
+package watch
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/evidence"
+)
+
+const (
+	// historyEvery is the time between two reads of old records, and historyRetry the time after one that had errors.
+	historyEvery = time.Hour
+	historyRetry = 20 * time.Minute
+	// historyAgeMax is how long a history is kept if it cannot be read again.
+	historyAgeMax = 7 * 24 * time.Hour
+	// unreadSlack is how much larger the unread share of a new history may be than that of the one it replaces.
+	unreadSlack = 0.1
+	// keptSamplesMax limits the samples of all kept histories. It leaves space to extend those of a whole scan.
+	keptSamplesMax = 2 * evidence.SamplesMax
+)
+
+// histories keeps the histories from one scan to the next, so that old records are read rarely, and a failed read does
+// not hide a leak that pauses. The zero value is ready to use.
+type histories struct {
+	source  evidence.Source // the outcome of the last read
+	nextDue time.Time
+	traced  bool // the last verdict had leaks, and a curve for each
+	kept    map[subject]*keptHistory
+}
+
+// A subject is what a history counts.
+type subject struct {
+	kind  evidence.Kind
+	topic string
+}
+
+// due reports whether a scan that starts now should read old records.
+func (h *histories) due(now time.Time) bool { return !now.Before(h.nextDue) }
+
+// unneeded returns the sources that a scan which starts now can skip. The clock dates the leaks that have no curve.
+func (h *histories) unneeded(now time.Time) []string {
+	switch {
+	case h.due(now):
+		return nil
+	case h.traced:
+		return []string{evidence.SourceHistory, evidence.SourceClock}
+	}
+	return []string{evidence.SourceHistory}
+}
+
+// noteVerdict records whether the histories describe all leaks.
+func (h *histories) noteVerdict(v *diagnose.Verdict) {
+	h.traced = len(v.Suspects) > 0 && !slices.ContainsFunc(v.Leaks(), func(t diagnose.Topic) bool { return t.Curve == nil })
+}
+
+// complete keeps the histories of a scan that started at begun, and adds to the scan those that it lacks.
+func (h *histories) complete(scan *evidence.Scan, begun time.Time) {
+	source := scan.Source(evidence.SourceHistory)
+	if source == nil {
+		return
+	}
+	topics := topicsOf(scan)
+	if h.due(begun) {
+		h.source, h.nextDue = *source, begun.Add(historyEvery)
+		if source.State == evidence.Failed || source.State == evidence.Skipped || len(source.Errors) > 0 {
+			h.nextDue = begun.Add(historyRetry)
+		}
+		if source.State == evidence.Seen || h.kept == nil {
+			h.kept = map[subject]*keptHistory{}
+		}
+	}
+	*source = h.source
+	h.keep(scan, topics)
+
+	scan.Histories, scan.Bursts = nil, nil
+	samples, producers := 0, 0
+	for _, k := range slices.SortedFunc(maps.Values(h.kept), largestFirst) {
+		samples += len(k.Samples)
+		if k.obsolete(scan, topics[k.Topic]) || samples > keptSamplesMax || len(scan.Histories) == evidence.HistoriesMax {
+			delete(h.kept, subject{k.Kind, k.Topic})
+			continue
+		}
+		k.extend(scan, topics[k.Topic])
+		for i := range k.burst {
+			producers += len(k.burst[i].Producers)
+		}
+		if producers > evidence.ProducersMax || len(scan.Bursts)+len(k.burst) > evidence.BurstsMax {
+			k.burst = nil
+		}
+		scan.Histories, scan.Bursts = append(scan.Histories, k.History), append(scan.Bursts, k.burst...)
+	}
+}
+
+// keep replaces the kept histories by those of a scan, unless the scan has read clearly less.
+func (h *histories) keep(scan *evidence.Scan, topics map[string]topicReading) {
+	for _, fresh := range scan.Histories {
+		key, t := subject{fresh.Kind, fresh.Topic}, topics[fresh.Topic]
+		if old := h.kept[key]; old == nil || old.obsolete(scan, t) || fresh.Unread <= old.Unread+unreadSlack {
+			h.kept[key] = &keptHistory{History: fresh, read: scan.Ended, checked: fresh.To, ends: t.ends, burst: t.burst}
+		}
+	}
+}
+
+// largestFirst puts leaks, which have the most samples, where no limit drops them.
+func largestFirst(a, b *keptHistory) int {
+	return cmp.Or(len(b.Samples)-len(a.Samples), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Topic, b.Topic))
+}
+
+// A topicReading is what one scan has of one topic.
+type topicReading struct {
+	ends         map[int32]int64 // by partition; -1 if unknown
+	tails, burst []evidence.Tail
+}
+
+func topicsOf(scan *evidence.Scan) map[string]topicReading {
+	out := map[string]topicReading{}
+	for _, p := range scan.Partitions {
+		if out[p.Topic].ends == nil {
+			out[p.Topic] = topicReading{ends: map[int32]int64{}}
+		}
+		out[p.Topic].ends[p.Index] = p.End
+	}
+	for _, tail := range scan.Tails {
+		t := out[tail.Topic]
+		t.tails = append(t.tails, tail)
+		out[tail.Topic] = t
+	}
+	for _, tail := range scan.Bursts {
+		t := out[tail.Topic]
+		t.burst = append(t.burst, tail)
+		out[tail.Topic] = t
+	}
+	return out
+}

@@ -1,0 +1,188 @@
+package watch
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ottla/internal/investigate/collect"
+	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/evidence"
+)
+
+const (
+	hour = 3600
+	day  = 24 * hour
+)
+
+// scheduled is a Kafka 2.8 with one partition. A healthy producer writes one record a second, except in the first part
+// of each period, in which each record comes from a new producer. Offsets are therefore seconds since the start.
+type scheduled struct {
+	start                time.Time
+	period, active, tail int64 // in seconds; tail is the length of the newest records that a scan reads
+	failing, hidden      bool  // old records cannot be read; the topic cannot be seen
+	reads, probes        int64
+}
+
+func (c *scheduled) now() int64            { return int64(time.Since(c.start).Seconds()) }
+func (c *scheduled) ms(second int64) int64 { return c.start.UnixMilli() + 1000*second }
+func (c *scheduled) born(until int64) int64 {
+	return until/c.period*c.active + min(until%c.period, c.active)
+}
+
+func (c *scheduled) read(round int, from, to int64) evidence.Tail {
+	t := evidence.Tail{
+		Topic: "t", Round: round, At: time.UnixMilli(c.ms(to)), From: from, To: to, End: to,
+		FirstTime: c.ms(from + 1), LastTime: c.ms(to), Batches: to - from, Idempotent: to - from, Records: to - from,
+	}
+	for o := from; o < to; o++ {
+		if at := c.ms(o + 1); o%c.period < c.active {
+			t.Producers = append(t.Producers, evidence.Producer{PID: c.born(o), Born: true, Batches: 1, Records: 1, FirstTime: at, LastTime: at})
+		}
+	}
+	if n := int32(to-from) - int32(len(t.Producers)); n > 0 {
+		t.Producers = append(t.Producers, evidence.Producer{PID: 1, FirstSequence: 9, Batches: n, Records: n, FirstTime: t.FirstTime, LastTime: t.LastTime})
+	}
+	return t
+}
+
+func (c *scheduled) ask(_ context.Context, o collect.Options) (*evidence.Scan, error) {
+	now := c.now()
+	s := &evidence.Scan{
+		Started: time.Now().Add(-20 * time.Second), Ended: time.Now(), Given: evidence.Given{HeapBytes: 192 << 20, Version: "2.8"},
+		Cluster: evidence.Cluster{Vendor: evidence.VendorKafka, IDs: evidence.IDsGlobal}, Brokers: []evidence.Broker{{ID: 1, Answered: true}},
+	}
+	for _, name := range []string{evidence.SourceHistory, evidence.SourceMetadata, evidence.SourceOffsets, evidence.SourceCounter, evidence.SourceTails} {
+		s.Sources = append(s.Sources, evidence.Source{Name: name, State: evidence.Seen})
+	}
+	for _, at := range []int64{now - 20, now} {
+		c.probes++
+		s.Counter = append(s.Counter, evidence.CounterProbe{At: time.UnixMilli(c.ms(at)), Broker: 1, PID: c.born(at) + c.probes})
+	}
+	if c.hidden {
+		return s, nil
+	}
+	s.Topics = []evidence.Topic{{Name: "t"}}
+	s.Partitions = []evidence.Partition{{Topic: "t", Leader: 1, Replicas: []int32{1}, End: now, Since: max(now-7*day, 0)}}
+	s.Tails = []evidence.Tail{c.read(0, now-c.tail, now-20), c.read(1, now-20, now)}
+	if slices.Contains(o.Skip, evidence.SourceHistory) && slices.Contains(o.Skip, evidence.SourceClock) {
+		s.Sources[0].State = evidence.Skipped
+		return s, nil
+	}
+	if c.reads++; c.failing {
+		s.Sources[0].State = evidence.Failed
+		return s, nil
+	}
+	h := evidence.History{Kind: evidence.ProducerEntries, Topic: "t", From: c.ms(0), To: c.ms(now), Complete: true}
+	for at, slot := int64(0), min(c.period, hour); at < now; at += slot {
+		if n := c.born(min(at+slot, now)) - c.born(at); n > 0 {
+			h.Samples = append(h.Samples, evidence.Sample{From: c.ms(at + 1), To: c.ms(at + n), New: n, Weight: 1, Span: 1000 * n})
+		}
+	}
+	if s.Histories = append(s.Histories, h); (now-1)%c.period >= c.active {
+		end := (now-1)/c.period*c.period + c.active
+		s.Bursts = append(s.Bursts, c.read(0, end-c.tail, end))
+	}
+	return s, nil
+}
+
+// watched returns a watch of c, whose leak is three days old, and a function that waits and then makes a full scan.
+func watched(t *testing.T, c *scheduled) (*Watch, func(wait time.Duration)) {
+	c.start = time.Now().Add(-3 * day * time.Second)
+	w, err := New(Options{Cluster: "c", Ask: c.ask})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return w, func(wait time.Duration) {
+		<-time.After(wait)
+		if err := w.full(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestLeakOutlastsItsPauses(t *testing.T) {
+	for name, test := range map[string]struct {
+		scheduled
+		failFrom, scans int
+		reads           int64
+	}{
+		"evening":                     {scheduled{period: day, active: 10 * hour, tail: 100}, 1000, 24, 4},
+		"failed reads":                {scheduled{period: day, active: 10 * hour, tail: 100}, 1, 108, 52},
+		"failed reads, quiet topic":   {scheduled{period: day, active: 10 * hour, tail: 700}, 1, 24, 10},
+		"bursts between the readings": {scheduled{period: 600, active: 250, tail: 100}, 1000, 12, 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := &test.scheduled
+			w, scan := watched(t, c)
+			<-time.After(8 * time.Hour)
+			for i := range test.scans {
+				c.failing = i >= test.failFrom
+				scan(DefaultEvery)
+				entries := float64(c.born(c.now()))
+				for series, limits := range map[string][2]float64{
+					`level{cluster="c"}`:                          {2, 2},
+					`births_per_second{cluster="c"}`:              {0.4, 1.5},
+					`newborn_ratio{cluster="c",topic="t"}`:        {0.9, 1},
+					`explained_ratio{cluster="c",topic="t"}`:      {0.4, 1},
+					`live_entries{broker="1",cluster="c"}`:        {0.98 * entries, 1.02 * entries},
+					`time_to_oom_seconds{broker="1",cluster="c"}`: {0, 7 * day},
+				} {
+					text, _ := value(t, w, "ottla_investigate_"+series)
+					if got, err := strconv.ParseFloat(text, 64); err != nil || got < limits[0] || got > limits[1] {
+						t.Fatalf("%s, scan %d: %s is %q, want %v", name, i, series, text, limits)
+					}
+				}
+				want(t, w, `ottla_investigate_source_state{cluster="c",source="history",state="skipped"}`, "0")
+			}
+			if c.reads != test.reads {
+				t.Errorf("%s: old records were read %d times, want %d", name, c.reads, test.reads)
+			}
+		})
+	}
+}
+
+func TestCounterRevealsAHiddenLeakAtNight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, scan := watched(t, &scheduled{period: day, active: 10 * hour, hidden: true})
+		for range 15*24 - 4 {
+			<-time.After(time.Hour)
+			if err := w.counter(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		scan(DefaultEvery) // This scan still uses all readings of the counter, and the next only those of the night.
+		scan(DefaultEvery)
+		want(t, w, `ottla_investigate_level{cluster="c"}`, "1")
+		want(t, w, `ottla_investigate_time_to_oom_seconds{broker="1",cluster="c"}`, "")
+		if n := len(w.issued.samples); n != issuedSlotsMax {
+			t.Errorf("%d counts are kept", n)
+		}
+	})
+}
+
+func TestDeletedTopicLosesItsHistory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &scheduled{period: day, active: 10 * hour, tail: 100}
+		w, scan := watched(t, c)
+		scan(12 * time.Hour)
+		want(t, w, `ottla_investigate_level{cluster="c"}`, "2")
+		c.hidden = true
+		scan(DefaultEvery)
+		want(t, w, `ottla_investigate_level{cluster="c"}`, "0")
+	})
+}
+
+func TestWorstCaseAndMeansAreExported(t *testing.T) {
+	w, _ := watched(t, &scheduled{})
+	w.show(&evidence.Scan{Tallies: []evidence.Tally{{Kind: evidence.ConsumerGroups, Seconds: 20}}}, &diagnose.Verdict{
+		Heap:      []diagnose.Heap{{Broker: 1, HeapMax: math.MaxInt32, UntilFull: day, UntilFullWorst: new(60.0)}},
+		Leftovers: []diagnose.Leftover{{Kind: evidence.ConsumerGroups, PerSecond: 3, RateBasis: evidence.Estimated, Pace: &diagnose.Pace{Paused: true}}},
+	}, -1, 0)
+	want(t, w, `ottla_investigate_time_to_oom_seconds{broker="1",cluster="c"}`, "60")
+	want(t, w, `ottla_investigate_leftovers_per_second{basis="estimated",cluster="c",kind="consumer groups"}`, "3")
+}
