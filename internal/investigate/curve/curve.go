@@ -104,8 +104,9 @@ func (c *Curve) addSteps(samples []evidence.Sample) (read []float64) {
 		} else {
 			silent, shares = silent+1, shares+1/x.Weight
 		}
-		// The differences between neighbours estimate the variance of a sample that is spread evenly.
-		if n := len(c.steps); i > 0 && n > 0 {
+		// The differences between neighbours estimate the variance of a sample that is spread evenly. A jump in
+		// the weights only marks a change in the spacing.
+		if n := len(c.steps); i > 0 && n > 0 && math.Abs(math.Log2(x.Weight/samples[i-1].Weight)) < 2 {
 			c.steps[n-1].variance += (count - previous) * (count - previous) / 2 * max(1-1/x.Weight, 0)
 		}
 		previous = count

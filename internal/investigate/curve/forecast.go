@@ -111,7 +111,7 @@ func (f *Future) level(t float64, s Scenario) float64 {
 	switch {
 	case f.ratio == 1 || f.period < week && s != High: // Two days differ for many reasons.
 		return 1
-	case f.exponential && s != Low:
+	case f.exponential && s != Low, f.period == week && s == High && periods > 0:
 		return math.Pow(min(f.ratio, compoundMax), periods)
 	}
 	return max(1+(1-1/f.ratio)*periods, 1/f.ratio)

@@ -1,7 +1,6 @@
 package curve
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -14,6 +13,8 @@ const (
 	// A period fits a leak if arcItems of its items fall into one part of the period, which is at most arcMax of it.
 	arcItems = 0.97
 	arcMax   = 0.75
+	// phases is the resolution of a period.
+	phases = 2880
 	// chanceMax is the highest probability with which unrelated bursts may fall into such a part.
 	chanceMax = 0.01
 	// idleDayShare is the share of the busiest weekday below which another counts as idle.
@@ -35,10 +36,10 @@ type Rhythm struct {
 	start, length float64
 }
 
-// rhythmOf returns the period of which the leak uses the smallest share.
+// rhythmOf returns the period of which the leak uses the smallest share. A longer period wins a close call.
 func rhythmOf(steps []step) (best Rhythm) {
 	for _, period := range periods {
-		if r, fits := fold(steps, period); fits && (best.Period == 0 || r.length/period < best.length/best.Period) {
+		if r, fits := fold(steps, period); fits && (best.Period == 0 || r.length/period < 1.1*best.length/best.Period) {
 			best = r
 		}
 	}
@@ -62,32 +63,41 @@ func rhythmOf(steps []step) (best Rhythm) {
 
 // fold lays all cycles of a period over each other, and finds the shortest part that has nearly all items.
 func fold(steps []step, period float64) (r Rhythm, fits bool) {
-	type point struct{ phase, count float64 }
-	var points []point
-	needed := arcItems * total(steps)
+	var counts [phases]float64
+	width, needed := period/phases, arcItems*total(steps)
 	for i := range steps {
 		if s := &steps[i]; s.last-s.first < period*(1-arcMax) { // A longer step has no phase.
-			points = append(points, point{math.Mod(s.first, period), s.count / 2}, point{math.Mod(s.last, period), s.count / 2})
+			counts[uint64(s.first/width)%phases] += s.count / 2
+			counts[uint64(s.last/width)%phases] += s.count / 2
 		}
 	}
-	slices.SortFunc(points, func(a, b point) int { return cmp.Compare(a.phase, b.phase) })
 	r = Rhythm{Period: period, length: period}
-	for i, end, sum := 0, 0, 0.0; i < len(points); i++ {
-		for ; sum < needed && end < i+len(points); end++ {
-			sum += points[end%len(points)].count
+	for i, end, sum := 0, 0, 0.0; i < phases; i++ {
+		for ; sum < needed && end < i+phases; end++ {
+			sum += counts[end%phases]
 		}
-		length := math.Mod(points[(end-1)%len(points)].phase-points[i].phase+period, period)
-		if sum >= needed && length < r.length {
-			r.start, r.length = points[i].phase, length
+		if length := float64(end-i) * width; sum >= needed && length < r.length {
+			r.start, r.length = float64(i)*width, length
 		}
-		sum -= points[i].count
+		sum -= counts[i]
 	}
 	omitted := max(r.length/arcItems-r.length, 1)
 	r.start, r.length = r.start-omitted/2, r.length+omitted
-	// A day needs only one repetition, since so many applications follow it.
-	cycles := float64(len(r.cycles(steps)))
-	share := r.length / period
-	return r, share <= arcMax && cycles >= 2 && (period >= day || cycles > 2 && math.Pow(share, cycles-1) < chanceMax)
+	return r, r.length <= arcMax*period && r.convincing(steps)
+}
+
+// convincing reports whether neither few samples nor few bursts can fit r by chance. A day or a week needs only one
+// repetition, since so many applications follow them.
+func (r *Rhythm) convincing(steps []step) bool {
+	share, cycles, squares := r.length/r.Period, float64(len(r.cycles(steps))), 0.0
+	for i := range steps {
+		squares += steps[i].count * steps[i].count
+	}
+	samples := total(steps) * total(steps) / squares // the number of equal samples that would be as informative
+	if samples*math.Pow(share, samples-1) > chanceMax*chanceMax {
+		return false
+	}
+	return r.Period >= day && cycles >= 2 || cycles > 2 && math.Pow(share, cycles-1) < chanceMax
 }
 
 // cycles returns the number of items in the active part of each cycle that has any, by the middle of that part.
@@ -109,6 +119,8 @@ func (r *Rhythm) hours(layout string) string {
 	unit := 5 * time.Minute
 	if r.length > 4*hour {
 		unit = 30 * time.Minute
+	} else if r.length > hour {
+		unit = 15 * time.Minute
 	}
 	from, to := utc(r.start).Round(unit), utc(r.start+r.length).Round(unit)
 	if from.Equal(to) {

@@ -70,7 +70,7 @@ func (c *Curve) Shape(current float64) Shape {
 
 	s.First = max(steps[0].first, s.Onset)
 	s.Earliest = max(min(s.Onset, s.First-4*steps[0].margin()), c.From)
-	s.Dated = c.Complete || s.Onset-c.From > s.Pause
+	s.Dated = c.Complete || s.Onset-c.From > s.Patience()
 	switch {
 	case s.Age() >= week:
 		s.Mean = c.Rate(s.End-week, s.End)
@@ -146,7 +146,7 @@ func burstsOf(steps []step) (bursts []burst) {
 	all := total(steps)
 	mean := (1 - 2*trimmed) * all / max(quantile(steps, 1-trimmed).to-quantile(steps, trimmed).from, 1)
 	for i, r := range runs {
-		nearest := pauseMax
+		nearest := day
 		if i > 0 {
 			nearest = min(nearest, r.from-runs[i-1].to)
 		}

@@ -122,7 +122,7 @@ func (f *findings) topicLoads(t *topicFacts) map[int32]*load {
 		entries := pileOf(live.each[j], t.rateIn(p), t.stay, per)
 		if t.forecast != nil {
 			entries = t.trend.pile(t.forecast, scale*t.partOf(p), live.each[j], t.stay, per)
-			entries.doubt = doubt * entries.bytes * float64(order(!live.exact))
+			entries.doubt = doubt * entries.bytes * float64(order(!live.exact && !t.over))
 		} else if age > 0 && t.trend == nil {
 			entries.meanRate = live.each[j] / age
 		}

@@ -193,6 +193,8 @@ func (f *findings) traceLeftover(l *Leftover) (p pile, ok bool) {
 		return p, false // The ids or groups are deleted after use.
 	case l.Basis == evidence.Counted:
 		part *= calibration(min(l.Count, estimate), estimate)
+	case !t.Dated && t.curve.To-t.curve.From < l.LifeSeconds/2:
+		return p, false // The history is too short for a count.
 	case l.Basis == evidence.AtMost || estimate > l.Count || t.Bursts:
 		l.Count, l.Basis, l.At, l.How = finite(estimate), evidence.Estimated, f.scan.Ended, "new ones within their lifetime, from samples of the logs"
 	}

@@ -205,7 +205,7 @@ const whyReused = "its producers are reused, but new ones have kept appearing fo
 // judge decides whether a topic's new producers are a leak, whether or not they still come.
 func (f *findings) judge(t *topicFacts) {
 	switch {
-	case t.trend.recorded() && (t.trend.Bursts || t.trend.Age() >= restartSpan || !t.churns()), t.trend != nil && !t.churns():
+	case t.trend.recorded() && (t.trend.Bursts || t.trend.Age() >= restartSpan || t.over && t.trend.curve.To-t.trend.Last > longQuiet || !t.churns()), t.trend != nil && !t.churns():
 		f.judgeTrend(t)
 	case t.churns():
 		f.judgeYoung(t)

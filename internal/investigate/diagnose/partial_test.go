@@ -66,7 +66,7 @@ func TestBurstsLongerThanTheSample(t *testing.T) {
 	if mail := v.Suspects[0]; v.Level != Storm || mail.Pace.Activity != Unmeasured || math.Abs(mail.BirthsPerSecond/10-1) > 0.2 {
 		t.Errorf("%s %+v", v.Sentence, mail)
 	}
-	wantFix(t, before, scan(10*time.Minute), 3, "mail leaks in bursts")
+	wantFix(t, before, scan(10*time.Minute), 3, "may only be paused; scan again after 13:06")
 }
 
 // A steady leak keeps adding entries after the broker has listed its producers. Mistaking those for old entries would
@@ -97,7 +97,7 @@ func TestUncountedEntriesAreNotZero(t *testing.T) {
 		}
 		wantFix(t, before, s, 1, "cannot rule out a full heap")
 	}
-	if v := Diagnose(calm(0)); v.Level != Healthy || len(v.Details) > 0 || v.Partial {
+	if v := Diagnose(calm(0)); v.Level != Healthy || !slices.Equal(v.Details, []string{v.Covers}) || v.Partial {
 		t.Errorf("a cluster that never had many producers: %s %q", v.Sentence, v.Details)
 	}
 }

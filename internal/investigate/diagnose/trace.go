@@ -12,6 +12,9 @@ import (
 // others.
 const skewSamples = 12
 
+// firstPauseMax is the longest silence in seconds after which a new application may resume: a long weekend.
+const firstPauseMax = 4 * 86400.0
+
 // trace finds the trend of a topic, and replaces what its newest records suggest by what follows from that.
 func (f *findings) trace(t *topicFacts) {
 	t.current = t.births
@@ -21,6 +24,8 @@ func (f *findings) trace(t *topicFacts) {
 		if t.pace.Activity == Running {
 			now.rate = t.entries
 		}
+	} else if t.newborn < strayBirths && t.common > 0 && t.sampled >= t.written && f.scan.Started.UnixMilli() > t.common && !f.scan.Remains {
+		now.silence = float64(f.scan.Started.UnixMilli()-t.common) / 1000
 	}
 	// Records that are dated in the future do not show when they were written.
 	if 2*t.future <= t.newborn {
@@ -114,6 +119,11 @@ func (f *findings) judgeTrend(t *topicFacts) {
 	rate, large := t.whileActive/t.fanOut, f.peakShare(loads) >= shareAbsent
 	t.harmless = f.harmless(rate, loads)
 	producers := t.trend.curve.Sum(t.trend.Onset-1, t.trend.End) / t.fanOut
+	// What has run only once may be on the first day of a schedule, so until a weekend has passed, it counts as daily.
+	if t.over && t.trend.Age() < day.Seconds() && t.trend.curve.To-t.trend.Last < firstPauseMax {
+		large = f.peakShare(loads)*max(t.stay/day.Seconds(), 1) >= shareAbsent
+		t.harmless = !large && (t.harmless || producers/day.Seconds() < harmlessRate && t.batchesMedian > 1)
+	}
 	switch {
 	case t.over && !large && f.live(t).count/t.fanOut < youngBirths:
 		t.why = "the topic no longer gets new producers, and few of their entries remain"

@@ -33,9 +33,10 @@ type trend struct {
 
 // present is what the two readings of a scan show of a leak. It is the newest point of the curve.
 type present struct {
-	pace Pace    // as if there were no history; Activity is empty if the readings show nothing of the leak
-	rate float64 // if it is running
-	last float64 // the time of the last new item, or 0
+	pace    Pace    // as if there were no history; Activity is empty if the readings show nothing of the leak
+	rate    float64 // if it is running
+	last    float64 // the time of the last new item, or 0
+	silence float64 // the seconds for which the newest records have next to no new item
 	// witnessed is set if all brokers were up during both readings, so that no outage explains a silence.
 	witnessed bool
 }
@@ -84,6 +85,9 @@ func (t *trend) recorded() bool { return t != nil && t.basis != evidence.Uncheck
 // settle decides whether the leak runs, pauses or has stopped, and what it will do.
 func (t *trend) settle(now present) {
 	end := t.curve.To
+	if now.silence*t.Mean >= strayExpected {
+		t.End = max(min(t.End, end-now.silence), t.Last)
+	}
 	ended := end-t.End > t.Patience()
 	if now.pace.Activity == Running {
 		t.pace, t.rate, t.future = now.pace, now.rate, curve.Constant(now.rate)
@@ -134,7 +138,7 @@ func (t *trend) pile(forecast *curve.Forecast, part, count, life, per float64) p
 	p.steady, p.peak, p.curves = 0, p.bytes, []scaled{{forecast, part * per}}
 	if t.future.Repeats() {
 		p.plateau = forecast.Peak(max(outlook, life), curve.Likely) * part * per
-	} else if !t.Bursts {
+	} else if !t.Bursts && t.rate > 0 {
 		p.meanRate = part * t.Mean
 	}
 	return p

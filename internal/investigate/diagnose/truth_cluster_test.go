@@ -57,14 +57,33 @@ type series struct {
 	// A nonzero period makes the clients start in bursts, that many seconds apart. Each burst lasts for the fraction
 	// burstShare of the period.
 	period float64
+	// A schedule varies the rate. It has the seconds at the full rate that have elapsed after each scheduleStep.
+	schedule []float64
 }
 
-const burstShare = 0.05
+const (
+	burstShare   = 0.05
+	scheduleStep = 5 * minute
+)
+
+// elapsed returns the seconds at the full rate that the series has run for at time t.
+func (s *series) elapsed(t float64) float64 {
+	if s.schedule == nil {
+		return t - s.from
+	}
+	i := min(int((t-s.from)/scheduleStep), len(s.schedule)-2)
+	return s.schedule[i] + (s.schedule[i+1]-s.schedule[i])*((t-s.from)/scheduleStep-float64(i))
+}
 
 func (s *series) start(k int64) float64 {
 	after := (float64(k) + noise(s.seed, k)) * s.gap
 	if s.period > 0 {
 		after -= math.Mod(after, s.period) * (1 - burstShare)
+	}
+	if i, _ := slices.BinarySearch(s.schedule, after); i > 0 && i == len(s.schedule) {
+		return forever
+	} else if i > 0 {
+		after = scheduleStep * (float64(i-1) + (after-s.schedule[i-1])/(s.schedule[i]-s.schedule[i-1]))
 	}
 	return s.from + after
 }
@@ -77,13 +96,13 @@ func (s *series) started(t float64) int64 {
 	if t <= s.from {
 		return 0
 	}
-	after := t - s.from
+	after := s.elapsed(t)
 	if s.period > 0 {
 		within := math.Mod(after, s.period)
 		after += min(within/burstShare, s.period) - within
 	}
 	k := int64(after / s.gap)
-	if s.start(k) < t {
+	if (float64(k)+noise(s.seed, k))*s.gap < after {
 		k++
 	}
 	return k
@@ -189,11 +208,38 @@ func (t *topic) timeOf(partition, offset int64, now float64) float64 {
 	return low
 }
 
+// seek returns any time between low and high at which the partition ended at the offset, or just before. It is several
+// times as fast as timeOf, because it mostly interpolates.
+func (t *topic) seek(partition, offset int64, low, high float64) float64 {
+	below, above := float64(offset-t.end(partition, low))+0.5, float64(t.end(partition, high)-offset)-0.5
+	if above < 0 {
+		return high
+	}
+	for rose := false; high-low > 1e-4; {
+		mid := low + (high-low)*min(max(below/(below+above), 1e-6), 1-1e-6)
+		switch over := float64(t.end(partition, mid) - offset); {
+		case over == 0:
+			return mid
+		case over < 0:
+			if low, below = mid, 0.5-over; rose {
+				above /= 4
+			}
+			rose = true
+		default:
+			if high, above = mid, over-0.5; !rose {
+				below /= 4
+			}
+			rose = false
+		}
+	}
+	return low
+}
+
 // read returns the batches in approximately the offset range [from, to), and the offset of the first one.
 func (t *topic) read(partition, from, to int64, now float64) (first int64, out []batch) {
-	since, until := t.timeOf(partition, from, now), now
+	since, until := t.seek(partition, from, -100*day, now), now
 	if to < t.end(partition, now) {
-		until = t.timeOf(partition, to, now)
+		until = t.seek(partition, to, since, now)
 	}
 	for _, s := range t.series {
 		for k, all := s.started(min(since, s.halt)-s.life()), s.started(until); k < all; k++ {
@@ -218,6 +264,7 @@ type cluster struct {
 	heap, cleanerBuffer float64
 	rest                float64 // the bytes on each heap that are not client state
 	widened             bool    // partitions were added recently
+	readsMax            int64   // limits the reads of old records; 0 allows few, which keeps a test fast
 	metrics             bool    // the scan is given the brokers' metrics
 
 	expiration  float64 // producer.id.expiration.ms, in seconds

@@ -151,12 +151,11 @@ func addPartitions(r *rand.Rand, c *cluster, at float64) *cluster {
 }
 
 // inBursts returns a copy of c whose producer leaks run in bursts, at the same mean rate. The first scan falls between
-// two bursts. A leak stays steady if its topic has healthy writers and also more producers than a scan can list,
-// because Diagnose can miss bursts in such a topic.
+// two bursts.
 func inBursts(r *rand.Rand, c *cluster) *cluster {
 	c = c.clone()
 	for _, t := range c.topics {
-		if s := t.leak(); s != nil && !s.transactional && (len(t.series) == 1 || t.end(0, hour) < setMax) {
+		if s := t.leak(); s != nil && !s.transactional {
 			s.period = between(r, 2*minute, 5*minute)
 			s.from = (math.Ceil(s.from/s.period) - 0.5) * s.period
 		}
@@ -209,6 +208,7 @@ func losses(r *rand.Rand, c *cluster, now float64) []loss {
 	sources := []string{
 		evidence.SourceConfigs, evidence.SourceOffsets, evidence.SourceCounter, evidence.SourceTails, evidence.SourceClock,
 		evidence.SourceSets, evidence.SourceTransactions, evidence.SourceGroups, evidence.SourceCoordinators,
+		evidence.SourceHistory,
 	}
 	several := []string{pick(r, sources...), pick(r, sources...), pick(r, sources...)}
 	out := []loss{

@@ -62,6 +62,7 @@ func (c *cluster) scan(at float64, l loss) *evidence.Scan {
 	s.run(evidence.SourceOffsets, s.offsets)
 	s.run(evidence.SourceCounter, s.counter)
 	s.run(evidence.SourceTails, s.firstTails)
+	s.run(evidence.SourceHistory, s.history)
 	s.run(evidence.SourceClock, s.clock)
 	s.run(evidence.SourceSets, s.producerSets)
 	s.run(evidence.SourceTransactions, s.transactions)

@@ -102,7 +102,7 @@ var refinements = []struct {
 	hitsMin   int     // the samples with new items that select a topic
 	density   float64 // the share of the reads of fineSpans
 	budget    float64 // the share of the remaining budget
-}{{20, 1, 1.0 / 6, 0.4}, {5, 5, 1, 1}}
+}{{20, 1, 1.0 / 6, 0.4}, {5, 5, 1, 0.9}}
 
 // Read returns the histories of the topics that could be read, in the same order. It returns early if ctx is done.
 func Read(ctx context.Context, log Log, topics []Topic, o Options) []evidence.History {

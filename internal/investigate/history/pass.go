@@ -14,6 +14,9 @@ import (
 // recordsPerReadMin limits the reads of a small window, which would otherwise overlap.
 const recordsPerReadMin = 24
 
+// windowReadsMin is the number of reads that each window of a finer pass gets even on a small budget.
+const windowReadsMin = 6
+
 // reader holds what is left of the limits in its Options.
 type reader struct {
 	log Log
@@ -126,7 +129,7 @@ func (r *reader) windows(s *subject, spans []span, density float64) (out []*wind
 			}
 		}
 		w.located /= float64(max(len(s.Partitions), 1))
-		if carried += span.reads * density; w.records > 0 {
+		if carried += max(span.reads*density, windowReadsMin); w.records > 0 {
 			w.wanted, carried = min(carried, w.records/recordsPerReadMin), 0
 		}
 		if span.reads == 0 && w.records >= coarseRecords {
@@ -156,7 +159,11 @@ func (r *reader) pass(ctx context.Context, subjects []*subject, spans []span, de
 	for i, s := range subjects {
 		for _, w := range slices.Backward(windows[i]) {
 			if w.wanted > 0 {
-				n := min(max(int64(math.Ceil(w.wanted)*scale), 1), r.ReadsMax, r.BytesMax/s.readBytes())
+				least := 1.0
+				if len(spans) > 1 {
+					least = min(math.Ceil(w.wanted), windowReadsMin)
+				}
+				n := min(int64(max(math.Ceil(w.wanted)*scale, least)), r.ReadsMax, r.BytesMax/s.readBytes())
 				r.ReadsMax, r.BytesMax = r.ReadsMax-n, r.BytesMax-n*s.readBytes()
 				plan = append(plan, w.plan(random, int(n), int32(s.readBytes()))...)
 			}

@@ -1,0 +1,92 @@
+package curve
+
+import (
+	"math"
+	"math/rand/v2"
+	"testing"
+
+	"ottla/internal/investigate/evidence"
+)
+
+// monday is a Monday, 00:00 UTC.
+const monday = 2960*week + 4*day
+
+func office(t float64) float64 {
+	if math.Mod(t, week) < 5*day && math.Mod(t, day) >= 8*hour && math.Mod(t, day) < 18*hour {
+		return 0.1
+	}
+	return 0
+}
+
+// counted returns the full history of a Poisson process. Its rate, at most 1, depends on the time since monday.
+func counted(end float64, rate func(t float64) float64) *evidence.History {
+	var slots evidence.Slots
+	r := rand.New(rand.NewPCG(1, 2))
+	for t := 0.0; t < end; t += r.ExpFloat64() {
+		if r.Float64() < rate(t) {
+			slots.Add(int64(1000 * (monday + t)))
+		}
+	}
+	return &evidence.History{From: 1000 * monday, To: int64(1000 * (monday + end)), Complete: true, Samples: slots.Samples(1)}
+}
+
+func near(t *testing.T, name string, got, want, tolerance float64) {
+	t.Helper()
+	if !(math.Abs(got-want) <= tolerance) {
+		t.Errorf("%s is %.2f, want %.2f +- %.2f", name, got, want, tolerance)
+	}
+}
+
+func TestChanceIsNoPause(t *testing.T) {
+	for _, rate := range []float64{0.002, 0.02, 1} {
+		s := Of(counted(3*day, func(float64) float64 { return rate })).Shape(0)
+		if s.Pause > 0 || s.Bursts || s.End != monday+3*day {
+			t.Errorf("at %v a second: %+v", rate, s)
+		}
+	}
+}
+
+func TestRestartsNeitherDateALeakNorSplitItsPauses(t *testing.T) {
+	s := Of(counted(20*day, func(t float64) float64 {
+		if math.Mod(t, day) < 5 { // A healthy application restarts each midnight.
+			return 1
+		}
+		return office(t) * math.Min(math.Floor(t/week), 1)
+	})).Shape(0)
+	near(t, "the onset", s.Onset-monday, week+8*hour, 5*minute)
+	near(t, "the last item", s.Last-monday, 18*day+18*hour, 5*minute)
+	near(t, "the longest pause", s.Pause, 62*hour, 10*minute)
+	if s.Rhythm.Words != "weekdays, 08:00 to 18:00 UTC" {
+		t.Errorf("the rhythm is %q", s.Rhythm.Words)
+	}
+}
+
+func TestFirstWeekendIsExpected(t *testing.T) {
+	c := Of(counted(week+7*hour, office))
+	s := c.Shape(0)
+	if s.End+s.Patience() <= c.To {
+		t.Errorf("the leak counts as stopped after %.0f hours", s.Patience()/hour)
+	}
+	near(t, "the next day's peak", c.Forecast(&s, c.Repeated(&s), day).Peak(day, Likely), 3600, 300)
+}
+
+func TestForecastHasExpiryAndGrowth(t *testing.T) {
+	for _, slope := range []float64{0, 0.02} {
+		c := Of(counted(3*week, func(t float64) float64 { return 0.05 + slope*t/week }))
+		s := c.Shape(0)
+		f := c.Forecast(&s, c.Repeated(&s), week)
+		for _, weeks := range []float64{-1, 0, 0.5, 3} {
+			want := (0.05 + slope*(2.5+weeks)) * week
+			near(t, "the number of items", f.Held(weeks*week, Likely), want, 0.05*want)
+		}
+	}
+}
+
+func TestLaterHistoriesOnlyExtendTheFirst(t *testing.T) {
+	sample := func(at, n int64) evidence.Sample { return evidence.Sample{From: at, To: at, New: n, Weight: 1} }
+	c := Of(&evidence.History{From: 5000, To: 8000, Samples: []evidence.Sample{sample(6000, 1)}},
+		&evidence.History{From: 1000, To: 9000, Samples: []evidence.Sample{sample(2000, 10), sample(6000, 100), sample(8500, 1000)}})
+	if c.From != 1 || c.To != 9 || c.Sum(0, 9) != 1011 {
+		t.Errorf("got %v items from %v to %v", c.Sum(0, 9), c.From, c.To)
+	}
+}

@@ -1,0 +1,151 @@
+package history
+
+import (
+	"context"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sort"
+	"testing"
+	"time"
+
+	"ottla/internal/investigate/curve"
+	"ottla/internal/investigate/evidence"
+)
+
+const (
+	week = 7 * day
+	// leaked is the number of new producers in a week: one a minute, for half of each day.
+	leaked = 7 * 12 * 60
+)
+
+var now = time.Date(2026, 11, 7, 23, 0, 0, 0, time.UTC)
+
+func ago(d time.Duration) int64 { return now.Add(-d).UnixMilli() }
+
+// fakeLog is a topic with four weeks of a healthy writer, and three weeks of a leak.
+type fakeLog struct {
+	parts        []*evidence.Partition
+	batches      [][]Batch
+	fails        func(Batch) bool
+	reads, bytes int64
+}
+
+func newLog(partitions, leaking int) *fakeLog {
+	l := &fakeLog{batches: make([][]Batch, partitions), fails: func(Batch) bool { return false }}
+	for i := range partitions {
+		l.parts = append(l.parts, &evidence.Partition{Index: int32(i)})
+	}
+	add := func(partition int, records int64, b Batch) {
+		p := l.parts[partition]
+		b.Offset, b.Next, p.End = p.End, p.End+records, p.End+records
+		l.batches[partition] = append(l.batches[partition], b)
+	}
+	r := rand.New(rand.NewPCG(1, 1))
+	for age := 4 * week; age > 0; age -= time.Minute {
+		add(r.IntN(partitions), 1+r.Int64N(20), Batch{Time: ago(age), PID: 1})
+		if partition := r.IntN(leaking); age <= 3*week && now.Add(-age).Hour() < 12 {
+			add(partition, 1, Batch{Time: ago(age), PID: ago(age), New: true, Early: true})
+			add(partition, 1, Batch{Time: ago(age), PID: ago(age), Early: true})
+		}
+	}
+	return l
+}
+
+func (l *fakeLog) remove(removed func(Batch) bool) {
+	for i := range l.batches {
+		l.batches[i] = slices.DeleteFunc(l.batches[i], removed)
+	}
+}
+
+func (l *fakeLog) Offsets(_ context.Context, parts []*evidence.Partition, at int64) map[*evidence.Partition]Position {
+	out := map[*evidence.Partition]Position{}
+	for _, p := range parts {
+		out[p] = Position{Offset: -1}
+		if i := slices.IndexFunc(l.batches[p.Index], func(b Batch) bool { return b.Time >= at }); i >= 0 {
+			out[p] = Position{l.batches[p.Index][i].Offset, l.batches[p.Index][i].Time}
+		}
+	}
+	return out
+}
+
+func (l *fakeLog) Fetch(_ context.Context, reads []Request, done func(int, []Batch)) {
+	for i, r := range reads {
+		l.reads, l.bytes = l.reads+1, l.bytes+int64(r.Bytes)
+		all := l.batches[r.Partition.Index]
+		all = all[sort.Search(len(all), func(j int) bool { return all[j].Next > r.Offset }):]
+		if len(all) > 0 && !l.fails(all[0]) {
+			done(i, all[:min(len(all), 12)])
+		}
+	}
+}
+
+func (l *fakeLog) read(t *testing.T, bytesMax int64) []evidence.History {
+	topics := []Topic{{Kind: evidence.ProducerEntries, Name: "t", Partitions: l.parts}}
+	return Read(t.Context(), l, topics, Options{Now: now, Life: week, BytesMax: bytesMax, ReadsMax: 10_000})
+}
+
+func TestHardLogs(t *testing.T) {
+	expired := func(b Batch) bool { return b.Early && b.Time < ago(week) }
+	for name, c := range map[string]struct {
+		leaking int
+		change  func(*fakeLog)
+		dated   bool
+	}{
+		"plain":                       {4, func(*fakeLog) {}, true},
+		"one partition leaks":         {1, func(*fakeLog) {}, true},
+		"first batches are compacted": {4, func(l *fakeLog) { l.remove(func(b Batch) bool { return b.New }) }, true},
+		"expired ones are compacted":  {4, func(l *fakeLog) { l.remove(expired) }, false},
+		"old records cannot be read":  {4, func(l *fakeLog) { l.fails = func(b Batch) bool { return b.Time < ago(2*week) } }, false},
+		"a partition has no leader":   {4, func(l *fakeLog) { l.parts[0].Leader = -1 }, true},
+		"a record is from the future": {4, func(l *fakeLog) {
+			for _, batches := range l.batches {
+				batches[100].Time = ago(-100 * week)
+			}
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLog(4, c.leaking)
+			c.change(l)
+			got := curve.Of(&l.read(t, 64<<20)[0])
+			if n := got.Sum(got.To-week.Seconds(), got.To); math.Abs(n/leaked-1) > 0.15 {
+				t.Errorf("got %.0f new producers in the last week, want %d", n, leaked)
+			}
+			s := got.Shape(0)
+			if age := got.To - s.Onset; s.Dated != c.dated || s.Dated && math.Abs(age-3*week.Seconds()) > day.Seconds() {
+				t.Errorf("the leak is %.1f days old; dated %v, want %v", age/day.Seconds(), s.Dated, c.dated)
+			}
+			if growth := got.Repeated(&s).Growth; growth != 0 || s.Rhythm.Period != day.Seconds() {
+				t.Errorf("the leak grows by %.2f, with the rhythm %q", growth, s.Rhythm.Words)
+			}
+		})
+	}
+}
+
+func TestLimitsCostOnlyPrecision(t *testing.T) {
+	const limit = 1 << 20
+	l := newLog(2, 2)
+	small := l.read(t, limit)
+	if l.bytes > limit {
+		t.Errorf("requested %d bytes, with a limit of %d", l.bytes, limit)
+	}
+	l.reads, l.fails = 0, func(Batch) bool { return l.reads > 100 }
+	for _, h := range []evidence.History{small[0], l.read(t, 64<<20)[0]} {
+		c := curve.Of(&h)
+		if n := c.Sum(c.To-week.Seconds(), c.To); math.Abs(n/leaked-1) > 0.4 {
+			t.Errorf("got %.0f new producers from %d samples, want %d", n, len(h.Samples), leaked)
+		}
+	}
+}
+
+func TestFailedReadsAreNotSilence(t *testing.T) {
+	l := newLog(2, 2)
+	l.fails = func(Batch) bool { return true }
+	if got := l.read(t, 64<<20); len(got) > 0 {
+		t.Errorf("got a history without a read: %+v", got)
+	}
+	l.fails = func(b Batch) bool { return b.Time < ago(8*time.Hour) }
+	if got := l.read(t, 64<<20); got[0].Unread < 0.9 {
+		t.Errorf("only %.2f of the records count as unread", got[0].Unread)
+	}
+}
