@@ -44,6 +44,7 @@ func (r *reader) dump(f *file) error {
 	if d.Cut != "" {
 		r.problem(f.path, "%s", d.Cut)
 	}
+	r.out.timelines.addDump(d)
 	r.out.Dumps = append(r.out.Dumps, *d)
 	if len(r.out.Histograms) < HistogramsMax {
 		r.out.Histograms = append(r.out.Histograms, *hist)
@@ -267,6 +268,7 @@ func (s *sampler) sampled(kind objectKind, n int32, id uint64, i instance) {
 	m := &s.managers[n]
 	if m.sample == nil {
 		m.sample = newTally(s.all.now)
+		m.sample.times = &entryTimes{}
 	}
 	switch kind {
 	case kindNode:
@@ -283,10 +285,10 @@ func (s *sampler) sampled(kind objectKind, n int32, id uint64, i instance) {
 		switch e, batches := s.owners[id], dequeSize(i); {
 		case batches == 1 && e.epoch <= 0:
 			m.sample.OneBatch++
-			m.sample.slots.born(e.timestamp)
+			m.sample.markUsedOnce(e.timestamp)
 		case batches == 0 && e.firstCommit():
 			m.sample.OneCommit++
-			m.sample.slots.born(e.timestamp)
+			m.sample.markUsedOnce(e.timestamp)
 		}
 	}
 }

@@ -57,6 +57,8 @@ type Evidence struct {
 
 	read int64 // files that were opened and had anything in them
 
+	timelines timelines
+
 	Histograms []Histogram `json:"histograms,omitempty"`
 	Dumps      []Dump      `json:"dumps,omitempty"`
 	Partitions []Partition `json:"partitions,omitempty"`
@@ -198,6 +200,8 @@ type Producers struct {
 	Ages [9]int64 `json:"ages"`
 	// Past has since when producers that wrote one batch keep coming; nil if there is none. Its batches are entries, its offsets are not known.
 	Past *evidence.Past `json:"past,omitempty"`
+
+	times *entryTimes // nil unless a timeline still needs them
 }
 
 // Segments is what the batch headers of one partition's segments said. Nothing was decompressed.
@@ -288,6 +292,8 @@ type TextLog struct {
 	started   time.Time // the last start of a broker
 	recovered bool      // no OutOfMemoryError came behind it
 	died      time.Time // the first one behind it; zero: OutFirst
+
+	names bool // it announces new transactional ids or groups
 
 	order   logline.Order // of its dates in numbers
 	unclear int64         // lines whose date has several meanings

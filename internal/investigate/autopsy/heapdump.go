@@ -495,7 +495,8 @@ func (w *wanted) objects(id, _ uint64, n int) bool {
 	}
 	for _, m := range w.reading {
 		w.managers[m].slots = int64(n)
-		w.managers[m].step = int64(n) / max(1, w.managers[m].quota)
+		// Round up, so that the quota lasts to the end of the table. Its order follows the ids, and so the time.
+		w.managers[m].step = (int64(n)-1)/max(1, w.managers[m].quota) + 1
 		if w.managers[m].entries <= w.managers[m].quota {
 			w.managers[m].step = 1
 		}

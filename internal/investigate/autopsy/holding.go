@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/evidence"
 )
 
 // holding is one partition with its entries, merged from all inputs. A heap dump takes precedence over a snapshot, and
@@ -27,8 +28,8 @@ type holding struct {
 }
 
 // holdings returns the partitions that have producer entries or batches, those with the most entries first. It omits
-// partitions that have been idle for so long that all their entries have expired. The second result is the number of
-// those expired entries.
+// partitions that have been idle for so long that all their entries have expired, unless a leak in them may only be
+// paused. The second result is the number of those expired entries.
 func holdings(e *Evidence, life diagnose.StateLife) (out []*holding, expired int64) {
 	byName := map[string]*holding{}
 	get := func(name string) *holding {
@@ -54,15 +55,21 @@ func holdings(e *Evidence, life diagnose.StateLife) (out []*holding, expired int
 	oldest := oldestAlive(e, stay)
 	for i := range e.Partitions {
 		p := &e.Partitions[i]
-		if p.lastWrite() < oldest {
-			expired += p.entries(stay)
-			continue
+		idle := p.lastWrite() < oldest
+		if idle {
+			if expired += p.entries(stay); !p.current() || e.timelines.index(evidence.ProducerEntries, p.topic()) < 0 {
+				continue
+			}
 		}
 		name := p.Dir
 		if p.Topic != "" {
 			name = fmt.Sprintf("%s-%d", p.Topic, p.Partition)
 		}
-		get(name).fromFiles(p, stay)
+		h := get(name)
+		if idle {
+			h.Entries = max(h.Entries, 0)
+		}
+		h.fromFiles(p, stay)
 	}
 	for i := range e.Logs {
 		for _, p := range e.Logs[i].Partitions {
@@ -82,6 +89,9 @@ func holdings(e *Evidence, life diagnose.StateLife) (out []*holding, expired int
 	slices.SortStableFunc(out, func(a, b *holding) int { return cmp.Compare(b.Entries, a.Entries) })
 	return out, expired
 }
+
+// topic returns the partition's topic, or its directory if the topic is unknown.
+func (p *Partition) topic() string { return cmp.Or(p.Topic, p.Dir) }
 
 // lastWrite returns the time of the last write to the partition, in Unix ms. It returns math.MaxInt64 if that time is
 // unknown or in the future.
@@ -212,13 +222,17 @@ func (h *holding) fromDump(d *Dump, p *DumpPartition) {
 	}
 	h.pids(p.Sample, how)
 	if p.Sample != nil && p.Sample.OneBatch >= 0 && p.Sample.Entries > 0 {
-		// After a broker restart, every entry has one batch and so looks single-use. To correct for that, cap the
-		// single-use share at the share of entries that start at sequence 0. That share is known only for the whole
-		// dump.
-		n := float64(p.Sample.Entries)
-		h.once = min(float64(p.Sample.OneBatch)/n, float64(d.FirstBatches)/d.withBatches()) + float64(p.Sample.OneCommit)/n
+		h.once = d.usedOnce(p.Sample)
 		h.SingleUse, h.SingleOf, h.SingleHow = h.once, p.Sample.Entries, "entries of the heap dump with one batch or one transaction"
 	}
+}
+
+// usedOnce returns the share of a partition's sampled entries that were used once. After a broker restart, every entry
+// has one batch and so looks single-use. The result is therefore capped at the share of entries that start at sequence
+// 0, which is known only for the whole dump.
+func (d *Dump) usedOnce(sample *Producers) float64 {
+	n := float64(sample.Entries)
+	return min(float64(sample.OneBatch)/n, float64(d.FirstBatches)/d.withBatches()) + float64(sample.OneCommit)/n
 }
 
 // withBatches estimates how many producer entries in the dump retain the metadata of at least one batch. The result is

@@ -16,6 +16,8 @@ import (
 
 // dumpWriter writes heap dumps as HotSpot does: strings, classes, then objects one behind the other in memory.
 type dumpWriter struct {
+	times []int64 // if set, the last write of each entry
+
 	b, seg bytes.Buffer
 	ids    int
 	next   uint64 // address
@@ -214,6 +216,9 @@ func (w *dumpWriter) partition(topic string, partition int, pid int64, n, batche
 		deque := w.object("java/util/ArrayDeque", 24, map[string]int64{"elements": int64(w.array(elements)), "tail": int64(batches)})
 		values := map[string]int64{"producerId": pid + int64(i), "lastTimestamp": testNow.UnixMilli() - 1000, "coordinatorEpoch": -1, "batchMetadata": int64(deque)}
 		maps.Copy(values, w.entry)
+		if w.times != nil {
+			values["lastTimestamp"] = w.times[i]
+		}
 		entry := w.object(javaLog+"ProducerStateEntry", 48, values)
 		key := w.object("java/lang/Long", 24, map[string]int64{"value": pid + int64(i)})
 		table[i*slots/n] = w.object("java/util/HashMap$Node", 32, map[string]int64{"key": int64(key), "value": int64(entry)})

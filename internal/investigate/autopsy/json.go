@@ -42,6 +42,7 @@ type document struct {
 	NewTopics []TopicMade          `json:"new_topics,omitempty"`
 	Leftovers []diagnose.Leftover  `json:"leftovers,omitempty"` // transactional ids and consumer groups
 	Certainty []diagnose.Certainty `json:"certainty,omitempty"`
+	Course    []diagnose.HeapPoint `json:"course,omitempty"`
 	Remedies  []diagnose.Remedy    `json:"remedies,omitempty"`
 	Blind     []diagnose.Blind     `json:"blind,omitempty"`
 	Ledger    []diagnose.Number    `json:"ledger"`
@@ -155,7 +156,7 @@ func (r *Report) document() *document {
 		Schema: SchemaVersion, Tool: e.Tool, At: e.At, Level: v.Level, Exit: v.Exit, Sentence: report.Sentence(v), Details: v.Details,
 		Version: r.files.version, Heap: r.heap, Leaks: v.Leaks(), Suspects: r.partitions, SuspectsOf: r.partitionsOf, Who: r.who(), Horsemen: v.Horsemen, Life: v.Life,
 		Others: v.OnHeap, Remedies: v.Remedies, Blind: v.Blind, Ledger: v.Ledger, Evidence: e,
-		Holding: v.Holding, Leftovers: v.Leftovers, Certainty: v.Certainty,
+		Holding: v.Holding, Leftovers: v.Leftovers, Certainty: v.Certainty, Course: v.Course,
 		Births: Births{Known: v.Births.Known, PerSecond: v.Births.PerSecond, How: v.Births.How, Ever: v.Births.Ever},
 	}
 	if v.Onset.Known {

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"hash/fnv"
 	"maps"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -45,8 +46,10 @@ type names struct {
 	seen        map[uint64]use // keyed by the hash of the name
 	mask        uint64         // a name is tracked if its hash has none of these bits set
 	prefixes    map[string]int64
-	first, last int64 // ms since 1970
-	partial     bool  // some records were not read
+	first, last int64   // ms since 1970
+	partial     bool    // some records were not read
+	skipped     int64   // the time of the last batch whose keys were not read
+	covered     *bounds // of all files together; nil if there are none
 }
 
 // use holds the times at which a transactional id or group was first and last seen, in Unix ms.
@@ -54,6 +57,10 @@ type use struct {
 	first, last int64
 	deleted     bool // the last mention was a tombstone
 }
+
+// brief reports whether an id soon fell idle, as seen at the time now. A long-lived id can also look new, because
+// compaction removes its early records.
+func (u use) brief(now int64) bool { return u.last-u.first <= (now-u.first)/2 }
 
 func (n *names) add(name []byte, ms int64, deleted bool) {
 	if n.seen == nil {
@@ -97,7 +104,7 @@ func prefixOf(name string) string {
 // __transaction_state and __consumer_offsets, a key starts with a 16-bit type followed by the id.
 func (n *names) addKeys(w *window, h batch.Header, size int64) error {
 	if size > headerWindow || h.Codec() != batch.CodecNone {
-		n.partial = true
+		n.partial, n.skipped = true, max(n.skipped, h.MaxTimestamp)
 		return nil
 	}
 	raw, err := w.peek(int(size))
@@ -128,9 +135,7 @@ func (n *names) tally(kind evidence.Kind) evidence.Tally {
 	for _, u := range n.seen {
 		if !u.deleted && (u.last <= 0 || n.last-u.last <= nameLife.Milliseconds()) {
 			t.Count += each
-			// Count only ids that soon fell idle. A long-lived id can also look new, because compaction removes its
-			// early records.
-			if n.last-u.first < window && u.last-u.first <= (n.last-u.first)/2 {
+			if n.last-u.first < window && u.brief(n.last) {
 				brief += each
 			}
 		}
@@ -145,6 +150,57 @@ func (n *names) tally(kind evidence.Kind) evidence.Tally {
 		}
 	}
 	return t
+}
+
+// limitTo restricts the history of the names to the time that one of the coordinator's partitions covers.
+func (n *names) limitTo(b bounds) {
+	if n.covered != nil {
+		b = b.intersect(*n.covered)
+	}
+	n.covered = &b
+}
+
+// timeline returns the creation times of the short-lived names that stayed until they expired, or nil.
+func (n *names) timeline(kind evidence.Kind, source string) *timeline {
+	var e events
+	for _, u := range n.seen {
+		if !u.deleted && u.brief(n.last) || u.deleted && u.last-u.first >= nameLife.Milliseconds() {
+			e.add(u.first)
+		}
+	}
+	if e.count < singleLeast || n.covered == nil {
+		return nil
+	}
+	t := &timeline{bounds: *n.covered, kind: kind, source: source, samples: e.slots.Samples(float64(n.mask + 1))}
+	if t.complete {
+		t.from = min(t.from, e.first)
+	} else if t.to-t.from < 24*hourMillis {
+		return nil // A few hours do not show how many names were created in a week.
+	}
+	if n.skipped > e.last {
+		t.to, t.current = min(t.to, e.last), false
+	}
+	t.count = t.sum(t.from, t.to)
+	return t
+}
+
+// loggedSince returns the time since which the logs that announce names, and their rotated files, have no gap. Kafka
+// rotates a log each hour. logs must be ordered by their last lines. Those that start after until are ignored.
+func loggedSince(logs []TextLog, until int64) int64 {
+	stem := func(l *TextLog) string {
+		name, _, _ := strings.Cut(filepath.Base(l.Path), ".")
+		return name
+	}
+	announcing := map[string]bool{}
+	for i := range logs {
+		announcing[stem(&logs[i])] = announcing[stem(&logs[i])] || logs[i].names
+	}
+	for i := len(logs) - 1; i >= 0; i-- {
+		if l := &logs[i]; announcing[stem(l)] && !l.First.IsZero() && until-l.Last.UnixMilli() < hourMillis {
+			until = min(until, l.First.UnixMilli())
+		}
+	}
+	return until
 }
 
 // coordinated holds one counter for transactional ids and one for consumer groups.
@@ -186,7 +242,7 @@ func (c *coordinated) addLine(line []byte, at time.Time) bool {
 }
 
 // nameTallies returns the counts of transactional ids and of consumer groups. Text logs and the coordinators' internal
-// topics give separate counts.
+// topics give separate counts. It also adds their timelines to the evidence.
 func (r *reader) nameTallies() (out []evidence.Tally) {
 	for _, k := range []struct {
 		kind  evidence.Kind
@@ -199,6 +255,9 @@ func (r *reader) nameTallies() (out []evidence.Tally) {
 				t.RateBasis = evidence.AtLeast
 			}
 			out = append(out, t)
+			// A log may be an excerpt, or its level may have changed, so it shows no silence after the last name.
+			n.limitTo(bounds{from: loggedSince(r.out.Logs, n.last), to: n.last})
+			r.out.timelines.add(n.timeline(k.kind, t.Source))
 		}
 		if n := r.stored.ofTopic(k.topic); len(n.seen) > 0 {
 			t := n.tally(k.kind)
@@ -208,6 +267,7 @@ func (r *reader) nameTallies() (out []evidence.Tally) {
 				t.Basis = evidence.AtLeast
 			}
 			out = append(out, t)
+			r.out.timelines.add(n.timeline(k.kind, t.Source))
 		}
 	}
 	return out

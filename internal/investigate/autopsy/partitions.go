@@ -2,32 +2,60 @@ package autopsy
 
 import (
 	"errors"
+	"maps"
 	"path/filepath"
+	"slices"
 	"sort"
+
+	"ottla/internal/investigate/evidence"
 )
 
 // partitions reads what was gathered of each partition: the snapshots, and the headers of the newest segments.
+// It reads topic by topic, so that only one topic's events are in memory at a time.
 func (r *reader) partitions() error {
-	for _, dir := range r.dirNames {
-		if err := r.ctx.Err(); err != nil {
-			return err
-		}
-		if len(r.out.Partitions) >= PartitionsMax {
-			r.out.InputsLeftOut++
-			continue
-		}
-		files := r.dirs[dir]
+	dirs := r.dirNames[:min(len(r.dirNames), PartitionsMax)]
+	r.out.InputsLeftOut += int64(len(r.dirNames) - len(dirs))
+	byTopic := map[string][]int{}
+	for i, dir := range dirs {
 		p := Partition{Dir: dir}
 		p.Topic, p.Partition = partitionFromDir(dir)
-		p.Snapshots = r.readSnapshots(files.snapshots)
-		if len(files.segments) > 0 {
-			p.Segments = r.readSegments(files.segments, &p)
+		r.out.Partitions, byTopic[p.topic()] = append(r.out.Partitions, p), append(byTopic[p.topic()], i)
+	}
+	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
+		var t topicEvents
+		counted := map[int32]bool{} // A partition that moves between disks has two directories.
+		for _, i := range byTopic[topic] {
+			if err := r.ctx.Err(); err != nil {
+				return err
+			}
+			p := &r.out.Partitions[i]
+			if one := r.readPartition(p); one != nil && !counted[p.Partition] {
+				counted[p.Partition] = true
+				t.addPeriod(one)
+			}
 		}
-		delete(r.dirs, dir)
-		r.out.Partitions = append(r.out.Partitions, p)
+		r.out.timelines.add(t.timeline(topic, evidence.SourceHistory, 1))
 	}
 	r.checkDataDirs()
 	return nil
+}
+
+// readPartition fills in p from the files in its directory, and returns the period that they cover, or nil.
+func (r *reader) readPartition(p *Partition) *period {
+	files := r.dirs[p.Dir]
+	delete(r.dirs, p.Dir)
+	var ranges []*logRange
+	if p.Snapshots = r.readSnapshots(files.snapshots); len(files.segments) > 0 {
+		p.Segments, ranges = r.readSegments(files.segments, p)
+	}
+	covered := p.period(ranges)
+	if s := p.snapshot(); s != nil && s.Content != nil {
+		s.Content.times = nil
+	}
+	if n := r.stored.ofTopic(p.Topic); n != nil && covered != nil {
+		n.limitTo(covered.bounds)
+	}
+	return covered
 }
 
 // readSnapshots counts all snapshots of a partition by their size and opens some of them.
@@ -92,8 +120,9 @@ func (r *reader) openSnapshot(f *file, s *Snapshot, newest bool) {
 	}
 }
 
-// readSegments reads the headers of a partition's segments, the newest first, up to the partition's budget.
-func (r *reader) readSegments(files []*file, p *Partition) *Segments {
+// readSegments reads the headers of a partition's segments, the newest first, up to the partition's budget. It also
+// returns the ranges that it has read, in the same order.
+func (r *reader) readSegments(files []*file, p *Partition) (_ *Segments, ranges []*logRange) {
 	sort.SliceStable(files, func(i, j int) bool { return filepath.Base(files[i].path) > filepath.Base(files[j].path) })
 	s := newSegmentTally()
 	s.FilesOf, s.saved, s.names = len(files), p.saved(), r.stored.ofTopic(p.Topic)
@@ -107,6 +136,9 @@ func (r *reader) readSegments(files []*file, p *Partition) *Segments {
 			break
 		}
 		covered, since, err := r.readSegment(f, s, left)
+		if n := len(ranges); n == 0 || !ranges[n-1].prepend(s.segment, since >= 0) {
+			ranges, whole = append(ranges, s.segment), n == 0
+		}
 		if whole && since >= 0 {
 			s.From = since
 		}
@@ -129,5 +161,5 @@ func (r *reader) readSegments(files []*file, p *Partition) *Segments {
 			r.once.addSampled(pid, s.mask)
 		}
 	}
-	return s.done()
+	return s.done(), ranges
 }

@@ -23,9 +23,9 @@ func msTime(ms int64) time.Time {
 // finish puts the evidence in order at the end of reading.
 func (r *reader) finish() {
 	r.out.OneBatchIDs = r.once.count()
-	r.out.Names = r.nameTallies()
 	// Whatever the order of the arguments, the last log is the newest one.
 	slices.SortStableFunc(r.out.Logs, func(a, b TextLog) int { return a.Last.Compare(b.Last) })
+	r.out.Names = r.nameTallies()
 	if r.out.Metadata != nil && len(r.out.Metadata.Configs) == 0 {
 		r.out.Metadata.Configs = nil
 	}

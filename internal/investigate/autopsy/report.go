@@ -104,7 +104,8 @@ func (r *Report) details() (out []string) {
 		add(d)
 	}
 	add(f.gap)
-	if len(v.Suspects) == 0 {
+	// A count in a log is weaker evidence than any that rules a leak out.
+	if len(v.Suspects) == 0 && v.Level != diagnose.Healthy && v.Horsemen[0].Status != diagnose.Absent {
 		add(f.loggedHint())
 	}
 	if r.Level != diagnose.Healthy && (len(v.Suspects) > 0 || v.Growth != nil && v.Growth.PerSecond > 0 || r.heap.Share >= heapMatters) {
@@ -225,7 +226,10 @@ func (r *Report) blind() (out []diagnose.Blind) {
 	if len(f.scan.Tails) == 0 && entries {
 		add("entries", evidence.Skipped, "the entries were only counted; add snapshots, segments or a heap dump", "the ids, timestamps and usage of the producers are unknown")
 	}
-	if !r.heap.Known && entries && broker {
+	if why := r.shortHistory(); why != "" {
+		add(evidence.SourceHistory, evidence.Partly, why, "the start, the rhythm or the end of the leak may be missing")
+	}
+	if !r.heap.Known && entries && broker && len(r.Course) == 0 {
 		why := "the files show only one point in time; add a second histogram from an hour later"
 		if len(f.e.Histograms) > 1 {
 			why = "the histograms have no dates; put the output of date -Is before each"
@@ -248,4 +252,17 @@ func (r *Report) blind() (out []diagnose.Blind) {
 		add("clients", evidence.Skipped, why, "the leaking application is unknown")
 	}
 	return out
+}
+
+// shortHistory describes the history of the largest leak whose start or end the files do not cover, or returns "".
+func (r *Report) shortHistory() string {
+	s := r.files.scan
+	for _, t := range r.Leaks() {
+		h := s.History(evidence.ProducerEntries, t.Name)
+		if h != nil && t.Curve != nil && (t.Onset == nil || !t.Onset.Known || newestWrite(r.files.e)-h.To > hourMillis) {
+			return fmt.Sprintf("the files that were read show all new producers of %s only from %s to %s",
+				t.Name, phrase.Clock(msTime(h.From)), phrase.Clock(msTime(h.To)))
+		}
+	}
+	return ""
 }

@@ -58,6 +58,7 @@ func remainsOf(e *Evidence) *remains {
 	r.addReadings()
 	r.addHeap()
 	r.addTallies()
+	r.addHistories()
 	r.addClients()
 	return r
 }

@@ -46,10 +46,12 @@ type segmentTally struct {
 	saved int64
 	// names counts the keys of a coordinator's topic. It is nil for other topics.
 	names *names
+	// segment is the part of the current file that has been read.
+	segment *logRange
 }
 
 func newSegmentTally() *segmentTally {
-	return &segmentTally{pids: map[int64]*followed{}, slots: slots{}, from: -1, Segments: Segments{From: -1}}
+	return &segmentTally{pids: map[int64]*followed{}, slots: slots{}, from: -1, Segments: Segments{From: -1}, segment: &logRange{}}
 }
 
 // hash spreads producer ids, which come in runs.
@@ -63,7 +65,7 @@ func (s *segmentTally) add(h batch.Header) {
 		s.from = h.BaseOffset
 	}
 	s.To = max(s.To, h.BaseOffset+int64(h.LastOffsetDelta)+1)
-	if h.Control() {
+	if s.segment.addBatch(h, s.now+futureSlack); h.Control() {
 		s.Control++
 		return
 	}
@@ -78,7 +80,7 @@ func (s *segmentTally) add(h batch.Header) {
 				s.TimeMin = t
 			}
 			s.TimeMax = max(s.TimeMax, t)
-			s.slots.add(t, h.HasProducer() && h.BaseSequence == 0 && h.ProducerEpoch == 0)
+			s.slots.add(t, isFirstBatch(h))
 		}
 	}
 	if !h.HasProducer() {
@@ -116,8 +118,7 @@ func (s *segmentTally) follow(h batch.Header) {
 	}
 	p.batches++
 	p.first, p.last = min(p.first, h.MaxTimestamp), max(p.last, h.MaxTimestamp)
-	// Under transaction version 2 each transaction starts at sequence 0, but only a producer's first one in epoch 0.
-	first := h.BaseSequence == 0 && h.ProducerEpoch == 0
+	first := isFirstBatch(h)
 	p.born, p.txn = p.born || first, p.txn || h.Transactional()
 	p.unsaved = p.unsaved || s.saved == 0 || first && h.BaseOffset >= s.saved
 }
@@ -169,6 +170,8 @@ func median(v []float64) float64 {
 // its index points to. It returns how many bytes were read, and the offset from which it was read to its end; that is
 // -1 if the end was not reached.
 func (r *reader) readSegment(f *file, s *segmentTally, budget int64) (read, since int64, err error) {
+	base := offsetFromName(filepath.Base(f.path))
+	s.segment = &logRange{start: base, next: base}
 	h, err := f.open()
 	if err != nil {
 		return 0, -1, err
@@ -184,7 +187,7 @@ func (r *reader) readSegment(f *file, s *segmentTally, budget int64) (read, sinc
 		if f.size > budget {
 			if at := indexed(f.path, f.size-budget); at > 0 {
 				if _, err := seeker.Seek(at, io.SeekStart); err == nil {
-					w.at = at
+					w.at, s.segment.start, s.segment.next = at, -1, -1
 					w.budget += 2 * headerWindow // the indexed batch starts a little before the last budget bytes
 				}
 			}
@@ -193,7 +196,6 @@ func (r *reader) readSegment(f *file, s *segmentTally, budget int64) (read, sinc
 	from := w.at
 	err = s.headers(w)
 	s.Bytes += w.at - from
-	base := offsetFromName(filepath.Base(f.path))
 	s.To = max(s.To, base)
 	switch {
 	case err != nil || w.read >= w.budget:
@@ -221,6 +223,7 @@ func (s *segmentTally) headers(w *window) error {
 				return fmt.Errorf("at byte %d: invalid message size of %d bytes", w.at, size)
 			}
 			s.OldFormat++
+			s.segment.next = int64(binary.BigEndian.Uint64(head)) + 1
 		} else if err == nil {
 			s.add(h)
 		}

@@ -39,7 +39,8 @@ func snapshotEntries(size int64) (entries int64, ok bool) {
 }
 
 // readSnapshot sums up a snapshot in a stream. now is the time that futures are measured against, ms since 1970; once, if not nil,
-// is told of producers that wrote one batch. With an error that is not errNoSnapshot, what was read up to it is returned too.
+// is told of producers that wrote one batch, and the times of the entries are then kept.
+// With an error that is not errNoSnapshot, what was read up to it is returned too.
 func readSnapshot(r io.Reader, now int64, once *distinct) (*Producers, error) {
 	var head [snapshotHeader]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -54,7 +55,9 @@ func readSnapshot(r io.Reader, now int64, once *distinct) (*Producers, error) {
 	}
 	sum := crc32.Update(0, castagnoli, head[snapshotCRCFrom:])
 	p := newTally(now)
-	p.once = once
+	if p.once = once; once != nil {
+		p.times = &entryTimes{}
+	}
 	buf := make([]byte, snapshotBufferLen*snapshotEntry)
 	for left := count; left > 0; {
 		n := min(left, snapshotBufferLen)
@@ -165,7 +168,19 @@ func (t *tally) addTime(ms int64, once bool) {
 		t.TimeMin = ms
 	}
 	t.TimeMax = max(t.TimeMax, ms)
-	t.slots.add(ms, once)
+	if t.slots.add(ms, false); t.times != nil {
+		t.times.all.add(ms)
+	}
+	if once {
+		t.markUsedOnce(ms)
+	}
+}
+
+// markUsedOnce records that an entry which was added with the time ms has only one batch or transaction.
+func (t *tally) markUsedOnce(ms int64) {
+	if t.slots.born(ms); t.times != nil && ms <= t.TimeMax {
+		t.times.usedOnce.add(ms)
+	}
 }
 
 func (t *tally) done() *Producers {

@@ -1,6 +1,7 @@
 package autopsy
 
 import (
+	"slices"
 	"time"
 
 	"ottla/internal/investigate/evidence"
@@ -81,4 +82,22 @@ func (r *remains) heapTally(kind evidence.Kind, classes []string) evidence.Tally
 
 func (r *remains) restartedBetween(from, to time.Time) bool {
 	return r.started.After(from) && r.started.Before(to)
+}
+
+// alignWithTally makes the history and the tally of transactional ids or groups describe the same broker and moment.
+func (r *remains) alignWithTally(h *evidence.History) {
+	i := slices.IndexFunc(r.scan.Tallies, func(t evidence.Tally) bool { return t.Kind == h.Kind })
+	j := slices.IndexFunc(r.e.Names, func(t evidence.Tally) bool { return t.Kind == h.Kind && t.Source == h.Source })
+	if i < 0 || j < 0 {
+		return
+	}
+	t, named := &r.scan.Tallies[i], &r.e.Names[j]
+	if t.Basis == evidence.Counted && t.Count < named.Count { // The broker was a follower for the rest.
+		for k := range h.Samples {
+			h.Samples[k].Weight *= t.Count / named.Count
+		}
+	}
+	if t.Seconds == named.Seconds && msTime(h.To).Sub(named.At) > stoppedAfter { // The rate is outdated.
+		t.PerSecond = 0
+	}
 }

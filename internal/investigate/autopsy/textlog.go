@@ -216,6 +216,7 @@ func (p *textParser) broker(b []byte) {
 	switch {
 	case bytes.Contains(b, []byte("roducer")) && p.producers(b):
 	case p.logged.addLine(b, p.now):
+		p.log.names = true
 	case bytes.Contains(b, []byte("Kafka version")):
 		if m := kafkaVersion.FindSubmatch(b); m != nil {
 			p.log.Version = string(m[1])

@@ -35,16 +35,26 @@ func (f *findings) remainsHeadline(v *Verdict) string {
 		return fmt.Sprintf("The broker ran out of memory because of %s.", leak)
 	case died && statusOf(v.Horsemen, "H1") == NotChecked:
 		return fmt.Sprintf("The broker ran out of memory. The files show %s, but not that it was the cause.", leak)
+	case died && f.allStopped():
+		return fmt.Sprintf("The broker ran out of memory. The files show %s that had stopped.", leak)
 	case died:
 		return fmt.Sprintf("The broker ran out of memory during %s.", leak)
-	case v.Level == Armed && len(f.leakTopics()) > 0 && !f.running():
+	case v.Level == Armed && f.allStopped():
 		return fmt.Sprintf("The files show %s that has stopped.", leak)
 	case v.Level == Storm && f.fullWords(v) != "" && !f.mayMissCause(v):
 		return fmt.Sprintf("The heap %s because of %s.", f.fullWords(v), leak)
+	case share > shareFound && f.allStopped():
+		return fmt.Sprintf("Much of the heap is still taken by %s that has stopped.", leak)
 	case share > shareFound:
 		return fmt.Sprintf("The heap is filling up because of %s.", leak)
 	}
 	return fmt.Sprintf("The files show %s.", leak)
+}
+
+// allStopped reports whether a leak was seen to stop, and none may still run.
+func (f *findings) allStopped() bool {
+	stopped := func(l Leftover) bool { return l.Leaks && l.Pace != nil && l.Pace.Activity == Stopped }
+	return !f.running() && (len(f.leakTopics()) > 0 || slices.ContainsFunc(f.leftovers, stopped))
 }
 
 // mayMissCause reports whether the files show a leak, but cannot rule out a larger one of producers.
@@ -72,16 +82,25 @@ func (f *findings) warningWords(v *Verdict) string {
 	switch g := f.remembered.growth; {
 	case h1 == Half && f.growing():
 		return fmt.Sprintf("Producer entries grew from %s to %s in %s.", phrase.Count(float64(g.From)), phrase.Count(float64(g.To)), phrase.SpanInWords(g.Seconds))
-	case h1 == Half && len(v.Suspects) > 0:
+	case len(v.Leaks()) > 0 || h1 == Half && len(v.Suspects) > 0:
 		return fmt.Sprintf("An application that writes to %s may leak producers.", v.Suspects[0].Name)
 	case h1 == Half:
 		return "An application may leak producers."
-	case statusOf(v.Horsemen, "H4b") == Half:
+	case statusOf(v.Horsemen, "H4b") == Half || f.leftover(evidence.TransactionalIDs).suspect:
 		return "An application may leak transactional ids."
+	case f.leftover(evidence.ConsumerGroups).suspect:
+		return "An application may leak consumer groups."
 	case statusOf(v.Horsemen, "H5") == Found:
 		return "Records are dated in the future, so their producers do not expire."
 	}
-	return "The heap is at risk, but the files show no leak."
+	finding := "files do not show whether a leak is the cause."
+	if h1 == Absent {
+		finding = "files show no leak."
+	}
+	if f.death() != nil {
+		return "The " + finding
+	}
+	return "The heap is at risk, but the " + finding
 }
 
 // fullWords returns a forecast such as "is full in 2 hours". It returns "" if the heap size is unknown, the heap will

@@ -1,0 +1,237 @@
+package autopsy
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"ottla/internal/investigate/evidence"
+	"ottla/internal/protocol/batch"
+)
+
+// This file finds the period for which the files of one partition show its new producers. In a history, a time without
+// events is a silence, so a period never includes records that were not read. All times are in Unix ms.
+
+const (
+	hourMillis = int64(time.Hour / time.Millisecond)
+	weekMillis = 7 * 24 * hourMillis
+	// pauseMillisMax is the longest pause of a leak that runs once a week, with a day to spare.
+	pauseMillisMax = weekMillis + 24*hourMillis
+	// openingBatches is the number of batches that date the start of a log. Their median ignores a false timestamp.
+	openingBatches = 9
+)
+
+// bounds describes the time for which files show all new producers, transactional ids or groups.
+type bounds struct {
+	from, to int64
+	complete bool  // nothing was written before from
+	current  bool  // nothing new was written after to
+	expiring bool  // from is the time of the oldest entry, so older ones have either expired or never existed
+	cleaned  int64 // compaction may have removed events up to this time
+}
+
+// intersect returns the time that both cover. An end beyond which nothing was written does not limit the other.
+func (a bounds) intersect(b bounds) bounds {
+	c := bounds{
+		from: max(a.from, b.from), to: min(a.to, b.to), complete: a.complete && b.complete, current: a.current && b.current,
+		expiring: (a.expiring || a.complete) && (b.expiring || b.complete), cleaned: max(a.cleaned, b.cleaned),
+	}
+	switch {
+	case c.complete:
+		c.from, c.expiring = min(a.from, b.from), false
+	case a.complete:
+		c.from = b.from
+	case b.complete:
+		c.from = a.from
+	}
+	switch {
+	case c.current:
+		c.to = max(a.to, b.to)
+	case a.current:
+		c.to = b.to
+	case b.current:
+		c.to = a.to
+	}
+	return c
+}
+
+// events counts new producers by their time. The zero value is ready to use.
+type events struct {
+	slots       evidence.Slots
+	count       int64
+	first, last int64
+}
+
+func (e *events) add(ms int64) {
+	if ms > 0 {
+		e.slots.Add(ms)
+		e.count, e.first, e.last = e.count+1, min(cmp.Or(e.first, ms), ms), max(e.last, ms)
+	}
+}
+
+func (e *events) merge(other *events) {
+	if other.count > 0 {
+		e.slots.Merge(&other.slots)
+		e.count, e.first, e.last = e.count+other.count, min(cmp.Or(e.first, other.first), other.first), max(e.last, other.last)
+	}
+}
+
+// addBetween adds the events of other in [from, to). It assumes that those of one slot are evenly spaced.
+func (e *events) addBetween(other *events, from, to int64) {
+	for _, x := range other.slots.Samples(1) {
+		for i := range x.New {
+			if ms := x.From + (x.To-x.From)*i/max(x.New-1, 1); ms >= from && ms < to {
+				e.add(ms)
+			}
+		}
+	}
+}
+
+// A period is a time for which a partition's new producers are known. It may also have events outside of its bounds.
+type period struct {
+	bounds
+	events
+}
+
+// A logRange is a range of offsets that was read without a gap.
+type logRange struct {
+	period
+	start, next int64   // offsets, or -1 if unknown
+	opening     []int64 // the times of the first batches
+	clock       int64   // the time of the last batch that was not a producer's first
+	doubtful    int64   // the number of events that have no plausible time
+}
+
+// addBatch adds the next batch of a segment. Times after latest are false.
+func (l *logRange) addBatch(h batch.Header, latest int64) {
+	ms := h.MaxTimestamp
+	if ms <= 0 || ms > latest {
+		ms = 0
+	} else if l.to = max(l.to, ms); len(l.opening) < openingBatches {
+		l.opening = append(l.opening, ms)
+		l.from = slices.Sorted(slices.Values(l.opening))[(len(l.opening)-1)/2]
+	}
+	if l.start < 0 {
+		l.start = h.BaseOffset
+	}
+	if l.next >= 0 && h.BaseOffset > l.next {
+		l.cleaned = max(l.cleaned, ms)
+	}
+	l.next = h.BaseOffset + int64(h.LastOffsetDelta) + 1
+	if !isFirstBatch(h) {
+		l.clock = ms
+	} else if l.add(ms); ms == 0 || ms < l.clock-hourMillis {
+		l.doubtful++ // With a slow clock, a running leak would seem to have ended.
+	}
+}
+
+// isFirstBatch reports whether a batch is its producer's first in the partition. Under transaction version 2 each
+// transaction starts at sequence 0, but only a producer's first one in epoch 0.
+func isFirstBatch(h batch.Header) bool {
+	return h.HasProducer() && !h.Control() && h.BaseSequence == 0 && h.ProducerEpoch == 0
+}
+
+// prepend extends l by the segment before it, and reports whether they adjoin. If the segment was read to its end,
+// compaction can explain a gap between them.
+func (l *logRange) prepend(older *logRange, finished bool) bool {
+	if older.next < l.start {
+		if !finished || older.cleaned+l.cleaned == 0 {
+			return false
+		}
+		l.cleaned = max(l.cleaned, cmp.Or(l.from, older.to))
+	}
+	l.merge(&older.events)
+	l.start, l.from, l.to = older.start, cmp.Or(older.from, l.from), max(l.to, older.to)
+	l.cleaned, l.doubtful = max(l.cleaned, older.cleaned), l.doubtful+older.doubtful
+	return true
+}
+
+// entryTimes has the last writes of a partition's entries. For a short-lived producer, that is about its start.
+type entryTimes struct{ all, usedOnce events }
+
+// periodOfEntries returns the period that entries cover, or nil unless they belong to short-lived producers. g may be
+// nil. It tells whether producers with several batches are short-lived.
+func periodOfEntries(c *Producers, g *Segments) *period {
+	if c == nil || c.times == nil {
+		return nil
+	}
+	e := c.times.usedOnce
+	if 2*e.count < c.times.all.count {
+		if g == nil || g.began() < singleLeast || g.LifeMedian >= time.Minute.Seconds() {
+			return nil
+		}
+		if g.BatchesMedian > 1 {
+			e = c.times.all
+		}
+	}
+	if e.count == 0 {
+		return nil
+	}
+	return &period{bounds{from: e.first, to: c.TimeMax, expiring: true}, e}
+}
+
+// fillIn uses the entries of a snapshot for the time before l, and for the part of l that was compacted.
+func (l *logRange) fillIn(entries *period) {
+	until := min(max(cmp.Or(l.from, math.MaxInt64), l.cleaned), entries.to+1)
+	if l.complete && l.cleaned == 0 || entries.from >= until {
+		return
+	}
+	var e events
+	e.addBetween(&l.events, 0, entries.from)
+	e.addBetween(&entries.events, entries.from, until)
+	e.addBetween(&l.events, until, math.MaxInt64)
+	l.events, l.to, l.cleaned = e, max(l.to, entries.to), min(l.cleaned, entries.from)
+	if l.from == 0 || entries.from < l.from {
+		l.from, l.complete, l.expiring, l.cleaned = entries.from, false, true, 0
+	}
+}
+
+// period returns the period that best shows the partition's new producers, or nil if its files have none. ranges are
+// the parts of its log that were read, the newest first.
+func (p *Partition) period(ranges []*logRange) *period {
+	var entries *period
+	if s := p.snapshot(); s != nil && s.Damaged == "" && p.Topic != offsetsTopic {
+		entries = periodOfEntries(s.Content, p.Segments)
+	}
+	var all []*period
+	for i, l := range ranges {
+		if l.complete = l.start == 0; l.complete {
+			l.from = min(l.from, cmp.Or(l.first, l.from))
+		}
+		if entries != nil && l.start <= p.saved() && p.saved() <= l.next {
+			l.fillIn(entries)
+			entries = nil
+		}
+		// The newest range ends the log unless a snapshot follows it. Without any snapshot, it must start the log.
+		l.current = i == 0 && p.Segments.From >= 0 && p.saved() <= l.next && (p.saved() > 0 || ranges[len(ranges)-1].start == 0)
+		if l.doubtful >= singleLeast {
+			l.to, l.current = cmp.Or(l.last, l.to), false
+		}
+		all = append(all, &l.period)
+	}
+	if entries != nil {
+		all = append(all, entries)
+	}
+	return bestPeriod(all)
+}
+
+// bestPeriod returns the newest period that is longer than a pause, or has a good part of the events. It adds the
+// earlier events of the others, which show how old a leak is at least.
+func bestPeriod(all []*period) *period {
+	all = slices.DeleteFunc(all, func(p *period) bool { return p.from == 0 })
+	slices.SortStableFunc(all, func(a, b *period) int { return cmp.Compare(b.to, a.to) })
+	largest := int64(0)
+	for _, p := range all {
+		largest = max(largest, p.count)
+	}
+	for i, p := range all {
+		if 4*p.count >= largest || p.to-p.from > pauseMillisMax {
+			for _, older := range all[i+1:] {
+				p.addBetween(&older.events, 0, min(p.from, cmp.Or(p.first, p.from)))
+			}
+			return p
+		}
+	}
+	return nil
+}
