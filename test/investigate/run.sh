@@ -3,6 +3,7 @@
 #   run.sh [--quick] PATH/TO/ottla [STEP...]
 # Steps:
 #   trial             truth and verdict on three brokers with leaks of all kinds, from the first scan to the autopsy (trial/main.go)
+#   weeks             truth and verdict on three versions with four weeks of backdated segments (weeks/main.go)
 #   VERSION of Kafka  a healthy load, a storm beside it, the remedy of that version, its remains
 #   ottla             the same storm against Ottla
 #   slow              a leak that began days ago and is slow
@@ -31,8 +32,8 @@ ottla=$(realpath "${1:?usage: run.sh [--quick] PATH/TO/ottla [STEP...]}")
 shift
 steps=("$@")
 if [ $# = 0 ]; then
-  steps=(trial who 4.3.1 2.3.1 ottla)
-  [ -n "$quick" ] || steps=(trial who 4.3.1 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla slow diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.3.1} crash-{3.3.2,4.3.1} page)
+  steps=(trial weeks who 4.3.1 2.3.1 ottla)
+  [ -n "$quick" ] || steps=(trial weeks who 4.3.1 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla slow diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.3.1} crash-{3.3.2,4.3.1} page)
 fi
 lanes=${LANES:-2}
 all=$(mktemp -d "${TMPDIR:-/tmp}/investigate.XXXXXX")
@@ -63,15 +64,14 @@ finish() {
 trap finish EXIT
 trap 'exit 124' TERM INT
 
-# trial prints its table, and has one result.
-trial() {
-  local client="Apache Kafka 4.3.1, three brokers" version=4.3.1 code=0
-  begin trial "$all/bin/trial" -ottla "$ottla" -dir "$work/run"
-  wait "${began[trial]}" || code=$?
-  unset "began[trial]"
-  cat "$work/trial.log"
-  result "$client" $version "the verdicts match the truth while brokers fail, after each remedy, and after death" \
-    "$([ $code = 0 ] && echo true || echo false)" "$(tail -n 1 "$work/trial.log")"
+# table COMMAND CLIENT VERSION WHAT ARGUMENT... runs a command that prints truth and verdict in a table. It has one result.
+table() {
+  local name=$1 code=0
+  begin "$name" "$all/bin/$name" -ottla "$ottla" "${@:5}"
+  wait "${began[$name]}" || code=$?
+  unset "began[$name]"
+  cat "$work/$name.log"
+  result "$2" "$3" "$4" "$([ $code = 0 ] && echo true || echo false)" "$(tail -n 1 "$work/$name.log")"
 }
 
 # step NAME runs one step in a process of its own, with a directory of its own; what it has started is ended with it.
@@ -93,7 +93,10 @@ step() (
   trap tidy EXIT
   trap 'exit 124' TERM
   case $1 in
-    trial) trial ;;
+    trial) table trial "Apache Kafka 4.3.1, three brokers" 4.3.1 \
+      "the verdicts match the truth while brokers fail, after each remedy, and after death" -dir "$work/run" ;;
+    weeks) table weeks "Apache Kafka 2.3.1, 2.6.3 and 4.3.1" "" \
+      "a leak in office hours is found in a pause, in a burst, and after death" -keep "$work/run" ;;
     ottla) chain_ottla ;;
     slow) slow ;;
     who) who ;;
@@ -121,12 +124,12 @@ whole() {
   log "$1 took $((SECONDS - at)) s"
 }
 
-go build -o "$all/bin/" "$root/test/investigate/healthy" "$root/test/investigate/trial"
+go build -o "$all/bin/" "$root"/test/investigate/{healthy,trial,weeks}
 for name in "${steps[@]}"; do
   case $name in
     trial | slow | who | diseases | secured) "$harness" classpath 4.3.1 >/dev/null || true ;; # its step fails
     [0-9]* | remedies-* | crash-*) "$harness" classpath "${name##*-}" >/dev/null || true ;;
-    ottla | page) ;;
+    ottla | page | weeks) ;;
     *) echo "there is no step $name" >&2; exit 64 ;;
   esac
 done
