@@ -23,6 +23,7 @@ import (
 
 	"ottla/internal/base/longtest"
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/protocol/batch"
 )
 
 func fake(t testing.TB, opts ...kfake.Opt) *kfake.Cluster {
@@ -610,6 +611,38 @@ func TestTenThousandPartitions(t *testing.T) {
 		t.Errorf("%d bytes were read", scan.Budget.Bytes)
 	}
 	runtime.KeepAlive(scan)
+}
+
+// TestTenThousandPartitionsWithHistory fills all partitions with ten days of records, and one topic with a paused leak.
+func TestTenThousandPartitionsWithHistory(t *testing.T) {
+	if !longtest.Enabled() {
+		t.Skip("large")
+	}
+	var healthy storedLog
+	for i := range int64(20_000) {
+		ms := time.Now().UnixMilli() - 10*dayMillis + i*dayMillis/2000
+		healthy = healthy.with(t, 7, int32(5000+i), batch.Record{Timestamp: ms, Value: make([]byte, 200)})
+	}
+	for _, topics := range []int{100, 2000} {
+		opts, logs := []kfake.Opt{kfake.NumBrokers(5)}, map[string]storedLog{}
+		for _, name := range numbered("topic-", 0, topics) {
+			opts, logs[name] = append(opts, kfake.SeedTopics(int32(10_000/topics), name)), healthy
+		}
+		logs["topic-42"] = nightlyLog(t, 20)
+		c := fake(t, opts...)
+		storedLogs{logs: logs}.serve(t, c)
+		scan := mustScan(t, patient(c))
+		t.Logf("%d topics: %s, %+v, %+v", topics, scan.Ended.Sub(scan.Started), scan.Budget, scan.Source(evidence.SourceHistory))
+		if scan.Budget.Bytes > 256e6 || scan.Budget.Exhausted || len(scan.Histories) != topics {
+			t.Errorf("got %d histories for %+v", len(scan.Histories), scan.Budget)
+		}
+		if topics == 100 {
+			wantState(t, scan, evidence.SourceHistory, evidence.Seen)
+			wantItems(t, scan.History(evidence.ProducerEntries, "topic-42"), 100*nightlyDays*nightlyProducers)
+		} else if why := scan.Source(evidence.SourceHistory).Why; !strings.Contains(why, "fewer than 8 reads") {
+			t.Errorf("the ledger does not say that the reads were sparse: %s", why)
+		}
+	}
 }
 
 // TestTLSToAClearBroker must end.

@@ -25,6 +25,9 @@ const (
 	historyPlanShare = 90
 	// historyReadsMax limits the reads of one sampler. Each may cost the broker a seek.
 	historyReadsMax = 20_000
+	// With fewer than sparseReads, the history of a topic with sparseRecords can miss even a large leak.
+	sparseReads   = 8
+	sparseRecords = 10_000
 	// earlyBatches is the number of batches for which a producer counts as new in a compacted log.
 	earlyBatches = 8
 )
@@ -50,9 +53,16 @@ func runHistory(ctx context.Context, s *step) error {
 	side, censuses := bytes/100*historySideShare, s.crowdedCensuses()
 	topics := s.historyTopics()
 	o := history.Options{Now: s.endsAt, Life: s.entryStay(), BytesMax: bytes - side*int64(1+len(censuses))}
-	histories := s.sample(ctx, topics, o, 2*s.o.Timeout, producerBatches)
+	reads := map[string]int{}
+	histories := s.sample(ctx, topics, o, 2*s.o.Timeout, func(dst []history.Batch, w stretch, records []byte) []history.Batch {
+		if dst = producerBatches(dst, w, records); len(dst) > 0 {
+			reads[w.part.Topic]++
+		}
+		return dst
+	})
 	kept := s.addHistories(histories...)
 	s.reportUnread(len(topics), histories[:kept])
+	s.reportSparse(topics, reads)
 	s.readBursts(ctx, side)
 	for _, c := range censuses {
 		c.readHistory(ctx, s, side)
@@ -102,6 +112,24 @@ func (s *step) reportUnread(topics int, histories []evidence.History) {
 	}
 	if partial > 0 {
 		s.leftOut(fmt.Sprintf("the old records of %s were read only in part", phrase.Plural(partial, "topic", "topics")))
+	}
+}
+
+// reportSparse adds to the ledger how many large topics got only a few reads, as in a cluster with thousands of them.
+func (s *step) reportSparse(topics []history.Topic, reads map[string]int) {
+	sparse := 0.0
+	for _, t := range topics {
+		var records int64
+		for _, p := range t.Partitions {
+			records += p.End - p.Start
+		}
+		if n := reads[t.Name]; n > 0 && n < sparseReads && records >= sparseRecords {
+			sparse++
+		}
+	}
+	if sparse > 0 {
+		s.leftOut(fmt.Sprintf("%s got fewer than %d reads of old records; raise --max-bytes or use --topic to read more",
+			phrase.Plural(sparse, "topic", "topics"), sparseReads))
 	}
 }
 
