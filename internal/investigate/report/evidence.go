@@ -178,6 +178,9 @@ func heapTable(v *diagnose.Verdict) Table {
 	if v.Life.Bounded != "" {
 		return t
 	}
+	if hasCurves(v) { // Such a leak may pause, or rise without levelling off.
+		t.Head[3], t.Head[4] = "New per hour", "Reaches"
+	}
 	for i := range v.Heap {
 		h := &v.Heap[i]
 		rate, bytes, plateau := leaked(h)

@@ -77,7 +77,7 @@ func courseFigure(v *diagnose.Verdict) Figure {
 		limit = "heap of " + phrase.Bytes(size)
 		earliest, latest := y.of(diagnose.Fillable*size-h.RestMost), y.of(size-h.RestLeast)
 		s.rect("error", x.at, latest, x.until-x.at, earliest-latest)
-		f.Caption += " The broker runs out of memory within the red zone, depending on what else its heap holds."
+		f.Caption += " The red zone is the range in which a leak would fill the heap, which also holds other data."
 	}
 	s.line("limit", x.at, y.of(size), x.until, y.of(size))
 	s.text("label", "start", x.at+6, y.of(size)-5, limit)

@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// historyEvery is the time between two reads of old records, and historyRetry the time after one that had errors.
+	// historyEvery is the time between two reads of old records, and historyRetry the time after one that got none.
+	// A partial read is not retried early, because its usual cause is a slow disk.
 	historyEvery = time.Hour
 	historyRetry = 20 * time.Minute
 	// historyAgeMax is how long a history is kept if it cannot be read again.
@@ -65,7 +66,7 @@ func (h *histories) complete(scan *evidence.Scan, begun time.Time) {
 	topics := topicsOf(scan)
 	if h.due(begun) {
 		h.source, h.nextDue = *source, begun.Add(historyEvery)
-		if source.State == evidence.Failed || source.State == evidence.Skipped || len(source.Errors) > 0 {
+		if source.State == evidence.Failed || source.State == evidence.Skipped {
 			h.nextDue = begun.Add(historyRetry)
 		}
 		if source.State == evidence.Seen || h.kept == nil {
