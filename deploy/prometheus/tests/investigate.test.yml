@@ -68,7 +68,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, horseman: H3, cluster: canary, broker: "2"}
             exp_annotations:
-              summary: "broker 2 of canary will run out of memory in 1d 6h 0m 0s"
+              summary: "broker 2 of canary can run out of memory in 1d 6h 0m 0s"
               description: "Run: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
               runbook: docs/runbooks/H3.md
       - {eval_time: 90m, alertname: KafkaHeapFullOfProducersToday, exp_alerts: []}
@@ -77,7 +77,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, horseman: H3, cluster: canary, broker: "2"}
             exp_annotations:
-              summary: "broker 2 of canary will run out of memory in 20h 0m 0s"
+              summary: "broker 2 of canary can run out of memory in 20h 0m 0s"
               description: "Run this now, and apply the first remedy in its report: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
               runbook: docs/runbooks/H3.md
   - name: armed for half a day

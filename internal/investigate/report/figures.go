@@ -78,9 +78,15 @@ func courseFigure(v *diagnose.Verdict) Figure {
 		earliest, latest := y.of(diagnose.Fillable*size-h.RestMost), y.of(size-h.RestLeast)
 		s.rect("error", x.at, latest, x.until-x.at, earliest-latest)
 		f.Caption += " The red zone is the range in which a leak would fill the heap, which also holds other data."
+	} else {
+		f.Caption += " A heap is full well below the red line, because it also holds other data."
 	}
 	s.line("limit", x.at, y.of(size), x.until, y.of(size))
-	s.text("label", "start", x.at+6, y.of(size)-5, limit)
+	now, anchor, at := x.of(seconds(v.At)), "start", x.at+6
+	if now < chartWidth/2 {
+		anchor, at = "end", x.until-6
+	}
+	s.text("label", anchor, at, y.of(size)-5, limit)
 
 	var past, future, lower, upper [][2]float64
 	for _, p := range v.Course {
@@ -98,7 +104,7 @@ func courseFigure(v *diagnose.Verdict) Figure {
 	s.polyline("range", append(upper, lower...))
 	s.polyline("curve", past)
 	s.polyline("curve forecast", future)
-	s.mark("now", x.of(seconds(v.At)), top+12, "scan")
+	s.mark("now", now, top+12, "scan")
 	f.SVG = s.end()
 	return f
 }
