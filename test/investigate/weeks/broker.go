@@ -22,7 +22,11 @@ import (
 	"ottla/test/harness"
 )
 
-const heapSize = "128m"
+const (
+	heapSize = "128m"
+	// allocators is the number of connections that request producer ids. Each request waits for a commit.
+	allocators = 16
+)
 
 //go:embed SetNode.java
 var setNode []byte
@@ -86,7 +90,14 @@ func (r *run) prepare(ctx context.Context) error {
 	r.plan = newSchedule(time.Now(), !bytes.Contains(log, []byte("producer.id.expiration.ms = ")))
 	next := idBlock + r.plan.created(leakDays)
 	if epoch, err := findNumber(brokerEpoch, log); err == nil { // Only a broker without ZooKeeper logs this.
-		return r.allocateIDs(ctx, epoch, next)
+		results := make(chan error)
+		for range allocators {
+			go func() { results <- r.allocateIDs(ctx, epoch, next) }()
+		}
+		for range allocators {
+			err = errors.Join(err, <-results)
+		}
+		return err
 	}
 	program := filepath.Join(r.kafka.Dir, "SetNode.java")
 	if err := os.WriteFile(program, setNode, 0o644); err != nil {

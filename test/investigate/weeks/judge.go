@@ -41,7 +41,11 @@ func (r *run) recording(phase string) string {
 }
 
 func (r *run) investigate(ctx context.Context, phase string, v any, args ...string) error {
-	common := []string{"investigate", "-q", "-b", r.kafka.Address, "--interval", "5s", "--record", r.recording(phase)}
+	interval := "3s"
+	if phase == "burst" {
+		interval = "10s" // The slowest leak creates about one producer a second.
+	}
+	common := []string{"investigate", "-q", "-b", r.kafka.Address, "--interval", interval, "--record", r.recording(phase)}
 	return r.report(ctx, phase, v, append(common, args...)...)
 }
 

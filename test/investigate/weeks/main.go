@@ -24,7 +24,7 @@ import (
 	"ottla/test/harness"
 )
 
-// versionMax is the timeout for one version, which takes about a minute on an idle machine.
+// versionMax is the timeout for one version.
 const versionMax = 20 * time.Minute
 
 // A run checks one version of Kafka.

@@ -90,8 +90,8 @@ func (l *partitionLog) roll() error {
 	return errors.Join(l.err, err)
 }
 
-// write writes the segments of a topic up to now, one for each day. A broker drops the expired entries after each
-// segment that it recovers, so a small heap is enough.
+// write writes the segments of a topic up to now. A broker drops the expired entries after each segment that it
+// recovers, so the small heap is enough if no segment is longer than an entry's lifetime.
 func (s schedule) write(data, topic string, now time.Time) (err error) {
 	var logs [partitions]partitionLog
 	for i := range logs {
@@ -114,7 +114,7 @@ func (s schedule) write(data, topic string, now time.Time) (err error) {
 		}
 		writeHealthy(s.openingOf(ago - 1))
 		for i := range logs {
-			if topic == leakingTopic || ago == 1 {
+			if ago == 1 || topic == leakingTopic && ago <= leakDays && (ago-1)%s.lifeDays == 0 {
 				err = errors.Join(err, logs[i].roll())
 			}
 		}
