@@ -108,8 +108,9 @@ func (b *Broker) forwardProducerID(ctx context.Context, r *wire.Request, failure
 	}
 	reply := make(pendingReply, 1)
 	go func() {
-		defer func() { <-b.idCalls }()
-		reply <- call(ctx)
+		resp := call(ctx)
+		<-b.idCalls // The slot must be free before the client can send its next request.
+		reply <- resp
 	}()
 	return reply
 }
