@@ -150,8 +150,13 @@ func (c *Curve) isPause(i int, a, b *step, read float64) bool {
 	gap := b.first - a.last
 	if read == 0 {
 		read = (a.seen + b.seen) / (a.count + b.count)
-		if gap <= pauseSpans*2*max(a.margin(), b.margin()) {
+		unread := 2 * max(a.margin(), b.margin())
+		if gap <= pauseSpans*unread {
 			return false
+		}
+		// If each burst got only a few reads, the mean rate is low, but the pace within the reads shows the pause.
+		if unread > 0 && gap/max(a.span, b.span)*min(a.seen, b.seen) >= pauseItems {
+			return true
 		}
 	}
 	before, after := c.steps[max(i-neighbours, 0):i], c.steps[i:min(i+neighbours, len(c.steps))]
@@ -197,6 +202,17 @@ func (c *Curve) Sum(from, to float64) float64 { return max(c.until(to)-c.until(f
 
 // Rate returns the mean rate between from and to.
 func (c *Curve) Rate(from, to float64) float64 { return c.Sum(from, to) / max(to-from, 1) }
+
+// Burstiness returns the factor by which the busiest interval of the given length exceeds the mean, in the last week.
+func (c *Curve) Burstiness(length, mean float64) float64 {
+	rate := mean
+	for i := range c.steps {
+		if s := &c.steps[i]; s.from > c.To-week {
+			rate = max(rate, c.Rate(s.from, s.from+length))
+		}
+	}
+	return rate / max(mean, 1/week)
+}
 
 // Uncertainty returns the standard error of Sum, as a share of it.
 func (c *Curve) Uncertainty(from, to float64) float64 {

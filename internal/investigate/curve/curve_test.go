@@ -90,3 +90,12 @@ func TestLaterHistoriesOnlyExtendTheFirst(t *testing.T) {
 		t.Errorf("got %v items from %v to %v", c.Sum(0, 9), c.From, c.To)
 	}
 }
+
+func TestRhythmShowsThroughATrickle(t *testing.T) {
+	c := Of(counted(15*day, func(t float64) float64 { return 5*office(t) + 0.05 }))
+	s := c.Shape(0)
+	if s.Rhythm.Words != "mostly weekdays, 08:00 to 18:00 UTC" || s.Pause > 10*minute {
+		t.Errorf("got %+v", s)
+	}
+	near(t, "the rate of the busiest hours", c.Burstiness(6*hour, s.Mean)*s.Mean, 0.55, 0.03)
+}

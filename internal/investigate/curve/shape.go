@@ -9,6 +9,8 @@ const (
 	// StrayShare is the share of a leak's rate below which new items are attributed to other applications, such as a
 	// healthy one that restarts.
 	StrayShare = 0.03
+	// trickleShare is the share of its usual rate below which a leak is between two bursts.
+	trickleShare = 0.25
 	// denseItems is the number of seen items from which one sample has a rate of its own.
 	denseItems = 4
 	// pauseMax is the longest pause within one leak. After a longer silence, a new leak starts.
@@ -46,7 +48,7 @@ type burst struct{ from, to float64 }
 
 // Shape finds the latest leak in c. current is the rate that was measured at the end of the curve, or 0.
 func (c *Curve) Shape(current float64) Shape {
-	steps := c.sustained(current)
+	steps := above(c.steps, StrayShare*max(current, usualRate(c.steps)))
 	bursts := burstsOf(steps)
 	if len(bursts) == 0 {
 		return Shape{}
@@ -57,15 +59,24 @@ func (c *Curve) Shape(current float64) Shape {
 	for i := range steps {
 		s.Seen, s.Samples, s.Last = s.Seen+steps[i].seen, s.Samples+1, max(s.Last, steps[i].last)
 	}
+	s.Rhythm = rhythmOf(steps)
 	var paused, longest float64
 	for i, b := range bursts[1:] {
 		pause := b.from - bursts[i].to
-		s.Pause, paused, longest = max(s.Pause, pause), paused+pause, max(longest, bursts[i].to-bursts[i].from)
+		paused, longest = paused+pause, max(longest, bursts[i].to-bursts[i].from)
+		// One week shows all pauses of a rhythm. Older samples are sparser, and miss whole bursts.
+		if s.Rhythm.Period == 0 || b.from > s.End-week {
+			s.Pause = max(s.Pause, pause)
+		}
 	}
-	s.Rhythm = rhythmOf(steps)
 	s.Pause, longest = max(s.Pause, s.Rhythm.Period-s.Rhythm.length), max(longest, s.Rhythm.length)
 	// One pause may be an outage. A leak that has outlasted all its bursts has become steady.
 	repeats := len(bursts) > 2 && paused >= pausedShareMin*s.Age() && latest.to-latest.from <= silenceFactor*longest+s.Pause
+	if s.Rhythm.Period == 0 { // The leak may have a rhythm, and only slow down between its bursts.
+		if s.Rhythm = rhythmOf(above(steps, trickleShare*usualRate(steps))); s.Rhythm.Period > 0 {
+			s.Rhythm.Words = "mostly " + s.Rhythm.Words
+		}
+	}
 	s.Bursts = repeats || s.Rhythm.Period > 0
 
 	s.First = max(steps[0].first, s.Onset)
@@ -101,11 +112,15 @@ func (s *step) rate() float64 {
 	return s.count / max(s.to-s.from, 1)
 }
 
-// sustained returns the steps whose rate is comparable to the current one, and to that at which most items came.
-func (c *Curve) sustained(current float64) []step {
-	byRate := slices.SortedFunc(slices.Values(c.steps), func(a, b step) int { return cmp.Compare(a.rate(), b.rate()) })
-	level := max(current, quantile(byRate, 0.5).rate())
-	return slices.DeleteFunc(slices.Clone(c.steps), func(s step) bool { return s.rate() < StrayShare*level })
+// usualRate returns the median of the rates at which the items were created.
+func usualRate(steps []step) float64 {
+	byRate := slices.SortedFunc(slices.Values(steps), func(a, b step) int { return cmp.Compare(a.rate(), b.rate()) })
+	return quantile(byRate, 0.5).rate()
+}
+
+// above returns a copy of the steps that have at least the given rate.
+func above(steps []step, rate float64) []step {
+	return slices.DeleteFunc(slices.Clone(steps), func(s step) bool { return s.rate() < rate })
 }
 
 // quantile returns the step at which the counts reach a share of their total.

@@ -78,6 +78,8 @@ func (f *findings) lacks(source string, state evidence.State, matters string) st
 	switch {
 	case source == evidence.SourceTails && state == evidence.Partly && len(f.ranked) > 0:
 		return "the topics that were not read may leak too"
+	case source == evidence.SourceHistory && len(f.histories) > 0:
+		return "the curves are less precise, and a leak that pauses can be missed in records that were not read"
 	case source == evidence.SourceClock && state == evidence.Partly && len(f.scan.Past)+len(f.scan.Clock) > 0:
 		return "the start of the leak is less precise"
 	case source == evidence.SourceSets && state == evidence.Partly:

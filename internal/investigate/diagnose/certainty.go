@@ -34,7 +34,11 @@ func (f *findings) holding(v *Verdict) string {
 	if h.HeapMax > 0 {
 		s += " of its " + phrase.Bytes(h.HeapMax) + " heap"
 	}
-	if l := f.loaded[h.Broker]; f.running() && l.at(time.Hour.Seconds()) > l.at(0) {
+	if l := f.loaded[h.Broker]; f.repeats() { // The next hour may be a pause, or a burst.
+		if peak := l.at(week.Seconds()); peak > 1.05*l.at(0) {
+			s += ", and up to " + phrase.Bytes(peak) + " within a week"
+		}
+	} else if f.running() && l.at(time.Hour.Seconds()) > l.at(0) {
 		s += ", and " + phrase.Bytes(l.at(time.Hour.Seconds())-l.at(0)) + " more in an hour"
 	}
 	return s + "."

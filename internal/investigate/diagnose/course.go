@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -53,7 +54,12 @@ func (t *trend) published() *Curve {
 	if t.Rhythm.Period < day.Seconds() {
 		steps = min(steps, max(t.Samples/8, 24))
 	}
-	from, step := t.curve.To-t.shown(), t.shown()/float64(steps)
+	step := t.shown() / float64(steps)
+	if period := t.Rhythm.Period; period > 0 && step > period/4 { // Each step must have the same number of bursts.
+		step = math.Ceil(step/period) * period
+		steps = max(int(t.shown()/step), 1)
+	}
+	from := t.curve.To - step*float64(steps)
 	c := &Curve{From: momentOf(1000 * from), StepSeconds: step, Rhythm: t.rhythm(), WeeklyGrowth: finite(t.future.Growth), Basis: t.basis}
 	for i := range steps {
 		c.PerSecond = append(c.PerSecond, finite(t.curve.Rate(from+float64(i)*step, from+float64(i+1)*step)))
@@ -109,4 +115,9 @@ func (f *findings) trends() (all []*trend) {
 		}
 	}
 	return slices.DeleteFunc(all, func(t *trend) bool { return t == nil })
+}
+
+// repeats reports whether the forecast repeats the past of a leak.
+func (f *findings) repeats() bool {
+	return slices.ContainsFunc(f.trends(), func(t *trend) bool { return t.future.Repeats() })
 }

@@ -166,6 +166,7 @@ type Topic struct {
 	Curve *Curve `json:"curve,omitempty"`
 
 	harmless bool
+	trend    *trend
 }
 
 // Suspect is an application that may be the leak, and what speaks for it.

@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -78,6 +79,10 @@ func smallStorm() *evidence.Scan {
 	s.Fingerprints = []evidence.Fingerprint{{Topic: "payments.audit", PID: 4, HeaderKeys: map[string]int64{"trace": 3}, SchemaID: 7}}
 	s.Attributions = []evidence.Attribution{{From: "log", ClientID: "c", Principal: "User:a", Inits: 30, Produces: 31, Seconds: 60}}
 	s.Metrics = []evidence.BrokerMetrics{{Broker: 1, At: s.Ended, Values: map[string]float64{evidence.MetricHeapMax: 1 << 30, evidence.MetricHeapUsed: 1 << 29, evidence.MetricHeapAfterGC: 1 << 28, evidence.MetricProducerIDs: 1200, evidence.MetricInits: 900, evidence.MetricProduces: 1800}}}
+	for _, kind := range append(slices.Clone(kinds), evidence.ProducerIDs) {
+		s.Histories = append(s.Histories, nightly(kind, 8))
+	}
+	s.Histories[0].Topic, s.Bursts = "payments.audit", slices.Clone(s.Tails[:2])
 	return s
 }
 

@@ -210,7 +210,7 @@ func (f *findings) heapOf(id int32, l *load) Heap {
 	} else {
 		for _, gib := range heapSizes {
 			size := gib * (1 << 30)
-			left := f.restOf(l, m, size).untilFull(l, size, false)
+			left := f.restOf(l, m, size).untilFull(l, size, f.repeats())
 			h.Sizes = append(h.Sizes, HeapSize{size, shareOf(e.plateau, size), left.soonest, left.latest})
 		}
 	}
@@ -230,7 +230,7 @@ func (f *findings) fill(h *Heap, l *load, m brokerMetric) {
 		e.rate, e.byteRate, e.plateau = e.meanRate, e.byteRate*faster, e.plateau*faster
 		h.Slowed, h.Source = true, h.Source+"; uses the mean rate since the leak began, because the full heap has lowered the current rate"
 	}
-	left := rest.untilFull(l, h.HeapMax, slices.ContainsFunc(f.trends(), func(t *trend) bool { return t.future.Repeats() }))
+	left := rest.untilFull(l, h.HeapMax, f.repeats())
 	h.UntilFull, h.UntilFullMost, h.UntilFullWorst = left.soonest, left.latest, left.worst
 }
 

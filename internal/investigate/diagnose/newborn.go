@@ -205,6 +205,8 @@ const whyReused = "its producers are reused, but new ones have kept appearing fo
 // judge decides whether a topic's new producers are a leak, whether or not they still come.
 func (f *findings) judge(t *topicFacts) {
 	switch {
+	case t.backdated() > f.life.Seconds && !f.life.keptWithRecords && !t.transactional && f.harmless(0, f.topicLoads(t)):
+		t.why = "its records are dated so far in the past that their entries expire at once"
 	case t.trend.recorded() && (t.trend.Bursts || t.trend.Age() >= restartSpan || t.over && t.trend.curve.To-t.trend.Last > longQuiet || !t.churns()), t.trend != nil && !t.churns():
 		f.judgeTrend(t)
 	case t.churns():

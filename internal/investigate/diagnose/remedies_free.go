@@ -101,12 +101,23 @@ func (t *treatment) entryExpiry(rule *life) expiry {
 	return x
 }
 
+// added returns the most bytes that the leaks add within a time. In a burst, that is more than their mean rate gives.
+func (t *treatment) added(x *expiry, within time.Duration) float64 {
+	factor := 1.0
+	for _, l := range t.running() {
+		if l.trend.recorded() && l.trend.pace.Mean && (l.kind == x.kind || l.topic != nil && x.kind == evidence.ProducerEntries) {
+			factor += l.share * (l.trend.curve.Burstiness(within.Seconds(), l.trend.Mean) - 1)
+		}
+	}
+	return finite(factor * x.part.BytesPerSecond * within.Seconds())
+}
+
 // target returns the longest step with which the state takes at most heapWanted, but never less than is safe.
 func (t *treatment) target(x *expiry) time.Duration {
 	target := x.least
 	if h := t.v.Worst; h != nil && x.part.BytesPerSecond > 0 {
 		for _, step := range expirationSteps {
-			if step > x.least && step < x.now && x.part.BytesPerSecond*(step+x.check).Seconds() <= heapWanted*h.HeapMax {
+			if step > x.least && step < x.now && t.added(x, step+x.check) <= heapWanted*h.HeapMax {
 				target = step
 			}
 		}
@@ -150,7 +161,7 @@ func (t *treatment) shorten(x *expiry, target time.Duration) Remedy {
 		Why: fmt.Sprintf("The brokers now keep them for %s (%s).", inWords(x.now), x.key),
 	}
 	// What is already older than the new time goes at the brokers' next check.
-	if young := x.part.BytesPerSecond * target.Seconds(); young > 0 && young < 0.9*x.part.Bytes {
+	if young := t.added(x, target); young > 0 && young < 0.9*x.part.Bytes {
 		r.Frees = t.relief(x.part.Bytes-young, x.check)
 	}
 	restart := "This needs a rolling restart."
@@ -162,7 +173,7 @@ func (t *treatment) shorten(x *expiry, target time.Duration) Remedy {
 	}
 	r.Title = prose(fmt.Sprintf("Make the brokers forget %s after %s.", x.what, inWords(target)), restart, x.versions)
 	r.Effect = t.levelsOff(x, target, r.Frees)
-	if !t.died() && r.Frees != nil && t.untilFull() < r.Frees.Seconds {
+	if !t.died() && r.Frees != nil && t.untilFull() < r.Frees.Seconds && t.v.Worst.UntilFull < r.Frees.Seconds {
 		r.Effect += " The heap may be full before then."
 	}
 	r.Effect = prose(r.Effect, t.notRemoved(x))
@@ -172,7 +183,7 @@ func (t *treatment) shorten(x *expiry, target time.Duration) Remedy {
 
 // levelsOff says what a shorter time achieves.
 func (t *treatment) levelsOff(x *expiry, target time.Duration, frees *Relief) string {
-	bytes := x.part.BytesPerSecond * (target + x.check).Seconds()
+	bytes := t.added(x, target+x.check)
 	if frees == nil || bytes <= 0 || bytes >= x.part.Plateau {
 		return frees.words()
 	}

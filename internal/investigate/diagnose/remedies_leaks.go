@@ -20,6 +20,7 @@ type leaker struct {
 	parts       []HeapPart
 	share       float64 // this leak's fraction of all leaked memory
 	stopped     bool
+	trend       *trend // may be nil
 }
 
 // suspectApp holds the names by which a quota or an ACL can select an application.
@@ -40,7 +41,7 @@ func (t *treatment) findLeaks() (out []leaker) {
 		}
 		l := leaker{
 			suspectApp: t.suspectAppOf(c.Name, c.Who), name: c.Name, application: c.Application, kind: evidence.ProducerEntries,
-			topic: c, parts: c.Parts, stopped: c.Pace.Activity == Stopped, share: c.HeapShare,
+			topic: c, parts: c.Parts, stopped: c.Pace.Activity == Stopped, share: c.HeapShare, trend: c.trend,
 		}
 		if c.Transactional {
 			l.kind = evidence.TransactionalIDs
@@ -57,7 +58,7 @@ func (t *treatment) findLeaks() (out []leaker) {
 		if o.Unattributed {
 			out = append(out, leaker{
 				name: string(o.Kind), prefix: o.Prefix, kind: o.Kind, parts: []HeapPart{t.onHeap(o.Kind)},
-				stopped: o.Stopped(), share: o.HeapShare,
+				stopped: o.Stopped(), share: o.HeapShare, trend: o.trend,
 			})
 		}
 	}

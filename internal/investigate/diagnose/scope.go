@@ -34,6 +34,11 @@ func (f *findings) missesHistory() bool {
 	if ever := f.counter.Ever(); s.State == evidence.Failed && ever >= 0 {
 		entries = float64(ever) // The entries of a leak can all expire during its pause.
 	}
+	for _, x := range f.issuedIDs() {
+		if f.at()-x.since > firstPauseMax {
+			entries = min(entries, x.ids+2*float64(pidError(f.counter.Model, brokersOf(f.scan))))
+		}
+	}
 	return entries*f.entryBytes(1) > shareAbsent*f.judgedHeap(float64(f.heapMax))
 }
 
@@ -61,9 +66,9 @@ func (f *findings) covers() string {
 	case oldest < f.at() && unread > 0:
 		return fmt.Sprintf("%s, but not the older records of %s of them.", s, phrase.Count(unread))
 	case oldest < f.at():
-		return fmt.Sprintf("%s, over up to %s.", s, phrase.SpanInWords(f.at()-oldest))
+		return fmt.Sprintf("%s, over up to %s.", s, phrase.SpanInWords(min(f.at()-oldest, shownMax)))
 	case unread > 0:
-		return s + ", but no older records. A leak that pauses can be missed."
+		return s + ", but no older records."
 	}
 	return s + "."
 }

@@ -54,19 +54,35 @@ func (f *findings) headline(v *Verdict) (first string, then []string) {
 	}
 	for _, id := range []string{"H1", "H5", "H4b"} {
 		if h := horseman(v.Horsemen, id); h.Status == Found || h.Status == Half {
-			return sentenceFrom(h.Sentence), f.namedByRequests()
+			return sentenceFrom(h.Sentence), append(f.namedByRequests(), f.holderWords())
 		}
 	}
 	if l := f.leftover(evidence.ConsumerGroups); f.leftoverStatus(&l) == Half {
 		return "An application may be leaking consumer groups.", []string{sentenceFrom(leftoverWords(&l)), "Scan again in 15 minutes."}
 	}
 	if v.Level == Armed {
-		return f.forecast(), []string{"No leak was seen. Short-lived clients take " + phrase.Bytes(v.Worst.Taken()) + " of the heap."}
+		return f.forecast(), []string{"No leak was seen. Short-lived clients take " + phrase.Bytes(v.Worst.Taken()) + " of the heap.", f.holderWords()}
 	}
 	if f.scan.Given.SomeTopics {
 		return "No application leaks producers into the topics selected with --topic.", nil
 	}
 	return "No application leaks producers.", nil
+}
+
+// holderWords names the topic with the most listed entries, if it has many.
+func (f *findings) holderWords() string {
+	counts, name := map[string]float64{}, ""
+	for _, p := range f.scan.Partitions {
+		if set := f.sets[partitionKey{p.Topic, p.Index}]; set != nil {
+			if counts[p.Topic] += float64(set.Producers); counts[p.Topic] > counts[name] {
+				name = p.Topic
+			}
+		}
+	}
+	if counts[name] < fewEntries {
+		return ""
+	}
+	return fmt.Sprintf("The topic with the most producer entries is %s, with %s.", name, phrase.Count(counts[name]))
 }
 
 // namedByRequests names the applications that request logs show to create producers, where no topic is known.

@@ -74,7 +74,7 @@ func (f *findings) topicOf(t *topicFacts) Topic {
 		Live: int64(min(live.count, 1e18)), LiveBound: int64(live.bound), LiveSource: live.source, PIDLeast: t.least, PIDMost: t.most, Lives: t.lives,
 	}
 	out.Maybe, out.Minor, out.Transactional, out.Pace, out.HeapShare = t.leak != realLeak, t.minor, t.transactional, t.pace, t.weight
-	out.Confidence, out.harmless = f.confidenceOf(t, &live), t.harmless
+	out.Confidence, out.harmless, out.trend = f.confidenceOf(t, &live), t.harmless, t.trend
 	if len(f.heap) > 0 && len(f.heap[0].Parts) > 0 && t.loads[f.heap[0].Broker] != nil {
 		out.Parts = f.parts(t.loads[f.heap[0].Broker], f.heap[0].Parts[0].Basis)
 	}

@@ -27,6 +27,9 @@ func (f *findings) trace(t *topicFacts) {
 	} else if t.newborn < strayBirths && t.common > 0 && t.sampled >= t.written && f.scan.Started.UnixMilli() > t.common && !f.scan.Remains {
 		now.silence = float64(f.scan.Started.UnixMilli()-t.common) / 1000
 	}
+	if t.backdated() > 0 && !f.life.keptWithRecords {
+		t.stay = max(t.stay-t.backdated(), checkInterval.Seconds())
+	}
 	// Records that are dated in the future do not show when they were written.
 	if 2*t.future <= t.newborn {
 		t.trend = f.trendOf(evidence.ProducerEntries, t.name, now)
@@ -60,6 +63,15 @@ func (f *findings) trace(t *topicFacts) {
 		}
 		t.forecast = t.trend.forecast(life)
 	}
+}
+
+// backdated returns the seconds by which the producers that appeared during the scan date their records in the past.
+// Their entries expire that much sooner. It ignores what an ordinary clock can be wrong by.
+func (f *topicFacts) backdated() float64 {
+	if f.between < newbornFew || f.quiet() < longQuiet {
+		return 0
+	}
+	return f.quiet()
 }
 
 // sharesOf returns each partition's share of a topic's new entries. That is its share of the counted entries or of the
@@ -130,7 +142,7 @@ func (f *findings) judgeTrend(t *topicFacts) {
 	case !large && (rate < birthsPerSecondMin || producers < youngBirths && !t.churns()):
 		t.why = "the topic gets too few new producers to matter"
 	case t.livesOn() && t.harmless:
-		t.why = "its new producers are reused"
+		t.minor, t.why = true, "its new producers are reused, and too few to matter"
 	case t.harmless && t.batchesMedian > 1:
 		t.minor, t.why = true, "its producers are short jobs, and too few to matter"
 	case t.livesOn() && t.trend.Age() < day.Seconds():

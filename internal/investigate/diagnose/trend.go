@@ -109,7 +109,8 @@ func (t *trend) settle(now present) {
 	}
 	t.rate, t.future = t.Mean, t.curve.Repeated(&t.Shape)
 	t.pace = Pace{Activity: Unmeasured, Mean: t.Bursts, From: momentOf(1000 * max(t.Onset, t.End-week.Seconds())), To: momentOf(1000 * t.Last)}
-	if silent := t.End < end || now.pace.Activity != Unmeasured; silent && t.End+t.Patience() > end {
+	t.End = max(t.End, t.Last)
+	if silent := t.End < end-shortLife || now.pace.Activity != Unmeasured; silent && t.End+t.Patience() > end {
 		t.pace.Paused, t.pace.Last, t.pace.Recheck = true, t.pace.To, momentOf(1000*(t.End+t.Patience()))
 	}
 }

@@ -112,7 +112,7 @@ func Read(ctx context.Context, log Log, topics []Topic, o Options) []evidence.Hi
 		all[i] = &subject{Topic: &topics[i], starts: map[time.Duration]map[*evidence.Partition]int64{}}
 	}
 	r.findOldest(ctx, all)
-	r.pass(ctx, all, []span{{max(coarsePeriod, o.Life), 0}}, 1, 0.5)
+	r.pass(ctx, all, []span{{max(coarsePeriod, o.Life), 0}}, 1, 0.7)
 	for _, p := range refinements {
 		chosen := slices.DeleteFunc(slices.Clone(all), func(s *subject) bool { return s.hits < p.hitsMin && !s.Suspect })
 		slices.SortStableFunc(chosen, func(a, b *subject) int { return cmp.Compare(b.priority(), a.priority()) })

@@ -122,6 +122,18 @@ func TestHardLogs(t *testing.T) {
 	}
 }
 
+func TestBackdatedEntriesExpireAtOnce(t *testing.T) {
+	l := newLog(1, 1)
+	for i, b := range l.batches[0] {
+		if b.Early {
+			l.batches[0][i].Time -= (400 * day).Milliseconds()
+		}
+	}
+	if c := curve.Of(&l.read(t, 64<<20)[0]); c.Sum(c.To-week.Seconds(), c.To) > 0 {
+		t.Errorf("got %.0f live entries", c.Sum(c.To-week.Seconds(), c.To))
+	}
+}
+
 func TestLimitsCostOnlyPrecision(t *testing.T) {
 	const limit = 1 << 20
 	l := newLog(2, 2)

@@ -163,7 +163,7 @@ func (r *reader) pass(ctx context.Context, subjects []*subject, spans []span, de
 				if len(spans) > 1 {
 					least = min(math.Ceil(w.wanted), windowReadsMin)
 				}
-				n := min(int64(max(math.Ceil(w.wanted)*scale, least)), r.ReadsMax, r.BytesMax/s.readBytes())
+				n := min(int64(max(math.Ceil(w.wanted)*scale+random.Float64(), least)), r.ReadsMax, r.BytesMax/s.readBytes())
 				r.ReadsMax, r.BytesMax = r.ReadsMax-n, r.BytesMax-n*s.readBytes()
 				plan = append(plan, w.plan(random, int(n), int32(s.readBytes()))...)
 			}
@@ -176,7 +176,7 @@ func (r *reader) pass(ctx context.Context, subjects []*subject, spans []span, de
 		requests[i] = plan[i].Request
 	}
 	if len(plan) > 0 && ctx.Err() == nil {
-		r.log.Fetch(ctx, requests, func(i int, batches []Batch) { plan[i].evaluate(batches, r.Now.UnixMilli()) })
+		r.log.Fetch(ctx, requests, func(i int, batches []Batch) { plan[i].evaluate(batches, r.Now.UnixMilli(), r.Life.Milliseconds()) })
 	}
 	for i, s := range subjects {
 		r.conclude(s, windows[i])

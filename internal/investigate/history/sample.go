@@ -18,6 +18,8 @@ const (
 	splitFactor = 20
 	// futureSlack is how far ahead a timestamp may be, in ms, before it counts as false.
 	futureSlack = int64(time.Hour / time.Millisecond)
+	// recordsPerReadMax is the number of records among which one read finds a leak that matters to a heap.
+	recordsPerReadMax = 50_000
 	// doneShareMin is the share of its reads that a window needs. With fewer, the unread parts would look like pauses.
 	doneShareMin = 0.5
 )
@@ -44,7 +46,7 @@ type item struct {
 }
 
 // evaluate adds the result of a read to its window.
-func (r *read) evaluate(batches []Batch, now int64) {
+func (r *read) evaluate(batches []Batch, now, life int64) {
 	if len(batches) == 0 || batches[len(batches)-1].Next <= r.Offset {
 		return
 	}
@@ -56,18 +58,24 @@ func (r *read) evaluate(batches []Batch, now int64) {
 		thinned = thinned || b.Offset > batches[i].Next
 	}
 	var items []item
-	seen := map[int64]bool{}
+	seen, newest := map[int64]bool{}, int64(0)
 	for _, b := range batches {
 		overlap := min(float64(b.Next-r.Offset), length) - max(float64(b.Offset-r.Offset), 0)
 		if overlap <= 0 || b.Time <= 0 { // A broker expires an entry without a timestamp immediately.
 			continue
 		}
-		x := item{time: min(b.Time, now), pid: max(b.PID, 0)}
-		if b.Time > now+futureSlack {
+		if b.Time <= now+futureSlack {
+			newest = max(newest, min(b.Time, now))
+		}
+		// A batch was written after those before it, whatever its timestamp claims.
+		x := item{time: newest, pid: max(b.PID, 0)}
+		if newest == 0 {
 			x.time = r.at
 		}
 		if b.New || thinned && b.Early && !seen[b.PID] {
-			x.share = overlap / float64(b.Next-b.Offset)
+			// Brokers believe the timestamp, so a backdated entry lives for only a part of its lifetime.
+			lived := 1 - float64(max(x.time-b.Time, 0))/float64(max(life, 1))
+			x.share = max(lived, 0) * overlap / float64(b.Next-b.Offset)
 		}
 		if items = append(items, x); thinned {
 			seen[b.PID] = true
@@ -132,6 +140,10 @@ func (r *reader) conclude(s *subject, windows []*window) {
 		done := w.located
 		if w.wanted > 0 {
 			done *= float64(w.done) / float64(max(w.planned, 1))
+		}
+		// A few reads cannot rule out a leak among many records.
+		if needed := min(w.records/recordsPerReadMax, windowReadsMin); w.planned > 0 {
+			done *= min(float64(w.planned)/needed, 1)
 		}
 		if done == 0 || done < doneShareMin && len(windows) > 1 {
 			break
