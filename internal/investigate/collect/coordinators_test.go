@@ -7,12 +7,14 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/protocol/batch"
 )
@@ -23,6 +25,7 @@ type coordinators struct {
 	*kfake.Cluster
 	t      *testing.T
 	client *kgo.Client
+	pause  time.Duration // between the rounds of the last scan
 
 	mu      sync.Mutex
 	names   [2][]string
@@ -141,12 +144,18 @@ func numbered(prefix string, from, to int) (names []string) {
 func (c *coordinators) scan(between func()) []evidence.Tally {
 	o := quick(c.Cluster)
 	o.Only, o.BytesMax, o.Topics = []string{evidence.SourceCoordinators}, 8<<20, []string{"audit"}
-	return rounds(c.t, o, between).Tallies
+	return rounds(c.t, o, func() {
+		start := time.Now()
+		between()
+		timing.Sleep(c.t.Context(), 20*time.Millisecond) // The pause should take most of each partition's interval.
+		c.pause = time.Since(start)
+	}).Tallies
 }
 
 // wantTallies checks the counts and growth rates of transactional ids and of groups. An estimated count may be off by
 // 10%.
-func wantTallies(t *testing.T, tallies []evidence.Tally, basis evidence.Basis, count, fresh float64) {
+func (c *coordinators) wantTallies(tallies []evidence.Tally, basis evidence.Basis, count, fresh float64) {
+	t := c.t
 	t.Helper()
 	slack := 0.0
 	if basis == evidence.Estimated {
@@ -156,10 +165,9 @@ func wantTallies(t *testing.T, tallies []evidence.Tally, basis evidence.Basis, c
 		t.Fatalf("tallies: %+v", tallies)
 	}
 	for _, got := range tallies {
-		// This can overestimate, because each partition is measured over its own interval and Seconds is the longest of
-		// them.
-		created := got.PerSecond * got.Seconds
-		if got.Basis != basis || got.RateBasis != basis || math.Abs(got.Count-count) > slack*count || created < 0.99*fresh || created > 2*fresh {
+		// Each partition is measured over its own interval, which lies between the pause and Seconds.
+		least, most := got.PerSecond*c.pause.Seconds(), got.PerSecond*got.Seconds
+		if got.Basis != basis || got.RateBasis != basis || math.Abs(got.Count-count) > slack*count || most < 0.99*fresh || least > 1.1*fresh {
 			t.Errorf("got %+v, want %s %.0f, of which %.0f are new", got, basis, count, fresh)
 		}
 	}
@@ -169,18 +177,18 @@ func TestFewNamesAreListed(t *testing.T) {
 	c := newCoordinators(t)
 	c.add(append(numbered("job-", 0, 300), "billing"), false)
 	tallies := c.scan(func() { c.add(numbered("job-", 290, 340), false) })
-	wantTallies(t, tallies, evidence.Counted, 341, 40)
+	c.wantTallies(tallies, evidence.Counted, 341, 40)
 	if groups := tallies[1]; groups.Prefix != "job-" || groups.OffsetsEach != 2 || groups.Uncommitted != 0 {
 		t.Errorf("groups: %+v", groups)
 	}
-	wantTallies(t, c.scan(func() {}), evidence.Counted, 341, 0)
+	c.wantTallies(c.scan(func() {}), evidence.Counted, 341, 0)
 }
 
 func TestManyNamesAreNeverListed(t *testing.T) {
 	c := newCoordinators(t)
 	const n = 2*listOfBrokerMax + 6000
 	c.add(numbered("job-", 0, n), false)
-	wantTallies(t, c.scan(func() { c.add(numbered("job-", n, n+100), false) }), evidence.Estimated, n+100, 100)
+	c.wantTallies(c.scan(func() { c.add(numbered("job-", n, n+100), false) }), evidence.Estimated, n+100, 100)
 	if c.lists > 0 {
 		t.Errorf("%d lists of %d names were requested", c.lists, n)
 	}
@@ -224,19 +232,19 @@ func TestIncompleteListsAreNotCounts(t *testing.T) {
 	c.add(numbered("job-", 0, 300), false)
 	all := c.names
 	c.names[0] = nil // hidden by an ACL that denies the prefix
-	wantTallies(t, c.scan(func() {}), evidence.Estimated, 300, 0)
+	c.wantTallies(c.scan(func() {}), evidence.Estimated, 300, 0)
 
 	c.mu.Lock()
 	c.names, c.loading = all, true
 	c.mu.Unlock()
-	wantTallies(t, c.scan(func() {}), evidence.Estimated, 300, 0)
+	c.wantTallies(c.scan(func() {}), evidence.Estimated, 300, 0)
 
 	denied := c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Err: kerr.TopicAuthorizationFailed, Count: -1})
-	wantTallies(t, c.scan(func() {}), evidence.AtLeast, float64(len(all[0])), 0)
+	c.wantTallies(c.scan(func() {}), evidence.AtLeast, float64(len(all[0])), 0)
 	denied.Remove()
 
 	c.add(numbered("job-", 0, 300), true)
-	wantTallies(t, c.scan(func() {}), evidence.Estimated, 0, 0)
+	c.wantTallies(c.scan(func() {}), evidence.Estimated, 0, 0)
 
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Err: kerr.TopicAuthorizationFailed, Count: -1})
 	c.lists = 0
