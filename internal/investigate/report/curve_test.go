@@ -42,7 +42,8 @@ func wantOnce(t *testing.T, out string, texts ...string) {
 func TestCurveIsUnderItsLeak(t *testing.T) {
 	const words = "14 days: weekdays, 08:00 to 18:00 UTC; up 100 % in a week"
 	v := officeHours()
-	wantOnce(t, printed(t, v, Style{Width: 80}), "    ▅▅▅▅▅▁▁█████▁▁  "+words+"\n", "37 a second (mean, paused)", v.Covers)
+	wantOnce(t, printed(t, v, Style{Width: 80}), "    ▅▅▅▅▅▁▁█████▁▁  "+words+"\n", "37 a second (mean, paused)")
+	wantOnce(t, printed(t, v, Style{Verbose: true}), v.Covers)
 	v.Details = append(v.Details, v.Covers)
 	wantOnce(t, printed(t, v, Style{Width: 80, ASCII: true}), "=====__#####__  "+words, v.Covers)
 

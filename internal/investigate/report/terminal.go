@@ -60,7 +60,11 @@ func terminal(w io.Writer, v *View, s Style) error {
 	case v.Footer != "":
 		hint = "-v shows the evidence."
 	}
-	p.paragraph(0, v.Covers, v.Footer, strings.TrimSpace(hint+" "+v.Migration))
+	covers := v.Covers
+	if v.Level == diagnose.Storm && !s.Verbose { // A storm rules nothing out, and its report must fit on one screen.
+		covers = ""
+	}
+	p.paragraph(0, covers, v.Footer, strings.TrimSpace(hint+" "+v.Migration))
 	return p.w.Flush()
 }
 
