@@ -99,3 +99,32 @@ func TestRhythmShowsThroughATrickle(t *testing.T) {
 	}
 	near(t, "the rate of the busiest hours", c.Burstiness(6*hour, s.Mean)*s.Mean, 0.55, 0.03)
 }
+
+func TestOldStormHidesNoLeak(t *testing.T) {
+	for _, at := range []float64{day, 10 * day} {
+		h := counted(13*day, func(t float64) float64 { return 10 * office(t) })
+		storm := int64(1000 * (monday + at))
+		h.Samples = append(h.Samples, evidence.Sample{From: storm, To: storm + 1000*hour, New: 1e7, Weight: 1, Partition: -1})
+		near(t, "the last item", Of(h).Shape(0).Last-monday, 11*day+18*hour, minute)
+	}
+}
+
+func TestOldOutageIsNeitherPauseNorGrowth(t *testing.T) {
+	c := Of(counted(16*day, func(t float64) float64 {
+		if t > 4*day && t < 6*day {
+			return 0
+		}
+		return 0.1
+	}))
+	if s := c.Shape(0); s.Patience() > 0 || c.Repeated(&s).Growth > 0 {
+		t.Errorf("got %+v, growing by %.2f", s, c.Repeated(&s).Growth)
+	}
+}
+
+func TestEndOfOneDayIsNoEnd(t *testing.T) {
+	h := counted(6*day, office)
+	h.From, h.Complete = 1000*(monday+4*day+12*hour), false
+	if s := Of(h).Shape(0); s.End+s.Patience() < monday+week+8*hour {
+		t.Errorf("the leak counts as stopped after %.0f hours", s.Patience()/hour)
+	}
+}

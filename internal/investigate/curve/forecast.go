@@ -76,14 +76,17 @@ func (c *Curve) Repeated(s *Shape) Future {
 	if f.period != week {
 		return f
 	}
+	if c.dailyRise(overlap)-1 < (f.ratio-1)/3 { // A holiday or a backfill changes only a few days.
+		f.ratio = 1
+	}
 	f.Growth = f.ratio - 1
 	if age >= 3*week && c.rise(f.end-week, week, week) > 1 {
 		sum := func(ago float64) float64 { return c.Sum(f.end-(ago+1)*week, f.end-ago*week) }
 		f.exponential = sum(0)-sum(1) > convexMin*(sum(1)-sum(2))
 	}
-	// A week ago may have been a holiday, so the last day must also exceed each of the others.
+	// A week ago may have been a holiday, so the last day must also exceed the first days of its week.
 	jump := c.rise(f.end, day, week) / f.ratio
-	for ago := 2 * day; ago < week; ago += day {
+	for ago := 4 * day; ago < week; ago += day {
 		if c.Sum(f.end-ago-day, f.end-ago) > 0 {
 			jump = min(jump, c.rise(f.end, day, ago))
 		}
@@ -103,6 +106,22 @@ func (c *Curve) rise(end, length, period float64) float64 {
 		return 1
 	}
 	return now / before
+}
+
+// dailyRise compares each day of the last length seconds with the same day a week before, and returns the median ratio.
+// It skips the days that were idle in either week.
+func (c *Curve) dailyRise(length float64) float64 {
+	var ratios []float64
+	for end := c.To; end-day >= c.To-length; end -= day {
+		now, before := c.Sum(end-day, end), c.Sum(end-day-week, end-week)
+		if min(now, before) > idleDayShare*max(now, before) {
+			ratios = append(ratios, now/before)
+		}
+	}
+	if sort.Float64s(ratios); len(ratios) == 0 {
+		return math.Inf(1)
+	}
+	return ratios[(len(ratios)-1)/2]
 }
 
 // level returns the trend at time t, relative to its centre.

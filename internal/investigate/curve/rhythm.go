@@ -2,6 +2,7 @@ package curve
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -37,9 +38,10 @@ type Rhythm struct {
 }
 
 // rhythmOf returns the period of which the leak uses the smallest share. A longer period wins a close call.
-func rhythmOf(steps []step) (best Rhythm) {
+// The last days of all steps must still follow it.
+func rhythmOf(steps, all []step) (best Rhythm) {
 	for _, period := range periods {
-		if r, fits := fold(steps, period); fits && (best.Period == 0 || r.length/period < 1.1*best.length/best.Period) {
+		if r, fits := fold(steps, period); fits && r.lasts(all) && (best.Period == 0 || r.length/period < 1.1*best.length/best.Period) {
 			best = r
 		}
 	}
@@ -98,6 +100,17 @@ func (r *Rhythm) convincing(steps []step) bool {
 		return false
 	}
 	return r.Period >= day && cycles >= 2 || cycles > 2 && math.Pow(share, cycles-1) < chanceMax
+}
+
+// lasts reports whether the items of the last days are still concentrated in the active part of r.
+func (r *Rhythm) lasts(steps []step) bool {
+	steps = since(steps, steps[len(steps)-1].from-max(r.Period, 2*weekend))
+	within := 0.0
+	for _, count := range slices.Sorted(maps.Values(r.cycles(steps))) {
+		within += count
+	}
+	share := r.length / r.Period
+	return within >= (share+(1-share)/3)*total(steps)
 }
 
 // cycles returns the number of items in the active part of each cycle that has any, by the middle of that part.

@@ -3,6 +3,7 @@ package curve
 import (
 	"cmp"
 	"slices"
+	"sort"
 )
 
 const (
@@ -11,6 +12,8 @@ const (
 	StrayShare = 0.03
 	// trickleShare is the share of its usual rate below which a leak is between two bursts.
 	trickleShare = 0.25
+	// leakRateMin is a mean rate that can matter to a heap: 120,000 items in a week.
+	leakRateMin = 0.2
 	// denseItems is the number of seen items from which one sample has a rate of its own.
 	denseItems = 4
 	// pauseMax is the longest pause within one leak. After a longer silence, a new leak starts.
@@ -18,8 +21,9 @@ const (
 	// A leak has stopped once it has been silent for silenceFactor times its longest pause.
 	silenceFactor = 2
 	// A pause of at least nightMin may be a night, so that the next one may include a weekend.
-	nightMin = 6 * hour
-	weekend  = 2 * day
+	nightMin   = 6 * hour
+	weekend    = 2 * day
+	workdayMax = 16 * hour
 	// pausedShareMin is the share of its time for which a leak must pause to count as one that comes in bursts.
 	pausedShareMin = 0.15
 )
@@ -41,6 +45,8 @@ type Shape struct {
 	Pause  float64
 	Bursts bool
 	Rhythm Rhythm
+
+	cut bool // the curve starts so late that it may show only the end of one working day
 }
 
 // A burst is a run of steps between two pauses.
@@ -48,8 +54,33 @@ type burst struct{ from, to float64 }
 
 // Shape finds the latest leak in c. current is the rate that was measured at the end of the curve, or 0.
 func (c *Curve) Shape(current float64) Shape {
-	steps := above(c.steps, StrayShare*max(current, usualRate(c.steps)))
-	bursts := burstsOf(steps)
+	reference := since(c.steps, c.To-pauseMax)
+	if !substantial(reference) {
+		reference = c.steps
+	}
+	s := c.shape(current, reference)
+	// Beside a storm that has ended, a leak that continues looks like stray items.
+	if rest := since(c.steps, s.End); substantial(rest) && total(rest) >= leakRateMin*max(c.To-s.End, hour) {
+		return c.shape(current, rest)
+	}
+	return s
+}
+
+// since returns the steps that start at or after t.
+func since(steps []step, t float64) []step {
+	return steps[sort.Search(len(steps), func(i int) bool { return steps[i].from >= t }):]
+}
+
+// substantial reports whether there are more steps than the restarts of healthy applications leave.
+func substantial(steps []step) bool {
+	return len(steps) >= 2*neighbours && total(steps) >= leakRateMin*day
+}
+
+// shape is like Shape, for the leak that has the rates of the reference steps.
+func (c *Curve) shape(current float64, reference []step) Shape {
+	least := StrayShare * max(current, usualRate(reference))
+	steps := above(c.steps, least)
+	bursts := burstsOf(steps, above(reference, least))
 	if len(bursts) == 0 {
 		return Shape{}
 	}
@@ -59,22 +90,26 @@ func (c *Curve) Shape(current float64) Shape {
 	for i := range steps {
 		s.Seen, s.Samples, s.Last = s.Seen+steps[i].seen, s.Samples+1, max(s.Last, steps[i].last)
 	}
-	s.Rhythm = rhythmOf(steps)
+	s.Rhythm = rhythmOf(steps, steps)
 	var paused, longest float64
 	for i, b := range bursts[1:] {
 		pause := b.from - bursts[i].to
 		paused, longest = paused+pause, max(longest, bursts[i].to-bursts[i].from)
-		// One week shows all pauses of a rhythm. Older samples are sparser, and miss whole bursts.
-		if s.Rhythm.Period == 0 || b.from > s.End-week {
+		// One week shows all pauses of a schedule. An older one may be an outage, or a burst that sparser samples
+		// missed.
+		if b.from > s.End-week {
 			s.Pause = max(s.Pause, pause)
 		}
+	}
+	if s.Rhythm.Period == week && s.Pause < day { // Quiet weekends alone are no weekly schedule.
+		s.Rhythm = Rhythm{}
 	}
 	s.Pause, longest = max(s.Pause, s.Rhythm.Period-s.Rhythm.length), max(longest, s.Rhythm.length)
 	// One pause may be an outage. A leak that has outlasted all its bursts has become steady.
 	repeats := len(bursts) > 2 && paused >= pausedShareMin*s.Age() && latest.to-latest.from <= silenceFactor*longest+s.Pause
 	if s.Rhythm.Period == 0 { // The leak may have a rhythm, and only slow down between its bursts.
-		if s.Rhythm = rhythmOf(above(steps, trickleShare*usualRate(steps))); s.Rhythm.Period > 0 {
-			s.Rhythm.Words = "mostly " + s.Rhythm.Words
+		if r := rhythmOf(above(steps, trickleShare*usualRate(steps)), steps); r.Period > 0 && r.Period < week {
+			s.Rhythm, s.Rhythm.Words = r, "mostly "+r.Words
 		}
 	}
 	s.Bursts = repeats || s.Rhythm.Period > 0
@@ -82,6 +117,7 @@ func (c *Curve) Shape(current float64) Shape {
 	s.First = max(steps[0].first, s.Onset)
 	s.Earliest = max(min(s.Onset, s.First-4*steps[0].margin()), c.From)
 	s.Dated = c.Complete || s.Onset-c.From > s.Patience()
+	s.cut = !s.Dated && s.Age() < workdayMax
 	switch {
 	case s.Age() >= week:
 		s.Mean = c.Rate(s.End-week, s.End)
@@ -98,6 +134,9 @@ func (s *Shape) Age() float64 { return s.End - s.Onset }
 
 // Patience returns the silence after which the leak counts as stopped. It is 0 for a leak that has never paused.
 func (s *Shape) Patience() float64 {
+	if s.cut {
+		return weekend + day
+	}
 	if s.Pause >= nightMin && s.Pause < weekend && s.Age() < week {
 		return silenceFactor*s.Pause + weekend
 	}
@@ -143,7 +182,7 @@ func total(steps []step) (count float64) {
 
 // burstsOf returns the bursts of the latest leak. It omits a run of steps that is too small to end the silence around
 // it, so that the restart of a healthy application neither dates a leak nor splits a pause.
-func burstsOf(steps []step) (bursts []burst) {
+func burstsOf(steps, reference []step) (bursts []burst) {
 	type run struct {
 		burst
 		count float64
@@ -158,8 +197,8 @@ func burstsOf(steps []step) (bursts []burst) {
 		r.to, r.count = s.to, r.count+s.count
 	}
 	const trimmed = 0.1
-	all := total(steps)
-	mean := (1 - 2*trimmed) * all / max(quantile(steps, 1-trimmed).to-quantile(steps, trimmed).from, 1)
+	all := total(reference)
+	mean := (1 - 2*trimmed) * all / max(quantile(reference, 1-trimmed).to-quantile(reference, trimmed).from, 1)
 	for i, r := range runs {
 		nearest := day
 		if i > 0 {

@@ -21,6 +21,7 @@ type findings struct {
 	omitted     float64 // the most entries that partitions can have which were neither counted nor estimated
 	histories   map[historyKey][]*evidence.History
 	bursts      map[string]*topicSample
+	undecided   []string // see undecidedTopics
 	unaccounted issued
 	counter     CounterBirths
 	remembered  entryTotals
@@ -83,6 +84,7 @@ func examine(s *evidence.Scan) *findings {
 			f.ranked = append(f.ranked, facts)
 		}
 	}
+	f.undecided = f.undecidedTopics()
 	f.births, f.setsBasis = f.birthRate(), f.basisOfSets()
 	f.covered = f.coverage()
 	f.heap = f.heaps()

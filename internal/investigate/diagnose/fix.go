@@ -219,7 +219,8 @@ func (r *reading) activity(was *topicFacts, prev *reading) Activity {
 	switch {
 	case was.transactional && !complete(ids.RateBasis) && (!r.counter.Known || r.unexplained()):
 		return Unmeasured // New transactional ids need no record in the topic.
-	case len(r.partitions[was.name]) > 0 && r.mayPause(was.trend, r.factsFor(was.name).trend, r.hasHistory(was.name) || r.idle(prev, was.name)):
+	case r.mayPause(was.trend, r.factsFor(was.name).trend, r.seesSilence(was, prev)),
+		!was.trend.recorded() && r.missesHistory() && !r.seesSilence(was, prev) && r.at()-prev.at() > longQuiet:
 		return Unmeasured
 	case t != nil && t.pace.Activity == Stopped, len(r.missing) == 0 && r.rulesOut(was, rate, prev):
 		return Stopped
@@ -241,6 +242,19 @@ func (r *reading) mayPause(was, is *trend, seen bool) bool {
 		return true
 	}
 	return patience > 0 && was.recorded() && !seen
+}
+
+// seesSilence reports whether this scan would show a burst of a leak within the time for which it may pause. A topic
+// that the scan lacks may only be hidden from the account, so it takes the id counter then.
+func (r *reading) seesSilence(was *topicFacts, prev *reading) bool {
+	seconds, patience := r.at()-prev.at(), firstPauseMax
+	if was.trend.recorded() {
+		patience = was.trend.Patience()
+	}
+	before, after := prev.counter.Ever(), r.counter.Ever()
+	return r.hasHistory(was.name) && r.historyStart(was.name) <= r.at()-min(patience, seconds) ||
+		len(r.partitions[was.name]) > 0 && r.idle(prev, was.name) ||
+		before >= 0 && after >= before && rare(float64(after-before), seconds, was.whileActive/was.fanOut)
 }
 
 // idle reports whether a topic has got no record since an earlier reading.
@@ -272,6 +286,9 @@ func (r *reading) rulesOut(was *topicFacts, rate float64, prev *reading) bool {
 
 // listsAllTopics reports whether a topic that the scan lacks has been deleted.
 func (f *findings) listsAllTopics() bool {
+	if f.unaccounted.ids > 0 {
+		return false
+	}
 	s := f.scan.Source(evidence.SourceMetadata)
 	return len(f.partitions) > 0 && !f.scan.Given.SomeTopics && (s == nil || s.State == evidence.Seen) || f.counterClears()
 }
@@ -326,7 +343,7 @@ func (r *reading) count(topics []*topicFacts, prev *reading) {
 		live := r.live(t)
 		switch {
 		case len(parts) == 0:
-			known = known && r.listsAllTopics()
+			known = known && r.listsAllTopics() && (!was.pace.Intermittent() || r.seesSilence(was, prev))
 		case !slices.ContainsFunc(parts, func(p *evidence.Partition) bool { return p.End != 0 && r.sets[partitionKey{p.Topic, p.Index}] == nil }):
 		case t.leak != noLeak || t.trend.recorded() || live.exact && live.count > 0:
 			counted, known, r.source = false, known && live.bound >= 0, live.source

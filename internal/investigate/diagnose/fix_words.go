@@ -52,7 +52,7 @@ func (fix *Fix) judge(first, last *reading) *Fix {
 		return fix.say(1, "there are fewer entries, but the last scan does not show whether "+unknown)
 	case unknown != "":
 		return fix.say(3, "the last scan does not show whether "+unknown)
-	case last.unexplained() && last.covered < 1:
+	case last.unexplained() && last.covered < 1, last.unaccounted.ids > 0 && last.unaccounted.since > first.at():
 		return fix.say(3, stopped+", but topics that were not read may leak")
 	case last.unexplained():
 		return fix.say(1, stopped+", but the cluster still hands out "+phrase.RateInWords(last.counter.PerSecond, "new producer ids"))

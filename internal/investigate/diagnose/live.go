@@ -208,7 +208,7 @@ func (f *findings) basisOfSets() evidence.Basis {
 	if ever := f.counter.Ever(); ever >= 0 {
 		omitted = min(omitted, float64(ever))
 	}
-	if f.omitted = omitted; omitted*f.entryBytes(1) > shareAbsent*f.judgedHeap(float64(f.heapMax)) {
+	if f.omitted = omitted; f.couldMatter(omitted) {
 		return evidence.AtLeast
 	}
 	return basis

@@ -15,6 +15,8 @@ const (
 	// changeSigmas is the threshold for detecting that a leak's rate has changed. The number of entries created during
 	// the scan must differ by this many standard deviations from the number that older records predict.
 	changeSigmas = 3
+	// agreeSigmas is the most by which a rate from older records may differ from the count during the scan.
+	agreeSigmas = 1.5
 	// A leak counts as stopped if at least strayExpected new producers were expected during the scan, but fewer than
 	// strayBirths appeared. Those few belong to other applications that write to the topic.
 	strayBirths   = 5
@@ -105,6 +107,10 @@ func (f *topicFacts) measure(intact bool) {
 			}
 			return r.later / r.seconds()
 		}
+	case math.Abs(change) > agreeSigmas && intact && !waves && f.between >= birthsConfirm:
+		// The rate may have changed, as under a throttle, so the older records count only as far as they agree.
+		factor := (f.between - math.Copysign(agreeSigmas, change)*math.Sqrt(variance)) / math.Max(expected, 1)
+		rate = func(r *partitionRate) float64 { return r.active * factor }
 	}
 	for i := range f.entryRates {
 		r := &f.entryRates[i]

@@ -24,7 +24,7 @@ func (t *treatment) repair() (out []Remedy) {
 		l := &t.leaks[i]
 		how, library := repairs[l.kind], explain.Library(l.library)
 		r := Remedy{
-			ID: how.id, Kind: KindRepair, Priority: nextIf(!l.stopped), Leak: l.name, Title: "Repair " + l.described() + ".",
+			ID: how.id, Kind: KindRepair, Priority: nextIf(!l.stopped || t.v.Level == Storm && l.trend.recorded()), Leak: l.name, Title: "Repair " + l.described() + ".",
 			Effect: how.change, Risk: how.risk, Why: t.savings(l), Command: "ottla investigate explain " + how.page, Check: t.follow(),
 		}
 		if l.topic != nil {

@@ -3,7 +3,9 @@ package diagnose
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/curve"
@@ -20,26 +22,92 @@ const (
 // hasHistory reports whether a leak in a topic's past would have shown.
 func (f *findings) hasHistory(topic string) bool {
 	histories := f.histories[historyKey{evidence.ProducerEntries, topic}]
-	return len(histories) > 0 && histories[0].Unread <= unreadMax
+	return len(histories) > 0 && histories[0].Unread <= unreadMax && !slices.Contains(f.undecided, topic)
 }
 
-// missesHistory reports whether the scan tried to read old records, and missed so many that a paused leak in them could
-// endanger a heap.
-func (f *findings) missesHistory() bool {
-	s := f.scan.Source(evidence.SourceHistory)
-	if s == nil || s.State == evidence.Seen || s.State == evidence.Skipped && !f.scan.Interrupted && !f.scan.Budget.Exhausted {
-		return false
-	}
-	entries := f.omitted
-	if ever := f.counter.Ever(); s.State == evidence.Failed && ever >= 0 {
-		entries = float64(ever) // The entries of a leak can all expire during its pause.
-	}
-	for _, x := range f.issuedIDs() {
-		if f.at()-x.since > firstPauseMax {
-			entries = min(entries, x.ids+2*float64(pidError(f.counter.Model, brokersOf(f.scan))))
+// undecidedTopics returns the topics with too few samples of new producers for a trend, although those would matter to
+// a heap. The id counter or a count of the entries can show that they were only restarts.
+func (f *findings) undecidedTopics() (names []string) {
+	ids := f.recentIDs()
+	for _, t := range f.topics {
+		if t.trend != nil || t.leak != noLeak || t.minor || f.scan.Remains {
+			continue
+		}
+		c := curve.Of(f.histories[historyKey{evidence.ProducerEntries, t.name}]...)
+		entries := min(c.Sum(c.To-max(t.stay, firstPauseMax), c.To), ids*float64(t.partitions))
+		if f.couldMatter(entries) && !f.live(t).exact {
+			names = append(names, t.name)
 		}
 	}
+	return names
+}
+
+// couldMatter reports whether so many entries would take a noticeable part of a heap.
+func (f *findings) couldMatter(entries float64) bool {
 	return entries*f.entryBytes(1) > shareAbsent*f.judgedHeap(float64(f.heapMax))
+}
+
+// missesHistory reports whether a paused leak could endanger a heap, because too many records of the last days are
+// deleted or could not be read. It is false if the scan did not try to read them.
+func (f *findings) missesHistory() bool {
+	s := f.scan.Source(evidence.SourceHistory)
+	if s == nil || f.life.Bounded != "" || s.State == evidence.Skipped && (s.Why == evidence.NotInSweep || strings.HasPrefix(s.Why, evidence.SwitchedOff)) {
+		return false
+	}
+	entries, ids := 0.0, f.recentIDs()
+	if s.State != evidence.Seen {
+		entries = f.omitted
+	}
+	if !math.IsInf(ids, 1) {
+		if entries += f.deletedEarly(); s.State == evidence.Failed {
+			entries = ids // The entries of a leak can all expire during its pause.
+		}
+	}
+	return f.couldMatter(min(entries, ids, f.metered())) || len(f.undecided) > 0
+}
+
+// deletedEarly returns the deleted records of the topics that seem healthy, but keep less than a long weekend.
+func (f *findings) deletedEarly() (records float64) {
+	short := map[string]bool{}
+	internal := f.internalTopics()
+	for name := range f.partitions {
+		long := func(h *evidence.History) bool { return float64(h.To-h.From)/1000 >= firstPauseMax }
+		t := f.byName[name]
+		short[name] = !internal[name] && (t == nil || t.leak == noLeak) && !slices.ContainsFunc(f.histories[historyKey{evidence.ProducerEntries, name}], long)
+	}
+	for i := range f.scan.Partitions {
+		if p := &f.scan.Partitions[i]; short[p.Topic] {
+			records += float64(max(p.Start, 0))
+		}
+	}
+	return records
+}
+
+// recentIDs returns the most producer ids that the cluster can have handed out within a long weekend, or +Inf.
+func (f *findings) recentIDs() float64 {
+	ever, earlier := f.counter.Ever(), int64(0)
+	if ever < 0 {
+		return math.Inf(1)
+	}
+	for i := range f.scan.Histories {
+		for _, x := range f.scan.Histories[i].Samples {
+			if x.PID <= ever && float64(x.To)/1000 < f.at()-firstPauseMax {
+				earlier = max(earlier, x.PID)
+			}
+		}
+	}
+	return float64(ever - earlier)
+}
+
+// historyStart returns the time from which a topic's new producers are known. The topic must have a history.
+func (f *findings) historyStart(topic string) float64 {
+	start := math.Inf(1)
+	for _, h := range f.histories[historyKey{evidence.ProducerEntries, topic}] {
+		if start = min(start, float64(h.From)/1000); h.Complete {
+			return 0
+		}
+	}
+	return start
 }
 
 // covers returns Verdict.Covers.
@@ -47,12 +115,12 @@ func (f *findings) covers() string {
 	if f.scan.Remains || len(f.partitions) == 0 {
 		return ""
 	}
-	topics, unread, oldest := 0.0, 0.0, f.at()
+	topics, unread, period := 0.0, 0.0, math.Inf(1)
 	internal := f.internalTopics()
 	for name, parts := range f.partitions {
 		switch topics += float64(order(!internal[name])); {
 		case f.hasHistory(name):
-			oldest = min(oldest, float64(f.histories[historyKey{evidence.ProducerEntries, name}][0].From)/1000)
+			period = min(period, f.at()-f.historyStart(name), shownMax)
 		case !internal[name] && slices.ContainsFunc(parts, func(p *evidence.Partition) bool { return p.Bound() != 0 }):
 			unread++
 		}
@@ -63,10 +131,10 @@ func (f *findings) covers() string {
 	}
 	s := fmt.Sprintf("This covers %s %s", phrase.Plural(topics, "topic", "topics"), which)
 	switch {
-	case oldest < f.at() && unread > 0:
+	case period <= shownMax && unread > 0:
 		return fmt.Sprintf("%s, but not the older records of %s of them.", s, phrase.Count(unread))
-	case oldest < f.at():
-		return fmt.Sprintf("%s, over up to %s.", s, phrase.SpanInWords(min(f.at()-oldest, shownMax)))
+	case period <= shownMax:
+		return fmt.Sprintf("%s, over at least %s.", s, phrase.SpanInWords(period))
 	case unread > 0:
 		return s + ", but no older records."
 	}
@@ -127,7 +195,7 @@ func (f *findings) unaccountedIDs() (worst issued) {
 			accounted += max(c.Rate(max(x.since, c.From), c.To)/t.fanOut, t.births) * seconds
 		}
 		entries := (x.ids - accounted) * min(f.life.Seconds/seconds, 1)
-		if accounted < explainedEnough*x.ids && x.ids-accounted > worst.ids && entries*f.entryBytes(1) > shareAbsent*f.judgedHeap(float64(f.heapMax)) {
+		if accounted < explainedEnough*x.ids && x.ids-accounted > worst.ids && f.couldMatter(entries) {
 			worst = issued{x.since, x.ids - accounted}
 		}
 	}

@@ -25,9 +25,15 @@ func (f *findings) sentence(v *Verdict) (string, []string) {
 	}
 	first, then := f.headline(v)
 	if v.Level == Healthy && !f.leaks() {
-		then = append(then, v.Covers)
+		if then = append(then, v.Covers); len(f.histories) == 0 && f.mayHideEntries() {
+			then = append(then, "A leak that pauses can be missed.")
+		}
 	}
-	return prefix + first, slices.DeleteFunc(slices.Concat(f.doubts(v), then), func(s string) bool { return s == "" })
+	details := slices.Concat(f.doubts(v), then)
+	if i := slices.Index(details, f.forecast()); i >= 0 || first == f.forecast() {
+		details = slices.Insert(details, i+1, worstCaseWords(v.Worst))
+	}
+	return prefix + first, slices.DeleteFunc(details, func(s string) bool { return s == "" })
 }
 
 func (f *findings) headline(v *Verdict) (first string, then []string) {
@@ -125,6 +131,18 @@ func (f *findings) forecast() string {
 		words = brokersWords(ids, "may", "may") + " run out of memory " + whenWords(soonest, soonest)
 	}
 	return sentenceFrom(words)
+}
+
+// worstCaseWords returns the sentence that follows a narrowed forecast, or "".
+func worstCaseWords(h *Heap) string {
+	if h == nil || h.UntilFullWorst == nil {
+		return ""
+	}
+	when := whenWords(*h.UntilFullWorst, *h.UntilFullWorst)
+	if h.RestLeast == h.RestMost {
+		return "At worst, garbage collection stalls the broker " + when + "."
+	}
+	return "At worst, if connections and requests need much of it, the heap is full " + when + ". --metrics measures them."
 }
 
 // whenWords says when something happens, in a range of seconds. A forecast is not exact to less than a minute.
@@ -259,20 +277,15 @@ func (f *findings) doubts(v *Verdict) (out []string) {
 	if f.missesVolumes() {
 		out = append(out, "A part of the cluster could not be checked, so the figures may be too low. -v shows why.")
 	}
-	if w := v.Worst; w != nil && w.UntilFullWorst != nil {
-		s := "If connections and requests need much heap, it can be full %s. --metrics measures that."
-		if w.RestLeast == w.RestMost {
-			s = "Garbage collection can stall the broker %s."
-		}
-		out = append(out, fmt.Sprintf(s, whenWords(*w.UntilFullWorst, *w.UntilFullWorst)))
-	}
 	out = append(out, f.pauseWords()...)
 	if i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.pace.Activity == Unmeasured && !t.pace.Paused }); i >= 0 {
 		t := f.ranked[i]
 		out = append(out, "The current rate of "+t.name+" is unknown. Its last new producer was seen at "+phrase.Moment(t.pace.To, f.scan.Ended)+".")
 	}
-	if f.missesHistory() {
-		out = append(out, "Some older records were not read, so a leak that pauses can be missed. -v shows why.")
+	if f.missesHistory() && len(f.undecided) > 0 {
+		out = append(out, "Older records of "+f.undecided[0]+" show new producers, but too few were read to judge them. Scan it with --topic.")
+	} else if f.missesHistory() {
+		out = append(out, "Older records are deleted or were not read, so a leak that pauses can be missed. Scan in working hours, or add --metrics.")
 	}
 	if len(f.ranked) > 0 && (f.unexplained() || f.unaccounted.ids > 0) {
 		out = append(out, "The cluster handed out more producer ids than the topics show. The forecast omits those.")
@@ -300,7 +313,7 @@ func (f *findings) doubts(v *Verdict) (out []string) {
 func (f *findings) pauseWords() []string {
 	words := func(name string, t *trend) []string {
 		s := fmt.Sprintf("%s has been silent since %s, but has paused for up to %s before.", name, phrase.Moment(t.pace.Last, f.scan.Ended), phrase.SpanInWords(t.Pause))
-		if !t.recorded() {
+		if !t.recorded() || t.Pause == 0 {
 			s = name + " is silent now, but may come in bursts, so its rate is a mean."
 		}
 		if !f.scan.Remains {

@@ -57,6 +57,9 @@ func (f *findings) trace(t *topicFacts) {
 		t.how = "mean rate of the leak, including its pauses"
 	}
 	if t.trend.recorded() {
+		if f.life.TrimmingHelps && !t.trend.Dated && slices.ContainsFunc(f.partitions[t.name], (*evidence.Partition).Trimmed) && !f.scan.Remains {
+			t.stay = min(t.stay, t.trend.curve.To-t.trend.curve.From) // Entries go with their records.
+		}
 		life := t.stay
 		if f.life.keptWithRecords {
 			life = max(life, t.trend.curve.To-t.trend.curve.From)

@@ -49,7 +49,7 @@ type historyKey struct {
 func historiesOf(s *evidence.Scan) map[historyKey][]*evidence.History {
 	out := map[historyKey][]*evidence.History{}
 	for i := range s.Histories {
-		if h := &s.Histories[i]; h.From > 0 && h.To > h.From {
+		if h := &s.Histories[i]; h.From > 0 && h.To > h.From && (s.Remains || h.To <= s.Ended.Add(day).UnixMilli()) {
 			out[historyKey{h.Kind, h.Topic}] = append(out[historyKey{h.Kind, h.Topic}], h)
 		}
 	}

@@ -71,3 +71,23 @@ func TestPossibleLeakHasNoUrgentStep(t *testing.T) {
 		t.Errorf("%s %s %+v", v.Sentence, ids(v.Remedies), v.Worst)
 	}
 }
+
+func TestShortRetentionRulesOutNoLeak(t *testing.T) {
+	s := calm(0)
+	s.Sources = append(s.Sources, evidence.Source{Name: evidence.SourceHistory, State: evidence.Seen})
+	s.Histories = []evidence.History{{Kind: evidence.ProducerEntries, Topic: s.Topics[0].Name, From: ago(day).UnixMilli(), To: simulatedNow.UnixMilli()}}
+	const many = 5_000_000
+	p := &s.Partitions[0]
+	p.Start, p.Since, p.End = many, p.Since+many, p.End+many
+	for i := range s.Counter {
+		s.Counter[i].PID += many
+	}
+	if v := Diagnose(s); v.Level != Inconclusive {
+		t.Errorf("with millions of recent ids: %s", v.Sentence)
+	}
+	old := evidence.Sample{From: ago(6 * day).UnixMilli(), To: ago(6 * day).UnixMilli(), Weight: 1, PID: many}
+	s.Histories = append(s.Histories, evidence.History{Kind: evidence.ProducerEntries, Topic: "other", Samples: []evidence.Sample{old}})
+	if v := Diagnose(s); v.Level != Healthy {
+		t.Errorf("with ids that were handed out long ago: %s", v.Sentence)
+	}
+}

@@ -214,6 +214,28 @@ func (c *scheduled) score(v *diagnose.Verdict, rh rhythm, course string, claim f
 	}
 }
 
+// A week after the first scan, the leak is in a pause, and something hides its bursts.
+func TestHiddenBurstsAreNoFix(t *testing.T) {
+	const first = monday + 2*day + 15*hour
+	s := schedule(rand.New(rand.NewPCG(1, 6)), rhythms["office hours"], "level", first)
+	generator{rand.New(rand.NewPCG(1, 7)), s.cluster}.addHealthy()
+	s.readsMax, s.metrics = 1000, false
+	before, later := s.scan(first, loss{}), first+11*day
+	unlisted := loss{sources: []string{evidence.SourceSets}, state: evidence.Unsupported}
+	hidden := s.scan(later, loss{topic: "documents"})
+	hidden.Partitions = slices.DeleteFunc(hidden.Partitions, func(p evidence.Partition) bool { return p.Topic == "documents" })
+	sparse := s.scan(later, unlisted)
+	h := sparse.History(evidence.ProducerEntries, "documents")
+	at := millis(later - 2*day)
+	h.Samples = []evidence.Sample{{From: at, To: at, New: 20, Weight: 1e6}}
+	s.topics[0].retention = 12 * hour
+	for name, after := range map[string]*evidence.Scan{"hidden": hidden, "sparse": sparse, "deleted": s.scan(later, unlisted)} {
+		if fix := diagnose.VerifyFix([]*evidence.Scan{before, after}); fix.Exit != 3 || fix.Stopped {
+			t.Errorf("%s: %s %q", name, fix.Sentence, fix.Details)
+		}
+	}
+}
+
 func TestVerifyFixOverWeeks(t *testing.T) {
 	const first = monday + 2*day + 15*hour + 2*minute // Wednesday afternoon
 	for _, c := range []struct {
