@@ -46,10 +46,11 @@ type historyKey struct {
 	topic string
 }
 
+// historiesOf indexes the valid histories of a scan, which may still be in progress.
 func historiesOf(s *evidence.Scan) map[historyKey][]*evidence.History {
 	out := map[historyKey][]*evidence.History{}
 	for i := range s.Histories {
-		if h := &s.Histories[i]; h.From > 0 && h.To > h.From && (s.Remains || h.To <= s.Ended.Add(day).UnixMilli()) {
+		if h := &s.Histories[i]; h.From > 0 && h.To > h.From && (s.Remains || s.Ended.IsZero() || h.To <= s.Ended.Add(day).UnixMilli()) {
 			out[historyKey{h.Kind, h.Topic}] = append(out[historyKey{h.Kind, h.Topic}], h)
 		}
 	}
