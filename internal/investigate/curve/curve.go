@@ -41,6 +41,7 @@ type step struct {
 	count, seen float64
 	span        float64 // see evidence.Sample
 	variance    float64 // of count
+	reach       float64 // span for a read of one partition, and 0 for a slot that covers all
 	before      float64 // the sum of the earlier counts
 }
 
@@ -99,6 +100,9 @@ func (c *Curve) addSteps(samples []evidence.Sample) (read []float64) {
 				first: max(seconds(x.From), c.From), last: min(seconds(x.To), c.To),
 				count: count, seen: float64(x.New), span: max(seconds(x.Span), 0), before: total,
 			})
+			if s := &c.steps[len(c.steps)-1]; x.Partition >= 0 {
+				s.reach = s.span
+			}
 			read = append(read, shares/max(silent, 1))
 			total, silent, shares = total+count, 0, 0
 		} else {
@@ -150,7 +154,7 @@ func (c *Curve) isPause(i int, a, b *step, read float64) bool {
 	gap := b.first - a.last
 	if read == 0 {
 		read = (a.seen + b.seen) / (a.count + b.count)
-		unread := 2 * max(a.margin(), b.margin())
+		unread := max(a.reach, b.reach, 2*a.margin(), 2*b.margin())
 		if gap <= pauseSpans*unread {
 			return false
 		}

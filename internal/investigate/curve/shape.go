@@ -115,7 +115,7 @@ func (c *Curve) shape(current float64, reference []step) Shape {
 	s.Bursts = repeats || s.Rhythm.Period > 0
 
 	s.First = max(steps[0].first, s.Onset)
-	s.Earliest = max(min(s.Onset, s.First-4*steps[0].margin()), c.From)
+	s.Earliest = max(min(s.Onset, s.First-2*steps[0].reach), c.From)
 	s.Dated = c.Complete || s.Onset-c.From > s.Patience()
 	s.cut = !s.Dated && s.Age() < workdayMax
 	switch {

@@ -153,7 +153,8 @@ func (f *findings) recordedOnset(t *topicFacts) *Onset {
 	case f.leastAge(t) == 0 || searched == nil && t.trend == nil:
 		return searched
 	}
-	if searched != nil && !searched.Earliest.After(o.Latest.Add(time.Minute)) && (!o.Known || searched.Known && !searched.Latest.Before(o.Earliest)) {
+	earliest := o.Earliest.Add(-f.scan.Ended.Sub(o.Latest) / 10) // The samples may have missed the first producers.
+	if searched != nil && !searched.Earliest.After(o.Latest.Add(time.Minute)) && (!o.Known || searched.Known && !searched.Latest.Before(earliest)) {
 		return searched
 	}
 	return f.explainOnset(t, o)

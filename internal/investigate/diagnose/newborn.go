@@ -234,7 +234,8 @@ func (f *findings) judgeYoung(t *topicFacts) {
 		t.why = "its producers come back with a higher epoch"
 	case t.over && live.count/t.fanOut < youngBirths && !fills:
 		t.why = "the topic no longer gets new producers, and few of their entries remain"
-		if t.pace.Activity != Stopped && t.newborn >= newbornEnough && t.batchesMedian <= batchesRemembered && !f.scan.Remains {
+		if t.pace.Activity != Stopped && t.newborn >= newbornEnough && t.batchesMedian <= batchesRemembered && !f.scan.Remains &&
+			!(t.harmless && t.batchesMedian > 1) {
 			t.leak, t.why = maybeLeak, "the scan could not determine whether new producers still appear"
 		}
 	case t.harmless && t.batchesMedian > 1:

@@ -24,8 +24,8 @@ func (f *findings) trace(t *topicFacts) {
 		if t.pace.Activity == Running {
 			now.rate = t.entries
 		}
-	} else if t.newborn < strayBirths && t.common > 0 && t.sampled >= t.written && f.scan.Started.UnixMilli() > t.common && !f.scan.Remains {
-		now.silence = float64(f.scan.Started.UnixMilli()-t.common) / 1000
+	} else if t.newborn < strayBirths && t.common > 0 && t.sampled >= t.written && !f.scan.Remains {
+		now.silentFrom, now.silentTo = float64(t.common)/1000, float64(t.at)/1000
 	}
 	if t.backdated() > 0 && !f.life.keptWithRecords {
 		t.stay = max(t.stay-t.backdated(), checkInterval.Seconds())
@@ -146,7 +146,7 @@ func (f *findings) judgeTrend(t *topicFacts) {
 		t.why = "the topic gets too few new producers to matter"
 	case t.livesOn() && t.harmless:
 		t.minor, t.why = true, "its new producers are reused, and too few to matter"
-	case t.harmless && t.batchesMedian > 1:
+	case t.harmless && (t.batchesMedian > 1 || t.newborn == 0 && !large):
 		t.minor, t.why = true, "its producers are short jobs, and too few to matter"
 	case t.livesOn() && t.trend.Age() < day.Seconds():
 		t.leak, t.why = maybeLeak, whyReused

@@ -33,10 +33,11 @@ type trend struct {
 
 // present is what the two readings of a scan show of a leak. It is the newest point of the curve.
 type present struct {
-	pace    Pace    // as if there were no history; Activity is empty if the readings show nothing of the leak
-	rate    float64 // if it is running
-	last    float64 // the time of the last new item, or 0
-	silence float64 // the seconds for which the newest records have next to no new item
+	pace Pace    // as if there were no history; Activity is empty if the readings show nothing of the leak
+	rate float64 // if it is running
+	last float64 // the time of the last new item, or 0
+	// The newest records have next to no new item from silentFrom to silentTo.
+	silentFrom, silentTo float64
 	// witnessed is set if all brokers were up during both readings, so that no outage explains a silence.
 	witnessed bool
 }
@@ -59,7 +60,8 @@ func historiesOf(s *evidence.Scan) map[historyKey][]*evidence.History {
 
 // sustained reports whether a history shows new items for longer than a rolling restart takes.
 func sustained(s *curve.Shape) bool {
-	return s.Seen >= newbornEnough && s.Samples >= samplesEnough && s.Age() >= youngAge
+	return (s.Seen >= newbornEnough && s.Samples >= samplesEnough || s.Seen >= counterEnough && s.Samples >= 2*samplesEnough) &&
+		s.Age() >= youngAge
 }
 
 // trendOf returns the trend of a topic or a kind, or nil unless it is sustained. The two readings of a scan describe a
@@ -86,8 +88,8 @@ func (t *trend) recorded() bool { return t != nil && t.basis != evidence.Uncheck
 // settle decides whether the leak runs, pauses or has stopped, and what it will do.
 func (t *trend) settle(now present) {
 	end := t.curve.To
-	if now.silence*t.Mean >= strayExpected {
-		t.End = max(min(t.End, end-now.silence), t.Last)
+	if (now.silentTo-now.silentFrom)*t.Mean >= newbornEnough {
+		t.End = max(min(t.End, now.silentFrom), t.Last)
 	}
 	ended := end-t.End > t.Patience()
 	if now.pace.Activity == Running {

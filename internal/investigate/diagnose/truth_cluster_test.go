@@ -264,7 +264,7 @@ type cluster struct {
 	heap, cleanerBuffer float64
 	rest                float64 // the bytes on each heap that are not client state
 	widened             bool    // partitions were added recently
-	readsMax            int64   // limits the reads of old records; 0 allows few, which keeps a test fast
+	readsMax            int64   // limits the reads of old records; 0 allows few
 	metrics             bool    // the scan is given the brokers' metrics
 
 	expiration  float64 // producer.id.expiration.ms, in seconds

@@ -12,10 +12,11 @@ const (
 	// usedShare is the share of a read's offsets that is evaluated. A read tends to end with a large batch, which
 	// would bias the result against the small batches of a leak.
 	usedShare = 0.75
-	// A read is split where two batches are splitGapMin ms, and splitFactor times the median, apart. It then spans a
-	// pause.
-	splitGapMin = 60_000
-	splitFactor = 20
+	// A read with splitItemsMin new items spans a pause where two batches are splitGapMin ms apart, and splitFactor
+	// times as far as the new items usually are.
+	splitItemsMin = 4
+	splitGapMin   = 60_000
+	splitFactor   = 20
 	// futureSlack is how far ahead a timestamp may be, in ms, before it counts as false.
 	futureSlack = int64(time.Hour / time.Millisecond)
 	// recordsPerReadMax is the number of records among which one read finds a leak that matters to a heap.
@@ -91,21 +92,25 @@ func (r *read) evaluate(batches []Batch, now, life int64) {
 
 func isNew(x item) bool { return x.share > 0 }
 
-// splitAtPauses sorts the items by time. It returns the runs that have new items, or all items as one if none has.
+// splitAtPauses returns the runs that have new items, or all items as one run if too few are new to show a pause.
 func splitAtPauses(items []item) (runs [][]item) {
 	slices.SortFunc(items, func(a, b item) int { return cmp.Compare(a.time, b.time) })
+	var gaps []int64
+	var last int64
+	for _, x := range items {
+		if isNew(x) {
+			gaps, last = append(gaps, x.time-last), x.time
+		}
+	}
 	if len(items) == 0 {
 		return nil
-	} else if len(items) == 1 || !slices.ContainsFunc(items, isNew) {
+	} else if len(gaps) < splitItemsMin {
 		return [][]item{items}
 	}
-	gaps := make([]int64, len(items)-1)
-	for i := range gaps {
-		gaps[i] = items[i+1].time - items[i].time
-	}
-	limit, start := max(splitFactor*slices.Sorted(slices.Values(gaps))[len(gaps)/2], splitGapMin), 0
+	slices.Sort(gaps[1:])
+	limit, start := max(splitFactor*gaps[len(gaps)/2], splitGapMin), 0
 	for i := range items {
-		if i == len(gaps) || gaps[i] > limit {
+		if i+1 == len(items) || items[i+1].time-items[i].time > limit {
 			runs, start = append(runs, items[start:i+1]), i+1
 		}
 	}
@@ -155,7 +160,8 @@ func (r *reader) conclude(s *subject, windows []*window) {
 			h.Samples = append(h.Samples, p.Sample)
 		}
 	}
-	if h.From == now || s.history != nil && (h.From > max(s.history.From, expired) || h.Unread > s.history.Unread+unreadSlack || reads < s.reads/2) {
+	weekAgo := r.Now.Add(-7 * day).UnixMilli()
+	if h.From == now || s.history != nil && (h.From > max(s.history.From, weekAgo) || h.Unread > s.history.Unread+unreadSlack || reads < s.reads/2) {
 		return
 	}
 	slices.SortFunc(h.Samples, func(a, b evidence.Sample) int {
