@@ -145,6 +145,9 @@ func (f *findings) setsSayFresh() bool {
 	}
 	all, fresh := int64(0), int64(0)
 	for _, set := range f.sets {
+		if t := f.byName[set.Topic]; t != nil && t.trend.recorded() && t.leak == noLeak {
+			continue // Its curve has shown that these are harmless.
+		}
 		all, fresh = all+set.Producers, fresh+min(set.SequenceZero, set.EpochZero)
 	}
 	return all >= 10*newbornEnough && float64(fresh) >= newbornShareFound*float64(all)

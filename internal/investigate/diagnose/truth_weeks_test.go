@@ -146,7 +146,8 @@ func TestWeeksAgainstTruth(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(rhythms)) {
 		for _, course := range []string{"level", "rising", "young", "repaired", "small"} {
 			for h := range 7 * 24 {
-				if seed++; int(seed)%step != 0 {
+				// Seed 364 is a young leak of which only the coarse pass has several samples.
+				if seed++; int(seed)%step != 0 && seed != 364 {
 					continue
 				}
 				r := rand.New(rand.NewPCG(seed, 5))

@@ -71,11 +71,13 @@ const (
 	day = 24 * time.Hour
 	// coarsePeriod includes every day of a week.
 	coarsePeriod = 8 * day
-	// The coarse pass reads once for each coarseRecords records of a topic, within the next two limits. It skips topics
-	// with fewer records, since those cannot matter to a heap.
+	// coarseRecent has a window of its own, because a young leak has few of the records of a week.
+	coarseRecent = 12 * time.Hour
+	// The coarse pass reads once for each coarseRecords records of a window, within the next two limits. A smaller
+	// window gets at most windowReadsMin.
 	coarseRecords  = 1000
 	coarseReadsMin = 16
-	coarseReadsMax = 384
+	coarseReadsMax = 320
 	// A read is meant to return batchesPerRead batches.
 	batchesPerRead = 8
 	readBytesMin   = 8 << 10
@@ -87,7 +89,7 @@ const (
 // A span is a window of the past by its age, with the number of its reads.
 type span struct {
 	age   time.Duration // of its start; 0 means the start of the log
-	reads float64
+	reads float64       // 0 in the coarse pass, where the records decide
 }
 
 // fineSpans has the oldest first. The last two weeks give the entries and the trend, and the last minutes the end of
@@ -102,7 +104,7 @@ var refinements = []struct {
 	hitsMin   int     // the samples with new items that select a topic
 	density   float64 // the share of the reads of fineSpans
 	budget    float64 // the share of the remaining budget
-}{{20, 1, 1.0 / 6, 0.4}, {5, 5, 1, 0.9}}
+}{{20, 1, 1.0 / 6, 0.4}, {5, 3, 1, 0.9}}
 
 // Read returns the histories of the topics that could be read, in the same order. It returns early if ctx is done.
 func Read(ctx context.Context, log Log, topics []Topic, o Options) []evidence.History {
@@ -112,7 +114,7 @@ func Read(ctx context.Context, log Log, topics []Topic, o Options) []evidence.Hi
 		all[i] = &subject{Topic: &topics[i], starts: map[time.Duration]map[*evidence.Partition]int64{}}
 	}
 	r.findOldest(ctx, all)
-	r.pass(ctx, all, []span{{max(coarsePeriod, o.Life), 0}}, 1, 0.7)
+	r.pass(ctx, all, []span{{max(coarsePeriod, o.Life), 0}, {coarseRecent, 0}}, 1, 0.7)
 	for _, p := range refinements {
 		chosen := slices.DeleteFunc(slices.Clone(all), func(s *subject) bool { return s.hits < p.hitsMin && !s.Suspect })
 		slices.SortStableFunc(chosen, func(a, b *subject) int { return cmp.Compare(b.priority(), a.priority()) })
@@ -135,8 +137,8 @@ type subject struct {
 	starts  map[time.Duration]map[*evidence.Partition]int64 // the first offset of each window, by its age
 	history *evidence.History
 	reads   int     // that history rests on
-	hits    int     // its samples with new items
-	items   float64 // the new items that they represent
+	hits    int     // the samples with new items, in all passes
+	items   float64 // the most new items that a pass has estimated
 }
 
 // priority ranks a topic by its new items. A few hits may be restarts that were taken for all the records around them.

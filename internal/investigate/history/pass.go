@@ -30,6 +30,7 @@ type window struct {
 	records  float64
 	located  float64 // the share of the partitions whose offsets are known
 	wanted   float64 // reads
+	coarse   bool
 	planned  int
 	done     int
 	pieces   []piece
@@ -109,7 +110,7 @@ func (r *reader) locate(ctx context.Context, subjects []*subject, age time.Durat
 func (r *reader) windows(s *subject, spans []span, density float64) (out []*window) {
 	carried := 0.0
 	for i, span := range spans {
-		w := &window{to: r.Now.UnixMilli()}
+		w := &window{to: r.Now.UnixMilli(), coarse: span.reads == 0}
 		if span.age > 0 {
 			w.from = max(r.Now.Add(-span.age).UnixMilli(), 1)
 		}
@@ -129,11 +130,11 @@ func (r *reader) windows(s *subject, spans []span, density float64) (out []*wind
 			}
 		}
 		w.located /= float64(max(len(s.Partitions), 1))
-		if carried += max(span.reads*density, windowReadsMin); w.records > 0 {
-			w.wanted, carried = min(carried, w.records/recordsPerReadMin), 0
-		}
-		if span.reads == 0 && w.records >= coarseRecords {
+		switch carried += max(span.reads*density, windowReadsMin); {
+		case w.coarse && w.records >= coarseRecords:
 			w.wanted = min(max(w.records/coarseRecords, coarseReadsMin), coarseReadsMax)
+		case w.records > 0:
+			w.wanted, carried = min(carried, w.records/recordsPerReadMin), 0
 		}
 		out = append(out, w)
 	}
@@ -160,7 +161,7 @@ func (r *reader) pass(ctx context.Context, subjects []*subject, spans []span, de
 		for _, w := range slices.Backward(windows[i]) {
 			if w.wanted > 0 {
 				least := 1.0
-				if len(spans) > 1 {
+				if !w.coarse {
 					least = min(math.Ceil(w.wanted), windowReadsMin)
 				}
 				n := min(int64(max(math.Ceil(w.wanted)*scale+random.Float64(), least)), r.ReadsMax, r.BytesMax/s.readBytes())

@@ -150,7 +150,7 @@ func (r *reader) conclude(s *subject, windows []*window) {
 		if needed := min(w.records/recordsPerReadMax, windowReadsMin); w.planned > 0 {
 			done *= min(float64(w.planned)/needed, 1)
 		}
-		if done == 0 || done < doneShareMin && len(windows) > 1 {
+		if done < doneShareMin && !w.coarse {
 			break
 		}
 		h.From, h.Unread, reads = w.from, max(h.Unread, 1-done), reads+w.done
@@ -161,7 +161,7 @@ func (r *reader) conclude(s *subject, windows []*window) {
 		}
 	}
 	weekAgo := r.Now.Add(-7 * day).UnixMilli()
-	if h.From == now || s.history != nil && (h.From > max(s.history.From, weekAgo) || h.Unread > s.history.Unread+unreadSlack || reads < s.reads/2) {
+	if h.From == now || reads == 0 && h.Unread == 1 || s.history != nil && (h.From > max(s.history.From, weekAgo) || h.Unread > s.history.Unread+unreadSlack || reads < s.reads/2) {
 		return
 	}
 	slices.SortFunc(h.Samples, func(a, b evidence.Sample) int {
@@ -183,13 +183,14 @@ func (s *subject) keep(h *evidence.History, reads int) {
 	if extra := len(h.Samples) - evidence.HistorySamplesMax; extra > 0 {
 		h.Samples, h.From, h.Complete = h.Samples[extra:], h.Samples[extra].From, false
 	}
-	s.history, s.reads, s.hits, s.items = h, reads, 0, 0
+	earlier, items := s.hits, 0.0
+	s.history, s.reads = h, reads
 	for _, x := range h.Samples {
 		if x.New > 0 {
-			s.hits, s.items = s.hits+1, s.items+float64(x.New)*x.Weight
+			s.hits, items = s.hits+1, items+float64(x.New)*x.Weight
 		}
 	}
-	if s.hits == 0 {
+	if s.items = max(s.items, items); s.hits == earlier {
 		var rising []evidence.Sample
 		for _, x := range h.Samples {
 			if len(rising) == 0 || x.PID > rising[len(rising)-1].PID {
