@@ -127,6 +127,7 @@ func TestHardClustersAgainstTruth(t *testing.T) {
 			for name, c := range map[string]*cluster{
 				"bursts": inBursts(r, c), "trimmed": trimmed(r, c), "stopped and trimmed": trimmed(r, stopped), "deployment": deploying(r, c),
 			} {
+				c.readsMax = 800 // These scans are complete; their loss only has a name.
 				tr, scan := newTrial(t, c, 0, loss{name: name})
 				tr.judge(scan)
 			}
