@@ -58,6 +58,10 @@ type Entry struct {
 	// Requests counts the process's requests to the store, by kind. Seconds is its uptime.
 	Requests map[string]int64 `json:"requests,omitempty"`
 	Seconds  int64            `json:"seconds,omitempty"`
+	// Only the controller sets the following fields. Unfit has the reason for each broker that should have no volumes.
+	// Differences is like layout.Layout.Differences.
+	Unfit       map[int32]string `json:"unfit,omitempty"`
+	Differences []string         `json:"differences,omitempty"`
 }
 
 // changedSince reports whether e and the previously read entry come from different heartbeats.

@@ -322,8 +322,8 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	m.served = true
 	m.started()
 	m.setState(Serves, epoch)
-	drained := make(chan struct{})
-	drain := sync.OnceFunc(func() { close(drained) })
+	resign := make(chan string, 1)
+	drain := sync.OnceFunc(func() { resign <- "this broker was drained; handing over to another broker" })
 	tasks.Go(func() { m.deleteLeftEntries(owning) })
 	tasks.Go(func() { // detect a new owner even if no client writes
 		every(owning, func() { _ = v.ConfirmOwnership(owning) })
@@ -337,7 +337,7 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	})
 	upgrade := make(chan struct{})
 	tasks.Go(func() { m.watchForUpgrade(owning, epoch, upgrade) })
-	return m.serve(ctx, server, v, epoch, drained, upgrade)
+	return m.serve(ctx, server, v, epoch, resign, upgrade)
 }
 
 // replaceOnly returns a volume.Options.Replace function that permits one takeover attempt, and only if the volume's log
@@ -362,39 +362,6 @@ func (m *member) replaceOnly(owner Entry) func(epoch int32) error {
 		}
 		return errStandBy
 	}
-}
-
-// serve blocks until this broker must stop serving, and then stops the server and closes the volume.
-func (m *member) serve(ctx context.Context, server Server, v *volume.Volume, epoch int32, drained, upgrade <-chan struct{}) (err error) {
-	saves := time.NewTicker(saveInterval)
-	defer saves.Stop()
-	defer m.savePosition(v, epoch)
-	for served := true; served; {
-		m.savePosition(v, epoch)
-		served = false
-		select {
-		case <-saves.C:
-			served = true
-		case <-ctx.Done():
-			return m.handOver(server, v, epoch)
-		case err = <-m.failed:
-			return errors.Join(err, m.handOver(server, v, epoch))
-		case <-drained:
-			m.o.Logger.Info("this broker was drained; handing over to another broker")
-			if err := m.handOver(server, v, epoch); err != nil {
-				m.o.Logger.Warn("failed to hand over cleanly; the next broker will recover as after a crash", "error", err)
-			}
-			return errStandBy
-		case <-upgrade:
-			return m.upgrade(ctx, server, v, epoch)
-		case <-v.Lost():
-		case <-server.Offline():
-		}
-	}
-	failure := v.Err()
-	_ = server.Stop(expired()) // Stop without waiting. Changes that have not reached the store are discarded.
-	_ = v.Close(expired())
-	return m.reopen(ctx, epoch, failure)
 }
 
 // reopen handles a failure while serving, normally by returning this broker to standby. Unless the volume already has a
@@ -459,27 +426,6 @@ func (m *member) stepDown(ctx context.Context, epoch int32, pause time.Duration)
 	return errStandBy
 }
 
-// handOver shuts the server down cleanly and writes all pending changes to the store, so that the next owner of the
-// volume sees them.
-func (m *member) handOver(server Server, v *volume.Volume, epoch int32) error {
-	defer m.setState(Left, epoch)
-	return m.stopServing(server, v, epoch)
-}
-
-// stopServing is like handOver, but does not yet invite other brokers to take over.
-func (m *member) stopServing(server Server, v *volume.Volume, epoch int32) error {
-	m.setState(Stops, epoch)
-	clients, cancel := context.WithTimeout(context.Background(), m.o.StopMax)
-	defer cancel()
-	err := server.Stop(clients)
-	last, cancelLast := context.WithTimeout(context.Background(), closeMax)
-	defer cancelLast()
-	if closeErr := v.Close(last); closeErr != nil {
-		err = errors.Join(err, fmt.Errorf("commit the last changes before the handover: %w", closeErr))
-	}
-	return err
-}
-
 // deleteLeftEntries deletes the status entries of other brokers in the state Left. A former owner's entry is needed
 // only until there is a new owner.
 func (m *member) deleteLeftEntries(ctx context.Context) {
@@ -492,10 +438,4 @@ func (m *member) deleteLeftEntries(ctx context.Context) {
 	if err != nil {
 		m.o.Logger.Debug("failed to delete the status objects of brokers that have left", "error", err)
 	}
-}
-
-func expired() context.Context {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return ctx
 }

@@ -49,6 +49,7 @@ type Broker struct {
 	Address   string            `json:"address"`           // the host and port for calls from other brokers
 	Listeners map[string]string `json:"listeners"`         // advertised addresses, keyed by listener name
 	Offline   bool              `json:"offline,omitempty"` // clients must not be sent to this broker
+	Unfit     string            `json:"unfit,omitempty"`   // why the broker should have no volumes, or empty
 }
 
 // Layout is the cluster at one moment. It must not be modified once it is shared.
@@ -58,6 +59,8 @@ type Layout struct {
 	// Slots maps partitions to volumes: a partition belongs to the element at its Slot for the length.
 	// A volume that has yet to be split fills several slots.
 	Slots []Volume `json:"slots"`
+	// Differences describes each setting on which the brokers disagree in a way that matters.
+	Differences []string `json:"differences,omitempty"`
 }
 
 // VolumeOf returns the volume of the partition with the given internal number. Its Owner and Run may be None.
