@@ -58,10 +58,17 @@ type Entry struct {
 	// Requests counts the process's requests to the store, by kind. Seconds is its uptime.
 	Requests map[string]int64 `json:"requests,omitempty"`
 	Seconds  int64            `json:"seconds,omitempty"`
+	// Fitness is nil in versions that neither judge the fitness of brokers nor respect the retention of other brokers.
+	Fitness *Fitness `json:"fitness,omitempty"`
 	// Only the controller sets the following fields. Unfit has the reason for each broker that should have no volumes.
 	// Differences is like layout.Layout.Differences.
 	Unfit       map[int32]string `json:"unfit,omitempty"`
 	Differences []string         `json:"differences,omitempty"`
+}
+
+// Fitness is a broker's own assessment of whether it can serve a volume.
+type Fitness struct {
+	Problem string `json:"problem,omitempty"` // why it cannot, or empty
 }
 
 // changedSince reports whether e and the previously read entry come from different heartbeats.
