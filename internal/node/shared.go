@@ -173,6 +173,7 @@ func (s *clusterProcess) describe() member.Entry {
 	return member.Entry{
 		Version: s.o.Version, Rack: s.o.Config.Text("broker.rack"), Address: s.address(), Listeners: addressesOf(s.clients),
 		Settings: s.settings, Requests: s.requests.Requests(), Seconds: int64(time.Since(s.started).Seconds()),
+		Millis: time.Since(s.started).Milliseconds(),
 	}
 }
 

@@ -58,6 +58,8 @@ type Entry struct {
 	// Requests counts the process's requests to the store, by kind. Seconds is its uptime.
 	Requests map[string]int64 `json:"requests,omitempty"`
 	Seconds  int64            `json:"seconds,omitempty"`
+	// Millis is the uptime in milliseconds, for rates between two heartbeats. Earlier versions omit it.
+	Millis int64 `json:"millis,omitempty"`
 	// Fitness is nil in versions that neither judge the fitness of brokers nor respect the retention of other brokers.
 	Fitness *Fitness `json:"fitness,omitempty"`
 	// Only the controller sets the following fields. Unfit has the reason for each broker that should have no volumes.

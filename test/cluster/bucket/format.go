@@ -161,7 +161,7 @@ type broker struct {
 	Address, Version, Rack string
 	Listeners, Settings    map[string]string
 	Requests               map[string]uint64
-	Seconds                uint64
+	Seconds, Millis        uint64
 }
 
 type servedVolume struct {
