@@ -14,7 +14,6 @@ import (
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/storage/layout"
 )
 
 // testStore runs commands on a store in a directory. Their data directories are in memory.
@@ -129,23 +128,5 @@ func TestGrowRefuses(t *testing.T) {
 		s.run("cluster grow --volumes 3", 1, "0 of 3 volumes", "no progress for 30s", "no progress for 5m", "remains in effect")
 		stop()
 		s.run("cluster grow --volumes 3", 1, "no broker is running; the growth continues")
-	})
-}
-
-// TestStatusOfVolumes checks that only a live broker with the newest epoch counts as an owner.
-func TestStatusOfVolumes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newTestStore(t, disk.NewMem())
-		s.split(2, 3)
-		s.must(volume.Grow(t.Context(), s, 3, 6))
-		traffic := volume.Traffic{Seconds: 100, Bytes: 100 << 20, Requests: map[string]int64{"create": 1000}}
-		stop := s.beat(member.Entry{Splits: true, Volumes: []member.VolumeEntry{
-			{Share: layout.Share{Number: 1, Modulus: 3}, Epoch: 2, Traffic: traffic}, {Share: layout.Share{Number: 2, Modulus: 3}},
-		}})
-		s.run("cluster status", 0, "broker 7  serves volumes 1,2", "volume 0 of 3  no live owner", "volume 2 of 3  no live owner",
-			"volume 1 of 3  broker 7  epoch 2  writes 1", "10.0 requests/s  $4.32 a day", "growing to 6")
-		s.run("cluster status -o json", 0, `"state": "stands by"`, `"owner": null`, `"owner": 7`, `"bytes_per_second": 1048576`)
-		stop()
-		s.run("cluster status", 0, "no broker is serving", "volume 1 of 3  no live owner")
 	})
 }

@@ -6,11 +6,13 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,23 +22,27 @@ import (
 )
 
 func newClusterStatus() *cobra.Command {
-	output := outputText
+	output, measure := outputText, time.Duration(0)
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the brokers, the volumes that they serve, and the store's size and cost", Args: noArgs,
-		Long: `Shows the brokers that share a store, and each volume with its owner, load and cost. It contacts only
+		Long: `Shows the brokers that share a store, and each volume with its owner, load and cost. It also shows
+why a broker is unfit for volumes, and the settings on which the brokers disagree. It contacts only
 the store, and waits up to four seconds for each broker's heartbeat.
 
-Costs use the prices of S3 Standard in us-east-1. They cover the stored data, and each broker's
-average request rate since it started. The figures of a volume are averages since its owner
-opened it.`,
-		Example: "  ottla cluster status --store s3://bucket/orders",
+Load and the cost of requests are the present rates, measured between two heartbeats. If the load
+is uneven, use --measure for a longer average. Costs use the prices of S3 Standard in us-east-1.`,
+		Example: "  ottla cluster status --store s3://bucket/orders\n  ottla cluster status --measure 1m --store s3://bucket/orders",
 	}
 	cmd.Flags().StringVarP(&output, "output", "o", outputText, "output: text or json")
+	cmd.Flags().DurationVar(&measure, "measure", 0, "measure load and cost for this much longer, such as 1m")
 	return onStore(cmd, func(cmd *cobra.Command, store string, _ []string, logger *slog.Logger) error {
 		if output != outputText && output != outputJSON {
 			return usageError{fmt.Errorf("--output %q: allowed: %s, %s", output, outputText, outputJSON)}
 		}
-		s, err := clustertool.Status(cmd.Context(), store, logger)
+		if measure < 0 {
+			return usageError{fmt.Errorf("--measure %s: must not be negative", measure)}
+		}
+		s, err := clustertool.Status(cmd.Context(), store, measure, logger)
 		switch {
 		case err != nil:
 			return err
@@ -60,10 +66,11 @@ func printClusterStatus(w io.Writer, s *clustertool.ClusterStatus) {
 			state += ", drained"
 		}
 		printLine(w, "broker %d  %s  epoch %d  version %s", b.ID, state, b.Epoch, b.Version)
-		for name, address := range b.Listeners {
-			printLine(w, "  %s %s", name, address)
+		for _, name := range slices.Sorted(maps.Keys(b.Listeners)) {
+			printLine(w, "  %s %s", name, b.Listeners[name])
 		}
 	}
+	printFitness(w, s)
 	for _, v := range s.Volumes {
 		printLine(w, "volume %d of %d  %s", v.Number, v.Modulus, volumeState(&v))
 	}
@@ -82,11 +89,37 @@ func printClusterStatus(w io.Writer, s *clustertool.ClusterStatus) {
 	case s.Level > 1:
 		printLine(w, "level %d", s.Level)
 	}
-	requests := "unknown until the brokers have run for a minute"
-	if s.Cost.Requests > 0 {
-		requests = fmt.Sprintf("$%.2f", s.Cost.Requests)
+	requests := "unknown"
+	if s.Cost.Seconds > 0 {
+		requests = fmt.Sprintf("$%.2f at the rate of the last %d s", s.Cost.Requests, s.Cost.Seconds)
 	}
 	printLine(w, "daily cost on S3: storage $%.2f, requests %s", s.Cost.Storage, requests)
+}
+
+// printFitness prints the controller's judgement of the brokers.
+func printFitness(w io.Writer, s *clustertool.ClusterStatus) {
+	const unknown = "unfit brokers and differences of settings are unknown: "
+	switch {
+	case s.Fitness != nil:
+	case s.Level == 1:
+		printLine(w, unknown+"they are not checked at level 1")
+		return
+	case len(s.Volumes) == 0 || s.Volumes[0].Owner == nil:
+		printLine(w, unknown+"there is no live controller")
+		return
+	default:
+		printLine(w, unknown+"the controller, broker %d, does not report them", *s.Volumes[0].Owner)
+		return
+	}
+	for _, id := range slices.Sorted(maps.Keys(s.Fitness.Unfit)) {
+		printLine(w, "broker %d is unfit: %s", id, phrase.Typed(s.Fitness.Unfit[id]))
+	}
+	for _, difference := range s.Fitness.Differences {
+		printLine(w, "settings differ: %s", phrase.Typed(difference))
+	}
+	if len(s.Fitness.Unfit)+len(s.Fitness.Differences) == 0 {
+		printLine(w, "the live brokers are fit, and their settings agree")
+	}
 }
 
 // brokerState describes the role of a broker. Its published state refers only to volume 0.
@@ -123,7 +156,6 @@ func volumeState(v *clustertool.VolumeStatus) string {
 	load, cost := "load unknown", "cost unknown"
 	if v.Load != nil {
 		load = fmt.Sprintf("writes %s/s  %.1f requests/s", phrase.Bytes(v.Load.BytesPerSecond), v.Load.RequestsPerSecond)
-		cost += " in the first minute"
 	}
 	if v.Cost != nil {
 		cost = fmt.Sprintf("$%.2f a day", *v.Cost)

@@ -119,7 +119,7 @@ func (o *GrowOptions) request(ctx context.Context, store objects.Store, level in
 		return err
 	}
 	var s ClusterStatus
-	if err := s.pollBrokers(ctx, store); err != nil {
+	if err := s.pollBrokers(ctx, store, nil); err != nil {
 		return err
 	}
 	if err := s.checkSplits(ctx, store); err != nil {

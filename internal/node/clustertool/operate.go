@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -30,6 +31,14 @@ type ClusterStatus struct {
 	Volumes []VolumeStatus `json:"volumes"`
 	// VolumesWanted is above the length of Volumes while the cluster grows.
 	VolumesWanted uint32 `json:"volumes_wanted"`
+	// Fitness is nil if it is unknown, because there is no live controller or its version does not assess brokers.
+	Fitness *Assessment `json:"fitness"`
+}
+
+// Assessment is the controller's judgement of the brokers.
+type Assessment struct {
+	Unfit       map[int32]string `json:"unfit"`       // why a broker should have no volumes, by id
+	Differences []string         `json:"differences"` // one sentence for each setting on which the brokers disagree
 }
 
 // VolumeStatus describes one volume.
@@ -39,12 +48,11 @@ type VolumeStatus struct {
 	Position uint64 `json:"position"` // 0 if the volume has no log
 	Owner    *int32 `json:"owner"`    // nil if no live broker serves the volume
 	Load     *Load  `json:"load"`     // nil if unknown
-	// Cost is the daily cost of the volume's requests, which ClusterStatus.Cost includes. It is nil until the owner has
-	// served for a minute.
+	// Cost is the daily cost of the volume's requests, which ClusterStatus.Cost includes. It is nil if Load is.
 	Cost *float64 `json:"cost"`
 }
 
-// Load is the average load of a volume since its owner opened it, Seconds ago.
+// Load is the present load of a volume, measured over Seconds.
 type Load struct {
 	Seconds           int64   `json:"seconds"`
 	BytesPerSecond    float64 `json:"bytes_per_second"` // committed to the store
@@ -56,6 +64,8 @@ type BrokerStatus struct {
 	member.Entry
 	Lives   bool `json:"lives"` // a new heartbeat arrived while Status was polling
 	Drained bool `json:"drained"`
+
+	first member.Entry // the first heartbeat of this process that Status has read
 }
 
 // Serves reports whether the broker's last published state is member.Serves.
@@ -65,9 +75,10 @@ func (b *BrokerStatus) Serves() bool { return b.State == member.Serves }
 // stores have different prices, or are free.
 type Cost struct {
 	Storage float64 `json:"storage"`
-	// Requests is based on each live broker's average request rate since it started. Brokers that started within the
-	// last minute are ignored.
+	// Requests is based on the present request rate of the live brokers. It is meaningful only if Seconds is above 0.
 	Requests float64 `json:"requests"`
+	// Seconds is the shortest period over which a broker's rate was measured. It is 0 if Requests is unknown.
+	Seconds int64 `json:"seconds"`
 }
 
 // Prices of S3 Standard, in US dollars.
@@ -77,7 +88,6 @@ const (
 	pricePerRead    = 0.0004 / 1000
 	secondsPerDay   = 24 * 60 * 60
 	bytesPerGB      = 1 << 30
-	costsAfter      = 60 // seconds of uptime before a broker counts in Cost; startup inflates its request rate
 	pollInterval    = 500 * time.Millisecond
 	heartbeatWait   = 4 * time.Second // each broker writes a heartbeat every 3 s
 	inspectionBytes = 1 << 30         // size limit of InspectStore's cache on the local disk
@@ -111,9 +121,13 @@ func readFailure(store *objects.Observer, location string, err error) error {
 }
 
 // Status returns the status of the cluster at location. It waits up to heartbeatWait for heartbeats, to find out which
-// brokers are alive.
-func Status(ctx context.Context, location string, logger *slog.Logger) (s ClusterStatus, err error) {
+// brokers are alive and to measure their rates. A positive measure extends the measurement by that time.
+func Status(ctx context.Context, location string, measure time.Duration, logger *slog.Logger) (s ClusterStatus, err error) {
 	store, err := openCluster(ctx, location, logger)
+	if err != nil {
+		return s, err
+	}
+	earlier, err := readAndWait(ctx, store, measure)
 	if err != nil {
 		return s, err
 	}
@@ -128,7 +142,7 @@ func Status(ctx context.Context, location string, logger *slog.Logger) (s Cluste
 	if err != nil {
 		return s, err
 	}
-	if err := s.pollBrokers(ctx, store); err != nil {
+	if err := s.pollBrokers(ctx, store, earlier); err != nil {
 		return s, err
 	}
 	s.VolumesWanted = wanted
@@ -136,26 +150,42 @@ func Status(ctx context.Context, location string, logger *slog.Logger) (s Cluste
 		s.Volumes = append(s.Volumes, s.describeVolume(v))
 	}
 	s.Cost.Storage = float64(s.Bytes) / bytesPerGB * pricePerGBDay
-	for i, b := range s.Brokers {
+	s.measureCost()
+	s.Fitness = s.assessment()
+	for i := range s.Brokers {
 		s.Brokers[i].Settings = nil // they are not part of the status
-		if b.Lives && b.Seconds >= costsAfter {
-			s.Cost.Requests += dailyCost(b.Requests, b.Seconds)
-		}
 	}
 	return s, nil
 }
 
-// dailyCost extrapolates the cost of the requests that were made in the given time.
-func dailyCost(requests map[string]int64, seconds int64) float64 {
-	writes := requests[metrics.StoreCreate.String()] + requests[metrics.StorePut.String()] + requests[metrics.StoreList.String()]
-	reads := requests[metrics.StoreGet.String()]
-	return (float64(writes)*pricePerWrite + float64(reads)*pricePerRead) / float64(seconds) * secondsPerDay
+// readAndWait returns the heartbeats after d has passed since it read them. It does nothing unless d is positive.
+func readAndWait(ctx context.Context, store objects.Store, d time.Duration) ([]member.Entry, error) {
+	if d <= 0 {
+		return nil, nil
+	}
+	all, err := member.Entries(ctx, store)
+	if err == nil && len(all) > 0 && !timing.Sleep(ctx, d) {
+		err = ctx.Err()
+	}
+	return all, err
+}
+
+// assessment returns the judgement of the live owner of volume 0, or nil. That of a former controller is outdated.
+func (s *ClusterStatus) assessment() *Assessment {
+	for _, b := range s.Brokers {
+		controls := len(s.Volumes) > 0 && s.Volumes[0].Owner != nil && *s.Volumes[0].Owner == b.ID
+		if controls && b.Serves() && b.Fitness != nil {
+			a := &Assessment{Unfit: map[int32]string{}, Differences: append([]string{}, b.Differences...)}
+			maps.Copy(a.Unfit, b.Unfit)
+			return a
+		}
+	}
+	return nil
 }
 
 // describeVolume finds the owner of a volume. A broker that reports an earlier epoch than the log has was replaced.
 func (s *ClusterStatus) describeVolume(v storedVolume) VolumeStatus {
 	out := VolumeStatus{Share: v.Share, Epoch: v.last.Epoch, Position: v.last.Position}
-	var traffic volume.Traffic
 	for _, b := range s.Brokers {
 		served := b.Volumes
 		if !b.Splits && b.Serves() {
@@ -163,42 +193,42 @@ func (s *ClusterStatus) describeVolume(v storedVolume) VolumeStatus {
 		}
 		for _, e := range served {
 			if b.Lives && e.Number == v.Number && e.Epoch >= out.Epoch {
-				out.Owner, out.Epoch, traffic = &b.ID, e.Epoch, e.Traffic
+				out.Owner, out.Epoch = &b.ID, e.Epoch
+				out.Load, out.Cost = b.measureVolume(e)
 			}
 		}
-	}
-	if seconds := float64(traffic.Seconds); seconds > 0 {
-		out.Load = &Load{Seconds: traffic.Seconds, BytesPerSecond: float64(traffic.Bytes) / seconds}
-		for _, count := range traffic.Requests {
-			out.Load.RequestsPerSecond += float64(count) / seconds
-		}
-	}
-	if traffic.Seconds >= costsAfter {
-		out.Cost = new(dailyCost(traffic.Requests, traffic.Seconds))
 	}
 	return out
 }
 
-func (s *ClusterStatus) pollBrokers(ctx context.Context, store objects.Store) (err error) {
-	before := map[int32]uint64{}
+// pollBrokers reads heartbeats until each broker has written enough of them for a rate, or heartbeatWait has passed.
+// Rates start at the earlier heartbeats, if there are any.
+func (s *ClusterStatus) pollBrokers(ctx context.Context, store objects.Store, earlier []member.Entry) (err error) {
+	before, first := map[int32]uint64{}, map[int32]member.Entry{}
+	for _, e := range earlier {
+		first[e.ID] = e
+	}
 	for began := time.Now(); ; {
 		all, err := member.Entries(ctx, store)
 		if err != nil {
 			return err
 		}
-		live := 0
+		measured := 0
 		s.Brokers = s.Brokers[:0]
 		for _, e := range all {
 			if _, known := before[e.ID]; !known {
 				before[e.ID] = e.Beat
 			}
-			b := BrokerStatus{Entry: e, Lives: e.Beat != before[e.ID]}
-			if b.Lives {
-				live++
+			if f, known := first[e.ID]; !known || f.Process != e.Process {
+				first[e.ID] = e
+			}
+			b := BrokerStatus{Entry: e, Lives: e.Beat != before[e.ID], first: first[e.ID]}
+			if b.Lives && b.period() > 0 {
+				measured++
 			}
 			s.Brokers = append(s.Brokers, b)
 		}
-		if live == len(all) || time.Since(began) > heartbeatWait {
+		if measured == len(all) || time.Since(began) > heartbeatWait {
 			break
 		}
 		if !timing.Sleep(ctx, pollInterval) {

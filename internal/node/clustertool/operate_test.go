@@ -77,7 +77,7 @@ func TestCommandsOnlyRead(t *testing.T) {
 		defer cancel()
 		for _, want := range []error{nil, objects.ErrGaveUp} {
 			denyReads.Store(want != nil)
-			_, err := Status(ctx, "s3://orders", logger)
+			_, err := Status(ctx, "s3://orders", 0, logger)
 			for command, err := range map[string]error{
 				"status": err,
 				"export": Export(ctx, ExportOptions{
