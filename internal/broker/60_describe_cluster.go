@@ -2,10 +2,12 @@ package broker
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/protocol/overview"
 	"ottla/internal/protocol/sources"
 	"ottla/internal/protocol/wire"
 	"ottla/internal/security/acl"
@@ -18,6 +20,7 @@ import (
 // there are none. Everybody may ask; operations (KIP-430) are told to those who may DESCRIBE the cluster.
 //
 // A tagged field can ask who makes producers (sources.Tag). That needs DESCRIBE on the cluster.
+// So does a request for the state of the volumes and the store (overview.Tag), which is served instead if both are set.
 
 const (
 	endpointBroker     = 1
@@ -56,7 +59,23 @@ func (b *Broker) handleDescribeCluster(_ context.Context, r *wire.Request) wire.
 			resp.UnknownTags.Set(tag, b.deniedOnAllTopics(r))
 		}
 	})
+	if _, found := overview.Field(&req.UnknownTags); found && b.o.Overview != nil {
+		return b.withOverview(r, resp)
+	}
 	return b.withSources(r, req, resp)
+}
+
+// withOverview adds the state of the brokers, the volumes and the store to resp.
+func (b *Broker) withOverview(r *wire.Request, resp *kmsg.DescribeClusterResponse) wire.Reply {
+	if !b.mayCluster(r, opDescribe) {
+		resp.ErrorCode = codeClusterAuth
+		return wire.Ready(resp)
+	}
+	return replyFunc(func(ctx context.Context) (wire.Response, error) {
+		text, err := json.Marshal(b.o.Overview(ctx))
+		resp.UnknownTags.Set(overview.Tag, text)
+		return resp, err
+	})
 }
 
 // withSources adds the answer to a question about the sources of producers, if the request has one.

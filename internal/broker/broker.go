@@ -8,6 +8,7 @@ import (
 
 	"ottla/internal/base/iolock"
 	"ottla/internal/base/metrics"
+	"ottla/internal/protocol/overview"
 	"ottla/internal/protocol/wire"
 	"ottla/internal/security/acl"
 	"ottla/internal/security/login"
@@ -48,6 +49,8 @@ type Options struct {
 	// Layout returns the brokers and volumes of the cluster. A front calls it for each partition of a request, so it
 	// must be cheap there. nil means that this broker is alone.
 	Layout func() *layout.Layout
+	// Overview returns the state of the cluster within a bounded time. nil disables overview.Tag.
+	Overview func(context.Context) *overview.Report
 	// Rules say who may do what; nil: everybody may do everything.
 	Rules *acl.Authorizer
 	// Logins judges who logs in, and keeps the users, also where no listener asks for a login yet; nil: the APIs of users are not served.

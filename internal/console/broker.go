@@ -66,6 +66,9 @@ func (r *request) broker() (err error) {
 		p.Missing.Sources = err.Error()
 	}
 	p.Steps, p.Charts = r.steps(p, leaks), r.brokerCharts(p.Cluster.Topics, p.Records, traffic)
+	if p.Missing.Sources != "" || traffic != nil && len(traffic.Brokers) > 0 { // it may be a cluster of Ottla
+		p.Steps = append(p.Steps, r.clusterSteps(p.Cluster)...)
+	}
 	return r.show("broker", "broker", "Broker", p)
 }
 

@@ -155,6 +155,7 @@ func routes() []route {
 		{pattern: "POST /quotas", handle: (*request).setQuota, needs: "ALTER_CONFIGS cluster"},
 		{pattern: "POST /quota/remove", handle: (*request).removeQuota, needs: "ALTER_CONFIGS cluster"},
 		{pattern: "GET /broker", handle: (*request).broker, needs: "DESCRIBE cluster, READ topic"},
+		{pattern: "GET /cluster", handle: (*request).showCluster, needs: "DESCRIBE cluster"},
 	}
 }
 

@@ -112,6 +112,7 @@ func TestPermissions(t *testing.T) {
 	s.get("/groups", "not spies")
 	s.get("/messages?topic=open", "for readers")
 	s.get("/broker", "Permission denied", "not Failed logins")
+	s.want(http.StatusForbidden, "/cluster", nil, "You need DESCRIBE on the cluster")
 	s.want(http.StatusForbidden, "/messages?topic=secret", nil, "Permission denied")
 	for _, path := range console.Changes() {
 		if path != "/group/reset" {

@@ -90,7 +90,7 @@ func TestBehindProxy(t *testing.T) {
 	s.headers["X-Forwarded-Prefix"] = "/kafka"
 	links := regexp.MustCompile(`[\w-]+="(/[^"]*)"`)
 	for _, path := range []string{
-		"/", "/topics", "/topic?name=t", "/messages?topic=t", "/messages?topic=t&from=live", "/message?topic=t", "/groups", "/group?name=g&to=end", "/broker",
+		"/", "/topics", "/topic?name=t", "/messages?topic=t", "/messages?topic=t&from=live", "/message?topic=t", "/groups", "/group?name=g&to=end", "/broker", "/cluster",
 		"/users", "/quotas", "/message/edit?topic=t", "/messages/forward?topic=t&search=needle",
 	} {
 		for _, link := range links.FindAllStringSubmatch(s.body(http.StatusOK, path, nil), -1) {

@@ -88,6 +88,7 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 		return nil, errors.Join(err, c.Stop(context.Background()))
 	}
 	idsCall.Handle(s.port.Mux(), c.serveIDs)
+	activityCall.Handle(s.port.Mux(), c.serveActivity)
 	c.handleHolds()
 	s.port.Mux().HandleStream(c.acceptConsole)
 	c.handleTxnCalls(s.port.Mux())
@@ -159,4 +160,5 @@ func (c *clusterFront) refreshGauges(now time.Time) {
 		unserved = running.Unserved()
 	}
 	m.Unserved.Set(float64(unserved))
+	c.refreshAssessment()
 }

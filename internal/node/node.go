@@ -163,7 +163,7 @@ func (n *Node) brokerOptions(a *access) broker.Options {
 	o := broker.Options{
 		Catalog: a.catalog, Logins: a.logins, Rules: a.rules, Quotas: a.quotas,
 		NodeID: int32(n.config.Int("node.id")), ClusterID: a.catalog.ClusterID(), Rack: n.config.Text("broker.rack"),
-		Advertised: n.advertisedAddr,
+		Advertised: n.advertisedAddr, Overview: n.overview,
 		AutoCreate: func() bool { return a.catalog.BrokerValue("auto.create.topics.enable") == "true" },
 		DataDir:    absolute(n.dir),
 		Limits: broker.Limits{

@@ -76,7 +76,7 @@ async function signOut(page) {
   assert.deepEqual(await page.context().cookies(), []);
 }
 
-async function fivePages(page, name, dark) {
+async function mainPages(page, name, dark) {
   await says(page, "Investigation");
   const [red] = (await page.evaluate(() => getComputedStyle(document.body).backgroundColor)).match(/\d+/g).map(Number);
   assert.equal(red < 128, dark);
@@ -98,6 +98,9 @@ async function fivePages(page, name, dark) {
   await follow(page, "Broker");
   await says(page, "controller");
   await looksRight(page, `${name}-broker`);
+  await follow(page, "Cluster");
+  await says(page, name.startsWith("kafka") ? "does not report volumes" : process.env.THROUGH ? "All volumes are served." : "This is a single broker");
+  await looksRight(page, `${name}-cluster`);
 }
 
 async function search(page) {
@@ -330,7 +333,7 @@ for (const [cluster, address] of clusters) {
   for (const [device, options] of Object.entries({ desk, phone })) {
     for (const colorScheme of ["light", "dark"]) {
       const name = `${cluster}-${device}-${colorScheme}`;
-      await check(`${name}: five pages`, address, { ...options, colorScheme }, (page) => fivePages(page, name, colorScheme === "dark"));
+      await check(`${name}: main pages`, address, { ...options, colorScheme }, (page) => mainPages(page, name, colorScheme === "dark"));
     }
   }
   await check(`${cluster}: search and download, on a phone`, address, phone, search);

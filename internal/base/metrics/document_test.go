@@ -60,6 +60,7 @@ func allMetrics() *Metrics {
 	store := NewStore()
 	store.AddTo(m)
 	store.Peers.Called(anyValue, nil)
+	store.SetAssessment(&Assessment{Brokers: map[int32]string{0: anyValue}, Differences: []string{anyValue}})
 	NewVolume(m).SetSweep(time.Unix(1, 0), 0)
 	m.Certificates.Set(anyValue, time.Time{}, time.Time{}, time.Time{})
 	m.Migration.Set([]TopicCopy{{Topic: anyValue, Lag: new(int64(0))}})
@@ -123,7 +124,7 @@ func documentRow(f *dto.MetricFamily) string {
 		switch {
 		case label == "api": // too many values for a table cell
 			cells = append(cells, "[~api~](#values-of-the-label-api)")
-		case values[label][0] == anyValue:
+		case values[label][0] == anyValue, label == "broker":
 			cells = append(cells, "~"+label+"~")
 		default:
 			cells = append(cells, "~"+label+"~: "+codeList(values[label], ", "))

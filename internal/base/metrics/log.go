@@ -61,7 +61,7 @@ func NewLog(reg prometheus.Registerer) *Log {
 		JournalRecords:     counter("journal_records_total", "Records written to the journal (the write-ahead log). Each makes one group of appends durable."),
 		JournalBytes:       counter("journal_bytes_total", "Bytes written to the journal, padding included."),
 		JournalCheckpoints: counter("journal_checkpoints_total", "Times that journal space was released because its records were durable in the segments."),
-		FsyncSeconds:       histogram("fsync_seconds", "Time taken to sync one group of appends to disk (a group commit).", prometheus.ExponentialBuckets(0.0001, 2, 16)),
+		FsyncSeconds:       histogram("fsync_seconds", "Time taken to sync one group of appends to disk (a group commit). In a cluster, this is the latency of a commit to the store.", prometheus.ExponentialBuckets(0.0001, 2, 16)),
 		DirtyLogs:          histogram("commit_pass_logs", "Number of partitions whose appends were made durable together in one group commit.", prometheus.ExponentialBuckets(1, 4, 8)),
 		OpenFiles:          gauge(sum, "open_files", "Segment files held open."),
 		SizeBytes:          gauge(sum, "size_bytes", "Bytes in the segments of all loaded partitions."),

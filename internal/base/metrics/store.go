@@ -32,6 +32,8 @@ const servesFailingMax = time.Minute
 type Store struct {
 	Peers *Peers
 
+	assessment *assessmentCollector
+
 	seconds  [storeRequests]prometheus.Observer
 	failures [storeRequests]prometheus.Counter
 	sent     prometheus.Counter
@@ -49,7 +51,8 @@ func NewStore() *Store {
 	failures := prometheus.NewCounterVec(counterOpts("store", "request_failures_total", "Failed requests to the shared store. They are retried."), []string{"request"})
 	moved := prometheus.NewCounterVec(counterOpts("store", "bytes_total", "Bytes sent to the store, and received from it."), []string{"direction"})
 	s := &Store{
-		Peers: newPeers(), sent: moved.WithLabelValues("sent"), received: moved.WithLabelValues("received"),
+		Peers: newPeers(), assessment: newAssessmentCollector(),
+		sent: moved.WithLabelValues("sent"), received: moved.WithLabelValues("received"),
 	}
 	help := "1 if this broker serves, 0 if it stands by or its store has failed for a minute. If no broker reports 1, the cluster is down."
 	serves := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: namespace, Subsystem: "cluster", Name: "serves", Help: help}, func() float64 {
@@ -59,7 +62,7 @@ func NewStore() *Store {
 		return 0
 	})
 	p := s.Peers
-	s.all = []prometheus.Collector{requests, failures, moved, serves, p.calls, p.ContactAge, p.Revision, p.Volumes, p.Unserved}
+	s.all = []prometheus.Collector{requests, failures, moved, serves, s.assessment, p.calls, p.ContactAge, p.Revision, p.Volumes, p.Unserved}
 	for r := range storeRequests {
 		s.seconds[r], s.failures[r] = requests.WithLabelValues(r.String()), failures.WithLabelValues(r.String())
 	}
@@ -79,6 +82,14 @@ func (s *Store) Requests() map[string]int64 {
 		out[r.String()] = s.counts[r].Load()
 	}
 	return out
+}
+
+// Failures returns the number of failed requests so far.
+func (s *Store) Failures() (n int64) {
+	for _, c := range s.failures {
+		n += count(c)
+	}
+	return n
 }
 
 // SetFailing records when the object store started to fail. The zero time means that it is healthy.

@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 )
@@ -21,6 +23,14 @@ func (m *Metrics) Totals() Totals {
 		t.LoginsRefused += count(outcomes.failed)
 	}
 	return t
+}
+
+// Commits returns the number and the total duration of the group commits so far.
+func (l *Log) Commits() (n int64, took time.Duration) {
+	var m dto.Metric
+	_ = l.FsyncSeconds.Write(&m) // never fails for a histogram without exemplars
+	h := m.GetHistogram()
+	return int64(h.GetSampleCount()), time.Duration(h.GetSampleSum() * float64(time.Second))
 }
 
 func count(c prometheus.Counter) int64 {

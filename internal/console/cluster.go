@@ -1,0 +1,184 @@
+package console
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"ottla/internal/base/phrase"
+	"ottla/internal/client/query"
+	"ottla/internal/protocol/overview"
+)
+
+type clusterPage struct {
+	Cluster  *query.Cluster
+	Report   *overview.Report // nil if the brokers do not support it
+	Problems []string
+	Brokers  []clusterBroker
+	Volumes  []clusterVolume
+	Pager    pager
+	Served   int // volumes with an owner
+	// The totals are negative or unknown unless they cover all volumes, or all online brokers.
+	NeededBytes, StoreBytes int64
+	Requests, Failures      total
+}
+
+type clusterBroker struct {
+	overview.Broker
+	Volumes            int
+	Requests, Failures Trend
+	Latency            string
+}
+
+type clusterVolume struct {
+	overview.Volume
+	Written, Requests Trend
+}
+
+// total is a sum of rates, which is unknown if one of them is.
+type total struct {
+	perSecond          float64
+	measuring, missing bool
+}
+
+func (t *total) add(part Trend) {
+	t.perSecond, t.measuring = t.perSecond+part.PerSecond, t.measuring || !part.Known
+}
+
+// String returns the formatted rate.
+func (t total) String() string {
+	if t.missing {
+		return unknown
+	}
+	return Trend{Known: !t.measuring, PerSecond: t.perSecond}.String()
+}
+
+func (r *request) showCluster() (err error) {
+	p := &clusterPage{}
+	if p.Cluster, err = r.cluster.Brokers(r.ctx); err != nil {
+		return err
+	}
+	if p.Report, err = r.cluster.Overview(r.ctx, p.Cluster); err == nil {
+		r.describeVolumes(p)
+		r.describeBrokers(p)
+	} else if !errors.Is(err, overview.ErrUnsupported) {
+		return err
+	}
+	return r.show("cluster", "cluster", "Cluster", p)
+}
+
+func (r *request) describeVolumes(p *clusterPage) {
+	for _, v := range p.Report.Volumes {
+		row := clusterVolume{Volume: v}
+		if v.Owner >= 0 {
+			p.Served++
+		}
+		if u := v.Use; u != nil {
+			counters := fmt.Sprint(v.Number, "/", u.Epoch)
+			row.Written, row.Requests = r.growth("volume bytes", counters, u.Bytes), r.growth("volume requests", counters, u.Requests)
+		}
+		p.Volumes = append(p.Volumes, row)
+	}
+	p.NeededBytes, p.StoreBytes = storeSizes(p.Report.Volumes)
+	p.Volumes, p.Pager = paged(r, p.Volumes)
+}
+
+// storeSizes returns the total sizes of the volumes, each of which may be query.Unknown.
+func storeSizes(volumes []overview.Volume) (needed, stored int64) {
+	swept := true
+	for _, v := range volumes {
+		if v.Use == nil {
+			return query.Unknown, query.Unknown
+		}
+		needed, stored, swept = needed+v.Use.NeededBytes, stored+v.Use.StoreBytes, swept && !v.Use.Swept.IsZero()
+	}
+	if !swept {
+		stored = query.Unknown
+	}
+	return needed, stored
+}
+
+func (r *request) describeBrokers(p *clusterPage) {
+	p.Problems = clusterProblems(p.Report)
+	owned := map[int32]int{}
+	for _, v := range p.Report.Volumes {
+		owned[v.Owner]++
+	}
+	for _, b := range p.Report.Brokers {
+		row := clusterBroker{Broker: b, Volumes: owned[b.ID]}
+		if a := b.Activity; a != nil {
+			counters := fmt.Sprint(b.ID, "/", a.Started)
+			row.Requests, row.Failures = r.growth("store requests", counters, a.Requests), r.growth("store failures", counters, a.Failures)
+			row.Latency = latency(r.growth("commits", counters, a.Commits), r.growth("commit time", counters, a.CommitMicros))
+			p.Requests.add(row.Requests)
+			p.Failures.add(row.Failures)
+			if row.Failures.Known && row.Failures.PerSecond > 0 && a.FailingSeconds == 0 {
+				p.Problems = append(p.Problems, fmt.Sprintf("Some requests of broker %d to the store failed in the last half minute.", b.ID))
+			}
+		} else if !b.Offline {
+			p.Requests.missing, p.Failures.missing = true, true
+		}
+		p.Brokers = append(p.Brokers, row)
+	}
+}
+
+// latency formats the mean duration of commits, given their rate and that of their total microseconds.
+func latency(commits, micros Trend) string {
+	switch {
+	case !commits.Known || !micros.Known:
+		return Trend{}.String()
+	case commits.PerSecond == 0:
+		return "no commits"
+	}
+	return rate(micros.PerSecond/commits.PerSecond/1000) + " ms"
+}
+
+// clusterProblems returns a sentence for everything that is wrong with a cluster or unknown about it, the most urgent
+// first.
+func clusterProblems(r *overview.Report) (out []string) {
+	add := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
+	unserved := 0
+	for _, v := range r.Volumes {
+		if v.Owner < 0 {
+			unserved++
+		}
+	}
+	if unserved > 0 {
+		add("%s no owner, so some partitions are unavailable.", phrase.Plural(float64(unserved), "volume has", "volumes have"))
+	}
+	for _, b := range r.Brokers {
+		if b.Unfit != "" {
+			add("Broker %d is unfit for volumes: %s", b.ID, phrase.Typed(b.Unfit))
+		}
+		switch a := b.Activity; {
+		case a != nil && a.FailingSeconds > 0:
+			add("Requests of broker %d to the store have been failing for %s. Its log has the error.", b.ID, time.Duration(a.FailingSeconds)*time.Second)
+		case b.Offline:
+			add("Broker %d is offline.", b.ID)
+		case a == nil && r.Level > 1:
+			add("Broker %d did not report its figures. It cannot be reached, or runs an earlier version.", b.ID)
+		}
+	}
+	for _, difference := range r.Differences {
+		add("Settings differ: %s", phrase.Typed(difference))
+	}
+	if r.Level > 1 && !r.Assessed {
+		add("Unfit brokers and differences of settings are unknown, because the controller did not report them.")
+	}
+	return out
+}
+
+// clusterSteps returns the first problem of an Ottla cluster, for the page of the broker.
+func (r *request) clusterSteps(cluster *query.Cluster) []step {
+	report, err := r.cluster.Overview(r.ctx, cluster)
+	if err != nil {
+		if !unavailable(err) || errors.Is(err, overview.ErrUnsupported) {
+			return nil
+		}
+		return []step{{Text: "Failed to check the cluster. " + r.errorText(err), Link: "/cluster"}}
+	}
+	if problems := clusterProblems(report); len(problems) > 0 {
+		return []step{{Text: problems[0], Link: "/cluster"}}
+	}
+	return nil
+}

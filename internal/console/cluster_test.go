@@ -1,0 +1,66 @@
+package console_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/protocol/overview"
+)
+
+func TestClusterPageOfSingleBroker(t *testing.T) {
+	s := newSite(t)
+	s.get("/cluster", "This is a single broker", "not Volumes served")
+	siteFor(t, s.node.Addr()).get("/cluster", "This is a single broker")
+}
+
+// reportingSite returns a console for a cluster of three. Its controller ignores overview.Tag, as an earlier version
+// does. The other brokers respond with report, unless it is nil.
+func reportingSite(t *testing.T, report *overview.Report) *site {
+	fake, err := kfake.NewCluster(kfake.NumBrokers(3))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(fake.Close)
+	asked := 0
+	fake.ControlKey(int16(kmsg.DescribeCluster), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		fake.KeepControl()
+		resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
+		text, err := json.Marshal(report)
+		if asked++; report != nil && asked%2 == 0 {
+			resp.UnknownTags.Set(overview.Tag, text)
+		}
+		return resp, err, true
+	})
+	return siteFor(t, fake.ListenAddrs()[0])
+}
+
+func TestClusterPageOfKafka(t *testing.T) {
+	reportingSite(t, nil).get("/cluster", "does not report volumes", "not single broker", "not are fit")
+}
+
+func TestClusterPageShowsProblems(t *testing.T) {
+	const markup = "<script>alert(1)</script>"
+	s := reportingSite(t, &overview.Report{
+		Level: 2, Differences: []string{"a is " + markup},
+		Brokers: []overview.Broker{
+			{ID: 1, Controller: true},
+			{ID: 2, Rack: markup, Unfit: "no " + markup, Activity: &overview.Activity{Version: markup, Failures: 7, FailingSeconds: 90}},
+			{ID: 3, Offline: true},
+		},
+		Volumes: []overview.Volume{
+			{Number: 0, Owner: 1}, {Number: 1, Owner: -1}, {Number: 2, Owner: 2, Use: &overview.Use{NeededBytes: 5, Swept: time.Now()}},
+		},
+	})
+	s.get("/cluster", "1 volume has no owner", "Broker 2 is unfit for volumes: no "+markup, "Settings differ: a is "+markup,
+		"failing for 1m30s", "Broker 3 is offline", "Broker 1 did not report", "differences of settings are unknown",
+		"Volumes served 2 of 3", "Data –", "Failed requests per second –", "1 controller online", "not are fit")
+	if page := s.body(http.StatusOK, "/cluster", nil); strings.Contains(page, markup) {
+		t.Errorf("text has become markup:\n%s", page)
+	}
+}
