@@ -92,12 +92,18 @@ func series(expr string) []string {
 	return out
 }
 
+// isPartOfHistogram reports whether name is one of the series of a histogram of durations.
+func isPartOfHistogram(name string, exist map[string]bool) bool {
+	m := regexp.MustCompile(`^(\w+_seconds)_(bucket|sum|count)$`).FindStringSubmatch(name)
+	return m != nil && exist[m[1]]
+}
+
 func TestEverySeriesExists(t *testing.T) {
 	exist, found := known(t), 0
 	check := func(path, expr string) {
 		for _, name := range series(expr) {
 			found++
-			if !exist[name] {
+			if !exist[name] && !isPartOfHistogram(name, exist) {
 				t.Errorf("%s: there is no series %s (in %s)", path, name, expr)
 			}
 		}

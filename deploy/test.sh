@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests everything in deploy/: alert rules by promtool, the dashboard against Grafana's types, manifests against Kubernetes' types, scripts,
+# Tests everything in deploy/: alert rules by promtool, the dashboards against Grafana's types, manifests against Kubernetes' types, scripts,
 # and that every series and every command line in it exists. One line for each: PASS, FAIL or SKIP; ends with 1 if one failed.
 # It needs bin/ottla. What else it needs and does not find it fetches into CACHE (test/compat/.cache/deploy): promtool from Debian's prometheus
 # package, which is unpacked and not installed; the Go modules and npm packages of the checks.
@@ -130,7 +130,7 @@ else
   check "promtool" false
 fi
 check "series, alerts, runbooks and command lines exist" names
-check "dashboard against Grafana's types" grafana
+check "dashboards against Grafana's types" grafana
 check "manifests against Kubernetes' types" kubernetes
 for file in "$deploy"/*.sh "$deploy"/*/*.sh; do check "syntax of ${file#"$deploy"/}" syntax "$file"; done
 check "the gate passes on verdicts" gate

@@ -161,6 +161,24 @@ groups:
           summary: "no broker serves {{ $value }} of the cluster's volumes: their partitions and coordinators are unavailable"
           description: "Run: ottla cluster status --store STORE"
           runbook: docs/runbooks/volume-unserved.md
+      # Only the controller exports the next two series. The range keeps an alert pending while the controller changes.
+      - alert: OttlaBrokerUnfit
+        expr: max by (job, namespace, cluster, broker) (max_over_time(ottla_cluster_broker_unfit[2m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "broker {{ $labels.broker }} is unfit for volumes, so the cluster has one broker less to rely on"
+          description: "To see the reason, run: ottla cluster status --store STORE"
+          runbook: docs/runbooks/broker-unfit.md
+      # Settings also differ during a rolling change, which should be over by then.
+      - alert: OttlaSettingsDiffer
+        expr: max by (job, namespace, cluster, difference) (max_over_time(ottla_cluster_setting_difference_info[2m])) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "the settings of the brokers differ: {{ $labels.difference }}"
+          description: "Decide which value is right before you restart a broker: a shorter retention deletes records once all brokers have it."
+          runbook: docs/runbooks/settings-differ.md
       # The cluster is remembered for a day, so that the alert also fires when no broker can be scraped.
       - alert: OttlaNoBrokerServes
         expr: count by (job, namespace, cluster) (last_over_time(ottla_cluster_serves[1d])) unless on (job, namespace, cluster) ottla_cluster_serves == 1
