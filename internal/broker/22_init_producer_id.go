@@ -37,7 +37,7 @@ func (b *Broker) handleInitProducerId(ctx context.Context, r *wire.Request) wire
 	switch {
 	case req.TransactionalID != nil && !b.may(r, opWrite, ofTxn, *req.TransactionalID):
 		resp.ErrorCode = codeTransactionalIDAuth
-	case req.TransactionalID == nil && !b.allowedOnCluster(r, opIdempotentWrite) && !b.maySomeTopic(r, opWrite):
+	case req.TransactionalID == nil && !b.mayGetProducerID(r):
 		resp.ErrorCode = codeClusterAuth
 	case (req.ProducerID == noProducerID) != (req.ProducerEpoch == noProducerEpoch):
 		resp.ErrorCode = codeInvalidRequest
@@ -63,6 +63,11 @@ func (b *Broker) handleInitProducerId(ctx context.Context, r *wire.Request) wire
 	return wire.Ready(resp)
 }
 
+// mayGetProducerID reports whether a client may have an id without a transactional id.
+func (b *Broker) mayGetProducerID(r *wire.Request) bool {
+	return b.allowedOnCluster(r, opIdempotentWrite) || b.maySomeTopic(r, opWrite)
+}
+
 // newProducerID issues an id to a producer without a transactional id.
 func (b *Broker) newProducerID(ctx context.Context, r *wire.Request, resp *kmsg.InitProducerIDResponse) wire.Reply {
 	h := b.homeOf(r, inVolumeZero)
@@ -83,50 +88,4 @@ func (b *Broker) newProducerID(ctx context.Context, r *wire.Request, resp *kmsg.
 		h.issued(source, resp, r.Received)
 		return resp, nil
 	})
-}
-
-// idCallsMax is how many requests for producer ids a front forwards ahead of their turn, so that pipelined requests
-// overlap. Any further request is forwarded in its second phase, that is, one at a time for each connection.
-const idCallsMax = 64
-
-// forwardProducerID gets an id from the controller. An id that is lost on the way does no harm, so after any failure
-// the client retries.
-func (b *Broker) forwardProducerID(ctx context.Context, r *wire.Request, failure *kmsg.InitProducerIDResponse) wire.Reply {
-	f := newForwarded(r, r.Body)
-	f.SoftwareName, f.SoftwareVersion = r.Session.SoftwareName, r.Session.SoftwareVersion
-	call := func(ctx context.Context) wire.Response {
-		if resp, _, err := b.forward(ctx, f); err == nil {
-			return resp
-		}
-		failure.ErrorCode = codeCoordinatorLoadInProgress
-		return failure
-	}
-	select {
-	case b.idCalls <- struct{}{}:
-	default:
-		return replyFunc(func(ctx context.Context) (wire.Response, error) { return call(ctx), nil })
-	}
-	reply := make(pendingReply, 1)
-	go func() {
-		resp := call(ctx)
-		<-b.idCalls // The slot must be free before the client can send its next request.
-		reply <- resp
-	}()
-	return reply
-}
-
-// pendingReply receives a response that another goroutine computes.
-type pendingReply chan wire.Response
-
-// Done implements wire.Poller.
-func (p pendingReply) Done() bool { return len(p) > 0 }
-
-// Wait implements wire.Reply.
-func (p pendingReply) Wait(ctx context.Context) (wire.Response, error) {
-	select {
-	case resp := <-p:
-		return resp, nil
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
 }

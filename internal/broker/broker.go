@@ -91,9 +91,9 @@ type Broker struct {
 	userChange iolock.Mutex // held by changeUser
 	rules      ruleChanges
 
-	home             *openHome     // Options.Home; nil in a front
-	homes            homeList      // includes home
-	idCalls          chan struct{} // a semaphore; see idCallsMax
+	home             *openHome // Options.Home; nil in a front
+	homes            homeList  // includes home
+	idBatches        idBatches
 	shareSessions    *shareSessions
 	forwardedDecoder func() (*wire.Decoder, error)
 
@@ -136,7 +136,6 @@ func New(o Options) *Broker {
 		handlers:  make(map[int16]api, len(apiTable)),
 		sessions:  newSessionCache(o.Limits.FetchSessionSlots, sessionPartitionsMax),
 		telemetry: newTelemetry(),
-		idCalls:   make(chan struct{}, idCallsMax),
 	}
 	b.shareSessions = newShareSessions(o.Limits.ShareSessionsMax, o.Metrics)
 	b.forwardedDecoder = sync.OnceValues(b.newForwardedDecoder)

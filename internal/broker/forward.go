@@ -31,12 +31,18 @@ type Forwarded struct {
 	SoftwareVersion string `json:"software_version,omitempty"`
 	// TopicIDs is set only for DeleteTopics; see intendedTopics. Each id has 16 bytes.
 	TopicIDs []byte `json:"topic_ids,omitempty"`
+	// IDCount and Others are set only for a batch of InitProducerId requests; see idBatch. IDCount is the number of ids
+	// for this client. Others are the batch's other clients, each with its IDCount.
+	IDCount int          `json:"id_count,omitempty"`
+	Others  []*Forwarded `json:"others,omitempty"`
 }
 
 // ForwardResult is the controller's response to a forwarded request.
 type ForwardResult struct {
 	Body     []byte        `json:"body"` // without the response header
 	Throttle time.Duration `json:"throttle,omitempty"`
+	// Issued replaces Body for a batch of InitProducerId requests. It has an element for each client.
+	Issued []IssuedIDs `json:"issued,omitempty"`
 }
 
 // Changes reports whether the request may change the catalog. Any other request may safely run twice.
@@ -146,6 +152,9 @@ func (b *Broker) ServeForwarded(ctx context.Context, f *Forwarded) (*ForwardResu
 		return nil, ErrNoController
 	}
 	defer v.release()
+	if f.IDCount != 0 {
+		return b.serveIDBatch(ctx, f)
+	}
 	a := b.handlers[r.Key]
 	reply := checkedReply{Reply: a.handle(b, ctx, r), b: b, r: r, policy: a.check, recentIDs: true}
 	resp, err := b.loggingChanges(r, reply).Wait(ctx)

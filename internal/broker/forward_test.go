@@ -12,7 +12,6 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/protocol/sources"
-	"ottla/internal/protocol/wire"
 	"ottla/internal/security/quota"
 )
 
@@ -124,16 +123,9 @@ func TestForwardedProducerIDs(t *testing.T) {
 		req := kmsg.NewPtrInitProducerIDRequest()
 		first := f.do(req, 5).(*kmsg.InitProducerIDResponse).ProducerID
 
-		f.delay = time.Second
-		start, replies, ids := time.Now(), []wire.Reply(nil), map[int64]bool{}
-		for range idCallsMax + 1 {
-			replies = append(replies, f.pipelined(req, 5))
-		}
-		for _, reply := range replies {
-			ids[f.finish(reply, req.ResponseKind(), 5).(*kmsg.InitProducerIDResponse).ProducerID] = true
-		}
-		if len(ids) != len(replies) || ids[noProducerID] || time.Since(start) != 2*f.delay || checks != 1 {
-			t.Errorf("%d ids after %v and %d ownership checks", len(ids), time.Since(start), checks)
+		f.do(req, 5)
+		if checks != 1 {
+			t.Errorf("%d ownership checks for two ids", checks)
 		}
 
 		question := kmsg.NewPtrDescribeClusterRequest()

@@ -1,0 +1,230 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/protocol/sources"
+	"ottla/internal/protocol/wire"
+)
+
+// A call to the controller costs more than everything else that a single-use producer needs. A front therefore sends
+// the requests for producer ids that arrive during one call together in the next.
+//
+// It keeps no ids in stock. Each id is issued after its request has arrived, so a partition can still tell from the id
+// that the producer is younger than the partition. The controller authorizes each client, and records it as the source.
+
+const (
+	// idBatchClientsMax and idBatchIDsMax limit the clients and the ids of one call.
+	idBatchClientsMax, idBatchIDsMax = 128, 8192
+	// idBatchWaitMax is how long a batch waits for the previous call, so that a lost call delays only its own clients.
+	idBatchWaitMax = 50 * time.Millisecond
+)
+
+// IssuedIDs is the controller's response to one client of a batch.
+type IssuedIDs struct {
+	IDs  []int64 `json:"ids,omitempty"`
+	Code int16   `json:"code,omitempty"` // the error for the requests that got no id
+}
+
+// idBatches assigns requests for producer ids to batches. The zero value is ready to use.
+type idBatches struct {
+	mu   sync.Mutex
+	last *idBatch // nil before the first request
+}
+
+// idBatch is the requests of one call.
+type idBatch struct {
+	// Guarded by idBatches.mu until sent is set, and constant afterwards.
+	sent        bool
+	ids         int
+	clients     []*Forwarded
+	connections []<-chan struct{}    // for each client; closed when it has left
+	indexes     map[*sources.Key]int // into clients; a key belongs to one connection
+
+	done   chan struct{}
+	issued []IssuedIDs // for each client; set before done is closed
+}
+
+// forwardProducerID gets an id from the controller. An id that is lost on the way does no harm, so after any failure
+// the client retries.
+func (b *Broker) forwardProducerID(ctx context.Context, r *wire.Request, resp *kmsg.InitProducerIDResponse) wire.Reply {
+	source := sourceOf(r)
+	b.idBatches.mu.Lock()
+	defer b.idBatches.mu.Unlock()
+	x := b.idBatches.last
+	if x == nil || x.sent || x.ids == idBatchIDsMax || len(x.clients) == idBatchClientsMax {
+		x = &idBatch{indexes: map[*sources.Key]int{}, done: make(chan struct{})}
+		go b.sendIDBatch(x, b.idBatches.last)
+		b.idBatches.last = x
+	}
+	client, known := x.indexes[source]
+	if !known {
+		// The fields of the client's request have been checked, and have no influence on the id.
+		f := newForwarded(r, kmsg.NewPtrInitProducerIDRequest())
+		f.SoftwareName, f.SoftwareVersion = r.Session.SoftwareName, r.Session.SoftwareVersion
+		client, x.indexes[source] = len(x.clients), len(x.clients)
+		x.clients, x.connections = append(x.clients, f), append(x.connections, ctx.Done())
+	}
+	reply := &idReply{b: b, batch: x, client: client, position: x.clients[client].IDCount, resp: resp}
+	x.clients[client].IDCount++
+	x.ids++
+	return reply
+}
+
+// sendIDBatch makes the call for x when that for previous has returned. previous may be nil.
+func (b *Broker) sendIDBatch(x, previous *idBatch) {
+	defer close(x.done)
+	if previous != nil {
+		select {
+		case <-previous.done:
+		case <-time.After(idBatchWaitMax):
+		}
+	}
+	b.idBatches.mu.Lock()
+	x.sent = true
+	b.idBatches.mu.Unlock()
+
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go func() { // The call is abandoned when its last client has left.
+		defer cancel()
+		for _, left := range x.connections {
+			select {
+			case <-left:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	x.issued = b.callForIDs(ctx, x.clients)
+}
+
+// callForIDs returns a result for each client. A controller of a version without batches serves only the first request
+// of the first client. The other requests then have neither an id nor an error.
+func (b *Broker) callForIDs(ctx context.Context, clients []*Forwarded) []IssuedIDs {
+	f := *clients[0]
+	f.Others = clients[1:]
+	result, err := b.o.Cluster.Forward(ctx, &f)
+	if err == nil && len(result.Issued) == len(clients) {
+		return result.Issued
+	}
+	issued, single := make([]IssuedIDs, len(clients)), kmsg.InitProducerIDResponse{Version: f.Version}
+	if err == nil {
+		err = single.ReadFrom(result.Body)
+	}
+	switch {
+	case err != nil:
+		b.log.Debug("failed to get producer ids from the controller", "clients", len(clients), "err", err)
+		for i := range issued {
+			issued[i].Code = codeCoordinatorLoadInProgress
+		}
+	case single.ErrorCode != codeNone:
+		issued[0].Code = single.ErrorCode
+	default:
+		issued[0].IDs = []int64{single.ProducerID}
+	}
+	return issued
+}
+
+// idReply is the reply to one request of a batch.
+type idReply struct {
+	b                *Broker
+	batch            *idBatch
+	client, position int
+	resp             *kmsg.InitProducerIDResponse
+}
+
+// Done implements wire.Poller.
+func (p *idReply) Done() bool {
+	select {
+	case <-p.batch.done:
+		return p.fill(p.batch.issued[p.client], p.position)
+	default:
+		return false
+	}
+}
+
+// fill sets the response from a client's result. It reports whether the controller has served the request.
+func (p *idReply) fill(issued IssuedIDs, position int) bool {
+	if position < len(issued.IDs) {
+		p.resp.ProducerID, p.resp.ProducerEpoch = issued.IDs[position], 0
+		return true
+	}
+	p.resp.ErrorCode = issued.Code
+	return issued.Code != codeNone
+}
+
+// Wait implements wire.Reply.
+func (p *idReply) Wait(ctx context.Context) (wire.Response, error) {
+	select {
+	case <-p.batch.done:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	if !p.Done() {
+		alone := *p.batch.clients[p.client]
+		alone.IDCount = 1
+		if !p.fill(p.b.callForIDs(ctx, []*Forwarded{&alone})[0], 0) {
+			p.resp.ErrorCode = codeCoordinatorLoadInProgress
+		}
+	}
+	return p.resp, nil
+}
+
+// serveIDBatch issues the ids of a batch. The caller keeps the home open.
+func (b *Broker) serveIDBatch(ctx context.Context, f *Forwarded) (*ForwardResult, error) {
+	clients := append([]*Forwarded{f}, f.Others...)
+	requests, err := b.decodeIDBatch(clients)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrInvalidForward, err)
+	}
+	// See checkedReply.recentIDs for why ids need only a recent check. An error may be fatal to its client.
+	result, check := &ForwardResult{Issued: make([]IssuedIDs, len(clients))}, recentCheck
+	for i, r := range requests {
+		if result.Issued[i] = b.issueIDs(r, clients[i].IDCount); result.Issued[i].Code != codeNone {
+			check = freshCheck
+		}
+	}
+	if !b.home.satisfies(check) && !confirmAll(ctx, []*openHome{b.home}) {
+		return nil, errors.New("failed to confirm that this broker is still the controller")
+	}
+	return result, nil
+}
+
+func (b *Broker) decodeIDBatch(clients []*Forwarded) (requests []*wire.Request, err error) {
+	ids := 0
+	for _, f := range clients {
+		if f == nil || kmsg.Key(f.Key) != kmsg.InitProducerID || f.IDCount < 1 || f.IDCount > idBatchIDsMax-ids {
+			return nil, fmt.Errorf("a batch must consist of at most %d requests for producer ids", idBatchIDsMax)
+		}
+		r, err := b.decodeForwarded(f)
+		if err != nil {
+			return nil, err
+		}
+		requests, ids = append(requests, r), ids+f.IDCount
+	}
+	return requests, nil
+}
+
+// issueIDs issues count ids to the client of r, or fewer after an error.
+func (b *Broker) issueIDs(r *wire.Request, count int) IssuedIDs {
+	if !b.mayGetProducerID(r) {
+		return IssuedIDs{Code: codeClusterAuth}
+	}
+	source, ids := sourceOf(r), make([]int64, 0, count)
+	for range count {
+		id, err := b.home.IDs.Next()
+		if err != nil {
+			return IssuedIDs{IDs: ids, Code: b.code("issue a producer id", err)}
+		}
+		b.home.issued(source, &kmsg.InitProducerIDResponse{ProducerID: id}, r.Received)
+		ids = append(ids, id)
+	}
+	return IssuedIDs{IDs: ids}
+}
