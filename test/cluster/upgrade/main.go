@@ -1,10 +1,16 @@
 // Command upgrade takes three brokers from a released commit to this version, back, and forward again, one broker at a
-// time. It then raises the store to level 2, kills the controller, grows to six volumes, and restarts each broker
-// again. Kafka Streams (streams.sh) and test/txncheck run throughout. At the end, the released commit must refuse the
-// store, and test/cluster/bucket must read the same files from it as Ottla. Run it in the root of the repository, after
-// make build:
+// time, while test/txncheck runs. At the end, test/cluster/bucket must read the same files from the store as Ottla. Run
+// it in the root of the repository, after make build:
 //
-//	go run ./test/cluster/upgrade [-from COMMIT] [-ottla BINARY]
+//	go run ./test/cluster/upgrade [-from COMMIT] [-from-level2 COMMIT] [-ottla BINARY] [level1] [level2]
+//
+// Without a name, both parts run.
+//
+// level1 starts from a version that supports only that level, and also runs Kafka Streams (streams.sh). After the
+// rolling restarts it raises the store to level 2, kills the controller, grows to six volumes, and restarts each broker
+// again. The released commit must then refuse the store.
+//
+// level2 has six volumes from the start. Each mix of versions must spread them, and serve single-use producers.
 package main
 
 import (
@@ -14,10 +20,12 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"maps"
 	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -34,35 +42,63 @@ type trial struct {
 	load         *transactions
 }
 
+// part is a sequence of upgrades on a new store.
+type part struct {
+	from *string // the released commit
+	run  func(context.Context, *trial) error
+}
+
 func main() {
-	from := flag.String("from", "23fa633", "the released `commit`, which supports only level 1")
+	parts := map[string]part{
+		"level1": {flag.String("from", "23fa633", "the released `commit` that supports only level 1"), fromLevel1},
+		"level2": {flag.String("from-level2", "89fa5f0", "the released `commit` that supports level 2"), atLevel2},
+	}
 	binary := flag.String("ottla", "bin/ottla", "the `binary` of this version")
 	flag.Parse()
+	names := flag.Args()
+	if len(names) == 0 {
+		names = slices.Sorted(maps.Keys(parts))
+	}
+	for _, name := range names {
+		if parts[name].run == nil {
+			log.Fatalf("unknown part %q; use level1 or level2, after the flags", name)
+		}
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	old, err := harness.Released(ctx, *from)
+	for _, name := range names {
+		fmt.Printf("== %s, from %s\n", name, *parts[name].from)
+		if err := runPart(ctx, parts[name], *binary); err != nil {
+			log.Fatal(err)
+		}
+	}
+	fmt.Println("passed")
+}
+
+func runPart(ctx context.Context, p part, binary string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	old, err := harness.Released(ctx, *p.from)
 	if err != nil {
-		log.Fatal(err)
+		return err
 	}
 	dir, err := os.MkdirTemp("", "upgrade-")
 	if err != nil {
-		log.Fatal(err)
-	}
-	t := &trial{Cluster: harness.Cluster{Binary: old, Dir: dir, Store: filepath.Join(dir, "store")}, old: old, current: *binary}
-	if err := errors.Join(t.run(ctx), t.Close()); err != nil {
-		log.Fatalf("%v\nkept: %s", err, dir)
-	}
-	fmt.Println("passed")
-	_ = os.RemoveAll(dir) // A failed cleanup does not fail the test.
-}
-
-func (t *trial) run(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	if _, err := output(ctx, "go", "build", "-o", t.Dir, "./test/txncheck", "./test/cluster/bucket"); err != nil {
 		return err
 	}
-	if err := runSteps(ctx, t.start); err != nil {
+	t := &trial{Cluster: harness.Cluster{Binary: old, Dir: dir, Store: filepath.Join(dir, "store")}, old: old, current: binary}
+	if _, err = output(ctx, "go", "build", "-o", dir, "./test/txncheck", "./test/cluster/bucket"); err == nil {
+		err = p.run(ctx, t)
+	}
+	if err := errors.Join(err, t.Close()); err != nil {
+		return fmt.Errorf("%w\nkept: %s", err, dir)
+	}
+	_ = os.RemoveAll(dir) // A failed cleanup does not fail the test.
+	return nil
+}
+
+func fromLevel1(ctx context.Context, t *trial) error {
+	if err := runSteps(ctx, t.start()); err != nil {
 		return err
 	}
 	err := t.runStreams(ctx, map[string][]step{
@@ -79,7 +115,7 @@ func (t *trial) run(ctx context.Context) error {
 	if err := t.load.finish(); err != nil {
 		return err
 	}
-	return runSteps(ctx, t.stop, t.checkRefusal, t.checkStore)
+	return runSteps(ctx, t.stop, t.checkRefusal, t.checkStore(true))
 }
 
 type step func(context.Context) error

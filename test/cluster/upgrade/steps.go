@@ -22,13 +22,16 @@ const (
 	refusalTime = 11 * time.Second
 )
 
-func (t *trial) start(ctx context.Context) error {
-	for range 3 {
-		if _, err := t.Add(ctx, "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000"); err != nil {
-			return err
+func (t *trial) start(settings ...string) step {
+	settings = append(settings, "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000")
+	return func(ctx context.Context) error {
+		for range 3 {
+			if _, err := t.Add(ctx, settings...); err != nil {
+				return err
+			}
 		}
+		return nil
 	}
-	return nil
 }
 
 func (t *trial) stop(ctx context.Context) (err error) {

@@ -50,14 +50,23 @@ func (t *trial) checkRefusal(ctx context.Context) error {
 	return nil
 }
 
-// checkStore checks that Ottla and the independent reader get the same valid files from the store.
-func (t *trial) checkStore(ctx context.Context) error {
+// checkStore checks that Ottla and the independent reader get the same valid files from the store. Pieces that were
+// written at level 1 have no checksums.
+func (t *trial) checkStore(hadLevel1 bool) step {
+	pieces := `pieces: [1-9]\d* with checksums, 0 without`
+	if hadLevel1 {
+		pieces = `pieces: [1-9]\d* with checksums, [1-9]\d* without`
+	}
+	return func(ctx context.Context) error { return t.compareReaders(ctx, pieces) }
+}
+
+func (t *trial) compareReaders(ctx context.Context, pieces string) error {
 	read, exported := filepath.Join(t.Dir, "read"), filepath.Join(t.Dir, "exported")
 	for _, c := range []struct {
 		command []string
 		want    string
 	}{
-		{[]string{filepath.Join(t.Dir, "bucket"), "-out", read, t.Store}, `pieces: [1-9]\d* with checksums, [1-9]\d* without.*(\nvolume \d of 6: .*){6}`},
+		{[]string{filepath.Join(t.Dir, "bucket"), "-out", read, t.Store}, pieces + `.*(\nvolume \d of 6: .*){6}`},
 		{[]string{t.current, "cluster", "export", exported, "--store", t.Store}, ""},
 		{[]string{"diff", "-r", "-x", "ottla-export.json", "-x", "ottla-volume.json", read, exported}, ""},
 		{[]string{t.current, "check", exported}, ""},
