@@ -30,6 +30,9 @@ import (
 // INVALID_REQUIRED_ACKS. min.insync.replicas above 1 changes nothing, because Kafka
 // never asks for more than a partition has replicas (Partition.effectiveMinIsr).
 //
+// In a cluster, a written batch is safe only after a commit to the store. While a commit is overdue (Home.Overdue), the
+// response to acks=1 is therefore delayed. Rejecting the batch instead would let the producer's next one overtake it.
+//
 // Each partition gets exactly one record batch of format 2
 // (ProduceRequest.validateRecords). Anything behind it is INVALID_RECORD; Kafka
 // drops an incomplete second batch silently (UnifiedLog.trimInvalidBytes). A
@@ -170,13 +173,13 @@ func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceR
 	if err != nil {
 		b.produceFailed(load, r.Session, p, out, err)
 		b.logRejectedBatch(r, out.code, err)
-		if how.AcksAll && out.code == codeDuplicateSequence {
-			out.ticket, out.waits = a.Ticket, true // clients take it for stored
+		if out.code == codeDuplicateSequence {
+			out.ticket, out.stored, out.waits = a.Ticket, true, how.AcksAll // clients take it for stored
 		}
 		return seen
 	}
 	out.baseOffset, out.logAppendTime, out.logStart = a.BaseOffset, a.LogAppendTime, a.LogStart
-	out.ticket, out.waits = a.Ticket, how.AcksAll
+	out.ticket, out.stored, out.waits = a.Ticket, true, how.AcksAll
 	return a.Seen
 }
 
@@ -248,6 +251,7 @@ func (b *Broker) produceFailed(load *loadBound, session *wire.Session, p *partit
 type produced struct {
 	index                               int32
 	code                                int16
+	stored                              bool        // the response acknowledges the batch
 	waits                               bool        // for the ticket
 	home                                *openHome   // nil if the partition is not served here
 	leader                              *leaderHint // may be nil
@@ -261,6 +265,14 @@ type produced struct {
 type recordError struct {
 	index   int32
 	message string
+}
+
+// pending reports whether the response must wait for the ticket. If resumed is not nil, it ends that wait too.
+func (p *produced) pending() (resumed <-chan struct{}, waits bool) {
+	if p.stored && !p.waits && p.home.Overdue != nil {
+		resumed = p.home.Overdue()
+	}
+	return resumed, p.waits || resumed != nil
 }
 
 func (p *produced) fail(code int16, why string) {
@@ -322,11 +334,11 @@ func (p *produceReply) hurry() {
 }
 
 // Done implements wire.Poller.
-func (p *produceReply) Done() bool { return p.hold == 0 && p.isDurable() }
+func (p *produceReply) Done() bool { return p.hold == 0 && p.isReady() }
 
-func (p *produceReply) isDurable() bool {
+func (p *produceReply) isReady() bool {
 	for i := range p.parts {
-		if p.parts[i].waits {
+		if _, waits := p.parts[i].pending(); waits {
 			select {
 			case <-p.parts[i].ticket.Done():
 			default:
@@ -341,23 +353,24 @@ func (p *produceReply) isDurable() bool {
 // ends is REQUEST_TIMED_OUT, and may become durable later.
 func (p *produceReply) Wait(ctx context.Context) (wire.Response, error) {
 	var expired <-chan time.Time
-	if !p.isDurable() {
-		timer := time.NewTimer(p.timeout)
-		defer timer.Stop()
-		expired = timer.C
-	}
 	timedOut := false
 	for i := range p.parts {
 		part := &p.parts[i]
-		if !part.waits {
+		resumed, waits := part.pending()
+		if !waits {
 			continue
 		}
 		select {
 		case <-part.ticket.Done():
 		default:
+			if expired == nil {
+				expired = time.After(p.timeout)
+			}
 			if !timedOut {
 				select {
 				case <-part.ticket.Done():
+				case <-resumed:
+					continue
 				case <-expired:
 					timedOut = true
 				case <-ctx.Done():

@@ -316,6 +316,8 @@ func (f *fetch) readRecords(ctx context.Context, part *fetchPart, end, left int6
 	switch {
 	case errors.Is(err, seglog.ErrOffsetOutOfRange):
 		f.fail(part, codeOffsetOutOfRange) // the start moved meanwhile
+	case errors.Is(err, context.Canceled): // the client has gone, which is not a failure of the storage
+		return err
 	case err != nil:
 		f.fail(part, f.b.code("fetch from "+part.p.Dir(), err))
 	default:

@@ -42,6 +42,9 @@ type Home struct {
 	// Confirm returns nil if this broker still owned the volume at a moment after the call. It is nil on a single
 	// broker.
 	Confirm func(context.Context) error
+	// Overdue returns nil while batches may be acknowledged before they are durable. Otherwise it returns a channel
+	// that is closed when they may again. It is nil on a single broker.
+	Overdue func() <-chan struct{}
 }
 
 // TopicDeleted removes the state that groups have for a topic, after the home's catalog has deleted it.

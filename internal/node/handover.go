@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math"
 	"slices"
-	"sync"
 	"time"
 
 	"ottla/internal/cluster/volume"
@@ -14,35 +12,32 @@ import (
 )
 
 const (
-	// handoverMax is how long a handover may wait for the store. The next owner then recovers as after a crash.
-	handoverMax = time.Minute
 	// leaveMax is how long a broker that shuts down lets the controller move its volumes one at a time. It closes the
 	// rest together. It does so sooner if it has had no contact with a controller for leaveSilenceMax.
 	leaveMax, leaveSilenceMax = 10 * time.Second, 4 * time.Second
 )
 
-// serve serves a volume until ctx is cancelled or it fails, and closes the volume.
+// serve serves a volume until ctx is cancelled or it fails, and closes the volume. Volume.Release limits the waits
+// after that.
 func (x *holding) serve(ctx context.Context, v *volume.Volume) error {
 	now, cancel := context.WithCancel(ctx)
 	cancel()
-	abandon := sync.OnceFunc(func() { _ = v.Close(now) }) // discards the changes that have not reached the store
-	defer abandon()
-	// Opening and closing a home wait for commits. Only closing the volume ends such a wait.
-	deadline := time.AfterFunc(math.MaxInt64, abandon)
-	defer deadline.Stop()
-	defer context.AfterFunc(ctx, func() { deadline.Reset(handoverMax) })()
 	if err := x.start(ctx, v); err != nil {
-		return cmp.Or(v.Err(), err)
+		err = cmp.Or(v.Err(), err)
+		_ = v.Close(now) // No client depends on the pending changes.
+		return err
 	}
 	x.logger().Info("this broker serves a volume", "epoch", v.Epoch())
 	if err := x.watch(ctx, v); err != nil {
-		deadline.Reset(handoverMax)
-		_ = x.Stop(now)
+		v.Release(0)
+		_ = x.Stop(now)                   // The failure is reported instead.
+		_ = v.Close(context.Background()) // If only the home has failed, this commits what it has acknowledged.
 		return err
 	}
+	v.Release(moveWaitMax)
 	clients, cancel := context.WithTimeout(context.WithoutCancel(ctx), moveWaitMax)
 	defer cancel()
-	if err := x.Stop(clients); errors.Is(v.Err(), volume.ErrLost) {
+	if err := errors.Join(x.Stop(clients), v.Close(context.Background())); errors.Is(v.Err(), volume.ErrLost) {
 		return v.Err()
 	} else if err != nil {
 		x.logger().Warn("failed to hand over cleanly; the next broker will recover as after a crash", "error", err)

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,11 @@ const (
 	moveWaitMax = 2 * time.Second
 	// splitRetryPause is the delay after a failure to prepare a split.
 	splitRetryPause = 10 * time.Second
+	// prepareMax limits one attempt to prepare a split. The volume is served in the meantime, and its upload continues
+	// afterwards.
+	prepareMax = 5 * time.Minute
+	// pauseMax is how long a volume may be held but not served before the broker is not ready.
+	pauseMax = 10 * time.Second
 )
 
 // holding is one ownership of a volume by this broker. It serves the volume, and splits it when the controller orders
@@ -31,6 +37,7 @@ type holding struct {
 	volume  atomic.Pointer[volume.Volume] // nil until the volume is open
 	modulus atomic.Uint32                 // that of the volume; it is raised only when the children exist
 	home    atomic.Pointer[home]          // nil while the volume is not served
+	paused  atomic.Pointer[time.Time]     // when the holding started, or its last home started to close
 	closed  atomic.Bool                   // the volume is closed, and only its local copy remains
 	splits  chan uint32                   // the modulus that was ordered
 	offline chan struct{}                 // closed when the volume can no longer be served
@@ -39,13 +46,16 @@ type holding struct {
 }
 
 func (c *clusterFront) newHolding(number uint32) *holding {
-	return &holding{front: c, number: number, splits: make(chan uint32, 1), offline: make(chan struct{})}
+	x := &holding{front: c, number: number, splits: make(chan uint32, 1), offline: make(chan struct{})}
+	x.paused.Store(new(time.Now()))
+	return x
 }
 
 // start serves a volume until Stop is called. ctx bounds only the start.
 func (x *holding) start(ctx context.Context, v *volume.Volume) error {
 	started := time.Now()
 	x.volume.Store(v)
+	defer context.AfterFunc(ctx, func() { v.Release(moveWaitMax) })() // opening waits for commits, which ctx cannot end
 	only, err := x.openHome(ctx)
 	if err != nil {
 		return err
@@ -94,6 +104,7 @@ func (x *holding) openHome(ctx context.Context) (only bool, err error) {
 		err = x.controller.prepare(h)
 	}
 	if err != nil {
+		v.Release(0)
 		return false, h.startFailure(err, h.close(context.Background()))
 	}
 	h.startBackground()
@@ -109,10 +120,12 @@ func (x *holding) openHome(ctx context.Context) (only bool, err error) {
 
 // closeHome stops serving the data directory, and closes it. Its requests may finish until ctx is done.
 func (x *holding) closeHome(ctx context.Context) error {
-	c, h := x.front, x.home.Swap(nil)
+	c, h := x.front, x.home.Load()
 	if h == nil {
 		return nil
 	}
+	x.paused.Store(new(time.Now()))
+	x.home.Store(nil)
 	c.follower.Report()
 	h.endWaits()
 	if x.controller != nil {
@@ -155,9 +168,11 @@ func (x *holding) run(ctx context.Context) error {
 			if modulus <= x.modulus.Load() || time.Since(failed) < splitRetryPause {
 				continue
 			}
-			err := h.volume.PrepareSplit(ctx)
+			started := time.Now()
+			err := h.prepareSplit(ctx)
 			if err == nil {
-				err = x.split(ctx, modulus)
+				// The split uploads less than its preparation did, so that time allows for a slow link.
+				err = x.split(ctx, modulus, moveWaitMax+volume.CloseMax+time.Since(started))
 			}
 			if err != nil && ctx.Err() == nil {
 				failed = time.Now()
@@ -170,21 +185,54 @@ func (x *holding) run(ctx context.Context) error {
 	}
 }
 
-// split closes the home, splits the volume, and opens a home for the partitions that remain.
-func (x *holding) split(ctx context.Context, modulus uint32) error {
-	started := time.Now()
+// prepareSplit calls PrepareSplit. It stops early if the home goes offline, so that the volume is reopened.
+func (h *home) prepareSplit(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, prepareMax)
+	defer cancel()
+	go func() {
+		select {
+		case <-h.offline.since:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return h.volume.PrepareSplit(ctx)
+}
+
+// closeAndSplit closes the home and splits the volume. The volume is abandoned if that takes longer than limit.
+func (x *holding) closeAndSplit(ctx context.Context, modulus uint32, limit time.Duration) error {
+	v := x.volume.Load()
+	defer v.Limit("a split", limit)()
+	defer v.StopReads()()
 	clients, cancel := context.WithTimeout(ctx, moveWaitMax)
 	defer cancel()
 	if err := x.closeHome(clients); err != nil {
 		return err
 	}
-	if err := x.volume.Load().Split(ctx, modulus); err != nil {
+	return v.Split(ctx, modulus)
+}
+
+// split closes the home, splits the volume, and opens a home for the partitions that remain.
+func (x *holding) split(ctx context.Context, modulus uint32, limit time.Duration) error {
+	started := time.Now()
+	if err := x.closeAndSplit(ctx, modulus, limit); err != nil {
 		return err
 	}
 	if _, err := x.openHome(ctx); err != nil {
 		return err
 	}
 	x.front.logger.Info("split a volume", "volume", x.number, "volumes", modulus, "paused", time.Since(started).Round(time.Millisecond))
+	return nil
+}
+
+// stuck returns an error if opening, splitting or closing the volume has been taking too long.
+func (x *holding) stuck() error {
+	if x.home.Load() != nil || x.closed.Load() {
+		return nil
+	}
+	if paused := time.Since(*x.paused.Load()); paused >= pauseMax {
+		return fmt.Errorf("this broker holds volume %d, but has not served it for %s; see its log", x.number, paused.Round(time.Second))
+	}
 	return nil
 }
 

@@ -104,8 +104,14 @@ func newHome(o homeOptions, m *metrics.Metrics) *home {
 
 // open opens all parts, from the bottom up. Work that grows with the data is left to startBackground.
 func (h *home) open(ctx context.Context) error {
+	if h.volume != nil { // The steps wait for the store, which ctx cannot end.
+		defer context.AfterFunc(ctx, func() { h.volume.Release(moveWaitMax) })()
+	}
 	err := runSteps(ctx, h.lockDirectory, h.finishImport, h.openState, h.openProducers, h.openSources, h.attach,
 		h.openGroupsStore, h.openQueues, h.openGroups, h.openTransactions, h.openCopier)
+	if h.volume != nil && errors.Is(err, disk.ErrUnreadable) {
+		h.volume.Abandon(err) // Unlike corruption, this may pass, so the volume is reopened.
+	}
 	if err != nil {
 		return err
 	}
@@ -115,7 +121,7 @@ func (h *home) open(ctx context.Context) error {
 		Migrate: h.serveMigration,
 	}
 	if h.volume != nil {
-		h.parts.Confirm = h.volume.ConfirmOwnership
+		h.parts.Confirm, h.parts.Overdue = h.volume.ConfirmOwnership, h.volume.Overdue
 	}
 	return nil
 }

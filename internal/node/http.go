@@ -168,6 +168,11 @@ func (n *Node) ready(w http.ResponseWriter, _ *http.Request) {
 	for h := range n.homes.all {
 		text, err = "ready", cmp.Or(n.unready(h), err)
 	}
+	if n.cluster != nil {
+		for _, x := range n.cluster.holdings.sorted() {
+			err = cmp.Or(err, x.stuck())
+		}
+	}
 	if err != nil {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		text = err.Error()
@@ -185,6 +190,9 @@ func (n *Node) unready(h *home) error {
 	}
 	if n.requests != nil && n.requests.Failing() >= storeFailsMax {
 		return fmt.Errorf("requests to the object store have been failing for %s; writes cannot be acknowledged", n.requests.Failing().Round(time.Second))
+	}
+	if h.volume != nil {
+		return h.volume.Stuck()
 	}
 	return nil
 }

@@ -38,8 +38,9 @@ func (m *member) serve(ctx context.Context, server Server, v *volume.Volume, epo
 		}
 	}
 	failure := v.Err()
-	_ = server.Stop(expired()) // Stop without waiting. Changes that have not reached the store are discarded.
-	_ = v.Close(expired())
+	v.Release(0)
+	_ = server.Stop(expired())        // The failure is reported instead.
+	_ = v.Close(context.Background()) // If only the server has failed, this commits what it has acknowledged.
 	return m.reopen(ctx, epoch, failure)
 }
 
@@ -50,15 +51,14 @@ func (m *member) handOver(server Server, v *volume.Volume, epoch int32) error {
 	return m.stopServing(server, v, epoch)
 }
 
-// stopServing is like handOver, but does not yet invite other brokers to take over.
+// stopServing is like handOver, but does not yet invite other brokers to take over. Volume.Release limits its waits.
 func (m *member) stopServing(server Server, v *volume.Volume, epoch int32) error {
 	m.setState(Stops, epoch)
+	v.Release(m.o.StopMax)
 	clients, cancel := context.WithTimeout(context.Background(), m.o.StopMax)
 	defer cancel()
 	err := server.Stop(clients)
-	last, cancelLast := context.WithTimeout(context.Background(), closeMax)
-	defer cancelLast()
-	if closeErr := v.Close(last); closeErr != nil {
+	if closeErr := v.Close(context.Background()); closeErr != nil {
 		err = errors.Join(err, fmt.Errorf("commit the last changes before the handover: %w", closeErr))
 	}
 	return err

@@ -140,16 +140,17 @@ func (v *Volume) confirmPending() (owned bool) {
 	confirmations := v.mu.confirmations
 	v.mu.confirmations = nil
 	v.mu.Unlock()
-	return v.settle(confirmations, v.log.confirmOwnership(v.ctx))
+	return v.settle(confirmations, v.awaitStore(0, func() error { return v.log.confirmOwnership(v.ctx) }))
 }
 
 // settle sends err to the given ConfirmOwnership calls. A non-nil err also fails the volume.
 func (v *Volume) settle(confirmations []chan error, err error) (owned bool) {
-	for _, p := range confirmations {
-		p <- err
-	}
 	if err != nil {
 		v.fail(err)
+		err = v.Err() // If an earlier failure has cancelled the request, report that one.
+	}
+	for _, p := range confirmations {
+		p <- err
 	}
 	return err == nil
 }
@@ -164,8 +165,11 @@ func (v *Volume) commit() (owned bool) {
 	cut := v.cutLocked()
 	v.broadcastLocked() // The buffer is empty again, so blocked writers can fill it during this commit.
 	v.mu.Unlock()
-	started := time.Now()
-	n, err := v.log.append(v.ctx, changes, ready)
+	started, n := time.Now(), uint64(0)
+	err := v.awaitStore(changes.bytes, func() (err error) {
+		n, err = v.log.append(v.ctx, changes, ready)
+		return err
+	})
 	if !v.settle(confirmations, err) {
 		return false
 	}

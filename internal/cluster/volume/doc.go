@@ -42,11 +42,11 @@
 //     starts from the store.
 //  9. A write is recorded whole or not at all, and a missing, truncated or corrupt object is an error that wraps
 //     disk.ErrDamaged. A failure of the store or the local copy never appears as a missing file, a short file or a torn
-//     write.
+//     write. An object that the store keeps failing to return is disk.ErrUnreadable.
 //  10. A parent commits its split before it creates a child (Volume.Split).
 //  11. A parent accepts no change and writes no checkpoint until all its children exist (Volume.completeSplit).
 //  12. A volume deletes only its own objects, and spares those that its descendants need (sweeper.spare).
 //
 // Reading order: log.go, commit.go, fs.go, file.go, checkpoint.go, load.go, fetch.go, cache.go, sweep.go, garbage.go,
-// split.go, descendants.go.
+// split.go, descendants.go. The limits of waits for the store are in overdue.go, failing.go and release.go.
 package volume

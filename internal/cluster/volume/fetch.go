@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"time"
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/fanout"
@@ -32,13 +33,18 @@ const (
 // errUnreadable reports that the store has failed to return an object, which may be intact.
 var errUnreadable = errors.New("failed to read the object")
 
+// isBadObject reports whether a read has failed because of the object, so that optional work continues without it.
+func isBadObject(err error) bool {
+	return errors.Is(err, disk.ErrDamaged) || errors.Is(err, errUnreadable)
+}
+
 // read reads from a file, with the semantics of io.ReaderAt. If cache is set, it reads ahead in the store and keeps the
-// fetched bytes in the local file. Checkpoints do not set cache.
-func (v *Volume) read(f *file, local disk.File, p []byte, off int64, cache bool) (n int, err error) {
+// fetched bytes in the local file. Checkpoints do not set cache. A wait for the store ends with ctx, or by StopReads.
+func (v *Volume) read(ctx context.Context, f *file, local disk.File, p []byte, off int64, cache bool) (n int, err error) {
 	for n < len(p) && err == nil {
 		at, more := off+int64(n), 0
 		if more, err = f.readLocal(local, p[n:], at); more == 0 && err == nil {
-			more, err = v.fetch(f, local, p[n:], at, cache)
+			more, err = v.fetch(ctx, f, local, p[n:], at, cache)
 		}
 		n += more
 	}
@@ -54,11 +60,22 @@ func (v *Volume) read(f *file, local disk.File, p []byte, off int64, cache bool)
 
 // fetch reads locally missing bytes at off from the store. It returns 0 and no error if the caller must retry, starting
 // with the local copy.
-func (v *Volume) fetch(f *file, local disk.File, p []byte, off int64, cache bool) (int, error) {
+func (v *Volume) fetch(ctx context.Context, f *file, local disk.File, p []byte, off int64, cache bool) (int, error) {
+	reads := v.readContext()
+	if reads.Err() != nil {
+		return 0, context.Cause(reads)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(reads, func() { cancel(context.Cause(reads)) })()
 	s := span{off, off + int64(len(p))}
 	if cache {
-		f.fetching <- struct{}{}
-		defer func() { <-f.fetching }()
+		select {
+		case f.fetching <- struct{}{}:
+			defer func() { <-f.fetching }()
+		case <-ctx.Done():
+			return 0, context.Cause(ctx)
+		}
 		s.to = max(s.to, off+f.readAhead(off))
 	}
 	f.mu.Lock()
@@ -71,7 +88,7 @@ func (v *Volume) fetch(f *file, local disk.File, p []byte, off int64, cache bool
 	if !cache {
 		tries = optionalTries
 	}
-	data, err := v.assemble(pieces, gaps[0], tries)
+	data, err := v.assembleUntil(ctx, pieces, gaps[0], tries)
 	// Report the error only if nothing was fetched. After a partial fetch, a read that needs the remaining bytes
 	// requests them again.
 	if len(data) == 0 {
@@ -124,10 +141,15 @@ func (v *Volume) fetchFailed(f *file, pieces []piece, err error) error {
 // assemble reads a range of a file by calling getPiece for each object range that holds a part of it. On error, it also
 // returns the bytes before the failure.
 func (v *Volume) assemble(pieces []piece, s span, tries int) ([]byte, error) {
+	return v.assembleUntil(v.ctx, pieces, s, tries)
+}
+
+// assembleUntil is like assemble, but ends with ctx.
+func (v *Volume) assembleUntil(ctx context.Context, pieces []piece, s span, tries int) ([]byte, error) {
 	wanted := slicePieces(pieces, s)
 	parts, errs := make([][]byte, len(wanted)), make([]error, len(wanted))
 	_ = fanout.UntilError(len(wanted), requestsMax, func(i int) error {
-		parts[i], errs[i] = v.getPiece(wanted[i], tries)
+		parts[i], errs[i] = v.getPiece(ctx, wanted[i], tries)
 		return nil
 	})
 	var data []byte
@@ -149,15 +171,15 @@ func (v *Volume) assemble(pieces []piece, s span, tries int) ([]byte, error) {
 
 // getPiece reads and verifies the content of a piece. If an object is short or corrupt, it returns the bytes before the
 // damage along with the error.
-func (v *Volume) getPiece(p piece, tries int) ([]byte, error) {
+func (v *Volume) getPiece(ctx context.Context, p piece, tries int) ([]byte, error) {
 	if p.isList() {
-		pieces, err := v.readList(p, tries)
+		pieces, err := v.readListUntil(ctx, p, tries)
 		if err != nil {
 			return nil, err
 		}
-		return v.assemble(pieces, span{0, p.Bytes}, tries)
+		return v.assembleUntil(ctx, pieces, span{0, p.Bytes}, tries)
 	}
-	data, err := v.getRange(v.ctx, p.Object, p.stored(), tries)
+	data, err := v.getRange(ctx, p.Object, p.stored(), tries)
 	if err != nil {
 		return nil, err
 	}
@@ -165,16 +187,29 @@ func (v *Volume) getPiece(p piece, tries int) ([]byte, error) {
 }
 
 // getRange reads a byte range of an object, or as much of it as exists. tries limits the number of attempts; 0 means no
-// limit. The store's error is never wrapped, because callers would take fs.ErrNotExist or io.EOF to be about their
-// file.
+// limit. An owner also gives up an object that keeps failing while the store works (failing.go). The store's error is
+// never wrapped, because callers would take fs.ErrNotExist or io.EOF to be about their file.
 func (v *Volume) getRange(ctx context.Context, object string, s span, tries int) (data []byte, err error) {
 	slots := v.smallFetches
 	if s.bytes() > smallFetchBytes+2*storedBlockBytes { // allow for partial blocks and checksums
 		slots = v.fetches
 	}
-	limited, giveUp := context.WithCancel(ctx)
+	v.mu.Lock()
+	before := v.mu.failing[object]
+	v.mu.Unlock()
+	if before != nil && time.Since(before.at) < failedPause {
+		return nil, before.readError()
+	}
+	store, l := v.o.Store, &limited{Store: v.o.Store}
+	if before != nil { // Test the store after the first failure, so that each retry of a client does not wait again.
+		l.started = before.at
+	}
+	if !v.inspected { // A command has its own limit, and must not take such an object for a lost one.
+		store = l
+	}
+	retries, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	err = objects.Retry(limited, func() (err error) {
+	err = objects.Retry(retries, func() (err error) {
 		// Acquire the semaphore separately for each attempt, so that the retries for one unreadable object do not block
 		// all other reads.
 		select {
@@ -183,23 +218,27 @@ func (v *Volume) getRange(ctx context.Context, object string, s span, tries int)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		data, err = v.o.Store.Get(ctx, object, s.from, s.bytes())
+		data, err = store.Get(ctx, object, s.from, s.bytes())
 		if tries--; tries == 0 {
 			giveUp()
 		}
 		return err
 	})
+	v.mu.Lock()
+	defer v.mu.Unlock()
 	switch {
+	case l.failure != nil:
+		v.mu.unreadable[object], v.mu.failing[object] = true, l.failure
+		return nil, l.failure.readError()
 	case err != nil && ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, &objectError{object, "is missing"}
 	case err != nil:
-		v.mu.Lock()
-		defer v.mu.Unlock()
 		v.mu.unreadable[object] = true
 		return nil, fmt.Errorf("%w %s: %s", errUnreadable, object, err.Error())
 	}
+	delete(v.mu.failing, object)
 	return data, nil
 }
 

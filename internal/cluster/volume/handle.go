@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -28,6 +29,11 @@ func (f *openFile) Size() (int64, error) {
 }
 
 func (f *openFile) ReadAt(p []byte, off int64) (int, error) {
+	return f.ReadAtContext(context.Background(), p, off)
+}
+
+// ReadAtContext implements disk.ContextReader.
+func (f *openFile) ReadAtContext(ctx context.Context, p []byte, off int64) (int, error) {
 	switch {
 	case f.closed.Load():
 		return 0, fs.ErrClosed
@@ -35,7 +41,7 @@ func (f *openFile) ReadAt(p []byte, off int64) (int, error) {
 		return 0, syscall.EINVAL
 	}
 	f.file.use()
-	return f.d.v.read(f.file, f.local, p, off, true)
+	return f.d.v.read(ctx, f.file, f.local, p, off, true)
 }
 
 func (f *openFile) WriteAt(p []byte, off int64) (int, error) {

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"context"
 	"encoding/json"
 	"slices"
 
@@ -60,10 +61,15 @@ func (p piece) selectFrom(all []piece) ([]piece, bool) {
 
 // readList returns the pieces that the list p stands for. It reads the store if necessary; see getRange for tries.
 func (v *Volume) readList(p piece, tries int) ([]piece, error) {
+	return v.readListUntil(v.ctx, p, tries)
+}
+
+// readListUntil is like readList, but ends with ctx.
+func (v *Volume) readListUntil(ctx context.Context, p piece, tries int) ([]piece, error) {
 	if pieces, ok := v.cachedList(p); ok {
 		return pieces, nil
 	}
-	text, err := v.getPiece(p.text(), tries)
+	text, err := v.getPiece(ctx, p.text(), tries)
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +145,7 @@ func (v *Volume) writeLists(b *base) error {
 		}
 	}
 	return fanout.UntilError(len(w.names), packsMax, func(i int) error {
-		return create(v.ctx, v.o.Store, w.names[i], w.data[i])
+		return v.createForCheckpoint(w.names[i], w.data[i])
 	})
 }
 

@@ -135,7 +135,7 @@ func covering(request []filePiece) span {
 func (v *Volume) prefetchPieces(ctx context.Context, request []filePiece) error {
 	all := covering(request)
 	data, err := v.getRange(ctx, request[0].Object, all, optionalTries)
-	if errors.Is(err, ErrCorrupt) || errors.Is(err, errUnreadable) {
+	if isBadObject(err) {
 		return nil // Do not fail the takeover. Only later reads of the affected files will fail.
 	}
 	if err != nil {

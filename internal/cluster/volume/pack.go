@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -103,7 +104,7 @@ func (v *Volume) upload(packs []*pack) error {
 		if err != nil {
 			return err
 		}
-		return create(v.ctx, v.o.Store, p.name, data)
+		return v.createForCheckpoint(p.name, data)
 	})
 }
 
@@ -115,7 +116,7 @@ func (v *Volume) readNow(f *file, p []byte, off int64) error {
 		return v.failIfDamaged(f, err)
 	}
 	defer local.Close()
-	n, err := v.read(f, local, p, off, false)
+	n, err := v.read(context.Background(), f, local, p, off, false)
 	if errors.Is(err, io.EOF) {
 		clear(p[n:])
 		return nil

@@ -21,7 +21,12 @@ const (
 )
 
 func get(ctx context.Context, o objects.Store, name string, off, n int64) ([]byte, error) {
-	return objects.Retrying(o).Get(ctx, name, off, n)
+	if ctx.Value(limitedReadsKey{}) == nil {
+		return objects.Retrying(o).Get(ctx, name, off, n)
+	}
+	l := &limited{Store: o}
+	data, err := objects.Retrying(l).Get(ctx, name, off, n)
+	return data, l.result(err)
 }
 
 // list returns up to limit objects whose names start with prefix and sort after the given name.

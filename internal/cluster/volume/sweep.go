@@ -96,6 +96,7 @@ func (v *Volume) sweep(b *base) {
 	}
 	v.mu.storeBytes, v.mu.swept, v.sweepFailures = s.bytes, time.Now(), 0
 	clear(v.mu.unreadable)
+	clear(v.mu.failing)
 }
 
 // sweepMark is the position of the log at the time of a garbage collection.

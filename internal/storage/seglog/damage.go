@@ -156,6 +156,9 @@ func (d *damages) add(op operation, err error, began, now time.Time) bool {
 	if d.failed == nil {
 		d.failed, d.logAt = map[operation]damage{}, map[string]time.Time{}
 	}
+	if errors.Is(err, disk.ErrUnreadable) { // The attempt took long because it waited, not because it read much.
+		began = now
+	}
 	if len(d.failed) < damagesMax {
 		d.failed[op] = damage{err, now.Add(max(damageRetryWait, damageRetryFactor*now.Sub(began)))}
 		d.any.Store(true)

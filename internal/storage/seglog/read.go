@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -21,7 +22,25 @@ type view struct {
 	hint        int64 // a batch boundary at or before the offset; below zero: none
 	// stops are those of the cursor that gave the hint.
 	stops []logfile.OffsetEntry
+	// request, if not nil, ends the waits of the view's reads for a cluster's store.
+	request context.Context
 }
+
+// reader returns the reader for the view's batches.
+func (v view) reader() io.ReaderAt {
+	if v.request == nil {
+		return v.s
+	}
+	return requestReader{v.request, v.s}
+}
+
+// requestReader reads a segment for one request.
+type requestReader struct {
+	ctx context.Context
+	s   *segment
+}
+
+func (r requestReader) ReadAt(b []byte, at int64) (int, error) { return r.s.readAt(r.ctx, b, at) }
 
 // Read appends whole batches to dst, from the one that holds offset on, up to the committed end or the end of a segment.
 // At most bytesMax bytes are added, but with atLeastOne the first batch always is. At the end of the log, and between the
@@ -29,19 +48,27 @@ type view struct {
 //
 // On an ordered file system, Read verifies the batches. It stops before a damaged one, or returns ErrDamaged if that is the first.
 func (l *Log) Read(dst []byte, offset int64, bytesMax int, atLeastOne bool) ([]byte, error) {
+	return l.ReadContext(context.Background(), dst, offset, bytesMax, atLeastOne)
+}
+
+// ReadContext is like Read, but stops waiting for batches from a cluster's store when ctx is done.
+func (l *Log) ReadContext(ctx context.Context, dst []byte, offset int64, bytesMax int, atLeastOne bool) ([]byte, error) {
 	l.touched.Store(true)
 	err := l.guardRead("read", offset, func() (err error) {
-		dst, err = l.read(dst, offset, bytesMax, atLeastOne)
+		dst, err = l.read(ctx, dst, offset, bytesMax, atLeastOne)
 		return err
 	})
 	return dst, err
 }
 
-func (l *Log) read(dst []byte, offset int64, bytesMax int, atLeastOne bool) ([]byte, error) {
+func (l *Log) read(ctx context.Context, dst []byte, offset int64, bytesMax int, atLeastOne bool) ([]byte, error) {
 	for {
 		v, next, err := l.viewAt(offset)
 		if err != nil || v.s == nil {
 			return dst, err
+		}
+		if l.store.ordered { // A local disk needs no context, and saves the allocation.
+			v.request = ctx
 		}
 		n := len(dst)
 		dst, err = l.readView(dst, v, offset, bytesMax, atLeastOne)
@@ -147,10 +174,10 @@ func (l *Log) readView(dst []byte, v view, offset int64, bytesMax int, atLeastOn
 	}
 	n := len(dst)
 	dst = slices.Grow(dst, int(want))[:n+int(want)]
-	err = logfile.ReadFull(v.s, dst[n:], pos)
+	err = logfile.ReadFull(v.reader(), dst[n:], pos)
 	if errors.Is(err, ErrDamaged) && want > h.Size() { // the first batch may be before the damage
 		dst = dst[:n+int(h.Size())]
-		err = logfile.ReadFull(v.s, dst[n:], pos)
+		err = logfile.ReadFull(v.reader(), dst[n:], pos)
 	}
 	if err != nil {
 		return dst[:n], err
@@ -196,7 +223,7 @@ func wholeBatches(b []byte, verify bool) (n int, last int64, err error) {
 // seek finds the first batch of the view whose last offset is not below offset; io.EOF if there is none.
 func (l *Log) seek(v view, offset int64) (pos int64, h batch.Header, err error) {
 	if v.hint >= 0 {
-		return scanTo(v.s, v.hint, v.limit, offset)
+		return v.scanTo(v.hint, offset)
 	}
 	if err := l.ensureIndex(v.s); err != nil {
 		return 0, h, err
@@ -223,7 +250,7 @@ func (l *Log) seek(v view, offset int64) (pos int64, h batch.Header, err error) 
 	if !found || err != nil {
 		e.Pos = 0
 	}
-	return scanTo(v.s, int64(e.Pos), v.limit, offset)
+	return v.scanTo(int64(e.Pos), offset)
 }
 
 // size is the end of what was written to the segment, committed or not.
@@ -233,8 +260,9 @@ func (v view) size() int64 {
 	return v.s.size
 }
 
-func scanTo(s *segment, from, limit, offset int64) (pos int64, h batch.Header, err error) {
-	sc := logfile.NewScanner(s, from, limit)
+func (v view) scanTo(from, offset int64) (pos int64, h batch.Header, err error) {
+	s, limit := v.s, v.limit
+	sc := logfile.NewScanner(v.reader(), from, limit)
 	defer sc.Close()
 	for skipped := int64(-1); ; skipped = pos {
 		pos = sc.Pos

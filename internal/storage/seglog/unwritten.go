@@ -1,10 +1,12 @@
 package seglog
 
 import (
+	"context"
 	"io"
 	"math"
 	"sync/atomic"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/base/iolock"
 )
 
@@ -149,6 +151,11 @@ func (s *segment) isUnwritten() bool {
 
 // ReadAt reads from the segment's file and its write buffer. The caller must hold a reference to the segment.
 func (s *segment) ReadAt(b []byte, at int64) (int, error) {
+	return s.readAt(context.Background(), b, at)
+}
+
+// readAt is like ReadAt, but stops waiting for a cluster's store when ctx is done.
+func (s *segment) readAt(ctx context.Context, b []byte, at int64) (int, error) {
 	fromFile, inMemory := int64(math.MaxInt64), 0
 	s.unwritten.RLock()
 	if data := s.unwritten.data; len(data) > 0 {
@@ -168,7 +175,7 @@ func (s *segment) ReadAt(b []byte, at int64) (int, error) {
 			return 0, err
 		}
 		part := b[:min(int64(len(b)), fromFile)]
-		if n, err = f.ReadAt(part, at); n < len(part) || n == len(b) {
+		if n, err = disk.ReadAt(ctx, f, part, at); n < len(part) || n == len(b) {
 			return n, err
 		}
 	}

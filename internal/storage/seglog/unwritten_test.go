@@ -423,7 +423,7 @@ func TestReadOverlapsDeletion(t *testing.T) {
 	}
 	defer v.s.release()
 	err = l.guardRead("search by time", 0, func() error {
-		_, _, err := scanTo(v.s, 0, v.limit, 0)
+		_, _, err := v.scanTo(0, 0)
 		return err
 	})
 	if !errors.Is(err, ErrClosed) {

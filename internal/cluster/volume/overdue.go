@@ -1,0 +1,77 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+const (
+	// overdueAfter is how long the commit loop may wait for the store before Overdue reports it.
+	overdueAfter = 3 * time.Second
+	// stuckAfter is the same for Stuck. A large commit also gets the time that it takes at slowBytesPerSecond.
+	stuckAfter, slowBytesPerSecond = 10 * time.Second, 256 << 10
+	// fenceCheckInterval is how often a volume with an overdue commit checks whether it has a new owner.
+	fenceCheckInterval = time.Second
+)
+
+// outstanding is a request for which the commit loop waits: a commit, or an ownership check, during which no commit can
+// start.
+type outstanding struct {
+	started time.Time
+	bytes   int64
+	done    chan struct{} // closed when the request has succeeded
+}
+
+// awaitStore runs a request of the commit loop, and publishes it for Overdue and Stuck. After a failure it remains
+// published, because nothing will be committed again.
+func (v *Volume) awaitStore(bytes int64, request func() error) error {
+	o := &outstanding{started: time.Now(), bytes: bytes, done: make(chan struct{})}
+	v.outstanding.Store(o)
+	ctx, cancel := context.WithCancel(v.ctx)
+	defer cancel()
+	defer time.AfterFunc(overdueAfter, func() { v.watchForFence(ctx) }).Stop()
+	if err := request(); err != nil {
+		return err
+	}
+	v.outstanding.Store(nil)
+	close(o.done)
+	return nil
+}
+
+// watchForFence fails the volume if another broker takes over before ctx is cancelled. A commit detects that only if
+// the store executes it, so a broker whose creates keep failing would retry forever.
+func (v *Volume) watchForFence(ctx context.Context) {
+	for {
+		if errors.Is(v.CheckOwnership(ctx), ErrLost) {
+			v.fail(ErrLost)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(fenceCheckInterval):
+		}
+	}
+}
+
+// Overdue returns nil unless the commit loop has been waiting for the store for 3 seconds. Changes that are not
+// committed must then not be acknowledged until the returned channel is closed. It remains open if the volume fails.
+//
+// Each commit has its own 3 seconds. On a slow link, writers thus fill the next commit while one is being uploaded.
+func (v *Volume) Overdue() <-chan struct{} {
+	if o := v.outstanding.Load(); o != nil && time.Since(o.started) >= overdueAfter {
+		return o.done
+	}
+	return nil
+}
+
+// Stuck returns an error if the commit loop has been waiting for the store for longer than a slow link explains.
+func (v *Volume) Stuck() error {
+	o := v.outstanding.Load()
+	if o == nil || time.Since(o.started) < stuckAfter+time.Duration(o.bytes/slowBytesPerSecond)*time.Second {
+		return nil
+	}
+	return fmt.Errorf("volume %d has been waiting for the object store for %s; writes cannot be acknowledged",
+		v.o.Number, time.Since(o.started).Round(time.Second))
+}
