@@ -51,12 +51,15 @@ func (s *segment) withIndex(suffix string, entryBytes int64, n int, fn func(f di
 
 // lookupOffset returns the index entry with the largest offset not above offset. n is the number of entries on file,
 // or below zero to ask the file.
-func (s *segment) lookupOffset(offset int64, n int) (e logfile.OffsetEntry, found bool, err error) {
-	rel := offset - s.base
+func (v view) lookupOffset(offset int64, n int) (e logfile.OffsetEntry, found bool, err error) {
+	s, rel := v.s, offset-v.s.base
 	if rel < 0 || n == 0 {
 		return logfile.OffsetEntry{}, false, nil
 	}
 	err = s.withIndex(logfile.IndexSuffix, logfile.OffsetEntryBytes, n, func(f disk.File, n int) error {
+		if v.request != nil {
+			f = requestFile{f, v.request}
+		}
 		b, ok, err := logfile.SearchIndex(f, n, logfile.OffsetEntryBytes, func(b []byte) bool { return int64(logfile.DecodeOffsetEntry(b).Rel) <= rel })
 		if ok {
 			e, found = logfile.DecodeOffsetEntry(b), true

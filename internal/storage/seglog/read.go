@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/protocol/batch"
 	"ottla/internal/storage/logfile"
 )
@@ -42,6 +43,16 @@ type requestReader struct {
 
 func (r requestReader) ReadAt(b []byte, at int64) (int, error) { return r.s.readAt(r.ctx, b, at) }
 
+// requestFile reads an index for one request.
+type requestFile struct {
+	disk.File
+	ctx context.Context
+}
+
+func (f requestFile) ReadAt(b []byte, at int64) (int, error) {
+	return disk.ReadAt(f.ctx, f.File, b, at)
+}
+
 // Read appends whole batches to dst, from the one that holds offset on, up to the committed end or the end of a segment.
 // At most bytesMax bytes are added, but with atLeastOne the first batch always is. At the end of the log, and between the
 // committed end and the end, there is nothing yet; beyond, the offset is out of range.
@@ -51,7 +62,7 @@ func (l *Log) Read(dst []byte, offset int64, bytesMax int, atLeastOne bool) ([]b
 	return l.ReadContext(context.Background(), dst, offset, bytesMax, atLeastOne)
 }
 
-// ReadContext is like Read, but stops waiting for batches from a cluster's store when ctx is done.
+// ReadContext is like Read, but stops waiting for a cluster's store when ctx is done.
 func (l *Log) ReadContext(ctx context.Context, dst []byte, offset int64, bytesMax int, atLeastOne bool) ([]byte, error) {
 	l.touched.Store(true)
 	err := l.guardRead("read", offset, func() (err error) {
@@ -228,19 +239,19 @@ func (l *Log) seek(v view, offset int64) (pos int64, h batch.Header, err error) 
 	if err := l.ensureIndex(v.s); err != nil {
 		return 0, h, err
 	}
-	e, found, err := v.s.lookupOffset(offset, v.onFile)
+	e, found, err := v.lookupOffset(offset, v.onFile)
 	if err == nil && found && int64(e.Pos) >= v.limit {
 		// An entry of a batch that is not committed yet, or nonsense: the batches before it will do.
-		found, err = false, v.s.checkEntry(e, v.size())
+		found, err = false, v.checkEntry(e, v.size())
 	}
 	if err == nil && found {
-		err = v.s.checkEntry(e, v.limit)
+		err = v.checkEntry(e, v.limit)
 	}
 	if errors.Is(err, ErrCorrupt) {
 		found = false
 		err = l.reindex(v.s)
 		if err == nil {
-			e, found, err = v.s.lookupOffset(offset, -1)
+			e, found, err = v.lookupOffset(offset, -1)
 			found = found && int64(e.Pos) < v.limit
 		}
 	}

@@ -477,7 +477,7 @@ func (r *recovery) damaged(i int, pos int64, cause error) int64 {
 		return -1
 	}
 	next := max(r.end, r.trust.Offset, s.base+1)
-	if e, found, err := s.lookupOffset(math.MaxInt64, -1); err == nil && found && e.Rel < math.MaxInt32 {
+	if e, found, err := (view{s: s}).lookupOffset(math.MaxInt64, -1); err == nil && found && e.Rel < math.MaxInt32 {
 		next = max(next, s.base+int64(e.Rel)+1)
 	}
 	r.addEmpty(next)

@@ -101,7 +101,7 @@ func (s *segment) lastEntries(t *tail, size int64) error {
 		return err
 	}
 	if t.onFile[0] > 0 {
-		if err := s.checkEntry(last, size); err != nil {
+		if err := (view{s: s}).checkEntry(last, size); err != nil {
 			return err
 		}
 	}
@@ -125,8 +125,9 @@ func (s *segment) lastEntries(t *tail, size int64) error {
 }
 
 // checkEntry compares an index entry with the batch that it points to.
-func (s *segment) checkEntry(e logfile.OffsetEntry, size int64) error {
-	sc := logfile.NewScanner(s, int64(e.Pos), size)
+func (v view) checkEntry(e logfile.OffsetEntry, size int64) error {
+	s := v.s
+	sc := logfile.NewScanner(v.reader(), int64(e.Pos), size)
 	defer sc.Close()
 	h, err := sc.Next()
 	if err == nil && h.LastOffset() == s.base+int64(e.Rel) {
@@ -211,7 +212,7 @@ func (l *Log) repairTail(s *segment, t *tail, size int64) error {
 		return err
 	}
 	offsets = offsets[:max(0, len(offsets)-indexUnsyncedMax)]
-	if n := len(offsets); n == 0 || s.checkEntry(offsets[n-1], size) != nil {
+	if n := len(offsets); n == 0 || (view{s: s}).checkEntry(offsets[n-1], size) != nil {
 		return l.rebuildTail(s, t, size)
 	}
 	last := offsets[len(offsets)-1]
