@@ -118,7 +118,7 @@ func printFitness(w io.Writer, s *clustertool.ClusterStatus) {
 		printLine(w, "settings differ: %s", phrase.Typed(difference))
 	}
 	if len(s.Fitness.Unfit)+len(s.Fitness.Differences) == 0 {
-		printLine(w, "the live brokers are fit, and their settings agree")
+		printLine(w, "the controller has found no unfit broker, and no difference of settings")
 	}
 }
 

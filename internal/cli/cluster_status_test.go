@@ -135,7 +135,7 @@ func TestStatusShowsFitness(t *testing.T) {
 		}
 		check(`"fitness": null`, "are unknown: the controller, broker 7, does not report them")
 		controller.Fitness = &member.Fitness{}
-		check(`"fitness": { "unfit": {}, "differences": [] }`, "the live brokers are fit")
+		check(`"fitness": { "unfit": {}, "differences": [] }`, "has found no unfit broker")
 		controller.Unfit, controller.Differences = map[int32]string{8: "its disk is full"}, []string{"a is 1 or 2", "b is \x1b[2J"}
 		check(`"fitness": { "unfit": { "8": "its disk is full" }, "differences": [ "a is 1 or 2",`,
 			"broker 8 is unfit: its disk is full", "settings differ: a is 1 or 2", `b is \x1b[2J`)

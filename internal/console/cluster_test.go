@@ -41,7 +41,7 @@ func reportingSite(t *testing.T, report *overview.Report) *site {
 }
 
 func TestClusterPageOfKafka(t *testing.T) {
-	reportingSite(t, nil).get("/cluster", "does not report volumes", "not single broker", "not are fit")
+	reportingSite(t, nil).get("/cluster", "does not report volumes", "not single broker", "not no unfit broker")
 }
 
 func TestClusterPageShowsProblems(t *testing.T) {
@@ -59,7 +59,7 @@ func TestClusterPageShowsProblems(t *testing.T) {
 	})
 	s.get("/cluster", "1 volume has no owner", "Broker 2 is unfit for volumes: no "+markup, "Settings differ: a is "+markup,
 		"failing for 1m30s", "Broker 3 is offline", "Broker 1 did not report", "differences of settings are unknown",
-		"Volumes served 2 of 3", "Data –", "Failed requests per second –", "1 controller online", "not are fit")
+		"Volumes served 2 of 3", "Data –", "Failed requests per second –", "1 controller online", "not no unfit broker")
 	if page := s.body(http.StatusOK, "/cluster", nil); strings.Contains(page, markup) {
 		t.Errorf("text has become markup:\n%s", page)
 	}

@@ -97,7 +97,7 @@ func newOverview(level int, l *layout.Layout, activity map[int32]*brokerActivity
 		r.Brokers = append(r.Brokers, out)
 	}
 	for slot, v := range l.Slots {
-		if v.Owner != layout.None && v.Number != uint32(slot) {
+		if v.Run != layout.None && v.Number != uint32(slot) {
 			continue // a further slot of a volume that has yet to be split
 		}
 		// The layout has the last known owner, which may have lost the volume since.

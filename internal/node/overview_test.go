@@ -15,7 +15,10 @@ func TestOverviewOwners(t *testing.T) {
 	l := &layout.Layout{
 		Controller: 1,
 		Brokers:    []layout.Broker{{ID: 1}, {ID: 2, Unfit: "disk"}, {ID: 3, Offline: true}},
-		Slots:      []layout.Volume{of(0, 6, 1), of(1, 3, 2), of(2, 6, 2), of(3, 6, 3), of(1, 3, 2), of(0, 1, layout.None)},
+		Slots: []layout.Volume{
+			of(0, 6, 1), of(1, 3, 2), of(2, 6, 2), of(3, 6, 3), of(1, 3, 2),
+			{Share: layout.Whole, Owner: layout.None, Run: layout.None},
+		},
 	}
 	activity := map[int32]*brokerActivity{2: {Volumes: map[uint32]*overview.Use{1: {}}}}
 	r := newOverview(2, l, activity)
