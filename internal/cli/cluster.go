@@ -19,8 +19,8 @@ func newCluster(env *Env) *cobra.Command {
 	cmd.AddCommand(newClusterStatus(), newClusterCheck(env), newClusterDump(env), newClusterDrain(), newClusterGrow(env), newClusterUpgrade(env), newTransfer(env, &cobra.Command{
 		Use: "import DIR", Short: "Import a single broker's data directory, or an export, into an empty store",
 		Long: `Copies a whole data directory into the store: topics, offsets, producers, groups, transactions,
-users and ACLs. The directory is not changed. An export of several volumes gives a store with
-several volumes.
+users and ACLs. The directory is not changed, and may be read-only. An export of several volumes
+gives a store with several volumes. The import needs up to 2 GiB for temporary files (TMPDIR).
 
 Stop the directory's broker first, and start the cluster's brokers afterwards. If the import is
 interrupted, run the same command again.`,

@@ -141,13 +141,13 @@ func CheckVolume(ctx context.Context, fsys disk.FS, dir string, share layout.Sha
 		producers: store{name: node.ProducersDir, label: "store of producer entries", derivedFrom: "the logs"},
 		groups:    store{name: node.GroupsDir, label: "store of consumer groups", derivedFrom: node.OffsetsTopic},
 	}
-	lock, err := lockExisting(fsys, filepath.Join(dir, node.LockName))
+	lock, err := lockExisting(fsys, filepath.Join(dir, node.LockName), repair)
 	switch {
 	case errors.Is(err, disk.ErrLocked):
 		return nil, inUse(dir)
 	case err != nil && repair:
 		return nil, err
-	case err != nil: // continue without the lock, so that a read-only directory can be checked
+	case err != nil: // continue without the lock, which some file systems do not support
 		c.note("failed to lock the directory; the results are valid only if no broker is using it: %v", err)
 	default:
 		defer lock.Close()
@@ -180,12 +180,15 @@ func (c *check) verifyUnread() error {
 func inUse(name string) error { return fmt.Errorf("%s is in use: stop the broker first", name) }
 
 // lockExisting locks a lock file without creating it. Every process creates the file before it uses the directory, so a
-// missing file means that the directory is not in use.
-func lockExisting(fsys disk.FS, name string) (io.Closer, error) {
+// missing file means that the directory is not in use. Unless write is set, it needs no permission to write.
+func lockExisting(fsys disk.FS, name string, write bool) (io.Closer, error) {
 	if _, err := fsys.Stat(name); errors.Is(err, fs.ErrNotExist) {
 		return io.NopCloser(nil), nil
 	}
-	return fsys.Lock(name)
+	if write {
+		return fsys.Lock(name)
+	}
+	return disk.LockToRead(fsys, name)
 }
 
 // partitions iterates over the partitions of topics, yielding each with its topic.

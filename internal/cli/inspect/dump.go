@@ -66,9 +66,9 @@ func brokerRuns(fsys disk.FS, name string) bool {
 	for _, up := range []string{"..", "../.."} {
 		lockFile := filepath.Join(name, up, node.LockName)
 		if _, err := fsys.Stat(lockFile); err != nil {
-			continue // do not call Lock on a missing file, because that would create it
+			continue
 		}
-		lock, err := fsys.Lock(lockFile)
+		lock, err := disk.LockToRead(fsys, lockFile)
 		if err == nil {
 			_ = lock.Close()
 		}
@@ -79,7 +79,7 @@ func brokerRuns(fsys disk.FS, name string) bool {
 
 // dumpStore prints the checkpoint and the entries of every partition.
 func dumpStore(fsys disk.FS, dir string, w io.Writer, entries func(*coldstate.Store, uint64, io.Writer) error) (err error) {
-	lock, err := lockExisting(fsys, filepath.Join(dir, "LOCK")) // Pebble's lock file
+	lock, err := lockExisting(fsys, filepath.Join(dir, "LOCK"), false) // Pebble's lock file
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package inspect
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -131,13 +130,11 @@ func (c *check) checkLogs(ctx context.Context) error {
 // openScratch creates a temporary cold store for state that may not fit in memory. If the system's temporary directory
 // is unusable, it falls back to the data directory, and returns a note about that.
 func (c *check) openScratch() (scratch *coldstate.Store, dir string, note []string, err error) {
-	dir = filepath.Join(os.TempDir(), scratchName+"-"+rand.Text())
-	if scratch, err = node.OpenEntries(c.fs, dir, storeMemoryBytes); err == nil {
+	if scratch, dir, err = c.openScratchIn(os.TempDir()); err == nil {
 		return scratch, dir, nil, nil
 	}
-	_ = c.fs.RemoveAll(dir) // clean up after the failed attempt
-	dir = filepath.Join(c.dir, scratchName)
-	if c.fs.RemoveAll(dir) != nil {
+	scratch, dir, fallbackErr := c.openScratchIn(c.dir)
+	if fallbackErr != nil {
 		return nil, "", nil, fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w", err)
 	}
 	// Add a note about the fallback, except when checking a cluster. In that case c.dir is only a temporary copy of the
@@ -145,8 +142,18 @@ func (c *check) openScratch() (scratch *coldstate.Store, dir string, note []stri
 	if !disk.IsOrdered(c.fs) {
 		note = []string{fmt.Sprintf("used %s for temporary files, because the temporary directory is unusable: %v. Set TMPDIR to use another directory", dir, err)}
 	}
-	scratch, err = node.OpenEntries(c.fs, dir, storeMemoryBytes)
-	return scratch, dir, note, err
+	return scratch, dir, note, nil
+}
+
+// openScratchIn creates a cold store in a new directory in parent. If it fails, it leaves nothing behind.
+func (c *check) openScratchIn(parent string) (scratch *coldstate.Store, dir string, err error) {
+	if dir, err = disk.MakeTemp(c.fs, parent, scratchName); err != nil {
+		return nil, "", err
+	}
+	if scratch, err = node.OpenEntries(c.fs, dir, storeMemoryBytes); err != nil {
+		_ = c.fs.RemoveAll(dir)
+	}
+	return scratch, dir, err
 }
 
 // noteAbsentPartitions adds a note that lists the partitions without a directory. It is called when the producers cold

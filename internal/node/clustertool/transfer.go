@@ -6,9 +6,13 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"ottla/internal/base/disk"
@@ -21,7 +25,7 @@ import (
 	"ottla/internal/storage/layout"
 )
 
-// importCacheBytes limits the size of the temporary cache directory that Import creates next to the source directory.
+// importCacheBytes limits the size of the cache among the temporary files of Import.
 const importCacheBytes = 1 << 30
 
 // importSource is the directory from which Import fills one volume.
@@ -57,22 +61,20 @@ func importSources(fsys disk.FS, dir string) (all []importSource, err error) {
 	return all, err
 }
 
-// Import copies the data directory of a stopped broker, or an export, into an empty object store.
+// Import copies the data directory of a stopped broker, or an export, into an empty object store. It only reads dir.
 func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slog.Logger) (err error) {
 	all, err := importSources(fsys, dir)
 	if err != nil {
 		return err
 	}
-	lock, err := fsys.Lock(filepath.Join(dir, node.LockName))
-	switch {
-	case errors.Is(err, disk.ErrLocked) && len(all) > 1:
-		return fmt.Errorf("%w: another import is reading %s", node.ErrInUse, dir)
-	case errors.Is(err, disk.ErrLocked):
-		return fmt.Errorf("%w: %s belongs to a running broker; stop it first", node.ErrInUse, dir)
-	case err != nil:
+	if isInside(location, dir) {
+		return fmt.Errorf("the store %s is inside %s, which the import copies; choose another place for the store", location, dir)
+	}
+	lock := sourceLock{fs: fsys, dir: dir}
+	defer func() { err = errors.Join(err, lock.release()) }()
+	if err := lock.take(); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, lock.Close()) }()
 	opened, _, err := objects.Open(location)
 	if err != nil {
 		return err
@@ -81,9 +83,13 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 	if err := objects.Check(ctx, store); err != nil {
 		return fmt.Errorf("store=%s: %w", location, err)
 	}
+	temp, err := makeImportTemp(fsys, dir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, fsys.RemoveAll(temp)) }()
 	o := volume.Options{Store: store, Interval: -1, SecretPrefix: catalog.LogName, Logger: logger}
-	o.Local, o.Dir, o.CacheBytes = disk.NewUnsynced(fsys), filepath.Clean(dir)+".import", importCacheBytes
-	defer func() { err = errors.Join(err, fsys.RemoveAll(o.Dir)) }()
+	o.Local, o.Dir, o.CacheBytes = disk.NewUnsynced(fsys), filepath.Join(temp, "volume"), importCacheBytes
 	recovered, err := node.RecoveredView(ctx, fsys, all[0].dir, all[0].share, logger) // before the store is changed
 	if err != nil {
 		return err
@@ -95,14 +101,70 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 				return err
 			}
 		}
-		return disk.CopyTree(to, toDir, recovered, from.dir, func(path string) bool {
+		err = disk.CopyTree(to, toDir, recovered, from.dir, func(path string) bool {
 			return path == node.LockName || path == node.LabelName
 		})
+		if err := cmp.Or(lock.verify(), err); err != nil {
+			return err
+		}
+		return catalog.MarkRestored(to, toDir)
 	})
 	if errors.Is(err, volume.ErrNotEmpty) {
 		return fmt.Errorf("%s already contains data; import into another bucket or prefix", location)
 	}
 	return err
+}
+
+// isInside reports whether the store at location is a directory in dir, or dir itself.
+func isInside(location, dir string) bool {
+	store, storeErr := filepath.Abs(location)
+	dir, dirErr := filepath.Abs(dir)
+	rel, err := filepath.Rel(dir, store)
+	return !strings.HasPrefix(location, objects.S3Prefix) && cmp.Or(storeErr, dirErr, err) == nil && filepath.IsLocal(rel)
+}
+
+// makeImportTemp creates the directory for the temporary files of an import of dir. A container may lack TMPDIR.
+func makeImportTemp(fsys disk.FS, dir string) (string, error) {
+	temp, err := disk.MakeTemp(fsys, os.TempDir(), "ottla-import")
+	if err == nil {
+		return temp, nil
+	}
+	if beside, err := disk.MakeTemp(fsys, filepath.Join(dir, ".."), ".ottla-import"); err == nil {
+		return beside, nil
+	}
+	return "", fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w", err)
+}
+
+// sourceLock keeps brokers away from the directory that Import reads.
+type sourceLock struct {
+	fs   disk.FS
+	dir  string
+	held io.Closer // nil if the directory has no lock file, which the import must not create
+}
+
+func (l *sourceLock) take() (err error) {
+	switch l.held, err = disk.LockToRead(l.fs, filepath.Join(l.dir, node.LockName)); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case errors.Is(err, disk.ErrLocked):
+		return fmt.Errorf("%w: %s belongs to a running broker; stop it first", node.ErrInUse, l.dir)
+	}
+	return err
+}
+
+// verify returns an error if a broker has started on the directory since take. Every broker creates the lock file.
+func (l *sourceLock) verify() error {
+	if _, err := l.fs.Stat(filepath.Join(l.dir, node.LockName)); l.held == nil && err == nil {
+		return fmt.Errorf("%w: a broker has started on %s during the import; stop it, and import again", node.ErrInUse, l.dir)
+	}
+	return nil
+}
+
+func (l *sourceLock) release() error {
+	if l.held == nil {
+		return nil
+	}
+	return l.held.Close()
 }
 
 // ExportOptions are the arguments of Export.
@@ -143,13 +205,22 @@ func Export(ctx context.Context, o ExportOptions) (err error) {
 		return readFailure(store, o.Location, o.exportVolumes(ctx, all, from))
 	}
 	return readFailure(store, o.Location, all[0].read(all, from, func(from volume.Options) error {
-		return volume.Export(ctx, from, func(copied disk.FS) error { return o.Finish(copied, o.Dir) })
+		return volume.Export(ctx, from, func(copied disk.FS) error {
+			if err := catalog.MarkRestored(o.FS, o.Dir); err != nil { // for a single broker that starts on the export
+				return err
+			}
+			return o.Finish(copied, o.Dir)
+		})
 	}))
 }
 
 // checkEmpty returns an error if the directory contains anything but the allowed names.
 func (o *ExportOptions) checkEmpty(allowed ...string) error {
-	if names, err := o.FS.List(o.Dir); err == nil && !slices.Equal(names, allowed) {
+	switch names, err := o.FS.List(o.Dir); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil: // It may hold files, which the cleanup after a failure would remove.
+		return fmt.Errorf("failed to check that %s is empty: %w", o.Dir, err)
+	case !slices.Equal(names, allowed):
 		return fmt.Errorf("%s is not empty: choose a new directory", o.Dir)
 	}
 	return nil

@@ -313,8 +313,12 @@ func (c *Catalog) IsNew() bool { return c.fresh }
 // BeginRun raises the run number, durably, if the last run did not stop cleanly. The first run is number 0.
 //
 // On a cluster's volume it also raises the number after a clean stop. The leader may be another broker then, and a
-// client can tell which of two Metadata responses is newer only by the leader epoch.
+// client can tell which of two Metadata responses is newer only by the leader epoch. After a restore, the number
+// jumps; see MarkRestored.
 func (c *Catalog) BeginRun(clean bool) error {
+	if restored, err := c.beginRestoredRun(); restored || err != nil {
+		return err
+	}
 	if c.fresh || clean && !disk.IsOrdered(c.o.FS) {
 		return nil
 	}
