@@ -45,7 +45,7 @@ For that, it needs to read the object "secret", and to reach each broker at its 
 
 With --accept-loss, the copy omits corrupt records, and the command lists them. All other records
 keep their offsets. Stop all brokers first, and then import the copy into a new store. The original
-store is not changed.`,
+store is not changed. This also works if no broker can serve a volume.`,
 		Example: "  ottla cluster export ./copy --store s3://bucket/orders\n  ottla check ./copy",
 	}
 	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "omit corrupt records from the copy, and list them")
@@ -74,23 +74,19 @@ func exportVerified(ctx context.Context, o clustertool.ExportOptions, w io.Write
 	}
 	err := clustertool.Export(ctx, o)
 	if errors.Is(err, disk.ErrDamaged) {
-		return fmt.Errorf("%w\nNothing was exported. Restore the object. If it is in data/, --accept-loss copies all intact records instead", err)
+		return fmt.Errorf("%w\nNothing was exported. Restore the object, or copy all intact records with --accept-loss", err)
 	}
 	return err
 }
 
 // exportSalvaged exports the intact data of a cluster's object store to a directory, and prints what was lost.
 func exportSalvaged(ctx context.Context, o clustertool.ExportOptions, w io.Writer) error {
-	report := &inspect.Report{}
+	var report *inspect.Report
 	var salvageErr error
-	o.ZeroMissing = true
-	o.Finish = func(_ disk.FS, dir string) error {
-		part, err := inspect.Salvage(ctx, o.FS, dir)
-		if part == nil {
-			return err
+	o.Salvage = func(all []clustertool.Copied) error {
+		if report, salvageErr = inspect.SalvageAll(ctx, o.FS, all); report == nil {
+			return salvageErr
 		}
-		report.Add(part)
-		salvageErr = errors.Join(salvageErr, err)
 		return nil // Keep the exported directory, because the operator may be able to repair the remaining problems.
 	}
 	if err := clustertool.Export(ctx, o); err != nil {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/cluster/volume"
 	"ottla/internal/node"
 	"ottla/internal/node/clustertool"
 	"ottla/internal/storage/catalog"
@@ -23,14 +24,23 @@ func Salvage(ctx context.Context, fsys disk.FS, dir string) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &salvage{fs: fsys, dir: dir, share: share, known: map[string]knownPartition{}}
+	return (&salvage{fs: fsys, dir: dir, share: share}).all(ctx)
+}
+
+func (s *salvage) all(ctx context.Context) (*Report, error) {
+	fsys, dir, share := s.fs, s.dir, s.share
+	s.known = map[string]knownPartition{}
 	view, catalogErr := catalog.Inspect(ordered{fsys, fsys}, dir)
 	if catalogErr == nil {
 		for p, t := range partitions(view.Topics) {
 			s.known[p.Dir] = knownPartition{p.Num, t.ID}
 		}
 	}
-	if err := s.run(ctx); err != nil {
+	if s.incomplete() && catalogErr == nil {
+		if err := s.runIncomplete(ctx); err != nil {
+			return nil, err
+		}
+	} else if err := s.run(ctx); err != nil {
 		return nil, err
 	}
 	if catalogErr != nil {
@@ -51,6 +61,8 @@ type salvage struct {
 	share layout.Share
 	known map[string]knownPartition // keyed by directory name; empty if the catalog is corrupt
 	notes []string
+
+	damage volume.Damage
 }
 
 type knownPartition struct {
@@ -129,8 +141,15 @@ func (s *salvage) log(name string, producers *coldstate.Store) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
+	s.noteLosses(name, result)
+	return nil
+}
+
+func (s *salvage) noteLosses(name string, result logcheck.Salvaged) {
 	for _, loss := range result.Losses {
-		if loss.AtEnd {
+		if loss.AtEnd && s.incomplete() {
+			s.note("LOST: %s, any records from offset %d on. The partition continues at offset %d", name, loss.From, loss.To)
+		} else if loss.AtEnd {
 			s.note("LOST: %s, all records from offset %d on. Their number is unknown, so the partition continues at offset %d", name, loss.From, loss.To)
 		} else {
 			s.note("LOST: %s, offsets %d to %d", name, loss.From, loss.To-1)
@@ -139,5 +158,4 @@ func (s *salvage) log(name string, producers *coldstate.Store) error {
 	if result.StartLost {
 		s.note("LOST: %s, the log start. Records that were deleted may be visible again", name)
 	}
-	return nil
 }

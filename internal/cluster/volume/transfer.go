@@ -33,11 +33,16 @@ func Inspect(ctx context.Context, o Options) (fsys disk.FS, end func() error, er
 // directory empty.
 func Export(ctx context.Context, o Options, finish func(disk.FS) error) error {
 	o.setDefaults()
+	return o.export(func() (*Volume, error) { return o.inspect(ctx) }, finish)
+}
+
+// export implements Export for the snapshot that load returns.
+func (o *Options) export(load func() (*Volume, error), finish func(disk.FS) error) error {
 	lock, err := clearCache(o.Local, o.Dir)
 	if err != nil {
 		return err
 	}
-	v, err := o.inspect(ctx)
+	v, err := load()
 	if err == nil {
 		err = v.complete()
 	}

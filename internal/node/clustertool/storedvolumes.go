@@ -20,6 +20,8 @@ type storedVolume struct {
 	layout.Share
 	parent uint32
 	last   volume.Status // the position is 0 if the volume has no log
+	// damaged reports that the newest log object is corrupt, so the modulus may be outdated.
+	damaged bool
 }
 
 // readVolumes returns the volumes of a store by ascending number, and the count that was last requested. Each partition
@@ -39,6 +41,9 @@ func readVolumes(ctx context.Context, store objects.Store) (all []storedVolume, 
 		}
 		var children []storedVolume
 		from, to := chain[step-1], chain[step]
+		if err := findLostSplits(ctx, store, all, from, to); err != nil {
+			return nil, 0, err
+		}
 		for number := from; number < to; number++ {
 			if parent, _ := findVolume(all, number%from); parent.Modulus >= to {
 				children = append(children, storedVolume{Share: layout.Share{Number: number, Modulus: to}, parent: parent.Number})
@@ -55,12 +60,28 @@ func readVolumes(ctx context.Context, store objects.Store) (all []storedVolume, 
 	return all, chain[len(chain)-1], nil
 }
 
+// findLostSplits raises the modulus of each volume whose damaged log hides a split that its first child proves.
+func findLostSplits(ctx context.Context, store objects.Store, all []storedVolume, from, to uint32) error {
+	for i, v := range all {
+		if v.Modulus == from && (v.damaged || v.last.Position == 0) {
+			child, _, err := volume.LastIntact(ctx, store, v.Number+from)
+			if err != nil {
+				return err
+			}
+			if child.Position > 0 {
+				all[i].Modulus = to
+			}
+		}
+	}
+	return nil
+}
+
 // readLogs returns a copy of volumes with the current end of each log.
 func readLogs(ctx context.Context, store objects.Store, volumes []storedVolume) ([]storedVolume, error) {
 	volumes = slices.Clone(volumes)
 	errs := fanout.All(len(volumes), logReadsMax, func(i int) (err error) {
 		v := &volumes[i]
-		v.last, err = volume.LastOf(ctx, store, v.Number)
+		v.last, v.damaged, err = volume.LastIntact(ctx, store, v.Number)
 		v.Modulus = max(v.Modulus, v.last.Modulus)
 		return err
 	})

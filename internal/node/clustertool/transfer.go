@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,6 +24,7 @@ import (
 	"ottla/internal/node"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/layout"
+	"ottla/internal/storage/logfile"
 )
 
 // importCacheBytes limits the size of the cache among the temporary files of Import.
@@ -173,14 +175,32 @@ type ExportOptions struct {
 	Location string // the bucket URL or directory of the object store
 	Dir      string
 	Logger   *slog.Logger
-	// ZeroMissing writes zeros in place of missing bytes and corrupt blocks. Finish must then salvage the copy.
-	ZeroMissing bool
-	// Finish is called after all files of a volume have been copied to dir, to verify them or to repair damage; see
-	// volume.Export.
+	// Finish is called after all files of a volume have been copied to dir, to verify them; see volume.Export.
 	Finish func(copied disk.FS, dir string) error
+	// Salvage, if set, makes Export accept damage; see volume.Salvage. It replaces Finish, and must repair the copies. It
+	// is called once, with all volumes in ascending order, before the export is marked as complete.
+	Salvage func([]Copied) error
 	// Store and Peers replace the store at Location and the connections to its brokers, for simulations.
 	Store objects.Store
 	Peers peers.Transport
+}
+
+// Copied is a volume that Export has copied in spite of any damage.
+type Copied struct {
+	Dir    string
+	Share  layout.Share
+	Damage volume.Damage
+}
+
+// growing classifies the files of a data directory for volume.Salvage.
+func growing(name string) volume.Growing {
+	switch dir, file := path.Split(name); {
+	case name == catalog.LogName:
+		return volume.WithoutHoles
+	case catalog.IsPartitionDir(path.Clean(dir)) && path.Ext(file) == logfile.LogSuffix:
+		return volume.WithHoles
+	}
+	return volume.NotGrowing
 }
 
 // Export copies the data in an object store, as of one moment, to a directory. With one volume, that is a data
@@ -200,18 +220,34 @@ func Export(ctx context.Context, o ExportOptions) (err error) {
 	if err != nil {
 		return fmt.Errorf("store %s: %w", o.Location, err)
 	}
-	from := volume.Options{Store: store, Local: o.FS, Dir: o.Dir, Interval: -1, Logger: o.Logger, ZeroMissing: o.ZeroMissing}
+	from := volume.Options{Store: store, Local: o.FS, Dir: o.Dir, Interval: -1, Logger: o.Logger}
 	if len(all) > 1 {
 		return readFailure(store, o.Location, o.exportVolumes(ctx, all, from))
 	}
 	return readFailure(store, o.Location, all[0].read(all, from, func(from volume.Options) error {
-		return volume.Export(ctx, from, func(copied disk.FS) error {
-			if err := catalog.MarkRestored(o.FS, o.Dir); err != nil { // for a single broker that starts on the export
-				return err
-			}
-			return o.Finish(copied, o.Dir)
+		mark := func() error { return catalog.MarkRestored(o.FS, o.Dir) } // for a single broker that starts on the export
+		return o.copyVolume(ctx, from, mark, func(d volume.Damage) error {
+			return o.Salvage([]Copied{{o.Dir, layout.Whole, d}})
 		})
 	}))
+}
+
+// copyVolume copies one volume, and calls mark. It then calls Finish, or damaged if the export accepts damage.
+func (o *ExportOptions) copyVolume(ctx context.Context, from volume.Options, mark func() error, damaged func(volume.Damage) error) error {
+	if o.Salvage != nil {
+		return volume.Salvage(ctx, from, growing, func(d volume.Damage) error {
+			if err := mark(); err != nil {
+				return err
+			}
+			return damaged(d)
+		})
+	}
+	return volume.Export(ctx, from, func(copied disk.FS) error {
+		if err := mark(); err != nil {
+			return err
+		}
+		return o.Finish(copied, from.Dir)
+	})
 }
 
 // checkEmpty returns an error if the directory contains anything but the allowed names.
@@ -241,17 +277,23 @@ func (o *ExportOptions) exportVolumes(ctx context.Context, all []storedVolume, f
 		return err
 	}
 	m := manifest{exportHead{exportFormat, rand.Text()}, time.Now().UTC().Format(time.RFC3339), sharesOf(all)}
+	var copied []Copied
 	for _, v := range all {
 		from.Dir = filepath.Join(o.Dir, node.VolumeName(v.Number))
-		finish := func(copied disk.FS) error {
-			label := volumeLabel{m.exportHead, v.Share}
-			if err := writeExportFile(o.FS, filepath.Join(from.Dir, node.LabelName), label); err != nil {
-				return err
-			}
-			return o.Finish(copied, from.Dir)
+		label := func() error {
+			return writeExportFile(o.FS, filepath.Join(from.Dir, node.LabelName), volumeLabel{m.exportHead, v.Share})
 		}
-		if err = v.read(all, from, func(from volume.Options) error { return volume.Export(ctx, from, finish) }); err != nil {
+		damaged := func(d volume.Damage) error {
+			copied = append(copied, Copied{from.Dir, v.Share, d})
+			return nil
+		}
+		if err = v.read(all, from, func(from volume.Options) error { return o.copyVolume(ctx, from, label, damaged) }); err != nil {
 			break
+		}
+	}
+	if err == nil && o.Salvage != nil {
+		if err = o.Salvage(copied); err == nil {
+			err = o.FS.SyncFS(o.Dir)
 		}
 	}
 	if err == nil {

@@ -17,6 +17,9 @@ import (
 // have had this offset, because reaching it takes 140 years at a million records per second.
 const unknownEnd = 1 << 52
 
+// lostOffsetsMax is more than the offsets that a partition can have used between two checkpoints of its volume.
+const lostOffsetsMax = 1 << 31
+
 // Loss is a range of offsets that Salvage has removed from a log.
 type Loss struct {
 	From, To int64 // To is exclusive
@@ -40,11 +43,21 @@ type Salvaged struct {
 // Intact batches that follow a corrupt range move to a new segment. A file position that was saved earlier is therefore
 // either still valid or past the end of its segment. An interrupted Salvage leaves an unusable directory, so run it on
 // a copy.
-func (l Log) Salvage(checkpoint int64) (Salvaged, error) {
-	s := &salvage{Log: l}
-	names, err := l.FS.List(l.Dir)
+func (l Log) Salvage(checkpoint int64) (Salvaged, error) { return (&salvage{Log: l}).all(checkpoint) }
+
+// SalvageIncomplete is like Salvage, for a log whose volume has lost commits, or all its files if total is set. Segments
+// may then be missing, and an intact end does not show that no records followed, so the last loss is always AtEnd.
+func (l Log) SalvageIncomplete(total bool) (Salvaged, error) {
+	if err := l.FS.MkdirAll(l.Dir); err != nil {
+		return Salvaged{}, err
+	}
+	return (&salvage{Log: l, incomplete: true, total: total}).all(-1)
+}
+
+func (s *salvage) all(checkpoint int64) (Salvaged, error) {
+	names, err := s.FS.List(s.Dir)
 	if err == nil {
-		_, err = logfile.FinishSwaps(l.FS, l.Dir, names)
+		_, err = logfile.FinishSwaps(s.FS, s.Dir, names)
 	}
 	if err == nil {
 		err = s.texts()
@@ -58,7 +71,8 @@ func (l Log) Salvage(checkpoint int64) (Salvaged, error) {
 type salvage struct {
 	Log
 	Salvaged
-	start logfile.StartFile
+	start             logfile.StartFile
+	incomplete, total bool // see SalvageIncomplete
 }
 
 // run is a sequence of intact batches. It occupies the bytes [from, to) of a segment, and covers the offsets [first,
@@ -104,6 +118,7 @@ func (s *salvage) segments(checkpoint int64) error {
 		return err
 	}
 	bases, end := segmentBases(names), max(s.start.Start, s.start.Recovery)
+	reached := s.start.Start // the end of the previous segment
 	for i, base := range bases {
 		limit, last := base+math.MaxInt32+1, i+1 == len(bases) // offsets relative to a segment's base fit in an int32
 		if !last {
@@ -112,11 +127,18 @@ func (s *salvage) segments(checkpoint int64) error {
 		if limit <= s.start.Start || last && lastExpired(s.FS, s.Dir, base, s.start) {
 			continue // the segment is below the log start and awaits removal
 		}
-		next, err := s.segment(base, limit, last)
-		if err != nil {
+		if from := max(reached, s.start.Holes); s.incomplete && base > from && base != s.start.Jump {
+			s.Losses = append(s.Losses, Loss{From: from, To: base})
+		}
+		if reached, err = s.segment(base, limit, last); err != nil {
 			return err
 		}
-		end = max(end, next)
+		end = max(end, reached)
+	}
+	if s.incomplete {
+		if end = s.loseEnd(end); len(bases) == 0 {
+			s.start.Start = end
+		}
 	}
 	switch {
 	case !s.StartLost && len(s.Losses) == 0:
@@ -130,6 +152,19 @@ func (s *salvage) segments(checkpoint int64) error {
 		s.start.Start = end
 	}
 	return s.continueAt(end, bases)
+}
+
+// loseEnd records that records may have followed end, and returns an offset above all of them.
+func (s *salvage) loseEnd(end int64) int64 {
+	loss := Loss{From: end, To: end + lostOffsetsMax, AtEnd: true}
+	if n := len(s.Losses); n > 0 && s.Losses[n-1].AtEnd {
+		loss.From, s.Losses = s.Losses[n-1].From, s.Losses[:n-1]
+	}
+	if s.total {
+		loss.To = unknownEnd
+	}
+	s.Losses = append(s.Losses, loss)
+	return loss.To
 }
 
 // continueAt starts a new segment, and records that offsets before it may be missing.
@@ -160,6 +195,9 @@ func (s *salvage) segment(base, limit int64, last bool) (end int64, err error) {
 		return 0, err
 	}
 	r, err := s.intact(f, 0, size, base, limit)
+	if err == nil && s.incomplete && r.end > s.start.Recovery { // the indexes lack the batches after the lost commit
+		err = logfile.RemoveIndexes(s.FS, s.Dir, base)
+	}
 	if err != nil || r.to == size {
 		return r.end, err
 	}
