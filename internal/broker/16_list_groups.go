@@ -62,7 +62,7 @@ func (b *Broker) listGroups(ctx context.Context, r *wire.Request, req *kmsg.List
 		n++
 		return nil
 	}
-	err := b.listCoordinators(r, func(h *openHome) error { return h.Groups.List(ctx, req.StatesFilter, req.TypesFilter, add) })
+	code, err := b.listServed(r, func(h *openHome) error { return h.Groups.List(ctx, req.StatesFilter, req.TypesFilter, add) })
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
@@ -77,7 +77,7 @@ func (b *Broker) listGroups(ctx context.Context, r *wire.Request, req *kmsg.List
 		}
 		return resp, nil
 	}
-	return &listedGroups{version: req.Version, count: n, list: list.b}, nil
+	return &listedGroups{version: req.Version, code: code, count: n, list: list.b}, nil
 }
 
 func encodeListing(e *encoder, version int16, g *group.Listing) {
@@ -95,6 +95,7 @@ func encodeListing(e *encoder, version int16, g *group.Listing) {
 // listedGroups is an answer whose list is encoded already.
 type listedGroups struct {
 	version int16
+	code    int16
 	count   int
 	list    []byte
 }
@@ -111,7 +112,7 @@ func (l *listedGroups) AppendTo(dst []byte) []byte {
 	if l.version >= listGroupsThrottleMin {
 		e.int32(0)
 	}
-	e.int16(codeNone)
+	e.int16(l.code)
 	e.arrayLen(l.count)
 	e.b = append(e.b, l.list...)
 	e.noTags()

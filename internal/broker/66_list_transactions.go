@@ -71,7 +71,7 @@ func (b *Broker) listTransactions(ctx context.Context, r *wire.Request, req *kms
 		resp.TransactionStates = append(resp.TransactionStates, x)
 		return nil
 	}
-	err = b.listCoordinators(r, func(h *openHome) error { return h.Transactions.List(ctx, add) })
+	resp.ErrorCode, err = b.listServed(r, func(h *openHome) error { return h.Transactions.List(ctx, add) })
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)

@@ -54,6 +54,8 @@ func (b *Broker) autoCreateOne(r *wire.Request, name string) int16 {
 	switch made := b.createWithinQuota(r, []catalog.TopicSpec{spec}, false)[0]; {
 	case errors.Is(made.Err, kerr.ThrottlingQuotaExceeded):
 		return codeUnknownTopicOrPartition // The client retries.
+	case errors.Is(made.Err, catalog.ErrDeletionsPending):
+		return codeLeaderNotAvailable // The client retries, and does not suspect a quota.
 	case made.Err == nil:
 		b.log.Info("created topic on first use", "topic", name, "partitions", made.Topic.PartitionCount(),
 			"client", r.ClientID, "address", r.Session.RemoteAddr.String())

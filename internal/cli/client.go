@@ -219,7 +219,8 @@ func brokerError(what string, err error, message string) error {
 		return fmt.Errorf("%s: no such topic (see `ottla topic list`)", what)
 	case errors.Is(err, kerr.TopicAlreadyExists):
 		return fmt.Errorf("%s: already exists", what)
-	case errors.Is(err, kerr.ThrottlingQuotaExceeded):
+	// Ottla also uses this code, with its own message, to make clients retry while a deletion is pending.
+	case errors.Is(err, kerr.ThrottlingQuotaExceeded) && (message == "" || strings.Contains(message, "throttling quota")):
 		return fmt.Errorf("%s: %w Retry later, or raise controller_mutation_rate (see `ottla quota list`)", what, err)
 	case message != "" && !strings.HasSuffix(strings.ToLower(strings.TrimSuffix(message, ".")), "authorization failed"): // that says less than the code
 		return fmt.Errorf("%s: %s", what, message)

@@ -100,6 +100,7 @@ func (f *clientFlags) awaitGroups(ctx context.Context, c *query.Client, names ..
 func (f *clientFlags) groupNames(ctx context.Context, wanted func(query.Group) bool) (names []string, err error) {
 	err = f.query(ctx, func(ctx context.Context, c *query.Client) error {
 		groups, err := c.Groups(ctx)
+		names = nil // those of an earlier attempt
 		for _, g := range groups {
 			if wanted(g) {
 				names = append(names, g.Name)
@@ -125,20 +126,22 @@ func newGroupList(f *clientFlags) *cobra.Command {
 			}
 			return f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
 				groups, err := c.FindGroups(ctx, states, types)
-				if err != nil {
+				if f.awaitsTakeover(ctx, err) {
+					return errRepeat
+				} else if err != nil && !query.IsIncomplete(err) {
 					return err
 				}
 				if f.env.script.name == scriptGroups {
 					groups = slices.DeleteFunc(groups, func(g query.Group) bool { return !g.OfConsumers() })
 				}
 				if f.output == outputJSON {
-					return printJSON(cmd.OutOrStdout(), groups)
+					return printListJSON(cmd.OutOrStdout(), groups, err)
 				}
 				var rows [][]string
 				for _, g := range groups {
 					rows = append(rows, []string{g.Name, dash(g.Type), dash(g.ProtocolType), dash(g.State)})
 				}
-				return table(cmd.OutOrStdout(), []string{"GROUP", "TYPE", "PROTOCOL", "STATE"}, rows)
+				return printListTable(cmd.OutOrStdout(), []string{"GROUP", "TYPE", "PROTOCOL", "STATE"}, rows, err)
 			})
 		},
 	}

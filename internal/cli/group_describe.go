@@ -53,10 +53,10 @@ func newGroupDescribe(f *clientFlags) *cobra.Command {
 			case all:
 				names, err = f.groupNames(cmd.Context(), query.Group.Describable)
 			}
-			if err != nil {
+			if err != nil && (!query.IsIncomplete(err) || len(names) == 0) {
 				return err
 			}
-			return describeAll(f, cmd, names, f.query, f.describeGroups)
+			return describePart(f, cmd, names, err, f.query, f.describeGroups)
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all-groups", false, "describe all consumer groups and share groups")

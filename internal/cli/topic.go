@@ -402,6 +402,15 @@ func describeAll[T, C any, P interface {
 	print(io.Writer) error
 }](f *clientFlags, cmd *cobra.Command, names []string, with func(context.Context, func(context.Context, C) error) error,
 	ask func(ctx context.Context, client C, batch []string) (described []T, problems []error, err error)) error {
+	return describePart[T, C, P](f, cmd, names, nil, with, ask)
+}
+
+// describePart is like describeAll. missing is nil, or the reason why names is incomplete.
+func describePart[T, C any, P interface {
+	*T
+	print(io.Writer) error
+}](f *clientFlags, cmd *cobra.Command, names []string, missing error, with func(context.Context, func(context.Context, C) error) error,
+	ask func(ctx context.Context, client C, batch []string) (described []T, problems []error, err error)) error {
 	out, errs := []T{}, []error(nil)
 	for batch := range slices.Chunk(names, describeBatch) {
 		err := with(cmd.Context(), func(ctx context.Context, client C) error {
@@ -426,7 +435,10 @@ func describeAll[T, C any, P interface {
 			break
 		}
 	}
-	return f.finish(cmd, out, errs)
+	if f.output == outputJSON {
+		missing = printListJSON(cmd.OutOrStdout(), out, missing)
+	}
+	return errors.Join(append(errs, missing)...)
 }
 
 // printDescription prints one of several descriptions as text, if that is asked for.

@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/client/query"
 )
 
 type txnSummary struct {
@@ -47,17 +49,19 @@ func newTxnList(f *clientFlags) *cobra.Command {
 			}
 			return f.transactions(cmd.Context(), func(ctx context.Context, c txnClient) error {
 				found, err := c.listTxns(ctx, &wanted)
-				if err != nil {
+				if f.awaitsTakeover(ctx, err) {
+					return errRepeat
+				} else if err != nil && !query.IsIncomplete(err) {
 					return err
 				}
 				if f.output == outputJSON {
-					return printJSON(cmd.OutOrStdout(), found)
+					return printListJSON(cmd.OutOrStdout(), found, err)
 				}
 				rows := make([][]string, 0, len(found))
 				for _, t := range found {
 					rows = append(rows, []string{t.ID, t.State, strconv.FormatInt(t.ProducerID, 10), strconv.Itoa(int(t.Coordinator))})
 				}
-				return table(cmd.OutOrStdout(), []string{"TRANSACTIONAL ID", "STATE", "PRODUCER", "COORDINATOR"}, rows)
+				return printListTable(cmd.OutOrStdout(), []string{"TRANSACTIONAL ID", "STATE", "PRODUCER", "COORDINATOR"}, rows, err)
 			})
 		},
 	}
@@ -110,7 +114,8 @@ func (w *txnFilter) accepts(t *txnSummary) bool {
 		(w.matches == nil || w.matches.MatchString(t.ID))
 }
 
-// listTxns queries all coordinators. Brokers silently omit ids that the user is not authorized to describe.
+// listTxns queries all coordinators. Brokers silently omit ids that the user is not authorized to describe. With a
+// *query.IncompleteError, it returns a part of the list.
 func (c txnClient) listTxns(ctx context.Context, w *txnFilter) ([]txnSummary, error) {
 	req := kmsg.NewPtrListTransactionsRequest()
 	req.StateFilters, req.ProducerIDFilters = w.states, w.producerIDs
@@ -122,13 +127,17 @@ func (c txnClient) listTxns(ctx context.Context, w *txnFilter) ([]txnSummary, er
 	}
 	out := []txnSummary{}
 	var undated []string // ids from brokers that cannot filter by duration
-	for _, shard := range c.raw.RequestSharded(ctx, req) {
+	var failures []error
+	shards := c.raw.RequestSharded(ctx, req)
+	for _, shard := range shards {
 		if shard.Err != nil {
-			return nil, txnError("listing transactions", shard.Err, "ListTransactions", "3.0")
+			failures = append(failures, txnError("listing transactions", shard.Err, "ListTransactions", "3.0"))
+			continue
 		}
 		resp := shard.Resp.(*kmsg.ListTransactionsResponse)
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return nil, txnError(fmt.Sprintf("listing the transactions of broker %d", shard.Meta.NodeID), err, "ListTransactions", "3.0")
+			what := fmt.Sprintf("listing the transactions of broker %d", shard.Meta.NodeID)
+			failures = append(failures, txnError(what, err, "ListTransactions", "3.0"))
 		}
 		for _, t := range resp.TransactionStates {
 			one := txnSummary{t.TransactionalID, t.TransactionState, t.ProducerID, shard.Meta.NodeID}
@@ -147,7 +156,7 @@ func (c txnClient) listTxns(ctx context.Context, w *txnFilter) ([]txnSummary, er
 	}
 	out = slices.DeleteFunc(out, func(t txnSummary) bool { return short[t.ID] })
 	slices.SortFunc(out, func(a, b txnSummary) int { return strings.Compare(a.ID, b.ID) })
-	return out, nil
+	return out, c.query().ListError(ctx, "__transaction_state", len(shards), failures)
 }
 
 // shorter reports for each id whether its transaction has completed or has run for at most the given duration.

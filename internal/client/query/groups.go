@@ -33,14 +33,14 @@ func (g Group) OfConsumers() bool {
 	return g.Describable() && !g.IsShare() && (g.ProtocolType == "" || g.ProtocolType == "consumer")
 }
 
-// Groups returns all groups that the user may see, sorted by name.
+// Groups returns all groups that the user may see, sorted by name. With an *IncompleteError, it returns a part.
 func (c *Client) Groups(ctx context.Context) ([]Group, error) { return c.listGroups(ctx, nil, nil) }
 
 // FindGroups is like Groups, but filters by state and by type. An empty list matches all groups.
 func (c *Client) FindGroups(ctx context.Context, states, types []string) ([]Group, error) {
-	groups, err := c.listGroups(ctx, states, types)
-	if err != nil {
-		return nil, err
+	groups, missing := c.listGroups(ctx, states, types)
+	if missing != nil && !IsIncomplete(missing) {
+		return nil, missing
 	}
 	// Old brokers ignore the filters, and list groups without their state or type.
 	lacking := map[string]*Group{}
@@ -60,7 +60,7 @@ func (c *Client) FindGroups(ctx context.Context, states, types []string) ([]Grou
 	}
 	return slices.DeleteFunc(groups, func(g Group) bool {
 		return len(states) > 0 && !slices.Contains(states, g.State) || len(types) > 0 && !slices.Contains(types, g.Type)
-	}), nil
+	}), missing
 }
 
 // isHidden reports whether err means that a listed group has since been deleted, or that the user may not describe it.
@@ -70,20 +70,25 @@ func (c *Client) listGroups(ctx context.Context, states, types []string) ([]Grou
 	req := kmsg.NewPtrListGroupsRequest()
 	req.StatesFilter, req.TypesFilter = states, types
 	out := []Group{}
-	for _, shard := range c.raw.RequestSharded(ctx, req) {
+	var failures []error
+	shards := c.raw.RequestSharded(ctx, req)
+	for _, shard := range shards {
 		if shard.Err != nil {
-			return nil, shard.Err
+			failures = append(failures, shard.Err)
+			continue
 		}
 		resp := shard.Resp.(*kmsg.ListGroupsResponse)
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return nil, fmt.Errorf("listing the groups of broker %d: %w", shard.Meta.NodeID, err)
+			failures = append(failures, fmt.Errorf("listing the groups of broker %d: %w", shard.Meta.NodeID, err))
 		}
 		for _, g := range resp.Groups {
 			out = append(out, Group{g.Group, strings.ToLower(g.GroupType), g.ProtocolType, g.GroupState})
 		}
 	}
 	slices.SortFunc(out, func(a, b Group) int { return strings.Compare(a.Name, b.Name) })
-	return out, nil
+	// A group that has moved during the listing may be listed twice.
+	out = slices.CompactFunc(out, func(a, b Group) bool { return a.Name == b.Name })
+	return out, c.ListError(ctx, "__consumer_offsets", len(shards), failures)
 }
 
 // GroupDetail is a group with its members and offsets.
