@@ -48,7 +48,6 @@ func (b *Broker) createTopics(r *wire.Request, req *kmsg.CreateTopicsRequest) *k
 	}
 	shared := map[*catalog.ConfigEntry][]kmsg.CreateTopicsResponseTopicConfig{}
 	for i, c := range b.createWithinQuota(r, specs, req.ValidateOnly) {
-		c.Err = b.withUnserved(r, c.Err)
 		out := b.createdTopic(specs[i].Name, c)
 		switch {
 		case c.Err != nil:

@@ -198,9 +198,10 @@ func TestExportDuringSplit(t *testing.T) {
 
 	// A lost log must not be mistaken for a child that was not created yet.
 	s.must(os.RemoveAll(filepath.Join(restored.dir, "v/3/log")))
-	for _, args := range []string{"check", "export lost", "export lost --accept-loss"} {
+	for _, args := range []string{"check", "export lost"} {
 		restored.run("cluster "+args, 1, "no objects in v/3/log/")
 	}
+	restored.run("cluster export lost --accept-loss", 0, "volume_3: LOST: all records", "v/3/log/")
 }
 
 func TestMixedUpExportIsRefused(t *testing.T) {

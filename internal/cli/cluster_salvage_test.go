@@ -37,13 +37,13 @@ func (s *testStore) changeObjects(dir, text string) {
 	}
 }
 
-// recordsUpToEnd adds the record "end" to each partition of the topic "a", and returns how often each value occurs.
-func (s *testStore) recordsUpToEnd(address string) map[string]int {
+// recordsUpToEnd reads each partition of the topic "a" up to the value end, and counts the committed values.
+func (s *testStore) recordsUpToEnd(address, end string) map[string]int {
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	defer cancel()
-	s.must(produceToAll(ctx, s.client(address), "end"))
-	c, values := s.client(address, kgo.ConsumeTopics("a"), kgo.FetchMaxWait(100*time.Millisecond)), map[string]int{}
-	for values["end"] < exportedPartitions && ctx.Err() == nil {
+	c := s.client(address, kgo.ConsumeTopics("a"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond))
+	values := map[string]int{}
+	for values[end] < exportedPartitions && ctx.Err() == nil {
 		for _, r := range c.PollFetches(ctx).Records() {
 			values[string(r.Value)]++
 		}
@@ -63,7 +63,10 @@ func TestAcceptLossOfUnservedVolume(t *testing.T) {
 	original.must(errors.Join(produceToAll(t.Context(), c, "before"), produceToAll(t.Context(), c, "victim")))
 	original.run("topic delete deleted -b "+address, 0)
 	original.run("topic create later --partitions 2 -b "+address, 0)
-	original.must(produceToAll(t.Context(), c, "after"))
+	txn := original.client(address, kgo.TransactionalID("t"))
+	original.must(errors.Join(txn.BeginTransaction(), produceToAll(t.Context(), txn, "aborted")))
+	original.must(errors.Join(txn.EndTransaction(t.Context(), kgo.TryAbort), commitToAll(t.Context(), txn, "after")))
+	original.recordsUpToEnd(address, "after") // waits for the markers
 	stop()
 
 	const oneLost, halfLost = "map[after:4 before:4 end:4 inherited:4 victim:2]", "map[after:2 before:2 end:4 inherited:2 victim:2]"
@@ -76,7 +79,7 @@ func TestAcceptLossOfUnservedVolume(t *testing.T) {
 		{"all commits", "all records, groups", halfLost, func(s *testStore) { s.changeObjects("v/1/log", "") }},
 		{"missing log", "v/1/log/", halfLost, func(s *testStore) { s.must(os.RemoveAll(filepath.Join(s.dir, "v/1/log"))) }},
 		{"all commits of volume 0", "all users", halfLost, func(s *testStore) { s.changeObjects("log", "") }},
-		{"shared checkpoint", "an earlier checkpoint", halfLost, func(s *testStore) { s.changeObjects("base", "") }},
+		{"checkpoint", "an earlier checkpoint", halfLost, func(s *testStore) { s.changeObjects("base", "") }},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
@@ -89,9 +92,12 @@ func TestAcceptLossOfUnservedVolume(t *testing.T) {
 				t.Errorf("want losses in one volume:\n%s", out)
 			}
 			restored := newTestStore(t, s.fs)
-			restored.run("cluster import backup", 0)
+			if log := restored.run("cluster import backup", 0); test.want == oneLost && strings.Contains(log, "ERROR") {
+				t.Errorf("the import has logged errors:\n%s", log)
+			}
 			address, stop := restored.serve()
-			if got := fmt.Sprint(restored.recordsUpToEnd(address)); got != test.want {
+			s.must(produceToAll(t.Context(), restored.client(address), "end"))
+			if got := fmt.Sprint(restored.recordsUpToEnd(address, "end")); got != test.want {
 				t.Errorf("got the records %s, want %s:\n%s", got, test.want, out)
 			}
 			restored.run("topic describe later -b "+address, 0)

@@ -70,6 +70,8 @@ func groupError(name string, err error) error {
 		return fmt.Errorf("group %s: no such group (see `ottla group list`)", name)
 	case errors.Is(err, kerr.NonEmptyGroup):
 		return fmt.Errorf("group %s has active members; stop them first", name)
+	case errors.Is(err, kerr.CoordinatorNotAvailable):
+		return fmt.Errorf("group %s: %w If this lasts on Ottla, see `ottla cluster status`", name, err)
 	case errors.Is(err, query.ErrNoShareGroups):
 		return fmt.Errorf("%w. An Ottla cluster needs a current version and a store above level 1: see `ottla cluster upgrade`. "+
 			"Apache Kafka needs version 4.2 or later, with the feature share.version=1", err)

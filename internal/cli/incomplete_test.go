@@ -44,7 +44,7 @@ func TestCommandsBesideUnservedVolume(t *testing.T) {
 		"group list":         {"classic", "the list is incomplete"},
 		"group list -o json": {`"name": "g`, `"incomplete": true`},
 		"txn list -o json":   {`"incomplete": true`},
-		"topic create old":   {"Not all volumes have removed"},
+		"topic create old":   {"Not all volumes have removed", "no broker serves"},
 	} {
 		t.Run(args, func(t *testing.T) {
 			t.Parallel()

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 
 	"ottla/internal/base/disk"
-	"ottla/internal/cluster/volume"
 	"ottla/internal/node"
 	"ottla/internal/node/clustertool"
 	"ottla/internal/storage/catalog"
@@ -62,7 +61,7 @@ type salvage struct {
 	known map[string]knownPartition // keyed by directory name; empty if the catalog is corrupt
 	notes []string
 
-	damage volume.Damage
+	damage clustertool.Damage
 }
 
 type knownPartition struct {

@@ -177,19 +177,22 @@ type ExportOptions struct {
 	Logger   *slog.Logger
 	// Finish is called after all files of a volume have been copied to dir, to verify them; see volume.Export.
 	Finish func(copied disk.FS, dir string) error
-	// Salvage, if set, makes Export accept damage; see volume.Salvage. It replaces Finish, and must repair the copies. It
-	// is called once, with all volumes in ascending order, before the export is marked as complete.
+	// Salvage, if set, makes Export accept damage; see volume.Salvage. It replaces Finish, and must repair the copies.
+	// It is called once, with all volumes in ascending order, before the export is marked as complete.
 	Salvage func([]Copied) error
 	// Store and Peers replace the store at Location and the connections to its brokers, for simulations.
 	Store objects.Store
 	Peers peers.Transport
 }
 
+// Damage describes the objects that an export had to do without.
+type Damage = volume.Damage
+
 // Copied is a volume that Export has copied in spite of any damage.
 type Copied struct {
 	Dir    string
 	Share  layout.Share
-	Damage volume.Damage
+	Damage Damage
 }
 
 // growing classifies the files of a data directory for volume.Salvage.
@@ -225,7 +228,7 @@ func Export(ctx context.Context, o ExportOptions) (err error) {
 		return readFailure(store, o.Location, o.exportVolumes(ctx, all, from))
 	}
 	return readFailure(store, o.Location, all[0].read(all, from, func(from volume.Options) error {
-		mark := func() error { return catalog.MarkRestored(o.FS, o.Dir) } // for a single broker that starts on the export
+		mark := func() error { return catalog.MarkRestored(o.FS, o.Dir) } // a single broker may start on the export
 		return o.copyVolume(ctx, from, mark, func(d volume.Damage) error {
 			return o.Salvage([]Copied{{o.Dir, layout.Whole, d}})
 		})

@@ -130,7 +130,8 @@ func (c *Catalog) checkTopic(s *state, spec *TopicSpec) (change, error) {
 		return change{}, Refuse(ErrInvalidTopicName, "Topic '%s' collides with existing topic: %s", spec.Name, other)
 	}
 	if s.deletingNames[spec.Name] > 0 && s.share.Modulus > 1 {
-		return change{}, Refuse(ErrDeletionsPending, "Not all volumes have removed the earlier topic '%s' yet. Try again later.", spec.Name)
+		return change{}, Refuse(ErrDeletionsPending, "Not all volumes have removed the earlier topic '%s' yet. Try again later. "+
+			"If this lasts, no broker serves one of the volumes; see `ottla cluster status`.", spec.Name)
 	}
 	if s.deletingNames[spec.Name] > 0 {
 		return change{}, fmt.Errorf("an earlier topic named %s is still being deleted", spec.Name)

@@ -248,7 +248,9 @@ func (c *Checked) segment(base, next int64) (end int64, err error) {
 	case next <= c.Start: // the segment is below the log start and awaits removal
 		return -1, c.visitRest(sc)
 	case active && size == 0:
-		if base <= c.Salvaged { // Salvage may have removed the preceding batches, but the log still ends at base
+		// Salvage may have removed the preceding batches, but the log still ends at base. After a compaction, only the
+		// size of the gap shows that.
+		if base <= c.Salvaged || base <= c.Holes && base-c.End >= lostOffsetsMax/2 {
 			c.End = max(c.End, base)
 		}
 		return base, nil // skip the indexes: a power loss may leave stale ones, which the first append replaces

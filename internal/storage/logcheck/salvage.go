@@ -45,8 +45,8 @@ type Salvaged struct {
 // a copy.
 func (l Log) Salvage(checkpoint int64) (Salvaged, error) { return (&salvage{Log: l}).all(checkpoint) }
 
-// SalvageIncomplete is like Salvage, for a log whose volume has lost commits, or all its files if total is set. Segments
-// may then be missing, and an intact end does not show that no records followed, so the last loss is always AtEnd.
+// SalvageIncomplete is like Salvage, for a log whose volume has lost commits, or all its files if total is set. Then
+// segments may be missing, and records may have followed an intact end, so the last loss is always AtEnd.
 func (l Log) SalvageIncomplete(total bool) (Salvaged, error) {
 	if err := l.FS.MkdirAll(l.Dir); err != nil {
 		return Salvaged{}, err
@@ -136,8 +136,12 @@ func (s *salvage) segments(checkpoint int64) error {
 		end = max(end, reached)
 	}
 	if s.incomplete {
-		if end = s.loseEnd(end); len(bases) == 0 {
+		if end = s.loseEnd(end); s.total {
 			s.start.Start = end
+		} else if len(bases) == 0 { // keep the log start, or the broker would report the records before it as deleted
+			if err := disk.WriteFileSynced(s.FS, s.segmentPath(s.start.Start), nil); err != nil {
+				return err
+			}
 		}
 	}
 	switch {
