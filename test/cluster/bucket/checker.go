@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path"
 	"slices"
 
 	"ottla/internal/cluster/objects"
@@ -93,6 +94,9 @@ func (c *checker) list(ctx context.Context, prefix string) (names []name, err er
 		}
 		for _, o := range list {
 			after = o.Name
+			if path.Base(o.Name) == "probe" && o.Size == 0 {
+				continue // A broker has tested whether it can create objects here, and has not yet deleted this one.
+			}
 			if n, err := parseName(o.Name); err == nil {
 				c.objects[o.Name], names = o.Size, append(names, n)
 			} else if prefix == "" {

@@ -162,6 +162,9 @@ type broker struct {
 	Listeners, Settings    map[string]string
 	Requests               map[string]uint64
 	Seconds, Millis        uint64
+	Fitness                *struct{ Problem, Stuck string }
+	Unfit                  map[uint64]string
+	Differences            []string
 }
 
 type servedVolume struct {
