@@ -107,6 +107,16 @@ func awaitLogged(c *simCluster, limit time.Duration, text string, lines int) {
 func TestUnreadableObjectDelaysNothing(t *testing.T) {
 	for name, act := range map[string]func(*simCluster){
 		"stop": func(c *simCluster) { c.stop(1) },
+		"consumer gone": func(c *simCluster) {
+			elapse(time.Second)
+			failRequests(c, func(r storeRequest) bool {
+				if r.op == "get" && strings.Contains(r.name, "data/") {
+					c.t.Errorf("%s is still being read", r.name)
+				}
+				return false
+			})
+			elapse(5 * time.Second)
+		},
 		"split": func(c *simCluster) {
 			if err := volume.Grow(c.t.Context(), c.store, 2, 4); err != nil {
 				c.t.Fatal(err)

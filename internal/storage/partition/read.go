@@ -130,7 +130,7 @@ func (p *Partition) Read(ctx context.Context, dst []byte, offset int64, bytesMax
 	if err != nil {
 		return ReadResult{Data: dst}, err
 	}
-	data, err := l.Read(dst, offset, bytesMax, atLeastOne)
+	data, err := l.ReadContext(ctx, dst, offset, bytesMax, atLeastOne)
 	// The offsets are taken after the read, so that the high watermark is never
 	// behind the records that go with it.
 	return ReadResult{Data: data, State: p.state(l)}, err
