@@ -125,6 +125,9 @@ func (h *home) eachPartitionInParallel(ctx context.Context, visit func(*partitio
 func (h *home) retainLoop(ctx context.Context) {
 	timing.Every(ctx, h.config.Millis("log.retention.check.interval.ms"), func(time.Time) {
 		h.catalog.ResumeDeletions()
+		if !h.restrictRemoval() {
+			return
+		}
 		h.eachPartitionInParallel(ctx, func(p *partition.Partition) {
 			_, err := p.Retain(h.background.load, time.Now())
 			if err != nil && ctx.Err() == nil && !errors.Is(err, partition.ErrDeleted) && !errors.Is(err, seglog.ErrOffline) && !disk.NoSpaceLeft(err) {
@@ -141,9 +144,13 @@ func (h *home) sweepLoop(ctx context.Context) {
 // fullMax is how long a broker that shares its data waits for space on its disk. Its copy is made anew then, here or elsewhere, and takes less.
 const fullMax = 5 * time.Second
 
-// watchOffline tells everybody else when the log has gone offline on its own.
+// errDiskLow takes a home offline because its disk has little space. The controller knows that from the broker's fitness.
+var errDiskLow = errors.New("the local disk has too little free space")
+
+// watchOffline takes the home offline when its log has gone offline, or, in a cluster, when its disk remains full.
 func (h *home) watchOffline(ctx context.Context) {
-	full := time.Time{} // since when
+	var full time.Time // since when
+	fullFromStart := h.refusing() != nil
 	timing.Every(ctx, offlineCheckInterval, func(now time.Time) {
 		if err := h.logs.Offline(); err != nil {
 			h.goOffline(err) // does nothing the second time
@@ -151,12 +158,18 @@ func (h *home) watchOffline(ctx context.Context) {
 		if h.volume == nil {
 			return
 		}
-		if err := h.refusing(); err == nil {
-			full = time.Time{}
-		} else if full.IsZero() {
+		err, reported := h.refusing(), h.front != nil && h.front.process.fitness().Problem != ""
+		switch {
+		case err == nil:
+			full, fullFromStart = time.Time{}, false
+		case fullFromStart && reported: // A new copy would be no smaller. The volume moves when a broker is fit.
+		case full.IsZero():
 			full = now
-		} else if now.Sub(full) >= fullMax {
+		case now.Sub(full) >= fullMax:
 			h.logger.Error("the local disk is still full; this broker is stepping down so that another one can take over", "error", err)
+			if reported {
+				err = errors.Join(errDiskLow, err)
+			}
 			h.goOffline(err)
 		}
 	})

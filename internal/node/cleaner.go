@@ -82,6 +82,9 @@ func (c *cleaner) run(ctx context.Context, bufferBytes int64) {
 
 // pick finds the log that is to be cleaned next and takes it.
 func (c *cleaner) pick(ctx context.Context) *partition.Partition {
+	if !c.h.restrictRemoval() {
+		return nil
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()

@@ -28,6 +28,7 @@ type clusterFront struct {
 	follower  *control.Follower
 	listeners clusterListeners
 	holdings  *holdings
+	standing  standing
 	control   atomic.Pointer[control.Controller] // nil unless this broker is the controller
 	fail      context.CancelCauseFunc            // shuts the broker down with an error
 
@@ -45,9 +46,12 @@ func (s *clusterProcess) runLevel2(ctx context.Context) error {
 	m.Describe = func() member.Entry {
 		e := s.describe()
 		e.Splits, e.Copies, e.Volumes = true, true, c.holdings.entries()
+		if c.control.Load() != nil {
+			e.Unfit = unfitBrokers(c.follower.Layout())
+		}
 		return e
 	}
-	m.Joined, m.Serve = c.start, c.becomeController
+	m.Joined, m.Serve, m.Rank = c.start, c.becomeController, c.rank
 	err := s.runMember(running, m)
 	if ctx.Err() == nil {
 		err = errors.Join(context.Cause(running), err)
@@ -73,6 +77,7 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 	c.follower = control.NewFollower(control.FollowerOptions{
 		Transport: c, Mux: s.port.Mux(), Catalog: c.catalog, ID: id, Process: process, Status: c.status,
 		Followed: func() {
+			c.noteLayout()
 			c.applyLease()
 			c.applyOrders()
 		},
@@ -81,6 +86,8 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 			return control.Location{Epoch: owner.Epoch, Address: owner.Address}
 		},
 	})
+	c.standing = standing{delay: balanceDelay(c.config, s.clients), last: c.follower.Layout(), created: map[int32]time.Time{}}
+	s.agreement.Load().catalog.Store(c.catalog)
 	c.openRemoteSources(process)
 	ctx, cancel := context.WithCancel(context.Background())
 	if err := runSteps(ctx, c.readCertificates, c.bindListeners, c.openAccess, c.serve, c.openConsole, c.serveHTTP); err != nil {
@@ -95,9 +102,8 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 	c.handleShareCalls()
 	c.handleMigrationCalls()
 	c.warnOfSettings()
-	c.checkDrained(ctx)
 	var following sync.WaitGroup
-	following.Go(func() { timing.Every(ctx, storePollInterval, func(time.Time) { c.checkDrained(ctx) }) })
+	following.Go(func() { timing.Every(ctx, fitnessInterval, func(time.Time) { c.probeBesideStuck(ctx) }) })
 	following.Go(func() { c.sources.sendLoop(ctx) })
 	following.Go(func() {
 		if err := c.follower.Run(ctx); err != nil {
@@ -124,12 +130,19 @@ func (c *clusterFront) isBroker(id int32) bool {
 	return found
 }
 
+// others is like member.View.Roster. Without a controller, a topic's own retention may be outdated too.
+func (c *clusterFront) others() ([]member.Other, bool) {
+	others, current := c.view.Roster()
+	return others, current && c.follower.Current(time.Now())
+}
+
 // status returns what this broker reports to the controller.
 func (c *clusterFront) status() control.Status {
 	s := control.Status{Broker: layout.Broker{
 		ID: c.id, Rack: c.config.Text("broker.rack"), Address: c.process.address(), Listeners: addressesOf(c.advertised),
 		Offline: !c.listeners.isBound(),
 	}}
+	s.Drained, s.Health, s.Profile = c.view.Drained(), c.health(), profileOf(c.catalog, c.process.agreement.Load().self())
 	c.holdings.report(&s)
 	return s
 }

@@ -10,16 +10,19 @@ import (
 	"time"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/control"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/volume"
 )
 
 const (
-	// storePollInterval is how often a broker checks whether it was drained, and whether it still owns an idle volume.
+	// storePollInterval is how often a broker checks whether it still owns an idle volume.
 	storePollInterval = 3 * time.Second
-	// failurePause is how long a broker declines a volume that it has failed to serve.
-	failurePause = 3 * time.Second
+	// failurePause is how long a broker declines a volume that it has failed to serve. It doubles with each further
+	// failure, because each attempt adds a fence to the volume's log for ever. The limit is failurePauseMax, or
+	// damagePauseMax if the store is damaged, which only an operator can repair.
+	failurePause, failurePauseMax, damagePauseMax = 3 * time.Second, 20 * time.Second, 5 * time.Minute
 )
 
 // errWithdrawn ends a takeover whose order is no longer valid.
@@ -30,14 +33,15 @@ type holdings struct {
 	options volume.Options // the tuning that all volumes share
 	running sync.WaitGroup
 
-	mu               sync.Mutex
-	byNumber         map[uint32]*holding
-	ended, failed    map[uint32]time.Time // when the last holding of a volume ended, and when one last failed
-	drained, leaving bool
+	mu       sync.Mutex
+	byNumber map[uint32]*holding
+	ended    map[uint32]time.Time      // when the last holding of a volume ended
+	failed   map[uint32]timing.Backoff // the failures to serve a volume
+	leaving  bool
 }
 
 func newHoldings(o volume.Options) *holdings {
-	return &holdings{options: o, byNumber: map[uint32]*holding{}, ended: map[uint32]time.Time{}, failed: map[uint32]time.Time{}}
+	return &holdings{options: o, byNumber: map[uint32]*holding{}, ended: map[uint32]time.Time{}, failed: map[uint32]timing.Backoff{}}
 }
 
 func (s *holdings) add(x *holding) {
@@ -46,14 +50,21 @@ func (s *holdings) add(x *holding) {
 	s.byNumber[x.number] = x
 }
 
-// markClosed stops reporting a holding. This broker does not open the volume again before remove.
-func (s *holdings) markClosed(x *holding, failed bool) {
+// markClosed stops reporting a holding. This broker does not open the volume again before remove, or, if there was a
+// failure, before the returned pause has passed.
+func (s *holdings) markClosed(x *holding, failure error) (pause time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ended[x.number] = time.Now(); failed {
-		s.failed[x.number] = time.Now()
+	if s.ended[x.number] = time.Now(); failure != nil {
+		backoff, limit := s.failed[x.number], failurePauseMax
+		if errors.Is(failure, disk.ErrDamaged) {
+			limit = damagePauseMax
+		}
+		pause = backoff.Next(time.Now(), failurePause, limit)
+		s.failed[x.number] = backoff
 	}
 	x.closed.Store(true)
+	return pause
 }
 
 func (s *holdings) remove(number uint32) {
@@ -78,8 +89,12 @@ func (s *holdings) report(to *control.Status) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.failed, func(_ uint32, at time.Time) bool { return time.Since(at) >= failurePause })
-	to.Failed, to.Drained = slices.Sorted(maps.Keys(s.failed)), s.drained || s.leaving
+	for _, number := range slices.Sorted(maps.Keys(s.failed)) {
+		if s.failed[number].Pausing(time.Now()) {
+			to.Failed = append(to.Failed, number)
+		}
+	}
+	to.Drained = to.Drained || s.leaving
 }
 
 // entries returns the served volumes, for the broker's heartbeat.
@@ -93,14 +108,18 @@ func (s *holdings) entries() (out []member.VolumeEntry) {
 	return out
 }
 
-// applyOrders starts to open, split and close volumes as the controller has ordered. A broker that may no longer serve
-// clients hands over all its volumes.
+// applyOrders starts to open, split and close volumes as the controller has ordered.
+//
+// A handover discards the changes that it cannot commit in time. So a broker that has no controller, or cannot commit,
+// keeps its volumes until it is fenced, stopped or drained.
 func (c *clusterFront) applyOrders() {
 	s, orders, current := c.holdings, c.follower.Orders(), c.follower.Current(time.Now())
+	stuck, drained := c.process.fitness().Stuck != "", c.view.Drained()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for number, x := range s.byNumber {
-		if number > 0 && (!current || !orders.Has(number)) {
+		mayKeep := x.home.Load() != nil && !drained && !s.leaving && (stuck || !current)
+		if number > 0 && (!current || !orders.Has(number)) && !mayKeep {
 			x.release()
 		}
 	}
@@ -108,7 +127,7 @@ func (c *clusterFront) applyOrders() {
 		switch x := s.byNumber[order.Number]; {
 		case x != nil:
 			x.orderSplit(order.Modulus)
-		case order.Number == 0 || !current || s.leaving || !s.failed[order.Number].IsZero():
+		case order.Number == 0 || !current || s.leaving || s.failed[order.Number].Pausing(time.Now()):
 		// Orders from before the loss of a volume would take it back from its new owner.
 		case orders.Fresh() && !orders.Asked.Before(s.ended[order.Number]):
 			ctx, release := context.WithCancel(context.Background())
@@ -135,25 +154,15 @@ func (c *clusterFront) hold(ctx context.Context, x *holding) {
 	if err == nil {
 		err = x.serve(ctx, v)
 	}
-	failed := err != nil && ctx.Err() == nil && !errors.Is(err, volume.ErrLost) && !errors.Is(err, errWithdrawn)
-	if failed {
-		o.Logger.Error("failed to serve a volume; this broker or another will reopen it from the store", "error", err)
+	if ctx.Err() != nil || errors.Is(err, volume.ErrLost) || errors.Is(err, errWithdrawn) || errors.Is(err, errDiskLow) {
+		err = nil
 	}
-	c.holdings.markClosed(x, failed)
+	if pause := c.holdings.markClosed(x, err); err != nil {
+		o.Logger.Error("failed to serve a volume; this broker or another will reopen it from the store", "error", err, "pause", pause)
+	}
 	c.follower.Report() // The next owner must not wait until gigabytes of local files are removed.
 	// The copy is never used again, and no budget counts it. If this fails, the next takeover or startup removes it.
 	_ = o.Local.RemoveAll(o.Dir)
 	c.holdings.remove(x.number)
 	c.follower.Report()
-}
-
-// checkDrained reads whether the operator has drained this broker. After an error, the last result remains.
-func (c *clusterFront) checkDrained(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, storePollInterval)
-	defer cancel()
-	if drained, err := member.IsDrained(ctx, c.process.store, c.id); err == nil {
-		c.holdings.mu.Lock()
-		defer c.holdings.mu.Unlock()
-		c.holdings.drained = drained
-	}
 }

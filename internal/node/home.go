@@ -9,10 +9,12 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/metrics"
 	"ottla/internal/broker"
+	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/volume"
 	"ottla/internal/coordination/coordinator"
 	"ottla/internal/coordination/sharestate"
@@ -39,6 +41,7 @@ type homeOptions struct {
 	front    *clusterFront // also nil at level 1
 	volume   *volume.Volume
 	isBroker func(id int32) bool
+	others   func() ([]member.Other, bool) // see member.View.Roster
 }
 
 // home is an open data directory: that of a single broker, or one volume of a cluster. It has the catalog, the logs,
@@ -248,6 +251,7 @@ func (h *home) openProducers() error {
 	h.producers, err = pidstore.Open(pidstore.Options{
 		Cold: h.cold, MemoryBytes: shares.HotBytes + shares.OverlayBytes,
 		ExpirationMillis: h.config.Int("producer.id.expiration.ms"), IDs: h.ids, Issuer: issuer, SyncLog: h.catalog.RequestSync,
+		KeepMillis:    h.keepMillis(producerExpiration, time.Millisecond),
 		FlushLogBytes: h.flushLogBytes(), Metrics: h.metrics.Producers, Logger: h.logger,
 	})
 	if err != nil {

@@ -30,6 +30,7 @@ func (s *Shared) applyTo(n *Node, where *homeOptions) {
 	n.shared, n.requests = s, s.Requests
 	s.Requests.AddTo(n.metrics)
 	where.fs, where.volume = s.Volume.FS(), s.Volume
+	where.others = s.View.Roster
 	where.isBroker = func(id int32) bool {
 		_, found := s.layout().Broker(id)
 		return found
@@ -39,8 +40,10 @@ func (s *Shared) applyTo(n *Node, where *homeOptions) {
 // layout returns the other brokers. It lists no volume, because this broker serves the only one.
 func (s *Shared) layout() *layout.Layout {
 	l := &layout.Layout{Controller: layout.None}
-	for _, o := range s.View.Others() {
-		l.Brokers = append(l.Brokers, layout.Broker{ID: o.ID, Rack: o.Rack, Address: o.Address, Listeners: o.Listeners, Offline: o.Offline})
+	for _, o := range s.View.Members() {
+		if offline := o.Offline || o.State == member.Left; o.Format != 0 {
+			l.Brokers = append(l.Brokers, layout.Broker{ID: o.ID, Rack: o.Rack, Address: o.Address, Listeners: o.Listeners, Offline: offline})
+		}
 	}
 	slices.SortFunc(l.Brokers, func(a, b layout.Broker) int { return cmp.Compare(a.ID, b.ID) })
 	return l
@@ -59,6 +62,12 @@ func (s *clusterProcess) runLevel1(ctx context.Context) error {
 	}
 	m := s.memberOptions(1)
 	m.StandBy = s.standBy
+	m.Rank = func() (fitter int, unfit bool) { // An owner whose disk is full steps down; see watchOffline.
+		if s.fitness().Problem != "" {
+			fitter = 1
+		}
+		return fitter, false
+	}
 	m.Serve = func(ctx context.Context, p member.Assignment) (member.Server, error) {
 		o := s.o
 		o.Shared = &Shared{p.Volume, p.View, port.Listeners(names), s.requests}
@@ -68,6 +77,7 @@ func (s *clusterProcess) runLevel1(ctx context.Context) error {
 			return nil, err // returning n would give a non-nil interface that holds a nil pointer
 		}
 		s.requests.SetServes(true)
+		s.agreement.Load().catalog.Store(n.catalog)
 		return n, nil
 	}
 	return s.runMember(ctx, m)

@@ -13,6 +13,7 @@ import (
 // standBy forwards client connections to the serving broker until end is called. It also serves this broker's metrics
 // and health checks, unless the HTTP address is in use, for example by another broker on this machine.
 func (s *clusterProcess) standBy(view *member.View) (end func(), err error) {
+	s.agreement.Load().catalog.Store(nil)
 	n := newFront(s.o)
 	n.logger = s.logger
 	s.requests.AddTo(n.metrics)

@@ -121,7 +121,7 @@ func (c *clusterFront) refreshAssessment() {
 	if l := c.follower.Layout(); c.control.Load() != nil && l.Controller == c.id {
 		a = &metrics.Assessment{Brokers: map[int32]string{}, Differences: l.Differences}
 		for _, b := range l.Brokers {
-			if !b.Offline || b.Unfit != "" { // an offline broker is not known to be fit
+			if !b.Offline && b.Flaw != layout.Unchecked || b.Unfit != "" { // others are not known to be fit
 				a.Brokers[b.ID] = b.Unfit
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"ottla/internal/base/disk"
@@ -46,6 +47,9 @@ type clusterProcess struct {
 	dir      string            // the directory that caches the store's data
 	settings map[string]string // the result of publishedSettings
 	logger   *slog.Logger      // rate-limited, for messages that clients can trigger
+
+	diskProblem atomic.Pointer[string]    // see checkDisk
+	agreement   atomic.Pointer[agreement] // nil until the broker has an id
 }
 
 // ServeShared runs one broker of the cluster that shares the configured store, until ctx is cancelled.
@@ -108,11 +112,12 @@ func (s *clusterProcess) connect(ctx context.Context) (err error) {
 	if s.secret, err = peers.Secret(ctx, s.store); err != nil {
 		return fmt.Errorf("store=%s: %w", location, err)
 	}
-	reached := peerListener(c, s.clients)
-	if s.host, s.port = s.clients[reached.Name].Host, s.o.Peers; s.port != nil {
+	var bind string
+	if s.host, bind = peerHost(c, s.clients, local); s.o.Peers != nil {
+		s.port = s.o.Peers
 		return nil
 	}
-	if s.port, err = peers.Listen(net.JoinHostPort(reached.Host, c.Text("store.peer.port")), s.secret, s.logger); err != nil {
+	if s.port, err = peers.Listen(net.JoinHostPort(bind, c.Text("store.peer.port")), s.secret, s.logger); err != nil {
 		return fmt.Errorf("cannot listen for other brokers: %w (choose another port with store.peer.port)", err)
 	}
 	return nil
@@ -170,10 +175,40 @@ func (s *clusterProcess) sharesAddress() bool {
 
 // describe returns the information that this broker publishes in its heartbeat, such as its addresses and settings.
 func (s *clusterProcess) describe() member.Entry {
-	return member.Entry{
+	e := member.Entry{
 		Version: s.o.Version, Rack: s.o.Config.Text("broker.rack"), Address: s.address(), Listeners: addressesOf(s.clients),
 		Settings: s.settings, Requests: s.requests.Requests(), Seconds: int64(time.Since(s.started).Seconds()),
-		Millis: time.Since(s.started).Milliseconds(),
+		Millis:  time.Since(s.started).Milliseconds(),
+		Fitness: new(s.fitness()),
+	}
+	if a := s.agreement.Load(); a != nil {
+		e.Differences = a.list()
+	}
+	return e
+}
+
+// joined wraps member.Options.Joined, which may be nil, with the work that both levels share.
+func (s *clusterProcess) joined(next func(int32, uint64, *member.View) (func(), error)) func(int32, uint64, *member.View) (func(), error) {
+	return func(id int32, process uint64, view *member.View) (func(), error) {
+		a := &agreement{process: s, id: id, view: view}
+		s.agreement.Store(a)
+		stopWatching, stopComparing := s.watchFitness(), inBackground(compareInterval, func(context.Context) { a.compare() })
+		stop := func() {
+			stopComparing()
+			stopWatching()
+		}
+		if next == nil {
+			return stop, nil
+		}
+		leave, err := next(id, process, view)
+		if err != nil {
+			stop()
+			return nil, err
+		}
+		return func() {
+			leave()
+			stop()
+		}, nil
 	}
 }
 
@@ -189,6 +224,7 @@ func Observed(store objects.Store, m *metrics.Store, logger *slog.Logger) *objec
 func (s *clusterProcess) runMember(ctx context.Context, m member.Options) error {
 	c := s.o.Config
 	dir, _ := c.Lookup("log.dirs")
+	m.Joined = s.joined(m.Joined)
 	for i := 1; ; i++ {
 		m.Path = dir.Text
 		if i > 1 {
@@ -231,9 +267,25 @@ func storeTime(c *config.Config, key string, forBucket, forDirectory time.Durati
 	return cmp.Or(d, -1)
 }
 
-// peerListener returns the listener whose host other brokers use to reach this one. That is the first listener that
-// advertises a non-loopback address, or the first listener if none does.
-func peerListener(c *config.Config, advertised map[string]config.Listener) config.Listener {
+// peerHost returns the host at which other brokers reach this one, and the host on which it listens for them. local
+// reports whether the store is on this machine.
+func peerHost(c *config.Config, advertised map[string]config.Listener, local bool) (host, bind string) {
+	listener := outerListener(c, advertised)
+	for _, l := range c.Listeners() {
+		// Files that were written for a single Kafka broker often name a loopback listener.
+		if strings.EqualFold(l.Name, c.Text("inter.broker.listener.name")) && (local || !advertised[l.Name].Loopback()) {
+			listener = l
+		}
+	}
+	host = strings.Trim(c.Text("store.peer.host"), "[]")
+	if isLocalAddress(host) {
+		return host, host
+	}
+	return cmp.Or(host, advertised[listener.Name].Host), listener.Host
+}
+
+// outerListener returns the first listener that advertises a non-loopback address, or the first listener if none does.
+func outerListener(c *config.Config, advertised map[string]config.Listener) config.Listener {
 	for _, l := range c.Listeners() {
 		if !advertised[l.Name].Loopback() {
 			return l
@@ -246,7 +298,7 @@ func peerListener(c *config.Config, advertised map[string]config.Listener) confi
 // too.
 func checkReachable(c *config.Config, advertised map[string]config.Listener, local bool) error {
 	l := advertised[c.Listeners()[0].Name]
-	if local || !advertised[peerListener(c, advertised).Name].Loopback() {
+	if local || !advertised[outerListener(c, advertised).Name].Loopback() {
 		return nil
 	}
 	return fmt.Errorf("the advertised address %s is a loopback address, so clients on other machines could not reach this broker after a takeover; "+

@@ -2,6 +2,7 @@ package node
 
 import (
 	"strconv"
+	"time"
 
 	"ottla/internal/broker"
 	"ottla/internal/coordination/transactor"
@@ -29,6 +30,7 @@ func (h *home) openTransactions() error {
 		Config: transactor.Config{
 			TimeoutMillisMax: int32(h.config.Int("transaction.max.timeout.ms")),
 			Expiration:       h.config.Millis("transactional.id.expiration.ms"),
+			KeepMillis:       h.keepMillis(txnExpiration, time.Millisecond),
 			CheckInterval:    h.config.Millis("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
 		},
 		Metrics: h.metrics.Transactions, Logger: h.logger, OnOffline: h.onCoordinatorOffline(),

@@ -2,7 +2,6 @@ package control
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -12,9 +11,6 @@ import (
 // The controller assigns the volumes other than 0, and orders splits. It stores nothing about either: a new controller
 // starts from the brokers' reports. An assignment is only advice, because the fence decides who owns a volume. Two
 // controllers therefore cost a takeover, and no data.
-
-// failureMemory is how long a broker that has failed to serve a volume receives none for the sake of balance.
-const failureMemory = time.Minute
 
 // settleTime is how long a controller moves no volume for the sake of balance after it has replaced another. Its
 // predecessor has just lost a volume and so would receive one, but may be about to turn out drained or failed.
@@ -26,31 +22,19 @@ type assignment struct {
 	modulus uint32 // the owner splits the volume if its modulus is lower
 }
 
-// candidate is the state of a running broker that reaches both the controller and the store.
-type candidate struct {
-	*Status
-	failures []uint32 // the volumes that it has failed to serve within failureMemory
-}
-
-func (b candidate) takesVolumes() bool { return !b.Offline && !b.Drained }
-
-func (b candidate) held(number uint32) (Held, bool) {
-	if b.Status != nil {
-		for _, v := range b.Volumes {
-			if v.Number == number {
-				return v, true
-			}
-		}
-	}
-	return Held{}, false
-}
-
 // planner decides on assignments. It does no I/O, and does not read the clock.
 type planner struct {
 	growth   []uint32          // the ascending moduli through which all volumes pass; see volume.Growth
 	moduli   map[uint32]uint32 // the highest modulus that each volume is known to have reached
 	assigned map[uint32]assignment
-	settling bool // see settleTime
+	verdicts map[int32]verdict // those of the last plan
+	// spreading is set while volumes move to their homes. The loss of a broker ends it, so that the volumes of the
+	// others stay in place until that broker returns or is forgotten.
+	spreading bool
+	// The controller sets the following fields before each plan.
+	settling   bool // see settleTime
+	recovering bool // the store has just returned, so the brokers' reports may still show the outage
+	complete   bool // all known brokers are running
 }
 
 func newPlanner(controller int32) planner {
@@ -101,73 +85,77 @@ func (p *planner) ordersFor(id int32) (orders []layout.Share) {
 	return orders
 }
 
-// plan updates the assignments, and returns the number of volumes that are not being served. Free volumes get an owner
-// immediately. A volume that is being served is paused only while no other is changing owners.
+// plan updates the verdicts and the assignments, and returns the number of volumes that are not being served. Free
+// volumes get an owner immediately, and so do those of an unfit broker. Any other volume is paused only while no other
+// is changing owners.
 func (p *planner) plan(brokers map[int32]candidate) (unserved int) {
-	maps.DeleteFunc(p.assigned, func(number uint32, a assignment) bool {
-		b, works := brokers[a.owner]
-		_, held := b.held(number)
-		return number > 0 && (!works || slices.Contains(b.Failed, number) || !held && !b.takesVolumes())
-	})
-	// A volume is suspect from a failure until it is served again. It may be damaged, and must not hold up the others.
-	counts, held, suspect := map[int32]int{}, map[uint32]bool{}, map[uint32]bool{}
+	owns := map[int32]bool{}
 	for _, a := range p.assigned {
-		counts[a.owner]++
+		owns[a.owner] = !brokers[a.owner].restarted
 	}
-	for _, b := range brokers {
-		for _, v := range b.Volumes {
-			held[v.Number] = true
-		}
-		for _, number := range b.failures {
-			suspect[number] = true
+	p.verdicts = judge(brokers, owns)
+	r := p.newRound(brokers)
+	p.spreading = p.spreading || p.complete && !slices.ContainsFunc(r.ids, func(id int32) bool { return !r.receives(id) })
+	changing := false
+	for _, number := range r.all[1:] {
+		if a, taken := p.assigned[number]; taken && r.mustLeave(number, a.owner) {
+			delete(p.assigned, number)
+			p.spreading = false
 		}
 	}
-	all, changing := p.volumes(), false
-	for _, number := range all {
+	for _, number := range r.all {
 		a, taken := p.assigned[number]
-		if !taken && !held[number] { // a volume that is still held is being handed over
-			if a.owner, taken = fewest(brokers, counts, number); taken {
+		if !taken {
+			if a.owner, taken = r.choose(number); taken {
 				p.assigned[number] = a
-				counts[a.owner]++
 			}
 		}
-		if v, _ := brokers[a.owner].held(number); !taken || !v.Serves {
+		if !r.isServed(number) {
 			unserved++
-			changing = changing || (taken || held[number]) && !suspect[number]
-		} else {
-			delete(suspect, number)
+			changing = changing || (taken || r.isHeld(number)) && !r.suspect[number]
 		}
 	}
 	// These volumes get no owner until the rest of the growth is known.
 	for number, count := slices.Max(p.growth), p.highestModulus(); number < count; number++ {
-		if !held[number] {
+		if !r.isHeld(number) {
 			unserved++
 		}
 	}
-	if !changing && !p.drainOne(brokers, all) && !p.splitOne(all) && !p.settling {
-		p.moveOne(brokers, all, suspect)
+	if !changing && !r.drainOne() && !p.splitOne(r.all) && !p.settling && !p.recovering {
+		r.moveOne()
 	}
 	return unserved
 }
 
-// fewest returns the broker with the fewest volumes among those that can take the given one.
-func fewest(brokers map[int32]candidate, counts map[int32]int, number uint32) (best int32, found bool) {
-	for id, b := range brokers {
-		if !b.takesVolumes() || slices.Contains(b.Failed, number) {
-			continue
-		}
-		if !found || cmp.Or(cmp.Compare(counts[id], counts[best]), cmp.Compare(id, best)) < 0 {
-			best, found = id, true
-		}
+func (r *round) isHeld(number uint32) bool {
+	return slices.ContainsFunc(r.ids, func(id int32) bool {
+		_, held := r.brokers[id].held(number)
+		return held
+	})
+}
+
+// mustLeave reports whether a volume needs another owner now.
+func (r *round) mustLeave(number uint32, owner int32) bool {
+	b, works := r.brokers[owner]
+	_, held := b.held(number)
+	switch flaw := r.verdicts[owner].flaw; {
+	case !works || slices.Contains(b.Failed, number) || !held && !b.takesVolumes():
+		return true
+	case !flaw.Unfit() || r.recovering:
+		return false
+	case flaw == layout.Stuck:
+		return slices.ContainsFunc(r.ids, func(id int32) bool { return r.isFit(id) && r.canTake(id, number) })
 	}
-	return best, found
+	return slices.ContainsFunc(r.ids, func(id int32) bool { return r.isFit(id) && !slices.Contains(r.brokers[id].Failed, number) })
 }
 
 // drainOne takes a volume from a broker that should have none, and reports whether there was one.
-func (p *planner) drainOne(brokers map[int32]candidate, all []uint32) bool {
-	for _, number := range all[1:] {
-		if a, taken := p.assigned[number]; taken && !brokers[a.owner].takesVolumes() {
-			delete(p.assigned, number)
+func (r *round) drainOne() bool {
+	for _, number := range r.all[1:] {
+		a, taken := r.assigned[number]
+		if b := r.brokers[a.owner]; taken && (b.Drained || b.Offline && !r.recovering) {
+			delete(r.assigned, number)
+			r.spreading = false
 			return true
 		}
 	}
@@ -190,26 +178,4 @@ func (p *planner) splitOne(all []uint32) bool {
 		}
 	}
 	return false
-}
-
-// moveOne takes a volume from the busiest broker if another has at least two fewer. The volume is assigned again once
-// its owner has closed it.
-func (p *planner) moveOne(brokers map[int32]candidate, all []uint32, suspect map[uint32]bool) {
-	counts := map[int32]int{}
-	for number, a := range p.assigned {
-		if !suspect[number] {
-			counts[a.owner]++
-		}
-	}
-	number, highest := uint32(0), 0
-	for _, n := range all[1:] {
-		if a, taken := p.assigned[n]; taken && !suspect[n] && counts[a.owner] >= highest {
-			number, highest = n, counts[a.owner]
-		}
-	}
-	to, found := fewest(brokers, counts, number)
-	unreliable := slices.ContainsFunc(brokers[to].failures, func(failed uint32) bool { return !suspect[failed] })
-	if found && !unreliable && highest >= counts[to]+2 {
-		delete(p.assigned, number)
-	}
 }

@@ -27,7 +27,13 @@ func newFleet(t *testing.T, seed uint64) *fleet {
 }
 
 func (f *fleet) join(id int32) {
-	f.brokers[id] = candidate{Status: &Status{Broker: layout.Broker{ID: id}}}
+	f.brokers[id] = candidate{Status: &Status{Broker: layout.Broker{ID: id}, Health: &Health{}}, profile: &Profile{}, reached: true}
+}
+
+func (f *fleet) change(id int32, change func(*candidate)) {
+	b := f.brokers[id]
+	change(&b)
+	f.brokers[id] = b
 }
 
 // step makes one change that brings a broker closer to its orders, and reports whether there was one.
@@ -102,14 +108,14 @@ func TestPlannerBalances(t *testing.T) {
 	for seed := range uint64(20) {
 		f := newFleet(t, seed)
 		f.join(2)
-		f.growth = []uint32{1, 3, 12}
+		f.growth, f.complete = []uint32{1, 3, 12}, true
 		f.settle([]int{6, 6}, 0, 4)
 		f.join(3)
-		f.settle([]int{4, 4, 4}, 4, 1)
+		f.settle([]int{4, 4, 4}, 8, 1) // only 4 of 12 volumes keep their place among two stripes and among three
 		f.brokers[2].Drained = true
 		f.settle([]int{6, 0, 6}, 4, 1)
 		f.brokers[2].Drained = false
-		f.brokers[2] = candidate{f.brokers[2].Status, []uint32{1}}
+		f.change(2, func(b *candidate) { b.failures = []uint32{1} })
 		f.settle([]int{6, 0, 6}, 0, 0) // an unreliable broker gets only volumes that have no owner
 		delete(f.brokers, 3)
 		f.settle([]int{6, 6}, 0, 6)
@@ -137,8 +143,8 @@ func TestDamagedVolumeDoesNotStopBalancing(t *testing.T) {
 	f.settle([]int{5}, 0, 5)
 	f.join(2)
 	f.brokers[1].Volumes[4].Serves = false // it is being opened once more
-	for id, b := range f.brokers {
-		f.brokers[id] = candidate{b.Status, []uint32{4}}
+	for id := range f.brokers {
+		f.change(id, func(b *candidate) { b.failures = []uint32{4} })
 	}
 	f.plan(f.brokers)
 	if _, stays := f.assigned[3]; stays {

@@ -1,7 +1,9 @@
 package control
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -9,6 +11,7 @@ import (
 	"time"
 
 	"ottla/internal/base/timing"
+	"ottla/internal/cluster/member"
 	"ottla/internal/storage/layout"
 )
 
@@ -17,23 +20,93 @@ const (
 	superviseInterval = 200 * time.Millisecond
 	// silenceMax is how long a broker may go without a report before it counts as down.
 	silenceMax = 9 * time.Second
+	// reachInterval is how often the controller checks that it can call a broker. unreachableAfter is how long such
+	// calls must fail before the broker is unfit.
+	reachInterval, unreachableAfter = 3 * time.Second, 5 * time.Second
+	// recoveryTime is how long the brokers have to report their state after an outage of the store.
+	recoveryTime = 4 * time.Second
+	// restFirst is how long a broker receives no volume for the sake of balance after it has failed to serve one, or
+	// was unfit as an owner. The time doubles up to restMax while that keeps happening.
+	restFirst, restMax = 30 * time.Second, 32 * time.Minute
 )
 
 // peer is the controller's record of a broker, which may be the controller itself. It is guarded by Controller.mu.
 type peer struct {
-	report                         // the latest; Sequence is 0 if the broker has not reported to this controller
-	heard     time.Time            // when that report arrived, or when the controller learned of the broker
-	responded time.Time            // when its last follow call returned
-	polls     int                  // its follow calls in progress
-	dead      bool                 // since the last report, it was found to have exited, or its heartbeats stopped
-	storeless bool                 // it reports, but writes no heartbeats
+	report              // the latest; Sequence is 0 if the broker has not reported to this controller
+	heard     time.Time // when that report arrived, or when the controller learned of the broker
+	responded time.Time // when its last follow call returned
+	polls     int       // its follow calls in progress
+	dead      bool      // since the last report, it was found to have exited, or its heartbeats stopped
+	storeless bool      // it reports, but writes no heartbeats
+	derived   *Profile  // from its heartbeat, if it reports none
+
+	calling     bool      // an announcement is in progress
+	called      time.Time // when the last one started
+	reached     bool      // one has reached the process
+	failing     time.Time // the start of the announcements that have failed since then, or zero
+	unreachable error     // the first error after unreachableAfter, or nil
+
+	verdict   verdict
+	restarted bool // see candidate.restarted
+	setbacks  timing.Backoff
+	rest      time.Duration        // the last result of setbacks
+	restUntil time.Time            // see candidate.resting
 	failed    map[uint32]time.Time // when it last reported a failure of each volume
-	calling   bool                 // an announcement is in progress
 }
 
 // expectedPeer returns the record of a broker that has yet to report.
 func expectedPeer(b layout.Broker) *peer {
-	return &peer{report: report{Status: Status{Broker: b}}, heard: time.Now(), failed: map[uint32]time.Time{}}
+	return &peer{
+		report: report{Status: Status{Broker: b}}, heard: time.Now(), failed: map[uint32]time.Time{},
+		verdict: verdict{b.Flaw, b.Unfit},
+	}
+}
+
+// candidate returns the planner's input for a broker that has reported.
+func (p *peer) candidate(now time.Time) candidate {
+	maps.DeleteFunc(p.failed, func(_ uint32, at time.Time) bool { return now.Sub(at) >= p.rest })
+	return candidate{
+		Status: &p.Status, profile: cmp.Or(p.Profile, p.derived), reached: p.reached, unreachable: p.unreachable,
+		failures: slices.Collect(maps.Keys(p.failed)), resting: now.Before(p.restUntil), restarted: p.restarted,
+	}
+}
+
+// noteSetback extends the broker's rest. Setbacks within one rest count once.
+func (p *peer) noteSetback(now time.Time) {
+	if !p.setbacks.Pausing(now) {
+		p.rest = p.setbacks.Next(now, restFirst, restMax)
+	}
+}
+
+// setVerdict records the result of a plan. The rest of an owner that becomes unfit starts when it is fit again.
+func (p *peer) setVerdict(v verdict, now time.Time) {
+	switch {
+	case !v.flaw.Unfit():
+	case !p.verdict.flaw.Unfit() && len(p.Volumes) > 0:
+		p.noteSetback(now)
+		fallthrough
+	case now.Before(p.restUntil):
+		p.restUntil = now.Add(p.rest)
+	}
+	p.verdict, p.restarted = v, p.restarted && v.flaw > layout.New
+}
+
+// broker returns the broker's part of the layout.
+func (p *peer) broker() layout.Broker {
+	b := p.Broker
+	b.Offline, b.Flaw, b.Unfit, b.StuckIn = p.isOffline(), p.verdict.flaw, p.verdict.reason, ""
+	switch {
+	case p.isDown():
+		b.Unfit = ""
+	case p.storeless:
+		b.Flaw, b.Unfit = layout.Stuck, "the broker writes no heartbeats to the store"
+	case p.Health != nil:
+		b.StuckIn = p.Health.Stuck
+	}
+	if b.Offline || p.Drained {
+		b.Flaw = layout.Absent
+	}
+	return b
 }
 
 func (p *peer) isDown() bool { return p.dead || p.Leaves || time.Since(p.heard) >= silenceMax }
@@ -57,7 +130,18 @@ func (c *Controller) acceptLocked(r *report) *peer {
 	if p.Sequence == 0 || p.isDown() {
 		c.mu.planner.adopt(&r.Status)
 	}
+	if r.Process != p.Process && (p.Sequence > 0 || p.isDown()) { // a restart may have mended or caused a fault
+		p.reached, p.called, p.failing, p.unreachable, p.derived = false, time.Time{}, time.Time{}, nil, nil
+		p.restUntil, p.storeless, p.restarted = time.Time{}, false, true
+	}
+	if r.ID == c.o.ID && p.Sequence == 0 && len(c.o.Previous.Brokers) == 0 { // no controller has judged this process
+		p.restarted = true
+	}
+	p.reached = p.reached || r.ID == c.o.ID
 	for _, number := range r.Failed {
+		if !slices.Contains(p.Failed, number) {
+			p.noteSetback(time.Now())
+		}
 		p.failed[number] = time.Now()
 	}
 	p.report, p.heard, p.dead = *r, time.Now(), false
@@ -71,15 +155,13 @@ func (c *Controller) acceptLocked(r *report) *peer {
 
 // publishLocked updates the assignments and the layout, and creates a new version if either has changed.
 func (c *Controller) publishLocked() {
-	next := &layout.Layout{Controller: c.o.ID, Slots: slices.Clone(c.mu.slots)}
+	changed := c.planLocked()
+	next := &layout.Layout{Controller: c.o.ID, Slots: c.slotsLocked(), Differences: c.o.Differences()}
 	for _, id := range slices.Sorted(maps.Keys(c.mu.peers)) {
-		if p := c.mu.peers[id]; !p.Leaves {
-			b := p.Broker
-			b.Offline = p.isOffline()
-			next.Brokers = append(next.Brokers, b)
-		}
+		// A broker that has stopped remains, so that topics keep their replication factor while it restarts.
+		next.Brokers = append(next.Brokers, c.mu.peers[id].broker())
 	}
-	if c.planLocked() || !reflect.DeepEqual(next, c.layout.Load()) {
+	if changed || !reflect.DeepEqual(next, c.layout.Load()) {
 		c.layout.Store(next)
 		c.mu.version++
 		c.mu.changed.raise()
@@ -92,23 +174,20 @@ func (c *Controller) supervise() {
 	defer c.mu.Unlock()
 	isMember := map[int32]bool{c.o.ID: true}
 	for _, m := range c.o.Members() {
-		isMember[m.ID] = true
-		p := c.mu.peers[m.ID]
-		if p == nil {
-			p = expectedPeer(layout.Broker{ID: m.ID, Rack: m.Rack, Address: m.Address, Listeners: m.Listeners, Offline: true})
-			c.mu.peers[m.ID] = p
+		if m.Format != 0 {
+			isMember[m.ID] = true
+			c.noteHeartbeatLocked(&m)
 		}
-		p.dead = p.dead || m.Offline && p.Sequence == 0
-		p.storeless = m.Offline && m.Process == p.Process
 	}
 	for id, p := range c.mu.peers {
+		missing := p.polls == 0 && time.Since(p.responded) >= superviseInterval
 		switch {
 		case !isMember[id] && time.Since(p.heard) >= silenceMax: // by now, all its reports have expired
 			delete(c.mu.peers, id)
-		case p.polls == 0 && !p.calling && !p.Leaves && time.Since(p.responded) >= superviseInterval:
-			p.calling = true
-			address, heard := p.Address, p.heard
-			c.calls.Go(func() { c.announce(p, id, address, heard) })
+		case !p.calling && !p.Leaves && (missing || id != c.o.ID && time.Since(p.called) >= reachInterval):
+			p.calling, p.called = true, time.Now()
+			before := *p
+			c.calls.Go(func() { c.announce(p, &before, missing) })
 		}
 	}
 	now := c.now().Clock
@@ -116,18 +195,55 @@ func (c *Controller) supervise() {
 	c.publishLocked()
 }
 
-// announce tells a broker where the controller is, or finds that its process has exited. A broker that restarts
-// without its local directory has a new id, but may have the old address.
-func (c *Controller) announce(p *peer, id int32, address string, heard time.Time) {
-	responder, err := announceCall.Do(c.ctx, c.o.Transport, address, &c.o.Location)
-	if err == nil && *responder != id || err != nil && errors.Is(c.o.Probe(c.ctx, address), syscall.ECONNREFUSED) {
-		c.mu.Lock()
-		p.dead = p.dead || p.heard.Equal(heard)
-		c.publishLocked()
-		c.mu.Unlock()
+// noteHeartbeatLocked records the status entry of another broker.
+func (c *Controller) noteHeartbeatLocked(m *member.Other) {
+	p := c.mu.peers[m.ID]
+	if p == nil {
+		p = expectedPeer(layout.Broker{ID: m.ID, Rack: m.Rack, Address: m.Address, Listeners: m.Listeners, Offline: true})
+		p.Leaves = m.State == member.Left
+		c.mu.peers[m.ID] = p
 	}
+	p.dead = p.dead || m.Offline && p.Sequence == 0
+	p.storeless = m.Offline && m.Process == p.Process
+	if p.Profile == nil && m.Process == p.Process {
+		p.derived = c.o.ProfileOf(&m.Entry)
+	}
+}
+
+// announce tells a broker where the controller is, and so finds out whether it is reachable. If the broker is missing,
+// it may find that its process has exited. A broker that restarts without its local directory has a new id, but may
+// have the old address. before is a copy of the broker's record.
+func (c *Controller) announce(p, before *peer, missing bool) {
+	responder, err := announceCall.Do(c.ctx, c.o.Transport, before.Address, &c.o.Location)
+	exited := err == nil && *responder != before.ID
+	if exited {
+		err = fmt.Errorf("broker %d responds there", *responder)
+	} else if err != nil && missing {
+		exited = errors.Is(c.o.Probe(c.ctx, before.Address), syscall.ECONNREFUSED)
+	}
+	c.mu.Lock()
+	p.dead = p.dead || exited && missing && p.heard.Equal(before.heard)
+	if p.Address == before.Address && (p.Process == before.Process || before.Sequence == 0) {
+		p.noteCall(before.called, err)
+	}
+	c.publishLocked()
+	c.mu.Unlock()
 	timing.Sleep(c.ctx, pollMax)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p.calling = false
+}
+
+// noteCall records the result of an announcement that started at the given time.
+func (p *peer) noteCall(started time.Time, err error) {
+	switch {
+	case err == nil:
+		p.reached, p.failing, p.unreachable = true, time.Time{}, nil
+	case p.isDown(): // a broker that returns starts with a clean record
+		p.reached, p.failing, p.unreachable = false, time.Time{}, nil
+	case p.failing.IsZero():
+		p.failing = started
+	case time.Since(p.failing) >= unreachableAfter:
+		p.unreachable = cmp.Or(p.unreachable, err)
+	}
 }

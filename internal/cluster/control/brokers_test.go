@@ -63,7 +63,9 @@ func timeToAssign(t *testing.T, other layout.Broker) time.Duration {
 		Probe:          func(context.Context, string) error { return context.DeadlineExceeded },
 		Growth:         func(context.Context, []uint32) ([]uint32, error) { return []uint32{1, 2}, nil },
 		CheckOwnership: func(context.Context) error { return nil },
-		Members:        func() []member.Other { return []member.Other{{Entry: member.Entry{ID: other.ID}}} },
+		ProfileOf:      func(*member.Entry) *Profile { return &Profile{} },
+		Differences:    func() []string { return nil },
+		Members:        func() []member.Other { return []member.Other{{Entry: member.Entry{Format: 1, ID: other.ID}}} },
 	}).Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

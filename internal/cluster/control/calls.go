@@ -43,7 +43,7 @@ var (
 	forwardCall = peers.Call[forwardRequest, forwardResponse]{
 		Name: "forward", RequestBytesMax: forwardBytesMax, ResponseBytesMax: largeBytesMax, Timeout: time.Minute,
 	}
-	// announceCall goes from the controller to a broker that does not follow it. It returns the broker's id.
+	// announceCall goes from the controller to a broker, which then follows it. It returns the broker's id.
 	announceCall = peers.Call[Location, int32]{
 		Name: "announce", RequestBytesMax: smallBytesMax, ResponseBytesMax: smallBytesMax, Timeout: callMax,
 	}
@@ -65,8 +65,11 @@ type stamp struct {
 type Status struct {
 	layout.Broker
 	Volumes []Held   `json:"volumes,omitempty"`
-	Failed  []uint32 `json:"failed,omitempty"`  // the volumes that the broker has just failed to serve
+	Failed  []uint32 `json:"failed,omitempty"`  // the volumes that the broker declines after a failure
 	Drained bool     `json:"drained,omitempty"` // the broker should have no volumes; also set during its shutdown
+	// Earlier versions leave the following fields nil.
+	Health  *Health  `json:"health,omitempty"`
+	Profile *Profile `json:"profile,omitempty"`
 }
 
 // report is the request of a follow call.

@@ -36,6 +36,10 @@ type ControllerOptions struct {
 	Owned          time.Time
 	// Members returns the other brokers according to their heartbeats in the store.
 	Members func() []member.Other
+	// ProfileOf returns the profile of a broker that reports none, or nil if its settings are unknown.
+	ProfileOf func(*member.Entry) *Profile
+	// Differences returns layout.Layout.Differences.
+	Differences func() []string
 	// Previous is the last layout that this broker received. It stands in for reports that have yet to arrive.
 	Previous *layout.Layout
 }
@@ -53,6 +57,7 @@ type Controller struct {
 	mu struct {
 		sync.Mutex
 		owned    time.Time // the start of the last successful ownership check
+		paused   time.Time // when planning was last impossible, because that check was too old
 		peers    map[int32]*peer
 		slots    []layout.Volume
 		home     *openHome
@@ -84,6 +89,7 @@ func StartController(o ControllerOptions) *Controller {
 		// An offline broker keeps no volumes, and may never report. Its entry remains in the store for an hour, and
 		// must not delay the assignments of each controller in that time.
 		c.mu.peers[b.ID].dead = b.Offline && b.ID != o.ID
+		c.mu.peers[b.ID].reached = !b.Offline && b.Flaw != layout.Unchecked && b.Flaw != layout.Unreachable
 	}
 	c.supervise()
 	followCall.Handle(o.Mux, c.follow)

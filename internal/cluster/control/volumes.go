@@ -102,7 +102,9 @@ func removedElsewhere(own layout.Share, reported map[layout.Share]uint64) uint64
 // planLocked updates the assignments, and reports whether they have changed. It waits until every broker has reported
 // or counts as down, because until then a volume without a known owner may still have one.
 func (c *Controller) planLocked() (changed bool) {
-	if time.Since(c.mu.owned) >= silenceMax || c.ctx.Err() != nil { // there may be another controller
+	now := time.Now()
+	if now.Sub(c.mu.owned) >= silenceMax || c.ctx.Err() != nil { // there may be another controller
+		c.mu.paused = now
 		return false
 	}
 	brokers := map[int32]candidate{}
@@ -112,12 +114,29 @@ func (c *Controller) planLocked() (changed bool) {
 		case p.Sequence == 0:
 			return false
 		default:
-			maps.DeleteFunc(p.failed, func(_ uint32, at time.Time) bool { return time.Since(at) >= failureMemory })
-			brokers[id] = candidate{&p.Status, slices.Collect(maps.Keys(p.failed))}
+			brokers[id] = p.candidate(now)
 		}
 	}
-	c.mu.planner.settling = len(c.o.Previous.Brokers) > 0 && time.Since(c.started) < settleTime
-	before := maps.Clone(c.mu.planner.assigned)
-	c.mu.unserved = c.mu.planner.plan(brokers)
-	return !maps.Equal(before, c.mu.planner.assigned)
+	planner := &c.mu.planner
+	planner.settling = len(c.o.Previous.Brokers) > 0 && now.Sub(c.started) < settleTime
+	planner.recovering, planner.complete = now.Sub(c.mu.paused) < recoveryTime, len(brokers) == len(c.mu.peers)
+	before := maps.Clone(planner.assigned)
+	c.mu.unserved = planner.plan(brokers)
+	for id, v := range planner.verdicts {
+		c.mu.peers[id].setVerdict(v, now)
+	}
+	return !maps.Equal(before, planner.assigned)
+}
+
+// slotsLocked returns the slots of the layout. A slot has no owner once its last one reports that it no longer serves
+// it, so that clients and monitors do not take an unserved partition for healthy.
+func (c *Controller) slotsLocked() []layout.Volume {
+	slots := slices.Clone(c.mu.slots)
+	for i, v := range slots {
+		serves := func(h Held) bool { return h.Serves && h.Number == v.Number && h.Run == v.Run }
+		if p := c.mu.peers[v.Owner]; p != nil && p.Sequence > 0 && !slices.ContainsFunc(p.Volumes, serves) {
+			slots[i].Owner = layout.None
+		}
+	}
+	return slots
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"ottla/internal/cluster/objects"
 )
 
 const (
@@ -17,62 +19,84 @@ const (
 	// retry, and for stores that accept only one write per second to an object. aloneMax is the shorter wait that
 	// applies if no other broker is known.
 	unnamedMax, aloneMax = 3 * time.Second, time.Second
+	// turnTime is how long a standby waits for each fitter broker to take over, for at most turnsMax of them. It covers
+	// the differences between the times at which standbys notice that the owner is gone.
+	turnTime, turnsMax = 5 * time.Second, 2
 )
+
+// vigil is a standby's knowledge of the owner of the volume.
+type vigil struct {
+	owner    Entry
+	seen     time.Time // the start of the owner's silence
+	listened bool      // its port has accepted a connection
+	exited   bool      // its port has refused one since then
+	due      time.Time // since when there has been a reason to take over, or zero
+	// stuckUntil is the owner's heartbeat that proves its failures not to be an outage of the store, or 0.
+	stuckUntil uint64
+}
 
 // awaitTakeover blocks until this broker should take over, and returns the status entry of the owner to replace.
 func (m *member) awaitTakeover(ctx context.Context) (Entry, error) {
-	var last Entry
-	seen, listened := time.Now(), false
-	for {
-		asked := time.Now()
-		e, err := m.owner(ctx, last)
-		now := time.Now()
-		switch {
-		case err != nil || ctx.Err() != nil:
-			return last, cmp.Or(ctx.Err(), err)
-		case e.changedSince(&last):
-			if e.Process != last.Process {
-				m.logOwner(e)
-				listened = false
+	for v := (vigil{seen: time.Now()}); ; {
+		silent, err := m.readOwner(ctx, &v)
+		if err != nil {
+			return v.owner, err
+		}
+		reason, dead := m.takeoverReason(ctx, &v, silent)
+		if m.hasWaitedForFitter(&v, reason != "") && !m.isDrained(ctx) {
+			if m.reason = reason; dead {
+				m.markOffline(v.owner)
 			}
-			last, seen = e, now
-		default:
-			// Extend the heartbeat timeout by the duration of the read, because a slow store also delays heartbeats.
-			seen = seen.Add(now.Sub(asked))
+			return v.owner, nil
 		}
-		m.view.setOwner(last)
-		reason := m.takeoverReason(last, now.Sub(seen))
-		if reason != "" && !m.isDrained(ctx) {
-			m.reason = reason
-			if now.Sub(seen) >= silenceMax {
-				m.markOffline(last)
-			}
-			return last, nil
+		if err := m.checkUpgraded(ctx, v.owner, silent); err != nil {
+			return v.owner, err
 		}
-		if err := m.checkUpgraded(ctx, last, now.Sub(seen)); err != nil {
-			return last, err
-		}
-		if reason != "" || last.Process != 0 {
+		if reason != "" || v.owner.Process != 0 {
 			m.started()
 		}
-		if !listened && now.Sub(seen) > 2*heartbeatInterval && errors.Is(m.o.Listens(ctx, last.Address), syscall.ECONNREFUSED) && last.State == Serves && !m.isDrained(ctx) {
-			// The owner died before this broker could probe it, as when the whole cluster was killed.
-			m.reason = "the serving broker refuses connections and sends no heartbeats"
-			return last, nil
-		}
-		if m.watch(ctx, last, &listened) {
-			if now, err := read(ctx, m.o.Store, entryName(last.ID)); err == nil && now.Process == last.Process && now.State != StandsBy && now.State != Left && !m.isDrained(ctx) {
-				m.reason = "the serving broker's process has exited"
-				m.markOffline(now)
-				return last, nil
-			}
-		}
+		m.watch(ctx, &v)
 		select {
 		case err := <-m.failed:
-			return last, err
+			return v.owner, err
 		default:
 		}
 	}
+}
+
+// readOwner reads the owner's status entry, and returns the time since its last heartbeat. That excludes the time in
+// which the store would have delayed or rejected a heartbeat.
+func (m *member) readOwner(ctx context.Context, v *vigil) (silent time.Duration, err error) {
+	asked := time.Now()
+	e, err := m.owner(ctx, v.owner)
+	now := time.Now()
+	switch {
+	case err != nil || ctx.Err() != nil:
+		return 0, cmp.Or(ctx.Err(), err)
+	case e.changedSince(&v.owner):
+		if e.Process != v.owner.Process || e.Epoch != v.owner.Epoch {
+			*v = vigil{owner: v.owner}
+		}
+		if e.Process != v.owner.Process {
+			m.logOwner(e)
+		}
+		v.owner, v.seen = e, now
+	default:
+		v.seen = v.seen.Add(now.Sub(asked))
+	}
+	m.view.setOwner(v.owner)
+	return max(min(now.Sub(v.seen), now.Sub(m.writing.since())), 0), nil
+}
+
+// hasWaitedForFitter reports whether a takeover is due, and the fitter brokers have had their turns.
+func (m *member) hasWaitedForFitter(v *vigil, due bool) bool {
+	if !due {
+		v.due = time.Time{}
+		return false
+	}
+	v.due = cmp.Or(v.due, time.Now())
+	fitter, _ := m.rank()
+	return time.Since(v.due) >= time.Duration(min(fitter, turnsMax))*turnTime
 }
 
 func (m *member) logOwner(e Entry) {
@@ -105,51 +129,78 @@ func (m *member) owner(ctx context.Context, last Entry) (Entry, error) {
 	return best, err
 }
 
-// takeoverReason returns why the owner e should be replaced, or "" if it should not. silent is the time since its last
-// heartbeat.
-func (m *member) takeoverReason(e Entry, silent time.Duration) string {
-	switch {
+// takeoverReason returns why the owner should be replaced, or "" if it should not, and whether it seems to be dead.
+// silent is the time since its last heartbeat.
+func (m *member) takeoverReason(ctx context.Context, v *vigil, silent time.Duration) (reason string, dead bool) {
+	switch e := v.owner; {
 	case e.Epoch == 0:
-		return "no broker has served yet"
+		reason = "no broker has served yet"
 	case e.Epoch == m.vacant:
-		return "the store was upgraded"
+		reason = "the store was upgraded"
 	case e.State == Left, e.State == StandsBy, e.Process == m.process:
-		return "the previous owner has stopped serving"
+		reason = "the previous owner has stopped serving"
 	case e.Process != 0 && (e.Process == m.dir.last.Process || !e.changedSince(&m.predecessor)):
-		return "this broker was serving before it restarted"
+		reason = "this broker was serving before it restarted"
+	case v.exited:
+		return "the serving broker's process has exited", true
 	case e.Process == 0 && (silent >= unnamedMax || m.alone && silent >= aloneMax):
-		return "no broker reports that it is serving"
+		reason = "no broker reports that it is serving"
 	case silent >= silenceMax:
-		return "no heartbeat from the serving broker for " + silenceMax.String()
+		reason = "no heartbeat from the serving broker for " + silenceMax.String()
+	case m.hasOutlasted(ctx, v):
+		reason = "the serving broker cannot commit"
+	case !v.listened && e.State == Serves && silent > 2*heartbeatInterval && m.refuses(ctx, e.Address):
+		// The owner died before this broker could probe it, as when the whole cluster was killed.
+		return "the serving broker refuses connections and sends no heartbeats", true
 	}
-	return ""
+	return reason, silent >= silenceMax
 }
 
-// watch probes the owner's port until it is time to reread the owner's status entry. It reports whether the owner's
-// process has exited, which shows as a port that used to accept connections and now refuses them.
-func (m *member) watch(ctx context.Context, owner Entry, listened *bool) (gone bool) {
-	until := time.After(heartbeatInterval)
-	if owner.State != Serves { // clients are waiting, so poll more often
+// hasOutlasted reports whether the owner still fails to create objects some seconds after this broker has created one
+// in the same place. In an outage of the store, a takeover would only discard the owner's pending changes.
+func (m *member) hasOutlasted(ctx context.Context, v *vigil) bool {
+	switch f := v.owner.Fitness; {
+	case f == nil || f.Stuck == "":
+		v.stuckUntil = 0
+	case v.stuckUntil == 0 && objects.Probe(ctx, m.o.Store, f.Stuck) == nil:
+		// Read the entry again, because the probe may have waited for the end of an outage.
+		if now, err := read(ctx, m.o.Store, entryName(v.owner.ID)); err == nil && now.Process == v.owner.Process {
+			v.stuckUntil = now.Beat + 2
+		}
+	}
+	return v.stuckUntil != 0 && v.owner.Beat >= v.stuckUntil
+}
+
+func (m *member) refuses(ctx context.Context, address string) bool {
+	return errors.Is(m.o.Listens(ctx, address), syscall.ECONNREFUSED)
+}
+
+// watch probes the owner's port until it is time to reread the owner's status entry. That the owner's process has
+// exited shows as a port that used to accept connections and now refuses them.
+func (m *member) watch(ctx context.Context, v *vigil) {
+	state, until := v.owner.State, time.After(heartbeatInterval)
+	// Poll more often while clients are waiting.
+	if state != Serves || (!v.due.IsZero() || v.stuckUntil != 0) && !m.view.Drained() {
 		until = time.After(stopInterval)
 	}
 	for {
-		if (owner.State == Serves || owner.State == TakesOver || owner.State == Stops) && owner.Address != "" {
-			switch err := m.o.Listens(ctx, owner.Address); {
+		if (state == Serves || state == TakesOver || state == Stops) && v.owner.Address != "" {
+			switch err := m.o.Listens(ctx, v.owner.Address); {
 			case err == nil:
-				*listened = true
-			case *listened && errors.Is(err, syscall.ECONNREFUSED):
-				*listened = false
-				return true
+				v.listened, v.exited = true, false
+			case v.listened && errors.Is(err, syscall.ECONNREFUSED):
+				v.listened, v.exited = false, true
+				return
 			}
 		}
 		select {
 		case <-until:
-			return false
+			return
 		case <-ctx.Done():
-			return false
+			return
 		case <-time.After(probeInterval):
 			if m.o.OwnerLeaves != nil && m.o.OwnerLeaves() {
-				return false
+				return
 			}
 		}
 	}

@@ -32,10 +32,23 @@ func IsDrained(ctx context.Context, s objects.Store, id int32) (bool, error) {
 	return err == nil, err
 }
 
-// isDrained reports whether this broker must not serve. It returns false if the store cannot be read.
-func (m *member) isDrained(ctx context.Context) bool {
+// readDrained is like IsDrained, but gives up after heartbeatInterval.
+func (m *member) readDrained(ctx context.Context, id int32) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, heartbeatInterval)
 	defer cancel()
-	drained, _ := IsDrained(ctx, m.o.Store, m.id)
+	return IsDrained(ctx, m.o.Store, id)
+}
+
+// isDrained updates View.Drained, and returns it.
+func (m *member) isDrained(ctx context.Context) bool {
+	if drained, err := m.readDrained(ctx, m.id); err == nil {
+		m.view.undrained.Store(!drained)
+	}
+	return m.view.Drained()
+}
+
+// isKnownDrained reports whether another broker is drained. It returns false if the store cannot be read.
+func (m *member) isKnownDrained(ctx context.Context, id int32) bool {
+	drained, _ := m.readDrained(ctx, id)
 	return drained
 }

@@ -1,7 +1,6 @@
 package member
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,8 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
+	"ottla/internal/base/fanout"
 	"ottla/internal/cluster/objects"
 )
 
@@ -27,7 +26,7 @@ const (
 	TakesOver State = "takes over"
 	Serves    State = "serves"
 	Stops     State = "stops"
-	Left      State = "left" // the broker has released the volume, so any broker may take over
+	Left      State = "left" // the broker has released the volume or has stopped, so any broker may take over
 )
 
 // Entry is the status that a broker publishes in the object store with every heartbeat.
@@ -71,6 +70,8 @@ type Entry struct {
 // Fitness is a broker's own assessment of whether it can serve a volume.
 type Fitness struct {
 	Problem string `json:"problem,omitempty"` // why it cannot, or empty
+	// Stuck is the directory of the store in which the broker fails to create objects, if that is the problem.
+	Stuck string `json:"stuck,omitempty"`
 }
 
 // changedSince reports whether e and the previously read entry come from different heartbeats.
@@ -82,10 +83,13 @@ const entryPrefix = "b/"
 
 func entryName(id int32) string { return fmt.Sprintf("%s%d", entryPrefix, id) }
 
-func isEntryName(name string) bool {
-	id, err := strconv.ParseInt(strings.TrimPrefix(name, entryPrefix), 10, 32)
-	return err == nil && entryName(int32(id)) == name
+// entryID returns the id in the name of a status entry.
+func entryID(name string) int32 {
+	id, _ := strconv.ParseInt(strings.TrimPrefix(name, entryPrefix), 10, 32) // isEntryName detects a failure
+	return int32(id)
 }
+
+func isEntryName(name string) bool { return entryName(entryID(name)) == name }
 
 const (
 	// entriesMax is the maximum number of brokers in a cluster.
@@ -97,41 +101,52 @@ const (
 	readsMax = 16
 )
 
-// read returns the status entry in the named object, or a zero Entry if the object is missing or invalid. It can read
-// entries written by later versions of Ottla, because those only add fields.
-func read(ctx context.Context, s objects.Store, name string) (e Entry, err error) {
-	data, err := objects.Retrying(s).Get(ctx, name, 0, entryBytesMax)
-	if errors.Is(err, fs.ErrNotExist) {
-		return e, nil
+// read returns the status entry in the named object, or a zero Entry if the object is missing or invalid.
+func read(ctx context.Context, s objects.Store, name string) (Entry, error) {
+	e, err := readExisting(ctx, s, name)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && e.Format == 0 {
+		return Entry{}, nil
 	}
+	return e, err
+}
+
+// readExisting returns the status entry in the named object. If that is invalid, the result has only the id. It can
+// read entries written by later versions of Ottla, because those only add fields.
+func readExisting(ctx context.Context, s objects.Store, name string) (e Entry, err error) {
+	data, err := objects.Retrying(s).Get(ctx, name, 0, entryBytesMax)
 	if err != nil {
 		return e, fmt.Errorf("%s: %w", name, err)
 	}
-	if json.Unmarshal(data, &e) != nil || entryName(e.ID) != name {
-		return Entry{}, nil
+	if json.Unmarshal(data, &e) != nil || entryName(e.ID) != name || e.Format == 0 {
+		return Entry{ID: entryID(name)}, nil
 	}
 	return e, nil
 }
 
-// Entries returns the status entries of all brokers.
+// Entries returns the valid status entries of all brokers.
 func Entries(ctx context.Context, s objects.Store) ([]Entry, error) {
+	all, err := readEntries(ctx, s)
+	return slices.DeleteFunc(all, func(e Entry) bool { return e.Format == 0 }), err
+}
+
+// readEntries is like Entries, but includes invalid ones, as readExisting returns them.
+func readEntries(ctx context.Context, s objects.Store) ([]Entry, error) {
 	names, err := objects.Find(ctx, s, entryPrefix, "", entriesMax, isEntryName)
 	if err != nil {
 		return nil, err
 	}
-	all, errs := make([]Entry, len(names)), make([]error, len(names))
-	slots := make(chan struct{}, readsMax)
-	var reads sync.WaitGroup
-	for i, name := range names {
-		slots <- struct{}{}
-		reads.Go(func() {
-			all[i], errs[i] = read(ctx, s, name)
-			<-slots
-		})
+	all := make([]Entry, len(names))
+	errs := fanout.All(len(names), readsMax, func(i int) (err error) {
+		all[i], err = readExisting(ctx, s, names[i])
+		return err
+	})
+	var found []Entry
+	for i, err := range errs {
+		if err == nil {
+			found = append(found, all[i])
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
 	}
-	reads.Wait()
-	if err := cmp.Or(errs...); err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(all, func(e Entry) bool { return e.Format == 0 }), nil
+	return found, nil
 }

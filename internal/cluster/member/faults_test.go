@@ -209,10 +209,10 @@ func TestLoneBrokerReopens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		b := c.start("a:1", 0, disk.NewMem())
-		for range 3 {
-			_ = c.assignment(c.owner(2 * reopenPause)).Volume.Close(t.Context())
+		for failures := range 3 { // the pause doubles with each failure
+			_ = c.assignment(c.owner(reopenPause + reopenPause<<failures/2)).Volume.Close(t.Context())
 		}
-		v := c.assignment(c.owner(2 * reopenPause)).Volume
+		v := c.assignment(c.owner(reopenPause + 4*reopenPause)).Volume
 		newest, err := c.store.List(t.Context(), "log/", "", 1)
 		if err = errors.Join(err, c.store.Delete(t.Context(), []string{newest[0].Name}), v.Close(t.Context())); err != nil {
 			t.Fatal(err)

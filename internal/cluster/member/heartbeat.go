@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"sync"
 	"time"
 
 	"ottla/internal/base/timing"
@@ -17,6 +18,8 @@ const (
 	lastWriteMax = 5 * time.Second
 	// duplicateReadMax is how long the check for a duplicate broker id may delay a heartbeat.
 	duplicateReadMax = heartbeatInterval / 2
+	// overdueAfter is how long the write of a heartbeat may take before this broker suspects the store.
+	overdueAfter = time.Second
 )
 
 // setState changes the state in this broker's status entry. It does not wait for the write, so a slow or failing write
@@ -29,6 +32,13 @@ func (m *member) setState(s State, epoch int32) {
 	case m.changed <- struct{}{}:
 	default:
 	}
+}
+
+// epoch returns the last epoch in which this broker owned the volume.
+func (m *member) epoch() int32 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.mu.epoch
 }
 
 // startHeartbeats starts the only goroutine that writes this broker's status entry. The returned stop function blocks
@@ -77,12 +87,54 @@ func (m *member) heartbeatLoop(ctx context.Context, stopping <-chan struct{}) {
 				overwritten = time.Now()
 			}
 		}
-		// Each attempt writes the latest state.
-		err := objects.Retry(ctx, func() error { return m.o.Store.Put(ctx, entryName(m.id), m.nextEntry()) })
-		if errors.Is(err, objects.ErrGaveUp) {
+		if err := m.writeEntry(ctx); errors.Is(err, objects.ErrGaveUp) {
 			m.fail(err)
 		}
 	}
+}
+
+// writeEntry writes one heartbeat. Each attempt writes the latest state.
+func (m *member) writeEntry(ctx context.Context) error {
+	m.writing.start()
+	attempts := 0
+	defer func() { m.writing.finish(attempts > 1) }()
+	return objects.Retry(ctx, func() error {
+		attempts++
+		return m.o.Store.Put(ctx, entryName(m.id), m.nextEntry())
+	})
+}
+
+// writing tracks whether this broker's own heartbeats work. While they do not, the silence of others proves nothing.
+type writing struct {
+	mu        sync.Mutex
+	started   time.Time // the start of the heartbeat in progress, or zero
+	recovered time.Time // the end of the last outage
+}
+
+func (w *writing) start() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.started = time.Now()
+}
+
+// finish ends a heartbeat. Neither a brief failure nor a slow store is an outage, or no broker would ever be replaced.
+func (w *writing) finish(failed bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if took := time.Since(w.started); failed && took >= overdueAfter || took >= 2*heartbeatInterval {
+		w.recovered = time.Now()
+	}
+	w.started = time.Time{}
+}
+
+// since returns the time since which heartbeats have worked. That is the present while one is overdue.
+func (w *writing) since() time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.started.IsZero() && time.Since(w.started) >= overdueAfter {
+		return time.Now()
+	}
+	return w.recovered
 }
 
 func (m *member) nextEntry() []byte {

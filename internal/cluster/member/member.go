@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
 )
@@ -22,11 +23,13 @@ const (
 	heartbeatInterval = 3 * time.Second
 	// silenceMax is how long an owner may go without a heartbeat before it is replaced.
 	silenceMax = 9 * time.Second
-	// closeMax is the timeout for writing the pending changes to the store during a handover.
+	// closeMax is the timeout for writing the fence of an upgrade.
 	closeMax = time.Minute
-	// reopenPause is how long a broker waits after a failure before it tries to take over again. portPause applies
-	// instead if its address was in use.
-	reopenPause, portPause = time.Second, 10 * time.Second
+	// reopenPause is how long a broker waits after a failure before it tries to take over again. It doubles up to
+	// reopenPauseMax while failures follow each other. portPause applies instead if the broker's address was in use.
+	reopenPause, reopenPauseMax, portPause = time.Second, 16 * time.Second, 10 * time.Second
+	// resignInterval is how often the serving broker checks whether it should hand over.
+	resignInterval = time.Second
 	// saveInterval is how often the serving broker saves the volume's log position to its local disk.
 	saveInterval = time.Minute
 )
@@ -48,7 +51,8 @@ type Server interface {
 	Offline() <-chan struct{}
 }
 
-// Options configure Run. All fields except Level, ID, HasID, StopMax, Joined, StandBy and Started are required.
+// Options configure Run. All fields except Level, ID, HasID, StopMax, Joined, StandBy, OwnerLeaves, Rank and
+// Started are required.
 type Options struct {
 	Store objects.Store
 	// Level is the level of the store that this call of Run serves; see ErrLevel. 0 selects the level that the store
@@ -78,6 +82,9 @@ type Options struct {
 	// OwnerLeaves, if set, reports whether the owner is known to be handing over. A standby then reads its status entry
 	// without waiting for the next heartbeat.
 	OwnerLeaves func() bool
+	// Rank, if set, returns how many brokers are fitter than this one. A standby gives them time to take over first. An
+	// owner hands the volume over if it is unfit, which means that a fitter broker should have the volume.
+	Rank func() (fitter int, unfit bool)
 	// Started is called once, when this broker serves or has found that it must stand by.
 	Started func()
 	Logger  *slog.Logger
@@ -107,6 +114,7 @@ type member struct {
 	vacant       int32           // an epoch that is known to have no owner, or 0
 	predecessor  Entry           // the last entry of a dead process that had this broker's id and address
 	levelChecked time.Time       // when checkUpgraded last read the log
+	failures     timing.Backoff  // of serving the volume
 	// The following fields are owned by the heartbeatLoop goroutine.
 	beat      uint64
 	duplicate Entry // the last entry seen from another process with the same broker id
@@ -115,6 +123,7 @@ type member struct {
 	failed  chan error
 	changed chan struct{} // wakes heartbeatLoop after a state change
 	view    View
+	writing writing
 	seen    struct { // the latest heartbeat of each broker
 		sync.Mutex
 		byID map[int32]lastSeen
@@ -202,16 +211,27 @@ func (m *member) run(ctx context.Context) (err error) {
 	m.mu.state, m.mu.epoch = StandsBy, m.owned
 	maps.Copy(m.mu.volumes, m.self.Volumes)
 	stopSaving, stopHeartbeats := m.startSaving(), m.startHeartbeats(ctx)
-	err = m.runCycles(ctx)
+	stopPolling := m.startPolling(ctx)
+	if err = m.runCycles(ctx); err == nil { // The entry remains, because the settings of a stopped broker still count.
+		m.setState(Left, m.owned)
+	}
+	stopPolling()
 	stopHeartbeats()
 	stopSaving()
-	if err == nil && m.owned == 0 { // this broker never owned the volume, so no other broker needs its entry
-		last, cancel := context.WithTimeout(context.Background(), lastWriteMax)
-		defer cancel()
-		// If this fails, the serving broker deletes the status entry later.
-		_ = objects.Retrying(m.o.Store).Delete(last, []string{entryName(m.id)})
-	}
 	return err
+}
+
+// startPolling keeps the drain marker and the roster of the view up to date, until stop is called.
+func (m *member) startPolling(ctx context.Context) (stop func()) {
+	m.isDrained(ctx)
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var polls sync.WaitGroup
+	polls.Go(func() { timing.Every(ctx, heartbeatInterval, func(time.Time) { m.isDrained(ctx) }) })
+	polls.Go(func() { every(ctx, func() { m.refreshRoster(ctx) }) })
+	return func() {
+		cancel()
+		polls.Wait()
+	}
 }
 
 // runCycles alternates between standing by and serving, until ctx is cancelled or an error ends Run.
@@ -297,7 +317,7 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 		epoch, m.known, m.owned = taken, taken, taken
 		m.o.Logger.Info("this broker is taking over", "reason", m.reason, "epoch", taken)
 		m.setState(TakesOver, taken)
-		tasks.Go(func() { every(owning, func() { m.refreshView(owning) }) })
+		tasks.Go(func() { every(owning, func() { m.refreshView(owning, true) }) })
 	}
 	v, err := volume.Open(ctx, o)
 	// The cache directory has lost its marker file. It is known to belong to this broker, so remove it and retry.
@@ -323,21 +343,36 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	m.started()
 	m.setState(Serves, epoch)
 	resign := make(chan string, 1)
-	drain := sync.OnceFunc(func() { resign <- "this broker was drained; handing over to another broker" })
-	tasks.Go(func() { m.deleteLeftEntries(owning) })
+	tasks.Go(func() { m.watchForResignation(owning, resign) })
 	tasks.Go(func() { // detect a new owner even if no client writes
 		every(owning, func() { _ = v.ConfirmOwnership(owning) })
-	})
-	tasks.Go(func() {
-		every(owning, func() {
-			if m.isDrained(owning) {
-				drain()
-			}
-		})
 	})
 	upgrade := make(chan struct{})
 	tasks.Go(func() { m.watchForUpgrade(owning, epoch, upgrade) })
 	return m.serve(ctx, server, v, epoch, resign, upgrade)
+}
+
+// watchForResignation sends a message for the log to resign when this broker should hand the volume over.
+func (m *member) watchForResignation(ctx context.Context, resign chan<- string) {
+	for was := false; timing.Sleep(ctx, resignInterval); {
+		if m.view.Drained() {
+			resign <- "this broker was drained; handing over to another broker"
+			return
+		}
+		_, unfit := m.rank()
+		if unfit && was { // a brief flaw is not worth a handover
+			resign <- "this broker is unfit; handing over to another broker"
+			return
+		}
+		was = unfit
+	}
+}
+
+func (m *member) rank() (fitter int, unfit bool) {
+	if m.o.Rank == nil {
+		return 0, false
+	}
+	return m.o.Rank()
 }
 
 // replaceOnly returns a volume.Options.Replace function that permits one takeover attempt, and only if the volume's log
@@ -372,7 +407,7 @@ func (m *member) reopen(ctx context.Context, epoch int32, failure error) error {
 		return m.handleFailure(ctx, epoch, failure)
 	}
 	m.o.Logger.Error("this broker stopped serving after a failure; it or another broker will reopen the data from the store")
-	return m.stepDown(ctx, epoch, reopenPause)
+	return m.stepDown(ctx, epoch, m.failures.Next(time.Now(), reopenPause, reopenPauseMax))
 }
 
 // savePosition saves the volume's log position locally, so that a rollback of the store can be detected.
@@ -424,18 +459,4 @@ func (m *member) stepDown(ctx context.Context, epoch int32, pause time.Duration)
 		}
 	}
 	return errStandBy
-}
-
-// deleteLeftEntries deletes the status entries of other brokers in the state Left. A former owner's entry is needed
-// only until there is a new owner.
-func (m *member) deleteLeftEntries(ctx context.Context) {
-	all, err := Entries(ctx, m.o.Store)
-	for _, e := range all {
-		if err == nil && e.State == Left && e.ID != m.id {
-			err = objects.Retrying(m.o.Store).Delete(ctx, []string{entryName(e.ID)})
-		}
-	}
-	if err != nil {
-		m.o.Logger.Debug("failed to delete the status objects of brokers that have left", "error", err)
-	}
 }

@@ -1,24 +1,31 @@
 package member
 
 import (
-	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 )
 
-// forgottenAfter is how long a broker may go without a heartbeat before its status entry is deleted.
-const forgottenAfter = time.Hour
-
-// Other describes another broker of the cluster.
+// Other describes another broker of the cluster. If its status entry is invalid, only the id is set.
 type Other struct {
 	Entry
-	Offline bool
+	Offline bool // it sends no heartbeats
 }
 
-// View is this broker's current knowledge of the other brokers. It is safe for concurrent use.
+// View is this broker's current knowledge of the cluster. It is safe for concurrent use.
 type View struct {
-	owner  atomic.Pointer[Entry]
-	others atomic.Pointer[[]Other]
+	owner     atomic.Pointer[Entry]
+	roster    atomic.Pointer[roster]
+	owned     atomic.Pointer[roster] // the last one that was read as the owner of the volume
+	changes   atomic.Uint64          // the number of calls of Invalidate
+	undrained atomic.Bool
+}
+
+// roster is the result of one reading of all status entries.
+type roster struct {
+	others  []Other
+	read    time.Time
+	changes uint64 // View.changes before the reading
 }
 
 // Owner returns the entry of the serving broker, or a zero Entry if it is unknown. It is updated only while this broker
@@ -32,68 +39,32 @@ func (v *View) Owner() Entry {
 
 func (v *View) setOwner(e Entry) { v.owner.Store(&e) }
 
-// Others returns all other brokers. The list is updated only while this broker owns the volume.
-func (v *View) Others() []Other {
-	if all := v.others.Load(); all != nil {
-		return *all
+// Members returns the other brokers. One that has stopped is a member until it is drained, or has been away for an
+// hour. The list is updated only while this broker owns the volume.
+func (v *View) Members() []Other {
+	if r := v.owned.Load(); r != nil {
+		return r.others
 	}
 	return nil
 }
 
-// lastSeen is a broker's latest entry and the time at which it was first seen.
-type lastSeen struct {
-	entry Entry
-	at    time.Time
+// Others is like Members, but omits the brokers that have left or whose entry is invalid.
+func (v *View) Others() []Other {
+	return slices.DeleteFunc(slices.Clone(v.Members()), func(o Other) bool { return o.State == Left || o.Format == 0 })
 }
 
-// markOffline treats a broker as offline until its next heartbeat.
-func (m *member) markOffline(e Entry) {
-	m.seen.Lock()
-	defer m.seen.Unlock()
-	m.seen.byID[e.ID] = lastSeen{e, time.Now().Add(-silenceMax)}
+// Roster is like Members, but every broker updates it. current is false if the list may be incomplete or outdated.
+func (v *View) Roster() (others []Other, current bool) {
+	r := v.roster.Load()
+	if r == nil {
+		return nil, false
+	}
+	return r.others, r.changes == v.changes.Load() && time.Since(r.read) < rosterAgeMax
 }
 
-// refreshView reads the entries of all brokers, updates the view, and deletes expired entries.
-func (m *member) refreshView(ctx context.Context) {
-	asked := time.Now()
-	all, err := Entries(ctx, m.o.Store)
-	if err != nil {
-		return // keep the current view
-	}
-	if forgotten := m.updateView(all, time.Since(asked)); len(forgotten) > 0 {
-		_ = m.o.Store.Delete(ctx, forgotten) // on failure, the next refresh retries
-	}
-}
+// Invalidate records that a broker has joined or left. The roster is not current until it has been read again.
+func (v *View) Invalidate() { v.changes.Add(1) }
 
-// updateView updates the view from the status entries of all brokers, and returns the names of those to delete. The
-// time spent reading them does not count towards the heartbeat timeout, because no broker can write heartbeats while
-// the store is unresponsive.
-func (m *member) updateView(all []Entry, took time.Duration) (forgotten []string) {
-	m.seen.Lock()
-	defer m.seen.Unlock()
-	now, others := time.Now(), []Other(nil)
-	for _, e := range all {
-		last, known := m.seen.byID[e.ID]
-		if !known || e.changedSince(&last.entry) {
-			last = lastSeen{e, now}
-			// Treat a former owner as offline from the start. If it were alive, it would have changed its state to
-			// StandsBy.
-			if !known && e.State != StandsBy {
-				last.at = now.Add(-silenceMax)
-			}
-		} else if now.Sub(last.at)-took < silenceMax {
-			last.at = last.at.Add(took)
-		}
-		m.seen.byID[e.ID] = last
-		silent := now.Sub(last.at)
-		switch {
-		case e.ID == m.id || e.State == Left:
-		case silent >= forgottenAfter:
-			forgotten = append(forgotten, entryName(e.ID))
-		default:
-			others = append(others, Other{e, silent >= silenceMax})
-		}
-	}
-	m.view.others.Store(&others)
-	return forgotten
-}
+// Drained reports whether this broker must not serve. It returns the last state of the drain marker that could be
+// read, and true if there is none.
+func (v *View) Drained() bool { return !v.undrained.Load() }

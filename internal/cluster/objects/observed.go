@@ -38,13 +38,16 @@ type Observer struct {
 		warnedExpiry  string // the last expiration logged; it includes a date, so a rule that remains is logged daily
 		patience      Patience
 		gaveUp        map[metrics.StoreRequest]error
+		failedCreates map[string]failedCreate
 	}
 }
 
 // Observed wraps s in an Observer. Unless SetPatience sets a limit, Retry never gives up on a request to the returned
 // store.
 func Observed(s Store, m *metrics.Store, logger *slog.Logger) *Observer {
-	return &Observer{store: s, metrics: m, logger: logger}
+	o := &Observer{store: s, metrics: m, logger: logger}
+	o.mu.failedCreates = map[string]failedCreate{}
+	return o
 }
 
 // SetPatience sets how long Retry repeats a request to this store. Once a request has run out of retries, all requests
@@ -164,6 +167,7 @@ func (o *Observer) report(kind metrics.StoreRequest, name string, err error) {
 		o.mu.reads = !isResult(err)
 	} else {
 		if kind == metrics.StoreCreate {
+			o.noteCreateLocked(name, err)
 			if o.mu.createFailed = (time.Time{}); !isResult(err) {
 				o.mu.createFailed = time.Now()
 			}

@@ -80,6 +80,8 @@ type OffsetsConfig struct {
 	RetentionMillis      int64 // offsets.retention.minutes
 	RetentionCheckMillis int64 // offsets.retention.check.interval.ms
 	MetadataBytesMax     int32 // offset.metadata.max.bytes, of one offset; Kafka counts UTF-16 units
+	// KeepMillis, if set, returns the retention that the other brokers of a cluster require. The longer one applies.
+	KeepMillis func() int64
 }
 
 // Options configure a Coordinator. OnOffline, CopyOf, Shares, Limits and Logger are optional.

@@ -45,7 +45,8 @@ func (c *Coordinator) expired(l *live, topic string, v *offsetValue, now time.Ti
 	case v.expires != -1:
 		return now.UnixMilli() >= v.expires
 	}
-	return now.UnixMilli()-from.UnixMilli() >= c.o.Offsets.RetentionMillis
+	age, o := now.UnixMilli()-from.UnixMilli(), &c.o.Offsets
+	return age >= o.RetentionMillis && (o.KeepMillis == nil || age >= o.KeepMillis())
 }
 
 // sweepEnd is how a walk over the offsets of a shard ended.

@@ -65,6 +65,8 @@ type Config struct {
 	TimeoutMillisMax int32         // transaction.max.timeout.ms
 	Expiration       time.Duration // transactional.id.expiration.ms
 	CheckInterval    time.Duration // transaction.abort.timed.out.transaction.cleanup.interval.ms
+	// KeepMillis, if set, returns the expiration that the other brokers of a cluster require. The longer one applies.
+	KeepMillis func() int64
 }
 
 // Options configure a Coordinator. All fields except Peers, Sources and Logger are required.

@@ -93,7 +93,7 @@ func (c *Coordinator) handleDeadline(p *partition.Partition, d statelog.Due) {
 		if _ = l.fence(); l.state != t { // if the state is unchanged, the next check retries
 			c.o.Metrics.TimedOut.Inc()
 		}
-	default:
+	case c.o.Config.KeepMillis == nil || time.Now().UnixMilli()-t.UpdateMillis >= c.o.Config.KeepMillis():
 		if _, err := l.write(nil); err == nil {
 			c.o.Metrics.Expired.Inc()
 		}

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"net"
 	"slices"
 	"sort"
 	"strconv"
@@ -434,6 +435,14 @@ func (c *Config) checkStore() {
 			v.Text = v.given
 			c.values[slot] = v
 		}
+	}
+	name := c.Text("inter.broker.listener.name")
+	if name != "" && !slices.ContainsFunc(c.listeners, func(l Listener) bool { return strings.EqualFold(l.Name, name) }) {
+		c.adjusted = append(c.adjusted, fmt.Sprintf("inter.broker.listener.name=%s has no effect, because no listener has that name", name))
+	}
+	peer := Listener{Host: strings.Trim(c.Text("store.peer.host"), "[]")}
+	if peer.Host != "" && (peer.Wildcard() || net.ParseIP(peer.Host) == nil && strings.ContainsAny(peer.Host, ":/ ")) {
+		c.problem(c.at("store.peer.host", fmt.Errorf("%w: store.peer.host=%s: want the name or IP address of this machine, without a port", ErrInvalid, peer.Host)))
 	}
 	if n := c.Int("log.flush.interval.messages"); n > 1 {
 		c.adjusted = append(c.adjusted, fmt.Sprintf("log.flush.interval.messages=%d has no effect with a store: every batch is durable before consumers see it", n))

@@ -189,8 +189,21 @@ func freeName(taken map[string]bool) string {
 
 // protocolMap is listener.security.protocol.map: protocols by the names of listeners. What is no pair is left out.
 func (c *Config) protocolMap() map[string]string {
+	return parseProtocolMap(c.Text("listener.security.protocol.map"))
+}
+
+// Protocol returns the security protocol of a listener of a running broker, given its listener.security.protocol.map.
+func Protocol(listener, protocolMap string) string {
+	protocol := cmp.Or(parseProtocolMap(protocolMap)[listener], listener)
+	if _, known := protocols[protocol]; !known {
+		return defaultListenerName
+	}
+	return protocol
+}
+
+func parseProtocolMap(text string) map[string]string {
 	out := map[string]string{}
-	for _, item := range c.List("listener.security.protocol.map") {
+	for _, item := range splitList(text) {
 		if name, protocol, ok := strings.Cut(item, ":"); ok {
 			out[strings.ToUpper(strings.TrimSpace(name))] = strings.ToUpper(strings.TrimSpace(protocol))
 		}

@@ -375,22 +375,22 @@ func (c *Catalog) publishBrokerConfigLocked(x *change) {
 	for _, s := range x.settings {
 		before[s.key] = c.BrokerValue(s.key)
 	}
-	switch x.name {
-	case "":
+	if x.name == "" {
 		next.general = applySettings(next.general, x.settings)
-	case c.nodeName():
-		next.own = applySettings(next.own, x.settings)
-	default:
-		return // the settings of another broker take effect in its copy
+	} else {
+		next.byNode = map[string]map[string]string{}
+		maps.Copy(next.byNode, c.brokers.Load().byNode)
+		next.byNode[x.name] = applySettings(next.byNode[x.name], x.settings)
+		if len(next.byNode[x.name]) == 0 {
+			delete(next.byNode, x.name)
+		}
+		next.own = next.byNode[c.nodeName()]
 	}
 	c.brokers.Store(&next)
-
-	clear(c.live.shared)
-	for _, t := range c.live.byName {
-		u := *t
-		c.applyLocked(&u)
-		c.putLocked(&u)
+	if x.name != "" && x.name != c.nodeName() {
+		return // the settings of another broker take effect in its copy, and here with SetPeers
 	}
+	c.applyToAllLocked()
 	for _, name := range slices.Sorted(maps.Keys(before)) {
 		now := c.BrokerValue(name)
 		if c.static[name].Dynamic && topicKeyByBroker[name] == nil && now != before[name] && c.o.OnBrokerConfig != nil {

@@ -106,6 +106,7 @@ type Catalog struct {
 		changed   map[string]struct{} // names of topics that are others than in sorted, or not in one of both
 		deletions deletions
 		shared    map[string]*partition.Settings // by overrides; emptied when broker configuration changes
+		removals  []removal                      // the defaults of other brokers; see SetPeers
 		logs      *seglog.Store                  // nil before Attach
 		producers *pidstore.Store
 		unclean   bool

@@ -66,6 +66,8 @@ type ConfigEntry struct {
 type brokerConfigs struct {
 	own     map[string]string // of this node
 	general map[string]string // of all
+	// byNode has those of each node, by its id as text.
+	byNode map[string]map[string]string
 	// features are no configuration, but kept as one: see features.go.
 	features map[string]string
 }
@@ -73,7 +75,10 @@ type brokerConfigs struct {
 func (c *Catalog) nodeName() string { return strconv.Itoa(int(c.o.NodeID)) }
 
 func (c *Catalog) brokerConfigsOf(all map[string]map[string]string) *brokerConfigs {
-	return &brokerConfigs{own: all[c.nodeName()], general: all[""], features: all[featuresName]}
+	byNode := maps.Clone(all)
+	delete(byNode, "")
+	delete(byNode, featuresName)
+	return &brokerConfigs{own: all[c.nodeName()], general: all[""], features: all[featuresName], byNode: byNode}
 }
 
 // checkStatic refuses to start with a default that no topic could have.
@@ -309,6 +314,9 @@ func (c *Catalog) settingsLocked(overrides map[string]string, readOnly bool) *pa
 	if s == nil {
 		c.forgetSettingsLocked()
 		s = c.valuesOf(overrides).settings()
+		for i := range c.live.removals {
+			c.live.removals[i].restrict(s, overrides)
+		}
 		if readOnly { // A running copy is always fsynced, because the ends of its logs are the only record of its progress.
 			s.ReadOnly, s.Log.FlushMessages = true, 1
 		}

@@ -404,6 +404,16 @@ func (c *Catalog) newPartitionLocked(t *Topic, index int32, num uint64, createdP
 	})
 }
 
+// applyToAllLocked recomputes the settings of all topics, after a change to the defaults.
+func (c *Catalog) applyToAllLocked() {
+	clear(c.live.shared)
+	for _, t := range c.live.byName {
+		u := *t
+		c.applyLocked(&u)
+		c.putLocked(&u)
+	}
+}
+
 // applyLocked puts a topic's configuration in force.
 func (c *Catalog) applyLocked(t *Topic) {
 	t.settings = c.settingsLocked(c.effective(t.Name, t.overrides), t.Import.ReadOnly)

@@ -35,7 +35,7 @@ func (s Share) Has(partition uint64) bool {
 	return s.Modulus <= 1 || Slot(partition, s.Modulus) == s.Number
 }
 
-// Volume is a volume with the last broker that is known to have served it.
+// Volume is a volume with the last broker that is known to have served it, or None if that is known to have stopped.
 type Volume struct {
 	Share
 	Owner int32 `json:"owner"`
@@ -50,7 +50,29 @@ type Broker struct {
 	Listeners map[string]string `json:"listeners"`         // advertised addresses, keyed by listener name
 	Offline   bool              `json:"offline,omitempty"` // clients must not be sent to this broker
 	Unfit     string            `json:"unfit,omitempty"`   // why the broker should have no volumes, or empty
+	Flaw      Flaw              `json:"flaw,omitempty"`
+	StuckIn   string            `json:"stuck_in,omitempty"` // the store's directory in which it fails to create objects
 }
+
+// Flaw is the strongest reason against giving a volume to a broker. A higher one is worse. Brokers exchange the values.
+type Flaw int
+
+// The flaws. Those from Unreachable to Stuck make a broker unfit.
+const (
+	Flawless        Flaw = 10 * iota
+	New                  // clients may not find the broker yet
+	Unchecked            // the controller has yet to reach it, or to read its settings
+	Unreachable          // the controller cannot call it
+	LacksListener        // it lacks a listener that all owners have
+	Full                 // its disk is full
+	LacksAuthorizer      // it lacks the authorizer that all owners have
+	Disagrees            // it would remove data that other brokers keep
+	Stuck                // it cannot create objects
+	Absent               // it is offline or drained
+)
+
+// Unfit reports whether volumes leave a broker with this flaw if a fit broker exists.
+func (f Flaw) Unfit() bool { return f >= Unreachable && f <= Stuck }
 
 // Layout is the cluster at one moment. It must not be modified once it is shared.
 type Layout struct {

@@ -35,10 +35,12 @@ func (p *Partition) tombstonesBelow() int64 {
 	return math.MaxInt64
 }
 
+func (p *Partition) holdsCompaction() bool { return p.readOnly() || p.settings.Load().HoldCompaction }
+
 // Cleanable looks whether the log is to be compacted, by the settings of the topic. It loads the partition if need be,
 // and rolls a segment that is due, so that what is in it comes to be compacted.
 func (p *Partition) Cleanable(ctx context.Context, now time.Time) (c seglog.Cleanable, due bool, err error) {
-	if p.readOnly() {
+	if p.holdsCompaction() {
 		return c, false, nil
 	}
 	l, err := p.open(ctx)
@@ -60,7 +62,7 @@ func (p *Partition) Cleanable(ctx context.Context, now time.Time) (c seglog.Clea
 // replay from the durable checkpoint of the producers must see, and none of a producer's last five, even if no record of
 // it remains, before it has been idle for the expiration and no record of any of them remains.
 func (p *Partition) Clean(ctx context.Context, now time.Time, tools CleanTools) (seglog.CleanStats, error) {
-	if p.readOnly() {
+	if p.holdsCompaction() {
 		return seglog.CleanStats{}, nil
 	}
 	l, err := p.open(ctx)

@@ -44,6 +44,8 @@ type Settings struct {
 	// ReadOnly is set while the topic is copied from another cluster. Only the import methods change the log then:
 	// appends and DeleteRecords fail with ErrReadOnly, and retention and compaction do nothing.
 	ReadOnly bool
+	// HoldCompaction is set while another broker of the cluster would not compact the topic.
+	HoldCompaction bool
 }
 
 // Options say what a partition is made of. Logs, Producers and Metrics are shared

@@ -167,7 +167,8 @@ func dataGone(e *producer.Entry, logStart int64) bool {
 }
 
 func (s *Store) idle(e *producer.Entry, age uint32) bool {
-	return age >= e.LastSeen && age-e.LastSeen >= s.expirationSeconds
+	return age >= e.LastSeen && age-e.LastSeen >= s.expirationSeconds &&
+		(s.o.KeepMillis == nil || int64(age-e.LastSeen)*1000 >= s.o.KeepMillis())
 }
 
 // forget removes entries that looked expired. The applier does it, so that no entry

@@ -44,12 +44,14 @@ type Options struct {
 	Cold             *coldstate.Store
 	MemoryBytes      int64 // hot and overlay together, as Split divides a budget
 	ExpirationMillis int64 // idle time after which an entry without data is forgotten
-	IDs              *IDs
-	Issuer           Issuer           // replaces IDs if another volume issues the ids
-	SyncLog          func(num uint64) // ask for an fsync of a partition's log; must not block
-	FlushLogBytes    int64            // how much log a recovery may have to replay; 0 means 256 MiB
-	Metrics          *metrics.Producers
-	Logger           *slog.Logger
+	// KeepMillis, if set, returns the expiration that the other brokers of a cluster require. The longer one applies.
+	KeepMillis    func() int64
+	IDs           *IDs
+	Issuer        Issuer           // replaces IDs if another volume issues the ids
+	SyncLog       func(num uint64) // ask for an fsync of a partition's log; must not block
+	FlushLogBytes int64            // how much log a recovery may have to replay; 0 means 256 MiB
+	Metrics       *metrics.Producers
+	Logger        *slog.Logger
 }
 
 // Store keeps the producer entries of all partitions. See the package comment.

@@ -1,0 +1,100 @@
+package control
+
+import (
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"testing"
+
+	"ottla/internal/storage/layout"
+)
+
+func fitCandidate(id int32) candidate {
+	return candidate{
+		Status: &Status{Broker: layout.Broker{ID: id}, Health: &Health{}}, reached: true,
+		profile: &Profile{Protocols: map[string]string{"A": "SSL"}, Authorizes: true, Keeps: map[string]int64{"k": 2}},
+	}
+}
+
+// flawMakers each give a broker one flaw, compared with fitCandidate.
+var flawMakers = map[layout.Flaw]func(*candidate){
+	layout.New:             func(b *candidate) { b.Health = &Health{New: true} },
+	layout.Unreachable:     func(b *candidate) { b.unreachable = errors.New("refused") },
+	layout.LacksListener:   func(b *candidate) { b.profile.Protocols["A"] = "PLAINTEXT" },
+	layout.Full:            func(b *candidate) { b.Health = &Health{}; b.Health.Problem = "full" },
+	layout.LacksAuthorizer: func(b *candidate) { b.profile.Authorizes = false },
+	layout.Disagrees:       func(b *candidate) { b.Health, b.profile.Keeps["k"] = nil, 1 },
+	layout.Stuck:           func(b *candidate) { b.Health = &Health{}; b.Health.Problem, b.Health.Stuck = "fails", "log" },
+}
+
+func TestFlawedNewcomerGetsNoVolume(t *testing.T) {
+	for flaw, spoil := range flawMakers {
+		f := newFleet(t, 0)
+		f.brokers[1], f.brokers[2], f.growth = fitCandidate(1), fitCandidate(2), []uint32{1, 4}
+		f.change(2, spoil)
+		f.settle([]int{4, 0}, 0, 4)
+		if v := f.verdicts[2]; v.flaw != flaw || flaw.Unfit() != (v.reason != "") {
+			t.Errorf("got %+v, want the flaw %d", v, flaw)
+		}
+		f.brokers[2] = fitCandidate(2)
+		f.settle([]int{2, 2}, 2, 1)
+	}
+}
+
+// TestFitnessProperties checks random clusters: a newcomer changes no owner's verdict, and no owner lacks a listener or
+// the authorizer.
+func TestFitnessProperties(t *testing.T) {
+	for seed := range uint64(2000) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		draw := func(id int32) candidate {
+			b := fitCandidate(id)
+			for flaw := layout.New; flaw <= layout.Stuck; flaw += layout.New {
+				if spoil := flawMakers[flaw]; spoil != nil && random.IntN(5) == 0 {
+					spoil(&b)
+				}
+			}
+			return b
+		}
+		brokers, owns := map[int32]candidate{}, map[int32]bool{}
+		for id := range 1 + random.Int32N(5) {
+			brokers[id], owns[id] = draw(id), true
+		}
+		before := judge(brokers, owns)
+		brokers[9] = draw(9)
+		after := judge(brokers, owns)
+		if delete(after, 9); !maps.Equal(before, after) {
+			t.Fatalf("seed %d: a newcomer has changed the verdicts from %v to %v", seed, before, after)
+		}
+		for id, v := range before {
+			if v.flaw == layout.LacksListener || v.flaw == layout.LacksAuthorizer {
+				t.Fatalf("seed %d: owner %d: %s", seed, id, v.reason)
+			}
+		}
+	}
+}
+
+func TestOwnersKeepVolumesIfAllAreUnfit(t *testing.T) {
+	f := newFleet(t, 0)
+	f.join(2)
+	f.growth = []uint32{1, 4}
+	f.settle([]int{2, 2}, 0, 4)
+	f.change(1, flawMakers[layout.Full])
+	f.change(2, flawMakers[layout.Full])
+	f.settle([]int{2, 2}, 0, 0)
+	f.change(1, func(b *candidate) { b.Health = &Health{} })
+	f.settle([]int{4, 0}, 2, 2)
+}
+
+func TestNeighboursAreOnDifferentBrokers(t *testing.T) {
+	f := newFleet(t, 0)
+	f.growth = []uint32{1, 12}
+	f.settle([]int{12}, 0, 12)
+	f.join(2)
+	f.join(3)
+	f.settle([]int{4, 4, 4}, 8, 1)
+	for number := range uint32(12) {
+		if own := f.assigned[number].owner; own == f.assigned[(number+1)%12].owner || own == f.assigned[(number+2)%12].owner {
+			t.Errorf("volume %d shares broker %d with a neighbour: %v", number, own, f.assigned)
+		}
+	}
+}

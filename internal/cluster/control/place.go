@@ -1,0 +1,172 @@
+package control
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"ottla/internal/storage/layout"
+)
+
+// round is one call of planner.plan.
+type round struct {
+	*planner
+	brokers map[int32]candidate
+	ids     []int32  // of the brokers, ascending
+	all     []uint32 // the volumes, ascending
+	// A volume is suspect from a failure until it is served again. It may be damaged, and must not hold up the others.
+	suspect map[uint32]bool
+}
+
+func (p *planner) newRound(brokers map[int32]candidate) *round {
+	r := &round{planner: p, brokers: brokers, ids: slices.Sorted(maps.Keys(brokers)), all: p.volumes(), suspect: map[uint32]bool{}}
+	for _, b := range brokers {
+		for _, number := range b.failures {
+			r.suspect[number] = !r.isServed(number)
+		}
+	}
+	return r
+}
+
+// isServed reports whether the broker to which a volume is assigned serves it.
+func (r *round) isServed(number uint32) bool {
+	a, taken := r.assigned[number]
+	v, _ := r.brokers[a.owner].held(number)
+	return taken && v.Serves
+}
+
+// counts returns the number of volumes of each broker, apart from suspect ones.
+func (r *round) counts() map[int32]int {
+	counts := map[int32]int{}
+	for number, a := range r.assigned {
+		if !r.suspect[number] {
+			counts[a.owner]++
+		}
+	}
+	return counts
+}
+
+// isFit reports whether a broker can have volumes, and is known to be fit.
+func (r *round) isFit(id int32) bool {
+	return r.brokers[id].takesVolumes() && r.verdicts[id].flaw <= layout.New
+}
+
+// receives reports whether volumes may move to a broker for the sake of balance.
+func (r *round) receives(id int32) bool {
+	b := r.brokers[id]
+	unreliable := slices.ContainsFunc(b.failures, func(number uint32) bool { return !r.suspect[number] })
+	return b.takesVolumes() && r.verdicts[id].flaw == layout.Flawless && !b.resting && !unreliable
+}
+
+// canTake reports whether a broker could open a volume. Only a fit broker that has outlasted a stuck one may take the
+// volume from it. In all other cases, the volume must be closed first.
+func (r *round) canTake(id int32, number uint32) bool {
+	b := r.brokers[id]
+	if !b.takesVolumes() || slices.Contains(b.Failed, number) {
+		return false
+	}
+	for holder, other := range r.brokers {
+		v, held := other.held(number)
+		if held && (r.verdicts[holder].flaw != layout.Stuck || !r.isFit(id) || v.Serves && !b.outlasts(holder)) {
+			return false
+		}
+	}
+	return true
+}
+
+// choose returns the best broker for a free volume: the least flawed one, then the one with the fewest volumes, and
+// then the one whose volumes are the farthest away from it.
+func (r *round) choose(number uint32) (best int32, found bool) {
+	if r.spreading {
+		if id, has := r.homes()[number]; has && r.receives(id) && r.canTake(id, number) {
+			return id, true
+		}
+	}
+	able := slices.DeleteFunc(slices.Clone(r.ids), func(id int32) bool { return !r.canTake(id, number) })
+	if len(able) == 0 {
+		return 0, false
+	}
+	counts, count := r.counts(), r.all[len(r.all)-1]+1
+	nearness := map[int32]uint32{}
+	for other, a := range r.assigned {
+		apart := max(other, number) - min(other, number)
+		nearness[a.owner] = max(nearness[a.owner], apart, count-min(apart, count))
+	}
+	resting := func(id int32) int {
+		if r.brokers[id].resting {
+			return 1
+		}
+		return 0
+	}
+	return slices.MinFunc(able, func(a, b int32) int {
+		return cmp.Or(cmp.Compare(r.verdicts[a].flaw, r.verdicts[b].flaw), cmp.Compare(resting(a), resting(b)),
+			cmp.Compare(counts[a], counts[b]), cmp.Compare(nearness[a], nearness[b]))
+	}), true
+}
+
+// homes returns the broker on which each volume belongs. A topic's partitions go to consecutive volumes, so with k
+// brokers, the volumes whose numbers are equal modulo k form a stripe, and each broker gets one stripe. The stripes go
+// to the brokers that already have most of them, and that of volume 0 to the controller. A move of a volume to its home
+// does not change the result.
+func (r *round) homes() map[uint32]int32 {
+	counts, controller := r.counts(), r.assigned[0].owner
+	ids := slices.DeleteFunc(slices.Clone(r.ids), func(id int32) bool { return !r.receives(id) && (counts[id] == 0 || !r.isFit(id)) })
+	if !slices.Contains(ids, controller) { // it is about to resign
+		return nil
+	}
+	type pair struct {
+		stripe uint32
+		id     int32
+	}
+	k, has := uint32(len(ids)), map[pair]int{{0, controller}: len(r.all)}
+	for number, a := range r.assigned {
+		if slices.Contains(ids, a.owner) {
+			has[pair{number % k, a.owner}]++
+		}
+	}
+	pairs := slices.SortedFunc(maps.Keys(has), func(a, b pair) int {
+		return cmp.Or(cmp.Compare(has[b], has[a]), cmp.Compare(a.stripe, b.stripe), cmp.Compare(a.id, b.id))
+	})
+	owners := map[uint32]int32{}
+	for _, p := range pairs {
+		if _, taken := owners[p.stripe]; !taken && slices.Contains(ids, p.id) {
+			owners[p.stripe], ids = p.id, slices.DeleteFunc(ids, func(id int32) bool { return id == p.id })
+		}
+	}
+	homes := map[uint32]int32{}
+	for _, number := range r.all {
+		if _, taken := owners[number%k]; !taken {
+			owners[number%k], ids = ids[0], ids[1:]
+		}
+		homes[number] = owners[number%k]
+	}
+	return homes
+}
+
+// moveOne takes one volume from a broker that is not its home, starting with the greatest imbalance. The volume is
+// assigned again once its owner has closed it.
+func (r *round) moveOne() {
+	counts, homes := r.counts(), r.homes()
+	highest := slices.Max(append(slices.Collect(maps.Values(counts)), 0))
+	r.spreading = r.spreading || slices.ContainsFunc(r.ids, func(id int32) bool { return r.receives(id) && counts[id]+2 <= highest })
+	if !r.spreading {
+		return
+	}
+	// While a broker cannot receive its stripe, other moves could make the imbalance worse.
+	gainMin := 2
+	if !slices.ContainsFunc(slices.Collect(maps.Values(homes)), func(id int32) bool { return !r.receives(id) }) {
+		gainMin = -len(r.all)
+	}
+	var chosen uint32
+	for _, number := range r.all[1:] {
+		a, taken := r.assigned[number]
+		home, has := homes[number]
+		movable := taken && has && home != a.owner && !r.suspect[number] && !slices.Contains(r.brokers[home].Failed, number)
+		if movable && r.receives(home) && counts[a.owner]-counts[home] >= gainMin {
+			chosen, gainMin = number, counts[a.owner]-counts[home]
+		}
+	}
+	if chosen > 0 {
+		delete(r.assigned, chosen)
+	}
+}

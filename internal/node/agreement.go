@@ -1,0 +1,272 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"ottla/internal/base/phrase"
+	"ottla/internal/cluster/control"
+	"ottla/internal/cluster/member"
+	"ottla/internal/node/config"
+	"ottla/internal/storage/catalog"
+)
+
+// Each broker has its own defaults, and any broker may come to serve any partition. So a broker removes only the
+// records and the state that the settings of all brokers would remove, and the differences are reported.
+
+const (
+	offsetsRetention   = "offsets.retention.minutes"
+	producerExpiration = "producer.id.expiration.ms"
+	txnExpiration      = "transactional.id.expiration.ms"
+
+	// differencesMax and differenceBytesMax limit the list of differences, which is part of a heartbeat.
+	differencesMax, differenceBytesMax = 40, 400
+)
+
+// limitKeys are the numbers that remove records or state. A higher one, or a negative one, removes less.
+var limitKeys = []string{
+	"log.retention.ms", "log.retention.bytes", "log.cleaner.delete.retention.ms", "log.cleaner.min.compaction.lag.ms",
+	offsetsRetention, producerExpiration, txnExpiration,
+}
+
+// clientKeys decide what a client may do, or what happens to its records. The defaults of topics that are not listed
+// affect only speed and the layout of files.
+var clientKeys = []string{
+	"log.cleanup.policy", "log.cleaner.enable", "log.cleaner.max.compaction.lag.ms", "message.max.bytes", "compression.type",
+	"log.message.timestamp.type", "log.message.timestamp.before.max.ms", "log.message.timestamp.after.max.ms",
+	"num.partitions", "default.replication.factor", "auto.create.topics.enable", "delete.topic.enable",
+	"transaction.max.timeout.ms", "group.share.delivery.count.limit", "store.delete.delay.ms",
+	"super.users", "allow.everyone.if.no.acl.found",
+}
+
+// loginKeys decide who can authenticate, and as which user. They can be set for each listener.
+var loginKeys = []string{
+	"sasl.enabled.mechanisms", "sasl.oauthbearer.expected.audience", "sasl.oauthbearer.expected.issuer",
+	"sasl.oauthbearer.sub.claim.name", "ssl.client.auth", "ssl.principal.mapping.rules",
+}
+
+// defaultConfig has the values of the keys that a broker does not publish.
+var defaultConfig = config.Default()
+
+// settingOf returns the value with which a broker was started.
+func settingOf(e *member.Entry, key string) string {
+	if v, found := e.Settings[key]; found {
+		return v
+	}
+	return defaultConfig.Text(key)
+}
+
+// protocolsOf returns the security protocol of each listener of a broker.
+func protocolsOf(e *member.Entry) map[string]string {
+	out := map[string]string{}
+	for name := range e.Listeners {
+		out[name] = config.Protocol(name, e.Settings["listener.security.protocol.map"])
+	}
+	return out
+}
+
+// comparedSettings returns the settings of a broker that should be the same on all.
+func comparedSettings(c *catalog.Catalog, e *member.Entry) map[string]string {
+	defaults, out := c.DefaultsOf(catalog.Peer{ID: e.ID, Settings: e.Settings}), map[string]string{}
+	for _, key := range slices.Concat(limitKeys, clientKeys, loginKeys) {
+		value, found := defaults[key]
+		if !found {
+			value = settingOf(e, key)
+		}
+		out[key] = inOrder(value)
+	}
+	for key, value := range e.Settings {
+		ofListener := func(login string) bool { return strings.HasSuffix(key, "."+login) }
+		if strings.HasPrefix(key, "listener.name.") && slices.ContainsFunc(loginKeys, ofListener) {
+			out[key] = inOrder(value)
+		}
+	}
+	var listeners []string
+	for name, protocol := range protocolsOf(e) {
+		listeners = append(listeners, name+":"+protocol)
+	}
+	out["listeners"] = inOrder(strings.Join(listeners, ","))
+	if e.Settings["authorizer.class.name"] != "" { // all class names select the same authorizer
+		out["authorizer.class.name"] = "set"
+	}
+	return out
+}
+
+// inOrder sorts the items of a list, whose order does not matter.
+func inOrder(list string) string {
+	if strings.Contains(list, "RULE:") { // the first principal mapping rule that matches applies
+		return list
+	}
+	items := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ';' })
+	for i := range items {
+		items[i] = strings.TrimSpace(items[i])
+	}
+	slices.Sort(items)
+	return strings.Join(items, ",")
+}
+
+// profileOf returns the profile of a broker, or nil if its settings are unknown.
+func profileOf(c *catalog.Catalog, e *member.Entry) *control.Profile {
+	if e.Settings == nil {
+		return nil
+	}
+	values := comparedSettings(c, e)
+	p := &control.Profile{Protocols: protocolsOf(e), Authorizes: values["authorizer.class.name"] != "", Keeps: map[string]int64{}}
+	for _, key := range limitKeys {
+		p.Keeps[key] = parseLimit(values[key])
+	}
+	for key, removes := range map[string]bool{
+		"log.cleanup.policy (delete)":  strings.Contains(values["log.cleanup.policy"], "delete"),
+		"log.cleanup.policy (compact)": strings.Contains(values["log.cleanup.policy"], "compact"),
+		"log.cleaner.enable":           values["log.cleaner.enable"] != "false",
+	} {
+		if p.Keeps[key] = 1; removes {
+			p.Keeps[key] = 0
+		}
+	}
+	return p
+}
+
+// parseLimit returns the value of one of limitKeys. If that is negative or cannot be read, nothing may be removed.
+func parseLimit(text string) int64 {
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n >= 0 {
+		return n
+	}
+	return math.MaxInt64
+}
+
+// differences describes each compared setting that is not the same on all brokers.
+func differences(c *catalog.Catalog, brokers []member.Other) (out []string) {
+	settings, keys := map[int32]map[string]string{}, map[string]bool{}
+	slices.SortFunc(brokers, func(a, b member.Other) int { return cmp.Compare(a.ID, b.ID) })
+	for _, b := range brokers {
+		if b.Settings == nil {
+			out = append(out, fmt.Sprintf("the settings of broker %d cannot be read, so nothing is removed", b.ID))
+			continue
+		}
+		settings[b.ID] = comparedSettings(c, &b.Entry)
+		for key := range settings[b.ID] {
+			keys[key] = true
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
+		byValue := map[string][]string{}
+		for _, b := range brokers {
+			name := strconv.Itoa(int(b.ID))
+			if b.Offline || b.State == member.Left {
+				name += " (stopped)"
+			}
+			if values := settings[b.ID]; values != nil {
+				byValue[values[key]] = append(byValue[values[key]], name)
+			}
+		}
+		if len(byValue) > 1 {
+			out = append(out, describeDifference(key, byValue))
+		}
+	}
+	return out[:min(len(out), differencesMax)]
+}
+
+// describeDifference returns a text such as "num.partitions is 1 on broker 2, but 6 on brokers 1 and 3".
+func describeDifference(key string, byValue map[string][]string) string {
+	var parts []string
+	for _, value := range slices.Sorted(maps.Keys(byValue)) {
+		noun := "broker"
+		if len(byValue[value]) > 1 {
+			noun = "brokers"
+		}
+		parts = append(parts, fmt.Sprintf("%s on %s %s", cmp.Or(value, "unset"), noun, phrase.List(byValue[value])))
+	}
+	text := key + " is " + strings.Join(parts, ", but ")
+	if len(text) > differenceBytesMax {
+		text = strings.ToValidUTF8(text[:differenceBytesMax], "") + "..."
+	}
+	return text
+}
+
+// agreement compares this broker with the others. It is safe for concurrent use.
+type agreement struct {
+	process *clusterProcess
+	id      int32
+	view    *member.View
+	// catalog has the settings that were changed while brokers ran. It is nil while this broker has none.
+	catalog     atomic.Pointer[catalog.Catalog]
+	differences atomic.Pointer[[]string]
+}
+
+// compareInterval is how often a broker updates the list of differences.
+const compareInterval = 3 * time.Second
+
+// self returns this broker's settings in the form in which it knows those of the others.
+func (a *agreement) self() *member.Entry {
+	return &member.Entry{ID: a.id, Settings: a.process.settings, Listeners: addressesOf(a.process.clients)}
+}
+
+// compare updates the list of differences, and logs its changes.
+func (a *agreement) compare() {
+	c := a.catalog.Load()
+	if c == nil {
+		return
+	}
+	others, _ := a.view.Roster()
+	before, now := a.list(), differences(c, append(slices.Clone(others), member.Other{Entry: *a.self()}))
+	a.differences.Store(&now)
+	if added := slices.DeleteFunc(slices.Clone(now), func(d string) bool { return slices.Contains(before, d) }); len(added) > 0 {
+		a.process.o.Logger.Warn("the brokers' settings differ; only data that all of them would remove is removed",
+			"differences", strings.Join(added, "; "))
+	} else if len(now) == 0 && len(before) > 0 {
+		a.process.o.Logger.Info("the brokers' settings agree again")
+	}
+}
+
+// list returns the result of the last comparison.
+func (a *agreement) list() []string {
+	if all := a.differences.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// restrictRemoval limits retention and compaction to what all brokers would remove. It returns false if nothing may be
+// removed now, because the settings of a broker are unknown.
+func (h *home) restrictRemoval() bool {
+	if h.others == nil {
+		return true
+	}
+	others, current := h.others()
+	var peers []catalog.Peer
+	for _, o := range others {
+		current = current && o.Settings != nil
+		peers = append(peers, catalog.Peer{ID: o.ID, Settings: o.Settings})
+	}
+	if current {
+		h.catalog.SetPeers(peers)
+	}
+	return current
+}
+
+// keepMillis returns a function that returns the highest value of a key on the other brokers, in milliseconds. On a
+// single broker, it returns nil.
+func (h *home) keepMillis(key string, unit time.Duration) func() int64 {
+	if h.others == nil {
+		return nil
+	}
+	return func() (millis int64) {
+		others, current := h.others()
+		for i := range others {
+			current = current && others[i].Settings != nil
+			millis = max(millis, min(parseLimit(settingOf(&others[i].Entry, key)), math.MaxInt64/unit.Milliseconds())*unit.Milliseconds())
+		}
+		if !current {
+			return math.MaxInt64
+		}
+		return millis
+	}
+}

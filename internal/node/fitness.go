@@ -1,0 +1,200 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"ottla/internal/base/timing"
+	"ottla/internal/cluster/control"
+	"ottla/internal/cluster/member"
+	"ottla/internal/cluster/objects"
+	"ottla/internal/node/config"
+	"ottla/internal/storage/layout"
+)
+
+const (
+	// fitnessInterval is how often a broker checks its disk and its failed requests.
+	fitnessInterval = time.Second
+	// outlastTime is how long a broker must remain stuck after another has created an object. It allows for a retry of
+	// the stuck request, and for the report of its success.
+	outlastTime = 4 * time.Second
+	// balanceDelayDefault is above the 30 seconds for which Kubernetes lets DNS cache a name.
+	balanceDelayDefault = 35 * time.Second
+)
+
+// watchFitness checks the disk and the store until stop is called.
+func (s *clusterProcess) watchFitness() (stop func()) {
+	s.checkDisk()
+	return inBackground(fitnessInterval,
+		func(context.Context) { s.checkDisk() },
+		s.store.RecheckCreates)
+}
+
+// inBackground calls each task after each interval, until stop is called.
+func inBackground(interval time.Duration, tasks ...func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	for _, task := range tasks {
+		running.Go(func() { timing.Every(ctx, interval, func(time.Time) { task(ctx) }) })
+	}
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+func (s *clusterProcess) checkDisk() {
+	problem := ""
+	if free, err := s.o.FS.FreeBytes(s.dir); err != nil {
+		problem = fmt.Sprint("the broker cannot read the free space of its disk: ", err)
+	} else if needed := freeBytesMin(s.o.Config); free < needed {
+		problem = fmt.Sprintf("its disk has less free space than log.free.disk.min.bytes=%d", needed)
+	}
+	s.diskProblem.Store(&problem)
+}
+
+// fitness returns this broker's assessment of itself. It does not wait.
+func (s *clusterProcess) fitness() member.Fitness {
+	if dir, err := s.store.StuckCreate(); err != nil {
+		return member.Fitness{Problem: "the broker cannot create objects in the store: " + err.Error(), Stuck: dir}
+	}
+	if problem := s.diskProblem.Load(); problem != nil {
+		return member.Fitness{Problem: *problem}
+	}
+	return member.Fitness{}
+}
+
+// balanceDelay returns the effective store.balance.delay.ms.
+func balanceDelay(c *config.Config, advertised map[string]config.Listener) time.Duration {
+	if c.Text("store.balance.delay.ms") != "" {
+		return c.Millis("store.balance.delay.ms")
+	}
+	for _, l := range c.Listeners() {
+		host := advertised[l.Name].Host
+		_, err := netip.ParseAddr(host)
+		if !strings.EqualFold(host, "localhost") && (err != nil || host != l.Host && !(l.Wildcard() && isLocalAddress(host))) {
+			return balanceDelayDefault
+		}
+	}
+	return 0
+}
+
+// isLocalAddress reports whether host is an IP address of this machine.
+func isLocalAddress(host string) bool {
+	ip := net.ParseIP(host)
+	own, _ := net.InterfaceAddrs() // after an error, only loopback addresses count
+	return ip.IsLoopback() || slices.ContainsFunc(own, func(a net.Addr) bool {
+		network, ok := a.(*net.IPNet)
+		return ok && network.IP.Equal(ip)
+	})
+}
+
+// standing is what a broker at level 2 concludes from the layouts that it receives.
+type standing struct {
+	delay time.Duration // see balanceDelay
+
+	mu      sync.Mutex
+	last    *layout.Layout
+	known   time.Time           // when clients can be assumed to find this broker; zero until it is in Metadata
+	created map[int32]time.Time // for each stuck owner, when this broker created an object where it fails
+}
+
+// noteLayout updates the standing, and logs changes of this broker's fitness.
+func (c *clusterFront) noteLayout() {
+	s, l := &c.standing, c.follower.Layout()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.last == l {
+		return
+	}
+	same := func(a, b layout.Broker) bool { return a.ID == b.ID && a.Offline == b.Offline && a.Address == b.Address }
+	if !slices.EqualFunc(s.last.Brokers, l.Brokers, same) {
+		c.view.Invalidate()
+	}
+	own, listed := l.Broker(c.id)
+	if listed && !own.Offline && s.known.IsZero() {
+		if s.known = time.Now(); len(c.catalog.Topics()) > 0 { // an empty store has no clients that could be cut off
+			s.known = s.known.Add(s.delay)
+		}
+	}
+	switch before, _ := s.last.Broker(c.id); {
+	case own.Unfit != "" && (before.Unfit == "" || own.Flaw != before.Flaw):
+		c.logger.Warn("this broker is unfit; it serves volumes only if no fit broker can", "reason", own.Unfit)
+	case own.Unfit == "" && before.Unfit != "":
+		c.logger.Info("this broker is fit again")
+	}
+	s.last = l
+	maps.DeleteFunc(s.created, func(id int32, _ time.Time) bool { return stuckOwner(l, id) == "" })
+}
+
+// stuckOwner returns the directory in which a broker fails to create objects, or "" if it does not, or serves no
+// volume.
+func stuckOwner(l *layout.Layout, id int32) string {
+	if b, _ := l.Broker(id); slices.ContainsFunc(l.Slots, func(v layout.Volume) bool { return v.Owner == id }) {
+		return b.StuckIn
+	}
+	return ""
+}
+
+// probeBesideStuck finds out whether this broker can create objects where the stuck owners cannot.
+func (c *clusterFront) probeBesideStuck(ctx context.Context) {
+	s, l := &c.standing, c.follower.Layout()
+	for _, b := range l.Brokers {
+		s.mu.Lock()
+		_, done := s.created[b.ID]
+		s.mu.Unlock()
+		if dir := stuckOwner(l, b.ID); !done && b.ID != c.id && dir != "" && objects.Probe(ctx, c.process.store, dir) == nil {
+			s.mu.Lock()
+			if stuckOwner(s.last, b.ID) != "" {
+				s.created[b.ID] = time.Now()
+			}
+			s.mu.Unlock()
+		}
+	}
+}
+
+// health returns this broker's part of the controller's verdict.
+func (c *clusterFront) health() *control.Health {
+	s := &c.standing
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := &control.Health{Fitness: c.process.fitness(), New: s.delay > 0 && (s.known.IsZero() || time.Now().Before(s.known))}
+	for _, id := range slices.Sorted(maps.Keys(s.created)) {
+		if time.Since(s.created[id]) >= outlastTime {
+			h.Outlasts = append(h.Outlasts, id)
+		}
+	}
+	return h
+}
+
+// rank implements member.Options.Rank with the last verdicts of a controller.
+func (c *clusterFront) rank() (fitter int, unfit bool) {
+	l := c.follower.Layout()
+	own, _ := l.Broker(c.id)
+	flaws := map[layout.Flaw]bool{} // equally fit brokers share a turn
+	for _, b := range l.Brokers {
+		if b.Flaw < own.Flaw && !b.Offline && b.ID != l.Controller {
+			flaws[b.Flaw] = true
+		}
+	}
+	// A stuck broker cannot hand over. It keeps its pending changes until a standby fences it.
+	return len(flaws), own.Flaw.Unfit() && own.Flaw != layout.Stuck && (flaws[layout.Flawless] || flaws[layout.New])
+}
+
+// unfitBrokers returns member.Entry.Unfit.
+func unfitBrokers(l *layout.Layout) map[int32]string {
+	unfit := map[int32]string{}
+	for _, b := range l.Brokers {
+		if b.Unfit != "" {
+			unfit[b.ID] = b.Unfit
+		}
+	}
+	return unfit
+}

@@ -1,0 +1,104 @@
+package catalog
+
+import (
+	"slices"
+	"strconv"
+
+	"ottla/internal/storage/partition"
+)
+
+// Peer is a broker of the cluster, with the keys that were set explicitly at its startup.
+type Peer struct {
+	ID       int32
+	Settings map[string]string
+}
+
+// DefaultsOf returns the defaults of topics on a broker, by the name of the broker key. They include the changes that
+// were made while brokers ran.
+func (c *Catalog) DefaultsOf(p Peer) map[string]string {
+	out := make(map[string]string, len(topicKeyByBroker))
+	for name, k := range topicKeyByBroker {
+		out[name] = c.inheritedBy(p, k)
+	}
+	return out
+}
+
+// inheritedBy is like inherited, for any broker. k must have synonyms.
+func (c *Catalog) inheritedBy(p Peer, k *topicKey) string {
+	b := c.brokers.Load()
+	for _, layer := range []map[string]string{b.byNode[strconv.Itoa(int(p.ID))], b.general} {
+		if v, found := layer[k.synonyms[0].name]; found {
+			return v
+		}
+	}
+	for _, n := range k.synonyms {
+		if v, found := p.Settings[n.name]; found && (v != "" || k.typ == TypeList) {
+			return scale(v, n.factor)
+		}
+	}
+	return k.def
+}
+
+// removalKeys are the topic keys that decide which records are removed.
+var removalKeys = [...]string{"cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms", "min.compaction.lag.ms"}
+
+// removal is a broker's defaults for removalKeys.
+type removal struct {
+	values    [len(removalKeys)]string
+	noCleaner bool
+}
+
+// SetPeers restricts retention and compaction to the records that the settings of all given brokers would remove too.
+// Call it before each pass, because it does not follow later changes to their settings. It is cheap unless the
+// restriction changes.
+func (c *Catalog) SetPeers(peers []Peer) {
+	c.live.Lock()
+	defer c.live.Unlock()
+	var own removal
+	for i, name := range removalKeys {
+		own.values[i], _ = c.inherited(topicKeyByName[name])
+	}
+	var others []removal
+	for _, p := range peers {
+		r := removal{noCleaner: p.Settings["log.cleaner.enable"] == "false"}
+		for i, name := range removalKeys {
+			r.values[i] = c.inheritedBy(p, topicKeyByName[name])
+		}
+		if r != own && !slices.Contains(others, r) {
+			others = append(others, r)
+		}
+	}
+	if !slices.Equal(c.live.removals, others) {
+		c.live.removals = others
+		c.applyToAllLocked()
+	}
+}
+
+// restrict changes the settings of a topic so that they remove nothing that a broker with these defaults would keep.
+func (r *removal) restrict(s *partition.Settings, overrides map[string]string) {
+	value := func(name string) string {
+		if v, found := overrides[name]; found {
+			return v
+		}
+		return r.values[slices.Index(removalKeys[:], name)]
+	}
+	// higher returns -1, which means no limit, if either value is negative or cannot be read.
+	higher := func(own int64, name string) int64 {
+		theirs, err := strconv.ParseInt(value(name), 10, 64)
+		if err != nil || theirs < 0 || own < 0 {
+			return -1
+		}
+		return max(own, theirs)
+	}
+	policy, log := splitList(value("cleanup.policy")), s.Log
+	log.RetentionMillis, log.RetentionBytes = higher(log.RetentionMillis, "retention.ms"), higher(log.RetentionBytes, "retention.bytes")
+	if !slices.Contains(policy, "delete") {
+		log.RetentionMillis, log.RetentionBytes = -1, -1
+	}
+	tombstones, lag := higher(log.DeleteRetentionMillis, "delete.retention.ms"), higher(log.MinCompactionMillis, "min.compaction.lag.ms")
+	if r.noCleaner || !slices.Contains(policy, "compact") || min(tombstones, lag) < 0 {
+		s.HoldCompaction = true
+	} else {
+		log.DeleteRetentionMillis, log.MinCompactionMillis = tombstones, lag
+	}
+}
