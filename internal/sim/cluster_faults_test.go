@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/base/timing"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
@@ -42,7 +43,29 @@ func (c *simCluster) cutPeers(id int32) {
 	c.cutLink(everyBroker, id)
 }
 
-// heal ends the freeze and the cuts that were made with this id. Hooks remain.
+// fillDisk makes a broker's disk report that it has no free space, until heal. Writes still succeed.
+func (c *simCluster) fillDisk(id int32) {
+	c.note("fill the disk of broker %d", id)
+	c.update(func() { c.fullDisks[id] = true })
+}
+
+// simDisk is the local disk of a process.
+type simDisk struct {
+	disk.FS
+	p *simProcess
+}
+
+func (d simDisk) FreeBytes(dir string) (int64, error) {
+	d.p.c.mu.Lock()
+	full := d.p.c.fullDisks[d.p.id]
+	d.p.c.mu.Unlock()
+	if full {
+		return 0, nil
+	}
+	return d.FS.FreeBytes(dir)
+}
+
+// heal ends the freeze, the full disk and the cuts that were made with this id. Hooks remain.
 func (c *simCluster) heal(id int32) {
 	c.note("heal broker %d", id)
 	c.update(func() {
@@ -50,9 +73,11 @@ func (c *simCluster) heal(id int32) {
 			clear(c.frozen)
 			clear(c.storeCuts)
 			clear(c.linkCuts)
+			clear(c.fullDisks)
 		}
 		delete(c.frozen, id)
 		delete(c.storeCuts, id)
+		delete(c.fullDisks, id)
 		for ends := range c.linkCuts {
 			if ends[0] == id || ends[1] == id {
 				delete(c.linkCuts, ends)
@@ -182,6 +207,7 @@ type storeRequest struct {
 	op     string // create, put, get, list or delete
 	name   string // the prefix for list; the names, separated by spaces, for delete
 	bytes  int    // uploaded
+	length int64  // requested by get; negative for a whole object
 	done   bool   // the store has executed the request
 }
 
@@ -238,7 +264,7 @@ func (s simStore) Delete(ctx context.Context, names []string) error {
 }
 
 func (s simStore) Get(ctx context.Context, name string, off, n int64) (data []byte, err error) {
-	err = s.do(ctx, storeRequest{op: "get", name: name}, s.p.c.o.latency.read, func(ctx context.Context, m *objects.Mem) (err error) {
+	err = s.do(ctx, storeRequest{op: "get", name: name, length: n}, s.p.c.o.latency.read, func(ctx context.Context, m *objects.Mem) (err error) {
 		data, err = m.Get(ctx, name, off, n)
 		return err
 	})

@@ -80,6 +80,7 @@ type simCluster struct {
 	frozen    map[int32]bool
 	storeCuts map[int32]bool
 	linkCuts  map[[2]int32]bool // from, to
+	fullDisks map[int32]bool
 	storeHook func(storeRequest) error
 	callHook  func(peerCall) peers.Fault
 	counted   simCounts
@@ -106,7 +107,7 @@ func simulate(t *testing.T, o simOptions, test func(t *testing.T, c *simCluster)
 		c := &simCluster{
 			t: t, o: o, store: o.store, changed: make(chan struct{}), random: rand.New(rand.NewPCG(o.seed, 0)),
 			processes: map[int32]*simProcess{}, disks: map[int32]*disk.Mem{}, listeners: map[string]*simListener{},
-			frozen: map[int32]bool{}, storeCuts: map[int32]bool{}, linkCuts: map[[2]int32]bool{},
+			frozen: map[int32]bool{}, storeCuts: map[int32]bool{}, linkCuts: map[[2]int32]bool{}, fullDisks: map[int32]bool{},
 		}
 		if c.store == nil {
 			c.store = objects.NewMem()
@@ -200,8 +201,8 @@ func (c *simCluster) start(id int32, settings ...string) {
 		c.processes[id], c.disks[id] = p, local
 	})
 	o := node.Options{
-		Config: c.configOf(id, settings), FS: disk.NewFaulty(disk.NewUnsynced(local), p.faults), Listen: p.listen, Store: simStore{p},
-		Peers: simPort{c.peers.Listen(simPeerAddress(id)), p}, Logger: slog.New(slog.NewTextHandler(p, nil)),
+		Config: c.configOf(id, settings), FS: disk.NewFaulty(simDisk{disk.NewUnsynced(local), p}, p.faults), Listen: p.listen,
+		Store: simStore{p}, Peers: simPort{c.peers.Listen(simPeerAddress(id)), p}, Logger: slog.New(slog.NewTextHandler(p, nil)),
 	}
 	serve := node.ServeShared
 	if c.o.single {

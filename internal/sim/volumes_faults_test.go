@@ -42,6 +42,9 @@ var volumeFaults = append([]volumeFault{
 			h.c.cutLink(from, (from+h.rng.Int32N(h.c.o.brokers-1))%h.c.o.brokers+1)
 		}
 	}},
+	{"failing creates", (*volumeHistory).failCreates},
+	{"full disk", func(h *volumeHistory, id int32) { h.c.fillDisk(id) }},
+	{"unreadable drain marker", (*volumeHistory).hideDrainMarkers},
 	{"bad calls", func(h *volumeHistory, _ int32) { h.spoilCalls() }},
 	{"bad store", func(h *volumeHistory, _ int32) {
 		h.c.note("lose, delay and repeat requests to the store")
@@ -82,8 +85,34 @@ func (h *volumeHistory) spoilCalls() {
 	})
 }
 
-// watchStore is the hook of the store. It causes no faults.
+// refuse makes the matching requests to the store fail with err, until endFaults.
+func (h *volumeHistory) refuse(err error, matches func(storeRequest) bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.refusals = append(h.refusals, storeRefusal{matches, err})
+}
+
+func (h *volumeHistory) endRefusals() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.refusals = nil
+}
+
+type storeRefusal struct {
+	matches func(storeRequest) bool
+	err     error
+}
+
+// watchStore is the hook of the store.
 func (h *volumeHistory) watchStore(r storeRequest) error {
+	h.mu.Lock()
+	refusals := h.refusals
+	h.mu.Unlock()
+	for _, x := range refusals {
+		if !r.done && x.matches(r) {
+			return x.err
+		}
+	}
 	switch {
 	case r.done:
 	case r.op == "delete":
@@ -160,6 +189,7 @@ func (h *volumeHistory) isolate() {
 func (h *volumeHistory) endFaults() {
 	c := h.c
 	c.onCall(nil)
+	h.endRefusals()
 	c.store.SetFaults(0, 0, 0)
 	c.heal(everyBroker)
 	for _, id := range c.ids() {

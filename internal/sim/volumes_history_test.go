@@ -23,6 +23,7 @@ import (
 //	volumes_clients_test.go  a client that keeps that model
 //	volumes_load_test.go     producers, transactions and the recreation of a topic
 //	volumes_faults_test.go   the faults and their timing
+//	volumes_lasting_test.go  faults that the cluster must overcome while they last
 //	volumes_probes_test.go   availability, leader epochs and balance
 //
 // A seed fixes the random choices of the test, but not the order of goroutines, so repeat a failed seed with -count.
@@ -33,7 +34,13 @@ const historyVolumes = 6
 
 var historySettings = []string{
 	"store.delete.delay.ms=10000", "log.retention.check.interval.ms=15000", "log.segment.delete.delay.ms=1000",
-	"log.cleaner.dedupe.buffer.size=1048576",
+	"log.cleaner.dedupe.buffer.size=1048576", "log.free.disk.min.bytes=1",
+}
+
+// sharedSettings give all brokers something that a restarted one can lack.
+var sharedSettings = []string{
+	"listeners=PLAINTEXT://HOST:9092,SPARE://HOST:9094", "allow.everyone.if.no.acl.found=true",
+	"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 }
 
 // TestVolumeHistories has 2,000 faults in its long form.
@@ -49,7 +56,7 @@ func TestVolumeHistories(t *testing.T) {
 		return // some have failed, or were not selected
 	}
 	for _, name := range []string{"transactions", "recreated topics", "compacted records", "expired records", "swept log objects",
-		"faults aimed at a split", "faults with bystanders"} {
+		"faults aimed at a split", "faults with bystanders", "lasting faults"} {
 		if total.counts[name] == 0 {
 			t.Errorf("the histories had no %s", name)
 		}
@@ -99,10 +106,19 @@ type volumeHistory struct {
 	// The following fields describe the partitions of plain. They are guarded by ledger.mu.
 	leaders map[[2]int32]int32 // by partition and epoch
 	epochs  [historyVolumes]int32
+
+	refusals []storeRefusal // guarded by ledger.mu
 }
 
 func runVolumeHistory(t *testing.T, seed uint64, faults int, total *eventTally) {
-	o := simOptions{brokers: []int32{4, 3, 3, 2, 3}[seed%5], latency: likeS3, seed: seed, settings: historySettings}
+	withVolumeHistory(t, seed, total, func(h *volumeHistory) { h.injectRandomly(faults) })
+}
+
+// withVolumeHistory calls inject on a cluster with one volume, while the load runs.
+func withVolumeHistory(t *testing.T, seed uint64, total *eventTally, inject func(*volumeHistory)) {
+	o := simOptions{
+		brokers: []int32{4, 3, 3, 2, 3}[seed%5], latency: likeS3, seed: seed, settings: slices.Concat(historySettings, sharedSettings),
+	}
 	var lines []string
 	defer func() {
 		if t.Failed() {
@@ -118,7 +134,7 @@ func runVolumeHistory(t *testing.T, seed uint64, faults int, total *eventTally) 
 			checkpoints: make(chan int32), leaders: map[[2]int32]int32{},
 		}
 		h.lasting = []*ledgerTopic{h.plain, {name: "compacted", partitions: 2, compacts: true}, {name: "expiring", partitions: 2, retention: 30 * time.Second}}
-		if h.run(faults); !c.t.Failed() {
+		if h.run(inject); !c.t.Failed() {
 			h.finish(seed%10 == 2)
 		}
 		lines = c.logged("")
@@ -134,7 +150,7 @@ func (h *volumeHistory) growTo(volumes uint32) {
 }
 
 // run returns after the last fault, when all clients have finished their work.
-func (h *volumeHistory) run(faults int) {
+func (h *volumeHistory) run(inject func(*volumeHistory)) {
 	h.c.onStore(h.watchStore)
 	for _, t := range h.topics() {
 		h.report("create a topic", h.client().create(t))
@@ -143,24 +159,41 @@ func (h *volumeHistory) run(faults int) {
 	h.probeAll("at the start")
 	ctx, stop := context.WithCancel(h.c.t.Context())
 	h.startLoad(ctx)
+	inject(h)
+	stop()
+	late := time.AfterFunc(2*time.Minute, func() { h.report("clients after the last fault", context.DeadlineExceeded) })
+	defer late.Stop()
+	h.load.Wait()
+}
+
+func (h *volumeHistory) injectRandomly(faults int) {
+	archives := h.rng.IntN(4) == 0
+	if archives {
+		h.writeArchive()
+	}
 	for calm, second := 0, 1+h.rng.IntN(faults/2); h.faults < faults && !h.c.t.Failed(); calm++ {
 		if h.volumes == 1 && h.faults >= faults/20 || h.volumes == 3 && h.faults >= second {
-			h.growTo(min(3*h.volumes, historyVolumes))
+			if archives && h.volumes == 3 {
+				h.endure(forbiddenObject)
+			} else {
+				h.growTo(min(3*h.volumes, historyVolumes))
+			}
 			calm = 0 // the rounds since the last growth
 		}
-		// With more than three brokers, the takeover of volume 0 can upset the balance, and move a bystander's volume.
-		if calm%5 == 2 && h.c.o.brokers <= 3 {
+		switch {
+		case calm%5 == 2 && h.c.o.brokers <= 3:
+			// With more brokers, the takeover of volume 0 can upset the balance, and move a bystander's volume.
 			h.isolate()
-		} else {
+		case calm == 4 && h.volumes == historyVolumes && h.rng.IntN(3) == 0:
+			h.damageVolume()
+		case calm%5 == 1 && h.rng.IntN(2) == 0, calm%5 == 3:
+			h.endure(lastingFaults[h.rng.IntN(len(lastingFaults))])
+		default:
 			h.overlap(min(1+h.rng.IntN(3), faults-h.faults, max(faults/6, 1)))
 		}
 		h.endFaults()
 		h.probeAll("after a fault")
 	}
-	stop()
-	late := time.AfterFunc(2*time.Minute, func() { h.report("clients after the last fault", context.DeadlineExceeded) })
-	defer late.Stop()
-	h.load.Wait()
 }
 
 // finish checks the cluster at rest, and again on empty disks, which shows that the sweeps have left all that is

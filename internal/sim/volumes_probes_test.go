@@ -144,12 +144,24 @@ func checkBalance(brokers, owners []int32) error {
 	return nil
 }
 
+// longestRest returns how long a broker may receive no volumes. That doubles each time that it is unfit or fails.
+func (h *volumeHistory) longestRest() (rest time.Duration) {
+	for _, id := range h.c.ids() {
+		setbacks := len(h.c.logged(fmt.Sprintf(`[%d] level=WARN msg="this broker is unfit`, id))) +
+			len(h.c.logged(fmt.Sprintf(`[%d] level=ERROR msg="failed to serve a volume`, id)))
+		if setbacks > 1 {
+			rest = max(rest, 30*time.Second<<min(setbacks-1, 6))
+		}
+	}
+	return rest
+}
+
 // awaitBalance waits until all volumes are split and spread, and all brokers have reported the same owners, with the
 // highest epochs, for several seconds. It takes that long until they have all noticed the end of a drain.
 func (h *volumeHistory) awaitBalance() {
 	k := h.client()
 	defer k.close()
-	k.patience = balanceMax
+	k.patience = balanceMax + h.longestRest()
 	var agreed []int32
 	var since time.Time
 	h.report("balance", k.retry(func() error {
