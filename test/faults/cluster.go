@@ -37,9 +37,10 @@ type fault struct {
 	name                        string
 	do                          func(*cluster) (time.Duration, error)
 	needsStoreServer, needsGrow bool
+	lasts                       bool // it needs a cluster at rest, and checks it while the fault lasts; see endure
 }
 
-const drainFault = "drain"
+const drainFault, authorizerFault = "drain", "no-authorizer"
 
 func faults() []fault {
 	return []fault{
@@ -53,7 +54,27 @@ func faults() []fault {
 		{name: "cut-peers", do: (*cluster).cutPeers, needsGrow: true},
 		{name: "isolate", do: (*cluster).isolate, needsGrow: true},
 		{name: "cut-store", do: (*cluster).cutStore, needsStoreServer: true, needsGrow: true},
+		{name: "no-creates", do: (*cluster).failCreates, needsStoreServer: true, needsGrow: true, lasts: true},
+		{name: "full-disk", do: (*cluster).fillDisk, needsGrow: true, lasts: true},
+		{name: "closed-port", do: (*cluster).closePeerPort, needsGrow: true, lasts: true},
+		{name: "retention", do: (*cluster).shortenRetention, needsGrow: true, lasts: true},
+		{name: "no-listener", do: (*cluster).dropListener, needsGrow: true, lasts: true},
+		{name: authorizerFault, do: (*cluster).dropAuthorizer, needsGrow: true, lasts: true},
+		{name: "outage", do: (*cluster).outlastLease, needsStoreServer: true, needsGrow: true, lasts: true},
+		{name: "drain-marker", do: (*cluster).hideDrainMarker, needsStoreServer: true, needsGrow: true, lasts: true},
+		forbiddenFault(),
 	}
+}
+
+// forbiddenFault performs the last growth itself, so nextFault never returns it.
+func forbiddenFault() fault {
+	return fault{name: "forbidden", do: (*cluster).growWithForbiddenObject, needsStoreServer: true, needsGrow: true}
+}
+
+// selects reports whether the options include the named fault.
+func (o Options) selects(name string) bool {
+	i := slices.Index(faultNames(), name)
+	return (len(o.Only) == 0 || slices.Contains(o.Only, name)) && faults()[i].check(o) == nil
 }
 
 // check returns an error if the options do not allow the fault.
@@ -63,6 +84,8 @@ func (f fault) check(o Options) error {
 		return errors.New("-fault " + f.name + " needs -store s3 or delayed")
 	case f.needsGrow && len(o.Grow) == 0:
 		return errors.New("-fault " + f.name + " needs -grow")
+	case f.name == forbiddenFault().name && (len(o.Grow) < 2 || len(o.Only) == 1):
+		return errors.New("-fault " + f.name + " needs two steps in -grow, and another fault")
 	}
 	return nil
 }
@@ -74,15 +97,17 @@ func faultNames() (names []string) {
 	return names
 }
 
-func (c *cluster) nextFault() fault {
+// nextFault returns the next fault of a random order. For a split, it prefers one that can hit the split.
+func (c *cluster) nextFault(forSplit bool) fault {
 	if len(c.left) == 0 {
 		c.left = slices.DeleteFunc(faults(), func(f fault) bool {
-			return len(c.Only) > 0 && !slices.Contains(c.Only, f.name) || f.check(c.Options) != nil
+			return !c.selects(f.name) || f.name == forbiddenFault().name
 		})
 		c.random.Shuffle(len(c.left), func(i, k int) { c.left[i], c.left[k] = c.left[k], c.left[i] })
 	}
-	f := c.left[0]
-	c.left = c.left[1:]
+	i := max(slices.IndexFunc(c.left, func(f fault) bool { return !forSplit || !f.lasts }), 0)
+	f := c.left[i]
+	c.left = slices.Delete(c.left, i, i+1)
 	return f
 }
 
@@ -93,12 +118,12 @@ func (c *cluster) injectIntoOwner() error {
 	}
 	c.victim = c.leaders[0]
 	c.view = view{controller: c.victim, leaders: c.leaders}
-	return c.inject(c.nextFault())
+	return c.inject(c.nextFault(false))
 }
 
 // inject injects a fault, and returns when it has ended and clients can write again.
 func (c *cluster) inject(f fault) error {
-	line := fmt.Sprintf("%s %-9s %s", time.Now().Format("15:04:05.000"), f.name, brokerName(c.victim))
+	line := fmt.Sprintf("%s %-13s %s", time.Now().Format("15:04:05.000"), f.name, brokerName(c.victim))
 	if c.victim == c.view.controller {
 		line += " (controller)"
 	}
@@ -126,7 +151,7 @@ func (c *cluster) summarize() {
 	for _, name := range faultNames() {
 		if all := c.outages[name]; len(all) > 0 {
 			slices.Sort(all)
-			fmt.Fprintf(c.Out, "%-9s %2d times; clients could write after %.2f s in the median, %.2f s at most\n",
+			fmt.Fprintf(c.Out, "%-13s %2d times; clients could write after %.2f s in the median, %.2f s at most\n",
 				name, len(all), all[len(all)/2].Seconds(), all[len(all)-1].Seconds())
 		}
 	}

@@ -34,9 +34,7 @@ func (s *Servers) Inject(ctx context.Context, random *rand.Rand, load Load) (err
 	left, next := s.Duration, func() error { return s.killAndStart(load.Admin) }
 	if len(s.Brokers) > 1 {
 		c := &cluster{Servers: s, Load: load, random: random, volumes: 1, outages: map[string][]time.Duration{}}
-		c.direct, err = kgo.NewClient(kgo.SeedBrokers(s.Brokers...), kgo.Dialer(Dial), kgo.DisableClientMetrics(),
-			kgo.MaxVersions(kversion.V3_7_0())) // The probes identify their topic by its name.
-		if err != nil {
+		if c.direct, err = s.newDirect(); err != nil {
 			return err
 		}
 		defer c.direct.Close()
@@ -56,6 +54,12 @@ func (s *Servers) Inject(ctx context.Context, random *rand.Rand, load Load) (err
 			return err
 		}
 	}
+}
+
+// newDirect returns a client whose seeds are the brokers, in order. Its requests identify topics by their names.
+func (s *Servers) newDirect(options ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(append(options, kgo.SeedBrokers(s.Brokers...), kgo.Dialer(Dial), kgo.DisableClientMetrics(),
+		kgo.MaxVersions(kversion.V3_7_0()))...)
 }
 
 // killAndStart kills and restarts the broker. It is the only fault in a run with a single broker.

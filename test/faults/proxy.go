@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"net"
@@ -12,8 +13,9 @@ type proxy struct {
 	address, target string
 	flow            sync.RWMutex // locked while the proxy stalls
 
-	mu    sync.Mutex
-	close func() // closes the listener and its connections; nil while the proxy refuses connections
+	mu     sync.Mutex
+	close  func() // closes the listener and its connections; nil while the proxy refuses connections
+	detour string // if set, it replaces the target
 }
 
 // listen starts to accept connections, unless the proxy does so already.
@@ -27,6 +29,7 @@ func (p *proxy) listen() error {
 	if err != nil {
 		return err
 	}
+	target := cmp.Or(p.detour, p.target)
 	ctx, cancel := context.WithCancel(context.Background())
 	p.close = func() {
 		cancel()
@@ -38,7 +41,7 @@ func (p *proxy) listen() error {
 			if err != nil {
 				return
 			}
-			go p.forward(ctx, c)
+			go p.forward(ctx, c, target)
 		}
 	}()
 	return nil
@@ -54,6 +57,15 @@ func (p *proxy) refuse() {
 	}
 }
 
+// divert closes all connections, and forwards new ones to an address. "" restores the target.
+func (p *proxy) divert(address string) error {
+	p.refuse()
+	p.mu.Lock()
+	p.detour = address
+	p.mu.Unlock()
+	return p.listen()
+}
+
 // stall holds back all bytes until resume is called. They are then delivered even if their sender has given up, so
 // requests arrive late, and in addition to their retries.
 func (p *proxy) stall() (resume func()) {
@@ -61,9 +73,9 @@ func (p *proxy) stall() (resume func()) {
 	return p.flow.Unlock
 }
 
-func (p *proxy) forward(ctx context.Context, client net.Conn) {
+func (p *proxy) forward(ctx context.Context, client net.Conn, target string) {
 	defer client.Close()
-	server, err := Dial(ctx, "tcp", p.target)
+	server, err := Dial(ctx, "tcp", target)
 	if err != nil {
 		return
 	}

@@ -98,6 +98,9 @@ func (s *Servers) start(ctx context.Context) (addresses []string, err error) {
 		if len(s.Grow) > 0 {
 			k := &link{}
 			s.links, b.Settings = append(s.links, k), append(b.Settings, sweepSoon)
+			if s.selects(authorizerFault) {
+				b.Settings = append(b.Settings, authorizer, "allow.everyone.if.no.acl.found=true")
+			}
 			if err := k.route(&b, s.hasStoreServer()); err != nil {
 				return nil, err
 			}

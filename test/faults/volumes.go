@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// balanceMax allows for the minute in which a broker that has failed to serve a volume receives no other.
-	balanceMax = 2 * time.Minute
+	// balanceMax allows for the time in which a broker that has been unfit four times receives no volume.
+	balanceMax = 5 * time.Minute
 	// pauseInterval is how often awaitPause polls. A split of a small volume takes only tens of milliseconds.
 	pauseInterval = 10 * time.Millisecond
 )
@@ -23,6 +23,13 @@ const (
 // volumes spread evenly over all brokers.
 func (c *cluster) growUnderFaults(ctx context.Context) error {
 	started, period := time.Now(), c.Duration/time.Duration(6*len(c.Grow))
+	// Unless it was requested, half of the runs keep the last growth for another fault.
+	forbids := c.selects(forbiddenFault().name) && (len(c.Only) > 0 || c.random.IntN(2) == 0)
+	if forbids {
+		if err := c.writeArchive(ctx); err != nil {
+			return err
+		}
+	}
 	for grown := 0; grown < len(c.Grow) || time.Since(started) < c.Duration; {
 		if !timing.Sleep(ctx, c.KillEvery/2+c.upTo(c.KillEvery)) {
 			return errors.New("the load was interrupted, or reached its limit, before the last fault")
@@ -34,10 +41,17 @@ func (c *cluster) growUnderFaults(ctx context.Context) error {
 			c.victim = c.view.controller
 		}
 		var err error
-		switch f := c.nextFault(); {
-		case grown < len(c.Grow) && time.Since(started) >= time.Duration(3*grown+1)*period:
+		grows := grown < len(c.Grow) && time.Since(started) >= time.Duration(3*grown+1)*period
+		switch f := c.nextFault(grows); {
+		case grows && forbids && grown == len(c.Grow)-1:
+			c.left = append(c.left, f)
+			err = c.injectAtRest(ctx, forbiddenFault())
+			grown++
+		case grows:
 			err = c.injectIntoSplit(ctx, f, c.Grow[grown])
 			grown++
+		case f.lasts:
+			err = c.injectAtRest(ctx, f)
 		case f.name != drainFault && c.random.IntN(3) == 0:
 			err = c.injectIntoHandover(ctx, f)
 		default:
@@ -84,7 +98,16 @@ func (c *cluster) awaitAgreement(ctx context.Context, limit time.Duration, balan
 	})
 }
 
-// injectIntoSplit grows the cluster, and injects a fault into the first split. The command must succeed nevertheless.
+// injectAtRest injects a fault once the volumes are spread, so that the victim has its share.
+func (c *cluster) injectAtRest(ctx context.Context, f fault) error {
+	if err := c.awaitAgreement(ctx, balanceMax, true); err != nil {
+		return err
+	}
+	return c.inject(f)
+}
+
+// injectIntoSplit grows the cluster, and injects a fault into the first split. The command must succeed nevertheless. A
+// fault that needs a cluster at rest follows the growth.
 func (c *cluster) injectIntoSplit(ctx context.Context, f fault, volumes int) error {
 	if err := c.awaitAgreement(ctx, balanceMax, true); err != nil { // a move would look like a split
 		return err
@@ -98,6 +121,13 @@ func (c *cluster) injectIntoSplit(ctx context.Context, f fault, volumes int) err
 			cancel(err)
 		}
 	}()
+	if f.lasts {
+		if err := <-grown; err != nil {
+			return err
+		}
+		c.volumes = volumes
+		return c.injectAtRest(ctx, f)
+	}
 	if err := c.awaitPause(ctx, fmt.Sprintf("a split to %d volumes", volumes)); err != nil {
 		return err
 	}
@@ -164,15 +194,19 @@ func (c *cluster) drain() (outage time.Duration, err error) {
 	if err != nil {
 		return 0, err
 	}
-	err = Retry(context.Background(), c.Settle, func(ctx context.Context) error {
+	if err = c.awaitDrained(); err == nil {
+		outage, err = c.outage(time.Now())
+	}
+	return outage, errors.Join(err, undo())
+}
+
+// awaitDrained waits until the victim has closed its last volume.
+func (c *cluster) awaitDrained() error {
+	return Retry(context.Background(), c.Settle, func(ctx context.Context) error {
 		v, err := c.viewOf(ctx, c.direct.SeedBrokers()[c.victim])
 		if err == nil && slices.Contains(v.leaders, c.victim) {
 			err = fmt.Errorf("the drained broker still reports the leaders %s", digits(v.leaders))
 		}
 		return err
 	})
-	if err == nil {
-		outage, err = c.outage(time.Now())
-	}
-	return outage, errors.Join(err, undo())
 }
