@@ -134,13 +134,10 @@ func (c *clusterFront) noteLayout() {
 	maps.DeleteFunc(s.created, func(id int32, _ time.Time) bool { return stuckOwner(l, id) == "" })
 }
 
-// stuckOwner returns the directory in which a broker fails to create objects, or "" if it does not, or serves no
-// volume.
+// stuckOwner returns the directory in which a broker fails to create objects, or "" if it does not, or holds no volume.
 func stuckOwner(l *layout.Layout, id int32) string {
-	if b, _ := l.Broker(id); slices.ContainsFunc(l.Slots, func(v layout.Volume) bool { return v.Owner == id }) {
-		return b.StuckIn
-	}
-	return ""
+	b, _ := l.Broker(id)
+	return b.StuckIn
 }
 
 // probeBesideStuck finds out whether this broker can create objects where the stuck owners cannot.
@@ -178,6 +175,9 @@ func (c *clusterFront) health() *control.Health {
 func (c *clusterFront) rank() (fitter int, unfit bool) {
 	l := c.follower.Layout()
 	own, _ := l.Broker(c.id)
+	if own.Flaw == layout.Unreachable && l.Controller == c.id { // the others cannot report, so they seem to be offline
+		return 1, true
+	}
 	flaws := map[layout.Flaw]bool{} // equally fit brokers share a turn
 	for _, b := range l.Brokers {
 		if b.Flaw < own.Flaw && !b.Offline && b.ID != l.Controller {

@@ -34,7 +34,7 @@ func (x *holding) serve(ctx context.Context, v *volume.Volume) error {
 		_ = v.Close(context.Background()) // If only the home has failed, this commits what it has acknowledged.
 		return err
 	}
-	v.Release(moveWaitMax)
+	v.ReleaseWhile(moveWaitMax, x.front.keepsRunning) // an outage of the store may start during a move
 	clients, cancel := context.WithTimeout(context.WithoutCancel(ctx), moveWaitMax)
 	defer cancel()
 	if err := errors.Join(x.Stop(clients), v.Close(context.Background())); errors.Is(v.Err(), volume.ErrLost) {
@@ -44,6 +44,13 @@ func (x *holding) serve(ctx context.Context, v *volume.Volume) error {
 	}
 	x.logger().Info("this broker has handed over a volume")
 	return nil
+}
+
+// keepsRunning reports whether this broker is neither shutting down nor drained.
+func (c *clusterFront) keepsRunning() bool {
+	c.holdings.mu.Lock()
+	defer c.holdings.mu.Unlock()
+	return !c.holdings.leaving && !c.view.Drained()
 }
 
 // watch returns nil when ctx is cancelled, or the reason why the volume can no longer be served.

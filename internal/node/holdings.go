@@ -110,8 +110,8 @@ func (s *holdings) entries() (out []member.VolumeEntry) {
 
 // applyOrders starts to open, split and close volumes as the controller has ordered.
 //
-// A handover discards the changes that it cannot commit in time. So a broker that has no controller, or cannot commit,
-// keeps its volumes until it is fenced, stopped or drained.
+// A broker that has no controller, or cannot commit, could not complete a handover. It keeps its volumes until it is
+// fenced, stopped or drained.
 func (c *clusterFront) applyOrders() {
 	s, orders, current := c.holdings, c.follower.Orders(), c.follower.Current(time.Now())
 	stuck, drained := c.process.fitness().Stuck != "", c.view.Drained()

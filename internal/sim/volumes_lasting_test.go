@@ -57,12 +57,10 @@ func untilEnd(inject func(*volumeHistory, int32)) func(*volumeHistory, int32) fu
 	}
 }
 
-const closedPort = "closed peer port"
-
 var lastingFaults = []lastingFault{
 	{"failing creates", untilEnd((*volumeHistory).failCreates), true},
 	{"full disk", untilEnd(func(h *volumeHistory, id int32) { h.c.fillDisk(id) }), true},
-	{closedPort, untilEnd(func(h *volumeHistory, id int32) { h.c.cutLink(everyBroker, id) }), true},
+	{"closed peer port", untilEnd(func(h *volumeHistory, id int32) { h.c.cutLink(everyBroker, id) }), true},
 	{"shorter retention", restartWith("log.retention.ms=1000"), false},
 	{"missing listener", restartWith("listeners=PLAINTEXT://HOST:9092"), true},
 	{"missing authorizer", restartWith("authorizer.class.name="), true},
@@ -93,6 +91,11 @@ func TestLastingFaults(t *testing.T) {
 		h.growTo(3)
 		h.endure(forbiddenObject)
 	})
+	each("closed peer port of the controller", func(h *volumeHistory) {
+		h.growTo(historyVolumes)
+		h.awaitBalance()
+		h.endureAt(lastingFaults[2], h.controller())
+	})
 	each("damaged volume", func(h *volumeHistory) {
 		h.growTo(historyVolumes)
 		h.damageVolume()
@@ -101,15 +104,14 @@ func TestLastingFaults(t *testing.T) {
 
 // endure injects a fault, checks the cluster while it lasts, and ends it.
 func (h *volumeHistory) endure(f lastingFault) {
-	if h.awaitBalance(); h.c.t.Failed() {
-		return
+	if h.awaitBalance(); !h.c.t.Failed() {
+		h.endureAt(f, h.anyBroker())
 	}
+}
+
+func (h *volumeHistory) endureAt(f lastingFault, victim int32) {
 	h.probeAll("in a balanced cluster")
-	victim := h.anyBroker()
 	witness := victim%h.c.o.brokers + 1
-	if f.name == closedPort && victim == h.controller() {
-		f.unfit, witness = false, victim // No other broker can follow it, so it takes all volumes.
-	}
 	what := fmt.Sprintf("%s with broker %d", f.name, victim)
 	h.c.note("lasting fault: %s", what)
 	var undo func()
@@ -218,7 +220,11 @@ func (h *volumeHistory) interruptStore(int32) {
 	var overdue atomic.Bool
 	for i := range h.plain.partitions {
 		k := h.client()
-		k.sequences, k.patience = map[ledgerPlace]int32{}, 0 // without a producer id, it must not retry
+		if i%2 == 0 { // The retry of a batch must not be acknowledged sooner than the batch.
+			h.report("acks=1", k.init())
+		} else {
+			k.sequences, k.patience = map[ledgerPlace]int32{}, 0 // without a producer id, it must not retry
+		}
 		writers.Go(func() {
 			defer k.close()
 			for timing.Sleep(ctx, hastyPause) && !h.c.t.Failed() {

@@ -100,7 +100,7 @@ func (p *peer) broker() layout.Broker {
 		b.Unfit = ""
 	case p.storeless:
 		b.Flaw, b.Unfit = layout.Stuck, "the broker writes no heartbeats to the store"
-	case p.Health != nil:
+	case p.Health != nil && len(p.Volumes) > 0:
 		b.StuckIn = p.Health.Stuck
 	}
 	if b.Offline || p.Drained {
@@ -138,6 +138,9 @@ func (c *Controller) acceptLocked(r *report) *peer {
 		p.restarted = true
 	}
 	p.reached = p.reached || r.ID == c.o.ID
+	if own := c.mu.peers[c.o.ID]; own != nil && own != p {
+		own.noteCall(time.Time{}, nil) // this report has reached the controller
+	}
 	for _, number := range r.Failed {
 		if !slices.Contains(p.Failed, number) {
 			p.noteSetback(time.Now())
@@ -223,15 +226,36 @@ func (c *Controller) announce(p, before *peer, missing bool) {
 	}
 	c.mu.Lock()
 	p.dead = p.dead || exited && missing && p.heard.Equal(before.heard)
-	if p.Address == before.Address && (p.Process == before.Process || before.Sequence == 0) {
+	if before.ID != c.o.ID && p.Address == before.Address && (p.Process == before.Process || before.Sequence == 0) {
 		p.noteCall(before.called, err)
 	}
 	c.publishLocked()
 	c.mu.Unlock()
+	if err == nil && missing && before.ID != c.o.ID {
+		c.checkOwnPort(before)
+	}
 	timing.Sleep(c.ctx, pollMax)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p.calling = false
+}
+
+// checkOwnPort asks a broker that responds but does not report whether it can call the controller. A controller that no
+// broker can call is unreachable like any other broker.
+func (c *Controller) checkOwnPort(witness *peer) {
+	started := time.Now()
+	problem, err := callBackCall.Do(c.ctx, c.o.Transport, witness.Address, &c.o.Location)
+	if err != nil { // for example from an earlier version
+		return
+	}
+	if *problem != "" {
+		err = fmt.Errorf("broker %d reports: %s", witness.ID, *problem)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if own := c.mu.peers[c.o.ID]; own != nil {
+		own.noteCall(started, err)
+	}
 }
 
 // noteCall records the result of an announcement that started at the given time.

@@ -47,6 +47,10 @@ var (
 	announceCall = peers.Call[Location, int32]{
 		Name: "announce", RequestBytesMax: smallBytesMax, ResponseBytesMax: smallBytesMax, Timeout: callMax,
 	}
+	// callBackCall asks a broker to call the controller. It returns the error of that call, or "".
+	callBackCall = peers.Call[Location, string]{
+		Name: "callback", RequestBytesMax: smallBytesMax, ResponseBytesMax: smallBytesMax, Timeout: 2 * callMax,
+	}
 )
 
 // Location identifies a controller.

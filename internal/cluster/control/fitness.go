@@ -86,7 +86,7 @@ func (b candidate) judge(owners []*Profile, disagreement string) verdict {
 	case listener != "":
 		return verdict{layout.LacksListener, "the broker lacks the listener " + listener + ", which all owners of volumes have"}
 	case b.unreachable != nil:
-		return verdict{layout.Unreachable, fmt.Sprintf("the controller cannot reach it at %s: %v", b.Address, b.unreachable)}
+		return verdict{layout.Unreachable, fmt.Sprintf("other brokers cannot reach it at %s: %v", b.Address, b.unreachable)}
 	case !b.reached || b.profile == nil:
 		return verdict{flaw: layout.Unchecked}
 	case h.New:

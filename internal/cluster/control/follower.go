@@ -81,7 +81,20 @@ func NewFollower(o FollowerOptions) *Follower {
 		f.Follow(*at)
 		return &o.ID, nil
 	})
+	callBackCall.Handle(o.Mux, f.callBack)
 	return f
+}
+
+// callBack handles callBackCall. A broker that could not replace the controller does not give it a reason to resign.
+func (f *Follower) callBack(ctx context.Context, at *Location) (*string, error) {
+	if s := f.o.Status(); s.Drained || s.Health != nil && s.Health.Problem != "" {
+		return nil, errors.New("this broker cannot become the controller")
+	}
+	problem := ""
+	if _, err := announceCall.Do(ctx, f.o.Transport, at.Address, at); err != nil {
+		problem = err.Error()
+	}
+	return &problem, nil
 }
 
 // Layout returns the latest layout.

@@ -66,8 +66,8 @@ func (r *round) canTake(id int32, number uint32) bool {
 		return false
 	}
 	for holder, other := range r.brokers {
-		v, held := other.held(number)
-		if held && (r.verdicts[holder].flaw != layout.Stuck || !r.isFit(id) || v.Serves && !b.outlasts(holder)) {
+		_, held := other.held(number)
+		if held && (r.verdicts[holder].flaw != layout.Stuck || !r.isFit(id) || !b.outlasts(holder)) {
 			return false
 		}
 	}

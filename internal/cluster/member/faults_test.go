@@ -293,3 +293,35 @@ func TestForeignObjects(t *testing.T) {
 		}
 	})
 }
+
+// TestTakeoverWithUnreadableObject checks that a broker that cannot read one object leaves the volume to another.
+func TestTakeoverWithUnreadableObject(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		a := c.start("a:1", 1, disk.NewMem())
+		c.owner(time.Second)
+		newest, err := c.store.List(t.Context(), "log/", "", 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var fenced atomic.Bool
+		c.hook(func(_ context.Context, kind, name string) error {
+			fenced.CompareAndSwap(false, kind == "create" && strings.HasPrefix(name, "log/"))
+			if fenced.Load() && kind == "get" && name == newest[0].Name {
+				return errors.New("status 500")
+			}
+			return nil
+		})
+		b := c.start("b:1", 2, disk.NewMem())
+		<-time.After(time.Second)
+		a.stop()
+		<-time.After(2 * time.Second)
+		c.hook(func(context.Context, string, string) error { return nil })
+		other := c.start("c:1", 3, disk.NewMem())
+		if got := c.owner(30 * time.Second); got != "c:1" || !fenced.Load() {
+			t.Errorf("the owner is %s; the second broker has written a fence: %v", got, fenced.Load())
+		}
+		b.stop()
+		other.stop()
+	})
+}

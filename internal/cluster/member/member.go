@@ -444,6 +444,14 @@ func (m *member) handleFailure(ctx context.Context, epoch int32, err error) erro
 	case errors.Is(err, syscall.EADDRINUSE): // the previous owner may be frozen and still hold the port
 		m.o.Logger.Error("this broker cannot serve because its address is in use; will retry", "error", err)
 		return m.stepDown(ctx, epoch, portPause)
+	case volume.IsFailingObject(err):
+		pause := m.failures.Next(time.Now(), reopenPause, reopenPauseMax)
+		m.o.Logger.Error("failed to serve a volume; this broker or another will reopen it from the store", "error", err, "pause", pause)
+		if epoch == 0 { // no fence was written, so there is nothing to release
+			timing.Sleep(ctx, pause)
+			return errStandBy
+		}
+		return m.stepDown(ctx, epoch, pause)
 	}
 	return err
 }

@@ -35,6 +35,12 @@ func (e *failingError) Error() string {
 	return fmt.Sprintf("requests for the object %s keep failing: %s", e.object, e.problem)
 }
 
+// IsFailingObject reports whether err is the failure of requests for one object while the store responds to others.
+func IsFailingObject(err error) bool {
+	_, is := errors.AsType[*failingError](err)
+	return is
+}
+
 // readError returns the error for the reader of a file.
 func (e *failingError) readError() error { return fmt.Errorf("%w: %w", disk.ErrUnreadable, e) }
 

@@ -72,6 +72,12 @@ func (v *Volume) Limit(action string, limit time.Duration) (done func()) {
 // time, closes its files, and calls Close. Reads stop as after StopReads. The volume is abandoned after a further
 // CloseMax if its changes are committed, and after a minute in any case. Only the first call has an effect.
 func (v *Volume) Release(requests time.Duration) {
+	v.ReleaseWhile(requests, func() bool { return false })
+}
+
+// ReleaseWhile is like Release, but keeps changes that cannot be committed for as long as patient returns true. A
+// broker that keeps running gains nothing by discarding them, and another broker can still fence it.
+func (v *Volume) ReleaseWhile(requests time.Duration, patient func() bool) {
 	v.mu.Lock()
 	before := v.mu.released
 	v.mu.released = true
@@ -85,8 +91,11 @@ func (v *Volume) Release(requests time.Duration) {
 			return
 		}
 		defer v.Limit("closing the data directory", CloseMax)()
-		if timing.Sleep(v.ctx, releaseMax) {
-			v.Abandon(fmt.Errorf("the last changes were not committed within %s", releaseMax))
+		for wait := releaseMax; timing.Sleep(v.ctx, wait); wait = time.Second {
+			if !patient() {
+				v.Abandon(fmt.Errorf("the last changes were not committed within %s", releaseMax))
+				return
+			}
 		}
 	}()
 }

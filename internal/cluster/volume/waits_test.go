@@ -100,6 +100,22 @@ func TestLimitKeepsPendingChanges(t *testing.T) {
 	})
 }
 
+func TestPatientReleaseKeepsPendingChanges(t *testing.T) {
+	withColdFile(t, func(t *testing.T, s *failingStore, v *Volume, _ func(context.Context) error) {
+		s.creates.Store(new(""))
+		must(t, writeAt(v.Background(), dir+"/late", []byte("x"), 0))
+		var stopping atomic.Bool
+		v.ReleaseWhile(0, func() bool { return !stopping.Load() })
+		if <-time.After(time.Hour); v.Err() != nil {
+			t.Fatalf("during the outage: %v", v.Err())
+		}
+		stopping.Store(true)
+		if <-time.After(2 * time.Second); !errors.Is(v.Err(), errStuck) {
+			t.Errorf("after the stop: %v", v.Err())
+		}
+	})
+}
+
 func TestOwnerThatCannotCreateNoticesFence(t *testing.T) {
 	withColdFile(t, func(t *testing.T, s *failingStore, v *Volume, _ func(context.Context) error) {
 		s.creates.Store(new(""))

@@ -51,7 +51,7 @@ type Broker struct {
 	Offline   bool              `json:"offline,omitempty"` // clients must not be sent to this broker
 	Unfit     string            `json:"unfit,omitempty"`   // why the broker should have no volumes, or empty
 	Flaw      Flaw              `json:"flaw,omitempty"`
-	StuckIn   string            `json:"stuck_in,omitempty"` // the store's directory in which it fails to create objects
+	StuckIn   string            `json:"stuck_in,omitempty"` // the directory in which an owner fails to create objects
 }
 
 // Flaw is the strongest reason against giving a volume to a broker. A higher one is worse. Brokers exchange the values.

@@ -166,10 +166,10 @@ func (p *Partition) appendIdempotent(ctx context.Context, l *seglog.Log, b batch
 		return Appended{}, full // likewise, where the one before failed for want of space
 	}
 	if err != nil {
-		return p.refused(l, err, o.AcksAll), fmt.Errorf("%s: producer %d: %w", p.Dir(), h.ProducerID, err)
+		return p.refused(l, err), fmt.Errorf("%s: producer %d: %w", p.Dir(), h.ProducerID, err)
 	}
 	if verdict == producer.Duplicate {
-		return p.duplicate(l, original, o.AcksAll), nil
+		return p.duplicate(l, original), nil
 	}
 	if verdict == producer.Begin {
 		if !in.Begun {
@@ -202,12 +202,12 @@ func (p *Partition) appended(l *seglog.Log, h batch.Header, base int64, t seglog
 
 // duplicate answers with the original. If that is not durable yet, the retry joins
 // the tickets that are pending, so that it is never acknowledged before its data.
-func (p *Partition) duplicate(l *seglog.Log, original producer.Stored, acksAll bool) Appended {
+func (p *Partition) duplicate(l *seglog.Log, original producer.Stored) Appended {
 	a := Appended{BaseOffset: original.BaseOffset, LogAppendTime: -1, LogStart: l.Start(), Duplicate: true}
 	if p.settings.Load().Rules.LogAppendTime {
 		a.LogAppendTime = original.Timestamp
 	}
-	if acksAll && original.LastOffset >= l.Committed() {
+	if original.LastOffset >= l.Committed() {
 		a.Ticket = l.PendingTicket()
 	}
 	return a
@@ -215,8 +215,8 @@ func (p *Partition) duplicate(l *seglog.Log, original producer.Stored, acksAll b
 
 // refused goes with the error of a producer check. That a batch is stored, at an offset
 // that is not remembered any more, holds when the ticket is done.
-func (p *Partition) refused(l *seglog.Log, err error, acksAll bool) Appended {
-	if acksAll && errors.Is(err, producer.ErrDuplicateSequence) {
+func (p *Partition) refused(l *seglog.Log, err error) Appended {
+	if errors.Is(err, producer.ErrDuplicateSequence) {
 		return Appended{Ticket: l.PendingTicket()}
 	}
 	return Appended{}
