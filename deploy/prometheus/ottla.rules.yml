@@ -177,7 +177,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the settings of the brokers differ: {{ $labels.difference }}"
-          description: "Decide which value is right before you restart a broker: a shorter retention deletes records once all brokers have it."
+          description: "To see the values, run: ottla cluster status --store STORE. Decide which value is right before you restart a broker: a shorter retention deletes records once all brokers have it."
           runbook: docs/runbooks/settings-differ.md
       # The cluster is remembered for a day, so that the alert also fires when no broker can be scraped.
       - alert: OttlaNoBrokerServes

@@ -155,6 +155,8 @@ func clusterProblems(r *overview.Report) (out []string) {
 			add("Requests of broker %d to the store have been failing for %s. Its log has the error.", b.ID, time.Duration(a.FailingSeconds)*time.Second)
 		case b.Offline:
 			add("Broker %d is offline.", b.ID)
+		case b.Unchecked:
+			add("The controller has not checked broker %d yet, so it gets no volumes from fit brokers.", b.ID)
 		case a == nil && r.Level > 1:
 			add("Broker %d did not report its figures. It cannot be reached, or runs an earlier version.", b.ID)
 		}

@@ -44,6 +44,13 @@ func TestClusterPageOfKafka(t *testing.T) {
 	reportingSite(t, nil).get("/cluster", "does not report volumes", "not single broker", "not no unfit broker")
 }
 
+func TestClusterPageCallsOnlyCheckedBrokersFit(t *testing.T) {
+	a := new(overview.Activity)
+	reportingSite(t, &overview.Report{Level: 2, Assessed: true, Brokers: []overview.Broker{
+		{ID: 1, Controller: true, Activity: a}, {ID: 2, Unchecked: true, Activity: a}, {ID: 3, Drained: true, Activity: a},
+	}}).get("/cluster", "1 controller fit", "2 unchecked", "3 drained", "has not checked broker 2 yet", "not no unfit broker")
+}
+
 func TestClusterPageShowsProblems(t *testing.T) {
 	const markup = "<script>alert(1)</script>"
 	s := reportingSite(t, &overview.Report{

@@ -28,6 +28,10 @@ const (
 
 	// differencesMax and differenceBytesMax limit the list of differences, which is part of a heartbeat.
 	differencesMax, differenceBytesMax = 40, 400
+
+	// unreadPrefix starts each difference that is about unknown settings. All others start with their key.
+	unreadPrefix = "the settings of "
+	othersUnread = unreadPrefix + "the other brokers are unknown, so nothing is removed"
 )
 
 // limitKeys are the numbers that remove records or state. A higher one, or a negative one, removes less.
@@ -80,19 +84,19 @@ func comparedSettings(c *catalog.Catalog, e *member.Entry) map[string]string {
 		if !found {
 			value = settingOf(e, key)
 		}
-		out[key] = inOrder(value)
+		out[key] = inOrder(key, value)
 	}
 	for key, value := range e.Settings {
 		ofListener := func(login string) bool { return strings.HasSuffix(key, "."+login) }
 		if strings.HasPrefix(key, "listener.name.") && slices.ContainsFunc(loginKeys, ofListener) {
-			out[key] = inOrder(value)
+			out[key] = inOrder(key, value)
 		}
 	}
 	var listeners []string
 	for name, protocol := range protocolsOf(e) {
 		listeners = append(listeners, name+":"+protocol)
 	}
-	out["listeners"] = inOrder(strings.Join(listeners, ","))
+	out["listeners"] = inOrder("listeners", strings.Join(listeners, ","))
 	if e.Settings["authorizer.class.name"] != "" { // all class names select the same authorizer
 		out["authorizer.class.name"] = "set"
 	}
@@ -100,16 +104,19 @@ func comparedSettings(c *catalog.Catalog, e *member.Entry) map[string]string {
 }
 
 // inOrder sorts the items of a list, whose order does not matter.
-func inOrder(list string) string {
-	if strings.Contains(list, "RULE:") { // the first principal mapping rule that matches applies
+func inOrder(key, list string) string {
+	separator := ','
+	if key == "super.users" { // the name of a certificate contains commas
+		separator = ';'
+	} else if strings.HasSuffix(key, "ssl.principal.mapping.rules") { // the first rule that matches applies
 		return list
 	}
-	items := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ';' })
+	items := strings.FieldsFunc(list, func(r rune) bool { return r == separator })
 	for i := range items {
 		items[i] = strings.TrimSpace(items[i])
 	}
 	slices.Sort(items)
-	return strings.Join(items, ",")
+	return strings.Join(items, string(separator))
 }
 
 // profileOf returns the profile of a broker, or nil if its settings are unknown.
@@ -145,11 +152,15 @@ func parseLimit(text string) int64 {
 // differences describes each compared setting that is not the same on all brokers.
 func differences(c *catalog.Catalog, brokers []member.Other) (out []string) {
 	settings, keys := map[int32]map[string]string{}, map[string]bool{}
+	var stopped []string
 	slices.SortFunc(brokers, func(a, b member.Other) int { return cmp.Compare(a.ID, b.ID) })
 	for _, b := range brokers {
 		if b.Settings == nil {
-			out = append(out, fmt.Sprintf("the settings of broker %d cannot be read, so nothing is removed", b.ID))
+			out = append(out, fmt.Sprint(unreadPrefix, "broker ", b.ID, " cannot be read, so nothing is removed"))
 			continue
+		}
+		if b.Offline || b.State == member.Left {
+			stopped = append(stopped, fmt.Sprint("broker ", b.ID))
 		}
 		settings[b.ID] = comparedSettings(c, &b.Entry)
 		for key := range settings[b.ID] {
@@ -159,23 +170,19 @@ func differences(c *catalog.Catalog, brokers []member.Other) (out []string) {
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		byValue := map[string][]string{}
 		for _, b := range brokers {
-			name := strconv.Itoa(int(b.ID))
-			if b.Offline || b.State == member.Left {
-				name += " (stopped)"
-			}
 			if values := settings[b.ID]; values != nil {
-				byValue[values[key]] = append(byValue[values[key]], name)
+				byValue[values[key]] = append(byValue[values[key]], strconv.Itoa(int(b.ID)))
 			}
 		}
 		if len(byValue) > 1 {
-			out = append(out, describeDifference(key, byValue))
+			out = append(out, describeDifference(key, byValue, stopped))
 		}
 	}
 	return out[:min(len(out), differencesMax)]
 }
 
 // describeDifference returns a text such as "num.partitions is 1 on broker 2, but 6 on brokers 1 and 3".
-func describeDifference(key string, byValue map[string][]string) string {
+func describeDifference(key string, byValue map[string][]string, stopped []string) string {
 	var parts []string
 	for _, value := range slices.Sorted(maps.Keys(byValue)) {
 		noun := "broker"
@@ -185,24 +192,45 @@ func describeDifference(key string, byValue map[string][]string) string {
 		parts = append(parts, fmt.Sprintf("%s on %s %s", cmp.Or(value, "unset"), noun, phrase.List(byValue[value])))
 	}
 	text := key + " is " + strings.Join(parts, ", but ")
+	if len(stopped) > 0 {
+		text += " (stopped: " + strings.Join(stopped, ", ") + ")"
+	}
 	if len(text) > differenceBytesMax {
 		text = strings.ToValidUTF8(text[:differenceBytesMax], "") + "..."
 	}
 	return text
 }
 
+// keysOfDifferences returns the key that each difference is about, or "unreadable" if it is about unknown settings.
+func keysOfDifferences(all []string) (keys []string) {
+	for _, difference := range all {
+		key, _, _ := strings.Cut(difference, " ")
+		if strings.HasPrefix(difference, unreadPrefix) {
+			key = "unreadable"
+		}
+		keys = append(keys, key)
+	}
+	return keys
+}
+
 // agreement compares this broker with the others. It is safe for concurrent use.
 type agreement struct {
 	process *clusterProcess
 	id      int32
-	view    *member.View
+	roster  func() (others []member.Other, current bool)
+	// lastRead is when the roster was last current, or when the broker joined. Only compare uses it.
+	lastRead time.Time
 	// catalog has the settings that were changed while brokers ran. It is nil while this broker has none.
 	catalog     atomic.Pointer[catalog.Catalog]
 	differences atomic.Pointer[[]string]
 }
 
-// compareInterval is how often a broker updates the list of differences.
-const compareInterval = 3 * time.Second
+const (
+	// compareInterval is how often a broker updates the list of differences.
+	compareInterval = 3 * time.Second
+	// unreadAfter is how long the list remains while the roster is outdated, as it briefly is when a broker joins.
+	unreadAfter = 30 * time.Second
+)
 
 // self returns this broker's settings in the form in which it knows those of the others.
 func (a *agreement) self() *member.Entry {
@@ -215,9 +243,16 @@ func (a *agreement) compare() {
 	if c == nil {
 		return
 	}
-	others, _ := a.view.Roster()
-	before, now := a.list(), differences(c, append(slices.Clone(others), member.Other{Entry: *a.self()}))
-	a.differences.Store(&now)
+	now, current := a.find(c)
+	if current {
+		a.lastRead = time.Now()
+	} else if time.Since(a.lastRead) < unreadAfter {
+		return
+	}
+	var before []string
+	if last := a.differences.Swap(&now); last != nil {
+		before = *last
+	}
 	if added := slices.DeleteFunc(slices.Clone(now), func(d string) bool { return slices.Contains(before, d) }); len(added) > 0 {
 		a.process.o.Logger.Warn("the brokers' settings differ; only data that all of them would remove is removed",
 			"differences", strings.Join(added, "; "))
@@ -226,12 +261,29 @@ func (a *agreement) compare() {
 	}
 }
 
-// list returns the result of the last comparison.
-func (a *agreement) list() []string {
-	if all := a.differences.Load(); all != nil {
-		return *all
+// find returns the differences, and reports whether the roster is current.
+func (a *agreement) find(c *catalog.Catalog) (all []string, current bool) {
+	others, current := a.roster()
+	all = differences(c, append(slices.Clone(others), member.Other{Entry: *a.self()}))
+	if !current {
+		all = append(all, othersUnread)
 	}
-	return nil
+	return all, current
+}
+
+// list returns the result of the last comparison. Before the first, it compares the brokers itself, because an empty
+// list would mean that they agree. A nil agreement has no differences.
+func (a *agreement) list() (all []string) {
+	if a == nil {
+		return nil
+	}
+	if last := a.differences.Load(); last != nil {
+		return *last
+	}
+	if c := a.catalog.Load(); c != nil {
+		all, _ = a.find(c)
+	}
+	return all
 }
 
 // restrictRemoval limits retention and compaction to what all brokers would remove. It returns false if nothing may be

@@ -47,7 +47,7 @@ func (s *clusterProcess) runLevel2(ctx context.Context) error {
 		e := s.describe()
 		e.Splits, e.Copies, e.Volumes = true, true, c.holdings.entries()
 		if c.control.Load() != nil {
-			e.Unfit = unfitBrokers(c.follower.Layout())
+			e.Unfit = unfitBrokers(c.follower.Layout(), c.view.Others())
 		}
 		return e
 	}

@@ -27,6 +27,8 @@ const (
 	outlastTime = 4 * time.Second
 	// balanceDelayDefault is above the 30 seconds for which Kubernetes lets DNS cache a name.
 	balanceDelayDefault = 35 * time.Second
+	// startupSeconds is how long a broker may take from its start to its first report to the controller.
+	startupSeconds = 15
 )
 
 // watchFitness checks the disk and the store until stop is called.
@@ -188,9 +190,19 @@ func (c *clusterFront) rank() (fitter int, unfit bool) {
 	return len(flaws), own.Flaw.Unfit() && own.Flaw != layout.Stuck && (flaws[layout.Flawless] || flaws[layout.New])
 }
 
-// unfitBrokers returns member.Entry.Unfit.
-func unfitBrokers(l *layout.Layout) map[int32]string {
+// CutOff is the reason in member.Entry.Unfit for a broker that is offline for the controller, but not by its
+// heartbeats. A broker that has just been killed has it too, until its heartbeats are overdue.
+const CutOff = "the broker writes heartbeats, but is offline for the controller; check the network between their peer ports"
+
+// unfitBrokers returns member.Entry.Unfit. Without the brokers that are cut off, a reader of the store would take them
+// for healthy standbys.
+func unfitBrokers(l *layout.Layout, others []member.Other) map[int32]string {
 	unfit := map[int32]string{}
+	for _, o := range others {
+		if b, _ := l.Broker(o.ID); b.Offline && !o.Offline && o.Seconds >= startupSeconds {
+			unfit[o.ID] = CutOff
+		}
+	}
 	for _, b := range l.Brokers {
 		if b.Unfit != "" {
 			unfit[b.ID] = b.Unfit

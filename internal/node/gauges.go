@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/base/metrics"
 	"ottla/internal/storage/coldstate"
 	"ottla/internal/storage/partition"
 )
@@ -18,6 +19,8 @@ func (n *Node) scraped(page http.Handler) http.Handler {
 		n.refreshCertificates(now)
 		if n.cluster != nil {
 			n.cluster.refreshGauges(now)
+		} else if n.shared != nil {
+			n.requests.SetAssessment(&metrics.Assessment{Differences: keysOfDifferences(n.shared.agreement.list())})
 		}
 		for h := range n.homes.all {
 			h.refreshGauges(r.Context(), now)

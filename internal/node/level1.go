@@ -23,6 +23,7 @@ type Shared struct {
 	View      *member.View
 	Forwarded map[string]net.Listener // connections forwarded by standby brokers, keyed by listener name
 	Requests  *metrics.Store
+	agreement *agreement // may be nil
 }
 
 // applyTo makes a front and its home use the volume.
@@ -70,7 +71,7 @@ func (s *clusterProcess) runLevel1(ctx context.Context) error {
 	}
 	m.Serve = func(ctx context.Context, p member.Assignment) (member.Server, error) {
 		o := s.o
-		o.Shared = &Shared{p.Volume, p.View, port.Listeners(names), s.requests}
+		o.Shared = &Shared{p.Volume, p.View, port.Listeners(names), s.requests, s.agreement.Load()}
 		o.Config = o.Config.With(map[string]string{"node.id": strconv.Itoa(int(p.ID)), "log.dirs": p.Dir})
 		n, err := Start(ctx, o)
 		if err != nil {

@@ -14,6 +14,7 @@ import (
 // and health checks, unless the HTTP address is in use, for example by another broker on this machine.
 func (s *clusterProcess) standBy(view *member.View) (end func(), err error) {
 	s.agreement.Load().catalog.Store(nil)
+	s.requests.SetAssessment(nil)
 	n := newFront(s.o)
 	n.logger = s.logger
 	s.requests.AddTo(n.metrics)

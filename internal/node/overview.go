@@ -63,6 +63,7 @@ func (n *Node) overview(ctx context.Context) *overview.Report {
 	}
 	l, id := n.shared.layout(), int32(n.config.Int("node.id"))
 	l.Controller, l.Slots = id, []layout.Volume{{Share: layout.Whole, Owner: id}}
+	l.Differences = n.shared.agreement.list()
 	l.Brokers = append(l.Brokers, layout.Broker{ID: id, Rack: n.config.Text("broker.rack")})
 	slices.SortFunc(l.Brokers, func(a, b layout.Broker) int { return cmp.Compare(a.ID, b.ID) })
 	return newOverview(1, l, map[int32]*brokerActivity{id: n.activity()})
@@ -91,6 +92,7 @@ func newOverview(level int, l *layout.Layout, activity map[int32]*brokerActivity
 	r := &overview.Report{Level: level, Assessed: level > 1 && activity[l.Controller] != nil, Differences: l.Differences}
 	for _, b := range l.Brokers {
 		out := overview.Broker{ID: b.ID, Rack: b.Rack, Controller: b.ID == l.Controller, Offline: b.Offline, Unfit: b.Unfit}
+		out.Unchecked, out.Drained = b.Flaw == layout.Unchecked, b.Flaw == layout.Absent && !b.Offline
 		if a := activity[b.ID]; a != nil {
 			out.Activity = &a.Activity
 		}
@@ -119,12 +121,26 @@ func newOverview(level int, l *layout.Layout, activity map[int32]*brokerActivity
 func (c *clusterFront) refreshAssessment() {
 	var a *metrics.Assessment
 	if l := c.follower.Layout(); c.control.Load() != nil && l.Controller == c.id {
-		a = &metrics.Assessment{Brokers: map[int32]string{}, Differences: l.Differences}
-		for _, b := range l.Brokers {
-			if !b.Offline && b.Flaw != layout.Unchecked || b.Unfit != "" { // others are not known to be fit
-				a.Brokers[b.ID] = b.Unfit
-			}
-		}
+		a = assessmentOf(l)
 	}
 	c.requests.SetAssessment(a)
+}
+
+// flawLabels are the values of the label "reason". They are published, so do not change them.
+var flawLabels = map[layout.Flaw]string{
+	layout.Unreachable: "unreachable", layout.LacksListener: "listener", layout.Full: "disk",
+	layout.LacksAuthorizer: "authorizer", layout.Disagrees: "settings", layout.Stuck: "store",
+}
+
+// assessmentOf returns the labels for a layout. It omits the brokers that are not known to be either fit or unfit.
+func assessmentOf(l *layout.Layout) *metrics.Assessment {
+	a := &metrics.Assessment{Brokers: map[int32]string{}, Differences: keysOfDifferences(l.Differences)}
+	for _, b := range l.Brokers {
+		if b.Unfit != "" {
+			a.Brokers[b.ID] = cmp.Or(flawLabels[b.Flaw], "other") // layout.Absent hides the flaw
+		} else if !b.Offline && b.Flaw < layout.Unchecked {
+			a.Brokers[b.ID] = ""
+		}
+	}
+	return a
 }

@@ -181,16 +181,14 @@ func (s *clusterProcess) describe() member.Entry {
 		Millis:  time.Since(s.started).Milliseconds(),
 		Fitness: new(s.fitness()),
 	}
-	if a := s.agreement.Load(); a != nil {
-		e.Differences = a.list()
-	}
+	e.Differences = s.agreement.Load().list()
 	return e
 }
 
 // joined wraps member.Options.Joined, which may be nil, with the work that both levels share.
 func (s *clusterProcess) joined(next func(int32, uint64, *member.View) (func(), error)) func(int32, uint64, *member.View) (func(), error) {
 	return func(id int32, process uint64, view *member.View) (func(), error) {
-		a := &agreement{process: s, id: id, view: view}
+		a := &agreement{process: s, id: id, roster: view.Roster, lastRead: time.Now()}
 		s.agreement.Store(a)
 		stopWatching, stopComparing := s.watchFitness(), inBackground(compareInterval, func(context.Context) { a.compare() })
 		stop := func() {

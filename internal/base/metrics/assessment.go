@@ -9,17 +9,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-const (
-	// differencesMax is the number of differences that have a series.
-	differencesMax = 100
-	// sentenceBytesMax limits a label value that is a sentence.
-	sentenceBytesMax = 512
-)
+// differencesMax is the number of differences that have a series.
+const differencesMax = 100
 
-// Assessment is the controller's judgement of the brokers of a cluster.
+// Assessment is the controller's judgement of the brokers of a cluster. Its strings become labels. They must not
+// contain errors or the values of settings, which may be confidential, and whose changes would reset pending alerts.
 type Assessment struct {
-	Brokers     map[int32]string // why each broker is unfit, or "" if it is fit
-	Differences []string         // a sentence for each setting on which the brokers disagree
+	Brokers     map[int32]string // the name of each broker's flaw, or "" if it is fit
+	Differences []string         // the key of each setting on which the brokers disagree
 }
 
 // SetAssessment replaces the exported assessment. nil means that it is unknown, which exports nothing.
@@ -38,9 +35,9 @@ func newAssessmentCollector() *assessmentCollector {
 	}
 	return &assessmentCollector{
 		unfit: desc("broker_unfit",
-			"1 for a broker that is unfit for volumes, with the reason, and 0 for an online broker that is fit.", "broker", "reason"),
+			"1 for a broker that is unfit for volumes, with a short name of the reason, and 0 for an online broker that is fit.", "broker", "reason"),
 		differences: desc("setting_differences", "Settings on which the brokers disagree in a way that matters."),
-		difference:  desc("setting_difference_info", "1 for each setting on which the brokers disagree, with its description.", "difference"),
+		difference:  desc("setting_difference_info", "1 for each setting on which the brokers disagree, with its key.", "difference"),
 	}
 }
 
@@ -62,19 +59,14 @@ func (c *assessmentCollector) Collect(to chan<- prometheus.Metric) {
 		if reason != "" {
 			unfit = 1
 		}
-		to <- prometheus.MustNewConstMetric(c.unfit, prometheus.GaugeValue, unfit, strconv.Itoa(int(id)), sentence(reason))
+		to <- prometheus.MustNewConstMetric(c.unfit, prometheus.GaugeValue, unfit, strconv.Itoa(int(id)), reason)
 	}
 	to <- prometheus.MustNewConstMetric(c.differences, prometheus.GaugeValue, float64(len(a.Differences)))
 	var labels []string
 	for _, d := range a.Differences[:min(len(a.Differences), differencesMax)] {
-		if label := sentence(d); !slices.Contains(labels, label) { // a repeated series would fail the scrape
+		if label := strings.ToValidUTF8(d, "?"); !slices.Contains(labels, label) { // a repetition fails the scrape
 			labels = append(labels, label)
 			to <- prometheus.MustNewConstMetric(c.difference, prometheus.GaugeValue, 1, label)
 		}
 	}
-}
-
-// sentence returns the start of text as a valid label value.
-func sentence(text string) string {
-	return strings.ToValidUTF8(text[:min(len(text), sentenceBytesMax)], "?")
 }

@@ -1,16 +1,12 @@
 package metrics
 
-import (
-	"strings"
-	"testing"
-)
+import "testing"
 
 func TestAssessment(t *testing.T) {
 	const unfit, count, info = "ottla_cluster_broker_unfit", "ottla_cluster_setting_differences", "ottla_cluster_setting_difference_info"
 	m, s := New(), NewStore()
 	s.AddTo(m)
-	long := strings.Repeat("€", sentenceBytesMax)
-	s.SetAssessment(&Assessment{Brokers: map[int32]string{1: "", 2: "disk \xff"}, Differences: []string{long + "a", long + "b", "c"}})
+	s.SetAssessment(&Assessment{Brokers: map[int32]string{1: "", 2: "disk"}, Differences: []string{"a\xff", "a\xfe", "c"}})
 	got := gather(t, m)
 	if b := got[unfit].GetMetric(); len(b) != 2 || b[0].GetGauge().GetValue() != 0 || b[1].GetGauge().GetValue() != 1 {
 		t.Errorf("brokers: %v", b)

@@ -177,10 +177,24 @@ func (s *ClusterStatus) assessment() *Assessment {
 		if controls && b.Serves() && b.Fitness != nil {
 			a := &Assessment{Unfit: map[int32]string{}, Differences: append([]string{}, b.Differences...)}
 			maps.Copy(a.Unfit, b.Unfit)
+			a.addHeartbeats(s.Brokers)
 			return a
 		}
 	}
 	return nil
+}
+
+// addHeartbeats corrects the judgement with the brokers' own heartbeats. They are newer, and at level 1 they are the
+// only evidence of a flaw.
+func (a *Assessment) addHeartbeats(brokers []BrokerStatus) {
+	for _, b := range brokers {
+		switch {
+		case !b.Lives && a.Unfit[b.ID] == node.CutOff:
+			delete(a.Unfit, b.ID)
+		case b.Lives && a.Unfit[b.ID] == "" && b.Fitness != nil && b.Fitness.Problem != "":
+			a.Unfit[b.ID] = b.Fitness.Problem
+		}
+	}
 }
 
 // describeVolume finds the owner of a volume. A broker that reports an earlier epoch than the log has was replaced.

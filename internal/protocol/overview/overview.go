@@ -25,7 +25,7 @@ type Report struct {
 	Brokers []Broker `json:"brokers"` // ordered by id
 	Volumes []Volume `json:"volumes"` // ordered by number
 	// Assessed is set if the controller has responded and checks brokers. Otherwise Broker.Unfit and Differences may be
-	// outdated, and prove nothing if they are empty.
+	// outdated, and prove nothing if they are empty. At level 1, it is never set, but Differences is current.
 	Assessed    bool     `json:"assessed"`
 	Differences []string `json:"differences,omitempty"` // a sentence for each setting on which the brokers disagree
 }
@@ -38,6 +38,9 @@ type Broker struct {
 	Offline    bool      `json:"offline,omitempty"`
 	Unfit      string    `json:"unfit,omitempty"` // why the broker should have no volumes
 	Activity   *Activity `json:"activity"`        // nil if the broker has not reported it
+	// Unchecked is set until the controller has reached the broker and read its settings. It may yet prove unfit.
+	Unchecked bool `json:"unchecked,omitempty"`
+	Drained   bool `json:"drained,omitempty"` // set only while the broker is online
 }
 
 // Activity is a broker's use of the store. The counters start with the process.
