@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/base/phrase"
 	"ottla/internal/cli/inspect"
 	"ottla/internal/node/clustertool"
@@ -73,6 +74,9 @@ func printClusterStatus(w io.Writer, s *clustertool.ClusterStatus) {
 	printFitness(w, s)
 	for _, v := range s.Volumes {
 		printLine(w, "volume %d of %d  %s", v.Number, v.Modulus, volumeState(&v))
+		if v.Damaged {
+			printLine(w, "  its newest log object is corrupt; for the name and the remedy, run: ottla cluster check")
+		}
 	}
 	if len(s.Volumes) < int(s.VolumesWanted) {
 		printLine(w, "growing to %d volumes", s.VolumesWanted)
@@ -179,6 +183,9 @@ if a problem is found.`,
 			}
 			return err
 		})
+		if errors.Is(err, disk.ErrDamaged) {
+			err = fmt.Errorf("%w\nRestore the object, or copy all intact records with: ottla cluster export DIR --accept-loss", err)
+		}
 		if err == nil || report.Left() > 0 { // never print "0 problems" if a volume was not checked
 			err = errors.Join(err, printReport(cmd.OutOrStdout(), &report))
 		}

@@ -1,11 +1,14 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -42,17 +45,24 @@ record.`,
 				if err != nil {
 					return err
 				}
+				if f.awaitsTakeover(ctx, errs...) {
+					return errRepeat
+				}
 				for i := range found {
 					if t := &found[i]; t.Hanging {
 						t.Abort = f.command("txn abort --topic %s --partition %d --start-offset %d", shellWord(t.Topic), t.Partition, t.StartOffset)
 					}
 				}
-				if f.output == outputText && (len(found) > 0 || len(errs) == 0) { // an unread partition may have one
+				missing := joinByTopic(errs)
+				if f.output == outputJSON {
+					return printListJSON(cmd.OutOrStdout(), found, missing)
+				}
+				if len(found) > 0 || missing == nil { // an unread partition may have one
 					if err := printOpenTxns(cmd, found, h.all); err != nil {
 						return err
 					}
 				}
-				return f.finish(cmd, found, errs)
+				return missing
 			})
 		},
 	}
@@ -63,6 +73,31 @@ record.`,
 	p.BoolVar(&h.all, "all", false, "show all open transactions with their transactional ids, not only hanging ones")
 	_ = cmd.RegisterFlagCompletionFunc("topic", f.completeTopics)
 	return cmd
+}
+
+// joinByTopic is like errors.Join, but has one line for all partitions of a topic that have failed for one reason.
+func joinByTopic(errs []error) error {
+	type failure struct{ topic, cause string }
+	partitions, causes := map[failure][]int32{}, map[failure]error{}
+	var joined []error
+	for _, err := range errs {
+		if p, is := errors.AsType[*query.PartitionError](err); is {
+			key := failure{p.Topic, p.Err.Error()}
+			partitions[key], causes[key] = append(partitions[key], p.Partition), p.Err
+		} else {
+			joined = append(joined, err)
+		}
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(causes), func(a, b failure) int {
+		return cmp.Or(strings.Compare(a.topic, b.topic), strings.Compare(a.cause, b.cause))
+	}) {
+		var numbers []string
+		for _, p := range slices.Sorted(slices.Values(partitions[key])) {
+			numbers = append(numbers, strconv.Itoa(int(p)))
+		}
+		joined = append(joined, fmt.Errorf("topic %s partition %s: %w", typed(key.topic), strings.Join(numbers, ","), causes[key]))
+	}
+	return errors.Join(joined...)
 }
 
 func printOpenTxns(cmd *cobra.Command, found []openTxn, all bool) error {

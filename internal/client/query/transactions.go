@@ -55,7 +55,8 @@ type OpenTransaction struct {
 }
 
 // OpenTransactions returns the open transactions on the given partitions, and marks those that are hanging. It omits a
-// transaction whose producer wrote to the partition within the last idleFor. errs holds the per-partition errors.
+// transaction whose producer wrote to the partition within the last idleFor. errs holds the per-partition errors,
+// and the *IncompleteError of FindOwners.
 //
 // A coordinator registers a partition before the transaction's first record is written to it, and removes it only after
 // the marker is written. A transaction is therefore hanging if the coordinator does not list the partition and a second
@@ -73,7 +74,9 @@ func (c *Client) OpenTransactions(ctx context.Context, partitions []TopicPartiti
 	open = slices.DeleteFunc(open, func(t OpenTransaction) bool {
 		return idleFor > 0 && t.LastWrite != nil && time.Since(*t.LastWrite) <= idleFor
 	})
-	if err := c.FindOwners(ctx, open); err != nil {
+	if err := c.FindOwners(ctx, open); IsIncomplete(err) {
+		errs = append(errs, err)
+	} else if err != nil {
 		return nil, errs, err
 	}
 	if open, err = c.Confirm(ctx, open); err != nil {
@@ -164,22 +167,26 @@ func openOf(topic string, p *kmsg.DescribeProducersResponseTopicPartition) (out 
 const ownersBatch = 1000
 
 // FindOwners sets the ID and State of open transactions from their coordinators. It provisionally marks a transaction
-// as Hanging if its coordinator does not list the partition; see Confirm.
+// as Hanging if its coordinator does not list the partition; see Confirm. While a coordinator is unavailable, it may
+// own any transaction that the others do not. Those are not marked, and the result is an *IncompleteError.
 func (c *Client) FindOwners(ctx context.Context, open []OpenTransaction) error {
 	pids := map[int64]bool{}
 	for i := range open {
 		pids[open[i].ProducerID] = true
 	}
 	owners := map[int64]kadm.DescribedTransaction{}
+	var missing error
 	for batch := range slices.Chunk(slices.Sorted(maps.Keys(pids)), ownersBatch) {
-		listed, err := c.admin.ListTransactions(ctx, batch, nil)
-		if err != nil {
+		listed, err := c.transactionalIDs(ctx, batch)
+		if IsIncomplete(err) {
+			missing = err
+		} else if err != nil {
 			return &RequestError{"listing transactions", "ListTransactions", "3.0", err}
 		}
 		if len(listed) == 0 {
 			continue
 		}
-		found, err := c.admin.DescribeTransactions(ctx, listed.TransactionalIDs()...)
+		found, err := c.admin.DescribeTransactions(ctx, listed...)
 		for _, d := range found {
 			if d.Err == nil {
 				owners[d.ProducerID] = d
@@ -191,18 +198,51 @@ func (c *Client) FindOwners(ctx context.Context, open []OpenTransaction) error {
 			return &RequestError{"describing transactions", "DescribeTransactions", "3.0", err}
 		}
 	}
-	unknown := false
+	var unknown []*OpenTransaction
 	for i := range open {
 		t := &open[i]
 		owner, known := owners[t.ProducerID]
 		t.ID, t.State = owner.TxnID, owner.State
-		t.Hanging = !owner.Topics.Lookup(t.Topic, t.Partition)
-		unknown = unknown || !known
+		t.Hanging = (known || missing == nil) && !owner.Topics.Lookup(t.Topic, t.Partition)
+		if !known {
+			unknown = append(unknown, t)
+		}
 	}
-	if unknown {
+	switch {
+	case len(unknown) == 0:
+		return nil
+	case missing == nil:
 		return c.mayDescribeAll(ctx)
 	}
-	return nil
+	t := unknown[0]
+	which := fmt.Sprintf("the transaction of producer %d on topic %s partition %d", t.ProducerID, t.Topic, t.Partition)
+	if len(unknown) > 1 {
+		which += fmt.Sprintf(" and %d more", len(unknown)-1)
+	}
+	return fmt.Errorf("failed to find the coordinator of %s, which may or may not hang: %w", which, missing)
+}
+
+// transactionalIDs returns the transactional ids of producers. With an *IncompleteError, it returns a part.
+func (c *Client) transactionalIDs(ctx context.Context, producers []int64) (ids []string, err error) {
+	req := kmsg.NewPtrListTransactionsRequest()
+	req.ProducerIDFilters = producers
+	var failures []error
+	shards := c.raw.RequestSharded(ctx, req)
+	for _, shard := range shards {
+		if shard.Err != nil {
+			failures = append(failures, shard.Err)
+			continue
+		}
+		resp := shard.Resp.(*kmsg.ListTransactionsResponse)
+		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+			failures = append(failures, err)
+		}
+		for _, t := range resp.TransactionStates {
+			ids = append(ids, t.TransactionalID)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids), c.ListError(ctx, "__transaction_state", len(shards), failures)
 }
 
 // mayDescribeAll returns an error if the user may not describe all transactional ids. ListTransactions silently omits

@@ -63,12 +63,17 @@ func ImportAll(ctx context.Context, o Options, count uint32, fill func(number ui
 
 // checkEmpty returns ErrNotEmpty if the store contains data, unless that data is from an unfinished import.
 func (o *Options) checkEmpty(ctx context.Context) error {
-	if last, err := Last(ctx, o.Store); err != nil || last.Epoch == 0 {
+	if last, damaged, err := LastIntact(ctx, o.Store, 0); damaged {
+		return ErrNotEmpty
+	} else if err != nil || last.Epoch == 0 {
 		return err
 	}
 	fsys, end, err := Inspect(ctx, *o)
 	if errors.Is(err, errUnfinished) {
 		return nil
+	}
+	if errors.Is(err, ErrCorrupt) { // such as the store that the imported directory was salvaged from
+		return ErrNotEmpty
 	}
 	if err != nil {
 		return err

@@ -27,13 +27,20 @@ const (
 
 func (v *Volume) path(name string) string { return filepath.Join(v.o.Dir, filepath.FromSlash(name)) }
 
+// withRemedy adds the operator's choices to an error about a damaged object without which a volume cannot open.
+func withRemedy(err error) error {
+	if !errors.Is(err, ErrCorrupt) {
+		return err
+	}
+	return fmt.Errorf("%w; the volume cannot open without this object. Restore it, or stop all brokers, save the intact "+
+		"data with `ottla cluster export DIR --accept-loss`, and import DIR into a new store", err)
+}
+
 // load creates the files of the last checkpoint, and replays the log after it.
 func (v *Volume) load(ctx context.Context) (err error) {
-	defer func() {
-		if errors.Is(err, ErrCorrupt) {
-			err = fmt.Errorf("%w; all data depends on it, so restore the object, or import a backup into a new store", err)
-		}
-	}()
+	if !v.inspected { // a command gives its own advice
+		defer func() { err = withRemedy(err) }()
+	}
 	if name := v.log.head.Base; name != "" {
 		b, err := readBase(ctx, v.o.Store, v.o.Number, name)
 		if err != nil {

@@ -73,7 +73,7 @@ func newest(ctx context.Context, o objects.Store, number uint32) (n uint64, h he
 			err = fmt.Errorf("%w: the object is listed but cannot be read", ErrCorrupt)
 		}
 		if err != nil {
-			return n, h, fmt.Errorf("%s: %w", logNameOf(number, n), err)
+			return n, h, withRemedy(fmt.Errorf("%s: %w", logNameOf(number, n), err))
 		}
 		return n, h, nil
 	}

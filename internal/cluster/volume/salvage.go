@@ -72,11 +72,17 @@ func Salvage(ctx context.Context, o Options, growing func(name string) Growing, 
 // LastIntact is like LastOf, but if the newest log object is damaged, it reports that, and takes all fields except the
 // position from an earlier one.
 func LastIntact(ctx context.Context, store objects.Store, number uint32) (s Status, damaged bool, err error) {
-	last, h, err := newest(ctx, store, number)
+	last, h, damaged, err := newestIntact(ctx, store, number)
+	return newStatus(last, h), damaged, err
+}
+
+// newestIntact is like newest, but takes the header from an earlier object if the newest one is damaged.
+func newestIntact(ctx context.Context, store objects.Store, number uint32) (last uint64, h head, damaged bool, err error) {
+	last, h, err = newest(ctx, store, number)
 	if damaged = errors.Is(err, ErrCorrupt) && last > 0; damaged {
 		h, _, err = intactHead(ctx, store, number, last)
 	}
-	return newStatus(last, h), damaged, err
+	return last, h, damaged, err
 }
 
 // intactHead returns the newest intact header at or before a position.

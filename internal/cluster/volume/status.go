@@ -35,8 +35,9 @@ func newStatus(last uint64, h head) Status {
 }
 
 // Look returns the status of volume 0, with the counts of objects and bytes of all volumes. It lists all objects.
+// It accepts damaged logs, as LastIntact does.
 func Look(ctx context.Context, store objects.Store) (Status, error) {
-	last, h, err := newest(ctx, store, 0)
+	last, h, _, err := newestIntact(ctx, store, 0)
 	s := newStatus(last, h)
 	if err != nil {
 		return s, err
@@ -51,7 +52,7 @@ func Look(ctx context.Context, store objects.Store) (Status, error) {
 		for _, o := range page {
 			number, rest := splitName(o.Name)
 			if _, known := tails[number]; !known {
-				if last, h, err = newest(ctx, store, number); err != nil {
+				if last, h, _, err = newestIntact(ctx, store, number); err != nil {
 					return s, err
 				}
 				tails[number] = tail{h.Covered, last}

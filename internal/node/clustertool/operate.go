@@ -50,6 +50,8 @@ type VolumeStatus struct {
 	Load     *Load  `json:"load"`     // nil if unknown
 	// Cost is the daily cost of the volume's requests, which ClusterStatus.Cost includes. It is nil if Load is.
 	Cost *float64 `json:"cost"`
+	// Damaged reports that the newest log object is corrupt. Other damage is not looked for.
+	Damaged bool `json:"damaged,omitempty"`
 }
 
 // Load is the present load of a volume, measured over Seconds.
@@ -199,7 +201,7 @@ func (a *Assessment) addHeartbeats(brokers []BrokerStatus) {
 
 // describeVolume finds the owner of a volume. A broker that reports an earlier epoch than the log has was replaced.
 func (s *ClusterStatus) describeVolume(v storedVolume) VolumeStatus {
-	out := VolumeStatus{Share: v.Share, Epoch: v.last.Epoch, Position: v.last.Position}
+	out := VolumeStatus{Share: v.Share, Epoch: v.last.Epoch, Position: v.last.Position, Damaged: v.damaged}
 	for _, b := range s.Brokers {
 		served := b.Volumes
 		if !b.Splits && b.Serves() {
