@@ -130,3 +130,63 @@ func TestRestoreRaisesLeaderEpochs(t *testing.T) {
 	}
 	s.run("check data", 0, " 0 problems")
 }
+
+// TestIncompleteBackup changes an export as a failed copy would. Recovery alone takes each change for a crash.
+func TestIncompleteBackup(t *testing.T) {
+	t.Parallel()
+	const segment = "a-0/00000000000000000000.log"
+	single := newTestStore(t, disk.NewMem())
+	address, stop := single.serve()
+	single.run("topic create a --partitions 4 -b "+address, 0)
+	single.must(produceToAll(t.Context(), single.client(address), "payload"))
+	stop()
+	for _, export := range []struct {
+		from       *testStore
+		flag, path string
+	}{{single, "", ""}, {single, "--accept-loss", ""}, {splitStore(t), "", "volume_1"}, {splitStore(t), "--accept-loss", "volume_1"}} {
+		s, dir := export.from, filepath.Join("backup", export.path)
+		s.must(s.fs.RemoveAll("backup"))
+		s.run("cluster export backup "+export.flag, 0)
+		s.run("check backup", 0)
+		name := filepath.Join(dir, segment)
+		intact, err := disk.ReadFile(s.fs, name, 1<<20)
+		s.must(err)
+		restored := newTestStore(t, s.fs)
+		refused := func(problem string) {
+			t.Helper()
+			s.run("check backup", 1, segment, problem)
+			restored.run("cluster import backup", 1, name, problem, "Nothing was imported")
+		}
+		short := intact[:len(intact)-1]
+		s.must(disk.WriteFileSynced(s.fs, name, short))
+		refused("bytes, but the file has")
+		s.must(disk.WriteFileSynced(s.fs, name, append(short, ^intact[len(short)])))
+		refused("has changed since the export")
+		s.must(s.fs.RemoveAll(filepath.Dir(name)))
+		refused("it is missing")
+		s.must(s.fs.Remove(filepath.Join(dir, catalog.RestoredName))) // as the message advises
+		restored.run("cluster import backup", 0)
+	}
+}
+
+// TestRestoreOfCopy follows the manual's restore of a single broker, which had stopped cleanly before the backup.
+func TestRestoreOfCopy(t *testing.T) {
+	t.Parallel()
+	s := newTestStore(t, disk.NewMem())
+	o := node.Options{Config: s.config("listeners=127.0.0.1:0"), FS: s.fs}
+	n, err := node.Start(t.Context(), o)
+	s.must(err)
+	s.run("topic create a --partitions 4 -b "+n.Addr(), 0)
+	s.must(errors.Join(produceToAll(t.Context(), s.client(n.Addr()), "kept"), n.Stop(t.Context())))
+	s.must(disk.WriteFileSynced(s.fs, "data/.ottla-restored", nil))
+	n, err = node.Start(t.Context(), o)
+	s.must(err)
+	c := s.client(n.Addr())
+	s.must(produceToAll(t.Context(), c, "new"))
+	topics, err := kadm.NewClient(c).ListTopics(t.Context(), "a")
+	if epoch := topics["a"].Partitions[0].LeaderEpoch; err != nil || epoch < 1000 {
+		t.Errorf("the leader epoch is %d, which a few crashes since the backup exceed: %v", epoch, err)
+	}
+	s.must(n.Stop(t.Context()))
+	s.run("check data", 0, "8 batches", " 0 problems")
+}

@@ -45,7 +45,7 @@ func (s *Servers) compareReaders(ctx context.Context, out io.Writer, swept bool)
 	if _, err := s.command(ctx, "export", exported); err != nil {
 		return err
 	}
-	if _, err := output(ctx, "diff", "-rq", "-x", "ottla-export.json", "-x", "ottla-volume.json", read, exported); err != nil {
+	if _, err := output(ctx, "diff", "-rq", "-x", "ottla-export.json", "-x", "ottla-volume.json", "-x", ".ottla-restored", read, exported); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "the independent reader and ottla cluster export return the same files")

@@ -116,7 +116,8 @@ func Check(ctx context.Context, fsys disk.FS, dir string, repair bool) (*Report,
 
 // CheckVolume is like Check, for a data directory that must hold the given share. Zero means the share of its catalog.
 func CheckVolume(ctx context.Context, fsys disk.FS, dir string, share layout.Share, repair bool) (*Report, error) {
-	if disk.IsOrdered(fsys) {
+	inStore := disk.IsOrdered(fsys)
+	if inStore {
 		// Data that was imported without crash recovery may contain torn writes, so hide the Ordered method of its file
 		// system. An error is ignored here, because it is reported when the journal is opened later.
 		if torn, _ := node.IsUnrecoveredImport(fsys, dir); torn {
@@ -151,6 +152,12 @@ func CheckVolume(ctx context.Context, fsys disk.FS, dir string, share layout.Sha
 		c.note("failed to lock the directory; the results are valid only if no broker is using it: %v", err)
 	default:
 		defer lock.Close()
+	}
+	if !inStore { // An import by an earlier version leaves an inventory in the store, where it goes stale.
+		changed := func(file, problem string) { c.problem(file, "%s", problem) }
+		if err := clustertool.CompareInventory(ctx, fsys, dir, changed); err != nil {
+			return nil, err
+		}
 	}
 	// Close the cold store before repairStores reopens it.
 	if err := errors.Join(c.all(ctx), c.producers.close()); err != nil {

@@ -77,6 +77,9 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 	if err := lock.take(); err != nil {
 		return err
 	}
+	if err := checkInventories(ctx, fsys, all); err != nil {
+		return err
+	}
 	opened, _, err := objects.Open(location)
 	if err != nil {
 		return err
@@ -104,7 +107,7 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 			}
 		}
 		err = disk.CopyTree(to, toDir, recovered, from.dir, func(path string) bool {
-			return path == node.LockName || path == node.LabelName
+			return path == node.LockName || path == node.LabelName || path == catalog.RestoredName
 		})
 		if err := cmp.Or(lock.verify(), err); err != nil {
 			return err
@@ -228,11 +231,21 @@ func Export(ctx context.Context, o ExportOptions) (err error) {
 		return readFailure(store, o.Location, o.exportVolumes(ctx, all, from))
 	}
 	return readFailure(store, o.Location, all[0].read(all, from, func(from volume.Options) error {
-		mark := func() error { return catalog.MarkRestored(o.FS, o.Dir) } // a single broker may start on the export
-		return o.copyVolume(ctx, from, mark, func(d volume.Damage) error {
-			return o.Salvage([]Copied{{o.Dir, layout.Whole, d}})
+		return o.copyVolume(ctx, from, func() error { return nil }, func(d volume.Damage) error {
+			return o.salvage(ctx, []Copied{{o.Dir, layout.Whole, d}})
 		})
 	}))
+}
+
+// salvage calls Salvage, and writes the inventories. They omit the catalog, which the operator may have to replace.
+func (o *ExportOptions) salvage(ctx context.Context, all []Copied) error {
+	err := o.Salvage(all)
+	for _, c := range all {
+		if err == nil {
+			err = writeInventory(ctx, o.FS, c.Dir)
+		}
+	}
+	return err
 }
 
 // copyVolume copies one volume, and calls mark. It then calls Finish, or damaged if the export accepts damage.
@@ -249,7 +262,10 @@ func (o *ExportOptions) copyVolume(ctx context.Context, from volume.Options, mar
 		if err := mark(); err != nil {
 			return err
 		}
-		return o.Finish(copied, from.Dir)
+		if err := o.Finish(copied, from.Dir); err != nil {
+			return err
+		}
+		return writeInventory(ctx, o.FS, from.Dir, catalog.LogName)
 	})
 }
 
@@ -295,7 +311,7 @@ func (o *ExportOptions) exportVolumes(ctx context.Context, all []storedVolume, f
 		}
 	}
 	if err == nil && o.Salvage != nil {
-		if err = o.Salvage(copied); err == nil {
+		if err = o.salvage(ctx, copied); err == nil {
 			err = o.FS.SyncFS(o.Dir)
 		}
 	}

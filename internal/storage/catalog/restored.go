@@ -15,7 +15,7 @@ import (
 // after a restore gets the number of seconds since runOrigin, and the runs that follow it are less frequent than that.
 
 const (
-	// RestoredName is the empty file that marks a data directory as restored from a backup, until its first run.
+	// RestoredName is the file that marks a data directory as restored from a backup, until its first run.
 	RestoredName = ".ottla-restored"
 	// runOrigin is 2026-01-01 in Unix seconds. The seconds since then stay below EpochBaseMax until 2060.
 	runOrigin = 1_767_225_600

@@ -68,7 +68,7 @@ func (t *trial) compareReaders(ctx context.Context, pieces string) error {
 	}{
 		{[]string{filepath.Join(t.Dir, "bucket"), "-out", read, t.Store}, pieces + `.*(\nvolume \d of 6: .*){6}`},
 		{[]string{t.current, "cluster", "export", exported, "--store", t.Store}, ""},
-		{[]string{"diff", "-r", "-x", "ottla-export.json", "-x", "ottla-volume.json", read, exported}, ""},
+		{[]string{"diff", "-r", "-x", "ottla-export.json", "-x", "ottla-volume.json", "-x", ".ottla-restored", read, exported}, ""},
 		{[]string{t.current, "check", exported}, ""},
 	} {
 		out, err := output(ctx, c.command[0], c.command[1:]...)
