@@ -21,6 +21,15 @@ const busyMax = 3 * time.Second
 // may need many seconds to delete a full page of objects.
 const deleteWeight = 16 << 10
 
+// suspectsMax limits the failing requests that an Observer remembers. Beyond it, all are forgotten and logged again.
+const suspectsMax = 1024
+
+// target identifies the attempts at one request.
+type target struct {
+	kind metrics.StoreRequest
+	name string
+}
+
 // Observer wraps a Store to record metrics, resend stalled requests, and time out those that make no progress. It logs
 // when the store starts to fail and when it recovers. It does not retry failed requests; see Retry.
 type Observer struct {
@@ -39,6 +48,9 @@ type Observer struct {
 		patience      Patience
 		gaveUp        map[metrics.StoreRequest]error
 		failedCreates map[string]failedCreate
+		// suspects are the requests whose failure was logged as the start of an outage, and that have not succeeded
+		// since. The value reports whether one was also logged as failing by itself.
+		suspects map[target]bool
 	}
 }
 
@@ -46,7 +58,7 @@ type Observer struct {
 // store.
 func Observed(s Store, m *metrics.Store, logger *slog.Logger) *Observer {
 	o := &Observer{store: s, metrics: m, logger: logger}
-	o.mu.failedCreates = map[string]failedCreate{}
+	o.mu.failedCreates, o.mu.suspects = map[string]failedCreate{}, map[target]bool{}
 	return o
 }
 
@@ -168,7 +180,8 @@ func (o *Observer) report(kind metrics.StoreRequest, name string, err error) {
 	} else {
 		if kind == metrics.StoreCreate {
 			o.noteCreateLocked(name, err)
-			if o.mu.createFailed = (time.Time{}); !isResult(err) {
+			// A failed probe prolongs an outage, but starts none, because no data waits for it.
+			if o.mu.createFailed = (time.Time{}); !isResult(err) && len(o.mu.failedCreates) > 0 {
 				o.mu.createFailed = time.Now()
 			}
 		}
@@ -185,9 +198,29 @@ func (o *Observer) report(kind metrics.StoreRequest, name string, err error) {
 		}
 		o.mu.warned = false
 	}
-	if !isResult(err) && !o.mu.warned && (!errors.Is(err, errBusy) || time.Since(o.mu.since) >= busyMax) {
-		o.mu.warned = true
-		o.logger.Warn("requests to the store are failing; operations that need it will wait and retry", "request", kind.String(), "object", name, "error", err)
+	o.logResultLocked(target{kind, name}, err)
+}
+
+// logResultLocked logs a failure as the start of an outage, unless the same request has started one before and has not
+// succeeded since. Otherwise each retry for one refused object would log an outage, and the next heartbeat its end.
+func (o *Observer) logResultLocked(t target, err error) {
+	switch logged, suspect := o.mu.suspects[t]; {
+	case isResult(err):
+		if delete(o.mu.suspects, t); logged {
+			o.logger.Info("requests for an object work again", "request", t.kind.String(), "object", t.name)
+		}
+	case o.mu.warned, logged, errors.Is(err, errBusy) && time.Since(o.mu.since) < busyMax:
+	case suspect:
+		o.mu.suspects[t] = true
+		o.logger.Warn("requests for one object keep failing while others succeed; operations that need it wait or fail",
+			"request", t.kind.String(), "object", t.name, "error", err)
+	default:
+		if len(o.mu.suspects) == suspectsMax {
+			clear(o.mu.suspects)
+		}
+		o.mu.warned, o.mu.suspects[t] = true, false
+		o.logger.Warn("requests to the store are failing; operations that need it will wait and retry",
+			"request", t.kind.String(), "object", t.name, "error", err)
 	}
 }
 
