@@ -222,6 +222,9 @@ func (b *Broker) code(doing string, err error) int16 {
 	if code != codeKafkaStorageError || errors.Is(err, seglog.ErrDiskFull) || errors.Is(err, seglog.ErrDamaged) {
 		return code // a full disk and damage are logged where they are found, not for each request
 	}
+	if errors.Is(err, context.Canceled) {
+		return code // the client has gone during a read from a cluster's store
+	}
 	if omitted, speak := b.failures.next(time.Now()); speak {
 		b.log.Error("request failed", "doing", doing, "err", err, "known", known, "more_before", omitted)
 	}

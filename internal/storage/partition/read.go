@@ -204,7 +204,7 @@ func (p *Partition) OffsetForTimestamp(ctx context.Context, ts int64) (batch.Tim
 	if err != nil {
 		return batch.TimestampOffset{}, false, err
 	}
-	return l.OffsetForTimestamp(ts)
+	return l.OffsetForTimestamp(ctx, ts)
 }
 
 // MaxTimestamp returns the record with the largest timestamp.
@@ -213,7 +213,7 @@ func (p *Partition) MaxTimestamp(ctx context.Context) (batch.TimestampOffset, bo
 	if err != nil {
 		return batch.TimestampOffset{}, false, err
 	}
-	return l.MaxTimestamp()
+	return l.MaxTimestamp(ctx)
 }
 
 // EpochEnd answers OffsetForLeaderEpoch: the asked epoch and the offset at which it

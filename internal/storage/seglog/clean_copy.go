@@ -47,7 +47,7 @@ func (c *cleaning) eachBatch(s *segment, fn func(batch.Batch) error) error {
 			return nil
 		} else if err != nil {
 			if errors.Is(err, ErrCorrupt) {
-				err = cmp.Or(s.verifyAt(at, s.size), err)
+				err = cmp.Or(view{s: s}.verifyAt(at, s.size), err)
 			}
 			return fmt.Errorf("segment %d at byte %d: %w", s.base, at, err)
 		}

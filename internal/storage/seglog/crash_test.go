@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -155,12 +156,12 @@ func (w *world) verifyTimes() {
 			return
 		}
 		o := l.Start() + w.rng.Int64N(l.Committed()-l.Start())
-		got, ok, err := l.OffsetForTimestamp(testEpochTime + o)
+		got, ok, err := l.OffsetForTimestamp(context.Background(), testEpochTime+o)
 		if err != nil || !ok || got.Offset != o {
 			w.t.Fatalf("time of %d: %v %v %v; log [%d, %d)", o, got, ok, err, l.Start(), l.Committed())
 		}
 	}
-	if got, ok, err := l.MaxTimestamp(); err != nil || !ok || got.Offset != l.Committed()-1 {
+	if got, ok, err := l.MaxTimestamp(context.Background()); err != nil || !ok || got.Offset != l.Committed()-1 {
 		w.t.Fatalf("max timestamp %v %v %v, committed %d", got, ok, err, l.Committed())
 	}
 }

@@ -49,13 +49,13 @@ func (s *segment) nextBatch(sc *logfile.Scanner, verifyBytesMax int64) (batch.He
 }
 
 // verifyAt returns ErrDamaged if the batch at pos is corrupt. It checks only on a cluster's volume (see disk.Ordered).
-func (s *segment) verifyAt(pos, size int64) error {
-	if !s.log.store.ordered {
+func (v view) verifyAt(pos, size int64) error {
+	if !v.s.log.store.ordered {
 		return nil
 	}
-	sc := logfile.NewScanner(s, pos, size)
+	sc := logfile.NewScanner(v.reader(), pos, size)
 	defer sc.Close()
-	_, err := s.NextBatch(sc)
+	_, err := v.s.NextBatch(sc)
 	return err
 }
 

@@ -164,7 +164,7 @@ func TestIndexWritesFail(t *testing.T) {
 	fill(t, l, 30)
 	faults.Clear()
 	for o := range int64(90) {
-		if got, ok, err := l.OffsetForTimestamp(testEpochTime + o); err != nil || !ok || got.Offset != o {
+		if got, ok, err := l.OffsetForTimestamp(t.Context(), testEpochTime+o); err != nil || !ok || got.Offset != o {
 			t.Fatal(o, got, ok, err)
 		}
 		l.mu.cursors = [readCursors]cursor{}

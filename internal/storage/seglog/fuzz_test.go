@@ -87,8 +87,8 @@ func useLog(t *testing.T, mem *disk.Mem, unclean bool, checkpoint Position, has 
 			offset, data = h.LastOffset()+1, data[h.Size():]
 		}
 	}
-	_, _, _ = l.OffsetForTimestamp(testEpochTime + 5)
-	_, _, _ = l.MaxTimestamp()
+	_, _, _ = l.OffsetForTimestamp(t.Context(), testEpochTime+5)
+	_, _, _ = l.MaxTimestamp(t.Context())
 	_, _ = l.Read(nil, (start+end)/2, 100, false)
 	if end < 1<<62 {
 		if base, tk, err := l.Append(mkBatch(t, 2, testEpochTime, 30, 77), AppendOptions{Hurry: true, Now: now()}); err == nil {
@@ -153,7 +153,7 @@ func FuzzIndexes(f *testing.F) {
 			if h, err := batch.DecodeHeader(data); err != nil || h.BaseOffset != o/3*3 {
 				t.Fatalf("read %d: %+v %v", o, h, err)
 			}
-			got, ok, err := l.OffsetForTimestamp(testEpochTime + o)
+			got, ok, err := l.OffsetForTimestamp(t.Context(), testEpochTime+o)
 			if err != nil || ok && got.Offset != o || unclean && !ok {
 				t.Fatalf("time of %d: %v %v %v", o, got, ok, err)
 			}

@@ -57,10 +57,7 @@ func (v view) lookupOffset(offset int64, n int) (e logfile.OffsetEntry, found bo
 		return logfile.OffsetEntry{}, false, nil
 	}
 	err = s.withIndex(logfile.IndexSuffix, logfile.OffsetEntryBytes, n, func(f disk.File, n int) error {
-		if v.request != nil {
-			f = requestFile{f, v.request}
-		}
-		b, ok, err := logfile.SearchIndex(f, n, logfile.OffsetEntryBytes, func(b []byte) bool { return int64(logfile.DecodeOffsetEntry(b).Rel) <= rel })
+		b, ok, err := logfile.SearchIndex(v.index(f), n, logfile.OffsetEntryBytes, func(b []byte) bool { return int64(logfile.DecodeOffsetEntry(b).Rel) <= rel })
 		if ok {
 			e, found = logfile.DecodeOffsetEntry(b), true
 		}
@@ -70,12 +67,12 @@ func (v view) lookupOffset(offset int64, n int) (e logfile.OffsetEntry, found bo
 }
 
 // lookupTime returns the time entry with the largest timestamp for which keep holds.
-func (s *segment) lookupTime(n int, keep func(logfile.TimeEntry) bool) (e logfile.TimeEntry, found bool, err error) {
+func (v view) lookupTime(n int, keep func(logfile.TimeEntry) bool) (e logfile.TimeEntry, found bool, err error) {
 	if n == 0 {
 		return logfile.TimeEntry{}, false, nil
 	}
-	err = s.withIndex(logfile.TimeIndexSuffix, logfile.TimeEntryBytes, n, func(f disk.File, n int) error {
-		b, ok, err := logfile.SearchIndex(f, n, logfile.TimeEntryBytes, func(b []byte) bool { return keep(logfile.DecodeTimeEntry(b)) })
+	err = v.s.withIndex(logfile.TimeIndexSuffix, logfile.TimeEntryBytes, n, func(f disk.File, n int) error {
+		b, ok, err := logfile.SearchIndex(v.index(f), n, logfile.TimeEntryBytes, func(b []byte) bool { return keep(logfile.DecodeTimeEntry(b)) })
 		if ok {
 			e, found = logfile.DecodeTimeEntry(b), true
 		}

@@ -42,7 +42,7 @@ func TestIndexAfterPowerLoss(t *testing.T) {
 		for range 300 {
 			i := rng.IntN(int(l.End()))
 			want := slices.IndexFunc(stamps, func(ts int64) bool { return ts >= stamps[i] })
-			got, ok, err := l.OffsetForTimestamp(stamps[i])
+			got, ok, err := l.OffsetForTimestamp(t.Context(), stamps[i])
 			if err != nil || !ok || got.Offset != int64(want) {
 				t.Fatalf("keep %v: timestamp of %d: %v %v %v, expected %d", keep, i, got, ok, err, want)
 			}
@@ -52,7 +52,7 @@ func TestIndexAfterPowerLoss(t *testing.T) {
 				t.Fatalf("keep %v: read %d: %+v %v", keep, i, h, err)
 			}
 		}
-		if got, ok, err := l.MaxTimestamp(); err != nil || !ok || got.Timestamp != slices.Max(stamps[:l.End()]) {
+		if got, ok, err := l.MaxTimestamp(t.Context()); err != nil || !ok || got.Timestamp != slices.Max(stamps[:l.End()]) {
 			t.Fatal(got, ok, err)
 		}
 		if n := counterValue(t, s.metrics.IndexRebuilds); n != 0 {
@@ -105,7 +105,7 @@ func TestIndexOfABurst(t *testing.T) {
 	}
 	s = openStore(t, after)
 	l = openLog(t, s, OpenOptions{Config: cfg, Unclean: true, Checkpoint: pos, HasCheckpoint: true})
-	if got, ok, err := l.MaxTimestamp(); err != nil || !ok || got.Offset != 5999 {
+	if got, ok, err := l.MaxTimestamp(t.Context()); err != nil || !ok || got.Offset != 5999 {
 		t.Fatal(got, ok, err)
 	}
 	closeStore(t, s)
@@ -135,10 +135,10 @@ func TestWithoutTimestamps(t *testing.T) {
 	}
 	check := func() {
 		t.Helper()
-		if _, ok, err := l.OffsetForTimestamp(0); ok || err != nil {
+		if _, ok, err := l.OffsetForTimestamp(t.Context(), 0); ok || err != nil {
 			t.Fatal(ok, err)
 		}
-		if _, ok, err := l.MaxTimestamp(); ok || err != nil {
+		if _, ok, err := l.MaxTimestamp(t.Context()); ok || err != nil {
 			t.Fatal(ok, err)
 		}
 		if n := len(readAll(t, l, 100)); n != 10 {

@@ -60,15 +60,15 @@ func TestEveryOffsetAndTimestamp(t *testing.T) {
 			if h, _ := batch.DecodeHeader(data); h.BaseOffset != o/3*3 || h.Size() != int64(len(data)) {
 				t.Fatalf("read %d: batch of %d, %d bytes", o, h.BaseOffset, len(data))
 			}
-			found, ok, err := l.OffsetForTimestamp(testEpochTime + o)
+			found, ok, err := l.OffsetForTimestamp(t.Context(), testEpochTime+o)
 			if err != nil || !ok || found.Offset != o || found.Timestamp != testEpochTime+o {
 				t.Fatalf("timestamp of %d: %v %v %v", o, found, ok, err)
 			}
 		}
-		if _, ok, err := l.OffsetForTimestamp(testEpochTime + 180); ok || err != nil {
+		if _, ok, err := l.OffsetForTimestamp(t.Context(), testEpochTime+180); ok || err != nil {
 			t.Fatal(ok, err)
 		}
-		if got, ok, err := l.MaxTimestamp(); err != nil || !ok || got.Offset != 179 {
+		if got, ok, err := l.MaxTimestamp(t.Context()); err != nil || !ok || got.Offset != 179 {
 			t.Fatal(got, ok, err)
 		}
 	}

@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"context"
 	"math"
 	"sort"
 
@@ -38,7 +39,7 @@ func (l *Log) extendMaximaLocked(ts int64) (unknown *segment) {
 }
 
 // withMaxima fills maxima as far as a search for ts needs it, and then calls fn with l.mu held.
-func (l *Log) withMaxima(ts int64, fn func()) error {
+func (l *Log) withMaxima(ctx context.Context, ts int64, fn func()) error {
 	for {
 		l.mu.Lock()
 		s := l.extendMaximaLocked(ts)
@@ -49,7 +50,7 @@ func (l *Log) withMaxima(ts int64, fn func()) error {
 		}
 		s.acquireLocked()
 		l.mu.Unlock()
-		_, err := l.segmentMax(s)
+		_, err := l.viewMax(view{s: s, request: ctx})
 		s.release()
 		if err != nil {
 			return err
@@ -60,8 +61,8 @@ func (l *Log) withMaxima(ts int64, fn func()) error {
 // viewReaching returns a view of the first segment that may hold an offset >= from and a timestamp >= ts. The view is
 // empty if that segment has no committed data. The first and the active segment are always candidates. If compaction
 // has merged segments since the last call, the view may include batches that the caller has already scanned.
-func (l *Log) viewReaching(from, ts int64) (v view, err error) {
-	err = l.withMaxima(ts, func() {
+func (l *Log) viewReaching(ctx context.Context, from, ts int64) (v view, err error) {
+	err = l.withMaxima(ctx, ts, func() {
 		i := l.findLocked(from)
 		for i < len(l.mu.segments)-1 && l.mu.segments[i].size == 0 {
 			i++
@@ -71,6 +72,7 @@ func (l *Log) viewReaching(from, ts int64) (v view, err error) {
 		}
 		v = l.readableLocked(i)
 	})
+	v.request = ctx
 	return v, err
 }
 
@@ -88,10 +90,10 @@ func (l *Log) readableLocked(i int) view {
 // largestTimestamp returns the largest timestamp of the readable records. Log.mu.maxima provides the maximum over most
 // segments. Two are examined separately: the first, which may hold deleted records, and the last one with committed
 // data, which may also hold uncommitted records.
-func (l *Log) largestTimestamp() (int64, error) {
+func (l *Log) largestTimestamp(ctx context.Context) (int64, error) {
 	largest := batch.NoTimestamp
 	var views [2]view
-	err := l.withMaxima(math.MaxInt64, func() {
+	err := l.withMaxima(ctx, math.MaxInt64, func() {
 		last := l.findLocked(l.mu.committed.SegmentBase)
 		// maxima may not cover all closed segments: it ends early if a segment has the timestamp math.MaxInt64. No
 		// later segment can exceed that, so the last entry is still the maximum.
@@ -107,7 +109,8 @@ func (l *Log) largestTimestamp() (int64, error) {
 		if v.s == nil {
 			continue
 		}
-		m, maxErr := l.segmentMax(v.s)
+		v.request = ctx
+		m, maxErr := l.viewMax(v)
 		if maxErr == nil && m.Timestamp > largest {
 			m, maxErr = l.committedMax(v)
 			largest = max(largest, m.Timestamp)

@@ -76,14 +76,14 @@ func checkTimes(t *testing.T, l *Log, when string) {
 	}
 	for ts := testEpochTime - 1; ts <= largest+1; ts += 1 + (largest-testEpochTime)/60 {
 		want, some := first(ts)
-		got, ok, err := l.OffsetForTimestamp(ts)
+		got, ok, err := l.OffsetForTimestamp(t.Context(), ts)
 		if err != nil || ok != some || got.Offset != want.Offset || got.Timestamp != want.Timestamp {
 			t.Fatalf("%s: first record at or after +%d: got %+v, %v, %v, want %+v, %v", when, ts-testEpochTime, got, ok, err, want, some)
 		}
 	}
 	want, some := first(largest)
 	some = some && largest >= 0
-	if got, ok, err := l.MaxTimestamp(); err != nil || ok != some || some && (got.Offset != want.Offset || got.Timestamp != largest) {
+	if got, ok, err := l.MaxTimestamp(t.Context()); err != nil || ok != some || some && (got.Offset != want.Offset || got.Timestamp != largest) {
 		t.Fatalf("%s: largest timestamp: got %+v, %v, %v, want %+v, %v", when, got, ok, err, want, some)
 	}
 }
@@ -134,7 +134,10 @@ func TestSearchByTimeOfMaxInt64(t *testing.T) {
 	fill(t, l, 30)
 	mustAppend(t, l, mkBatch(t, 1, math.MaxInt64, 20, 1))
 	fill(t, l, 30)
-	for _, search := range []func() (batch.TimestampOffset, bool, error){l.MaxTimestamp, func() (batch.TimestampOffset, bool, error) { return l.OffsetForTimestamp(math.MaxInt64) }} {
+	for _, search := range []func() (batch.TimestampOffset, bool, error){
+		func() (batch.TimestampOffset, bool, error) { return l.MaxTimestamp(t.Context()) },
+		func() (batch.TimestampOffset, bool, error) { return l.OffsetForTimestamp(t.Context(), math.MaxInt64) },
+	} {
 		if got, ok, err := search(); err != nil || !ok || got.Offset != 90 {
 			t.Errorf("got %+v, %v, %v, want 90", got, ok, err)
 		}
@@ -164,10 +167,10 @@ func searchByTimeOpensFewFiles(t *testing.T) {
 			l.ReleaseFiles()
 			before := counting.opened.Load()
 			want := l.Start() + offset*(l.End()-l.Start()-1)/5
-			if got, ok, err := l.OffsetForTimestamp(testEpochTime + want); err != nil || !ok || got.Offset != want {
+			if got, ok, err := l.OffsetForTimestamp(t.Context(), testEpochTime+want); err != nil || !ok || got.Offset != want {
 				t.Fatalf("%s: got %+v, %v, %v, want %d", when, got, ok, err, want)
 			}
-			if got, ok, err := l.MaxTimestamp(); err != nil || !ok || got.Offset != l.End()-1 {
+			if got, ok, err := l.MaxTimestamp(t.Context()); err != nil || !ok || got.Offset != l.End()-1 {
 				t.Fatalf("%s: got %+v, %v, %v, want %d", when, got, ok, err, l.End()-1)
 			}
 			if n := counting.opened.Load() - before; n > openedMax {
@@ -175,7 +178,7 @@ func searchByTimeOpensFewFiles(t *testing.T) {
 			}
 		}
 	}
-	if _, _, err := l.MaxTimestamp(); err != nil {
+	if _, _, err := l.MaxTimestamp(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	// Two searches by time may each open two segments, the matching and the active one. A segment has three files.
@@ -205,10 +208,10 @@ func BenchmarkSearchByTime(b *testing.B) {
 	tk := l.requestSync()
 	<-tk.Done()
 	for b.Loop() {
-		if _, ok, err := l.OffsetForTimestamp(testEpochTime + segments - 5); !ok || err != nil {
+		if _, ok, err := l.OffsetForTimestamp(b.Context(), testEpochTime+segments-5); !ok || err != nil {
 			b.Fatal(ok, err)
 		}
-		if _, ok, err := l.MaxTimestamp(); !ok || err != nil {
+		if _, ok, err := l.MaxTimestamp(b.Context()); !ok || err != nil {
 			b.Fatal(ok, err)
 		}
 	}

@@ -232,7 +232,7 @@ func TestReadsOnAVolumeNameDamage(t *testing.T) {
 				_, err := l.Read(nil, offset, 1<<20, true)
 				wantDamage(t, err, firstSegment)
 			}
-			_, _, err := l.OffsetForTimestamp(testEpochTime + 4)
+			_, _, err := l.OffsetForTimestamp(t.Context(), testEpochTime+4)
 			wantDamage(t, err, firstSegment)
 			_, err = l.Clean(t.Context(), CleanOptions{Rules: compact.Rules{Map: compact.NewOffsetMap(1 << 16), Now: now()}, UpTo: 60})
 			wantDamage(t, err, firstSegment)

@@ -128,12 +128,12 @@ func tailer(t *testing.T, l *Log, stop *atomic.Bool, seed uint64) {
 func timeReader(t *testing.T, l *Log, stop *atomic.Bool) {
 	for !stop.Load() {
 		ts := testEpochTime + (l.Start()+l.Committed())/2
-		got, ok, err := l.OffsetForTimestamp(ts)
+		got, ok, err := l.OffsetForTimestamp(t.Context(), ts)
 		if err == nil && ok && got.Timestamp < ts {
 			t.Errorf("timestamp %d: %v", ts, got)
 		}
 		if err == nil {
-			_, _, err = l.MaxTimestamp()
+			_, _, err = l.MaxTimestamp(t.Context())
 		}
 		if err != nil {
 			if !l.deleted.Load() {

@@ -35,6 +35,14 @@ func (v view) reader() io.ReaderAt {
 	return requestReader{v.request, v.s}
 }
 
+// index returns the reader for an index file of the view's segment.
+func (v view) index(f disk.File) disk.File {
+	if v.request == nil {
+		return f
+	}
+	return requestFile{f, v.request}
+}
+
 // requestReader reads a segment for one request.
 type requestReader struct {
 	ctx context.Context
@@ -197,7 +205,7 @@ func (l *Log) readView(dst []byte, v view, offset int64, bytesMax int, atLeastOn
 	if err != nil && whole == 0 {
 		return dst[:n], fmt.Errorf("%s: segment %d at byte %d: %w", l.name, v.s.base, pos, v.s.batchDamage(pos, pos+h.Size(), err))
 	} else if err != nil {
-		_ = v.s.verifyAt(pos+int64(whole), v.limit) // a volume must not keep or copy the damaged bytes
+		_ = v.verifyAt(pos+int64(whole), v.limit) // a volume must not keep or copy the damaged bytes
 	}
 	l.remember(cursor{seg: v.s, offset: last + 1, pos: pos + int64(whole)})
 	return dst[:n+whole], nil
@@ -282,7 +290,7 @@ func (v view) scanTo(from, offset int64) (pos int64, h batch.Header, err error) 
 		}
 		// If no batch holds the offset, damage may have changed the last offset or the length of the previous one.
 		if skipped >= 0 && (err != nil || h.BaseOffset > offset) {
-			if err := s.verifyAt(skipped, limit); err != nil {
+			if err := v.verifyAt(skipped, limit); err != nil {
 				return pos, h, err
 			}
 		}

@@ -196,7 +196,7 @@ func TestJournalAndIndexes(t *testing.T) {
 		again := openStoreWith(t, lost, largeJournal)
 		got := openLog(t, again, OpenOptions{Config: c, Unclean: true, Checkpoint: position, HasCheckpoint: true})
 		for offset := range int64(8) {
-			if at, ok, err := got.OffsetForTimestamp(testEpochTime + offset); !ok || err != nil || at.Offset != offset {
+			if at, ok, err := got.OffsetForTimestamp(t.Context(), testEpochTime+offset); !ok || err != nil || at.Offset != offset {
 				t.Errorf("repaired %s: time of %d: %v %v %v", repair, offset, at, ok, err)
 			}
 		}

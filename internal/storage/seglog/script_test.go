@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -261,11 +262,11 @@ func (sc *script) query(d *datadriven.TestData) error {
 		}
 		return err
 	case "time":
-		got, ok, err := l.OffsetForTimestamp(int64Arg(d, "ts", 0))
+		got, ok, err := l.OffsetForTimestamp(context.Background(), int64Arg(d, "ts", 0))
 		sc.say("%v %v", got, ok)
 		return err
 	case "max-time":
-		got, ok, err := l.MaxTimestamp()
+		got, ok, err := l.MaxTimestamp(context.Background())
 		sc.say("%v %v", got, ok)
 		return err
 	default:

@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,19 +14,20 @@ import (
 var errFound = errors.New("seglog: found")
 
 // OffsetForTimestamp returns the first committed record whose timestamp is not below ts, as Kafka does: the first
-// segment whose largest timestamp reaches it, then its time index, then its batches, then their records.
-func (l *Log) OffsetForTimestamp(ts int64) (found batch.TimestampOffset, hit bool, err error) {
+// segment whose largest timestamp reaches it, then its time index, then its batches, then their records. It stops
+// waiting for a cluster's store when ctx is done.
+func (l *Log) OffsetForTimestamp(ctx context.Context, ts int64) (found batch.TimestampOffset, hit bool, err error) {
 	l.touched.Store(true)
 	err = l.guardRead("search by time", ts, func() (err error) {
-		found, hit, err = l.offsetForTimestamp(ts)
+		found, hit, err = l.offsetForTimestamp(ctx, ts)
 		return err
 	})
 	return found, hit, err
 }
 
-func (l *Log) offsetForTimestamp(ts int64) (batch.TimestampOffset, bool, error) {
+func (l *Log) offsetForTimestamp(ctx context.Context, ts int64) (batch.TimestampOffset, bool, error) {
 	for from, committed := int64(0), l.committed.Load(); from < committed; {
-		v, err := l.viewReaching(from, ts)
+		v, err := l.viewReaching(ctx, from, ts)
 		if err != nil || v.s == nil {
 			return batch.TimestampOffset{}, false, err
 		}
@@ -39,24 +41,25 @@ func (l *Log) offsetForTimestamp(ts int64) (batch.TimestampOffset, bool, error) 
 	return batch.TimestampOffset{}, false, nil
 }
 
-// MaxTimestamp returns the first committed record with the largest timestamp of the log.
-func (l *Log) MaxTimestamp() (found batch.TimestampOffset, hit bool, err error) {
+// MaxTimestamp returns the first committed record with the largest timestamp of the log. It stops waiting for a
+// cluster's store when ctx is done.
+func (l *Log) MaxTimestamp(ctx context.Context) (found batch.TimestampOffset, hit bool, err error) {
 	l.touched.Store(true)
 	err = l.guardRead("find the largest timestamp", 0, func() (err error) {
-		found, hit, err = l.maxTimestamp()
+		found, hit, err = l.maxTimestamp(ctx)
 		return err
 	})
 	return found, hit, err
 }
 
-func (l *Log) maxTimestamp() (batch.TimestampOffset, bool, error) {
+func (l *Log) maxTimestamp(ctx context.Context) (batch.TimestampOffset, bool, error) {
 	for {
 		start := l.start.Load()
-		largest, err := l.largestTimestamp()
+		largest, err := l.largestTimestamp(ctx)
 		if err != nil || largest == batch.NoTimestamp {
 			return batch.TimestampOffset{}, false, err
 		}
-		found, hit, err := l.offsetForTimestamp(largest)
+		found, hit, err := l.offsetForTimestamp(ctx, largest)
 		if err != nil || hit || l.start.Load() == start {
 			return found, hit, err
 		}
@@ -66,7 +69,12 @@ func (l *Log) maxTimestamp() (batch.TimestampOffset, bool, error) {
 
 // segmentMax returns the largest timestamp of a segment, committed or not, and the last offset of its batch. The caller
 // holds a reference, or trimMu.
-func (l *Log) segmentMax(s *segment) (batch.TimestampOffset, error) {
+func (l *Log) segmentMax(s *segment) (batch.TimestampOffset, error) { return l.viewMax(view{s: s}) }
+
+// viewMax is like segmentMax, but its reads of a closed segment end with the view's request. The state of the active
+// segment is loaded regardless, because appends wait for it too.
+func (l *Log) viewMax(v view) (batch.TimestampOffset, error) {
+	s := v.s
 	l.mu.Lock()
 	active, known, m := s == l.activeLocked(), s.timestampKnown, s.maxTimestamp
 	if t := l.mu.tail; active && t != nil {
@@ -93,7 +101,7 @@ func (l *Log) segmentMax(s *segment) (batch.TimestampOffset, error) {
 			return t.Max, nil
 		}
 	}
-	m, err := l.closedMax(s)
+	m, err := l.closedMax(v)
 	if err == nil {
 		l.mu.Lock()
 		s.maxTimestamp, s.timestampKnown = m, true
@@ -103,9 +111,10 @@ func (l *Log) segmentMax(s *segment) (batch.TimestampOffset, error) {
 }
 
 // closedMax reads the last time entry, which the roll has put there.
-func (l *Log) closedMax(s *segment) (batch.TimestampOffset, error) {
+func (l *Log) closedMax(v view) (batch.TimestampOffset, error) {
+	s := v.s
 	last := func() (batch.TimestampOffset, error) {
-		e, found, err := s.lookupTime(-1, func(logfile.TimeEntry) bool { return true })
+		e, found, err := v.lookupTime(-1, func(logfile.TimeEntry) bool { return true })
 		if err != nil || !found {
 			return logfile.NoMaximum, err
 		}
@@ -126,7 +135,7 @@ func (l *Log) closedMax(s *segment) (batch.TimestampOffset, error) {
 
 // searchTime looks for the first record of the view that is not older than ts.
 func (l *Log) searchTime(v view, ts int64) (batch.TimestampOffset, bool, error) {
-	m, err := l.segmentMax(v.s)
+	m, err := l.viewMax(v)
 	if err != nil || m.Timestamp < ts {
 		return batch.TimestampOffset{}, false, err
 	}
@@ -141,7 +150,7 @@ func (l *Log) searchTime(v view, ts int64) (batch.TimestampOffset, bool, error) 
 // holds, or the segment's start.
 func (l *Log) timeStart(v view, keep func(logfile.TimeEntry) bool) (int64, error) {
 	start := max(v.s.base, l.start.Load())
-	e, found, err := v.s.lookupTime(v.timesOnFile, keep)
+	e, found, err := v.lookupTime(v.timesOnFile, keep)
 	if err != nil || !found {
 		if errors.Is(err, ErrCorrupt) {
 			err = nil // it can only save time
@@ -170,7 +179,7 @@ func (l *Log) recordAt(v view, offset int64, match func(batch.Record) bool) (out
 	} else if err != nil {
 		return out, false, err
 	}
-	sc := logfile.NewScanner(v.s, pos, v.limit)
+	sc := logfile.NewScanner(v.reader(), pos, v.limit)
 	defer sc.Close()
 	for {
 		at := sc.Pos
@@ -183,7 +192,7 @@ func (l *Log) recordAt(v view, offset int64, match func(batch.Record) bool) (out
 		if !match(batch.Record{Timestamp: h.MaxTimestamp}) || h.LastOffset() < start {
 			continue
 		}
-		err = eachRecord(v.s, at, h, func(r batch.Record) error {
+		err = eachRecord(v.reader(), at, h, func(r batch.Record) error {
 			if r.Offset < start || !match(r) {
 				return nil
 			}
@@ -218,7 +227,7 @@ func eachRecord(f io.ReaderAt, at int64, h batch.Header, fn func(batch.Record) e
 
 // committedMax is segmentMax restricted to what may be read: below the committed end, at or behind the log start.
 func (l *Log) committedMax(v view) (batch.TimestampOffset, error) {
-	m, err := l.segmentMax(v.s)
+	m, err := l.viewMax(v)
 	if err != nil || m.Timestamp == batch.NoTimestamp {
 		return m, err
 	}
@@ -239,7 +248,7 @@ func (l *Log) committedMax(v view) (batch.TimestampOffset, error) {
 	} else if err != nil {
 		return logfile.NoMaximum, err
 	}
-	sc := logfile.NewScanner(v.s, pos, v.limit)
+	sc := logfile.NewScanner(v.reader(), pos, v.limit)
 	defer sc.Close()
 	for m = logfile.NoMaximum; ; {
 		h, err := v.s.NextBatch(sc)
