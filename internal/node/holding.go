@@ -169,7 +169,7 @@ func (x *holding) run(ctx context.Context) error {
 				continue
 			}
 			started := time.Now()
-			err := h.prepareSplit(ctx)
+			err := h.prepareSplit(ctx, modulus)
 			if err == nil {
 				// The split uploads less than its preparation did, so that time allows for a slow link.
 				err = x.split(ctx, modulus, moveWaitMax+volume.CloseMax+time.Since(started))
@@ -185,8 +185,8 @@ func (x *holding) run(ctx context.Context) error {
 	}
 }
 
-// prepareSplit calls PrepareSplit. It stops early if the home goes offline, so that the volume is reopened.
-func (h *home) prepareSplit(ctx context.Context) error {
+// prepareSplit checks and prepares a split. It stops early if the home goes offline, so that the volume is reopened.
+func (h *home) prepareSplit(ctx context.Context, modulus uint32) error {
 	ctx, cancel := context.WithTimeout(ctx, prepareMax)
 	defer cancel()
 	go func() {
@@ -196,6 +196,9 @@ func (h *home) prepareSplit(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	}()
+	if err := h.volume.CheckSplit(ctx, modulus); err != nil {
+		return err
+	}
 	return h.volume.PrepareSplit(ctx)
 }
 

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
@@ -216,6 +217,9 @@ type storeRequest struct {
 // by waiting. nil removes it.
 func (c *simCluster) onStore(hook func(storeRequest) error) { c.update(func() { c.storeHook = hook }) }
 
+// errHangs, from the hook of onStore, makes a request wait until the broker cancels it.
+var errHangs = errors.New("the request hangs")
+
 // simStore is a process's connection to the store.
 type simStore struct{ p *simProcess }
 
@@ -226,6 +230,13 @@ func (s simStore) pass(ctx context.Context, r storeRequest) (err error) {
 	s.p.c.mu.Unlock()
 	if hook != nil && s.p.life.Err() == nil {
 		err = hook(r)
+	}
+	if errors.Is(err, errHangs) {
+		select {
+		case <-ctx.Done():
+			err = ctx.Err()
+		case <-s.p.life.Done():
+		}
 	}
 	return cmp.Or(s.p.awaitPassage(ctx, true), err)
 }

@@ -165,7 +165,8 @@ func TestStuckSplitIsAbandoned(t *testing.T) {
 		k := c.client()
 		k.createTopic("t", 2)
 		k.produce("t", 1, batchOf(-1, -1, -1, 1, 0))
-		failRequests(c, func(r storeRequest) bool { return r.op == "create" && strings.HasPrefix(r.name, "v/1/log/") })
+		const commits = "v/1/log/f" // not the probe that precedes the split
+		failRequests(c, func(r storeRequest) bool { return r.op == "create" && strings.HasPrefix(r.name, commits) })
 		if err := volume.Grow(t.Context(), c.store, 1, 2); err != nil {
 			t.Fatal(err)
 		}

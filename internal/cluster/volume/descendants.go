@@ -119,7 +119,7 @@ func (s *sweeper) readHorizon(number uint32, d *descendant) error {
 // readNeeds sets d.needs from the checkpoint that was current at the given position.
 func (s *sweeper) readNeeds(number uint32, position uint64, d *descendant) error {
 	v := s.v
-	h, _, err := getHead(v.ctx, v.o.Store, logNameOf(number, position))
+	h, _, err := getHead(s.reads(), v.o.Store, logNameOf(number, position))
 	switch {
 	case err != nil:
 		return err
@@ -128,7 +128,7 @@ func (s *sweeper) readNeeds(number uint32, position uint64, d *descendant) error
 	case h.Base == d.horizon:
 		return nil
 	}
-	b, err := readBase(v.ctx, v.o.Store, number, h.Base)
+	b, err := readBase(s.reads(), v.o.Store, number, h.Base)
 	if err != nil {
 		return err
 	}
@@ -160,14 +160,14 @@ func (s *sweeper) readNeeds(number uint32, position uint64, d *descendant) error
 // readChildren updates d.children from the descendant's newest checkpoint.
 func (s *sweeper) readChildren(number uint32, d *descendant) error {
 	v := s.v
-	last, h, err := newest(v.ctx, v.o.Store, number)
+	last, h, err := newest(s.reads(), v.o.Store, number)
 	if err == nil && last == 0 {
 		err = noLogError(number)
 	}
 	if err != nil || h.Modulus == d.modulus || volumeOf(h.Base) != number {
 		return err
 	}
-	b, err := readBase(v.ctx, v.o.Store, number, h.Base)
+	b, err := readBase(s.reads(), v.o.Store, number, h.Base)
 	if err == nil {
 		d.modulus, d.children = b.Modulus, b.Children
 	}

@@ -200,9 +200,9 @@ func (v *Volume) getRange(ctx context.Context, object string, s span, tries int)
 	if before != nil && time.Since(before.at) < failedPause {
 		return nil, before.readError()
 	}
-	store, l := v.o.Store, &limited{Store: v.o.Store}
+	store, l, started := v.o.Store, &limited{Store: v.o.Store}, time.Now()
 	if before != nil { // Test the store after the first failure, so that each retry of a client does not wait again.
-		l.started = before.at
+		l.started, l.failure = before.at, v.retest(ctx, object, s.from)
 	}
 	if !v.inspected { // A command has its own limit, and must not take such an object for a lost one.
 		store = l
@@ -210,6 +210,9 @@ func (v *Volume) getRange(ctx context.Context, object string, s span, tries int)
 	retries, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	err = objects.Retry(retries, func() (err error) {
+		if l.failure != nil {
+			return objects.ErrGaveUp
+		}
 		// Acquire the semaphore separately for each attempt, so that the retries for one unreadable object do not block
 		// all other reads.
 		select {
@@ -231,6 +234,10 @@ func (v *Volume) getRange(ctx context.Context, object string, s span, tries int)
 		v.mu.unreadable[object], v.mu.failing[object] = true, l.failure
 		return nil, l.failure.readError()
 	case err != nil && ctx.Err() != nil:
+		// A client may time out before a request that hangs does. Its next read must not wait in the same way.
+		if time.Since(started) >= lastTryMax && v.mu.failing[object] == nil && !v.inspected {
+			v.mu.failing[object] = &failingError{object: object} // without a time, it causes a retest but no pause
+		}
 		return nil, context.Cause(ctx)
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, &objectError{object, "is missing"}
@@ -240,6 +247,19 @@ func (v *Volume) getRange(ctx context.Context, object string, s span, tries int)
 	}
 	delete(v.mu.failing, object)
 	return data, nil
+}
+
+// retest reads one byte of an object that has failed or hung before. It returns an error if that fails although the
+// store responds. A large read could not be given up as soon, because it may only be slow.
+func (v *Volume) retest(ctx context.Context, object string, at int64) *failingError {
+	test, cancel := context.WithTimeout(ctx, lastTryMax)
+	defer cancel()
+	if _, err := v.o.Store.Get(test, logNameOf(volumeOf(object), 0), 0, 0); !isOutcome(err) {
+		return nil
+	}
+	l := &limited{Store: v.o.Store, last: true}
+	_, _ = l.Get(ctx, object, at, 1) // l.failure has the result
+	return l.failure
 }
 
 // markDamagedLocked logs a corrupt object once and keeps checkpoints from copying its data, so that restoring the

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path"
 	"slices"
 	"time"
 
@@ -20,6 +21,8 @@ const (
 	preparedTime, preparedBytes, prepareRoundsMax = time.Second, 1 << 20, 8
 	// prepareRestMax limits the pause after each commit during PrepareSplit.
 	prepareRestMax = time.Second
+	// checkSplitMax is how long CheckSplit retries the requests for one child.
+	checkSplitMax = 10 * time.Second
 )
 
 var errNoCheckpoint = errors.New("volume: failed to write a checkpoint")
@@ -29,6 +32,25 @@ func (v *Volume) Share() layout.Share {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return layout.Share{Number: v.o.Number, Modulus: max(v.mu.modulus, 1)}
+}
+
+// CheckSplit returns an error unless this broker can create and read objects in the logs that a split to modulus would
+// start. A split cannot be undone, and the parent accepts no change until those logs exist.
+func (v *Volume) CheckSplit(ctx context.Context, modulus uint32) error {
+	children := newChildren(v.o.Number, v.Share().Modulus, modulus)
+	return fanout.UntilError(len(children), readsMax, func(i int) error {
+		ctx, cancel := context.WithTimeout(ctx, checkSplitMax)
+		defer cancel()
+		first := logNameOf(children[i], 1)
+		err := objects.Retry(ctx, func() error { return objects.Probe(ctx, v.o.Store, path.Dir(first)) })
+		if err == nil {
+			_, err = get(ctx, v.o.Store, first, 0, 0)
+		}
+		if isOutcome(err) {
+			return nil
+		}
+		return fmt.Errorf("failed to create or read an object below %s: %w", prefixOf(children[i]), err)
+	})
 }
 
 // PrepareSplit uploads most of the data that is not yet in a checkpoint, so that a following Split is short. Writes may

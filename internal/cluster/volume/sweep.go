@@ -173,6 +173,10 @@ type sweeper struct {
 	deleteErr error
 }
 
+// reads returns the context for reads of whole objects. It gives up an object that keeps failing, so that a later sweep
+// can start from a newer one.
+func (s *sweeper) reads() context.Context { return context.WithValue(s.v.ctx, limitedReadsKey{}, true) }
+
 // setHorizon ends the search for the horizon, and finds the objects to keep. After an error there is no horizon, so
 // nothing is deleted.
 func (s *sweeper) setHorizon(b *base) (err error) {
@@ -243,14 +247,14 @@ func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
 	if logPosition(o.Name) > s.old && !s.isOld(o) {
 		return nil
 	}
-	h, _, err := getHead(v.ctx, v.o.Store, o.Name)
+	h, _, err := getHead(s.reads(), v.o.Store, o.Name)
 	var b *base
 	switch {
 	case err != nil || h.Base == "":
 	case s.current != nil && h.Base == s.current.name:
 		b = s.current
 	default:
-		b, err = readBase(v.ctx, v.o.Store, s.number, h.Base)
+		b, err = readBase(s.reads(), v.o.Store, s.number, h.Base)
 	}
 	if err := s.setHorizon(b); err != nil {
 		return err
