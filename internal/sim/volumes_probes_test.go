@@ -141,6 +141,12 @@ func checkBalance(brokers, owners []int32) error {
 	if sorted := slices.Sorted(maps.Values(counts)); sorted[len(sorted)-1]-sorted[0] > 1 {
 		return fmt.Errorf("the volumes have the owners %v", owners)
 	}
+	// Equal numbers are not final: once no broker rests, the controller also separates neighbouring volumes.
+	for i := len(brokers); i < len(owners); i++ {
+		if owners[i] != owners[i-len(brokers)] {
+			return fmt.Errorf("the volumes are not in stripes: %v", owners)
+		}
+	}
 	return nil
 }
 

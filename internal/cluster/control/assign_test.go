@@ -152,6 +152,24 @@ func TestDamagedVolumeDoesNotStopBalancing(t *testing.T) {
 	}
 }
 
+func TestAttemptOnDamagedVolumeMovesNoOther(t *testing.T) {
+	f := newFleet(t, 0)
+	f.growth, f.complete, f.moduli[0] = []uint32{1, 6}, true, 6
+	for id, numbers := range map[int32][]uint32{1: {0, 4}, 2: {3, 5}, 3: {2}, 4: {1}} {
+		f.join(id)
+		for _, number := range numbers {
+			f.observe(layout.Share{Number: number, Modulus: 6})
+			f.brokers[id].Volumes = append(f.brokers[id].Volumes, Held{Share: layout.Share{Number: number, Modulus: 6}, Serves: number != 5})
+		}
+		f.change(id, func(b *candidate) { b.failures = []uint32{5} })
+		f.adopt(f.brokers[id].Status)
+	}
+	before := maps.Clone(f.assigned)
+	if f.plan(f.brokers); !maps.Equal(f.assigned, before) {
+		t.Errorf("the assignments have changed from %v to %v", before, f.assigned)
+	}
+}
+
 func TestRemovedElsewhere(t *testing.T) {
 	own, reported := layout.Share{Modulus: 2}, map[layout.Share]uint64{}
 	for _, step := range []struct {

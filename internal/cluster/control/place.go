@@ -107,7 +107,7 @@ func (r *round) choose(number uint32) (best int32, found bool) {
 // homes returns the broker on which each volume belongs. A topic's partitions go to consecutive volumes, so with k
 // brokers, the volumes whose numbers are equal modulo k form a stripe, and each broker gets one stripe. The stripes go
 // to the brokers that already have most of them, and that of volume 0 to the controller. A move of a volume to its home
-// does not change the result.
+// does not change the result, and neither does an attempt to open a suspect volume.
 func (r *round) homes() map[uint32]int32 {
 	counts, controller := r.counts(), r.assigned[0].owner
 	ids := slices.DeleteFunc(slices.Clone(r.ids), func(id int32) bool { return !r.receives(id) && (counts[id] == 0 || !r.isFit(id)) })
@@ -120,7 +120,7 @@ func (r *round) homes() map[uint32]int32 {
 	}
 	k, has := uint32(len(ids)), map[pair]int{{0, controller}: len(r.all)}
 	for number, a := range r.assigned {
-		if slices.Contains(ids, a.owner) {
+		if slices.Contains(ids, a.owner) && !r.suspect[number] {
 			has[pair{number % k, a.owner}]++
 		}
 	}

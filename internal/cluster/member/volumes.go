@@ -54,7 +54,7 @@ func (d *directory) checkVolume(ctx context.Context, s objects.Store, number uin
 		if number > 0 {
 			log = fmt.Sprint("the log of volume ", number)
 		}
-		err = fmt.Errorf("%w: %s ends at position %d in epoch %d, but this broker wrote position %d in epoch %d; records acknowledged in between are missing. To use the store anyway, delete %s",
+		err = fmt.Errorf("%w: %s ends at position %d in epoch %d, but this broker wrote position %d in epoch %d; records acknowledged in between are missing. To use the store anyway, delete %s and restart the clients, or export the store and import it, which raises the leader epochs",
 			ErrRestored, log, now.Position, now.Epoch, seen.Position, seen.Epoch, filepath.Join(d.path, identityName))
 	}
 	return now, err

@@ -12,7 +12,9 @@ with open(results, "w") as out:
 
     def answered(partition, number):
         def note(error, message):
-            print(partition, number, f"refused {error}" if error else message.offset(), int(time.time() * 1000), sep="\t", file=out)
+            # There is no offset if the request timed out, and the response to a later one implied its success.
+            offset = -1 if message.offset() is None else message.offset()
+            print(partition, number, f"refused {error}" if error else offset, int(time.time() * 1000), sep="\t", file=out)
 
         return note
 
