@@ -153,7 +153,7 @@ func serveAdvance(ctx context.Context, h *home, r *advanceRequest) (*advanceResp
 	defer cancel()
 	offsets := make([]coordinator.CopiedOffset, len(r.Offsets))
 	for i, o := range r.Offsets {
-		offsets[i] = coordinator.CopiedOffset(o)
+		offsets[i] = coordinator.CopiedOffset{Topic: o.Topic, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata}
 	}
 	err := h.groups.AdvanceOffsets(ctx, string(r.Group), offsets)
 	if errors.Is(err, coordinator.ErrGroupInUse) {

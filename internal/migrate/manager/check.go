@@ -25,6 +25,8 @@ type proposal struct {
 	fresh   []candidate // the topics to create
 	running copies      // the topics that are being copied from this cluster already
 	groups  []survey.Group
+
+	selection migrate.Selection
 }
 
 type candidate struct {
@@ -46,7 +48,7 @@ func (m *Manager) check(ctx context.Context, j *job) error {
 	if err != nil {
 		return err
 	}
-	m.reportAccess(ctx, j, p, true)
+	m.reportAccess(ctx, j, p, beforeStart)
 	return nil
 }
 
@@ -257,14 +259,15 @@ func (m *Manager) omitCopied(sets []migrate.Together, clusterID string) {
 }
 
 // reportAccess copies ACLs and quotas, or predicts the outcome. A failure is a warning, because finish repeats it.
-func (m *Manager) reportAccess(ctx context.Context, j *job, p *proposal, dryRun bool) {
+func (m *Manager) reportAccess(ctx context.Context, j *job, p *proposal, step accessStep) {
 	if len(p.names) == 0 {
 		return
 	}
 	j.setPending("reading the ACLs and quotas of the source")
-	copied, skipped, err := m.copyAccess(ctx, p.link, p.names, p.groups, dryRun)
+	access, err := m.compareAccess(ctx, p.link, accessScope{p.names, p.groups, p.selection, step})
 	if err != nil {
 		j.warnf("the ACLs and quotas are incomplete: %v", err)
 	}
-	j.result.Copied, j.result.Skipped = append(j.result.Copied, copied...), append(j.result.Skipped, skipped...)
+	j.result.Copied, j.result.Skipped = append(j.result.Copied, access.copied...), append(j.result.Skipped, access.skipped...)
+	j.result.Differences = append(j.result.Differences, access.differences...)
 }

@@ -238,13 +238,13 @@ func (o *cutover) copyRest(ctx context.Context, l *link, part, all copies, r rep
 	if err := o.storeOffsets(ctx, plan); err != nil {
 		return err
 	}
-	access, denied, err := o.copyAccess(ctx, l, names, groups, false)
+	access, err := o.compareAccess(ctx, l, accessScope{names, groups, part[0].Selection, atFinish})
 	if err != nil {
 		return fmt.Errorf("failed to copy ACLs and quotas: %w", err)
 	}
 	stored, inUse := plan.items()
-	j.result.Copied = slices.Concat(j.result.Copied, stored, access)
-	j.result.Skipped = slices.Concat(j.result.Skipped, skipped, inUse, denied)
+	j.result.Copied = slices.Concat(j.result.Copied, stored, access.copied)
+	j.result.Skipped = slices.Concat(j.result.Skipped, skipped, inUse, access.skipped)
 	o.warnAboutGroups(survey.WithChangelogs(groups, l.topics), plan, all)
 	// The commands also cover the selected topics of this source that an earlier command has finished.
 	selected := o.reread(o.requested).bySource()[part[0].Source]

@@ -203,7 +203,8 @@ func (m *Manager) followGroups(ctx context.Context, l *link, cs copies, f *follo
 
 // listAccess updates the list for the status. Only start and finish copy ACLs and quotas.
 func (m *Manager) listAccess(ctx context.Context, l *link, cs copies, groups []survey.Group, f *follower) {
-	_, skipped, err := m.copyAccess(ctx, l, cs.names(), groups, true)
+	access, err := m.compareAccess(ctx, l, accessScope{cs.names(), groups, cs[0].Selection, beforeFinish})
+	skipped := access.skipped
 	if err != nil {
 		skipped = append(skipped, migrate.Item{Kind: "acl", Name: "(unknown)", Reason: err.Error()})
 	}

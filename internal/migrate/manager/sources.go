@@ -134,12 +134,6 @@ func (l *link) groups(ctx context.Context, names []string) ([]survey.Group, []mi
 	return groups, skipped, err
 }
 
-func (m *Manager) copyAccess(ctx context.Context, l *link, names []string, groups []survey.Group, dryRun bool) (copied, skipped []migrate.Item, err error) {
-	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
-	defer cancel()
-	return l.survey.CopyAccess(ctx, m.o.Access, names, groups, dryRun)
-}
-
 // extent is the sums of a source topic's log starts and high watermarks at one time.
 type extent struct {
 	start, end int64

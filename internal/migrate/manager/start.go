@@ -61,7 +61,7 @@ func (m *Manager) begin(ctx context.Context, j *job, p *proposal) error {
 		return err
 	}
 	// The ACLs precede the records that they protect, also if the command is interrupted or the broker crashes.
-	if m.reportAccess(ctx, j, p, false); ctx.Err() != nil {
+	if m.reportAccess(ctx, j, p, atStart); ctx.Err() != nil {
 		return ctx.Err()
 	}
 	defer signal(m.wake)

@@ -30,10 +30,24 @@ type Progress struct {
 	HighestProducerID   int64 `json:"highest_producer_id,omitempty"`
 }
 
-// Offset is a group's committed offset.
+// Offset is a group's committed offset, or the start offset of a share group.
 type Offset struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
 	Metadata  []byte `json:"metadata,omitempty"`
+	// Copied is set in a report of this cluster if the copy has written the offset, and no client has changed it since.
+	Copied bool `json:"copied,omitempty"`
+}
+
+// NoOffset is the value of Offset.Offset that removes a copied offset.
+const NoOffset = -1
+
+// Group is a group of this cluster, with its offsets for some topics.
+type Group struct {
+	Name  []byte `json:"name"` // JSON would alter a string that is not valid UTF-8
+	Share bool   `json:"share,omitempty"`
+	// InUse is set in a report if the group has members or an undecided transactional commit.
+	InUse   bool     `json:"in_use,omitempty"`
+	Offsets []Offset `json:"offsets"`
 }

@@ -35,6 +35,13 @@ type Request struct {
 	// BytesPerSecond limits the reads from the source, for Check and Start. 0 is unlimited, and nil changes nothing.
 	BytesPerSecond *int64 `json:"bytes_per_second,omitempty"`
 	Force          bool   `json:"force,omitempty"` // Finish does not need the source
+	// Groups, ACLs and Quotas change the Selection, for Check and Start. nil keeps that of the source's other copies.
+	Groups []string `json:"groups,omitempty"`
+	ACLs   *bool    `json:"acls,omitempty"`
+	Quotas *bool    `json:"quotas,omitempty"`
+	// Accept lists the kinds of blocking differences that do not stop Finish.
+	Accept []Kind `json:"accept,omitempty"`
+	DryRun bool   `json:"dry_run,omitempty"` // Finish only compares
 	// Local makes Status respond without asking any source.
 	Local bool `json:"local,omitempty"`
 
@@ -71,6 +78,8 @@ type Response struct {
 	Skipped  []Item     `json:"skipped,omitempty"`
 	Together []Together `json:"together,omitempty"`
 	Warnings []string   `json:"warnings,omitempty"`
+	// Differences is the result of comparing both sides. Only a local Status, Abort and Forget do not compare.
+	Differences []Difference `json:"differences,omitempty"`
 	// Estimate is set by Check, unless the sizes are unknown.
 	Estimate *Estimate `json:"estimate,omitempty"`
 	// CloseSource is set by Finish. These shell commands would make the source reject writes to the topics.

@@ -33,6 +33,7 @@ type Record struct {
 	SourceTopicID string    `json:"source_topic_id"` // hexadecimal; empty if the source has no topic ids
 	Started       time.Time `json:"started"`
 	Problem       string    `json:"problem,omitempty"` // the reason for Stopped
+	Selection
 	// SourceStart and SourceEnd are the sums of the source's log starts and high watermarks at the time Contact. They
 	// give the last known lag after a restart.
 	SourceStart int64     `json:"source_start,omitempty"`

@@ -1,0 +1,57 @@
+package migrate
+
+// Difference is one way in which a copy differs from its source, or may differ because a side could not be read.
+type Difference struct {
+	Kind     Kind     `json:"kind"`
+	Severity Severity `json:"severity"`
+	// Name is the topic, group, rule or quota. It is "*" if the difference concerns all of its kind.
+	Name string `json:"name"`
+	// Reason describes the difference and its remedy. It does not repeat Name, so that equal reasons can share a line.
+	Reason string `json:"reason"`
+	// Accepted is set for a blocking difference whose kind is in Request.Accept.
+	Accepted bool `json:"accepted,omitempty"`
+}
+
+// Blocks reports whether Finish refuses the difference.
+func (d Difference) Blocks() bool { return d.Severity == Blocking && !d.Accepted }
+
+// Kind is the name by which a user accepts a Difference.
+type Kind string
+
+// The kinds of differences.
+const (
+	OfTopics   Kind = "topics"   // topics that match the patterns, but are not copied
+	OfRecords  Kind = "records"  // log ends, and writers that are active on the source
+	OfSettings Kind = "settings" // of topics and brokers
+	OfGroups   Kind = "groups"   // groups that could not be listed or read
+	OfOffsets  Kind = "offsets"  // committed offsets, and the start offsets of share groups
+	OfReaders  Kind = "readers"  // consumers that are active on the source
+	OfAccess   Kind = "access"   // ACLs
+	OfQuotas   Kind = "quotas"
+)
+
+// Kinds lists all kinds.
+var Kinds = []Kind{OfTopics, OfRecords, OfSettings, OfGroups, OfOffsets, OfReaders, OfAccess, OfQuotas}
+
+// Severity says how Finish treats a Difference.
+type Severity string
+
+// The severities, from the highest.
+const (
+	// Blocking would lose, skip or repeat records, or widen access. Finish refuses it unless its kind is accepted.
+	Blocking Severity = "blocking"
+	// Pending needs no decision: Finish removes the difference, or waits until it ends.
+	Pending Severity = "pending"
+	// Warning remains after Finish, and may need attention.
+	Warning Severity = "warning"
+	// Note is about something that the source's version or configuration does not offer, or that was turned off.
+	Note Severity = "note"
+)
+
+// Selection limits what is copied with a topic. The zero value copies everything.
+type Selection struct {
+	// Groups has one regular expression on each line. Each must match a whole name. If it is empty, all groups match.
+	Groups   string `json:"groups,omitempty"`
+	NoACLs   bool   `json:"no_acls,omitempty"`
+	NoQuotas bool   `json:"no_quotas,omitempty"`
+}
