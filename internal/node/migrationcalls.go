@@ -3,18 +3,14 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
-	"ottla/internal/coordination/coordinator"
-	"ottla/internal/migrate/manager"
 	"ottla/internal/protocol/migrate"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/layout"
-	"ottla/internal/storage/partition"
 )
 
 // This file has the calls that the manager of copies makes to the volumes.
@@ -24,9 +20,6 @@ const (
 	reportBytesMax = 256 << 20
 	// topicIDsBytesMax allows for all topics that can be copied. An id takes at most 66 bytes as JSON.
 	topicIDsBytesMax = 70 * catalog.ImportsMax
-	// advanceOffsetsMax is the maximum number of offsets in one call. Even with the longest metadata, they fit into
-	// advanceBytesMax.
-	advanceOffsetsMax, advanceBytesMax = 1000, 48 << 20
 	// migrationCallTimeout allows for catalogWaitMax and a few commits. verifyTimeout also covers reads of the source.
 	migrationCallTimeout, verifyTimeout = 15 * time.Second, 10 * time.Minute
 )
@@ -40,21 +33,25 @@ var (
 		func(ctx context.Context, h *home, topics *[][16]byte) (*volumeReport, error) {
 			return h.report(ctx, h.copier.Verify(ctx, *topics))
 		})
-	advanceCall = newHomeCall("migrate-offsets", callLimits{advanceBytesMax, 1 << 10, migrationCallTimeout}, serveAdvance)
 )
 
 // handleMigrationCalls serves these calls for all homes.
 func (c *clusterFront) handleMigrationCalls() {
 	progressCall.handle(c)
 	verifyCall.handle(c)
+	groupsCall.handle(c)
+	followCall.handle(c)
 	advanceCall.handle(c)
 }
 
-// volumeReport is the progress of the copies in one volume.
-type volumeReport struct {
-	Share      layout.Share       `json:"share"`
-	Partitions []migrate.Progress `json:"partitions"`
+// reportOf is the response of one volume to a call that goes to all.
+type reportOf[T any] struct {
+	Share layout.Share `json:"share"`
+	Items []T          `json:"partitions"` // the name is that of the first such call
 }
+
+// volumeReport is the progress of the copies in one volume.
+type volumeReport = reportOf[migrate.Progress]
 
 // report checks ownership after the progress was read. A later owner may have copied more, or lack the catalog's step.
 func (h *home) report(ctx context.Context, partitions []migrate.Progress) (*volumeReport, error) {
@@ -95,8 +92,8 @@ func (v migrationVolumes) numbers() []uint64 {
 
 // gatherReports calls the volumes in parallel. It returns the reports that it has received, and an error unless their
 // shares cover all partitions: the caller does not know the children of a recent split.
-func gatherReports(volumes []uint64, call func(number uint64) (*volumeReport, error)) (all []migrate.Progress, err error) {
-	reports, errs := make([]*volumeReport, len(volumes)), make([]error, len(volumes))
+func gatherReports[T any](volumes []uint64, call func(number uint64) (*reportOf[T], error)) (all []T, err error) {
+	reports, errs := make([]*reportOf[T], len(volumes)), make([]error, len(volumes))
 	var calls sync.WaitGroup
 	for i, number := range volumes {
 		calls.Go(func() { reports[i], errs[i] = call(number) })
@@ -108,58 +105,14 @@ func gatherReports(volumes []uint64, call func(number uint64) (*volumeReport, er
 			err = cmp.Or(err, fmt.Errorf("volume %d: %w", volumes[i], errs[i]))
 			continue
 		}
-		all, slots = append(all, r.Partitions...), max(slots, r.Share.Modulus)
+		all, slots = append(all, r.Items...), max(slots, r.Share.Modulus)
 	}
 	for slot := uint64(0); err == nil && slot < uint64(slots); slot++ {
-		if !slices.ContainsFunc(reports, func(r *volumeReport) bool { return r.Share.Has(slot) }) {
+		if !slices.ContainsFunc(reports, func(r *reportOf[T]) bool { return r.Share.Has(slot) }) {
 			err = fmt.Errorf("volume %d: %w", slot, errNoOwner)
 		}
 	}
 	return all, err
-}
-
-type advanceRequest struct {
-	Group   []byte           `json:"group"` // JSON would alter a string that is not valid UTF-8
-	Offsets []migrate.Offset `json:"offsets"`
-}
-
-type advanceResponse struct {
-	InUse bool `json:"in_use,omitempty"`
-}
-
-// AdvanceOffsets implements manager.Volumes.
-func (v migrationVolumes) AdvanceOffsets(ctx context.Context, group string, offsets []migrate.Offset) error {
-	if err := v.h.groups.EnsureTopic(); err != nil {
-		return fmt.Errorf("failed to create %s: %w", coordinator.Topic, err)
-	}
-	t, found := v.h.catalog.Topic(coordinator.Topic)
-	if !found {
-		return fmt.Errorf("%s was deleted", coordinator.Topic)
-	}
-	number := t.Number(partition.ForName(group, int32(t.PartitionCount())))
-	for chunk := range slices.Chunk(offsets, advanceOffsetsMax) {
-		switch resp, err := advanceCall.do(ctx, v.h, number, &advanceRequest{[]byte(group), chunk}); {
-		case err != nil:
-			return err
-		case resp.InUse:
-			return manager.ErrGroupInUse
-		}
-	}
-	return nil
-}
-
-func serveAdvance(ctx context.Context, h *home, r *advanceRequest) (*advanceResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, migrationCallTimeout) // A call within one home has no other limit.
-	defer cancel()
-	offsets := make([]coordinator.CopiedOffset, len(r.Offsets))
-	for i, o := range r.Offsets {
-		offsets[i] = coordinator.CopiedOffset{Topic: o.Topic, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata}
-	}
-	err := h.groups.AdvanceOffsets(ctx, string(r.Group), offsets)
-	if errors.Is(err, coordinator.ErrGroupInUse) {
-		return &advanceResponse{InUse: true}, h.checkOwnership(ctx) // The members may have left a later owner.
-	}
-	return &advanceResponse{}, err
 }
 
 // SkipProducerIDs implements manager.Volumes.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"time"
 )
@@ -14,6 +15,14 @@ import (
 // handlersMax and handlerBytesMax limit the running calls of one name, and the total size of their requests. Each name
 // has its own limits, so that one kind of call cannot starve another.
 const handlersMax, handlerBytesMax = 2048, 256 << 20
+
+// noHandler must not change, because brokers of different versions exchange only the text of an error.
+const noHandler = "the broker has no handler for this call"
+
+// IsUnknownCall reports whether a call failed because the other broker lacks it, as an earlier version may.
+func IsUnknownCall(err error) bool {
+	return errors.Is(err, ErrNotSent) && strings.Contains(err.Error(), noHandler)
+}
 
 // Mux holds a broker's handlers. The zero value is ready to use. It is safe for concurrent use.
 type Mux struct {
@@ -75,7 +84,7 @@ func (m *Mux) admit(name string, bytes int64) (h handler, done func(), err error
 	case m.life != nil && m.life.Err() != nil:
 		err = net.ErrClosed
 	case r == nil:
-		err = errors.New("the broker has no handler for this call")
+		err = errors.New(noHandler)
 	case r.calls >= handlersMax || r.calls > 0 && r.bytes+bytes > handlerBytesMax:
 		err = errors.New("the broker is handling too many calls of this kind")
 	default:

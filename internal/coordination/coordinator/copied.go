@@ -9,16 +9,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ottla/internal/coordination/group"
-	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/migrate"
 )
 
 // This file has the rules for committed offsets that are copied from another cluster, along with their topic.
 
-// ErrGroupInUse reports that a group has members or an undecided transactional commit, or is a share group.
+// ErrGroupInUse reports that a group has members or an undecided transactional commit, or is of the other type.
 var ErrGroupInUse = errors.New("coordinator: the group is in use")
 
-// advanceBytesMax is the size at which AdvanceOffsets starts another batch. It is far below max.message.bytes.
-const advanceBytesMax = 128 << 10
+// FollowOffsets starts another batch at either limit. The size is far below max.message.bytes.
+const followOffsetsMax, followBytesMax = 1000, 128 << 10
 
 // TopicCopy is the state of a topic's copy. It is zero for a topic that was not copied.
 type TopicCopy struct {
@@ -26,76 +26,93 @@ type TopicCopy struct {
 	Ended   time.Time
 }
 
-// CopiedOffset is an offset that a group has committed on another cluster.
-type CopiedOffset struct {
-	Topic     string
-	Partition int32
-	Offset    int64
-	Metadata  []byte
-}
-
-// AdvanceOffsets durably commits those offsets that are above the group's, and whose partition is being copied. It
-// waits for the group's shard to load. The checks and the append of each batch are one step of the shard, so no member
-// or commit can come between them. After an error, some of the offsets may be committed.
-func (c *Coordinator) AdvanceOffsets(ctx context.Context, id string, offsets []CopiedOffset) error {
+// FollowOffsets durably applies the offsets that a group has on another cluster, for the partitions that are being
+// copied. See group.Follows for the rule. It waits for the group's shard to load. The checks and the append of each
+// batch are one step of the shard, so no member or commit can come between them. After an error, some of the offsets
+// may be applied.
+//
+// wrote reports whether it has appended a record, which proves that the broker still owned the volume.
+func (c *Coordinator) FollowOffsets(ctx context.Context, g migrate.Group) (wrote bool, err error) {
+	id := string(g.Name)
 	if len(id) > groupIDBytesMax {
-		return kerr.InvalidGroupID
+		return false, kerr.InvalidGroupID
 	}
 	s := c.shard(id)
 	if s == nil {
-		return kerr.ErrorForCode(c.codeNoTopic())
+		return false, kerr.ErrorForCode(c.codeNoTopic())
 	}
 	if _, err := c.host.Enter(ctx, s); err != nil {
-		return err
+		return false, err
 	}
-	for len(offsets) > 0 {
+	if g.Share {
+		return false, kerr.UnsupportedVersion
+	}
+	for offsets := g.Offsets; len(offsets) > 0; {
 		if code := c.overloaded(); code != 0 {
-			return kerr.ErrorForCode(code)
+			return false, kerr.ErrorForCode(code)
 		}
-		handled, applied, err := s.advance(id, offsets)
+		step, err := s.follow(id, offsets)
+		if err == nil {
+			err = awaitApplied(ctx, step.applied)
+		}
 		if err != nil {
-			return err
+			return false, err
 		}
-		if offsets = offsets[handled:]; applied != nil {
-			if _, err := applied.Wait(ctx); err != nil {
-				return err
-			}
-			if applied.code != 0 {
-				return kerr.ErrorForCode(applied.code)
-			}
-		}
+		offsets, wrote = offsets[step.handled:], wrote || len(step.records) > 0
 	}
-	return nil
+	return wrote, nil
 }
 
-// advance handles a prefix of the offsets, which may be empty. The caller must wait for applied, unless that is nil.
-func (s *shard) advance(id string, offsets []CopiedOffset) (handled int, applied *Future, err error) {
+// awaitApplied waits for the result of live.appliedLocked.
+func awaitApplied(ctx context.Context, applied *Future) error {
+	if applied == nil {
+		return nil
+	}
+	if _, err := applied.Wait(ctx); err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(applied.code)
+}
+
+// followStep is one batch of FollowOffsets.
+type followStep struct {
+	handled int // the length of a prefix of the offsets, which may be empty
+	records []group.Record
+	applied *Future // may be nil
+}
+
+func (s *shard) follow(id string, offsets []migrate.Offset) (step followStep, err error) {
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l, code := s.groupLocked(id, now)
 	if code != 0 {
-		return 0, nil, kerr.ErrorForCode(code)
+		return step, kerr.ErrorForCode(code)
 	}
 	defer s.settleLocked(l, now)
 	if err := s.checkUnusedLocked(l); err != nil {
-		return 0, nil, err
+		return step, err
 	}
-	records, handled, err := s.advanceRecordsLocked(l, offsets, now)
-	if len(records) > 0 {
+	if step, err = s.planFollowLocked(l, offsets, now); err != nil {
+		return step, err
+	}
+	if len(step.records) > 0 {
 		l.g.Simple()
-		if _, err = s.appendLocked(l, records, now); isFinal(err) {
+		if _, err = s.appendLocked(l, step.records, now); isFinal(err) {
 			s.c.SetOffline(err)
 		}
 	}
-	return handled, l.appliedLocked(), err
+	if err == nil && slices.ContainsFunc(step.records, func(r group.Record) bool { return r.Value == nil }) {
+		_, _ = s.removeEmptyLocked(l, now) // If this fails, the group has no offsets, and expires later.
+	}
+	step.applied = l.appliedLocked()
+	return step, err
 }
 
 // checkUnusedLocked must precede the reads of committed offsets, because the queue may concurrently turn a pending
 // offset into a committed one.
 func (s *shard) checkUnusedLocked(l *live) error {
-	inTransaction := func(p *pending) bool { return p.producer != batch.NoProducerID }
-	if l.g.MembersCount() > 0 || l.g.Exists() && !l.g.StoresOffsets() || slices.ContainsFunc(l.unapplied, inTransaction) {
+	if l.inUse() || l.g.Exists() && !l.g.StoresOffsets() {
 		return ErrGroupInUse
 	}
 	undecided, err := hasEntry(s.c.o.Store, s.mu.P.Num(), groupPrefix(spacePending, l.g.ID()))
@@ -105,45 +122,60 @@ func (s *shard) checkUnusedLocked(l *live) error {
 	return err
 }
 
-// advanceRecordsLocked stops at the first offset whose current value is not in the cold store yet.
-func (s *shard) advanceRecordsLocked(l *live, offsets []CopiedOffset, now time.Time) (records []group.Record, handled int, err error) {
+// planFollowLocked stops at the first offset whose current value is not in the cold store yet.
+func (s *shard) planFollowLocked(l *live, offsets []migrate.Offset, now time.Time) (step followStep, err error) {
 	topics, unapplied, inBatch, bytes := s.c.o.Topics(), l.unappliedOffsets(), map[string]bool{}, 0
-	for _, o := range offsets[:min(len(offsets), scanChunk)] {
+	for _, o := range offsets[:min(len(offsets), followOffsetsMax)] {
 		key := offsetColdKey(l.g.ID(), o.Topic, o.Partition)
-		if _, busy := unapplied[string(key)]; busy || inBatch[string(key)] || bytes >= advanceBytesMax {
+		if _, busy := unapplied[string(key)]; busy || inBatch[string(key)] || bytes >= followBytesMax {
 			break
 		}
-		handled++
-		t, found := topics.Topic(o.Topic)
-		if !found || o.Partition < 0 || o.Partition >= t.Partitions || !s.c.o.CopyOf(o.Topic).Running {
+		step.handled++
+		topic, copying := s.c.copying(topics, o)
+		if !copying {
 			continue
 		}
-		current, err := s.committedLocked(key, t.ID)
+		old, err := s.committedLocked(key, topic)
 		if err != nil {
-			return nil, 0, err
+			return followStep{}, err
 		}
-		if o.Offset <= max(current, -1) {
+		same := old.copied && old.offset == o.Offset && old.metadata == string(o.Metadata)
+		if same || !group.Follows(old.offset, old.copied, o.Offset) {
 			continue
 		}
-		v := offsetValue{offset: o.Offset, epoch: -1, metadata: string(o.Metadata), committed: now.UnixMilli(), expires: -1, topicID: t.ID}
-		r := group.Record{Key: offsetRecordKey(l.g.ID(), o.Topic, o.Partition), Value: v.append(nil)}
-		records, inBatch[string(key)] = append(records, r), true
+		r := group.Record{Key: offsetRecordKey(l.g.ID(), o.Topic, o.Partition)}
+		if o.Offset != migrate.NoOffset {
+			r.Value = (&offsetValue{
+				offset: o.Offset, epoch: -1, metadata: string(o.Metadata), committed: now.UnixMilli(), expires: -1,
+				topicID: topic, copied: true,
+			}).encode()
+		}
+		step.records, inBatch[string(key)] = append(step.records, r), true
 		bytes += len(r.Key) + len(r.Value)
 	}
-	return records, handled, nil
+	return step, nil
 }
 
-// committedLocked returns the offset that the cold store has for a key, or -1 if it has none for this very topic.
-func (s *shard) committedLocked(key []byte, topic [16]byte) (int64, error) {
+// copying reports whether an offset is valid and its partition is being copied, and returns the id of its topic.
+func (c *Coordinator) copying(topics group.Topics, o migrate.Offset) (id [16]byte, ok bool) {
+	t, found := topics.Topic(o.Topic)
+	valid := found && o.Partition >= 0 && o.Partition < t.Partitions && o.Offset >= migrate.NoOffset
+	return t.ID, valid && c.o.CopyOf(o.Topic).Running
+}
+
+// committedLocked returns the value that the cold store has for a key. Its offset is -1 if there is none for this very
+// topic.
+func (s *shard) committedLocked(key []byte, topic [16]byte) (offsetValue, error) {
+	none := offsetValue{offset: -1}
 	stored, found, err := s.c.o.Store.GetBytes(s.mu.P.Num(), key, nil)
 	if !found || err != nil {
-		return -1, err
+		return none, err
 	}
 	v, err := decodeOffset(stored)
 	if err != nil || otherTopic(v.topicID, topic) {
-		return -1, err
+		return none, err
 	}
-	return v.offset, nil
+	return *v, nil
 }
 
 // retentionStart returns the time from which the retention of an offset runs, or false if it must not expire now. A

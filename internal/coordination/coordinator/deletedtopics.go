@@ -2,6 +2,8 @@ package coordinator
 
 import (
 	"bytes"
+	"iter"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -73,12 +75,8 @@ func (c *Coordinator) TopicDeleted(name string, id [16]byte) {
 func (d *deletedTopics) take() *goneTopics {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	g := &goneTopics{byName: d.mu.byName, keys: make([][]byte, 0, len(d.mu.byName))}
+	g := &goneTopics{d.mu.byName, newTopicFilter(maps.Keys(d.mu.byName))}
 	d.mu.byName, d.mu.count = map[string][]deletedTopic{}, 0
-	for name := range g.byName {
-		g.keys = append(g.keys, appendTopic(nil, name))
-	}
-	slices.SortFunc(g.keys, bytes.Compare)
 	return g
 }
 
@@ -211,17 +209,29 @@ func belongsToDeleted(gone []deletedTopic, v *offsetValue) bool {
 	return false
 }
 
-// goneTopics is the set of deleted topics that one scan searches for. The scan is cheap for other topics: it seeks past
-// long runs of their offsets, and does not load unaffected groups.
+// goneTopics is the set of deleted topics that one scan searches for. The scan does not load unaffected groups.
 type goneTopics struct {
-	byName  map[string][]deletedTopic
+	byName map[string][]deletedTopic
+	topicFilter
+}
+
+// topicFilter limits a scan of offsets to a set of topics. It seeks past long runs of the offsets of other topics.
+type topicFilter struct {
 	keys    [][]byte // the topic names, encoded as in offset keys and sorted
 	skipped int      // number of consecutive offsets of other topics
 }
 
+func newTopicFilter(names iter.Seq[string]) (f topicFilter) {
+	for name := range names {
+		f.keys = append(f.keys, appendTopic(nil, name))
+	}
+	slices.SortFunc(f.keys, bytes.Compare)
+	return f
+}
+
 // skip reports whether key belongs to a topic that is not in the set. If so, seek is the key at which the scan should
 // resume, or nil to continue with the next key.
-func (g *goneTopics) skip(key []byte) (seek []byte, other bool) {
+func (g *topicFilter) skip(key []byte) (seek []byte, other bool) {
 	topic, ok := topicInKey(key)
 	if !ok {
 		return nil, false // the caller reports the malformed key when it parses it

@@ -153,12 +153,17 @@ func (s *shard) removeIfEmptyLocked(id string, now time.Time) (f *Future, ok boo
 		return nil, false
 	}
 	defer s.settleLocked(l, now)
+	return s.removeEmptyLocked(l, now)
+}
+
+// removeEmptyLocked is removeIfEmptyLocked for a group in memory, which the caller must settle.
+func (s *shard) removeEmptyLocked(l *live, now time.Time) (f *Future, ok bool) {
 	if !l.g.StoresOffsets() || l.g.DeleteAllowed() != 0 {
 		return nil, true
 	}
 	if some, err := s.hasOffsetsLocked(l); some || err != nil {
 		return nil, err == nil
 	}
-	f, code = s.removeGroupLocked(l, now)
+	f, code := s.removeGroupLocked(l, now)
 	return f, code == 0
 }

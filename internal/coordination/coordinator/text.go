@@ -87,6 +87,9 @@ func offsetText(of string, rest, value []byte) (text string, readable bool) {
 	if v.metadata != "" {
 		text += fmt.Sprintf(" metadata %q", v.metadata)
 	}
+	if v.copied {
+		text += " copied"
+	}
 	return text, true
 }
 

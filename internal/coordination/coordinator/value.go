@@ -21,6 +21,8 @@ const (
 	// Tags that values have in the cold store alone. They are far from those that Kafka gives out.
 	valueTagExpires = 1_000_000
 	valueTagEnd     = 1_000_001
+	// valueTagCopied is also in the log. It has no content.
+	valueTagCopied = 1_000_002
 )
 
 // offsetValue is the value of an offset's record.
@@ -33,6 +35,8 @@ type offsetValue struct {
 	topicID   [16]byte // zero: not known
 	// end is the offset behind the value's record in the log, where the cold store has it; see offsetStore. 0: not known.
 	end int64
+	// copied is set if FollowOffsets wrote the value. Such a value has no expiry time.
+	copied bool
 }
 
 // valueBytesMax is what an encoded value takes at most, beside its metadata.
@@ -47,6 +51,9 @@ func (v *offsetValue) append(b []byte) []byte {
 	k := kmsg.OffsetCommitValue{
 		Version: valueVersion, Offset: v.offset, LeaderEpoch: v.epoch, Metadata: v.metadata,
 		CommitTimestamp: v.committed, ExpireTimestamp: v.expires, TopicID: v.topicID,
+	}
+	if v.copied {
+		k.UnknownTags.Set(valueTagCopied, nil)
 	}
 	switch {
 	case v.end != 0:
@@ -91,6 +98,8 @@ func decodeOffset(b []byte) (*offsetValue, error) {
 				v.expires = int64(binary.BigEndian.Uint64(val))
 			case tag == valueTagEnd && len(val) == 8:
 				v.end = int64(binary.BigEndian.Uint64(val))
+			case tag == valueTagCopied:
+				v.copied = true
 			}
 		}
 	}

@@ -1,0 +1,140 @@
+package coordinator
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"ottla/internal/coordination/group"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/migrate"
+)
+
+// The sizes in memory of the parts of a report, without names and metadata.
+const reportGroupBytes, reportOffsetBytes = 128, 64
+
+// groupReport is the state of one call of Groups.
+type groupReport struct {
+	c               *Coordinator
+	topics          map[string]group.TopicInfo
+	filter          topicFilter
+	groups          []migrate.Group
+	bytes, bytesMax int
+}
+
+// Groups returns the groups of this volume that have offsets for the topics, with only those offsets. It fails if a
+// shard cannot be read, or if the result would take more than bytesMax in memory. In a cluster, the caller must confirm
+// afterwards that the broker still owns the volume.
+func (c *Coordinator) Groups(ctx context.Context, topics []string, bytesMax int) ([]migrate.Group, error) {
+	r := &groupReport{c: c, topics: map[string]group.TopicInfo{}, bytesMax: bytesMax}
+	known := c.o.Topics()
+	for _, name := range topics {
+		if t, found := known.Topic(name); found {
+			r.topics[name] = t
+		}
+	}
+	r.filter = newTopicFilter(maps.Keys(r.topics))
+	for _, s := range c.host.All() {
+		if err := r.addShard(ctx, s); err != nil {
+			return nil, fmt.Errorf("failed to read the groups in %s-%d: %w", Topic, s.Base().Index, err)
+		}
+	}
+	return r.groups, nil
+}
+
+func (r *groupReport) addShard(ctx context.Context, s *shard) error {
+	if _, err := r.c.host.Enter(ctx, s); err != nil {
+		return err
+	}
+	// In the order in which a transactional commit moves, so that it is either reported as in use, or as committed.
+	inUse, num, err := s.usedGroups()
+	if err != nil {
+		return err
+	}
+	for from, more := []byte(nil), true; more; more = from != nil {
+		var ids []string
+		if ids, from, err = r.c.groupIDs(num, spacePending, from, scanChunk); err != nil {
+			return err
+		}
+		for _, id := range ids {
+			inUse[id] = true
+		}
+	}
+	for from, more := []byte(nil), true; more; {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		from, more, err = r.c.o.Store.ScanBytes(num, []byte{spaceOffset}, from, scanChunk, func(key, val []byte) ([]byte, error) {
+			if seek, other := r.filter.skip(key); other {
+				return seek, nil
+			}
+			return nil, r.addOffset(key, val, inUse)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// usedGroups returns the groups that have members, or a transactional commit that is not in the cold store yet.
+func (s *shard) usedGroups() (inUse map[string]bool, num uint64, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if code := s.enterLocked(); code != 0 {
+		return nil, 0, kerr.ErrorForCode(code)
+	}
+	inUse = map[string]bool{}
+	for id, l := range s.mu.groups {
+		if l.inUse() {
+			inUse[id] = true
+		}
+	}
+	return inUse, s.mu.P.Num(), nil
+}
+
+func (l *live) inUse() bool {
+	inTransaction := func(p *pending) bool { return p.producer != batch.NoProducerID }
+	return l.g.MembersCount() > 0 || slices.ContainsFunc(l.unapplied, inTransaction)
+}
+
+// addOffset adds an entry of the cold store. The entries of a group are adjacent.
+func (r *groupReport) addOffset(key, val []byte, inUse map[string]bool) error {
+	id, rest, err := splitCold(key)
+	if err != nil {
+		return err
+	}
+	topic, partition, err := splitOffsetKey(rest)
+	if err != nil {
+		return err
+	}
+	v, err := decodeOffset(val)
+	if err != nil {
+		return fmt.Errorf("group %q, %s-%d: %w", id, topic, partition, err)
+	}
+	t := r.topics[topic]
+	if v.offset < 0 || otherTopic(v.topicID, t.ID) {
+		return nil
+	}
+	o := migrate.Offset{Topic: t.Name, Partition: partition, Offset: v.offset, Copied: v.copied}
+	if v.metadata != "" {
+		o.Metadata = []byte(v.metadata)
+	}
+	if n := len(r.groups); n == 0 || string(r.groups[n-1].Name) != id {
+		r.groups = append(r.groups, migrate.Group{Name: []byte(id), InUse: inUse[id]})
+		r.bytes += reportGroupBytes + len(id)
+	}
+	g := &r.groups[len(r.groups)-1]
+	g.Offsets = append(g.Offsets, o)
+	return r.reserve(reportOffsetBytes + len(o.Metadata))
+}
+
+func (r *groupReport) reserve(bytes int) error {
+	if r.bytes += bytes; r.bytes > r.bytesMax {
+		return fmt.Errorf("the offsets take more than %d MiB; copy fewer topics at a time", r.bytesMax>>20)
+	}
+	return nil
+}

@@ -1,0 +1,176 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+
+	"ottla/internal/cluster/peers"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/migrate/manager"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
+)
+
+// This file has the calls with which the manager of copies reads and writes the offsets of groups.
+
+const (
+	// topicNamesBytesMax allows for all topics that can be copied.
+	topicNamesBytesMax = 256 * catalog.ImportsMax
+	// groupsBytesMax limits the offsets of all volumes in memory. Packed, and as JSON, they fit into reportBytesMax.
+	groupsBytesMax = 180 << 20
+	// followOffsetsMax is the maximum number of offsets in one call. Even with the longest metadata, they fit into
+	// followBytesMax.
+	followOffsetsMax, followBytesMax = 1000, 48 << 20
+)
+
+var (
+	groupsCall = newHomeCall("migrate-groups", callLimits{topicNamesBytesMax, reportBytesMax, migrationCallTimeout}, serveGroups)
+
+	followLimits = callLimits{followBytesMax, 1 << 10, migrationCallTimeout}
+	followCall   = newHomeCall("migrate-follow", followLimits, serveFollow)
+	// advanceCall is served for a manager of an earlier version. It is never sent, because such a broker would not
+	// mark the offsets.
+	advanceCall = newHomeCall("migrate-offsets", followLimits, serveFollow)
+)
+
+// adviseUpgrade explains the error of a call that an earlier version lacks.
+func adviseUpgrade(err error) error {
+	if peers.IsUnknownCall(err) {
+		return fmt.Errorf("a broker runs an earlier version of Ottla; upgrade it to copy offsets: %w", err)
+	}
+	return err
+}
+
+// Groups implements manager.Volumes. The result is sorted by name.
+func (v migrationVolumes) Groups(ctx context.Context, topics []string) ([]migrate.Group, error) {
+	packed, err := gatherReports(v.numbers(), func(number uint64) (*reportOf[packedGroup], error) {
+		return groupsCall.do(ctx, v.h, number, &topics)
+	})
+	if err != nil {
+		return nil, adviseUpgrade(err)
+	}
+	// During a split, a parent and its child may both have reported a group.
+	slices.SortFunc(packed, func(a, b packedGroup) int { return bytes.Compare(a.Name, b.Name) })
+	packed = slices.CompactFunc(packed, func(a, b packedGroup) bool { return bytes.Equal(a.Name, b.Name) && a.Share == b.Share })
+	return unpackGroups(packed, topics, groupsBytesMax)
+}
+
+func serveGroups(ctx context.Context, h *home, topics *[]string) (*reportOf[packedGroup], error) {
+	ctx, cancel := context.WithTimeout(ctx, migrationCallTimeout) // A call within one home has no other limit.
+	defer cancel()
+	groups, err := h.groups.Groups(ctx, *topics, groupsBytesMax)
+	if err != nil {
+		return nil, err
+	}
+	return &reportOf[packedGroup]{h.share, packGroups(groups, *topics)}, h.checkOwnership(ctx)
+}
+
+// packedGroup is a migrate.Group whose offsets are binary. As JSON, a million of them would take seconds to decode.
+type packedGroup struct {
+	Name  []byte `json:"name"`
+	Share bool   `json:"share,omitempty"`
+	InUse bool   `json:"in_use,omitempty"`
+	Count int    `json:"count"`
+	// Offsets has for each: the index of the topic in the request, the partition, the offset, Copied and the metadata.
+	Offsets []byte `json:"offsets"`
+}
+
+func packGroups(groups []migrate.Group, topics []string) []packedGroup {
+	indexes := make(map[string]int32, len(topics))
+	for i, name := range topics {
+		indexes[name] = int32(i)
+	}
+	packed := make([]packedGroup, len(groups))
+	for i, g := range groups {
+		var b []byte
+		for _, o := range g.Offsets {
+			b = kbin.AppendVarint(kbin.AppendVarint(b, indexes[o.Topic]), o.Partition)
+			b = kbin.AppendVarintBytes(kbin.AppendBool(kbin.AppendVarlong(b, o.Offset), o.Copied), o.Metadata)
+		}
+		packed[i] = packedGroup{g.Name, g.Share, g.InUse, len(g.Offsets), b}
+	}
+	return packed
+}
+
+// unpackGroups is the inverse of packGroups. It fails if the offsets would take more than bytesMax in memory.
+func unpackGroups(packed []packedGroup, topics []string, bytesMax int) ([]migrate.Group, error) {
+	const offsetBytes = 64
+	groups, size := make([]migrate.Group, len(packed)), 0
+	for i, p := range packed {
+		malformed := func() error { return fmt.Errorf("received malformed offsets of group %q", p.Name) }
+		if p.Count < 0 || p.Count > len(p.Offsets) {
+			return nil, malformed()
+		}
+		if size += p.Count*offsetBytes + len(p.Offsets); size > bytesMax {
+			return nil, fmt.Errorf("the offsets take more than %d MiB; copy fewer topics at a time", bytesMax>>20)
+		}
+		r, offsets := kbin.Reader{Src: p.Offsets}, make([]migrate.Offset, p.Count)
+		for j := range offsets {
+			topic := int(r.Varint())
+			if topic < 0 || topic >= len(topics) {
+				return nil, malformed()
+			}
+			offsets[j] = migrate.Offset{
+				Topic: topics[topic], Partition: r.Varint(), Offset: r.Varlong(), Copied: r.Bool(), Metadata: r.VarintBytes(),
+			}
+		}
+		if !r.Ok() || len(r.Src) > 0 {
+			return nil, malformed()
+		}
+		groups[i] = migrate.Group{Name: p.Name, Share: p.Share, InUse: p.InUse, Offsets: offsets}
+	}
+	return groups, nil
+}
+
+type followRequest struct {
+	Group   []byte           `json:"group"` // JSON would alter a string that is not valid UTF-8
+	Share   bool             `json:"share,omitempty"`
+	Offsets []migrate.Offset `json:"offsets"`
+}
+
+type followResponse struct {
+	InUse bool `json:"in_use,omitempty"`
+}
+
+// AdvanceOffsets implements manager.Volumes.
+func (v migrationVolumes) AdvanceOffsets(ctx context.Context, group string, offsets []migrate.Offset) error {
+	return v.FollowOffsets(ctx, migrate.Group{Name: []byte(group), Offsets: offsets})
+}
+
+// FollowOffsets implements manager.Volumes.
+func (v migrationVolumes) FollowOffsets(ctx context.Context, g migrate.Group) error {
+	if err := v.h.groups.EnsureTopic(); err != nil {
+		return fmt.Errorf("failed to create %s: %w", coordinator.Topic, err)
+	}
+	t, found := v.h.catalog.Topic(coordinator.Topic)
+	if !found {
+		return fmt.Errorf("%s was deleted", coordinator.Topic)
+	}
+	number := t.Number(partition.ForName(string(g.Name), int32(t.PartitionCount())))
+	for chunk := range slices.Chunk(g.Offsets, followOffsetsMax) {
+		switch resp, err := followCall.do(ctx, v.h, number, &followRequest{g.Name, g.Share, chunk}); {
+		case err != nil:
+			return adviseUpgrade(err)
+		case resp.InUse:
+			return manager.ErrGroupInUse
+		}
+	}
+	return nil
+}
+
+func serveFollow(ctx context.Context, h *home, r *followRequest) (*followResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, migrationCallTimeout) // A call within one home has no other limit.
+	defer cancel()
+	wrote, err := h.groups.FollowOffsets(ctx, migrate.Group{Name: r.Group, Share: r.Share, Offsets: r.Offsets})
+	inUse := errors.Is(err, coordinator.ErrGroupInUse)
+	if inUse || err == nil && !wrote {
+		err = h.checkOwnership(ctx) // A later owner may have other members and offsets.
+	}
+	return &followResponse{inUse}, err
+}
