@@ -73,6 +73,7 @@ func (h *home) openManager(a *access, handlers *broker.Broker) {
 	}
 	h.manager = manager.New(manager.Options{
 		Catalog: h.catalog, Volumes: migrationVolumes{h}, Access: target, Connect: connectSource,
+		Settings: h.plainSettings(), CommitLatency: h.commitLatency,
 		FreeBytes: h.freeBytes, Metrics: h.metrics.Migration, Logger: h.logger,
 	})
 }

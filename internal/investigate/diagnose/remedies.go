@@ -57,13 +57,13 @@ func remedies(s *evidence.Scan, v *Verdict) []Remedy {
 	return slices.Concat(first, t.repair(), t.throttle(), revive, t.verify(free), t.prevent(), t.useless())
 }
 
-// migration returns Verdict.Migration. A copy needs a running source of version 2.8 or later.
+// migration returns Verdict.Migration. A copy needs a running source of version 2.3 or later.
 func migration(s *evidence.Scan, v *Verdict) string {
 	if s.Cluster.Vendor != evidence.VendorKafka || s.Remains || v.Level == Healthy {
 		return ""
 	}
 	t := newTreatment(s, v)
-	if t.versions.allBelow(2, 8) || !slices.ContainsFunc(t.running(), func(l leaker) bool { return !l.unsure() }) {
+	if t.versions.allBelow(2, 3) || !slices.ContainsFunc(t.running(), func(l leaker) bool { return !l.unsure() }) {
 		return ""
 	}
 	return "To move topics to Ottla, see ottla migrate --help."

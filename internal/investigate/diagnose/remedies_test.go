@@ -696,7 +696,7 @@ func TestDeniedPrincipalsAreNoSuspects(t *testing.T) {
 }
 
 func TestMigrationIsOnlyForALeakOnKafka(t *testing.T) {
-	if migration(ill("2.8")) == "" || migration(ill("2.7")) != "" || Diagnose(stormScan()).Migration == "" {
+	if migration(ill("2.3")) == "" || migration(ill("2.2")) != "" || Diagnose(stormScan()).Migration == "" {
 		t.Error("want the line for a leak on Kafka 2.8 and later")
 	}
 	for name, change := range map[string]func(*evidence.Scan, *Verdict){

@@ -38,7 +38,7 @@ type candidate struct {
 type findings struct {
 	topics   map[string]survey.Topic
 	ends     map[string][]survey.Ends
-	sizes    map[string]int64
+	sizes    map[string]survey.Size
 	problems map[string]error
 	rate     float64
 }
@@ -91,6 +91,10 @@ func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
 		j.result.Topics = append(j.result.Topics, row)
 	}
 	m.estimate(j, p, f)
+	j.result.Differences = slices.Concat(j.result.Differences, m.advise(ctx, l, names, f.topics), l.openTransactions(ctx, p.names, f.ends))
+	if len(p.fresh) > 0 {
+		j.result.Differences = append(j.result.Differences, m.busyTopics(ctx, l, f.sizes)...)
+	}
 	reportGroups(ctx, j, p)
 	m.omitCopied(j.result.Together, cluster.ID)
 	return p, nil
@@ -131,7 +135,10 @@ func (l *link) examine(ctx context.Context, names []string) (f findings, err err
 	if f.ends, err = query(ctx, l.survey.Ends, names); err != nil {
 		return f, err
 	}
-	f.sizes, _ = query(ctx, l.survey.Sizes, names) // a copy does not need them; estimate reports the missing ones
+	// A copy does not need the sizes. estimate reports the missing ones.
+	f.sizes, _ = query(ctx, func(ctx context.Context, _ []string) (map[string]survey.Size, error) {
+		return l.survey.Sizes(ctx, f.topics)
+	}, names)
 	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
 	defer cancel()
 	f.rate, f.problems, err = l.survey.Sample(ctx, names, l.source.BytesPerSecond)
@@ -145,8 +152,8 @@ func (m *Manager) admit(j *job, p *proposal, f findings, sources map[string]migr
 	if endsErr == nil {
 		row.Offsets, row.Contact = new(size.after(0)), size.at
 	}
-	if bytes, ok := f.sizes[name]; ok {
-		row.SourceBytes = &bytes
+	if s, ok := f.sizes[name]; ok && s.Bytes >= 0 {
+		row.SourceBytes = &s.Bytes
 	}
 	// Without the settings, the copy could get a shorter retention, or lose its compaction.
 	unreadable := cmp.Or(source.Err, f.problems[name], endsErr, source.ConfigErr)
@@ -198,14 +205,22 @@ func (m *Manager) admit(j *job, p *proposal, f findings, sources map[string]migr
 // estimate reports the duration for the new topics, and warns if they do not fit or take too long.
 func (m *Manager) estimate(j *job, p *proposal, f findings) {
 	e := migrate.Estimate{BytesPerSecond: f.rate, Measured: true}
-	var unknown []string
+	var unknown, tiered []string
 	for _, c := range p.fresh {
-		bytes, ok := f.sizes[c.topic.Name]
-		if e.Bytes += bytes; !ok {
+		size, ok := f.sizes[c.topic.Name]
+		if e.Bytes += max(size.Bytes, 0); !ok || size.Bytes < 0 {
 			unknown = append(unknown, c.topic.Name)
 		}
+		if size.Tiered {
+			tiered = append(tiered, c.topic.Name)
+		}
 	}
-	j.warnAbout("duration and free space were not checked, because the source did not report these sizes, which needs DESCRIBE on its cluster", unknown)
+	j.warnAbout("the source does not report sizes in tiered storage, and may read it more slowly; "+
+		"these sizes are extrapolated from the records on its brokers, or unknown", tiered)
+	j.warnAbout("duration and free space were not checked, because the source did not report these sizes, which needs DESCRIBE on its cluster",
+		filter(unknown, func(name string) bool { return !f.sizes[name].Tiered }))
+	j.warnAbout("duration and free space were not checked, because the sizes of these tiered topics are unknown",
+		filter(unknown, func(name string) bool { return f.sizes[name].Tiered }))
 	if free, ok := m.o.FreeBytes(); ok && e.Bytes > free {
 		j.warnf("the topics take %s, but only %s is free here; add space, or the copy will fill the disk", phrase.Bytes(float64(e.Bytes)), phrase.Bytes(float64(free)))
 	}
@@ -224,9 +239,8 @@ func (m *Manager) estimate(j *job, p *proposal, f findings) {
 
 // dropsTombstonesWithin reports whether compaction on the source can remove a tombstone of this age.
 func dropsTombstonesWithin(t survey.Topic, seconds float64) bool {
-	setting := func(key string) string { return cmp.Or(t.Own[key], t.Inherited[key]) }
-	ms, err := strconv.ParseFloat(setting("delete.retention.ms"), 64)
-	return err == nil && ms < 1000*seconds && strings.Contains(setting("cleanup.policy"), "compact")
+	ms, err := strconv.ParseFloat(t.Setting("delete.retention.ms"), 64)
+	return err == nil && ms < 1000*seconds && strings.Contains(t.Setting("cleanup.policy"), "compact")
 }
 
 func reportGroups(ctx context.Context, j *job, p *proposal) {

@@ -43,14 +43,16 @@ type fixture struct {
 	client  *kgo.Client
 	admin   *kadm.Client
 
-	mem     *disk.Mem
-	faults  *disk.Faults
-	catalog *catalog.Catalog
-	metrics *metrics.Metrics
-	manager *Manager
-	stop    func()
-	log     bytes.Buffer
-	pending string // all that the last request waited for
+	mem      *disk.Mem
+	faults   *disk.Faults
+	catalog  *catalog.Catalog
+	metrics  *metrics.Metrics
+	manager  *Manager
+	stop     func()
+	log      bytes.Buffer
+	settings map[string]string // of the target
+	latency  time.Duration
+	pending  string // all that the last request waited for
 
 	mu       sync.Mutex
 	outage   string // "", "refused" or "frozen"
@@ -112,6 +114,7 @@ func (f *fixture) open() {
 	f.manager = New(Options{
 		Catalog: f.catalog, Volumes: f, Metrics: f.metrics.Migration, Logger: slog.New(slog.NewTextHandler(&f.log, nil)),
 		FreeBytes: func() (int64, bool) { return 1, true },
+		Settings:  f.settings, CommitLatency: func() time.Duration { return f.latency },
 		Connect: func(c migrate.Connection, opts ...kgo.Opt) (*kgo.Client, error) {
 			return kgo.NewClient(append(opts, kgo.SeedBrokers(c.Brokers...), kgo.Dialer(f.dial), kgo.DisableClientMetrics())...)
 		},

@@ -41,8 +41,12 @@ type Options struct {
 	Connect func(migrate.Connection, ...kgo.Opt) (*kgo.Client, error)
 	// FreeBytes returns the space that is left for records, or false if it is unknown or unlimited.
 	FreeBytes func() (int64, bool)
-	Metrics   *metrics.Migration
-	Logger    *slog.Logger
+	// Settings are those of this broker, by key.
+	Settings map[string]string
+	// CommitLatency returns how long a producer waits for a write to be durable, or 0 if that is not known yet.
+	CommitLatency func() time.Duration
+	Metrics       *metrics.Migration
+	Logger        *slog.Logger
 }
 
 // Manager manages the copies of one cluster. Its methods are safe for concurrent use.

@@ -78,9 +78,9 @@ func TestLoadingCoordinatorIsAnError(t *testing.T) {
 }
 
 func TestOldKafkaIsRejected(t *testing.T) {
-	_, source := fake(t, kfake.MaxVersions(kversion.V2_7_0()))
+	_, source := fake(t, kfake.MaxVersions(kversion.V2_2_0()))
 	_, err := source.Cluster(t.Context())
-	wantText(t, err, "older than Kafka 2.8")
+	wantText(t, err, "older than Kafka 2.3")
 }
 
 func TestSampleFindsBadBatches(t *testing.T) {

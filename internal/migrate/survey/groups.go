@@ -60,6 +60,7 @@ func (s *Source) Groups(ctx context.Context, names []string) (groups []Group, sk
 				others[name] = g
 			}
 		}
+		scan.findStates(ctx, others)
 		scan.fetchOffsets(ctx, others)
 		scan.skipShareGroups(ctx, shares)
 		if scan.offsets > offsetsMax {
@@ -98,7 +99,7 @@ func (s *groupScan) fetchOffsets(ctx context.Context, pending map[string]query.G
 		g.Group = name
 		req.Groups = append(req.Groups, g)
 	}
-	// For Kafka 2.8, kgo sends one request for each group, and converts the responses.
+	// Before Kafka 3.0, kgo sends one request for each group, and converts the responses.
 	for _, shard := range s.client.RequestSharded(ctx, req) {
 		if shard.Err != nil {
 			unsent := shard.Req.(*kmsg.OffsetFetchRequest)

@@ -126,7 +126,11 @@ func (f *fixture) topics(t *testing.T) {
 		t.Errorf("got %+v, %v", topics, err)
 	}
 	await(t, func() string { return fmt.Sprint(f.Ends(ctx, []string{"mail", "absent"})) }, "mail:[{0 2 2 <nil>} {0 0 0 <nil>}]", "absent:[{0 0 0 UNKNOWN_TOPIC")
-	await(t, func() string { return fmt.Sprint(f.Sizes(ctx, []string{"mail", "absent"})) }, "map[mail:136] <nil>")
+	await(t, func() string { return fmt.Sprint(f.Sizes(ctx, topics)) }, "map[mail:{136 false ", "}] <nil>")
+	await(t, func() string {
+		return fmt.Sprint(f.BrokerSettings(ctx, []string{"offsets.retention.minutes", "absent"}))
+	},
+		"map[offsets.retention.minutes:[10080]] <nil>")
 	if rate, problems, err := f.Sample(ctx, selected, 0); rate <= 0 || len(problems) > 0 || err != nil {
 		t.Errorf("the sample is %v, %v, %v", rate, problems, err)
 	}

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -24,8 +23,6 @@ const (
 	namesPerRequest = 200
 	// namesShownMax limits the names in one message.
 	namesShownMax = 3
-	// metadataOfKafka28 is the first version of Metadata that Kafka 2.7 lacks.
-	metadataOfKafka28 = 10
 	// everything is the name of an item that stands for all of its kind.
 	everything = "*"
 )
@@ -59,12 +56,12 @@ type Cluster struct {
 	Internal []string
 }
 
-// Cluster describes the source. It rejects Kafka before 2.8.
+// Cluster describes the source. It rejects Kafka before 2.3.
 func (s *Source) Cluster(ctx context.Context) (Cluster, error) {
-	if recent, err := s.supports(ctx, kmsg.Metadata, metadataOfKafka28); err != nil {
+	if recent, err := s.supports(ctx, kmsg.Metadata, metadataOfKafka23); err != nil {
 		return Cluster{}, Explain(err)
 	} else if !recent {
-		return Cluster{}, errors.New("the source is older than Kafka 2.8; upgrade it, or copy with MirrorMaker 2")
+		return Cluster{}, errors.New("the source is older than Kafka 2.3; upgrade it, or copy with MirrorMaker 2")
 	}
 	found, err := s.query.Cluster(ctx)
 	if err != nil {
@@ -79,20 +76,6 @@ func (s *Source) Cluster(ctx context.Context) (Cluster, error) {
 		}
 	}
 	return out, nil
-}
-
-// supports reports whether the source has the given version of an API, or a later one.
-func (s *Source) supports(ctx context.Context, key kmsg.Key, version int16) (bool, error) {
-	resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, s.client)
-	if err != nil {
-		return false, err
-	}
-	for _, k := range resp.ApiKeys {
-		if k.ApiKey == key.Int16() {
-			return k.MaxVersion >= version, nil
-		}
-	}
-	return false, kerr.ErrorForCode(resp.ErrorCode)
 }
 
 // lacks reports whether a response has a set of authorized operations, and op is not in it.

@@ -23,6 +23,9 @@ type Topic struct {
 	ConfigErr error
 }
 
+// Setting returns the value that is in effect for the topic, or "".
+func (t Topic) Setting(key string) string { return cmp.Or(t.Own[key], t.Inherited[key]) }
+
 // eachBatch calls do with the metadata of the topics, a limited number at a time.
 func (s *Source) eachBatch(ctx context.Context, names []string, do func([]*query.Topic) error) error {
 	for batch := range slices.Chunk(sorted(names), namesPerRequest) {
@@ -133,20 +136,4 @@ func (s *Source) Ends(ctx context.Context, names []string) (map[string][]Ends, e
 		return nil, err
 	}
 	return out, nil
-}
-
-// Sizes returns the bytes of one replica of each topic on the brokers' disks. A topic is absent if its size is unknown,
-// for example because the user lacks DESCRIBE on the cluster.
-func (s *Source) Sizes(ctx context.Context, names []string) (map[string]int64, error) {
-	out := map[string]int64{}
-	err := s.eachBatch(ctx, names, func(topics []*query.Topic) error {
-		err := s.query.Measure(ctx, topics...)
-		for _, t := range topics {
-			if size := t.Bytes(); t.Err == nil && size != query.Unknown {
-				out[t.Name] = size
-			}
-		}
-		return err
-	})
-	return out, err
 }

@@ -1,0 +1,199 @@
+package manager
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"ottla/internal/base/phrase"
+	"ottla/internal/migrate/survey"
+	"ottla/internal/protocol/migrate"
+)
+
+const (
+	// schemasTopic is where Confluent's schema registry and Karapace store their schemas by default.
+	schemasTopic = "_schemas"
+	// producerBytesInFlight is what Java's producer sends to a partition before it waits for a response, with its
+	// defaults: five requests, each with a batch of 16 KiB.
+	producerBytesInFlight = 5 * 16 << 10
+)
+
+// brokerLimit is a setting of brokers that an application may rely on, and that no topic carries with it.
+type brokerLimit struct {
+	key     string
+	minimum bool   // a higher value is the stricter one
+	effect  string // of a stricter value
+}
+
+var brokerLimits = []brokerLimit{
+	{key: "offsets.retention.minutes", effect: "a group that pauses for longer loses its offsets"},
+	{key: "offset.metadata.max.bytes", effect: "a commit with more metadata fails"},
+	{key: "transaction.max.timeout.ms", effect: "a producer with a longer transaction.timeout.ms cannot start"},
+	{key: "transactional.id.expiration.ms", effect: "a transactional producer that is idle for longer fails"},
+	{key: "producer.id.expiration.ms", effect: "a batch that is retried later is stored twice"},
+	{key: "group.min.session.timeout.ms", minimum: true, effect: "a consumer with a shorter session.timeout.ms cannot join"},
+	{key: "group.max.session.timeout.ms", effect: "a consumer with a longer session.timeout.ms cannot join"},
+	{key: "group.max.size", effect: "further members cannot join"},
+	{key: "group.consumer.max.size", effect: "further members cannot join"},
+	{key: "group.consumer.session.timeout.ms", effect: "a member that pauses for longer loses its partitions"},
+	{key: "group.share.max.size", effect: "further members cannot join"},
+	{key: "group.share.record.lock.duration.ms", effect: "a job that takes longer is delivered again"},
+	{key: "group.share.delivery.count.limit", effect: "a job is dropped after fewer attempts"},
+	{key: "socket.request.max.bytes", effect: "a larger request closes its connection"},
+	{key: "max.connections", effect: "further clients cannot connect"},
+	{key: "max.connections.per.ip", effect: "further clients cannot connect"},
+	{key: "auto.create.topics.enable", effect: "an application cannot create a topic by writing to it"},
+}
+
+// oldFormat matches the values of message.format.version before 0.11.
+var oldFormat = regexp.MustCompile(`^0\.(8|9|10)(\.|$)`)
+
+// advise returns the differences that outlast a move, and so are no reason to refuse it. topics is the result of
+// survey.Source.Topics for the names. It sends three small requests, however many topics there are.
+func (m *Manager) advise(ctx context.Context, l *link, names []string, topics map[string]survey.Topic) []migrate.Difference {
+	if len(names) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
+	defer cancel()
+	return slices.Concat(m.adviseLimits(ctx, l), m.adviseSchemas(l, names), adviseVersion(ctx, l, names, topics))
+}
+
+func (m *Manager) adviseLimits(ctx context.Context, l *link) (out []migrate.Difference) {
+	var keys []string
+	for _, limit := range brokerLimits {
+		if m.o.Settings[limit.key] != "" {
+			keys = append(keys, limit.key)
+		}
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	theirs, err := l.survey.BrokerSettings(ctx, keys)
+	if err != nil {
+		return []migrate.Difference{{Kind: migrate.OfSettings, Severity: migrate.Warning, Name: "*",
+			Reason: fmt.Sprintf("failed to read the limits of the source's brokers, which may be higher than those here: %v", err)}}
+	}
+	for _, limit := range brokerLimits {
+		ours := m.o.Settings[limit.key]
+		loosest := ours
+		for _, value := range theirs[limit.key] {
+			if limit.isStricter(loosest, value) {
+				loosest = value
+			}
+		}
+		if loosest != ours {
+			out = append(out, migrate.Difference{Kind: migrate.OfSettings, Severity: migrate.Warning, Name: limit.key,
+				Reason: fmt.Sprintf("the source's brokers have %s, but this cluster has %s, so %s; set the source's value here", loosest, ours, limit.effect)})
+		}
+	}
+	return out
+}
+
+// isStricter reports whether the value a allows less than b. Kafka's default of "no limit" does not count for b,
+// because it is no evidence of what applications need.
+func (l brokerLimit) isStricter(a, b string) bool {
+	x, errA := strconv.ParseInt(a, 10, 64)
+	y, errB := strconv.ParseInt(b, 10, 64)
+	switch {
+	case errA != nil || errB != nil:
+		return a == "false" && b == "true"
+	case l.minimum:
+		return x > y
+	}
+	return x < y && (y != math.MaxInt32 || !slices.Contains(unlimitedByDefault, l.key))
+}
+
+var unlimitedByDefault = []string{"group.max.size", "group.consumer.max.size", "max.connections", "max.connections.per.ip"}
+
+func (m *Manager) adviseSchemas(l *link, names []string) []migrate.Difference {
+	t, exists := m.o.Catalog.Topic(schemasTopic)
+	copied := exists && t.Import.EpochBase > 0 // which remains after forget
+	if copied || slices.Contains(names, schemasTopic) || !slices.Contains(l.topics, schemasTopic) {
+		return nil
+	}
+	return []migrate.Difference{{Kind: migrate.OfTopics, Severity: migrate.Warning, Name: schemasTopic,
+		Reason: "the topic of a schema registry is not selected, and records that name a schema cannot be decoded without it; " +
+			"move it before you shut down the source"}}
+}
+
+// adviseVersion lists the checks that an old source does not allow.
+func adviseVersion(ctx context.Context, l *link, names []string, topics map[string]survey.Topic) (out []migrate.Difference) {
+	add := func(kind migrate.Kind, severity migrate.Severity, name, reason string) {
+		out = append(out, migrate.Difference{Kind: kind, Severity: severity, Name: name, Reason: reason})
+	}
+	if slices.ContainsFunc(names, func(name string) bool { return topics[name].Partitions > 0 && topics[name].ID == "" }) {
+		add(migrate.OfTopics, migrate.Note, "*", "the source has topics without ids, as all are before Kafka 2.8, "+
+			"so a recreated topic is recognized only by its records and leader epochs; do not recreate one during the copy")
+	}
+	features, err := l.survey.Features(ctx)
+	if err != nil {
+		add(migrate.OfSettings, migrate.Warning, "*", fmt.Sprintf("failed to read the version of the source: %v", err))
+		return out
+	}
+	if !features.StableOffsets {
+		add(migrate.OfOffsets, migrate.Note, "*", "Kafka before 2.5 does not report offsets that an open transaction is about to commit; "+
+			"let transactional applications complete their transactions before the cut-over")
+	}
+	for _, name := range names {
+		if features.OldFormats && oldFormat.MatchString(topics[name].Setting("message.format.version")) {
+			add(migrate.OfRecords, migrate.Warning, name, "the source stores new records in a format from before Kafka 0.11, "+
+				"at which a copy stalls; raise message.format.version there")
+		}
+	}
+	return out
+}
+
+// openTransactions returns a difference for each topic whose copy would stop short of its end. ends is an earlier
+// result of survey.Source.Ends.
+func (l *link) openTransactions(ctx context.Context, names []string, ends map[string][]survey.Ends) (out []migrate.Difference) {
+	suspects := filter(names, func(name string) bool {
+		return slices.ContainsFunc(ends[name], func(e survey.Ends) bool { return e.Stable < e.End })
+	})
+	// Any write between the reads of the two offsets also separates them. Only a transaction keeps the stable offset
+	// below an earlier end. If this read fails, the first one stands.
+	later, _ := query(ctx, l.survey.Ends, suspects)
+	for _, name := range suspects {
+		for i, e := range ends[name] {
+			if again := later[name]; i < len(again) && again[i].Err == nil {
+				e.Stable = again[i].Stable
+			}
+			if e.Stable < e.End {
+				out = append(out, migrate.Difference{Kind: migrate.OfRecords, Severity: migrate.Pending, Name: name,
+					Reason: fmt.Sprintf("an open transaction on the source holds back partition %d at offset %d of %d, and finish waits for it; "+
+						"if it does not end, see ottla txn hanging", i, e.Stable, e.End)})
+				break
+			}
+		}
+	}
+	return out
+}
+
+// busyTopics returns a difference for each topic that one producer with default settings could not keep up with here.
+// It is of use only before a copy, whose large commits raise the latency.
+func (m *Manager) busyTopics(ctx context.Context, l *link, sizes map[string]survey.Size) (out []migrate.Difference) {
+	latency := m.o.CommitLatency()
+	if latency <= 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
+	defer cancel()
+	limit := producerBytesInFlight / latency.Seconds()
+	rates, err := l.survey.BusyTopics(ctx, sizes, limit)
+	add := func(name, finding string) {
+		out = append(out, migrate.Difference{Kind: migrate.OfRecords, Severity: migrate.Warning, Name: name,
+			Reason: fmt.Sprintf("%s; a commit here takes about %.3g ms, so a Java producer with default settings writes at most %s/s to a partition; "+
+				"raise its batch.size", finding, latency.Seconds()*1000, phrase.Bytes(limit))})
+	}
+	for _, name := range slices.Sorted(maps.Keys(rates)) {
+		add(name, fmt.Sprintf("a partition received about %s/s on the source", phrase.Bytes(rates[name])))
+	}
+	if err != nil {
+		add("*", fmt.Sprintf("failed to read how fast the source is written (%v)", err))
+	}
+	return out
+}

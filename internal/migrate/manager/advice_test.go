@@ -1,0 +1,100 @@
+package manager
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"ottla/internal/protocol/migrate"
+)
+
+// advised returns the kind, severity and name of the differences of a check whose reasons contain the words.
+func (f *fixture) advised(words string, topics ...string) (found []string) {
+	for _, d := range f.do(migrate.Check, topics...).Differences {
+		if strings.Contains(d.Reason, words) {
+			found = append(found, fmt.Sprint(d.Kind, " ", d.Severity, " ", d.Name))
+		}
+	}
+	return found
+}
+
+func TestCheckComparesBrokerLimits(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.settings = map[string]string{
+			"offsets.retention.minutes": "10", "transaction.max.timeout.ms": "30", "group.min.session.timeout.ms": "30",
+			"group.max.size": "10", "auto.create.topics.enable": "false", "group.share.max.size": "1",
+		}
+		f.stop()
+		f.open()
+		var code int16
+		f.source.ControlKey(kmsg.DescribeConfigs.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			f.source.KeepControl()
+			resource := r.(*kmsg.DescribeConfigsRequest).Resources[0]
+			resp := r.ResponseKind().(*kmsg.DescribeConfigsResponse)
+			resp.Resources = []kmsg.DescribeConfigsResponseResource{{ErrorCode: code, Configs: []kmsg.DescribeConfigsResponseResourceConfig{
+				{Name: "offsets.retention.minutes", Value: new("20")}, {Name: "transaction.max.timeout.ms", Value: new("20")},
+				{Name: "group.min.session.timeout.ms", Value: new("20")}, {Name: "group.max.size", Value: new("2147483647")},
+				{Name: "auto.create.topics.enable", Value: new("true")},
+			}}}
+			return resp, nil, resource.ResourceType == kmsg.ConfigResourceTypeBroker
+		})
+		f.equal("[settings warning offsets.retention.minutes settings warning group.min.session.timeout.ms settings warning auto.create.topics.enable]",
+			f.advised("source's brokers", "mail"))
+		code = kerr.ClusterAuthorizationFailed.Code
+		f.equal("[settings warning *]", f.advised("limits of the source's brokers", "mail"))
+	})
+}
+
+func TestCheckPointsOutSchemas(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.equal("[]", f.advised("schema registry", "mail"))
+		_, err := f.admin.CreateTopic(f.Context(), 1, 1, nil, schemasTopic)
+		f.must(err)
+		f.equal("[topics warning _schemas] []", f.advised("schema registry", "mail"), f.advised("schema registry", ".*"))
+		f.do(migrate.Start, schemasTopic)
+		f.equal("[]", f.advised("schema registry", "mail"))
+	})
+}
+
+func TestCheckReportsOpenTransaction(t *testing.T) {
+	run(t, func(f *fixture) {
+		producer := f.newClient(kgo.TransactionalID("t"))
+		f.must(producer.BeginTransaction())
+		f.produce(producer, 1)
+		f.equal("[records pending mail]", f.advised("holds back partition 0 at offset 10 of 11", "mail.*"))
+		f.must(producer.EndTransaction(f.Context(), kgo.TryCommit))
+		f.equal("[]", f.advised("holds back", "mail.*"))
+	})
+}
+
+func TestCheckReportsBusyPartition(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.pass(time.Minute)
+		plain := f.newClient(kgo.ProducerBatchCompression(kgo.NoCompression()))
+		f.must(plain.ProduceSync(f.Context(), &kgo.Record{Topic: "other", Value: make([]byte, 900_000)}).FirstErr())
+		f.latency = time.Second // 82 kB/s
+		f.equal("[records warning other]", f.advised("batch.size", ".*"))
+		f.pass(time.Minute)
+		f.equal("[]", f.advised("batch.size", ".*"))
+	})
+}
+
+func TestCheckNotesWhatOldKafkaLacks(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.equal("[]", f.advised("before 2.5", "mail"))
+		f.source = f.newSource(2, kfake.SeedTopics(1, "mail"), kfake.MaxVersions(kversion.V2_3_0()))
+		f.equal("[topics note *] [offsets note *]", f.advised("without ids", "mail"), f.advised("before 2.5", "mail"))
+	})
+	for version, old := range map[string]bool{"0.10.2-IV0": true, "0.9.0": true, "0.11.0-IV2": false, "2.3-IV1": false} {
+		if oldFormat.MatchString(version) != old {
+			t.Errorf("%s: want old = %v", version, old)
+		}
+	}
+}

@@ -1,0 +1,28 @@
+package node
+
+import (
+	"time"
+
+	"ottla/internal/cluster/volume"
+)
+
+// plainSettings implements manager.Options.Settings. It hides the secrets.
+func (h *home) plainSettings() map[string]string {
+	out := map[string]string{}
+	for _, v := range h.config.Values() {
+		out[v.Key.Name] = v.Shown()
+	}
+	return out
+}
+
+// commitLatency implements manager.Options.CommitLatency with the mean of the commits so far. The first write to an
+// idle store does not wait for the interval between commits, but those of a busy producer do.
+func (h *home) commitLatency() (latency time.Duration) {
+	if n, took := h.metrics.Log.Commits(); n > 0 {
+		latency = took / time.Duration(n)
+	}
+	if h.volume != nil {
+		latency = max(latency, storeTime(h.config, "store.commit.interval.ms", volume.IntervalDefault, 0))
+	}
+	return latency
+}
