@@ -45,7 +45,7 @@ func (c *Coordinator) FollowOffsets(ctx context.Context, g migrate.Group) (wrote
 		return false, err
 	}
 	if g.Share {
-		return false, kerr.UnsupportedVersion
+		return s.followShare(ctx, id, g.Offsets)
 	}
 	for offsets := g.Offsets; len(offsets) > 0; {
 		if code := c.overloaded(); code != 0 {

@@ -42,6 +42,9 @@ func (c *Coordinator) Groups(ctx context.Context, topics []string, bytesMax int)
 			return nil, fmt.Errorf("failed to read the groups in %s-%d: %w", Topic, s.Base().Index, err)
 		}
 	}
+	if err := r.addShareGroups(ctx); err != nil {
+		return nil, fmt.Errorf("failed to read the share groups: %w", err)
+	}
 	return r.groups, nil
 }
 

@@ -30,6 +30,8 @@ type shard struct {
 		changed bool
 		indexed *partition.Partition
 		bare    bareGroups
+		// shareUses counts the first members of share groups and the changes by admins; see followShare.
+		shareUses uint64
 		// Of the step that runs; reused.
 		out     group.Output
 		records []batch.Record

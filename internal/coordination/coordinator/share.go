@@ -42,6 +42,7 @@ var errNotEnabled = fmt.Errorf("%w: share groups are not enabled yet", kerr.Coor
 // shareRequest is a request that may change a share group.
 type shareRequest struct {
 	creates bool // whether it creates a group that does not exist
+	copies  bool // whether it is from FollowOffsets
 	step    func(l *live, s *group.ShareStep) error
 	refuse  func(code int16) kmsg.Response // may be nil; see Future
 }
@@ -99,6 +100,9 @@ func (s *shard) stepShareLocked(l *live, now time.Time, r *shareRequest) (*Futur
 	log, err := s.mu.P.State(c.ctx)
 	if err != nil {
 		return nil, kerr.ErrorForCode(codeOf(err))
+	}
+	if !r.copies && l.g.MembersCount() == 0 {
+		s.mu.shareUses++
 	}
 	f := s.parkLocked(l.g.ID(), r.refuse)
 	l.g.SetConfig(c.o.Config(l.g.ID()))

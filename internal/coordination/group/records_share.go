@@ -22,6 +22,7 @@ const (
 	// Ottla adds these tagged fields to ShareGroupStatePartitionMetadata.
 	tagPendingChange = 10000 // in an initializing or deleting topic
 	tagDeletingGroup = 10000 // in the value itself
+	tagCopiedStarts  = 10001 // in the value itself
 )
 
 // The lists of ShareGroupStatePartitionMetadata, in order.
@@ -50,8 +51,12 @@ func encodeShareAssignment(m *memberData) []byte {
 func (c *shareGroup) encodeTopics() []byte {
 	var lists [listsCount][]byte
 	var counts [listsCount]int
+	var copied []byte
 	for _, id := range c.topicIDs() {
 		t := c.topics[id]
+		if starts := c.copiedStarts(t); len(starts) > 0 {
+			copied = appendStarts(kbin.AppendUuid(copied, id), starts)
+		}
 		entry := func(list int) []byte {
 			counts[list]++
 			return kbin.AppendCompactString(kbin.AppendUuid(lists[list], id), t.name)
@@ -72,16 +77,23 @@ func (c *shareGroup) encodeTopics() []byte {
 	if c.deleting {
 		return appendTag(b, tagDeletingGroup, kbin.AppendBool(nil, true))
 	}
+	if copied != nil {
+		return appendTag(b, tagCopiedStarts, append(kbin.AppendInt32(nil, c.copiedEpoch), copied...))
+	}
 	return noTags(b)
 }
 
 func appendChange(dst []byte, c *share.Change) []byte {
 	b := kbin.AppendInt64(kbin.AppendInt64(nil, int64(c.Stamp.Log)), c.Stamp.Offset)
-	b = kbin.AppendCompactArrayLen(b, len(c.Partitions))
-	for _, p := range c.Partitions {
+	return appendTag(dst, tagPendingChange, appendStarts(b, c.Partitions))
+}
+
+func appendStarts(b []byte, starts []share.Start) []byte {
+	b = kbin.AppendCompactArrayLen(b, len(starts))
+	for _, p := range starts {
 		b = kbin.AppendVarlong(kbin.AppendVarint(b, p.Partition), p.Offset)
 	}
-	return appendTag(dst, tagPendingChange, b)
+	return b
 }
 
 // shareValue is a decoded value of any of the six types, which determines the fields that are set.
@@ -90,6 +102,7 @@ type shareValue struct {
 	hash, millis int64
 	topics       map[topicID]*shareTopic
 	deleting     bool
+	copiedEpoch  int32
 }
 
 func decodeShareValue(kind int16, value []byte) (*shareValue, error) {
@@ -117,10 +130,22 @@ func decodeShareValue(kind int16, value []byte) (*shareValue, error) {
 		v.owned = b.assignment()
 	case keyShareTopics:
 		v.topics = b.shareTopics()
+		again := *b // tags reads only one field.
+		if again.tags(tagCopiedStarts, v.readCopied); !again.Ok() {
+			b.fail()
+		}
 		tag, readTag = tagDeletingGroup, func(f *valueReader) { v.deleting = f.Bool() }
 	}
 	b.tags(tag, readTag)
 	return v, b.done(kind)
+}
+
+func (v *shareValue) readCopied(f *valueReader) {
+	for v.copiedEpoch = f.Int32(); len(f.Src) > 0 && f.Ok(); {
+		if t, starts := v.topics[f.Uuid()], f.starts(); t != nil {
+			t.copied = starts
+		}
+	}
 }
 
 func (b *valueReader) shareTopics() map[topicID]*shareTopic {
@@ -146,10 +171,15 @@ func (b *valueReader) shareTopics() map[topicID]*shareTopic {
 
 func (b *valueReader) change(id topicID, deletes bool) *share.Change {
 	c := &share.Change{Topic: id, Stamp: share.Stamp{Log: uint64(b.Int64()), Offset: b.Int64()}, Delete: deletes}
-	for n := b.CompactArrayLen(); n > 0 && b.Ok(); n-- {
-		c.Partitions = append(c.Partitions, share.Start{Partition: b.Varint(), Offset: b.Varlong()})
-	}
+	c.Partitions = b.starts()
 	return c
+}
+
+func (b *valueReader) starts() (out []share.Start) {
+	for n := b.CompactArrayLen(); n > 0 && b.Ok(); n-- {
+		out = append(out, share.Start{Partition: b.Varint(), Offset: b.Varlong()})
+	}
+	return out
 }
 
 // replayShare applies a record of a share group. Records of different keys may arrive in any order.
@@ -188,7 +218,7 @@ func (g *Group) replayShare(kind int16, r Record) error {
 	case keyShareTargetMember:
 		c.target[member] = v.owned
 	case keyShareTopics:
-		c.topics, c.deleting = v.topics, v.deleting
+		c.topics, c.deleting, c.copiedEpoch = v.topics, v.deleting, v.copiedEpoch
 		c.countTopics()
 	}
 	return nil

@@ -20,6 +20,8 @@ type shareGroup struct {
 	topics map[topicID]*shareTopic
 	// deleting is set when the group's deletion has been decided. The group is removed when its last state is gone.
 	deleting bool
+	// copiedEpoch is the group epoch in which shareTopic.copied is valid.
+	copiedEpoch int32
 
 	// The remaining fields are not stored.
 	pending     int                // the number of topics with a pending change

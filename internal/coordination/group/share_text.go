@@ -28,6 +28,9 @@ func ShareValueText(kind int16, value []byte) (string, error) {
 	for _, id := range slices.SortedFunc(maps.Keys(v.topics), compareIDs) {
 		t := v.topics[id]
 		add("topic %s initialized %v", t.name, t.ready)
+		if len(t.copied) > 0 {
+			add("copied start offsets %v in epoch %d", t.copied, v.copiedEpoch)
+		}
 		if p := t.pending; t.isDeleting() {
 			add("deleting %v with stamp %d/%d", t.pendingPartitions(), p.Stamp.Log, p.Stamp.Offset)
 		} else if p != nil {

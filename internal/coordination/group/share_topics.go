@@ -32,6 +32,7 @@ type shareTopic struct {
 	name    string
 	ready   []int32       // partitions that are initialized and not in pending, ascending
 	pending *share.Change // may be nil; its partitions are ascending
+	copied  []share.Start // ascending; see shareGroup.copiedStarts
 }
 
 func (t *shareTopic) isDeleting() bool { return t.pending != nil && t.pending.Delete }
@@ -57,6 +58,11 @@ func compareStarts(a, b share.Start) int { return cmp.Compare(a.Partition, b.Par
 func (c *shareGroup) decide(stamp share.Stamp, info TopicInfo, starts []share.Start, deletes bool) {
 	t := cmp.Or(c.topics[info.ID], &shareTopic{name: info.Name})
 	c.topics[info.ID] = t
+	decided := slices.SortedFunc(slices.Values(starts), compareStarts)
+	t.copied = slices.DeleteFunc(slices.Clone(t.copied), func(s share.Start) bool {
+		_, changes := findStart(decided, s.Partition)
+		return changes || deletes
+	})
 	old := cmp.Or(t.pending, &share.Change{})
 	all := slices.Concat(old.Partitions, starts)
 	slices.Reverse(all)
@@ -81,7 +87,7 @@ func (c *shareGroup) saveTopics(out *Output) {
 func (c *shareGroup) countTopics() {
 	c.pending, c.topicsBytes = 0, 0
 	for _, t := range c.topics {
-		c.topicsBytes += shareTopicBytes + len(t.name) + sharePartitionBytes*len(t.ready)
+		c.topicsBytes += shareTopicBytes + len(t.name) + sharePartitionBytes*(len(t.ready)+len(t.copied))
 		if t.pending != nil {
 			c.pending++
 			c.topicsBytes += sharePartitionBytes * len(t.pending.Partitions)
@@ -196,17 +202,24 @@ func (g *Group) emptyShare(creates bool) (*shareGroup, *refusal) {
 	return c, r
 }
 
-// ResetShareOffsets sets the start offsets of partitions that exist, by topic id. It creates the group if necessary,
-// and skips deleted topics. The reply has no response, and follows when the changes are applied.
-func (g *Group) ResetShareOffsets(s *ShareStep, starts map[[16]byte][]share.Start) error {
-	c, r := g.emptyShare(true)
-	if r != nil {
-		return r
-	}
+func (c *shareGroup) checkNotDeleting(starts map[topicID][]share.Start) *refusal {
 	for id := range starts {
 		if t := c.topics[id]; t != nil && t.isDeleting() {
 			return &refusal{kerr.CoordinatorLoadInProgress.Code, fmt.Sprintf("The offsets of topic %s are being deleted.", t.name)}
 		}
+	}
+	return nil
+}
+
+// ResetShareOffsets sets the start offsets of partitions that exist, by topic id. It creates the group if necessary,
+// and skips deleted topics. The reply has no response, and follows when the changes are applied.
+func (g *Group) ResetShareOffsets(s *ShareStep, starts map[[16]byte][]share.Start) error {
+	c, r := g.emptyShare(true)
+	if r == nil {
+		r = c.checkNotDeleting(starts)
+	}
+	if r != nil {
+		return r
 	}
 	var ids []topicID
 	for id, partitions := range starts {
