@@ -242,6 +242,9 @@ func (o *cutover) copyRest(ctx context.Context, l *link, part, all copies, r rep
 	if err != nil {
 		return fmt.Errorf("failed to copy ACLs and quotas: %w", err)
 	}
+	if _, err := o.compareShareSettings(ctx, l, part, groups, true); err != nil {
+		return err
+	}
 	stored, inUse := plan.items()
 	j.result.Copied = slices.Concat(j.result.Copied, stored, access.copied)
 	j.result.Skipped = slices.Concat(j.result.Skipped, skipped, inUse, access.skipped)

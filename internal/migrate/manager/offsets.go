@@ -38,7 +38,7 @@ func (m *Manager) remember(cs copies, groups []survey.Group, complete bool) {
 	}
 	for _, g := range groups {
 		for _, o := range g.Offsets {
-			if read[o.Topic] != nil {
+			if read[o.Topic] != nil && !g.Share {
 				read[o.Topic][groupPartition{g.Name, o.Partition}] = &trackedOffset{o, -1}
 			}
 		}

@@ -111,8 +111,8 @@ func (c *accessCopy) skipGroupConfigs(ctx context.Context) (first error) {
 				c.skipped.add(kindSetting, "group "+name, "failed to read the settings of the group: "+err.Error())
 			}
 			for _, config := range configs[name] {
-				if config.Own && config.Value != nil {
-					c.skipped.add(kindSetting, "group "+name+": "+config.Name+"="+*config.Value, "the settings of groups are not copied")
+				if config.Own && config.Value != nil && !slices.Contains(ShareKeys, config.Name) {
+					c.skipped.add(kindSetting, "group "+name+": "+config.Name+"="+*config.Value, "this setting of a group is not copied")
 				}
 			}
 		}

@@ -22,12 +22,16 @@ const offsetsMax = 2_000_000
 // OffsetsDenied is the reason of the skipped item for groups that exist, but whose offsets the user may not read.
 const OffsetsDenied = "the offsets cannot be read: " + lacking + "DESCRIBE on the group"
 
-// Group is a classic, consumer or streams group with a committed offset for a selected topic.
+// Group is a group with a committed offset for a selected topic, or a share group that has subscribed to one.
 type Group struct {
 	Name    string
 	Active  bool             // the group has members on the source
 	Offsets []migrate.Offset // of the selected topics
 	Topics  []string         // all topics for which it has offsets, sorted
+	// Share is set for a share group. Offsets then has the start offsets of the partitions that it has read.
+	Share bool
+	// Lags is parallel to Offsets for a share group. It counts the unfinished offsets up to the log's end, or is -1.
+	Lags []int64
 }
 
 // groupScan is the state of one call of Groups.
@@ -40,10 +44,12 @@ type groupScan struct {
 	skipped  items
 	err      error // the first one, other than unstable
 	unstable error
+	// unstarted lists the share groups for which the source has reported a selected partition without a start offset.
+	unstarted []string
 }
 
-// Groups returns the groups that have offsets for the topics, sorted by name. skipped lists share groups, and groups
-// that the user cannot see.
+// Groups returns the groups that have offsets for the topics, sorted by name. skipped lists the groups that the
+// user cannot see.
 //
 // With an error, the result is valid but incomplete. The error matches kerr.UnstableOffsetCommit only if nothing is
 // missing except offsets that an open transaction is about to change.
@@ -51,23 +57,23 @@ func (s *Source) Groups(ctx context.Context, names []string) (groups []Group, sk
 	scan := &groupScan{Source: s, topics: sorted(names)}
 	listed := scan.list(ctx)
 	for batch := range slices.Chunk(slices.Sorted(maps.Keys(listed)), namesPerRequest) {
-		var shares []string
-		others := map[string]query.Group{}
+		shares, others := map[string]query.Group{}, map[string]query.Group{}
 		for _, name := range batch {
 			if g := listed[name]; g.IsShare() {
-				shares = append(shares, name)
+				shares[name] = g
 			} else {
 				others[name] = g
 			}
 		}
 		scan.findStates(ctx, others)
 		scan.fetchOffsets(ctx, others)
-		scan.skipShareGroups(ctx, shares)
+		scan.fetchStarts(ctx, shares)
 		if scan.offsets > offsetsMax {
 			scan.fail("read the groups", fmt.Errorf("they have more than %d offsets; copy fewer topics at a time", offsetsMax))
 			break
 		}
 	}
+	scan.checkShareCoordinators(ctx)
 	if len(scan.denied) > 0 {
 		scan.skipped.add(kindGroup, some(sorted(scan.denied)), OffsetsDenied)
 	}
@@ -126,8 +132,12 @@ func (s *groupScan) fetchOffsets(ctx context.Context, pending map[string]query.G
 	}
 }
 
+func newGroup(listed query.Group) Group {
+	return Group{Name: listed.Name, Active: listed.State != "Empty" && listed.State != "Dead", Share: listed.IsShare()}
+}
+
 func (s *groupScan) addGroup(listed query.Group, topics []kmsg.OffsetFetchResponseGroupTopic) {
-	g := Group{Name: listed.Name, Active: listed.State != "Empty" && listed.State != "Dead"}
+	g := newGroup(listed)
 	for _, t := range topics {
 		reads := false
 		for _, p := range t.Partitions {
@@ -162,19 +172,4 @@ func (s *groupScan) addGroup(listed query.Group, topics []kmsg.OffsetFetchRespon
 
 func (s *groupScan) anySelected(topics []string) bool {
 	return slices.ContainsFunc(topics, func(t string) bool { return contains(s.topics, t) })
-}
-
-// skipShareGroups lists the share groups, except those that are known to read only other topics.
-func (s *groupScan) skipShareGroups(ctx context.Context, names []string) {
-	if len(names) == 0 {
-		return
-	}
-	details, err := s.query.DescribeGroups(ctx, names...)
-	for _, name := range names {
-		if err != nil || !slices.ContainsFunc(details, func(d *query.GroupDetail) bool {
-			return d.Name == name && d.Err == nil && !s.anySelected(query.TopicsOf(d.Positions))
-		}) {
-			s.skipped.add(kindGroup, name, "the state of a share group is not copied; let it finish on the source, and set its start offsets here")
-		}
-	}
 }

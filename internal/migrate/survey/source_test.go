@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -141,7 +142,7 @@ func (f *fixture) groups(t *testing.T) {
 	await(t, groups, "[] [] <nil>")
 	f.commit(t, "mailer", "mail", "money")
 	f.commit(t, "other", "money")
-	await(t, groups, "[{mailer false [{mail 0 1 [65]}] [mail money]}] [] <nil>")
+	await(t, groups, "[{mailer false [{mail 0 1 [65] false}] [mail money] false []}] [] <nil>")
 	connect(t, f.address, kgo.ConsumerGroup("mailer"), kgo.ConsumeTopics("mail"), kgo.DisableAutoCommit())
 	await(t, groups, "{mailer true ")
 }
@@ -158,9 +159,9 @@ func (f *fixture) transaction(t *testing.T) {
 		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: "mail", Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 2}}}}})
 	must(t, err)
 	state := func() string { return fmt.Sprint(f.Groups(ctx, selected)) + fmt.Sprint(f.Ends(ctx, selected)) }
-	await(t, state, "[{mail 0 1 [65]}]", "{pending false [] [mail]}", "group pending has offsets in an open transaction", "mail:[{0 2 3 <nil>}")
+	await(t, state, "[{mail 0 1 [65] false}]", "{pending false [] [mail] false []}", "group pending has offsets in an open transaction", "mail:[{0 2 3 <nil>}")
 	must(t, producer.EndTransaction(ctx, kgo.TryCommit))
-	await(t, state, "{pending false [{mail 0 2 []}] [mail]}] [] <nil>", "mail:[{0 4 4 <nil>}")
+	await(t, state, "{pending false [{mail 0 2 [] false}] [mail] false []}] [] <nil>", "mail:[{0 4 4 <nil>}")
 }
 
 func (f *fixture) newGroups(t *testing.T) {
@@ -173,13 +174,14 @@ func (f *fixture) newGroups(t *testing.T) {
 	}, "group mailer: consumer.session.timeout.ms=50000", "the source has an authorizer, but this cluster has none")
 	for _, topic := range []string{"mail", "money"} {
 		moves := make([]query.Move, 1)
-		moves[0].Topic = topic
+		moves[0].Topic, moves[0].To = topic, 1
 		must(t, query.On(f.client).Commit(t.Context(), query.Group{Name: "queue-" + topic, Type: query.TypeShare}, moves))
 	}
-	await(t, func() string {
-		_, skipped, err := f.Groups(t.Context(), selected)
-		return fmt.Sprint(len(skipped), err, skipped)
-	}, "1 <nil> [{group queue-mail the state of a share group")
+	groups := func() string { return fmt.Sprint(f.Groups(t.Context(), selected)) }
+	await(t, groups, "{queue-mail false [{mail 0 1 [] false}] [mail] true [3]}] [] <nil>")
+	f.run(t, "ottla group alter queue-mail --set share.auto.offset.reset=earliest --set share.delivery.count.limit=3")
+	await(t, func() string { return fmt.Sprint(f.ShareSettings(t.Context(), []string{"queue-mail", "queue-money"})) },
+		"map[queue-mail:{map[share.auto.offset.reset:earliest] <nil>} queue-money:{map[] <nil>}]")
 }
 
 func (f *fixture) close(t *testing.T) {
@@ -248,6 +250,7 @@ func (f *fixture) many(t *testing.T) {
 	}
 	groups, _, err := f.Groups(t.Context(), []string{"money"})
 	must(t, err)
+	groups = slices.DeleteFunc(groups, func(g survey.Group) bool { return g.Share })
 	if topics, err := f.Topics(t.Context(), names); len(groups) != len(names)+1 || len(topics) != len(names) {
 		t.Errorf("got %d groups and %d topics: %v", len(groups), len(topics), err)
 	}

@@ -1,0 +1,86 @@
+package manager
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"ottla/internal/migrate/survey"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/catalog"
+)
+
+// compareShareSettings compares survey.ShareKeys of the share groups among groups, which read the copies. If apply is
+// set, it durably copies the values that are not set here, and returns no difference for them. A value that is set here
+// is never changed. The error is that of the catalog.
+func (m *Manager) compareShareSettings(ctx context.Context, l *link, cs copies, groups []survey.Group, apply bool) ([]migrate.Difference, error) {
+	groups = filter(groups, func(g survey.Group) bool { return g.Share })
+	names := make([]string, len(groups))
+	for i, g := range groups {
+		names[i] = g.Name
+	}
+	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
+	defer cancel()
+	source := l.survey.ShareSettings(ctx, names)
+	var differences []migrate.Difference
+	var changes []catalog.ResourceChange
+	for _, g := range groups {
+		found, change := m.planShareSettings(g.Name, source[g.Name], hasAllStarts(g, cs))
+		if differences = append(differences, found...); len(change.Changes) > 0 {
+			changes = append(changes, change)
+		}
+	}
+	if !apply || len(changes) == 0 {
+		return differences, nil
+	}
+	for i, err := range m.o.Catalog.IncrementalAlterConfigs(changes, false) {
+		if err != nil {
+			return differences, fmt.Errorf("failed to copy the settings of share group %s: %w", changes[i].Name, err)
+		}
+	}
+	return slices.DeleteFunc(differences, func(d migrate.Difference) bool { return d.Severity == migrate.Pending }), nil
+}
+
+// hasAllStarts reports whether a share group has a start offset for each partition of those copies that it reads.
+func hasAllStarts(g survey.Group, cs copies) bool {
+	missing := map[string]int{}
+	for _, c := range cs {
+		if _, reads := slices.BinarySearch(g.Topics, c.Name); reads {
+			missing[c.Name] = c.PartitionCount()
+		}
+	}
+	for _, o := range g.Offsets {
+		if missing[o.Topic]--; missing[o.Topic] <= 0 {
+			delete(missing, o.Topic)
+		}
+	}
+	return len(missing) == 0
+}
+
+func (m *Manager) planShareSettings(group string, source survey.ShareSettings, started bool) (out []migrate.Difference, change catalog.ResourceChange) {
+	add := func(severity migrate.Severity, format string, args ...any) {
+		out = append(out, migrate.Difference{Kind: migrate.OfSettings, Severity: severity, Name: group, Reason: fmt.Sprintf(format, args...)})
+	}
+	// Without a start offset, share.auto.offset.reset decides whether a partition's waiting records are skipped.
+	unsafe := migrate.Blocking
+	if started {
+		unsafe = migrate.Warning
+	}
+	if source.Err != nil {
+		add(unsafe, "failed to read the settings that decide which records the share group receives: %v", source.Err)
+		return out, change
+	}
+	change = catalog.ResourceChange{Type: catalog.ResourceGroup, Name: group}
+	here := m.o.Catalog.GroupOverrides(group)
+	for _, key := range survey.ShareKeys {
+		switch want := source.Own[key]; {
+		case want == "" || want == here[key]:
+		case here[key] == "":
+			add(migrate.Pending, "the share group has %s=%s only on the source", key, want)
+			change.Changes = append(change.Changes, catalog.ConfigChange{Name: key, Op: catalog.OpSet, Value: &want})
+		default:
+			add(unsafe, "the share group has %s=%s on the source, but %s here; change it with `ottla group alter`", key, want, here[key])
+		}
+	}
+	return out, change
+}
