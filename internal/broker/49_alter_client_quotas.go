@@ -104,11 +104,11 @@ func (b *Broker) stageQuota(changed map[quota.Entity]quota.Limits, e *kmsg.Alter
 	}
 }
 
-// storeQuotas makes all changes of a request durable in one step, and puts them in force.
-func (b *Broker) storeQuotas(changed map[quota.Entity]quota.Limits) error {
+// storeQuotas makes all changes durable in one step with the ledger entries of a copy, and applies them.
+func (b *Broker) storeQuotas(changed map[quota.Entity]quota.Limits, ledger ...catalog.Entry) error {
 	before := b.o.Quotas.Entities()
 	maps.DeleteFunc(changed, func(entity quota.Entity, limits quota.Limits) bool { return maps.Equal(limits, before[entity]) })
-	if len(changed) == 0 {
+	if len(changed)+len(ledger) == 0 {
 		return nil
 	}
 	all, stored := maps.Clone(before), make([]catalog.Entry, 0, len(changed))
@@ -118,7 +118,7 @@ func (b *Broker) storeQuotas(changed map[quota.Entity]quota.Limits) error {
 			delete(all, entity)
 		}
 	}
-	if err := b.o.Catalog.SetEntries(catalog.TableQuotas, stored); err != nil {
+	if err := b.o.Catalog.SetTables(map[catalog.Table][]catalog.Entry{catalog.TableQuotas: stored, catalog.TableCopiedAccess: ledger}); err != nil {
 		return err
 	}
 	b.o.Quotas.Replace(all)

@@ -38,8 +38,9 @@ func (b *Broker) checkACLRequest(r *wire.Request, needs kmsg.ACLOperation, disab
 	return codeNone, nil
 }
 
-// storeRules makes an ACL change durable and then applies it. The caller must hold b.rules.
-func (b *Broker) storeRules(add, remove []acl.Rule) error {
+// storeRules makes an ACL change durable and then applies it. ledger has the entries of a copy that belong to the
+// same step. The caller must hold b.rules.
+func (b *Broker) storeRules(add, remove []acl.Rule, ledger ...catalog.Entry) error {
 	switch n := len(add) + len(remove); {
 	case n == 0:
 		return nil
@@ -53,7 +54,7 @@ func (b *Broker) storeRules(add, remove []acl.Rule) error {
 	for i := range remove {
 		entries = append(entries, catalog.Entry{Key: remove[i].Key(), Removed: true})
 	}
-	if err := b.o.Catalog.SetEntries(catalog.TableACLs, entries); err != nil {
+	if err := b.o.Catalog.SetTables(map[catalog.Table][]catalog.Entry{catalog.TableACLs: entries, catalog.TableCopiedAccess: ledger}); err != nil {
 		return err
 	}
 	b.o.Rules.Change(add, remove)

@@ -1,53 +1,66 @@
 package broker
 
 import (
-	"slices"
-	"strconv"
+	"maps"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/security/acl"
 	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
 )
 
-// AddCopiedACLs durably adds valid rules from the source of a copy, in order. The broker must have the original catalog
-// and an authorizer.
-func (b *Broker) AddCopiedACLs(rules []acl.Rule) error {
+// StoreCopiedACLs adds and removes valid rules for a copy, in one durable step with the entries for
+// catalog.TableCopiedAccess. The broker must have the original catalog and an authorizer.
+func (b *Broker) StoreCopiedACLs(add, remove []acl.Rule, ledger []catalog.Entry) error {
+	if len(add)+len(remove) == 0 {
+		return b.o.Catalog.SetEntries(catalog.TableCopiedAccess, ledger)
+	}
 	b.rules.Lock()
 	defer b.rules.Unlock()
-	for step := range slices.Chunk(rules, ruleChangesMax) {
-		if err := b.storeRules(step, nil); err != nil {
-			return err
-		}
-		b.log.Info("ACLs copied from the source", "count", len(step), "first", step[0].String())
+	if err := b.storeRules(add, remove, ledger...); err != nil {
+		return err
+	}
+	if len(add) > 0 {
+		b.log.Info("ACLs copied from the source", "count", len(add), "first", add[0].String())
+	}
+	if len(remove) > 0 {
+		b.log.Info("copied ACLs removed, as on the source", "count", len(remove), "first", remove[0].String())
 	}
 	return nil
 }
 
-// AddCopiedQuotas durably sets quotas from the source of a copy, unless they are set. Each entry has one operation. It
-// returns for each entry the reason why it is rejected or conflicts, or "". The broker must have the original catalog.
-func (b *Broker) AddCopiedQuotas(entries []kmsg.AlterClientQuotasRequestEntry, dryRun bool) (reasons []string, err error) {
+// CheckCopiedQuota returns the entity of an entry from the source of a copy, or the reason why the entry is rejected.
+func CheckCopiedQuota(e *kmsg.AlterClientQuotasRequestEntry) (entity quota.Entity, reason string) {
+	if _, reason = quotaRefusal(e); reason != "" {
+		return quota.Entity{}, reason
+	}
+	return entityOfEntry(e), ""
+}
+
+// StoreCopiedQuotas is like StoreCopiedACLs, for valid quotas. A value of 0 removes a limit, and the other limits of an
+// entity are unchanged.
+func (b *Broker) StoreCopiedQuotas(values map[quota.Entity]quota.Limits, ledger []catalog.Entry) error {
 	b.quotaChange.Lock()
 	defer b.quotaChange.Unlock()
-	reasons = make([]string, len(entries))
 	changed := map[quota.Entity]quota.Limits{}
-	for i := range entries {
-		e := &entries[i]
-		if _, reasons[i] = quotaRefusal(e); reasons[i] != "" {
-			continue
+	for entity := range values {
+		limits := quota.Limits{}
+		maps.Copy(limits, b.o.Quotas.Entities()[entity])
+		for key, value := range values[entity] {
+			if value == 0 {
+				limits.Remove(key)
+			} else {
+				limits.Set(entity, key, value)
+			}
 		}
-		if value, set := b.o.Quotas.Entities()[entityOfEntry(e)][e.Ops[0].Key]; !set {
-			b.stageQuota(changed, e)
-		} else if value != e.Ops[0].Value {
-			reasons[i] = "this cluster keeps its value of " + strconv.FormatFloat(value, 'f', -1, 64)
-		}
+		changed[entity] = limits
 	}
-	if dryRun || len(changed) == 0 {
-		return reasons, nil
+	if err := b.storeQuotas(changed, ledger...); err != nil {
+		return err
 	}
-	if err := b.storeQuotas(changed); err != nil {
-		return nil, err
+	if len(changed) > 0 {
+		b.log.Info("quotas copied from the source", "count", len(changed))
 	}
-	b.log.Info("quotas copied from the source", "count", len(changed))
-	return reasons, nil
+	return nil
 }

@@ -2,45 +2,38 @@ package broker
 
 import (
 	"maps"
-	"slices"
+	"strings"
 	"testing"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/security/acl"
 	"ottla/internal/security/quota"
 	"ottla/internal/storage/catalog"
 )
 
-func TestAddCopiedACLs(t *testing.T) {
-	s, r := newStackWithACLs(t), rule(ofTopic, "mail", "User:a", opRead)
-	err := s.b.AddCopiedACLs([]acl.Rule{r})
-	if _, stored := s.catalog.Entries(catalog.TableACLs)[r.Key()]; err != nil || !stored || !s.b.o.Rules.Has(r) {
-		t.Errorf("stored: %v, in effect: %v, error: %v", stored, s.b.o.Rules.Has(r), err)
+func TestCopiedACLIsStoredWithItsLedgerEntry(t *testing.T) {
+	s, rules := newStackWithACLs(t), []acl.Rule{rule(ofTopic, "mail", "User:a", opRead)}
+	check := func(err error, fails, want bool) {
+		t.Helper()
+		_, stored := s.catalog.Entries(catalog.TableACLs)[rules[0].Key()]
+		listed := len(s.catalog.Entries(catalog.TableCopiedAccess)) > 0
+		if (err != nil) != fails || stored != want || listed != want || s.b.o.Rules.Has(rules[0]) != want {
+			t.Errorf("stored: %v, in the ledger: %v, in effect: %v, error: %v", stored, listed, s.b.o.Rules.Has(rules[0]), err)
+		}
 	}
+	check(s.b.StoreCopiedACLs(rules, nil, []catalog.Entry{{Key: strings.Repeat("k", 1<<17)}}), true, false)
+	check(s.b.StoreCopiedACLs(rules, nil, []catalog.Entry{{Key: "k"}}), false, true)
+	check(s.b.StoreCopiedACLs(nil, rules, []catalog.Entry{{Key: "k", Removed: true}}), false, false)
 }
 
-func TestAddCopiedQuotas(t *testing.T) {
-	s := newStack(t)
+func TestStoreCopiedQuotas(t *testing.T) {
+	s, a := newStack(t), quota.Entity{User: quota.Name{Text: "a"}}
 	setQuota(t, s, new("a"), quota.ProducerBytes, 7)
-	var entries []kmsg.AlterClientQuotasRequestEntry
-	for _, key := range []string{quota.ProducerBytes, "vendor_rate", quota.ConsumerBytes, quota.RequestTime} {
-		entries = append(entries, kmsg.AlterClientQuotasRequestEntry{
-			Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: quota.User, Name: new("a")}},
-			Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: key, Value: 9}},
-		})
+	setQuota(t, s, new("a"), quota.RequestTime, 8)
+	err := s.b.StoreCopiedQuotas(map[quota.Entity]quota.Limits{a: {quota.RequestTime: 0, quota.ConsumerBytes: 9}}, []catalog.Entry{{Key: "k"}})
+	if got := s.b.o.Quotas.Entities()[a]; err != nil || !maps.Equal(got, quota.Limits{quota.ProducerBytes: 7, quota.ConsumerBytes: 9}) {
+		t.Errorf("the quotas are %v: %v", got, err)
 	}
-	want := quota.Limits{quota.ProducerBytes: 7}
-	for _, dryRun := range []bool{true, false, false} {
-		reasons, err := s.b.AddCopiedQuotas(entries, dryRun)
-		if err != nil || !slices.Equal(reasons, []string{"this cluster keeps its value of 7", "Invalid configuration key vendor_rate", "", ""}) {
-			t.Errorf("dry run %v: %q, %v", dryRun, reasons, err)
-		}
-		if !dryRun {
-			want[quota.ConsumerBytes], want[quota.RequestTime] = 9, 9
-		}
-		if got := s.b.o.Quotas.Entities()[entityOfEntry(&entries[0])]; !maps.Equal(got, want) {
-			t.Errorf("dry run %v: the quotas are %v, want %v", dryRun, got, want)
-		}
+	if err := s.b.StoreCopiedQuotas(nil, []catalog.Entry{{Key: "l"}}); err != nil || len(s.catalog.Entries(catalog.TableCopiedAccess)) != 2 {
+		t.Errorf("the ledger is %v: %v", s.catalog.Entries(catalog.TableCopiedAccess), err)
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"ottla/internal/coordination/coordinator"
 	"ottla/internal/migrate/copier"
 	"ottla/internal/migrate/manager"
-	"ottla/internal/migrate/survey"
 	"ottla/internal/protocol/migrate"
 	"ottla/internal/storage/catalog"
 )
@@ -61,18 +60,8 @@ func (h *home) migrationSource(key string) (source migrate.Source, found bool) {
 
 // openManager must precede startBackground, and the first request to handlers. Both arguments use the home's catalog.
 func (h *home) openManager(a *access, handlers *broker.Broker) {
-	target := survey.Target{
-		ACLs: a.rules, AddACLs: handlers.AddCopiedACLs, AddQuotas: handlers.AddCopiedQuotas,
-		HasUser: func(name string) bool { return len(a.logins.Iterations(name)) > 0 },
-		Topics: func() (names []string) {
-			for _, t := range h.catalog.Topics() {
-				names = append(names, t.Name)
-			}
-			return names
-		},
-	}
 	h.manager = manager.New(manager.Options{
-		Catalog: h.catalog, Volumes: migrationVolumes{h}, Access: target, Connect: connectSource,
+		Catalog: h.catalog, Volumes: migrationVolumes{h}, Access: h.accessTarget(a, handlers), Connect: connectSource,
 		Settings: h.plainSettings(), CommitLatency: h.commitLatency,
 		FreeBytes: h.freeBytes, Metrics: h.metrics.Migration, Logger: h.logger,
 	})

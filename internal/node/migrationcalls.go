@@ -39,6 +39,7 @@ var (
 func (c *clusterFront) handleMigrationCalls() {
 	progressCall.handle(c)
 	verifyCall.handle(c)
+	groupNamesCall.handle(c)
 	groupsCall.handle(c)
 	followCall.handle(c)
 	advanceCall.handle(c)

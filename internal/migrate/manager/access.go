@@ -2,10 +2,42 @@ package manager
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	clientquery "ottla/internal/client/query"
+	"ottla/internal/migrate/access"
 	"ottla/internal/migrate/survey"
 	"ottla/internal/protocol/migrate"
+	"ottla/internal/security/acl"
+	"ottla/internal/security/quota"
+	"ottla/internal/storage/catalog"
 )
+
+// accessChangesMax is the number of ACLs or quotas that are changed in one step of the catalog.
+const accessChangesMax = 1000
+
+// AccessTarget is the manager's access to the ACLs, quotas, users and groups of its cluster. The zero value has none.
+type AccessTarget struct {
+	// ACLs is nil without an authorizer.
+	ACLs *acl.Authorizer
+	// StoreACLs changes the rules and the ledger in one durable step.
+	StoreACLs func(add, remove []acl.Rule, ledger []catalog.Entry) error
+	// Quotas returns the current quotas, which the caller must not modify.
+	Quotas func() map[quota.Entity]quota.Limits
+	// CheckQuota implements access.Quotas.Check.
+	CheckQuota func(*kmsg.AlterClientQuotasRequestEntry) (quota.Entity, string)
+	// StoreQuotas changes the given limits and the ledger in one durable step. A value of 0 removes a limit.
+	StoreQuotas func(limits map[quota.Entity]quota.Limits, ledger []catalog.Entry) error
+	// HasUser reports whether a user has a password.
+	HasUser func(name string) bool
+	// Groups returns the names of all groups.
+	Groups func(context.Context) ([]string, error)
+}
 
 // accessStep is the step of a move for which ACLs and quotas are compared.
 type accessStep int
@@ -14,7 +46,7 @@ const (
 	beforeStart  accessStep = iota // changes nothing, and predicts atStart
 	atStart                        // copies what does not affect other topics
 	beforeFinish                   // changes nothing, and predicts atFinish
-	atFinish                       // copies all changes; the user has accepted the blocking differences of beforeFinish
+	atFinish                       // likewise, and also widens access if that is accepted
 )
 
 // accessScope selects the ACLs and quotas of some topics of one source.
@@ -23,17 +55,205 @@ type accessScope struct {
 	groups    []survey.Group
 	selection migrate.Selection
 	step      accessStep
+	accepted  bool // the user has accepted migrate.OfAccess
 }
 
-// accessReport is the result of compareAccess.
+func (s accessScope) applies() bool { return s.step == atStart || s.step == atFinish }
+
+func (s accessScope) groupNames() (names []string) {
+	for _, g := range s.groups {
+		names = append(names, g.Name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// accessReport is the result of compareAccess. A skipped ACL or quota may also be a difference, with the same name and
+// reason.
 type accessReport struct {
 	copied, skipped []migrate.Item
 	differences     []migrate.Difference
 }
 
+func (r *accessReport) add(part access.Report) {
+	r.copied, r.skipped = append(r.copied, part.Copied...), append(r.skipped, part.Skipped...)
+	r.differences = append(r.differences, part.Differences...)
+}
+
+// compareAccess compares the ACLs and quotas, and changes those of this cluster as the step requires. A source that
+// cannot be read is a difference, not an error. The caller must not hold write.
 func (m *Manager) compareAccess(ctx context.Context, l *link, s accessScope) (r accessReport, err error) {
-	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
+	limited, cancel := context.WithTimeout(ctx, listingTimeout)
 	defer cancel()
-	r.copied, r.skipped, err = l.survey.CopyAccess(ctx, m.o.Access, s.topics, s.groups, s.step == beforeStart || s.step == beforeFinish)
-	return r, err
+	if err := errors.Join(m.compareRules(limited, l, s, &r), m.compareQuotas(limited, l, s, &r)); err != nil {
+		return r, err
+	}
+	skipped, notes := l.survey.Uncopied(limited, s.groupNames(), m.o.Access.HasUser)
+	r.add(access.Report{Skipped: skipped, Differences: notes})
+	return r, ctx.Err()
+}
+
+func (m *Manager) compareRules(ctx context.Context, l *link, s accessScope, r *accessReport) error {
+	if s.selection.NoACLs {
+		r.add(access.NoRules(migrate.Note, "ACLs are neither copied nor compared, because of --no-acls"))
+		return nil
+	}
+	source, err := l.survey.Rules(ctx)
+	switch disabled := errors.Is(err, kerr.SecurityDisabled); {
+	case disabled && m.o.Access.ACLs == nil:
+		r.add(access.NoRules(migrate.Note, "neither cluster has an authorizer"))
+	case disabled:
+		r.add(access.NoRules(migrate.Note, "the source has no authorizer, but this cluster has; grant access with `ottla acl add`"))
+	case err != nil:
+		r.add(access.NoRules(migrate.Blocking, survey.Unread("read the ACLs", "DESCRIBE on the cluster", err)))
+	default:
+		return m.followRules(ctx, l.source.ClusterID, source, s, r)
+	}
+	return nil
+}
+
+func (m *Manager) followRules(ctx context.Context, clusterID string, source []acl.Rule, s accessScope, r *accessReport) error {
+	to, topics := m.o.Access, m.sortTopics(clusterID, s.topics)
+	in := access.Rules{
+		Source: source, Topics: slices.Sorted(slices.Values(s.topics)), Groups: s.groupNames(),
+		Later: topics.later, OtherTopics: topics.others, Untracked: topics.untracked,
+	}
+	if to.ACLs == nil {
+		r.add(in.Plan().Report)
+		return nil
+	}
+	if len(in.OtherTopics) > 0 {
+		groups, err := to.Groups(ctx)
+		// Until the cut-over, a group that exists here may serve another topic, even if it also reads a copied one.
+		in.OtherGroups = filter(groups, func(name string) bool {
+			_, moves := slices.BinarySearch(in.Groups, name)
+			return !moves || s.step == beforeStart || s.step == atStart
+		})
+		slices.Sort(in.OtherGroups)
+		in.GroupsUnknown = err != nil
+	}
+	// With the lock, the ledger and the rules are those of one moment.
+	m.write.Lock()
+	defer m.write.Unlock()
+	ledger, err := access.ReadLedger(clusterID, m.o.Catalog.Entries(catalog.TableCopiedAccess))
+	if err != nil {
+		return err
+	}
+	in.Here, in.Authorizer, in.Ledger = to.ACLs.Find(&acl.Filter{}), new(to.ACLs.Options()), ledger.Rules
+	plan := in.Plan()
+	if r.add(plan.Report); s.step == beforeFinish {
+		r.add(plan.Pending())
+	}
+	if !s.applies() {
+		return nil
+	}
+	if s.step == atFinish && s.accepted {
+		plan.Changes = append(plan.Changes, plan.Widening...)
+	}
+	return m.storeRules(ledger, plan.Changes)
+}
+
+func (m *Manager) storeRules(ledger access.Ledger, changes []access.RuleChange) error {
+	for step := range slices.Chunk(changes, accessChangesMax) {
+		var add, remove []acl.Rule
+		var entries []catalog.Entry
+		for _, c := range step {
+			entries = append(entries, catalog.Entry{Key: ledger.RuleKey(c.Rule), Value: string(c.Origin), Removed: c.Origin == ""})
+			switch c.Origin {
+			case access.Copied:
+				add = append(add, c.Rule)
+			case "":
+				remove = append(remove, c.Rule)
+			}
+		}
+		if err := m.o.Access.StoreACLs(add, remove, entries); err != nil {
+			return fmt.Errorf("failed to store the ACLs: %w", err)
+		}
+	}
+	return nil
+}
+
+func (m *Manager) compareQuotas(ctx context.Context, l *link, s accessScope, r *accessReport) error {
+	if s.selection.NoQuotas {
+		r.add(access.NoQuotas(migrate.Note, "quotas are neither copied nor compared, because of --no-quotas"))
+		return nil
+	}
+	source, err := l.survey.Quotas(ctx)
+	switch {
+	case clientquery.IsUnsupported(err):
+		r.add(access.NoQuotas(migrate.Note, "the source does not support the request to read the quotas; set them with `ottla quota set`"))
+	case err != nil:
+		r.add(access.NoQuotas(migrate.Warning, survey.Unread("read the quotas", "DESCRIBE_CONFIGS on the cluster", err)))
+	case m.o.Access.Quotas != nil:
+		return m.followQuotas(l.source.ClusterID, source, s, r)
+	case len(source) > 0:
+		r.add(access.NoQuotas(migrate.Warning, "this cluster has no quotas"))
+	}
+	return nil
+}
+
+func (m *Manager) followQuotas(clusterID string, source []kmsg.AlterClientQuotasRequestEntry, s accessScope, r *accessReport) error {
+	to, topics := m.o.Access, m.sortTopics(clusterID, s.topics)
+	m.write.Lock()
+	defer m.write.Unlock()
+	ledger, err := access.ReadLedger(clusterID, m.o.Catalog.Entries(catalog.TableCopiedAccess))
+	if err != nil {
+		return err
+	}
+	plan := access.Quotas{
+		Source: source, Check: to.CheckQuota, Here: to.Quotas(), Ledger: ledger.Quotas,
+		InUse: len(topics.others) > 0, Moved: topics.moved, Untracked: len(topics.untracked) > 0,
+	}.Plan()
+	if r.add(plan.Report); s.step == beforeFinish {
+		r.add(plan.Pending())
+	}
+	if !s.applies() {
+		return nil
+	}
+	for step := range slices.Chunk(plan.Changes, accessChangesMax) {
+		limits := map[quota.Entity]quota.Limits{}
+		var entries []catalog.Entry
+		for _, c := range step {
+			entries = append(entries, catalog.Entry{Key: ledger.QuotaKey(c.Quota), Value: string(c.Origin), Removed: c.Origin == ""})
+			if c.Set {
+				if limits[c.Entity] == nil {
+					limits[c.Entity] = quota.Limits{}
+				}
+				limits[c.Entity][c.Key] = c.Value
+			}
+		}
+		if err := to.StoreQuotas(limits, entries); err != nil {
+			return fmt.Errorf("failed to store the quotas: %w", err)
+		}
+	}
+	return nil
+}
+
+// topicRoles has the topics of this cluster in the roles that access.Rules describes.
+type topicRoles struct {
+	later, others, untracked []string
+	moved                    bool // a topic that was copied is open for writes
+}
+
+func (m *Manager) sortTopics(clusterID string, moving []string) (roles topicRoles) {
+	sources, moving := m.sources(), slices.Sorted(slices.Values(moving))
+	for _, t := range m.o.Catalog.Topics() {
+		var c topicCopy
+		if t.Import.Record != "" {
+			c = decode(t)
+		}
+		same := c.Source != "" && sources[c.Source].ClusterID == clusterID
+		if same && !c.AccessTracked {
+			roles.untracked = append(roles.untracked, t.Name)
+		}
+		switch _, moves := slices.BinarySearch(moving, t.Name); {
+		case moves || catalog.IsInternal(t.Name):
+		case same && (c.State == migrate.Copying || c.State == migrate.Stopped):
+			roles.later = append(roles.later, t.Name)
+		default:
+			roles.others = append(roles.others, t.Name)
+			roles.moved = roles.moved || t.Import.EpochBase > 0 // Unlike the record, this outlives forget.
+		}
+	}
+	return roles
 }

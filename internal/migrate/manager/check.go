@@ -278,7 +278,7 @@ func (m *Manager) reportAccess(ctx context.Context, j *job, p *proposal, step ac
 		return
 	}
 	j.setPending("reading the ACLs and quotas of the source")
-	access, err := m.compareAccess(ctx, p.link, accessScope{p.names, p.groups, p.selection, step})
+	access, err := m.compareAccess(ctx, p.link, accessScope{p.names, p.groups, p.selection, step, false})
 	if err != nil {
 		j.warnf("the ACLs and quotas are incomplete: %v", err)
 	}

@@ -238,7 +238,7 @@ func (o *cutover) copyRest(ctx context.Context, l *link, part, all copies, r rep
 	if err := o.storeOffsets(ctx, plan); err != nil {
 		return err
 	}
-	access, err := o.compareAccess(ctx, l, accessScope{names, groups, part[0].Selection, atFinish})
+	access, err := o.compareAccess(ctx, l, accessScope{names, groups, part[0].Selection, atFinish, false})
 	if err != nil {
 		return fmt.Errorf("failed to copy ACLs and quotas: %w", err)
 	}

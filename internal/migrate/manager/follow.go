@@ -203,7 +203,7 @@ func (m *Manager) followGroups(ctx context.Context, l *link, cs copies, f *follo
 
 // listAccess updates the list for the status. Only start and finish copy ACLs and quotas.
 func (m *Manager) listAccess(ctx context.Context, l *link, cs copies, groups []survey.Group, f *follower) {
-	access, err := m.compareAccess(ctx, l, accessScope{cs.names(), groups, cs[0].Selection, beforeFinish})
+	access, err := m.compareAccess(ctx, l, accessScope{cs.names(), groups, cs[0].Selection, beforeFinish, false})
 	skipped := access.skipped
 	if err != nil {
 		skipped = append(skipped, migrate.Item{Kind: "acl", Name: "(unknown)", Reason: err.Error()})

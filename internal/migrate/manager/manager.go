@@ -20,7 +20,6 @@ import (
 
 	"ottla/internal/base/iolock"
 	"ottla/internal/base/metrics"
-	"ottla/internal/migrate/survey"
 	"ottla/internal/protocol/migrate"
 	"ottla/internal/storage/catalog"
 )
@@ -37,7 +36,7 @@ const (
 type Options struct {
 	Catalog *catalog.Catalog // the controller's
 	Volumes Volumes
-	Access  survey.Target
+	Access  AccessTarget
 	Connect func(migrate.Connection, ...kgo.Opt) (*kgo.Client, error)
 	// FreeBytes returns the space that is left for records, or false if it is unknown or unlimited.
 	FreeBytes func() (int64, bool)

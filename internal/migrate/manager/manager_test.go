@@ -262,23 +262,3 @@ func TestStatusAfterFinish(t *testing.T) {
 		f.has(f.succeed(given, 0).Warnings, "not checked", "cluster another")
 	})
 }
-
-// Quotas stand for ACLs here, because one call copies both.
-func TestAccessIsCopiedBeforeTheTopicsExist(t *testing.T) {
-	run(t, func(f *fixture) {
-		_, err := f.admin.AlterClientQuotas(f.Context(), []kadm.AlterClientQuotaEntry{{
-			Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("bob")}},
-			Ops:    []kadm.AlterClientQuotaOp{{Key: "consumer_byte_rate", Value: 1000}},
-		}})
-		f.must(err)
-		var existing []int
-		f.manager.o.Access.AddQuotas = func(entries []kmsg.AlterClientQuotasRequestEntry, dryRun bool) ([]string, error) {
-			if !dryRun {
-				existing = append(existing, len(f.catalog.Imports()))
-			}
-			return make([]string, len(entries)), nil
-		}
-		f.do(migrate.Start, "mail")
-		f.equal("[0] [copying]", existing, f.states())
-	})
-}

@@ -75,7 +75,7 @@ func (m *Manager) begin(ctx context.Context, j *job, p *proposal) error {
 	if len(p.fresh) > 0 {
 		var topics []catalog.ImportedTopic
 		for _, c := range p.fresh {
-			c.record.Source, c.record.Started = key, time.Now().UTC()
+			c.record.Source, c.record.Started, c.record.AccessTracked = key, time.Now().UTC(), true
 			c.topic.Import.Record = encode(c.record)
 			topics = append(topics, c.topic)
 		}

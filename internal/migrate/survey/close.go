@@ -11,10 +11,11 @@ import (
 	"ottla/internal/security/acl"
 )
 
-// closes reports whether a rule denies all writes to its topics. Such a rule is never copied, even if its topics are
+// Closes reports whether a rule denies all writes to its topics. Such a rule is never copied, even if its topics are
 // not selected: they may belong to an earlier or a later cut-over.
-func closes(r acl.Rule) bool {
-	return r.Resource == ofTopic && !allows(r) && r.Operation == kmsg.ACLOperationWrite && r.Principal == acl.AnyPrincipal && r.Host == acl.AnyHost
+func Closes(r acl.Rule) bool {
+	return r.Resource == ofTopic && r.Permission == kmsg.ACLPermissionTypeDeny && r.Operation == kmsg.ACLOperationWrite &&
+		r.Principal == acl.AnyPrincipal && r.Host == acl.AnyHost
 }
 
 // CloseCommands returns the lines of a shell script that makes the source reject writes to the topics, and leaves reads
@@ -25,7 +26,7 @@ func closes(r acl.Rule) bool {
 // allow.everyone.if.no.acl.found, and then its first rule would lock the readers out. Such a topic gets a size limit
 // of 1, because Ottla takes 0 for no limit.
 func (s *Source) CloseCommands(ctx context.Context, brokers, names []string) (lines []string) {
-	rules, _ := s.rules(ctx) // If they are unknown, the size limit works on any source.
+	rules, _ := s.Rules(ctx) // If they are unknown, the size limit works on any source.
 	ruled, bare := splitByRules(sorted(names), rules)
 	server := " --bootstrap-server " + phrase.ShellWord(strings.Join(brokers, ","))
 	if len(ruled) > 0 {

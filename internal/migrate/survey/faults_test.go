@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"ottla/internal/migrate/survey"
-	"ottla/internal/security/acl"
 )
 
 func fake(t *testing.T, opts ...kfake.Opt) (*kfake.Cluster, *survey.Source) {
@@ -94,18 +93,6 @@ func TestSampleFindsBadBatches(t *testing.T) {
 		_, problems, err := source.Sample(t.Context(), []string{"mail"}, 0)
 		must(t, err)
 		wantText(t, problems["mail"], want)
-	}
-}
-
-func TestSourceWithoutAuthorizer(t *testing.T) {
-	c, source := fake(t)
-	respond(c, func(_ *kmsg.DescribeACLsRequest, resp *kmsg.DescribeACLsResponse) {
-		resp.ErrorCode = kerr.SecurityDisabled.Code
-	})
-	for want, here := range map[string]*acl.Authorizer{"neither cluster": nil, "the source has no authorizer": acl.NewAuthorizer(acl.Options{}, nil)} {
-		_, skipped, err := source.CopyAccess(t.Context(), survey.Target{ACLs: here}, selected, nil, false)
-		must(t, err)
-		wantText(t, skipped, want)
 	}
 }
 

@@ -19,7 +19,6 @@ import (
 	"ottla/internal/cli"
 	"ottla/internal/client/query"
 	"ottla/internal/migrate/survey"
-	"ottla/internal/security/acl"
 	"ottla/ottlatest"
 	"ottla/test/harness"
 )
@@ -170,8 +169,8 @@ func (f *fixture) newGroups(t *testing.T) {
 	}
 	f.run(t, "ottla kafka-configs.sh --bootstrap-server "+f.address+" --alter --entity-type groups --entity-name mailer --add-config consumer.session.timeout.ms=50000")
 	await(t, func() string {
-		return fmt.Sprint(f.CopyAccess(t.Context(), survey.Target{}, selected, []survey.Group{{Name: "mailer"}}, true))
-	}, "group mailer: consumer.session.timeout.ms=50000", "the source has an authorizer, but this cluster has none")
+		return fmt.Sprint(f.Uncopied(t.Context(), []string{"mailer"}, nil))
+	}, "group mailer: consumer.session.timeout.ms=50000")
 	for _, topic := range []string{"mail", "money"} {
 		moves := make([]query.Move, 1)
 		moves[0].Topic, moves[0].To = topic, 1
@@ -209,22 +208,9 @@ func (f *fixture) access(t *testing.T) {
 	f.run(t, "ottla kafka-configs.sh --bootstrap-server "+f.address+" --alter --user a --add-config consumer_byte_rate=1,producer_byte_rate=2")
 	_, err := f.admin.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: "a", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "password"}})
 	must(t, err)
-	here, added := acl.NewAuthorizer(acl.Options{}, []acl.Rule{{Resource: kmsg.ACLResourceTypeTopic, Name: "mail", Principal: "User:old", Host: "*"}}), 0
-	to := survey.Target{
-		ACLs: here, Topics: func() []string { return []string{"mail", "mine"} },
-		AddACLs: func(rules []acl.Rule) error { added += len(rules); here.Change(rules, nil); return nil },
-		AddQuotas: func(entries []kmsg.AlterClientQuotasRequestEntry, _ bool) ([]string, error) {
-			return append(make([]string, len(entries)-1), "conflict"), nil
-		},
-	}
-	for i, dryRun := range []bool{true, false, false} {
-		await(t, func() string { return fmt.Sprint(f.CopyAccess(t.Context(), to, selected, nil, dryRun)) },
-			"--topic m --prefix also covers mine on this cluster} {quota user a: consumer_byte_rate=1 }] [", "--topic mail --deny the rule closes",
-			"--topic mail exists only on this cluster", "{acl open the source has no ACL", "producer_byte_rate=2 conflict", "{user a passwords", "] <nil>")
-		if added != min(i, 1) {
-			t.Errorf("%d rules are added after call %d", added, i)
-		}
-	}
+	await(t, func() string { return fmt.Sprint(f.Uncopied(t.Context(), nil, nil)) }, "{user a passwords")
+	await(t, func() string { return fmt.Sprint(f.Quotas(t.Context())) }, "consumer_byte_rate 1 ", "producer_byte_rate 2 ", "] <nil>")
+	await(t, func() string { return fmt.Sprint(f.Rules(t.Context())) }, "TOPIC PREFIXED m User:ANONYMOUS * ALL ALLOW", "] <nil>")
 }
 
 func (f *fixture) permissions(t *testing.T) {
@@ -237,8 +223,9 @@ func (f *fixture) permissions(t *testing.T) {
 	await(t, groups, "{mailer ", "{group other the offsets cannot be read", "DESCRIBE on the topic __consumer_offsets", "] <nil>")
 	f.run(t, "ottla acl add --user ANONYMOUS --operation cluster-action --cluster")
 	await(t, groups, "{mailer ", "may not describe are hidden", "] <nil>")
-	await(t, func() string { return fmt.Sprint(f.CopyAccess(ctx, survey.Target{}, selected, nil, true)) },
-		"{acl * to copy the ACLs", "{quota * to copy", "{user * to list", "DESCRIBE on all topics", "] <nil>")
+	await(t, func() string { return fmt.Sprint(f.Uncopied(ctx, nil, nil)) }, "{user * to list", "DESCRIBE on all topics")
+	await(t, func() string { return fmt.Sprint(f.Rules(ctx)) }, "CLUSTER_AUTHORIZATION_FAILED")
+	await(t, func() string { _, err := f.Quotas(ctx); return fmt.Sprint(query.IsDenied(err)) }, "true")
 }
 
 // many checks more names than fit in one request.

@@ -32,8 +32,6 @@ const (
 	kindTopic       = "topic"
 	kindSetting     = "setting"
 	kindGroup       = "group"
-	kindACL         = "acl"
-	kindQuota       = "quota"
 	kindUser        = "user"
 	kindTransaction = "transaction"
 )

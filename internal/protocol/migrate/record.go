@@ -34,6 +34,8 @@ type Record struct {
 	Started       time.Time `json:"started"`
 	Problem       string    `json:"problem,omitempty"` // the reason for Stopped
 	Selection
+	// AccessTracked means that the ACLs and quotas that were copied with the topic are in the ledger.
+	AccessTracked bool `json:"access_tracked,omitempty"`
 	// SourceStart and SourceEnd are the sums of the source's log starts and high watermarks at the time Contact. They
 	// give the last known lag after a restart.
 	SourceStart int64     `json:"source_start,omitempty"`

@@ -17,6 +17,9 @@ const (
 	TableQuotas Table = 3
 	// TableSources holds the connections to the clusters from which topics are imported. The values are secret.
 	TableSources Table = 4
+	// TableCopiedAccess is the ledger of the ACLs and quotas that were copied from other clusters. Versions that do not
+	// know a table keep its entries.
+	TableCopiedAccess Table = 5
 )
 
 func (t Table) isSecret() bool { return t == TableUsers || t == TableSources }
@@ -62,6 +65,21 @@ func (c *Catalog) SetEntries(t Table, entries []Entry) error {
 	return c.committer.propose(func(x *tx) error { return x.setEntries(t, entries) })
 }
 
+// SetTables is like SetEntries, but updates several tables in one step.
+func (c *Catalog) SetTables(tables map[Table][]Entry) error {
+	return c.committer.propose(func(x *tx) error {
+		for t, entries := range tables {
+			if err := x.checkEntries(t, entries); err != nil {
+				return err
+			}
+		}
+		for _, t := range slices.Sorted(maps.Keys(tables)) {
+			x.addEntries(t, tables[t])
+		}
+		return nil
+	})
+}
+
 // ReplaceSecrets is like SetEntries, but also removes all earlier values from catalog.log, in the same step. Its cost
 // grows with the size of the catalog.
 func (c *Catalog) ReplaceSecrets(t Table, entries []Entry) error {
@@ -79,6 +97,14 @@ func (c *Catalog) ReplaceSecrets(t Table, entries []Entry) error {
 
 // setEntries adds the changes for all entries, or none if they exceed a limit.
 func (x *tx) setEntries(t Table, entries []Entry) error {
+	if err := x.checkEntries(t, entries); err != nil {
+		return err
+	}
+	x.addEntries(t, entries)
+	return nil
+}
+
+func (x *tx) checkEntries(t Table, entries []Entry) error {
 	step := 0
 	for _, e := range entries {
 		if len(e.Key) > stringBytesMax || len(e.Value) > stringBytesMax {
@@ -109,6 +135,10 @@ func (x *tx) setEntries(t Table, entries []Entry) error {
 	case bytes > 0 && x.tableBytes[t]+bytes > TableBytesMax:
 		return Refuse(ErrPolicyViolation, "Users, ACLs and quotas are each limited to %d bytes in total.", TableBytesMax)
 	}
+	return nil
+}
+
+func (x *tx) addEntries(t Table, entries []Entry) {
 	for some := range slices.Chunk(entries, tableChangeMax) {
 		settings := make([]setting, len(some))
 		for i, e := range some {
@@ -116,7 +146,6 @@ func (x *tx) setEntries(t Table, entries []Entry) error {
 		}
 		x.add(change{kind: kindTable, count: int32(t), settings: settings})
 	}
-	return nil
 }
 
 // setTable modifies a table in place. That is safe because the map is never shared outside the committer.
