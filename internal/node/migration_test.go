@@ -340,3 +340,21 @@ func TestFormerOwnerReportsNoProgress(t *testing.T) {
 		}
 	}
 }
+
+func TestCopiedACLsSpareOtherGroups(t *testing.T) {
+	t.Parallel()
+	secured := fewShards("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS")
+	to := start(t, disk.NewMem(), secured...)
+	source, target := newSide(t, start(t, disk.NewMem(), secured...).Addr()), newSide(t, to.Addr())
+	source.create(nil)
+	_, err := target.admin.CreateTopic(target.ctx, 1, -1, nil, "orders")
+	target.must(err)
+	target.must(target.admin.CommitAllOffsets(target.ctx, "shop-1", kadm.OffsetsList{{Topic: "orders"}}.Offsets()))
+	rules := kadm.NewACLs().Allow("User:bob").Topics(mail).Groups("shop-", "bob-").Operations(kadm.OpRead)
+	_, err = source.admin.CreateACLs(source.ctx, rules.ResourcePatternType(kadm.ACLPatternPrefixed))
+	source.must(err)
+	target.migrate(migrate.Start, source.connection(), "")
+	if acls := fmt.Sprint(to.catalog.Entries(catalog.TableACLs)); !strings.Contains(acls, "bob-") || strings.Contains(acls, "shop-") {
+		t.Errorf("copied the ACLs %s", acls)
+	}
+}

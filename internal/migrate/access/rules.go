@@ -143,7 +143,7 @@ func (p *planner) add(r acl.Rule, missing []acl.Rule) bool {
 		p.skip(kindACL, migrate.Warning, r.String(), reason)
 		return false
 	}
-	if i := slices.IndexFunc(missing, func(deny acl.Rule) bool { return allows(r) && narrows(deny, r) }); i >= 0 {
+	if i := slices.IndexFunc(missing, func(deny acl.Rule) bool { return allows(r) && p.escapes(r, deny) }); i >= 0 {
 		p.Widening = append(p.Widening, RuleChange{r, Copied})
 		p.differ(kindACL, migrate.Blocking, r.String(), "adding the rule widens access, because this cluster lacks "+missing[i].String())
 		return true
@@ -151,6 +151,23 @@ func (p *planner) add(r acl.Rule, missing []acl.Rule) bool {
 	p.Changes = append(p.Changes, RuleChange{r, Copied})
 	p.listCopied(r)
 	return true
+}
+
+// escapes reports whether a new ALLOW rule would permit a request that a missing DENY rule forbids on the source. It
+// does not if this cluster has another DENY rule for that request, such as a narrower one from the operator.
+func (p *planner) escapes(allow, deny acl.Rule) bool {
+	if overlap := narrows(deny, allow); !overlap || deny.Check() != nil {
+		return overlap
+	}
+	// The patterns are nested. All names of the inner one have at least the DENY rules of its example.
+	name := allow.Example()
+	if len(deny.Covered(deny.Resource, []string{name})) == 0 {
+		name = deny.Example()
+	}
+	rules := append(p.here.on(allow.Resource, name), allow)
+	return anyRequest(allow.Resource, append(slices.Clip(rules), deny), p.Authorizer.SuperUsers, func(q request) bool {
+		return deny.Decides(q.who, q.op) && allow.Decides(q.who, q.op) && q.allowedBy(rules, false)
+	})
 }
 
 // obstacle returns the reason why a rule must not be added, or "".

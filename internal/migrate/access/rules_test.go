@@ -110,6 +110,8 @@ func TestPlan(t *testing.T) {
 		"transactional ids": {source: read + ",allow a write transactional_id *", open: true, want: read, severity: "warning", reason: "transactional ids"},
 		"left open":         {source: prefix, open: true, severity: "blocking", reason: "opens it to all"},
 		"skipped deny":      {source: read + ",deny a read topic m+", own: "allow a read topic money", want: "allow a read topic money", severity: "blocking"},
+		"narrower deny": {source: "allow * read topic mail,deny a read topic m+", own: "allow a read topic money," + deny,
+			want: "allow a read topic money," + deny + ",allow * read topic mail", severity: "warning"},
 		"revoked here":      {source: read, revoked: read, severity: "warning", reason: "not restored"},
 		"revoked there":     {source: "allow b read topic mail", copied: read, want: "allow b read topic mail"},
 		"revoked, but used": {copied: prefix, want: prefix, severity: "blocking", reason: "has revoked"},
