@@ -133,6 +133,10 @@ func (h *home) retainLoop(ctx context.Context) {
 			if err != nil && ctx.Err() == nil && !errors.Is(err, partition.ErrDeleted) && !errors.Is(err, seglog.ErrOffline) && !disk.NoSpaceLeft(err) {
 				h.logger.Warn("failed to apply retention; will retry at the next check", "partition", p.Dir(), "error", err)
 			}
+			// A cleaner that fails reports that itself.
+			if p.AwaitsCompaction() && (p.Settings().HoldCompaction || !h.config.Bool("log.cleaner.enable")) {
+				h.logger.Warn("a copied partition exceeds retention.bytes, and compaction is off; keeping its records for now", "partition", p.Dir())
+			}
 		})
 	})
 }

@@ -37,6 +37,12 @@ func (p *Partition) tombstonesBelow() int64 {
 
 func (p *Partition) holdsCompaction() bool { return p.readOnly() || p.settings.Load().HoldCompaction }
 
+// AwaitsCompaction reports whether retention by size is waiting for the cleaner to pass the records of an ended copy.
+func (p *Partition) AwaitsCompaction() bool {
+	l := p.log.Load()
+	return l != nil && !p.readOnly() && l.AwaitsCompaction()
+}
+
 // Cleanable looks whether the log is to be compacted, by the settings of the topic. It loads the partition if need be,
 // and rolls a segment that is due, so that what is in it comes to be compacted.
 func (p *Partition) Cleanable(ctx context.Context, now time.Time) (c seglog.Cleanable, due bool, err error) {

@@ -60,6 +60,7 @@ type Options struct {
 	Producers   *pidstore.Store
 	Settings    *Settings
 	LeaderEpoch int32 // the broker's run number
+	EpochBase   int32 // see seglog.OpenOptions
 	Unclean     bool  // the previous run did not stop cleanly: recover before use
 	Fresh       bool  // created in this run, so it is empty until it is loaded
 	Metrics     *metrics.Partitions
@@ -262,6 +263,7 @@ func (p *Partition) recover() (*seglog.Log, error) {
 		HasCheckpoint: found,
 		Unclean:       p.o.Unclean,
 		LeaderEpoch:   p.o.LeaderEpoch,
+		EpochBase:     p.o.EpochBase,
 		Replay:        p.replay,
 		ReplayControl: p.replayControl,
 		Listener:      p,

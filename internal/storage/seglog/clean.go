@@ -50,7 +50,8 @@ type Cleanable struct {
 	FirstUncleanable int64 // a segment's base; not below the log start
 	CleanBytes       int64 // of the segments below FirstDirty
 	DirtyBytes       int64 // of the others below FirstUncleanable
-	// Overdue says that a record in the dirty part has waited for longer than max.compaction.lag.ms.
+	// Overdue says that a record in the dirty part has waited for longer than max.compaction.lag.ms, or that retention
+	// by size is waiting for the compaction of a copy.
 	Overdue bool
 }
 
@@ -111,7 +112,7 @@ func (l *Log) cleanable(now time.Time, upTo int64) (Cleanable, error) {
 	cfg := l.config()
 	held, ends := l.holdClosed(upTo)
 	defer releaseAll(held)
-	c := Cleanable{FirstDirty: l.CleanedUpTo()}
+	c := Cleanable{FirstDirty: l.CleanedUpTo(), Overdue: l.copyBacklog(cfg).uncompacted}
 	if c.FirstDirty > l.end.Load() {
 		c.FirstDirty = l.start.Load()
 	}

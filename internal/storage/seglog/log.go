@@ -55,6 +55,7 @@ type Log struct {
 	name, dir  string
 	topicID    [16]byte
 	epoch      int32 // leader epoch of this run
+	epochBase  int32 // see OpenOptions
 	listener   Listener
 	beforeTrim func(newStart int64) error
 	// abortedTxns is as in OpenOptions.

@@ -23,7 +23,8 @@ func (s *Store) OpenLog(o OpenOptions) (*Log, error) {
 	}
 	l := &Log{
 		store: s, name: o.Name, dir: filepath.Join(s.dir, o.Name), topicID: o.TopicID, epoch: o.LeaderEpoch,
-		listener: o.Listener, beforeTrim: o.BeforeTrim, abortedTxns: o.AbortedTxns, activeSince: time.Now().UnixMilli(),
+		epochBase: o.EpochBase,
+		listener:  o.Listener, beforeTrim: o.BeforeTrim, abortedTxns: o.AbortedTxns, activeSince: time.Now().UnixMilli(),
 	}
 	l.cfg.Store(o.Config)
 	if err := s.register(l); err != nil {

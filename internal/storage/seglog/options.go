@@ -132,6 +132,8 @@ type OpenOptions struct {
 	Unclean bool
 	// LeaderEpoch goes into every batch that is appended.
 	LeaderEpoch int32
+	// EpochBase is above the leader epochs of the batches that were copied from another cluster. 0 means no copy.
+	EpochBase int32
 	// Replay sees the header of every batch at or after Checkpoint, in order, before OpenLog returns. May be nil.
 	Replay func(batch.Header) error
 	// ReplayControl sees control batches instead, whole, during the call, but for damaged ones. May be nil.

@@ -59,6 +59,8 @@ type segment struct {
 	timestampKnown bool
 	indexUnsynced  bool // rolled, and the index files were not synced since
 
+	tombstoneBytes atomic.Pointer[int64] // nil until copiedTombstoneBytes has needed it
+
 	txnIndexed bool // it has its .txnindex, if it needs one; guarded by Log.trimMu
 }
 

@@ -154,7 +154,11 @@ func (l *Log) Retain(now time.Time) (deletedSegments int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	n := max(byTime, l.oversized(segments, cfg))
+	bySize, err := l.oversizedAfterCopy(segments, cfg)
+	if err != nil {
+		return 0, err
+	}
+	n := max(byTime, bySize)
 	if n == 0 {
 		return 0, nil
 	}
@@ -236,14 +240,14 @@ func (l *Log) newestMillis(s *segment, active bool) (empty bool, newest int64, e
 	return false, info.ModTime.UnixMilli(), nil
 }
 
-// oversized counts the oldest segments without which the log still has retention.bytes.
-func (l *Log) oversized(segments []*segment, cfg *Config) int {
+// oversized counts the oldest segments without which the log still has retention.bytes, in addition to ignoredBytes.
+func (l *Log) oversized(segments []*segment, cfg *Config, ignoredBytes int64) int {
 	if cfg.RetentionBytes < 0 {
 		return 0
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	excess := l.sizeLocked() - cfg.RetentionBytes
+	excess := l.sizeLocked() - ignoredBytes - cfg.RetentionBytes
 	for i, s := range segments {
 		if excess < s.size || i == len(segments)-1 && s.size == 0 {
 			return i
