@@ -235,10 +235,18 @@ type consumption struct {
 	active  time.Time // when the last record was handled
 	listed  time.Time // when the partitions were last listed
 	starts  startOffsets
+
+	id         [16]byte  // of the topic at the start; zero if it has none
+	identified time.Time // when the id was last checked
 }
 
 // plan finds the partitions, and where reading each of them begins and, unless it follows, ends.
 func (c *consumption) plan(ctx context.Context, admin *kadm.Client) error {
+	topics, err := admin.ListTopicsWithInternal(ctx, c.topic)
+	if err != nil {
+		return err
+	}
+	c.id, c.identified = topics[c.topic].ID, time.Now()
 	starts, err := admin.ListStartOffsets(ctx, c.topic)
 	if err != nil {
 		return err
@@ -385,6 +393,9 @@ func (c *consumption) poll(ctx context.Context, client *kgo.Client) error {
 		fetches := c.fetch(ctx, client)
 		if ctx.Err() != nil {
 			return nil // interrupted: what was printed is all there is
+		}
+		if err := c.checkTopicID(ctx, client, fetches); err != nil {
+			return err
 		}
 		for _, e := range fetches.Errors() {
 			if errors.Is(e.Err, kerr.OffsetOutOfRange) {

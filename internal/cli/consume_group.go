@@ -27,11 +27,12 @@ func (f *consumeFlags) runGroup(cmd *cobra.Command, topic string, from origin) e
 	case from.kind != 's':
 		return usageError{fmt.Errorf("--from %q cannot be used with --group: use start or end, which apply to partitions without a committed offset (`ottla group reset-offsets` changes committed offsets)", f.from)}
 	}
+	c := consumption{flags: f, cmd: cmd, topic: topic, from: from, identified: time.Now()}
 	// A group waits for a topic that does not exist, in case it comes; whoever types a name wants to hear of it.
 	err := f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
 		topics, err := admin.ListTopics(ctx, topic)
 		if err == nil {
-			err = topics[topic].Err
+			c.id, err = topics[topic].ID, topics[topic].Err
 		}
 		if err != nil {
 			return brokerError("topic "+typed(topic), err, "")
@@ -41,7 +42,6 @@ func (f *consumeFlags) runGroup(cmd *cobra.Command, topic string, from origin) e
 	if err != nil {
 		return err
 	}
-	c := consumption{flags: f, cmd: cmd, topic: topic, from: from}
 	opts := []kgo.Opt{kgo.ConsumerGroup(f.group), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(reset), f.isolationLevel(),
 		kgo.DisableAutoCommit(), kgo.FetchMaxWait(500 * time.Millisecond), reportOutages(cmd.ErrOrStderr())}
 	if f.script {
@@ -116,6 +116,8 @@ func (c *consumption) pollGroup(ctx context.Context, client *kgo.Client) error {
 		done := ctx.Err() != nil || fetches.Empty() && c.isIdle()
 		if done {
 			fetches = nil
+		} else if err := c.checkTopicID(ctx, client, fetches); err != nil {
+			return err
 		}
 		for _, e := range fetches.Errors() {
 			if joinsAgain(e.Err) {
@@ -144,7 +146,8 @@ func (c *consumption) pollGroup(ctx context.Context, client *kgo.Client) error {
 			continue
 		}
 		if err := c.commit(ctx, client, printed); err != nil {
-			return fmt.Errorf("group %s: failed to commit offsets, so the last printed records may be read again: %w", typed(c.flags.group), err)
+			return fmt.Errorf("group %s: failed to commit offsets, so the last printed records may be read again: %w", typed(c.flags.group),
+				orReplaced(ctx, client, c.topic, err))
 		}
 		if done {
 			return nil

@@ -152,6 +152,8 @@ func (c *shareConsumption) pollShare(ctx context.Context) error {
 			c.active = time.Now()
 		case c.interrupted.Err() != nil, err == nil && c.isIdle():
 			return nil
+		case errors.Is(err, query.ErrTopicReplaced):
+			return topicError(c.topic, errTopicReplaced)
 		case err != nil && (endsShare(err) || time.Since(succeeded) >= f.timeout):
 			if errors.As(err, new(*query.TopicError)) {
 				return namedError(err)

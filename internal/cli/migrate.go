@@ -37,7 +37,8 @@ The exit code is 1 if a topic is blocked.`,
 		`Creates the topics and returns. The broker copies them in the background, also after a restart.
 Until "finish", clients can read them but not write to them.
 
-Run it again to change the rate or the credentials of a copy, or to add topics that match now.`,
+Run it again to change the rate or the credentials of a copy, or to add topics that match now.
+With the same --from flags and topics, --rate also works while the source is down.`,
 		" --from kafka1:9092 --from-config kafka.properties --topics 'mail.*'"},
 	{migrate.Status, "Show the lag, rate and time left of each copy",
 		`Shows the state of each copy. The lag is the number of offsets that are not copied yet.

@@ -97,6 +97,16 @@ func (p migrationReport) afterFinish() {
 	p.suggest(migrate.Status)
 }
 
+// printCloseCommands is not bounded like a section, because a topic that is left out would remain open.
+func (p migrationReport) printCloseCommands() {
+	if len(p.CloseSource) > 0 {
+		p.paragraph("To close the source for writes, run these commands, with --command-config FILE if it needs a login:")
+	}
+	for _, line := range p.CloseSource {
+		printLine(p.w, "  %s", line)
+	}
+}
+
 func (p migrationReport) afterAbort() {
 	names := p.inState(migrate.Aborted)
 	if len(names) == 0 {

@@ -112,7 +112,7 @@ func (p migrationReport) printDetails() error {
 	}
 	p.section("Topics that must move together:", append(incomplete, complete...))
 	p.section("Warnings:", p.Warnings)
-	p.section("To close the source for writes, run these commands, with --command-config FILE if it needs a login:", p.CloseSource)
+	p.printCloseCommands()
 	return nil
 }
 

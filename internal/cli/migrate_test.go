@@ -154,6 +154,13 @@ func TestMigrateOutputIsBoundedAndClean(t *testing.T) {
 	wantMigrate(t, target, "check --from source --topics a", exitFailed, "--from-config FILE or --from-set KEY")
 }
 
+func TestMigratePrintsAllCloseCommands(t *testing.T) {
+	target := fakeTarget(t, func(migrate.Request) migrate.Response {
+		return migrate.Response{CloseSource: append(make([]string, 2*linesShown), "the last command")}
+	})
+	wantMigrate(t, target, "finish --topics a", 0, "the last command")
+}
+
 func TestMigrateListsEachSettingOnce(t *testing.T) {
 	got := itemLines([]migrate.Item{
 		{Kind: "setting", Name: "a: retention.ms=1"}, {Kind: "setting", Name: "a: segment.ms=2"},

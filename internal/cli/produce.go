@@ -213,7 +213,7 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) error {
 	case p.mu.err != nil && missing && f.keepPartitions && strings.Contains(p.mu.err.Error(), "partitioning choice"):
 		return fmt.Errorf("topic %s was created on first use, with too few partitions for --keep-partitions: add partitions", typed(topic))
 	case p.mu.err != nil:
-		return mayNot(f.explain(brokerError("topic "+typed(topic), p.mu.err, "")), kmsg.ACLOperationWrite, topic, "")
+		return mayNot(f.explain(brokerError("topic "+typed(topic), orReplaced(ctx, client, topic, p.mu.err), "")), kmsg.ACLOperationWrite, topic, "")
 	}
 	return readErr
 }

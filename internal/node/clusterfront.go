@@ -33,6 +33,7 @@ type clusterFront struct {
 	fail      context.CancelCauseFunc            // shuts the broker down with an error
 
 	copyMemory *copier.Memory // shared by the copiers of all homes
+	copyPacer  copier.Pacer   // used while this broker has volume 0
 }
 
 // runLevel2 runs the broker until ctx is cancelled.

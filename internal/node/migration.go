@@ -41,7 +41,7 @@ func connectSource(c migrate.Connection, extra ...kgo.Opt) (*kgo.Client, error) 
 func (h *home) openCopier() error {
 	o := copier.Options{Catalog: h.catalog, Source: h.migrationSource, Connect: connectSource, Logger: h.logger}
 	if h.front != nil {
-		o.Memory = h.front.copyMemory
+		o.Memory, o.Pace = h.front.copyMemory, h.paceCopy
 	}
 	h.copier = copier.New(o)
 	return nil

@@ -37,6 +37,7 @@ var (
 
 // handleMigrationCalls serves these calls for all homes.
 func (c *clusterFront) handleMigrationCalls() {
+	paceCall.handle(c)
 	progressCall.handle(c)
 	verifyCall.handle(c)
 	groupNamesCall.handle(c)

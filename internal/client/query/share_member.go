@@ -118,11 +118,14 @@ func (m *ShareMember) sendHeartbeat(ctx context.Context, epoch int32) (*kmsg.Sha
 	return resp, codeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
+// ErrTopicReplaced reports that a name now belongs to a topic with another id.
+var ErrTopicReplaced = fmt.Errorf("the topic has another id: %w", kerr.UnknownTopicOrPartition)
+
 // findLeaders distributes the assigned partitions over the sessions. If it succeeds, there is at least one session.
 func (m *ShareMember) findLeaders(ctx context.Context) error {
 	t, err := m.c.Topic(ctx, m.topic)
 	if err == nil && m.topicID != [16]byte{} && m.topicID != t.ID {
-		err = kerr.UnknownTopicOrPartition // deleted and recreated
+		err = ErrTopicReplaced
 	}
 	if err != nil {
 		return &TopicError{m.topic, err}

@@ -9,6 +9,7 @@
 //	source.go    finding the leaders, and following the log starts
 //	link.go      requests to one leader
 //	limits.go    bounds on memory, rate and concurrency
+//	pace.go      one rate limit for all volumes
 //	fetcher.go   the loop that fetches and imports
 //	compare.go   whether the source's log still continues the copy
 //	holes.go     proof that the source has no batch in a range
@@ -50,6 +51,8 @@ type Options struct {
 	Connect func(migrate.Connection, ...kgo.Opt) (*kgo.Client, error)
 	Memory  *Memory // shared by the copiers of a broker; nil creates a separate one
 	Logger  *slog.Logger
+	// Pace calls the Pacer of the cluster. It is nil if there can be no other volume.
+	Pace func(context.Context, Charge) (time.Duration, error)
 }
 
 // Copier copies into the partitions of one volume. Its methods are safe for concurrent use.
@@ -157,15 +160,16 @@ func (c *Copier) sources(pl *plan) map[string]*source {
 			setProblems(parts, errNoSource)
 			continue
 		}
-		rate := float64(settings.BytesPerSecond) * float64(len(parts)) / float64(pl.total[key])
-		out[key] = &source{c: c, settings: settings, parts: parts, limiter: limiter{bytesPerSecond: rate}}
+		out[key] = &source{
+			c: c, key: key, settings: settings, parts: parts, share: float64(len(parts)) / float64(pl.total[key]),
+			limiter: limiter{bytesPerSecond: float64(settings.BytesPerSecond)},
+		}
 	}
 	return out
 }
 
 func (s *source) equal(other *source) bool {
-	return s.limiter.bytesPerSecond == other.limiter.bytesPerSecond && slices.Equal(s.parts, other.parts) &&
-		reflect.DeepEqual(s.settings, other.settings)
+	return s.share == other.share && slices.Equal(s.parts, other.parts) && reflect.DeepEqual(s.settings, other.settings)
 }
 
 // complete loads or closes partitions, and retries until that has succeeded for all. It does not need the source.

@@ -59,7 +59,7 @@ func (s *source) runFetcher(ctx context.Context, leader int32, routes []route) {
 	for _, r := range routes {
 		f.queue = append(f.queue, &cursor{route: r})
 	}
-	for wait := time.Duration(0); timing.Sleep(ctx, max(wait, s.limiter.delay())); {
+	for wait := time.Duration(0); timing.Sleep(ctx, max(wait, f.pace(ctx))); {
 		var due []*cursor
 		if due, wait = f.due(); len(due) > 0 {
 			f.round(ctx, due)

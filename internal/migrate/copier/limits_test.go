@@ -39,10 +39,6 @@ func TestRate(t *testing.T) {
 		if d := time.Since(before); d > burst {
 			r.t.Errorf("Verify took %v", d)
 		}
-		quarter := &plan{copying: r.copier.currentPlan().copying, total: map[string]int{"s": 24}}
-		if got := r.copier.sources(quarter)["s"].limiter.bytesPerSecond; got != rate/4 {
-			r.t.Errorf("a quarter of the partitions gets %v bytes a second", got)
-		}
 		r.then(func() { r.settings.BytesPerSecond = 0 })
 		for _, p := range r.copier.Progress() {
 			if p.End != 100 || p.Bytes != 100*int64(r.src.batches[0].Size()) {

@@ -40,6 +40,7 @@ type link struct {
 	byName    bool        // the last fetch had no topic ids
 	full      bool        // the last response was large, so there is probably a backlog
 	redirects bool        // the source has a replica selector that prefers a follower
+	unpaced   int         // bytes that were read since the last call of pace
 	release   func()      // non-nil while Memory is reserved
 	large     *kgo.Client // non-nil while the link may read large responses
 }
@@ -132,7 +133,7 @@ func (l *link) fetch(ctx context.Context, isolation int8, reads ...*read) {
 		}
 	}
 	l.full = bytes > fetchBytesMax/2
-	l.limiter.charge(bytes)
+	l.charge(bytes)
 }
 
 // fetchRequest keeps the order of the reads, in which the source fills the response.

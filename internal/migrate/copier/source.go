@@ -30,8 +30,10 @@ var errOtherCluster = errors.New("another cluster is at the source's address, so
 // source is the set of local partitions that are copied from one cluster.
 type source struct {
 	c        *Copier
+	key      string // of the settings
 	settings migrate.Source
 	parts    []*part
+	share    float64 // of the partitions that all volumes copy from the source
 	limiter  limiter
 	client   *kgo.Client
 	refresh  chan struct{} // requests new metadata

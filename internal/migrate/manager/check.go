@@ -90,6 +90,9 @@ func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
 		}
 		j.result.Topics = append(j.result.Topics, row)
 	}
+	if err := m.keepIDs(j, p); err != nil {
+		return nil, err
+	}
 	m.estimate(j, p, f)
 	j.result.Differences = slices.Concat(j.result.Differences, m.advise(ctx, l, names, f.topics), l.openTransactions(ctx, p.names, f.ends))
 	if len(p.fresh) > 0 {

@@ -19,6 +19,9 @@ func (m *Manager) start(ctx context.Context, j *job) error {
 	}
 	if err != nil {
 		j.result.Copied = nil // these were predictions
+		if p == nil || j.isBlocked() {
+			return m.changeOnlyRate(ctx, j, err)
+		}
 		return err
 	}
 	for i := range j.result.Topics {
@@ -114,12 +117,7 @@ func (m *Manager) reconnectLocked(p *proposal, key string, sources map[string]mi
 	if _, stored := sources[key]; !stored {
 		entries = append(entries, catalog.Entry{Key: key, Value: encode(p.source)})
 	}
-	for other, s := range sources {
-		if s.ClusterID == p.source.ClusterID && s.BytesPerSecond != p.source.BytesPerSecond {
-			s.BytesPerSecond = p.source.BytesPerSecond
-			entries = append(entries, catalog.Entry{Key: other, Value: encode(s)})
-		}
-	}
+	entries = append(entries, rateEntries(sources, p.source.ClusterID, p.source.BytesPerSecond)...)
 	if err := m.o.Catalog.SetEntries(catalog.TableSources, entries); err != nil {
 		return err
 	}

@@ -193,7 +193,10 @@ func (f *fixture) close(t *testing.T) {
 			f.run(t, line)
 		}
 	}
-	await(t, func() string { return fmt.Sprint(f.write(ctx, "mail"), f.write(ctx, "open")) }, "TOPIC_AUTHORIZATION_FAILED", "MESSAGE_TOO_LARGE")
+	large := func() error {
+		return f.client.ProduceSync(ctx, &kgo.Record{Topic: "open", Value: make([]byte, 11)}).FirstErr()
+	}
+	await(t, func() string { return fmt.Sprint(f.write(ctx, "mail"), large()) }, "TOPIC_AUTHORIZATION_FAILED", "MESSAGE_TOO_LARGE")
 	for _, topic := range selected {
 		if rate, problems, err := f.Sample(ctx, []string{topic}, 1); rate <= 0 || len(problems) > 0 || err != nil {
 			t.Errorf("the closed topic %s is not readable: %v, %v, %v", topic, rate, problems, err)

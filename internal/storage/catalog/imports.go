@@ -67,6 +67,7 @@ type ImportedTopic struct {
 	Partitions int32
 	Configs    map[string]string // from ImportableConfigs
 	Import     Import
+	ID         [16]byte // must be free, see FreeIDs; zero requests a new id
 }
 
 // CheckImport returns the reason why BeginImport would reject the topic, or nil. It changes nothing, and does not check
@@ -142,9 +143,14 @@ func (c *Catalog) BeginImport(topics []ImportedTopic, source Entry) error {
 		if err != nil {
 			return err
 		}
+		kept, err := t.keepIDs(topics, created)
+		if err != nil {
+			return err
+		}
 		if err := t.setEntries(TableSources, []Entry{source}); err != nil {
 			return err
 		}
+		t.addEntries(TableImportedIDs, kept)
 		if !t.hasImported {
 			t.add(change{kind: kindImports})
 		}

@@ -68,10 +68,10 @@ func TestRejectedImportChangesNothing(t *testing.T) {
 		{importedTopic("__consumer_offsets", 1), ErrInvalidRequest},
 		{importedTopic("b", UseDefault), ErrInvalidPartitions},
 		{importedTopic("b", PartitionsMax-int32(c.Topics()[0].PartitionCount())), ErrPolicyViolation},
-		{ImportedTopic{"b", 1, pairs("unknown=1"), copying}, ErrInvalidConfig},
-		{ImportedTopic{"b", 1, nil, Import{}}, ErrPolicyViolation},
-		{ImportedTopic{"b", 1, nil, Import{EpochBase: EpochBaseMax + 1}}, ErrPolicyViolation},
-		{ImportedTopic{"b", 1, nil, Import{1, true, strings.Repeat("x", ImportRecordBytesMax+1)}}, ErrPolicyViolation},
+		{ImportedTopic{Name: "b", Partitions: 1, Configs: pairs("unknown=1"), Import: copying}, ErrInvalidConfig},
+		{ImportedTopic{Name: "b", Partitions: 1, Import: Import{}}, ErrPolicyViolation},
+		{ImportedTopic{Name: "b", Partitions: 1, Import: Import{EpochBase: EpochBaseMax + 1}}, ErrPolicyViolation},
+		{ImportedTopic{Name: "b", Partitions: 1, Import: Import{1, true, strings.Repeat("x", ImportRecordBytesMax+1)}}, ErrPolicyViolation},
 	} {
 		if err := c.BeginImport([]ImportedTopic{good, x.topic}, testSource); !errors.Is(err, x.want) {
 			t.Errorf("case %d: got %v, want %v", i, err, x.want)
@@ -126,7 +126,7 @@ func TestImportedTopicsLife(t *testing.T) {
 	}
 	noErrors(t, setAllImports(c, Import{EpochBase: testEpochBase}))
 	check(false, 9)
-	if got := beginImport(t, c, ImportedTopic{"closed", 1, closed, copying}).Overrides(); len(got) > 0 {
+	if got := beginImport(t, c, ImportedTopic{Name: "closed", Partitions: 1, Configs: closed, Import: copying}).Overrides(); len(got) > 0 {
 		t.Errorf("the copy of a closed topic has %v", got)
 	}
 	if noErrors(t, c.DeleteTopic("closed")); len(c.Imports()) > 0 {
@@ -232,6 +232,6 @@ func TestImportableConfigs(t *testing.T) {
 		if !maps.Equal(got, pairs(x.want)) || strings.Join(slices.Sorted(maps.Keys(rejected)), " ") != x.rejected {
 			t.Errorf("%+v: got %v, rejected %v", x, got, rejected)
 		}
-		noErrors(t, c.CheckImport(ImportedTopic{"i", 1, got, copying}))
+		noErrors(t, c.CheckImport(ImportedTopic{Name: "i", Partitions: 1, Configs: got, Import: copying}))
 	}
 }

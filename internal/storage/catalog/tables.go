@@ -20,6 +20,8 @@ const (
 	// TableCopiedAccess is the ledger of the ACLs and quotas that were copied from other clusters. Versions that do not
 	// know a table keep its entries.
 	TableCopiedAccess Table = 5
+	// TableImportedIDs holds the topic ids that copies have kept, each with the name of its topic. See FreeIDs.
+	TableImportedIDs Table = 6
 )
 
 func (t Table) isSecret() bool { return t == TableUsers || t == TableSources }
