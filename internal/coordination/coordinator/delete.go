@@ -42,8 +42,10 @@ func (c *Coordinator) DeleteOffsets(ctx context.Context, req *kmsg.OffsetDeleteR
 
 // waitCode waits for a future and returns the code with which it failed.
 func waitCode(ctx context.Context, f *Future) (int16, error) {
-	_, err := f.Wait(ctx)
-	return f.code, err
+	if _, err := f.Wait(ctx); err != nil {
+		return 0, err // The future is not done, so the queue may still write its code.
+	}
+	return f.code, nil
 }
 
 func (s *shard) deleteOffsets(req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse) (*Future, int16) {

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/base/longtest"
 )
 
@@ -105,6 +108,29 @@ func TestFetchStopsAtRefusal(t *testing.T) {
 		asked = 0
 		if _, err := w.c.FetchOffsets(gone, &req, false, leave); !errors.Is(err, context.Canceled) || asked != 1 {
 			t.Errorf("after the client left: %d questions, %v", asked, err)
+		}
+	})
+}
+
+// TestFetchEndsBeforeItsCommitFails is for the race detector. A broker that is killed or loses its volume closes the
+// connection of a waiting OffsetFetch, and fails the commit for which it waits, with no order between the two.
+func TestFetchEndsBeforeItsCommitFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		faults := disk.NewFaults()
+		w := mustOpen(t, slowDisk{disk.NewFaulty(disk.NewMem(), faults)}, worldOptions{})
+		defer w.close()
+		mustCommit(t, w, simple("g", "t0", 0, 1))
+		pending, resp := w.startCommit(simple("g", "t0", 0, 2))
+		synctest.Wait()
+		faults.Crash() // the sync that is in progress fails at the end of its second
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		req := &kmsg.OffsetFetchRequestGroup{Group: "g", MemberEpoch: -1}
+		_, err := w.c.FetchOffsets(ctx, req, true, plenty)
+		<-pending.done // Any other synchronization with the coordinator before this would hide the race.
+		if code := resp.Topics[0].Partitions[0].ErrorCode; !errors.Is(err, context.DeadlineExceeded) || code != codeNotAvailable {
+			t.Errorf("the fetch returned %v, and the commit code %d", err, code)
 		}
 	})
 }
