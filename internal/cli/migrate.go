@@ -41,17 +41,21 @@ Run it again to change the rate or the credentials of a copy, or to add topics t
 With the same --from flags and topics, --rate also works while the source is down.`,
 		" --from kafka1:9092 --from-config kafka.properties --topics 'mail.*'"},
 	{migrate.Status, "Show the lag, rate and time left of each copy",
-		`Shows the state of each copy. The lag is the number of offsets that are not copied yet.
+		`Shows the state of each copy, and its differences from the source. The lag is the number of offsets
+that are not copied yet.
 The exit code is 1 if a copy has stopped.
 
 After "finish", it warns if clients still write to the source. The broker forgets the source's
 credentials within an hour. To check it later, add --from and --from-config.`, ""},
 	{migrate.Finish, "Cut over: complete the copy, and open the topics for writes",
-		`Waits until the source has stopped growing and has no open transaction, copies the committed offsets
-once more, compares both sides, and opens the topics for writes. Stop the producers and consumers
-of the topics first. The command waits up to --timeout. You can interrupt it and run it again.
+		`Waits until the source has stopped growing and has no open transaction, compares both sides, copies
+what has changed, and opens the topics for writes. Stop the producers and consumers of the topics
+first. The command waits up to --timeout. You can interrupt it and run it again.
 
-If the source is dead, --force opens the topics without it. Records that are not copied yet are then
+It refuses a difference that would lose, skip or repeat records, or widen access, until --accept
+names its kind. --dry-run lists the differences, and changes nothing.
+
+--force refuses nothing, and also works if the source is dead. Records that it cannot copy are then
 missing for good, and transactions that are open in the copy are aborted.`,
 		" --topics 'mail.*'"},
 	{migrate.Abort, "End a copy without a cut-over",
@@ -170,7 +174,7 @@ func (m *migration) whyUnfinished(ctx context.Context, err error) string {
 
 // reportUnfinished prints the state in which a request without a result has left the topics.
 func (m *migration) reportUnfinished(cmd *cobra.Command, request migrate.Request, why string) error {
-	if m.operation == migrate.Check || m.operation == migrate.Status {
+	if m.operation == migrate.Check || m.operation == migrate.Status || m.dryRun {
 		return m.report(cmd, &migrate.Response{Error: why})
 	}
 	<-time.After(lastStatusDelay)

@@ -26,6 +26,11 @@ type migration struct {
 	topics       []string
 	rate         string
 	force        bool
+	dryRun       bool
+	accept       []string
+	groupNames   []string
+	noACLs       bool
+	noQuotas     bool
 
 	pending string // the broker's last report while the operation was running
 }
@@ -43,21 +48,29 @@ func (m *migration) addFlags(p *pflag.FlagSet) {
 	}
 	if m.needsSource() {
 		p.StringVar(&m.rate, "rate", "", "maximum bytes per second to read from the source, such as 50MB; 0 removes the limit")
+		p.StringArrayVar(&m.groupNames, "groups", nil, "copy only the offsets of these groups, in the form of --topics (default all)")
+		p.BoolVar(&m.noACLs, "no-acls", false, "do not copy or compare ACLs")
+		p.BoolVar(&m.noQuotas, "no-quotas", false, "do not copy or compare quotas")
 	}
 	if m.operation == migrate.Finish {
-		p.BoolVar(&m.force, "force", false, "open the topics without the source; records that are not copied yet will be missing")
+		p.BoolVar(&m.force, "force", false, "open the topics even without the source; records that it cannot deliver will be missing")
+		p.BoolVar(&m.dryRun, "dry-run", false, "only list the differences; the exit code is 1 if finish would refuse one")
+		p.StringSliceVar(&m.accept, "accept", nil, "finish in spite of blocking differences of these kinds: "+strings.Join(kindNames(), ", "))
 	}
 }
 
 // request builds the request from the flags. All its errors are usage errors.
 func (m *migration) request(p *pflag.FlagSet) (r migrate.Request, err error) {
-	r = migrate.Request{Operation: m.operation, Force: m.force}
+	r = migrate.Request{Operation: m.operation, Force: m.force, DryRun: m.dryRun}
 	for _, name := range []string{"from", "from-config", "rate"} {
 		if p.Changed(name) && strings.Trim(p.Lookup(name).Value.String(), " ,") == "" {
 			return r, fmt.Errorf("--%s is empty; check for an unset shell variable", name)
 		}
 	}
 	if r.Topics, err = m.patterns(); err != nil {
+		return r, err
+	}
+	if err := m.addChoices(p, &r); err != nil {
 		return r, err
 	}
 	if m.rate != "" {
@@ -75,6 +88,34 @@ func (m *migration) request(p *pflag.FlagSet) (r migrate.Request, err error) {
 		}
 	}
 	return r, nil
+}
+
+func kindNames() (names []string) {
+	for _, kind := range migrate.Kinds {
+		names = append(names, string(kind))
+	}
+	return names
+}
+
+// addChoices sets only the fields whose flags are given, because an older broker rejects those that it does not know.
+func (m *migration) addChoices(p *pflag.FlagSet, r *migrate.Request) (err error) {
+	if p.Changed("accept") && len(m.accept) == 0 {
+		return errors.New("--accept is empty; check for an unset shell variable")
+	}
+	for _, name := range m.accept {
+		if name = strings.TrimSpace(name); !slices.Contains(kindNames(), name) {
+			return fmt.Errorf("--accept %s: the kinds of differences are %s", typed(name), phrase.List(kindNames()))
+		}
+		r.Accept = append(r.Accept, migrate.Kind(name))
+	}
+	if p.Changed("no-acls") {
+		r.ACLs = new(!m.noACLs)
+	}
+	if p.Changed("no-quotas") {
+		r.Quotas = new(!m.noQuotas)
+	}
+	r.Groups, err = m.patternsOf("--groups", m.groupNames)
+	return err
 }
 
 // sourceWords adapts a message about connection settings to the flags of the source.
@@ -121,24 +162,28 @@ func (m *migration) patterns() (all []string, err error) {
 	if len(m.topics) == 0 && m.operation != migrate.Status {
 		return nil, errors.New("--topics is required, for example --topics 'mail.*'; '.*' selects all topics")
 	}
-	for _, list := range m.topics {
+	return m.patternsOf("--topics", m.topics)
+}
+
+func (m *migration) patternsOf(flag string, lists []string) (all []string, err error) {
+	for _, list := range lists {
 		patterns := splitPatterns(list)
 		if len(patterns) == 0 {
-			return nil, errors.New("--topics is empty; check for an unset shell variable")
+			return nil, fmt.Errorf("%s is empty; check for an unset shell variable", flag)
 		}
 		all = append(all, patterns...)
 	}
 	for _, pattern := range all {
 		_, err := regexp.Compile(pattern)
 		if meant := globStar.ReplaceAllString(pattern, "$1.*"); meant != pattern {
-			hint := fmt.Sprintf("--topics takes regular expressions: did you mean %s instead of %s?", shellWord(meant), shellWord(pattern))
+			hint := fmt.Sprintf("%s takes regular expressions: did you mean %s instead of %s?", flag, shellWord(meant), shellWord(pattern))
 			if err != nil {
 				return nil, errors.New(hint)
 			}
 			m.warn(hint)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("--topics: %w", err)
+			return nil, fmt.Errorf("%s: %w", flag, err)
 		}
 	}
 	return all, nil
@@ -173,6 +218,18 @@ func (m *migration) command(operation migrate.Operation, names ...string) string
 		if m.rate != "" {
 			line += " --rate " + shellWord(m.rate)
 		}
+		if len(m.groupNames) > 0 {
+			line += " --groups " + shellWord(strings.Join(m.groupNames, ","))
+		}
+		if m.noACLs {
+			line += " --no-acls"
+		}
+		if m.noQuotas {
+			line += " --no-quotas"
+		}
+	}
+	if operation == migrate.Finish && len(m.accept) > 0 {
+		line += " --accept " + shellWord(strings.Join(m.accept, ","))
 	}
 	switch {
 	case operation == migrate.Status:

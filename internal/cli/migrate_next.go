@@ -24,6 +24,9 @@ func (p migrationReport) printNextStep() {
 	case p.operation == migrate.Start && len(p.inState(migrate.Copying)) > 0:
 		p.paragraph("%s being copied, and read-only here until the cut-over. To follow the copy, run:", topicsAre(p.inState(migrate.Copying)))
 		p.suggest(migrate.Status)
+	case p.dryRun:
+		p.paragraph("No difference stops the cut-over now. Nothing was changed. To cut over, run:")
+		p.suggest(migrate.Finish)
 	case p.operation == migrate.Finish:
 		p.afterFinish()
 	case p.operation == migrate.Abort:
@@ -142,6 +145,8 @@ func (p migrationReport) afterStatus() {
 		p.paragraph("%s closing. The broker will allow writes without another command.", topicsAre(closing))
 	case some(func(t migrate.Topic) bool { return t.State == migrate.Copying && t.Problem != "" }):
 		p.paragraph("The broker keeps retrying. The lag may be out of date. If the source is lost, see `ottla migrate finish --help`.")
+	case slices.ContainsFunc(p.Differences, func(d migrate.Difference) bool { return d.Blocks() && d.Kind != migrate.OfReaders }):
+		p.paragraph("Remove the differences that finish refuses before you stop the applications.")
 	case len(copying) > 0:
 		p.paragraph("When the lag is small, stop the producers and consumers on the source, and run:")
 		p.suggest(migrate.Finish, copying...)

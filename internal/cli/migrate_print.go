@@ -96,11 +96,13 @@ func (p migrationReport) printDetails() error {
 	}
 	p.section("Problems:", itemLines(problems))
 	copied, skipped := "Also copied:", "Not copied:"
-	if p.operation == migrate.Check {
+	if p.operation == migrate.Check || p.dryRun {
 		copied, skipped = "Would also be copied:", "Would not be copied:"
 	}
 	p.section(copied, itemLines(p.Copied))
-	p.section(skipped, itemLines(p.Skipped))
+	p.section(skipped, itemLines(slices.DeleteFunc(slices.Clone(p.Skipped), func(item migrate.Item) bool {
+		return slices.ContainsFunc(p.Differences, func(d migrate.Difference) bool { return d.Name == item.Name && d.Reason == item.Reason })
+	})))
 	var incomplete, complete []string
 	for _, t := range p.Together {
 		line := fmt.Sprintf("%s (read by %s)", someNames(t.Topics), someNames(t.Groups))
@@ -111,9 +113,34 @@ func (p migrationReport) printDetails() error {
 		}
 	}
 	p.section("Topics that must move together:", append(incomplete, complete...))
-	p.section("Warnings:", p.Warnings)
+	p.printDifferences()
 	p.printCloseCommands()
 	return nil
+}
+
+// printDifferences prints a section for each severity. The warnings of the response repeat some of the differences.
+func (p migrationReport) printDifferences() {
+	lines := func(keep func(migrate.Difference) bool) (lines []string) {
+		for _, kind := range migrate.Kinds {
+			chosen := slices.DeleteFunc(slices.Clone(p.Differences), func(d migrate.Difference) bool { return d.Kind != kind || !keep(d) })
+			for _, line := range migrate.Lines(chosen, someNames) {
+				lines = append(lines, "["+string(kind)+"] "+line)
+			}
+		}
+		return lines
+	}
+	of := func(s migrate.Severity) []string {
+		return lines(func(d migrate.Difference) bool { return d.Severity == s })
+	}
+	if p.operation != migrate.Finish || p.Error == "" { // That error lists them.
+		p.section("Differences that finish refuses, unless --accept names their kind:", lines(migrate.Difference.Blocks))
+	}
+	p.section("Accepted differences:", lines(func(d migrate.Difference) bool { return d.Accepted }))
+	p.section("Differences that finish waits for, or removes:", of(migrate.Pending))
+	p.section("Warnings:", append(of(migrate.Warning), slices.DeleteFunc(slices.Clone(p.Warnings), func(warning string) bool {
+		return slices.ContainsFunc(p.Differences, func(d migrate.Difference) bool { return strings.HasSuffix(warning, d.Reason) })
+	})...))
+	p.section("Notes:", of(migrate.Note))
 }
 
 func (p migrationReport) printTable(topics []migrate.Topic) error {
@@ -149,7 +176,7 @@ func (p migrationReport) columns() (heading []string, cells func(migrate.Topic) 
 		}
 	case p.operation == migrate.Start:
 		return nil, func(migrate.Topic) []string { return nil }
-	case p.operation != migrate.Status && p.Error == "":
+	case p.operation != migrate.Status && p.Error == "" && !p.dryRun:
 		return []string{"LAST KNOWN LAG", "AS OF (UTC)", "ABORTED TRANSACTIONS"}, func(t migrate.Topic) []string {
 			contact := unknownCell
 			if !t.Contact.IsZero() {

@@ -138,11 +138,6 @@ type followResponse struct {
 	InUse bool `json:"in_use,omitempty"`
 }
 
-// AdvanceOffsets implements manager.Volumes.
-func (v migrationVolumes) AdvanceOffsets(ctx context.Context, group string, offsets []migrate.Offset) error {
-	return v.FollowOffsets(ctx, migrate.Group{Name: []byte(group), Offsets: offsets})
-}
-
 // FollowOffsets implements manager.Volumes.
 func (v migrationVolumes) FollowOffsets(ctx context.Context, g migrate.Group) error {
 	if err := v.h.groups.EnsureTopic(); err != nil {

@@ -148,31 +148,6 @@ func adviseVersion(ctx context.Context, l *link, names []string, topics map[stri
 	return out
 }
 
-// openTransactions returns a difference for each topic whose copy would stop short of its end. ends is an earlier
-// result of survey.Source.Ends.
-func (l *link) openTransactions(ctx context.Context, names []string, ends map[string][]survey.Ends) (out []migrate.Difference) {
-	suspects := filter(names, func(name string) bool {
-		return slices.ContainsFunc(ends[name], func(e survey.Ends) bool { return e.Stable < e.End })
-	})
-	// Any write between the reads of the two offsets also separates them. Only a transaction keeps the stable offset
-	// below an earlier end. If this read fails, the first one stands.
-	later, _ := query(ctx, l.survey.Ends, suspects)
-	for _, name := range suspects {
-		for i, e := range ends[name] {
-			if again := later[name]; i < len(again) && again[i].Err == nil {
-				e.Stable = again[i].Stable
-			}
-			if e.Stable < e.End {
-				out = append(out, migrate.Difference{Kind: migrate.OfRecords, Severity: migrate.Pending, Name: name,
-					Reason: fmt.Sprintf("an open transaction on the source holds back partition %d at offset %d of %d, and finish waits for it; "+
-						"if it does not end, see ottla txn hanging", i, e.Stable, e.End)})
-				break
-			}
-		}
-	}
-	return out
-}
-
 // busyTopics returns a difference for each topic that one producer with default settings could not keep up with here.
 // It is of use only before a copy, whose large commits raise the latency.
 func (m *Manager) busyTopics(ctx context.Context, l *link, sizes map[string]survey.Size) (out []migrate.Difference) {

@@ -45,7 +45,7 @@ func TestCheckComparesBrokerLimits(t *testing.T) {
 			}}}
 			return resp, nil, resource.ResourceType == kmsg.ConfigResourceTypeBroker
 		})
-		f.equal("[settings warning offsets.retention.minutes settings warning group.min.session.timeout.ms settings warning auto.create.topics.enable]",
+		f.equal("[settings warning auto.create.topics.enable settings warning group.min.session.timeout.ms settings warning offsets.retention.minutes]",
 			f.advised("source's brokers", "mail"))
 		code = kerr.ClusterAuthorizationFailed.Code
 		f.equal("[settings warning *]", f.advised("limits of the source's brokers", "mail"))

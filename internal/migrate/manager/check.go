@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"ottla/internal/base/phrase"
 	"ottla/internal/migrate/survey"
 	"ottla/internal/protocol/migrate"
@@ -71,6 +69,9 @@ func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
 	}
 	l.source.ClusterID, l.source.BytesPerSecond = cluster.ID, m.rateFor(j, cluster.ID)
 	p := &proposal{link: l}
+	if p.selection, err = m.selectionFor(j, cluster.ID); err != nil {
+		return nil, err
+	}
 	reportInternal(j, cluster)
 	names := filter(cluster.Topics, j.patterns.match)
 	if len(names) == 0 {
@@ -94,11 +95,11 @@ func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
 		return nil, err
 	}
 	m.estimate(j, p, f)
-	j.result.Differences = slices.Concat(j.result.Differences, m.advise(ctx, l, names, f.topics), l.openTransactions(ctx, p.names, f.ends))
+	j.result.Differences = append(j.result.Differences, m.advise(ctx, l, names, f.topics)...)
 	if len(p.fresh) > 0 {
 		j.result.Differences = append(j.result.Differences, m.busyTopics(ctx, l, f.sizes)...)
 	}
-	reportGroups(ctx, j, p)
+	reportSource(ctx, j, p, f)
 	m.omitCopied(j.result.Together, cluster.ID)
 	return p, nil
 }
@@ -189,6 +190,7 @@ func (m *Manager) admit(j *job, p *proposal, f findings, sources map[string]migr
 	}
 	record := migrate.Record{State: migrate.Copying, SourceTopicID: source.ID, Started: time.Now().UTC()}
 	size.storeIn(&record)
+	noteStart(&record, name, j.patterns, p.selection)
 	topic := catalog.ImportedTopic{Name: name, Partitions: source.Partitions, Configs: configs, Import: catalog.Import{
 		EpochBase: max(source.HighestEpoch, 0) + migrate.EpochMargin, ReadOnly: true, Record: encode(record),
 	}}
@@ -246,22 +248,24 @@ func dropsTombstonesWithin(t survey.Topic, seconds float64) bool {
 	return err == nil && ms < 1000*seconds && strings.Contains(t.Setting("cleanup.policy"), "compact")
 }
 
-func reportGroups(ctx context.Context, j *job, p *proposal) {
+// reportSource adds the parts of the comparison that need no copy.
+func reportSource(ctx context.Context, j *job, p *proposal, f findings) {
 	if len(p.names) == 0 {
 		return
 	}
 	j.setPending("reading the groups of the source")
-	groups, skipped, err := p.link.groups(ctx, p.names)
-	if err != nil && !errors.Is(err, kerr.UnstableOffsetCommit) {
-		j.warnf("not all committed offsets could be read, which finish requires: %v", err)
+	c, source := &comparison{}, p.readGroups(ctx, p.names, p.selection)
+	c.addUnread(source)
+	for _, name := range p.names {
+		c.addSourceEnds(name, f.ends[name], false)
 	}
-	for _, g := range groups {
+	for _, g := range source.groups {
 		if len(g.Offsets) > 0 {
-			j.result.Copied = append(j.result.Copied, migrate.Item{Kind: "group", Name: g.Name})
+			c.result.Copied = append(c.result.Copied, migrate.Item{Kind: "group", Name: g.Name})
 		}
 	}
-	p.groups, j.result.Together = groups, survey.Together(survey.WithChangelogs(groups, p.link.topics), p.names)
-	j.result.Skipped = append(j.result.Skipped, skipped...)
+	p.groups, c.result.Together = source.groups, survey.Together(survey.WithChangelogs(source.groups, p.link.topics), p.names)
+	j.addComparison(c)
 }
 
 // omitCopied removes the topics that an earlier start has selected from the missing topics of each set.
@@ -281,10 +285,7 @@ func (m *Manager) reportAccess(ctx context.Context, j *job, p *proposal, step ac
 		return
 	}
 	j.setPending("reading the ACLs and quotas of the source")
-	access, err := m.compareAccess(ctx, p.link, accessScope{p.names, p.groups, p.selection, step, false})
-	if err != nil {
-		j.warnf("the ACLs and quotas are incomplete: %v", err)
-	}
-	j.result.Copied, j.result.Skipped = append(j.result.Copied, access.copied...), append(j.result.Skipped, access.skipped...)
-	j.result.Differences = append(j.result.Differences, access.differences...)
+	c := &comparison{}
+	m.addAccess(ctx, c, p.link, accessScope{topics: p.names, groups: p.groups, selection: p.selection, step: step})
+	j.addComparison(c)
 }

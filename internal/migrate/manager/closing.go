@@ -88,9 +88,14 @@ func (m *Manager) complete(ctx context.Context, cs copies, r reports) error {
 func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([]migrate.Item, error) {
 	limited, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	// The offsets of a copy that had stopped may refer to other records.
-	plan := m.planCommits(filter(cs, func(c topicCopy) bool { return c.Problem == "" }), r, false)
-	if err := m.storeOffsets(limited, plan); err != nil {
+	// The offsets of a copy that had stopped may refer to other records. Those of an ordinary finish were compared, and
+	// must stay so.
+	uncompared := filter(cs, func(c topicCopy) bool { return c.Problem == "" && (c.Forced || c.Outcome == migrate.Aborted) })
+	if len(uncompared) == 0 {
+		return nil, nil
+	}
+	plan, err := m.storeOffsets(limited, uncompared, r)
+	if err != nil {
 		var since time.Time
 		m.track(cs[0].ID, func(t *tracker) {
 			if t.offsetsFailing.IsZero() {
@@ -102,9 +107,14 @@ func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([
 			return nil, err
 		}
 	}
-	_, skipped := plan.items()
-	for _, group := range plan.groups(func(c *commit) bool { return c.err == nil && c.clamped }) {
-		skipped = append(skipped, migrate.Item{Kind: "group", Name: group, Reason: "the group was past the end of the copy, and continues at that end"})
+	skipped := plan.failed()
+	if err != nil && len(skipped) == 0 {
+		skipped = append(skipped, migrate.Item{Kind: "group", Name: everything, Reason: err.Error()})
+	}
+	for id, g := range plan {
+		if g.err == nil && g.clamped {
+			skipped = append(skipped, migrate.Item{Kind: "group", Name: id.name, Reason: "the group was past the end of the copy, and continues at that end"})
+		}
 	}
 	return skipped, ctx.Err()
 }

@@ -5,11 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ottla/internal/base/timing"
 	"ottla/internal/migrate/survey"
@@ -29,46 +26,45 @@ type notYet string
 // Error returns the text for Response.Pending.
 func (n notYet) Error() string { return string(n) }
 
-func waitFor(format string, args ...any) error {
-	return notYet("waiting for " + fmt.Sprintf(format, args...))
-}
-
-// cutover is the part of a finish that needs the source. It ends with the decision.
+// cutover is the part of a finish that needs the source. It ends with the decision, which always follows a complete
+// comparison that has found nothing pending, and nothing blocking that the user has not accepted.
 type cutover struct {
-	*Manager
-	job       *job
-	requested copies           // in any state
-	links     map[string]*link // by the key of the source
+	*comparer
+	requested copies // in any state
+
+	last       *comparison     // the last complete one
+	unverified comparison      // the failures of the last call of verify
+	inUse      map[string]bool // the groups whose offsets could not be stored, because they are in use here
+	tolerated  time.Time       // the first failure whose difference was accepted
 
 	ends    map[topicID][]survey.Ends
 	changed time.Time // when ends last changed
-	growing string    // the topic that changed then; empty for the first look
 }
 
-// cutOver repeats attempts until none of the copies is Copying.
-func (m *Manager) cutOver(ctx context.Context, j *job, cs copies) error {
-	const hint = "nothing was opened for writes; use --force to finish with the records that are copied"
-	o := &cutover{Manager: m, job: j, requested: cs, links: map[string]*link{}, ends: map[topicID][]survey.Ends{}}
-	before, healthy := j.result, time.Now()
-	j.setPending("connecting to the source")
-	for {
-		cs = m.reread(cs)
-		if stopped := cs.in(migrate.Stopped); len(stopped) > 0 {
-			return fmt.Errorf("the copy of %s has stopped: %s; %s", stopped[0].Name, stopped[0].Problem, hint)
-		}
-		if cs = cs.in(migrate.Copying); len(cs) == 0 {
+func (m *Manager) newCutover(j *job, cs copies) *cutover {
+	return &cutover{comparer: m.newComparer(j), requested: cs, ends: map[topicID][]survey.Ends{}}
+}
+
+// run repeats attempts until the end of all copies is decided.
+func (o *cutover) run(ctx context.Context) error {
+	j := o.job
+	j.setPending("comparing the copy with the source")
+	for healthy := time.Now(); ; {
+		cs := o.reread(o.requested).in(migrate.Copying, migrate.Stopped)
+		if len(cs) == 0 {
 			return nil
 		}
 		err := o.attempt(ctx, cs)
 		if err == nil {
 			return nil
 		}
-		j.result = before
 		if reason, ok := errors.AsType[notYet](err); ok {
 			j.setPending(string(reason))
 			healthy = time.Now()
-		} else if j.setPending("retrying after an error: " + err.Error()); time.Since(healthy) > failingMax {
-			return fmt.Errorf("%w; %s", err, hint)
+		} else if r, refused := errors.AsType[*refusal](err); refused && !r.temporary || time.Since(healthy) > failingMax {
+			return o.explain(ctx, cs, err)
+		} else {
+			j.setPending("retrying, because " + firstLine(err))
 		}
 		if !timing.Sleep(ctx, attemptInterval) {
 			return ctx.Err()
@@ -76,209 +72,173 @@ func (m *Manager) cutOver(ctx context.Context, j *job, cs copies) error {
 	}
 }
 
-// attempt makes all checks, and decides if they pass. The ends are read first and last, so all other steps saw the
-// source in the state that was compared.
+// attempt makes all checks, and decides if they pass.
 func (o *cutover) attempt(ctx context.Context, cs copies) error {
-	if err := o.requireQuiet(ctx, cs); err != nil {
-		return err
+	var c *comparison
+	if o.last == nil || len(o.last.unreachable) > 0 {
+		// This refuses before the wait for records what that wait cannot mend, and notes the offsets of the groups.
+		o.last = o.compare(ctx, cs)
+		c = o.last
+	} else {
+		c = o.compareEnds(ctx, cs)
 	}
-	if err := o.compare(cs, o.poll(ctx, cs)); err != nil {
+	if err := o.awaitRecords(ctx, cs, c); err != nil {
 		return err
 	}
 	o.job.setPending("comparing the copy with the source")
-	if err := o.eachSource(ctx, cs, o.refresh); err != nil {
+	if err := o.verify(ctx, cs.without(c.lost)); err != nil {
 		return err
 	}
-	verified, err := o.verify(ctx, cs)
-	if err != nil {
+	if err := o.compareAgain(ctx, cs); err != nil {
 		return err
 	}
 	o.job.setPending("copying committed offsets, ACLs and quotas")
-	err = o.eachSource(ctx, cs, func(ctx context.Context, l *link, part copies) error { return o.copyRest(ctx, l, part, cs, verified) })
+	applied, err := o.apply(ctx, o.last)
 	if err != nil {
 		return err
 	}
-	if err := o.requireQuiet(ctx, cs); err != nil {
-		return err
+	if len(o.last.with(migrate.Pending)) > 0 {
+		if err := o.compareAgain(ctx, o.reread(cs)); err != nil {
+			return err
+		}
+	}
+	if pending := o.last.with(migrate.Pending); len(pending) > 0 {
+		if pending[0].Kind == migrate.OfGroups {
+			return waitFor(pending[0])
+		}
+		return fmt.Errorf("a difference remains: %v", pending[0])
+	}
+	if r := o.refuse(applied); r != nil {
+		return r
 	}
 	if err := o.job.confirmClient(ctx); err != nil {
 		return err
 	}
-	return o.decide(ctx, cs, func(c *topicCopy) error {
-		if c.State != migrate.Copying || c.PartitionCount() != len(o.ends[c.ID]) {
-			return waitFor("another comparison, because topic %s has changed", c.Name)
-		}
-		size, err := extentOf(o.ends[c.ID])
-		size.storeIn(&c.Record)
-		c.Outcome = migrate.Finished
-		return err
-	})
+	return o.conclude(ctx, cs)
 }
 
-func (o *cutover) eachSource(ctx context.Context, cs copies, f func(context.Context, *link, copies) error) (err error) {
-	for key, part := range cs.bySource() {
-		if o.links[key] == nil {
-			if o.links[key], err = o.connect(ctx, o.sources()[key]); err != nil {
-				return err
-			}
+func waitFor(d migrate.Difference) error { return notYet("waiting: " + d.String()) }
+
+// compareAgain makes a complete comparison. It returns nil if only offsets, settings and rules are left to copy.
+func (o *cutover) compareAgain(ctx context.Context, cs copies) error {
+	o.last = o.compare(ctx, cs)
+	o.last.merge(&o.unverified)
+	for i, d := range o.last.differences {
+		// A group that has members here, but no offsets yet, is in no report.
+		if d.Kind == migrate.OfOffsets && d.Severity == migrate.Pending && o.inUse[d.Name] {
+			o.last.differences[i].Severity, o.last.differences[i].Reason = migrate.Blocking, groupInUse
 		}
-		if err := f(ctx, o.links[key], part); err != nil {
+	}
+	return o.awaitRecords(ctx, cs, o.last)
+}
+
+// awaitRecords returns nil if c refuses nothing, no records are pending, and the ends are unchanged for quietPeriod.
+func (o *cutover) awaitRecords(ctx context.Context, cs copies, c *comparison) error {
+	quiet := time.Since(o.changed) >= quietPeriod
+	for id, ends := range c.ends {
+		if !slices.EqualFunc(ends, o.ends[id], func(a, b survey.Ends) bool { return a.End == b.End && a.LogEnd == b.LogEnd }) {
+			o.ends[id], o.changed, quiet = ends, time.Now(), false
+		}
+	}
+	if r := o.refuse(c); r != nil {
+		return r
+	}
+	if i := slices.IndexFunc(c.differences, func(d migrate.Difference) bool { return d.Kind == migrate.OfRecords && d.Severity == migrate.Pending }); i >= 0 {
+		if slices.ContainsFunc(cs, func(t topicCopy) bool { return len(c.ends[t.ID]) > t.PartitionCount() }) {
+			return cmp.Or(o.followSources(ctx, cs), waitFor(c.differences[i]))
+		}
+		return waitFor(c.differences[i])
+	}
+	if c.failure != nil && o.tolerated.IsZero() {
+		o.tolerated = time.Now()
+	}
+	switch {
+	case c.failure != nil && time.Since(o.tolerated) < failingMax: // accepted, but a retry may still save the loss
+		return notYet("retrying, because " + c.failure.Error())
+	case !quiet:
+		return notYet(fmt.Sprintf("waiting for %.0f seconds without a write to the source", quietPeriod.Seconds()))
+	}
+	return nil
+}
+
+// followSources applies the partition counts and settings of the sources, without waiting for their followers.
+func (o *cutover) followSources(ctx context.Context, cs copies) error {
+	for key, part := range cs.in(migrate.Copying).bySource() {
+		if _, err := o.followTopics(ctx, o.links[key], part); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// requireQuiet reads the source's ends. It returns nil if no transaction is open, and they are unchanged for
-// quietPeriod.
-func (o *cutover) requireQuiet(ctx context.Context, cs copies) error {
-	began, before := time.Now(), maps.Clone(o.ends)
-	if err := o.eachSource(ctx, cs, o.readEnds); err != nil {
-		return err
-	}
-	quiet := began.Sub(o.changed) >= quietPeriod
-	for _, c := range cs {
-		for i, e := range o.ends[c.ID] {
-			// The two offsets are not read at the same moment, so ordinary writes also make them differ.
-			if old := before[c.ID]; e.Stable < e.End && (quiet || i < len(old) && old[i].Stable == e.Stable) {
-				return waitFor("an open transaction on the source, in topic %s, partition %d, at offset %d", c.Name, i, e.Stable)
-			}
-		}
-	}
-	switch {
-	case quiet:
-		return nil
-	case o.growing != "":
-		return waitFor("writes to the source to stop; topic %s is still growing", o.growing)
-	}
-	return waitFor("%.0f seconds without a write to the source", quietPeriod.Seconds())
-}
-
-func (o *cutover) readEnds(ctx context.Context, l *link, cs copies) error {
-	all, err := query(ctx, l.survey.Ends, cs.names())
-	if err != nil {
-		return err
-	}
-	current := true
-	for _, c := range cs {
-		ends, old := all[c.Name], o.ends[c.ID]
-		if _, err := extentOf(ends); err != nil {
-			return fmt.Errorf("topic %s: %w", c.Name, err)
-		}
-		if !slices.EqualFunc(ends, old, func(a, b survey.Ends) bool { return a.End == b.End }) {
-			if o.changed = time.Now(); old != nil {
-				o.growing = c.Name
-			}
-		}
-		o.ends[c.ID] = ends
-		current = current && len(ends) == c.PartitionCount()
-	}
-	if current {
+// verify compares the last batch of each partition with the source.
+func (o *cutover) verify(ctx context.Context, cs copies) error {
+	if o.unverified = (comparison{}); len(cs) == 0 {
 		return nil
 	}
-	return cmp.Or(o.refresh(ctx, l, cs), waitFor("the copy of new partitions"))
-}
-
-// refresh checks the identity of the source and its topics, and applies their partition counts and settings.
-func (o *cutover) refresh(ctx context.Context, l *link, cs copies) error {
-	if _, err := l.cluster(ctx); err != nil {
-		return err
-	}
-	problem, err := o.followTopics(ctx, l, cs)
-	return cmp.Or(err, problem)
-}
-
-// compare returns nil if every partition has the offsets of the source. The start of a copy may be higher, because a
-// new leader of the source may not have deleted as much as the former one.
-func (o *cutover) compare(cs copies, r reports) error {
-	for _, c := range cs {
-		for i, p := range r.of(c) {
-			e := o.ends[c.ID][i]
-			behind := p.End != e.End || p.Start < e.Start
-			switch {
-			case !p.Loaded || p.Diverged || behind && p.Problem != "":
-				return waitFor("topic %s, %s", c.Name, p.Problem)
-			case behind:
-				return waitFor("the copy to catch up: topic %s, partition %d has offsets %d to %d, and the source %d to %d", c.Name, i, p.Start, p.End, e.Start, e.End)
-			case p.Stable != e.Stable:
-				return fmt.Errorf("topic %s, partition %d: the last stable offset is %d here, but %d on the source", c.Name, i, p.Stable, e.Stable)
-			}
-		}
-	}
-	return nil
-}
-
-func (o *cutover) verify(ctx context.Context, cs copies) (reports, error) {
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
 	r := newReports(o.o.Volumes.Verify(ctx, cs.ids()))
 	if err := o.stopDiverged(cs, r); err != nil {
-		return r, err
+		return err
 	}
 	for _, c := range cs {
-		if problem := summarize(r.of(c)).problem; problem != "" {
-			return r, fmt.Errorf("failed to compare topic %s with the source: %s", c.Name, problem)
+		if s := summarize(r.of(c)); s.diverged != "" {
+			return notYet("the copy of " + c.Name + " has stopped") // the next attempt refuses that
+		} else if s.problem != "" {
+			o.unverified.fail(migrate.OfRecords, c.Name, errors.New("failed to compare the last records with the source: "+s.problem))
 		}
 	}
-	return r, o.compare(cs, r)
-}
-
-// copyRest copies the offsets, ACLs and quotas of part, which is one source's share of all.
-func (o *cutover) copyRest(ctx context.Context, l *link, part, all copies, r reports) error {
-	j, names := o.job, part.names()
-	groups, skipped, err := l.groups(ctx, names)
-	if errors.Is(err, kerr.UnstableOffsetCommit) {
-		return waitFor("a transaction to end: %v", err)
-	}
-	if err != nil {
-		return fmt.Errorf("failed to read the committed offsets of the source: %w", err)
-	}
-	o.remember(part, groups, true)
-	plan := o.planCommits(part, r, true) // all, because offsets that were stored long ago may have expired
-	if err := o.storeOffsets(ctx, plan); err != nil {
-		return err
-	}
-	access, err := o.compareAccess(ctx, l, accessScope{names, groups, part[0].Selection, atFinish, false})
-	if err != nil {
-		return fmt.Errorf("failed to copy ACLs and quotas: %w", err)
-	}
-	if _, err := o.compareShareSettings(ctx, l, part, groups, true); err != nil {
-		return err
-	}
-	stored, inUse := plan.items()
-	j.result.Copied = slices.Concat(j.result.Copied, stored, access.copied)
-	j.result.Skipped = slices.Concat(j.result.Skipped, skipped, inUse, access.skipped)
-	o.warnAboutGroups(survey.WithChangelogs(groups, l.topics), plan, all)
-	// The commands also cover the selected topics of this source that an earlier command has finished.
-	selected := o.reread(o.requested).bySource()[part[0].Source]
-	j.result.CloseSource = append(j.result.CloseSource, l.closeCommands(ctx, selected.names())...)
 	return nil
 }
 
-func (l *link) closeCommands(ctx context.Context, names []string) []string {
-	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
-	defer cancel()
-	return l.survey.CloseCommands(ctx, l.source.Connection.Brokers, names)
+// apply copies the settings, offsets, ACLs and quotas that a comparison has read. It returns the differences that it
+// meets, because the rules may have changed since.
+func (o *cutover) apply(ctx context.Context, c *comparison) (applied *comparison, err error) {
+	applied, o.inUse = &comparison{}, map[string]bool{}
+	for _, part := range c.parts {
+		cs := part.copies.without(c.lost)
+		if slices.ContainsFunc(c.with(migrate.Pending), func(d migrate.Difference) bool { return d.Kind == migrate.OfSettings }) {
+			_, shareErr := o.compareShareSettings(ctx, part.link, cs, part.groups, true)
+			err = cmp.Or(err, shareErr, o.followSources(ctx, cs))
+		}
+		if slices.ContainsFunc(c.differences, func(d migrate.Difference) bool { return d.Kind == migrate.OfOffsets && d.Severity != migrate.Warning }) {
+			plan, storeErr := o.storeOffsets(ctx, cs, o.poll(ctx, cs))
+			for id, g := range plan {
+				o.inUse[id.name] = o.inUse[id.name] || errors.Is(g.err, ErrGroupInUse)
+			}
+			err = cmp.Or(err, storeErr)
+		}
+		o.addAccess(ctx, applied, part.link, accessScope{
+			topics: part.copies.names(), groups: part.groups, selection: part.copies[0].Selection, step: atFinish,
+			accepted: slices.Contains(o.job.request.Accept, migrate.OfAccess),
+		})
+	}
+	return applied, err
 }
 
-func (o *cutover) warnAboutGroups(groups []survey.Group, plan commits, moving copies) {
-	j := o.job
-	var active []string
-	for _, g := range groups {
-		if g.Active {
-			active = append(active, g.Name)
-		}
+// conclude decides the end of the copies on the basis of the last comparison, and reports that comparison.
+func (o *cutover) conclude(ctx context.Context, cs copies) error {
+	lacking := map[string]bool{}
+	for _, d := range o.last.with(migrate.Blocking) {
+		lacking[d.Name] = lacking[d.Name] || d.Kind == migrate.OfRecords
 	}
-	j.warnAbout("these groups are still active on the source, and may read records again here, because their later commits are not copied", active)
-	j.warnAbout("these groups are in use on this cluster, and may repeat or skip records, because their offsets were not changed",
-		plan.groups(func(c *commit) bool { return c.err != nil }))
-	j.warnAbout("these groups were moved backwards on the source, but keep their higher offsets here",
-		plan.groups(func(c *commit) bool { return c.err == nil && c.rewound }))
-	moved := slices.Concat(moving, o.copies().in(migrate.Closing, migrate.Finished))
-	for _, t := range survey.Together(groups, moved.names()) {
-		if len(t.Missing) > 0 {
-			j.result.Together = append(j.result.Together, t)
-			j.warnAbout("these topics stay on the source, but share a group ("+some(t.Groups)+") with the moved ones", t.Missing)
+	err := o.decide(ctx, cs, func(c *topicCopy) error {
+		c.Outcome, c.Forced = migrate.Finished, o.job.request.Force || lacking[c.Name]
+		ends, compared := o.last.ends[c.ID]
+		if !c.Forced && (c.State != migrate.Copying || c.PartitionCount() != len(ends)) {
+			return notYet("waiting for another comparison, because topic " + c.Name + " has changed")
 		}
+		size := o.lastKnown(*c)
+		if compared {
+			size, _ = extentOf(ends) // they were valid in the comparison
+			size.end += heldBack(ends)
+		}
+		size.storeIn(&c.Record)
+		return nil
+	})
+	if err == nil {
+		o.job.addComparison(o.last)
 	}
+	return err
 }

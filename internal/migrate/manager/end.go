@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"ottla/internal/base/phrase"
@@ -27,12 +28,17 @@ func (m *Manager) finish(ctx context.Context, j *job) error {
 		cs = wanted
 	}
 	j.warnAbout("already finished, and not changed", cs.in(migrate.Finished).names())
-	if j.request.Force {
-		err = m.decideAlone(ctx, cs, migrate.Finished)
-	} else {
-		err = m.cutOver(ctx, j, cs)
+	o := m.newCutover(j, cs)
+	switch {
+	case j.request.DryRun:
+		return o.dryRun(ctx)
+	case j.request.Force:
+		err = o.force(ctx)
+	default:
+		err = o.run(ctx)
 	}
 	if err != nil {
+		j.result.Copied = nil // these were predictions
 		m.report(ctx, j, m.reread(cs))
 		return err
 	}
@@ -42,30 +48,51 @@ func (m *Manager) finish(ctx context.Context, j *job) error {
 	if aborted := cs.in(migrate.Aborted); len(aborted) > 0 {
 		return fmt.Errorf("the copy of %s was aborted; the topics accept writes, but may lack records of the source", some(aborted.names()))
 	}
-	forced := filter(cs, func(c topicCopy) bool { return c.Forced })
-	j.warnAbout("finished without a comparison; recent records, committed offsets, ACLs and quotas may be missing", forced.names())
-	for _, c := range forced {
+	if o.last != nil {
+		j.warnAbout("finished without a comparison; recent records, committed offsets, ACLs and quotas may be missing", o.last.lost.names())
+	}
+	for _, c := range filter(cs, func(c topicCopy) bool { return c.Forced }) {
 		if lag := storedExtent(c.Record).after(c.CopiedEnd); lag > 0 {
 			j.warnf("%s: the last known lag is %s, as of %s", c.Name, offsets(lag), phrase.ClockSeconds(c.Contact))
 		}
 	}
-	if j.result.CloseSource == nil {
-		m.addCloseCommands(ctx, j, cs)
+	o.addCloseCommands(ctx, cs)
+	return nil
+}
+
+// dryRun compares once. It fails if a finish would refuse what it finds.
+func (o *cutover) dryRun(ctx context.Context) error {
+	o.job.setPending("comparing the copy with the source")
+	c := o.compare(ctx, o.requested)
+	r := o.refuse(c)
+	o.job.addComparison(c)
+	cs := o.report(ctx, o.job, o.requested)
+	addHeldBack(o.job.result.Topics, cs, c)
+	if r != nil {
+		return r
 	}
 	return nil
 }
 
 func offsets(n int64) string { return phrase.Plural(float64(n), "offset", "offsets") }
 
-// addCloseCommands serves a finish that has not contacted the source. It hardly waits, since the source may be dead.
-func (m *Manager) addCloseCommands(ctx context.Context, j *job, cs copies) {
-	ctx, cancel := context.WithTimeout(ctx, attemptInterval)
-	defer cancel()
-	sources := m.sources()
+// addCloseCommands also covers the selected topics that an earlier command has finished. It hardly waits for a source
+// that has not just responded.
+func (o *cutover) addCloseCommands(ctx context.Context, cs copies) {
+	sources := o.sources()
 	for key, part := range cs.bySource() {
-		if l, err := m.reconnect(ctx, key, sources[key], nil); err == nil {
-			j.result.CloseSource = append(j.result.CloseSource, l.closeCommands(ctx, part.names())...)
+		l, limit := o.links[key], sourceTimeout
+		if l == nil || slices.ContainsFunc(o.last.unreachable, func(c topicCopy) bool { return c.Source == key }) {
+			l, limit = nil, attemptInterval // only closing a link ends its attempt to connect
 		}
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		if l == nil {
+			l, _ = o.reconnect(ctx, key, sources[key], nil) // without its secrets, there is nothing to print
+		}
+		if l != nil {
+			o.job.result.CloseSource = append(o.job.result.CloseSource, l.survey.CloseCommands(ctx, l.source.Connection.Brokers, part.names())...)
+		}
+		cancel()
 	}
 }
 
@@ -75,7 +102,12 @@ func (m *Manager) abort(ctx context.Context, j *job) error {
 		return err
 	}
 	j.warnAbout("already aborted, and not changed", cs.in(migrate.Aborted).names())
-	if err := m.decideAlone(ctx, cs, migrate.Aborted); err != nil {
+	err = m.decide(ctx, cs, func(c *topicCopy) error {
+		m.lastKnown(*c).storeIn(&c.Record)
+		c.Outcome = migrate.Aborted
+		return nil
+	})
+	if err != nil {
 		return err
 	}
 	cs, err = m.awaitEnd(ctx, j, cs)
@@ -96,15 +128,6 @@ func (m *Manager) forget(_ context.Context, j *job) error {
 		return fmt.Errorf("failed to forget the copies: %w", err)
 	}
 	return m.tidy()
-}
-
-// decideAlone decides the end of copies without their source.
-func (m *Manager) decideAlone(ctx context.Context, cs copies, outcome migrate.State) error {
-	return m.decide(ctx, cs, func(c *topicCopy) error {
-		m.lastKnown(*c).storeIn(&c.Record)
-		c.Outcome, c.Forced = outcome, outcome == migrate.Finished
-		return nil
-	})
 }
 
 // decide stores the state Closing for the copies whose end is not decided yet, in one step. prepare sets the outcome,

@@ -2,6 +2,7 @@ package manager
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,7 +20,6 @@ import (
 func TestFinishWaits(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.with(func() { f.limit = 15 })
-		f.commit("local", "mail", 1)
 		f.commit("g", "other", 0)
 		f.commit("g", "mail", 9)
 		f.do(migrate.Start, "mail")
@@ -28,12 +28,12 @@ func TestFinishWaits(t *testing.T) {
 			f.produce(f.client, 1)
 			f.send(r, 0)
 		}
-		f.has(f.pending, "mail is still growing")
+		f.has(f.pending, "mail: the topic is still growing")
 		f.commit("g", "mail", 2)
 		writer := f.newClient(kgo.TransactionalID("t"))
 		f.must(writer.BeginTransaction())
 		f.produce(writer, 1)
-		f.has(f.send(r, 5*time.Second).Pending, "open transaction", "topic mail, partition 0")
+		f.has(f.send(r, 10*time.Second).Pending, "mail: an open transaction", "partition 0")
 		f.has(f.mail().Problem, "open transaction")
 		f.must(writer.EndTransaction(f.Context(), kgo.TryCommit))
 		f.has(f.send(r, 5*time.Second).Pending, "catch up")
@@ -46,7 +46,7 @@ func TestFinishWaits(t *testing.T) {
 		})
 		f.with(func() {
 			f.limit, f.onCall = 17, func(name string) error {
-				if name == "AdvanceOffsets" {
+				if name == "Verify" {
 					late()
 				}
 				return nil
@@ -55,8 +55,8 @@ func TestFinishWaits(t *testing.T) {
 		f.has(f.send(r, 5*time.Second).Pending, "0 to 17, and the source 0 to 18")
 		f.with(func() { f.limit = 18 })
 		resp := f.succeed(r, 2*time.Second)
-		f.equal("[finished] 0 3 3", f.states(), resp.Topics[0].Lag, resp.Topics[0].Partitions, len(resp.Warnings))
-		f.has(resp.Warnings, "not changed: local", "higher offsets here: g", "with the moved ones: other")
+		f.equal("[finished] 0 3 map[g mail:2]", f.states(), resp.Topics[0].Lag, resp.Topics[0].Partitions, f.committed())
+		f.has(resp.Warnings, "other: the topic stays on the source, but shares a group (g)")
 		f.has(resp.CloseSource, "--topic=mail")
 		revision := f.catalog.Revision()
 		f.has(f.do(migrate.Finish, "mail").Warnings, "already finished")
@@ -103,9 +103,9 @@ func TestFinishIsRefused(t *testing.T) {
 	for want, spoil := range map[string]func(*fixture){
 		"has stopped: partition 0: differs": verified(func(p *migrate.Progress) { p.Diverged, p.Problem = true, "partition 0: differs" }),
 		"failed to compare":                 verified(func(p *migrate.Progress) { p.Problem = "no leader" }),
-		"last stable offset is 9":           verified(func(p *migrate.Progress) { p.Stable-- }),
+		"last stable offset is 9":           func(f *fixture) { f.with(func() { f.onReport = func(_ string, p *migrate.Progress) { p.Stable-- } }) },
 		"volume has not reported":           func(f *fixture) { f.failCalls("Verify") },
-		"failed to store the offsets":       func(f *fixture) { f.failCalls("AdvanceOffsets") },
+		"failed to store the offsets":       func(f *fixture) { f.failCalls("FollowOffsets"); f.commit("g", "mail", 2) },
 		"unreachable":                       func(f *fixture) { f.setOutage("refused") },
 		"did not respond":                   func(f *fixture) { f.setOutage("frozen") },
 		"DESCRIBE on the group": func(f *fixture) {
@@ -118,9 +118,12 @@ func TestFinishIsRefused(t *testing.T) {
 				f.do(migrate.Start, "mail")
 				f.pass(0)
 				spoil(f)
-				f.has(f.send(f.request(migrate.Finish, "mail"), 22*time.Second).Error, want, "--force")
+				refusal := f.send(f.request(migrate.Finish, "mail"), 22*time.Second).Error
+				f.has(refusal, want)
+				lost := strings.HasPrefix(want, "has stopped") || want == "unreachable" || want == "did not respond"
+				f.equal(fmt.Sprint(lost), strings.Contains(refusal, "--force"))
 				f.equal("false", f.mail().State.Ended())
-				f.succeed(f.force("mail"), 0)
+				f.succeed(f.force("mail"), 45*time.Second)
 				f.do(migrate.Status)
 			})
 		})
@@ -140,13 +143,13 @@ func TestForcedFinish(t *testing.T) {
 				contact := f.mail().Contact
 				f.setOutage("frozen")
 				f.pass(20 * time.Second)
-				want, skipped, patience := "map[g mail:6]", "past the end", time.Duration(0)
+				want, skipped, patience := "map[g mail:6]", "past the end", reachTimeout+time.Second
 				switch fault {
 				case "restart":
 					f.crash()
 					want, skipped = "map[g mail:4]", ""
 				case "offsets":
-					f.failCalls("AdvanceOffsets")
+					f.failCalls("FollowOffsets")
 					want, skipped, patience = "map[g mail:4]", "g injected", time.Minute
 				}
 				r := f.succeed(f.force("mail"), patience)
@@ -172,7 +175,7 @@ func TestTopicsOfOneDecisionOpenTogether(t *testing.T) {
 				}
 			}
 		})
-		f.has(f.send(f.force("mail.*"), 0).Pending, "partition 1: disk full")
+		f.has(f.send(f.force("mail.*"), time.Second).Pending, "partition 1: disk full")
 		f.do(migrate.Abort, "other")
 		f.pass(5 * time.Second)
 		f.equal("[closing closing aborted]", f.states())
@@ -203,7 +206,7 @@ func (f *fixture) finishWithFault(fault disk.Fault, onDisk bool) (fired bool) {
 	f.Logf("fault at step %d", fault.At)
 	f.do(migrate.Start, "mail.*")
 	f.pass(time.Second / 4)
-	r := f.request(migrate.Finish, "mail.*")
+	r := f.accepting(migrate.OfReaders) // so that it does not wait until the follower has stored the offset
 	f.send(r, 2*time.Second)
 	f.pass(time.Second * 7 / 8)
 	f.commit("g", "mail", 8) // after the follower's round, so only the finish sees it
@@ -235,7 +238,7 @@ func (f *fixture) finishWithFault(fault disk.Fault, onDisk bool) (fired bool) {
 	if resp.Error+resp.Pending != "" && f.states()[0] == migrate.Copying {
 		f.equal("[copying copying] true", f.states(), f.onDisk(password))
 		f.setOutage("")
-		f.do(migrate.Finish, "mail.*")
+		f.succeed(f.accepting(), 10*time.Second)
 	}
 	f.equal("[finished finished] map[g mail:8] 10 false", f.states(), f.committed(), f.manager.copies()[0].CopiedEnd, f.onDisk(password))
 	f.with(func() { f.equal(fmt.Sprint(producerID), f.skipped) })

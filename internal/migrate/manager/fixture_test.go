@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"net"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -59,7 +59,7 @@ type fixture struct {
 	conns    []net.Conn
 	limit    int64 // of the copy's ends
 	logs     map[partitionID]migrate.Progress
-	offsets  map[string]int64 // by "group topic"
+	offsets  map[[2]string]migrate.Offset // of partition 0, by group and topic
 	commits  int
 	skipped  int64
 	onCall   func(name string) error
@@ -69,7 +69,7 @@ type fixture struct {
 // run calls test with a source that has the topics mail (10 records, in the first of 2 partitions), mail2 and other.
 func run(t *testing.T, test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{T: t, mem: disk.NewMem(), limit: 1 << 40, logs: map[partitionID]migrate.Progress{}, offsets: map[string]int64{}}
+		f := &fixture{T: t, mem: disk.NewMem(), limit: 1 << 40, logs: map[partitionID]migrate.Progress{}, offsets: map[[2]string]migrate.Offset{}}
 		f.source = f.newSource(1, kfake.SeedTopics(2, "mail"), kfake.SeedTopics(1, "mail2", "other"))
 		f.client = f.newClient()
 		f.admin = kadm.NewClient(f.client)
@@ -214,18 +214,41 @@ func (f *fixture) Verify(context.Context, [][16]byte) ([]migrate.Progress, error
 	return f.reports("Verify")
 }
 
-func (f *fixture) AdvanceOffsets(_ context.Context, group string, offsets []migrate.Offset) error {
-	if group == "local" {
-		return ErrGroupInUse
-	}
-	return f.call("AdvanceOffsets", func() {
-		f.commits++
-		for _, o := range offsets {
-			if t, ok := f.catalog.Topic(o.Topic); ok && t.Import.ReadOnly {
-				f.offsets[group+" "+o.Topic] = max(f.offsets[group+" "+o.Topic], o.Offset)
+func (f *fixture) Groups(_ context.Context, topics []string) (groups []migrate.Group, err error) {
+	err = f.call("Groups", func() {
+		for key, o := range f.offsets {
+			if slices.Contains(topics, o.Topic) {
+				groups = append(groups, migrate.Group{Name: []byte(key[0]), Offsets: []migrate.Offset{o}})
 			}
 		}
 	})
+	return groups, err
+}
+
+func (f *fixture) FollowOffsets(_ context.Context, g migrate.Group) error {
+	if string(g.Name) == "local" {
+		return ErrGroupInUse
+	}
+	return f.call("FollowOffsets", func() {
+		f.commits++
+		for _, o := range g.Offsets {
+			key := [2]string{string(g.Name), o.Topic}
+			old, has := f.offsets[key]
+			switch t, ok := f.catalog.Topic(o.Topic); {
+			case !ok || !t.Import.ReadOnly || has && !old.Copied && old.Offset > o.Offset:
+			case o.Offset == migrate.NoOffset:
+				delete(f.offsets, key)
+			default:
+				o.Copied = true
+				f.offsets[key] = o
+			}
+		}
+	})
+}
+
+// commitHere commits an offset for mail as a client of the receiving cluster does.
+func (f *fixture) commitHere(group string, at int64) {
+	f.with(func() { f.offsets[[2]string{group, "mail"}] = migrate.Offset{Topic: "mail", Offset: at} })
 }
 
 func (f *fixture) SkipProducerIDs(highest int64) error {
@@ -335,7 +358,12 @@ func (f *fixture) states() (states []migrate.State) {
 }
 
 func (f *fixture) committed() (offsets map[string]int64) {
-	f.with(func() { offsets = maps.Clone(f.offsets) })
+	offsets = map[string]int64{}
+	f.with(func() {
+		for key, o := range f.offsets {
+			offsets[key[0]+" "+key[1]] = o.Offset
+		}
+	})
 	return offsets
 }
 

@@ -22,7 +22,6 @@ const (
 	followPauseMin    = 3 * time.Second
 	followPauseMax    = time.Minute
 	followPauseFactor = 10
-	accessInterval    = 10 * time.Minute // between listings of the ACLs, quotas and users that are not copied
 )
 
 const recreated = "the topic was deleted and created again on the source"
@@ -32,8 +31,8 @@ type follower struct {
 	cancel context.CancelFunc
 
 	// Guarded by Manager.mu.
-	skippedGroups, skippedAccess []migrate.Item
-	offsetsErr                   error
+	skippedGroups []migrate.Item
+	offsetsErr    error
 }
 
 // adjustFollowers starts and cancels followers to match the running copies.
@@ -65,7 +64,7 @@ func (m *Manager) follow(ctx context.Context, key string, f *follower) {
 		return
 	}
 	var identified bool
-	var groupsDue, accessDue time.Time
+	var groupsDue time.Time
 	for pause := time.Duration(0); timing.Sleep(ctx, pause); {
 		began, cs := time.Now(), current()
 		pause, err = followPauseMin, nil
@@ -88,12 +87,8 @@ func (m *Manager) follow(ctx context.Context, key string, f *follower) {
 		if began, cs = time.Now(), current(); len(cs) == 0 || began.Before(groupsDue) {
 			continue
 		}
-		groups := m.followGroups(ctx, l, cs, f)
+		m.followGroups(ctx, l, cs, f)
 		groupsDue = time.Now().Add(pauseAfter(began))
-		if began.After(accessDue) {
-			m.listAccess(ctx, l, cs, groups, f)
-			accessDue = began.Add(accessInterval)
-		}
 	}
 }
 
@@ -185,30 +180,22 @@ func (m *Manager) settings(name string, source survey.Topic) (configs map[string
 	return configs, skipped
 }
 
-// followGroups copies the committed offsets that have changed, and returns the groups that it could read.
-func (m *Manager) followGroups(ctx context.Context, l *link, cs copies, f *follower) []survey.Group {
-	groups, skipped, readErr := l.groups(ctx, cs.names())
-	m.remember(cs, groups, readErr == nil)
-	if errors.Is(readErr, kerr.UnstableOffsetCommit) {
-		readErr = nil // normal while a transactional application runs
-	}
-	plan := m.planCommits(m.reread(cs).in(migrate.Copying), m.poll(ctx, cs), false)
-	storeErr := m.storeOffsets(ctx, plan)
-	_, failed := plan.items()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	f.skippedGroups, f.offsetsErr = slices.Concat(skipped, failed), cmp.Or(readErr, storeErr)
-	return groups
-}
-
-// listAccess updates the list for the status. Only start and finish copy ACLs and quotas.
-func (m *Manager) listAccess(ctx context.Context, l *link, cs copies, groups []survey.Group, f *follower) {
-	access, err := m.compareAccess(ctx, l, accessScope{cs.names(), groups, cs[0].Selection, beforeFinish, false})
-	skipped := access.skipped
-	if err != nil {
-		skipped = append(skipped, migrate.Item{Kind: "acl", Name: "(unknown)", Reason: err.Error()})
+// followGroups copies the committed offsets that have changed.
+func (m *Manager) followGroups(ctx context.Context, l *link, cs copies, f *follower) {
+	var skipped []migrate.Item
+	var failure error
+	for _, part := range cs.bySelection() {
+		source := m.refreshOffsets(ctx, l, part)
+		if !errors.Is(source.err, kerr.UnstableOffsetCommit) { // normal while a transactional application runs
+			failure = cmp.Or(failure, source.err)
+		}
+		if unread := source.unread(); len(unread) > 0 {
+			failure = cmp.Or(failure, errors.New(unread[0].Reason))
+		}
+		plan, err := m.storeOffsets(ctx, m.reread(part).in(migrate.Copying), m.poll(ctx, part))
+		skipped, failure = slices.Concat(skipped, source.skipped, plan.failed()), cmp.Or(failure, err)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	f.skippedAccess = skipped
+	f.skippedGroups, f.offsetsErr = skipped, failure
 }

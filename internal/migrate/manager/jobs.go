@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -90,6 +91,10 @@ func validate(r *migrate.Request) error {
 		return errors.New("the address of the source is missing; use --from")
 	case r.BytesPerSecond != nil && *r.BytesPerSecond < 0:
 		return errors.New("the rate must not be negative")
+	case slices.ContainsFunc(r.Accept, func(k migrate.Kind) bool { return !slices.Contains(migrate.Kinds, k) }):
+		return fmt.Errorf("this broker can accept only these kinds of differences: %v", migrate.Kinds)
+	case r.DryRun && r.Operation != migrate.Finish:
+		return errors.New("only finish has a dry run")
 	}
 	return nil
 }
@@ -133,6 +138,9 @@ func (m *Manager) runJob(ctx context.Context, principal string, j *job) {
 	defer close(j.done)
 	r := &j.request
 	log := m.o.Logger.With("operation", string(r.Operation), "principal", principal, "topics", some(r.Topics), "force", r.Force)
+	if len(r.Accept) > 0 || r.DryRun {
+		log = log.With("accept", fmt.Sprint(r.Accept), "dry_run", r.DryRun)
+	}
 	if r.Source != nil {
 		log = log.With("source", some(r.Source.Brokers))
 	}
@@ -144,6 +152,9 @@ func (m *Manager) runJob(ctx context.Context, principal string, j *job) {
 	var err error
 	if j.patterns, err = compile(r.Topics); err == nil {
 		err = operations[r.Operation](m, ctx, j)
+	}
+	if j.result.Differences = shortenDifferences(j.result.Differences); r.Operation != migrate.Status {
+		j.mirrorDifferences()
 	}
 	j.result.Copied, j.result.Skipped = shorten(j.result.Copied), shorten(j.result.Skipped)
 	if err != nil {

@@ -57,6 +57,9 @@ type Manager struct {
 	// write is held from reading a record or a source until its change is durable. It is taken before mu.
 	write iolock.Mutex
 
+	// storing is held from planning a change of offsets until it is durable. It has capacity 1.
+	storing chan struct{}
+
 	mu        sync.Mutex
 	stopped   bool
 	jobs      map[jobKey]*job
@@ -68,8 +71,8 @@ type Manager struct {
 // New returns a manager. The caller must call Run.
 func New(o Options) *Manager {
 	return &Manager{
-		o: o, wake: make(chan struct{}, 1), jobs: map[jobKey]*job{}, trackers: map[topicID]*tracker{},
-		followers: map[string]*follower{}, retained: map[string]retained{},
+		o: o, wake: make(chan struct{}, 1), storing: make(chan struct{}, 1),
+		jobs: map[jobKey]*job{}, trackers: map[topicID]*tracker{}, followers: map[string]*follower{}, retained: map[string]retained{},
 	}
 }
 

@@ -87,3 +87,24 @@ func shorten(items []migrate.Item) (out []migrate.Item) {
 	}
 	return out
 }
+
+// shortenDifferences is like shorten. The highest severity comes first.
+func shortenDifferences(all []migrate.Difference) (out []migrate.Difference) {
+	slices.SortFunc(all, func(a, b migrate.Difference) int {
+		return cmp.Or(cmp.Compare(slices.Index(migrate.Severities, a.Severity), slices.Index(migrate.Severities, b.Severity)),
+			cmp.Compare(slices.Index(migrate.Kinds, a.Kind), slices.Index(migrate.Kinds, b.Kind)), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Reason, b.Reason))
+	})
+	for all = slices.Compact(all); len(all) > 0; {
+		n := 1
+		for n < len(all) && all[n].Kind == all[0].Kind && all[n].Severity == all[0].Severity {
+			n++
+		}
+		if out = append(out, all[:min(n, itemsMax)]...); n > itemsMax {
+			rest := all[0]
+			rest.Name, rest.Reason = fmt.Sprintf("(%d more)", n-itemsMax), "omitted from this list"
+			out = append(out, rest)
+		}
+		all = all[n:]
+	}
+	return out
+}

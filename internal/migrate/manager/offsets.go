@@ -1,12 +1,11 @@
 package manager
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -14,97 +13,220 @@ import (
 	"ottla/internal/protocol/migrate"
 )
 
+// The manager remembers the newest offsets that it has read from a source, and stores only those. A follower and a job
+// can therefore read at the same time, and the slower one cannot move an offset back to an older value.
+
 const (
 	commitsMax    = 64 // groups whose offsets are stored at the same time; they share their syncs
 	commitTimeout = 10 * time.Second
 )
 
+const groupInUse = "the group is in use on this cluster, so it cannot get the source's offsets; stop its consumers here"
+
+type groupID struct {
+	name  string
+	share bool
+}
+
 type groupPartition struct {
-	group string
+	group groupID
 	index int32
 }
 
-// trackedOffset is a group's offset on the source, which may be above the end of the copy.
-type trackedOffset struct {
-	source migrate.Offset
-	stored int64 // the highest offset that this manager has stored, or -1
+// sourceOffsets is what is known of the offsets for one topic on its source.
+type sourceOffsets struct {
+	values map[groupPartition]sourceOffset
+	read   time.Time // the start of the last read
+	// complete is set after a read has seen all groups. From then on, the source is known to lack what values lacks.
+	complete bool
 }
 
-// remember keeps the source's offsets for storeOffsets. If groups is complete, it drops all others.
-func (m *Manager) remember(cs copies, groups []survey.Group, complete bool) {
-	read := map[string]map[groupPartition]*trackedOffset{}
+// sourceOffset may be above the end of the copy.
+type sourceOffset struct {
+	offset   int64
+	metadata []byte
+	changed  time.Time // when a read last found another offset; zero if none has
+}
+
+// refreshOffsets reads and remembers the source's offsets for copies that have the same selection.
+func (m *Manager) refreshOffsets(ctx context.Context, l *link, cs copies) sourceGroups {
+	began := time.Now()
+	source := l.readGroups(ctx, cs.names(), cs[0].Selection)
+	// The deletion of a topic also deletes its offsets, which the copy still needs. Kafka removes the topic first.
+	topics, err := query(ctx, l.survey.Topics, cs.names())
+	if err != nil {
+		source.err = err
+		return source
+	}
+	intact := filter(cs, func(c topicCopy) bool { return topics[c.Name].Err == nil && !c.isRecreated(topics[c.Name]) })
+	m.remember(intact, source.groups, began, source.err == nil && len(source.unread()) == 0)
+	return source
+}
+
+// remember keeps the result of a read that started at began. If it is complete, it drops all other offsets.
+func (m *Manager) remember(cs copies, groups []survey.Group, began time.Time, complete bool) {
+	read := map[string]map[groupPartition]sourceOffset{}
 	for _, c := range cs {
-		read[c.Name] = map[groupPartition]*trackedOffset{}
+		read[c.Name] = map[groupPartition]sourceOffset{}
 	}
 	for _, g := range groups {
 		for _, o := range g.Offsets {
-			if read[o.Topic] != nil && !g.Share {
-				read[o.Topic][groupPartition{g.Name, o.Partition}] = &trackedOffset{o, -1}
+			if read[o.Topic] != nil {
+				read[o.Topic][groupPartition{groupID{g.Name, g.Share}, o.Partition}] = sourceOffset{offset: o.Offset, metadata: o.Metadata}
 			}
 		}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, c := range m.reread(cs).in(migrate.Copying) {
-		t, next := m.trackerLocked(c.ID), read[c.Name]
-		for key, old := range t.offsets {
-			if next[key] != nil {
-				old.source = next[key].source
-			}
-			if next[key] != nil || !complete {
-				next[key] = old
-			}
-		}
-		t.offsets = next
+		m.trackerLocked(c.ID).offsets.update(read[c.Name], began, complete)
 	}
 }
 
-// commit is the work for one group.
-type commit struct {
-	offsets []migrate.Offset
-	tracked []*trackedOffset // parallel to offsets
-	clamped bool             // an offset is above the end of the copy
-	rewound bool             // an offset is below one that was stored earlier
-	err     error
+func (s *sourceOffsets) update(next map[groupPartition]sourceOffset, began time.Time, complete bool) {
+	if began.Before(s.read) {
+		return
+	}
+	for key, o := range next {
+		old, known := s.values[key]
+		if o.changed = old.changed; known && o.offset != old.offset || !known && s.complete {
+			o.changed = time.Now()
+		}
+		next[key] = o
+	}
+	for key, old := range s.values {
+		if _, seen := next[key]; !seen && !complete {
+			next[key] = old
+		}
+	}
+	s.values, s.read, s.complete = next, began, s.complete || complete
 }
 
-// commits holds a commit for each remembered group, by name.
-type commits map[string]*commit
+// groupPlan compares the offsets of one group here with the remembered ones.
+type groupPlan struct {
+	changes  []migrate.Offset // that would make them equal
+	inUse    bool             // on this cluster
+	onSource bool             // the source has offsets for the group
+	clamped  bool             // one of those is above the end of the copy
+	unknown  bool             // the end of the copy is unknown for one of those
+	ahead    string           // describes an offset that a client has committed here, and that the copy must not change
+	err      error            // from storing the changes
+}
 
-// planCommits clamps the remembered offsets to the durable ends, so that a consumer never starts out of range. Unless
-// all is set, it omits those that are stored already.
-func (m *Manager) planCommits(cs copies, r reports, all bool) commits {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	plan := commits{}
+type offsetsPlan map[groupID]*groupPlan
+
+func (plan offsetsPlan) of(id groupID) *groupPlan {
+	if plan[id] == nil {
+		plan[id] = &groupPlan{}
+	}
+	return plan[id]
+}
+
+// planOffsets reads this cluster's offsets for the copies. It clamps the remembered ones to the durable ends, so that a
+// consumer never starts out of range.
+func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offsetsPlan, error) {
+	plan := offsetsPlan{}
+	if len(cs) == 0 {
+		return plan, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	groups, err := m.o.Volumes.Groups(ctx, cs.names())
+	if err != nil {
+		return plan, fmt.Errorf("failed to read the offsets of this cluster: %w", err)
+	}
+	stored := map[string]map[groupPartition]migrate.Offset{}
 	for _, c := range cs {
-		for key, tracked := range m.trackerLocked(c.ID).offsets {
-			p, o := r.partitions[partitionID{c.ID, key.index}], tracked.source
-			if !p.Loaded || p.Diverged {
-				continue
-			}
-			if plan[key.group] == nil {
-				plan[key.group] = &commit{}
-			}
-			next := plan[key.group]
-			next.rewound = next.rewound || o.Offset < tracked.stored
-			if o.Offset > p.End {
-				o.Offset, o.Metadata, next.clamped = p.End, nil, true // the metadata describes another offset
-			}
-			if all || o.Offset > tracked.stored {
-				next.offsets, next.tracked = append(next.offsets, o), append(next.tracked, tracked)
-			}
+		stored[c.Name] = map[groupPartition]migrate.Offset{}
+	}
+	for _, g := range groups {
+		id := groupID{string(g.Name), g.Share}
+		plan.of(id).inUse = g.InUse
+		for _, o := range g.Offsets {
+			stored[o.Topic][groupPartition{id, o.Partition}] = o
 		}
 	}
-	return plan
+	for _, c := range cs {
+		var source sourceOffsets // update replaces its map, and does not change it
+		m.track(c.ID, func(t *tracker) { source = t.offsets })
+		plan.addTopic(c.Name, source, stored[c.Name], r.of(c))
+	}
+	return plan, nil
 }
 
-// storeOffsets runs the commits, and returns one of their errors. A group that is in use here is not an error.
-func (m *Manager) storeOffsets(ctx context.Context, plan commits) (err error) {
+func (plan offsetsPlan) addTopic(topic string, source sourceOffsets, stored map[groupPartition]migrate.Offset, logs []migrate.Progress) {
+	for key, s := range source.values {
+		g := plan.of(key.group)
+		if g.onSource = true; int(key.index) >= len(logs) || !logs[key.index].Loaded || logs[key.index].Diverged {
+			g.unknown = true
+			continue
+		}
+		want := migrate.Offset{Topic: topic, Partition: key.index, Offset: s.offset, Metadata: s.metadata}
+		if end := logs[key.index].End; want.Offset > end {
+			want.Offset, want.Metadata, g.clamped = end, nil, true // the metadata describes another offset
+		}
+		switch here, has := stored[key]; {
+		case has && !here.Copied && here.Offset > s.offset:
+			g.ahead = max(g.ahead, fmt.Sprintf("offset %d in %s-%d here, but %d on the source", here.Offset, topic, key.index, s.offset))
+		case !has || here.Offset != want.Offset || !bytes.Equal(here.Metadata, want.Metadata):
+			g.changes = append(g.changes, want)
+		case !here.Copied && !g.inUse:
+			// A worker here may have completed records beyond the start offset. Or an older version has copied the
+			// offset, which follows the source only once it is marked.
+			g.changes = append(g.changes, want)
+		}
+	}
+	for key, here := range stored {
+		switch _, has := source.values[key]; {
+		case has || !source.complete:
+		case here.Copied:
+			plan.of(key.group).changes = append(plan.of(key.group).changes, migrate.Offset{Topic: topic, Partition: key.index, Offset: migrate.NoOffset})
+		default:
+			plan.of(key.group).ahead = max(plan.of(key.group).ahead, fmt.Sprintf("offset %d in %s-%d here, but none on the source", here.Offset, topic, key.index))
+		}
+	}
+}
+
+// differences returns at most one for each group.
+func (plan offsetsPlan) differences() []migrate.Difference {
+	var c comparison
+	for id, g := range plan {
+		switch inUse := g.inUse || errors.Is(g.err, ErrGroupInUse); {
+		case g.ahead != "" && g.onSource:
+			c.add(migrate.OfOffsets, migrate.Blocking, id.name, "the group would skip records, because a client has committed %s; "+
+				"to get the source's offsets, stop the group here and delete it with `ottla group delete`", g.ahead)
+		case inUse && len(g.changes) > 0:
+			c.add(migrate.OfOffsets, migrate.Blocking, id.name, groupInUse)
+		case len(g.changes) > 0:
+			c.add(migrate.OfOffsets, migrate.Pending, id.name, "the offsets of the group have changed on the source")
+		case g.unknown:
+			c.add(migrate.OfOffsets, migrate.Pending, id.name, "the offsets of the group cannot be compared until all its partitions have reported")
+		case g.ahead != "":
+			c.add(migrate.OfOffsets, migrate.Warning, id.name, "the group has offsets for these topics only on this cluster, and keeps them")
+		case inUse:
+			c.add(migrate.OfOffsets, migrate.Warning, id.name, "the group has members on this cluster")
+		case g.clamped:
+			c.add(migrate.OfOffsets, migrate.Warning, id.name, "the group is past the end of the copy, and is held at that end")
+		}
+	}
+	return c.differences
+}
+
+// storeOffsets makes this cluster's offsets follow the remembered ones. A group that is in use here is not an error.
+func (m *Manager) storeOffsets(ctx context.Context, cs copies, r reports) (offsetsPlan, error) {
+	select {
+	case m.storing <- struct{}{}:
+		defer func() { <-m.storing }()
+	case <-ctx.Done():
+		return nil, fmt.Errorf("failed to store the offsets: %w", ctx.Err())
+	}
+	plan, err := m.planOffsets(ctx, cs, r)
+	ctx, cancel := context.WithTimeout(ctx, 3*commitTimeout) // others are waiting for their turn
+	defer cancel()
 	var running sync.WaitGroup
 	slots := make(chan struct{}, commitsMax)
-	for group, c := range plan {
-		if len(c.offsets) == 0 {
+	for id, g := range plan {
+		if len(g.changes) == 0 {
 			continue
 		}
 		slots <- struct{}{}
@@ -112,39 +234,26 @@ func (m *Manager) storeOffsets(ctx context.Context, plan commits) (err error) {
 			defer func() { <-slots }()
 			ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 			defer cancel()
-			if c.err = ctx.Err(); c.err == nil {
-				c.err = m.o.Volumes.AdvanceOffsets(ctx, group, c.offsets)
+			if g.err = ctx.Err(); g.err == nil {
+				g.err = m.o.Volumes.FollowOffsets(ctx, migrate.Group{Name: []byte(id.name), Share: id.share, Offsets: g.changes})
 			}
 		})
 	}
 	running.Wait()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for group, c := range plan {
-		if c.err == nil {
-			for i, tracked := range c.tracked {
-				tracked.stored = max(tracked.stored, c.offsets[i].Offset)
-			}
-		} else if !errors.Is(c.err, ErrGroupInUse) {
-			err = cmp.Or(err, fmt.Errorf("failed to store the offsets of group %s: %w", group, c.err))
+	for id, g := range plan {
+		if g.err != nil && !errors.Is(g.err, ErrGroupInUse) {
+			err = cmp.Or(err, fmt.Errorf("failed to store the offsets of group %s: %w", id.name, g.err))
 		}
 	}
-	return err
+	return plan, err
 }
 
-// groups returns the sorted names of the groups whose commit satisfies keep.
-func (plan commits) groups(keep func(*commit) bool) []string {
-	return filter(slices.Sorted(maps.Keys(plan)), func(group string) bool { return keep(plan[group]) })
-}
-
-// items lists the outcome of storeOffsets.
-func (plan commits) items() (copied, skipped []migrate.Item) {
-	for group, c := range plan {
-		if c.err == nil {
-			copied = append(copied, migrate.Item{Kind: "group", Name: group})
-		} else {
-			skipped = append(skipped, migrate.Item{Kind: "group", Name: group, Reason: c.err.Error()})
+// failed lists the groups whose changes storeOffsets has not stored.
+func (plan offsetsPlan) failed() (skipped []migrate.Item) {
+	for id, g := range plan {
+		if g.err != nil {
+			skipped = append(skipped, migrate.Item{Kind: "group", Name: id.name, Reason: g.err.Error()})
 		}
 	}
-	return copied, skipped
+	return skipped
 }

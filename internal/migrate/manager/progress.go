@@ -106,7 +106,11 @@ type tracker struct {
 	problem   string         // from following the source, or from completing Closing
 	skipped   []migrate.Item // settings
 
-	offsets map[groupPartition]*trackedOffset
+	offsets sourceOffsets
+
+	logEnd     int64 // the sum of the source's log ends, as of logEndRead
+	logEndRead time.Time
+	grew       time.Time // when the source was last seen to grow
 
 	// These describe a decision, and are set for its first topic.
 	offsetsFailing time.Time // since when the last offsets could not be stored
@@ -190,6 +194,9 @@ func (t *tracker) advance(c topicCopy, list []migrate.Progress) (slowest time.Ti
 }
 
 func (t *tracker) sample(s summary) {
+	if s.source.end > t.source.end && time.Since(t.source.at) < quietPeriod {
+		t.grew = time.Now()
+	}
 	t.source = t.source.merge(s.source)
 	switch n := len(t.samples); {
 	case !s.loaded:

@@ -110,6 +110,14 @@ func (cs copies) names() (names []string) {
 	return names
 }
 
+func (cs copies) has(name string) bool {
+	return slices.ContainsFunc(cs, func(c topicCopy) bool { return c.Name == name })
+}
+
+func (cs copies) without(others copies) copies {
+	return filter(cs, func(c topicCopy) bool { return !others.has(c.Name) })
+}
+
 func (cs copies) ids() (ids []topicID) {
 	for _, c := range cs {
 		ids = append(ids, c.ID)

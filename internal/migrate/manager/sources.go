@@ -121,19 +121,6 @@ func (l *link) cluster(ctx context.Context) (survey.Cluster, error) {
 	return c, err
 }
 
-// groups is like survey.Source.Groups, but a denied group is an error, because it may have offsets for the topics.
-func (l *link) groups(ctx context.Context, names []string) ([]survey.Group, []migrate.Item, error) {
-	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
-	defer cancel()
-	groups, skipped, err := l.survey.Groups(ctx, names)
-	for _, item := range skipped {
-		if item.Reason == survey.OffsetsDenied && err == nil {
-			err = fmt.Errorf("group %s: %s", item.Name, item.Reason)
-		}
-	}
-	return groups, skipped, err
-}
-
 // extent is the sums of a source topic's log starts and high watermarks at one time.
 type extent struct {
 	start, end int64

@@ -87,7 +87,7 @@ func (m *Manager) begin(ctx context.Context, j *job, p *proposal) error {
 		}
 		sources[key] = p.source
 	}
-	if err := m.reconnectLocked(p, key, sources); err != nil {
+	if err := m.reconnectLocked(j, p, key, sources); err != nil {
 		return fmt.Errorf("failed to change the rate or the connection of the running copies; repeat the command: %w", err)
 	}
 	for other := range m.copies().in(migrate.Copying).bySource() {
@@ -112,7 +112,7 @@ func keyFor(p *proposal, sources map[string]migrate.Source) (string, error) {
 	return rand.Text(), nil
 }
 
-func (m *Manager) reconnectLocked(p *proposal, key string, sources map[string]migrate.Source) error {
+func (m *Manager) reconnectLocked(j *job, p *proposal, key string, sources map[string]migrate.Source) error {
 	var entries []catalog.Entry
 	if _, stored := sources[key]; !stored {
 		entries = append(entries, catalog.Entry{Key: key, Value: encode(p.source)})
@@ -124,6 +124,7 @@ func (m *Manager) reconnectLocked(p *proposal, key string, sources map[string]mi
 	return m.updateLocked(p.running, func(c *topicCopy) {
 		if c.State == migrate.Copying {
 			c.Source = key
+			noteStart(&c.Record, c.Name, j.patterns, p.selection)
 		}
 	})
 }

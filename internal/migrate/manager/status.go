@@ -25,7 +25,17 @@ func (m *Manager) status(ctx context.Context, j *job) error {
 	if err != nil {
 		return err
 	}
+	var c *comparison
+	if !j.request.Local {
+		j.setPending("comparing the copy with the source")
+		c = m.newComparer(j).compare(ctx, cs)
+		c.result.Copied = nil // these are predictions
+		j.addComparison(c)
+	}
 	cs = m.report(ctx, j, cs)
+	if c != nil {
+		addHeldBack(j.result.Topics, cs, c)
+	}
 	if j.request.Hides != nil {
 		restrict(&j.result, j.request.Hides)
 	}
@@ -33,6 +43,16 @@ func (m *Manager) status(ctx context.Context, j *job) error {
 		m.lookBack(ctx, j, cs.in(migrate.Finished))
 	}
 	return nil
+}
+
+// addHeldBack adds to the lag of each copy the offsets that its source holds back. rows is parallel to cs.
+func addHeldBack(rows []migrate.Topic, cs copies, c *comparison) {
+	for i, t := range cs {
+		ends := filter(c.ends[t.ID], func(e survey.Ends) bool { return e.Underreplicated })
+		if n := heldBack(ends); n > 0 && rows[i].Lag != nil {
+			rows[i].Lag, rows[i].SecondsLeft = new(*rows[i].Lag+n), nil
+		}
+	}
 }
 
 // restrict removes those parts of a report that may name a hidden topic or group. Its topics must all be visible.
@@ -48,6 +68,12 @@ func restrict(r *migrate.Response, hides func(kmsg.ACLResourceType, string) bool
 	if len(r.Warnings) > 0 {
 		r.Warnings = []string{"the committed offsets are not up to date; " + details}
 	}
+	for i, d := range r.Differences {
+		if d.Kind != migrate.OfRecords || !shown[d.Name] { // The other reasons may name groups, rules or more topics.
+			r.Differences[i].Name, r.Differences[i].Reason = everything, "there is a difference of the kind "+string(d.Kind)+"; "+details
+		}
+	}
+	r.Together = nil
 	all := len(r.Skipped)
 	r.Skipped = filter(r.Skipped, func(item migrate.Item) bool {
 		topic, _, _ := strings.Cut(item.Name, ":")
@@ -72,7 +98,7 @@ func (m *Manager) report(ctx context.Context, j *job, cs copies) copies {
 	}
 	for key, part := range cs.in(migrate.Copying).bySource() {
 		if f := m.followers[key]; f != nil {
-			j.result.Skipped = slices.Concat(j.result.Skipped, f.skippedGroups, f.skippedAccess)
+			j.result.Skipped = append(j.result.Skipped, f.skippedGroups...)
 			if f.offsetsErr != nil {
 				j.warnf("the committed offsets of %s are not up to date: %v", some(part.names()), f.offsetsErr)
 			}

@@ -7,7 +7,7 @@ import (
 	"ottla/internal/protocol/migrate"
 )
 
-// ErrGroupInUse reports that a group has members on this cluster, or is of a kind that has no committed offsets.
+// ErrGroupInUse reports that a group has members on this cluster, or is of another type than on the source.
 var ErrGroupInUse = errors.New("the group is in use on this cluster")
 
 // Volumes is the manager's access to all volumes of its cluster. Each method first waits until the volume has stored
@@ -18,8 +18,11 @@ type Volumes interface {
 	// Verify compares the last batch of each partition of the topics with the source, and returns the reports for these
 	// partitions. A difference sets Diverged, and a comparison that could not be made sets Problem.
 	Verify(ctx context.Context, topics [][16]byte) ([]migrate.Progress, error)
-	// AdvanceOffsets durably commits those offsets that are above the group's, and whose topic is still being copied.
-	AdvanceOffsets(ctx context.Context, group string, offsets []migrate.Offset) error
+	// Groups returns the groups and share groups that have offsets for the topics, with only those offsets.
+	Groups(ctx context.Context, topics []string) ([]migrate.Group, error)
+	// FollowOffsets durably applies a source's offsets to the topics that are still being copied. It keeps a higher
+	// offset that a client has committed here, and removes only offsets that the copy has written.
+	FollowOffsets(ctx context.Context, g migrate.Group) error
 	// SkipProducerIDs durably makes the cluster issue only ids that are far above the given one.
 	SkipProducerIDs(highest int64) error
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -14,6 +15,22 @@ import (
 )
 
 const offsetsTopic = "__consumer_offsets"
+
+// GroupsHidden is the reason of the skipped item for the groups that the source may have omitted from its list.
+const GroupsHidden = "the source hides the groups that the user may not describe; to list all, " + lacking + "the permission DESCRIBE on the cluster"
+
+// groupSelection is zero for all groups.
+type groupSelection struct {
+	keep  func(name string) bool
+	names []string // all that keep accepts, or nil if they are unknown
+}
+
+// Selecting returns a Source whose Groups reads only those that keep accepts. names lists them, unless it is nil.
+func (s *Source) Selecting(keep func(name string) bool, names []string) *Source {
+	selecting := *s
+	selecting.selection = groupSelection{keep, names}
+	return &selecting
+}
 
 // list returns the groups of the brokers that respond, and records every reason why there may be more.
 //
@@ -43,7 +60,11 @@ func (s *groupScan) list(ctx context.Context) map[string]query.Group {
 	} else {
 		s.fail(action, s.checkCoordinators(ctx, before[0], responded))
 	}
-	s.fail(action, s.checkHidden(ctx))
+	selection := s.selection
+	if selection.names == nil || slices.ContainsFunc(selection.names, func(name string) bool { return listed[name].Name == "" }) {
+		s.fail(action, s.checkHidden(ctx))
+	}
+	maps.DeleteFunc(listed, func(name string, _ query.Group) bool { return selection.keep != nil && !selection.keep(name) })
 	return listed
 }
 
@@ -84,15 +105,29 @@ func (s *groupScan) checkReplicas(ctx context.Context, responded map[int32]bool)
 	})
 }
 
+// checkHidden adds a skipped item unless the user may describe the cluster, and so sees all groups.
 func (s *groupScan) checkHidden(ctx context.Context) error {
-	req := kmsg.NewPtrDescribeClusterRequest()
-	req.IncludeClusterAuthorizedOperations = true
-	resp, err := req.RequestWith(ctx, s.client)
-	if err != nil && !query.IsUnsupported(err) {
-		return err
+	operations, err := s.clusterOperations(ctx)
+	if query.IsDenied(err) || err == nil && lacks(operations, kmsg.ACLOperationDescribe) {
+		s.skipped.add(kindGroup, everything, GroupsHidden)
+		return nil
 	}
-	if err != nil || resp.ErrorCode != 0 || lacks(resp.ClusterAuthorizedOperations, kmsg.ACLOperationDescribe) {
-		s.skipped.add(kindGroup, everything, "groups that the user may not describe are hidden; to list all, "+lacking+"DESCRIBE on the cluster")
+	return err
+}
+
+// clusterOperations returns the set of operations that the user may perform on the cluster. Metadata has it from
+// Kafka 2.3 to 2.7, and DescribeCluster after that.
+func (s *Source) clusterOperations(ctx context.Context) (int32, error) {
+	resp, err := (&kmsg.DescribeClusterRequest{IncludeClusterAuthorizedOperations: true, EndpointType: 1}).RequestWith(ctx, s.client)
+	if err == nil {
+		return resp.ClusterAuthorizedOperations, kerr.ErrorForCode(resp.ErrorCode)
 	}
-	return nil
+	if !query.IsUnsupported(err) {
+		return 0, err
+	}
+	old, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}, IncludeClusterAuthorizedOperations: true}).RequestWith(ctx, s.client)
+	if err != nil {
+		return 0, err
+	}
+	return old.AuthorizedOperations, nil
 }

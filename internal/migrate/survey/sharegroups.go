@@ -88,6 +88,9 @@ func (s *groupScan) addShareGroup(listed query.Group, topics []kmsg.DescribeShar
 	}
 }
 
+// StartsUnverified is the reason of the skipped item for share groups whose start offsets may be incomplete.
+const StartsUnverified = "the start offsets of a coordinator that is down may be missed; to detect that, " + lacking + "DESCRIBE on the topic " + shareStateTopic
+
 // checkShareCoordinators verifies the start offsets that were reported as absent. Kafka reports the same, without an
 // error, for a state whose coordinator is down.
 func (s *groupScan) checkShareCoordinators(ctx context.Context) {
@@ -98,8 +101,7 @@ func (s *groupScan) checkShareCoordinators(ctx context.Context) {
 	switch t, err := s.query.Topic(ctx, shareStateTopic); {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 	case query.IsDenied(err):
-		s.skipped.add(kindGroup, some(sorted(s.unstarted)),
-			"the start offsets of a coordinator that is down may be missed; to detect that, "+lacking+"DESCRIBE on the topic "+shareStateTopic)
+		s.skipped.add(kindGroup, some(sorted(s.unstarted)), StartsUnverified)
 	case err != nil:
 		s.fail(action, err)
 	default:

@@ -125,7 +125,8 @@ func (f *fixture) topics(t *testing.T) {
 		m.Inherited["cleanup.policy"] != "delete" || !errors.Is(topics["absent"].Err, kerr.UnknownTopicOrPartition) {
 		t.Errorf("got %+v, %v", topics, err)
 	}
-	await(t, func() string { return fmt.Sprint(f.Ends(ctx, []string{"mail", "absent"})) }, "mail:[{0 2 2 <nil>} {0 0 0 <nil>}]", "absent:[{0 0 0 UNKNOWN_TOPIC")
+	await(t, func() string { return fmt.Sprint(f.Ends(ctx, []string{"mail", "absent"})) },
+		"mail:[{0 2 2 2 false false <nil>} {0 0 0 0 false false <nil>}]", "absent:[{0 0 0 0 false false UNKNOWN_TOPIC")
 	await(t, func() string { return fmt.Sprint(f.Sizes(ctx, topics)) }, "map[mail:{136 false ", "}] <nil>")
 	await(t, func() string {
 		return fmt.Sprint(f.BrokerSettings(ctx, []string{"offsets.retention.minutes", "absent"}))
@@ -158,9 +159,9 @@ func (f *fixture) transaction(t *testing.T) {
 		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: "mail", Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 2}}}}})
 	must(t, err)
 	state := func() string { return fmt.Sprint(f.Groups(ctx, selected)) + fmt.Sprint(f.Ends(ctx, selected)) }
-	await(t, state, "[{mail 0 1 [65] false}]", "{pending false [] [mail] false []}", "group pending has offsets in an open transaction", "mail:[{0 2 3 <nil>}")
+	await(t, state, "[{mail 0 1 [65] false}]", "{pending false [] [mail] false []}", "group pending has offsets in an open transaction", "mail:[{0 2 3 3 false false <nil>}")
 	must(t, producer.EndTransaction(ctx, kgo.TryCommit))
-	await(t, state, "{pending false [{mail 0 2 [] false}] [mail] false []}] [] <nil>", "mail:[{0 4 4 <nil>}")
+	await(t, state, "{pending false [{mail 0 2 [] false}] [mail] false []}] [] <nil>", "mail:[{0 4 4 4 false false <nil>}")
 }
 
 func (f *fixture) newGroups(t *testing.T) {
@@ -225,7 +226,7 @@ func (f *fixture) permissions(t *testing.T) {
 	groups := func() string { return fmt.Sprint(f.Groups(ctx, selected)) }
 	await(t, groups, "{mailer ", "{group other the offsets cannot be read", "DESCRIBE on the topic __consumer_offsets", "] <nil>")
 	f.run(t, "ottla acl add --user ANONYMOUS --operation cluster-action --cluster")
-	await(t, groups, "{mailer ", "may not describe are hidden", "] <nil>")
+	await(t, groups, "{mailer ", "hides the groups that the user may not describe", "] <nil>")
 	await(t, func() string { return fmt.Sprint(f.Uncopied(ctx, nil, nil)) }, "{user * to list", "DESCRIBE on all topics")
 	await(t, func() string { return fmt.Sprint(f.Rules(ctx)) }, "CLUSTER_AUTHORIZATION_FAILED")
 	await(t, func() string { _, err := f.Quotas(ctx); return fmt.Sprint(query.IsDenied(err)) }, "true")

@@ -40,8 +40,9 @@ var errNotInResponse = errors.New("missing from the source's response")
 
 // Source is the cluster that is copied from. It is safe for concurrent use.
 type Source struct {
-	client *kgo.Client
-	query  *query.Client
+	client    *kgo.Client
+	query     *query.Client
+	selection groupSelection
 }
 
 // New returns the Source that client connects to. The caller closes client.

@@ -106,28 +106,28 @@ func newTopic(t *query.Topic, configs []query.Config, configErr error) Topic {
 // Ends are the log start, the last stable offset and the high watermark of a partition, unless Err is set.
 type Ends struct {
 	Start, Stable, End int64
-	Err                error
+	// LogEnd includes the records that are not replicated yet, although acks=1 has acknowledged them. It equals End if
+	// NoLogEnd is set, because the source does not offer it.
+	LogEnd                    int64
+	NoLogEnd, Underreplicated bool
+	Err                       error
 }
 
 // Ends returns the offsets of the topics by partition. A topic that cannot be described has one entry, with Err set.
-// Stable is read before End, so if they are equal, no transaction was open at End.
+// LogEnd is read before End, and Stable after it, so that ordinary writes do not make them differ.
 func (s *Source) Ends(ctx context.Context, names []string) (map[string][]Ends, error) {
 	out := make(map[string][]Ends, len(names))
 	err := s.eachBatch(ctx, names, func(topics []*query.Topic) error {
-		stable := s.query.StableOffsets(ctx, topics...)
+		logEnds := s.logEnds(ctx, topics)
 		err := s.query.FindOffsets(ctx, topics...)
+		stable := s.query.StableOffsets(ctx, topics...)
 		for _, t := range topics {
 			if t.Err != nil {
 				out[t.Name] = []Ends{{Err: Explain(t.Err)}}
 			}
 			for _, p := range t.Partitions {
-				o := stable[query.TopicPartition{Topic: t.Name, Partition: p.Index}]
-				ends := Ends{Start: p.Start, Stable: max(o.At, p.Start), End: p.End}
-				// p.Err alone is no failure: Metadata also reports an unavailable follower.
-				if min(p.Start, o.At, p.End) < 0 {
-					ends = Ends{Err: Explain(cmp.Or(p.Err, o.Err, errNotInResponse))}
-				}
-				out[t.Name] = append(out[t.Name], ends)
+				at := query.TopicPartition{Topic: t.Name, Partition: p.Index}
+				out[t.Name] = append(out[t.Name], newEnds(p, stable[at], logEnds[at]))
 			}
 		}
 		return err

@@ -1,5 +1,7 @@
 package migrate
 
+import "slices"
+
 // Difference is one way in which a copy differs from its source, or may differ because a side could not be read.
 type Difference struct {
 	Kind     Kind     `json:"kind"`
@@ -14,6 +16,34 @@ type Difference struct {
 
 // Blocks reports whether Finish refuses the difference.
 func (d Difference) Blocks() bool { return d.Severity == Blocking && !d.Accepted }
+
+// Remains reports whether the difference is still of concern after Finish.
+func (d Difference) Remains() bool { return d.Severity == Warning || d.Accepted }
+
+// String returns the name and the reason.
+func (d Difference) String() string {
+	return Lines([]Difference{d}, func([]string) string { return d.Name })[0]
+}
+
+// Lines returns one line for all differences with the same reason. list formats their names.
+func Lines(differences []Difference, list func(names []string) string) (lines []string) {
+	var reasons []string
+	names := map[string][]string{}
+	for _, d := range differences {
+		if names[d.Reason] == nil {
+			reasons = append(reasons, d.Reason)
+		}
+		names[d.Reason] = append(names[d.Reason], d.Name)
+	}
+	for _, reason := range reasons {
+		if slices.Contains(names[reason], "*") {
+			lines = append(lines, reason)
+		} else {
+			lines = append(lines, list(names[reason])+": "+reason)
+		}
+	}
+	return lines
+}
 
 // Kind is the name by which a user accepts a Difference.
 type Kind string
@@ -47,6 +77,9 @@ const (
 	// Note is about something that the source's version or configuration does not offer, or that was turned off.
 	Note Severity = "note"
 )
+
+// Severities lists all severities, from the highest.
+var Severities = []Severity{Blocking, Pending, Warning, Note}
 
 // Selection limits what is copied with a topic. The zero value copies everything.
 type Selection struct {

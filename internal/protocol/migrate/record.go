@@ -33,6 +33,8 @@ type Record struct {
 	SourceTopicID string    `json:"source_topic_id"` // hexadecimal; empty if the source has no topic ids
 	Started       time.Time `json:"started"`
 	Problem       string    `json:"problem,omitempty"` // the reason for Stopped
+	// Patterns has the regular expressions that have selected the topic, one on each line. It is empty if unknown.
+	Patterns string `json:"patterns,omitempty"`
 	Selection
 	// AccessTracked means that the ACLs and quotas that were copied with the topic are in the ledger.
 	AccessTracked bool `json:"access_tracked,omitempty"`

@@ -1,0 +1,218 @@
+package manager
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"ottla/internal/migrate/survey"
+	"ottla/internal/protocol/migrate"
+)
+
+// This file has the comparison of running copies with their sources, which status and finish share. It reads both
+// sides afresh, and changes neither. Whatever it cannot read is a difference. Check and start, which have no copy yet,
+// use its parts that need only the source.
+
+const (
+	// reachTimeout is how long a status and a forced finish wait for the first response of a source.
+	reachTimeout = 4 * time.Second
+	// everything is the name of a difference that concerns all of its kind.
+	everything = "*"
+)
+
+// comparison is the result of comparing some copies with their sources.
+type comparison struct {
+	differences []migrate.Difference
+	// failure is the first error that may be temporary. retried has the differences of all such errors.
+	failure error
+	retried map[migrate.Difference]bool
+	// unreachable has the copies whose source has not responded, so that nothing about them was compared.
+	unreachable copies
+	// lost has the copies whose records could not be compared. It includes unreachable.
+	lost copies
+
+	ends   map[topicID][]survey.Ends // of the copies that are not lost
+	result migrate.Response          // has only Copied, Skipped and Together
+	parts  []comparedPart
+}
+
+// comparedPart is a set of copies with one source and one selection.
+type comparedPart struct {
+	link   *link
+	copies copies
+	groups []survey.Group
+}
+
+func (c *comparison) add(kind migrate.Kind, severity migrate.Severity, name, format string, args ...any) {
+	c.differences = append(c.differences, migrate.Difference{Kind: kind, Severity: severity, Name: name, Reason: fmt.Sprintf(format, args...)})
+}
+
+// fail adds the difference for something that could not be read.
+func (c *comparison) fail(kind migrate.Kind, name string, err error) {
+	c.add(kind, migrate.Blocking, name, "%v", err)
+	if c.failure = cmp.Or(c.failure, err); c.retried == nil {
+		c.retried = map[migrate.Difference]bool{}
+	}
+	c.retried[c.differences[len(c.differences)-1]] = true
+}
+
+func (c *comparison) merge(other *comparison) {
+	maps.Copy(c.retried, other.retried)
+	c.differences, c.failure = append(c.differences, other.differences...), cmp.Or(c.failure, other.failure)
+	c.unreachable, c.lost = append(c.unreachable, other.unreachable...), append(c.lost, other.lost...)
+	c.parts = append(c.parts, other.parts...)
+	maps.Copy(c.ends, other.ends)
+	c.result.Copied, c.result.Skipped = append(c.result.Copied, other.result.Copied...), append(c.result.Skipped, other.result.Skipped...)
+	c.result.Together = append(c.result.Together, other.result.Together...)
+}
+
+// with returns the differences of one severity.
+func (c *comparison) with(severity migrate.Severity) []migrate.Difference {
+	return filter(c.differences, func(d migrate.Difference) bool { return d.Severity == severity })
+}
+
+// comparer compares the copies of one job. It keeps its links between comparisons.
+type comparer struct {
+	*Manager
+	job   *job
+	links map[string]*link // by the key of the source
+}
+
+func (m *Manager) newComparer(j *job) *comparer { return &comparer{m, j, map[string]*link{}} }
+
+// compare compares the copies that are Copying or Stopped.
+func (o *comparer) compare(ctx context.Context, cs copies) *comparison {
+	return o.eachSource(ctx, cs, func(c *comparison, l *link, ofSource copies) {
+		if err := o.reach(ctx, l); err != nil {
+			c.setUnreachable(ofSource, err)
+			return
+		}
+		o.compareTopics(c, l, ofSource)
+		o.compareSettings(ctx, c, l, ofSource)
+		for _, part := range ofSource.bySelection() {
+			groups := o.compareGroups(ctx, c, l, part, cs)
+			c.parts = append(c.parts, comparedPart{l, part, groups})
+			o.addAccess(ctx, c, l, accessScope{topics: part.names(), groups: groups, selection: part[0].Selection, step: beforeFinish})
+		}
+		// The ends come last. If they have not changed since before the comparison, it has seen the final source.
+		o.compareRecords(ctx, c, l, ofSource)
+	})
+}
+
+// reach checks the identity of a source, and lists its topics. An ordinary finish is patient, because it has no result
+// without the source.
+func (o *comparer) reach(ctx context.Context, l *link) error {
+	if r := o.job.request; r.Operation == migrate.Finish && !r.Force {
+		_, err := l.cluster(ctx)
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	probe, done := *l, make(chan error, 1)
+	o.running.Go(func() { // The client ignores ctx while it opens a connection.
+		_, err := probe.cluster(ctx)
+		done <- err
+	})
+	select {
+	case err := <-done:
+		l.topics = probe.topics
+		return err
+	case <-time.After(reachTimeout + closingInterval):
+		return survey.Explain(context.DeadlineExceeded)
+	}
+}
+
+// compareEnds is the part of compare that concerns records. It is cheap enough to repeat while they are pending.
+func (o *comparer) compareEnds(ctx context.Context, cs copies) *comparison {
+	return o.eachSource(ctx, cs, func(c *comparison, l *link, ofSource copies) { o.compareRecords(ctx, c, l, ofSource) })
+}
+
+// eachSource calls f in parallel for the running copies of each source, so that dead sources share their timeout.
+func (o *comparer) eachSource(ctx context.Context, cs copies, f func(*comparison, *link, copies)) *comparison {
+	all := &comparison{ends: map[topicID][]survey.Ends{}, retried: map[migrate.Difference]bool{}, lost: cs.in(migrate.Stopped)}
+	for _, c := range all.lost {
+		all.add(migrate.OfRecords, migrate.Blocking, c.Name, "the copy has stopped: %s", c.Problem)
+	}
+	running, sources := cs.in(migrate.Copying).bySource(), o.sources()
+	results := make([]comparison, len(running))
+	var calls sync.WaitGroup
+	for i, key := range slices.Sorted(maps.Keys(running)) {
+		results[i].ends = map[topicID][]survey.Ends{}
+		l, err := o.links[key], error(nil)
+		if l == nil {
+			l, err = o.connect(ctx, sources[key])
+		}
+		if o.links[key] = l; err != nil {
+			results[i].setUnreachable(running[key], err)
+			continue
+		}
+		calls.Go(func() { f(&results[i], l, running[key]) })
+	}
+	calls.Wait()
+	for i := range results {
+		all.merge(&results[i])
+	}
+	return all
+}
+
+func (c *comparison) setUnreachable(cs copies, err error) {
+	c.unreachable, c.lost = append(c.unreachable, cs...), append(c.lost, cs...)
+	for _, t := range cs {
+		c.fail(migrate.OfRecords, t.Name, fmt.Errorf("the topic, its groups and its ACLs were not compared: %w", err))
+	}
+}
+
+// compareTopics adds the source's topics that would stay behind. Only one that a start would have selected is
+// blocking, so that a wide pattern can still finish the first of several waves.
+func (o *comparer) compareTopics(c *comparison, l *link, cs copies) {
+	started, known := cs.startPatterns()
+	for _, name := range l.topics {
+		t, exists := o.o.Catalog.Topic(name)
+		atStart, now := known && started.match(name), len(o.job.patterns) > 0 && o.job.patterns.match(name)
+		switch {
+		case exists && t.Import.EpochBase > 0: // it is or was a copy
+		case now && (atStart || !known), atStart && len(o.job.patterns) == 0:
+			c.add(migrate.OfTopics, migrate.Blocking, name, "the topic matches, but is not being copied; run `ottla migrate start` again to add it")
+		case now || atStart:
+			c.add(migrate.OfTopics, migrate.Warning, name, "the topic is not being copied, and stays on the source")
+		}
+	}
+}
+
+func (o *comparer) compareSettings(ctx context.Context, c *comparison, l *link, cs copies) {
+	topics, err := query(ctx, l.survey.Topics, cs.names())
+	if err != nil {
+		c.fail(migrate.OfSettings, everything, fmt.Errorf("failed to read the settings of the topics: %w", err))
+		return
+	}
+	c.differences = append(c.differences, o.advise(ctx, l, cs.names(), topics)...)
+	for _, t := range cs {
+		switch source := topics[t.Name]; {
+		case isDeleted(source): // compareRecords reports it
+		case t.isRecreated(source):
+			c.add(migrate.OfRecords, migrate.Blocking, t.Name, recreated)
+			c.lost = append(c.lost, t)
+		case source.Err != nil || source.ConfigErr != nil:
+			// A shorter retention, or the loss of compaction, would remove records.
+			c.fail(migrate.OfSettings, t.Name, fmt.Errorf("failed to read the settings of the topic: %w", cmp.Or(source.Err, source.ConfigErr)))
+		default:
+			configs, skipped := o.settings(t.Name, source)
+			if c.result.Skipped = append(c.result.Skipped, skipped...); !maps.Equal(configs, t.Overrides()) {
+				c.add(migrate.OfSettings, migrate.Pending, t.Name, "the settings of the topic have changed on the source")
+			}
+		}
+	}
+}
+
+func (m *Manager) addAccess(ctx context.Context, c *comparison, l *link, s accessScope) {
+	access, err := m.compareAccess(ctx, l, s)
+	c.differences = append(c.differences, access.differences...)
+	c.result.Copied, c.result.Skipped = append(c.result.Copied, access.copied...), append(c.result.Skipped, access.skipped...)
+	if err != nil {
+		c.fail(migrate.OfAccess, everything, err)
+	}
+}

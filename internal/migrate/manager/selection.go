@@ -1,0 +1,100 @@
+package manager
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"ottla/internal/protocol/migrate"
+)
+
+// storedPatternsMax limits the bytes of each list of patterns in a record, whose size is limited.
+const storedPatternsMax = 2000
+
+func lines(text string) []string {
+	if text == "" {
+		return nil
+	}
+	return strings.Split(text, "\n")
+}
+
+// selectionFor returns the selection for a check or a start. What the request leaves open is that of the selected
+// copies, or else of the cluster's newest copy, so that a later start does not copy what the first one has left out.
+func (m *Manager) selectionFor(j *job, clusterID string) (s migrate.Selection, err error) {
+	sources := m.sources()
+	earlier := filter(m.copies(), func(c topicCopy) bool { return sources[c.Source].ClusterID == clusterID })
+	if selected := filter(earlier, func(c topicCopy) bool { return j.patterns.match(c.Name) }); len(selected) > 0 {
+		earlier = selected
+	}
+	if len(earlier) > 0 {
+		s = slices.MaxFunc(earlier, func(a, b topicCopy) int { return a.Started.Compare(b.Started) }).Selection
+	}
+	r := j.request
+	if r.ACLs != nil {
+		s.NoACLs = !*r.ACLs
+	}
+	if r.Quotas != nil {
+		s.NoQuotas = !*r.Quotas
+	}
+	if r.Groups != nil {
+		s.Groups = strings.Join(r.Groups, "\n")
+	}
+	if len(s.Groups) > storedPatternsMax {
+		return s, fmt.Errorf("the patterns of --groups are limited to %d bytes in all", storedPatternsMax)
+	}
+	if _, err := compile(lines(s.Groups)); err != nil {
+		return s, fmt.Errorf("%s", strings.Replace(err.Error(), "--topics", "--groups", 1))
+	}
+	return s, nil
+}
+
+// noteStart stores in a record how a start has selected the topic.
+func noteStart(r *migrate.Record, name string, ps patterns, s migrate.Selection) {
+	all := lines(r.Patterns)
+	for _, p := range ps {
+		if (patterns{p}).match(name) && !slices.Contains(all, p.String()) {
+			all = append(all, p.String())
+		}
+	}
+	if r.Selection, r.Patterns = s, strings.Join(all, "\n"); len(r.Patterns) > storedPatternsMax {
+		r.Patterns = ""
+	}
+}
+
+// startPatterns returns the patterns with which the copies were started, and false if those of any are unknown.
+func (cs copies) startPatterns() (all patterns, known bool) {
+	seen := map[string]bool{}
+	for _, c := range cs {
+		if seen[c.Patterns] {
+			continue
+		}
+		ps, err := compile(lines(c.Patterns))
+		if err != nil || len(ps) == 0 {
+			return nil, false
+		}
+		all, seen[c.Patterns] = append(all, ps...), true
+	}
+	return all, true
+}
+
+// bySelection splits copies into the sets that have the same selection.
+func (cs copies) bySelection() (parts []copies) {
+	for len(cs) > 0 {
+		s := cs[0].Selection
+		parts = append(parts, filter(cs, func(c topicCopy) bool { return c.Selection == s }))
+		cs = filter(cs, func(c topicCopy) bool { return c.Selection != s })
+	}
+	return parts
+}
+
+// literals returns the names that the patterns stand for, or nil unless each matches only one name.
+func (ps patterns) literals() (names []string) {
+	for _, p := range ps {
+		name, complete := p.LiteralPrefix()
+		if !complete {
+			return nil
+		}
+		names = append(names, name)
+	}
+	return names
+}
