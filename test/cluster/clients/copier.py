@@ -19,6 +19,10 @@ def retried(call, *arguments):
         try:
             return call(*arguments)
         except KafkaException as e:
+            # When a broker leaves the metadata, librdkafka takes its requests in flight for not persisted, and repeats
+            # their records in a larger batch. No broker can recognize that as a duplicate.
+            if e.args[0].fatal() and "last partition error _DESTROY_BROKER" in e.args[0].str():
+                restart(e)
             if not e.args[0].retriable():
                 raise
 
