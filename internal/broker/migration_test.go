@@ -47,7 +47,7 @@ func TestMigrationRequests(t *testing.T) {
 		expect(opDescribe, `{"operation":"status"}`, "served")
 		expect(opCreate, `{"operation":"status"}`, acl.OperationName(opDescribe)+" on the cluster")
 		expect(opCreate, migrate.Probe, "")
-		expect(opAlter, `{"operation":"finish","dry_run":true}`, `unknown field "dry_run"`)
+		expect(opAlter, `{"operation":"finish","rehearse":true}`, `unknown field "rehearse"`)
 		expect(opAlter, `{"operation":"finish"}}`, "data follows")
 		expect(opAlter, strings.Repeat(" ", migrationBytesMax)+"{}", "exceeds")
 

@@ -61,7 +61,8 @@ func (in Rules) Plan() RulePlan {
 			severity = migrate.Blocking
 		}
 		return RulePlan{Report: NoRules(severity,
-			"the source has an authorizer, but this cluster has none, so every client can use the copies; set authorizer.class.name")}
+			"the source has an authorizer, but this cluster has none, so every client has all permissions on the copies; "+
+				"set authorizer.class.name, or start with --no-acls")}
 	}
 	if len(p.OtherTopics) == 0 {
 		p.OtherGroups, p.GroupsUnknown = nil, false // They can only belong to copies.

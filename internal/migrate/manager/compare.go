@@ -92,6 +92,9 @@ func (o *comparer) compare(ctx context.Context, cs copies) *comparison {
 			return
 		}
 		o.compareTopics(c, l, ofSource)
+		for _, t := range ofSource {
+			c.differences = append(c.differences, idDifferences(t.Name, t.ID, t.Record)...)
+		}
 		o.compareSettings(ctx, c, l, ofSource)
 		for _, part := range ofSource.bySelection() {
 			groups := o.compareGroups(ctx, c, l, part, cs)
