@@ -8,6 +8,8 @@
 //	ottla      from Ottla to an Ottla that is killed repeatedly
 //	kafka      the same from three Kafka brokers, with consumers of three libraries and Kafka Streams
 //	cluster    to a cluster under takeovers and splits, and from there to a single broker
+//	kafka-2.3  a leaking application, from ottla investigate until it runs on Ottla with its consumers
+//	kafka-2.6  the same
 //	kafka-2.8  an old message format, a corrupt batch, a recreated topic and a dead source
 //	kafka-3.9  SASL, ACLs, quotas, a missing permission and truncated logs
 package main
@@ -30,6 +32,8 @@ var parts = map[string]func(*trial){
 	"ottla":     fromOttla,
 	"kafka":     fromKafka,
 	"cluster":   throughCluster,
+	"kafka-2.3": story("2.3.1"),
+	"kafka-2.6": story("2.6.3"),
 	"kafka-2.8": fromOldKafka,
 	"kafka-3.9": fromSecuredKafka,
 }

@@ -22,6 +22,8 @@ type side struct {
 	brokers []string
 	client  *kgo.Client
 	admin   *kadm.Client
+
+	replicas int16 // of new topics; -1 is the default of the brokers
 }
 
 func (t *trial) connect(brokers ...string) *side {
@@ -30,7 +32,7 @@ func (t *trial) connect(brokers ...string) *side {
 	versions.SetMaxKeyVersion(kmsg.Produce.Int16(), 12)
 	versions.SetMaxKeyVersion(kmsg.OffsetCommit.Int16(), 9)
 	versions.SetMaxKeyVersion(kmsg.OffsetFetch.Int16(), 9)
-	s := &side{trial: t, brokers: brokers}
+	s := &side{trial: t, brokers: brokers, replicas: -1}
 	s.client = s.newClient(kgo.MaxVersions(versions), kgo.MetadataMinAge(10*time.Millisecond))
 	s.admin = kadm.NewClient(s.client)
 	t.cleanup(s.client.Close)
@@ -54,7 +56,7 @@ func (s *side) create(topic string, partitions int32, settings ...string) {
 		configs[key] = &value
 	}
 	s.await("the creation of "+topic, func() error { // Brokers may be joining, or deleting a topic of this name.
-		_, err := s.admin.CreateTopic(s.ctx, partitions, -1, configs, topic)
+		_, err := s.admin.CreateTopic(s.ctx, partitions, s.replicas, configs, topic)
 		return err
 	})
 	s.ends(topic)

@@ -16,6 +16,8 @@ const (
 	topic      = "mail.out"
 	group      = "mailer"
 	partitions = 3
+	// largeBytes is the size of a record above the default limits of producers and topics.
+	largeBytes = 2_000_000
 	// stateMax limits one reading of a cluster's state.
 	stateMax = 30 * time.Second
 )
@@ -29,16 +31,21 @@ type cluster struct {
 
 func connect(address string) (*cluster, error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.TransactionalID("writer"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.MetadataMinAge(100*time.Millisecond), kgo.UnknownTopicRetries(-1))
+		kgo.MetadataMinAge(100*time.Millisecond), kgo.UnknownTopicRetries(-1),
+		kgo.ProducerBatchMaxBytes(2*largeBytes))
 	return &cluster{client, kadm.NewClient(client), address}, err
 }
 
-// write adds an aborted transaction between two committed ones, and moves the group to the end.
+// write adds an aborted transaction between two committed ones, and moves the group to the end. The last record
+// has a large key.
 func (c *cluster) write(ctx context.Context, label string, to ...int32) error {
 	for i, outcome := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort, kgo.TryCommit} {
 		var records []*kgo.Record
 		for _, p := range to {
 			records = append(records, &kgo.Record{Topic: topic, Partition: p, Value: fmt.Appendf(nil, "%s-%d", label, i)})
+		}
+		if i == 2 {
+			records[len(records)-1].Key = make([]byte, largeBytes)
 		}
 		if err := errors.Join(c.BeginTransaction(), c.ProduceSync(ctx, records...).FirstErr(), c.EndTransaction(ctx, outcome)); err != nil {
 			return err
@@ -70,7 +77,7 @@ func (c *cluster) state(ctx context.Context) (text string, err error) {
 	for p := range records {
 		text += fmt.Sprintf("partition %d:", p)
 		for _, r := range records[p] {
-			if text += " " + string(r.Value); r.Offset >= committed[topic][r.Partition].At {
+			if text += fmt.Sprintf(" %s/%d", r.Value, len(r.Key)); r.Offset >= committed[topic][r.Partition].At {
 				text += "(unread)"
 			}
 		}

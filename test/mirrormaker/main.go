@@ -94,7 +94,8 @@ func newCheck(ctx context.Context, binary, properties string) (*check, error) {
 
 // prepareKafka gives Kafka the topic, and returns it as the source.
 func (c *check) prepareKafka(ctx context.Context, _ *cluster) (*cluster, error) {
-	_, err := c.kafka.admin.CreateTopic(ctx, partitions, 1, map[string]*string{"retention.ms": new("-1")}, topic)
+	configs := map[string]*string{"retention.ms": new("-1"), "max.message.bytes": new(fmt.Sprint(2 * largeBytes))}
+	_, err := c.kafka.admin.CreateTopic(ctx, partitions, 1, configs, topic)
 	if err != nil {
 		return nil, err
 	}
