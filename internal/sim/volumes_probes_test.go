@@ -141,13 +141,15 @@ func checkBalance(brokers, owners []int32) error {
 	if sorted := slices.Sorted(maps.Values(counts)); sorted[len(sorted)-1]-sorted[0] > 1 {
 		return fmt.Errorf("the volumes have the owners %v", owners)
 	}
-	// Equal numbers are not final: once no broker rests, the controller also separates neighbouring volumes.
-	for i := len(brokers); i < len(owners); i++ {
-		if owners[i] != owners[i-len(brokers)] {
-			return fmt.Errorf("the volumes are not in stripes: %v", owners)
+	// Equal numbers are not final: once no broker rests, the controller also separates neighbouring volumes. owners may
+	// start with any volume.
+	for first := range owners {
+		rotated, k := slices.Concat(owners[first:], owners[:first]), min(len(brokers), len(owners))
+		if slices.Equal(rotated[k:], rotated[:len(rotated)-k]) {
+			return nil
 		}
 	}
-	return nil
+	return fmt.Errorf("the volumes are not in stripes: %v", owners)
 }
 
 // longestRest returns how long a broker may receive no volumes. That doubles each time that it is unfit or fails.
