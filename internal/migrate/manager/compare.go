@@ -75,6 +75,10 @@ func (c *comparison) with(severity migrate.Severity) []migrate.Difference {
 	return filter(c.differences, func(d migrate.Difference) bool { return d.Severity == severity })
 }
 
+func (c *comparison) isPending(kind migrate.Kind) bool {
+	return slices.ContainsFunc(c.differences, func(d migrate.Difference) bool { return d.Kind == kind && d.Severity == migrate.Pending })
+}
+
 // comparer compares the copies of one job. It keeps its links between comparisons.
 type comparer struct {
 	*Manager

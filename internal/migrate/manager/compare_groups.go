@@ -67,13 +67,16 @@ func (o *comparer) compareGroups(ctx context.Context, c *comparison, l *link, pa
 	earlier := o.poll(ctx, part)
 	source := o.refreshOffsets(ctx, l, part)
 	c.addUnread(source)
-	c.addSettledJobs(source.groups, part, earlier)
+	if slices.ContainsFunc(source.groups, func(g survey.Group) bool { return len(g.Lags) > 0 }) {
+		later, _ := query(ctx, l.survey.Ends, part.names()) // compareRecords reports a failure
+		c.addSettledJobs(source.groups, part, earlier, later)
+	}
 	settings, _ := o.compareShareSettings(ctx, l, part, source.groups, false) // only applying them can fail
 	c.differences = append(c.differences, settings...)
 	active := o.activeGroups(part)
 	for _, g := range source.groups {
 		switch {
-		case active[g.Name]:
+		case !active[g.Name].IsZero():
 			c.add(migrate.OfReaders, migrate.Blocking, g.Name, "the group is still committing on the source, and would read records again here; stop its consumers")
 		case g.Active:
 			c.add(migrate.OfReaders, migrate.Warning, g.Name, "the group has members on the source; what they read after the cut-over is read again here")
@@ -100,8 +103,8 @@ func (o *comparer) compareGroups(ctx context.Context, c *comparison, l *link, pa
 }
 
 // addSettledJobs adds the share groups that have completed records beyond a start offset, which is all that is copied.
-// r must be older than groups, so that later writes do not count as completed.
-func (c *comparison) addSettledJobs(groups []survey.Group, cs copies, r reports) {
+// r must be older than groups and later newer, so that neither new records nor deleted ones count as completed.
+func (c *comparison) addSettledJobs(groups []survey.Group, cs copies, r reports, later map[string][]survey.Ends) {
 	ids := map[string]topicID{}
 	for _, t := range cs {
 		ids[t.Name] = t.ID
@@ -109,7 +112,11 @@ func (c *comparison) addSettledJobs(groups []survey.Group, cs copies, r reports)
 	for _, g := range groups {
 		for i, lag := range g.Lags {
 			o := g.Offsets[i]
-			if p := r.partitions[partitionID{ids[o.Topic], o.Partition}]; lag >= 0 && p.End-max(o.Offset, p.Start) > lag {
+			p := r.partitions[partitionID{ids[o.Topic], o.Partition}]
+			if ends := later[o.Topic]; int(o.Partition) < len(ends) {
+				p.Start = max(p.Start, ends[o.Partition].Start)
+			}
+			if lag >= 0 && p.End-max(o.Offset, p.Start) > lag {
 				c.add(migrate.OfOffsets, migrate.Blocking, g.Name, "the share group has completed records behind an unfinished one in %s-%d, "+
 					"and would receive them again here; let its workers complete offset %d on the source", o.Topic, o.Partition, o.Offset)
 				break
@@ -118,15 +125,16 @@ func (c *comparison) addSettledJobs(groups []survey.Group, cs copies, r reports)
 	}
 }
 
-// activeGroups returns the groups whose offsets for the copies have changed on the source within activePeriod.
-func (m *Manager) activeGroups(cs copies) map[string]bool {
+// activeGroups returns the groups whose offsets for the copies have changed on the source within activePeriod, each
+// with its latest change.
+func (m *Manager) activeGroups(cs copies) map[string]time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	active := map[string]bool{}
+	active, since := map[string]time.Time{}, time.Now().Add(-activePeriod)
 	for _, c := range cs {
 		for key, o := range m.trackerLocked(c.ID).offsets.values {
-			if time.Since(o.changed) < activePeriod {
-				active[key.group.name] = true
+			if o.changed.After(since) && o.changed.After(active[key.group.name]) {
+				active[key.group.name] = o.changed
 			}
 		}
 	}

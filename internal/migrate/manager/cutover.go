@@ -35,6 +35,7 @@ type cutover struct {
 	last       *comparison     // the last complete one
 	unverified comparison      // the failures of the last call of verify
 	inUse      map[string]bool // the groups whose offsets could not be stored, because they are in use here
+	waitUsed   bool            // see useWait
 	tolerated  time.Time       // the first failure whose difference was accepted
 
 	ends    map[topicID][]survey.Ends
@@ -83,6 +84,9 @@ func (o *cutover) attempt(ctx context.Context, cs copies) error {
 		c = o.compareEnds(ctx, cs)
 	}
 	if err := o.awaitRecords(ctx, cs, c); err != nil {
+		return o.useWait(ctx, c, err)
+	}
+	if err := o.awaitReaders(ctx, cs); err != nil {
 		return err
 	}
 	o.job.setPending("comparing the copy with the source")
@@ -115,6 +119,41 @@ func (o *cutover) attempt(ctx context.Context, cs copies) error {
 		return err
 	}
 	return o.conclude(ctx, cs)
+}
+
+// useWait copies the offsets of the first comparison while the cut-over has to wait anyway, for the given reason. The
+// next comparison can then be the last, which matters if it reads a million offsets. It returns the new reason.
+func (o *cutover) useWait(ctx context.Context, c *comparison, reason error) error {
+	r, refused := errors.AsType[*refusal](reason)
+	if o.waitUsed || refused && !r.temporary || c.isPending(migrate.OfRecords) || !o.last.isPending(migrate.OfOffsets) {
+		return reason
+	}
+	const copying = "copying committed offsets"
+	o.waitUsed = true
+	o.job.setPending(copying)
+	for _, part := range o.last.parts {
+		cs := o.reread(part.copies.without(o.last.lost)).in(migrate.Copying)
+		_, _ = o.storeOffsets(ctx, cs, o.poll(ctx, cs)) // The next comparison shows what is left.
+	}
+	return notYet(copying)
+}
+
+// awaitReaders waits until the groups that block the last comparison can be idle. An earlier comparison could only load
+// the source.
+func (o *cutover) awaitReaders(ctx context.Context, cs copies) error {
+	i := slices.IndexFunc(o.last.differences, func(d migrate.Difference) bool { return d.Kind == migrate.OfReaders && d.Blocks() })
+	if i < 0 {
+		return nil
+	}
+	var latest time.Time
+	for _, changed := range o.activeGroups(cs) {
+		if changed.After(latest) {
+			latest = changed
+		}
+	}
+	o.job.setPending(waitFor(o.last.differences[i]).Error())
+	timing.Sleep(ctx, max(time.Until(latest.Add(activePeriod)), 0))
+	return ctx.Err()
 }
 
 func waitFor(d migrate.Difference) error { return notYet("waiting: " + d.String()) }

@@ -137,15 +137,24 @@ func newGroup(listed query.Group) Group {
 }
 
 func (s *groupScan) addGroup(listed query.Group, topics []kmsg.OffsetFetchResponseGroupTopic) {
-	g := newGroup(listed)
+	g, count := newGroup(listed), 0
+	// This makes it cheap to sort the offsets.
+	slices.SortFunc(topics, func(a, b kmsg.OffsetFetchResponseGroupTopic) int { return cmp.Compare(a.Topic, b.Topic) })
+	for _, t := range topics {
+		if contains(s.topics, t.Topic) {
+			count += len(t.Partitions)
+		}
+	}
+	g.Offsets = slices.Grow(g.Offsets, count)
 	for _, t := range topics {
 		reads := false
+		other := t.Topic != "" && !contains(s.topics, t.Topic) // without a name, it may be a selected topic
 		for _, p := range t.Partitions {
 			err := kerr.ErrorForCode(p.ErrorCode)
 			unstable := errors.Is(err, kerr.UnstableOffsetCommit)
 			reads = reads || unstable || err == nil && p.Offset >= 0
 			switch {
-			case t.Topic != "" && !contains(s.topics, t.Topic): // without a name, it may be a selected topic
+			case other:
 			case unstable:
 				s.unstable = &explained{"group " + phrase.Typed(g.Name) + " has offsets in an open transaction on the source", err}
 			case err != nil:
