@@ -97,7 +97,7 @@ func (x *holding) openHome(ctx context.Context) (only bool, err error) {
 	c.follower.Report() // after a split, the children can open while the parent does
 	h := newHome(homeOptions{
 		config: c.config, fs: v.FS(), dir: member.VolumeDir(c.dir, x.number), logger: x.logger(), share: v.Share(),
-		front: c, volume: v, isBroker: c.isBroker, others: c.others,
+		front: c, volume: v, isBroker: c.isBroker, others: c.others, dial: c.dial,
 	}, c.metrics)
 	err = runSteps(ctx, h.lockUsedDirectory, func() error { return h.open(ctx) })
 	if err == nil && x.controller != nil {

@@ -37,6 +37,7 @@ type homeOptions struct {
 	dir    string
 	logger *slog.Logger
 	share  layout.Share // zero means layout.Whole
+	dial   dialFunc     // see Options.DialSource
 	// The following fields are nil on a single broker.
 	front    *clusterFront // also nil at level 1
 	volume   *volume.Volume

@@ -25,7 +25,7 @@ import (
 const migrateClientID = "ottla-migrate"
 
 // connectSource returns a client of a source. Like any kgo client by default, it creates no topics.
-func connectSource(c migrate.Connection, extra ...kgo.Opt) (*kgo.Client, error) {
+func (h *home) connectSource(c migrate.Connection, extra ...kgo.Opt) (*kgo.Client, error) {
 	settings, err := connection.FromPortable(c.Brokers, c.Settings, c.Secrets)
 	if err != nil {
 		return nil, err
@@ -34,12 +34,15 @@ func connectSource(c migrate.Connection, extra ...kgo.Opt) (*kgo.Client, error) 
 	if err != nil {
 		return nil, err
 	}
+	if h.dial != nil {
+		opts = append(opts, kgo.Dialer(h.dial))
+	}
 	identity := []kgo.Opt{kgo.ClientID(migrateClientID), kgo.SoftwareNameAndVersion(migrateClientID, "1"), kgo.DisableClientMetrics()}
 	return kgo.NewClient(slices.Concat(opts, identity, extra)...)
 }
 
 func (h *home) openCopier() error {
-	o := copier.Options{Catalog: h.catalog, Source: h.migrationSource, Connect: connectSource, Logger: h.logger}
+	o := copier.Options{Catalog: h.catalog, Source: h.migrationSource, Connect: h.connectSource, Logger: h.logger}
 	if h.front != nil {
 		o.Memory, o.Pace = h.front.copyMemory, h.paceCopy
 	}
@@ -61,7 +64,7 @@ func (h *home) migrationSource(key string) (source migrate.Source, found bool) {
 // openManager must precede startBackground, and the first request to handlers. Both arguments use the home's catalog.
 func (h *home) openManager(a *access, handlers *broker.Broker) {
 	h.manager = manager.New(manager.Options{
-		Catalog: h.catalog, Volumes: migrationVolumes{h}, Access: h.accessTarget(a, handlers), Connect: connectSource,
+		Catalog: h.catalog, Volumes: migrationVolumes{h}, Access: h.accessTarget(a, handlers), Connect: h.connectSource,
 		Settings: h.plainSettings(), CommitLatency: h.commitLatency,
 		FreeBytes: h.freeBytes, Metrics: h.metrics.Migration, Logger: h.logger,
 	})

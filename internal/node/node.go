@@ -41,7 +41,11 @@ type Options struct {
 	// Store and Peers replace the configured store and the peer port of ServeShared, for simulations.
 	Store objects.Store
 	Peers peers.Network
+	// DialSource replaces the network between the broker and the sources of its copies, for simulations.
+	DialSource dialFunc
 }
+
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Node is a running broker. The type itself is the broker's front.
 type Node struct {
@@ -50,6 +54,7 @@ type Node struct {
 	logLimit *logLimit
 	version  string
 	listen   func(network, address string) (net.Listener, error)
+	dial     dialFunc // see Options.DialSource
 	started  time.Time
 	faults   *disk.Faults // nil unless killable
 	metrics  *metrics.Metrics
@@ -75,7 +80,7 @@ type Node struct {
 }
 
 func newFront(o Options) *Node {
-	n := &Node{dir: o.Config.Text("log.dirs"), version: o.Version, listen: o.Listen, started: time.Now(), metrics: metrics.New()}
+	n := &Node{dir: o.Config.Text("log.dirs"), version: o.Version, listen: o.Listen, dial: o.DialSource, started: time.Now(), metrics: metrics.New()}
 	broker.AddSeries(n.metrics.Server)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -91,7 +96,7 @@ func newFront(o Options) *Node {
 // Start builds a front with one home, and returns when it accepts connections. ctx bounds only the startup.
 func Start(ctx context.Context, o Options) (*Node, error) {
 	n := newFront(o)
-	where := homeOptions{config: n.config, fs: o.FS, dir: n.dir, logger: n.logger}
+	where := homeOptions{config: n.config, fs: o.FS, dir: n.dir, logger: n.logger, dial: n.dial}
 	if o.Shared != nil {
 		o.Shared.applyTo(n, &where)
 	}

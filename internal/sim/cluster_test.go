@@ -164,14 +164,15 @@ func (c *simCluster) isRunning(id int32) bool {
 	return p != nil && p.life.Err() == nil
 }
 
-func (c *simCluster) configOf(id int32, settings []string) *config.Config {
+func (c *simCluster) configOf(id int32, single bool, settings []string) *config.Config {
 	byKey := map[string]string{}
 	for _, s := range slices.Concat(simDefaults, []string{fmt.Sprint("node.id=", id)}, c.o.settings, settings) {
 		key, _, _ := strings.Cut(s, "=")
 		byKey[key] = strings.ReplaceAll(s, "HOST", simHost(id))
 	}
-	if c.o.single {
+	if single {
 		delete(byKey, "store")
+		delete(byKey, "store.volumes")
 	}
 	loaded, err := config.Load(config.Input{Set: slices.Sorted(maps.Values(byKey))})
 	if err != nil {
@@ -201,8 +202,9 @@ func (c *simCluster) start(id int32, settings ...string) {
 		c.processes[id], c.disks[id] = p, local
 	})
 	o := node.Options{
-		Config: c.configOf(id, settings), FS: disk.NewFaulty(simDisk{disk.NewUnsynced(local), p}, p.faults), Listen: p.listen,
+		Config: c.configOf(id, c.o.single, settings), FS: disk.NewFaulty(simDisk{disk.NewUnsynced(local), p}, p.faults), Listen: p.listen,
 		Store: simStore{p}, Peers: simPort{c.peers.Listen(simPeerAddress(id)), p}, Logger: slog.New(slog.NewTextHandler(p, nil)),
+		DialSource: c.dial,
 	}
 	serve := node.ServeShared
 	if c.o.single {

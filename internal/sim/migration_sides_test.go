@@ -1,0 +1,180 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"ottla/internal/base/disk"
+	"ottla/internal/node"
+	"ottla/internal/protocol/migrate"
+)
+
+// This file has the two sides of a simulated `ottla migrate`. The target is the simulated cluster.
+
+// sourceID gives the source a host that no broker of the target has.
+const sourceID = 99
+
+// moveSide is an administrator's client of the source or the target. Its methods end the test after an error.
+type moveSide struct {
+	*kgo.Client
+	c     *simCluster
+	ctx   context.Context
+	host  string
+	admin *kadm.Client
+}
+
+func (c *simCluster) side(id int32) *moveSide {
+	s := &moveSide{c: c, ctx: c.t.Context(), host: simHost(id)}
+	s.Client = s.connect()
+	s.admin = kadm.NewClient(s.Client)
+	return s
+}
+
+// startSource starts a single broker with the settings of the cluster. The caller must call stop.
+func (c *simCluster) startSource() (s *moveSide, stop func()) {
+	p := &simProcess{c: c, id: sourceID}
+	p.life, p.die = context.WithCancel(context.Background())
+	n, err := node.Start(c.t.Context(), node.Options{Config: c.configOf(sourceID, true, nil), FS: disk.NewMem(), Listen: p.listen, Killable: true})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	s = c.side(sourceID)
+	return s, func() {
+		s.Close()
+		p.die()
+		n.Kill()
+	}
+}
+
+// connect returns another client, which the caller must close.
+func (s *moveSide) connect(opts ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(slices.Concat([]kgo.Opt{
+		kgo.SeedBrokers(s.host + ":9092"), kgo.Dialer(s.c.dial), kgo.DisableClientMetrics(), kgo.MetadataMinAge(10 * time.Millisecond),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(time.Minute), kgo.ProducerBatchCompression(kgo.NoCompression()),
+	}, opts)...)
+	s.must(err)
+	return client
+}
+
+// login is like connect. The password of a user is its name.
+func (s *moveSide) login(user string) *kgo.Client {
+	return s.connect(kgo.SeedBrokers(s.host+":9094"), kgo.SASL(plain.Auth{User: user, Pass: user}.AsMechanism()))
+}
+
+func (s *moveSide) must(errs ...error) {
+	s.c.t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		s.c.t.Fatalf("%s: %v", s.host, err)
+	}
+}
+
+// migrate returns the response, which has an error if the operation takes longer than limit.
+func (s *moveSide) migrate(r migrate.Request, limit time.Duration) *migrate.Response {
+	ctx, cancel := context.WithTimeout(s.ctx, limit)
+	defer cancel()
+	var pending string
+	resp, err := migrate.Do(ctx, s.Client, r, func(r *migrate.Response) { pending = r.Pending })
+	if err != nil {
+		return &migrate.Response{Error: fmt.Sprintf("%v, after: %s", err, pending), Pending: pending}
+	}
+	return resp
+}
+
+// topics does not use the client's cache.
+func (s *moveSide) topics() map[string]kmsg.MetadataResponseTopic {
+	resp, err := kmsg.NewPtrMetadataRequest().RequestWith(s.ctx, s)
+	s.must(err)
+	topics := map[string]kmsg.MetadataResponseTopic{}
+	for _, t := range resp.Topics {
+		topics[*t.Topic] = t
+	}
+	return topics
+}
+
+// read returns the bounds of a partition and all its records, including the markers of transactions.
+func (s *moveSide) read(t kmsg.MetadataResponseTopic, partition int32, level kgo.IsolationLevel) (start, end int64, records []string) {
+	starts, err := s.admin.ListStartOffsets(s.ctx, *t.Topic)
+	s.must(err, starts.Error())
+	start = starts[*t.Topic][partition].Offset
+	req, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	if level == kgo.ReadCommitted() {
+		req.IsolationLevel = 1
+	}
+	for p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, start, 1<<20; ; {
+		req.Topics = []kmsg.FetchRequestTopic{{Topic: *t.Topic, TopicID: t.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+		resp, err := req.RequestWith(s.ctx, s.Broker(int(t.Partitions[partition].Leader)))
+		s.must(err)
+		got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, Offset: p.FetchOffset, IsolationLevel: level},
+			&resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+		s.must(got.Err)
+		for _, r := range got.Records {
+			records = append(records, fmt.Sprintf("%d:%q=%q@%d/%d", r.Offset, r.Key, r.Value, r.Timestamp.UnixMilli(), r.ProducerID))
+		}
+		if next == p.FetchOffset {
+			return start, got.HighWatermark, records
+		}
+		p.FetchOffset = next
+	}
+}
+
+// starts returns the start offsets of a share group, by topic and partition.
+func (s *moveSide) starts(group string) map[string]map[int32]int64 {
+	req := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
+	var resp *kmsg.DescribeShareGroupOffsetsResponse
+	s.c.within(time.Minute, "the offsets of "+group, func() (err error) {
+		if resp, err = req.RequestWith(s.ctx, s); err != nil || resp.Groups[0].ErrorCode == kerr.GroupIDNotFound.Code {
+			return err
+		}
+		return errorIn(resp)
+	})
+	starts := map[string]map[int32]int64{}
+	for _, t := range resp.Groups[0].Topics {
+		starts[t.Topic] = map[int32]int64{}
+		for _, p := range t.Partitions {
+			if p.StartOffset >= 0 {
+				starts[t.Topic][p.Partition] = p.StartOffset
+			}
+		}
+	}
+	return starts
+}
+
+// access returns the sets of operations that the broker grants a user, by the name of the topic or group.
+func (s *moveSide) access(user string, groups []string) map[string]int32 {
+	client := s.login(user)
+	defer client.Close()
+	metadata, err := (&kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true}).RequestWith(s.ctx, client)
+	s.must(err)
+	granted := map[string]int32{}
+	for _, t := range metadata.Topics {
+		granted[*t.Topic] = t.AuthorizedOperations
+	}
+	for _, name := range groups {
+		// The broker checks the group's READ before it looks for the member.
+		_, err := (&kmsg.HeartbeatRequest{Group: name, MemberID: "nobody"}).RequestWith(s.ctx, errorCodes{client})
+		if !errors.Is(err, kerr.GroupAuthorizationFailed) {
+			granted[name] = 1 << kmsg.ACLOperationRead
+		}
+	}
+	return granted
+}
+
+// errorCodes turns the first error code of a response into an error.
+type errorCodes struct{ kmsg.Requestor }
+
+func (e errorCodes) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	resp, err := e.Requestor.Request(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return resp, errorIn(resp)
+}
