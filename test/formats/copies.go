@@ -34,6 +34,9 @@ func useCopies(ctx context.Context, b *harness.Broker, client *kgo.Client, from 
 			return err
 		}
 	}
+	if err := (move{b, from, source, client}).use(ctx, run); err != nil {
+		return err
+	}
 	end := int64(run + 2)
 	if err := errors.Join(writeSpread(ctx, client, finished, end-1, end),
 		writeSpread(ctx, source, copying, end-1, end)); err != nil {

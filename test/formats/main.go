@@ -6,7 +6,7 @@
 // It builds each released commit, uses it to fill a data directory or a cluster's store, and stops or kills it. This
 // version must then serve all the data and accept more. A store must also survive a downgrade to the commit that wrote
 // it, and at level 1 also ottla cluster upgrade. Once a copy of a topic has started, a commit without ottla migrate
-// must refuse the data directory.
+// must refuse the data directory. A commit with it must serve the copies of this version, and hand on its own.
 package main
 
 import (
@@ -94,7 +94,10 @@ func try(f format, current string, kill bool) (err error) {
 	binaries, check := []string{old, current}, []string{"check", o.Data}
 	if f.level > 0 {
 		o.Store = filepath.Join(dir, "store")
-		binaries, check = append(binaries, old), []string{"cluster", "check", "--store", o.Store}
+		check = []string{"cluster", "check", "--store", o.Store}
+	}
+	if f.level > 0 || f.copies {
+		binaries = append(binaries, old)
 	}
 	lastKilled := 0
 	switch f.level {
@@ -107,13 +110,13 @@ func try(f format, current string, kill bool) (err error) {
 	d := &data{format: f}
 	if f.copies {
 		source, err := harness.Start(ctx, harness.Options{
-			Binary: old, Data: filepath.Join(dir, "source"), Log: filepath.Join(dir, "source.log"),
+			Binary: old, Data: filepath.Join(dir, "source"), Log: filepath.Join(dir, "source.log"), Settings: withAuthorizer,
 		})
 		if err != nil {
 			return fmt.Errorf("the source of the copies: %w (kept: %s)", err, dir)
 		}
 		defer source.Kill()
-		d.source = source.Address
+		d.source, o.Settings = source.Address, append(o.Settings, withAuthorizer...)
 	}
 	for i := range binaries {
 		last := i == len(binaries)-1
