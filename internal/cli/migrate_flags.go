@@ -32,7 +32,8 @@ type migration struct {
 	noACLs       bool
 	noQuotas     bool
 
-	pending string // the broker's last report while the operation was running
+	switches string // --no-acls and --no-quotas as given; with =false they undo an earlier start
+	pending  string // the broker's last report while the operation was running
 }
 
 func (m *migration) needsSource() bool {
@@ -108,12 +109,16 @@ func (m *migration) addChoices(p *pflag.FlagSet, r *migrate.Request) (err error)
 		}
 		r.Accept = append(r.Accept, migrate.Kind(name))
 	}
-	if p.Changed("no-acls") {
-		r.ACLs = new(!m.noACLs)
+	wanted := func(flag string, off bool) *bool {
+		if !p.Changed(flag) {
+			return nil
+		}
+		if m.switches += " --" + flag; !off {
+			m.switches += "=false"
+		}
+		return new(!off)
 	}
-	if p.Changed("no-quotas") {
-		r.Quotas = new(!m.noQuotas)
-	}
+	r.ACLs, r.Quotas = wanted("no-acls", m.noACLs), wanted("no-quotas", m.noQuotas)
 	r.Groups, err = m.patternsOf("--groups", m.groupNames)
 	return err
 }
@@ -221,12 +226,7 @@ func (m *migration) command(operation migrate.Operation, names ...string) string
 		if len(m.groupNames) > 0 {
 			line += " --groups " + shellWord(strings.Join(m.groupNames, ","))
 		}
-		if m.noACLs {
-			line += " --no-acls"
-		}
-		if m.noQuotas {
-			line += " --no-quotas"
-		}
+		line += m.switches
 	}
 	if operation == migrate.Finish && len(m.accept) > 0 {
 		line += " --accept " + shellWord(strings.Join(m.accept, ","))
@@ -240,7 +240,10 @@ func (m *migration) command(operation migrate.Operation, names ...string) string
 	default:
 		line += " --topics PATTERN"
 	}
-	return line + m.targetWords()
+	if line += m.targetWords(); operation == migrate.Finish && m.force {
+		line += " --force"
+	}
+	return line
 }
 
 func (m *migration) targetWords() string { return m.words("-b", "--config", "-X") }

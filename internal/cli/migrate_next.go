@@ -24,10 +24,10 @@ func (p migrationReport) printNextStep() {
 	case p.operation == migrate.Start && len(p.inState(migrate.Copying)) > 0:
 		p.paragraph("%s being copied, and read-only here until the cut-over. To follow the copy, run:", topicsAre(p.inState(migrate.Copying)))
 		p.suggest(migrate.Status)
-	case p.dryRun:
-		p.paragraph("No difference stops the cut-over now. Nothing was changed. To cut over, run:")
+	case p.dryRun && len(p.inState(migrate.Copying, migrate.Stopped)) > 0:
+		p.paragraph("No difference stops the cut-over now. Nothing was changed. Stop the producers and consumers on the source, and run:")
 		p.suggest(migrate.Finish)
-	case p.operation == migrate.Finish:
+	case p.operation == migrate.Finish && !p.dryRun:
 		p.afterFinish()
 	case p.operation == migrate.Abort:
 		p.afterAbort()
@@ -74,7 +74,9 @@ func (p migrationReport) afterFailure() {
 	if names := p.inState(migrate.Copying); len(names) > 0 {
 		p.paragraph("%s still read-only here, and the copy continues.", topicsAre(names))
 	}
-	if !p.explainStopped() && len(p.inState(migrate.Copying, migrate.Closing)) > 0 {
+	// After a refusal, a repeat would fail too, and the error has the remedy.
+	refused := slices.ContainsFunc(p.Differences, migrate.Difference.Blocks)
+	if !p.explainStopped() && !refused && len(p.inState(migrate.Copying, migrate.Closing)) > 0 {
 		printLine(p.w, "You can safely run the command again.")
 	}
 }
@@ -86,9 +88,9 @@ func (p migrationReport) explainStopped() bool {
 		return false
 	}
 	only := *p.migration
-	only.topics = nil // The user's patterns may also match healthy copies.
+	only.force, only.topics = true, nil // The user's patterns may also match healthy copies.
 	p.paragraph("%s stopped and read-only. A stopped copy cannot continue. To keep its records, run:", topicsAre(names))
-	printLine(p.w, "  %s --force", only.command(migrate.Finish, names...))
+	printLine(p.w, "  %s", only.command(migrate.Finish, names...))
 	printLine(p.w, "To copy again, run this command, delete the topics here, and start a new copy:")
 	printLine(p.w, "  %s", only.command(migrate.Abort, names...))
 	return true

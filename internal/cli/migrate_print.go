@@ -120,14 +120,8 @@ func (p migrationReport) printDetails() error {
 
 // printDifferences prints a section for each severity. The warnings of the response repeat some of the differences.
 func (p migrationReport) printDifferences() {
-	lines := func(keep func(migrate.Difference) bool) (lines []string) {
-		for _, kind := range migrate.Kinds {
-			chosen := slices.DeleteFunc(slices.Clone(p.Differences), func(d migrate.Difference) bool { return d.Kind != kind || !keep(d) })
-			for _, line := range migrate.Lines(chosen, someNames) {
-				lines = append(lines, "["+string(kind)+"] "+line)
-			}
-		}
-		return lines
+	lines := func(keep func(migrate.Difference) bool) []string {
+		return migrate.LinesByKind(slices.DeleteFunc(slices.Clone(p.Differences), func(d migrate.Difference) bool { return !keep(d) }), someNames)
 	}
 	of := func(s migrate.Severity) []string {
 		return lines(func(d migrate.Difference) bool { return d.Severity == s })

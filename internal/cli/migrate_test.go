@@ -201,3 +201,56 @@ func TestMigrateInterrupted(t *testing.T) {
 		})
 	}
 }
+
+func TestMigrateSendsAndRepeatsChoices(t *testing.T) {
+	requests := make(chan migrate.Request, 3)
+	target := fakeTarget(t, func(r migrate.Request) migrate.Response {
+		if len(r.Topics) > 0 && r.Operation != migrate.Status {
+			requests <- r
+		}
+		return migrate.Response{Topics: []migrate.Topic{{Name: "a", State: migrate.Copying}}}
+	})
+	const choices = " --groups g,h --no-acls --no-quotas=false --topics a"
+	wantMigrate(t, target, "check --from s:1"+choices, exitOK, "migrate start --from s:1"+choices)
+	if r := <-requests; *r.ACLs || !*r.Quotas || !slices.Equal(r.Groups, []string{"g", "h"}) {
+		t.Errorf("got %+v", r)
+	}
+	wantMigrate(t, target, "start --from s:1 --topics a", exitOK)
+	if r := <-requests; r.ACLs != nil || r.Quotas != nil || r.Groups != nil {
+		t.Errorf("the choices of an earlier start would be replaced: %+v", r)
+	}
+	wantMigrate(t, target, "finish --topics a --dry-run --force --accept topics,access", exitOK,
+		"Nothing was changed", "migrate finish --accept topics,access --topics a -b "+target+" --force")
+	if r := <-requests; !r.DryRun || !r.Force || fmt.Sprint(r.Accept) != "[topics access]" {
+		t.Errorf("got %+v", r)
+	}
+	wantMigrate(t, target, "finish --topics a --accept all", exitUsage, "the kinds of differences are topics")
+	wantMigrate(t, target, "finish --topics a --accept=", exitUsage, "unset shell variable")
+}
+
+func TestMigratePrintsEachDifferenceOnce(t *testing.T) {
+	differences := []migrate.Difference{
+		{Kind: migrate.OfOffsets, Severity: migrate.Blocking, Name: "g", Reason: "is ahead"},
+		{Kind: migrate.OfAccess, Severity: migrate.Blocking, Name: "*", Reason: "is wider", Accepted: true},
+		{Kind: migrate.OfRecords, Severity: migrate.Pending, Name: "a", Reason: "is growing"},
+		{Kind: migrate.OfReaders, Severity: migrate.Warning, Name: "h", Reason: "has members"},
+		{Kind: migrate.OfQuotas, Severity: migrate.Note, Name: "*", Reason: "are off"},
+	}
+	target := fakeTarget(t, func(request migrate.Request) migrate.Response {
+		r := migrate.Response{
+			Topics: []migrate.Topic{{Name: "a", State: migrate.Copying}}, Differences: differences,
+			Warnings: []string{"is wider", "h: has members"}, Skipped: []migrate.Item{{Kind: "quota", Name: "*", Reason: "are off"}},
+		}
+		if request.Operation == migrate.Finish {
+			r.Error = "[offsets] g: is ahead"
+		}
+		return r
+	})
+	for line, code := range map[string]int{"status": exitOK, "finish --topics a": exitFailed, "finish --topics a --dry-run": exitFailed} {
+		out := wantMigrate(t, target, line, code, "[offsets] g: is ahead", "Accepted differences: [access] is wider", "Warnings: [readers] h: has members")
+		if slices.ContainsFunc(differences, func(d migrate.Difference) bool { return strings.Count(out, d.Reason) != 1 }) ||
+			strings.Contains(out, "run the command again") || strings.Contains(out, "ottla migrate finish") {
+			t.Errorf("%s:\n%s", line, out)
+		}
+	}
+}

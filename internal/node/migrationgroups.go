@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,8 +56,8 @@ func (v migrationVolumes) Groups(ctx context.Context, topics []string) ([]migrat
 	if err != nil {
 		return nil, adviseUpgrade(err)
 	}
-	// During a split, a parent and its child may both have reported a group.
-	slices.SortFunc(packed, func(a, b packedGroup) int { return bytes.Compare(a.Name, b.Name) })
+	// During a split, a parent and its child may both have reported a group. The report with more offsets is kept.
+	slices.SortFunc(packed, func(a, b packedGroup) int { return cmp.Or(bytes.Compare(a.Name, b.Name), b.Count-a.Count) })
 	packed = slices.CompactFunc(packed, func(a, b packedGroup) bool { return bytes.Equal(a.Name, b.Name) && a.Share == b.Share })
 	return unpackGroups(packed, topics, groupsBytesMax)
 }

@@ -22,14 +22,15 @@ type groupReport struct {
 	topics          map[string]group.TopicInfo
 	filter          topicFilter
 	groups          []migrate.Group
+	inUse           map[string]bool // of all shards
 	bytes, bytesMax int
 }
 
-// Groups returns the groups of this volume that have offsets for the topics, with only those offsets. It fails if a
-// shard cannot be read, or if the result would take more than bytesMax in memory. In a cluster, the caller must confirm
-// afterwards that the broker still owns the volume.
+// Groups returns the groups of this volume that have offsets for the topics, with only those offsets, and then the
+// names of the others that are in use. It fails if a shard cannot be read, or if the result would take more than
+// bytesMax in memory. In a cluster, the caller must confirm afterwards that the broker still owns the volume.
 func (c *Coordinator) Groups(ctx context.Context, topics []string, bytesMax int) ([]migrate.Group, error) {
-	r := &groupReport{c: c, topics: map[string]group.TopicInfo{}, bytesMax: bytesMax}
+	r := &groupReport{c: c, topics: map[string]group.TopicInfo{}, inUse: map[string]bool{}, bytesMax: bytesMax}
 	known := c.o.Topics()
 	for _, name := range topics {
 		if t, found := known.Topic(name); found {
@@ -44,6 +45,15 @@ func (c *Coordinator) Groups(ctx context.Context, topics []string, bytesMax int)
 	}
 	if err := r.addShareGroups(ctx); err != nil {
 		return nil, fmt.Errorf("failed to read the share groups: %w", err)
+	}
+	for _, g := range r.groups {
+		delete(r.inUse, string(g.Name))
+	}
+	for id := range r.inUse {
+		if err := r.reserve(reportGroupBytes + len(id)); err != nil {
+			return nil, err
+		}
+		r.groups = append(r.groups, migrate.Group{Name: []byte(id), InUse: true})
 	}
 	return r.groups, nil
 }
@@ -66,6 +76,7 @@ func (r *groupReport) addShard(ctx context.Context, s *shard) error {
 			inUse[id] = true
 		}
 	}
+	maps.Copy(r.inUse, inUse)
 	for from, more := []byte(nil), true; more; {
 		if err := ctx.Err(); err != nil {
 			return err

@@ -125,6 +125,9 @@ func TestFollowOffsetsRules(t *testing.T) {
 				t.Errorf("listed %v, want %d groups", got, want)
 			}
 		}
+
+		mustJoin(t, w, "new")
+		wantGroups(t, w, "new in use:")
 	})
 }
 

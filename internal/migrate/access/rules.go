@@ -13,9 +13,11 @@ import (
 // Rules is the input of a decision about ACLs. All lists of names are sorted.
 type Rules struct {
 	Source, Here []acl.Rule
-	// Authorizer has the options of this cluster, or is nil if it has no authorizer. Those of the source are unknown.
+	// Authorizer has the options of this cluster, or is nil if it has no authorizer.
 	Authorizer *acl.Options
-	Ledger     map[acl.Rule]Origin
+	// SourceClosed means that the source is known to deny access to a resource without rules.
+	SourceClosed bool
+	Ledger       map[acl.Rule]Origin
 
 	// Topics and Groups are the ones that move.
 	Topics, Groups []string
@@ -57,7 +59,7 @@ func (in Rules) Plan() RulePlan {
 	p := &planner{Rules: in, source: newRuleSet(slices.DeleteFunc(slices.Clone(in.Source), survey.Closes)), here: newRuleSet(in.Here)}
 	if in.Authorizer == nil {
 		severity := migrate.Warning
-		if slices.ContainsFunc(selected, func(r acl.Rule) bool { return p.moves(r) && !survey.Closes(r) }) {
+		if in.SourceClosed || slices.ContainsFunc(selected, func(r acl.Rule) bool { return p.moves(r) && !survey.Closes(r) }) {
 			severity = migrate.Blocking
 		}
 		return RulePlan{Report: NoRules(severity,

@@ -121,7 +121,10 @@ func TestPlan(t *testing.T) {
 			want: "allow b write topic money,allow b write transactional_id t,allow b read group miner," + read},
 		"older copy": {source: read + ",deny b read topic mail", change: func(in *Rules) { in.Untracked = in.Topics },
 			want: "deny b read topic mail", severity: "warning", reason: "earlier version"},
-		"no authorizer": {source: read, change: func(in *Rules) { in.Authorizer = nil }, severity: "blocking", reason: "authorizer.class.name"},
+		"no rule, maybe open there": {open: true, severity: "warning", reason: "has no ACL"},
+		"only super users there":    {open: true, change: func(in *Rules) { in.SourceClosed = true }, severity: "blocking", reason: "only super users"},
+		"no rule and no authorizer": {change: func(in *Rules) { in.Authorizer, in.SourceClosed = nil, true }, severity: "blocking"},
+		"no authorizer":             {source: read, change: func(in *Rules) { in.Authorizer = nil }, severity: "blocking", reason: "authorizer.class.name"},
 	} {
 		in := Rules{
 			Source: rules(c.source), Here: rules(c.own + "," + c.copied), Ledger: map[acl.Rule]Origin{},

@@ -107,17 +107,32 @@ func (m *Manager) compareRules(ctx context.Context, l *link, s accessScope, r *a
 	case err != nil:
 		r.add(access.NoRules(migrate.Blocking, survey.Unread("read the ACLs", "DESCRIBE on the cluster", err)))
 	default:
-		return m.followRules(ctx, l.source.ClusterID, source, s, r)
+		in := access.Rules{Source: source}
+		if here := m.o.Access.ACLs; here == nil || here.Options().AllowIfNoRule {
+			in.SourceClosed, err = l.deniesByDefault(ctx)
+		}
+		return errors.Join(err, m.followRules(ctx, l.source.ClusterID, in, s, r))
 	}
 	return nil
 }
 
-func (m *Manager) followRules(ctx context.Context, clusterID string, source []acl.Rule, s accessScope, r *accessReport) error {
-	to, topics := m.o.Access, m.sortTopics(clusterID, s.topics)
-	in := access.Rules{
-		Source: source, Topics: slices.Sorted(slices.Values(s.topics)), Groups: s.groupNames(),
-		Later: topics.later, OtherTopics: topics.others, Untracked: topics.untracked,
+// deniesByDefault reads the setting once for each link, because only a restart of the source changes it.
+func (l *link) deniesByDefault(ctx context.Context) (bool, error) {
+	if l.closed == nil {
+		closed, err := l.survey.DeniesByDefault(ctx)
+		if err != nil {
+			return false, err
+		}
+		l.closed = &closed
 	}
+	return *l.closed, nil
+}
+
+// followRules completes in, which describes only the source.
+func (m *Manager) followRules(ctx context.Context, clusterID string, in access.Rules, s accessScope, r *accessReport) error {
+	to, topics := m.o.Access, m.sortTopics(clusterID, s.topics)
+	in.Topics, in.Groups = slices.Sorted(slices.Values(s.topics)), s.groupNames()
+	in.Later, in.OtherTopics, in.Untracked = topics.later, topics.others, topics.untracked
 	if to.ACLs == nil {
 		r.add(in.Plan().Report)
 		return nil

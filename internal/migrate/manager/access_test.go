@@ -124,3 +124,33 @@ func TestCopyOfAnEarlierVersionRestoresNoAccess(t *testing.T) {
 		f.equal("[finished] false", f.states(), s.here.Has(grant))
 	})
 }
+
+func TestTopicWithoutRulesIsNotOpened(t *testing.T) {
+	const key = "allow.everyone.if.no.acl.found"
+	for name, c := range map[string]struct {
+		configs []kmsg.DescribeConfigsResponseResourceConfig
+		code    int16
+		want    string
+	}{
+		"unset":  {want: "[access mail]"},
+		"false":  {configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: key, Value: new("false")}}, want: "[access mail]"},
+		"true":   {configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: key, Value: new("true")}}, want: "[]"},
+		"hidden": {configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: key, IsSensitive: true}}, want: "[]"},
+		"denied": {code: kerr.ClusterAuthorizationFailed.Code, want: "[]"},
+		"failed": {code: kerr.UnknownServerError.Code, want: "[access *]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				secure(f)
+				f.manager.o.Access.ACLs = acl.NewAuthorizer(acl.Options{AllowIfNoRule: true}, nil)
+				f.source.ControlKey(kmsg.DescribeConfigs.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+					f.source.KeepControl()
+					resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
+					resp.Resources = []kmsg.DescribeConfigsResponseResource{{ErrorCode: c.code, Configs: c.configs}}
+					return resp, nil, req.(*kmsg.DescribeConfigsRequest).Resources[0].ResourceType == kmsg.ConfigResourceTypeBroker
+				})
+				f.equal(c.want, blocking(f.do(migrate.Check, "mail")))
+			})
+		})
+	}
+}

@@ -21,7 +21,8 @@ const activePeriod = 6 * time.Second
 type sourceGroups struct {
 	groups  []survey.Group
 	skipped []migrate.Item
-	err     error // with it, groups is incomplete
+	err     error    // with it, groups is incomplete
+	only    []string // the patterns of --groups
 }
 
 // readGroups reads the selected groups that have offsets for the topics.
@@ -32,6 +33,7 @@ func (l *link) readGroups(ctx context.Context, names []string, s migrate.Selecti
 	if err != nil {
 		return sourceGroups{err: fmt.Errorf("the stored selection of groups is invalid: %w", err)}
 	}
+	r.only = lines(s.Groups)
 	r.groups, r.skipped, r.err = l.survey.Selecting(selected.match, selected.literals()).Groups(ctx, names)
 	return r
 }
@@ -45,6 +47,9 @@ func (r sourceGroups) unread() []migrate.Item {
 
 // addUnread adds the reasons why the groups are incomplete.
 func (c *comparison) addUnread(r sourceGroups) {
+	if len(r.only) > 0 { // A later start inherits the selection, so the user may not have it in mind.
+		c.add(migrate.OfGroups, migrate.Note, everything, "other groups are neither copied nor compared, because of --groups %s", some(r.only))
+	}
 	unread := r.unread()
 	for _, item := range r.skipped {
 		severity := migrate.Warning
@@ -73,6 +78,10 @@ func (o *comparer) compareGroups(ctx context.Context, c *comparison, l *link, pa
 	}
 	settings, _ := o.compareShareSettings(ctx, l, part, source.groups, false) // only applying them can fail
 	c.differences = append(c.differences, settings...)
+	plan, err := o.planOffsets(ctx, part, o.poll(ctx, part))
+	if c.differences = append(c.differences, plan.differences()...); err != nil {
+		c.fail(migrate.OfOffsets, everything, err)
+	}
 	active := o.activeGroups(part)
 	for _, g := range source.groups {
 		switch {
@@ -81,14 +90,10 @@ func (o *comparer) compareGroups(ctx context.Context, c *comparison, l *link, pa
 		case g.Active:
 			c.add(migrate.OfReaders, migrate.Warning, g.Name, "the group has members on the source; what they read after the cut-over is read again here")
 		}
-		if len(g.Offsets) > 0 {
+		p := plan.of(groupID{g.Name, g.Share})
+		if len(g.Offsets) > 0 && p.ahead == "" && (!p.inUse || len(p.changes) == 0) {
 			c.result.Copied = append(c.result.Copied, migrate.Item{Kind: "group", Name: g.Name})
 		}
-	}
-	if plan, err := o.planOffsets(ctx, part, o.poll(ctx, part)); err != nil {
-		c.fail(migrate.OfOffsets, everything, err)
-	} else {
-		c.differences = append(c.differences, plan.differences()...)
 	}
 	moved := slices.Concat(moving, o.copies().in(migrate.Closing, migrate.Finished))
 	for _, t := range survey.Together(survey.WithChangelogs(source.groups, l.topics), moved.names()) {

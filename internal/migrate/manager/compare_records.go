@@ -107,7 +107,8 @@ func (c *comparison) addSourceEnds(name string, ends []survey.Ends, growing bool
 		c.add(migrate.OfRecords, migrate.Pending, name, "the topic is still growing on the source; stop its producers")
 	case held >= 0:
 		c.fail(migrate.OfRecords, name, fmt.Errorf("partition %d ends at offset %d on the source, but is readable only up to %d, because too few replicas "+
-			"are in sync; bring them back, or lower min.insync.replicas", held, ends[held].LogEnd, ends[held].End))
+			"are in sync; bring them back, or lower min.insync.replicas and then write a record to the partition, which releases the others",
+			held, ends[held].LogEnd, ends[held].End))
 	case open >= 0:
 		c.add(migrate.OfRecords, migrate.Pending, name, "an open transaction on the source holds back partition %d at offset %d of %d; "+
 			"if it does not end, see `ottla txn hanging`", open, ends[open].Stable, ends[open].End)

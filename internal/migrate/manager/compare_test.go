@@ -66,6 +66,7 @@ var harmful = map[string]func(*fixture){
 	"records mail2":     func(f *fixture) { f.must(f.source.DeleteTopic("mail2")) },
 	"topics mail.retry": func(f *fixture) { f.must(f.source.CreateTopic("mail.retry", 1, nil)) },
 	"offsets g":         func(f *fixture) { f.commitHere("g", 9) },
+	"offsets joined":    func(f *fixture) { f.commit("joined", "mail", 1) },
 	"offsets local":     func(f *fixture) { f.commit("local", "mail", 1) },
 	"groups g": func(f *fixture) {
 		f.source.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetFetch}, Err: kerr.GroupAuthorizationFailed, Count: -1})
@@ -99,7 +100,7 @@ func TestHarmfulDifferenceNeedsItsKindAccepted(t *testing.T) {
 				refused := f.send(f.accepting(others...), time.Minute)
 				f.has(refused.Error, "nothing was opened")
 				f.equal("["+want+"]", blocking(refused))
-				if name != "local" { // only an attempt to store offsets finds a group that has members but no offsets
+				if name != "local" { // only an attempt to store offsets finds an idle group of the other type
 					f.equal(fmt.Sprintf("[%s] [%s]", want, want), blocking(f.do(migrate.Status)), blocking(f.send(dryRun, time.Minute)))
 					f.has(f.send(dryRun, time.Minute).Error, "nothing was opened")
 				}
@@ -118,6 +119,7 @@ func TestHeldBackRecordsAreLag(t *testing.T) {
 		f.holdBack()
 		f.pass(10 * time.Second)
 		f.equal("40 [records mail]", f.mail().Lag, blocking(f.do(migrate.Check, "mail")))
+		f.equal("40", f.send(f.accepting(), time.Minute).Topics[0].Lag)
 		f.equal("40", f.succeed(f.accepting(migrate.OfRecords), time.Minute).Topics[0].Lag)
 	})
 }

@@ -163,7 +163,7 @@ func (o *cutover) compareAgain(ctx context.Context, cs copies) error {
 	o.last = o.compare(ctx, cs)
 	o.last.merge(&o.unverified)
 	for i, d := range o.last.differences {
-		// A group that has members here, but no offsets yet, is in no report.
+		// An idle group of the other type is in no report, and shows only when offsets are stored.
 		if d.Kind == migrate.OfOffsets && d.Severity == migrate.Pending && o.inUse[d.Name] {
 			o.last.differences[i].Severity, o.last.differences[i].Reason = migrate.Blocking, groupInUse
 		}

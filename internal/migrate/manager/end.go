@@ -39,7 +39,10 @@ func (m *Manager) finish(ctx context.Context, j *job) error {
 	}
 	if err != nil {
 		j.result.Copied = nil // these were predictions
-		m.report(ctx, j, m.reread(cs))
+		cs = m.report(ctx, j, m.reread(cs))
+		if r, refused := errors.AsType[*refusal](err); refused {
+			addHeldBack(j.result.Topics, cs, r.comparison)
+		}
 		return err
 	}
 	if cs, err = m.awaitEnd(ctx, j, cs); err != nil {

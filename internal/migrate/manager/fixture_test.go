@@ -92,6 +92,8 @@ func (f *fixture) must(err error) {
 }
 
 func (f *fixture) newSource(port int, opts ...kfake.Opt) *kfake.Cluster {
+	// kfake responds as if it had an authorizer.
+	opts = append(opts, kfake.BrokerConfigs(map[string]string{"allow.everyone.if.no.acl.found": "true"}))
 	c, err := kfake.NewCluster(append(opts, kfake.Ports(port), kfake.ListenFn(f.network.Listen))...)
 	f.must(err)
 	f.Cleanup(c.Close)
@@ -221,12 +223,13 @@ func (f *fixture) Groups(_ context.Context, topics []string) (groups []migrate.G
 				groups = append(groups, migrate.Group{Name: []byte(key[0]), Offsets: []migrate.Offset{o}})
 			}
 		}
+		groups = append(groups, migrate.Group{Name: []byte("joined"), InUse: true})
 	})
 	return groups, err
 }
 
 func (f *fixture) FollowOffsets(_ context.Context, g migrate.Group) error {
-	if string(g.Name) == "local" {
+	if name := string(g.Name); name == "local" || name == "joined" {
 		return ErrGroupInUse
 	}
 	return f.call("FollowOffsets", func() {

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,7 +23,8 @@ const (
 	commitTimeout = 10 * time.Second
 )
 
-const groupInUse = "the group is in use on this cluster, so it cannot get the source's offsets; stop its consumers here"
+const groupInUse = "the group is in use on this cluster, so it cannot get the source's offsets; " +
+	"stop its consumers here, or delete it here if it is of another type"
 
 type groupID struct {
 	name  string
@@ -109,8 +112,22 @@ type groupPlan struct {
 	onSource bool             // the source has offsets for the group
 	clamped  bool             // one of those is above the end of the copy
 	unknown  bool             // the end of the copy is unknown for one of those
-	ahead    string           // describes an offset that a client has committed here, and that the copy must not change
+	own      bool             // a client has committed an offset here that the copy must not change
+	ahead    string           // describes one of those that skips records
+	aheadIn  []string         // the topics of all that do
 	err      error            // from storing the changes
+}
+
+// keep records an offset that the copy must not change. One at the start of the log skips nothing, and is the lowest to
+// which a user can reset a group.
+func (g *groupPlan) keep(here migrate.Offset, logs []migrate.Progress, onSource string) {
+	if g.own = true; int(here.Partition) < len(logs) && here.Offset <= logs[here.Partition].Start {
+		return
+	}
+	g.ahead = max(g.ahead, fmt.Sprintf("offset %d in %s-%d here, but %s on the source", here.Offset, here.Topic, here.Partition, onSource))
+	if !slices.Contains(g.aheadIn, here.Topic) {
+		g.aheadIn = append(g.aheadIn, here.Topic)
+	}
 }
 
 type offsetsPlan map[groupID]*groupPlan
@@ -139,17 +156,22 @@ func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offset
 	for _, c := range cs {
 		stored[c.Name] = map[groupPartition]migrate.Offset{}
 	}
+	inUse := map[string]bool{} // by name, because the members of either type block the other
 	for _, g := range groups {
 		id := groupID{string(g.Name), g.Share}
-		plan.of(id).inUse = g.InUse
+		inUse[id.name] = inUse[id.name] || g.InUse
 		for _, o := range g.Offsets {
 			stored[o.Topic][groupPartition{id, o.Partition}] = o
+			plan.of(id).inUse = g.InUse
 		}
 	}
 	for _, c := range cs {
 		var source sourceOffsets // update replaces its map, and does not change it
 		m.track(c.ID, func(t *tracker) { source = t.offsets })
 		plan.addTopic(c.Name, source, stored[c.Name], r.of(c))
+	}
+	for id, g := range plan {
+		g.inUse = inUse[id.name]
 	}
 	return plan, nil
 }
@@ -167,7 +189,7 @@ func (plan offsetsPlan) addTopic(topic string, source sourceOffsets, stored map[
 		}
 		switch here, has := stored[key]; {
 		case has && !here.Copied && here.Offset > s.offset:
-			g.ahead = max(g.ahead, fmt.Sprintf("offset %d in %s-%d here, but %d on the source", here.Offset, topic, key.index, s.offset))
+			g.keep(here, logs, fmt.Sprint(s.offset))
 		case !has || here.Offset != want.Offset || !bytes.Equal(here.Metadata, want.Metadata):
 			g.changes = append(g.changes, want)
 		case !here.Copied && !g.inUse:
@@ -182,7 +204,7 @@ func (plan offsetsPlan) addTopic(topic string, source sourceOffsets, stored map[
 		case here.Copied:
 			plan.of(key.group).changes = append(plan.of(key.group).changes, migrate.Offset{Topic: topic, Partition: key.index, Offset: migrate.NoOffset})
 		default:
-			plan.of(key.group).ahead = max(plan.of(key.group).ahead, fmt.Sprintf("offset %d in %s-%d here, but none on the source", here.Offset, topic, key.index))
+			plan.of(key.group).keep(here, logs, "none")
 		}
 	}
 }
@@ -193,16 +215,20 @@ func (plan offsetsPlan) differences() []migrate.Difference {
 	for id, g := range plan {
 		switch inUse := g.inUse || errors.Is(g.err, ErrGroupInUse); {
 		case g.ahead != "" && g.onSource:
-			c.add(migrate.OfOffsets, migrate.Blocking, id.name, "the group would skip records, because a client has committed %s; "+
-				"to get the source's offsets, stop the group here and delete it with `ottla group delete`", g.ahead)
+			// Deleting the group would also delete its offsets for other topics. Without -b, the source might be reset.
+			c.add(migrate.OfOffsets, migrate.Blocking, id.name, "the group would skip records, because a client has committed %s; if that was a trial, "+
+				"stop it and run `ottla group reset-offsets GROUP -b OTTLA --topic %s --to-earliest --execute`, so that it gets the source's offsets",
+				g.ahead, strings.Join(g.aheadIn[:min(len(g.aheadIn), namesMax)], " --topic "))
 		case inUse && len(g.changes) > 0:
 			c.add(migrate.OfOffsets, migrate.Blocking, id.name, groupInUse)
 		case len(g.changes) > 0:
-			c.add(migrate.OfOffsets, migrate.Pending, id.name, "the offsets of the group have changed on the source")
+			c.add(migrate.OfOffsets, migrate.Pending, id.name, "the group does not have the source's latest offsets yet")
 		case g.unknown:
 			c.add(migrate.OfOffsets, migrate.Pending, id.name, "the offsets of the group cannot be compared until all its partitions have reported")
-		case g.ahead != "":
+		case g.own && !g.onSource:
 			c.add(migrate.OfOffsets, migrate.Warning, id.name, "the group has offsets for these topics only on this cluster, and keeps them")
+		case g.own:
+			c.add(migrate.OfOffsets, migrate.Warning, id.name, "the group starts at the earliest record where the source has no valid offset for it")
 		case inUse:
 			c.add(migrate.OfOffsets, migrate.Warning, id.name, "the group has members on this cluster")
 		case g.clamped:

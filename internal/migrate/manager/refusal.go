@@ -21,18 +21,19 @@ type refusal struct {
 
 // Error lists the first differences, and says how to accept them. It advises force only for the topics that need it.
 func (r *refusal) Error() string {
-	lines := linesOf(shortenDifferences(r.blocking))
+	lines := migrate.LinesByKind(shortenDifferences(r.blocking), some)
 	if more := len(lines) - namesMax; more > 0 {
 		lines = append(lines[:namesMax], fmt.Sprintf("and %d more", more))
 	}
 	var kinds []string
-	for _, kind := range migrate.Kinds {
-		if slices.ContainsFunc(r.blocking, func(d migrate.Difference) bool { return d.Kind == kind && !r.lost.has(d.Name) }) {
+	acceptable := func(d migrate.Difference) bool { return d.Blocks() && !r.lost.has(d.Name) }
+	for _, kind := range migrate.Kinds { // The advice replaces the user's --accept, so it repeats those kinds.
+		if slices.ContainsFunc(r.differences, func(d migrate.Difference) bool { return d.Kind == kind && (d.Accepted || acceptable(d)) }) {
 			kinds = append(kinds, string(kind))
 		}
 	}
 	lines = append(lines, "nothing was opened for writes")
-	if len(kinds) > 0 {
+	if slices.ContainsFunc(r.blocking, acceptable) {
 		lines = append(lines, "remove the differences, or finish in spite of them with --accept "+strings.Join(kinds, ","))
 	}
 	if names := r.lost.names(); len(names) > 0 {

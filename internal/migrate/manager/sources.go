@@ -84,6 +84,7 @@ type link struct {
 	survey *survey.Source
 	source migrate.Source
 	topics []string // all of the source, as of the last call of cluster
+	closed *bool    // the result of deniesByDefault, once it is known
 }
 
 // connect returns a link that is closed when ctx is cancelled. Only jobs and followers may call it.

@@ -45,9 +45,13 @@ func (m *Manager) status(ctx context.Context, j *job) error {
 	return nil
 }
 
-// addHeldBack adds to the lag of each copy the offsets that its source holds back. rows is parallel to cs.
+// addHeldBack adds to the lag of each copy the offsets that its source holds back. If the comparison could not
+// read the source's ends, the lag is unknown. rows is parallel to cs.
 func addHeldBack(rows []migrate.Topic, cs copies, c *comparison) {
 	for i, t := range cs {
+		if t.State == migrate.Copying && c.lost.has(t.Name) {
+			rows[i].Lag, rows[i].SecondsLeft = nil, nil
+		}
 		ends := filter(c.ends[t.ID], func(e survey.Ends) bool { return e.Underreplicated })
 		if n := heldBack(ends); n > 0 && rows[i].Lag != nil {
 			rows[i].Lag, rows[i].SecondsLeft = new(*rows[i].Lag+n), nil
@@ -154,7 +158,9 @@ func (m *Manager) lookBack(ctx context.Context, j *job, finished copies) {
 			if err == nil {
 				found[i].ends, err = l.survey.Ends(ctx, parts[key].names())
 			}
-			errs[i] = err
+			if errs[i] = err; err != nil && ctx.Err() != nil { // err may only say that the link was closed
+				errs[i] = survey.Explain(ctx.Err())
+			}
 		})
 	}
 	running.Wait()

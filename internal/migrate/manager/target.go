@@ -18,7 +18,8 @@ type Volumes interface {
 	// Verify compares the last batch of each partition of the topics with the source, and returns the reports for these
 	// partitions. A difference sets Diverged, and a comparison that could not be made sets Problem.
 	Verify(ctx context.Context, topics [][16]byte) ([]migrate.Progress, error)
-	// Groups returns the groups and share groups that have offsets for the topics, with only those offsets.
+	// Groups returns the groups and share groups that have offsets for the topics, with only those offsets. It
+	// also returns all other groups that are in use, for which Share is not set.
 	Groups(ctx context.Context, topics []string) ([]migrate.Group, error)
 	// FollowOffsets durably applies a source's offsets to the topics that are still being copied. It keeps a higher
 	// offset that a client has committed here, and removes only offsets that the copy has written.

@@ -23,7 +23,7 @@ type uncopied struct {
 
 // Uncopied lists the users and the settings of the groups, which a copy leaves behind, and says which of them could not
 // be read. hasUser reports whether the target has a user, and may be nil. The notes are about requests that the source
-// does not support.
+// does not support, and about topics that it may hide.
 func (s *Source) Uncopied(ctx context.Context, groups []string, hasUser func(string) bool) (skipped []migrate.Item, notes []migrate.Difference) {
 	c := &uncopied{Source: s, groups: groups, hasUser: hasUser}
 	for _, step := range []struct {
@@ -39,7 +39,10 @@ func (s *Source) Uncopied(ctx context.Context, groups []string, hasUser func(str
 			notes = append(notes, migrate.Difference{Kind: migrate.OfAccess, Severity: migrate.Note, Name: everything,
 				Reason: "the source does not support the request to " + step.action})
 		case err != nil:
-			c.skipped.add(step.kind, everything, Unread(step.action, step.permission, err))
+			reason := Unread(step.action, step.permission, err)
+			if c.skipped.add(step.kind, everything, reason); step.kind == kindTopic {
+				notes = append(notes, migrate.Difference{Kind: migrate.OfTopics, Severity: migrate.Warning, Name: everything, Reason: reason})
+			}
 		}
 	}
 	c.skipped.add(kindTransaction, everything, "the state of transactional ids is not copied; restart transactional producers at the cut-over")

@@ -2,14 +2,18 @@ package survey
 
 import (
 	"context"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/client/query"
 )
 
 // BrokerSettings returns the distinct values that the brokers have for each key. A key that the source's version does
-// not have is absent.
+// not have is absent. A value that the source hides is "".
 func (s *Source) BrokerSettings(ctx context.Context, keys []string) (map[string][]string, error) {
 	cluster, err := s.query.Brokers(ctx)
 	if err != nil {
@@ -35,8 +39,25 @@ func (s *Source) BrokerSettings(ctx context.Context, keys []string) (map[string]
 		for _, c := range r.Configs {
 			if c.Value != nil {
 				out[c.Name] = sorted(append(out[c.Name], *c.Value))
+			} else if c.IsSensitive {
+				out[c.Name] = sorted(append(out[c.Name], ""))
 			}
 		}
 	}
 	return out, nil
+}
+
+// DeniesByDefault reports whether the source is known to deny access to a resource that has no ACL. Kafka lists the
+// setting only if it is set, and then hides its value. A user that may not read it is no super user, and so sees a
+// resource without ACLs only if all users do.
+func (s *Source) DeniesByDefault(ctx context.Context) (bool, error) {
+	const key = "allow.everyone.if.no.acl.found"
+	settings, err := s.BrokerSettings(ctx, []string{key})
+	switch {
+	case query.IsDenied(err):
+		return false, nil
+	case err != nil:
+		return false, failed("read "+key+" of the source", err)
+	}
+	return !slices.ContainsFunc(settings[key], func(value string) bool { return !strings.EqualFold(value, "false") }), nil
 }

@@ -17,7 +17,8 @@ import (
 const offsetsTopic = "__consumer_offsets"
 
 // GroupsHidden is the reason of the skipped item for the groups that the source may have omitted from its list.
-const GroupsHidden = "the source hides the groups that the user may not describe; to list all, " + lacking + "the permission DESCRIBE on the cluster"
+const GroupsHidden = "the source hides the groups that the user may not describe; to list all, " + lacking +
+	"the permission DESCRIBE on the cluster, or else run start with all their names in --groups"
 
 // groupSelection is zero for all groups.
 type groupSelection struct {

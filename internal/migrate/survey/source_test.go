@@ -227,7 +227,7 @@ func (f *fixture) permissions(t *testing.T) {
 	await(t, groups, "{mailer ", "{group other the offsets cannot be read", "DESCRIBE on the topic __consumer_offsets", "] <nil>")
 	f.run(t, "ottla acl add --user ANONYMOUS --operation cluster-action --cluster")
 	await(t, groups, "{mailer ", "hides the groups that the user may not describe", "] <nil>")
-	await(t, func() string { return fmt.Sprint(f.Uncopied(ctx, nil, nil)) }, "{user * to list", "DESCRIBE on all topics")
+	await(t, func() string { return fmt.Sprint(f.Uncopied(ctx, nil, nil)) }, "{user * to list", "DESCRIBE on all topics}", "[to see whether hidden")
 	await(t, func() string { return fmt.Sprint(f.Rules(ctx)) }, "CLUSTER_AUTHORIZATION_FAILED")
 	await(t, func() string { _, err := f.Quotas(ctx); return fmt.Sprint(query.IsDenied(err)) }, "true")
 }
