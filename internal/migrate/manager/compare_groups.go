@@ -138,8 +138,8 @@ func (m *Manager) activeGroups(cs copies) map[string]time.Time {
 	active, since := map[string]time.Time{}, time.Now().Add(-activePeriod)
 	for _, c := range cs {
 		for key, o := range m.trackerLocked(c.ID).offsets.values {
-			if o.changed.After(since) && o.changed.After(active[key.group.name]) {
-				active[key.group.name] = o.changed
+			if name := key.group.Value().name; o.changed.After(since) && o.changed.After(active[name]) {
+				active[name] = o.changed
 			}
 		}
 	}

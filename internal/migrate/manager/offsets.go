@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unique"
 
 	"ottla/internal/migrate/survey"
 	"ottla/internal/protocol/migrate"
@@ -31,9 +32,10 @@ type groupID struct {
 	share bool
 }
 
+// groupPartition is the key of up to millions of offsets. Without strings and padding, it is cheap to hash.
 type groupPartition struct {
-	group groupID
-	index int32
+	group unique.Handle[groupID]
+	index int
 }
 
 // sourceOffsets is what is known of the offsets for one topic on its source.
@@ -68,22 +70,52 @@ func (m *Manager) refreshOffsets(ctx context.Context, l *link, cs copies) source
 
 // remember keeps the result of a read that started at began. If it is complete, it drops all other offsets.
 func (m *Manager) remember(cs copies, groups []survey.Group, began time.Time, complete bool) {
-	read := map[string]map[groupPartition]sourceOffset{}
-	for _, c := range cs {
-		read[c.Name] = map[groupPartition]sourceOffset{}
-	}
+	runs, read := offsetRuns{}, map[string]map[groupPartition]sourceOffset{}
 	for _, g := range groups {
-		for _, o := range g.Offsets {
-			if read[o.Topic] != nil {
-				read[o.Topic][groupPartition{groupID{g.Name, g.Share}, o.Partition}] = sourceOffset{offset: o.Offset, metadata: o.Metadata}
-			}
-		}
+		runs.add(groupID{g.Name, g.Share}, g.Offsets)
+	}
+	for _, c := range cs {
+		read[c.Name] = indexRuns(runs[c.Name], func(o migrate.Offset) sourceOffset { return sourceOffset{offset: o.Offset, metadata: o.Metadata} })
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, c := range m.reread(cs).in(migrate.Copying) {
 		m.trackerLocked(c.ID).offsets.update(read[c.Name], began, complete)
 	}
+}
+
+// offsetRuns sorts offsets by topic without copying them. Filling one topic's map at a time keeps it in the processor's
+// cache.
+type offsetRuns map[string][]offsetRun
+
+// offsetRun has offsets of one group for one topic.
+type offsetRun struct {
+	group   unique.Handle[groupID]
+	offsets []migrate.Offset
+}
+
+func (runs offsetRuns) add(id groupID, offsets []migrate.Offset) {
+	for group := unique.Make(id); len(offsets) > 0; {
+		topic, n := offsets[0].Topic, 1
+		for n < len(offsets) && offsets[n].Topic == topic {
+			n++
+		}
+		runs[topic], offsets = append(runs[topic], offsetRun{group, offsets[:n]}), offsets[n:]
+	}
+}
+
+func indexRuns[V any](runs []offsetRun, value func(migrate.Offset) V) map[groupPartition]V {
+	count := 0
+	for _, run := range runs {
+		count += len(run.offsets)
+	}
+	index := make(map[groupPartition]V, count)
+	for _, run := range runs {
+		for _, o := range run.offsets {
+			index[groupPartition{run.group, int(o.Partition)}] = value(o)
+		}
+	}
+	return index
 }
 
 func (s *sourceOffsets) update(next map[groupPartition]sourceOffset, began time.Time, complete bool) {
@@ -95,11 +127,15 @@ func (s *sourceOffsets) update(next map[groupPartition]sourceOffset, began time.
 		if o.changed = old.changed; known && o.offset != old.offset || !known && s.complete {
 			o.changed = time.Now()
 		}
-		next[key] = o
+		if !o.changed.IsZero() {
+			next[key] = o
+		}
 	}
-	for key, old := range s.values {
-		if _, seen := next[key]; !seen && !complete {
-			next[key] = old
+	if !complete {
+		for key, old := range s.values {
+			if _, seen := next[key]; !seen {
+				next[key] = old
+			}
 		}
 	}
 	s.values, s.read, s.complete = next, began, s.complete || complete
@@ -152,23 +188,18 @@ func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offset
 	if err != nil {
 		return plan, fmt.Errorf("failed to read the offsets of this cluster: %w", err)
 	}
-	stored := map[string]map[groupPartition]migrate.Offset{}
-	for _, c := range cs {
-		stored[c.Name] = map[groupPartition]migrate.Offset{}
-	}
-	inUse := map[string]bool{} // by name, because the members of either type block the other
+	runs, inUse := offsetRuns{}, map[string]bool{} // by name, because the members of either type block the other
 	for _, g := range groups {
 		id := groupID{string(g.Name), g.Share}
 		inUse[id.name] = inUse[id.name] || g.InUse
-		for _, o := range g.Offsets {
-			stored[o.Topic][groupPartition{id, o.Partition}] = o
+		if runs.add(id, g.Offsets); len(g.Offsets) > 0 {
 			plan.of(id).inUse = g.InUse
 		}
 	}
 	for _, c := range cs {
 		var source sourceOffsets // update replaces its map, and does not change it
 		m.track(c.ID, func(t *tracker) { source = t.offsets })
-		plan.addTopic(c.Name, source, stored[c.Name], r.of(c))
+		plan.addTopic(c.Name, source, indexRuns(runs[c.Name], func(o migrate.Offset) migrate.Offset { return o }), r.of(c))
 	}
 	for id, g := range plan {
 		g.inUse = inUse[id.name]
@@ -178,12 +209,12 @@ func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offset
 
 func (plan offsetsPlan) addTopic(topic string, source sourceOffsets, stored map[groupPartition]migrate.Offset, logs []migrate.Progress) {
 	for key, s := range source.values {
-		g := plan.of(key.group)
-		if g.onSource = true; int(key.index) >= len(logs) || !logs[key.index].Loaded || logs[key.index].Diverged {
+		g := plan.of(key.group.Value())
+		if g.onSource = true; key.index >= len(logs) || !logs[key.index].Loaded || logs[key.index].Diverged {
 			g.unknown = true
 			continue
 		}
-		want := migrate.Offset{Topic: topic, Partition: key.index, Offset: s.offset, Metadata: s.metadata}
+		want := migrate.Offset{Topic: topic, Partition: int32(key.index), Offset: s.offset, Metadata: s.metadata}
 		if end := logs[key.index].End; want.Offset > end {
 			want.Offset, want.Metadata, g.clamped = end, nil, true // the metadata describes another offset
 		}
@@ -202,9 +233,10 @@ func (plan offsetsPlan) addTopic(topic string, source sourceOffsets, stored map[
 		switch _, has := source.values[key]; {
 		case has || !source.complete:
 		case here.Copied:
-			plan.of(key.group).changes = append(plan.of(key.group).changes, migrate.Offset{Topic: topic, Partition: key.index, Offset: migrate.NoOffset})
+			g := plan.of(key.group.Value())
+			g.changes = append(g.changes, migrate.Offset{Topic: topic, Partition: int32(key.index), Offset: migrate.NoOffset})
 		default:
-			plan.of(key.group).keep(here, logs, "none")
+			plan.of(key.group.Value()).keep(here, logs, "none")
 		}
 	}
 }
