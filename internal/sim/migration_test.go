@@ -171,9 +171,10 @@ func (m *move) step(allowed func(moveStep) bool) {
 func (m *move) finish(harmful bool) *migrate.Response {
 	m.c.note("finish")
 	done := make(chan *migrate.Response, 1)
-	go func() {
+	finish := func() {
 		done <- m.target.migrate(migrate.Request{Operation: migrate.Finish, Topics: movePatterns}, 4*time.Minute)
-	}()
+	}
+	go finish()
 	for range m.random.IntN(3) {
 		elapse(time.Duration(m.random.IntN(1200)) * time.Millisecond)
 		m.step(func(s moveStep) bool { return s.instant && (harmful || !s.harmful) })
@@ -181,6 +182,10 @@ func (m *move) finish(harmful bool) *migrate.Response {
 	if m.random.IntN(4) == 0 {
 		elapse(time.Duration(m.random.IntN(7000)) * time.Millisecond)
 		m.restart()
+		if resp := <-done; !strings.Contains(resp.Error, "unable to dial") {
+			return resp
+		}
+		finish() // the command does not wait for a broker that has never responded
 	}
 	return <-done
 }
