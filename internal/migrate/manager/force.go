@@ -38,7 +38,7 @@ func (o *cutover) force(ctx context.Context) error {
 			o.last.differences[i].Severity = migrate.Blocking
 		}
 	}
-	o.refuse(o.last)
+	_ = o.refuse(o.last) // it marks the differences as accepted, and refuses none
 	if err := o.job.confirmClient(ctx); err != nil {
 		return err
 	}
