@@ -280,6 +280,12 @@ type Usage struct {
 	NeededBytes int64     // the total size of the files in the volume
 	LocalBytes  int64     // the size of the local copy
 	Swept       time.Time // when this owner last completed a garbage collection; zero if it never has
+
+	// ErasedBefore is a time such that every record that was durably removed before it has left all objects of the
+	// volume. It is zero if no such time is known.
+	ErasedBefore time.Time
+	// EraseProblem explains what keeps ErasedBefore from advancing, or is empty if nothing is known to.
+	EraseProblem string
 }
 
 // Usage returns the space that the volume takes. It sends no request.
