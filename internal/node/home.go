@@ -232,6 +232,7 @@ func (h *home) openProducers() error {
 	h.logs, err = seglog.OpenStore(seglog.Options{
 		FS: h.fs, Dir: h.dir, OpenFilesMax: max(openFilesMax(h.config)/int(h.share.Modulus), 1), TopicID: h.catalog.TopicID,
 		FreeBytesMin: freeBytesMin(h.config), JournalBytes: h.journalBytes(), Metrics: h.metrics.Log, Logger: h.logger,
+		EraseDeadline: h.config.Millis("log.erase.deadline.ms"),
 	})
 	if err != nil {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)

@@ -128,6 +128,8 @@ var mainKeys = []Key{
 		Doc: "The delay between removing a segment from the log and deleting its files."},
 	{Name: "log.retention.check.interval.ms", Type: Long, Default: "300000", Min: 1, Kafka: true, Section: SectionLog,
 		Doc: "The interval between checks for segments that are past their retention."},
+	{Name: "log.erase.deadline.ms", Type: Long, Default: "604800000", Min: 1000, Max: 10 * 365 * 24 * 3600_000, Section: SectionLog,
+		Doc: "The time within which a record leaves every file and object, after retention, compaction, DeleteRecords or the deletion of its topic has removed it. In a cluster, add store.delete.delay.ms. A shorter time makes the broker rewrite segments and objects more often. It also limits file.delete.delay.ms."},
 	{Name: "log.open.files.max", Type: Int, Default: "0", Max: 1 << 20, Section: SectionLog,
 		Doc: "The maximum number of open segment files, over all partitions. An append to a partition whose file was closed takes a few microseconds longer. 0 derives the number from the open-file limit of the process: that limit minus max.connections minus 512. The result is at most 16384, and at least 512 or a quarter of the limit, whichever is smaller. If the process still reaches its limit, the broker closes files that are not in use. In a cluster, each volume gets an equal part of the number."},
 	{Name: "log.journal.bytes", Type: Long, Default: "33554432", Max: 256 << 20, Floor: 16384, Section: SectionLog,

@@ -54,8 +54,11 @@ type Options struct {
 	TopicID func(log string) (id [16]byte, owned bool)
 	// PassFilesMax is how many files a pass fsyncs; more share one syncfs. 0 means the default. Tests lower it to reach syncfs with few files.
 	PassFilesMax int
-	Metrics      *metrics.Log
-	Logger       *slog.Logger
+	// EraseDeadline is log.erase.deadline.ms. Removed records leave the files within half of it; the other half is for
+	// the object store of a cluster. 0 disables erasure.
+	EraseDeadline time.Duration
+	Metrics       *metrics.Log
+	Logger        *slog.Logger
 
 	unwrittenTailMax int           // instead of the constant, in tests; 0: that
 	writeAgainWait   time.Duration // likewise
