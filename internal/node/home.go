@@ -264,7 +264,11 @@ func (h *home) openProducers() error {
 }
 
 func (h *home) attach() error {
-	return h.catalog.Attach(h.logs, h.producers, !h.directory.clean)
+	err := h.catalog.Attach(h.logs, h.producers, !h.directory.clean)
+	if err == nil && h.volume != nil { // Only now do the logs know which directories a split has left to be removed.
+		h.volume.SetContent(volume.Content{ErasedBefore: h.logs.ErasedBefore, Lifetime: lifetimes(h.catalog.TryLogConfig)})
+	}
+	return err
 }
 
 // internalReplicas is the replication factor that a cluster reports for internal topics, matching Kafka's default. The

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"ottla/internal/base/fanout"
 )
@@ -25,6 +26,7 @@ type descendant struct {
 	horizon string             // the name of the horizon that was read last
 	needs   map[string]bool    // the objects of the sweeping volume that this horizon needs
 	lists   map[piece][]string // the same for each of the horizon's lists
+	erased  int64              // base.Erased of this horizon, or 0 if it cannot be trusted
 	// children are those of the descendant at the given modulus. They change only with the modulus.
 	modulus  uint32
 	children []uint32
@@ -62,6 +64,9 @@ func (s *sweeper) spare(children []uint32) (independent bool, err error) {
 		}
 		for name := range d.needs {
 			s.spared[name] = true
+		}
+		if len(d.needs) > 0 {
+			s.sharing[number] = d.erased
 		}
 		below, err := s.spare(d.children)
 		if err != nil {
@@ -144,6 +149,9 @@ func (s *sweeper) readNeeds(number uint32, position uint64, d *descendant) error
 		return fmt.Errorf("%w: %w", errList, err)
 	}
 	d.horizon, d.needs, d.lists = b.name, map[string]bool{}, map[piece][]string{}
+	if d.erased = b.Erased; d.erased > time.Now().UnixMilli() { // The clock of the descendant's owner is ahead.
+		d.erased = 0
+	}
 	names := v.ownObjects([]piece{{Object: b.name}})
 	for i := range b.Files {
 		names = append(names, v.ownObjects(b.Files[i].Pieces)...)

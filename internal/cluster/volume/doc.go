@@ -48,5 +48,6 @@
 //  12. A volume deletes only its own objects, and spares those that its descendants need (sweeper.spare).
 //
 // Reading order: log.go, commit.go, fs.go, file.go, checkpoint.go, load.go, fetch.go, cache.go, sweep.go, garbage.go,
-// split.go, descendants.go. The limits of waits for the store are in overdue.go, failing.go and release.go.
+// split.go, descendants.go, erase.go, lifetime.go. The limits of waits for the store are in overdue.go, failing.go and
+// release.go.
 package volume

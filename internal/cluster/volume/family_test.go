@@ -62,12 +62,13 @@ func delay(ctx context.Context, d time.Duration) error {
 
 // family is a store with several volumes, and a model of their content. A partition is one file.
 type family struct {
-	t       *testing.T
-	store   *objects.Mem
-	o       Options // for the next owner
-	owners  map[uint32]*Volume
-	content map[uint32][]byte // the synced bytes of each partition
-	writes  byte
+	t        *testing.T
+	store    *objects.Mem
+	o        Options // for the next owner
+	owners   map[uint32]*Volume
+	content  map[uint32][]byte // the synced bytes of each partition
+	writes   byte
+	describe Content // for the next owner
 }
 
 const familyPartitions = 12
@@ -94,6 +95,7 @@ func (f *family) open(number uint32) *Volume {
 	f.t.Cleanup(func() { kill(v) })
 	f.owners[number] = v
 	f.trim(v)
+	v.SetContent(f.describe)
 	return v
 }
 

@@ -1,6 +1,9 @@
 package volume
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
 // retention is the evidence from which a sweep decides what to delete.
 type retention struct {
@@ -10,6 +13,8 @@ type retention struct {
 	kept    map[string]int64 // the objects that the horizon needs
 	needed  map[string]int64 // the objects that the current checkpoint needs
 	spared  map[string]bool  // the objects that the horizons of all descendants need
+	// sharing has base.Erased of the horizon of each descendant that needs an object of the volume.
+	sharing map[uint32]int64
 	// listErr is set if a list of pieces could not be read. The maps may then lack any data object.
 	listErr error
 }
@@ -38,6 +43,23 @@ func (r *retention) isGarbage(name string) bool {
 	}
 	n := serialOf(rest)
 	return r.listErr == nil && n != nil && slices.Compare(n, serialOf(horizon)) < 0
+}
+
+// erasedBefore returns the time before which removed records are in no object that isGarbage keeps, in Unix
+// milliseconds or 0, and the volume that determines it. own is base.Erased of the horizon.
+//
+// An object that is kept is needed by one of the horizons, is a fence, or was written after the volume's horizon began.
+func (r *retention) erasedBefore(own int64) (before int64, slowest uint32) {
+	if r.horizon == nil || r.listErr != nil {
+		return 0, r.number
+	}
+	before, slowest = own, r.number
+	for _, number := range slices.Sorted(maps.Keys(r.sharing)) {
+		if r.sharing[number] < before {
+			before, slowest = r.sharing[number], number
+		}
+	}
+	return before, slowest
 }
 
 // serialOf returns the epoch and the counter in a name that starts with data/ or base/, or nil. An owner numbers both

@@ -46,34 +46,32 @@ func (v *Volume) isSecret(name string) bool {
 	return v.o.Number == 0 && v.o.SecretPrefix != "" && strings.HasPrefix(name, v.o.SecretPrefix)
 }
 
-// layOut distributes the file ranges that a checkpoint must upload over new data objects (packs), in file order.
+// layOut distributes the file ranges that a checkpoint must upload over new data objects (packs), in file order. Ranges
+// of different classes share no pack.
 func (v *Volume) layOut(b *base) (packs []*pack) {
-	var common *pack
+	open := map[packClass]*pack{}
 	for i := range b.Files {
-		s, open := &b.Files[i], &common
-		if v.isSecret(s.Name) {
-			open = new(*pack)
-		}
+		s := &b.Files[i]
 		pieces := make([]piece, 0, len(s.Pieces))
-		run := span{} // a contiguous range of the file that must be uploaded
+		run, first := span{}, 0 // a contiguous range of the file that must be uploaded, and its first piece
 		for j, p := range s.Pieces {
 			run.to += p.Bytes
 			if !p.planned() {
-				pieces, run.from = append(pieces, p), run.to
+				pieces, run.from, first = append(pieces, p), run.to, j+1
 			}
-			if j+1 < len(s.Pieces) && s.Pieces[j+1].planned() {
+			if run.bytes() == 0 || j+1 < len(s.Pieces) && s.Pieces[j+1].planned() {
 				continue
 			}
-			for run.bytes() > 0 {
+			for class := v.classOf(s, first, j+1, run.bytes()); run.bytes() > 0; {
 				// Start a new object rather than split a file range of up to packBytes/2. A split would leave a small
 				// remainder, which the next checkpoint would upload again to merge it with newer data.
-				if *open == nil || packBytes-(*open).bytes < min(run.bytes(), packBytes/2) {
-					*open = &pack{name: v.nextName(dataPrefix)}
-					packs = append(packs, *open)
+				last := open[class]
+				if last == nil || packBytes-last.bytes < min(run.bytes(), packBytes/2) {
+					last = &pack{name: v.nextName(dataPrefix)}
+					packs, open[class] = append(packs, last), last
 				}
-				last := *open
 				n := min(run.bytes(), packBytes-last.bytes)
-				added := piece{Object: last.name, At: last.stored, Bytes: n}
+				added := piece{Object: last.name, At: last.stored, Bytes: n, settled: class.settled}
 				if v.o.Level >= 2 {
 					added.Block = storedBlockBytes
 				}

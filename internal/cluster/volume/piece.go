@@ -24,6 +24,8 @@ type piece struct {
 	// of the listed pieces, starting at the offset From.
 	List int32 `json:"list,omitempty"`
 	From int64 `json:"from,omitempty"`
+	// settled keeps this owner from merging the piece (lifetime.go). It is not stored: no later owner merges it.
+	settled bool
 }
 
 // offsetMax limits the offsets and sizes in decoded pieces, so that arithmetic on them cannot overflow.

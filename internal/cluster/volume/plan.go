@@ -2,10 +2,8 @@ package volume
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 )
 
 // A checkpoint uploads the bytes that have changed. It also rewrites some old data, to limit the fragmentation of files
@@ -67,22 +65,35 @@ func (s *savedFile) cost(p piece, at int64) int64 {
 // to be corrupt or unreadable.
 func (v *Volume) planRewrites(b *base, changedBytes int64) {
 	v.mu.Lock()
-	sparse, damaged := v.mu.sparse, map[string]bool{}
-	maps.Copy(damaged, v.mu.damaged)
-	maps.Copy(damaged, v.mu.unreadable)
+	sparse := v.mu.sparse
 	v.mu.Unlock()
-	budget := v.checkpointBytes()
+	budget, damaged := v.checkpointBytes(), v.badObjects()
 	if budget < 0 {
 		budget = CheckpointBytesDefault
 	}
 	// Merge only data that this broker has uploaded since its takeover, because it verified that data during the
 	// upload. The data objects of earlier owners have no checksums if they were written at level 1.
-	own := fmt.Sprintf("%s%d/", prefixOf(v.o.Number)+dataPrefix, v.epoch)
-	planMerges(b, budget, func(p piece) bool {
-		return strings.HasPrefix(p.Object, own) && !damaged[p.Object] && !p.isList()
+	v.planMerges(b, budget, func(p piece) bool {
+		return !p.settled && !p.isList() && !damaged[p.Object] && v.wrote(p.Object)
 	})
-	sparse = slices.DeleteFunc(slices.Clone(sparse), func(object string) bool { return damaged[object] })
-	v.planMoves(b, max(budget/sparseShare, budget-changedBytes), sparse)
+	if b.step != nil && len(b.step.objects) > 0 {
+		sparse, budget = slices.Clone(b.step.objects), max(budget/eraseShare, 1)
+	} else if len(sparse) > 0 {
+		waiting := v.awaitingMerges(b)
+		sparse = slices.DeleteFunc(slices.Clone(sparse), func(object string) bool { return waiting[object] })
+		budget = max(budget/sparseShare, budget-changedBytes)
+	}
+	v.planMoves(b, budget, slices.DeleteFunc(sparse, func(object string) bool { return damaged[object] }))
+}
+
+// badObjects returns the objects that are known to be corrupt or unreadable.
+func (v *Volume) badObjects() map[string]bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	bad := map[string]bool{}
+	maps.Copy(bad, v.mu.damaged)
+	maps.Copy(bad, v.mu.unreadable)
+	return bad
 }
 
 // merge is a candidate for defragmenting a file: its last few pieces, which a checkpoint can upload as a single piece.
@@ -94,7 +105,7 @@ type merge struct {
 
 // planMerges plans to merge the small object ranges at the end of each file with its newly appended bytes. Merges that
 // combine the most ranges get the byte budget first.
-func planMerges(b *base, budget int64, mergeable func(piece) bool) {
+func (v *Volume) planMerges(b *base, budget int64, mergeable func(piece) bool) {
 	var merges []merge
 	for i := range b.Files {
 		s := &b.Files[i]
@@ -109,7 +120,11 @@ func planMerges(b *base, budget int64, mergeable func(piece) bool) {
 			bytes += p.Bytes
 			m.pieces, m.cost = m.pieces+1, m.cost+s.cost(p, s.Size-bytes)
 		}
-		if m.pieces > 1 && (m.pieces >= mergePieces || bytes >= mergeBytes || bytes <= tinyMergeBytes) {
+		enough, tiny := mergePieces, int64(tinyMergeBytes)
+		if m.pieces > 1 && v.isPermanent(s) {
+			enough, tiny = permanentMergePieces, permanentTinyBytes
+		}
+		if m.pieces > 1 && (m.pieces >= enough || bytes >= mergeBytes || bytes <= tiny) {
 			merges = append(merges, m)
 		}
 	}
@@ -125,8 +140,8 @@ func planMerges(b *base, budget int64, mergeable func(piece) bool) {
 	}
 }
 
-// planMoves plans to copy the live data out of the given objects, which are mostly garbage, in order until the byte
-// budget is spent. Garbage collection later deletes the emptied objects.
+// planMoves plans to copy the live data out of the given objects, in order until the byte budget is spent. Garbage
+// collection later deletes the emptied objects.
 func (v *Volume) planMoves(b *base, budget int64, sparse []string) {
 	if len(sparse) == 0 {
 		return
@@ -143,7 +158,7 @@ func (v *Volume) planMoves(b *base, budget int64, sparse []string) {
 		pieces := make([]piece, 0, len(s.Pieces))
 		for _, p := range s.Pieces {
 			// A list is dissolved if it or one of its pieces moves; writeLists then writes a new one. The garbage
-			// collection that found the sparse objects has read the lists.
+			// collection or the round that chose the objects has read the lists.
 			if listed, ok := v.cachedList(p); ok && (moves(p) || slices.ContainsFunc(listed, moves)) {
 				pieces = append(pieces, listed...)
 			} else {
@@ -152,7 +167,7 @@ func (v *Volume) planMoves(b *base, budget int64, sparse []string) {
 		}
 		for j, p := range pieces {
 			if moves(p) && !p.isList() {
-				pieces[j].Object = ""
+				pieces[j].Object, pieces[j].settled = "", !v.awaitsMerge(s, p)
 			}
 		}
 		s.Pieces = pieces

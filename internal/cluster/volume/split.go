@@ -64,6 +64,7 @@ func (v *Volume) PrepareSplit(ctx context.Context) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.mu.preparing = true
+	defer v.signal() // A round of erasure may be waiting.
 	defer func() { v.mu.preparing, v.mu.requested = false, false }()
 	for range prepareRoundsMax {
 		started := time.Now()
@@ -121,6 +122,7 @@ func (v *Volume) Split(ctx context.Context, modulus uint32) error {
 	if v.mu.err == nil {
 		v.mu.splitTo = 0
 		v.broadcastLocked()
+		v.signal()
 		notify(v.adopted)
 	}
 	return v.mu.err

@@ -6,10 +6,8 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
-	"ottla/internal/base/fanout"
 	"ottla/internal/cluster/objects"
 )
 
@@ -38,7 +36,7 @@ const (
 
 // sweepLoop periodically deletes obsolete objects until the volume stops. Neither commits nor checkpoints wait for it.
 func (v *Volume) sweepLoop() {
-	interval := v.o.Keep / sweepsPerKeep
+	interval := v.limitSweepWait(v.o.Keep / sweepsPerKeep)
 	// A timer that is already due can crash the race detector in a synctest bubble.
 	timer := time.NewTimer(max(min(interval, firstSweepWait), time.Nanosecond))
 	defer timer.Stop()
@@ -58,7 +56,7 @@ func (v *Volume) sweepLoop() {
 		b := v.mu.base
 		v.mu.Unlock()
 		v.sweep(b)
-		timer.Reset(max(interval, idleSweepWait))
+		timer.Reset(v.limitSweepWait(max(interval, idleSweepWait)))
 	}
 }
 
@@ -66,7 +64,7 @@ func (v *Volume) sweepLoop() {
 // half garbage. b is the current checkpoint, or nil if there is none yet.
 func (v *Volume) sweep(b *base) {
 	s := &sweeper{v: v, current: b, sparse: map[string]float64{}, old: v.marks.oldPosition(v.last.Load(), v.o.Keep)}
-	s.number, s.epoch, s.spared = v.o.Number, v.epoch, map[string]bool{}
+	s.number, s.epoch, s.spared, s.sharing = v.o.Number, v.epoch, map[string]bool{}, map[uint32]int64{}
 	defer func() { v.forgetLists(s.horizon) }()
 	var err error
 	if s.needed, s.listErr = v.needs(b); v.o.Keep <= 0 {
@@ -80,7 +78,8 @@ func (v *Volume) sweep(b *base) {
 			err = s.setHorizon(nil)
 		}
 	}
-	if err = errors.Join(err, s.listErr, s.deleteErr); err != nil {
+	err = errors.Join(err, s.listErr, s.deleteErr)
+	if v.reportSweep(s, err); err != nil {
 		v.sweepFailures++
 		if v.ctx.Err() == nil && (!errors.Is(err, errDescendant) || v.sweepFailures > descendantFailuresMax) {
 			v.o.Logger.Warn("failed to delete objects that are no longer needed; will retry", "error", err)
@@ -129,28 +128,14 @@ func (v *Volume) needs(b *base) (map[string]int64, error) {
 		return nil, nil
 	}
 	needed := map[string]int64{b.name: 0}
-	var mu sync.Mutex
-	count := func(pieces []piece) {
-		mu.Lock()
-		defer mu.Unlock()
-		for _, p := range pieces {
-			if p.isList() {
-				p = p.text()
-			}
-			needed[p.Object] += p.stored().bytes()
-		}
-	}
-	for i := range b.Files {
-		count(b.Files[i].Pieces)
-	}
 	for _, n := range b.Fences {
 		needed[logNameOf(v.o.Number, n)] = 0
 	}
-	lists := b.lists()
-	return needed, fanout.UntilError(len(lists), listReadsMax, func(i int) error {
-		pieces, err := v.readList(lists[i], optionalTries)
-		count(pieces)
-		return err
+	return needed, v.visitPieces(b, func(p piece) {
+		if p.isList() {
+			p = p.text()
+		}
+		needed[p.Object] += p.stored().bytes()
 	})
 }
 
@@ -292,6 +277,10 @@ type Usage struct {
 func (v *Volume) Usage() Usage {
 	v.mu.Lock()
 	u := Usage{StoreBytes: v.mu.storeBytes, Swept: v.mu.swept}
+	e := &v.mu.erasure
+	if u.EraseProblem = cmp.Or(e.roundProblem, e.sweepProblem); e.reported > 0 {
+		u.ErasedBefore = time.UnixMilli(e.reported)
+	}
 	v.mu.Unlock()
 	for _, c := range v.cachedFiles() {
 		u.NeededBytes += c.file.info().Size

@@ -124,6 +124,20 @@ func (c *Catalog) TopicID(dir string) (id [16]byte, owned bool) {
 	return id, false
 }
 
+// TryLogConfig returns the settings of the partition with the given directory. It returns nil if there is none, and also
+// while the catalog is being changed: a change may wait for the file system, which may be the caller.
+func (c *Catalog) TryLogConfig(dir string) *seglog.Config {
+	topic, index, ok := parsePartitionDir(dir)
+	if !ok || !c.live.TryRLock() {
+		return nil
+	}
+	defer c.live.RUnlock()
+	if t := c.ownerLocked(topic, index); t != nil && t.settings != nil {
+		return t.settings.Log
+	}
+	return nil
+}
+
 // IsPartitionDir reports whether a name in the data directory has the form TOPIC-NUMBER.
 func IsPartitionDir(name string) bool {
 	_, _, ok := parsePartitionDir(name)

@@ -140,6 +140,7 @@ type checkpoint struct {
 	Fences   []uint64
 	Modulus  uint64
 	Children []uint64
+	Erased   uint64
 }
 
 type savedFile struct {
