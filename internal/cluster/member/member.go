@@ -284,9 +284,9 @@ func (m *member) runCycle(ctx context.Context) error {
 	}
 	defer ended()
 	m.setState(StandsBy, m.owned)
-	if m.served { // The broker's other volumes now share the whole cache. If this fails, the next takeover retries.
-		_ = m.o.Local.RemoveAll(VolumeDir(m.dir.path, 0))
-	}
+	// Nothing erases deleted records from an unused copy, which a failed takeover leaves too, and the broker's other
+	// volumes now share the whole cache. If this fails, the next takeover retries.
+	_ = m.o.Local.RemoveAll(VolumeDir(m.dir.path, 0))
 	owner, err := m.awaitTakeover(ctx)
 	if err == nil && m.served { // As at startup, check that the store still has the data that this broker wrote.
 		_, err = m.dir.checkVolume(ctx, m.o.Store, 0, m.self.progress)

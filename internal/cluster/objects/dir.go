@@ -29,8 +29,9 @@ type Dir struct {
 const (
 	// tempPrefix is the name prefix of files that are still being written.
 	tempPrefix = "new-"
-	// tempMax is the age at which a temporary file is assumed to be left over from a crash.
-	tempMax = time.Hour
+	// tempMax is the age at which a temporary file is assumed to be left over from a crash. If its writer is only slow,
+	// that request fails, and is retried.
+	tempMax = time.Minute
 )
 
 // NewDir opens the store in a directory, which it creates if necessary. It removes temporary files left by crashed
@@ -44,14 +45,26 @@ func NewDir(fsys disk.FS, path string) (*Dir, error) {
 	if err := disk.MakeDir(fsys, path); err != nil {
 		return nil, err
 	}
-	names, err := fsys.List(path)
-	for _, name := range names {
-		file := filepath.Join(path, name)
-		if info, err := fsys.Stat(file); err == nil && isTemp(name) && time.Since(info.ModTime) > tempMax {
-			_ = fsys.Remove(file) // a leftover file only wastes space
+	if _, err := fsys.List(path); err != nil {
+		return nil, err
+	}
+	_ = d.removeLeftovers() // Delete tries again, and reports a failure.
+	return d, nil
+}
+
+// removeLeftovers removes the temporary files of crashed processes, which may hold records that were deleted since.
+func (d *Dir) removeLeftovers() error {
+	names, err := d.fs.List(d.path)
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return !isTemp(name) }) {
+		info, failed := d.fs.Stat(d.file(name))
+		if failed == nil && !info.Dir && time.Since(info.ModTime) > tempMax {
+			failed = d.fs.Remove(d.file(name))
+		}
+		if !errors.Is(failed, fs.ErrNotExist) {
+			err = errors.Join(err, failed)
 		}
 	}
-	return d, err
+	return asFailure(err)
 }
 
 // isTemp reports whether name has the exact form of Dir's temporary files. Files of other programs may share the
@@ -192,9 +205,10 @@ func (d *Dir) inObjectOrder(dir string, names []string) []string {
 	return names
 }
 
-// Delete implements Store.
+// Delete implements Store. It also removes the temporary files of crashed processes, because no start may follow once
+// they are old enough.
 func (d *Dir) Delete(_ context.Context, names []string) error {
-	var failed error
+	failed := d.removeLeftovers()
 	for _, name := range names {
 		if err := d.fs.Remove(d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			failed = errors.Join(failed, err)

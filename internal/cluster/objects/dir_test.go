@@ -11,7 +11,8 @@ import (
 	"ottla/internal/base/disk"
 )
 
-// TestDirRemovesLeftovers checks that NewDir removes old temporary files, but keeps recent ones and unrelated files.
+// TestDirRemovesLeftovers checks that NewDir removes old temporary files, but keeps recent ones and unrelated files,
+// and that Delete removes those that have become old since.
 func TestDirRemovesLeftovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := disk.NewMem()
@@ -25,11 +26,19 @@ func TestDirRemovesLeftovers(t *testing.T) {
 		write("other")
 		<-time.After(tempMax + time.Second)
 		write("new-000000000000000b")
-		if _, err := NewDir(mem, "/a"); err != nil {
+		d, err := NewDir(mem, "/a")
+		if err != nil {
 			t.Fatal(err)
 		}
 		if names, err := mem.List("/a"); !slices.Equal(names, []string{"new-000000000000000b", "new-report.txt", "other"}) || err != nil {
 			t.Errorf("remaining: %q, %v", names, err)
+		}
+		<-time.After(tempMax + time.Second)
+		if err := d.Delete(t.Context(), []string{"other"}); err != nil {
+			t.Fatal(err)
+		}
+		if names, err := mem.List("/a"); !slices.Equal(names, []string{"new-report.txt"}) || err != nil {
+			t.Errorf("remaining after a deletion: %q, %v", names, err)
 		}
 	})
 }
