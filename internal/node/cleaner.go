@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -14,6 +15,7 @@ import (
 )
 
 // cleaner compacts logs: always the one with the largest share of what was not compacted yet, as Kafka's LogCleaner does.
+// Logs that max.compaction.lag.ms has made due get every second turn, because their share may be tiny.
 type cleaner struct {
 	h *home
 	// Both may change while the node runs.
@@ -25,6 +27,8 @@ type cleaner struct {
 		busy        map[*partition.Partition]bool
 		uncleanable map[*partition.Partition]bool
 		resting     map[*partition.Partition]time.Time // failed; until when it is left alone
+		late        map[*partition.Partition]time.Time // since when it has been waiting with a deadline that has passed
+		lateTurn    bool
 	}
 	paced struct {
 		sync.Mutex
@@ -90,7 +94,8 @@ func (c *cleaner) pick(ctx context.Context) *partition.Partition {
 	now := time.Now()
 	var best *partition.Partition
 	bestRatio, maxRatio := -1.0, 0.0
-	known := map[*partition.Partition]bool{}
+	known, late := map[*partition.Partition]bool{}, map[*partition.Partition]time.Time{}
+	var latest *partition.Partition
 	c.h.eachPartition(ctx, func(p *partition.Partition) {
 		if !p.Settings().Log.Compact {
 			return
@@ -108,7 +113,17 @@ func (c *cleaner) pick(ctx context.Context) *partition.Partition {
 		if due && todo.Ratio() > bestRatio {
 			best, bestRatio = p, todo.Ratio()
 		}
+		if due && (todo.Overdue || todo.Expired) {
+			if late[p] = cmp.Or(c.mu.late[p], now); latest == nil || late[p].Before(late[latest]) {
+				latest = p
+			}
+		}
 	})
+	if c.mu.lateTurn = !c.mu.lateTurn; c.mu.lateTurn && latest != nil {
+		best = latest
+	}
+	delete(late, best)
+	c.mu.late = late
 	for p := range c.mu.uncleanable {
 		if !known[p] {
 			delete(c.mu.uncleanable, p)
@@ -144,9 +159,10 @@ func (c *cleaner) clean(ctx context.Context, p *partition.Partition, m *compact.
 		return
 	}
 	c.h.metrics.Cleaner.Runs.Inc()
-	c.h.metrics.Log.Deleted.Add(p.Dir(), metrics.DeletedByCompaction, stats.BytesRead-stats.BytesWritten)
+	c.h.metrics.Log.Deleted.Add(p.Dir(), metrics.DeletedByCompaction, stats.BytesRemoved)
 	c.h.logger.Info("compacted", "partition", p.Dir(), "up_to", stats.FirstDirty, "keys", stats.Keys, "map_full", stats.MapFull,
-		"segments", stats.Segments, "bytes_before", stats.BytesRead, "bytes_after", stats.BytesWritten,
+		"segments", stats.Segments, "bytes_before", stats.BytesRead, "bytes_after", stats.BytesRead-stats.BytesRemoved,
+		"bytes_written", stats.BytesWritten, "segments_skipped", stats.Skipped,
 		"records_kept", stats.Kept, "superseded", stats.Superseded, "tombstones", stats.Tombstones, "without_key", stats.KeyLess,
 		"aborted", stats.Aborted, "markers", stats.Markers,
 		"took", took.Round(time.Millisecond))

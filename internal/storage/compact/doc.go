@@ -8,4 +8,5 @@
 //	pass.go       the rules for batches
 //	selector.go   the rules for records
 //	markers.go    the rules for transaction markers
+//	summary.go    the rules for skipping a segment
 package compact

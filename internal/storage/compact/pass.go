@@ -71,6 +71,7 @@ type Pass struct {
 	indexer  batch.Filter
 	selector selector
 	open     openTxns
+	hashes   []uint64 // see DirtyHashes
 }
 
 // NewPass clears the offset map, and returns a pass that adds its counts to stats.
@@ -110,6 +111,9 @@ func (p *Pass) indexRecord(offset int64, key []byte, _ bool) bool {
 	}
 	if key != nil && offset >= p.o.FirstDirty && !m.put(key, offset) {
 		return true
+	}
+	if len(p.hashes) < min(m.used, dirtyHashesMax) { // the key is new
+		p.hashes = append(p.hashes, logfile.KeyHash(key))
 	}
 	m.latest = max(m.latest, offset)
 	return true

@@ -63,7 +63,26 @@ func dumpFile(fsys disk.FS, name string, out *printer) error {
 			out.f("version: %d producerId: %d firstOffset: %d lastOffset: %d lastStableOffset: %d\n", version, t.ProducerID, t.First, t.Last, t.Stable)
 		})
 	}
+	if _, ok := logfile.SegmentBase(file, logfile.KeysSuffix); ok {
+		return dumpKeys(fsys, name, out)
+	}
 	return dumpText(fsys, name, file, out)
+}
+
+// dumpKeys prints the header of a key file.
+func dumpKeys(fsys disk.FS, name string, out *printer) error {
+	f, err := fsys.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	s, err := logfile.ReadSummary(f)
+	if err != nil {
+		return out.content(err)
+	}
+	out.f("baseOffset: %d endOffset: %d size: %d blocks: %d tombstoneAt: %d visitAt: %d open: %v closed: %v\n",
+		s.Base, s.End, s.Size, s.Blocks, s.TombstoneAt, s.VisitAt, s.Open, s.Closed)
+	return nil
 }
 
 // dumpJournal prints the records that a start would write back, a line for each range.

@@ -20,6 +20,9 @@ const (
 	TempSuffix      = ".tmp"
 )
 
+// SegmentSuffixes lists the suffixes of all files that belong to a segment.
+var SegmentSuffixes = [...]string{LogSuffix, IndexSuffix, TimeIndexSuffix, TxnIndexSuffix, KeysSuffix}
+
 // SegmentName returns the name of a segment file. As in Kafka, it is the base offset in twenty digits, plus the suffix.
 func SegmentName(base int64, suffix string) string { return fmt.Sprintf("%020d%s", base, suffix) }
 
@@ -35,7 +38,7 @@ func SegmentBase(name, suffix string) (int64, bool) {
 
 // AnySegmentBase is like SegmentBase, but accepts the suffix of a segment or of any of its indexes.
 func AnySegmentBase(name string) (int64, bool) {
-	for _, suffix := range []string{LogSuffix, IndexSuffix, TimeIndexSuffix, TxnIndexSuffix} {
+	for _, suffix := range SegmentSuffixes {
 		if base, ok := SegmentBase(name, suffix); ok {
 			return base, true
 		}

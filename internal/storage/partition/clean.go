@@ -60,7 +60,7 @@ func (p *Partition) Cleanable(ctx context.Context, now time.Time) (c seglog.Clea
 		return c, false, err
 	}
 	// Segments that wait for a transaction are not due, or the cleaner would pick this log again without a pause.
-	c, err = l.CleanableBelow(now, p.state(l).Stable)
+	c, err = l.CleanableBelow(now, p.state(l).Stable, p.tombstonesBelow())
 	return c, err == nil && c.Due(p.settings.Load().Log), err
 }
 
@@ -76,7 +76,7 @@ func (p *Partition) Clean(ctx context.Context, now time.Time, tools CleanTools) 
 		return seglog.CleanStats{}, err
 	}
 	todo, err := l.Cleanable(now)
-	if err != nil || todo.DirtyBytes == 0 {
+	if err != nil || todo.DirtyBytes == 0 && !todo.Expired {
 		return seglog.CleanStats{FirstDirty: todo.FirstDirty}, err
 	}
 	todo.FirstUncleanable = min(todo.FirstUncleanable, p.state(l).Stable)

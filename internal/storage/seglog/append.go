@@ -266,7 +266,7 @@ func (l *Log) RollIfDue(now time.Time) error {
 	l.mu.Lock()
 	size := l.activeLocked().size
 	l.mu.Unlock()
-	if size == 0 || now.UnixMilli()-l.activeSince <= l.segmentMillis(l.config()) && !l.hasCopyBacklogLocked() {
+	if size == 0 || now.UnixMilli()-l.activeSince <= l.segmentMillis(l.config()) && !l.hasCopyBacklogLocked() && !l.foundOverdueLocked(now) {
 		return nil
 	}
 	_, _, err := l.rollLocked(now)

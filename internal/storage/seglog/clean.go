@@ -18,8 +18,8 @@ import (
 //	   no key twice        dirty: its keys      not yet,
 //	                       go into the map      or never
 //
-// A cleaning reads the dirty part and notes the last offset of each key. Then it goes through all segments up to there,
-// in groups that become one segment each, and leaves out records that have a later one of their key, records without a
+// A cleaning reads the dirty part and notes the last offset of each key. Then it goes through the segments up to there
+// (clean_segments.go), and leaves out records that have a later one of their key, records without a
 // value whose delete horizon is over, and batches in which nothing remains and of which nobody needs the header. Offsets
 // and timestamps stay; so there are holes between batches and inside of them from then on.
 //
@@ -53,6 +53,9 @@ type Cleanable struct {
 	// Overdue says that a record in the dirty part has waited for longer than max.compaction.lag.ms, or that retention
 	// by size is waiting for the compaction of a copy.
 	Overdue bool
+	// Expired reports that the clean part may hold a tombstone that can be removed now. It is set only with
+	// max.compaction.lag.ms.
+	Expired bool
 }
 
 // Ratio is the share of what could be cleaned that is dirty, 0 to 1.
@@ -65,7 +68,7 @@ func (c Cleanable) Ratio() float64 {
 
 // Due says whether it is time, by min.cleanable.dirty.ratio and max.compaction.lag.ms.
 func (c Cleanable) Due(cfg *Config) bool {
-	return c.DirtyBytes > 0 && (c.Overdue || c.Ratio() > cfg.MinDirtyRatio)
+	return c.Expired || c.DirtyBytes > 0 && (c.Overdue || c.Ratio() > cfg.MinDirtyRatio)
 }
 
 // CleanOptions describe one cleaning.
@@ -87,28 +90,30 @@ type CleanStats struct {
 	Keys       int64 // noted
 	// MapFull says that not all of the dirty part fitted.
 	MapFull      bool
-	BytesRead    int64 // of segments that were cleaned
+	BytesRead    int64 // of the segments that were not skipped
+	BytesRemoved int64 // by which the log has shrunk
 	BytesWritten int64 // of new segments
 	Segments     int64 // replaced
+	Skipped      int64 // segments that were not read, because of their key files
 }
 
 // CleanedUpTo is where the last cleaning ended, or the log start if that is later.
 func (l *Log) CleanedUpTo() int64 { return max(l.cleaned.Load(), l.start.Load()) }
 
-// Cleanable looks what there is to clean. It reads at most two index entries or headers of each dirty segment.
+// Cleanable looks what there is to clean. It reads at most two index entries or headers of each segment.
 func (l *Log) Cleanable(now time.Time) (Cleanable, error) {
-	return l.CleanableBelow(now, math.MaxInt64)
+	return l.CleanableBelow(now, math.MaxInt64, math.MaxInt64)
 }
 
-// CleanableBelow is like Cleanable, for a compaction with the given CleanOptions.UpTo.
-func (l *Log) CleanableBelow(now time.Time, upTo int64) (Cleanable, error) {
+// CleanableBelow is like Cleanable, for a compaction with the given CleanOptions.UpTo and TombstonesBelow.
+func (l *Log) CleanableBelow(now time.Time, upTo, tombstonesBelow int64) (Cleanable, error) {
 	if err := l.cleanStopped(); err != nil {
 		return Cleanable{}, err
 	}
-	return l.cleanable(now, upTo)
+	return l.cleanable(now, upTo, tombstonesBelow)
 }
 
-func (l *Log) cleanable(now time.Time, upTo int64) (Cleanable, error) {
+func (l *Log) cleanable(now time.Time, upTo, tombstonesBelow int64) (Cleanable, error) {
 	cfg := l.config()
 	held, ends := l.holdClosed(upTo)
 	defer releaseAll(held)
@@ -124,6 +129,7 @@ func (l *Log) cleanable(now time.Time, upTo int64) (Cleanable, error) {
 		if ends[i] <= c.FirstDirty {
 			c.CleanBytes += s.size
 			c.FirstUncleanable = ends[i]
+			c.Expired = c.Expired || cfg.hasCompactionDeadline() && ends[i] <= tombstonesBelow && s.tombstonesExpired(ends[i], now)
 			continue
 		}
 		young, err := l.tooYoung(s, cfg, now)
@@ -174,16 +180,11 @@ func (l *Log) tooYoung(s *segment, cfg *Config, now time.Time) (bool, error) {
 
 // overdue says whether the first batch of a dirty segment is older than max.compaction.lag.ms.
 func (l *Log) overdue(s *segment, cfg *Config, now time.Time) (bool, error) {
-	if cfg.MaxCompactionMillis <= 0 || cfg.MaxCompactionMillis == math.MaxInt64 || s.size == 0 {
+	if !cfg.hasCompactionDeadline() || s.size == 0 {
 		return false, nil
 	}
-	sc := logfile.NewScanner(s, 0, s.size)
-	defer sc.Close()
-	h, err := s.NextBatch(sc)
-	if err != nil {
-		return false, err
-	}
-	return h.MaxTimestamp > 0 && h.MaxTimestamp < now.UnixMilli()-cfg.MaxCompactionMillis, nil
+	since, err := s.waitsSince(s.size, now)
+	return err == nil && since < now.UnixMilli()-cfg.MaxCompactionMillis, err
 }
 
 // endCleaning makes the cleaning under way end and waits for it. None begins afterwards.
@@ -207,10 +208,7 @@ func (l *Log) Clean(ctx context.Context, o CleanOptions) (CleanStats, error) {
 	l.cleanMu.Lock()
 	defer l.cleanMu.Unlock()
 	c := &cleaning{l: l, ctx: ctx, o: o, cfg: l.config()}
-	err := l.guard("compact", 0, c.run)
-	if errors.Is(err, errStale) {
-		err = nil // retention was faster; the next cleaning sees what is left
-	}
+	err := ignoreStale(l.guard("compact", 0, c.run))
 	if err != nil {
 		err = fmt.Errorf("compact %s: %w", l.name, err)
 	}
@@ -226,6 +224,10 @@ type cleaning struct {
 	stats CleanStats
 	pass  *compact.Pass
 	upper int64 // no segment at or behind it is touched
+
+	firstDirty int64
+	bytesLeft  int64         // at least the size of the segments that are still to be cleaned
+	group      *cleanedGroup // nil while nothing is being written
 }
 
 func (c *cleaning) run() error {
@@ -233,12 +235,13 @@ func (c *cleaning) run() error {
 	if err := c.stopped(); err != nil {
 		return err
 	}
-	todo, err := l.cleanable(c.o.Now, c.o.UpTo)
+	todo, err := l.cleanable(c.o.Now, c.o.UpTo, c.o.TombstonesBelow)
 	if err != nil {
 		return err
 	}
-	c.stats.FirstDirty, c.upper = todo.FirstDirty, todo.FirstUncleanable
-	if todo.FirstUncleanable <= todo.FirstDirty {
+	c.stats.FirstDirty, c.firstDirty, c.upper = todo.FirstDirty, todo.FirstDirty, todo.FirstUncleanable
+	dirty := c.upper > c.firstDirty
+	if !dirty && !todo.Expired {
 		return nil
 	}
 	c.pass = compact.NewPass(compact.Options{
@@ -247,8 +250,11 @@ func (c *cleaning) run() error {
 	if err := c.fillMap(todo.FirstDirty); err != nil {
 		return err
 	}
+	if !dirty {
+		c.pass.MarkIndexed(c.upper)
+	}
 	end := c.pass.IndexedEnd()
-	if end <= todo.FirstDirty {
+	if dirty && end <= todo.FirstDirty {
 		return fmt.Errorf("%w: %d bytes", ErrMapTooSmall, c.o.Map.Bytes())
 	}
 	// In front of the recovery point everything is durable in the files: no record of the journal is written over a cleaned segment.
@@ -258,10 +264,10 @@ func (c *cleaning) run() error {
 	if err := l.noteCleaning(logfile.StartFile{Recovery: c.upper, Holes: c.upper}); err != nil {
 		return err
 	}
-	if err := c.cleanGroups(end); err != nil {
+	if err := c.cleanSegments(end); err != nil {
 		return err
 	}
-	c.stats.FirstDirty = end
+	c.stats.FirstDirty = max(end, c.firstDirty)
 	return l.noteCleaning(logfile.StartFile{Cleaned: end})
 }
 
@@ -293,68 +299,6 @@ func (l *Log) noteCleaning(s logfile.StartFile) error {
 		return nil
 	}
 	return l.writeStart(s)
-}
-
-// cleanGroups cleans the segments that begin in front of end, a group at a time.
-func (c *cleaning) cleanGroups(end int64) error {
-	for from := c.l.Start(); ; {
-		group, next, err := c.nextGroup(from, end)
-		if err != nil || group == nil {
-			return err
-		}
-		err = c.cleanGroup(group)
-		releaseAll(group)
-		if err != nil {
-			return err
-		}
-		from = next
-	}
-}
-
-// nextGroup takes references of the segments that are to become one: the one that holds from, and those behind it as long
-// as all together are no larger than a segment may be.
-func (c *cleaning) nextGroup(from, end int64) (group []*segment, next int64, err error) {
-	if err := c.stopped(); err != nil {
-		return nil, 0, err
-	}
-	l := c.l
-	l.mu.Lock()
-	i := l.findLocked(from)
-	var candidates []*segment
-	var ends []int64
-	for ; i+1 < len(l.mu.segments) && len(candidates) < cleanGroupSegmentsMax; i++ {
-		s := l.mu.segments[i]
-		if s.base >= end || l.segmentEndLocked(i) > c.upper {
-			break
-		}
-		s.acquireLocked()
-		candidates, ends = append(candidates, s), append(ends, l.segmentEndLocked(i))
-	}
-	l.mu.Unlock()
-	if len(candidates) == 0 {
-		return nil, 0, nil
-	}
-	n := c.groupLen(candidates, ends)
-	releaseAll(candidates[n:])
-	return candidates[:n], ends[n-1], nil
-}
-
-// groupLen is Kafka's groupSegmentsBySize for the first group.
-func (c *cleaning) groupLen(segments []*segment, ends []int64) int {
-	bytes, entries, times := segments[0].size, c.indexBytes(segments[0], logfile.IndexSuffix), c.indexBytes(segments[0], logfile.TimeIndexSuffix)
-	n := 1
-	for ; n < len(segments); n++ {
-		s := segments[n]
-		bytes += s.size
-		entries += c.indexBytes(s, logfile.IndexSuffix)
-		times += c.indexBytes(s, logfile.TimeIndexSuffix)
-		indexMax := int64(c.cfg.indexEntriesMax()) * logfile.OffsetEntryBytes
-		if bytes > segmentBytesMax(c.cfg) || entries > indexMax || times > indexMax ||
-			s.size > 0 && ends[n]-1-segments[0].base > math.MaxInt32 {
-			break
-		}
-	}
-	return n
 }
 
 // indexBytes is the size of an index file, zero where there is none yet.

@@ -39,7 +39,12 @@ func (c *cleaning) fillMap(firstDirty int64) error {
 
 // eachBatch calls fn for the batches of a segment, whose reference the caller holds. Their checksums are right.
 func (c *cleaning) eachBatch(s *segment, fn func(batch.Batch) error) error {
-	r := compact.NewReader(s, s.size, c.spent)
+	return c.eachBatchBefore(s, s.size, fn)
+}
+
+// eachBatchBefore is like eachBatch, for the first size bytes.
+func (c *cleaning) eachBatchBefore(s *segment, size int64, fn func(batch.Batch) error) error {
+	r := compact.NewReader(s, size, c.spent)
 	for {
 		at := r.Pos
 		b, err := r.Next()
@@ -77,46 +82,6 @@ func (c *cleaning) spent(bytes int) error {
 		}
 	}
 	return nil
-}
-
-// cleanGroup makes one segment of a group and puts it in its place. A single segment of which everything stays is left
-// as it is.
-func (c *cleaning) cleanGroup(group []*segment) error {
-	l, base := c.l, group[0].base
-	if err := c.roomFor(group); err != nil {
-		return err
-	}
-	for _, s := range group {
-		// They will be read without their names: the file must be open, and the largest timestamp known.
-		if _, err := s.handle(false); err != nil {
-			return err
-		}
-		if _, err := l.segmentMax(s); err != nil {
-			return err
-		}
-	}
-	f, err := l.createCleaned(base)
-	if err != nil {
-		return err
-	}
-	w := &cleanWriter{l: l, f: f, spent: c.spent, index: logfile.NewIndexBuilder(base, c.cfg.IndexIntervalBytes)}
-	w.index.Limit = c.cfg.indexEntriesMax()
-	changed, err := c.copyGroup(group, w)
-	if err == nil && !changed && len(group) == 1 {
-		l.removeCleaned(f, base)
-		return nil
-	}
-	if err == nil {
-		err = w.finish()
-	}
-	if err == nil {
-		err = c.beforeSwap()
-	}
-	if err != nil {
-		l.removeCleaned(f, base)
-		return err
-	}
-	return c.replace(group, w)
 }
 
 // roomFor refuses to begin where the disk might get full, of which others depend.
@@ -161,26 +126,12 @@ func (c *cleaning) replace(group []*segment, w *cleanWriter) error {
 	}
 	for _, s := range group {
 		s.dropped.Store(true) // the caller's reference is the last one, or a reader's is
+		c.stats.BytesRemoved += s.size
 	}
+	c.stats.BytesRemoved -= w.size
+	c.stats.BytesWritten += w.size
 	c.stats.Segments += int64(len(group))
 	return nil
-}
-
-// copyGroup writes what stays of the group and says whether that is less than there was.
-func (c *cleaning) copyGroup(group []*segment, w *cleanWriter) (changed bool, err error) {
-	for _, s := range group {
-		c.stats.BytesRead += s.size
-		err := c.eachBatch(s, func(b batch.Batch) error {
-			same, err := c.pass.Copy(b, w)
-			changed = changed || !same
-			return err
-		})
-		if err != nil {
-			return changed, err
-		}
-	}
-	c.stats.BytesWritten += w.size + int64(len(w.buf))
-	return changed, nil
 }
 
 // cleanWriter writes the batches of a new segment, and its index.

@@ -92,7 +92,7 @@ func (l *Log) swapEnd(old []*segment) (end int64, err error) {
 
 func segmentNames(segments []*segment) (names []string) {
 	for _, s := range segments {
-		for _, suffix := range []string{logfile.LogSuffix, logfile.IndexSuffix, logfile.TimeIndexSuffix, logfile.TxnIndexSuffix} {
+		for _, suffix := range logfile.SegmentSuffixes {
 			names = append(names, logfile.SegmentName(s.base, suffix))
 		}
 	}

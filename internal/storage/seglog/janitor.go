@@ -185,7 +185,7 @@ func (j *janitor) do(job unlinkJob) error {
 	if s.log.deleted.Load() {
 		return nil // goes with the directory
 	}
-	for _, suffix := range []string{logfile.LogSuffix, logfile.IndexSuffix, logfile.TimeIndexSuffix, logfile.TxnIndexSuffix} {
+	for _, suffix := range logfile.SegmentSuffixes {
 		if err := j.s.fs.Remove(s.path(suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return j.removed(s.path(suffix), err)
 		}

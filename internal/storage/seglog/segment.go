@@ -61,6 +61,9 @@ type segment struct {
 
 	tombstoneBytes atomic.Pointer[int64] // nil until copiedTombstoneBytes has needed it
 
+	summary atomic.Pointer[logfile.Summary] // nil until loadSummary has needed it
+	first   atomic.Pointer[int64]           // nil until firstTimestamp has needed it
+
 	txnIndexed bool // it has its .txnindex, if it needs one; guarded by Log.trimMu
 }
 
