@@ -15,7 +15,7 @@ func newDump(env *Env) *cobra.Command {
 
   catalog.log, meta.properties, .ottla-clean
   journal-0.log, journal-1.log
-  files of a partition: .log, .index, .timeindex, .txnindex, leader-epoch-checkpoint, partition.metadata, log-start-offset
+  files of a partition: .log, .index, .timeindex, .txnindex, .keys.cleaned, leader-epoch-checkpoint, partition.metadata, log-start-offset
   the directories "producers" and "groups", only while the broker is stopped
 
 While the broker runs, its newest records may be missing.`,

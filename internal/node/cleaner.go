@@ -46,6 +46,7 @@ func (h *home) cleanLoop(ctx context.Context) {
 	for range threads {
 		all.Go(func() { c.run(ctx, h.memoryShare("log.cleaner.dedupe.buffer.size")/threads) })
 	}
+	all.Go(func() { c.mergeLoop(ctx) })
 	all.Wait()
 }
 
@@ -166,6 +167,7 @@ func (c *cleaner) clean(ctx context.Context, p *partition.Partition, m *compact.
 		"records_kept", stats.Kept, "superseded", stats.Superseded, "tombstones", stats.Tombstones, "without_key", stats.KeyLess,
 		"aborted", stats.Aborted, "markers", stats.Markers,
 		"took", took.Round(time.Millisecond))
+	c.merge(ctx, p) // A short max.compaction.lag.ms makes small segments faster than mergeLoop visits them.
 }
 
 func (c *cleaner) count(stats seglog.CleanStats, took time.Duration, buffer *compact.OffsetMap) {

@@ -139,7 +139,7 @@ var mainKeys = []Key{
 
 	// The cleaner.
 	{Name: "log.cleaner.enable", Type: Boolean, Default: "true", Kafka: true, Section: SectionCleaner,
-		Doc: "Whether to compact the topics whose cleanup.policy includes compact. If false, __consumer_offsets grows without limit."},
+		Doc: "Whether to compact the topics whose cleanup.policy includes compact, and to merge small old segments. If false, __consumer_offsets grows without limit."},
 	{Name: "log.cleaner.threads", Type: Int, Default: "1", Min: 1, Max: 64, Takes: [2]int64{1, math.MaxInt32}, Kafka: true, Section: SectionCleaner,
 		Doc: "The number of partitions that are compacted at the same time."},
 	{Name: "log.cleaner.dedupe.buffer.size", Type: Long, Default: "134217728", Min: 1 << 20, Max: 1 << 40, Takes: [2]int64{1 << 20, math.MaxInt64}, Kafka: true, Section: SectionCleaner,

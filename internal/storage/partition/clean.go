@@ -94,6 +94,15 @@ func (p *Partition) Clean(ctx context.Context, now time.Time, tools CleanTools) 
 	})
 }
 
+// Merge merges one run of small segments, if the partition is loaded; see seglog.Log.Merge.
+func (p *Partition) Merge(ctx context.Context, throttle func(bytes int) time.Duration) (seglog.CleanStats, error) {
+	l := p.log.Load()
+	if l == nil || p.readOnly() {
+		return seglog.CleanStats{}, nil
+	}
+	return l.Merge(ctx, throttle)
+}
+
 // headerKeeper decides which headers of empty batches a cleaning keeps: those of remembered batches, and of the last marker of a
 // producer. Producers come in runs, so it looks each one up once in a row.
 type headerKeeper struct {

@@ -401,7 +401,11 @@ func (p *Partition) Retain(ctx context.Context, now time.Time) (deletedSegments 
 		return 0, err
 	}
 	n, err := l.Retain(now)
-	if n > 0 {
+	moved := false
+	if err == nil {
+		moved, err = l.RetainInside(now)
+	}
+	if n > 0 || moved {
 		p.prod.LogStartMoved(l.Start())
 	}
 	return n, err

@@ -80,6 +80,10 @@ func (l *Log) writtenMillis(s *segment, unknown int64, now time.Time) int64 {
 	if s.base < l.cleaned.Load() {
 		return unknown
 	}
+	// The file of a merged segment has the time of the merge. That of a copy is as wide, but was written by appends.
+	if l.epochBase == 0 && l.wasMerged(s, unknown) {
+		return unknown
+	}
 	info, err := l.store.fs.Stat(s.path(logfile.LogSuffix))
 	switch {
 	case s.isUnwritten() || errors.Is(err, fs.ErrNotExist): // still buffered in memory

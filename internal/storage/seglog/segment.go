@@ -63,6 +63,8 @@ type segment struct {
 
 	summary atomic.Pointer[logfile.Summary] // nil until loadSummary has needed it
 	first   atomic.Pointer[int64]           // nil until firstTimestamp has needed it
+	// unmergeable is set when Merge has found a corrupt batch, or one without a timestamp.
+	unmergeable atomic.Bool
 
 	txnIndexed bool // it has its .txnindex, if it needs one; guarded by Log.trimMu
 }

@@ -44,6 +44,8 @@ var sections = []section{
 	{"cache/many", "the same with many partitions", 2000, 3072, false, cache},
 	// 20 GB
 	{"upload", "uploaded bytes and the longest wait, with retention and topic deletions", 40, 19074, true, upload},
+	// 5 GB
+	{"tombstone", "the cost of one tombstone in a large compacted topic", 0, 4800, true, tombstone},
 	{"latency", "a record and a transaction, on an idle and on a busy volume", 40, 0, false, latency},
 	{"throughput", "the broker compared with the store alone", 0, 0, false, throughput},
 	{"scale", "1, 3 and 6 brokers with 5 MB/s each to the store; the sizes are for each broker", 4, 48, true, scale},

@@ -1,0 +1,38 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"ottla/internal/base/timing"
+	"ottla/internal/storage/partition"
+	"ottla/internal/storage/seglog"
+)
+
+// mergeLoop merges small segments until ctx ends, in one partition at a time.
+func (c *cleaner) mergeLoop(ctx context.Context) {
+	timing.Every(ctx, c.h.config.Millis("log.retention.check.interval.ms"), func(time.Time) {
+		if !c.h.restrictRemoval() {
+			return
+		}
+		c.h.eachPartition(ctx, func(p *partition.Partition) {
+			// Nothing waits for a merge, so it rests for as long as it has worked.
+			for start := time.Now(); c.merge(ctx, p) && timing.Sleep(ctx, max(time.Since(start), time.Millisecond)); {
+				start = time.Now()
+			}
+		})
+	})
+}
+
+// merge merges one run of small segments of a partition, and reports whether it found one.
+func (c *cleaner) merge(ctx context.Context, p *partition.Partition) bool {
+	stats, err := p.Merge(ctx, c.throttle)
+	switch {
+	case stats.Segments > 0:
+		c.h.logger.Info("merged small segments", "partition", p.Dir(), "segments", stats.Segments, "bytes", stats.BytesWritten)
+	case err != nil && ctx.Err() == nil && !errors.Is(err, seglog.ErrClosed) && !errors.Is(err, seglog.ErrOffline):
+		c.h.logger.Warn("failed to merge small segments; they remain separate for now", "partition", p.Dir(), "error", err)
+	}
+	return stats.Segments > 0
+}
