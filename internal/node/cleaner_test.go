@@ -182,3 +182,32 @@ func TestCleanerIsToldAnew(t *testing.T) {
 		t.Errorf("taken back: %v, %v, %v", err, c.backoff(), c.rate())
 	}
 }
+
+// TestCleanerPicksOverdueLog checks that a dirtier log does not keep the cleaner from one that is past its lag.
+func TestCleanerPicksOverdueLog(t *testing.T) {
+	n := start(t, disk.NewMem(), noCleaning)
+	defer stop(t, n)
+	c, producer := n.home.newCleaner(), client(t, n)
+	configs := map[string]*string{"cleanup.policy": new("compact"), "max.compaction.lag.ms": new("60000")}
+	if _, err := kadm.NewClient(producer).CreateTopic(t.Context(), 1, -1, configs, "late"); err != nil {
+		t.Fatal(err)
+	}
+	for hours := range 3 { // each closes the previous segment
+		r := &kgo.Record{Topic: "late", Key: []byte("k"), Value: []byte("v"), Timestamp: time.Now().Add(time.Duration(hours-3) * time.Hour)}
+		if err := producer.ProduceSync(t.Context(), r).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		if hours == 1 {
+			c.clean(t.Context(), c.pick(t.Context()), compact.NewOffsetMap(0))
+		}
+	}
+	compactTopic(t, n, "dirty")
+	for range 2 {
+		p := c.pick(t.Context())
+		if p.Topic() == "late" {
+			return
+		}
+		delete(c.mu.busy, p) // it remains the dirtiest
+	}
+	t.Error("the overdue log was not picked")
+}

@@ -9,8 +9,8 @@ import (
 	"ottla/internal/storage/logfile"
 )
 
-// dirtyHashesMax limits the dirty keys that a pass looks up in filters, to 512 KiB. With more, nearly every filter would
-// report one of them.
+// dirtyHashesMax limits the dirty keys that a pass looks up in filters, to 512 KiB. With more, nearly every filter
+// would report one of them.
 const dirtyHashesMax = 1 << 16
 
 // DirtyHashes returns the sorted logfile.KeyHash of each key in the offset map. ok is false if there are too many. Call
@@ -104,8 +104,8 @@ func (z *Summarizer) addMarker(h batch.Header) {
 	}
 }
 
-// Finish returns the summary and the key file of the segment, which ends before the offset end. emptyAt is when to check
-// again whether its empty batches are still needed, if it has any.
+// Finish returns the summary and the key file of the segment, which ends before the offset end. emptyAt is when to
+// check again whether its empty batches are still needed, if it has any.
 func (z *Summarizer) Finish(end, emptyAt int64) (*logfile.Summary, []byte) {
 	s := z.s
 	s.End, s.Open = end, slices.Sorted(maps.Keys(z.open.pids))

@@ -10,8 +10,9 @@ import (
 )
 
 // A key file describes a compacted segment, so that later compactions need not read it. It has a header (Summary) and a
-// Bloom filter of the segment's keys. The filter is split into blocks with separate checksums, and all bits of a key are
-// in one block, so a lookup reads little. The file is optional, and is never synced: an invalid one counts as absent.
+// Bloom filter of the segment's keys. The filter is split into blocks with separate checksums, and all bits of a key
+// are in one block, so a lookup reads little. The file is optional, and is never synced: an invalid one counts as
+// absent.
 
 const (
 	// KeysSuffix ends like the name of an unfinished segment on purpose. Versions that do not maintain key files remove
@@ -26,15 +27,16 @@ const (
 	keyBlockBytes   = 512
 	keysPerBlockMax = keyBlockBytes * 8 / 16 // 16 to 32 bits for each key: at most 1 false positive in 1,500 lookups
 	keyProbes       = 11
-	// A filter takes at most keyFilterBytesMax, and 1/keyFilterShare of its segment. Further keys make it less selective.
+	// A filter takes at most keyFilterBytesMax, and 1/keyFilterShare of its segment. Further keys make it less
+	// selective.
 	keyFilterBytesMax, keyFilterShare = 32 << 20, 8
 )
 
 // Summary is the header of a key file.
 type Summary struct {
 	SummaryFields
-	// Open lists the producers whose transaction has a batch in the segment, and its marker in a later one. Closed lists
-	// those whose transaction has its marker in the segment, and had a batch in an earlier one.
+	// Open lists the producers whose transaction has a batch in the segment, and its marker in a later one. Closed
+	// lists those whose transaction has its marker in the segment, and had a batch in an earlier one.
 	Open, Closed []int64
 }
 

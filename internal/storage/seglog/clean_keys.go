@@ -15,7 +15,8 @@ import (
 
 const (
 	// Whether an empty batch is still needed depends on its producer. Each pass checks that in segments below
-	// emptyVisitBytes. In larger ones it waits for as long as the segment has been unchanged, and at least emptyVisitWait.
+	// emptyVisitBytes. In larger ones it waits for as long as the segment has been unchanged, and at least
+	// emptyVisitWait.
 	emptyVisitBytes = 256 << 10
 	emptyVisitWait  = 24 * time.Hour
 )

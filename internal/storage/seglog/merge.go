@@ -21,8 +21,9 @@ import (
 // merge_retain.go keeps a merged segment from postponing retention.
 
 const (
-	// A run has at least mergeRunMin segments, and is at least mergeGrowth times as large as the largest of them. So a byte
-	// is copied at most once each time that its segment grows by that factor, and not at all once that is no longer small.
+	// A run has at least mergeRunMin segments, and is at least mergeGrowth times as large as the largest of them. So a
+	// byte is copied at most once each time that its segment grows by that factor, and not at all once that is no
+	// longer small.
 	mergeRunMin, mergeGrowth = 8, 4
 	// mergedBytesMax limits a merged segment, which is held in memory. A segment is small if mergeRunMin of them fit.
 	mergedBytesMax = 32 << 20
