@@ -222,6 +222,18 @@ func TestRandomErasure(t *testing.T) {
 // marker is a run of random bytes that is too long to occur twice.
 type marker [12]byte
 
+// isGoneFrom reports whether at least half of the marker's bytes have left their place in a file. With fewer, the live
+// rest and a checksum next to it could form the marker by chance.
+func (m marker) isGoneFrom(file []byte, at int) bool {
+	gone := 0
+	for i, b := range m {
+		if at+i >= len(file) || file[at+i] != b {
+			gone++
+		}
+	}
+	return 2*gone >= len(m)
+}
+
 func testRandomErasure(t *testing.T, seed uint64) {
 	chain := [][]uint32{{1, 2, 4}, {1, 3, 6}}[seed%2]
 	f, random, stalls := newErasingFamily(t, chain...), rand.New(rand.NewPCG(seed, 1)), rand.New(rand.NewPCG(seed, 2))
@@ -252,7 +264,7 @@ func testRandomErasure(t *testing.T, seed uint64) {
 		f.step(random, chain)
 		for p, old := range before {
 			for at := 0; at+len(marker{}) <= len(old); at += len(marker{}) {
-				if m := marker(old[at:]); !bytes.Contains(f.content[p], m[:]) {
+				if m := marker(old[at:]); m.isGoneFrom(f.content[p], at) {
 					removed[m] = time.Now()
 				}
 			}
