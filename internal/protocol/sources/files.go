@@ -223,6 +223,7 @@ func (r *Registry) withRing(read func(disk.File) error) error {
 func (r *Registry) Find(ids []int64) ([]*Source, error) {
 	out := make([]*Source, len(ids))
 	err := r.withRing(func(f disk.File) error {
+		slots := slotReader{file: f}
 		for i, id := range ids {
 			r.mu.Lock()
 			position, kept := r.mu.ring.position(id)
@@ -231,7 +232,7 @@ func (r *Registry) Find(ids []int64) ([]*Source, error) {
 			if !kept {
 				continue
 			}
-			number, err := readSlot(f, position, id)
+			number, err := slots.read(position, id)
 			if err != nil {
 				return err
 			}

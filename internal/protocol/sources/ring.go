@@ -16,6 +16,8 @@ const (
 	// slotBytes is the size of a slot in the ring file: the low 32 bits of the producer id, then the number of its
 	// source. A stale slot holds a different id, so a crash can lose a source but never yields a wrong one.
 	slotBytes = 8
+	// ringPageBytes is the size of a read from the ring file.
+	ringPageBytes = 4 << 10
 	// runsMax is the maximum number of broker restarts that the ring covers.
 	runsMax = 1024
 	// flushThreshold is the number of pending ids that triggers an early write. If the disk stalls, ids beyond
@@ -96,13 +98,28 @@ func writeSlots(f disk.File, slots []slot) error {
 	return nil
 }
 
-// readSlot returns the source number stored for id, or 0 if the slot does not hold that id.
-func readSlot(f disk.File, position, id int64) (uint32, error) {
-	var b [slotBytes]byte
-	if _, err := f.ReadAt(b[:], position%RingIDs*slotBytes); errors.Is(err, io.EOF) {
+// slotReader reads slots of the ring file. It keeps the last page, because nearby ids are usually requested together.
+type slotReader struct {
+	file disk.File
+	from int64  // the offset of page in the file
+	page []byte // nil before the first read; short at the end of the file
+}
+
+// read returns the source number stored for id, or 0 if the slot does not hold that id.
+func (r *slotReader) read(position, id int64) (uint32, error) {
+	at := position % RingIDs * slotBytes
+	if from := at - at%ringPageBytes; r.page == nil || from != r.from {
+		page := slices.Grow(r.page[:0], ringPageBytes)[:ringPageBytes]
+		n, err := r.file.ReadAt(page, from)
+		if err != nil && !errors.Is(err, io.EOF) {
+			r.page = nil
+			return 0, err
+		}
+		r.from, r.page = from, page[:n]
+	}
+	b := r.page[min(int(at-r.from), len(r.page)):]
+	if len(b) < slotBytes || binary.BigEndian.Uint32(b) != uint32(id) {
 		return 0, nil
-	} else if err != nil || binary.BigEndian.Uint32(b[:]) != uint32(id) {
-		return 0, err
 	}
 	return binary.BigEndian.Uint32(b[4:]), nil
 }

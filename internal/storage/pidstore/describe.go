@@ -14,7 +14,10 @@ const describeBucketsChunk = 256
 
 // recent is what Describe keeps of a producer while it looks for the most recent
 // ones: in a partition, the order of last offsets is the order of writes.
-type recent struct{ pid, lastOffset int64 }
+type recent struct {
+	pid, lastOffset int64
+	encoded         []byte // the entry as the cold store has it; empty if it is in the overlay
+}
 
 // recentHeap keeps the most recent producers, the least recent of them on top.
 type recentHeap []recent
@@ -30,20 +33,24 @@ func (h *recentHeap) Pop() any {
 	return x
 }
 
+// offer adds r if it is among the limit most recent producers. It copies r.encoded.
 func (h *recentHeap) offer(r recent, limit int) {
 	switch {
 	case len(*h) < limit:
-		heap.Push(h, r)
+		r.encoded = slices.Clone(r.encoded)
+		if *h = append(*h, r); len(*h) == limit { // The order matters only from now on.
+			heap.Init(h)
+		}
 	case r.lastOffset > (*h)[0].lastOffset:
+		r.encoded = append((*h)[0].encoded[:0], r.encoded...)
 		(*h)[0] = r
 		heap.Fix(h, 0)
 	}
 }
 
-// Describe calls fn for the producers of the partition, the most recently active
-// first, at most limit of them. It needs 16 bytes for each of the limit, however many
-// producers there are, reads all of the partition's entries, and holds no lock while it
-// reads or calls. What changes meanwhile is shown as it was at some moment.
+// Describe calls fn for at most limit producers of the partition, the most recently active first. It reads the
+// partition's entries in one scan, and keeps only the most recent ones, in about 80 bytes each. Appends continue in the
+// meantime, and each entry is reported as it was at some moment during the call.
 func (p *Partition) Describe(limit int, fn func(pid int64, e producer.Entry) error) error {
 	if limit <= 0 {
 		return nil
@@ -55,7 +62,7 @@ func (p *Partition) Describe(limit int, fn func(pid int64, e producer.Entry) err
 	inUse := map[int64]struct{}{}
 	p.eachInOverlay(func(pid int64, e *producer.Entry) {
 		inUse[pid] = struct{}{}
-		top.offer(recent{pid, lastOffset(e)}, limit)
+		top.offer(recent{pid, lastOffset(e), nil}, limit)
 	})
 	for from, more := int64(0), true; more; {
 		var err error
@@ -67,7 +74,7 @@ func (p *Partition) Describe(limit int, fn func(pid int64, e producer.Entry) err
 			if err := producer.Decode(val, &e); err != nil {
 				return fmt.Errorf("producer %d: %w", pid, err)
 			}
-			top.offer(recent{pid, lastOffset(&e)}, limit)
+			top.offer(recent{pid, lastOffset(&e), val}, limit)
 			return nil
 		})
 		if err != nil {
@@ -76,7 +83,7 @@ func (p *Partition) Describe(limit int, fn func(pid int64, e producer.Entry) err
 	}
 	slices.SortFunc(top, func(a, b recent) int { return cmp.Compare(b.lastOffset, a.lastOffset) })
 	for _, r := range top {
-		e, found, err := p.current(r.pid)
+		e, found, err := p.entryOf(r)
 		if err != nil {
 			return err
 		}
@@ -88,6 +95,16 @@ func (p *Partition) Describe(limit int, fn func(pid int64, e producer.Entry) err
 		}
 	}
 	return nil
+}
+
+// entryOf returns the entry of a producer that Describe has selected. A lookup in the cold store costs ten times as much
+// as a step of the scan, so it is left to the few entries that were in the overlay.
+func (p *Partition) entryOf(r recent) (e producer.Entry, found bool, err error) {
+	if len(r.encoded) == 0 {
+		return p.current(r.pid)
+	}
+	err = producer.Decode(r.encoded, &e)
+	return e, true, err
 }
 
 // lastOffset is that of the newest batch or marker that an entry knows; -1 for none.

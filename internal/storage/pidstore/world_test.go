@@ -90,6 +90,7 @@ type world struct {
 	mem    *disk.Mem
 	blocks *blocks
 	cold   *coldstate.Store
+	m      *metrics.Metrics
 	ids    *IDs
 	s      *Store
 	logs   []*logFile
@@ -132,6 +133,7 @@ func (w *world) addLog(num uint64) *logFile {
 func (w *world) open() {
 	w.t.Helper()
 	m := metrics.New()
+	w.m = m
 	quiet := slog.New(slog.NewTextHandler(io.Discard, nil))
 	var err error
 	w.cold, err = coldstate.Open(coldstate.Options{
