@@ -51,6 +51,7 @@ var sections = []section{
 	{"scale", "1, 3 and 6 brokers with 5 MB/s each to the store; the sizes are for each broker", 4, 48, true, scale},
 	{"split/small", "the pause when a nearly empty volume is split in three", 6, 0, true, split},
 	{"split/large", "the same with much data in many partitions", 1000, 1024, true, split},
+	{"history", "memory, a takeover and a reset by time with years of weekly segments", 1000, 0, true, history},
 	{"transaction", "a transaction across three brokers compared with one volume", 0, 0, false, transaction},
 	{"producers", "the rate of single-use producers on one volume and on three brokers", 6, 0, false, singleUse},
 }
@@ -68,6 +69,8 @@ type options struct {
 	samples     int
 	busyRate    int // in MB/s
 	duration    time.Duration
+	weeks       int
+	quiet       time.Duration
 	timeout     time.Duration
 	untimed     bool
 	keep        bool
@@ -93,6 +96,8 @@ func parseFlags() (o options) {
 	flag.IntVar(&o.samples, "samples", 200, "latency: the samples for each figure")
 	flag.IntVar(&o.busyRate, "busy", 30, "latency: the load of the busy volume in MB/s")
 	flag.DurationVar(&o.duration, "for", time.Minute, "throughput: how long the broker is measured")
+	flag.IntVar(&o.weeks, "weeks", 260, "history: the segments of each partition")
+	flag.DurationVar(&o.quiet, "quiet", 45*time.Second, "history: the time without a commit after which merging has settled")
 	flag.DurationVar(&o.timeout, "timeout", 30*time.Minute, "the time after which a section fails")
 	flag.BoolVar(&o.untimed, "untimed", false, "check only the limits on bytes, for a machine that is not idle")
 	flag.BoolVar(&o.keep, "keep", false, "keep the store and the local copies; the logs of a failed section are always kept")
@@ -131,6 +136,8 @@ func (o options) choose(names []string) (chosen []section, err error) {
 		return nil, fmt.Errorf("-store is delayed or s3, not %q", o.storeKind)
 	case o.storeKind == "s3" && slices.ContainsFunc(chosen, func(s section) bool { return s.counts }):
 		return nil, errors.New("takeover, upload, scale and split need -store delayed")
+	case o.weeks < 2:
+		return nil, errors.New("-weeks must be at least 2")
 	case o.partitions < 0 || o.mib < 0:
 		return nil, errors.New("-partitions and -mib must not be negative")
 	case min(o.producers, o.requestKiB, o.samples, o.busyRate) < 1:

@@ -1,0 +1,166 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/base/timing"
+	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/volume"
+	"ottla/test/harness"
+)
+
+const (
+	historyMiBMax  = 300
+	historyTimeMax = 10 * time.Second
+)
+
+// history measures a store whose partitions have years of small weekly segments. It does so twice: when a broker meets
+// all the files, and after it has merged them. The limits apply to the second time.
+func history(ctx context.Context, r *run) error {
+	store, _, err := objects.Open(r.store.Location)
+	if err != nil {
+		return err
+	}
+	h := &pastLoad{run: r, objects: store, first: time.Now().Add(-time.Duration(r.weeks) * week)}
+	if err := h.generate(ctx); err != nil {
+		return fmt.Errorf("failed to generate the history: %w", err)
+	}
+	fmt.Println("before merging:")
+	before := *r
+	before.untimed = true
+	start := time.Now()
+	b, err := r.startBroker(ctx)
+	if err == nil {
+		err = h.measure(ctx, &before, b, "the start", start)
+	}
+	if err == nil {
+		err = errors.Join(h.awaitQuiet(ctx), printMemory("memory of the broker that has merged", b), b.Stop(ctx))
+	}
+	if err == nil {
+		fmt.Println("after merging:")
+		err = h.checkpoint(ctx, nil) // The broker itself would write it within ten minutes.
+	}
+	if err != nil {
+		return err
+	}
+	return h.measureSettled(ctx)
+}
+
+func (h *pastLoad) measureSettled(ctx context.Context) error {
+	first, err := h.startBroker(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := first.Await(ctx, loadedText); err != nil {
+		return err
+	}
+	standby, err := h.startBroker(ctx)
+	if err != nil {
+		return err
+	}
+	killedAt := time.Now()
+	first.Kill()
+	if err := h.measure(ctx, h.run, standby, "the kill", killedAt); err != nil {
+		return err
+	}
+	_, peak, err := residentMiB(standby)
+	h.limit("peak resident memory", peak, historyMiBMax, "MiB")
+	return err
+}
+
+// measure reports the takeover by b and a reset by time. r decides whether the times have limits.
+func (h *pastLoad) measure(ctx context.Context, r *run, b *harness.Broker, event string, at time.Time) error {
+	counts := h.store.Delayed.Counts()
+	loaded, err := b.Await(ctx, loadedText)
+	if err != nil {
+		return err
+	}
+	if !strings.Contains(loaded.Text, " failed=0 ") {
+		return fmt.Errorf("some partitions were not loaded: %s", loaded.Text)
+	}
+	c, err := kgo.NewClient(kgo.SeedBrokers(b.Address), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.RequestTimeoutOverhead(10*time.Minute))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	records := make([]*kgo.Record, h.partitions)
+	for i := range records {
+		records[i] = &kgo.Record{Topic: historyTopic, Partition: int32(i), Value: []byte("new")}
+	}
+	if err := c.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		return err
+	}
+	r.limitTime("from "+event+" until each partition has acknowledged a new record", time.Since(at), historyTimeMax)
+	fmt.Println("  requests:", h.store.Delayed.Counts().Since(counts))
+	if err := printMemory("memory after the takeover", b); err != nil {
+		return err
+	}
+	counts, at = h.store.Delayed.Counts(), time.Now()
+	if err := h.resetByTime(ctx, kadm.NewClient(c)); err != nil {
+		return err
+	}
+	r.limitTime("a reset by time of all partitions", time.Since(at), historyTimeMax)
+	fmt.Println("  requests:", h.store.Delayed.Counts().Since(counts))
+	return printMemory("memory after the reset", b)
+}
+
+// resetByTime looks up a recent week in all partitions, and commits the offsets for a group.
+func (h *pastLoad) resetByTime(ctx context.Context, c *kadm.Client) error {
+	target := h.weeks - 2
+	listed, err := c.ListOffsetsAfterMilli(ctx, h.millis(target), historyTopic)
+	if err != nil {
+		return err
+	}
+	for i := range int32(h.partitions) {
+		if got, want := listed[historyTopic][i], int64(target*weeklyRecords); got.Err != nil || got.Offset != want {
+			return errors.Join(fmt.Errorf("partition %d: got the offset %d, want %d", i, got.Offset, want), got.Err)
+		}
+	}
+	return c.CommitAllOffsets(ctx, historyTopic, listed.Offsets())
+}
+
+// awaitQuiet waits until the volume has had no commit for the time of -quiet.
+func (h *pastLoad) awaitQuiet(ctx context.Context) error {
+	start := time.Now()
+	for position, changed := uint64(0), start; timing.Sleep(ctx, time.Second); {
+		last, err := volume.Last(ctx, h.objects)
+		switch {
+		case err != nil:
+			return err
+		case last.Position != position:
+			position, changed = last.Position, time.Now()
+		case time.Since(changed) >= h.quiet:
+			fmt.Printf("the last commit came %.0f s after the reset\n", changed.Sub(start).Seconds())
+			return nil
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func printMemory(name string, b *harness.Broker) error {
+	now, peak, err := residentMiB(b)
+	fmt.Printf("%s: %.0f MiB resident, %.0f MiB at the peak\n", name, now, peak)
+	return err
+}
+
+func residentMiB(b *harness.Broker) (now, peak float64, err error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", b.Pid()))
+	if err != nil {
+		return 0, 0, err
+	}
+	_, rss, _ := strings.Cut(string(status), "VmRSS:")
+	_, hwm, _ := strings.Cut(string(status), "VmHWM:")
+	if _, err = fmt.Sscan(rss, &now); err == nil {
+		_, err = fmt.Sscan(hwm, &peak)
+	}
+	return now / 1024, peak / 1024, err
+}
