@@ -22,6 +22,7 @@ import (
 	"ottla/internal/cluster/volume"
 	"ottla/internal/node/config"
 	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/logfile"
 )
 
 const (
@@ -129,8 +130,8 @@ func (s *clusterProcess) memberOptions(level int) member.Options {
 	m := member.Options{
 		Level: level, Store: s.store, Local: s.o.FS, Describe: s.describe, StopMax: c.Millis("shutdown.deadline.ms"),
 		Volume: volume.Options{
-			Interval: storeTime(c, "store.commit.interval.ms", volume.IntervalDefault, 0),
-			Keep:     deleteDelay(c), EraseDeadline: c.Millis("log.erase.deadline.ms"),
+			Interval: storeTime(c, "store.commit.interval.ms", volume.IntervalDefault, 0), Dormant: logfile.OldSegments,
+			Keep: deleteDelay(c), EraseDeadline: c.Millis("log.erase.deadline.ms"),
 			CacheBytes: c.Int("store.cache.bytes"), FreeBytesMin: freeBytesMin(c), SecretPrefix: catalog.LogName,
 		},
 		Listens: s.port.Probe, Logger: s.o.Logger,

@@ -134,6 +134,18 @@ func IsOrdered(fs FS) bool {
 	return can && o.Ordered()
 }
 
+// SizeLister is an FS that knows the sizes of a directory's files without a Stat of each.
+type SizeLister interface {
+	// FileSizes returns the size of each file in dir whose name ends with suffix, by that name.
+	FileSizes(dir, suffix string) (map[string]int64, error)
+}
+
+// Peeker is an FS that has the content of some files in memory, and for which opening a file is costly.
+type Peeker interface {
+	// Peek returns the content of a file of at most bytesMax bytes. If it returns false, the caller must open the file.
+	Peek(name string, bytesMax int64) ([]byte, bool)
+}
+
 // NoSpaceLeft says of the error of a write that the disk, or the owner's quota, is full.
 func NoSpaceLeft(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
@@ -182,6 +194,11 @@ func WriteFileSynced(fs FS, name string, data []byte) error {
 
 // ReadFile returns the content of a file of at most bytesMax bytes, ErrTooLarge for a larger one.
 func ReadFile(fs FS, name string, bytesMax int64) ([]byte, error) {
+	if p, can := fs.(Peeker); can {
+		if data, ok := p.Peek(name, bytesMax); ok {
+			return data, nil
+		}
+	}
 	f, err := fs.Open(name)
 	if err != nil {
 		return nil, err

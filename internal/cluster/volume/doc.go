@@ -47,7 +47,7 @@
 //  11. A parent accepts no change and writes no checkpoint until all its children exist (Volume.completeSplit).
 //  12. A volume deletes only its own objects, and spares those that its descendants need (sweeper.spare).
 //
-// Reading order: log.go, commit.go, fs.go, file.go, checkpoint.go, load.go, fetch.go, cache.go, sweep.go, garbage.go,
-// split.go, descendants.go, erase.go, lifetime.go. The limits of waits for the store are in overdue.go, failing.go and
-// release.go.
+// Reading order: log.go, commit.go, fs.go, file.go, checkpoint.go, load.go, local.go, fetch.go, nearby.go, cache.go,
+// sweep.go, garbage.go, split.go, descendants.go, erase.go, lifetime.go. The limits of waits for the store are in
+// overdue.go, failing.go and release.go.
 package volume

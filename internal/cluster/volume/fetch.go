@@ -179,6 +179,9 @@ func (v *Volume) getPiece(ctx context.Context, p piece, tries int) ([]byte, erro
 		}
 		return v.assembleUntil(ctx, pieces, span{0, p.Bytes}, tries)
 	}
+	if content, err := v.readNearby(ctx, p, tries); content != nil || err != nil {
+		return content, err
+	}
 	data, err := v.getRange(ctx, p.Object, p.stored(), tries)
 	if err != nil {
 		return nil, err
@@ -295,6 +298,9 @@ func (d directory) LocateDamage(name string, from, to int64) string {
 	}
 	if len(places) == 0 {
 		return "bytes that were written since the last checkpoint"
+	}
+	if !f.hasLocalFile() {
+		return "the object " + strings.Join(places, " or ")
 	}
 	// Drop all cached bytes of the file that belong to these objects, because the corruption may extend beyond the
 	// range that the caller checked.

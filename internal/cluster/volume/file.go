@@ -19,21 +19,28 @@ const runMax = 64
 // always in the local copy.
 type file struct {
 	id   uint64
-	name string       // guarded by Volume.mu
-	used atomic.Int64 // the time of the last read or write, in Unix nanoseconds
+	name string // guarded by Volume.mu
 
 	// mu guards the fields below and all changes to the local file. It is taken after Volume.mu, and is never held
 	// during a request to the store.
 	mu       sync.Mutex
 	size     int64
-	modified time.Time
-	local    extents
+	modified int64   // in Unix nanoseconds
 	pieces   []piece // where the last checkpoint stored the file's content; never modified in place
 	// low is the lowest offset that may have changed since the latest checkpoint started. While that checkpoint is in
 	// progress, saving holds the previous value of low; otherwise it is math.MaxInt64.
 	low, saving int64
-	drops       int   // counts how often bytes were dropped from the local copy
-	verified    int64 // the length of the prefix that has been read; maintained only for Inspect
+	// localState is noLocalFile until the file is first opened. It changes only once, with Volume.mu and mu held.
+	*localState
+}
+
+// localState is the part of a file's state that exists only with its local file. Most files of a large volume are never
+// opened.
+type localState struct {
+	used     atomic.Int64 // the time of the last read or write, in Unix nanoseconds
+	local    extents
+	drops    int   // counts how often bytes were dropped from the local copy
+	verified int64 // the length of the prefix that has been read; maintained only for Inspect
 
 	// fetching is held during a read from the store, so that concurrent readers fetch each range once. It is a channel,
 	// because testing/synctest does not advance its clock while a goroutine waits for a mutex. It guards lastFetch.
@@ -41,16 +48,26 @@ type file struct {
 	lastFetch span
 }
 
+// noLocalFile is shared by all files that have no local file. It must not be modified.
+var noLocalFile = &localState{}
+
+func newLocalState() *localState { return &localState{fetching: make(chan struct{}, 1)} }
+
+// newFile returns an empty file whose local file exists.
 func newFile(id uint64, name string, modified time.Time) *file {
-	return &file{id: id, name: name, modified: modified, saving: math.MaxInt64, fetching: make(chan struct{}, 1)}
+	return &file{id: id, name: name, modified: modified.UnixNano(), saving: math.MaxInt64, localState: newLocalState()}
 }
+
+// hasLocalFile reports whether the local file has been created. If not, f.pieces holds all of the content. The caller
+// must hold Volume.mu or f.mu.
+func (f *file) hasLocalFile() bool { return f.localState != noLocalFile }
 
 func (f *file) use() { f.used.Store(time.Now().UnixNano()) }
 
 func (f *file) info() disk.Info {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return disk.Info{Size: f.size, ModTime: f.modified}
+	return disk.Info{Size: f.size, ModTime: time.Unix(0, f.modified)}
 }
 
 // savedLocked returns the length of the file's prefix that is unchanged since the last checkpoint, and so may be
@@ -83,7 +100,7 @@ func (f *file) applyLocked(c *change) {
 		return
 	}
 	f.local.putZeros(span{f.size, c.at})
-	f.low, f.modified = min(f.low, c.at), time.Now()
+	f.low, f.modified = min(f.low, c.at), time.Now().UnixNano()
 	if c.kind == kindTruncate {
 		f.local.drop(span{c.at, math.MaxInt64})
 		f.size = c.at

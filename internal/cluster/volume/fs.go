@@ -97,7 +97,7 @@ func (d directory) open(name string, create, readOnly bool) (_ disk.File, err er
 	case !create || !t.isDir(path.Dir(rel)):
 		return nil, pathError("open", name, fs.ErrNotExist)
 	default:
-		if local, err = v.o.Local.Create(name); err == nil {
+		if local, err = v.createLocal(rel); err == nil {
 			v.recordLocked(&change{kind: kindCreate, id: t.next, name: rel})
 		}
 	}
@@ -141,7 +141,7 @@ func (d directory) holdOpen(name string) (release func()) {
 		d.v.mu.Lock()
 		defer d.v.mu.Unlock()
 		for _, name := range d.v.mu.t.tree(rel) {
-			if f := d.v.mu.t.names[name]; f != nil && len(held) < heldFilesMax {
+			if f := d.v.mu.t.names[name]; f != nil && f.hasLocalFile() && len(held) < heldFilesMax {
 				if local, err := d.v.openLocalLocked(f, false); err == nil {
 					held = append(held, local)
 				}
@@ -211,16 +211,7 @@ func (d directory) Rename(oldName, newName string) (err error) {
 			return syscall.ENOTDIR
 		}
 		return nil
-	}, func() error {
-		// Remove the target first, because ext4 flushes a file that is renamed over another. The local copy need not
-		// wait for that.
-		if d.v.mu.t.has(c.to) {
-			if err := d.v.o.Local.Remove(newName); err != nil {
-				return err
-			}
-		}
-		return d.v.o.Local.Rename(oldName, newName)
-	})
+	}, func() error { return d.v.renameLocal(c.name, c.to) })
 }
 
 func (d directory) MkdirAll(dir string) error {
@@ -242,20 +233,42 @@ func (t *table) checkDirs(dir string) error {
 	return nil
 }
 
-func (d directory) List(dir string) ([]string, error) {
+func (d directory) List(dir string) (names []string, err error) {
+	err = d.withDir(dir, func(t *table, rel string) { names = t.entries(rel) })
+	return names, err
+}
+
+// FileSizes implements disk.SizeLister.
+func (d directory) FileSizes(dir, suffix string) (map[string]int64, error) {
+	sizes := map[string]int64{}
+	return sizes, d.withDir(dir, func(t *table, rel string) {
+		for name := range t.dirs[rel] {
+			if !strings.HasSuffix(name, suffix) {
+				continue
+			}
+			if f := t.names[path.Join(rel, name)]; f != nil {
+				sizes[name] = f.info().Size
+			}
+		}
+	})
+}
+
+// withDir calls read with the volume locked, if dir is a directory.
+func (d directory) withDir(dir string, read func(t *table, rel string)) error {
 	rel, err := d.rel("list", dir)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	d.v.mu.Lock()
 	defer d.v.mu.Unlock()
 	switch t := d.v.mu.t; {
 	case t.isDir(rel):
-		return t.entries(rel), nil
+		read(t, rel)
+		return nil
 	case t.has(rel):
-		return nil, pathError("list", dir, syscall.ENOTDIR)
+		return pathError("list", dir, syscall.ENOTDIR)
 	}
-	return nil, pathError("list", dir, fs.ErrNotExist)
+	return pathError("list", dir, fs.ErrNotExist)
 }
 
 func (d directory) Stat(name string) (disk.Info, error) {
@@ -303,13 +316,13 @@ func (d directory) Lock(name string) (io.Closer, error) {
 
 // FreeBytes returns the free space of the local disk. If the disk is almost full, perhaps because of another program,
 // it evicts cached data first.
-func (d directory) FreeBytes(dir string) (int64, error) {
-	free, err := d.v.o.Local.FreeBytes(dir)
+func (d directory) FreeBytes(string) (int64, error) {
+	free, err := d.v.o.Local.FreeBytes(d.v.o.Dir)
 	if err != nil || free >= d.v.o.FreeBytesMin+evictBytes {
 		return free, err
 	}
 	d.v.evict()
-	return d.v.o.Local.FreeBytes(dir)
+	return d.v.o.Local.FreeBytes(d.v.o.Dir)
 }
 
-func (d directory) FreeFiles(dir string) (int64, error) { return d.v.o.Local.FreeFiles(dir) }
+func (d directory) FreeFiles(string) (int64, error) { return d.v.o.Local.FreeFiles(d.v.o.Dir) }

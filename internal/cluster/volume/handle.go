@@ -98,14 +98,19 @@ func (v *Volume) openLocal(f *file, writable bool) (disk.File, error) {
 	return v.openLocalLocked(f, writable)
 }
 
+// openLocalLocked opens the local copy of a file, and creates it on first use. The caller must not hold f.mu unless the
+// local file exists.
 func (v *Volume) openLocalLocked(f *file, writable bool) (local disk.File, err error) {
 	// Open no files after Close, because the volume's next owner may already be using the same local directory.
 	if v.mu.closing && v.mu.err != nil {
 		return nil, fs.ErrClosed
 	}
-	if writable {
+	switch {
+	case !f.hasLocalFile():
+		local, err = v.addLocalFile(f)
+	case writable:
 		local, err = v.o.Local.OpenReadWrite(v.path(f.name), false)
-	} else {
+	default:
 		local, err = v.o.Local.Open(v.path(f.name))
 	}
 	if err != nil {

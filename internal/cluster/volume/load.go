@@ -5,8 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -18,7 +19,7 @@ const (
 	// wholeBytesDefault is the size of the largest file that a takeover prefetches. Larger files are fetched on demand.
 	wholeBytesDefault = 64 << 10
 	// prefetchBytes limits the total size of the prefetched files, which are chosen smallest first. Including the gaps
-	// between them, the requests read at most twice as much.
+	// between them, the requests read at most nearbyBytesMax.
 	prefetchBytes = 24 << 20
 	// gapMax is the largest gap, in bytes, between two ranges of an object that are still fetched with a single
 	// request.
@@ -36,7 +37,7 @@ func withRemedy(err error) error {
 		"data with `ottla cluster export DIR --accept-loss`, and import DIR into a new store", err)
 }
 
-// load creates the files of the last checkpoint, and replays the log after it.
+// load fills the table from the last checkpoint, and replays the log after it.
 func (v *Volume) load(ctx context.Context) (err error) {
 	if !v.inspected { // a command gives its own advice
 		defer func() { err = withRemedy(err) }()
@@ -47,12 +48,11 @@ func (v *Volume) load(ctx context.Context) (err error) {
 			return err
 		}
 		v.mu.base, v.log.fences = b, append(v.log.fences, b.Fences...)
-		if err := v.restore(b); err != nil {
-			return err
-		}
+		v.restore(b)
 		if err := v.prefetch(ctx, b); err != nil {
 			return err
 		}
+		defer v.nearby.keep() // The replay may take long, and recovery starts only after it.
 	}
 	r := replay{v: v, pending: map[*file]*appends{}}
 	err = v.log.read(ctx, func(changes []byte) error {
@@ -66,105 +66,98 @@ func (v *Volume) load(ctx context.Context) (err error) {
 	return r.flush()
 }
 
-// restore fills the table from a checkpoint, and creates an empty local file for each file.
-func (v *Volume) restore(b *base) error {
+// restore fills the table from a checkpoint. It creates nothing on the local disk; see local.go.
+func (v *Volume) restore(b *base) {
+	t, now := v.mu.t, time.Now().UnixNano()
+	t.files, t.names = make(map[uint64]*file, len(b.Files)), make(map[string]*file, len(b.Files))
 	for _, dir := range b.Dirs {
-		if err := v.o.Local.MkdirAll(v.path(dir)); err != nil {
-			return err
-		}
-		v.mu.t.mkdir(dir)
+		t.mkdir(dir)
 	}
-	now := time.Now()
-	for _, s := range b.Files {
-		f := newFile(s.ID, s.Name, now)
-		f.size, f.low, f.pieces = s.Size, s.Size, s.Pieces
-		v.mu.t.add(f)
+	for i := range b.Files {
+		s := &b.Files[i]
+		t.add(&file{
+			id: s.ID, name: s.Name, size: s.Size, modified: now, pieces: s.Pieces,
+			low: s.Size, saving: math.MaxInt64, localState: noLocalFile,
+		})
 	}
-	return fanout.UntilError(len(b.Files), runtime.GOMAXPROCS(0), func(i int) error {
-		local, err := v.o.Local.Create(v.path(b.Files[i].Name))
-		if err != nil {
-			return err
-		}
-		return local.Close()
-	})
 }
 
-// filePiece is a byte range of an object, together with the file and the file offset that it belongs to.
-type filePiece struct {
-	piece
-	file *file
-	at   int64
+// shareObjectNames makes the pieces of a decoded checkpoint use one string for each object.
+func (b *base) shareObjectNames() {
+	names := map[string]string{}
+	for i := range b.Files {
+		for j := range b.Files[i].Pieces {
+			p := &b.Files[i].Pieces[j]
+			if name, found := names[p.Object]; found {
+				p.Object = name
+			} else {
+				names[p.Object] = p.Object
+			}
+		}
+	}
 }
 
-// prefetch reads the small files with few requests. Recovery would otherwise need a request for each.
+// prefetch reads the small files into memory with few requests. Recovery would otherwise need a request for each.
 func (v *Volume) prefetch(ctx context.Context, b *base) error {
-	var small []filePiece
+	var small []piece
 	total := int64(0)
-	for _, s := range slices.SortedFunc(slices.Values(b.Files), func(x, y savedFile) int { return cmp.Compare(x.Size, y.Size) }) {
-		if total += s.Size; s.Size > v.o.wholeBytes || total > prefetchBytes {
+	for _, s := range v.prefetchable(b) {
+		if total += s.Size; total > prefetchBytes {
 			break
 		}
-		at := int64(0)
 		for _, p := range s.Pieces {
 			if !p.isList() {
-				small = append(small, filePiece{p, v.mu.t.files[s.ID], at})
+				small = append(small, p)
 			}
-			at += p.Bytes
 		}
 	}
-	requests := coalesce(small)
 	total = 0
-	requests = slices.DeleteFunc(requests, func(r []filePiece) bool {
-		total += covering(r).bytes()
-		return total > 2*prefetchBytes
+	requests := slices.DeleteFunc(coalesce(small), func(r objectRange) bool {
+		total += r.bytes()
+		return total > nearbyBytesMax
 	})
-	return fanout.UntilError(len(requests), readsMax, func(i int) error { return v.prefetchPieces(ctx, requests[i]) })
+	return fanout.UntilError(len(requests), readsMax, func(i int) error {
+		r := requests[i]
+		data, err := v.getRange(ctx, r.object, r.span, optionalTries)
+		if isBadObject(err) {
+			return nil // Do not fail the takeover. Only later reads of the affected files will fail.
+		}
+		v.nearby.add(r.object, r.from, data)
+		return err
+	})
 }
 
-// coalesce sorts byte ranges by object and offset, and groups nearby ones into one request.
-func coalesce(all []filePiece) (requests [][]filePiece) {
-	slices.SortFunc(all, func(a, b filePiece) int { return cmp.Or(strings.Compare(a.Object, b.Object), cmp.Compare(a.At, b.At)) })
-	for i, w := range all {
-		if i > 0 && w.Object == all[i-1].Object && w.stored().from-all[i-1].stored().to <= gapMax {
-			requests[len(requests)-1] = append(requests[len(requests)-1], w)
+// prefetchable returns the small files of a checkpoint that recovery may read, smallest first.
+func (v *Volume) prefetchable(b *base) (files []*savedFile) {
+	dormant := func(string) bool { return false }
+	if v.o.Dormant != nil {
+		dormant = v.o.Dormant(maps.Keys(v.mu.t.names))
+	}
+	for i := range b.Files {
+		if s := &b.Files[i]; s.Size > 0 && s.Size <= v.o.wholeBytes && !dormant(s.Name) {
+			files = append(files, s)
+		}
+	}
+	slices.SortFunc(files, func(x, y *savedFile) int { return cmp.Compare(x.Size, y.Size) })
+	return files
+}
+
+// objectRange is the range of an object that one request reads.
+type objectRange struct {
+	object string
+	span
+}
+
+// coalesce sorts pieces by object and offset, and groups nearby ones into one request.
+func coalesce(all []piece) (requests []objectRange) {
+	slices.SortFunc(all, func(a, b piece) int { return cmp.Or(strings.Compare(a.Object, b.Object), cmp.Compare(a.At, b.At)) })
+	for _, p := range all {
+		s, last := p.stored(), len(requests)-1
+		if last >= 0 && p.Object == requests[last].object && s.from-requests[last].to <= gapMax {
+			requests[last].to = max(requests[last].to, s.to)
 		} else {
-			requests = append(requests, []filePiece{w})
+			requests = append(requests, objectRange{p.Object, s})
 		}
 	}
 	return requests
-}
-
-// covering returns the range of an object that one request reads.
-func covering(request []filePiece) span {
-	return span{request[0].stored().from, request[len(request)-1].stored().to}
-}
-
-func (v *Volume) prefetchPieces(ctx context.Context, request []filePiece) error {
-	all := covering(request)
-	data, err := v.getRange(ctx, request[0].Object, all, optionalTries)
-	if isBadObject(err) {
-		return nil // Do not fail the takeover. Only later reads of the affected files will fail.
-	}
-	if err != nil {
-		return err
-	}
-	for _, w := range request {
-		// Decode a copy, because two pieces of a file may share a block.
-		s, size := w.stored(), int64(len(data))
-		content, err := w.decode(slices.Clone(data[min(s.from-all.from, size):min(s.to-all.from, size)]))
-		if err != nil {
-			continue // A read of this file will report the damage.
-		}
-		local, err := v.o.Local.OpenReadWrite(v.path(w.file.name), false)
-		if err != nil {
-			return err
-		}
-		w.file.mu.Lock()
-		w.file.fillLocked(local, content, w.at)
-		w.file.mu.Unlock()
-		if err := local.Close(); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -109,6 +109,9 @@ func (v *Volume) upload(packs []*pack) error {
 // readNow reads and verifies the current content of a file. If the file was truncated or removed since the checkpoint
 // started, the missing bytes read as zeros. That is safe, because replaying the log repeats the truncation or removal.
 func (v *Volume) readNow(f *file, p []byte, off int64) error {
+	if done, err := v.readUnopened(f, p, off); done {
+		return err
+	}
 	local, err := v.openLocal(f, false)
 	if local == nil {
 		return v.failIfDamaged(f, err)

@@ -27,8 +27,9 @@ type replay struct {
 
 // appends are consecutive writes at the end of a file.
 type appends struct {
-	from int64
-	data []byte
+	from   int64
+	data   []byte
+	create bool // the local file does not exist yet
 }
 
 func (r *replay) apply(c *change) error {
@@ -36,6 +37,9 @@ func (r *replay) apply(c *change) error {
 		return fmt.Errorf("apply a change to the local copy: %w", localError(err))
 	}
 	r.v.mu.t.apply(c)
+	if c.kind == kindCreate {
+		r.v.mu.t.files[c.id].localState = noLocalFile
+	}
 	if r.pendingBytes >= pendingBytesMax {
 		return r.flush()
 	}
@@ -43,31 +47,25 @@ func (r *replay) apply(c *change) error {
 }
 
 func (r *replay) applyLocally(c *change) error {
-	local, path, t := r.v.o.Local, r.v.path, r.v.mu.t
+	t := r.v.mu.t
 	switch c.kind {
-	case kindCreate:
-		f, err := local.Create(path(c.name))
-		if err != nil {
-			return err
-		}
-		return f.Close()
+	case kindCreate, kindMkdir: // created on first use
+		return nil
 	case kindWrite, kindTruncate:
 		return r.changeFile(t.files[c.id], c)
-	case kindMkdir:
-		return local.MkdirAll(path(c.name))
 	}
 	for _, name := range append(t.tree(c.name), c.to) {
 		if err := r.flushFile(t.names[name]); err != nil {
 			return err
 		}
 	}
-	switch c.kind {
-	case kindRemove:
-		return local.Remove(path(c.name))
-	case kindTree:
-		return local.RemoveAll(path(c.name))
+	if c.kind == kindRename {
+		return r.v.renameLocal(c.name, c.to)
 	}
-	return local.Rename(path(c.name), path(c.to))
+	if f := t.names[c.name]; f != nil && !f.hasLocalFile() {
+		return nil
+	}
+	return r.v.o.Local.RemoveAll(r.v.path(c.name))
 }
 
 // changeFile writes to or truncates f, which is nil if the file has been removed.
@@ -77,7 +75,8 @@ func (r *replay) changeFile(f *file, c *change) error {
 		return nil
 	case c.kind == kindWrite && c.at == f.size && len(c.data) < smallAppendBytes:
 		if r.pending[f] == nil {
-			r.pending[f] = &appends{from: c.at}
+			r.pending[f] = &appends{from: c.at, create: !f.hasLocalFile()}
+			f.prepareLocalFile()
 		}
 		r.pending[f].data = append(r.pending[f].data, c.data...)
 		r.pendingBytes += len(c.data)
@@ -86,7 +85,9 @@ func (r *replay) changeFile(f *file, c *change) error {
 	if err := r.flushFile(f); err != nil {
 		return err
 	}
-	return r.withLocal(f, func(local disk.File) error { return f.changeLocalLocked(local, c) })
+	create := !f.hasLocalFile()
+	f.prepareLocalFile()
+	return r.withLocal(f, create, func(local disk.File) error { return f.changeLocalLocked(local, c) })
 }
 
 func (r *replay) flushFile(f *file) error {
@@ -110,14 +111,19 @@ func (r *replay) flush() error {
 }
 
 func (r *replay) write(f *file, a *appends) error {
-	return r.withLocal(f, func(local disk.File) error {
+	return r.withLocal(f, a.create, func(local disk.File) error {
 		_, err := local.WriteAt(a.data, a.from)
 		return err
 	})
 }
 
-func (r *replay) withLocal(f *file, do func(disk.File) error) error {
-	local, err := r.v.o.Local.OpenReadWrite(r.v.path(f.name), false)
+func (r *replay) withLocal(f *file, create bool, do func(disk.File) error) (err error) {
+	var local disk.File
+	if create {
+		local, err = r.v.createLocal(f.name)
+	} else {
+		local, err = r.v.o.Local.OpenReadWrite(r.v.path(f.name), false)
+	}
 	if err != nil {
 		return err
 	}

@@ -132,9 +132,7 @@ func (o *Options) inspectDamaged(ctx context.Context, growing func(string) Growi
 		return v, nil
 	}
 	if v.mu.base = b; b != nil {
-		if err := v.restore(b); err != nil {
-			return nil, err
-		}
+		v.restore(b)
 	}
 	r := lossyReplay{replay{v: v, pending: map[*file]*appends{}}, growing}
 	for n := h.Covered + 1; n <= last; n++ {

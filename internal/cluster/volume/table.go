@@ -16,7 +16,11 @@ type table struct {
 	names map[string]*file
 	dirs  map[string]map[string]struct{} // the entries of each directory; the root is "."
 	next  uint64                         // the id of the next new file
+	peak  int                            // the largest number of files since the maps were built
 }
+
+// The maps of a table are rebuilt when it has lost all but 1/shrinkFactor of at least shrinkFilesMin files.
+const shrinkFactor, shrinkFilesMin = 3, 4096
 
 func newTable() *table {
 	return &table{
@@ -31,7 +35,7 @@ func (t *table) has(name string) bool { return t.names[name] != nil || t.isDir(n
 // add registers f under its id and name.
 func (t *table) add(f *file) {
 	t.files[f.id], t.names[f.name] = f, f
-	t.next = max(t.next, f.id+1)
+	t.next, t.peak = max(t.next, f.id+1), max(t.peak, len(t.files))
 	t.link(f.name)
 }
 
@@ -63,6 +67,7 @@ func (t *table) apply(c *change) {
 		for _, name := range slices.Backward(t.tree(c.name)) {
 			t.remove(name)
 		}
+		t.shrink()
 	case kindRename:
 		t.rename(c.name, c.to)
 	case kindMkdir:
@@ -78,6 +83,17 @@ func (t *table) remove(name string) {
 	}
 	delete(t.dirs, name)
 	delete(t.dirs[path.Dir(name)], path.Base(name))
+}
+
+// shrink frees the memory of removed entries, which a Go map keeps for ever.
+func (t *table) shrink() {
+	if t.peak < shrinkFilesMin || len(t.files)*shrinkFactor > t.peak {
+		return
+	}
+	t.files, t.names, t.peak = maps.Collect(maps.All(t.files)), maps.Collect(maps.All(t.names)), len(t.files)
+	for dir, entries := range t.dirs {
+		t.dirs[dir] = maps.Collect(maps.All(entries))
+	}
 }
 
 func (t *table) rename(from, to string) {

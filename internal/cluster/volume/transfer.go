@@ -135,6 +135,9 @@ func (o *Options) inspect(ctx context.Context) (*Volume, error) {
 // complete downloads all file data that is missing from the local directory. It records no checksums for that data,
 // because the files are afterwards read directly from the disk, not through v.
 func (v *Volume) complete() error {
+	if err := v.createAllLocal(); err != nil {
+		return err
+	}
 	chunks := v.missingChunks()
 	return fanout.UntilError(len(chunks), fetchesMax, func(i int) error {
 		c := chunks[i]

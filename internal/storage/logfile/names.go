@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
+	"path"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -44,6 +46,24 @@ func AnySegmentBase(name string) (int64, bool) {
 		}
 	}
 	return 0, false
+}
+
+// OldSegments returns a function that reports whether a file belongs to a segment before the last two of its directory.
+// Recovery rarely reads those. paths lists all files, with slashes.
+func OldSegments(paths iter.Seq[string]) func(string) bool {
+	recent := map[string][2]int64{} // the last two base offsets in each directory, ascending
+	for p := range paths {
+		dir, name := path.Split(p)
+		if base, ok := SegmentBase(name, LogSuffix); ok && base > recent[dir][0] {
+			last := recent[dir][1]
+			recent[dir] = [2]int64{min(last, base), max(last, base)}
+		}
+	}
+	return func(p string) bool {
+		dir, name := path.Split(p)
+		base, ok := AnySegmentBase(name)
+		return ok && base < recent[dir][0]
+	}
 }
 
 // RemoveIndexes removes a segment's offset and time indexes, if they exist. It tries both, and returns the first error.

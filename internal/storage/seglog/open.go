@@ -262,21 +262,42 @@ func (r *recovery) segments(names []string) error {
 			}
 		}
 	}
-	for _, base := range bases[first:] {
-		info, err := l.store.fs.Stat(l.path(logfile.SegmentName(base, logfile.LogSuffix)))
-		if err != nil {
-			return l.ioError("stat", err)
-		}
-		if info.Size > math.MaxInt32 {
-			return fmt.Errorf("%w: segment %d is too large (%d bytes)", ErrCorrupt, base, info.Size)
-		}
-		l.mu.segments = append(l.mu.segments, newSegment(l, base, info.Size, true))
+	if err := r.addSegments(bases[first:]); err != nil {
+		return err
 	}
 	if len(l.mu.segments) == 0 {
 		r.addEmpty(r.start)
 	}
 	r.start = max(r.start, l.mu.segments[0].base)
 	return r.txnIndexes(names)
+}
+
+// addSegments adds the segments whose files exist.
+func (r *recovery) addSegments(bases []int64) (err error) {
+	l := r.l
+	var sizes map[string]int64
+	if lister, can := l.store.fs.FS.(disk.SizeLister); can {
+		if sizes, err = lister.FileSizes(l.dir, logfile.LogSuffix); err != nil {
+			return l.ioError("list", err)
+		}
+	}
+	l.mu.segments = slices.Grow(l.mu.segments, len(bases))
+	for _, base := range bases {
+		name := logfile.SegmentName(base, logfile.LogSuffix)
+		size, listed := sizes[name]
+		if !listed {
+			info, err := l.store.fs.Stat(l.path(name))
+			if err != nil {
+				return l.ioError("stat", err)
+			}
+			size = info.Size
+		}
+		if size > math.MaxInt32 {
+			return fmt.Errorf("%w: segment %d is too large (%d bytes)", ErrCorrupt, base, size)
+		}
+		l.mu.segments = append(l.mu.segments, newSegment(l, base, size, true))
+	}
+	return nil
 }
 
 func (r *recovery) addEmpty(base int64) {
