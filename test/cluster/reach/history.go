@@ -14,6 +14,7 @@ import (
 	"ottla/internal/base/timing"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
+	"ottla/test/cluster/delayed"
 	"ottla/test/harness"
 )
 
@@ -36,10 +37,10 @@ func history(ctx context.Context, r *run) error {
 	fmt.Println("before merging:")
 	before := *r
 	before.untimed = true
-	start := time.Now()
+	start, counts := time.Now(), r.store.Delayed.Counts()
 	b, err := r.startBroker(ctx)
 	if err == nil {
-		err = h.measure(ctx, &before, b, "the start", start)
+		err = h.measure(ctx, &before, b, "the start", start, counts)
 	}
 	if err == nil {
 		err = errors.Join(h.awaitQuiet(ctx), printMemory("memory of the broker that has merged", b), b.Stop(ctx))
@@ -66,9 +67,9 @@ func (h *pastLoad) measureSettled(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	killedAt := time.Now()
+	killedAt, counts := time.Now(), h.store.Delayed.Counts()
 	first.Kill()
-	if err := h.measure(ctx, h.run, standby, "the kill", killedAt); err != nil {
+	if err := h.measure(ctx, h.run, standby, "the kill", killedAt, counts); err != nil {
 		return err
 	}
 	_, peak, err := residentMiB(standby)
@@ -76,9 +77,9 @@ func (h *pastLoad) measureSettled(ctx context.Context) error {
 	return err
 }
 
-// measure reports the takeover by b and a reset by time. r decides whether the times have limits.
-func (h *pastLoad) measure(ctx context.Context, r *run, b *harness.Broker, event string, at time.Time) error {
-	counts := h.store.Delayed.Counts()
+// measure reports the takeover by b, since an event with the given time and counts, and a reset by time. r decides
+// whether the times have limits.
+func (h *pastLoad) measure(ctx context.Context, r *run, b *harness.Broker, event string, at time.Time, counts delayed.Counts) error {
 	loaded, err := b.Await(ctx, loadedText)
 	if err != nil {
 		return err
