@@ -28,7 +28,7 @@ func (h *home) startBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
 	h.background.cancel = cancel
 	h.background.load, h.background.cancelLoad = context.WithCancel(context.Background())
-	tasks := []func(context.Context){h.recoverAll, h.retainLoop, h.cleanLoop, h.sweepLoop, h.watchOffline, h.copier.Run}
+	tasks := []func(context.Context){h.recoverAll, h.retainLoop, h.eraseLoop, h.cleanLoop, h.sweepLoop, h.watchOffline, h.copier.Run}
 	if h.share.Number > 0 {
 		tasks = append(tasks, h.followLoop, h.raiseLoop)
 	} else {

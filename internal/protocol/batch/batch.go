@@ -246,6 +246,9 @@ func (b Batch) Patch(baseOffset int64, leaderEpoch int32) {
 	binary.BigEndian.PutUint32(b.b[atLeaderEpoch:], uint32(leaderEpoch))
 }
 
+// SetMaxTimestamp changes the largest timestamp in the header, and the checksum, in place.
+func (b Batch) SetMaxTimestamp(ms int64) { b.setTimestamps(b.Header().LogAppendTime(), ms) }
+
 func (b Batch) payload() []byte     { return b.Bytes()[HeaderSize:] }
 func (b Batch) storedCRC() uint32   { return binary.BigEndian.Uint32(b.b[atCRC:]) }
 func (b Batch) computedCRC() uint32 { return crc32.Checksum(b.b[atAttributes:], castagnoli) }

@@ -60,6 +60,7 @@ type Log struct {
 	o     Options
 	run   uint64
 	spare *Builder // the previous record's builder, for reuse
+	wiped bool     // see Wiped
 	// direct holds O_DIRECT handles of the two files, or nil if unsupported. Only the appending goroutine uses it.
 	direct [2]disk.File
 
@@ -208,6 +209,7 @@ func (w *Log) Append(r *Builder) error {
 	f, at := w.mu.files[i], w.mu.at
 	b := r.seal(w.run, w.mu.generation, w.mu.sequence)
 	w.mu.Unlock()
+	w.wiped = false
 	err := w.write(f, &w.direct[i], b, at)
 	if err == nil {
 		w.mu.Lock()

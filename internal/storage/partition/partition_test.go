@@ -55,7 +55,7 @@ func newStackWith(t testing.TB, fs disk.FS, budgetBytes int64, logger *slog.Logg
 	t.Helper()
 	s := &stack{fs: fs, m: metrics.New()}
 	var err error
-	if s.logs, err = seglog.OpenStore(seglog.Options{FS: fs, Dir: "/d", FreeBytesMin: -1, JournalBytes: 16 << 10, Metrics: s.m.Log, Logger: logger}); err != nil {
+	if s.logs, err = seglog.OpenStore(seglog.Options{FS: fs, Dir: "/d", FreeBytesMin: -1, JournalBytes: 16 << 10, EraseDeadline: testEraseDeadline, Metrics: s.m.Log, Logger: logger}); err != nil {
 		t.Fatal(err)
 	}
 	shares := pidstore.Split(budgetBytes)

@@ -141,6 +141,7 @@ func (w *cleanWorld) run() error {
 	steps := []func() error{
 		func() error { return w.appendAll(12) }, w.clean, func() error { return w.appendAll(4) }, w.clean,
 		w.reopen, w.append, w.clean, w.deleteRecords, func() error { return w.appendAll(2) }, w.clean,
+		w.erase, w.append, w.append, w.deleteIntoActive, w.erase, w.append,
 	}
 	var first error
 	for _, step := range steps {
@@ -199,7 +200,7 @@ func (w *cleanWorld) verify() {
 func (w *cleanWorld) verifyAndGoOn() {
 	w.t.Helper()
 	w.verify()
-	for _, step := range []func() error{w.append, w.clean, w.append, w.reopen} {
+	for _, step := range []func() error{w.append, w.clean, w.erase, w.append, w.reopen} {
 		if err := step(); err != nil {
 			w.t.Fatal(err)
 		}

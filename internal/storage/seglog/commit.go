@@ -268,6 +268,10 @@ func (c *committer) appendToJournal() (durable bool, err error) {
 	if size > most {
 		return false, nil
 	}
+	if !c.s.eraser.journal.TryLock() {
+		return false, nil // it is being wiped
+	}
+	defer c.s.eraser.journal.Unlock()
 	r, err := c.s.journal.Begin(size)
 	if errors.Is(err, journal.ErrRejected) {
 		return false, nil

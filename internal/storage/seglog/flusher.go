@@ -2,6 +2,8 @@ package seglog
 
 import (
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -176,6 +178,16 @@ func (y *flusher) flush(logs []*Log) error {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	return y.flushLocked(logs, syncMode{filesMax: y.s.passFilesMax, concurrent: true})
+}
+
+// flushJournaled is like flush, for all logs that have data in the journal.
+func (y *flusher) flushJournaled() error {
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	y.pending.Lock()
+	logs := slices.Collect(maps.Keys(y.pending.logs))
+	y.pending.Unlock()
+	return y.flushLocked(logs, syncMode{filesMax: backgroundFilesMax})
 }
 
 func (y *flusher) flushLocked(logs []*Log, mode syncMode) error {

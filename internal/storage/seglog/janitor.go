@@ -89,6 +89,15 @@ func (s *Store) unlinkLater(seg *segment) {
 	s.janitor.add(job)
 }
 
+// expedite makes all jobs due. The next tick runs them.
+func (j *janitor) expedite() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for i := range j.mu.jobs {
+		j.mu.jobs[i].at = time.Time{}
+	}
+}
+
 // noteRecoveryPoint has the log's recovery point moved to a segment's start: everything before is durable in the
 // files. Where it lags a start has more to write back and more indexes to make, so it may.
 func (s *Store) noteRecoveryPoint(l *Log, base int64) {
@@ -127,10 +136,8 @@ func (j *janitor) close() {
 	j.movePoints()
 	j.mu.Lock()
 	j.mu.stopped = true
-	for i := range j.mu.jobs {
-		j.mu.jobs[i].at = time.Time{}
-	}
 	j.mu.Unlock()
+	j.expedite()
 	j.unlinkDue(time.Now())
 }
 

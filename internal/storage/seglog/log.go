@@ -27,10 +27,12 @@ type cursor struct {
 // Locks, in the order in which they may be taken; no other is taken under a later one:
 //
 //	cleanMu        held by a cleaning from its begin to its end; see clean.go.
+//	eraser.large   of the store: a large segment is being rewritten.
 //	trimMu         serialises what moves the log start or drops segments. Held across I/O and BeforeTrim.
 //	appendMu       serialises appends, rolls and index flushes of the active segment. Held across write(2) and index rebuilds, not while an append is made durable
 //	               (except by importFar).
 //	rebuildMu      serialises index rebuilds of closed segments, and keeps them from a log that is deleted. Held across I/O.
+//	eraser.journal of the store: the journal is being written or wiped.
 //	flusher.mu     of the store: a flush is under way. Held across I/O.
 //	journal.Log.mu of the store. Held while the files of the journal are made.
 //	unwritten      of one segment: its bytes in memory. Held across their write(2).
@@ -41,7 +43,7 @@ type cursor struct {
 //	flusher.pending of the store: logs with records in the journal that their files may lack.
 //	Store.mu       the committer's queue, and why the store is offline.
 //
-// The store has five more for memory of their own, under which no other is taken: nameSync.mu, deletedDirs.mu, janitor.mu, fullness.mu and damages.mu.
+// The store has six more for memory of their own, under which no other is taken: eraser.mu, nameSync.mu, deletedDirs.mu, janitor.mu, fullness.mu and damages.mu.
 //
 // Invariants:
 //
@@ -85,6 +87,8 @@ type Log struct {
 	holes         int64 // as in the start file; guarded by trimMu
 	recoveryPoint int64 // as in the start file; guarded by trimMu
 	startFile     int64 // log start as in the start file; guarded by trimMu
+	// stillRead holds dropped segments that may have readers. Guarded by trimMu.
+	stillRead []*segment
 
 	appendMu     iolock.Mutex
 	torn         bool  // a failed append's bytes are still behind size

@@ -256,7 +256,8 @@ func (r *recovery) segments(names []string) error {
 	for _, name := range names {
 		base, isSegment := logfile.AnySegmentBase(name)
 		_, live := slices.BinarySearch(bases[first:], base)
-		if isSegment && !live || strings.HasSuffix(name, logfile.TempSuffix) || !isSegment && strings.HasSuffix(name, logfile.CleanedSuffix) {
+		_, isMark := logfile.ParseErasedMark(name)
+		if isSegment && !live || strings.HasSuffix(name, logfile.TempSuffix) && !isMark || !isSegment && strings.HasSuffix(name, logfile.CleanedSuffix) {
 			if err := r.remove(name); err != nil {
 				return err
 			}

@@ -118,7 +118,7 @@ func OpenStore(o Options) (*Store, error) {
 	s.journal = journal.New(journal.Options{FS: s.fs, Dir: s.dir, FileBytes: o.JournalBytes, SpaceFor: s.spaceFor, Full: s.flusher.journalFull, Metrics: s.metrics, Logger: s.logger})
 	s.committer = &committer{s: s}
 	s.janitor = newJanitor(s)
-	s.eraser.deadline = o.EraseDeadline
+	s.eraser.period = o.EraseDeadline / eraseRoundsPerDeadline
 	s.deletedDirs.s, s.deletedDirs.changed.L = s, &s.deletedDirs.mu
 	if err := s.janitor.adoptDeleted(); err != nil {
 		return nil, err

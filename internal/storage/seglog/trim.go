@@ -78,13 +78,28 @@ func (l *Log) DeleteRecords(before int64) (newStart int64, err error) {
 	if before <= l.start.Load() {
 		return l.start.Load(), nil
 	}
+	err = l.trimByRequest(before)
+	return l.start.Load(), err
+}
+
+// trimByRequest is like trimTo, for a log start that a client has set. It reports the deleted segments.
+func (l *Log) trimByRequest(start int64) error {
 	segments := l.listed()
-	deleted, err := l.trimTo(before)
-	if err != nil {
-		return l.start.Load(), err
-	}
+	deleted, err := l.trimTo(start)
 	l.reportDeleted(segments[:deleted], deletion{why: []string{"a client moved the log start"}, reasons: []metrics.DeleteReason{metrics.DeletedByRequest}})
-	return before, nil
+	return err
+}
+
+// dropBelowStart drops the first segment if DeleteRecords emptied it while it was active, and it is closed now. The
+// caller holds trimMu.
+func (l *Log) dropBelowStart() error {
+	l.mu.Lock()
+	emptied := len(l.mu.segments) > 1 && l.mu.segments[1].base <= l.start.Load()
+	l.mu.Unlock()
+	if !emptied {
+		return nil
+	}
+	return l.trimByRequest(l.start.Load())
 }
 
 // listed returns the segments that there are. Only the holder of trimMu drops any.
@@ -132,6 +147,7 @@ func (l *Log) trimTo(start int64) (deletedSegments int, err error) {
 	for _, s := range gone {
 		s.drop()
 	}
+	l.stillRead = slices.DeleteFunc(append(l.stillRead, gone...), func(s *segment) bool { return s.unlinked.Load() })
 	l.store.metrics.SegmentsDeleted.Add(float64(n))
 	return n, nil
 }
@@ -148,6 +164,9 @@ func (l *Log) Retain(now time.Time) (deletedSegments int, err error) {
 	defer l.trimMu.Unlock()
 	if l.closed.Load() {
 		return 0, fmt.Errorf("%w: apply retention to %s", ErrClosed, l.name)
+	}
+	if err := l.dropBelowStart(); err != nil {
+		return 0, err
 	}
 	cfg, segments := l.config(), l.listed()
 	byTime, err := l.expired(segments, cfg, now)

@@ -1,0 +1,66 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ottla/internal/storage/partition"
+)
+
+// eraseCatchUpMax is how long a round of erasure waits for the controller and the store.
+const eraseCatchUpMax = 10 * time.Second
+
+func (h *home) eraseLoop(ctx context.Context) { h.logs.RunEraser(ctx, h.prepareErasure) }
+
+// prepareErasure ensures that the log store knows of everything that was deleted before the call. The removals come
+// after the loads, because a partition that cannot be loaded since its topic was just deleted may have older garbage.
+func (h *home) prepareErasure(ctx context.Context) error {
+	return cmp.Or(h.learnDeletions(ctx), h.loadForErasure(ctx), h.catalog.AwaitRemovals(ctx), h.catalog.CheckStrays())
+}
+
+// learnDeletions fails if records may have been deleted without the home's knowledge: by a later owner of its volume,
+// or by the controller.
+func (h *home) learnDeletions(ctx context.Context) error {
+	if h.volume == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, eraseCatchUpMax)
+	defer cancel()
+	if err := h.volume.CheckOwnership(ctx); err != nil {
+		return fmt.Errorf("confirm the ownership of volume %d: %w", h.share.Number, err)
+	}
+	if h.share.Number == 0 {
+		return nil
+	}
+	if err := h.front.follower.CatchUp(ctx); err != nil {
+		return fmt.Errorf("ask the controller for deleted topics: %w", err)
+	}
+	return h.awaitRevision(ctx, h.front.catalog.Revision())
+}
+
+// loadForErasure loads the partitions that are not loaded, and returns the first error. While recoverAll is running,
+// it only reports them.
+func (h *home) loadForErasure(ctx context.Context) (first error) {
+	recovering := true
+	select {
+	case <-h.recovered.over:
+		recovering = false
+	default:
+	}
+	h.eachPartition(ctx, func(p *partition.Partition) {
+		if p.Loaded() {
+			return
+		}
+		err := fmt.Errorf("%s: %w", p.Dir(), partition.ErrLoading)
+		if !recovering {
+			err = p.Load(h.background.load)
+		}
+		if first == nil && !errors.Is(err, partition.ErrDeleted) {
+			first = err
+		}
+	})
+	return cmp.Or(first, ctx.Err())
+}
