@@ -129,7 +129,10 @@ func (l *Log) cleanable(now time.Time, upTo, tombstonesBelow int64) (Cleanable, 
 		if ends[i] <= c.FirstDirty {
 			c.CleanBytes += s.size
 			c.FirstUncleanable = ends[i]
-			c.Expired = c.Expired || cfg.hasCompactionDeadline() && ends[i] <= tombstonesBelow && s.tombstonesExpired(ends[i], now)
+			// A pass does not visit a segment below the log start, so that must not make it due.
+			if !c.Expired && cfg.hasCompactionDeadline() && ends[i] > l.start.Load() && ends[i] <= tombstonesBelow {
+				c.Expired = s.tombstonesExpired(ends[i], now)
+			}
 			continue
 		}
 		young, err := l.tooYoung(s, cfg, now)

@@ -139,6 +139,17 @@ func TestTombstoneWithoutUsableTimestamp(t *testing.T) {
 	}
 }
 
+func TestEmptiedSegmentIsNotDue(t *testing.T) {
+	q := newQuietLog(t)
+	q.put("k", "v")
+	if _, err := q.l.DeleteRecords(1); err != nil {
+		t.Fatal(err)
+	}
+	if stats := q.after(2 * quietLag); stats != (CleanStats{}) {
+		t.Errorf("%+v", stats)
+	}
+}
+
 func TestBadKeyFilesAreReplaced(t *testing.T) {
 	name := func(base int64) string { return "data/t-0/" + logfile.SegmentName(base, logfile.KeysSuffix) }
 	for fault, change := range map[string]func(own, older []byte) []byte{

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"time"
@@ -129,7 +130,7 @@ func hasLogged(b *harness.Broker, text string) bool {
 func medianLatency(ctx context.Context, c *kgo.Client, done func(samples int) bool) (time.Duration, error) {
 	var took []time.Duration
 	for len(took) == 0 || !done(len(took)) {
-		if !timing.Sleep(ctx, samplePauseMin) {
+		if !timing.Sleep(ctx, samplePauseMin+rand.N(samplePauseMin)) {
 			return 0, context.Cause(ctx)
 		}
 		start := time.Now()
