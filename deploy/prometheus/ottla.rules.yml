@@ -50,6 +50,27 @@ groups:
           summary: "retention deletes new records of {{ $labels.topic }} on {{ $labels.instance }}: their timestamps are older than retention.ms"
           description: "Check whether the producer sets timestamps in seconds instead of milliseconds. To use the broker's clock, set message.timestamp.type=LogAppendTime."
           runbook: docs/runbooks/old-records.md
+  - name: ottla-erasure
+    rules:
+      # Each broker reports the time of the whole cluster, and the latest report is the best one.
+      - alert: OttlaErasureOverdue
+        expr: |
+          time() - (max by (job, namespace, cluster) (max_over_time(ottla_erasure_before_timestamp_seconds[1d])) > 0)
+            > max by (job, namespace, cluster) (ottla_erasure_limit_seconds)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "records that were deleted {{ $value | humanizeDuration }} ago may still be stored"
+          description: "To see the reason, open Cluster in the console, or run: ottla cluster status --store STORE"
+          runbook: docs/runbooks/erasure-overdue.md
+      - alert: OttlaErasureUnknown
+        expr: max by (job, namespace, cluster) (max_over_time(ottla_erasure_before_timestamp_seconds[15m])) == 0
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: "for a day, it has been unknown which deleted records are gone"
+          description: "To see the reason, open Cluster in the console, or run: ottla cluster status --store STORE"
+          runbook: docs/runbooks/erasure-overdue.md
   - name: ottla-share-groups
     rules:
       - alert: OttlaShareRecordsExhausted

@@ -27,8 +27,9 @@ func newClusterStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the brokers, the volumes that they serve, and the store's size and cost", Args: noArgs,
 		Long: `Shows the brokers that share a store, and each volume with its owner, load and cost. It also shows
-why a broker is unfit for volumes, and the settings on which the brokers disagree. It contacts only
-the store, and waits up to four seconds for each broker's heartbeat.
+why a broker is unfit for volumes, the settings on which the brokers disagree, and the time before
+which all deleted records are gone. It contacts only the store, and waits up to four seconds for
+each broker's heartbeat.
 
 Load and the cost of requests are the present rates, measured between two heartbeats. If the load
 is uneven, use --measure for a longer average. Costs use the prices of S3 Standard in us-east-1.`,
@@ -92,6 +93,13 @@ func printClusterStatus(w io.Writer, s *clustertool.ClusterStatus) {
 		printLine(w, "level 1; see: ottla cluster upgrade --help")
 	case s.Level > 1:
 		printLine(w, "level %d", s.Level)
+	}
+	printLine(w, "erasure: %s", s.Erasure.Summary())
+	for _, problem := range s.Erasure.Problems {
+		printLine(w, "erasure is held up: %s", phrase.Typed(problem))
+	}
+	for _, delay := range s.Erasure.Delays {
+		printLine(w, "erasure is delayed, because only what all brokers would delete is deleted: %s", phrase.Typed(delay))
 	}
 	requests := "unknown"
 	if s.Cost.Seconds > 0 {

@@ -164,6 +164,9 @@ func clusterProblems(r *overview.Report) (out []string) {
 	for _, difference := range r.Differences {
 		add("Settings differ: %s", phrase.Typed(difference))
 	}
+	if e := r.Erasure; e != nil && e.Overdue {
+		add("The erasure of deleted records is overdue.")
+	}
 	if r.Level > 1 && !r.Assessed {
 		add("Unfit brokers and differences of settings are unknown, because the controller did not report them.")
 	}

@@ -71,3 +71,13 @@ func TestClusterPageShowsProblems(t *testing.T) {
 		t.Errorf("text has become markup:\n%s", page)
 	}
 }
+
+func TestClusterPageShowsErasure(t *testing.T) {
+	before := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	report := &overview.Report{Level: 2, Assessed: true}
+	reportingSite(t, report).get("/cluster", "unknown which deleted records are gone", "not is gone")
+	report.Erasure = &overview.Erasure{Problems: []string{"a <b> is damaged"}, Delays: []string{"log.retention.ms is 1 or 2"}}
+	reportingSite(t, report).get("/cluster", "is not known yet", "held up: a <b> is damaged", "delayed", "log.retention.ms", "not is gone")
+	report.Erasure = &overview.Erasure{Before: &before, Overdue: true, LimitMillis: 7_200_000}
+	reportingSite(t, report).get("/cluster", "deleted before 2026-03-01 12:00:00 UTC is gone", "overdue", "not no unfit broker")
+}

@@ -46,7 +46,7 @@ var clientKeys = []string{
 	"log.cleanup.policy", "log.cleaner.enable", "log.cleaner.max.compaction.lag.ms", "message.max.bytes", "compression.type",
 	"log.message.timestamp.type", "log.message.timestamp.before.max.ms", "log.message.timestamp.after.max.ms",
 	"num.partitions", "default.replication.factor", "auto.create.topics.enable", "delete.topic.enable",
-	"transaction.max.timeout.ms", "group.share.delivery.count.limit", "store.delete.delay.ms",
+	"transaction.max.timeout.ms", "group.share.delivery.count.limit", "store.delete.delay.ms", "log.erase.deadline.ms",
 	"super.users", "allow.everyone.if.no.acl.found",
 }
 

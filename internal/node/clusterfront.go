@@ -44,14 +44,7 @@ func (s *clusterProcess) runLevel2(ctx context.Context) error {
 	m.Volume.Budget = volume.NewBudget()
 	c := &clusterFront{process: s, fail: fail, holdings: newHoldings(m.Volume), copyMemory: copier.NewMemory()}
 	m.OwnerLeaves = func() bool { return c.follower.Abandoned() }
-	m.Describe = func() member.Entry {
-		e := s.describe()
-		e.Splits, e.Copies, e.Volumes = true, true, c.holdings.entries()
-		if c.control.Load() != nil {
-			e.Unfit = unfitBrokers(c.follower.Layout(), c.view.Others())
-		}
-		return e
-	}
+	m.Describe = c.describe
 	m.Joined, m.Serve, m.Rank = c.start, c.becomeController, c.rank
 	err := s.runMember(running, m)
 	if ctx.Err() == nil {
@@ -131,6 +124,16 @@ func (c *clusterFront) isBroker(id int32) bool {
 	return found
 }
 
+// describe returns the descriptive fields of this broker's heartbeat.
+func (c *clusterFront) describe() member.Entry {
+	e, homes := c.process.describe(), c.holdings.homes()
+	e.Splits, e.Copies, e.Volumes, e.Erasure = true, true, entriesOf(homes), erasureOf(homes, c.process.o.Config, true)
+	if c.control.Load() != nil {
+		e.Unfit = unfitBrokers(c.follower.Layout(), c.view.Others())
+	}
+	return e
+}
+
 // others is like member.View.Roster. Without a controller, a topic's own retention may be outdated too.
 func (c *clusterFront) others() ([]member.Other, bool) {
 	others, current := c.view.Roster()
@@ -168,7 +171,7 @@ func (c *clusterFront) refreshGauges(now time.Time) {
 	}
 	m.ContactAge.Set(now.Sub(contact).Seconds())
 	m.Revision.Set(float64(c.catalog.Revision()))
-	m.Volumes.Set(float64(len(c.holdings.entries())))
+	m.Volumes.Set(float64(len(c.holdings.homes())))
 	unserved := 0
 	if running := c.control.Load(); running != nil {
 		unserved = running.Unserved()

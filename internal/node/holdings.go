@@ -97,13 +97,21 @@ func (s *holdings) report(to *control.Status) {
 	to.Drained = to.Drained || s.leaving
 }
 
-// entries returns the served volumes, for the broker's heartbeat.
-func (s *holdings) entries() (out []member.VolumeEntry) {
+// homes returns the homes of the served volumes.
+func (s *holdings) homes() (out []*home) {
 	for _, x := range s.sorted() {
 		if h := x.home.Load(); h != nil {
-			v := h.volume
-			out = append(out, member.VolumeEntry{Share: h.share, Epoch: v.Epoch(), Run: h.catalog.Run(), Position: v.Position(), Traffic: v.Traffic()})
+			out = append(out, h)
 		}
+	}
+	return out
+}
+
+// entriesOf describes served volumes, for the broker's heartbeat.
+func entriesOf(homes []*home) (out []member.VolumeEntry) {
+	for _, h := range homes {
+		v := h.volume
+		out = append(out, member.VolumeEntry{Share: h.share, Epoch: v.Epoch(), Run: h.catalog.Run(), Position: v.Position(), Traffic: v.Traffic()})
 	}
 	return out
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"ottla/internal/base/metrics"
 	"ottla/internal/cluster/member"
@@ -63,6 +64,14 @@ func (s *clusterProcess) runLevel1(ctx context.Context) error {
 	}
 	m := s.memberOptions(1)
 	m.StandBy = s.standBy
+	var serving atomic.Pointer[Node]
+	m.Describe = func() member.Entry {
+		e := s.describe()
+		if e.Erasure = erasureOf(nil, s.o.Config, true); serving.Load() != nil {
+			e.Erasure = erasureOf(slices.Collect(serving.Load().homes.all), s.o.Config, true)
+		}
+		return e
+	}
 	m.Rank = func() (fitter int, unfit bool) { // An owner whose disk is full steps down; see watchOffline.
 		if s.fitness().Problem != "" {
 			fitter = 1
@@ -77,6 +86,7 @@ func (s *clusterProcess) runLevel1(ctx context.Context) error {
 		if err != nil {
 			return nil, err // returning n would give a non-nil interface that holds a nil pointer
 		}
+		serving.Store(n)
 		s.requests.SetServes(true)
 		s.agreement.Load().catalog.Store(n.catalog)
 		return n, nil

@@ -55,6 +55,12 @@ func sumOfCounts(counts map[string]int64) (sum int64) {
 
 // overview implements broker.Options.Overview.
 func (n *Node) overview(ctx context.Context) *overview.Report {
+	r := n.overviewOfVolumes(ctx)
+	r.Erasure = n.erasure()
+	return r
+}
+
+func (n *Node) overviewOfVolumes(ctx context.Context) *overview.Report {
 	switch {
 	case n.cluster != nil:
 		return n.cluster.gatherOverview(ctx)

@@ -38,6 +38,7 @@ type Metrics struct {
 	Share        *Share
 	Certificates *Certificates
 	Migration    *Migration
+	Erasure      *Erasure
 
 	registry *prometheus.Registry
 	volumes  *volumes
@@ -70,6 +71,7 @@ func New() *Metrics {
 		Share:        newShare(registry),
 		Certificates: newCertificates(factory),
 		Migration:    newMigration(registry),
+		Erasure:      newErasure(factory),
 
 		registry: registry,
 		volumes:  volumes,

@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"ottla/internal/base/fanout"
 	"ottla/internal/cluster/objects"
+	"ottla/internal/storage/layout"
 )
 
 // formatVersion is the format version of the brokers' status entries and of the identity file.
@@ -61,6 +63,8 @@ type Entry struct {
 	Millis int64 `json:"millis,omitempty"`
 	// Fitness is nil in versions that neither judge the fitness of brokers nor respect the retention of other brokers.
 	Fitness *Fitness `json:"fitness,omitempty"`
+	// Erasure is nil in versions that do not erase deleted records within a deadline.
+	Erasure *Erasure `json:"erasure,omitempty"`
 	// Only the controller sets the following fields. Unfit has the reason for each broker that should have no volumes.
 	// Differences is like layout.Layout.Differences.
 	Unfit       map[int32]string `json:"unfit,omitempty"`
@@ -72,6 +76,24 @@ type Fitness struct {
 	Problem string `json:"problem,omitempty"` // why it cannot, or empty
 	// Stuck is the directory of the store in which the broker fails to create objects, if that is the problem.
 	Stuck string `json:"stuck,omitempty"`
+}
+
+// Erasure is a broker's promise for the volumes of Entry.Shares.
+type Erasure struct {
+	Before      time.Time `json:"before,omitzero"` // all records that were removed before it are gone; zero if unknown
+	LimitMillis int64     `json:"limit_ms"`        // the age that Before may reach
+	Problem     string    `json:"problem,omitempty"`
+}
+
+// Shares returns the shares of the volumes that the broker serves.
+func (e *Entry) Shares() (shares []layout.Share) {
+	if !e.Splits && e.State == Serves {
+		return []layout.Share{layout.Whole}
+	}
+	for _, v := range e.Volumes {
+		shares = append(shares, v.Share)
+	}
+	return shares
 }
 
 // changedSince reports whether e and the previously read entry come from different heartbeats.

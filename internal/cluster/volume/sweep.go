@@ -277,14 +277,22 @@ type Usage struct {
 func (v *Volume) Usage() Usage {
 	v.mu.Lock()
 	u := Usage{StoreBytes: v.mu.storeBytes, Swept: v.mu.swept}
-	e := &v.mu.erasure
-	if u.EraseProblem = cmp.Or(e.roundProblem, e.sweepProblem); e.reported > 0 {
-		u.ErasedBefore = time.UnixMilli(e.reported)
-	}
 	v.mu.Unlock()
+	u.ErasedBefore, u.EraseProblem = v.Erasure()
 	for _, c := range v.cachedFiles() {
 		u.NeededBytes += c.file.info().Size
 		u.LocalBytes += c.saved + c.unsaved
 	}
 	return u
+}
+
+// Erasure returns Usage.ErasedBefore and Usage.EraseProblem, without the cost of visiting all files.
+func (v *Volume) Erasure() (before time.Time, problem string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	e := &v.mu.erasure
+	if e.reported > 0 {
+		before = time.UnixMilli(e.reported)
+	}
+	return before, cmp.Or(e.roundProblem, e.sweepProblem)
 }

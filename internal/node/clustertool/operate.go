@@ -1,6 +1,7 @@
 package clustertool
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
 	"ottla/internal/node"
+	"ottla/internal/protocol/overview"
 	"ottla/internal/storage/layout"
 )
 
@@ -32,7 +34,8 @@ type ClusterStatus struct {
 	// VolumesWanted is above the length of Volumes while the cluster grows.
 	VolumesWanted uint32 `json:"volumes_wanted"`
 	// Fitness is nil if it is unknown, because there is no live controller or its version does not assess brokers.
-	Fitness *Assessment `json:"fitness"`
+	Fitness *Assessment       `json:"fitness"`
+	Erasure *overview.Erasure `json:"erasure"`
 }
 
 // Assessment is the controller's judgement of the brokers.
@@ -154,9 +157,12 @@ func Status(ctx context.Context, location string, measure time.Duration, logger 
 	s.Cost.Storage = float64(s.Bytes) / bytesPerGB * pricePerGBDay
 	s.measureCost()
 	s.Fitness = s.assessment()
+	var entries []member.Entry
 	for i := range s.Brokers {
 		s.Brokers[i].Settings = nil // they are not part of the status
+		entries = append(entries, s.Brokers[i].Entry)
 	}
+	s.Erasure = node.ErasureOf(entries, cmp.Or(s.Fitness, &Assessment{}).Differences)
 	return s, nil
 }
 

@@ -21,13 +21,14 @@ var ErrUnsupported = errors.New("the broker does not report volumes")
 
 // Report is the state of a cluster. Later versions may add fields.
 type Report struct {
-	Level   int      `json:"level"`   // of the store; 0 for a single broker, whose report is otherwise empty
+	Level   int      `json:"level"`   // of the store; 0 for a single broker, which reports only Erasure
 	Brokers []Broker `json:"brokers"` // ordered by id
 	Volumes []Volume `json:"volumes"` // ordered by number
 	// Assessed is set if the controller has responded and checks brokers. Otherwise Broker.Unfit and Differences may be
 	// outdated, and prove nothing if they are empty. At level 1, it is never set, but Differences is current.
 	Assessed    bool     `json:"assessed"`
 	Differences []string `json:"differences,omitempty"` // a sentence for each setting on which the brokers disagree
+	Erasure     *Erasure `json:"erasure,omitempty"`     // nil from earlier versions
 }
 
 // Broker is a member of the cluster.
