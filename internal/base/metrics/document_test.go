@@ -36,7 +36,7 @@ var sections = []struct{ title, prefixes, about string }{
 	{"Topics and partitions", "topics partition", "A partition is loaded at its first use, or in the background after a start."},
 	{"Log and disk", "log_", "A *commit pass* makes all appends since the previous pass durable together. A small pass writes to the *journal* instead of syncing each segment."},
 	{"Compaction", "cleaner_", ""},
-	{"Erasure", "erasure_", "See [the promise](erase.md) that these describe."},
+	{"Erasure", "erasure_", "Every broker reports [the promise](erase.md) for the whole cluster. The limit is ~log.erase.deadline.ms~, plus ~store.delete.delay.ms~ in a cluster."},
 	{"Producers", "producer_", "An *entry* is the state of one producer id on one partition, and a *birth* is the first batch of such a pair.\n" +
 		"Entries are in the *overlay* while they are in use, in the *hot* cache afterwards, and in the *cold* store on disk.\n" +
 		"The series for sources add them up by [application](commands.md#who-makes-producers): a user and a client id without its generated parts."},

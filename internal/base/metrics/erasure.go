@@ -12,8 +12,8 @@ func newErasure(f promauto.Factory) *Erasure {
 	const s = "erasure"
 	return &Erasure{
 		Before: f.NewGauge(gaugeOpts(s, "before_timestamp_seconds",
-			"Unix time before which all deleted records are gone from every file and object, in the whole cluster. 0 if that is unknown.")),
+			"Unix time before which all deleted records are gone, or 0 if unknown.")),
 		Limit: f.NewGauge(gaugeOpts(s, "limit_seconds",
-			"The age from which that time is overdue: log.erase.deadline.ms, plus store.delete.delay.ms in a cluster.")),
+			"Age at which that time is overdue.")),
 	}
 }

@@ -27,7 +27,7 @@ type Producers struct {
 func newProducers(r prometheus.Registerer) *Producers {
 	f := promauto.With(r)
 	const s = "producer"
-	entries := newSumVec(r, gaugeOpts(s, "entries", "Producer state entries, by where they are stored. An entry can be in several places; the cold count is an estimate."), "place")
+	entries := newSumVec(r, gaugeOpts(s, "entries", "Producer entries by place. One can be in several, and the cold count is an estimate."), "place")
 	memory := newSumVec(r, gaugeOpts(s, "memory_bytes", "Memory reserved for producer entries, without the cold store (ottla_cold_memory_bytes)."), "share")
 	lookups := f.NewCounterVec(counterOpts(s, "lookups_total", "Lookups of producer entries: in memory (hot), known to be new (new), or in the cold store."), []string{"outcome"})
 	return &Producers{

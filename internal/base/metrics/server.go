@@ -102,7 +102,7 @@ func UnpublishedServer() *Server { return newServer(promauto.With(nil)) }
 
 func newServer(f promauto.Factory) *Server {
 	const s = "server"
-	rejected := f.NewCounterVec(counterOpts(s, "connections_rejected_total", "Connections rejected because of max.connections (total) or max.connections.per.ip (per_ip)."), []string{"limit"})
+	rejected := f.NewCounterVec(counterOpts(s, "connections_rejected_total", "Connections above max.connections (total) or max.connections.per.ip (per_ip)."), []string{"limit"})
 	closed := f.NewCounterVec(counterOpts(s, "connections_closed_total", "Connections closed, by reason."), []string{"reason"})
 	m := &Server{
 		ConnectionsCurrent:       f.NewGauge(gaugeOpts(s, "connections", "Open connections.")),
@@ -119,7 +119,7 @@ func newServer(f promauto.Factory) *Server {
 		m.closed[r] = closed.WithLabelValues(r.String())
 	}
 	m.requests = f.NewCounterVec(counterOpts("", "requests_total", "Requests completed, by API."), []string{"api"})
-	m.failed = f.NewCounterVec(counterOpts("", "request_errors_total", "Requests that failed without a response, by API. Responses with an error code are not included."), []string{"api"})
+	m.failed = f.NewCounterVec(counterOpts("", "request_errors_total", "Requests that failed without any response, by API."), []string{"api"})
 	m.seconds = f.NewHistogramVec(latencyOpts("", "request_seconds", "Time from the last byte of a request until its response is written, by API."), []string{"api"})
 	m.apis, m.other = map[int16]*API{}, m.newAPI("other", true)
 	return m

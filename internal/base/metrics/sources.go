@@ -49,7 +49,7 @@ func newSources(r prometheus.Registerer) *Sources {
 	a := &allSources{
 		births:       prometheus.NewCounter(counterOpts("producer", "births_total", "New producers, counted at the first batch of a producer id on each partition.")),
 		living:       describe("living", "Pairs of partition and producer id that have written within producer.id.expiration.ms."),
-		sourceBirths: describe("source_births_per_second", "Recent rate of new producers per second, for the 10 most active sources (user and client id).", "user", "client_id"),
+		sourceBirths: describe("source_births_per_second", "Recent new producers per second, for the 10 most active sources.", "user", "client_id"),
 		sourceLiving: describe("source_living", "The part of ottla_producer_living that belongs to each of the 10 most active sources.", "user", "client_id"),
 		sourceLeaked: describe("source_leaked", "Producers that an application created in the last 5 minutes if it leaks, and 0 if it does not.", "user", "client_id"),
 	}
