@@ -114,6 +114,7 @@ type fetch struct {
 	throttle      int32       // milliseconds
 	quota         *fetchQuota // nil if the client has none
 	withheld      bool        // the client is over its quota, and gets no records
+	cold          coldReads
 }
 
 func (b *Broker) handleFetch(_ context.Context, r *wire.Request) wire.Reply {
@@ -207,6 +208,7 @@ func (f *fetch) Wait(ctx context.Context) (wire.Response, error) {
 	}
 	load := loadBound{parent: ctx}
 	defer load.end()
+	f.cold.Context = ctx
 	f.charge()
 	if f.bytesMin <= 0 || !f.deadline.After(time.Now()) {
 		f.catchUp(&load)
@@ -235,12 +237,14 @@ func (f *fetch) Wait(ctx context.Context) (wire.Response, error) {
 
 // readAll reads what every partition has, up to the limits of the request.
 func (f *fetch) readAll(load *loadBound) error {
+	defer f.cold.end()
 	left, first := f.bytesMax, true
 	for i := range f.parts {
 		part := &f.parts[i]
 		if part.p == nil {
 			continue
 		}
+		f.cold.rest, f.cold.left = f.parts[i:], left
 		if err := f.read(load, part, left, first); err != nil {
 			f.Release()
 			return err
@@ -309,6 +313,9 @@ func (f *fetch) readRecords(ctx context.Context, part *fetchPart, end, left int6
 	}
 	if f.locate(ctx, part, bytesMax, end) {
 		return nil
+	}
+	if part.p.Loaded() { // Otherwise ctx bounds the load.
+		ctx = &f.cold
 	}
 	r, aborted, err := f.readPartition(ctx, part, fetchBuffers.get(bytesMax, part.highWater-part.want.offset), part.want.offset, int(bytesMax), first)
 	r.Data = fetchBuffers.fit(r.Data)

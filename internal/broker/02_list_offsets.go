@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/fanout"
 	"ottla/internal/protocol/batch"
 	"ottla/internal/protocol/summary"
 	"ottla/internal/protocol/wire"
@@ -86,14 +87,15 @@ func (b *Broker) listOffsets(ctx context.Context, r *wire.Request, req *kmsg.Lis
 	load := loadBound{parent: ctx}
 	defer load.end()
 	twice := duplicatePartitions(req)
+	var searches []timeSearch
 	for i := range req.Topics {
 		rt := &req.Topics[i]
 		t := kmsg.NewListOffsetsResponseTopic()
-		t.Topic = rt.Topic
+		t.Topic, t.Partitions = rt.Topic, make([]kmsg.ListOffsetsResponseTopicPartition, len(rt.Partitions))
 		may := b.may(r, opDescribe, ofTopic, rt.Topic)
 		for j := range rt.Partitions {
-			rp := &rt.Partitions[j]
-			p := kmsg.NewListOffsetsResponseTopicPartition()
+			rp, p := &rt.Partitions[j], &t.Partitions[j]
+			p.Default()
 			p.Partition = rp.Partition
 			switch {
 			case !may:
@@ -101,11 +103,17 @@ func (b *Broker) listOffsets(ctx context.Context, r *wire.Request, req *kmsg.Lis
 			case twice[topicPartition{rt.Topic, rp.Partition}]:
 				p.ErrorCode = codeInvalidRequest
 			default:
-				b.listOffset(&load, r, req, rt.Topic, rp, &p)
+				if s := b.listOffset(&load, r, req, rt.Topic, rp, p); s.p != nil {
+					searches = append(searches, s)
+				}
 			}
-			t.Partitions = append(t.Partitions, p)
 		}
 		resp.Topics = append(resp.Topics, t)
+	}
+	// Each search may wait for a cluster's store several times.
+	errs := fanout.All(len(searches), coldPartitionsMax, func(i int) error { return searches[i].run(req) })
+	for i, err := range errs {
+		b.failOffset(req, searches[i].p, searches[i].out, err)
 	}
 	return resp
 }
@@ -129,37 +137,51 @@ func duplicatePartitions(req *kmsg.ListOffsetsRequest) map[topicPartition]bool {
 	return seen
 }
 
-// listOffset answers one partition.
-func (b *Broker) listOffset(load *loadBound, r *wire.Request, req *kmsg.ListOffsetsRequest, topic string, rp *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
+// listOffset fills in the response for one partition, or returns the search that will.
+func (b *Broker) listOffset(load *loadBound, r *wire.Request, req *kmsg.ListOffsetsRequest, topic string, rp *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) (none timeSearch) {
 	if since, known := timestampSince(rp.Timestamp); !known || req.Version < since {
 		out.ErrorCode = codeUnsupportedVersion
-		return
+		return none
 	}
 	p, _, code := b.partitionByName(r, topic, rp.Partition)
 	if p == nil {
 		out.ErrorCode = code
-		return
+		return none
 	}
 	if out.ErrorCode = checkLeaderEpoch(p, rp.CurrentLeaderEpoch); out.ErrorCode != codeNone {
-		return
+		return none
 	}
-	at, found, err := findOffset(load, p, rp.Timestamp, visibleTo(req))
+	s, err := load.caughtUp(p)
+	switch {
+	case err != nil, rp.Timestamp == timestampLatestTiered, rp.Timestamp == timestampEarliestPendingUpload:
+	case rp.Timestamp >= 0 || rp.Timestamp == timestampMax:
+		return timeSearch{load.of(p), p, rp.Timestamp, visibleTo(req)(s), out}
+	default:
+		var at batch.TimestampOffset
+		if at, err = boundOffset(load.of(p), p, s, rp.Timestamp, visibleTo(req)(s)); err == nil {
+			setOffset(req, out, at)
+		}
+	}
+	b.failOffset(req, p, out, err)
+	return none
+}
+
+// failOffset sets the error code for err, unless that is nil.
+func (b *Broker) failOffset(req *kmsg.ListOffsetsRequest, p *partition.Partition, out *kmsg.ListOffsetsResponseTopicPartition, err error) {
 	if errors.Is(err, partition.ErrUncommitted) { // as while Kafka's high watermark is behind
 		out.ErrorCode = codeOffsetNotAvailable
 		if req.Version < listOffsetsNotAvailableMin {
 			out.ErrorCode = codeLeaderNotAvailable
 		}
-		return
-	}
-	if err != nil {
+	} else if err != nil {
 		out.ErrorCode = b.code("list offsets of "+p.Dir(), err)
-		return
 	}
-	if found {
-		out.Timestamp, out.Offset = at.Timestamp, at.Offset
-		if req.Version >= listOffsetsEpochMin {
-			out.LeaderEpoch = at.LeaderEpoch
-		}
+}
+
+func setOffset(req *kmsg.ListOffsetsRequest, out *kmsg.ListOffsetsResponseTopicPartition, at batch.TimestampOffset) {
+	out.Timestamp, out.Offset = at.Timestamp, at.Offset
+	if req.Version >= listOffsetsEpochMin {
+		out.LeaderEpoch = at.LeaderEpoch
 	}
 }
 
@@ -176,41 +198,43 @@ func visibleTo(req *kmsg.ListOffsetsRequest) func(partition.State) int64 {
 	}
 }
 
-// findOffset follows Partition.fetchOffsetForTimestamp.
-func findOffset(load *loadBound, p *partition.Partition, timestamp int64, visible func(partition.State) int64) (at batch.TimestampOffset, found bool, err error) {
-	at = batch.TimestampOffset{Offset: -1, Timestamp: -1, LeaderEpoch: noEpoch}
+// boundOffset returns the latest or the earliest offset. With timeSearch, it follows Partition.fetchOffsetForTimestamp.
+func boundOffset(ctx context.Context, p *partition.Partition, s partition.State, timestamp, end int64) (at batch.TimestampOffset, err error) {
+	at = batch.TimestampOffset{Offset: end, Timestamp: -1, LeaderEpoch: p.LeaderEpoch()}
+	if timestamp != timestampLatest {
+		at.Offset = s.LogStart
+	}
 	// The next batches of a running copy have epochs below the leader's. librdkafka and franz-go order positions by
 	// epoch first, so after a position with the leader's epoch they would take all later ones for older.
-	copying := p.Settings().ReadOnly
-	s, err := load.caughtUp(p)
-	if err != nil {
-		return at, false, err
+	if p.Settings().ReadOnly || timestamp != timestampLatest && s.LogStart < s.End {
+		at.LeaderEpoch, err = p.EpochAt(ctx, at.Offset)
 	}
-	ctx := load.of(p)
-	end := visible(s)
-	switch timestamp {
-	case timestampLatest:
-		at.Offset, at.LeaderEpoch = end, p.LeaderEpoch()
-		if copying {
-			at.LeaderEpoch, err = p.EpochAt(ctx, end)
-		}
-		return at, true, err
-	case timestampEarliest, timestampEarliestLocal:
-		at.Offset, at.LeaderEpoch = s.LogStart, p.LeaderEpoch()
-		if s.LogStart < s.End || copying {
-			at.LeaderEpoch, err = p.EpochAt(ctx, s.LogStart)
-		}
-		return at, true, err
-	case timestampLatestTiered, timestampEarliestPendingUpload:
-		return at, false, nil
-	case timestampMax:
-		// The end is looked up again: a record that was committed meanwhile may be the one that is found, and must not hide the others.
-		if at, found, err = p.MaxTimestamp(ctx); err == nil {
-			s, err = p.State(ctx)
-		}
-		end = visible(s)
-	default:
-		at, found, err = p.OffsetForTimestamp(ctx, timestamp)
+	return at, err
+}
+
+// timeSearch is the part of a lookup that reads the log. The searches of a request run concurrently.
+type timeSearch struct {
+	ctx       context.Context
+	p         *partition.Partition
+	timestamp int64 // or timestampMax
+	end       int64 // of the records that the client may see
+	out       *kmsg.ListOffsetsResponseTopicPartition
+}
+
+// run sets the offset in s.out if it finds a record.
+func (s timeSearch) run(req *kmsg.ListOffsetsRequest) (err error) {
+	var at batch.TimestampOffset
+	var found bool
+	if s.timestamp != timestampMax {
+		at, found, err = s.p.OffsetForTimestamp(s.ctx, s.timestamp)
+	} else if at, found, err = s.p.MaxTimestamp(s.ctx); err == nil {
+		// The record that was found may have been committed in the meantime, and must not hide the others.
+		var state partition.State
+		state, err = s.p.State(s.ctx)
+		s.end = visibleTo(req)(state)
 	}
-	return at, found && at.Offset < end, err
+	if err == nil && found && at.Offset < s.end {
+		setOffset(req, s.out, at)
+	}
+	return err
 }

@@ -16,7 +16,6 @@ import (
 	"ottla/internal/base/iolock"
 	"ottla/internal/coordination/coordinator"
 	"ottla/internal/security/login"
-	"ottla/internal/storage/partition"
 )
 
 // These tests cover races between two requests. Each forces one request to run between two steps of the other.
@@ -179,20 +178,15 @@ func TestMaxTimestampDuringAppend(t *testing.T) {
 	s := newStack(t)
 	topic := s.topic("t", 1)
 	s.fill(topic, 0, 1, "old")
-	load := loadBound{parent: t.Context()}
-	defer load.end()
-	meanwhile := sync.OnceFunc(func() {
-		// Wait for the clock to advance, so that the new record has a larger timestamp.
-		for began := time.Now().UnixMilli(); time.Now().UnixMilli() == began; {
-			runtime.Gosched()
-		}
-		s.fill(topic, 0, 1, "new")
-	})
-	at, found, err := findOffset(&load, topic.Partitions[0], timestampMax, func(now partition.State) int64 {
-		meanwhile() // append a record after findOffset has read the partition's offsets
-		return now.HighWatermark
-	})
-	if err != nil || !found {
-		t.Errorf("found %v at %+v, %v", found, at, err)
+	// The search starts with the end of the log before the new record.
+	out := kmsg.NewListOffsetsResponseTopicPartition()
+	search := timeSearch{ctx: t.Context(), p: topic.Partitions[0], timestamp: timestampMax, end: 1, out: &out}
+	// Wait for the clock to advance, so that the new record has a larger timestamp.
+	for began := time.Now().UnixMilli(); time.Now().UnixMilli() == began; {
+		runtime.Gosched()
+	}
+	s.fill(topic, 0, 1, "new")
+	if err := search.run(&kmsg.ListOffsetsRequest{ReplicaID: replicaConsumer}); err != nil || out.Offset < 0 {
+		t.Errorf("got %+v, %v", out, err)
 	}
 }

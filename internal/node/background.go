@@ -130,6 +130,7 @@ func (h *home) retainLoop(ctx context.Context) {
 		}
 		h.eachPartitionInParallel(ctx, func(p *partition.Partition) {
 			_, err := p.Retain(h.background.load, time.Now())
+			p.Summarize(ctx)
 			if err != nil && ctx.Err() == nil && !errors.Is(err, partition.ErrDeleted) && !errors.Is(err, seglog.ErrOffline) && !disk.NoSpaceLeft(err) {
 				h.logger.Warn("failed to apply retention; will retry at the next check", "partition", p.Dir(), "error", err)
 			}

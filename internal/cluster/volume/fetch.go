@@ -18,11 +18,15 @@ const (
 	// These constants control the read-ahead of a fetch, which downloads file data that is not cached on the local
 	// disk. The first fetch of a file is extended to only fetchMin bytes, because a takeover needs just a few bytes
 	// from each of thousands of files. Each later fetch is extended to fetchGrowth times the length of the previous
-	// one, up to fetchMax for sequential reads and smallFetchBytes for others.
+	// one, up to fetchMax for sequential reads and smallFetchBytes for others. Consumers do not depend on this;
+	// see prefetch.go.
 	fetchMin, smallFetchBytes, fetchMax, fetchGrowth = 4 << 10, 256 << 10, 4 << 20, 4
 	// fetchesMax limits concurrent fetches larger than smallFetchBytes, which compete with commits for bandwidth.
 	// smallFetchesMax limits smaller fetches, which are dominated by latency.
 	fetchesMax, smallFetchesMax = 8, 192
+	// slotTimeMax is how long a small fetch or a download counts against its limit. One client request reads many
+	// partitions in parallel, and could otherwise fill all slots with requests for an object that hangs.
+	slotTimeMax = 2 * time.Second
 	// placesMax is the maximum number of objects that a corruption report lists.
 	placesMax = 8
 	// optionalTries is the number of attempts that a checkpoint or a prefetch makes to read a byte range from the
@@ -65,6 +69,12 @@ func (v *Volume) fetch(ctx context.Context, f *file, local disk.File, p []byte, 
 	if reads.Err() != nil {
 		return 0, context.Cause(reads)
 	}
+	if cache {
+		if d, _ := v.downloads.find(f, span{off, off + 1}); d != nil {
+			return v.readDownload(ctx, d, local, p, off)
+		}
+	}
+	disk.BeforeWait(ctx)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(reads, func() { cancel(context.Cause(reads)) })()
@@ -76,7 +86,8 @@ func (v *Volume) fetch(ctx context.Context, f *file, local disk.File, p []byte, 
 		case <-ctx.Done():
 			return 0, context.Cause(ctx)
 		}
-		s.to = max(s.to, off+f.readAhead(off))
+		// Stop at the next download. If one has started at off in the meantime, the span is empty.
+		_, s.to = v.downloads.find(f, span{off, max(s.to, off+f.readAhead(off))})
 	}
 	f.mu.Lock()
 	gaps, pieces, drops := f.local.gaps(span{off, min(s.to, f.size)}), f.pieces, f.drops
@@ -193,6 +204,9 @@ func (v *Volume) getPiece(ctx context.Context, p piece, tries int) ([]byte, erro
 // limit. An owner also gives up an object that keeps failing while the store works (failing.go). The store's error is
 // never wrapped, because callers would take fs.ErrNotExist or io.EOF to be about their file.
 func (v *Volume) getRange(ctx context.Context, object string, s span, tries int) (data []byte, err error) {
+	if ctx.Value(downloadKey{}) != nil {
+		return v.getOnce(ctx, object, s)
+	}
 	slots := v.smallFetches
 	if s.bytes() > smallFetchBytes+2*storedBlockBytes { // allow for partial blocks and checksums
 		slots = v.fetches
@@ -218,12 +232,11 @@ func (v *Volume) getRange(ctx context.Context, object string, s span, tries int)
 		}
 		// Acquire the semaphore separately for each attempt, so that the retries for one unreadable object do not block
 		// all other reads.
-		select {
-		case slots <- struct{}{}:
-			defer func() { <-slots }()
-		case <-ctx.Done():
-			return ctx.Err()
+		release, err := acquireSlot(ctx, slots, slots == v.smallFetches)
+		if err != nil {
+			return err
 		}
+		defer release()
 		data, err = store.Get(ctx, object, s.from, s.bytes())
 		if tries--; tries == 0 {
 			giveUp()
@@ -237,10 +250,7 @@ func (v *Volume) getRange(ctx context.Context, object string, s span, tries int)
 		v.mu.unreadable[object], v.mu.failing[object] = true, l.failure
 		return nil, l.failure.readError()
 	case err != nil && ctx.Err() != nil:
-		// A client may time out before a request that hangs does. Its next read must not wait in the same way.
-		if time.Since(started) >= lastTryMax && v.mu.failing[object] == nil && !v.inspected {
-			v.mu.failing[object] = &failingError{object: object} // without a time, it causes a retest but no pause
-		}
+		v.noteHangLocked(object, started)
 		return nil, context.Cause(ctx)
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, &objectError{object, "is missing"}
@@ -250,6 +260,33 @@ func (v *Volume) getRange(ctx context.Context, object string, s span, tries int)
 	}
 	delete(v.mu.failing, object)
 	return data, nil
+}
+
+// acquireSlot waits for a slot of a semaphore. If expires is set, the slot is free again after slotTimeMax.
+func acquireSlot(ctx context.Context, slots chan struct{}, expires bool) (release func(), err error) {
+	select {
+	case slots <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	free := func() { <-slots }
+	if !expires {
+		return free, nil
+	}
+	timer := time.AfterFunc(slotTimeMax, free)
+	return func() {
+		if timer.Stop() {
+			free()
+		}
+	}, nil
+}
+
+// noteHangLocked records that a read of an object has ended without a result, if it took long. A client may time out
+// before a request that hangs does, and its next read must not wait in the same way.
+func (v *Volume) noteHangLocked(object string, started time.Time) {
+	if time.Since(started) >= lastTryMax && v.mu.failing[object] == nil && !v.inspected {
+		v.mu.failing[object] = &failingError{object: object} // without a time, it causes a retest but no pause
+	}
 }
 
 // retest reads one byte of an object that has failed or hung before. It returns an error if that fails although the

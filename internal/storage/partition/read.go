@@ -136,6 +136,21 @@ func (p *Partition) Read(ctx context.Context, dst []byte, offset int64, bytesMax
 	return ReadResult{Data: data, State: p.state(l)}, err
 }
 
+// Prefetch prepares a Read of a loaded partition; see seglog.Log.Prefetch.
+func (p *Partition) Prefetch(ctx context.Context, offset, bytesMax int64) int64 {
+	if l := p.log.Load(); l != nil {
+		return l.Prefetch(ctx, offset, bytesMax)
+	}
+	return 0
+}
+
+// Summarize prepares the lookups by time of a loaded partition's next owner; see seglog.Log.Summarize.
+func (p *Partition) Summarize(ctx context.Context) {
+	if l := p.log.Load(); l != nil {
+		l.Summarize(ctx)
+	}
+}
+
 // Located is a result of Locate.
 type Located struct {
 	*seglog.Span

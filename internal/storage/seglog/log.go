@@ -20,6 +20,7 @@ type cursor struct {
 	seg         *segment
 	offset, pos int64
 	stops       []logfile.OffsetEntry // where the reader's next spans probably end; never modified
+	pace        pace
 }
 
 // Log is one partition's directory: an append-only sequence of batches in segments.
@@ -102,6 +103,8 @@ type Log struct {
 		sync.Mutex
 		segments    []*segment
 		maxima      []int64 // of the timestamps; see maxima.go
+		summaryRead bool    // see summary.go
+		summarySum  uint32  // of the summary's content, as last read or written
 		tail        *tail   // index state of the active segment; nil while idle
 		durable     Position
 		committed   Position

@@ -15,7 +15,8 @@ import (
 // The first segment is omitted because the log start may be inside it, so its largest timestamp may belong to a deleted
 // record. The active segment is omitted because it grows.
 //
-// The list is filled lazily, as far as a search needs it. After a restart, this reads one time index entry per segment.
+// The list is filled lazily, as far as a search needs it. After a restart, this reads one time index entry per segment,
+// or the summary of summary.go.
 // Removing or replacing segments clears the list, which is then refilled from the timestamps cached in the segments.
 
 // extendMaximaLocked fills maxima up to the first segment with a timestamp of at least ts, or up to the last closed

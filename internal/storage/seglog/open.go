@@ -254,6 +254,9 @@ func (r *recovery) segments(names []string) error {
 		first++
 	}
 	for _, name := range names {
+		if name == logfile.TimesFileName && l.store.ordered {
+			continue // see summary.go
+		}
 		base, isSegment := logfile.AnySegmentBase(name)
 		_, live := slices.BinarySearch(bases[first:], base)
 		_, isMark := logfile.ParseErasedMark(name)

@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,8 @@ type view struct {
 	stops []logfile.OffsetEntry
 	// request, if not nil, ends the waits of the view's reads for a cluster's store.
 	request context.Context
+	// pace is that of the read that ended where this one starts.
+	pace pace
 }
 
 // reader returns the reader for the view's batches.
@@ -81,13 +84,13 @@ func (l *Log) ReadContext(ctx context.Context, dst []byte, offset int64, bytesMa
 }
 
 func (l *Log) read(ctx context.Context, dst []byte, offset int64, bytesMax int, atLeastOne bool) ([]byte, error) {
-	for {
+	for before := (pace{}); ; {
 		v, next, err := l.viewAt(offset)
 		if err != nil || v.s == nil {
 			return dst, err
 		}
 		if l.store.ordered { // A local disk needs no context, and saves the allocation.
-			v.request = ctx
+			v.request, v.pace = ctx, cmp.Or(v.pace, before)
 		}
 		n := len(dst)
 		dst, err = l.readView(dst, v, offset, bytesMax, atLeastOne)
@@ -100,7 +103,7 @@ func (l *Log) read(ctx context.Context, dst []byte, offset int64, bytesMax int, 
 		if next < 0 {
 			return dst, nil
 		}
-		offset = next
+		offset, before = next, v.pace
 	}
 }
 
@@ -125,6 +128,9 @@ func (l *Log) viewAt(offset int64) (v view, next int64, err error) {
 		next = l.mu.segments[i+1].base
 	}
 	for _, c := range l.mu.cursors {
+		if c.offset == offset { // also at the end of the previous segment
+			v.pace = c.pace
+		}
 		if c.seg == v.s && c.offset == offset && c.pos > 0 {
 			v.hint, v.stops = c.pos, c.stops
 			return v, next, nil
@@ -180,6 +186,10 @@ func (l *Log) remember(c cursor) {
 
 // readView reads from one segment; io.EOF says that it holds nothing at or behind offset.
 func (l *Log) readView(dst []byte, v view, offset int64, bytesMax int, atLeastOne bool) ([]byte, error) {
+	early := v.hint >= 0 && atLeastOne // One request then brings both the header and the records.
+	if early {
+		v.announce(v.hint, int64(bytesMax))
+	}
 	pos, h, err := l.seek(v, offset)
 	if err != nil {
 		return dst, err
@@ -190,6 +200,9 @@ func (l *Log) readView(dst []byte, v view, offset int64, bytesMax int, atLeastOn
 			return dst, nil
 		}
 		want = h.Size()
+	}
+	if !early {
+		v.announce(pos, want)
 	}
 	n := len(dst)
 	dst = slices.Grow(dst, int(want))[:n+int(want)]
@@ -207,7 +220,7 @@ func (l *Log) readView(dst []byte, v view, offset int64, bytesMax int, atLeastOn
 	} else if err != nil {
 		_ = v.verifyAt(pos+int64(whole), v.limit) // a volume must not keep or copy the damaged bytes
 	}
-	l.remember(cursor{seg: v.s, offset: last + 1, pos: pos + int64(whole)})
+	l.remember(cursor{seg: v.s, offset: last + 1, pos: pos + int64(whole), pace: v.pace})
 	return dst[:n+whole], nil
 }
 

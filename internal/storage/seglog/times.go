@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"ottla/internal/base/disk"
 	"ottla/internal/protocol/batch"
 	"ottla/internal/storage/logfile"
 )
@@ -101,20 +102,19 @@ func (l *Log) viewMax(v view) (batch.TimestampOffset, error) {
 			return t.Max, nil
 		}
 	}
-	m, err := l.closedMax(v)
-	if err == nil {
-		l.mu.Lock()
-		s.maxTimestamp, s.timestampKnown = m, true
-		l.mu.Unlock()
+	if err := l.loadClosedMax(v); err != nil {
+		return logfile.NoMaximum, err
 	}
-	return m, err
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return s.maxTimestamp, nil
 }
 
 // closedMax reads the last time entry, which the roll has put there.
 func (l *Log) closedMax(v view) (batch.TimestampOffset, error) {
 	s := v.s
 	last := func() (batch.TimestampOffset, error) {
-		e, found, err := v.lookupTime(-1, func(logfile.TimeEntry) bool { return true })
+		e, found, err := v.lastTime()
 		if err != nil || !found {
 			return logfile.NoMaximum, err
 		}
@@ -131,6 +131,20 @@ func (l *Log) closedMax(v view) (batch.TimestampOffset, error) {
 		return logfile.NoMaximum, err
 	}
 	return last()
+}
+
+// lastTime returns the last entry of the time index, with a single read.
+func (v view) lastTime() (e logfile.TimeEntry, found bool, err error) {
+	err = v.s.withIndex(logfile.TimeIndexSuffix, logfile.TimeEntryBytes, -1, func(f disk.File, n int) error {
+		if n == 0 {
+			return nil
+		}
+		var b [logfile.TimeEntryBytes]byte
+		err := logfile.ReadFull(v.index(f), b[:], int64(n-1)*logfile.TimeEntryBytes)
+		e, found = logfile.DecodeTimeEntry(b[:]), err == nil
+		return err
+	})
+	return e, found, err
 }
 
 // searchTime looks for the first record of the view that is not older than ts.

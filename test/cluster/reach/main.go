@@ -42,6 +42,8 @@ var sections = []section{
 	{"takeover/segments", "kill -9 after much data in a few active segments", 4, 1200, true, takeover},
 	{"cache/few", "the size of the local copy while a few partitions are written and read", 4, 3072, false, cache},
 	{"cache/many", "the same with many partitions", 2000, 3072, false, cache},
+	{"replay/one", "one consumer reads a partition that is only in the store", 1, 2048, true, replay},
+	{"replay/many", "the same with many partitions", 100, 2048, true, replay},
 	// 20 GB
 	{"upload", "uploaded bytes and the longest wait, with retention and topic deletions", 40, 19074, true, upload},
 	// 5 GB
@@ -89,7 +91,7 @@ func parseFlags() (o options) {
 		return nil
 	})
 	flag.IntVar(&o.partitions, "partitions", 0, "the number of partitions; 0 uses the section's default")
-	flag.Int64Var(&o.mib, "mib", 0, "takeover, cache, upload, scale, split: the MiB to produce; 0 uses the section's default")
+	flag.Int64Var(&o.mib, "mib", 0, "takeover, cache, replay, upload, scale, split: the MiB to produce; 0 uses the section's default")
 	flag.IntVar(&o.producers, "producers", 16, "the maximum number of producers; each has five requests in flight")
 	flag.IntVar(&o.requestKiB, "request-kib", 1000, "the size of a produce request, if that is at least 1 KiB for each partition")
 	flag.Int64Var(&o.cacheMiB, "cache-mib", 64, "cache: store.cache.bytes in MiB")
