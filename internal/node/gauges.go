@@ -25,12 +25,8 @@ func (n *Node) scraped(page http.Handler) http.Handler {
 		for h := range n.homes.all {
 			h.refreshGauges(r.Context(), now)
 		}
-		erasure, before := n.erasure(), 0.0
-		if erasure.Before != nil {
-			before = float64(erasure.Before.Unix())
-		}
-		n.metrics.Erasure.Before.Set(before)
-		n.metrics.Erasure.Limit.Set(float64(erasure.LimitMillis) / 1000)
+		erasure := n.erasure()
+		n.metrics.Erasure.Set(erasure.Before, time.Duration(erasure.LimitMillis)*time.Millisecond)
 		page.ServeHTTP(w, r)
 	})
 }
