@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -48,6 +49,7 @@ func TestTakeoverSkipsOldSegments(t *testing.T) {
 		local, store := disk.NewMem(), onGet{storeWithSegments(t), func(name string) {
 			if strings.HasPrefix(name, dataPrefix) {
 				reads.Add(1)
+				<-time.After(time.Millisecond)
 			}
 		}}
 		v := openWith(t, Options{Store: store, Local: local, Dormant: logfile.OldSegments})
@@ -60,9 +62,11 @@ func TestTakeoverSkipsOldSegments(t *testing.T) {
 		if len(sizes) != oldSegments || sizes[filepath.Base(segmentName(7))] != 200 || err != nil {
 			t.Errorf("%d sizes, %v", len(sizes), err)
 		}
+		var readers sync.WaitGroup
 		for i := range oldSegments {
-			mustHave(t, v, segmentName(i), segmentContent(i))
+			readers.Go(func() { mustHave(t, v, segmentName(i), segmentContent(i)) })
 		}
+		readers.Wait()
 		if reads.Load() > 1+windowMisses {
 			t.Errorf("%d reads for %d files", reads.Load(), oldSegments)
 		}

@@ -17,6 +17,8 @@ const (
 	nearbyIdleMax = time.Minute
 	// After windowMisses requests for tiny pieces in one aligned window of an object, the whole window is read.
 	windowBytes, windowMisses = smallFetchBytes, 8
+	// windowWaitMax is how long other readers wait for that, before they send their own requests.
+	windowWaitMax = time.Second
 	// windowsMax limits the windows whose requests are counted. At the limit, all counts start again.
 	windowsMax = 4096
 )
@@ -34,6 +36,7 @@ type nearbyCache struct {
 	order    []*heldRange // oldest first
 	bytes    int64
 	misses   map[objectRange]int
+	reading  map[objectRange]chan struct{} // for each window that is being read, closed when that ends
 	expiry   *time.Timer
 }
 
@@ -106,22 +109,33 @@ func (c *nearbyCache) read(p piece) []byte {
 	return nil
 }
 
-// miss counts a request within a window, and reports whether the caller should read the whole window instead. That
-// caller must then call forget.
-func (c *nearbyCache) miss(window objectRange) bool {
+// miss counts a request within a window. If the window is being read, it returns a channel that is closed when that
+// ends. If first is set, the caller must do the read, and then call finish.
+func (c *nearbyCache) miss(window objectRange) (done chan struct{}, first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if done := c.reading[window]; done != nil {
+		return done, false
+	}
 	if c.misses == nil || len(c.misses) >= windowsMax {
 		c.misses = map[objectRange]int{}
 	}
-	c.misses[window]++
-	return c.misses[window] == windowMisses
+	if c.misses[window]++; c.misses[window] < windowMisses {
+		return nil, false
+	}
+	if c.reading == nil {
+		c.reading = map[objectRange]chan struct{}{}
+	}
+	delete(c.misses, window)
+	c.reading[window] = make(chan struct{})
+	return c.reading[window], true
 }
 
-func (c *nearbyCache) forget(window objectRange) {
+func (c *nearbyCache) finish(window objectRange) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.misses, window)
+	close(c.reading[window])
+	delete(c.reading, window)
 }
 
 // readNearby returns the content of p, which must not be a list, from memory or from a read of its whole window. It
@@ -139,10 +153,18 @@ func (v *Volume) readNearby(ctx context.Context, p piece, tries int) ([]byte, er
 	}
 	from := s.from / windowBytes * windowBytes
 	window := objectRange{p.Object, span{from, from + windowBytes + storedBlockBytes}} // includes a piece on the border
-	if !v.nearby.miss(window) {
+	switch done, first := v.nearby.miss(window); {
+	case done == nil:
 		return nil, nil
+	case !first:
+		select {
+		case <-done:
+		case <-ctx.Done():
+		case <-time.After(windowWaitMax):
+		}
+		return v.nearby.read(p), nil
 	}
-	defer v.nearby.forget(window)
+	defer v.nearby.finish(window)
 	data, err := v.getRange(ctx, p.Object, window.span, tries)
 	if err != nil {
 		return nil, err

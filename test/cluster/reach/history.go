@@ -43,7 +43,10 @@ func history(ctx context.Context, r *run) error {
 		err = h.measure(ctx, &before, b, "the start", start, counts)
 	}
 	if err == nil {
-		err = errors.Join(h.awaitQuiet(ctx), printMemory("memory of the broker that has merged", b), b.Stop(ctx))
+		err = b.Stop(ctx)
+	}
+	if err == nil {
+		err = h.merge(ctx)
 	}
 	if err == nil {
 		fmt.Println("after merging:")
@@ -53,6 +56,15 @@ func history(ctx context.Context, r *run) error {
 		return err
 	}
 	return h.measureSettled(ctx)
+}
+
+// merge runs a broker that starts to merge without the usual delay, until it has finished.
+func (h *pastLoad) merge(ctx context.Context) error {
+	b, err := h.startBroker(ctx, "log.retention.check.interval.ms=2000")
+	if err != nil {
+		return err
+	}
+	return errors.Join(h.awaitQuiet(ctx), printMemory("memory of the broker that has merged", b), b.Stop(ctx))
 }
 
 func (h *pastLoad) measureSettled(ctx context.Context) error {
@@ -140,7 +152,7 @@ func (h *pastLoad) awaitQuiet(ctx context.Context) error {
 		case last.Position != position:
 			position, changed = last.Position, time.Now()
 		case time.Since(changed) >= h.quiet:
-			fmt.Printf("the last commit came %.0f s after the reset\n", changed.Sub(start).Seconds())
+			fmt.Printf("merging took %.0f s\n", changed.Sub(start).Seconds())
 			return nil
 		}
 	}

@@ -99,7 +99,7 @@ func parseFlags() (o options) {
 	flag.IntVar(&o.busyRate, "busy", 30, "latency: the load of the busy volume in MB/s")
 	flag.DurationVar(&o.duration, "for", time.Minute, "throughput: how long the broker is measured")
 	flag.IntVar(&o.weeks, "weeks", 260, "history: the segments of each partition")
-	flag.DurationVar(&o.quiet, "quiet", 45*time.Second, "history: the time without a commit after which merging has settled")
+	flag.DurationVar(&o.quiet, "quiet", 20*time.Second, "history: the time without a commit after which merging has settled")
 	flag.DurationVar(&o.timeout, "timeout", 30*time.Minute, "the time after which a section fails")
 	flag.BoolVar(&o.untimed, "untimed", false, "check only the limits on bytes, for a machine that is not idle")
 	flag.BoolVar(&o.keep, "keep", false, "keep the store and the local copies; the logs of a failed section are always kept")
