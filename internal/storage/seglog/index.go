@@ -27,7 +27,7 @@ const (
 // withIndex opens an index file and calls fn with its number of entries; n below zero asks the file's size. A missing
 // file of a segment that holds data is corrupt: it has to be rebuilt.
 func (s *segment) withIndex(suffix string, entryBytes int64, n int, fn func(f disk.File, n int) error) error {
-	f, err := s.log.store.fs.Open(s.path(suffix))
+	f, err := s.log.store.fs.openIndex(s.path(suffix))
 	if err == nil {
 		defer f.Close()
 	}

@@ -91,14 +91,6 @@ type storeFS struct {
 	s *Store
 }
 
-// Peek implements disk.Peeker.
-func (f storeFS) Peek(name string, bytesMax int64) ([]byte, bool) {
-	if p, can := f.FS.(disk.Peeker); can {
-		return p.Peek(name, bytesMax)
-	}
-	return nil, false
-}
-
 // lazyFS returns the file system for changes that must be durable only before later ones are. An ordered file system
 // guarantees that by itself, and there each sync would wait for a commit.
 func (s *Store) lazyFS() disk.FS {

@@ -20,6 +20,8 @@ import (
 // reads or writes holds a reference: it is taken under Log.mu while the segment is in the list, and a dropped segment
 // is unlinked by whoever gives back the last one. That is what makes readers safe against retention: pointer and
 // reference are acquired under one lock, so there is no moment between them.
+//
+// A broker may hold hundreds of thousands, so small fields are adjacent: the struct just fits into 256 bytes.
 type segment struct {
 	log  *Log
 	base int64
@@ -46,6 +48,8 @@ type segment struct {
 	replaced atomic.Bool
 	frozen   map[string]disk.File // index files by suffix, set before replaced; closed with the last reference
 	ringSlot int32                // guarded by fileCache.mu: place in the ring plus one, 0 for none
+	// unmergeable is set when Merge has found a corrupt batch, or one without a timestamp.
+	unmergeable atomic.Bool
 
 	open struct {
 		iolock.Mutex
@@ -59,14 +63,12 @@ type segment struct {
 	timestampKnown bool
 	indexUnsynced  bool // rolled, and the index files were not synced since
 
+	txnIndexed bool // it has its .txnindex, if it needs one; guarded by Log.trimMu
+
 	tombstoneBytes atomic.Pointer[int64] // nil until copiedTombstoneBytes has needed it
 
 	summary atomic.Pointer[logfile.Summary] // nil until loadSummary has needed it
 	first   atomic.Pointer[int64]           // nil until firstTimestamp has needed it
-	// unmergeable is set when Merge has found a corrupt batch, or one without a timestamp.
-	unmergeable atomic.Bool
-
-	txnIndexed bool // it has its .txnindex, if it needs one; guarded by Log.trimMu
 }
 
 func newSegment(l *Log, base, size int64, exists bool) *segment {

@@ -112,7 +112,7 @@ func (l *Log) prefetchTimes(ctx context.Context, s *segment) {
 
 // prefetchLastTime needs no reference to s, because a hint for a file that has taken its name does no harm.
 func (s *segment) prefetchLastTime(ctx context.Context) disk.Presence {
-	f, err := s.log.store.fs.Open(s.path(logfile.TimeIndexSuffix))
+	f, err := s.log.store.fs.openIndex(s.path(logfile.TimeIndexSuffix))
 	if err != nil {
 		return disk.Local
 	}

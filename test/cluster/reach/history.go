@@ -58,9 +58,9 @@ func history(ctx context.Context, r *run) error {
 	return h.measureSettled(ctx)
 }
 
-// merge runs a broker that starts to merge without the usual delay, until it has finished.
+// merge runs a broker that merges without the usual delays, until it has finished.
 func (h *pastLoad) merge(ctx context.Context) error {
-	b, err := h.startBroker(ctx, "log.retention.check.interval.ms=2000")
+	b, err := h.startBroker(ctx, "log.retention.check.interval.ms=2000", "store.commit.interval.ms=0")
 	if err != nil {
 		return err
 	}
