@@ -22,7 +22,7 @@ type Erasure struct {
 // Summary returns the promise, or its absence, as a sentence without a capital or a period.
 func (e *Erasure) Summary() string {
 	if e.Before == nil {
-		return "it is not known yet which deleted records are gone"
+		return "the time before which deleted records are gone is not known yet"
 	}
 	text := "everything that was deleted before " + phrase.ClockSeconds(*e.Before) + " is gone"
 	if e.Overdue {
