@@ -88,6 +88,7 @@ func (v *Volume) startErasure() {
 	}
 	due := time.UnixMilli(e.round).Add(v.o.EraseDeadline / roundsPerDeadline)
 	v.running.Go(func() { v.eraseLoop(due) })
+	v.running.Go(v.stopIfCutOff)
 }
 
 // erasedIn returns b.Erased for a checkpoint of this volume, which may be nil. It returns 0 if the time comes from an
