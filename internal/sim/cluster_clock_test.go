@@ -31,12 +31,20 @@ func (c *simCluster) within(limit time.Duration, what string, check func() error
 	}
 }
 
+// skip lets any amount of time pass at no cost. All brokers must have been stopped or killed.
+func (c *simCluster) skip(d time.Duration) {
+	c.running.Wait()
+	c.clock.resume.Store(time.Now().Add(d).Unix())
+	elapse(d)
+}
+
 // clockCheckInterval is how often a clockWatch checks the fake clock, in real time.
 const clockCheckInterval = 2 * time.Second
 
 // clockWatch panics if a sync.Mutex has stopped the fake clock, which would otherwise hang the test.
 type clockWatch struct {
 	ticked atomic.Bool
+	resume atomic.Int64 // tick pauses until this Unix time
 	close  context.CancelFunc
 }
 
@@ -61,7 +69,7 @@ func watchClock() *clockWatch {
 
 // tick must be called inside the bubble.
 func (w *clockWatch) tick(ctx context.Context) {
-	for timing.Sleep(ctx, time.Second) {
+	for timing.Sleep(ctx, max(time.Second, time.Until(time.Unix(w.resume.Load(), 0)))) {
 		w.ticked.Store(true)
 	}
 }

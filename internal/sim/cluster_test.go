@@ -69,6 +69,7 @@ type simCluster struct {
 	o       simOptions
 	store   *objects.Mem // direct access, without faults, latency or counts
 	peers   peers.Mem
+	clock   *clockWatch
 	running sync.WaitGroup // all processes, including killed ones whose goroutines have yet to exit
 
 	mu        sync.Mutex
@@ -105,7 +106,7 @@ func simulate(t *testing.T, o simOptions, test func(t *testing.T, c *simCluster)
 	synctest.Test(t, func(t *testing.T) {
 		go clock.tick(t.Context())
 		c := &simCluster{
-			t: t, o: o, store: o.store, changed: make(chan struct{}), random: rand.New(rand.NewPCG(o.seed, 0)),
+			t: t, o: o, store: o.store, clock: clock, changed: make(chan struct{}), random: rand.New(rand.NewPCG(o.seed, 0)),
 			processes: map[int32]*simProcess{}, disks: map[int32]*disk.Mem{}, listeners: map[string]*simListener{},
 			frozen: map[int32]bool{}, storeCuts: map[int32]bool{}, linkCuts: map[[2]int32]bool{}, fullDisks: map[int32]bool{},
 		}
