@@ -20,10 +20,13 @@ const (
 	TimeIndexSuffix = ".timeindex"
 	TxnIndexSuffix  = ".txnindex"
 	TempSuffix      = ".tmp"
+	// MergedSuffix names an empty file that marks a segment as merged. Versions that do not merge remove it when they
+	// open the log, and their checks accept the name.
+	MergedSuffix = ".merged" + TempSuffix
 )
 
 // SegmentSuffixes lists the suffixes of all files that belong to a segment.
-var SegmentSuffixes = [...]string{LogSuffix, IndexSuffix, TimeIndexSuffix, TxnIndexSuffix, KeysSuffix}
+var SegmentSuffixes = [...]string{LogSuffix, IndexSuffix, TimeIndexSuffix, TxnIndexSuffix, KeysSuffix, MergedSuffix}
 
 // SegmentName returns the name of a segment file. As in Kafka, it is the base offset in twenty digits, plus the suffix.
 func SegmentName(base int64, suffix string) string { return fmt.Sprintf("%020d%s", base, suffix) }

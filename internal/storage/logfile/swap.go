@@ -70,14 +70,15 @@ func FinishSwaps(fsys disk.FS, dir string, names []string) (changed bool, err er
 }
 
 // RemoveReplaced durably removes the files in names that the swap file for [base, end) replaces. It keeps the first
-// segment, which the final rename overwrites. It also removes TimesFileName, which describes the old segments.
+// segment, which the final rename overwrites, and its mark of a merge. It also removes TimesFileName, which describes
+// the old segments.
 func RemoveReplaced(fsys disk.FS, dir string, names []string, base, end int64) error {
 	if err := fsys.Remove(filepath.Join(dir, TimesFileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	for _, name := range names {
 		at, isSegment := AnySegmentBase(name)
-		if !isSegment || at < base || at >= end || name == SegmentName(base, LogSuffix) {
+		if !isSegment || at < base || at >= end || name == SegmentName(base, LogSuffix) || name == SegmentName(base, MergedSuffix) {
 			continue
 		}
 		if err := fsys.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -197,7 +197,7 @@ func (c *headCopier) copyFirst(b batch.Batch, w *cleanWriter) error {
 		}
 		out, result, err := filter.Apply(nil, b)
 		if err == nil && result.Kept == 0 {
-			out = batch.AppendEmpty(nil, h)
+			out, err = c.emptied(h)
 		}
 		if err == nil {
 			b, err = batch.ParseOne(out)
@@ -214,6 +214,16 @@ func (c *headCopier) copyFirst(b batch.Batch, w *cleanWriter) error {
 		return err
 	}
 	return w.Add(b.Header(), b.Bytes())
+}
+
+// emptied returns what remains of a straddling batch that has no record from the log start on. If no later batch has
+// the segment's time, it gets a record below the log start for that; see keepTime. There may be no offset before it.
+func (c *headCopier) emptied(h batch.Header) ([]byte, error) {
+	if c.newestAt > h.LastOffset() {
+		return batch.AppendEmpty(nil, h), nil
+	}
+	h.Attributes &= batch.AttributeTransactional
+	return batch.Build(nil, h, batch.CodecNone, []batch.Record{{Timestamp: c.newest, Value: []byte{}}})
 }
 
 // keepTime ensures that the new segment has a timestamp, given its first batch. Otherwise retention would go by its

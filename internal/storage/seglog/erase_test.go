@@ -310,6 +310,49 @@ func TestEraseDoesNotPostponeRetention(t *testing.T) {
 	}
 }
 
+// TestEraseOfEmptiedBatchKeepsTime starts the log in the gap at the end of a compacted batch, in a segment without
+// timestamps. No batch before it can carry the segment's time.
+func TestEraseOfEmptiedBatchKeepsTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem, cfg := disk.NewMem(), testConfig()
+		cfg.RetentionMillis, cfg.SegmentMillis = 10_000, 0
+		s := openStore(t, mem)
+		l := openLog(t, s, OpenOptions{Config: cfg})
+		raw, err := batch.Build(nil, batch.Header{ProducerID: 7, LastOffsetDelta: 2}, batch.CodecNone,
+			[]batch.Record{{Timestamp: batch.NoTimestamp, Key: []byte(secret(0)), Value: []byte(secret(0))}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b, err := batch.ParseOne(raw)
+		if err != nil {
+			t.Fatal(err)
+		}
+		mustAppend(t, l, b)
+		appendSecrets(t, l, 1, batch.CodecNone, batch.NoTimestamp)
+		l.ReleaseFiles()
+		for start := int64(1); start <= 2; start++ {
+			advance(4 * time.Second)
+			mustDeleteRecords(t, l, start)
+			mustErase(t, s)
+			wantErased(t, mem, start)
+		}
+		if _, headers := readKeyed(t, l); len(headers) != 2 || headers[0].ProducerID != 7 || headers[0].LastOffset() != 2 {
+			t.Errorf("headers %+v", headers)
+		}
+		closeStore(t, s)
+		wantSound(t, mem)
+		s = openStore(t, mem)
+		defer closeStore(t, s)
+		l = openLog(t, s, OpenOptions{Config: cfg})
+		for want := range 2 {
+			advance(1500 * time.Millisecond)
+			if n, err := l.Retain(time.Now()); n != want || err != nil {
+				t.Fatalf("deleted %d segments, want %d; %v", n, want, err)
+			}
+		}
+	})
+}
+
 func TestRetainDropsEmptiedSegment(t *testing.T) {
 	s := openStore(t, disk.NewMem())
 	defer closeStore(t, s)

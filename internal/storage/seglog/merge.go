@@ -99,7 +99,7 @@ func (c *cleaning) runLen(segments []*segment, ends []int64) (n int) {
 	return n
 }
 
-// remainsDivisible reports whether retention would recognize the merged run; see divisible.
+// remainsDivisible reports whether retention would recognize the merged run without its mark; see divisible.
 func (c *cleaning) remainsDivisible(run []*segment) (bool, error) {
 	if c.cfg.Compact {
 		return true, nil
@@ -133,6 +133,9 @@ func (c *cleaning) mergeRun(run []*segment, end int64) error {
 	}
 	if err == nil {
 		err = w.finish()
+	}
+	if err == nil {
+		err = l.markMerged(run[0])
 	}
 	if err != nil {
 		l.removeCleaned(w.f, run[0].base)
@@ -199,7 +202,7 @@ func (c *cleaning) copySegment(s *segment, end, holes int64, content []byte, w *
 			return fmt.Errorf("%w: expected offset %d at byte %d, found %d", ErrCorrupt, next, at, h.BaseOffset)
 		case err != nil:
 			return nil
-		case h.RecordCount > 0 && h.MaxTimestamp <= batch.NoTimestamp && (c.cfg.Delete || !c.cfg.Compact):
+		case h.RecordCount > 0 && h.MaxTimestamp <= batch.NoTimestamp:
 			return errNoTimestamp
 		}
 		if err := w.Add(h, b.Bytes()); err != nil {

@@ -15,11 +15,36 @@ import (
 // therefore also moves the log start into such a segment, from batch to batch. That is never later than the original
 // segments would have gone, and deletes only batches that are themselves past the limit.
 //
-// Nothing is stored about merges, because an older version would not maintain it.
+// A merged segment has a mark (logfile.MergedSuffix). An older version removes it, so its timestamps must tell too.
+
+// markMerged marks the first segment of a run. The swap that follows makes the mark durable. If there is no swap, the
+// mark only lets retention delete batches that are due.
+func (l *Log) markMerged(s *segment) error {
+	l.trimMu.Lock() // The name belongs to the segment only while that is in the list, and the log is not deleted.
+	defer l.trimMu.Unlock()
+	if _, err := l.swapEnd([]*segment{s}); err != nil {
+		return err
+	}
+	f, err := l.store.fs.Create(s.path(logfile.MergedSuffix))
+	if err == nil {
+		err = f.Close()
+	}
+	if err != nil {
+		return l.ioError("mark a merged segment of", err)
+	}
+	return nil
+}
+
+// isMarkedMerged reports whether the segment has the mark. After an error, retention is only late.
+func (s *segment) isMarkedMerged() bool {
+	_, err := s.log.store.fs.Stat(s.path(logfile.MergedSuffix))
+	return err == nil
+}
 
 // divisible reports whether a closed segment may have been merged. The caller holds trimMu and a reference.
 func (l *Log) divisible(s *segment, cfg *Config) (bool, error) {
-	if s.base < l.holes || s.base < l.start.Load() { // compacted, or the rest of a segment that may have been wider
+	// A compacted segment may have been several, and a partly deleted one may have been wider.
+	if s.base < l.holes || s.base < l.start.Load() || s.isMarkedMerged() {
 		return true, nil
 	}
 	wide, err := l.exceedsSegmentMillis(s, s, cfg)
@@ -84,24 +109,44 @@ func (l *Log) retainedFrom(cfg *Config, now time.Time) (start int64, err error) 
 		return 0, nil
 	}
 	defer v.s.release()
+	// A compacted log exceeds retention.bytes whenever enough updates await compaction. Its oldest batches are then
+	// live keys, which Kafka keeps unless their whole segment is in excess.
+	if excess > 0 && cfg.Compact && !v.s.isMarkedMerged() {
+		excess = 0
+	}
 	if cfg.RetentionMillis < 0 && excess <= 0 {
 		return 0, nil
 	}
 	if ok, err := l.divisible(v.s, cfg); err != nil || !ok {
 		return 0, err
 	}
-	pos, _, err := l.seek(v, l.start.Load())
+	return l.skipDue(v, func(h batch.Header, endPos int64) bool {
+		return endPos <= excess ||
+			cfg.RetentionMillis >= 0 && h.MaxTimestamp > batch.NoTimestamp && now.UnixMilli()-h.MaxTimestamp > cfg.RetentionMillis
+	})
+}
+
+// skipDue returns the offset after the batches from the log start on that are due, or 0. The caller holds trimMu.
+func (l *Log) skipDue(v view, isDue func(h batch.Header, endPos int64) bool) (start int64, err error) {
+	next, gapsBelow := l.start.Load(), max(l.holes, l.sparse.Load())
+	pos, _, err := l.seek(v, next)
 	sc := logfile.NewScanner(v.s, pos, v.limit)
 	defer sc.Close()
 	for err == nil {
 		var h batch.Header
 		at := sc.Pos
-		if h, err = sc.Next(); err == nil {
-			expired := cfg.RetentionMillis >= 0 && h.MaxTimestamp > batch.NoTimestamp && now.UnixMilli()-h.MaxTimestamp > cfg.RetentionMillis
-			if due := expired || sc.Pos <= excess; !due && h.RecordCount > 0 || h.LastOffset() >= v.end {
+		h, err = sc.Next()
+		// No checksum covers the base offset, and a corrupt one must not move the log start past live batches. Where
+		// gaps are allowed, only the next batch reveals it. The first batch may straddle the log start.
+		if err == nil && (h.BaseOffset < next && at > pos || h.BaseOffset > max(next, gapsBelow)) {
+			err = fmt.Errorf("%w: expected offset %d at byte %d of segment %d, found %d", ErrCorrupt, next, at, v.s.base, h.BaseOffset)
+		}
+		if err == nil {
+			next = h.LastOffset() + 1
+			if due := isDue(h, sc.Pos); !due && h.RecordCount > 0 || next > v.end {
 				return start, nil
 			} else if err = sc.Verify(h); err == nil && due { // A corrupt timestamp must not delete anything.
-				start = h.LastOffset() + 1
+				start = next
 			}
 		}
 		err = v.s.batchDamage(at, sc.Pos, err)

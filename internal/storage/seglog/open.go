@@ -260,7 +260,8 @@ func (r *recovery) segments(names []string) error {
 		base, isSegment := logfile.AnySegmentBase(name)
 		_, live := slices.BinarySearch(bases[first:], base)
 		_, isMark := logfile.ParseErasedMark(name)
-		if isSegment && !live || strings.HasSuffix(name, logfile.TempSuffix) && !isMark || !isSegment && strings.HasSuffix(name, logfile.CleanedSuffix) {
+		unfinished := strings.HasSuffix(name, logfile.TempSuffix) && !isMark || strings.HasSuffix(name, logfile.CleanedSuffix)
+		if isSegment && !live || !isSegment && unfinished {
 			if err := r.remove(name); err != nil {
 				return err
 			}
