@@ -35,11 +35,11 @@ const (
 var errNoTimestamp = errors.New("seglog: a batch has no timestamp")
 
 // Merge replaces at most one run of small closed segments by one segment, and counts it in the Segments and the
-// BytesWritten of the result. It merges the compacted part of a compacted log, and other logs only if they have no
-// retention limit. It does nothing while the log is being compacted. throttle is as in CleanOptions.
+// BytesWritten of the result. It merges only logs without a retention limit, and of a compacted log only the compacted
+// part. It does nothing while the log is being compacted. throttle is as in CleanOptions.
 func (l *Log) Merge(ctx context.Context, throttle func(bytes int) time.Duration) (CleanStats, error) {
 	cfg := l.config()
-	if !cfg.Compact && (cfg.RetentionMillis >= 0 || cfg.RetentionBytes >= 0) || !l.cleanMu.TryLock() {
+	if cfg.RetentionMillis >= 0 || cfg.RetentionBytes >= 0 || !l.cleanMu.TryLock() {
 		return CleanStats{}, nil
 	}
 	defer l.cleanMu.Unlock()

@@ -43,8 +43,14 @@ func (s *segment) isMarkedMerged() bool {
 
 // divisible reports whether a closed segment may have been merged. The caller holds trimMu and a reference.
 func (l *Log) divisible(s *segment, cfg *Config) (bool, error) {
-	// A compacted segment may have been several, and a partly deleted one may have been wider.
-	if s.base < l.holes || s.base < l.start.Load() || s.isMarkedMerged() {
+	switch {
+	case s.isMarkedMerged():
+		return true, nil
+	case cfg.Compact || s.base < l.holes:
+		// Compaction joins old keys with newer ones. Kafka keeps them until the whole segment is due, and applications
+		// come to rely on that.
+		return false, nil
+	case s.base < l.start.Load(): // it may have been wider
 		return true, nil
 	}
 	wide, err := l.exceedsSegmentMillis(s, s, cfg)
@@ -109,11 +115,6 @@ func (l *Log) retainedFrom(cfg *Config, now time.Time) (start int64, err error) 
 		return 0, nil
 	}
 	defer v.s.release()
-	// A compacted log exceeds retention.bytes whenever enough updates await compaction. Its oldest batches are then
-	// live keys, which Kafka keeps unless their whole segment is in excess.
-	if excess > 0 && cfg.Compact && !v.s.isMarkedMerged() {
-		excess = 0
-	}
 	if cfg.RetentionMillis < 0 && excess <= 0 {
 		return 0, nil
 	}

@@ -117,6 +117,21 @@ func TestSizeLimitSparesCompactedSegment(t *testing.T) {
 	}
 }
 
+// TestTimeLimitSparesCompactedSegment has an expired key in a segment with a newer one.
+func TestTimeLimitSparesCompactedSegment(t *testing.T) {
+	s, cfg := openStore(t, disk.NewMem()), slowConfig()
+	defer closeStore(t, s)
+	cfg.Compact, cfg.RetentionMillis = true, 2*weekMillis
+	l := openLog(t, s, OpenOptions{Config: cfg})
+	mustAppend(t, l, mkBatch(t, 1, testEpochTime, 20, 1))
+	mustAppend(t, l, mkBatch(t, 1, testEpochTime+weekMillis/2, 20, 1))
+	mustAppend(t, l, mkBatch(t, 1, testEpochTime+2*weekMillis, 20, 1))
+	noteCompacted(t, l)
+	if err := retainAll(l, time.UnixMilli(testEpochTime+2*weekMillis+1000)); err != nil || l.Start() != 0 || len(l.Segments()) != 2 {
+		t.Errorf("the log starts at %d, and has %d segments; %v", l.Start(), len(l.Segments()), err)
+	}
+}
+
 // TestMergeLeavesOutUndatedCompacted checks a log without retention, which may get it later.
 func TestMergeLeavesOutUndatedCompacted(t *testing.T) {
 	s, cfg := openStore(t, disk.NewMem()), slowConfig()
