@@ -15,9 +15,9 @@ import (
 
 // withErasureFault writes to a cluster, and calls fault, during which only the reported time is checked. Afterwards the
 // deadline applies again.
-func withErasureFault(t *testing.T, brokers int32, volumes int, fault func(w *erasureWorld, doomed *ledgerTopic)) {
+func withErasureFault(t *testing.T, brokers int32, volumes int, fault func(w *erasureWorld, doomed *ledgerTopic), settings ...string) {
 	t.Helper()
-	o := simOptions{brokers: brokers, latency: likeS3, settings: []string{fmt.Sprint("store.volumes=", volumes)}}
+	o := simOptions{brokers: brokers, latency: likeS3, settings: append(settings, fmt.Sprint("store.volumes=", volumes))}
 	withErasure(t, o, newTally(), func(w *erasureWorld) {
 		w.create(&ledgerTopic{name: "permanent", partitions: int32(volumes)})
 		doomed := w.create(&ledgerTopic{name: "doomed", partitions: int32(volumes)})[0].topic
@@ -33,16 +33,16 @@ func withErasureFault(t *testing.T, brokers int32, volumes int, fault func(w *er
 	})
 }
 
-// TestErasureWaitsForLaggingVolume deletes a topic while a broker hears nothing from the controller. The broker keeps
-// its volume, whose rounds find no garbage.
+// TestErasureWaitsForLaggingVolume deletes a topic while a broker hears nothing from the controller. The rounds of its
+// volume find no garbage. The deadline is so short that several pass before the cluster overcomes the fault.
 func TestErasureWaitsForLaggingVolume(t *testing.T) {
 	withErasureFault(t, 2, 2, func(w *erasureWorld, doomed *ledgerTopic) {
 		controller := w.k.locate(toController())
 		w.c.onCall(func(call peerCall) peers.Fault { return peers.Fault{LoseResponse: call.to == controller} })
 		w.k.routes[toAnyBroker()] = controller
 		w.deleteTopic(doomed)
-		w.watch(eraseLimit)
-	})
+		w.watch(30 * time.Second)
+	}, "log.erase.deadline.ms=8000", "store.delete.delay.ms=0")
 }
 
 // TestErasureWithControllerCutOff cuts the controller off when a round writes a checkpoint, and then deletes a topic.
@@ -86,6 +86,21 @@ func cutOffInRound(w *erasureWorld, doomed *ledgerTopic, from string) {
 	w.unreported = 0
 	w.checkErased("half a deadline after the cut")
 	w.watch(eraseDeadline / 2)
+}
+
+// TestErasureWithFrequentTakeovers gives each owner less time than lies between two rounds.
+func TestErasureWithFrequentTakeovers(t *testing.T) {
+	withErasure(t, simOptions{brokers: 1, latency: likeS3}, newTally(), func(w *erasureWorld) {
+		w.work()
+		for range 8 {
+			w.c.kill(1)
+			w.restart(1)
+			w.watch(eraseDeadline / 6)
+		}
+		if e := w.reported(); e.Before == nil || e.Overdue || w.confirmed < len(w.removed) {
+			t.Error(e.Summary())
+		}
+	})
 }
 
 // TestErasureAfterLongOutage checks that the cluster recovers after all brokers have abandoned their volumes.

@@ -121,8 +121,9 @@ func (v *Volume) eraseLoop(due time.Time) {
 	period, pause := v.o.EraseDeadline/roundsPerDeadline, v.limitSweepWait(firstSweepWait)
 	for retry := pause; timing.Sleep(v.ctx, max(time.Until(due), pause)); {
 		// A data directory needs a while after a takeover to know its time. If it stays unknown, for example because of
-		// one damaged partition, the round still erases the records of the others.
-		for wait := pause; v.filesErased() == 0 && wait < period/4 && timing.Sleep(v.ctx, wait); {
+		// one damaged partition, the round still erases the records of the others. With a short deadline, pause equals
+		// the limit, and the directory needs a little longer than that.
+		for wait := pause; v.filesErased() == 0 && wait <= period/4 && timing.Sleep(v.ctx, wait); {
 			wait *= 2
 		}
 		if due = time.Now().Add(period); v.content.Load() == nil {
