@@ -280,7 +280,7 @@ func TestEraseDoesNotPostponeRetention(t *testing.T) {
 				cfg.RetentionMillis = 10_000
 				s := openStore(t, mem)
 				l := openLog(t, s, OpenOptions{Config: cfg})
-				first := int64(batch.NoTimestamp)
+				first := batch.NoTimestamp
 				if dated {
 					first = time.Now().UnixMilli()
 				}
