@@ -34,15 +34,17 @@ func blocking(r *migrate.Response) (list []string) {
 func (f *fixture) holdBack() {
 	metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(f.Context(), f.client)
 	f.must(err)
+	for _, t := range metadata.Topics {
+		for i := range t.Partitions { // they are in any order
+			t.Partitions[i].Replicas = append(t.Partitions[i].Replicas, 7)
+		}
+	}
 	f.source.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		f.source.KeepControl()
 		resp := *metadata
 		resp.Version = req.GetVersion()
 		return &resp, nil, true
 	})
-	for _, t := range metadata.Topics {
-		t.Partitions[0].Replicas = append(t.Partitions[0].Replicas, 7)
-	}
 	f.source.ControlKey(int16(kmsg.OffsetForLeaderEpoch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		f.source.KeepControl()
 		resp := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
