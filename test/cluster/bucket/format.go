@@ -166,6 +166,12 @@ type broker struct {
 	Fitness                *struct{ Problem, Stuck string }
 	Unfit                  map[uint64]string
 	Differences            []string
+	Erasure                *erasure
+}
+
+type erasure struct {
+	Before, Problem string
+	LimitMillis     uint64 `json:"limit_ms"`
 }
 
 type servedVolume struct {
