@@ -56,7 +56,7 @@ func appendText(b []byte, text string) []byte {
 // changeBuffer holds the encoded changes of one commit. It splits them into parts as they arrive, with spare capacity
 // for each part's checksum, so that a large commit is never copied.
 type changeBuffer struct {
-	parts [][]byte // each part but the last is partBytes long
+	parts [][]byte // each part but the last is partBytes long, unless join was called
 	bytes int64
 }
 
@@ -83,6 +83,15 @@ func (b *changeBuffer) write(p []byte) {
 			*last = slices.Grow(*last, min(size+n, partBytes-size)+crc32.Size)
 		}
 		*last, p = append(*last, p[:n]...), p[n:]
+	}
+}
+
+// join appends the changes of another buffer, which must not be used afterwards. A large one is not copied.
+func (b *changeBuffer) join(other changeBuffer) {
+	if len(other.parts) > 1 {
+		b.parts, b.bytes = append(b.parts, other.parts...), b.bytes+other.bytes
+	} else if other.bytes > 0 {
+		b.write(other.parts[0])
 	}
 }
 

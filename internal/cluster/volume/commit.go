@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"ottla/internal/cluster/logdb"
 )
 
 const (
@@ -77,7 +79,7 @@ func notify(c chan<- struct{}) {
 	}
 }
 
-// run is the commit loop. It writes one log object at a time; changes that arrive during a commit share the next one.
+// run is the commit loop. It makes one commit at a time; changes that arrive during a commit share the next one.
 func (v *Volume) run() {
 	defer close(v.ended)
 	for began := (time.Time{}); ; {
@@ -133,14 +135,18 @@ func (v *Volume) Hold(d time.Duration) {
 	v.signal()
 }
 
-// confirmPending completes the waiting ConfirmOwnership calls with one read from the store. No commit may be in
-// progress.
+// confirmPending completes the waiting ConfirmOwnership calls with one request. No commit may be in progress.
 func (v *Volume) confirmPending() (owned bool) {
 	v.mu.Lock()
 	confirmations := v.mu.confirmations
 	v.mu.confirmations = nil
 	v.mu.Unlock()
-	return v.settle(confirmations, v.awaitStore(0, func() error { return v.log.confirmOwnership(v.ctx) }))
+	return v.settle(confirmations, v.awaitStore(0, func() error {
+		if v.tail != nil {
+			return v.confirmTail()
+		}
+		return v.log.confirmOwnership(v.ctx)
+	}))
 }
 
 // settle sends err to the given ConfirmOwnership calls. A non-nil err also fails the volume.
@@ -155,44 +161,63 @@ func (v *Volume) settle(confirmations []chan error, err error) (owned bool) {
 	return err == nil
 }
 
+// changeSet is the content of one commit.
+type changeSet struct {
+	changes changeBuffer
+	ready   *base      // an uploaded checkpoint that takes effect with the commit, or nil
+	cut     *base      // a checkpoint that starts after the commit, or nil
+	row     logdb.Mark // the last row of the database that the commit includes or follows
+}
+
 // commit makes all buffered changes durable. It also completes the ConfirmOwnership calls that started before it.
 func (v *Volume) commit() (owned bool) {
 	v.mu.Lock()
-	changes, count, confirmations, ready := v.mu.changes, v.mu.count, v.mu.confirmations, v.mu.ready
-	v.mu.changes, v.mu.confirmations = changeBuffer{}, nil
-	v.mu.bytes += changes.bytes
-	v.mu.positions++
-	cut := v.cutLocked()
+	b, count, confirmations := changeSet{changes: v.mu.changes, ready: v.mu.ready}, v.mu.count, v.mu.confirmations
+	v.mu.changes, v.mu.confirmations, v.mu.ready = changeBuffer{}, nil, nil
+	v.mu.bytes += b.changes.bytes
+	write := v.commitToTail
+	if v.tail == nil {
+		write = v.appendToLog
+		v.mu.positions++
+	}
+	b.cut = v.cutLocked()
 	v.broadcastLocked() // The buffer is empty again, so blocked writers can fill it during this commit.
 	v.mu.Unlock()
-	started, n := time.Now(), uint64(0)
-	err := v.awaitStore(changes.bytes, func() (err error) {
-		n, err = v.log.append(v.ctx, changes, ready)
-		return err
-	})
-	if !v.settle(confirmations, err) {
+	started := time.Now()
+	if !v.settle(confirmations, v.awaitStore(b.changes.bytes, func() error { return write(b) })) {
 		return false
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.last.Store(n)
 	v.mu.done, v.mu.committed = count, time.Now()
-	v.meter.committed.Add(changes.bytes)
-	if v.mu.preparing && ready == nil {
+	v.meter.committed.Add(b.changes.bytes)
+	if v.mu.preparing && b.ready == nil {
 		v.mu.rested = time.Now().Add(min(time.Since(started), prepareRestMax))
 	}
 	v.broadcastLocked()
-	if ready != nil {
-		v.mu.ready = nil
-		v.adoptLocked(ready)
+	return true
+}
+
+// appendToLog writes a commit to the log in the store, and then adopts and starts its checkpoints.
+func (v *Volume) appendToLog(b changeSet) error {
+	n, err := v.log.append(v.ctx, b)
+	if err != nil {
+		return err
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.last.Store(n)
+	v.mu.logged = time.Now()
+	if b.ready != nil {
+		v.adoptLocked(b.ready)
 		v.running.Go(v.evict)
 		notify(v.adopted)
 	}
-	if cut != nil {
-		cut.Covered, cut.Fences = n, slices.Clone(v.log.fences)
-		v.running.Go(func() { v.checkpoint(cut) })
+	if b.cut != nil {
+		b.cut.Covered, b.cut.Fences = n, slices.Clone(v.log.fences)
+		v.running.Go(func() { v.checkpoint(b.cut) })
 	}
-	return true
+	return nil
 }
 
 // broadcastLocked wakes the goroutines that are waiting for a commit, a checkpoint or buffer space.

@@ -26,7 +26,7 @@ func (v *Volume) stopIfCutOff() {
 	wait := max(v.o.EraseDeadline/contactChecksPerDeadline, contactWaitMin)
 	for timing.Sleep(v.ctx, wait) {
 		ctx, cancel := context.WithTimeout(v.ctx, wait)
-		err := v.CheckOwnership(ctx)
+		err := v.checkLog(ctx)
 		expired := errors.Is(ctx.Err(), context.DeadlineExceeded)
 		cancel()
 		if err != nil && expired {

@@ -22,6 +22,8 @@
 // A store at level 2 can have several volumes, each with its own log and owner. The objects of volume n > 0 are below
 // v/{n}/. Such a volume starts from a checkpoint of its parent (split.go), and keeps using the packs of its ancestors.
 //
+// A volume whose headers name a database commits to that, and writes its log objects later; see tail.go.
+//
 // # Rules
 //
 //  1. A create is retried with the same bytes until its outcome is known. If the name is taken, the object is read: the
@@ -49,5 +51,5 @@
 //
 // Reading order: log.go, commit.go, fs.go, file.go, checkpoint.go, load.go, local.go, fetch.go, nearby.go, cache.go,
 // sweep.go, garbage.go, split.go, descendants.go, erase.go, lifetime.go. The limits of waits for the store are in
-// overdue.go, failing.go and release.go.
+// overdue.go, failing.go and release.go. The database is in tail.go, bundle.go, tailopen.go and movelog.go.
 package volume

@@ -83,7 +83,7 @@ func (v *Volume) startErasure() {
 	if v.o.EraseDeadline <= 0 {
 		return
 	}
-	if v.epoch == 1 { // The volume is new, so no earlier record was ever in it.
+	if v.mu.base == nil && v.mu.bytes == 0 { // The volume is new, so no earlier record was ever in it.
 		e.round, e.reported = e.opened, e.opened
 	}
 	due := time.UnixMilli(e.round).Add(v.o.EraseDeadline / roundsPerDeadline)

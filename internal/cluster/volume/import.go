@@ -30,10 +30,10 @@ func Import(ctx context.Context, o Options, from disk.FS, dir string, skip func(
 // files to dir, and it records the count in grow/. No broker serves the store until all volumes are complete. An
 // interrupted import can be repeated only with the same count.
 //
-// o.Number is ignored. The local copies of the volumes above 0 are temporary siblings of o.Dir.
+// o.Number and o.Database are ignored. The local copies of the volumes above 0 are temporary siblings of o.Dir.
 func ImportAll(ctx context.Context, o Options, count uint32, fill func(number uint32, to disk.FS, dir string) error) error {
 	o.setDefaults()
-	o.Number, o.Position, o.imported = 0, 0, count
+	o.Number, o.Position, o.Database, o.imported = 0, 0, nil, count
 	// Check before the takeover, which would fence any broker that is serving from this store.
 	for _, step := range []func(context.Context) error{o.checkEmpty, o.checkCount, o.upgradeForImport} {
 		if err := step(ctx); err != nil {
@@ -72,7 +72,7 @@ func (o *Options) checkEmpty(ctx context.Context) error {
 	if errors.Is(err, errUnfinished) {
 		return nil
 	}
-	if errors.Is(err, ErrCorrupt) { // such as the store that the imported directory was salvaged from
+	if errors.Is(err, ErrCorrupt) || errors.Is(err, ErrNoDatabase) { // such as the store that the directory came from
 		return ErrNotEmpty
 	}
 	if err != nil {

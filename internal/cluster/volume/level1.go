@@ -11,14 +11,15 @@ import (
 // owner, so a broker that still owns the volume loses it. Upgrade returns ErrLost if the log is no longer in the given
 // epoch, and nil if the store is at level 2 already.
 func Upgrade(ctx context.Context, store objects.Store, epoch int32) error {
-	_, err := fence(ctx, store, 0, noOwner, func(before head) (int, uint32, error) {
+	_, err := fence(ctx, store, 0, noOwner, func(before head) (head, error) {
 		switch {
 		case before.Format >= 2:
-			return 0, 0, ErrLevel
+			return before, ErrLevel
 		case before.Epoch != epoch:
-			return 0, 0, ErrLost
+			return before, ErrLost
 		}
-		return 2, 0, nil
+		before.Format = 2
+		return before, nil
 	})
 	if errors.Is(err, ErrLevel) {
 		return nil

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ottla/internal/base/fanout"
+	"ottla/internal/cluster/logdb"
 )
 
 const (
@@ -37,8 +38,8 @@ func withRemedy(err error) error {
 		"data with `ottla cluster export DIR --accept-loss`, and import DIR into a new store", err)
 }
 
-// load fills the table from the last checkpoint, and replays the log after it.
-func (v *Volume) load(ctx context.Context) (err error) {
+// load fills the table from the last checkpoint, and replays the log after it, and then the rows that follow the log.
+func (v *Volume) load(ctx context.Context, rows []logdb.Row) (err error) {
 	if !v.inspected { // a command gives its own advice
 		defer func() { err = withRemedy(err) }()
 	}
@@ -63,7 +64,7 @@ func (v *Volume) load(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	return r.flush()
+	return r.finish(rows)
 }
 
 // restore fills the table from a checkpoint. It creates nothing on the local disk; see local.go.

@@ -29,9 +29,7 @@ type outstanding struct {
 func (v *Volume) awaitStore(bytes int64, request func() error) error {
 	o := &outstanding{started: time.Now(), bytes: bytes, done: make(chan struct{})}
 	v.outstanding.Store(o)
-	ctx, cancel := context.WithCancel(v.ctx)
-	defer cancel()
-	defer time.AfterFunc(overdueAfter, func() { v.watchForFence(ctx) }).Stop()
+	defer v.watchOverdue()()
 	if err := request(); err != nil {
 		return err
 	}
@@ -40,11 +38,21 @@ func (v *Volume) awaitStore(bytes int64, request func() error) error {
 	return nil
 }
 
+// watchOverdue calls watchForFence unless stop is called within overdueAfter.
+func (v *Volume) watchOverdue() (stop func()) {
+	ctx, cancel := context.WithCancel(v.ctx)
+	timer := time.AfterFunc(overdueAfter, func() { v.watchForFence(ctx) })
+	return func() {
+		timer.Stop()
+		cancel()
+	}
+}
+
 // watchForFence fails the volume if another broker takes over before ctx is cancelled. A commit detects that only if
 // the store executes it, so a broker whose creates keep failing would retry forever.
 func (v *Volume) watchForFence(ctx context.Context) {
 	for {
-		if errors.Is(v.CheckOwnership(ctx), ErrLost) {
+		if errors.Is(v.checkLog(ctx), ErrLost) {
 			v.fail(ErrLost)
 		}
 		select {
@@ -72,6 +80,10 @@ func (v *Volume) Stuck() error {
 	if o == nil || time.Since(o.started) < stuckAfter+time.Duration(o.bytes/slowBytesPerSecond)*time.Second {
 		return nil
 	}
-	return fmt.Errorf("volume %d has been waiting for the object store for %s; writes cannot be acknowledged",
-		v.o.Number, time.Since(o.started).Round(time.Second))
+	store := "the object store"
+	if v.tail != nil {
+		store = "the database or the object store"
+	}
+	return fmt.Errorf("volume %d has been waiting for %s for %s; writes cannot be acknowledged",
+		v.o.Number, store, time.Since(o.started).Round(time.Second))
 }

@@ -12,11 +12,17 @@ import (
 const fenceBytesMax = 1 << 10
 
 // CheckOwnership returns nil if this process still owned the volume when the call started. Unlike ConfirmOwnership, it
-// does not wait for the commit in progress, which can take long on a slow link. It costs two reads instead.
-//
-// At most one commit has an unknown outcome, so the next owner's fence is at one of the two positions after the last
-// known commit. Fences are never deleted.
+// does not wait for the commit in progress, which can take long on a slow link.
 func (v *Volume) CheckOwnership(ctx context.Context) error {
+	if v.tail != nil {
+		return v.checkTail(ctx)
+	}
+	return v.checkLog(ctx)
+}
+
+// checkLog is CheckOwnership with two reads from the store. At most one log object has an unknown outcome, so the next
+// owner's fence is at one of the two positions after the last known one. Fences are never deleted.
+func (v *Volume) checkLog(ctx context.Context) error {
 	if err := v.Err(); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/fanout"
+	"ottla/internal/cluster/logdb"
 )
 
 // A replay buffers appends smaller than smallAppendBytes, and writes them out when they total pendingBytesMax.
@@ -44,6 +45,17 @@ func (r *replay) apply(c *change) error {
 		return r.flush()
 	}
 	return nil
+}
+
+// finish applies the rows that follow the log, and writes out all buffered appends.
+func (r *replay) finish(rows []logdb.Row) error {
+	for _, row := range rows {
+		r.v.mu.bytes += int64(len(row.Data))
+		if err := eachChange(row.Data, r.apply); err != nil {
+			return fmt.Errorf("row %d of the database: %w", row.Number, err)
+		}
+	}
+	return r.flush()
 }
 
 func (r *replay) applyLocally(c *change) error {

@@ -150,7 +150,10 @@ func (o *Options) inspectDamaged(ctx context.Context, growing func(string) Growi
 	if v.mu.t.names[unfinishedName] != nil {
 		return nil, errUnfinished
 	}
-	return v, r.flush()
+	if o.Tail == nil || d.Commits > 0 {
+		return v, r.flush()
+	}
+	return v, r.finish(o.Tail.rows)
 }
 
 // lossyReplay is a replay of a log that lacks commits.

@@ -112,7 +112,7 @@ func (v *Volume) Split(ctx context.Context, modulus uint32) error {
 	// The parent commits first (rule 10). Otherwise its next owner would still write to the children's files.
 	b, err := v.commitSplit(modulus)
 	if err == nil {
-		err = createChildren(v.ctx, v.o.Store, b, newChildren(v.o.Number, from, modulus))
+		err = v.createChildren(v.ctx, b, newChildren(v.o.Number, from, modulus))
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -146,16 +146,16 @@ func newChildren(parent, from, to uint32) (children []uint32) {
 	return children
 }
 
-// firstHead returns the start of the log of a child that inherits b.
-func firstHead(b *base) head {
-	return head{Format: 2, Epoch: 1, Owner: noOwner, Fence: true, Base: b.name, Modulus: b.Modulus}
+// firstHead returns the start of the log of a child that inherits b, and its parent's head.Database.
+func firstHead(b *base, database string) head {
+	return head{Format: 2, Epoch: 1, Owner: noOwner, Fence: true, Base: b.name, Modulus: b.Modulus, Database: database}
 }
 
 // createChildren starts the logs of the children that have none. A late or repeated call is harmless, because fences
 // are never deleted.
-func createChildren(ctx context.Context, store objects.Store, b *base, children []uint32) error {
+func (v *Volume) createChildren(ctx context.Context, b *base, children []uint32) error {
 	return fanout.UntilError(len(children), readsMax, func(i int) error {
-		err := objects.Retrying(store).Create(ctx, logNameOf(children[i], 1), firstHead(b).encode(nil))
+		err := objects.Retrying(v.o.Store).Create(ctx, logNameOf(children[i], 1), firstHead(b, v.database).encode(nil))
 		if errors.Is(err, fs.ErrExist) {
 			return nil
 		}
@@ -173,7 +173,7 @@ func (v *Volume) completeSplit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return createChildren(ctx, v.o.Store, v.mu.base, children)
+	return v.createChildren(ctx, v.mu.base, children)
 }
 
 // pendingChildren returns the children that inherit b, unless they are known to exist. It omits those of earlier
@@ -212,7 +212,7 @@ func pendingHead(ctx context.Context, store objects.Store, number uint32) (head,
 	if children, err := pendingChildren(ctx, store, b); !slices.Contains(children, number) {
 		return head{}, cmp.Or(err, noLogError(number))
 	}
-	return firstHead(b), nil
+	return firstHead(b, h.Database), nil
 }
 
 func noLogError(number uint32) error {

@@ -13,6 +13,8 @@ type Status struct {
 	Epoch    int32  `json:"epoch"`    // the epoch of the latest owner
 	Position uint64 `json:"position"` // the log position of the latest commit
 	Modulus  uint32 `json:"-"`        // 0 if the volume has no log
+	// Database is the id of the volume's rows, or "" if the store alone holds its log.
+	Database string `json:"database,omitempty"`
 	Objects  int64  `json:"objects"`
 	Bytes    int64  `json:"bytes"`
 	LogBytes int64  `json:"log_bytes"` // the size of the objects in log/ and part/ that a takeover must read
@@ -31,7 +33,10 @@ func newStatus(last uint64, h head) Status {
 	if last == 0 {
 		return Status{}
 	}
-	return Status{Level: h.Format, Vacant: h.Fence && h.Owner == noOwner, Epoch: h.Epoch, Position: last, Modulus: max(h.Modulus, 1)}
+	return Status{
+		Level: h.Format, Vacant: h.Fence && h.Owner == noOwner, Epoch: h.Epoch, Position: last, Modulus: max(h.Modulus, 1),
+		Database: h.Database,
+	}
 }
 
 // Look returns the status of volume 0, with the counts of objects and bytes of all volumes. It lists all objects.

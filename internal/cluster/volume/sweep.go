@@ -78,7 +78,7 @@ func (v *Volume) sweep(b *base) {
 			err = s.setHorizon(nil)
 		}
 	}
-	err = errors.Join(err, s.listErr, s.deleteErr)
+	err = errors.Join(err, s.listErr, s.deleteErr, v.trim())
 	if v.reportSweep(s, err); err != nil {
 		v.sweepFailures++
 		if v.ctx.Err() == nil && (!errors.Is(err, errDescendant) || v.sweepFailures > descendantFailuresMax) {
@@ -182,7 +182,7 @@ func (s *sweeper) setHorizon(b *base) (err error) {
 func (s *sweeper) walk(prefix string) error {
 	v := s.v
 	v.mu.Lock()
-	last, committed := v.last.Load(), v.mu.committed
+	last, committed := v.last.Load(), v.mu.logged
 	v.mu.Unlock()
 	after := ""
 	if prefix == logPrefix {

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,12 +119,19 @@ func (o *Options) findSnapshot(ctx context.Context) (position uint64, h head, er
 
 func (o *Options) inspect(ctx context.Context) (*Volume, error) {
 	last, h, err := o.findSnapshot(ctx)
+	tail := cmp.Or(o.Tail, &Tail{})
+	if err == nil && h.Database != "" && last > 0 && o.Tail == nil {
+		if o.Position > 0 {
+			return nil, ErrNoDatabase
+		}
+		last, h, tail, err = readTail(ctx, o.Store, o.Database, o.Number)
+	}
 	if err != nil {
 		return nil, err
 	}
 	v := newVolume(ctx, *o, &objectLog{o: o.Store, number: o.Number, head: h, next: last + 1})
 	v.inspected = true
-	if err := v.load(ctx); err != nil {
+	if err := v.load(ctx, tail.rows); err != nil {
 		return nil, err
 	}
 	if v.isUnfinished() {

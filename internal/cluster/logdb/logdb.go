@@ -1,0 +1,67 @@
+// Package logdb describes the database in which a cluster may keep its newest commits, until they are in the bucket.
+//
+// The database holds one sequence of rows for each volume. A row is added only directly after the newest row, and only
+// by a writer that knows that row, so two owners can never both extend a sequence. Rows are deleted only from the
+// start, and the newest is never deleted. Package volume decides what the rows mean.
+//
+// There are two implementations: package postgres, and Mem, which can lose responses and rows.
+package logdb
+
+import (
+	"context"
+	"errors"
+)
+
+// Volumes is the number of sequences that Database.Create starts.
+const Volumes = 256
+
+// ErrStale is returned by Append if it has not added the row, because the given predecessor is not the newest row. An
+// earlier attempt may have added it.
+var ErrStale = errors.New("the preceding row is not the newest")
+
+// Key identifies a sequence of rows.
+type Key struct {
+	// Log is the random id that the bucket has for the rows of a store, as 32 hexadecimal digits.
+	Log    string
+	Volume uint32
+}
+
+// Mark identifies a row. An owner writes at most one content for each number, so equal marks mean equal histories. The
+// first row of a sequence has the zero Mark and no data.
+type Mark struct {
+	Number uint64 `json:"number"`
+	Epoch  int32  `json:"epoch"` // of the owner that wrote the row
+}
+
+// Row is one commit.
+type Row struct {
+	Mark
+	Data []byte
+}
+
+// Database holds sequences of rows. All methods are safe for concurrent use, make one attempt, and return within a
+// limited time. After an error other than ErrStale, a change may have taken effect, or may do so later. Callers repeat
+// requests with objects.Retry, so an error must match neither fs.ErrExist nor fs.ErrNotExist.
+//
+// A nil error means that the result is durable: it survives a crash of the server, and a failover to its synchronous
+// standby if it has one. That also holds for the rows that Newest and Read return. A server that has been replaced by
+// its synchronous standby therefore completes no request.
+type Database interface {
+	// Create starts the sequences of all volumes of a new log id, and creates the table if it is missing. It may be
+	// repeated until the id is in use.
+	Create(ctx context.Context, log string) error
+	// Append adds the row with the number after.Number+1, if after is the newest row.
+	Append(ctx context.Context, k Key, after Mark, epoch int32, data []byte) error
+	// Fence adds a row without data after the newest, unless that has the same epoch or a later one. It then returns the
+	// result of Newest. A writer that keeps appending must not delay it for more than one of its rows.
+	Fence(ctx context.Context, k Key, epoch int32) (newest Mark, found bool, err error)
+	// Newest returns the newest row of a sequence. found is false if the database has no such sequence.
+	Newest(ctx context.Context, k Key) (newest Mark, found bool, err error)
+	// Read returns the rows from the given number on, in order, as of one moment.
+	Read(ctx context.Context, k Key, from uint64) ([]Row, error)
+	// Trim atomically deletes the rows before the given one, and the data of that row. It does nothing unless the
+	// sequence has that row.
+	Trim(ctx context.Context, k Key, keep Mark) error
+	// Drop deletes all sequences of a log id.
+	Drop(ctx context.Context, log string) error
+}

@@ -1,0 +1,176 @@
+package logdb
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+)
+
+// ErrNoResponse is returned when Mem simulates a lost request or response, or an outage.
+var ErrNoResponse = errors.New("logdb: no response")
+
+// Mem is an in-memory Database for tests and simulations.
+type Mem struct {
+	mu     sync.Mutex
+	rows   map[Key][]Row // never changed in place, so that clones can share them
+	err    error         // the result of all requests during an outage
+	random *rand.Rand
+	faults int
+	late   time.Duration
+}
+
+// NewMem returns an empty database without faults.
+func NewMem() *Mem { return &Mem{rows: map[Key][]Row{}} }
+
+// SetFaults makes one in every requests lose its response, one get lost, and one take effect up to late after it has
+// failed. 0 disables faults.
+func (m *Mem) SetFaults(every int, seed uint64, late time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.faults, m.late, m.random = every, late, rand.New(rand.NewPCG(seed, 0))
+}
+
+// SetError makes all requests fail with err. nil ends the outage.
+func (m *Mem) SetError(err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.err = err
+}
+
+// Clone returns a copy without faults, such as a backup or an asynchronous standby.
+func (m *Mem) Clone() *Mem {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return &Mem{rows: maps.Clone(m.rows)}
+}
+
+// Restore replaces the content with that of another database.
+func (m *Mem) Restore(from *Mem) {
+	rows := from.Clone().rows
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.rows = rows
+}
+
+// Data returns the data of all rows, in no particular order.
+func (m *Mem) Data() (data []byte) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, rows := range m.rows {
+		for _, r := range rows {
+			data = append(data, r.Data...)
+		}
+	}
+	return data
+}
+
+// request calls do with m.mu held, unless a fault prevents that. A late call happens only for a change.
+func (m *Mem) request(ctx context.Context, change bool, do func() error) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err := cmp.Or(ctx.Err(), m.err); err != nil {
+		return err
+	}
+	if m.faults <= 0 {
+		return do()
+	}
+	switch fault := m.random.IntN(m.faults); {
+	case fault > 2:
+		return do()
+	case fault == 0 && change:
+		_ = do()
+	case fault == 1 && change:
+		time.AfterFunc(time.Duration(m.random.Int64N(int64(m.late)+1)), func() {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			_ = do()
+		})
+	}
+	return ErrNoResponse
+}
+
+// Create implements Database.
+func (m *Mem) Create(ctx context.Context, log string) error {
+	return m.request(ctx, true, func() error {
+		for number := range uint32(Volumes) {
+			if k := (Key{log, number}); m.rows[k] == nil {
+				m.rows[k] = []Row{{}}
+			}
+		}
+		return nil
+	})
+}
+
+// Append implements Database.
+func (m *Mem) Append(ctx context.Context, k Key, after Mark, epoch int32, data []byte) error {
+	row := Row{Mark{after.Number + 1, epoch}, slices.Clone(data)}
+	return m.request(ctx, true, func() error {
+		rows := m.rows[k]
+		if len(rows) == 0 || rows[len(rows)-1].Mark != after {
+			return ErrStale
+		}
+		m.rows[k] = append(slices.Clip(rows), row)
+		return nil
+	})
+}
+
+// Fence implements Database.
+func (m *Mem) Fence(ctx context.Context, k Key, epoch int32) (Mark, bool, error) {
+	err := m.request(ctx, true, func() error {
+		if rows := m.rows[k]; len(rows) > 0 && rows[len(rows)-1].Epoch < epoch {
+			m.rows[k] = append(slices.Clip(rows), Row{Mark: Mark{rows[len(rows)-1].Number + 1, epoch}})
+		}
+		return nil
+	})
+	if err != nil {
+		return Mark{}, false, err
+	}
+	return m.Newest(ctx, k)
+}
+
+// Newest implements Database.
+func (m *Mem) Newest(ctx context.Context, k Key) (newest Mark, found bool, err error) {
+	err = m.request(ctx, false, func() error {
+		if rows := m.rows[k]; len(rows) > 0 {
+			newest, found = rows[len(rows)-1].Mark, true
+		}
+		return nil
+	})
+	return newest, found, err
+}
+
+// Read implements Database.
+func (m *Mem) Read(ctx context.Context, k Key, from uint64) (rows []Row, err error) {
+	err = m.request(ctx, false, func() error {
+		for _, r := range m.rows[k] {
+			if r.Number >= from {
+				rows = append(rows, Row{r.Mark, slices.Clone(r.Data)})
+			}
+		}
+		return nil
+	})
+	return rows, err
+}
+
+// Trim implements Database.
+func (m *Mem) Trim(ctx context.Context, k Key, keep Mark) error {
+	return m.request(ctx, true, func() error {
+		if i := slices.IndexFunc(m.rows[k], func(r Row) bool { return r.Mark == keep }); i >= 0 {
+			m.rows[k] = append([]Row{{Mark: keep}}, m.rows[k][i+1:]...)
+		}
+		return nil
+	})
+}
+
+// Drop implements Database.
+func (m *Mem) Drop(ctx context.Context, log string) error {
+	return m.request(ctx, true, func() error {
+		maps.DeleteFunc(m.rows, func(k Key, _ []Row) bool { return k.Log == log })
+		return nil
+	})
+}

@@ -1,0 +1,175 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"time"
+
+	"ottla/internal/base/timing"
+)
+
+const (
+	// bundleInterval is the time between two bundles, unless one is needed sooner.
+	bundleInterval = 2 * time.Second
+	// closeBundleMax is how long Close waits for the last bundle. The next owner can write it too.
+	closeBundleMax = 5 * time.Second
+)
+
+// enqueue adds a commit to the next bundle. If it is urgent, that does not wait for bundleInterval.
+func (v *Volume) enqueue(b changeSet, urgent bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	t := v.tail
+	t.last, t.bytes = b.row, t.bytes+b.changes.bytes
+	// A bundle of one object needs one request. Half of the limit leaves room for rows during its upload.
+	urgent = urgent || t.bytes >= min(commitBytes, v.tailLimit()/2)
+	if t.queue = append(t.queue, queued{b, time.Now(), urgent}); urgent {
+		notify(t.wake)
+	}
+}
+
+func (v *Volume) tailLimit() int64 { return min(tailBytesMax, v.waitingLimit()) }
+
+// awaitTailRoom blocks while the rows without a bundle are too old or too large.
+func (v *Volume) awaitTailRoom() error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	t := v.tail
+	for v.mu.err == nil && len(t.queue) > 0 && (t.bytes >= v.tailLimit() || time.Since(t.queue[0].at) >= tailAgeMax) {
+		v.waitLocked()
+	}
+	return v.mu.err
+}
+
+// awaitBundles blocks until the commits that are queued have bundles.
+func (v *Volume) awaitBundles() error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	t := v.tail
+	for v.mu.err == nil && len(t.queue) > 0 {
+		t.queue[len(t.queue)-1].urgent = true
+		notify(t.wake)
+		v.waitLocked()
+	}
+	return v.mu.err
+}
+
+// bundleLoop writes the bundles until the volume stops. It does not use the database, so the rows also reach the store
+// while that is away.
+func (v *Volume) bundleLoop() {
+	timer := time.NewTimer(bundleInterval)
+	defer timer.Stop()
+	for {
+		due := false
+		select {
+		case <-v.tail.wake:
+		case <-timer.C:
+			due = true
+		case <-v.ctx.Done():
+			v.fail(fs.ErrClosed) // The commit loop may be waiting for a bundle.
+			return
+		}
+		var err error
+		if commits := v.nextBundle(due); len(commits) > 0 {
+			timer.Reset(bundleInterval)
+			err = v.bundle(commits)
+		} else if due {
+			timer.Reset(bundleInterval)
+			err = v.checkIdle()
+		}
+		if err != nil {
+			v.fail(err)
+			return
+		}
+	}
+}
+
+// checkIdle returns ErrLost if the store has another owner's fence. The database cannot show that if it is a former
+// primary without a synchronous standby, or one whose loss was accepted.
+func (v *Volume) checkIdle() error {
+	ctx, cancel := context.WithTimeout(v.ctx, bundleInterval)
+	defer cancel()
+	if err := v.log.confirmOwnership(ctx); errors.Is(err, ErrLost) {
+		return err
+	}
+	return nil
+}
+
+// nextBundle returns the commits for the next bundle, or none if it is neither due nor urgent. A checkpoint covers a
+// whole log object, so the bundle ends where one starts.
+func (v *Volume) nextBundle(due bool) []queued {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	queue := v.tail.queue
+	if i := slices.IndexFunc(queue, func(q queued) bool { return q.cut != nil }); i >= 0 {
+		return slices.Clone(queue[:i+1])
+	}
+	if due || slices.ContainsFunc(queue, func(q queued) bool { return q.urgent }) {
+		return slices.Clone(queue)
+	}
+	return nil
+}
+
+// bundle writes the first commits of the queue as one log object.
+func (v *Volume) bundle(commits []queued) error {
+	var b changeSet
+	for _, q := range commits {
+		b.changes.join(q.changes)
+		if b.row, b.cut = q.row, q.cut; q.ready != nil {
+			b.ready = q.ready
+		}
+	}
+	stop := v.watchOverdue()
+	err := v.appendToLog(b)
+	if stop(); err != nil {
+		return err
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	t := v.tail
+	t.queue, t.bytes, t.bundled = slices.Delete(t.queue, 0, len(commits)), t.bytes-b.changes.bytes, b.row
+	v.mu.positions++
+	v.broadcastLocked()
+	v.signal() // Another checkpoint may be due.
+	notify(t.wake)
+	return nil
+}
+
+// trimLoop deletes the rows that have a bundle, until the volume stops.
+func (v *Volume) trimLoop() {
+	for trimmed := uint64(0); timing.Sleep(v.ctx, bundleInterval); {
+		v.mu.Lock()
+		bundled := v.tail.bundled
+		v.mu.Unlock()
+		// The database logs a failure, and so does the next sweep.
+		if bundled.Number != trimmed && v.trim() == nil {
+			trimmed = bundled.Number
+		}
+	}
+}
+
+// trim makes one attempt to delete the rows that have a bundle. It does nothing without a database.
+func (v *Volume) trim() error {
+	t := v.tail
+	if t == nil {
+		return nil
+	}
+	v.mu.Lock()
+	bundled := t.bundled
+	v.mu.Unlock()
+	if err := t.db.Trim(v.ctx, t.key, bundled); err != nil {
+		return fmt.Errorf("delete rows of the database: %w", err)
+	}
+	return nil
+}
+
+// closeTail tries to leave no changes in the database, so that a stopped cluster has all its data in the store.
+func (v *Volume) closeTail() {
+	defer time.AfterFunc(closeBundleMax, v.cancel).Stop()
+	if v.awaitBundles() == nil {
+		_ = v.trim() // The next owner does it otherwise.
+	}
+}

@@ -1,0 +1,197 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"ottla/internal/base/disk"
+	"ottla/internal/cluster/logdb"
+	"ottla/internal/cluster/objects"
+)
+
+// moveTriesMax is how often a command may lose the race for a volume's next position against a broker.
+const moveTriesMax = 20
+
+// eachVolume calls do for the newest header of each volume that has a log, in ascending order. It includes the children
+// that do creates.
+func eachVolume(ctx context.Context, store objects.Store, do func(number uint32, h head) error) error {
+	for number, count := uint32(0), uint32(1); number < count; number++ {
+		last, h, err := newest(ctx, store, number)
+		switch {
+		case err != nil:
+			return err
+		case last == 0 && number == 0:
+			return noLogError(0)
+		case last == 0:
+			continue
+		case h.Format < 2:
+			return fmt.Errorf("%w: a database needs level 2; run `ottla cluster upgrade` first", ErrLevel)
+		}
+		count = max(count, h.Modulus)
+		if err := do(number, h); err != nil {
+			return fmt.Errorf("volume %d: %w", number, err)
+		}
+	}
+	return nil
+}
+
+// limitTries makes allow fail if a broker keeps winning the race for the next position.
+func limitTries(allow func(head) (head, error)) func(head) (head, error) {
+	tries := 0
+	return func(before head) (head, error) {
+		if tries++; tries > moveTriesMax {
+			return before, errors.New("a broker keeps writing to the log; stop it, and run the command again")
+		}
+		return allow(before)
+	}
+}
+
+// MoveLog makes the volumes of a store commit to db from now on, and returns how many did not before. It ends each log
+// with a fence that names the database, so a broker that is still running loses its volumes. It may be repeated after
+// an interruption. If a volume already names a database that db is not, MoveLog fails before it changes anything.
+func MoveLog(ctx context.Context, store objects.Store, db logdb.Database) (moved int, err error) {
+	errMoved := errors.New("already moved")
+	for id := ""; ; {
+		var left []uint32
+		err := eachVolume(ctx, store, func(number uint32, h head) error {
+			if h.Database == "" {
+				left = append(left, number)
+				return nil
+			}
+			return checkDatabase(ctx, db, number, h)
+		})
+		if err == nil && len(left) > 0 && id == "" {
+			id, err = createLog(ctx, db)
+		}
+		if err != nil || len(left) == 0 {
+			return moved, err
+		}
+		for _, number := range slices.Backward(left) { // Brokers with store.log start once volume 0 is moved.
+			_, err := fence(ctx, store, number, noOwner, limitTries(func(h head) (head, error) {
+				if h.Database != "" {
+					return h, errMoved
+				}
+				h.Database = id
+				return h, nil
+			}))
+			if err != nil && !errors.Is(err, errMoved) {
+				return moved, fmt.Errorf("volume %d: %w", number, err)
+			}
+			moved++
+		}
+	}
+}
+
+// Loss describes what AcceptLoss has found of one volume.
+type Loss struct {
+	Number uint32
+	// Rows reports whether the database had rows that continue the log. They were saved, but later ones may be lost.
+	Rows bool
+	// Stored is when the last log object was written, by the clock of the store. Only commits that were acknowledged
+	// shortly before that or later can be lost.
+	Stored time.Time
+}
+
+// AcceptLoss makes the volumes of a store continue with o.Database, from what the store and that database still have.
+// It calls mark for each volume, and commits those changes together with the new log id, so that no broker serves a
+// volume that lacks them. A broker that is still running loses its volumes. AcceptLoss may be repeated.
+func AcceptLoss(ctx context.Context, o Options, mark func(fsys disk.FS, dir string) error) (all []Loss, err error) {
+	o.setDefaults()
+	o.CheckpointBytes = -1 // There is no commit loop for which a change could wait.
+	id, err := createLog(ctx, o.Database)
+	if err != nil {
+		return nil, err
+	}
+	replaced := map[string]bool{}
+	err = eachVolume(ctx, o.Store, func(number uint32, h head) error {
+		o.Number, replaced[h.Database] = number, true
+		loss, err := o.acceptLoss(ctx, id, mark)
+		if err == nil {
+			all = append(all, loss)
+		}
+		return err
+	})
+	// A broker that was still running may have added a volume, whose rows must stay.
+	if err == nil {
+		err = eachVolume(ctx, o.Store, func(_ uint32, h head) error {
+			if h.Database != id {
+				return errors.New("a broker or another command has changed the store; stop it, and run the command again")
+			}
+			return nil
+		})
+	}
+	for _, old := range slices.Sorted(maps.Keys(replaced)) {
+		if err == nil && old != "" {
+			err = objects.Retry(ctx, func() error { return o.Database.Drop(ctx, old) })
+		}
+	}
+	return all, err
+}
+
+func (o *Options) acceptLoss(ctx context.Context, id string, mark func(disk.FS, string) error) (loss Loss, err error) {
+	lock, err := clearCache(o.Local, o.Dir)
+	if err != nil {
+		return loss, err
+	}
+	defer func() { err = errors.Join(err, lock.Close(), o.Local.RemoveAll(o.Dir)) }()
+	loss.Number = o.Number
+	if loss.Stored, err = lastStored(ctx, o.Store, o.Number); err != nil {
+		return loss, err
+	}
+	log, err := fence(ctx, o.Store, o.Number, newOwner(), limitTries(func(h head) (head, error) { return h, nil }))
+	if err != nil {
+		return loss, err
+	}
+	var rows []logdb.Row
+	if log.head.Database != "" {
+		if rows, err = fenceRows(ctx, o.Database, log); err != nil && !errors.Is(err, ErrRowsLost) {
+			return loss, err
+		}
+		loss.Rows = err == nil
+	}
+	v := newVolume(ctx, *o, log)
+	defer v.cancel()
+	defer v.nearby.clear()
+	if err = v.load(ctx, rows); err == nil && v.isUnfinished() {
+		err = errUnfinished
+	}
+	if err == nil {
+		err = v.completeSplit(ctx)
+	}
+	if err == nil {
+		err = mark(v.Background(), o.Dir)
+	}
+	if err != nil {
+		return loss, err
+	}
+	b := changeSet{changes: changesOf(rows).changes}
+	b.changes.join(v.mu.changes)
+	log.head.Database = id
+	if _, err := log.append(ctx, b); err != nil {
+		return loss, err
+	}
+	// Brokers then do not wait for this owner.
+	_, err = fence(ctx, o.Store, o.Number, noOwner, limitTries(func(h head) (head, error) { return h, nil }))
+	return loss, err
+}
+
+// lastStored returns the modification time of the newest log object that is not a fence, or zero.
+func lastStored(ctx context.Context, store objects.Store, number uint32) (time.Time, error) {
+	page, err := list(ctx, store, prefixOf(number)+logPrefix, prefixOf(number)+logStart, headsMax)
+	for _, o := range page {
+		if logPosition(o.Name) == 0 {
+			continue
+		}
+		if o.Size >= fenceBytesMax {
+			return o.Modified, nil
+		}
+		if h, _, err := getHead(ctx, store, o.Name); err != nil || !h.Fence {
+			return o.Modified, err
+		}
+	}
+	return time.Time{}, err
+}

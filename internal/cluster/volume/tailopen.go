@@ -1,0 +1,216 @@
+package volume
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+
+	"ottla/internal/cluster/logdb"
+	"ottla/internal/cluster/objects"
+)
+
+// createLog starts the rows of a new log id in the database, and returns the id.
+func createLog(ctx context.Context, db logdb.Database) (string, error) {
+	var random [16]byte
+	_, _ = rand.Read(random[:]) // never fails
+	id := hex.EncodeToString(random[:])
+	return id, objects.Retry(ctx, func() error { return db.Create(ctx, id) })
+}
+
+// takeoverCheck returns the function that a takeover passes to fence. It checks the database first, so that a broker
+// with the wrong one, or without contact to it, does not displace the owner.
+func (o *Options) takeoverCheck(ctx context.Context) func(head) (head, error) {
+	created := "" // the id for a new store
+	return func(before head) (_ head, err error) {
+		if created != "" && before.Epoch > 0 && before.Database != created { // another broker has started the store
+			_ = o.Database.Drop(ctx, created) // The rows are small and harmless.
+			created = ""
+		}
+		if err := checkDatabase(ctx, o.Database, o.Number, before); err != nil {
+			return before, err
+		}
+		h, err := o.allowTakeover(before)
+		if err != nil || before.Epoch > 0 || o.Database == nil {
+			return h, err
+		}
+		if h.Format < 2 {
+			return h, fmt.Errorf("%w: a database needs level 2", ErrLevel)
+		}
+		if created == "" {
+			created, err = createLog(ctx, o.Database)
+		}
+		h.Database = created
+		return h, err
+	}
+}
+
+// CheckDatabase returns ErrNoDatabase, ErrNotMoved or ErrRowsLost unless db, which may be nil, fits a volume. It may
+// miss a loss that a takeover finds.
+func CheckDatabase(ctx context.Context, store objects.Store, db logdb.Database, number uint32) error {
+	_, h, err := newest(ctx, store, number)
+	if err != nil {
+		return err
+	}
+	return checkDatabase(ctx, db, number, h)
+}
+
+// checkDatabase is CheckDatabase for the newest header. Volume 0 is the last that MoveLog moves, so it decides for the
+// store. Another volume may have been split off during the move, and then works without the database.
+func checkDatabase(ctx context.Context, db logdb.Database, number uint32, h head) error {
+	switch {
+	case h.Database == "" && db != nil && number == 0 && h.Epoch > 0:
+		return ErrNotMoved
+	case h.Database == "":
+		return nil
+	case db == nil:
+		return ErrNoDatabase
+	}
+	k := logdb.Key{Log: h.Database, Volume: number}
+	newest, found, err := newestRow(ctx, db, k)
+	if err == nil && (!found || newest.Number < h.Row.Number || newest.Epoch < h.Row.Epoch) {
+		return rowsLost(k, "the store has %s, but %s", describeRow(h.Row), describeNewest(newest, found))
+	}
+	return err
+}
+
+func readRows(ctx context.Context, db logdb.Database, k logdb.Key, from uint64) (rows []logdb.Row, err error) {
+	err = objects.Retry(ctx, func() (err error) {
+		rows, err = db.Read(ctx, k, from)
+		return err
+	})
+	return rows, err
+}
+
+// rowsAfter returns the rows that follow the given one. The error is ErrRowsLost if they do not include it.
+func rowsAfter(k logdb.Key, rows []logdb.Row, after logdb.Mark) ([]logdb.Row, error) {
+	for len(rows) > 0 && rows[0].Number < after.Number {
+		rows = rows[1:]
+	}
+	switch {
+	case len(rows) > 0 && rows[0].Number > after.Number:
+		return nil, rowsLost(k, "the store ends with %s, but the database starts with %s; the store may have been restored",
+			describeRow(after), describeRow(rows[0].Mark))
+	case len(rows) == 0 || rows[0].Mark != after:
+		return nil, rowsLost(k, "the store has %s, but the database does not", describeRow(after))
+	}
+	for i, row := range rows {
+		if want := after.Number + uint64(i); row.Number != want {
+			return nil, rowsLost(k, "row %d is missing", want)
+		}
+	}
+	return rows[1:], nil
+}
+
+// fenceRows ends the former owner's rows with a fence of the given epoch, and returns all rows after the log (rule 1 of
+// tail.go). The last is the fence.
+func fenceRows(ctx context.Context, db logdb.Database, l *objectLog) ([]logdb.Row, error) {
+	k, epoch := logdb.Key{Log: l.head.Database, Volume: l.number}, l.head.Epoch
+	var newest logdb.Mark
+	var found bool
+	err := objects.Retry(ctx, func() (err error) {
+		newest, found, err = db.Fence(ctx, k, epoch)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	rows, err := readRows(ctx, db, k, l.head.Row.Number)
+	if err == nil {
+		rows, err = rowsAfter(k, rows, l.head.Row)
+	}
+	if err != nil {
+		return nil, err
+	}
+	// If the cause is a later owner, the caller finds its fence in the store.
+	if len(rows) == 0 || rows[len(rows)-1].Mark != newest || newest.Epoch != epoch || len(rows[len(rows)-1].Data) > 0 {
+		return nil, rowsLost(k, "the store is in epoch %d, but %s", epoch, describeNewest(newest, found))
+	}
+	return rows, nil
+}
+
+// changesOf returns the changes of some rows. The last row is that of the result.
+func changesOf(rows []logdb.Row) (b changeSet) {
+	for _, row := range rows {
+		b.changes.write(row.Data)
+		b.row = row.Mark
+	}
+	return b
+}
+
+// loadWithTail is load for a new owner whose log names a database.
+func (v *Volume) loadWithTail(ctx context.Context) error {
+	t := &tail{db: v.o.Database, wake: make(chan struct{}, 1), bundled: v.log.head.Row}
+	t.key = logdb.Key{Log: v.database, Volume: v.o.Number}
+	rows, err := fenceRows(ctx, t.db, v.log)
+	if err != nil {
+		return err
+	}
+	seen, seenErr := logdb.Mark{}, make(chan error, 1)
+	go func() {
+		var err error
+		if v.o.Seen != nil {
+			seen, err = v.o.Seen(ctx, t.key)
+		}
+		seenErr <- err
+	}()
+	if err := errors.Join(v.load(ctx, rows), <-seenErr); err != nil {
+		return err
+	}
+	b := changesOf(rows)
+	isSeen := func(row logdb.Row) bool { return row.Mark == seen }
+	if seen.Number > t.bundled.Number && seen.Epoch < v.epoch && !slices.ContainsFunc(rows, isSeen) {
+		b.row = seen // as in rule 4, because the evidence may not last
+		if _, err := v.log.append(ctx, b); err != nil {
+			return err
+		}
+		return rowsLost(t.key, "a broker has committed %s, but the database does not have it", describeRow(seen))
+	}
+	v.tail = t
+	v.enqueue(b, true)
+	return nil
+}
+
+// Tail holds the rows that followed a position of the log at one moment.
+type Tail struct {
+	// Last is the newest row, or the zero Mark without a database.
+	Last logdb.Mark
+	rows []logdb.Row
+}
+
+// ReadTail is like LastOf, but also returns the rows that follow the position. If two calls return the same position
+// and the same last row, the volume did not change between them. db may be nil if the log names no database.
+func ReadTail(ctx context.Context, store objects.Store, db logdb.Database, number uint32) (Status, *Tail, error) {
+	last, h, t, err := readTail(ctx, store, db, number)
+	return newStatus(last, h), t, err
+}
+
+func readTail(ctx context.Context, store objects.Store, db logdb.Database, number uint32) (uint64, head, *Tail, error) {
+	last, h, err := newest(ctx, store, number)
+	switch {
+	case err != nil || h.Database == "":
+		return last, h, &Tail{}, err
+	case db == nil:
+		return last, h, nil, ErrNoDatabase
+	}
+	// Read the rows before the header that they are to follow. In the other order, a bundle could replace them, or a
+	// large commit could belong between them and the header.
+	k := logdb.Key{Log: h.Database, Volume: number}
+	rows, err := readRows(ctx, db, k, h.Row.Number)
+	if err == nil {
+		last, h, err = newest(ctx, store, number)
+	}
+	switch {
+	case err != nil:
+		return last, h, nil, err
+	case h.Database != k.Log:
+		return last, h, nil, errors.New("the store has changed to another database; run the command again")
+	case len(rows) == 0 || rows[len(rows)-1].Number < h.Row.Number:
+		return last, h, &Tail{Last: h.Row}, checkDatabase(ctx, db, number, h)
+	}
+	t := &Tail{Last: rows[len(rows)-1].Mark}
+	t.rows, err = rowsAfter(k, rows, h.Row)
+	return last, h, t, err
+}
