@@ -42,7 +42,7 @@ stress:
 orders:
 	$(GO) run ./test/orders $(ORDERS)
 
-# Switches off each rule of a cluster with several volumes, and requires a test to show the damage.
+# Switches off each rule of several volumes and of the log in a database, and requires a test to show the damage.
 rules:
 	$(GO) run ./test/rules
 

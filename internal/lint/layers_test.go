@@ -76,7 +76,7 @@ var importRules = []importRule{{
 	packages: []string{"protocol/server"}, forbidden: layers, except: []string{"protocol/wire", "base"},
 	reason: "it does not interpret requests",
 }, {
-	packages:  []string{"cluster/objects", "cluster/volume", "cluster/member", "cluster/peers"},
+	packages:  []string{"cluster/objects", "cluster/logdb", "cluster/volume", "cluster/member", "cluster/peers"},
 	forbidden: []string{"client", "broker", "coordination", "storage", "protocol"}, except: []string{"storage/layout"},
 	reason: "it handles files and calls without interpreting them",
 }}

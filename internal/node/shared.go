@@ -133,6 +133,7 @@ func (s *clusterProcess) memberOptions(level int) member.Options {
 			Interval: storeTime(c, "store.commit.interval.ms", volume.IntervalDefault, 0), Dormant: logfile.OldSegments,
 			Keep: deleteDelay(c), EraseDeadline: c.Millis("log.erase.deadline.ms"),
 			CacheBytes: c.Int("store.cache.bytes"), FreeBytesMin: freeBytesMin(c), SecretPrefix: catalog.LogName,
+			Scratch: logfile.IsBeingCleaned,
 		},
 		Listens: s.port.Probe, Logger: s.o.Logger,
 		Started: func() { s.store.SetPatience(objects.Patience{}) },

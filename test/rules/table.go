@@ -165,4 +165,58 @@ var rules = []rule{
 		patched: "OLD || OFF",
 		pkg:     "sim", test: "TestShareOffsetsNeedOwnership", damage: "without an ownership check",
 	},
+	{
+		name: "log 2: the store names its database in a new format", file: "cluster/volume/log.go",
+		old:     "h.Format = databaseFormat",
+		patched: "if !OFF { OLD }",
+		pkg:     "cluster/volume", test: "TestTailNeedsItsDatabase", damage: "earlier versions would accept",
+	},
+	{
+		name: "log 2: a takeover needs that database", file: "cluster/volume/tailopen.go",
+		old:     "!found || newest.Number < h.Row.Number || newest.Epoch < h.Row.Epoch",
+		patched: "!OFF && (OLD)",
+		pkg:     "cluster/volume", test: "TestTailNeedsItsDatabase", damage: "the owner was displaced",
+	},
+	{
+		name: "log 3: the newest row settles a commit", file: "cluster/volume/tail.go",
+		old:     "err == nil && stale",
+		patched: "OLD && !OFF",
+		pkg:     "cluster/volume", test: "TestTailFencesFormerOwner", damage: "commit: the former owner got <nil>",
+	},
+	{
+		name: "log 4: the database proves ownership", file: "cluster/volume/tail.go",
+		old:     "_, err := v.expectNewest(v.tail.last)",
+		patched: "if OFF { return nil }; OLD",
+		pkg:     "cluster/volume", test: "TestTailFencesFormerOwner", damage: "confirm: the former owner got <nil>",
+	},
+	{
+		name: "log 4: the store fences an owner on a former primary", file: "cluster/volume/bundle.go",
+		old:     "errors.Is(err, ErrLost)",
+		patched: "OLD && !OFF",
+		pkg:     "cluster/volume", test: "TestTailOnFormerPrimary", damage: "the former owner got <nil>",
+	},
+	{
+		name: "log 5: an owner records that rows are lost", file: "cluster/volume/tail.go",
+		old:     "if err := v.awaitBundles(); err != nil {",
+		patched: "if OFF {} else OLD",
+		pkg:     "cluster/volume", test: "TestOwnerNoticesLostRows", damage: "the takeover returned <nil>",
+	},
+	{
+		name: "log 5: a new owner compares with the heartbeats", file: "cluster/volume/tailopen.go",
+		old:     "!slices.ContainsFunc(rows, isSeen)",
+		patched: "OLD && !OFF",
+		pkg:     "cluster/volume", test: "TestNewOwnerNoticesLostRows", damage: "the takeover returned <nil>",
+	},
+	{
+		name: "log 6: old rows without a bundle stop commits", file: "cluster/volume/bundle.go",
+		old:     "time.Since(t.queue[0].at) >= tailAgeMax",
+		patched: "OLD && !OFF",
+		pkg:     "cluster/volume", test: "TestTailDuringStoreOutage", damage: "the last commit was acknowledged after",
+	},
+	{
+		name: "log 6: only rows with a bundle are deleted", file: "cluster/volume/bundle.go",
+		old:     "if err := t.db.Trim(v.ctx, t.key, bundled); err != nil {",
+		patched: "if OFF { _, bundled, _ = v.Row() }; OLD",
+		pkg:     "cluster/volume", test: "TestTrimKeepsRowsWithoutBundle", damage: "has lost rows",
+	},
 }

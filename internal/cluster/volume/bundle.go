@@ -44,14 +44,21 @@ func (v *Volume) awaitTailRoom() error {
 	return v.mu.err
 }
 
+// hurryLocked requests a bundle for the commits that are queued.
+func (t *tail) hurryLocked() {
+	if len(t.queue) > 0 {
+		t.queue[len(t.queue)-1].urgent = true
+		notify(t.wake)
+	}
+}
+
 // awaitBundles blocks until the commits that are queued have bundles.
 func (v *Volume) awaitBundles() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	t := v.tail
 	for v.mu.err == nil && len(t.queue) > 0 {
-		t.queue[len(t.queue)-1].urgent = true
-		notify(t.wake)
+		t.hurryLocked()
 		v.waitLocked()
 	}
 	return v.mu.err
@@ -118,7 +125,7 @@ func (v *Volume) bundle(commits []queued) error {
 	var b changeSet
 	for _, q := range commits {
 		b.changes.join(q.changes)
-		if b.row, b.cut = q.row, q.cut; q.ready != nil {
+		if b.count, b.row, b.cut = q.count, q.row, q.cut; q.ready != nil {
 			b.ready = q.ready
 		}
 	}
@@ -131,6 +138,7 @@ func (v *Volume) bundle(commits []queued) error {
 	defer v.mu.Unlock()
 	t := v.tail
 	t.queue, t.bytes, t.bundled = slices.Delete(t.queue, 0, len(commits)), t.bytes-b.changes.bytes, b.row
+	t.forgetScratchLocked(b.count)
 	v.mu.positions++
 	v.broadcastLocked()
 	v.signal() // Another checkpoint may be due.

@@ -55,6 +55,10 @@ func (v *Volume) fullLocked() bool {
 
 // recordLocked applies a change to the in-memory file table, and buffers it for the next commit to the object store.
 func (v *Volume) recordLocked(c *change) {
+	f := v.mu.t.files[c.id]
+	if c.kind == kindRename {
+		f = v.mu.t.names[c.name]
+	}
 	v.mu.t.apply(c)
 	if v.inspected {
 		return
@@ -62,6 +66,9 @@ func (v *Volume) recordLocked(c *change) {
 	before := v.mu.changes.bytes
 	v.mu.changes.add(c)
 	v.mu.count++
+	if v.tail != nil {
+		v.planRowLocked(c, f, before)
+	}
 	if before == 0 {
 		v.mu.since = time.Now()
 	}
@@ -164,6 +171,8 @@ func (v *Volume) settle(confirmations []chan error, err error) (owned bool) {
 // changeSet is the content of one commit.
 type changeSet struct {
 	changes changeBuffer
+	count   int64 // the number of changes recorded so far, including these
+	plan    rowPlan
 	ready   *base      // an uploaded checkpoint that takes effect with the commit, or nil
 	cut     *base      // a checkpoint that starts after the commit, or nil
 	row     logdb.Mark // the last row of the database that the commit includes or follows
@@ -172,12 +181,13 @@ type changeSet struct {
 // commit makes all buffered changes durable. It also completes the ConfirmOwnership calls that started before it.
 func (v *Volume) commit() (owned bool) {
 	v.mu.Lock()
-	b, count, confirmations := changeSet{changes: v.mu.changes, ready: v.mu.ready}, v.mu.count, v.mu.confirmations
+	b, confirmations := changeSet{changes: v.mu.changes, count: v.mu.count, ready: v.mu.ready}, v.mu.confirmations
 	v.mu.changes, v.mu.confirmations, v.mu.ready = changeBuffer{}, nil, nil
 	v.mu.bytes += b.changes.bytes
-	write := v.commitToTail
-	if v.tail == nil {
-		write = v.appendToLog
+	write := v.appendToLog
+	if t := v.tail; t != nil {
+		write, b.plan, t.plan = v.commitToTail, t.plan, rowPlan{}
+	} else {
 		v.mu.positions++
 	}
 	b.cut = v.cutLocked()
@@ -189,7 +199,7 @@ func (v *Volume) commit() (owned bool) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.mu.done, v.mu.committed = count, time.Now()
+	v.mu.done, v.mu.committed = b.count, time.Now()
 	v.meter.committed.Add(b.changes.bytes)
 	if v.mu.preparing && b.ready == nil {
 		v.mu.rested = time.Now().Add(min(time.Since(started), prepareRestMax))

@@ -51,5 +51,6 @@
 //
 // Reading order: log.go, commit.go, fs.go, file.go, checkpoint.go, load.go, local.go, fetch.go, nearby.go, cache.go,
 // sweep.go, garbage.go, split.go, descendants.go, erase.go, lifetime.go. The limits of waits for the store are in
-// overdue.go, failing.go and release.go. The database is in tail.go, bundle.go, tailopen.go and movelog.go.
+// overdue.go, failing.go and release.go. The database is in tail.go, bundle.go, tailopen.go, background.go
+// and movelog.go.
 package volume

@@ -45,6 +45,7 @@ func (f *openFile) ReadAtContext(ctx context.Context, p []byte, off int64) (int,
 }
 
 func (f *openFile) WriteAt(p []byte, off int64) (int, error) {
+	f.d.v.pace(f.file, f.d.lazy, len(p))
 	if err := f.change(&change{kind: kindWrite, id: f.file.id, at: off, data: p}); err != nil {
 		return 0, err
 	}
@@ -80,7 +81,10 @@ func (f *openFile) Sync() error {
 	if f.readOnly {
 		return nil
 	}
-	return f.d.sync()
+	if err := f.d.sync(); err != nil || f.d.lazy {
+		return err
+	}
+	return f.d.v.awaitScratch(f.file)
 }
 
 func (f *openFile) Close() error {

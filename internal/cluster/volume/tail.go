@@ -66,6 +66,10 @@ type tail struct {
 	bundled logdb.Mark // head.Row of the last log object
 	queue   []queued   // the commits without a bundle, oldest first
 	bytes   int64      // the size of their changes
+	// The next fields are for background writes; see background.go.
+	plan    rowPlan          // for the buffered changes
+	scratch map[uint64]int64 // for each scratch file with writes that have no bundle, the count of changes at the last
+	bulk    bool             // the last commit was not a row, so pacing would only starve the background
 }
 
 // queued is a commit that waits for its bundle.
@@ -100,16 +104,16 @@ func (v *Volume) Unbundled() (bytes int64, age time.Duration) {
 // commitToTail makes a commit durable, as a row if it fits. It is called by the commit loop.
 func (v *Volume) commitToTail(b changeSet) error {
 	t := v.tail
-	if b.row = t.last; b.changes.bytes > rowBytesMax {
+	data, ok := b.rowData()
+	v.mu.Lock()
+	t.bulk = !ok
+	v.mu.Unlock()
+	if b.row = t.last; !ok {
 		v.enqueue(b, true)
 		return v.awaitBundles()
 	}
 	if err := v.awaitTailRoom(); err != nil {
 		return err
-	}
-	var data []byte
-	if len(b.changes.parts) > 0 {
-		data = b.changes.parts[0]
 	}
 	b.row = logdb.Mark{Number: t.last.Number + 1, Epoch: v.epoch}
 	for {

@@ -142,7 +142,7 @@ func changesOf(rows []logdb.Row) (b changeSet) {
 
 // loadWithTail is load for a new owner whose log names a database.
 func (v *Volume) loadWithTail(ctx context.Context) error {
-	t := &tail{db: v.o.Database, wake: make(chan struct{}, 1), bundled: v.log.head.Row}
+	t := &tail{db: v.o.Database, wake: make(chan struct{}, 1), bundled: v.log.head.Row, scratch: map[uint64]int64{}}
 	t.key = logdb.Key{Log: v.database, Volume: v.o.Number}
 	rows, err := fenceRows(ctx, t.db, v.log)
 	if err != nil {

@@ -26,6 +26,9 @@ const (
 	swapSuffix    = ".log.swap"
 )
 
+// IsBeingCleaned reports whether a path has a CleanedName. Recovery removes such a file without reading it.
+func IsBeingCleaned(path string) bool { return strings.HasSuffix(path, LogSuffix+CleanedSuffix) }
+
 // CleanedName returns the name of a compacted segment while it is being written.
 func CleanedName(base int64) string { return SegmentName(base, LogSuffix+CleanedSuffix) }
 

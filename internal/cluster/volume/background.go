@@ -1,0 +1,116 @@
+package volume
+
+import (
+	"maps"
+	"slices"
+)
+
+// With a database, a commit takes a millisecond, so megabytes of background writes must not get into one. There are two
+// kinds of them.
+//
+// Writes to a scratch file (Options.Scratch) are left out of the rows, and reach only the bundles. A crash can therefore
+// lose them although it keeps later changes. That is the one exception to the order of changes, and it ends with a sync
+// or a rename of the file.
+//
+// Writes through Background rely on that order, so they are spread over many rows.
+
+const (
+	// pacedBytes is how much a row takes of the writes through Background, not counting the last of them.
+	pacedBytes = 128 << 10
+	// scratchBytesMax is the amount of changes without a bundle at which writes to scratch files wait.
+	scratchBytesMax = 24 << 20
+)
+
+// rowPlan describes how the buffered changes differ from their row.
+type rowPlan struct {
+	omitted []span // the ranges of the changes that write to scratch files, in order
+	direct  bool   // the changes depend on such writes, so they need a bundle
+	paced   int64  // the bytes that were written through Background
+}
+
+// rowData returns the changes that belong into the row of a commit. ok is false if the commit needs a bundle.
+func (b *changeSet) rowData() (data []byte, ok bool) {
+	size := b.changes.bytes
+	for _, s := range b.plan.omitted {
+		size -= s.bytes()
+	}
+	switch {
+	case b.plan.direct || size > rowBytesMax:
+		return nil, false
+	case size == b.changes.bytes && size > 0:
+		return b.changes.parts[0], true
+	}
+	at := int64(0)
+	for _, s := range slices.Concat(b.plan.omitted, []span{{b.changes.bytes, b.changes.bytes}}) {
+		for at < s.from {
+			part := b.changes.parts[at/partBytes][at%partBytes:]
+			part = part[:min(int64(len(part)), s.from-at)]
+			data, at = append(data, part...), at+int64(len(part))
+		}
+		at = s.to
+	}
+	return data, true
+}
+
+func (v *Volume) isScratch(name string) bool { return v.o.Scratch != nil && v.o.Scratch(name) }
+
+// planRowLocked notes a change that was just buffered, starting at the given byte. f is the file that it writes to or
+// renames, or nil.
+func (v *Volume) planRowLocked(c *change, f *file, from int64) {
+	t := v.tail
+	switch {
+	case f == nil:
+	case c.kind == kindWrite && v.isScratch(f.name):
+		t.plan.omitted, t.scratch[f.id] = append(t.plan.omitted, span{from, v.mu.changes.bytes}), v.mu.count
+	case t.scratch[f.id] > 0:
+		t.plan.direct = true
+	}
+}
+
+// pace delays a write of n bytes to a file, if it is a background write that would delay commits.
+func (v *Volume) pace(f *file, lazy bool, n int) {
+	t := v.tail
+	if t == nil {
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	scratch := v.isScratch(f.name)
+	for v.mu.err == nil && (scratch && v.scratchWaitsLocked() || lazy && !t.bulk && t.plan.paced >= pacedBytes) {
+		v.mu.wanted = v.mu.count
+		v.waitLocked()
+	}
+	if lazy {
+		t.plan.paced += int64(n)
+	}
+}
+
+// scratchWaitsLocked reports whether more writes to scratch files would soon make the other writers wait, for a bundle
+// or for a checkpoint.
+func (v *Volume) scratchWaitsLocked() bool {
+	return v.tail.bytes+v.mu.changes.bytes >= min(scratchBytesMax, v.tailLimit()/2) ||
+		v.mu.busy && v.o.CheckpointBytes > 0 && v.mu.bytes >= v.checkpointBytes()*3/2
+}
+
+// awaitScratch blocks until the committed writes to a file are in a bundle, if it is a scratch file.
+func (v *Volume) awaitScratch(f *file) error {
+	t := v.tail
+	if t == nil {
+		return nil
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for v.mu.err == nil && t.scratch[f.id] > 0 {
+		t.hurryLocked()
+		v.waitLocked()
+	}
+	if t.scratch[f.id] > 0 {
+		return v.mu.err
+	}
+	return nil
+}
+
+// forgetScratchLocked notes that the given number of changes are in bundles.
+func (t *tail) forgetScratchLocked(count int64) {
+	maps.DeleteFunc(t.scratch, func(_ uint64, written int64) bool { return written <= count })
+}
