@@ -27,6 +27,9 @@ const (
 	mergeRunMin, mergeGrowth = 8, 4
 	// mergedBytesMax limits a merged segment, which is held in memory. A segment is small if mergeRunMin of them fit.
 	mergedBytesMax = 32 << 20
+	// mergedPerRetention limits the time that a merged segment spans to this part of retention.ms. While it expires,
+	// erasure copies its remainder again and again.
+	mergedPerRetention = 8
 	// mergeReadsMax limits the concurrent reads of a merge. On a cluster, each may be a request to the store.
 	mergeReadsMax = 16
 )
@@ -35,11 +38,12 @@ const (
 var errNoTimestamp = errors.New("seglog: a batch has no timestamp")
 
 // Merge replaces at most one run of small closed segments by one segment, and counts it in the Segments and the
-// BytesWritten of the result. It merges only logs without a retention limit, and of a compacted log only the compacted
-// part. It does nothing while the log is being compacted. throttle is as in CleanOptions.
+// BytesWritten of the result. It merges only logs that keep many segments for a long time, and of a compacted log only
+// the compacted part. It does nothing while the log is being compacted. throttle is as in CleanOptions.
 func (l *Log) Merge(ctx context.Context, throttle func(bytes int) time.Duration) (CleanStats, error) {
 	cfg := l.config()
-	if cfg.RetentionMillis >= 0 || cfg.RetentionBytes >= 0 || !l.cleanMu.TryLock() {
+	short := cfg.RetentionMillis >= 0 && cfg.RetentionMillis/(mergedPerRetention*mergeRunMin) < cfg.SegmentMillis
+	if short || cfg.RetentionBytes >= 0 || !l.cleanMu.TryLock() {
 		return CleanStats{}, nil
 	}
 	defer l.cleanMu.Unlock()
@@ -62,7 +66,10 @@ func (c *cleaning) merge() error {
 	held, ends := c.l.holdClosed(upTo)
 	defer releaseAll(held)
 	for i := 0; i < len(held); i++ {
-		n := c.runLen(held[i:], ends[i:])
+		n, err := c.timelyRunLen(held[i:], ends[i:])
+		if err != nil {
+			return err
+		}
 		if n == 0 {
 			continue
 		}
@@ -78,6 +85,25 @@ func (c *cleaning) merge() error {
 		i-- // The run now ends before that segment.
 	}
 	return nil
+}
+
+// timelyRunLen is like runLen, but shortens a run that spans too much of retention.ms.
+func (c *cleaning) timelyRunLen(segments []*segment, ends []int64) (int, error) {
+	n := c.runLen(segments, ends)
+	if n == 0 || c.cfg.RetentionMillis < 0 {
+		return n, nil
+	}
+	from, err := segments[0].firstTimestamp(segments[0].size)
+	for i := 0; i < n && err == nil; i++ {
+		var m batch.TimestampOffset
+		if m, err = c.l.segmentMax(segments[i]); err == nil && m.Timestamp-from > c.cfg.RetentionMillis/mergedPerRetention {
+			return c.runLen(segments[:max(i, 1)], ends), nil
+		}
+	}
+	if errors.Is(err, ErrCorrupt) { // Readers report it, and later runs can still be merged.
+		return 0, nil
+	}
+	return n, err
 }
 
 // runLen returns the length of the longest run to merge that starts with the first segment, or 0.

@@ -63,6 +63,26 @@ func TestMergeOverYears(t *testing.T) {
 	}
 }
 
+// TestMergeWithLongRetention lets a log with five years of retention expire beside an unmerged twin.
+func TestMergeWithLongRetention(t *testing.T) {
+	s, cfg := openStore(t, disk.NewMem()), slowConfig()
+	defer closeStore(t, s)
+	cfg.RetentionMillis = 260 * weekMillis
+	l, twin := openLog(t, s, OpenOptions{Config: cfg}), openLog(t, s, OpenOptions{Name: "t-1", Config: cfg})
+	for week := range int64(400) {
+		appendWeeks(t, l, 1)
+		appendWeeks(t, twin, 1)
+		mergeAll(t, l)
+		at := time.UnixMilli(testEpochTime + week*weekMillis)
+		if err := errors.Join(retainAll(l, at), retainAll(twin, at)); err != nil || l.Start() != twin.Start() {
+			t.Fatalf("week %d: the merged log starts at %d, the other at %d; %v", week, l.Start(), twin.Start(), err)
+		}
+	}
+	if n := len(l.Segments()); n < mergedPerRetention || n > 45 || l.Start() == 0 {
+		t.Errorf("the log starts at %d and has %d segments, the unmerged one %d", l.Start(), n, len(twin.Segments()))
+	}
+}
+
 // TestMergeKeepsRetention shortens the retention of a merged log and of its unmerged twin.
 func TestMergeKeepsRetention(t *testing.T) {
 	for _, bySize := range []bool{false, true} {
