@@ -35,7 +35,8 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, key string) error {
 	if err != nil {
 		return err
 	}
-	wait(s.delays.Put + s.delays.PutPerMiB*time.Duration(size)/(1<<20))
+	delays := s.currentDelays()
+	wait(delays.Put + delays.PutPerMiB*time.Duration(size)/(1<<20))
 	o, err := s.files.publish(temp, key, condition == "*")
 	if err == nil {
 		w.Header().Set("ETag", o.etag())

@@ -47,11 +47,11 @@ type Server struct {
 	// URL is the endpoint, such as http://127.0.0.1:4711.
 	URL string
 
-	delays Delays
-	files  *files
-	http   *http.Server
+	files *files
+	http  *http.Server
 
 	mu     sync.Mutex
+	delays Delays // guarded by mu
 	counts Counts // guarded by mu
 }
 
@@ -70,6 +70,19 @@ func Start(dir string, port int, delays Delays) (*Server, error) {
 	s.http = &http.Server{Handler: http.HandlerFunc(s.serve)}
 	go func() { _ = s.http.Serve(l) }() // Serve returns when the server is closed.
 	return s, nil
+}
+
+// SetDelays changes the delays of later requests.
+func (s *Server) SetDelays(delays Delays) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.delays = delays
+}
+
+func (s *Server) currentDelays() Delays {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.delays
 }
 
 // Close closes the listener and all connections. No object is created after it returns, even by a PUT whose body had
@@ -122,7 +135,7 @@ func invalidArgument(message string) error {
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPut { // A PUT is delayed later, once the size of its body is known.
-		wait(s.delays.Other)
+		wait(s.currentDelays().Other)
 	}
 	err := s.route(w, r)
 	if err == nil {

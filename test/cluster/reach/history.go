@@ -58,8 +58,11 @@ func history(ctx context.Context, r *run) error {
 	return h.measureSettled(ctx)
 }
 
-// merge runs a broker that merges without the usual delays, until it has finished.
+// merge runs a broker until it has merged all segments. That stands for years of work, so neither the broker nor the
+// store has its usual delays.
 func (h *pastLoad) merge(ctx context.Context) error {
+	h.store.Delayed.SetDelays(delayed.Delays{})
+	defer h.store.Delayed.SetDelays(h.delays)
 	b, err := h.startBroker(ctx, "log.retention.check.interval.ms=2000", "store.commit.interval.ms=0")
 	if err != nil {
 		return err
