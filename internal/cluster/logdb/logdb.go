@@ -52,8 +52,8 @@ type Database interface {
 	Create(ctx context.Context, log string) error
 	// Append adds the row with the number after.Number+1, if after is the newest row.
 	Append(ctx context.Context, k Key, after Mark, epoch int32, data []byte) error
-	// Fence adds a row without data after the newest, unless that has the same epoch or a later one. It then returns the
-	// result of Newest. A writer that keeps appending must not delay it for more than one of its rows.
+	// Fence adds a row without data after the newest, unless that has the same epoch or a later one. It then returns
+	// the result of Newest. A writer that keeps appending must not delay it for more than one of its rows.
 	Fence(ctx context.Context, k Key, epoch int32) (newest Mark, found bool, err error)
 	// Newest returns the newest row of a sequence. found is false if the database has no such sequence.
 	Newest(ctx context.Context, k Key) (newest Mark, found bool, err error)

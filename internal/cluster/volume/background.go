@@ -8,9 +8,9 @@ import (
 // With a database, a commit takes a millisecond, so megabytes of background writes must not get into one. There are two
 // kinds of them.
 //
-// Writes to a scratch file (Options.Scratch) are left out of the rows, and reach only the bundles. A crash can therefore
-// lose them although it keeps later changes. That is the one exception to the order of changes, and it ends with a sync
-// or a rename of the file.
+// Writes to a scratch file (Options.Scratch) are left out of the rows, and reach only the bundles. A crash can
+// therefore lose them although it keeps later changes. That is the one exception to the order of changes, and it ends
+// with a sync or a rename of the file.
 //
 // Writes through Background rely on that order, so they are spread over many rows.
 

@@ -249,7 +249,7 @@ func TestTailWithRestoredStore(t *testing.T) {
 	})
 }
 
-// TestTailDuringStoreOutage checks that commits continue without the store, but only within the limits of time and size.
+// TestTailDuringStoreOutage checks that commits continue without the store, within the limits of time and size.
 func TestTailDuringStoreOutage(t *testing.T) {
 	for _, size := range []int{10, 2 << 20} {
 		synctest.Test(t, func(t *testing.T) {
