@@ -46,6 +46,11 @@ orders:
 rules:
 	$(GO) run ./test/rules
 
+# The log's database against real servers from Debian's package postgresql.
+.PHONY: postgres-test
+postgres-test:
+	OTTLA_TEST_POSTGRES=1 $(GO) test -count 1 ./internal/cluster/logdb/postgres
+
 lint:
 	$(GO) vet ./...
 	@# Some tests download the source of other projects into .cache.

@@ -55,6 +55,7 @@ func known(t *testing.T) map[string]bool {
 	descs := make(chan *prometheus.Desc)
 	m := metrics.New()
 	metrics.NewStore().AddTo(m)
+	metrics.NewDatabase().AddTo(m)
 	metrics.NewVolume(m)
 	go func() {
 		m.Registry().Describe(descs)

@@ -7,6 +7,8 @@
 //	go run ./test/rules              all rules
 //	go run ./test/rules -v -run ^15  some, with the output of their tests
 //
+// The rules of the log's database need Debian's package postgresql.
+//
 // The exit code is 1 if a patch no longer applies, or a test does not behave as required.
 package main
 
@@ -89,7 +91,7 @@ func (r rule) check(root string) (damage, output string, err error) {
 
 func (r rule) runTest(root, off string) (string, error) {
 	cmd := exec.Command(filepath.Join(buildDir(root), path.Base(r.pkg)+".test"), "-test.v", "-test.timeout=3m", "-test.run=^"+r.test+"$")
-	cmd.Dir, cmd.Env = filepath.Join(root, "internal", r.pkg), append(os.Environ(), "LONG_TESTS=", patched.Variable+"="+off)
+	cmd.Dir, cmd.Env = filepath.Join(root, "internal", r.pkg), append(os.Environ(), "LONG_TESTS=", "OTTLA_TEST_POSTGRES=1", patched.Variable+"="+off)
 	output, err := cmd.CombinedOutput()
 	return string(output), err
 }

@@ -148,6 +148,36 @@ var rules = []rule{
 		pkg:     "cli", test: "TestExportUnderTransactions", damage: "a transaction is torn",
 	},
 	{
+		name: "postgres: 3 a cancelled wait for the standby is an unknown outcome", file: "cluster/logdb/postgres/conn.go",
+		old:     "case c.unreplicated:",
+		patched: "case c.unreplicated && !OFF:",
+		pkg:     "cluster/logdb/postgres", test: "TestCancelledCommit", damage: "has a known outcome",
+	},
+	{
+		name: "postgres: 4 a read waits for the standby", file: "cluster/logdb/postgres/table.go",
+		old:     "return a.commit(append(before, read, lockSQL.of(k))...)",
+		patched: "if OFF { return a.commit(append(before, read)...) }; OLD",
+		pkg:     "cluster/logdb/postgres", test: "TestEachRequestWaitsForTheStandby", damage: "Newest of .* does not wait",
+	},
+	{
+		name: "postgres: 4 a request that finds nothing waits too", file: "cluster/logdb/postgres/table.go",
+		old:     "err == nil && !wrote ||",
+		patched: "err == nil && !wrote && !OFF ||",
+		pkg:     "cluster/logdb/postgres", test: "TestEachRequestWaitsForTheStandby", damage: "does not wait",
+	},
+	{
+		name: "postgres: 7 a session commits synchronously", file: "cluster/logdb/postgres/conn.go",
+		old:     "batch.ExecPrepared(s.name, s.args, binaryFormat, binaryFormat)",
+		patched: "if OFF && s.statement == configureSQL { batch.ExecParams(\"SELECT false, false, true\", nil, nil, nil, binaryFormat) } else { OLD }",
+		pkg:     "cluster/logdb/postgres", test: "TestCancelledCommit", damage: "has a known outcome",
+	},
+	{
+		name: "postgres: 7 fsync is on", file: "cluster/logdb/postgres/conn.go",
+		old:     "case !fsync:",
+		patched: "case !fsync && !OFF:",
+		pkg:     "cluster/logdb/postgres", test: "TestServerIsChecked", damage: "fsync=off",
+	},
+	{
 		name: "share: an acknowledgement waits for its state", file: "broker/79_share_acknowledge.go",
 		old:     "f.setAckError(p, p.receipt.Wait(ctx))",
 		patched: "if !OFF { OLD }",

@@ -49,6 +49,7 @@ var sections = []struct{ title, prefixes, about string }{
 		"The first 100 topics by name have their own series. The rest share the value ~(other)~."},
 	{"Security and quotas", "logins_ access_ certificate_ quota_", ""},
 	{"Cluster", "catalog_ cluster_ controller_ peer_ store_ volumes_", "Only brokers that [share a store](cluster.md) export these."},
+	{"Database", "database_", "Only brokers with ~store.log~ export these."},
 }
 
 // anyValue is the placeholder for a label that has no fixed set of values.
@@ -60,6 +61,7 @@ func allMetrics() *Metrics {
 	m := New()
 	store := NewStore()
 	store.AddTo(m)
+	NewDatabase().AddTo(m)
 	store.Peers.Called(anyValue, nil)
 	store.SetAssessment(&Assessment{Brokers: map[int32]string{0: anyValue}, Differences: []string{anyValue}})
 	NewVolume(m).SetSweep(time.Unix(1, 0), 0)

@@ -1,0 +1,149 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// Each transaction starts with these two statements. They override the defaults of the role, the database and the URL.
+// Settings of the session would not do, because a pooler may run each transaction in another one.
+var (
+	isolateSQL = newStatement(`SET transaction_isolation = 'read committed'`)
+	// A table that is nearly empty has statistics that favor a scan of all its dead rows.
+	configureSQL = newStatement(`SELECT pg_is_in_recovery(), current_setting('transaction_read_only')::bool,
+		current_setting('fsync')::bool, current_setting('synchronous_standby_names') <> '',
+		set_config('synchronous_commit',
+			CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END, true),
+		set_config('client_min_messages', 'warning', true),
+		set_config('statement_timeout', '30s', true), set_config('lock_timeout', '0', true),
+		set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
+		set_config('plan_cache_mode', 'force_generic_plan', true)`)
+)
+
+// marker starts each statement, so that startSQL recognizes the requests of other brokers.
+const marker = "/* ottla */ "
+
+// startSQL runs once on each connection. The first part makes the server notice a broker that was cut off while it held
+// a lock. The second ends waits for the standby whose client is gone, because the server never notices that.
+const startSQL = `SET tcp_keepalives_idle = 5; SET tcp_keepalives_interval = 1; SET tcp_keepalives_count = 3;
+	SET tcp_user_timeout = 8000;
+	SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE usename = current_user AND wait_event = 'SyncRep'
+		AND starts_with(query, '` + marker + `') AND query_start < now() - interval '10 s'`
+
+var binaryFormat = []int16{1}
+
+// statement is an SQL statement. All parameters and results are binary.
+type statement struct {
+	name string // the same name always means the same text, even in a pooler's session; "" if it is not prepared
+	sql  string
+}
+
+func newStatement(sql string) *statement {
+	return &statement{fmt.Sprintf("ottla_%08x", crc32.ChecksumIEEE([]byte(sql))), marker + sql}
+}
+
+// step is a statement with its arguments.
+type step struct {
+	*statement
+	args [][]byte
+	row  func(values [][]byte) error // receives each row, which is valid only during the call; may be nil
+}
+
+// conn is a connection. Only one request uses it at a time.
+type conn struct {
+	pg       *pgconn.PgConn
+	server   Server
+	host     string // as in the URL, with the port
+	prepared map[*statement]bool
+	// unreplicated reports that the current transaction has stopped waiting for the standby.
+	unreplicated bool
+
+	// The remaining fields are guarded by pool.mu.
+	retired   bool                    // it is closed after the current request
+	abort     context.CancelCauseFunc // ends the current request; may be nil
+	idleSince time.Time
+}
+
+// notice receives the server's warnings. If a wait for the standby is cancelled, the commit succeeds with a warning
+// that has no error code of its own and may be translated. A warning without its source file could be that one too.
+func (c *conn) notice(_ *pgconn.PgConn, n *pgconn.Notice) {
+	if n.SeverityUnlocalized == "WARNING" && (n.File == "syncrep.c" || n.File == "") {
+		c.unreplicated = true
+	}
+}
+
+// checkServer receives the row of configureSQL.
+func (c *conn) checkServer(values [][]byte) error {
+	isTrue := func(i int) bool { return i < len(values) && len(values[i]) == 1 && values[i][0] == 1 }
+	switch standby, readOnly, fsync := isTrue(0), isTrue(1), isTrue(2); {
+	case standby:
+		return errStandby
+	case readOnly:
+		return errReadOnly
+	case !fsync:
+		return errNoFsync
+	}
+	c.server.SynchronousStandby = isTrue(3)
+	return nil
+}
+
+// transact runs the steps as one transaction, in one round trip once they are prepared. It reports whether the last
+// one has affected a row.
+func (c *conn) transact(ctx context.Context, steps ...step) (affected bool, err error) {
+	steps = append([]step{{statement: isolateSQL}, {statement: configureSQL, row: c.checkServer}}, steps...)
+	var batch pgconn.Batch
+	for _, s := range steps {
+		if s.name == "" {
+			batch.ExecParams(s.sql, s.args, nil, binaryFormat, binaryFormat)
+			continue
+		}
+		if !c.prepared[s.statement] {
+			if _, err := c.pg.Prepare(ctx, s.name, s.sql, nil); err != nil {
+				return false, err
+			}
+			c.prepared[s.statement] = true
+		}
+		batch.ExecPrepared(s.name, s.args, binaryFormat, binaryFormat)
+	}
+	c.unreplicated = false
+	results, count := c.pg.ExecBatch(ctx, &batch), 0
+	var rowErr error
+	for ; count < len(steps) && results.NextResult(); count++ {
+		rows := results.ResultReader()
+		for rows.NextRow() {
+			if steps[count].row != nil && rowErr == nil {
+				rowErr = steps[count].row(rows.Values())
+			}
+		}
+		tag, _ := rows.Close() // results.Close returns the error too.
+		affected = tag.RowsAffected() > 0
+	}
+	switch err := results.Close(); { // This waits for the commit.
+	case rowErr != nil:
+		return false, rowErr
+	case err != nil:
+		return false, err
+	case c.unreplicated:
+		return false, errNotReplicated
+	case count < len(steps) || c.pg.TxStatus() != 'I':
+		return false, errors.New("the server has not completed the transaction")
+	}
+	return affected, nil
+}
+
+// close does not wait for a server that has stopped reading.
+func (c *conn) close() {
+	ctx, cancel := context.WithTimeout(context.Background(), closeMax)
+	defer cancel()
+	_ = c.pg.Close(ctx) // The socket is closed in any case.
+	// After an interrupted request, pgconn cancels it on the server, which would otherwise keep waiting.
+	select {
+	case <-c.pg.CleanupDone():
+	case <-ctx.Done():
+	}
+}

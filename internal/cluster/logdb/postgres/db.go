@@ -1,0 +1,240 @@
+// Package postgres implements logdb.Database with one table in PostgreSQL.
+//
+// A row can be visible before a standby has it, and a former primary still serves reads. So each request ends with a
+// commit that has written to the WAL, which makes the server wait for its synchronous standby. The standby then also
+// has everything that the request has seen.
+//
+// The tests that need a server start their own, from Debian's package postgresql:
+//
+//	OTTLA_TEST_POSTGRES=1 go test ./internal/cluster/logdb/postgres
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ottla/internal/base/metrics"
+	"ottla/internal/base/timing"
+	"ottla/internal/cluster/logdb"
+	"ottla/internal/cluster/objects"
+)
+
+const (
+	// waitMax limits the wait for a connection.
+	waitMax = 5 * time.Second
+	// requestMax limits a small request once it has a connection.
+	requestMax = 3 * time.Second
+	// deleteMax is requestMax for deletions, which may have a backlog.
+	deleteMax = 30 * time.Second
+	// laneConnectionsMax is how many connections reads may use, and how many deletions may. The rest is for commits.
+	laneConnectionsMax = 2
+	// watchInterval is the time between two checks of the server.
+	watchInterval = 2 * time.Second
+	// vacuumBytes is how much a process commits before it vacuums the table. Autovacuum comes only once a minute by
+	// default, in which time the table can grow by gigabytes.
+	vacuumBytes = 128 << 20
+)
+
+// Options configure a DB. The zero value is valid.
+type Options struct {
+	Logger  *slog.Logger
+	Metrics *metrics.Database
+	// Patience is how long requests may fail before their errors match objects.ErrGaveUp.
+	Patience objects.Patience
+}
+
+// Server describes the primary.
+type Server struct {
+	Address, Version string
+	// SynchronousStandby reports whether the server is configured to wait for a standby.
+	SynchronousStandby bool
+}
+
+// DB is a client of a database. It is safe for concurrent use.
+type DB struct {
+	name           string // the redacted URL
+	metrics        *metrics.Database
+	pool           pool
+	health         health
+	reads, deletes chan struct{} // semaphores of laneConnectionsMax
+	server         atomic.Pointer[Server]
+	unvacuumed     atomic.Int64 // bytes committed since the last vacuum
+	// doubt reports that a caller has abandoned a request. If callers always do, none notices that the server hangs.
+	doubt atomic.Bool
+
+	cancel context.CancelFunc
+	open   sync.RWMutex // each request holds a read lock, so that Close can wait for them
+	loops  sync.WaitGroup
+}
+
+var _ logdb.Database = (*DB)(nil)
+
+// Open returns a client for a URL or a keyword string, which the caller must close. It connects at the first request.
+func Open(url string, o Options) (*DB, error) {
+	s, err := check(url)
+	if err != nil {
+		return nil, err
+	}
+	if o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler)); o.Metrics == nil {
+		o.Metrics = metrics.NewDatabase()
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	db := &DB{
+		name: s.redacted(), metrics: o.Metrics, cancel: cancel,
+		pool: pool{ctx: ctx, dial: s.dial}, health: health{o: o, streaks: map[string]streak{}},
+		reads: make(chan struct{}, laneConnectionsMax), deletes: make(chan struct{}, laneConnectionsMax),
+	}
+	db.loops.Go(func() { timing.Every(ctx, watchInterval, func(now time.Time) { db.watch(ctx, now) }) })
+	db.loops.Go(func() { db.vacuumLoop(ctx) })
+	return db, nil
+}
+
+// Close aborts all requests, and closes the connections. Later requests fail with objects.ErrGaveUp.
+func (db *DB) Close() {
+	db.cancel()
+	db.pool.close()
+	db.loops.Wait()
+	db.open.Lock()
+	defer db.open.Unlock()
+	db.pool.tasks.Wait()
+}
+
+// Server returns what the last request has found, which is seconds old at most unless the database is failing. ok is
+// false before the first.
+func (db *DB) Server() (s Server, ok bool) {
+	if last := db.server.Load(); last != nil {
+		return *last, true
+	}
+	return s, false
+}
+
+// watch keeps Server and Failing current while there are no requests.
+func (db *DB) watch(ctx context.Context, now time.Time) {
+	db.pool.shrink(now)
+	if _, err := db.Failing(); db.doubt.Swap(false) || err != nil {
+		_ = db.Probe(ctx) // Failing reports the result.
+	} else if db.server.Load() != nil {
+		_ = db.do(ctx, request{kind: "check"}, func(a *attempt) error {
+			_, err := a.transact(a.ctx)
+			return err
+		})
+	}
+}
+
+// vacuumLoop makes the space of deleted rows reusable. It only assists autovacuum, so it ignores errors.
+func (db *DB) vacuumLoop(ctx context.Context) {
+	for pause := time.Second; timing.Sleep(ctx, pause); {
+		began := time.Now()
+		if db.unvacuumed.Load() >= vacuumBytes {
+			db.unvacuumed.Store(0)
+			_, _ = db.try(ctx, request{limit: deleteMax, lane: db.deletes}, func(a *attempt) error {
+				return a.pg.Exec(a.ctx, vacuumSQL).Close()
+			})
+		}
+		pause = max(time.Second, 10*time.Since(began)) // During a long dump, each run is slower and frees nothing.
+	}
+}
+
+// request describes how an attempt is made.
+type request struct {
+	kind  string        // for the log
+	limit time.Duration // requestMax if 0
+	lane  chan struct{} // a semaphore to hold; may be nil
+}
+
+// attempt is a request that has its connection.
+type attempt struct {
+	*conn
+	ctx     context.Context
+	timeout *time.Timer
+	durable bool // set by commit
+}
+
+// do makes one attempt, and records its outcome.
+func (db *DB) do(ctx context.Context, r request, run func(*attempt) error) error {
+	began, durable := time.Now(), false
+	db.metrics.Requests.Inc()
+	fresh, err := db.try(ctx, r, func(a *attempt) error {
+		defer func() { durable = a.durable }()
+		return run(a)
+	})
+	switch {
+	case err == nil:
+		if durable {
+			db.health.succeeded(r.kind)
+		}
+		return nil
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case db.pool.ctx.Err() != nil:
+		return errors.Join(errClosed, objects.ErrGaveUp)
+	}
+	db.metrics.Failures.Inc()
+	f := explain(db.name, err)
+	if !fresh {
+		return f
+	}
+	return db.health.failed(r.kind, began, f)
+}
+
+// try calls run with a connection. fresh is false if an error is only the late effect of an earlier failure.
+func (db *DB) try(ctx context.Context, r request, run func(*attempt) error) (fresh bool, err error) {
+	db.open.RLock()
+	defer db.open.RUnlock()
+	limited, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	waiting := time.AfterFunc(waitMax, func() { abort(errNoConnection) })
+	defer waiting.Stop()
+	if r.lane != nil {
+		select {
+		case r.lane <- struct{}{}:
+			defer func() { <-r.lane }()
+		case <-limited.Done():
+			return true, context.Cause(limited)
+		}
+	}
+	c, err := db.pool.get(limited)
+	if err != nil {
+		return true, err
+	}
+	defer db.pool.put(c)
+	if !waiting.Stop() {
+		return true, errNoConnection
+	}
+	db.pool.begin(c, abort)
+	a := &attempt{conn: c, ctx: limited, timeout: time.AfterFunc(cmp.Or(r.limit, requestMax), func() { abort(errTimeout) })}
+	defer a.timeout.Stop()
+	switch err = run(a); {
+	case err == nil:
+		db.setServer(c.server)
+		return true, nil
+	case ctx.Err() != nil:
+		db.doubt.Store(true)
+		return false, err
+	case limited.Err() != nil:
+		err = context.Cause(limited)
+	}
+	f := explain(c.host, err)
+	if f.partial = isRejection(err); f.partial {
+		return true, f
+	}
+	// The server's operator, or its tools, may cancel each wait before it times out.
+	return db.pool.distrust(c, errors.Is(err, errTimeout) || errors.Is(err, errNotReplicated)), f
+}
+
+func (db *DB) setServer(s Server) {
+	if last := db.server.Load(); last != nil && *last == s {
+		return
+	}
+	db.server.Store(new(s))
+	if s.SynchronousStandby {
+		db.metrics.SynchronousStandby.Set(1)
+	} else {
+		db.metrics.SynchronousStandby.Set(0)
+	}
+}

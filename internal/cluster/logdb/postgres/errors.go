@@ -1,0 +1,92 @@
+package postgres
+
+import (
+	"crypto/tls"
+	"errors"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"ottla/internal/cluster/objects"
+)
+
+var (
+	errClosed        = errors.New("the client is closed")
+	errTimeout       = errors.New("no response in time; the server may be overloaded, cut off, or waiting for its synchronous standby")
+	errReplaced      = errors.New("another server has become the primary")
+	errNoConnection  = errors.New("no connection became available in time")
+	errNotReplicated = errors.New("the wait for the synchronous standby was cancelled, so the commit may not be durable")
+	errStandby       = errors.New("the server is a standby; list the primary in the URL")
+	errReadOnly      = errors.New("the database is read-only; check default_transaction_read_only and its free space")
+	errNoFsync       = errors.New("the server runs with fsync=off, so a crash can lose commits; turn it on")
+)
+
+const undefinedTable = "42P01"
+
+const poolerAdvice = "a pooler does not keep prepared statements; enable that in the pooler, or connect directly"
+
+// causes explains error codes of PostgreSQL, whose own messages may be in any language. A refusal lasts until an
+// operator acts.
+var causes = map[string]struct {
+	text    string
+	refusal bool
+}{
+	"25006": {errReadOnly.Error(), true},
+	"26000": {poolerAdvice, true},
+	"28000": {"the login is not allowed; check the user, sslmode and pg_hba.conf", true},
+	"28P01": {"wrong password or user; check the URL, PGPASSWORD and the password file", true},
+	"3D000": {"no such database; create it, or correct its name", true},
+	"3F000": {"no permission for any schema of search_path; grant USAGE and CREATE on one", true},
+	"42501": {"permission denied; the role needs CONNECT, and CREATE on the schema or SELECT, INSERT, UPDATE and DELETE on ottla_log", true},
+	"42P05": {poolerAdvice, true},
+	"53100": {"the database is full; add disk space", false},
+	"53300": {"too many connections; raise max_connections or the limit of the role", false},
+}
+
+// failure is the error of a request. It does not wrap its cause, which may match fs.ErrNotExist if a socket or a
+// certificate is missing. objects.Retry would take that for a result.
+type failure struct {
+	text    string
+	refusal bool
+	// partial reports that the server has rejected one statement, and may still accept others.
+	partial bool
+}
+
+func (f *failure) Error() string { return f.text }
+
+// Is makes a refusal match objects.ErrRefused.
+func (f *failure) Is(target error) bool { return f.refusal && target == objects.ErrRefused }
+
+// explain returns the failure for an error of the server at the given address.
+func explain(address string, err error) *failure {
+	if f, ok := errors.AsType[*failure](err); ok {
+		return f
+	}
+	if e, ok := errors.AsType[*pgconn.ConnectError](err); ok {
+		err = e.Unwrap()
+	}
+	f := &failure{text: strings.Join(strings.Fields(err.Error()), " ")}
+	unusable := errors.Is(err, errReadOnly) || errors.Is(err, errNoFsync)
+	// With sslmode=prefer, a failed check is followed by a login without TLS, whose rejection is not the cause.
+	loggedIn := unusable || errors.Is(err, errStandby)
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && !(loggedIn && e.Code == "28000") {
+		if cause, ok := causes[e.Code]; ok {
+			f.text, f.refusal = cause.text+": "+e.Error(), cause.refusal
+		}
+	}
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	f.refusal = f.refusal || untrusted || unusable
+	f.text = "PostgreSQL at " + address + ": " + f.text
+	return f
+}
+
+func hasCode(err error, code string) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && e.Code == code
+}
+
+// isRejection reports whether err concerns only one statement, so that its connection and its server remain usable.
+func isRejection(err error) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && e.SeverityUnlocalized == "ERROR" && e.Code != "25006" && e.Code != "26000" && e.Code != "42P05"
+}
