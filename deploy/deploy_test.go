@@ -56,6 +56,7 @@ func known(t *testing.T) map[string]bool {
 	m := metrics.New()
 	metrics.NewStore().AddTo(m)
 	metrics.NewDatabase().AddTo(m)
+	metrics.NewTail().AddTo(m)
 	metrics.NewVolume(m)
 	go func() {
 		m.Registry().Describe(descs)

@@ -169,6 +169,32 @@ groups:
           summary: "the certificate of listener {{ $labels.listener }} on {{ $labels.instance }} has expired, so clients reject it"
           description: "Replace the certificate file. The broker reloads it without a restart."
           runbook: docs/runbooks/certificate.md
+  # Only brokers with store.log export these series.
+  - name: ottla-database
+    rules:
+      - alert: OttlaDatabaseFailing
+        expr: (ottla_database_usable == 0 or ottla_database_failing_seconds > 5) unless ottla_database_rows_lost == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the database of store.log"
+          description: "If no broker can, all writes wait. To see the error, run: ottla cluster status --store STORE"
+          runbook: docs/runbooks/database.md
+      - alert: OttlaDatabaseRowsLost
+        expr: max by (job, namespace, cluster) (ottla_database_rows_lost) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "the database has lost rows of the log, or a broker has the wrong one"
+          description: "The affected volumes are stopped. Follow the runbook before you restart a broker."
+          runbook: docs/runbooks/database.md
+      - alert: OttlaBundlesLate
+        expr: ottla_database_unbundled_age_seconds > 20
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "commits of {{ $labels.instance }} do not reach the object store"
+          description: "After 45 seconds, writes to a volume wait. Check the store and the network to it."
+          runbook: docs/runbooks/database.md
   # Brokers count as one cluster if they have the same labels job, namespace and cluster; any of these may be missing.
   # Single brokers export none of these series.
   - name: ottla-cluster

@@ -11,13 +11,14 @@ import (
 )
 
 type clusterPage struct {
-	Cluster  *query.Cluster
-	Report   *overview.Report // nil if the brokers do not support it
-	Problems []string
-	Brokers  []clusterBroker
-	Volumes  []clusterVolume
-	Pager    pager
-	Served   int // volumes with an owner
+	Cluster     *query.Cluster
+	Report      *overview.Report // nil if the brokers do not support it
+	Problems    []string
+	Brokers     []clusterBroker
+	Volumes     []clusterVolume
+	HasDatabase bool // a broker has reported one
+	Pager       pager
+	Served      int // volumes with an owner
 	// The totals are negative or unknown unless they cover all volumes, or all online brokers.
 	NeededBytes, StoreBytes int64
 	Requests, Failures      total
@@ -110,6 +111,7 @@ func (r *request) describeBrokers(p *clusterPage) {
 			counters := fmt.Sprint(b.ID, "/", a.Started)
 			row.Requests, row.Failures = r.growth("store requests", counters, a.Requests), r.growth("store failures", counters, a.Failures)
 			row.Latency = latency(r.growth("commits", counters, a.Commits), r.growth("commit time", counters, a.CommitMicros))
+			p.HasDatabase = p.HasDatabase || a.Database != nil
 			p.Requests.add(row.Requests)
 			p.Failures.add(row.Failures)
 			if row.Failures.Known && row.Failures.PerSecond > 0 && a.FailingSeconds == 0 {
@@ -151,6 +153,8 @@ func clusterProblems(r *overview.Report) (out []string) {
 			add("Broker %d is unfit for volumes: %s", b.ID, phrase.Typed(b.Unfit))
 		}
 		switch a := b.Activity; {
+		case a != nil && a.Database != nil && a.Database.Problem != "" && b.Unfit == "":
+			add("Broker %d has a problem with the database: %s", b.ID, phrase.Typed(a.Database.Problem))
 		case a != nil && a.FailingSeconds > 0:
 			add("Requests of broker %d to the store have been failing for %s. Its log has the error.", b.ID, time.Duration(a.FailingSeconds)*time.Second)
 		case b.Offline:

@@ -72,6 +72,20 @@ func TestClusterPageShowsProblems(t *testing.T) {
 	}
 }
 
+func TestClusterPageShowsDatabase(t *testing.T) {
+	report := &overview.Report{Level: 2, Assessed: true, Brokers: []overview.Broker{{ID: 1, Activity: &overview.Activity{}}}}
+	reportingSite(t, report).get("/cluster", "not Synchronous standby")
+	for _, d := range []overview.Database{
+		{Address: "postgres://a", Version: "15.1", SynchronousStandby: true},
+		{Address: "postgres://b", Version: "15.2"},
+		{Address: "postgres://c", Problem: "no row 7", Lost: true},
+	} {
+		report.Brokers = append(report.Brokers, overview.Broker{ID: int32(len(report.Brokers) + 1), Activity: &overview.Activity{Database: &d}})
+	}
+	reportingSite(t, report).get("/cluster", "2 postgres://a works 15.1 yes", "3 postgres://b works 15.2 none", "4 postgres://c rows lost –",
+		"Broker 4 has a problem with the database: no row 7", "not no unfit broker")
+}
+
 func TestClusterPageShowsErasure(t *testing.T) {
 	before := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	report := &overview.Report{Level: 2, Assessed: true}

@@ -68,6 +68,9 @@ func (n *Node) banner() string {
 	} else {
 		line("data", "%s, with a copy in %s", n.config.Text("store"), absolute(n.dir))
 	}
+	if n.cluster != nil && n.cluster.process.database != nil {
+		line("log", "%s", n.cluster.process.database.address)
+	}
 	if l, on := n.config.HTTP(); on {
 		scheme := "http"
 		if l.TLS {

@@ -45,6 +45,7 @@ func (s *clusterProcess) runLevel2(ctx context.Context) error {
 	c := &clusterFront{process: s, fail: fail, holdings: newHoldings(m.Volume), copyMemory: copier.NewMemory()}
 	m.OwnerLeaves = func() bool { return c.follower.Abandoned() }
 	m.Describe = c.describe
+	m.Failed = func(err error) { s.database.noteFailure(0, err, c.follower.Layout()) }
 	m.Joined, m.Serve, m.Rank = c.start, c.becomeController, c.rank
 	err := s.runMember(running, m)
 	if ctx.Err() == nil {
@@ -60,6 +61,7 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 	c.Node, c.id, c.view = newFront(o), id, view
 	c.cluster, c.requests, c.isCopy = c, s.requests, true
 	s.requests.AddTo(c.metrics)
+	s.database.addMetricsTo(c.metrics)
 	s.requests.SetServes(false)
 	c.catalog, err = catalog.NewCopy(catalog.Options{
 		NodeID: id, Static: staticConfigs(c.config), Registered: c.isBroker, Logger: c.logger,
@@ -98,6 +100,7 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 	c.warnOfSettings()
 	var following sync.WaitGroup
 	following.Go(func() { timing.Every(ctx, fitnessInterval, func(time.Time) { c.probeBesideStuck(ctx) }) })
+	following.Go(func() { timing.Every(ctx, fitnessInterval, func(time.Time) { c.stopIfMoved(ctx) }) })
 	following.Go(func() { c.sources.sendLoop(ctx) })
 	following.Go(func() {
 		if err := c.follower.Run(ctx); err != nil {
@@ -128,6 +131,7 @@ func (c *clusterFront) isBroker(id int32) bool {
 func (c *clusterFront) describe() member.Entry {
 	e, homes := c.process.describe(), c.holdings.homes()
 	e.Splits, e.Copies, e.Volumes, e.Erasure = true, true, entriesOf(homes), erasureOf(homes, c.process.o.Config, true)
+	e.Rows = rowsOf(homes)
 	if c.control.Load() != nil {
 		e.Unfit = unfitBrokers(c.follower.Layout(), c.view.Others())
 	}
@@ -178,4 +182,5 @@ func (c *clusterFront) refreshGauges(now time.Time) {
 	}
 	m.Unserved.Set(float64(unserved))
 	c.refreshAssessment()
+	c.process.database.refreshGauges(c.holdings.homes())
 }

@@ -31,12 +31,22 @@ const (
 	startupSeconds = 15
 )
 
-// watchFitness checks the disk and the store until stop is called.
+// watchFitness checks the disk, the store and the database until stop is called.
 func (s *clusterProcess) watchFitness() (stop func()) {
 	s.checkDisk()
-	return inBackground(fitnessInterval,
-		func(context.Context) { s.checkDisk() },
-		s.store.RecheckCreates)
+	tasks := []func(context.Context){func(context.Context) { s.checkDisk() }, s.store.RecheckCreates}
+	if s.database != nil {
+		tasks = append(tasks, s.database.check)
+	}
+	return inBackground(fitnessInterval, tasks...)
+}
+
+// probe makes one attempt to write where another broker is stuck.
+func (s *clusterProcess) probe(ctx context.Context, stuck string) error {
+	if stuck == member.StuckInDatabase {
+		return s.database.probe(ctx)
+	}
+	return objects.Probe(ctx, s.store, stuck)
 }
 
 // inBackground calls each task after each interval, until stop is called.
@@ -66,6 +76,9 @@ func (s *clusterProcess) checkDisk() {
 func (s *clusterProcess) fitness() member.Fitness {
 	if dir, err := s.store.StuckCreate(); err != nil {
 		return member.Fitness{Problem: "the broker cannot create objects in the store: " + err.Error(), Stuck: dir}
+	}
+	if err := s.database.problem(); err != nil {
+		return member.Fitness{Problem: "the broker cannot use the database: " + err.Error(), Stuck: member.StuckInDatabase}
 	}
 	if problem := s.diskProblem.Load(); problem != nil {
 		return member.Fitness{Problem: *problem}
@@ -133,23 +146,24 @@ func (c *clusterFront) noteLayout() {
 		c.logger.Info("this broker is fit again")
 	}
 	s.last = l
+	c.process.database.noteLayout(l)
 	maps.DeleteFunc(s.created, func(id int32, _ time.Time) bool { return stuckOwner(l, id) == "" })
 }
 
-// stuckOwner returns the directory in which a broker fails to create objects, or "" if it does not, or holds no volume.
+// stuckOwner returns the member.Fitness.Stuck of a broker, or "" if it holds no volume.
 func stuckOwner(l *layout.Layout, id int32) string {
 	b, _ := l.Broker(id)
 	return b.StuckIn
 }
 
-// probeBesideStuck finds out whether this broker can create objects where the stuck owners cannot.
+// probeBesideStuck finds out whether this broker can write where the stuck owners cannot.
 func (c *clusterFront) probeBesideStuck(ctx context.Context) {
 	s, l := &c.standing, c.follower.Layout()
 	for _, b := range l.Brokers {
 		s.mu.Lock()
 		_, done := s.created[b.ID]
 		s.mu.Unlock()
-		if dir := stuckOwner(l, b.ID); !done && b.ID != c.id && dir != "" && objects.Probe(ctx, c.process.store, dir) == nil {
+		if dir := stuckOwner(l, b.ID); !done && b.ID != c.id && dir != "" && c.process.probe(ctx, dir) == nil {
 			s.mu.Lock()
 			if stuckOwner(s.last, b.ID) != "" {
 				s.created[b.ID] = time.Now()

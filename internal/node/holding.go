@@ -33,6 +33,7 @@ type holding struct {
 	number     uint32
 	controller *controller        // nil except for volume 0
 	release    context.CancelFunc // hands the volume over; nil for volume 0, which package member hands over
+	fenced     bool               // the takeover has written its fence; owned by the goroutine of clusterFront.hold
 
 	volume  atomic.Pointer[volume.Volume] // nil until the volume is open
 	modulus atomic.Uint32                 // that of the volume; it is raised only when the children exist

@@ -21,7 +21,7 @@ const (
 	storePollInterval = 3 * time.Second
 	// failurePause is how long a broker declines a volume that it has failed to serve. It doubles with each further
 	// failure, because each attempt adds a fence to the volume's log for ever. The limit is failurePauseMax, or
-	// damagePauseMax if the store is damaged, which only an operator can repair.
+	// damagePauseMax if the store is damaged or rows are lost, which only an operator can repair.
 	failurePause, failurePauseMax, damagePauseMax = 3 * time.Second, 20 * time.Second, 5 * time.Minute
 )
 
@@ -57,7 +57,7 @@ func (s *holdings) markClosed(x *holding, failure error) (pause time.Duration) {
 	defer s.mu.Unlock()
 	if s.ended[x.number] = time.Now(); failure != nil {
 		backoff, limit := s.failed[x.number], failurePauseMax
-		if errors.Is(failure, disk.ErrDamaged) {
+		if errors.Is(failure, disk.ErrDamaged) || x.fenced && errors.Is(failure, volume.ErrRowsLost) {
 			limit = damagePauseMax
 		}
 		pause = backoff.Next(time.Now(), failurePause, limit)
@@ -123,6 +123,7 @@ func entriesOf(homes []*home) (out []member.VolumeEntry) {
 func (c *clusterFront) applyOrders() {
 	s, orders, current := c.holdings, c.follower.Orders(), c.follower.Current(time.Now())
 	stuck, drained := c.process.fitness().Stuck != "", c.view.Drained()
+	blocked := c.process.database.problem() != nil
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for number, x := range s.byNumber {
@@ -135,7 +136,7 @@ func (c *clusterFront) applyOrders() {
 		switch x := s.byNumber[order.Number]; {
 		case x != nil:
 			x.orderSplit(order.Modulus)
-		case order.Number == 0 || !current || s.leaving || s.failed[order.Number].Pausing(time.Now()):
+		case order.Number == 0 || !current || s.leaving || blocked || s.failed[order.Number].Pausing(time.Now()):
 		// Orders from before the loss of a volume would take it back from its new owner.
 		case orders.Fresh() && !orders.Asked.Before(s.ended[order.Number]):
 			ctx, release := context.WithCancel(context.Background())
@@ -158,9 +159,13 @@ func (c *clusterFront) hold(ctx context.Context, x *holding) {
 		}
 		return nil
 	}
+	o.Taken = func(int32) { x.fenced = true }
 	v, err := volume.Open(ctx, o)
 	if err == nil {
 		err = x.serve(ctx, v)
+	}
+	if c.process.database.noteFailure(x.number, err, c.follower.Layout()); errors.Is(err, volume.ErrNoDatabase) {
+		c.fail(err)
 	}
 	if ctx.Err() != nil || errors.Is(err, volume.ErrLost) || errors.Is(err, errWithdrawn) || errors.Is(err, errDiskLow) {
 		err = nil

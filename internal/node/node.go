@@ -15,6 +15,7 @@ import (
 	"ottla/internal/base/disk"
 	"ottla/internal/base/metrics"
 	"ottla/internal/broker"
+	"ottla/internal/cluster/logdb"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/console"
@@ -41,6 +42,8 @@ type Options struct {
 	// Store and Peers replace the configured store and the peer port of ServeShared, for simulations.
 	Store objects.Store
 	Peers peers.Network
+	// Database replaces the database of store.log, for simulations. It has an effect even without that setting.
+	Database logdb.Database
 	// DialSource replaces the network between the broker and the sources of its copies, for simulations.
 	DialSource dialFunc
 }

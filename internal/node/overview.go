@@ -36,6 +36,9 @@ func (n *Node) activity() *brokerActivity {
 		Failures: n.requests.Failures(), FailingSeconds: int64(math.Ceil(n.requests.Failing().Seconds())),
 		Commits: commits, CommitMicros: took.Microseconds(),
 	}}
+	if n.cluster != nil {
+		a.Database = (*overview.Database)(n.cluster.process.database.entry())
+	}
 	for h := range n.homes.all {
 		traffic, usage := h.volume.Traffic(), h.volume.Usage()
 		a.Volumes[h.share.Number] = &overview.Use{

@@ -7,18 +7,24 @@ import (
 	"log/slog"
 	"slices"
 
+	"ottla/internal/cluster/logdb/postgres"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/node/config"
 	"ottla/internal/protocol/server"
 	"ottla/internal/security/certs"
 )
 
-// Check validates the store location, the listener settings and their certificate files without starting a broker. It
-// returns the errors and logs the warnings that these would cause at startup.
+// Check validates the locations of the store and the database, the listener settings and their certificate files
+// without starting a broker. It returns the errors and logs the warnings that these would cause at startup.
 func Check(c *config.Config, logger *slog.Logger) error {
 	if location := c.Text("store"); location != "" {
 		if err := objects.CheckLocation(location); err != nil {
 			return fmt.Errorf("store: %w", err)
+		}
+	}
+	if url := c.Text("store.log"); url != "" {
+		if err := postgres.CheckURL(url); err != nil {
+			return fmt.Errorf("store.log: %w", err)
 		}
 	}
 	_, err := loadCertificates(c, logger)

@@ -16,6 +16,7 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/metrics"
+	"ottla/internal/cluster/logdb"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
@@ -43,6 +44,7 @@ type clusterProcess struct {
 	port     peers.Network
 	host     string // the host name at which other brokers reach this one
 	store    *objects.Observer
+	database *database                  // nil without store.log
 	clients  map[string]config.Listener // advertised addresses, keyed by listener name
 	started  time.Time
 	dir      string            // the directory that caches the store's data
@@ -62,8 +64,15 @@ func ServeShared(ctx context.Context, o Options) error {
 		return err
 	}
 	defer s.port.Close()
-	for {
+	if err := s.openDatabase(); err != nil {
+		return err
+	}
+	defer s.database.close()
+	for first := true; ; first = false {
 		last, err := volume.Last(ctx, s.store)
+		if err == nil && first {
+			err = s.checkDatabase(ctx, last)
+		}
 		if err == nil && last.Level == 0 {
 			err = s.setVolumesOfNewStore(ctx)
 		}
@@ -127,16 +136,26 @@ func (s *clusterProcess) connect(ctx context.Context) (err error) {
 // memberOptions returns the options that both levels share.
 func (s *clusterProcess) memberOptions(level int) member.Options {
 	c := s.o.Config
+	interval := volume.IntervalDefault
+	if s.database != nil { // a row costs no request to the bucket
+		interval = 0
+	}
 	m := member.Options{
 		Level: level, Store: s.store, Local: s.o.FS, Describe: s.describe, StopMax: c.Millis("shutdown.deadline.ms"),
 		Volume: volume.Options{
-			Interval: storeTime(c, "store.commit.interval.ms", volume.IntervalDefault, 0), Dormant: logfile.OldSegments,
+			Database: s.database.forVolumes(),
+			Seen:     func(ctx context.Context, k logdb.Key) (logdb.Mark, error) { return member.LastRow(ctx, s.store, k) },
+			Interval: storeTime(c, "store.commit.interval.ms", interval, 0), Dormant: logfile.OldSegments,
 			Keep: deleteDelay(c), EraseDeadline: c.Millis("log.erase.deadline.ms"),
 			CacheBytes: c.Int("store.cache.bytes"), FreeBytesMin: freeBytesMin(c), SecretPrefix: catalog.LogName,
 			Scratch: logfile.IsBeingCleaned,
 		},
-		Listens: s.port.Probe, Logger: s.o.Logger,
-		Started: func() { s.store.SetPatience(objects.Patience{}) },
+		Listens: s.port.Probe, Logger: s.o.Logger, Probe: s.probe,
+		Blocked: func() bool { return s.database.problem() != nil },
+		Started: func() {
+			s.store.SetPatience(objects.Patience{})
+			s.database.started()
+		},
 	}
 	if v, _ := c.Lookup("node.id"); v.Origin != config.FromDefault {
 		m.ID, m.HasID = int32(c.Int("node.id")), true
@@ -181,7 +200,7 @@ func (s *clusterProcess) describe() member.Entry {
 		Version: s.o.Version, Rack: s.o.Config.Text("broker.rack"), Address: s.address(), Listeners: addressesOf(s.clients),
 		Settings: s.settings, Requests: s.requests.Requests(), Seconds: int64(time.Since(s.started).Seconds()),
 		Millis:  time.Since(s.started).Milliseconds(),
-		Fitness: new(s.fitness()),
+		Fitness: new(s.fitness()), Database: s.database.entry(),
 	}
 	e.Differences = s.agreement.Load().list()
 	return e

@@ -73,11 +73,13 @@ func (c *simCluster) heal(id int32) {
 		if id == everyBroker {
 			clear(c.frozen)
 			clear(c.storeCuts)
+			clear(c.databaseCuts)
 			clear(c.linkCuts)
 			clear(c.fullDisks)
 		}
 		delete(c.frozen, id)
 		delete(c.storeCuts, id)
+		delete(c.databaseCuts, id)
 		delete(c.fullDisks, id)
 		for ends := range c.linkCuts {
 			if ends[0] == id || ends[1] == id {

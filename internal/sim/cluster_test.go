@@ -16,6 +16,7 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/timing"
+	"ottla/internal/cluster/logdb"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/node"
@@ -27,6 +28,7 @@ import (
 //
 //	cluster_test.go         starting, stopping and killing brokers; their log
 //	cluster_faults_test.go  cuts, freezes, hooks, latency and counts
+//	cluster_fastlog_test.go the database
 //	cluster_net_test.go     the connections of clients
 //	cluster_client_test.go  a Kafka client
 //	cluster_clock_test.go   waiting, and the diagnosis of a clock that has stopped
@@ -57,6 +59,8 @@ type simOptions struct {
 	latency  storeLatency // zero: the store responds immediately
 	seed     uint64       // for the latency
 	store    *objects.Mem // nil: an empty store
+	database *logdb.Mem   // nil: the store keeps the log by itself
+	mayExit  bool         // a broker that exits by itself does not fail the test
 	// wrapDisk, if set, wraps the local disk of each broker.
 	wrapDisk func(disk.FS) disk.FS
 	// single runs one broker without a store, whose data is on its local disk.
@@ -86,6 +90,9 @@ type simCluster struct {
 	callHook  func(peerCall) peers.Fault
 	counted   simCounts
 	log       []string
+
+	databaseCuts map[int32]bool
+	databases    map[int32]*logdb.Mem // see useDatabase
 }
 
 // simProcess is one run of a broker.
@@ -109,6 +116,7 @@ func simulate(t *testing.T, o simOptions, test func(t *testing.T, c *simCluster)
 			t: t, o: o, store: o.store, clock: clock, changed: make(chan struct{}), random: rand.New(rand.NewPCG(o.seed, 0)),
 			processes: map[int32]*simProcess{}, disks: map[int32]*disk.Mem{}, listeners: map[string]*simListener{},
 			frozen: map[int32]bool{}, storeCuts: map[int32]bool{}, linkCuts: map[[2]int32]bool{}, fullDisks: map[int32]bool{},
+			databaseCuts: map[int32]bool{}, databases: map[int32]*logdb.Mem{},
 		}
 		if c.store == nil {
 			c.store = objects.NewMem()
@@ -207,6 +215,9 @@ func (c *simCluster) start(id int32, settings ...string) {
 		Store: simStore{p}, Peers: simPort{c.peers.Listen(simPeerAddress(id)), p}, Logger: slog.New(slog.NewTextHandler(p, nil)),
 		DialSource: c.dial,
 	}
+	if c.databaseOf(id) != nil {
+		o.Database = simDatabase{p}
+	}
 	serve := node.ServeShared
 	if c.o.single {
 		serve, o.FS = p.serveSingle, disk.NewFaulty(local, p.faults)
@@ -222,7 +233,7 @@ func (c *simCluster) start(id int32, settings ...string) {
 			return
 		}
 		c.note("broker %d has exited: %v", id, err)
-		if ctx.Err() == nil && !errors.Is(err, objects.ErrGaveUp) {
+		if ctx.Err() == nil && !errors.Is(err, objects.ErrGaveUp) && !c.o.mayExit {
 			c.t.Errorf("broker %d has exited by itself: %v", id, err)
 		}
 	})

@@ -253,6 +253,9 @@ func (w *erasureWorld) scan() map[string]string {
 		w.must("read "+o.Name, err)
 		search("the object "+o.Name, data)
 	}
+	if db := w.c.o.database; db != nil {
+		search("the database", db.Data())
+	}
 	w.tally.add("scans", 1)
 	return places
 }

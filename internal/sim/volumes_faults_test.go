@@ -148,7 +148,7 @@ func (h *volumeHistory) aim() int32 {
 // overlap injects faults that end together. Some last longer than the controller's patience, and a few than a lease.
 func (h *volumeHistory) overlap(faults int) {
 	for range faults {
-		h.inject(volumeFaults[h.rng.IntN(len(volumeFaults))], h.aim())
+		h.inject(h.anyFault(), h.aim())
 	}
 	limits := []time.Duration{1, 4, 12, 16, 20, 50}
 	elapse(upTo(h.rng, limits[h.rng.IntN(len(limits))]*time.Second))
@@ -191,6 +191,7 @@ func (h *volumeHistory) endFaults() {
 	c.onCall(nil)
 	h.endRefusals()
 	c.store.SetFaults(0, 0, 0)
+	c.healDatabase()
 	c.heal(everyBroker)
 	for _, id := range c.ids() {
 		h.report("undrain", member.Undrain(c.t.Context(), c.store, id))

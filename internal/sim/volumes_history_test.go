@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ottla/internal/base/longtest"
+	"ottla/internal/cluster/logdb"
 	"ottla/internal/cluster/volume"
 )
 
@@ -116,8 +117,14 @@ func runVolumeHistory(t *testing.T, seed uint64, faults int, total *eventTally) 
 
 // withVolumeHistory calls inject on a cluster with one volume, while the load runs.
 func withVolumeHistory(t *testing.T, seed uint64, total *eventTally, inject func(*volumeHistory)) {
+	withVolumeHistoryOn(t, nil, seed, total, inject)
+}
+
+// withVolumeHistoryOn is withVolumeHistory with a database, which may be nil.
+func withVolumeHistoryOn(t *testing.T, db *logdb.Mem, seed uint64, total *eventTally, inject func(*volumeHistory)) {
 	o := simOptions{
-		brokers: []int32{4, 3, 3, 2, 3}[seed%5], latency: likeS3, seed: seed, settings: slices.Concat(historySettings, sharedSettings),
+		database: db,
+		brokers:  []int32{4, 3, 3, 2, 3}[seed%5], latency: likeS3, seed: seed, settings: slices.Concat(historySettings, sharedSettings),
 	}
 	var lines []string
 	defer func() {
@@ -187,7 +194,7 @@ func (h *volumeHistory) injectRandomly(faults int) {
 		case calm == 4 && h.volumes == historyVolumes && h.rng.IntN(3) == 0:
 			h.damageVolume()
 		case calm%5 == 1 && h.rng.IntN(2) == 0, calm%5 == 3:
-			h.endure(lastingFaults[h.rng.IntN(len(lastingFaults))])
+			h.endure(h.anyLastingFault())
 		default:
 			h.overlap(min(1+h.rng.IntN(3), faults-h.faults, max(faults/6, 1)))
 		}

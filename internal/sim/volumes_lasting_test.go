@@ -212,9 +212,23 @@ func restartWith(setting string) func(*volumeHistory, int32) func() {
 	}
 }
 
-// interruptStore returns at the end of an outage that is longer than a lease. No broker fails, so the ledger expects
-// even the records with acks=1 to survive. The probes that follow make them durable.
 func (h *volumeHistory) interruptStore(int32) {
+	h.interrupt(func(fails bool) {
+		if fails {
+			h.c.note("fail all requests to the store")
+			h.refuse(errStoreFails, func(storeRequest) bool { return true })
+			return
+		}
+		for _, id := range h.c.ids() {
+			h.c.cutStore(id)
+		}
+	})
+}
+
+// interrupt returns at the end of an outage that is longer than a lease. start makes all commits fail or hang. No
+// broker fails, so the ledger expects even the records with acks=1 to survive. The probes that follow make them
+// durable.
+func (h *volumeHistory) interrupt(start func(fails bool)) {
 	ctx, stop := context.WithCancel(h.c.t.Context())
 	var writers sync.WaitGroup
 	var overdue atomic.Bool
@@ -239,20 +253,14 @@ func (h *volumeHistory) interruptStore(int32) {
 		})
 	}
 	elapse(time.Second)
-	if h.rng.IntN(2) == 0 {
-		h.c.note("fail all requests to the store")
-		h.refuse(errStoreFails, func(storeRequest) bool { return true })
-	} else {
-		for _, id := range h.c.ids() {
-			h.c.cutStore(id)
-		}
-	}
+	start(h.rng.IntN(2) == 0)
 	elapse(overdueMax)
 	overdue.Store(true)
 	elapse(30*time.Second + upTo(h.rng, time.Minute))
 	overdue.Store(false)
 	stop()
 	h.endRefusals()
+	h.c.healDatabase()
 	h.c.heal(everyBroker)
 	h.load.Go(writers.Wait) // a request may still be waiting for its response
 }

@@ -62,6 +62,7 @@ func allMetrics() *Metrics {
 	store := NewStore()
 	store.AddTo(m)
 	NewDatabase().AddTo(m)
+	NewTail().AddTo(m)
 	store.Peers.Called(anyValue, nil)
 	store.SetAssessment(&Assessment{Brokers: map[int32]string{0: anyValue}, Differences: []string{anyValue}})
 	NewVolume(m).SetSweep(time.Unix(1, 0), 0)

@@ -147,6 +147,10 @@ func (r *round) homes() map[uint32]int32 {
 // assigned again once its owner has closed it.
 func (r *round) moveOne() {
 	counts, homes := r.counts(), r.homes()
+	// A stuck owner may only be the first to report an outage, or the last to report its end.
+	if slices.ContainsFunc(r.ids, func(id int32) bool { return counts[id] > 0 && r.verdicts[id].flaw == layout.Stuck }) {
+		return
+	}
 	highest := slices.Max(append(slices.Collect(maps.Values(counts)), 0))
 	r.spreading = r.spreading || slices.ContainsFunc(r.ids, func(id int32) bool { return r.receives(id) && counts[id]+2 <= highest })
 	if !r.spreading {

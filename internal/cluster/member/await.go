@@ -7,8 +7,6 @@ import (
 	"slices"
 	"syscall"
 	"time"
-
-	"ottla/internal/cluster/objects"
 )
 
 const (
@@ -43,7 +41,7 @@ func (m *member) awaitTakeover(ctx context.Context) (Entry, error) {
 			return v.owner, err
 		}
 		reason, dead := m.takeoverReason(ctx, &v, silent)
-		if m.hasWaitedForFitter(&v, reason != "") && !m.isDrained(ctx) {
+		if m.hasWaitedForFitter(&v, reason != "") && !m.isBlocked() && !m.isDrained(ctx) {
 			if m.reason = reason; dead {
 				m.markOffline(v.owner)
 			}
@@ -55,7 +53,11 @@ func (m *member) awaitTakeover(ctx context.Context) (Entry, error) {
 		if reason != "" || v.owner.Process != 0 {
 			m.started()
 		}
-		m.watch(ctx, &v)
+		if reason != "" && m.isBlocked() {
+			m.awaitUnblocked(ctx)
+		} else {
+			m.watch(ctx, &v)
+		}
 		select {
 		case err := <-m.failed:
 			return v.owner, err
@@ -136,7 +138,7 @@ func (m *member) takeoverReason(ctx context.Context, v *vigil, silent time.Durat
 	case e.Epoch == 0:
 		reason = "no broker has served yet"
 	case e.Epoch == m.vacant:
-		reason = "the store was upgraded"
+		reason = "a command has left the volume without an owner"
 	case e.State == Left, e.State == StandsBy, e.Process == m.process:
 		reason = "the previous owner has stopped serving"
 	case e.Process != 0 && (e.Process == m.dir.last.Process || !e.changedSince(&m.predecessor)):
@@ -156,13 +158,13 @@ func (m *member) takeoverReason(ctx context.Context, v *vigil, silent time.Durat
 	return reason, silent >= silenceMax
 }
 
-// hasOutlasted reports whether the owner still fails to create objects some seconds after this broker has created one
-// in the same place. In an outage of the store, a takeover would only discard the owner's pending changes.
+// hasOutlasted reports whether the owner still fails to write some seconds after this broker has written to the same
+// place. In an outage of the store or the database, a takeover would only discard the owner's pending changes.
 func (m *member) hasOutlasted(ctx context.Context, v *vigil) bool {
 	switch f := v.owner.Fitness; {
 	case f == nil || f.Stuck == "":
 		v.stuckUntil = 0
-	case v.stuckUntil == 0 && objects.Probe(ctx, m.o.Store, f.Stuck) == nil:
+	case v.stuckUntil == 0 && m.o.Probe(ctx, f.Stuck) == nil:
 		// Read the entry again, because the probe may have waited for the end of an outage.
 		if now, err := read(ctx, m.o.Store, entryName(v.owner.ID)); err == nil && now.Process == v.owner.Process {
 			v.stuckUntil = now.Beat + 2

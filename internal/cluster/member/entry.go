@@ -65,6 +65,11 @@ type Entry struct {
 	Fitness *Fitness `json:"fitness,omitempty"`
 	// Erasure is nil in versions that do not erase deleted records within a deadline.
 	Erasure *Erasure `json:"erasure,omitempty"`
+	// Database is nil unless the broker has the setting store.log.
+	Database *Database `json:"database,omitempty"`
+	// Rows has the last row that the broker has committed to each volume. A row remains after the broker has lost the
+	// volume or has restarted, because the next owner may have yet to compare it with the database.
+	Rows Rows `json:"rows,omitempty"`
 	// Only the controller sets the following fields. Unfit has the reason for each broker that should have no volumes.
 	// Differences is like layout.Layout.Differences.
 	Unfit       map[int32]string `json:"unfit,omitempty"`
@@ -74,7 +79,8 @@ type Entry struct {
 // Fitness is a broker's own assessment of whether it can serve a volume.
 type Fitness struct {
 	Problem string `json:"problem,omitempty"` // why it cannot, or empty
-	// Stuck is the directory of the store in which the broker fails to create objects, if that is the problem.
+	// Stuck is the directory of the store in which the broker fails to create objects, or StuckInDatabase, if that is
+	// the problem.
 	Stuck string `json:"stuck,omitempty"`
 }
 
@@ -117,7 +123,7 @@ const (
 	// entriesMax is the maximum number of brokers in a cluster.
 	entriesMax = 1000
 	// entryBytesMax is the maximum number of bytes read from a broker's status object. Another program's object of the
-	// same name may have any size. A broker that serves all volumes needs up to 64 KiB to describe them.
+	// same name may have any size. A broker that serves all volumes needs up to 76 KiB to describe them.
 	entryBytesMax = 128 << 10
 	// readsMax is the maximum number of status entries that are read concurrently.
 	readsMax = 16

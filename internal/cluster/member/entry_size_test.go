@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ottla/internal/cluster/logdb"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
 	"ottla/internal/storage/layout"
@@ -21,6 +22,10 @@ func TestLargestEntry(t *testing.T) {
 	}}, volume.CountMax)}
 	if text, err := json.Marshal(e); err != nil || len(text) > entryBytesMax/2 {
 		t.Errorf("the volumes take %d bytes: %v", len(text), err)
+	}
+	e.Rows, e.Database = Rows{}, &Database{Address: strings.Repeat("a", 600), Problem: strings.Repeat("a", 600)}
+	for number := range uint32(volume.CountMax) {
+		e.Rows.Set(logdb.Key{Log: strings.Repeat("f", 32), Volume: number}, logdb.Mark{Number: 10 * many, Epoch: 1e6})
 	}
 	e.Settings = map[string]string{"key": strings.Repeat("<", 8<<10)}
 	store := objects.NewMem()

@@ -149,6 +149,8 @@ func (m *member) nextEntry() []byte {
 	e.Format, e.ID, e.Process, e.Beat, e.State, e.Epoch = formatVersion, m.id, m.process, m.beat, m.mu.state, m.mu.epoch
 	m.noteVolumesLocked(e.Volumes)
 	m.mu.Unlock()
+	m.rows.update(e.Rows)
+	e.Rows = m.rows
 	text, err := json.Marshal(e)
 	if err != nil {
 		panic("BUG: " + err.Error())

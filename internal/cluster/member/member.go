@@ -28,6 +28,8 @@ const (
 	// reopenPause is how long a broker waits after a failure before it tries to take over again. It doubles up to
 	// reopenPauseMax while failures follow each other. portPause applies instead if the broker's address was in use.
 	reopenPause, reopenPauseMax, portPause = time.Second, 16 * time.Second, 10 * time.Second
+	// lostPauseMax replaces reopenPauseMax if a takeover finds rows missing, because each adds a fence for ever.
+	lostPauseMax = 5 * time.Minute
 	// resignInterval is how often the serving broker checks whether it should hand over.
 	resignInterval = time.Second
 	// saveInterval is how often the serving broker saves the volume's log position to its local disk.
@@ -51,8 +53,8 @@ type Server interface {
 	Offline() <-chan struct{}
 }
 
-// Options configure Run. All fields except Level, ID, HasID, StopMax, Joined, StandBy, OwnerLeaves, Rank and
-// Started are required.
+// Options configure Run. All fields except Level, ID, HasID, StopMax, Joined, StandBy, OwnerLeaves, Rank, Blocked,
+// Probe, Failed and Started are required.
 type Options struct {
 	Store objects.Store
 	// Level is the level of the store that this call of Run serves; see ErrLevel. 0 selects the level that the store
@@ -85,6 +87,13 @@ type Options struct {
 	// Rank, if set, returns how many brokers are fitter than this one. A standby gives them time to take over first. An
 	// owner hands the volume over if it is unfit, which means that a fitter broker should have the volume.
 	Rank func() (fitter int, unfit bool)
+	// Blocked, if set, reports whether this broker cannot open a volume. It then starts no takeover, and gives up one
+	// that is in progress.
+	Blocked func() bool
+	// Probe, if set, replaces objects.Probe for the Fitness.Stuck of the owner.
+	Probe func(ctx context.Context, stuck string) error
+	// Failed, if set, is called with the reason why the volume has stopped, or could not be opened.
+	Failed func(error)
 	// Started is called once, when this broker serves or has found that it must stand by.
 	Started func()
 	Logger  *slog.Logger
@@ -117,6 +126,7 @@ type member struct {
 	failures     timing.Backoff  // of serving the volume
 	// The following fields are owned by the heartbeatLoop goroutine.
 	beat      uint64
+	rows      Rows
 	duplicate Entry // the last entry seen from another process with the same broker id
 
 	started func()
@@ -142,6 +152,12 @@ type member struct {
 // over.
 func Run(ctx context.Context, o Options) error {
 	m := &member{o: o, process: rand.Uint64(), failed: make(chan error, 1), changed: make(chan struct{}, 1), stale: map[int32]Entry{}}
+	if m.rows = (Rows{}); o.Probe == nil {
+		m.o.Probe = func(ctx context.Context, dir string) error { return objects.Probe(ctx, o.Store, dir) }
+	}
+	if o.Failed == nil {
+		m.o.Failed = func(error) {}
+	}
 	m.started = sync.OnceFunc(func() {
 		if o.Started != nil {
 			o.Started()
@@ -200,6 +216,7 @@ func (m *member) run(ctx context.Context) (err error) {
 	case before.Address == m.o.Describe().Address:
 		m.predecessor, m.owned = before, before.Epoch // our first heartbeat replaces the record of who owns that epoch
 	}
+	m.rows.update(before.Rows)
 	// Remove the previous process's cached files before saving the identity, because they may have filled the disk.
 	if err := m.dir.discardCopy(); err != nil {
 		return err
@@ -319,13 +336,7 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 		m.setState(TakesOver, taken)
 		tasks.Go(func() { every(owning, func() { m.refreshView(owning, true) }) })
 	}
-	v, err := volume.Open(ctx, o)
-	// The cache directory has lost its marker file. It is known to belong to this broker, so remove it and retry.
-	if errors.Is(err, volume.ErrNoCache) {
-		if err = o.Local.RemoveAll(o.Dir); err == nil {
-			v, err = volume.Open(ctx, o)
-		}
-	}
+	v, err := m.open(ctx, o)
 	if err != nil {
 		return m.handleFailure(ctx, epoch, err)
 	}
@@ -350,6 +361,23 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	upgrade := make(chan struct{})
 	tasks.Go(func() { m.watchForUpgrade(owning, epoch, upgrade) })
 	return m.serve(ctx, server, v, epoch, resign, upgrade)
+}
+
+// open is like volume.Open. It returns errBlocked if Options.Blocked has ended the takeover.
+func (m *member) open(ctx context.Context, o volume.Options) (*volume.Volume, error) {
+	ctx, cancel := m.untilBlocked(ctx)
+	defer cancel()
+	v, err := volume.Open(ctx, o)
+	// The cache directory has lost its marker file. It is known to belong to this broker, so remove it and retry.
+	if errors.Is(err, volume.ErrNoCache) {
+		if err = o.Local.RemoveAll(o.Dir); err == nil {
+			v, err = volume.Open(ctx, o)
+		}
+	}
+	if err != nil && errors.Is(context.Cause(ctx), errBlocked) {
+		return nil, errBlocked
+	}
+	return v, err
 }
 
 // watchForResignation sends a message for the log to resign when this broker should hand the volume over.
@@ -406,6 +434,7 @@ func (m *member) reopen(ctx context.Context, epoch int32, failure error) error {
 	if errors.Is(failure, volume.ErrLost) || errors.Is(failure, objects.ErrGaveUp) {
 		return m.handleFailure(ctx, epoch, failure)
 	}
+	m.o.Failed(failure)
 	m.o.Logger.Error("this broker stopped serving after a failure; it or another broker will reopen the data from the store")
 	return m.stepDown(ctx, epoch, m.failures.Next(time.Now(), reopenPause, reopenPauseMax))
 }
@@ -444,8 +473,15 @@ func (m *member) handleFailure(ctx context.Context, epoch int32, err error) erro
 	case errors.Is(err, syscall.EADDRINUSE): // the previous owner may be frozen and still hold the port
 		m.o.Logger.Error("this broker cannot serve because its address is in use; will retry", "error", err)
 		return m.stepDown(ctx, epoch, portPause)
-	case volume.IsFailingObject(err):
-		pause := m.failures.Next(time.Now(), reopenPause, reopenPauseMax)
+	case errors.Is(err, errBlocked):
+		return errStandBy
+	case volume.IsFailingObject(err), errors.Is(err, volume.ErrRowsLost):
+		m.o.Failed(err)
+		limit := reopenPauseMax
+		if epoch > 0 && errors.Is(err, volume.ErrRowsLost) {
+			limit = lostPauseMax
+		}
+		pause := m.failures.Next(time.Now(), reopenPause, limit)
 		m.o.Logger.Error("failed to serve a volume; this broker or another will reopen it from the store", "error", err, "pause", pause)
 		if epoch == 0 { // no fence was written, so there is nothing to release
 			timing.Sleep(ctx, pause)

@@ -427,6 +427,9 @@ func (c *Config) resolveQueue() {
 // checkStore puts in force what only several brokers can honour, if they share a store.
 func (c *Config) checkStore() {
 	if c.Text("store") == "" {
+		if c.Text("store.log") != "" {
+			c.problem(c.at("store.log", fmt.Errorf("%w: store.log needs a store; add --store, or remove the setting", ErrInvalid)))
+		}
 		return
 	}
 	for slot, v := range c.values { // there may be more than one broker

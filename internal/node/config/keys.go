@@ -20,8 +20,10 @@ var mainKeys = []Key{
 
 	{Name: "store", Type: String, Nullable: true, Flag: "store", Section: SectionBroker,
 		Doc: "The storage that several brokers share: s3://BUCKET/PREFIX, or a directory for brokers on one machine. Every broker accepts clients, and can take over from one that fails. With a store, log.dirs holds only a local copy, which is safe to lose. Without one, log.dirs holds the data of a single broker. The endpoint, region and credentials come from the same places as for the AWS tools: AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_CA_BUNDLE, AWS_PROFILE and the AWS configuration files."},
+	{Name: "store.log", Type: Password, Nullable: true, Section: SectionBroker,
+		Doc: "The URL of a PostgreSQL database that holds the newest commits until they are in the store, such as postgres://ottla@db/ottla. An acks=all response then waits for the database instead of an upload. All brokers must use the same database, but their users and hosts may differ. PostgreSQL's environment variables and password file apply. An existing store needs `ottla cluster move-log` first."},
 	{Name: "store.commit.interval.ms", Type: Int, Nullable: true, Max: 10_000, Section: SectionBroker,
-		Doc: "The minimum time between the starts of two commits of a volume to the store. Each commit is one request, which an S3 provider charges for, and an acks=all response waits for a commit. If not set, it is 100 for a bucket and 0 for a directory."},
+		Doc: "The minimum time between the starts of two commits of a volume to the store. Each commit is one request, which an S3 provider charges for, and an acks=all response waits for a commit. If not set, it is 100 for a bucket, and 0 for a directory or with store.log."},
 	{Name: "store.peer.port", Type: Int, Default: "0", Max: 65535, Section: SectionBroker,
 		Doc: "The port on which brokers that share a store connect to each other. Every broker must be able to reach this port of every other, at its store.peer.host. 0 picks a free port."},
 	{Name: "store.peer.host", Type: String, Nullable: true, Section: SectionBroker,

@@ -114,7 +114,8 @@ func (e *unknownKeyError) Unwrap() error { return ErrUnknownKey }
 // Error does not show what may be no key but a piece of a secret, such as a line of a private key.
 func (e *unknownKeyError) Error() string {
 	meant := suggest(e.name)
-	if !strings.Contains(e.name, ".") && (e.empty || len(e.name) > 40) && meant == noSuggestion {
+	isURL := strings.Contains(e.name, "://") // cut at the = of a parameter
+	if isURL || !strings.Contains(e.name, ".") && (e.empty || len(e.name) > 40) && meant == noSuggestion {
 		return fmt.Sprintf("%v: found %d bytes of text that do not look like a key; want key=value", ErrUnknownKey, len(e.name))
 	}
 	return fmt.Sprintf("%v %q%s", ErrUnknownKey, shorten(e.name), meant)

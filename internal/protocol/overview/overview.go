@@ -53,6 +53,18 @@ type Activity struct {
 	FailingSeconds int64  `json:"failing_seconds"` // the duration of the current outage, or 0
 	Commits        int64  `json:"commits"`         // of appended records
 	CommitMicros   int64  `json:"commit_micros"`   // the total duration of Commits
+	// Database is nil unless the broker has the setting store.log.
+	Database *Database `json:"database,omitempty"`
+}
+
+// Database is what a broker knows about the database that holds its newest commits.
+type Database struct {
+	Address string `json:"address,omitempty"` // the URL without its secrets
+	// Version and SynchronousStandby describe the server of the last connection. They are unknown if Version is empty.
+	Version            string `json:"version,omitempty"`
+	SynchronousStandby bool   `json:"synchronous_standby,omitempty"`
+	Problem            string `json:"problem,omitempty"`
+	Lost               bool   `json:"lost,omitempty"` // the problem is that rows are lost, or that it is the wrong one
 }
 
 // Volume is a part of the cluster's partitions.

@@ -167,6 +167,14 @@ type broker struct {
 	Unfit                  map[uint64]string
 	Differences            []string
 	Erasure                *erasure
+	Database               *brokerDatabase
+	Rows                   map[string]map[uint64]struct{ Number, Epoch uint64 }
+}
+
+type brokerDatabase struct {
+	Address, Version, Problem string
+	SynchronousStandby        bool `json:"synchronous_standby"`
+	Lost                      bool
 }
 
 type erasure struct {

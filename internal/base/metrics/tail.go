@@ -1,0 +1,42 @@
+package metrics
+
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Tail holds the gauges for the commits that a broker keeps in a database until they are in the object store.
+type Tail struct{ usable, lost, bytes, age prometheus.Gauge }
+
+// TailState has the values of the gauges of Tail.
+type TailState struct {
+	Usable, Lost bool
+	Bytes        int64
+	Age          time.Duration
+}
+
+// NewTail creates the gauges. Only brokers with a database export them. Use AddTo to register them.
+func NewTail() *Tail {
+	gauge := func(name, help string) prometheus.Gauge {
+		return prometheus.NewGauge(gaugeOpts("database", name, help))
+	}
+	return &Tail{
+		usable: gauge("usable", "0 if this broker's checks of the database have failed for 5 seconds, or it is the wrong one; otherwise 1."),
+		lost:   gauge("rows_lost", "1 if this broker cannot serve a volume because the database has lost rows or is the wrong one; otherwise 0."),
+		bytes:  gauge("unbundled_bytes", "Size of this broker's commits that are in the database, but not yet in the store."),
+		age:    gauge("unbundled_age_seconds", "Age of this broker's oldest commit that is not yet in the store. At 45 seconds, writes to its volume wait."),
+	}
+}
+
+// AddTo registers the gauges with m.
+func (t *Tail) AddTo(m *Metrics) { m.registry.MustRegister(t.usable, t.lost, t.bytes, t.age) }
+
+// Set updates the gauges.
+func (t *Tail) Set(s TailState) {
+	number := map[bool]float64{true: 1}
+	t.usable.Set(number[s.Usable])
+	t.lost.Set(number[s.Lost])
+	t.bytes.Set(float64(s.Bytes))
+	t.age.Set(s.Age.Seconds())
+}

@@ -1,0 +1,108 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"ottla/internal/base/timing"
+	"ottla/internal/cluster/logdb"
+)
+
+// simDatabaseLatency is the time of a request to the database, and simDatabaseMax its timeout.
+const simDatabaseLatency, simDatabaseMax = 2 * time.Millisecond, 5 * time.Second
+
+// cutDatabase makes a broker's requests to the database hang until their timeout. heal ends that.
+func (c *simCluster) cutDatabase(id int32) {
+	c.note("cut broker %d off from the database", id)
+	c.update(func() { c.databaseCuts[id] = true })
+}
+
+// useDatabase leads a broker's requests to another database than simOptions.database. If db is nil, the broker starts
+// without one.
+func (c *simCluster) useDatabase(id int32, db *logdb.Mem) { c.update(func() { c.databases[id] = db }) }
+
+func (c *simCluster) databaseOf(id int32) *logdb.Mem {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if db, other := c.databases[id]; other {
+		return db
+	}
+	return c.o.database
+}
+
+// simDatabase is a process's connection to the database.
+type simDatabase struct{ p *simProcess }
+
+// pass takes a request or its response through the cuts.
+func (d simDatabase) pass(ctx context.Context) error {
+	for c := d.p.c; ; {
+		c.mu.Lock()
+		blocked, changed := c.frozen[d.p.id] || c.databaseCuts[d.p.id], c.changed
+		c.mu.Unlock()
+		if d.p.life.Err() != nil {
+			return errKilled
+		}
+		if !blocked || ctx.Err() != nil {
+			return ctx.Err()
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// do executes a request after half of its latency. Once sent, it is executed even if the caller has gone.
+func (d simDatabase) do(ctx context.Context, execute func(context.Context, *logdb.Mem) error) error {
+	ctx, cancel := context.WithTimeout(ctx, simDatabaseMax)
+	defer cancel()
+	if err := d.pass(ctx); err != nil {
+		return err
+	}
+	db := d.p.c.databaseOf(d.p.id)
+	elapse(simDatabaseLatency / 2)
+	err := execute(context.Background(), db)
+	timing.Sleep(ctx, simDatabaseLatency/2)
+	return cmp.Or(d.pass(ctx), err)
+}
+
+func (d simDatabase) Create(ctx context.Context, log string) error {
+	return d.do(ctx, func(ctx context.Context, m *logdb.Mem) error { return m.Create(ctx, log) })
+}
+
+func (d simDatabase) Append(ctx context.Context, k logdb.Key, after logdb.Mark, epoch int32, data []byte) error {
+	return d.do(ctx, func(ctx context.Context, m *logdb.Mem) error { return m.Append(ctx, k, after, epoch, data) })
+}
+
+func (d simDatabase) Fence(ctx context.Context, k logdb.Key, epoch int32) (newest logdb.Mark, found bool, err error) {
+	err = d.do(ctx, func(ctx context.Context, m *logdb.Mem) (err error) {
+		newest, found, err = m.Fence(ctx, k, epoch)
+		return err
+	})
+	return newest, found, err
+}
+
+func (d simDatabase) Newest(ctx context.Context, k logdb.Key) (newest logdb.Mark, found bool, err error) {
+	err = d.do(ctx, func(ctx context.Context, m *logdb.Mem) (err error) {
+		newest, found, err = m.Newest(ctx, k)
+		return err
+	})
+	return newest, found, err
+}
+
+func (d simDatabase) Read(ctx context.Context, k logdb.Key, from uint64) (rows []logdb.Row, err error) {
+	err = d.do(ctx, func(ctx context.Context, m *logdb.Mem) (err error) {
+		rows, err = m.Read(ctx, k, from)
+		return err
+	})
+	return rows, err
+}
+
+func (d simDatabase) Trim(ctx context.Context, k logdb.Key, keep logdb.Mark) error {
+	return d.do(ctx, func(ctx context.Context, m *logdb.Mem) error { return m.Trim(ctx, k, keep) })
+}
+
+func (d simDatabase) Drop(ctx context.Context, log string) error {
+	return d.do(ctx, func(ctx context.Context, m *logdb.Mem) error { return m.Drop(ctx, log) })
+}

@@ -1,0 +1,107 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"ottla/internal/base/longtest"
+	"ottla/internal/cluster/logdb"
+)
+
+// This file runs the histories of a cluster with a database.
+
+var errDatabaseFails = errors.New("the database is away (injected)")
+
+var databaseFaults = []volumeFault{
+	{"database cut", func(h *volumeHistory, id int32) { h.c.cutDatabase(id) }},
+	{"database outage", func(h *volumeHistory, _ int32) { h.c.interruptDatabase(h.rng.IntN(2) == 0) }},
+	{"bad database", func(h *volumeHistory, _ int32) {
+		h.c.note("lose and delay requests to the database")
+		h.c.o.database.SetFaults(12, h.rng.Uint64(), 3*time.Second)
+	}},
+}
+
+var lastingDatabaseFaults = []lastingFault{
+	{"database cut", untilEnd(func(h *volumeHistory, id int32) { h.c.cutDatabase(id) }), true},
+	{"database outage", untilEnd(func(h *volumeHistory, _ int32) { h.interrupt(h.c.interruptDatabase) }), false},
+}
+
+// interruptDatabase makes all requests to the database fail or hang, until healDatabase.
+func (c *simCluster) interruptDatabase(fails bool) {
+	if fails {
+		c.note("fail all requests to the database")
+		c.o.database.SetError(errDatabaseFails)
+		return
+	}
+	for _, id := range c.ids() {
+		c.cutDatabase(id)
+	}
+}
+
+// healDatabase ends all faults of the database, if the cluster has one.
+func (c *simCluster) healDatabase() {
+	if db := c.o.database; db != nil {
+		db.SetError(nil)
+		db.SetFaults(0, 0, 0)
+		c.update(func() { clear(c.databaseCuts) })
+	}
+}
+
+// anyFault returns a random brief fault. With a database, about a third of them affect that.
+func (h *volumeHistory) anyFault() volumeFault {
+	all := volumeFaults
+	if h.c.o.database != nil {
+		all = slices.Concat(all, databaseFaults, databaseFaults)
+	}
+	return all[h.rng.IntN(len(all))]
+}
+
+// anyLastingFault returns a random lasting fault. With a database, acknowledgements continue into an outage of the
+// store, which TestFastLogOutageOfStore checks instead.
+func (h *volumeHistory) anyLastingFault() lastingFault {
+	all := lastingFaults
+	if h.c.o.database != nil {
+		all = slices.Concat(all, lastingDatabaseFaults, lastingDatabaseFaults)
+		all = slices.DeleteFunc(all, func(f lastingFault) bool { return f.name == "store outage" })
+	}
+	return all[h.rng.IntN(len(all))]
+}
+
+func TestFastLogHistories(t *testing.T) {
+	for seed := uint64(1); seed <= longtest.Or[uint64](1, 40); seed++ {
+		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
+			withVolumeHistoryOn(t, logdb.NewMem(), seed, newTally(), func(h *volumeHistory) { h.injectRandomly(longtest.Or(4, 20)) })
+		})
+	}
+}
+
+func TestFastLogLastingFaults(t *testing.T) {
+	if !longtest.Enabled() {
+		t.Skip("set LONG_TESTS=1; the tests of fastlog_test.go have these faults under a smaller load")
+	}
+	for _, f := range lastingDatabaseFaults {
+		for seed := uint64(1); seed <= 5; seed++ {
+			t.Run(fmt.Sprint(f.name, "/seed", seed), func(t *testing.T) {
+				withVolumeHistoryOn(t, logdb.NewMem(), seed, newTally(), func(h *volumeHistory) {
+					h.growTo(historyVolumes)
+					h.endure(f)
+				})
+			})
+		}
+	}
+}
+
+// TestFastLogErasure is TestErasureOverYears with a database that loses requests. The scans include its rows.
+func TestFastLogErasure(t *testing.T) {
+	longtest.Slow(t)
+	for seed := range longtest.Or[uint64](1, 2) {
+		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
+			o := simOptions{brokers: longtest.Or[int32](2, 3), latency: likeS3, seed: seed, database: logdb.NewMem()}
+			o.database.SetFaults(60, seed, 3*time.Second)
+			withErasure(t, o, newTally(), func(w *erasureWorld) { w.live(longtest.Or(2, 12), longtest.Or(1, 3)) })
+		})
+	}
+}
