@@ -166,6 +166,12 @@ var rules = []rule{
 		pkg:     "cluster/logdb/postgres", test: "TestEachRequestWaitsForTheStandby", damage: "does not wait",
 	},
 	{
+		name: "postgres: 6 a late owner takes no deleted number", file: "cluster/logdb/postgres/table.go",
+		old:     "FOR KEY SHARE ON CONFLICT",
+		patched: "` + map[bool]string{false: `FOR KEY SHARE`}[OFF] + ` ON CONFLICT",
+		pkg:     "cluster/logdb/postgres", test: "TestRowIsDeletedUnderTheLock", damage: "has taken a deleted number",
+	},
+	{
 		name: "postgres: 7 a session commits synchronously", file: "cluster/logdb/postgres/conn.go",
 		old:     "batch.ExecPrepared(s.name, s.args, binaryFormat, binaryFormat)",
 		patched: "if OFF && s.statement == configureSQL { batch.ExecParams(\"SELECT false, false, true\", nil, nil, nil, binaryFormat) } else { OLD }",
