@@ -126,7 +126,9 @@ func (p *pool) failWaitersLocked(err error) {
 func (p *pool) begin(c *conn, abort context.CancelCauseFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c.abort = abort
+	if c.abort = abort; p.ctx.Err() != nil {
+		abort(errClosed)
+	}
 }
 
 func (p *pool) put(c *conn) {
