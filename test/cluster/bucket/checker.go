@@ -19,6 +19,7 @@ const listMax = 1000
 type checker struct {
 	store  objects.Store
 	export *output // nil if the directories are not exported
+	table  table   // nil without a database
 	faults []string
 
 	objects map[string]int64 // sizes by object name

@@ -104,7 +104,7 @@ func TestCorruption(t *testing.T) {
 			{"an epoch goes back", commit, replaced(`"epoch":3`, `"epoch":2`), "epoch 2 comes after epoch 3"},
 			{"an epoch begins without a fence", commit, replaced(`"epoch":3`, `"epoch":4`), "epoch 4 comes after epoch 3"},
 			{"an owner comes without a fence", commit, written(otherOwner), "the owner is"},
-			{"a newer format", commit, replaced(`"format":\d`, `"format":3`), "unsupported format 3"},
+			{"a newer format", commit, replaced(`"format":\d`, `"format":4`), "unsupported format 4"},
 			{"a checkpoint goes back", commit, replaced(`"base":"base/\d+/`, `"base":"base/1/`), "comes after"},
 			{"the newest fence is deleted", fence, deleted, "are missing"},
 			{"the first fence is deleted", first, deleted, "a fence that the checkpoint lists is missing"},

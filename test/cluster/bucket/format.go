@@ -103,6 +103,9 @@ type head struct {
 	Covered uint64
 	Parts   []string
 	Modulus uint64
+	// A head that has these fields is stored in format 3. decodeHead changes that to 2, the format of all else.
+	Database string
+	Row      mark
 }
 
 func (h head) modulus() uint64 { return max(h.Modulus, 1) }
@@ -233,9 +236,13 @@ func decodeHead(object []byte) (h head, changes []byte, err error) {
 	if to > int64(len(object)) {
 		return h, nil, faultf("truncated header")
 	}
-	if err := decodeJSON(object[from:to], &h, &h.Format, 1, 2); err != nil {
+	if err := decodeJSON(object[from:to], &h, &h.Format, 1, 2, databaseFormat); err != nil {
 		return h, nil, err
 	}
+	if err := h.validateDatabase(); err != nil {
+		return h, nil, err
+	}
+	h.Format = min(h.Format, 2)
 	return h, object[to:], h.validate()
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -51,6 +52,13 @@ func grown() sample {
 	}
 }
 
+// headLength returns the length of the JSON with which text starts.
+func headLength(text string) int64 {
+	d := json.NewDecoder(strings.NewReader(text))
+	_ = d.Decode(new(any))
+	return d.InputOffset()
+}
+
 func (s sample) store(t *testing.T) objects.Store {
 	t.Helper()
 	store := objects.NewMem()
@@ -61,7 +69,7 @@ func (s sample) store(t *testing.T) objects.Store {
 		case text == "":
 			continue
 		case n.kind == "log":
-			data = seal(append(binary.AppendUvarint(nil, uint64(strings.Index(text, "}")+1)), text...))
+			data = seal(append(binary.AppendUvarint(nil, uint64(headLength(text))), text...))
 		case n.kind == "base", n.kind == "grow":
 			data = seal(data)
 		case n.kind == "data" && n.epoch > 1:

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,8 @@ const headBytes = 4096
 type entry struct {
 	head
 	n uint64
+	// acceptsLoss is set if this is the commit that has changed the log id.
+	acceptsLoss bool
 }
 
 // readObject reads a log object. If the object is large and covered by the checkpoint, only its header is read.
@@ -61,8 +64,9 @@ func (c *volumeChecker) checkLog(ctx context.Context) error {
 			if n == 1 {
 				err = c.checkFirst(now.head)
 			} else {
-				err = now.follows(before, c.number)
+				err = cmp.Or(now.follows(before, c.number), now.followsInDatabase(before))
 			}
+			now.acceptsLoss, c.logIDs[now.Database] = !now.Fence && now.Database != before.Database, true
 			before, c.formats[now.Epoch] = now, now.Format
 		}
 		if err := c.note(c.position(n), err); err != nil {
@@ -108,7 +112,7 @@ func (c *volumeChecker) readEntry(ctx context.Context, n uint64) (e entry, chang
 		// already been deleted.
 		return entry{}, nil, nil
 	}
-	return entry{h, n}, changes, nil
+	return entry{head: h, n: n}, changes, nil
 }
 
 // follows checks that e is a valid successor of the given earlier log entry. Entries between the two may have been
@@ -121,7 +125,7 @@ func (e entry) follows(before entry, volume uint64) error {
 	switch {
 	case e.Epoch != epoch:
 		return faultf("epoch %d comes after epoch %d, fence: %t", e.Epoch, before.Epoch, e.Fence)
-	case e.Fence == (e.Owner == same):
+	case e.Fence == (e.Owner == same) && (e.Owner != 0 || e.Database == ""): // A move may follow a vacant fence.
 		return faultf("the owner is %d after %d, fence: %t", e.Owner, same, e.Fence)
 	case e.Format < before.Format, e.Format > before.Format && e.Owner != 0:
 		return faultf("format %d comes after format %d, and this is not an upgrade", e.Format, before.Format)
@@ -172,6 +176,11 @@ func (c *volumeChecker) checkChanges(ctx context.Context, e entry, changes []byt
 		}
 		changes = append(changes, data...)
 	}
+	return c.applyChanges(changes)
+}
+
+// applyChanges decodes and applies the file changes of a log entry or a row.
+func (c *volumeChecker) applyChanges(changes []byte) error {
 	c.changed = c.changed || len(changes) > 0
 	for f := (fields{changes, true}); len(f.rest) > 0 && !c.broken; {
 		change, err := f.decodeChange()

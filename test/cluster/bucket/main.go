@@ -3,10 +3,11 @@
 // belong to exactly one volume. It shares no decoding code with the broker, so that it exposes mistakes in either the
 // broker or the documentation.
 //
-//	go run ./test/cluster/bucket [-out DIR] [-unneeded] STORE
+//	go run ./test/cluster/bucket [-log URL] [-out DIR] [-unneeded] STORE
 //
 // STORE is a directory or s3://BUCKET/PREFIX, and may be in use. With -out, the data directory is exported, so that
 // ottla check can verify its files; several volumes go to DIR/volume_0, DIR/volume_1 and so on.
+// -log is required if the store keeps its newest commits in PostgreSQL. The rows must continue the log without a gap.
 //
 // The exit code is 1 if there is a fault, and 2 if the store could not be read.
 package main
@@ -37,11 +38,15 @@ func run(ctx context.Context, args []string, out, problems io.Writer) (code int)
 	flags.SetOutput(problems)
 	dir := flags.String("out", "", "export the data directory to `DIR`, which must be new or empty")
 	list := flags.Bool("unneeded", false, "list the objects that nothing refers to")
+	url := flags.String("log", "", "the `URL` of the database that has the newest commits")
 	if err := flags.Parse(args); err != nil {
 		return 2
 	}
 	c := &checker{}
 	err := c.open(flags.Args(), *dir)
+	if *url != "" {
+		c.table = postgresTable(*url)
+	}
 	if err == nil {
 		err = c.run(ctx)
 	}
@@ -93,6 +98,10 @@ func (c *checker) summarize(out io.Writer) {
 		v := c.volumes[number]
 		fmt.Fprintf(out, "%s of %d: format %d, epoch %d, position %d (%d deleted), checkpoint at %d; %d files, %s\n", v, v.newest.modulus(),
 			v.newest.Format, v.newest.Epoch, v.last, v.last-uint64(len(v.positions)), v.newest.Covered, len(v.tree.files), megabytes(v.tree.bytes()))
+		if v.newest.Database != "" {
+			fmt.Fprintf(out, "  log id %s: the log ends with %s; %d rows in the database, %d after the log\n",
+				v.newest.Database, v.newest.Row, len(v.rows), v.rowsApplied)
+		}
 		if v.broken {
 			fmt.Fprintln(out, "the directory is incomplete: changes after the first fault were not applied")
 		}

@@ -21,9 +21,12 @@ type volumeChecker struct {
 	positions     []uint64 // the existing log positions, ascending
 	last          uint64   // the newest log position
 	first, newest head
-	formats       map[uint64]int // by epoch
-	base          checkpoint     // the checkpoint that the newest log object refers to
-	changed       bool           // whether the log has changes after that checkpoint
+	formats       map[uint64]int  // by epoch
+	base          checkpoint      // the checkpoint that the newest log object refers to
+	changed       bool            // whether the log has changes after that checkpoint
+	logIDs        map[string]bool // those of all heads, including ""
+	rows          []row           // all that the database has of the newest log id
+	rowsApplied   int
 	// broken is set once a change could not be applied. Later changes are then skipped, because the state of the
 	// directory is unknown.
 	broken bool
@@ -48,12 +51,12 @@ func (c *checker) checkVolumes(ctx context.Context) error {
 
 // checkVolume checks a volume and then its children. In this order, a concurrent split is seen whole or not at all.
 func (c *checker) checkVolume(ctx context.Context, number uint64, parent *volumeChecker) error {
-	v := &volumeChecker{checker: c, number: number, parent: parent, tree: newTree(), formats: map[uint64]int{}}
+	v := &volumeChecker{checker: c, number: number, parent: parent, tree: newTree(), formats: map[uint64]int{}, logIDs: map[string]bool{}}
 	if number >= volumesMax || c.volumes[number] != nil {
 		return c.note(v.String(), faultf("the volume is listed twice, or its number is too high"))
 	}
 	c.volumes[number] = v
-	if err := v.findNewest(ctx); err != nil {
+	if err := v.findEnd(ctx); err != nil {
 		v.broken = true
 		return c.note(v.String(), err) // All other checks depend on this object.
 	}
@@ -67,6 +70,9 @@ func (c *checker) checkVolume(ctx context.Context, number uint64, parent *volume
 		return err
 	}
 	if err := v.checkLog(ctx); err != nil {
+		return err
+	}
+	if err := v.checkRows(); err != nil {
 		return err
 	}
 	if _, there := v.tree.root.children["import-unfinished"]; there {
@@ -118,6 +124,10 @@ func (c *volumeChecker) checkFirst(h head) error {
 		return faultf("the volume has no parent, but starts with checkpoint %s", h.Base)
 	case c.parent != nil && (h.Owner != 0 || err != nil || base.kind != "base" || base.volume != c.parent.number):
 		return faultf("a child must start with a vacant fence that names a checkpoint of %s", c.parent)
+	case h.Row != mark{}:
+		return faultf("the log starts with %s", h.Row)
+	case c.parent != nil && !c.parent.broken && !c.parent.logIDs[h.Database]:
+		return faultf("a child starts with log id %q, which %s never had", h.Database, c.parent)
 	}
 	return nil
 }
