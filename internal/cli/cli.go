@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"os/signal"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/node/clustertool"
 	"ottla/internal/node/process"
 )
 
@@ -38,6 +40,8 @@ type Env struct {
 
 	script adminScript    // set by Run
 	out    *countedWriter // wraps Stdout; set by Run
+	// openDatabase replaces clustertool.OpenDatabase in tests.
+	openDatabase func(url string, logger *slog.Logger) (clustertool.Database, error)
 }
 
 // usageError marks errors for which the way out is another command line.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -16,25 +17,55 @@ import (
 
 func newCluster(env *Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster", Short: "Inspect, grow or upgrade a cluster's shared store, import or export its data, and drain brokers", Args: wantSubcommand, RunE: showHelp}
-	cmd.AddCommand(newClusterStatus(), newClusterCheck(env), newClusterDump(env), newClusterDrain(), newClusterGrow(env), newClusterUpgrade(env), newTransfer(env, &cobra.Command{
-		Use: "import DIR", Short: "Import a single broker's data directory, or an export, into an empty store",
+	cmd.AddCommand(newClusterStatus(env), newClusterCheck(env), newClusterDump(env), newClusterDrain(), newClusterGrow(env),
+		newClusterUpgrade(env), newClusterMoveLog(env), newClusterImport(env), newClusterExport(env))
+	return cmd
+}
+
+func newClusterImport(env *Env) *cobra.Command {
+	return onStoreAndLog(env, &cobra.Command{
+		Use: "import DIR", Short: "Import a single broker's data directory, or an export, into an empty store", Args: wantArgs(1, 1, "one directory"),
 		Long: `Copies a whole data directory into the store: topics, offsets, producers, groups, transactions,
 users and ACLs. The directory is not changed, and may be read-only. An export of several volumes
 gives a store with several volumes. The import needs up to 2 GiB for temporary files (TMPDIR).
 
 Stop the directory's broker first, and start the cluster's brokers afterwards. If the import is
-interrupted, run the same command again.`,
+interrupted, run the same command again.
+
+With --log, the command then moves the new store's log into that database, as "ottla cluster
+move-log" does. If only this step is interrupted, run that command.`,
 		Example: "  ottla cluster import ./ottla-data --store s3://bucket/orders",
-	}, "imported %[2]s into %[1]s; start brokers with: ottla serve --store %[1]s", func(ctx context.Context, fsys disk.FS, dir, store string, logger *slog.Logger) error {
-		return clustertool.Import(ctx, fsys, dir, store, logger)
-	}), newClusterExport(env))
-	return cmd
+	}, func(cmd *cobra.Command, store string, db clustertool.Database, args []string, logger *slog.Logger) error {
+		ctx, out := cmd.Context(), cmd.OutOrStdout()
+		if db != nil {
+			if _, err := clustertool.ProbeDatabase(ctx, db); err != nil {
+				return fmt.Errorf("%w; nothing was imported", err)
+			}
+		}
+		if err := clustertool.Import(ctx, env.FS, args[0], store, logger); err != nil {
+			return err
+		}
+		if db == nil {
+			printLine(out, "imported %[2]s into %[1]s; start brokers with: ottla serve --store %[1]s", store, args[0])
+			return nil
+		}
+		printLine(out, "imported %s into %s", args[0], store)
+		_, err := clustertool.MoveLog(ctx, clustertool.MoveOptions{
+			FS: env.FS, Location: store, Database: db, Logger: logger,
+			Confirm: func(p clustertool.MovePlan) error { printServer(cmd.ErrOrStderr(), p.Server); return nil },
+		})
+		if err != nil {
+			return fmt.Errorf("%w\nThe import is complete. Do not repeat it, but run `ottla cluster move-log`", err)
+		}
+		printMoved(out, store)
+		return nil
+	})
 }
 
 func newClusterExport(env *Env) *cobra.Command {
 	acceptLoss := false
 	cmd := &cobra.Command{
-		Use: "export DIR", Short: "Copy a cluster's data into a new data directory",
+		Use: "export DIR", Short: "Copy a cluster's data into a new data directory", Args: wantArgs(1, 1, "one directory"),
 		Long: `Copies a snapshot of the store into a directory. The brokers can keep running, so this also works as a
 backup. The command verifies the copy. If an object is corrupt, it reports the object, leaves DIR
 empty and exits with 1.
@@ -45,16 +76,27 @@ For that, it needs to read the object "secret", and to reach each broker at its 
 
 With --accept-loss, the copy omits corrupt records, and the command lists them. All other records
 keep their offsets. Stop all brokers first, and then import the copy into a new store. The original
-store is not changed. This also works if no broker can serve a volume.`,
+store is not changed. This also works if no broker can serve a volume.
+
+If the store's log is in a database, the command needs --log. With --accept-loss, it also works
+without the database, or with one that has lost rows, and says which commits it may lack.`,
 		Example: "  ottla cluster export ./copy --store s3://bucket/orders\n  ottla check ./copy",
 	}
-	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "omit corrupt records from the copy, and list them")
-	return newTransfer(env, cmd, "exported %[1]s to %[2]s; check the copy with: ottla check %[2]s", func(ctx context.Context, fsys disk.FS, dir, store string, logger *slog.Logger) error {
-		o := clustertool.ExportOptions{FS: fsys, Location: store, Dir: dir, Logger: logger}
+	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "omit corrupt records and lost commits from the copy, and list them")
+	return onStoreAndLog(env, cmd, func(cmd *cobra.Command, store string, db clustertool.Database, args []string, logger *slog.Logger) (err error) {
+		o := clustertool.ExportOptions{FS: env.FS, Location: store, Dir: args[0], Database: db, Logger: logger}
 		if acceptLoss {
-			return exportSalvaged(ctx, o, cmd.OutOrStdout())
+			err = exportSalvaged(cmd.Context(), o, cmd.OutOrStdout())
+		} else {
+			err = exportVerified(cmd.Context(), o, cmd.ErrOrStderr())
 		}
-		return exportVerified(ctx, o, cmd.ErrOrStderr())
+		switch {
+		case err == nil:
+			printLine(cmd.OutOrStdout(), "exported %[1]s to %[2]s; check the copy with: ottla check %[2]s", store, o.Dir)
+		case errors.Is(err, clustertool.ErrNoDatabase), errors.Is(err, clustertool.ErrRowsLost), errors.Is(err, clustertool.ErrDatabaseFailed):
+			err = fmt.Errorf("%w\nNothing was exported. To do without the commits that only the database has, use: --accept-loss --log ''", err)
+		}
+		return err
 	})
 }
 
@@ -103,17 +145,6 @@ func exportSalvaged(ctx context.Context, o clustertool.ExportOptions, w io.Write
 	return err
 }
 
-func newTransfer(env *Env, cmd *cobra.Command, done string, do func(ctx context.Context, fsys disk.FS, dir, store string, logger *slog.Logger) error) *cobra.Command {
-	cmd.Args = wantArgs(1, 1, "one directory")
-	return onStore(cmd, func(cmd *cobra.Command, store string, args []string, logger *slog.Logger) error {
-		if err := do(cmd.Context(), env.FS, args[0], store, logger); err != nil {
-			return err
-		}
-		printLine(cmd.OutOrStdout(), done, store, args[0])
-		return nil
-	})
-}
-
 // onStore adds the required --store flag to cmd, and sets cmd to run do with its value.
 func onStore(cmd *cobra.Command, do func(cmd *cobra.Command, store string, args []string, logger *slog.Logger) error) *cobra.Command {
 	store := ""
@@ -121,6 +152,10 @@ func onStore(cmd *cobra.Command, do func(cmd *cobra.Command, store string, args 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if store == "" {
 			return usageError{errors.New("specify the store: --store s3://BUCKET/PREFIX, or --store DIRECTORY")}
+		}
+		if strings.HasPrefix(store, "postgres://") || strings.HasPrefix(store, "postgresql://") {
+			// Later errors would show the password.
+			return usageError{errors.New("--store takes a bucket or a directory; give the URL of a database as --log")}
 		}
 		return do(cmd, store, args, slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))
 	}

@@ -66,7 +66,7 @@ it again to see their progress.`,
 func printGrowPlan(w io.Writer, store string, p clustertool.GrowPlan) {
 	printLine(w, "On S3, %d volumes that are never idle cost $%.2f a day in requests, instead of $%.2f for %d.",
 		p.To, p.Cost*float64(p.To), p.Cost*float64(p.From), p.From)
-	printLine(w, "That assumes a commit every %s for each. Idle volumes cost much less, and bulk writes add $0.0014 for each GiB.", p.Interval)
+	printLine(w, "That assumes an upload every %s for each. Idle volumes cost much less, and bulk writes add $0.0014 for each GiB.", p.Interval)
 	if p.To%p.Brokers != 0 {
 		printLine(w, "%d volumes do not divide evenly among the %d running brokers: some get %d, and others %d.",
 			p.To, p.Brokers, p.To/p.Brokers+1, p.To/p.Brokers)

@@ -23,6 +23,9 @@ type testStore struct {
 	dir   string
 	fs    disk.FS
 	stdin io.Reader
+	// databases are those that --log can name.
+	databases map[string]*testDatabase
+	environ   []string
 }
 
 func newTestStore(t *testing.T, fsys disk.FS) *testStore {
@@ -44,7 +47,10 @@ func (s *testStore) must(err error) {
 func (s *testStore) run(args string, code int, texts ...string) string {
 	s.t.Helper()
 	var out bytes.Buffer
-	env := Env{Args: strings.Fields(args), Stdin: s.stdin, Stdout: &out, Stderr: &out, FS: s.fs}
+	env := Env{Args: strings.Fields(args), Stdin: s.stdin, Stdout: &out, Stderr: &out, FS: s.fs, Environ: s.environ}
+	if s.databases != nil {
+		env.openDatabase = s.openDatabase
+	}
 	if env.Args[0] == "cluster" {
 		env.Args = append(env.Args, "--store", s.dir)
 	}

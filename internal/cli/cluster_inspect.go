@@ -22,14 +22,17 @@ import (
 	"ottla/internal/node/clustertool"
 )
 
-func newClusterStatus() *cobra.Command {
+func newClusterStatus(env *Env) *cobra.Command {
 	output, measure := outputText, time.Duration(0)
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show the brokers, the volumes that they serve, and the store's size and cost", Args: noArgs,
+		Use: "status", Short: "Show the brokers, the volumes that they serve, and the store's size and cost", Args: onlyFlags,
 		Long: `Shows the brokers that share a store, and each volume with its owner, load and cost. It also shows
 why a broker is unfit for volumes, the settings on which the brokers disagree, and the time before
-which all deleted records are gone. It contacts only the store, and waits up to four seconds for
+which all deleted records are gone. It needs only the store, and waits up to four seconds for
 each broker's heartbeat.
+
+If the store's log is in a database, the command shows what each broker reports about that. With
+--log, it also tests the database itself, which helps if no broker can start.
 
 Load and the cost of requests are the present rates, measured between two heartbeats. If the load
 is uneven, use --measure for a longer average. Costs use the prices of S3 Standard in us-east-1.`,
@@ -37,7 +40,7 @@ is uneven, use --measure for a longer average. Costs use the prices of S3 Standa
 	}
 	cmd.Flags().StringVarP(&output, "output", "o", outputText, "output: text or json")
 	cmd.Flags().DurationVar(&measure, "measure", 0, "measure load and cost for this much longer, such as 1m")
-	return onStore(cmd, func(cmd *cobra.Command, store string, _ []string, logger *slog.Logger) error {
+	return onStoreAndLog(env, cmd, func(cmd *cobra.Command, store string, db clustertool.Database, _ []string, logger *slog.Logger) error {
 		if output != outputText && output != outputJSON {
 			return usageError{fmt.Errorf("--output %q: allowed: %s, %s", output, outputText, outputJSON)}
 		}
@@ -45,6 +48,9 @@ is uneven, use --measure for a longer average. Costs use the prices of S3 Standa
 			return usageError{fmt.Errorf("--measure %s: must not be negative", measure)}
 		}
 		s, err := clustertool.Status(cmd.Context(), store, measure, logger)
+		if err == nil && db != nil {
+			err = s.CheckDatabase(cmd.Context(), store, db, logger)
+		}
 		switch {
 		case err != nil:
 			return err
@@ -94,6 +100,7 @@ func printClusterStatus(w io.Writer, s *clustertool.ClusterStatus) {
 	case s.Level > 1:
 		printLine(w, "level %d", s.Level)
 	}
+	printLog(w, s)
 	printLine(w, "erasure: %s", s.Erasure.Summary())
 	for _, problem := range s.Erasure.Problems {
 		printLine(w, "erasure is held up: %s", phrase.Typed(problem))
@@ -176,14 +183,14 @@ func volumeState(v *clustertool.VolumeStatus) string {
 }
 
 func newClusterCheck(env *Env) *cobra.Command {
-	return onStore(&cobra.Command{
-		Use: "check", Short: "Check the data in a cluster's store for corruption", Args: noArgs,
+	return onStoreAndLog(env, &cobra.Command{
+		Use: "check", Short: "Check the data in a cluster's store for corruption", Args: onlyFlags,
 		Long: `Reads all data from the store, and checks it as "ottla check" does. The brokers can keep running,
 and are not contacted. The check needs up to 1 GiB for temporary files (TMPDIR). The exit code is 1
-if a problem is found.`,
-	}, func(cmd *cobra.Command, store string, _ []string, logger *slog.Logger) error {
+if a problem is found. If the store's log is in a database, the command needs --log.`,
+	}, func(cmd *cobra.Command, store string, db clustertool.Database, _ []string, logger *slog.Logger) error {
 		var report inspect.Report
-		o := clustertool.InspectOptions{FS: env.FS, Temp: os.TempDir(), Location: store, Logger: logger}
+		o := clustertool.InspectOptions{FS: env.FS, Temp: os.TempDir(), Location: store, Database: db, Logger: logger}
 		err := clustertool.InspectStore(cmd.Context(), o, func(v clustertool.Inspected) error {
 			part, err := inspect.CheckVolume(cmd.Context(), v.FS, v.Dir, v.Share, false)
 			if err == nil {
@@ -210,8 +217,8 @@ func newClusterDump(env *Env) *cobra.Command {
 		Example: "  ottla cluster dump catalog.log --store s3://bucket/orders\n  ottla cluster dump producers --volume 2 --store s3://bucket/orders",
 	}
 	number := cmd.Flags().Uint32("volume", 0, "the `number` of the volume that has the file (default 0)")
-	return onStore(cmd, func(cmd *cobra.Command, store string, args []string, logger *slog.Logger) error {
-		o := clustertool.InspectOptions{FS: env.FS, Temp: os.TempDir(), Location: store, Volume: number, Logger: logger}
+	return onStoreAndLog(env, cmd, func(cmd *cobra.Command, store string, db clustertool.Database, args []string, logger *slog.Logger) error {
+		o := clustertool.InspectOptions{FS: env.FS, Temp: os.TempDir(), Location: store, Volume: number, Database: db, Logger: logger}
 		return clustertool.InspectStore(cmd.Context(), o, func(v clustertool.Inspected) error {
 			_, err := inspect.Dump(v.FS, filepath.Join(v.Dir, args[0]), cmd.OutOrStdout())
 			if errors.Is(err, fs.ErrNotExist) && v.Share.Modulus > 1 {

@@ -61,7 +61,8 @@ type salvage struct {
 	known map[string]knownPartition // keyed by directory name; empty if the catalog is corrupt
 	notes []string
 
-	damage clustertool.Damage
+	damage      clustertool.Damage
+	rowsOmitted string // see clustertool.Copied
 }
 
 type knownPartition struct {

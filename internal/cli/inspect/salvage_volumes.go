@@ -22,7 +22,7 @@ import (
 func SalvageAll(ctx context.Context, fsys disk.FS, copied []clustertool.Copied) (*Report, error) {
 	all, views, newest := make([]*salvage, len(copied)), make([]*catalog.View, len(copied)), -1
 	for i, c := range copied {
-		s := &salvage{fs: fsys, dir: c.Dir, share: c.Share, damage: c.Damage}
+		s := &salvage{fs: fsys, dir: c.Dir, share: c.Share, damage: c.Damage, rowsOmitted: c.RowsOmitted}
 		view, err := s.readCatalog()
 		if err != nil {
 			return nil, err
@@ -53,7 +53,9 @@ func SalvageAll(ctx context.Context, fsys disk.FS, copied []clustertool.Copied) 
 }
 
 // incomplete reports whether the volume has lost changes, and not only bytes of its files.
-func (s *salvage) incomplete() bool { return s.damage.Total || s.damage.Commits > 0 }
+func (s *salvage) incomplete() bool {
+	return s.damage.Total || s.damage.Commits > 0 || s.rowsOmitted != ""
+}
 
 // readCatalog returns nil if the volume has no usable catalog.
 func (s *salvage) readCatalog() (*catalog.View, error) {
@@ -80,6 +82,10 @@ func (s *salvage) removeIf(unwanted func(name string) bool) error {
 }
 
 func (s *salvage) noteDamage() {
+	if s.rowsOmitted != "" {
+		s.note("LOST: any commits that only the database had, because %s. They are at most those of the last minute in which "+
+			"the volume was served, and none after a clean stop. Transactions may be torn", s.rowsOmitted)
+	}
 	switch objects := someOf(s.damage.Objects); {
 	case s.damage.Total:
 		s.note("LOST: all records, groups and transactions of this volume, because of missing or corrupt objects: %s", objects)

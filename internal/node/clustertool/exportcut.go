@@ -11,7 +11,6 @@ import (
 
 	"ottla/internal/base/timing"
 	"ottla/internal/cluster/member"
-	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/node"
 )
@@ -19,6 +18,7 @@ import (
 // An export must show all volumes at one moment, or it could have a transaction's marker in one volume, and lack its
 // records in another. Positions only increase. So if two consecutive readings of all logs are equal, all logs had
 // these positions between the readings, and the export is what a crash of all brokers would have left at that moment.
+// The same holds for the last rows of volumes that commit to a database.
 //
 // A hold only makes equal readings likely. One that is lost, late or repeated costs time, and never consistency.
 
@@ -31,31 +31,31 @@ const (
 
 // cutter is the state of one call of consistentCut.
 type cutter struct {
-	store   objects.Store
+	logReader
 	volumes []storedVolume // the last reading
 	found   bool           // it equals the one before
 }
 
 // consistentCut returns the volumes of a store as of one moment. It calls the brokers only if there are several
 // volumes, and these keep changing. If t is nil, it connects to them with the store's secret.
-func consistentCut(ctx context.Context, store objects.Store, t peers.Transport) ([]storedVolume, error) {
-	volumes, _, err := readVolumes(ctx, store)
+func consistentCut(ctx context.Context, r logReader, t peers.Transport) ([]storedVolume, error) {
+	volumes, _, err := r.readVolumes(ctx)
 	if err != nil || len(volumes) == 1 {
 		return volumes, err
 	}
-	c := &cutter{store: store, volumes: volumes}
+	c := &cutter{logReader: r, volumes: volumes}
 	if err := c.search(ctx, 0); c.found || err != nil {
 		return c.volumes, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if t == nil {
-		if t, err = peers.Connect(ctx, store); err != nil {
+		if t, err = peers.Connect(ctx, r.store); err != nil {
 			return nil, noCutError(err)
 		}
 	}
 	for holds := 1; ; holds++ {
-		brokers, err := member.Entries(ctx, store)
+		brokers, err := member.Entries(ctx, r.store)
 		if err != nil {
 			return nil, err
 		}
@@ -88,13 +88,13 @@ func (c *cutter) search(ctx context.Context, d time.Duration) error {
 		if !timing.Sleep(ctx, cutReadPause) {
 			return ctx.Err()
 		}
-		again, err := readLogs(ctx, c.store, c.volumes)
+		again, err := c.readLogs(ctx, c.volumes)
 		if err != nil {
 			return err
 		}
-		c.found = slices.Equal(again, c.volumes)
+		c.found = slices.EqualFunc(again, c.volumes, storedVolume.sameState)
 		if !slices.Equal(sharesOf(again), sharesOf(c.volumes)) { // a split has added volumes
-			if again, _, err = readVolumes(ctx, c.store); err != nil {
+			if again, _, err = c.readVolumes(ctx); err != nil {
 				return err
 			}
 		}

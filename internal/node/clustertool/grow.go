@@ -26,6 +26,8 @@ const (
 	growStallNotice, growStallMax = 30 * time.Second, 5 * time.Minute
 	// uploadTime is the assumed duration of a small upload to S3, which limits the rate of commits.
 	uploadTime = 50 * time.Millisecond
+	// bundleInterval is the time between two uploads of a volume that commits to a database.
+	bundleInterval = 2 * time.Second
 )
 
 // ErrVolumeCount is returned by Grow for a number of volumes that the store cannot have.
@@ -50,7 +52,7 @@ type GrowOptions struct {
 type GrowPlan struct {
 	From, To int
 	Brokers  int           // those that run and are not drained
-	Interval time.Duration // between two commits of a volume that is never idle
+	Interval time.Duration // between two uploads of a volume that is never idle
 	Cost     float64       // of the commits of one such volume, in US dollars a day
 	// Exceeded lists the memory budgets that are below MemoryBytes, the minimum for To volumes, on some broker.
 	Exceeded    []string
@@ -178,6 +180,9 @@ func (s *ClusterStatus) planGrowth(from, to int) GrowPlan {
 		}
 		p.Brokers++
 		interval := max(time.Duration(setting("store.commit.interval.ms", volume.IntervalDefault.Milliseconds()))*time.Millisecond, uploadTime)
+		if b.Database != nil {
+			interval = bundleInterval
+		}
 		p.Interval = min(cmp.Or(p.Interval, interval), interval)
 		p.Cost = secondsPerDay / p.Interval.Seconds() * pricePerWrite
 		for _, key := range sharedBudgets {

@@ -36,6 +36,7 @@ type ClusterStatus struct {
 	// Fitness is nil if it is unknown, because there is no live controller or its version does not assess brokers.
 	Fitness *Assessment       `json:"fitness"`
 	Erasure *overview.Erasure `json:"erasure"`
+	Log     LogStatus         `json:"log"`
 }
 
 // Assessment is the controller's judgement of the brokers.
@@ -156,10 +157,11 @@ func Status(ctx context.Context, location string, measure time.Duration, logger 
 	}
 	s.Cost.Storage = float64(s.Bytes) / bytesPerGB * pricePerGBDay
 	s.measureCost()
+	s.describeLog(all)
 	s.Fitness = s.assessment()
 	var entries []member.Entry
 	for i := range s.Brokers {
-		s.Brokers[i].Settings = nil // they are not part of the status
+		s.Brokers[i].Settings, s.Brokers[i].Rows = nil, nil // they are not part of the status
 		entries = append(entries, s.Brokers[i].Entry)
 	}
 	s.Erasure = node.ErasureOf(entries, cmp.Or(s.Fitness, &Assessment{}).Differences)
@@ -291,9 +293,10 @@ func Drain(ctx context.Context, location string, id int32, undo bool, logger *sl
 // InspectOptions are the arguments of InspectStore.
 type InspectOptions struct {
 	FS       disk.FS
-	Temp     string  // the directory in FS below which data is cached
-	Location string  // the bucket URL or directory of the object store
-	Volume   *uint32 // nil means all volumes
+	Temp     string   // the directory in FS below which data is cached
+	Location string   // the bucket URL or directory of the object store
+	Volume   *uint32  // nil means all volumes
+	Database Database // required if the store has one
 	Logger   *slog.Logger
 }
 
@@ -311,7 +314,11 @@ func InspectStore(ctx context.Context, o InspectOptions, do func(Inspected) erro
 	if err != nil {
 		return err
 	}
-	all, _, err := readVolumes(ctx, store)
+	r, err := newRowReader(ctx, store, o.Database, false)
+	if err != nil {
+		return readFailure(store, o.Location, err)
+	}
+	all, _, err := r.readVolumes(ctx)
 	if err != nil {
 		return readFailure(store, o.Location, err)
 	}

@@ -3,10 +3,13 @@ package clustertool
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"ottla/internal/base/fanout"
+	"ottla/internal/cluster/logdb"
+	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
 	"ottla/internal/storage/layout"
@@ -22,13 +25,49 @@ type storedVolume struct {
 	last   volume.Status // the position is 0 if the volume has no log
 	// damaged reports that the newest log object is corrupt, so the modulus may be outdated.
 	damaged bool
+	// tail holds the rows that follow the log, if the command needs them. They are kept in memory, because the owner
+	// deletes them within seconds. omitted is the reason why it may lack some, or "".
+	tail    *volume.Tail
+	omitted string
+}
+
+// sameState reports whether two readings of a volume show that it has not changed between them.
+func (v storedVolume) sameState(other storedVolume) bool {
+	if v.tail != nil && other.tail != nil && v.tail.Last == other.tail.Last {
+		v.tail = other.tail
+	}
+	return v == other
+}
+
+// logReader reads the ends of the logs of a store.
+type logReader struct {
+	store objects.Store
+	// rows is set if the reader also needs the rows of volumes that commit to a database. db may still be nil.
+	rows bool
+	db   Database
+	// acceptLoss makes it do without the rows if db is nil or has lost some, but not if db fails.
+	acceptLoss bool
+	heartbeats []member.Entry // for checkSeen
+}
+
+// newRowReader returns a logReader that also reads rows.
+func newRowReader(ctx context.Context, store objects.Store, db Database, acceptLoss bool) (r logReader, err error) {
+	r = logReader{store: store, rows: true, db: db, acceptLoss: acceptLoss}
+	if db != nil {
+		r.heartbeats, err = member.Entries(ctx, store)
+	}
+	return r, err
 }
 
 // readVolumes returns the volumes of a store by ascending number, and the count that was last requested. Each partition
 // belongs to exactly one of them. While the cluster grows, their moduli differ.
 func readVolumes(ctx context.Context, store objects.Store) (all []storedVolume, wanted uint32, err error) {
-	chain := []uint32{1}
-	if all, err = readLogs(ctx, store, []storedVolume{{Share: layout.Whole}}); err != nil {
+	return logReader{store: store}.readVolumes(ctx)
+}
+
+func (r logReader) readVolumes(ctx context.Context) (all []storedVolume, wanted uint32, err error) {
+	store, chain := r.store, []uint32{1}
+	if all, err = r.readLogs(ctx, []storedVolume{{Share: layout.Whole}}); err != nil {
 		return nil, 0, err
 	}
 	for step := 1; ; step++ {
@@ -49,7 +88,7 @@ func readVolumes(ctx context.Context, store objects.Store) (all []storedVolume, 
 				children = append(children, storedVolume{Share: layout.Share{Number: number, Modulus: to}, parent: parent.Number})
 			}
 		}
-		if children, err = readLogs(ctx, store, children); err != nil {
+		if children, err = r.readLogs(ctx, children); err != nil {
 			return nil, 0, err
 		}
 		all = append(all, children...)
@@ -77,15 +116,63 @@ func findLostSplits(ctx context.Context, store objects.Store, all []storedVolume
 }
 
 // readLogs returns a copy of volumes with the current end of each log.
-func readLogs(ctx context.Context, store objects.Store, volumes []storedVolume) ([]storedVolume, error) {
+func (r logReader) readLogs(ctx context.Context, volumes []storedVolume) ([]storedVolume, error) {
 	volumes = slices.Clone(volumes)
 	errs := fanout.All(len(volumes), logReadsMax, func(i int) (err error) {
 		v := &volumes[i]
-		v.last, v.damaged, err = volume.LastIntact(ctx, store, v.Number)
+		err = r.readEnd(ctx, v)
 		v.Modulus = max(v.Modulus, v.last.Modulus)
 		return err
 	})
 	return volumes, cmp.Or(errs...)
+}
+
+func (r logReader) readEnd(ctx context.Context, v *storedVolume) (err error) {
+	if !r.rows {
+		v.last, v.damaged, err = volume.LastIntact(ctx, r.store, v.Number)
+		return err
+	}
+	var db logdb.Database
+	if r.db != nil {
+		db = markedReads{r.db}
+	}
+	v.damaged, v.omitted = false, ""
+	v.last, v.tail, err = volume.ReadTail(ctx, r.store, db, v.Number)
+	if err == nil {
+		if err = v.checkSeen(r.heartbeats, v.tail.Last); err != nil && r.acceptLoss {
+			v.omitted = "the database has lost its newest rows"
+			return nil // The others are usable.
+		}
+	}
+	switch {
+	case errors.Is(err, volume.ErrCorrupt):
+		cause := err
+		if v.last, v.damaged, err = volume.LastIntact(ctx, r.store, v.Number); err == nil && !v.damaged {
+			return cause // Rows could follow this position, and were not read.
+		}
+		if v.inDatabase() {
+			v.omitted = omittedAfterDamage
+		}
+	case r.acceptLoss && errors.Is(err, ErrNoDatabase):
+		v.omitted, err = "no --log was given", nil
+	case r.acceptLoss && errors.Is(err, ErrRowsLost):
+		v.omitted, err = "the database has lost rows, or is the wrong one", nil
+	default:
+		return err
+	}
+	v.tail = &volume.Tail{}
+	return err
+}
+
+// omittedAfterDamage is the reason to omit rows that may depend on a lost commit.
+const omittedAfterDamage = "an earlier commit is corrupt"
+
+// source returns the volume that has the content of v, which is one of all; see read.
+func (v storedVolume) source(all []storedVolume) storedVolume {
+	if v.last.Position == 0 {
+		v, _ = findVolume(all, v.parent)
+	}
+	return v
 }
 
 func findVolume(all []storedVolume, number uint32) (v storedVolume, found bool) {
@@ -135,12 +222,11 @@ func slotsOf(shares []layout.Share) ([]layout.Share, error) {
 // A child that a split has yet to create has the content of its parent, which does not change until then. If the log
 // of the child was lost instead, the parent's catalog no longer includes its share, and CheckShare fails.
 func (v storedVolume) read(all []storedVolume, o volume.Options, do func(volume.Options) error) error {
-	source, name := v, fmt.Sprintf("volume %d", v.Number)
+	source, name := v.source(all), fmt.Sprintf("volume %d", v.Number)
 	if v.last.Position == 0 {
-		source, _ = findVolume(all, v.parent)
 		name += fmt.Sprintf(", which has no objects in v/%d/log/", v.Number)
 	}
-	o.Number, o.Position = source.Number, source.last.Position
+	o.Number, o.Position, o.Tail = source.Number, source.last.Position, source.tail
 	err := do(o)
 	if err != nil && len(all) > 1 {
 		return fmt.Errorf("%s: %w", name, err)

@@ -178,6 +178,8 @@ type ExportOptions struct {
 	Location string // the bucket URL or directory of the object store
 	Dir      string
 	Logger   *slog.Logger
+	// Database is required if the store has one, unless Salvage is set.
+	Database Database
 	// Finish is called after all files of a volume have been copied to dir, to verify them; see volume.Export.
 	Finish func(copied disk.FS, dir string) error
 	// Salvage, if set, makes Export accept damage; see volume.Salvage. It replaces Finish, and must repair the copies.
@@ -196,6 +198,17 @@ type Copied struct {
 	Dir    string
 	Share  layout.Share
 	Damage Damage
+	// RowsOmitted is the reason why the copy lacks the commits that only the database had, or "".
+	RowsOmitted string
+}
+
+// copied describes the copy of v, which is one of all.
+func (v storedVolume) copied(all []storedVolume, dir string, d Damage) Copied {
+	source := v.source(all)
+	if source.omitted == "" && source.inDatabase() && d.Commits > 0 {
+		source.omitted = omittedAfterDamage
+	}
+	return Copied{dir, v.Share, d, source.omitted}
 }
 
 // growing classifies the files of a data directory for volume.Salvage.
@@ -222,7 +235,11 @@ func Export(ctx context.Context, o ExportOptions) (err error) {
 	} else if store, err = openCluster(ctx, o.Location, o.Logger); err != nil {
 		return err
 	}
-	all, err := consistentCut(ctx, store, o.Peers)
+	r, err := newRowReader(ctx, store, o.Database, o.Salvage != nil)
+	if err != nil {
+		return readFailure(store, o.Location, err)
+	}
+	all, err := consistentCut(ctx, r, o.Peers)
 	if err != nil {
 		return fmt.Errorf("store %s: %w", o.Location, err)
 	}
@@ -232,7 +249,7 @@ func Export(ctx context.Context, o ExportOptions) (err error) {
 	}
 	return readFailure(store, o.Location, all[0].read(all, from, func(from volume.Options) error {
 		return o.copyVolume(ctx, from, func() error { return nil }, func(d volume.Damage) error {
-			return o.salvage(ctx, []Copied{{o.Dir, layout.Whole, d}})
+			return o.salvage(ctx, []Copied{all[0].copied(all, o.Dir, d)})
 		})
 	}))
 }
@@ -303,7 +320,7 @@ func (o *ExportOptions) exportVolumes(ctx context.Context, all []storedVolume, f
 			return writeExportFile(o.FS, filepath.Join(from.Dir, node.LabelName), volumeLabel{m.exportHead, v.Share})
 		}
 		damaged := func(d volume.Damage) error {
-			copied = append(copied, Copied{from.Dir, v.Share, d})
+			copied = append(copied, v.copied(all, from.Dir, d))
 			return nil
 		}
 		if err = v.read(all, from, func(from volume.Options) error { return o.copyVolume(ctx, from, label, damaged) }); err != nil {

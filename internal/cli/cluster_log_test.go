@@ -1,0 +1,222 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ottla/internal/base/disk"
+	"ottla/internal/cluster/logdb"
+	"ottla/internal/cluster/member"
+	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/volume"
+	"ottla/internal/node/clustertool"
+	"ottla/internal/node/config"
+)
+
+// testDatabase is a clustertool.Database in memory.
+type testDatabase struct {
+	*logdb.Mem
+	standby bool
+}
+
+func (d *testDatabase) Probe(ctx context.Context) error {
+	_, _, err := d.Newest(ctx, logdb.Key{})
+	return err
+}
+
+func (d *testDatabase) Server() (clustertool.DatabaseServer, bool) {
+	return clustertool.DatabaseServer{Address: "db:5432", Version: "15", SynchronousStandby: d.standby}, true
+}
+
+func (d *testDatabase) Close() {}
+
+// withDatabases makes "a" and "b" valid values of --log. Only the first has a synchronous standby.
+func (s *testStore) withDatabases() (a, b *testDatabase) {
+	a, b = &testDatabase{logdb.NewMem(), true}, &testDatabase{Mem: logdb.NewMem()}
+	s.databases = map[string]*testDatabase{"a": a, "b": b}
+	return a, b
+}
+
+func (s *testStore) openDatabase(url string, _ *slog.Logger) (clustertool.Database, error) {
+	if db := s.databases[url]; db != nil {
+		return db, nil
+	}
+	return nil, errors.New("invalid URL")
+}
+
+// stuckStore fails to create objects below a prefix.
+type stuckStore struct {
+	objects.Store
+	prefix string
+}
+
+func (s stuckStore) Create(ctx context.Context, name string, data []byte) error {
+	if strings.HasPrefix(name, s.prefix) {
+		return objects.ErrGaveUp
+	}
+	return s.Store.Create(ctx, name, data)
+}
+
+func TestMoveLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTestStore(t, disk.NewMem())
+		a, _ := s.withDatabases()
+		s.run("cluster move-log", 2, "--log postgres://")
+		s.run("cluster move-log --log a --yes", 1, "contains no Ottla data")
+		s.split(1)
+		s.run("cluster move-log --log a --yes", 1, "ottla cluster upgrade")
+		s.run("cluster upgrade --yes", 0)
+		s.split(2, 3)
+		s.run("cluster move-log --log a --yes --accept-loss", 1, "no loss to accept")
+		s.run("cluster move-log --log b", 2, "without a synchronous standby", "can lose up to a minute", "only way back", "add --yes")
+		a.SetError(errors.New("the disk is full"))
+		s.run("cluster move-log --log a --yes", 1, "the disk is full; nothing was changed")
+		a.SetError(nil)
+		var stop func()
+		s.stdin = lateYes(func() { stop = s.beat(member.Entry{}) })
+		s.run("cluster move-log --log a", 1, "with a synchronous standby", "broker 7 (at ) is running")
+		s.run("cluster move-log --log a --yes", 1, "is running", "Stop all brokers")
+		stop()
+		s.run("cluster status --log a", 0, "log: in the store alone", "the log is not moved")
+
+		if _, err := volume.MoveLog(t.Context(), stuckStore{s, "log/"}, a); err == nil {
+			t.Fatal("the move was not interrupted")
+		}
+		s.run("cluster status", 0, "not moved: volume 0;", "synchronous standby: unknown")
+		s.run("cluster move-log --log b --yes", 1, "is the wrong one", "Nothing was changed")
+		s.run("cluster move-log --log a --yes", 0, "is now in the database")
+		defer s.beat(member.Entry{})()
+		s.run("cluster move-log --log a", 0, "already in this database")
+		s.run("cluster move-log --log b --yes --accept-loss", 1, "is running")
+		s.run("cluster status -o json", 0, `"in_database": true`, `"not_moved": []`, `"synchronous_standby": null`, `"check": null`)
+		s.run("cluster drain 7", 0)
+	})
+}
+
+func TestStatusOfDatabase(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTestStore(t, disk.NewMem())
+		a, _ := s.withDatabases()
+		s.split(2)
+		s.run("cluster move-log --log a --yes", 0)
+		s.run("cluster status --log a", 0, "PostgreSQL 15 at db:5432 accepts writes, and fits", "synchronous standby: yes")
+		s.run("cluster status --log b", 0, "is the wrong one")
+		a.SetError(errors.New("out of connections"))
+		s.run("cluster status --log a", 0, "out of connections", "synchronous standby: unknown")
+		for want, d := range map[string]*member.Database{
+			"broker 7: has no store.log":                                       nil,
+			"broker 7: u, server unknown\n  synchronous standby: unknown":      {Address: "u"},
+			"broker 7: u works, PostgreSQL 15\n  synchronous standby: yes":     {Address: "u", Version: "15", SynchronousStandby: true},
+			"broker 7: u works, PostgreSQL 15\n  warning: the database has no": {Address: "u", Version: "15"},
+			"broker 7: u fails: away\n  synchronous standby: unknown":          {Address: "u", Version: "15", SynchronousStandby: true, Problem: "away"},
+		} {
+			stop := s.beat(member.Entry{Database: d})
+			s.run("cluster status", 0, want)
+			stop()
+		}
+		stop := s.beat(member.Entry{Splits: true, Database: &member.Database{Version: "15", SynchronousStandby: true}})
+		s.run("cluster grow --volumes 2", 2, "$0.43 a day", "an upload every 2s")
+		stop()
+		s.run("cluster status", 0, "broker 7: unknown, without a heartbeat\n  synchronous standby: unknown")
+	})
+}
+
+// TestCommandsWithRows runs the commands on a store whose owner has committed a file, but cannot write its bundle.
+func TestCommandsWithRows(t *testing.T) {
+	source := splitStore(t)
+	source.run("cluster export backup", 0)
+	synctest.Test(t, func(t *testing.T) {
+		s := newTestStore(t, source.fs)
+		a, b := s.withDatabases()
+		b.SetError(errors.New("read-only"))
+		s.run("cluster import backup --log b", 1, "read-only; nothing was imported")
+		b.SetError(nil)
+		s.run("cluster import backup --log a", 0, "imported backup", "is now in the database")
+		s.run("cluster import backup --log a", 1, "already contains data")
+		store := &stuckStore{s, "none"}
+		v, err := volume.Open(t.Context(), volume.Options{Store: store, Database: a, Local: disk.NewMem(), Dir: "/copy", Interval: -1, Number: 1})
+		s.must(err)
+		synctest.Wait()
+		store.prefix = "v/1/log/"
+		b.Restore(a.Mem)
+		s.must(disk.WriteFileSynced(v.FS(), "/copy/row", nil))
+		rows := member.Rows{}
+		key, last, _ := v.Row()
+		rows.Set(key, last)
+		_ = v.Close(t.Context())
+		s.beat(member.Entry{Rows: rows})()
+		exports := func(args, dir string, hasRow bool, texts ...string) string {
+			t.Helper()
+			out := s.run("cluster export "+dir+" "+args, 0, texts...)
+			if _, err := s.fs.Stat(dir + "/volume_1/row"); (err == nil) != hasRow {
+				t.Errorf("%s: the file of the last row: %v", args, err)
+			}
+			return out
+		}
+		for _, command := range []string{"check", "dump catalog.log", "export copy"} {
+			s.run("cluster "+command, 1, "--log")
+			s.run("cluster "+command+" --log b", 1, "the database has lost rows", "broker 7 has committed row")
+		}
+		s.run("cluster check --log a", 0, "4 batches", " 0 problems")
+		exports("--log a", "whole", true)
+		if out := exports("--log a --accept-loss", "salvaged", true); strings.Contains(out, "LOST") {
+			t.Errorf("nothing is lost:\n%s", out)
+		}
+		exports("--accept-loss --log b", "behind", false, "LOST: any commits", "has lost its newest rows")
+		exports("--accept-loss", "without", false, "LOST: any commits", "no --log was given")
+		newTestStore(t, s.fs).run("cluster import without", 0)
+		b.Restore(logdb.NewMem())
+		exports("--accept-loss --log b", "wrong", false, "or is the wrong one")
+		b.SetError(objects.ErrGaveUp)
+		s.run("cluster export copy --accept-loss --log b", 1, "failed to read the database", "--accept-loss --log ''")
+		b.SetError(nil)
+
+		s.run("cluster move-log --log b --accept-loss", 2, "lacks the rows of volumes 0,1,2,3", "cannot be undone", "add --yes")
+		s.run("cluster move-log --log a --accept-loss --yes", 0, "volume 1: saved the rows")
+		exports("--log a", "saved", true)
+		<-time.After(time.Minute)
+		s.run("cluster move-log --log b --accept-loss --yes", 0, "volume 3: the database had no usable rows; commits from shortly before 20", "may be torn")
+		exports("--log b", "changed", true)
+		s.run("cluster check --log a", 1, "is the wrong one")
+	})
+}
+
+func TestSourcesOfTheURL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if v, _ := config.Default().Lookup(logKey); v.Key.Env() != logVariable {
+			t.Errorf("brokers read %s", v.Key.Env())
+		}
+		s, file := newTestStore(t, disk.NewMem()), filepath.Join(t.TempDir(), "ottla.properties")
+		s.withDatabases()
+		s.split(2)
+		s.run("cluster move-log --yes --config "+file, 1, "configuration file")
+		s.must(os.WriteFile(file, []byte("node.id=1\nstore.log = a\n"), 0o600))
+		s.run("cluster move-log --yes --config "+file, 0, "is now in the database")
+		s.environ = []string{logVariable + "=b"}
+		s.run("cluster move-log --config "+file, 1, "is the wrong one")
+		s.run("cluster move-log --log a", 0, "already")
+		s.run("cluster move-log --log=", 2, "specify the database")
+	})
+}
+
+// TestPasswordIsNotShown uses URLs that fail before a connection is attempted.
+func TestPasswordIsNotShown(t *testing.T) {
+	const url = "postgres://ottla:hunter2@127.0.0.1:port/ottla"
+	for _, args := range []string{
+		"move-log --store x --log " + url, "move-log --store x " + url, "check --store x " + url, "status --store x " + url,
+		"status --store " + url, "export copy --store x", "grow --store x --log=" + url,
+	} {
+		var out strings.Builder
+		env := Env{Args: strings.Fields("cluster " + args), Stdout: &out, Stderr: &out, Environ: []string{logVariable + "=" + url}}
+		if code := Run(t.Context(), env); code != exitUsage || strings.Contains(out.String(), "hunter2") {
+			t.Errorf("%s: exit code %d:\n%s", args, code, &out)
+		}
+	}
+}

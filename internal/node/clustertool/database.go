@@ -1,0 +1,216 @@
+package clustertool
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"ottla/internal/base/fanout"
+	"ottla/internal/cluster/logdb"
+	"ottla/internal/cluster/logdb/postgres"
+	"ottla/internal/cluster/member"
+	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/volume"
+)
+
+// databasePatience limits how long a command retries a request to the database. It equals that for the store.
+var databasePatience = objects.Patience{Refusal: 2 * time.Second, Failure: 30 * time.Second}
+
+// databaseCheckMax is how long CheckDatabase waits. An operator who asks for the status needs the error, not retries.
+const databaseCheckMax = 10 * time.Second
+
+// Errors of commands that read the rows of a store.
+var (
+	ErrNoDatabase = volume.ErrNoDatabase
+	ErrRowsLost   = volume.ErrRowsLost
+	// ErrDatabaseFailed marks a request to the database that has failed, so that its content is unknown.
+	ErrDatabaseFailed = errors.New("failed to read the database")
+)
+
+// DatabaseServer describes the server that a connection has found.
+type DatabaseServer = postgres.Server
+
+// Database holds the newest commits of a store. Tests replace it.
+type Database interface {
+	logdb.Database
+	// Probe makes one attempt at a durable write.
+	Probe(ctx context.Context) error
+	// Server reports false until a connection has succeeded.
+	Server() (DatabaseServer, bool)
+	Close()
+}
+
+// OpenDatabase checks a URL, and does not connect. The error never contains the password.
+func OpenDatabase(url string, logger *slog.Logger) (Database, error) {
+	db, err := postgres.Open(url, postgres.Options{Logger: logger, Patience: databasePatience})
+	if err != nil {
+		return nil, err
+	}
+	return db, nil
+}
+
+// ProbeDatabase verifies that db completes a durable write, and returns its server.
+func ProbeDatabase(ctx context.Context, db Database) (DatabaseServer, error) {
+	if err := db.Probe(ctx); err != nil {
+		return DatabaseServer{}, fmt.Errorf("failed to write to the database: %w", err)
+	}
+	server, _ := db.Server()
+	return server, nil
+}
+
+// markedReads wraps the errors of reads in ErrDatabaseFailed, to distinguish them from those of the store.
+type markedReads struct{ logdb.Database }
+
+func markFailure(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", ErrDatabaseFailed, err)
+}
+
+func (m markedReads) Newest(ctx context.Context, k logdb.Key) (logdb.Mark, bool, error) {
+	newest, found, err := m.Database.Newest(ctx, k)
+	return newest, found, markFailure(err)
+}
+
+func (m markedReads) Read(ctx context.Context, k logdb.Key, from uint64) ([]logdb.Row, error) {
+	rows, err := m.Database.Read(ctx, k, from)
+	return rows, markFailure(err)
+}
+
+// inDatabase reports whether the volume's log names a database.
+func (v storedVolume) inDatabase() bool { return v.last.Database != "" }
+
+// notMoved returns the volumes that commit to the store alone. One without a log will do as its parent does.
+func notMoved(all []storedVolume) []uint32 {
+	numbers := []uint32{}
+	for _, v := range all {
+		if v.last.Position > 0 && !v.inDatabase() {
+			numbers = append(numbers, v.Number)
+		}
+	}
+	return numbers
+}
+
+// checkSeen returns ErrRowsLost if a heartbeat has a later row of v than the given one. The heartbeats must have been
+// read before that row. They are the only evidence of rows that were lost before their bundle.
+func (v storedVolume) checkSeen(heartbeats []member.Entry, last logdb.Mark) error {
+	for _, e := range heartbeats {
+		if seen := e.Rows[v.last.Database][v.Number]; seen.Number > last.Number {
+			return fmt.Errorf("%w: broker %d has committed row %d of volume %d, but the database ends with row %d. Check the URL of "+
+				"the database. If the rows are gone for good, stop the brokers, and run `ottla cluster move-log --accept-loss`",
+				ErrRowsLost, e.ID, seen.Number, v.Number, last.Number)
+		}
+	}
+	return nil
+}
+
+// checkRows returns ErrRowsLost if db lacks a row of v that the store or a heartbeat has.
+func (v storedVolume) checkRows(ctx context.Context, store objects.Store, db logdb.Database, heartbeats []member.Entry) error {
+	if !v.inDatabase() {
+		return nil
+	}
+	if err := volume.CheckDatabase(ctx, store, db, v.Number); err != nil {
+		return err
+	}
+	var newest logdb.Mark
+	err := objects.Retry(ctx, func() (err error) {
+		newest, _, err = db.Newest(ctx, logdb.Key{Log: v.last.Database, Volume: v.Number})
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return v.checkSeen(heartbeats, newest)
+}
+
+// findLostRows returns the volumes whose rows db lacks, and the ErrRowsLost of the first.
+func findLostRows(ctx context.Context, store objects.Store, db Database, all []storedVolume) (numbers []uint32, first, err error) {
+	heartbeats, err := member.Entries(ctx, store)
+	if err != nil {
+		return nil, nil, err
+	}
+	errs := fanout.All(len(all), logReadsMax, func(i int) error { return all[i].checkRows(ctx, store, markedReads{db}, heartbeats) })
+	for i, err := range errs {
+		if errors.Is(err, ErrRowsLost) {
+			numbers, first = append(numbers, all[i].Number), cmp.Or(first, err)
+		} else if err != nil {
+			return nil, nil, err
+		}
+	}
+	return numbers, first, nil
+}
+
+// LogStatus says where the newest commits of a store are.
+type LogStatus struct {
+	// InDatabase reports whether any volume commits to a database. NotMoved then lists those that do not.
+	InDatabase bool     `json:"in_database"`
+	NotMoved   []uint32 `json:"not_moved"`
+	// SynchronousStandby is false if any live broker, or Check, has found a server without one. It is nil if unknown.
+	SynchronousStandby *bool `json:"synchronous_standby"`
+	// Check is nil unless the command was given a database.
+	Check *DatabaseCheck `json:"check"`
+}
+
+// DatabaseCheck is what a command itself has found out about a database.
+type DatabaseCheck struct {
+	// Address and Version are empty if no connection has succeeded.
+	Address string `json:"address"`
+	Version string `json:"version"`
+	// Problem is why a broker could not use the database with this store, or empty.
+	Problem string `json:"problem"`
+}
+
+func (l *LogStatus) noteStandby(found bool) {
+	if l.SynchronousStandby == nil || !found {
+		l.SynchronousStandby = &found
+	}
+}
+
+// describeLog sets s.Log from the volumes and the brokers.
+func (s *ClusterStatus) describeLog(all []storedVolume) {
+	s.Log = LogStatus{InDatabase: slices.ContainsFunc(all, storedVolume.inDatabase), NotMoved: []uint32{}}
+	if s.Log.InDatabase {
+		s.Log.NotMoved = notMoved(all)
+	}
+	for _, b := range s.Brokers {
+		// A broker with a problem reports the server of an earlier connection.
+		if d := b.Database; b.Lives && d != nil && d.Version != "" && d.Problem == "" {
+			s.Log.noteStandby(d.SynchronousStandby)
+		}
+	}
+}
+
+// CheckDatabase tests whether brokers could use db with the store at location, and adds the result to s.Log. It returns
+// an error only if the store cannot be read.
+func (s *ClusterStatus) CheckDatabase(ctx context.Context, location string, db Database, logger *slog.Logger) error {
+	store, err := openCluster(ctx, location, logger)
+	if err != nil {
+		return err
+	}
+	all, _, err := readVolumes(ctx, store)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, databaseCheckMax)
+	defer cancel()
+	s.Log.Check = &DatabaseCheck{}
+	server, problem := ProbeDatabase(ctx, db)
+	if problem == nil {
+		s.Log.Check.Address, s.Log.Check.Version = server.Address, server.Version
+		s.Log.noteStandby(server.SynchronousStandby)
+		_, lost, err := findLostRows(ctx, store, db, all)
+		problem = errors.Join(lost, err)
+	}
+	if problem == nil && !all[0].inDatabase() {
+		problem = errors.New("the log is not moved, so brokers with store.log do not start; see `ottla cluster move-log --help`")
+	}
+	if problem != nil {
+		s.Log.Check.Problem = problem.Error()
+	}
+	return nil
+}
