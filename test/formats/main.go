@@ -7,6 +7,7 @@
 // version must then serve all the data and accept more. A store must also survive a downgrade to the commit that wrote
 // it, and at level 1 also ottla cluster upgrade. Once a copy of a topic has started, a commit without ottla migrate
 // must refuse the data directory. A commit with it must serve the copies of this version, and hand on its own.
+// Finally, a store at level 2 is moved to a database. It must be read whole, and the released commit must refuse it.
 package main
 
 import (
@@ -71,6 +72,18 @@ func main() {
 	}
 }
 
+// runs returns the binary of each run, and the index of the last run that may be killed.
+func (f format) runs(old, current string) (binaries []string, lastKilled int) {
+	binaries = []string{old, current}
+	if f.level > 0 || f.copies {
+		binaries = append(binaries, old)
+	}
+	if f.level == 1 { // The two added runs stop cleanly. Otherwise the upgrade would wait for a dead owner.
+		return append(binaries, current, current), len(binaries) - 1
+	}
+	return binaries, 0
+}
+
 func try(f format, current string, kill bool) (err error) {
 	old, err := harness.Released(context.Background(), f.commit)
 	if err != nil {
@@ -91,20 +104,13 @@ func try(f format, current string, kill bool) (err error) {
 		Data: filepath.Join(dir, "data"), Log: filepath.Join(dir, "log"),
 		Settings: []string{"offsets.topic.num.partitions=2"},
 	}
-	binaries, check := []string{old, current}, []string{"check", o.Data}
+	binaries, lastKilled := f.runs(old, current)
+	check := []string{"check", o.Data}
 	if f.level > 0 {
 		o.Store = filepath.Join(dir, "store")
 		check = []string{"cluster", "check", "--store", o.Store}
 	}
-	if f.level > 0 || f.copies {
-		binaries = append(binaries, old)
-	}
-	lastKilled := 0
-	switch f.level {
-	case 1:
-		// The two added runs stop cleanly. Otherwise the upgrade would wait for a dead owner.
-		binaries, lastKilled = append(binaries, current, current), len(binaries)-1
-	case 2:
+	if f.level == 2 {
 		o.Settings = append(o.Settings, fmt.Sprint("store.volumes=", volumes))
 	}
 	d := &data{format: f}
@@ -133,10 +139,13 @@ func try(f format, current string, kill bool) (err error) {
 	if out, err := exec.CommandContext(ctx, current, check...).CombinedOutput(); err != nil {
 		return fmt.Errorf("ottla check: %w (kept: %s)\n%s", err, dir, out)
 	}
-	if f.level == 0 && !f.copies && !kill {
-		if err := checkRefusal(ctx, o, d, old); err != nil {
-			return fmt.Errorf("after the start of a copy: %w (kept: %s)", err, dir)
-		}
+	if f.level == 2 {
+		err = checkMovedLog(ctx, o, d, current)
+	} else if f.level == 0 && !f.copies && !kill {
+		err = checkRefusal(ctx, o, d, old)
+	}
+	if err != nil {
+		return fmt.Errorf("with data that %s must refuse: %w (kept: %s)", f.commit, err, dir)
 	}
 	return nil
 }
