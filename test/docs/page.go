@@ -25,7 +25,7 @@ type block struct {
 }
 
 // needs lists the valid values of a code block's needs= option. Each is a prerequisite that CI lacks.
-var needs = []string{"s3", "kubernetes", "systemd", "docker", "kafka", "release", "time"}
+var needs = []string{"s3", "postgres", "kubernetes", "systemd", "docker", "kafka", "release", "time"}
 
 // otherShells are block languages that are rejected, because commands in such blocks would go untested.
 var otherShells = []string{"", "bash", "shell", "console", "zsh"}
