@@ -134,6 +134,16 @@ func IsOrdered(fs FS) bool {
 	return can && o.Ordered()
 }
 
+// SyncStarter is an Ordered FS whose SyncFS can be split into a request and a wait. A mark is a position in the order of
+// all changes; 0 is the position before the first.
+type SyncStarter interface {
+	// StartSync requests that all earlier changes become durable, and returns their mark. It does not wait.
+	StartSync() (mark int64)
+	// AwaitSync waits until the changes up to a mark from StartSync are durable. It returns the mark of all durable
+	// changes, which may be higher. Any error is final.
+	AwaitSync(mark int64) (durable int64, err error)
+}
+
 // SizeLister is an FS that knows the sizes of a directory's files without a Stat of each.
 type SizeLister interface {
 	// FileSizes returns the size of each file in dir whose name ends with suffix, by that name.

@@ -133,6 +133,9 @@ func (v *Volume) untilCommit(now time.Time) (wait time.Duration, asked bool) {
 	return max(wait, v.mu.held.Sub(now), v.mu.rested.Sub(now), 0), len(v.mu.confirmations) > 0
 }
 
+// Interval returns the shortest time between the starts of two commits.
+func (v *Volume) Interval() time.Duration { return max(v.o.Interval, 0) }
+
 // Hold keeps commits from starting for d, at most holdMax, so that an export can find the positions that all volumes
 // had at one moment. It does not wait for a commit in progress. It replaces an earlier hold, so Hold(0) ends one.
 func (v *Volume) Hold(d time.Duration) {
@@ -238,17 +241,32 @@ func (v *Volume) broadcastLocked() {
 
 // sync blocks until all earlier changes are committed.
 func (v *Volume) sync() error {
+	_, err := v.awaitSync(v.startSync())
+	return err
+}
+
+// startSync requests a commit of all earlier changes, and returns their number.
+func (v *Volume) startSync() int64 {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	want := v.mu.count
-	v.mu.wanted = max(v.mu.wanted, want)
+	if v.mu.wanted <= v.mu.done && v.mu.count > v.mu.done { // Otherwise the commit loop has been woken, or has no work.
+		v.signal()
+	}
+	v.mu.wanted = v.mu.count
+	return v.mu.count
+}
+
+// awaitSync blocks until want changes are committed, and returns how many are.
+func (v *Volume) awaitSync(want int64) (done int64, err error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
 	for v.mu.err == nil && v.mu.done < want {
 		v.waitLocked()
 	}
 	if v.mu.done >= want {
-		return nil
+		return v.mu.done, nil
 	}
-	return v.mu.err
+	return v.mu.done, v.mu.err
 }
 
 // waitLocked releases v.mu until the next call of broadcastLocked.

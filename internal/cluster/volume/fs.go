@@ -52,6 +52,17 @@ func (d directory) sync() error {
 	return d.v.sync()
 }
 
+// StartSync implements disk.SyncStarter.
+func (d directory) StartSync() int64 {
+	if d.lazy {
+		return 0
+	}
+	return d.v.startSync()
+}
+
+// AwaitSync implements disk.SyncStarter.
+func (d directory) AwaitSync(mark int64) (int64, error) { return d.v.awaitSync(mark) }
+
 func (d directory) Open(name string) (disk.File, error) { return d.open(name, false, true) }
 
 func (d directory) OpenReadWrite(name string, create bool) (disk.File, error) {

@@ -51,6 +51,8 @@ const (
 //	for each log, under its mu: move durable (and committed); then call its Listener
 //	close the round
 //
+// On a cluster's volume, a pass only starts its sync, and leaves the last two steps to the publisher (publisher.go).
+//
 // The lock order is Log.mu before Store.mu (an append joins under its log's lock); the pass holds neither while it
 // syncs.
 //
@@ -92,6 +94,10 @@ type piece struct {
 // run makes passes until the store stops.
 func (c *committer) run() {
 	defer close(c.s.stopped)
+	if p := c.s.publisher; p != nil {
+		go p.run()
+		defer p.close()
+	}
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
@@ -125,6 +131,9 @@ func (c *committer) pass(now time.Time, last bool) {
 			r = nil
 		case err != nil:
 			err = c.s.fail(err)
+		case c.s.publisher != nil:
+			c.handOver(r)
+			r = nil
 		default:
 			for _, t := range c.plan.targets {
 				t.log.publish(t)
@@ -132,14 +141,20 @@ func (c *committer) pass(now time.Time, last bool) {
 		}
 		c.plan.reset()
 	}
-	c.s.metrics.Passes.Inc()
+	if c.s.publisher == nil {
+		c.s.countPass(len(c.logs))
+	}
 	c.s.refreshFreeAfter(freeCheckBytes)
-	c.s.metrics.DirtyLogs.Observe(float64(len(c.logs)))
 	clear(c.logs)
 	c.spare = c.logs[:0]
 	if r != nil {
 		c.end(r, err)
 	}
+}
+
+func (s *Store) countPass(logs int) {
+	s.metrics.Passes.Inc()
+	s.metrics.DirtyLogs.Observe(float64(logs))
 }
 
 // take takes the open round and the queue, and opens a new round. The last pass leaves a round that is over.
@@ -202,6 +217,7 @@ func (c *committer) prepare(now time.Time, last bool) {
 // read back for a record: a failed write-back of it would not be noticed.
 func (p *plan) addLocked(l *Log) {
 	cfg, durable := l.config(), l.mu.durable
+	p.flush = p.flush || l.store.publisher != nil // there is no journal then
 	p.flush = p.flush || cfg.pageCache() || cfg.lazyDelay() > lazyCommitMax || l.mu.committed.Offset > durable.Offset || l.indexDueLocked()
 	for i := len(l.mu.segments) - 1; i >= 0 && l.mu.segments[i].base >= durable.SegmentBase && !p.flush; i-- {
 		s := l.mu.segments[i]
@@ -238,11 +254,15 @@ func (l *Log) syncDueLocked(now time.Time) bool {
 	return false
 }
 
-// makeDurable makes the plan durable. Its error is final, unless it is a retriableWriteError.
+// makeDurable makes the plan durable, or with a publisher, starts to. Its error is final, unless it is a
+// retriableWriteError.
 func (c *committer) makeDurable() error {
 	p := &c.plan
 	if len(p.dirty) == 0 {
 		return nil
+	}
+	if c.s.publisher != nil {
+		return c.s.flusher.start(p.dirty)
 	}
 	start := time.Now()
 	defer func() { c.s.metrics.FsyncSeconds.Observe(time.Since(start).Seconds()) }()
@@ -320,8 +340,10 @@ func (p *plan) reset() {
 // syncFS is told of a failed write-back once, whoever asks: so one asks at a time, and with the one that is told the store
 // is offline before the next asks.
 func (s *Store) syncFS() error {
-	s.syncMu.Lock()
-	defer s.syncMu.Unlock()
+	if !s.ordered { // There, all callers get the error, and one that queued here could miss the commit of its changes.
+		s.syncMu.Lock()
+		defer s.syncMu.Unlock()
+	}
 	if err := s.Offline(); err != nil {
 		return err
 	}

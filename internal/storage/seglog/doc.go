@@ -28,7 +28,7 @@
 // The package knows nothing of producers, topics or requests. It must not: the caller learns of batches through Replay
 // and Listener only.
 //
-// Reading order: options.go, log.go, append.go, unwritten.go, commit.go (the proof), flusher.go, replay.go, read.go, index.go, recover.go,
-// trim.go, clean.go, import.go.
+// Reading order: options.go, log.go, append.go, unwritten.go, commit.go (the proof), flusher.go, publisher.go,
+// replay.go, read.go, index.go, recover.go, trim.go, clean.go, import.go.
 // What stays of a compacted log is decided in internal/storage/compact; what looks at a log that is not open is internal/storage/logcheck.
 package seglog

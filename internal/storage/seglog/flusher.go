@@ -28,6 +28,9 @@ type flusher struct {
 	// stuck is set while a failed background flush awaits its retry. During that time, appends bypass the memory
 	// buffer, so that their callers get the write error directly.
 	stuck atomic.Bool
+	// mark is used if the store has a publisher. A flush then only starts its sync, but updates the logs as if that had
+	// ended, which is safe because later changes cannot become durable first. The mark covers all flushes so far.
+	mark atomic.Int64
 	// pending tracks the logs that have data in the journal that their own files may lack.
 	pending struct {
 		sync.Mutex
@@ -175,6 +178,15 @@ func (y *flusher) flushPending() {
 // flush makes all earlier appends to the logs durable in their own files. After a retriableWriteError, it may be called
 // again. After any other error, the store is offline.
 func (y *flusher) flush(logs []*Log) error {
+	err := y.start(logs)
+	if p := y.s.publisher; p != nil && err == nil {
+		_, err = p.await(y.mark.Load())
+	}
+	return err
+}
+
+// start is like flush, but if the store has a publisher, the appends are durable only once y.mark is.
+func (y *flusher) start(logs []*Log) error {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	return y.flushLocked(logs, syncMode{filesMax: y.s.passFilesMax, concurrent: true})
@@ -361,6 +373,10 @@ func (y *flusher) sync() error {
 	if y.s.ordered { // no sync is needed before the rename, because changes become durable in order
 		if err := y.renameTexts(); err != nil {
 			return err
+		}
+		if p := y.s.publisher; p != nil {
+			y.mark.Store(p.fs.StartSync())
+			return nil
 		}
 		return y.syncAll()
 	}

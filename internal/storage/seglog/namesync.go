@@ -24,6 +24,9 @@ type nameSyncRound struct {
 
 // syncNames makes all earlier changes to the entries of the data directory durable.
 func (s *Store) syncNames() error {
+	if s.ordered { // Concurrent syncs share a commit by themselves, and waiting for the previous one could miss it.
+		return s.fs.SyncDir(s.dir)
+	}
 	n := &s.naming
 	n.mu.Lock()
 	r, last := n.next, n.last

@@ -41,6 +41,7 @@ type Store struct {
 	spans        atomic.Int32 // how many are not released yet
 	ordered      bool         // see disk.Ordered
 	committer    *committer
+	publisher    *publisher // nil if each pass waits for its own sync
 	journal      *journal.Log
 	flusher      *flusher
 	janitor      *janitor
@@ -117,6 +118,9 @@ func OpenStore(o Options) (*Store, error) {
 	s.flusher = newFlusher(s)
 	s.journal = journal.New(journal.Options{FS: s.fs, Dir: s.dir, FileBytes: o.JournalBytes, SpaceFor: s.spaceFor, Full: s.flusher.journalFull, Metrics: s.metrics, Logger: s.logger})
 	s.committer = &committer{s: s}
+	if starter, can := o.FS.(disk.SyncStarter); can && s.InOrder() {
+		s.publisher = newPublisher(s, starter)
+	}
 	s.janitor = newJanitor(s)
 	s.eraser.period = o.EraseDeadline / eraseRoundsPerDeadline
 	s.deletedDirs.s, s.deletedDirs.changed.L = s, &s.deletedDirs.mu
@@ -128,6 +132,10 @@ func OpenStore(o Options) (*Store, error) {
 	go s.janitor.run()
 	return s, nil
 }
+
+// InOrder reports whether an append never becomes durable before an earlier one, even to another log. The journal rules
+// that out, because it lets small batches wait in memory.
+func (s *Store) InOrder() bool { return s.ordered && !s.journal.Enabled() }
 
 // makeDir makes the data directory, and the names in it durable: the process that made them may have been killed before it
 // could.
