@@ -14,6 +14,10 @@ import (
 // openTransactions starts the transaction coordinator. It can share a cold store with the group coordinator, because
 // the store is keyed by partition and each coordinator uses the partitions of its own internal topic.
 func (h *home) openTransactions() error {
+	var interval time.Duration
+	if h.volume != nil {
+		interval = h.volume.Interval()
+	}
 	h.transactions = transactor.New(transactor.Options{
 		Topic: h.internalTopic(transactor.Topic, h.ensureTransactionsTopic),
 		Target: func(p txn.Partition) *partition.Partition {
@@ -24,6 +28,7 @@ func (h *home) openTransactions() error {
 			return found
 		},
 		EndOffsets: h.groups.EndTransaction, Peers: h.txnPeers(),
+		InOrder: h.logs.InOrder(), CommitInterval: interval,
 
 		NewID: h.newProducerID, Sources: h.sourceTracker(),
 		Level: h.transactionLevel,

@@ -95,7 +95,7 @@ func (w writer) options(now time.Time) partition.AppendOptions {
 // EndTransaction appends a transaction marker to a partition of __consumer_offsets. When the marker is applied, in log
 // order, it commits or discards the transaction's pending offsets. EndTransaction returns ErrLoading if the partition
 // does not load within newTopicWait, and partition.ErrDeleted if this volume does not have it. since may be nil; see
-// partition.AppendOptions.
+// partition.AppendOptions. The caller must hurry the ticket after its last marker, so that all share a sync.
 func (c *Coordinator) EndTransaction(ctx context.Context, index int32, marker batch.Batch, since *partition.Point) (seglog.Ticket, error) {
 	m, ends, err := marker.Marker()
 	if err != nil || !ends {
@@ -128,8 +128,9 @@ func (s *shard) endTransaction(ctx context.Context, marker batch.Batch, commit b
 	}
 	by := writer{marker.Header().ProducerID, marker.Header().ProducerEpoch, since}
 	p := &pending{s: s, producer: by.producer, committed: commit}
-	// Request an immediate sync, because later records of all groups are queued after the marker.
-	if err := s.c.queue.AppendBatchLocked(ctx, &s.mu.Shard, marker, by.options(time.Now()), p); err != nil {
+	o := by.options(time.Now())
+	o.Hurry = false
+	if err := s.c.queue.AppendBatchLocked(ctx, &s.mu.Shard, marker, o, p); err != nil {
 		return seglog.Ticket{}, fmt.Errorf("append to %s: %w", s.mu.P.Dir(), err)
 	}
 	s.mu.markers = append(s.mu.markers, p)

@@ -3,7 +3,6 @@ package transactor
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -13,17 +12,6 @@ import (
 )
 
 // This file has both sides of the call that admits a first batch to a partition outside the coordinator's volume.
-
-// gatherWait is how long a cluster with several volumes delays the commit of a record that others are likely to follow.
-// A producer adds each broker's partitions separately, at nearly the same time. Without the delay, the first record
-// would start a commit, and the others would wait for a second one.
-const gatherWait = 3 * time.Millisecond
-
-// gathers reports whether the record of a state waits for gatherWait.
-func (c *Coordinator) gathers(t *txn.Txn) bool {
-	return c.HasPeers() && t != nil &&
-		(t.State == txn.Ongoing || t.State == txn.CompleteCommit || t.State == txn.CompleteAbort)
-}
 
 // Admission is a coordinator's verdict on a transaction's first batch on one partition.
 type Admission struct {
@@ -132,7 +120,7 @@ func (l *live) admit(req *BeginRequest) (codes []int16, recorded bool) {
 	case req.Add && l.c.o.Level() == 0:
 		err = kerr.UnsupportedVersion
 	case req.Add:
-		recorded, err = l.add(req.Producer, txn.VersionBumps, partitions)
+		recorded, err = l.add(req.Producer, txn.VersionBumps, partitions, l.c.gatherWait())
 	}
 	codes = make([]int16, len(partitions))
 	for i, p := range partitions {

@@ -1,6 +1,7 @@
 package transactor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -46,12 +47,18 @@ func (l *live) fence() error {
 	return l.complete()
 }
 
-// complete writes the markers of a transaction whose decision to commit or abort is durable. If some partitions do not
-// accept a marker in time, the others still get theirs, and the result is CONCURRENT_TRANSACTIONS. Coordinator.watch
-// retries the missing markers later. The caller must unlock with finish, which handles errSpansVolumes.
+// complete writes the markers of a transaction whose decision to commit or abort has passed awaitOrder. If some
+// partitions do not accept a marker in time, the others still get theirs, and the result is CONCURRENT_TRANSACTIONS.
+// Coordinator.watch retries the missing markers later. The caller must unlock with finish, which handles
+// errSpansVolumes.
 func (l *live) complete() error {
 	if slices.ContainsFunc(l.state.Partitions, l.c.isRemote) {
 		return errSpansVolumes
+	}
+	if l.c.o.InOrder { // The completion can share the commit of the markers.
+		left, tickets := l.appendMarkers(l.state.Partitions)
+		err := l.saveProgress(left)
+		return cmp.Or(l.awaitMarkers(tickets), err)
 	}
 	left, err := l.mark(l.state.Partitions)
 	if err != nil {
@@ -93,11 +100,20 @@ func (l *live) saveProgress(left []txn.Partition) error {
 // mark writes the transaction's marker to partitions of this volume, and waits until it is durable. It returns the
 // partitions to which the marker could not be appended.
 func (l *live) mark(partitions []txn.Partition) (left []txn.Partition, err error) {
+	left, tickets := l.appendMarkers(partitions)
+	if err := l.awaitMarkers(tickets); err != nil {
+		return nil, err
+	}
+	return left, nil
+}
+
+// appendMarkers is the first half of mark. It requests a commit only before a retry, because one that started with the
+// first marker would leave the others to the next.
+func (l *live) appendMarkers(partitions []txn.Partition) (left []txn.Partition, tickets []seglog.Ticket) {
 	c := l.c
 	ctx, cancel := context.WithTimeout(c.ctx, markersWaitMax)
 	defer cancel()
 	left = partitions
-	var tickets []seglog.Ticket
 	for wait := markerRetryMin; len(left) > 0; wait = min(2*wait, markerRetryMax) {
 		var refused []txn.Partition
 		var why error
@@ -110,21 +126,35 @@ func (l *live) mark(partitions []txn.Partition) (left []txn.Partition, err error
 				refused, why = append(refused, p), err
 				continue
 			}
-			ticket.Hurry()
 			tickets = append(tickets, ticket)
 		}
-		if left = refused; len(left) == 0 || timing.Sleep(ctx, wait) {
-			continue
+		if left = refused; len(left) == 0 {
+			break
 		}
-		l.warnOfMarkers(len(left), left[len(left)-1], why)
-		break
+		if hurry(tickets); !timing.Sleep(ctx, wait) {
+			l.warnOfMarkers(len(left), left[len(left)-1], why)
+			break
+		}
 	}
+	return left, tickets
+}
+
+// awaitMarkers waits until the markers and the id's last record are durable.
+func (l *live) awaitMarkers(tickets []seglog.Ticket) error {
+	tickets = append(tickets, l.last)
+	hurry(tickets)
 	for _, ticket := range tickets {
-		if err := awaitDurable(c.ctx, ticket); err != nil {
-			return nil, kerr.CoordinatorNotAvailable
+		if err := awaitDurable(l.c.ctx, ticket); err != nil {
+			return kerr.CoordinatorNotAvailable
 		}
 	}
-	return left, nil
+	return nil
+}
+
+func hurry(tickets []seglog.Ticket) {
+	for _, ticket := range tickets {
+		ticket.Hurry()
+	}
 }
 
 func (l *live) warnOfMarkers(count int, example txn.Partition, why error) {

@@ -167,7 +167,8 @@ func (s *shard) isDelivering(id string) bool {
 // deliver writes the local and remote markers of a decided transaction, and completes it.
 func (l *live) deliver(early points) {
 	c := l.c
-	if awaitDurable(c.ctx, l.last) != nil {
+	decision := l.last
+	if l.awaitOrder(c.ctx) != nil {
 		return
 	}
 	remote, local := c.parcels(l.state.Partitions)
@@ -175,8 +176,11 @@ func (l *live) deliver(early points) {
 		var err error
 		var marking sync.WaitGroup
 		marking.Go(func() { local, err = l.mark(local) })
-		remote = l.markRemote(remote, early)
-		if marking.Wait(); err != nil || c.ctx.Err() != nil {
+		decided := awaitDurable(c.ctx, decision) == nil // The order of appends does not extend to other volumes.
+		if decided {
+			remote = l.markRemote(remote, early)
+		}
+		if marking.Wait(); !decided || err != nil || c.ctx.Err() != nil {
 			return
 		}
 		left := slices.Clone(local)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/coordination/txn"
 )
 
@@ -61,7 +62,7 @@ func (c *Coordinator) Add(ctx context.Context, id string, who txn.Producer, vers
 
 // StartAdd is like Add, but leaves the wait for the commit to the returned function.
 func (c *Coordinator) StartAdd(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) func(context.Context) (recorded bool, err error) {
-	l, recorded, err := c.add(ctx, id, who, version, partitions)
+	l, recorded, err := c.add(ctx, id, who, version, partitions, c.gatherWait())
 	if err != nil {
 		return func(context.Context) (bool, error) { return false, err }
 	}
@@ -76,24 +77,25 @@ func (c *Coordinator) StartAdd(ctx context.Context, id string, who txn.Producer,
 // Begin is like Add, for callers that are about to append to the partitions. The transaction cannot complete until the
 // caller calls the returned function.
 func (c *Coordinator) Begin(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) (written func(), err error) {
-	if c.HasPeers() { // Wait without the lock first, so that the calls of other brokers can share the commit.
-		if _, err := c.Add(ctx, id, who, version, partitions); err != nil {
-			return nil, err
-		}
+	l, recorded, err := c.add(ctx, id, who, version, partitions, c.followWait())
+	if wait := c.gatherWait(); err == nil && recorded && wait > 0 {
+		l.release() // so that the calls of other brokers can share the commit that the caller's append will request
+		timing.Sleep(ctx, wait)
+		l, _, err = c.add(ctx, id, who, version, partitions, c.followWait())
 	}
-	l, _, err := c.add(ctx, id, who, version, partitions)
 	if err != nil {
 		return nil, err
 	}
-	if err := awaitDurable(ctx, l.last); err != nil {
+	if err := l.awaitOrder(ctx); err != nil {
 		l.release()
 		return nil, err
 	}
 	return l.release, nil
 }
 
-// add adds partitions to a transaction, without waiting for l.last. On success, the caller must call l.release.
-func (c *Coordinator) add(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) (l *live, recorded bool, err error) {
+// add adds partitions to a transaction, without waiting for l.last. On success, the caller must call l.release. delay
+// is that of writeWithin.
+func (c *Coordinator) add(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition, delay time.Duration) (l *live, recorded bool, err error) {
 	switch {
 	case id == "":
 		return nil, false, kerr.InvalidRequest
@@ -103,19 +105,19 @@ func (c *Coordinator) add(ctx context.Context, id string, who txn.Producer, vers
 	if l, err = c.acquire(ctx, id); err != nil {
 		return nil, false, err
 	}
-	if recorded, err = l.add(who, version, partitions); err != nil {
+	if recorded, err = l.add(who, version, partitions, delay); err != nil {
 		l.release()
 		return nil, false, err
 	}
 	return l, recorded, nil
 }
 
-func (l *live) add(who txn.Producer, version int16, partitions []txn.Partition) (recorded bool, err error) {
+func (l *live) add(who txn.Producer, version int16, partitions []txn.Partition, delay time.Duration) (recorded bool, err error) {
 	next, err := l.state.Add(who, version, partitions, time.Now().UnixMilli())
 	if err != nil || next == l.state {
 		return false, err
 	}
-	_, err = l.write(next)
+	_, err = l.writeWithin(delay, next)
 	return err == nil, err
 }
 
@@ -130,7 +132,7 @@ func (c *Coordinator) Verify(ctx context.Context, id string, who txn.Producer, p
 		return nil, err
 	}
 	if err = l.state.Verify(who, p); err == nil {
-		err = awaitDurable(ctx, l.last)
+		err = l.awaitOrder(ctx)
 	}
 	if err != nil {
 		l.release()
@@ -170,7 +172,7 @@ type Ended struct {
 }
 
 // End handles EndTxn. It returns when the decision to commit or abort is durable. The markers are written in the
-// background.
+// background, and may share that commit.
 func (c *Coordinator) End(ctx context.Context, id string, who txn.Producer, version int16, commit bool) (Ended, error) {
 	switch {
 	case id == "":
@@ -185,20 +187,24 @@ func (c *Coordinator) End(ctx context.Context, id string, who txn.Producer, vers
 	next, err := l.state.End(who, version, commit, time.Now().UnixMilli(), c.o.NewID)
 	if err != nil || next == l.state {
 		defer l.release()
+		if err == nil && c.o.InOrder { // The state is complete before its commit, whose wait a shutdown may have ended.
+			l.last.Hurry()
+			err = awaitDurable(ctx, l.last)
+		}
 		if err != nil {
 			return Ended{}, err
 		}
 		return Ended{Next: txn.Producer{ID: next.ProducerID, Epoch: next.Epoch}}, nil
 	}
 	early := c.lookEarly(next)
-	ticket, err := l.write(next)
+	ticket, err := l.writeWithin(c.followWait(), next)
 	if err != nil {
 		l.release()
 		return Ended{}, err
 	}
 	if !c.inBackground(func() {
 		defer l.finish(early)
-		if awaitDurable(c.ctx, ticket) == nil {
+		if l.awaitOrder(c.ctx) == nil {
 			_ = l.complete() // after a failure, Coordinator.watch retries in the background
 		}
 	}) {

@@ -24,6 +24,8 @@
 //
 //  4. Each marker is written at least once. A duplicate has no effect.
 //
+// Where Options.InOrder is set, an append to this volume need not wait for the record that permits it; see sharing.go.
+//
 // In a cluster with several volumes, the lock cannot cover appends to the partitions of other volumes. There, a guard
 // in the partition upholds invariants 3 and 4; see admit.go and deliver.go.
 package transactor
@@ -69,7 +71,7 @@ type Config struct {
 	KeepMillis func() int64
 }
 
-// Options configure a Coordinator. All fields except Peers, Sources and Logger are required.
+// Options configure a Coordinator. All fields except Peers, InOrder, CommitInterval, Sources and Logger are required.
 type Options struct {
 	// OnOffline, if set, receives the error that takes the coordinator offline, instead of the log. It must not block.
 	OnOffline func(error)
@@ -85,6 +87,10 @@ type Options struct {
 	Sources sources.Tracker
 	// Peers is nil if this volume has all partitions.
 	Peers Peers
+	// InOrder specifies that no append to the volume becomes durable before an earlier one; see seglog.Store.InOrder.
+	InOrder bool
+	// CommitInterval is the shortest time between two commits of the volume.
+	CommitInterval time.Duration
 	// Level returns the current level of the feature transaction.version.
 	Level   func() int16
 	Config  Config
@@ -325,6 +331,11 @@ func (l *live) forgetLocked() {
 // lock sees the new state immediately. Other readers see it once the record is durable, which the returned ticket
 // signals.
 func (l *live) write(next *txn.Txn) (seglog.Ticket, error) {
+	return l.writeWithin(l.c.commitDelay(next), next)
+}
+
+// writeWithin is like write, but requests the commit only after delay, unless another append does so earlier.
+func (l *live) writeWithin(delay time.Duration, next *txn.Txn) (seglog.Ticket, error) {
 	c, now := l.c, time.Now()
 	r := batch.Record{Timestamp: now.UnixMilli(), Key: txn.Key(l.id)}
 	if next != nil {
@@ -340,7 +351,7 @@ func (l *live) write(next *txn.Txn) (seglog.Ticket, error) {
 	if l.s.P != l.p { // the topic was deleted after the per-id lock was acquired
 		return seglog.Ticket{}, kerr.CoordinatorNotAvailable
 	}
-	err := c.queue.AppendLocked(c.ctx, &l.s.Shard, h, []batch.Record{r}, partition.AppendOptions{AcksAll: true, Hurry: !c.gathers(next), Now: now, AnySize: ends}, p)
+	err := c.queue.AppendLocked(c.ctx, &l.s.Shard, h, []batch.Record{r}, partition.AppendOptions{AcksAll: true, Hurry: delay <= 0, Now: now, AnySize: ends}, p)
 	if errors.Is(err, batch.ErrTooLarge) { // the transaction has too many partitions
 		return seglog.Ticket{}, kerr.UnknownServerError
 	}
@@ -350,8 +361,8 @@ func (l *live) write(next *txn.Txn) (seglog.Ticket, error) {
 		}
 		return seglog.Ticket{}, kerr.CoordinatorNotAvailable
 	}
-	if c.gathers(next) {
-		time.AfterFunc(gatherWait, p.Ticket.Hurry)
+	if delay > 0 {
+		time.AfterFunc(delay, p.Ticket.Hurry)
 	}
 	l.state, l.last = next, p.Ticket
 	l.pending = append(l.pending, p)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/cluster/volume"
 	"ottla/internal/coordination/txn"
 	"ottla/internal/protocol/batch"
 )
@@ -220,8 +221,8 @@ func TestCatalogOfCoordinator(t *testing.T) {
 	})
 }
 
-// TestLatencyAcrossVolumes compares the time until EndTxn returns. One partition stands for the single volume, where a
-// single request would carry all batches.
+// TestLatencyAcrossVolumes limits the time until EndTxn returns, with a commit every 100 ms. One partition stands for
+// the single volume, where a single request would carry all batches.
 func TestLatencyAcrossVolumes(t *testing.T) {
 	const rounds = 5
 	pauses := []time.Duration{0, time.Second}
@@ -250,8 +251,12 @@ func TestLatencyAcrossVolumes(t *testing.T) {
 	for _, version := range []int16{1, 2} {
 		one, three := measure(version, 0), measure(version, 0, 1, 2)
 		t.Logf("version %d with pauses %v: %v on one volume, %v on three", version, pauses, one, three)
-		if three[0] > one[0]*13/10 || three[1] > one[1]*13/10 {
-			t.Error("three volumes take more than 1.3 times as long")
+		const commit = volume.IntervalDefault
+		if limit := time.Duration(4-version) * commit; max(one[0], one[1]) > limit {
+			t.Errorf("one volume takes more than %v", limit)
+		}
+		if three[0] > 4*commit || three[1] > 3*commit {
+			t.Error("three volumes take more than three commits, and one for the previous markers")
 		}
 	}
 }

@@ -16,9 +16,11 @@ import (
 )
 
 const (
-	transactionRatioMax = 1.3
-	transactionBrokers  = 3
-	transactionTopic    = "transaction"
+	// transactionMax and transactionRestedMax limit the median time, back to back and after a rest.
+	transactionMax, transactionRestedMax = 520 * time.Millisecond, 330 * time.Millisecond
+
+	transactionBrokers = 3
+	transactionTopic   = "transaction"
 	// transactionSamples is small, because the times consist of the store's fixed delays.
 	transactionSamples = 11
 	// transactionRest is long enough for the markers and the final record of a transaction to be committed.
@@ -36,8 +38,8 @@ var transactionCases = []transactionCase{
 	{"version 1, after a rest", 1, transactionRest}, {"version 1, back to back", 1, 0},
 }
 
-// transaction compares franz-go's transactions on one volume with those across three brokers. Each writes a record to
-// each of three partitions.
+// transaction times franz-go's transactions on one volume and across three brokers. Each writes a record to each of
+// three partitions.
 func transaction(ctx context.Context, r *run) error {
 	single, err := r.transactionMedians(ctx, 1)
 	if err != nil {
@@ -48,8 +50,12 @@ func transaction(ctx context.Context, r *run) error {
 		return err
 	}
 	for i, c := range transactionCases {
-		ratio := spread[i].Seconds() / single[i].Seconds()
-		r.limitRatio(c.name+", three brokers compared with one volume", ratio, transactionRatioMax, ratio <= transactionRatioMax)
+		limit := transactionMax
+		if c.rest > 0 {
+			limit = transactionRestedMax
+		}
+		r.limitTime(c.name+", one volume", single[i], limit)
+		r.limitTime(c.name+", three brokers", spread[i], limit)
 	}
 	return nil
 }
