@@ -51,8 +51,14 @@ func (k *Broker) Become(ctx context.Context, kind results.Broker) error {
 }
 
 // CompilerCPU returns the processor time that the JVM's just-in-time compilers have used.
-func (k *Broker) CompilerCPU() (sum time.Duration, err error) {
-	tasks := fmt.Sprintf("/proc/%d/task/", k.PID())
+func (k *Broker) CompilerCPU() (time.Duration, error) { return CompilerCPU(k.PID()) }
+
+// KafkaJVM returns the options of kafka-server-start.sh.
+func KafkaJVM() []string { return jvm(kafkaHeap) }
+
+// CompilerCPU is like Broker.CompilerCPU for any JVM.
+func CompilerCPU(pid int) (sum time.Duration, err error) {
+	tasks := fmt.Sprintf("/proc/%d/task/", pid)
 	threads, err := os.ReadDir(tasks)
 	found := false
 	for _, thread := range threads {
