@@ -37,13 +37,17 @@ type fault struct {
 	name                        string
 	do                          func(*cluster) (time.Duration, error)
 	needsStoreServer, needsGrow bool
+	needsLog                    bool
 	lasts                       bool // it needs a cluster at rest, and checks it while the fault lasts; see endure
 }
 
 const drainFault, authorizerFault = "drain", "no-authorizer"
 
+// These values of -fault stand for all faults that the other options allow, and for those of the database.
+const allFaults, allDatabaseFaults = "all", "database"
+
 func faults() []fault {
-	return []fault{
+	return append([]fault{
 		{name: "kill", do: (*cluster).killVictim},
 		{name: "kill-all", do: (*cluster).killAll},
 		{name: "kill-next", do: (*cluster).killNext},
@@ -63,7 +67,7 @@ func faults() []fault {
 		{name: "outage", do: (*cluster).outlastLease, needsStoreServer: true, needsGrow: true, lasts: true},
 		{name: "drain-marker", do: (*cluster).hideDrainMarker, needsStoreServer: true, needsGrow: true, lasts: true},
 		forbiddenFault(),
-	}
+	}, databaseFaults()...)
 }
 
 // forbiddenFault performs the last growth itself, so nextFault never returns it.
@@ -73,8 +77,18 @@ func forbiddenFault() fault {
 
 // selects reports whether the options include the named fault.
 func (o Options) selects(name string) bool {
-	i := slices.Index(faultNames(), name)
-	return (len(o.Only) == 0 || slices.Contains(o.Only, name)) && faults()[i].check(o) == nil
+	f := faults()[slices.Index(faultNames(), name)]
+	listed := slices.ContainsFunc(o.Only, func(only string) bool {
+		return only == name || only == allFaults || only == allDatabaseFaults && f.needsLog
+	})
+	return (len(o.Only) == 0 || listed) && f.check(o) == nil
+}
+
+// owesFaults reports whether a fault that the options list has not been injected yet.
+func (c *cluster) owesFaults() bool {
+	return len(c.Only) > 0 && slices.ContainsFunc(faultNames(), func(name string) bool {
+		return c.selects(name) && len(c.outages[name]) == 0
+	})
 }
 
 // check returns an error if the options do not allow the fault.
@@ -84,7 +98,9 @@ func (f fault) check(o Options) error {
 		return errors.New("-fault " + f.name + " needs -store s3 or delayed")
 	case f.needsGrow && len(o.Grow) == 0:
 		return errors.New("-fault " + f.name + " needs -grow")
-	case f.name == forbiddenFault().name && (len(o.Grow) < 2 || len(o.Only) == 1):
+	case f.needsLog && o.Log == "":
+		return errors.New("-fault " + f.name + " needs -log")
+	case f.name == forbiddenFault().name && (len(o.Grow) < 2 || slices.Equal(o.Only, []string{f.name})):
 		return errors.New("-fault " + f.name + " needs two steps in -grow, and another fault")
 	}
 	return nil
@@ -123,7 +139,7 @@ func (c *cluster) injectIntoOwner() error {
 
 // inject injects a fault, and returns when it has ended and clients can write again.
 func (c *cluster) inject(f fault) error {
-	line := fmt.Sprintf("%s %-13s %s", time.Now().Format("15:04:05.000"), f.name, brokerName(c.victim))
+	line := fmt.Sprintf("%s %-14s %s", time.Now().Format("15:04:05.000"), f.name, brokerName(c.victim))
 	if c.victim == c.view.controller {
 		line += " (controller)"
 	}
@@ -151,7 +167,7 @@ func (c *cluster) summarize() {
 	for _, name := range faultNames() {
 		if all := c.outages[name]; len(all) > 0 {
 			slices.Sort(all)
-			fmt.Fprintf(c.Out, "%-13s %2d times; clients could write after %.2f s in the median, %.2f s at most\n",
+			fmt.Fprintf(c.Out, "%-14s %2d times; clients could write after %.2f s in the median, %.2f s at most\n",
 				name, len(all), all[len(all)/2].Seconds(), all[len(all)-1].Seconds())
 		}
 	}

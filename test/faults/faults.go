@@ -18,6 +18,8 @@ import (
 // startMax is the timeout for a broker to start. It allows for a busy machine.
 const startMax = 5 * time.Minute
 
+var errInterrupted = errors.New("the load was interrupted, or reached its limit, before the last fault")
+
 // Load describes the clients that run during the faults.
 type Load struct {
 	Admin  *kgo.Client
@@ -29,9 +31,11 @@ type Load struct {
 }
 
 // Inject injects faults at random intervals, until ctx is done or the load has run for s.Duration. The time that the
-// faults take counts only if the cluster grows. If Inject returns nil, a broker is serving.
+// faults take counts only if the cluster grows. It continues until each fault of s.Only has been injected. If Inject
+// returns nil, a broker is serving.
 func (s *Servers) Inject(ctx context.Context, random *rand.Rand, load Load) (err error) {
 	left, next := s.Duration, func() error { return s.killAndStart(load.Admin) }
+	owes := func() bool { return false }
 	if len(s.Brokers) > 1 {
 		c := &cluster{Servers: s, Load: load, random: random, volumes: 1, outages: map[string][]time.Duration{}}
 		if c.direct, err = s.newDirect(); err != nil {
@@ -42,11 +46,16 @@ func (s *Servers) Inject(ctx context.Context, random *rand.Rand, load Load) (err
 		if len(s.Grow) > 0 {
 			return c.growUnderFaults(ctx)
 		}
-		next = c.injectIntoOwner
+		next, owes = c.injectIntoOwner, c.owesFaults
 	}
 	for {
 		life := s.KillEvery/2 + time.Duration(random.Int64N(int64(s.KillEvery)))
-		timing.Sleep(ctx, min(life, left))
+		if owes() {
+			left = max(left, life+1)
+		}
+		if !timing.Sleep(ctx, min(life, left)) && owes() {
+			return errInterrupted
+		}
 		if left -= life; left <= 0 || ctx.Err() != nil {
 			return nil
 		}

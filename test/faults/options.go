@@ -1,5 +1,6 @@
 // Package faults starts brokers for a checker, and injects faults while the checker's clients run. A single broker is
-// killed repeatedly. The brokers of a cluster are also frozen, drained and cut off, while the cluster grows.
+// killed repeatedly. The brokers of a cluster are also frozen, drained and cut off, while the cluster grows. If
+// it keeps its log in PostgreSQL, that fails too.
 package faults
 
 import (
@@ -17,6 +18,7 @@ type Options struct {
 	Ottla      string   // the binary
 	Kafka      string   // a version of Apache Kafka, which replaces Ottla
 	Store      string   // the kind of a cluster's store; empty for a single broker
+	Log        string   // "postgres" keeps the log of a cluster in PostgreSQL
 	Settings   []string // of the brokers, as KEY=VALUE
 	Env        []string // of Ottla, as NAME=VALUE
 	Partitions int      // of each topic
@@ -34,7 +36,9 @@ func (o *Options) AddFlags(flags *flag.FlagSet) {
 	flags.Uint64Var(&o.Seed, "seed", uint64(time.Now().UnixNano()), "the seed for the clients' actions and the faults; their interleaving still varies")
 	flags.StringVar(&o.Ottla, "ottla", "", "start and kill brokers of this `binary`")
 	flags.StringVar(&o.Store, "store", "", "start three brokers on a store of this `kind`: dir, s3 (versitygw) or delayed; an S3 server is killed too")
-	flags.Func("fault", "with -store: inject only these comma-separated `faults`; may be repeated: "+strings.Join(faultNames(), ", "), func(names string) error {
+	flags.StringVar(&o.Log, "log", "", "with -store: postgres keeps the log in PostgreSQL, with a synchronous standby")
+	names := strings.Join(append(faultNames(), allDatabaseFaults+" for db-*", allFaults), ", ")
+	flags.Func("fault", "with -store: inject only these comma-separated `faults`, each at least once; may be repeated: "+names, func(names string) error {
 		o.Only = append(o.Only, strings.Split(names, ",")...)
 		return nil
 	})
@@ -64,12 +68,19 @@ func (o Options) Validate() error {
 	switch {
 	case o.Store != "" && o.Ottla == "":
 		return errors.New("-store needs -ottla")
+	case o.Log != "" && (o.Log != "postgres" || o.Store == ""):
+		return errors.New("-log must be postgres, and needs -store")
+	case o.Log == "" && slices.Contains(o.Only, allDatabaseFaults):
+		return errors.New("-fault " + allDatabaseFaults + " needs -log")
 	case len(o.Grow) > 0 && o.Partitions < slices.Max(o.Grow):
 		return errors.New("-partitions must be at least the number of volumes")
 	case o.Duration <= 0 || o.KillEvery <= 0 || o.Partitions <= 0:
 		return errors.New("durations and -partitions must be above 0")
 	}
 	for _, name := range o.Only {
+		if name == allFaults || name == allDatabaseFaults {
+			continue
+		}
 		i := slices.Index(faultNames(), name)
 		if i < 0 {
 			return fmt.Errorf("-fault %s is not known", name)

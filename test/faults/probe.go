@@ -25,13 +25,19 @@ const (
 	noBroker      = -1
 )
 
-// awaitWrites waits until each partition of the probe topic has acknowledged a record, and updates c.leaders.
-func (c *cluster) awaitWrites() error {
+// probeRecords returns a batch with one empty record.
+func probeRecords() []byte {
 	h := batch.Header{ProducerID: -1, ProducerEpoch: -1, BaseSequence: batch.NoSequence, LeaderEpoch: -1}
 	records, err := batch.Build(nil, h, batch.CodecNone, []batch.Record{{Timestamp: time.Now().UnixMilli()}})
 	if err != nil {
-		return err
+		panic("BUG: " + err.Error())
 	}
+	return records
+}
+
+// awaitWrites waits until each partition of the probe topic has acknowledged a record, and updates c.leaders.
+func (c *cluster) awaitWrites() error {
+	records := probeRecords()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	c.leaders = slices.Repeat([]int{noBroker}, c.Partitions)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"ottla/test/cluster/delayed"
@@ -36,9 +37,10 @@ type Servers struct {
 	Brokers []string // the addresses
 	Kills   []Kill   // written by Inject
 
-	cluster harness.Cluster
-	store   *harness.Store // nil for a single broker
-	links   []*link        // by broker; nil unless the flag -grow is set
+	cluster  harness.Cluster
+	store    *harness.Store    // nil for a single broker
+	database *harness.Postgres // nil unless the flag -log is set
+	links    []*link           // by broker; nil unless the flag -grow is set
 
 	kafka, controller *harness.Kafka // nil unless the flag -kafka is set
 }
@@ -93,8 +95,16 @@ func (s *Servers) start(ctx context.Context) (addresses []string, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, startMax)
 	defer cancel()
+	settings := []string{abortSoon}
+	if s.Log != "" {
+		s.database, err = harness.StartPostgres(ctx, harness.PostgresOptions{Dir: s.cluster.Dir, Standby: true})
+		if err != nil {
+			return nil, err
+		}
+		settings = append(settings, "store.log="+s.database.URL)
+	}
 	for range brokers {
-		b := harness.Options{Settings: append([]string{abortSoon}, s.Settings...)}
+		b := harness.Options{Settings: slices.Concat(settings, s.Settings)}
 		if len(s.Grow) > 0 {
 			k := &link{}
 			s.links, b.Settings = append(s.links, k), append(b.Settings, sweepSoon)
@@ -124,6 +134,9 @@ func (s *Servers) close() error {
 	}
 	if s.store != nil {
 		defer s.store.Kill()
+	}
+	if s.database != nil {
+		defer s.database.Close()
 	}
 	return s.cluster.Close()
 }

@@ -8,13 +8,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"sync"
 )
 
 // CheckStore checks the objects of a cluster whose clients have finished. It stops the brokers, which would otherwise
 // delete objects while the store is being read. If swept is set, a cluster that has grown must have deleted some.
 func (s *Servers) CheckStore(ctx context.Context, out io.Writer, swept bool) error {
-	return errors.Join(s.stop(ctx), s.compareReaders(ctx, out, swept))
+	return errors.Join(s.stop(ctx), s.compareReaders(ctx, out, swept), s.checkPassword())
 }
 
 // stop shuts all brokers down together.
@@ -36,7 +37,8 @@ func (s *Servers) stop(ctx context.Context) error {
 // compareReaders checks that Ottla and the independent reader get the same valid files from the store.
 func (s *Servers) compareReaders(ctx context.Context, out io.Writer, swept bool) error {
 	read, exported := filepath.Join(s.cluster.Dir, "read"), filepath.Join(s.cluster.Dir, "exported")
-	summary, err := output(ctx, "go", "run", "ottla/test/cluster/bucket", "-out", read, s.store.Location)
+	reader := slices.Concat([]string{"run", "ottla/test/cluster/bucket", "-out", read}, s.logFlag())
+	summary, err := output(ctx, "go", append(reader, s.store.Location)...)
 	checked, checkErr := s.command(ctx, "check")
 	fmt.Fprint(out, summary, checked)
 	if err := errors.Join(err, checkErr); err != nil {
@@ -64,7 +66,18 @@ func (s *Servers) compareReaders(ctx context.Context, out io.Writer, swept bool)
 
 // command runs a subcommand of ottla cluster on the store.
 func (s *Servers) command(ctx context.Context, name string, args ...string) (string, error) {
+	if name != "drain" { // It reads no log.
+		args = append(args, s.logFlag()...)
+	}
 	return output(ctx, s.cluster.Binary, append([]string{"cluster", name, "--store", s.store.Location}, args...)...)
+}
+
+// logFlag returns the arguments that give the database to a command.
+func (s *Servers) logFlag() []string {
+	if s.database == nil {
+		return nil
+	}
+	return []string{"--log", s.database.URL}
 }
 
 // output runs a program, and returns all that it has printed.

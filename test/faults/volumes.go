@@ -30,9 +30,9 @@ func (c *cluster) growUnderFaults(ctx context.Context) error {
 			return err
 		}
 	}
-	for grown := 0; grown < len(c.Grow) || time.Since(started) < c.Duration; {
+	for grown := 0; grown < len(c.Grow) || time.Since(started) < c.Duration || c.owesFaults(); {
 		if !timing.Sleep(ctx, c.KillEvery/2+c.upTo(c.KillEvery)) {
-			return errors.New("the load was interrupted, or reached its limit, before the last fault")
+			return errInterrupted
 		}
 		if err := c.awaitAgreement(ctx, c.Settle, false); err != nil {
 			return err

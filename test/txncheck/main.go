@@ -15,6 +15,9 @@
 // of transactions. After each fault, all partitions must accept records, transactions must commit, and the brokers must
 // agree on the leaders.
 //
+// With -store and -log postgres, the log is in PostgreSQL with a synchronous standby, and the faults include those of
+// the database. After each of them, clients must be able to write within 10 s of the database's return.
+//
 // Run it in the root of the repository. The data, the logs and the history go to a temporary directory, which is kept
 // after a failure. An unexpected exit of a broker and a corrupt store are anomalies too.
 //

@@ -1,0 +1,210 @@
+package faults
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"ottla/internal/base/timing"
+	"ottla/test/harness"
+)
+
+// This file has the faults of the database that holds the log. Each outage is measured from the database's return.
+
+const (
+	// resumeMax is how soon after that all partitions must take records.
+	resumeMax = 10 * time.Second
+	// commitHits is the number of times that a fault interrupts commits.
+	commitHits = 3
+)
+
+func databaseFaults() []fault {
+	return []fault{
+		{name: "db-failover", do: (*cluster).failOver, needsLog: true},
+		{name: "db-old-primary", do: (*cluster).keepOldPrimary, needsLog: true},
+		{name: "db-break", do: (*cluster).breakCommits, needsLog: true},
+		{name: "db-cancel", do: (*cluster).cancelCommits, needsLog: true},
+		{name: "db-standby", do: (*cluster).loseStandby, needsLog: true},
+		{name: "db-full", do: (*cluster).fillDatabase, needsLog: true},
+		{name: "db-read-only", do: (*cluster).forbidWrites, needsLog: true},
+		{name: "db-connections", do: (*cluster).forbidConnections, needsLog: true},
+		{name: "db-outage", do: (*cluster).stopDatabase, needsLog: true, lasts: true},
+		{name: "db-no-bucket", do: (*cluster).floodWithoutBucket, needsLog: true, needsStoreServer: true, lasts: true},
+	}
+}
+
+// step is a part of a fault.
+type step = func(context.Context) error
+
+// resumeAfter runs steps that break and repair the database, and then checks that clients can write in time.
+func (c *cluster) resumeAfter(steps ...step) (time.Duration, error) {
+	for _, do := range steps {
+		if err := do(context.Background()); err != nil { // Each step has its own time limit.
+			return 0, err
+		}
+	}
+	outage, err := c.outage(time.Now())
+	if err == nil && outage > resumeMax {
+		err = fmt.Errorf("clients could write only after %.1f s; the limit is %v", outage.Seconds(), resumeMax)
+	}
+	return outage, err
+}
+
+// replaceStandby ends a fault in which the standby was promoted, unless that has failed.
+func (c *cluster) replaceStandby(outage time.Duration, err error) (time.Duration, error) {
+	if err != nil {
+		return 0, err
+	}
+	return outage, c.database.RebuildStandby(context.Background())
+}
+
+func (c *cluster) failOver() (time.Duration, error) {
+	return c.replaceStandby(c.resumeAfter(c.database.Failover))
+}
+
+// keepOldPrimary promotes the standby while the primary lives on. In half of the cases, it then kills the victim, so
+// that the next owner of its volumes has two primaries to choose from.
+func (c *cluster) keepOldPrimary() (time.Duration, error) {
+	outage, err := c.resumeAfter(c.database.Promote)
+	if err == nil && c.random.IntN(2) == 0 {
+		c.note("killed while there were two primaries")
+		_, err = c.killVictim()
+	}
+	return c.replaceStandby(outage, err)
+}
+
+func (c *cluster) breakCommits() (time.Duration, error) {
+	return c.resumeAfter(c.hitting(c.database.BreakCommits), c.database.BreakConnections)
+}
+
+// cancelCommits makes commits succeed that the standby lacks, and then promotes that standby. A broker that has relied
+// on one of them loses records.
+func (c *cluster) cancelCommits() (time.Duration, error) {
+	db := c.database
+	return c.replaceStandby(c.resumeAfter(db.StopStandby, c.hitting(db.CancelCommits), c.refusingBriefly(), db.Failover))
+}
+
+// loseStandby stops the standby for a while. In half of the cases, the primary restarts in that time, which makes the
+// waiting commits visible.
+func (c *cluster) loseStandby() (time.Duration, error) {
+	steps := []step{c.database.StopStandby, c.refusingBriefly()}
+	if c.random.IntN(2) == 0 {
+		c.note("with a restart of the primary")
+		steps = append(steps, c.database.RestartPrimary, c.refusingBriefly())
+	}
+	return c.resumeAfter(append(steps, c.database.StartStandby)...)
+}
+
+func (c *cluster) fillDatabase() (time.Duration, error) { return c.toggle(c.database.SetFull) }
+
+func (c *cluster) forbidWrites() (time.Duration, error) { return c.toggle(c.database.SetReadOnly) }
+
+func (c *cluster) forbidConnections() (time.Duration, error) {
+	return c.toggle(func(ctx context.Context, on bool) error {
+		if on {
+			return c.database.LimitConnections(ctx, 0)
+		}
+		return c.database.LimitConnections(ctx, -1)
+	})
+}
+
+// toggle turns a condition on in which nothing can be committed, and off again.
+func (c *cluster) toggle(set func(ctx context.Context, on bool) error) (time.Duration, error) {
+	return c.resumeAfter(
+		func(ctx context.Context) error { return set(ctx, true) },
+		c.refusingBriefly(),
+		func(ctx context.Context) error { return set(ctx, false) })
+}
+
+// stopDatabase kills the primary for longer than the lease, so that all timeouts of the brokers expire.
+func (c *cluster) stopDatabase() (time.Duration, error) {
+	return c.resumeAfter(c.database.KillPrimary, c.refusing(longOutage), c.database.StartPrimary)
+}
+
+// hitting returns a step that calls hit until that has interrupted commits commitHits times. Probes supply commits,
+// because the other clients may all be waiting.
+func (c *cluster) hitting(hit func(context.Context) (int, error)) step {
+	return func(ctx context.Context) error {
+		probing, stop := context.WithCancel(ctx)
+		var probes sync.WaitGroup
+		probes.Go(func() { c.probeUntilDone(probing) })
+		rounds, commits := 0, 0
+		err := Retry(ctx, c.Settle, func(ctx context.Context) error {
+			n, err := hit(ctx)
+			if rounds, commits = rounds+min(n, 1), commits+n; err == nil && rounds < commitHits {
+				err = fmt.Errorf("only %d commits were interrupted", commits)
+			}
+			return err
+		})
+		stop()
+		probes.Wait()
+		c.note("%d commits were interrupted", commits)
+		return err
+	}
+}
+
+// refusingBriefly is like refusing, for a random time that grows with the time between two faults.
+func (c *cluster) refusingBriefly() step { return c.refusing(c.KillEvery/2 + c.upTo(3*c.KillEvery)) }
+
+// refusing returns a step that lasts for d, and fails if a record is acknowledged in that time.
+func (c *cluster) refusing(d time.Duration) step {
+	return func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, d)
+		defer cancel()
+		c.note("for %.1f s", d.Seconds())
+		if n := c.probeUntilDone(ctx); n > 0 {
+			return fmt.Errorf("%d records were acknowledged while the database could make nothing durable", n)
+		}
+		return nil
+	}
+}
+
+// probeUntilDone sends records for each partition of the probe topic to each broker until ctx is done. It returns how
+// many were acknowledged.
+func (c *cluster) probeUntilDone(ctx context.Context) (acknowledged int) {
+	c.leaders = slices.Repeat([]int{noBroker}, c.Partitions)
+	var mu sync.Mutex
+	var probes sync.WaitGroup
+	for _, seed := range c.direct.SeedBrokers() {
+		probes.Go(func() {
+			for ; ctx.Err() == nil; timing.Sleep(ctx, probeInterval) {
+				resp, err := c.probeRequest(probeRecords()).RequestWith(ctx, seed)
+				if err != nil {
+					continue
+				}
+				mu.Lock()
+				for _, t := range resp.Topics {
+					for _, p := range t.Partitions {
+						if p.ErrorCode == 0 {
+							acknowledged++
+						}
+					}
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	probes.Wait()
+	return acknowledged
+}
+
+// checkPassword fails if a broker has logged the password of the database.
+func (s *Servers) checkPassword() error {
+	if s.database == nil {
+		return nil
+	}
+	var errs []error
+	for _, b := range s.cluster.Brokers {
+		text, err := os.ReadFile(b.Log)
+		if bytes.Contains(text, []byte(harness.PostgresPassword)) {
+			err = fmt.Errorf("%s has the password of the database", b.Log)
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
