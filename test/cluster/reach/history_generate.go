@@ -55,7 +55,11 @@ func (h *pastLoad) generate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return h.checkpoint(ctx, func(fsys disk.FS) error { return h.writeWeeks(fsys, volumeDir, 0, h.weeks-1) })
+	err = h.checkpoint(ctx, func(fsys disk.FS) error { return h.writeWeeks(fsys, volumeDir, 0, h.weeks-1) })
+	if err != nil || h.log == "" {
+		return err
+	}
+	return h.clusterCommand(ctx, "move-log", "--yes")
 }
 
 // withSingleBroker starts a broker, calls use when all partitions are loaded, and stops the broker.
@@ -119,7 +123,7 @@ func (h *pastLoad) writeWeeks(fsys disk.FS, dir string, from, to int) error {
 // checkpoint takes the volume over, calls change unless it is nil, and writes a checkpoint, whose size it prints. No
 // broker may be running.
 func (h *pastLoad) checkpoint(ctx context.Context, change func(disk.FS) error) error {
-	v, err := volume.Open(ctx, volume.Options{Store: h.objects, Local: disk.NewMem(), Dir: volumeDir, CheckpointBytes: -1})
+	v, err := h.openVolume(ctx, volume.Options{Store: h.objects, Local: disk.NewMem(), Dir: volumeDir, CheckpointBytes: -1})
 	if err != nil {
 		return err
 	}

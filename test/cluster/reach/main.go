@@ -5,7 +5,7 @@
 //
 // A SECTION is a name such as takeover/small, or the part before the slash for all such sections. Without one, all
 // run. -h lists the sections and the flags. Each section starts its own store and brokers below TMPDIR; upload needs up
-// to 60 GB there. Times are meaningful only on an idle machine.
+// to 60 GB there. Times are meaningful only on an idle machine. With -log postgres, each store also gets a database.
 //
 // The exit code is 1 if a limit was missed or a section failed, and 2 for a wrong command line.
 package main
@@ -56,11 +56,14 @@ var sections = []section{
 	{"history", "memory, a takeover and a reset by time with years of weekly segments", 1000, 0, true, history},
 	{"transaction", "a transaction across three brokers compared with one volume", 0, 0, false, transaction},
 	{"producers", "the rate of single-use producers on one volume and on three brokers", 6, 0, false, singleUse},
+	{"steady", "1,000 records a second through a compaction, with and without the database", 0, 400, true, steady},
 }
 
 type options struct {
 	ottla       string
 	storeKind   string
+	log         string
+	steady      time.Duration
 	delays      delayed.Delays
 	settings    []string
 	partitions  int
@@ -83,6 +86,8 @@ func parseFlags() (o options) {
 	o.delays = delayed.S3()
 	flag.StringVar(&o.ottla, "ottla", "bin/ottla", "the broker's `binary`")
 	flag.StringVar(&o.storeKind, "store", "delayed", "delayed, or s3 for versitygw, which has no counts for takeover, upload, scale and split")
+	flag.StringVar(&o.log, "log", "", "postgres keeps the log in PostgreSQL, with a synchronous standby")
+	flag.DurationVar(&o.steady, "steady", 36*time.Second, "steady: the measured time; the compaction starts after a third")
 	flag.DurationVar(&o.delays.Put, "put", o.delays.Put, "the delay of each PUT")
 	flag.DurationVar(&o.delays.PutPerMiB, "put-per-mib", o.delays.PutPerMiB, "the additional delay of a PUT for each MiB")
 	flag.DurationVar(&o.delays.Other, "other", o.delays.Other, "the delay of each other request")
@@ -91,7 +96,7 @@ func parseFlags() (o options) {
 		return nil
 	})
 	flag.IntVar(&o.partitions, "partitions", 0, "the number of partitions; 0 uses the section's default")
-	flag.Int64Var(&o.mib, "mib", 0, "takeover, cache, replay, upload, scale, split: the MiB to produce; 0 uses the section's default")
+	flag.Int64Var(&o.mib, "mib", 0, "takeover, cache, replay, upload, scale, split, steady: the MiB to produce; 0 uses the section's default")
 	flag.IntVar(&o.producers, "producers", 16, "the maximum number of producers; each has five requests in flight")
 	flag.IntVar(&o.requestKiB, "request-kib", 1000, "the size of a produce request, if that is at least 1 KiB for each partition")
 	flag.Int64Var(&o.cacheMiB, "cache-mib", 64, "cache: store.cache.bytes in MiB")
@@ -138,6 +143,8 @@ func (o options) choose(names []string) (chosen []section, err error) {
 		return nil, fmt.Errorf("-store is delayed or s3, not %q", o.storeKind)
 	case o.storeKind == "s3" && slices.ContainsFunc(chosen, func(s section) bool { return s.counts }):
 		return nil, errors.New("takeover, upload, scale and split need -store delayed")
+	case o.log != "" && o.log != logPostgres:
+		return nil, fmt.Errorf("-log is postgres or empty, not %q", o.log)
 	case o.weeks < 2:
 		return nil, errors.New("-weeks must be at least 2")
 	case o.partitions < 0 || o.mib < 0:

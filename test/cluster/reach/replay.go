@@ -68,7 +68,7 @@ func (r *run) emptyLog(ctx context.Context) error {
 		return err
 	}
 	dir := filepath.Join(r.dir, "local", "checkpoint")
-	v, err := volume.Open(ctx, volume.Options{Store: store, Local: disk.OS(), Dir: dir})
+	v, err := r.openVolume(ctx, volume.Options{Store: store, Local: disk.OS(), Dir: dir})
 	if err != nil {
 		return err
 	}

@@ -21,11 +21,12 @@ const freeBytesMin = 2 << 30
 // run is one measurement in progress, with its store and its brokers.
 type run struct {
 	options
-	dir     string
-	store   *harness.Store
-	cluster *harness.Cluster
-	missed  []error
-	abort   context.CancelCauseFunc
+	dir      string
+	store    *harness.Store
+	cluster  *harness.Cluster
+	database *harness.Postgres // nil until logURL has started it
+	missed   []error
+	abort    context.CancelCauseFunc
 }
 
 func runSection(ctx context.Context, s section, o options) error {
@@ -50,6 +51,9 @@ func runSection(ctx context.Context, s section, o options) error {
 			err = context.Cause(ctx)
 		}
 		err = errors.Join(err, r.cluster.Close())
+		if r.database != nil {
+			r.database.Close()
+		}
 		r.store.Kill()
 	}
 	err = errors.Join(append(r.missed, err)...)
@@ -108,6 +112,13 @@ func (r *run) watchFreeSpace(ctx context.Context) {
 // startBroker starts a broker with an empty disk cache, and waits until it serves or stands by. The flag -set overrides
 // the given settings. If the broker exits without being killed, the measurement is aborted.
 func (r *run) startBroker(ctx context.Context, settings ...string) (*harness.Broker, error) {
+	url, err := r.logURL(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if url != "" {
+		settings = append([]string{"store.log=" + url}, settings...)
+	}
 	b, err := r.cluster.Add(ctx, append(settings, r.settings...)...)
 	if err != nil {
 		return nil, err

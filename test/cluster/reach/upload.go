@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -36,6 +37,7 @@ func upload(ctx context.Context, r *run) error {
 	if _, err := r.startBroker(ctx, deleteSoon...); err != nil {
 		return err
 	}
+	checkTable := r.watchTable(ctx)
 	var mu sync.Mutex
 	var all load // guarded by mu
 	start := time.Now()
@@ -57,7 +59,7 @@ func upload(ctx context.Context, r *run) error {
 	counts := r.store.Delayed.Counts()
 	r.limit("uploaded for each byte produced", float64(counts.Total(delayed.Put).Bytes)/float64(all.bytes()), uploadRatioMax, "bytes")
 	fmt.Println("  requests:", counts)
-	return r.printSizes(ctx)
+	return errors.Join(checkTable(), r.printSizes(ctx))
 }
 
 // writeLane fills the topics of one of the concurrent writers, and returns their producers.
