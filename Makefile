@@ -7,6 +7,7 @@ CLUSTERTIME ?= 300
 QUEUESTIME ?= 30
 STORE ?= dir
 GROW ?= 3,6
+LOG ?=
 
 .PHONY: build test test-long race race-long stress orders rules lint golangci fuzz compat compat-all through investigate cluster reach bench bench-100m microbench docs docs-test release release-test deploy-test actionlint govulncheck console package-test formats upgrade-test
 
@@ -90,9 +91,9 @@ through: build
 	bash test/compat/through.sh bin/ottla
 
 # Three brokers that share a store, and grow to six volumes under faults for some minutes. STORE=s3 uses a local S3 server,
-# and STORE=delayed one with the latency of S3. GROW= keeps one volume.
+# and STORE=delayed one with the latency of S3. GROW= keeps one volume. LOG=postgres adds the database and its faults.
 cluster: build
-	$(GO) run ./test/txncheck -ottla bin/ottla -store $(STORE) -others -grow=$(GROW) -partitions 6 -pause 50ms -values 1000000 \
+	$(GO) run ./test/txncheck -ottla bin/ottla -store $(STORE) -log=$(LOG) -others -grow=$(GROW) -partitions 6 -pause 50ms -values 1000000 \
 		-for $(CLUSTERTIME)s -kill-every 4s $(CLUSTER)
 
 # Share groups under faults, on one broker and on a growing cluster at the same time. STORE, GROW and CLUSTER are as above.
@@ -137,6 +138,11 @@ investigate: build
 # Side by side with Apache Kafka: the first two tables of docs/benchmarks.md, in 15 minutes. BENCH="--sections rest" measures the others.
 bench:
 	$(GO) run ./bench $(BENCH)
+
+# Default clients on three brokers: a bucket alone, the log in PostgreSQL, and Apache Kafka. About 8 minutes; see bench/cluster for BENCH.
+.PHONY: bench-cluster
+bench-cluster: build
+	$(GO) run ./bench/cluster $(BENCH)
 
 # 100 million single-use producers into Ottla alone: about ten minutes, 5 GB of disk.
 bench-100m:
