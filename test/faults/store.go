@@ -66,7 +66,7 @@ func (s *Servers) compareReaders(ctx context.Context, out io.Writer, swept bool)
 
 // command runs a subcommand of ottla cluster on the store.
 func (s *Servers) command(ctx context.Context, name string, args ...string) (string, error) {
-	if name != "drain" { // It reads no log.
+	if name == "check" || name == "export" { // The others read no commits.
 		args = append(args, s.logFlag()...)
 	}
 	return output(ctx, s.cluster.Binary, append([]string{"cluster", name, "--store", s.store.Location}, args...)...)

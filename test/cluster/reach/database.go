@@ -31,16 +31,12 @@ func (r *run) logURL(ctx context.Context) (url string, err error) {
 	return r.database.URL, nil
 }
 
-// clusterCommand runs a subcommand of ottla cluster on the store and its database.
-func (r *run) clusterCommand(ctx context.Context, args ...string) error {
+// moveLog moves the log of an existing store into the database. Without -log, it does nothing.
+func (r *run) moveLog(ctx context.Context) error {
 	url, err := r.logURL(ctx)
-	if err != nil {
-		return err
-	}
 	if url != "" {
-		args = append(args, "--log", url)
+		_, err = r.command(ctx, "cluster", "move-log", "--store", r.store.Location, "--log", url, "--yes")
 	}
-	_, err = r.command(ctx, append(append([]string{"cluster"}, args...), "--store", r.store.Location)...)
 	return err
 }
 

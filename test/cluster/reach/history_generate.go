@@ -56,10 +56,10 @@ func (h *pastLoad) generate(ctx context.Context) error {
 		return err
 	}
 	err = h.checkpoint(ctx, func(fsys disk.FS) error { return h.writeWeeks(fsys, volumeDir, 0, h.weeks-1) })
-	if err != nil || h.log == "" {
+	if err != nil {
 		return err
 	}
-	return h.clusterCommand(ctx, "move-log", "--yes")
+	return h.moveLog(ctx)
 }
 
 // withSingleBroker starts a broker, calls use when all partitions are loaded, and stops the broker.

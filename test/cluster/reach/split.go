@@ -61,7 +61,7 @@ func split(ctx context.Context, r *run) error {
 }
 
 func (r *run) grow(ctx context.Context) error {
-	if err := r.clusterCommand(ctx, "grow", "--volumes", fmt.Sprint(splitVolumes), "--yes"); err != nil {
+	if _, err := r.command(ctx, "cluster", "grow", "--store", r.store.Location, "--volumes", fmt.Sprint(splitVolumes), "--yes"); err != nil {
 		return err
 	}
 	if err := harness.AwaitSpread(ctx, r.cluster.Brokers, splitVolumes); err != nil {
