@@ -112,8 +112,12 @@ also how you change to another database. It needs up to 1 GiB for temporary file
 			return askToContinue(env.Stdin, progress)
 		}
 		if acceptLoss {
-			losses, err := clustertool.AcceptLoss(cmd.Context(), o)
-			if printLosses(out, losses); err == nil {
+			accepted, err := clustertool.AcceptLoss(cmd.Context(), o)
+			if printLosses(out, accepted.Volumes); err == nil {
+				printLine(out, "open transactions, counted for each partition: %d committed, %d aborted", accepted.Committed, accepted.Aborted)
+				if accepted.Corrupt > 0 {
+					printLine(out, "%d partitions are corrupt, and may have hanging transactions; run: ottla cluster check", accepted.Corrupt)
+				}
 				printAfterLoss(out, store)
 			}
 			return err
@@ -153,6 +157,7 @@ func printMovePlan(w io.Writer, store string, p clustertool.MovePlan, acceptLoss
 	}
 	printLine(w, "This makes %s continue with this database, and cannot be undone. Commits that are in neither are lost for good.", store)
 	printLine(w, "They are at most those of each volume's last minute, and there are none after a clean stop of all brokers.")
+	printLine(w, "It also ends all open transactions, and makes transactional producers initialize again.")
 }
 
 func printMoved(w io.Writer, store string) {
@@ -177,7 +182,7 @@ func printAfterLoss(w io.Writer, store string) {
 	printLine(w, "%s now continues with this database. If all brokers had stopped cleanly, nothing is lost.", store)
 	printLine(w, "Otherwise, the volumes end at different moments, so transactions may be torn, and groups may read records again.")
 	printLine(w, "Start all brokers with this URL as store.log. They can keep their local directories.")
-	printLine(w, "They raise the leader epochs, so that consumers notice a truncated log. Restart producers that report a fatal error.")
+	printLine(w, "Transactional producers need new producer ids in any case. Restart producers that report a fatal error.")
 }
 
 func volumeList(numbers []uint32) string {

@@ -111,8 +111,8 @@ func (h *home) open(ctx context.Context) error {
 	if h.volume != nil { // The steps wait for the store, which ctx cannot end.
 		defer context.AfterFunc(ctx, func() { h.volume.Release(moveWaitMax) })()
 	}
-	err := runSteps(ctx, h.lockDirectory, h.finishImport, h.openState, h.openProducers, h.openSources, h.attach,
-		h.openGroupsStore, h.openQueues, h.openGroups, h.openTransactions, h.openCopier)
+	err := runSteps(ctx, h.lockDirectory, h.refuseUnfinishedLoss, h.finishImport, h.openState, h.openProducers,
+		h.openSources, h.attach, h.openGroupsStore, h.openQueues, h.openGroups, h.openTransactions, h.openCopier)
 	if h.volume != nil && errors.Is(err, disk.ErrUnreadable) {
 		h.volume.Abandon(err) // Unlike corruption, this may pass, so the volume is reopened.
 	}

@@ -1,10 +1,168 @@
 package node
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"time"
+
 	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
+	"ottla/internal/cluster/member"
+	"ottla/internal/cluster/volume"
+	"ottla/internal/coordination/transactor"
+	"ottla/internal/node/config"
 	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/partition"
 )
 
-// MarkLoss marks the data directory of a volume as having lost its newest commits, independently of the other volumes.
-// It may be repeated.
-func MarkLoss(fsys disk.FS, dir string) error { return catalog.MarkRestored(fsys, dir) }
+// After the loss of a database, each volume has a state that it once had, but they are from different moments, and
+// clients remember later ones. AcceptLoss repairs that while it owns all volumes, so brokers need no recovery of their
+// own, and no new transaction can be mistaken for an old one:
+//
+//  1. Each volume gets the file lossName, together with the new log id. No broker serves a volume that has it.
+//  2. All catalogs advance to the newest.
+//  3. The leader epochs jump, and each open transaction gets its marker.
+//  4. Producer ids jump, and __transaction_state is emptied. Any producer may have reached an epoch that its
+//     coordinator has lost, or have lost records of its transaction, so none may continue with its producer id.
+//  5. The files are removed, last from volume 0. No broker starts without that volume.
+//
+// Each step is durable in all volumes before the next starts, and all can be repeated.
+
+const (
+	lossName = ".ottla-loss"
+	// lossKeep keeps the repair from deleting objects, because it does not know the brokers' store.delete.delay.ms.
+	lossKeep = 10 * 365 * 24 * time.Hour
+)
+
+var errLossUnfinished = errors.New("`ottla cluster move-log --accept-loss` has not finished on this store; stop the " +
+	"brokers, and run it again")
+
+// AcceptedLoss is the result of AcceptLoss.
+type AcceptedLoss struct {
+	Volumes []volume.Loss
+	transactor.Settled
+}
+
+// AcceptLoss calls volume.AcceptLoss, and makes the volumes consistent with each other. It may be repeated, and must be
+// after an error.
+func AcceptLoss(ctx context.Context, o volume.Options) (a AcceptedLoss, err error) {
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	if a.Volumes, err = volume.AcceptLoss(ctx, o, markLoss); err != nil {
+		return a, err
+	}
+	r := &lossRepair{o: o}
+	defer func() { err = errors.Join(err, r.close(ctx)) }()
+	err = runSteps(ctx,
+		func() error { return r.open(ctx, a.Volumes) },
+		func() error { return catalog.Align(r.dirs) },
+		func() (err error) {
+			a.Settled, err = r.settle(ctx)
+			return err
+		},
+		func() error { return catalog.SkipLost(r.dirs, transactor.Topic) },
+		r.unmark)
+	return a, err
+}
+
+func markLoss(fsys disk.FS, dir string) error {
+	if err := catalog.MarkRestored(fsys, dir); err != nil {
+		return err
+	}
+	return disk.WriteFileSynced(fsys, filepath.Join(dir, lossName), nil)
+}
+
+// refuseUnfinishedLoss fails if AcceptLoss was interrupted.
+func (h *home) refuseUnfinishedLoss() error {
+	if h.volume == nil {
+		return nil
+	}
+	_, err := h.fs.Stat(filepath.Join(h.dir, lossName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return cmp.Or(err, errLossUnfinished)
+}
+
+// lossRepair owns all volumes of a store.
+type lossRepair struct {
+	o       volume.Options
+	volumes []*volume.Volume // in ascending order
+	dirs    []catalog.Directory
+	stops   []func() bool
+}
+
+func (r *lossRepair) open(ctx context.Context, all []volume.Loss) error {
+	o := r.o
+	o.Interval, o.Keep, o.Budget, o.SecretPrefix = -1, lossKeep, volume.NewBudget(), catalog.LogName
+	for _, loss := range all {
+		o.Number, o.Dir = loss.Number, member.VolumeDir(r.o.Dir, loss.Number)
+		v, err := volume.Open(ctx, o)
+		if err != nil {
+			return fmt.Errorf("volume %d: %w", loss.Number, err)
+		}
+		r.volumes, r.dirs = append(r.volumes, v), append(r.dirs, catalog.Directory{FS: v.FS(), Path: o.Dir})
+		// The steps wait for commits, which ctx cannot end.
+		r.stops = append(r.stops, context.AfterFunc(ctx, func() { v.Release(0) }))
+	}
+	return nil
+}
+
+// settle ends the open transactions. As in recoverTornWrites, nothing runs that depends on the brokers' configuration.
+func (r *lossRepair) settle(ctx context.Context) (s transactor.Settled, err error) {
+	c := config.Default().With(map[string]string{"log.free.disk.min.bytes": "0"})
+	var homes []*home
+	defer func() {
+		for _, h := range homes {
+			err = errors.Join(err, h.close(ctx))
+		}
+	}()
+	var all []*partition.Partition
+	for i, v := range r.volumes {
+		share := v.Share()
+		h := newHome(homeOptions{
+			config: c, fs: v.FS(), dir: r.dirs[i].Path, logger: r.o.Logger.With("volume", share.Number), share: share, volume: v,
+		}, metrics.New())
+		homes = append(homes, h)
+		if err := runSteps(ctx, h.lockDirectory, h.finishImport, h.openState, h.openProducers, h.attach); err != nil {
+			return s, fmt.Errorf("volume %d: %w", share.Number, err)
+		}
+		for _, t := range h.catalog.Topics() {
+			if !t.Import.ReadOnly { // the transactions in a running copy are those of its source
+				all = slices.AppendSeq(all, t.Local)
+			}
+		}
+	}
+	return transactor.Settle(ctx, all, r.o.Logger)
+}
+
+func (r *lossRepair) unmark() error {
+	for _, d := range slices.Backward(r.dirs) {
+		if err := d.FS.Remove(filepath.Join(d.Path, lossName)); err != nil {
+			return err
+		}
+		if err := d.FS.SyncDir(d.Path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *lossRepair) close(ctx context.Context) (first error) {
+	for i, v := range slices.Backward(r.volumes) {
+		r.stops[i]()
+		err := v.Close(ctx)
+		if err == nil {
+			err = v.Vacate(ctx)
+		}
+		if err != nil && first == nil {
+			first = fmt.Errorf("volume %d: %w", v.Share().Number, err)
+		}
+	}
+	return errors.Join(first, r.o.Local.RemoveAll(r.o.Dir))
+}

@@ -130,27 +130,27 @@ func MoveLog(ctx context.Context, o MoveOptions) (moved bool, err error) {
 }
 
 // AcceptLoss makes a store continue with a database that may lack its rows. After an error, the result has the volumes
-// that were finished. It may be interrupted and repeated at any point.
-func AcceptLoss(ctx context.Context, o MoveOptions) (all []Loss, err error) {
+// that use the database. It may be interrupted and repeated at any point.
+func AcceptLoss(ctx context.Context, o MoveOptions) (all node.AcceptedLoss, err error) {
 	m, err := o.start(ctx)
 	if err != nil {
-		return nil, err
+		return all, err
 	}
 	if !slices.ContainsFunc(m.volumes, storedVolume.inDatabase) {
-		return nil, fmt.Errorf("%s has never used a database, so there is no loss to accept; omit --accept-loss", o.Location)
+		return all, fmt.Errorf("%s has never used a database, so there is no loss to accept; omit --accept-loss", o.Location)
 	}
 	temp, err := disk.MakeTemp(o.FS, os.TempDir(), "ottla-move-log")
 	if err != nil {
-		return nil, fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w", err)
+		return all, fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w", err)
 	}
 	defer func() { err = errors.Join(err, o.FS.RemoveAll(temp)) }()
 	if err := m.confirm(ctx); err != nil {
-		return nil, err
+		return all, err
 	}
-	all, err = volume.AcceptLoss(ctx, volume.Options{
+	all, err = node.AcceptLoss(ctx, volume.Options{
 		Store: m.store, Database: o.Database, Local: disk.NewUnsynced(o.FS), Dir: filepath.Join(temp, "volume"),
 		CacheBytes: inspectionBytes, SecretPrefix: catalog.LogName, Logger: o.Logger,
-	}, node.MarkLoss)
+	})
 	if err != nil {
 		err = fmt.Errorf("failed to accept the loss in %s: %w; run the command again before you start a broker", o.Location, err)
 	}

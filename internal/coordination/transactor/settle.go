@@ -1,0 +1,193 @@
+package transactor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"slices"
+	"time"
+
+	"ottla/internal/base/disk"
+	"ottla/internal/base/fanout"
+	"ottla/internal/coordination/txn"
+	"ottla/internal/protocol/batch"
+	"ottla/internal/storage/partition"
+	"ottla/internal/storage/seglog"
+)
+
+// After the volumes of a cluster have lost their newest commits, a coordinator may be many transactions ahead of a
+// partition, or behind it. Its current state then says nothing about the transaction that is open there. This file
+// therefore searches the whole log of __transaction_state, while no coordinator runs.
+
+// settlesMax is the number of partitions that Settle works on concurrently.
+const settlesMax = 128
+
+// Settled counts the markers that Settle has written, and the partitions that it has skipped.
+type Settled struct{ Committed, Aborted, Corrupt int }
+
+// orphan is a transaction that is open on one partition.
+type orphan struct {
+	partition.OpenTransaction
+	place     txn.Partition
+	id        string     // the transactional id, or "" if no coordinator knows the producer
+	decisions []decision // of the transactions that included the partition in this epoch, oldest first
+}
+
+type decision struct {
+	millis        int64
+	commit, bumps bool
+}
+
+// Settle durably ends all transactions that are open on the given partitions, which must be those of the whole cluster.
+// It commits those for which __transaction_state has that decision, and aborts the others. Nothing else may use the
+// partitions. It may be repeated after an interruption, and then decides alike.
+func Settle(ctx context.Context, all []*partition.Partition, logger *slog.Logger) (s Settled, err error) {
+	orphans, corrupt := make([][]*orphan, len(all)), make([]bool, len(all))
+	// A corrupt partition cannot be served anyway, and must not keep the others from being served.
+	tolerate := func(i int, err error) error {
+		if !errors.Is(err, disk.ErrDamaged) || errors.Is(err, disk.ErrUnreadable) {
+			return err
+		}
+		corrupt[i] = true
+		logger.Error("failed to read a partition after a loss; transactions may hang there, or be aborted by mistake",
+			"partition", all[i].Dir(), "error", err)
+		return nil
+	}
+	err = fanout.UntilError(len(all), settlesMax, func(i int) (err error) {
+		orphans[i], err = findOrphans(ctx, all[i])
+		return tolerate(i, err)
+	})
+	byProducer := map[int64][]*orphan{}
+	for _, o := range slices.Concat(orphans...) {
+		byProducer[o.ProducerID] = append(byProducer[o.ProducerID], o)
+	}
+	for i, p := range all {
+		if err == nil && p.Topic() == Topic && len(byProducer) > 0 && !corrupt[i] {
+			err = tolerate(i, findDecisions(ctx, p, byProducer))
+		}
+	}
+	if err != nil {
+		return s, err
+	}
+	each := make([]Settled, len(all))
+	err = fanout.UntilError(len(all), settlesMax, func(i int) (err error) {
+		each[i], err = endOrphans(ctx, all[i], orphans[i], logger)
+		return tolerate(i, err)
+	})
+	for i, x := range each {
+		if s.Committed, s.Aborted = s.Committed+x.Committed, s.Aborted+x.Aborted; corrupt[i] {
+			s.Corrupt++
+		}
+	}
+	return s, err
+}
+
+func findOrphans(ctx context.Context, p *partition.Partition) (all []*orphan, err error) {
+	open, err := p.OpenTransactions(ctx, math.MaxInt)
+	for _, t := range open {
+		all = append(all, &orphan{OpenTransaction: t, place: txn.Partition{Topic: p.Topic(), Index: p.Index()}})
+	}
+	return all, err
+}
+
+// findDecisions adds the decisions in a partition of __transaction_state to the orphans that they may concern.
+func findDecisions(ctx context.Context, p *partition.Partition, byProducer map[int64][]*orphan) error {
+	state, err := p.State(ctx)
+	if err != nil {
+		return err
+	}
+	visit := func(r batch.Record) error {
+		id, known, err := txn.ParseKey(r.Key)
+		if err != nil || !known || r.Value == nil { // the coordinator skips unreadable records too
+			return nil
+		}
+		if t, err := txn.ParseValue(r.Value); err == nil {
+			for _, o := range byProducer[t.ProducerID] {
+				o.note(id, t)
+			}
+		}
+		return nil
+	}
+	_, err = p.Walk(ctx, state.LogStart, state.HighWatermark, func(b batch.Batch) error {
+		if b.Header().Control() {
+			return nil
+		}
+		return b.Records(visit)
+	})
+	return err
+}
+
+// note records a state of the orphan's producer.
+func (o *orphan) note(id string, t *txn.Txn) {
+	d, epoch := decision{t.UpdateMillis, t.State == txn.PrepareCommit, t.Version >= txn.VersionBumps}, t.Epoch
+	if d.bumps {
+		epoch--
+	}
+	if o.id = id; t.Decided() && epoch == o.Epoch && t.Holds(o.place) {
+		o.decisions = append(o.decisions, d)
+	}
+}
+
+// commits reports whether the coordinator is known to have committed the orphan.
+func (o *orphan) commits(ctx context.Context, p *partition.Partition) (bool, error) {
+	switch {
+	case !slices.ContainsFunc(o.decisions, func(d decision) bool { return d.commit }):
+		return false, nil
+	case o.decisions[0].bumps: // the epoch has had only this transaction
+		return true, nil
+	}
+	// Before transaction version 2, only the time tells the transactions of an epoch apart. A marker follows its own
+	// decision, and precedes the next transaction.
+	marked, found, err := p.MarkerBefore(ctx, o.OpenTransaction)
+	if !found {
+		return !slices.ContainsFunc(o.decisions, func(d decision) bool { return !d.commit }), err
+	}
+	i := slices.IndexFunc(o.decisions, func(d decision) bool { return d.millis > marked })
+	return i >= 0 && o.decisions[i].commit, err
+}
+
+// endOrphans appends a marker for each orphan of a partition, and waits until they are durable.
+func endOrphans(ctx context.Context, p *partition.Partition, orphans []*orphan, logger *slog.Logger) (s Settled, err error) {
+	var tickets []seglog.Ticket
+	for _, o := range orphans {
+		commit, err := o.commits(ctx, p)
+		if err != nil {
+			return s, err
+		}
+		ticket, err := o.end(ctx, p, commit)
+		if err != nil {
+			return s, fmt.Errorf("failed to end a transaction on %s: %w", p.Dir(), err)
+		}
+		if tickets = append(tickets, ticket); commit {
+			s.Committed++
+		} else {
+			s.Aborted++
+		}
+		logger.Warn("ended a transaction that was open at a loss; it may be incomplete", "partition", p.Dir(),
+			"first_offset", o.First, "id", o.id, "producer", o.ProducerID, "epoch", o.Epoch, "committed", commit)
+	}
+	for _, ticket := range tickets {
+		if err := awaitDurable(ctx, ticket); err != nil {
+			return s, fmt.Errorf("failed to store the transaction markers of %s: %w", p.Dir(), err)
+		}
+	}
+	return s, nil
+}
+
+// end appends the marker. It has the epochs that the partition knows, so it cannot be rejected as outdated. The group
+// coordinator applies a marker in __consumer_offsets when it loads the partition.
+func (o *orphan) end(ctx context.Context, p *partition.Partition, commit bool) (seglog.Ticket, error) {
+	now, m := time.Now(), batch.Marker{Commit: commit, CoordinatorEpoch: o.CoordinatorEpoch}
+	raw, err := batch.BuildMarker(nil, o.ProducerID, o.Epoch, m, now.UnixMilli())
+	if err != nil {
+		return seglog.Ticket{}, err
+	}
+	marker, err := batch.ParseTrusted(raw)
+	if err != nil {
+		return seglog.Ticket{}, err
+	}
+	a, err := p.Append(ctx, marker, partition.AppendOptions{AcksAll: true, Hurry: true, Now: now, Coordinated: true})
+	return a.Ticket, err
+}

@@ -1,0 +1,31 @@
+package node
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+
+	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
+	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/volume"
+	"ottla/internal/node/config"
+)
+
+func TestUnfinishedLossIsNotServed(t *testing.T) {
+	const dir = "/volume"
+	v, err := volume.Open(t.Context(), volume.Options{Store: objects.NewMem(), Local: disk.NewMem(), Dir: dir, Interval: -1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer v.Close(t.Context())
+	if err := markLoss(v.FS(), dir); err != nil {
+		t.Fatal(err)
+	}
+	o := homeOptions{config: config.Default(), fs: v.FS(), dir: dir, logger: slog.New(slog.DiscardHandler), volume: v}
+	h := newHome(o, metrics.New())
+	defer h.close(t.Context())
+	if err := h.open(t.Context()); !errors.Is(err, errLossUnfinished) {
+		t.Errorf("got %v, want %v", err, errLossUnfinished)
+	}
+}

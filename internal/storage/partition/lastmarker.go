@@ -1,0 +1,38 @@
+package partition
+
+import (
+	"context"
+
+	"ottla/internal/protocol/batch"
+)
+
+// markerSearchBytesMax is the amount of log after which MarkerBefore starts no further read.
+const markerSearchBytesMax = 256 << 20
+
+// MarkerBefore returns the timestamp of the marker that ended the producer's previous transaction on the partition.
+// found is false if there was none, or if it is deleted or too far back.
+func (p *Partition) MarkerBefore(ctx context.Context, t OpenTransaction) (millis int64, found bool, err error) {
+	l, err := p.open(ctx)
+	if err != nil {
+		return 0, false, err
+	}
+	e, _, _, err := p.prod.Remembered(t.ProducerID)
+	if err != nil || !e.Txn.Marked {
+		return 0, false, err
+	}
+	var read int64
+	for end, count := t.First, int64(16); end > l.Start() && read < markerSearchBytesMax; count *= 2 {
+		from := max(end-count, l.Start())
+		_, err = p.Walk(ctx, from, end, func(b batch.Batch) error {
+			h := b.Header()
+			if read += int64(b.Size()); h.Control() && h.ProducerID == t.ProducerID && h.BaseOffset < t.First {
+				millis, found = h.MaxTimestamp, true
+			}
+			return nil
+		})
+		if end = from; found || err != nil {
+			break
+		}
+	}
+	return millis, found, err
+}
