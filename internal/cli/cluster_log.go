@@ -94,7 +94,8 @@ back is to export it, and to import the copy into a new store.
 With --accept-loss, a store continues with a database that has lost rows, or with a new one. Each
 volume loses the commits that only the former database had, at most those of its last minute, and
 transactions may be torn. After a clean stop of all brokers there are no such commits, so this is
-also how you change to another database. It needs up to 1 GiB for temporary files (TMPDIR).`,
+also how you change to another database. In any case, it ends all open transactions, and
+transactional producers must initialize again. It needs about 1 GiB for temporary files (TMPDIR).`,
 		Example: "  ottla cluster move-log --store s3://bucket/orders --log postgres://ottla@db/ottla",
 	}
 	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "continue with a database that lacks rows of the log, or change to another one")
@@ -153,11 +154,11 @@ func printMovePlan(w io.Writer, store string, p clustertool.MovePlan, acceptLoss
 	case len(p.Lost) > 0:
 		printLine(w, "The database lacks the rows of %s. If another server still has them, use that one instead.", volumeList(p.Lost))
 	default:
-		printLine(w, "The database fits the log in the store. If no broker has reported lost rows, you do not need this command.")
+		printLine(w, "The database fits the log in the store. You need this command only if a broker asks for it, or if it was interrupted.")
 	}
 	printLine(w, "This makes %s continue with this database, and cannot be undone. Commits that are in neither are lost for good.", store)
 	printLine(w, "They are at most those of each volume's last minute, and there are none after a clean stop of all brokers.")
-	printLine(w, "It also ends all open transactions, and makes transactional producers initialize again.")
+	printLine(w, "The command also ends all open transactions, and makes transactional producers initialize again.")
 }
 
 func printMoved(w io.Writer, store string) {
