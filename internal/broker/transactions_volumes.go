@@ -70,6 +70,9 @@ func (x *produceTxn) isRemote() bool {
 func (x *produceTxn) admit(ctx context.Context, first txnBatch) (partition.Point, error) {
 	a := x.admissions()
 	if _, found := a.unused[first]; !found {
+		if !slices.Contains(a.unasked, first) {
+			a.renew(first.who)
+		}
 		partitions := []*partition.Partition{first.p}
 		a.unasked = slices.DeleteFunc(a.unasked, func(other txnBatch) bool {
 			joins := other.who == first.who && len(partitions) < transactor.CallPartitionsMax
@@ -89,6 +92,17 @@ func (x *produceTxn) admit(ctx context.Context, first txnBatch) (partition.Point
 	result := a.unused[first]
 	delete(a.unused, first)
 	return result.Since, result.Err
+}
+
+// renew lets the next call cover a producer's unused admissions again. An admission is usually outdated because the
+// markers of the previous transaction arrived during the call, and these have outdated the others too.
+func (a *admissions) renew(who txn.Producer) {
+	for b := range a.unused {
+		if b.who == who {
+			a.unasked = append(a.unasked, b)
+			delete(a.unused, b)
+		}
+	}
 }
 
 // askCoordinator is like Coordinator.Admit, but gives up when a home of the request is removed.

@@ -90,8 +90,8 @@ func TestProduceWithFarCoordinator(t *testing.T) {
 		}
 		far.code, far.calls, far.during = codeNone, nil, f.abortOn(topic.Name, 2)
 		f.expect("admitted", codeNone, request(), 13)
-		if c := far.calls; len(c) != 2 || !c[0].Add || len(c[0].Places) != 4 || len(c[1].Places) != 1 || c[1].Places[0].Index != 2 {
-			t.Errorf("want one call for all partitions, and one for the partition with the marker: %+v", c)
+		if c := far.calls; len(c) != 2 || !c[0].Add || len(c[0].Places) != 4 || len(c[1].Places) != 2 || c[1].Places[0].Index != 2 {
+			t.Errorf("want one call for all partitions, and one from the partition with the marker on: %+v", c)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/timing"
+	"ottla/internal/cluster/peers"
 	"ottla/internal/cluster/volume"
 )
 
@@ -35,7 +36,7 @@ var waitCases = []waitCase{
 	{name: "idempotent InitProducerId", prepare: (*waitBench).initIdempotent},
 	{name: "transactional InitProducerId", commits: [2]int{1, 1}, prepare: (*waitBench).initTransactional},
 	{name: "transaction version 1", commits: [2]int{5, 6}, checks: [2]int{0, 2}, prepare: transactionIn(1), follows: true},
-	{name: "transaction version 2", commits: [2]int{3, 6}, prepare: transactionIn(2), follows: true},
+	{name: "transaction version 2", commits: [2]int{3, 6}, checks: [2]int{0, 1}, prepare: transactionIn(2), follows: true},
 	{name: "classic rebalance", commits: [2]int{1, 1}, checks: [2]int{3, 3}, prepare: (*waitBench).rebalanceClassic},
 	{name: "consumer rebalance", commits: [2]int{4, 4}, prepare: (*waitBench).rebalanceConsumer},
 	{name: "share fetch", checks: [2]int{1, 1}, prepare: (*waitBench).shareFetch},
@@ -126,6 +127,26 @@ func TestOperationsWaitOnlyForTheStore(t *testing.T) {
 			if d, _ := x.durations(w); d > time.Duration(w.checks[column])*read {
 				x.c.t.Errorf("%s took %v, want at most %d ownership checks of %v", w.name, d, w.checks[column], read)
 			}
+		}
+	})
+}
+
+// TestOutdatedAdmissionsShareOneCall lets a transaction's batches overtake the markers of the previous one, which makes
+// their admissions void. Each further call to the coordinator would wait for an ownership check.
+func TestOutdatedAdmissionsShareOneCall(t *testing.T) {
+	withWaitBench(t, 0, func(x *waitBench, _ int) {
+		x.c.onCall(func(call peerCall) (f peers.Fault) {
+			if call.name == "mark" {
+				f.Delay = time.Millisecond
+			}
+			return f
+		})
+		transact := transactionIn(2)(x)
+		x.c.takeCounts()
+		x.check(transact())
+		others := len(x.leaders) - 1
+		if got, want := x.c.takeCounts().calls["begin"], 2*others+min(others, 1); got != want {
+			x.c.t.Errorf("%d calls, want %d: two from each other broker, and one for the offset", got, want)
 		}
 	})
 }
