@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -25,7 +26,7 @@ import (
 // clients remember later ones. AcceptLoss repairs that while it owns all volumes, so brokers need no recovery of their
 // own, and no new transaction can be mistaken for an old one:
 //
-//  1. Each volume gets the file lossName, together with the new log id. No broker serves a volume that has it.
+//  1. Each volume gets the file LossName, together with the new log id. No broker serves a volume that has it.
 //  2. All catalogs advance to the newest.
 //  3. The leader epochs jump, and each open transaction gets its marker.
 //  4. Producer ids jump, and __transaction_state is emptied. Any producer may have reached an epoch that its
@@ -35,7 +36,9 @@ import (
 // Each step is durable in all volumes before the next starts, and all can be repeated.
 
 const (
-	lossName = ".ottla-loss"
+	// LossName is the file that marks a volume while AcceptLoss repairs it.
+	LossName     = ".ottla-loss"
+	lossBytesMax = 1 << 10
 	// lossKeep keeps the repair from deleting objects, because it does not know the brokers' store.delete.delay.ms.
 	lossKeep = 10 * 365 * 24 * time.Hour
 )
@@ -70,23 +73,37 @@ func AcceptLoss(ctx context.Context, o volume.Options) (a AcceptedLoss, err erro
 	return a, err
 }
 
-func markLoss(fsys disk.FS, dir string) error {
-	if err := catalog.MarkRestored(fsys, dir); err != nil {
+// markLoss marks a volume. If an interrupted run has done so, it replaces loss with what that run has found.
+func markLoss(fsys disk.FS, dir string, loss *volume.Loss) error {
+	name := filepath.Join(dir, LossName)
+	text, err := disk.ReadFile(fsys, name, lossBytesMax)
+	if err == nil {
+		err = json.Unmarshal(text, loss)
+	} else if errors.Is(err, fs.ErrNotExist) {
+		if text, err = json.Marshal(loss); err == nil {
+			err = disk.WriteFileSynced(fsys, name, text)
+		}
+	}
+	if err != nil {
 		return err
 	}
-	return disk.WriteFileSynced(fsys, filepath.Join(dir, lossName), nil)
+	return catalog.MarkRestored(fsys, dir)
 }
 
-// refuseUnfinishedLoss fails if AcceptLoss was interrupted.
-func (h *home) refuseUnfinishedLoss() error {
-	if h.volume == nil {
-		return nil
-	}
-	_, err := h.fs.Stat(filepath.Join(h.dir, lossName))
+// RefuseUnfinishedLoss fails if AcceptLoss was interrupted while it repaired the volume in dir.
+func RefuseUnfinishedLoss(fsys disk.FS, dir string) error {
+	_, err := fsys.Stat(filepath.Join(dir, LossName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	return cmp.Or(err, errLossUnfinished)
+}
+
+func (h *home) refuseUnfinishedLoss() error {
+	if h.volume == nil {
+		return nil
+	}
+	return RefuseUnfinishedLoss(h.fs, h.dir)
 }
 
 // lossRepair owns all volumes of a store.
@@ -143,7 +160,7 @@ func (r *lossRepair) settle(ctx context.Context) (s transactor.Settled, err erro
 
 func (r *lossRepair) unmark() error {
 	for _, d := range slices.Backward(r.dirs) {
-		if err := d.FS.Remove(filepath.Join(d.Path, lossName)); err != nil {
+		if err := d.FS.Remove(filepath.Join(d.Path, LossName)); err != nil {
 			return err
 		}
 		if err := d.FS.SyncDir(d.Path); err != nil {

@@ -19,7 +19,7 @@ func TestUnfinishedLossIsNotServed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer v.Close(t.Context())
-	if err := markLoss(v.FS(), dir); err != nil {
+	if err := markLoss(v.FS(), dir, &volume.Loss{}); err != nil {
 		t.Fatal(err)
 	}
 	o := homeOptions{config: config.Default(), fs: v.FS(), dir: dir, logger: slog.New(slog.DiscardHandler), volume: v}

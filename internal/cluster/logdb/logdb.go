@@ -62,6 +62,6 @@ type Database interface {
 	// Trim atomically deletes the rows before the given one, and the data of that row. It does nothing unless the
 	// sequence has that row.
 	Trim(ctx context.Context, k Key, keep Mark) error
-	// Drop deletes all sequences of a log id.
+	// Drop deletes all sequences of a log id that no store uses.
 	Drop(ctx context.Context, log string) error
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -88,35 +87,34 @@ func MoveLog(ctx context.Context, store objects.Store, db logdb.Database) (moved
 
 // Loss describes what AcceptLoss has found of one volume.
 type Loss struct {
-	Number uint32
+	Number uint32 `json:"volume"`
 	// Rows reports whether the database had rows that continue the log. They were saved, but later ones may be lost.
-	Rows bool
+	Rows bool `json:"rows"`
 	// Stored is when the last log object was written, by the clock of the store. Only commits that were acknowledged
 	// shortly before that or later can be lost.
-	Stored time.Time
+	Stored time.Time `json:"stored"`
 }
 
 // AcceptLoss makes the volumes of a store continue with o.Database, from what the store and that database still have.
 // It calls mark for each volume, and commits those changes together with the new log id, so that no broker serves a
-// volume that lacks them. A broker that is still running loses its volumes. AcceptLoss may be repeated.
-func AcceptLoss(ctx context.Context, o Options, mark func(fsys disk.FS, dir string) error) (all []Loss, err error) {
+// volume that lacks them. mark may correct the result. A broker that is still running loses its volumes.
+// AcceptLoss may be repeated.
+func AcceptLoss(ctx context.Context, o Options, mark func(fsys disk.FS, dir string, loss *Loss) error) (all []Loss, err error) {
 	o.setDefaults()
 	o.CheckpointBytes = -1 // There is no commit loop for which a change could wait.
 	id, err := createLog(ctx, o.Database)
 	if err != nil {
 		return nil, err
 	}
-	replaced := map[string]bool{}
-	err = eachVolume(ctx, o.Store, func(number uint32, h head) error {
-		o.Number, replaced[h.Database] = number, true
+	err = eachVolume(ctx, o.Store, func(number uint32, _ head) error {
+		o.Number = number
 		loss, err := o.acceptLoss(ctx, id, mark)
 		if err == nil {
 			all = append(all, loss)
 		}
 		return err
 	})
-	// A broker that was still running may have added a volume, whose rows must stay.
-	if err == nil {
+	if err == nil { // A broker that was still running may have added a volume.
 		err = eachVolume(ctx, o.Store, func(_ uint32, h head) error {
 			if h.Database != id {
 				return errors.New("a broker or another command has changed the store; stop it, and run the command again")
@@ -124,15 +122,10 @@ func AcceptLoss(ctx context.Context, o Options, mark func(fsys disk.FS, dir stri
 			return nil
 		})
 	}
-	for _, old := range slices.Sorted(maps.Keys(replaced)) {
-		if err == nil && old != "" {
-			err = objects.Retry(ctx, func() error { return o.Database.Drop(ctx, old) })
-		}
-	}
 	return all, err
 }
 
-func (o *Options) acceptLoss(ctx context.Context, id string, mark func(disk.FS, string) error) (loss Loss, err error) {
+func (o *Options) acceptLoss(ctx context.Context, id string, mark func(disk.FS, string, *Loss) error) (loss Loss, err error) {
 	lock, err := clearCache(o.Local, o.Dir)
 	if err != nil {
 		return loss, err
@@ -163,20 +156,38 @@ func (o *Options) acceptLoss(ctx context.Context, id string, mark func(disk.FS, 
 		err = v.completeSplit(ctx)
 	}
 	if err == nil {
-		err = mark(v.Background(), o.Dir)
+		err = mark(v.Background(), o.Dir, &loss)
 	}
 	if err != nil {
 		return loss, err
 	}
 	b := changeSet{changes: changesOf(rows).changes}
 	b.changes.join(v.mu.changes)
+	former, last := logdb.Key{Log: log.head.Database, Volume: o.Number}, log.head.Row
+	if len(rows) > 0 {
+		last = rows[len(rows)-1].Mark
+	}
 	log.head.Database = id
 	if _, err := log.append(ctx, b); err != nil {
+		return loss, err
+	}
+	if err := eraseRows(ctx, o.Database, former, last); err != nil {
 		return loss, err
 	}
 	// Brokers then do not wait for this owner.
 	_, err = fence(ctx, o.Store, o.Number, noOwner, limitTries(func(h head) (head, error) { return h, nil }))
 	return loss, err
+}
+
+// eraseRows deletes the data of a sequence that the store no longer uses, up to the last row that the store has. Later
+// rows belong to another store if this one is a copy.
+func eraseRows(ctx context.Context, db logdb.Database, k logdb.Key, last logdb.Mark) error {
+	rows, err := readRows(ctx, db, k, 0)
+	rows = slices.DeleteFunc(rows, func(r logdb.Row) bool { return r.Number > last.Number })
+	if err != nil || len(rows) == 0 {
+		return err
+	}
+	return objects.Retry(ctx, func() error { return db.Trim(ctx, k, rows[len(rows)-1].Mark) })
 }
 
 // lastStored returns the modification time of the newest log object that is not a fence, or zero.

@@ -230,12 +230,15 @@ func TestNewOwnerNoticesLostRows(t *testing.T) {
 		o.Seen = func(context.Context, logdb.Key) (logdb.Mark, error) { return seen, nil }
 		wantRefused(t, o, ErrRowsLost)
 		wantRefused(t, tailOptions(store, standby), ErrRowsLost)
-		acceptLoss(t, store, standby)
+		if acceptLoss(t, store, standby); len(standby.Data()) > 0 {
+			t.Error("the rows of the former log id still have data")
+		}
 		wantText(t, openTail(t, tailOptions(store, standby)).FS(), "replicated")
 	})
 }
 
-// TestTailWithRestoredStore checks that rows are not applied to an older log, which lacks the rows before them.
+// TestTailWithRestoredStore checks that rows are not applied to an older log, which lacks the rows before them. That
+// may be a copy, so the original must remain unharmed.
 func TestTailWithRestoredStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, db := objects.NewMem(), logdb.NewMem()
@@ -244,8 +247,11 @@ func TestTailWithRestoredStore(t *testing.T) {
 		mustWrite(t, v, "trimmed")
 		<-time.After(3 * bundleInterval)
 		mustWrite(t, v, "in a row")
-		kill(v)
 		wantRefused(t, tailOptions(backup, db), ErrRowsLost)
+		acceptLoss(t, backup, db)
+		must(t, v.ConfirmOwnership(t.Context()))
+		kill(v)
+		wantText(t, openTail(t, tailOptions(store, db)).FS(), "in a row")
 	})
 }
 
@@ -421,7 +427,7 @@ func TestBackgroundWritesArePaced(t *testing.T) {
 	})
 }
 
-func markLoss(fsys disk.FS, dir string) error {
+func markLoss(fsys disk.FS, dir string, _ *Loss) error {
 	return disk.WriteFileSynced(fsys, filepath.Join(dir, "marked"), nil)
 }
 

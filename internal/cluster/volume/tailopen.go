@@ -105,28 +105,36 @@ func rowsAfter(k logdb.Key, rows []logdb.Row, after logdb.Mark) ([]logdb.Row, er
 }
 
 // fenceRows ends the former owner's rows with a fence of the given epoch, and returns all rows after the log (rule 1 of
-// tail.go). The last is the fence.
-func fenceRows(ctx context.Context, db logdb.Database, l *objectLog) ([]logdb.Row, error) {
-	k, epoch := logdb.Key{Log: l.head.Database, Volume: l.number}, l.head.Epoch
-	var newest logdb.Mark
-	var found bool
-	err := objects.Retry(ctx, func() (err error) {
-		newest, found, err = db.Fence(ctx, k, epoch)
+// tail.go). The last is the fence. It changes nothing unless the rows continue the log, because they may be those of
+// another store, of which this one is a copy.
+func fenceRows(ctx context.Context, db logdb.Database, l *objectLog) (rows []logdb.Row, err error) {
+	k, last := logdb.Key{Log: l.head.Database, Volume: l.number}, l.head.Row
+	readMore := func() error {
+		more, err := readRows(ctx, db, k, last.Number)
+		if err == nil {
+			more, err = rowsAfter(k, more, last)
+		}
+		if rows = append(rows, more...); len(more) > 0 {
+			last = more[len(more)-1].Mark
+		}
 		return err
-	})
-	if err != nil {
+	}
+	if err := readMore(); err != nil {
 		return nil, err
 	}
-	rows, err := readRows(ctx, db, k, l.head.Row.Number)
+	err = objects.Retry(ctx, func() error {
+		_, _, err := db.Fence(ctx, k, l.head.Epoch)
+		return err
+	})
 	if err == nil {
-		rows, err = rowsAfter(k, rows, l.head.Row)
+		err = readMore()
 	}
 	if err != nil {
 		return nil, err
 	}
 	// If the cause is a later owner, the caller finds its fence in the store.
-	if len(rows) == 0 || rows[len(rows)-1].Mark != newest || newest.Epoch != epoch || len(rows[len(rows)-1].Data) > 0 {
-		return nil, rowsLost(k, "the store is in epoch %d, but %s", epoch, describeNewest(newest, found))
+	if len(rows) == 0 || last.Epoch != l.head.Epoch || len(rows[len(rows)-1].Data) > 0 {
+		return nil, rowsLost(k, "the store is in epoch %d, but %s", l.head.Epoch, describeNewest(last, true))
 	}
 	return rows, nil
 }

@@ -107,7 +107,7 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 			}
 		}
 		err = disk.CopyTree(to, toDir, recovered, from.dir, func(path string) bool {
-			return path == node.LockName || path == node.LabelName || path == catalog.RestoredName
+			return path == node.LockName || path == node.LabelName || path == catalog.RestoredName || path == node.LossName
 		})
 		if err := cmp.Or(lock.verify(), err); err != nil {
 			return err
@@ -277,6 +277,9 @@ func (o *ExportOptions) copyVolume(ctx context.Context, from volume.Options, mar
 	}
 	return volume.Export(ctx, from, func(copied disk.FS) error {
 		if err := mark(); err != nil {
+			return err
+		}
+		if err := node.RefuseUnfinishedLoss(copied, from.Dir); err != nil {
 			return err
 		}
 		if err := o.Finish(copied, from.Dir); err != nil {

@@ -79,7 +79,9 @@ func TestStoreWithDatabase(t *testing.T) {
 
 		db = logdb.NewMem()
 		o.Database = db
-		_, err = volume.AcceptLoss(ctx, o, func(fsys disk.FS, dir string) error { return fsys.MkdirAll(dir + "/marked") })
+		_, err = volume.AcceptLoss(ctx, o, func(fsys disk.FS, dir string, _ *volume.Loss) error {
+			return fsys.MkdirAll(dir + "/marked")
+		})
 		u.do(err)
 		u = open()
 		compare(u, "/volume_0", memTable(db))
