@@ -51,6 +51,7 @@ rules:
 .PHONY: postgres-test
 postgres-test:
 	OTTLA_TEST_POSTGRES=1 $(GO) test -count 1 ./internal/cluster/logdb/postgres
+	OTTLA_TEST_POSTGRES=1 $(GO) test -count 1 -run WithPostgres ./internal/node
 
 lint:
 	$(GO) vet ./...

@@ -18,11 +18,13 @@ var errDatabaseFails = errors.New("the database is away (injected)")
 var databaseFaults = []volumeFault{
 	{"database cut", func(h *volumeHistory, id int32) { h.c.cutDatabase(id) }},
 	{"database outage", func(h *volumeHistory, _ int32) { h.c.interruptDatabase(h.rng.IntN(2) == 0) }},
-	{"bad database", func(h *volumeHistory, _ int32) {
-		h.c.note("lose and delay requests to the database")
-		h.c.o.database.SetFaults(12, h.rng.Uint64(), 3*time.Second)
-	}},
+	badDatabase,
 }
+
+var badDatabase = volumeFault{"bad database", func(h *volumeHistory, _ int32) {
+	h.c.note("lose and delay requests to the database")
+	h.c.o.database.SetFaults(12, h.rng.Uint64(), 3*time.Second)
+}}
 
 var lastingDatabaseFaults = []lastingFault{
 	{"database cut", untilEnd(func(h *volumeHistory, id int32) { h.c.cutDatabase(id) }), true},
@@ -73,7 +75,10 @@ func (h *volumeHistory) anyLastingFault() lastingFault {
 func TestFastLogHistories(t *testing.T) {
 	for seed := uint64(1); seed <= longtest.Or[uint64](1, 40); seed++ {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
-			withVolumeHistoryOn(t, logdb.NewMem(), seed, newTally(), func(h *volumeHistory) { h.injectRandomly(longtest.Or(4, 20)) })
+			withVolumeHistoryOn(t, logdb.NewMem(), seed, newTally(), func(h *volumeHistory) {
+				h.inject(badDatabase, 0) // a short history may draw no fault of the database
+				h.injectRandomly(longtest.Or(4, 20))
+			})
 		})
 	}
 }

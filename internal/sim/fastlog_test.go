@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/logdb"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/volume"
@@ -144,7 +145,8 @@ func TestFastLogAcknowledgesWithoutUpload(t *testing.T) {
 func TestFastLogOutageOfDatabase(t *testing.T) {
 	withFastLog(t, simOptions{brokers: 3, database: logdb.NewMem()}, func(f *fastLog) {
 		epochs := f.epochs()
-		for i, outage := range []time.Duration{7 * time.Second, 12 * time.Second, 40 * time.Second, 41 * time.Second} {
+		for i, seconds := range longtest.Or([]int{7, 40}, []int{3, 4, 5, 6, 7, 8, 9, 10, 12, 15, 40, 41, 300}) {
+			outage := time.Duration(seconds) * time.Second
 			f.interruptDatabase(i%2 == 0)
 			if f.write(0) == nil {
 				f.t.Error("a batch was acknowledged without the database")
@@ -200,11 +202,12 @@ func TestFastLogOutageOfStore(t *testing.T) {
 }
 
 func TestFastLogBrokerWithoutDatabase(t *testing.T) {
+	victims := longtest.Or(map[string][]int32{"cut": {1}, "wrong": {2}}, map[string][]int32{"cut": {1, 2}, "wrong": {1, 2}})
 	for name, fault := range map[string]func(*fastLog, int32){
 		"cut":   func(f *fastLog, id int32) { f.cutDatabase(id) },
 		"wrong": func(f *fastLog, id int32) { f.useDatabase(id, logdb.NewMem()) },
 	} {
-		for _, victim := range []int32{1, 2} {
+		for _, victim := range victims[name] {
 			t.Run(fmt.Sprint(name, victim), func(t *testing.T) {
 				withFastLog(t, simOptions{brokers: 2, database: logdb.NewMem()}, func(f *fastLog) {
 					fault(f, victim)
@@ -320,8 +323,14 @@ func TestFastLogRefusesToStart(t *testing.T) {
 	})
 }
 
+// TestFastLogForgottenBrokers has an owner of each kind of volume, and a standby that is never asked to serve.
 func TestFastLogForgottenBrokers(t *testing.T) {
 	withFastLog(t, simOptions{brokers: 2, mayExit: true}, func(f *fastLog) {
+		if err := member.Drain(f.t.Context(), f.store, 4); err != nil {
+			f.t.Fatal(err)
+		}
+		f.start(4)
+		f.awaitServing(4)
 		db := logdb.NewMem()
 		f.useDatabase(3, db)
 		f.start(3)
@@ -332,6 +341,7 @@ func TestFastLogForgottenBrokers(t *testing.T) {
 		f.start(3)
 		f.awaitExit(1, volume.ErrNoDatabase)
 		f.awaitExit(2, volume.ErrNoDatabase)
+		f.awaitExit(4, volume.ErrNoDatabase)
 		f.writeAll(failoverMax)
 		f.checkRecords()
 	})

@@ -98,3 +98,13 @@ func TestNeighboursAreOnDifferentBrokers(t *testing.T) {
 		}
 	}
 }
+
+// In an outage of the store or the database, the brokers report it one after another.
+func TestFirstBrokerToBeStuckKeepsItsVolumes(t *testing.T) {
+	f := newFleet(t, 1)
+	f.join(2)
+	f.growth, f.complete = []uint32{1, 4}, true
+	f.settle([]int{2, 2}, 0, 4)
+	f.brokers[2].Health.Stuck = "log"
+	f.settle([]int{2, 2}, 0, 0)
+}
