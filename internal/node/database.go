@@ -262,14 +262,20 @@ func (d *database) entry() *member.Database {
 	}
 	shorten := func(s string) string { return strings.ToValidUTF8(s[:min(len(s), databaseTextBytesMax)], "") }
 	e, err := &member.Database{Address: shorten(d.address)}, d.problem()
+	unusable := err != nil
 	if d.server != nil {
 		if server, known := d.server.Server(); known {
 			e.Version, e.SynchronousStandby = server.Version, server.SynchronousStandby
 		}
+		// A server may pass the checks, but reject the rows of volumes. The broker remains fit, because the volumes
+		// would otherwise move from one broker to the next.
+		if since, failure := d.server.Failing(); err == nil && time.Since(since) >= databaseStuckAfter {
+			err = failure
+		}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err == nil && len(d.lost) > 0 {
+	if len(d.lost) > 0 && !unusable {
 		err = d.lost[slices.Min(slices.Collect(maps.Keys(d.lost)))].err
 	}
 	if err != nil {

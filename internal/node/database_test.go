@@ -44,7 +44,7 @@ func pageOf(t *testing.T, url string) string {
 	return string(text)
 }
 
-// TestBrokerWithPostgres checks what a broker shows of a database that works, and of one that is away.
+// TestBrokerWithPostgres checks what a broker shows of a database that works, is away, or rejects commits.
 func TestBrokerWithPostgres(t *testing.T) {
 	if os.Getenv("OTTLA_TEST_POSTGRES") == "" {
 		t.Skip("OTTLA_TEST_POSTGRES is not set")
@@ -93,6 +93,20 @@ func TestBrokerWithPostgres(t *testing.T) {
 	must(db.StartPrimary(ctx))
 	must(client.ProduceSync(ctx, kgo.StringRecord("after")).FirstErr())
 	await("ottla_database_usable 1")
+
+	// The constraint rejects commits, but not probes.
+	_, err = db.Query(ctx, "ALTER TABLE ottla_log ADD CONSTRAINT only_probes CHECK (data = '') NOT VALID")
+	must(err)
+	produced := make(chan error, 1)
+	client.Produce(ctx, kgo.StringRecord("rejected"), func(_ *kgo.Record, err error) { produced <- err })
+	poll(t, "the rejection in the heartbeat", func() bool {
+		entries, err := member.Entries(ctx, store)
+		must(err)
+		return strings.Contains(entries[0].Database.Problem, "only_probes")
+	})
+	_, err = db.Query(ctx, "ALTER TABLE ottla_log DROP CONSTRAINT only_probes")
+	must(err)
+	must(<-produced)
 	if n := strings.Count(log.String(), "has no synchronous standby"); n != 1 {
 		t.Errorf("%d warnings about the standby, want 1", n)
 	}
