@@ -188,7 +188,11 @@ func (n *Node) unready(h *home) error {
 	if err := h.refusing(); err != nil {
 		return fmt.Errorf("writes are temporarily rejected, but reads still work: %w", err)
 	}
-	if n.requests != nil && n.requests.Failing() >= storeFailsMax {
+	limit := storeFailsMax
+	if h.volume != nil {
+		limit = max(limit, h.volume.Outlasts())
+	}
+	if n.requests != nil && n.requests.Failing() >= limit {
 		return fmt.Errorf("requests to the object store have been failing for %s; writes cannot be acknowledged", n.requests.Failing().Round(time.Second))
 	}
 	if h.volume != nil {

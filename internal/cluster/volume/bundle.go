@@ -177,7 +177,14 @@ func (v *Volume) trim() error {
 // closeTail tries to leave no changes in the database, so that a stopped cluster has all its data in the store.
 func (v *Volume) closeTail() {
 	defer time.AfterFunc(closeBundleMax, v.cancel).Stop()
-	if v.awaitBundles() == nil {
+	switch err := v.awaitBundles(); {
+	case err == nil:
 		_ = v.trim() // The next owner does it otherwise.
+	case errors.Is(err, ErrLost): // The new owner has the rows.
+	default: // The process still exits with 0, so nothing else shows that the store alone is incomplete.
+		if bytes, _ := v.Unbundled(); bytes > 0 {
+			v.o.Logger.Warn("closed a volume whose last commits are only in the database; keep that until a broker has served it again",
+				"bytes", bytes)
+		}
 	}
 }

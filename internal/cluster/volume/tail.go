@@ -101,6 +101,14 @@ func (v *Volume) Unbundled() (bytes int64, age time.Duration) {
 	return v.tail.bytes, time.Since(v.tail.queue[0].at)
 }
 
+// Outlasts returns for how long the volume can keep committing while the store fails. It is 0 without a database.
+func (v *Volume) Outlasts() time.Duration {
+	if v.tail == nil {
+		return 0
+	}
+	return tailAgeMax
+}
+
 // commitToTail makes a commit durable, as a row if it fits. It is called by the commit loop.
 func (v *Volume) commitToTail(b changeSet) error {
 	t := v.tail
