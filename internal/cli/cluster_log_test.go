@@ -11,11 +11,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"ottla/internal/base/disk"
 	"ottla/internal/cluster/logdb"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/node"
 	"ottla/internal/node/clustertool"
 	"ottla/internal/node/config"
 )
@@ -186,6 +189,56 @@ func TestCommandsWithRows(t *testing.T) {
 		exports("--log b", "changed", true)
 		s.run("cluster check --log a", 1, "is the wrong one")
 	})
+}
+
+func TestMoveLogRefusesUnfinishedImport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTestStore(t, disk.NewMem())
+		s.withDatabases()
+		o := volume.Options{Store: s, Local: disk.NewMem(), Dir: "/copy", Level: 2, Interval: -1}
+		if volume.ImportAll(t.Context(), o, 1, func(uint32, disk.FS, string) error { return context.Canceled }) == nil {
+			t.Fatal("the import was not interrupted")
+		}
+		s.run("cluster move-log --log a --yes", 1, "unfinished import", "nothing was changed")
+		s.must(volume.ImportAll(t.Context(), o, 1, func(uint32, disk.FS, string) error { return nil }))
+	})
+}
+
+// TestDatabaseAheadOfStore uses a copy of a store whose original has since trimmed its rows.
+func TestDatabaseAheadOfStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, old := newTestStore(t, disk.NewMem()), newTestStore(t, disk.NewMem())
+		a, _ := s.withDatabases()
+		old.databases = s.databases
+		s.split(2)
+		s.run("cluster move-log --log a --yes", 0)
+		s.must(os.CopyFS(filepath.Join(old.dir, "log"), os.DirFS(filepath.Join(s.dir, "log"))))
+		v, err := volume.Open(t.Context(), volume.Options{Store: s, Database: a, Local: disk.NewMem(), Dir: "/copy", Interval: -1})
+		s.must(err)
+		s.must(disk.WriteFileSynced(v.FS(), "/copy/row", nil))
+		<-time.After(time.Minute)
+		s.must(v.Close(t.Context()))
+		s.run("cluster status --log a", 0, "and fits")
+		old.run("cluster status --log a", 0, "the store may have been restored")
+		old.run("cluster move-log --log a --accept-loss", 2, "lacks the rows of volume 0")
+	})
+}
+
+func TestCheckAfterLossWithTransactions(t *testing.T) {
+	t.Parallel()
+	s := newTestStore(t, disk.NewMem())
+	s.withDatabases()
+	n, err := node.Start(t.Context(), node.Options{FS: s.fs, Config: s.config("listeners=127.0.0.1:0")})
+	s.must(err)
+	client, err := kgo.NewClient(kgo.SeedBrokers(n.Addr()), kgo.TransactionalID("t"))
+	s.must(err)
+	_, _, err = client.ProducerID(t.Context())
+	client.Close()
+	s.must(errors.Join(err, n.Stop(t.Context())))
+	s.run("cluster import data --log a", 0)
+	s.run("cluster check --log a", 0, "2 group entries")
+	s.run("cluster move-log --log b --accept-loss --yes", 0)
+	s.run("cluster check --log b", 0, " 0 problems")
 }
 
 func TestSourcesOfTheURL(t *testing.T) {

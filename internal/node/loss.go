@@ -69,6 +69,7 @@ func AcceptLoss(ctx context.Context, o volume.Options) (a AcceptedLoss, err erro
 			return err
 		},
 		func() error { return catalog.SkipLost(r.dirs, transactor.Topic) },
+		func() error { return r.dropOrphans(ctx) },
 		r.unmark)
 	return a, err
 }
@@ -130,9 +131,19 @@ func (r *lossRepair) open(ctx context.Context, all []volume.Loss) error {
 	return nil
 }
 
-// settle ends the open transactions. As in recoverTornWrites, nothing runs that depends on the brokers' configuration.
-func (r *lossRepair) settle(ctx context.Context) (s transactor.Settled, err error) {
+// openHome opens the logs of a volume. As in recoverTornWrites, nothing runs that depends on the brokers'
+// configuration. The caller must close the result, also after an error.
+func (r *lossRepair) openHome(ctx context.Context, i int) (*home, error) {
 	c := config.Default().With(map[string]string{"log.free.disk.min.bytes": "0"})
+	v, share := r.volumes[i], r.volumes[i].Share()
+	h := newHome(homeOptions{
+		config: c, fs: v.FS(), dir: r.dirs[i].Path, logger: r.o.Logger.With("volume", share.Number), share: share, volume: v,
+	}, metrics.New())
+	return h, runSteps(ctx, h.lockDirectory, h.finishImport, h.openState, h.openProducers, h.attach)
+}
+
+// settle ends the open transactions.
+func (r *lossRepair) settle(ctx context.Context) (s transactor.Settled, err error) {
 	var homes []*home
 	defer func() {
 		for _, h := range homes {
@@ -141,13 +152,9 @@ func (r *lossRepair) settle(ctx context.Context) (s transactor.Settled, err erro
 	}()
 	var all []*partition.Partition
 	for i, v := range r.volumes {
-		share := v.Share()
-		h := newHome(homeOptions{
-			config: c, fs: v.FS(), dir: r.dirs[i].Path, logger: r.o.Logger.With("volume", share.Number), share: share, volume: v,
-		}, metrics.New())
-		homes = append(homes, h)
-		if err := runSteps(ctx, h.lockDirectory, h.finishImport, h.openState, h.openProducers, h.attach); err != nil {
-			return s, fmt.Errorf("volume %d: %w", share.Number, err)
+		h, err := r.openHome(ctx, i)
+		if homes = append(homes, h); err != nil {
+			return s, fmt.Errorf("volume %d: %w", v.Share().Number, err)
 		}
 		for _, t := range h.catalog.Topics() {
 			if !t.Import.ReadOnly { // the transactions in a running copy are those of its source
@@ -156,6 +163,24 @@ func (r *lossRepair) settle(ctx context.Context) (s transactor.Settled, err erro
 		}
 	}
 	return transactor.Settle(ctx, all, r.o.Logger)
+}
+
+// dropOrphans removes the state of the partitions that the repair has removed, which a check would report as a problem.
+func (r *lossRepair) dropOrphans(ctx context.Context) error {
+	for i, v := range r.volumes {
+		h, err := r.openHome(ctx, i)
+		if err == nil {
+			err = h.openGroupsStore()
+		}
+		if err == nil {
+			h.dropOrphans()
+			err = errors.Join(h.cold.Flush(), h.groupsCold.Flush())
+		}
+		if err = errors.Join(err, h.close(ctx)); err != nil {
+			return fmt.Errorf("volume %d: %w", v.Share().Number, err)
+		}
+	}
+	return nil
 }
 
 func (r *lossRepair) unmark() error {

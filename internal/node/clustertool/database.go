@@ -109,23 +109,17 @@ func (v storedVolume) checkSeen(heartbeats []member.Entry, last logdb.Mark) erro
 	return nil
 }
 
-// checkRows returns ErrRowsLost if db lacks a row of v that the store or a heartbeat has.
+// checkRows returns ErrRowsLost if the rows in db do not continue the log of v, or lack one that a heartbeat has.
 func (v storedVolume) checkRows(ctx context.Context, store objects.Store, db logdb.Database, heartbeats []member.Entry) error {
 	if !v.inDatabase() {
 		return nil
 	}
-	if err := volume.CheckDatabase(ctx, store, db, v.Number); err != nil {
-		return err
-	}
-	var newest logdb.Mark
-	err := objects.Retry(ctx, func() (err error) {
-		newest, _, err = db.Newest(ctx, logdb.Key{Log: v.last.Database, Volume: v.Number})
-		return err
-	})
+	// The newest row alone would not show that the database is ahead of a restored or copied store.
+	_, tail, err := volume.ReadTail(ctx, store, db, v.Number)
 	if err != nil {
 		return err
 	}
-	return v.checkSeen(heartbeats, newest)
+	return v.checkSeen(heartbeats, tail.Last)
 }
 
 // findLostRows returns the volumes whose rows db lacks, and the ErrRowsLost of the first.

@@ -74,6 +74,35 @@ func (o MoveOptions) start(ctx context.Context) (m move, err error) {
 	return m, nil
 }
 
+// checkReadable fails if volume 0 cannot be opened, above all after an interrupted import. That could not be repeated
+// after the move, because an import uses no database.
+func (m *move) checkReadable(ctx context.Context) error {
+	temp, err := m.makeTemp()
+	if err != nil {
+		return err
+	}
+	_, end, err := volume.Inspect(ctx, m.volumeOptions(temp))
+	if err == nil {
+		err = end()
+	}
+	return errors.Join(err, m.FS.RemoveAll(temp))
+}
+
+func (m *move) makeTemp() (string, error) {
+	temp, err := disk.MakeTemp(m.FS, os.TempDir(), "ottla-move-log")
+	if err != nil {
+		return "", fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w", err)
+	}
+	return temp, nil
+}
+
+func (m *move) volumeOptions(temp string) volume.Options {
+	return volume.Options{
+		Store: m.store, Database: m.Database, Local: disk.NewUnsynced(m.FS), Dir: filepath.Join(temp, "volume"),
+		CacheBytes: inspectionBytes, SecretPrefix: catalog.LogName, Logger: m.Logger,
+	}
+}
+
 // confirm returns nil if no broker runs, and the operator agrees. A broker that it misses only loses its volumes.
 func (m *move) confirm(ctx context.Context) error {
 	var s ClusterStatus
@@ -120,6 +149,9 @@ func MoveLog(ctx context.Context, o MoveOptions) (moved bool, err error) {
 	case len(notMoved(m.volumes)) == 0:
 		return false, nil
 	}
+	if err := m.checkReadable(ctx); err != nil {
+		return false, fmt.Errorf("%w; nothing was changed", err)
+	}
 	if err := m.confirm(ctx); err != nil {
 		return false, err
 	}
@@ -139,18 +171,15 @@ func AcceptLoss(ctx context.Context, o MoveOptions) (all node.AcceptedLoss, err 
 	if !slices.ContainsFunc(m.volumes, storedVolume.inDatabase) {
 		return all, fmt.Errorf("%s has never used a database, so there is no loss to accept; omit --accept-loss", o.Location)
 	}
-	temp, err := disk.MakeTemp(o.FS, os.TempDir(), "ottla-move-log")
+	temp, err := m.makeTemp()
 	if err != nil {
-		return all, fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w", err)
+		return all, err
 	}
 	defer func() { err = errors.Join(err, o.FS.RemoveAll(temp)) }()
 	if err := m.confirm(ctx); err != nil {
 		return all, err
 	}
-	all, err = node.AcceptLoss(ctx, volume.Options{
-		Store: m.store, Database: o.Database, Local: disk.NewUnsynced(o.FS), Dir: filepath.Join(temp, "volume"),
-		CacheBytes: inspectionBytes, SecretPrefix: catalog.LogName, Logger: o.Logger,
-	})
+	all, err = node.AcceptLoss(ctx, m.volumeOptions(temp))
 	if err != nil {
 		err = fmt.Errorf("failed to accept the loss in %s: %w; run the command again before you start a broker", o.Location, err)
 	}
