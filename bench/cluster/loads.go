@@ -33,7 +33,7 @@ const (
 	// Kafka is warm once its compilers have taken at most compilerShareMax of a core for warmStep.
 	warmStep, compilerShareMax = 5 * time.Second, 0.05
 	// bareBytes is about the size of a commit with one small record.
-	bareInserts, bareBytes = 500, 256
+	bareInserts, bareBytes = 2500, 256
 )
 
 // load is a row of the table.
@@ -116,7 +116,11 @@ func (s *system) measureRow(ctx context.Context, c clients, l load) (r result, e
 		return r, fmt.Errorf("failed to create the topic: %w", err)
 	}
 	r, err = s.runClient(ctx, c.command(l, s.addresses), l)
-	r.InsertSeconds = insert.Seconds()
+	if err == nil && insert > 0 { // It also drifts, so the reference is the mean of before and after.
+		var after time.Duration
+		after, err = s.timeInsert(ctx)
+		r.InsertSeconds = (insert + after).Seconds() / 2
+	}
 	return r, errors.Join(err, s.admin(ctx, func(ctx context.Context, admin *kadm.Client) error {
 		_, err := admin.DeleteTopic(ctx, l.name)
 		return err

@@ -174,7 +174,7 @@ var rules = []rule{
 	{
 		name: "postgres: 7 a session commits synchronously", file: "cluster/logdb/postgres/conn.go",
 		old:     "batch.ExecPrepared(s.name, s.args, binaryFormat, binaryFormat)",
-		patched: "if OFF && s.statement == configureSQL { batch.ExecParams(\"SELECT false, false, true\", nil, nil, nil, binaryFormat) } else { OLD }",
+		patched: "if OFF && (s.statement == configureSQL || s.statement == sessionSQL) { batch.ExecParams(\"SELECT false, false, true\", nil, nil, nil, binaryFormat) } else { OLD }",
 		pkg:     "cluster/logdb/postgres", test: "TestCancelledCommit", damage: "has a known outcome",
 	},
 	{

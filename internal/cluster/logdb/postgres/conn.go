@@ -10,19 +10,24 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Each transaction starts with these two statements. They override the defaults of the role, the database and the URL.
-// Settings of the session would not do, because a pooler may run each transaction in another one.
+// settingsSQL overrides the defaults of the role, the database and the URL. The argument is whether that applies only to
+// the transaction. A table that is nearly empty has statistics that favor a scan of all its dead rows.
+const settingsSQL = `set_config('synchronous_commit',
+		CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END, %[1]t),
+	set_config('client_min_messages', 'warning', %[1]t),
+	set_config('statement_timeout', '30s', %[1]t), set_config('lock_timeout', '0', %[1]t),
+	set_config('enable_seqscan', 'off', %[1]t), set_config('enable_bitmapscan', 'off', %[1]t),
+	set_config('plan_cache_mode', 'force_generic_plan', %[1]t)`
+
 var (
-	isolateSQL = newStatement(`SET transaction_isolation = 'read committed'`)
-	// A table that is nearly empty has statistics that favor a scan of all its dead rows.
+	// A transaction starts with these two statements, because a pooler may run each one in another session.
+	isolateSQL   = newStatement(`SET transaction_isolation = 'read committed'`)
 	configureSQL = newStatement(`SELECT pg_is_in_recovery(), current_setting('transaction_read_only')::bool,
-		current_setting('fsync')::bool, current_setting('synchronous_standby_names') <> '',
-		set_config('synchronous_commit',
-			CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END, true),
-		set_config('client_min_messages', 'warning', true),
-		set_config('statement_timeout', '30s', true), set_config('lock_timeout', '0', true),
-		set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
-		set_config('plan_cache_mode', 'force_generic_plan', true)`)
+		current_setting('fsync')::bool, current_setting('synchronous_standby_names') <> '', ` + fmt.Sprintf(settingsSQL, true))
+	// They would add a tenth to a small commit. So sessionSQL configures the session instead, if that is the one
+	// with which the connection has started. Poolers invent the process id that they report at the start.
+	sessionSQL = newStatement(`SELECT set_config('default_transaction_isolation', 'read committed', false), ` +
+		fmt.Sprintf(settingsSQL, false) + ` WHERE pg_backend_pid() = $1::integer`)
 )
 
 // marker starts each statement, so that startSQL recognizes the requests of other brokers.
@@ -60,6 +65,8 @@ type conn struct {
 	server   Server
 	host     string // as in the URL, with the port
 	prepared map[*statement]bool
+	checked  bool // server was updated since it was last published
+	direct   bool // sessionSQL has taken effect
 	// unreplicated reports that the current transaction has stopped waiting for the standby.
 	unreplicated bool
 
@@ -88,14 +95,25 @@ func (c *conn) checkServer(values [][]byte) error {
 	case !fsync:
 		return errNoFsync
 	}
-	c.server.SynchronousStandby = isTrue(3)
+	c.server.SynchronousStandby, c.checked = isTrue(3), true
 	return nil
 }
 
-// transact runs the steps as one transaction, in one round trip once they are prepared. It reports whether the last
-// one has affected a row.
+// transact checks the server, and runs the steps as one transaction, in one round trip once they are prepared. It
+// reports whether the last one has affected a row.
 func (c *conn) transact(ctx context.Context, steps ...step) (affected bool, err error) {
-	steps = append([]step{{statement: isolateSQL}, {statement: configureSQL, row: c.checkServer}}, steps...)
+	return c.run(ctx, append([]step{{statement: isolateSQL}, {statement: configureSQL, row: c.checkServer}}, steps...))
+}
+
+// transactQuickly is like transact, but may leave the check to other requests, of which DB.watch makes one regularly.
+func (c *conn) transactQuickly(ctx context.Context, steps ...step) (affected bool, err error) {
+	if c.direct {
+		return c.run(ctx, steps)
+	}
+	return c.transact(ctx, steps...)
+}
+
+func (c *conn) run(ctx context.Context, steps []step) (affected bool, err error) {
 	var batch pgconn.Batch
 	for _, s := range steps {
 		if s.name == "" {

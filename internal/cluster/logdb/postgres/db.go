@@ -211,7 +211,10 @@ func (db *DB) try(ctx context.Context, r request, run func(*attempt) error) (fre
 	defer a.timeout.Stop()
 	switch err = run(a); {
 	case err == nil:
-		db.setServer(c.server)
+		if c.checked { // Otherwise c.server may be outdated.
+			c.checked = false
+			db.setServer(c.server)
+		}
 		return true, nil
 	case ctx.Err() != nil:
 		db.doubt.Store(true)

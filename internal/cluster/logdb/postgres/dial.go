@@ -96,7 +96,8 @@ func (s settings) dialHost(ctx context.Context, host string, r route) (_ *conn, 
 		if pg.ParameterStatus("in_hot_standby") == "on" { // A standby may reject even the check.
 			return errStandby
 		}
-		if _, err := c.transact(ctx); err != nil {
+		var err error
+		if c.direct, err = c.transact(ctx, step{statement: sessionSQL, args: [][]byte{integer(pg.PID())}}); err != nil {
 			return err
 		}
 		if err := pg.Exec(ctx, startSQL).Close(); !isRejection(err) { // A hosted server may forbid it.

@@ -133,7 +133,7 @@ func (db *DB) Append(ctx context.Context, k logdb.Key, after logdb.Mark, epoch i
 	began, added := time.Now(), false
 	r := request{kind: "append", limit: requestMax + time.Duration(len(data))*time.Second>>20}
 	err := db.do(ctx, r, func(a *attempt) (err error) {
-		added, err = a.transact(a.ctx, appendSQL.of(k, bigint(after.Number), integer(after.Epoch), integer(epoch), data, queueKey(k)))
+		added, err = a.transactQuickly(a.ctx, appendSQL.of(k, bigint(after.Number), integer(after.Epoch), integer(epoch), data, queueKey(k)))
 		if a.durable = added; hasCode(err, undefinedTable) {
 			return nil
 		}
