@@ -18,13 +18,13 @@ const (
 	// pacedBytes is how much a row takes of the writes through Background, not counting the last of them.
 	pacedBytes = 128 << 10
 	// scratchBytesMax is the amount of changes without a bundle at which writes to scratch files wait.
-	scratchBytesMax = 24 << 20
+	scratchBytesMax = 2*bundleBytes + 2<<20
 )
 
 // rowPlan describes how the buffered changes differ from their row.
 type rowPlan struct {
 	omitted []span // the ranges of the changes that write to scratch files, in order
-	direct  bool   // the changes depend on such writes, so they need a bundle
+	direct  bool   // the changes need a bundle, because they depend on such writes or are too large
 	paced   int64  // the bytes that were written through Background
 }
 

@@ -14,6 +14,9 @@ import (
 const (
 	// bundleInterval is the time between two bundles, unless one is needed sooner.
 	bundleInterval = 2 * time.Second
+	// A bundle starts early once it has bundleBytes. Up to bundleObjectMax it is one object, which saves requests, unless
+	// a commit waits for it.
+	bundleBytes, bundleObjectMax = 12 << 20, 16 << 20
 	// closeBundleMax is how long Close waits for the last bundle. The next owner can write it too.
 	closeBundleMax = 5 * time.Second
 )
@@ -24,8 +27,8 @@ func (v *Volume) enqueue(b changeSet, urgent bool) {
 	defer v.mu.Unlock()
 	t := v.tail
 	t.last, t.bytes = b.row, t.bytes+b.changes.bytes
-	// A bundle of one object needs one request. Half of the limit leaves room for rows during its upload.
-	urgent = urgent || t.bytes >= min(commitBytes, v.tailLimit()/2)
+	// A quarter of the limit leaves room for rows during the upload.
+	urgent = urgent || t.bytes-t.uploading >= min(bundleBytes, v.tailLimit()/4)
 	if t.queue = append(t.queue, queued{b, time.Now(), urgent}); urgent {
 		notify(t.wake)
 	}
@@ -107,28 +110,48 @@ func (v *Volume) checkIdle() error {
 
 // nextBundle returns the commits for the next bundle, or none if it is neither due nor urgent. A checkpoint covers a
 // whole log object, so the bundle ends where one starts.
-func (v *Volume) nextBundle(due bool) []queued {
+func (v *Volume) nextBundle(due bool) (commits []queued) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	queue := v.tail.queue
-	if i := slices.IndexFunc(queue, func(q queued) bool { return q.cut != nil }); i >= 0 {
-		return slices.Clone(queue[:i+1])
+	t := v.tail
+	if i := slices.IndexFunc(t.queue, func(q queued) bool { return q.cut != nil }); i >= 0 {
+		commits = slices.Clone(t.queue[:i+1])
+	} else if due || slices.ContainsFunc(t.queue, func(q queued) bool { return q.urgent }) {
+		commits = slices.Clone(t.queue)
 	}
-	if due || slices.ContainsFunc(queue, func(q queued) bool { return q.urgent }) {
-		return slices.Clone(queue)
+	for _, q := range commits {
+		t.uploading += q.changes.bytes
 	}
-	return nil
+	return commits
+}
+
+// joinCommits returns the content of a bundle.
+func joinCommits(commits []queued) (b changeSet) {
+	var size int64
+	for _, q := range commits {
+		if size, b.count, b.row, b.cut = size+q.changes.bytes, q.count, q.row, q.cut; q.ready != nil {
+			b.ready = q.ready
+		}
+	}
+	if size > bundleObjectMax || commits[len(commits)-1].plan.direct {
+		for _, q := range commits {
+			b.changes.join(q.changes)
+		}
+		return b
+	}
+	data := make([]byte, 0, size)
+	for _, q := range commits {
+		for _, part := range q.changes.parts {
+			data = append(data, part...)
+		}
+	}
+	b.changes = changeBuffer{parts: [][]byte{data}, bytes: size}
+	return b
 }
 
 // bundle writes the first commits of the queue as one log object.
 func (v *Volume) bundle(commits []queued) error {
-	var b changeSet
-	for _, q := range commits {
-		b.changes.join(q.changes)
-		if b.count, b.row, b.cut = q.count, q.row, q.cut; q.ready != nil {
-			b.ready = q.ready
-		}
-	}
+	b := joinCommits(commits)
 	stop := v.watchOverdue()
 	err := v.appendToLog(b)
 	if stop(); err != nil {
@@ -138,6 +161,7 @@ func (v *Volume) bundle(commits []queued) error {
 	defer v.mu.Unlock()
 	t := v.tail
 	t.queue, t.bytes, t.bundled = slices.Delete(t.queue, 0, len(commits)), t.bytes-b.changes.bytes, b.row
+	t.uploading = 0
 	t.forgetScratchLocked(b.count)
 	v.mu.positions++
 	v.broadcastLocked()

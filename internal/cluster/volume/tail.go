@@ -62,10 +62,11 @@ type tail struct {
 	wake chan struct{} // wakes bundleLoop
 
 	// The remaining fields are guarded by Volume.mu.
-	last    logdb.Mark // the last row that is known to be durable; only the commit loop changes it
-	bundled logdb.Mark // head.Row of the last log object
-	queue   []queued   // the commits without a bundle, oldest first
-	bytes   int64      // the size of their changes
+	last      logdb.Mark // the last row that is known to be durable; only the commit loop changes it
+	bundled   logdb.Mark // head.Row of the last log object
+	queue     []queued   // the commits without a bundle, oldest first
+	bytes     int64      // the size of their changes
+	uploading int64      // the part of bytes that is in the bundle in progress
 	// The next fields are for background writes; see background.go.
 	plan    rowPlan          // for the buffered changes
 	scratch map[uint64]int64 // for each scratch file with writes that have no bundle, the count of changes at the last
@@ -116,7 +117,7 @@ func (v *Volume) commitToTail(b changeSet) error {
 	v.mu.Lock()
 	t.bulk = !ok
 	v.mu.Unlock()
-	if b.row = t.last; !ok {
+	if b.row, b.plan.direct = t.last, !ok; !ok {
 		v.enqueue(b, true)
 		return v.awaitBundles()
 	}

@@ -80,6 +80,7 @@ type options struct {
 	untimed     bool
 	keep        bool
 	storeParent string
+	localParent string
 }
 
 func parseFlags() (o options) {
@@ -109,6 +110,7 @@ func parseFlags() (o options) {
 	flag.BoolVar(&o.untimed, "untimed", false, "check only the limits on bytes, for a machine that is not idle")
 	flag.BoolVar(&o.keep, "keep", false, "keep the store and the local copies; the logs of a failed section are always kept")
 	flag.StringVar(&o.storeParent, "store-dir", "", "the `directory` below which the store keeps its objects, such as /dev/shm; by default it shares the disk of the brokers")
+	flag.StringVar(&o.localParent, "local-dir", "", "the `directory` below which the brokers keep their local copies; by default they share the disk of the database")
 	flag.Usage = func() {
 		fmt.Fprintln(os.Stderr, "usage: reach [FLAG...] [SECTION...]\n\nSections, with their default -partitions and -mib:")
 		for _, s := range sections {

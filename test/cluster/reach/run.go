@@ -42,6 +42,13 @@ func runSection(ctx context.Context, s section, o options) error {
 	if err != nil {
 		return err
 	}
+	localDir, err := os.MkdirTemp(cmp.Or(o.localParent, dir), "local-")
+	if err == nil {
+		err = os.Symlink(localDir, filepath.Join(dir, "local"))
+	}
+	if err != nil {
+		return err
+	}
 	r := &run{options: o, dir: dir, abort: abort}
 	go r.watchFreeSpace(ctx)
 	r.store, err = harness.StartStore(ctx, harness.StoreOptions{Kind: o.storeKind, Dir: storeDir, Delays: o.delays})
@@ -58,7 +65,7 @@ func runSection(ctx context.Context, s section, o options) error {
 	}
 	err = errors.Join(append(r.missed, err)...)
 	if !o.keep {
-		err = errors.Join(err, os.RemoveAll(storeDir), os.RemoveAll(filepath.Join(dir, "local")))
+		err = errors.Join(err, os.RemoveAll(storeDir), os.RemoveAll(localDir))
 	}
 	if err != nil || o.keep {
 		fmt.Println("kept:", dir)
