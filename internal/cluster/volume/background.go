@@ -3,6 +3,9 @@ package volume
 import (
 	"maps"
 	"slices"
+	"time"
+
+	"ottla/internal/base/timing"
 )
 
 // With a database, a commit takes a millisecond, so megabytes of background writes must not get into one. There are two
@@ -17,6 +20,12 @@ import (
 const (
 	// pacedBytes is how much a row takes of the writes through Background, not counting the last of them.
 	pacedBytes = 128 << 10
+	// pacedPacksMax is packsMax for a checkpoint beside rows.
+	pacedPacksMax = 2
+	// While rows follow each other within busyWithin, scratch files grow by scratchRate bytes a second, plus
+	// scratchFactor bytes for each byte of the rows, so that compaction keeps up with the writers. At full speed it would
+	// take the processors from the commits.
+	busyWithin, scratchRate, scratchFactor = 100 * time.Millisecond, 8 << 20, 4
 	// scratchBytesMax is the amount of changes without a bundle at which writes to scratch files wait.
 	scratchBytesMax = 2*bundleBytes + 2<<20
 )
@@ -83,6 +92,23 @@ func (v *Volume) pace(f *file, lazy bool, n int) {
 	if lazy {
 		t.plan.paced += int64(n)
 	}
+	if !scratch || t.bulk || time.Since(t.busy) >= busyWithin {
+		return
+	}
+	if t.scratchDebt += int64(n); t.scratchDebt > 0 {
+		wait := time.Duration(t.scratchDebt) * time.Second / scratchRate
+		t.scratchDebt = 0
+		v.mu.Unlock()
+		timing.Sleep(v.ctx, wait)
+		v.mu.Lock()
+	}
+}
+
+// noteCommitLocked records the row of a commit for pace. ok is false if the commit has none.
+func (t *tail) noteCommitLocked(row []byte, ok bool) {
+	if t.bulk = !ok; len(row) > 0 {
+		t.busy, t.scratchDebt = time.Now(), max(t.scratchDebt-scratchFactor*int64(len(row)), -bundleBytes)
+	}
 }
 
 // scratchWaitsLocked reports whether more writes to scratch files would soon make the other writers wait, for a bundle
@@ -90,6 +116,17 @@ func (v *Volume) pace(f *file, lazy bool, n int) {
 func (v *Volume) scratchWaitsLocked() bool {
 	return v.tail.bytes+v.mu.changes.bytes >= min(scratchBytesMax, v.tailLimit()/2) ||
 		v.mu.busy && v.o.CheckpointBytes > 0 && v.mu.bytes >= v.checkpointBytes()*3/2
+}
+
+// packConcurrency returns how many packs a checkpoint uploads at a time. While commits are rows, the writes are slow
+// enough for a few, and a burst would take the processors from the commits.
+func (v *Volume) packConcurrency(b *base) int {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.tail == nil || v.tail.bulk || b.urgent {
+		return packsMax
+	}
+	return pacedPacksMax
 }
 
 // awaitScratch blocks until the committed writes to a file are in a bundle, if it is a scratch file.

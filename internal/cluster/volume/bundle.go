@@ -127,25 +127,18 @@ func (v *Volume) nextBundle(due bool) (commits []queued) {
 
 // joinCommits returns the content of a bundle.
 func joinCommits(commits []queued) (b changeSet) {
-	var size int64
 	for _, q := range commits {
-		if size, b.count, b.row, b.cut = size+q.changes.bytes, q.count, q.row, q.cut; q.ready != nil {
+		if b.count, b.row, b.cut = q.count, q.row, q.cut; q.ready != nil {
 			b.ready = q.ready
 		}
+		b.changes.parts, b.changes.bytes = append(b.changes.parts, q.changes.parts...), b.changes.bytes+q.changes.bytes
 	}
-	if size > bundleObjectMax || commits[len(commits)-1].plan.direct {
+	if b.whole = b.changes.bytes <= bundleObjectMax && !commits[len(commits)-1].plan.direct; !b.whole {
+		b.changes = changeBuffer{}
 		for _, q := range commits {
 			b.changes.join(q.changes)
 		}
-		return b
 	}
-	data := make([]byte, 0, size)
-	for _, q := range commits {
-		for _, part := range q.changes.parts {
-			data = append(data, part...)
-		}
-	}
-	b.changes = changeBuffer{parts: [][]byte{data}, bytes: size}
 	return b
 }
 

@@ -176,6 +176,7 @@ type changeSet struct {
 	changes changeBuffer
 	count   int64 // the number of changes recorded so far, including these
 	plan    rowPlan
+	whole   bool       // the changes go into the log object, however many parts they have
 	ready   *base      // an uploaded checkpoint that takes effect with the commit, or nil
 	cut     *base      // a checkpoint that starts after the commit, or nil
 	row     logdb.Mark // the last row of the database that the commit includes or follows

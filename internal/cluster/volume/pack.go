@@ -86,8 +86,8 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 }
 
 // upload fills the data objects (packs) of a checkpoint from the files, and writes them to the store.
-func (v *Volume) upload(packs []*pack) error {
-	return fanout.UntilError(len(packs), packsMax, func(i int) error {
+func (v *Volume) upload(packs []*pack, concurrency int) error {
+	return fanout.UntilError(len(packs), concurrency, func(i int) error {
 		p := packs[i]
 		data := make([]byte, p.stored)
 		err := fanout.UntilError(len(p.ranges), packReadsMax, func(j int) error {

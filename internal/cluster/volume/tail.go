@@ -68,9 +68,11 @@ type tail struct {
 	bytes     int64      // the size of their changes
 	uploading int64      // the part of bytes that is in the bundle in progress
 	// The next fields are for background writes; see background.go.
-	plan    rowPlan          // for the buffered changes
-	scratch map[uint64]int64 // for each scratch file with writes that have no bundle, the count of changes at the last
-	bulk    bool             // the last commit was not a row, so pacing would only starve the background
+	plan        rowPlan          // for the buffered changes
+	scratch     map[uint64]int64 // for each scratch file with writes that have no bundle, the count of changes at the last
+	bulk        bool             // the last commit was not a row, so pacing would only starve the background
+	busy        time.Time        // when the last row with data was started
+	scratchDebt int64            // the bytes of scratch files that pace has yet to wait for; negative if rows have paid for more
 }
 
 // queued is a commit that waits for its bundle.
@@ -115,7 +117,7 @@ func (v *Volume) commitToTail(b changeSet) error {
 	t := v.tail
 	data, ok := b.rowData()
 	v.mu.Lock()
-	t.bulk = !ok
+	t.noteCommitLocked(data, ok)
 	v.mu.Unlock()
 	if b.row, b.plan.direct = t.last, !ok; !ok {
 		v.enqueue(b, true)

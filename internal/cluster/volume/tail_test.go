@@ -377,13 +377,12 @@ func TestScratchFile(t *testing.T) {
 			f, err := v.FS().Create(name)
 			must(t, err)
 			content := bytes.Repeat([]byte("S"), 5<<20)
-			started := time.Now()
 			for i := range 2 {
 				_, err = f.WriteAt(content[i*3<<20:min((i+1)*3<<20, len(content))], int64(i*3<<20))
-				must(t, err, writeText(v, "between"))
-			}
-			if time.Since(started) > 0 || len(db.Data()) > 1000 {
-				t.Errorf("the commits took %v, and the database has %d bytes", time.Since(started), len(db.Data()))
+				started := time.Now()
+				if must(t, err, writeText(v, "between")); time.Since(started) > 0 || len(db.Data()) > 1000 {
+					t.Errorf("the commit took %v, and the database has %d bytes", time.Since(started), len(db.Data()))
+				}
 			}
 			if rename {
 				must(t, v.FS().Rename(name, name+".done"), v.FS().SyncDir(dir))
@@ -397,6 +396,31 @@ func TestScratchFile(t *testing.T) {
 			wantText(t, next.FS(), "between")
 			if got, err := disk.ReadFile(next.FS(), name, 1<<30); !bytes.Equal(got, content) {
 				t.Errorf("rename %v: the file has %d bytes; %v", rename, len(got), err)
+			}
+		})
+	}
+}
+
+// TestScratchFileIsPaced checks that a scratch file grows slowly beside small rows, but keeps up with large ones.
+func TestScratchFileIsPaced(t *testing.T) {
+	for rowBytes, want := range map[int]time.Duration{0: 0, 1: time.Second, 512 << 10: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			o := tailOptions(objects.NewMem(), logdb.NewMem())
+			o.Scratch = func(name string) bool { return name == "scratch" }
+			v := openTail(t, o)
+			f, err := v.FS().Create(filepath.Join(dir, "scratch"))
+			must(t, err, f.Sync())
+			<-time.After(time.Second)
+			started := time.Now()
+			for at := int64(0); at < scratchRate; at += 1 << 20 {
+				if rowBytes > 0 {
+					mustWrite(t, v, strings.Repeat("x", rowBytes))
+				}
+				_, err = f.WriteAt(make([]byte, 1<<20), at)
+				must(t, err)
+			}
+			if must(t, f.Close()); time.Since(started).Round(10*time.Millisecond) != want {
+				t.Errorf("beside rows of %d bytes, the writes took %v, want %v", rowBytes, time.Since(started), want)
 			}
 		})
 	}
