@@ -227,7 +227,7 @@ var rules = []rule{
 	},
 	{
 		name: "log 4: the store fences an owner on a former primary", file: "cluster/volume/bundle.go",
-		old:     "errors.Is(err, ErrLost)",
+		old:     "v.log.confirmOwnership(ctx); errors.Is(err, ErrLost)",
 		patched: "OLD && !OFF",
 		pkg:     "cluster/volume", test: "TestTailOnFormerPrimary", damage: "the former owner got <nil>",
 	},

@@ -23,8 +23,8 @@ const (
 	// pacedPacksMax is packsMax for a checkpoint beside rows.
 	pacedPacksMax = 2
 	// While rows follow each other within busyWithin, scratch files grow by scratchRate bytes a second, plus
-	// scratchFactor bytes for each byte of the rows, so that compaction keeps up with the writers. At full speed it would
-	// take the processors from the commits.
+	// scratchFactor bytes for each byte of the rows, so that compaction keeps up with the writers. At full speed it
+	// would take the processors from the commits.
 	busyWithin, scratchRate, scratchFactor = 100 * time.Millisecond, 8 << 20, 4
 	// scratchBytesMax is the amount of changes without a bundle at which writes to scratch files wait.
 	scratchBytesMax = 2*bundleBytes + 2<<20
@@ -37,17 +37,10 @@ type rowPlan struct {
 	paced   int64  // the bytes that were written through Background
 }
 
-// rowData returns the changes that belong into the row of a commit. ok is false if the commit needs a bundle.
-func (b *changeSet) rowData() (data []byte, ok bool) {
-	size := b.changes.bytes
-	for _, s := range b.plan.omitted {
-		size -= s.bytes()
-	}
-	switch {
-	case b.plan.direct || size > rowBytesMax:
-		return nil, false
-	case size == b.changes.bytes && size > 0:
-		return b.changes.parts[0], true
+// rowData returns the changes that belong into the row of a commit, which has at most rowBytesMax.
+func (b *changeSet) rowData() (data []byte) {
+	if len(b.plan.omitted) == 0 && b.changes.bytes > 0 {
+		return b.changes.parts[0]
 	}
 	at := int64(0)
 	for _, s := range slices.Concat(b.plan.omitted, []span{{b.changes.bytes, b.changes.bytes}}) {
@@ -58,7 +51,7 @@ func (b *changeSet) rowData() (data []byte, ok bool) {
 		}
 		at = s.to
 	}
-	return data, true
+	return data
 }
 
 func (v *Volume) isScratch(name string) bool { return v.o.Scratch != nil && v.o.Scratch(name) }
@@ -85,14 +78,14 @@ func (v *Volume) pace(f *file, lazy bool, n int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	scratch := v.isScratch(f.name)
-	for v.mu.err == nil && (scratch && v.scratchWaitsLocked() || lazy && !t.bulk && t.plan.paced >= pacedBytes) {
+	for v.mu.err == nil && (scratch && v.scratchWaitsLocked() || lazy && !t.inBulk() && t.plan.paced >= pacedBytes) {
 		v.mu.wanted = v.mu.count
 		v.waitLocked()
 	}
 	if lazy {
 		t.plan.paced += int64(n)
 	}
-	if !scratch || t.bulk || time.Since(t.busy) >= busyWithin {
+	if !scratch || t.inBulk() || time.Since(t.busy) >= busyWithin {
 		return
 	}
 	if t.scratchDebt += int64(n); t.scratchDebt > 0 {
@@ -104,11 +97,29 @@ func (v *Volume) pace(f *file, lazy bool, n int) {
 	}
 }
 
-// noteCommitLocked records the row of a commit for pace. ok is false if the commit has none.
-func (t *tail) noteCommitLocked(row []byte, ok bool) {
-	if t.bulk = !ok; len(row) > 0 {
-		t.busy, t.scratchDebt = time.Now(), max(t.scratchDebt-scratchFactor*int64(len(row)), -bundleBytes)
+// inBulk reports whether a commit has recently been too large for a row. Pacing would then only starve the background.
+// The caller holds Volume.mu.
+func (t *tail) inBulk() bool { return time.Since(t.large) < bulkTime }
+
+// chooseRow returns the row of a commit. ok is false if the commit goes into a bundle instead.
+func (v *Volume) chooseRow(b *changeSet) (row []byte, ok bool) {
+	size := b.changes.bytes
+	for _, s := range b.plan.omitted {
+		size -= s.bytes()
 	}
+	v.mu.Lock()
+	t := v.tail
+	if size > rowBytesMax {
+		t.large = time.Now()
+	}
+	if ok = !b.plan.direct && (size <= bulkRowBytesMax || !t.inBulk()); ok && size > 0 {
+		t.busy, t.scratchDebt = time.Now(), max(t.scratchDebt-scratchFactor*size, -bundleBytes)
+	}
+	v.mu.Unlock()
+	if !ok {
+		return nil, false
+	}
+	return b.rowData(), true
 }
 
 // scratchWaitsLocked reports whether more writes to scratch files would soon make the other writers wait, for a bundle
@@ -123,7 +134,7 @@ func (v *Volume) scratchWaitsLocked() bool {
 func (v *Volume) packConcurrency(b *base) int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.tail == nil || v.tail.bulk || b.urgent {
+	if v.tail == nil || v.tail.inBulk() || b.urgent {
 		return packsMax
 	}
 	return pacedPacksMax

@@ -14,8 +14,8 @@ import (
 const (
 	// bundleInterval is the time between two bundles, unless one is needed sooner.
 	bundleInterval = 2 * time.Second
-	// A bundle starts early once it has bundleBytes. Up to bundleObjectMax it is one object, which saves requests, unless
-	// a commit waits for it.
+	// A bundle starts early once it has bundleBytes. Up to bundleObjectMax it is one object, which saves requests,
+	// unless a commit waits for it.
 	bundleBytes, bundleObjectMax = 12 << 20, 16 << 20
 	// closeBundleMax is how long Close waits for the last bundle. The next owner can write it too.
 	closeBundleMax = 5 * time.Second

@@ -32,6 +32,9 @@ import (
 const (
 	// rowBytesMax is the size of the largest commit that becomes a row.
 	rowBytesMax = partBytes
+	// For bulkTime after a larger commit, the limit is bulkRowBytesMax. Another one is likely to be filling up, and the
+	// database would only delay it.
+	bulkTime, bulkRowBytesMax = 2 * time.Second, 256 << 10
 	// tailAgeMax limits the loss if the database is gone. With lazyWait and overdueAfter, for records that are
 	// acknowledged before their commit, it stays below a minute.
 	tailAgeMax = 45 * time.Second
@@ -69,10 +72,10 @@ type tail struct {
 	uploading int64      // the part of bytes that is in the bundle in progress
 	// The next fields are for background writes; see background.go.
 	plan        rowPlan          // for the buffered changes
-	scratch     map[uint64]int64 // for each scratch file with writes that have no bundle, the count of changes at the last
-	bulk        bool             // the last commit was not a row, so pacing would only starve the background
+	scratch     map[uint64]int64 // the count of changes at each scratch file's last write, until its bundle
+	large       time.Time        // when the last commit above rowBytesMax was started
 	busy        time.Time        // when the last row with data was started
-	scratchDebt int64            // the bytes of scratch files that pace has yet to wait for; negative if rows have paid for more
+	scratchDebt int64            // the bytes for which pace has yet to wait; negative if rows have paid ahead
 }
 
 // queued is a commit that waits for its bundle.
@@ -115,10 +118,7 @@ func (v *Volume) Outlasts() time.Duration {
 // commitToTail makes a commit durable, as a row if it fits. It is called by the commit loop.
 func (v *Volume) commitToTail(b changeSet) error {
 	t := v.tail
-	data, ok := b.rowData()
-	v.mu.Lock()
-	t.noteCommitLocked(data, ok)
-	v.mu.Unlock()
+	data, ok := v.chooseRow(&b)
 	if b.row, b.plan.direct = t.last, !ok; !ok {
 		v.enqueue(b, true)
 		return v.awaitBundles()

@@ -345,7 +345,7 @@ func TestTailIsCheap(t *testing.T) {
 	})
 }
 
-// TestLargeCommitBypassesDatabase also checks its order among the rows.
+// TestLargeCommitBypassesDatabase includes a medium one that follows it, and checks their order among the rows.
 func TestLargeCommitBypassesDatabase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, db := objects.NewMem(), logdb.NewMem()
@@ -353,7 +353,7 @@ func TestLargeCommitBypassesDatabase(t *testing.T) {
 		f, err := v.FS().Create(filepath.Join(dir, "a"))
 		must(t, err)
 		large := strings.Repeat("L", rowBytesMax+1)
-		for _, text := range []string{"first", large, "last"} {
+		for _, text := range []string{"first", large, large[:bulkRowBytesMax+1], "last"} {
 			_, err = f.WriteAt([]byte(text), 0)
 			must(t, err, f.Sync())
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// settingsSQL overrides the defaults of the role, the database and the URL. The argument is whether that applies only to
-// the transaction. A table that is nearly empty has statistics that favor a scan of all its dead rows.
+// settingsSQL overrides the defaults of the role, the database and the URL. Its argument limits that to the
+// transaction. A table that is nearly empty has statistics that favor a scan of all its dead rows.
 const settingsSQL = `set_config('synchronous_commit',
 		CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END, %[1]t),
 	set_config('client_min_messages', 'warning', %[1]t),
