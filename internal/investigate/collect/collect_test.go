@@ -278,7 +278,9 @@ func TestNobodyAnswers(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o.Timeout = 300 * time.Millisecond
+			if o.Timeout = 300 * time.Millisecond; name == "refused" {
+				o.Timeout = 10 * time.Second // On a busy machine, a short one can pass before the dial starts.
+			}
 			for what, run := range map[string]func() error{
 				"scan": func() error { _, err := Scan(context.Background(), o); return err },
 				"plan": func() error { _, err := PlanFor(context.Background(), o); return err },
