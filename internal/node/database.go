@@ -73,7 +73,7 @@ func (s *clusterProcess) openDatabase() (err error) {
 		logID: noLogID, lost: map[uint32]lostVolume{},
 	}
 	if d.rows == nil {
-		d.server, err = postgres.Open(url, postgres.Options{Logger: s.o.Logger, Metrics: d.metrics, Patience: storePatience})
+		d.server, err = postgres.Open(url, postgres.Options{Logger: s.o.Logger, Metrics: d.metrics, Patience: StorePatience})
 		if err != nil {
 			return fmt.Errorf("store.log: %w", err)
 		}
@@ -130,7 +130,7 @@ func (s *clusterProcess) checkDatabase(ctx context.Context, first volume.Status)
 	// check.
 	ctx, cancel := context.WithTimeout(ctx, volumeChecksTimeMax)
 	defer cancel()
-	defer s.store.SetPatience(storePatience) // forget the requests that were given up
+	defer s.store.SetPatience(StorePatience) // forget the requests that were given up
 	return fanout.UntilError(max(int(first.Modulus)-1, 0), volumeChecksMax, func(i int) error {
 		if err := volume.CheckDatabase(ctx, s.store, d.forVolumes(), uint32(i+1)); isMismatch(err) {
 			return err
@@ -183,7 +183,7 @@ func (d *database) check(ctx context.Context) {
 // compareWithStore decides whether a database without the known log id is the wrong one. The store may also be new, or
 // have another id since a loss was accepted.
 func (d *database) compareWithStore(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, storePatience.Failure)
+	ctx, cancel := context.WithTimeout(ctx, StorePatience.Failure)
 	defer cancel()
 	first, err := volume.Last(ctx, d.store)
 	if err != nil {

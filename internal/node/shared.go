@@ -32,9 +32,10 @@ const (
 	directoriesMax = 100
 )
 
-// storePatience limits how long store requests are retried by commands, and by a broker until it serves or becomes a
-// standby. After that a broker retries forever, even if access is denied, because an operator may fix the credentials.
-var storePatience = objects.Patience{Refusal: 2 * time.Second, Failure: 30 * time.Second}
+// StorePatience limits how long requests to the store and the database are retried by commands, and by a broker until
+// it serves or becomes a standby. After that a broker retries forever, even if access is denied, because an operator
+// may fix the credentials.
+var StorePatience = objects.Patience{Refusal: 2 * time.Second, Failure: 30 * time.Second}
 
 // clusterProcess is the state of a cluster's broker that does not depend on the level of the store.
 type clusterProcess struct {
@@ -180,7 +181,7 @@ func addressesOf(listeners map[string]config.Listener) map[string]string {
 // sharesAddress reports whether another broker advertises one of this broker's addresses. Brokers on the same machine
 // may do so; the serving broker then holds the port.
 func (s *clusterProcess) sharesAddress() bool {
-	ctx, cancel := context.WithTimeout(context.Background(), storePatience.Failure)
+	ctx, cancel := context.WithTimeout(context.Background(), StorePatience.Failure)
 	defer cancel()
 	all, err := member.Entries(ctx, s.store)
 	own := s.describe()
@@ -234,7 +235,7 @@ func (s *clusterProcess) joined(next func(int32, uint64, *member.View) (func(), 
 // Observed wraps store in an Observer with the retry limits for commands and starting brokers.
 func Observed(store objects.Store, m *metrics.Store, logger *slog.Logger) *objects.Observer {
 	o := objects.Observed(store, m, logger)
-	o.SetPatience(storePatience)
+	o.SetPatience(StorePatience)
 	return o
 }
 

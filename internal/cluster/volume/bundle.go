@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// bundleInterval is the time between two bundles, unless one is needed sooner.
-	bundleInterval = 2 * time.Second
+	// BundleInterval is the time between two bundles, unless one is needed sooner.
+	BundleInterval = 2 * time.Second
 	// A bundle starts early once it has bundleBytes. Up to bundleObjectMax it is one object, which saves requests,
 	// unless a commit waits for it.
 	bundleBytes, bundleObjectMax = 12 << 20, 16 << 20
@@ -21,7 +21,7 @@ const (
 	closeBundleMax = 5 * time.Second
 )
 
-// enqueue adds a commit to the next bundle. If it is urgent, that does not wait for bundleInterval.
+// enqueue adds a commit to the next bundle. If it is urgent, that does not wait for BundleInterval.
 func (v *Volume) enqueue(b changeSet, urgent bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -70,7 +70,7 @@ func (v *Volume) awaitBundles() error {
 // bundleLoop writes the bundles until the volume stops. It does not use the database, so the rows also reach the store
 // while that is away.
 func (v *Volume) bundleLoop() {
-	timer := time.NewTimer(bundleInterval)
+	timer := time.NewTimer(BundleInterval)
 	defer timer.Stop()
 	for {
 		due := false
@@ -84,10 +84,10 @@ func (v *Volume) bundleLoop() {
 		}
 		var err error
 		if commits := v.nextBundle(due); len(commits) > 0 {
-			timer.Reset(bundleInterval)
+			timer.Reset(BundleInterval)
 			err = v.bundle(commits)
 		} else if due {
-			timer.Reset(bundleInterval)
+			timer.Reset(BundleInterval)
 			err = v.checkIdle()
 		}
 		if err != nil {
@@ -100,7 +100,7 @@ func (v *Volume) bundleLoop() {
 // checkIdle returns ErrLost if the store has another owner's fence. The database cannot show that if it is a former
 // primary without a synchronous standby, or one whose loss was accepted.
 func (v *Volume) checkIdle() error {
-	ctx, cancel := context.WithTimeout(v.ctx, bundleInterval)
+	ctx, cancel := context.WithTimeout(v.ctx, BundleInterval)
 	defer cancel()
 	if err := v.log.confirmOwnership(ctx); errors.Is(err, ErrLost) {
 		return err
@@ -165,7 +165,7 @@ func (v *Volume) bundle(commits []queued) error {
 
 // trimLoop deletes the rows that have a bundle, until the volume stops.
 func (v *Volume) trimLoop() {
-	for trimmed := uint64(0); timing.Sleep(v.ctx, bundleInterval); {
+	for trimmed := uint64(0); timing.Sleep(v.ctx, BundleInterval); {
 		v.mu.Lock()
 		bundled := v.tail.bundled
 		v.mu.Unlock()

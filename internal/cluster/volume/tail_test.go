@@ -187,7 +187,7 @@ func TestTailOnFormerPrimary(t *testing.T) {
 		store, db := objects.NewMem(), logdb.NewMem()
 		old := openTail(t, tailOptions(store, db))
 		openTail(t, tailOptions(store, db.Clone()))
-		<-time.After(2 * bundleInterval)
+		<-time.After(2 * BundleInterval)
 		if err := old.ConfirmOwnership(t.Context()); !errors.Is(err, ErrLost) {
 			t.Errorf("the former owner got %v, want ErrLost", err)
 		}
@@ -245,7 +245,7 @@ func TestTailWithRestoredStore(t *testing.T) {
 		v := openTail(t, tailOptions(store, db))
 		backup := store.Clone()
 		mustWrite(t, v, "trimmed")
-		<-time.After(3 * bundleInterval)
+		<-time.After(3 * BundleInterval)
 		mustWrite(t, v, "in a row")
 		wantRefused(t, tailOptions(backup, db), ErrRowsLost)
 		acceptLoss(t, backup, db)
@@ -335,7 +335,7 @@ func TestTailIsCheap(t *testing.T) {
 		if took, n := time.Since(started), store.Creates()-before; took != 10*time.Second || n > 5 {
 			t.Errorf("the commits took %v, and created %d objects", took, n)
 		}
-		if <-time.After(3 * bundleInterval); len(db.Data()) > 0 {
+		if <-time.After(3 * BundleInterval); len(db.Data()) > 0 {
 			t.Errorf("an idle volume leaves %d bytes in the database", len(db.Data()))
 		}
 		mustWrite(t, v, "last")

@@ -15,10 +15,8 @@ import (
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/node"
 )
-
-// databasePatience limits how long a command retries a request to the database. It equals that for the store.
-var databasePatience = objects.Patience{Refusal: 2 * time.Second, Failure: 30 * time.Second}
 
 // databaseCheckMax is how long CheckDatabase waits. An operator who asks for the status needs the error, not retries.
 const databaseCheckMax = 10 * time.Second
@@ -46,7 +44,7 @@ type Database interface {
 
 // OpenDatabase checks a URL, and does not connect. The error never contains the password.
 func OpenDatabase(url string, logger *slog.Logger) (Database, error) {
-	db, err := postgres.Open(url, postgres.Options{Logger: logger, Patience: databasePatience})
+	db, err := postgres.Open(url, postgres.Options{Logger: logger, Patience: node.StorePatience})
 	if err != nil {
 		return nil, err
 	}

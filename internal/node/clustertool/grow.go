@@ -26,8 +26,6 @@ const (
 	growStallNotice, growStallMax = 30 * time.Second, 5 * time.Minute
 	// uploadTime is the assumed duration of a small upload to S3, which limits the rate of commits.
 	uploadTime = 50 * time.Millisecond
-	// bundleInterval is the time between two uploads of a volume that commits to a database.
-	bundleInterval = 2 * time.Second
 )
 
 // ErrVolumeCount is returned by Grow for a number of volumes that the store cannot have.
@@ -181,7 +179,7 @@ func (s *ClusterStatus) planGrowth(from, to int) GrowPlan {
 		p.Brokers++
 		interval := max(time.Duration(setting("store.commit.interval.ms", volume.IntervalDefault.Milliseconds()))*time.Millisecond, uploadTime)
 		if b.Database != nil {
-			interval = bundleInterval
+			interval = volume.BundleInterval
 		}
 		p.Interval = min(cmp.Or(p.Interval, interval), interval)
 		p.Cost = secondsPerDay / p.Interval.Seconds() * pricePerWrite
