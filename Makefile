@@ -153,7 +153,7 @@ investigate: build
 bench:
 	$(GO) run ./bench $(BENCH)
 
-# Default clients on three brokers: a bucket alone, the log in PostgreSQL, and Apache Kafka. About 8 minutes; see bench/cluster for BENCH.
+# Default clients on three brokers: a bucket alone, the log in PostgreSQL, and Apache Kafka. 10 to 30 minutes; see bench/cluster for BENCH.
 .PHONY: bench-cluster
 bench-cluster: build
 	$(GO) run ./bench/cluster $(BENCH)

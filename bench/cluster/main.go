@@ -2,14 +2,14 @@
 // Ottla with its log in PostgreSQL, and from Apache Kafka with three replicas. Run it in the root of the repository,
 // after make build:
 //
-//	go run ./bench/cluster                                    everything: about 10 minutes
+//	go run ./bench/cluster                                    everything: 10 to 30 minutes
 //	go run ./bench/cluster -rounds 5 -save                    the figures of the manual
 //	go run ./bench/cluster -systems postgres                  one system of Ottla: about two minutes
 //	go run ./bench/cluster -rows send,offset -for 10s         some rows, for longer
 //	go run ./bench/cluster -systems postgres -results FILE    compare with the other systems of an earlier run
 //
 // docs/reference/benchmark-tables.md describes the method. The figures are meaningful only on an idle machine. The exit
-// code is 1 if a limit was missed or a measurement failed, and 2 for a wrong command line.
+// code is 1 if a limit was missed or undecided, or if a measurement failed, and 2 for a wrong command line.
 package main
 
 import (
@@ -59,7 +59,7 @@ func parseFlags() (o options, err error) {
 	flag.IntVar(&o.rounds, "rounds", 1, "the number of rounds of each row, which follow each other")
 	flag.BoolVar(&o.save, "save", false, "build Ottla, and add the run to "+savedRuns+" for go run ./bench --render")
 	flag.DurationVar(&o.javaRamp, "java-ramp", 5*time.Second, "how long the Java producer runs at least before it is measured")
-	flag.DurationVar(&o.warm, "warm", 45*time.Second, "the longest warm-up of the JVMs for each row")
+	flag.DurationVar(&o.warm, "warm", 3*time.Minute, "the longest warm-up of the JVMs for each row")
 	flag.StringVar(&o.results, "results", "", "add the results to this JSON `file`, and report all that it holds")
 	flag.Func("set", "a setting of Ottla's brokers, as `KEY=VALUE`; may be repeated", func(s string) error {
 		o.settings = append(o.settings, s)

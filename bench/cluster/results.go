@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +17,9 @@ const (
 	// commitRateMax is the number of commits a second that the default of store.commit.interval.ms allows a volume.
 	commitRateMax  = 10
 	insertRatioMax = 1.5
+	// coldShare is the share of a core above which Kafka's compilers show that it is still getting faster. A cold Kafka
+	// can have less than half of its final rate.
+	coldShare = 0.15
 )
 
 // result is the measurement of one load on one system.
@@ -122,7 +126,7 @@ func (all results) printTable(out io.Writer, title string, value func(result) fl
 	}
 }
 
-// checkLimits prints each limit whose results are present, and fails if one is missed.
+// checkLimits prints each limit whose results are present, and fails if one is missed or cannot be decided.
 func (all results) checkLimits(out io.Writer) (err error) {
 	check := func(met bool, format string, args ...any) {
 		verdict := "ok"
@@ -152,6 +156,10 @@ func (all results) checkLimits(out io.Writer) (err error) {
 		case l.single && r.InsertSeconds > 1/rival.rate():
 			check(ratio <= insertRatioMax, "postgres, %s: %.2f times a bare INSERT, which is slower than Kafka; at most %g",
 				l.name, ratio, insertRatioMax)
+		case r.rate() >= rival.rate() && rival.CompilerShare > coldShare:
+			fmt.Fprintf(out, "postgres, %s: Kafka was not warm, because its compilers took %.0f %% of a core; raise -warm: UNDECIDED\n",
+				l.name, 100*rival.CompilerShare)
+			err = cmp.Or(err, errors.New("a limit could not be decided"))
 		default:
 			check(r.rate() >= rival.rate(), "postgres, %s: %.2f a second, at least Kafka's %.2f",
 				l.name, r.rate(), rival.rate())

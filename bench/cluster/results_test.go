@@ -20,6 +20,9 @@ func TestLimits(t *testing.T) {
 		"more requests than before": {results{
 			"bucket/java-1": {Seconds: 1, Units: 1, Requests: 30}, "before/java-1": {Seconds: 1, Units: 0.5, Requests: 14},
 		}, false},
+		"faster than a cold Kafka": {results{
+			"postgres/spread": perSecond(9, 0), "kafka/spread": {Seconds: 1, Units: 5, CompilerShare: 0.85},
+		}, false},
 		"as fast as Kafka":     {results{"postgres/spread": perSecond(5, 0), "kafka/spread": perSecond(5, 0)}, true},
 		"slower than Kafka":    {results{"postgres/spread": perSecond(4, 0), "kafka/spread": perSecond(5, 0)}, false},
 		"near a slow INSERT":   {results{"postgres/send": perSecond(250, 0.003), "kafka/send": perSecond(400, 0)}, true},
