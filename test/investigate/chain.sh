@@ -137,14 +137,14 @@ else:
     sys.exit("no remedy that frees memory has " + sys.argv[2])
 PY
 }
-life_ms=6000 # instead of what the remedy proposes: nobody waits for ten minutes here
 treat() {
-  local command
+  local command life_ms=6000 # instead of the ten minutes that the remedy proposes
   if kafka_below "$version" 2.4; then
     "$ottla" investigate --replay "$work/ill.scan.gz" --remedies-for $topic --fail-on never -o json >"$work/ill.json" || return 1
     command=$(remedy kafka-delete-records) || { echo "$command"; return 1; }
   elif kafka_below "$version" 3.4; then
     command=$(remedy transactional.id.expiration.ms) || { echo "$command"; return 1; }
+    life_ms=30000 # This remedy restarts the broker, and the healthy producers' ids must outlive that.
     sleep $((life_ms / 1000))
   else
     command=$(remedy producer.id.expiration.ms) || { echo "$command"; return 1; }
