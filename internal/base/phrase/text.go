@@ -23,3 +23,10 @@ func List(names []string) string {
 	}
 	return strings.Join(names, "")
 }
+
+// Capital returns s with its first letter in upper case. s must not start with a name from the cluster, because those
+// are case-sensitive.
+func Capital(s string) string {
+	n := min(len(s), 1)
+	return strings.ToUpper(s[:n]) + s[n:]
+}

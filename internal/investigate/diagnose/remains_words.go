@@ -222,7 +222,7 @@ func (f *findings) numbersWords(v *Verdict) string {
 	case f.manyUsedOnce():
 		return fmt.Sprintf("At least %s of the producers wrote only one batch.", phrase.Percent(r.usedOnce()))
 	case h1.Status != NotChecked:
-		return capitalized(h1.Sentence) + "."
+		return phrase.Capital(h1.Sentence) + "."
 	case r.known && !r.atLeast && r.usedOnce() >= newbornShareFound:
 		return "Most entries have one batch, which a restart of the broker also causes. Add a second histogram from an hour later."
 	}

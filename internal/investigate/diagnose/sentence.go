@@ -75,7 +75,7 @@ func (f *findings) headline(v *Verdict) (first string, then []string) {
 
 // suspectWords returns the headline and the details for a topic that may leak.
 func suspectWords(t *topicFacts) (first string, then []string) {
-	return t.name + " may be leaking producers.", []string{capitalized(sentenceFrom(t.why)), "Scan again in 15 minutes."}
+	return t.name + " may be leaking producers.", []string{phrase.Capital(sentenceFrom(t.why)), "Scan again in 15 minutes."}
 }
 
 // suspectKindWords is like suspectWords, for transactional ids or consumer groups.
@@ -402,18 +402,10 @@ func brokersWords(ids []int32, one, many string) string {
 func sentenceFrom(clause string) string {
 	word, _, _ := strings.Cut(clause, " ")
 	if slices.Contains([]string{"a", "add", "broker", "brokers", "it", "its", "neither", "no", "some", "the", "this"}, word) {
-		clause = capitalized(clause)
+		clause = phrase.Capital(clause)
 	}
 	if clause == "" || strings.HasSuffix(clause, " -") {
 		return clause
 	}
 	return clause + "."
-}
-
-// capitalized returns s with its first letter in upper case. s must not start with a name.
-func capitalized(s string) string {
-	if s == "" {
-		return ""
-	}
-	return strings.ToUpper(s[:1]) + s[1:]
 }

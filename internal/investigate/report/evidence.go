@@ -17,7 +17,7 @@ func evidenceTables(v *diagnose.Verdict, files Files) []Table {
 	facts := Table{Title: "Facts"}
 	if files.Facts != nil {
 		for _, fact := range files.Facts {
-			facts.Rows = append(facts.Rows, []string{capital(fact[0]), fact[1]})
+			facts.Rows = append(facts.Rows, []string{phrase.Capital(fact[0]), fact[1]})
 		}
 		return []Table{facts, findingTable(v), sampleTable(v), whoTable(v), leftoverTable(v)}
 	}
@@ -166,7 +166,7 @@ func leftoverTable(v *diagnose.Verdict) Table {
 		if l.How != "" {
 			text += " Method: " + l.How + "."
 		}
-		t.Rows = append(t.Rows, []string{capital(string(l.Kind)), text})
+		t.Rows = append(t.Rows, []string{phrase.Capital(string(l.Kind)), text})
 	}
 	return t
 }

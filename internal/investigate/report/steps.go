@@ -34,7 +34,7 @@ func (out *View) addSteps(v *diagnose.Verdict) map[string]int {
 	for i := range v.Remedies {
 		switch r := &v.Remedies[i]; {
 		case r.Kind == diagnose.KindUseless:
-			out.NoHelp.Rows = append(out.NoHelp.Rows, []string{capital(r.Title), r.Why})
+			out.NoHelp.Rows = append(out.NoHelp.Rows, []string{phrase.Capital(r.Title), r.Why})
 			if r.Priority != "" {
 				useless = append(useless, r.Title)
 			}
@@ -58,9 +58,9 @@ func (out *View) addSteps(v *diagnose.Verdict) map[string]int {
 		out.Further[i].Number = len(out.Steps) + i + 1
 	}
 	if len(useless) == 1 {
-		out.Useless = capital(useless[0]) + " does not help."
+		out.Useless = phrase.Capital(useless[0]) + " does not help."
 	} else if len(useless) > 1 {
-		out.Useless = capital(phrase.List(useless)) + " do not help."
+		out.Useless = phrase.Capital(phrase.List(useless)) + " do not help."
 	}
 	out.FurtherNotes = furtherNotes(v)
 	return finds

@@ -97,7 +97,7 @@ func alsoFound(v *diagnose.Verdict, files Files) Table {
 	for _, o := range v.Others {
 		shown := slices.ContainsFunc(v.Leftovers, func(l diagnose.Leftover) bool { return l.Leaks && strings.HasPrefix(o.Name, string(l.Kind)) })
 		if (o.Status == diagnose.Found || o.Status == diagnose.Half) && !shown && files.Facts == nil {
-			t.Rows = append(t.Rows, []string{capital(o.Name), o.Why})
+			t.Rows = append(t.Rows, []string{phrase.Capital(o.Name), o.Why})
 		}
 	}
 	return t
@@ -106,7 +106,7 @@ func alsoFound(v *diagnose.Verdict, files Files) Table {
 func certaintyTable(v *diagnose.Verdict) Table {
 	t := Table{Title: "How certain this is"}
 	for i, c := range v.Certainty {
-		basis := capital(string(c.Basis))
+		basis := phrase.Capital(string(c.Basis))
 		if i > 0 && v.Certainty[i-1].Basis == c.Basis {
 			basis = ""
 		}
@@ -126,7 +126,7 @@ func certaintyTable(v *diagnose.Verdict) Table {
 
 func footer(v *diagnose.Verdict, files Files) string {
 	if len(files.Facts) > 0 {
-		return capital(files.Facts[0][0]) + ": " + files.Facts[0][1] + "."
+		return phrase.Capital(files.Facts[0][0]) + ": " + files.Facts[0][1] + "."
 	}
 	product := string(v.Cluster.Vendor)
 	switch v.Cluster.Vendor {
@@ -135,7 +135,7 @@ func footer(v *diagnose.Verdict, files Files) string {
 	case evidence.VendorOttla:
 		product = "Ottla"
 	default:
-		product = capital(cmp.Or(product, "an unknown product")) + " with the APIs of Kafka " + v.Version
+		product = phrase.Capital(cmp.Or(product, "an unknown product")) + " with the APIs of Kafka " + v.Version
 	}
 	all, answered := v.Brokers, v.Brokers
 	for _, m := range v.Missing {
@@ -154,7 +154,7 @@ var fixLevels = map[int]diagnose.Level{0: diagnose.Healthy, 1: diagnose.Armed, 2
 // fixView returns the report of --verify-fix.
 func fixView(f *diagnose.Fix) *View {
 	_, sentence, _ := strings.Cut(f.Sentence, ": ")
-	out := &View{Word: f.Word, Level: fixLevels[f.Exit], Sentence: capital(cmp.Or(sentence, f.Sentence)), Details: f.Details}
+	out := &View{Word: f.Word, Level: fixLevels[f.Exit], Sentence: phrase.Capital(cmp.Or(sentence, f.Sentence)), Details: f.Details}
 	out.Leaks.Head = []string{"", "before", "after", ""}
 	for _, r := range f.Rows {
 		out.Leaks.Rows = append(out.Leaks.Rows, []string{r.Name, r.Before, r.After, r.Note})
@@ -173,7 +173,7 @@ func fixView(f *diagnose.Fix) *View {
 		readings.Rows = append(readings.Rows, []string{phrase.ClockSeconds(p.At), count(p.Entries), count(p.Predicted), phrase.Rate(p.Births), p.Source})
 	}
 	out.Evidence = []Table{readings}
-	if f.Done.After(last) {
+	if f.Done.After(last) && f.Exit != 3 { // With that exit code, something else may still be leaking.
 		out.Holding = "If nothing changes, the last leaked entry expires at " + phrase.Moment(f.Done, last) + "."
 	}
 	return out
@@ -189,14 +189,6 @@ func count(n int64) string {
 const unknown = "unknown"
 
 func plural(n int, noun string) string { return phrase.Plural(float64(n), noun, noun+"s") }
-
-// capital capitalizes the first letter. It must not be used for names from the cluster, which are case-sensitive.
-func capital(s string) string {
-	if s == "" {
-		return ""
-	}
-	return strings.ToUpper(s[:1]) + s[1:]
-}
 
 // uncapital lowercases the first letter, so that a sentence can follow a colon.
 func uncapital(s string) string {

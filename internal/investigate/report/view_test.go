@@ -116,6 +116,18 @@ func TestFixLayout(t *testing.T) {
 	}
 }
 
+func TestFixThatCannotTellPredictsNoEnd(t *testing.T) {
+	at := time.Date(2026, 12, 26, 13, 20, 0, 0, time.UTC)
+	var b strings.Builder
+	err := FixTerminal(&b, &diagnose.Fix{
+		Word: "CANNOT TELL", Exit: 3, Sentence: "Cannot tell: the leak has stopped, but topics that were not read may leak.",
+		Points: []diagnose.FixPoint{{At: at}, {At: at.Add(13 * time.Minute)}}, Done: at.Add(time.Hour),
+	}, Style{})
+	if err != nil || !strings.HasPrefix(b.String(), "CANNOT TELL") || strings.Contains(b.String(), "expires") {
+		t.Errorf("got %v\n%s", err, &b)
+	}
+}
+
 func TestLedgerRatesArePerSecond(t *testing.T) {
 	if got := numberText(diagnose.Number{Value: 1200, Error: 120, Unit: "/min"}); got != "20 ± 2/s" {
 		t.Errorf("got %q", got)
