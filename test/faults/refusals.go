@@ -30,8 +30,9 @@ import (
 const (
 	// longOutage exceeds the lease of 30 seconds.
 	longOutage = 35 * time.Second
-	// archiveReadMin is the length from which a read of the store can only be that of the archive's consumer.
+	// archiveReadMin is the length from which a read of a cluster at rest is that of the archive's consumer.
 	archiveReadMin = 200_000
+	archiveRecords = 10
 )
 
 // refusal is an error of the store, and the requests that get it.
@@ -207,7 +208,7 @@ func (c *cluster) writeArchive(ctx context.Context) error {
 	if _, err := kadm.NewClient(client).CreateTopic(ctx, 1, 1, map[string]*string{"segment.bytes": new("1048576")}, c.archive()); err != nil {
 		return err
 	}
-	records := make([]*kgo.Record, 10)
+	records := make([]*kgo.Record, archiveRecords)
 	for i := range records {
 		records[i] = &kgo.Record{Topic: c.archive(), Value: make([]byte, 3*archiveReadMin/2)}
 		_, _ = rand.Read(records[i].Value) // never fails
@@ -217,13 +218,18 @@ func (c *cluster) writeArchive(ctx context.Context) error {
 
 // growWithForbiddenObject splits the volumes while a consumer waits for records that the store refuses to return.
 func (c *cluster) growWithForbiddenObject() (time.Duration, error) {
-	var refused atomic.Bool
+	// Only the first large read and its retries are refused. A split causes others, which fetch the small files of many
+	// partitions together.
+	var refused atomic.Pointer[string]
 	archived := refusal{http.StatusForbidden, "InvalidObjectState", func(r *http.Request) bool {
 		var first, last int64
 		_, err := fmt.Sscanf(cmp.Or(r.Header.Get("X-Ms-Range"), r.Header.Get("Range")), "bytes=%d-%d", &first, &last)
-		forbidden := err == nil && last-first >= archiveReadMin && strings.Contains(r.URL.Path, "/data/")
-		refused.CompareAndSwap(false, forbidden)
-		return forbidden
+		if err != nil || last-first < archiveReadMin || !strings.Contains(r.URL.Path, "/data/") {
+			return false
+		}
+		start := fmt.Sprint(r.URL.Path, " ", first)
+		refused.CompareAndSwap(nil, &start)
+		return *refused.Load() == start
 	}}
 	return c.whileRefusing(archived, c.links, func() (time.Duration, error) {
 		consumer, err := c.newDirect(kgo.ConsumeTopics(c.archive()))
@@ -231,10 +237,14 @@ func (c *cluster) growWithForbiddenObject() (time.Duration, error) {
 			return 0, err
 		}
 		defer consumer.Close()
-		if err := Retry(context.Background(), c.Settle, func(ctx context.Context) error {
+		consumed := 0
+		poll := func(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, probeInterval)
 			defer cancel()
-			if consumer.PollFetches(ctx); !refused.Load() {
+			consumed += consumer.PollFetches(ctx).NumRecords()
+		}
+		if err := Retry(context.Background(), c.Settle, func(ctx context.Context) error {
+			if poll(ctx); refused.Load() == nil {
 				return errors.New("the archive was not read from the store")
 			}
 			return nil
@@ -248,6 +258,9 @@ func (c *cluster) growWithForbiddenObject() (time.Duration, error) {
 			grown <- err
 		}()
 		outage, err := c.endure(false)
+		if poll(context.Background()); consumed >= archiveRecords {
+			err = errors.Join(err, errors.New("the consumer has read the whole archive, so the fault had no effect"))
+		}
 		return outage, errors.Join(err, <-grown)
 	})
 }
