@@ -13,11 +13,13 @@ import (
 )
 
 const (
-	// balanceMax allows for the time in which a broker that has been unfit four times receives no volume.
-	balanceMax = 5 * time.Minute
+	// balanceMax allows for the minute in which a broker that has failed twice receives no volume, and for the moves.
+	balanceMax = 100 * time.Second
 	// pauseInterval is how often awaitPause polls. A split of a small volume takes only tens of milliseconds.
 	pauseInterval = 10 * time.Millisecond
 )
+
+var errUnbalanced = errors.New("the volumes are not spread evenly")
 
 // growUnderFaults injects faults for c.Duration, and grows the cluster in the first half of that time. It ends with the
 // volumes spread evenly over all brokers.
@@ -64,7 +66,7 @@ func (c *cluster) growUnderFaults(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := c.awaitAgreement(ctx, balanceMax, true); err != nil {
+	if err := c.awaitBalance(ctx); err != nil {
 		return err
 	}
 	fmt.Fprintf(c.Out, "after %.0f s, all brokers report the leaders %s\n", time.Since(started).Seconds(), digits(c.view.leaders))
@@ -87,20 +89,52 @@ func (c *cluster) awaitAgreement(ctx context.Context, limit time.Duration, balan
 			}
 			c.view = v
 		}
-		counts := make([]int, len(c.Brokers))
-		for _, b := range c.view.leaders[:c.volumes] { // consecutive partitions are in different volumes
-			counts[b]++
-		}
-		if balanced && slices.Max(counts) > slices.Min(counts)+1 {
-			return fmt.Errorf("the brokers have %v volumes", counts)
+		if counts := c.volumeCounts(); balanced && slices.Max(counts) > slices.Min(counts)+1 {
+			return fmt.Errorf("%w: the brokers have %v", errUnbalanced, counts)
 		}
 		return nil
 	})
 }
 
+// volumeCounts returns the number of volumes of each broker in c.view.
+func (c *cluster) volumeCounts() []int {
+	counts := make([]int, len(c.Brokers))
+	for _, b := range c.view.leaders[:c.volumes] { // consecutive partitions are in different volumes
+		counts[b]++
+	}
+	return counts
+}
+
+// awaitBalance waits until the volumes are spread evenly. Each failure of a broker doubles the time for which it
+// receives none, up to 32 minutes, and a restart ends that time. So after several faults, the brokers that still lack
+// volumes are restarted.
+func (c *cluster) awaitBalance(ctx context.Context) error {
+	err := c.awaitAgreement(ctx, balanceMax, true)
+	injected := 0
+	for _, outages := range c.outages {
+		injected += len(outages)
+	}
+	if !errors.Is(err, errUnbalanced) || injected < 2 {
+		return err
+	}
+	defer func(victim int) { c.victim = victim }(c.victim)
+	counts := c.volumeCounts()
+	for b, count := range counts {
+		if count+1 >= slices.Max(counts) {
+			continue
+		}
+		fmt.Fprintf(c.Out, "after %v, the brokers have %v volumes; restarting %s\n", balanceMax, counts, brokerName(b))
+		c.victim = b
+		if _, err := c.terminate(); err != nil {
+			return err
+		}
+	}
+	return c.awaitAgreement(ctx, balanceMax, true)
+}
+
 // injectAtRest injects a fault once the volumes are spread, so that the victim has its share.
 func (c *cluster) injectAtRest(ctx context.Context, f fault) error {
-	if err := c.awaitAgreement(ctx, balanceMax, true); err != nil {
+	if err := c.awaitBalance(ctx); err != nil {
 		return err
 	}
 	return c.inject(f)
@@ -109,7 +143,7 @@ func (c *cluster) injectAtRest(ctx context.Context, f fault) error {
 // injectIntoSplit grows the cluster, and injects a fault into the first split. The command must succeed nevertheless. A
 // fault that needs a cluster at rest follows the growth.
 func (c *cluster) injectIntoSplit(ctx context.Context, f fault, volumes int) error {
-	if err := c.awaitAgreement(ctx, balanceMax, true); err != nil { // a move would look like a split
+	if err := c.awaitBalance(ctx); err != nil { // a move would look like a split
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -81,3 +81,17 @@ func timeToAssign(t *testing.T, other layout.Broker, entry member.Entry) time.Du
 	}
 	return time.Since(started)
 }
+
+// TestRestDoublesAndEnds checks how long an owner that was unfit receives no volume for the sake of balance.
+func TestRestDoublesAndEnds(t *testing.T) {
+	p, now := expectedPeer(layout.Broker{ID: 1}), time.Now()
+	p.Volumes = []Held{{Serves: true}}
+	for _, seconds := range []time.Duration{30, 60, 120, 240, 480, 960, 1920, 1920} {
+		p.setVerdict(verdict{flaw: layout.Full}, now)
+		p.setVerdict(verdict{}, now)
+		now = now.Add(seconds * time.Second)
+		if before, after := p.candidate(now.Add(-time.Second)), p.candidate(now); !before.resting || after.resting {
+			t.Fatalf("resting is %t just before %d s and %t then, want true and false", before.resting, seconds, after.resting)
+		}
+	}
+}
