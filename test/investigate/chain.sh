@@ -138,7 +138,7 @@ else:
 PY
 }
 treat() {
-  local command life_ms=6000 # instead of the ten minutes that the remedy proposes
+  local command life_ms=6000 # The remedy proposes minutes or more, which is too long for a test.
   if kafka_below "$version" 2.4; then
     "$ottla" investigate --replay "$work/ill.scan.gz" --remedies-for $topic --fail-on never -o json >"$work/ill.json" || return 1
     command=$(remedy kafka-delete-records) || { echo "$command"; return 1; }
