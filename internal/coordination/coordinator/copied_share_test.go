@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -23,6 +24,7 @@ type queueStates struct {
 }
 
 func (q *queueStates) Apply(_ context.Context, c *share.Change) error {
+	<-time.After(time.Millisecond) // A caller that does not wait for the change gets ahead of it in every run.
 	for _, p := range c.Partitions {
 		if c.Delete {
 			p.Offset = share.Unresolved
@@ -87,6 +89,7 @@ func TestFollowShareOffsets(t *testing.T) {
 		followTo(t, w, "q", 9, ErrGroupInUse)
 
 		wantError(t, w.shareJoin("q", "t0"), nil)
+		<-time.After(time.Second) // The member gets partitions 0 and 1 before 2 and 3 are initialized.
 		states.set(0, 7)
 		wantGroups(t, w, "q share in use: 0=7 1=0")
 		_, err := w.followStarts("q", 9)
