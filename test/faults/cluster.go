@@ -52,7 +52,7 @@ func faults() []fault {
 		{name: "kill-all", do: (*cluster).killAll},
 		{name: "kill-next", do: (*cluster).killNext},
 		{name: "stop", do: (*cluster).freeze},
-		{name: "terminate", do: (*cluster).terminate},
+		{name: "terminate", do: func(c *cluster) (time.Duration, error) { return c.terminate(c.victim) }},
 		{name: "store", do: (*cluster).interruptStore, needsStoreServer: true},
 		{name: drainFault, do: (*cluster).drain, needsGrow: true},
 		{name: "cut-peers", do: (*cluster).cutPeers, needsGrow: true},
@@ -245,9 +245,9 @@ func (c *cluster) outlast(repair func() error) (time.Duration, error) {
 	return outage, errors.Join(err, repair())
 }
 
-// terminate shuts the victim down with SIGTERM, and restarts it after the takeover.
-func (c *cluster) terminate() (outage time.Duration, err error) {
-	ended, began := c.victim, time.Now()
+// terminate shuts a broker down with SIGTERM, and restarts it after the takeover.
+func (c *cluster) terminate(ended int) (outage time.Duration, err error) {
+	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), startMax)
 	defer cancel()
 	b, stopped := c.cluster.Brokers[ended], make(chan error, 1)

@@ -117,15 +117,13 @@ func (c *cluster) awaitBalance(ctx context.Context) error {
 	if !errors.Is(err, errUnbalanced) || injected < 2 {
 		return err
 	}
-	defer func(victim int) { c.victim = victim }(c.victim)
 	counts := c.volumeCounts()
 	for b, count := range counts {
 		if count+1 >= slices.Max(counts) {
 			continue
 		}
 		fmt.Fprintf(c.Out, "after %v, the brokers have %v volumes; restarting %s\n", balanceMax, counts, brokerName(b))
-		c.victim = b
-		if _, err := c.terminate(); err != nil {
+		if _, err := c.terminate(b); err != nil {
 			return err
 		}
 	}
