@@ -91,6 +91,10 @@ func (f *family) open(number uint32) *Volume {
 	o := f.o
 	o.Number, o.Local = number, disk.NewMem()
 	v, err := Open(f.t.Context(), o)
+	if IsFailingObject(err) { // A read has stalled and then failed twice. In a cluster, another broker tries next.
+		o.Local = disk.NewMem()
+		v, err = Open(f.t.Context(), o)
+	}
 	must(f.t, err)
 	f.t.Cleanup(func() { kill(v) })
 	f.owners[number] = v
