@@ -251,16 +251,17 @@ func (c *cluster) growWithForbiddenObject() (time.Duration, error) {
 		}); err != nil {
 			return 0, err
 		}
+		// The volumes are split one after the other, so each gets the time of a recovery.
+		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(c.volumes)*recoveryMax)
+		defer cancel()
 		c.volumes = c.Grow[len(c.Grow)-1]
-		grown := make(chan error, 1)
-		go func() {
-			_, err := c.command(context.Background(), "grow", "--volumes", strconv.Itoa(c.volumes), "--yes")
-			grown <- err
-		}()
+		if _, err := c.command(ctx, "grow", "--volumes", strconv.Itoa(c.volumes), "--yes"); err != nil {
+			return 0, err
+		}
 		outage, err := c.endure(false)
 		if poll(context.Background()); consumed >= archiveRecords {
 			err = errors.Join(err, errors.New("the consumer has read the whole archive, so the fault had no effect"))
 		}
-		return outage, errors.Join(err, <-grown)
+		return outage, err
 	})
 }
