@@ -124,7 +124,7 @@ func (m *move) cutOver() {
 		m.require(topic.State == migrate.Finished && !topic.Forced, "the result of a second finish is %+v", topic)
 	}
 	for line := range strings.Lines(printed) {
-		if line = strings.TrimSpace(line); strings.HasPrefix(line, "ottla kafka-") {
+		if line = strings.TrimSpace(line); strings.Contains(line, "ottla kafka-") { // It may be in a loop.
 			m.closeSource = append(m.closeSource, line)
 		}
 	}
