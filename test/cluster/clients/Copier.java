@@ -41,6 +41,9 @@ class Copier {
                     records.partitions().forEach(p -> consumer.seek(p, records.records(p).get(0).offset()));
                 }
             }
+        } catch (KafkaException e) {
+            e.printStackTrace(); // The launcher of Java 17 fails on an exception without a stack trace, and hides it.
+            System.exit(1);
         }
     }
 
