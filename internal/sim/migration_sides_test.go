@@ -100,22 +100,36 @@ func (s *moveSide) topics() map[string]kmsg.MetadataResponseTopic {
 	return topics
 }
 
+// logStarts returns the first offsets of all partitions. Like read, it retries, because a volume may be on its way back
+// to a broker that has restarted.
+func (s *moveSide) logStarts() (starts kadm.ListedOffsets) {
+	s.c.within(time.Minute, "the log starts on "+s.host, func() (err error) {
+		starts, err = s.admin.ListStartOffsets(s.ctx)
+		return errors.Join(err, starts.Error())
+	})
+	return starts
+}
+
 // read returns the bounds of a partition and all its records, including the markers of transactions.
 func (s *moveSide) read(t kmsg.MetadataResponseTopic, partition int32, level kgo.IsolationLevel) (start, end int64, records []string) {
-	starts, err := s.admin.ListStartOffsets(s.ctx, *t.Topic)
-	s.must(err, starts.Error())
-	start = starts[*t.Topic][partition].Offset
+	start = s.logStarts()[*t.Topic][partition].Offset
 	req, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
 	if level == kgo.ReadCommitted() {
 		req.IsolationLevel = 1
 	}
 	for p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, start, 1<<20; ; {
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: *t.Topic, TopicID: t.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-		resp, err := req.RequestWith(s.ctx, s.Broker(int(t.Partitions[partition].Leader)))
-		s.must(err)
-		got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, Offset: p.FetchOffset, IsolationLevel: level},
-			&resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
-		s.must(got.Err)
+		var got kgo.FetchPartition
+		var next int64
+		s.c.within(time.Minute, "a fetch from "+s.host, func() error {
+			resp, err := req.RequestWith(s.ctx, s.Broker(int(s.topics()[*t.Topic].Partitions[partition].Leader)))
+			if err != nil {
+				return err
+			}
+			got, next = kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, Offset: p.FetchOffset, IsolationLevel: level},
+				&resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+			return got.Err
+		})
 		for _, r := range got.Records {
 			records = append(records, fmt.Sprintf("%d:%q=%q@%d/%d", r.Offset, r.Key, r.Value, r.Timestamp.UnixMilli(), r.ProducerID))
 		}

@@ -261,9 +261,7 @@ type factKey struct {
 }
 
 func (s *moveSide) facts() map[factKey]string {
-	facts, topics, starts := map[factKey]string{}, movingTopics(s), s.starts(shareGroup)
-	logStarts, err := s.admin.ListStartOffsets(s.ctx)
-	s.must(err, logStarts.Error())
+	facts, topics, starts, logStarts := map[factKey]string{}, movingTopics(s), s.starts(shareGroup), s.logStarts()
 	for name, t := range topics {
 		configs, err := s.admin.DescribeTopicConfigs(s.ctx, name)
 		s.must(err)
