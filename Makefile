@@ -17,9 +17,10 @@ build:
 test:
 	$(GO) test ./...
 
-# All histories of the crash loops and the like, of which `make test` goes through a part.
+# All histories of the crash loops and the like, of which `make test` goes through a part. The package sim alone takes
+# more than half an hour of a slow core.
 test-long:
-	LONG_TESTS=1 $(GO) test -timeout 30m ./...
+	LONG_TESTS=1 $(GO) test -timeout 2h ./...
 
 # Packages without any concurrency are left out: it makes their tests ten times as slow, and could find nothing.
 SEQUENTIAL := test/docs test/model $(addprefix internal/, lint node/config console/match base/phrase base/clients \

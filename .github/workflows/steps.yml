@@ -35,7 +35,7 @@ jobs:
       # The step reach keeps a store in /dev/shm. The steps deployed and deployed-long create namespaces, and overlay
       # mounts in /tmp, which therefore must not be on the container's own overlay.
       options: --shm-size=12g ${{ startsWith(matrix.step, 'deployed') && '--privileged --volume /tmp' || '' }}
-    timeout-minutes: 60
+    timeout-minutes: ${{ inputs.long && 180 || 60 }}
     strategy:
       fail-fast: false
       matrix:
