@@ -56,6 +56,7 @@ unit() { # ExecStartPre or ExecStart
 
 start() {
   (unit ExecStartPre) >"$work/check" || { cat "$work/check"; fail "the unit would not start the broker"; }
+  : >"$work/log" # The background process may open it only after the first read below.
   (unit ExecStart) 2>"$work/log" &
   broker=$!
   for _ in $(seq 600); do
