@@ -110,9 +110,8 @@ func (s *moveSide) logStarts() (starts kadm.ListedOffsets) {
 	return starts
 }
 
-// read returns the bounds of a partition and all its records, including the markers of transactions.
-func (s *moveSide) read(t kmsg.MetadataResponseTopic, partition int32, level kgo.IsolationLevel) (start, end int64, records []string) {
-	start = s.logStarts()[*t.Topic][partition].Offset
+// read returns the end of a partition and its records from start on, including the markers of transactions.
+func (s *moveSide) read(t kmsg.MetadataResponseTopic, partition int32, start int64, level kgo.IsolationLevel) (end int64, records []string) {
 	req, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
 	if level == kgo.ReadCommitted() {
 		req.IsolationLevel = 1
@@ -134,7 +133,7 @@ func (s *moveSide) read(t kmsg.MetadataResponseTopic, partition int32, level kgo
 			records = append(records, fmt.Sprintf("%d:%q=%q@%d/%d", r.Offset, r.Key, r.Value, r.Timestamp.UnixMilli(), r.ProducerID))
 		}
 		if next == p.FetchOffset {
-			return start, got.HighWatermark, records
+			return got.HighWatermark, records
 		}
 		p.FetchOffset = next
 	}

@@ -270,8 +270,9 @@ func (s *moveSide) facts() map[factKey]string {
 			facts[factKey{topic: name, what: c.Key}] = c.MaybeValue()
 		}
 		for p := range int32(len(t.Partitions)) {
+			start := logStarts[name][p].Offset
 			for what, level := range map[string]kgo.IsolationLevel{"committed records": kgo.ReadCommitted(), "records": kgo.ReadUncommitted()} {
-				start, end, records := s.read(t, p, level)
+				end, records := s.read(t, p, start, level)
 				facts[factKey{name, p, what, ""}] = fmt.Sprint(start, end, records)
 				if offset, has := starts[name][p]; has {
 					facts[factKey{name, p, "start offset", shareGroup}] = fmt.Sprint(offset)
