@@ -30,7 +30,7 @@ const (
 	emulatorStartMax = 2 * time.Minute
 )
 
-// emulator describes a server that imitates a provider's storage. It keeps the objects in memory.
+// emulator describes a server that imitates a provider's storage.
 type emulator struct {
 	location string
 	service  flaky.Service
@@ -104,8 +104,10 @@ func fakeGCSCommand(ctx context.Context, address *net.TCPAddr) (*exec.Cmd, error
 	if err != nil {
 		return nil, err
 	}
+	// The memory backend scans all objects for each request, under one lock. With a few thousand objects, it cannot
+	// keep up with a cluster. The root is relative to the directory of the store.
 	cmd := exec.Command(binary, "-scheme", "http", "-host", address.IP.String(), "-port", fmt.Sprint(address.Port),
-		"-backend", "memory", "-log-level", "error")
+		"-backend", "filesystem", "-filesystem-root", "objects", "-log-level", "error")
 	cmd.Env = []string{} // The server reads variables as settings.
 	return cmd, nil
 }

@@ -24,7 +24,7 @@ type StoreOptions struct {
 	// Kind is dir for a directory, s3 for versitygw, delayed for the server of package delayed, gcs for
 	// fake-gcs-server, or azure for Azurite.
 	Kind   string
-	Dir    string         // holds the log of the server, and the objects unless Kind is "gcs" or "azure"
+	Dir    string         // holds the log of the server, and the objects unless Kind is "azure"
 	Delays delayed.Delays // used only if Kind is "delayed"
 	Faults flaky.Rates    // used only if Kind is "gcs" or "azure"
 }
@@ -93,7 +93,8 @@ func (s *Store) Kill() {
 	}
 }
 
-// Interrupt kills the server until Restart is called. An emulator would lose its objects, so only its proxy is closed.
+// Interrupt kills the server until Restart is called. Azurite would lose its objects, so of an emulator only the proxy
+// is closed.
 func (s *Store) Interrupt() {
 	if s.Delayed != nil {
 		_ = s.Delayed.Close() // Close fails only if the listener is already closed.
