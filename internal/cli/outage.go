@@ -25,16 +25,23 @@ func reportFailedLogins(out io.Writer) kgo.Opt {
 
 type outages struct {
 	onlyLogins bool
+	client     *kgo.Client
 
 	out  io.Writer
 	mu   sync.Mutex
 	down map[string]bool // keyed by broker address
 }
 
-var _ kgo.HookBrokerConnect = (*outages)(nil)
+var (
+	_ kgo.HookNewClient     = (*outages)(nil)
+	_ kgo.HookBrokerConnect = (*outages)(nil)
+)
+
+func (o *outages) OnNewClient(client *kgo.Client) { o.client = client }
 
 func (o *outages) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
-	if errors.Is(err, context.Canceled) {
+	// Closing the client cancels its context, and then ends its handshakes with errors that are not all exported.
+	if errors.Is(err, context.Canceled) || o.client.Context().Err() != nil {
 		return // the command is exiting
 	}
 	if o.onlyLogins && err != nil && !hopeless(err) && !lacksCredentials(err) {
