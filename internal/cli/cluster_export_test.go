@@ -37,13 +37,16 @@ func (s *testStore) serve() (address string, stop func()) {
 		Config: s.config("listeners="+address, "store="+s.dir, "store.commit.interval.ms=5"), FS: disk.NewMem(),
 		Logger: slog.New(slog.NewTextHandler(s.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+	// Only the start has a timeout, because parallel subtests may wait for minutes before they use the broker.
+	ctx, cancel := context.WithCancel(context.Background())
+	start, cancelStart := context.WithTimeout(ctx, 3*time.Minute)
+	defer cancelStart()
 	ended := make(chan error, 1)
 	go func() { ended <- node.ServeShared(ctx, o); cancel() }()
 	stop = sync.OnceFunc(func() { cancel(); s.must(<-ended) })
 	s.t.Cleanup(stop)
-	for c := s.client(address); c.Ping(ctx) != nil; <-time.After(20 * time.Millisecond) {
-		s.must(ctx.Err())
+	for c := s.client(address); c.Ping(start) != nil; <-time.After(20 * time.Millisecond) {
+		s.must(start.Err())
 	}
 	return address, stop
 }
