@@ -32,9 +32,9 @@ func TestPagesLoadNoPartitions(t *testing.T) {
 	}
 }
 
-// A broker without summaries is asked for a limited number of partitions, and the pages say so.
+// A broker without summaries is asked for a limited number of partitions, and the pages say so. The test is not
+// parallel: under the race detector, one page takes seconds of processor time, and must not reach its timeout.
 func TestPagesReportWhatTheySkip(t *testing.T) {
-	t.Parallel()
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(10_001, "large"), kfake.SeedTopics(1, "small"))
 	if err != nil {
 		t.Fatal(err)
