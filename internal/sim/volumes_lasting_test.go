@@ -310,16 +310,16 @@ func (h *volumeHistory) growWithForbiddenObject(int32) (undo func()) {
 	}
 }
 
-// damageVolume corrupts the last commit of a volume other than 0, and kills its owner. The other volumes must serve and
-// stay where they are. It returns when the repaired volume serves too. The cluster must have all its volumes.
+// damageVolume corrupts a commit of a volume other than 0, and kills its owner. The other volumes must serve and stay
+// where they are. It returns when the repaired volume serves too. The cluster must have all its volumes.
 func (h *volumeHistory) damageVolume() {
 	if h.awaitBalance(); h.c.t.Failed() {
 		return
 	}
 	h.probeAll("in a balanced cluster")
 	ctx, number := h.c.t.Context(), 1+h.rng.Uint32N(historyVolumes-1)
-	log := func() []objects.Object {
-		all, err := h.c.store.List(ctx, fmt.Sprintf("v/%d/log/", number), "", 1<<20)
+	log := func() []objects.Object { // newest first, and without the empty object that a probe may have left
+		all, err := h.c.store.List(ctx, fmt.Sprintf("v/%d/log/f", number), "", 1<<20)
 		h.report("list a log", err)
 		return all
 	}
@@ -327,15 +327,16 @@ func (h *volumeHistory) damageVolume() {
 	i := slices.IndexFunc(entries, func(e member.Entry) bool {
 		return slices.ContainsFunc(e.Volumes, func(v member.VolumeEntry) bool { return v.Number == number })
 	})
-	last := log()[len(log())-1].Name
-	intact, getErr := h.c.store.Get(ctx, last, 0, -1)
+	// With the newest object intact, each takeover writes its fence before it finds the damage.
+	name := log()[1].Name
+	intact, getErr := h.c.store.Get(ctx, name, 0, -1)
 	if err := errors.Join(err, getErr); err != nil || i < 0 {
 		h.report("damage", errors.Join(err, fmt.Errorf("failed to find volume %d and its owner", number)))
 		return
 	}
 	h.inject(volumeFault{"damaged volume", func(h *volumeHistory, id int32) {
-		h.c.note("damage %s", last)
-		h.report("damage", h.c.store.Put(ctx, last, append(slices.Clone(intact[:len(intact)-1]), ^intact[len(intact)-1])))
+		h.c.note("damage %s", name)
+		h.report("damage", h.c.store.Put(ctx, name, append(slices.Clone(intact[:len(intact)-1]), ^intact[len(intact)-1])))
 		h.c.kill(id)
 		h.c.start(id)
 	}}, entries[i].ID)
@@ -364,7 +365,7 @@ func (h *volumeHistory) damageVolume() {
 	if added := len(log()) - objectsBefore; added > fencesMax && int(served.Load()) < len(probes) {
 		h.report("damage", fmt.Errorf("the log of volume %d has grown by %d objects in %v", number, added, steadyTime))
 	}
-	h.c.note("repair %s", last)
-	h.report("repair", h.c.store.Put(ctx, last, intact))
+	h.c.note("repair %s", name)
+	h.report("repair", h.c.store.Put(ctx, name, intact))
 	probing.Wait()
 }
