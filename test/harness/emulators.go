@@ -133,8 +133,14 @@ func azuriteCommand(ctx context.Context, address *net.TCPAddr) (*exec.Cmd, error
 	}
 	// After ten minutes, Azurite would collect the content of deleted blobs, and respond to no request for minutes.
 	// It has no flag for that interval, so set it to a day before the server starts.
+	//
+	// Azurite deletes a blob from its database as a batch, after which all indexes are sorted again. Among thousands of
+	// blobs, a sweep would block the server for minutes. The removal of a single document updates the indexes in place.
 	const start = `const main = fs.realpathSync(process.argv[1]);
 		require(path.join(main, "../utils/constants.js")).DEFAULT_GC_INTERVAL_MS = 24 * 3600 * 1000;
+		require(require.resolve("lokijs", {paths: [main]})).Collection.prototype.removeBatchByPositions = function (positions) {
+			positions.map((position) => this.data[position]).forEach((document) => this.remove(document));
+		};
 		require(main);`
 	cmd := exec.Command("node", "--eval", start, "--", script, "--blobHost", address.IP.String(), "--blobPort", fmt.Sprint(address.Port),
 		"--inMemoryPersistence", "--disableTelemetry", "--silent")
