@@ -318,17 +318,14 @@ func (h *volumeHistory) damageVolume() {
 	}
 	h.probeAll("in a balanced cluster")
 	ctx, number := h.c.t.Context(), 1+h.rng.Uint32N(historyVolumes-1)
-	log := func() []objects.Object { // newest first, and without the empty object that a probe may have left
-		all, err := h.c.store.List(ctx, fmt.Sprintf("v/%d/log/f", number), "", 1<<20)
-		h.report("list a log", err)
-		return all
-	}
+	// The names are newest first. The prefix leaves out the empty object that a probe may have left.
+	log := func() []string { return objectNames(h.c.t, h.c.store, fmt.Sprintf("v/%d/log/f", number)) }
 	entries, err := member.Entries(ctx, h.c.store)
 	i := slices.IndexFunc(entries, func(e member.Entry) bool {
 		return slices.ContainsFunc(e.Volumes, func(v member.VolumeEntry) bool { return v.Number == number })
 	})
 	// With the newest object intact, each takeover writes its fence before it finds the damage.
-	name := log()[1].Name
+	name := log()[1]
 	intact, getErr := h.c.store.Get(ctx, name, 0, -1)
 	if err := errors.Join(err, getErr); err != nil || i < 0 {
 		h.report("damage", errors.Join(err, fmt.Errorf("failed to find volume %d and its owner", number)))
