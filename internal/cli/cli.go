@@ -105,6 +105,7 @@ func takesSignals(args []string) bool {
 // Run runs one command line and returns its exit code.
 func Run(ctx context.Context, env Env) int {
 	env = env.followLink()
+	defer env.guardStderr()()
 	root := newRoot(&env)
 	env.script = adminScriptOf(env.Args)
 	env.Args = translate(root, env.Args)
