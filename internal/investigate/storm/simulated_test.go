@@ -6,6 +6,7 @@ import (
 	"os"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
@@ -48,4 +49,23 @@ func (l tcpListener) Accept() (net.Conn, error) {
 		return nil, net.ErrClosed
 	}
 	return conn, nil
+}
+
+// withLatency delays each write by 5 ms. Simulated time passes only while all goroutines wait, so without a delay, a
+// storm that has no rate would never reach a deadline.
+func withLatency(dial dialFunc) dialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return slowConn{conn}, nil
+	}
+}
+
+type slowConn struct{ net.Conn }
+
+func (c slowConn) Write(p []byte) (int, error) {
+	<-time.After(5 * time.Millisecond)
+	return c.Conn.Write(p)
 }

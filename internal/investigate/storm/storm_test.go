@@ -337,29 +337,30 @@ func withoutTransactions() *kversion.Versions {
 }
 
 func TestCapsEndTheStorm(t *testing.T) {
-	n := startNode(t, disk.NewMem())
 	for _, c := range []struct {
 		ended string
 		set   func(*Options)
 	}{
-		{EndedSeconds, func(o *Options) { o.MaxDuration = 50 * time.Millisecond }},
+		{EndedSeconds, func(o *Options) { o.MaxDuration = 200 * time.Millisecond }},
 		{EndedBytes, func(o *Options) { o.MaxBytes = 100_000 }},
-		{EndedSeconds, func(o *Options) { o.MaxDuration, o.Rate = 50*time.Millisecond, 0.001 }},
+		{EndedSeconds, func(o *Options) { o.MaxDuration, o.Rate = 200*time.Millisecond, 0.001 }},
 		{EndedSeconds, func(o *Options) {
-			o.MaxDuration, o.MaxProducers, o.Probe = 50*time.Millisecond, 0, time.Millisecond
+			o.MaxDuration, o.MaxProducers, o.Probe = 200*time.Millisecond, 0, time.Millisecond
 		}},
 	} {
 		for _, mode := range []Mode{Fast, Faithful, Control} {
-			o := small(n.Addr())
-			o.Mode, o.MaxProducers = mode, 1<<40
-			c.set(&o)
-			s := mustRun(t, o)
-			if s.Ended != c.ended {
-				t.Errorf("%s: ended by %q, want %q", mode, s.Ended, c.ended)
-			}
-			if l := s.Loads[0]; c.ended == EndedBytes && (l.Bytes < o.MaxBytes || l.Bytes > o.MaxBytes+l.Bytes/l.Pushes) {
-				t.Errorf("%s: %d bytes in %d pushes", mode, l.Bytes, l.Pushes)
-			}
+			simulate(t, func(t *testing.T, o Options) {
+				o.Dial = withLatency(o.Dial)
+				o.Mode, o.MaxProducers = mode, 1<<40
+				c.set(&o)
+				s := mustRun(t, o)
+				if s.Ended != c.ended {
+					t.Errorf("%s: ended by %q, want %q", mode, s.Ended, c.ended)
+				}
+				if l := s.Loads[0]; c.ended == EndedBytes && (l.Bytes < o.MaxBytes || l.Bytes > o.MaxBytes+l.Bytes/l.Pushes) {
+					t.Errorf("%s: %d bytes in %d pushes", mode, l.Bytes, l.Pushes)
+				}
+			})
 		}
 	}
 }
