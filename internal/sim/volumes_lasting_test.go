@@ -102,6 +102,35 @@ func TestLastingFaults(t *testing.T) {
 	})
 }
 
+// TestOnlyVolumesOfStuckBrokerMove checks that the volumes of a broker that cannot commit are placed so that no move
+// for balance follows. Each such move pauses a volume again, and slow ones go on after failoverMax.
+func TestOnlyVolumesOfStuckBrokerMove(t *testing.T) {
+	longtest.Slow(t)
+	for seed := uint64(1); seed <= longtest.Or[uint64](2, 12); seed++ {
+		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
+			withVolumeHistory(t, seed, newTally(), func(h *volumeHistory) {
+				h.growTo(historyVolumes)
+				h.awaitBalance()
+				h.probeAll("in a balanced cluster")
+				victim := h.controller()
+				witness := victim%h.c.o.brokers + 1
+				if seed%2 == 0 {
+					victim, witness = witness, victim
+				}
+				before := h.placementAt(witness)
+				h.inject(volumeFault{"lasting failing creates", (*volumeHistory).failCreates}, victim)
+				elapse(failoverMax)
+				for i, now := range h.placementAt(witness) {
+					if was := before[i]; now.leader < 0 || now.leader == victim || was.leader != victim && now != was {
+						h.report(fmt.Sprint("stuck broker ", victim), fmt.Errorf("partition %d had %+v, and has %+v", i, was, now))
+					}
+				}
+				h.endFaults()
+			})
+		})
+	}
+}
+
 // endure injects a fault, checks the cluster while it lasts, and ends it.
 func (h *volumeHistory) endure(f lastingFault) {
 	if h.awaitBalance(); !h.c.t.Failed() {

@@ -49,6 +49,7 @@ type peer struct {
 	verdict   verdict
 	fitSince  time.Time // see candidate.fitFor; zero while it is not fit
 	restarted bool      // see candidate.restarted
+	outlasted time.Time // see candidate.outlasted; zero while no broker outlasts it
 	returns   returns
 	setbacks  timing.Backoff
 	rest      time.Duration        // the last result of setbacks
@@ -70,7 +71,7 @@ func (p *peer) candidate(now time.Time) candidate {
 	return candidate{
 		Status: &p.Status, profile: cmp.Or(p.Profile, p.derived), reached: p.reached, unreachable: p.unreachable,
 		failures: slices.Collect(maps.Keys(p.failed)), resting: now.Before(p.restUntil), restarted: p.restarted,
-		fitFor: now.Sub(cmp.Or(p.fitSince, now)) - p.returns.delay(),
+		fitFor: now.Sub(cmp.Or(p.fitSince, now)) - p.returns.delay(), outlasted: now.Sub(cmp.Or(p.outlasted, now)),
 	}
 }
 
@@ -97,6 +98,13 @@ func (p *peer) setVerdict(v verdict, now time.Time) {
 		p.returns = returns{}
 	}
 	p.verdict, p.restarted = v, p.restarted && v.flaw > layout.New
+}
+
+// setOutlasted records whether another broker outlasts this one.
+func (p *peer) setOutlasted(outlasted bool, now time.Time) {
+	if p.outlasted = cmp.Or(p.outlasted, now); !outlasted {
+		p.outlasted = time.Time{}
+	}
 }
 
 // broker returns the broker's part of the layout.

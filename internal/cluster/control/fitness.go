@@ -38,6 +38,7 @@ type candidate struct {
 	restarted   bool          // its process has never been fit, so any volumes that it has are those of an earlier one
 	resting     bool          // it has recently been unfit while it held volumes
 	fitFor      time.Duration // how long its process has been fit without interruption, minus returns.delay
+	outlasted   time.Duration // how long ago another broker first outlasted it; see Health.Outlasts
 }
 
 // verdict is the worst flaw of a broker. The reason is set if the flaw makes it unfit.
@@ -133,6 +134,16 @@ func (b candidate) takesVolumes() bool { return !b.Offline && !b.Drained }
 // outlasts reports whether the broker may fence a stuck one. Earlier versions cannot prove that.
 func (b candidate) outlasts(id int32) bool {
 	return b.Health == nil || slices.Contains(b.Health.Outlasts, id)
+}
+
+// isOutlasted reports whether any other broker may fence a stuck one.
+func isOutlasted(id int32, brokers map[int32]candidate) bool {
+	for other, b := range brokers {
+		if other != id && b.outlasts(id) {
+			return true
+		}
+	}
+	return false
 }
 
 func (b candidate) held(number uint32) (Held, bool) {

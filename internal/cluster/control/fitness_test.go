@@ -4,7 +4,9 @@ import (
 	"errors"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"testing"
+	"time"
 
 	"ottla/internal/storage/layout"
 )
@@ -107,4 +109,64 @@ func TestFirstBrokerToBeStuckKeepsItsVolumes(t *testing.T) {
 	f.settle([]int{2, 2}, 0, 4)
 	f.brokers[2].Health.Stuck = "log"
 	f.settle([]int{2, 2}, 0, 0)
+}
+
+// stuckFleet returns three brokers with two volumes each, of which one has just become stuck.
+func stuckFleet(t *testing.T, stuck int32) *fleet {
+	f := newFleet(t, 1)
+	f.join(2)
+	f.join(3)
+	f.growth, f.complete = []uint32{1, 6}, true
+	f.settle([]int{2, 2, 2}, 0, 6)
+	f.brokers[stuck].Health.Stuck = "log"
+	return f
+}
+
+func TestVolumesOfStuckBrokerAwaitAllTakers(t *testing.T) {
+	for name, test := range map[string]struct {
+		then func(*fleet)
+		want []int
+	}{
+		"the other broker follows": {func(f *fleet) { f.brokers[3].Health.Outlasts = []int32{2} }, []int{3, 0, 3}},
+		"it never does":            {func(f *fleet) { f.change(2, func(b *candidate) { b.outlasted = takersMax }) }, []int{4, 0, 2}},
+	} {
+		f := stuckFleet(t, 2)
+		f.brokers[1].Health.Outlasts = []int32{2}
+		f.settle([]int{2, 2, 2}, 0, 0)
+		test.then(f)
+		f.plan(f.brokers)
+		if got := []int{len(f.ordersFor(1)), len(f.ordersFor(2)), len(f.ordersFor(3))}; !slices.Equal(got, test.want) {
+			t.Errorf("%s: the brokers are assigned %v volumes, want %v", name, got, test.want)
+		}
+	}
+}
+
+func TestVolume0OfStuckControllerCausesNoMove(t *testing.T) {
+	f := stuckFleet(t, 1)
+	f.brokers[2].Volumes, f.brokers[1].Volumes = append(f.brokers[2].Volumes, f.brokers[1].Volumes...), nil
+	f.planner = newPlanner(2)
+	f.growth, f.complete = []uint32{1, 6}, true
+	for _, b := range f.brokers {
+		f.adopt(b.Status)
+		for _, v := range b.Volumes {
+			f.observe(v.Share)
+		}
+	}
+	f.settle([]int{0, 4, 2}, 0, 0)
+	f.brokers[1].Health.Stuck = ""
+	f.settle([]int{2, 2, 2}, 2, 1)
+}
+
+func TestOutlastedTimeRestarts(t *testing.T) {
+	p, start := expectedPeer(layout.Broker{}), time.Now()
+	for second, step := range []struct {
+		outlasted bool
+		want      time.Duration
+	}{{false, 0}, {true, 0}, {true, time.Second}, {false, 0}, {true, 0}} {
+		now := start.Add(time.Duration(second) * time.Second)
+		p.setOutlasted(step.outlasted, now)
+		if got := p.candidate(now).outlasted; got != step.want {
+			t.Errorf("second %d: outlasted for %v, want %v", second, got, step.want)
+		}
+	}
 }

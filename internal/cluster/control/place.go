@@ -4,9 +4,14 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"ottla/internal/storage/layout"
 )
+
+// takersMax is how long the volumes of a stuck broker wait for the other fit brokers after one has outlasted it.
+// Brokers probe and report once a second, each at its own time.
+const takersMax = 3 * time.Second
 
 // round is one call of planner.plan.
 type round struct {
@@ -72,11 +77,18 @@ func (r *round) canTake(id int32, number uint32) bool {
 	}
 	for holder, other := range r.brokers {
 		_, held := other.held(number)
-		if held && (r.verdicts[holder].flaw != layout.Stuck || !r.isFit(id) || !b.outlasts(holder)) {
+		if held && (r.verdicts[holder].flaw != layout.Stuck || !r.isFit(id) || !b.outlasts(holder) || r.awaitsTakers(holder)) {
 			return false
 		}
 	}
 	return true
+}
+
+// awaitsTakers reports whether more fit brokers may be about to outlast a stuck one. The first would otherwise get all
+// its volumes, and moves for balance would follow.
+func (r *round) awaitsTakers(stuck int32) bool {
+	isBehind := func(id int32) bool { return r.isFit(id) && !r.brokers[id].outlasts(stuck) }
+	return r.brokers[stuck].outlasted < takersMax && slices.ContainsFunc(r.ids, isBehind)
 }
 
 // choose returns the best broker for a free volume: the least flawed one, then the one in the best rack, then the one
@@ -161,7 +173,8 @@ func (r *round) homes(tier int) map[uint32]int32 {
 func (r *round) moveOne() {
 	counts, tier := r.counts(), r.worstTier()
 	// A stuck owner may only be the first to report an outage, or the last to report its end.
-	if slices.ContainsFunc(r.ids, func(id int32) bool { return counts[id] > 0 && r.verdicts[id].flaw == layout.Stuck }) {
+	isStuck := func(id int32) bool { return r.verdicts[id].flaw == layout.Stuck }
+	if slices.ContainsFunc(r.ids, func(id int32) bool { return counts[id] > 0 && isStuck(id) }) {
 		return
 	}
 	if r.returnOne() || r.awaitsReturn(tier) {
@@ -170,8 +183,14 @@ func (r *round) moveOne() {
 	homes := r.homes(tier)
 	maps.DeleteFunc(counts, func(id int32, _ int) bool { return r.tier(id) != tier })
 	highest := slices.Max(append(slices.Collect(maps.Values(counts)), 0))
+	// A stuck controller places its other volumes before it loses volume 0, which then goes to any standby. That one
+	// volume is no reason to pause others.
+	gapMax := 1
+	if slices.ContainsFunc(r.ids, isStuck) {
+		gapMax++
+	}
 	r.spreading = r.spreading || slices.ContainsFunc(r.ids, func(id int32) bool {
-		return r.tier(id) == tier && r.receives(id) && counts[id]+2 <= highest
+		return r.tier(id) == tier && r.receives(id) && highest-counts[id] > gapMax
 	})
 	if !r.spreading {
 		return
