@@ -136,7 +136,11 @@ func azuriteCommand(ctx context.Context, address *net.TCPAddr) (*exec.Cmd, error
 	//
 	// Azurite deletes a blob from its database as a batch, after which all indexes are sorted again. Among thousands of
 	// blobs, a sweep would block the server for minutes. The removal of a single document updates the indexes in place.
+	//
+	// Azurite has one thread, and needs about 3 ms of it for a request. With an equal share of two busy cores, the
+	// thousands of reads after a crash of all brokers take 40 s. A higher priority needs root, and is optional.
 	const start = `const main = fs.realpathSync(process.argv[1]);
+		try { os.setPriority(-10); } catch {}
 		require(path.join(main, "../utils/constants.js")).DEFAULT_GC_INTERVAL_MS = 24 * 3600 * 1000;
 		require(require.resolve("lokijs", {paths: [main]})).Collection.prototype.removeBatchByPositions = function (positions) {
 			positions.map((position) => this.data[position]).forEach((document) => this.remove(document));
