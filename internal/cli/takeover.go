@@ -67,7 +67,10 @@ func (f *clientFlags) awaitsTakeover(ctx context.Context, errs ...error) bool {
 		}
 		f.takeover = time.Now()
 	}
-	return time.Since(f.takeover) < min(takeoverMax, f.timeout/2) // leave time to report the real error
+	// The last attempt needs time to report the real error, also if the first failure came late.
+	limit := min(takeoverMax, f.timeout/2)
+	deadline, hasDeadline := ctx.Deadline()
+	return time.Since(f.takeover) < limit && (!hasDeadline || time.Until(deadline) > limit)
 }
 
 // repeat calls step until it returns another result than errRepeat.

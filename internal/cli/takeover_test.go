@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/base/timing"
 )
 
 func newTakeoverCluster(t *testing.T) *kfake.Cluster {
@@ -166,6 +168,24 @@ func TestWaitForTakeoverIsBounded(t *testing.T) {
 		err := f.groups(t.Context(), func(context.Context, groupClient) error { return kerr.LeaderNotAvailable })
 		if waited := time.Since(started); !errors.Is(err, kerr.LeaderNotAvailable) || waited < 10*time.Second || waited > takeoverMax+time.Second {
 			t.Errorf("%v after %s", err, waited)
+		}
+	})
+}
+
+// TestSlowStepEndsBeforeTheDeadline checks that the last repetition of a slow step has the time to report its error.
+func TestSlowStepEndsBeforeTheDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := takeoverFlags("127.0.0.1:1")
+		f.timeout = 20 * time.Second
+		steps := 0
+		err := f.groups(t.Context(), func(ctx context.Context, _ groupClient) error {
+			if steps++; !timing.Sleep(ctx, 7*time.Second) {
+				return ctx.Err()
+			}
+			return kerr.LeaderNotAvailable
+		})
+		if !errors.Is(err, kerr.LeaderNotAvailable) || steps != 2 {
+			t.Errorf("got %v after %d steps, want the error of the second", err, steps)
 		}
 	})
 }
