@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -33,11 +32,7 @@ func (w *slowNotices) Write(p []byte) (int, error) {
 // TestNoticeAndResultTakeTurns lets a slow broker respond while the notice about it is being printed.
 func TestNoticeAndResultTakeTurns(t *testing.T) {
 	t.Parallel()
-	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
+	c := newTakeoverCluster(t)
 	out := &slowNotices{printing: make(chan struct{})}
 	c.ControlKey(int16(kmsg.Metadata), func(kmsg.Request) (kmsg.Response, error, bool) {
 		select {
