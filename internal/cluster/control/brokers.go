@@ -47,6 +47,7 @@ type peer struct {
 	unreachable error     // the first error after unreachableAfter, or nil
 
 	verdict   verdict
+	blamed    bool      // it is unfit, and not because of an outage that affects all brokers
 	fitSince  time.Time // see candidate.fitFor; zero while it is not fit
 	restarted bool      // see candidate.restarted
 	outlasted time.Time // see candidate.outlasted; zero while no broker outlasts it
@@ -61,7 +62,7 @@ type peer struct {
 func expectedPeer(b layout.Broker) *peer {
 	return &peer{
 		report: report{Status: Status{Broker: b}}, heard: time.Now(), failed: map[uint32]time.Time{},
-		verdict: verdict{b.Flaw, b.Unfit}, returns: returns{earlier: b.Returns},
+		verdict: verdict{b.Flaw, b.Unfit}, blamed: b.Flaw.Unfit(), returns: returns{earlier: b.Returns},
 	}
 }
 
@@ -82,11 +83,14 @@ func (p *peer) noteSetback(now time.Time) {
 	}
 }
 
-// setVerdict records the result of a plan. The rest of an owner that becomes unfit starts when it is fit again.
+// setVerdict records the result of a plan. The rest of an owner that becomes unfit starts when it is fit again. An
+// owner that is stuck needs no rest unless another broker has outlasted it, because the store may have failed for all.
 func (p *peer) setVerdict(v verdict, now time.Time) {
+	blamedBefore := p.blamed
+	p.blamed = v.flaw.Unfit() && (blamedBefore || v.flaw != layout.Stuck || !p.outlasted.IsZero())
 	switch {
-	case !v.flaw.Unfit():
-	case !p.verdict.flaw.Unfit() && len(p.Volumes) > 0:
+	case !p.blamed:
+	case !blamedBefore && len(p.Volumes) > 0:
 		p.noteSetback(now)
 		fallthrough
 	case now.Before(p.restUntil):

@@ -95,3 +95,20 @@ func TestRestDoublesAndEnds(t *testing.T) {
 		}
 	}
 }
+
+func TestOutageOfStoreCausesNoRest(t *testing.T) {
+	for _, outlasted := range []bool{false, true} {
+		p, now := expectedPeer(layout.Broker{ID: 1}), time.Now()
+		p.Volumes = []Held{{Serves: true}}
+		// The other brokers stop probing once the stuck one has lost its volumes, which must not end its rest.
+		for _, isOutlastedNow := range []bool{false, outlasted, false, false, false} {
+			now = now.Add(restFirst / 2)
+			p.setOutlasted(isOutlastedNow, now)
+			p.setVerdict(verdict{flaw: layout.Stuck}, now)
+		}
+		p.setVerdict(verdict{}, now)
+		if resting := p.candidate(now.Add(restFirst - time.Second)).resting; resting != outlasted {
+			t.Errorf("outlasted: %t; resting: %t", outlasted, resting)
+		}
+	}
+}

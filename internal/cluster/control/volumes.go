@@ -124,8 +124,8 @@ func (c *Controller) planLocked() (changed bool) {
 	before := maps.Clone(planner.assigned)
 	c.mu.unserved = planner.plan(brokers)
 	for id, v := range planner.verdicts {
-		c.mu.peers[id].setVerdict(v, now)
 		c.mu.peers[id].setOutlasted(v.flaw == layout.Stuck && isOutlasted(id, brokers), now)
+		c.mu.peers[id].setVerdict(v, now)
 		c.mu.peers[id].returns.current = c.mu.peers[id].returns.current || planner.returnsTo(id)
 	}
 	return !maps.Equal(before, planner.assigned)
