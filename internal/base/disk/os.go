@@ -45,7 +45,7 @@ type osFS struct {
 type osFile struct{ *os.File }
 
 func openOS(name string, flag int) (File, error) {
-	f, err := os.OpenFile(name, flag, fileMode)
+	f, err := openRegular(name, flag)
 	if err != nil {
 		return nil, err
 	}

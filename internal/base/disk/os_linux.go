@@ -1,12 +1,27 @@
 package disk
 
 import (
+	"errors"
 	"os"
 
 	"golang.org/x/sys/unix"
 )
 
 const errWouldBlock = unix.EWOULDBLOCK
+
+// openRegular is like os.OpenFile, but does not offer the file to the network poller, which rejects regular files. That
+// saves four system calls. They matter when thousands of partitions open and close their files in turn.
+func openRegular(name string, flag int) (*os.File, error) {
+	for {
+		fd, err := unix.Open(name, flag|unix.O_CLOEXEC, fileMode)
+		if err == nil {
+			return os.NewFile(uintptr(fd), name), nil
+		}
+		if !errors.Is(err, unix.EINTR) {
+			return nil, &os.PathError{Op: "open", Path: name, Err: err}
+		}
+	}
+}
 
 // syncData retries EINTR alone: it means that nothing was done. Any other error is final, the kernel has marked the
 // pages clean.

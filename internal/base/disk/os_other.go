@@ -7,6 +7,8 @@ import (
 	"os"
 )
 
+func openRegular(name string, flag int) (*os.File, error) { return os.OpenFile(name, flag, fileMode) }
+
 func syncData(f *os.File) error { return f.Sync() }
 
 // kernelRelease is empty: there is no syncfs.
