@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"ottla/internal/base/timing"
@@ -15,6 +16,7 @@ import (
 const (
 	takeoverTimeMax = 10 * time.Second
 	takeoverMiBMax  = 512
+	flushInterval   = 5 * time.Second
 	loadedText      = "all partitions are loaded"
 )
 
@@ -32,6 +34,10 @@ func takeover(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
+	// The standby stands for another machine. Its writes must not wait behind gigabytes of the victim's dirty pages.
+	flushing, stopFlushing := context.WithCancel(ctx)
+	defer stopFlushing()
+	go timing.Every(flushing, flushInterval, func(time.Time) { syscall.Sync() })
 	start := time.Now()
 	var produceErr error
 	finished := make(chan struct{})
@@ -50,6 +56,7 @@ func takeover(ctx context.Context, r *run) error {
 	}
 	fmt.Printf("before the kill: %d partitions, %s\n", r.partitions, rate(l.bytes(), time.Since(start)))
 	before, killedAt := r.store.Delayed.Counts(), time.Now()
+	stopFlushing()
 	first.Kill()
 	if <-finished; produceErr != nil {
 		fmt.Printf("requests in the %.1f s since the kill: %s\n", time.Since(killedAt).Seconds(), r.store.Delayed.Counts().Since(before))
