@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"errors"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -12,15 +11,15 @@ const errWouldBlock = unix.EWOULDBLOCK
 // openRegular is like os.OpenFile, but does not offer the file to the network poller, which rejects regular files. That
 // saves four system calls. They matter when thousands of partitions open and close their files in turn.
 func openRegular(name string, flag int) (*os.File, error) {
-	for {
-		fd, err := unix.Open(name, flag|unix.O_CLOEXEC, fileMode)
-		if err == nil {
-			return os.NewFile(uintptr(fd), name), nil
-		}
-		if !errors.Is(err, unix.EINTR) {
-			return nil, &os.PathError{Op: "open", Path: name, Err: err}
-		}
+	var fd int
+	err := retryInterrupted(func() (err error) {
+		fd, err = unix.Open(name, flag|unix.O_CLOEXEC, fileMode)
+		return err
+	})
+	if err != nil {
+		return nil, &os.PathError{Op: "open", Path: name, Err: err}
 	}
+	return os.NewFile(uintptr(fd), name), nil
 }
 
 // syncData retries EINTR alone: it means that nothing was done. Any other error is final, the kernel has marked the
