@@ -11,7 +11,7 @@ import (
 const (
 	// timerSlack is how late the kernel may wake the thread of Go's runtime that looks for blocked system calls. While one lasts for
 	// longer than 20 µs, as each fsync does, that thread wakes up every 20 µs and the slack. Of the CPU of a broker that is written to,
-	// 15 to 25 % were those wake-ups (docs/internals/decisions.md).
+	// 15 to 25 % were those wake-ups.
 	//
 	// Some timers fire late by this much. A slack of 10 ms would idle a processor for longer than a slow write takes.
 	// Avoiding the blocked calls is no alternative: containers often forbid io_uring, and threads in C would prevent a
