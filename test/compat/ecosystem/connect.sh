@@ -4,6 +4,14 @@ topics=(connect-configs-$run connect-offsets-$run connect-status-$run)
 port=()
 connect_main=org.apache.kafka.connect.cli.ConnectDistributed
 
+# file_connector_jars replaces kafka_jars in scenarios with Kafka's file connectors. These have no jar for 4.4.0, and
+# those of 4.3.1 use a class that a worker of 4.4.0 lacks. So the worker is of 4.3.1 too.
+file_connector_jars() {
+  kafka_version=4.3.1
+  kafka_libs=$cache/kafka-$kafka_version
+  jars "$eco/pom.xml" "$kafka_libs" -Dkafka.version=$kafka_version -Pfile-connectors
+}
+
 # worker N starts worker N of the cluster, again when it was there before. worker_more is more of its configuration.
 worker() {
   local n=$1

@@ -112,14 +112,15 @@ installed() {
     { tail -5 "$work/apt.log"; return 1; }
 }
 
-# jars POM DIRECTORY fills the directory with the jars that the POM names, and makes it anew when the POM has changed.
+# jars POM DIRECTORY [MAVEN_OPTION...] fills the directory with the jars that the POM names, and makes it anew when the
+# POM has changed.
 jars() {
   installed javac default-jdk-headless
   installed mvn maven
   cmp -s "$1" "$2/pom.xml" && return
   log "fetches the jars of ${1#"$eco"/}"
   rm -rf "$2" && mkdir -p "$2"
-  timeout 900 mvn -q -B -f "$1" dependency:copy-dependencies -DoutputDirectory="$2" -DincludeScope=runtime >"$work/mvn.log" 2>&1 ||
+  timeout 900 mvn -q -B -f "$1" "${@:3}" dependency:copy-dependencies -DoutputDirectory="$2" -DincludeScope=runtime >"$work/mvn.log" 2>&1 ||
     { tail -5 "$work/mvn.log"; return 1; }
   cp "$1" "$2/pom.xml"
 }

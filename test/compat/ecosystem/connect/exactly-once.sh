@@ -4,7 +4,7 @@
 # file once.
 source "$(dirname "$0")/../lib.sh"
 source "$eco/connect.sh"
-kafka_jars
+file_connector_jars
 installed kcat kcat librdkafka1
 client="Kafka Connect, exactly-once source"
 worker_more="exactly.once.source.support=enabled

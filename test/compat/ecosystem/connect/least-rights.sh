@@ -4,7 +4,7 @@
 source "$(dirname "$0")/../secured.sh"
 source "$(dirname "$0")/../lib.sh"
 source "$eco/connect.sh"
-kafka_jars
+file_connector_jars
 client="Kafka Connect, least rights"
 group=connect-cluster topics=(connect-configs connect-offsets connect-status) topic=orders
 worker_more="exactly.once.source.support=enabled

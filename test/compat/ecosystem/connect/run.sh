@@ -3,7 +3,7 @@
 # too, the worker comes back. Every line must reach the sink's file, and the internal topics must be compacted, really.
 source "$(dirname "$0")/../lib.sh"
 source "$eco/connect.sh"
-kafka_jars
+file_connector_jars
 installed kcat kcat librdkafka1
 client="Kafka Connect"
 topic=connect-lines-$run
