@@ -1,5 +1,6 @@
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.api.common.serialization.SimpleStringSchema;
 import org.apache.flink.configuration.Configuration;
@@ -15,6 +16,10 @@ import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
  * GUARANTEE is AT_LEAST_ONCE or EXACTLY_ONCE. The job fails once for each time that a file "fail" is put beside the directory CHECKPOINTS.
  */
 public final class Copy {
+    // The job fails some records after it has seen the file. The first record of a burst would find its transaction empty,
+    // because a checkpoint has committed the previous burst.
+    private static final AtomicInteger recordsUntilFailure = new AtomicInteger();
+
     public static void main(String[] args) throws Exception {
         Configuration config = new Configuration();
         config.setString("execution.checkpointing.interval", "500 ms");
@@ -51,6 +56,10 @@ public final class Copy {
         env.fromSource(source, WatermarkStrategy.noWatermarks(), "in").uid("in")
             .map(line -> {
                 if (Files.deleteIfExists(Path.of(fail))) {
+                    recordsUntilFailure.set(50);
+                }
+                if (recordsUntilFailure.getAndUpdate(n -> Math.max(n - 1, 0)) == 1) {
+                    Thread.sleep(1000); // Lets the sink's producer send the records, which closing it would discard.
                     throw new IllegalStateException("fails as asked");
                 }
                 return "flink " + line;

@@ -9,6 +9,7 @@ spark = (
     .config("spark.jars", jars)
     .config("spark.driver.memory", "512m")
     .config("spark.ui.enabled", "false")
+    .config("spark.sql.shuffle.partitions", "2")
     .config("spark.driver.host", "127.0.0.1")
     .config("spark.driver.bindAddress", "127.0.0.1")
     .getOrCreate()
