@@ -10,10 +10,13 @@ import (
 )
 
 // The heap bytes that a coordinator uses for a transactional id, a consumer group and a committed offset.
-// docs/internals/measurements.md describes how they were measured.
+//
+// They were measured on a warm broker of Kafka 4.3.1 with JDK 17, for 10,000 names of 50 bytes. Each is the difference
+// between two class histograms, without the samples that the broker's metrics keep.
 const (
 	transactionalIDBytes = 340
 	// groupBytes applies to the classic group protocol. With the consumer protocol, a group takes up to twice as much.
+	// A group that only commits offsets, without members, takes 800 bytes.
 	groupBytes  = 1250
 	offsetBytes = 120
 )
