@@ -15,10 +15,19 @@ import (
 	"ottla/internal/base/disk"
 )
 
-// Commit names what is built, as git describes it.
+// Commit names what is built, as git describes it. Changes to the manual do not make it dirty, because the previous run
+// has just written its results there.
 func (b *Bed) Commit(ctx context.Context) (string, error) {
-	out, err := b.Output(ctx, "git", "describe", "--tags", "--always", "--dirty")
-	return strings.TrimSpace(out), err
+	commit, err := b.Output(ctx, "git", "describe", "--tags", "--always")
+	if err != nil {
+		return "", err
+	}
+	commit = strings.TrimSpace(commit)
+	changes, err := b.Output(ctx, "git", "diff", "--name-only", "HEAD", "--", ":!docs", ":!README.md")
+	if changes != "" {
+		commit += "-dirty"
+	}
+	return commit, err
 }
 
 // Versions are those of what is measured and what measures.
