@@ -1,9 +1,13 @@
 package cli
 
 import (
+	"math"
 	"runtime/debug"
 	"testing"
 	"testing/synctest"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/versions"
@@ -83,6 +87,42 @@ func TestOldestVersionOfDirectory(t *testing.T) {
 			s.run("check data", 0, oldestIs+c.want)
 		})
 	}
+}
+
+// After a crash, a catalog that has lost its last change is no problem, but only version 0.6 holds removal for it.
+func TestOldestVersionOfShortCatalog(t *testing.T) {
+	mem, _ := withOlderCatalog(t)
+	s := newTestStore(t, mem)
+	log, err := disk.ReadFile(mem, "data/catalog.log", math.MaxInt32)
+	s.must(err)
+	s.must(disk.WriteFileAtomic(mem, "data/catalog.log", log[:len(log)-5]))
+	s.must(mem.RemoveAll("data/.ottla-clean"))
+	s.run("check data", 0, oldestIs+"0.6 (a catalog that has lost")
+}
+
+// Version 0.1 would serve aborted records, even if the logs are the only remaining trace of transactions.
+func TestOldestVersionWithoutTransactionState(t *testing.T) {
+	s := newTestStore(t, disk.NewMem())
+	n, err := startBusyNode(s.fs)
+	s.must(err)
+	defer n.Kill()
+	s.must(n.EnsureTopic("a", 1))
+	client, err := kgo.NewClient(kgo.SeedBrokers(n.Addr()), kgo.TransactionalID("a"))
+	s.must(err)
+	defer client.Close()
+	s.must(client.BeginTransaction())
+	s.must(client.ProduceSync(t.Context(), &kgo.Record{Topic: "a"}).FirstErr())
+	s.must(client.EndTransaction(t.Context(), kgo.TryAbort))
+	_, err = kadm.NewClient(client).DeleteTopic(t.Context(), "__transaction_state")
+	s.must(err)
+	s.must(n.Stop(t.Context()))
+
+	// The restart completes the deletion.
+	restarted, err := startBusyNode(s.fs)
+	s.must(err)
+	s.must(restarted.Stop(t.Context()))
+	s.must(s.fs.RemoveAll("data/producers"))
+	s.run("check data", 0, oldestIs+"0.2 (transactions)")
 }
 
 func TestOldestVersionOfStore(t *testing.T) {

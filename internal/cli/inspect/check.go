@@ -330,19 +330,17 @@ func (c *check) log(t catalog.TopicView, p catalog.PartitionView, audit *pidstor
 	// have an epoch greater than Run. A copied topic adds its base, below which the epochs are the source's.
 	base := t.Import.EpochBase
 	log := logcheck.Log{FS: c.recovered, Dir: dir, EpochBase: base, EpochMax: base + c.view.Run, TopicID: t.ID}
-	if audit != nil {
-		log.Visit = func(h batch.Header) error {
-			if !h.HasProducer() {
-				return nil
-			}
-			c.transactional = c.transactional || h.Transactional()
-			in := producer.IncomingOf(h)
-			// Treat every transaction marker as a commit, because the audit does not distinguish commits from aborts.
-			if h.Control() {
-				in.Marker = producer.Commit
-			}
-			return audit.Batch(p.Num, h.ProducerID, in, producer.StoredOf(h))
+	log.Visit = func(h batch.Header) error {
+		c.transactional = c.transactional || h.Transactional()
+		if audit == nil || !h.HasProducer() {
+			return nil
 		}
+		in := producer.IncomingOf(h)
+		// Treat every transaction marker as a commit, because the audit does not distinguish commits from aborts.
+		if h.Control() {
+			in.Marker = producer.Commit
+		}
+		return audit.Batch(p.Num, h.ProducerID, in, producer.StoredOf(h))
 	}
 	checked, err := log.Check()
 	if err != nil {

@@ -249,4 +249,7 @@ func (c *check) findOldest() {
 	if c.transactional { // The topic __transaction_state may have been deleted.
 		c.report.Need(versions.V0_2, "transactions")
 	}
+	if c.catalogShort { // Earlier versions would remove records by the outdated settings, instead of holding removal.
+		c.report.Need(versions.V0_6, "a catalog that has lost its last change")
+	}
 }
