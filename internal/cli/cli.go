@@ -39,6 +39,13 @@ type Env struct {
 	// Signals delivers SIGTERM and SIGINT to serve.
 	Signals <-chan os.Signal
 
+	// OpenDatabase replaces clustertool.OpenDatabase in tests.
+	OpenDatabase func(url string, logger *slog.Logger) (clustertool.Database, error)
+	// Dial replaces the network to the brokers in tests, including TLS.
+	Dial dialFunc
+	// Peers replaces the network to their peer ports in tests.
+	Peers clustertool.Transport
+
 	linked bool           // Program is a link for one of Kafka's scripts; set by Run
 	script adminScript    // set by Run
 	out    *countedWriter // wraps Stdout; set by Run
@@ -46,12 +53,6 @@ type Env struct {
 	typedArgs []string
 	// terminal reports whether Stdout is a terminal; set by Run.
 	terminal bool
-	// openDatabase replaces clustertool.OpenDatabase in tests.
-	openDatabase func(url string, logger *slog.Logger) (clustertool.Database, error)
-	// dial replaces the network to the brokers in tests, including TLS.
-	dial dialFunc
-	// peers replaces the network to their peer ports in tests.
-	peers clustertool.Transport
 }
 
 // usageError marks errors for which the way out is another command line.

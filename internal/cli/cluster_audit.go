@@ -53,5 +53,5 @@ func auditClusterCommand(env *Env, cmd *cobra.Command, store string, args []stri
 	if cmd.Context().Err() != nil && err != nil { // The brokers may complete an interrupted command.
 		e.Result = audit.Unknown
 	}
-	clustertool.Audit(cmd.Context(), &e, env.peers, logger)
+	clustertool.Audit(cmd.Context(), &e, env.Peers, logger)
 }

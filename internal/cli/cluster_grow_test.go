@@ -46,14 +46,14 @@ func (s *testStore) must(err error) {
 // exec runs a command, and returns its exit code and output.
 func (s *testStore) exec(args string) (int, string) {
 	var out bytes.Buffer
-	env := Env{Args: strings.Fields(args), Stdin: s.stdin, Stdout: &out, Stderr: &out, FS: s.fs, Environ: s.environ, dial: dialOf(s.t)}
+	env := Env{Args: strings.Fields(args), Stdin: s.stdin, Stdout: &out, Stderr: &out, FS: s.fs, Environ: s.environ, Dial: dialOf(s.t)}
 	if sim := simulationOf(s.t); sim != nil {
 		port := sim.peers.Listen("127.0.0.1:0")
 		defer port.Close()
-		env.peers = port
+		env.Peers = port
 	}
 	if s.databases != nil {
-		env.openDatabase = s.openDatabase
+		env.OpenDatabase = s.openDatabase
 	}
 	if env.Args[0] == "cluster" {
 		env.Args = append(env.Args, "--store", s.dir)

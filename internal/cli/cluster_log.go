@@ -37,8 +37,8 @@ func onStoreAndLog(env *Env, cmd *cobra.Command,
 			return do(cmd, store, nil, args, logger)
 		}
 		open := clustertool.OpenDatabase
-		if env.openDatabase != nil {
-			open = env.openDatabase
+		if env.OpenDatabase != nil {
+			open = env.OpenDatabase
 		}
 		db, err := open(url, logger)
 		if err != nil {

@@ -61,8 +61,8 @@ func (f *connectionFlags) settings(environ []string) (*connection.Settings, erro
 // dialer is like settings.Dialer, unless a test has replaced the network.
 func (e *Env) dialer(settings *connection.Settings, control func(string, string, syscall.RawConn) error) (dialFunc, error) {
 	dial, err := settings.Dialer(control)
-	if e.dial != nil {
-		dial = e.dial
+	if e.Dial != nil {
+		dial = e.Dial
 	}
 	return dial, err
 }

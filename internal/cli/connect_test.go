@@ -170,7 +170,7 @@ func TestWrongAdvertisedAddress(t *testing.T) {
 			commands.Go(func() {
 				var out, stderr strings.Builder
 				code := Run(t.Context(), Env{
-					Args: append(args, "-b", addr), Stdin: strings.NewReader("a line\n"), Stdout: &out, Stderr: &stderr, dial: dialOf(t),
+					Args: append(args, "-b", addr), Stdin: strings.NewReader("a line\n"), Stdout: &out, Stderr: &stderr, Dial: dialOf(t),
 				})
 				errs := stderr.String()
 				if code == exitOK || !strings.Contains(errs, addr+" responds, but the cluster advertises "+wrong.String()+",") ||

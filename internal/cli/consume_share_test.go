@@ -79,7 +79,7 @@ func (q *workQueue) pipe(w io.Writer, code int, line string, parts ...string) st
 	var out, errs strings.Builder
 	got := Run(q.t.Context(), Env{
 		Args: strings.Fields(line + " --timeout 30s -b " + q.addr), Stdin: strings.NewReader("a\nb\nc\n"),
-		Stdout: io.MultiWriter(w, &out), Stderr: &errs, Signals: q.signals, dial: dialOf(q.t),
+		Stdout: io.MultiWriter(w, &out), Stderr: &errs, Signals: q.signals, Dial: dialOf(q.t),
 	})
 	text := out.String() + errs.String()
 	if got != code || slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(text, part) }) {

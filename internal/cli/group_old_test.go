@@ -40,7 +40,7 @@ func groupCluster(t *testing.T, versions *kversion.Versions) *kfake.Cluster {
 func ottla(t *testing.T, c *kfake.Cluster, args ...string) (code int, text string) {
 	t.Helper()
 	var out bytes.Buffer
-	code = Run(t.Context(), Env{Args: append(args, "-b", c.ListenAddrs()[0]), Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, dial: dialOf(t)})
+	code = Run(t.Context(), Env{Args: append(args, "-b", c.ListenAddrs()[0]), Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Dial: dialOf(t)})
 	return code, out.String()
 }
 

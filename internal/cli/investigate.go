@@ -317,8 +317,8 @@ func (f *investigateFlags) connect(cmd *cobra.Command, env *Env) (context.Contex
 	if f.o.Client, err = settings.Options(); err != nil {
 		return nil, nil, usage64Error{err}
 	}
-	if env.dial != nil {
-		f.o.Client = append(f.o.Client, kgo.Dialer(env.dial))
+	if env.Dial != nil {
+		f.o.Client = append(f.o.Client, kgo.Dialer(env.Dial))
 	}
 	if !f.quiet {
 		f.note(cmd.ErrOrStderr(), settings)

@@ -84,8 +84,8 @@ func (e *Env) probeListener(ctx context.Context, given *connection.Settings) (ne
 		if err != nil {
 			return err
 		}
-		if e.dial != nil {
-			opts = append(opts, kgo.Dialer(e.dial))
+		if e.Dial != nil {
+			opts = append(opts, kgo.Dialer(e.Dial))
 		}
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()

@@ -30,7 +30,7 @@ func TestProduceToABrokerThatDies(t *testing.T) {
 		})
 		var out, errs bytes.Buffer
 		code := Run(t.Context(), Env{Args: []string{"produce", "orders", "-b", c.ListenAddrs()[0], "--timeout", expiringTimeout},
-			Stdin: strings.NewReader("one\ntwo\n"), Stdout: &out, Stderr: &errs, dial: dialOf(t)})
+			Stdin: strings.NewReader("one\ntwo\n"), Stdout: &out, Stderr: &errs, Dial: dialOf(t)})
 		if code != 1 || !strings.Contains(errs.String(), "0 records written to orders") || !strings.Contains(errs.String(), "the last 2 records may or may not have been written") {
 			t.Errorf("exit code %d: %s%s", code, &out, &errs)
 		}

@@ -45,7 +45,7 @@ func simulationOf(t *testing.T) *simulation {
 	return s
 }
 
-// dialOf returns the value for Env.dial and kgo.Dialer. For both, nil selects the real network.
+// dialOf returns the value for Env.Dial and kgo.Dialer. For both, nil selects the real network.
 func dialOf(t *testing.T) dialFunc {
 	if s := simulationOf(t); s != nil {
 		return s.Dial

@@ -44,7 +44,7 @@ func TestNoticeAndResultTakeTurns(t *testing.T) {
 			}
 			return nil, nil, false
 		})
-		code := Run(t.Context(), Env{Args: []string{"topic", "list", "-b", c.ListenAddrs()[0]}, Stdout: out, Stderr: out, dial: dialOf(t)})
+		code := Run(t.Context(), Env{Args: []string{"topic", "list", "-b", c.ListenAddrs()[0]}, Stdout: out, Stderr: out, Dial: dialOf(t)})
 		if n := out.overlaps.Load(); code != exitOK || n > 0 {
 			t.Errorf("exit code %d, and %d concurrent writes; want neither", code, n)
 		}

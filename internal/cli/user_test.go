@@ -13,7 +13,7 @@ func runWithInput(t *testing.T, c *kfake.Cluster, stdin string, environ []string
 	t.Helper()
 	var out bytes.Buffer
 	args := append(strings.Fields(line), "-b", c.ListenAddrs()[0], "-X", "sasl.mechanism=SCRAM-SHA-256", "-X", "user=admin", "-X", "pass=secret")
-	code := Run(t.Context(), Env{Args: args, Environ: environ, Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &out, dial: dialOf(t)})
+	code := Run(t.Context(), Env{Args: args, Environ: environ, Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &out, Dial: dialOf(t)})
 	return code, out.String()
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 
 	"ottla/internal/base/disk"
 )
@@ -68,11 +69,24 @@ func CheckLocation(location string) error {
 	return nil
 }
 
+// substitutes has the stores of Substitute, by their locations.
+var substitutes sync.Map
+
+// Substitute makes Open return store for location, until undo is called. Only simulations call it, so that the real
+// commands reach a store in memory.
+func Substitute(location string, store Store) (undo func()) {
+	substitutes.Store(location, store)
+	return func() { substitutes.Delete(location) }
+}
+
 // Open returns the store at location, which is one of BucketForms or a local directory. local reports whether only
 // processes on this machine can reach the store.
 func Open(location string) (store Store, local bool, err error) {
 	if err := CheckLocation(location); err != nil {
 		return nil, false, err
+	}
+	if simulated, found := substitutes.Load(location); found {
+		return simulated.(Store), false, nil
 	}
 	if !IsBucket(location) {
 		store, err = NewDir(disk.OS(), location)
