@@ -4,11 +4,18 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"sync"
 	"syscall"
 )
 
 // simClientAddress is the address of all clients.
 var simClientAddress = &net.TCPAddr{IP: net.IPv4(198, 51, 100, 7), Port: 50000}
+
+// simNetwork connects the clients and the clusters of one simulation.
+type simNetwork struct {
+	mu        sync.Mutex
+	listeners map[string]*simListener // by address
+}
 
 // simListener is a Kafka or HTTP listener of a process.
 type simListener struct {
@@ -21,14 +28,14 @@ type simListener struct {
 
 // listen implements node.Options.Listen.
 func (p *simProcess) listen(_, address string) (net.Listener, error) {
-	p.c.mu.Lock()
-	defer p.c.mu.Unlock()
-	if old := p.c.listeners[address]; old != nil && old.open.Err() == nil {
+	p.c.network.mu.Lock()
+	defer p.c.network.mu.Unlock()
+	if old := p.c.network.listeners[address]; old != nil && old.open.Err() == nil {
 		return nil, syscall.EADDRINUSE
 	}
 	l := &simListener{p: p, addr: net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address)), conns: make(chan net.Conn)}
 	l.open, l.cancel = context.WithCancel(p.life)
-	p.c.listeners[address] = l
+	p.c.network.listeners[address] = l
 	return l, nil
 }
 
@@ -50,9 +57,9 @@ func (l *simListener) Addr() net.Addr { return l.addr }
 
 // dial connects to a listener of a broker. It fits http.Transport and kgo.Dialer. The connection has no buffer.
 func (c *simCluster) dial(ctx context.Context, _, address string) (net.Conn, error) {
-	c.mu.Lock()
-	l := c.listeners[address]
-	c.mu.Unlock()
+	c.network.mu.Lock()
+	l := c.network.listeners[address]
+	c.network.mu.Unlock()
 	if l == nil || l.open.Err() != nil {
 		return nil, syscall.ECONNREFUSED
 	}

@@ -54,6 +54,8 @@ var simDefaults = []string{
 type simOptions struct {
 	// brokers is the number of brokers that serve when the test starts. Their ids start at 1, which is the controller.
 	brokers int32
+	// idsAfter is added to those ids, which also select the hosts.
+	idsAfter int32
 	// settings have the form KEY=VALUE, and override simDefaults. HOST stands for the host of each broker.
 	settings []string
 	latency  storeLatency // zero: the store responds immediately
@@ -70,19 +72,20 @@ type simOptions struct {
 
 // simCluster is a simulated cluster. It is safe for concurrent use. A hook may call any method that does not wait.
 type simCluster struct {
-	t       *testing.T
-	o       simOptions
-	store   *objects.Mem // direct access, without faults, latency or counts
-	peers   peers.Mem
-	clock   *clockWatch
-	running sync.WaitGroup // all processes, including killed ones whose goroutines have yet to exit
+	t        *testing.T
+	o        simOptions
+	store    *objects.Mem // direct access, without faults, latency or counts
+	peers    peers.Mem
+	clock    *clockWatch
+	network  *simNetwork
+	location string         // of the store, for commands; see addSite
+	running  sync.WaitGroup // all processes, including killed ones whose goroutines have yet to exit
 
 	mu        sync.Mutex
 	changed   chan struct{} // closed and replaced by update
 	random    *rand.Rand
 	processes map[int32]*simProcess // the latest of each broker
 	disks     map[int32]*disk.Mem
-	listeners map[string]*simListener
 	frozen    map[int32]bool
 	storeCuts map[int32]bool
 	linkCuts  map[[2]int32]bool // from, to
@@ -114,29 +117,47 @@ func simulate(t *testing.T, o simOptions, test func(t *testing.T, c *simCluster)
 	defer clock.close()
 	synctest.Test(t, func(t *testing.T) {
 		go clock.tick(t.Context())
-		c := &simCluster{
-			t: t, o: o, store: o.store, clock: clock, changed: make(chan struct{}), random: rand.New(rand.NewPCG(o.seed, 0)),
-			processes: map[int32]*simProcess{}, disks: map[int32]*disk.Mem{}, listeners: map[string]*simListener{},
-			frozen: map[int32]bool{}, storeCuts: map[int32]bool{}, linkCuts: map[[2]int32]bool{}, fullDisks: map[int32]bool{},
-			databaseCuts: map[int32]bool{}, databases: map[int32]*logdb.Mem{},
-		}
-		if c.store == nil {
-			c.store = objects.NewMem()
-		}
-		if o.level != 0 {
-			c.createStore()
-		}
-		c.takeCounts()
-		c.peers.SetHook(c.peerFault)
+		c := newSimCluster(t, o, clock, &simNetwork{listeners: map[string]*simListener{}})
 		defer c.close()
-		for id := int32(1); id <= o.brokers; id++ {
-			if c.start(id); id == 1 {
-				c.awaitServing(id)
-			}
-		}
-		c.awaitServing(c.ids()...)
+		c.startBrokers()
 		test(t, c)
 	})
+}
+
+func newSimCluster(t *testing.T, o simOptions, clock *clockWatch, network *simNetwork) *simCluster {
+	c := &simCluster{
+		t: t, o: o, store: o.store, clock: clock, network: network,
+		changed: make(chan struct{}), random: rand.New(rand.NewPCG(o.seed, 0)),
+		processes: map[int32]*simProcess{}, disks: map[int32]*disk.Mem{},
+		frozen: map[int32]bool{}, storeCuts: map[int32]bool{}, linkCuts: map[[2]int32]bool{}, fullDisks: map[int32]bool{},
+		databaseCuts: map[int32]bool{}, databases: map[int32]*logdb.Mem{},
+	}
+	if c.store == nil {
+		c.store = objects.NewMem()
+	}
+	if o.level != 0 {
+		c.createStore()
+	}
+	c.takeCounts()
+	c.peers.SetHook(c.peerFault)
+	return c
+}
+
+// neighbour returns another cluster on the same clock and network, whose brokers have not started. o.idsAfter must give
+// them other ids. The caller must close it.
+func (c *simCluster) neighbour(o simOptions) *simCluster {
+	return newSimCluster(c.t, o, c.clock, c.network)
+}
+
+// startBrokers starts the brokers of simOptions.brokers, and waits until they serve.
+func (c *simCluster) startBrokers() {
+	for n := int32(1); n <= c.o.brokers; n++ {
+		c.start(c.o.idsAfter + n)
+		if n == 1 {
+			c.awaitServing(c.o.idsAfter + n)
+		}
+	}
+	c.awaitServing(c.ids()...)
 }
 
 func (c *simCluster) close() {

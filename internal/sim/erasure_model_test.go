@@ -21,13 +21,6 @@ import (
 
 // This file has the model of the tests of erasure, and its comparison with the logs, the files and the objects.
 
-// A mark is markPrefix, six digits and markSuffix. In an object, a checksum may interrupt a mark. The suffix is as long
-// as a checksum, so that one which starts with a digit cannot turn the mark into another.
-const (
-	markPrefix, markSuffix = "~marked~", "~end"
-	markBytes              = len(markPrefix) + 6 + len(markSuffix)
-)
-
 // markedRecord is a record with bytes that no other has. The mark of a tombstone is its key, which the earlier records
 // of that key share.
 type markedRecord struct {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,6 +21,7 @@ type ledgerClient struct {
 	*simClient
 	l *ledger
 
+	started   time.Time // when the client last got a producer id or an epoch
 	pid       int64
 	epoch     int16
 	sequences map[ledgerPlace]int32
@@ -32,11 +34,13 @@ type ledgerClient struct {
 	id         *string // the transactional id
 	bumps      bool    // the client uses version 2 of transactions
 	txnTimeout time.Duration
-	fate       *txnFate // of the open transaction
+	txn        *ledgerChange // the open transaction
 }
 
-func (l *ledger) client() *ledgerClient {
-	k := &ledgerClient{simClient: l.c.client(), l: l, pid: -1, epoch: -1, offset: -1, txnTimeout: 15 * time.Minute}
+func (l *ledger) client() *ledgerClient { return l.clientOf(l.c) }
+
+func (l *ledger) clientOf(c *simCluster) *ledgerClient {
+	k := &ledgerClient{simClient: c.client(), l: l, pid: -1, epoch: -1, offset: -1, txnTimeout: 15 * time.Minute}
 	k.timeout, k.patience, k.last = 12*time.Second, 10*time.Minute, map[ledgerPlace]*ledgerRecord{}
 	return k
 }
@@ -76,33 +80,34 @@ func (k *ledgerClient) request(to simRoute, req kmsg.Request) (resp kmsg.Respons
 
 // create creates a topic. It waits until an earlier topic of that name is purged.
 func (k *ledgerClient) create(t *ledgerTopic) error {
-	req, settings := createTopicRequest(t.name, t.partitions), map[string]string{}
-	if t.compacts {
-		settings = map[string]string{"cleanup.policy": "compact", "delete.retention.ms": "60000", "internal.segment.bytes": "400"}
-	} else if t.retention > 0 {
-		settings = map[string]string{"retention.ms": fmt.Sprint(t.retention.Milliseconds()), "internal.segment.bytes": "400"}
-	}
-	for name, value := range settings {
+	req := createTopicRequest(t.name, t.partitions)
+	for _, setting := range t.creationSettings() {
+		name, value, _ := strings.Cut(setting, "=")
 		req.Topics[0].Configs = append(req.Topics[0].Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
 	}
-	return k.retry(func() error {
+	change := k.l.createTopic(t)
+	err := k.retry(func() error {
 		if _, err := k.try(toAnyBroker(), req); !errors.Is(err, kerr.TopicAlreadyExists) { // from an earlier attempt
 			return err
 		}
 		return nil
 	})
+	k.l.conclude(change, err)
+	return err
 }
 
 // remove deletes a topic by its id, so that a late request cannot delete its successor.
 func (k *ledgerClient) remove(t *ledgerTopic, id [16]byte) error {
-	t.generation.Add(1)
+	change := k.l.deleteTopic(t)
 	req := &kmsg.DeleteTopicsRequest{Version: 6, TimeoutMillis: 30_000, Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: id}}}
-	return k.retry(func() error {
+	err := k.retry(func() error {
 		if _, err := k.try(toAnyBroker(), req); !errors.Is(err, kerr.UnknownTopicID) {
 			return err
 		}
 		return nil
 	})
+	k.l.conclude(change, err)
+	return err
 }
 
 // init gets a new producer id or, with a transactional id, a new epoch. That aborts an open transaction.
@@ -110,8 +115,9 @@ func (k *ledgerClient) init() error {
 	to, req := toAnyBroker(), &kmsg.InitProducerIDRequest{Version: 4, ProducerID: -1, ProducerEpoch: -1}
 	if k.id != nil {
 		to, req.TransactionalID, req.TransactionTimeoutMillis = toTransaction(*k.id), k.id, int32(k.txnTimeout.Milliseconds())
-		req.ProducerID, req.ProducerEpoch, k.fate = k.pid, k.epoch, new(fateOpen)
+		req.ProducerID, req.ProducerEpoch, k.txn = k.pid, k.epoch, k.l.openTransaction(*k.id)
 	}
+	k.started = k.l.now()
 	resp, err := k.request(to, req)
 	if err == nil {
 		r := resp.(*kmsg.InitProducerIDResponse)
@@ -120,34 +126,48 @@ func (k *ledgerClient) init() error {
 	return err
 }
 
-// ledgerBatch is a request with one record.
+// ledgerBatch is a request with one batch.
 type ledgerBatch struct {
 	record  *ledgerRecord
+	others  []*ledgerRecord // that follow it
 	request *kmsg.ProduceRequest
 }
 
 // prepare returns the producer's next batches for a partition.
 func (k *ledgerClient) prepare(p ledgerPlace, n int) (all []ledgerBatch) {
 	for range n {
-		r := k.l.add(p, k.pid, k.fate)
-		k.last[p] = r
-		h := batch.Header{ProducerID: k.pid, ProducerEpoch: k.epoch, BaseSequence: k.sequences[p], LeaderEpoch: -1}
-		if k.sequences[p]++; k.id != nil {
-			h.Attributes = batch.AttributeTransactional
-		}
-		data, err := batch.Build(nil, h, batch.CodecNone, []batch.Record{
-			{Timestamp: r.created.UnixMilli(), Key: append([]byte(r.key), make([]byte, k.padding)...), Value: []byte(strconv.Itoa(r.number))},
-		})
-		if err != nil {
-			panic("BUG: " + err.Error())
-		}
-		req := appendRequest(p.topic.name, p.index, data)
-		if req.TransactionID = k.id; k.bumps {
-			req.Version = 12
-		}
-		all = append(all, ledgerBatch{r, req})
+		all = append(all, k.batchWith(k.l.add(p, k.pid, k.txn)))
 	}
 	return all
+}
+
+// batchWith returns the producer's next batch. The records must be of one partition, and already in the ledger.
+func (k *ledgerClient) batchWith(records ...*ledgerRecord) ledgerBatch {
+	p := records[0].place
+	h := batch.Header{ProducerID: k.pid, ProducerEpoch: k.epoch, BaseSequence: k.sequences[p], LeaderEpoch: -1}
+	if k.id != nil {
+		h.Attributes = batch.AttributeTransactional
+	}
+	k.sequences[p] += int32(len(records))
+	var content []batch.Record
+	for i, r := range records {
+		k.last[p] = r
+		content = append(content, batch.Record{
+			Offset: int64(i), Timestamp: r.timestamp.UnixMilli(),
+			Key: append([]byte(r.key), make([]byte, k.padding)...), Value: r.value(),
+			Headers: []batch.RecordHeader{{Key: numberHeader, Value: []byte(strconv.Itoa(r.number))}},
+		})
+	}
+	data, err := batch.Build(nil, h, batch.CodecNone, content)
+	if err != nil {
+		panic("BUG: " + err.Error())
+	}
+	req := appendRequest(p.topic.name, p.index, data)
+	req.TransactionID = k.id
+	if k.bumps {
+		req.Version = 12
+	}
+	return ledgerBatch{record: records[0], others: records[1:], request: req}
 }
 
 // sendTo pipelines batches of one partition to a broker, once. It returns those from the first failure on.
@@ -161,7 +181,11 @@ func (k *ledgerClient) sendTo(id int32, all ...ledgerBatch) (left []ledgerBatch,
 	for i, resp := range responses {
 		err := errorIn(resp)
 		if err == nil {
-			k.l.acknowledge(all[i].record, resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset)
+			base := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset
+			k.l.acknowledge(all[i].record, base)
+			for j, r := range all[i].others {
+				k.l.acknowledge(r, base+1+int64(j))
+			}
 		} else if !mayRetry(err) && !errors.Is(err, kerr.OutOfOrderSequenceNumber) { // a failure leaves a gap
 			return left, err
 		}
@@ -240,14 +264,15 @@ func (k *ledgerClient) endRequest(commit bool) kmsg.Request {
 // end commits or aborts the transaction.
 func (k *ledgerClient) end(to txnFate) error {
 	if to == fateCommitted {
-		k.l.decide(k.fate, fateUnknown)
+		k.l.decide(k.txn, fateUnknown)
 	}
 	resp, err := k.request(toTransaction(*k.id), k.endRequest(to == fateCommitted))
 	if err != nil {
 		return err
 	}
-	k.l.decide(k.fate, to)
-	if k.fate = new(fateOpen); k.bumps {
+	k.l.decide(k.txn, to)
+	k.txn = k.l.openTransaction(*k.id)
+	if k.bumps {
 		r := resp.(*kmsg.EndTxnResponse)
 		k.pid, k.epoch, k.sequences = r.ProducerID, r.ProducerEpoch, map[ledgerPlace]int32{}
 	}

@@ -5,242 +5,296 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"ottla/internal/protocol/batch"
 )
 
-// ledger is the model of a cluster with several volumes. It holds only what clients have sent and received, and knows
-// nothing of volumes or owners. It is safe for concurrent use.
+// The ledger is the one model of the simulated clusters. It records what was requested and acknowledged, what the
+// operator asked to remove, and which losses Ottla reported. It knows nothing of Ottla's mechanisms.
+//
+//	ledger_test.go          the rules, changes and records
+//	ledger_topics_test.go   topics, and what may remove their records
+//	ledger_values_test.go   offsets, settings, ACLs and schemas
+//	ledger_losses_test.go   reported losses, restores and switches
+//	ledger_client_test.go   a client that keeps the ledger
+//	ledger_read_test.go     a consumer
+//	ledger_audit_test.go    the comparison of records
+
+// ledgerRule is a promise to users.
+type ledgerRule int
+
+const (
+	ruleVanishes ledgerRule = iota + 1
+	ruleReturns
+	ruleErased
+	ruleRefusal
+	ruleClaim
+	ruleWayOut
+	ruleBudget
+)
+
+var ledgerRules = map[ledgerRule]string{
+	ruleVanishes: "nothing vanishes in silence",
+	ruleReturns:  "nothing returns in silence",
+	ruleErased:   "erased means gone",
+	ruleRefusal:  "a refusal has no effect",
+	ruleClaim:    "each claim is true",
+	ruleWayOut:   "there is a way out",
+	ruleBudget:   "budgets hold",
+}
+
+// violation is an error that breaks a rule.
+type violation struct {
+	rule ledgerRule
+	text string
+}
+
+func (v violation) Error() string {
+	return fmt.Sprintf("rule %d, %s: %s", v.rule, ledgerRules[v.rule], v.text)
+}
+
+func (r ledgerRule) broken(format string, args ...any) error {
+	return violation{r, fmt.Sprintf(format, args...)}
+}
+
+// ledger is safe for concurrent use.
 type ledger struct {
-	c *simCluster
+	c *simCluster // the primary; it changes only while no client runs
 
-	mu                 sync.Mutex
-	records            []*ledgerRecord // the value of a record is its index
-	compacted, expired int             // how often an audit has found a record removed for these reasons
+	clockMu sync.Mutex
+	latest  time.Time // the last result of now
+
+	mu      sync.Mutex
+	records []*ledgerRecord // by their numbers
+	values  []*ledgerValue
+	changes []*ledgerChange
+	// disrupted is the last event that may cost a running producer its state, such as a deletion or a reported loss.
+	disrupted          time.Time
+	compacted, expired int // how many records an audit has found removed for these reasons
 }
 
-type ledgerTopic struct {
-	name       string
-	partitions int32
-	compacts   bool
-	retention  time.Duration // 0: unlimited
-	// generation increases before a deletion and after the next creation, so it is even while the topic surely exists.
-	generation atomic.Int32
+// now returns a later time at each call. It orders events between which the fake clock has not advanced.
+func (l *ledger) now() time.Time {
+	l.clockMu.Lock()
+	defer l.clockMu.Unlock()
+	l.latest = l.latest.Add(time.Nanosecond)
+	if time.Now().After(l.latest) {
+		l.latest = time.Now()
+	}
+	return l.latest
 }
 
-type ledgerPlace struct {
-	topic *ledgerTopic
-	index int32
+// report fails the test if err is the first error. Later ones are mostly its consequences. An error that names no rule
+// is a request that has failed although it must succeed.
+func (l *ledger) report(what string, err error) {
+	if err == nil || l.c.t.Failed() {
+		return
+	}
+	if !errors.As(err, new(violation)) {
+		err = ruleWayOut.broken("%v", err)
+	}
+	l.c.note("FAILURE: %s: %v", what, err)
+	l.c.t.Errorf("%s: %v", what, err)
 }
 
-func (p ledgerPlace) String() string { return fmt.Sprintf("%s-%d", p.topic.name, p.index) }
-
-func (p ledgerPlace) route() simRoute { return toLeader(p.topic.name, p.index) }
-
-// txnFate is the state of a transaction as its client knows it.
+// txnFate is the state of a change as its client knows it.
 type txnFate string
 
 const (
 	fateOpen      txnFate = "open"
-	fateUnknown   txnFate = "being committed"
+	fateUnknown   txnFate = "of unknown outcome"
 	fateCommitted txnFate = "committed"
 	fateAborted   txnFate = "aborted"
+	fateRefused   txnFate = "refused"
 )
 
+// ledgerChange is a transaction, or a request that changes anything but the end of a log. Guarded by ledger.mu.
+type ledgerChange struct {
+	to   simRoute // the coordinator that makes it durable
+	fate txnFate
+	sent time.Time
+	// ended is when the client learned the outcome. For an unknown outcome it is the end of the next audit at rest,
+	// after which the change must no longer take effect. It is zero until then.
+	ended time.Time
+	// excused is set if a reported loss covers the change. It may then have taken effect in part.
+	excused bool
+	// whenCommitted is called once, under ledger.mu.
+	whenCommitted func()
+}
+
+// send enters a request just before it is sent. Its outcome is unknown until decide or conclude.
+func (l *ledger) send(to simRoute) *ledgerChange {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.sendLocked(to)
+}
+
+func (l *ledger) sendLocked(to simRoute) *ledgerChange {
+	change := &ledgerChange{to: to, fate: fateUnknown, sent: l.now()}
+	l.changes = append(l.changes, change)
+	return change
+}
+
+func (l *ledger) openTransaction(id string) *ledgerChange {
+	txn := l.send(toTransaction(id))
+	l.decide(txn, fateOpen)
+	return txn
+}
+
+func (l *ledger) decide(change *ledgerChange, fate txnFate) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.decideLocked(change, fate)
+}
+
+func (l *ledger) decideLocked(change *ledgerChange, fate txnFate) {
+	change.fate = fate
+	if fate != fateOpen && fate != fateUnknown {
+		change.ended = l.now()
+	}
+	if fate == fateCommitted && change.whenCommitted != nil {
+		change.whenCommitted()
+		change.whenCommitted = nil
+	}
+}
+
+// conclude enters the result of a request that the client may have repeated. An earlier attempt can have taken effect,
+// so an error leaves the outcome unknown.
+func (l *ledger) conclude(change *ledgerChange, err error) {
+	if err == nil {
+		l.decide(change, fateCommitted)
+	}
+}
+
+// mayTakeEffect reports whether the change has taken effect, or still can.
+func (c *ledgerChange) mayTakeEffect() bool { return c.fate == fateCommitted || c.fate == fateUnknown }
+
+// heldAt reports whether the change was acknowledged by t, and no reported loss covers it.
+func (c *ledgerChange) heldAt(t time.Time) bool {
+	return c.fate == fateCommitted && !c.excused && !c.ended.After(t)
+}
+
+// A mark is markPrefix, six digits and markSuffix. In an object, a checksum may interrupt a mark. The suffix is as long
+// as a checksum, so that one which starts with a digit cannot turn the mark into another.
+const (
+	markPrefix, markSuffix = "~marked~", "~end"
+	markBytes              = len(markPrefix) + 6 + len(markSuffix)
+)
+
+// numberHeader has the number of a record, by which a consumer also recognises a tombstone.
+const numberHeader = "n"
+
+// ledgerRecord is a record that a producer has sent. Its sender may set key, tombstone and timestamp before that. All
+// other fields are guarded by ledger.mu.
 type ledgerRecord struct {
-	place      ledgerPlace
-	generation int32 // of the topic, before the record was first sent
-	number     int
-	key        string
-	producer   int64
-	created    time.Time
-	fate       *txnFate // nil outside a transaction
-	offset     int64    // -1 until it is acknowledged
+	place     ledgerPlace
+	number    int
+	key       string
+	tombstone bool
+	timestamp time.Time
+	producer  int64
+	txn       *ledgerChange // nil outside a transaction
+	created   time.Time
+
+	offset  int64     // -1 until it is acknowledged or read
+	stored  time.Time // when that was
+	refused bool      // its only attempt got a final error
+	excused bool      // a reported loss covers it, so it may be absent or at another offset
+	// gone is when its removal was acknowledged, or when it was first found absent. That is never too early.
+	gone time.Time
+	// keptUntil is set if the record was surely stored until the operator's request that removed it.
+	keptUntil time.Time
+}
+
+func (r *ledgerRecord) mark() string {
+	return fmt.Sprintf("%s%06d%s", markPrefix, r.number, markSuffix)
+}
+
+// value has the mark twice, because a checksum or the end of an object may divide one.
+func (r *ledgerRecord) value() []byte {
+	if r.tombstone {
+		return nil
+	}
+	return []byte(r.mark() + " " + r.mark())
 }
 
 func (r *ledgerRecord) String() string {
-	return fmt.Sprintf("record %d (%v, offset %d, producer %d, sent at %s, %s)",
-		r.number, r.place, r.offset, r.producer, r.created.UTC().Format("15:04:05.000"), r.state())
+	kind := "record"
+	if r.tombstone {
+		kind = "tombstone"
+	}
+	return fmt.Sprintf("%s %d (%v, key %s, offset %d, producer %d, sent at %s, %s)",
+		kind, r.number, r.place, r.key, r.offset, r.producer, clockTime(r.created), r.state())
+}
+
+// clockTime has the day of the simulation, and the time as the brokers' log has it.
+func clockTime(t time.Time) string {
+	start := time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC) // of each bubble
+	return fmt.Sprintf("day %d %s", 1+t.Sub(start)/day, t.UTC().Format("15:04:05.000"))
 }
 
 func (r *ledgerRecord) state() txnFate {
-	if r.fate == nil {
+	switch {
+	case r.refused:
+		return fateRefused
+	case r.txn == nil:
 		return fateCommitted
 	}
-	return *r.fate
+	return r.txn.fate
 }
 
-// mayBeDeleted reports whether the record's topic may have been deleted since the record was created.
-func (r *ledgerRecord) mayBeDeleted() bool {
-	return r.generation%2 == 1 || r.generation != r.place.topic.generation.Load()
+// heldAt reports whether the record was acknowledged and committed by t, and no reported loss covers it.
+func (r *ledgerRecord) heldAt(t time.Time) bool {
+	acknowledged := r.offset >= 0 && !r.stored.After(t) && !r.excused
+	return acknowledged && (r.txn == nil || r.txn.heldAt(t))
 }
 
-// report fails the test if err is the first error. Later ones are mostly its consequences.
-func (l *ledger) report(what string, err error) {
-	if err != nil && !l.c.t.Failed() {
-		l.c.note("FAILURE: %s: %v", what, err)
-		l.c.t.Errorf("%s: %v", what, err)
-	}
-}
-
-func (l *ledger) add(p ledgerPlace, producer int64, fate *txnFate) *ledgerRecord {
+// add enters a record just before it is sent.
+func (l *ledger) add(p ledgerPlace, producer int64, txn *ledgerChange) *ledgerRecord {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := len(l.records)
-	r := &ledgerRecord{p, p.topic.generation.Load(), n, strconv.Itoa(n % 4), producer, time.Now(), fate, -1}
+	r := &ledgerRecord{
+		place: p, number: n, key: strconv.Itoa(n % 4), timestamp: time.Now(),
+		producer: producer, txn: txn, created: l.now(), offset: -1,
+	}
 	l.records = append(l.records, r)
+	p.topic.records = append(p.topic.records, r)
 	return r
 }
 
 func (l *ledger) acknowledge(r *ledgerRecord, offset int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if offset < 0 || r.offset >= 0 && r.offset != offset && !r.mayBeDeleted() {
-		l.report("produce", fmt.Errorf("%v is acknowledged with offset %d", r, offset))
+	moved := r.offset >= 0 && r.offset != offset && !r.mayHaveMoved()
+	if offset < 0 || moved {
+		l.report("produce", ruleVanishes.broken("%v is acknowledged with offset %d", r, offset))
 	}
-	r.offset = offset
+	if r.offset != offset {
+		r.offset, r.stored = offset, l.now()
+	}
 }
 
-func (l *ledger) decide(fate *txnFate, to txnFate) {
+// mayHaveMoved reports whether a retry may have stored the record again, because its first copy no longer exists.
+func (r *ledgerRecord) mayHaveMoved() bool { return r.excused || r.mayBeDeleted() }
+
+// disrupt notes an event after which a running producer may get a final error.
+func (l *ledger) disrupt() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	*fate = to
+	l.disrupted = l.now()
 }
 
-// consumed is a partition as a consumer with isolation.level=read_committed sees it.
-type consumed struct {
-	start, stable, end int64
-	next               int64 // the offset of the next fetch
-	epoch              int32 // of the last batch
-	records            []consumedRecord
-}
-
-type consumedRecord struct {
-	offset int64
-	number int
-}
-
-func earliestRequest(p ledgerPlace) kmsg.Request {
-	return &kmsg.ListOffsetsRequest{Version: 6, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: p.topic.name,
-		Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: p.index, CurrentLeaderEpoch: -1, Timestamp: -2}}}}}
-}
-
-func (k *ledgerClient) consume(p ledgerPlace) (*consumed, error) {
-	for x := new(consumed); ; {
-		req := readRequest(p.topic.name, p.index, x.next)
-		req.IsolationLevel = 1
-		resp, err := k.request(p.route(), req)
-		if errors.Is(err, kerr.OffsetOutOfRange) {
-			if resp, err = k.request(p.route(), earliestRequest(p)); err != nil {
-				return nil, err
-			}
-			if x.start = resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset; x.start <= x.next {
-				return nil, fmt.Errorf("offset %d is out of range, and the log starts at %d", x.next, x.start)
-			}
-			x.next = x.start
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		fetched := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
-		x.stable, x.end = fetched.LastStableOffset, fetched.HighWatermark
-		if err := x.take(fetched); err != nil || x.next >= x.stable || len(fetched.RecordBatches) == 0 {
-			return x, err
-		}
-	}
-}
-
-// take adds the records of a response, except those of aborted transactions.
-func (x *consumed) take(p *kmsg.FetchResponseTopicPartition) error {
-	ended := map[int64]int64{} // the offset after each producer's last abort marker
-	for rest := p.RecordBatches; len(rest) > 0; {
-		b, err := batch.Parse(rest)
-		if err != nil {
-			return err
-		}
-		h := b.Header()
-		if h.LeaderEpoch < x.epoch {
-			return fmt.Errorf("the leader epoch goes back from %d to %d at offset %d", x.epoch, h.LeaderEpoch, h.BaseOffset)
-		}
-		rest, x.next, x.epoch = rest[b.Size():], h.LastOffset()+1, h.LeaderEpoch
-		aborted := false
-		for _, a := range p.AbortedTransactions {
-			aborted = aborted || a.ProducerID == h.ProducerID && a.FirstOffset <= h.BaseOffset && a.FirstOffset >= ended[h.ProducerID]
-		}
-		if h.Control() {
-			if m, found, err := b.Marker(); err != nil {
-				return err
-			} else if found && !m.Commit {
-				ended[h.ProducerID] = x.next
-			}
-		}
-		if h.Control() || aborted {
-			continue
-		}
-		if err := b.Records(func(r batch.Record) error {
-			number, err := strconv.Atoi(string(r.Value))
-			x.records = append(x.records, consumedRecord{r.Offset, number})
-			return err
-		}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// audit compares all partitions of a topic with the ledger. Unless all clients are at rest, it covers only the records
-// below the last stable offset.
-func (l *ledger) audit(t *ledgerTopic, atRest bool) {
-	k := l.client()
-	defer k.close()
-	for index := range t.partitions {
-		p := ledgerPlace{t, index}
-		x, err := k.consume(p)
-		if err == nil {
-			err = l.compare(p, x, atRest)
-		}
-		l.report("audit of "+p.String(), err)
-	}
-}
-
-func (l *ledger) compare(p ledgerPlace, x *consumed, atRest bool) error {
+// settle is called after an audit of everything at rest. What has not happened by then must not happen later.
+func (l *ledger) settle(topics []*ledgerTopic) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if atRest && x.stable != x.end {
-		return fmt.Errorf("a transaction hangs at offset %d of %d", x.stable, x.end)
-	}
-	seen, lastOf, newest := map[int]bool{}, map[int64]int{}, map[string]int64{}
-	for _, got := range x.records {
-		r := l.records[got.number]
-		switch {
-		case seen[r.number]:
-			return fmt.Errorf("%v is doubled at offset %d", r, got.offset)
-		case r.place != p || r.offset >= 0 && r.offset != got.offset && !r.mayBeDeleted():
-			return fmt.Errorf("%v has moved to offset %d", r, got.offset)
-		case r.number < lastOf[r.producer]:
-			return fmt.Errorf("%v is out of order", r)
-		case r.state() == fateOpen || r.state() == fateAborted:
-			return fmt.Errorf("%v is visible", r)
-		}
-		seen[r.number], lastOf[r.producer], newest[r.key] = true, r.number, got.offset
-	}
-	for _, r := range l.records {
-		switch {
-		case r.place != p || seen[r.number] || r.offset < 0 || r.state() != fateCommitted || r.mayBeDeleted():
-		case !atRest && r.offset >= x.stable:
-		case p.topic.compacts && newest[r.key] > r.offset:
-			l.compacted++
-		case p.topic.retention > 0 && r.offset < x.start && time.Since(r.created) >= p.topic.retention:
-			l.expired++
-		default:
-			return fmt.Errorf("%v is lost; the log has the offsets from %d to %d", r, x.start, x.end)
+	now := l.now()
+	for _, change := range l.changes {
+		if change.fate == fateUnknown && change.ended.IsZero() {
+			change.ended = now
 		}
 	}
-	return nil
+	for _, t := range topics {
+		t.settle(now)
+	}
 }

@@ -72,7 +72,7 @@ func TestLossEndsTransactions(t *testing.T) {
 				}
 				elapse(bundledAfter)
 				x.loseDatabase()
-				x.excuse(safe)
+				x.excuseAllBut(safe)
 				x.expectBehind(held, 8*2)
 				accepted := x.restart()
 				if logged := len(x.c.logged("ended a transaction")); logged != 40 || accepted.Committed+accepted.Aborted != logged {

@@ -190,13 +190,13 @@ func (x *lossTrial) acknowledged() map[*ledgerRecord]bool {
 	return all
 }
 
-// excuse allows the loss of all records but the given ones.
-func (x *lossTrial) excuse(safe map[*ledgerRecord]bool) {
+// excuseAllBut allows the loss of all records but the given ones.
+func (x *lossTrial) excuseAllBut(safe map[*ledgerRecord]bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, r := range x.records {
 		if !safe[r] {
-			r.offset = -1
+			r.excused = true
 		}
 	}
 }
@@ -341,7 +341,7 @@ func (x *lossTrial) runUnderLoad(t *testing.T, seed uint64) {
 	elapse(bundledAfter)
 	x.loseDatabase()
 	load.running.Wait()
-	x.excuse(safe)
+	x.excuseAllBut(safe)
 	_, err := x.accept(rng.Int64N(int64(25 * volumes)))
 	x.c.note("the first run of the command: %v", err)
 	if accepted := x.restart(); len(accepted.Volumes) < volumes || accepted.Corrupt > 0 {

@@ -77,12 +77,12 @@ func (h *volumeHistory) writeSome(k *ledgerClient, rng *rand.Rand) error {
 func (h *volumeHistory) transact(k *ledgerClient, rng *rand.Rand) (err error) {
 	for range 1 + rng.IntN(3) {
 		p, batches := anyPlace(rng, h.lasting), 1+rng.IntN(2)
-		if rng.IntN(6) == 0 && h.recreated.generation.Load()%2 == 0 {
+		if rng.IntN(6) == 0 && h.exists(h.recreated) {
 			p, batches = anyPlace(rng, []*ledgerTopic{h.recreated}), 1
 		}
 		previous := k.last[p]
 		err := k.write(p, batches)
-		if errors.Is(err, kerr.OutOfOrderSequenceNumber) && k.sequences[p] > 1 && previous != nil && previous.mayBeDeleted() {
+		if errors.Is(err, kerr.OutOfOrderSequenceNumber) && k.sequences[p] > 1 && previous != nil && h.mayBeDeleted(previous) {
 			return h.restartApp(k, -1, false) // the new topic lacks the previous batch
 		} else if err != nil {
 			return err
@@ -109,7 +109,7 @@ func (h *volumeHistory) transact(k *ledgerClient, rng *rand.Rand) (err error) {
 // restartApp replaces a producer whose transaction is open, or whose commit has had no response. The group's offset
 // then shows the outcome, with which the records must agree.
 func (h *volumeHistory) restartApp(k *ledgerClient, offset int64, commits bool) error {
-	fate, result, timeout := k.fate, fateAborted, k.timeout
+	fate, result, timeout := k.txn, fateAborted, k.timeout
 	if commits {
 		h.decide(fate, fateUnknown)
 		k.timeout = 20 * time.Millisecond
@@ -163,7 +163,6 @@ func (h *volumeHistory) recreate(k *ledgerClient, deleted map[[16]byte]bool) err
 	if err == nil {
 		h.c.note("recreate the topic")
 		err = errors.Join(k.remove(t, id), k.create(t))
-		t.generation.Add(1)
 		h.c.note("the topic is recreated")
 		h.tally.add("recreated topics", 1)
 	}

@@ -102,7 +102,6 @@ func TestPurgeAwaitsAllVolumes(t *testing.T) {
 		x.delayCatalog(8 * time.Second)
 		k.routes[toAnyBroker()] = 1
 		x.report("recreate", cmp.Or(k.remove(topic, id), k.end(fateAborted), k.create(topic)))
-		topic.generation.Add(1)
 		next := k.prepare(x.far, 1)
 		x.report("second transaction", cmp.Or(k.register(x.far), k.send(next), k.end(fateCommitted)))
 		if next[0].record.offset > 0 {

@@ -30,7 +30,15 @@ import (
 func main() {
 	pattern := flag.String("run", "", "check only the rules whose names match this regular expression")
 	verbose := flag.Bool("v", false, "print the output of each test that fails as required")
+	only := flag.Bool("build", false, "only build the histories, with the selected faults and no other patch")
 	flag.Parse()
+	if *only {
+		if err := buildHistories(".", *pattern); err != nil {
+			fmt.Fprintln(os.Stderr, "rules:", err)
+			os.Exit(1)
+		}
+		return
+	}
 	if err := run(*pattern, *verbose); err != nil {
 		fmt.Fprintln(os.Stderr, "rules:", err)
 		os.Exit(1)

@@ -1,0 +1,160 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ottla/internal/cli"
+	"ottla/internal/cluster/objects"
+	"ottla/internal/node/clustertool"
+)
+
+const (
+	// commandMax is how long a command may run. One that takes longer waits without an end.
+	commandMax = 20 * time.Minute
+	// operatorID selects the host of the operator's machine.
+	operatorID = 250
+	// idsPerSite separates the ids of the brokers of different clusters.
+	idsPerSite = 10
+)
+
+// storeLocations counts the locations of simulated stores, which must differ within the process.
+var storeLocations atomic.Int64
+
+// addSite makes the store of a cluster reachable for commands.
+func (h *simHistory) addSite(c *simCluster) {
+	c.location = fmt.Sprint("s3://simulated/site", storeLocations.Add(1))
+	h.sites = append(h.sites, c)
+	h.cleanUp = append(h.cleanUp, objects.Substitute(c.location, c.store))
+}
+
+// newSite returns another cluster, whose brokers have not started. The history closes it.
+func (h *simHistory) newSite(o simOptions) *simCluster {
+	o.idsAfter, o.seed = int32(len(h.sites))*idsPerSite, h.plan.seed
+	c := h.c.neighbour(o)
+	h.addSite(c)
+	return c
+}
+
+// bootstrap returns the addresses of all brokers.
+func (c *simCluster) bootstrap() string {
+	var addresses []string
+	for _, id := range c.ids() {
+		addresses = append(addresses, simHost(id)+":9092")
+	}
+	return strings.Join(addresses, ",")
+}
+
+// simCommand is a command line of the real binary.
+type simCommand struct {
+	site  *simCluster // nil stands for the primary
+	args  []string    // the environment gives the site's brokers and store
+	stdin string
+	// abandonAfter, if set, is when the operator interrupts the command.
+	abandonAfter time.Duration
+	// openDatabase returns the server for a URL of --log.
+	openDatabase func(url string, logger *slog.Logger) (clustertool.Database, error)
+}
+
+// commandResult is all that the operator learns.
+type commandResult struct {
+	code           int
+	stdout, stderr string
+	abandoned      bool
+}
+
+func (r commandResult) output() string { return r.stdout + r.stderr }
+
+func (r commandResult) decode(into any) error {
+	if err := json.Unmarshal([]byte(r.stdout), into); err != nil {
+		return fmt.Errorf("%w; the command has exited with %d and printed: %s", err, r.code, r.output())
+	}
+	return nil
+}
+
+// ottla runs a command on the primary, and adds it to the story.
+func (h *simHistory) ottla(args ...string) commandResult { return h.tell(simCommand{args: args}) }
+
+// tell is like execute, and adds the command to the story.
+func (h *simHistory) tell(command simCommand) commandResult {
+	r := h.execute(command)
+	line := strings.Join(command.args, " ")
+	switch {
+	case r.abandoned:
+		h.say("the operator runs `ottla %s`, and interrupts it after %v", line, command.abandonAfter)
+	case r.code == 0:
+		h.say("the operator runs `ottla %s`", line)
+	default:
+		h.say("the operator runs `ottla %s`, which fails: %.300s", line, strings.Join(strings.Fields(r.stderr), " "))
+	}
+	return r
+}
+
+// execute runs a command of the real binary. Its output goes to the log of its site.
+func (h *simHistory) execute(command simCommand) commandResult {
+	c := command.site
+	if c == nil {
+		c = h.c
+	}
+	limit := commandMax
+	if command.abandonAfter > 0 {
+		limit = command.abandonAfter
+	}
+	ctx, cancel := context.WithTimeout(h.t.Context(), limit)
+	defer cancel()
+	port := c.peers.Listen(simPeerAddress(operatorID))
+	defer port.Close()
+	var stdout, stderr lockedBuffer
+	env := cli.Env{
+		Program: "ottla", Args: command.args, Stdin: strings.NewReader(command.stdin), Stdout: &stdout, Stderr: &stderr,
+		Environ: []string{"RPK_BROKERS=" + c.bootstrap()}, FS: h.laptop,
+		Dial: c.dial, Peers: port, OpenDatabase: command.openDatabase,
+	}
+	if !c.o.single {
+		env.Environ = append(env.Environ, "OTTLA_STORE="+c.location)
+	}
+	code := cli.Run(ctx, env)
+	r := commandResult{code: code, stdout: stdout.String(), stderr: stderr.String(), abandoned: ctx.Err() != nil}
+	c.note("ottla %s: exit code %d\n%s", strings.Join(command.args, " "), r.code, r.output())
+	if r.abandoned && command.abandonAfter == 0 {
+		h.report("ottla "+strings.Join(command.args, " "), ruleWayOut.broken("the command has not ended after %v", limit))
+	}
+	return r
+}
+
+// fate returns what the operator concludes from a command that changes something. A failure that does not call its
+// outcome unknown is a refusal.
+func (r commandResult) fate() txnFate {
+	switch {
+	case r.code == 0:
+		return fateCommitted
+	case r.abandoned, strings.Contains(r.output(), "The outcome is unknown"):
+		return fateUnknown
+	}
+	return fateRefused
+}
+
+// lockedBuffer takes the output of a command, whose goroutines may write at the same time.
+type lockedBuffer struct {
+	mu     sync.Mutex
+	buffer bytes.Buffer
+}
+
+func (b *lockedBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buffer.Write(p)
+}
+
+func (b *lockedBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buffer.String()
+}

@@ -1,0 +1,181 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"ottla/internal/base/disk"
+)
+
+// A history is the life of a primary, with its applications, its operator and its faults. The seed draws a few features
+// and a list of their steps. Now and then the history comes to rest: the faults end, the operator follows the runbooks,
+// and everything is compared with the ledger.
+//
+//	history_test.go           runs a plan
+//	history_plan_test.go      features and steps, and how a seed draws them
+//	history_world_test.go     the primary, its topics, and time
+//	history_command_test.go   the operator's commands
+//
+// Each other history_*_test.go file adds features. A seed fixes the choices, but not the order of goroutines.
+
+// simHistory is one run of a plan. Only the test's goroutine uses its own fields, except for the story.
+type simHistory struct {
+	*ledger
+	t       *testing.T
+	plan    *historyPlan
+	sites   []*simCluster  // all clusters that were started; ledger.c is the primary
+	topics  []*ledgerTopic // of the primary, including deleted ones
+	laptop  *disk.Mem      // the disk of the operator's machine
+	tally   *eventTally
+	acted   map[string]bool // the features that have had an effect
+	cleanUp []func()
+
+	// faulty is set by a step that starts a fault, until the next rest. Requests may fail meanwhile.
+	faulty bool
+	rested time.Time // when the faults last ended
+
+	storyMu sync.Mutex
+	story   []string
+
+	// The state of each feature follows.
+	apps applications
+}
+
+// say adds a sentence to the story that a failure prints.
+func (h *simHistory) say(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	h.c.note("STEP: %s", text)
+	h.storyMu.Lock()
+	defer h.storyMu.Unlock()
+	h.story = append(h.story, clockTime(time.Now())+"  "+text)
+}
+
+// each calls one function of all features of the plan, and stops after a failure.
+func (h *simHistory) each(function func(*historyFeature) func(*simHistory)) {
+	for _, f := range h.plan.features {
+		if call := function(f); call != nil && !h.t.Failed() {
+			call(h)
+		}
+	}
+}
+
+// runHistory adds the events of the history to total, and returns it for its story.
+func runHistory(t *testing.T, plan *historyPlan, total *eventTally) *simHistory {
+	h := &simHistory{plan: plan, laptop: disk.NewMem(), tally: total, acted: map[string]bool{}}
+	o := simOptions{seed: plan.seed}
+	for _, f := range plan.features {
+		if f.configure != nil {
+			f.configure(h, randomFor(plan.seed, "configure "+f.name), &o)
+		}
+	}
+	simulate(t, o, func(t *testing.T, c *simCluster) {
+		h.t, h.ledger = t, &ledger{c: c}
+		h.addSite(c)
+		defer h.close()
+		h.run()
+	})
+	return h
+}
+
+func (h *simHistory) run() {
+	for _, f := range h.plan.features {
+		h.acted[f.name] = len(f.steps) == 0
+		if f.start != nil && !h.t.Failed() {
+			f.start(h, randomFor(h.plan.seed, "start "+f.name))
+		}
+	}
+	for _, s := range h.plan.steps {
+		if h.t.Failed() {
+			return
+		}
+		elapse(s.pause)
+		h.take(s)
+	}
+	h.restWithoutResuming()
+	h.each(func(f *historyFeature) func(*simHistory) { return f.finish })
+}
+
+func (h *simHistory) take(s plannedStep) {
+	wasFaulty := h.faulty
+	h.faulty = h.faulty || s.kind == byFault
+	if !s.do(h, rand.New(rand.NewPCG(s.seed, 0))) {
+		h.faulty = wasFaulty
+		return
+	}
+	h.acted[s.feature] = true
+	h.tally.add("step: "+s.feature+": "+s.name, 1)
+	h.each(func(f *historyFeature) func(*simHistory) { return f.watch })
+}
+
+// rest ends all faults, follows the runbooks, and compares everything with the ledger. A step may call it, if the
+// guide of its procedure starts with a healthy cluster.
+func (h *simHistory) rest() {
+	h.restWithoutResuming()
+	h.each(func(f *historyFeature) func(*simHistory) { return f.resume })
+}
+
+func (h *simHistory) restWithoutResuming() {
+	if h.faulty {
+		h.say("all faults end")
+	}
+	h.each(func(f *historyFeature) func(*simHistory) { return f.endFaults })
+	if h.faulty {
+		h.rested = time.Now()
+	}
+	h.each(func(f *historyFeature) func(*simHistory) { return f.recover })
+	h.faulty = false
+	h.each(func(f *historyFeature) func(*simHistory) { return f.quiet })
+	h.auditAll()
+	h.each(func(f *historyFeature) func(*simHistory) { return f.check })
+}
+
+// auditPatience is how long after the end of all faults a partition, a coordinator or a transaction may take.
+const auditPatience = 2 * time.Minute
+
+// auditAll compares all values and records of the primary with the ledger.
+func (h *simHistory) auditAll() {
+	if h.t.Failed() {
+		return
+	}
+	k := h.client()
+	defer k.close()
+	k.patience = auditPatience
+	for _, t := range h.topics {
+		h.report("the topic "+t.name, h.auditAtRest(k, t))
+	}
+	for _, v := range h.allValues() {
+		_, err := h.auditValue(k, v, true)
+		h.report("audit", err)
+	}
+	h.settle(h.topics)
+}
+
+func (h *simHistory) close() {
+	for _, f := range slices.Backward(h.plan.features) {
+		if f.close != nil {
+			f.close(h)
+		}
+	}
+	for _, site := range h.sites[1:] { // simulate closes the first
+		site.close()
+	}
+	for _, undo := range h.cleanUp {
+		undo()
+	}
+	if h.t.Failed() {
+		h.t.Logf("%v\n%s", h.plan, strings.Join(h.story, "\n"))
+	}
+}
+
+func (p *historyPlan) String() string {
+	var names []string
+	for _, f := range p.features {
+		names = append(names, f.name)
+	}
+	return fmt.Sprintf("seed %d, with %s", p.seed, strings.Join(names, ", "))
+}

@@ -1,0 +1,107 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/protocol/batch"
+)
+
+// consumed is a partition as a consumer with isolation.level=read_committed sees it.
+type consumed struct {
+	began              time.Time // before the first fetch
+	start, stable, end int64
+	next               int64 // the offset of the next fetch
+	epoch              int32 // of the last batch
+	records            []consumedRecord
+}
+
+type consumedRecord struct {
+	offset     int64
+	number     int
+	key, value string
+}
+
+func earliestRequest(p ledgerPlace) kmsg.Request {
+	return &kmsg.ListOffsetsRequest{Version: 6, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: p.topic.name,
+		Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: p.index, CurrentLeaderEpoch: -1, Timestamp: -2}}}}}
+}
+
+// numberOf returns the index in the ledger of a record that a consumer has received.
+func numberOf(r batch.Record) (int, error) {
+	for _, h := range r.Headers {
+		if h.Key == numberHeader {
+			return strconv.Atoi(string(h.Value))
+		}
+	}
+	return 0, fmt.Errorf("no client has sent the record %q at offset %d", r.Value, r.Offset)
+}
+
+func (k *ledgerClient) consume(p ledgerPlace) (*consumed, error) {
+	for x := (&consumed{began: k.l.now()}); ; {
+		req := readRequest(p.topic.name, p.index, x.next)
+		req.IsolationLevel = 1
+		resp, err := k.request(p.route(), req)
+		if errors.Is(err, kerr.OffsetOutOfRange) {
+			if resp, err = k.request(p.route(), earliestRequest(p)); err != nil {
+				return nil, err
+			}
+			if x.start = resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset; x.start <= x.next {
+				return nil, fmt.Errorf("offset %d is out of range, and the log starts at %d", x.next, x.start)
+			}
+			x.next = x.start
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		fetched := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
+		x.stable, x.end = fetched.LastStableOffset, fetched.HighWatermark
+		if err := x.take(fetched); err != nil || x.next >= x.stable || len(fetched.RecordBatches) == 0 {
+			return x, err
+		}
+	}
+}
+
+// take adds the records of a response, except those of aborted transactions.
+func (x *consumed) take(p *kmsg.FetchResponseTopicPartition) error {
+	ended := map[int64]int64{} // the offset after each producer's last abort marker
+	for rest := p.RecordBatches; len(rest) > 0; {
+		b, err := batch.Parse(rest)
+		if err != nil {
+			return err
+		}
+		h := b.Header()
+		if h.LeaderEpoch < x.epoch {
+			return fmt.Errorf("the leader epoch goes back from %d to %d at offset %d", x.epoch, h.LeaderEpoch, h.BaseOffset)
+		}
+		rest, x.next, x.epoch = rest[b.Size():], h.LastOffset()+1, h.LeaderEpoch
+		aborted := false
+		for _, a := range p.AbortedTransactions {
+			aborted = aborted || a.ProducerID == h.ProducerID && a.FirstOffset <= h.BaseOffset && a.FirstOffset >= ended[h.ProducerID]
+		}
+		if h.Control() {
+			if m, found, err := b.Marker(); err != nil {
+				return err
+			} else if found && !m.Commit {
+				ended[h.ProducerID] = x.next
+			}
+		}
+		if h.Control() || aborted {
+			continue
+		}
+		if err := b.Records(func(r batch.Record) error {
+			number, err := numberOf(r)
+			x.records = append(x.records, consumedRecord{r.Offset, number, string(r.Key), string(r.Value)})
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
