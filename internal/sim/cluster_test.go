@@ -32,6 +32,7 @@ import (
 //	cluster_net_test.go     the connections of clients
 //	cluster_client_test.go  a Kafka client
 //	cluster_clock_test.go   waiting, and the diagnosis of a clock that has stopped
+//	cluster_metrics_test.go scraping /metrics
 //
 // A run does not repeat exactly, because the brokers draw random numbers and goroutines run in any order.
 

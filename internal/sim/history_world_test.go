@@ -18,6 +18,7 @@ var worldSettings = []string{
 	"log.cleaner.backoff.ms=5000", "log.cleaner.dedupe.buffer.size=1048576", "log.free.disk.min.bytes=1",
 	"offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
 	"offsets.retention.minutes=5256000", // The ledger does not let offsets expire.
+	simMetricsSetting,
 }
 
 func init() {
