@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,7 +12,6 @@ import (
 
 	"ottla/internal/cli"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/node/clustertool"
 )
 
 const (
@@ -55,12 +53,10 @@ func (c *simCluster) bootstrap() string {
 // simCommand is a command line of the real binary.
 type simCommand struct {
 	site  *simCluster // nil stands for the primary
-	args  []string    // the environment gives the site's brokers and store
+	args  []string    // the environment gives the site's brokers, store and database
 	stdin string
 	// abandonAfter, if set, is when the operator interrupts the command.
 	abandonAfter time.Duration
-	// openDatabase returns the server for a URL of --log.
-	openDatabase func(url string, logger *slog.Logger) (clustertool.Database, error)
 }
 
 // commandResult is all that the operator learns.
@@ -115,10 +111,13 @@ func (h *simHistory) execute(command simCommand) commandResult {
 	env := cli.Env{
 		Program: "ottla", Args: command.args, Stdin: strings.NewReader(command.stdin), Stdout: &stdout, Stderr: &stderr,
 		Environ: []string{"RPK_BROKERS=" + c.bootstrap()}, FS: h.laptop,
-		Dial: c.dial, Peers: port, OpenDatabase: command.openDatabase,
+		Dial: c.dial, Peers: port, OpenDatabase: h.openDatabase,
 	}
 	if !c.o.single {
 		env.Environ = append(env.Environ, "OTTLA_STORE="+c.location)
+	}
+	if c.o.database != nil {
+		env.Environ = append(env.Environ, "OTTLA_STORE_LOG="+h.serverOf(c.o.database).url)
 	}
 	code := cli.Run(ctx, env)
 	r := commandResult{code: code, stdout: stdout.String(), stderr: stderr.String(), abandoned: ctx.Err() != nil}

@@ -44,6 +44,8 @@ type simHistory struct {
 
 	// The state of each feature follows.
 	apps applications
+
+	databases databases
 }
 
 // say adds a sentence to the story that a failure prints.
