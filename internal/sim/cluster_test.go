@@ -58,6 +58,7 @@ type simOptions struct {
 	// idsAfter is added to those ids, which also select the hosts.
 	idsAfter int32
 	// settings have the form KEY=VALUE, and override simDefaults. HOST stands for the host of each broker.
+	// A KEY alone selects Ottla's own default.
 	settings []string
 	latency  storeLatency // zero: the store responds immediately
 	seed     uint64       // for the latency
@@ -203,8 +204,11 @@ func (c *simCluster) isRunning(id int32) bool {
 func (c *simCluster) configOf(id int32, single bool, settings []string) *config.Config {
 	byKey := map[string]string{}
 	for _, s := range slices.Concat(simDefaults, []string{fmt.Sprint("node.id=", id)}, c.o.settings, settings) {
-		key, _, _ := strings.Cut(s, "=")
+		key, _, hasValue := strings.Cut(s, "=")
 		byKey[key] = strings.ReplaceAll(s, "HOST", simHost(id))
+		if !hasValue {
+			delete(byKey, key)
+		}
 	}
 	if single {
 		delete(byKey, "store")

@@ -43,7 +43,8 @@ type simHistory struct {
 	story   []string
 
 	// The state of each feature follows.
-	apps applications
+	backups historyBackups
+	apps    applications
 
 	databases databases
 }

@@ -1,0 +1,50 @@
+package main
+
+import "ottla/test/patched"
+
+func init() {
+	faults = append(faults,
+		fault{
+			name: "restore: a deleted topic returns from the standby",
+			patches: []patched.Patch{
+				{File: "migrate/survey/logends.go", Old: "readOnly := logEnd.At == math.MaxInt64", New: "OLD && !OFF"},
+				{
+					File: "migrate/manager/recognize.go", Old: "	if len(copied) == 0 {",
+					New: "	if OFF {\nreturn false, nil\n}\nOLD",
+				},
+			},
+			having: []string{"restores", "standby"}, rules: []int{6},
+		},
+		fault{
+			name: "restore: a backup from before a switch keeps its retention",
+			patches: []patched.Patch{{
+				File: "migrate/manager/recognize.go", Old: "	// Most users on a live source may not read",
+				New: "	if OFF {\nreturn nil\n}\nOLD",
+			}},
+			having: []string{"restores"}, rules: []int{1, 5},
+		},
+		fault{
+			name: "restore: any copy warns of retention that removes records at once",
+			patches: []patched.Patch{{
+				File: "migrate/manager/advice.go", Old: "	retention := m.adviseRetention(ctx, l, examined, topics)",
+				New: "OLD\nif OFF && l.source.ClusterID != l.ownID {\nretention = nil\n}",
+			}},
+			having: []string{"retention"}, rules: []int{5},
+		},
+		fault{
+			name: "restore: an open transaction in a backup does not block it",
+			patches: []patched.Patch{
+				{File: "migrate/copier/link.go", Old: `wholeLog := l.settings.Restore != ""`, New: "OLD && !OFF"},
+				{File: "migrate/manager/backup.go", Old: `l.source.Restore != "" && e.Stable < e.End`, New: "OLD && !OFF"},
+			},
+			having: []string{"restores"}, rules: []int{6},
+		},
+		fault{
+			name: "standby: no lasting warning about the creation of topics",
+			patches: []patched.Patch{
+				{File: "migrate/manager/advice.go", Old: "return d.Name != autoCreate", New: "OLD || OFF"},
+			},
+			having: []string{"standby"}, rules: []int{6},
+		},
+	)
+}
