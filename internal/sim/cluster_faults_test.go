@@ -219,7 +219,40 @@ type storeRequest struct {
 // by waiting. nil removes it.
 func (c *simCluster) onStore(hook func(storeRequest) error) { c.update(func() { c.storeHook = hook }) }
 
-// errHangs, from the hook of onStore, makes a request wait until the broker cancels it.
+type storeRefusal struct {
+	matches func(storeRequest) bool
+	err     error
+}
+
+// refuse makes the matching requests to the store fail with err, until endRefusals. matches is called concurrently.
+func (c *simCluster) refuse(err error, matches func(storeRequest) bool) {
+	c.update(func() { c.refusals = append(c.refusals, storeRefusal{matches, err}) })
+}
+
+func (c *simCluster) endRefusals() { c.update(func() { c.refusals = nil }) }
+
+// observeStore adds a function that sees each request that is not refused, before it leaves its broker.
+func (c *simCluster) observeStore(observe func(storeRequest)) {
+	c.update(func() { c.observers = append(c.observers, observe) })
+}
+
+// admit applies the refusals to a request.
+func (c *simCluster) admit(r storeRequest) error {
+	c.mu.Lock()
+	refusals, observers := c.refusals, c.observers
+	c.mu.Unlock()
+	for _, x := range refusals {
+		if x.matches(r) {
+			return x.err
+		}
+	}
+	for _, observe := range observers {
+		observe(r)
+	}
+	return nil
+}
+
+// errHangs, from a refusal or the hook of onStore, makes a request wait until the broker cancels it.
 var errHangs = errors.New("the request hangs")
 
 // simStore is a process's connection to the store.
@@ -232,6 +265,9 @@ func (s simStore) pass(ctx context.Context, r storeRequest) (err error) {
 	s.p.c.mu.Unlock()
 	if hook != nil && s.p.life.Err() == nil {
 		err = hook(r)
+	}
+	if err == nil && !r.done && s.p.life.Err() == nil {
+		err = s.p.c.admit(r)
 	}
 	if errors.Is(err, errHangs) {
 		select {

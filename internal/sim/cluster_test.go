@@ -93,6 +93,8 @@ type simCluster struct {
 	linkCuts  map[[2]int32]bool // from, to
 	fullDisks map[int32]bool
 	storeHook func(storeRequest) error
+	refusals  []storeRefusal
+	observers []func(storeRequest)
 	callHook  func(peerCall) peers.Fault
 	counted   simCounts
 	log       []string
@@ -107,6 +109,7 @@ type simProcess struct {
 	c         *simCluster
 	id        int32
 	terminate context.CancelFunc // like SIGTERM
+	stopping  context.Context    // cancelled by terminate
 	life      context.Context    // cancelled when the process is killed or exits
 	die       context.CancelFunc
 	faults    *disk.Faults // of the local disk
@@ -229,7 +232,7 @@ func (c *simCluster) start(id int32, settings ...string) {
 	}
 	c.note("start broker %d", id)
 	ctx, terminate := context.WithCancel(context.Background())
-	p := &simProcess{c: c, id: id, terminate: terminate, faults: disk.NewFaults()}
+	p := &simProcess{c: c, id: id, terminate: terminate, stopping: ctx, faults: disk.NewFaults()}
 	p.life, p.die = context.WithCancel(context.Background())
 	local := disk.NewMem()
 	c.update(func() {
@@ -353,3 +356,6 @@ func (c *simCluster) logged(text string) []string {
 	defer c.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(c.log), func(line string) bool { return !strings.Contains(line, text) })
 }
+
+// nodeID returns the id that the broker on a host has in the cluster.
+func (c *simCluster) nodeID(id int32) int32 { return id }

@@ -15,6 +15,9 @@ type historyFeature struct {
 	share float64
 	// needs are switched on with it. conflicts switch it off.
 	needs, conflicts []string
+	// given, if set, is a feature without which the seed does not draw this one. share then applies to the histories
+	// that have it. This keeps the histories with an expensive feature few, and makes them rich.
+	given string
 	// order sorts the features for the functions below. Those with the same order are sorted by name.
 	order int
 
@@ -133,7 +136,12 @@ func (p *historyPlan) drawFeatures() {
 	rank := func(name string) uint64 { return randomFor(p.seed, "rank "+name).Uint64() }
 	slices.SortFunc(drawn, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
 	on := map[string]bool{}
-	for _, name := range slices.Concat([]string{baseFeature}, wanted, drawn) {
+	isDependent := func(name string) bool { return featureNamed(name).given != "" }
+	independent := slices.DeleteFunc(slices.Clone(drawn), isDependent)
+	for _, name := range slices.Concat([]string{baseFeature}, wanted, independent, drawn) {
+		if isDependent(name) && !on[featureNamed(name).given] && !slices.Contains(wanted, name) {
+			continue
+		}
 		group := withNeeds(name)
 		if !anyConflict(group, on) {
 			for _, member := range group {

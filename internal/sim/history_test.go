@@ -43,6 +43,7 @@ type simHistory struct {
 	story   []string
 
 	// The state of each feature follows.
+	volumes volumeState
 	backups historyBackups
 	apps    applications
 

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -162,6 +163,7 @@ func (h *simHistory) restartBrokers(rng *rand.Rand) bool {
 // healBrokers ends the faults that any feature may have injected into the primary.
 func (h *simHistory) healBrokers() {
 	h.c.onCall(nil)
+	h.c.endRefusals()
 	h.c.store.SetFaults(0, 0, 0)
 	h.c.heal(everyBroker)
 }
@@ -174,9 +176,18 @@ func (h *simHistory) awaitBrokers() {
 	k.patience = auditPatience
 	for _, id := range h.c.ids() {
 		h.report(fmt.Sprint("broker ", id), k.retry(func() error {
-			h.c.start(id)
+			h.startBrokersThatAreDown() // A drained broker has no listener while all others are down.
+			if h.c.process(id).stopping.Err() != nil {
+				return errors.New("it does not exit")
+			}
 			_, err := k.at(id, metadataRequest())
 			return err
 		}))
+	}
+}
+
+func (h *simHistory) startBrokersThatAreDown() {
+	for _, id := range h.c.ids() {
+		h.c.start(id)
 	}
 }

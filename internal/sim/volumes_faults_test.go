@@ -99,11 +99,6 @@ func (h *volumeHistory) endRefusals() {
 	h.refusals = nil
 }
 
-type storeRefusal struct {
-	matches func(storeRequest) bool
-	err     error
-}
-
 // watchStore is the hook of the store.
 func (h *volumeHistory) watchStore(r storeRequest) error {
 	h.mu.Lock()

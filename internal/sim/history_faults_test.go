@@ -1,0 +1,182 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	"ottla/internal/cluster/peers"
+)
+
+// The faults of this file last over the following steps, until the history comes to rest.
+
+// briefFault starts a fault of a cluster, which healBrokers and awaitBrokers end.
+type briefFault struct {
+	name   string
+	inject func(h *simHistory, rng *rand.Rand, victim int32)
+}
+
+var (
+	killFault = briefFault{"kill", func(h *simHistory, _ *rand.Rand, id int32) {
+		h.say("broker %d dies", id)
+		h.c.kill(id)
+	}}
+	stopFault = briefFault{"stop", func(h *simHistory, _ *rand.Rand, id int32) {
+		h.say("the machine of broker %d shuts down", id)
+		h.c.terminate(id)
+	}}
+	freezeFault = briefFault{"freeze", func(h *simHistory, _ *rand.Rand, id int32) {
+		h.say("broker %d loses its network", id)
+		h.c.freeze(id)
+	}}
+	storeCutFault = briefFault{"store cut", func(h *simHistory, _ *rand.Rand, id int32) {
+		h.say("broker %d no longer reaches the store", id)
+		h.c.cutStore(id)
+	}}
+)
+
+var networkFaults = []briefFault{
+	freezeFault, killFault, stopFault,
+	{"peers cut", func(h *simHistory, _ *rand.Rand, id int32) {
+		h.say("broker %d is cut off from the other brokers", id)
+		h.c.cutPeers(id)
+	}},
+	{"links cut", (*simHistory).cutLinks},
+	{"bad calls", (*simHistory).spoilCalls},
+}
+
+var storeFaults = []briefFault{
+	storeCutFault,
+	{"failing creates", (*simHistory).failCreates},
+	{"limit of sizes", func(h *simHistory, rng *rand.Rand, _ int32) {
+		// The limit may also be too low for heartbeats, or for any commit.
+		h.limitSize(everyBroker, 200<<rng.IntN(7), oneOf(rng, errForbidden, errStoreFails, errHangs))
+	}},
+	{"full disk", (*simHistory).fillDisk},
+	{"unreadable drain marker", (*simHistory).hideDrainMarkers},
+	{"bad store", func(h *simHistory, rng *rand.Rand, _ int32) {
+		h.say("the store loses, delays and repeats requests")
+		h.c.store.SetFaults(12, rng.Uint64(), 3*time.Second)
+	}},
+}
+
+func init() {
+	for name, faults := range map[string][]briefFault{"network faults": networkFaults, "store faults": storeFaults} {
+		addFeature(historyFeature{
+			name: name, given: "cluster", share: 0.25, needs: []string{probesFeature},
+			steps: []historyStep{
+				{"one fault", byFault, 2, func(h *simHistory, rng *rand.Rand) bool { return h.overlap(rng, faults, 1) }},
+				{"two faults", byFault, 1, func(h *simHistory, rng *rand.Rand) bool { return h.overlap(rng, faults, 2) }},
+			},
+		})
+	}
+}
+
+// overlap starts faults. Half of the time they then have an effect before the next step: some last longer than the
+// controller's patience, and a few than a lease.
+func (h *simHistory) overlap(rng *rand.Rand, faults []briefFault, count int) bool {
+	if !h.hasPeers() {
+		return false
+	}
+	for range count {
+		h.inject(oneOf(rng, faults...), rng, h.aim(rng))
+	}
+	if rng.IntN(2) == 0 {
+		d := upTo(rng, oneOf[time.Duration](rng, 1, 4, 12, 16, 20, 50)*time.Second).Round(time.Millisecond)
+		h.say("%v pass", d)
+		elapse(d)
+	}
+	return true
+}
+
+// hasPeers reports whether the primary is a cluster of several brokers.
+func (h *simHistory) hasPeers() bool { return !h.c.o.single && len(h.c.ids()) > 1 }
+
+func (h *simHistory) inject(f briefFault, rng *rand.Rand, victim int32) {
+	h.faulty = true
+	f.inject(h, rng, victim)
+	h.tally.add("faults: "+f.name, 1)
+}
+
+// aim waits for the moment of a fault, and returns its broker. While the cluster grows, that is shortly after one of
+// the checkpoints of a split.
+func (h *simHistory) aim(rng *rand.Rand) int32 {
+	victim := oneOf(rng, h.c.ids()...)
+	if !h.isSplitting() {
+		return victim
+	}
+	select {
+	case id := <-h.volumes.checkpoints:
+		h.tally.add("faults aimed at a split", 1)
+		elapse(upTo(rng, 2*time.Second))
+		return oneOf(rng, id, id, victim)
+	case <-time.After(6 * time.Second):
+		return victim
+	}
+}
+
+func (h *simHistory) cutLinks(rng *rand.Rand, _ int32) {
+	ids := h.c.ids()
+	for range 1 + rng.IntN(4) {
+		order := rng.Perm(len(ids))
+		from, to := ids[order[0]], ids[order[1]]
+		h.say("broker %d no longer reaches broker %d", from, to)
+		h.c.cutLink(from, to)
+	}
+}
+
+// spoilCalls loses, delays and repeats calls between brokers. Some arrive long after the fault has ended.
+func (h *simHistory) spoilCalls(seeds *rand.Rand, _ int32) {
+	h.say("the network loses, delays and repeats calls between brokers")
+	var mu sync.Mutex
+	rng, kinds := rand.New(rand.NewPCG(seeds.Uint64(), 0)), 8+seeds.IntN(16)
+	h.c.onCall(func(peerCall) (f peers.Fault) {
+		mu.Lock()
+		defer mu.Unlock()
+		late := upTo(rng, 30*time.Second>>rng.IntN(8))
+		switch rng.IntN(kinds) {
+		case 0:
+			f.LoseRequest = true
+		case 1:
+			f.LoseResponse = true
+		case 2:
+			f.Delay = late
+		case 3:
+			f.ResponseDelay = late
+		case 4, 5, 6:
+			f.Twice, f.TwiceAfter = true, late
+		}
+		return f
+	})
+}
+
+// failCreates lets a broker write its heartbeats, but no commit.
+func (h *simHistory) failCreates(rng *rand.Rand, id int32) {
+	h.say("the store refuses new objects of broker %d", id)
+	h.c.refuse(oneOf(rng, errStoreFails, errForbidden), func(r storeRequest) bool {
+		return r.broker == id && r.op == "create"
+	})
+}
+
+func (h *simHistory) fillDisk(_ *rand.Rand, id int32) {
+	h.say("the disk of broker %d is full", id)
+	h.c.fillDisk(id)
+}
+
+func (h *simHistory) hideDrainMarkers(_ *rand.Rand, id int32) {
+	h.say("broker %d fails to read the drain markers", id)
+	h.c.refuse(errStoreFails, func(r storeRequest) bool { return r.broker == id && strings.HasPrefix(r.name, "drain/") })
+}
+
+// limitSize fails the uploads of more than limit bytes. id may be everyBroker.
+func (h *simHistory) limitSize(id int32, limit int, err error) {
+	if id == everyBroker {
+		h.say("all uploads above %d bytes fail: %v", limit, err)
+	} else {
+		h.say("the uploads of broker %d above %d bytes fail: %v", id, limit, err)
+	}
+	h.c.refuse(err, func(r storeRequest) bool {
+		return isUpload(r) && r.bytes > limit && (id == everyBroker || r.broker == id)
+	})
+}

@@ -1,0 +1,362 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ottla/internal/base/timing"
+	"ottla/internal/cluster/member"
+)
+
+// This file has the faults that leave a broker half alive or different from the others, and those of the store. The
+// cluster must serve again within failoverMax while they last, and its volumes must then stay where they are.
+
+// enduredFault is injected into a balanced cluster.
+type enduredFault struct {
+	name string
+	// inject returns when the time limit starts.
+	inject func(h *simHistory, rng *rand.Rand, victim int32)
+	unfit  bool // the victim must lose its volumes
+	// applies, if set, reports whether the primary can have the fault.
+	applies func(h *simHistory) bool
+}
+
+const (
+	spareListener      = "listeners=PLAINTEXT://HOST:9092,SPARE://HOST:9094"
+	standardAuthorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+)
+
+var closedPeerPort = enduredFault{name: "closed peer port", unfit: true, inject: func(h *simHistory, _ *rand.Rand, id int32) {
+	h.say("a firewall closes the peer port of broker %d", id)
+	h.c.cutLink(everyBroker, id)
+}}
+
+// enduredFaults are drawn by the feature "lasting faults". The init functions of other files add to them.
+var enduredFaults = []enduredFault{
+	{name: "failing creates", inject: (*simHistory).failCreates, unfit: true},
+	{name: "full disk", inject: (*simHistory).fillDisk, unfit: true},
+	closedPeerPort,
+	{name: "shorter retention", inject: restartingWith("log.retention.ms=1000")},
+	{"missing listener", restartingWith("listeners=PLAINTEXT://HOST:9092"), true, hasSetting(spareListener)},
+	{"missing authorizer", restartingWith("authorizer.class.name="), true, hasSetting(standardAuthorizer)},
+	// With a database, acknowledgements continue into an outage of the store.
+	{name: "store outage", inject: (*simHistory).interruptStore, applies: (*simHistory).lacksDatabase},
+	{name: "unreadable drain marker", inject: (*simHistory).hideDrainMarkers},
+	{name: "unreadable marker of a drain", inject: (*simHistory).drainAndHide, unfit: true},
+}
+
+func init() {
+	addFeature(historyFeature{
+		name: "lasting faults", given: "cluster", share: 0.1, needs: []string{probesFeature, "drains"}, order: 60,
+		configure: func(_ *simHistory, _ *rand.Rand, o *simOptions) {
+			// Give all brokers something that a restarted one can lack.
+			if settingOf(o.settings, "listeners") == "" {
+				o.settings = append(o.settings, spareListener)
+			}
+			if settingOf(o.settings, "authorizer.class.name") == "" {
+				o.settings = append(o.settings, standardAuthorizer, "allow.everyone.if.no.acl.found=true")
+			}
+		},
+		steps: []historyStep{
+			{"a fault lasts", byFault, 1, (*simHistory).endureAny},
+			{"a broker is away", byFault, 1, (*simHistory).isolate},
+		},
+	})
+}
+
+// settingOf returns the last KEY=VALUE with the given key, or "".
+func settingOf(settings []string, key string) string {
+	for _, s := range slices.Backward(settings) {
+		if strings.HasPrefix(s, key+"=") {
+			return s
+		}
+	}
+	return ""
+}
+
+func hasSetting(setting string) func(*simHistory) bool {
+	key, _, _ := strings.Cut(setting, "=")
+	return func(h *simHistory) bool { return settingOf(h.c.o.settings, key) == setting }
+}
+
+func (h *simHistory) lacksDatabase() bool {
+	return !slices.ContainsFunc(h.c.ids(), func(id int32) bool { return h.c.databaseOf(id) != nil })
+}
+
+// balanced brings the history to rest, and waits for the balance. It reports whether the primary is then a cluster
+// that can have a lasting fault.
+func (h *simHistory) balanced() bool {
+	if !h.hasPeers() {
+		return false
+	}
+	h.rest()
+	h.awaitBalance()
+	return h.hasPeers() && h.exists(h.wideTopic()) && !h.t.Failed()
+}
+
+// warmProbes returns probes that have their routes and producer ids.
+func (h *simHistory) warmProbes() volumeProbes {
+	probes := h.newProbes()
+	h.probeWithin(probes, "in a balanced cluster", recoveryMax)
+	return probes
+}
+
+func (h *simHistory) endureAny(rng *rand.Rand) bool {
+	if !h.balanced() {
+		return h.hasPeers()
+	}
+	if h.lacksDatabase() && rng.IntN(len(enduredFaults)) == 0 {
+		h.damageVolume(rng)
+		return true
+	}
+	possible := slices.DeleteFunc(slices.Clone(enduredFaults), func(f enduredFault) bool {
+		return f.applies != nil && !f.applies(h)
+	})
+	h.endure(oneOf(rng, possible...), rng, oneOf(rng, h.c.ids()...))
+	return true
+}
+
+// another returns the broker after id.
+func (c *simCluster) another(id int32) int32 {
+	ids := c.ids()
+	return ids[(slices.Index(ids, id)+1)%len(ids)]
+}
+
+// endure injects a fault into a balanced cluster, checks the cluster while it lasts, and brings the history to rest.
+func (h *simHistory) endure(f enduredFault, rng *rand.Rand, victim int32) {
+	probes := h.warmProbes()
+	defer probes.close()
+	witness, what := h.c.another(victim), fmt.Sprintf("%s with broker %d", f.name, victim)
+	h.inject(briefFault{"lasting " + f.name, f.inject}, rng, victim)
+	h.tally.add("lasting faults", 1)
+
+	settled := time.After(failoverMax)
+	h.probeWithin(probes, what, failoverMax)
+	<-settled
+	before := h.mustPlacementAt(witness)
+	if slices.ContainsFunc(before, func(p placement) bool { return p.leader < 0 || (f.unfit && p.leader == victim) }) {
+		h.report(what, fmt.Errorf("after %v, the leaders and epochs are %v", failoverMax, before))
+	}
+	for end := time.Now().Add(steadyTime); time.Now().Before(end) && !h.t.Failed(); {
+		h.probeWithin(probes, what+", once settled", steadyProbeMax)
+		elapse(steadyTime / 4)
+		if now := h.mustPlacementAt(witness); !slices.Equal(now, before) {
+			h.report(what, fmt.Errorf("the volumes have moved from %v to %v", before, now))
+		}
+	}
+	h.audit(h.wideTopic(), false)
+	h.endLastingFault()
+}
+
+// atEnd registers what ends a lasting fault, if the end of all faults does not.
+func (h *simHistory) atEnd(undo func()) { h.volumes.undo = append(h.volumes.undo, undo) }
+
+func (h *simHistory) endLastingFault() {
+	for _, undo := range h.volumes.undo {
+		undo()
+	}
+	h.volumes.undo = nil
+	h.healBrokers()
+	h.each(func(f *historyFeature) func(*simHistory) { return f.endFaults })
+	h.undrainAll()
+	h.startBrokersThatAreDown()
+	h.volumes.writers.Wait()
+	h.rest()
+}
+
+// outages take one broker out of service, so that the others must take its volumes.
+var outages = []briefFault{killFault, freezeFault, storeCutFault, stopFault, {"drain", (*simHistory).drainBroker}}
+
+// isolate takes one broker of a balanced cluster out of service. The others must take over its partitions and
+// coordinators, and serve their own without a single error.
+func (h *simHistory) isolate(rng *rand.Rand) bool {
+	// With more brokers, the takeover of volume 0 can upset the balance, and move a bystander's volume.
+	if len(h.c.ids()) > 3 || !h.balanced() {
+		return false
+	}
+	victim, probes := oneOf(rng, h.c.ids()...), h.warmProbes()
+	defer probes.close()
+	f := oneOf(rng, outages...)
+	h.inject(f, rng, victim)
+	h.tally.add("faults with bystanders", 1)
+	ctx, cancel := context.WithCancel(h.t.Context())
+	var moving, staying sync.WaitGroup
+	for _, p := range probes {
+		p.owner = p.k.routes[p.to]
+		if p.owner == victim {
+			moving.Go(func() { h.report(fmt.Sprintf("takeover after a %s of broker %d", f.name, victim), p.awaitMove()) })
+			continue
+		}
+		first := upTo(rng, bystanderPause)
+		staying.Go(func() {
+			what := fmt.Sprintf("broker %d after a %s of broker %d", p.owner, f.name, victim)
+			for pause := first; timing.Sleep(ctx, pause); pause = bystanderPause {
+				h.report(what, p.within(0, bystanderMax))
+			}
+		})
+	}
+	moving.Wait()
+	elapse(bystanderPause)
+	cancel()
+	staying.Wait()
+	return true
+}
+
+func (h *simHistory) controller() int32 {
+	k := h.client()
+	defer k.close()
+	return k.locate(toController())
+}
+
+// drainAndHide leaves a drained broker alone for a while, so that volume 0 is free while it cannot read its marker.
+func (h *simHistory) drainAndHide(rng *rand.Rand, id int32) {
+	h.drainBroker(rng, id)
+	elapse(recoveryMax)
+	h.hideDrainMarkers(rng, id)
+	for _, other := range h.c.ids() {
+		if other != id {
+			killFault.inject(h, rng, other)
+		}
+	}
+	elapse(recoveryMax)
+	h.say("the brokers start again")
+	h.startBrokersThatAreDown()
+}
+
+// restartingWith returns a fault that replaces a broker with one that has another setting.
+func restartingWith(setting string) func(*simHistory, *rand.Rand, int32) {
+	return func(h *simHistory, rng *rand.Rand, id int32) {
+		h.say("by mistake, the operator restarts broker %d with %s", id, setting)
+		oneOf(rng, h.c.kill, h.c.stop)(id)
+		h.c.start(id, setting)
+		h.atEnd(func() { h.c.stop(id) })
+	}
+}
+
+func (h *simHistory) interruptStore(rng *rand.Rand, _ int32) {
+	h.interrupt(rng, func(fails bool) {
+		if fails {
+			h.say("all requests to the store fail")
+			h.c.refuse(errStoreFails, func(storeRequest) bool { return true })
+			return
+		}
+		h.say("all requests to the store hang")
+		for _, id := range h.c.ids() {
+			h.c.cutStore(id)
+		}
+	})
+}
+
+// interrupt returns at the end of an outage that is longer than a lease. start makes all commits fail or hang. No
+// broker fails, so the ledger expects even the records with acks=1 to survive. The probes that follow make them
+// durable.
+func (h *simHistory) interrupt(rng *rand.Rand, start func(fails bool)) {
+	ctx, stop := context.WithCancel(h.t.Context())
+	var overdue atomic.Bool
+	for i := range int32(historyVolumes) {
+		k, p := h.client(), ledgerPlace{h.wideTopic(), i}
+		if i%2 == 0 { // The retry of a batch must not be acknowledged sooner than the batch.
+			h.report("acks=1", k.init())
+		} else {
+			k.sequences, k.patience = map[ledgerPlace]int32{}, 0 // without a producer id, it must not retry
+		}
+		h.volumes.writers.Go(func() {
+			defer k.close()
+			for timing.Sleep(ctx, hastyPause) && !h.t.Failed() {
+				all := k.prepare(p, 1)
+				all[0].request.Acks = 1
+				err := k.send(all)
+				if err == nil && overdue.Load() {
+					err = fmt.Errorf("%v is acknowledged more than %v into an outage", all[0].record, overdueMax)
+					h.report("acks=1", err)
+				} else if !mayRetry(err) {
+					h.report("acks=1", err)
+				}
+			}
+		})
+	}
+	elapse(time.Second)
+	start(rng.IntN(2) == 0)
+	elapse(overdueMax)
+	overdue.Store(true)
+	elapse(30*time.Second + upTo(rng, time.Minute))
+	overdue.Store(false)
+	stop()
+	h.say("the outage ends")
+	h.c.healDatabase()
+	h.healBrokers()
+}
+
+// damageVolume corrupts a commit of a volume other than 0 in a balanced cluster, and kills its owner. The other volumes
+// must serve and stay where they are. It returns when the repaired volume serves too.
+func (h *simHistory) damageVolume(rng *rand.Rand) {
+	volumes, err := h.wantedVolumes()
+	h.report("count the volumes", err)
+	if volumes < 2 {
+		return
+	}
+	probes := h.warmProbes()
+	defer probes.close()
+	ctx, number := h.t.Context(), 1+rng.Uint32N(volumes-1)
+	// The names are newest first. The prefix leaves out the empty object that a probe may have left.
+	log := func() []string { return objectNames(h.t, h.c.store, fmt.Sprintf("v/%d/log/f", number)) }
+	entries, err := member.Entries(ctx, h.c.store)
+	i := slices.IndexFunc(entries, func(e member.Entry) bool {
+		owns := slices.ContainsFunc(e.Volumes, func(v member.VolumeEntry) bool { return v.Number == number })
+		return owns && e.ID == h.c.nodeID(simIDOf(e.Listeners["PLAINTEXT"]))
+	})
+	// With the newest object intact, each takeover writes its fence before it finds the damage.
+	name := log()[1]
+	intact, getErr := h.c.store.Get(ctx, name, 0, -1)
+	if err := errors.Join(err, getErr); err != nil || i < 0 {
+		h.report("damage", errors.Join(err, fmt.Errorf("failed to find volume %d and its owner", number)))
+		return
+	}
+	h.inject(briefFault{"damaged volume", func(h *simHistory, rng *rand.Rand, id int32) {
+		h.say("a bit of the object %s flips", name)
+		damaged := slices.Clone(intact)
+		damaged[len(damaged)-1] ^= 1
+		h.report("damage", h.c.store.Put(ctx, name, damaged))
+		killFault.inject(h, rng, id)
+		h.c.start(id)
+	}}, rng, simIDOf(entries[i].Listeners["PLAINTEXT"]))
+
+	var served atomic.Int32
+	var probing sync.WaitGroup
+	for _, p := range probes {
+		probing.Go(func() {
+			h.report("probe with a damaged volume", p.within(repairMax, repairMax))
+			served.Add(1)
+		})
+	}
+	elapse(failoverMax)
+	witness := h.c.ids()[0]
+	before, objectsBefore := h.mustPlacementAt(witness), len(log())
+	// Each kind of probes is spread evenly over the volumes.
+	perVolume := func(n int) int { return (n + int(volumes) - 1) / int(volumes) }
+	affected := perVolume(historyVolumes) + 2*perVolume((len(probes)-historyVolumes)/2)
+	if n := int(served.Load()); n < len(probes)-affected {
+		h.report("damage", fmt.Errorf("only %d of %d probes are served after %v: %v", n, len(probes), failoverMax, before))
+	}
+	elapse(steadyTime)
+	for i, now := range h.mustPlacementAt(witness) {
+		if before != nil && now != before[i] && (now.leader >= 0 || before[i].leader >= 0) {
+			h.report("damage", fmt.Errorf("partition %d has moved from %v to %v", i, before[i], now))
+		}
+	}
+	fencesMax := len(h.c.ids()) * int(1+steadyTime/failoverMax) // by now, each broker pauses for at least that long
+	if added := len(log()) - objectsBefore; added > fencesMax && int(served.Load()) < len(probes) {
+		h.report("damage", fmt.Errorf("the log of volume %d has grown by %d objects in %v", number, added, steadyTime))
+	}
+	h.say("the operator restores an earlier version of %s", name)
+	h.report("repair", h.c.store.Put(ctx, name, intact))
+	probing.Wait()
+	h.rest()
+}

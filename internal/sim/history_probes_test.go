@@ -1,0 +1,307 @@
+package sim
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/cluster/volume"
+)
+
+// This file checks that a cluster serves soon after its faults, and that its volumes are balanced.
+
+// probesFeature is not drawn by itself. All features of volumes need it.
+const probesFeature = "probes"
+
+// volumeState is the state of the features of volumes.
+type volumeState struct {
+	observed    *simCluster   // whose store feeds checkpoints
+	checkpoints chan int32    // the broker that writes one
+	startup     time.Duration // how long the brokers took to respond after the last faults, or -1 if there were none
+	growth      growthState
+	drained     []drainedBroker
+	undo        []func()       // see atEnd
+	writers     sync.WaitGroup // of a lasting fault; a request may wait for its response until the fault ends
+
+	mu     sync.Mutex
+	epochs map[leaderEpoch]seenLeader
+	latest map[leaderEpoch]int32 // by partition, with epoch 0
+}
+
+// leaderEpoch identifies an epoch of a partition of the wide topic.
+type leaderEpoch struct {
+	site             *simCluster
+	topic            [16]byte
+	partition, epoch int32
+}
+
+type seenLeader struct {
+	id int32
+	at time.Time
+}
+
+func init() {
+	addFeature(historyFeature{
+		name: probesFeature, share: -1, order: -85, needs: []string{"cluster"},
+		start: func(h *simHistory, _ *rand.Rand) {
+			h.volumes.checkpoints = make(chan int32)
+			h.wideTopic()
+			h.observeStore()
+		},
+		watch: (*simHistory).observeStore,
+		recover: func(h *simHistory) {
+			h.volumes.startup = -1
+			if h.faulty {
+				h.volumes.startup = time.Since(h.rested)
+			}
+		},
+		quiet:  (*simHistory).checkRecovery,
+		finish: (*simHistory).awaitBalance,
+	})
+}
+
+// wideTopic returns a topic that has a partition in each volume. The first call creates it.
+func (h *simHistory) wideTopic() *ledgerTopic {
+	if t := h.topicNamed("clicks"); t != nil {
+		return t
+	}
+	return h.addTopic(&ledgerTopic{name: "clicks", partitions: historyVolumes, reserved: true})
+}
+
+func (h *simHistory) observeStore() {
+	if h.volumes.observed == h.c {
+		return
+	}
+	h.volumes.observed = h.c
+	h.c.observeStore(func(r storeRequest) {
+		switch {
+		case r.op == "delete":
+			h.tally.add("swept log objects", strings.Count(r.name, "log/"))
+		case r.op == "create" && strings.Contains(r.name, "base/"):
+			select {
+			case h.volumes.checkpoints <- r.broker:
+			default:
+			}
+		}
+	})
+}
+
+// internalPartitions returns the number of partitions that a setting gives to an internal topic.
+func (h *simHistory) internalPartitions(key string) int32 {
+	return int32(h.c.configOf(1, h.c.o.single, nil).Int(key))
+}
+
+// newProbes returns a probe for each partition of the wide topic, and for each coordinator. They all write. The caller
+// must close them.
+func (h *simHistory) newProbes() (all volumeProbes) {
+	wide := h.wideTopic()
+	if !h.exists(wide) {
+		return nil
+	}
+	add := func(k *ledgerClient, to simRoute, use func() error) {
+		k.timeout = 3 * time.Second
+		all = append(all, volumeProbe{k: k, to: to, use: use})
+	}
+	for i := range int32(historyVolumes) {
+		k, p := h.client(), ledgerPlace{wide, i}
+		add(k, p.route(), func() error {
+			if k.pid >= 0 {
+				return k.write(p, 1)
+			}
+			if err := k.init(); err != nil {
+				return err
+			}
+			return k.write(p, 1)
+		})
+	}
+	groups := h.internalPartitions("offsets.topic.num.partitions")
+	for i := range groups {
+		k, group := h.client(), nameInShard("probe-", i, groups)
+		add(k, toGroup(group), func() error { return h.advanceOffset(k, group, ledgerPlace{wide, 0}) })
+	}
+	transactions := h.internalPartitions("transaction.state.log.num.partitions")
+	for i := range transactions {
+		k := h.transactional(nameInShard("probe-", i, transactions), 1)
+		add(k, toTransaction(*k.id), k.init)
+	}
+	return all
+}
+
+// advanceOffset checks the offset of a group, and commits another.
+func (h *simHistory) advanceOffset(k *ledgerClient, group string, p ledgerPlace) error {
+	v := h.offsetOf(group, p)
+	if _, err := h.auditValue(k, v, false); err != nil {
+		return err
+	}
+	offset := h.anyOffset(p, randomFor(uint64(h.now().UnixNano()), group))
+	change := h.send(toGroup(group))
+	h.set(v, strconv.FormatInt(offset, 10), change)
+	_, err := k.request(toGroup(group), &kmsg.OffsetCommitRequest{
+		Version: 8, Group: group, Generation: -1,
+		Topics: []kmsg.OffsetCommitRequestTopic{{
+			Topic:      p.topic.name,
+			Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: p.index, Offset: offset, LeaderEpoch: -1}},
+		}},
+	})
+	h.conclude(change, err)
+	return err
+}
+
+type volumeProbes []volumeProbe
+
+func (all volumeProbes) close() {
+	for _, p := range all {
+		p.k.close()
+	}
+}
+
+// probeWithin requires that all probes succeed within limit.
+func (h *simHistory) probeWithin(all volumeProbes, what string, limit time.Duration) {
+	var probing sync.WaitGroup
+	for _, p := range all {
+		probing.Go(func() { h.report(what, p.within(2*limit, limit)) })
+	}
+	probing.Wait()
+}
+
+// checkRecovery requires that all partitions and coordinators serve within recoveryMax after the end of the faults.
+// The time that the operator has spent on runbooks does not count.
+func (h *simHistory) checkRecovery() {
+	if h.volumes.startup < 0 || h.c.o.single {
+		return
+	}
+	probes, started := h.newProbes(), time.Now()
+	defer probes.close()
+	defer time.AfterFunc(time.Second, h.startBrokersThatAreDown).Stop()
+	h.probeWithin(probes, "after the end of all faults", recoveryMax)
+	h.tally.raise("longest startup in ms", int(h.volumes.startup.Milliseconds()))
+	h.tally.raise("longest recovery in ms", int(time.Since(started).Milliseconds()))
+}
+
+// placementAt returns a broker's view of a topic. It returns an error if the broker lags behind an epoch that any
+// broker has reported, and reports an epoch that has two leaders. It is safe for concurrent use.
+func (h *simHistory) placementAt(k *ledgerClient, t *ledgerTopic, id int32) (all []placement, err error) {
+	resp, err := k.at(id, metadataRequest(t.name))
+	if resp == nil { // The error of a partition shows in its leader.
+		return nil, err
+	}
+	m, v := resp.(*kmsg.MetadataResponse), &h.volumes
+	if len(m.Topics[0].Partitions) < historyVolumes {
+		return nil, fmt.Errorf("broker %d lacks partitions of %s", id, t.name)
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.epochs == nil {
+		v.epochs, v.latest = map[leaderEpoch]seenLeader{}, map[leaderEpoch]int32{}
+	}
+	err = nil
+	for _, p := range m.Topics[0].Partitions {
+		all = append(all, placement{p.Leader, p.LeaderEpoch})
+		if p.Leader < 0 {
+			continue
+		}
+		partition := leaderEpoch{site: k.c, topic: m.Topics[0].TopicID, partition: p.Partition}
+		epoch := partition
+		epoch.epoch = p.LeaderEpoch
+		other, known := v.epochs[epoch]
+		if known && other.id != p.Leader && !h.isDisruptedSince(other.at) {
+			h.report("metadata", ruleClaim.broken("partition %d of %s has the leaders %d and %d in epoch %d",
+				p.Partition, t.name, other.id, p.Leader, p.LeaderEpoch))
+		}
+		v.epochs[epoch] = seenLeader{p.Leader, h.now()}
+		if p.LeaderEpoch < v.latest[partition] {
+			err = fmt.Errorf("broker %d has epoch %d for partition %d, after %d",
+				id, p.LeaderEpoch, p.Partition, v.latest[partition])
+		}
+		v.latest[partition] = max(v.latest[partition], p.LeaderEpoch)
+	}
+	return all, err
+}
+
+func (l *ledger) isDisruptedSince(t time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.disrupted.After(t)
+}
+
+// mustPlacementAt returns a broker's view of the wide topic, even if it lags.
+func (h *simHistory) mustPlacementAt(id int32) []placement {
+	k := h.client()
+	defer k.close()
+	all, err := h.placementAt(k, h.wideTopic(), id)
+	if all == nil {
+		h.report(fmt.Sprint("metadata of broker ", id), err)
+	}
+	return all
+}
+
+// wantedVolumes returns the number of volumes that the primary has or grows to. It does not depend on a broker.
+func (h *simHistory) wantedVolumes() (uint32, error) {
+	chain, err := volume.Growth(h.t.Context(), h.c.store, nil)
+	if err != nil {
+		return 0, err
+	}
+	return chain[len(chain)-1], nil
+}
+
+// longestRest returns how long a broker may receive no volumes. That doubles each time that it is unfit or fails.
+func (h *simHistory) longestRest() (rest time.Duration) {
+	for _, id := range h.c.ids() {
+		setbacks := len(h.c.logged(fmt.Sprintf(`[%d] level=WARN msg="this broker is unfit`, id))) +
+			len(h.c.logged(fmt.Sprintf(`[%d] level=ERROR msg="failed to serve a volume`, id)))
+		if setbacks > 1 {
+			rest = max(rest, 30*time.Second<<min(setbacks-1, 6))
+		}
+	}
+	return rest
+}
+
+// awaitBalance waits until all volumes are split and spread, and all brokers have reported the same owners, with the
+// highest epochs, for several seconds. It takes that long until they have all noticed the end of a drain.
+func (h *simHistory) awaitBalance() {
+	if !h.hasPeers() || !h.exists(h.wideTopic()) {
+		return
+	}
+	volumes, err := h.wantedVolumes()
+	if err != nil {
+		h.report("count the volumes", err)
+		return
+	}
+	k := h.client()
+	defer k.close()
+	k.patience = balanceMax + h.longestRest()
+	var agreed []placement
+	var since time.Time
+	h.report("balance", k.retry(func() error {
+		h.startBrokersThatAreDown()
+		for _, id := range h.c.ids() {
+			now, err := h.placementAt(k, h.wideTopic(), id)
+			if err == nil {
+				err = checkBalance(h.c.ids(), leadersOf(now[:min(volumes, historyVolumes)]))
+			}
+			if err != nil || !slices.Equal(now, agreed) {
+				agreed, since = now, time.Now()
+				return cmp.Or(err, fmt.Errorf("broker %d has other leaders: %v", id, now))
+			}
+		}
+		if time.Since(since) < 4*time.Second {
+			return errors.New("the leaders keep changing")
+		}
+		return grownTo(h.c.store, volumes)
+	}))
+}
+
+func leadersOf(all []placement) (leaders []int32) {
+	for _, p := range all {
+		leaders = append(leaders, p.leader)
+	}
+	return leaders
+}
