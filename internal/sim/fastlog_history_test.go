@@ -156,15 +156,3 @@ func TestFastLogLastingFaults(t *testing.T) {
 	each(2, lastingLevel2Faults)
 	each(volume.SwitchLevel, lastingDatabaseFaults)
 }
-
-// TestFastLogErasure is TestErasureOverYears with a database that loses requests. The scans include its rows.
-func TestFastLogErasure(t *testing.T) {
-	longtest.Slow(t)
-	for _, seed := range soakSeeds(t, 0, 1, 1) {
-		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
-			o := simOptions{brokers: longtest.Or[int32](2, 3), latency: likeS3, seed: seed, database: logdb.NewMem()}
-			o.database.SetFaults(60, seed, 3*time.Second)
-			withErasure(t, o, newTally(), func(w *erasureWorld) { w.live(longtest.Or(2, 12), longtest.Or(1, 3)) })
-		})
-	}
-}

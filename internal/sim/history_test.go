@@ -45,6 +45,7 @@ type simHistory struct {
 	// The state of each feature follows.
 	volumes volumeState
 	backups historyBackups
+	erasure erasureState
 	apps    applications
 
 	databases databases

@@ -26,6 +26,7 @@ type ledgerClient struct {
 	epoch     int16
 	sequences map[ledgerPlace]int32
 	last      map[ledgerPlace]*ledgerRecord
+	lastBatch map[ledgerPlace]ledgerBatch
 	padding   int // the bytes that are added to each key, which must then not be compacted
 
 	group  string
@@ -42,6 +43,7 @@ func (l *ledger) client() *ledgerClient { return l.clientOf(l.c) }
 func (l *ledger) clientOf(c *simCluster) *ledgerClient {
 	k := &ledgerClient{simClient: c.client(), l: l, pid: -1, epoch: -1, offset: -1, txnTimeout: 15 * time.Minute}
 	k.timeout, k.patience, k.last = 12*time.Second, 10*time.Minute, map[ledgerPlace]*ledgerRecord{}
+	k.lastBatch = map[ledgerPlace]ledgerBatch{}
 	return k
 }
 
@@ -167,7 +169,8 @@ func (k *ledgerClient) batchWith(records ...*ledgerRecord) ledgerBatch {
 	if k.bumps {
 		req.Version = 12
 	}
-	return ledgerBatch{record: records[0], others: records[1:], request: req}
+	k.lastBatch[p] = ledgerBatch{record: records[0], others: records[1:], request: req}
+	return k.lastBatch[p]
 }
 
 // sendTo pipelines batches of one partition to a broker, once. It returns those from the first failure on.

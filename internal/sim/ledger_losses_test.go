@@ -70,7 +70,7 @@ func (l *ledger) rewind(only *ledgerTopic, completeUntil time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.now()
-	l.disrupted = now
+	l.disrupted, l.rewound = now, now
 	topics := map[*ledgerTopic]bool{}
 	for _, r := range l.records {
 		if only == nil || r.place.topic == only {

@@ -42,10 +42,17 @@ func numberOf(r batch.Record) (int, error) {
 	return 0, fmt.Errorf("no client has sent the record %q at offset %d", r.Value, r.Offset)
 }
 
+// The isolation levels of a fetch.
+const readUncommitted, readCommitted = 0, 1
+
 func (k *ledgerClient) consume(p ledgerPlace) (*consumed, error) {
+	return k.consumeAt(p, readCommitted)
+}
+
+func (k *ledgerClient) consumeAt(p ledgerPlace, isolation int8) (*consumed, error) {
 	for x := (&consumed{began: k.l.now()}); ; {
 		req := readRequest(p.topic.name, p.index, x.next)
-		req.IsolationLevel = 1
+		req.IsolationLevel = isolation
 		resp, err := k.request(p.route(), req)
 		if errors.Is(err, kerr.OffsetOutOfRange) {
 			if resp, err = k.request(p.route(), earliestRequest(p)); err != nil {
@@ -62,7 +69,11 @@ func (k *ledgerClient) consume(p ledgerPlace) (*consumed, error) {
 		}
 		fetched := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
 		x.stable, x.end = fetched.LastStableOffset, fetched.HighWatermark
-		if err := x.take(fetched); err != nil || x.next >= x.stable || len(fetched.RecordBatches) == 0 {
+		end := x.stable
+		if isolation == readUncommitted {
+			end = x.end
+		}
+		if err := x.take(fetched); err != nil || x.next >= end || len(fetched.RecordBatches) == 0 {
 			return x, err
 		}
 	}
@@ -71,6 +82,7 @@ func (k *ledgerClient) consume(p ledgerPlace) (*consumed, error) {
 // take adds the records of a response, except those of aborted transactions.
 func (x *consumed) take(p *kmsg.FetchResponseTopicPartition) error {
 	ended := map[int64]int64{} // the offset after each producer's last abort marker
+	from := x.next             // The log may start within a batch.
 	for rest := p.RecordBatches; len(rest) > 0; {
 		b, err := batch.Parse(rest)
 		if err != nil {
@@ -96,6 +108,9 @@ func (x *consumed) take(p *kmsg.FetchResponseTopicPartition) error {
 			continue
 		}
 		if err := b.Records(func(r batch.Record) error {
+			if r.Offset < from {
+				return nil
+			}
 			number, err := numberOf(r)
 			x.records = append(x.records, consumedRecord{r.Offset, number, string(r.Key), string(r.Value)})
 			return err

@@ -18,6 +18,7 @@ import (
 //	ledger_client_test.go   a client that keeps the ledger
 //	ledger_read_test.go     a consumer
 //	ledger_audit_test.go    the comparison of records
+//	ledger_erasure_test.go  the search for marks, and what is due for removal
 
 // ledgerRule is a promise to users.
 type ledgerRule int
@@ -67,6 +68,7 @@ type ledger struct {
 	records []*ledgerRecord // by their numbers
 	values  []*ledgerValue
 	changes []*ledgerChange
+	rewound time.Time // when the primary, or a topic, last returned to a copy
 	// disrupted is the last event that may cost a running producer its state, such as a deletion or a reported loss.
 	disrupted          time.Time
 	compacted, expired int // how many records an audit has found removed for these reasons
