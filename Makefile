@@ -65,7 +65,15 @@ stress:
 orders:
 	$(GO) run ./test/orders $(ORDERS)
 
-# Switches off each rule of several volumes and of the log in a database, and requires a test to show the damage.
+# Searches the random histories of internal/sim on all processors for DURATION, from SEED or from a new seed.
+.PHONY: histories
+DURATION ?= 10m
+
+histories:
+	DURATION=$(DURATION) $(GO) test -count 1 -v -timeout 0 -run '^TestSearch$$' ./internal/sim
+
+# Switches off each rule of several volumes and of the log in a database, and requires a test to show the damage. Then
+# brings back known faults, and requires the random histories to find each.
 rules:
 	$(GO) run ./test/rules
 

@@ -13,7 +13,7 @@ type historyFeature struct {
 	name string
 	// share is the part of the histories that draw the feature. 0 stands for a third.
 	share float64
-	// needs are switched on with it. conflicts switch it off.
+	// needs are switched on with it. conflicts switch it off; each needs a row in conflictReasons.
 	needs, conflicts []string
 	// given, if set, is a feature without which the seed does not draw this one. share then applies to the histories
 	// that have it. This keeps the histories with an expensive feature few, and makes them rich.
@@ -85,6 +85,10 @@ type historySetting struct {
 	always []string // features that are on
 	only   bool     // no other feature is on, except those that they need
 	steps  int      // their mean number; 0 selects it by the features
+
+	// The following shorten a history after its seed has drawn it.
+	without []string // features
+	keep    []int    // the numbers of steps; nil keeps all
 }
 
 // stepsPerFeature is the mean number of steps for each feature that is on.
@@ -101,6 +105,7 @@ type historyPlan struct {
 type plannedStep struct {
 	historyStep
 	feature string
+	number  int // from 1
 	seed    uint64
 	pause   time.Duration // before the step
 }
@@ -116,6 +121,7 @@ func planHistory(seed uint64, setting historySetting) *historyPlan {
 	p := &historyPlan{seed: seed, setting: setting}
 	p.drawFeatures()
 	p.drawSteps()
+	p.shorten()
 	return p
 }
 
@@ -190,7 +196,7 @@ func (p *historyPlan) drawSteps() {
 	mean := cmp.Or(p.setting.steps, stepsPerFeature*len(p.features))
 	for range mean/2 + rng.IntN(mean+1) {
 		s := oneOf(rng, choices...)
-		s.seed = rng.Uint64()
+		s.number, s.seed = len(p.steps)+1, rng.Uint64()
 		switch {
 		case s.kind == byFault && rng.IntN(4) > 0:
 			s.pause = oneOf(rng, 0, 0, 3*time.Millisecond, 100*time.Millisecond)

@@ -20,6 +20,11 @@ import (
 //	history_plan_test.go      features and steps, and how a seed draws them
 //	history_world_test.go     the primary, its topics, and time
 //	history_command_test.go   the operator's commands
+//	history_run_test.go       runs seeds in this process: the short form
+//	history_search_test.go    runs seeds for a duration: the long form
+//	history_worker_test.go    runs seeds in another process
+//	history_shrink_test.go    shortens a history that has failed
+//	history_pairs_test.go     counts how often features meet
 //
 // Each other history_*_test.go file adds features. A seed fixes the choices, but not the order of goroutines.
 
@@ -41,6 +46,7 @@ type simHistory struct {
 
 	storyMu sync.Mutex
 	story   []string
+	taken   []int // the numbers of the steps that had an effect, and of the current one
 
 	// The state of each feature follows.
 	volumes volumeState
@@ -58,6 +64,7 @@ func (h *simHistory) say(format string, args ...any) {
 	h.storyMu.Lock()
 	defer h.storyMu.Unlock()
 	h.story = append(h.story, clockTime(time.Now())+"  "+text)
+	tellParent(workerMessage{Sentence: h.story[len(h.story)-1]})
 }
 
 // each calls one function of all features of the plan, and stops after a failure.
@@ -71,7 +78,23 @@ func (h *simHistory) each(function func(*historyFeature) func(*simHistory)) {
 
 // runHistory adds the events of the history to total, and returns it for its story.
 func runHistory(t *testing.T, plan *historyPlan, total *eventTally) *simHistory {
-	h := &simHistory{plan: plan, laptop: disk.NewMem(), tally: total, acted: map[string]bool{}}
+	h := newHistory(plan, total)
+	h.play(t)
+	return h
+}
+
+func newHistory(plan *historyPlan, total *eventTally) *simHistory {
+	return &simHistory{plan: plan, laptop: disk.NewMem(), tally: total, acted: map[string]bool{}}
+}
+
+// play runs the history. After a failure or a panic it logs the story, below the logs of the brokers.
+func (h *simHistory) play(t *testing.T) {
+	plan, returned := h.plan, false
+	defer func() {
+		if t.Failed() || !returned {
+			t.Logf("%v\n%v", plan, h.outcome(true))
+		}
+	}()
 	o := simOptions{seed: plan.seed}
 	for _, f := range plan.features {
 		if f.configure != nil {
@@ -84,7 +107,7 @@ func runHistory(t *testing.T, plan *historyPlan, total *eventTally) *simHistory 
 		defer h.close()
 		h.run()
 	})
-	return h
+	returned = true
 }
 
 func (h *simHistory) run() {
@@ -107,9 +130,11 @@ func (h *simHistory) run() {
 
 func (h *simHistory) take(s plannedStep) {
 	wasFaulty := h.faulty
+	h.taken = append(h.taken, s.number)
 	h.faulty = h.faulty || s.kind == byFault
 	if !s.do(h, rand.New(rand.NewPCG(s.seed, 0))) {
 		h.faulty = wasFaulty
+		h.taken = h.taken[:len(h.taken)-1]
 		return
 	}
 	h.acted[s.feature] = true
@@ -171,9 +196,6 @@ func (h *simHistory) close() {
 	}
 	for _, undo := range h.cleanUp {
 		undo()
-	}
-	if h.t.Failed() {
-		h.t.Logf("%v\n%s", h.plan, strings.Join(h.story, "\n"))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -61,6 +62,8 @@ func (r ledgerRule) broken(format string, args ...any) error {
 type ledger struct {
 	c *simCluster // the primary; it changes only while no client runs
 
+	violated atomic.Pointer[violation] // the first that was reported
+
 	clockMu sync.Mutex
 	latest  time.Time // the last result of now
 
@@ -91,9 +94,12 @@ func (l *ledger) report(what string, err error) {
 	if err == nil || l.c.t.Failed() {
 		return
 	}
-	if !errors.As(err, new(violation)) {
-		err = ruleWayOut.broken("%v", err)
+	var v violation
+	if !errors.As(err, &v) {
+		v = violation{ruleWayOut, err.Error()}
+		err = v
 	}
+	l.violated.CompareAndSwap(nil, &violation{v.rule, what + ": " + v.text})
 	l.c.note("FAILURE: %s: %v", what, err)
 	l.c.t.Errorf("%s: %v", what, err)
 }

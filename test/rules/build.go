@@ -15,20 +15,20 @@ func patches() (all []patched.Patch) {
 	for _, r := range rules {
 		all = append(all, patched.Patch{Name: r.name, File: r.file, Old: r.old, New: r.patched})
 	}
-	return all
+	return append(all, faultPatches(faults)...)
 }
 
-// build builds the tests of the selected rules. It applies all patches, so that Go's cache serves any selection.
-func build(root string, selected []rule) error {
+// build builds the tests of some packages below internal.
+func build(root string, patches []patched.Patch, packages []string) error {
 	dir := buildDir(root)
-	overlay, err := patched.Overlay(root, dir, patches())
+	overlay, err := patched.Overlay(root, dir, patches)
 	if err != nil {
 		return err
 	}
 	cmd := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlay, "-o", dir+string(filepath.Separator))
 	cmd.Dir = root
-	for _, r := range selected {
-		cmd.Args = append(cmd.Args, "./internal/"+r.pkg) // the go command ignores repetitions
+	for _, pkg := range packages {
+		cmd.Args = append(cmd.Args, "./internal/"+pkg) // the go command ignores repetitions
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("failed to build the patched tests: %w\n%s", err, out)

@@ -1,10 +1,17 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
 
 	"ottla/test/patched"
 )
@@ -22,32 +29,117 @@ type fault struct {
 // faults is filled by the init functions of the files faults_*.go.
 var faults []fault
 
-func buildHistories(root, pattern string) error {
-	names, err := regexp.Compile(pattern)
-	if err != nil {
-		return err
-	}
-	var all []patched.Patch
-	for _, f := range faults {
+func faultPatches(selected []fault) (all []patched.Patch) {
+	for _, f := range selected {
 		for _, p := range f.patches {
-			if names.MatchString(f.name) {
-				p.Name = f.name
-				all = append(all, p)
-			}
+			p.Name = f.name
+			all = append(all, p)
 		}
 	}
-	root, err = filepath.Abs(root)
-	if err != nil {
-		return err
+	return all
+}
+
+const (
+	// seedsMax is the number of seeds within which the histories must catch a fault.
+	seedsMax = 300
+	// seedsPerProcess bounds the memory that a process can accumulate.
+	seedsPerProcess = 25
+)
+
+// checkFaults checks one fault on each processor, and returns how many were missed.
+func checkFaults(root string, selected []fault, verbose bool) (missed int) {
+	var mu sync.Mutex // guards missed and the output
+	var running sync.WaitGroup
+	processors := make(chan struct{}, runtime.GOMAXPROCS(0))
+	for _, f := range selected {
+		processors <- struct{}{}
+		running.Go(func() {
+			defer func() { <-processors }()
+			failure, err := f.check(func(off string, first, count int) (string, error) {
+				return runHistories(root, off, f.having, first, count)
+			})
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				missed++
+				fmt.Printf("FAILED  %s: %v\n", f.name, err)
+			} else {
+				fmt.Printf("caught  %s: %s\n", f.name, failure.verdict)
+			}
+			if err != nil || verbose {
+				fmt.Println(failure.output)
+			}
+		})
 	}
-	overlay, err := patched.Overlay(root, buildDir(root), all)
-	if err != nil {
-		return err
+	running.Wait()
+	return missed
+}
+
+// check returns the first history that breaks one of the fault's rules. run runs seeds until one fails, with the fault
+// that off names.
+func (f fault) check(run func(off string, first, count int) (string, error)) (failedHistory, error) {
+	var last failedHistory
+	var others []string
+	for first := 0; first < seedsMax; {
+		count := min(seedsPerProcess, seedsMax-first)
+		output, err := run(f.name, first, count)
+		if err == nil {
+			first += count
+			continue
+		}
+		last = parseFailure(output)
+		if last.seed < first {
+			return last, fmt.Errorf("the test fails outside a history: %w", err)
+		}
+		if !slices.Contains(f.rules, last.rule) {
+			others = append(others, last.verdict)
+			first = last.seed + 1
+			continue
+		}
+		if output, err := run("", last.seed, 1); err != nil {
+			return parseFailure(output), fmt.Errorf("seed %d also fails without the fault: %w", last.seed, err)
+		}
+		return last, nil
 	}
-	binary := filepath.Join(buildDir(root), "sim.test")
-	out, err := exec.Command("go", "test", "-c", "-overlay", overlay, "-o", binary, "./internal/sim").CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("failed to build the patched tests: %w\n%s", err, out)
+	missed := fmt.Sprintf("no seed below %d breaks one of the rules %v", seedsMax, f.rules)
+	return last, errors.New(strings.Join(append([]string{missed}, others...), "\n\t"))
+}
+
+// runHistories clears the variables that would restrict the histories.
+func runHistories(root, off string, having []string, first, count int) (string, error) {
+	cmd := exec.Command(filepath.Join(buildDir(root), "sim.test"), "-test.v", "-test.timeout=10m", "-test.run=^TestHistories$")
+	cmd.Dir = filepath.Join(root, "internal", "sim")
+	cmd.Env = append(os.Environ(), patched.Variable+"="+off, "HAVING="+strings.Join(having, ","),
+		fmt.Sprint("SEED=", first), fmt.Sprint("SEEDS=", count), "WITH=", "ONLY=", "STEPS=", "WITHOUT=", "KEEP=")
+	output, err := cmd.CombinedOutput()
+	return string(output), err
+}
+
+// failedHistory is the history at which TestHistories has stopped.
+type failedHistory struct {
+	seed    int // -1 if none has started
+	rule    int // 0 after a crash, a timeout, or a check outside the ledger
+	verdict string
+	output  string
+}
+
+var (
+	startLine   = regexp.MustCompile(`(?m)^=== RUN +TestHistories/seed(\d{1,9})$`)
+	verdictLine = regexp.MustCompile(`seed \d+ breaks rule (\d), .*`)
+)
+
+func parseFailure(output string) failedHistory {
+	starts := startLine.FindAllStringSubmatchIndex(output, -1)
+	if len(starts) == 0 {
+		return failedHistory{seed: -1, output: output}
 	}
-	return nil
+	start := starts[len(starts)-1]
+	h := failedHistory{output: output[start[0]:]}
+	h.seed, _ = strconv.Atoi(output[start[2]:start[3]]) // The expressions admit only digits.
+	h.verdict = fmt.Sprintf("seed %d fails without breaking a rule", h.seed)
+	if match := verdictLine.FindStringSubmatch(h.output); match != nil {
+		h.verdict = match[0]
+		h.rule, _ = strconv.Atoi(match[1])
+	}
+	return h
 }

@@ -4,8 +4,12 @@
 // from these copies (go test -overlay). An environment variable then selects the rule. The test of each rule must pass
 // with all rules in effect, and without that rule it must report the expected damage.
 //
-//	go run ./test/rules              all rules
-//	go run ./test/rules -v -run ^15  some, with the output of their tests
+// A fault is a switch without a test of its own: the random histories of internal/sim must catch it within 300 seeds,
+// and the seed that does must pass without the switch.
+//
+//	go run ./test/rules                      all rules and faults
+//	go run ./test/rules -v -run ^15          some, with the output of their tests
+//	go run ./test/rules -build -run standby  only build bin/.cache/rules/sim.test, in which RULE_OFF selects a fault
 //
 // The rules of the log's database need Debian's package postgresql.
 //
@@ -28,41 +32,57 @@ import (
 )
 
 func main() {
-	pattern := flag.String("run", "", "check only the rules whose names match this regular expression")
+	pattern := flag.String("run", "", "check only the rules and faults whose names match this regular expression")
 	verbose := flag.Bool("v", false, "print the output of each test that fails as required")
 	only := flag.Bool("build", false, "only build the histories, with the selected faults and no other patch")
 	flag.Parse()
-	if *only {
-		if err := buildHistories(".", *pattern); err != nil {
-			fmt.Fprintln(os.Stderr, "rules:", err)
-			os.Exit(1)
-		}
-		return
-	}
-	if err := run(*pattern, *verbose); err != nil {
+	if err := run(*pattern, *verbose, *only); err != nil {
 		fmt.Fprintln(os.Stderr, "rules:", err)
 		os.Exit(1)
 	}
 }
 
-func run(pattern string, verbose bool) error {
+func run(pattern string, verbose, onlyBuild bool) error {
 	names, err := regexp.Compile(pattern)
 	if err != nil {
 		return err
 	}
 	selected := slices.DeleteFunc(slices.Clone(rules), func(r rule) bool { return !names.MatchString(r.name) })
-	if len(selected) == 0 {
-		return fmt.Errorf("no rule matches %q", pattern)
+	selectedFaults := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !names.MatchString(f.name) })
+	total := len(selected) + len(selectedFaults)
+	if total == 0 && !onlyBuild {
+		return fmt.Errorf("no rule or fault matches %q", pattern)
 	}
 	module, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
 		return fmt.Errorf("go env GOMOD: %w", err)
 	}
 	root := filepath.Dir(strings.TrimSpace(string(module)))
-	if err := build(root, selected); err != nil {
+	if onlyBuild {
+		return build(root, faultPatches(selectedFaults), []string{"sim"})
+	}
+	var packages []string
+	for _, r := range selected {
+		packages = append(packages, r.pkg)
+	}
+	if len(selectedFaults) > 0 {
+		packages = append(packages, "sim")
+	}
+	// With all patches, Go's cache serves any selection.
+	if err := build(root, patches(), packages); err != nil {
 		return err
 	}
-	missed, passed := 0, map[[2]string]bool{}
+	missed := checkRules(root, selected, verbose) + checkFaults(root, selectedFaults, verbose)
+	if missed > 0 {
+		return fmt.Errorf("%d of %d checks failed", missed, total)
+	}
+	fmt.Printf("all %d switches were caught\n", total)
+	return nil
+}
+
+// checkRules returns how many rules were missed.
+func checkRules(root string, selected []rule, verbose bool) (missed int) {
+	passed := map[[2]string]bool{}
 	for _, r := range selected {
 		damage, output, err := r.check(root, passed)
 		if err != nil {
@@ -75,11 +95,7 @@ func run(pattern string, verbose bool) error {
 			fmt.Println(output)
 		}
 	}
-	if missed > 0 {
-		return fmt.Errorf("%d of %d checks failed", missed, len(selected))
-	}
-	fmt.Printf("all %d switches were caught\n", len(selected))
-	return nil
+	return missed
 }
 
 // check runs the test with and without the rule. It returns the line that reports the damage, and the last output.

@@ -3,6 +3,8 @@
 package main
 
 import (
+	"errors"
+	"fmt"
 	"go/parser"
 	"go/token"
 	"os"
@@ -41,6 +43,57 @@ func TestTestsExist(t *testing.T) {
 			return err == nil && strings.Contains(string(source), "\nfunc "+r.test+"(")
 		}) {
 			t.Errorf("rule %q: internal/%s has no %s", r.name, r.pkg, r.test)
+		}
+	}
+}
+
+func TestFaultsAreComplete(t *testing.T) {
+	names := map[string]bool{}
+	for _, r := range rules {
+		names[r.name] = true
+	}
+	for _, f := range faults {
+		if names[f.name] || len(f.patches) == 0 || len(f.rules) == 0 || slices.Min(f.rules) < 1 || slices.Max(f.rules) > 7 {
+			t.Errorf("the fault %q needs a unique name, patches, and rules from 1 to 7", f.name)
+		}
+		if !slices.ContainsFunc(f.patches, func(p patched.Patch) bool { return strings.Contains(p.New, "OFF") }) {
+			t.Errorf("no patch of the fault %q depends on its switch", f.name)
+		}
+		names[f.name] = true
+	}
+}
+
+func TestFaultCheck(t *testing.T) {
+	type failures map[int]int // the rule by the seed; 0 is a crash
+	for _, c := range []struct {
+		with, without failures
+		want          string
+	}{
+		{failures{3: 0, 4: 6, 70: 2, 80: 2}, nil, "seed 70 breaks rule 2, text"},
+		{failures{299: 1}, nil, "seed 299 breaks rule 1, text"},
+		{failures{3: 0, 4: 6, 300: 1}, nil, "no seed below 300"},
+		{failures{7: 1}, failures{7: 6}, "seed 7 also fails without the fault"},
+	} {
+		failure, err := fault{name: "x", rules: []int{1, 2}}.check(func(off string, first, count int) (string, error) {
+			failing, output := map[string]failures{"x": c.with, "": c.without}[off], ""
+			for seed := first; seed < first+count; seed++ {
+				output += fmt.Sprintf("=== RUN   TestHistories/seed%d\n", seed)
+				rule, fails := failing[seed]
+				if rule > 0 {
+					output += fmt.Sprintf("        seed %d breaks rule %d, text\n", seed, rule)
+				}
+				if fails {
+					return output, errors.New("exit status 1")
+				}
+			}
+			return output, nil
+		})
+		got := failure.verdict
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.HasPrefix(got, c.want) {
+			t.Errorf("with the failures %v and %v: %q, want %q", c.with, c.without, got, c.want)
 		}
 	}
 }

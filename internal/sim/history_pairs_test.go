@@ -1,0 +1,140 @@
+package sim
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// conflictReasons has the reason for each of historyFeature.conflicts: the feature, and the one that it lists.
+var conflictReasons = map[featurePair]string{}
+
+type featurePair [2]string
+
+func (p featurePair) String() string { return fmt.Sprintf("%q and %q", p[0], p[1]) }
+
+// pairedFeatures returns the names of all features that a history can lack.
+func pairedFeatures() (names []string) {
+	for _, f := range historyFeatures {
+		if f.name != baseFeature {
+			names = append(names, f.name)
+		}
+	}
+	return names
+}
+
+// pairsOf keeps the order of the names, which must be that of historyFeatures.
+func pairsOf(names []string) (pairs []featurePair) {
+	for i, second := range names {
+		for _, first := range names[:i] {
+			pairs = append(pairs, featurePair{first, second})
+		}
+	}
+	return pairs
+}
+
+// whyImpossible returns the reason of a conflict between the two features or those that they need, or "".
+func (p featurePair) whyImpossible() string {
+	for _, a := range withNeeds(p[0]) {
+		for _, b := range withNeeds(p[1]) {
+			if reason := cmp.Or(conflictReasons[featurePair{a, b}], conflictReasons[featurePair{b, a}]); reason != "" {
+				return reason
+			}
+		}
+	}
+	return ""
+}
+
+// pairCounts has the number of histories in which two features met. That they were on is not enough: a step of each
+// had an effect, and the history then passed its audit. Only a feature without steps has an effect by being on.
+type pairCounts map[featurePair]int
+
+func (c pairCounts) add(acted []string) {
+	for _, pair := range pairsOf(acted) {
+		c[pair]++
+	}
+}
+
+// check requires that exactly the possible pairs have met.
+func (c pairCounts) check() error {
+	var errs []error
+	for _, pair := range pairsOf(pairedFeatures()) {
+		switch reason := pair.whyImpossible(); {
+		case c[pair] == 0 && reason == "":
+			errs = append(errs, fmt.Errorf("%v never met", pair))
+		case c[pair] > 0 && reason != "":
+			errs = append(errs, fmt.Errorf("%v met, although they are listed as impossible: %s", pair, reason))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// String returns a triangle, whose columns have the numbers of the rows. A letter is the reason of an impossible pair.
+func (c pairCounts) String() string {
+	var text strings.Builder
+	var reasons []string
+	names := pairedFeatures()
+	for row, second := range names {
+		fmt.Fprintf(&text, "%-17s%2d", second, row+1)
+		for _, first := range names[:row] {
+			pair := featurePair{first, second}
+			reason := pair.whyImpossible()
+			switch {
+			case reason != "":
+				if !slices.Contains(reasons, reason) {
+					reasons = append(reasons, reason)
+				}
+				fmt.Fprintf(&text, "%4c", 'a'+slices.Index(reasons, reason))
+			case c[pair] >= 1000:
+				fmt.Fprintf(&text, "%3dk", c[pair]/1000)
+			default:
+				fmt.Fprintf(&text, "%4d", c[pair])
+			}
+		}
+		text.WriteString("\n")
+	}
+	fmt.Fprintf(&text, "%19s", "")
+	for column := 1; column < len(names); column++ {
+		fmt.Fprintf(&text, "%4d", column)
+	}
+	for i, reason := range reasons {
+		fmt.Fprintf(&text, "\n%c is impossible: %s", 'a'+i, reason)
+	}
+	return text.String()
+}
+
+func TestConflictsHaveReasons(t *testing.T) {
+	for _, f := range historyFeatures {
+		for _, other := range f.conflicts {
+			if pair := (featurePair{f.name, featureNamed(other).name}); conflictReasons[pair] == "" {
+				t.Errorf("conflictReasons lacks %v", pair)
+			}
+		}
+	}
+	for pair := range conflictReasons {
+		if !slices.Contains(featureNamed(pair[0]).conflicts, pair[1]) {
+			t.Errorf("conflictReasons has %v, but the first does not list the second as a conflict", pair)
+		}
+	}
+}
+
+// TestPairsAreDrawn finds without a search that the seeds rarely or never switch on two features together.
+func TestPairsAreDrawn(t *testing.T) {
+	drawn := pairCounts{}
+	for seed := range uint64(500) {
+		plan := &historyPlan{seed: seed}
+		plan.drawFeatures()
+		drawn.add(slices.DeleteFunc(pairedFeatures(), func(name string) bool { return !plan.has(name) }))
+	}
+	if err := drawn.check(); err != nil {
+		t.Fatalf("%v\n%v", err, drawn)
+	}
+	missing := featurePair{"cluster", "crashes"}
+	delete(drawn, missing)
+	if err := drawn.check(); err == nil || err.Error() != missing.String()+" never met" {
+		t.Errorf("without %v, the check returns %v", missing, err)
+	}
+}

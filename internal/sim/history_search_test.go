@@ -1,0 +1,151 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+)
+
+const (
+	// seedsPerWorker bounds what a process can accumulate, and how long the search continues after its duration.
+	seedsPerWorker = 10
+	// searchFailuresMax ends a search. Further failures mostly have the same causes.
+	searchFailuresMax = 5
+	// searchShrinkTime is how long the search tries to shorten each history that has failed.
+	searchShrinkTime = 3 * time.Minute
+)
+
+// TestSearch is the long form of the histories. It runs the seeds from SEED, or from a random one, for DURATION.
+func TestSearch(t *testing.T) {
+	duration := durationFromEnv(t, "DURATION", 0)
+	if duration == 0 {
+		t.Skip("set DURATION, or run make histories")
+	}
+	logs, err := filepath.Abs("../../bin/logs/histories")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &historySearch{
+		setting: settingFromEnv(t), next: numberFromEnv(t, "SEED", rand.Uint64N(1<<32)), end: time.Now().Add(duration),
+		patience: workerPatience, shrinkTime: durationFromEnv(t, "SHRINK", searchShrinkTime),
+		logs: logs, fail: t.Error, pairs: pairCounts{},
+	}
+	first, workers := s.next, runtime.GOMAXPROCS(0)
+	t.Logf("searching for %v with %d workers, from SEED=%d", duration, workers, first)
+	var running sync.WaitGroup
+	for range workers {
+		running.Go(func() { s.work(t.Context()) })
+	}
+	running.Wait()
+	t.Logf("how many histories each pair of features met in:\n%v", s.pairs)
+	t.Logf("seeds %d to %d: %d histories passed and %d failed, in %v of processor time; a worker took at most %d MiB",
+		first, s.next-1, s.passed, s.failures, s.processor.Round(time.Second), s.memoryBytes>>20)
+	// A restricted search excludes pairs, and one that has given up has not had the time to reach them.
+	restricted := !slices.Equal(s.setting.environment(), historySetting{}.environment())
+	if !restricted && s.failures < searchFailuresMax {
+		if err := s.pairs.check(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// historySearch hands out seeds to workers, and sums up their results.
+type historySearch struct {
+	setting              historySetting
+	end                  time.Time
+	patience, shrinkTime time.Duration
+	logs                 string // the directory for the output of failures
+	fail                 func(...any)
+
+	mu               sync.Mutex
+	next             uint64
+	passed, failures int
+	pairs            pairCounts
+	processor        time.Duration // without that of shortening
+	memoryBytes      uint64
+}
+
+// work runs one worker after the other.
+func (s *historySearch) work(ctx context.Context) {
+	for job, more := s.nextJob(); more; job, more = s.nextJob() {
+		if err := s.complete(ctx, job); err != nil {
+			s.fail(err)
+			return
+		}
+	}
+}
+
+func (s *historySearch) nextJob() (job workerJob, more bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failures >= searchFailuresMax || time.Now().After(s.end) {
+		return workerJob{}, false
+	}
+	job = workerJob{setting: s.setting, first: s.next, count: seedsPerWorker, patience: s.patience}
+	s.next += seedsPerWorker
+	return job, true
+}
+
+// complete gives the seeds after a failure to a new worker.
+func (s *historySearch) complete(ctx context.Context, job workerJob) error {
+	for end := job.first + job.count; job.first < end; job.count = end - job.first {
+		r, err := job.run(ctx)
+		if err != nil {
+			return err
+		}
+		failures := s.add(r)
+		if r.failed == nil {
+			return nil
+		}
+		if err := s.report(ctx, r); err != nil || failures >= searchFailuresMax {
+			return err
+		}
+		job.first = r.failed.Seed + 1
+	}
+	return nil
+}
+
+// add returns the number of failures so far.
+func (s *historySearch) add(r *workerResult) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, outcome := range r.passed {
+		s.pairs.add(outcome.Acted)
+	}
+	s.passed += len(r.passed)
+	if r.failed != nil {
+		s.failures++
+	}
+	s.processor += r.processor
+	s.memoryBytes = max(s.memoryBytes, r.memoryBytes)
+	return s.failures
+}
+
+// report saves the output of a failure before it spends time on a shorter story.
+func (s *historySearch) report(ctx context.Context, r *workerResult) error {
+	o := *r.failed
+	plan, file := planHistory(o.Seed, s.setting), filepath.Join(s.logs, fmt.Sprintf("seed-%d.log", o.Seed))
+	s.fail(fmt.Sprintf("seed %d %s: %s\nits output: %s\nto repeat it: %s", o.Seed, o.Failure, o.Detail, file, plan.command()))
+	if err := os.MkdirAll(s.logs, 0o755); err != nil {
+		return err
+	}
+	story := fmt.Sprintf("%v\n%v", plan, o)
+	saved := fmt.Sprintf("%s\nto repeat it: %s\n\n%s", story, plan.command(), r.output)
+	if err := os.WriteFile(file, []byte(saved), 0o644); err != nil {
+		return err
+	}
+	if s.shrinkTime == 0 || o.Failure == failedHang { // Each attempt to repeat a hang takes the whole patience.
+		s.fail(story)
+		return nil
+	}
+	story = shortStory(ctx, plan, o, s.shrinkTime)
+	s.fail(story)
+	return os.WriteFile(file, []byte(story+"\n\n"+saved), 0o644)
+}
