@@ -22,6 +22,7 @@ const (
 // historyBackup is a directory on the operator's machine. It has all that was acknowledged before began, and nothing
 // that was requested after ended.
 type historyBackup struct {
+	retention    string // the default in the files of the brokers, which are saved too
 	dir          string
 	site         *simCluster
 	began, ended time.Time
@@ -53,7 +54,7 @@ func init() {
 func (h *simHistory) backUp(rng *rand.Rand) bool {
 	all := &h.backups
 	all.taken++
-	b := &historyBackup{dir: fmt.Sprint("/backups/", all.taken), site: h.c, began: h.now()}
+	b := &historyBackup{retention: h.c.staticRetention(), dir: fmt.Sprint("/backups/", all.taken), site: h.c, began: h.now()}
 	b.topics = slices.DeleteFunc(slices.Clone(h.topics), func(t *ledgerTopic) bool { return !h.exists(t) })
 	take := h.exportStore
 	if h.c.o.single {

@@ -57,6 +57,7 @@ func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 		h.serverOf(c.o.database).outOfReach = true
 		c.update(func() { c.o.database = h.newDatabase(rng).Mem })
 	}
+	c.setStaticRetention(b.retention)
 	first := c.ids()[0]
 	h.unpack(b, c, first)
 	if c.o.single {
@@ -179,6 +180,7 @@ func (h *simHistory) copyTopicBack(t *ledgerTopic, source *simCluster, audit fun
 		return err
 	}
 	h.decide(h.createTopic(t), fateCommitted)
+	h.adoptSettings(to, t)
 	if err := h.checkRetentionWarning(from, to, t, began, unwrapped(started)+unwrapped(finished)); err != nil {
 		return err
 	}

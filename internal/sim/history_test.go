@@ -50,6 +50,7 @@ type simHistory struct {
 
 	// The state of each feature follows.
 	volumes volumeState
+	admin   administration
 	backups historyBackups
 	erasure erasureState
 	apps    applications

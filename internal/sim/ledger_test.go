@@ -64,6 +64,9 @@ type ledger struct {
 
 	violated atomic.Pointer[violation] // the first that was reported
 
+	// These are called for each request to create or delete a topic. They change only while no client runs.
+	creationHooks, deletionHooks []func(*ledgerTopic, *ledgerChange)
+
 	clockMu sync.Mutex
 	latest  time.Time // the last result of now
 

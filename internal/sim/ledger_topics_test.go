@@ -81,6 +81,9 @@ func (x *ledgerRemoval) mayCover(r *ledgerRecord) bool {
 func (l *ledger) createTopic(t *ledgerTopic) *ledgerChange {
 	change := l.send(toController())
 	l.set(l.existenceOf(t), topicExists, change)
+	for _, hook := range l.creationHooks {
+		hook(t, change)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	change.whenCommitted = func() {
@@ -97,6 +100,9 @@ func (l *ledger) createTopic(t *ledgerTopic) *ledgerChange {
 func (l *ledger) deleteTopic(t *ledgerTopic) *ledgerChange {
 	l.existenceOf(t)
 	change := l.remove(t, allPartitions, math.MaxInt64, toController())
+	for _, hook := range l.deletionHooks {
+		hook(t, change)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, v := range l.values {
@@ -158,17 +164,33 @@ func (l *ledger) mayBeDeleted(r *ledgerRecord) bool {
 type chosenRetention struct {
 	*ledgerChange // nil for that of the creation
 	retention     time.Duration
+	since         time.Time // it applies only to the records that are stored after this
 	until         time.Time // when another had surely replaced it, or zero
 }
 
 // chooseRetention enters a request that sets the retention of a topic, whether directly or as a default.
 func (l *ledger) chooseRetention(t *ledgerTopic, retention time.Duration, change *ledgerChange) {
+	l.chooseRetentionSince(t, retention, change, time.Time{})
+}
+
+// isShorter compares two retentions, of which 0 is unlimited.
+func isShorter(a, b time.Duration) bool { return a > 0 && (b == 0 || a < b) }
+
+// chooseRetentionSince is like chooseRetention if the operator does not know that it affects the topic. It then applies
+// only to later records, and to those that an earlier choice would remove no later.
+func (l *ledger) chooseRetentionSince(t *ledgerTopic, retention time.Duration, change *ledgerChange, since time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(t.retentions) == 0 {
 		t.retentions = append(t.retentions, &chosenRetention{retention: t.retention})
 	}
-	t.retentions = append(t.retentions, &chosenRetention{ledgerChange: change, retention: retention})
+	for _, x := range t.retentions {
+		applies := x.until.IsZero() && (x.ledgerChange == nil || x.mayTakeEffect())
+		if applies && !isShorter(retention, x.retention) && x.since.Before(since) {
+			since = x.since
+		}
+	}
+	t.retentions = append(t.retentions, &chosenRetention{ledgerChange: change, retention: retention, since: since})
 }
 
 // mayHaveExpired reports whether a retention that the operator chose had passed the record by the given time.
@@ -183,7 +205,7 @@ func (r *ledgerRecord) mayHaveExpired(by time.Time) bool {
 			last = x.until
 		}
 		applied := x.ledgerChange == nil || x.mayTakeEffect()
-		if applied && x.retention > 0 && last.Sub(r.timestamp) >= x.retention {
+		if applied && !r.stored.Before(x.since) && x.retention > 0 && last.Sub(r.timestamp) >= x.retention {
 			return true
 		}
 	}

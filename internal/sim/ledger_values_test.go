@@ -17,6 +17,7 @@ type ledgerValue struct {
 	kind  string       // "topic", "offset", "setting", "acl", "quota" or "schema"
 	topic *ledgerTopic // whose deletion removes the value, or nil
 	home  simRoute     // the broker that stores it
+	site  *simCluster  // if set, no other cluster has the value
 	// read asks the client's cluster. It must retry, and return "" only if the value surely is absent.
 	read func(*ledgerClient) (string, error)
 
@@ -73,6 +74,10 @@ func (l *ledger) possible(v *ledgerValue) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return v.possible(l.now())
+}
+
+func (l *ledger) mayBe(v *ledgerValue, value string) bool {
+	return slices.Contains(l.possible(v), value)
 }
 
 // judge returns the rule that a cluster breaks if it has got, although it has all changes up to asOf.
@@ -137,11 +142,11 @@ func (v *ledgerValue) observe(got string, now time.Time) {
 	v.writes = slices.Concat(ended, []ledgerWrite{observed}, open)
 }
 
-// allValues returns the values in the order of their first use.
+// allValues returns the values that belong to no particular cluster, in the order of their first use.
 func (l *ledger) allValues() []*ledgerValue {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.values)
+	return slices.DeleteFunc(slices.Clone(l.values), func(v *ledgerValue) bool { return v.site != nil })
 }
 
 // auditValueOfCopy compares a value of another cluster with what the primary had acknowledged by asOf.

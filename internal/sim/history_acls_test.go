@@ -1,0 +1,123 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func init() {
+	addFeature(historyFeature{
+		name: "acls",
+		configure: func(_ *simHistory, _ *rand.Rand, o *simOptions) {
+			o.settings = append(o.settings, "super.users=User:ANONYMOUS",
+				"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+		},
+		start: func(h *simHistory, rng *rand.Rand) {
+			h.grant(rng)
+			h.grant(rng)
+		},
+		steps: []historyStep{
+			{"grant", byOperator, 2, (*simHistory).grant},
+			{"revoke", byOperator, 2, (*simHistory).revoke},
+			{"change a quota", byOperator, 1, (*simHistory).changeQuota},
+		},
+		quiet: (*simHistory).awaitLateRequests,
+	})
+}
+
+// permission allows a user an operation on a topic.
+type permission struct {
+	user      string
+	operation kmsg.ACLOperation
+	topic     string
+}
+
+// permissions include those of an application whose topic does not exist yet.
+var permissions = []permission{
+	{"shop", kmsg.ACLOperationWrite, "orders"},
+	{"shop", kmsg.ACLOperationRead, "orders"},
+	{"mailer", kmsg.ACLOperationRead, "orders"},
+	{"mailer", kmsg.ACLOperationRead, "users"},
+	{"reporter", kmsg.ACLOperationCreate, "reports"},
+	{"reporter", kmsg.ACLOperationWrite, "reports"},
+}
+
+const granted = "granted"
+
+func (p permission) command(verb string, more ...string) []string {
+	args := []string{"acl", verb, "--user", p.user, "--operation", strings.ToLower(p.operation.String()), "--topic", p.topic}
+	return append(args, more...)
+}
+
+func (l *ledger) aclOf(p permission) *ledgerValue {
+	return l.value(ledgerValue{
+		name: fmt.Sprintf("the permission of %s to %v %s", p.user, p.operation, p.topic), kind: "acl", home: toController(),
+		read: func(k *ledgerClient) (string, error) {
+			resp, err := k.request(toController(), &kmsg.DescribeACLsRequest{
+				Version: 3, ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: &p.topic,
+				ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, Principal: new("User:" + p.user),
+				Operation: p.operation, PermissionType: kmsg.ACLPermissionTypeAllow,
+			})
+			if err != nil || len(resp.(*kmsg.DescribeACLsResponse).Resources) == 0 {
+				return "", err
+			}
+			return granted, nil
+		},
+	})
+}
+
+func (h *simHistory) grant(rng *rand.Rand) bool {
+	p := oneOf(rng, permissions...)
+	h.setByCommand(rng, h.aclOf(p), granted, p.command("add")...)
+	return true
+}
+
+func (h *simHistory) revoke(rng *rand.Rand) bool {
+	for _, i := range rng.Perm(len(permissions)) {
+		if p := permissions[i]; h.mayBe(h.aclOf(p), granted) {
+			h.setByCommand(rng, h.aclOf(p), "", p.command("remove", "--execute")...)
+			return true
+		}
+	}
+	return false
+}
+
+const quotaKey = "producer_byte_rate"
+
+func (l *ledger) quotaOf(user string) *ledgerValue {
+	return l.value(ledgerValue{
+		name: "the quota of " + user, kind: "quota", home: toController(),
+		read: func(k *ledgerClient) (string, error) {
+			resp, err := k.request(toController(), &kmsg.DescribeClientQuotasRequest{
+				Version: 1, Components: []kmsg.DescribeClientQuotasRequestComponent{{EntityType: "user", Match: &user}},
+			})
+			if err != nil {
+				return "", err
+			}
+			for _, entry := range resp.(*kmsg.DescribeClientQuotasResponse).Entries {
+				for _, v := range entry.Values {
+					if v.Key == quotaKey {
+						return strconv.FormatFloat(v.Value, 'f', -1, 64), nil
+					}
+				}
+			}
+			return "", nil
+		},
+	})
+}
+
+func (h *simHistory) changeQuota(rng *rand.Rand) bool {
+	user := oneOf(rng, "shop", "reporter")
+	v := h.quotaOf(user)
+	if !h.mayBe(v, "") && rng.IntN(2) == 0 {
+		h.setByCommand(rng, v, "", "quota", "delete", "--user", user)
+		return true
+	}
+	rate := strconv.Itoa(100_000 * (1 + rng.IntN(9)))
+	h.setByCommand(rng, v, rate, "quota", "set", "--user", user, quotaKey+"="+rate)
+	return true
+}

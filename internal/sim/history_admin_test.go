@@ -1,0 +1,112 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// lateRequestMax is how long after the end of all faults a request of unknown outcome may still take effect.
+const lateRequestMax = 5 * time.Second
+
+// administration is the state of the features with which the operator changes settings, ACLs and the like.
+type administration struct {
+	doubtful   bool        // the outcome of a command since the last rest is unknown
+	schemas    int         // how many were registered
+	defaultsOf *simCluster // the last primary whose default retention is in the ledger
+}
+
+// inDoubt reports whether the cluster may differ from what it has told the operator.
+func (h *simHistory) inDoubt() bool { return h.faulty || h.admin.doubtful }
+
+// administer runs a command that changes something. Sometimes the operator interrupts it, or repeats it. enter is
+// called before each attempt, and returns the function that enters its result.
+func (h *simHistory) administer(rng *rand.Rand, args []string, enter func() func(commandResult)) {
+	command := simCommand{args: args}
+	if rng.IntN(6) == 0 {
+		command.abandonAfter = oneOf(rng, time.Millisecond, 20*time.Millisecond, 150*time.Millisecond, time.Second)
+	}
+	for range 2 {
+		conclude := enter()
+		r := h.tell(command)
+		conclude(r)
+		unknown := r.fate() == fateUnknown
+		h.admin.doubtful = h.admin.doubtful || unknown
+		if repeats := rng.IntN(8) == 0 || (unknown && rng.IntN(2) == 0); !repeats {
+			return
+		}
+		command.abandonAfter = 0
+	}
+}
+
+// setByCommand is like administer for a command that writes one value. Without faults it must succeed, unless the
+// value may be as requested already.
+func (h *simHistory) setByCommand(rng *rand.Rand, v *ledgerValue, value string, args ...string) {
+	h.administer(rng, args, func() func(commandResult) {
+		needed := !h.mayBe(v, value)
+		change := h.send(v.home)
+		h.set(v, value, change)
+		return func(r commandResult) {
+			h.decide(change, r.fate())
+			if needed && r.code != 0 && !r.abandoned && !h.inDoubt() {
+				h.report("ottla "+strings.Join(args, " "), ruleWayOut.broken("it fails without a fault: %s", r.stderr))
+			}
+		}
+	})
+}
+
+// awaitLateRequests lets the requests of unknown outcome arrive before an audit.
+func (h *simHistory) awaitLateRequests() {
+	if h.admin.doubtful {
+		elapse(lateRequestMax)
+	}
+	h.admin.doubtful = false
+}
+
+// describeSetting returns the zero value if the resource does not list the key.
+func (k *ledgerClient) describeSetting(kind kmsg.ConfigResourceType, name, key string) (describedSetting, error) {
+	resp, err := k.request(toController(), &kmsg.DescribeConfigsRequest{
+		Version:   4,
+		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name, ConfigNames: []string{key}}},
+	})
+	if err != nil {
+		return describedSetting{}, err
+	}
+	for _, found := range resp.(*kmsg.DescribeConfigsResponse).Resources[0].Configs {
+		if found.Name == key && found.Value != nil {
+			return describedSetting{*found.Value, found.Source == ownSources[kind]}, nil
+		}
+	}
+	return describedSetting{}, nil
+}
+
+// describedSetting is the value in effect. own is false if the resource inherits it.
+type describedSetting struct {
+	value string
+	own   bool
+}
+
+var ownSources = map[kmsg.ConfigResourceType]kmsg.ConfigSource{
+	kmsg.ConfigResourceTypeTopic:       kmsg.ConfigSourceDynamicTopicConfig,
+	kmsg.ConfigResourceTypeBroker:      kmsg.ConfigSourceDynamicDefaultBrokerConfig,
+	kmsg.ConfigResourceTypeGroupConfig: kmsg.ConfigSourceGroupConfig,
+}
+
+// ownValue returns "" for an inherited value.
+func (s describedSetting) ownValue() string {
+	if !s.own {
+		return ""
+	}
+	return s.value
+}
+
+// describeTopicSetting returns the zero value if the topic does not exist.
+func (k *ledgerClient) describeTopicSetting(t *ledgerTopic, key string) (describedSetting, error) {
+	count, err := k.partitionsOf(t)
+	if count == 0 {
+		return describedSetting{}, err
+	}
+	return k.describeSetting(kmsg.ConfigResourceTypeTopic, t.name, key)
+}
