@@ -41,6 +41,9 @@ type erasureState struct {
 	// upSince is the end of the last outage that excuses a delay.
 	upSince        time.Time
 	watched, asked time.Time // the last calls of noteOutage and checkPromise
+	// A volume that has opened, as after a split or a handover, needs a round before it knows its time.
+	openings int
+	opened   time.Time
 	// unreported is a broker that is cut off from the store, so that the reported time does not cover its disk.
 	unreported int32
 
@@ -112,6 +115,9 @@ func (h *simHistory) noteOutage() {
 		e.site, e.since, e.read, e.searched, e.upSince = h.c, now, time.Time{}, time.Time{}, now
 	}
 	allDown := !slices.ContainsFunc(h.c.ids(), h.c.isRunning) || now.Sub(e.watched) > day/2
+	if n := len(h.c.logged("this broker serves a volume")); n != e.openings {
+		e.openings, e.opened = n, now
+	}
 	switch {
 	case allDown:
 		e.upSince = latest(e.upSince, now)
@@ -119,7 +125,7 @@ func (h *simHistory) noteOutage() {
 	case h.faulty:
 		e.upSince = latest(e.upSince, now)
 	default:
-		e.upSince = latest(e.upSince, h.rested)
+		e.upSince = latest(e.upSince, latest(h.rested, e.opened))
 	}
 	e.watched = now
 }
@@ -168,7 +174,7 @@ func (h *simHistory) checkPromise() (before time.Time) {
 		return time.Time{}
 	}
 	limit := h.eraseLimit()
-	mayBeUnknown := h.faulty || time.Since(h.rested) <= limit
+	mayBeUnknown := h.faulty || time.Since(latest(h.rested, h.erasure.opened)) <= limit
 	if e.Before != nil {
 		before = *e.Before
 	}
