@@ -158,7 +158,8 @@ func (k *simClient) lookUpAt(asked int32, to simRoute) (int32, error) {
 		if err != nil {
 			return -1, err
 		}
-		return resp.(*kmsg.FindCoordinatorResponse).NodeID, nil
+		found := resp.(*kmsg.FindCoordinatorResponse)
+		return k.c.idAt(found.NodeID, found.Host), nil
 	case "leader":
 		req = metadataRequest(to.name)
 	}
@@ -176,7 +177,7 @@ func (k *simClient) lookUpAt(asked int32, to simRoute) (int32, error) {
 		}
 		id = partitions[i].Leader
 	}
-	if !slices.ContainsFunc(m.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id }) {
+	if id = k.c.idIn(m, id); id < 0 {
 		return -1, kerr.LeaderNotAvailable
 	}
 	return id, nil

@@ -14,9 +14,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"ottla/internal/base/disk"
 	"ottla/internal/base/timing"
 	"ottla/internal/cluster/logdb"
+	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/node"
@@ -57,6 +60,8 @@ type simOptions struct {
 	brokers int32
 	// idsAfter is added to those ids, which also select the hosts.
 	idsAfter int32
+	// automaticIDs omits node.id. The ids of the simulation then only select the hosts; see nodeID.
+	automaticIDs bool
 	// settings have the form KEY=VALUE, and override simDefaults. HOST stands for the host of each broker.
 	// A KEY alone selects Ottla's own default.
 	settings []string
@@ -216,6 +221,8 @@ func (c *simCluster) configOf(id int32, single bool, settings []string) *config.
 	if single {
 		delete(byKey, "store")
 		delete(byKey, "store.volumes")
+	} else if c.o.automaticIDs {
+		delete(byKey, "node.id")
 	}
 	loaded, err := config.Load(config.Input{Set: slices.Sorted(maps.Values(byKey))})
 	if err != nil {
@@ -357,5 +364,35 @@ func (c *simCluster) logged(text string) []string {
 	return slices.DeleteFunc(slices.Clone(c.log), func(line string) bool { return !strings.Contains(line, text) })
 }
 
-// nodeID returns the id that the broker on a host has in the cluster.
-func (c *simCluster) nodeID(id int32) int32 { return id }
+// nodeID returns the id in the cluster of the broker that has last served at the host of id.
+func (c *simCluster) nodeID(id int32) int32 {
+	if !c.o.automaticIDs {
+		return id
+	}
+	entries, _ := member.Entries(context.Background(), c.store.Clone()) // The clone has no faults.
+	node := id
+	for _, e := range entries {
+		if simIDOf(e.Listeners["PLAINTEXT"]) == id {
+			node = max(node, e.ID)
+		}
+	}
+	return node
+}
+
+// idAt returns the id by which the simulation knows a broker that a response has named.
+func (c *simCluster) idAt(node int32, host string) int32 {
+	if c.o.automaticIDs {
+		return simIDOf(host)
+	}
+	return node
+}
+
+// idIn is like idAt for a Metadata response. It returns -1 if that does not list the broker.
+func (c *simCluster) idIn(m *kmsg.MetadataResponse, node int32) int32 {
+	for _, b := range m.Brokers {
+		if b.NodeID == node {
+			return c.idAt(node, b.Host)
+		}
+	}
+	return -1
+}

@@ -87,7 +87,21 @@ func (h *simHistory) overlap(rng *rand.Rand, faults []briefFault, count int) boo
 		h.say("%v pass", d)
 		elapse(d)
 	}
+	if rng.IntN(3) == 0 { // Otherwise the faults would pile up until nothing works.
+		h.rest()
+	}
 	return true
+}
+
+// briefFaults returns the faults of this file that the history has drawn.
+func (h *simHistory) briefFaults() (all []briefFault) {
+	if h.plan.has("network faults") {
+		all = append(all, networkFaults...)
+	}
+	if h.plan.has("store faults") {
+		all = append(all, storeFaults...)
+	}
+	return all
 }
 
 // hasPeers reports whether the primary is a cluster of several brokers.

@@ -51,6 +51,9 @@ func (h *simHistory) grow(rng *rand.Rand) bool {
 	}
 	patience := oneOf(rng, 10*time.Millisecond, 10*time.Millisecond, time.Second, 30*time.Second)
 	h.growTo(oneOf(rng, targets...), patience)
+	if faults := h.briefFaults(); len(faults) > 0 && h.isSplitting() && rng.IntN(3) > 0 {
+		h.overlap(rng, faults, 1+rng.IntN(2))
+	}
 	return true
 }
 
@@ -96,7 +99,7 @@ func (h *simHistory) drainAny(rng *rand.Rand) bool {
 
 func (h *simHistory) drainBroker(_ *rand.Rand, id int32) {
 	h.faulty = true // The others may be down, or drained too.
-	b := drainedBroker{h.c, id}
+	b := drainedBroker{h.c, h.c.nodeID(id)}
 	if !slices.Contains(h.volumes.drained, b) {
 		h.volumes.drained = append(h.volumes.drained, b)
 	}

@@ -39,7 +39,9 @@ var closedPeerPort = enduredFault{name: "closed peer port", unfit: true, inject:
 }}
 
 // enduredFaults are drawn by the feature "lasting faults". The init functions of other files add to them.
-var enduredFaults = []enduredFault{
+var enduredFaults = slices.Clone(placementFaults)
+
+var placementFaults = []enduredFault{
 	{name: "failing creates", inject: (*simHistory).failCreates, unfit: true},
 	{name: "full disk", inject: (*simHistory).fillDisk, unfit: true},
 	closedPeerPort,
@@ -164,7 +166,7 @@ func (h *simHistory) endLastingFault() {
 	}
 	h.volumes.undo = nil
 	h.healBrokers()
-	h.each(func(f *historyFeature) func(*simHistory) { return f.endFaults })
+	h.c.healDatabase()
 	h.undrainAll()
 	h.startBrokersThatAreDown()
 	h.volumes.writers.Wait()

@@ -26,6 +26,8 @@ type historyFeature struct {
 	// start runs before the first step, without faults.
 	start func(h *simHistory, rng *rand.Rand)
 	steps []historyStep
+	// before runs before each step, and gets the name of its feature.
+	before func(h *simHistory, feature string)
 	// watch runs after each step, also during faults. It checks what Ottla says at that moment.
 	watch func(h *simHistory)
 

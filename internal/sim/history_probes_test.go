@@ -26,7 +26,9 @@ type volumeState struct {
 	observed    *simCluster   // whose store feeds checkpoints
 	checkpoints chan int32    // the broker that writes one
 	startup     time.Duration // how long the brokers took to respond after the last faults, or -1 if there were none
+	stopping    bool          // a broker had yet to exit when the last faults ended
 	growth      growthState
+	known       []knownBroker
 	drained     []drainedBroker
 	undo        []func()       // see atEnd
 	writers     sync.WaitGroup // of a lasting fault; a request may wait for its response until the fault ends
@@ -57,14 +59,18 @@ func init() {
 			h.observeStore()
 		},
 		watch: (*simHistory).observeStore,
-		recover: func(h *simHistory) {
-			h.volumes.startup = -1
-			if h.faulty {
-				h.volumes.startup = time.Since(h.rested)
-			}
+		endFaults: func(h *simHistory) {
+			h.volumes.stopping = slices.ContainsFunc(h.c.ids(), func(id int32) bool {
+				return h.c.isRunning(id) && h.c.process(id).stopping.Err() != nil
+			})
 		},
-		quiet:  (*simHistory).checkRecovery,
-		finish: (*simHistory).awaitBalance,
+		recover: (*simHistory).measureStartup,
+		quiet:   (*simHistory).checkRecovery,
+		finish: func(h *simHistory) {
+			h.awaitBalance()
+			h.tally.add("compacted records", h.compacted)
+			h.tally.add("expired records", h.expired)
+		},
 	})
 }
 
@@ -167,9 +173,22 @@ func (all volumeProbes) close() {
 func (h *simHistory) probeWithin(all volumeProbes, what string, limit time.Duration) {
 	var probing sync.WaitGroup
 	for _, p := range all {
-		probing.Go(func() { h.report(what, p.within(2*limit, limit)) })
+		probing.Go(func() { h.report(what, p.within(limit+recoveryMax, limit)) })
 	}
 	probing.Wait()
+}
+
+// measureStartup runs just after awaitBrokers. The wait for a broker that has yet to exit does not count, and neither
+// does that for a database, which may need the operator.
+func (h *simHistory) measureStartup() {
+	switch {
+	case !h.faulty:
+		h.volumes.startup = -1
+	case h.volumes.stopping || !h.lacksDatabase():
+		h.volumes.startup = 0
+	default:
+		h.volumes.startup = time.Since(h.rested)
+	}
 }
 
 // checkRecovery requires that all partitions and coordinators serve within recoveryMax after the end of the faults.
@@ -181,7 +200,8 @@ func (h *simHistory) checkRecovery() {
 	probes, started := h.newProbes(), time.Now()
 	defer probes.close()
 	defer time.AfterFunc(time.Second, h.startBrokersThatAreDown).Stop()
-	h.probeWithin(probes, "after the end of all faults", recoveryMax)
+	what := fmt.Sprintf("%v after the end of all faults", h.volumes.startup)
+	h.probeWithin(probes, what, recoveryMax-h.volumes.startup)
 	h.tally.raise("longest startup in ms", int(h.volumes.startup.Milliseconds()))
 	h.tally.raise("longest recovery in ms", int(time.Since(started).Milliseconds()))
 }
@@ -204,7 +224,7 @@ func (h *simHistory) placementAt(k *ledgerClient, t *ledgerTopic, id int32) (all
 	}
 	err = nil
 	for _, p := range m.Topics[0].Partitions {
-		all = append(all, placement{p.Leader, p.LeaderEpoch})
+		all = append(all, placement{k.c.idIn(m, p.Leader), p.LeaderEpoch})
 		if p.Leader < 0 {
 			continue
 		}

@@ -49,6 +49,7 @@ type simHistory struct {
 	taken   []int // the numbers of the steps that had an effect, and of the current one
 
 	// The state of each feature follows.
+	load    historyLoad
 	volumes volumeState
 	admin   administration
 	backups historyBackups
@@ -130,6 +131,11 @@ func (h *simHistory) run() {
 }
 
 func (h *simHistory) take(s plannedStep) {
+	for _, f := range h.plan.features {
+		if f.before != nil {
+			f.before(h, s.feature)
+		}
+	}
 	wasFaulty := h.faulty
 	h.taken = append(h.taken, s.number)
 	h.faulty = h.faulty || s.kind == byFault

@@ -21,6 +21,8 @@ type ledgerClient struct {
 	*simClient
 	l *ledger
 
+	givesUp func() bool // if set, it ends the retries by reporting true
+
 	started   time.Time // when the client last got a producer id or an epoch
 	pid       int64
 	epoch     int16
@@ -66,7 +68,8 @@ func nameInShard(prefix string, shard, shards int32) string {
 // retry is like simClient.do for any operation. It gives up once the test has failed.
 func (k *ledgerClient) retry(attempt func() error) error {
 	for start, backoff := time.Now(), simBackoff; ; backoff = min(2*backoff, simBackoffMax) {
-		if err := attempt(); !mayRetry(err) || time.Since(start) >= k.patience || k.c.t.Failed() {
+		err := attempt()
+		if !mayRetry(err) || time.Since(start) >= k.patience || k.c.t.Failed() || (k.givesUp != nil && k.givesUp()) {
 			return err
 		}
 		elapse(backoff)

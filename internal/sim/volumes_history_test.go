@@ -2,8 +2,6 @@ package sim
 
 import (
 	"context"
-	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -13,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/volume"
 )
 
@@ -43,33 +40,6 @@ var sharedSettings = []string{
 	"listeners=PLAINTEXT://HOST:9092,SPARE://HOST:9094", "allow.everyone.if.no.acl.found=true",
 	"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 }
-
-// TestVolumeHistories has 200 faults for each unit of SOAK. TestSmallVolumeHistory is its short form.
-func TestVolumeHistories(t *testing.T) {
-	if !longtest.Enabled() {
-		t.Skip("needs LONG_TESTS=1")
-	}
-	longtest.Slow(t)
-	total, seeds := newTally(), soakSeeds(t, 1, 0, 10)
-	for _, seed := range seeds {
-		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { runVolumeHistory(t, seed, 20, total) })
-	}
-	for _, name := range slices.Sorted(maps.Keys(total.counts)) {
-		t.Logf("%s: %d", name, total.counts[name])
-	}
-	if total.counts["histories"] < len(seeds) {
-		return // some have failed, or were not selected
-	}
-	for _, name := range []string{"transactions", "recreated topics", "compacted records", "expired records", "swept log objects",
-		"faults aimed at a split", "faults with bystanders", "lasting faults"} {
-		if total.counts[name] == 0 {
-			t.Errorf("the histories had no %s", name)
-		}
-	}
-}
-
-// TestSmallVolumeHistory is short enough for the race detector.
-func TestSmallVolumeHistory(t *testing.T) { runVolumeHistory(t, 1001, 3, newTally()) }
 
 // eventTally counts events by name.
 type eventTally struct {

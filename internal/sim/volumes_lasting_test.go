@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -71,70 +70,6 @@ var lastingFaults = []lastingFault{
 
 // forbiddenObject needs three volumes, and an archive that was written before the first split.
 var forbiddenObject = lastingFault{"forbidden object in a split", (*volumeHistory).growWithForbiddenObject, false}
-
-// TestLastingFaults has each fault in its long form, whereas a random history may have none of a kind.
-func TestLastingFaults(t *testing.T) {
-	longtest.Slow(t)
-	cases := 0
-	each := func(name string, inject func(*volumeHistory)) {
-		cases++
-		if !sampled(cases) {
-			return
-		}
-		for _, seed := range soakSeeds(t, 1, 1, 1) {
-			t.Run(fmt.Sprint(name, "/seed", seed), func(t *testing.T) { withVolumeHistory(t, seed, newTally(), inject) })
-		}
-	}
-	for _, f := range lastingFaults {
-		each(f.name, func(h *volumeHistory) {
-			h.growTo(historyVolumes)
-			h.endure(f)
-		})
-	}
-	each(forbiddenObject.name, func(h *volumeHistory) {
-		h.writeArchive()
-		h.growTo(3)
-		h.endure(forbiddenObject)
-	})
-	each("closed peer port of the controller", func(h *volumeHistory) {
-		h.growTo(historyVolumes)
-		h.awaitBalance()
-		h.endureAt(lastingFaults[2], h.controller())
-	})
-	each("damaged volume", func(h *volumeHistory) {
-		h.growTo(historyVolumes)
-		h.damageVolume()
-	})
-}
-
-// TestOnlyVolumesOfStuckBrokerMove checks that the volumes of a broker that cannot commit are placed so that no move
-// for balance follows. Each such move pauses a volume again, and slow ones go on after failoverMax.
-func TestOnlyVolumesOfStuckBrokerMove(t *testing.T) {
-	longtest.Slow(t)
-	for _, seed := range soakSeeds(t, 1, 1, 3) {
-		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
-			withVolumeHistory(t, seed, newTally(), func(h *volumeHistory) {
-				h.growTo(historyVolumes)
-				h.awaitBalance()
-				h.probeAll("in a balanced cluster")
-				victim := h.controller()
-				witness := victim%h.c.o.brokers + 1
-				if seed%2 == 0 {
-					victim, witness = witness, victim
-				}
-				before := h.placementAt(witness)
-				h.inject(volumeFault{"lasting failing creates", (*volumeHistory).failCreates}, victim)
-				elapse(failoverMax)
-				for i, now := range h.placementAt(witness) {
-					if was := before[i]; now.leader < 0 || now.leader == victim || was.leader != victim && now != was {
-						h.report(fmt.Sprint("stuck broker ", victim), fmt.Errorf("partition %d had %+v, and has %+v", i, was, now))
-					}
-				}
-				h.endFaults()
-			})
-		})
-	}
-}
 
 // endure injects a fault, checks the cluster while it lasts, and ends it.
 func (h *volumeHistory) endure(f lastingFault) {

@@ -8,12 +8,9 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"testing"
 	"time"
 
-	"ottla/internal/base/longtest"
 	"ottla/internal/base/timing"
-	"ottla/internal/cluster/logdb"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/volume"
 )
@@ -198,39 +195,4 @@ func (h *volumeHistory) checkStuckField(victim int32) {
 	check("with failing creates", true)
 	stop()
 	h.endFaults()
-}
-
-// TestStoreThatLimitsSizes has each fault in its long form. Odd seeds aim at the controller, and even ones at
-// another broker.
-func TestStoreThatLimitsSizes(t *testing.T) {
-	longtest.Slow(t)
-	cases := 0
-	each := func(name string, first uint64, database bool, inject func(h *volumeHistory, victim int32)) {
-		cases++
-		if !sampled(cases - 1) {
-			return
-		}
-		for _, seed := range soakSeeds(t, first, 1, 2) {
-			t.Run(fmt.Sprint(name, "/seed", seed), func(t *testing.T) {
-				var db *logdb.Mem
-				if database {
-					db = logdb.NewMem()
-				}
-				withVolumeHistoryOn(t, simOptions{database: db}, seed, newTally(), func(h *volumeHistory) {
-					h.growTo(historyVolumes)
-					h.awaitBalance()
-					inject(h, (h.controller()-int32(seed%2))%h.c.o.brokers+1)
-					h.checkNoProbes()
-				})
-			})
-		}
-	}
-	for i, f := range append(slices.Clone(sizeFaults), sizeFaultOfOne) {
-		each(f.name, uint64(i+2), false, func(h *volumeHistory, victim int32) { h.endureAt(f, victim) })
-	}
-	each("full bucket with a database", 1, true, func(h *volumeHistory, victim int32) { h.endureAt(sizeFaults[0], victim) })
-	each("heartbeats for earlier versions", 3, false, (*volumeHistory).checkStuckField)
-	for i, f := range brokerFaults[:2] {
-		each(f.name+" of a stuck owner", uint64(i+2), false, func(h *volumeHistory, victim int32) { h.loseOwnerInFullBucket(victim, f) })
-	}
 }

@@ -1,0 +1,127 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/base/longtest"
+	"ottla/internal/cluster/volume"
+)
+
+// knownBroker is what a client has once learned from Metadata.
+type knownBroker struct {
+	site    *simCluster
+	cluster string
+	node    int32
+	host    int32
+}
+
+func init() {
+	addFeature(historyFeature{
+		name: "replacements", given: "cluster", share: 0.4, needs: []string{probesFeature},
+		configure: func(_ *simHistory, rng *rand.Rand, o *simOptions) { o.automaticIDs = rng.IntN(2) == 0 },
+		start:     func(h *simHistory, _ *rand.Rand) { h.learnBrokers() },
+		steps: []historyStep{
+			{"replace a broker", byOperator, 3, (*simHistory).replaceBroker},
+			{"replace all brokers", byFault, 1, (*simHistory).replaceAllBrokers},
+		},
+		check:  func(h *simHistory) { h.reconnectToKnownBrokers(); h.learnBrokers() },
+		finish: (*simHistory).auditOnEmptyDisks,
+	})
+}
+
+// replaceBroker starts a broker with an empty disk at the address of one that has stopped or died.
+func (h *simHistory) replaceBroker(rng *rand.Rand) bool {
+	if h.c.o.single {
+		return false
+	}
+	id := h.aim(rng)
+	if !h.faulty && rng.IntN(2) == 0 {
+		h.say("the operator stops broker %d, and starts one with an empty disk at its address", id)
+		h.c.stop(id)
+	} else {
+		h.say("the machine of broker %d dies, and a new one gets its address", id)
+		h.c.kill(id)
+		elapse(upTo(rng, 3*time.Second))
+	}
+	h.faulty = true
+	h.c.loseDisk(id)
+	h.c.start(id)
+	return true
+}
+
+func (h *simHistory) replaceAllBrokers(*rand.Rand) bool {
+	if h.c.o.single {
+		return false
+	}
+	h.say("all machines die, and new ones get their addresses")
+	h.loseAllDisks()
+	h.startBrokersThatAreDown()
+	return true
+}
+
+func (h *simHistory) loseAllDisks() {
+	for _, id := range h.c.ids() {
+		h.c.kill(id)
+		h.c.loseDisk(id)
+	}
+}
+
+// auditOnEmptyDisks shows that the sweeps have left all that is needed. In some histories of the long form, every
+// volume first writes a checkpoint of its own, which frees inherited objects.
+func (h *simHistory) auditOnEmptyDisks() {
+	if h.c.o.single {
+		return
+	}
+	if longtest.Enabled() && h.plan.seed%10 == 2 {
+		h.say("%v pass", volume.CheckpointAgeDefault)
+		elapse(volume.CheckpointAgeDefault)
+		h.warmProbes().close()
+		elapse(150 * time.Second)
+	}
+	h.faulty = true
+	h.replaceAllBrokers(nil)
+	h.restWithoutResuming()
+}
+
+func (h *simHistory) learnBrokers() {
+	k := h.client()
+	defer k.close()
+	resp, err := k.request(toAnyBroker(), metadataRequest())
+	if err != nil {
+		h.report("list the brokers", err)
+		return
+	}
+	m := resp.(*kmsg.MetadataResponse)
+	// A client cannot continue with another cluster anyway.
+	known := slices.DeleteFunc(h.volumes.known, func(b knownBroker) bool { return b.site != h.c || b.cluster != *m.ClusterID })
+	for _, b := range m.Brokers {
+		if now := (knownBroker{h.c, *m.ClusterID, b.NodeID, simIDOf(b.Host)}); !slices.Contains(known, now) {
+			known = append(known, now)
+		}
+	}
+	h.volumes.known = known
+}
+
+// reconnectToKnownBrokers is a client that names the broker that it expects, as Java's does from 4.4. The manual
+// promises that a replacement serves it, because REBOOTSTRAP_REQUIRED can strand a producer.
+func (h *simHistory) reconnectToKnownBrokers() {
+	h.learnBrokers()
+	for _, b := range h.volumes.known {
+		k := h.client()
+		_, err := k.request(toBroker(b.host), &kmsg.ApiVersionsRequest{
+			Version: 5, ClientSoftwareName: "sim", ClientSoftwareVersion: "1", ClusterID: &b.cluster, NodeID: b.node,
+		})
+		k.close()
+		if errors.Is(err, kerr.RebootstrapRequired) {
+			err = ruleWayOut.broken("it strands a producer that expects the id %d there: %v", b.node, err)
+		}
+		h.report(fmt.Sprint("the address of broker ", b.host), err)
+	}
+}
