@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/memory"
 	"ottla/internal/base/timing"
 	"ottla/internal/cluster/logdb"
 	"ottla/internal/cluster/member"
@@ -75,6 +76,8 @@ type simOptions struct {
 	wrapDisk func(disk.FS) disk.FS
 	// single runs one broker without a store, whose data is on its local disk.
 	single bool
+	// memoryScale shrinks the buffers that have no key, as a memory limit does.
+	memoryScale memory.Scale
 }
 
 // simCluster is a simulated cluster. It is safe for concurrent use. A hook may call any method that does not wait.
@@ -228,7 +231,7 @@ func (c *simCluster) configOf(id int32, single bool, settings []string) *config.
 	if err != nil {
 		panic("BUG: " + err.Error())
 	}
-	return loaded
+	return loaded.WithMemoryScale(c.o.memoryScale)
 }
 
 // start starts a new broker, or restarts one on its disk. It does not wait, and does nothing if the broker is running.

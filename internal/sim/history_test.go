@@ -54,6 +54,8 @@ type simHistory struct {
 	admin   administration
 	backups historyBackups
 	erasure erasureState
+	queue   queueState
+	members []*groupMember
 	apps    applications
 
 	databases databases

@@ -37,6 +37,9 @@ func (l *ledger) excuseLocked(x reportedLoss) {
 			}
 		}
 	}
+	for _, q := range l.queues {
+		q.excuse(x)
+	}
 	for _, r := range l.records {
 		inPartition := x.covers(r.place.route())
 		switch {
@@ -71,6 +74,11 @@ func (l *ledger) rewind(only *ledgerTopic, completeUntil time.Time) {
 	defer l.mu.Unlock()
 	now := l.now()
 	l.disrupted, l.rewound = now, now
+	for _, q := range l.queues {
+		if only == nil || q.topic == only || q.letters == only {
+			q.rewind(completeUntil)
+		}
+	}
 	topics := map[*ledgerTopic]bool{}
 	for _, r := range l.records {
 		if only == nil || r.place.topic == only {

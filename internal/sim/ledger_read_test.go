@@ -19,6 +19,7 @@ type consumed struct {
 	next               int64 // the offset of the next fetch
 	epoch              int32 // of the last batch
 	records            []consumedRecord
+	letters            []deadLetter
 }
 
 type consumedRecord struct {
@@ -109,6 +110,10 @@ func (x *consumed) take(p *kmsg.FetchResponseTopicPartition) error {
 		}
 		if err := b.Records(func(r batch.Record) error {
 			if r.Offset < from {
+				return nil
+			}
+			if letter, is := asDeadLetter(r); is {
+				x.letters = append(x.letters, letter)
 				return nil
 			}
 			number, err := numberOf(r)

@@ -15,6 +15,7 @@ import (
 //	ledger_test.go          the rules, changes and records
 //	ledger_topics_test.go   topics, and what may remove their records
 //	ledger_values_test.go   offsets, settings, ACLs and schemas
+//	ledger_queues_test.go   the jobs of share groups
 //	ledger_losses_test.go   reported losses, restores and switches
 //	ledger_client_test.go   a client that keeps the ledger
 //	ledger_read_test.go     a consumer
@@ -75,6 +76,7 @@ type ledger struct {
 	values  []*ledgerValue
 	changes []*ledgerChange
 	rewound time.Time // when the primary, or a topic, last returned to a copy
+	queues  []*ledgerQueue
 	// disrupted is the last event that may cost a running producer its state, such as a deletion or a reported loss.
 	disrupted          time.Time
 	compacted, expired int // how many records an audit has found removed for these reasons

@@ -110,6 +110,11 @@ func (l *ledger) deleteTopic(t *ledgerTopic) *ledgerChange {
 			v.writes = append(v.writes, ledgerWrite{"", change})
 		}
 	}
+	for _, q := range l.queues {
+		if q.topic == t {
+			q.moveLocked(allPartitions, startAnew, change)
+		}
+	}
 	return change
 }
 

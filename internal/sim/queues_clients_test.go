@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -21,26 +22,34 @@ var queueSettings = []string{
 }
 
 // queueClient produces to a topic and administers a share group that reads it. Its methods return the errors of
-// requests, and fail the test if a response contradicts the model. It is not safe for concurrent use.
+// requests, and fail the test if a response contradicts the ledger. It is not safe for concurrent use.
 type queueClient struct {
 	*ledgerClient
-	model   *queueModel
+	jobs    *ledgerQueue
 	topic   *ledgerTopic
 	topicID [16]byte // set by join
+	// partitions, if set, is how many the topic has now.
+	partitions int32
 }
 
 func (l *ledger) queue(group string, topic *ledgerTopic) *queueClient {
-	q := &queueClient{ledgerClient: l.client(), model: &queueModel{}, topic: topic}
-	q.group, q.patience = group, 2*time.Minute
+	return l.addQueue(group, topic).client()
+}
+
+func (jobs *ledgerQueue) client() *queueClient {
+	q := &queueClient{ledgerClient: jobs.l.client(), jobs: jobs, topic: jobs.topic}
+	q.group, q.patience = jobs.group, 2*time.Minute
 	return q
 }
 
 // another returns a client of the same queue, with separate connections.
 func (q *queueClient) another() *queueClient {
-	other := q.l.queue(q.group, q.topic)
-	other.model, other.topicID, other.patience = q.model, q.topicID, q.patience
+	other := q.jobs.client()
+	other.topicID, other.partitions, other.patience = q.topicID, q.partitions, q.patience
 	return other
 }
+
+func (q *queueClient) width() int32 { return cmp.Or(q.partitions, q.topic.partitions) }
 
 // inOrder calls the steps until one fails.
 func inOrder(steps ...func() error) error {
@@ -61,7 +70,7 @@ func (q *queueClient) run(steps ...func() error) {
 }
 
 func (q *queueClient) eachPartition(do func(partition int32) error) error {
-	for p := range q.topic.partitions {
+	for p := range q.width() {
 		if err := do(p); err != nil {
 			return fmt.Errorf("partition %d: %w", p, err)
 		}
@@ -79,7 +88,9 @@ func (q *queueClient) configure(kind kmsg.ConfigResourceType, name, key, value s
 }
 
 func (q *queueClient) fromEarliest() error {
-	return q.configure(kmsg.ConfigResourceTypeGroupConfig, q.group, "share.auto.offset.reset", "earliest")
+	err := q.configure(kmsg.ConfigResourceTypeGroupConfig, q.group, "share.auto.offset.reset", "earliest")
+	q.jobs.setEarliest(err == nil)
+	return err
 }
 
 // join waits until a member is assigned all partitions, which shows that they are initialized. The member then leaves:
@@ -93,7 +104,7 @@ func (q *queueClient) join() error {
 		}
 		r := resp.(*kmsg.ShareGroupHeartbeatResponse)
 		req.MemberEpoch = r.MemberEpoch
-		if a := r.Assignment; a == nil || len(a.TopicPartitions) != 1 || len(a.TopicPartitions[0].Partitions) != int(q.topic.partitions) {
+		if a := r.Assignment; a == nil || len(a.TopicPartitions) != 1 || len(a.TopicPartitions[0].Partitions) != int(q.width()) {
 			return fmt.Errorf("the assignment is %+v", a)
 		}
 		q.topicID = r.Assignment.TopicPartitions[0].TopicID
@@ -112,14 +123,17 @@ func (q *queueClient) join() error {
 // enqueue appends a batch. Each attempt has new records.
 func (q *queueClient) enqueue(partition int32) error {
 	return q.retry(func() error {
-		records, stored := q.model.add(partition, 4)
-		data, err := batch.Build(nil, batch.Header{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LeaderEpoch: -1}, batch.CodecNone, records)
-		if err != nil {
-			panic("BUG: " + err.Error())
+		p := ledgerPlace{q.topic, partition}
+		records := make([]*ledgerRecord, 4)
+		for i := range records {
+			records[i] = q.l.add(p, q.pid, nil)
 		}
-		resp, err := q.try(toLeader(q.topic.name, partition), appendRequest(q.topic.name, partition, data))
+		q.sequences = map[ledgerPlace]int32{p: -1} // The client has no producer id.
+		resp, err := q.try(p.route(), q.batchWith(records...).request)
 		if err == nil {
-			stored(resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset)
+			for i, r := range records {
+				q.l.acknowledge(r, resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset+int64(i))
+			}
 		}
 		return err
 	})
@@ -153,7 +167,7 @@ func (q *queueClient) drain() error {
 		return err
 	})
 	if err == nil {
-		q.l.report("drain", q.model.checkComplete())
+		q.l.report("drain", q.eachPartition(func(p int32) error { return q.jobs.checkPassed(p, math.MaxInt64) }))
 	}
 	return err
 }
@@ -163,7 +177,7 @@ type queueOffsets = kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
 // describe does not retry.
 func (q *queueClient) describe() ([]queueOffsets, error) {
 	topic := kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: q.topic.name}
-	for p := range q.topic.partitions {
+	for p := range q.width() {
 		topic.Partitions = append(topic.Partitions, p)
 	}
 	resp, err := q.try(toGroup(q.group), &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{
@@ -181,7 +195,7 @@ func (q *queueClient) describe() ([]queueOffsets, error) {
 
 func (q *queueClient) resetRequest(start func(partition int32) int64) kmsg.Request {
 	topic := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: q.topic.name}
-	for p := range q.topic.partitions {
+	for p := range q.width() {
 		topic.Partitions = append(topic.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: p, StartOffset: start(p)})
 	}
 	return &kmsg.AlterShareGroupOffsetsRequest{GroupID: q.group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{topic}}
@@ -189,14 +203,23 @@ func (q *queueClient) resetRequest(start func(partition int32) int64) kmsg.Reque
 
 // restartAt sends a request that moves all start offsets. done is the error that shows that an earlier attempt did.
 func (q *queueClient) restartAt(start int64, req kmsg.Request, done error) error {
-	q.model.restartAt(start, false)
-	return q.retry(func() error {
-		if _, err := q.try(toGroup(q.group), req); err != nil && !errors.Is(err, done) {
+	change := q.l.send(toGroup(q.group))
+	q.jobs.move(allPartitions, start, change)
+	err := q.retry(func() error {
+		if _, err := q.try(toGroup(q.group), req); !errors.Is(err, done) {
 			return err
 		}
-		q.model.restartAt(start, true)
 		return nil
 	})
+	q.l.conclude(change, err)
+	return err
+}
+
+// rejoin is like join after a crash, which has ended all requests. What they have not changed by now must not change.
+func (q *queueClient) rejoin() error {
+	err := q.join()
+	q.l.settle(nil)
+	return err
 }
 
 // reset moves the start offsets into the first batch, which each partition must have.
@@ -207,17 +230,15 @@ func (q *queueClient) reset() error {
 // deleteOffsets and deleteGroup need fromEarliest.
 func (q *queueClient) deleteOffsets() error {
 	req := &kmsg.DeleteShareGroupOffsetsRequest{GroupID: q.group, Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: q.topic.name}}}
-	return q.restartAt(0, req, kerr.UnknownTopicOrPartition)
+	return q.restartAt(startAnew, req, kerr.UnknownTopicOrPartition)
 }
 
 func (q *queueClient) deleteGroup() error {
-	return q.restartAt(0, &kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{q.group}}, kerr.GroupIDNotFound)
+	return q.restartAt(startAnew, &kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{q.group}}, kerr.GroupIDNotFound)
 }
 
 // recreate replaces the topic with an empty one.
 func (q *queueClient) recreate() error {
-	now := q.model.now()
-	q.model.each(func(r *queueRecord) { r.optional, r.finished = true, now })
 	return cmp.Or(q.remove(q.topic, q.topicID), q.ensureTopic())
 }
 
@@ -238,15 +259,16 @@ func (q *queueClient) consumer(partition int32) *queueConsumer {
 
 // exchange sends a request that acknowledges the held records. After an error, the next fetch opens a new session.
 func (k *queueConsumer) exchange(req kmsg.Request) (kmsg.Response, error) {
-	held := k.held
-	k.held = nil
-	k.model.acknowledge(held, false)
+	held, change := k.held, (*ledgerChange)(nil)
+	if len(held) > 0 {
+		k.held, change = nil, k.jobs.acknowledge(k.partition, held)
+	}
 	resp, err := k.try(k.to, req)
 	if resp != nil && len(held) > 0 {
 		err = cmp.Or(acknowledgeError(resp), err)
+		k.l.conclude(change, err)
 	}
 	if k.sessionEpoch++; err == nil {
-		k.model.acknowledge(held, true)
 		return resp, nil
 	}
 	k.sessionEpoch = 0
@@ -294,9 +316,9 @@ func (d delivery) batch() kmsg.ShareFetchRequestTopicPartitionAcknowledgementBat
 
 // fetch acknowledges the held records, and acquires others.
 func (k *queueConsumer) fetch() error {
-	sent, p := k.model.now(), kmsg.ShareFetchRequestTopicPartition{Partition: k.partition}
+	sent, p := k.l.now(), kmsg.ShareFetchRequestTopicPartition{Partition: k.partition}
 	if k.sessionEpoch == 0 {
-		k.member = fmt.Sprint("consumer-", sent)
+		k.member = fmt.Sprint("consumer-", sent.UnixNano())
 	}
 	for _, d := range k.held {
 		p.AcknowledgementBatches = append(p.AcknowledgementBatches, d.batch())
@@ -309,6 +331,7 @@ func (k *queueConsumer) fetch() error {
 	if err != nil {
 		return err
 	}
+	k.jobs.fetched(k.partition, sent)
 	for _, t := range resp.(*kmsg.ShareFetchResponse).Topics {
 		for _, p := range t.Partitions {
 			k.l.report("fetch", k.receive(sent, &p))
@@ -317,11 +340,12 @@ func (k *queueConsumer) fetch() error {
 	return nil
 }
 
-func (k *queueConsumer) receive(sent int, p *kmsg.ShareFetchResponseTopicPartition) error {
-	byOffset := map[int64]batch.Record{}
+func (k *queueConsumer) receive(sent time.Time, p *kmsg.ShareFetchResponseTopicPartition) error {
+	byOffset, markers := map[int64]batch.Record{}, map[int64]bool{}
 	for rest := p.Records; len(rest) > 0; {
 		b, err := batch.Parse(rest)
 		if err == nil {
+			markers[b.Header().BaseOffset] = b.Header().Control()
 			err = b.Records(func(r batch.Record) error { byOffset[r.Offset] = r; return nil })
 		}
 		if err != nil {
@@ -331,7 +355,17 @@ func (k *queueConsumer) receive(sent int, p *kmsg.ShareFetchResponseTopicPartiti
 	}
 	for _, a := range p.AcquiredRecords {
 		for offset := a.FirstOffset; offset <= a.LastOffset; offset++ {
-			d, err := k.model.deliver(sent, p.Partition, byOffset[offset], a.DeliveryCount)
+			if markers[offset] {
+				k.held = append(k.held, delivery{offset: offset, ack: share.Gap})
+				continue
+			}
+			r := byOffset[offset]
+			number, err := numberOf(r)
+			if err != nil {
+				return err
+			}
+			got := consumedRecord{offset, number, string(r.Key), string(r.Value)}
+			d, err := k.jobs.deliver(sent, p.Partition, got, a.DeliveryCount)
 			if err != nil {
 				return err
 			}

@@ -1,15 +1,11 @@
 package sim
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"io/fs"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -18,9 +14,9 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/longtest"
-	"ottla/internal/base/timing"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
+	"ottla/internal/cluster/volume"
 	"ottla/internal/node/clustertool"
 )
 
@@ -31,7 +27,7 @@ func withQueuePair(t *testing.T, coordinator int32, test func(x volumePair, q *q
 		x := newVolumePair(c)
 		q := x.queue(nameInShard("workers-", 0, 2), x.far.topic)
 		if q.locate(toGroup(q.group)) != coordinator {
-			q.group = nameInShard("workers-", 1, 2)
+			q = x.queue(nameInShard("workers-", 1, 2), x.far.topic)
 		}
 		q.run(q.fromEarliest)
 		test(x, q)
@@ -119,7 +115,7 @@ func TestResetSurvivesItsCoordinator(t *testing.T) {
 		}
 		x.c.kill(2)
 		elapse(recoveryMax)
-		q.model.restartAt(2, true)
+		q.l.decide(q.jobs.moves[0].ledgerChange, fateCommitted)
 		q.run(q.drain)
 	})
 }
@@ -165,12 +161,12 @@ func TestQueueExportAndImport(t *testing.T) {
 	local := last.c.diskOf(1)
 	for _, grows := range []bool{true, false} {
 		simulate(t, simOptions{brokers: 1, settings: queueSettings, store: importedStore(t, local, "/data")}, func(t *testing.T, c *simCluster) {
-			q := (&ledger{c: c}).queue(last.group, last.topic)
-			q.model, q.topicID = last.model, last.topicID
+			last.l.c = c
+			q := last.another()
 			if q.run(q.drain, q.work); !grows {
 				return
 			}
-			(&volumeHistory{ledger: q.l, volumes: 1}).growTo(2)
+			q.l.report("grow", volume.Grow(t.Context(), c.store, 1, 2))
 			c.within(balanceMax, "growth", func() error { return grownTo(c.store, 2) })
 			q.run(q.work)
 			local = disk.NewMem()
@@ -214,82 +210,4 @@ func TestNoShareGroupsAtLevel1(t *testing.T) {
 			}
 		}
 	})
-}
-
-// TestQueueHistories grows a cluster from 1 to 3 to 6 volumes under the faults of a volumeHistory, while two consumers
-// compete for each partition. With an even seed, the group has a dead-letter topic.
-func TestQueueHistories(t *testing.T) {
-	for _, seed := range soakSeeds(t, 0, 1, 6) {
-		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
-			o := simOptions{brokers: 3, latency: likeS3, seed: seed, settings: slices.Concat(historySettings, queueSettings)}
-			simulate(t, o, func(_ *testing.T, c *simCluster) {
-				h := &volumeHistory{ledger: &ledger{c: c}, tally: newTally(), rng: rand.New(rand.NewPCG(seed, 1)), volumes: 1, checkpoints: make(chan int32)}
-				h.runQueue(longtest.Or(1, 3))
-			})
-		})
-	}
-}
-
-// runQueue has the given rounds of faults for each number of volumes.
-func (h *volumeHistory) runQueue(rounds int) {
-	h.c.onStore(h.watchStore)
-	q := h.queue("workers", &ledgerTopic{name: "jobs", partitions: historyVolumes})
-	q.run(q.ensureTopic, q.fromEarliest, q.fill)
-	letters := q.deadLetters("dlq.jobs", historyVolumes-1)
-	hasLetters := h.c.o.seed%2 == 0
-	if hasLetters {
-		q.run(letters.create, letters.use)
-	}
-	for _, volumes := range []uint32{1, 3, historyVolumes} {
-		ctx, stop := context.WithCancel(h.c.t.Context())
-		h.load.Go(func() { h.report("join", q.load(ctx)) })
-		if volumes > 1 {
-			h.growTo(volumes)
-		}
-		for range rounds {
-			h.overlap(1 + h.rng.IntN(2))
-			h.endFaults()
-			elapse(3 * time.Second)
-			h.startAll()
-		}
-		stop()
-		h.load.Wait()
-		h.c.within(balanceMax, "growth", func() error { return grownTo(h.c.store, volumes) })
-	}
-	q.run(q.work)
-	for _, id := range h.c.ids() {
-		h.c.kill(id)
-		h.c.loseDisk(id)
-	}
-	h.c.start(1)
-	if q.run(q.drain); hasLetters {
-		q.run(letters.checkAll)
-	}
-	q.run(q.reset, q.drain)
-	h.c.t.Logf("%d records, %d faults", len(q.model.records), h.faults)
-}
-
-// load joins the group, and then produces and consumes until ctx is cancelled.
-func (q *queueClient) load(ctx context.Context) error {
-	if err := q.join(); err != nil {
-		return err
-	}
-	var running sync.WaitGroup
-	for i := range 2 * q.topic.partitions {
-		k, rng := q.consumer(i/2), rand.New(rand.NewPCG(q.c.o.seed, uint64(q.model.now())))
-		producer := q.another()
-		k.mixed, producer.patience = true, 0
-		steps := []func() error{k.fetch, k.fetch, k.acknowledge, func() error { return producer.enqueue(k.partition) }}
-		running.Go(func() {
-			defer k.close()
-			defer producer.close()
-			for timing.Sleep(ctx, upTo(rng, 2*time.Second)) {
-				if err := steps[rng.IntN(len(steps))](); !mayRetry(err) {
-					q.l.report("consumer", err)
-				}
-			}
-		})
-	}
-	running.Wait()
-	return nil
 }

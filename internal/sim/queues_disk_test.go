@@ -28,7 +28,7 @@ func withSingleQueue(t *testing.T, seed uint64, settings []string, test func(q *
 func (q *queueClient) restart() {
 	q.c.t.Helper()
 	q.c.start(1)
-	q.run(q.join, q.drain, q.work)
+	q.run(q.rejoin, q.drain, q.work)
 }
 
 // TestQueueFaultAtEveryOperation covers the first use of share groups, acknowledgements, a reset, the deletion of the
@@ -118,7 +118,7 @@ func TestQueueWithoutColdStore(t *testing.T) {
 			if report, err := inspect.Check(q.c.t.Context(), q.c.diskOf(1), "/data", false); err != nil || len(report.Problems) > 0 {
 				q.c.t.Errorf("check: %v, %+v", err, report)
 			}
-			q.l.report("lose the cold store", q.c.diskOf(1).Rename("/data/groups", fmt.Sprint("/lost-", q.model.now())))
+			q.l.report("lose the cold store", q.c.diskOf(1).Rename("/data/groups", fmt.Sprint("/lost-", q.l.now().UnixNano())))
 			q.restart()
 		}
 	})
@@ -163,7 +163,9 @@ func (q *queueClient) loseDeliveredRecords(durable int, returns string) {
 	elapse(time.Millisecond) // The background flush of the new logs would also sync the next batch.
 	q.run(flushAfter("1000000"), q.fill, q.drain, q.work)
 	q.c.losePower(1, 0)
-	q.model.each(func(r *queueRecord) { r.optional = true })
+	for _, r := range q.topic.records {
+		r.excused = true
+	}
 	q.c.start(1)
 	if left := len(q.batches(q.topic.name, 0)); left != durable {
 		q.c.t.Fatalf("%d batches have survived, want %d", left, durable)

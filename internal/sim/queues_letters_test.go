@@ -3,8 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,17 +13,18 @@ import (
 	"ottla/internal/base/disk"
 	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/peers"
-	"ottla/internal/protocol/batch"
+	"ottla/internal/coordination/share"
 )
 
 // letterClient sets up and checks the dead-letter topic of a queue.
 type letterClient struct {
 	q     *queueClient
 	topic *ledgerTopic
+	bare  bool // the letters have only headers
 }
 
 func (q *queueClient) deadLetters(name string, partitions int32) letterClient {
-	return letterClient{q, &ledgerTopic{name: name, partitions: partitions}}
+	return letterClient{q: q, topic: &ledgerTopic{name: name, partitions: partitions}}
 }
 
 func (l letterClient) allow(value string) error {
@@ -41,28 +41,21 @@ func (l letterClient) use() error {
 			return l.q.configure(kmsg.ConfigResourceTypeGroupConfig, l.q.group, "errors.deadletterqueue."+key, value)
 		}
 	}
-	return inOrder(set("copy.record.enable", "true"), set("topic.name", l.topic.name))
+	err := inOrder(set("copy.record.enable", "true"), set("topic.name", l.topic.name))
+	l.q.jobs.useLetters(l.topic, err == nil)
+	return err
 }
 
 // checkConfirmed waits until each confirmed rejection has a dead letter. It sends no request of the share group.
-func (l letterClient) checkConfirmed() error {
-	return l.await(func(r *queueRecord) bool { return r.rejected })
-}
+func (l letterClient) checkConfirmed() error { return l.await(false) }
 
 // checkAll must follow a drain, after which a record that no consumer has accepted must have been rejected.
-func (l letterClient) checkAll() error {
-	return l.await(func(r *queueRecord) bool { return r.rejected || r.rejectSent && !r.acceptSent })
-}
+func (l letterClient) checkAll() error { return l.await(true) }
 
-func (l letterClient) await(needsLetter func(*queueRecord) bool) error {
+func (l letterClient) await(drained bool) error {
 	return l.q.retry(func() error {
 		found, err := l.read()
-		var lost error
-		l.q.model.each(func(r *queueRecord) {
-			if needsLetter(r) && !found[r] {
-				lost = errors.Join(lost, fmt.Errorf("%+v has no dead letter", *r))
-			}
-		})
+		lost := l.q.jobs.checkRejections(found, drained)
 		if lost == nil {
 			return nil // Without a rejection, the topic need not exist.
 		}
@@ -70,42 +63,22 @@ func (l letterClient) await(needsLetter func(*queueRecord) bool) error {
 	})
 }
 
-// read returns the records that have a dead letter, and fails the test if one is wrong.
-func (l letterClient) read() (map[*queueRecord]bool, error) {
-	found := map[*queueRecord]bool{}
-	for p := range l.topic.partitions {
-		if _, err := l.q.try(toLeader(l.topic.name, p), readRequest(l.topic.name, p, 0)); err != nil {
-			return found, err // The broker may have yet to create the topic.
+// read returns the rejections that have a dead letter, and fails the test if one is wrong.
+func (l letterClient) read() (found []*jobAck, err error) {
+	count, err := l.q.partitionsOf(l.topic) // The broker may have yet to create it.
+	if err != nil {
+		return nil, err
+	}
+	for p := range count {
+		x, err := l.q.consume(ledgerPlace{l.topic, p})
+		if err != nil {
+			return found, err
 		}
-		for _, b := range l.q.batches(l.topic.name, p) {
-			l.q.l.report("a dead letter", b.Records(func(letter batch.Record) error {
-				r, err := l.recordOf(p, letter)
-				found[r] = true
-				return err
-			}))
-		}
+		some, err := l.q.jobs.checkLetters(p, x.letters, !l.bare)
+		l.q.l.report("a dead letter", err)
+		found = append(found, some...)
 	}
 	return found, nil
-}
-
-func (l letterClient) recordOf(partition int32, letter batch.Record) (*queueRecord, error) {
-	m := l.q.model
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	number, err := strconv.Atoi(string(letter.Value))
-	if err != nil || number >= len(m.records) {
-		return nil, fmt.Errorf("the value %q was never produced", letter.Value)
-	}
-	r, got := m.records[number], ""
-	for _, h := range letter.Headers {
-		got += string(h.Value) + " "
-	}
-	origin := fmt.Sprintf("%s %d %d %s ", l.q.topic.name, r.partition, r.offset, l.q.group)
-	explained := r.rejectSent || strings.HasSuffix(got, " 10 Offset delivery count exceeded the threshold. ")
-	if !strings.HasPrefix(got, origin) || !explained || partition != r.partition%l.topic.partitions {
-		return r, fmt.Errorf("%+v has a dead letter in partition %d, with the headers %s", *r, partition, got)
-	}
-	return r, nil
 }
 
 // TestQueueLettersFaultAtEveryOperation covers the first use of dead letters, the creation of their topic, and a reset
@@ -154,7 +127,7 @@ func (q *queueClient) surviveWithLetters(fault disk.Fault, keepUnsynced float64)
 	c.losePower(1, keepUnsynced)
 	c.start(1)
 	letters := q.deadLetters("dlq.jobs", 1)
-	q.run(letters.checkConfirmed, letters.use, q.join, q.work, q.drain, letters.checkAll)
+	q.run(letters.checkConfirmed, letters.use, q.rejoin, q.work, q.drain, letters.checkAll)
 	return fired
 }
 
@@ -193,8 +166,10 @@ func withRemoteLetters(t *testing.T, test func(*simCluster, *queueConsumer, lett
 		k := q.consumer(x.near.index)
 		k.mixed = true
 		q.run(k.hold)
+		job := k.held[3].record
 		test(x.c, k, letters)
-		if !q.model.records[4*x.near.index+3].rejected {
+		rejected := func(a *jobAck) bool { return a.ack == share.Reject && a.fate == fateCommitted }
+		if !slices.ContainsFunc(q.jobs.acks[job], rejected) {
 			x.c.t.Error("no rejection was confirmed")
 		}
 		q.run(letters.checkConfirmed, q.work, q.drain, letters.checkAll)

@@ -1,0 +1,95 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+
+	"ottla/internal/base/memory"
+	"ottla/internal/coordination/coordinator"
+)
+
+// smallestScale is that of a broker with the least memory. Each volume then has 8 MiB for the members of groups.
+const smallestScale memory.Scale = 1.0 / 32
+
+// volumeBudgetBytes is each volume's share of the three keys for the memory of producers, groups and share groups. All
+// histories set them to their minimum.
+const volumeBudgetBytes = 1 << 20
+
+// budgetGauges lists the gauges that one of those keys limits together.
+var budgetGauges = [][]string{
+	{"ottla_producer_memory_bytes", "ottla_cold_memory_bytes"},
+	{"ottla_group_cold_memory_bytes"},
+	{"ottla_share_memory_bytes"},
+}
+
+func init() {
+	addFeature(historyFeature{
+		name: "budgets", share: 1,
+		configure: func(_ *simHistory, _ *rand.Rand, o *simOptions) {
+			o.settings = append(o.settings, fmt.Sprint("share.state.memory.bytes=", volumeBudgetBytes))
+		},
+		check: (*simHistory).auditBudgets,
+	})
+}
+
+func (h *simHistory) auditBudgets() {
+	volumes := uint32(1)
+	if !h.c.o.single {
+		var err error
+		volumes, err = h.wantedVolumes()
+		h.report("the number of volumes", err)
+	}
+	all := h.c.scrape()
+	for _, gauges := range budgetGauges {
+		var used float64
+		for _, name := range gauges {
+			sum, found := all.sum(name)
+			used += sum
+			if !found {
+				h.report("budgets", ruleBudget.broken("no broker has the gauge %s", name))
+			}
+		}
+		if limit := float64(volumes) * volumeBudgetBytes; used > limit {
+			h.report("budgets", ruleBudget.broken("%v show %.0f bytes of %.0f", gauges, used, limit))
+		}
+	}
+}
+
+func (h *simHistory) memberBytesMax() int64 {
+	return h.c.o.memoryScale.Of(coordinator.MemberBytesMaxDefault, 8<<20)
+}
+
+// bytesOf returns what docs/reference/limits.md counts for that many of the member's partitions or tasks.
+func (m *groupMember) bytesOf(n int) int64 {
+	if m.subtopologies == 0 {
+		return 80 * int64(n)
+	}
+	return 128 * int64(n)
+}
+
+// memberMetadataBytes is more than the ids, subscriptions and topologies of all members take.
+func (h *simHistory) memberMetadataBytes() int64 {
+	n := int64(64 << 10)
+	for _, m := range h.members {
+		n += 512 * int64(m.subtopologies)
+	}
+	return n
+}
+
+// auditMemberBytes measures what the members were really given, because a gauge cannot show memory that it omits.
+func (h *simHistory) auditMemberBytes() {
+	var given int64
+	for _, m := range h.members {
+		given += m.bytesOf(m.assigned())
+	}
+	gauge, _ := h.c.scrape().sum("ottla_group_member_bytes")
+	counted, limit := int64(gauge), h.memberBytesMax()
+	switch {
+	case given > limit:
+		h.report("members", ruleBudget.broken("their partitions and tasks take %d bytes of %d", given, limit))
+	case given > counted:
+		h.report("members", ruleBudget.broken("their partitions and tasks take %d bytes, but %d count", given, counted))
+	case counted > limit+h.memberMetadataBytes(): // Partitions and tasks never keep a member out.
+		h.report("members", ruleBudget.broken("ottla_group_member_bytes shows %d bytes of %d", counted, limit))
+	}
+}

@@ -1,0 +1,99 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const (
+	letterTopicKey = "errors.deadletterqueue.topic.name"
+	letterCopyKey  = "errors.deadletterqueue.copy.record.enable"
+	letterAllowKey = "errors.deadletterqueue.group.enable"
+)
+
+func init() {
+	addFeature(historyFeature{
+		name: "dead letters", given: "queues", share: 0.8, needs: []string{"queues"}, order: -19,
+		start: (*simHistory).startLetters,
+		steps: []historyStep{
+			{"break their topic", byMistake, 2, (*simHistory).breakLetterTopic},
+			{"follow the runbook", byOperator, 1, func(h *simHistory, _ *rand.Rand) bool { return h.unblockLetters() }},
+		},
+		recover: func(h *simHistory) { h.unblockLetters() },
+		check:   (*simHistory).auditLetters,
+	})
+}
+
+// startLetters may forget to create the topic.
+func (h *simHistory) startLetters(rng *rand.Rand) {
+	s := &h.queue
+	s.letters = &ledgerTopic{
+		name: "dlq.jobs", partitions: 1 + rng.Int32N(2), reserved: true,
+		settings: map[string]string{letterAllowKey: "true", "retention.ms": "-1"},
+	}
+	if rng.IntN(2) == 0 {
+		h.addTopic(s.letters)
+	} else {
+		h.topics = append(h.topics, s.letters)
+	}
+	// The guide to erasure says that copies in dead letters outlive their records.
+	erases := slices.ContainsFunc(h.plan.features, func(f *historyFeature) bool { return f.name == "erasure" })
+	s.settings[letterTopicKey] = s.letters.name
+	s.settings[letterCopyKey] = strconv.FormatBool(!erases && rng.IntN(4) > 0)
+	h.configureQueue()
+}
+
+func (h *simHistory) breakLetterTopic(rng *rand.Rand) bool {
+	t := h.queue.letters
+	if !h.exists(t) {
+		return false
+	}
+	if rng.IntN(2) == 0 {
+		change := h.deleteTopic(t)
+		h.decide(change, h.ottla("topic", "delete", t.name).fate())
+	} else {
+		h.ottla("topic", "alter", t.name, "--set", letterAllowKey+"=false")
+	}
+	return true
+}
+
+// unblockLetters follows docs/runbooks/dead-letters-blocked.md if dead letters wait, and reports whether it had to.
+func (h *simHistory) unblockLetters() bool {
+	t := h.queue.letters
+	var described [1]struct {
+		DeadLetters struct {
+			Waiting int
+			Topic   struct{ Problem string }
+		} `json:"dead_letters"`
+	}
+	r := h.execute(simCommand{args: []string{"group", "describe", h.queue.jobs.group, "-o", "json"}})
+	if r.decode(&described) != nil || described[0].DeadLetters.Waiting == 0 {
+		return false
+	}
+	problem := described[0].DeadLetters.Topic.Problem
+	if problem == "" {
+		return false
+	}
+	h.say("%d dead letters wait, because %s", described[0].DeadLetters.Waiting, problem)
+	switch {
+	case strings.Contains(problem, "does not exist"):
+		args := []string{"topic", "create", t.name, "--partitions", strconv.Itoa(int(t.partitions))}
+		for _, setting := range t.creationSettings() {
+			args = append(args, "--set", setting)
+		}
+		change := h.createTopic(t)
+		h.decide(change, h.ottla(args...).fate())
+	case strings.Contains(problem, letterAllowKey):
+		h.ottla("topic", "alter", t.name, "--set", letterAllowKey+"=true")
+	}
+	return true
+}
+
+func (h *simHistory) auditLetters() {
+	q := h.queue.jobs.client()
+	defer q.close()
+	letters := letterClient{q: q, topic: h.queue.letters, bare: h.queue.settings[letterCopyKey] != "true"}
+	h.report("dead letters", letters.await(h.exists(q.topic)))
+}

@@ -1,0 +1,217 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The members read one topic, which grows by viewsStep partitions up to viewsMax.
+const viewsTopic, viewsStep, viewsMax = "views", 16, 48
+
+// membersMax limits the applications of a history, because a large one costs processor time.
+const membersMax = 6
+
+// groupMember is the only member of a consumer or streams group. It sends heartbeats only in steps, so its session is
+// long.
+type groupMember struct {
+	group         string
+	subtopologies int // 0 for a consumer
+	stopped       bool
+
+	epoch      int32
+	partitions []kmsg.ConsumerGroupHeartbeatRequestTopic
+	tasks      []kmsg.TaskIDs
+}
+
+func init() {
+	addFeature(historyFeature{
+		name: "members", share: 0.15, order: -10,
+		configure: func(_ *simHistory, _ *rand.Rand, o *simOptions) {
+			o.memoryScale = smallestScale
+			for _, kind := range []string{"group.consumer.", "group.streams."} {
+				o.settings = append(o.settings,
+					kind+"session.timeout.ms=86400000", kind+"max.session.timeout.ms=86400000", kind+"assignment.interval.ms=0")
+			}
+			o.settings = append(o.settings, "group.streams.initial.rebalance.delay.ms=500")
+		},
+		start: func(h *simHistory, _ *rand.Rand) {
+			h.addTopic(&ledgerTopic{name: viewsTopic, partitions: viewsStep, reserved: true})
+		},
+		steps: []historyStep{
+			{"start an application", byApplication, 4, (*simHistory).startMember},
+			{"stop an application", byApplication, 1, (*simHistory).stopMember},
+			{"their topic grows", byOperator, 2, (*simHistory).growViews},
+		},
+		check: (*simHistory).auditMembers,
+	})
+}
+
+func (m *groupMember) assigned() (n int) {
+	for _, t := range m.partitions {
+		n += len(t.Partitions)
+	}
+	for _, t := range m.tasks {
+		n += len(t.Partitions)
+	}
+	return n
+}
+
+func (m *groupMember) request() kmsg.Request {
+	if m.subtopologies == 0 {
+		return &kmsg.ConsumerGroupHeartbeatRequest{
+			Version: 1, Group: m.group, MemberID: "member", MemberEpoch: m.epoch, RebalanceTimeoutMillis: 60_000,
+			SubscribedTopicNames: []string{viewsTopic},
+			Topics:               append([]kmsg.ConsumerGroupHeartbeatRequestTopic{}, m.partitions...),
+		}
+	}
+	none := []kmsg.TaskIDs{}
+	req := &kmsg.StreamsGroupHeartbeatRequest{
+		Version: 1, Group: m.group, MemberID: "member", MemberEpoch: m.epoch, ProcessID: &m.group,
+		RebalanceTimeoutMillis: 60_000, ActiveTasks: append(none, m.tasks...), StandbyTasks: none, WarmupTasks: none,
+	}
+	if m.epoch == 0 {
+		req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{}
+		for i := range m.subtopologies {
+			req.Topology.Subtopologies = append(req.Topology.Subtopologies, kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
+				SubtopologyID: strconv.Itoa(i), SourceTopics: []string{viewsTopic},
+			})
+		}
+	}
+	return req
+}
+
+// heartbeat joins again if the coordinator no longer knows the member, or its tasks.
+func (m *groupMember) heartbeat(k *ledgerClient) error {
+	resp, err := k.request(toGroup(m.group), m.request())
+	forgotten := slices.ContainsFunc([]error{kerr.UnknownMemberID, kerr.FencedMemberEpoch, kerr.GroupIDNotFound},
+		func(code error) bool { return errors.Is(err, code) })
+	if m.epoch > 0 && (forgotten || (errors.Is(err, kerr.InvalidRequest) && k.l.wasDisrupted())) {
+		m.epoch, m.partitions, m.tasks = 0, nil, nil
+		return m.heartbeat(k)
+	}
+	if err != nil {
+		return err
+	}
+	switch r := resp.(type) {
+	case *kmsg.ConsumerGroupHeartbeatResponse:
+		m.epoch = r.MemberEpoch
+		if r.Assignment != nil {
+			m.partitions = nil
+			for _, t := range r.Assignment.Topics {
+				m.partitions = append(m.partitions, kmsg.ConsumerGroupHeartbeatRequestTopic(t))
+			}
+		}
+	case *kmsg.StreamsGroupHeartbeatResponse:
+		m.epoch = r.MemberEpoch
+		if r.ActiveTasks != nil {
+			m.tasks = r.ActiveTasks
+		}
+	}
+	return nil
+}
+
+func (l *ledger) wasDisrupted() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.disrupted.IsZero()
+}
+
+// beat sends a heartbeat of each running member.
+func (h *simHistory) beat() {
+	k := h.client()
+	defer k.close()
+	k.patience = auditPatience
+	if h.faulty {
+		k.patience = appPatience
+	}
+	for _, m := range h.members {
+		if m.stopped {
+			continue
+		}
+		err := m.heartbeat(k)
+		if h.faulty && mayRetry(err) {
+			return
+		}
+		h.report("a member of "+m.group, err)
+	}
+}
+
+// startMember puts all groups into one partition of __consumer_offsets, so that they share one budget.
+func (h *simHistory) startMember(rng *rand.Rand) bool {
+	if len(h.members) == membersMax {
+		return false
+	}
+	m := &groupMember{subtopologies: oneOf(rng, 0, 0, 2, 1000, 1000)}
+	m.group = nameInShard(fmt.Sprintf("app-%d-", len(h.members)), 0, 3)
+	if m.subtopologies == 0 {
+		h.say("a consumer joins group %s", m.group)
+	} else {
+		h.say("a streams application with %d subtopologies joins group %s", m.subtopologies, m.group)
+	}
+	h.members = append(h.members, m)
+	h.beat()
+	return true
+}
+
+func (h *simHistory) stopMember(rng *rand.Rand) bool {
+	running := slices.DeleteFunc(slices.Clone(h.members), func(m *groupMember) bool { return m.stopped })
+	if len(running) == 0 {
+		return false
+	}
+	h.leaveGroup(oneOf(rng, running...))
+	return true
+}
+
+func (h *simHistory) leaveGroup(m *groupMember) {
+	h.say("the member of group %s leaves", m.group)
+	k := h.client()
+	defer k.close()
+	k.patience = appPatience
+	m.stopped, m.epoch, m.partitions, m.tasks = true, -1, nil, nil
+	_, _ = k.request(toGroup(m.group), m.request()) // Otherwise it stays until its session ends.
+}
+
+func (h *simHistory) growViews(*rand.Rand) bool {
+	t := h.topicNamed(viewsTopic)
+	if t.partitions == viewsMax || !h.exists(t) {
+		return false
+	}
+	t.partitions += viewsStep
+	h.ottla("topic", "alter", t.name, "--partitions", strconv.Itoa(int(t.partitions)))
+	h.beat()
+	return true
+}
+
+// auditMembers checks that each member gets all its partitions or tasks, unless those of all groups cannot fit.
+func (h *simHistory) auditMembers() {
+	k := h.client()
+	defer k.close()
+	k.patience = auditPatience
+	t := h.topicNamed(viewsTopic)
+	count, err := k.partitionsOf(t)
+	h.report("the topic of the members", err)
+	needed := h.memberMetadataBytes()
+	for _, m := range h.members { // One that has stopped may have failed to leave.
+		needed += m.bytesOf(int(t.partitions) * max(m.subtopologies, 1))
+	}
+	h.beat()
+	elapse(time.Second) // the initial delay of a streams group
+	h.report("members", k.retry(func() error {
+		h.beat()
+		for _, m := range h.members {
+			want := int(count) * max(m.subtopologies, 1)
+			if !m.stopped && m.assigned() != want && needed <= h.memberBytesMax() {
+				return fmt.Errorf("the member of group %s has %d partitions or tasks, want %d", m.group, m.assigned(), want)
+			}
+		}
+		return nil
+	}))
+	h.auditMemberBytes()
+}
