@@ -33,7 +33,7 @@ func (l *ledger) partitionCountOf(t *ledgerTopic) *ledgerValue {
 func countText(n int32) string { return strconv.Itoa(int(n)) }
 
 func (h *simHistory) followPartitions(*rand.Rand) {
-	for _, t := range h.topics {
+	for _, t := range unreserved(h.topics) {
 		h.setKnown(h.partitionCountOf(t), countText(t.partitions))
 	}
 	h.creationHooks = append(h.creationHooks, func(t *ledgerTopic, change *ledgerChange) {

@@ -113,6 +113,9 @@ func (h *simHistory) deleteAllOffsets() *ledgerChange {
 			h.set(v, "", change)
 		}
 	}
+	if h.queue.jobs != nil {
+		h.queue.jobs.move(allPartitions, startAnew, change)
+	}
 	h.disrupt()
 	return change
 }
