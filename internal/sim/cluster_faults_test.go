@@ -219,6 +219,11 @@ type storeRequest struct {
 // by waiting. nil removes it.
 func (c *simCluster) onStore(hook func(storeRequest) error) { c.update(func() { c.storeHook = hook }) }
 
+var (
+	errStoreFails = errors.New("status 500 (injected)")
+	errForbidden  = fmt.Errorf("%w: status 403 (injected)", objects.ErrRefused)
+)
+
 type storeRefusal struct {
 	matches func(storeRequest) bool
 	err     error

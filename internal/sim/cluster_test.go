@@ -45,6 +45,8 @@ const (
 	simSettleMax = 5 * time.Minute
 	// simLogLinesMax is how many lines of the log a failed test prints.
 	simLogLinesMax = 120
+	// simLogBytesMax bounds the log of a cluster. A test that exceeds it fails, because checks count the log's lines.
+	simLogBytesMax = 128 << 20
 )
 
 // simDefaults are the settings of all brokers. Small budgets make a volume cheap to open. The bucket is never
@@ -106,6 +108,7 @@ type simCluster struct {
 	callHook  func(peerCall) peers.Fault
 	counted   simCounts
 	log       []string
+	logBytes  int
 
 	databaseCuts map[int32]bool
 	databases    map[int32]*logdb.Mem // see useDatabase
@@ -357,7 +360,13 @@ func (c *simCluster) note(format string, args ...any) {
 	line := time.Now().UTC().Format("15:04:05.000 ") + fmt.Sprintf(format, args...) + "\n"
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.log = append(c.log, line)
+	if c.logBytes > simLogBytesMax {
+		return
+	}
+	c.log, c.logBytes = append(c.log, line), c.logBytes+len(line)
+	if c.logBytes > simLogBytesMax {
+		c.t.Errorf("the log exceeds %d bytes", simLogBytesMax)
+	}
 }
 
 // logged returns the lines of the log that contain text. For example, the errors of broker 2 have "[2] level=ERROR".

@@ -230,6 +230,9 @@ func (h *simHistory) endTransaction(rng *rand.Rand) bool {
 	return true
 }
 
+// abandonedTimeout is the timeout of the transactions that their clients leave open.
+const abandonedTimeout = 5 * time.Second
+
 // leaveTransaction leaves a transaction to its timeout.
 func (h *simHistory) leaveTransaction(rng *rand.Rand) bool {
 	p, found := h.anyPlace(rng)

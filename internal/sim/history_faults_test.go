@@ -183,6 +183,8 @@ func (h *simHistory) hideDrainMarkers(_ *rand.Rand, id int32) {
 	h.c.refuse(errStoreFails, func(r storeRequest) bool { return r.broker == id && strings.HasPrefix(r.name, "drain/") })
 }
 
+func isUpload(r storeRequest) bool { return r.op == "create" || r.op == "put" }
+
 // limitSize fails the uploads of more than limit bytes. id may be everyBroker.
 func (h *simHistory) limitSize(id int32, limit int, err error) {
 	if id == everyBroker {

@@ -11,12 +11,29 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/base/timing"
 	"ottla/internal/cluster/member"
 )
 
 // This file has the faults that leave a broker half alive or different from the others, and those of the store. The
 // cluster must serve again within failoverMax while they last, and its volumes must then stay where they are.
+
+const (
+	// overdueMax is how long into an outage of the store a record may be acknowledged. It allows for a writer's pause.
+	overdueMax, hastyPause = 4 * time.Second, 300 * time.Millisecond
+	// archiveReadMin is the length from which a read of the store can only be that of the archive's consumer.
+	archiveReadMin = 200_000
+	// repairMax is how long after the damage a repaired volume must serve. It allows for the pause between attempts.
+	repairMax = 8 * time.Minute
+)
+
+// steadyTime is how long no volume may move. In the long form, it exceeds the minute for which the controller remembers
+// a failure.
+var steadyTime = longtest.Or(12*time.Second, 72*time.Second)
+
+// steadyProbeMax allows a probe to find a new route, also by way of a broker that no longer serves.
+const steadyProbeMax = 10 * time.Second
 
 // enduredFault is injected into a balanced cluster.
 type enduredFault struct {

@@ -83,7 +83,7 @@ var loadClients = []loadClient{
 
 func init() {
 	addFeature(historyFeature{
-		name: "load", share: 0.15, order: 90,
+		name: "load", share: 0.1, order: 90,
 		start: func(h *simHistory, rng *rand.Rand) {
 			h.load.rng, h.load.issued = rng, map[issuedID]time.Time{}
 			h.startLoad()
@@ -208,8 +208,8 @@ func (h *simHistory) repeat(run *loadRun, client loadClient, rng *rand.Rand) {
 		if err != nil && !(run.aborted.Load() && mayRetry(err) && !errors.As(err, new(violation))) {
 			h.failLoad(loadFailure{client.name, err, since})
 		}
-		if k.txn != nil && h.fateOf(k.txn) == fateOpen {
-			h.decide(k.txn, fateAborted)
+		if k.txn != nil {
+			h.decideIfOpen(k.txn, fateAborted)
 		}
 		k.close()
 	}

@@ -2,8 +2,10 @@ package sim
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -13,10 +15,25 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
 )
 
 // This file checks that a cluster serves soon after its faults, and that its volumes are balanced.
+
+// historyVolumes is the largest number of volumes.
+const historyVolumes = 6
+
+const (
+	// recoveryMax is how soon after the end of a fault every partition and coordinator must serve.
+	recoveryMax = 15 * time.Second
+	// failoverMax is how soon the volumes of a broker that remains out of service must be served by others.
+	failoverMax = 30 * time.Second
+	// bystanderMax is how long a probe may take while another broker fails. bystanderPause is the time between two.
+	bystanderMax, bystanderPause = time.Second, 3 * time.Second
+	// balanceMax is how long splits and handovers may take after the last fault.
+	balanceMax = 90 * time.Second
+)
 
 // probesFeature is not drawn by itself. All features of volumes need it.
 const probesFeature = "probes"
@@ -161,6 +178,34 @@ func (h *simHistory) advanceOffset(k *ledgerClient, group string, p ledgerPlace)
 	return err
 }
 
+// volumeProbe uses one partition or coordinator.
+type volumeProbe struct {
+	k      *ledgerClient
+	to     simRoute
+	use    func() error
+	writes bool
+	owner  int32 // set by isolate
+}
+
+// within returns an error unless the probe succeeds within limit. It retries for as long as patience.
+func (p volumeProbe) within(patience, limit time.Duration) error {
+	started := time.Now()
+	p.k.patience = patience
+	if err := p.use(); err != nil || time.Since(started) <= limit {
+		return err
+	}
+	return fmt.Errorf("%v is served only after %v", p.to, time.Since(started))
+}
+
+// awaitMove waits until a broker other than p.owner serves the probe.
+func (p volumeProbe) awaitMove() error {
+	for deadline := time.Now().Add(failoverMax); ; elapse(2 * time.Second) {
+		if err := p.within(time.Until(deadline), time.Until(deadline)); err != nil || p.k.routes[p.to] != p.owner {
+			return err
+		}
+	}
+}
+
 type volumeProbes []volumeProbe
 
 func (all volumeProbes) close() {
@@ -184,7 +229,12 @@ func (h *simHistory) measureStartup() {
 	switch {
 	case !h.faulty:
 		h.volumes.startup = -1
-	case h.volumes.stopping || !h.lacksDatabase():
+	case !h.lacksDatabase():
+		h.volumes.startup = 0
+	case h.volumes.stopping:
+		if took := time.Since(h.rested); took > 3*recoveryMax {
+			h.report("stop", fmt.Errorf("a broker has taken %v to exit and to start again", took))
+		}
 		h.volumes.startup = 0
 	default:
 		h.volumes.startup = time.Since(h.rested)
@@ -205,6 +255,8 @@ func (h *simHistory) checkRecovery() {
 	h.tally.raise("longest startup in ms", int(h.volumes.startup.Milliseconds()))
 	h.tally.raise("longest recovery in ms", int(time.Since(started).Milliseconds()))
 }
+
+type placement struct{ leader, epoch int32 }
 
 // placementAt returns a broker's view of a topic. It returns an error if the broker lags behind an epoch that any
 // broker has reported, and reports an epoch that has two leaders. It is safe for concurrent use.
@@ -270,6 +322,36 @@ func (h *simHistory) wantedVolumes() (uint32, error) {
 		return 0, err
 	}
 	return chain[len(chain)-1], nil
+}
+
+// grownTo returns nil if all splits are complete.
+func grownTo(store objects.Store, volumes uint32) error {
+	for n := range volumes {
+		if last, err := volume.LastOf(context.Background(), store, n); err != nil || last.Modulus != volumes || last.Vacant {
+			return errors.Join(err, fmt.Errorf("volume %d of %d: %+v", n, volumes, last))
+		}
+	}
+	return nil
+}
+
+// checkBalance takes the owner of each volume.
+func checkBalance(brokers, owners []int32) error {
+	counts := map[int32]int{}
+	for _, id := range slices.Concat(brokers, owners) {
+		counts[id]++
+	}
+	if sorted := slices.Sorted(maps.Values(counts)); sorted[len(sorted)-1]-sorted[0] > 1 {
+		return fmt.Errorf("the volumes have the owners %v", owners)
+	}
+	// Equal numbers are not final: once no broker rests, the controller also separates neighbouring volumes. owners may
+	// start with any volume.
+	for first := range owners {
+		rotated, k := slices.Concat(owners[first:], owners[:first]), min(len(brokers), len(owners))
+		if slices.Equal(rotated[k:], rotated[:len(rotated)-k]) {
+			return nil
+		}
+	}
+	return fmt.Errorf("the volumes are not in stripes: %v", owners)
 }
 
 // longestRest returns how long a broker may receive no volumes. That doubles each time that it is unfit or fails.

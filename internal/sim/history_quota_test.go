@@ -17,6 +17,13 @@ import (
 
 // This file has the lasting faults in which the store accepts small objects, but no large ones.
 
+const (
+	// A commit with a record of largeRecordBytes exceeds sizeLimit. Heartbeats, fences and most other commits do not.
+	largeRecordBytes, sizeLimit = 40_000, 30_000
+	// limitTime is how long the store limits sizes. It covers the lazy commit of a large record, and two takeovers.
+	limitTime = 45 * time.Second
+)
+
 // limitFaults affect all brokers alike, so no volume may move. The last one must move the victim's volumes.
 var limitFaults = []enduredFault{
 	limitFault("full bucket", func(h *simHistory) { h.limitSize(everyBroker, sizeLimit, errForbidden) }),

@@ -28,7 +28,7 @@ func init() {
 		configure: func(_ *simHistory, rng *rand.Rand, o *simOptions) { o.automaticIDs = rng.IntN(2) == 0 },
 		start:     func(h *simHistory, _ *rand.Rand) { h.learnBrokers() },
 		steps: []historyStep{
-			{"replace a broker", byOperator, 3, (*simHistory).replaceBroker},
+			{"replace a broker", byOperator, 2, (*simHistory).replaceBroker},
 			{"replace all brokers", byFault, 1, (*simHistory).replaceAllBrokers},
 		},
 		check:  func(h *simHistory) { h.reconnectToKnownBrokers(); h.learnBrokers() },

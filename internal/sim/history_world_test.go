@@ -77,6 +77,11 @@ func (h *simHistory) anyPlace(rng *rand.Rand) (p ledgerPlace, found bool) {
 	return anyPlace(rng, usable), true
 }
 
+func anyPlace(rng *rand.Rand, topics []*ledgerTopic) ledgerPlace {
+	t := topics[rng.IntN(len(topics))]
+	return ledgerPlace{t, rng.Int32N(t.partitions)}
+}
+
 func (h *simHistory) wait(rng *rand.Rand) bool {
 	d := oneOf(rng, 3*time.Second, 8*time.Second, 20*time.Second, 45*time.Second)
 	h.say("%v pass", d)

@@ -27,9 +27,6 @@ import (
 // A seed fixes the random choices of the test, but not the order of goroutines, so repeat a failed seed with -count.
 // With -artifacts, a failure saves the whole log.
 
-// historyVolumes is the final number of volumes, and the number of partitions of each internal topic.
-const historyVolumes = 6
-
 var historySettings = []string{
 	"store.delete.delay.ms=10000", "log.retention.check.interval.ms=15000", "log.segment.delete.delay.ms=1000",
 	"log.cleaner.dedupe.buffer.size=1048576", "log.free.disk.min.bytes=1",
@@ -39,26 +36,6 @@ var historySettings = []string{
 var sharedSettings = []string{
 	"listeners=PLAINTEXT://HOST:9092,SPARE://HOST:9094", "allow.everyone.if.no.acl.found=true",
 	"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-}
-
-// eventTally counts events by name.
-type eventTally struct {
-	mu     sync.Mutex
-	counts map[string]int
-}
-
-func newTally() *eventTally { return &eventTally{counts: map[string]int{}} }
-
-func (x *eventTally) add(name string, n int) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.counts[name] += n
-}
-
-func (x *eventTally) raise(name string, n int) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.counts[name] = max(x.counts[name], n)
 }
 
 type volumeHistory struct {

@@ -13,33 +13,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/base/longtest"
 	"ottla/internal/base/timing"
 	"ottla/internal/cluster/member"
-	"ottla/internal/cluster/objects"
 	"ottla/internal/protocol/batch"
 )
 
 // This file has the faults of a volumeHistory that leave a broker half alive or different from the others, and those
 // of the store. The cluster must serve again within failoverMax, and its volumes must then stay where they are.
-
-const (
-	// overdueMax is how long into an outage of the store a record may be acknowledged. It allows for a writer's pause.
-	overdueMax, hastyPause = 4 * time.Second, 300 * time.Millisecond
-	// archiveReadMin is the length from which a read of the store can only be that of the archive's consumer.
-	archiveReadMin = 200_000
-	// repairMax is how long after the damage a repaired volume must serve. It allows for the pause between attempts.
-	repairMax = 8 * time.Minute
-)
-
-// steadyTime is how long no volume may move. In the long form, it exceeds the minute for which the controller remembers
-// a failure.
-var steadyTime = longtest.Or(12*time.Second, 72*time.Second)
-
-var (
-	errStoreFails = errors.New("status 500 (injected)")
-	errForbidden  = fmt.Errorf("%w: status 403 (injected)", objects.ErrRefused)
-)
 
 // lastingFault is injected into a balanced cluster.
 type lastingFault struct {
@@ -108,9 +88,6 @@ func (h *volumeHistory) endureAt(f lastingFault, victim int32) {
 	h.endFaults()
 }
 
-// steadyProbeMax allows a probe to find a new route, also by way of a broker that no longer serves.
-const steadyProbeMax = 10 * time.Second
-
 // probeWithin requires that all partitions and coordinators serve within limit.
 func (h *volumeHistory) probeWithin(what string, limit time.Duration) {
 	var probing sync.WaitGroup
@@ -125,8 +102,6 @@ func (h *volumeHistory) controller() int32 {
 	defer k.close()
 	return k.locate(toController())
 }
-
-type placement struct{ leader, epoch int32 }
 
 // placementAt returns a broker's view of the topic that has a partition in each volume.
 func (h *volumeHistory) placementAt(id int32) (all []placement) {

@@ -15,13 +15,6 @@ import (
 
 // This file has the clients that run throughout a volumeHistory.
 
-// abandonedTimeout is the timeout of the transactions that their clients leave open.
-const abandonedTimeout = 5 * time.Second
-
-func upTo(rng *rand.Rand, limit time.Duration) time.Duration {
-	return time.Duration(rng.Int64N(int64(limit)))
-}
-
 func (h *volumeHistory) startLoad(ctx context.Context) {
 	for i := range 2 {
 		writer, app := h.client(), h.transactional(fmt.Sprint("app-", h.rng.Uint32()), i+1)
@@ -48,11 +41,6 @@ func (h *volumeHistory) repeat(ctx context.Context, what string, pauseMax time.D
 			h.report(what, do(rng))
 		}
 	})
-}
-
-func anyPlace(rng *rand.Rand, topics []*ledgerTopic) ledgerPlace {
-	t := topics[rng.IntN(len(topics))]
-	return ledgerPlace{t, rng.Int32N(t.partitions)}
 }
 
 // writeSome pipelines up to five batches, and sometimes repeats them later as if the responses were lost.

@@ -2,41 +2,16 @@ package sim
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"ottla/internal/cluster/objects"
-	"ottla/internal/cluster/volume"
 )
 
 // This file checks that the cluster of a volumeHistory serves, and that its volumes are balanced.
-
-const (
-	// recoveryMax is how soon after the end of a fault every partition and coordinator must serve.
-	recoveryMax = 15 * time.Second
-	// failoverMax is how soon the volumes of a broker that remains out of service must be served by others.
-	failoverMax = 30 * time.Second
-	// bystanderMax is how long a probe may take while another broker fails. bystanderPause is the time between two.
-	bystanderMax, bystanderPause = time.Second, 3 * time.Second
-	// balanceMax is how long splits and handovers may take after the last fault.
-	balanceMax = 90 * time.Second
-)
-
-// volumeProbe uses one partition or coordinator.
-type volumeProbe struct {
-	k      *ledgerClient
-	to     simRoute
-	use    func() error
-	writes bool
-	owner  int32 // set by isolate
-}
 
 func (h *volumeHistory) addProbe(k *ledgerClient, to simRoute, writes bool, use func() error) {
 	k.timeout = 3 * time.Second
@@ -59,25 +34,6 @@ func (h *volumeHistory) createProbes() {
 		for i := range t.partitions {
 			k, p := h.client(), ledgerPlace{t, i}
 			h.addProbe(k, p.route(), false, func() error { _, err := k.request(p.route(), earliestRequest(p)); return err })
-		}
-	}
-}
-
-// within returns an error unless the probe succeeds within limit. It retries for as long as patience.
-func (p volumeProbe) within(patience, limit time.Duration) error {
-	started := time.Now()
-	p.k.patience = patience
-	if err := p.use(); err != nil || time.Since(started) <= limit {
-		return err
-	}
-	return fmt.Errorf("%v is served only after %v", p.to, time.Since(started))
-}
-
-// awaitMove waits until a broker other than p.owner serves the probe.
-func (p volumeProbe) awaitMove() error {
-	for deadline := time.Now().Add(failoverMax); ; elapse(2 * time.Second) {
-		if err := p.within(time.Until(deadline), time.Until(deadline)); err != nil || p.k.routes[p.to] != p.owner {
-			return err
 		}
 	}
 }
@@ -120,36 +76,6 @@ func (h *volumeHistory) leadersAt(k *ledgerClient, id int32) (leaders []int32, e
 		h.epochs[p.Partition] = max(h.epochs[p.Partition], p.LeaderEpoch)
 	}
 	return leaders, err
-}
-
-// grownTo returns nil if all splits are complete.
-func grownTo(store objects.Store, volumes uint32) error {
-	for n := range volumes {
-		if last, err := volume.LastOf(context.Background(), store, n); err != nil || last.Modulus != volumes || last.Vacant {
-			return errors.Join(err, fmt.Errorf("volume %d of %d: %+v", n, volumes, last))
-		}
-	}
-	return nil
-}
-
-// checkBalance takes the owner of each volume.
-func checkBalance(brokers, owners []int32) error {
-	counts := map[int32]int{}
-	for _, id := range slices.Concat(brokers, owners) {
-		counts[id]++
-	}
-	if sorted := slices.Sorted(maps.Values(counts)); sorted[len(sorted)-1]-sorted[0] > 1 {
-		return fmt.Errorf("the volumes have the owners %v", owners)
-	}
-	// Equal numbers are not final: once no broker rests, the controller also separates neighbouring volumes. owners may
-	// start with any volume.
-	for first := range owners {
-		rotated, k := slices.Concat(owners[first:], owners[:first]), min(len(brokers), len(owners))
-		if slices.Equal(rotated[k:], rotated[:len(rotated)-k]) {
-			return nil
-		}
-	}
-	return fmt.Errorf("the volumes are not in stripes: %v", owners)
 }
 
 // longestRest returns how long a broker may receive no volumes. That doubles each time that it is unfit or fails.

@@ -17,13 +17,6 @@ import (
 
 // This file has the faults of a volumeHistory in which the store accepts small objects, but no large ones.
 
-const (
-	// A commit with a record of largeRecordBytes exceeds sizeLimit. Heartbeats, fences and most other commits do not.
-	largeRecordBytes, sizeLimit = 40_000, 30_000
-	// limitTime is how long the store limits sizes. It covers the lazy commit of a large record, and two takeovers.
-	limitTime = 45 * time.Second
-)
-
 // sizeFaults affect all brokers alike, so no volume may move.
 var sizeFaults = []lastingFault{
 	sizeFault("full bucket", func(h *volumeHistory) { h.limitSize(everyBroker, sizeLimit, errForbidden) }),
@@ -38,8 +31,6 @@ var sizeFaultOfOne = lastingFault{"size limit of one broker", (*volumeHistory).l
 func sizeFault(name string, start func(*volumeHistory)) lastingFault {
 	return lastingFault{name, untilEnd(func(h *volumeHistory, victim int32) { h.outlastLimit(victim, start) }), false}
 }
-
-func isUpload(r storeRequest) bool { return r.op == "create" || r.op == "put" }
 
 // limitSize fails the uploads of more than limit bytes.
 func (h *volumeHistory) limitSize(id int32, limit int, err error) {
