@@ -154,6 +154,7 @@ func (l *ledger) checkErasedKeys(p ledgerPlace, x *consumed, present map[*ledger
 
 // observePresent makes a record that was read at rest as binding as an acknowledged one.
 func (l *ledger) observePresent(r *ledgerRecord, offset int64, now time.Time) {
+	r.seen = now
 	if r.offset != offset || r.excused {
 		r.offset, r.stored, r.excused = offset, now, false
 	}
@@ -176,10 +177,12 @@ func (l *ledger) observeAbsent(r *ledgerRecord, x *consumed, atRest bool, now ti
 	if reason == byRetention && r.offset >= x.start && r.offset < x.end && !r.place.topic.compacts {
 		reason = "" // Retention moves the start of the log.
 	}
+	// This audit may just have found another record of the same transaction, and so that it has committed.
+	held := r.heldAt(x.began) || (atRest && r.stored.Before(x.began) && r.heldAt(l.now()))
 	switch {
-	case r.heldAt(x.began) && reason == "":
+	case held && reason == "":
 		return ruleVanishes.broken("%v is lost; the log has the offsets from %d to %d", r, x.start, x.end)
-	case r.heldAt(x.began) && (atRest || reason != byRequest):
+	case held && (atRest || reason != byRequest):
 		r.gone = now
 		if reason == byRetention {
 			l.expired++
@@ -225,9 +228,10 @@ func (l *ledger) compareCopy(p ledgerPlace, x *consumed, asOf time.Time) error {
 		return err
 	}
 	now := l.now()
+	// A transaction that was open at that time also held back the readers of the primary.
+	heldBack := x.stable < x.end && l.mayHaveBeenOpen(p, x.stable, asOf)
 	for _, r := range p.topic.records {
-		// A transaction that was open at that time also held back the readers of the primary.
-		withheld := x.stable < x.end && r.offset >= x.stable && r.offset < x.end
+		withheld := heldBack && r.offset >= x.stable && r.offset < x.end
 		if r.place != p || present[r] || withheld || !r.heldAt(asOf) {
 			continue
 		}
@@ -238,4 +242,18 @@ func (l *ledger) compareCopy(p ledgerPlace, x *consumed, asOf time.Time) error {
 		}
 	}
 	return l.checkErasedKeys(p, x, present, asOf)
+}
+
+// mayHaveBeenOpen reports whether a transaction that starts at or before an offset may have lacked its marker at the
+// given time. A marker follows the client's result after any delay, but before the next audit at rest ends.
+func (l *ledger) mayHaveBeenOpen(p ledgerPlace, offset int64, at time.Time) bool {
+	var settled time.Time
+	for _, t := range l.settled {
+		if t.Before(at) {
+			settled = t
+		}
+	}
+	return slices.ContainsFunc(p.topic.records, func(r *ledgerRecord) bool {
+		return r.place == p && r.offset <= offset && r.txn != nil && (r.txn.ended.IsZero() || r.txn.ended.After(settled))
+	})
 }

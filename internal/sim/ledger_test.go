@@ -75,8 +75,9 @@ type ledger struct {
 	records []*ledgerRecord // by their numbers
 	values  []*ledgerValue
 	changes []*ledgerChange
-	rewound time.Time // when the primary, or a topic, last returned to a copy
 	queues  []*ledgerQueue
+	settled []time.Time // the end of each audit at rest
+	rewound time.Time   // when the primary, or a topic, last returned to a copy
 	// disrupted is the last event that may cost a running producer its state, such as a deletion or a reported loss.
 	disrupted          time.Time
 	compacted, expired int // how many records an audit has found removed for these reasons
@@ -216,6 +217,7 @@ type ledgerRecord struct {
 	gone time.Time
 	// keptUntil is set if the record was surely stored until the operator's request that removed it.
 	keptUntil time.Time
+	seen      time.Time // when an audit at rest last read it, unless the topic has returned to a copy since
 }
 
 func (r *ledgerRecord) mark() string {
@@ -302,6 +304,7 @@ func (l *ledger) settle(topics []*ledgerTopic) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.now()
+	l.settled = append(l.settled, now)
 	for _, change := range l.changes {
 		if change.fate == fateUnknown && change.ended.IsZero() {
 			change.ended = now

@@ -74,7 +74,8 @@ type ledgerRemoval struct {
 func (x *ledgerRemoval) mayCover(r *ledgerRecord) bool {
 	inRange := x.partition == allPartitions || (x.partition == r.place.index && r.offset < x.below)
 	inTime := x.closed.IsZero() || r.created.Before(x.closed)
-	return x.mayTakeEffect() && inRange && inTime
+	survived := x.fate == fateUnknown && r.seen.After(x.sent)
+	return x.mayTakeEffect() && inRange && inTime && !survived
 }
 
 // createTopic enters a request to create a topic.
@@ -245,7 +246,8 @@ func (r *ledgerRecord) removable(by time.Time) string {
 // mayPrecede reports whether other may be a later, committed record of the same key.
 func (r *ledgerRecord) mayPrecede(other *ledgerRecord) bool {
 	committed := other.state() == fateCommitted || other.state() == fateUnknown
-	later := other.offset < 0 || other.offset > r.offset
+	goneBefore := !other.gone.IsZero() && other.gone.Before(r.created)
+	later := (other.offset < 0 || other.offset > r.offset) && !goneBefore
 	return other != r && other.place == r.place && other.key == r.key && committed && later
 }
 
