@@ -91,8 +91,8 @@ func TestSearchShortensFailure(t *testing.T) {
 func TestSearchContinuesAfterPanic(t *testing.T) {
 	s, reports := searchWithDefect(t, "panic", 3, workerPatience, 0)
 	requireTexts(t, reports, "seed 1 ends its process", "seed 3 ends its process", "BUG: on purpose", "the operator pulls")
-	if s.passed != 1 || s.failures != 2 || s.processor == 0 || s.memoryBytes == 0 {
-		t.Errorf("%d passed and %d failed, in %v and %d bytes", s.passed, s.failures, s.processor, s.memoryBytes)
+	if s.passed != 1 || len(s.failures) != 2 || s.processor == 0 || s.memoryBytes == 0 {
+		t.Errorf("%d passed and %d failed, in %v and %d bytes", s.passed, len(s.failures), s.processor, s.memoryBytes)
 	}
 	saved, err := os.ReadFile(filepath.Join(s.logs, "seed-3.log"))
 	if err != nil {

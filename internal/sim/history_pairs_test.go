@@ -58,6 +58,9 @@ func (c pairCounts) add(acted []string) {
 	}
 }
 
+// pairsListedMax is how many pairs an error lists. The table shows all.
+const pairsListedMax = 10
+
 // check requires that exactly the possible pairs have met.
 func (c pairCounts) check() error {
 	var errs []error
@@ -68,6 +71,9 @@ func (c pairCounts) check() error {
 		case c[pair] > 0 && reason != "":
 			errs = append(errs, fmt.Errorf("%v met, although they are listed as impossible: %s", pair, reason))
 		}
+	}
+	if more := len(errs) - pairsListedMax; more > 0 {
+		errs = append(errs[:pairsListedMax], fmt.Errorf("and %d more pairs", more))
 	}
 	return errors.Join(errs...)
 }
@@ -123,8 +129,9 @@ func TestConflictsHaveReasons(t *testing.T) {
 
 // TestPairsAreDrawn finds without a search that the seeds rarely or never switch on two features together.
 func TestPairsAreDrawn(t *testing.T) {
+	const seeds = 1000
 	drawn := pairCounts{}
-	for seed := range uint64(500) {
+	for seed := range uint64(seeds) {
 		plan := &historyPlan{seed: seed}
 		plan.drawFeatures()
 		drawn.add(slices.DeleteFunc(pairedFeatures(), func(name string) bool { return !plan.has(name) }))
@@ -132,6 +139,7 @@ func TestPairsAreDrawn(t *testing.T) {
 	if err := drawn.check(); err != nil {
 		t.Fatalf("%v\n%v", err, drawn)
 	}
+	t.Logf("in how many of %d seeds each pair is drawn:\n%v", seeds, drawn)
 	missing := featurePair{"cluster", "crashes"}
 	delete(drawn, missing)
 	if err := drawn.check(); err == nil || err.Error() != missing.String()+" never met" {

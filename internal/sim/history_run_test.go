@@ -139,10 +139,13 @@ func (h *simHistory) outcome(failed bool) historyOutcome {
 	return o
 }
 
-// String returns the story of a failure. test/rules reads the last line.
-func (o historyOutcome) String() string {
-	return fmt.Sprintf("%s\nseed %d %s: %s", strings.Join(o.story, "\n"), o.Seed, o.Failure, o.Detail)
+// verdict is the line that test/rules reads.
+func (o historyOutcome) verdict() string {
+	return fmt.Sprintf("seed %d %s: %s", o.Seed, o.Failure, o.Detail)
 }
+
+// String returns the story of a failure.
+func (o historyOutcome) String() string { return strings.Join(o.story, "\n") + "\n" + o.verdict() }
 
 func settingFromEnv(t *testing.T) historySetting {
 	s := historySetting{

@@ -45,15 +45,18 @@ func TestSearch(t *testing.T) {
 	}
 	running.Wait()
 	t.Logf("how many histories each pair of features met in:\n%v", s.pairs)
-	t.Logf("seeds %d to %d: %d histories passed and %d failed, in %v of processor time; a worker took at most %d MiB",
-		first, s.next-1, s.passed, s.failures, s.processor.Round(time.Second), s.memoryBytes>>20)
 	// A restricted search excludes pairs, and one that has given up has not had the time to reach them.
 	restricted := !slices.Equal(s.setting.environment(), historySetting{}.environment())
-	if !restricted && s.failures < searchFailuresMax {
+	if !restricted && len(s.failures) < searchFailuresMax {
 		if err := s.pairs.check(); err != nil {
 			t.Error(err)
 		}
 	}
+	for _, verdict := range s.failures {
+		t.Log(verdict)
+	}
+	t.Logf("seeds %d to %d: %d histories passed and %d failed, in %v of processor time; a worker took at most %d MiB",
+		first, s.next-1, s.passed, len(s.failures), s.processor.Round(time.Second), s.memoryBytes>>20)
 }
 
 // historySearch hands out seeds to workers, and sums up their results.
@@ -64,12 +67,13 @@ type historySearch struct {
 	logs                 string // the directory for the output of failures
 	fail                 func(...any)
 
-	mu               sync.Mutex
-	next             uint64
-	passed, failures int
-	pairs            pairCounts
-	processor        time.Duration // without that of shortening
-	memoryBytes      uint64
+	mu          sync.Mutex
+	next        uint64
+	passed      int
+	failures    []string // their verdicts
+	pairs       pairCounts
+	processor   time.Duration // without that of shortening
+	memoryBytes uint64
 }
 
 // work runs one worker after the other.
@@ -85,7 +89,7 @@ func (s *historySearch) work(ctx context.Context) {
 func (s *historySearch) nextJob() (job workerJob, more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.failures >= searchFailuresMax || time.Now().After(s.end) {
+	if len(s.failures) >= searchFailuresMax || time.Now().After(s.end) {
 		return workerJob{}, false
 	}
 	job = workerJob{setting: s.setting, first: s.next, count: seedsPerWorker, patience: s.patience}
@@ -121,18 +125,18 @@ func (s *historySearch) add(r *workerResult) int {
 	}
 	s.passed += len(r.passed)
 	if r.failed != nil {
-		s.failures++
+		s.failures = append(s.failures, r.failed.verdict())
 	}
 	s.processor += r.processor
 	s.memoryBytes = max(s.memoryBytes, r.memoryBytes)
-	return s.failures
+	return len(s.failures)
 }
 
 // report saves the output of a failure before it spends time on a shorter story.
 func (s *historySearch) report(ctx context.Context, r *workerResult) error {
 	o := *r.failed
 	plan, file := planHistory(o.Seed, s.setting), filepath.Join(s.logs, fmt.Sprintf("seed-%d.log", o.Seed))
-	s.fail(fmt.Sprintf("seed %d %s: %s\nits output: %s\nto repeat it: %s", o.Seed, o.Failure, o.Detail, file, plan.command()))
+	s.fail(fmt.Sprintf("%s\nits output: %s\nto repeat it: %s", o.verdict(), file, plan.command()))
 	if err := os.MkdirAll(s.logs, 0o755); err != nil {
 		return err
 	}

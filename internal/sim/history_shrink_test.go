@@ -26,8 +26,9 @@ type shrinker struct {
 	plan    *historyPlan // the shortest so far
 	outcome historyOutcome
 	// run returns nil if the plan passes.
-	run func(*historyPlan) (*historyOutcome, error)
-	err error // of run; it ends the search
+	run      func(*historyPlan) (*historyOutcome, error)
+	err      error // of run; it ends the search
+	attempts int   // for each candidate
 }
 
 // shortStory runs shorter plans in workers for at most the given time, and describes the shortest that has failed.
@@ -54,14 +55,18 @@ func shortStory(ctx context.Context, plan *historyPlan, outcome historyOutcome, 
 	return fmt.Sprintf("%s\n%v\n%v\nto repeat it: %s", title, s.plan, s.outcome, s.plan.command())
 }
 
+// shrink starts with one attempt for each candidate, because most pass, and the first are the longest.
 func (s *shrinker) shrink() {
-	for before := (*historyPlan)(nil); before != s.plan && s.err == nil; {
-		before = s.plan
+	for s.attempts = 1; s.err == nil; s.attempts = shrinkAttempts {
+		before := s.plan
 		if len(s.outcome.Taken) > 0 && len(s.outcome.Taken) < len(s.plan.steps) {
 			s.tryKeeping(s.outcome.Taken)
 		}
 		s.dropFeatures()
 		s.dropSteps()
+		if s.plan == before && s.attempts == shrinkAttempts {
+			return
+		}
 	}
 }
 
@@ -102,7 +107,7 @@ func (s *shrinker) tryKeeping(numbers []int) bool {
 // try reports whether the plan of the setting has failed in the same way, and so has become the shortest.
 func (s *shrinker) try(setting historySetting) bool {
 	plan := planHistory(s.plan.seed, setting)
-	for attempt := 0; attempt < shrinkAttempts && s.err == nil; attempt++ {
+	for attempt := 0; attempt < s.attempts && s.err == nil; attempt++ {
 		var outcome *historyOutcome
 		outcome, s.err = s.run(plan)
 		if outcome != nil && outcome.Failure == s.outcome.Failure {
