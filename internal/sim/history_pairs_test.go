@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // conflictReasons has the reason for each of historyFeature.conflicts: the feature, and the one that it lists.
@@ -56,6 +57,39 @@ func (c pairCounts) add(acted []string) {
 	for _, pair := range pairsOf(acted) {
 		c[pair]++
 	}
+}
+
+// missing returns the possible pairs that have not met.
+func (c pairCounts) missing() []featurePair {
+	return slices.DeleteFunc(pairsOf(pairedFeatures()), func(p featurePair) bool {
+		return c[p] > 0 || p.whyImpossible() != ""
+	})
+}
+
+// drawnFeatures returns the names of the features that an unrestricted seed switches on.
+func drawnFeatures(seed uint64) (names []string) {
+	plan := &historyPlan{seed: seed}
+	plan.drawFeatures()
+	for _, f := range plan.features {
+		names = append(names, f.name)
+	}
+	return names
+}
+
+// pairSeedsMax is the number of consecutive seeds within which each possible pair must be drawn.
+const pairSeedsMax = 20_000
+
+// seedThatDraws returns the first seed from the given one that draws one of the pairs.
+func seedThatDraws(pairs []featurePair, from uint64) (seed uint64, found bool) {
+	for seed = from; seed < from+pairSeedsMax && len(pairs) > 0; seed++ {
+		on := drawnFeatures(seed)
+		for _, p := range pairs {
+			if slices.Contains(on, p[0]) && slices.Contains(on, p[1]) {
+				return seed, true
+			}
+		}
+	}
+	return 0, false
 }
 
 // pairsListedMax is how many pairs an error lists. The table shows all.
@@ -127,22 +161,42 @@ func TestConflictsHaveReasons(t *testing.T) {
 	}
 }
 
-// TestPairsAreDrawn finds without a search that the seeds rarely or never switch on two features together.
+// TestPairsAreDrawn finds without a search that the seeds hardly ever switch on two features together.
 func TestPairsAreDrawn(t *testing.T) {
 	const seeds = 1000
 	drawn := pairCounts{}
 	for seed := range uint64(seeds) {
-		plan := &historyPlan{seed: seed}
-		plan.drawFeatures()
-		drawn.add(slices.DeleteFunc(pairedFeatures(), func(name string) bool { return !plan.has(name) }))
-	}
-	if err := drawn.check(); err != nil {
-		t.Fatalf("%v\n%v", err, drawn)
+		drawn.add(drawnFeatures(seed))
 	}
 	t.Logf("in how many of %d seeds each pair is drawn:\n%v", seeds, drawn)
+	for _, pair := range drawn.missing() {
+		if seed, found := seedThatDraws([]featurePair{pair}, seeds); found {
+			drawn.add(drawnFeatures(seed))
+		}
+	}
+	if err := drawn.check(); err != nil {
+		t.Fatal(err)
+	}
 	missing := featurePair{"cluster", "crashes"}
 	delete(drawn, missing)
 	if err := drawn.check(); err == nil || err.Error() != missing.String()+" never met" {
 		t.Errorf("without %v, the check returns %v", missing, err)
+	}
+}
+
+func TestSearchAimsAtMissingPairs(t *testing.T) {
+	s := &historySearch{aimFrom: time.Now().Add(time.Hour), end: time.Now().Add(time.Hour), pairs: pairCounts{}}
+	s.pairs.add(pairedFeatures())
+	delete(s.pairs, featurePair{"cluster", "crashes"})
+	if job, _ := s.nextJob(); job.first != 0 || job.count != seedsPerWorker {
+		t.Errorf("the search starts with %d seeds from %d", job.count, job.first)
+	}
+	s.aimFrom = time.Now().Add(-time.Hour)
+	for range 5 {
+		job, _ := s.nextJob()
+		plan := planHistory(job.first, job.setting)
+		if !plan.has("cluster") || !plan.has("crashes") || s.next != job.first+1 {
+			t.Errorf("the search aims at %v, and continues with seed %d", plan, s.next)
+		}
 	}
 }

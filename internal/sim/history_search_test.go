@@ -37,6 +37,11 @@ func TestSearch(t *testing.T) {
 		patience: workerPatience, shrinkTime: durationFromEnv(t, "SHRINK", searchShrinkTime),
 		logs: logs, fail: t.Error, pairs: pairCounts{},
 	}
+	restricted := !slices.Equal(s.setting.environment(), historySetting{}.environment())
+	s.aimFrom = s.end
+	if !restricted {
+		s.aimFrom = s.end.Add(-duration / 4)
+	}
 	first, workers := s.next, runtime.GOMAXPROCS(0)
 	t.Logf("searching for %v with %d workers, from SEED=%d", duration, workers, first)
 	var running sync.WaitGroup
@@ -46,7 +51,6 @@ func TestSearch(t *testing.T) {
 	running.Wait()
 	t.Logf("how many histories each pair of features met in:\n%v", s.pairs)
 	// A restricted search excludes pairs, and one that has given up has not had the time to reach them.
-	restricted := !slices.Equal(s.setting.environment(), historySetting{}.environment())
 	if !restricted && len(s.failures) < searchFailuresMax {
 		if err := s.pairs.check(); err != nil {
 			t.Error(err)
@@ -55,7 +59,7 @@ func TestSearch(t *testing.T) {
 	for _, verdict := range s.failures {
 		t.Log(verdict)
 	}
-	t.Logf("seeds %d to %d: %d histories passed and %d failed, in %v of processor time; a worker took at most %d MiB",
+	t.Logf("of seeds %d to %d, %d histories passed and %d failed, in %v of processor time and at most %d MiB",
 		first, s.next-1, s.passed, len(s.failures), s.processor.Round(time.Second), s.memoryBytes>>20)
 }
 
@@ -63,6 +67,7 @@ func TestSearch(t *testing.T) {
 type historySearch struct {
 	setting              historySetting
 	end                  time.Time
+	aimFrom              time.Time // from then on, seeds are skipped unless they draw a pair that has not met
 	patience, shrinkTime time.Duration
 	logs                 string // the directory for the output of failures
 	fail                 func(...any)
@@ -93,7 +98,12 @@ func (s *historySearch) nextJob() (job workerJob, more bool) {
 		return workerJob{}, false
 	}
 	job = workerJob{setting: s.setting, first: s.next, count: seedsPerWorker, patience: s.patience}
-	s.next += seedsPerWorker
+	if time.Now().After(s.aimFrom) {
+		if seed, found := seedThatDraws(s.pairs.missing(), s.next); found {
+			job.first, job.count = seed, 1
+		}
+	}
+	s.next = job.first + job.count
 	return job, true
 }
 
