@@ -52,7 +52,7 @@ func init() {
 
 // TestQueueHistories has workers compete for jobs while the cluster grows under faults, and the operator resets them.
 func TestQueueHistories(t *testing.T) {
-	features := []string{"queues", "dead letters", "resets", "cluster", "growth"}
+	features := []string{"queues", "dead letters", "resets", "cluster", "growth", "drains", "replacements"}
 	features = append(features, lossFreeFaults...)
 	total := runSetting(t, historySetting{always: features, only: true, steps: 30}, 1, 30)
 	requireEvents(t, total, "step: queues: work")
@@ -154,8 +154,8 @@ func (h *simHistory) enqueueJobs(rng *rand.Rand) bool {
 	return true
 }
 
-// workOnJobs lets a worker fetch a few times, mostly after new jobs have arrived. It accepts, releases and rejects them,
-// and may keep the last ones locked.
+// workOnJobs lets a worker fetch a few times, mostly after new jobs have arrived. It accepts, releases and rejects
+// them, and may keep the last ones locked.
 func (h *simHistory) workOnJobs(rng *rand.Rand) bool {
 	if !h.exists(h.queue.jobs.topic) || !h.configureQueue() {
 		return false
@@ -173,6 +173,9 @@ func (h *simHistory) workOnJobs(rng *rand.Rand) bool {
 	h.say("worker %d works on %v", number, p)
 	if err == nil {
 		err = q.join()
+		if !h.faulty {
+			h.report("a worker", q.jobs.blameLast(err))
+		}
 	}
 	if err != nil {
 		h.say("worker %d cannot start: %v", number, err)

@@ -151,7 +151,7 @@ func (q *ledgerQueue) states(r *ledgerRecord, offset int64, asOf time.Time) jobS
 	return states
 }
 
-// blame returns the rule for a job that is in the given state, although it must not be. A refusal may have put it there.
+// blame returns the rule for a job that must not be in the given state. A refusal may have put it there.
 func (q *ledgerQueue) blame(r *ledgerRecord, offset int64, state jobStates, otherwise ledgerRule) ledgerRule {
 	for _, m := range slices.Backward(q.moves) {
 		if !m.covers(r.place.index) {
@@ -165,6 +165,16 @@ func (q *ledgerQueue) blame(r *ledgerRecord, offset int64, state jobStates, othe
 		}
 	}
 	return otherwise
+}
+
+// blameLast attributes a failure without a fault to the last reset or deletion, if that was refused.
+func (q *ledgerQueue) blameLast(err error) error {
+	q.l.mu.Lock()
+	defer q.l.mu.Unlock()
+	if err != nil && len(q.moves) > 0 && q.moves[len(q.moves)-1].fate == fateRefused {
+		return ruleRefusal.broken("group %s is blocked after a refused reset or deletion: %v", q.group, err)
+	}
+	return err
 }
 
 // fetched enters the success of a fetch that was sent at the given time. The partition then has a start offset.

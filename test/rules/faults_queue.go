@@ -4,7 +4,8 @@ import "ottla/test/patched"
 
 // unknownAsRefusal makes the commands of groups report a change that is still pending as a plain failure.
 var unknownAsRefusal = patched.Patch{
-	File: "cli/inflight.go", Old: "f.changes.Load() == 0 || !query.IsUnknown(err)", New: "OLD || OFF",
+	File: "cli/group.go", Old: "return f.reach.inflight.markUnknown(f.explain(err))",
+	New: "if OFF && errors.Is(err, kerr.CoordinatorNotAvailable) { return f.explain(err) }; OLD",
 }
 
 func init() {
