@@ -260,6 +260,19 @@ func (m *Manager) holdOf(key string) obstacle {
 	return obstacle{cmp.Or(h.obstacle.reason, unchecked), h.obstacle.lasting || time.Since(h.oldest.taken) >= holdMax}
 }
 
+// withoutAwaited returns the stored offsets, except the starts of logs that stand in for offsets which are held back. The
+// released offsets lack these, but a group that lost them would skip its input after a switch.
+func (t topicOffsets) withoutAwaited() map[groupPartition]migrate.Offset {
+	stored := maps.Clone(t.stored)
+	maps.DeleteFunc(stored, func(key groupPartition, here migrate.Offset) bool {
+		_, isReleased := t.released.values[key]
+		_, isAwaited := t.latest.values[key]
+		atStart := key.index < len(t.logs) && here.Offset <= t.logs[key.index].Start
+		return isAwaited && !isReleased && here.Copied && atStart
+	})
+	return stored
+}
+
 // addHeld marks the groups whose latest offsets for a topic are not those that it has, or is about to get.
 func (plan offsetsPlan) addHeld(c topicCopy, t topicOffsets, why obstacle) {
 	for key, s := range t.latest.values {

@@ -259,3 +259,31 @@ func TestHoldbackDropsGoalsOfRestoredSource(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupKeepsStartOfLogWhileOffsetsAreHeld(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.startStandby("mail.*")
+		f.pass(twoRounds)
+		f.withoutMarker()
+		f.output("mail2")
+		f.commit("new", "mail", 7)
+		f.pass(holdMax + twoRounds)
+		for range 3 {
+			f.equal("map[new mail:0]", f.committed())
+			f.pass(followPauseMin)
+		}
+	})
+}
+
+func TestOffsetsOfTopicThatIsCopiedAgainAreNotVerified(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.commit("g", "mail", 4)
+		f.startStandby("mail.*")
+		f.pass(twoRounds)
+		f.withoutMarker()
+		f.output("mail2")
+		f.must(f.catalog.DeleteTopic("mail"))
+		f.pass(twoRounds)
+		f.equal("true", f.localStatus().Standbys[0].Verified[migrate.OfOffsets].IsZero())
+	})
+}

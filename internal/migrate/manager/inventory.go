@@ -226,6 +226,10 @@ func (m *Manager) setCompleteUntil(s *migrate.Standby, cs copies) {
 	until := s.Listed
 	for _, c := range cs {
 		until = earlier(until, m.completeUntil(c))
+		// An earlier time says nothing about this copy, whose topic may have had offsets by then.
+		if s.Verified[migrate.OfOffsets].Before(c.Started) {
+			delete(s.Verified, migrate.OfOffsets)
+		}
 	}
 	s.CompleteUntil = time.Time{}
 	delete(s.Verified, migrate.OfRecords)

@@ -233,7 +233,7 @@ func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offset
 		t.stored = indexRuns(runs[c.Name], func(o migrate.Offset) migrate.Offset { return o })
 		m.track(c.ID, func(tracked *tracker) { t.latest, t.released = tracked.offsets, tracked.released })
 		if c.Standby {
-			plan.addTopic(c.Name, t.released, t.stored, t.logs)
+			plan.addTopic(c.Name, t.released, t.withoutAwaited(), t.logs)
 			plan.addHeld(c, t, m.holdOf(c.Source))
 		} else {
 			plan.addTopic(c.Name, t.latest, t.stored, t.logs)
