@@ -79,6 +79,37 @@ func (c *simCluster) dial(ctx context.Context, _, address string) (net.Conn, err
 	}
 }
 
+// sourceLink is the way from a cluster to the sources of its copies. It is guarded by simCluster.mu.
+type sourceLink struct {
+	cut   bool
+	conns []net.Conn
+}
+
+// cutSources ends the connections of a cluster to other clusters and refuses new ones, or allows them again.
+func (c *simCluster) cutSources(cut bool) {
+	var conns []net.Conn
+	c.update(func() { conns, c.sources.conns, c.sources.cut = c.sources.conns, nil, cut })
+	for _, conn := range conns {
+		_ = conn.Close()
+	}
+}
+
+// dialSource implements node.Options.DialSource.
+func (c *simCluster) dialSource(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := c.dial(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.sources.cut {
+		_ = conn.Close()
+		return nil, syscall.EHOSTUNREACH
+	}
+	c.sources.conns = append(c.sources.conns, conn)
+	return conn, nil
+}
+
 // acceptedConn is the broker's end of a client's connection. It holds back all bytes while the broker is frozen.
 type acceptedConn struct {
 	net.Conn

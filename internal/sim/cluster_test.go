@@ -107,6 +107,7 @@ type simCluster struct {
 	observers []func(storeRequest)
 	callHook  func(peerCall) peers.Fault
 	counted   simCounts
+	sources   sourceLink
 	log       []string
 	logBytes  int
 
@@ -260,7 +261,7 @@ func (c *simCluster) start(id int32, settings ...string) {
 	o := node.Options{
 		Config: c.configOf(id, c.o.single, settings), FS: disk.NewFaulty(simDisk{disk.NewUnsynced(local), p}, p.faults), Listen: p.listen,
 		Store: simStore{p}, Peers: simPort{c.peers.Listen(simPeerAddress(id)), p}, Logger: slog.New(slog.NewTextHandler(p, nil)),
-		DialSource: c.dial,
+		DialSource: c.dialSource,
 	}
 	if c.databaseOf(id) != nil {
 		o.Database = simDatabase{p}

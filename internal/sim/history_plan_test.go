@@ -38,6 +38,10 @@ type historyFeature struct {
 	check     func(h *simHistory) // after the audit of the ledger
 	resume    func(h *simHistory) // unless the history has ended
 
+	// leave runs when the primary has gone for good, before another cluster takes its place. It ends the feature's
+	// clients without waiting for responses.
+	leave func(h *simHistory)
+
 	// finish runs after the last rest. close runs also after a failure, and ends the feature's goroutines.
 	finish func(h *simHistory)
 	close  func(h *simHistory)

@@ -59,6 +59,7 @@ type simHistory struct {
 	apps    applications
 
 	databases databases
+	standby   standbySite
 }
 
 // say adds a sentence to the story that a failure prints.

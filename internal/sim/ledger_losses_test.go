@@ -79,6 +79,9 @@ func (l *ledger) rewind(only *ledgerTopic, completeUntil time.Time) {
 			q.rewind(completeUntil)
 		}
 	}
+	if only == nil {
+		l.restored = now
+	}
 	topics := map[*ledgerTopic]bool{}
 	for _, r := range l.records {
 		if only == nil || r.place.topic == only {

@@ -80,7 +80,8 @@ type ledger struct {
 	rewound time.Time   // when the primary, or a topic, last returned to a copy
 	// disrupted is the last event that may cost a running producer its state, such as a deletion or a reported loss.
 	disrupted          time.Time
-	compacted, expired int // how many records an audit has found removed for these reasons
+	restored           time.Time // the last return of everything to an older copy
+	compacted, expired int       // how many records an audit has found removed for these reasons
 }
 
 // now returns a later time at each call. It orders events between which the fake clock has not advanced.

@@ -1,0 +1,365 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"ottla/internal/protocol/migrate"
+)
+
+// The operator keeps a standby as in docs/operate/standby.md.
+//
+//	history_standby_test.go         its start, its outages, and the cures of its omissions
+//	history_standby_claims_test.go  the comparison of its status with the ledger
+//	history_switches_test.go        the switch to it
+
+const (
+	// standbyPatience is how long a standby may take to become complete once nothing hinders it.
+	standbyPatience = 4 * time.Minute
+	// standbyPoll is the pause between two looks at the status, and about that between two rounds of the standby.
+	standbyPoll = 3 * time.Second
+	// sitesMax limits the clusters of a history, which cost time.
+	sitesMax = 4
+)
+
+type standbySite struct {
+	site      *simCluster // nil while there is no standby
+	blind     bool        // it cannot reach the primary
+	staysAway bool        // its outage outlasts a rest
+	began     time.Time   // when it last started to copy the primary from the beginning
+	looked    time.Time   // when the operator last read its status
+	// verified has the last times that it has claimed before any restore of the primary.
+	verified map[migrate.Kind]time.Time
+}
+
+func init() {
+	addFeature(historyFeature{
+		name: "standby", order: 50,
+		start: func(h *simHistory, rng *rand.Rand) { h.startStandby(rng) },
+		steps: []historyStep{
+			{"start a standby", byOperator, 3, (*simHistory).startStandby},
+			{"read the status", byOperator, 3, (*simHistory).readStandbyStatus},
+			{"outage", byOperator, 2, (*simHistory).standbyOutage},
+			{"crash", byFault, 1, (*simHistory).crashStandby},
+			{"finish one topic", byMistake, 1, (*simHistory).finishOneTopic},
+		},
+		watch:     (*simHistory).watchStandby,
+		endFaults: (*simHistory).endStandbyFaults,
+		check:     (*simHistory).awaitStandby,
+		finish:    func(h *simHistory) { h.commitOpenTransactions(); h.awaitStandby() },
+	})
+}
+
+// startStandby gives an empty cluster the settings of the primary.
+func (h *simHistory) startStandby(rng *rand.Rand) bool {
+	if h.standby.site != nil || h.faulty || len(h.sites) >= sitesMax {
+		return false
+	}
+	o := simOptions{brokers: 1, single: true, settings: slices.Clone(h.c.o.settings)}
+	kind := "broker"
+	if !h.c.o.single && rng.IntN(4) == 0 {
+		o.brokers, o.single, o.latency, kind = 2, false, h.c.o.latency, "cluster"
+	}
+	h.say("the operator starts an empty %s in another region", kind)
+	h.standby = standbySite{site: h.newSite(o), began: h.now()}
+	h.standby.site.startBrokers()
+	if h.repeatStandbyStart().code != 0 { // It refuses patterns that match no topic.
+		h.endSite(h.standby.site)
+		h.standby.site = nil
+	}
+	return true
+}
+
+func (h *simHistory) endSite(c *simCluster) {
+	for _, id := range c.ids() {
+		c.kill(id)
+	}
+}
+
+// onStandby runs a command there, and adds it to the story.
+func (h *simHistory) onStandby(args ...string) commandResult {
+	args = append(args, "-b", h.standby.site.bootstrap())
+	return h.tell(simCommand{site: h.standby.site, args: args})
+}
+
+func (h *simHistory) repeatStandbyStart() commandResult {
+	return h.onStandby("migrate", "start", "--from", h.c.bootstrap(), "--topics", ".*", "--standby")
+}
+
+func (s *standbySite) isUp() bool {
+	return s.site != nil && !slices.ContainsFunc(s.site.ids(), func(id int32) bool { return !s.site.isRunning(id) })
+}
+
+// standbyStatus returns the output of `migrate status`, which has one standby. It reports false if there is none.
+func (h *simHistory) standbyStatus() (status migrate.Response, ok bool) {
+	if !h.standby.isUp() || h.t.Failed() {
+		return status, false
+	}
+	h.standby.looked = time.Now()
+	r := h.execute(simCommand{site: h.standby.site, args: []string{"migrate", "status", "-o", "json"}})
+	err := r.decode(&status)
+	if err == nil && len(status.Standbys) != 1 {
+		err = ruleClaim.broken("it lists %d standbys, although nobody has ended the one: %s", len(status.Standbys), r.output())
+	}
+	h.report("the status of the standby", err)
+	return status, err == nil
+}
+
+func (h *simHistory) readStandbyStatus(rng *rand.Rand) bool {
+	if !h.standby.isUp() {
+		return false
+	}
+	elapse(oneOf(rng, 0, standbyPoll, 2*standbyPoll))
+	h.lookAtStandby()
+	return true
+}
+
+// watchStandby leaves faults alone, during which a status takes seconds.
+func (h *simHistory) watchStandby() {
+	if !h.faulty && !h.standby.blind && time.Since(h.standby.looked) >= 3*standbyPoll {
+		h.lookAtStandby()
+	}
+}
+
+func (h *simHistory) lookAtStandby() {
+	if status, ok := h.standbyStatus(); ok {
+		h.auditStandby(status)
+	}
+}
+
+// standbyOutage lasts until the next rest, or for a time in which the applications keep working.
+func (h *simHistory) standbyOutage(rng *rand.Rand) bool {
+	s := &h.standby
+	if !s.isUp() || s.blind {
+		return false
+	}
+	if rng.IntN(2) == 0 {
+		h.letApplicationsWork(rng, 2*standbyPoll)
+	}
+	if s.blind = rng.IntN(2) == 0; s.blind {
+		h.say("the standby loses sight of the primary")
+		s.site.cutSources(true)
+	} else {
+		h.say("the operator stops the standby")
+		for _, id := range s.site.ids() {
+			s.site.stop(id)
+		}
+	}
+	if rng.IntN(4) == 0 {
+		return true
+	}
+	h.letApplicationsWork(rng, oneOf(rng, 5*time.Second, 30*time.Second, time.Minute))
+	if h.plan.has("days") && rng.IntN(3) == 0 && !h.t.Failed() {
+		s.staysAway = true
+		h.passDays(rng)
+		s.staysAway = false
+	}
+	h.letApplicationsWork(rng, oneOf(rng, 0, 30*time.Second, 45*time.Second))
+	h.lookAtStandby()
+	h.endStandbyFaults()
+	return h.readStandbyStatus(rng)
+}
+
+// letApplicationsWork takes steps of the plan's applications for about the given time.
+func (h *simHistory) letApplicationsWork(rng *rand.Rand, d time.Duration) {
+	const count = 10
+	steps := slices.DeleteFunc(slices.Clone(h.plan.steps), func(s plannedStep) bool { return s.kind != byApplication })
+	for end := time.Now().Add(d); time.Now().Before(end) && !h.t.Failed(); elapse(d / count) {
+		if len(steps) > 0 {
+			s := oneOf(rng, steps...)
+			h.acted[s.feature] = s.do(h, rng) || h.acted[s.feature]
+		}
+	}
+}
+
+func (h *simHistory) crashStandby(rng *rand.Rand) bool {
+	c := h.standby.site
+	if !h.standby.isUp() {
+		return false
+	}
+	id := oneOf(rng, c.ids()...)
+	if c.o.single && rng.IntN(2) == 0 {
+		h.say("the standby loses power, and restarts")
+		c.losePower(id, rng.Float64())
+	} else {
+		h.say("broker %d of the standby dies, and restarts", id)
+		c.kill(id)
+	}
+	elapse(time.Second)
+	c.start(id)
+	c.awaitServing(id)
+	return h.readStandbyStatus(rng)
+}
+
+func (h *simHistory) endStandbyFaults() {
+	s := &h.standby
+	if s.site == nil || s.staysAway {
+		return
+	}
+	if s.blind {
+		h.say("the standby can reach the primary again")
+		s.site.cutSources(false)
+		s.blind = false
+	}
+	h.restartStandby()
+}
+
+func (h *simHistory) restartStandby() {
+	if c := h.standby.site; !h.standby.isUp() {
+		h.say("the standby starts again")
+		for _, id := range c.ids() {
+			c.start(id)
+		}
+		c.awaitServing(c.ids()...)
+	}
+}
+
+// finishOneTopic opens one copy to keep its records, mostly one that has a problem. The primary keeps its clients.
+func (h *simHistory) finishOneTopic(rng *rand.Rand) bool {
+	status, ok := h.standbyStatus()
+	if !ok {
+		return false
+	}
+	var names []string
+	for _, row := range status.Topics {
+		switch t := h.topicNamed(row.Name); {
+		case t == nil || t.reserved || row.State.Ended():
+		case row.Problem != "":
+			names = append(names, row.Name, row.Name, row.Name)
+		default:
+			names = append(names, row.Name)
+		}
+	}
+	if len(names) == 0 {
+		return false
+	}
+	name := oneOf(rng, names...)
+	others := slices.ContainsFunc(status.Topics, func(row migrate.Topic) bool {
+		return row.Name != name && row.State == migrate.Copying && row.Problem == ""
+	})
+	r := h.onStandby("migrate", "finish", "--topics", name, "--force")
+	advisesSwitch := strings.Contains(r.output(), "To close the source") || strings.Contains(r.output(), "Point the clients")
+	if advisesSwitch && others && !h.faulty { // A finish of the last copy is a switch.
+		h.report("finish", ruleClaim.broken("it advises a switch away from the live primary: %s", r.output()))
+	}
+	return h.readStandbyStatus(rng)
+}
+
+// awaitStandby cures what the status reports, until the standby is complete. The primary must be at rest.
+func (h *simHistory) awaitStandby() {
+	if h.standby.staysAway {
+		return
+	}
+	for start := time.Now(); ; elapse(standbyPoll) {
+		status, ok := h.standbyStatus()
+		if !ok {
+			return
+		}
+		lacks := h.standbyLacks(status, start)
+		if lacks == "" {
+			h.auditStandby(status)
+			return
+		}
+		if time.Since(start) > standbyPatience {
+			h.report("the standby", ruleWayOut.broken("%s after %v; its status is %+v", lacks, standbyPatience, status))
+		}
+		if status.Standbys[0].Listed.After(start) || slices.ContainsFunc(status.Topics, isStopped) || isIdle(status) {
+			h.cureStandby(status)
+		}
+	}
+}
+
+func isStopped(row migrate.Topic) bool { return row.State == migrate.Stopped }
+
+func isIdle(status migrate.Response) bool {
+	return !slices.ContainsFunc(status.Topics, func(row migrate.Topic) bool { return row.State == migrate.Copying })
+}
+
+// standbyLacks returns why the status does not yet show everything that the primary had at the given time, or "". An
+// open transaction holds back records and offsets, as the manual says.
+func (h *simHistory) standbyLacks(status migrate.Response, since time.Time) string {
+	s, open := status.Standbys[0], h.hasOpenTransaction()
+	if !slices.ContainsFunc(h.topics, h.exists) && isIdle(status) { // `start` needs a topic.
+		return ""
+	}
+	for _, d := range s.Omissions {
+		if !open || d.Kind != migrate.OfOffsets {
+			return fmt.Sprintf("it has the omission [%s] %s: %s", d.Kind, d.Name, d.Reason)
+		}
+	}
+	switch {
+	case s.Listed.Before(since):
+		return "it has not compared itself with the primary"
+	case slices.ContainsFunc(s.OnlyHere, func(item migrate.Item) bool { return item.Kind == "topic" }):
+		return "it keeps a deleted topic"
+	case !open && s.CompleteUntil.Before(since):
+		return "its records are not complete"
+	case !open && s.Verified[migrate.OfOffsets].Before(since):
+		return "its offsets are not complete"
+	}
+	return ""
+}
+
+// cureStandby follows docs/runbooks/migration-stuck.md. The operator needs none of the records that only the standby has.
+func (h *simHistory) cureStandby(status migrate.Response) {
+	s := status.Standbys[0]
+	var names []string
+	for _, row := range status.Topics {
+		named := func(d migrate.Difference) bool {
+			deletes := strings.Contains(d.Reason, "delete it here") || strings.Contains(d.Reason, "delete the topic here")
+			return d.Name == row.Name && deletes
+		}
+		onlyHere := func(item migrate.Item) bool { return item.Kind == "topic" && item.Name == row.Name }
+		if isStopped(row) || slices.ContainsFunc(s.Omissions, named) || slices.ContainsFunc(s.OnlyHere, onlyHere) {
+			names = append(names, row.Name)
+		}
+	}
+	asksForStart := slices.ContainsFunc(s.Omissions, func(d migrate.Difference) bool {
+		return strings.Contains(d.Reason, "repeat `ottla migrate start` once")
+	})
+	if len(names) == 0 && !asksForStart {
+		return
+	}
+	h.auditStandby(status)
+	for _, name := range names {
+		h.deleteCopy(name)
+	}
+	h.standby.began = h.now()
+	h.repeatStandbyStart()
+}
+
+// deleteCopy does what the refusal says if the topic is protected.
+func (h *simHistory) deleteCopy(name string) {
+	r := h.onStandby("topic", "delete", name)
+	if r.code != 0 && strings.Contains(r.stderr, "protected=false") {
+		if strings.Contains(r.stderr, "migrate abort") {
+			h.onStandby("migrate", "abort", "--topics", name)
+		}
+		h.onStandby("topic", "alter", name, "--set", "protected=false")
+		r = h.onStandby("topic", "delete", name)
+	}
+	if r.code != 0 {
+		h.report("the cure of the standby", fmt.Errorf("failed to delete %s: %s", name, r.output()))
+	}
+}
+
+// hasOpenTransaction reports whether an application has records in a transaction that it has not ended.
+func (l *ledger) hasOpenTransaction() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.records, func(r *ledgerRecord) bool { return r.state() == fateOpen })
+}
+
+func (h *simHistory) commitOpenTransactions() {
+	for _, name := range h.apps.names {
+		k := h.apps.clients[name]
+		if h.apps.site == h.c && k != nil && k.txn != nil && h.fateOf(k.txn) == fateOpen && h.hasRecords(k.txn) {
+			h.say("%s commits its transaction", name)
+			h.runApp(name, h.apps.versions[name], func(k *ledgerClient) error { return k.end(fateCommitted) })
+		}
+	}
+	h.restartFailedApps()
+}
