@@ -250,7 +250,19 @@ func (m *move) complete(ctx context.Context) (Moved, error) {
 	var lostErr error
 	for _, v := range m.volumes {
 		t := Tail{v.Number, Complete}
-		switch lost, owned := slices.Contains(m.plan.Lost, v.Number), s.describeVolume(v).Owner != nil; {
+		lost, owned := slices.Contains(m.plan.Lost, v.Number), s.describeVolume(v).Owner != nil
+		if v.inDatabase() && !owned {
+			// The owner may have closed the tail during the poll, to stop or to hand the volume over.
+			now, err := volume.LastOf(ctx, m.store, v.Number)
+			if err != nil {
+				return result, err
+			}
+			if now.Database == "" {
+				v.last, lost = now, false
+			}
+			owned = now.Database != "" && now.Database != v.last.Database // Only a new owner opens another.
+		}
+		switch {
 		case lost && owned:
 			t.State = Elsewhere
 		case lost && slices.Contains(m.plan.Unproven, v.Number):
