@@ -36,6 +36,32 @@ func (c *simCluster) cutDatabase(id int32) {
 	c.update(func() { c.databaseCuts[id] = true })
 }
 
+var errDatabaseFails = errors.New("the database is away (injected)")
+
+// interruptDatabase makes all requests to the database fail or hang, until healDatabase.
+func (c *simCluster) interruptDatabase(fails bool) {
+	if fails {
+		c.note("fail all requests to the database")
+		c.o.database.SetError(errDatabaseFails)
+		return
+	}
+	for _, id := range c.ids() {
+		c.cutDatabase(id)
+	}
+}
+
+// healDatabase ends all faults of the database, if the cluster has one.
+func (c *simCluster) healDatabase() {
+	if db := c.o.database; db != nil {
+		db.SetError(nil)
+		db.SetFaults(0, 0, 0)
+		c.update(func() {
+			clear(c.databaseCuts)
+			c.databaseFull = false
+		})
+	}
+}
+
 // useDatabase leads a broker's requests to another database than simOptions.database. If db is nil, the broker starts
 // without one.
 func (c *simCluster) useDatabase(id int32, db *logdb.Mem) { c.update(func() { c.databases[id] = db }) }
@@ -107,7 +133,15 @@ func (d simDatabase) Create(ctx context.Context, log string) error {
 }
 
 func (d simDatabase) Append(ctx context.Context, k logdb.Key, after logdb.Mark, epoch int32, data []byte) error {
-	return d.add(ctx, func(ctx context.Context, m *logdb.Mem) error { return m.Append(ctx, k, after, epoch, data) })
+	d.p.c.mu.Lock()
+	hook := d.p.c.appendHook
+	d.p.c.mu.Unlock()
+	return d.add(ctx, func(ctx context.Context, m *logdb.Mem) error {
+		if hook != nil {
+			hook(m)
+		}
+		return m.Append(ctx, k, after, epoch, data)
+	})
 }
 
 func (d simDatabase) Fence(ctx context.Context, k logdb.Key, epoch int32) (newest logdb.Mark, found bool, err error) {

@@ -114,6 +114,7 @@ type simCluster struct {
 	databaseCuts map[int32]bool
 	databases    map[int32]*logdb.Mem // see useDatabase
 	databaseFull bool                 // see fillDatabase
+	appendHook   func(*logdb.Mem)     // is called just before each Append
 }
 
 // simProcess is one run of a broker.

@@ -7,10 +7,14 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"strings"
+	"testing"
 	"time"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/logdb"
 	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/volume"
 	"ottla/internal/node/clustertool"
 )
 
@@ -19,7 +23,10 @@ const databasePatience = 30 * time.Second
 
 // databases are the servers of PostgreSQL in a history. simOptions.database is the one that the brokers of a site use.
 type databases struct {
-	servers []*databaseServer // all that were ever used
+	servers   []*databaseServer // all that were ever used
+	replicas  replicas
+	failover  *failover // nil once the operator has dealt with it
+	newTopics int
 }
 
 // databaseServer is what a URL leads to. After a failover, that is the promoted standby.
@@ -33,9 +40,57 @@ type databaseServer struct {
 
 func init() {
 	addFeature(historyFeature{
-		name: "database", order: -80, share: 0.03, needs: []string{"cluster"},
+		name: "database", order: -80, share: 0.17, needs: []string{"cluster"},
 		configure: func(h *simHistory, rng *rand.Rand, o *simOptions) { o.database = h.newDatabase(rng).Mem },
+		start:     func(h *simHistory, _ *rand.Rand) { h.awaitRows() },
+		steps:     []historyStep{{"check the store", byOperator, 1, (*simHistory).checkStoreNow}},
+		endFaults: func(h *simHistory) { h.c.healDatabase() },
 	})
+}
+
+// awaitRows gives the volumes the time to use the database, which they do some seconds after a start or a fault.
+func (h *simHistory) awaitRows() {
+	for start := time.Now(); time.Since(start) < returnMax; elapse(time.Second) {
+		closed := false
+		for number, count := uint32(0), uint32(1); number < count; number++ {
+			last, err := volume.LastOf(h.t.Context(), h.c.store, number)
+			closed, count = closed || err != nil || last.Database == "", max(count, last.Modulus)
+		}
+		if !closed {
+			return
+		}
+	}
+}
+
+func (h *simHistory) clusterStatus() (status clustertool.ClusterStatus, err error) {
+	err = h.execute(simCommand{args: []string{"cluster", "status", "-o", "json"}}).decode(&status)
+	return status, err
+}
+
+// ownsAll reports whether each volume has an owner.
+func ownsAll(status clustertool.ClusterStatus) bool {
+	return !slices.ContainsFunc(status.Volumes, func(v clustertool.VolumeStatus) bool { return v.Owner == nil })
+}
+
+func (h *simHistory) checkStoreNow(*rand.Rand) bool {
+	if h.c.o.single || h.databases.failover != nil {
+		return false
+	}
+	h.checkStore(false)
+	return true
+}
+
+// checkStore runs `cluster check`, and reports whether the volumes differ. Only a loss can explain that.
+func (h *simHistory) checkStore(afterLoss bool) (differ bool) {
+	if h.t.Failed() {
+		return false
+	}
+	r := h.ottla("cluster", "check")
+	differ = strings.Contains(r.stdout, volumesDiffer)
+	if differ && !afterLoss {
+		h.report("cluster check", ruleClaim.broken("no loss was reported, but it says: %s", r.stdout))
+	}
+	return differ
 }
 
 // newDatabase returns an empty database, with or without a synchronous standby.
@@ -90,5 +145,20 @@ func (d commandDatabase) Probe(ctx context.Context) error {
 		if time.Since(start) >= databasePatience || ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", objects.ErrGaveUp, err)
 		}
+	}
+}
+
+// TestFastLogHistories has a cluster whose database fails, dies and moves.
+func TestFastLogHistories(t *testing.T) {
+	always := []string{"database faults", "failovers", "database moves", "crashes"}
+	if longtest.Enabled() {
+		always = append(always, "load", "network faults", "store faults", "growth", "lasting faults")
+	}
+	for _, seed := range soakSeeds(t, 0, 1, 10) {
+		plan := planHistory(seed, historySetting{always: always, only: true, steps: longtest.Or(8, 60)})
+		for _, name := range always[:3] { // A short history may draw none of their steps.
+			plan.steps = append(plan.steps, plannedStep{historyStep: featureNamed(name).steps[0], feature: name, seed: seed})
+		}
+		runSeed(t, plan, newTally())
 	}
 }

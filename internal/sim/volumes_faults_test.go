@@ -144,7 +144,7 @@ func (h *volumeHistory) aim() int32 {
 // overlap injects faults that end together. Some last longer than the controller's patience, and a few than a lease.
 func (h *volumeHistory) overlap(faults int) {
 	for range faults {
-		h.inject(h.anyFault(), h.aim())
+		h.inject(oneOf(h.rng, volumeFaults...), h.aim())
 	}
 	limits := []time.Duration{1, 4, 12, 16, 20, 50}
 	elapse(upTo(h.rng, limits[h.rng.IntN(len(limits))]*time.Second))

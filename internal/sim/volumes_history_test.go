@@ -146,7 +146,7 @@ func (h *volumeHistory) injectRandomly(faults int) {
 			all := append(slices.Clone(sizeFaults), sizeFaultOfOne)
 			h.endure(all[h.rng.IntN(len(all))])
 		case calm%5 == 1 && h.rng.IntN(2) == 0, calm%5 == 3:
-			h.endure(h.anyLastingFault())
+			h.endure(oneOf(h.rng, lastingFaults...))
 		default:
 			h.overlap(min(1+h.rng.IntN(3), faults-h.faults, max(faults/6, 1)))
 		}

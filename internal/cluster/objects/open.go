@@ -49,6 +49,9 @@ func openBucket(location string) (remote, error) {
 
 // CheckLocation validates a location as Open does, without sending requests or creating a directory.
 func CheckLocation(location string) error {
+	if _, simulated := substitutes.Load(location); simulated { // It must not depend on this machine's configuration.
+		return nil
+	}
 	if IsBucket(location) {
 		_, err := openBucket(location)
 		return err

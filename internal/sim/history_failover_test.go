@@ -1,0 +1,256 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"ottla/internal/cluster/logdb"
+)
+
+// This file lets the primary of the database die. history_failover_runbook_test.go has what the operator does then.
+
+const (
+	// lagMax and lagRowsMax limit how far a standby is behind.
+	lagMax, lagRowsMax = 30 * time.Second, 64
+	// newTopicsMax limits the topics that createNewTopic adds.
+	newTopicsMax = 4
+)
+
+// successor is the server that takes the place of a dead primary.
+type successor string
+
+const (
+	synchronousStandby  successor = "the synchronous standby"
+	asynchronousStandby successor = "an asynchronous standby"
+	otherStandby        successor = "a standby that was not the synchronous one"
+	emptyDatabase       successor = "an empty database"
+)
+
+// failover is the death of a primary, until the operator has dealt with it.
+type failover struct {
+	site      *simCluster
+	at        time.Time
+	successor successor
+	former    *databaseServer // nil if its disk is lost
+	returns   bool            // the operator would make the former primary the primary again
+	places    volumePlaces
+	logRead   int  // how many lines of the site's log the operator has seen
+	continued bool // a volume has continued on the successor, although its owner was dead
+	lost      bool // Ottla has reported a loss, or a possible one
+}
+
+// replicas keeps the latest states of a primary, each of which a standby may have. It is safe for concurrent use.
+type replicas struct {
+	mu     sync.Mutex
+	states []replicaState
+	steps  []time.Time // when the latest steps have ended
+}
+
+type replicaState struct {
+	*logdb.Mem
+	until time.Time // when the primary got its next row
+}
+
+func init() {
+	addFeature(historyFeature{
+		// The runbook comes first, because no broker serves while volume 0 is stopped.
+		name: "failovers", order: -110, given: "database", share: 0.75, needs: []string{"database", "transactions"},
+		start: func(h *simHistory, _ *rand.Rand) { h.replicate() },
+		steps: []historyStep{
+			{"the primary dies", byFault, 3, (*simHistory).failOver},
+			{"create a new topic", byOperator, 1, (*simHistory).createNewTopic},
+		},
+		watch: func(h *simHistory) {
+			h.replicate()
+			h.readFailoverLog()
+		},
+		recover: (*simHistory).recoverFromFailover,
+		quiet:   (*simHistory).continueAfterFailover,
+	})
+}
+
+// replicate notes the end of a step, and makes sure that the standbys follow the current site.
+func (h *simHistory) replicate() {
+	r := &h.databases.replicas
+	h.c.update(func() { h.c.appendHook = r.add })
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.steps = append(r.steps[max(0, len(r.steps)-3):], time.Now())
+}
+
+func (r *replicas) add(db *logdb.Mem) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.states = append(r.states[max(0, len(r.states)-lagRowsMax):], replicaState{db.Clone(), time.Now()})
+}
+
+// lagging returns a standby of db that lacks the last few rows, or those of the last few steps.
+func (r *replicas) lagging(db *logdb.Mem, rng *rand.Rand) (standby *logdb.Mem, rows int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now, _ := db.Server()
+	states := slices.DeleteFunc(slices.Clone(r.states), func(s replicaState) bool {
+		then, _ := s.Server()
+		return then.Timeline != now.Timeline || time.Since(s.until) > lagMax
+	})
+	if rng.IntN(3) == 0 {
+		states = states[max(0, len(states)-1-rng.IntN(4)):]
+	} else {
+		since := r.steps[max(0, len(r.steps)-2-rng.IntN(3))]
+		states = slices.DeleteFunc(states, func(s replicaState) bool { return s.until.Before(since) })
+	}
+	if len(states) == 0 {
+		return db.Clone(), 0
+	}
+	return states[0].Mem, len(states)
+}
+
+func (h *simHistory) createNewTopic(rng *rand.Rand) bool {
+	if h.databases.newTopics == newTopicsMax {
+		return false
+	}
+	h.databases.newTopics++
+	t := &ledgerTopic{name: fmt.Sprint("project", h.databases.newTopics), partitions: 1 + rng.Int32N(3)}
+	h.topics = append(h.topics, t)
+	change := h.createTopic(t)
+	h.decide(change, h.ottla("topic", "create", t.name, "--partitions", fmt.Sprint(t.partitions)).fate())
+	return true
+}
+
+// failOver lets the primary die alone, or with the brokers of its zone.
+func (h *simHistory) failOver(rng *rand.Rand) bool {
+	c, db := h.c, h.c.o.database
+	if db == nil || h.databases.failover != nil {
+		return false
+	}
+	victims := slices.DeleteFunc(c.ids(), func(id int32) bool { return !c.isRunning(id) })
+	rng.Shuffle(len(victims), func(i, j int) { victims[i], victims[j] = victims[j], victims[i] })
+	victims = victims[:min(len(victims), oneOf(rng, 0, 1, 1, 1, 1, 1, 2, 3))]
+	if rng.IntN(5) > 0 {
+		h.beBusy(rng, victims)
+	}
+	for _, id := range victims {
+		c.kill(id)
+		c.heal(id)
+	}
+	f := &failover{site: c, at: time.Now(), places: h.placesOf(c), logRead: len(c.logged("")), returns: rng.IntN(3) == 0}
+	h.databases.failover = f
+	h.say("the primary of the database dies, with the brokers %v", victims)
+	h.disrupt()
+	h.promote(f, rng)
+	db.SetError(errDatabaseFails)
+	elapse(upTo(rng, 5*time.Second))
+	db.SetError(nil)
+	if rng.IntN(2) == 0 { // The zone is back.
+		for _, id := range victims {
+			c.start(id)
+		}
+	}
+	if rng.IntN(4) > 0 { // The operator is at hand.
+		h.rest()
+	}
+	return true
+}
+
+// beBusy takes a few short steps, because a loss shows only if work is going on. The zone of the victims may already
+// have lost its way to the store, so that neither bundles nor heartbeats tell of the last rows.
+func (h *simHistory) beBusy(rng *rand.Rand, victims []int32) {
+	h.awaitRows()
+	steps := []func(*simHistory, *rand.Rand) bool{(*simHistory).createNewTopic}
+	for _, name := range []string{"producers", "transactions", "transactions", "exactly-once", "groups"} {
+		if !h.plan.has(name) {
+			continue
+		}
+		for _, s := range featureNamed(name).steps {
+			steps = append(steps, slices.Repeat([]func(*simHistory, *rand.Rand) bool{s.do}, (s.weight+2)/4)...)
+		}
+	}
+	take := func(n int) {
+		for tries := 0; n > 0 && tries < 20 && !h.t.Failed(); tries++ {
+			if oneOf(rng, steps...)(h, rng) {
+				n--
+				elapse(50 * time.Millisecond) // for its effects on other volumes
+				h.replicate()
+			}
+		}
+	}
+	take(2 + rng.IntN(6))
+	if len(victims) > 0 && rng.IntN(3) > 0 {
+		h.say("the brokers %v no longer reach the store", victims)
+		for _, id := range victims {
+			h.c.cutStore(id)
+		}
+	}
+	take(1 + rng.IntN(3))
+}
+
+// promote puts another server behind the URL of the dead primary.
+func (h *simHistory) promote(f *failover, rng *rand.Rand) {
+	db := f.site.o.database
+	server, _ := db.Server()
+	standby, lacking := h.databases.replicas.lagging(db, rng)
+	switch {
+	case rng.IntN(10) == 0:
+		f.successor, standby = emptyDatabase, logdb.NewMem()
+		standby.SetServer(server)
+	case !server.SynchronousStandby:
+		f.successor = asynchronousStandby
+	case rng.IntN(4) > 0:
+		f.successor = otherStandby
+	default:
+		f.successor, standby, lacking = synchronousStandby, db.Clone(), 0
+	}
+	if f.successor != emptyDatabase && rng.IntN(2) == 0 {
+		f.former = h.serverOf(db.Clone())
+		f.former.outOfReach = true
+	}
+	standby.Promote()
+	db.Restore(standby)
+	h.say("%s takes its place, without the last %d rows", f.successor, lacking)
+}
+
+// continueAfterFailover lets each running application write to its usual partitions, and commit. After a loss, nothing
+// else ends a transaction whose end was lost, until its timeout.
+func (h *simHistory) continueAfterFailover() {
+	f := h.databases.failover
+	h.databases.failover = nil
+	if f == nil || f.site != h.c || h.apps.site != h.c {
+		return
+	}
+	rng := randomFor(h.plan.seed, "after a failover")
+	for _, name := range h.apps.names {
+		k := h.apps.clients[name]
+		if k == nil || k.txn == nil || h.t.Failed() {
+			continue
+		}
+		h.say("%s writes to its partitions again, and commits", name)
+		h.runApp(name, h.apps.versions[name], func(k *ledgerClient) error {
+			for _, p := range h.placesUsedBy(k) {
+				if err := h.writeRecords(k, p, rng); err != nil {
+					return err
+				}
+			}
+			if !h.hasRecords(k.txn) {
+				return k.init()
+			}
+			return k.end(fateCommitted)
+		})
+	}
+}
+
+// placesUsedBy returns the partitions to which a client has written, if the client's cluster still has them.
+func (h *simHistory) placesUsedBy(k *ledgerClient) (all []ledgerPlace) {
+	for _, t := range h.topics {
+		for index := range t.partitions {
+			if p := (ledgerPlace{t, index}); k.last[p] != nil {
+				if count, _ := k.partitionsOf(t); index < count {
+					all = append(all, p)
+				}
+			}
+		}
+	}
+	return all
+}
