@@ -113,6 +113,7 @@ func (h *simHistory) noteOutage() {
 	h.mu.Unlock()
 	if e.site != h.c || rewound.After(e.since) {
 		e.site, e.since, e.read, e.searched, e.upSince = h.c, now, time.Time{}, time.Time{}, now
+		e.erasedUsers = 0 // The operator repeats the erasures, which the copy may lack.
 	}
 	allDown := !slices.ContainsFunc(h.c.ids(), h.c.isRunning) || now.Sub(e.watched) > day/2
 	if n := len(h.c.logged("this broker serves a volume")); n != e.openings {

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"math/rand/v2"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -38,10 +37,12 @@ func (h *simHistory) startLetters(rng *rand.Rand) {
 	} else {
 		h.topics = append(h.topics, s.letters)
 	}
-	// The guide to erasure says that copies in dead letters outlive their records.
-	erases := slices.ContainsFunc(h.plan.features, func(f *historyFeature) bool { return f.name == "erasure" })
+	copies := rng.IntN(4) > 0
+	if copies {
+		s.jobs.topic.copiedTo = s.letters
+	}
 	s.settings[letterTopicKey] = s.letters.name
-	s.settings[letterCopyKey] = strconv.FormatBool(!erases && rng.IntN(4) > 0)
+	s.settings[letterCopyKey] = strconv.FormatBool(copies)
 	h.configureQueue()
 }
 

@@ -86,7 +86,7 @@ func (l *ledger) removedMarks(since, read time.Time) (all []removedMark) {
 	defer l.mu.Unlock()
 	keys, keptKeys := map[string]removedMark{}, map[string]bool{}
 	for _, r := range l.records {
-		removed := r.gone
+		removed := r.goneWithCopies()
 		if !removed.IsZero() && !removed.After(since) {
 			removed = read
 		}
@@ -107,6 +107,20 @@ func (l *ledger) removedMarks(since, read time.Time) (all []removedMark) {
 		}
 	}
 	return all
+}
+
+// goneWithCopies is like r.gone, and includes the record's dead letters. The guide leaves those to the operator.
+func (r *ledgerRecord) goneWithCopies() time.Time {
+	letters := r.place.topic.copiedTo
+	if letters == nil || r.gone.IsZero() {
+		return r.gone
+	}
+	for _, x := range slices.Backward(letters.removals) {
+		if x.partition == allPartitions && x.sent.After(r.gone) && x.heldAt(x.ended) {
+			return x.ended
+		}
+	}
+	return time.Time{}
 }
 
 // checkErased fails if one of the marks was found. why completes "although".

@@ -21,7 +21,8 @@ type ledgerTopic struct {
 	tombstones time.Duration     // delete.retention.ms; 0 stands for tombstoneRetention
 	settings   map[string]string // for its creation, in addition to those above
 
-	reserved bool // one feature alone writes to it, and deletes it
+	copiedTo *ledgerTopic // where dead letters repeat its records, or nil
+	reserved bool         // one feature alone writes to it, and deletes it
 
 	// The following fields are guarded by ledger.mu.
 	records    []*ledgerRecord
