@@ -30,7 +30,7 @@ func TestErasureOverYears(t *testing.T) {
 	})
 	t.Run("cluster", func(t *testing.T) {
 		longtest.Slow(t)
-		testErasure(t, 1, 10, "growth")
+		testErasure(t, 1, 10, "cluster", "growth")
 	})
 }
 

@@ -31,8 +31,9 @@ const (
 
 // mildFeatures do not excuse a missed deadline, if that is generous.
 var mildFeatures = []string{
-	baseFeature, "cluster", "days", "crashes", "growth", "database", "producers", "transactions", "exactly-once",
-	"groups", "compaction", "retention", "topic deletions", "record deletions", "future dates", "erasure",
+	baseFeature, probesFeature, "cluster", "days", "crashes", "growth", "database", "producers", "transactions",
+	"exactly-once", "groups", "compaction", "retention", "topic deletions", "record deletions", "future dates",
+	"erasure",
 }
 
 type erasureState struct {
