@@ -13,9 +13,10 @@ const lateRequestMax = 5 * time.Second
 
 // administration is the state of the features with which the operator changes settings, ACLs and the like.
 type administration struct {
-	doubtful   bool        // the outcome of a command since the last rest is unknown
-	schemas    int         // how many were registered
-	defaultsOf *simCluster // the last primary whose default retention is in the ledger
+	doubtful   bool          // the outcome of a command since the last rest is unknown
+	schemas    int           // how many were registered
+	atRest     *alertMonitor // has the scrape of the last rest
+	defaultsOf *simCluster   // the last primary whose default retention is in the ledger
 }
 
 // inDoubt reports whether the cluster may differ from what it has told the operator.

@@ -25,14 +25,14 @@ const schemaRegistered = "registered"
 
 var errNoSchema = errors.New("the registry does not have it")
 
-// registryAnswer has the fields of all responses.
-type registryAnswer struct {
+// registryResponse has the fields of all responses.
+type registryResponse struct {
 	ID, Version     int
 	Schema, Message string
 }
 
-// askRegistry posts a schema, or gets a path if schema is "". It tries the brokers in turn until one gives an answer.
-func (k *ledgerClient) askRegistry(path, schema string) (answer registryAnswer, err error) {
+// askRegistry posts a schema, or gets a path if schema is "". It tries the brokers in turn until one responds.
+func (k *ledgerClient) askRegistry(path, schema string) (result registryResponse, err error) {
 	client := http.Client{Transport: &http.Transport{DialContext: k.c.dial, DisableKeepAlives: true}, Timeout: k.timeout}
 	body, _ := json.Marshal(map[string]string{"schema": schema}) // Strings cannot fail.
 	status := 0
@@ -49,20 +49,20 @@ func (k *ledgerClient) askRegistry(path, schema string) (answer registryAnswer, 
 			return err
 		}
 		defer resp.Body.Close()
-		answer, status = registryAnswer{}, resp.StatusCode
-		err = json.NewDecoder(resp.Body).Decode(&answer)
+		result, status = registryResponse{}, resp.StatusCode
+		err = json.NewDecoder(resp.Body).Decode(&result)
 		if status >= http.StatusInternalServerError {
-			return fmt.Errorf("%s: %s: %s", path, resp.Status, answer.Message)
+			return fmt.Errorf("%s: %s: %s", path, resp.Status, result.Message)
 		}
 		return err
 	})
 	switch {
 	case err != nil || status == http.StatusOK:
-		return answer, err
+		return result, err
 	case status == http.StatusNotFound:
-		return answer, errNoSchema
+		return result, errNoSchema
 	}
-	return answer, fmt.Errorf("%s: status %d: %s", path, status, answer.Message)
+	return result, fmt.Errorf("%s: status %d: %s", path, status, result.Message)
 }
 
 // ledgerSchema is registered once in a history, so it never has two ids.
@@ -79,10 +79,10 @@ func (s ledgerSchema) text() string {
 func (s ledgerSchema) String() string { return fmt.Sprintf("schema %d of %s", s.number, s.subject) }
 
 // find returns the zero value if the subject lacks the schema. It fails if the id leads to another schema.
-func (s ledgerSchema) find(k *ledgerClient) (registryAnswer, error) {
+func (s ledgerSchema) find(k *ledgerClient) (registryResponse, error) {
 	found, err := k.askRegistry("/subjects/"+s.subject, s.text())
 	if errors.Is(err, errNoSchema) {
-		return registryAnswer{}, nil
+		return registryResponse{}, nil
 	}
 	if err != nil {
 		return found, err
@@ -95,7 +95,7 @@ func (s ledgerSchema) find(k *ledgerClient) (registryAnswer, error) {
 }
 
 // schemaValue returns one property of a schema.
-func (l *ledger) schemaValue(s ledgerSchema, property string, of func(registryAnswer) any) *ledgerValue {
+func (l *ledger) schemaValue(s ledgerSchema, property string, of func(registryResponse) any) *ledgerValue {
 	return l.value(ledgerValue{
 		name: fmt.Sprintf("the %s of %v", property, s), kind: "schema", home: toLeader("_schemas", 0),
 		read: func(k *ledgerClient) (string, error) {
@@ -122,7 +122,7 @@ func (h *simHistory) registerSchema(rng *rand.Rand) bool {
 	if h.faulty {
 		k.patience = appPatience
 	}
-	state := h.schemaValue(s, "state", func(registryAnswer) any { return schemaRegistered })
+	state := h.schemaValue(s, "state", func(registryResponse) any { return schemaRegistered })
 	change := h.send(state.home)
 	h.set(state, schemaRegistered, change)
 	got, err := k.askRegistry("/subjects/"+s.subject+"/versions", s.text())
@@ -134,10 +134,10 @@ func (h *simHistory) registerSchema(rng *rand.Rand) bool {
 		}
 		return true
 	}
-	h.set(h.schemaValue(s, "id", func(a registryAnswer) any { return a.ID }), fmt.Sprint(got.ID), change)
+	h.set(h.schemaValue(s, "id", func(a registryResponse) any { return a.ID }), fmt.Sprint(got.ID), change)
 	h.decide(change, fateCommitted)
 	if found, err := s.find(k); err == nil && found.ID != 0 { // Otherwise the next audit tells why.
-		h.set(h.schemaValue(s, "version", func(a registryAnswer) any { return a.Version }), fmt.Sprint(found.Version), change)
+		h.set(h.schemaValue(s, "version", func(a registryResponse) any { return a.Version }), fmt.Sprint(found.Version), change)
 	}
 	return true
 }

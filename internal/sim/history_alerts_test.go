@@ -1,0 +1,172 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+)
+
+const (
+	scrapeInterval = 15 * time.Second
+	// unnoticedMax is how long a partition may be down without an alert. OttlaBrokerUnfit has a delay of 10 minutes.
+	unnoticedMax = 12 * time.Minute
+)
+
+// unevaluatedAlerts has the reason for each alert that the histories leave out.
+var unevaluatedAlerts = map[string]string{
+	"OttlaProducersRecreated":       "it needs rates over 15 minutes",
+	"OttlaRecordsOldWhenWritten":    "it reports a past event for an hour, and needs the samples of that hour",
+	"OttlaDatabaseFailedOver":       "it reports a past event for an hour, and needs the samples of that hour",
+	"OttlaDiskFillsUp":              "it needs a trend over an hour",
+	"OttlaStoreGrows":               "it needs the samples of a day",
+	"OttlaErasureUnknown":           "its delay is a day, and no broker of a history runs that long",
+	"OttlaProducerMemoryOverBudget": "its limit omits the least share of each volume",
+	"OttlaDatabaseSlow":             "its metric comes from the driver for PostgreSQL, which the simulation replaces",
+}
+
+// alertRunbooks has what the operator does about an alert that outlasts its cause.
+var alertRunbooks = map[string]func(*simHistory){
+	"OttlaRecordsLost":        (*simHistory).resetCounters,
+	"OttlaStoreObjectDamaged": (*simHistory).resetCounters,
+}
+
+func init() {
+	addFeature(historyFeature{
+		name: "alerts", share: 1, order: 1000,
+		start: func(h *simHistory, _ *rand.Rand) { h.checkNoAlertRemains() },
+		steps: []historyStep{{"a consumer waits", byApplication, 1, (*simHistory).awaitPartitionOrAlert}},
+		check: (*simHistory).checkNoAlertRemains,
+	})
+}
+
+func TestEachAlertIsEvaluatedOrListed(t *testing.T) {
+	unknown := maps.Clone(unevaluatedAlerts)
+	for _, rule := range alertRules() {
+		delete(unknown, rule.name)
+		if rule.err != nil && unevaluatedAlerts[rule.name] == "" {
+			t.Errorf("%s: %v; extend it, or add the alert to unevaluatedAlerts", rule.name, rule.err)
+		}
+	}
+	if len(unknown) > 0 {
+		t.Errorf("these alerts do not exist: %v", unknown)
+	}
+}
+
+// alertMonitor does the work of Prometheus.
+type alertMonitor struct {
+	c       *simCluster
+	history scrapeHistory
+	since   map[activeAlert]time.Time // when each condition that holds now began to hold
+}
+
+type activeAlert struct {
+	*alertRule
+	labels string
+}
+
+func (a activeAlert) String() string { return a.name + a.labels[len("map"):] }
+
+func (m *alertMonitor) evaluate() {
+	m.history = append(m.history, timedScrape{time.Now(), m.c.scrape()})
+	since := map[activeAlert]time.Time{}
+	for _, rule := range alertRules() {
+		if unevaluatedAlerts[rule.name] != "" {
+			continue
+		}
+		for labels := range rule.condition(m.history) {
+			a := activeAlert{rule, labels}
+			since[a] = m.since[a]
+			if since[a].IsZero() {
+				since[a] = time.Now()
+			}
+		}
+	}
+	m.since = since
+}
+
+// firing returns the alerts whose conditions have held for their delays, and for at least the given time.
+func (m *alertMonitor) firing(atLeast time.Duration) (all []activeAlert) {
+	for a, since := range m.since {
+		if time.Since(since) >= max(a.delay, atLeast) {
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
+// checkNoAlertRemains waits until no condition of an alert holds. It ignores the samples from before the rest, with
+// which some alerts would continue for a while.
+func (h *simHistory) checkNoAlertRemains() {
+	m, followed := &alertMonitor{c: h.c}, false
+	for m.evaluate(); len(m.since) > 0 && !h.t.Failed(); m.evaluate() {
+		for a := range m.since {
+			h.tally.add("seconds at rest with the condition of "+a.name, int(lateRequestMax.Seconds()))
+			if runbook := alertRunbooks[a.name]; runbook != nil && !followed {
+				h.say("the alert %v fires", a)
+				runbook(h)
+				followed = true
+			}
+		}
+		if remaining := m.firing(auditPatience); len(remaining) > 0 {
+			h.report("alerts", ruleWayOut.broken("%v remains after the end of all faults", remaining))
+		}
+		elapse(lateRequestMax)
+		m.history = nil
+	}
+	h.admin.atRest = &alertMonitor{c: h.c, history: m.history}
+}
+
+// resetCounters restarts the brokers, which ends an alert about damage that has been repaired or accepted.
+func (h *simHistory) resetCounters() {
+	h.say("the operator restarts the brokers, as the runbook says")
+	for _, id := range h.c.ids() {
+		h.c.stop(id)
+		h.awaitBrokers()
+	}
+}
+
+// awaitPartitionOrAlert lets a fault continue while a partition is down, until an alert tells the operator.
+func (h *simHistory) awaitPartitionOrAlert(rng *rand.Rand) bool {
+	if !h.faulty || h.admin.atRest.c != h.c {
+		return false
+	}
+	k := h.client()
+	defer k.close()
+	k.timeout = simScrapeMax
+	isDown := func(p ledgerPlace) bool {
+		for range h.c.ids() { // A client asks each broker for the leader.
+			if _, err := k.try(p.route(), earliestRequest(p)); err == nil {
+				return false
+			}
+		}
+		return true
+	}
+	p, found := h.anyPlace(rng)
+	if !found || !isDown(p) {
+		return false
+	}
+	h.say("a consumer waits for %v", p)
+	m, began := &alertMonitor{c: h.c, history: slices.Clone(h.admin.atRest.history)}, time.Now()
+	for m.evaluate(); len(m.firing(0)) == 0; m.evaluate() {
+		elapse(scrapeInterval)
+		if !isDown(p) {
+			return true
+		}
+		if time.Since(began) > unnoticedMax {
+			h.report(fmt.Sprint(p), ruleClaim.broken("it has not served for %v, and no alert fires", unnoticedMax))
+			return true
+		}
+	}
+	h.say("the alerts %v fire", m.firing(0))
+	h.tally.add("outages with an alert", 1)
+	h.rest()
+	return true
+}
+
+func TestAdministrationHistories(t *testing.T) {
+	always := []string{"settings", "protection", "partitions", "acls", "schemas", "crashes", "alerts"}
+	runSetting(t, historySetting{always: always, only: true, steps: 30}, 2, 100)
+}

@@ -1,0 +1,37 @@
+package main
+
+import "ottla/test/patched"
+
+func init() {
+	faults = append(faults,
+		fault{
+			name: "protection: a request that names a protected topic deletes no internal one",
+			patches: []patched.Patch{{
+				File: "broker/20_delete_topics.go", Old: "if protected == nil {", New: "if OFF || protected == nil {",
+			}},
+			having: []string{"protection"}, rules: []int{1, 4},
+		},
+		fault{
+			name: "settings: broker alter warns of a shorter default",
+			patches: []patched.Patch{{
+				File: "cli/resource.go",
+				Old:  "loss = f.defaultLossWarning(ctx, c.query(), r, changes, validateOnly)", New: "if !OFF { OLD }",
+			}},
+			having: []string{"settings"}, rules: []int{1},
+		},
+		fault{
+			name: "settings: a broker warns of a shorter default at startup",
+			patches: []patched.Patch{{
+				File: "node/defaults.go", Old: "h.warnOfDefaults(former, current)", New: "if !OFF { OLD }",
+			}},
+			having: []string{"settings"}, rules: []int{1},
+		},
+		fault{
+			name: "settings: a cluster warns of a shorter default at startup",
+			patches: []patched.Patch{{
+				File: "node/defaults.go", Old: "h.volume == nil || h.share.Number > 0", New: "OFF || OLD",
+			}},
+			having: []string{"settings", "cluster"}, rules: []int{1},
+		},
+	)
+}
