@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/cli"
 	"ottla/internal/cluster/objects"
 )
@@ -57,6 +58,8 @@ type simCommand struct {
 	stdin string
 	// abandonAfter, if set, is when the operator interrupts the command.
 	abandonAfter time.Duration
+	// abandonWhen, if set, is polled. It makes the operator interrupt the command earlier.
+	abandonWhen func() bool
 }
 
 // commandResult is all that the operator learns.
@@ -80,11 +83,12 @@ func (h *simHistory) ottla(args ...string) commandResult { return h.tell(simComm
 
 // tell is like execute, and adds the command to the story.
 func (h *simHistory) tell(command simCommand) commandResult {
+	started := time.Now()
 	r := h.execute(command)
 	line := strings.Join(command.args, " ")
 	switch {
 	case r.abandoned:
-		h.say("the operator runs `ottla %s`, and interrupts it after %v", line, command.abandonAfter)
+		h.say("the operator runs `ottla %s`, and interrupts it after %v", line, time.Since(started))
 	case r.code == 0:
 		h.say("the operator runs `ottla %s`", line)
 	default:
@@ -105,6 +109,13 @@ func (h *simHistory) execute(command simCommand) commandResult {
 	}
 	ctx, cancel := context.WithTimeout(h.t.Context(), limit)
 	defer cancel()
+	if command.abandonWhen != nil {
+		go timing.Every(ctx, simBackoff, func(time.Time) {
+			if command.abandonWhen() {
+				cancel()
+			}
+		})
+	}
 	port := c.peers.Listen(simPeerAddress(operatorID))
 	defer port.Close()
 	var stdout, stderr lockedBuffer

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"ottla/internal/cluster/volume"
 )
 
 // growthState is the operator's last `ottla cluster grow` that has yet to succeed.
@@ -49,8 +51,12 @@ func (h *simHistory) grow(rng *rand.Rand) bool {
 	if len(targets) == 0 {
 		return false
 	}
-	patience := oneOf(rng, 10*time.Millisecond, 10*time.Millisecond, time.Second, 30*time.Second)
-	h.growTo(oneOf(rng, targets...), patience)
+	switch target := oneOf(rng, targets...); rng.IntN(4) {
+	case 0:
+		h.growTo(target, oneOf(rng, time.Second, 30*time.Second))
+	default:
+		h.startGrowth(target)
+	}
 	if faults := h.briefFaults(); len(faults) > 0 && h.isSplitting() && rng.IntN(3) > 0 {
 		h.overlap(rng, faults, 1+rng.IntN(2))
 	}
@@ -59,8 +65,21 @@ func (h *simHistory) grow(rng *rand.Rand) bool {
 
 // growTo interrupts the command after the given time, unless that is 0.
 func (h *simHistory) growTo(volumes uint32, abandonAfter time.Duration) commandResult {
-	args := []string{"cluster", "grow", "--volumes", fmt.Sprint(volumes), "--yes"}
-	r := h.tell(simCommand{args: args, abandonAfter: abandonAfter})
+	return h.runGrow(volumes, simCommand{abandonAfter: abandonAfter})
+}
+
+// startGrowth interrupts the command as soon as its request is in effect.
+func (h *simHistory) startGrowth(volumes uint32) {
+	ctx, store := h.t.Context(), h.c.store
+	h.runGrow(volumes, simCommand{abandonAfter: 30 * time.Second, abandonWhen: func() bool {
+		chain, err := volume.Growth(ctx, store, nil)
+		return err == nil && slices.Contains(chain, volumes)
+	}})
+}
+
+func (h *simHistory) runGrow(volumes uint32, command simCommand) commandResult {
+	command.args = []string{"cluster", "grow", "--volumes", fmt.Sprint(volumes), "--yes"}
+	r := h.tell(command)
 	h.volumes.growth = growthState{h.c, volumes}
 	if r.code != 0 || r.abandoned {
 		return r
@@ -73,8 +92,11 @@ func (h *simHistory) growTo(volumes uint32, abandonAfter time.Duration) commandR
 }
 
 func (h *simHistory) isSplitting() bool {
-	g := h.volumes.growth
-	return g.site == h.c && grownTo(h.c.store, g.volumes) != nil
+	if h.volumes.growth.site != h.c {
+		return false
+	}
+	volumes, err := h.wantedVolumes()
+	return err == nil && grownTo(h.c.store, volumes) != nil
 }
 
 // completeGrowth runs an interrupted command again, as the guide says.
@@ -83,7 +105,13 @@ func (h *simHistory) completeGrowth() {
 	if g.site != h.c {
 		return
 	}
-	if r := h.growTo(g.volumes, 0); r.code != 0 {
+	// An earlier request for more volumes may be in effect.
+	volumes, err := h.wantedVolumes()
+	h.report("count the volumes", err)
+	if volumes > 0 && g.volumes%volumes == 0 {
+		volumes = g.volumes
+	}
+	if r := h.growTo(volumes, 0); r.code != 0 {
 		h.report("grow", ruleWayOut.broken("the command fails without a fault: %s", r.output()))
 	}
 }

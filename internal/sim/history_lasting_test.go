@@ -1,11 +1,14 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -155,6 +158,7 @@ func (h *simHistory) endure(f enduredFault, rng *rand.Rand, victim int32) {
 	witness, what := h.c.another(victim), fmt.Sprintf("%s with broker %d", f.name, victim)
 	h.inject(briefFault{"lasting " + f.name, f.inject}, rng, victim)
 	h.tally.add("lasting faults", 1)
+	h.excuseUncommitted()
 
 	settled := time.After(failoverMax)
 	h.probeWithin(probes, what, failoverMax)
@@ -274,8 +278,8 @@ func (h *simHistory) interruptStore(rng *rand.Rand, _ int32) {
 }
 
 // interrupt returns at the end of an outage that is longer than a lease. start makes all commits fail or hang. No
-// broker fails, so the ledger expects even the records with acks=1 to survive. The probes that follow make them
-// durable.
+// broker fails, so the ledger expects even the records with acks=1 to survive, unless a broker has named their offsets.
+// The probes that follow make them durable.
 func (h *simHistory) interrupt(rng *rand.Rand, start func(fails bool)) {
 	ctx, stop := context.WithCancel(h.t.Context())
 	var overdue atomic.Bool
@@ -290,12 +294,12 @@ func (h *simHistory) interrupt(rng *rand.Rand, start func(fails bool)) {
 			defer k.close()
 			for timing.Sleep(ctx, hastyPause) && !h.t.Failed() {
 				all := k.prepare(p, 1)
-				all[0].request.Acks = 1
+				all[0].request.Acks, all[0].record.hasty = 1, true
 				err := k.send(all)
 				if err == nil && overdue.Load() {
 					err = fmt.Errorf("%v is acknowledged more than %v into an outage", all[0].record, overdueMax)
 					h.report("acks=1", err)
-				} else if !mayRetry(err) {
+				} else if !mayRetry(err) && len(h.uncommittedIn(p)) == 0 {
 					h.report("acks=1", err)
 				}
 			}
@@ -311,6 +315,36 @@ func (h *simHistory) interrupt(rng *rand.Rand, start func(fails bool)) {
 	h.say("the outage ends")
 	h.c.healDatabase()
 	h.healBrokers()
+}
+
+// uncommittedIn returns the first and last offsets that brokers have reported as perhaps lost. A broker abandons its
+// volumes in an outage that threatens the deadline of erasure.
+func (h *simHistory) uncommittedIn(p ledgerPlace) (ranges [][2]int64) {
+	pattern := regexp.MustCompile(`\b` + p.String() + `:(\d+)(?:-(\d+))?`)
+	for _, line := range h.c.logged("a volume stopped before it committed records that were sent with acks=1") {
+		if match := pattern.FindStringSubmatch(line); match != nil {
+			first, _ := strconv.ParseInt(match[1], 10, 64)
+			last, _ := strconv.ParseInt(cmp.Or(match[2], match[1]), 10, 64)
+			ranges = append(ranges, [2]int64{first, last})
+		}
+	}
+	return ranges
+}
+
+func (h *simHistory) excuseUncommitted() {
+	wide := h.wideTopic()
+	for i := range int32(historyVolumes) {
+		p := ledgerPlace{wide, i}
+		ranges := h.uncommittedIn(p)
+		h.mu.Lock()
+		for _, r := range wide.records {
+			named := slices.ContainsFunc(ranges, func(x [2]int64) bool { return r.offset >= x[0] && r.offset <= x[1] })
+			if r.place == p && r.hasty && named {
+				r.excused = true
+			}
+		}
+		h.mu.Unlock()
+	}
 }
 
 // damageVolume corrupts a commit of a volume other than 0 in a balanced cluster, and kills its owner. The other volumes

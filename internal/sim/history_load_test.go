@@ -99,6 +99,7 @@ func init() {
 		endFaults: (*simHistory).pauseLoad,
 		quiet:     (*simHistory).quietLoad,
 		resume:    (*simHistory).startLoad,
+		leave:     (*simHistory).abortLoad,
 		close:     (*simHistory).abortLoad,
 	})
 }

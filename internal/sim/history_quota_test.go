@@ -90,7 +90,7 @@ func (h *simHistory) writeLarge(victim int32, acks int16) (stop func()) {
 					k.padding = largeRecordBytes
 				}
 				all := k.prepare(p, 1)
-				all[0].request.Acks = acks
+				all[0].request.Acks, all[0].record.hasty = acks, acks == 1
 				h.report("large records", k.send(all))
 			}
 		})

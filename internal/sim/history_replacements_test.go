@@ -16,10 +16,11 @@ import (
 
 // knownBroker is what a client has once learned from Metadata.
 type knownBroker struct {
-	site    *simCluster
-	cluster string
-	node    int32
-	host    int32
+	site     *simCluster
+	cluster  string
+	restored time.Time // ledger.restored at that time
+	node     int32
+	host     int32
 }
 
 func init() {
@@ -99,10 +100,13 @@ func (h *simHistory) learnBrokers() {
 		return
 	}
 	m := resp.(*kmsg.MetadataResponse)
-	// A client cannot continue with another cluster anyway.
-	known := slices.DeleteFunc(h.volumes.known, func(b knownBroker) bool { return b.site != h.c || b.cluster != *m.ClusterID })
+	// Clients start again after a switch or a restore.
+	known := slices.DeleteFunc(h.volumes.known, func(b knownBroker) bool {
+		return b.site != h.c || b.cluster != *m.ClusterID || !b.restored.Equal(h.restored)
+	})
 	for _, b := range m.Brokers {
-		if now := (knownBroker{h.c, *m.ClusterID, b.NodeID, simIDOf(b.Host)}); !slices.Contains(known, now) {
+		now := knownBroker{h.c, *m.ClusterID, h.restored, b.NodeID, simIDOf(b.Host)}
+		if !slices.Contains(known, now) {
 			known = append(known, now)
 		}
 	}

@@ -217,7 +217,7 @@ func (h *simHistory) growWithForbiddenObject(rng *rand.Rand, _ int32) {
 	if !refused.Load() {
 		h.report("archive", errors.New("its records were not read from the store"))
 	}
-	h.growTo(historyVolumes, simBackoff)
+	h.startGrowth(historyVolumes)
 	h.atEnd(func() {
 		stop()
 		h.report("split with a forbidden object", grownTo(h.c.store, historyVolumes))
