@@ -8,7 +8,7 @@ import (
 // TestCleanerWaitsForTransaction checks that the cleaner leaves a log alone while a transaction is open in its first
 // segment. A cleaner that keeps picking that log stops the fake clock, and the test times out.
 func TestCleanerWaitsForTransaction(t *testing.T) {
-	simulate(t, simOptions{brokers: 1, settings: historySettings}, func(t *testing.T, c *simCluster) {
+	simulate(t, simOptions{brokers: 1, settings: worldSettings}, func(t *testing.T, c *simCluster) {
 		l, topic := &ledger{c: c}, &ledgerTopic{name: "t", partitions: 1, compacts: true}
 		k := l.transactional("app", 2)
 		l.report("create a topic", k.create(topic))

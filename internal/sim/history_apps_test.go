@@ -302,17 +302,22 @@ func (h *simHistory) commitOffset(rng *rand.Rand) bool {
 	group, offset := oneOf(rng, consumerGroups...), h.anyOffset(p, rng)
 	h.say("group %s commits offset %d in %v", group, offset, p)
 	h.runApp("a consumer", 0, func(k *ledgerClient) error {
-		change := h.send(toGroup(group))
-		h.set(h.offsetOf(group, p), strconv.FormatInt(offset, 10), change)
-		_, err := k.request(toGroup(group), &kmsg.OffsetCommitRequest{
-			Version: 8, Group: group, Generation: -1,
-			Topics: []kmsg.OffsetCommitRequestTopic{{
-				Topic:      p.topic.name,
-				Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: p.index, Offset: offset, LeaderEpoch: -1}},
-			}},
-		})
-		h.conclude(change, err)
-		return err
+		return k.storeOffset(group, p, offset)
 	})
 	return true
+}
+
+// storeOffset commits an offset without being a member of the group.
+func (k *ledgerClient) storeOffset(group string, p ledgerPlace, offset int64) error {
+	change := k.l.send(toGroup(group))
+	k.l.set(k.l.offsetOf(group, p), strconv.FormatInt(offset, 10), change)
+	_, err := k.request(toGroup(group), &kmsg.OffsetCommitRequest{
+		Version: 8, Group: group, Generation: -1,
+		Topics: []kmsg.OffsetCommitRequestTopic{{
+			Topic:      p.topic.name,
+			Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: p.index, Offset: offset, LeaderEpoch: -1}},
+		}},
+	})
+	k.l.conclude(change, err)
+	return err
 }

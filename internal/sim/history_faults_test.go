@@ -63,11 +63,14 @@ var storeFaults = []briefFault{
 
 func init() {
 	for name, faults := range map[string][]briefFault{"network faults": networkFaults, "store faults": storeFaults} {
+		several := func(count int) func(*simHistory, *rand.Rand) bool {
+			return func(h *simHistory, rng *rand.Rand) bool { return h.overlap(rng, faults, count) }
+		}
 		addFeature(historyFeature{
 			name: name, given: "cluster", share: 0.25, needs: []string{probesFeature},
 			steps: []historyStep{
-				{"one fault", byFault, 2, func(h *simHistory, rng *rand.Rand) bool { return h.overlap(rng, faults, 1) }},
-				{"two faults", byFault, 1, func(h *simHistory, rng *rand.Rand) bool { return h.overlap(rng, faults, 2) }},
+				{"one fault", byFault, 2, several(1)},
+				{"two faults", byFault, 1, several(2)},
 			},
 		})
 	}
@@ -180,7 +183,9 @@ func (h *simHistory) fillDisk(_ *rand.Rand, id int32) {
 
 func (h *simHistory) hideDrainMarkers(_ *rand.Rand, id int32) {
 	h.say("broker %d fails to read the drain markers", id)
-	h.c.refuse(errStoreFails, func(r storeRequest) bool { return r.broker == id && strings.HasPrefix(r.name, "drain/") })
+	h.c.refuse(errStoreFails, func(r storeRequest) bool {
+		return r.broker == id && strings.HasPrefix(r.name, "drain/")
+	})
 }
 
 func isUpload(r storeRequest) bool { return r.op == "create" || r.op == "put" }

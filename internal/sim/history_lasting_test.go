@@ -53,10 +53,7 @@ const (
 	standardAuthorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 )
 
-var closedPeerPort = enduredFault{name: "closed peer port", unfit: true, inject: func(h *simHistory, _ *rand.Rand, id int32) {
-	h.say("a firewall closes the peer port of broker %d", id)
-	h.c.cutLink(everyBroker, id)
-}}
+var closedPeerPort = enduredFault{name: "closed peer port", inject: (*simHistory).closePeerPort, unfit: true}
 
 // enduredFaults are drawn by the feature "lasting faults". The init functions of other files add to them.
 var enduredFaults = slices.Clone(placementFaults)
@@ -214,7 +211,8 @@ func (h *simHistory) isolate(rng *rand.Rand) bool {
 	for _, p := range probes {
 		p.owner = p.k.routes[p.to]
 		if p.owner == victim {
-			moving.Go(func() { h.report(fmt.Sprintf("takeover after a %s of broker %d", f.name, victim), p.awaitMove()) })
+			what := fmt.Sprintf("takeover after a %s of broker %d", f.name, victim)
+			moving.Go(func() { h.report(what, p.awaitMove()) })
 			continue
 		}
 		first := upTo(rng, bystanderPause)
@@ -236,6 +234,11 @@ func (h *simHistory) controller() int32 {
 	k := h.client()
 	defer k.close()
 	return k.locate(toController())
+}
+
+func (h *simHistory) closePeerPort(_ *rand.Rand, id int32) {
+	h.say("a firewall closes the peer port of broker %d", id)
+	h.c.cutLink(everyBroker, id)
 }
 
 // drainAndHide leaves a drained broker alone for a while, so that volume 0 is free while it cannot read its marker.
@@ -396,7 +399,7 @@ func (h *simHistory) damageVolume(rng *rand.Rand) {
 	perVolume := func(n int) int { return (n + int(volumes) - 1) / int(volumes) }
 	affected := perVolume(historyVolumes) + 2*perVolume((len(probes)-historyVolumes)/2)
 	if n := int(served.Load()); n < len(probes)-affected {
-		h.report("damage", fmt.Errorf("only %d of %d probes are served after %v: %v", n, len(probes), failoverMax, before))
+		h.report("damage", fmt.Errorf("only %d of %d probes are served in time: %v", n, len(probes), before))
 	}
 	elapse(steadyTime)
 	for i, now := range h.mustPlacementAt(witness) {

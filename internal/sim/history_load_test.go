@@ -19,7 +19,7 @@ import (
 // This file has the clients that run during and between the steps. They retry until a fault has ended.
 
 const (
-	// loadTime is how long the clients continue after the start or the end of a step. It bounds the cost of a long wait.
+	// loadTime is how long the clients continue after the start or the end of a step. It bounds the cost of waits.
 	loadTime = 3 * time.Minute
 	// loadPlaces is the number of partitions that the clients use at a time.
 	loadPlaces = 12
@@ -168,7 +168,9 @@ func (h *simHistory) stopLoad() {
 
 // quietLoad lets the clients finish, judges their errors, and ends the transactions that they have left.
 func (h *simHistory) quietLoad() {
-	late := time.AfterFunc(auditPatience, func() { h.report("the clients after the last fault", context.DeadlineExceeded) })
+	late := time.AfterFunc(auditPatience, func() {
+		h.report("the clients after the last fault", context.DeadlineExceeded)
+	})
 	h.awaitLoad()
 	late.Stop()
 	for _, f := range h.load.failures {

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -160,22 +159,11 @@ func (h *simHistory) newProbes() (all volumeProbes) {
 
 // advanceOffset checks the offset of a group, and commits another.
 func (h *simHistory) advanceOffset(k *ledgerClient, group string, p ledgerPlace) error {
-	v := h.offsetOf(group, p)
-	if _, err := h.auditValue(k, v, false); err != nil {
+	if _, err := h.auditValue(k, h.offsetOf(group, p), false); err != nil {
 		return err
 	}
 	offset := h.anyOffset(p, randomFor(uint64(h.now().UnixNano()), group))
-	change := h.send(toGroup(group))
-	h.set(v, strconv.FormatInt(offset, 10), change)
-	_, err := k.request(toGroup(group), &kmsg.OffsetCommitRequest{
-		Version: 8, Group: group, Generation: -1,
-		Topics: []kmsg.OffsetCommitRequestTopic{{
-			Topic:      p.topic.name,
-			Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: p.index, Offset: offset, LeaderEpoch: -1}},
-		}},
-	})
-	h.conclude(change, err)
-	return err
+	return k.storeOffset(group, p, offset)
 }
 
 // volumeProbe uses one partition or coordinator.
@@ -327,7 +315,8 @@ func (h *simHistory) wantedVolumes() (uint32, error) {
 // grownTo returns nil if all splits are complete.
 func grownTo(store objects.Store, volumes uint32) error {
 	for n := range volumes {
-		if last, err := volume.LastOf(context.Background(), store, n); err != nil || last.Modulus != volumes || last.Vacant {
+		last, err := volume.LastOf(context.Background(), store, n)
+		if err != nil || last.Modulus != volumes || last.Vacant {
 			return errors.Join(err, fmt.Errorf("volume %d of %d: %+v", n, volumes, last))
 		}
 	}

@@ -36,7 +36,8 @@ var limitFaults = []enduredFault{
 func init() { enduredFaults = append(enduredFaults, limitFaults...) }
 
 func limitFault(name string, start func(*simHistory)) enduredFault {
-	return enduredFault{name: name, inject: func(h *simHistory, _ *rand.Rand, victim int32) { h.outlastLimit(victim, start) }}
+	inject := func(h *simHistory, _ *rand.Rand, victim int32) { h.outlastLimit(victim, start) }
+	return enduredFault{name: name, inject: inject}
 }
 
 // admitOneProbe is a quota in a bucket that keeps deleted objects. Now and then it has room for one large object, and a
@@ -105,7 +106,7 @@ func (h *simHistory) outlastLimit(victim int32, start func(*simHistory)) {
 	start(h)
 	elapse(limitTime)
 	if now := h.storedEpochs(); !slices.Equal(now, before) {
-		h.report("limit of sizes", fmt.Errorf("the epochs of the volumes went from %v to %v, want no takeover", before, now))
+		h.report("limit of sizes", fmt.Errorf("the epochs went from %v to %v, want no takeover", before, now))
 	}
 	stop()
 	h.say("the store accepts all uploads again")

@@ -32,7 +32,7 @@ func init() {
 			{"replace a broker", byOperator, 2, (*simHistory).replaceBroker},
 			{"replace all brokers", byFault, 1, (*simHistory).replaceAllBrokers},
 		},
-		check:  func(h *simHistory) { h.reconnectToKnownBrokers(); h.learnBrokers() },
+		check:  (*simHistory).reconnectToKnownBrokers,
 		finish: (*simHistory).auditOnEmptyDisks,
 	})
 }

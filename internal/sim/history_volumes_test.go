@@ -23,8 +23,8 @@ import (
 
 // volumeFeatures grow a cluster under load and all faults of brokers, of the network and of the store.
 var volumeFeatures = []string{
-	"load", "compaction", "retention", "topic deletions", "crashes", "network faults", "store faults", "growth", "drains",
-	"replacements",
+	"load", "compaction", "retention", "topic deletions", "crashes", "network faults", "store faults", "growth",
+	"drains", "replacements",
 }
 
 // TestVolumeHistories has about 200 faults for each unit of SOAK. TestSmallVolumeHistory is its short form.
@@ -55,7 +55,8 @@ func runLoaded(t *testing.T, seed uint64, change func(*simOptions), do func(*sim
 		name: "fixed options",
 		configure: func(_ *simHistory, _ *rand.Rand, o *simOptions) {
 			o.brokers, o.automaticIDs = []int32{4, 3, 3, 2, 3}[seed%5], false
-			o.settings = append(o.settings, "store.volumes=1", fmt.Sprint("offsets.topic.num.partitions=", historyVolumes),
+			o.settings = append(o.settings, "store.volumes=1",
+				fmt.Sprint("offsets.topic.num.partitions=", historyVolumes),
 				fmt.Sprint("transaction.state.log.num.partitions=", historyVolumes))
 			if change != nil {
 				change(o)
@@ -131,8 +132,10 @@ func TestOnlyVolumesOfStuckBrokerMove(t *testing.T) {
 				h.inject(briefFault{"lasting failing creates", (*simHistory).failCreates}, rng, victim)
 				elapse(failoverMax)
 				for i, now := range h.mustPlacementAt(witness) {
-					if was := before[i]; now.leader < 0 || now.leader == victim || (was.leader != victim && now != was) {
-						h.report(fmt.Sprint("stuck broker ", victim), fmt.Errorf("partition %d had %+v, and has %+v", i, was, now))
+					was := before[i]
+					if now.leader < 0 || now.leader == victim || (was.leader != victim && now != was) {
+						err := fmt.Errorf("partition %d had %+v, and has %+v", i, was, now)
+						h.report(fmt.Sprint("stuck broker ", victim), err)
 					}
 				}
 			})
@@ -167,7 +170,8 @@ func TestStoreThatLimitsSizes(t *testing.T) {
 	for i, f := range limitFaults {
 		each(f.name, uint64(i+2), nil, enduring(f))
 	}
-	each("full bucket with a database", 1, func(o *simOptions) { o.database = logdb.NewMem() }, enduring(limitFaults[0]))
+	withDatabase := func(o *simOptions) { o.database = logdb.NewMem() }
+	each("full bucket with a database", 1, withDatabase, enduring(limitFaults[0]))
 	each("heartbeats for earlier versions", 3, nil, (*simHistory).checkStuckField)
 	for i, f := range []briefFault{killFault, freezeFault} {
 		each(f.name+" of a stuck owner", uint64(i+2), nil, func(h *simHistory, rng *rand.Rand, victim int32) {
