@@ -52,7 +52,7 @@ func addDefect(how string) {
 }
 
 // searchWithDefect runs the seeds from 1, and returns the search and its reports.
-func searchWithDefect(t *testing.T, how string, seeds uint64, patience, shrinkTime time.Duration) (*historySearch, string) {
+func searchWithDefect(t *testing.T, how string, seeds uint64, patience, shrink time.Duration) (*historySearch, string) {
 	longtest.Slow(t)
 	features := slices.Clone(historyFeatures)
 	t.Cleanup(func() { historyFeatures = features })
@@ -61,7 +61,7 @@ func searchWithDefect(t *testing.T, how string, seeds uint64, patience, shrinkTi
 	var reports strings.Builder
 	s := &historySearch{
 		setting: historySetting{always: []string{"a defect", "crashes"}, only: true, steps: 10},
-		logs:    t.TempDir(), shrinkTime: shrinkTime, pairs: pairCounts{},
+		logs:    t.TempDir(), shrinkTime: shrink, pairs: pairCounts{},
 		fail: func(args ...any) { fmt.Fprintln(&reports, args...) },
 	}
 	if err := s.complete(t.Context(), workerJob{s.setting, 1, seeds, patience}); err != nil {

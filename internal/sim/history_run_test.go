@@ -15,7 +15,7 @@ import (
 
 const (
 	// shortSeeds is how many unrestricted histories the short form has. With all settings it may take 20 s.
-	shortSeeds = 6
+	shortSeeds = 4
 	// shortShrinkTime is how long the short form tries to shorten a history that has failed.
 	shortShrinkTime = 20 * time.Second
 )

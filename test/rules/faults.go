@@ -107,7 +107,8 @@ func (f fault) check(run func(off string, first, count int) (string, error)) (fa
 
 // runHistories clears the variables that would restrict the histories.
 func runHistories(root, off string, having []string, first, count int) (string, error) {
-	cmd := exec.Command(filepath.Join(buildDir(root), "sim.test"), "-test.v", "-test.timeout=10m", "-test.run=^TestHistories$")
+	binary := filepath.Join(buildDir(root), "sim.test")
+	cmd := exec.Command(binary, "-test.v", "-test.timeout=10m", "-test.run=^TestHistories$")
 	cmd.Dir = filepath.Join(root, "internal", "sim")
 	cmd.Env = append(os.Environ(), patched.Variable+"="+off, "HAVING="+strings.Join(having, ","),
 		fmt.Sprint("SEED=", first), fmt.Sprint("SEEDS=", count), "WITH=", "ONLY=", "STEPS=", "WITHOUT=", "KEEP=")
