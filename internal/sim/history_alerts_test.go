@@ -170,3 +170,18 @@ func TestAdministrationHistories(t *testing.T) {
 	always := []string{"settings", "protection", "partitions", "acls", "schemas", "crashes", "alerts"}
 	runSetting(t, historySetting{always: always, only: true, steps: 30}, 2, 100)
 }
+
+func TestAlertFiresAfterItsDelay(t *testing.T) {
+	simulate(t, simOptions{brokers: 1, settings: []string{simMetricsSetting}}, func(t *testing.T, c *simCluster) {
+		m := &alertMonitor{c: c}
+		m.evaluate()
+		c.kill(1)
+		began := time.Now()
+		for m.evaluate(); len(m.firing(0)) == 0 && time.Since(began) < unnoticedMax; m.evaluate() {
+			elapse(scrapeInterval)
+		}
+		if got := fmt.Sprint(m.firing(0), time.Since(began)); got != "[OttlaNoBrokerServes[]] 2m0s" {
+			t.Errorf("the alerts and their delay are %s", got)
+		}
+	})
+}

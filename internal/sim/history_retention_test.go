@@ -231,8 +231,8 @@ func (h *simHistory) changeDefaultRetention(rng *rand.Rand) bool {
 func (h *simHistory) restartWithRetention(rng *rand.Rand) bool {
 	const warning = "a default has changed since the last run, and can delete records"
 	millis := anyRetention(rng)
-	if millis == h.c.staticRetention() {
-		return false
+	for millis == h.c.staticRetention() {
+		millis = anyRetention(rng)
 	}
 	h.restWithoutResuming()
 	if h.t.Failed() {

@@ -10,7 +10,7 @@ import (
 
 func init() {
 	addFeature(historyFeature{
-		name: "settings", needs: []string{"producers"}, order: -80,
+		name: "settings", share: 0.4, needs: []string{"producers"}, order: -80,
 		start: (*simHistory).followRetention,
 		steps: []historyStep{
 			{"change a topic's setting", byOperator, 1, (*simHistory).changeTopicSetting},
@@ -18,7 +18,7 @@ func init() {
 			{"set a retention", byOperator, 1, (*simHistory).setRetention},
 			{"unset a retention", byOperator, 1, (*simHistory).unsetRetention},
 			{"change the default retention", byMistake, 2, (*simHistory).changeDefaultRetention},
-			{"restart with another retention", byMistake, 1, (*simHistory).restartWithRetention},
+			{"restart with another retention", byMistake, 2, (*simHistory).restartWithRetention},
 		},
 		quiet: (*simHistory).awaitLateRequests,
 		check: (*simHistory).auditDefaultRetention,
