@@ -25,6 +25,7 @@ var unevaluatedAlerts = map[string]string{
 	"OttlaErasureUnknown":           "its delay is a day, and no broker of a history runs that long",
 	"OttlaProducerMemoryOverBudget": "its limit omits the least share of each volume",
 	"OttlaDatabaseSlow":             "its metric comes from the driver for PostgreSQL, which the simulation replaces",
+	"OttlaDatabaseWithoutStandby":   "its metric comes from the driver for PostgreSQL, which the simulation replaces",
 }
 
 // alertRunbooks has what the operator does about an alert that outlasts its cause.
