@@ -28,6 +28,7 @@ type groupMember struct {
 	epoch      int32
 	partitions []kmsg.ConsumerGroupHeartbeatRequestTopic
 	tasks      []kmsg.TaskIDs
+	reported   bool // the coordinator knows that the member has these tasks
 }
 
 func init() {
@@ -71,10 +72,13 @@ func (m *groupMember) request() kmsg.Request {
 			Topics:               append([]kmsg.ConsumerGroupHeartbeatRequestTopic{}, m.partitions...),
 		}
 	}
-	none := []kmsg.TaskIDs{}
 	req := &kmsg.StreamsGroupHeartbeatRequest{
 		Version: 1, Group: m.group, MemberID: "member", MemberEpoch: m.epoch, ProcessID: &m.group,
-		RebalanceTimeoutMillis: 60_000, ActiveTasks: append(none, m.tasks...), StandbyTasks: none, WarmupTasks: none,
+		RebalanceTimeoutMillis: 60_000,
+	}
+	if !m.reported {
+		none := []kmsg.TaskIDs{}
+		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = append(none, m.tasks...), none, none
 	}
 	if m.epoch == 0 {
 		req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{}
@@ -89,7 +93,12 @@ func (m *groupMember) request() kmsg.Request {
 
 // heartbeat joins again if the coordinator no longer knows the member, or its tasks.
 func (m *groupMember) heartbeat(k *ledgerClient) error {
-	resp, err := k.request(toGroup(m.group), m.request())
+	var resp kmsg.Response
+	err := k.retry(func() (err error) {
+		resp, err = k.try(toGroup(m.group), m.request())
+		m.reported = err == nil
+		return err
+	})
 	forgotten := slices.ContainsFunc([]error{kerr.UnknownMemberID, kerr.FencedMemberEpoch, kerr.GroupIDNotFound},
 		func(code error) bool { return errors.Is(err, code) })
 	if m.epoch > 0 && (forgotten || (errors.Is(err, kerr.InvalidRequest) && k.l.wasDisrupted())) {
@@ -111,7 +120,7 @@ func (m *groupMember) heartbeat(k *ledgerClient) error {
 	case *kmsg.StreamsGroupHeartbeatResponse:
 		m.epoch = r.MemberEpoch
 		if r.ActiveTasks != nil {
-			m.tasks = r.ActiveTasks
+			m.tasks, m.reported = r.ActiveTasks, false
 		}
 	}
 	return nil
@@ -191,6 +200,9 @@ func (h *simHistory) growViews(*rand.Rand) bool {
 
 // auditMembers checks that each member gets all its partitions or tasks, unless those of all groups cannot fit.
 func (h *simHistory) auditMembers() {
+	if len(h.members) == 0 {
+		return
+	}
 	k := h.client()
 	defer k.close()
 	k.patience = auditPatience
