@@ -160,7 +160,7 @@ func (h *simHistory) failOver(rng *rand.Rand) bool {
 func (h *simHistory) beBusy(rng *rand.Rand, victims []int32) {
 	h.awaitRows()
 	steps := []func(*simHistory, *rand.Rand) bool{(*simHistory).createNewTopic}
-	for _, name := range []string{"producers", "transactions", "transactions", "exactly-once", "groups"} {
+	for _, name := range []string{"producers", "transactions", "transactions", "exactly-once", "groups", "queues"} {
 		if !h.plan.has(name) {
 			continue
 		}

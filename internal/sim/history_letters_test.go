@@ -3,7 +3,6 @@ package sim
 import (
 	"math/rand/v2"
 	"strconv"
-	"strings"
 )
 
 const (
@@ -20,7 +19,7 @@ func init() {
 			{"break their topic", byMistake, 2, (*simHistory).breakLetterTopic},
 			{"follow the runbook", byOperator, 1, func(h *simHistory, _ *rand.Rand) bool { return h.unblockLetters() }},
 		},
-		recover: func(h *simHistory) { h.unblockLetters() },
+		recover: (*simHistory).recoverLetters,
 		check:   (*simHistory).auditLetters,
 	})
 }
@@ -62,7 +61,6 @@ func (h *simHistory) breakLetterTopic(rng *rand.Rand) bool {
 
 // unblockLetters follows docs/runbooks/dead-letters-blocked.md if dead letters wait, and reports whether it had to.
 func (h *simHistory) unblockLetters() bool {
-	t := h.queue.letters
 	var described [1]struct {
 		DeadLetters struct {
 			Waiting int
@@ -78,18 +76,42 @@ func (h *simHistory) unblockLetters() bool {
 		return false
 	}
 	h.say("%d dead letters wait, because %s", described[0].DeadLetters.Waiting, problem)
-	switch {
-	case strings.Contains(problem, "does not exist"):
+	return h.repairLetterTopic()
+}
+
+// repairLetterTopic creates the topic, or lets it take dead letters. It reports whether it had to.
+func (h *simHistory) repairLetterTopic() bool {
+	t, k := h.queue.letters, h.client()
+	defer k.close()
+	k.patience = appPatience
+	count, err := k.partitionsOf(t)
+	if err != nil {
+		return false
+	}
+	if count == 0 {
 		args := []string{"topic", "create", t.name, "--partitions", strconv.Itoa(int(t.partitions))}
 		for _, setting := range t.creationSettings() {
 			args = append(args, "--set", setting)
 		}
 		change := h.createTopic(t)
 		h.decide(change, h.ottla(args...).fate())
-	case strings.Contains(problem, letterAllowKey):
-		h.ottla("topic", "alter", t.name, "--set", letterAllowKey+"=true")
+		return true
 	}
+	settings, _, err := k.settingsOf(t)
+	if err != nil || settings[letterAllowKey] == "true" {
+		return false
+	}
+	h.ottla("topic", "alter", t.name, "--set", letterAllowKey+"=true")
 	return true
+}
+
+// recoverLetters also repairs a topic for which no letter waits if there is a standby, which calls that an omission.
+func (h *simHistory) recoverLetters() {
+	if h.standby.site != nil {
+		h.repairLetterTopic()
+	} else {
+		h.unblockLetters()
+	}
 }
 
 func (h *simHistory) auditLetters() {

@@ -46,6 +46,7 @@ func init() {
 		},
 		quiet: (*simHistory).stopWorkers,
 		check: (*simHistory).drainQueue,
+		leave: (*simHistory).stopWorkers,
 		close: (*simHistory).stopWorkers,
 	})
 }
@@ -205,7 +206,8 @@ func (h *simHistory) competeDuringFault(rng *rand.Rand) bool {
 	faults := slices.DeleteFunc(slices.Clone(h.plan.steps), func(s plannedStep) bool {
 		return s.kind != byFault || !slices.Contains(lossFreeFaults, s.feature)
 	})
-	if len(faults) == 0 || !h.exists(h.queue.jobs.topic) || !h.configureQueue() {
+	mayLose := h.databases.failover != nil
+	if len(faults) == 0 || mayLose || !h.exists(h.queue.jobs.topic) || !h.configureQueue() {
 		return false
 	}
 	q, err := h.queueClient()
@@ -254,6 +256,7 @@ func (h *simHistory) worker(q *queueClient, name [2]int32) *queueConsumer {
 	}
 	k = q.consumer(name[0])
 	k.mixed, h.queue.workers[name] = true, k
+	k.beforeJudging = func() { h.readFailoverLog() }
 	return k
 }
 
@@ -311,4 +314,13 @@ func (q *queueClient) checkStart(partition int32, x *consumed) error {
 		return fmt.Errorf("jobs remain: %+v", p)
 	}
 	return nil
+}
+
+// rewindQueue enters the time that a forced switch has given for the start offsets.
+func (h *simHistory) rewindQueue(claims standbyClaims) {
+	if q := h.queue.jobs; q != nil {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		q.rewindToStarts(claims.valueUntil(&ledgerValue{kind: "offset", topic: q.topic}))
+	}
 }

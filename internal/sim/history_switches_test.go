@@ -108,6 +108,7 @@ func (h *simHistory) rewindToStandby(claims standbyClaims) {
 			h.excuseTombstones(t)
 		}
 	}
+	h.rewindQueue(claims)
 	k := h.clientOf(h.standby.site)
 	defer k.close()
 	for _, v := range h.allValues() {

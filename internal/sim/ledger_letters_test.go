@@ -132,3 +132,12 @@ func (q *ledgerQueue) excuseLetters(x reportedLoss) {
 		}
 	}
 }
+
+// rewindLetters covers the letters that may have been written after the time of a copy.
+func (q *ledgerQueue) rewindLetters(to time.Time) {
+	for _, acks := range q.acks {
+		for _, a := range acks {
+			a.letterExcused = a.letterExcused || a.letterSeen.IsZero() || a.letterSeen.After(to)
+		}
+	}
+}

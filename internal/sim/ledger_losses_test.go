@@ -75,8 +75,13 @@ func (l *ledger) rewind(only *ledgerTopic, completeUntil time.Time) {
 	now := l.now()
 	l.disrupted, l.rewound = now, now
 	for _, q := range l.queues {
-		if only == nil || q.topic == only || q.letters == only {
+		switch only {
+		case nil:
 			q.rewind(completeUntil)
+		case q.topic:
+			q.rewindToStarts(completeUntil)
+		case q.letters:
+			q.rewindLetters(completeUntil)
 		}
 	}
 	if only == nil {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -283,24 +284,11 @@ func (c *ledgerChange) asExcused() *ledgerChange {
 	return &lost
 }
 
-// rewind enters the return to a copy. A copy may have only the start offsets, so the jobs after the first open one of a
-// partition may be delivered again, with new counts.
+// rewind enters the return to a copy of the brokers' files.
 func (q *ledgerQueue) rewind(to time.Time) {
-	firstOpen := map[int32]int64{}
-	for _, r := range q.topic.records {
-		rejected := slices.ContainsFunc(q.acks[r], func(a *jobAck) bool { return a.ack == share.Reject })
-		open := q.states(r, r.offset, to)&jobOpen != 0 || (rejected && q.letters != nil)
-		first, has := firstOpen[r.place.index]
-		if open && r.state() != fateAborted && r.created.Before(to) && (!has || r.offset < first) {
-			firstOpen[r.place.index] = r.offset
-		}
-	}
-	for r, acks := range q.acks {
-		first, has := firstOpen[r.place.index]
+	for _, acks := range q.acks {
 		for _, a := range acks {
-			seenInTime := !a.letterSeen.IsZero() && a.letterSeen.Before(to)
-			a.letterExcused = a.letterExcused || !seenInTime
-			if a.ack == share.Release || a.ended.After(to) || (has && a.offset >= first) {
+			if a.ended.After(to) {
 				a.ledgerChange = a.asExcused()
 			}
 		}
@@ -309,9 +297,34 @@ func (q *ledgerQueue) rewind(to time.Time) {
 		if m.ended.After(to) {
 			m.ledgerChange = m.asExcused()
 		}
-		for partition, at := range m.fetched {
-			if at.After(to) {
-				delete(m.fetched, partition)
+		maps.DeleteFunc(m.fetched, func(_ int32, at time.Time) bool { return at.After(to) })
+	}
+	q.rewindLetters(to)
+}
+
+// rewindToStarts enters the return to a copy that has only the start offsets. The jobs after the first open one of a
+// partition may be delivered again, with new counts. The copy keeps a start offset until the source has another.
+func (q *ledgerQueue) rewindToStarts(to time.Time) {
+	q.rewind(to)
+	for _, m := range q.moves {
+		if m.start == startAnew && len(m.fetched) < int(q.topic.partitions) {
+			m.ledgerChange = m.asExcused()
+		}
+	}
+	firstOpen := map[int32]int64{}
+	for _, r := range q.topic.records {
+		waits := slices.ContainsFunc(q.acks[r], func(a *jobAck) bool { return a.ack == share.Reject && a.letterExcused })
+		open := q.states(r, r.offset, to)&jobOpen != 0 || (waits && q.letters != nil)
+		first, has := firstOpen[r.place.index]
+		if open && r.state() != fateAborted && r.created.Before(to) && (!has || r.offset < first) {
+			firstOpen[r.place.index] = r.offset
+		}
+	}
+	for r, acks := range q.acks {
+		first, has := firstOpen[r.place.index]
+		for _, a := range acks {
+			if a.ack == share.Release || (has && a.offset >= first) {
+				a.ledgerChange = a.asExcused()
 			}
 		}
 	}

@@ -251,6 +251,8 @@ type queueConsumer struct {
 	member       string
 	sessionEpoch int32
 	held         []delivery
+	// beforeJudging, if set, enters the losses that were reported while a fetch was on its way.
+	beforeJudging func()
 }
 
 func (q *queueClient) consumer(partition int32) *queueConsumer {
@@ -330,6 +332,9 @@ func (k *queueConsumer) fetch() error {
 	})
 	if err != nil {
 		return err
+	}
+	if k.beforeJudging != nil {
+		k.beforeJudging()
 	}
 	k.jobs.fetched(k.partition, sent)
 	for _, t := range resp.(*kmsg.ShareFetchResponse).Topics {
