@@ -282,6 +282,7 @@ func TestOffsetsOfTopicThatIsCopiedAgainAreNotVerified(t *testing.T) {
 		f.pass(twoRounds)
 		f.withoutMarker()
 		f.output("mail2")
+		f.commit("g", "mail", 5)
 		f.must(f.catalog.DeleteTopic("mail"))
 		f.pass(twoRounds)
 		f.equal("true", f.localStatus().Standbys[0].Verified[migrate.OfOffsets].IsZero())

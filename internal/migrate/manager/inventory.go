@@ -227,7 +227,7 @@ func (m *Manager) setCompleteUntil(s *migrate.Standby, cs copies) {
 	for _, c := range cs {
 		until = earlier(until, m.completeUntil(c))
 		// An earlier time says nothing about this copy, whose topic may have had offsets by then.
-		if s.Verified[migrate.OfOffsets].Before(c.Started) {
+		if !s.Verified[migrate.OfOffsets].After(c.Started) {
 			delete(s.Verified, migrate.OfOffsets)
 		}
 	}
