@@ -281,12 +281,15 @@ func isIdle(status migrate.Response) bool {
 // standbyLacks returns why the status does not yet show everything that the primary had at the given time, or "". An
 // open transaction holds back records and offsets, as the manual says.
 func (h *simHistory) standbyLacks(status migrate.Response, since time.Time) string {
-	s, open := status.Standbys[0], h.hasOpenTransaction()
+	s, open, blocked := status.Standbys[0], h.hasOpenTransaction(), false
 	if !slices.ContainsFunc(h.topics, h.exists) && isIdle(status) { // `start` needs a topic.
 		return ""
 	}
 	for _, d := range s.Omissions {
-		if !open || d.Kind != migrate.OfOffsets {
+		switch {
+		case strings.Contains(d.Reason, "could not write its dead letters"): // Nor can it on the primary.
+			blocked = true
+		case !open || d.Kind != migrate.OfOffsets:
 			return fmt.Sprintf("it has the omission [%s] %s: %s", d.Kind, d.Name, d.Reason)
 		}
 	}
@@ -295,7 +298,7 @@ func (h *simHistory) standbyLacks(status migrate.Response, since time.Time) stri
 		return "it has not compared itself with the primary"
 	case slices.ContainsFunc(s.OnlyHere, func(item migrate.Item) bool { return item.Kind == "topic" }):
 		return "it keeps a deleted topic"
-	case !open && s.CompleteUntil.Before(since):
+	case !open && !blocked && s.CompleteUntil.Before(since):
 		return "its records are not complete"
 	case !open && s.Verified[migrate.OfOffsets].Before(since):
 		return "its offsets are not complete"

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"ottla/internal/protocol/migrate"
@@ -74,7 +75,10 @@ func (h *simHistory) switchAsPlanned(rng *rand.Rand) bool {
 	h.say("the operator stops the applications for a switch")
 	h.leavePrimary()
 	if r := h.onStandby("migrate", "finish", "--topics", ".*"); r.code != 0 {
-		h.report("the planned switch", ruleWayOut.broken("a complete standby refuses it: %s", r.output()))
+		if !strings.Contains(r.output(), "share group") { // The operator lets no jobs repeat, and stays.
+			h.report("the planned switch", ruleWayOut.broken("a complete standby refuses it: %s", r.output()))
+		}
+		h.rest()
 		return true
 	}
 	h.say("the operator retires the former primary")
@@ -160,4 +164,10 @@ func (h *simHistory) serveFromStandby(rng *rand.Rand) {
 	if rng.IntN(4) > 0 && !h.t.Failed() {
 		h.startStandby(rng)
 	}
+}
+
+func TestStandbyHistories(t *testing.T) {
+	features := []string{"standby", "switches", "exactly-once", "groups", "compaction", "topic deletions"}
+	total := runSetting(t, historySetting{always: features, only: true, steps: 20}, 3, 100)
+	requireEvents(t, total, "standby: complete is true")
 }
