@@ -41,7 +41,9 @@ func (c standbyClaims) omits(name string) bool {
 }
 
 func (c standbyClaims) hasOnlyHere(name string) bool {
-	return slices.ContainsFunc(c.OnlyHere, func(item migrate.Item) bool { return item.Kind == "topic" && item.Name == name })
+	return slices.ContainsFunc(c.OnlyHere, func(item migrate.Item) bool {
+		return item.Kind == "topic" && item.Name == name
+	})
 }
 
 // recordsUntil returns the time until which the copy of a topic is said to be complete. An omission takes back the
@@ -70,13 +72,11 @@ func (c standbyClaims) valueUntil(v *ledgerValue) time.Time {
 		return c.recordsUntil("_schemas")
 	case v.topic == nil:
 		return c.Verified[standbyKinds[v.kind]]
-	case c.hasOnlyHere(v.topic.name): // It says that it keeps what the primary has deleted.
+	case c.hasOnlyHere(v.topic.name), c.recordsUntil(v.topic.name).IsZero():
 		return time.Time{}
 	}
-	return earlierOf(c.Verified[standbyKinds[v.kind]], c.recordsUntil(v.topic.name))
+	return c.Verified[standbyKinds[v.kind]]
 }
-
-func earlierOf(a, b time.Time) time.Time { return slices.MinFunc([]time.Time{a, b}, time.Time.Compare) }
 
 // auditStandby checks all claims of a status.
 func (h *simHistory) auditStandby(status migrate.Response) {
@@ -151,7 +151,8 @@ func (h *simHistory) auditOffsetOfCopy(k *ledgerClient, v *ledgerValue, asOf tim
 	err = v.judge(got, asOf)
 	var commit ledgerChange // the first that can have stored the offset
 	var output []*ledgerRecord
-	if i := slices.IndexFunc(v.writes, func(w ledgerWrite) bool { return w.value == got && w.mayTakeEffect() }); i >= 0 {
+	i := slices.IndexFunc(v.writes, func(w ledgerWrite) bool { return w.value == got && w.mayTakeEffect() })
+	if i >= 0 {
 		commit = *v.writes[i].ledgerChange
 		output = slices.DeleteFunc(slices.Clone(h.records), func(r *ledgerRecord) bool {
 			inCommit := r.txn == v.writes[i].ledgerChange && r.offset >= 0 && !r.excused && !commit.excused
@@ -233,7 +234,8 @@ func (l *ledger) judgeBefore(v *ledgerValue, got string, asOf, restored time.Tim
 			before.writes = append(before.writes, ledgerWrite{w.value, &change})
 		}
 	}
-	if v.topic != nil && slices.Contains(before.possible(asOf), "") { // The standby keeps the offsets of a deleted topic.
+	// The standby keeps the offsets of a deleted topic.
+	if v.topic != nil && slices.Contains(before.possible(asOf), "") {
 		return nil
 	}
 	return before.judge(got, asOf)

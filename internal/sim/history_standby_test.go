@@ -31,6 +31,7 @@ type standbySite struct {
 	staysAway bool        // its outage outlasts a rest
 	began     time.Time   // when it last started to copy the primary from the beginning
 	looked    time.Time   // when the operator last read its status
+	rests     int
 	// verified has the last times that it has claimed before any restore of the primary.
 	verified map[migrate.Kind]time.Time
 }
@@ -48,8 +49,13 @@ func init() {
 		},
 		watch:     (*simHistory).watchStandby,
 		endFaults: (*simHistory).endStandbyFaults,
-		check:     (*simHistory).awaitStandby,
-		finish:    func(h *simHistory) { h.commitOpenTransactions(); h.awaitStandby() },
+		check:     (*simHistory).reviewStandby,
+		finish: func(h *simHistory) {
+			h.awaitStandby()
+			h.awaitOffsetsOfBusyApp()
+			h.commitOpenTransactions()
+			h.awaitStandby()
+		},
 	})
 }
 
@@ -102,7 +108,7 @@ func (h *simHistory) standbyStatus() (status migrate.Response, ok bool) {
 	r := h.execute(simCommand{site: h.standby.site, args: []string{"migrate", "status", "-o", "json"}})
 	err := r.decode(&status)
 	if err == nil && len(status.Standbys) != 1 {
-		err = ruleClaim.broken("it lists %d standbys, although nobody has ended the one: %s", len(status.Standbys), r.output())
+		err = ruleClaim.broken("it lists %d standbys instead of one: %s", len(status.Standbys), r.output())
 	}
 	h.report("the status of the standby", err)
 	return status, err == nil
@@ -241,11 +247,40 @@ func (h *simHistory) finishOneTopic(rng *rand.Rand) bool {
 		return row.Name != name && row.State == migrate.Copying && row.Problem == ""
 	})
 	r := h.onStandby("migrate", "finish", "--topics", name, "--force")
-	advisesSwitch := strings.Contains(r.output(), "To close the source") || strings.Contains(r.output(), "Point the clients")
+	advisesSwitch := strings.Contains(r.stdout, "close the source") || strings.Contains(r.stdout, "Point the clients")
 	if advisesSwitch && others && !h.faulty { // A finish of the last copy is a switch.
 		h.report("finish", ruleClaim.broken("it advises a switch away from the live primary: %s", r.output()))
 	}
 	return h.readStandbyStatus(rng)
+}
+
+// reviewStandby leaves every other cure to a later rest, so that the applications also work before it.
+func (h *simHistory) reviewStandby() {
+	h.standby.rests++
+	if (h.standby.rests+int(h.plan.seed))%2 == 0 {
+		h.awaitStandby()
+	} else {
+		h.lookAtStandby()
+	}
+}
+
+// awaitOffsetsOfBusyApp checks that the offsets advance although some transaction is always open.
+func (h *simHistory) awaitOffsetsOfBusyApp() {
+	rng, start := randomFor(h.plan.seed, "busy application"), time.Now()
+	for h.standby.site != nil && h.hasOpenTransaction() {
+		h.commitOpenTransactions()
+		if h.hasOpenTransaction() || !h.writeInTransaction(rng) { // Another feature keeps one open, or has no topic.
+			return
+		}
+		elapse(standbyPoll)
+		status, ok := h.standbyStatus()
+		if !ok || status.Standbys[0].Verified[migrate.OfOffsets].After(start) {
+			return
+		}
+		if time.Since(start) > standbyPatience/2 {
+			h.report("the standby", ruleWayOut.broken("its offsets do not advance: %+v", status.Standbys[0]))
+		}
+	}
 }
 
 // awaitStandby cures what the status reports, until the standby is complete. The primary must be at rest.
@@ -264,7 +299,7 @@ func (h *simHistory) awaitStandby() {
 			return
 		}
 		if time.Since(start) > standbyPatience {
-			h.report("the standby", ruleWayOut.broken("%s after %v; its status is %+v", lacks, standbyPatience, status))
+			h.report("the standby", ruleWayOut.broken("%s; after %v: %+v", lacks, standbyPatience, status.Standbys))
 		}
 		if status.Standbys[0].Listed.After(start) || slices.ContainsFunc(status.Topics, isStopped) || isIdle(status) {
 			h.cureStandby(status)
@@ -306,14 +341,14 @@ func (h *simHistory) standbyLacks(status migrate.Response, since time.Time) stri
 	return ""
 }
 
-// cureStandby follows docs/runbooks/migration-stuck.md. The operator needs none of the records that only the standby has.
+// cureStandby follows docs/runbooks/migration-stuck.md. The operator needs no record that only the standby has.
 func (h *simHistory) cureStandby(status migrate.Response) {
 	s := status.Standbys[0]
 	var names []string
 	for _, row := range status.Topics {
 		named := func(d migrate.Difference) bool {
-			deletes := strings.Contains(d.Reason, "delete it here") || strings.Contains(d.Reason, "delete the topic here")
-			return d.Name == row.Name && deletes
+			says := func(cure string) bool { return strings.Contains(d.Reason, cure) }
+			return d.Name == row.Name && (says("delete it here") || says("delete the topic here"))
 		}
 		onlyHere := func(item migrate.Item) bool { return item.Kind == "topic" && item.Name == row.Name }
 		if isStopped(row) || slices.ContainsFunc(s.Omissions, named) || slices.ContainsFunc(s.OnlyHere, onlyHere) {

@@ -43,7 +43,7 @@ func (h *simHistory) forceSwitch(rng *rand.Rand) bool {
 	}
 	claims := claimsOf(result)
 	claims.rows = slices.Concat(claims.rows, status.Topics) // The others have ended before.
-	h.say("the standby is open, with %d omissions; its topics are complete until %s", len(claims.Omissions), claims.times())
+	h.say("the standby is open, with %d omissions, and complete until %s", len(claims.Omissions), claims.times())
 	h.rewindToStandby(claims)
 	h.serveFromStandby(rng)
 	return true
@@ -144,7 +144,9 @@ func (l *ledger) reviveCleaned(t *ledgerTopic, until time.Time) {
 	defer l.mu.Unlock()
 	now := l.now()
 	for _, r := range t.records {
-		requested := slices.ContainsFunc(t.removals, func(x *ledgerRemoval) bool { return x.mayCover(r) && x.heldAt(until) })
+		requested := slices.ContainsFunc(t.removals, func(x *ledgerRemoval) bool {
+			return x.mayCover(r) && x.heldAt(until)
+		})
 		if !requested && !r.excused && (t.compacts || r.mayHaveExpired(now)) {
 			r.gone = time.Time{}
 		}

@@ -36,7 +36,8 @@ func init() {
 			}`))
 	add("nothing is followed from a restored primary", []string{"restores"}, []int{1, 2, 5, 6},
 		patch(manager+"lineage.go", "l.followed = cs\n", "OLD\nif OFF { return nil }\n"),
-		patch(manager+"lineage.go", "func (c topicCopy) showsRestore(reason string) bool {", "OLD\nif OFF { return false }"))
-	add("offsets do not wait for records that a restore has lost", []string{"restores"}, []int{6},
+		patch(manager+"lineage.go", "func (c topicCopy) showsRestore(reason string) bool {",
+			"OLD\nif OFF { return false }"))
+	add("offsets do not wait for records that a restore has lost", []string{"restores", "exactly-once"}, []int{6},
 		patch(manager+"holdback.go", "h.oldest.isAheadOf(s):", "!OFF && OLD"))
 }
