@@ -275,16 +275,19 @@ func TestGroupKeepsStartOfLogWhileOffsetsAreHeld(t *testing.T) {
 	})
 }
 
-func TestOffsetsOfTopicThatIsCopiedAgainAreNotVerified(t *testing.T) {
+func TestOffsetsOfNewCopyAreNotVerifiedBeforeTheyArrive(t *testing.T) {
 	run(t, func(f *fixture) {
-		f.commit("g", "mail", 4)
+		isVerified := func() bool { return !f.localStatus().Standbys[0].Verified[migrate.OfOffsets].IsZero() }
 		f.startStandby("mail.*")
 		f.pass(twoRounds)
 		f.withoutMarker()
 		f.output("mail2")
-		f.commit("g", "mail", 5)
-		f.must(f.catalog.DeleteTopic("mail"))
+		f.must(f.source.CreateTopic("mail3", 1, nil))
+		f.commit("g", "mail3", 0)
 		f.pass(twoRounds)
-		f.equal("true", f.localStatus().Standbys[0].Verified[migrate.OfOffsets].IsZero())
+		f.equal("map[] false", f.committed(), isVerified())
+		f.with(func() { f.onReport = nil })
+		f.pass(twoRounds)
+		f.equal("map[g mail3:0] true", f.committed(), isVerified())
 	})
 }
