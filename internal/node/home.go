@@ -271,7 +271,8 @@ func (h *home) openProducers() error {
 		return err
 	}
 	shares := h.shares()
-	h.metrics.Producers.MemoryBudgetBytes.Set(float64(h.config.Int("producer.state.memory.bytes")))
+	budget := max(h.config.Int("producer.state.memory.bytes"), int64(h.share.Modulus)*MemoryShareMin)
+	h.metrics.Producers.MemoryBudgetBytes.Set(float64(budget))
 	h.producers, err = pidstore.Open(pidstore.Options{
 		Cold: h.cold, MemoryBytes: shares.HotBytes + shares.OverlayBytes,
 		ExpirationMillis: h.config.Int("producer.id.expiration.ms"), IDs: h.ids, Issuer: issuer, SyncLog: h.catalog.RequestSync,

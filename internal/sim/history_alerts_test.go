@@ -17,15 +17,14 @@ const (
 
 // unevaluatedAlerts has the reason for each alert that the histories leave out.
 var unevaluatedAlerts = map[string]string{
-	"OttlaProducersRecreated":       "it needs rates over 15 minutes",
-	"OttlaRecordsOldWhenWritten":    "it reports a past event for an hour, and needs the samples of that hour",
-	"OttlaDatabaseFailedOver":       "it reports a past event for an hour, and needs the samples of that hour",
-	"OttlaDiskFillsUp":              "it needs a trend over an hour",
-	"OttlaStoreGrows":               "it needs the samples of a day",
-	"OttlaErasureUnknown":           "its delay is a day, and no broker of a history runs that long",
-	"OttlaProducerMemoryOverBudget": "its limit omits the least share of each volume",
-	"OttlaDatabaseSlow":             "its metric comes from the driver for PostgreSQL, which the simulation replaces",
-	"OttlaDatabaseWithoutStandby":   "its metric comes from the driver for PostgreSQL, which the simulation replaces",
+	"OttlaProducersRecreated":     "it needs rates over 15 minutes",
+	"OttlaRecordsOldWhenWritten":  "it reports a past event for an hour, and needs the samples of that hour",
+	"OttlaDatabaseFailedOver":     "it reports a past event for an hour, and needs the samples of that hour",
+	"OttlaDiskFillsUp":            "it needs a trend over an hour",
+	"OttlaStoreGrows":             "it needs the samples of a day",
+	"OttlaErasureUnknown":         "its delay is a day, and no broker of a history runs that long",
+	"OttlaDatabaseSlow":           "its metric comes from the driver for PostgreSQL, which the simulation replaces",
+	"OttlaDatabaseWithoutStandby": "its metric comes from the driver for PostgreSQL, which the simulation replaces",
 }
 
 // alertRunbooks has what the operator does about an alert that outlasts its cause.
@@ -183,6 +182,24 @@ func TestAlertFiresAfterItsDelay(t *testing.T) {
 		}
 		if got := fmt.Sprint(m.firing(0), time.Since(began)); got != "[OttlaNoBrokerServes[]] 2m0s" {
 			t.Errorf("the alerts and their delay are %s", got)
+		}
+	})
+}
+
+// Each volume gets at least 1 MiB, so together they may take more than the key allows.
+func TestLeastSharesOfVolumesCauseNoAlert(t *testing.T) {
+	o := simOptions{brokers: 1, settings: []string{simMetricsSetting, "store.volumes=3"}}
+	simulate(t, o, func(t *testing.T, c *simCluster) {
+		elapse(recoveryMax)
+		m := &alertMonitor{c: c}
+		m.evaluate()
+		if used, _ := m.history[0].sum("ottla_cold_memory_bytes"); used <= 1.15*(1<<20) {
+			t.Fatalf("the volumes take only %v bytes", used)
+		}
+		for a := range m.since {
+			if a.name == "OttlaProducerMemoryOverBudget" {
+				t.Errorf("the condition of %v holds", a)
+			}
 		}
 	})
 }
