@@ -147,6 +147,8 @@ func (r commandResult) fate() txnFate {
 		return fateCommitted
 	case r.abandoned, strings.Contains(r.output(), "The outcome is unknown"):
 		return fateUnknown
+	case strings.Contains(r.output(), "The request may still take effect"): // after --timeout
+		return fateUnknown
 	}
 	return fateRefused
 }
