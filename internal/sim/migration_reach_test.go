@@ -49,7 +49,7 @@ func measureCutOver(c *simCluster, topicsEach int) {
 	}
 	advance(source, topicsEach, 1)
 	from := &migrate.Connection{Brokers: []string{source.host + ":9092"}}
-	if resp := target.migrate(migrate.Request{Operation: migrate.Start, Topics: movePatterns, Source: from}, time.Minute); resp.Error != "" {
+	if resp := target.migrate(migrate.Request{Operation: migrate.Start, Topics: []string{".*"}, Source: from}, time.Minute); resp.Error != "" {
 		c.t.Fatal(resp.Error)
 	}
 	last := fmt.Sprint("group-", reachGroups-1)
@@ -65,7 +65,7 @@ func measureCutOver(c *simCluster, topicsEach int) {
 
 	c.takeCounts()
 	began, used := time.Now(), processorTime(c.t)
-	resp := target.migrate(migrate.Request{Operation: migrate.Finish, Topics: movePatterns}, 4*time.Minute)
+	resp := target.migrate(migrate.Request{Operation: migrate.Finish, Topics: []string{".*"}}, 4*time.Minute)
 	waited, used := time.Since(began), processorTime(c.t)-used
 	c.t.Logf("%.1f s of waits and round trips, %.1f s of processor time; %v", waited.Seconds(), used.Seconds(), c.takeCounts())
 	if resp.Error != "" || waited > 15*time.Second {

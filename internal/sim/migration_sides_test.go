@@ -18,7 +18,7 @@ import (
 	"ottla/internal/protocol/migrate"
 )
 
-// This file has the two sides of a simulated `ottla migrate`. The target is the simulated cluster.
+// This file has the two sides of a simulated `ottla migrate`.
 
 // sourceID gives the source a host that no broker of the target has.
 const sourceID = 99
@@ -188,4 +188,15 @@ func (e errorCodes) Request(ctx context.Context, req kmsg.Request) (kmsg.Respons
 		return nil, err
 	}
 	return resp, errorIn(resp)
+}
+
+// awaitPartitions waits until all partitions respond.
+func (s *moveSide) awaitPartitions() {
+	if !s.c.o.single {
+		elapse(time.Second) // for the brokers' copies of the catalog
+	}
+	s.c.within(time.Minute, "the partitions on "+s.host, func() error {
+		ends, err := s.admin.ListEndOffsets(s.ctx)
+		return errors.Join(err, ends.Error())
+	})
 }

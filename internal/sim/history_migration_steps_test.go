@@ -10,55 +10,86 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"ottla/internal/protocol/migrate"
 )
 
 // This file has what can happen between the start and the finish of a move.
 
 // moveStep is one event.
 type moveStep struct {
-	name    string
+	story   string // empty if the step tells its own
 	weight  int
 	harmful bool // it may make finish refuse
 	instant bool // it takes no time, so it can happen while finish waits
+	acls    bool // it needs move.secured
 	do      func(*move)
 }
 
+// The other features of the history change the topics on the source; see takePlannedStep.
 var moveSteps = []moveStep{
-	{"write", 4, false, true, (*move).write},
-	{"transaction", 2, false, false, (*move).transact},
-	{"delete records", 1, false, true, (*move).deleteRecords},
-	{"add a partition", 1, false, true, (*move).addPartition},
-	{"change a setting", 2, false, true, (*move).changeSetting},
-	{"commit or rewind", 5, false, true, func(m *move) { m.commit(m.source, pickFrom(m, moveGroups), fmt.Sprint("note ", m.random.IntN(3))) }},
-	{"delete a group", 2, false, true, func(m *move) { m.deleteGroup(m.source) }},
-	{"set a share group", 2, false, true, func(m *move) { m.setStart(m.source) }},
-	{"work", 1, false, false, func(m *move) { m.work(m.source) }},
-	{"add a topic and start again", 1, false, false, func(m *move) { m.addTopic(); m.start() }},
-	{"add a rule", 3, false, true, func(m *move) { m.addRule(m.source, m.randomRule(pickFrom(m, moveUsers))) }},
-	{"revoke", 2, false, true, func(m *move) { m.removeRule(m.source, isGrantToUser) }},
-	{"trial with a new group", 1, false, false, func(m *move) { m.commit(m.target, trialGroup, trialNote) }},
-	{"delete a group on the target", 1, false, false, func(m *move) { m.deleteGroup(m.target) }},
-	{"grant on the target", 1, false, false, func(m *move) { m.addRule(m.target, m.randomRule("local")) }},
-	{"restart", 2, false, false, (*move).restart},
-	{"wait", 4, false, false, func(m *move) { elapse(time.Duration(m.random.IntN(8000)) * time.Millisecond) }},
+	{"", 14, false, false, false, (*move).takePlannedStep},
+	{"", 3, false, true, false, func(m *move) { m.produce(m.random) }},
+	{"a group commits on the source", 5, false, true, false, func(m *move) {
+		m.commit(m.source, pickFrom(m, moveGroups), fmt.Sprint("note ", m.random.IntN(3)))
+	}},
+	{"a group is deleted on the source", 2, false, true, false, func(m *move) { m.deleteGroup(m.source) }},
+	{"a share group is reset on the source", 2, false, true, false, func(m *move) { m.setStart(m.source) }},
+	{"a share group works on the source", 1, false, false, false, func(m *move) { m.work(m.source) }},
+	{"a topic is added to the move", 1, false, false, false, func(m *move) { m.addMovingTopic(); m.start() }},
+	{"an ACL is added on the source", 3, false, true, true, func(m *move) {
+		m.addRule(m.source, m.randomRule(pickFrom(m, moveUsers)))
+	}},
+	{"a grant is revoked on the source", 2, false, true, true, func(m *move) { m.removeRule(m.source, isGrantToUser) }},
+	{"a new group tries the target", 1, false, false, false, func(m *move) { m.commit(m.target, trialGroup, trialNote) }},
+	{"a group is deleted on the target", 1, false, false, false, func(m *move) { m.deleteGroup(m.target) }},
+	{"an ACL is added on the target", 1, false, false, true, func(m *move) { m.addRule(m.target, m.randomRule(localUser)) }},
+	{"a broker of the target restarts", 2, false, false, false, (*move).restart},
+	{"", 4, false, false, false, func(m *move) { elapse(upTo(m.random, 8*time.Second)) }},
 
-	{"add a topic", 1, true, true, (*move).addTopic},
-	{"delete or recreate a topic", 1, true, true, (*move).deleteTopic},
-	{"trial with a moving group", 3, true, false, func(m *move) { m.commit(m.target, pickFrom(m, moveGroups), trialNote) }},
-	{"trial with the share group", 1, true, false, func(m *move) { m.triedShares = true; m.work(m.target) }},
-	{"set the share group on the target", 1, true, false, func(m *move) { m.triedShares = true; m.setStart(m.target) }},
-	{"remove any rule", 2, true, true, func(m *move) { m.removeRule(m.source, nil) }},
-	{"remove any rule on the target", 2, true, false, func(m *move) { m.removeRule(m.target, nil) }},
-	{"restrict the copy's account", 2, true, true, (*move).restrictAccount},
+	{"a topic is created on the source", 1, true, true, false, (*move).addMovingTopic},
+	{"", 1, true, true, false, func(m *move) { m.deleteAnyTopic(m.random) }},
+	{"a moving group tries the target", 3, true, false, false, func(m *move) {
+		m.commit(m.target, pickFrom(m, moveGroups), trialNote)
+	}},
+	{"the share group tries the target", 1, true, false, false, func(m *move) { m.triedShares = true; m.work(m.target) }},
+	{"the share group is reset on the target", 1, true, false, false, func(m *move) {
+		m.triedShares = true
+		m.setStart(m.target)
+	}},
+	{"any ACL is removed on the source", 2, true, true, true, func(m *move) { m.removeRule(m.source, nil) }},
+	{"any ACL is removed on the target", 2, true, false, true, func(m *move) { m.removeRule(m.target, nil) }},
+	{"the copy's account is restricted", 2, true, true, true, (*move).restrictAccount},
+}
+
+// replacesPrimary lists the features whose steps make no sense during a move.
+var replacesPrimary = []string{"migration", "restores", "switches", "days"}
+
+// harmlessOnSource lists the features whose operator's steps a move must follow.
+var harmlessOnSource = []string{baseFeature, "backups", "partitions", "record deletions", "settings"}
+
+// takePlannedStep takes a step of another feature on the source. A fault lasts for a few steps of applications.
+func (m *move) takePlannedStep() {
+	steps := slices.DeleteFunc(slices.Clone(m.plan.steps), func(s plannedStep) bool {
+		return slices.Contains(replacesPrimary, s.feature) || (s.kind == byMistake && !m.mayHarm)
+	})
+	if len(steps) == 0 {
+		return
+	}
+	s := pickFrom(m, steps)
+	s.seed = m.random.Uint64()
+	harmless := s.kind == byApplication || slices.Contains(harmlessOnSource, s.feature)
+	m.harmed = m.harmed || !harmless
+	m.take(s)
+	if m.faulty {
+		m.produce(m.random)
+		m.restWithoutResuming()
+	}
 }
 
 func pickFrom[T any](m *move, from []T) T { return from[m.random.IntN(len(from))] }
 
-// partition picks a partition of the moving topics, and an offset in it. Without any, it returns an empty name.
+// partition picks a partition of the steady topics, and an offset in it. Without any, it returns an empty name.
 func (m *move) partition(s *moveSide) (topic string, partition int32, offset int64) {
-	topics := movingTopics(s)
+	topics := m.steadyTopics(s)
 	if len(topics) == 0 {
 		return "", 0, 0
 	}
@@ -74,76 +105,15 @@ func (m *move) partition(s *moveSide) (topic string, partition int32, offset int
 	return topic, partition, offset
 }
 
-func (m *move) produce(client *kgo.Client) {
-	topic, partition, _ := m.partition(m.source)
-	for range 1 + m.random.IntN(4) {
-		r := &kgo.Record{Topic: topic, Partition: partition, Value: fmt.Append(nil, m.random.Uint32())}
-		m.source.must(client.ProduceSync(m.source.ctx, r).FirstErr())
-	}
-}
-
-// write uses a new client, because an old one may not know the latest partitions.
-func (m *move) write() {
-	client := m.source.connect(kgo.ProducerLinger(0))
-	defer client.Close()
-	m.produce(client)
-}
-
-// transact may leave the transaction open, until the source aborts it.
-func (m *move) transact() {
-	client := m.source.connect(kgo.TransactionalID(fmt.Sprint(m.random.Uint32())), kgo.TransactionTimeout(10*time.Second))
-	defer client.Close()
-	m.source.must(client.BeginTransaction())
-	m.produce(client)
-	if m.produce(client); m.random.IntN(4) > 0 {
-		m.source.must(client.EndTransaction(m.source.ctx, m.random.IntN(2) == 0))
-	}
-}
-
-func (m *move) deleteRecords() {
-	topic, partition, offset := m.partition(m.source)
-	_, err := m.source.admin.DeleteRecords(m.source.ctx, kadm.OffsetsList{{Topic: topic, Partition: partition, At: offset}}.Offsets())
-	m.source.must(err)
-}
-
-func (m *move) addPartition() {
-	topic, _, _ := m.partition(m.source)
-	resp, err := m.source.admin.UpdatePartitions(m.source.ctx, len(m.source.topics()[topic].Partitions)+1, topic)
-	m.source.must(err, resp.Error())
-}
-
-func (m *move) changeSetting() {
-	topic, _, _ := m.partition(m.source)
-	change := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: pickFrom(m, []string{"retention.ms", "max.message.bytes"})}
-	if m.random.IntN(4) > 0 {
-		change.Op, change.Value = kadm.SetConfig, new(fmt.Sprint(5_000_000+m.random.IntN(1000)))
-	}
-	resp, err := m.source.admin.AlterTopicConfigs(m.source.ctx, []kadm.AlterConfig{change}, topic)
-	m.source.must(err)
-	m.source.must(resp[0].Err)
-}
-
-func (m *move) addTopic() {
-	m.created++
-	m.createTopic(fmt.Sprint(movePrefix, m.created))
-}
-
-func (m *move) createTopic(name string) {
-	_, err := m.source.admin.CreateTopic(m.source.ctx, 2, -1, nil, name)
-	m.source.must(err)
-}
-
-// deleteTopic keeps at least one, for the other steps.
-func (m *move) deleteTopic() {
-	topic, _, _ := m.partition(m.source)
-	_, err := m.source.admin.DeleteTopic(m.source.ctx, topic)
-	if m.source.must(err); m.random.IntN(2) == 0 || len(movingTopics(m.source)) == 0 {
-		m.createTopic(topic)
-	}
+func (m *move) addMovingTopic() {
+	m.addTopic(&ledgerTopic{name: fmt.Sprint(movePrefix, len(m.topics)), partitions: 2})
 }
 
 func (m *move) commit(s *moveSide, group, metadata string) {
 	topic, partition, offset := m.partition(s)
+	if topic == "" {
+		return
+	}
 	m.c.note("  group %s", group)
 	offsets := kadm.OffsetsList{{Topic: topic, Partition: partition, At: offset, LeaderEpoch: -1, Metadata: metadata}}
 	if err := s.admin.CommitAllOffsets(s.ctx, group, offsets.Offsets()); s == m.source {
@@ -161,6 +131,9 @@ func (m *move) deleteGroup(s *moveSide) {
 
 func (m *move) setStart(s *moveSide) {
 	topic, partition, offset := m.partition(s)
+	if topic == "" {
+		return
+	}
 	req := &kmsg.AlterShareGroupOffsetsRequest{GroupID: shareGroup, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
 		{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{Partition: partition, StartOffset: offset}}},
 	}}
@@ -172,6 +145,9 @@ func (m *move) setStart(s *moveSide) {
 // work lets a member of the share group accept the records of one poll.
 func (m *move) work(s *moveSide) {
 	topic, _, _ := m.partition(s)
+	if topic == "" {
+		return
+	}
 	client := s.connect(kgo.ShareGroup(shareGroup), kgo.ConsumeTopics(topic))
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(s.ctx, 7*time.Second)
@@ -189,12 +165,13 @@ func allowRule(user string, kind kmsg.ACLResourceType, name string, op kmsg.ACLO
 }
 
 func (m *move) randomRule(user string) moveRule {
-	r := allowRule(user, kmsg.ACLResourceTypeTopic, pickFrom(m, []string{movePrefix + "1", movePrefix + "2", movePrefix, "*"}),
+	const prefix = "ord"
+	r := allowRule(user, kmsg.ACLResourceTypeTopic, oneOf(m.random, "orders", pickFrom(m, m.topics).name, prefix, "*"),
 		pickFrom(m, []kmsg.ACLOperation{kmsg.ACLOperationRead, kmsg.ACLOperationWrite, kmsg.ACLOperationAll}))
 	if m.random.IntN(3) == 0 {
 		r.ResourceType, r.ResourceName, r.Operation = kmsg.ACLResourceTypeGroup, pickFrom(m, moveGroups), kmsg.ACLOperationRead
 	}
-	if r.ResourceName == movePrefix {
+	if r.ResourceName == prefix {
 		r.ResourcePatternType = kmsg.ACLResourcePatternTypePrefixed
 	}
 	if m.random.IntN(3) == 0 {
@@ -246,31 +223,36 @@ func (m *move) restrictAccount() {
 	r.PermissionType = kmsg.ACLPermissionTypeDeny
 	switch one := m.random.IntN(2) == 0; {
 	case one && r.ResourceType == kmsg.ACLResourceTypeTopic:
-		r.ResourceName = movePrefix + "1"
+		r.ResourceName = "orders"
 	case one && r.ResourceType == kmsg.ACLResourceTypeGroup:
 		r.ResourceName = pickFrom(m, append([]string{shareGroup}, moveGroups...))
 	}
 	m.addRule(m.source, r)
 }
 
-func (m *move) restart() {
-	id := pickFrom(m, m.c.ids())
-	ends := []func(int32){m.c.stop, m.c.kill}
-	if m.c.o.single { // the simulated disks of a cluster ignore syncs
-		ends = append(ends, func(id int32) { m.c.losePower(id, 0.5) })
+// removeAllRules leaves no ACL of this move to the next one.
+func (m *move) removeAllRules(s *moveSide) {
+	req := new(kmsg.DeleteACLsRequest)
+	for _, user := range append([]string{copyUser, localUser}, moveUsers...) {
+		req.Filters = append(req.Filters, kmsg.DeleteACLsRequestFilter{
+			ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
+			Principal: new("User:" + user), Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
+		})
 	}
-	pickFrom(m, ends)(id)
-	elapse(time.Duration(1+m.random.IntN(2000)) * time.Millisecond)
-	m.c.start(id)
-	m.c.awaitServing(id)
-	m.awaitTarget()
+	_, err := req.RequestWith(s.ctx, errorCodes{s})
+	s.must(err)
 }
 
-func (m *move) start() {
-	from := &migrate.Connection{Brokers: []string{m.source.host + ":9094"}, Settings: m.settings, Secrets: m.secrets}
-	resp := m.target.migrate(migrate.Request{Operation: migrate.Start, Topics: movePatterns, Source: from}, time.Minute)
-	if m.c.note("  start: %q", resp.Error); resp.Error != "" && !m.harmed {
-		m.c.t.Fatalf("start: %s", resp.Error)
+func (m *move) restart() {
+	c := m.target.c
+	id := pickFrom(m, c.ids())
+	ends := []func(int32){c.stop, c.kill}
+	if c.o.single { // the simulated disks of a cluster ignore syncs
+		ends = append(ends, func(id int32) { c.losePower(id, 0.5) })
 	}
-	m.awaitTarget()
+	pickFrom(m, ends)(id)
+	elapse(time.Millisecond + upTo(m.random, 2*time.Second))
+	c.start(id)
+	c.awaitServing(id)
+	m.target.awaitPartitions()
 }
