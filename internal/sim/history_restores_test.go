@@ -22,6 +22,7 @@ func init() {
 		steps: []historyStep{
 			{"restore everything", byOperator, 1, (*simHistory).restoreEverything},
 			{"restore a topic from a backup", byOperator, 2, (*simHistory).restoreTopicFromBackup},
+			{"restore a topic from the standby", byOperator, 2, (*simHistory).restoreTopicFromStandby},
 		},
 	})
 }
@@ -105,14 +106,16 @@ func (l *ledger) requestedUntil(v *ledgerValue, until time.Time) *ledgerValue {
 }
 
 // missTopic returns one of the candidates that the primary surely lacks, or nil. If there is none, the operator first
-// makes that mistake. The applications then remain stopped until the next rest.
+// makes that mistake. The applications are then stopped.
 func (h *simHistory) missTopic(rng *rand.Rand, candidates []*ledgerTopic) *ledgerTopic {
-	h.closeApps()
 	h.restWithoutResuming()
+	defer h.restartFailedApps() // That ends their transactions.
+	defer h.closeApps()
 	missing := slices.DeleteFunc(slices.Clone(candidates), h.exists)
 	if len(missing) > 0 {
 		return oneOf(rng, missing...)
 	}
+	h.letApplicationsWork(rng, oneOf(rng, 0, 2*time.Second))
 	t := oneOf(rng, candidates...)
 	change := h.deleteTopic(t)
 	h.decide(change, h.ottla("topic", "delete", t.name).fate())
@@ -145,6 +148,61 @@ func (h *simHistory) restoreTopicFromBackup(rng *rand.Rand) bool {
 		return err
 	}))
 	return true
+}
+
+func (h *simHistory) restoreTopicFromStandby(rng *rand.Rand) bool {
+	candidates := slices.DeleteFunc(unreserved(h.topics), func(t *ledgerTopic) bool { return !h.exists(t) })
+	if h.standby.site == nil || len(candidates) == 0 {
+		return false
+	}
+	defer h.rest() // It renews the standby's copy.
+	t := h.missTopic(rng, candidates)
+	status, ok := h.standbyStatus()
+	if t == nil || !ok {
+		return false
+	}
+	until := claimsOf(status).row(t.name).CompleteUntil
+	h.report("the restore of "+t.name, h.copyTopicBack(t, h.standby.site, func() error {
+		return h.auditReturnFromStandby(t, until)
+	}))
+	return true
+}
+
+// auditReturnFromStandby checks a restored topic, whose copy was said to be complete until the given time.
+func (h *simHistory) auditReturnFromStandby(t *ledgerTopic, until time.Time) error {
+	from, to := h.clientOf(h.standby.site), h.client()
+	defer from.close()
+	defer to.close()
+	from.patience, to.patience = auditPatience, auditPatience
+	if err := h.auditCopy(to, t, until); err != nil {
+		return err
+	}
+	h.rewind(t, until)
+	h.allowOlderValues(t)
+	for _, v := range h.allValues() {
+		if v.topic != t || v.kind != "offset" {
+			continue
+		}
+		copied, err := v.read(from)
+		if err != nil {
+			return err
+		}
+		change := h.send(v.home)
+		h.set(v, copied, change)
+		h.decide(change, fateCommitted)
+	}
+	return nil
+}
+
+// allowOlderValues lets the records return that compaction or retention has removed only on the primary.
+func (l *ledger) allowOlderValues(t *ledgerTopic) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range t.records {
+		if !r.gone.IsZero() && (t.compacts || r.mayHaveExpired(r.gone)) {
+			r.gone, r.excused = time.Time{}, true
+		}
+	}
 }
 
 // mayBeBackup is in the warning about a source that Ottla cannot tell from a live cluster.

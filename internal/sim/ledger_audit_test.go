@@ -154,6 +154,10 @@ func (l *ledger) checkErasedKeys(p ledgerPlace, x *consumed, present map[*ledger
 
 // observePresent makes a record that was read at rest as binding as an acknowledged one.
 func (l *ledger) observePresent(r *ledgerRecord, offset int64, now time.Time) {
+	undone := func(x *ledgerRemoval) bool { return x.fate == fateCommitted && x.mayCover(r) }
+	if slices.ContainsFunc(r.place.topic.removals, undone) { // A copy from before the restore need not have it.
+		r.stored = now
+	}
 	r.seen = now
 	if r.offset != offset || r.excused {
 		r.offset, r.stored, r.excused = offset, now, false
