@@ -107,7 +107,7 @@ func (m *move) facts(s *moveSide) map[factKey]string {
 			}
 		}
 	}
-	for _, group := range append([]string{trialGroup}, moveGroups...) {
+	for _, group := range append([]string{m.trialGroup}, moveGroups...) {
 		var offsets kadm.OffsetResponses
 		s.c.within(time.Minute, "the offsets of "+group, func() (err error) {
 			if offsets, err = s.admin.FetchOffsets(s.ctx, group); errors.Is(err, kerr.GroupIDNotFound) {

@@ -39,7 +39,9 @@ var moveSteps = []moveStep{
 		m.addRule(m.source, m.randomRule(pickFrom(m, moveUsers)))
 	}},
 	{"a grant is revoked on the source", 2, false, true, true, func(m *move) { m.removeRule(m.source, isGrantToUser) }},
-	{"a new group tries the target", 1, false, false, false, func(m *move) { m.commit(m.target, trialGroup, trialNote) }},
+	{"a new group tries the target", 1, false, false, false, func(m *move) {
+		m.commit(m.target, m.trialGroup, trialNote)
+	}},
 	{"a group is deleted on the target", 1, false, false, false, func(m *move) { m.deleteGroup(m.target) }},
 	{"an ACL is added on the target", 1, false, false, true, func(m *move) { m.addRule(m.target, m.randomRule(localUser)) }},
 	{"a broker of the target restarts", 2, false, false, false, (*move).restart},

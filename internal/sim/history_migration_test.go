@@ -27,10 +27,12 @@ import (
 //	history_migration_compare_test.go  the comparison of the sides
 
 const (
-	movePrefix            = "moved-"
-	copyUser, localUser   = "copy", "local"
-	shareGroup            = "movers"
-	trialGroup, trialNote = "trial", "committed on the target"
+	movePrefix          = "moved-"
+	copyUser, localUser = "copy", "local"
+	shareGroup          = "movers"
+	trialNote           = "committed on the target"
+	// movesMax limits the moves of a history, each of which costs as much as all its other steps.
+	movesMax = 2
 	// localTopic exists only on the target, and stayingTopic only on the source.
 	localTopic, stayingTopic = "local", "stays"
 )
@@ -91,6 +93,7 @@ type move struct {
 	source, target *moveSide
 	secured        bool // see movesOwnACLs
 	mayHarm        bool
+	trialGroup     string // new on both sides
 
 	rules       []moveRule // all that were ever added
 	harmed      bool       // finish may refuse
@@ -99,9 +102,10 @@ type move struct {
 }
 
 func (h *simHistory) moveToNewSite(rng *rand.Rand) bool {
-	if len(h.sites) >= sitesMax {
+	if len(h.sites) >= sitesMax || h.moves >= movesMax {
 		return false
 	}
+	h.moves++
 	h.restWithoutResuming()
 	if h.t.Failed() {
 		return true
@@ -115,7 +119,7 @@ func (h *simHistory) moveToNewSite(rng *rand.Rand) bool {
 	site.startBrokers()
 	m := &move{
 		simHistory: h, random: rng, source: h.c.side(h.c.ids()[0]), target: site.side(site.ids()[0]),
-		secured: h.movesOwnACLs(), mayHarm: rng.IntN(3) > 0,
+		secured: h.movesOwnACLs(), mayHarm: rng.IntN(3) > 0, trialGroup: fmt.Sprint("trial-", h.moves),
 		harmed: h.plan.hasAny("queues", "members"), // They may have jobs in progress, or keep reading.
 	}
 	defer m.source.Close()
@@ -301,7 +305,7 @@ func (m *move) finish() migrate.Response {
 func (m *move) checkRefusal(result migrate.Response) error {
 	switch {
 	case !m.harmed:
-		return ruleWayOut.broken("it refuses a harmless move: %s %v", result.Error, result.Differences)
+		return ruleWayOut.broken("it refuses a harmless move: %q", result.Error)
 	case strings.Contains(result.Error, "did not complete within"):
 		return ruleWayOut.broken("it has neither refused nor finished: %s", result.Error)
 	}

@@ -52,6 +52,7 @@ type simHistory struct {
 	load    historyLoad
 	volumes volumeState
 	admin   administration
+	moves   int
 	backups historyBackups
 	erasure erasureState
 	queue   queueState
