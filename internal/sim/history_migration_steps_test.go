@@ -68,7 +68,7 @@ var replacesPrimary = []string{"migration", "restores", "switches", "days"}
 // harmlessOnSource lists the features whose operator's steps a move must follow.
 var harmlessOnSource = []string{baseFeature, "backups", "partitions", "record deletions", "settings"}
 
-// takePlannedStep takes a step of another feature on the source. A fault lasts for a few steps of applications.
+// takePlannedStep takes a step of another feature on the source. Faults and the load end before the next one.
 func (m *move) takePlannedStep() {
 	steps := slices.DeleteFunc(slices.Clone(m.plan.steps), func(s plannedStep) bool {
 		return slices.Contains(replacesPrimary, s.feature) || (s.kind == byMistake && !m.mayHarm)
@@ -81,8 +81,9 @@ func (m *move) takePlannedStep() {
 	harmless := s.kind == byApplication || slices.Contains(harmlessOnSource, s.feature)
 	m.harmed = m.harmed || !harmless
 	m.take(s)
-	if m.faulty {
+	if m.faulty || m.load.run != nil {
 		m.produce(m.random)
+		m.stopLoad()
 		m.restWithoutResuming()
 	}
 }

@@ -70,8 +70,8 @@ func init() {
 
 func TestCutOverProvesItself(t *testing.T) {
 	longtest.Slow(t)
-	setting := historySetting{always: []string{"migration", "transactions", "groups"}, only: true, steps: 30}
-	total := runSetting(t, setting, 3, 100)
+	features := []string{"migration", "transactions", "groups", "partitions", "settings", "record deletions"}
+	total := runSetting(t, historySetting{always: features, only: true, steps: 30}, 3, 100)
 	requireEvents(t, total, moveFinished, moveRefused)
 	if longtest.Enabled() {
 		requireEvents(t, total, moveFinishedDespiteHarm)
@@ -334,7 +334,10 @@ func (m *move) switchToTarget() {
 	if m.standby.site != nil {
 		m.endSite(m.standby.site)
 	}
-	m.forgetUncopied()
+	for _, t := range m.topics {
+		m.reviveCleaned(t, m.now())
+	}
+	m.disrupt()
 	m.c, m.standby, m.rested = m.target.c, standbySite{}, time.Now()
 	m.restWithoutResuming()
 	for name, described := range m.target.topics() {

@@ -187,9 +187,7 @@ func (h *simHistory) auditReturnFromStandby(t *ledgerTopic, until time.Time) err
 		if err != nil {
 			return err
 		}
-		change := h.send(v.home)
-		h.set(v, copied, change)
-		h.decide(change, fateCommitted)
+		h.setKnown(v, copied)
 	}
 	return nil
 }
