@@ -39,6 +39,9 @@ type standbySite struct {
 func init() {
 	addFeature(historyFeature{
 		name: "standby", order: 50,
+		configure: func(_ *simHistory, rng *rand.Rand, o *simOptions) {
+			o.settings = append(o.settings, fmt.Sprint("auto.create.topics.enable=", rng.IntN(2) == 0))
+		},
 		start: func(h *simHistory, rng *rand.Rand) { h.startStandby(rng) },
 		steps: []historyStep{
 			{"start a standby", byOperator, 3, (*simHistory).startStandby},
@@ -65,6 +68,7 @@ func (h *simHistory) startStandby(rng *rand.Rand) bool {
 		return false
 	}
 	o := simOptions{brokers: 1, single: true, settings: slices.Clone(h.c.o.settings)}
+	o.settings = append(o.settings, "auto.create.topics.enable=false")
 	kind := "broker"
 	if !h.c.o.single && rng.IntN(4) == 0 {
 		o.brokers, o.single, o.latency, kind = 2, false, h.c.o.latency, "cluster"
@@ -296,6 +300,7 @@ func (h *simHistory) awaitStandby() {
 		lacks := h.standbyLacks(status, start)
 		if lacks == "" {
 			h.auditStandby(status)
+			h.report("the standby", lastingWarning(status))
 			return
 		}
 		if time.Since(start) > standbyPatience {
@@ -305,6 +310,16 @@ func (h *simHistory) awaitStandby() {
 			h.cureStandby(status)
 		}
 	}
+}
+
+// lastingWarning fails if a complete standby, which was set up as the guide says, warns of a key of its brokers.
+func lastingWarning(status migrate.Response) error {
+	for _, d := range status.Differences {
+		if d.Severity == migrate.Warning && d.Kind == migrate.OfSettings && strings.Contains(d.Name, ".") {
+			return ruleWayOut.broken("no step of the guide ends the warning %v", d)
+		}
+	}
+	return nil
 }
 
 func isStopped(row migrate.Topic) bool { return row.State == migrate.Stopped }
