@@ -83,3 +83,32 @@ func TestDamageNearTheLogStart(t *testing.T) {
 		t.Errorf("got %v, %v, want the wrong checksum in a segment that continues past the recovery point", problems, err)
 	}
 }
+
+// Recovery does not read a segment that ends at the checkpoint, so a hole in an expired one remains.
+func TestHoleInExpiredSegmentIsNoCorruption(t *testing.T) {
+	mem := disk.NewMem()
+	s := openStore(t, mem)
+	fill(t, openLog(t, s, seglog.OpenOptions{}), 4)
+	closeStore(t, s)
+	name := logfile.SegmentName(0, logfile.LogSuffix)
+	b, err := disk.ReadFile(mem, "data/t-0/"+name, 1<<20)
+	if err != nil {
+		t.Fatal(err)
+	}
+	clear(b[len(b)/4 : len(b)/2])
+	put(t, mem, name, b)
+	put(t, mem, logfile.StartFileName, logfile.EncodeStart(logfile.StartFile{Start: 12, Recovery: 12}))
+	s = openStore(t, mem)
+	checkpoint := seglog.Position{Offset: 12, Position: int64(len(b))}
+	openLog(t, s, seglog.OpenOptions{Unclean: true, HasCheckpoint: true, Checkpoint: checkpoint})
+	closeStore(t, s)
+	if problems, err := Check(mem, "data/t-0"); err != nil || len(problems) > 0 {
+		t.Errorf("got %v, %v, want no problem", problems, err)
+	}
+
+	// An older version may have appended records after the log start.
+	put(t, mem, logfile.StartFileName, logfile.EncodeStart(logfile.StartFile{Start: 9, Recovery: 9}))
+	if problems, err := Check(mem, "data/t-0"); err != nil || len(problems) == 0 {
+		t.Errorf("got %v, %v, want a problem in a segment that continues past the log start", problems, err)
+	}
+}
