@@ -156,7 +156,7 @@ func (l *ledger) checkErasedKeys(p ledgerPlace, x *consumed, present map[*ledger
 func (l *ledger) observePresent(r *ledgerRecord, offset int64, now time.Time) {
 	undone := func(x *ledgerRemoval) bool { return x.fate == fateCommitted && x.mayCover(r) }
 	if slices.ContainsFunc(r.place.topic.removals, undone) { // A copy from before the restore need not have it.
-		r.stored = now
+		r.revived, r.stored = now, now
 	}
 	r.seen = now
 	if r.offset != offset || r.excused {

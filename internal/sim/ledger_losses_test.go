@@ -106,6 +106,9 @@ func (l *ledger) rewind(only *ledgerTopic, completeUntil time.Time) {
 
 func (r *ledgerRecord) rewind(to time.Time) {
 	r.seen = time.Time{}
+	if r.revived.After(to) {
+		r.revived = time.Time{}
+	}
 	if r.gone.After(to) {
 		r.excused = r.excused || r.keptUntil.Before(to)
 		r.gone, r.keptUntil = time.Time{}, time.Time{}

@@ -220,6 +220,7 @@ type ledgerRecord struct {
 	// keptUntil is set if the record was surely stored until the operator's request that removed it.
 	keptUntil time.Time
 	seen      time.Time // when an audit at rest last read it, unless the topic has returned to a copy since
+	revived   time.Time // when an audit at rest first read it after a restore had undone its removal
 }
 
 func (r *ledgerRecord) mark() string {

@@ -75,7 +75,7 @@ type ledgerRemoval struct {
 func (x *ledgerRemoval) mayCover(r *ledgerRecord) bool {
 	inRange := x.partition == allPartitions || (x.partition == r.place.index && r.offset < x.below)
 	inTime := x.closed.IsZero() || r.created.Before(x.closed)
-	survived := r.seen.After(x.sent) // or a restore has brought it back
+	survived := (x.fate == fateUnknown && r.seen.After(x.sent)) || r.revived.After(x.sent)
 	return x.mayTakeEffect() && inRange && inTime && !survived
 }
 
