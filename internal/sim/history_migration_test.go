@@ -337,6 +337,7 @@ func (m *move) switchToTarget() {
 	for _, t := range m.topics {
 		m.reviveCleaned(t, m.now())
 	}
+	m.forgetUnmoved()
 	m.disrupt()
 	m.c, m.standby, m.rested = m.target.c, standbySite{}, time.Now()
 	m.restWithoutResuming()
@@ -351,5 +352,23 @@ func (m *move) switchToTarget() {
 	}
 	if m.random.IntN(2) == 0 {
 		m.ottla("migrate", "forget", "--topics", ".*")
+	}
+}
+
+// forgetUnmoved enters what "What is copied" in docs/reference/migration.md leaves out: most settings of groups, and
+// the ACLs of topics that do not exist.
+func (m *move) forgetUnmoved() {
+	unmoved := slices.DeleteFunc(m.allValues(), func(v *ledgerValue) bool {
+		return v.kind != "setting" || v.topic != nil || v.site != nil
+	})
+	for _, p := range permissions {
+		if t := m.topicNamed(p.topic); m.plan.has("acls") && (t == nil || !m.exists(t)) {
+			unmoved = append(unmoved, m.aclOf(p))
+		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, v := range unmoved {
+		v.rewind(time.Time{})
 	}
 }
