@@ -72,9 +72,9 @@ func TestCutOverProvesItself(t *testing.T) {
 	longtest.Slow(t)
 	features := []string{"migration", "transactions", "groups", "partitions", "settings", "record deletions"}
 	total := runSetting(t, historySetting{always: features, only: true, steps: 30}, 3, 100)
-	requireEvents(t, total, moveFinished, moveRefused)
+	requireEvents(t, total, moveFinished)
 	if longtest.Enabled() {
-		requireEvents(t, total, moveFinishedDespiteHarm)
+		requireEvents(t, total, moveFinishedDespiteHarm, moveRefused)
 	}
 }
 
