@@ -54,7 +54,9 @@ func init() {
 func (h *simHistory) backUp(rng *rand.Rand) bool {
 	all := &h.backups
 	all.taken++
-	b := &historyBackup{retention: h.c.staticRetention(), dir: fmt.Sprint("/backups/", all.taken), site: h.c, began: h.now()}
+	b := &historyBackup{
+		dir: fmt.Sprint("/backups/", all.taken), site: h.c, retention: h.c.staticRetention(), began: h.now(),
+	}
 	b.topics = slices.DeleteFunc(slices.Clone(h.topics), func(t *ledgerTopic) bool { return !h.exists(t) })
 	take := h.exportStore
 	if h.c.o.single {

@@ -29,7 +29,8 @@ func (m *move) compare() error {
 	for key, value := range got {
 		// What a trial has left may stay if the source does not have the group, or if it skips no record.
 		tried := strings.HasSuffix(value, trialNote) || (key.group == shareGroup && m.triedShares)
-		skipsNothing := strings.HasPrefix(value, earliest) && (want[key] == "" || strings.HasPrefix(want[key], earliest))
+		skipsNothing := strings.HasPrefix(value, earliest) &&
+			(want[key] == "" || strings.HasPrefix(want[key], earliest))
 		if tried && (!moving[key.group] || skipsNothing) {
 			delete(want, key)
 		} else if _, has := want[key]; !has {
@@ -49,7 +50,8 @@ func (m *move) compare() error {
 		before := m.source.access(user, groups)
 		for name, operations := range m.target.access(user, groups) {
 			if (m.topicNamed(name) != nil || moving[name]) && operations&^before[name] != 0 {
-				return ruleReturns.broken("%s has the operations %b on %s, but had %b", user, operations, name, before[name])
+				return ruleReturns.broken("%s has the operations %b on %s, but had %b",
+					user, operations, name, before[name])
 			}
 		}
 	}

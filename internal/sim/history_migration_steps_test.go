@@ -43,7 +43,9 @@ var moveSteps = []moveStep{
 		m.commit(m.target, m.trialGroup, trialNote)
 	}},
 	{"a group is deleted on the target", 1, false, false, false, func(m *move) { m.deleteGroup(m.target) }},
-	{"an ACL is added on the target", 1, false, false, true, func(m *move) { m.addRule(m.target, m.randomRule(localUser)) }},
+	{"an ACL is added on the target", 1, false, false, true, func(m *move) {
+		m.addRule(m.target, m.randomRule(localUser))
+	}},
 	{"a broker of the target restarts", 2, false, false, false, (*move).restart},
 	{"", 4, false, false, false, func(m *move) { elapse(upTo(m.random, 8*time.Second)) }},
 
@@ -52,7 +54,10 @@ var moveSteps = []moveStep{
 	{"a moving group tries the target", 3, true, false, false, func(m *move) {
 		m.commit(m.target, pickFrom(m, moveGroups), trialNote)
 	}},
-	{"the share group tries the target", 1, true, false, false, func(m *move) { m.triedShares = true; m.work(m.target) }},
+	{"the share group tries the target", 1, true, false, false, func(m *move) {
+		m.triedShares = true
+		m.work(m.target)
+	}},
 	{"the share group is reset on the target", 1, true, false, false, func(m *move) {
 		m.triedShares = true
 		m.setStart(m.target)
@@ -138,7 +143,9 @@ func (m *move) setStart(s *moveSide) {
 		return
 	}
 	req := &kmsg.AlterShareGroupOffsetsRequest{GroupID: shareGroup, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
-		{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{Partition: partition, StartOffset: offset}}},
+		{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{
+			{Partition: partition, StartOffset: offset},
+		}},
 	}}
 	if _, err := req.RequestWith(s.ctx, errorCodes{s}); s == m.source {
 		s.must(err)
@@ -172,7 +179,8 @@ func (m *move) randomRule(user string) moveRule {
 	r := allowRule(user, kmsg.ACLResourceTypeTopic, oneOf(m.random, "orders", pickFrom(m, m.topics).name, prefix, "*"),
 		pickFrom(m, []kmsg.ACLOperation{kmsg.ACLOperationRead, kmsg.ACLOperationWrite, kmsg.ACLOperationAll}))
 	if m.random.IntN(3) == 0 {
-		r.ResourceType, r.ResourceName, r.Operation = kmsg.ACLResourceTypeGroup, pickFrom(m, moveGroups), kmsg.ACLOperationRead
+		r.ResourceType, r.Operation = kmsg.ACLResourceTypeGroup, kmsg.ACLOperationRead
+		r.ResourceName = pickFrom(m, moveGroups)
 	}
 	if r.ResourceName == prefix {
 		r.ResourcePatternType = kmsg.ACLResourcePatternTypePrefixed

@@ -289,7 +289,9 @@ func compareOwnSettings(from, to *ledgerClient, t *ledgerTopic) error {
 
 // checkRetentionWarning fails if a copy was opened in silence, although its retention had passed its first record
 // before the command began.
-func (h *simHistory) checkRetentionWarning(from, to *ledgerClient, t *ledgerTopic, began time.Time, said string) error {
+func (h *simHistory) checkRetentionWarning(from, to *ledgerClient, t *ledgerTopic, began time.Time,
+	said string,
+) error {
 	settings, _, err := to.settingsOf(t)
 	if err != nil {
 		return err
