@@ -52,6 +52,9 @@ func init() {
 
 // backUp does not wait for the end of faults or of transactions, as a scheduled job would not.
 func (h *simHistory) backUp(rng *rand.Rand) bool {
+	if !h.faulty {
+		h.letApplicationsWork(rng, oneOf(rng, 0, time.Second))
+	}
 	all := &h.backups
 	all.taken++
 	b := &historyBackup{

@@ -119,7 +119,7 @@ func (h *simHistory) missTopic(rng *rand.Rand, candidates []*ledgerTopic) *ledge
 	t := oneOf(rng, candidates...)
 	change := h.deleteTopic(t)
 	h.decide(change, h.ottla("topic", "delete", t.name).fate())
-	elapse(oneOf(rng, time.Second, 5*time.Second, 45*time.Second))
+	elapse(oneOf(rng, time.Second, 35*time.Second, 35*time.Second))
 	if h.fateOf(change) != fateCommitted || h.t.Failed() {
 		return nil
 	}
@@ -131,6 +131,9 @@ func unreserved(topics []*ledgerTopic) []*ledgerTopic {
 }
 
 func (h *simHistory) restoreTopicFromBackup(rng *rand.Rand) bool {
+	if rng.IntN(2) == 0 { // The scheduled job has just run.
+		h.backUp(rng)
+	}
 	b := h.anyBackup(rng, func(b *historyBackup) bool { return len(unreserved(b.topics)) > 0 })
 	if b == nil {
 		return false
