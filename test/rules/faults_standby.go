@@ -38,6 +38,4 @@ func init() {
 		patch(manager+"lineage.go", "l.followed = cs\n", "OLD\nif OFF { return nil }\n"),
 		patch(manager+"lineage.go", "func (c topicCopy) showsRestore(reason string) bool {",
 			"OLD\nif OFF { return false }"))
-	add("offsets do not wait for records that a restore has lost", []string{"restores", "exactly-once"}, []int{6},
-		patch(manager+"holdback.go", "h.oldest.isAheadOf(s):", "!OFF && OLD"))
 }

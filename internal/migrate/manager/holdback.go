@@ -260,8 +260,8 @@ func (m *Manager) holdOf(key string) obstacle {
 	return obstacle{cmp.Or(h.obstacle.reason, unchecked), h.obstacle.lasting || time.Since(h.oldest.taken) >= holdMax}
 }
 
-// withoutAwaited returns the stored offsets, except the starts of logs that stand in for offsets which are held back. The
-// released offsets lack these, but a group that lost them would skip its input after a switch.
+// withoutAwaited returns the stored offsets, except the starts of logs that stand in for offsets which are held back.
+// The released offsets lack these, but a group that lost them would skip its input after a switch.
 func (t topicOffsets) withoutAwaited() map[groupPartition]migrate.Offset {
 	stored := maps.Clone(t.stored)
 	maps.DeleteFunc(stored, func(key groupPartition, here migrate.Offset) bool {
