@@ -16,7 +16,7 @@ func init() {
 		name: "dead letters", given: "queues", share: 0.8, needs: []string{"queues"}, order: -19,
 		start: (*simHistory).startLetters,
 		steps: []historyStep{
-			{"break their topic", byMistake, 2, (*simHistory).breakLetterTopic},
+			{"break their topic", byMistake, 3, (*simHistory).breakLetterTopic},
 			{"follow the runbook", byOperator, 1, func(h *simHistory, _ *rand.Rand) bool { return h.unblockLetters() }},
 		},
 		recover: (*simHistory).recoverLetters,

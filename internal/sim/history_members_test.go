@@ -13,7 +13,7 @@ import (
 )
 
 // The members read one topic, which grows by viewsStep partitions up to viewsMax.
-const viewsTopic, viewsStep, viewsMax = "views", 16, 48
+const viewsTopic, viewsStep, viewsMax = "views", 24, 48
 
 // membersMax limits the applications of a history, because a large one costs processor time.
 const membersMax = 6
@@ -157,7 +157,7 @@ func (h *simHistory) startMember(rng *rand.Rand) bool {
 	if len(h.members) == membersMax {
 		return false
 	}
-	m := &groupMember{subtopologies: oneOf(rng, 0, 0, 2, 1000, 1000)}
+	m := &groupMember{subtopologies: oneOf(rng, 0, 0, 2, 1000, 1000, 1000)}
 	m.group = nameInShard(fmt.Sprintf("app-%d-", len(h.members)), 0, 3)
 	if m.subtopologies == 0 {
 		h.say("a consumer joins group %s", m.group)

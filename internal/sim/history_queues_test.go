@@ -40,7 +40,7 @@ func init() {
 		start: (*simHistory).startQueue,
 		steps: []historyStep{
 			{"enqueue", byApplication, 2, (*simHistory).enqueueJobs},
-			{"work", byApplication, 6, (*simHistory).workOnJobs},
+			{"work", byApplication, 8, (*simHistory).workOnJobs},
 			{"compete during a fault", byApplication, 1, (*simHistory).competeDuringFault},
 			{"a worker dies", byApplication, 1, (*simHistory).killWorker},
 		},
@@ -55,8 +55,8 @@ func init() {
 func TestQueueHistories(t *testing.T) {
 	features := []string{"queues", "dead letters", "resets", "cluster", "growth", "drains", "replacements"}
 	features = append(features, lossFreeFaults...)
-	total := runSetting(t, historySetting{always: features, only: true, steps: 30}, 1, 30)
-	requireEvents(t, total, "step: queues: work")
+	total := runSetting(t, historySetting{always: features, only: true, steps: 40}, 1, 30)
+	requireEvents(t, total, "queues: jobs held")
 }
 
 // startQueue uses a topic to which all applications write, and which the operator treats like any other.
@@ -194,6 +194,7 @@ func (h *simHistory) workOnJobs(rng *rand.Rand) bool {
 		if err := call(); !mayRetry(err) {
 			h.report("a worker", err)
 		}
+		h.tally.add("queues: jobs held", len(k.held))
 	}
 	return true
 }
@@ -290,7 +291,7 @@ func (h *simHistory) drainQueue() {
 	if !h.configureQueue() {
 		h.report("the queue", errors.New("its settings cannot be changed"))
 	}
-	h.report("join the queue", q.join())
+	h.report("join the queue", q.jobs.blameLast(q.join()))
 	h.report("drain the queue", q.eachPartition(func(p int32) error {
 		x, err := q.consume(ledgerPlace{q.topic, p})
 		if err != nil {

@@ -36,8 +36,15 @@ func (h *simHistory) isQueue(group string) bool {
 	return h.queue.jobs != nil && h.queue.jobs.group == group
 }
 
+// anyGroup returns a group for a reset or a deletion. The workers of a queue mostly run until just before that.
 func (h *simHistory) anyGroup(rng *rand.Rand) string {
 	if h.queue.jobs != nil && rng.IntN(4) > 0 {
+		for range rng.IntN(4) {
+			h.workOnJobs(rng)
+		}
+		if rng.IntN(2) == 0 {
+			h.stopWorkers()
+		}
 		return h.queue.jobs.group
 	}
 	return oneOf(rng, consumerGroups...)
