@@ -34,7 +34,8 @@ func TestErasureOverYears(t *testing.T) {
 	})
 }
 
+// TestFastLogErasure also searches the rows of a database that loses requests.
 func TestFastLogErasure(t *testing.T) {
 	longtest.Slow(t)
-	testErasure(t, 1, 10, "database")
+	testErasure(t, 1, 10, "database", "database faults")
 }
