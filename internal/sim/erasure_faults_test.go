@@ -129,7 +129,9 @@ func TestErasureWithControllerCutOff(t *testing.T) {
 	for _, from := range longtest.Or([]string{"store"}, []string{"store", "writes", "peers", "everything"}) {
 		for _, volumes := range longtest.Or([]int32{3}, []int32{1, 3}) {
 			t.Run(fmt.Sprint(from, volumes), func(t *testing.T) {
-				withErasureFault(t, 3, volumes, func(h *simHistory, doomed *ledgerTopic) { cutOffInRound(h, doomed, from) })
+				withErasureFault(t, 3, volumes, func(h *simHistory, doomed *ledgerTopic) {
+					cutOffInRound(h, doomed, from)
+				})
 			})
 		}
 	}
@@ -137,7 +139,9 @@ func TestErasureWithControllerCutOff(t *testing.T) {
 
 func cutOffInRound(h *simHistory, doomed *ledgerTopic, from string) {
 	controller := h.c.controllerID()
-	cut := map[string]func(int32){"store": h.c.cutStore, "writes": func(int32) {}, "peers": h.c.cutPeers, "everything": h.c.freeze}[from]
+	cut := map[string]func(int32){
+		"store": h.c.cutStore, "writes": func(int32) {}, "peers": h.c.cutPeers, "everything": h.c.freeze,
+	}[from]
 	h.deleteRecordsBelow(ledgerPlace{h.topicNamed("permanent"), 0}, 3)
 	var reached atomic.Bool
 	h.c.onStore(func(r storeRequest) error {
