@@ -60,7 +60,7 @@ func (h *simHistory) updateProfiles(rng *rand.Rand) bool {
 	return true
 }
 
-// eraseUser follows docs/operate/erase.md. A fault may interrupt the operator, who then confirms the erasure later.
+// eraseUser follows docs/operate/erase.md. Half of the time the operator confirms the erasure only later.
 func (h *simHistory) eraseUser(rng *rand.Rand) bool {
 	e := &h.erasure
 	user := e.erasedUsers
@@ -68,7 +68,8 @@ func (h *simHistory) eraseUser(rng *rand.Rand) bool {
 	if user == e.users || !h.exists(p.topic) {
 		return false
 	}
-	h.rest()
+	h.restWithoutResuming() // A load would make the waits expensive.
+	defer h.each(func(f *historyFeature) func(*simHistory) { return f.resume })
 	if !h.exists(p.topic) {
 		return true
 	}
