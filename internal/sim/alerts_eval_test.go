@@ -178,7 +178,9 @@ func (op promOperator) combine(a, b promVector) promVector {
 }
 
 func (op promOperator) apply(a, b float64) (value float64, keep bool) {
-	results := map[string]float64{"+": a + b, "-": a - b, "*": a * b, "/": a / b, "^": math.Pow(a, b), "and": a, "unless": a}
+	results := map[string]float64{
+		"+": a + b, "-": a - b, "*": a * b, "/": a / b, "^": math.Pow(a, b), "and": a, "unless": a,
+	}
 	if result, found := results[op.symbol]; found {
 		return result, true
 	}

@@ -61,7 +61,9 @@ var alertRules = sync.OnceValue(func() (all []*alertRule) {
 var promToken = regexp.MustCompile(`\{[^}]*\}|\[[^\]]*\]|[\w:.]+|[=!<>]=|\S`)
 
 // promLevels lists the binary operators, from the lowest precedence to the highest.
-var promLevels = [][]string{{"or"}, {"and", "unless"}, {"==", "!=", "<", "<=", ">", ">="}, {"+", "-"}, {"*", "/"}, {"^"}}
+var promLevels = [][]string{
+	{"or"}, {"and", "unless"}, {"==", "!=", "<", "<=", ">", ">="}, {"+", "-"}, {"*", "/"}, {"^"},
+}
 
 // promParser keeps its first error, after which it has no tokens left.
 type promParser struct {

@@ -49,13 +49,14 @@ var permissions = []permission{
 const granted = "granted"
 
 func (p permission) command(verb string, more ...string) []string {
-	args := []string{"acl", verb, "--user", p.user, "--operation", strings.ToLower(p.operation.String()), "--topic", p.topic}
-	return append(args, more...)
+	operation := strings.ToLower(p.operation.String())
+	return append([]string{"acl", verb, "--user", p.user, "--operation", operation, "--topic", p.topic}, more...)
 }
 
 func (l *ledger) aclOf(p permission) *ledgerValue {
 	return l.value(ledgerValue{
-		name: fmt.Sprintf("the permission of %s to %v %s", p.user, p.operation, p.topic), kind: "acl", home: toController(),
+		name: fmt.Sprintf("the permission of %s to %v %s", p.user, p.operation, p.topic),
+		kind: "acl", home: toController(),
 		read: func(k *ledgerClient) (string, error) {
 			resp, err := k.request(toController(), &kmsg.DescribeACLsRequest{
 				Version: 3, ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: &p.topic,

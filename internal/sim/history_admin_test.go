@@ -69,8 +69,10 @@ func (h *simHistory) awaitLateRequests() {
 // describeSetting returns the zero value if the resource does not list the key.
 func (k *ledgerClient) describeSetting(kind kmsg.ConfigResourceType, name, key string) (describedSetting, error) {
 	resp, err := k.request(toController(), &kmsg.DescribeConfigsRequest{
-		Version:   4,
-		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name, ConfigNames: []string{key}}},
+		Version: 4,
+		Resources: []kmsg.DescribeConfigsRequestResource{
+			{ResourceType: kind, ResourceName: name, ConfigNames: []string{key}},
+		},
 	})
 	if err != nil {
 		return describedSetting{}, err

@@ -13,7 +13,8 @@ func init() {
 	addFeature(historyFeature{
 		name: "schemas",
 		configure: func(_ *simHistory, _ *rand.Rand, o *simOptions) {
-			o.settings = append(o.settings, "schema.registry.listener=HOST:8081", "schema.registry.allow.anonymous=true")
+			o.settings = append(o.settings,
+				"schema.registry.listener=HOST:8081", "schema.registry.allow.anonymous=true")
 		},
 		start: func(h *simHistory, rng *rand.Rand) { h.registerSchema(rng) },
 		steps: []historyStep{{"register", byApplication, 3, (*simHistory).registerSchema}},
@@ -33,7 +34,8 @@ type registryResponse struct {
 
 // askRegistry posts a schema, or gets a path if schema is "". It tries the brokers in turn until one responds.
 func (k *ledgerClient) askRegistry(path, schema string) (result registryResponse, err error) {
-	client := http.Client{Transport: &http.Transport{DialContext: k.c.dial, DisableKeepAlives: true}, Timeout: k.timeout}
+	transport := &http.Transport{DialContext: k.c.dial, DisableKeepAlives: true}
+	client := http.Client{Transport: transport, Timeout: k.timeout}
 	body, _ := json.Marshal(map[string]string{"schema": schema}) // Strings cannot fail.
 	status := 0
 	err = k.retry(func() (err error) {
@@ -73,7 +75,8 @@ type ledgerSchema struct {
 
 // text is compatible with that of all other numbers.
 func (s ledgerSchema) text() string {
-	return fmt.Sprintf(`{"type":"record","name":"Order","fields":[{"name":"field%d","type":"int","default":0}]}`, s.number)
+	const format = `{"type":"record","name":"Order","fields":[{"name":"field%d","type":"int","default":0}]}`
+	return fmt.Sprintf(format, s.number)
 }
 
 func (s ledgerSchema) String() string { return fmt.Sprintf("schema %d of %s", s.number, s.subject) }
@@ -137,7 +140,8 @@ func (h *simHistory) registerSchema(rng *rand.Rand) bool {
 	h.set(h.schemaValue(s, "id", func(a registryResponse) any { return a.ID }), fmt.Sprint(got.ID), change)
 	h.decide(change, fateCommitted)
 	if found, err := s.find(k); err == nil && found.ID != 0 { // Otherwise the next audit tells why.
-		h.set(h.schemaValue(s, "version", func(a registryResponse) any { return a.Version }), fmt.Sprint(found.Version), change)
+		version := h.schemaValue(s, "version", func(a registryResponse) any { return a.Version })
+		h.set(version, fmt.Sprint(found.Version), change)
 	}
 	return true
 }
