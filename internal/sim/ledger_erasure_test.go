@@ -194,7 +194,7 @@ func (l *ledger) compareUncommitted(p ledgerPlace, x *consumed, since time.Time)
 	return nil
 }
 
-// dueForRemoval returns a record that retention or compaction must remove if nobody writes from start on, or nil.
+// dueForRemoval returns a record that retention or compaction must remove if no client writes after start, or nil.
 func (l *ledger) dueForRemoval(p ledgerPlace, x *consumed, start time.Time) *ledgerRecord {
 	l.mu.Lock()
 	defer l.mu.Unlock()
