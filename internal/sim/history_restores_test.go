@@ -158,7 +158,13 @@ func (h *simHistory) restoreTopicFromStandby(rng *rand.Rand) bool {
 	if h.standby.site == nil || len(candidates) == 0 {
 		return false
 	}
-	defer h.rest() // It renews the standby's copy.
+	defer h.rest()
+	h.restWithoutResuming()
+	h.awaitStandby()
+	candidates = slices.DeleteFunc(candidates, func(t *ledgerTopic) bool { return !h.exists(t) })
+	if len(candidates) == 0 { // The rest has revealed a loss.
+		return false
+	}
 	t := h.missTopic(rng, candidates)
 	status, ok := h.standbyStatus()
 	if t == nil || !ok {
