@@ -74,6 +74,8 @@ type simOptions struct {
 	database *logdb.Mem   // nil: the store keeps the log by itself
 	level    int          // of a new store; 0 lets the first broker choose it
 	mayExit  bool         // a broker that exits by itself does not fail the test
+	// mayExitWith, if set, is the only error for which that holds. The test must then look for it in the log.
+	mayExitWith error
 	// wrapDisk, if set, wraps the local disk of each broker.
 	wrapDisk func(disk.FS) disk.FS
 	// single runs one broker without a store, whose data is on its local disk.
@@ -282,7 +284,8 @@ func (c *simCluster) start(id int32, settings ...string) {
 			return
 		}
 		c.note("broker %d has exited: %v", id, err)
-		if ctx.Err() == nil && !errors.Is(err, objects.ErrGaveUp) && !c.o.mayExit {
+		allowed := c.o.mayExit || (c.o.mayExitWith != nil && errors.Is(err, c.o.mayExitWith))
+		if ctx.Err() == nil && !errors.Is(err, objects.ErrGaveUp) && !allowed {
 			c.t.Errorf("broker %d has exited by itself: %v", id, err)
 		}
 	})

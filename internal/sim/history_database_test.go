@@ -43,7 +43,7 @@ func init() {
 		name: "database", order: -80, share: 0.17, needs: []string{"cluster"},
 		configure: func(h *simHistory, rng *rand.Rand, o *simOptions) { o.database = h.newDatabase(rng).Mem },
 		start:     func(h *simHistory, _ *rand.Rand) { h.awaitRows() },
-		steps:     []historyStep{{"check the store", byOperator, 1, (*simHistory).checkStoreNow}},
+		steps:     []historyStep{{"check the store", byOperator, 2, (*simHistory).checkStoreNow}},
 		endFaults: func(h *simHistory) { h.c.healDatabase() },
 	})
 }
@@ -72,9 +72,14 @@ func ownsAll(status clustertool.ClusterStatus) bool {
 	return !slices.ContainsFunc(status.Volumes, func(v clustertool.VolumeStatus) bool { return v.Owner == nil })
 }
 
-func (h *simHistory) checkStoreNow(*rand.Rand) bool {
+func (h *simHistory) checkStoreNow(rng *rand.Rand) bool {
 	if h.c.o.single || h.databases.failover != nil {
 		return false
+	}
+	if !h.faulty {
+		for _, w := range h.usualWorks() { // A check seldom finds an idle cluster.
+			h.doUsualWork(w, rng, false)
+		}
 	}
 	h.checkStore(false)
 	return true

@@ -27,9 +27,10 @@ const (
 )
 
 var (
-	possibleLoss = regexp.MustCompile(`the volume's owner is gone; (nothing is lost if|its last ack).* volume=(\d+)`)
-	certainLoss  = regexp.MustCompile(`a volume has continued without commits.*volume (\d+) of log`)
-	acceptedLoss = regexp.MustCompile(`volume (\d+): .*(?:shortly before (.*) UTC on|last minute) may be lost`)
+	possibleLoss  = regexp.MustCompile(`the volume's owner is gone; (nothing is lost if|its last ack).* volume=(\d+)`)
+	certainLoss   = regexp.MustCompile(`a volume has continued without commits.*volume (\d+) of log`)
+	forkedCatalog = regexp.MustCompile(`the volumes' catalogs differ|has exited: .*catalog: corrupt`)
+	acceptedLoss  = regexp.MustCompile(`volume (\d+): .*(?:shortly before (.*) UTC on|last minute) may be lost`)
 )
 
 // volumePlaces tells which partitions the volumes had at one moment, as `cluster dump catalog.log` would.
@@ -96,15 +97,16 @@ func (h *simHistory) excuseVolume(f *failover, volume string, from time.Time) {
 	h.excuse(reportedLoss{covers: covers, from: from, to: h.now()})
 }
 
-// readFailoverLog enters the losses that the brokers have logged. It returns the new lines.
-func (h *simHistory) readFailoverLog() (text string) {
+// readFailoverLog enters the losses that the brokers have logged.
+func (h *simHistory) readFailoverLog() {
 	f := h.databases.failover
 	if f == nil || f.site != h.c {
-		return ""
+		return
 	}
 	lines := f.site.logged("")[f.logRead:]
 	f.logRead += len(lines)
-	text = strings.Join(lines, "")
+	text := strings.Join(lines, "")
+	f.forked = f.forked || forkedCatalog.MatchString(text)
 	for _, match := range possibleLoss.FindAllStringSubmatch(text, -1) {
 		f.continued = true
 		// The log of the failover manager tells the operator which standby was promoted.
@@ -115,7 +117,6 @@ func (h *simHistory) readFailoverLog() (text string) {
 	for _, match := range certainLoss.FindAllStringSubmatch(text, -1) {
 		h.excuseVolume(f, match[1], f.at.Add(-lossMax))
 	}
-	return text
 }
 
 // trouble is why a volume is not served.
@@ -134,8 +135,9 @@ func (h *simHistory) awaitVolumes(heedAlert bool) trouble {
 		status, err := h.clusterStatus()
 		served := err == nil && ownsAll(status)
 		alerts, _ := h.c.scrape().sum("ottla_database_rows_lost")
+		h.readFailoverLog()
 		switch {
-		case strings.Contains(h.readFailoverLog(), "the volumes' catalogs differ"):
+		case h.databases.failover.forked:
 			h.say("a broker logs that the volumes' catalogs differ")
 			return catalogsDiffer
 		case served:
@@ -156,7 +158,8 @@ func (h *simHistory) recoverFromFailover() {
 		return
 	}
 	found := h.awaitVolumes(true)
-	if found != noTrouble && f.successor == synchronousStandby {
+	stopped := found != noTrouble
+	if stopped && f.successor == synchronousStandby {
 		h.report("after a failover", ruleClaim.broken("the synchronous standby was promoted, but a volume has stopped"))
 	}
 	if found == rowsMissing {
@@ -165,14 +168,21 @@ func (h *simHistory) recoverFromFailover() {
 	if found == rowsMissing {
 		h.report("after the runbook", ruleWayOut.broken("rows are still missing"))
 	}
-	differ := (f.lost || found == catalogsDiffer) && h.checkStore(f.lost)
-	if found == catalogsDiffer && !differ {
+	if found == noTrouble {
+		// The applications do not wait for the operator. Nothing else ends a transaction whose end was lost, either.
+		h.resumeAfterFailover(f)
+	}
+	h.readFailoverLog()
+	differ := (f.lost || f.forked) && h.checkStore(f.lost)
+	if f.forked && !differ {
 		h.report("cluster check", ruleClaim.broken("it finds no difference, but a volume is not served because of one"))
 	}
 	if differ && !h.t.Failed() {
 		h.repairVolumes(f)
 	}
-	h.verifyDatabase(f.successor == emptyDatabase)
+	if stopped || f.successor == emptyDatabase {
+		h.verifyDatabase(f.successor == emptyDatabase)
+	}
 	h.readFailoverLog()
 }
 
@@ -247,6 +257,7 @@ func (h *simHistory) repairVolumes(f *failover) {
 	}
 	h.report("remove the copy", h.laptop.RemoveAll(dir))
 	h.acceptLoss(f, h.serverOf(h.c.o.database).url)
+	f.forked = false
 	if h.awaitVolumes(true) != noTrouble || h.checkStore(true) {
 		h.report("after the repair", ruleWayOut.broken("the volumes still differ, or one is not served"))
 	}

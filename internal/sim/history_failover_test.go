@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ottla/internal/cluster/logdb"
+	"ottla/internal/storage/catalog"
 )
 
 // This file lets the primary of the database die. history_failover_runbook_test.go has what the operator does then.
@@ -16,7 +17,9 @@ const (
 	// lagMax and lagRowsMax limit how far a standby is behind.
 	lagMax, lagRowsMax = 30 * time.Second, 64
 	// newTopicsMax limits the topics that createNewTopic adds.
-	newTopicsMax = 4
+	newTopicsMax = 6
+	// restartsMax is how often the operator restarts an application after a failover.
+	restartsMax = 10
 )
 
 // successor is the server that takes the place of a dead primary.
@@ -39,6 +42,7 @@ type failover struct {
 	places    volumePlaces
 	logRead   int  // how many lines of the site's log the operator has seen
 	continued bool // a volume has continued on the successor, although its owner was dead
+	forked    bool // a broker has said that its catalog contradicts the controller's
 	lost      bool // Ottla has reported a loss, or a possible one
 }
 
@@ -58,17 +62,18 @@ func init() {
 	addFeature(historyFeature{
 		// The runbook comes first, because no broker serves while volume 0 is stopped.
 		name: "failovers", order: -110, given: "database", share: 0.75, needs: []string{"database", "transactions"},
-		start: func(h *simHistory, _ *rand.Rand) { h.replicate() },
+		// awaitVolumes notices such an exit, for which `cluster check` must then find the reason.
+		configure: func(_ *simHistory, _ *rand.Rand, o *simOptions) { o.mayExitWith = catalog.ErrCorrupt },
+		start:     func(h *simHistory, _ *rand.Rand) { h.replicate() },
 		steps: []historyStep{
 			{"the primary dies", byFault, 3, (*simHistory).failOver},
-			{"create a new topic", byOperator, 1, (*simHistory).createNewTopic},
 		},
 		watch: func(h *simHistory) {
 			h.replicate()
 			h.readFailoverLog()
 		},
 		recover: (*simHistory).recoverFromFailover,
-		quiet:   (*simHistory).continueAfterFailover,
+		quiet:   func(h *simHistory) { h.databases.failover = nil },
 	})
 }
 
@@ -96,10 +101,10 @@ func (r *replicas) lagging(db *logdb.Mem, rng *rand.Rand) (standby *logdb.Mem, r
 		then, _ := s.Server()
 		return then.Timeline != now.Timeline || time.Since(s.until) > lagMax
 	})
-	if rng.IntN(3) == 0 {
+	if rng.IntN(4) == 0 {
 		states = states[max(0, len(states)-1-rng.IntN(4)):]
 	} else {
-		since := r.steps[max(0, len(r.steps)-2-rng.IntN(3))]
+		since := r.steps[max(0, len(r.steps)-oneOf(rng, 2, 2, 2, 3, 4))]
 		states = slices.DeleteFunc(states, func(s replicaState) bool { return s.until.Before(since) })
 	}
 	if len(states) == 0 {
@@ -128,7 +133,7 @@ func (h *simHistory) failOver(rng *rand.Rand) bool {
 	}
 	victims := slices.DeleteFunc(c.ids(), func(id int32) bool { return !c.isRunning(id) })
 	rng.Shuffle(len(victims), func(i, j int) { victims[i], victims[j] = victims[j], victims[i] })
-	victims = victims[:min(len(victims), oneOf(rng, 0, 1, 1, 1, 1, 1, 2, 3))]
+	victims = victims[:min(len(victims), oneOf(rng, 0, 1, 1, 1, 1, 1, 1, 1, 2, 3))]
 	if rng.IntN(5) > 0 {
 		h.beBusy(rng, victims)
 	}
@@ -155,36 +160,39 @@ func (h *simHistory) failOver(rng *rand.Rand) bool {
 	return true
 }
 
-// beBusy takes a few short steps, because a loss shows only if work is going on. The zone of the victims may already
-// have lost its way to the store, so that neither bundles nor heartbeats tell of the last rows.
+// beBusy lets all applications start and finish some work, because a loss shows only if work is going on. The zone of
+// the victims may lose its way to the store first, so that neither bundles nor heartbeats tell of the last rows.
 func (h *simHistory) beBusy(rng *rand.Rand, victims []int32) {
 	h.awaitRows()
-	steps := []func(*simHistory, *rand.Rand) bool{(*simHistory).createNewTopic}
-	for _, name := range []string{"producers", "transactions", "transactions", "exactly-once", "groups", "queues"} {
-		if !h.plan.has(name) {
-			continue
-		}
-		for _, s := range featureNamed(name).steps {
-			steps = append(steps, slices.Repeat([]func(*simHistory, *rand.Rand) bool{s.do}, (s.weight+2)/4)...)
-		}
+	for range 3 + rng.IntN(6) {
+		h.writeInTransaction(rng)
 	}
-	take := func(n int) {
-		for tries := 0; n > 0 && tries < 20 && !h.t.Failed(); tries++ {
-			if oneOf(rng, steps...)(h, rng) {
-				n--
-				elapse(50 * time.Millisecond) // for its effects on other volumes
-				h.replicate()
-			}
-		}
-	}
-	take(2 + rng.IntN(6))
-	if len(victims) > 0 && rng.IntN(3) > 0 {
+	h.replicate()
+	if len(victims) > 0 && rng.IntN(4) > 0 {
 		h.say("the brokers %v no longer reach the store", victims)
 		for _, id := range victims {
 			h.c.cutStore(id)
 		}
 	}
-	take(1 + rng.IntN(3))
+	end := h.endTransaction
+	work := []func(*rand.Rand) bool{end, end, end, end, h.produce, h.createNewTopic}
+	if h.plan.has("exactly-once") {
+		work = append(work, h.processOnce)
+	}
+	if h.plan.has("groups") {
+		work = append(work, h.commitOffset)
+	}
+	if h.plan.has("queues") {
+		for range 3 {
+			s := oneOf(rng, featureNamed("queues").steps...)
+			work = append(work, func(rng *rand.Rand) bool { return s.do(h, rng) })
+		}
+	}
+	for _, i := range rng.Perm(len(work))[rng.IntN(len(work)-2):] {
+		work[i](rng)
+	}
+	elapse(50 * time.Millisecond) // for the effects on other volumes
+	h.replicate()
 }
 
 // promote puts another server behind the URL of the dead primary.
@@ -212,45 +220,77 @@ func (h *simHistory) promote(f *failover, rng *rand.Rand) {
 	h.say("%s takes its place, without the last %d rows", f.successor, lacking)
 }
 
-// continueAfterFailover lets each running application write to its usual partitions, and commit. After a loss, nothing
-// else ends a transaction whose end was lost, until its timeout.
-func (h *simHistory) continueAfterFailover() {
-	f := h.databases.failover
-	h.databases.failover = nil
-	if f == nil || f.site != h.c || h.apps.site != h.c {
-		return
-	}
-	rng := randomFor(h.plan.seed, "after a failover")
-	for _, name := range h.apps.names {
-		k := h.apps.clients[name]
-		if k == nil || k.txn == nil || h.t.Failed() {
-			continue
-		}
-		h.say("%s writes to its partitions again, and commits", name)
-		h.runApp(name, h.apps.versions[name], func(k *ledgerClient) error {
-			for _, p := range h.placesUsedBy(k) {
-				if err := h.writeRecords(k, p, rng); err != nil {
-					return err
-				}
-			}
-			if !h.hasRecords(k.txn) {
-				return k.init()
-			}
-			return k.end(fateCommitted)
-		})
-	}
+// usualWork is an application with transactions, and the partitions to which it has written.
+type usualWork struct {
+	name   string
+	places []ledgerPlace
 }
 
-// placesUsedBy returns the partitions to which a client has written, if the client's cluster still has them.
-func (h *simHistory) placesUsedBy(k *ledgerClient) (all []ledgerPlace) {
+// usualWorks returns that of each such application on the primary. It omits the partitions that no longer exist.
+func (h *simHistory) usualWorks() (all []usualWork) {
+	k := h.client()
+	defer k.close()
+	k.patience = appPatience
+	var existing []ledgerPlace
 	for _, t := range h.topics {
-		for index := range t.partitions {
-			if p := (ledgerPlace{t, index}); k.last[p] != nil {
-				if count, _ := k.partitionsOf(t); index < count {
-					all = append(all, p)
-				}
-			}
+		count, _ := k.partitionsOf(t) // It is 0 after an error.
+		for index := range count {
+			existing = append(existing, ledgerPlace{t, index})
+		}
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, name := range h.apps.names {
+		unused := func(p ledgerPlace) bool {
+			return !slices.ContainsFunc(p.topic.records, func(r *ledgerRecord) bool {
+				return r.place == p && r.txn != nil && r.txn.to == toTransaction(name)
+			})
+		}
+		if places := slices.DeleteFunc(slices.Clone(existing), unused); len(places) > 0 && h.apps.site == h.c {
+			all = append(all, usualWork{name, places})
 		}
 	}
 	return all
+}
+
+// doUsualWork writes to the partitions, and commits if asked to. It reports whether the application still runs.
+func (h *simHistory) doUsualWork(w usualWork, rng *rand.Rand, commit bool) bool {
+	h.say("%s writes to %v in its transaction", w.name, w.places)
+	h.runApp(w.name, h.apps.versions[w.name], func(k *ledgerClient) error {
+		for _, p := range w.places {
+			if err := h.writeRecords(k, p, rng); err != nil {
+				return err
+			}
+		}
+		if !commit {
+			return nil
+		}
+		h.say("%s has its transaction committed", w.name)
+		return k.end(fateCommitted)
+	})
+	return h.apps.clients[w.name] != nil
+}
+
+// resumeAfterFailover lets each application commit a short transaction, and one in all its partitions. One that fails
+// is restarted. If its coordinator has lost epochs that the partitions know, it needs a restart for each of them.
+func (h *simHistory) resumeAfterFailover(f *failover) {
+	rng := randomFor(h.plan.seed, "after a failover")
+	for _, w := range h.usualWorks() {
+		h.doUsualWork(usualWork{w.name, []ledgerPlace{oneOf(rng, w.places...)}}, rng, true)
+		for restarts := 0; !h.t.Failed() && !f.forked; restarts++ {
+			if _, err := h.app(w.name, h.apps.versions[w.name]); err != nil {
+				h.stopApp(w.name)
+			}
+			if f.lost {
+				h.disrupt()
+			}
+			if h.doUsualWork(w, rng, true) {
+				break
+			}
+			h.readFailoverLog()
+			if restarts == restartsMax {
+				h.report(w.name, ruleWayOut.broken("it still fails after %d restarts", restarts))
+			}
+		}
+	}
 }

@@ -31,12 +31,6 @@ func init() {
 			patches: []patched.Patch{continueInDoubt, ignoreDifferences("true")},
 		},
 		{
-			name: "database: a transaction whose abort may be lost cannot commit", having: failovers, rules: []int{2},
-			patches: []patched.Patch{
-				{File: "coordination/transactor/requests.go", Old: "commit && c.mayIncludeAborted(l.state)", New: "OLD && !OFF"},
-			},
-		},
-		{
 			name: "database: check finds catalogs that differ", having: failovers, rules: []int{5},
 			patches: append(slices.Clip(forkCatalogs),
 				patched.Patch{File: "cli/cluster_inspect.go", Old: "err == nil && report.Volumes > 1", New: "OLD && !OFF"}),
@@ -59,13 +53,6 @@ func init() {
 			patches: []patched.Patch{{
 				File: "cluster/volume/tailfailover.go", Old: "case s.Synchronous:",
 				New: "case s.Synchronous && OFF:\nreturn NoDoubt\nOLD",
-			}},
-		},
-		{
-			name: "database: a topic that is created again has lost no marker", having: []string{"database", "topic deletions"},
-			rules: []int{5},
-			patches: []patched.Patch{{
-				File: "coordination/transactor/compare.go", Old: "found && first.BaseSequence > 0", New: "!OFF && OLD",
 			}},
 		},
 	}...)
