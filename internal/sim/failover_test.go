@@ -341,3 +341,25 @@ func TestFailoverAfterTopicIsCreatedAgain(t *testing.T) {
 		x.awaitLog("first try the former primary")
 	})
 }
+
+// TestLossAfterTopicIsCreatedAgain loses the start of a transaction. The last decision that its coordinator has is the
+// commit of the one before, whose marker was deleted with the former topic.
+func TestLossAfterTopicIsCreatedAgain(t *testing.T) {
+	withLossTrial(t, 1, func(t *testing.T, x *lossTrial) {
+		x.useServer(false)
+		k := x.appIn(1, 1)
+		elapse(time.Second)
+		id := k.must(toBroker(1), metadataRequest("plain")).(*kmsg.MetadataResponse).Topics[0].TopicID
+		x.must("delete the topic", k.remove(x.plain, id))
+		x.must("create the topic again", k.create(x.plain))
+		elapse(time.Second)
+		place := x.placeIn(0)
+		x.failOver(func() { x.must("write", k.write(place, 1)) }, x.ownerOf(1))
+		x.awaitLog(volume.ErrDoubtful.Error())
+		x.stopAll()
+		x.restart()
+		if x.isVisible(k.last[place]) {
+			t.Error("a consumer gets a record that its producer has never committed")
+		}
+	})
+}

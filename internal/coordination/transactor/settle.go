@@ -133,7 +133,10 @@ func (o *orphan) commits(ctx context.Context, p *partition.Partition) (bool, err
 	// Before transaction version 2, only the time tells the transactions of an epoch apart. A marker follows its own
 	// decision, and precedes the next transaction.
 	marked, found, err := p.MarkerBefore(ctx, o.OpenTransaction)
-	i := slices.IndexFunc(o.decisions, func(d decision) bool { return !found || d.millis > marked })
+	if err == nil && !found {
+		marked, err = o.unknownUntil(ctx, p)
+	}
+	i := slices.IndexFunc(o.decisions, func(d decision) bool { return d.millis > marked })
 	if err != nil || i < 0 || !o.decisions[i].commit {
 		return false, err
 	}
@@ -147,6 +150,17 @@ func (o *orphan) commits(ctx context.Context, p *partition.Partition) (bool, err
 	// If the partition was served after it had lost the marker, the batches of later transactions have joined this one.
 	joined, err := p.SpansLeaders(ctx, o.OpenTransaction)
 	return !joined, err
+}
+
+// unknownUntil returns the time of the last decision that may concern batches which the partition no longer has, as
+// after its topic was created again. A sequence that does not start at 0 shows that there were some. The client's clock
+// is the only evidence of their time.
+func (o *orphan) unknownUntil(ctx context.Context, p *partition.Partition) (int64, error) {
+	first, found, err := p.FirstBatch(ctx, o.OpenTransaction)
+	if !found || first.BaseSequence == 0 {
+		return math.MinInt64, err
+	}
+	return first.MaxTimestamp - 1, err
 }
 
 // endOrphans appends a marker for each orphan of a partition, and waits until they are durable.
