@@ -366,7 +366,9 @@ func (h *simHistory) cureStandby(status migrate.Response) {
 			return d.Name == row.Name && (says("delete it here") || says("delete the topic here"))
 		}
 		onlyHere := func(item migrate.Item) bool { return item.Kind == "topic" && item.Name == row.Name }
-		if isStopped(row) || slices.ContainsFunc(s.Omissions, named) || slices.ContainsFunc(s.OnlyHere, onlyHere) {
+		// At rest, this lasts. The primary was restored a second time, so that its epochs have not risen.
+		wentBack := strings.Contains(row.Problem, "the source reports an older leader epoch than before")
+		if isStopped(row) || wentBack || slices.ContainsFunc(s.Omissions, named) || slices.ContainsFunc(s.OnlyHere, onlyHere) {
 			names = append(names, row.Name)
 		}
 	}
