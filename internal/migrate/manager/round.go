@@ -37,6 +37,8 @@ type round struct {
 	verified    map[migrate.Kind]time.Time // holds unless the kind has an omission
 	onlyHere    []migrate.Item
 	offsetsAsOf map[string]time.Time
+	// hasOwnTopic means that a topic that is open here has the name of a matching one. Its ACLs are not followed.
+	hasOwnTopic bool
 }
 
 // omit adds an omission. Its text has the cause and the cure.
@@ -167,6 +169,7 @@ func (m *Manager) listTopics(r *round, started patterns) (missing []string) {
 			// but it has no time until which it is complete either.
 		default:
 			r.omit(migrate.OfTopics, name, "%s", nameInUse(c))
+			r.hasOwnTopic = r.hasOwnTopic || !c.Import.ReadOnly
 		}
 	}
 	return missing

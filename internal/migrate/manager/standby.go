@@ -30,7 +30,7 @@ func (m *Manager) keepUp(ctx context.Context, r *round, s scope, all copies) {
 	}
 	r.listLeftovers(ctx, all.in(migrate.Stopped, migrate.Closing, migrate.Finished, migrate.Aborted))
 	// As in a start, the ACLs precede the records that they protect.
-	m.followAccess(ctx, r, p, cs)
+	m.followAccess(ctx, r, p, all.in(migrate.Copying, migrate.Stopped))
 	if err := m.addToStandby(r.key, p); err != nil {
 		r.failAll(p.names, err)
 	}
@@ -41,13 +41,14 @@ func (m *Manager) keepUp(ctx context.Context, r *round, s scope, all copies) {
 	}
 }
 
-// followAccess copies the ACLs and quotas for the copies, and for the new topics of p.
+// followAccess copies the ACLs and quotas for the copies, and for the new topics of p. That includes stopped copies,
+// because a switch opens them too.
 func (m *Manager) followAccess(ctx context.Context, r *round, p *proposal, cs copies) {
 	var report accessReport
 	scope := accessScope{topics: slices.Concat(cs.names(), p.names), groups: p.groups, selection: p.selection, step: atFinish}
 	postponed := false
 	scope.postpone = func() bool { // A finish has overtaken this.
-		postponed = len(m.reread(cs).in(migrate.Copying)) < len(cs) || !m.follows(r.key, p.selection)
+		postponed = len(m.reread(cs).in(migrate.Copying, migrate.Stopped)) < len(cs) || !m.follows(r.key, p.selection)
 		return postponed
 	}
 	err := errors.Join(m.compareRules(ctx, p.link, scope, &report), m.compareQuotas(ctx, p.link, scope, &report))
@@ -71,7 +72,7 @@ func (m *Manager) followAccess(ctx context.Context, r *round, p *proposal, cs co
 	if postponed {
 		r.omit(migrate.OfAccess, everything, "a change of ACLs waits for the next round, because a copy has just ended")
 	}
-	if !p.selection.NoACLs {
+	if !p.selection.NoACLs && !r.hasOwnTopic {
 		r.verified[migrate.OfAccess] = r.began
 	}
 	if !p.selection.NoQuotas {

@@ -131,6 +131,35 @@ func TestStandbyFollowsAccess(t *testing.T) {
 	})
 }
 
+func TestStandbyFollowsAccessOfStoppedCopy(t *testing.T) {
+	run(t, func(f *fixture) {
+		revoked, granted := onMail("eve", kmsg.ACLPermissionTypeAllow), onMail("bob", kmsg.ACLPermissionTypeAllow)
+		s := secure(f, revoked)
+		f.startStandby("mail")
+		f.recreate("mail")
+		f.pass(twoRounds)
+		f.with(func() { s.there = []acl.Rule{granted} })
+		f.pass(twoRounds)
+		f.equal(fmt.Sprint("[stopped] ", []acl.Rule{granted}), f.states(), s.here.Find(&acl.Filter{}))
+	})
+}
+
+func TestAccessIsNotVerifiedBesideAnOpenedCopy(t *testing.T) {
+	run(t, func(f *fixture) {
+		revoked := onMail("eve", kmsg.ACLPermissionTypeAllow)
+		s := secure(f, revoked)
+		f.startStandby(".*")
+		f.pass(twoRounds)
+		f.succeed(f.force("mail"), time.Minute)
+		at := time.Now()
+		f.with(func() { s.there = nil })
+		f.pass(twoRounds)
+		verified := f.localStatus().Standbys[0].Verified
+		f.equal("true false", s.here.Has(revoked), verified[migrate.OfAccess].After(at))
+		f.equal("true", verified[migrate.OfQuotas].After(at))
+	})
+}
+
 func TestStandbyListsRulesThatOnlyOneSideHas(t *testing.T) {
 	run(t, func(f *fixture) {
 		removed, own := onMail("bob", kmsg.ACLPermissionTypeAllow), onMail("ops", kmsg.ACLPermissionTypeAllow)
