@@ -70,12 +70,21 @@ func (c standbyClaims) valueUntil(v *ledgerValue) time.Time {
 	switch {
 	case v.kind == "schema":
 		return c.recordsUntil("_schemas")
+	case v.kind == "acl" && c.ownsTopicOf(v):
+		return time.Time{}
 	case v.topic == nil:
 		return c.Verified[standbyKinds[v.kind]]
 	case c.hasOnlyHere(v.topic.name), c.recordsUntil(v.topic.name).IsZero():
 		return time.Time{}
 	}
 	return c.Verified[standbyKinds[v.kind]]
+}
+
+// ownsTopicOf reports whether an ACL is on a topic that only the standby has, and that is no longer a copy. The manual
+// says that Ottla keeps the access to its other topics.
+func (c standbyClaims) ownsTopicOf(v *ledgerValue) bool {
+	name := v.name[strings.LastIndex(v.name, " ")+1:]
+	return c.hasOnlyHere(name) && c.row(name).State.Ended()
 }
 
 // auditStandby checks all claims of a status.

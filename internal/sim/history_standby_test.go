@@ -306,7 +306,9 @@ func (h *simHistory) awaitStandby() {
 		if time.Since(start) > standbyPatience {
 			h.report("the standby", ruleWayOut.broken("%s; after %v: %+v", lacks, standbyPatience, status.Standbys))
 		}
-		if status.Standbys[0].Listed.After(start) || slices.ContainsFunc(status.Topics, isStopped) || isIdle(status) {
+		lastsBack := slices.ContainsFunc(status.Topics, wentBack) && time.Since(start) > 5*standbyPoll
+		isCurrent := status.Standbys[0].Listed.After(start)
+		if isCurrent || lastsBack || slices.ContainsFunc(status.Topics, isStopped) || isIdle(status) {
 			h.cureStandby(status)
 		}
 	}
@@ -323,6 +325,11 @@ func lastingWarning(status migrate.Response) error {
 }
 
 func isStopped(row migrate.Topic) bool { return row.State == migrate.Stopped }
+
+// wentBack lasts if the primary was restored a second time, so that its epochs have not risen.
+func wentBack(row migrate.Topic) bool {
+	return strings.Contains(row.Problem, "the source reports an older leader epoch than before")
+}
 
 func isIdle(status migrate.Response) bool {
 	return !slices.ContainsFunc(status.Topics, func(row migrate.Topic) bool { return row.State == migrate.Copying })
@@ -366,9 +373,8 @@ func (h *simHistory) cureStandby(status migrate.Response) {
 			return d.Name == row.Name && (says("delete it here") || says("delete the topic here"))
 		}
 		onlyHere := func(item migrate.Item) bool { return item.Kind == "topic" && item.Name == row.Name }
-		// At rest, this lasts. The primary was restored a second time, so that its epochs have not risen.
-		wentBack := strings.Contains(row.Problem, "the source reports an older leader epoch than before")
-		if isStopped(row) || wentBack || slices.ContainsFunc(s.Omissions, named) || slices.ContainsFunc(s.OnlyHere, onlyHere) {
+		isListed := slices.ContainsFunc(s.Omissions, named) || slices.ContainsFunc(s.OnlyHere, onlyHere)
+		if isStopped(row) || wentBack(row) || isListed {
 			names = append(names, row.Name)
 		}
 	}
