@@ -235,6 +235,9 @@ func (l *ledger) compareCopy(p ledgerPlace, x *consumed, asOf time.Time) error {
 	// A transaction that was open at that time also held back the readers of the primary.
 	heldBack := x.stable < x.end && l.mayHaveBeenOpen(p, x.stable, asOf)
 	for _, r := range p.topic.records {
+		if present[r] && r.wasDeletedBy(asOf) {
+			return ruleReturns.broken("%v is still in the copy, although it was deleted at %s", r, clockTime(r.gone))
+		}
 		withheld := heldBack && r.offset >= x.stable && r.offset < x.end
 		if r.place != p || present[r] || withheld || !r.heldAt(asOf) {
 			continue
@@ -246,6 +249,13 @@ func (l *ledger) compareCopy(p ledgerPlace, x *consumed, asOf time.Time) error {
 		}
 	}
 	return l.checkErasedKeys(p, x, present, asOf)
+}
+
+// wasDeletedBy reports whether a request had moved the start of the log past the record by the given time. A standby
+// keeps a deleted topic, and does not compact.
+func (r *ledgerRecord) wasDeletedBy(t time.Time) bool {
+	deletes := func(x *ledgerRemoval) bool { return x.partition != allPartitions && x.heldAt(t) && x.mayCover(r) }
+	return !r.gone.IsZero() && r.gone.Before(t) && slices.ContainsFunc(r.place.topic.removals, deletes)
 }
 
 // mayHaveBeenOpen reports whether a transaction that starts at or before an offset may have lacked its marker at the
