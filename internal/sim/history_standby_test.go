@@ -53,6 +53,7 @@ func init() {
 		watch:     (*simHistory).watchStandby,
 		endFaults: (*simHistory).endStandbyFaults,
 		check:     (*simHistory).reviewStandby,
+		resume:    (*simHistory).cureBusyStandby,
 		finish: func(h *simHistory) {
 			h.awaitStandby()
 			h.awaitOffsetsOfBusyApp()
@@ -258,24 +259,46 @@ func (h *simHistory) finishOneTopic(rng *rand.Rand) bool {
 	return h.readStandbyStatus(rng)
 }
 
-// reviewStandby leaves every other cure to a later rest, so that the applications also work before it.
+// standbyTurn makes the operator cure the standby at rest (0), while the applications work (1), or later (2).
+func (h *simHistory) standbyTurn() int { return (h.standby.rests + int(h.plan.seed)) % 3 }
+
 func (h *simHistory) reviewStandby() {
 	h.standby.rests++
-	if (h.standby.rests+int(h.plan.seed))%2 == 0 {
+	if h.standbyTurn() == 0 {
 		h.awaitStandby()
 	} else {
 		h.lookAtStandby()
 	}
 }
 
+// cureBusyStandby replaces stopped copies while an application always has a transaction open.
+func (h *simHistory) cureBusyStandby() {
+	if h.standbyTurn() != 1 || h.standby.staysAway || !h.plan.has("exactly-once") {
+		return
+	}
+	status, ok := h.standbyStatus()
+	if !ok || !slices.ContainsFunc(status.Topics, isStopped) {
+		return
+	}
+	h.processOnce(randomFor(h.plan.seed, "busy cure"))
+	h.awaitStandby()
+	h.awaitOffsetsOfBusyApp()
+	h.commitOpenTransactions()
+}
+
 // awaitOffsetsOfBusyApp checks that the offsets advance although some transaction is always open.
 func (h *simHistory) awaitOffsetsOfBusyApp() {
 	rng, start := randomFor(h.plan.seed, "busy application"), time.Now()
+	work := h.writeInTransaction
+	if h.plan.has("exactly-once") {
+		work = h.processOnce
+	}
 	for h.standby.site != nil && h.hasOpenTransaction() {
 		h.commitOpenTransactions()
-		if h.hasOpenTransaction() || !h.writeInTransaction(rng) { // Another feature keeps one open, or has no topic.
+		if h.hasOpenTransaction() || !work(rng) { // Another feature keeps one open, or has no topic.
 			return
 		}
+		h.standbyStatus() // It makes the standby read the offsets, so that its latest ones always wait.
 		elapse(standbyPoll)
 		status, ok := h.standbyStatus()
 		if !ok || status.Standbys[0].Verified[migrate.OfOffsets].After(start) {
