@@ -27,10 +27,12 @@ var unevaluatedAlerts = map[string]string{
 	"OttlaDatabaseWithoutStandby": "its metric comes from the driver for PostgreSQL, which the simulation replaces",
 }
 
-// alertRunbooks has what the operator does about an alert that outlasts its cause.
+// alertRunbooks has what the operator does about an alert that does not end by itself.
 var alertRunbooks = map[string]func(*simHistory){
 	"OttlaRecordsLost":        (*simHistory).resetCounters,
 	"OttlaStoreObjectDamaged": (*simHistory).resetCounters,
+	"OttlaDeadLettersBlocked": func(h *simHistory) { h.unblockLetters() },
+	"OttlaSettingsDiffer":     (*simHistory).drainReplacedBrokers,
 }
 
 func init() {
@@ -100,14 +102,14 @@ func (m *alertMonitor) firing(atLeast time.Duration) (all []activeAlert) {
 // checkNoAlertRemains waits until no condition of an alert holds. It ignores the samples from before the rest, with
 // which some alerts would continue for a while.
 func (h *simHistory) checkNoAlertRemains() {
-	m, followed := &alertMonitor{c: h.c}, false
+	m, followed := &alertMonitor{c: h.c}, map[string]bool{}
 	for m.evaluate(); len(m.since) > 0 && !h.t.Failed(); m.evaluate() {
 		for a := range m.since {
 			h.tally.add("seconds at rest with the condition of "+a.name, int(lateRequestMax.Seconds()))
-			if runbook := alertRunbooks[a.name]; runbook != nil && !followed {
+			if runbook := alertRunbooks[a.name]; runbook != nil && !followed[a.name] {
 				h.say("the alert %v fires", a)
 				runbook(h)
-				followed = true
+				followed[a.name] = true
 			}
 		}
 		if remaining := m.firing(auditPatience); len(remaining) > 0 {
@@ -117,6 +119,18 @@ func (h *simHistory) checkNoAlertRemains() {
 		m.history = nil
 	}
 	h.admin.atRest = &alertMonitor{c: h.c, history: m.history}
+}
+
+// drainReplacedBrokers ends the hour for which the settings of a broker count after another has taken its address.
+func (h *simHistory) drainReplacedBrokers() {
+	status, err := h.clusterStatus()
+	h.report("ottla cluster status", err)
+	for _, b := range status.Brokers {
+		runs := slices.ContainsFunc(h.c.ids(), func(id int32) bool { return h.c.nodeID(id) == b.ID })
+		if !runs && !b.Drained {
+			h.ottla("cluster", "drain", fmt.Sprint(b.ID))
+		}
+	}
 }
 
 // resetCounters restarts the brokers, which ends an alert about damage that has been repaired or accepted.
@@ -136,7 +150,8 @@ func (h *simHistory) awaitPartitionOrAlert(rng *rand.Rand) bool {
 	k := h.client()
 	defer k.close()
 	k.timeout = simScrapeMax
-	isDown := func(p ledgerPlace) bool {
+	p, found := h.anyPlace(rng)
+	isDown := func() bool {
 		for range h.c.ids() { // A client asks each broker for the leader.
 			if _, err := k.try(p.route(), earliestRequest(p)); err == nil {
 				return false
@@ -144,26 +159,70 @@ func (h *simHistory) awaitPartitionOrAlert(rng *rand.Rand) bool {
 		}
 		return true
 	}
-	p, found := h.anyPlace(rng)
-	if !found || !isDown(p) {
+	if !found || !isDown() {
 		return false
 	}
 	h.say("a consumer waits for %v", p)
-	m, began := &alertMonitor{c: h.c, history: slices.Clone(h.admin.atRest.history)}, time.Now()
+	m := &alertMonitor{c: h.c, history: slices.Clone(h.admin.atRest.history)}
+	fired, err := m.await(isDown)
+	h.report(fmt.Sprint(p), err)
+	if len(fired) > 0 {
+		h.say("the alerts %v fire", fired)
+		h.tally.add("outages with an alert", 1)
+		h.rest()
+	}
+	return true
+}
+
+// await returns the first alerts that fire, or none if the partition serves before that.
+func (m *alertMonitor) await(isDown func() bool) ([]activeAlert, error) {
+	began := time.Now()
 	for m.evaluate(); len(m.firing(0)) == 0; m.evaluate() {
 		elapse(scrapeInterval)
-		if !isDown(p) {
-			return true
+		if !isDown() {
+			return nil, nil
 		}
 		if time.Since(began) > unnoticedMax {
-			h.report(fmt.Sprint(p), ruleClaim.broken("it has not served for %v, and no alert fires", unnoticedMax))
-			return true
+			return nil, ruleClaim.broken("it has not served for %v, and no alert fires", unnoticedMax)
 		}
 	}
-	h.say("the alerts %v fire", m.firing(0))
-	h.tally.add("outages with an alert", 1)
-	h.rest()
-	return true
+	return m.firing(0), nil
+}
+
+// Few random faults keep a partition down until an alert fires, so these histories have fixed steps.
+func TestWaitingConsumerReachesAnAlert(t *testing.T) {
+	for _, x := range []struct {
+		name, feature string
+		fault         func(c *simCluster, id int32)
+	}{
+		{"a single broker dies", "alerts", (*simCluster).kill},
+		{"all brokers die", "cluster", (*simCluster).kill},
+		{"no broker reaches the store", "cluster", (*simCluster).cutStore},
+	} {
+		t.Run(x.name, func(t *testing.T) {
+			outage := func(h *simHistory, rng *rand.Rand) bool {
+				for _, id := range h.c.ids() {
+					x.fault(h.c, id)
+				}
+				elapse(time.Minute)
+				return h.awaitPartitionOrAlert(rng)
+			}
+			plan := planHistory(0, historySetting{always: []string{"alerts", x.feature}, only: true})
+			plan.steps = []plannedStep{{historyStep: historyStep{x.name, byFault, 1, outage}, feature: "alerts"}}
+			total := newTally()
+			runHistory(t, plan, total)
+			requireEvents(t, total, "outages with an alert")
+		})
+	}
+}
+
+func TestOutageWithoutAlertBreaksARule(t *testing.T) {
+	simulate(t, simOptions{brokers: 1, single: true, settings: worldSettings}, func(t *testing.T, c *simCluster) {
+		m := &alertMonitor{c: c}
+		if fired, err := m.await(func() bool { return true }); err == nil {
+			t.Errorf("the wait ends with the alerts %v, and no error", fired)
+		}
+	})
 }
 
 func TestAdministrationHistories(t *testing.T) {

@@ -40,6 +40,11 @@ func (h *simHistory) auditBudgets() {
 		h.report("the number of volumes", err)
 	}
 	all := h.c.scrape()
+	for _, up := range all["up"] { // Without its gauges, a broker would seem to use no memory and to raise no alert.
+		if up.value == 0 {
+			h.report(fmt.Sprint("broker ", up.broker), ruleWayOut.broken("it serves no metrics"))
+		}
+	}
 	for _, gauges := range budgetGauges {
 		var used float64
 		for _, name := range gauges {

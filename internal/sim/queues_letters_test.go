@@ -55,11 +55,7 @@ func (l letterClient) checkAll() error { return l.await(true) }
 func (l letterClient) await(drained bool) error {
 	return l.q.retry(func() error {
 		found, err := l.read()
-		lost := l.q.jobs.checkRejections(found, drained)
-		if lost == nil {
-			return nil // Without a rejection, the topic need not exist.
-		}
-		return errors.Join(lost, err)
+		return errors.Join(l.q.jobs.checkRejections(found, drained), err) // A letter that was not read may be wrong.
 	})
 }
 
