@@ -44,7 +44,7 @@ func init() {
 			for range 3 {
 				h.produce(rng)
 			}
-			h.backUp(rng)
+			h.takeBackup(rng) // The applications of later features have not started yet.
 		},
 		steps: []historyStep{{"back up", byOperator, 3, (*simHistory).backUp}},
 	})
@@ -55,6 +55,10 @@ func (h *simHistory) backUp(rng *rand.Rand) bool {
 	if !h.faulty {
 		h.letApplicationsWork(rng, oneOf(rng, 0, time.Second))
 	}
+	return h.takeBackup(rng)
+}
+
+func (h *simHistory) takeBackup(rng *rand.Rand) bool {
 	all := &h.backups
 	all.taken++
 	b := &historyBackup{
