@@ -1,15 +1,50 @@
 package sim
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"ottla/internal/base/longtest"
 )
 
+// The features that only these tests have.
+const (
+	// strictDeadline selects the deadline that no crash and no split excuses.
+	strictDeadline = "strict deadline"
+	// lossyDatabase loses and delays a few requests all the time, which excuses nothing either.
+	lossyDatabase = "lossy database"
+)
+
+func init() {
+	loseRequests := func(h *simHistory) { h.c.o.database.SetFaults(60, h.plan.seed, 3*time.Second) }
+	settingFeatures = append(settingFeatures,
+		&historyFeature{
+			name: strictDeadline, needs: []string{"erasure"},
+			configure: func(h *simHistory, _ *rand.Rand, o *simOptions) {
+				h.erasure.deadline = generousDeadline
+				o.settings = append(o.settings, fmt.Sprint("log.erase.deadline.ms=", generousDeadline.Milliseconds()))
+			},
+			start: func(h *simHistory, _ *rand.Rand) {
+				if !h.erasure.mild {
+					h.t.Error("the deadline is strict only with mildFeatures")
+				}
+			},
+		},
+		&historyFeature{
+			name: lossyDatabase, needs: []string{"database"},
+			start:     func(h *simHistory, _ *rand.Rand) { loseRequests(h) },
+			endFaults: loseRequests,
+		},
+	)
+}
+
 // erasureFeatures remove records in all ways, amid crashes and long outages.
 var erasureFeatures = []string{
 	"erasure", "transactions", "compaction", "retention", "record deletions", "topic deletions", "crashes", "days",
+	strictDeadline,
 }
 
 // testErasure checks that each removed record leaves all files, objects and rows before the reported time passes it,
@@ -17,8 +52,13 @@ var erasureFeatures = []string{
 func testErasure(t *testing.T, short, long int, features ...string) *eventTally {
 	t.Helper()
 	setting := historySetting{always: slices.Concat(erasureFeatures, features), only: true, steps: longtest.Or(30, 120)}
+	events := []string{"searches for erased records", "step: crashes: crash"}
+	if slices.Contains(features, "growth") {
+		setting.havingSteps = []string{"crash", "grow"}
+		events = append(events, "step: growth: grow")
+	}
 	total := runSetting(t, setting, short, long)
-	requireEvents(t, total, "searches for erased records")
+	requireEvents(t, total, events...)
 	return total
 }
 
@@ -37,5 +77,5 @@ func TestErasureOverYears(t *testing.T) {
 // TestFastLogErasure also searches the rows of a database that loses requests.
 func TestFastLogErasure(t *testing.T) {
 	longtest.Slow(t)
-	testErasure(t, 1, 10, "database", "database faults")
+	testErasure(t, 1, 10, lossyDatabase, "growth")
 }

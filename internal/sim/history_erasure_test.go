@@ -33,7 +33,7 @@ const (
 var mildFeatures = []string{
 	baseFeature, probesFeature, "cluster", "days", "crashes", "growth", "database", "producers", "transactions",
 	"exactly-once", "groups", "compaction", "retention", "topic deletions", "record deletions", "future dates",
-	"erasure",
+	"erasure", strictDeadline, lossyDatabase,
 }
 
 type erasureState struct {

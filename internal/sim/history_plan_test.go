@@ -69,6 +69,9 @@ type historyStep struct {
 // historyFeatures is filled by the init functions of the features' files.
 var historyFeatures []*historyFeature
 
+// settingFeatures are on only in the settings that name them. They follow all others, whatever their order.
+var settingFeatures []*historyFeature
+
 func addFeature(f historyFeature) {
 	historyFeatures = append(historyFeatures, &f)
 	slices.SortFunc(historyFeatures, func(a, b *historyFeature) int {
@@ -77,7 +80,7 @@ func addFeature(f historyFeature) {
 }
 
 func featureNamed(name string) *historyFeature {
-	for _, f := range historyFeatures {
+	for _, f := range slices.Concat(historyFeatures, settingFeatures) {
 		if f.name == name {
 			return f
 		}
@@ -91,6 +94,8 @@ type historySetting struct {
 	always []string // features that are on
 	only   bool     // no other feature is on, except those that they need
 	steps  int      // their mean number; 0 selects it by the features
+	// havingSteps makes runSetting skip the seeds that lack a step with one of these names.
+	havingSteps []string
 
 	// The following shorten a history after its seed has drawn it.
 	without []string // features
@@ -135,6 +140,10 @@ func (p *historyPlan) has(feature string) bool {
 	return slices.Contains(p.features, featureNamed(feature))
 }
 
+func (p *historyPlan) lacksStep(name string) bool {
+	return !slices.ContainsFunc(p.steps, func(s plannedStep) bool { return s.name == name })
+}
+
 // drawFeatures leaves most features off. With all at once, deletions and crashes keep the world empty.
 func (p *historyPlan) drawFeatures() {
 	wanted := slices.Clone(p.setting.always)
@@ -161,7 +170,7 @@ func (p *historyPlan) drawFeatures() {
 			}
 		}
 	}
-	for _, f := range historyFeatures {
+	for _, f := range slices.Concat(historyFeatures, settingFeatures) {
 		if on[f.name] {
 			p.features = append(p.features, f)
 		}

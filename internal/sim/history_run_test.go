@@ -54,8 +54,14 @@ func runSetting(t *testing.T, setting historySetting, short, long int) *eventTal
 		seeds = seeds[:1]
 	}
 	total := newTally()
+	skipped := uint64(0)
 	for _, seed := range seeds {
-		if !runSeed(t, planHistory(seed, setting), total) {
+		plan := planHistory(seed+skipped, setting)
+		for slices.ContainsFunc(setting.havingSteps, plan.lacksStep) {
+			skipped++
+			plan = planHistory(seed+skipped, setting)
+		}
+		if !runSeed(t, plan, total) {
 			break
 		}
 	}
