@@ -71,16 +71,25 @@ func init() {
 func TestCutOverProvesItself(t *testing.T) {
 	longtest.Slow(t)
 	features := []string{"migration", "transactions", "groups", "partitions", "settings", "record deletions"}
-	total := runSetting(t, historySetting{always: features, only: true, steps: 30}, 3, 100)
-	requireEvents(t, total, moveFinished)
-	if longtest.Enabled() {
-		requireEvents(t, total, moveFinishedDespiteHarm, moveRefused)
+	total := runSetting(t, historySetting{always: features, only: true, steps: 30}, 8, 100)
+	requireEvents(t, total, moveFinished, moveRefused)
+	if !longtest.Enabled() || longtest.Race || t.Failed() {
+		return
+	}
+	moves := total.counts[moveFinished] + total.counts[moveFinishedDespiteHarm] + total.counts[moveRefused]
+	least := map[string]int{moveFinished: moves / 4, moveFinishedDespiteHarm: moves / 20, moveRefused: moves / 4}
+	for outcome, n := range least {
+		t.Logf("%s: %d of %d", outcome, total.counts[outcome], moves)
+		if total.counts[outcome] < n {
+			t.Errorf("too few moves have the outcome %q, want %d", outcome, n)
+		}
 	}
 }
 
 // movesOwnACLs reports whether a move has an account for the copy, and users with random ACLs. No standby can be
-// complete with those, and they would change the access of the users of the feature "acls".
-func (h *simHistory) movesOwnACLs() bool { return !h.plan.hasAny("acls", "standby") }
+// complete with those, and they would change the access of the users of the feature "acls". With accounts, the registry
+// requires a login, which the applications of the feature "schemas" lack.
+func (h *simHistory) movesOwnACLs() bool { return !h.plan.hasAny("acls", "standby", "schemas") }
 
 func (p *historyPlan) hasAny(names ...string) bool {
 	return slices.ContainsFunc(p.features, func(f *historyFeature) bool { return slices.Contains(names, f.name) })
@@ -138,6 +147,12 @@ func (h *simHistory) moveToNewSite(rng *rand.Rand) bool {
 func (m *move) run() bool {
 	m.prepare()
 	local := m.localAccess()
+	for range m.random.IntN(4) { // The source stays in use while the operator prepares the move.
+		m.produce(m.random)
+		m.produce(m.random)
+		elapse(upTo(m.random, 25*time.Second))
+		m.report("migrate check", m.check())
+	}
 	if !m.start() {
 		return false
 	}
@@ -168,9 +183,9 @@ func (m *move) run() bool {
 	from, to := m.client(), m.clientOf(m.target.c)
 	defer from.close()
 	defer to.close()
-	for _, t := range m.topics {
+	for _, t := range unreserved(m.topics) {
 		if m.exists(t) {
-			m.report("finish", m.checkRetentionWarning(from, to, t, began, m.said))
+			m.report("finish", m.checkOpenedRetention(from, to, t, began, m.said))
 		}
 	}
 	return true
@@ -260,15 +275,44 @@ func (m *move) pattern() string {
 	return strings.Join(names, "|")
 }
 
-func (m *move) start() bool {
-	from := []string{"--from", m.c.bootstrap()}
-	if m.secured {
-		from = []string{
-			"--from", "SASL_PLAINTEXT://" + m.source.host + ":9094", "--from-set", "sasl.mechanism=PLAIN",
-			"--from-set", "user=" + copyUser, "--from-set", "pass=" + copyUser,
+// selection returns the flags of check and start.
+func (m *move) selection() []string {
+	if !m.secured {
+		return []string{"--topics", m.pattern(), "--from", m.c.bootstrap()}
+	}
+	return []string{
+		"--topics", m.pattern(), "--from", "SASL_PLAINTEXT://" + m.source.host + ":9094",
+		"--from-set", "sasl.mechanism=PLAIN", "--from-set", "user=" + copyUser, "--from-set", "pass=" + copyUser,
+	}
+}
+
+// check judges the warnings for the topics that have their own retention, which a copy keeps. A refusal is left to
+// start.
+func (m *move) check() error {
+	began := time.Now()
+	r := m.tell(simCommand{site: m.target.c, args: append([]string{"migrate", "check"}, m.selection()...)})
+	if r.code != 0 {
+		return nil
+	}
+	from := m.client()
+	defer from.close()
+	for _, t := range unreserved(m.topics) {
+		if !m.exists(t) {
+			continue
+		}
+		settings, own, err := from.settingsOf(t)
+		if err == nil && own[retentionKey] != "" {
+			err = m.checkRetentionWarning(from, t, settings, began, unwrapped(r))
+		}
+		if err != nil {
+			return err
 		}
 	}
-	result := m.migrate(append([]string{"start", "--topics", m.pattern()}, from...)...)
+	return nil
+}
+
+func (m *move) start() bool {
+	result := m.migrate(append([]string{"start"}, m.selection()...)...)
 	if result.Error != "" && !m.harmed {
 		m.report("start", ruleWayOut.broken("it refuses a harmless move: %s", result.Error))
 	}

@@ -246,7 +246,7 @@ func (h *simHistory) copyTopicBack(t *ledgerTopic, source *simCluster, audit fun
 	}
 	h.decide(h.createTopic(t), fateCommitted)
 	h.adoptSettings(to, t)
-	if err := h.checkRetentionWarning(from, to, t, began, unwrapped(started)+unwrapped(finished)); err != nil {
+	if err := h.checkOpenedRetention(from, to, t, began, unwrapped(started)+unwrapped(finished)); err != nil {
 		return err
 	}
 	if !isMove {
@@ -296,16 +296,21 @@ func compareOwnSettings(from, to *ledgerClient, t *ledgerTopic) error {
 	return err
 }
 
-// checkRetentionWarning fails if a copy was opened in silence, although its retention had passed its first record
-// before the command began.
-func (h *simHistory) checkRetentionWarning(from, to *ledgerClient, t *ledgerTopic, began time.Time,
-	said string,
-) error {
+// checkOpenedRetention is checkRetentionWarning for a copy that finish has opened.
+func (h *simHistory) checkOpenedRetention(from, to *ledgerClient, t *ledgerTopic, began time.Time, said string) error {
 	settings, _, err := to.settingsOf(t)
 	if err != nil {
 		return err
 	}
-	millis, err := strconv.ParseInt(settings["retention.ms"], 10, 64)
+	return h.checkRetentionWarning(from, t, settings, began, said)
+}
+
+// checkRetentionWarning fails if a command was silent, although the retention in the settings of the copy had passed
+// the source's first record before the command began.
+func (h *simHistory) checkRetentionWarning(from *ledgerClient, t *ledgerTopic, settings map[string]string,
+	began time.Time, said string,
+) error {
+	millis, err := strconv.ParseInt(settings[retentionKey], 10, 64)
 	expires := millis >= 0 && strings.Contains(settings["cleanup.policy"], "delete")
 	if err != nil || !expires || strings.Contains(said, "may delete the oldest") {
 		return err
@@ -324,7 +329,7 @@ func (h *simHistory) checkRetentionWarning(from, to *ledgerClient, t *ledgerTopi
 		}
 		first := h.recordNumbered(x.records[0].number)
 		if began.Sub(first.timestamp).Milliseconds() > millis {
-			return ruleClaim.broken("%s is open without a warning, although retention.ms=%d removes record %d at once",
+			return ruleClaim.broken("there is no warning for %s, although retention.ms=%d removes record %d at once",
 				t.name, millis, first.number)
 		}
 	}
