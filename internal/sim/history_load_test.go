@@ -50,7 +50,8 @@ type issuedID struct {
 type loadFailure struct {
 	client string
 	err    error
-	since  time.Time // an event after this time may excuse it
+	since  time.Time    // an event after this time may excuse it
+	topic  *ledgerTopic // the only one whose deletion does, or nil
 }
 
 // loadRun is the time from a start of the clients to their stop.
@@ -174,7 +175,7 @@ func (h *simHistory) quietLoad() {
 	h.awaitLoad()
 	late.Stop()
 	for _, f := range h.load.failures {
-		if !h.isDisruptedSince(f.since) {
+		if !h.isTopicDisruptedSince(f.topic, f.since) {
 			h.report(f.client, f.err)
 		}
 	}
@@ -203,13 +204,14 @@ func (h *simHistory) repeat(run *loadRun, client loadClient, rng *rand.Rand) {
 		}
 		since := h.now()
 		k.timeout, k.patience = 5*time.Second, day
-		k.givesUp = func() bool { return run.aborted.Load() || h.isDisruptedSince(since) }
+		k.givesUp = func() bool { return run.aborted.Load() || h.isTopicDisruptedSince(k.using, since) }
 		var err error
 		for more := true; more; more = err == nil && proceed() && !k.givesUp() {
+			k.using = nil
 			err = client.operate(h, run, k, rng)
 		}
 		if err != nil && !(run.aborted.Load() && mayRetry(err) && !errors.As(err, new(violation))) {
-			h.failLoad(loadFailure{client.name, err, since})
+			h.failLoad(loadFailure{client.name, err, since, k.using})
 		}
 		if k.txn != nil {
 			h.decideIfOpen(k.txn, fateAborted)
@@ -244,7 +246,8 @@ func (h *simHistory) renewProducer(k *ledgerClient) error {
 	h.load.issued[id] = k.started
 	h.load.mu.Unlock()
 	if used {
-		h.failLoad(loadFailure{"a new producer", ruleVanishes.broken("producer id %d was issued twice", k.pid), first})
+		err := ruleVanishes.broken("producer id %d was issued twice", k.pid)
+		h.failLoad(loadFailure{client: "a new producer", err: err, since: first})
 	}
 	return nil
 }
@@ -260,6 +263,7 @@ func (h *simHistory) writeSome(_ *loadRun, k *ledgerClient, rng *rand.Rand) erro
 	if !found {
 		return nil
 	}
+	k.using = p.topic
 	all := k.prepare(p, 1+rng.IntN(5))
 	if err := k.send(all); err != nil || rng.IntN(4) > 0 {
 		return err
@@ -307,6 +311,7 @@ func (h *simHistory) fillTransaction(run *loadRun, k *ledgerClient, rng *rand.Ra
 	}
 	rng.Shuffle(len(places), func(i, j int) { places[i], places[j] = places[j], places[i] })
 	for _, p := range places {
+		k.using = p.topic
 		if err := k.write(p, 1+rng.IntN(2)); err != nil {
 			return err
 		}
@@ -316,9 +321,11 @@ func (h *simHistory) fillTransaction(run *loadRun, k *ledgerClient, rng *rand.Ra
 	h.mu.Unlock()
 	v, text := h.offsetOf(k.group, input), strconv.FormatInt(offset, 10)
 	h.set(v, text, k.txn)
+	k.using = input.topic
 	if err := k.commitInTxn(input.topic, offset); err != nil {
 		return err
 	}
+	k.using = nil
 	switch n := rng.IntN(10); {
 	case n < 2:
 		err = h.restartInTransaction(k, v, text, n == 0)
@@ -329,6 +336,7 @@ func (h *simHistory) fillTransaction(run *loadRun, k *ledgerClient, rng *rand.Ra
 	}
 	h.tally.add("transactions", 1)
 	if err == nil && rng.IntN(2) == 0 {
+		k.using = input.topic
 		_, err = h.auditValue(k, v, false)
 	}
 	return err
@@ -349,6 +357,7 @@ func (h *simHistory) restartInTransaction(k *ledgerClient, v *ledgerValue, offse
 	if err := k.init(); err != nil {
 		return err
 	}
+	k.using = v.topic
 	got, err := h.auditValue(k, v, false)
 	switch {
 	case err != nil || !commits:
@@ -370,6 +379,7 @@ func (h *simHistory) abandon(run *loadRun, parent *ledgerClient, rng *rand.Rand)
 	for i := 0; i < 2 && err == nil; i++ {
 		elapse(time.Duration(i) * upTo(rng, 2*abandonedTimeout))
 		if p, found := h.loadPlace(rng); found {
+			parent.using = p.topic
 			err = k.write(p, 1)
 		}
 	}

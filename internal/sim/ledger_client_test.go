@@ -21,7 +21,8 @@ type ledgerClient struct {
 	*simClient
 	l *ledger
 
-	givesUp func() bool // if set, it ends the retries by reporting true
+	givesUp func() bool  // if set, it ends the retries by reporting true
+	using   *ledgerTopic // the topic of the load's current or failed request, or nil if that names none
 
 	started   time.Time // when the client last got a producer id or an epoch
 	pid       int64

@@ -22,7 +22,7 @@ func (l *ledger) excuse(x reportedLoss) {
 }
 
 func (l *ledger) excuseLocked(x reportedLoss) {
-	l.disrupted = l.now()
+	l.disruptLocked(l.now())
 	for _, change := range l.changes {
 		if x.covers(change.to) && x.includes(change.ended) {
 			change.excused = true
@@ -73,7 +73,8 @@ func (l *ledger) rewind(only *ledgerTopic, completeUntil time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.now()
-	l.disrupted, l.rewound = now, now
+	l.disruptLocked(now)
+	l.rewound = now
 	for _, q := range l.queues {
 		switch only {
 		case nil:

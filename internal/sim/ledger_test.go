@@ -80,6 +80,7 @@ type ledger struct {
 	rewound time.Time   // when the primary, or a topic, last returned to a copy
 	// disrupted is the last event that may cost a running producer its state, such as a deletion or a reported loss.
 	disrupted          time.Time
+	disruptedAll       time.Time // the last of those events that was not a deletion in one topic
 	restored           time.Time // the last return of everything to an older copy
 	compacted, expired int       // how many records an audit has found removed for these reasons
 }
@@ -299,7 +300,16 @@ func (r *ledgerRecord) mayHaveMoved() bool { return r.excused || r.mayBeDeleted(
 func (l *ledger) disrupt() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.disrupted = l.now()
+	l.disruptLocked(l.now())
+}
+
+func (l *ledger) disruptLocked(at time.Time) { l.disrupted, l.disruptedAll = at, at }
+
+// isTopicDisruptedSince is like isDisruptedSince, but ignores the deletions in other topics than t, which may be nil.
+func (l *ledger) isTopicDisruptedSince(t *ledgerTopic, since time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.disruptedAll.After(since) || (t != nil && t.disrupted.After(since))
 }
 
 // settle is called after an audit of everything at rest. What has not happened by then must not happen later.

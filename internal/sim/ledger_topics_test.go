@@ -28,6 +28,7 @@ type ledgerTopic struct {
 	records    []*ledgerRecord
 	existence  *ledgerValue // "exists" or ""
 	removals   []*ledgerRemoval
+	disrupted  time.Time          // the last start or end of a removal
 	retentions []*chosenRetention // empty until the operator changes it
 }
 
@@ -139,7 +140,7 @@ func (l *ledger) remove(t *ledgerTopic, partition int32, below int64, to simRout
 		}
 	}
 	x.whenCommitted = func() {
-		l.disrupted = x.ended
+		l.disrupted, t.disrupted = x.ended, x.ended
 		for _, r := range covered {
 			if partition == allPartitions || !r.mayHaveMoved() {
 				r.gone = x.ended
@@ -150,7 +151,7 @@ func (l *ledger) remove(t *ledgerTopic, partition int32, below int64, to simRout
 		}
 	}
 	t.removals = append(t.removals, x)
-	l.disrupted = x.sent
+	l.disrupted, t.disrupted = x.sent, x.sent
 	return x.ledgerChange
 }
 
