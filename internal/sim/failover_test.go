@@ -316,18 +316,10 @@ func TestFailoverAfterTopicIsCreatedAgain(t *testing.T) {
 	withLossTrial(t, 1, func(t *testing.T, x *lossTrial) {
 		x.useServer(true)
 		k := x.appIn(0, 1)
-		writeAll := func() {
-			for index := range int32(2) {
-				x.must("write", k.write(ledgerPlace{x.plain, index}, 1))
-			}
+		x.createPlainAgain(k)
+		for index := range int32(2) {
+			x.writeOldEvent(k, ledgerPlace{x.plain, index})
 		}
-		writeAll()
-		x.must("commit", k.end(fateCommitted))
-		elapse(time.Second)
-		id := k.must(toBroker(1), metadataRequest("plain")).(*kmsg.MetadataResponse).Topics[0].TopicID
-		x.must("delete the topic", k.remove(x.plain, id))
-		x.must("create the topic again", k.create(x.plain))
-		writeAll()
 		elapse(time.Second)
 		if found := x.compare(); len(found.Differences) > 0 {
 			t.Fatalf("nothing is lost, but the volumes differ: %v", found.Differences)
@@ -342,24 +334,89 @@ func TestFailoverAfterTopicIsCreatedAgain(t *testing.T) {
 	})
 }
 
-// TestLossAfterTopicIsCreatedAgain loses the start of a transaction. The last decision that its coordinator has is the
-// commit of the one before, whose marker was deleted with the former topic.
-func TestLossAfterTopicIsCreatedAgain(t *testing.T) {
-	withLossTrial(t, 1, func(t *testing.T, x *lossTrial) {
-		x.useServer(false)
-		k := x.appIn(1, 1)
-		elapse(time.Second)
-		id := k.must(toBroker(1), metadataRequest("plain")).(*kmsg.MetadataResponse).Topics[0].TopicID
-		x.must("delete the topic", k.remove(x.plain, id))
-		x.must("create the topic again", k.create(x.plain))
-		elapse(time.Second)
-		place := x.placeIn(0)
-		x.failOver(func() { x.must("write", k.write(place, 1)) }, x.ownerOf(1))
-		x.awaitLog(volume.ErrDoubtful.Error())
-		x.stopAll()
-		x.restart()
-		if x.isVisible(k.last[place]) {
-			t.Error("a consumer gets a record that its producer has never committed")
-		}
-	})
+// createPlainAgain deletes the plain topic, and creates another of that name.
+func (x *lossTrial) createPlainAgain(k *ledgerClient) {
+	elapse(time.Second)
+	id := k.must(toBroker(1), metadataRequest("plain")).(*kmsg.MetadataResponse).Topics[0].TopicID
+	x.must("delete the topic", k.remove(x.plain, id))
+	x.must("create the topic again", k.create(x.plain))
+	elapse(time.Second)
+}
+
+// writeOldEvent writes a record with the time of an earlier event, as a stream processor does.
+func (x *lossTrial) writeOldEvent(k *ledgerClient, p ledgerPlace) {
+	x.must("add the partition", k.register(p))
+	r := x.add(p, k.pid, k.txn)
+	r.timestamp = r.timestamp.Add(-time.Hour)
+	x.must("write", k.send([]ledgerBatch{k.batchWith(r)}))
+}
+
+// TestLossAfterMarkerIsDeleted loses the start of a transaction. The last decision that its coordinator has is the
+// commit of the one before, whose marker was deleted with its topic or with its records.
+func TestLossAfterMarkerIsDeleted(t *testing.T) {
+	for _, deleted := range []string{"topic", "records"} {
+		t.Run(deleted, func(t *testing.T) {
+			withLossTrial(t, 1, func(t *testing.T, x *lossTrial) {
+				x.useServer(false)
+				k := x.appIn(1, 1)
+				if deleted == "topic" {
+					x.createPlainAgain(k)
+				}
+				place := x.placeIn(0)
+				if deleted == "records" {
+					elapse(time.Second)
+					k.must(place.route(), &kmsg.DeleteRecordsRequest{
+						TimeoutMillis: 5000,
+						Topics: []kmsg.DeleteRecordsRequestTopic{{
+							Topic:      "plain",
+							Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: place.index, Offset: -1}},
+						}},
+					})
+				}
+				x.failOver(func() { x.writeOldEvent(k, place) }, x.ownerOf(1))
+				x.awaitLog(volume.ErrDoubtful.Error())
+				x.stopAll()
+				x.restart()
+				x.awaitLog("ended a transaction that was open at a loss")
+				if lines := x.c.logged("committed=true"); len(lines) > 0 {
+					t.Errorf("the producer has never committed, but the log has %q", lines)
+				}
+			})
+		})
+	}
+}
+
+// TestFailoverLosesEpochs loses whole transactions of version 2, whose epochs the surviving partition knows.
+func TestFailoverLosesEpochs(t *testing.T) {
+	for _, open := range []bool{false, true} {
+		t.Run(fmt.Sprint("open ", open), func(t *testing.T) {
+			withLossTrial(t, 1, func(t *testing.T, x *lossTrial) {
+				x.useServer(true)
+				k, place := x.appIn(1, 2), x.placeIn(0)
+				if open {
+					x.must("write", k.write(x.placeIn(1), 1))
+				}
+				x.failOver(func() {
+					for range 4 {
+						x.must("write", k.write(place, 1))
+						x.must("commit", k.end(fateCommitted))
+					}
+				}, x.ownerOf(1))
+				x.awaitLog(slightDoubt)
+				restarted := x.transactional(*k.id, 2)
+				x.must("initialize again", restarted.init())
+				x.must("write after the restart", restarted.write(place, 1))
+				x.must("commit after the restart", restarted.end(fateCommitted))
+				k.close()
+				if err := k.init(); !errors.Is(err, kerr.ProducerFenced) {
+					t.Errorf("the old instance initializes with %v, want it fenced", err)
+				}
+				next := x.transactional(*k.id, 2)
+				x.must("initialize once more", next.init())
+				if next.pid != restarted.pid {
+					t.Errorf("the second restart has the producer id %d, want %d", next.pid, restarted.pid)
+				}
+			})
+		})
+	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"ottla/internal/coordination/txn"
 	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/topicid"
 	"ottla/internal/storage/partition"
 )
 
@@ -209,18 +210,33 @@ func markedBefore(ctx context.Context, p *partition.Partition, o partition.OpenT
 		return txn.NeverMarked, err
 	}
 	if !e.Txn.Marked {
-		// If the sequence does not start at 0, the producer has written batches that the partition does not know: its
-		// topic was created again, or the producer has expired. Their marker has gone with them. It is the expected one
-		// only if this transaction is newer, for which the client's clock is the only evidence.
-		first, found, err := p.FirstBatch(ctx, o)
-		if found && first.BaseSequence > 0 && first.MaxTimestamp > end {
+		if forgotten, err := forgotMarker(ctx, p, o, end); forgotten || err != nil {
 			return txn.MarkUnknown, err
 		}
-		return txn.NeverMarked, err
+		return txn.NeverMarked, nil
 	}
 	millis, found, err := p.MarkerBefore(ctx, o)
 	if !found {
 		return txn.MarkUnknown, err
 	}
 	return millis, err
+}
+
+// forgotMarker reports whether a partition that knows no marker of a producer need not know that of the decision at end.
+func forgotMarker(ctx context.Context, p *partition.Partition, o partition.OpenTransaction, end int64) (bool, error) {
+	if end <= createdMillis(p) { // The marker was deleted with a former topic of that name.
+		return true, nil
+	}
+	// If the sequence does not start at 0, the producer may have expired, or the topic's id may lack its time. The
+	// client's clock is then the only evidence that this transaction is newer than the decision.
+	first, found, err := p.FirstBatch(ctx, o)
+	return found && first.BaseSequence > 0 && first.MaxTimestamp > end, err
+}
+
+// createdMillis returns when the controller created the topic of p, or math.MinInt64 if that is unknown.
+func createdMillis(p *partition.Partition) int64 {
+	if at, known := topicid.Created(p.TopicID()); known {
+		return at.UnixMilli()
+	}
+	return math.MinInt64
 }

@@ -36,12 +36,12 @@ func (c *Coordinator) initOnce(ctx context.Context, id string, who txn.Producer,
 		return txn.Producer{}, err
 	}
 	defer l.finish(nil)
-	next, err := txn.Init(l.state, who, timeoutMillis, time.Now().UnixMilli(), c.o.NewID)
+	next, err := c.afterInit(l.state, who, timeoutMillis)
 	if next == nil && err == nil {
 		if err := l.fence(); err != nil {
 			return txn.Producer{}, err
 		}
-		next, err = txn.Init(l.state, who, timeoutMillis, time.Now().UnixMilli(), c.o.NewID)
+		next, err = c.afterInit(l.state, who, timeoutMillis)
 	}
 	if err != nil { // As in Kafka, return the error only once a completed abort is visible to other requests.
 		_ = awaitDurable(ctx, l.last)
@@ -52,6 +52,25 @@ func (c *Coordinator) initOnce(ctx context.Context, id string, who txn.Producer,
 		err = awaitDurable(ctx, ticket)
 	}
 	return txn.Producer{ID: next.ProducerID, Epoch: next.Epoch}, err
+}
+
+// afterInit is like txn.Init. A new instance gets a new producer id if partitions may know later epochs of the old one.
+// A running instance needs none, because its epoch is accepted only if no later one was lost.
+func (c *Coordinator) afterInit(t *txn.Txn, who txn.Producer, timeoutMillis int32) (*txn.Txn, error) {
+	if who.ID < 0 && t != nil && t.State != txn.Ongoing && !t.Decided() && c.mayLackEpochs(t) {
+		t = nil
+	}
+	return txn.Init(t, who, timeoutMillis, time.Now().UnixMilli(), c.o.NewID)
+}
+
+// mayLackEpochs reports whether no producer has confirmed the epoch of t since the volume may have lost commits. The
+// end of a transaction does not count, because the coordinator also ends them by itself.
+func (c *Coordinator) mayLackEpochs(t *txn.Txn) bool {
+	confirmed := t.StartMillis
+	if t.State == txn.Empty {
+		confirmed = t.UpdateMillis
+	}
+	return time.UnixMilli(confirmed).Before(c.o.PossibleLoss)
 }
 
 // Add handles AddPartitionsToTxn and AddOffsetsToTxn. recorded reports whether the call appended a record, which is

@@ -34,6 +34,7 @@ type orphan struct {
 	id        string     // the transactional id, or "" if no coordinator knows the producer
 	decisions []decision // of the transactions that included the partition in this epoch, oldest first
 	undecided bool       // the newest of those transactions has no decision
+	awaited   bool       // the coordinator's last state is the newest of those decisions
 }
 
 type decision struct {
@@ -115,7 +116,8 @@ func (o *orphan) note(id string, t *txn.Txn) {
 	if d.bumps {
 		epoch--
 	}
-	if o.id = id; t.Decided() && epoch == o.Epoch && t.Holds(o.place) {
+	o.id, o.awaited = id, t.Decided() && epoch == o.Epoch && t.Holds(o.place)
+	if o.awaited {
 		o.decisions, o.undecided = append(o.decisions, d), false
 	} else if t.State == txn.Ongoing && t.Epoch == o.Epoch && t.Holds(o.place) {
 		o.undecided = true
@@ -133,12 +135,19 @@ func (o *orphan) commits(ctx context.Context, p *partition.Partition) (bool, err
 	// Before transaction version 2, only the time tells the transactions of an epoch apart. A marker follows its own
 	// decision, and precedes the next transaction.
 	marked, found, err := p.MarkerBefore(ctx, o.OpenTransaction)
-	if err == nil && !found {
-		marked, err = o.unknownUntil(ctx, p)
+	if err != nil {
+		return false, err
+	}
+	if !found {
+		marked = createdMillis(p) // Earlier decisions concern a former topic of that name.
+		// Without its marker, a completed transaction looks like one whose start the coordinator has lost.
+		if gone, err := o.followsRemovedMarker(ctx, p); err != nil || (gone && !o.awaited) {
+			return false, err
+		}
 	}
 	i := slices.IndexFunc(o.decisions, func(d decision) bool { return d.millis > marked })
-	if err != nil || i < 0 || !o.decisions[i].commit {
-		return false, err
+	if i < 0 || !o.decisions[i].commit {
+		return false, nil
 	}
 	aborts := slices.ContainsFunc(o.decisions[i:], func(d decision) bool { return !d.commit })
 	switch {
@@ -152,15 +161,15 @@ func (o *orphan) commits(ctx context.Context, p *partition.Partition) (bool, err
 	return !joined, err
 }
 
-// unknownUntil returns the time of the last decision that may concern batches which the partition no longer has, as
-// after its topic was created again. A sequence that does not start at 0 shows that there were some. The client's clock
-// is the only evidence of their time.
-func (o *orphan) unknownUntil(ctx context.Context, p *partition.Partition) (int64, error) {
+// followsRemovedMarker reports whether the partition may have had a marker in the orphan's epoch, although none was
+// found. A sequence that does not start at 0 shows earlier batches, which may also have been in a former topic.
+func (o *orphan) followsRemovedMarker(ctx context.Context, p *partition.Partition) (bool, error) {
 	first, found, err := p.FirstBatch(ctx, o.OpenTransaction)
 	if !found || first.BaseSequence == 0 {
-		return math.MinInt64, err
+		return !found, err
 	}
-	return first.MaxTimestamp - 1, err
+	e, err := p.ProducerEntry(ctx, o.ProducerID)
+	return e.Txn.Marked || o.decisions[0].millis > createdMillis(p), err
 }
 
 // endOrphans appends a marker for each orphan of a partition, and waits until they are durable.

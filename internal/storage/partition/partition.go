@@ -126,6 +126,9 @@ func New(o Options) *Partition {
 // Topic returns the name of the partition's topic.
 func (p *Partition) Topic() string { return p.o.Topic }
 
+// TopicID returns the id of the partition's topic.
+func (p *Partition) TopicID() [16]byte { return p.o.TopicID }
+
 // Index returns the partition's number within its topic.
 func (p *Partition) Index() int32 { return p.o.Index }
 
