@@ -30,6 +30,7 @@ var (
 	possibleLoss  = regexp.MustCompile(`the volume's owner is gone; (nothing is lost if|its last ack).* volume=(\d+)`)
 	certainLoss   = regexp.MustCompile(`a volume has continued without commits.*volume (\d+) of log`)
 	forkedCatalog = regexp.MustCompile(`the volumes' catalogs differ|has exited: .*catalog: corrupt`)
+	forkedCopy    = regexp.MustCompile(`has exited: this broker's copy of the catalog contradicts.*`)
 	acceptedLoss  = regexp.MustCompile(`volume (\d+): .*(?:shortly before (.*) UTC on|last minute) may be lost`)
 )
 
@@ -106,7 +107,8 @@ func (h *simHistory) readFailoverLog() {
 	lines := f.site.logged("")[f.logRead:]
 	f.logRead += len(lines)
 	text := strings.Join(lines, "")
-	f.forked = f.forked || forkedCatalog.MatchString(text)
+	// The copy in a broker's memory ends with its process, and says nothing about the volumes.
+	f.forked = f.forked || forkedCatalog.MatchString(forkedCopy.ReplaceAllString(text, ""))
 	for _, match := range possibleLoss.FindAllStringSubmatch(text, -1) {
 		f.continued = true
 		// The log of the failover manager tells the operator which standby was promoted.

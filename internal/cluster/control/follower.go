@@ -324,7 +324,12 @@ func (f *Follower) fetchChanges(ctx context.Context, l *link) error {
 	if len(resp.Update) == 0 {
 		return fmt.Errorf("the controller at %s has no changes after revision %d", l.Address, before)
 	}
-	if err := f.o.Catalog.Apply(resp.Update); err != nil {
+	err = f.o.Catalog.Apply(resp.Update)
+	if errors.Is(err, catalog.ErrCorrupt) {
+		return fatalError{fmt.Errorf("this broker's copy of the catalog contradicts the controller's, as after a loss of "+
+			"commits; start it again, and run `ottla cluster check`: %w", err)}
+	}
+	if err != nil {
 		return fatalError{fmt.Errorf("failed to apply the controller's changes to the copy of the catalog: %w", err)}
 	}
 	return nil
