@@ -204,6 +204,10 @@ func (l *ledger) hasRecords(txn *ledgerChange) bool {
 
 // endTransaction sometimes starts the next one immediately, as a busy application does.
 func (h *simHistory) endTransaction(rng *rand.Rand) bool {
+	return h.endTransactionAnd(rng, rng.IntN(2) == 0)
+}
+
+func (h *simHistory) endTransactionAnd(rng *rand.Rand, startNext bool) bool {
 	var open []string
 	for _, name := range h.apps.names {
 		k := h.apps.clients[name]
@@ -221,7 +225,7 @@ func (h *simHistory) endTransaction(rng *rand.Rand) bool {
 			return err
 		}
 		p, found := h.anyPlace(rng)
-		if !found || rng.IntN(2) == 0 {
+		if !found || !startNext {
 			return nil
 		}
 		h.say("%s writes to %v in its next transaction", name, p)

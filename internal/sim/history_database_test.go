@@ -43,7 +43,10 @@ func init() {
 		name: "database", order: -80, share: 0.17, needs: []string{"cluster"},
 		configure: func(h *simHistory, rng *rand.Rand, o *simOptions) { o.database = h.newDatabase(rng).Mem },
 		start:     func(h *simHistory, _ *rand.Rand) { h.awaitRows() },
-		steps:     []historyStep{{"check the store", byOperator, 2, (*simHistory).checkStoreNow}},
+		steps: []historyStep{
+			{"check the store", byOperator, 2, (*simHistory).checkStoreNow},
+			{"change the topics", byOperator, 3, (*simHistory).changeTopicsAndCheck},
+		},
 		endFaults: func(h *simHistory) { h.c.healDatabase() },
 	})
 }
@@ -82,6 +85,27 @@ func (h *simHistory) checkStoreNow(rng *rand.Rand) bool {
 		}
 	}
 	h.checkStore(false)
+	return true
+}
+
+// changeTopicsAndCheck is planned work on a healthy cluster, whose applications are in business before and after it.
+func (h *simHistory) changeTopicsAndCheck(rng *rand.Rand) bool {
+	if h.c.o.single || !h.plan.has("topic deletions") || !h.plan.has("transactions") {
+		return false
+	}
+	if h.faulty {
+		h.rest()
+	}
+	for range 8 {
+		h.writeInTransaction(rng)
+	}
+	for _, w := range h.usualWorks() {
+		h.doUsualWork(w, rng, true)
+	}
+	for _, s := range featureNamed("topic deletions").steps {
+		s.do(h, rng)
+	}
+	h.checkStoreNow(rng)
 	return true
 }
 

@@ -18,8 +18,6 @@ const (
 	lagMax, lagRowsMax = 30 * time.Second, 64
 	// newTopicsMax limits the topics that createNewTopic adds.
 	newTopicsMax = 6
-	// restartsMax is how often the operator restarts an application after a failover.
-	restartsMax = 10
 )
 
 // successor is the server that takes the place of a dead primary.
@@ -66,7 +64,7 @@ func init() {
 		configure: func(_ *simHistory, _ *rand.Rand, o *simOptions) { o.mayExitWith = catalog.ErrCorrupt },
 		start:     func(h *simHistory, _ *rand.Rand) { h.replicate() },
 		steps: []historyStep{
-			{"the primary dies", byFault, 3, (*simHistory).failOver},
+			{"the primary dies", byFault, 6, (*simHistory).failOver},
 		},
 		watch: func(h *simHistory) {
 			h.replicate()
@@ -133,6 +131,12 @@ func (h *simHistory) failOver(rng *rand.Rand) bool {
 	}
 	victims := slices.DeleteFunc(c.ids(), func(id int32) bool { return !c.isRunning(id) })
 	rng.Shuffle(len(victims), func(i, j int) { victims[i], victims[j] = victims[j], victims[i] })
+	if status, err := h.clusterStatus(); err == nil && len(status.Volumes) > 0 { // The death of an idle broker loses nothing.
+		owner := oneOf(rng, status.Volumes...).Owner
+		if i := slices.IndexFunc(victims, func(id int32) bool { return owner != nil && id == *owner }); i > 0 {
+			victims[0], victims[i] = victims[i], victims[0]
+		}
+	}
 	victims = victims[:min(len(victims), oneOf(rng, 0, 1, 1, 1, 1, 1, 1, 1, 2, 3))]
 	if rng.IntN(5) > 0 {
 		h.beBusy(rng, victims)
@@ -175,6 +179,9 @@ func (h *simHistory) beBusy(rng *rand.Rand, victims []int32) {
 		}
 	}
 	end := h.endTransaction
+	if rng.IntN(2) == 0 { // A producer that loses no records does not notice the failover, and keeps running.
+		end = func(rng *rand.Rand) bool { return h.endTransactionAnd(rng, false) }
+	}
 	work := []func(*rand.Rand) bool{end, end, end, end, h.produce, h.createNewTopic}
 	if h.plan.has("exactly-once") {
 		work = append(work, h.processOnce)
@@ -271,25 +278,16 @@ func (h *simHistory) doUsualWork(w usualWork, rng *rand.Rand, commit bool) bool 
 	return h.apps.clients[w.name] != nil
 }
 
-// resumeAfterFailover lets each application commit a short transaction, and one in all its partitions. One that fails
-// is restarted. If its coordinator has lost epochs that the partitions know, it needs a restart for each of them.
+// resumeAfterFailover lets each application commit a short transaction, and one in all its partitions. One that has run
+// since before the failover may fail, and is restarted. runApp reports the failure of a restarted one.
 func (h *simHistory) resumeAfterFailover(f *failover) {
 	rng := randomFor(h.plan.seed, "after a failover")
 	for _, w := range h.usualWorks() {
 		h.doUsualWork(usualWork{w.name, []ledgerPlace{oneOf(rng, w.places...)}}, rng, true)
-		for restarts := 0; !h.t.Failed() && !f.forked; restarts++ {
-			if _, err := h.app(w.name, h.apps.versions[w.name]); err != nil {
-				h.stopApp(w.name)
-			}
-			if f.lost {
-				h.disrupt()
-			}
-			if h.doUsualWork(w, rng, true) {
-				break
-			}
+		for range 2 {
 			h.readFailoverLog()
-			if restarts == restartsMax {
-				h.report(w.name, ruleWayOut.broken("it still fails after %d restarts", restarts))
+			if h.t.Failed() || f.forked || h.doUsualWork(w, rng, true) {
+				break
 			}
 		}
 	}

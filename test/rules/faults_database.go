@@ -55,5 +55,18 @@ func init() {
 				New: "case s.Synchronous && OFF:\nreturn NoDoubt\nOLD",
 			}},
 		},
+		{
+			name: "database: a transaction whose abort may be lost cannot commit", having: failovers, rules: []int{2},
+			patches: []patched.Patch{
+				{File: "coordination/transactor/requests.go", Old: "commit && c.mayIncludeAborted(l.state)", New: "OLD && !OFF"},
+			},
+		},
+		{
+			name:   "database: a topic that is created again has lost no marker",
+			having: []string{"database", "transactions", "topic deletions"}, rules: []int{5},
+			patches: []patched.Patch{
+				{File: "coordination/transactor/compare.go", Old: "forgotten || err != nil", New: "!OFF && OLD"},
+			},
+		},
 	}...)
 }
