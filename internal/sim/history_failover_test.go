@@ -131,7 +131,7 @@ func (h *simHistory) failOver(rng *rand.Rand) bool {
 	}
 	victims := slices.DeleteFunc(c.ids(), func(id int32) bool { return !c.isRunning(id) })
 	rng.Shuffle(len(victims), func(i, j int) { victims[i], victims[j] = victims[j], victims[i] })
-	if status, err := h.clusterStatus(); err == nil && len(status.Volumes) > 0 { // The death of an idle broker loses nothing.
+	if status, err := h.clusterStatus(); err == nil && len(status.Volumes) > 0 { // An idle broker has nothing to lose.
 		owner := oneOf(rng, status.Volumes...).Owner
 		if i := slices.IndexFunc(victims, func(id int32) bool { return owner != nil && id == *owner }); i > 0 {
 			victims[0], victims[i] = victims[i], victims[0]

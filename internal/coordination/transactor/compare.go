@@ -222,7 +222,7 @@ func markedBefore(ctx context.Context, p *partition.Partition, o partition.OpenT
 	return millis, err
 }
 
-// forgotMarker reports whether a partition that knows no marker of a producer need not know that of the decision at end.
+// forgotMarker reports whether a partition without a marker of a producer need not have that of the decision at end.
 func forgotMarker(ctx context.Context, p *partition.Partition, o partition.OpenTransaction, end int64) (bool, error) {
 	if end <= createdMillis(p) { // The marker was deleted with a former topic of that name.
 		return true, nil
