@@ -54,9 +54,18 @@ func (c standbyClaims) recordsUntil(name string) time.Time {
 	case c.omits(name):
 		return time.Time{}
 	case row.CompleteUntil.After(c.CompleteUntil):
-		return row.CompleteUntil
+		return justBefore(row.CompleteUntil)
 	}
-	return c.CompleteUntil
+	return justBefore(c.CompleteUntil)
+}
+
+// justBefore returns the last time that a claim covers. On the simulated clock, a commit can follow the standby's read
+// at the same instant.
+func justBefore(claimed time.Time) time.Time {
+	if claimed.IsZero() {
+		return claimed
+	}
+	return claimed.Add(-time.Nanosecond)
 }
 
 // standbyKinds has the kind in the status for each kind of the ledger's values.
@@ -73,11 +82,11 @@ func (c standbyClaims) valueUntil(v *ledgerValue) time.Time {
 	case v.kind == "acl" && c.ownsTopicOf(v):
 		return time.Time{}
 	case v.topic == nil:
-		return c.Verified[standbyKinds[v.kind]]
+		return justBefore(c.Verified[standbyKinds[v.kind]])
 	case c.hasOnlyHere(v.topic.name), c.recordsUntil(v.topic.name).IsZero():
 		return time.Time{}
 	}
-	return c.Verified[standbyKinds[v.kind]]
+	return justBefore(c.Verified[standbyKinds[v.kind]])
 }
 
 // ownsTopicOf reports whether an ACL is on a topic that only the standby has, and that is no longer a copy. The manual
@@ -215,7 +224,7 @@ func (l *ledger) mayBeRemoved(r *ledgerRecord) bool {
 func (h *simHistory) auditStandbyOfRestored(k *ledgerClient, claims standbyClaims, restored time.Time) {
 	h.tally.add("standby: the primary was restored", 1)
 	for _, v := range h.allValues() {
-		asOf := h.standby.verified[standbyKinds[v.kind]]
+		asOf := justBefore(h.standby.verified[standbyKinds[v.kind]])
 		if asOf.IsZero() || (v.topic != nil && (v.kind != "offset" || !claims.isReadOnly(v.topic.name))) {
 			continue
 		}

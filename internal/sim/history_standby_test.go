@@ -31,6 +31,7 @@ type standbySite struct {
 	staysAway bool        // its outage outlasts a rest
 	began     time.Time   // when it last started to copy the primary from the beginning
 	looked    time.Time   // when the operator last read its status
+	curesBusy bool        // the operator cures it once the applications have resumed
 	rests     int
 	// verified has the last times that it has claimed before any restore of the primary.
 	verified map[migrate.Kind]time.Time
@@ -259,27 +260,29 @@ func (h *simHistory) finishOneTopic(rng *rand.Rand) bool {
 	return h.readStandbyStatus(rng)
 }
 
-// standbyTurn makes the operator cure the standby at rest (0), while the applications work (1), or later (2).
-func (h *simHistory) standbyTurn() int { return (h.standby.rests + int(h.plan.seed)) % 3 }
-
+// reviewStandby leaves every other cure to a later rest, so that the applications also work before it. If there is a
+// busy application, the operator mostly replaces stopped copies once it has resumed.
 func (h *simHistory) reviewStandby() {
-	h.standby.rests++
-	if h.standbyTurn() == 0 {
+	s := &h.standby
+	s.rests++
+	turn := s.rests + int(h.plan.seed)
+	status, ok := h.standbyStatus()
+	s.curesBusy = ok && turn%4 != 0 && h.plan.has("exactly-once") && slices.ContainsFunc(status.Topics, isStopped)
+	switch {
+	case !ok:
+	case turn%2 == 0 && !s.curesBusy:
 		h.awaitStandby()
-	} else {
-		h.lookAtStandby()
+	default:
+		h.auditStandby(status)
 	}
 }
 
 // cureBusyStandby replaces stopped copies while an application always has a transaction open.
 func (h *simHistory) cureBusyStandby() {
-	if h.standbyTurn() != 1 || h.standby.staysAway || !h.plan.has("exactly-once") {
+	if !h.standby.curesBusy || h.standby.staysAway || h.t.Failed() {
 		return
 	}
-	status, ok := h.standbyStatus()
-	if !ok || !slices.ContainsFunc(status.Topics, isStopped) {
-		return
-	}
+	h.standby.curesBusy = false
 	h.processOnce(randomFor(h.plan.seed, "busy cure"))
 	h.awaitStandby()
 	h.awaitOffsetsOfBusyApp()
@@ -291,7 +294,7 @@ func (h *simHistory) awaitOffsetsOfBusyApp() {
 	rng, start := randomFor(h.plan.seed, "busy application"), time.Now()
 	work := h.writeInTransaction
 	if h.plan.has("exactly-once") {
-		work = h.processOnce
+		work = h.processNewInput
 	}
 	for h.standby.site != nil && h.hasOpenTransaction() {
 		h.commitOpenTransactions()
@@ -308,6 +311,15 @@ func (h *simHistory) awaitOffsetsOfBusyApp() {
 			h.report("the standby", ruleWayOut.broken("its offsets do not advance: %+v", status.Standbys[0]))
 		}
 	}
+}
+
+// processNewInput lets the offset of the busy application move on.
+func (h *simHistory) processNewInput(rng *rand.Rand) bool {
+	input := ledgerPlace{h.topicNamed("orders"), 0}
+	if h.exists(input.topic) {
+		h.runApp("the producer", 0, func(k *ledgerClient) error { return h.writeRecords(k, input, rng) })
+	}
+	return h.processOnce(rng)
 }
 
 // awaitStandby cures what the status reports, until the standby is complete. The primary must be at rest.
