@@ -29,7 +29,7 @@ func init() {
 				File: "migrate/manager/advice.go", Old: "	retention := m.adviseRetention(ctx, l, examined, topics)",
 				New: "OLD\nif OFF && l.source.ClusterID != l.ownID {\nretention = nil\n}",
 			}},
-			having: []string{"retention"}, rules: []int{5},
+			having: []string{"retention", "migration"}, rules: []int{5},
 		},
 		fault{
 			name: "restore: an open transaction in a backup does not block it",
