@@ -215,6 +215,22 @@ func (l *ledger) allowOlderValues(t *ledgerTopic) {
 // mayBeBackup is in the warning about a source that Ottla cannot tell from a live cluster.
 const mayBeBackup = "if it serves a backup, start with --no-acls --no-quotas"
 
+var (
+	refusesRepeatedJobs = regexp.MustCompile(`share group.* jobs?\b.*--accept offsets`)
+	ongoingTransaction  = regexp.MustCompile(`(?m)^(.+?) +Ongoing `)
+)
+
+// abortTransactionsOf follows docs/runbooks/migration-stuck.md, because a move waits for open transactions. One of
+// them may time out before the operator aborts it.
+func (h *simHistory) abortTransactionsOf(source *simCluster) {
+	listed := h.ottla("txn", "list", "--state", "Ongoing", "-b", source.bootstrap())
+	for _, row := range ongoingTransaction.FindAllStringSubmatch(listed.stdout, -1) {
+		if h.ottla("txn", "abort", row[1], "--execute", "-b", source.bootstrap()).code == 0 {
+			h.tally.add("transactions aborted in a backup", 1)
+		}
+	}
+}
+
 // copyTopicBack restores a topic that the primary lacks. audit checks the result, and enters it in the ledger.
 func (h *simHistory) copyTopicBack(t *ledgerTopic, source *simCluster, audit func() error) error {
 	from, to := h.clientOf(source), h.client()
@@ -235,9 +251,15 @@ func (h *simHistory) copyTopicBack(t *ledgerTopic, source *simCluster, audit fun
 	if started.code != 0 {
 		return fmt.Errorf("start fails without a fault: %s", unwrapped(started))
 	}
+	if isMove {
+		h.abortTransactionsOf(source)
+	}
 	began := time.Now()
 	finish := append([]string{"migrate", "finish"}, selected...)
 	finished := h.ottla(finish...)
+	if isMove && finished.code != 0 && refusesRepeatedJobs.MatchString(unwrapped(finished)) {
+		finished = h.ottla(append(finish, "--accept", "offsets")...) // They run again after any restore.
+	}
 	if finished.code != 0 {
 		return fmt.Errorf("finish fails without a fault: %s", unwrapped(finished))
 	}
