@@ -116,6 +116,7 @@ func (c *simCluster) controllerID() int32 {
 // TestErasureWaitsForLaggingVolume deletes a topic while a broker hears nothing from the controller. The rounds of its
 // volume find no garbage. The deadline is so short that several pass before the cluster overcomes the fault.
 func TestErasureWaitsForLaggingVolume(t *testing.T) {
+	longtest.Slow(t)
 	withErasureFault(t, 2, 2, func(h *simHistory, doomed *ledgerTopic) {
 		controller := h.c.controllerID()
 		h.c.onCall(func(call peerCall) peers.Fault { return peers.Fault{LoseResponse: call.to == controller} })
@@ -126,6 +127,7 @@ func TestErasureWaitsForLaggingVolume(t *testing.T) {
 
 // TestErasureWithControllerCutOff cuts the controller off when a round writes a checkpoint, and then deletes a topic.
 func TestErasureWithControllerCutOff(t *testing.T) {
+	longtest.Slow(t)
 	for _, from := range longtest.Or([]string{"store"}, []string{"store", "writes", "peers", "everything"}) {
 		for _, volumes := range longtest.Or([]int32{3}, []int32{1, 3}) {
 			t.Run(fmt.Sprint(from, volumes), func(t *testing.T) {
@@ -173,6 +175,7 @@ func cutOffInRound(h *simHistory, doomed *ledgerTopic, from string) {
 
 // TestErasureWithFrequentTakeovers gives each owner less time than lies between two rounds.
 func TestErasureWithFrequentTakeovers(t *testing.T) {
+	longtest.Slow(t)
 	withErasure(t, 1, 1, func(h *simHistory, doomed *ledgerTopic) {
 		h.deleteRecordsBelow(ledgerPlace{h.topicNamed("permanent"), 0}, 3)
 		h.deleteAt(1, doomed)
@@ -192,6 +195,7 @@ func TestErasureWithFrequentTakeovers(t *testing.T) {
 
 // TestErasureAfterLongOutage checks that the cluster recovers after all brokers have abandoned their volumes.
 func TestErasureAfterLongOutage(t *testing.T) {
+	longtest.Slow(t)
 	withErasureFault(t, 2, 2, func(h *simHistory, doomed *ledgerTopic) {
 		h.deleteAt(1, doomed)
 		h.c.cutStore(1)
@@ -207,6 +211,7 @@ func TestErasureAfterLongOutage(t *testing.T) {
 
 // TestErasureAfterFailedTakeover lets a broker replay the log into its local copy, and then fail to write.
 func TestErasureAfterFailedTakeover(t *testing.T) {
+	longtest.Slow(t)
 	withErasureFault(t, 3, 1, func(h *simHistory, doomed *ledgerTopic) {
 		var failing atomic.Int32
 		h.c.onStore(func(r storeRequest) error {

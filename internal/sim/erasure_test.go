@@ -63,13 +63,13 @@ func testErasure(t *testing.T, short, long int, features ...string) *eventTally 
 }
 
 func TestErasureOverYears(t *testing.T) {
+	longtest.Slow(t)
 	t.Run("single", func(t *testing.T) {
 		requireEvents(t, testErasure(t, 3, 30, "future dates"), "retried batches", "removed by retention",
 			"removed by compaction", "removed by the expiry of tombstones", "deletions of records: committed",
 			"step: topic deletions: delete a topic", "step: erasure: erase a user")
 	})
 	t.Run("cluster", func(t *testing.T) {
-		longtest.Slow(t)
 		testErasure(t, 1, 10, "cluster", "growth")
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/logdb"
 )
 
@@ -107,6 +108,7 @@ func (h *simHistory) verifyDatabase(formerIsGone bool) {
 
 // TestMoveLogWhileOwnersStop tests a new database while the tails close. No owner is left, but no row is missing.
 func TestMoveLogWhileOwnersStop(t *testing.T) {
+	longtest.Slow(t)
 	test := historyStep{"test a database", byOperator, 1, func(h *simHistory, rng *rand.Rand) bool {
 		h.faulty = true
 		for _, id := range h.c.ids() {

@@ -179,6 +179,7 @@ func (d commandDatabase) Probe(ctx context.Context) error {
 
 // TestFastLogHistories has a cluster whose database fails, dies and moves.
 func TestFastLogHistories(t *testing.T) {
+	longtest.Slow(t)
 	always := []string{"database faults", "failovers", "database moves", "crashes"}
 	if longtest.Enabled() {
 		always = append(always, "load", "network faults", "store faults", "growth", "lasting faults")

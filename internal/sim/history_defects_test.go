@@ -53,7 +53,6 @@ func addDefect(how string) {
 
 // searchWithDefect runs the seeds from 1, and returns the search and its reports.
 func searchWithDefect(t *testing.T, how string, seeds uint64, patience, shrink time.Duration) (*historySearch, string) {
-	longtest.Slow(t)
 	features := slices.Clone(historyFeatures)
 	t.Cleanup(func() { historyFeatures = features })
 	t.Setenv(defectVariable, how)
@@ -80,6 +79,7 @@ func requireTexts(t *testing.T, got string, want ...string) {
 }
 
 func TestSearchShortensFailure(t *testing.T) {
+	longtest.Slow(t)
 	_, reports := searchWithDefect(t, "rule", 1, workerPatience, workerPatience)
 	requireTexts(t, reports, "seed 1 breaks rule 5, each claim is true: pull: on purpose", " to 2 steps\n",
 		"SEED=1 SEEDS=1 WITH='a defect,crashes' ONLY=1 STEPS=10 WITHOUT=crashes KEEP=")
@@ -89,6 +89,7 @@ func TestSearchShortensFailure(t *testing.T) {
 }
 
 func TestSearchContinuesAfterPanic(t *testing.T) {
+	longtest.Slow(t)
 	s, reports := searchWithDefect(t, "panic", 3, workerPatience, 0)
 	requireTexts(t, reports, "seed 1 ends its process", "seed 3 ends its process", "BUG: on purpose", "the operator pulls")
 	if s.passed != 1 || len(s.failures) != 2 || s.processor == 0 || s.memoryBytes == 0 {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/base/timing"
 )
 
@@ -53,6 +54,7 @@ func init() {
 
 // TestQueueHistories has workers compete for jobs while the cluster grows under faults, and the operator resets them.
 func TestQueueHistories(t *testing.T) {
+	longtest.Slow(t)
 	features := []string{"queues", "dead letters", "resets", "cluster", "growth", "drains", "replacements"}
 	features = append(features, lossFreeFaults...)
 	total := runSetting(t, historySetting{always: features, only: true, steps: 40}, 1, 30)

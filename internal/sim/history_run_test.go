@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -16,6 +17,8 @@ import (
 const (
 	// shortSeeds is how many unrestricted histories the short form has. With all settings it may take 20 s.
 	shortSeeds = 4
+	// shortSteps is their mean number of steps. Without it, one seed that draws many features can take all that time.
+	shortSteps = 30
 	// shortShrinkTime is how long the short form tries to shorten a history that has failed.
 	shortShrinkTime = 20 * time.Second
 )
@@ -24,13 +27,14 @@ const (
 // select them.
 func TestHistories(t *testing.T) {
 	first, count := numberFromEnv(t, "SEED", 0), numberFromEnv(t, "SEEDS", shortSeeds)
-	if longtest.Race && os.Getenv("SEEDS") == "" {
-		count = 1
-	}
 	if isWorker {
 		go watchMemory(t.Context())
 	}
 	setting, having, total := settingFromEnv(t), listFromEnv("HAVING"), newTally()
+	if os.Getenv("SEED") == "" && os.Getenv("SEEDS") == "" {
+		longtest.Slow(t)
+		setting.steps = cmp.Or(setting.steps, shortSteps)
+	}
 	for seed := first; seed < first+count && !t.Failed(); seed++ {
 		plan := planHistory(seed, setting)
 		if !slices.ContainsFunc(having, func(name string) bool { return !plan.has(name) }) {

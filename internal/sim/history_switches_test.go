@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/protocol/migrate"
 )
 
@@ -169,6 +170,7 @@ func (h *simHistory) serveFromStandby(rng *rand.Rand) {
 }
 
 func TestStandbyHistories(t *testing.T) {
+	longtest.Slow(t)
 	features := []string{"standby", "switches", "exactly-once", "groups", "compaction", "topic deletions"}
 	total := runSetting(t, historySetting{always: features, only: true, steps: 20}, 3, 100)
 	requireEvents(t, total, "standby: complete is true")

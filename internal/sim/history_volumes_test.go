@@ -150,7 +150,7 @@ func TestStoreThatLimitsSizes(t *testing.T) {
 	cases := 0
 	each := func(name string, first uint64, change func(*simOptions), inject func(*simHistory, *rand.Rand, int32)) {
 		cases++
-		if !sampled(cases - 1) {
+		if cases > 1 && !longtest.Enabled() {
 			return
 		}
 		for _, seed := range soakSeeds(t, first, 1, 2) {
