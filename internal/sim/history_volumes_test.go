@@ -80,7 +80,7 @@ func TestLastingFaults(t *testing.T) {
 	cases := 0
 	each := func(name string, do func(*simHistory, *rand.Rand)) {
 		cases++
-		if !sampled(cases) {
+		if cases > 1 && !longtest.Enabled() {
 			return
 		}
 		for _, seed := range soakSeeds(t, 1, 1, 1) {
