@@ -33,7 +33,7 @@ func (c *simCluster) within(limit time.Duration, what string, check func() error
 
 // skip lets any amount of time pass at no cost. All brokers must have been stopped or killed.
 func (c *simCluster) skip(d time.Duration) {
-	c.running.Wait()
+	c.awaitExits()
 	c.clock.resume.Store(time.Now().Add(d).Unix())
 	elapse(d)
 }

@@ -188,10 +188,15 @@ func (c *simCluster) close() {
 	for _, id := range c.ids() {
 		c.kill(id)
 	}
-	stuck := time.AfterFunc(simSettleMax, func() { panic("BUG: a killed broker does not exit:\n" + allStacks()) })
-	c.running.Wait()
-	stuck.Stop()
+	c.awaitExits()
 	elapse(2 * time.Minute) // the clock stops when the test returns, so let the last timeouts expire
+}
+
+// awaitExits waits for the goroutines of all brokers, which must have been terminated or killed.
+func (c *simCluster) awaitExits() {
+	stuck := time.AfterFunc(simSettleMax, func() { panic("BUG: a broker does not exit:\n" + allStacks()) })
+	defer stuck.Stop()
+	c.running.Wait()
 }
 
 // simHostPrefix starts the host of each broker. No socket is ever opened.

@@ -103,6 +103,7 @@ func (m *alertMonitor) firing(atLeast time.Duration) (all []activeAlert) {
 // which some alerts would continue for a while.
 func (h *simHistory) checkNoAlertRemains() {
 	m, followed := &alertMonitor{c: h.c}, map[string]bool{}
+	deadline := time.Now().Add(2 * (longestAlertDelay() + auditPatience))
 	for m.evaluate(); len(m.since) > 0 && !h.t.Failed(); m.evaluate() {
 		for a := range m.since {
 			h.tally.add("seconds at rest with the condition of "+a.name, int(lateRequestMax.Seconds()))
@@ -115,10 +116,22 @@ func (h *simHistory) checkNoAlertRemains() {
 		if remaining := m.firing(auditPatience); len(remaining) > 0 {
 			h.report("alerts", ruleWayOut.broken("%v remains after the end of all faults", remaining))
 		}
+		if time.Now().After(deadline) {
+			h.report("alerts", ruleWayOut.broken("their conditions take turns, and never all end: %v", m.since))
+		}
 		elapse(lateRequestMax)
 		m.history = nil
 	}
 	h.admin.atRest = &alertMonitor{c: h.c, history: m.history}
+}
+
+func longestAlertDelay() (longest time.Duration) {
+	for _, rule := range alertRules() {
+		if unevaluatedAlerts[rule.name] == "" {
+			longest = max(longest, rule.delay)
+		}
+	}
+	return longest
 }
 
 // drainReplacedBrokers ends the hour for which the settings of a broker count after another has taken its address.

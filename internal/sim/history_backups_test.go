@@ -146,7 +146,7 @@ func (h *simHistory) serveBackup(b *historyBackup) (c *simCluster, stop func()) 
 			return
 		}
 		c.kill(secondBrokerID)
-		c.running.Wait()
+		c.awaitExits()
 	}
 }
 

@@ -337,6 +337,9 @@ func (h *simHistory) awaitErasure() {
 	}
 	removed := h.now()
 	for !h.t.Failed() && !h.checkPromise().After(removed) {
+		if time.Since(removed) > 10*generousDeadline { // checkPromise has no deadline while a broker is down.
+			h.report("erasure", ruleWayOut.broken("its time has not passed %s", clockTime(removed)))
+		}
 		elapse(erasurePoll)
 	}
 	if h.c.o.single {

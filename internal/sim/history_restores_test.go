@@ -53,7 +53,7 @@ func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 		c.terminate(id)
 		c.loseDisk(id)
 	}
-	c.running.Wait()
+	c.awaitExits()
 	if c.o.database != nil { // The old one belongs to the old store.
 		h.serverOf(c.o.database).outOfReach = true
 		c.update(func() { c.o.database = h.newDatabase(rng).Mem })

@@ -247,7 +247,7 @@ func (h *simHistory) restartWithRetention(rng *rand.Rand) bool {
 	for _, id := range h.c.ids() {
 		h.c.terminate(id)
 	}
-	h.c.running.Wait()
+	h.c.awaitExits()
 	h.c.setStaticRetention(millis)
 	for _, id := range h.c.ids() {
 		h.c.start(id)

@@ -103,7 +103,7 @@ func (h *simHistory) passDays(rng *rand.Rand) bool {
 		}
 	}
 	for _, c := range h.sites {
-		c.running.Wait()
+		c.awaitExits()
 	}
 	h.disrupt()
 	h.c.skip(time.Duration(days) * day)
