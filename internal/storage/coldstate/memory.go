@@ -176,10 +176,13 @@ func (s *Store) MemoryInUse() Memory {
 	for i := range m.Levels {
 		tables += m.Levels[i].TablesCount
 	}
+	// Pebble also counts the evicted tables that its goroutine is about to close. Like other garbage they are not in
+	// use, and the gauge would show them until its next update.
+	open := min(m.FileCache.TableCount, int64(s.shares.openTables))
 	r := Memory{
 		MemtableBytes:   int64(m.MemTable.Size + m.MemTable.ZombieSize),
 		BlockCacheBytes: m.BlockCache.Size,
-		TableBytes:      m.FileCache.TableCount*readerBytes + tables*tableMetadataBytes,
+		TableBytes:      open*readerBytes + tables*tableMetadataBytes,
 		FixedBytes:      fixedBytes,
 	}
 	s.metrics.MemoryBytes.Set(float64(r.Total()))
