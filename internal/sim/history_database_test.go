@@ -21,12 +21,16 @@ import (
 // databasePatience is how long a command retries a server that fails.
 const databasePatience = 30 * time.Second
 
+// topicChangesMax limits changeTopicsAndCheck, which is slow, and takes the records from other features.
+const topicChangesMax = 3
+
 // databases are the servers of PostgreSQL in a history. simOptions.database is the one that the brokers of a site use.
 type databases struct {
 	servers   []*databaseServer // all that were ever used
 	replicas  replicas
 	failover  *failover // nil once the operator has dealt with it
 	newTopics int
+	changes   int // the calls of changeTopicsAndCheck
 }
 
 // databaseServer is what a URL leads to. After a failover, that is the promoted standby.
@@ -91,6 +95,10 @@ func (h *simHistory) checkStoreNow(rng *rand.Rand) bool {
 // changeTopicsAndCheck is planned work on a healthy cluster, whose applications are in business before and after it.
 func (h *simHistory) changeTopicsAndCheck(rng *rand.Rand) bool {
 	if h.c.o.single || !h.plan.has("topic deletions") || !h.plan.has("transactions") {
+		return false
+	}
+	h.databases.changes++
+	if h.databases.changes > topicChangesMax {
 		return false
 	}
 	if h.faulty {

@@ -133,8 +133,16 @@ func (q *ledgerQueue) excuseLetters(x reportedLoss) {
 	}
 }
 
-// rewindLetters covers the letters that may have been written after the time of a copy.
+// rewindLetters covers the letters that may have been written after the time of a copy, and those that were deleted
+// since then.
 func (q *ledgerQueue) rewindLetters(to time.Time) {
+	if q.letters != nil {
+		for _, x := range q.letters.removals {
+			if x.ended.After(to) {
+				x.ledgerChange = x.asExcused()
+			}
+		}
+	}
 	for _, acks := range q.acks {
 		for _, a := range acks {
 			a.letterExcused = a.letterExcused || a.letterSeen.IsZero() || a.letterSeen.After(to)
