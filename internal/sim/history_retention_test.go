@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -45,8 +46,9 @@ func (l *ledger) retentionOf(t *ledgerTopic) *ledgerValue {
 
 // defaultRetention returns the primary's setting for all brokers. A new primary starts with whatever it has.
 func (h *simHistory) defaultRetention() *ledgerValue {
+	site := slices.Index(h.sites, h.c) + 1 // A restore changes its location.
 	v := h.value(ledgerValue{
-		name: "the default retention of " + h.c.location, kind: "setting", site: h.c, home: toController(),
+		name: fmt.Sprint("the default retention of cluster ", site), kind: "setting", site: h.c, home: toController(),
 		read: func(k *ledgerClient) (string, error) {
 			s, err := k.describeSetting(kmsg.ConfigResourceTypeBroker, "", defaultRetentionKey)
 			return s.ownValue(), err
