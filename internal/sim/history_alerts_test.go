@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"ottla/internal/base/longtest"
 )
 
 const (
@@ -204,6 +206,7 @@ func (m *alertMonitor) await(isDown func() bool) ([]activeAlert, error) {
 
 // Few random faults keep a partition down until an alert fires, so these histories have fixed steps.
 func TestWaitingConsumerReachesAnAlert(t *testing.T) {
+	longtest.Slow(t)
 	for _, x := range []struct {
 		name, feature string
 		fault         func(c *simCluster, id int32)
