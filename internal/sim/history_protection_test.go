@@ -20,11 +20,30 @@ func init() {
 			{"delete the offsets' topic", byMistake, 1, (*simHistory).deleteOffsetsTopic},
 			{"create a topic again", byOperator, 2, (*simHistory).createTopicAgain},
 		},
+		watch: (*simHistory).assessDamage,
 		quiet: (*simHistory).awaitLateRequests,
 	})
 }
 
 const protectedKey, offsetsTopic = "protected", "__consumer_offsets"
+
+// assessDamage checks a snapshot of a single broker after a mistake. No request may leave the data inconsistent.
+func (h *simHistory) assessDamage() {
+	const dir = "/snapshot"
+	wasMistake := slices.ContainsFunc(h.plan.steps, func(s plannedStep) bool {
+		return s.number == h.taken[len(h.taken)-1] && s.kind == byMistake
+	})
+	if !wasMistake || !h.c.o.single {
+		return
+	}
+	h.say("the operator takes a snapshot of the broker's disk, to assess the damage")
+	snapshot := h.c.diskOf(h.c.ids()[0]).CrashClone(1, 0)
+	h.report("copy the snapshot", copyDirectory(h.laptop, dir, snapshot, dataDir))
+	if r := h.ottla("check", dir); r.code != 0 {
+		h.report("check the snapshot", ruleClaim.broken("it finds problems in sound data: %s", r.output()))
+	}
+	h.report("delete the snapshot", h.laptop.RemoveAll(dir))
+}
 
 // isProtected reports whether the topic surely is protected.
 func (h *simHistory) isProtected(t *ledgerTopic) bool {

@@ -12,6 +12,13 @@ func init() {
 			having: []string{"protection"}, rules: []int{1, 4},
 		},
 		fault{
+			name: "protection: check accepts the leftovers of deleted internal topics",
+			patches: []patched.Patch{{
+				File: "cli/inspect/stores.go", Old: "if c.wasDeleted(num) {", New: "if !OFF && c.wasDeleted(num) {",
+			}},
+			having: []string{"protection"}, rules: []int{5},
+		},
+		fault{
 			name: "settings: broker alter warns of a shorter default",
 			patches: []patched.Patch{{
 				File: "cli/resource.go",
