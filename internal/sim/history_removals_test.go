@@ -77,19 +77,35 @@ func (h *simHistory) eraseUser(rng *rand.Rand) bool {
 	h.say("the operator erases user %d", user)
 	tombstone := h.add(p, -1, nil)
 	tombstone.key, tombstone.tombstone = keyMark(user), true
-	r := h.tell(simCommand{stdin: tombstone.key + ":\n", args: []string{
-		"produce", p.topic.name, "--key-separator", ":", "--empty-as-null", "--partition", fmt.Sprint(p.index),
-		"--header", fmt.Sprint(numberHeader, "=", tombstone.number),
-	}})
-	if r.code != 0 {
-		h.report("the tombstone", errors.New(r.output()))
-	}
-	h.report("the tombstone", h.acknowledgeByReading(tombstone))
+	h.report("the tombstone", h.writeTombstone(tombstone))
 	if rng.IntN(2) == 0 {
 		h.awaitRemovals(func(t *ledgerTopic) bool { return t == p.topic })
 		h.awaitErasure()
 	}
 	return true
+}
+
+// writeTombstone runs the guide's command only on a single broker. With several, franz-go waits for its producer id
+// on a sync.Mutex, which stops the fake clock.
+func (h *simHistory) writeTombstone(tombstone *ledgerRecord) error {
+	if !h.c.o.single {
+		k := h.client()
+		defer k.close()
+		k.patience = auditPatience
+		if err := k.init(); err != nil {
+			return err
+		}
+		return k.send([]ledgerBatch{k.batchWith(tombstone)})
+	}
+	p := tombstone.place
+	r := h.tell(simCommand{stdin: tombstone.key + ":\n", args: []string{
+		"produce", p.topic.name, "--key-separator", ":", "--empty-as-null", "--partition", fmt.Sprint(p.index),
+		"--header", fmt.Sprint(numberHeader, "=", tombstone.number),
+	}})
+	if r.code != 0 {
+		return errors.New(r.output())
+	}
+	return h.acknowledgeByReading(tombstone)
 }
 
 // acknowledgeByReading enters the offset of a record whose producer does not print it.
