@@ -84,6 +84,9 @@ func (h *simHistory) auditBackup(b *historyBackup, topics []*ledgerTopic) error 
 		if err := h.auditCopy(k, t, b.began); err != nil {
 			return err
 		}
+		if err := h.auditDeletions(k, t, b.began); err != nil {
+			return err
+		}
 	}
 	for _, v := range h.allValues() {
 		if v.kind != "offset" || !slices.Contains(topics, v.topic) {

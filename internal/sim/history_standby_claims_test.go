@@ -135,6 +135,26 @@ func (h *simHistory) auditClaims(k *ledgerClient, claims standbyClaims) {
 	}
 }
 
+// awaitDeletions checks that the copies follow the starts of the logs. No claim covers that, and it takes some seconds.
+func (h *simHistory) awaitDeletions(claims standbyClaims) {
+	k := h.clientOf(h.standby.site)
+	defer k.close()
+	k.patience = auditPatience
+	end := time.Now().Add(5 * standbyPoll)
+	for _, t := range h.topics {
+		row := claims.row(t.name)
+		if row.State != migrate.Copying {
+			continue
+		}
+		err := h.auditDeletions(k, t, justBefore(row.CompleteUntil))
+		for err != nil && time.Now().Before(end) {
+			elapse(standbyPoll)
+			err = h.auditDeletions(k, t, justBefore(row.CompleteUntil))
+		}
+		h.report("the standby", err)
+	}
+}
+
 func (h *simHistory) reportClaim(what string, until time.Time, err error) {
 	if err != nil {
 		h.report("the standby", ruleClaim.broken("it claims %s as of %s, but: %v", what, clockTime(until), err))

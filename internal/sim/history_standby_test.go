@@ -336,6 +336,7 @@ func (h *simHistory) awaitStandby() {
 		if lacks == "" {
 			h.auditStandby(status)
 			h.report("the standby", lastingWarning(status))
+			h.awaitDeletions(claimsOf(status))
 			return
 		}
 		if time.Since(start) > standbyPatience {

@@ -235,9 +235,6 @@ func (l *ledger) compareCopy(p ledgerPlace, x *consumed, asOf time.Time) error {
 	// A transaction that was open at that time also held back the readers of the primary.
 	heldBack := x.stable < x.end && l.mayHaveBeenOpen(p, x.stable, asOf)
 	for _, r := range p.topic.records {
-		if present[r] && r.wasDeletedBy(asOf) {
-			return ruleReturns.broken("%v is still in the copy, although it was deleted at %s", r, clockTime(r.gone))
-		}
 		withheld := heldBack && r.offset >= x.stable && r.offset < x.end
 		if r.place != p || present[r] || withheld || !r.heldAt(asOf) {
 			continue
@@ -249,6 +246,32 @@ func (l *ledger) compareCopy(p ledgerPlace, x *consumed, asOf time.Time) error {
 		}
 	}
 	return l.checkErasedKeys(p, x, present, asOf)
+}
+
+// auditDeletions fails if another cluster has a record that the operator had deleted by asOf.
+func (l *ledger) auditDeletions(k *ledgerClient, t *ledgerTopic, asOf time.Time) error {
+	l.mu.Lock()
+	deleted := slices.DeleteFunc(slices.Clone(t.records), func(r *ledgerRecord) bool { return !r.wasDeletedBy(asOf) })
+	l.mu.Unlock()
+	if len(deleted) == 0 {
+		return nil
+	}
+	count, err := k.partitionsOf(t)
+	if err != nil {
+		return err
+	}
+	for index := range count {
+		x, err := k.consume(ledgerPlace{t, index})
+		if err != nil {
+			return err
+		}
+		for _, got := range x.records {
+			if r := l.recordNumbered(got.number); slices.Contains(deleted, r) {
+				return ruleReturns.broken("%v is in the copy, although it was deleted before %s", r, clockTime(asOf))
+			}
+		}
+	}
+	return nil
 }
 
 // wasDeletedBy reports whether a request had moved the start of the log past the record by the given time. A standby
