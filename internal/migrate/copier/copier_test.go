@@ -98,6 +98,22 @@ func TestLogStart(t *testing.T) {
 	})
 }
 
+func TestClosingFollowsTheLastKnownStart(t *testing.T) {
+	scenario(t, "just after a deletion", 1, func(r *rig) {
+		r.src.add(plain(0, 5), plain(5, 5))
+		r.start()
+		r.edit(func() { r.src.start = 5 })
+		for r.copier.Progress()[0].SourceStart != 5 {
+			r.pass(10 * time.Millisecond)
+		}
+		r.setState(migrate.Closing)
+		r.pass(100 * time.Millisecond)
+		if p := r.copier.Progress()[0]; !p.Closed || p.Start != 5 {
+			r.t.Errorf("got %+v, want a closed log that starts at 5", p)
+		}
+	})
+}
+
 // TestPassingFaults checks that no fault skips a record or stops the copy.
 func TestPassingFaults(t *testing.T) {
 	for name, c := range map[string]struct {

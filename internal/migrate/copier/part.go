@@ -218,6 +218,7 @@ func closePart(ctx context.Context, p *part) error {
 	if p.get().closed || ctx.Err() != nil {
 		return ctx.Err()
 	}
+	followStarts(ctx, []*part{p}) // Otherwise the records that the source has just deleted would stay for good.
 	if _, err := p.log.AbortImported(ctx); err != nil {
 		return fmt.Errorf("failed to abort the open transactions: %w", err)
 	}
