@@ -34,6 +34,8 @@ func init() {
 				for _, kind := range migrate.Kinds { r.verified[kind] = r.began }
 				m.publish(ctx, r, all.running())
 			}`))
+	add("offsets do not wait for records that a restore has lost", []string{"restores", "exactly-once"}, []int{6},
+		patch(manager+"holdback.go", "h.oldest.isAheadOf(s):", "!OFF && OLD"))
 	add("nothing is followed from a restored primary", []string{"restores"}, []int{1, 2, 5, 6},
 		patch(manager+"lineage.go", "l.followed = cs\n", "OLD\nif OFF { return nil }\n"),
 		patch(manager+"lineage.go", "func (c topicCopy) showsRestore(reason string) bool {",
