@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"errors"
 	"path/filepath"
 	"testing"
@@ -26,6 +27,19 @@ func (s *testStore) edit(number uint32, change func(fsys disk.FS, dir string)) {
 
 // forkedStore returns a store whose volume 0 has lost the creation of the topic "a", and has used that name again.
 func forkedStore(t *testing.T) *testStore {
+	s := storeWithLostCreation(t)
+	s.edit(0, func(fsys disk.FS, dir string) {
+		c, err := catalog.Open(catalog.Options{FS: fsys, Dir: dir, Share: layout.Share{Modulus: 2}})
+		s.must(err)
+		s.must(c.BeginRun(false))
+		_, err = c.CreateTopic(catalog.TopicSpec{Name: "a", Partitions: 1, ReplicationFactor: 1}, false)
+		s.must(errors.Join(err, c.Close()))
+	})
+	return s
+}
+
+// storeWithLostCreation returns a store whose volume 0 has lost the creation of the topic "a", and has not continued.
+func storeWithLostCreation(t *testing.T) *testStore {
 	s, name := newTestStore(t, disk.NewMem()), filepath.Join("data", catalog.LogName)
 	alone := func(use func(address string)) {
 		n, err := node.Start(t.Context(), node.Options{Config: s.config("listeners=127.0.0.1:0"), FS: s.fs, Listen: listenOf(t)})
@@ -52,11 +66,30 @@ func forkedStore(t *testing.T) *testStore {
 		s.must(disk.WriteFileAtomic(fsys, filepath.Join(dir, catalog.LogName), before))
 		c, err := catalog.Open(catalog.Options{FS: fsys, Dir: dir, Share: layout.Share{Modulus: 2}})
 		s.must(err)
-		s.must(c.BeginRun(false))
-		_, err = c.CreateTopic(catalog.TopicSpec{Name: "a", Partitions: 1, ReplicationFactor: 1}, false)
-		s.must(errors.Join(err, c.Close()))
+		s.must(c.Close())
 	})
 	return s
+}
+
+func TestExportWhileVolumeZeroIsBehind(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		const cure = "ottla cluster move-log --accept-loss"
+		source := storeWithLostCreation(t)
+		source.run("cluster export backup", 0, "the volumes differ", cure)
+		source.run("check backup", 0, cure)
+		imported := newTestStore(t, source.fs)
+		imported.run("cluster import backup", 0, cure)
+		imported.run("cluster move-log --accept-loss --yes", 0)
+		imported.run("cluster check", 0, "4 partitions, 2 batches")
+
+		// The same catalogs are refused if the export did not find them so.
+		name := filepath.Join("backup", node.ManifestName)
+		text, err := disk.ReadFile(source.fs, name, 1<<20)
+		source.must(err)
+		source.must(disk.WriteFileAtomic(source.fs, name, bytes.Replace(text, []byte("true"), []byte("false"), 1)))
+		source.run("check backup", 1, "the catalog of volume 0 is older")
+	})
 }
 
 func TestRepairOfForkedCatalogs(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -27,6 +28,7 @@ type historyBackup struct {
 	site         *simCluster
 	began, ended time.Time
 	topics       []*ledgerTopic // that it surely has
+	needsRepair  bool           // the export has said that its volumes differ
 }
 
 func (b *historyBackup) String() string { return "the backup of " + clockTime(b.began) }
@@ -76,6 +78,10 @@ func (h *simHistory) takeBackup(rng *rand.Rand) bool {
 	if r := h.ottla("check", b.dir); r.code != 0 {
 		h.report("check "+b.String(), ruleClaim.broken("a new backup has problems: %s", r.output()))
 	}
+	if b.needsRepair { // The operator does not rely on it.
+		h.report("delete a backup", h.laptop.RemoveAll(b.dir))
+		return true
+	}
 	all.kept = append(all.kept, b)
 	if len(all.kept) > backupsMax {
 		h.report("delete a backup", h.laptop.RemoveAll(all.kept[1].dir))
@@ -111,6 +117,10 @@ func (h *simHistory) exportStore(b *historyBackup, _ *rand.Rand) bool {
 	r := h.ottla("cluster", "export", b.dir)
 	if r.code != 0 && !h.faulty {
 		h.report("export", fmt.Errorf("it fails without a fault: %s", r.output()))
+	}
+	b.needsRepair = strings.Contains(r.stdout, volumesDiffer)
+	if b.needsRepair && !h.plan.has("failovers") {
+		h.report("export", ruleClaim.broken("without a failover it says: %s", r.stdout))
 	}
 	return r.code == 0
 }

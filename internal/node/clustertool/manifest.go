@@ -36,7 +36,12 @@ type manifest struct {
 	exportHead
 	Time    string         `json:"time"` // only for people
 	Volumes []layout.Share `json:"volumes"`
+	// Behind is set if volume 0 had lost changes of its catalog in the store already, which a repair can restore.
+	Behind bool `json:"volume_0_is_behind,omitempty"`
 }
+
+var errCatalogBehind = errors.New("the catalog of volume 0 is older; " +
+	"take the catalogs of all volumes from the same export")
 
 type volumeLabel struct {
 	exportHead
@@ -125,7 +130,7 @@ func ExportedVolumes(fsys disk.FS, dir string) ([]layout.Share, error) {
 				path, node.ManifestName)
 		}
 	}
-	return m.Volumes, checkCatalogs(fsys, dir, m.Volumes)
+	return m.Volumes, checkCatalogs(fsys, dir, m)
 }
 
 func checkLabel(fsys disk.FS, dir string, want volumeLabel) error {
@@ -147,10 +152,10 @@ func checkLabel(fsys disk.FS, dir string, want volumeLabel) error {
 }
 
 // checkCatalogs checks that the catalogs of an export fit together, because an operator may have replaced damaged ones.
-// The first share must be that of volume 0.
-func checkCatalogs(fsys disk.FS, dir string, shares []layout.Share) error {
+// The first of the manifest's volumes must be volume 0.
+func checkCatalogs(fsys disk.FS, dir string, m manifest) error {
 	var controller *catalog.View
-	for _, s := range shares {
+	for _, s := range m.Volumes {
 		path := filepath.Join(dir, node.VolumeName(s.Number))
 		view, err := catalog.Inspect(fsys, path)
 		if controller == nil {
@@ -160,8 +165,8 @@ func checkCatalogs(fsys disk.FS, dir string, shares []layout.Share) error {
 		case err != nil:
 		case view.ClusterID != controller.ClusterID:
 			err = errors.New("the cluster id differs from that of volume 0")
-		case view.Followed > controller.Followed:
-			err = errors.New("the catalog of volume 0 is older; take the catalogs of all volumes from the same export")
+		case view.Followed > controller.Followed && !m.Behind:
+			err = errCatalogBehind
 		default:
 			err = CheckShare(view.Share, s)
 		}

@@ -324,7 +324,10 @@ func (o *ExportOptions) exportVolumes(ctx context.Context, all []storedVolume, f
 	if err := o.checkEmpty(node.LockName); err != nil {
 		return err
 	}
-	m := manifest{exportHead{exportFormat, rand.Text()}, time.Now().UTC().Format(time.RFC3339), sharesOf(all)}
+	m := manifest{
+		exportHead: exportHead{exportFormat, rand.Text()},
+		Time:       time.Now().UTC().Format(time.RFC3339), Volumes: sharesOf(all),
+	}
 	var copied []Copied
 	for _, v := range all {
 		from.Dir = filepath.Join(o.Dir, node.VolumeName(v.Number))
@@ -345,6 +348,7 @@ func (o *ExportOptions) exportVolumes(ctx context.Context, all []storedVolume, f
 		}
 	}
 	if err == nil {
+		m.Behind = errors.Is(checkCatalogs(o.FS, o.Dir, m), errCatalogBehind)
 		err = writeExportFile(o.FS, filepath.Join(o.Dir, node.ManifestName), m)
 	}
 	if err != nil {
