@@ -42,7 +42,7 @@ func init() {
 		steps: []historyStep{
 			{"enqueue", byApplication, 2, (*simHistory).enqueueJobs},
 			{"work", byApplication, 8, (*simHistory).workOnJobs},
-			{"compete during a fault", byApplication, 1, (*simHistory).competeDuringFault},
+			{competeStep, byApplication, 1, (*simHistory).competeDuringFault},
 			{"a worker dies", byApplication, 1, (*simHistory).killWorker},
 		},
 		quiet: (*simHistory).stopWorkers,
@@ -200,6 +200,9 @@ func (h *simHistory) workOnJobs(rng *rand.Rand) bool {
 	}
 	return true
 }
+
+// competeStep is the one step of an application that starts a fault.
+const competeStep = "compete during a fault"
 
 // lossFreeFaults are the features whose faults lose nothing that was acknowledged. So clients may run through them.
 var lossFreeFaults = []string{"crashes", "network faults", "store faults"}

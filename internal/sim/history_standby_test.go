@@ -175,10 +175,12 @@ func (h *simHistory) standbyOutage(rng *rand.Rand) bool {
 	return h.readStandbyStatus(rng)
 }
 
-// letApplicationsWork takes steps of the plan's applications for about the given time.
+// letApplicationsWork takes steps of the plan's applications for about the given time. It starts no fault.
 func (h *simHistory) letApplicationsWork(rng *rand.Rand, d time.Duration) {
 	const count = 10
-	steps := slices.DeleteFunc(slices.Clone(h.plan.steps), func(s plannedStep) bool { return s.kind != byApplication })
+	steps := slices.DeleteFunc(slices.Clone(h.plan.steps), func(s plannedStep) bool {
+		return s.kind != byApplication || s.name == competeStep
+	})
 	for end := time.Now().Add(d); time.Now().Before(end) && !h.t.Failed(); elapse(d / count) {
 		if len(steps) > 0 {
 			s := oneOf(rng, steps...)
