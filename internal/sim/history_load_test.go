@@ -180,6 +180,11 @@ func (h *simHistory) quietLoad() {
 		}
 	}
 	h.load.failures = nil
+	h.restartPipelines()
+}
+
+// restartPipelines ends the transactions that the stopped clients have left, also in a restored backup.
+func (h *simHistory) restartPipelines() {
 	for _, client := range loadClients {
 		if client.version > 0 {
 			k := h.transactional(client.name, client.version)

@@ -69,6 +69,9 @@ func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 	h.abortOpenTransactions()
 	h.awaitBrokers()
 	h.restartFailedApps()
+	if h.plan.has("load") {
+		h.restartPipelines()
+	}
 	h.report("the restore of "+b.String(), h.auditBackup(b, h.topics))
 	h.rewind(nil, b.began)
 	h.rest()
