@@ -140,6 +140,7 @@ func (h *simHistory) failOver(rng *rand.Rand) bool {
 	victims = victims[:min(len(victims), oneOf(rng, 0, 1, 1, 1, 1, 1, 1, 1, 2, 3))]
 	if rng.IntN(5) > 0 {
 		h.beBusy(rng, victims)
+		h.faulty = true // A step of the queues may have come to rest.
 	}
 	for _, id := range victims {
 		c.kill(id)
