@@ -9,9 +9,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
+
+	"ottla/internal/base/iolock"
 )
 
 // overlayPage is the size in bytes of the pages that are copied into memory when a file is modified.
@@ -23,7 +24,7 @@ type overlay struct {
 	dir      string
 	bytesMax int64
 
-	mu    sync.Mutex // mu guards the fields below and all nodes.
+	mu    iolock.Mutex // mu guards the fields below and all nodes. It is held across reads of below.
 	root  *overlayNode
 	bytes int64 // total size of the modified pages
 	locks map[*overlayNode]struct{}
