@@ -43,7 +43,7 @@ func newProducers(r prometheus.Registerer) *Producers {
 		CheckpointAgeSeconds: newCombined(r, highest, gaugeOpts(s, "checkpoint_age_seconds", "Age of the oldest state not yet in the cold store.")),
 		MemoryHotBytes:       memory.with("hot"),
 		MemoryOverlayBytes:   memory.with("overlay"),
-		MemoryBudgetBytes:    newCombined(r, highest, gaugeOpts(s, "memory_budget_bytes", "The value of producer.state.memory.bytes.")),
+		MemoryBudgetBytes:    newCombined(r, highest, gaugeOpts(s, "memory_budget_bytes", "producer.state.memory.bytes, or 1 MiB for each volume if that is more.")),
 		IDsIssued:            f.NewCounter(counterOpts(s, "ids_issued_total", "Ids handed out.")),
 		StateLostOffsets: f.NewCounter(counterOpts(s, "state_lost_offsets_total",
 			"Offsets whose producer state was lost, so retries can duplicate.")),
