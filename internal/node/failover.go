@@ -33,6 +33,8 @@ type failover struct {
 	// Markers were in flight at that time. The volume may have acknowledged them before, so it cannot rely on their
 	// coordinators to send them again, or to do so before the producers' next batches arrive.
 	Markers []transactor.AwaitedMarker `json:"markers,omitempty"`
+	// SkipIDs is set in volume 0 until it has skipped the producer ids that a lost reservation may have covered.
+	SkipIDs bool `json:"skip_ids,omitempty"`
 }
 
 func (f failover) write(fsys disk.FS, dir string) error {
@@ -78,7 +80,7 @@ func CompareAfterFailover(ctx context.Context, o volume.Options) (volume.Finding
 		CacheBytes: min(o.CacheBytes, compareCacheBytes), FreeBytesMin: o.FreeBytesMin,
 	}, 1)
 	found := volume.Finding{Record: func(fsys disk.FS, dir, timeline string) error {
-		return failover{time.Now(), timeline, compared.awaited[o.Number]}.write(fsys, dir)
+		return failover{time.Now(), timeline, compared.awaited[o.Number], o.Number == 0}.write(fsys, dir)
 	}}
 	for _, d := range compared.Differences {
 		if d.Behind == o.Number || d.Behind == AnyVolume {
@@ -89,17 +91,22 @@ func CompareAfterFailover(ctx context.Context, o volume.Options) (volume.Finding
 	return found, err
 }
 
-// finishFailover sets h.failedOver, and appends the markers that the last failover has left. It must precede the
-// coordinators, which read those markers from the logs.
+// finishFailover sets h.failedOver, and does the work that the last failover has left. It must precede the
+// coordinators, which read the markers from the logs, and issue producer ids.
 func (h *home) finishFailover(ctx context.Context) error {
 	last, err := readFailover(h.fs, h.dir)
-	if h.failedOver = last.Time; err != nil || len(last.Markers) == 0 {
+	if h.failedOver = last.Time; err != nil || (len(last.Markers) == 0 && !last.SkipIDs) {
 		return err
+	}
+	if last.SkipIDs && h.ids != nil {
+		if err := h.ids.SkipPast(h.ids.Limit()); err != nil {
+			return fmt.Errorf("failed to skip the producer ids that a failover of the database may have lost: %w", err)
+		}
 	}
 	if err := transactor.AppendAwaited(ctx, last.Markers, h.transactionTarget); err != nil {
 		return fmt.Errorf("failed to end the transactions that a failover of the database has interrupted: %w", err)
 	}
-	last.Markers = nil
+	last.Markers, last.SkipIDs = nil, false
 	return last.write(h.fs, h.dir)
 }
 
