@@ -65,6 +65,9 @@ func (x *controller) prepare(h *home) error {
 func (x *controller) serve(ctx context.Context, h *home) {
 	c := x.front
 	home := control.Home{Share: h.share, Catalog: h.catalog, Serve: x.handlers.ServeForwarded}
+	if !h.failedOver.IsZero() {
+		home.FirstRevision = h.catalog.Revision()
+	}
 	if running := c.control.Load(); running != nil {
 		running.Resume(home)
 		c.follower.Report()

@@ -101,6 +101,8 @@ type news struct {
 	Version  uint64         `json:"version"`
 	Layout   *layout.Layout `json:"layout,omitempty"` // nil if the broker has this version
 	Orders   []layout.Share `json:"orders,omitempty"` // see Orders.Volumes
+	// FirstRevision is that of Home.
+	FirstRevision uint64 `json:"first_revision,omitempty"`
 }
 
 type changesRequest struct {

@@ -42,6 +42,7 @@ type Follower struct {
 	// The following fields are owned by the goroutine of Run.
 	sequence, version uint64
 	published         Location
+	joined            int32         // the epoch of the last controller that has accepted a report
 	changesMax        time.Duration // the timeout of the next transfer of changes
 
 	mu struct {
@@ -64,7 +65,11 @@ type link struct {
 	closed   bool      // the controller has responded that it has stepped down
 }
 
-var errUnknownController = errors.New("no broker is known to be the controller")
+var (
+	errUnknownController = errors.New("no broker is known to be the controller")
+	errForkedCopy        = errors.New("this broker's copy of the catalog contradicts the controller's, as after a " +
+		"loss of commits; start it again, and run `ottla cluster check`")
+)
 
 // fatalError wraps an error after which the copy can never be current again.
 type fatalError struct{ error }
@@ -277,7 +282,14 @@ func (f *Follower) poll(ctx context.Context, l *link) (*news, error) {
 
 // apply updates the copy and the layout, and extends the lease. sent is the time at which the call started.
 func (f *Follower) apply(ctx context.Context, l *link, n *news, sent time.Time) error {
-	if own := f.o.Catalog.Revision(); own > n.Revision {
+	own := f.o.Catalog.Revision()
+	// A copy below FirstRevision gets a snapshot, which Apply compares with it. Nothing would check any other.
+	if f.joined != n.Stamp.Epoch && n.FirstRevision > 0 && own >= n.FirstRevision {
+		return fatalError{fmt.Errorf("%w: %w: the copy has revision %d, but the controller has started with %d",
+			errForkedCopy, catalog.ErrCorrupt, own, n.FirstRevision)}
+	}
+	f.joined = n.Stamp.Epoch
+	if own > n.Revision {
 		return fatalError{fmt.Errorf("%w: the controller's catalog has revision %d, but this broker has seen revision %d",
 			member.ErrRestored, n.Revision, own)}
 	}
@@ -326,8 +338,7 @@ func (f *Follower) fetchChanges(ctx context.Context, l *link) error {
 	}
 	err = f.o.Catalog.Apply(resp.Update)
 	if errors.Is(err, catalog.ErrCorrupt) {
-		return fatalError{fmt.Errorf("this broker's copy of the catalog contradicts the controller's, as after a loss of "+
-			"commits; start it again, and run `ottla cluster check`: %w", err)}
+		return fatalError{fmt.Errorf("%w: %w", errForkedCopy, err)}
 	}
 	if err != nil {
 		return fatalError{fmt.Errorf("failed to apply the controller's changes to the copy of the catalog: %w", err)}

@@ -14,6 +14,9 @@ import (
 type Home struct {
 	Share   layout.Share
 	Catalog *catalog.Catalog
+	// FirstRevision is 0 unless the volume may have lost commits. It is then the revision of Catalog after the steps
+	// with which it has started. A copy that has reached it under an earlier controller has lost changes.
+	FirstRevision uint64
 	// Serve executes a forwarded request.
 	Serve func(context.Context, *broker.Forwarded) (*broker.ForwardResult, error)
 }
