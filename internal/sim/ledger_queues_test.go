@@ -29,6 +29,7 @@ type ledgerQueue struct {
 	earliest     bool // share.auto.offset.reset surely is earliest
 	acks         map[*ledgerRecord][]*jobAck
 	moves        []*queueMove
+	markers      []*heldMarker
 	letters      *ledgerTopic // nil if the group has no dead-letter topic
 	lettersSince time.Time    // from when it surely has it; zero if that is in doubt
 }
@@ -47,6 +48,15 @@ type jobAck struct {
 	delivery
 	letterSeen    time.Time // when an audit first found its dead letter
 	letterExcused bool      // a reported loss covers its dead letter
+}
+
+// heldMarker is the delivery of a transaction's marker. Like a job, it holds the start offset back until it is
+// acknowledged.
+type heldMarker struct {
+	partition int32
+	offset    int64
+	fetched   time.Time // when the request was sent
+	acks      []*ledgerChange
 }
 
 // startAnew is the start of a move after which the topic is new to the group, such as the deletion of either.
@@ -214,6 +224,14 @@ func (q *ledgerQueue) deliver(sent time.Time, partition int32, got consumedRecor
 	return delivery{r, got.offset, count, share.Accept}, err
 }
 
+// deliverMarker is like deliver, for a transaction's marker.
+func (q *ledgerQueue) deliverMarker(sent time.Time, partition int32, offset int64) delivery {
+	q.l.mu.Lock()
+	defer q.l.mu.Unlock()
+	q.markers = append(q.markers, &heldMarker{partition: partition, offset: offset, fetched: sent})
+	return delivery{offset: offset, ack: share.Gap}
+}
+
 // counted returns the job's delivery count at its last confirmed release, unless a move may have cleared it.
 func (q *ledgerQueue) counted(r *ledgerRecord, offset int64, asOf time.Time) (count int16) {
 	for _, a := range q.acks[r] {
@@ -235,6 +253,12 @@ func (q *ledgerQueue) acknowledge(partition int32, all []delivery) *ledgerChange
 	for _, d := range all {
 		if d.record != nil {
 			q.acks[d.record] = append(q.acks[d.record], &jobAck{ledgerChange: change, delivery: d})
+			continue
+		}
+		for _, m := range q.markers {
+			if m.partition == partition && m.offset == d.offset && d.ack != share.Release {
+				m.acks = append(m.acks, change)
+			}
 		}
 	}
 	return change
@@ -318,6 +342,13 @@ func (q *ledgerQueue) rewindToStarts(to time.Time) {
 		first, has := firstOpen[r.place.index]
 		if open && r.state() != fateAborted && r.created.Before(to) && (!has || r.offset < first) {
 			firstOpen[r.place.index] = r.offset
+		}
+	}
+	for _, m := range q.markers {
+		passed := slices.ContainsFunc(m.acks, func(ack *ledgerChange) bool { return ack.heldAt(to) })
+		first, has := firstOpen[m.partition]
+		if !passed && m.fetched.Before(to) && (!has || m.offset < first) {
+			firstOpen[m.partition] = m.offset
 		}
 	}
 	for r, acks := range q.acks {

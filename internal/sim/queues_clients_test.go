@@ -361,7 +361,7 @@ func (k *queueConsumer) receive(sent time.Time, p *kmsg.ShareFetchResponseTopicP
 	for _, a := range p.AcquiredRecords {
 		for offset := a.FirstOffset; offset <= a.LastOffset; offset++ {
 			if markers[offset] {
-				k.held = append(k.held, delivery{offset: offset, ack: share.Gap})
+				k.held = append(k.held, k.jobs.deliverMarker(sent, p.Partition, offset))
 				continue
 			}
 			r := byOffset[offset]
