@@ -138,8 +138,8 @@ func (p migrationReport) printCompleteness(selected func(migrate.Topic) bool) {
 }
 
 func (p migrationReport) printCompleteUntil(until time.Time) {
-	p.paragraph("The copies are complete until %s. Records that the source got later may be missing.",
-		phrase.ClockSeconds(until))
+	p.paragraph("The copies are complete until %s. Records that the source got later may be missing, "+
+		"and those that it deleted later may remain.", phrase.ClockSeconds(until))
 }
 
 func (p migrationReport) afterFinish() {

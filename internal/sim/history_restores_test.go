@@ -207,12 +207,12 @@ func (h *simHistory) auditReturnFromStandby(t *ledgerTopic, until time.Time) err
 	return nil
 }
 
-// allowOlderValues lets the records return that compaction or retention has removed only on the primary.
+// allowOlderValues lets the records return that compaction has removed only on the primary.
 func (l *ledger) allowOlderValues(t *ledgerTopic) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, r := range t.records {
-		if !r.gone.IsZero() && (t.compacts || r.mayHaveExpired(r.gone)) {
+		if !r.gone.IsZero() && t.compacts {
 			r.gone, r.excused = time.Time{}, true
 		}
 	}

@@ -122,6 +122,10 @@ func (h *simHistory) auditClaims(k *ledgerClient, claims standbyClaims) {
 		if until := claims.recordsUntil(t.name); !until.IsZero() {
 			h.reportClaim("the topic "+t.name, until, h.auditCopy(k, t, until))
 		}
+		if row := claims.row(t.name); claims.isReadOnly(t.name) {
+			until := justBefore(row.CompleteUntil)
+			h.reportClaim("the topic "+t.name, until, h.auditDeletions(k, t, until))
+		}
 	}
 	for _, v := range h.allValues() {
 		until := claims.valueUntil(v)
@@ -132,26 +136,6 @@ func (h *simHistory) auditClaims(k *ledgerClient, claims standbyClaims) {
 		default:
 			h.reportClaim(v.name, until, h.auditValueOfCopy(k, v, until))
 		}
-	}
-}
-
-// awaitDeletions checks that the copies follow the starts of the logs. No claim covers that, and it takes some seconds.
-func (h *simHistory) awaitDeletions(claims standbyClaims) {
-	k := h.clientOf(h.standby.site)
-	defer k.close()
-	k.patience = auditPatience
-	end := time.Now().Add(5 * standbyPoll)
-	for _, t := range h.topics {
-		row := claims.row(t.name)
-		if row.State != migrate.Copying {
-			continue
-		}
-		err := h.auditDeletions(k, t, justBefore(row.CompleteUntil))
-		for err != nil && time.Now().Before(end) {
-			elapse(standbyPoll)
-			err = h.auditDeletions(k, t, justBefore(row.CompleteUntil))
-		}
-		h.report("the standby", err)
 	}
 }
 

@@ -338,7 +338,6 @@ func (h *simHistory) awaitStandby() {
 		if lacks == "" {
 			h.auditStandby(status)
 			h.report("the standby", lastingWarning(status))
-			h.awaitDeletions(claimsOf(status))
 			return
 		}
 		if time.Since(start) > standbyPatience {

@@ -138,17 +138,16 @@ func (l *ledger) excuseTombstones(t *ledgerTopic) {
 	}
 }
 
-// reviveCleaned lets a standby have records that retention and compaction have removed on the primary. It does neither
-// until the switch. until is the time of its copy.
+// reviveCleaned lets a standby have records that compaction has removed on the primary. It does not compact until the
+// switch. until is the time of its copy.
 func (l *ledger) reviveCleaned(t *ledgerTopic, until time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now := l.now()
 	for _, r := range t.records {
 		requested := slices.ContainsFunc(t.removals, func(x *ledgerRemoval) bool {
 			return x.mayCover(r) && x.heldAt(until)
 		})
-		if !requested && !r.excused && (t.compacts || r.mayHaveExpired(now)) {
+		if !requested && !r.excused && t.compacts {
 			r.gone = time.Time{}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"ottla/internal/migrate/survey"
 	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/partition"
 )
 
 var errNotCopying = errors.New("the partition is no longer being copied, so it was not compared with the source")
@@ -39,6 +40,7 @@ func (p *part) progress(failure error) migrate.Progress {
 		Topic: p.topicID, Partition: p.log.Index(), Bytes: s.bytes,
 		Contact: s.contact, SourceStart: s.source.start, SourceStable: s.source.stable, SourceEnd: s.source.end,
 		MissedTombstones: !s.tombstones.missed.IsZero(),
+		RemovalHeld:      errors.Is(s.problems[trimming], partition.ErrRemovalHeld),
 	}
 	if p.log.Loaded() {
 		local, stateErr := p.log.State(context.Background())

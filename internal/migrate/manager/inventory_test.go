@@ -101,6 +101,28 @@ func TestListOutlivesSourceAndRestart(t *testing.T) {
 	})
 }
 
+// The volume knows of such a deletion only in memory, so a restart without the source would keep the records.
+func TestCopyIsCompleteOnlyUntilADeletionThatItHasNotFollowed(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.startStandby("mail")
+		f.complete()
+		report := func(start int64, held bool) {
+			f.with(func() {
+				f.onReport = func(_ string, p *migrate.Progress) { p.Start, p.SourceStart, p.RemovalHeld = start, 1, held }
+			})
+		}
+		deleted := time.Now()
+		report(0, false)
+		f.pass(twoRounds)
+		f.equal("false", f.localStatus().Standbys[0].CompleteUntil.After(deleted))
+		report(0, true)
+		f.complete()
+		report(1, false)
+		f.pass(time.Minute)
+		f.complete()
+	})
+}
+
 func TestStandbyWithoutAListIsIncomplete(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.startStandby("mail")

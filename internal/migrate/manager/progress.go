@@ -129,24 +129,30 @@ type trackedPartition struct {
 	contact    time.Time
 	advanced   time.Time // or was seen caught up
 
-	// The source ended at goal at the time goalAt, unless that is zero. A copy of a busy source may never be seen at
-	// its end, but it passes each such goal.
-	goal     int64
-	goalAt   time.Time
+	// goal is an earlier state of the source, unless its time is zero. A copy of a busy source may never be seen to
+	// equal it, but it passes each such goal.
+	goal     extent
 	complete time.Time // the time of the last goal that was passed
+}
+
+// hasPassed reports whether a copy has the records of a goal, and has followed its deletions. A restart would forget
+// those that are still to be followed. A hold keeps the deleted records on purpose.
+func hasPassed(p migrate.Progress, goal extent) bool {
+	return p.End >= goal.end && (p.Start >= goal.start || p.RemovalHeld)
 }
 
 // pursue updates the goal with the report of a loaded partition.
 func (tp *trackedPartition) pursue(p migrate.Progress) {
-	if !tp.goalAt.IsZero() && p.End >= tp.goal {
-		tp.complete, tp.goalAt = later(tp.complete, tp.goalAt), time.Time{}
+	if hasPassed(p, tp.goal) {
+		tp.complete, tp.goal = later(tp.complete, tp.goal.at), extent{}
 	}
+	source := extent{p.SourceStart, p.SourceEnd, p.Contact}
 	switch {
 	case p.Diverged:
-	case p.End >= p.SourceEnd:
-		tp.complete = later(tp.complete, p.Contact)
-	case tp.goalAt.IsZero():
-		tp.goal, tp.goalAt = p.SourceEnd, p.Contact
+	case hasPassed(p, source):
+		tp.complete = later(tp.complete, source.at)
+	case tp.goal.at.IsZero():
+		tp.goal = source
 	}
 }
 

@@ -154,7 +154,7 @@ func (l *link) cluster(ctx context.Context) (survey.Cluster, error) {
 	return c, err
 }
 
-// extent is the sums of a source topic's log starts and high watermarks at one time.
+// extent is the log start and the high watermark of a source's partition at one time, or their sums for a topic.
 type extent struct {
 	start, end int64
 	at         time.Time

@@ -27,6 +27,8 @@ type Progress struct {
 	Diverged bool `json:"diverged,omitempty"`
 	// MissedTombstones asks the manager to set that field of the Record.
 	MissedTombstones bool `json:"missed_tombstones,omitempty"`
+	// RemovalHeld means that log.removal.hold keeps Start below SourceStart.
+	RemovalHeld bool `json:"removal_held,omitempty"`
 
 	// Closed means that the volume has stored the state Closing, appends nothing more, and has made everything durable.
 	// No transaction is open. Only then are the fields below set.

@@ -123,8 +123,9 @@ type Topic struct {
 	SourceCluster string `json:"source_cluster,omitempty"`
 	// SourceName is the name of the topic on the source, if that is another one.
 	SourceName string `json:"source_name,omitempty"`
-	// CompleteUntil is a time before which the source has acknowledged no record that the copy lacks. It is zero if
-	// none is known, and after a finish that was not forced.
+	// CompleteUntil is a time before which the source has acknowledged no record that the copy lacks, and has not
+	// moved a log start past one that the copy has. It is zero if none is known, and after a finish that was
+	// not forced.
 	CompleteUntil time.Time `json:"complete_until,omitzero"`
 	// Problem is the reason why the topic cannot be copied, has stopped, or makes no progress.
 	Problem string `json:"problem,omitempty"`

@@ -15,8 +15,8 @@ import (
 // errNotReadOnly rejects an import into a partition that clients may write.
 var errNotReadOnly = errors.New("cannot copy into a partition that is open for writes")
 
-// errRemovalHeld rejects a move of the log start that would delete records.
-var errRemovalHeld = errors.New("the source has deleted records, but removal is held here; see log.removal.hold")
+// ErrRemovalHeld rejects a move of the log start that would delete records.
+var ErrRemovalHeld = errors.New("the source has deleted records, but removal is held here; see log.removal.hold")
 
 // importing loads the partition, and calls fn with imports locked.
 func (p *Partition) importing(ctx context.Context, fn func(l *seglog.Log) error) error {
@@ -156,7 +156,7 @@ func (p *Partition) ImportStart(ctx context.Context, start int64) error {
 			return nil
 		}
 		if p.settings.Load().HoldRemoval && l.End() > l.Start() {
-			return errRemovalHeld
+			return ErrRemovalHeld
 		}
 		// The end moves first, so that this is an ordinary deletion to recovery and to the producers' checkpoint.
 		if err := p.importEnd(ctx, l, start); err != nil {

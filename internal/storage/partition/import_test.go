@@ -208,8 +208,8 @@ func TestHeldCopyKeepsWhatItsSourceHasDeleted(t *testing.T) {
 	p.SetSettings(&settings)
 	noError(t, p.ImportStart(t.Context(), 10)) // The log is empty, so this deletes nothing.
 	mustImport(t, p, sourceBatch(t, 10, 7, 0))
-	if err := p.ImportStart(t.Context(), 12); !errors.Is(err, errRemovalHeld) {
-		t.Errorf("got %v, want %v", err, errRemovalHeld)
+	if err := p.ImportStart(t.Context(), 12); !errors.Is(err, ErrRemovalHeld) {
+		t.Errorf("got %v, want %v", err, ErrRemovalHeld)
 	}
 	wantState(t, p, State{10, 12, 12, 12})
 	s.close(t)
