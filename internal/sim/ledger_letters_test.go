@@ -78,7 +78,7 @@ func (q *ledgerQueue) checkLetters(partition int32, letters []deadLetter, copies
 }
 
 // checkRejections fails if a job needs a dead letter, and is not among those found. After a drain, a job that no worker
-// has accepted must have been rejected, even if that was never confirmed.
+// has accepted must have been rejected, even if that was late, or never confirmed.
 func (q *ledgerQueue) checkRejections(found []*jobAck, drained bool) error {
 	q.l.mu.Lock()
 	defer q.l.mu.Unlock()
@@ -94,7 +94,8 @@ func (q *ledgerQueue) checkRejections(found []*jobAck, drained bool) error {
 		hasAny := slices.ContainsFunc(found, func(a *jobAck) bool { return a.record == r })
 		passed := drained && !accepted && !hasAny && r.removable(now) == "" && q.states(r, r.offset, now)&jobSkipped == 0
 		for _, a := range acks {
-			needed := a.ack == share.Reject && (a.heldAt(now) || (passed && !a.excused))
+			binding := a.heldAt(now) && !a.wasLate()
+			needed := a.ack == share.Reject && (binding || (passed && !a.excused))
 			if needed && !slices.Contains(found, a) && !q.mayLackLetter(a) {
 				return ruleVanishes.broken("%v was rejected at %s, and has no dead letter", r, clockTime(a.sent))
 			}

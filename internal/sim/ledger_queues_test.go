@@ -40,6 +40,8 @@ type delivery struct {
 	offset int64
 	count  int16
 	ack    int8
+	// fetched is when the request for it was sent. The lock of a job is no older.
+	fetched time.Time
 }
 
 // jobAck is the acknowledgement of a delivery.
@@ -49,6 +51,13 @@ type jobAck struct {
 	letterSeen    time.Time // when an audit first found its dead letter
 	letterExcused bool      // a reported loss covers its dead letter
 }
+
+// jobLock is the duration of a lock in queueSettings.
+const jobLock = 5 * time.Second
+
+// wasLate reports whether the lock may have expired first. If the start offset has passed the job since, the broker
+// confirms the acknowledgement and ignores it, as Kafka does.
+func (a *jobAck) wasLate() bool { return a.ended.Sub(a.fetched) >= jobLock }
 
 // heldMarker is the delivery of a transaction's marker. Like a job, it holds the start offset back until it is
 // acknowledged.
@@ -221,7 +230,7 @@ func (q *ledgerQueue) deliver(sent time.Time, partition int32, got consumedRecor
 	case count <= q.counted(r, got.offset, sent):
 		err = q.blame(r, got.offset, jobOpen, ruleVanishes).broken("the delivery count of %v is back at %d", r, count)
 	}
-	return delivery{r, got.offset, count, share.Accept}, err
+	return delivery{r, got.offset, count, share.Accept, sent}, err
 }
 
 // deliverMarker is like deliver, for a transaction's marker.
