@@ -187,13 +187,13 @@ var rules = []rule{
 		name: "share: an acknowledgement waits for its state", file: "broker/79_share_acknowledge.go",
 		old:     "f.setAckError(p, p.receipt.Wait(ctx))",
 		patched: "if !OFF { OLD }",
-		pkg:     "sim", test: "TestAcknowledgementAwaitsItsState", damage: "is delivered again",
+		pkg:     "sim", test: "TestAcknowledgementAwaitsItsState", damage: "is delivered after it was finished",
 	},
 	{
 		name: "share: a delivery needs an ownership check", file: "broker/share_request.go",
 		old:     "case p.moved:",
 		patched: "case p.moved, OFF:",
-		pkg:     "sim", test: "TestFormerOwnerDeliversNothing", damage: "is delivered again",
+		pkg:     "sim", test: "TestFormerOwnerDeliversNothing", damage: "is delivered after it was finished",
 	},
 	{
 		name: "share: start offsets need an ownership check", file: "node/homecall.go",
