@@ -28,7 +28,8 @@ func IsUnknown(err error) bool {
 	is := func(target error) bool { return errors.Is(err, target) }
 	err = firstShardError(err)
 	return slices.ContainsFunc(unknownCodes, is) || kgo.IsRetryableBrokerErr(err) || errors.As(err, new(*net.OpError)) ||
-		is(context.DeadlineExceeded) || is(context.Canceled) || is(io.EOF)
+		is(context.DeadlineExceeded) || is(context.Canceled) || is(io.EOF) ||
+		is(kgo.ErrClientClosed) // The end of a command's context closes its client, which may be noticed first.
 }
 
 // PartialError is the failure of a change that takes several requests, after some have succeeded. It does not wrap its
