@@ -176,7 +176,7 @@ func (h *simHistory) restoreTopicFromStandby(rng *rand.Rand) bool {
 	if t == nil || !ok {
 		return false
 	}
-	until := claimsOf(status).row(t.name).CompleteUntil
+	until := h.claimsOf(status).row(t.name).CompleteUntil
 	h.report("the restore of "+t.name, h.copyTopicBack(t, h.standby.site, func() error {
 		return h.auditReturnFromStandby(t, until)
 	}))

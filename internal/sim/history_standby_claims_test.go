@@ -14,10 +14,18 @@ import (
 // standbyClaims is the output of `migrate status` or `finish` for a standby. A zero time claims nothing.
 type standbyClaims struct {
 	migrate.Standby
-	rows []migrate.Topic
+	rows    []migrate.Topic
+	dropped map[string]time.Time // see standbySite
 }
 
-func claimsOf(r migrate.Response) standbyClaims { return standbyClaims{r.Standbys[0], r.Topics} }
+func (h *simHistory) claimsOf(r migrate.Response) standbyClaims {
+	return standbyClaims{r.Standbys[0], r.Topics, h.standby.dropped}
+}
+
+// wasDroppedAfter reports whether the standby lacks a topic whose copy the operator has deleted since the given time.
+func (c standbyClaims) wasDroppedAfter(name string, t time.Time) bool {
+	return c.row(name).Name == "" && c.dropped[name].After(t)
+}
 
 func (c standbyClaims) row(name string) migrate.Topic {
 	for _, row := range c.rows {
@@ -51,7 +59,7 @@ func (c standbyClaims) hasOnlyHere(name string) bool {
 func (c standbyClaims) recordsUntil(name string) time.Time {
 	row := c.row(name)
 	switch {
-	case c.omits(name):
+	case c.omits(name), c.wasDroppedAfter(name, c.CompleteUntil):
 		return time.Time{}
 	case row.CompleteUntil.After(c.CompleteUntil):
 		return justBefore(row.CompleteUntil)
@@ -85,6 +93,8 @@ func (c standbyClaims) valueUntil(v *ledgerValue) time.Time {
 		return justBefore(c.Verified[standbyKinds[v.kind]])
 	case c.hasOnlyHere(v.topic.name), c.recordsUntil(v.topic.name).IsZero():
 		return time.Time{}
+	case c.wasDroppedAfter(v.topic.name, c.Verified[standbyKinds[v.kind]]):
+		return time.Time{}
 	}
 	return justBefore(c.Verified[standbyKinds[v.kind]])
 }
@@ -98,7 +108,7 @@ func (c standbyClaims) ownsTopicOf(v *ledgerValue) bool {
 
 // auditStandby checks all claims of a status.
 func (h *simHistory) auditStandby(status migrate.Response) {
-	s, claims := &h.standby, claimsOf(status)
+	s, claims := &h.standby, h.claimsOf(status)
 	k := h.clientOf(s.site)
 	defer k.close()
 	k.patience = auditPatience

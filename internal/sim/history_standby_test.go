@@ -35,6 +35,8 @@ type standbySite struct {
 	rests     int
 	// verified has the last times that it has claimed before any restore of the primary.
 	verified map[migrate.Kind]time.Time
+	// dropped has the last time at which the operator has deleted each copy.
+	dropped map[string]time.Time
 }
 
 func init() {
@@ -76,7 +78,7 @@ func (h *simHistory) startStandby(rng *rand.Rand) bool {
 		o.brokers, o.single, o.latency, kind = 2, false, h.c.o.latency, "cluster"
 	}
 	h.say("the operator starts an empty %s in another region", kind)
-	h.standby = standbySite{site: h.newSite(o), began: h.now()}
+	h.standby = standbySite{site: h.newSite(o), began: h.now(), dropped: map[string]time.Time{}}
 	h.standby.site.startBrokers()
 	if h.repeatStandbyStart().code != 0 { // It refuses patterns that match no topic.
 		h.endSite(h.standby.site)
@@ -442,6 +444,7 @@ func (h *simHistory) deleteCopy(name string) {
 	if r.code != 0 {
 		h.report("the cure of the standby", fmt.Errorf("failed to delete %s: %s", name, r.output()))
 	}
+	h.standby.dropped[name] = h.now()
 }
 
 // hasOpenTransaction reports whether an application has records in a transaction that it has not ended.

@@ -42,7 +42,7 @@ func (h *simHistory) forceSwitch(rng *rand.Rand) bool {
 		h.report("the forced switch", ruleWayOut.broken("it has not ended the standby: %s", r.output()))
 		return true
 	}
-	claims := claimsOf(result)
+	claims := h.claimsOf(result)
 	claims.rows = slices.Concat(claims.rows, status.Topics) // The others have ended before.
 	h.say("the standby is open, with %d omissions, and complete until %s", len(claims.Omissions), claims.times())
 	h.rewindToStandby(claims)
