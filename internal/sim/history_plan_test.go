@@ -90,7 +90,6 @@ func featureNamed(name string) *historyFeature {
 
 // historySetting restricts the histories. The zero value draws from all features.
 type historySetting struct {
-	name   string
 	always []string // features that are on
 	only   bool     // no other feature is on, except those that they need
 	steps  int      // their mean number; 0 selects it by the features

@@ -168,11 +168,10 @@ func (h *simHistory) advanceOffset(k *ledgerClient, group string, p ledgerPlace)
 
 // volumeProbe uses one partition or coordinator.
 type volumeProbe struct {
-	k      *ledgerClient
-	to     simRoute
-	use    func() error
-	writes bool
-	owner  int32 // set by isolate
+	k     *ledgerClient
+	to    simRoute
+	use   func() error
+	owner int32 // set by isolate
 }
 
 // within returns an error unless the probe succeeds within limit. It retries for as long as patience.

@@ -162,12 +162,6 @@ func (r *ledgerRecord) mayBeDeleted() bool {
 	})
 }
 
-func (l *ledger) mayBeDeleted(r *ledgerRecord) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return r.mayBeDeleted()
-}
-
 // chosenRetention is a retention that the operator has asked for, or has accepted after a warning.
 type chosenRetention struct {
 	*ledgerChange // nil for that of the creation
