@@ -13,6 +13,7 @@ import (
 	"ottla/internal/base/disk"
 	"ottla/internal/protocol/batch"
 	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/catalog"
 )
 
 func TestCopy(t *testing.T) {
@@ -110,6 +111,18 @@ func TestClosingFollowsTheLastKnownStart(t *testing.T) {
 		r.pass(100 * time.Millisecond)
 		if p := r.copier.Progress()[0]; !p.Closed || p.Start != 5 {
 			r.t.Errorf("got %+v, want a closed log that starts at 5", p)
+		}
+	})
+}
+
+func TestReportSaysThatRemovalIsHeld(t *testing.T) {
+	scenario(t, "after a deletion", 1, func(r *rig) {
+		r.static = []catalog.StaticConfig{{Name: catalog.HoldKey, Value: "true", Type: catalog.TypeBoolean}}
+		r.src.add(plain(0, 5), plain(5, 5))
+		r.start()
+		r.then(func() { r.src.start = 5 })
+		if p := r.copier.Progress()[0]; !p.RemovalHeld || p.Start != 0 {
+			r.t.Errorf("got %+v, want a held log that starts at 0", p)
 		}
 	})
 }

@@ -32,6 +32,7 @@ type rig struct {
 	t        *testing.T
 	src      *fakeLog // partition 0
 	configs  map[string]string
+	static   []catalog.StaticConfig
 	record   migrate.Record // without State, Source and SourceTopicID
 	faults   *disk.Faults
 	fs       disk.FS
@@ -81,7 +82,7 @@ func (r *rig) check(errs ...error) {
 func (r *rig) start() {
 	r.stop()
 	m := metrics.New()
-	c := must(catalog.Open(catalog.Options{FS: r.fs, Dir: "/d", NodeID: 1, Metrics: m.Partitions}))
+	c := must(catalog.Open(catalog.Options{FS: r.fs, Dir: "/d", NodeID: 1, Static: r.static, Metrics: m.Partitions}))
 	r.check(c.BeginRun(false), r.fs.MkdirAll("/d/cold"))
 	cold := must(coldstate.Open(coldstate.Options{FS: r.fs, Dir: "/d/cold", MemoryBytes: 4 << 20, Metrics: m.Cold}))
 	logs := must(seglog.OpenStore(seglog.Options{FS: r.fs, Dir: "/d", FreeBytesMin: -1, JournalBytes: 64 << 10, TopicID: c.TopicID, Metrics: m.Log}))
