@@ -86,3 +86,17 @@ func TestOffsetsOfEarlierTopic(t *testing.T) {
 		}
 	})
 }
+
+// TestCrashBeforeOffsetsAreRemoved deletes a topic without telling the coordinator, whose queue a crash would empty.
+func TestCrashBeforeOffsetsAreRemoved(t *testing.T) {
+	inWorld(t, worldOptions{}, func(t *testing.T, w *world) {
+		for _, topic := range []string{"t0", "t1"} {
+			m := simple("g", topic, 0, 5)
+			m.id = topicID(topic)
+			mustCommit(t, w, m)
+		}
+		w.names.set("t0", [16]byte{})
+		wantOffset(t, w, "g", "t0", 0, -1)
+		wantOffset(t, w, "g", "t1", 0, 5)
+	})
+}

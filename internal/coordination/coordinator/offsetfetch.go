@@ -75,7 +75,8 @@ type offsetFetch struct {
 	named  group.TopicInfo // the last topic that was looked up; without an id if there is none
 }
 
-// gone says that an offset was committed for another topic than the one that has its name now.
+// gone reports whether an offset was committed for a topic that was deleted since. The offset may remain until it
+// expires, because a crash empties the queue of deleted topics.
 func (f *offsetFetch) gone(topic string, v *offsetValue) bool {
 	if f.named.Name != topic {
 		f.named = group.TopicInfo{Name: topic}
@@ -83,7 +84,7 @@ func (f *offsetFetch) gone(topic string, v *offsetValue) bool {
 			f.named.ID = info.ID
 		}
 	}
-	return otherTopic(v.topicID, f.named.ID)
+	return v.topicID != [16]byte{} && v.topicID != f.named.ID
 }
 
 // all reads all offsets of the group.
