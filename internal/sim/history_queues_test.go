@@ -25,6 +25,8 @@ type queueState struct {
 	workers map[[2]int32]*queueConsumer
 	letters *ledgerTopic // nil without dead letters
 	undo    *offsetsFile // what the last reset or deletion has offered, or nil
+	// endCompetition stops the workers of competeDuringFault, and waits for them. It is nil before their first start.
+	endCompetition func()
 }
 
 const (
@@ -45,10 +47,11 @@ func init() {
 			{competeStep, byApplication, 1, (*simHistory).competeDuringFault},
 			{"a worker dies", byApplication, 1, (*simHistory).killWorker},
 		},
-		quiet: (*simHistory).stopWorkers,
-		check: (*simHistory).drainQueue,
-		leave: (*simHistory).stopWorkers,
-		close: (*simHistory).stopWorkers,
+		recover: (*simHistory).stopCompetitors,
+		quiet:   (*simHistory).stopWorkers,
+		check:   (*simHistory).drainQueue,
+		leave:   (*simHistory).stopWorkers,
+		close:   (*simHistory).stopWorkers,
 	})
 }
 
@@ -228,13 +231,23 @@ func (h *simHistory) competeDuringFault(rng *rand.Rand) bool {
 		k, own := q.consumer(i/2), rand.New(rand.NewPCG(rng.Uint64(), 0))
 		running.Go(func() { k.compete(ctx, own) })
 	}
+	h.queue.endCompetition = sync.OnceFunc(func() {
+		stop()
+		running.Wait()
+		h.say("these workers have stopped")
+	})
 	elapse(time.Second + upTo(rng, time.Second))
 	h.take(oneOf(rng, faults...))
 	elapse(oneOf(rng, time.Second, 8*time.Second))
-	stop()
-	running.Wait()
-	h.say("these workers have stopped")
+	h.stopCompetitors()
 	return true
+}
+
+// stopCompetitors is also part of a rest, with which a fault may end. Its checks need an idle queue.
+func (h *simHistory) stopCompetitors() {
+	if h.queue.endCompetition != nil {
+		h.queue.endCompetition()
+	}
 }
 
 // compete produces and consumes until ctx is cancelled.
@@ -303,9 +316,13 @@ func (h *simHistory) drainQueue() {
 			return err
 		}
 		return q.retry(func() error {
-			return inOrder(q.consumer(p).acceptAll,
+			err := inOrder(q.consumer(p).acceptAll,
 				func() error { return q.jobs.checkPassed(p, x.stable) },
 				func() error { return q.checkStart(p, x) })
+			if err != nil && h.queue.letters != nil {
+				h.unblockLetters() // A job of a stopped worker may only now have used up its deliveries.
+			}
+			return err
 		})
 	}))
 }
