@@ -66,6 +66,7 @@ func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 	} else if r := h.ottla("cluster", "check"); r.code != 0 {
 		h.report("check the restored store", ruleClaim.broken("it has problems: %s", r.output()))
 	}
+	h.forgetJumpedEpochs()
 	h.abortOpenTransactions()
 	h.awaitBrokers()
 	h.restartFailedApps()
