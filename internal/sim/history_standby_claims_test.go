@@ -87,7 +87,7 @@ func (c standbyClaims) valueUntil(v *ledgerValue) time.Time {
 	switch {
 	case v.kind == "schema":
 		return c.recordsUntil("_schemas")
-	case v.kind == "acl" && c.ownsTopicOf(v):
+	case v.kind == "acl" && c.ownsTopicOf(v), v.kind == "quota" && c.keepsQuota(v):
 		return time.Time{}
 	case v.topic == nil:
 		return justBefore(c.Verified[standbyKinds[v.kind]])
@@ -104,6 +104,19 @@ func (c standbyClaims) valueUntil(v *ledgerValue) time.Time {
 func (c standbyClaims) ownsTopicOf(v *ledgerValue) bool {
 	name := v.name[strings.LastIndex(v.name, " ")+1:]
 	return c.hasOnlyHere(name) && c.row(name).State.Ended()
+}
+
+// keepsQuota reports whether the standby says that only it has a quota, and has finished a copy. The manual says that
+// quotas are followed only until the first cut-over.
+func (c standbyClaims) keepsQuota(v *ledgerValue) bool {
+	cutOver := slices.ContainsFunc(c.rows, func(row migrate.Topic) bool { return row.State.Ended() })
+	for _, at := range c.dropped {
+		cutOver = cutOver || at.After(c.Verified[migrate.OfQuotas])
+	}
+	entity := "user " + strings.TrimPrefix(v.name, "the quota of ") + ":"
+	return cutOver && slices.ContainsFunc(c.OnlyHere, func(item migrate.Item) bool {
+		return item.Kind == "quota" && strings.HasPrefix(item.Name, entity)
+	})
 }
 
 // auditStandby checks all claims of a status.
