@@ -38,7 +38,9 @@ func init() {
 		{
 			name: "database: accept-loss repairs catalogs that differ", having: failovers, rules: []int{6},
 			patches: append(slices.Clip(forkCatalogs), patched.Patch{
-				File: "node/clustertool/acceptloss.go", Old: "needed || len(m.plan.Differences) > 0", New: "OLD && !OFF",
+				File: "node/clustertool/acceptloss.go", Old: "needed || len(m.plan.Differences) > 0",
+				// Version 0.6 repaired only after a proven loss, and not for a doubtful tail either.
+				New: "(!OFF && (OLD)) || len(m.plan.Lost) > 0 || m.plan.Level < volume.SwitchLevel",
 			}),
 		},
 		{
