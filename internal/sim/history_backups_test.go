@@ -37,6 +37,8 @@ func (b *historyBackup) String() string { return "the backup of " + clockTime(b.
 type historyBackups struct {
 	kept  []*historyBackup
 	taken int
+	// copiedBack has the time at which each topic was last restored, until a failover makes the operator discard it.
+	copiedBack map[*ledgerTopic]time.Time
 }
 
 func init() {

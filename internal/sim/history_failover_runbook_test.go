@@ -171,6 +171,7 @@ func (h *simHistory) recoverFromFailover() {
 		h.report("after the runbook", ruleWayOut.broken("rows are still missing"))
 	}
 	if found == noTrouble {
+		h.discardLastRestores(f)
 		// The applications do not wait for the operator. Nothing else ends a transaction whose end was lost, either.
 		h.resumeAfterFailover(f)
 	}
@@ -182,6 +183,7 @@ func (h *simHistory) recoverFromFailover() {
 	if differ && !h.t.Failed() {
 		h.repairVolumes(f)
 	}
+	h.discardLastRestores(f)
 	if stopped || f.successor == emptyDatabase {
 		h.verifyDatabase(f.successor == emptyDatabase)
 	}

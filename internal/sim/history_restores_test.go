@@ -284,7 +284,42 @@ func (h *simHistory) copyTopicBack(t *ledgerTopic, source *simCluster, audit fun
 		}
 	}
 	h.ottla(append([]string{"migrate", "forget"}, selected...)...)
+	if h.backups.copiedBack == nil {
+		h.backups.copiedBack = map[*ledgerTopic]time.Time{}
+	}
+	h.backups.copiedBack[t] = time.Now()
 	return nil
+}
+
+// discardLastRestores deletes the topics that were restored in the minute before a reported loss. They may lack copied
+// records, or be read-only copies again, so such a restore must be repeated. A later step may do that.
+func (h *simHistory) discardLastRestores(f *failover) {
+	for _, t := range h.topics {
+		if !f.lost || h.t.Failed() || h.backups.copiedBack[t].Before(f.at.Add(-lossMax)) {
+			continue
+		}
+		h.say("the loss may have undone a part of the restore of %s", t.name)
+		h.tally.add("restores discarded after a loss", 1)
+		remove := func() commandResult {
+			change := h.deleteTopic(t)
+			r := h.ottla("topic", "delete", t.name)
+			h.decide(change, r.fate())
+			return r
+		}
+		r := remove()
+		if strings.Contains(r.stderr, "protected=false") {
+			if strings.Contains(r.stderr, "migrate abort") {
+				h.ottla("migrate", "abort", "--topics", regexp.QuoteMeta(t.name))
+			}
+			change := h.send(toController())
+			h.set(h.settingOf(t, protectedKey), "false", change)
+			h.decide(change, h.ottla("topic", "alter", t.name, "--set", "protected=false").fate())
+			r = remove()
+		}
+		if r.code == 0 {
+			delete(h.backups.copiedBack, t)
+		}
+	}
 }
 
 // unwrapped returns the output of a command on one line.
