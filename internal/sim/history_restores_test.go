@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/protocol/migrate"
 )
 
 func init() {
@@ -46,6 +47,9 @@ func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 	if h.t.Failed() {
 		return true
 	}
+	if status, ok := h.standbyStatus(); ok && !h.epochsWillJump(status, b) {
+		h.standby.verified = nil
+	}
 	c := h.c
 	h.say("the operator stops all brokers, and restores %v", b)
 	h.closeApps()
@@ -77,6 +81,22 @@ func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 	h.rewind(nil, b.began)
 	h.rest()
 	return true
+}
+
+// epochsWillJump reports whether a standby can tell the restore of a backup from the epochs of a topic that it copies.
+// Otherwise it needs epochs from the clock, and the simulated clock is too early for those.
+func (h *simHistory) epochsWillJump(status migrate.Response, b *historyBackup) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.restored.After(b.began) { // They have made that jump already.
+		return false
+	}
+	return slices.ContainsFunc(b.topics, func(t *ledgerTopic) bool {
+		replaced := slices.ContainsFunc(t.removals, func(x *ledgerRemoval) bool {
+			return x.partition == allPartitions && x.mayTakeEffect() && x.sent.After(b.began)
+		})
+		return !replaced && h.claimsOf(status).row(t.name).State == migrate.Copying
+	})
 }
 
 // auditBackup checks that the primary has the given topics and their offsets as they were in the backup.
