@@ -261,3 +261,20 @@ func (c judgement) check(t *testing.T) {
 		t.Errorf("got %v, want rule %d with %q", rejected, c.rule, c.text)
 	}
 }
+
+// TestLossCoversOpenWrite checks that only a loss during a transaction lets it commit without its offset.
+func TestLossCoversOpenWrite(t *testing.T) {
+	at := func(second int64) time.Time { return time.Unix(second, 0) }
+	for from, excused := range map[int64]bool{2: true, 4: false} {
+		txn := &ledgerChange{fate: fateOpen, sent: at(3)}
+		v := ledgerValue{writes: []ledgerWrite{{"1", &ledgerChange{fate: fateCommitted, ended: at(1)}}, {"2", txn}}}
+		v.excuseOpenWrite(reportedLoss{from: at(from), to: at(5)}, at(5))
+		txn.fate, txn.ended = fateCommitted, at(6)
+		if err := v.judge("1", at(7)); (err == nil) != excused {
+			t.Errorf("a loss from second %d on: the former value gives %v", from, err)
+		}
+		if v.judge("2", at(7)) != nil || v.judge("", at(7)) == nil {
+			t.Errorf("a loss from second %d on: the value may be %q", from, v.possible(at(7)))
+		}
+	}
+}

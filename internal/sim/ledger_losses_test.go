@@ -1,6 +1,9 @@
 package sim
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // reportedLoss is what Ottla has told the operator. It must name a place and a time, because otherwise one early
 // warning would excuse everything after it.
@@ -36,6 +39,9 @@ func (l *ledger) excuseLocked(x reportedLoss) {
 				v.writes[i].ledgerChange = &lost
 			}
 		}
+		if x.covers(v.home) {
+			v.excuseOpenWrite(x, l.now())
+		}
 	}
 	for _, q := range l.queues {
 		q.excuse(x)
@@ -54,6 +60,19 @@ func (l *ledger) excuseLocked(x reportedLoss) {
 		case r.place.topic.creationIsExcused():
 			r.excused = true
 		}
+	}
+}
+
+// excuseOpenWrite lets an open transaction commit without its write, as it may without a record that the loss covers.
+// The value then stays what it was, which is entered as another write of that transaction.
+func (v *ledgerValue) excuseOpenWrite(x reportedLoss, now time.Time) {
+	i := slices.IndexFunc(v.writes, func(w ledgerWrite) bool { return w.fate == fateOpen && x.includes(w.sent) })
+	if i < 0 {
+		return
+	}
+	txn, before := v.writes[i].ledgerChange, ledgerValue{writes: v.writes[:i]}
+	for _, value := range before.possible(now) {
+		v.writes = append(v.writes, ledgerWrite{value, txn})
 	}
 }
 
