@@ -103,10 +103,14 @@ func (m *move) partition(s *moveSide) (topic string, partition int32, offset int
 	}
 	topic = pickFrom(m, slices.Sorted(maps.Keys(topics)))
 	partition = m.random.Int32N(int32(len(topics[topic].Partitions)))
-	starts, err := s.admin.ListStartOffsets(s.ctx, topic)
-	s.must(err)
-	ends, err := s.admin.ListEndOffsets(s.ctx, topic)
-	s.must(err)
+	var starts, ends kadm.ListedOffsets
+	s.persist(func() (err error) {
+		if starts, err = s.admin.ListStartOffsets(s.ctx, topic); err != nil {
+			return err
+		}
+		ends, err = s.admin.ListEndOffsets(s.ctx, topic)
+		return err
+	})
 	start := max(starts[topic][partition].Offset, 0)
 	offset = start + int64(m.random.Float64()*float64(max(ends[topic][partition].Offset-start, 0)+1))
 	m.c.note("  at %s-%d, offset %d", topic, partition, offset)
@@ -124,8 +128,11 @@ func (m *move) commit(s *moveSide, group, metadata string) {
 	}
 	m.c.note("  group %s", group)
 	offsets := kadm.OffsetsList{{Topic: topic, Partition: partition, At: offset, LeaderEpoch: -1, Metadata: metadata}}
-	if err := s.admin.CommitAllOffsets(s.ctx, group, offsets.Offsets()); s == m.source {
-		s.must(err)
+	commit := func() error { return s.admin.CommitAllOffsets(s.ctx, group, offsets.Offsets()) }
+	if s == m.source {
+		s.persist(commit)
+	} else {
+		_ = commit() // The target may refuse it.
 	}
 }
 
@@ -133,8 +140,10 @@ func (m *move) commit(s *moveSide, group, metadata string) {
 func (m *move) deleteGroup(s *moveSide) {
 	group := pickFrom(m, append([]string{shareGroup}, moveGroups...))
 	m.c.note("  group %s", group)
-	_, err := s.admin.DeleteGroups(s.ctx, group)
-	s.must(err)
+	s.persist(func() error {
+		_, err := s.admin.DeleteGroups(s.ctx, group)
+		return err
+	})
 }
 
 func (m *move) setStart(s *moveSide) {
@@ -147,8 +156,10 @@ func (m *move) setStart(s *moveSide) {
 			{Partition: partition, StartOffset: offset},
 		}},
 	}}
-	if _, err := req.RequestWith(s.ctx, errorCodes{s}); s == m.source {
-		s.must(err)
+	if s == m.source {
+		s.mustSend(req)
+	} else {
+		_, _ = req.RequestWith(s.ctx, s) // The target may refuse it.
 	}
 }
 
@@ -193,8 +204,7 @@ func (m *move) randomRule(user string) moveRule {
 
 func (m *move) addRule(s *moveSide, r moveRule) {
 	m.c.note("  %v", r)
-	_, err := (&kmsg.CreateACLsRequest{Creations: []moveRule{r}}).RequestWith(s.ctx, errorCodes{s})
-	s.must(err)
+	s.mustSend(&kmsg.CreateACLsRequest{Creations: []moveRule{r}})
 	m.rules = append(m.rules, r)
 }
 
@@ -210,11 +220,10 @@ func (m *move) removeRule(s *moveSide, filter func(moveRule) bool) {
 	}
 	r := pickFrom(m, rules)
 	m.c.note("  %v", r)
-	_, err := (&kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{
+	s.mustSend(&kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{
 		ResourceType: r.ResourceType, ResourceName: &r.ResourceName, ResourcePatternType: r.ResourcePatternType,
 		Principal: &r.Principal, Host: &r.Host, Operation: r.Operation, PermissionType: r.PermissionType,
-	}}}).RequestWith(s.ctx, errorCodes{s})
-	s.must(err)
+	}}})
 }
 
 // accountRules are the permissions that the manual lists for the source.
@@ -250,8 +259,7 @@ func (m *move) removeAllRules(s *moveSide) {
 			Principal: new("User:" + user), Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
 		})
 	}
-	_, err := req.RequestWith(s.ctx, errorCodes{s})
-	s.must(err)
+	s.mustSend(req)
 }
 
 func (m *move) restart() {

@@ -77,6 +77,26 @@ func (s *moveSide) must(errs ...error) {
 	}
 }
 
+// persist repeats a request after an error that clients retry, and fails the test if one remains. Without any fault, a
+// volume may be on its way back to a broker that has restarted.
+func (s *moveSide) persist(request func() error) {
+	s.c.t.Helper()
+	err := request()
+	for start := time.Now(); mayRetry(err) && time.Since(start) < time.Minute; err = request() {
+		elapse(simBackoff)
+	}
+	s.must(err)
+}
+
+// mustSend is like persist, for a request whose response has only error codes.
+func (s *moveSide) mustSend(req kmsg.Request) {
+	s.c.t.Helper()
+	s.persist(func() error {
+		_, err := errorCodes{s}.Request(s.ctx, req)
+		return err
+	})
+}
+
 // migrate returns the response, which has an error if the operation takes longer than limit.
 func (s *moveSide) migrate(r migrate.Request, limit time.Duration) *migrate.Response {
 	ctx, cancel := context.WithTimeout(s.ctx, limit)
