@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -50,7 +51,30 @@ func (k *ledgerClient) consume(p ledgerPlace) (*consumed, error) {
 	return k.consumeAt(p, readCommitted)
 }
 
+// consumeAt reads a partition to its end. A former owner may return records without proving its ownership, so the end
+// in such a response can be stale. If the ledger has reason for doubt, ListOffsets leads the client to the real owner.
 func (k *ledgerClient) consumeAt(p ledgerPlace, isolation int8) (*consumed, error) {
+	x, err := k.fetchAll(p, isolation)
+	if err != nil || k.c.o.single || k.c != k.l.c || !k.l.mayReach(p, x) {
+		return x, err
+	}
+	if _, err := k.request(p.route(), earliestRequest(p)); err != nil {
+		return nil, err
+	}
+	return k.fetchAll(p, isolation)
+}
+
+// mayReach reports whether a record that was sent before a read may be beyond the end that the read has found.
+func (l *ledger) mayReach(p ledgerPlace, x *consumed) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(p.topic.records, func(r *ledgerRecord) bool {
+		beyond := r.offset >= x.end || (r.offset < 0 && r.state() == fateUnknown)
+		return r.place == p && beyond && r.gone.IsZero() && r.created.Before(x.began)
+	})
+}
+
+func (k *ledgerClient) fetchAll(p ledgerPlace, isolation int8) (*consumed, error) {
 	for x := (&consumed{began: k.l.now()}); ; {
 		req := readRequest(p.topic.name, p.index, x.next)
 		req.IsolationLevel = isolation
