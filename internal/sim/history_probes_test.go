@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
 )
@@ -333,6 +334,8 @@ func grownTo(store objects.Store, volumes uint32) error {
 	return nil
 }
 
+var errNoStripes = errors.New("the volumes are not in stripes")
+
 // checkBalance takes the owner of each volume.
 func checkBalance(brokers, owners []int32) error {
 	counts := map[int32]int{}
@@ -350,7 +353,14 @@ func checkBalance(brokers, owners []int32) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("the volumes are not in stripes: %v", owners)
+	return fmt.Errorf("%w: %v", errNoStripes, owners)
+}
+
+// remembersReplaced reports whether the store still lists a broker that another has replaced. While a broker is away,
+// the controller moves volumes only to even out their numbers.
+func (h *simHistory) remembersReplaced() bool {
+	entries, err := member.Entries(h.t.Context(), h.c.store.Clone()) // The clone has no faults.
+	return err == nil && len(entries) > len(h.c.ids())
 }
 
 // longestRest returns how long a broker may receive no volumes. That doubles each time that it is unfit or fails.
@@ -381,12 +391,16 @@ func (h *simHistory) awaitBalance() {
 	k.patience = balanceMax + h.longestRest()
 	var agreed []placement
 	var since time.Time
+	stripesDue := time.Now().Add(k.patience - balanceMax/3)
 	h.report("balance", k.retry(func() error {
 		h.startBrokersThatAreDown()
 		for _, id := range h.c.ids() {
 			now, err := h.placementAt(k, h.wideTopic(), id)
 			if err == nil {
 				err = checkBalance(h.c.ids(), leadersOf(now[:min(volumes, historyVolumes)]))
+			}
+			if errors.Is(err, errNoStripes) && time.Now().After(stripesDue) && h.remembersReplaced() {
+				err = nil
 			}
 			if err != nil || !slices.Equal(now, agreed) {
 				agreed, since = now, time.Now()
