@@ -76,6 +76,8 @@ type simOptions struct {
 	mayExit  bool         // a broker that exits by itself does not fail the test
 	// mayExitWith, if set, is the only error for which that holds. The test must then look for it in the log.
 	mayExitWith error
+	// start is the time at which the simulation starts. The zero value leaves the fake clock in the year 2000.
+	start time.Time
 	// wrapDisk, if set, wraps the local disk of each broker.
 	wrapDisk func(disk.FS) disk.FS
 	// single runs one broker without a store, whose data is on its local disk.
@@ -136,6 +138,7 @@ func simulate(t *testing.T, o simOptions, test func(t *testing.T, c *simCluster)
 	clock := watchClock()
 	defer clock.close()
 	synctest.Test(t, func(t *testing.T) {
+		elapse(time.Until(o.start))
 		go clock.tick(t.Context())
 		c := newSimCluster(t, o, clock, &simNetwork{listeners: map[string]*simListener{}})
 		defer c.close()

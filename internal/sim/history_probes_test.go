@@ -286,17 +286,6 @@ func (h *simHistory) placementAt(k *ledgerClient, t *ledgerTopic, id int32) (all
 	return all, err
 }
 
-// forgetJumpedEpochs is called for a restore. The simulated clock is before 2026, so a restore adds only a million to
-// the epochs of the backup. That need not exceed an epoch that has jumped before.
-func (h *simHistory) forgetJumpedEpochs() {
-	v := &h.volumes
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	maps.DeleteFunc(v.latest, func(partition leaderEpoch, epoch int32) bool {
-		return partition.site == h.c && epoch >= 1_000_000
-	})
-}
-
 func (l *ledger) isDisruptedSince(t time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

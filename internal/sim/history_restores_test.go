@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/disk"
-	"ottla/internal/protocol/migrate"
 )
 
 func init() {
@@ -37,6 +36,10 @@ func (h *simHistory) anyBackup(rng *rand.Rand, suits func(*historyBackup) bool) 
 	return oneOf(rng, all[len(all)-1], oneOf(rng, all...))
 }
 
+// restoreTime is how long the operator needs to put a backup in place. A restore takes its epochs from the clock, so
+// two within a few seconds would look like restarts.
+const restoreTime = 20 * time.Second
+
 // restoreEverything keeps the addresses of the primary, so that a standby meets the restored brokers.
 func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 	b := h.anyBackup(rng, func(b *historyBackup) bool { return b.site == h.c })
@@ -47,9 +50,6 @@ func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 	if h.t.Failed() {
 		return true
 	}
-	if status, ok := h.standbyStatus(); ok && !h.epochsWillJump(status, b) {
-		h.standby.verified = nil
-	}
 	c := h.c
 	h.say("the operator stops all brokers, and restores %v", b)
 	h.closeApps()
@@ -58,6 +58,7 @@ func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 		c.loseDisk(id)
 	}
 	c.awaitExits()
+	elapse(restoreTime)
 	if c.o.database != nil { // The old one belongs to the old store.
 		h.serverOf(c.o.database).outOfReach = true
 		c.update(func() { c.o.database = h.newDatabase(rng).Mem })
@@ -70,7 +71,6 @@ func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 	} else if r := h.ottla("cluster", "check"); r.code != 0 {
 		h.report("check the restored store", ruleClaim.broken("it has problems: %s", r.output()))
 	}
-	h.forgetJumpedEpochs()
 	h.abortOpenTransactions()
 	h.awaitBrokers()
 	h.restartFailedApps()
@@ -79,24 +79,11 @@ func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 	}
 	h.report("the restore of "+b.String(), h.auditBackup(b, h.topics))
 	h.rewind(nil, b.began)
+	if h.standby.site != nil { // The operator reads its status only once it has seen the restored brokers.
+		elapse(restoreTime)
+	}
 	h.rest()
 	return true
-}
-
-// epochsWillJump reports whether a standby can tell the restore of a backup from the epochs of a topic that it copies.
-// Otherwise it needs epochs from the clock, and the simulated clock is too early for those.
-func (h *simHistory) epochsWillJump(status migrate.Response, b *historyBackup) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.restored.After(b.began) { // They have made that jump already.
-		return false
-	}
-	return slices.ContainsFunc(b.topics, func(t *ledgerTopic) bool {
-		replaced := slices.ContainsFunc(t.removals, func(x *ledgerRemoval) bool {
-			return x.partition == allPartitions && x.mayTakeEffect() && x.sent.After(b.began)
-		})
-		return !replaced && h.claimsOf(status).row(t.name).State == migrate.Copying
-	})
 }
 
 // auditBackup checks that the primary has the given topics and their offsets as they were in the backup.

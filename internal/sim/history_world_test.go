@@ -13,6 +13,9 @@ const baseFeature = "time"
 
 const day = 24 * time.Hour
 
+// historyStart is a time at which brokers trust their clock. Before 2026, a restore would not take its epochs from it.
+var historyStart = time.Date(2027, time.January, 1, 0, 0, 0, 0, time.UTC)
+
 // worldSettings make the brokers' background work take seconds instead of minutes.
 var worldSettings = []string{
 	"store.delete.delay.ms=10000", "log.retention.check.interval.ms=10000", "log.segment.delete.delay.ms=1000",
@@ -27,6 +30,7 @@ func init() {
 		name: baseFeature, order: -100,
 		configure: func(_ *simHistory, _ *rand.Rand, o *simOptions) {
 			o.brokers, o.single, o.settings = 1, true, slices.Clone(worldSettings)
+			o.start = historyStart
 		},
 		start: func(h *simHistory, _ *rand.Rand) { h.addTopic(&ledgerTopic{name: "orders", partitions: 3}) },
 		steps: []historyStep{

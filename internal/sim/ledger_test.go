@@ -247,7 +247,10 @@ func (r *ledgerRecord) String() string {
 
 // clockTime has the day of the simulation, and the time as the brokers' log has it.
 func clockTime(t time.Time) string {
-	start := time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC) // of each bubble
+	start := historyStart
+	if t.Before(start) {
+		start = time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC) // of a test that is no history
+	}
 	return fmt.Sprintf("day %d %s", 1+t.Sub(start)/day, t.UTC().Format("15:04:05.000"))
 }
 
