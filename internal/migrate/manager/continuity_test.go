@@ -92,3 +92,24 @@ func TestRestoreIsNoticedWithoutCopies(t *testing.T) {
 		f.complete()
 	})
 }
+
+// TestRestoreIsNoticedAfterCopyHasEnded has no running copy either: one is opened just before the restore, and the
+// backup has a former topic with the name of the other.
+func TestRestoreIsNoticedAfterCopyHasEnded(t *testing.T) {
+	runAt(t, time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), func(f *fixture) {
+		f.startStandby("mail|mail2")
+		f.pass(time.Minute)
+		f.complete()
+		f.recreate("mail")
+		f.pass(twoRounds)
+		f.setOutage("refused")
+		f.succeed(f.request(migrate.Abort, "mail2"), time.Minute)
+		for range 200 {
+			f.source.ShufflePartitionLeaders()
+		}
+		f.pass(5 * time.Minute) // Only the first round afterwards can tell these epochs from old ones.
+		f.setOutage("")
+		f.pass(5 * time.Minute)
+		f.incomplete("the source was restored")
+	})
+}

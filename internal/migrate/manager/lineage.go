@@ -145,8 +145,9 @@ func (m *Manager) checkIdle(ctx context.Context, l *link, all copies) error {
 	m.mu.Lock()
 	list := m.lists[l.follows]
 	m.mu.Unlock()
-	// Deleting the copies that a restore has stopped is the operator's consent to begin again.
-	deleted := list.Copies > len(all.running())
+	// Deleting the copies that a restore has stopped is the operator's consent to begin again. Ending one is not.
+	endedSince := filter(all, func(c topicCopy) bool { return !c.Decided.Before(list.Listed) })
+	deleted := list.Copies > len(all.running())+len(endedSince)
 	if l.follows == "" || list.Listed.IsZero() || deleted || len(all.in(migrate.Copying)) > 0 {
 		return nil
 	}
