@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 	"time"
+	"unique"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -290,4 +291,20 @@ func TestOffsetsOfNewCopyAreNotVerifiedBeforeTheyArrive(t *testing.T) {
 		f.pass(twoRounds)
 		f.equal("map[g mail3:0] true", f.committed(), isVerified())
 	})
+}
+
+// Offsets wait for no record that the source has deleted. So they can be released before the copy has skipped those.
+func TestOffsetThatTheCopyHasYetToReachIsNotVerified(t *testing.T) {
+	key := groupPartition{group: unique.Make(groupID{name: "g"})}
+	for sourceEnd, verified := range map[int64]bool{53: true, 77: false} {
+		source := sourceOffsets{values: map[groupPartition]sourceOffset{key: {offset: 74}}, verified: time.Unix(1, 0)}
+		logs := []migrate.Progress{{Loaded: true, End: 53, SourceEnd: sourceEnd}}
+		plan, v := offsetsPlan{}, offsetsVerdict{asOf: map[string]time.Time{}}
+		plan.addTopic("mail", source, nil, logs)
+		plan.addHeld(topicCopy{}, topicOffsets{latest: source, released: source, logs: logs}, obstacle{})
+		v.add(plan)
+		if v.asOf["g"].IsZero() == verified {
+			t.Errorf("with a source that ends at %d, the offset is verified as of %v", sourceEnd, v.asOf["g"])
+		}
+	}
 }

@@ -160,6 +160,7 @@ type groupPlan struct {
 	inUse    bool             // on this cluster
 	onSource bool             // the source has offsets for the group
 	clamped  bool             // one of those is above the end of the copy
+	behind   bool             // such an offset is within the source's log, so the copy has yet to reach it
 	unknown  bool             // the end of the copy is unknown for one of those
 	own      bool             // a client has committed an offset here that the copy must not change
 	ahead    string           // describes one of those that skips records
@@ -255,6 +256,7 @@ func (plan offsetsPlan) addTopic(topic string, source sourceOffsets, stored map[
 		want := migrate.Offset{Topic: topic, Partition: int32(key.index), Offset: s.offset, Metadata: s.metadata}
 		if end := logs[key.index].End; want.Offset > end {
 			want.Offset, want.Metadata, g.clamped = end, nil, true // the metadata describes another offset
+			g.behind = g.behind || s.offset <= logs[key.index].SourceEnd
 		}
 		switch here, has := stored[key]; {
 		case has && !here.Copied && here.Offset > s.offset:
@@ -361,7 +363,7 @@ func (v *offsetsVerdict) add(plan offsetsPlan) {
 	v.omissions = append(v.omissions, filter(plan.differences(), migrate.Difference.Blocks)...)
 	for id, g := range plan {
 		asOf := g.asOf
-		if g.err != nil || g.unknown || g.ahead != "" {
+		if g.err != nil || g.unknown || g.behind || g.ahead != "" {
 			asOf = time.Time{}
 		}
 		if other, seen := v.asOf[id.name]; g.dated && (!seen || asOf.Before(other)) {
