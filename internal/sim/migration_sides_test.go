@@ -93,6 +93,11 @@ func (s *moveSide) mustSend(req kmsg.Request) {
 	s.c.t.Helper()
 	s.persist(func() error {
 		_, err := errorCodes{s}.Request(s.ctx, req)
+		if errors.Is(err, kerr.NotCoordinator) { // After AlterShareGroupOffsets, franz-go keeps the former coordinator.
+			fresh := s.connect()
+			defer fresh.Close()
+			_, err = errorCodes{fresh}.Request(s.ctx, req)
+		}
 		return err
 	})
 }
