@@ -113,3 +113,23 @@ func TestRestoreIsNoticedAfterCopyHasEnded(t *testing.T) {
 		f.incomplete("the source was restored")
 	})
 }
+
+// TestRestoreIsNoticedByInternalTopic has a source without another witness. Topics that were moved to it are none,
+// because their epochs are ahead of the clock.
+func TestRestoreIsNoticedByInternalTopic(t *testing.T) {
+	runAt(t, time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), func(f *fixture) {
+		f.startStandby("mail2")
+		for _, topic := range []string{"mail", "mail2", "other"} {
+			f.must(f.source.DeleteTopic(topic))
+		}
+		f.must(f.catalog.DeleteTopic("mail2"))
+		f.pass(time.Minute)
+		f.complete()
+		f.must(f.source.CreateTopic("__consumer_offsets", 1, map[string]string{"kfake.is_internal": "true"}))
+		for range 200 {
+			f.source.ShufflePartitionLeaders()
+		}
+		f.pass(5 * time.Minute)
+		f.incomplete("the source was restored")
+	})
+}

@@ -123,10 +123,12 @@ func (l *link) hasRestoredTopic(ctx context.Context, running copies) (bool, erro
 // hasClockEpoch reports whether a topic of the source has an epoch from the clock that is at least lowest.
 func (l *link) hasClockEpoch(ctx context.Context, lowest int64) (bool, error) {
 	probe := *l // The caller may be using l.topics.
-	if _, err := probe.cluster(ctx); err != nil {
+	cluster, err := probe.cluster(ctx)
+	if err != nil {
 		return false, err
 	}
-	topics, err := query(ctx, l.survey.Epochs, probe.topics)
+	// The epochs of a topic that was moved or restored there are ahead of the clock. Internal topics are never copied.
+	topics, err := query(ctx, l.survey.Epochs, slices.Concat(cluster.Topics, cluster.Internal))
 	if err != nil {
 		return false, err
 	}
