@@ -33,6 +33,7 @@ var neverAnswered = map[string]bool{
 	"catalog.ErrOtherCluster":     true,
 	"catalog.ErrFlippedBit":       true,
 	"seglog.ErrMapTooSmall":       true, // compaction runs for no client
+	"partition.ErrRemovalHeld":    true, // only the copier moves the start of a copy
 	"sharestate.ErrBusy":          true, // the partition only delivers no records
 	"coordinator.ErrGroupInUse":   true, // only for copied offsets
 	"group.ErrRecord":             true, // the coordinator leaves such a record out
