@@ -32,17 +32,24 @@ func (l *ledger) audit(t *ledgerTopic, atRest bool) {
 // auditAtRest is like audit, for a topic that may not exist, and in which applications may keep transactions open. It
 // waits for the end of all other transactions.
 func (l *ledger) auditAtRest(k *ledgerClient, t *ledgerTopic) error {
+	return k.checkPartitions(t, k.consumeStable, func(p ledgerPlace, x *consumed) error { return l.compare(p, x, true) })
+}
+
+// checkPartitions calls check for each partition that the topic may have. One that does not exist counts as empty.
+func (k *ledgerClient) checkPartitions(
+	t *ledgerTopic, read func(ledgerPlace) (*consumed, error), check func(ledgerPlace, *consumed) error,
+) error {
 	count, err := k.partitionsOf(t)
 	if err != nil {
 		return err
 	}
 	for index := range t.partitions {
-		p, x := ledgerPlace{t, index}, &consumed{began: l.now()}
+		p, x := ledgerPlace{t, index}, &consumed{began: k.l.now()}
 		if index < count {
-			x, err = k.consumeStable(p)
+			x, err = read(p)
 		}
 		if err == nil {
-			err = l.compare(p, x, true)
+			err = check(p, x)
 		}
 		if err != nil {
 			return fmt.Errorf("%v: %w", p, err)
@@ -205,23 +212,7 @@ func (l *ledger) observeAbsent(r *ledgerRecord, x *consumed, atRest bool, now ti
 // auditCopy checks the claim that another cluster has all that the primary had committed to a topic by asOf. It enters
 // nothing in the ledger.
 func (l *ledger) auditCopy(k *ledgerClient, t *ledgerTopic, asOf time.Time) error {
-	count, err := k.partitionsOf(t)
-	if err != nil {
-		return err
-	}
-	for index := range t.partitions {
-		p, x := ledgerPlace{t, index}, new(consumed)
-		if index < count {
-			x, err = k.consume(p)
-		}
-		if err == nil {
-			err = l.compareCopy(p, x, asOf)
-		}
-		if err != nil {
-			return fmt.Errorf("%v: %w", p, err)
-		}
-	}
-	return nil
+	return k.checkPartitions(t, k.consume, func(p ledgerPlace, x *consumed) error { return l.compareCopy(p, x, asOf) })
 }
 
 func (l *ledger) compareCopy(p ledgerPlace, x *consumed, asOf time.Time) error {

@@ -34,9 +34,7 @@ func (l *ledger) excuseLocked(x reportedLoss) {
 	for _, v := range l.values {
 		for i, w := range v.writes {
 			if x.covers(v.home) && x.includes(w.ended) && !w.excused {
-				lost := *w.ledgerChange // Its other values may be stored elsewhere.
-				lost.excused = true
-				v.writes[i].ledgerChange = &lost
+				v.writes[i].ledgerChange = w.excusedCopy()
 			}
 		}
 		if x.covers(v.home) {
@@ -61,6 +59,13 @@ func (l *ledger) excuseLocked(x reportedLoss) {
 			r.excused = true
 		}
 	}
+}
+
+// excusedCopy leaves the change itself binding, because its other values may be stored elsewhere.
+func (c *ledgerChange) excusedCopy() *ledgerChange {
+	lost := *c
+	lost.excused = true
+	return &lost
 }
 
 // excuseOpenWrite lets an open transaction commit without its write, as it may without a record that the loss covers.
@@ -151,9 +156,7 @@ func (t *ledgerTopic) rewind(to, now time.Time) {
 			x.until = time.Time{}
 		}
 		if x.ledgerChange != nil && x.ended.After(to) {
-			lost := *x.ledgerChange
-			lost.excused = true
-			x.ledgerChange = &lost
+			x.ledgerChange = x.excusedCopy()
 		}
 	}
 }
@@ -161,9 +164,7 @@ func (t *ledgerTopic) rewind(to, now time.Time) {
 func (v *ledgerValue) rewind(to time.Time) {
 	for i, w := range v.writes {
 		if w.ended.After(to) {
-			lost := *w.ledgerChange
-			lost.excused = true
-			v.writes[i].ledgerChange = &lost
+			v.writes[i].ledgerChange = w.excusedCopy()
 		}
 	}
 }

@@ -52,15 +52,21 @@ func TestScanSkipsOtherTopics(t *testing.T) {
 	})
 }
 
+// commitToTwoTopics commits the offset 5 of group g to t0 and t1, with their ids.
+func commitToTwoTopics(t *testing.T, w *world) {
+	t.Helper()
+	for _, topic := range []string{"t0", "t1"} {
+		m := simple("g", topic, 0, 5)
+		m.id = topicID(topic)
+		mustCommit(t, w, m)
+	}
+}
+
 // TestOffsetsOfEarlierTopic checks that a recreated topic does not inherit the committed offsets of its predecessor,
 // even before they are removed.
 func TestOffsetsOfEarlierTopic(t *testing.T) {
 	inWorld(t, worldOptions{}, func(t *testing.T, w *world) {
-		for _, topic := range []string{"t0", "t1"} {
-			m := simple("g", topic, 0, 5)
-			m.id = topicID(topic)
-			mustCommit(t, w, m)
-		}
+		commitToTwoTopics(t, w)
 		all := func() string {
 			req := kmsg.NewOffsetFetchRequestGroup()
 			req.Group = "g"
@@ -90,11 +96,7 @@ func TestOffsetsOfEarlierTopic(t *testing.T) {
 // TestCrashBeforeOffsetsAreRemoved deletes a topic without telling the coordinator, whose queue a crash would empty.
 func TestCrashBeforeOffsetsAreRemoved(t *testing.T) {
 	inWorld(t, worldOptions{}, func(t *testing.T, w *world) {
-		for _, topic := range []string{"t0", "t1"} {
-			m := simple("g", topic, 0, 5)
-			m.id = topicID(topic)
-			mustCommit(t, w, m)
-		}
+		commitToTwoTopics(t, w)
 		w.names.set("t0", [16]byte{})
 		wantOffset(t, w, "g", "t0", 0, -1)
 		wantOffset(t, w, "g", "t1", 0, 5)
