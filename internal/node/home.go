@@ -84,6 +84,7 @@ type home struct {
 	schemas     homeRegistry
 	orphansHeld atomic.Bool // see dropOrphans
 	failedOver  time.Time   // see transactor.Options.PossibleLoss
+	restored    time.Time   // see transactor.Options.Restored
 
 	recovered recovery
 	users     sync.WaitGroup  // see homeSet
@@ -203,6 +204,10 @@ func (h *home) openState() (err error) {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)
 	}
 	h.directory.clean = h.directory.clean || h.catalog.IsNew()
+	h.restored, err = updateLastRestore(h.fs, h.dir)
+	if err != nil {
+		return fmt.Errorf("data directory %s: %w", h.dir, err)
+	}
 	if err := h.catalog.BeginRun(h.directory.clean); err != nil {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)
 	}

@@ -68,14 +68,14 @@ func (c *Coordinator) afterInit(t *txn.Txn, who txn.Producer, timeoutMillis int3
 	return txn.Init(t, who, timeoutMillis, time.Now().UnixMilli(), c.o.NewID)
 }
 
-// mayLackEpochs reports whether no producer has confirmed the epoch of t since the volume may have lost commits. The
-// end of a transaction does not count, because the coordinator also ends them by itself.
+// mayLackEpochs reports whether no producer has confirmed the epoch of t since the volume was restored, or may have
+// lost commits. The end of a transaction does not count, because the coordinator also ends them by itself.
 func (c *Coordinator) mayLackEpochs(t *txn.Txn) bool {
-	confirmed := t.StartMillis
+	confirmed := time.UnixMilli(t.StartMillis)
 	if t.State == txn.Empty {
-		confirmed = t.UpdateMillis
+		confirmed = time.UnixMilli(t.UpdateMillis)
 	}
-	return time.UnixMilli(confirmed).Before(c.o.PossibleLoss)
+	return confirmed.Before(c.o.PossibleLoss) || confirmed.Before(c.o.Restored)
 }
 
 // Add handles AddPartitionsToTxn and AddOffsetsToTxn. recorded reports whether the call appended a record, which is

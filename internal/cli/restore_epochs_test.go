@@ -1,0 +1,57 @@
+package cli
+
+import (
+	"sync"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/base/disk"
+	"ottla/internal/node"
+	"ottla/internal/storage/catalog"
+)
+
+// serveSingle starts a single broker on the directory "data" of fsys.
+func (s *testStore) serveSingle(fsys disk.FS) (address string, stop func()) {
+	n, err := node.Start(s.t.Context(), node.Options{Config: s.config("listeners=127.0.0.1:0"), FS: fsys})
+	s.must(err)
+	return n.Addr(), sync.OnceFunc(func() { s.must(n.Stop(s.t.Context())) })
+}
+
+// A topic from a later backup knows higher epochs of a producer than the restored coordinator does.
+func TestTopicFromLaterBackupAcceptsTransactions(t *testing.T) {
+	t.Parallel()
+	s := newTestStore(t, disk.NewMem())
+	// commit starts a new instance of the producer, and returns its producer id.
+	commit := func(address string) int64 {
+		c := s.client(address, kgo.TransactionalID("billing"))
+		s.must(commitToAll(t.Context(), c, "record"))
+		id, _, err := c.ProducerID(t.Context())
+		s.must(err)
+		return id
+	}
+	earlier, later := disk.NewMem(), disk.NewMem()
+	address, stop := s.serveSingle(later)
+	s.run("topic create a --partitions 4 -b "+address, 0)
+	commit(address)
+	stop()
+	s.must(disk.CopyTree(earlier, "data", later, "data", func(string) bool { return false }))
+	source, stopSource := s.serveSingle(later)
+	defer stopSource()
+	for range 4 {
+		commit(source)
+	}
+
+	s.must(catalog.MarkRestored(earlier, "data"))
+	address, stop = s.serveSingle(earlier)
+	s.run("topic delete a -b "+address, 0)
+	stop() // The next run must still know of the restore.
+	address, stop = s.serveSingle(earlier)
+	defer stop()
+	s.run("migrate start --topics a --from "+source+" -b "+address, 0)
+	s.run("migrate finish --topics a -b "+address, 0)
+	first := commit(address)
+	if second := commit(address); second != first {
+		t.Errorf("the second instance after the restore has the producer id %d, want %d", second, first)
+	}
+}
