@@ -26,11 +26,12 @@ const topicChangesMax = 3
 
 // databases are the servers of PostgreSQL in a history. simOptions.database is the one that the brokers of a site use.
 type databases struct {
-	servers   []*databaseServer // all that were ever used
-	replicas  replicas
-	failover  *failover // nil once the operator has dealt with it
-	newTopics int
-	changes   int // the calls of changeTopicsAndCheck
+	servers      []*databaseServer // all that were ever used
+	replicas     replicas
+	failover     *failover // nil once the operator has dealt with it
+	lagUnchecked bool      // the operator has not looked for a negative lag since the last loss
+	newTopics    int
+	changes      int // the calls of changeTopicsAndCheck
 }
 
 // databaseServer is what a URL leads to. After a failover, that is the promoted standby.

@@ -93,7 +93,7 @@ func (x volumePlaces) mayHave(number uint32, to simRoute) bool {
 func (h *simHistory) excuseVolume(f *failover, volume string, from time.Time) {
 	number, _ := strconv.ParseUint(volume, 10, 32) // The patterns match only digits.
 	h.say("Ottla says that volume %d may have lost commits since %s", number, clockTime(from))
-	f.lost = true
+	f.lost, h.databases.lagUnchecked = true, true
 	covers := func(to simRoute) bool { return f.places.mayHave(uint32(number), to) }
 	h.excuse(reportedLoss{covers: covers, from: from, to: h.now()})
 }
@@ -265,4 +265,47 @@ func (h *simHistory) repairVolumes(f *failover) {
 	if h.awaitVolumes(true) != noTrouble || h.checkStore(true) {
 		h.report("after the repair", ruleWayOut.broken("the volumes still differ, or one is not served"))
 	}
+}
+
+// resetOffsetsAfterEnd follows "After a loss" in docs/reference/postgres.md: a group's volume may have kept an offset
+// whose records another volume has lost. It runs after the audit, so that a reset cannot hide a wrong offset.
+func (h *simHistory) resetOffsetsAfterEnd() {
+	if !h.databases.lagUnchecked {
+		return
+	}
+	h.databases.lagUnchecked = false
+	k := h.client()
+	defer k.close()
+	k.patience = auditPatience
+	for _, v := range h.allValues() {
+		// The group of an open transaction is in use, and is about to get another offset.
+		if v.kind == "offset" && !h.hasOpenWrite(v) {
+			h.report("reset "+v.name, h.resetIfAfterEnd(k, v))
+		}
+	}
+}
+
+func (h *simHistory) resetIfAfterEnd(k *ledgerClient, v *ledgerValue) error {
+	offset, err := k.fetchOffset(v.group, v.place, true)
+	if offset <= 0 {
+		return err
+	}
+	count, err := k.partitionsOf(v.topic)
+	if v.place.index >= count { // The loss has undone the partition.
+		return err
+	}
+	x, err := k.consume(v.place)
+	if err != nil || offset <= x.end {
+		return err
+	}
+	end, change := strconv.FormatInt(x.end, 10), h.send(v.home)
+	h.set(v, end, change)
+	partition := fmt.Sprint(v.topic.name, ":", v.place.index)
+	r := h.ottla("group", "reset-offsets", v.group, "--topic", partition, "--to-offset", end, "--execute")
+	h.decide(change, r.fate())
+	if r.code != 0 {
+		return fmt.Errorf("the command fails without a fault: %s", r.output())
+	}
+	h.tally.add("offsets reset after a loss", 1)
+	return nil
 }

@@ -72,6 +72,7 @@ func init() {
 		},
 		recover: (*simHistory).recoverFromFailover,
 		quiet:   func(h *simHistory) { h.databases.failover = nil },
+		check:   (*simHistory).resetOffsetsAfterEnd,
 	})
 }
 

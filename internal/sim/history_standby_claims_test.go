@@ -174,13 +174,8 @@ func offsetOfCopy(k *ledgerClient, v *ledgerValue) (got string, atStart bool, er
 		return "", false, err
 	}
 	offset, _ := strconv.ParseInt(got, 10, 64)
-	for index := range v.topic.partitions {
-		if p := (ledgerPlace{v.topic, index}); strings.HasSuffix(v.name, " in "+p.String()) {
-			x, err := k.consume(p)
-			return got, err == nil && offset <= x.start, err
-		}
-	}
-	return got, false, nil
+	x, err := k.consume(v.place)
+	return got, err == nil && offset <= x.start, err
 }
 
 // auditOffsetOfCopy also checks that the copy has the output that was written before the offset was committed.

@@ -18,6 +18,8 @@ type ledgerValue struct {
 	topic *ledgerTopic // whose deletion removes the value, or nil
 	home  simRoute     // the broker that stores it
 	site  *simCluster  // if set, no other cluster has the value
+	group string       // of an offset
+	place ledgerPlace  // of an offset
 	// read asks the client's cluster. It must retry, and return "" only if the value surely is absent.
 	read func(*ledgerClient) (string, error)
 
@@ -207,7 +209,7 @@ func (k *ledgerClient) partitionsOf(t *ledgerTopic) (count int32, err error) {
 func (l *ledger) offsetOf(group string, p ledgerPlace) *ledgerValue {
 	name := fmt.Sprintf("the offset of group %s in %v", group, p)
 	return l.value(ledgerValue{
-		name: name, kind: "offset", topic: p.topic, home: toGroup(group),
+		name: name, kind: "offset", topic: p.topic, home: toGroup(group), group: group, place: p,
 		read: func(k *ledgerClient) (string, error) {
 			// The producer of an open transaction has completed the one before it.
 			stable := !l.hasOpenWrite(l.value(ledgerValue{name: name}))
