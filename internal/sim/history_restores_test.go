@@ -262,10 +262,6 @@ func (h *simHistory) copyTopicBack(t *ledgerTopic, source *simCluster, audit fun
 		start = append(start, "--no-acls", "--no-quotas")
 	}
 	started := h.ottla(start...)
-	for end := time.Now().Add(recoveryMax); meetsHandover(started) && time.Now().Before(end); {
-		elapse(time.Second)
-		started = h.ottla(start...)
-	}
 	if started.code != 0 {
 		return fmt.Errorf("start fails without a fault: %s", unwrapped(started))
 	}
@@ -331,11 +327,6 @@ func (h *simHistory) discardLastRestores(f *failover) {
 			delete(h.backups.copiedBack, t)
 		}
 	}
-}
-
-// meetsHandover reports whether a command has failed because a volume was between two owners. That needs no fault.
-func meetsHandover(r commandResult) bool {
-	return r.code != 0 && strings.Contains(unwrapped(r), "no broker is known to serve the volume")
 }
 
 // unwrapped returns the output of a command on one line.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ottla/internal/base/phrase"
+	"ottla/internal/base/timing"
 	"ottla/internal/migrate/survey"
 	"ottla/internal/protocol/migrate"
 	"ottla/internal/storage/catalog"
@@ -74,9 +75,7 @@ func (m *Manager) blockForReaders(ctx context.Context, j *job, p *proposal) erro
 	if !p.isBackup() || len(p.fresh) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
-	defer cancel()
-	here, err := m.o.Volumes.Groups(ctx, p.names)
+	here, err := m.awaitGroups(ctx, p.names)
 	if err != nil {
 		return fmt.Errorf("failed to check whether groups are waiting for the topics: %w", err)
 	}
@@ -98,6 +97,18 @@ func (m *Manager) blockForReaders(ctx context.Context, j *job, p *proposal) erro
 		}
 	}
 	return nil
+}
+
+// awaitGroups is Volumes.Groups with retries, because even a healthy cluster has volumes between two owners.
+func (m *Manager) awaitGroups(ctx context.Context, topics []string) ([]migrate.Group, error) {
+	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
+	defer cancel()
+	for {
+		groups, err := m.o.Volumes.Groups(ctx, topics)
+		if err == nil || !timing.Sleep(ctx, attemptInterval) {
+			return groups, err
+		}
+	}
 }
 
 // adviseRestore is the part of advise for a restore.

@@ -2,6 +2,7 @@ package manager
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -158,5 +159,20 @@ func TestRestoreWaitsForSubscribedGroup(t *testing.T) {
 		r := f.request(migrate.Start, "mail")
 		r.Groups = []string{"g"}
 		f.succeed(r, time.Minute)
+	})
+}
+
+func TestRestoreWaitsForHandover(t *testing.T) {
+	runRestore(t, func(f *fixture) {
+		served := time.Now().Add(5 * time.Second)
+		f.with(func() {
+			f.onCall = func(string) error {
+				if time.Now().Before(served) {
+					return errors.New("no broker is known to serve the volume")
+				}
+				return nil
+			}
+		})
+		f.succeed(f.request(migrate.Start, "mail"), time.Minute)
 	})
 }
