@@ -54,10 +54,13 @@ func TestSearch(t *testing.T) {
 	running.Wait()
 	t.Logf("how many histories each pair of features met in:\n%v", s.pairs)
 	// A restricted search excludes pairs, and one that has given up has not had the time to reach them.
-	if !restricted && len(s.failures) < searchFailuresMax {
-		if err := s.pairs.check(); err != nil {
-			t.Error(err)
-		}
+	if restricted || len(s.failures) >= searchFailuresMax {
+		t.Log("the pairs are not checked, because the search was restricted or has given up")
+	} else if err := s.pairs.check(); err != nil {
+		t.Error(err)
+	}
+	if s.passed == 0 {
+		t.Error("no history has passed")
 	}
 	for _, verdict := range s.failures {
 		t.Log(verdict)

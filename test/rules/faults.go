@@ -91,15 +91,14 @@ func (f fault) check(run func(off string, first, count int) (string, error)) (fa
 		if last.seed < first {
 			return last, fmt.Errorf("the test fails outside a history: %w", err)
 		}
-		if !slices.Contains(f.rules, last.rule) {
-			others = append(others, last.verdict)
-			first = last.seed + 1
-			continue
-		}
 		if output, err := run("", last.seed, 1); err != nil {
 			return parseFailure(output), fmt.Errorf("seed %d also fails without the fault: %w", last.seed, err)
 		}
-		return last, nil
+		if slices.Contains(f.rules, last.rule) {
+			return last, nil
+		}
+		others = append(others, last.verdict)
+		first = last.seed + 1
 	}
 	missed := fmt.Sprintf("no seed below %d breaks one of the rules %v", seedsMax, f.rules)
 	return last, errors.New(strings.Join(append([]string{missed}, others...), "\n\t"))

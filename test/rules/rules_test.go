@@ -73,6 +73,7 @@ func TestFaultCheck(t *testing.T) {
 		{failures{299: 1}, nil, "seed 299 breaks rule 1, text"},
 		{failures{3: 0, 4: 6, 300: 1}, nil, "no seed below 300"},
 		{failures{7: 1}, failures{7: 6}, "seed 7 also fails without the fault"},
+		{failures{3: 0, 7: 1}, failures{3: 0}, "seed 3 also fails without the fault"},
 	} {
 		failure, err := fault{name: "x", rules: []int{1, 2}}.check(func(off string, first, count int) (string, error) {
 			failing, output := map[string]failures{"x": c.with, "": c.without}[off], ""
