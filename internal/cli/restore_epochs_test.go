@@ -3,6 +3,7 @@ package cli
 import (
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -30,7 +31,7 @@ func TestTopicFromLaterBackupAcceptsTransactions(t *testing.T) {
 		s.must(err)
 		return id
 	}
-	earlier, later := disk.NewMem(), disk.NewMem()
+	earlier, later := s.fs, disk.NewMem()
 	address, stop := s.serveSingle(later)
 	s.run("topic create a --partitions 4 -b "+address, 0)
 	commit(address)
@@ -50,8 +51,33 @@ func TestTopicFromLaterBackupAcceptsTransactions(t *testing.T) {
 	defer stop()
 	s.run("migrate start --topics a --from "+source+" -b "+address, 0)
 	s.run("migrate finish --topics a -b "+address, 0)
+	s.run("dump data/"+node.RestoredIDsName, 0)
 	first := commit(address)
 	if second := commit(address); second != first {
 		t.Errorf("the second instance after the restore has the producer id %d, want %d", second, first)
 	}
+}
+
+// The later backup has the end of a transaction that is still open in the restored cluster.
+func TestTopicFromLaterBackupIsNoLoss(t *testing.T) {
+	t.Parallel()
+	s := newTestStore(t, disk.NewMem())
+	source, stopSource := s.serve()
+	defer stopSource()
+	s.run("topic create a --partitions 4 -b "+source, 0)
+	open := s.client(source, kgo.TransactionalID("billing"), kgo.TransactionTimeout(15*time.Minute))
+	s.must(open.BeginTransaction())
+	s.must(produceToAll(t.Context(), open, "record"))
+	s.run("cluster export backup", 0)
+	s.must(commitToAll(t.Context(), s.client(source, kgo.TransactionalID("billing")), "record"))
+
+	restored := newTestStore(t, s.fs)
+	restored.run("cluster import backup", 0)
+	address, stop := restored.serve()
+	restored.run("topic delete a -b "+address, 0)
+	restored.run("migrate start --topics a --from "+source+" -b "+address, 0)
+	restored.run("migrate finish --topics a -b "+address, 0)
+	stop()
+	restored.split(3, 2)
+	restored.run("cluster check", 0, "2 volumes", " 0 problems")
 }

@@ -20,8 +20,8 @@ import (
 const (
 	// compareCacheBytes limits the cache of each volume that CompareAfterFailover reads.
 	compareCacheBytes = 256 << 20
-	// failoverName is the file that holds a volume's last failover. A marker takes at most 400 bytes of it.
-	failoverName     = ".ottla-failover"
+	// FailoverName is the file that holds a volume's last failover. A marker takes at most 400 bytes of it.
+	FailoverName     = ".ottla-failover"
 	failoverBytesMax = 256 << 20
 )
 
@@ -42,12 +42,12 @@ func (f failover) write(fsys disk.FS, dir string) error {
 	if err != nil {
 		return err
 	}
-	return disk.WriteFileAtomic(fsys, filepath.Join(dir, failoverName), text)
+	return disk.WriteFileAtomic(fsys, filepath.Join(dir, FailoverName), text)
 }
 
 // readFailover returns the zero value if the volume in dir has had none.
 func readFailover(fsys disk.FS, dir string) (last failover, err error) {
-	name := filepath.Join(dir, failoverName)
+	name := filepath.Join(dir, FailoverName)
 	text, err := disk.ReadFile(fsys, name, failoverBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
 		return last, nil

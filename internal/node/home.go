@@ -84,7 +84,7 @@ type home struct {
 	schemas     homeRegistry
 	orphansHeld atomic.Bool // see dropOrphans
 	failedOver  time.Time   // see transactor.Options.PossibleLoss
-	restored    time.Time   // see transactor.Options.Restored
+	restoredIDs int64       // see transactor.Options.RestoredIDs
 
 	recovered recovery
 	users     sync.WaitGroup  // see homeSet
@@ -204,7 +204,7 @@ func (h *home) openState() (err error) {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)
 	}
 	h.directory.clean = h.directory.clean || h.catalog.IsNew()
-	h.restored, err = updateLastRestore(h.fs, h.dir)
+	h.restoredIDs, err = updateRestoredIDs(h.fs, h.dir, h.catalog.ProducerIDEnd())
 	if err != nil {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)
 	}

@@ -2,46 +2,45 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
-	"time"
+	"strconv"
+	"strings"
 
 	"ottla/internal/base/disk"
 	"ottla/internal/storage/catalog"
 )
 
 const (
-	// lastRestoreName is the file that holds the time of a directory's first start after its last restore.
-	lastRestoreName     = ".ottla-last-restore"
-	lastRestoreBytesMax = 4096
+	// RestoredIDsName is the file with the end of the producer ids that a directory had at its last restore.
+	RestoredIDsName     = ".ottla-restored-ids"
+	restoredIDsBytesMax = 4096
 )
 
-// updateLastRestore returns when dir was last restored from a backup, or the zero time. It must precede
-// Catalog.BeginRun, which removes the mark of a restore.
-func updateLastRestore(fsys disk.FS, dir string) (time.Time, error) {
-	name := filepath.Join(dir, lastRestoreName)
+// updateRestoredIDs returns the end of the producer ids that are older than the last restore of dir, or 0 if it has had
+// none. current is their end in the catalog. It must precede Catalog.BeginRun, which removes the mark of a restore.
+func updateRestoredIDs(fsys disk.FS, dir string, current int64) (int64, error) {
+	name := filepath.Join(dir, RestoredIDsName)
+	save := func() error { return disk.WriteFileAtomic(fsys, name, fmt.Appendln(nil, current)) }
 	_, err := fsys.Stat(filepath.Join(dir, catalog.RestoredName))
 	if err == nil {
-		return writeCurrentTime(fsys, name)
+		return current, save()
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		return time.Time{}, err
+		return 0, err
 	}
-	text, err := disk.ReadFile(fsys, name, lastRestoreBytesMax)
+	text, err := disk.ReadFile(fsys, name, restoredIDsBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
-		return time.Time{}, nil
+		return 0, nil
 	}
 	if err != nil {
-		return time.Time{}, err
+		return 0, err
 	}
-	last, err := time.Parse(time.RFC3339Nano, string(text))
-	if err != nil { // A later time is safe, because it only gives more producers a new id.
-		return writeCurrentTime(fsys, name)
+	digits, whole := strings.CutSuffix(string(text), "\n")
+	end, err := strconv.ParseInt(digits, 10, 64)
+	if err != nil || !whole || end > current { // The current end is safe: it only gives more producers a new id.
+		return current, save()
 	}
-	return last, nil
-}
-
-func writeCurrentTime(fsys disk.FS, name string) (time.Time, error) {
-	now := time.Now().UTC().Truncate(time.Millisecond) // like the times of transactions
-	return now, disk.WriteFileAtomic(fsys, name, []byte(now.Format(time.RFC3339Nano)))
+	return end, nil
 }

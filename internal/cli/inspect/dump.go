@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"ottla/internal/base/disk"
@@ -17,6 +18,12 @@ import (
 	"ottla/internal/storage/logfile"
 	"ottla/internal/storage/producer"
 )
+
+// textFiles are printed as they are.
+var textFiles = []string{
+	"meta.properties", catalog.EndName, catalog.RestoredName,
+	node.CleanMarker, node.DefaultsName, node.FailoverName, node.LossName, node.RestoredIDsName,
+}
 
 const (
 	// textBytesMax limits the size of the text files that Dump reads.
@@ -45,7 +52,7 @@ func Dump(fsys disk.FS, name string, w io.Writer) (running bool, err error) {
 			name, node.ProducersDir, node.GroupsDir)
 	case base == catalog.LogName:
 		err = catalog.Dump(fsys, name, w)
-	case base == node.CleanMarker || base == catalog.EndName || base == node.DefaultsName || base == "meta.properties":
+	case slices.Contains(textFiles, base):
 		var content []byte
 		if content, err = disk.ReadFile(fsys, name, textBytesMax); err == nil {
 			_, err = w.Write(content)

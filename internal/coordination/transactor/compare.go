@@ -183,7 +183,12 @@ func (x Actives) Compare(
 		if err != nil {
 			return nil, nil, err
 		}
-		if !e.Txn.Open && e.Txn.Marked {
+		// A copied transaction proves no loss, because it may be from a later backup than the coordinator's.
+		copied, err := p.WasImported(ctx, e.Txn.First)
+		if err != nil {
+			return nil, nil, err
+		}
+		if !e.Txn.Open && e.Txn.Marked && !copied {
 			d := Difference{Place: place, number: p.Num()}
 			d.ID, d.Epoch, d.MarkedMillis = a.txn.ProducerID, e.Epoch, e.Txn.Timestamp
 			all = a.appendIfDifferent(all, d)

@@ -59,23 +59,23 @@ func (c *Coordinator) initOnce(
 }
 
 // afterInit is like txn.Init. A new instance gets a new producer id if partitions may know later epochs of the old one.
-// A running instance needs none, because its epoch is accepted only if no later one was lost.
+// A running instance needs none: if its epoch is accepted although a later one was lost, another has replaced it.
 func (c *Coordinator) afterInit(t *txn.Txn, who txn.Producer, timeoutMillis int32) (*txn.Txn, error) {
 	betweenTransactions := t != nil && t.State != txn.Ongoing && !t.Decided()
-	if who.ID < 0 && betweenTransactions && c.mayLackEpochs(t) {
+	if who.ID < 0 && betweenTransactions && (t.ProducerID < c.o.RestoredIDs || c.mayLackEpochs(t)) {
 		t = nil
 	}
 	return txn.Init(t, who, timeoutMillis, time.Now().UnixMilli(), c.o.NewID)
 }
 
-// mayLackEpochs reports whether no producer has confirmed the epoch of t since the volume was restored, or may have
-// lost commits. The end of a transaction does not count, because the coordinator also ends them by itself.
+// mayLackEpochs reports whether no producer has confirmed the epoch of t since the volume may have lost commits. The
+// end of a transaction does not count, because the coordinator also ends them by itself.
 func (c *Coordinator) mayLackEpochs(t *txn.Txn) bool {
-	confirmed := time.UnixMilli(t.StartMillis)
+	confirmed := t.StartMillis
 	if t.State == txn.Empty {
-		confirmed = time.UnixMilli(t.UpdateMillis)
+		confirmed = t.UpdateMillis
 	}
-	return confirmed.Before(c.o.PossibleLoss) || confirmed.Before(c.o.Restored)
+	return time.UnixMilli(confirmed).Before(c.o.PossibleLoss)
 }
 
 // Add handles AddPartitionsToTxn and AddOffsetsToTxn. recorded reports whether the call appended a record, which is

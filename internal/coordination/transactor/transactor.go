@@ -72,7 +72,7 @@ type Config struct {
 	KeepMillis func() int64
 }
 
-// Options configure a Coordinator. All fields except Peers, InOrder, CommitInterval, PossibleLoss, Restored, Sources
+// Options configure a Coordinator. All fields except Peers, InOrder, CommitInterval, PossibleLoss, RestoredIDs, Sources
 // and Logger are required.
 type Options struct {
 	// OnOffline, if set, receives the error that takes the coordinator offline, instead of the log. It must not block.
@@ -97,9 +97,9 @@ type Options struct {
 	CommitInterval func() time.Duration
 	// PossibleLoss is when the volume last continued although it may have lost commits, or the zero time.
 	PossibleLoss time.Time
-	// Restored is when the volume was last restored from a backup, or the zero time. A topic that is then copied back
-	// from a later backup or a standby has epochs that this coordinator has never issued.
-	Restored time.Time
+	// RestoredIDs is the end of the producer ids that the volume had when it was last restored from a backup, or 0. A
+	// topic that is copied back from a later backup or a standby may know higher epochs of them than the coordinator.
+	RestoredIDs int64
 	// Level returns the current level of the feature transaction.version.
 	Level   func() int16
 	Config  Config

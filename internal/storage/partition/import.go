@@ -204,3 +204,9 @@ func (p *Partition) HighestProducerID(ctx context.Context) (int64, error) {
 	}
 	return p.prod.HighestID()
 }
+
+// WasImported reports whether the batch at offset is known to have been copied from another cluster.
+func (p *Partition) WasImported(ctx context.Context, offset int64) (bool, error) {
+	epoch, err := p.EpochAt(ctx, offset)
+	return epoch >= 0 && epoch < p.o.EpochBase, err
+}
