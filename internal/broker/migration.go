@@ -46,7 +46,8 @@ func migrationResponse(req kmsg.Request, result *migrate.Response) kmsg.Response
 
 func (b *Broker) handleMigration(r *wire.Request, content []byte) wire.Reply {
 	if string(content) == migrate.Probe {
-		return wire.Ready(migrationResponse(r.Body, &migrate.Response{Instance: b.home.Instance}))
+		identity := migrate.Response{Instance: b.home.Instance, Run: b.home.Catalog.Run()}
+		return wire.Ready(migrationResponse(r.Body, &identity))
 	}
 	req, err := decodeMigration(content)
 	if err != nil {

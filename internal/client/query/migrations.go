@@ -52,3 +52,12 @@ func (c *Client) CopyStatus(ctx context.Context) ([]migrate.Topic, []migrate.Sta
 	}
 	return r.Topics, r.Standbys, nil
 }
+
+// RunNumber is like migrate.Run, but does not send that request to other brokers than Ottla's; see Copies.
+func (c *Client) RunNumber(ctx context.Context) (int32, error) {
+	isOttla, err := c.probeSources(ctx)
+	if !isOttla {
+		return 0, err
+	}
+	return migrate.Run(ctx, c.raw)
+}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/migrate/survey"
 	"ottla/internal/protocol/migrate"
 	"ottla/internal/storage/catalog"
 )
@@ -22,6 +21,13 @@ import (
 
 // clockLeadMax is by how much the clock of a source may be ahead of this cluster's.
 const clockLeadMax = time.Hour
+
+// restoreTimeMin is less than any restore takes. It leaves room for the restarts of a source that was restored just
+// before a copy started, each of which adds as much to its epochs as a second does.
+const restoreTimeMin = 10 * time.Second
+
+// clockEpochMax returns the highest epoch that a restore can have set so far.
+func clockEpochMax() int64 { return catalog.RunAt(time.Now().Add(clockLeadMax)) }
 
 const restoredWhileIdle = "nothing is copied, because the source was restored, and may have ACLs again that were " +
 	"revoked; compare `ottla acl list` on both clusters, correct the source, and repeat `ottla migrate start` " +
@@ -111,16 +117,20 @@ func (l *link) readLineage(ctx context.Context, running copies) (restored bool, 
 }
 
 // hasRestoredTopic is the check for a source that has none of the copied topics, as after the restore of a backup that
-// is older than all of them. It reports whether another topic has an epoch from the clock of the copies' lifetime.
+// is older than all of them. It reports whether the source has an epoch from the clock of the copies' lifetime.
 func (l *link) hasRestoredTopic(ctx context.Context, running copies) (bool, error) {
 	var lowest int64
 	for _, c := range running {
-		lowest = max(lowest, int64(c.RestoredEpoch(c.Import.EpochBase)), catalog.RunAt(c.Started))
+		lowest = max(lowest, catalog.RunAt(c.Started.Add(restoreTimeMin)))
+		// If the source's topic is itself a copy, its epochs may be beyond any that the clock can give.
+		if epoch := int64(c.RestoredEpoch(c.Import.EpochBase)); epoch <= clockEpochMax() {
+			lowest = max(lowest, epoch)
+		}
 	}
 	return l.hasClockEpoch(ctx, lowest)
 }
 
-// hasClockEpoch reports whether a topic of the source has an epoch from the clock that is at least lowest.
+// hasClockEpoch reports whether the source has an epoch from the clock that is at least lowest.
 func (l *link) hasClockEpoch(ctx context.Context, lowest int64) (bool, error) {
 	probe := *l // The caller may be using l.topics.
 	cluster, err := probe.cluster(ctx)
@@ -128,17 +138,21 @@ func (l *link) hasClockEpoch(ctx context.Context, lowest int64) (bool, error) {
 		return false, err
 	}
 	// The epochs of a topic that was moved or restored there are ahead of the clock. Internal topics are never copied.
+	// A source may have no other topics, so from version 0.7 it also reports its run number.
 	topics, err := query(ctx, l.survey.Epochs, slices.Concat(cluster.Topics, cluster.Internal))
 	if err != nil {
 		return false, err
 	}
-	highest := catalog.RunAt(time.Now().Add(clockLeadMax))
+	isWithin := func(epoch int32) bool { return int64(epoch) >= lowest && int64(epoch) <= clockEpochMax() }
 	for _, t := range topics {
-		if isWithin(t, lowest, highest) {
+		if t.Err == nil && isWithin(t.HighestEpoch) {
 			return true, nil
 		}
 	}
-	return false, nil
+	ctx, cancel := context.WithTimeout(ctx, timeoutFor(0))
+	defer cancel()
+	run, err := l.survey.RunNumber(ctx)
+	return run > 0 && isWithin(run), err
 }
 
 // checkIdle is the follower's check for a standby that has no running copy to stop. The failure makes the list an
@@ -164,10 +178,6 @@ func (m *Manager) checkIdle(ctx context.Context, l *link, all copies) error {
 	defer m.mu.Unlock()
 	m.lists[l.follows] = list
 	return errRestored
-}
-
-func isWithin(t survey.Topic, lowest, highest int64) bool {
-	return t.Err == nil && int64(t.HighestEpoch) >= lowest && int64(t.HighestEpoch) <= highest
 }
 
 // stopRestored stops all copies of a cluster in one step. That includes those whose epochs are unchanged, because the

@@ -31,3 +31,9 @@ func (s *Source) Epochs(ctx context.Context, names []string) (map[string]Topic, 
 	}
 	return out, nil
 }
+
+// RunNumber returns the leader epoch that a new topic of the source would get, or 0 if the source does not report it.
+func (s *Source) RunNumber(ctx context.Context) (int32, error) {
+	run, err := s.query.RunNumber(ctx)
+	return run, Explain(err)
+}

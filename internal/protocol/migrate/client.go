@@ -24,7 +24,7 @@ const Tag = 0x4f4d
 const ClientID = "ottla-migrate"
 
 // Probe is the content of a request that only tests for support. It needs no permission, and its Response has only the
-// Instance.
+// Instance and the Run.
 const Probe = "{}"
 
 const (
@@ -73,6 +73,18 @@ func Instance(ctx context.Context, broker *kgo.Broker) (string, error) {
 		return "", err
 	default:
 		return r.Instance, nil
+	}
+}
+
+// Run returns the Response.Run of a cluster, or 0 if it reports none.
+func Run(ctx context.Context, client *kgo.Client) (int32, error) {
+	switch r, err := (&call{client: client, content: []byte(Probe)}).attempt(ctx); {
+	case errors.Is(err, ErrUnsupported):
+		return 0, nil
+	case err != nil:
+		return 0, err
+	default:
+		return r.Run, nil
 	}
 }
 

@@ -101,6 +101,9 @@ type Response struct {
 	// Instance is set only in the response to Probe. It is a random value that exists only in the memory of the
 	// controller, so unlike the cluster id, no backup has it. Older brokers omit it.
 	Instance string `json:"instance,omitempty"`
+	// Run is set only in the response to Probe. It is the leader epoch that a topic on the controller's volume has
+	// unless it is a copy. Older brokers omit it.
+	Run int32 `json:"run,omitempty"`
 }
 
 // Logins describes how a broker can log in to a source.
