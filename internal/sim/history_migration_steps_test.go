@@ -163,7 +163,8 @@ func (m *move) setStart(s *moveSide) {
 	}
 }
 
-// work lets a member of the share group accept the records of one poll.
+// work lets a member of the share group accept the records of one poll. On the source it continues until none is left,
+// as docs/reference/migration.md demands: finish refuses a group that has finished records after an unfinished one.
 func (m *move) work(s *moveSide) {
 	topic, _, _ := m.partition(s)
 	if topic == "" {
@@ -171,9 +172,13 @@ func (m *move) work(s *moveSide) {
 	}
 	client := s.connect(kgo.ShareGroup(shareGroup), kgo.ConsumeTopics(topic))
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(s.ctx, 7*time.Second)
-	defer cancel()
-	client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckAccept) })
+	for more := true; more; {
+		ctx, cancel := context.WithTimeout(s.ctx, 7*time.Second)
+		fetches := client.PollFetches(ctx)
+		cancel()
+		fetches.EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckAccept) })
+		more = s == m.source && fetches.NumRecords() > 0
+	}
 }
 
 type moveRule = kmsg.CreateACLsRequestCreation
