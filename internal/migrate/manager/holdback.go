@@ -188,24 +188,44 @@ func (m *Manager) releaseOffsets(r reports) {
 		}
 		next := h.newest.obstacle(byName, r)
 		if next.reason == "" {
-			m.releaseLocked(h.newest)
+			m.releaseLocked(h.newest, sources[key], r)
 			delete(m.held, key)
 			continue
 		}
 		h.obstacle = h.oldest.obstacle(byName, r)
 		if h.obstacle.reason == "" {
-			m.releaseLocked(h.oldest)
+			m.releaseLocked(h.oldest, sources[key], r)
 			h.oldest, h.obstacle = h.newest, next
 		}
 	}
 }
 
-func (m *Manager) releaseLocked(s *snapshot) {
+func (m *Manager) releaseLocked(s *snapshot, cs copies, r reports) {
 	for id, offsets := range s.offsets {
 		if t := m.trackers[id]; t != nil && !offsets.read.Before(t.released.read) {
 			t.released = offsets
 		}
 	}
+	for _, c := range cs {
+		t := m.trackers[c.ID]
+		if t == nil {
+			continue
+		}
+		logs := t.withReleasedEnds(r.of(c))
+		t.releasedEnds = make([]int64, len(logs))
+		for i, p := range logs {
+			t.releasedEnds[i] = p.End
+		}
+	}
+}
+
+// withReleasedEnds raises the ends in logs to t.releasedEnds. Another goroutine may have released offsets with newer
+// reports, and an older end would cut such an offset to one that its group has never committed.
+func (t *tracker) withReleasedEnds(logs []migrate.Progress) []migrate.Progress {
+	for i := range min(len(logs), len(t.releasedEnds)) {
+		logs[i].End = max(logs[i].End, t.releasedEnds[i])
+	}
+	return logs
 }
 
 // obstacle returns a lasting obstacle if there is one, and otherwise that of the first topic by name.

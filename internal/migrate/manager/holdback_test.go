@@ -308,3 +308,21 @@ func TestOffsetThatTheCopyHasYetToReachIsNotVerified(t *testing.T) {
 		}
 	}
 }
+
+// A command can release offsets while the follower has older reports, in which the copy ends before those offsets.
+func TestReleasedOffsetIsNotCutByOlderReports(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.commit("g", "mail", 4)
+		f.startStandby("mail")
+		f.pass(twoRounds)
+		cs := f.manager.copies()
+		older := f.manager.poll(f.Context(), cs)
+		f.produce(f.client, 10)
+		f.commit("g", "mail", 15)
+		f.pass(twoRounds)
+		f.equal("15", f.committed()["g mail"])
+		_, err := f.manager.storeOffsets(f.Context(), cs, older)
+		f.must(err)
+		f.equal("15", f.committed()["g mail"])
+	})
+}

@@ -240,7 +240,10 @@ func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offset
 	for _, c := range cs {
 		t := topicOffsets{logs: r.of(c)}
 		t.stored = indexRuns(runs[c.Name], func(o migrate.Offset) migrate.Offset { return o })
-		m.track(c.ID, func(tracked *tracker) { t.latest, t.released = tracked.offsets, tracked.released })
+		m.track(c.ID, func(tracked *tracker) {
+			t.latest, t.released = tracked.offsets, tracked.released
+			t.logs = tracked.withReleasedEnds(t.logs)
+		})
 		if c.Standby {
 			plan.addTopic(c.Name, t.released, t.withoutAwaited(), t.logs)
 			plan.addHeld(c, t, m.holdOf(c.Source))
