@@ -75,7 +75,7 @@ func (l *ledger) mayReach(p ledgerPlace, x *consumed) bool {
 }
 
 func (k *ledgerClient) fetchAll(p ledgerPlace, isolation int8) (*consumed, error) {
-	for x := (&consumed{began: k.l.now()}); ; {
+	for x := (&consumed{began: k.l.now(), epoch: -1}); ; {
 		req := readRequest(p.topic.name, p.index, x.next)
 		req.IsolationLevel = isolation
 		resp, err := k.request(p.route(), req)
@@ -114,6 +114,10 @@ func (x *consumed) take(p *kmsg.FetchResponseTopicPartition) error {
 			return err
 		}
 		h := b.Header()
+		// Only the empty batch that stands for a gap at the start of a copy has no epoch.
+		if h.LeaderEpoch < 0 && h.RecordCount > 0 {
+			return fmt.Errorf("the batch at offset %d has no leader epoch", h.BaseOffset)
+		}
 		if h.LeaderEpoch < x.epoch {
 			return fmt.Errorf("the leader epoch goes back from %d to %d at offset %d", x.epoch, h.LeaderEpoch, h.BaseOffset)
 		}
