@@ -198,7 +198,9 @@ func (h *simHistory) auditOffsetOfCopy(k *ledgerClient, v *ledgerValue, asOf tim
 			inCommit := r.txn == v.writes[i].ledgerChange && r.offset >= 0 && !r.excused && !commit.excused
 			// What the operator has since deleted on the standby is no longer there.
 			expected := r.created.After(h.standby.began) && !claims.row(r.place.topic.name).State.Ended()
-			return !expected || !(inCommit || r.heldAt(commit.sent))
+			// An offset does not wait for a topic that the primary has deleted, even if it is restored later.
+			wasDeleted := commit.sent.Before(h.backups.copiedBack[r.place.topic])
+			return !expected || wasDeleted || !(inCommit || r.heldAt(commit.sent))
 		})
 	}
 	h.mu.Unlock()
