@@ -28,6 +28,8 @@ const holdMax = 30 * time.Second
 type goal struct {
 	id   string  // of the source's topic; empty if it has none
 	ends []int64 // by partition
+	// sourceEnds also has the ends of empty partitions, for which nothing waits.
+	sourceEnds []int64
 }
 
 // snapshot is the offsets that were known at one time, for all topics of a standby. It shares the trackers' maps.
@@ -63,6 +65,11 @@ func (m *Manager) holdOffsets(ctx context.Context, l *link, key string) {
 	s.taken = time.Now()
 	m.mu.Unlock()
 	s.goals, s.err = m.readGoals(ctx, l, cs)
+	for _, c := range cs {
+		offsets := s.offsets[c.ID]
+		offsets.ends = s.goals[c.Name].sourceEnds
+		s.offsets[c.ID] = offsets
+	}
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -107,6 +114,7 @@ func (m *Manager) readGoals(ctx context.Context, l *link, cs copies) (map[string
 			if e.Err != nil {
 				return nil, fmt.Errorf("%s-%d: %w", name, i, e.Err)
 			}
+			g.sourceEnds = append(g.sourceEnds, e.End)
 			if e.End > e.Start { // An empty partition has nothing to wait for.
 				g.ends[i] = e.End
 			}
@@ -188,44 +196,24 @@ func (m *Manager) releaseOffsets(r reports) {
 		}
 		next := h.newest.obstacle(byName, r)
 		if next.reason == "" {
-			m.releaseLocked(h.newest, sources[key], r)
+			m.releaseLocked(h.newest)
 			delete(m.held, key)
 			continue
 		}
 		h.obstacle = h.oldest.obstacle(byName, r)
 		if h.obstacle.reason == "" {
-			m.releaseLocked(h.oldest, sources[key], r)
+			m.releaseLocked(h.oldest)
 			h.oldest, h.obstacle = h.newest, next
 		}
 	}
 }
 
-func (m *Manager) releaseLocked(s *snapshot, cs copies, r reports) {
+func (m *Manager) releaseLocked(s *snapshot) {
 	for id, offsets := range s.offsets {
 		if t := m.trackers[id]; t != nil && !offsets.read.Before(t.released.read) {
 			t.released = offsets
 		}
 	}
-	for _, c := range cs {
-		t := m.trackers[c.ID]
-		if t == nil {
-			continue
-		}
-		logs := t.withReleasedEnds(r.of(c))
-		t.releasedEnds = make([]int64, len(logs))
-		for i, p := range logs {
-			t.releasedEnds[i] = p.End
-		}
-	}
-}
-
-// withReleasedEnds raises the ends in logs to t.releasedEnds. Another goroutine may have released offsets with newer
-// reports, and an older end would cut such an offset to one that its group has never committed.
-func (t *tracker) withReleasedEnds(logs []migrate.Progress) []migrate.Progress {
-	for i := range min(len(logs), len(t.releasedEnds)) {
-		logs[i].End = max(logs[i].End, t.releasedEnds[i])
-	}
-	return logs
 }
 
 // obstacle returns a lasting obstacle if there is one, and otherwise that of the first topic by name.

@@ -326,3 +326,22 @@ func TestReleasedOffsetIsNotCutByOlderReports(t *testing.T) {
 		f.equal("15", f.committed()["g mail"])
 	})
 }
+
+// Offsets do not wait for records that the source has deleted, so they can be released before the copy's end has moved.
+func TestReleasedOffsetWaitsForEndOfCopy(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.commit("g", "mail", 4)
+		f.startStandby("mail")
+		f.pass(twoRounds)
+		f.with(func() {
+			f.onReport = func(_ string, p *migrate.Progress) { p.End, p.SourceStart = min(p.End, 10), p.SourceEnd }
+		})
+		f.produce(f.client, 10)
+		f.commit("g", "mail", 15)
+		f.pass(twoRounds)
+		f.equal("4 true", f.committed()["g mail"], f.verdict().asOf["g"].IsZero())
+		f.with(func() { f.onReport = nil })
+		f.pass(twoRounds)
+		f.equal("15", f.committed()["g mail"])
+	})
+}

@@ -46,6 +46,9 @@ type sourceOffsets struct {
 	// complete is set after a read has seen all groups. From then on, the source is known to lack what values lacks.
 	complete bool
 	verified time.Time // the start of the last such read
+	// ends has the source's ends after the read, by partition. It is set only while the offsets of a running standby
+	// can wait for the copy to reach them.
+	ends []int64
 }
 
 // sourceOffset may be above the end of the copy.
@@ -240,10 +243,10 @@ func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offset
 	for _, c := range cs {
 		t := topicOffsets{logs: r.of(c)}
 		t.stored = indexRuns(runs[c.Name], func(o migrate.Offset) migrate.Offset { return o })
-		m.track(c.ID, func(tracked *tracker) {
-			t.latest, t.released = tracked.offsets, tracked.released
-			t.logs = tracked.withReleasedEnds(t.logs)
-		})
+		m.track(c.ID, func(tracked *tracker) { t.latest, t.released = tracked.offsets, tracked.released })
+		if c.State != migrate.Copying {
+			t.released.ends = nil
+		}
 		if c.Standby {
 			plan.addTopic(c.Name, t.released, t.withoutAwaited(), t.logs)
 			plan.addHeld(c, t, m.holdOf(c.Source))
@@ -265,6 +268,14 @@ func (plan offsetsPlan) addTopic(
 		g.onSource = true
 		if key.index >= len(logs) || !logs[key.index].Loaded || logs[key.index].Diverged {
 			g.unknown = true
+			continue
+		}
+		// The reports may be older than the release of this offset, or the copy has yet to skip deleted records. Its
+		// end would be an offset that the group has never committed.
+		isOnSource := key.index < len(source.ends) && s.offset <= source.ends[key.index]
+		if isOnSource && s.offset > logs[key.index].End {
+			g.behind = true
+			g.held = cmp.Or(g.held, obstacle{reason: "the copy of topic " + topic + " has not reached them"})
 			continue
 		}
 		want := migrate.Offset{Topic: topic, Partition: int32(key.index), Offset: s.offset, Metadata: s.metadata}

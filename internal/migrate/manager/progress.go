@@ -113,8 +113,6 @@ type tracker struct {
 
 	offsets  sourceOffsets
 	released sourceOffsets // the older ones that a standby may store; see holdback.go
-	// releasedEnds has the ends that the partitions of the copy had reached when those offsets were released.
-	releasedEnds []int64
 
 	logEnd     int64 // the sum of the source's log ends, as of logEndRead
 	logEndRead time.Time
