@@ -18,6 +18,8 @@ const (
 	lagMax, lagRowsMax = 30 * time.Second, 64
 	// newTopicsMax limits the topics that createNewTopic adds.
 	newTopicsMax = 6
+	// newTopicPrefix starts their names.
+	newTopicPrefix = "project"
 )
 
 // successor is the server that takes the place of a dead primary.
@@ -117,7 +119,7 @@ func (h *simHistory) createNewTopic(rng *rand.Rand) bool {
 		return false
 	}
 	h.databases.newTopics++
-	t := &ledgerTopic{name: fmt.Sprint("project", h.databases.newTopics), partitions: 1 + rng.Int32N(3)}
+	t := &ledgerTopic{name: fmt.Sprint(newTopicPrefix, h.databases.newTopics), partitions: 1 + rng.Int32N(3)}
 	h.topics = append(h.topics, t)
 	change := h.createTopic(t)
 	h.decide(change, h.ottla("topic", "create", t.name, "--partitions", fmt.Sprint(t.partitions)).fate())

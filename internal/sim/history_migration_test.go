@@ -265,8 +265,9 @@ func (m *move) migrate(args ...string) (result migrate.Response) {
 	return result
 }
 
+// pattern also matches the topics that may be created during the move. Otherwise finish would only warn that they stay.
 func (m *move) pattern() string {
-	names := []string{movePrefix + ".*", "_schemas"}
+	names := []string{movePrefix + ".*", newTopicPrefix + ".*", "_schemas"}
 	for _, t := range m.topics {
 		if !strings.HasPrefix(t.name, movePrefix) {
 			names = append(names, regexp.QuoteMeta(t.name))
