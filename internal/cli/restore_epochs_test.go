@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -17,6 +18,16 @@ func (s *testStore) serveSingle(fsys disk.FS) (address string, stop func()) {
 	n, err := node.Start(s.t.Context(), node.Options{Config: s.config("listeners=127.0.0.1:0"), FS: fsys})
 	s.must(err)
 	return n.Addr(), sync.OnceFunc(func() { s.must(n.Stop(s.t.Context())) })
+}
+
+func TestDumpPrintsLargeRestoreMark(t *testing.T) {
+	t.Parallel()
+	s := newTestStore(t, disk.NewMem())
+	text := strings.Repeat("orders-0/00000000000000000000.log\n", 50_000)
+	s.must(disk.WriteFileAtomic(s.fs, catalog.RestoredName, []byte(text)))
+	if got := s.run("dump "+catalog.RestoredName, 0); got != text {
+		t.Errorf("dump printed %d bytes, want the file's %d", len(got), len(text))
+	}
 }
 
 // A topic from a later backup knows higher epochs of a producer than the restored coordinator does.

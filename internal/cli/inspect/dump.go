@@ -25,12 +25,8 @@ var textFiles = []string{
 	node.CleanMarker, node.DefaultsName, node.FailoverName, node.LossName, node.RestoredIDsName,
 }
 
-const (
-	// textBytesMax limits the size of the text files that Dump reads.
-	textBytesMax = 1 << 20
-	// groupBatchBytesMax is the size of the largest batch whose records Dump decodes.
-	groupBatchBytesMax = 64 << 20
-)
+// groupBatchBytesMax is the size of the largest batch whose records Dump decodes.
+const groupBatchBytesMax = 64 << 20
 
 // Dump prints a file or a cold store of a data directory, one line per entry. The boolean result is true if a broker is
 // using the directory. In that case the newest records may be missing, and the end of a file may look corrupt. A cold
@@ -53,10 +49,7 @@ func Dump(fsys disk.FS, name string, w io.Writer) (running bool, err error) {
 	case base == catalog.LogName:
 		err = catalog.Dump(fsys, name, w)
 	case slices.Contains(textFiles, base):
-		var content []byte
-		if content, err = disk.ReadFile(fsys, name, textBytesMax); err == nil {
-			_, err = w.Write(content)
-		}
+		err = dumpText(fsys, name, w)
 	default:
 		err = logcheck.Dump(fsys, name, w)
 		if text := recordTextOf(name); err == nil && text != nil {
@@ -83,6 +76,21 @@ func brokerRuns(fsys disk.FS, name string) bool {
 		return errors.Is(err, disk.ErrLocked)
 	}
 	return false
+}
+
+// dumpText prints a file of any size. The mark of a restore can list every file of an export.
+func dumpText(fsys disk.FS, name string, w io.Writer) error {
+	f, err := fsys.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(w, io.NewSectionReader(f, 0, size))
+	return err
 }
 
 // dumpStore prints the checkpoint and the entries of every partition.
