@@ -146,7 +146,26 @@ func (c *cluster) injectIntoOwner() error {
 	}
 	c.victim = c.leaders[0]
 	c.view = view{controller: c.victim, leaders: c.leaders}
-	return c.inject(c.nextFault(false))
+	f := c.nextFault(false)
+	// At level 2, a broker exits if the database fails while it starts, and the last fault may have restarted one.
+	if f.needsLog && !c.switches() {
+		if err := c.awaitStarted(); err != nil {
+			return err
+		}
+	}
+	return c.inject(f)
+}
+
+// awaitStarted waits until each broker serves metadata.
+func (c *cluster) awaitStarted() error {
+	return Retry(context.Background(), c.Settle, func(ctx context.Context) error {
+		for b, seed := range c.direct.SeedBrokers() {
+			if _, err := c.viewOf(ctx, seed); err != nil {
+				return fmt.Errorf("%s: %w", brokerName(b), err)
+			}
+		}
+		return nil
+	})
 }
 
 // inject injects a fault, and returns when it has ended and clients can write again. At level 3, the volumes must then
