@@ -31,8 +31,8 @@ const (
 	datedBlur = 0.08
 	// blurredShare is the share of a leak's last two weeks from which long inferred steps hide its rhythm.
 	blurredShare = 0.2
-	// A leak has stopped once it has been silent for silenceFactor times its longest pause.
-	silenceFactor = 2
+	// SilenceFactor times its longest pause is the time for which a leak must be silent to count as stopped.
+	SilenceFactor = 2
 	// A pause of at least nightMin may be a night, so that the next one may include a weekend.
 	nightMin   = 6 * hour
 	weekend    = 2 * day
@@ -207,7 +207,7 @@ func (s *Shape) findPauses(steps []step, bursts []burst, watched float64) {
 	}
 	pause, longest = max(pause, r.period-r.length), max(longest, r.length)
 	// One pause may be an outage. A leak that has outlasted all its bursts has become steady.
-	repeats := len(bursts) > 2 && paused >= pausedShareMin*age && latest.to-latest.from <= silenceFactor*longest+pause
+	repeats := len(bursts) > 2 && paused >= pausedShareMin*age && latest.to-latest.from <= SilenceFactor*longest+pause
 	if r.period == 0 && !s.Blurred { // The leak may have a rhythm, and only slow down between its bursts.
 		most, how := rhythmOf(above(steps, trickleShare*usualRate(steps)), steps)
 		if most.period > 0 && most.period < week {
@@ -218,7 +218,7 @@ func (s *Shape) findPauses(steps []step, bursts []burst, watched float64) {
 	if s.runs != nil {
 		s.Rhythm = rhythmOfRuns(s.runs)
 	}
-	s.Pause, s.Patience, s.Bursts = duration(pause), duration(silenceFactor*pause), repeats || s.Rhythm.Period > 0
+	s.Pause, s.Patience, s.Bursts = duration(pause), duration(SilenceFactor*pause), repeats || s.Rhythm.Period > 0
 	if pause >= nightMin && pause < weekend && latest.to-watched < week {
 		s.Patience += duration(weekend)
 	}

@@ -76,6 +76,22 @@ func TestALeakInWaves(t *testing.T) {
 	}
 }
 
+// A throttle and a block interrupt a young leak, and then it is repaired. Its newest records look like waves.
+func TestAnInterruptedLeakStops(t *testing.T) {
+	for quiet, stopped := range map[time.Duration]bool{10 * time.Second: false, 3 * time.Minute: true} {
+		h := newHistory(1, 3)
+		h.topic("mail", 6)
+		h.run(slices.DeleteFunc(h.leak("mail", 30, ago(quiet+10*time.Minute), 1, 1), func(e event) bool {
+			left := ago(quiet).Sub(e.at).Seconds()
+			return left < 0 || (left > 10 && left < 40) || (left > 50 && left < 80)
+		}))
+		v := Diagnose(h.smallHeaps())
+		if pace := v.Suspects[0].Pace; (pace.Activity == Stopped) != stopped {
+			t.Errorf("after a silence of %v, the pace is %+v; want stopped to be %t", quiet, pace, stopped)
+		}
+	}
+}
+
 // A frozen broker can block all writes. That does not mean that the leak has stopped.
 func TestAFrozenBrokerStopsNoLeak(t *testing.T) {
 	s := leakUntil(ago(5*time.Second), "exports")

@@ -108,6 +108,10 @@ func (f *topicFacts) observe(intact bool) {
 	usual, patience := weight*s.Active, time.Duration(0)
 	if s.Bursts {
 		usual, patience = weight*s.Mean, s.Patience
+		// Tails of a few minutes always look like one run of a weekly job. Only the history can show such a schedule.
+		if s.Age() < youngAge {
+			patience = curve.SilenceFactor * s.Pause
+		}
 	}
 	waves := s.Bursts && s.Pause >= watched/2
 	quiet := window{time.UnixMilli(f.lastBirth), time.UnixMilli(f.at), 0}

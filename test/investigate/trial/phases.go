@@ -32,6 +32,8 @@ type session struct {
 	logs     []string // the --logs flag for ottla investigate, once a request log exists
 	before   string   // the file of the earlier scan that --verify-fix compares with
 	failures []string // errors from applying remedies; they are printed with the results of the next scan
+
+	blockedFor time.Duration // the longest time for which a topic was blocked
 }
 
 func (t *trial) run(ctx context.Context) error {
@@ -195,12 +197,14 @@ func (s *session) treat(ctx context.Context) error {
 func (s *session) block(ctx context.Context) error {
 	for _, r := range s.remedies(ctx, s.last(), mailTopic, func(r remedy) bool { return r.ID == "R2-refuse" }) {
 		for _, topic := range []string{mailTopic, invoicesTopic} {
+			began := time.Now()
 			s.paste(ctx, strings.ReplaceAll(r.Command+"\n"+r.Check, mailTopic, topic))
 			err := s.scan(ctx, topic+" blocked", func(p *phase) { p.Invoices.Blocked = topic == invoicesTopic })
 			if err != nil {
 				return err
 			}
 			s.paste(ctx, strings.ReplaceAll(r.Undo, mailTopic, topic))
+			s.blockedFor = max(s.blockedFor, time.Since(began))
 		}
 	}
 	return nil
@@ -212,13 +216,17 @@ func (s *session) repair(ctx context.Context) error {
 	for _, step := range []struct {
 		name                     string
 		mailer, invoicer, reader mode
+		repairsTopic             bool
 	}{
-		{"only ids leak", repaired, leaking, repaired},
-		{"only groups leak", repaired, repaired, leaking},
-		{"all repaired", repaired, repaired, repaired},
-		{"all stopped", off, off, off},
+		{"only ids leak", repaired, leaking, repaired, true},
+		{"only groups leak", repaired, repaired, leaking, true},
+		{"all repaired", repaired, repaired, repaired, false},
+		{"all stopped", off, off, off, false},
 	} {
 		s.load.set(step.mailer, step.invoicer, step.reader)
+		if step.repairsTopic { // A leak counts as stopped only after twice its longest pause, and the block was one.
+			pause(ctx, 2*s.blockedFor-settle)
+		}
 		if err := s.scan(ctx, step.name); err != nil {
 			return err
 		}
