@@ -117,23 +117,25 @@ type volumeProbes struct {
 
 func (h *home) newProber() lag.Prober {
 	var failed sync.Map // the volumes that have not responded
-	return func(ctx context.Context, queries []lag.Query) {
+	return func(ctx context.Context, queries []lag.Query) (calls int) {
 		if h.share.Modulus <= 1 {
 			lag.Respond(ctx, localPartitions{h}, queries)
-			return
+			return 1
 		}
-		var calls sync.WaitGroup
+		var running sync.WaitGroup
 		for volume, v := range h.splitProbes(queries) {
 			if _, skip := failed.Load(volume); skip {
 				continue
 			}
-			calls.Go(func() {
+			calls++
+			running.Go(func() {
 				if !v.send(ctx, h) {
 					failed.Store(volume, true)
 				}
 			})
 		}
-		calls.Wait()
+		running.Wait()
+		return calls
 	}
 }
 

@@ -16,6 +16,9 @@ const (
 	passInterval = 5 * time.Second
 	// slowPassInterval is the longest time between two passes, unless that would exceed busyPassShare.
 	slowPassInterval = 30 * time.Second
+	// callPause is the time between two passes for each call that a pass makes, up to slowPassInterval. Each home may
+	// call every other, so at a fixed interval the calls would grow with the square of the volumes.
+	callPause = 400 * time.Millisecond
 	// snapshotGrace is how long a snapshot is exported after the next one was due. Old figures are worse than none.
 	snapshotGrace = time.Minute
 	// chunkProbes is the number of probes after which a pass sends them, which bounds its memory.
@@ -30,6 +33,7 @@ type pass struct {
 	// probes counts those in chunk.
 	probes int
 	work   time.Duration
+	calls  int
 	// unstored counts the admitted groups that have neither members nor positions, and so are not in the census.
 	unstored int
 
@@ -74,7 +78,7 @@ func (t *Tracker) runPass(ctx context.Context, now time.Time) {
 	t.mu.Unlock()
 	t.counters, t.refused = p.counters, refused.carried()
 
-	t.nextPass = time.Now().Add(passPause(work))
+	t.nextPass = time.Now().Add(passPause(work, p.calls))
 	snapshot, expires := p.snapshot, t.nextPass.Add(snapshotGrace)
 	idleWatched := total.groups - used[hasMembers].groups - p.unstored
 	snapshot.Omitted = len(withMembers) - used[hasMembers].groups + max(t.census.idle-idleWatched, 0)
@@ -83,9 +87,11 @@ func (t *Tracker) runPass(ctx context.Context, now time.Time) {
 	t.o.Metrics.Set(&snapshot)
 }
 
-// passPause returns the time until the next pass, from the work of one pass of each of the broker's trackers.
-func passPause(work time.Duration) time.Duration {
-	return max(passInterval, min(work*passShare, slowPassInterval), work*busyPassShare)
+// passPause returns the time until the next pass, from the work of one pass of each of the broker's trackers, and
+// from the calls of this tracker's pass.
+func passPause(work time.Duration, calls int) time.Duration {
+	wanted := max(passInterval, work*passShare, time.Duration(calls)*callPause)
+	return max(min(wanted, slowPassInterval), work*busyPassShare)
 }
 
 // candidates returns the groups that a pass tries, each once, in order.
@@ -150,7 +156,7 @@ func (p *pass) flush(ctx context.Context) {
 	for _, m := range p.chunk {
 		queries = append(queries, m.queries...)
 	}
-	p.probe(ctx, queries)
+	p.calls += p.probe(ctx, queries)
 	for _, q := range queries {
 		for i := range q.Probes {
 			if q.Probes[i].Searched {

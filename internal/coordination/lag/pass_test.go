@@ -17,6 +17,7 @@ type wideHome struct {
 	fakeHome
 	partitions map[string]int // in each topic of a group
 	topics     map[string]int // 1 if absent
+	volumes    int            // over which the partitions are spread
 	passes     atomic.Int64
 }
 
@@ -38,12 +39,13 @@ func (h *wideHome) start(t *testing.T, pool *Pool, m *metrics.Metrics, moving bo
 	}
 	newProber := func() Prober {
 		h.passes.Add(1)
-		return func(_ context.Context, queries []Query) {
+		return func(_ context.Context, queries []Query) int {
 			for _, q := range queries {
 				for i := range q.Probes {
 					q.Probes[i].Searched = moving
 				}
 			}
+			return h.volumes
 		}
 	}
 	own, release := m.ForHome()
@@ -70,6 +72,19 @@ func TestMovingGroupsStayFresh(t *testing.T) {
 			t.Errorf("%d passes in 100 s, want 4", n)
 		}
 	})
+}
+
+func TestManyVolumesAreProbedLessOften(t *testing.T) {
+	for volumes, want := range map[int]int64{12: 13, 48: 4, 256: 3} {
+		synctest.Test(t, func(t *testing.T) {
+			h := &wideHome{partitions: map[string]int{"a": volumes}, volumes: volumes}
+			h.start(t, NewPool(1000), metrics.New(), false)
+			elapse(time.Minute)
+			if n := h.passes.Load(); n != want {
+				t.Errorf("%d volumes: %d passes in a minute, want %d", volumes, n, want)
+			}
+		})
+	}
 }
 
 func TestRefusedGroupsDoNotDelayOthers(t *testing.T) {

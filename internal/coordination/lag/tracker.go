@@ -48,8 +48,9 @@ type Groups interface {
 	EachStored(ctx context.Context, offset func(*coordinator.StoredOffset), share func(string, int64)) (int, error)
 }
 
-// Prober has the home of each partition call Respond. Probes remain Unavailable if that fails.
-type Prober func(ctx context.Context, queries []Query)
+// Prober has the home of each partition call Respond. Probes remain Unavailable if that fails. It returns the number of
+// homes that it has called.
+type Prober func(ctx context.Context, queries []Query) (calls int)
 
 // Options configure a Tracker. All fields are required.
 type Options struct {

@@ -45,10 +45,11 @@ var topicID = [16]byte{1}
 func startHome(t *testing.T, pool *Pool, m *metrics.Metrics, groups map[string]fakeGroup) *fakeHome {
 	h := &fakeHome{groups: groups}
 	own, release := m.ForHome()
-	probe := func(_ context.Context, queries []Query) {
+	probe := func(_ context.Context, queries []Query) int {
 		for _, q := range queries {
 			q.Probes[0] = unread(q.Probes[0].Position, 100+h.grown.Load(), 0)
 		}
+		return 1
 	}
 	isOwner := func() bool { return !h.lost }
 	h.Tracker = New(Options{Groups: h, NewProber: func() Prober { return probe }, IsOwner: isOwner, Pool: pool, Metrics: own.Lag})
