@@ -179,6 +179,31 @@ func TestLeftoversWithoutATopic(t *testing.T) {
 	}
 }
 
+// The deletion of leaked groups is a remedy that the report suggests. It does not slow the leak.
+func TestDeletedGroupsDoNotLowerTheRate(t *testing.T) {
+	const perSecond, created = 4, 4 * 3600
+	var slots evidence.Slots
+	for i := range created {
+		slots.Add(ago(time.Hour - time.Duration(i)*time.Second/perSecond).UnixMilli())
+	}
+	for _, kept := range []float64{1, 0.6, 0.1} {
+		s := traps["plain"](1)
+		s.Histories = append(s.Histories, evidence.History{
+			Kind: evidence.ConsumerGroups, From: ago(time.Hour).UnixMilli(), To: simulatedNow.UnixMilli(),
+			Complete: true, Samples: slots.Samples(1),
+		})
+		s.Tallies = []evidence.Tally{{
+			Kind: evidence.ConsumerGroups, Count: kept * created, Basis: evidence.Counted,
+			PerSecond: perSecond, Seconds: 20, RateBasis: evidence.Counted,
+		}}
+		all := Diagnose(s).Leftovers
+		l := all[slices.IndexFunc(all, func(l Leftover) bool { return l.Kind == evidence.ConsumerGroups })]
+		if l.PerSecond != perSecond || l.Count != kept*created {
+			t.Errorf("%v groups and %v a second, want %v and %v", l.Count, l.PerSecond, kept*created, perSecond)
+		}
+	}
+}
+
 // A partition that was added later must not determine the start time of a leak.
 func TestAddedPartitionsDoNotDateALeak(t *testing.T) {
 	s := leakUntil(simulatedNow.Add(time.Hour), "exports")

@@ -192,6 +192,8 @@ func (f *findings) traceLeftover(l *Leftover, ofTopics pile) pile {
 		l.Basis != evidence.Counted && t.Older && t.curve.To.Sub(t.curve.From) < l.life/2:
 		l.trend = f.tallied(l.Count, l.PerSecond*float64(order(l.growing)), l.life)
 		return l.trend.pileAt(l.Count, l.life, l.BytesEach)
+	// A measured rate needs no correction. The count may be low only because an operator has deleted the old groups.
+	case l.Basis == evidence.Counted && now.rate > 0 && all.rate == now.rate:
 	case l.Basis == evidence.Counted:
 		part = calibration(min(l.Count, all.count), all.count)
 	case all.count > l.Count || t.Bursts:
