@@ -291,7 +291,9 @@ func (t *treatment) deleteGroups(planned plan) []Remedy {
 		Effect:   effect,
 		Risk:     "A deleted group loses its offsets. The list itself takes heap, so do not request it from a broker that is nearly full.",
 		Command: lines(list+" > groups.txt", comments("Remove the groups that are still needed from groups.txt. Then:"),
-			"xargs -r -d '\\n' -n 500 ottla group delete"+t.connection()+" -- < "+unknown("REVIEWED", "path of the reviewed groups.txt")),
+			// Some groups expire while the list is reviewed.
+			"xargs -r -d '\\n' -n 500 ottla group delete --if-exists"+t.connection()+" -- < "+
+				unknown("REVIEWED", "path of the reviewed groups.txt")),
 		Undo: comments("The offsets cannot be restored."), Check: t.follow(),
 	}}
 }
