@@ -171,7 +171,7 @@ func judgeTopic(p *phase, topics []topic, name string, truth leak) row {
 	if p.Frozen || truth.Blocked {
 		truth.Rate.Low = 0
 	}
-	out.compare("rate", t.Rate, "", truth.Rate, rateSlack)
+	out.compare("rate", t.Rate, "", truth.rateFor(t.Pace), rateSlack)
 	if t.Entries >= 0 {
 		out.compare("count", t.Entries, "", truth.Count, countSlack)
 	}
@@ -204,7 +204,7 @@ func judgeLeftover(p *phase, r *report, kind string, truth leak) row {
 		out.faultIf(!l.Leaks && truth.Count.Low >= restartMax, "the report misses that the leak is running")
 	}
 	out.compare("count", l.Count, l.Basis, truth.Count, countSlack)
-	out.compare("rate", l.Rate, l.RateBasis, truth.Rate, rateSlack)
+	out.compare("rate", l.Rate, l.RateBasis, truth.rateFor(l.Pace), rateSlack)
 	return out
 }
 

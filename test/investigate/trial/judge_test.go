@@ -23,7 +23,7 @@ func TestJudge(t *testing.T) {
 	const day = 86400
 	truth := &phase{
 		Scan: "scan.json.gz", Missing: 3, HeapBytes: 50 << 20,
-		Mail:     leak{Count: span{3000, 3200}, Rate: span{29, 30}, Life: day},
+		Mail:     leak{Count: span{3000, 3200}, Rate: span{29, 30}, Mean: span{17, 18}, Life: day},
 		Invoices: leak{Count: span{600, 600}, Life: day},
 		Groups:   leak{Count: span{400, 430}, Rate: span{4, 4}, Life: 7 * day},
 	}
@@ -43,6 +43,7 @@ func TestJudge(t *testing.T) {
 		{`"running"`, `"stopped"`, "the report misses that the leak is running"},
 		{`"stopped"`, `"running"`, "the leak has stopped, but is reported as running"},
 		{`"births_per_second": 30`, `"births_per_second": 15`, "the rate is 29 to 30, not 15"},
+		{`"running"`, `"running", "mean": true`, "the rate is 17 to 18, not 30"},
 		{`"count": 400`, `"count": 40`, "the count is 400 to 430, not 40"},
 		{`"minor": true`, `"minor": false`, "nightly-exports is healthy, but is reported as leaking"},
 		{`producer.id.expiration.ms=600000`, `max.message.bytes=78`, "R1 loses records, and was not requested"},

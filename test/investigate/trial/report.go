@@ -41,11 +41,16 @@ type topic struct {
 	Minor, Transactional bool
 	Rate                 float64 `json:"births_per_second"`
 	Entries              float64 `json:"live_entries"` // -1 if unknown
-	Pace                 struct{ Activity string }
+	Pace                 pace
 	Onset                struct {
 		Known bool
 		At    time.Time
 	}
+}
+
+type pace struct {
+	Activity string
+	Mean     bool
 }
 
 type leftover struct {
@@ -54,6 +59,7 @@ type leftover struct {
 	Rate        float64 `json:"per_second"`
 	RateBasis   string  `json:"rate_basis"`
 	Leaks       bool
+	Pace        pace
 }
 
 func (r *report) status(horseman string) string {

@@ -47,6 +47,7 @@ func (p *phase) replayArguments() []string {
 type leak struct {
 	Count span
 	Rate  span      // new entries, ids or groups per second
+	Mean  span      // the rate since the oldest item, including the pauses
 	Life  float64   // seconds until an idle item expires
 	Began time.Time // when the leak started; zero disables the check of the reported start time
 	// Blocked is set while the topic rejects writes, so that it receives only the markers of aborted transactions.
@@ -55,6 +56,15 @@ type leak struct {
 
 func (l *leak) running() bool { return l.Rate.Low > 0 }
 func (l *leak) stopped() bool { return l.Rate.High == 0 }
+
+// rateFor returns the true rate that a report with the given pace claims to state. The failures and remedies of the
+// test interrupt the leaks, so that a report rightly gives their mean once they are 15 minutes old.
+func (l *leak) rateFor(p pace) span {
+	if p.Mean && l.running() {
+		return l.Mean
+	}
+	return l.Rate
+}
 
 // A span is a range that contains the true value. The value is not exact, because it changes during a scan, and because
 // requests can time out.
@@ -149,6 +159,8 @@ func (s *series) during(from, to time.Time, life float64) leak {
 	l := leak{Life: life, Count: span{between(s.sure, expired, from), between(s.possible, time.Time{}, to)}}
 	if len(s.sure) > 0 {
 		l.Began = s.sure[0]
+		age := max(to.Sub(l.Began), interval).Seconds()
+		l.Mean = span{between(s.sure, l.Began, to) / age, between(s.possible, l.Began, to) / age}
 	}
 	for start := from; !start.Add(interval).After(to); start = start.Add(time.Second / 4) {
 		low := between(s.sure, start, start.Add(interval)) / interval.Seconds()
