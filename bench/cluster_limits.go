@@ -11,9 +11,6 @@ const (
 	// commitRateMax is the number of commits a second that the default of store.commit.interval.ms allows a volume.
 	commitRateMax  = 10
 	insertRatioMax = 1.5
-	// coldShare is the share of a core above which Kafka's compilers show that it is still getting faster. A cold Kafka
-	// can have less than half of its final rate.
-	coldShare = 0.15
 )
 
 // tally is the measurement of one load on one system.
@@ -48,7 +45,7 @@ func (r tally) sample(section string, l clusterLoad, kind results.Broker, round 
 	if l.unit == "MB" {
 		metric = throughput
 	}
-	v := map[string]float64{metric.Name: r.rate(), cpuEach.Name: r.cpuMillis(), "compiler-share": r.CompilerShare}
+	v := map[string]float64{metric.Name: r.rate(), cpuEach.Name: r.cpuMillis(), results.CompilerShare: r.CompilerShare}
 	if r.InsertSeconds > 0 {
 		v["insert"] = 1000 * r.InsertSeconds
 	}
@@ -103,7 +100,7 @@ func (all clusterResults) checkLimits(countsOnly bool) error {
 			ratio := 1 / r.rate() / r.InsertSeconds
 			c.limitRatio(name+": compared with a bare INSERT, which is slower than Kafka",
 				ratio, insertRatioMax, ratio <= insertRatioMax)
-		case r.rate() >= rival.rate() && rival.CompilerShare > coldShare && !countsOnly:
+		case r.rate() >= rival.rate() && rival.CompilerShare > results.ColdShare && !countsOnly:
 			c.missed = append(c.missed, fmt.Errorf("%s: undecided, because Kafka's compilers took %.0f %% of a core; raise --warm",
 				name, 100*rival.CompilerShare))
 		default:

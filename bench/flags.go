@@ -16,7 +16,7 @@ import (
 const usage = `Compares Ottla with Apache Kafka, and checks the limits of a cluster. Run it in the root of the repository.
 
   go run ./bench                                       the published rows of one broker, for the manual: 25 minutes
-  go run ./bench --sections cluster --warm 1m --save   the published rows of a cluster, for the manual: 17 minutes
+  go run ./bench --sections cluster --save             the published rows of a cluster, for the manual: 20 minutes
   go run ./bench --sections quiet --save               the published rows of quiet clients, for the manual: 13 minutes
   go run ./bench --sections rest                       the other rows of one broker but 100m, in two rounds: an hour
   go run ./bench --sections cluster                    default clients on three brokers: 10 to 30 minutes

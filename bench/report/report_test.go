@@ -152,6 +152,21 @@ func TestOneRoundHasNoWinner(t *testing.T) {
 	}
 }
 
+func TestColdKafkaIsMarked(t *testing.T) {
+	for share, want := range map[float64]bool{0.04: false, 0.7: true} {
+		run := example()
+		run.Samples = []results.Sample{sample(results.Kafka, 1, 100), sample(results.Ottla, 1, 200)}
+		run.Samples[0].Values[results.CompilerShare] = share
+		line := Line{Label: "Produce", Section: "first", Row: "Produce", Metric: "throughput", Ottla: results.Ottla}
+		r, _ := generate(t, Layout{Summary: []Line{line}}, run)
+		for _, text := range []string{r.Summary.Table(), tableOf(run.Sections[0], run).Main()} {
+			if strings.Contains(text, "(Kafka not warm)") != want {
+				t.Errorf("with compilers that take %v of a core:\n%s", share, text)
+			}
+		}
+	}
+}
+
 func TestSummary(t *testing.T) {
 	line := func(label string, ottla results.Broker) Line {
 		return Line{Label: label, Section: "first", Row: "Produce", Metric: "throughput", Ottla: ottla}

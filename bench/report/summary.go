@@ -44,6 +44,7 @@ func summaryOf(lines []Line, tables []*Table) (s Summary) {
 			l := all[at]
 			if times, clear, ok := l.compare(results.Kafka, want.Ottla); ok {
 				oneRound := l.hasOneRound(results.Kafka, want.Ottla)
+				want.Label += t.coldMark(l.row)
 				s.lines = append(s.lines, compared{want, l.metric.Unit, l.cells, times, clear, oneRound})
 				if version := t.run.Versions["Apache Kafka"]; !slices.Contains(s.kafka, version) {
 					s.kafka = append(s.kafka, version)

@@ -61,6 +61,21 @@ func (t *Table) clientLimits(row string) bool {
 	return true
 }
 
+// coldMark returns the text to append to the title of a row if Kafka was measured before it was warm.
+func (t *Table) coldMark(row string) string {
+	var runs, share float64
+	for _, s := range t.samples {
+		if s.Row == row && s.Broker == results.Kafka {
+			runs++
+			share += s.Values[results.CompilerShare]
+		}
+	}
+	if share > results.ColdShare*runs {
+		return " (Kafka not warm)"
+	}
+	return ""
+}
+
 // columns lists the brokers in the order of their columns.
 var columns = []struct {
 	broker results.Broker
@@ -204,7 +219,7 @@ func (t *Table) markdown(lines []*line) string {
 	}
 	head, table := []string{""}, make([][]string, len(lines))
 	for i, l := range lines {
-		table[i] = []string{l.title}
+		table[i] = []string{l.title + t.coldMark(l.row)}
 		if t.clientLimits(l.row) {
 			table[i][0] += " †"
 		}

@@ -83,6 +83,14 @@ const (
 	ClientCores = "client-cores"
 )
 
+const (
+	// CompilerShare is the key in Sample.Values of the share of a core that the compilers of the JVMs took.
+	CompilerShare = "compiler-share"
+	// ColdShare is the CompilerShare above which Kafka is still getting faster. A cold Kafka can have less than half of
+	// its final rate.
+	ColdShare = 0.15
+)
+
 // Setting is something that brokers or clients were told.
 type Setting struct {
 	Name  string `json:"name"`
