@@ -165,6 +165,11 @@ func (l *Log) Place(offset int64) Placement {
 // Expiry returns the largest timestamp of the segment that holds a run, which may need I/O. byBatch is set if
 // retention by time does not wait for it, because RetainInside applies.
 func (l *Log) Expiry(ctx context.Context, r Run) (newest int64, byBatch bool, err error) {
+	// For an idle log, viewMax would load the state for appends, and the janitor would then write both indexes again.
+	at := l.Place(r.First)
+	if at.ClosedBytes == 0 && at.Newest != batch.NoTimestamp {
+		return at.Newest, false, nil
+	}
 	v, following, err := l.viewAt(r.First)
 	if err != nil || v.s == nil {
 		return r.Timestamp, false, err
