@@ -211,6 +211,11 @@ func (f *consumeFlags) run(cmd *cobra.Command, topic string) error {
 			return err
 		}
 	}
+	if from.kind == 't' && !f.follow {
+		if err := c.checkUnreadEnds(ctx); err != nil && ctx.Err() == nil {
+			f.PrintWarning(fmt.Sprintf("failed to check whether the last records are lost: %v", err))
+		}
+	}
 	maps.DeleteFunc(c.open, func(p int32, end int64) bool { return c.next[p] >= end })
 	if ctx.Err() != nil || !f.follow && len(c.open) == 0 {
 		return nil
@@ -342,15 +347,49 @@ func (c *consumption) closeExhausted(ctx context.Context, client *kgo.Client) er
 	if err != nil {
 		return err
 	}
-	for _, p := range slices.Sorted(maps.Keys(exhausted)) {
+	for p := range exhausted {
 		delete(c.open, p)
+	}
+	c.warnOfGaps(exhausted)
+	return nil
+}
+
+// checkUnreadEnds warns of a lost end in the partitions that have no record since the time of --from, because the lost
+// records may have been that new. Only Ottla's responses can prove such a loss.
+func (c *consumption) checkUnreadEnds(ctx context.Context) error {
+	lasts, ends := map[int32]int64{}, map[int32]int64{}
+	for p, end := range c.open {
+		if c.next[p] >= end && end > 0 {
+			lasts[p], ends[p] = end-1, end
+		}
+	}
+	if len(ends) == 0 {
+		return nil
+	}
+	client, err := c.flags.dialReader()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, c.flags.Timeout)
+	defer cancel()
+	cluster := query.On(client)
+	if !cluster.KnowsSources(ctx) {
+		return nil
+	}
+	exhausted, err := cluster.Exhausted(ctx, c.topic, lasts, ends, true)
+	c.warnOfGaps(exhausted)
+	return err
+}
+
+func (c *consumption) warnOfGaps(exhausted map[int32]query.Gap) {
+	for _, p := range slices.Sorted(maps.Keys(exhausted)) {
 		if gap := exhausted[p]; gap.From < gap.To {
 			c.flags.PrintWarning(fmt.Sprintf(
 				"topic %s partition %d: the broker has no data for the last offsets, %d to %d; any records there are lost",
 				phrase.Typed(c.topic), p, gap.From, gap.To-1))
 		}
 	}
-	return nil
 }
 
 // fetchError adds to the error of a fetch where it has occurred.

@@ -51,6 +51,35 @@ func TestConsumeDamagedPartition(t *testing.T) {
 	}
 }
 
+// An import after an accepted loss leaves a gap of this width.
+func TestConsumeAcrossAWideGap(t *testing.T) {
+	t.Parallel()
+	const lost = "the last offsets, 2 to 2147483647;"
+	w := damagedWorld(t, 2, datadriven.CmdArg{Key: "remove"})
+	f, err := w.fs.Create("data/t-0/" + logfile.SegmentName(1<<31, logfile.LogSuffix))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Close(); err != nil {
+		t.Fatal(err)
+	}
+	w.serve(&datadriven.TestData{})
+	b := recordsBroker{t, w.addr}
+	consume := func(from, want string, warns bool) {
+		t.Helper()
+		code, out, errs := b.run("", "consume t --timeout 2m --from "+from)
+		out = strings.Join(strings.Fields(out), "")
+		if code != exitOK || out != want || strings.Contains(errs, lost) != warns || (errs != "") != warns {
+			t.Errorf("--from %s: exit code %d, records %q: %s", from, code, out, errs)
+		}
+	}
+	consume("-1", "b", true)
+	consume("2100-01-01", "", true)
+	b.ok("d", "produce t")
+	consume("-2", "bd", false)
+	consume("2100-01-01", "", false)
+}
+
 func TestCheckNamesMissingOffsets(t *testing.T) {
 	t.Parallel()
 	got := damagedWorld(t, 1, datadriven.CmdArg{Key: "remove"}).run(&datadriven.TestData{Input: "check data"})

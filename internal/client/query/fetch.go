@@ -43,6 +43,7 @@ type cursor struct {
 	// The remaining fields are used by reads that need a fixed number of records from each partition.
 	start, top       int64 // the requested range of offsets, before it is narrowed
 	from             int64 // the first offset that is read
+	empty            int64 // the offsets at the end of the current range that are expected to have no batch
 	seen, seenBefore int64 // number of records found: in total, and before the current offset range
 	partial          bool  // the partition has records outside the range that is read
 	excluded         int64 // in a backward read, the offset after the last match that did not fit on the page
@@ -181,39 +182,6 @@ func (r *reader) fetch(ctx context.Context, to route, cursors []*cursor) (moved 
 		c.silences = 0
 	}
 	return moved, err
-}
-
-func hasNoBatches(resp *kmsg.FetchResponse) bool {
-	return !slices.ContainsFunc(resp.Topics, func(t kmsg.FetchResponseTopic) bool {
-		return slices.ContainsFunc(t.Partitions, func(p kmsg.FetchResponseTopicPartition) bool {
-			return len(p.RecordBatches) > 0
-		})
-	})
-}
-
-// Gap is the range of offsets from From up to, but not including, To at the end of a partition for which the broker has
-// no batch. Compaction keeps the header of the last batch, so only a loss leaves such a gap.
-type Gap struct{ From, To int64 }
-
-// gapSilences is the number of empty responses in a row that prove a gap. One does not: earlier versions of Ottla
-// withhold records without a throttle time if a quota is exceeded by less than a millisecond.
-const gapSilences = 3
-
-// skipGaps moves cursors for which fetches keep returning no batch to the end of what is readable. A partition that has
-// lost its newest records ends in such a gap. It reports whether it moved any cursor.
-func skipGaps(cursors []*cursor, isolation int8) (moved bool) {
-	for _, c := range cursors {
-		c.silences++
-		readable := c.highWatermark
-		if isolation == readCommitted {
-			readable = c.lastStable
-		}
-		if to := min(readable, c.end); c.fetched && c.next < to && c.silences >= gapSilences {
-			c.gap = Gap{From: c.next, To: to}
-			c.next, c.silences, moved = to, 0, true
-		}
-	}
-	return moved
 }
 
 // unstable reports whether the cursor has reached the last stable offset, from which read_committed returns nothing.

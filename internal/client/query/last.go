@@ -96,7 +96,8 @@ func (c *Client) Exhausted(
 		return nil, err
 	}
 	for _, c := range r.cursors {
-		c.next, c.end = next[c.partition], ends[c.partition]
+		c.start = c.next
+		c.next, c.end = max(next[c.partition], c.start), ends[c.partition]
 		cursors[c.partition] = c
 	}
 	if err := r.run(ctx); err != nil {
@@ -104,9 +105,13 @@ func (c *Client) Exhausted(
 	}
 	out := map[int32]Gap{}
 	for partition, c := range cursors {
-		if !hasRecord[partition] {
-			out[partition] = c.gap
+		if hasRecord[partition] {
+			continue
 		}
+		if c.gap.From < c.gap.To { // The read may have started inside it.
+			c.gap.From -= r.gapBefore(ctx, c, c.gap.From)
+		}
+		out[partition] = c.gap
 	}
 	return out, problem
 }
@@ -128,7 +133,7 @@ func (r *reading) track(each, window int64) {
 // sweep reads each cursor's range of offsets, and then continues with earlier ranges until it has found enough records.
 func (r *reading) sweep(ctx context.Context) error {
 	err := r.run(ctx)
-	for err == nil && r.widen() {
+	for err == nil && r.widen(ctx) {
 		err = r.run(ctx)
 	}
 	return err
@@ -136,18 +141,27 @@ func (r *reading) sweep(ctx context.Context) error {
 
 // widen moves each cursor that has found too few records back to the range of offsets before the one that it has just
 // read. It reports whether it moved any cursor.
-func (r *reading) widen() bool {
+func (r *reading) widen(ctx context.Context) bool {
 	r.cursors = nil
 	for _, c := range r.all {
 		if !r.Backward() || !c.partial || c.seen >= r.each || (r.skipped-skippedMax)/int64(len(r.all)) >= r.each {
 			continue
 		}
-		missing, width := r.each-c.seen, 4*min(c.end-c.from, windowMax/4)
+		read, found := c.end-c.from-c.empty, c.seen-c.seenBefore
+		missing, width := r.each-c.seen, 4*min(read, windowMax/4)
 		// Choose how many offsets to read next, assuming that earlier offsets have a similar density of records.
-		if found := c.seen - c.seenBefore; found > 0 {
-			width = int64(min(float64(width), 2*float64(missing)*float64(c.end-c.from)/float64(found)))
+		if found > 0 {
+			width = int64(min(float64(width), 2*float64(missing)*float64(read)/float64(found)))
 		}
-		c.from, c.end = c.from-min(c.from-c.start, max(width, missing)), c.from
+		c.empty = 0
+		if c.gap.From == c.from || (found == 0 && width == windowMax) {
+			c.empty = r.gapBefore(ctx, c, c.from)
+		}
+		if c.empty > 0 { // The records before a gap may be dense.
+			width = missing
+		}
+		last := c.from - c.empty
+		c.from, c.end = last-min(last-c.start, max(width, missing)), c.from
 		c.next, c.partial, c.seenBefore = c.from, c.from > c.start, c.seen
 		c.rank, c.rankMax = math.MinInt64, c.lowestRank
 		r.cursors = append(r.cursors, c)
