@@ -16,7 +16,7 @@ const (
 	passInterval = 5 * time.Second
 	// slowPassInterval is the longest time between two passes, unless that would exceed busyPassShare.
 	slowPassInterval = 30 * time.Second
-	// callPause is the time between two passes for each call that a pass makes, up to slowPassInterval. Each home may
+	// callPause is the time between two passes for each home that a pass calls, up to slowPassInterval. Each home may
 	// call every other, so at a fixed interval the calls would grow with the square of the volumes.
 	callPause = 400 * time.Millisecond
 	// snapshotGrace is how long a snapshot is exported after the next one was due. Old figures are worse than none.
@@ -33,7 +33,7 @@ type pass struct {
 	// probes counts those in chunk.
 	probes int
 	work   time.Duration
-	calls  int
+	calls  int // the most of one chunk; work accounts for the number of chunks
 	// unstored counts the admitted groups that have neither members nor positions, and so are not in the census.
 	unstored int
 
@@ -156,7 +156,8 @@ func (p *pass) flush(ctx context.Context) {
 	for _, m := range p.chunk {
 		queries = append(queries, m.queries...)
 	}
-	p.calls += p.probe(ctx, queries)
+	calls := p.probe(ctx, queries)
+	p.calls = max(p.calls, calls)
 	for _, q := range queries {
 		for i := range q.Probes {
 			if q.Probes[i].Searched {

@@ -77,7 +77,7 @@ func TestMovingGroupsStayFresh(t *testing.T) {
 func TestManyVolumesAreProbedLessOften(t *testing.T) {
 	for volumes, want := range map[int]int64{12: 13, 48: 4, 256: 3} {
 		synctest.Test(t, func(t *testing.T) {
-			h := &wideHome{partitions: map[string]int{"a": volumes}, volumes: volumes}
+			h := &wideHome{partitions: map[string]int{"a": chunkProbes, "b": volumes}, volumes: volumes}
 			h.start(t, NewPool(1000), metrics.New(), false)
 			elapse(time.Minute)
 			if n := h.passes.Load(); n != want {
