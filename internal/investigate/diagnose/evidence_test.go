@@ -181,25 +181,29 @@ func TestLeftoversWithoutATopic(t *testing.T) {
 
 // The deletion of leaked groups is a remedy that the report suggests. It does not slow the leak.
 func TestDeletedGroupsDoNotLowerTheRate(t *testing.T) {
-	const perSecond, created = 4, 4 * 3600
-	var slots evidence.Slots
-	for i := range created {
-		slots.Add(ago(time.Hour - time.Duration(i)*time.Second/perSecond).UnixMilli())
-	}
-	for _, kept := range []float64{1, 0.6, 0.1} {
-		s := traps["plain"](1)
-		s.Histories = append(s.Histories, evidence.History{
-			Kind: evidence.ConsumerGroups, From: ago(time.Hour).UnixMilli(), To: simulatedNow.UnixMilli(),
-			Complete: true, Samples: slots.Samples(1),
-		})
-		s.Tallies = []evidence.Tally{{
-			Kind: evidence.ConsumerGroups, Count: kept * created, Basis: evidence.Counted,
-			PerSecond: perSecond, Seconds: 20, RateBasis: evidence.Counted,
-		}}
-		all := Diagnose(s).Leftovers
-		l := all[slices.IndexFunc(all, func(l Leftover) bool { return l.Kind == evidence.ConsumerGroups })]
-		if l.PerSecond != perSecond || l.Count != kept*created {
-			t.Errorf("%v groups and %v a second, want %v and %v", l.Count, l.PerSecond, kept*created, perSecond)
+	const perSecond, cycle = 4, 10 * time.Minute
+	for active, want := range map[time.Duration]float64{cycle: perSecond, cycle / 2: perSecond / 2} {
+		var slots evidence.Slots
+		for age := time.Hour; age > 0; age -= time.Second / perSecond {
+			if (age-1)%cycle < active {
+				slots.Add(ago(age).UnixMilli())
+			}
+		}
+		for _, kept := range []float64{1, 0.6} {
+			s, count := traps["plain"](1), kept*want*time.Hour.Seconds()
+			s.Histories = append(s.Histories, evidence.History{
+				Kind: evidence.ConsumerGroups, From: ago(time.Hour).UnixMilli(), To: simulatedNow.UnixMilli(),
+				Complete: true, Samples: slots.Samples(1),
+			})
+			s.Tallies = []evidence.Tally{{
+				Kind: evidence.ConsumerGroups, Count: count, Basis: evidence.Counted,
+				PerSecond: perSecond, Seconds: 20, RateBasis: evidence.Counted,
+			}}
+			all := Diagnose(s).Leftovers
+			l := all[slices.IndexFunc(all, func(l Leftover) bool { return l.Kind == evidence.ConsumerGroups })]
+			if math.Abs(l.PerSecond-want) > 0.1 || l.Count != count {
+				t.Errorf("%v groups and %v a second, want %v and %v", l.Count, l.PerSecond, count, want)
+			}
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -47,7 +48,7 @@ func (p *phase) replayArguments() []string {
 type leak struct {
 	Count span
 	Rate  span      // new entries, ids or groups per second
-	Mean  span      // the rate since the oldest item, including the pauses
+	Mean  span      // the rate since the first item, including the pauses
 	Life  float64   // seconds until an idle item expires
 	Began time.Time // when the leak started; zero disables the check of the reported start time
 	// Blocked is set while the topic rejects writes, so that it receives only the markers of aborted transactions.
@@ -124,6 +125,10 @@ type series struct {
 	// Creation times in ascending order. The slice sure has only the acknowledged attempts, while possible also has
 	// those whose outcome is unknown.
 	sure, possible []time.Time
+	// deleted counts the items that forget has removed, and first is the time of the first item. The logs still show
+	// them, so they are part of the mean rate.
+	deleted int
+	first   time.Time
 }
 
 // add records an attempt to create a producer entry, transactional id or group. err is the attempt's result.
@@ -132,6 +137,7 @@ func (s *series) add(err error) {
 	defer s.mu.Unlock()
 	if err == nil {
 		s.sure = append(s.sure, time.Now())
+		s.first = cmp.Or(s.first, s.sure[0])
 	}
 	if !isTooLarge(err) && !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		s.possible = append(s.possible, time.Now())
@@ -142,6 +148,7 @@ func (s *series) add(err error) {
 func (s *series) forget(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.deleted += min(n, len(s.sure))
 	s.sure, s.possible = s.sure[min(n, len(s.sure)):], s.possible[min(n, len(s.possible)):]
 }
 
@@ -159,8 +166,9 @@ func (s *series) during(from, to time.Time, life float64) leak {
 	l := leak{Life: life, Count: span{between(s.sure, expired, from), between(s.possible, time.Time{}, to)}}
 	if len(s.sure) > 0 {
 		l.Began = s.sure[0]
-		age := max(to.Sub(l.Began), interval).Seconds()
-		l.Mean = span{between(s.sure, l.Began, to) / age, between(s.possible, l.Began, to) / age}
+		age := max(to.Sub(s.first), interval).Seconds()
+		mean := func(times []time.Time) float64 { return (between(times, s.first, to) + float64(s.deleted)) / age }
+		l.Mean = span{mean(s.sure), mean(s.possible)}
 	}
 	for start := from; !start.Add(interval).After(to); start = start.Add(time.Second / 4) {
 		low := between(s.sure, start, start.Add(interval)) / interval.Seconds()
