@@ -45,7 +45,11 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	selected := affected(packages, slices.Concat(changes.Before, changes.After))
+	files := slices.Concat(changes.Before, changes.After)
+	for _, file := range packages.unowned(files) {
+		fmt.Fprintf(os.Stderr, "quick: %s is in no package of this module, so its tests may not run\n", file)
+	}
+	selected := affected(packages, files)
 	if *list {
 		fmt.Println(strings.Join(selected, "\n"))
 		return nil

@@ -53,6 +53,15 @@ func affected(packages importGraph, files []string) []string {
 	return slices.Sorted(maps.Keys(selected))
 }
 
+// unowned returns the sorted files that select no package, such as those of a nested module.
+func (g importGraph) unowned(files []string) []string {
+	isOwned := func(file string) bool {
+		_, found := g[g.ownerOf(file)]
+		return found || file == "go.mod"
+	}
+	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(files))), isOwned)
+}
+
 // ownerOf returns the package of a file, or "". Embedded files and test data belong to the nearest package above them.
 // The package of a source file may no longer exist; its importers must then fail.
 func (g importGraph) ownerOf(file string) string {

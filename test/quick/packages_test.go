@@ -30,6 +30,10 @@ func TestAffected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	unowned := packages.unowned([]string{"nested/main.go", "a/a.go", "README.md", "a/pages/page.html", "README.md"})
+	if got := strings.Join(unowned, " "); got != "README.md nested/main.go" {
+		t.Errorf("the files without a package are %q", got)
+	}
 	for files, want := range map[string]string{
 		"":                   "internal/lint",
 		"README.md":          "internal/lint",
