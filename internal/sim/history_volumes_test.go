@@ -32,7 +32,6 @@ func TestVolumeHistories(t *testing.T) {
 	if !longtest.Enabled() {
 		t.Skip("needs LONG_TESTS=1")
 	}
-	longtest.Slow(t)
 	features := append(slices.Clone(volumeFeatures), "lasting faults")
 	total := runSetting(t, historySetting{always: features, only: true, steps: 50}, 0, 12)
 	requireEvents(t, total, "transactions", "repeated batches", "commits without a response", "compacted records",

@@ -22,7 +22,6 @@ func TestCutOverReach(t *testing.T) {
 	if !longtest.Enabled() {
 		t.Skip("set LONG_TESTS=1")
 	}
-	longtest.Slow(t)
 	settings := []string{"producer.state.memory.bytes=33554432", "group.state.memory.bytes=67108864", "offsets.topic.num.partitions=50"}
 	for name, o := range map[string]simOptions{
 		"single":  {brokers: 1, single: true, settings: settings},
