@@ -217,6 +217,7 @@ func TestPagesAreCurrent(t *testing.T) {
 		s := all[slices.IndexFunc(all, func(s section) bool { return s.Name == l.Section })]
 		measured := bytes.Contains(files["docs/reference/benchmark-tables.md"], []byte("## "+s.Title+"\n"))
 		readme := bytes.ReplaceAll(files["README.md"], []byte(" (1 round) |"), []byte(" |"))
+		readme = bytes.ReplaceAll(readme, []byte(" (Kafka not warm) |"), []byte(" |"))
 		if measured && !bytes.Contains(readme, []byte("| "+l.Label+" |")) {
 			t.Errorf("the summary has no result for %q", l.Label)
 		}
