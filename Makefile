@@ -67,6 +67,8 @@ race: ## Unit tests under the race detector
 SLOW_FILES = $(shell grep -rlF longtest.Slow --include='*_test.go' --exclude-dir='.?*' .)
 SLOW_NAMES = $(shell awk -F '[^[:alnum:]_]' '/^func /{name = $$2} /longtest.Slow.t/{print name}' $(SLOW_FILES) | paste -sd '|')
 
+# Beside the other long steps, one package may get only a fifth of a core.
+race-long: RACE += -timeout 4h
 race-long: ## The slow tests that race leaves out, under the race detector
 	SLOW_TESTS=1 $(RACE) -tags pebblegozstd -run '^($(SLOW_NAMES))$$' $(filter-out $(CHECKS),$(sort $(dir $(SLOW_FILES))))
 	SLOW_TESTS=1 $(RACE) -tags pebblegozstd,checks $(filter-out $(SEQUENTIAL:%=./%/),$(CHECKS))
