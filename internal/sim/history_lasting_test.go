@@ -309,7 +309,9 @@ func (h *simHistory) interrupt(rng *rand.Rand, start func(fails bool)) {
 			defer k.close()
 			for timing.Sleep(ctx, hastyPause) && !h.t.Failed() {
 				all := k.prepare(p, 1)
+				h.mu.Lock()
 				all[0].request.Acks, all[0].record.hasty = 1, true
+				h.mu.Unlock()
 				err := k.send(all)
 				if err == nil && overdue.Load() {
 					err = fmt.Errorf("%v is acknowledged more than %v into an outage", all[0].record, overdueMax)

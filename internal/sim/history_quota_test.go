@@ -91,7 +91,9 @@ func (h *simHistory) writeLarge(victim int32, acks int16) (stop func()) {
 					k.padding = largeRecordBytes
 				}
 				all := k.prepare(p, 1)
+				h.mu.Lock()
 				all[0].request.Acks, all[0].record.hasty = acks, acks == 1
+				h.mu.Unlock()
 				h.report("large records", k.send(all))
 			}
 		})

@@ -199,8 +199,8 @@ const (
 // numberHeader has the number of a record, by which a consumer also recognises a tombstone.
 const numberHeader = "n"
 
-// ledgerRecord is a record that a producer has sent. Its sender may set key, tombstone, hasty and timestamp before
-// that. All other fields are guarded by ledger.mu.
+// ledgerRecord is a record that a producer has sent. Its sender may set key, tombstone and timestamp before that. All
+// other fields are guarded by ledger.mu.
 type ledgerRecord struct {
 	place     ledgerPlace
 	number    int
