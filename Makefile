@@ -279,8 +279,7 @@ performance-long: ## Limits on scaling, splits, transactions, latency, takeovers
 	$(MAKE) performance PERFORMANCE="-store-dir /dev/shm -local-dir /dev/shm steady"
 	$(MAKE) performance PERFORMANCE="-store-dir /dev/shm takeover/small"
 	$(MAKE) performance PERFORMANCE="-store-dir /dev/shm -mib 1024 takeover/large takeover/segments upload"
-	@# With less data, the table could not exceed its 2 GB. With more in flight, the commits would bypass it.
-	$(MAKE) performance PERFORMANCE="-log postgres -store-dir /dev/shm -mib 3072 -producers 4 -request-kib 128 upload"
+	$(MAKE) performance PERFORMANCE="-log postgres -store-dir /dev/shm -mib 3072 upload"
 	$(MAKE) performance PERFORMANCE="-log postgres -store-dir /dev/shm takeover/small memory/512"
 	$(MAKE) performance PERFORMANCE="-store-dir /dev/shm memory/512 memory/disk"
 ifneq ($(SOAK),1)
@@ -289,6 +288,8 @@ ifneq ($(SOAK),1)
 	$(MAKE) performance PERFORMANCE="-store-dir /dev/shm takeover/large takeover/segments upload memory/1024"
 	$(MAKE) performance PERFORMANCE="-log postgres -store-dir /dev/shm upload memory/1024"
 endif
+	@# With less data, the table could not exceed its 2 GB. With more in flight, the commits would bypass it.
+	$(MAKE) performance PERFORMANCE="-log postgres -store-dir /dev/shm -mib 3072 -producers 4 -request-kib 128 upload"
 
 # It writes docs/reference/compatibility.md.
 compat-all: build ## compat with slow clients, whole systems and the suites of other projects
