@@ -130,13 +130,14 @@ func useWithTail(t *testing.T, u *user, o Options, history []string) []string {
 			<-time.After(randomWait(u.random, 1500, time.Millisecond))
 		}
 	}
+	synctest.Wait()
+	valid := u.validStates() // The clones may lack a sync that ends later.
 	// A sweep may delete objects that a reader of the live store needs.
 	if mem, ok := o.Store.(distant).Store.(*objects.Mem); ok {
-		synctest.Wait()
 		o.Store, o.Database = mem.Clone(), o.Database.(*logdb.Mem).Clone()
 	}
 	history = append(history, u.states...)
-	if valid := u.validStates(); !slices.Contains(valid, inspectTree(t, o)) {
+	if !slices.Contains(valid, inspectTree(t, o)) {
 		t.Fatal("a reader misses a change that was synced")
 	}
 	if o.Tail = (&Tail{}); !slices.Contains(history, inspectTree(t, o)) {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -88,7 +89,7 @@ type user struct {
 // syncCall records the index of the state that a sync covers, and whether the sync succeeded.
 type syncCall struct {
 	state int
-	ok    bool
+	ok    atomic.Bool
 }
 
 // sync syncs the directory. If wait is false, the sync runs in the background, so that changes overlap with the commit.
@@ -97,7 +98,7 @@ func (u *user) sync(wait bool) error {
 	u.syncs = append(u.syncs, s)
 	do := func() error {
 		err := u.fs.SyncFS(dir)
-		s.ok = err == nil
+		s.ok.Store(err == nil)
 		return err
 	}
 	if wait {
@@ -107,11 +108,11 @@ func (u *user) sync(wait bool) error {
 	return nil
 }
 
-// validStates returns the states that the next owner may find. No sync may be in progress.
+// validStates returns the states that the next owner may find. A sync that is in progress does not count.
 func (u *user) validStates() []string {
 	last := 0
 	for _, s := range u.syncs {
-		if s.ok {
+		if s.ok.Load() {
 			last = s.state
 		}
 	}
