@@ -42,6 +42,8 @@ const (
 	// vacuumBytes is how much a process commits before it vacuums the table. Autovacuum comes only once a minute by
 	// default, in which time the table can grow by gigabytes.
 	vacuumBytes = 128 << 20
+	// bloatedBytes is the size of the table from which vacuumPause assumes that a vacuum may free nothing.
+	bloatedBytes = 2 << 30
 )
 
 // Options configure a DB. The zero value is valid.
@@ -62,6 +64,7 @@ type DB struct {
 	hosts          int           // in the URL
 	server         atomic.Pointer[logdb.Server]
 	unvacuumed     atomic.Int64 // bytes committed since the last vacuum
+	tableBytes     atomic.Int64 // as inspect last read it
 	// doubt reports that a caller has abandoned a request. If callers always do, none notices that the server hangs.
 	doubt atomic.Bool
 
@@ -141,7 +144,9 @@ func (db *DB) inspect(ctx context.Context) {
 	db.pool.testLogin()
 	size := step{statement: sizeSQL, row: func(values [][]byte) error {
 		if len(values) == 1 && len(values[0]) == 8 {
-			db.metrics.TableBytes.Set(float64(binary.BigEndian.Uint64(values[0])))
+			bytes := int64(binary.BigEndian.Uint64(values[0]))
+			db.tableBytes.Store(bytes)
+			db.metrics.TableBytes.Set(float64(bytes))
 		}
 		return nil
 	}}
@@ -161,8 +166,18 @@ func (db *DB) vacuumLoop(ctx context.Context) {
 				return a.pg.Exec(a.ctx, vacuumSQL).Close()
 			})
 		}
-		pause = max(time.Second, 10*time.Since(began)) // During a long dump, each run is slower and frees nothing.
+		pause = vacuumPause(time.Since(began), db.tableBytes.Load())
 	}
+}
+
+// vacuumPause returns the time that must pass after a vacuum. During a long dump, each run is slower and frees nothing,
+// so a bloated table gets long pauses. A small table must not: each pause would leave more work for the next run, which
+// would lengthen the next pause.
+func vacuumPause(took time.Duration, tableBytes int64) time.Duration {
+	if tableBytes < bloatedBytes {
+		return time.Second
+	}
+	return max(time.Second, 10*took)
 }
 
 // request describes how an attempt is made.
