@@ -17,6 +17,8 @@ const (
 	runBatchesMax = 1024
 	// runMillisMax is the time that a batch may span for its records to count as one run.
 	runMillisMax = 1000
+	// shortSegmentBytes is the size up to which reading a segment from its start is cheaper than opening its index.
+	shortSegmentBytes = 4 << 10
 )
 
 // Run is a range of offsets that all have a record, with about the same timestamp.
@@ -74,6 +76,9 @@ func (l *Log) walkRuns(ctx context.Context, w *runWalk) error {
 }
 
 func (l *Log) walkSegment(v view, w *runWalk) error {
+	if v.hint < 0 && v.limit <= shortSegmentBytes {
+		v.hint = 0
+	}
 	pos, _, err := l.seek(v, w.next)
 	if err != nil {
 		return err
