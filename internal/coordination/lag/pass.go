@@ -158,27 +158,34 @@ func (p *pass) flush(ctx context.Context) {
 	}
 	calls := p.probe(ctx, queries)
 	p.calls = max(p.calls, calls)
-	for _, q := range queries {
-		for i := range q.Probes {
-			if q.Probes[i].Searched {
-				p.t.searches++
-			}
-			if q.Probes[i].Searched && p.t.searches > freeSearches {
-				p.work += searchCost
-			}
-			if q.Share != nil {
-				p.work += shareCost
-			}
-		}
-	}
 	now := time.Now().UnixMilli()
 	for _, m := range p.chunk {
+		p.chargeProbes(m)
 		p.export(m, m.finish(now, p.t.started))
 		p.t.mu.Lock()
 		p.t.watched[m.name], p.kept[m.name] = m.state, true
 		p.t.mu.Unlock()
 	}
 	p.chunk, p.probes = nil, 0
+}
+
+// chargeProbes adds the work of a group's responses to that of the pass. It must precede m.finish.
+func (p *pass) chargeProbes(m *measurement) {
+	for i, q := range m.queries {
+		states := m.state.topics[m.positions.Topics[i].Name].partitions
+		for index := range q.Probes {
+			if q.Share != nil {
+				p.work += shareCost
+			}
+			if !q.Probes[index].Searched {
+				continue
+			}
+			p.t.searches++
+			if states[index].measured || p.t.searches > freeSearches {
+				p.work += searchCost
+			}
+		}
+	}
 }
 
 // export adds a group to the snapshot.

@@ -42,7 +42,7 @@ func (h *wideHome) start(t *testing.T, pool *Pool, m *metrics.Metrics, moving bo
 		return func(_ context.Context, queries []Query) int {
 			for _, q := range queries {
 				for i := range q.Probes {
-					q.Probes[i].Searched = moving
+					q.Probes[i].Outcome, q.Probes[i].Searched = Measured, moving
 				}
 			}
 			return h.volumes
@@ -70,6 +70,17 @@ func TestMovingGroupsStayFresh(t *testing.T) {
 		elapse(100 * time.Second)
 		if n := h.passes.Load(); n != 4 { // The searches of the first one cause no pause.
 			t.Errorf("%d passes in 100 s, want 4", n)
+		}
+	})
+}
+
+func TestRepeatedSearchesCauseAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &wideHome{partitions: map[string]int{"a": freeSearches / 10}}
+		h.start(t, NewPool(1000), metrics.New(), true)
+		elapse(40 * time.Second)
+		if n := h.passes.Load(); n != 4 { // The first pause takes 5 s, and the others 16.5 s.
+			t.Errorf("%d passes in 40 s, want 4", n)
 		}
 	})
 }

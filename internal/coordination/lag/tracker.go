@@ -21,7 +21,8 @@ const (
 	shareCost       = 5 * time.Microsecond // in addition to probeCost
 	searchCost      = 20 * time.Microsecond
 
-	// freeSearches is the number of searches that cause no pause after a start, when every position needs one.
+	// freeSearches is the number of searches that cause no pause after a start, when every position needs one. It
+	// applies only to partitions whose lag is not known yet.
 	freeSearches = partitionsMin
 
 	// The passes and the censuses of a broker each use at most one part in this many of a core.
