@@ -55,7 +55,9 @@ SEQUENTIAL := test/docs test/model $(addprefix internal/, lint node/config conso
 
 # Many tests wait for timers, so a third package keeps two cores busy. make lint runs vet. With cgo, Pebble compiles a C
 # library for zstd unless it gets the tag pebblegozstd. Ottla does not use zstd in Pebble.
-RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -vet=off -p $$(($$(nproc) + 1)) -timeout 1h
+# By default, the race detector maps new shadow memory for each allocation above 64 KiB, and then faults it in.
+RACE = CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=100000000" \
+	$(GO) test -race -vet=off -p $$(($$(nproc) + 1)) -timeout 1h
 
 # go list fails if a package of SEQUENTIAL does not exist.
 race: ## Unit tests under the race detector
