@@ -180,9 +180,10 @@ func (p *pass) chargeProbes(m *measurement) {
 			if !q.Probes[index].Searched {
 				continue
 			}
-			p.t.searches++
-			if states[index].measured || p.t.searches > freeSearches {
+			if states[index].measured || p.t.searches >= freeSearches {
 				p.work += searchCost
+			} else {
+				p.t.searches++
 			}
 		}
 	}

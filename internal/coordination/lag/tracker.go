@@ -82,7 +82,7 @@ type Tracker struct {
 	census               census
 	pending              pendingDeletions
 	counters             map[lossKey]int64 // the lost offsets of the watched groups
-	searches             int64             // since the start
+	searches             int64             // how many of freeSearches are used
 	refused              map[string]bool   // see refusals
 	nextPass, nextCensus time.Time
 }
