@@ -348,7 +348,7 @@ groups:
           summary: "the database refuses new connections of {{ $labels.instance }}"
           description: "The broker loses the database when its open connections end. The password was probably changed."
           runbook: docs/runbooks/database.md
-      # A healthy table reaches about 2 GB under full load.
+      # With autovacuum alone, a table reaches about 2 GB under full load.
       - alert: OttlaDatabaseTableBloated
         expr: max by (job, namespace, cluster) (ottla_database_table_bytes) > 6 * 2 ^ 30
         for: 2m

@@ -172,9 +172,9 @@ func (db *DB) vacuumLoop(ctx context.Context) {
 
 // vacuumPause returns the time that must pass after a vacuum. During a long dump, each run is slower and frees nothing,
 // so a bloated table gets long pauses. A small table must not: each pause would leave more work for the next run, which
-// would lengthen the next pause.
+// would lengthen the next pause. The exception is a run that has timed out, because that replaces all connections.
 func vacuumPause(took time.Duration, tableBytes int64) time.Duration {
-	if tableBytes < bloatedBytes {
+	if tableBytes < bloatedBytes && took < deleteMax {
 		return time.Second
 	}
 	return max(time.Second, 10*took)

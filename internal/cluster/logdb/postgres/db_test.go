@@ -19,8 +19,11 @@ func TestVacuumKeepsUp(t *testing.T) {
 	}
 }
 
-func TestVacuumOfBloatedTableIsRare(t *testing.T) {
+func TestFutileVacuumIsRare(t *testing.T) {
 	if pause := vacuumPause(20*time.Second, 6<<30); pause < 3*time.Minute {
-		t.Errorf("a vacuum of 20 s is repeated after %v", pause)
+		t.Errorf("a slow vacuum of a bloated table is repeated after %v", pause)
+	}
+	if pause := vacuumPause(deleteMax, vacuumBytes); pause < 3*time.Minute {
+		t.Errorf("a vacuum that has timed out is repeated after %v", pause)
 	}
 }
