@@ -28,13 +28,15 @@ func (s *Script) bump(ctx context.Context, a *args) (string, error) {
 	if err := a.done(); err != nil {
 		return "", err
 	}
+	var last *kmsg.InitProducerIDResponse
+	step := exchange{req: e.req, show: func(resp kmsg.Response) string {
+		last = resp.(*kmsg.InitProducerIDResponse)
+		return e.show(resp)
+	}}
 	for {
-		resp, err := s.conn.request(ctx, e.req)
-		if err != nil {
-			return "", err
-		}
-		if r := resp.(*kmsg.InitProducerIDResponse); r.ErrorCode != 0 || r.ProducerEpoch >= wanted {
-			return e.show(resp), nil
+		text, err := s.ready(ctx, step, "", nil)
+		if err != nil || !strings.HasPrefix(text, "ok") || last.ProducerEpoch >= wanted {
+			return text, err
 		}
 	}
 }

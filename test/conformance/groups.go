@@ -109,26 +109,25 @@ func (s *Script) joinGroup(ctx context.Context, a *args) (string, error) {
 	if err := a.done(); err != nil {
 		return "", err
 	}
-	resp, err := s.conn.request(ctx, r)
-	if err != nil {
-		return "", err
-	}
-	joined := resp.(*kmsg.JoinGroupResponse)
-	if joined.ErrorCode == kerr.MemberIDRequired.Code {
-		r.MemberID = joined.MemberID
-		if resp, err = s.conn.request(ctx, r); err != nil {
-			return "", err
-		}
+	var joined *kmsg.JoinGroupResponse
+	join := exchange{req: r, show: func(resp kmsg.Response) string {
 		joined = resp.(*kmsg.JoinGroupResponse)
+		return codeName(joined.ErrorCode)
+	}}
+	text, err := s.ready(ctx, join, "", nil)
+	if err == nil && text == kerr.MemberIDRequired.Message {
+		r.MemberID = joined.MemberID
+		text, err = s.ready(ctx, join, "", nil)
 	}
-	if joined.ErrorCode != 0 {
-		return codeName(joined.ErrorCode), nil
+	if err != nil || text != "ok" {
+		return text, err
 	}
 	sync := kmsg.NewPtrSyncGroupRequest()
 	sync.Version = 5
 	sync.Group, sync.Generation, sync.MemberID = r.Group, joined.Generation, joined.MemberID
 	sync.ProtocolType, sync.Protocol = joined.ProtocolType, joined.Protocol
-	if resp, err = s.conn.request(ctx, sync); err != nil {
+	resp, err := s.conn.request(ctx, sync)
+	if err != nil {
 		return "", err
 	}
 	return fmt.Sprintf("%s gen=%d %s", codeName(resp.(*kmsg.SyncGroupResponse).ErrorCode), joined.Generation,
@@ -146,13 +145,12 @@ func (s *Script) joinConsumerGroup(ctx context.Context, a *args) (string, error)
 	if err := a.done(); err != nil {
 		return "", err
 	}
-	resp, err := s.conn.request(ctx, r)
-	if err != nil {
-		return "", err
-	}
-	joined := resp.(*kmsg.ConsumerGroupHeartbeatResponse)
-	if joined.ErrorCode != 0 || joined.MemberID == nil {
-		return codeName(joined.ErrorCode), nil
-	}
-	return fmt.Sprintf("ok gen=%d %s", joined.MemberEpoch, s.names.members.name("member", *joined.MemberID)), nil
+	join := exchange{req: r, show: func(resp kmsg.Response) string {
+		joined := resp.(*kmsg.ConsumerGroupHeartbeatResponse)
+		if joined.ErrorCode != 0 || joined.MemberID == nil {
+			return codeName(joined.ErrorCode)
+		}
+		return fmt.Sprintf("ok gen=%d %s", joined.MemberEpoch, s.names.members.name("member", *joined.MemberID))
+	}}
+	return s.ready(ctx, join, "", nil)
 }
