@@ -15,9 +15,10 @@ import (
 	"ottla/internal/base/metrics"
 )
 
-// check calls Check with a timeout, so that endless retries cannot hang the test.
+// check calls Check with a timeout, so that endless retries cannot hang the test. The first TLS connection also reads
+// all root certificates of the system, which is slow on a busy machine.
 func check(t *testing.T, s Store) error {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	return Check(ctx, s)
 }
