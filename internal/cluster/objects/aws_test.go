@@ -15,8 +15,7 @@ import (
 	"ottla/internal/base/metrics"
 )
 
-// check calls Check with a timeout, so that endless retries cannot hang the test. The first TLS connection also reads
-// all root certificates of the system, which is slow on a busy machine.
+// check calls Check with a timeout, so that endless retries cannot hang the test.
 func check(t *testing.T, s Store) error {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -170,7 +169,6 @@ func TestRefusals(t *testing.T) {
 		"https for http":       {"s3://orders", []string{"AWS_ENDPOINT_URL", strings.Replace(plain.URL, "http", "https", 1)}, "must begin with http://"},
 		"http for https":       {"s3://orders", []string{"AWS_ENDPOINT_URL", strings.Replace(secure.URL, "https", "http", 1)}, "correct AWS_ENDPOINT_URL (https or http"},
 		"redirection":          {"s3://orders", []string{"AWS_ENDPOINT_URL", moved.URL}, "correct AWS_ENDPOINT_URL (https or http"},
-		"unknown authority":    {"s3://orders", []string{"AWS_ENDPOINT_URL", secure.URL}, "set AWS_CA_BUNDLE to its certificate file"},
 		"no scheme":            {"s3://orders", []string{"AWS_ENDPOINT_URL", "127.0.0.1:9000"}, `"127.0.0.1:9000" is not a URL like https://HOST:PORT`},
 		"secret in endpoint":   {"s3://orders", []string{"AWS_ENDPOINT_URL", "http://" + testKey + ":" + testSecret + "@127.0.0.1"}, `"127.0.0.1" is not a URL`},
 		"secret in location":   {"s3://" + testKey + ":" + testSecret + "@orders/a", nil, "must be s3://BUCKET"},
@@ -196,5 +194,24 @@ func TestRefusals(t *testing.T) {
 			}
 			t.Log(err)
 		})
+	}
+}
+
+// TestUnknownAuthority is like TestRefusals, with one request. Check opens 48 connections at once. Under the race
+// detector, their handshakes take two processor seconds, and so time out on a busy machine.
+func TestUnknownAuthority(t *testing.T) {
+	setAWS(t, "AWS_ENDPOINT_URL", newFakeS3(t, (*httptest.Server).StartTLS).URL)
+	var log bytes.Buffer
+	o := Observed(mustS3(t, "s3://orders"), metrics.NewStore(), slog.New(slog.NewTextHandler(&log, nil)))
+	o.SetPatience(Patience{Refusal: time.Nanosecond})
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	err := Retrying(o).Create(ctx, "check/a", []byte("a"))
+	if !errors.Is(err, ErrRefused) || !errors.Is(err, ErrGaveUp) {
+		t.Fatalf("%v would be retried", err)
+	}
+	const want = "set AWS_CA_BUNDLE to its certificate file"
+	if !strings.Contains(err.Error(), want) || strings.Contains(err.Error()+log.String(), testSecret) {
+		t.Errorf("%v, want %s; log: %s", err, want, log.String())
 	}
 }
