@@ -58,9 +58,11 @@ type avroType struct {
 	name    string       // the full name of a named type, otherwise the name of the kind
 	members []avroMember // the fields of a record, branches of a union, or symbols of an enum
 	byName  map[string]int
-	items   *avroType    // of an array or map
-	size    int          // of a fixed
-	library *avro.Schema // set only for a whole schema
+	items   *avroType // of an array or map
+	size    int       // of a fixed
+	// library is set only for a whole schema. It parses the schema again, because the library's form is large, and
+	// only RawAvro needs it.
+	library func() (*avro.Schema, error)
 	// aliases holds the other full names of a named type, and defaultSymbol the default of an enum as JSON. Only a
 	// Definition has aliases.
 	aliases       []string
@@ -152,11 +154,8 @@ func compileAvro(texts []string) (*avroType, error) {
 
 // compileInOrder is like compileAvro, but each type must be defined once, before its use.
 func compileInOrder(texts []string) (t *avroType, err error) {
-	parse := avro.Parse
-	if len(texts) > 1 { // The cache copies each named type with all that is nested in it.
-		parse = new(avro.SchemaCache).Parse
-	}
-	names := avroNames{}
+	parse, names := newAvroParser(len(texts)), avroNames{}
+	var accepted []string
 	for i, text := range texts {
 		if slices.Contains(texts[:i], text) && i < len(texts)-1 { // registered under two subjects
 			continue
@@ -168,17 +167,37 @@ func compileInOrder(texts []string) (t *avroType, err error) {
 		relax(document)
 		hideDefaults(document)
 		edited, _ := json.Marshal(document) // document came from JSON
-		// Some clients register names that the specification forbids, such as a namespace with a hyphen.
-		parsed, err := parse(string(edited), avro.WithLaxNames(nil))
+		text = string(edited)
+		parsed, err := parse(text)
 		if err != nil {
 			return nil, err
 		}
 		if t, err = names.compile(parsed.Root(), ""); err != nil {
 			return nil, err
 		}
-		t.library = parsed
+		accepted = append(accepted, text)
 	}
+	count := len(texts)
+	t.library = sync.OnceValues(func() (last *avro.Schema, err error) {
+		parse := newAvroParser(count)
+		for _, text := range accepted {
+			if last, err = parse(text); err != nil {
+				return nil, err
+			}
+		}
+		return last, nil
+	})
 	return t, nil
+}
+
+// newAvroParser returns the library's parser for count schemas, each of which may use the types of earlier ones.
+func newAvroParser(count int) func(text string) (*avro.Schema, error) {
+	parse := avro.Parse
+	if count > 1 { // The cache copies each named type with all that is nested in it.
+		parse = new(avro.SchemaCache).Parse
+	}
+	// Some clients register names that the specification forbids, such as a namespace with a hyphen.
+	return func(text string) (*avro.Schema, error) { return parse(text, avro.WithLaxNames(nil)) }
 }
 
 // RawAvro converts data that Decode has accepted as Avro to JSON in which logical types have their underlying values.
@@ -189,18 +208,22 @@ func (s *Session) RawAvro(p Part, data []byte) []byte {
 	if c == nil || c.avro == nil {
 		return nil
 	}
-	var value any
-	if rest, err := c.avro.library.Decode(f.body, &value); err != nil || len(rest) > 0 {
+	library, err := c.avro.library()
+	if err != nil {
 		return nil
 	}
-	text, err := c.avro.library.EncodeJSON(value)
+	var value any
+	if rest, err := library.Decode(f.body, &value); err != nil || len(rest) > 0 {
+		return nil
+	}
+	text, err := library.EncodeJSON(value)
 	if err != nil {
 		return nil
 	}
 	return text
 }
 
-// avroNames holds the named types by full name.
+// avroNames holds the named types by full name, and the unions of shareUnion.
 type avroNames map[string]*avroType
 
 func (names avroNames) compile(n *avro.SchemaNode, namespace string) (t *avroType, err error) {
@@ -235,6 +258,7 @@ func (names avroNames) compile(n *avro.SchemaNode, namespace string) (t *avroTyp
 		err = names.addFields(t, n.Fields, namespace)
 	case avroUnion:
 		err = names.addBranches(t, n.Branches, namespace)
+		t = names.shareUnion(t)
 	case avroEnum:
 		t.members = make([]avroMember, 0, len(n.Symbols))
 		for _, symbol := range n.Symbols {
@@ -244,6 +268,23 @@ func (names avroNames) compile(n *avro.SchemaNode, namespace string) (t *avroTyp
 		t.setLogical(n)
 	}
 	return t, err
+}
+
+// shareUnion returns an earlier union that equals t, if t has only primitive types, and otherwise t. Most fields of a
+// wide record are nullable, so their unions would take most of its memory.
+func (names avroNames) shareUnion(t *avroType) *avroType {
+	key := []byte{0xff} // No name is invalid UTF-8.
+	for _, m := range t.members {
+		if m.of.kind > avroBytes || m.of.logical != logicalNone {
+			return t
+		}
+		key = append(key, byte(m.of.kind))
+	}
+	if known := names[string(key)]; known != nil {
+		return known
+	}
+	names[string(key)] = t
+	return t
 }
 
 func (t *avroType) add(m avroMember) {

@@ -26,7 +26,7 @@ func defineAvro(referenced []string, main string) (*avroType, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.library = nil // Only the conversion of records needs it, and it is large.
+	t.library = nil // Only the conversion of records needs it, and it holds the texts.
 	return t, nil
 }
 

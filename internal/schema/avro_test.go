@@ -249,3 +249,24 @@ func FuzzAvro(f *testing.F) {
 		}
 	})
 }
+
+func TestOnlyEqualUnionsAreShared(t *testing.T) {
+	record := must(compileAvro([]string{`{"type":"record","name":"R","fields":[
+		{"name":"a","type":["null","int"]}, {"name":"b","type":["null","int"]}, {"name":"c","type":["int","null"]},
+		{"name":"d","type":["null",{"type":"int","logicalType":"date"}]}]}`}))
+	if record.members[0].of != record.members[1].of {
+		t.Error("equal unions are not shared")
+	}
+	got, err := record.appendJSON(nil, []byte{2, 2, 0, 0, 6, 2, 2}, 0)
+	if want := `{"a":1,"b":null,"c":3,"d":"1970-01-02"}`; string(got) != want || err != nil {
+		t.Errorf("got %s, %v; want %s", got, err, want)
+	}
+}
+
+func TestLibraryOfSchemaWithReference(t *testing.T) {
+	union := must(compileAvro([]string{`{"type":"enum","name":"E","symbols":["A","B"]}`, `["null","E"]`}))
+	var value any
+	if _, err := must(union.library()).Decode([]byte{2, 2}, &value); value != "B" || err != nil {
+		t.Errorf("got %v, %v; want B", value, err)
+	}
+}
