@@ -21,9 +21,7 @@ func TestExpiryLeavesALogIdle(t *testing.T) {
 	for range 2 {
 		fill(t, l, 1)
 		check("after an append")
-		l.appendMu.Lock()
-		l.releaseFilesLocked()
-		l.appendMu.Unlock()
+		l.ReleaseFiles()
 		check("while idle")
 		l.mu.Lock()
 		loaded := l.mu.tail != nil
@@ -40,9 +38,7 @@ func TestEachRunOpensNoIndexOfAShortSegment(t *testing.T) {
 	defer closeStore(t, s)
 	l := openLog(t, s, OpenOptions{TopicID: [16]byte{1}})
 	fill(t, l, 3)
-	l.appendMu.Lock()
-	l.releaseFilesLocked()
-	l.appendMu.Unlock()
+	l.ReleaseFiles()
 	fsys.opened.Store(0)
 
 	last := l.End() - 1
