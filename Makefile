@@ -272,26 +272,32 @@ PERFORMANCE ?= takeover cache upload
 performance: build ## Limits on the cost of takeovers, the local copy and uploads
 	$(GO) run ./bench --sections reach $(PERFORMANCE)
 
+# One miss must not hide the limits after it, so the failures are collected and reported at the end.
+FAILED_LIMITS := bin/failed-limits.txt
+check-limits = $(MAKE) performance PERFORMANCE="$(1)" || echo 'FAILED: make performance PERFORMANCE="$(1)"' >>$(FAILED_LIMITS)
+
 performance-long: ## Limits on scaling, splits, transactions, latency, takeovers, uploads, memory, metrics and quiet clients
-	$(MAKE) performance PERFORMANCE="scale split transaction producers"
-	$(MAKE) performance PERFORMANCE=quiet/single
-	$(MAKE) performance PERFORMANCE="-mib 1536 cache"
-	$(MAKE) performance PERFORMANCE=metrics
+	@mkdir -p bin && : >$(FAILED_LIMITS)
+	$(call check-limits,scale split transaction producers)
+	$(call check-limits,quiet/single)
+	$(call check-limits,-mib 1536 cache)
+	$(call check-limits,metrics)
 	@# Neither a database nor a bucket shares the broker's disk.
-	$(MAKE) performance PERFORMANCE="-store-dir /dev/shm -local-dir /dev/shm steady"
-	$(MAKE) performance PERFORMANCE="-store-dir /dev/shm takeover/small"
-	$(MAKE) performance PERFORMANCE="-store-dir /dev/shm -mib 1024 takeover/large takeover/segments upload"
-	$(MAKE) performance PERFORMANCE="-log postgres -store-dir /dev/shm -mib 3072 upload"
-	$(MAKE) performance PERFORMANCE="-log postgres -store-dir /dev/shm takeover/small memory/512"
-	$(MAKE) performance PERFORMANCE="-store-dir /dev/shm memory/512 memory/disk"
+	$(call check-limits,-store-dir /dev/shm -local-dir /dev/shm steady)
+	$(call check-limits,-store-dir /dev/shm takeover/small)
+	$(call check-limits,-store-dir /dev/shm -mib 1024 takeover/large takeover/segments upload)
+	$(call check-limits,-log postgres -store-dir /dev/shm -mib 3072 upload)
+	$(call check-limits,-log postgres -store-dir /dev/shm takeover/small memory/512)
+	$(call check-limits,-store-dir /dev/shm memory/512 memory/disk)
 ifneq ($(SOAK),1)
 	@# These have the published sizes.
-	$(MAKE) performance PERFORMANCE=cache
-	$(MAKE) performance PERFORMANCE="-store-dir /dev/shm takeover/large takeover/segments upload memory/1024"
-	$(MAKE) performance PERFORMANCE="-log postgres -store-dir /dev/shm upload memory/1024"
+	$(call check-limits,cache)
+	$(call check-limits,-store-dir /dev/shm takeover/large takeover/segments upload memory/1024)
+	$(call check-limits,-log postgres -store-dir /dev/shm upload memory/1024)
 endif
 	@# With less data, the table could not exceed its 2 GB. With more in flight, the commits would bypass it.
-	$(MAKE) performance PERFORMANCE="-log postgres -store-dir /dev/shm -mib 3072 -producers 4 -request-kib 128 upload"
+	$(call check-limits,-log postgres -store-dir /dev/shm -mib 3072 -producers 4 -request-kib 128 upload)
+	@cat $(FAILED_LIMITS) && test ! -s $(FAILED_LIMITS)
 
 # It writes docs/reference/compatibility.md.
 compat-all: build ## compat with slow clients, whole systems and the suites of other projects
