@@ -80,13 +80,17 @@ func (r *request) encoder(out io.Writer, f *formatter, q *selection) (func(*quer
 			return err
 		}
 		writeRecord := func(record *query.Record) error {
-			line := q.line(record, decode)
+			var key, value []byte
+			if decode {
+				key = q.decodedOrNil(q.part(&record.Record, true), record.Key)
+				value = q.decodedOrNil(q.part(&record.Record, false), record.Value)
+			}
 			return write(
 				strconv.Itoa(int(record.Partition)),
 				strconv.FormatInt(record.Offset, 10),
 				record.Timestamp.UTC().Format(time.RFC3339Nano),
-				cell(record.Key, line.KeyDecoded),
-				cell(record.Value, line.ValueDecoded),
+				cell(record.Key, key),
+				cell(record.Value, value),
 				headersCell(record),
 				string(record.Outcome),
 			)
@@ -119,6 +123,15 @@ func (s *selection) decodedFields(p schema.Part, data []byte) (decoded, avro []b
 		return nil, nil, "", err.Error()
 	}
 	return decoded, avro, ref.TypeName(), ""
+}
+
+// decodedOrNil returns data as JSON, or nil if it has no schema or cannot be decoded.
+func (s *selection) decodedOrNil(p schema.Part, data []byte) []byte {
+	decoded, _, err := s.schemas.Decode(nil, p, data)
+	if err != nil {
+		return nil
+	}
+	return decoded
 }
 
 // cell formats b, or its decoded form if there is one, as text. Binary data is encoded in base64.
