@@ -16,8 +16,9 @@ const (
 	V0_5 Version = "0.5"
 	V0_6 Version = "0.6"
 	V0_7 Version = "0.7"
+	V0_8 Version = "0.8"
 
-	Current = V0_7
+	Current = V0_8
 	// Unknown counts as later than every version, so that missing evidence never permits a downgrade.
 	Unknown Version = "unknown"
 )
@@ -38,7 +39,8 @@ var All = []Release{
 	{V0_4, "89fa5f0", "4", "2"},
 	{V0_5, "42aff4d", "4 with merged segments", "2 with a log in PostgreSQL"},
 	{V0_6, "2d89e0e", "5", "3"},
-	{V0_7, "", "5", "3"},
+	{V0_7, "9fbc234d", "5", "3"},
+	{V0_8, "", "5", "3"},
 }
 
 // Released returns the versions before Current.
