@@ -3,6 +3,8 @@
 package main
 
 import (
+	"errors"
+	"net"
 	"os"
 	"os/signal"
 	"reflect"
@@ -90,5 +92,33 @@ func TestPages(t *testing.T) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}
 		})
+	}
+}
+
+// TestOwnNetwork checks that a page neither reaches nor collides with a server in the machine's network, and that its
+// commands reach a server in its own.
+func TestOwnNetwork(t *testing.T) {
+	if err := inOwnNetwork(func() error { return nil }); err != nil {
+		t.Skip(err)
+	}
+	outside, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer outside.Close()
+	connect := []block{{language: "sh", text: ": </dev/tcp/" + strings.Replace(outside.Addr().String(), ":", "/", 1)}}
+	err = inOwnNetwork(func() error {
+		if run(t.Context(), t.TempDir(), t.TempDir(), connect) == nil {
+			return errors.New("the page has reached a server in the machine's network")
+		}
+		inside, err := net.Listen("tcp", outside.Addr().String())
+		if err != nil {
+			return err
+		}
+		defer inside.Close()
+		return run(t.Context(), t.TempDir(), t.TempDir(), connect)
+	})
+	if err != nil {
+		t.Error(err)
 	}
 }

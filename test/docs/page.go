@@ -19,9 +19,9 @@ type block struct {
 	language string
 	text     string
 
-	serve, stopped, clone, ci, output bool
-	exit, port                        int
-	input, needs, file                string
+	serve, stopped, clone, ci, downloads, output bool
+	exit, port                                   int
+	input, needs, file                           string
 }
 
 // needs lists the valid values of a code block's needs= option. Each is a prerequisite that CI lacks.
@@ -99,7 +99,13 @@ func (b *block) mark(words []string) error {
 }
 
 func (b *block) markShell(name, value string) (known bool) {
-	flag := map[string]*bool{"serve": &b.serve, "stopped": &b.stopped, "clone": &b.clone, "ci": &b.ci}[name]
+	flag := map[string]*bool{
+		"serve":     &b.serve,
+		"stopped":   &b.stopped,
+		"clone":     &b.clone,
+		"ci":        &b.ci,
+		"downloads": &b.downloads,
+	}[name]
 	if flag != nil {
 		*flag = true
 		return value == ""

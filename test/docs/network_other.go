@@ -1,0 +1,7 @@
+//go:build !linux
+
+package main
+
+import "errors"
+
+func inOwnNetwork(func() error) error { return errors.New("network namespaces need Linux") }
