@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ottla/internal/base/longtest"
 )
 
 // "" is what the client does when nobody says anything.
@@ -19,6 +21,7 @@ type written struct {
 	recs          []record
 	after, before time.Time // when it was produced
 	ok            bool
+	reader        int // the index of the only client that reads it without LONG_TESTS
 }
 
 func (w *written) label() string {
@@ -48,7 +51,8 @@ func (s *suite) createTopic(ctx context.Context, topic string, count int32, conf
 	})
 }
 
-// matrix lets each client produce with each codec, and each client read what each produced, record by record.
+// matrix lets each client produce with each codec, and compares the records that the clients read. Without LONG_TESTS,
+// each topic has one reader, chosen so that each client still reads each codec and each other client.
 func (s *suite) matrix(ctx context.Context) {
 	clients := s.clients()
 	topics := make([][]*written, len(clients))
@@ -59,7 +63,9 @@ func (s *suite) matrix(ctx context.Context) {
 			if codec == "" {
 				topic += "default"
 			}
-			topics[i] = append(topics[i], &written{topic: topic, by: c.name(), codec: codec, recs: c.records(uint64(i*10 + j))})
+			w := &written{topic: topic, by: c.name(), codec: codec, recs: c.records(uint64(i*10 + j))}
+			w.reader = (i + 1 + j%(len(clients)-1)) % len(clients)
+			topics[i] = append(topics[i], w)
 		}
 		wg.Go(func() {
 			for _, w := range topics[i] {
@@ -88,13 +94,13 @@ func (s *suite) write(ctx context.Context, c client, w *written, configs map[str
 	})
 }
 
-// readAll lets every client read every topic; the clients work at the same time.
+// readAll lets the clients read the topics concurrently. With LONG_TESTS, every client reads every topic.
 func (s *suite) readAll(ctx context.Context, clients []client, all []*written) {
 	var wg sync.WaitGroup
-	for _, c := range clients {
+	for i, c := range clients {
 		wg.Go(func() {
 			for _, w := range all {
-				if !w.ok {
+				if !w.ok || (w.reader != i && !longtest.Enabled()) {
 					continue
 				}
 				s.check(ctx, fmt.Sprintf("%s reads what %s wrote to %s", c.name(), w.label(), w.topic), func(ctx context.Context) error {
@@ -130,6 +136,9 @@ func (s *suite) brokerSide(ctx context.Context) {
 			w.recs[i].timestamp, w.recs[i].timestampType = timestampNever, logAppendTime
 		}
 		all = append(all, w)
+	}
+	for i, w := range all {
+		w.reader = i % len(clients)
 	}
 	s.readAll(ctx, clients, all)
 }

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Other people's clients and tools against a broker, as a black box:
-#   run.sh PATH/TO/ottla          starts that binary on a free loopback port, in a temporary data directory; without further
-#                                 arguments, 20 s of test/txncheck and the step of test/investigate that needs no Kafka run concurrently
+#   run.sh PATH/TO/ottla          starts that binary on a free loopback port, in a temporary data directory; with
+#                                 LONG_TESTS=1 and no further arguments, 20 s of test/txncheck and the step of
+#                                 test/investigate that needs no Kafka run concurrently
 #   run.sh --all PATH/TO/ottla    also the clients that are slow to install, the systems of ecosystem/, the test suites of
 #                                 suites/ and all of test/investigate, and writes docs/reference/compatibility.md
 #   run.sh --reference            the clients and tools against Apache Kafka itself, from the same jars
@@ -78,7 +79,7 @@ if [ -z "$all" ]; then
   "$cache/suite" "${args[@]}" "$@" &
   suite=$!
   trap 'kill $suite 2>/dev/null || true' EXIT
-  if [ -n "$binary" ] && [ $# = 0 ] && [ -z "${THROUGH:-}" ]; then
+  if [ -n "$binary" ] && [ $# = 0 ] && [ -z "${THROUGH:-}" ] && [ "${LONG_TESTS:-}" = 1 ]; then
     txncheck 20 || code=1
     bash "$root/test/investigate/run.sh" "$binary" ottla || code=1
   fi

@@ -11,6 +11,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,6 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"ottla/internal/base/longtest"
 	"ottla/test/harness"
 )
 
@@ -255,8 +257,14 @@ func (s *suite) logins(ctx context.Context, v *securedEnv) {
 	}
 	slots := make(chan struct{}, startsAtOnce)
 	var wg sync.WaitGroup
-	for client, protocols := range byClient {
-		for i, l := range v.logins(client, protocols[0].mechanisms) {
+	for nth, client := range slices.Sorted(maps.Keys(byClient)) {
+		protocols := byClient[client]
+		accepted, rejected := v.logins(client, protocols[0].mechanisms)
+		cases := slices.Concat(accepted, rejected)
+		if !longtest.Enabled() { // Each client gets one case of each kind, and together they get all cases.
+			cases = []login{accepted[nth%len(accepted)], rejected[nth%len(rejected)]}
+		}
+		for i, l := range cases {
 			d := *protocols[i%len(protocols)] // alternate between the client's group protocols
 			d.login = l.variables
 			a := &act{
@@ -285,10 +293,10 @@ type login struct {
 }
 
 // logins returns the authentication cases for one client. The user may write to topics with the prefix "secured-".
-func (v *securedEnv) logins(client string, mechanisms []string) (out []login) {
+func (v *securedEnv) logins(client string, mechanisms []string) (accepted, rejected []login) {
 	topic := "secured-" + client + "-"
 	for _, m := range mechanisms {
-		out = append(out, login{
+		accepted = append(accepted, login{
 			"produces and reads after a login with " + m, topic + m, v.password(m, appPassword),
 			(*act).producesAndReads,
 		})
@@ -296,16 +304,17 @@ func (v *securedEnv) logins(client string, mechanisms []string) (out []login) {
 	certificate := []string{
 		"BOOTSTRAP=" + v.ssl, "TLS_CA=" + v.file("ca.pem"), "TLS_CERTIFICATE=" + v.file("client.pem"),
 	}
+	accepted = append(accepted, login{
+		"produces and reads with a client certificate", topic + "certificate", certificate, (*act).producesAndReads,
+	})
 	right, wrong := v.password(mechanisms[0], appPassword), v.password(mechanisms[0], "guessed")
-	return append(out,
-		login{
-			"produces and reads with a client certificate", topic + "certificate", certificate, (*act).producesAndReads,
-		},
-		login{"is refused to write to a topic that no rule allows", privateTopic, right,
+	return accepted, []login{
+		{"is refused to write to a topic that no rule allows", privateTopic, right,
 			func(a *act, ctx context.Context) error { return a.refused(ctx, deniedPattern) }},
-		login{"is refused to read a topic that no rule allows", privateTopic, right, (*act).refusedToRead},
-		login{"says that a password is wrong", topic + "wrong", wrong,
-			func(a *act, ctx context.Context) error { return a.refused(ctx, wrongPasswordPattern) }})
+		{"is refused to read a topic that no rule allows", privateTopic, right, (*act).refusedToRead},
+		{"says that a password is wrong", topic + "wrong", wrong,
+			func(a *act, ctx context.Context) error { return a.refused(ctx, wrongPasswordPattern) }},
+	}
 }
 
 // password returns the environment with which a driver uses a SASL mechanism. OAUTHBEARER uses the token instead of the

@@ -73,6 +73,9 @@ func TestForgetfulBroker(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			if name == "cluster" && !longtest.Enabled() {
+				t.Skip("needs LONG_TESTS=1")
+			}
 			var b bytes.Buffer
 			code := run(t.Context(), append(args, "-ottla", os.Args[0], "-for", "6s", "-clients", "4", "-seed", "1", "-transaction-timeout", "1s", "-kill-every", "1s"), &b, &b)
 			t.Log(b.String())
