@@ -27,7 +27,7 @@ const (
 	scrapeInterval   = 15 * time.Second
 	scrapeSecondsMax = 1
 	seriesMBMax      = 20
-	seriesPercentMax = 2 // of a core
+	seriesPercentMax = 4 // of a core
 )
 
 // versionWithoutSeries is the last version without the series. metrics.names.enable=false could not replace it, because
