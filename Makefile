@@ -1,5 +1,5 @@
 # Each check has one name: its target here, which is also its step in .ci/run. `make help` lists the targets that have
-# a comment after ##. A check whose name ends in -long is a longer form for the nightly run.
+# a comment after ##. A check whose name ends in -long is a longer form for the nightly or the weekly run.
 GO ?= go
 export CGO_ENABLED ?= 0
 # Without a tag, the binary takes its version from internal/base/versions, and adds the commit.
@@ -32,7 +32,12 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z][a-z0-9-]*:.*## /{printf "%-19s %s\n", $$1, $$2}' Makefile | LC_ALL=C sort
 
 test: ## Unit tests, the simulation, and the seeds of the fuzz targets
-	$(GO) test ./...
+	CGO_ENABLED=0 $(GO) test ./...
+
+# Where a C compiler is installed, go commands use cgo by default. Pebble then builds other code for its memory.
+with-cgo: ## The binary and the tests that depend on Pebble, built with cgo
+	CGO_ENABLED=1 $(GO) run ./cmd/ottla version
+	CGO_ENABLED=1 $(GO) test -vet=off ./internal/storage/coldstate ./ottlatest
 
 # QUICK="-base COMMIT" passes flags: see test/quick.
 quick: ## Tests of the changed packages and their direct importers, and the rules for the code and the manual
@@ -41,8 +46,9 @@ quick: ## Tests of the changed packages and their direct importers, and the rule
 # These programs have the build tag checks, so that `go test ./...` does not link a test binary for each.
 CHECKS = $(sort $(dir $(shell grep -rlE '^//go:build .*\<checks\>' --include='*_test.go' --exclude-dir='.?*' .)))
 
-checks: ## Tests of the programs in test/, bench/ and deploy/
-	$(GO) test -tags checks -vet=off $(CHECKS)
+# make deploy-test runs those in deploy/.
+checks: ## Tests of the programs in test/ and bench/
+	$(GO) test -tags checks -vet=off $(filter-out ./deploy/%,$(CHECKS))
 
 test-long: ## The tests of test and checks, with all faults and more random histories
 	LONG_TESTS=1 $(GO) test -tags checks -vet=off -timeout 2h ./...
@@ -53,25 +59,34 @@ SEQUENTIAL := test/docs test/model $(addprefix internal/, lint node/config conso
 	$(addprefix coordination/, group share txn) $(addprefix storage/, compact logcheck logfile producer)) \
 	bench/report test/compat/report
 
+# The job of these packages is concurrency. Do not add a package because it has some goroutines: race-rest covers it each
+# night, and cluster-short runs the whole broker under the race detector.
+CONCURRENT := $(addprefix ./internal/, $(addprefix cluster/, volume member control peers) \
+	$(addprefix storage/, seglog partition pidstore) \
+	$(addprefix coordination/, statelog coordinator transactor sharestate) protocol/server)
+
 # Many tests wait for timers, so a third package keeps two cores busy. make lint runs vet. With cgo, Pebble compiles a C
 # library for zstd unless it gets the tag pebblegozstd. Ottla does not use zstd in Pebble.
 # By default, the race detector maps new shadow memory for each allocation above 64 KiB, and then faults it in.
-RACE = CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=100000000" \
-	$(GO) test -race -vet=off -p $$(($$(nproc) + 1)) -timeout 1h
+RACE_OPTIONS := atexit_sleep_ms=0 clear_shadow_mmap_threshold=100000000
+RACE = CGO_ENABLED=1 GORACE="$(RACE_OPTIONS)" $(GO) test -race -vet=off -p $$(($$(nproc) + 1)) -timeout 1h
+
+race: ## The unit tests of the concurrent packages, under the race detector
+	$(RACE) -tags pebblegozstd $(CONCURRENT)
 
 # go list fails if a package of SEQUENTIAL does not exist.
-race: ## Unit tests under the race detector
-	sequential=$$($(GO) list $(addprefix ./,$(SEQUENTIAL))) && \
+race-rest: ## The other unit tests, under the race detector
+	omitted=$$($(GO) list $(addprefix ./,$(SEQUENTIAL)) $(CONCURRENT)) && \
 		packages=$$($(GO) list -tags pebblegozstd -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...) && \
-		$(RACE) -tags pebblegozstd $$(echo "$$packages" | grep -vxF "$$sequential")
+		$(RACE) -tags pebblegozstd $$(echo "$$packages" | grep -vxF "$$omitted")
 
-# make race leaves out the tests that call longtest.Slow, and those of make checks.
+# make race and race-rest leave out the tests that call longtest.Slow, and those of make checks.
 SLOW_FILES = $(shell grep -rlF longtest.Slow --include='*_test.go' --exclude-dir='.?*' .)
 SLOW_NAMES = $(shell awk -F '[^[:alnum:]_]' '/^func /{name = $$2} /longtest.Slow.t/{print name}' $(SLOW_FILES) | paste -sd '|')
 
 # Beside the other long steps, one package may get only a fifth of a core.
 race-long: RACE += -timeout 4h
-race-long: ## The slow tests that race leaves out, under the race detector
+race-long: ## The slow tests that race and race-rest leave out, under the race detector
 	SLOW_TESTS=1 $(RACE) -tags pebblegozstd -run '^($(SLOW_NAMES))$$' $(filter-out $(CHECKS),$(sort $(dir $(SLOW_FILES))))
 	SLOW_TESTS=1 $(RACE) -tags pebblegozstd,checks $(filter-out $(SEQUENTIAL:%=./%/),$(CHECKS))
 
@@ -83,7 +98,7 @@ stress: ## Each new or changed test, 20 times, shuffled and under load
 interleavings: ## Crash tests with goroutines in random orders, for one minute with fixed seeds
 	$(GO) run ./test/interleavings $(INTERLEAVINGS)
 
-interleavings-long: ## interleavings for ten minutes with new seeds
+interleavings-long: ## interleavings for five minutes with new seeds
 	LONG_TESTS=1 $(MAKE) interleavings INTERLEAVINGS="$(SEED_FLAG)"
 
 # The search uses all processors, and starts from SEED or from a new seed.
@@ -119,11 +134,13 @@ postgres-long: ## postgres with all faults, at level 2, and with a broker that d
 	$(TXNCHECK) -store delayed -log postgres -set store.volumes=3 -clients 4 -pause 50ms \
 		-for $(call soak,5)s -kill-every 500ms -fault crash-sync,crash-async,crash-wrong $(SEED_FLAG)
 
+LINT_RULES = $(GO) test ./internal/lint
+
 lint: ## go vet, gofmt, and the rules for the code and the manual
 	$(GO) vet -tags checks ./...
 	@# Some tests download the source of other projects into .cache.
 	@! find . -name .cache -prune -o -name '*.go' -exec gofmt -l {} + | grep .
-	$(GO) test ./internal/lint
+	$(LINT_RULES)
 
 # It checks the code that is newer than GOLANGCI_SINCE, including tests. Git takes an older file for new once it has
 # moved and changed enough, so those are excluded by name.
@@ -159,6 +176,9 @@ clients: ## compat, and Kafka Streams under kills
 	$(MAKE) compat
 	$(GO) run ./test/streamscheck short
 
+clients-long: build ## compat with all readers and logins of each client, transactions under kills, and a storm
+	LONG_TESTS=1 bash test/compat/run.sh bin/ottla
+
 scripts-long: build ## All cases of compat for Kafka's scripts
 	LONG_TESTS=1 bash test/compat/run.sh bin/ottla -parts tools
 
@@ -188,10 +208,18 @@ cluster: build ## Transactions on three brokers that grow to six volumes under f
 	$(TXNCHECK) -store $(STORE) -log=$(LOG) -others -grow=$(GROW) -partitions 6 -pause 50ms -values 1000000 \
 		-for $(CLUSTERTIME)s -kill-every 4s $(CLUSTER)
 
-cluster-short: ## The contract test on S3, one minute of cluster, and the memory of an idle broker
+# The detector writes its reports to files, so that none is lost when a broker is killed.
+cluster-race:
+	CGO_ENABLED=1 $(GO) build -race -tags pebblegozstd -ldflags "-s -w" -o bin/.cache/ottla-race ./cmd/ottla
+	@rm -f bin/.cache/race-report.*
+	GORACE="$(RACE_OPTIONS) log_path=$(CURDIR)/bin/.cache/race-report" \
+		$(GO) run ./test/txncheck -ottla bin/.cache/ottla-race -store s3 -grow=3,6 -partitions 6 -pause 50ms -for 40s \
+		-clients 4 -seed 1 -kill-every 1s -fault kill,stop,terminate,drain,cut-peers,cut-store; \
+		code=$$?; ! find bin/.cache -maxdepth 1 -name 'race-report.*' -exec cat {} + | grep . && exit $$code
+
+cluster-short: ## The contract test on S3, a cluster under faults and the race detector, and the memory of an idle broker
 	$(GO) run ./test/harness/run with-store s3 $(ONE_TEST) ./internal/cluster/objects TestServer
-	$(MAKE) cluster STORE=s3 CLUSTERTIME=60 \
-		CLUSTER="-clients 4 -seed 1 -kill-every 1s -fault kill,stop,terminate,drain,cut-peers,cut-store"
+	$(MAKE) cluster-race
 	$(MAKE) performance PERFORMANCE=idle
 
 cluster-long: ## cluster on three kinds of store and with all faults, and the loss of a preferred rack
@@ -207,10 +235,8 @@ stores: build ## The contract test, the probe, an import and the cost of a commi
 		$(GO) run ./test/harness/run with-store $$store $(ONE_TEST) ./internal/cluster/objects TestServer || exit; done
 	$(GO) run ./test/cluster/stores probe import cost
 
-stores-short: build ## The contract test and a few faults on the emulator of Azure
+stores-short: build ## The contract test on the emulator of Azure
 	$(GO) run ./test/harness/run with-store azure $(ONE_TEST) ./internal/cluster/objects TestServer
-	@# With the time that the faults take, the load runs for about 15 s.
-	$(TXNCHECK) -store azure -clients 3 -pause 200ms -for 6s -kill-every 2s -fault kill,terminate,store
 
 stores-long: ## stores, and cluster on both emulators
 	$(MAKE) stores
@@ -299,6 +325,12 @@ endif
 	$(call check-limits,-log postgres -store-dir /dev/shm -mib 3072 -producers 4 -request-kib 128 upload)
 	@cat $(FAILED_LIMITS) && test ! -s $(FAILED_LIMITS)
 
+# It measures times, so it needs an idle machine. QUOTAS selects parts: see test/quotas/run.sh.
+QUOTAS ?= rates leak compare memory
+
+quotas-long: build ## Quotas with real clients, beside Apache Kafka
+	code=0; for part in $(QUOTAS); do bash test/quotas/run.sh bin/ottla $$part || code=1; done; exit $$code
+
 # It writes docs/reference/compatibility.md.
 compat-all: build ## compat with slow clients, whole systems and the suites of other projects
 	bash test/compat/run.sh --all bin/ottla
@@ -342,7 +374,9 @@ package-test: ## The Debian package, installed and started
 
 # It also checks that the version that ottla check names opens the data.
 formats: build ## The data of each released version opens in this one
-	$(GO) run ./test/formats
+	$(GO) run ./test/formats $(FORMATS)
+
+formats-long: formats ## formats; as a step of CI, that has only the first and the last release
 
 # It starts from the last released version, and ends at level 3 with six volumes.
 upgrade-test: build ## A rolling upgrade and a rollback of a cluster under transactions

@@ -1,4 +1,4 @@
-# The long steps of .ci/run, and govulncheck, whose result changes without a commit.
+# The nightly steps of .ci/run, and govulncheck, whose result changes without a commit.
 name: nightly
 
 on:
@@ -13,7 +13,7 @@ jobs:
   long:
     uses: ./.github/workflows/steps.yml
     with:
-      long: true
+      set: --nightly
 
   govulncheck:
     runs-on: ubuntu-24.04

@@ -4,10 +4,14 @@ name: steps
 on:
   workflow_call:
     inputs:
-      long:
-        description: Run the long steps instead of the short ones.
-        type: boolean
-        default: false
+      set:
+        description: The option of .ci/run that selects long steps, such as --nightly. The default is the short steps.
+        type: string
+        default: ""
+      soak:
+        description: The factor for the length of the soaks.
+        type: number
+        default: 1
 
 permissions:
   contents: read
@@ -23,8 +27,8 @@ jobs:
           persist-credentials: false
       - id: list
         env:
-          LONG: ${{ inputs.long && '--long' || '' }}
-        run: echo "steps=$(.ci/run --list ${LONG:+"$LONG"} | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
+          SET: ${{ inputs.set }}
+        run: echo "steps=$(.ci/run --list ${SET:+"$SET"} | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
 
   step:
     name: ${{ matrix.step }}
@@ -33,9 +37,10 @@ jobs:
     container:
       image: debian:12 # The steps install Debian's packages as root.
       # The step performance-long keeps a store in /dev/shm. The steps deployed and deployed-long create namespaces, and
-      # overlay mounts in /tmp, which therefore must not be on the container's own overlay.
+      # overlay mounts in /tmp, which therefore must not be on the container's own overlay. Without that privilege,
+      # docs-test runs its pages one after the other.
       options: --shm-size=12g ${{ startsWith(matrix.step, 'deployed') && '--privileged --volume /tmp' || '' }}
-    timeout-minutes: ${{ inputs.long && 180 || 60 }}
+    timeout-minutes: ${{ inputs.set && 180 || 60 }}
     strategy:
       fail-fast: false
       matrix:
@@ -59,7 +64,7 @@ jobs:
       - run: .ci/run "$STEP"
         env:
           STEP: ${{ matrix.step }}
-          SOAK: ${{ inputs.long && 5 || 1 }}
+          SOAK: ${{ inputs.soak }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -14,7 +14,8 @@ const formerNamesMark = "# Former names"
 
 var (
 	targetWithHelp = regexp.MustCompile(`(?m)^([a-z][a-z0-9-]*):.*## \S`)
-	stageLists     = regexp.MustCompile(`(?ms)^(?:short|long)=\((.*?)^\)`)
+	stageLists     = regexp.MustCompile(`(?ms)^(?:short|nightly|weekly)=\((.*?)^\)`)
+	costList       = regexp.MustCompile(`(?ms)^declare -A cost=\((.*?)^\)`)
 	stepFunction   = regexp.MustCompile(`(?ms)^step_([a-z0-9-]+)\(\) \{(.*?)^\}`)
 	makeCall       = regexp.MustCompile(`\bmake ([a-z][a-z0-9-]*)`)
 	checkName      = regexp.MustCompile(`[a-z][a-z0-9-]*`)
@@ -54,8 +55,8 @@ func formerNames(t *testing.T, file string, pattern *regexp.Regexp) []string {
 	return captures(t, pattern, list)
 }
 
-// TestStepsAreTargets checks that each step of CI calls the target of its name and no other, and that make help lists
-// that target.
+// TestStepsAreTargets checks that each step of CI has a cost, that it calls the target of its name and no other, and
+// that make help lists that target.
 func TestStepsAreTargets(t *testing.T) {
 	script := projectFile(t, ".ci/run")
 	targets := captures(t, targetWithHelp, projectFile(t, "Makefile"))
@@ -64,9 +65,13 @@ func TestStepsAreTargets(t *testing.T) {
 		bodies[m[1]] = m[2]
 	}
 	stages := strings.Join(captures(t, stageLists, script), " ")
+	costs := captures(t, costList, script)[0]
 	for _, step := range checkName.FindAllString(stages, -1) {
 		if !slices.Contains(targets, step) {
 			t.Errorf("the step %s is not a target of the Makefile with a line of help after ##", step)
+		}
+		if !strings.Contains(costs, "["+step+"]=") {
+			t.Errorf("the step %s has no cost in .ci/run", step)
 		}
 		calls := makeCall.FindAllStringSubmatch(bodies[step], -1)
 		if len(calls) == 0 {

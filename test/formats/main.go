@@ -1,7 +1,7 @@
 // Command formats checks that this version can open the data of every released version. Run it in the repository,
 // after make build:
 //
-//	go run ./test/formats [-ottla BINARY] [-only NAME]
+//	go run ./test/formats [-ottla BINARY] [-only NAME] [-short]
 //
 // It builds each released version, uses it to fill a data directory or a cluster's store, and stops or kills it. This
 // version must then serve all the data and accept more. So must, after that, the oldest version that ottla check or
@@ -45,9 +45,8 @@ type format struct {
 	level        int  // the level of a cluster's store; 0 for a data directory
 }
 
-// releasedFormats returns the formats of all released versions: first the data directories, then the stores.
-func releasedFormats() (all []format) {
-	var stores []format
+// releasedFormats returns the formats of all released versions, from the oldest to the newest.
+func releasedFormats() (directories, stores []format) {
 	for _, r := range versions.Released() {
 		since := func(v versions.Version) bool { return !r.Version.Before(v) }
 		directory := format{
@@ -60,12 +59,23 @@ func releasedFormats() (all []format) {
 		store := directory
 		directory.name, directory.merged = "data directory "+r.Directory, since(versions.V0_5)
 		store.name, store.level, store.database = "store "+r.Store, r.Version.Level(), since(versions.V0_5)
-		all = append(all, directory)
+		directories = append(directories, directory)
 		if r.Version.Level() > 0 {
 			stores = append(stores, store)
 		}
 	}
-	return append(all, stores...)
+	return directories, stores
+}
+
+// selectedFormats returns the formats that the flags -only and -short select. The stores come last.
+func selectedFormats(name string, short bool) []format {
+	directories, stores := releasedFormats()
+	if name == "" && short {
+		return []format{directories[0], directories[len(directories)-1], stores[0], stores[len(stores)-1]}
+	}
+	return slices.DeleteFunc(slices.Concat(directories, stores), func(f format) bool {
+		return name != "" && f.name != name
+	})
 }
 
 // trialMax is the timeout for testing one format with one kind of shutdown. It excludes the build.
@@ -80,8 +90,9 @@ var upgradeLevels = map[bool]int{true: 2, false: 3}
 func main() {
 	binary := flag.String("ottla", "bin/ottla", "the `binary` of this version")
 	only := flag.String("only", "", "check only the format with this `name`, such as \"store 2\"")
+	short := flag.Bool("short", false, "check only the first and the last release of a data directory, and of a store")
 	flag.Parse()
-	formats := slices.DeleteFunc(releasedFormats(), func(f format) bool { return *only != "" && f.name != *only })
+	formats := selectedFormats(*only, *short)
 	if len(formats) == 0 {
 		fmt.Fprintf(os.Stderr, "no format has the name %q\n", *only)
 		os.Exit(2)

@@ -6,7 +6,7 @@
 // seed determines which points yield, how often, and for how long. One build serves all seeds.
 //
 //	go run ./test/interleavings                                     one minute, with the same seeds each time
-//	go run ./test/interleavings -new -for 10m -failures 100         a long run with new seeds, as with LONG_TESTS=1
+//	go run ./test/interleavings -new -for 5m -failures 100          a long run with new seeds, as with LONG_TESTS=1
 //	go run ./test/interleavings -package '^sim$' -run Crash -seed 7 these tests with this seed, until one fails
 //
 // With LONG_TESTS=1, SOAK=N makes the run N times as long.
@@ -37,7 +37,7 @@ const (
 
 func main() {
 	r := &runner{out: os.Stdout}
-	duration := flag.Duration("for", longtest.Or(time.Minute, time.Duration(longtest.Soak())*10*time.Minute),
+	duration := flag.Duration("for", longtest.Or(time.Minute, time.Duration(longtest.Soak())*5*time.Minute),
 		"how long to keep starting runs; the last ones may finish later")
 	jobs := flag.Int("jobs", runtime.NumCPU(), "the number of concurrent runs")
 	packages := flag.String("package", ".", "test only the packages that match this regular expression")

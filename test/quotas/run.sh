@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests quotas with third-party clients. It measures times, so it needs an idle machine and is not part of CI.
+# Tests quotas with third-party clients. It measures times, so it needs an idle machine. make quotas-long runs all parts.
 #   run.sh PATH/TO/ottla rates   three clients write and read under quotas of 10 MB/s
 #   run.sh PATH/TO/ottla leak    one leaking and three healthy applications, with and without authentication
 #   run.sh PATH/TO/ottla memory  ten million producers from 100,000 client ids
