@@ -16,13 +16,13 @@ const (
 // Batch collects changes that take effect together. It belongs to one goroutine at a time.
 type Batch struct {
 	store *Store
-	b     *pebble.Batch
+	b     changeSet
 	// usedBytes is what the batch will take in a memtable, reserveBytes what has to be free there to apply it.
 	usedBytes, reserveBytes int64
 }
 
 // NewBatch returns an empty batch.
-func (s *Store) NewBatch() *Batch { return &Batch{store: s, b: s.db.NewBatch()} }
+func (s *Store) NewBatch() *Batch { return &Batch{store: s, b: newChangeSet(s.db)} }
 
 func (b *Batch) count(keyBytes, valueBytes int) {
 	b.usedBytes += int64(keyBytes+valueBytes) + nodeBytes
@@ -39,7 +39,7 @@ func must(err error) {
 // Put stores an entry; val is copied.
 func (b *Batch) Put(part uint64, key int64, val []byte) {
 	k := makeEntryKey(part, key)
-	op := b.b.SetDeferred(len(k), len(val))
+	op := pebbleBatch(b.b).SetDeferred(len(k), len(val))
 	copy(op.Key, k[:])
 	copy(op.Value, val)
 	must(op.Finish())
@@ -49,7 +49,7 @@ func (b *Batch) Put(part uint64, key int64, val []byte) {
 // Delete removes an entry, if it is there.
 func (b *Batch) Delete(part uint64, key int64) {
 	k := makeEntryKey(part, key)
-	op := b.b.DeleteDeferred(len(k))
+	op := pebbleBatch(b.b).DeleteDeferred(len(k))
 	copy(op.Key, k[:])
 	must(op.Finish())
 	b.count(len(k), 0)
@@ -57,7 +57,7 @@ func (b *Batch) Delete(part uint64, key int64) {
 
 // PutBytes stores an entry under a key of any bytes, in a key space beside that of Put; key and val are copied.
 func (b *Batch) PutBytes(part uint64, key, val []byte) {
-	op := b.b.SetDeferred(partKeyBytes+len(key), len(val))
+	op := pebbleBatch(b.b).SetDeferred(partKeyBytes+len(key), len(val))
 	putBytesKey(op.Key, part, key)
 	copy(op.Value, val)
 	must(op.Finish())
@@ -66,7 +66,7 @@ func (b *Batch) PutBytes(part uint64, key, val []byte) {
 
 // DeleteBytes removes what PutBytes stored, if it is there.
 func (b *Batch) DeleteBytes(part uint64, key []byte) {
-	op := b.b.DeleteDeferred(partKeyBytes + len(key))
+	op := pebbleBatch(b.b).DeleteDeferred(partKeyBytes + len(key))
 	putBytesKey(op.Key, part, key)
 	must(op.Finish())
 	b.count(partKeyBytes+len(key), 0)
@@ -75,14 +75,14 @@ func (b *Batch) DeleteBytes(part uint64, key []byte) {
 // SetCheckpoint stores the position up to which the partition's entries are complete, with this batch.
 func (b *Batch) SetCheckpoint(part uint64, c Checkpoint) {
 	k, v := makePartKey(spaceCheckpoint, part), encodeCheckpoint(c)
-	must(b.b.Set(k[:], v[:], nil))
+	must(pebbleBatch(b.b).Set(k[:], v[:], nil))
 	b.count(len(k), len(v))
 }
 
 // SetMeta stores a value that belongs to no partition.
 func (b *Batch) SetMeta(name string, val []byte) {
 	k := metaKey(name)
-	must(b.b.Set(k, val, nil))
+	must(pebbleBatch(b.b).Set(k, val, nil))
 	b.count(len(k), len(val))
 }
 
@@ -91,11 +91,11 @@ func (b *Batch) SetMeta(name string, val []byte) {
 func (b *Batch) DeletePartition(part uint64) {
 	for _, space := range []byte{spaceEntry, spaceBytes} {
 		from, end := makePartKey(space, part), partEnd(space, part)
-		must(b.b.DeleteRange(from[:], end, nil))
+		must(pebbleBatch(b.b).DeleteRange(from[:], end, nil))
 		b.count(len(from), len(end))
 	}
 	check := makePartKey(spaceCheckpoint, part)
-	must(b.b.Delete(check[:], nil))
+	must(pebbleBatch(b.b).Delete(check[:], nil))
 	b.count(len(check), 0)
 }
 
@@ -130,7 +130,7 @@ func (b *Batch) Commit() error {
 	if err := s.makeRoomLocked(b.reserveBytes); err != nil {
 		return err
 	}
-	if err := s.db.Apply(b.b, pebble.NoSync); err != nil {
+	if err := pebbleDB(s.db).Apply(pebbleBatch(b.b), pebble.NoSync); err != nil {
 		return fmt.Errorf("coldstate: commit: %w", err)
 	}
 	if err := s.guard.err(); err != nil {
@@ -172,7 +172,7 @@ func (s *Store) makeRoomLocked(reserveBytes int64) error {
 // tables, each of which takes memory and is read at startup. A smaller ratio between the levels would save few
 // rewrites, and add levels to every lookup.
 func (s *Store) defers() bool {
-	m := s.db.Metrics()
+	m := pebbleDB(s.db).Metrics()
 	level0 := &m.Levels[0]
 	return int(level0.Sublevels) < s.shares.deferredSublevels && level0.TablesSize*deferredShare < m.Total().TablesSize
 }
@@ -206,7 +206,7 @@ func (s *Store) waitCompacted() error {
 	var failed <-chan struct{}
 	for {
 		changed := s.guard.changes()
-		if int(s.db.Metrics().Levels[0].Sublevels) < s.shares.waitSublevels() || !s.slot.busy() {
+		if int(pebbleDB(s.db).Metrics().Levels[0].Sublevels) < s.shares.waitSublevels() || !s.slot.busy() {
 			return nil
 		}
 		s.metrics.CompactionWaits.Inc()

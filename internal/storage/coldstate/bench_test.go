@@ -97,7 +97,7 @@ func fill(b testing.TB, s *Store, n int) (heapMax int64, sampling time.Duration)
 // settle waits until no compaction runs or wants to.
 func settle(s *Store) {
 	for quiet := 0; quiet < 2; quiet++ {
-		if m := s.db.Metrics(); m.Compact.NumInProgress > 0 || m.Flush.NumInProgress > 0 {
+		if m := pebbleDB(s.db).Metrics(); m.Compact.NumInProgress > 0 || m.Flush.NumInProgress > 0 {
 			quiet = -1
 		}
 		select {
@@ -137,7 +137,7 @@ func benchFill(b *testing.B, memory int64) {
 	settle(s)
 	b.ReportMetric(time.Since(start).Seconds(), "s-settle")
 	b.ReportMetric(float64(s.DiskBytes())/float64(n), "disk-B/entry")
-	m := s.db.Metrics()
+	m := pebbleDB(s.db).Metrics()
 	b.ReportMetric(float64(m.Flush.Count), "flushes")
 	b.ReportMetric(float64(m.Compact.Count), "compactions")
 	total := m.Total()

@@ -55,7 +55,7 @@ func (s *Store) ScanBytes(part uint64, prefix, from []byte, limit int,
 		upper = makeBytesKey(part, after)
 	}
 	start := time.Now()
-	err = s.iterate(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}, func(it *pebble.Iterator) error {
+	err = iterate(s, &pebble.IterOptions{LowerBound: lower, UpperBound: upper}, func(it *pebble.Iterator) error {
 		next, more, err = scanBytes(s, it, part, from, limit, fn)
 		return err
 	})

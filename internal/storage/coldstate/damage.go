@@ -174,7 +174,7 @@ func (s *Store) Verify() error {
 		return err
 	}
 	defer s.leave()
-	levels, err := s.db.SSTables()
+	levels, err := pebbleDB(s.db).SSTables()
 	if err != nil {
 		return s.readError(err)
 	}

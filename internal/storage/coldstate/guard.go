@@ -253,9 +253,10 @@ func (g *guard) Fatalf(format string, args ...any) {
 	g.fatal(fmt.Errorf(format, args...))
 }
 
-// listener returns what Pebble tells of its background work. Pebble holds its lock meanwhile: nothing here may take a lock
-// under which Pebble is asked anything.
-func (g *guard) listener(s *Store) *pebble.EventListener {
+// newListener returns what Pebble tells of its background work. Pebble holds its lock meanwhile: nothing here may take
+// a lock under which Pebble is asked anything.
+func newListener(s *Store) *pebble.EventListener {
+	g := s.guard
 	changed := func() {
 		s.tables.Add(1)
 		g.notifyChanged()

@@ -102,7 +102,7 @@ func TestCommitWaitsForCompaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := newTestFS(t)
 		s := openTest(t, mem, MemoryBytesMin)
-		ok, slot := s.slot.TrySchedule()
+		ok, slot := s.slot.(*scheduler).TrySchedule()
 		if !ok {
 			t.Fatal("a compaction runs in an empty store")
 		}
@@ -121,7 +121,8 @@ func TestCommitWaitsForCompaction(t *testing.T) {
 		}()
 		synctest.Wait()
 		// The flush that was under way when the bound was reached may add one more.
-		if n := s.db.Metrics().Levels[0].Sublevels; n < level0SublevelsMax || n > level0SublevelsMax+1 || committed >= batches-1 {
+		n := pebbleDB(s.db).Metrics().Levels[0].Sublevels
+		if n < level0SublevelsMax || n > level0SublevelsMax+1 || committed >= batches-1 {
 			t.Errorf("waits at %d sublevels after %d commits", n, committed)
 		}
 		wantGet(t, s, 1, 299, value(1, 299, 46))
@@ -248,7 +249,7 @@ func TestCommitDoesNotWaitForNobody(t *testing.T) {
 				t.Fatal(err)
 			}
 			b.Close()
-			deepest = max(deepest, s.db.Metrics().Levels[0].Sublevels)
+			deepest = max(deepest, pebbleDB(s.db).Metrics().Levels[0].Sublevels)
 		}
 		if deepest < level0SublevelsMax {
 			t.Fatalf("only %d sublevels: the stairs are not what they were", deepest)

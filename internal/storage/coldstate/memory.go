@@ -106,7 +106,7 @@ func (h shares) withDeferral(memoryBytes int64) shares {
 func (h shares) waitSublevels() int { return max(level0SublevelsMax, h.deferredSublevels*5/2) }
 
 // pebbleOptions returns the options that keep Pebble within the shares. The caller unreferences Cache and FileCache.
-func (h shares) pebbleOptions() *pebble.Options {
+func pebbleOptions(h shares) *pebble.Options {
 	// Pebble takes the memtables out of the cache's capacity.
 	cache := pebble.NewCache(h.blockCacheBytes + 2*h.memtableBytes)
 	o := &pebble.Options{
@@ -171,7 +171,7 @@ func (s *Store) MemoryInUse() Memory {
 		return Memory{}
 	}
 	defer s.leave()
-	m := s.db.Metrics()
+	m := pebbleDB(s.db).Metrics()
 	tables := int64(0)
 	for i := range m.Levels {
 		tables += m.Levels[i].TablesCount

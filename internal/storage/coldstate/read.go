@@ -71,7 +71,7 @@ func (s *Store) FlushedCheckpoint(part uint64) (c Checkpoint, found bool, err er
 	opts := &pebble.IterOptions{
 		LowerBound: k[:], UpperBound: partEnd(spaceCheckpoint, part), OnlyReadGuaranteedDurable: true,
 	}
-	err = s.iterate(opts, func(it *pebble.Iterator) error {
+	err = iterate(s, opts, func(it *pebble.Iterator) error {
 		if !it.First() {
 			return nil
 		}
@@ -95,12 +95,12 @@ func (s *Store) FlushedUpTo(num uint64) int64 {
 }
 
 // iterate runs fn on an iterator and reports the iterator's own error if fn has none.
-func (s *Store) iterate(opts *pebble.IterOptions, fn func(it *pebble.Iterator) error) (err error) {
+func iterate(s *Store, opts *pebble.IterOptions, fn func(it *pebble.Iterator) error) (err error) {
 	if err := s.enter(); err != nil {
 		return err
 	}
 	defer s.leave()
-	it, err := s.db.NewIter(opts)
+	it, err := pebbleDB(s.db).NewIter(opts)
 	if err != nil {
 		return s.readError(err)
 	}
@@ -123,7 +123,7 @@ func entryBounds(part uint64) *pebble.IterOptions {
 
 // MaxKey returns the highest key of a partition that is at most notAbove, with one seek.
 func (s *Store) MaxKey(part uint64, notAbove int64) (key int64, found bool, err error) {
-	err = s.iterate(entryBounds(part), func(it *pebble.Iterator) error {
+	err = iterate(s, entryBounds(part), func(it *pebble.Iterator) error {
 		if notAbove == math.MaxInt64 {
 			found = it.Last()
 		} else {
@@ -142,7 +142,7 @@ func (s *Store) MaxKey(part uint64, notAbove int64) (key int64, found bool, err 
 // Scan visits at most limit entries of a partition in key order, from fromKey on. If there are more, next is the key to go on
 // from. val is valid during the call of fn only; an error of fn ends the scan and is returned.
 func (s *Store) Scan(part uint64, fromKey int64, limit int, fn func(key int64, val []byte) error) (next int64, more bool, err error) {
-	err = s.iterate(entryBounds(part), func(it *pebble.Iterator) error {
+	err = iterate(s, entryBounds(part), func(it *pebble.Iterator) error {
 		k := makeEntryKey(part, fromKey)
 		n := 0
 		for ok := it.SeekGE(k[:]); ok; ok = it.Next() {
@@ -204,7 +204,7 @@ func (s *Store) nextPartition(from uint64) (part uint64, found bool, err error) 
 	for _, space := range []byte{spaceCheckpoint, spaceEntry, spaceBytes} {
 		lower := makePartKey(space, from)
 		opts := &pebble.IterOptions{LowerBound: lower[:], UpperBound: []byte{space + 1}}
-		err = s.iterate(opts, func(it *pebble.Iterator) error {
+		err = iterate(s, opts, func(it *pebble.Iterator) error {
 			if !it.First() {
 				return nil
 			}
@@ -234,7 +234,7 @@ func (s *Store) EntriesEstimate() (int64, error) {
 		return 0, err
 	}
 	defer s.leave()
-	levels, err := s.db.SSTables(pebble.WithProperties())
+	levels, err := pebbleDB(s.db).SSTables(pebble.WithProperties())
 	if err != nil {
 		return 0, s.readError(err)
 	}
@@ -255,7 +255,7 @@ func (s *Store) DiskBytes() int64 {
 		return 0
 	}
 	defer s.leave()
-	n := int64(s.db.Metrics().DiskSpaceUsage())
+	n := int64(pebbleDB(s.db).Metrics().DiskSpaceUsage())
 	s.metrics.DiskBytes.Set(float64(n))
 	return n
 }

@@ -51,7 +51,7 @@ func wideKey(n int) (part uint64, key int64) {
 // add commits n entries and returns the bytes compacted per byte added. Flushes and compactions finish after each
 // commit, so the result does not depend on the speed of the machine.
 func (w *wideStore) add(n int) float64 {
-	before := w.db.Metrics().Total()
+	before := pebbleDB(w.db).Metrics().Total()
 	b := w.NewBatch()
 	defer b.Close()
 	val := make([]byte, wideValueBytes)
@@ -71,22 +71,22 @@ func (w *wideStore) add(n int) float64 {
 			w.t.Fatalf("level 0 has %d sublevels", w.sublevels())
 		}
 	}
-	after := w.db.Metrics().Total()
+	after := pebbleDB(w.db).Metrics().Total()
 	return float64(after.TableBytesCompacted-before.TableBytesCompacted) / float64(n*wideValueBytes)
 }
 
-func (w *wideStore) sublevels() int { return int(w.db.Metrics().Levels[0].Sublevels) }
+func (w *wideStore) sublevels() int { return int(pebbleDB(w.db).Metrics().Levels[0].Sublevels) }
 
 // checkFilters looks up old entries, and checks that filters spare them the reads of level 0. A lookup consults only
 // the tables whose range includes its key. Their number does not follow from the sublevels, which give the depth of the
 // deepest range, and it varies between runs, because Pebble's memtables fill at random.
 func (w *wideStore) checkFilters() {
-	levels, err := w.db.SSTables()
+	levels, err := pebbleDB(w.db).SSTables()
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	var consulted int64
-	before := w.db.Metrics().Filter.Hits
+	before := pebbleDB(w.db).Metrics().Filter.Hits
 	for n := range 5 * widePartitions {
 		part, key := wideKey(n)
 		if _, found, err := w.Get(part, key, nil); !found || err != nil {
@@ -99,7 +99,7 @@ func (w *wideStore) checkFilters() {
 			}
 		}
 	}
-	saved := w.db.Metrics().Filter.Hits - before
+	saved := pebbleDB(w.db).Metrics().Filter.Hits - before
 	w.t.Logf("filters saved %d of %d reads in %d sublevels", saved, consulted, w.sublevels())
 	if consulted == 0 || saved < consulted*9/10 {
 		w.t.Error("filters must save at least 90 % of the reads of level 0")

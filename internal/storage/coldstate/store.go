@@ -65,13 +65,13 @@ type Options struct {
 // Checkpoint is the log position up to which the entries of a partition are complete.
 type Checkpoint struct{ Offset, SegmentBase, Position int64 }
 
-// Store is an open store; its methods are safe for concurrent use.
+// Store is an open store; its methods are safe for concurrent use. It must not expose Pebble's types; see pebble.go.
 type Store struct {
-	db      *pebble.DB
+	db      database
 	guard   *guard
-	fs      *guardedFS
+	fs      fileSystem
 	shares  shares
-	slot    *scheduler
+	slot    compactionSlot
 	metrics *metrics.Cold
 
 	// stopping ends waits of Commit; it is closed first thing by Close.
@@ -126,17 +126,18 @@ func open(o Options, h shares) (*Store, error) {
 	if err := g.damage.checkManifest(o.Dir); err != nil {
 		return nil, err
 	}
+	fs, slot := newGuardedFS(o.FS, g), newScheduler(g)
 	s := &Store{
 		guard:    g,
-		fs:       newGuardedFS(o.FS, g),
+		fs:       fs,
 		shares:   h,
-		slot:     newScheduler(g),
+		slot:     slot,
 		metrics:  o.Metrics,
 		stopping: make(chan struct{}),
 		hurry:    make(chan struct{}),
 	}
 	s.memtable.arenaBytes = min(s.shares.memtableBytes, firstArenaBytes)
-	db, err := s.openPebble(o.Dir)
+	db, err := openPebble(s, o.Dir, fs, slot)
 	if err != nil {
 		g.close()
 		return nil, s.openError(err)
@@ -150,14 +151,14 @@ func open(o Options, h shares) (*Store, error) {
 }
 
 // openPebble opens the database. Pebble panics on some damaged files; no goroutine of it has started by then that could.
-func (s *Store) openPebble(dir string) (db *pebble.DB, err error) {
-	opts := s.shares.pebbleOptions()
+func openPebble(s *Store, dir string, fs *guardedFS, slot *scheduler) (db *pebble.DB, err error) {
+	opts := pebbleOptions(s.shares)
 	defer opts.Cache.Unref()
 	defer opts.FileCache.Unref()
-	opts.FS = s.fs
+	opts.FS = fs
 	opts.Logger = s.guard
-	opts.EventListener = s.guard.listener(s)
-	opts.Experimental.CompactionScheduler = s.slot
+	opts.EventListener = newListener(s)
+	opts.Experimental.CompactionScheduler = slot
 	defer func() {
 		if r := recover(); r != nil {
 			db, err = nil, fmt.Errorf("%w: %v", ErrCorrupt, r)
