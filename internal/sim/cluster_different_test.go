@@ -137,8 +137,8 @@ func TestEachSettingHoldsBackRemoval(t *testing.T) {
 				if _, page := consolePage(c, 1, "", "/metrics"); !strings.Contains(page, fmt.Sprintf("{difference=%q} 1\n", key)) {
 					t.Error("the metrics lack the difference")
 				}
-				if !longtest.Enabled() && len(kept) == 1 {
-					return // The short form lifts only the settings that keep several kinds of data.
+				if !longtest.Enabled() && key != "log.cleanup.policy" {
+					return // The short form lifts one setting.
 				}
 				c.stop(2)
 				c.start(2)
@@ -170,6 +170,9 @@ func TestStoppedBrokerHoldsBackRemoval(t *testing.T) {
 			})
 		})
 		t.Run(name+" and drained", func(t *testing.T) {
+			if name == "stopped" && !longtest.Enabled() {
+				t.Skip("needs LONG_TESTS=1")
+			}
 			withStandby(t, keeping, func(c *simCluster, r *removable) {
 				end(c, 2)
 				c.kill(1) // the next process knows of broker 2 only from the store

@@ -262,8 +262,11 @@ func idleCompactionCases() []producerCase {
 }
 
 func TestCompactionCases(t *testing.T) {
-	for _, c := range compactionCases() {
+	for n, c := range compactionCases() {
 		for i, way := range ways {
+			if way.name == "evicted" && !sampled(n) {
+				continue // An eviction takes thousands of requests.
+			}
 			t.Run(c.name+"/"+way.name, func(t *testing.T) {
 				t.Parallel()
 				w := openCompacted(t)

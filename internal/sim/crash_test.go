@@ -321,13 +321,14 @@ func crashLoop(t *testing.T, stride int64, passes string, workload func(*loopRun
 	}
 }
 
-func loopStride() int64 { return longtest.Or[int64](23, 1) }
+// loopStride is the number of disk operations between two faults of a loop. The short form has a few in each workload.
+func loopStride() int64 { return longtest.Or[int64](61, 1) }
 
 func TestCrashAtEveryOperation(t *testing.T) {
 	longtest.Slow(t)
 	t.Parallel()
 	for _, passes := range []string{byFsync, bySyncFS} {
-		n, err := crashLoop(t, loopStride(), passes, storageWorkload)
+		n, err := crashLoop(t, longtest.Or[int64](23, 1), passes, storageWorkload)
 		if err != nil {
 			t.Fatalf("%s: %v", passes, err)
 		}
@@ -348,7 +349,7 @@ func TestCrashDuringRecovery(t *testing.T) {
 			r.faults.Add(disk.Fault{At: first, Kind: disk.FaultCrash})
 			return storageWorkload(r)
 		})
-		for k := int64(0); ; k += loopStride() {
+		for k := int64(0); ; k += longtest.Or[int64](23, 1) {
 			start := base.mem.CrashClone(0.5, first)
 			faults := disk.NewFaults(disk.Fault{At: k, Kind: disk.FaultCrash})
 			if b, err := startBroker(disk.NewFaulty(start, faults), base.settings); err == nil {

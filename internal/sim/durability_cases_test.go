@@ -149,7 +149,7 @@ func TestFirstInFlightFails(t *testing.T) {
 	for _, failure := range failedWrites {
 		for _, known := range []bool{true, false} {
 			for _, way := range ways {
-				if !longtest.Enabled() && way.name == "evicted" && failure.name != "half written" {
+				if !longtest.Enabled() && way.name == "evicted" && (failure.name != "half written" || !known) {
 					continue
 				}
 				t.Run(fmt.Sprintf("%s/known %v/%s", failure.name, known, way.name), func(t *testing.T) {
@@ -361,8 +361,11 @@ var (
 // TestCasesWithoutFsync runs the cases on a topic that is acknowledged from the page
 // cache. A power loss may take its tail; what is left decides.
 func TestCasesWithoutFsync(t *testing.T) {
-	for _, c := range retryCases()[:5] {
+	for n, c := range retryCases()[:5] {
 		for _, way := range ways {
+			if way.name == "evicted" && !sampled(n) {
+				continue // An eviction takes thousands of requests.
+			}
 			t.Run(c.name+"/"+way.name, func(t *testing.T) {
 				t.Parallel()
 				w := newWorld(t, small)

@@ -250,6 +250,9 @@ func TestCompactedTransactions(t *testing.T) {
 	longtest.Slow(t)
 	for _, way := range ways {
 		for _, bumps := range []bool{false, true} {
+			if way.name == "evicted" && !bumps && !longtest.Enabled() {
+				continue // An eviction takes thousands of requests.
+			}
 			t.Run(fmt.Sprintf("%s, epochs that rise %v", way.name, bumps), func(t *testing.T) {
 				t.Parallel()
 				w := newTxnWorld(t)

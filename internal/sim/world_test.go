@@ -111,7 +111,12 @@ func (w *world) evict() {
 	const others = "evict"
 	w.create(others)
 	for range evictRounds * w.b.hotCapacity() {
-		w.post(others, w.init(), 0, 0, 1)
+		pid, err := w.b.ids.Next() // An InitProducerId request would add half to the time.
+		if err != nil || w.issued[pid] {
+			w.t.Fatalf("producer id %d is not new: %v", pid, err)
+		}
+		w.issued[pid] = true
+		w.post(others, pid, 0, 0, 1)
 	}
 	w.settle()
 }
