@@ -52,7 +52,7 @@ func ottlaQueue(t *testing.T) *workQueue {
 
 // fakeQueue returns a queue on two fake brokers. Each leads a partition with the records a, b and c.
 func fakeQueue(t *testing.T) (*workQueue, *kfake.Cluster) {
-	c, err := kfake.NewCluster(kfake.NumBrokers(2))
+	c, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.ListenFn(listenOf(t)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -92,6 +92,10 @@ func TestUnreadTopicsAreNotSafe(t *testing.T) {
 
 func TestUnknownOutcomeWarnsOfLoss(t *testing.T) {
 	t.Parallel()
+	simulate(t, testUnknownOutcomeWarnsOfLoss)
+}
+
+func testUnknownOutcomeWarnsOfLoss(t *testing.T) {
 	for code, warns := range map[*kerr.Error]bool{kerr.UnknownServerError: true, kerr.PolicyViolation: false} {
 		q, cluster := fakeQueue(t)
 		cluster.ControlKey(int16(kmsg.IncrementalAlterConfigs), func(r kmsg.Request) (kmsg.Response, error, bool) {
