@@ -38,8 +38,8 @@ func TestCheckFindsDamage(t *testing.T) {
 // damageAll corrupts one file of each kind, at one or more positions. Each case uses a fresh copy of the disk.
 func damageAll(t *testing.T, mem *disk.Mem, clean bool) {
 	for i, name := range damageable(t, mem, "data") {
-		if !clean && i%3 != 0 && !longtest.Enabled() {
-			continue // The short form has every kind of file after a clean stop, and a third of them after a kill.
+		if !clean && i%3 != 0 && longtest.Plain() {
+			continue // The plain form has every kind of file after a clean stop, and a third of them after a kill.
 		}
 		info, err := mem.Stat(name)
 		if err != nil {

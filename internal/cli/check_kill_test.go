@@ -236,7 +236,7 @@ func TestCheckAfterKill(t *testing.T) {
 	}
 	l := startLoad(t, n.Addr())
 	const kills, stepsBetween = 4, 60
-	for _, i := range longtest.Or([]int{1, 2}, []int{0, 1, 2, 3}) { // 2 is the power loss
+	for _, i := range longtest.IfPlain([]int{1, 2}, []int{0, 1, 2, 3}) { // 2 is the power loss
 		for range stepsBetween {
 			<-l.steps
 		}

@@ -210,7 +210,7 @@ func TestControllerFailsDuringChange(t *testing.T) {
 		{"killed", (*simCluster).kill}, {"frozen", (*simCluster).freeze}, {"without the store", (*simCluster).cutStore},
 		{"without peers", (*simCluster).cutPeers}, {"stopped", (*simCluster).terminate},
 	} {
-		if !longtest.Enabled() && i >= 1 {
+		if !longtest.Enabled() && i >= longtest.IfPlain(1, 2) {
 			break
 		}
 		for _, volumes := range longtest.Or([]int{1}, []int{1, 3}) {

@@ -137,8 +137,11 @@ func TestEachSettingHoldsBackRemoval(t *testing.T) {
 				if _, page := consolePage(c, 1, "", "/metrics"); !strings.Contains(page, fmt.Sprintf("{difference=%q} 1\n", key)) {
 					t.Error("the metrics lack the difference")
 				}
-				if !longtest.Enabled() && key != "log.cleanup.policy" {
-					return // The short form lifts one setting.
+				if !longtest.Enabled() && len(kept) == 1 {
+					return // The short form lifts only the settings that keep several kinds of data.
+				}
+				if longtest.Plain() && key != "log.cleanup.policy" {
+					return
 				}
 				c.stop(2)
 				c.start(2)
@@ -170,7 +173,7 @@ func TestStoppedBrokerHoldsBackRemoval(t *testing.T) {
 			})
 		})
 		t.Run(name+" and drained", func(t *testing.T) {
-			if name == "stopped" && !longtest.Enabled() {
+			if name == "stopped" && longtest.Plain() {
 				t.Skip("needs LONG_TESTS=1")
 			}
 			withStandby(t, keeping, func(c *simCluster, r *removable) {

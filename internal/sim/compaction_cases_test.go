@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/base/longtest"
 	"ottla/internal/protocol/batch"
 	"ottla/internal/storage/compact"
 	"ottla/internal/storage/partition"
@@ -264,7 +265,7 @@ func idleCompactionCases() []producerCase {
 func TestCompactionCases(t *testing.T) {
 	for n, c := range compactionCases() {
 		for i, way := range ways {
-			if way.name == "evicted" && !sampled(n) {
+			if way.name == "evicted" && longtest.Plain() && n > 0 {
 				continue // An eviction takes thousands of requests.
 			}
 			t.Run(c.name+"/"+way.name, func(t *testing.T) {

@@ -322,7 +322,7 @@ func crashLoop(t *testing.T, stride int64, passes string, workload func(*loopRun
 }
 
 // loopStride is the number of disk operations between two faults of a loop. The short form has a few in each workload.
-func loopStride() int64 { return longtest.Or[int64](61, 1) }
+func loopStride() int64 { return longtest.Or(longtest.IfPlain[int64](61, 23), 1) }
 
 func TestCrashAtEveryOperation(t *testing.T) {
 	longtest.Slow(t)

@@ -149,7 +149,10 @@ func TestFirstInFlightFails(t *testing.T) {
 	for _, failure := range failedWrites {
 		for _, known := range []bool{true, false} {
 			for _, way := range ways {
-				if !longtest.Enabled() && way.name == "evicted" && (failure.name != "half written" || !known) {
+				if !longtest.Enabled() && way.name == "evicted" && failure.name != "half written" {
+					continue
+				}
+				if longtest.Plain() && way.name == "evicted" && !known {
 					continue
 				}
 				t.Run(fmt.Sprintf("%s/known %v/%s", failure.name, known, way.name), func(t *testing.T) {
@@ -363,7 +366,7 @@ var (
 func TestCasesWithoutFsync(t *testing.T) {
 	for n, c := range retryCases()[:5] {
 		for _, way := range ways {
-			if way.name == "evicted" && !sampled(n) {
+			if way.name == "evicted" && longtest.Plain() && n > 0 {
 				continue // An eviction takes thousands of requests.
 			}
 			t.Run(c.name+"/"+way.name, func(t *testing.T) {

@@ -118,7 +118,7 @@ func runDyingDisk(t *testing.T, fault disk.Fault) error {
 func TestDyingDisk(t *testing.T) {
 	longtest.Slow(t)
 	t.Parallel()
-	for at := int64(0); at < 60; at += longtest.Or[int64](13, 1) {
+	for at := int64(0); at < 60; at += longtest.Or(longtest.IfPlain[int64](13, 5), 1) {
 		for what, ops := range map[string]disk.OpKind{
 			"all": disk.OpMutating, "fsyncs": disk.OpSync | disk.OpSyncDir | disk.OpSyncFS, "fsyncs of files": disk.OpSync,
 		} {

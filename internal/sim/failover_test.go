@@ -279,7 +279,7 @@ func TestFailoverLosesTopic(t *testing.T) {
 // TestFailoverToSynchronousStandby needs no operator, with open transactions of each kind, also if both volumes are
 // compared at the same time.
 func TestFailoverToSynchronousStandby(t *testing.T) {
-	for _, dead := range longtest.Or([][]uint32{{1}, {0, 1}}, [][]uint32{{0}, {1}, {0, 1}}) {
+	for _, dead := range longtest.IfPlain([][]uint32{{1}, {0, 1}}, [][]uint32{{0}, {1}, {0, 1}}) {
 		t.Run(fmt.Sprint("volumes ", dead), func(t *testing.T) {
 			withLossTrial(t, 1, func(t *testing.T, x *lossTrial) {
 				x.useServer(true)

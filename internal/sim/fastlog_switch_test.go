@@ -236,7 +236,7 @@ func TestUpgradeToLevel3(t *testing.T) {
 // TestStopEnds has the chart's time to linger, and stops the controller, which also has another volume.
 func TestStopEnds(t *testing.T) {
 	for _, level := range []int{2, 3} {
-		for _, down := range longtest.Or([]string{"both"}, []string{"database", "store", "both"}) {
+		for _, down := range longtest.IfPlain([]string{"both"}, []string{"database", "store", "both"}) {
 			t.Run(fmt.Sprint("level ", level, " without ", down), func(t *testing.T) {
 				o := simOptions{
 					brokers: 2, latency: likeS3, level: level, database: logdb.NewMem(), mayExit: true,

@@ -18,8 +18,8 @@ const (
 	// shortSeeds is how many unrestricted histories the short form has. With all settings it may take 20 s.
 	shortSeeds = 4
 	// shortSteps is their mean number of steps. Without it, one seed that draws many features can take all that time.
-	// LONG_TESTS=1 doubles it.
-	shortSteps = 15
+	// The plain form has half as many.
+	shortSteps = 30
 	// shortShrinkTime is how long the short form tries to shorten a history that has failed.
 	shortShrinkTime = 20 * time.Second
 )
@@ -34,7 +34,7 @@ func TestHistories(t *testing.T) {
 	setting, having, total := settingFromEnv(t), listFromEnv("HAVING"), newTally()
 	if os.Getenv("SEED") == "" && os.Getenv("SEEDS") == "" {
 		longtest.Slow(t)
-		setting.steps = cmp.Or(setting.steps, longtest.Or(shortSteps, 2*shortSteps))
+		setting.steps = cmp.Or(setting.steps, longtest.IfPlain(shortSteps/2, shortSteps))
 	}
 	for seed := first; seed < first+count && !t.Failed(); seed++ {
 		plan := planHistory(seed, setting)

@@ -102,7 +102,7 @@ func (r *idRun) workload(*loopRun) error {
 // given out twice, and none that is known to be somebody else's.
 func TestIDsNeverRepeat(t *testing.T) {
 	t.Parallel()
-	stride := longtest.Or[int64](19, 2)
+	stride := longtest.Or(longtest.IfPlain[int64](19, 9), 2)
 	for k := int64(0); ; k += stride {
 		faults := disk.NewFaults(disk.Fault{At: k, Kind: disk.FaultCrash})
 		r := &idRun{newLoopRun(t, disk.NewMem(), faults, nil), map[int64]bool{}}

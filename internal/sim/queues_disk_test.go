@@ -52,7 +52,7 @@ func TestQueueFaultAtEveryOperation(t *testing.T) {
 		t.Run(x.name, func(t *testing.T) {
 			x.fault.At = longtest.Or(int64(5+10*i), 0)
 			// The number of operations varies between runs, so one run without a fault does not mark the end.
-			for missed := 0; missed < longtest.Or(1, 20); x.fault.At += longtest.Or[int64](120, 1) {
+			for missed := 0; missed < longtest.Or(1, 20); x.fault.At += longtest.Or(longtest.IfPlain[int64](120, 60), 1) {
 				withSingleQueue(t, uint64(x.fault.At), x.settings, func(q *queueClient) {
 					if !q.survive(x.fault, x.keepUnsynced) {
 						missed++

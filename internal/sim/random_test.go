@@ -353,7 +353,7 @@ func (r *walk) run(steps int, ops []walkOp) {
 func TestRandomWalk(t *testing.T) {
 	t.Parallel()
 	steps := longtest.Or(700, 1500)
-	for i, seed := range walkSeeds(t, 1, 6) {
+	for i, seed := range walkSeeds(t, longtest.IfPlain(1, 2), 6) {
 		t.Run(fmt.Sprintf("walk %d", i), func(t *testing.T) {
 			t.Parallel()
 			r := newWalk(newWorld(t, expiring), seed, fsynced, stamped, cached)

@@ -284,7 +284,7 @@ func TestSharedWalk(t *testing.T) {
 	t.Cleanup(func() {
 		t.Logf("%d faults and %d takeovers; %d requests to the store got no response", faults.Load(), taken.Load(), noResponse.Load())
 	})
-	for i, seed := range walkSeeds(t, 1, 4) {
+	for i, seed := range walkSeeds(t, longtest.IfPlain(1, 2), 4) {
 		t.Run(fmt.Sprintf("walk %d", i), func(t *testing.T) {
 			t.Parallel()
 			r := newSharedWalk(t, seed)

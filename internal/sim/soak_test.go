@@ -38,5 +38,5 @@ func walkSeeds(t *testing.T, short, long int) []uint64 {
 	return seeds
 }
 
-// sampled reports whether to run the nth of several similar, slow cases. The short form runs every eighth.
-func sampled(n int) bool { return longtest.Enabled() || n%8 == 0 }
+// sampled reports whether to run the nth of several similar, slow cases. The short form runs only some.
+func sampled(n int) bool { return longtest.Enabled() || n%longtest.IfPlain(8, 4) == 0 }

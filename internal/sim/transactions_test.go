@@ -250,7 +250,7 @@ func TestCompactedTransactions(t *testing.T) {
 	longtest.Slow(t)
 	for _, way := range ways {
 		for _, bumps := range []bool{false, true} {
-			if way.name == "evicted" && !bumps && !longtest.Enabled() {
+			if way.name == "evicted" && !bumps && longtest.Plain() {
 				continue // An eviction takes thousands of requests.
 			}
 			t.Run(fmt.Sprintf("%s, epochs that rise %v", way.name, bumps), func(t *testing.T) {

@@ -32,6 +32,19 @@ func Or[T any](short, long T) T {
 	return short
 }
 
+// Plain reports whether this is the short form, without the race detector and without random interleavings. Every new
+// user waits for that run, so a test may take an even smaller sample there. The other two find faults only in the cases
+// that they run, and never run the long form.
+func Plain() bool { return !Enabled() && !Race && os.Getenv("INTERLEAVINGS_SEED") == "" }
+
+// IfPlain returns the first value if Plain reports true, and otherwise the second.
+func IfPlain[T any](plain, other T) T {
+	if Plain() {
+		return plain
+	}
+	return other
+}
+
 // Soak returns the factor by which the long forms lengthen their random runs: SOAK in the environment, or 1.
 func Soak() int {
 	text := os.Getenv("SOAK")

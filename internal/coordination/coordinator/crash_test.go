@@ -308,7 +308,7 @@ func afterwards(mem *disk.Mem, k int64) map[string]*disk.Mem {
 	return out
 }
 
-func stride() int64 { return longtest.Or[int64](23, 1) }
+func stride() int64 { return longtest.Or(longtest.IfPlain[int64](23, 11), 1) }
 
 // TestCrashAtEveryOperation crashes the disk at operation 0, 3, 6 ... until a run is untouched.
 func TestCrashAtEveryOperation(t *testing.T) {

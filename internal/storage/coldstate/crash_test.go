@@ -146,7 +146,7 @@ func (w *workload) session(t *testing.T, mem *disk.Mem, f *disk.Faults, from, to
 	return committed, flushed
 }
 
-func stride() int64 { return longtest.Or[int64](19, 1) }
+func stride() int64 { return longtest.Or(longtest.IfPlain[int64](19, 9), 1) }
 
 // TestCrashAtEveryOperation crashes at operation 0, 1, 2 ... until a run is untouched, and looks at what a kill and what power
 // losses of several kinds leave: always the state after some number of whole batches, none that was flushed missing.

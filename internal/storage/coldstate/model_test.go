@@ -188,7 +188,7 @@ func randomChange(rng *rand.Rand) change {
 // TestModel compares a store with maps over random batches, flushes and restarts.
 func TestModel(t *testing.T) {
 	longtest.Slow(t)
-	for seed := range longtest.Or[uint64](2, 6) {
+	for seed := range longtest.IfPlain[uint64](2, 6) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		fs, m := newTestFS(t), newModel()
 		s := openTest(t, fs, MemoryBytesMin)

@@ -10,7 +10,8 @@ import (
 	"sync/atomic"
 )
 
-// SeedVariable is the environment variable that holds the seed. If it is unset, no point yields.
+// SeedVariable is the environment variable that holds the seed. If it is unset, no point yields. longtest.Plain reads
+// it too.
 const SeedVariable = "INTERLEAVINGS_SEED"
 
 // PlacesMax is the maximum number of yield points.
