@@ -17,7 +17,7 @@ run() {
   case $1 in
   transactions) bash scripts/one-test.sh ./test/conformance TestTransactions -ottla "$binary" ;;
   shares) bash scripts/one-test.sh ./test/conformance TestShares -ottla "$binary" ;;
-  compat) bash test/compat/run.sh "$binary" ;;
+  compat) LONG_TESTS=1 bash test/compat/run.sh "$binary" ;;
   console) go run ./test/console -ottla "$binary" ;;
   *) bash test/compat/suites/run.sh "$binary" "$1" ;;
   esac

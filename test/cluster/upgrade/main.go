@@ -3,7 +3,7 @@
 // it in the root of the repository, after make build:
 //
 //	go run ./test/cluster/upgrade [-from VERSION] [-from-level2 VERSION] [-from-level3 VERSION]
-//		[-ottla BINARY] [database] [level1] [level2] [level3]
+//		[-ottla BINARY] [database] [last] [level1] [level2] [level3]
 //
 // Without a name, all parts run.
 //
@@ -15,7 +15,8 @@
 //
 // database also has its log in PostgreSQL. It ends with the upgrade to level 3, and an outage of the database.
 //
-// level3 is level2 from the last released version, at level 3 and with the log in PostgreSQL.
+// level3 is level2 from the first version with that level, and with the log in PostgreSQL. last is level3 from the last
+// released version.
 package main
 
 import (
@@ -60,12 +61,13 @@ func main() {
 		"the released `version` or a commit that supports only level 1")
 	level2 := flag.String("from-level2", string(versions.V0_5),
 		"the released `version` or a commit that ends at level 2")
-	level3 := flag.String("from-level3", string(versions.Last().Version),
+	level3 := flag.String("from-level3", string(versions.V0_6),
 		"a released `version` or a commit with level 3")
 	parts := map[string]part{
 		"level1":   {level1, fromLevel1},
 		"level2":   {level2, withVolumes},
 		"level3":   {level3, atLevel3},
+		"last":     {new(string(versions.Last().Version)), atLevel3},
 		"database": {level2, withDatabase},
 	}
 	binary := flag.String("ottla", "bin/ottla", "the `binary` of this version")
@@ -76,7 +78,7 @@ func main() {
 	}
 	for _, name := range names {
 		if parts[name].run == nil {
-			log.Fatalf("unknown part %q; use database, level1, level2 or level3, after the flags", name)
+			log.Fatalf("unknown part %q; use database, last, level1, level2 or level3, after the flags", name)
 		}
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
