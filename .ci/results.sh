@@ -10,17 +10,22 @@
 
 commit=$(git rev-parse --short=12 HEAD 2>/dev/null || true)
 kept=${XDG_STATE_HOME:-$HOME/.local/state}/ottla/ci/$commit
+# These variables change what make does, or select a part of a test.
+selectors="MAKEFLAGS GNUMAKEFLAGS MAKEFILES THROUGH SUITES TESTS BOOTSTRAP PHASES RULE_OFF
+  SEEDS STEPS WITH WITHOUT ONLY HAVING OTTLA_CRASH_SEEDS"
 
 # obstacle prints why a result would not hold for the commit, or nothing if it would.
 obstacle() {
   local name
   if [ -z "$commit" ] || [ "$(git rev-parse --short=12 HEAD)" != "$commit" ]; then
     echo "the work tree is at no commit, or at another one than at the start"
-  elif [ -n "$(git status --porcelain || echo unknown)" ]; then
+  elif [ -n "$(git status --porcelain --untracked-files=normal || echo unknown)" ]; then
     echo "the work tree has uncommitted changes"
+  elif [[ $GOFLAGS =~ -(run|skip|short|tags|exec|overlay)(=| |$) ]]; then
+    echo "GOFLAGS has ${BASH_REMATCH[0]%=}"
   else
     # Make takes its variables from the environment, and most of them select a part of a check.
-    for name in $(grep -oE '\$\([A-Z_]+\)' Makefile | tr -d '$()' | sort -u) THROUGH SUITES TESTS BOOTSTRAP; do
+    for name in $(grep -oE '\$\([A-Z_]+\)' Makefile | tr -d '$()' | sort -u) $selectors; do
       if [[ -v $name && ! $name =~ ^(CI|HOME|XDG_CACHE_HOME|SOAK|SEED|VERSION|COMMIT)$ ]]; then
         echo "the variable $name is set"
         return
@@ -29,22 +34,21 @@ obstacle() {
   fi
 }
 
-# record saves a result. The tree may change while a step runs, so the last argument is the obstacle at its start.
+# record saves a result. The last argument is the obstacle at the start of the step. A pass also needs a tree that is
+# still clean at its end. A failure does not, because a test that fails may save its input there.
 record() { # STEP RESULT SECONDS PROCESSOR_SECONDS LOG OBSTACLE
-  local why=${6:-$(obstacle)} now log=
+  local why=$6 now log=
   now=$(date -u +%FT%TZ)
-  if [ -n "$why" ]; then
-    echo "The result of $1 is not kept, because $why."
-  else
-    mkdir -p "$kept"
-    if [ "$2" = FAILED ]; then
-      log=$(mktemp "$kept/$1-XXXX.log") # The next run overwrites bin/logs.
-      cp "$5" "$log"
-    fi
+  [ "$2" = FAILED ] || why=${why:-$(obstacle)}
+  [ -n "$why" ] || mkdir -p "$kept" || why="its directory cannot be created"
+  if [ -z "$why" ] && [ "$2" = FAILED ]; then
+    log=$kept/$1-$now-$RANDOM.log # The next run overwrites bin/logs.
+    cp "$5" "$log" || log=
   fi
   local fields=("$1" "$2" "$3" "$4" "$SOAK" "$now" "$log") IFS=$'\t'
   echo "${fields[*]}" >>"$work/results"
-  [ -n "$why" ] || echo "${fields[*]}" >>"$kept/results"
+  [ -n "$why" ] || echo "${fields[*]}" >>"$kept/results" || why="its file cannot be written"
+  [ -z "$why" ] || echo "The result of $1 is not kept, because $why."
 }
 
 kept_results() { [ ! -e "$kept/results" ] || cat "$kept/results"; }

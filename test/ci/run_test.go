@@ -13,11 +13,12 @@ import (
 )
 
 // fakeMake records its target in $HOME/made. It fails if that is $FAIL, changes the work tree if it is $EDIT, and
-// computes for a while if it is $BUSY.
+// computes for a while if it is $BUSY. If it is $WAIT, it writes to the pipe $HOME/waits, and fails after a signal.
 const fakeMake = `#!/usr/bin/env bash
 echo "$1" >>"$HOME/made"
 [ "$1" != "${EDIT:-}" ] || touch edited
 [ "$1" != "${BUSY:-}" ] || (ulimit -S -t 2 && trap exit XCPU && while :; do :; done)
+[ "$1" != "${WAIT:-}" ] || { trap 'exit 1' TERM; timeout --foreground 60 tail -f /dev/null & echo >~/waits; wait; }
 [ "$1" != "${FAIL:-}" ] || { echo "the output of the failure"; exit 1; }
 `
 
@@ -126,12 +127,33 @@ func TestResultsMustHoldForTheCommit(t *testing.T) {
 	r := newRepository(t)
 	r.run(0, "EDIT=test .ci/run test", "not kept, because the work tree has uncommitted changes")
 	r.run(2, ".ci/run --resume", "uncommitted changes")
+	r.run(2, ".ci/run --results", "uncommitted changes")
 	r.run(0, "rm edited && MIGRATE=kafka .ci/run migrate-long", "not kept, because the variable MIGRATE is set")
+	r.run(0, "MAKEFLAGS=-i .ci/run test && GOFLAGS=-run=None .ci/run test", "MAKEFLAGS is set", "GOFLAGS has -run")
 	r.run(1, ".ci/run --results test migrate-long", `^test +not run`, `^migrate-long +not run`)
-	r.wantMade("test", "migrate-long")
+	r.wantMade("test", "migrate-long", "test", "test")
 
 	r.run(0, "for soak in 1 2 1 2; do SOAK=$soak .ci/run --resume fuzz; done")
 	r.wantMade("fuzz", "fuzz")
+}
+
+// The fuzzer saves a failing input in the work tree.
+func TestFailureThatChangesTheTreeIsKept(t *testing.T) {
+	r := newRepository(t)
+	r.run(1, "EDIT=fuzz FAIL=fuzz .ci/run --resume fuzz rules", `^fuzz +FAILED`, `^rules +not run`)
+	r.run(1, "rm edited && .ci/run --resume fuzz", "it needs an explanation")
+	r.wantMade("fuzz", "fuzz")
+}
+
+func TestInterruptedStepHasNoResult(t *testing.T) {
+	r := newRepository(t)
+	r.run(130, "mkfifo ~/waits; WAIT=checks .ci/run test checks rules & read <~/waits; kill $!; wait $!")
+	r.wantMade("test", "checks")
+	r.run(1, ".ci/run --results test checks", `^test +ok`, `^checks +not run`)
+}
+
+func TestRunNeedsNoStateDirectory(t *testing.T) {
+	newRepository(t).run(0, "XDG_STATE_HOME=/dev/null .ci/run test checks", "not kept", `^checks +ok`)
 }
 
 func TestBudgetOnlyWarns(t *testing.T) {
@@ -142,6 +164,7 @@ func TestBudgetOnlyWarns(t *testing.T) {
 func TestArguments(t *testing.T) {
 	r := newRepository(t)
 	r.run(2, ".ci/run --resum", "there is no step --resum")
+	r.run(2, ".ci/run --results ,", "no step is selected")
 	r.run(2, ".ci/run --list --resume", "exclude each other")
 	r.run(0, ".ci/run manual, test", `^docs-test +ok`)
 	r.wantMade("docs-test", "test")

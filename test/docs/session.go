@@ -51,15 +51,18 @@ func run(ctx context.Context, root, bin string, blocks []block) (err error) {
 	if err != nil {
 		return err
 	}
-	// CLUSTER_DIR keeps scripts/cluster.sh away from a cluster that was started in the clone by hand.
+	// CLUSTER_DIR keeps scripts/cluster.sh away from a cluster that was started in the clone by hand. A page may build
+	// bin/ottla while others use it, and Go replaces a file atomically only within one file system.
+	goTemp := filepath.Join(root, "bin", ".tmp")
 	s := &session{
 		root: root,
 		tmp:  tmp,
 		env: append(os.Environ(), "GOBIN="+bin, "PATH="+bin+":"+os.Getenv("PATH"),
-			"CLUSTER_DIR="+filepath.Join(tmp, "cluster")),
+			"CLUSTER_DIR="+filepath.Join(tmp, "cluster"), "GOTMPDIR="+goTemp),
 	}
 	defer func() { err = errors.Join(err, s.stop(), os.RemoveAll(tmp)) }()
 	err = errors.Join(
+		os.MkdirAll(goTemp, 0o755),
 		os.Mkdir(s.path("work"), 0o755),
 		os.WriteFile(s.path("state"), nil, 0o600),
 		os.WriteFile(s.path("dir"), []byte(s.path("work")), 0o600),
