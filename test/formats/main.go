@@ -97,20 +97,26 @@ func main() {
 		fmt.Fprintf(os.Stderr, "no format has the name %q\n", *only)
 		os.Exit(2)
 	}
+	// A trial may need any earlier release as the oldest version, and a build would use up its timeout.
+	released := map[versions.Version]string{}
+	for _, r := range versions.Released() {
+		old, err := harness.Released(context.Background(), string(r.Version))
+		if err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		released[r.Version] = old
+	}
 	var trials sync.WaitGroup
 	var passed, failed atomic.Int32
 	slots := make(chan struct{}, trialsAtOnce)
 	for _, f := range slices.Backward(formats) { // The stores take longest.
-		old, buildErr := harness.Released(context.Background(), string(f.version))
 		for _, shutdown := range []string{"killed", "stopped"} {
 			slots <- struct{}{}
 			trials.Go(func() {
 				defer func() { <-slots }()
-				start, err := time.Now(), buildErr
-				if err == nil {
-					err = try(f, old, *binary, shutdown == "killed")
-				}
-				if err != nil {
+				start := time.Now()
+				if err := try(f, released[f.version], *binary, shutdown == "killed"); err != nil {
 					fmt.Printf("FAIL  %s of %s, %s: %v\n", f.name, f.version, shutdown, err)
 					failed.Add(1)
 					return
