@@ -32,7 +32,7 @@ rate() { # CLIENT MODE BROKER
 }
 
 rates() {
-  local clients=(librdkafka java franz-go) broker client mode running
+  local clients=(librdkafka java franz-go) broker client mode running figure
   bash "$compat/clients/python/confluent-kafka/install.sh"
   "$harness" kafka 4.4.0 "$dir/kafka" 1g
   local -A brokers=([Ottla]=$BOOTSTRAP [Kafka]=$(<"$dir/kafka/address"))
@@ -51,7 +51,12 @@ rates() {
     wait "${running[@]}"
     for broker in "${!brokers[@]}"; do
       for client in "${clients[@]}"; do
-        judge "$broker, $client, $mode, MB/s" "$(cat "$dir/$broker-$client")" 9 11
+        figure=$(<"$dir/$broker-$client")
+        if [ $broker = Ottla ]; then
+          judge "$broker, $client, $mode, MB/s" "$figure" 9 11
+        else # Kafka is only compared. Its clients get from 7 to 10 MB/s within the same 30 s.
+          echo "peer  $broker, $client, $mode, MB/s: $figure"
+        fi
         # The consumers must not reach the end.
         [ $mode = consume ] || head -c 150000000 /dev/zero | tr '\0' x | fold -w 10000 | fill "$client" "${brokers[$broker]}"
       done
