@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -172,6 +173,28 @@ func TestWaitersTakeTurns(t *testing.T) {
 		}
 		if q.Unwatch(first); len(second.C) != 1 {
 			w.t.Error("the signal was not passed on")
+		}
+	})
+}
+
+// The fetches of a group's members wait concurrently, so this test is mainly for the race detector.
+func TestConcurrentWaitersAllLeave(t *testing.T) {
+	run(t, func(w *world) {
+		w.produce(1)
+		w.expect(upTo(10), "0-9:1 @0")
+		q, err := w.Open(w.t.Context(), "g", topicID, 0)
+		w.must(err)
+		defer q.Close()
+		var members sync.WaitGroup
+		for range 8 {
+			waiter := partition.NewWaiter()
+			q.Watch(waiter)
+			members.Go(func() { q.Unwatch(waiter) })
+		}
+		w.ack(0, 9, share.Release)
+		members.Wait()
+		if len(q.waiters) != 0 {
+			w.t.Errorf("%d waiters are left", len(q.waiters))
 		}
 	})
 }
