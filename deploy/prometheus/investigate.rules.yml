@@ -64,7 +64,7 @@ groups:
         for: 10m
         labels: {severity: warning, horseman: H3}
         annotations:
-          summary: "a broker of {{ $labels.cluster }} may not start again, because a partition nears a million producer entries"
+          summary: "a broker of {{ $labels.cluster }} may not start again after a crash or a restart, because of the producers in its logs"
           description: "Do not restart or upgrade a broker. Run: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
           runbook: docs/runbooks/H3.md
       # The guard itself.

@@ -13,8 +13,9 @@
 #   remedies-VERSION  all that a report prints for this version is pasted
 #   crash-VERSION     a broker that dies again at each start is brought back by what is printed
 #   replay            a broker that discards a producer snapshot and replays its log is brought back by what is printed
+#   start-VERSION     the predicted heap for a start after kill -9 is enough, and not far too much
 #   page              the HTML report in a browser
-# --quick runs trial, weeks, who, the oldest and the newest version, ottla and replay. The jars come from Maven Central. Results go to $RESULTS,
+# --quick runs trial, weeks, who, the oldest and the newest version, ottla, replay and start-4.4.0. The jars come from Maven Central. Results go to $RESULTS,
 # one JSON object a line, as those of test/compat. LANES (2) chains run side by side; KEEP keeps what they leave.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -26,6 +27,7 @@ source "$here/secured.sh"
 source "$here/remedies.sh"
 source "$here/crash.sh"
 source "$here/replay.sh"
+source "$here/start.sh"
 source "$here/who.sh"
 
 quick=
@@ -34,8 +36,8 @@ ottla=$(realpath "${1:?usage: run.sh [--quick] PATH/TO/ottla [STEP...]}")
 shift
 steps=("$@")
 if [ $# = 0 ]; then
-  steps=(trial weeks who 4.4.0 2.3.1 ottla replay)
-  [ -n "$quick" ] || steps=(trial weeks who 4.4.0 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla slow diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.4.0} crash-{3.3.2,4.4.0} replay page)
+  steps=(trial weeks who 4.4.0 2.3.1 ottla replay start-4.4.0)
+  [ -n "$quick" ] || steps=(trial weeks who 4.4.0 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla slow diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.4.0} crash-{3.3.2,4.4.0} replay start-{2.6.3,3.9.1,4.4.0} page)
 fi
 lanes=${LANES:-2}
 all=$(mktemp -d "${TMPDIR:-/tmp}/investigate.XXXXXX")
@@ -107,6 +109,7 @@ step() (
     remedies-*) remedies "${1#remedies-}" ;;
     crash-*) crash "${1#crash-}" ;;
     replay) replay ;;
+    start-*) start "${1#start-}" ;;
     page) page ;;
     *) chain_kafka "$1" ;;
   esac
@@ -131,14 +134,14 @@ go build -o "$all/bin/" "$root"/test/investigate/{backlog,healthy,trial,weeks}
 for name in "${steps[@]}"; do
   case $name in
     trial | slow | who | diseases | secured | replay) "$harness" classpath 4.4.0 >/dev/null || true ;; # its step fails
-    [0-9]* | remedies-* | crash-*) "$harness" classpath "${name##*-}" >/dev/null || true ;;
+    [0-9]* | remedies-* | crash-* | start-*) "$harness" classpath "${name##*-}" >/dev/null || true ;;
     ottla | page | weeks) ;;
     *) echo "there is no step $name" >&2; exit 64 ;;
   esac
 done
 for name in "${steps[@]}"; do
   # These steps need both cores.
-  if [[ $name = trial || $name = crash-* || $name = replay || $name = page ]]; then
+  if [[ $name = trial || $name = crash-* || $name = start-* || $name = replay || $name = page ]]; then
     wait
     whole "$name"
     continue

@@ -96,7 +96,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, horseman: H3, cluster: canary, version: current}
             exp_annotations:
-              summary: "a broker of canary may not start again, because a partition nears a million producer entries"
+              summary: "a broker of canary may not start again after a crash or a restart, because of the producers in its logs"
               description: "Do not restart or upgrade a broker. Run: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
               runbook: docs/runbooks/H3.md
   - name: armed for half a day

@@ -168,6 +168,8 @@ type Partition struct {
 	// Replayed is the number of producers, expired or not, in the newest snapshot with at most a million entries and in
 	// the log after it. It is 0 unless they are more than a million.
 	Replayed int64 `json:"replayed_producers,omitempty"`
+	// Recovery is missing without segments.
+	Recovery *evidence.Recovery `json:"recovery,omitempty"`
 }
 
 // Snapshot is one producer snapshot file: what the broker remembered of the partition's producers at an offset.

@@ -101,6 +101,8 @@ type Heap struct {
 	UntilFull float64             `json:"seconds_until_full"`
 	FullAt    time.Time           `json:"full_at"`
 	Sizes     []diagnose.HeapSize `json:"sizes,omitempty"` // forecasts for common heap sizes, if Max is unknown
+	// Start is the heap that the broker needs to start.
+	Start *diagnose.StartHeap `json:"start,omitempty"`
 	// Died is set if a log contains an OutOfMemoryError.
 	Died    bool      `json:"died,omitempty"`
 	DiedAt  time.Time `json:"died_at"`

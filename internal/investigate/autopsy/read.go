@@ -141,6 +141,8 @@ type reader struct {
 	listedBytes    int64
 
 	replays int64 // bytes of segments that countReplay has read
+	// recoveryPoints has the saved recovery point of each partition, by data directory.
+	recoveryPoints map[string]map[string]int64
 }
 
 // partitionFiles are the files of one directory that belong to a partition, gathered before they are read.

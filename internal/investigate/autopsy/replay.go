@@ -3,6 +3,7 @@ package autopsy
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -20,6 +21,8 @@ const (
 	replayBudget = 256 << 20
 	// replaySegmentMin is the least that is read of each segment, in bytes.
 	replaySegmentMin = 256 << 10
+	// recountMin is the estimate of a recovery's producers from which its segments are read again to count them.
+	recountMin = 50_000
 )
 
 // discardedSnapshot matches the warning of ProducerStateManager.loadFromSnapshot for a snapshot that is too large.
@@ -49,8 +52,13 @@ func (p *Partition) name() string {
 // loadable returns the newest snapshot that every version of Kafka reads. Without one, it returns an empty snapshot at
 // offset 0.
 func (p *Partition) loadable() *Snapshot {
+	return p.newestWithin(math.MaxInt64, diagnose.SnapshotEntriesMax)
+}
+
+// newestWithin is like loadable, for a limit on the offset and one on the entries.
+func (p *Partition) newestWithin(offset, entries int64) *Snapshot {
 	for i, s := range slices.Backward(p.Snapshots) {
-		if s.Damaged == "" && s.Offset >= 0 && s.Entries <= diagnose.SnapshotEntriesMax {
+		if s.Damaged == "" && s.Offset >= 0 && s.Offset <= offset && s.Entries <= entries {
 			return &p.Snapshots[i]
 		}
 	}
@@ -74,18 +82,56 @@ func (r *reader) countReplay(segments []*file, p *Partition) int64 {
 	if base.Offset >= active && likely < diagnose.SnapshotEntriesMax/2 && !discarded && !tooLarge {
 		return 0
 	}
-	containsBase := func(f *file) bool { return offsetFromName(filepath.Base(f.path)) <= base.Offset }
-	if i := slices.IndexFunc(segments, containsBase); i >= 0 {
-		segments = segments[:i+1]
-	}
-	count := base.Entries
-	for _, f := range segments {
-		count += r.unsavedIn(f, base.Offset, max(replayBudget/int64(len(segments)), replaySegmentMin))
-	}
+	count := base.Entries + r.countAfter(segments, base.Offset)
 	if count <= diagnose.SnapshotEntriesMax {
 		return 0
 	}
 	return count
+}
+
+// countAfter returns the number of producers in the log after an offset.
+func (r *reader) countAfter(segments []*file, offset int64) (count int64) {
+	containsOffset := func(f *file) bool { return offsetFromName(filepath.Base(f.path)) <= offset }
+	if i := slices.IndexFunc(segments, containsOffset); i >= 0 {
+		segments = segments[:i+1]
+	}
+	for _, f := range segments {
+		count += r.unsavedIn(f, offset, max(replayBudget/int64(len(segments)), replaySegmentMin))
+	}
+	return count
+}
+
+// countRecovery returns what a starting broker finds in p. After a crash, Kafka deletes the snapshots within the
+// segments that it recovers, such as the small one of an earlier clean stop. The segments must be sorted with the
+// newest first.
+func (r *reader) countRecovery(segments []*file, p *Partition) *evidence.Recovery {
+	active := r.firstRecovered(segments, p)
+	first := max(offsetFromName(filepath.Base(segments[len(segments)-1].path)), 0)
+	count := func(from *Snapshot) int64 {
+		g := p.Segments
+		offsets := max(g.To-max(from.Offset, first), 0)
+		likely := int64(float64(offsets) * float64(g.Producers) / float64(max(g.Records, 1)))
+		// The end of the log that was read first may be younger than a leak.
+		complete := g.From >= 0 && g.From <= max(from.Offset, first)
+		if offsets < recountMin || (complete && g.Producers < recountMin) {
+			return from.Entries + min(offsets, g.Producers)
+		}
+		// A segment in an archive cannot be read again.
+		return from.Entries + cmp.Or(r.countAfter(segments, from.Offset), likely)
+	}
+	base := p.newestWithin(active, math.MaxInt64)
+	out := &evidence.Recovery{
+		Topic:     p.Topic,
+		Partition: p.Partition,
+		Saved:     p.newestWithin(math.MaxInt64, math.MaxInt64).Entries,
+		Base:      base.Entries,
+		Producers: count(base),
+	}
+	out.Logged = out.Producers
+	if base.Entries > diagnose.SnapshotEntriesMax {
+		out.Logged = count(p.newestWithin(active, diagnose.SnapshotEntriesMax))
+	}
+	return out
 }
 
 // unsavedIn estimates how many of a segment's producers a snapshot at the offset saved lacks. It reads at most budget
@@ -165,8 +211,13 @@ func (r *remains) replays() (out []*replay) {
 	return out
 }
 
-// addReplays adds the partitions that the broker replays to the scan.
+// addReplays adds what the broker loads at startup to the scan.
 func (r *remains) addReplays() {
+	for i := range r.e.Partitions {
+		if found := r.e.Partitions[i].Recovery; found != nil && len(r.scan.Recoveries) < evidence.PartitionsMax {
+			r.scan.Recoveries = append(r.scan.Recoveries, *found)
+		}
+	}
 	r.replayed = r.replays()
 	for _, one := range r.replayed[:min(len(r.replayed), evidence.PartitionsMax)] {
 		topic, index := partitionFromDir(one.name)

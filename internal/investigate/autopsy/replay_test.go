@@ -1,6 +1,7 @@
 package autopsy
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/evidence"
 	"ottla/internal/protocol/batch"
 )
 
@@ -140,5 +142,80 @@ func TestAllBrokersForgetProducersBeforeTheRoll(t *testing.T) {
 	}
 	if !strings.Contains(strings.Join(ids, " "), diagnose.IDCrashLoop+" R1-expiration R1-snapshots") {
 		t.Errorf("steps: %v", ids)
+	}
+}
+
+// The last segment starts at 2000. After a crash, Kafka deletes the snapshots after that offset.
+func TestProducersOfARecovery(t *testing.T) {
+	dir := t.TempDir()
+	var files []*file
+	for _, s := range []struct{ base, count int64 }{{2000, 60_000}, {0, 2000}} {
+		b := batches(t, s.base, s.count, func(i int64) batch.Header { return batch.Header{ProducerID: s.base + i} })
+		files = append(files, &file{path: writeFile(t, b, dir, fmt.Sprintf("%020d.log", s.base)), size: int64(len(b))})
+	}
+	for name, c := range map[string]struct {
+		snapshots []Snapshot
+		want      evidence.Recovery
+	}{
+		"no snapshot": {nil, evidence.Recovery{Producers: 62_000, Logged: 62_000}},
+		"a small one from a clean stop": {
+			[]Snapshot{{Offset: 2000, Entries: 700}, {Offset: 62_000, Entries: 5}},
+			evidence.Recovery{Saved: 5, Base: 700, Producers: 60_700, Logged: 60_700},
+		},
+		"a base that is too large": {
+			[]Snapshot{{Offset: 2000, Entries: 1_200_000}, {Offset: 62_000, Entries: 5}},
+			evidence.Recovery{Saved: 5, Base: 1_200_000, Producers: 1_260_000, Logged: 62_000},
+		},
+	} {
+		r := &reader{ctx: t.Context(), o: Options{Now: testNow}, out: &Evidence{}}
+		p := &Partition{Snapshots: c.snapshots, Segments: &Segments{From: -1, To: 62_000, Records: 100, Producers: 1}}
+		if got := r.countRecovery(files, p); *got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, *got, c.want)
+		}
+	}
+}
+
+func TestKilledBrokerWithASmallSnapshot(t *testing.T) {
+	for producers, warns := range map[int64]bool{2_400_000: true, 100_000: false} {
+		dir := t.TempDir()
+		writeFile(t, []byte(logLine(0, "INFO Kafka version: 3.9.1")), dir, "server.log")
+		e := readAll(t, dir)
+		e.Given.HeapBytes = 512 << 20
+		found := &evidence.Recovery{Topic: "pay", Saved: 5, Producers: producers, Logged: producers}
+		e.Partitions = []Partition{{Dir: "pay-0", Topic: "pay", Recovery: found}}
+		r := checkReport(t, e)
+		if strings.Contains(r.text(), "may not start again after a crash") != warns {
+			t.Errorf("%d producers in the last segment: %s", producers, r.text())
+		}
+		if !warns {
+			continue
+		}
+		m := regexp.MustCompile(`-Xmx(\d+)m`).FindStringSubmatch(r.remedy(diagnose.IDCrashLoop).Command)
+		if m == nil {
+			t.Fatalf("no step has a heap: %+v", r.Remedies)
+		}
+		if mib, _ := strconv.ParseFloat(m[1], 64); mib < 1200 || mib > 2000 {
+			t.Errorf("got %s, want a heap for 2.4 million producers", m[0])
+		}
+	}
+}
+
+func TestRecoveryStartsAtTheSavedPoint(t *testing.T) {
+	for checkpoint, want := range map[string]int64{
+		"":                         2000,
+		"0\n1\npay 0 2000\n":       2000,
+		"0\r\n1\r\npay 0 1999\r\n": 1000,
+		"0\n1\npay 0 0\n":          500,
+		"0\n1\npay 1 0\n":          2000,
+	} {
+		dir := t.TempDir()
+		writeFile(t, []byte(checkpoint), dir, recoveryPointsFile)
+		var files []*file
+		for _, base := range []int{2000, 1000, 500} {
+			files = append(files, &file{path: fmt.Sprintf("%s/pay-0/%020d.log", dir, base)})
+		}
+		if got := new(reader).firstRecovered(files, &Partition{Topic: "pay"}); got != want {
+			t.Errorf("%q: got %d, want %d", checkpoint, got, want)
+		}
 	}
 }

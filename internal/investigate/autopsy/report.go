@@ -53,6 +53,7 @@ func (r *remains) heapBeside(v *diagnose.Verdict) Heap {
 	}
 	h.EntryBytes, h.EntryHow = w.EntryBytes, cmp.Or(h.EntryHow, "reference measurement for this Kafka version")
 	h.EntryBound = w.EntryBytesBound
+	h.Start = w.Start
 	if r.e.ottla() {
 		h.EntryBytes, h.EntryHow = 0, "Ottla keeps entries on disk"
 	}

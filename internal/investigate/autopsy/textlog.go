@@ -239,7 +239,7 @@ var (
 var keptConfigs = map[string]bool{
 	"producer.id.expiration.ms": true, "transactional.id.expiration.ms": true, "broker.id": true, "node.id": true, "log.retention.ms": true,
 	"log.retention.hours": true, "inter.broker.protocol.version": true, "producer.id.expiration.check.interval.ms": true,
-	cleanerBufferKey: true,
+	cleanerBufferKey: true, "num.recovery.threads.per.data.dir": true, "log.dirs": true,
 }
 
 // broker reads what brokers and controllers log (ProducerStateManager, ProducerIdManager, ProducerIdControlManager,

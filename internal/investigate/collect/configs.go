@@ -28,7 +28,7 @@ var (
 		"log.retention.ms", "log.retention.minutes", "log.retention.hours", "log.retention.bytes", "log.retention.check.interval.ms",
 		"log.cleanup.policy", "log.segment.bytes", "log.roll.ms", "log.roll.hours", "log.message.timestamp.type",
 		"log.message.timestamp.difference.max.ms", "log.message.timestamp.after.max.ms",
-		"log.cleaner.enable", "log.cleaner.dedupe.buffer.size",
+		"log.cleaner.enable", "log.cleaner.dedupe.buffer.size", "num.recovery.threads.per.data.dir", "log.dirs",
 		"default.replication.factor", "num.partitions", "auto.create.topics.enable",
 		"authorizer.class.name", "inter.broker.protocol.version", "process.roles",
 		keyOttla, keyAutoMQ,

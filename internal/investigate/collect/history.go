@@ -76,6 +76,7 @@ func runHistory(ctx context.Context, s *step) error {
 	s.reportUnread(len(topics), histories[:kept])
 	s.reportSparse(topics, reads)
 	s.readBursts(ctx, side)
+	s.findLastSegments(ctx)
 	for _, c := range censuses {
 		c.readHistory(ctx, s, side)
 	}

@@ -64,7 +64,7 @@ func (a oldAsker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response,
 		return nil, fmt.Errorf("broker %d: %w", a.broker, errOldSkipped)
 	}
 	timeout := a.s.o.Timeout / 2
-	if fetch, ok := req.(*kmsg.FetchRequest); ok {
+	if fetch, ok := req.(*kmsg.FetchRequest); ok && fetch.MinBytes == 0 {
 		// The wait may limit a read from tiered storage. With MinBytes 0, it delays no other response.
 		fetch.MaxWaitMillis = int32(min(timeout/2, time.Minute).Milliseconds())
 	}

@@ -229,6 +229,9 @@ type Heap struct {
 	// Parts has all that short-lived clients leave on this heap. Bytes, Plateau and Share cover only the producer
 	// entries, but the time until the heap is full covers all parts.
 	Parts []HeapPart `json:"parts,omitempty"`
+	// Start is the heap that the broker needs to start now. It is missing unless the broker loads producers as Apache
+	// Kafka does.
+	Start *StartHeap `json:"start,omitempty"`
 
 	load *load
 }
@@ -340,6 +343,8 @@ type Verdict struct {
 	unexplained bool
 	// ifResumed is set if all leaks have stopped, and the fullest heap fills only if one of them resumes.
 	ifResumed bool
+	// replay is what the hardest start after a crash loads, whether or not it fits into the heap.
+	replay startupReplay
 }
 
 // MeanBirths returns the cluster's rate of new producers with each leak at the rate of its trend, which does not depend

@@ -197,10 +197,14 @@ func (f *findings) verdict() *Verdict {
 	v.Blind = f.blind()
 	v.Ledger = f.ledger(v)
 	v.Course, v.Certainty = f.course(), f.certainty()
-	v.Restart = f.restartRisk(nil)
+	f.addStartHeaps()
+	v.Restart, v.replay = f.restartRisk(nil), f.replayNow()
 	v.Remedies = withEndTransactions(remedies(s, v), s)
 	if s.Remains {
 		f.describeRemains(v)
+		if v.Restart != nil {
+			v.Details = slices.Insert(v.Details, 0, v.Restart.Warning)
+		}
 		return v
 	}
 	ids := f.leftover(evidence.TransactionalIDs) // Their producers may have entries in the topics that were not read.

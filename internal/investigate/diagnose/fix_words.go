@@ -185,6 +185,10 @@ func (r *reading) safety(first *reading, risk *RestartRisk) string {
 	if risk != nil && risk.Affected {
 		return "Unless a broker restarts, short-lived clients " + peak
 	}
+	if r.loadsProducers() && (r.mayReplayUnread() || !r.version.known()) {
+		return "The last scan cannot rule out that a broker fails to start after a crash. It lacks the brokers' " +
+			"version or old records. While they run, short-lived clients " + peak
+	}
 	return "The brokers are safe. Short-lived clients " + peak
 }
 

@@ -36,7 +36,7 @@ func remedies(s *evidence.Scan, v *Verdict) []Remedy {
 	t := newTreatment(s, v)
 	healthy := v.Level == Healthy && (s.Cluster.Vendor != evidence.VendorOttla || len(t.running()) == 0)
 	switch unknown := len(t.leaks) == 0 && v.Level == Inconclusive; {
-	case unknown && t.died(), len(t.leaks) == 0 && len(s.Replays) > 0:
+	case unknown && t.died(), len(t.leaks) == 0 && s.Remains && t.replayAtStart().producers > 0:
 		return t.crashLoop()
 	case unknown, healthy:
 		return t.renewSnapshots()

@@ -52,7 +52,7 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker, replay star
 		heap, usual = jvmSize(2*h.HeapMax), jvmSize(h.HeapMax)
 	}
 	larger := "twice the heap"
-	if replay.producers > 0 {
+	if replay.producers > 0 || (usual != "" && replay.bytes > 2*t.v.Worst.HeapMax) {
 		bytes := t.replayHeap(replay)
 		heap, larger = jvmSize(bytes), "a heap of "+phrase.Bytes(bytes)
 		r.Risk = replay.risk()
@@ -113,7 +113,9 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker, replay star
 	restart := "sh -c " + unknown("RESTART",
 		"the command that stops this broker, waits for it to exit, and starts its service again")
 	when := "After " + inWords(wait)
-	if replay.producers > 0 {
+	if replay.producers > 0 && !replay.discards {
+		when = "After the step for new snapshots"
+	} else if replay.producers > 0 {
 		when, restart = "After the step for new snapshots, and only if its check passes", largeSnapshots+" && "+restart
 	}
 	if notYet == "" {

@@ -105,7 +105,7 @@ func (t *treatment) planFor(expiries []expiry) plan {
 		small := x.part.Plateau > 0 && max(x.part.Bytes, x.part.Plateau) < heapWanted*t.v.Worst.HeapMax
 		fills := largest && (!small || t.coversEntries(x))
 		needed := fills || x.versions != "" || (x.dynamic && t.died())
-		shrinksSnapshots := x.dynamic && t.v.RestartUnsafe() && !t.v.Restart.Stale
+		shrinksSnapshots := x.dynamic && t.v.RestartUnsafe() && len(t.v.Restart.snapshots) > 0 && !t.v.Restart.Stale
 		if (needed && t.pressing()) || shrinksSnapshots {
 			t.include(p, x)
 		}

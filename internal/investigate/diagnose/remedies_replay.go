@@ -5,17 +5,13 @@ import (
 	"slices"
 
 	"ottla/internal/base/phrase"
+	"ottla/internal/investigate/evidence"
 )
 
 // This file has the part of a recovery that is needed if a broker discards producer snapshots, and replays their logs.
 
-const (
-	// snapshotCopyBytes is what an entry takes in addition while Kafka writes a snapshot, as it does after a replay: a
-	// ProducerSnapshot.ProducerEntry, its slot in a list, and its 46 bytes in the buffer.
-	snapshotCopyBytes = 120
-	// snapshotBytesMax is the size of a snapshot file with SnapshotEntriesMax entries.
-	snapshotBytesMax = 10 + 46*SnapshotEntriesMax
-)
+// snapshotBytesMax is the size of a snapshot file with SnapshotEntriesMax entries.
+const snapshotBytesMax = 10 + snapshotEntryBytes*SnapshotEntriesMax
 
 // largeSnapshots is a command that prints the partitions whose newest snapshot is too large to be loaded. It fails if
 // there is one, or if it finds no snapshot at all.
@@ -24,23 +20,27 @@ var largeSnapshots = "echo " + unknown("LOG_DIRS", "log.dirs of this broker") + 
 	fmt.Sprintf(`awk -F/ '{s[$(NF-2)]=$NF} END {for (p in s) if (s[p]>%d) {print p; n=1}; exit n||!NR}'`,
 		snapshotBytesMax)
 
-// A startupReplay is what a broker loads from its logs when it starts. The zero value means that it uses its snapshots.
+// A startupReplay is what a broker loads from its logs when it starts. Without producers, it loads no expired ones.
 type startupReplay struct {
 	producers float64
 	atLeast   bool
 	topics    []string
+	discards  bool    // Kafka discards a snapshot as too large
+	bytes     float64 // the smallest heap with which the broker starts
+	added     float64 // the part of bytes that the running broker does not need
 }
 
-func (t *treatment) replayAtStart() (r startupReplay) {
+// replayAtStart returns the replay that a recovery must allow for.
+func (t *treatment) replayAtStart() startupReplay {
 	if t.v.RestartUnsafe() {
 		return t.v.Restart.replay
 	}
-	for _, p := range t.s.Replays {
-		r.producers, r.atLeast = r.producers+float64(max(p.Producers, 0)), r.atLeast || p.AtLeast
-		if p.Topic != "" && !slices.Contains(r.topics, p.Topic) {
-			r.topics = append(r.topics, p.Topic)
-		}
+	if len(t.s.Replays) == 0 {
+		return startupReplay{bytes: t.v.replay.bytes}
 	}
+	r := t.v.replay
+	r.topics = slices.DeleteFunc(slices.Clone(r.topics), func(topic string) bool { return topic == "" })
+	r.atLeast = slices.ContainsFunc(t.s.Replays, func(p evidence.Replay) bool { return p.AtLeast })
 	return r
 }
 
@@ -53,11 +53,11 @@ func (r startupReplay) risk() string {
 
 // replayHeap returns the heap in bytes with which a broker survives a replay. The usual heap remains for other work.
 func (t *treatment) replayHeap(r startupReplay) float64 {
-	usual, entry := 0.0, entryBytes(t.versions.taken(), 1, 0, false)
+	usual := 0.0
 	if h := t.v.Worst; h != nil {
-		usual, entry = min(h.JudgedMax, 1<<50), max(entry, h.EntryBytes)
+		usual = min(h.JudgedMax, 1<<50)
 	}
-	loaded := r.producers * (entry + snapshotCopyBytes) / Fillable
+	loaded := max(r.added, r.bytes-usual)
 	if usual < wideHeap && usual+loaded >= wideHeap { // Such a heap has no compressed pointers.
 		loaded *= entryCosts[0].wideOne / entryCosts[0].one
 	}
@@ -83,6 +83,12 @@ func (t *treatment) newSnapshots(priority Priority, replay startupReplay) Remedy
 		Undo: comments("There is nothing to undo."),
 		Check: comments("On each broker's machine, this must print nothing.",
 			"If it prints a partition, slow the application, wait again, and repeat the step.") + largeSnapshots,
+	}
+	if !replay.discards {
+		r.Effect = "Until then, a start may load the expired producers again."
+		r.Why = "After a crash, Kafka replays the last segment of each partition, and it closes no segment of an idle " +
+			"one. The command deletes nothing, and consumers see no record of it."
+		r.Check = comments("Wait two minutes, in which Kafka saves its recovery point. Then:") + t.look()
 	}
 	for _, topic := range replay.topics {
 		r.Command = lines(r.Command, t.roll(topic))

@@ -3,6 +3,7 @@ package diagnose
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"ottla/internal/base/phrase"
@@ -10,7 +11,7 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// This file finds the partitions whose producer snapshot a starting broker may discard: see SnapshotEntriesMax.
+// This file warns of a start that a broker would not survive. start.go computes the heap that a start needs.
 
 const (
 	// nearLimit is the number of entries from which a partition counts as too large. Most counts are estimates.
@@ -19,28 +20,42 @@ const (
 	restartOutlook = week
 )
 
-// RestartRisk describes partitions with about as many producer entries as recent versions of Kafka read from a
-// snapshot, or more. Such a broker replays the log when it starts, which also loads the expired producers.
+// outlookTimes are the times from now at which a start is examined.
+var outlookTimes = []time.Duration{
+	0, time.Hour, 3 * time.Hour, 6 * time.Hour, 12 * time.Hour, day, 36 * time.Hour, 2 * day, 3 * day, 4 * day, 5 * day,
+	6 * day, restartOutlook,
+}
+
+// RestartRisk describes a start that a broker may not survive: it needs more heap than the broker has, or Kafka would
+// discard a producer snapshot as too large, and replay the log.
 type RestartRisk struct {
 	// Warning has the sentences that a report prints.
 	Warning string `json:"warning"`
-	// Affected is set if the brokers may run such a version now. Otherwise only an upgrade is unsafe.
+	// Affected is set if the risk applies to the version that the brokers may run now. Otherwise only an upgrade is
+	// unsafe.
 	Affected bool `json:"version_affected"`
+	// OnlyAfterCrash is set if a broker of that version does start after a clean stop.
+	OnlyAfterCrash bool `json:"only_after_crash,omitempty"`
 	// Partition is the one that is at risk first, such as "orders-0". Partitions is the number of all that are.
 	Partition  string `json:"partition"`
 	Partitions int    `json:"partitions"`
-	// Entries is the number of entries that its snapshot can have now.
+	// Entries is the number of entries that its snapshot can have now, or that a start loads of it.
 	Entries int64 `json:"entries"`
 	// Stale is set if those entries may have expired, but the partition may have no newer snapshot.
 	Stale bool `json:"stale_snapshot,omitempty"`
-	// Seconds is the earliest time until it nears the limit; 0 if it already does.
+	// Seconds is the earliest time until a start is unsafe; 0 if it already is.
 	Seconds float64 `json:"seconds_until_unsafe"`
 	// ReplayBytes is the most heap that leaked state takes on any broker after a replay of these partitions.
 	ReplayBytes float64 `json:"replay_bytes"`
+	// Broker is the one whose start needs the largest share of its heap. StartBytes is the smallest -Xmx with which it
+	// starts after a crash, once that is unsafe.
+	Broker     int32   `json:"broker"`
+	StartBytes float64 `json:"start_bytes"`
 
-	topic     string // of Partition
-	snapshots map[partitionKey]snapshot
-	replay    startupReplay // of the broker that loads most, if it starts within a day
+	topic     string                    // of Partition
+	snapshots map[partitionKey]snapshot // those that near SnapshotEntriesMax
+	replay    startupReplay             // of Broker, if it starts within a day
+	segments  *segmentPlan              // nil unless a running leak makes the last segments too large
 }
 
 // A snapshot is what a broker would find of one partition's entries when it starts.
@@ -51,15 +66,88 @@ type snapshot struct {
 	future  pile          // of the entries, at one byte each
 }
 
-// restartRisk returns nil if no partition nears the limit. earlier returns the entries that a partition's snapshot may
-// have by an earlier scan; it may be nil.
+// restartRisk returns nil if every broker would start, now and within restartOutlook. earlier returns the entries that
+// a partition's snapshot may have by an earlier scan; it may be nil.
 func (f *findings) restartRisk(earlier func(*evidence.Partition) float64) *RestartRisk {
-	if !likeKafka(f.scan.Cluster.Vendor) || f.scan.Remains {
+	// The report of an autopsy describes the snapshots that are too large.
+	if !f.loadsProducers() || len(f.heap) == 0 || len(f.scan.Replays) > 0 {
 		return nil
 	}
-	risk := &RestartRisk{Affected: f.version.mayLimitSnapshots(), snapshots: map[partitionKey]snapshot{}}
+	risk := f.snapshotRisk(earlier)
+	stored := f.stored(risk.snapshots)
+	limited := f.limitsSnapshots()
+	failed := f.firstFailedStart(stored, limited)
+	discards := len(risk.snapshots) > 0
+
+	switch {
+	case discards && (limited || failed == nil):
+		f.describeDiscard(risk, stored)
+		if failed != nil && failed.after < timeOf(risk.Seconds) { // A crash is unsafe before a restart is.
+			risk.Warning = prose(f.startWarning(failed), risk.Warning)
+			risk.Seconds = failed.after.Seconds()
+		}
+	case failed != nil:
+		f.describeFailure(risk, stored, failed)
+		risk.Affected = true
+		risk.Warning = f.startWarning(failed)
+		if discards {
+			risk.Warning += " Do not upgrade to Kafka " + limitedReleases + "."
+		}
+	case limited:
+		return nil
+	default:
+		upgraded := f.firstFailedStart(stored, true)
+		if upgraded == nil {
+			return nil
+		}
+		f.describeFailure(risk, stored, upgraded)
+		risk.Warning = fmt.Sprintf("%s After a crash, those versions would need %s of heap to start.",
+			f.restartAdvice(upgraded.after), phrase.Bytes(upgraded.bytes))
+	}
+	if failed != nil && failed.replays() && !f.scan.Remains {
+		risk.segments = f.planSegments(&failed.start, failed.heap)
+	}
+	return risk
+}
+
+// A failedStart is a start after a crash that needs more heap than the broker has.
+type failedStart struct {
+	start
+	heap       float64
+	after      time.Duration // the earliest time from now
+	cleanBytes float64       // the most that a broker needs after a clean stop at that time
+}
+
+// firstFailedStart returns nil if all starts fit into their heaps.
+func (f *findings) firstFailedStart(stored func(time.Duration) []storedPartition, limited bool) *failedStart {
+	for i, after := range outlookTimes {
+		// The verdict already warns of the time after which a heap is full.
+		if after > 0 && (f.scan.Remains || !f.running() || after > f.heap[0].Deadline()) {
+			break
+		}
+		partitions := stored(after)
+		s, heap := f.hardestStart(partitions, startKind{crashed: true, limited: limited})
+		// Without expired producers, a start is only slightly harder than running. That is worth a warning only now.
+		matters := s.replays() || (after == 0 && s.largestEntries >= startEntriesMin && !f.scan.Remains)
+		if s.bytes > heap && matters {
+			clean, _ := f.hardestStart(partitions, startKind{limited: limited})
+			failed := &failedStart{start: s, heap: heap, cleanBytes: clean.bytes}
+			if i > 0 { // The start becomes unsafe at some time after the last one that was examined.
+				failed.after = max(outlookTimes[i-1], time.Minute)
+			}
+			return failed
+		}
+	}
+	return nil
+}
+
+// snapshotRisk returns a risk with the partitions whose snapshots near SnapshotEntriesMax, which may be none.
+func (f *findings) snapshotRisk(earlier func(*evidence.Partition) float64) *RestartRisk {
+	risk := &RestartRisk{snapshots: map[partitionKey]snapshot{}}
+	if f.scan.Remains {
+		return risk
+	}
 	first := snapshot{until: curve.Forever}
-	added, loaded := map[int32]float64{}, map[int32]float64{} // by a replay, for each broker: bytes and producers
 	lives, written := map[string]liveEntries{}, f.lastWrites()
 	position := map[string]int{} // in the partitions of a topic
 	for i := range f.scan.Partitions {
@@ -75,7 +163,6 @@ func (f *findings) restartRisk(earlier func(*evidence.Partition) float64) *Resta
 		} else if set := f.sets[key]; set != nil {
 			s.entries, s.future.count = float64(set.Producers), float64(set.Producers)
 		}
-		held := s.future.count
 		if earlier != nil && s.entries < nearLimit {
 			s.entries, s.stale = max(s.entries, earlier(p)), earlier(p) >= nearLimit
 		}
@@ -87,29 +174,92 @@ func (f *findings) restartRisk(earlier func(*evidence.Partition) float64) *Resta
 		}
 		risk.snapshots[key] = s
 		if cmp.Or(cmp.Compare(s.until, first.until), cmp.Compare(first.entries, s.entries)) < 0 {
-			first, risk.topic, risk.Partition = s, p.Topic, fmt.Sprintf("%s-%d", p.Topic, p.Index)
+			first, risk.topic, risk.Partition = s, p.Topic, key.String()
 		}
-		logged, size := s.entries, f.entryBytes(1)
-		if t != nil && t.trend != nil {
-			logged, size = t.loggedEntries(p), f.entrySize(t)
-		}
-		for _, id := range p.Replicas {
-			added[id] += max(logged-held, 0) * size
-			loaded[id] += max(logged, held) + s.future.fresh(curve.Forever, curve.Likely).Peak(0, day)
-			risk.replay.producers = finite(max(risk.replay.producers, loaded[id]))
-		}
-		risk.replay.topics = appendUnique(risk.replay.topics, p.Topic)
-	}
-	if len(risk.snapshots) == 0 {
-		return nil
-	}
-	for id, l := range f.loaded {
-		risk.ReplayBytes = finite(max(risk.ReplayBytes, l.bytes()+added[id]))
 	}
 	risk.Partitions, risk.Entries = len(risk.snapshots), int64(min(first.entries, 1e18))
 	risk.Stale, risk.Seconds = first.stale, first.until.Seconds()
-	risk.Warning = prose(f.restartAdvice(first.until), f.restartReason(risk))
 	return risk
+}
+
+func (k partitionKey) String() string { return fmt.Sprintf("%s-%d", k.topic, k.index) }
+
+// describeDiscard completes a risk that has large snapshots.
+func (f *findings) describeDiscard(risk *RestartRisk, stored func(time.Duration) []storedPartition) {
+	kind, until := startKind{crashed: true, limited: true}, timeOf(risk.Seconds)
+	s, _ := f.hardestStart(stored(until), kind)
+	soon, _ := f.hardestStart(stored(until+day), kind)
+	risk.Affected = f.limitsSnapshots()
+	risk.Broker = s.broker
+	risk.StartBytes = s.bytes
+	risk.ReplayBytes = f.keptAfter(stored(0), kind)
+	risk.replay = soon.replay()
+	for key := range risk.snapshots {
+		risk.replay.topics = appendUnique(risk.replay.topics, key.topic)
+	}
+	slices.Sort(risk.replay.topics)
+	risk.replay.discards = true
+	risk.Warning = prose(f.restartAdvice(until), f.restartReason(risk))
+}
+
+// describeFailure sets the figures of a risk from a start that fails.
+func (f *findings) describeFailure(
+	risk *RestartRisk, stored func(time.Duration) []storedPartition, failed *failedStart,
+) {
+	kind := startKind{crashed: true, limited: f.limitsSnapshots() || failed.discards}
+	soon, _ := f.hardestStart(stored(failed.after+day), kind)
+	risk.OnlyAfterCrash = failed.cleanBytes <= failed.heap
+	risk.topic = failed.largest.topic
+	risk.Partition = failed.largest.String()
+	risk.Partitions = max(failed.partitions, 1)
+	risk.Entries = int64(min(failed.largestEntries, 1e18))
+	risk.Seconds = failed.after.Seconds()
+	risk.Broker = failed.broker
+	risk.StartBytes = failed.bytes
+	risk.ReplayBytes = f.keptAfter(stored(0), kind)
+	risk.replay = failed.replay()
+	if soon.bytes > failed.bytes && soon.replays() {
+		risk.replay = soon.replay()
+	}
+}
+
+// keptAfter returns the most bytes of leaked state that any broker has once it has loaded its partitions.
+func (f *findings) keptAfter(partitions []storedPartition, kind startKind) (bytes float64) {
+	for _, s := range f.starts(partitions, kind) {
+		bytes = max(bytes, s.kept)
+	}
+	return bytes
+}
+
+// replayNow returns what the hardest start after a crash would load now.
+func (f *findings) replayNow() startupReplay {
+	if !f.loadsProducers() {
+		return startupReplay{}
+	}
+	s, _ := f.hardestStart(f.stored(nil)(0), startKind{crashed: true, limited: f.limitsSnapshots()})
+	return s.replay()
+}
+
+// startWarning says which start fails, and why.
+func (f *findings) startWarning(s *failedStart) string {
+	when := ""
+	if s.after >= time.Hour {
+		when = " later than " + phrase.Moment(f.scan.Ended.Add(s.after), f.scan.Ended)
+	}
+	heap := phrase.Bytes(s.heap)
+	if f.heapMax == 0 {
+		heap = "an assumed " + heap
+	}
+	advice := sentenceFrom(brokerName(s.broker) + " may not start again after a crash" + when)
+	if s.cleanBytes > s.heap {
+		advice = "Do not restart " + brokerName(s.broker) + when + "."
+	}
+	loads := phrase.Count(s.largestEntries) + " producers of " + s.largest.String()
+	if s.replays() {
+		loads += ", also expired ones"
+	}
+	return fmt.Sprintf("%s It would load %s, and need %s of heap instead of %s.",
+		advice, loads, phrase.Bytes(s.bytes), heap)
 }
 
 // lastWrites returns the time of the newest record that was read in each partition.
@@ -142,9 +292,18 @@ func (f *findings) snapshotOf(t *topicFacts, p *evidence.Partition, entries floa
 			s.until = until
 		}
 	}
-	written = later(written, t.trend.Last)
+	s.entries, s.stale = f.savedEntries(t, p, entries, later(written, t.trend.Last))
+	s.stale = s.stale && s.entries >= nearLimit
+	return s
+}
+
+// savedEntries returns the entries in the newest snapshot that a clean stop would leave of a partition, which has so
+// many now. It also reports whether that snapshot would be from an earlier time, and larger.
+func (f *findings) savedEntries(
+	t *topicFacts, p *evidence.Partition, entries float64, written time.Time,
+) (saved float64, stale bool) {
 	if entries >= nearLimit || f.scan.Ended.Sub(written) < checkInterval {
-		return s
+		return entries, false
 	}
 	// Kafka writes no new snapshot of a partition that has not grown, so the last one can be as old as its newest
 	// record. The expiration may have been shortened since a leak stopped.
@@ -153,11 +312,8 @@ func (f *findings) snapshotOf(t *topicFacts, p *evidence.Partition, entries floa
 	if mayHaveStopped && written.Sub(t.trend.End) < checkInterval {
 		stay = max(stay, day)
 	}
-	then := share * t.forecast.Created(written.Add(-stay), written)
-	if then >= nearLimit && t.loggedEntries(p) >= nearLimit {
-		s.entries, s.stale = then, true
-	}
-	return s
+	then := min(t.shares[p.Index]*t.forecast.Created(written.Add(-stay), written), t.loggedEntries(p))
+	return max(then, entries), then > entries
 }
 
 // restartAdvice says what the operator must not do, once a time has passed.
@@ -184,9 +340,9 @@ func (f *findings) restartReason(risk *RestartRisk) string {
 		cause = risk.Partition + " is heading for a million producer entries."
 	}
 	effect := "Above a million, a broker that starts replays the log, and also loads the expired producers."
-	if risk.Seconds == 0 && len(f.heap) > 0 && risk.ReplayBytes > nearlySame*f.heap[0].Taken() {
+	if risk.Seconds == 0 && risk.ReplayBytes > nearlySame*f.heap[0].Taken() {
 		effect = "Above a million, a broker that starts replays the log, and needs up to " +
-			phrase.Bytes(risk.ReplayBytes) + " of heap."
+			phrase.Bytes(risk.StartBytes) + " of heap."
 	}
 	if risk.Stale {
 		sh := newShell(f.scan)
@@ -222,19 +378,28 @@ func (t *treatment) beforeRestart() string {
 	return comments("Restart only after the steps above have taken effect, and a scan no longer warns against it.")
 }
 
-// renewSnapshots returns the step that replaces the snapshots which are too large, after their entries have expired.
-// Only an upgrade needs that on a version without the limit.
-func (t *treatment) renewSnapshots() []Remedy {
+// renewSnapshots returns the steps after which the brokers start again. They keep the last segments of a running leak
+// small, and replace the snapshots and segments that are too large. Only an upgrade needs the latter on a version that
+// is not affected.
+func (t *treatment) renewSnapshots() (out []Remedy) {
 	risk := t.v.Restart
-	if risk == nil || risk.Seconds > 0 || t.place.provided() {
+	if risk == nil || t.s.Remains {
 		return nil
+	}
+	if risk.segments != nil {
+		out = append(out, t.shortenSegments(risk))
+	}
+	// A running leak closes its last segment by itself, and a start that is hard without a replay needs fewer entries.
+	needsRoll := len(risk.snapshots) > 0 || (risk.segments == nil && risk.replay.producers > 0)
+	if !needsRoll || risk.Seconds > 0 || t.place.provided() {
+		return out
 	}
 	r := t.newSnapshots(nextIf(risk.Affected), risk.replay)
 	r.Effect = "Otherwise, a broker that crashes, or has an idle partition, starts from an old snapshot."
-	if risk.Stale {
+	if risk.Stale || t.v.Worst.Entries < startEntriesMin {
 		r.Title = "Make Kafka write new snapshots."
 	}
-	return []Remedy{r}
+	return append(out, r)
 }
 
 // restartRiskSince is like restartRisk, for a reading after the first. The snapshots that were large in the first scan
@@ -267,7 +432,7 @@ func (r *reading) undoWords(first *reading, fix *Fix) string {
 	}
 	until := r.lastNew.Add(first.expiration)
 	switch {
-	case fix.Restart != nil && fix.Restart.Affected:
+	case fix.Restart != nil && fix.Restart.Affected && len(fix.Restart.snapshots) > 0:
 		return "Keep the short expiration."
 	case fix.Stopped && until.After(r.scan.Ended):
 		return "Keep the short expiration until " + phrase.Moment(until, r.scan.Ended) +

@@ -148,6 +148,7 @@ func largePartitions(perSecond float64) *cluster {
 
 func TestWarnsAgainstRestartsByVersion(t *testing.T) {
 	s := largePartitions(45).scan(0, loss{}) // 1.3 million entries in each partition, and 9 million in its log
+	setSegmentAge(s, hour, "static")         // Only the snapshots are at risk.
 	for version, want := range map[string]string{
 		"4.4.0": "Do not restart a broker. ", "4.3.2": "Do not restart a broker. ", "4.3": "Do not restart a broker if it runs",
 		"4.3.1": "Do not upgrade to Kafka 4.2.2, ", "3.9": "Do not upgrade to Kafka 4.2.2, ",
@@ -203,6 +204,7 @@ func TestIdlePartitionKeepsItsLargeSnapshot(t *testing.T) {
 			generator{rand.New(rand.NewPCG(2, 102)), c}.addInstances(c.topics[0], 1, minute, 1)
 		}
 		after := c.scan(3*hour, loss{})
+		setSegmentAge(after, hour, "static") // Only the snapshots are at risk.
 		fix := diagnose.VerifyFix([]*evidence.Scan{before, after})
 		said := strings.Join(fix.Details, " ")
 		if (fix.Restart != nil) != idle || strings.HasPrefix(said, "Do not restart") != idle || (idle && saysSafe.MatchString(said)) {

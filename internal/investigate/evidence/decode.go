@@ -79,6 +79,7 @@ func (d *decoder) fields(s *Scan) map[string]func() error {
 		"topics":       list(d, &s.Topics, TopicsMax, func(t *Topic) int { return len(t.Configs) }),
 		"partitions":   list(d, &s.Partitions, PartitionsMax, func(p *Partition) int { return len(p.Replicas) }),
 		"replays":      list(d, &s.Replays, PartitionsMax, func(*Replay) int { return 0 }),
+		"recoveries":   list(d, &s.Recoveries, PartitionsMax, func(*Recovery) int { return 0 }),
 		"counter":      list(d, &s.Counter, CounterProbesMax, func(*CounterProbe) int { return 0 }),
 		"tails":        list(d, &s.Tails, TailsMax, tail),
 		"bursts":       list(d, &s.Bursts, BurstsMax, tail),

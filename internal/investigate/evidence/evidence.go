@@ -49,8 +49,9 @@ type Scan struct {
 	Given       Given    `json:"given"`
 	// Remains: this is what one broker left, read from files. There is one look at each partition, and nothing more can be asked.
 	Remains bool `json:"remains,omitempty"`
-	// Replays is set only with Remains.
-	Replays []Replay `json:"replays,omitempty"`
+	// Replays and Recoveries are set only with Remains.
+	Replays    []Replay   `json:"replays,omitempty"`
+	Recoveries []Recovery `json:"recoveries,omitempty"`
 
 	Cluster    Cluster     `json:"cluster"`
 	Brokers    []Broker    `json:"brokers,omitempty"`
@@ -177,6 +178,20 @@ type Replay struct {
 	AtLeast   bool   `json:"at_least,omitempty"` // the log was not available, so it may have more
 }
 
+// Recovery has the numbers of producers, expired or not, that a starting broker finds in the files of one partition.
+type Recovery struct {
+	Topic     string `json:"topic"` // empty if unknown
+	Partition int32  `json:"partition"`
+	// Saved are in the newest snapshot, which a start after a clean stop reads.
+	Saved int64 `json:"saved"`
+	// Base are in the newest snapshot that is not after the start of the last segment. A start after a crash deletes
+	// the later ones. Producers are in that snapshot and in the log after it.
+	Base      int64 `json:"base"`
+	Producers int64 `json:"producers"`
+	// Logged is like Producers, for a version that also deletes each snapshot with more than a million entries.
+	Logged int64 `json:"logged"`
+}
+
 // Death is when a broker ran out of memory, and what it said.
 type Death struct {
 	At  time.Time `json:"at"` // zero: not known
@@ -208,6 +223,8 @@ type Partition struct {
 	// Since is the first offset whose record is younger than the longest that an entry stays (its life and the wait for brokers to look
 	// for idle ones); -1 if not known. It equals End if there is none.
 	Since int64 `json:"since"`
+	// ClosedTime is the time of a batch that is before the last segment on every replica, in Unix ms; 0 if unknown.
+	ClosedTime int64 `json:"closed_time_ms,omitempty"`
 }
 
 // Trimmed reports whether records may have been deleted that are young enough to have an entry.

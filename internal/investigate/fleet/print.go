@@ -60,6 +60,9 @@ func (r *Row) line() line {
 
 // restartWords is the short form of the row's warning.
 func (r *Row) restartWords() string {
+	if r.Restart.Affected && r.Restart.OnlyAfterCrash {
+		return "a broker may not start after a crash"
+	}
 	if r.Restart.Affected {
 		return "do not restart or upgrade a broker"
 	}

@@ -79,7 +79,7 @@ func newDescs() *descs {
 		source:         d(MetricSourceState, "State of each evidence source in the last full scan, given in the state label. The value is 1.", "source", "state"),
 		leftovers:      d(MetricLeftovers, "Transactional ids or consumer groups that the coordinators keep.", "kind", "basis"),
 		leftoverRate:   d(MetricLeftoversPerSecond, "New transactional ids or consumer groups per second.", "kind", "basis"),
-		restartUnsafe:  d(MetricRestartUnsafe, "1 if a partition nears a million producer entries within a week, so that a broker may not start again with its current version, or with a newer one.", "version"),
+		restartUnsafe:  d(MetricRestartUnsafe, "1 if a broker may not start again after a crash or a restart, now or within a week, with its current version or with a newer one.", "version"),
 		initPerProduce: d(MetricInitPerProduce, "InitProducerId requests per Produce request, from the brokers' metrics. Near 0 is healthy; above 0.05, producers are being recreated."),
 	}
 }

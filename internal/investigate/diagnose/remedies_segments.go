@@ -1,0 +1,173 @@
+package diagnose
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"ottla/internal/base/phrase"
+)
+
+// This file has the remedy for a running leak whose last segments a broker could not replay: smaller segments.
+
+const (
+	idSegments = "R1-segments"
+	// replayWanted is the share of the heap that a replay of the last segments may add after the remedy.
+	replayWanted = 0.25
+	// A segment has a log, two indexes and a snapshot, and Kafka maps both indexes into memory.
+	segmentFiles = 4
+	// segmentsMax is the most segments that the remedy may add to a broker. Their indexes take a quarter of the 65,530
+	// mappings that Linux allows a process by default, and a broker that runs out of them dies.
+	segmentsMax = 8_000
+	// snapshotsBytesMax is the disk space for snapshots that is acceptable even if the topic's records take less.
+	snapshotsBytesMax  = 10 << 30
+	snapshotEntryBytes = 46
+	// retentionAssumed is the period for which the cost is given if a topic's records are never deleted.
+	retentionAssumed = 365 * day
+)
+
+// segmentAges are the values of segment.ms that the remedy proposes, the longest first.
+var segmentAges = []time.Duration{2 * day, day, 12 * time.Hour, 6 * time.Hour, 4 * time.Hour, 2 * time.Hour, time.Hour}
+
+// A segmentPlan is a shorter segment.ms for the topics that leak, and what it costs one broker.
+type segmentPlan struct {
+	age    time.Duration
+	topics []*topicFacts
+
+	period        time.Duration // the longest retention of the topics
+	segments      float64
+	snapshotBytes float64
+	recordBytes   float64 // that the leaks write within the same time
+}
+
+func (p *segmentPlan) tooCostly() bool {
+	return p.segments > segmentsMax || p.snapshotBytes > max(snapshotsBytesMax, p.recordBytes)
+}
+
+// planSegments returns the longest segment.ms with which a replay takes little of a broker's heap. If that is too
+// costly, it returns a longer one with which the broker still starts. It returns nil if no running leak would get a
+// shorter value.
+func (f *findings) planSegments(hardest *start, heap float64) *segmentPlan {
+	logs := slices.DeleteFunc(f.partitionLogs(), func(l partitionLog) bool {
+		running := l.topic != nil && l.topic.pace.Activity != Stopped
+		return !running || !slices.Contains(hardest.topics, l.topic.name) ||
+			!slices.Contains(l.now.replicas, hardest.broker)
+	})
+	var affordable, plan *segmentPlan
+	for _, age := range segmentAges {
+		next := f.segmentCost(logs, age)
+		if len(next.topics) == 0 {
+			continue
+		}
+		plan = next
+		s := f.replayWith(hardest.broker, logs, age)
+		if s.bytes <= heap && !plan.tooCostly() {
+			affordable = plan
+		}
+		if s.added <= replayWanted*heap && s.bytes <= heap {
+			break
+		}
+	}
+	if affordable != nil {
+		return affordable
+	}
+	return plan
+}
+
+// replayWith returns a start after a crash in a week, if segments span at most age. It omits the snapshots, whose size
+// follows from the expiration.
+func (f *findings) replayWith(broker int32, logs []partitionLog, age time.Duration) start {
+	var partitions []*storedPartition
+	for _, l := range logs {
+		l.segmentAge = min(l.segmentAge, age)
+		l.startStay = 0
+		p := l.at(f.scan.Ended, restartOutlook)
+		p.saved = 0
+		p.base = 0
+		partitions = append(partitions, &p)
+	}
+	return f.startOf(broker, partitions, startKind{crashed: true, limited: f.limitsSnapshots()})
+}
+
+func (f *findings) segmentCost(logs []partitionLog, age time.Duration) *segmentPlan {
+	plan, sizes := &segmentPlan{age: age}, f.bytesPerProducer()
+	for i := range logs {
+		l, t := &logs[i], logs[i].topic
+		if l.segmentAge <= age {
+			continue
+		}
+		if !slices.Contains(plan.topics, t) {
+			plan.topics = append(plan.topics, t)
+		}
+		period := retentionOf(t)
+		perSecond := l.share * t.forecast.Created(f.scan.Ended, f.scan.Ended.Add(week)) / week.Seconds()
+		segments := max(period.Seconds()/age.Seconds(), 1)
+		snapshots := segments
+		if f.version.most.below(2, 8) { // These versions keep only the snapshots of the last two segments.
+			snapshots = min(segments, 2)
+		}
+		plan.period = max(plan.period, period)
+		plan.segments += segments
+		plan.snapshotBytes += snapshots * perSecond * t.stay.Seconds() * snapshotEntryBytes
+		plan.recordBytes += perSecond * period.Seconds() * sizes[t.name]
+	}
+	return plan
+}
+
+// retentionOf returns the time for which a topic keeps its records, or retentionAssumed if there is no known limit.
+func retentionOf(t *topicFacts) time.Duration {
+	if t.topic == nil || t.topic.Configs["cleanup.policy"].Value == "compact" {
+		return retentionAssumed
+	}
+	ms := numberOf(t.topic.Configs["retention.ms"].Value)
+	if ms <= 0 {
+		return retentionAssumed
+	}
+	return time.Duration(min(ms, float64(lifeMax.Milliseconds()))) * time.Millisecond
+}
+
+// shortenSegments returns the step that keeps the replay after a crash small while the leak runs.
+func (t *treatment) shortenSegments(risk *RestartRisk) Remedy {
+	plan := risk.segments
+	cost := fmt.Sprintf("Within %s, it adds %s files and %s of snapshots to %s.", inWords(plan.period),
+		phrase.Count(plan.segments*segmentFiles), phrase.Bytes(plan.snapshotBytes), brokerName(risk.Broker))
+	if plan.tooCostly() {
+		heap := phrase.Bytes(t.replayHeap(risk.replay))
+		return Remedy{
+			ID:       "R1-start-heap",
+			Kind:     kindFree,
+			Priority: Next,
+			Title:    "After a crash, start the broker once with a heap of " + heap + ".",
+			Effect:   "Only a repair of the application removes the danger.",
+			Why:      "A segment.ms of " + inWords(plan.age) + " would be the greater danger. " + cost,
+			Check:    t.follow(),
+		}
+	}
+	var names []string
+	r := Remedy{
+		ID:       idSegments,
+		Kind:     kindFree,
+		Priority: Next,
+		Effect:   "From two minutes after the next write, a start after a crash replays only that much. " + cost,
+		Risk: "Retention and compaction work on closed segments, so they remove records sooner. " +
+			"A consumer that reads later than retention.ms allows may lose records.",
+		Why:   "The next write closes each partition's last segment. A shorter expiration does not shorten the replay.",
+		Undo:  comments("Undo this once the application is repaired, and each partition has had a later write."),
+		Check: t.follow(),
+	}
+	for _, topic := range plan.topics {
+		names = append(names, topic.name)
+		alter := "--alter --entity-type topics --entity-name" + value(topic.name)
+		set := alter + " --add-config " + keySegmentAge + "="
+		r.Command = lines(r.Command, t.configs(set+strconv.FormatInt(plan.age.Milliseconds(), 10)))
+		undo := alter + " --delete-config " + keySegmentAge
+		if topic.topic != nil && topic.topic.Configs[keySegmentAge].Source == "dynamic-topic" {
+			undo = set + phrase.ShellWordASCII(topic.topic.Configs[keySegmentAge].Value)
+		}
+		r.Undo = lines(r.Undo, t.configs(undo))
+	}
+	r.Title = fmt.Sprintf("Make Kafka close the segments of %s after %s. This needs no restart.",
+		namesWords(names), inWords(plan.age))
+	return r
+}

@@ -1,0 +1,293 @@
+package diagnose
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"ottla/internal/investigate/evidence"
+)
+
+// This file computes the heap that a broker needs to start. From 2.3 to 4.4, Kafka loads each partition like this
+// (Log.loadSegments, later LogLoader.load, and ProducerStateManager):
+//
+//  1. After an unclean stop, it deletes the snapshots after the start of the last segment. It reads the newest one that
+//     is left, adds every producer in the log after it without regard to their age, and writes a new snapshot.
+//  2. It reads the newest snapshot as a whole, and only then drops the entries that have expired.
+//  3. A version with SnapshotEntriesMax deletes each snapshot that is larger, and replays the log after the newest one
+//     that is left. Those producers stay until the first check for expired ones, ten minutes after the start.
+//
+// So the expired producers of steps 1 and 2 take heap only while a thread loads their partition. Those of step 3 add up
+// over all partitions.
+
+const (
+	keyRecoveryThreads = "num.recovery.threads.per.data.dir"
+	keyLogDirs         = "log.dirs"
+	// recoveryThreadsAssumed is how many partitions a broker is assumed to load at once if its settings were not read.
+	// Operators often raise the setting to the number of cores.
+	recoveryThreadsAssumed = 8
+
+	// An entry takes these bytes in addition while Kafka reads or writes a snapshot: its 46 bytes in the buffer, and an
+	// object in a list. That is a ProducerSnapshot.ProducerEntry from 4.0 on, and before that a Struct of boxed fields.
+	snapshotCopyBytes = 120
+	structCopyBytes   = 220
+
+	// startEntriesMin is the number of entries below which a partition without a leak makes no difference to a start.
+	startEntriesMin = 10_000
+)
+
+// StartHeap is the smallest -Xmx with which a broker starts, in bytes.
+type StartHeap struct {
+	// CleanBytes applies after a clean stop, and CrashBytes after any other.
+	CleanBytes float64 `json:"clean_bytes"`
+	CrashBytes float64 `json:"crash_bytes"`
+	// AtLeast is set if a start may replay records that were not read.
+	AtLeast bool `json:"at_least,omitempty"`
+}
+
+// A storedPartition has the numbers of producer entries that a starting broker finds in one partition.
+type storedPartition struct {
+	partitionKey
+	replicas []int32
+	size     float64 // the bytes of an entry
+
+	held      float64 // on the heap now, and so already in the broker's load
+	unexpired float64 // by the expiration that applies during a start
+	saved     float64 // in the newest snapshot
+	base      float64 // in the snapshot at the start of the last segment
+	recovered float64 // in the last segment, and unexpired in base
+	logged    float64 // in the newest snapshot within SnapshotEntriesMax, and in the log after it
+}
+
+// A startKind selects the rules for one start.
+type startKind struct {
+	crashed bool
+	limited bool // the version has SnapshotEntriesMax
+}
+
+// load returns the most entries that are on the heap while a broker loads p, and those that remain afterwards.
+func (p *storedPartition) load(kind startKind) (peak, kept float64, discards bool) {
+	read := p.saved
+	if kind.crashed {
+		read = max(read, p.base, p.recovered)
+	}
+	if !kind.limited || read < nearLimit {
+		return read, max(p.held, min(read, p.unexpired)), false
+	}
+	// The snapshot that a recovery has just written is too large, but the one before it is not.
+	if max(p.saved, p.base) < nearLimit {
+		return read, read, true
+	}
+	return max(read, p.logged), max(read, p.logged), true
+}
+
+// A start is what one broker loads when it starts.
+type start struct {
+	broker int32
+	bytes  float64 // the smallest heap
+	added  float64 // the part of bytes that the running broker does not need
+	kept   float64 // the bytes of leaked state once all partitions are loaded
+	// These describe the partitions of which the start loads expired producers.
+	producers  float64
+	partitions int
+	topics     []string
+	discards   bool
+	// largest is the partition with the most entries.
+	largest        partitionKey
+	largestEntries float64
+}
+
+// replays reports whether the start loads clearly more producers than the running broker holds.
+func (s *start) replays() bool { return s.producers > 0 }
+
+func (s *start) replay() startupReplay {
+	return startupReplay{producers: s.producers, topics: s.topics, discards: s.discards, added: s.added, bytes: s.bytes}
+}
+
+// startOf returns the start of a broker that has replicas of the given partitions.
+func (f *findings) startOf(broker int32, partitions []*storedPartition, kind startKind) start {
+	s := start{broker: broker}
+	copyBytes := float64(snapshotCopyBytes)
+	if f.version.someBelow(4, 0) || !f.version.known() {
+		copyBytes = structCopyBytes
+	}
+	var passing []float64 // the bytes that each partition takes only while it is loaded
+	for _, p := range partitions {
+		peak, kept, discards := p.load(kind)
+		s.added += max(kept-p.held, 0) * p.size
+		passing = append(passing, max(peak*(p.size+copyBytes)-kept*p.size, 0))
+		if peak > s.largestEntries {
+			s.largest = p.partitionKey
+			s.largestEntries = peak
+		}
+		if discards || peak > nearlySame*p.held+startEntriesMin {
+			s.producers = finite(s.producers + peak)
+			s.partitions++
+			s.topics = appendUnique(s.topics, p.topic)
+			s.discards = s.discards || discards
+		}
+	}
+	l := loadAt(f.loaded, broker)
+	s.kept = finite(l.bytes() + s.added)
+	// Any of the largest partitions may be loaded at the same time.
+	slices.SortFunc(passing, func(a, b float64) int { return cmp.Compare(b, a) })
+	for _, bytes := range passing[:min(len(passing), f.recoveryThreads(broker))] {
+		s.added += bytes
+	}
+	idle := f.idleHeap() + float64(l.partitions)*partitionHeap
+	// The cleaner allocates its buffer only after the partitions are loaded. Its size may be an assumption, and a
+	// broker that has run cannot have needed most of its heap for it.
+	running := idle + f.cleaner
+	if f.heapMax > 0 {
+		running = min(running, runnable*float64(f.heapMax))
+	}
+	s.bytes = finite(max(idle+l.bytes()+s.added, running+s.kept) / Fillable)
+	s.added = finite(s.added / Fillable)
+	return s
+}
+
+// recoveryThreads returns the number of partitions that a broker loads at once.
+func (f *findings) recoveryThreads(broker int32) int {
+	i := slices.IndexFunc(f.scan.Brokers, func(b evidence.Broker) bool { return b.ID == broker })
+	if i < 0 || len(f.scan.Brokers[i].Configs) == 0 {
+		return recoveryThreadsAssumed
+	}
+	configs := f.scan.Brokers[i].Configs
+	threads := numberOf(configs[keyRecoveryThreads].Value)
+	if threads < 1 {
+		threads = 2 // The default has been 2 since 4.0.
+		if f.version.most.below(4, 0) {
+			threads = 1
+		}
+	}
+	directories := 1 + strings.Count(configs[keyLogDirs].Value, ",")
+	return int(min(threads, evidence.PartitionsMax)) * directories
+}
+
+// starts returns the start of each broker that has one of the partitions.
+func (f *findings) starts(partitions []storedPartition, kind startKind) map[int32]start {
+	byBroker := map[int32][]*storedPartition{}
+	for i := range partitions {
+		for _, id := range partitions[i].replicas {
+			byBroker[id] = append(byBroker[id], &partitions[i])
+		}
+	}
+	out := map[int32]start{}
+	for i := range f.heap {
+		id := f.heap[i].Broker
+		out[id] = f.startOf(id, byBroker[id], kind)
+	}
+	return out
+}
+
+// hardestStart returns the start that needs the largest share of its broker's heap, and that heap in bytes.
+func (f *findings) hardestStart(partitions []storedPartition, kind startKind) (hardest start, heap float64) {
+	starts := f.starts(partitions, kind)
+	for i := range f.heap {
+		h := &f.heap[i]
+		if s := starts[h.Broker]; heap == 0 || s.bytes/h.JudgedMax > hardest.bytes/heap {
+			hardest = s
+			heap = h.JudgedMax
+		}
+	}
+	return hardest, heap
+}
+
+// loadsProducers reports whether the brokers keep producers in snapshots and segments, as Apache Kafka does.
+func (f *findings) loadsProducers() bool {
+	return likeKafka(f.scan.Cluster.Vendor) && f.life.Bounded == ""
+}
+
+// limitsSnapshots reports whether the brokers may discard a large snapshot, or one has done so.
+func (f *findings) limitsSnapshots() bool {
+	return f.version.mayLimitSnapshots() || len(f.scan.Replays) > 0
+}
+
+// addStartHeaps sets Start in each broker's heap.
+func (f *findings) addStartHeaps() {
+	if !f.loadsProducers() {
+		return
+	}
+	now := f.stored(nil)(0)
+	clean := f.starts(now, startKind{limited: f.limitsSnapshots()})
+	crash := f.starts(now, startKind{crashed: true, limited: f.limitsSnapshots()})
+	unread := f.mayReplayUnread()
+	for i := range f.heap {
+		h := &f.heap[i]
+		h.Start = &StartHeap{CleanBytes: clean[h.Broker].bytes, CrashBytes: crash[h.Broker].bytes, AtLeast: unread}
+	}
+}
+
+// mayReplayUnread reports whether a start may replay a part of a log that the evidence does not cover.
+func (f *findings) mayReplayUnread() bool {
+	if f.scan.Remains {
+		isBound := func(r evidence.Replay) bool { return r.AtLeast }
+		return len(f.scan.Recoveries) == 0 || slices.ContainsFunc(f.scan.Replays, isBound)
+	}
+	internal := f.internalTopics()
+	unread := 0.0
+	for i := range f.scan.Partitions {
+		p := &f.scan.Partitions[i]
+		if internal[p.Topic] || f.hasHistory(p.Topic) {
+			continue
+		}
+		if p.End < 0 {
+			return true
+		}
+		unread += float64(p.End - max(p.Start, 0))
+	}
+	return f.couldMatter(unread) || f.unreadLeaks() != nil
+}
+
+// stored returns a function that gives the partitions that matter to a start, at a time from now. snapshots has what is
+// known of their newest snapshots from an earlier scan; it may be nil.
+func (f *findings) stored(snapshots map[partitionKey]snapshot) func(after time.Duration) []storedPartition {
+	if f.scan.Remains {
+		found := f.foundInFiles()
+		return func(time.Duration) []storedPartition { return found }
+	}
+	logs := f.partitionLogs()
+	return func(after time.Duration) []storedPartition {
+		out := make([]storedPartition, len(logs))
+		for i := range logs {
+			out[i] = logs[i].at(f.scan.Ended, after)
+			out[i].saved = max(out[i].saved, snapshots[out[i].partitionKey].entries)
+		}
+		return out
+	}
+}
+
+// foundInFiles returns the partitions of a broker's remains.
+func (f *findings) foundInFiles() []storedPartition {
+	var out []storedPartition
+	index := map[partitionKey]int{}
+	var replicas []int32
+	size := f.entryBytes(1)
+	for i := range f.heap {
+		replicas = append(replicas, f.heap[i].Broker)
+		size = max(size, f.heap[i].EntryBytes)
+	}
+	at := func(key partitionKey) *storedPartition {
+		if _, found := index[key]; !found || key.topic == "" {
+			index[key] = len(out)
+			out = append(out, storedPartition{partitionKey: key, replicas: replicas, size: size})
+			if set := f.sets[key]; set != nil {
+				out[index[key]].held = float64(set.Producers)
+			}
+		}
+		return &out[index[key]]
+	}
+	for _, r := range f.scan.Recoveries {
+		p := at(partitionKey{r.Topic, r.Partition})
+		p.saved = float64(max(r.Saved, 0))
+		p.base = float64(max(r.Base, 0))
+		p.recovered = float64(max(r.Producers, 0))
+		p.logged = float64(max(r.Logged, 0))
+	}
+	for _, r := range f.scan.Replays {
+		p := at(partitionKey{r.Topic, r.Partition})
+		p.saved = max(p.saved, float64(r.Producers))
+	}
+	return out
+}

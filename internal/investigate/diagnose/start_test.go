@@ -1,0 +1,147 @@
+package diagnose_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/evidence"
+)
+
+// smallLeak returns a broker with 768 MiB, of which the entries of a leak take an eighth. The leak has written to two
+// partitions for 6.5 days, so each has 1.2 million producers in its last segment.
+func smallLeak() *cluster {
+	c := largePartitions(4.3)
+	c.heap = 768 * mib
+	c.rest = 170 * mib
+	leak := c.topics[0].series[0]
+	leak.from = -6.5 * day
+	leak.width = 2
+	c.topics[0].replicas = place(nil, 2, 1, 1, 0)
+	return c
+}
+
+// stoppedLeak returns two scans of smallLeak: one from before its repair, and one from after its entries have expired.
+func stoppedLeak() (before, after *evidence.Scan) {
+	before = smallLeak().scan(0, loss{})
+	c := smallLeak()
+	c.topics[0].series[0].until = minute
+	return before, c.scan(2*day, loss{})
+}
+
+func setTopicConfig(s *evidence.Scan, key string, value evidence.Value) {
+	for i := range s.Topics {
+		s.Topics[i].Configs[key] = value
+	}
+}
+
+func setSegmentAge(s *evidence.Scan, seconds float64, source string) {
+	setTopicConfig(s, "segment.ms", evidence.Value{Value: fmt.Sprint(int64(seconds * 1000)), Source: source})
+}
+
+func stepOf(v *diagnose.Verdict, id string) (step diagnose.Remedy) {
+	for _, r := range v.Remedies {
+		if r.ID == id && r.Priority != "" {
+			return r
+		}
+	}
+	return step
+}
+
+func TestStartAfterACrashReplaysTheLastSegments(t *testing.T) {
+	// Kafka 4.4 keeps the producers of both partitions. The older versions load one at a time, with a larger copy.
+	for version, want := range map[string]float64{"4.4.0": 1020, "3.9.1": 710, "2.6.3": 620} {
+		s := smallLeak().scan(0, loss{})
+		s.Given.Version = version
+		s.Brokers[0].Configs["transactional.id.expiration.ms"] = s.Brokers[0].Configs["producer.id.expiration.ms"]
+		start := diagnose.Diagnose(s).Worst.Start
+		if got := start.CrashBytes / mib; got < 0.9*want || got > 1.15*want || start.CleanBytes > 330*mib || start.AtLeast {
+			t.Errorf("%s: got %.0f MiB after a crash, want %.0f: %+v", version, got, want, start)
+		}
+	}
+}
+
+func TestShorterSegmentsEndTheWarning(t *testing.T) {
+	s := smallLeak().scan(0, loss{})
+	s.Given.Version = "4.4.0"
+	v := diagnose.Diagnose(s)
+	if v.Level != diagnose.Armed || !v.RestartUnsafe() || !v.Restart.OnlyAfterCrash || v.Restart.Seconds != 0 ||
+		!strings.HasPrefix(v.Details[0], "Broker 0 may not start again after a crash. ") {
+		t.Fatalf("got %s %q", v.Sentence, v.Details)
+	}
+	step := stepOf(v, "R1-segments")
+	if !strings.HasSuffix(step.Command, " documents --add-config segment.ms=86400000") ||
+		!strings.HasSuffix(step.Undo, "--delete-config segment.ms") || !strings.Contains(step.Effect, "2,920 files") {
+		t.Errorf("got the step %+v", step)
+	}
+	setSegmentAge(s, day, "dynamic-topic")
+	if risk := diagnose.Diagnose(s).Restart; risk != nil {
+		t.Errorf("after the step: %s", risk.Warning)
+	}
+}
+
+func TestSmallSegmentBytesLimitTheReplay(t *testing.T) {
+	s := smallLeak().scan(0, loss{})
+	setTopicConfig(s, "segment.bytes", evidence.Value{Value: fmt.Sprint(16 << 20)})
+	if risk := diagnose.Diagnose(s).Restart; risk != nil {
+		t.Error(risk.Warning)
+	}
+}
+
+func TestCostlySegmentsAreNotAdvised(t *testing.T) {
+	s := smallLeak().scan(0, loss{})
+	s.Given.Version = "4.4.0"
+	setTopicConfig(s, "retention.ms", evidence.Value{Value: fmt.Sprint(int64(30 * 365 * day * 1000))})
+	v := diagnose.Diagnose(s)
+	if stepOf(v, "R1-segments").ID != "" || !strings.Contains(stepOf(v, "R1-start-heap").Why, "greater danger") {
+		t.Errorf("got %+v", v.Remedies)
+	}
+}
+
+func TestYoungLeakGetsATimeForTheWarning(t *testing.T) {
+	c := smallLeak()
+	c.topics[0].series[0].from = -2 * day
+	s := c.scan(0, loss{})
+	s.Given.Version = "4.4.0"
+	// The partitions near the limit of a snapshot after 4.3 days.
+	risk := diagnose.Diagnose(s).Restart
+	if risk == nil || risk.Seconds < day || risk.Seconds > 3*day || !strings.Contains(risk.Warning, "crash later than") {
+		t.Errorf("got %+v, want a warning for the day after tomorrow", risk)
+	}
+}
+
+func TestStoppedLeakRemainsInTheLastSegment(t *testing.T) {
+	before, after := stoppedLeak()
+	after.Given.Version = "4.4.0"
+	check := func(what string, unsafe bool) {
+		t.Helper()
+		v, fix := diagnose.Diagnose(after), diagnose.VerifyFix([]*evidence.Scan{before, after})
+		said := strings.Join(fix.Details, " ")
+		if v.RestartUnsafe() != unsafe || (fix.Restart != nil) != unsafe || saysSafe.MatchString(said) == unsafe {
+			t.Errorf("%s: the scan says %q, and the comparison: %s", what, v.Details, said)
+		}
+		if rolls := strings.Contains(stepOf(v, "R1-snapshots").Command, "topic roll"); rolls != unsafe {
+			t.Errorf("%s: got the steps %+v", what, v.Remedies)
+		}
+	}
+	check("after the entries have expired", true)
+	setSegmentAge(after, hour, "dynamic-topic")
+	check("with a segment.ms that no write has applied", true)
+	for i := range after.Partitions {
+		after.Partitions[i].ClosedTime = after.Ended.UnixMilli()
+	}
+	check("after a roll", false)
+}
+
+func TestUnreadLogIsNeverSafe(t *testing.T) {
+	before, after := stoppedLeak()
+	after.Histories = nil
+	fix := diagnose.VerifyFix([]*evidence.Scan{before, after})
+	if said := strings.Join(fix.Details, " "); saysSafe.MatchString(said) {
+		t.Error(said)
+	}
+	if start := diagnose.Diagnose(after).Worst.Start; !start.AtLeast {
+		t.Errorf("got %+v, want a lower bound", start)
+	}
+}

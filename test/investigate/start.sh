@@ -1,0 +1,64 @@
+# Compares the predicted heap for a start after kill -9 with what a real broker needs, and tests the remedies. Sourced by
+# run.sh.
+
+# start VERSION gives each of two partitions six days of a leak, of which 4.5 are in the last segment. The producers of
+# one day fit the usual heap, but those of the last segments do not.
+start() {
+  local d=$work/broker address version=$1 topic=documents records=1500000 usual=384m need partition
+  local client="Apache Kafka $version, -Xmx$usual, a start after kill -9"
+  local expiration=producer.id.expiration.ms
+  ! kafka_below "$version" 3.4 || expiration=transactional.id.expiration.ms
+  export START_SECONDS=${START_SECONDS:-200} JVM_OPTS="${JVM_OPTS:-} -XX:+ExitOnOutOfMemoryError"
+  kafka_start "$version" "$d" $usual $expiration=86400000 producer.id.expiration.check.interval.ms=2000
+  "$ottla" topic create $topic -b "$address" -p 2
+  await 60 test -e "$d/data/$topic-1/00000000000000000000.log"
+  "$harness" kill "$d"
+  for partition in 0 1; do
+    rm -f "$d/data/$topic-$partition"/*index
+    "$all/bin/backlog" -dir "$d/data/$topic-$partition" -records $records -span 144h
+  done
+  KAFKA_HEAP_OPTS=-Xmx3g "$harness" resume "$d"
+  # As in a broker that has run for days, the closed segments are now flushed.
+  "$harness" stop "$d"
+  KAFKA_HEAP_OPTS=-Xmx3g "$harness" resume "$d"
+  scan ill
+  check "the scan warns of a crash" judge "$work/ill.json" 'v["restart_risk"]["version_affected"]' \
+    'v["details"][0] == v["restart_risk"]["warning"]'
+  "$harness" kill "$d"
+  examine killed "$d/data" "$d/logs"
+  need=$(crash_mib worst <"$work/ill.json")
+  log "a start needs $need MiB by the scan, and $(crash_mib heap <"$work/killed.json") MiB by the autopsy"
+  check "the autopsy warns, and agrees with the scan" judge "$work/killed.json" \
+    'any("after a crash" in d or "replays the log" in d for d in v["details"])' \
+    "0.9 < v['heap']['start']['crash_bytes'] / 2**20 / $need < 1.5"
+  check "the prediction is at most half too high" fails_with $((need * 2 / 3))
+  check "the broker starts with the predicted $need MiB" env KAFKA_HEAP_OPTS="-Xmx${need}m" "$harness" resume "$d"
+
+  recovering "$d"
+  check "the printed command closes the segments" paste "$(shown R1-snapshots command)"
+  scan early
+  check "the scan still warns before Kafka has saved its recovery point" judge "$work/early.json" \
+    'v["restart_risk"]["version_affected"]'
+  sleep 120
+  scan after
+  check "the scan no longer warns of a crash" judge "$work/after.json" \
+    '"restart_risk" not in v or not v["restart_risk"]["version_affected"]'
+  check "the broker starts with its usual heap after kill -9" "$harness" resume "$d"
+}
+
+# scan NAME writes a report on the running broker to $work/NAME.json.
+scan() {
+  timeout 200 "$ottla" investigate -b "$address" --heap $usual --kafka-version "$version" --interval 3s \
+    --fail-on never -q -o json >"$work/$1.json"
+}
+
+# crash_mib FIELD prints the heap for a start after a crash, from that field of the report on its standard input.
+crash_mib() { python3 -c 'import json, sys; print(int(json.load(sys.stdin)[sys.argv[1]]["start"]["crash_bytes"]) >> 20)' "$1"; }
+
+# fails_with MIB succeeds if the broker runs out of memory when it starts with that heap.
+fails_with() {
+  : >"$d/stdout.log"
+  ! KAFKA_HEAP_OPTS=-Xmx$1m "$harness" resume "$d" >"$work/restart.log" 2>&1 || { echo "it starts with $1 MiB"; return 1; }
+  "$harness" kill "$d"
+  grep -q OutOfMemoryError "$d/stdout.log" && echo "it dies with $1 MiB"
+}
