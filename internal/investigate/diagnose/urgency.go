@@ -144,11 +144,31 @@ func forecastWords(v *Verdict) string {
 	if left.openEnded() || (!v.hasLeak() && v.Level != Storm) {
 		verb = "may"
 	}
-	words := brokersWords(ids, verb, verb) + " run out of memory " + left.when()
+	words := brokersWords(ids, verb, verb) + " run out of memory "
 	if v.ifResumed {
-		return "If it returns each day, " + words + "."
+		return "If it returns each day, " + words + left.when() + "."
 	}
-	return sentenceFrom(words)
+	if left.openEnded() && left.Soonest >= time.Minute && worst.load != nil {
+		return likelyWords(worst, ids, left.Soonest)
+	}
+	return sentenceFrom(words + left.when())
+}
+
+// likelyWords returns the forecast for a range without a useful late end. Most such heaps never fill, so it gives the
+// likely outcome before the worst case.
+func likelyWords(h *Heap, brokers []int32, soonest time.Duration) string {
+	likely := h.load.project(curve.Likely)
+	if full := likely.Until(Fillable*h.JudgedMax - h.RestLeast); full <= forecastMax {
+		return sentenceFrom(fmt.Sprintf("%s run out of memory in about %s: at worst in %s, at best not within %s",
+			brokersWords(brokers, "may", "may"), inWords(max(full, soonest)), inWords(soonest), inWords(forecastMax)))
+	}
+	peak := likely.Peak(0, forecastMax)
+	course := "The leaked state probably levels off at "
+	if likely.Peak(0, 2*forecastMax) > peak*(1+fixNoise) {
+		course = "Within " + inWords(forecastMax) + ", the leaked state probably reaches "
+	}
+	return fmt.Sprintf("%s%s of the heap; at worst, %s out of memory in %s.",
+		course, phrase.Percent(shareOf(peak, h.JudgedMax)), brokersWords(brokers, "runs", "run"), inWords(soonest))
 }
 
 // openEnded reports whether the late end is of no use: it is beyond forecastMax, or days after an early end of "now".
