@@ -93,6 +93,7 @@ type Console struct {
 	history        history
 	sampler        *sampler // nil without Options.Sampling
 	investigations investigations
+	lists          query.ListGuard
 
 	pages, searches, liveViews *slots
 }
@@ -218,7 +219,7 @@ func New(o Options) *Console {
 		http.ServeFileFS(w, r, files, name)
 	})
 	if o.Sampling != nil {
-		c.sampler = startSampler(*o.Sampling, &c.history)
+		c.sampler = startSampler(*o.Sampling, &c.history, &c.lists)
 	}
 	return c
 }
@@ -313,6 +314,7 @@ func (r *request) connected(handle func(*request) error) (err error) {
 		return err
 	}
 	defer r.cluster.Close()
+	r.cluster.SetListGuard(&r.c.lists)
 	return r.keepingForm(r.needing(handle(r), r.routeNeeds()...)) // both need the connection
 }
 

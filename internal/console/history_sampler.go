@@ -39,6 +39,7 @@ type Sampling struct {
 type sampler struct {
 	Sampling
 	history *history
+	lists   *query.ListGuard
 	stop    func()
 	partial atomic.Bool // the cluster exceeds the limits of a round
 
@@ -48,10 +49,10 @@ type sampler struct {
 	reuse  int // the number of further rounds that use topics and groups
 }
 
-func startSampler(o Sampling, h *history) *sampler {
+func startSampler(o Sampling, h *history, lists *query.ListGuard) *sampler {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	s := &sampler{Sampling: o, history: h, stop: func() { cancel(); <-done }}
+	s := &sampler{Sampling: o, history: h, lists: lists, stop: func() { cancel(); <-done }}
 	go func() {
 		defer close(done)
 		// The first round leaves a starting broker alone for a step. Rounds start early in a step, to end within it.
@@ -83,6 +84,7 @@ func (s *sampler) round(ctx context.Context) {
 		return
 	}
 	defer cluster.Close()
+	cluster.SetListGuard(s.lists)
 	// With the lowest limit on loads, Ottla reports offsets in summaries, for which it loads no partitions.
 	cluster.SetLimits(query.Limits{Loads: 1, Partitions: sampledPartitionsMax, Positions: sampledPositionsMax})
 	if report, err := cluster.Sources(ctx, 1); err == nil {

@@ -38,6 +38,7 @@ type Client struct {
 	opts  []kgo.Opt
 
 	limits  Limits
+	guard   *ListGuard   // may be nil
 	changes *sentChanges // nil unless the client is from Connect
 }
 

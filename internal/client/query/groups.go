@@ -83,7 +83,7 @@ func (c *Client) GroupsByBroker(ctx context.Context, states, types []string) (ou
 	if slices.Contains(states, "NotReady") {
 		req.StatesFilter = append(slices.Clone(states), "not_ready") // Kafka matches only this spelling.
 	}
-	for _, shard := range c.raw.RequestSharded(ctx, req) {
+	for _, shard := range c.requestGroups(ctx, req) {
 		if shard.Err != nil {
 			out = append(out, BrokerGroups{Broker: shard.Meta.NodeID, Err: shard.Err})
 			continue

@@ -26,13 +26,21 @@ type Limits struct {
 	Partitions int
 	// Positions is the number of positions after which a call skips the remaining groups.
 	Positions int
+	// Producers is the end offset above which OpenTransactions does not list a partition's producers, except on Ottla.
+	Producers int
 	// BatchBytes is the decompressed size above which a read skips a batch. If it is set, a read also skips a batch
 	// that does not suit the memory limit of the process, or has very many records and headers.
 	BatchBytes int64
 }
 
 // pageLimits are the limits of a client from Connect.
-var pageLimits = Limits{Loads: 500, Partitions: 10_000, Positions: 100_000, BatchBytes: batch.DecompressedBytesMax}
+var pageLimits = Limits{
+	Loads:      500,
+	Partitions: 10_000,
+	Positions:  100_000,
+	Producers:  pageProducersMax,
+	BatchBytes: batch.DecompressedBytesMax,
+}
 
 // SetLimits replaces the client's limits.
 func (c *Client) SetLimits(l Limits) { c.limits = l }

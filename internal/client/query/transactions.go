@@ -69,7 +69,12 @@ func (c *Client) OpenTransactions(
 	if err != nil {
 		return nil, errs, err
 	}
-	open, more, err := c.DescribeOpen(ctx, slices.Collect(maps.Keys(waiting)))
+	small, more, err := c.affordable(ctx, slices.Collect(maps.Keys(waiting)))
+	errs = append(errs, more...)
+	if err != nil {
+		return nil, errs, err
+	}
+	open, more, err := c.DescribeOpen(ctx, small)
 	errs = append(errs, more...)
 	if err != nil {
 		return nil, errs, err
@@ -129,7 +134,11 @@ const producersBatch = 20
 func (c *Client) DescribeOpen(
 	ctx context.Context, partitions []TopicPartition,
 ) (out []OpenTransaction, errs []error, err error) {
-	for batch := range slices.Chunk(partitions, producersBatch) {
+	size := producersBatch
+	if c.limits.Producers > 0 && len(partitions) > 1 && !c.KnowsSources(ctx) {
+		size = 1 // the limit applies to each response
+	}
+	for batch := range slices.Chunk(partitions, size) {
 		req := kmsg.NewPtrDescribeProducersRequest()
 		for _, t := range setOf(batch).Sorted() {
 			req.Topics = append(req.Topics, kmsg.DescribeProducersRequestTopic{
