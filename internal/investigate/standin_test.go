@@ -151,6 +151,9 @@ func (s *standIn) configs(req *kmsg.DescribeConfigsRequest, resp *kmsg.DescribeC
 				values["retention.ms"] = t.retention.Milliseconds()
 			}
 		}
+		if r.ResourceType == kmsg.ConfigResourceTypeBrokerLogger {
+			values = map[string]any{"kafka.request.logger": "WARN"}
+		}
 		out := kmsg.DescribeConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
 		for key, value := range values {
 			out.Configs = append(out.Configs, kmsg.DescribeConfigsResponseResourceConfig{

@@ -34,6 +34,9 @@ The scan changes nothing on the cluster, apart from requesting a few producer id
 bytes and requests that it uses. --dry-run prints the requests and the permissions that they need.
 If a permission is missing, the report lists the evidence that could not be collected.
 
+Kafka builds a list of producers on its heap. The scan requests a long one only if --heap or
+--metrics shows that it fits, and the request logger is not at DEBUG. Otherwise it estimates.
+
 Connection settings come from these sources, and later ones override earlier ones: environment
 variables (such as KAFKA_BOOTSTRAP_SERVERS, KAFKA_SASL_JAAS_CONFIG, RPK_BROKERS and RPK_USER),
 --config (a Java client.properties or an rpk.yaml), -X KEY=VALUE, --bootstrap.

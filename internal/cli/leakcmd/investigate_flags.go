@@ -31,7 +31,7 @@ func (f *investigateFlags) addLimits(cmd *cobra.Command, env *cmdenv.Env) {
 	p.DurationVar(&o.TimeMax, "max-time", collect.DefaultTimeMax, "stop a scan after this time, and report on the evidence so far")
 	p.DurationVar(&o.Timeout, "timeout", collect.DefaultTimeout, "how long to wait for one response")
 	p.DurationVar(&o.Interval, "interval", collect.DefaultInterval, "time between the two samples used to compute rates")
-	p.Int64Var(&o.SetMax, "set-max", collect.DefaultSetMax, "do not list the producers of a partition that may have more than this many")
+	p.Int64Var(&o.SetMax, "set-max", collect.DefaultSetMax, "do not list the producers of a partition that may have more than this many; a full or unknown heap lowers the limit")
 	p.StringSliceVar(&o.Skip, "skip", nil, "do not collect this evidence: "+strings.Join(collect.SourceNames(), ", "))
 	p.StringArrayVar(&o.Topics, "topic", nil, "scan only this topic; repeatable")
 	p.StringArrayVar(&o.MetricsURLs, "metrics", nil, "a broker's Prometheus endpoint, to measure its heap and producer entries; repeatable")

@@ -33,9 +33,11 @@ type Options struct {
 	TimeMax     time.Duration // of the whole scan; default 5 min
 	// Interval is the time between the two rounds of counter and tails; default 20 s.
 	Interval time.Duration
-	// SetMax is the largest bound by offsets at which DescribeProducers may be asked of a partition: 37 bytes each, no paging, under
-	// the partition's lock. Default 250,000 producers.
+	// SetMax is the most producers that a partition may have, by its offsets, for the scan to list them. The broker's
+	// free heap can lower it; see listLimits. Default 250,000 producers.
 	SetMax int64
+	// NoLists are the brokers that get no request for a list, because they failed to send one in an earlier scan.
+	NoLists []int32
 	// Only and Skip name sources: everything not in Only (if any) and everything in Skip is not asked. ApiVersions and Metadata always are.
 	Only, Skip []string
 	// Level 0 asks for the counter alone: one InitProducerId per broker (fleet). 1: everything.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -16,7 +17,7 @@ import (
 )
 
 // Limits on the number of transactional ids or consumer groups to list. The responses are not paginated, so a broker
-// builds the whole list on its heap.
+// builds the whole list on its heap. listLimits can lower them.
 const (
 	listOfBrokerMax  = 20_000
 	listOfClusterMax = 200_000
@@ -237,9 +238,17 @@ func (c *census) listNames(ctx context.Context, s *step) {
 	}
 	limit := float64(min(listOfBrokerMax, listOfClusterMax/len(most)))
 	var brokers []int32
-	for broker, n := range most {
-		if !unbounded[broker] && n <= limit {
+	limits := s.listLimits(nameHeapBytes)
+	limits.early = s.round == 0 // the histories and the counts of ids and groups are still missing
+	for _, broker := range slices.Sorted(maps.Keys(most)) {
+		if unbounded[broker] || most[broker] > limit {
+			continue
+		}
+		why := limits.obstacle(ctx, broker, int64(most[broker]))
+		if why == "" {
 			brokers = append(brokers, broker)
+		} else if !limits.early {
+			s.leftOut(fmt.Sprintf("the %s of broker %d were not listed, because %s", c.kind, broker, why))
 		}
 	}
 	c.few = brokers

@@ -38,12 +38,8 @@ var sourceMetrics = source{
 	},
 }
 
-func runMetrics(ctx context.Context, s *step) error {
-	urls := s.given(s.o.MetricsURLs, metricsURLsMax, "no URL of a metrics endpoint was given", "%d endpoints were skipped")
-	if len(urls) == 0 {
-		return nil
-	}
-	client := &http.Client{
+func (s *step) metricsClient() *http.Client {
+	return &http.Client{
 		Transport: certs.Transport(),
 		Timeout:   min(s.o.Timeout, metricsTimeout),
 		CheckRedirect: func(_ *http.Request, via []*http.Request) error {
@@ -53,6 +49,14 @@ func runMetrics(ctx context.Context, s *step) error {
 			return nil
 		},
 	}
+}
+
+func runMetrics(ctx context.Context, s *step) error {
+	urls := s.given(s.o.MetricsURLs, metricsURLsMax, "no URL of a metrics endpoint was given", "%d endpoints were skipped")
+	if len(urls) == 0 {
+		return nil
+	}
+	client := s.metricsClient()
 	defer client.CloseIdleConnections()
 	series := 0
 	named := clientlog.NewTally()

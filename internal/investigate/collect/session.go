@@ -75,9 +75,10 @@ type session struct {
 	censuses       map[evidence.Kind]*census
 	registryTotals []evidence.Attribution
 
-	mu       sync.Mutex
-	brokers  map[int32]*manners
-	reported struct {
+	mu           sync.Mutex
+	brokers      map[int32]*manners
+	listFailures []string // not yet reported; guarded by mu
+	reported     struct {
 		sync.Mutex
 		last time.Time
 	}
@@ -89,6 +90,7 @@ type manners struct {
 	timeouts int             // in a row, and so the next
 	failures int
 	silent   bool
+	noLists  bool // it has failed to send a list
 }
 
 // open finds a seed that answers and learns the brokers from it.
@@ -221,7 +223,7 @@ func (s *session) learnBrokers(ctx context.Context) error {
 			rack = *b.Rack
 		}
 		s.scan.Brokers = append(s.scan.Brokers, evidence.Broker{ID: b.NodeID, Host: b.Host, Port: b.Port, Rack: rack})
-		s.brokers[b.NodeID] = &manners{}
+		s.brokers[b.NodeID] = &manners{noLists: slices.Contains(s.o.NoLists, b.NodeID)}
 	}
 	s.scan.Cluster.Controller = resp.ControllerID
 	if resp.ClusterID != nil {
@@ -255,27 +257,41 @@ func (s *session) askWithin(ctx context.Context, timeout time.Duration, broker i
 	if err := s.mayAsk(broker, req.Key()); err != nil {
 		return nil, err
 	}
+	if isList(req) && s.listsStopped(broker) {
+		return nil, fmt.Errorf("broker %d: %w", broker, errListsStopped)
+	}
 	if err := s.budget.reserve(most); err != nil {
 		return nil, err
 	}
 	defer s.budget.giveBack(most)
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	resp, err := s.client.Broker(int(broker)).Request(limited, req)
-	if kgo.IsRetryableBrokerErr(err) && s.failedBefore(broker) {
-		// The client says that a request has failed before it puts the connection away: what is asked at once after
-		// may have been given to the dying one, and says nothing about itself.
-		resp, err = s.client.Broker(int(broker)).Request(limited, req)
-	}
+	resp, err := s.send(limited, broker, req)
 	if err != nil && ctx.Err() != nil {
 		s.judge(broker, context.Canceled) // This is no timeout, but the client closes the connection.
 		return nil, context.Cause(ctx)
 	}
 	s.judge(broker, err)
+	if isList(req) {
+		s.stopLists(broker, req, listFailure(resp, err))
+	}
 	if err != nil {
 		return nil, fmt.Errorf("broker %d, %s: %w", broker, kmsg.NameForKey(req.Key()), err)
 	}
 	return resp, nil
+}
+
+func (s *session) send(ctx context.Context, broker int32, req kmsg.Request) (kmsg.Response, error) {
+	if isList(req) {
+		return s.requestList(ctx, broker, req)
+	}
+	resp, err := s.client.Broker(int(broker)).Request(ctx, req)
+	if kgo.IsRetryableBrokerErr(err) && s.failedBefore(broker) {
+		// The client says that a request has failed before it puts the connection away: what is asked at once after
+		// may have been given to the dying one, and says nothing about itself.
+		resp, err = s.client.Broker(int(broker)).Request(ctx, req)
+	}
+	return resp, err
 }
 
 // mayAsk refuses requests that cannot work.

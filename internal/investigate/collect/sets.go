@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,7 +42,8 @@ var sourceSets = source{
 		ends := n/offsetsAtOnce + int64(len(s.scan.Brokers))
 		all := int64(len(s.scan.Partitions))
 		oldest := all/timesAtOnce + int64(len(s.scan.Brokers))
-		return n + ends + oldest, min(setsTotalMax, n*min(s.o.SetMax, setsTotalMax))*setProducerBytes + 2*n*lookupBytes + all*offsetBytes
+		loggers := int64(len(s.scan.Brokers))
+		return n + ends + oldest + loggers, min(setsTotalMax, n*min(s.o.SetMax, setsTotalMax))*setProducerBytes + 2*n*lookupBytes + all*offsetBytes
 	},
 }
 
@@ -51,14 +53,20 @@ func runSets(ctx context.Context, s *step) error {
 	s.findOldestEntries(ctx)
 	listed := map[string]listedTopic{}
 	defer s.addListedHistories(listed, s.now())
-	for _, work := range s.setRequests(s.stillSmall(ctx, s.setsWanted())) {
+	limits := s.listLimits(producerHeapBytes)
+	parts := s.stillSmall(ctx, s.setsWanted(ctx, limits))
+	for _, work := range s.setRequests(ctx, parts, limits) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		again := s.describe(ctx, work, listed)
 		s.progressed(len(work.parts)-len(again), 0)
 		for _, p := range again { // not a follower any more
-			s.describe(ctx, setRequest{p.Leader, []*evidence.Partition{p}, true}, listed)
+			if why := limits.obstacle(ctx, p.Leader, s.mostProducers(p)); why != "" {
+				s.leftOut(fmt.Sprintf("%s-%d was skipped, because %s", p.Topic, p.Index, why))
+			} else {
+				s.describe(ctx, setRequest{p.Leader, []*evidence.Partition{p}, true}, listed)
+			}
 			s.did()
 		}
 	}
@@ -118,7 +126,7 @@ func (s *step) mostProducers(p *evidence.Partition) int64 {
 }
 
 // setsWanted are the partitions to ask: those of topics under suspicion first, the largest first, none above the cap.
-func (s *step) setsWanted() []*evidence.Partition {
+func (s *step) setsWanted(ctx context.Context, limits *listLimits) []*evidence.Partition {
 	suspects := diagnose.SuspectTopics(s.scan, diagnose.SuspectsMax)
 	tooLarge, unknown := 0, 0
 	parts := partitionsOf(s.scan, func(p *evidence.Partition) bool {
@@ -138,20 +146,28 @@ func (s *step) setsWanted() []*evidence.Partition {
 	})
 	var total int64
 	var out []*evidence.Partition
+	unsafe, surplus := map[string]int{}, 0
 	for _, p := range parts {
-		if len(out) < setsMax && total+s.mostProducers(p) <= setsTotalMax {
-			total += s.mostProducers(p)
-			out = append(out, p)
+		if len(out) == setsMax || total+s.mostProducers(p) > setsTotalMax {
+			surplus++
+			continue
 		}
+		if _, why := s.replicaToAsk(ctx, p, limits); why != "" {
+			unsafe[why]++
+			continue
+		}
+		total += s.mostProducers(p)
+		out = append(out, p)
 	}
+	s.reportUnsafe(unsafe)
 	if tooLarge > 0 {
 		s.leftOut(fmt.Sprintf("%d partitions may have more than %d producers and were skipped", tooLarge, s.o.SetMax))
 	}
 	if unknown > 0 {
 		s.leftOut(fmt.Sprintf("%d partitions were skipped because their offsets are unknown", unknown))
 	}
-	if n := len(parts) - len(out); n > 0 {
-		s.leftOut(fmt.Sprintf("%d partitions were skipped, because a scan lists the producers of at most %d partitions, and at most %d producers in total", n, setsMax, setsTotalMax))
+	if surplus > 0 {
+		s.leftOut(fmt.Sprintf("%d partitions were skipped, because a scan lists the producers of at most %d partitions, and at most %d producers in total", surplus, setsMax, setsTotalMax))
 	}
 	return out
 }
@@ -197,28 +213,59 @@ type setRequest struct {
 	last   bool // the leader: there is nobody else to ask
 }
 
-// setRequests says whom to ask for what. On Kafka any replica knows its producers, so a follower, which has less to do, is
-// asked where there is one; elsewhere the leader.
-func (s *step) setRequests(parts []*evidence.Partition) []setRequest {
-	answering := map[int32]bool{}
-	for _, b := range s.answering() {
-		answering[b] = s.version(b, kmsg.DescribeProducers) >= 0
+// replicaToAsk returns a broker that can afford to list the producers of a partition, or the reason why none can. On
+// Kafka every replica tracks the producers, so it prefers a follower, which has less to do.
+func (s *step) replicaToAsk(
+	ctx context.Context, p *evidence.Partition, limits *listLimits,
+) (broker int32, obstacle string) {
+	if s.scan.Cluster.Vendor == evidence.VendorKafka {
+		for _, r := range p.Replicas {
+			if r == p.Leader || s.version(r, kmsg.DescribeProducers) < 0 || !s.mayListProducers(r) {
+				continue
+			}
+			if why := limits.obstacle(ctx, r, s.mostProducers(p)); why == "" {
+				return r, ""
+			}
+		}
 	}
+	if !s.mayListProducers(p.Leader) { // the request is not sent, and its error gives the reason
+		return p.Leader, ""
+	}
+	return p.Leader, limits.obstacle(ctx, p.Leader, s.mostProducers(p))
+}
+
+// mayListProducers reports whether a broker supports DescribeProducers and may still get that request.
+func (s *step) mayListProducers(broker int32) bool {
+	return s.mayAsk(broker, kmsg.DescribeProducers.Int16()) == nil && !s.listsStopped(broker)
+}
+
+// reportUnsafe reports the numbers of partitions that no broker could afford to list, by reason.
+func (s *step) reportUnsafe(partitions map[string]int) {
+	for _, why := range slices.Sorted(maps.Keys(partitions)) {
+		s.leftOut(fmt.Sprintf("%d partitions were skipped, because %s", partitions[why], why))
+	}
+}
+
+// setRequests assigns the partitions to brokers, and combines small ones as far as each broker can afford.
+func (s *step) setRequests(ctx context.Context, parts []*evidence.Partition, limits *listLimits) []setRequest {
+	unsafe := map[string]int{} // partitions may have grown since setsWanted
+	defer s.reportUnsafe(unsafe)
 	open := map[int32]int{} // index of the request of a broker that has room
 	var sums []int64
 	var out []setRequest
 	for _, p := range parts {
-		broker := p.Leader
-		if s.scan.Cluster.Vendor == evidence.VendorKafka {
-			for _, r := range p.Replicas {
-				if r != p.Leader && answering[r] {
-					broker = r
-					break
-				}
-			}
+		broker, why := s.replicaToAsk(ctx, p, limits)
+		if why != "" {
+			unsafe[why]++
+			continue
 		}
-		i, has := open[broker]
-		if !has || sums[i]+s.mostProducers(p) > setsTogether || len(out[i].parts) == setsPartitions || out[i].last != (broker == p.Leader) {
+		i, fits := open[broker]
+		if fits {
+			sum := sums[i] + s.mostProducers(p)
+			fits = sum <= setsTogether && len(out[i].parts) < setsPartitions && out[i].last == (broker == p.Leader)
+			fits = fits && limits.obstacle(ctx, broker, sum) == ""
+		}
+		if !fits {
 			i = len(out)
 			open[broker] = i
 			out = append(out, setRequest{broker: broker, last: broker == p.Leader})

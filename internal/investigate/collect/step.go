@@ -193,6 +193,7 @@ func (s *step) runRound(ctx context.Context, round int) {
 	if err := s.src.run(ctx, s); err != nil {
 		s.trouble(err, "")
 	}
+	s.reportListFailures()
 	after := s.budget.used()
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -168,6 +168,9 @@ type Broker struct {
 	APIs map[int16]int16 `json:"apis,omitempty"`
 	// Death is the OutOfMemoryError that the broker reported, nil if there was none.
 	Death *Death `json:"death,omitempty"`
+	// ListFailure is the request and the error after which the scan stopped requesting lists of producers, transactions
+	// and groups from this broker.
+	ListFailure string `json:"list_failure,omitempty"`
 }
 
 // Replay is a partition whose log a broker replays at startup, because it has too many producers for a snapshot.

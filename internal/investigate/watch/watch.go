@@ -62,6 +62,7 @@ type Watch struct {
 	issued    issued
 	histories histories
 	urgency   string // of the last verdict
+	noLists   noLists
 }
 
 type reading struct {
@@ -242,6 +243,7 @@ func exported(perSecond float64, atLeast bool) gauge {
 func (w *Watch) full(ctx context.Context) error {
 	begun, o := time.Now(), w.o.Scan
 	o.Skip = slices.Concat(o.Skip, w.histories.unneeded(begun))
+	o.NoLists = w.noLists.brokers(begun)
 	scan, err := w.o.Ask(ctx, o)
 	var connect *collect.ErrConnect
 	if err != nil && !errors.As(err, &connect) {
@@ -254,6 +256,7 @@ func (w *Watch) full(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+	w.noteListFailures(scan, begun)
 	rate := w.count(scan)
 	own := len(scan.Counter)
 	scan.Counter = slices.Clone(w.probes)
