@@ -14,6 +14,7 @@ import (
 	"ottla/internal/cli/output"
 	"ottla/internal/cli/usage"
 	"ottla/internal/investigate/autopsy"
+	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/report"
 )
 
@@ -23,6 +24,7 @@ type autopsyFlags struct {
 	markdown, verbose             bool
 	colour                        string
 	width                         int
+	brokerConfigs                 brokerConfigValue
 }
 
 const autopsyLong = `Find out from a broker's files why it ran out of memory, or is about to. No running cluster is
@@ -65,6 +67,7 @@ func NewAutopsy(env *cmdenv.Env) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&f.heap, "heap", "", "the broker's -Xmx, such as 6g")
 	flags.Var((*versionValue)(&f.version), "kafka-version", "the broker's version, such as 3.6; overrides the detected one")
+	flags.Var(&f.brokerConfigs, "broker-config", brokerConfigHelp)
 	flags.StringVarP(&f.output, "output", "o", output.Text, "text or json")
 	flags.BoolVar(&f.markdown, "markdown", false, "print Markdown for a ticket")
 	f.addRemedies(cmd)
@@ -114,7 +117,7 @@ func (f *autopsyFlags) run(ctx context.Context, env *cmdenv.Env, args []string, 
 }
 
 func (f *autopsyFlags) given() (autopsy.Given, error) {
-	g := autopsy.Given{Version: f.version}
+	g := autopsy.Given{Version: f.version, BrokerConfigs: evidence.BrokerConfigs(f.brokerConfigs)}
 	var err error
 	if g.HeapBytes, err = heapGiven(f.heap); err != nil {
 		return g, err

@@ -290,6 +290,7 @@ func (f *investigateFlags) give(g *evidence.Given) {
 	if f.o.Given.Version != "" {
 		g.Version = f.o.Given.Version
 	}
+	g.BrokerConfigs = g.BrokerConfigs.With(f.o.Given.BrokerConfigs)
 	g.CompactHeaders = g.CompactHeaders || f.o.Given.CompactHeaders
 }
 

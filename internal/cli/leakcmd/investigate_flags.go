@@ -15,6 +15,7 @@ import (
 	"ottla/internal/cli/output"
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/evidence"
 )
 
 // What investigate, watch, fleet and autopsy have in common on the command line.
@@ -25,6 +26,7 @@ func (f *investigateFlags) addLimits(cmd *cobra.Command, env *cmdenv.Env) {
 	p.StringVar(&f.heap, "heap", "", "the brokers' -Xmx, such as 6g; needed to estimate when the heap will be full")
 	p.Var((*versionValue)(&o.Given.Version), "kafka-version", "the brokers' version, such as 3.6.2; overrides the detected one")
 	p.BoolVar(&o.Given.CompactHeaders, "compact-headers", false, "brokers run with -XX:+UseCompactObjectHeaders")
+	p.Var((*brokerConfigValue)(&o.Given.BrokerConfigs), "broker-config", brokerConfigHelp)
 	o.BytesMax = collect.DefaultBytesMax
 	p.Var((*sizeValue)(&o.BytesMax), "max-bytes", "maximum bytes to read in one scan, such as 64m")
 	p.Int64Var(&o.RequestsMax, "max-requests", collect.DefaultRequestsMax, "maximum number of requests in one scan")
@@ -39,8 +41,9 @@ func (f *investigateFlags) addLimits(cmd *cobra.Command, env *cmdenv.Env) {
 }
 
 const (
-	verboseHelp = "also print all remedies, how to undo them, and the evidence"
-	failOnHelp  = "the mildest verdict that gives a non-zero exit code: storm, armed, inconclusive (or any), never"
+	verboseHelp      = "also print all remedies, how to undo them, and the evidence"
+	brokerConfigHelp = "a broker setting to use if it cannot be read, such as producer.id.expiration.ms=4h; repeatable"
+	failOnHelp       = "the mildest verdict that gives a non-zero exit code: storm, armed, inconclusive (or any), never"
 )
 
 // remedyFlags select remedies that the short report omits.
@@ -104,6 +107,24 @@ func (v *versionValue) String() string { return string(*v) }
 
 // Type implements pflag.Value.
 func (v *versionValue) Type() string { return "string" }
+
+// brokerConfigValue is a repeatable flag that takes a broker setting.
+type brokerConfigValue evidence.BrokerConfigs
+
+// Set implements pflag.Value.
+func (v *brokerConfigValue) Set(text string) error {
+	one, err := evidence.ParseBrokerConfig(text)
+	*v = brokerConfigValue(evidence.BrokerConfigs(*v).With(one))
+	return err
+}
+
+// String implements pflag.Value.
+func (v *brokerConfigValue) String() string {
+	return strings.Join(evidence.BrokerConfigs(*v).Assignments(), ",")
+}
+
+// Type implements pflag.Value.
+func (v *brokerConfigValue) Type() string { return "KEY=VALUE" }
 
 // sizeValue is a flag that takes bytes, as -Xmx does.
 type sizeValue int64

@@ -89,6 +89,8 @@ type DataDir struct {
 type Given struct {
 	HeapBytes int64  `json:"heap_bytes,omitempty"` // -Xmx; 0 if not said
 	Version   string `json:"version,omitempty"`    // Kafka's
+	// BrokerConfigs stand in for settings that the files do not have.
+	BrokerConfigs evidence.BrokerConfigs `json:"broker_configs,omitempty"`
 }
 
 // Input is one argument of the command line.

@@ -89,6 +89,7 @@ func (r *remains) cluster() {
 		r.scan.Cluster.Vendor = evidence.VendorOttla
 	}
 	r.scan.Given = evidence.Given{HeapBytes: r.e.Given.HeapBytes, Version: ownVersion(r.e.Given.Version)}
+	r.scan.Given.BrokerConfigs = r.e.Given.BrokerConfigs
 	configs := map[string]evidence.Value{}
 	for i := range r.e.Logs {
 		if s := r.e.Logs[i].started; s.After(r.started) {

@@ -258,6 +258,7 @@ func TestSetsStayBelowTheCap(t *testing.T) {
 		want := evidence.ProducerSet{
 			Topic: set.Topic, Partition: 1, Broker: c.LeaderFor(set.Topic, 1), At: set.At, Producers: 60, LeastPID: 1000, MostPID: 1059, EpochZero: 30,
 			SequenceZero: 20, OpenTxn: 1, Future: 1, FutureTime: now + 48*3600*1000, Ages: [9]int64{2, 8, 50},
+			OldestTime: now - 59*60*1000,
 		}
 		if set != want {
 			t.Errorf("got  %+v\nwant %+v", set, want)

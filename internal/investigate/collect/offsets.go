@@ -32,12 +32,14 @@ var sourceOffsets = source{
 	},
 }
 
-// entryStay returns the longest time for which a broker keeps an idle producer's entry.
+// entryStay returns the longest time for which a broker keeps an idle producer's entry. An assumed expiration
+// may be too short, and the offsets would then not bound the number of entries.
 func (s *step) entryStay() time.Duration {
-	if life := diagnose.LifeOf(&s.scan.Cluster, s.scan.Brokers, s.o.Given); life.Expiration() > 0 {
-		return life.Stay()
+	life := diagnose.LifeOf(&s.scan.Cluster, s.scan.Brokers, s.o.Given)
+	if life.Assumed || life.Expiration() <= 0 {
+		life.Seconds = max(life.Seconds, lifeUnknown.Seconds())
 	}
-	return lifeUnknown
+	return life.Stay()
 }
 
 // askOffsets asks leaders only: others refuse.

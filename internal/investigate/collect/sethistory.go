@@ -62,7 +62,7 @@ func (s *step) addListedHistories(listed map[string]listedTopic, at time.Time) {
 			written[p.Topic]++
 		}
 	}
-	life := diagnose.LifeOf(&s.scan.Cluster, s.scan.Brokers, s.o.Given)
+	life := diagnose.LifeOfScan(s.scan)
 	maps.DeleteFunc(listed, func(_ string, t listedTopic) bool { return t.entries < listedEntriesMin })
 	for _, topic := range slices.SortedFunc(maps.Keys(listed), func(a, b string) int {
 		return cmp.Or(cmp.Compare(len(listed[b].times), len(listed[a].times)), cmp.Compare(a, b))

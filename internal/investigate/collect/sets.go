@@ -356,6 +356,10 @@ func countSet(set *evidence.ProducerSet, producers []listedProducer) {
 			set.Future++
 			set.FutureTime = max(set.FutureTime, last)
 		}
+		canExpire := last > 0 && p.CurrentTxnStartOffset < 0
+		if canExpire && (set.OldestTime == 0 || last < set.OldestTime) {
+			set.OldestTime = last
+		}
 		set.Ages[evidence.AgeClass(age)]++
 	}
 }

@@ -81,6 +81,8 @@ func (f *findings) lacks(source string, state evidence.State, matters string) st
 		return "the curves are less precise, and a leak that pauses can be missed in records that were not read"
 	case source == evidence.SourceSets && state == evidence.Partly:
 		return "some producer entries are estimated from rates, not counted"
+	case source == evidence.SourceConfigs && (f.life.given || f.life.Measured):
+		return "defaults are assumed for the settings that were neither given nor measured"
 	case source == evidence.SourceMetrics && f.scan.Given.HeapBytes > 0:
 		return "the rest of the heap is estimated"
 	}

@@ -54,6 +54,8 @@ type Leftover struct {
 	Key         string         `json:"key"` // the setting that determines LifeSeconds
 	Prefix      string         `json:"prefix,omitempty"`
 	How         string         `json:"how,omitempty"`
+	// LifeAssumed is set if Key was neither read nor given, so that LifeSeconds rests on its default.
+	LifeAssumed bool `json:"life_assumed,omitempty"`
 	// Leaks is set if the ids or groups are so numerous, or are created so fast, that they count as a leak.
 	Leaks bool `json:"leaks"`
 	// Unattributed is set if the ids or groups leak, but no suspect topic accounts for them. They are then reported as

@@ -187,6 +187,12 @@ type StateLife struct {
 	Dynamic bool    `json:"dynamic"` // whether that key can be changed without a restart
 	Rule    string  `json:"rule"`    // in words
 	Source  string  `json:"source"`
+	// Assumed is set if the setting was neither read, given nor measured.
+	Assumed bool `json:"assumed,omitempty"`
+	// Measured is set if the listed entries show the expiration. It then lies between Least and Seconds.
+	Measured bool `json:"measured,omitempty"`
+	// Least is the expiration that the listed entries prove at least. It is set only with Assumed or Measured.
+	Least float64 `json:"least_seconds,omitempty"`
 	// TrimmingHelps: below 2.4, deleting records frees their producers.
 	TrimmingHelps bool `json:"trimming_helps"`
 	// Bounded is set where the broker's memory does not grow with entries (Ottla), or it bounds by forgetting (Redpanda).
@@ -266,6 +272,8 @@ type Remedy struct {
 	LosesRecords bool   `json:"loses_records,omitempty"`
 	// Restarts is set if a changed setting takes effect only with a rolling restart.
 	Restarts bool `json:"needs_restart,omitempty"`
+	// Needs has the permissions that Command needs, and that the scanning account is known to lack.
+	Needs string `json:"needs_permission,omitempty"`
 	// Command, Undo and Check are lines for bash, each of which runs by itself, or comments. What only an administrator knows stands
 	// as a variable, without which the shell runs nothing: "${BROKER:?HOST:9092 of a broker that answers}".
 	Command string  `json:"command,omitempty"`
@@ -326,6 +334,8 @@ type Verdict struct {
 	// Course is the memory that short-lived clients take on the fullest broker, in the past and as forecast. It is
 	// missing if there is nothing to forecast.
 	Course []HeapPoint `json:"course,omitempty"`
+	// Assumed has the unread settings on which the forecast depends. With any, the verdict never says "can wait".
+	Assumed []Assumption `json:"assumed_settings,omitempty"`
 	// Covers is a sentence on the topics and the period that the verdict covers.
 	Covers string `json:"covers,omitempty"`
 	// Holding summarizes what the fullest broker holds and gains, for the line below the table of leaks.

@@ -63,9 +63,9 @@ func (s share) of() float64 {
 // examine applies the rules in their order.
 func examine(s *evidence.Scan) *findings {
 	f := &findings{
-		scan: s, version: releasesOf(&s.Cluster, s.Given), life: lifeOf(&s.Cluster, s.Brokers, s.Given),
+		scan: s, version: releasesOf(&s.Cluster, s.Given), life: lifeOfScan(s),
 		partitions: partitionsByTopic(s), byName: map[string]*topicFacts{}, sets: exactSets(s), heapMax: s.Given.HeapBytes, remembered: entryTotalsOf(s),
-		cleaner: cleanerBufferOf(s.Brokers), metrics: metricsOf(s), histories: historiesOf(s), bursts: burstsOf(s),
+		cleaner: cleanerBufferOfScan(s), metrics: metricsOf(s), histories: historiesOf(s), bursts: burstsOf(s),
 	}
 	for _, m := range f.metrics {
 		if s.Given.HeapBytes <= 0 {
@@ -200,6 +200,8 @@ func (f *findings) verdict() *Verdict {
 	f.addStartHeaps()
 	v.Restart, v.replay = f.restartRisk(nil), f.replayNow()
 	v.Remedies = withEndTransactions(remedies(s, v), s)
+	markDenied(s, v.Remedies)
+	v.Assumed = f.assumptions(v)
 	if s.Remains {
 		f.describeRemains(v)
 		if v.Restart != nil {

@@ -168,7 +168,7 @@ func (f *findings) suspectsToFix() []*topicFacts {
 // read fills the reading in. prev is the reading before it; for the first one, all three are the same.
 func (r *reading) read(first, prev *reading) {
 	r.expiration, r.changed, r.forever = r.life.Expiration(), prev.changed, prev.forever || r.life.keptWithRecords
-	if r != first && !r.life.read {
+	if r != first && !r.life.read && !r.life.given {
 		r.expiration = prev.expiration
 	}
 	// The time of a change is unknown. Between scans that are hours apart, it was hardly in the last minutes.

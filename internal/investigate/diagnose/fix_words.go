@@ -107,7 +107,7 @@ func fixRows(first, last *reading) (rows []FixRow) {
 		switch {
 		case last.forever:
 			row.Note = "stay on disk as long as their records"
-		case !last.life.read:
+		case !last.life.read && !last.life.given:
 			row.Note = last.life.Key + " was not read"
 		case last.expiration != first.expiration:
 			row.Note = "now expire after " + inWords(last.expiration)
@@ -162,7 +162,7 @@ func (r *reading) safety(first *reading, risk *RestartRisk) string {
 	if r.heap[0].HeapMax == 0 {
 		lacks = append(lacks, "the size of the heaps (--heap)")
 	}
-	if !r.life.read {
+	if r.life.Assumed || len(r.verdict().Assumed) > 0 {
 		lacks = append(lacks, "the brokers' settings")
 	}
 	unmeasured := slices.ContainsFunc(r.changes, func(c change) bool { return c.activity == Unmeasured })

@@ -224,8 +224,10 @@ func (f *findings) idempotence() Horseman {
 // longLife is H3.
 func (f *findings) longLife() Horseman {
 	h := Horseman{ID: "H3", Name: "long life", Status: NotChecked}
-	lives := fmt.Sprintf("an entry lives %s (%s)", inWords(f.life.Expiration()), f.life.Key)
-	if !f.life.read {
+	lives := fmt.Sprintf("an entry lives %s (%s)", f.life.words(), f.life.Key)
+	if f.life.Assumed && f.life.Least >= f.life.Seconds {
+		lives = fmt.Sprintf("an entry lives at least %s (%s; the configuration was not read)", f.life.words(), f.life.Key)
+	} else if f.life.Assumed {
 		lives = fmt.Sprintf("an entry lives %s by default (%s; the configuration was not read)", inWords(f.life.Expiration()), f.life.Key)
 	}
 	if f.life.keptWithRecords {

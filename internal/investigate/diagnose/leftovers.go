@@ -73,16 +73,24 @@ func (f *findings) spread(loads map[int32]*load, kind evidence.Kind, p pile) {
 
 // LifeOfNames returns how long a coordinator keeps a transactional id or a group that is not used again.
 func LifeOfNames(s *evidence.Scan, kind evidence.Kind) time.Duration {
+	life, _ := lifeOfNames(s, kind)
+	return life
+}
+
+// lifeOfNames is like LifeOfNames, and also reports whether the time is an assumed default.
+func lifeOfNames(s *evidence.Scan, kind evidence.Kind) (life time.Duration, assumed bool) {
 	keys, unit := []string{keyTransactionalExpiration, keyRedpandaExpiration}, time.Millisecond
 	if kind == evidence.ConsumerGroups {
 		keys, unit = []string{keyOffsetsRetention}, time.Minute
 	}
-	for _, key := range keys {
-		if v := valueOf(s.Brokers, key); v.found {
-			return time.Duration(min(v.number*float64(unit), float64(lifeMax)))
+	for _, given := range []evidence.Given{{}, s.Given} { // A value that was read takes precedence, under either key.
+		for _, key := range keys {
+			if v := settingOf(s.Brokers, given, key); v.found {
+				return time.Duration(min(v.number*float64(unit), float64(lifeMax))), false
+			}
 		}
 	}
-	return week
+	return week, true
 }
 
 // transactionalIDsOf returns the transactional ids of a topic's leak. They follow the topic's trend, with their own
@@ -109,9 +117,8 @@ func (f *findings) leftover(kind evidence.Kind) Leftover {
 func (f *findings) addLeftovers(loads map[int32]*load) {
 	f.unattributed = map[evidence.Kind]map[int32]*load{}
 	for _, kind := range kinds[1:] {
-		l := Leftover{
-			Kind: kind, Basis: evidence.Unchecked, RateBasis: evidence.Unchecked, life: LifeOfNames(f.scan, kind),
-		}
+		l := Leftover{Kind: kind, Basis: evidence.Unchecked, RateBasis: evidence.Unchecked}
+		l.life, l.LifeAssumed = lifeOfNames(f.scan, kind)
 		l.Key, l.BytesEach = keyOffsetsRetention, groupBytes+offsetBytes
 		var ofTopics pile
 		if kind == evidence.TransactionalIDs {

@@ -29,6 +29,7 @@ const (
 type life struct {
 	StateLife
 	read       bool  // the configuration was read
+	given      bool  // the administrator specified the expiration
 	entriesMax int64 // what a broker remembers at most, where it forgets the rest (Redpanda); 0: no limit, or it is not known
 	// keptWithRecords says that an idle entry also stays until its records are deleted (Ottla), so that no date follows from Seconds.
 	keptWithRecords bool
@@ -39,7 +40,7 @@ type life struct {
 func lifeOf(c *evidence.Cluster, brokers []evidence.Broker, given evidence.Given) life {
 	switch c.Vendor {
 	case evidence.VendorRedpanda:
-		return redpandaLife(brokers)
+		return redpandaLife(brokers, given)
 	case evidence.VendorAutoMQ:
 		kafka := *c
 		kafka.Vendor = evidence.VendorKafka
@@ -47,7 +48,7 @@ func lifeOf(c *evidence.Cluster, brokers []evidence.Broker, given evidence.Given
 		l.Rule += "; AutoMQ keeps producers like the Kafka version that it is based on"
 		return l
 	case evidence.VendorOttla:
-		l := kafkaLife(releases{least: newest, most: newest}, brokers, keyProducerExpiration, day)
+		l := kafkaLife(releases{least: newest, most: newest}, brokers, given, keyProducerExpiration, day)
 		l.Bounded = "Ottla caches producer state in a fixed memory budget and keeps the rest on disk, so memory does not grow with producers"
 		l.Rule = "removed when idle for " + keyProducerExpiration + " (by the broker's clock) and its records are deleted"
 		l.keptWithRecords = true
@@ -55,35 +56,45 @@ func lifeOf(c *evidence.Cluster, brokers []evidence.Broker, given evidence.Given
 	case evidence.VendorWarpStream:
 		return life{StateLife: StateLife{
 			Seconds: day.Seconds(), Key: keyProducerExpiration, Source: "assumed, because WarpStream does not report it",
-			Rule: "unknown for WarpStream; Kafka's default of 1 day is assumed",
+			Rule:    "unknown for WarpStream; Kafka's default of 1 day is assumed",
+			Assumed: true,
 		}}
 	}
 	v := releasesOf(c, given)
 	dynamicKey, asked := valueOf(brokers, keyProducerExpiration), valueOf(brokers, keyTransactionalExpiration)
 	switch {
 	case dynamicKey.found && !(v.given && v.allBelow(3, 4)):
-		return kafkaLife(v, brokers, keyProducerExpiration, day)
+		return kafkaLife(v, brokers, given, keyProducerExpiration, day)
 	case v.allBelow(3, 4), asked.found && (v.someBelow(3, 4) || !v.least.known()):
-		return kafkaLife(v, brokers, keyTransactionalExpiration, week)
+		return kafkaLife(v, brokers, given, keyTransactionalExpiration, week)
 	}
-	return kafkaLife(v, brokers, keyProducerExpiration, day)
+	return kafkaLife(v, brokers, given, keyProducerExpiration, day)
 }
 
-func kafkaLife(v releases, brokers []evidence.Broker, key string, byDefault time.Duration) life {
+func kafkaLife(v releases, brokers []evidence.Broker, given evidence.Given, key string, byDefault time.Duration) life {
 	l := life{StateLife: StateLife{Seconds: byDefault.Seconds(), Key: key, Dynamic: key == keyProducerExpiration}}
-	if value := valueOf(brokers, key); value.found {
+	switch value := settingOf(brokers, given, key); {
+	case value.given:
+		l.given = true
+		l.Seconds, l.Source = value.number/1000, "given: "+key
+	case value.found:
 		l.read = true
 		l.Seconds, l.Source = value.number/1000, fmt.Sprintf("%s: %s of %s (%s)", evidence.SourceConfigs, key, brokerName(value.broker), value.source)
-	} else {
+	default:
+		l.Assumed = true
 		l.Source = fmt.Sprintf("default of %s in Kafka %s; the configuration was not read", key, v)
 		key = fmt.Sprintf("%s, by default %s (the configuration was not read)", key, inWords(l.Expiration()))
 	}
 	switch {
 	case l.Dynamic:
 		l.Rule = "Kafka 3.4 and later: removed when idle for " + key + ", checked every 10 minutes; deleting records frees nothing"
-		if !l.read && (v.someBelow(3, 4) || !v.least.known()) {
-			l.Longest = week.Seconds()
-			l.Rule += "; before 3.4: " + inWords(week) + ", set by " + keyTransactionalExpiration
+		if l.Assumed && (v.someBelow(3, 4) || !v.least.known()) {
+			older := week
+			if value := settingOf(brokers, given, keyTransactionalExpiration); value.found {
+				older = evidence.Duration(value.number / 1000)
+			}
+			l.Longest = older.Seconds()
+			l.Rule += "; before 3.4: " + inWords(older) + ", set by " + keyTransactionalExpiration
 		}
 	case v.allBelow(2, 4):
 		l.TrimmingHelps = true
@@ -99,7 +110,7 @@ func kafkaLife(v releases, brokers []evidence.Broker, key string, byDefault time
 
 // redpandaLife: idle producers are forgotten after a time, and the longest idle ones beyond a limit. Redpanda does not tell either over
 // Kafka's protocol. Without being asked for there is no limit before 26.1.3 (then 100,000 on each core); it counts by core since 23.3, by partition before.
-func redpandaLife(brokers []evidence.Broker) life {
+func redpandaLife(brokers []evidence.Broker, given evidence.Given) life {
 	l := life{StateLife: StateLife{
 		Seconds: week.Seconds(), Key: keyRedpandaExpiration, Dynamic: true,
 		Rule:   "Redpanda: removed when idle for " + keyRedpandaExpiration + ", or when the number of producers exceeds " + keyRedpandaProducers,
@@ -112,10 +123,15 @@ func redpandaLife(brokers []evidence.Broker) life {
 			break
 		}
 	}
-	if !l.read {
+	if v := settingOf(brokers, given, keyRedpandaExpiration); v.given && !l.read {
+		l.given = true
+		l.Seconds, l.Source = v.number/1000, "given: "+keyRedpandaExpiration
+	}
+	l.Assumed = !l.read && !l.given
+	if l.Assumed {
 		l.Rule += fmt.Sprintf("; by default %s (the configuration was not read)", inWords(l.Expiration()))
 	}
-	switch v := valueOf(brokers, keyRedpandaProducers); {
+	switch v := settingOf(brokers, given, keyRedpandaProducers); {
 	case v.found && v.number < 1e15:
 		l.entriesMax = int64(v.number)
 		l.Bounded = "Redpanda evicts the longest idle producers above the limit " + keyRedpandaProducers + ". Memory is bounded, but " + redpandaForgets
@@ -136,6 +152,7 @@ type configured struct {
 	number float64
 	broker int32
 	source string
+	given  bool // by the administrator, and not read from a broker
 }
 
 // valueOf is the largest positive value of a key on any broker: brokers may disagree, and the worst counts.
@@ -148,7 +165,7 @@ func valueOf(brokers []evidence.Broker, key string) configured {
 			n = min(n, float64(lifeMax.Milliseconds()))
 		}
 		if n > out.number {
-			out = configured{true, n, brokers[i].ID, v.Source}
+			out = configured{found: true, number: n, broker: brokers[i].ID, source: v.Source}
 		}
 	}
 	return out

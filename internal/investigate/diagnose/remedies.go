@@ -94,7 +94,7 @@ type treatment struct {
 
 func newTreatment(s *evidence.Scan, v *Verdict) *treatment {
 	t := &treatment{
-		shell: newShell(s), s: s, v: v, life: lifeOf(&s.Cluster, s.Brokers, s.Given),
+		shell: newShell(s), s: s, v: v, life: lifeOfScan(s),
 		versions: releasesOf(&s.Cluster, s.Given), place: placeOf(s.Brokers),
 	}
 	t.leaks = t.findLeaks()

@@ -39,8 +39,19 @@ type expiry struct {
 	unit       time.Duration // of the key's value
 	now, least time.Duration // least is the shortest time that is safe
 	check      time.Duration // how often brokers look for expired state
-	part       HeapPart
-	pile       pile // the forecast of part
+	// unread is set if now is assumed or measured. The true value is then known only to be at least proven.
+	unread bool
+	proven time.Duration
+	part   HeapPart
+	pile   pile // the forecast of part
+}
+
+// surely returns the time that the current setting has at least.
+func (x *expiry) surely() time.Duration {
+	if x.unread {
+		return x.proven
+	}
+	return x.now
 }
 
 func (x *expiry) number(d time.Duration) string { return strconv.FormatInt(int64(d/x.unit), 10) }
@@ -50,7 +61,9 @@ func (t *treatment) expiries() (out []expiry) {
 	if t.leaking(evidence.ProducerEntries) != nil {
 		out = append(out, t.entryExpiry(&t.life))
 		if t.life.Longest > 0 { // no configuration was read, and the version may lie on either side of 3.4
-			out = append(out, t.entryExpiry(&life{StateLife: StateLife{Key: keyTransactionalExpiration, Seconds: t.life.Longest}}))
+			older := StateLife{Key: keyTransactionalExpiration, Seconds: t.life.Longest, Least: t.life.Least}
+			_, older.Assumed = lifeOfNames(t.s, evidence.TransactionalIDs)
+			out = append(out, t.entryExpiry(&life{StateLife: older}))
 			out[0].versions, out[1].versions = "This is for Kafka 3.4 and later.", "This is for Kafka before 3.4."
 		}
 	}
@@ -60,20 +73,24 @@ func (t *treatment) expiries() (out []expiry) {
 			risk: "A transactional producer that pauses for more than %s fails, and must be recreated.",
 			unit: time.Millisecond, least: time.Hour, check: idCleanupInterval,
 		}
-		x.now, x.part, x.pile = LifeOfNames(t.s, x.kind), t.onHeap(x.kind), t.pileOn(x.kind)
+		x.now, x.unread = lifeOfNames(t.s, x.kind)
+		x.part, x.pile = t.onHeap(x.kind), t.pileOn(x.kind)
 		if n := len(out) - 1; n >= 0 && out[n].key == x.key { // before 3.4, one key covers both kinds
 			x.what, x.now, x.part = "idle producers and transactional ids", out[n].now, sumParts([]HeapPart{x.part, out[n].part}, "")
+			x.unread, x.proven = out[n].unread, out[n].proven
 			x.pile.add(out[n].pile, 1)
 			out = out[:n]
 		}
 		out = append(out, x)
 	}
 	if t.leaking(evidence.ConsumerGroups) != nil {
+		now, assumed := lifeOfNames(t.s, evidence.ConsumerGroups)
 		out = append(out, expiry{
 			id: "R1-offsets-retention", key: keyOffsetsRetention, kind: evidence.ConsumerGroups, what: "empty consumer groups",
 			risk: "Any group that is empty for more than %s loses its offsets. Its consumers then skip or repeat records.",
-			unit: time.Minute, now: LifeOfNames(t.s, evidence.ConsumerGroups), least: day, check: checkInterval,
-			part: t.onHeap(evidence.ConsumerGroups), pile: t.pileOn(evidence.ConsumerGroups),
+			unit: time.Minute, now: now, least: day, check: checkInterval,
+			unread: assumed,
+			part:   t.onHeap(evidence.ConsumerGroups), pile: t.pileOn(evidence.ConsumerGroups),
 		})
 	}
 	if len(t.running()) == 0 { // What still grows belongs to healthy clients.
@@ -90,6 +107,8 @@ func (t *treatment) entryExpiry(rule *life) expiry {
 		risk: "A write that is retried after more than %s may be stored twice.",
 		unit: time.Millisecond, now: rule.Expiration(), least: expirationLeast, check: checkInterval,
 		part: t.onHeap(evidence.ProducerEntries), pile: t.pileOn(evidence.ProducerEntries),
+		unread: rule.Assumed || rule.Measured,
+		proven: evidence.Duration(rule.Least),
 	}
 	if x.key == keyTransactionalExpiration {
 		x.id, x.least = "R1-transactional", time.Hour
@@ -110,7 +129,8 @@ func (t *treatment) pileOn(kind evidence.Kind) (p pile) {
 	return p
 }
 
-// target returns the longest step with which the state takes at most heapWanted, but never less than is safe.
+// target returns the longest step with which the state takes at most heapWanted, but never less than is safe. It
+// proposes more than that least time only if the current setting is known to be longer.
 func (t *treatment) target(x *expiry) time.Duration {
 	if len(t.s.Replays) > 0 && t.coversEntries(x) { // The snapshots of the other replicas must become small too.
 		return x.least
@@ -119,7 +139,7 @@ func (t *treatment) target(x *expiry) time.Duration {
 	if len(t.running()) == 0 || (x.part.BytesPerSecond <= 0 && !slices.ContainsFunc(t.heaps(), grows)) {
 		return x.least
 	}
-	return t.longestStep(t.kindsOf(x), x.least, x.now, x.check)
+	return t.longestStep(t.kindsOf(x), x.least, x.surely(), x.check)
 }
 
 // free returns the remedies that give memory back, those that need a restart last. The short report has those of
@@ -153,6 +173,9 @@ func (t *treatment) shorten(x *expiry, target time.Duration, planned plan) Remed
 		ID: x.id, Kind: kindFree, Risk: fmt.Sprintf(x.risk, inWords(target)), Frees: t.relief(x.part.Bytes, target+x.check),
 		Why: fmt.Sprintf("The brokers now keep them for %s (%s).", inWords(x.now), x.key),
 	}
+	if x.unread {
+		r.Why = fmt.Sprintf("The forecast takes %s for %s, which was not read.", inWords(x.now), x.key)
+	}
 	// What is already older than the new time goes at the brokers' next check.
 	if young := x.pile.younger(target); x.part.BytesPerSecond > 0 && young < 0.9*x.part.Bytes {
 		r.Frees = t.relief(x.part.Bytes-young, x.check)
@@ -180,6 +203,9 @@ func (t *treatment) shorten(x *expiry, target time.Duration, planned plan) Remed
 		r.Frees, r.Effect = nil, "This does not free the entries of "+phrase.List(dated)+" that are dated in the future."
 	}
 	r.Effect = prose(r.Effect, t.notRemoved(x, planned))
+	if target > x.surely() {
+		r.Effect = prose(unlessShorter(x.key, x.number(target)), r.Effect)
+	}
 	t.setBrokers(&r, x, x.number(target))
 	if r.Restarts && r.Command != "" {
 		r.Command, r.Undo = lines(t.beforeRestart(), r.Command), lines(t.beforeRestart(), r.Undo)
@@ -200,7 +226,11 @@ func (t *treatment) undoTooEarly(x *expiry) string {
 	if !t.coversEntries(x) {
 		return ""
 	}
-	return comments("Restore the expiration no sooner than "+inWords(x.now)+" after the leak has stopped.",
+	wait := inWords(x.now)
+	if x.unread {
+		wait = "its earlier value (probably " + wait + ")"
+	}
+	return comments("Restore the expiration no sooner than "+wait+" after the leak has stopped.",
 		"Before that, a broker that starts can load the old entries from its snapshots again.")
 }
 
@@ -310,10 +340,15 @@ func (t *treatment) freeRedpanda() []Remedy {
 		Why:    "There is no limit by default before 26.1.3. Before 23.3, the limit applies to each partition.",
 	})}
 	if t.life.Expiration() > target {
+		condition := ""
+		if t.life.Assumed {
+			condition = unlessShorter(keyRedpandaExpiration, strconv.FormatInt(target.Milliseconds(), 10))
+		}
 		out = append(out, t.setRedpanda(keyRedpandaExpiration, target.Milliseconds(), active, Remedy{
 			ID: "R1-redpanda-time", Kind: kindFree,
-			Title: "Make the brokers forget idle producers after " + inWords(target) + ". Before 24.3, this may need a restart.",
-			Risk:  "Transactional ids that are idle for longer are forgotten too.",
+			Title:  "Make the brokers forget idle producers after " + inWords(target) + ". Before 24.3, this may need a restart.",
+			Effect: condition,
+			Risk:   "Transactional ids that are idle for longer are forgotten too.",
 		}))
 	}
 	return out

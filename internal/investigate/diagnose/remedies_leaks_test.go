@@ -13,6 +13,7 @@ import (
 // entries an hour. "invoices" adds 900 KiB of entries and 900 KiB of transactional ids an hour.
 func illWithTwoLeaks() (*evidence.Scan, *Verdict) {
 	s, v := ill("4.3")
+	readDefaults(s)
 	s.ACLs.ACLs = []evidence.ACL{{Resource: "topic:*"}}
 	s.Attributions = []evidence.Attribution{
 		{ClientID: "audit", Principal: "User:payments", Address: "10.0.0.7", Topic: "payments.audit", Inits: 300},

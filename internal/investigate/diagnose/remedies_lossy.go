@@ -47,6 +47,7 @@ func AddRemediesFor(s *evidence.Scan, v *Verdict, topic string) {
 	for i := range out {
 		out[i].Priority, out[i].Leak = Requested, topic
 	}
+	markDenied(s, out)
 	v.Remedies = append(v.Remedies, out...)
 }
 

@@ -18,8 +18,9 @@ func (t *treatment) prevent() []Remedy {
 	}
 	return append(t.rejectFuture(), Remedy{
 		ID: "R4-alerts", Kind: kindPrevent, Title: "Watch the cluster, to get an alert next time.",
-		Command: "ottla investigate watch" + t.connection(), Undo: comments("Press Ctrl-C to stop watching."),
-		Check: "curl -s http://127.0.0.1:9465/metrics | grep ottla_investigate",
+		Command: "ottla investigate watch" + t.connection() + t.brokerConfigs(),
+		Undo:    comments("Press Ctrl-C to stop watching."),
+		Check:   "curl -s http://127.0.0.1:9465/metrics | grep ottla_investigate",
 		Why: "This command exports Prometheus metrics. Rules for the brokers' own metrics are in deploy/prometheus/" +
 			rules + ".rules.yml.",
 	}, Remedy{

@@ -85,7 +85,12 @@ func (t *treatment) setBrokers(r *Remedy, x *expiry, number string) {
 			r.Check, checked = lines(r.Check, show+" | grep '"+assignment+" '"), checked+1
 		}
 	}
-	r.Check = lines(r.Check, t.follow())
+	after := t.shell
+	if after.given.BrokerConfigs[x.key] != "" {
+		after.given.BrokerConfigs = after.given.BrokerConfigs.With(evidence.BrokerConfigs{x.key: number})
+		r.Effect = prose(r.Effect, "After this step, pass --broker-config "+assignment+" to each scan.")
+	}
+	r.Check = lines(r.Check, after.follow())
 }
 
 // effectiveScopes returns the scopes in which a key must be set to take effect: each broker that has its own value, and

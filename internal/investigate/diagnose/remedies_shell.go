@@ -90,7 +90,15 @@ func (sh *shell) look() string {
 	if sh.given.Version != "" {
 		command += " --kafka-version" + value(sh.given.Version)
 	}
-	return command
+	return command + sh.brokerConfigs()
+}
+
+// brokerConfigs returns the flags that repeat the given broker settings.
+func (sh *shell) brokerConfigs() (flags string) {
+	for _, assignment := range sh.given.BrokerConfigs.Assignments() {
+		flags += " --broker-config" + value(assignment)
+	}
+	return flags
 }
 
 // follow is look, compared with the scan that this verdict is on, where that was kept.

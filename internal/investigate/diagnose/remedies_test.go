@@ -41,6 +41,14 @@ func ill(version string) (*evidence.Scan, *Verdict) {
 	return s, v
 }
 
+// readDefaults gives the first broker the default expirations of its version, as if the scan had read them.
+func readDefaults(s *evidence.Scan) {
+	s.Brokers[0].Configs = map[string]evidence.Value{keyTransactionalExpiration: {Value: "604800000", Source: "default"}}
+	if !releasesOf(&s.Cluster, s.Given).allBelow(3, 4) {
+		s.Brokers[0].Configs[keyProducerExpiration] = evidence.Value{Value: "86400000", Source: "default"}
+	}
+}
+
 // withLoad returns a copy of a verdict that was written by hand, in which the leaks continue at their present rates.
 func withLoad(s *evidence.Scan, v *Verdict) *Verdict {
 	if v.Worst == nil || v.Worst.load != nil {
@@ -110,6 +118,7 @@ func TestRemediesByVersion(t *testing.T) {
 		{"2.3", "R1-transactional R3-client R3-idempotence R2-requests R5-verify R4-alerts R4-gate R0-restart R0-move R0-heap R0-client", "transactional.id.expiration.ms="},
 	} {
 		s, v := ill(c.version)
+		readDefaults(s)
 		got := advise(s, v)
 		if !strings.HasPrefix(ids(got), c.want) || !strings.Contains(got[0].Command, c.command) {
 			t.Errorf("%s: want %s with %s, got %s:\n%s", c.version, c.want, c.command, ids(got), list(got))
@@ -201,9 +210,11 @@ func TestUndoIsWhatWas(t *testing.T) {
 // TestRemediesSayWhatTheyDo: each has its effect, and its undo restores the earlier value.
 func TestRemediesSayWhatTheyDo(t *testing.T) {
 	s, v := ill("4.3")
+	wantRemedy(t, advise(s, v), "R1-expiration", "# The configuration was not read")
+	readDefaults(s)
 	got := remediesFor(s, v, "payments.audit")
 	if r := find(got, "R1-expiration"); r == nil || r.Effect != "Their heap use then levels off at 144 MiB instead of 5.66 GiB. It takes up to 10 minutes." ||
-		int(r.Frees.Bytes)>>20 != 886 || !strings.Contains(r.Undo, "# The configuration was not read") {
+		int(r.Frees.Bytes)>>20 != 886 {
 		t.Errorf("%+v", r)
 	}
 	if r := find(got, "R1-delete-topic"); r == nil || r.Effect != "This frees 1,000 MiB on broker 1 within 1 minute." {
@@ -237,6 +248,7 @@ func TestPlacesHaveTheirOwnWay(t *testing.T) {
 		"prod-kafka-0.prod-kafka-brokers.streams.svc.evil.example.com\n": "kubectl -n streams patch kafka prod",
 	} {
 		s, v := ill("4.3")
+		readDefaults(s)
 		s.Brokers[0].Host = host
 		if r := find(advise(s, v), "R1-expiration"); r == nil || !strings.HasPrefix(r.Command, want) || (r.Command == "") != (want == "") {
 			t.Errorf("%s: want %s, got %+v", host, want, r)

@@ -49,7 +49,7 @@ func (f *findings) restOf(l *load, m brokerMetric, heapMax float64) restOfHeap {
 	r.most = r.least + math.Min(busyShare*heapMax, math.Max(Fillable*heapMax-r.least, 0)/2)
 	r.source = fmt.Sprintf("estimated: an idle broker uses %s, including %s for the log cleaner (%s); connections, requests and groups add to that",
 		phrase.Bytes(r.least), phrase.Bytes(math.Min(cleaner, r.least)), keyCleanerBuffer)
-	if !f.life.read { // The log cleaner's buffer size is unknown and may be small, so omit it from the lower bound.
+	if f.assumesCleaner() { // The buffer's true size may be small, so omit it from the lower bound.
 		r.least = math.Min(r.least, idleHeap+float64(l.partitions)*partitionHeap)
 	}
 	// Current heap usage includes garbage, so it is an upper bound.

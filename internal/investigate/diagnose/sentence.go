@@ -138,10 +138,20 @@ func lifeWords(v *Verdict) string {
 	kind := slices.MaxFunc(v.Worst.Parts, func(a, b HeapPart) int { return cmp.Compare(size(a), size(b)) }).Kind
 	for _, l := range v.Leftovers {
 		if l.Kind == kind {
-			return fmt.Sprintf("Brokers keep %s for %s.", kind, inWords(l.life))
+			return keepWords(string(kind), inWords(l.life), l.LifeAssumed)
 		}
 	}
-	return "Brokers keep each producer for " + inWords(v.Life.Expiration()) + "."
+	if v.Life.Measured {
+		return "The listed entries show that brokers keep each producer for " + v.Life.words() + "."
+	}
+	return keepWords("each producer", v.Life.words(), v.Life.Assumed)
+}
+
+func keepWords(what, life string, assumed bool) string {
+	if assumed {
+		return fmt.Sprintf("Brokers are assumed to keep %s for %s.", what, life)
+	}
+	return fmt.Sprintf("Brokers keep %s for %s.", what, life)
 }
 
 // leakersWords returns the number of leaking applications as the subject of a verb. Topics that have the same
@@ -218,7 +228,11 @@ func (f *findings) pastLeakWords() (first string, then []string) {
 	then = []string{subjectOf(names, "has", "have") + " had no new producer since " + phrase.Moment(last, f.scan.Ended) + "."}
 	then[0] += " That was " + inWords(max(f.scan.Ended.Sub(last), 0)) + " ago. A job that runs less often looks the same."
 	if !f.life.keptWithRecords {
-		then = append(then, "The producer entries expire within "+inWords(topics[0].stay)+".")
+		verb := "expire"
+		if f.life.Assumed {
+			verb = "are assumed to expire"
+		}
+		then = append(then, "The producer entries "+verb+" within "+inWords(topics[0].stay)+".")
 	}
 	return first, then
 }
@@ -226,6 +240,9 @@ func (f *findings) pastLeakWords() (first string, then []string) {
 // doubts returns a sentence for each thing that makes the figures doubtful.
 func (f *findings) doubts(v *Verdict) (out []string) {
 	out = f.failedInputs()
+	if len(v.Assumed) > 0 {
+		out = append(out, assumedWords(v.Assumed))
+	}
 	if ids := f.missingIDs(true); len(ids) > 0 {
 		s := sentenceFrom(brokersWords(ids, "is", "are") + " down")
 		if len(f.ranked) > 0 && f.life.Bounded == "" {

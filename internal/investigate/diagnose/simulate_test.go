@@ -170,7 +170,10 @@ func (h *history) scan() *evidence.Scan {
 		Topics:  slices.Clone(h.topics),
 	}
 	for b := range h.brokers {
-		s.Brokers = append(s.Brokers, evidence.Broker{ID: int32(b), Answered: true, Configs: map[string]evidence.Value{keyProducerExpiration: {Value: "86400000", Source: "default"}}})
+		s.Brokers = append(s.Brokers, evidence.Broker{ID: int32(b), Answered: true, Configs: map[string]evidence.Value{
+			keyProducerExpiration:      {Value: "86400000", Source: "default"},
+			keyTransactionalExpiration: {Value: "604800000", Source: "default"},
+		}})
 	}
 	for _, name := range []string{evidence.SourceAPIVersions, evidence.SourceMetadata, evidence.SourceConfigs, evidence.SourceOffsets, evidence.SourceCounter, evidence.SourceTails, evidence.SourceClock} {
 		s.Sources = append(s.Sources, evidence.Source{Name: name, State: evidence.Seen})

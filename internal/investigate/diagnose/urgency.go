@@ -79,7 +79,7 @@ func (v *Verdict) Urgency() string {
 		return undecided
 	case len(v.Missing) > 0 || v.unexplained || slices.ContainsFunc(v.Suspects, unmeasured):
 		return undecided // The forecast rests on incomplete evidence.
-	case v.nextRunCanFill():
+	case len(v.Assumed) > 0 || v.nextRunCanFill():
 		return undecided
 	case v.RestartUnsafe():
 		return "Unless a broker restarts, this leak can wait until working hours."

@@ -94,6 +94,8 @@ type Given struct {
 	SomeTopics     bool   `json:"some_topics,omitempty"`     // the scan was limited with --topic
 	ClientConfig   string `json:"client_config,omitempty"`   // path of the client.properties, for commands to paste; never its content
 	Recorded       string `json:"recorded,omitempty"`        // path of the file that this scan was written to, for commands to paste
+	// BrokerConfigs stand in for settings that the scan could not read.
+	BrokerConfigs BrokerConfigs `json:"broker_configs,omitempty"`
 }
 
 // Vendor names an implementation of the protocol.
@@ -388,6 +390,8 @@ type ProducerSet struct {
 	OpenTxn      int64 `json:"open_txn"` // with a transaction in progress
 	Future       int64 `json:"future"`   // last timestamp more than an hour after At
 	FutureTime   int64 `json:"future_time_ms,omitempty"`
+	// OldestTime is the earliest last write of a producer without an open transaction, in Unix ms, or 0.
+	OldestTime int64 `json:"oldest_time_ms,omitempty"`
 	// Ages counts producers by the age of their last write at At: below 1 min, 10 min, 1 h, 6 h, 1 d, 2 d, 7 d, 30 d, and older.
 	Ages [9]int64 `json:"ages"`
 }

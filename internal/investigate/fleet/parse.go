@@ -18,6 +18,7 @@ import (
 	"ottla/internal/base/userfile"
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/evidence"
 )
 
 // lineError is a mistake in the list and where it is.
@@ -153,7 +154,7 @@ func namesBrokers(x string) bool {
 }
 
 var (
-	defaultKeys = []string{"config", "x", "heap", "version", "compact-headers", "labels", "level", "timeout", "max-bytes", "max-requests", "interval", "topics", "skip"}
+	defaultKeys = []string{"config", "x", "heap", "version", "compact-headers", "broker-config", "labels", "level", "timeout", "max-bytes", "max-requests", "interval", "topics", "skip"}
 	clusterKeys = append([]string{"name", "bootstrap", "metrics"}, defaultKeys...)
 )
 
@@ -188,6 +189,8 @@ func (p *parser) set(c *Cluster, f field) {
 		c.Given.Version = version
 	case "compact-headers":
 		c.Given.CompactHeaders = p.boolean(v, f.key)
+	case "broker-config":
+		c.Given.BrokerConfigs = c.Given.BrokerConfigs.With(p.brokerConfigs(v, f.key))
 	case "labels":
 		c.Labels = p.labels(c.Labels, v)
 	case "level":
@@ -317,6 +320,26 @@ func (p *parser) list(n *yaml.Node, key string) []string {
 		if s := p.text(item, key); s != "" {
 			out = append(out, s)
 		}
+	}
+	return out
+}
+
+// brokerConfigs parses a mapping of broker settings, or a list of KEY=VALUE.
+func (p *parser) brokerConfigs(n *yaml.Node, key string) (out evidence.BrokerConfigs) {
+	var assignments []string
+	if m := resolve(n); m.Kind == yaml.MappingNode {
+		for _, f := range p.fields(m, key, evidence.BrokerConfigKeys) {
+			assignments = append(assignments, f.key+"="+p.text(f.value, f.key))
+		}
+	} else {
+		assignments = p.list(n, key)
+	}
+	for _, assignment := range assignments {
+		one, err := evidence.ParseBrokerConfig(assignment)
+		if err != nil {
+			p.wrong(at(n, "%s: %w", key, err))
+		}
+		out = out.With(one)
 	}
 	return out
 }

@@ -53,7 +53,7 @@ func (r *Row) line() line {
 		}
 	}
 	if r.HeapShare >= 0 {
-		l.Heap = about(r.HeapAssumed) + phrase.Percent(r.share())
+		l.Heap = r.about() + phrase.Percent(r.share())
 	}
 	return l
 }
@@ -69,8 +69,9 @@ func (r *Row) restartWords() string {
 	return "do not upgrade Kafka"
 }
 
-func about(assumed bool) string {
-	if assumed {
+// about returns the mark of a figure that rests on an assumption, or "".
+func (r *Row) about() string {
+	if r.HeapAssumed || len(r.Assumed) > 0 {
 		return "~"
 	}
 	return ""
@@ -98,7 +99,7 @@ func (r *Row) untilWords() string {
 	if r.UntilFull == Unknown || r.Asked == LevelSweep && r.Vendor != evidence.VendorOttla {
 		return "?"
 	}
-	return about(r.HeapAssumed) + r.timeLeft().Words()
+	return r.about() + r.timeLeft().Words()
 }
 
 func (r *Row) changeWords() string {
@@ -205,6 +206,9 @@ func printTable(out *bufio.Writer, clusters []Row, changes, colour bool) {
 	report.WideTable(out, &t, colour)
 	if assumed {
 		fmt.Fprintln(out, "\n~ The heap size is unknown, so 6 GiB is assumed. Set `heap:` in the list.")
+	}
+	if slices.ContainsFunc(clusters, func(r Row) bool { return len(r.Assumed) > 0 }) {
+		fmt.Fprintln(out, "\n~ Broker settings were not read, so defaults are assumed. Set `broker-config:` in the list.")
 	}
 }
 

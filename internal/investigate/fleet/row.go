@@ -62,6 +62,8 @@ type Row struct {
 	HeapAssumed bool    `json:"heap_assumed,omitempty"`
 	// UntilFullMost is the late end of the range that starts at UntilFull, or Never.
 	UntilFullMost float64 `json:"seconds_until_full_most,omitempty"`
+	// Assumed has the unread broker settings on which the figures depend.
+	Assumed []diagnose.Assumption `json:"assumed_settings,omitempty"`
 	// MustMeasure is set if the verdict's first step is to measure the heap.
 	MustMeasure bool `json:"must_measure,omitempty"`
 	// Restart is set if a restart or an upgrade of the brokers is unsafe.
@@ -132,6 +134,7 @@ func (r *Row) ofVerdict(v *diagnose.Verdict) {
 		return
 	}
 	h := v.Worst
+	r.Assumed = v.Assumed
 	r.HeapShare, r.MustMeasure = h.Share, v.MustMeasure()
 	r.UntilFull, r.UntilFullMost = v.TimeLeft().Seconds()
 	if r.PeakShare, r.HeapAssumed = h.Peak()/cmp.Or(h.HeapMax, h.JudgedMax), len(h.Sizes) > 0; r.HeapAssumed {

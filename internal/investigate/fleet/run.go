@@ -231,6 +231,7 @@ func (r *Row) judge(s *evidence.Scan, limit float64) {
 	}
 	if !r.fills() {
 		r.HeapShare, r.PeakShare, r.UntilFull, r.HeapAssumed = -1, 0, Unknown, false
+		r.Assumed = nil
 	}
 }
 
@@ -305,6 +306,7 @@ func (r *run) recorded(name string, known *Cluster, path string, read func(strin
 		if known.Given.Version != "" {
 			scan.Given.Version = known.Given.Version
 		}
+		scan.Given.BrokerConfigs = scan.Given.BrokerConfigs.With(known.Given.BrokerConfigs)
 		scan.Given.CompactHeaders = scan.Given.CompactHeaders || known.Given.CompactHeaders
 	}
 	if isSweep(scan) {

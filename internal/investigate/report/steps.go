@@ -72,6 +72,9 @@ func stepOf(r *diagnose.Remedy) Step {
 	if r.Priority == diagnose.Now {
 		s.Title = "NOW: " + uncapital(r.Title)
 	}
+	if r.Needs != "" {
+		s.Text = append(s.Text, "The account of this scan may not run this step. It needs "+r.Needs+".")
+	}
 	if r.Effect != "" {
 		s.Text = append(s.Text, r.Effect)
 	}
