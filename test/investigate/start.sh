@@ -29,7 +29,7 @@ start() {
   need=$(crash_mib worst <"$work/ill.json")
   log "a start needs $need MiB by the scan, and $(crash_mib heap <"$work/killed.json") MiB by the autopsy"
   check "the autopsy warns, and agrees with the scan" judge "$work/killed.json" \
-    'any("after a crash" in d or "replays the log" in d for d in v["details"])' \
+    'any("It would load" in d or "replays the log" in d for d in v["details"])' \
     "0.9 < v['heap']['start']['crash_bytes'] / 2**20 / $need < 1.5"
   check "the prediction is at most half too high" fails_with $((need * 2 / 3))
   check "the broker starts with the predicted $need MiB" env KAFKA_HEAP_OPTS="-Xmx${need}m" "$harness" resume "$d"

@@ -172,6 +172,8 @@ type Partition struct {
 	Replayed int64 `json:"replayed_producers,omitempty"`
 	// Recovery is missing without segments.
 	Recovery *evidence.Recovery `json:"recovery,omitempty"`
+
+	recoveredFrom Snapshot // the base of Recovery
 }
 
 // Snapshot is one producer snapshot file: what the broker remembered of the partition's producers at an offset.

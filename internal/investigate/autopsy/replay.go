@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"time"
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
@@ -120,6 +121,7 @@ func (r *reader) countRecovery(segments []*file, p *Partition) *evidence.Recover
 		return from.Entries + cmp.Or(r.countAfter(segments, from.Offset), likely)
 	}
 	base := p.newestWithin(active, math.MaxInt64)
+	p.recoveredFrom = *base
 	out := &evidence.Recovery{
 		Topic:     p.Topic,
 		Partition: p.Partition,
@@ -211,11 +213,40 @@ func (r *remains) replays() (out []*replay) {
 	return out
 }
 
+// recoveryAfter returns p.Recovery with the entries that are older than an expiration. The snapshot that Kafka writes
+// after a recovery has many of those.
+func (p *Partition) recoveryAfter(expiration time.Duration) evidence.Recovery {
+	out := *p.Recovery
+	if saved := p.newestWithin(math.MaxInt64, math.MaxInt64).Content; saved != nil {
+		for i, olderThan := range evidence.AgeLimits {
+			if olderThan >= expiration {
+				out.SavedExpired += saved.Ages[i+1]
+			}
+		}
+	}
+	g := p.Segments
+	if g == nil || g.Future > 0 {
+		return out
+	}
+	// No entry of the base is newer than the records after it.
+	newest := g.TimeMax
+	if g.From >= p.recoveredFrom.Offset {
+		newest = g.TimeMin
+	}
+	if content := p.recoveredFrom.Content; content != nil && content.Future == 0 {
+		newest = content.TimeMax
+	}
+	if evidence.Between(newest, g.TimeMax) >= expiration {
+		out.BaseExpired = out.Base
+	}
+	return out
+}
+
 // addReplays adds what the broker loads at startup to the scan.
 func (r *remains) addReplays() {
 	for i := range r.e.Partitions {
-		if found := r.e.Partitions[i].Recovery; found != nil && len(r.scan.Recoveries) < evidence.PartitionsMax {
-			r.scan.Recoveries = append(r.scan.Recoveries, *found)
+		if p := &r.e.Partitions[i]; p.Recovery != nil && len(r.scan.Recoveries) < evidence.PartitionsMax {
+			r.scan.Recoveries = append(r.scan.Recoveries, p.recoveryAfter(r.life.LongestExpiration()))
 		}
 	}
 	r.replayed = r.replays()

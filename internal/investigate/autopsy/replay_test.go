@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
@@ -216,6 +217,21 @@ func TestRecoveryStartsAtTheSavedPoint(t *testing.T) {
 		}
 		if got := new(reader).firstRecovered(files, &Partition{Topic: "pay"}); got != want {
 			t.Errorf("%q: got %d, want %d", checkpoint, got, want)
+		}
+	}
+}
+
+func TestExpiredEntriesOfARecovery(t *testing.T) {
+	const day = 24 * time.Hour
+	for baseAge, want := range map[time.Duration]int64{4 * day: 300, day / 2: 0} {
+		p := &Partition{
+			Recovery:      &evidence.Recovery{Saved: 1000, Base: 300},
+			Snapshots:     []Snapshot{{Entries: 1000, Content: &Producers{Ages: [9]int64{4: 200, 5: 250, 6: 550}}}},
+			Segments:      &Segments{TimeMax: (9 * day).Milliseconds()},
+			recoveredFrom: Snapshot{Offset: 300, Content: &Producers{TimeMax: (9*day - baseAge).Milliseconds()}},
+		}
+		if got := p.recoveryAfter(day); got.SavedExpired != 800 || got.BaseExpired != want {
+			t.Errorf("a base that is %s old: got %+v, want 800 and %d expired", baseAge, got, want)
 		}
 	}
 }

@@ -53,6 +53,7 @@ type storedPartition struct {
 	size     float64 // the bytes of an entry
 
 	held      float64 // on the heap now, and so already in the broker's load
+	expired   float64 // of held; only the files of a broker have such entries
 	unexpired float64 // by the expiration that applies during a start
 	saved     float64 // in the newest snapshot
 	base      float64 // in the snapshot at the start of the last segment
@@ -73,7 +74,7 @@ func (p *storedPartition) load(kind startKind) (peak, kept float64, discards boo
 		read = max(read, p.base, p.recovered)
 	}
 	if !kind.limited || read < nearLimit {
-		return read, max(p.held, min(read, p.unexpired)), false
+		return read, max(p.held-p.expired, min(read, p.unexpired)), false
 	}
 	// The snapshot that a recovery has just written is too large, but the one before it is not.
 	if max(p.saved, p.base) < nearLimit {
@@ -112,28 +113,31 @@ func (f *findings) startOf(broker int32, partitions []*storedPartition, kind sta
 	if f.version.someBelow(4, 0) || !f.version.known() {
 		copyBytes = structCopyBytes
 	}
-	var passing []float64 // the bytes that each partition takes only while it is loaded
+	l := loadAt(f.loaded, broker)
+	others, loaded := l.bytes(), 0.0 // the bytes that stay, without and of these partitions
+	var passing []float64            // the bytes that each partition takes only while it is loaded
 	for _, p := range partitions {
 		peak, kept, discards := p.load(kind)
-		s.added += max(kept-p.held, 0) * p.size
+		others -= p.held * p.size
+		loaded += kept * p.size
 		passing = append(passing, max(peak*(p.size+copyBytes)-kept*p.size, 0))
 		if peak > s.largestEntries {
 			s.largest = p.partitionKey
 			s.largestEntries = peak
 		}
-		if discards || peak > nearlySame*p.held+startEntriesMin {
+		if discards || peak > nearlySame*(p.held-p.expired)+startEntriesMin {
 			s.producers = finite(s.producers + peak)
 			s.partitions++
 			s.topics = appendUnique(s.topics, p.topic)
 			s.discards = s.discards || discards
 		}
 	}
-	l := loadAt(f.loaded, broker)
-	s.kept = finite(l.bytes() + s.added)
+	s.kept = finite(max(others, 0) + loaded)
+	highest := s.kept
 	// Any of the largest partitions may be loaded at the same time.
 	slices.SortFunc(passing, func(a, b float64) int { return cmp.Compare(b, a) })
 	for _, bytes := range passing[:min(len(passing), f.recoveryThreads(broker))] {
-		s.added += bytes
+		highest += bytes
 	}
 	idle := f.idleHeap() + float64(l.partitions)*partitionHeap
 	// The cleaner allocates its buffer only after the partitions are loaded. Its size may be an assumption, and a
@@ -142,8 +146,8 @@ func (f *findings) startOf(broker int32, partitions []*storedPartition, kind sta
 	if f.heapMax > 0 {
 		running = min(running, runnable*float64(f.heapMax))
 	}
-	s.bytes = finite(max(idle+l.bytes()+s.added, running+s.kept) / Fillable)
-	s.added = finite(s.added / Fillable)
+	s.bytes = finite(max(idle+highest, running+s.kept) / Fillable)
+	s.added = finite(max(highest-min(l.bytes(), s.kept), 0) / Fillable)
 	return s
 }
 
@@ -282,7 +286,8 @@ func (f *findings) foundInFiles() []storedPartition {
 		p := at(partitionKey{r.Topic, r.Partition})
 		p.saved = float64(max(r.Saved, 0))
 		p.base = float64(max(r.Base, 0))
-		p.recovered = float64(max(r.Producers, 0))
+		p.recovered = float64(max(r.Producers-r.BaseExpired, 0))
+		p.expired = min(float64(max(r.SavedExpired, 0)), p.held)
 		p.logged = float64(max(r.Logged, 0))
 	}
 	for _, r := range f.scan.Replays {

@@ -195,6 +195,10 @@ type Recovery struct {
 	Producers int64 `json:"producers"`
 	// Logged is like Producers, for a version that also deletes each snapshot with more than a million entries.
 	Logged int64 `json:"logged"`
+	// SavedExpired and BaseExpired are the entries of the two snapshots that are known to have expired. A broker drops
+	// them once it has read the snapshot.
+	SavedExpired int64 `json:"saved_expired,omitempty"`
+	BaseExpired  int64 `json:"base_expired,omitempty"`
 }
 
 // Death is when a broker ran out of memory, and what it said.
