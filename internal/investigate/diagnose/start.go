@@ -32,6 +32,9 @@ const (
 	// object in a list. That is a ProducerSnapshot.ProducerEntry from 4.0 on, and before that a Struct of boxed fields.
 	snapshotCopyBytes = 120
 	structCopyBytes   = 220
+	// replayCopyBytes is the same for step 3, in which Kafka first builds a ProducerAppendInfo for each producer of a
+	// segment (UnifiedLog.loadProducersFromRecords).
+	replayCopyBytes = 260
 
 	// startEntriesMin is the number of entries below which a partition without a leak makes no difference to a start.
 	startEntriesMin = 10_000
@@ -120,7 +123,11 @@ func (f *findings) startOf(broker int32, partitions []*storedPartition, kind sta
 		peak, kept, discards := p.load(kind)
 		others -= p.held * p.size
 		loaded += kept * p.size
-		passing = append(passing, max(peak*(p.size+copyBytes)-kept*p.size, 0))
+		loading := p.size + copyBytes
+		if discards {
+			loading = p.size + replayCopyBytes
+		}
+		passing = append(passing, max(peak*loading-kept*p.size, 0))
 		if peak > s.largestEntries {
 			s.largest = p.partitionKey
 			s.largestEntries = peak

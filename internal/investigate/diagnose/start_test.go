@@ -51,7 +51,7 @@ func stepOf(v *diagnose.Verdict, id string) (step diagnose.Remedy) {
 
 func TestStartAfterACrashReplaysTheLastSegments(t *testing.T) {
 	// Kafka 4.4 keeps the producers of both partitions. The older versions load one at a time, with a larger copy.
-	for version, want := range map[string]float64{"4.4.0": 1020, "3.9.1": 710, "2.6.3": 620} {
+	for version, want := range map[string]float64{"4.4.0": 1380, "3.9.1": 710, "2.6.3": 620} {
 		s := smallLeak().scan(0, loss{})
 		s.Given.Version = version
 		s.Brokers[0].Configs["transactional.id.expiration.ms"] = s.Brokers[0].Configs["producer.id.expiration.ms"]
