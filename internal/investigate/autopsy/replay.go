@@ -83,23 +83,26 @@ func (r *reader) countReplay(segments []*file, p *Partition) int64 {
 	if base.Offset >= active && likely < diagnose.SnapshotEntriesMax/2 && !discarded && !tooLarge {
 		return 0
 	}
-	count := base.Entries + r.countAfter(segments, base.Offset)
+	after, _ := r.countAfter(segments, base.Offset)
+	count := base.Entries + after
 	if count <= diagnose.SnapshotEntriesMax {
 		return 0
 	}
 	return count
 }
 
-// countAfter returns the number of producers in the log after an offset.
-func (r *reader) countAfter(segments []*file, offset int64) (count int64) {
+// countAfter returns the number of producers in the log after an offset, and whether it has read all of that.
+func (r *reader) countAfter(segments []*file, offset int64) (count int64, whole bool) {
 	containsOffset := func(f *file) bool { return offsetFromName(filepath.Base(f.path)) <= offset }
 	if i := slices.IndexFunc(segments, containsOffset); i >= 0 {
 		segments = segments[:i+1]
 	}
+	budget, whole := max(replayBudget/int64(len(segments)), replaySegmentMin), true
 	for _, f := range segments {
-		count += r.unsavedIn(f, offset, max(replayBudget/int64(len(segments)), replaySegmentMin))
+		whole = whole && f.size <= budget && f.again() && r.replays < segmentsBudget
+		count += r.unsavedIn(f, offset, budget)
 	}
-	return count
+	return count, whole
 }
 
 // countRecovery returns what a starting broker finds in p. After a crash, Kafka deletes the snapshots within the
@@ -108,6 +111,7 @@ func (r *reader) countAfter(segments []*file, offset int64) (count int64) {
 func (r *reader) countRecovery(segments []*file, p *Partition) *evidence.Recovery {
 	active := r.firstRecovered(segments, p)
 	first := max(offsetFromName(filepath.Base(segments[len(segments)-1].path)), 0)
+	partial := false
 	count := func(from *Snapshot) int64 {
 		g := p.Segments
 		offsets := max(g.To-max(from.Offset, first), 0)
@@ -117,8 +121,16 @@ func (r *reader) countRecovery(segments []*file, p *Partition) *evidence.Recover
 		if offsets < recountMin || (complete && g.Producers < recountMin) {
 			return from.Entries + min(offsets, g.Producers)
 		}
-		// A segment in an archive cannot be read again.
-		return from.Entries + cmp.Or(r.countAfter(segments, from.Offset), likely)
+		// Half of the budget remains for countReplay.
+		counted, whole := int64(0), false
+		if r.replays < segmentsBudget/2 {
+			counted, whole = r.countAfter(segments, from.Offset)
+		}
+		if !whole {
+			partial = true
+			counted = max(counted, likely)
+		}
+		return from.Entries + counted
 	}
 	base := p.newestWithin(active, math.MaxInt64)
 	p.recoveredFrom = *base
@@ -133,6 +145,7 @@ func (r *reader) countRecovery(segments []*file, p *Partition) *evidence.Recover
 	if base.Entries > diagnose.SnapshotEntriesMax {
 		out.Logged = count(p.newestWithin(active, diagnose.SnapshotEntriesMax))
 	}
+	out.AtLeast = partial
 	return out
 }
 

@@ -67,7 +67,8 @@ func TestReplayAtStartup(t *testing.T) {
 				t.Fatalf("want %q and a heap: %s\n%s", c.says, r.text(), start.Command)
 			}
 			mib, _ := strconv.ParseFloat(m[1], 64)
-			if each := (mib - 512) * (1 << 20) / c.producers; each < 330 || each > 700 {
+			// Kafka 4.4.0 did not start with 425 bytes for each producer of one batch, and did with 565.
+			if each := (mib - 512) * (1 << 20) / c.producers; each < 560 || each > 800 {
 				t.Errorf("%s leaves %.0f bytes for each producer", m[0], each)
 			}
 			guarded := regexp.MustCompile(`46000010.* && sh -c "\$\{RESTART`).MatchString(start.Undo)

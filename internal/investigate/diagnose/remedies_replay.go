@@ -27,7 +27,6 @@ type startupReplay struct {
 	topics    []string
 	discards  bool    // Kafka discards a snapshot as too large
 	bytes     float64 // the smallest heap with which the broker starts
-	added     float64 // the part of bytes that the running broker does not need
 }
 
 // replayAtStart returns the replay that a recovery must allow for.
@@ -57,7 +56,7 @@ func (t *treatment) replayHeap(r startupReplay) float64 {
 	if h := t.v.Worst; h != nil {
 		usual = min(h.JudgedMax, 1<<50)
 	}
-	loaded := max(r.added, r.bytes-usual)
+	loaded := r.bytes
 	if usual < wideHeap && usual+loaded >= wideHeap { // Such a heap has no compressed pointers.
 		loaded *= entryCosts[0].wideOne / entryCosts[0].one
 	}

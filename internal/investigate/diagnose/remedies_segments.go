@@ -34,6 +34,7 @@ var segmentAges = []time.Duration{2 * day, day, 12 * time.Hour, 6 * time.Hour, 4
 type segmentPlan struct {
 	age    time.Duration
 	topics []*topicFacts
+	fits   bool // the broker then starts with its heap
 
 	period        time.Duration // the longest retention of the topics
 	segments      float64
@@ -62,10 +63,11 @@ func (f *findings) planSegments(hardest *start, heap float64) *segmentPlan {
 		}
 		plan = next
 		s := f.replayWith(hardest.broker, logs, age)
-		if s.bytes <= heap && !plan.tooCostly() {
+		plan.fits = s.bytes <= heap
+		if plan.fits && !plan.tooCostly() {
 			affordable = plan
 		}
-		if s.added <= replayWanted*heap && s.bytes <= heap {
+		if s.added <= replayWanted*heap && plan.fits {
 			break
 		}
 	}
@@ -127,32 +129,38 @@ func retentionOf(t *topicFacts) time.Duration {
 	return time.Duration(min(ms, float64(lifeMax.Milliseconds()))) * time.Millisecond
 }
 
-// shortenSegments returns the step that keeps the replay after a crash small while the leak runs.
+// shortenSegments returns the step that keeps the replay after a crash small while the leak runs. Where no segment.ms
+// does that at a fair cost, it returns a step with the heap for a start.
 func (t *treatment) shortenSegments(risk *RestartRisk) Remedy {
 	plan := risk.segments
 	cost := fmt.Sprintf("Within %s, it adds %s files and %s of snapshots to %s.", inWords(plan.period),
 		phrase.Count(plan.segments*segmentFiles), phrase.Bytes(plan.snapshotBytes), brokerName(risk.Broker))
-	if plan.tooCostly() {
-		heap := phrase.Bytes(t.replayHeap(risk.replay))
+	if plan.tooCostly() || !plan.fits {
+		heap := phrase.Bytes(t.replayHeap(risk.latestReplay))
+		why := "A segment.ms of " + inWords(plan.age) + " would be the greater danger. " + cost
+		if !plan.tooCostly() {
+			why = "Even with a segment.ms of " + inWords(plan.age) + ", the replay would not fit into the heap."
+		}
 		return Remedy{
 			ID:       "R1-start-heap",
 			Kind:     kindFree,
 			Priority: Next,
-			Title:    "After a crash, start the broker once with a heap of " + heap + ".",
+			Title:    "After a crash within a week, start the broker once with a heap of " + heap + ".",
 			Effect:   "Only a repair of the application removes the danger.",
-			Why:      "A segment.ms of " + inWords(plan.age) + " would be the greater danger. " + cost,
+			Why:      why,
 			Check:    t.follow(),
 		}
 	}
 	var names []string
+	millis, unread := strconv.FormatInt(plan.age.Milliseconds(), 10), false
 	r := Remedy{
 		ID:       idSegments,
 		Kind:     kindFree,
 		Priority: Next,
-		Effect:   "From two minutes after the next write, a start after a crash replays only that much. " + cost,
+		Effect:   "A start after a crash then replays only that much. " + cost,
 		Risk: "Retention and compaction work on closed segments, so they remove records sooner. " +
 			"A consumer that reads later than retention.ms allows may lose records.",
-		Why:   "The next write closes each partition's last segment. A shorter expiration does not shorten the replay.",
+		Why:   "A shorter expiration does not shorten the replay.",
 		Undo:  comments("Undo this once the application is repaired, and each partition has had a later write."),
 		Check: t.follow(),
 	}
@@ -160,12 +168,18 @@ func (t *treatment) shortenSegments(risk *RestartRisk) Remedy {
 		names = append(names, topic.name)
 		alter := "--alter --entity-type topics --entity-name" + value(topic.name)
 		set := alter + " --add-config " + keySegmentAge + "="
-		r.Command = lines(r.Command, t.configs(set+strconv.FormatInt(plan.age.Milliseconds(), 10)))
+		setting := topic.segmentAgeSetting()
+		unread = unread || setting.Value == ""
+		r.Command = lines(r.Command, t.configs(set+millis))
 		undo := alter + " --delete-config " + keySegmentAge
-		if topic.topic != nil && topic.topic.Configs[keySegmentAge].Source == "dynamic-topic" {
-			undo = set + phrase.ShellWordASCII(topic.topic.Configs[keySegmentAge].Value)
+		if setting.Source == "dynamic-topic" {
+			undo = set + phrase.ShellWordASCII(setting.Value)
 		}
 		r.Undo = lines(r.Undo, t.configs(undo))
+	}
+	if unread {
+		r.Effect = prose(unlessShorter(keySegmentAge, millis), r.Effect, "That retention is assumed.")
+		r.Undo = comments("If the topic had its own "+keySegmentAge+", set that again instead.") + r.Undo
 	}
 	r.Title = fmt.Sprintf("Make Kafka close the segments of %s after %s. This needs no restart.",
 		namesWords(names), inWords(plan.age))

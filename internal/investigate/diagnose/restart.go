@@ -56,6 +56,8 @@ type RestartRisk struct {
 	snapshots map[partitionKey]snapshot // those that near SnapshotEntriesMax
 	replay    startupReplay             // of Broker, if it starts within a day
 	segments  *segmentPlan              // nil unless a running leak makes the last segments too large
+	// latestReplay is like replay, at the end of restartOutlook. It is set only with segments.
+	latestReplay startupReplay
 }
 
 // A snapshot is what a broker would find of one partition's entries when it starts.
@@ -106,6 +108,11 @@ func (f *findings) restartRisk(earlier func(*evidence.Partition) float64) *Resta
 	}
 	if failed != nil && failed.replays() && !f.scan.Remains {
 		risk.segments = f.planSegments(&failed.start, failed.heap)
+		latest, _ := f.hardestStart(stored(restartOutlook), startKind{crashed: true, limited: limited})
+		if latest.bytes < failed.bytes {
+			latest = failed.start
+		}
+		risk.latestReplay = latest.replay()
 	}
 	return risk
 }
@@ -258,8 +265,12 @@ func (f *findings) startWarning(s *failedStart) string {
 	if s.replays() {
 		loads += ", also expired ones"
 	}
-	return fmt.Sprintf("%s It would load %s, and need %s of heap instead of %s.",
+	warning := fmt.Sprintf("%s It would load %s, and need %s of heap instead of %s.",
 		advice, loads, phrase.Bytes(s.bytes), heap)
+	if s.replays() && !f.scan.Remains && f.byName[s.largest.topic].segmentAgeSetting().Value == "" {
+		warning += " That assumes a " + keySegmentAge + " of " + inWords(segmentAgeDefault) + "."
+	}
+	return warning
 }
 
 // lastWrites returns the time of the newest record that was read in each partition.
@@ -389,14 +400,14 @@ func (t *treatment) renewSnapshots() (out []Remedy) {
 	if risk.segments != nil {
 		out = append(out, t.shortenSegments(risk))
 	}
-	// A running leak closes its last segment by itself, and a start that is hard without a replay needs fewer entries.
-	needsRoll := len(risk.snapshots) > 0 || (risk.segments == nil && risk.replay.producers > 0)
+	// A start that is hard without a replay needs fewer entries, which a roll does not achieve.
+	needsRoll := len(risk.snapshots) > 0 || risk.replay.producers > 0
 	if !needsRoll || risk.Seconds > 0 || t.place.provided() {
 		return out
 	}
 	r := t.newSnapshots(nextIf(risk.Affected), risk.replay)
 	r.Effect = "Otherwise, a broker that crashes, or has an idle partition, starts from an old snapshot."
-	if risk.Stale || t.v.Worst.Entries < startEntriesMin {
+	if risk.Stale || len(risk.snapshots) == 0 {
 		r.Title = "Make Kafka write new snapshots."
 	}
 	return append(out, r)

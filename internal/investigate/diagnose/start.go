@@ -106,7 +106,7 @@ type start struct {
 func (s *start) replays() bool { return s.producers > 0 }
 
 func (s *start) replay() startupReplay {
-	return startupReplay{producers: s.producers, topics: s.topics, discards: s.discards, added: s.added, bytes: s.bytes}
+	return startupReplay{producers: s.producers, topics: s.topics, discards: s.discards, bytes: s.bytes}
 }
 
 // startOf returns the start of a broker that has replicas of the given partitions.
@@ -234,7 +234,9 @@ func (f *findings) addStartHeaps() {
 func (f *findings) mayReplayUnread() bool {
 	if f.scan.Remains {
 		isBound := func(r evidence.Replay) bool { return r.AtLeast }
-		return len(f.scan.Recoveries) == 0 || slices.ContainsFunc(f.scan.Replays, isBound)
+		isPartial := func(r evidence.Recovery) bool { return r.AtLeast }
+		return len(f.scan.Recoveries) == 0 || slices.ContainsFunc(f.scan.Replays, isBound) ||
+			slices.ContainsFunc(f.scan.Recoveries, isPartial)
 	}
 	internal := f.internalTopics()
 	unread := 0.0

@@ -30,7 +30,8 @@ type partitionLog struct {
 	written time.Time // the time of the newest record
 	closed  time.Time // older records are in closed segments; zero if unknown
 
-	segmentAge     time.Duration // the longest time between the first and the last record of a segment
+	segmentAge     time.Duration // the topic's segment.ms
+	lastAge        time.Duration // the longest time between the first and the last record of the present last segment
 	segmentEntries float64       // the most producers that fit into a segment
 	startStay      time.Duration // the expiration that applies during a start
 	unread         bool          // the topic has no history
@@ -44,7 +45,7 @@ func (f *findings) partitionLogs() (out []partitionLog) {
 			continue
 		}
 		live := f.live(t)
-		age := segmentAgeOf(t)
+		age, lastAge := segmentAgesOf(t)
 		for i, p := range f.partitions[t.name] {
 			key := partitionKey{p.Topic, p.Index}
 			l := partitionLog{
@@ -53,6 +54,7 @@ func (f *findings) partitionLogs() (out []partitionLog) {
 				share:          t.shares[p.Index],
 				written:        later(written[key], t.trend.Last),
 				segmentAge:     age,
+				lastAge:        lastAge,
 				segmentEntries: segmentEntriesOf(t, sizes[t.name]),
 				startStay:      max(t.stay, startStay),
 				unread:         !f.hasHistory(t.name),
@@ -109,7 +111,11 @@ func (l *partitionLog) at(now time.Time, after time.Duration) storedPartition {
 	p.unexpired = created(then.Add(-l.startStay), then)
 
 	// The last segment may be about to close, unless the scan has found its start.
-	start := later(end.Add(-l.segmentAge), l.closed)
+	age := l.lastAge
+	if after > 0 && l.topic.pace.Activity != Stopped { // The next write applies segment.ms.
+		age = l.segmentAge
+	}
+	start := later(end.Add(-age), l.closed)
 	inSegment := created(start, end)
 	p.base = created(start.Add(-l.topic.stay), start)
 	if l.unread { // The leak may be as old as the log.
@@ -127,23 +133,28 @@ func (l *partitionLog) at(now time.Time, after time.Duration) storedPartition {
 	return p
 }
 
-// segmentAgeOf returns the longest time that the last segment of a topic's partitions can span.
-func segmentAgeOf(t *topicFacts) time.Duration {
-	if t.topic == nil {
-		return segmentAgeDefault
+// segmentAgeSetting returns a topic's segment.ms, or the zero value if it was not read.
+func (t *topicFacts) segmentAgeSetting() evidence.Value {
+	if t == nil || t.topic == nil {
+		return evidence.Value{}
 	}
-	setting := t.topic.Configs[keySegmentAge]
+	return t.topic.Configs[keySegmentAge]
+}
+
+// segmentAgesOf returns a topic's segment.ms, and the longest time that its present last segments can span.
+func segmentAgesOf(t *topicFacts) (configured, last time.Duration) {
+	setting := t.segmentAgeSetting()
 	ms := numberOf(setting.Value)
 	if ms <= 0 {
-		return segmentAgeDefault
+		return segmentAgeDefault, segmentAgeDefault
 	}
 	age := min(evidence.Duration(ms/1000), lifeMax)
 	// Kafka closes a segment only before an append. A value that was shortened after the leak had stopped may therefore
 	// never have applied.
 	if t.pace.Activity != Running && strings.HasPrefix(setting.Source, "dynamic") {
-		return max(age, segmentAgeDefault)
+		return age, max(age, segmentAgeDefault)
 	}
-	return age
+	return age, age
 }
 
 // segmentEntriesOf returns the most producers in a segment of a topic, if each takes so many bytes of the log.

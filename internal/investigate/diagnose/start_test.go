@@ -75,9 +75,23 @@ func TestShorterSegmentsEndTheWarning(t *testing.T) {
 		!strings.HasSuffix(step.Undo, "--delete-config segment.ms") || !strings.Contains(step.Effect, "2,920 files") {
 		t.Errorf("got the step %+v", step)
 	}
+	if !strings.HasPrefix(step.Effect, "First look up segment.ms") || !strings.Contains(v.Details[0], "assumes a segment.ms") {
+		t.Errorf("an unread segment.ms is stated as a fact: %s %s", v.Details[0], step.Effect)
+	}
 	setSegmentAge(s, day, "dynamic-topic")
 	if risk := diagnose.Diagnose(s).Restart; risk != nil {
 		t.Errorf("after the step: %s", risk.Warning)
+	}
+}
+
+func TestStepNeverLengthensSegments(t *testing.T) {
+	s := smallLeak().scan(0, loss{})
+	s.Tails = nil // The leak is not seen to run, as at night.
+	s.Given.Version = "4.4.0"
+	setSegmentAge(s, hour, "dynamic-topic")
+	v := diagnose.Diagnose(s)
+	if !v.RestartUnsafe() || stepOf(v, "R1-segments").ID != "" || stepOf(v, "R1-snapshots").ID == "" {
+		t.Errorf("want only a roll: %q %+v", v.Details, v.Remedies)
 	}
 }
 

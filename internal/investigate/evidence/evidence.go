@@ -195,6 +195,8 @@ type Recovery struct {
 	Producers int64 `json:"producers"`
 	// Logged is like Producers, for a version that also deletes each snapshot with more than a million entries.
 	Logged int64 `json:"logged"`
+	// AtLeast is set if the counts are extrapolated from a part of the log, so that the rest may have more producers.
+	AtLeast bool `json:"at_least,omitempty"`
 	// SavedExpired and BaseExpired are the entries of the two snapshots that are known to have expired. A broker drops
 	// them once it has read the snapshot.
 	SavedExpired int64 `json:"saved_expired,omitempty"`
