@@ -2,6 +2,7 @@ package schema
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"math/big"
@@ -221,6 +222,7 @@ func FuzzAvro(f *testing.F) {
 		own, library = append(own, must(compileAvro([]string{c.schema}))), append(library, avro.MustParse(c.schema))
 		f.Add(uint8(i), must(library[i].Encode(c.value)))
 	}
+	f.Add(uint8(2), []byte("\x1e\x00\x00\xe0\xff\xff\xff\xff\xff\xff\xff\xff\xff\xfe\x1d\xc0")) // exceeds its precision
 	f.Fuzz(func(t *testing.T, n uint8, data []byte) {
 		i := int(n) % len(own)
 		var before, after any
@@ -233,7 +235,12 @@ func FuzzAvro(f *testing.F) {
 			return
 		}
 		if err == nil {
-			data, err = own[i].appendBinary(nil, text, own[i].oddValues(data)...)
+			body := data
+			if own[i].kind == avroBytes { // The body of a frame has no length before such a value.
+				_, size := binary.Varint(data)
+				body = data[size:]
+			}
+			data, err = own[i].appendBinary(nil, text, own[i].oddValues(body)...)
 		}
 		if err != nil {
 			// The library does not check these.
