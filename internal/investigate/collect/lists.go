@@ -62,7 +62,7 @@ func (s *step) listLimits(itemBytes float64) *listLimits {
 
 // obstacle returns the reason why a broker must not list so many items in one response, or "" if it may.
 func (l *listLimits) obstacle(ctx context.Context, broker int32, items int64) string {
-	if items <= shortList || !hasJavaHeap(l.s.scan.Cluster.Vendor) {
+	if items <= shortList || !diagnose.LikeKafka(l.s.scan.Cluster.Vendor) {
 		return ""
 	}
 	if l.free == nil {
@@ -82,15 +82,6 @@ func (l *listLimits) obstacle(ctx context.Context, broker int32, items int64) st
 		l.loggers[broker] = l.s.loggerObstacle(ctx, broker)
 	}
 	return l.loggers[broker]
-}
-
-// hasJavaHeap reports whether a vendor's brokers may build their responses on a Java heap.
-func hasJavaHeap(v evidence.Vendor) bool {
-	switch v {
-	case evidence.VendorOttla, evidence.VendorRedpanda, evidence.VendorWarpStream, evidence.VendorKfake:
-		return false
-	}
-	return true
 }
 
 // freeHeaps estimates the free heap of the brokers from the evidence so far. The source metrics runs late, so this

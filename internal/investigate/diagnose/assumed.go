@@ -43,7 +43,7 @@ func (f *findings) assumptions(v *Verdict) (out []Assumption) {
 		}
 	}
 	estimatesRest := v.Worst != nil && v.Worst.RestLeast < v.Worst.RestMost
-	if v.hasLeak() && estimatesRest && f.assumesCleaner() && likeKafka(v.Cluster.Vendor) {
+	if v.hasLeak() && estimatesRest && f.assumesCleaner() && LikeKafka(v.Cluster.Vendor) {
 		out = append(out, Assumption{keyCleanerBuffer, phrase.Bytes(f.cleaner)})
 	}
 	return out

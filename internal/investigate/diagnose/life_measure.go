@@ -23,7 +23,7 @@ func LifeOfScan(s *evidence.Scan) StateLife { return lifeOfScan(s).StateLife }
 
 func lifeOfScan(s *evidence.Scan) life {
 	l := lifeOf(&s.Cluster, s.Brokers, s.Given)
-	if !l.Assumed || s.Remains || !likeKafka(s.Cluster.Vendor) {
+	if !l.Assumed || s.Remains || !LikeKafka(s.Cluster.Vendor) {
 		return l
 	}
 	b := boundsOfLife(s)

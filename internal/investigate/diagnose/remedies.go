@@ -147,9 +147,10 @@ func (t *treatment) missing(id int32) bool {
 }
 
 // isKafka reports whether the brokers are those of Apache Kafka, or behave like them.
-func (t *treatment) isKafka() bool { return likeKafka(t.s.Cluster.Vendor) }
+func (t *treatment) isKafka() bool { return LikeKafka(t.s.Cluster.Vendor) }
 
-func likeKafka(vendor evidence.Vendor) bool {
+// LikeKafka reports whether a vendor's brokers are those of Apache Kafka, or may be built from its source.
+func LikeKafka(vendor evidence.Vendor) bool {
 	switch vendor {
 	case evidence.VendorRedpanda, evidence.VendorOttla, evidence.VendorWarpStream, evidence.VendorKfake:
 		return false

@@ -238,15 +238,6 @@ func (f *findings) keptAfter(partitions []storedPartition, kind startKind) (byte
 	return bytes
 }
 
-// replayNow returns what the hardest start after a crash would load now.
-func (f *findings) replayNow() startupReplay {
-	if !f.loadsProducers() {
-		return startupReplay{}
-	}
-	s, _ := f.hardestStart(f.stored(nil)(0), startKind{crashed: true, limited: f.limitsSnapshots()})
-	return s.replay()
-}
-
 // startWarning says which start fails, and why.
 func (f *findings) startWarning(s *failedStart) string {
 	when := ""
@@ -438,7 +429,7 @@ func (r *reading) restartRiskSince(first *reading, done time.Time) *RestartRisk 
 
 // undoWords says how long a shortened expiration must stay, or returns "" if it was not shortened.
 func (r *reading) undoWords(first *reading, fix *Fix) string {
-	if r.expiration >= first.expiration || r.forever || !likeKafka(r.scan.Cluster.Vendor) {
+	if r.expiration >= first.expiration || r.forever || !LikeKafka(r.scan.Cluster.Vendor) {
 		return ""
 	}
 	until := r.lastNew.Add(first.expiration)

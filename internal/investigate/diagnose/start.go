@@ -194,7 +194,11 @@ func (f *findings) starts(partitions []storedPartition, kind startKind) map[int3
 
 // hardestStart returns the start that needs the largest share of its broker's heap, and that heap in bytes.
 func (f *findings) hardestStart(partitions []storedPartition, kind startKind) (hardest start, heap float64) {
-	starts := f.starts(partitions, kind)
+	return f.hardestOf(f.starts(partitions, kind))
+}
+
+// hardestOf is like hardestStart, for starts that are already computed.
+func (f *findings) hardestOf(starts map[int32]start) (hardest start, heap float64) {
 	for i := range f.heap {
 		h := &f.heap[i]
 		if s := starts[h.Broker]; heap == 0 || s.bytes/h.JudgedMax > hardest.bytes/heap {
@@ -207,7 +211,7 @@ func (f *findings) hardestStart(partitions []storedPartition, kind startKind) (h
 
 // loadsProducers reports whether the brokers keep producers in snapshots and segments, as Apache Kafka does.
 func (f *findings) loadsProducers() bool {
-	return likeKafka(f.scan.Cluster.Vendor) && f.life.Bounded == ""
+	return LikeKafka(f.scan.Cluster.Vendor) && f.life.Bounded == ""
 }
 
 // limitsSnapshots reports whether the brokers may discard a large snapshot, or one has done so.
@@ -215,8 +219,8 @@ func (f *findings) limitsSnapshots() bool {
 	return f.version.mayLimitSnapshots() || len(f.scan.Replays) > 0
 }
 
-// addStartHeaps sets Start in each broker's heap.
-func (f *findings) addStartHeaps() {
+// addStarts sets Start in each broker's heap, and what the hardest start after a crash would load now.
+func (f *findings) addStarts(v *Verdict) {
 	if !f.loadsProducers() {
 		return
 	}
@@ -228,6 +232,8 @@ func (f *findings) addStartHeaps() {
 		h := &f.heap[i]
 		h.Start = &StartHeap{CleanBytes: clean[h.Broker].bytes, CrashBytes: crash[h.Broker].bytes, AtLeast: unread}
 	}
+	hardest, _ := f.hardestOf(crash)
+	v.replay = hardest.replay()
 }
 
 // mayReplayUnread reports whether a start may replay a part of a log that the evidence does not cover.
