@@ -221,7 +221,7 @@ func (r *Report) blameCause() {
 	}
 	step.Title, step.Command, step.Undo = c.remedy, c.command, c.undo
 	i := slices.IndexFunc(r.Remedies, func(m diagnose.Remedy) bool { return m.ID == step.ID })
-	if i >= 0 && len(r.files.replayed) > 0 { // The next start needs the larger heap all the same.
+	if i >= 0 && r.RestartUnsafe() { // The next start needs the larger heap all the same.
 		step.ID = "R1-crash-cause"
 	} else if i >= 0 {
 		r.Remedies = slices.Delete(r.Remedies, i, i+1)

@@ -27,6 +27,11 @@ type holding struct {
 	loggedOffset int64 // offset of the last producer snapshot that the text logs mention
 }
 
+// newSuspect returns a partition of which nothing is known.
+func newSuspect(name string) Suspect {
+	return Suspect{Name: name, Entries: -1, PIDMin: -1, PIDMax: -1, SingleUse: -1, PerSecond: -1}
+}
+
 // holdings returns the partitions that have producer entries or batches, those with the most entries first. It omits
 // partitions that have been idle for so long that all their entries have expired, unless a leak in them may only be
 // paused. The second result is the number of those expired entries.
@@ -35,10 +40,7 @@ func holdings(e *Evidence, life diagnose.StateLife) (out []*holding, expired int
 	get := func(name string) *holding {
 		h := byName[name]
 		if h == nil {
-			h = &holding{
-				Suspect: Suspect{Name: name, Entries: -1, PIDMin: -1, PIDMax: -1, SingleUse: -1, PerSecond: -1},
-				offset:  -1,
-			}
+			h = &holding{Suspect: newSuspect(name), offset: -1}
 			byName[name] = h
 			out = append(out, h)
 		}

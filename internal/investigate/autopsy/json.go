@@ -144,6 +144,9 @@ type Suspect struct {
 	// First and Last are the earliest and the latest of the producers' last write times.
 	First time.Time `json:"first"`
 	Last  time.Time `json:"last"`
+	// StartEntries are loaded by a start after a crash. It is 0 unless they are clearly more than Entries, or Kafka
+	// discards the partition's snapshot.
+	StartEntries int64 `json:"start_entries,omitempty"`
 }
 
 // JSON prints the report with its evidence, as docs/reference/autopsy.md describes it.

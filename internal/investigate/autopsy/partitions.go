@@ -47,8 +47,7 @@ func (r *reader) readPartition(p *Partition) *period {
 	var ranges []*logRange
 	if p.Snapshots = r.readSnapshots(files.snapshots); len(files.segments) > 0 {
 		p.Segments, ranges = r.readSegments(files.segments, p)
-		p.Replayed = r.countReplay(files.segments, p)
-		p.Recovery = r.countRecovery(files.segments, p)
+		r.countRecovery(files.segments, p)
 	}
 	covered := p.period(ranges)
 	if s := p.snapshot(); s != nil && s.Content != nil {

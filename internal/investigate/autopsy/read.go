@@ -140,7 +140,7 @@ type reader struct {
 	dataDirs       map[string]*dataDir
 	listedBytes    int64
 
-	replays int64 // bytes of segments that countReplay has read
+	replays int64 // bytes of segments that countRecovery has read
 	// recoveryPoints has the saved recovery point of each partition, by data directory.
 	recoveryPoints map[string]map[string]int64
 }

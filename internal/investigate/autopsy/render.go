@@ -86,6 +86,13 @@ func (r *Report) facts() (out [][2]string) {
 		heap += fmt.Sprintf(", in use %s (%s)", phrase.Bytes(float64(h.Used)), h.UsedSource)
 	}
 	add("heap", heap)
+	if h.Start != nil && len(r.Replayed()) > 0 {
+		bound := "about"
+		if h.Start.AtLeast {
+			bound = "at least"
+		}
+		add("start", fmt.Sprintf("needs %s %s of heap after a crash", bound, phrase.Bytes(h.Start.CrashBytes)))
+	}
 	if r.Births.Ever > 0 {
 		add("ids", fmt.Sprintf("this cluster has created about %s producers", phrase.Count(float64(r.Births.Ever))))
 	}
@@ -111,6 +118,9 @@ func (r *Report) partitionTable() report.Table {
 		entries := phrase.Count(float64(s.Entries))
 		if s.LowerBound {
 			entries = ">= " + entries
+		}
+		if s.StartEntries > s.Entries {
+			entries += fmt.Sprintf(" (%s at a start)", phrase.Count(float64(s.StartEntries)))
 		}
 		ids, single, rate := "?", "?", "?"
 		if s.PIDMin >= 0 {

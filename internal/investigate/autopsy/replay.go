@@ -3,19 +3,21 @@ package autopsy
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
-	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
 )
 
-// This file finds the partitions whose log a broker replays at startup, because it discards their producer snapshots
-// (see diagnose.SnapshotEntriesMax), and counts the producers that it then loads.
+// This file counts the producers that a starting broker finds in its files. Package diagnose decides from those counts
+// what the start loads, and how much heap that takes.
 
 const (
 	// replayBudget is how much of one partition's log is read to count its producers, in bytes. The segments share it.
@@ -50,13 +52,8 @@ func (p *Partition) name() string {
 	return fmt.Sprintf("%s-%d", p.Topic, p.Partition)
 }
 
-// loadable returns the newest snapshot that every version of Kafka reads. Without one, it returns an empty snapshot at
-// offset 0.
-func (p *Partition) loadable() *Snapshot {
-	return p.newestWithin(math.MaxInt64, diagnose.SnapshotEntriesMax)
-}
-
-// newestWithin is like loadable, for a limit on the offset and one on the entries.
+// newestWithin returns the newest snapshot within a limit on the offset and one on the entries. Without one, it returns
+// an empty snapshot at offset 0.
 func (p *Partition) newestWithin(offset, entries int64) *Snapshot {
 	for i, s := range slices.Backward(p.Snapshots) {
 		if s.Damaged == "" && s.Offset >= 0 && s.Offset <= offset && s.Entries <= entries {
@@ -66,170 +63,124 @@ func (p *Partition) newestWithin(offset, entries int64) *Snapshot {
 	return &Snapshot{}
 }
 
-// countReplay returns the number of producers in p's newest loadable snapshot and in the log after it, including the
-// expired ones. It returns 0 if they fit in a snapshot. The segments must be sorted with the newest first.
-func (r *reader) countReplay(segments []*file, p *Partition) int64 {
-	base, g := p.loadable(), p.Segments
-	offsets := g.To - base.Offset
-	if base.Entries+offsets <= diagnose.SnapshotEntriesMax {
-		return 0
-	}
-	// Kafka writes a snapshot for each new segment. If that of the last one is loadable, the end of the log that was
-	// already read can rule a replay out, which spares healthy partitions a second pass.
-	active := offsetFromName(filepath.Base(segments[0].path))
-	likely := float64(base.Entries) + float64(offsets)*float64(g.Producers)/float64(max(g.Records, 1))
-	discarded := slices.ContainsFunc(r.out.Logs, func(l TextLog) bool { return l.Discarded[p.name()] > 0 })
-	tooLarge := slices.ContainsFunc(p.Snapshots, func(s Snapshot) bool { return s.Offset > base.Offset })
-	if base.Offset >= active && likely < diagnose.SnapshotEntriesMax/2 && !discarded && !tooLarge {
-		return 0
-	}
-	after, _ := r.countAfter(segments, base.Offset)
-	count := base.Entries + after
-	if count <= diagnose.SnapshotEntriesMax {
-		return 0
-	}
-	return count
+// segmentProducers are the producers of one segment.
+type segmentProducers struct {
+	firstBatches []int64 // the offsets at which the new ones in a sample start, sorted
+	all          int     // the size of that sample
+	weight       float64 // the producers of the segment that each one in the sample represents
+	whole        bool    // all of the segment was read
 }
 
-// countAfter returns the number of producers in the log after an offset, and whether it has read all of that.
-func (r *reader) countAfter(segments []*file, offset int64) (count int64, whole bool) {
+// after returns the number of the producers that a snapshot at an offset lacks.
+func (s *segmentProducers) after(offset int64) int64 {
+	if offset == 0 {
+		return int64(float64(s.all) * s.weight)
+	}
+	older, _ := slices.BinarySearch(s.firstBatches, offset)
+	return int64(float64(len(s.firstBatches)-older) * s.weight)
+}
+
+// producersIn reads at most budget bytes of a segment, and assumes that the rest is like them.
+func (r *reader) producersIn(f *file, budget int64) *segmentProducers {
+	if r.ctx.Err() != nil || r.replays >= segmentsBudget || !f.again() {
+		return &segmentProducers{}
+	}
+	s := newSegmentTally()
+	read, _, err := r.readSegment(f, s, budget) // Kafka, too, replays a corrupt segment only up to the damage.
+	r.replays += read
+	out := &segmentProducers{
+		all:    len(s.pids.kept),
+		weight: float64(s.pids.weight()),
+		whole:  f.size <= budget && (err == nil || read > 0),
+	}
+	for _, p := range s.pids.kept {
+		if p.born {
+			out.firstBatches = append(out.firstBatches, p.bornAt)
+		}
+	}
+	slices.Sort(out.firstBatches)
+	if read >= budget && s.Bytes > 0 && s.Bytes < f.size {
+		out.weight *= float64(f.size) / float64(s.Bytes)
+		out.whole = false
+	}
+	return out
+}
+
+// A producerCounter counts the producers in one partition's log. It reads each segment at most once.
+type producerCounter struct {
+	reader   *reader
+	segments []*file   // the newest first
+	end      *Segments // the end of the log, which was read before
+	read     map[*file]*segmentProducers
+	partial  bool // a count is extrapolated
+}
+
+// from returns the number of producers in a snapshot and in the log after it.
+func (c *producerCounter) from(s *Snapshot) int64 {
+	g := c.end
+	start := max(s.Offset, offsetFromName(filepath.Base(c.segments[len(c.segments)-1].path)))
+	offsets := max(g.To-start, 0)
+	// The end of the log that was read first may be younger than a leak.
+	complete := g.From >= 0 && g.From <= start
+	if offsets < recountMin || (complete && g.Producers < recountMin) {
+		return s.Entries + min(offsets, g.Producers)
+	}
+	counted, whole := c.after(s.Offset)
+	if !whole {
+		c.partial = true
+		counted = max(counted, int64(float64(offsets)*float64(g.Producers)/float64(max(g.Records, 1))))
+	}
+	return s.Entries + counted
+}
+
+// after returns the number of producers in the log after an offset, and whether it has read all of that.
+func (c *producerCounter) after(offset int64) (count int64, whole bool) {
+	segments := c.segments
 	containsOffset := func(f *file) bool { return offsetFromName(filepath.Base(f.path)) <= offset }
 	if i := slices.IndexFunc(segments, containsOffset); i >= 0 {
 		segments = segments[:i+1]
 	}
 	budget, whole := max(replayBudget/int64(len(segments)), replaySegmentMin), true
 	for _, f := range segments {
-		whole = whole && f.size <= budget && f.again() && r.replays < segmentsBudget
-		count += r.unsavedIn(f, offset, budget)
+		if c.read[f] == nil {
+			c.read[f] = c.reader.producersIn(f, budget)
+		}
+		count += c.read[f].after(offset)
+		whole = whole && c.read[f].whole
 	}
 	return count, whole
 }
 
-// countRecovery returns what a starting broker finds in p. After a crash, Kafka deletes the snapshots within the
-// segments that it recovers, such as the small one of an earlier clean stop. The segments must be sorted with the
-// newest first.
-func (r *reader) countRecovery(segments []*file, p *Partition) *evidence.Recovery {
+// countRecovery sets p.Recovery and p.Replayed. After a crash, Kafka deletes the snapshots within the segments that it
+// recovers, such as the small one of an earlier clean stop. The segments must be sorted with the newest first.
+func (r *reader) countRecovery(segments []*file, p *Partition) {
+	c := &producerCounter{reader: r, segments: segments, end: p.Segments, read: map[*file]*segmentProducers{}}
 	active := r.firstRecovered(segments, p)
-	first := max(offsetFromName(filepath.Base(segments[len(segments)-1].path)), 0)
-	partial := false
-	count := func(from *Snapshot) int64 {
-		g := p.Segments
-		offsets := max(g.To-max(from.Offset, first), 0)
-		likely := int64(float64(offsets) * float64(g.Producers) / float64(max(g.Records, 1)))
-		// The end of the log that was read first may be younger than a leak.
-		complete := g.From >= 0 && g.From <= max(from.Offset, first)
-		if offsets < recountMin || (complete && g.Producers < recountMin) {
-			return from.Entries + min(offsets, g.Producers)
-		}
-		// Half of the budget remains for countReplay.
-		counted, whole := int64(0), false
-		if r.replays < segmentsBudget/2 {
-			counted, whole = r.countAfter(segments, from.Offset)
-		}
-		if !whole {
-			partial = true
-			counted = max(counted, likely)
-		}
-		return from.Entries + counted
-	}
 	base := p.newestWithin(active, math.MaxInt64)
 	p.recoveredFrom = *base
-	out := &evidence.Recovery{
+	p.Recovery = &evidence.Recovery{
 		Topic:     p.Topic,
 		Partition: p.Partition,
 		Saved:     p.newestWithin(math.MaxInt64, math.MaxInt64).Entries,
 		Base:      base.Entries,
-		Producers: count(base),
+		Producers: c.from(base),
+		Logged:    c.from(p.newestWithin(active, diagnose.SnapshotEntriesMax)),
 	}
-	out.Logged = out.Producers
-	if base.Entries > diagnose.SnapshotEntriesMax {
-		out.Logged = count(p.newestWithin(active, diagnose.SnapshotEntriesMax))
+	p.Recovery.AtLeast = c.partial
+	if n := c.from(p.newestWithin(math.MaxInt64, diagnose.SnapshotEntriesMax)); n > diagnose.SnapshotEntriesMax {
+		p.Replayed = n
 	}
-	out.AtLeast = partial
-	return out
-}
-
-// unsavedIn estimates how many of a segment's producers a snapshot at the offset saved lacks. It reads at most budget
-// bytes, and assumes that the rest of the segment is like them.
-func (r *reader) unsavedIn(f *file, saved, budget int64) int64 {
-	if r.ctx.Err() != nil || r.replays >= segmentsBudget || !f.again() {
-		return 0
-	}
-	s := newSegmentTally()
-	s.saved = saved
-	read, _, _ := r.readSegment(f, s, budget) // Kafka, too, replays a corrupt segment only up to the damage.
-	r.replays += read
-	count := int64(0)
-	for _, n := range s.done(nil).Unsaved {
-		count += n
-	}
-	if read >= budget && s.Bytes > 0 && s.Bytes < f.size {
-		return int64(float64(count) * float64(f.size) / float64(s.Bytes))
-	}
-	return count
-}
-
-// A replay is a partition whose log the broker replays at startup.
-type replay struct {
-	name      string
-	producers int64
-	discarded bool // a log shows that the broker has discarded a snapshot
-	counted   bool // producers is from the segments; otherwise it is a lower bound
-}
-
-// replays returns the partitions that have too many producers for a snapshot, the largest first. It returns nil if the
-// broker's version has no such limit.
-func (r *remains) replays() (out []*replay) {
-	byName, proven := map[string]*replay{}, false
-	add := func(name string, producers int64) *replay {
-		if byName[name] == nil {
-			byName[name] = &replay{name: name}
-		}
-		one := byName[name]
-		one.producers = max(one.producers, producers)
-		return one
-	}
-	version := ""
-	for i := range r.e.Logs {
-		l := &r.e.Logs[i]
-		version = cmp.Or(l.Version, version)
-		for name, entries := range l.Discarded {
-			add(name, entries).discarded, proven = true, true
-		}
-	}
-	given := evidence.Given{Version: exactVersion(cmp.Or(r.e.Given.Version, version))}
-	if r.e.ottla() || (!proven && !diagnose.MayLimitSnapshots(&r.scan.Cluster, given)) {
-		return nil
-	}
-	for _, h := range r.partitions {
-		add(h.Name, h.Entries)
-	}
-	for i := range r.e.Partitions {
-		p := &r.e.Partitions[i]
-		one := add(p.name(), p.Replayed)
-		one.counted = p.Replayed > 0
-		switch s := p.snapshot(); {
-		case s != nil && s.Entries > diagnose.SnapshotEntriesMax:
-			add(p.name(), s.Entries)
-		case s != nil && p.Replayed == 0 && p.Segments != nil:
-			one.producers = 0 // A newer snapshot has replaced the one that the log mentions.
-		}
-	}
-	for _, one := range byName {
-		if one.producers > diagnose.SnapshotEntriesMax {
-			out = append(out, one)
-		}
-	}
-	slices.SortFunc(out, func(a, b *replay) int {
-		return cmp.Or(cmp.Compare(b.producers, a.producers), cmp.Compare(a.name, b.name))
-	})
-	return out
 }
 
 // recoveryAfter returns p.Recovery with the entries that are older than an expiration. The snapshot that Kafka writes
-// after a recovery has many of those.
+// after a recovery has many of those. Without segments, only the newest snapshot is known.
 func (p *Partition) recoveryAfter(expiration time.Duration) evidence.Recovery {
-	out := *p.Recovery
+	out := evidence.Recovery{Topic: p.Topic, Partition: p.Partition, AtLeast: true}
+	if p.Recovery != nil {
+		out = *p.Recovery
+	} else if s := p.snapshot(); s != nil {
+		out.Saved = s.Entries
+	}
 	if saved := p.newestWithin(math.MaxInt64, math.MaxInt64).Content; saved != nil {
 		for i, olderThan := range evidence.AgeLimits {
 			if olderThan >= expiration {
@@ -255,43 +206,76 @@ func (p *Partition) recoveryAfter(expiration time.Duration) evidence.Recovery {
 	return out
 }
 
-// addReplays adds what the broker loads at startup to the scan.
-func (r *remains) addReplays() {
-	for i := range r.e.Partitions {
-		if p := &r.e.Partitions[i]; p.Recovery != nil && len(r.scan.Recoveries) < evidence.PartitionsMax {
-			r.scan.Recoveries = append(r.scan.Recoveries, p.recoveryAfter(r.life.LongestExpiration()))
+// expirationAtStart returns the longest expiration with which the broker may load its partitions. It can do so before
+// it applies a dynamic value, and then uses that of server.properties.
+func (r *remains) expirationAtStart() time.Duration {
+	const key, byDefault = "producer.id.expiration.ms", 24 * time.Hour
+	longest := r.life.LongestExpiration()
+	if !strings.HasPrefix(r.scan.Brokers[0].Configs[key].Source, "dynamic") {
+		return longest
+	}
+	for i := range r.e.Logs {
+		if ms, err := strconv.ParseFloat(r.e.Logs[i].Configs[key], 64); err == nil {
+			longest = max(longest, evidence.Duration(ms/1000))
 		}
 	}
-	r.replayed = r.replays()
-	for _, one := range r.replayed[:min(len(r.replayed), evidence.PartitionsMax)] {
-		topic, index := partitionFromDir(one.name)
+	return max(longest, byDefault)
+}
+
+// addRecoveries adds what a starting broker finds in its files to the scan, and the snapshots that it has discarded.
+func (r *remains) addRecoveries() {
+	expiration := r.expirationAtStart()
+	hasLog := map[string]bool{}
+	for i := range r.e.Partitions[:min(len(r.e.Partitions), evidence.PartitionsMax)] {
+		p := &r.e.Partitions[i]
+		r.scan.Recoveries = append(r.scan.Recoveries, p.recoveryAfter(expiration))
+		hasLog[p.name()] = hasLog[p.name()] || p.Segments != nil
+	}
+	discarded := map[string]int64{}
+	for i := range r.e.Logs {
+		for name, entries := range r.e.Logs[i].Discarded {
+			discarded[name] = max(discarded[name], entries)
+		}
+	}
+	names := slices.Sorted(maps.Keys(discarded))
+	for _, name := range names[:min(len(names), evidence.PartitionsMax)] {
+		topic, index := partitionFromDir(name)
 		r.scan.Replays = append(r.scan.Replays, evidence.Replay{
-			Topic: topic, Partition: index, Producers: one.producers, AtLeast: !one.counted,
+			Topic: topic, Partition: index, Producers: discarded[name], AtLeast: !hasLog[name],
 		})
 	}
 }
 
-// replayWords returns sentences on the logs that the broker replays at startup, or "" if there are none.
-func (r *remains) replayWords() string {
-	if len(r.replayed) == 0 {
-		return ""
+// rank returns the partitions that have entries, or of which a start loads some, the largest first. A killed broker's
+// newest snapshot can be small, although its start rebuilds millions of entries.
+func (r *remains) rank(replayed []evidence.Replay) (out []Suspect) {
+	loaded := map[string]int64{}
+	name := func(p evidence.Replay) string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
+	for _, p := range replayed {
+		loaded[name(p)] = p.Producers
 	}
-	producers, bound, discarded := 0.0, "up to about", false
-	for _, one := range r.replayed {
-		producers, discarded = producers+float64(one.producers), discarded || one.discarded
-		if !one.counted {
-			bound = "at least"
+	for _, h := range r.partitions {
+		if h.Entries > 0 || loaded[h.Name] > 0 {
+			s := h.Suspect
+			s.Entries = max(s.Entries, 0)
+			s.StartEntries = loaded[h.Name]
+			delete(loaded, h.Name)
+			out = append(out, s)
 		}
 	}
-	where := r.replayed[0].name
-	if len(r.replayed) > 1 {
-		where = fmt.Sprintf("%d partitions, such as %s", len(r.replayed), where)
+	for _, p := range replayed { // These have been idle for so long that their entries have expired.
+		if p.Topic != "" && loaded[name(p)] > 0 {
+			s := newSuspect(name(p))
+			s.Topic = p.Topic
+			s.Partition = p.Partition
+			s.Entries = 0
+			s.StartEntries = p.Producers
+			s.Source = "the replay at startup"
+			out = append(out, s)
+		}
 	}
-	what := "Do not restart the broker with its usual heap. This version of Kafka may discard"
-	if discarded {
-		what = "At startup, Kafka discarded"
-	}
-	return fmt.Sprintf("%s the producer snapshot of %s, which has more than a million entries. "+
-		"Each start then replays the log, and loads %s %s producers, even those that have expired.",
-		what, where, bound, phrase.Count(producers))
+	slices.SortStableFunc(out, func(a, b Suspect) int {
+		return cmp.Compare(max(b.Entries, b.StartEntries), max(a.Entries, a.StartEntries))
+	})
+	return out
 }

@@ -42,7 +42,7 @@ func TestReplayAtStartup(t *testing.T) {
 		"not read yet":                {started("4.4.0") + large, 0, "Do not restart", 1.2e6},
 		"not read yet, with the log":  {started("4.3.2") + large, 9e6, "Do not restart", 9e6},
 		"a heap without compression":  {started("4.4.0") + large, 200e6, "Do not restart", 200e6 * 360 / 264},
-		"a version without the limit": {started("4.3.1") + large + logLine(0, crashLine), 9e6, "", 0},
+		"a version without the limit": {started("4.3.1") + large + logLine(0, crashLine), 0, "", 0},
 		"at the limit":                {started("4.4.0") + logLine(0, snapshotLine, "pay-0", 9_000_000, 1_000_000), 0, "", 0},
 		"a corrupt snapshot":          {logLine(0, "%s", corrupt) + logLine(0, crashLine), 0, "", 0},
 	} {
@@ -52,7 +52,8 @@ func TestReplayAtStartup(t *testing.T) {
 			e := readAll(t, dir)
 			e.Given.HeapBytes = 512 << 20
 			if c.counted > 0 {
-				e.Partitions = []Partition{{Dir: "pay-0", Topic: "pay", Replayed: c.counted}}
+				found := &evidence.Recovery{Topic: "pay", Producers: c.counted, Logged: c.counted}
+				e.Partitions = []Partition{{Dir: "pay-0", Topic: "pay", Segments: &Segments{}, Recovery: found}}
 			}
 			r := checkReport(t, e)
 			start, roll := r.remedy(diagnose.IDCrashLoop), r.remedy("R1-snapshots")
@@ -120,13 +121,13 @@ func TestProducersOfAReplay(t *testing.T) {
 	} {
 		r := &reader{ctx: t.Context(), o: Options{Now: testNow}, out: &Evidence{}}
 		p := &Partition{Snapshots: c.snapshots, Segments: &Segments{To: 3000, Records: 3000, Producers: 3000}}
-		if got := r.countReplay(files, p); got != c.want {
-			t.Errorf("%s: %d producers, want %d", name, got, c.want)
+		if r.countRecovery(files, p); p.Replayed != c.want {
+			t.Errorf("%s: %d producers, want %d", name, p.Replayed, c.want)
 		}
 	}
 	r := &reader{ctx: t.Context(), o: Options{Now: testNow}}
-	if got := r.unsavedIn(files[0], 0, headerWindow); got < 950 || got > 1050 {
-		t.Errorf("%d producers from a part of the segment, want about 1,000", got)
+	if got := r.producersIn(files[0], headerWindow); got.after(0) < 950 || got.after(0) > 1050 || got.whole {
+		t.Errorf("%d producers from a part of the segment, want about 1,000; whole: %v", got.after(0), got.whole)
 	}
 }
 
@@ -171,8 +172,11 @@ func TestProducersOfARecovery(t *testing.T) {
 	} {
 		r := &reader{ctx: t.Context(), o: Options{Now: testNow}, out: &Evidence{}}
 		p := &Partition{Snapshots: c.snapshots, Segments: &Segments{From: -1, To: 62_000, Records: 100, Producers: 1}}
-		if got := r.countRecovery(files, p); *got != c.want {
-			t.Errorf("%s: got %+v, want %+v", name, *got, c.want)
+		if r.countRecovery(files, p); *p.Recovery != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, *p.Recovery, c.want)
+		}
+		if size := files[0].size + files[1].size; r.replays > size {
+			t.Errorf("%s: read %d bytes of a log of %d", name, r.replays, size)
 		}
 	}
 }
@@ -233,6 +237,123 @@ func TestExpiredEntriesOfARecovery(t *testing.T) {
 		}
 		if got := p.recoveryAfter(day); got.SavedExpired != 800 || got.BaseExpired != want {
 			t.Errorf("a base that is %s old: got %+v, want 800 and %d expired", baseAge, got, want)
+		}
+	}
+}
+
+// killedBroker returns the evidence of a broker that has only the given partitions.
+func killedBroker(t *testing.T, log string, heap int64, partitions ...Partition) *Evidence {
+	t.Helper()
+	dir := t.TempDir()
+	writeFile(t, []byte(log), dir, "server.log")
+	e := readAll(t, dir)
+	e.Given.HeapBytes = heap
+	e.Partitions = partitions
+	return e
+}
+
+// recovered returns a partition whose last write was just now, with the newest snapshot that r describes.
+func recovered(r evidence.Recovery) Partition {
+	return Partition{
+		Dir:       fmt.Sprintf("%s-%d", r.Topic, r.Partition),
+		Topic:     r.Topic,
+		Partition: r.Partition,
+		Snapshots: []Snapshot{{Offset: r.Producers, Entries: r.Saved}},
+		Segments:  &Segments{From: r.Producers, To: r.Producers, TimeMax: testNow.UnixMilli()},
+		Recovery:  &r,
+	}
+}
+
+// The figures are those of test/investigate/start.sh. Kafka 4.4.0 started with 1,280 MiB, and did not with 853 MiB.
+func TestReplayOmitsTheExpiredEntriesOfItsSnapshot(t *testing.T) {
+	var partitions []Partition
+	for i := range int32(2) {
+		p := recovered(evidence.Recovery{
+			Topic: "pay", Partition: i, Saved: 1_125_000, Base: 375_000, Producers: 1_500_000, Logged: 1_500_000,
+		})
+		p.Replayed = 1_500_000
+		p.Snapshots[0].Content = &Producers{Entries: 1_125_000, SequenceZero: 1_125_000, TimeMax: testNow.UnixMilli()}
+		p.recoveredFrom = Snapshot{Content: &Producers{TimeMax: testNow.Add(-108 * time.Hour).UnixMilli()}}
+		partitions = append(partitions, p)
+	}
+	log := logLine(0, "INFO Kafka version: 4.4.0") + logLine(0, "%s", strings.ReplaceAll(discardLine, "2400000", "1125000"))
+	e := killedBroker(t, log, 384<<20, partitions...)
+	e.Logs[0].Configs = map[string]string{"num.recovery.threads.per.data.dir": "2"}
+	if start := checkReport(t, e).Heap.Start; start.CrashBytes < 1200<<20 || start.CrashBytes > 1320<<20 {
+		t.Errorf("got %.0f MiB, want about 1,280", start.CrashBytes/(1<<20))
+	}
+}
+
+func TestDiscardIsReportedEvenIfTheReplayFits(t *testing.T) {
+	large := recovered(evidence.Recovery{Topic: "pay", Saved: 5, Producers: 1_000_001, Logged: 1_000_001})
+	onlySnapshot := Partition{Dir: "pay-0", Topic: "pay", Snapshots: []Snapshot{{Offset: 9, Entries: 1_000_001}}}
+	for version, warns := range map[string]bool{"4.4.0": true, "4.3.2": true, "4.3.1": false, "3.9.1": false} {
+		started := logLine(0, "INFO Kafka version: %s", version)
+		for name, e := range map[string]*Evidence{
+			"segments": killedBroker(t, started, 16<<30, large),
+			"snapshot": killedBroker(t, started, 16<<30, onlySnapshot),
+			"log line": killedBroker(t, started+logLine(0, snapshotLine, "pay-0", 9_000_000, 1_000_001), 16<<30),
+		} {
+			r := checkReport(t, e)
+			if strings.Contains(r.text(), "Do not restart") != warns || (r.remedy("R1-snapshots").ID != "") != warns {
+				t.Errorf("%s, %s: %s", version, name, r.text())
+			}
+		}
+	}
+}
+
+func TestPartitionsAreRankedByWhatAStartLoads(t *testing.T) {
+	idle := recovered(evidence.Recovery{Topic: "idle", Producers: 900_000, Logged: 900_000})
+	idle.Snapshots = nil
+	idle.Segments.TimeMax = testNow.Add(-72 * time.Hour).UnixMilli()
+	e := killedBroker(t, logLine(0, "INFO Kafka version: 3.9.1"), 512<<20,
+		recovered(evidence.Recovery{Topic: "busy", Saved: 50_000, Producers: 50_000, Logged: 50_000}),
+		recovered(evidence.Recovery{Topic: "pay", Saved: 5, Producers: 2_400_000, Logged: 2_400_000}),
+		idle)
+	var got []string
+	for _, s := range checkReport(t, e).Suspects {
+		got = append(got, fmt.Sprint(s.Name, " ", s.Entries, " ", s.StartEntries))
+	}
+	if want := []string{"pay-0 5 2400000", "idle-0 0 900000", "busy-0 50000 0"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestLeaksAreRankedByWhatAStartLoads(t *testing.T) {
+	leak := func(topic string, held, replayed int64) Partition {
+		p := recovered(evidence.Recovery{Topic: topic, Saved: held, Producers: replayed, Logged: replayed})
+		now := testNow.UnixMilli()
+		p.Snapshots[0].Content = &Producers{
+			Entries:      held,
+			OneBatch:     held,
+			EpochZero:    held,
+			SequenceZero: held,
+			PIDMax:       held,
+			TimeMin:      now - (20 * time.Hour).Milliseconds(),
+			TimeMax:      now,
+			onceMax:      now,
+		}
+		return p
+	}
+	for replayed, want := range map[int64]string{100_000: "busy", 2_400_000: "pay"} {
+		e := killedBroker(t, logLine(0, "INFO Kafka version: 3.9.1"), 512<<20,
+			leak("busy", 200_000, 200_000), leak("pay", 100_000, replayed))
+		if leaks := checkReport(t, e).Leaks; len(leaks) != 2 || leaks[0].Name != want {
+			t.Errorf("a replay of %d: got %+v, want %s first", replayed, leaks, want)
+		}
+	}
+}
+
+func TestPartlyCountedSegmentGivesALowerBound(t *testing.T) {
+	for _, version := range []string{"3.9.1", "4.4.0"} {
+		for _, partly := range []bool{true, false} {
+			p := recovered(evidence.Recovery{Topic: "pay", Producers: 2_400_000, Logged: 2_400_000, AtLeast: partly})
+			r := checkReport(t, killedBroker(t, logLine(0, "INFO Kafka version: %s", version), 512<<20, p))
+			says := regexp.MustCompile(`at least 2\.4 million producers.* needs? at least`).MatchString(r.text())
+			blind := slices.ContainsFunc(r.Blind, func(b diagnose.Blind) bool { return b.Source == "start" })
+			if says != partly || blind != partly || r.Heap.Start.AtLeast != partly {
+				t.Errorf("%s, partly counted: %v: %s %+v", version, partly, r.text(), r.Blind)
+			}
 		}
 	}
 }

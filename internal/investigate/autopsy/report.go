@@ -28,14 +28,11 @@ func Judge(e *Evidence) *Report {
 	f := remainsOf(e)
 	v := diagnose.Diagnose(f.scan)
 	r := &Report{Verdict: v, files: f, heap: f.heapBeside(v)}
-	for _, h := range f.partitions {
-		if h.Entries <= 0 {
-			continue
-		}
-		if r.partitionsOf++; len(r.partitions) < SuspectsMax {
-			h.Bytes = float64(h.Entries) * r.heap.EntryBytes
-			r.partitions = append(r.partitions, h.Suspect)
-		}
+	ranked := f.rank(v.Replayed())
+	r.partitionsOf = len(ranked)
+	for _, s := range ranked[:min(len(ranked), SuspectsMax)] {
+		s.Bytes = float64(s.Entries) * r.heap.EntryBytes
+		r.partitions = append(r.partitions, s)
 	}
 	r.blameCause()
 	v.Details = r.details()
@@ -104,7 +101,6 @@ func (r *Report) details() (out []string) {
 	add(f.unread())
 	add(f.tooSmall)
 	add(f.recovered)
-	add(f.replayWords())
 	for _, d := range v.Details {
 		add(d)
 	}
@@ -228,6 +224,11 @@ func (r *Report) blind() (out []diagnose.Blind) {
 	}
 	if f.gap != "" {
 		add("count", evidence.Partly, strings.TrimSuffix(f.gap, "."), "the number of entries is a lower bound, which cannot rule out a leak")
+	}
+	partlyCounted := func(p Partition) bool { return p.Recovery != nil && p.Recovery.AtLeast }
+	if i := slices.IndexFunc(f.e.Partitions, partlyCounted); i >= 0 && broker {
+		why := "only a part of the log of " + f.e.Partitions[i].name() + " was read"
+		add("start", evidence.Partly, why, "the heap that a start needs is a lower bound")
 	}
 	if len(r.partitions) == 0 && entries {
 		add("partitions", evidence.Skipped, "a histogram contains no topic names; add the data directory, a heap dump or server.log", "the topics that hold the entries are unknown")

@@ -32,7 +32,6 @@ type remains struct {
 	recovered string // a note if the broker ran out of memory and was restarted, else empty
 
 	shortage string      // the reason of the OutOfMemoryError, if the broker died for want of something other than heap
-	replayed []*replay   // the partitions whose logs the broker replays at startup
 	failed   *Allocation // the allocation that the crash reported, or nil
 
 	started  time.Time // the last broker startup in the logs; zero if there is none
@@ -59,7 +58,7 @@ func remainsOf(e *Evidence) *remains {
 	r.failed = r.allocation()
 	r.addTopics()
 	r.addPartitions()
-	r.addReplays()
+	r.addRecoveries()
 	r.addClock()
 	r.scan.Ended = r.end()
 	r.scan.Started = r.scan.Ended
@@ -85,10 +84,17 @@ func (r *remains) cluster() {
 		VersionWhy:         v.How,
 		TransactionVersion: -1,
 	}
+	// The patch level decides whether Kafka discards large snapshots.
+	for i := range r.e.Logs {
+		if logged := r.e.Logs[i].Version; v.Least != "" && ownVersion(logged) == v.Least {
+			r.scan.Cluster.VersionLeast = exactVersion(logged)
+			r.scan.Cluster.VersionMost = exactVersion(logged)
+		}
+	}
 	if r.e.ottla() {
 		r.scan.Cluster.Vendor = evidence.VendorOttla
 	}
-	r.scan.Given = evidence.Given{HeapBytes: r.e.Given.HeapBytes, Version: ownVersion(r.e.Given.Version)}
+	r.scan.Given = evidence.Given{HeapBytes: r.e.Given.HeapBytes, Version: exactVersion(r.e.Given.Version)}
 	r.scan.Given.BrokerConfigs = r.e.Given.BrokerConfigs
 	configs := map[string]evidence.Value{}
 	for i := range r.e.Logs {

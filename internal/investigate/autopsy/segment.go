@@ -33,6 +33,7 @@ type followed struct {
 	unsaved     bool // the newest snapshot lacks it
 	batches     int32
 	first, last int64 // ms since 1970
+	bornAt      int64 // the offset of that batch, if born
 }
 
 // segmentTally sums up batch headers.
@@ -99,6 +100,9 @@ func (s *segmentTally) follow(h batch.Header) {
 	p.batches++
 	p.first, p.last = min(p.first, h.MaxTimestamp), max(p.last, h.MaxTimestamp)
 	first := isFirstBatch(h)
+	if first {
+		p.bornAt = h.BaseOffset
+	}
 	p.born, p.txn = p.born || first, p.txn || h.Transactional()
 	p.unsaved = p.unsaved || s.saved == 0 || first && h.BaseOffset >= s.saved
 	s.pids.put(h.ProducerID, p, producersTracked)

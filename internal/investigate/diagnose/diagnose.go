@@ -354,7 +354,8 @@ type Verdict struct {
 	// ifResumed is set if all leaks have stopped, and the fullest heap fills only if one of them resumes.
 	ifResumed bool
 	// replay is what the hardest start after a crash loads, whether or not it fits into the heap.
-	replay startupReplay
+	replay   startupReplay
+	replayed []evidence.Replay // see Replayed
 }
 
 // MeanBirths returns the cluster's rate of new producers with each leak at the rate of its trend, which does not depend

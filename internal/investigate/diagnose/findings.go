@@ -35,6 +35,7 @@ type findings struct {
 	leftovers   []Leftover
 	heap        []Heap
 	loaded      map[int32]*load // by broker
+	logs        partitionLogs
 	// unattributed is the part of loaded that no topic accounts for, by kind and broker.
 	unattributed map[evidence.Kind]map[int32]*load
 	coordinators map[evidence.Kind]map[int32]float64 // each broker's part of the transactional ids and groups
@@ -88,6 +89,7 @@ func examine(s *evidence.Scan) *findings {
 	f.heap = f.heaps()
 	f.weigh()
 	f.unaccounted = f.unaccountedIDs()
+	f.logs = f.storedLogs()
 	return f
 }
 
@@ -198,7 +200,11 @@ func (f *findings) verdict() *Verdict {
 	v.Ledger = f.ledger(v)
 	v.Course, v.Certainty = f.course(), f.certainty()
 	f.addStarts(v)
-	v.Restart = f.restartRisk(nil)
+	v.Restart = f.restartRisk(f.logs)
+	// The entries that a killed broker held are gone. What matters is what its start will rebuild.
+	if s.Remains && f.death() == nil && v.RestartUnsafe() {
+		v.rankByStart()
+	}
 	v.Remedies = withEndTransactions(remedies(s, v), s)
 	markDenied(s, v.Remedies)
 	v.Assumed = f.assumptions(v)

@@ -132,7 +132,7 @@ func (t *treatment) pileOn(kind evidence.Kind) (p pile) {
 // target returns the longest step with which the state takes at most heapWanted, but never less than is safe. It
 // proposes more than that least time only if the current setting is known to be longer.
 func (t *treatment) target(x *expiry) time.Duration {
-	if len(t.s.Replays) > 0 && t.coversEntries(x) { // The snapshots of the other replicas must become small too.
+	if t.discardsAtStart() && t.coversEntries(x) { // The snapshots of the other replicas must become small too.
 		return x.least
 	}
 	grows := func(h *Heap) bool { return sumParts(h.Parts, x.kind).BytesPerSecond > 0 }

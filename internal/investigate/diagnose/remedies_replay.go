@@ -2,10 +2,8 @@ package diagnose
 
 import (
 	"fmt"
-	"slices"
 
 	"ottla/internal/base/phrase"
-	"ottla/internal/investigate/evidence"
 )
 
 // This file has the part of a recovery that is needed if a broker discards producer snapshots, and replays their logs.
@@ -31,21 +29,18 @@ type startupReplay struct {
 
 // replayAtStart returns the replay that a recovery must allow for.
 func (t *treatment) replayAtStart() startupReplay {
-	if t.v.RestartUnsafe() {
-		return t.v.Restart.replay
-	}
-	if len(t.s.Replays) == 0 {
+	if !t.v.RestartUnsafe() {
 		return startupReplay{bytes: t.v.replay.bytes}
 	}
-	r := t.v.replay
-	r.topics = slices.DeleteFunc(slices.Clone(r.topics), func(topic string) bool { return topic == "" })
-	r.atLeast = slices.ContainsFunc(t.s.Replays, func(p evidence.Replay) bool { return p.AtLeast })
+	r := t.v.Restart.replay
+	r.atLeast = t.s.Remains && t.v.replay.atLeast
 	return r
 }
 
 func (r startupReplay) risk() string {
 	if r.atLeast {
-		return "The log may hold far more producers than this heap allows for. To count them, add the data directory."
+		return "The log may hold far more producers than this heap allows for, because not all of it was read. " +
+			"If the files lack the segments, add the data directory."
 	}
 	return "The machine must have that much free memory."
 }

@@ -50,7 +50,7 @@ func (p *segmentPlan) tooCostly() bool {
 // costly, it returns a longer one with which the broker still starts. It returns nil if no running leak would get a
 // shorter value.
 func (f *findings) planSegments(hardest *start, heap float64) *segmentPlan {
-	logs := slices.DeleteFunc(f.partitionLogs(), func(l partitionLog) bool {
+	logs := slices.DeleteFunc(slices.Clone(f.logs), func(l partitionLog) bool {
 		running := l.topic != nil && l.topic.pace.Activity != Stopped
 		return !running || !slices.Contains(hardest.topics, l.topic.name) ||
 			!slices.Contains(l.now.replicas, hardest.broker)

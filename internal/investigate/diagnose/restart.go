@@ -8,17 +8,12 @@ import (
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/curve"
-	"ottla/internal/investigate/evidence"
 )
 
 // This file warns of a start that a broker would not survive. start.go computes the heap that a start needs.
 
-const (
-	// nearLimit is the number of entries from which a partition counts as too large. Most counts are estimates.
-	nearLimit = 0.8 * SnapshotEntriesMax
-	// restartOutlook is how far ahead the warning looks. A leak that is not urgent can stay untreated for that long.
-	restartOutlook = week
-)
+// restartOutlook is how far ahead the warning looks. A leak that is not urgent can stay untreated for that long.
+const restartOutlook = week
 
 // outlookTimes are the times from now at which a start is examined.
 var outlookTimes = []time.Duration{
@@ -52,33 +47,23 @@ type RestartRisk struct {
 	Broker     int32   `json:"broker"`
 	StartBytes float64 `json:"start_bytes"`
 
-	topic     string                    // of Partition
-	snapshots map[partitionKey]snapshot // those that near SnapshotEntriesMax
-	replay    startupReplay             // of Broker, if it starts within a day
-	segments  *segmentPlan              // nil unless a running leak makes the last segments too large
+	topic     string                // of Partition
+	snapshots map[partitionKey]pile // the future entries of the partitions whose snapshots a start discards
+	replay    startupReplay         // of Broker, if it starts within a day
+	segments  *segmentPlan          // nil unless a running leak makes the last segments too large
 	// latestReplay is like replay, at the end of restartOutlook. It is set only with segments.
 	latestReplay startupReplay
 }
 
-// A snapshot is what a broker would find of one partition's entries when it starts.
-type snapshot struct {
-	entries float64
-	stale   bool          // see RestartRisk.Stale
-	until   time.Duration // until it nears the limit, or curve.Forever
-	future  pile          // of the entries, at one byte each
-}
-
-// restartRisk returns nil if every broker would start, now and within restartOutlook. earlier returns the entries that
-// a partition's snapshot may have by an earlier scan; it may be nil.
-func (f *findings) restartRisk(earlier func(*evidence.Partition) float64) *RestartRisk {
-	// The report of an autopsy describes the snapshots that are too large.
-	if !f.loadsProducers() || len(f.heap) == 0 || len(f.scan.Replays) > 0 {
+// restartRisk returns nil if every broker would start, now and within restartOutlook.
+func (f *findings) restartRisk(logs partitionLogs) *RestartRisk {
+	if !f.loadsProducers() || len(f.heap) == 0 {
 		return nil
 	}
-	risk := f.snapshotRisk(earlier)
-	stored := f.stored(risk.snapshots)
+	stored := logs.from(f.scan.Ended)
 	limited := f.limitsSnapshots()
 	failed := f.firstFailedStart(stored, limited)
+	risk := f.firstDiscard(logs)
 	discards := len(risk.snapshots) > 0
 
 	switch {
@@ -148,44 +133,32 @@ func (f *findings) firstFailedStart(stored func(time.Duration) []storedPartition
 	return nil
 }
 
-// snapshotRisk returns a risk with the partitions whose snapshots near SnapshotEntriesMax, which may be none.
-func (f *findings) snapshotRisk(earlier func(*evidence.Partition) float64) *RestartRisk {
-	risk := &RestartRisk{snapshots: map[partitionKey]snapshot{}}
-	if f.scan.Remains {
-		return risk
-	}
-	first := snapshot{until: curve.Forever}
-	lives, written := map[string]liveEntries{}, f.lastWrites()
-	position := map[string]int{} // in the partitions of a topic
-	for i := range f.scan.Partitions {
-		p := &f.scan.Partitions[i]
-		t, key, nth := f.byName[p.Topic], partitionKey{p.Topic, p.Index}, position[p.Topic]
-		position[p.Topic]++
-		s := snapshot{until: curve.Forever}
-		if t != nil && t.trend != nil {
-			if _, known := lives[t.name]; !known {
-				lives[t.name] = f.live(t)
-			}
-			s = f.snapshotOf(t, p, lives[t.name].each[nth], written[key])
-		} else if set := f.sets[key]; set != nil {
-			s.entries, s.future.count = float64(set.Producers), float64(set.Producers)
-		}
-		if earlier != nil && s.entries < nearLimit {
-			s.entries, s.stale = max(s.entries, earlier(p)), earlier(p) >= nearLimit
-		}
-		if s.entries >= nearLimit {
-			s.until = 0
-		}
-		if s.until == curve.Forever {
+// firstDiscard returns a risk with the partitions of which a start discards a snapshot, which may be none. Such a start
+// replays the whole log, so it is worth a warning even if it fits into the heap.
+func (f *findings) firstDiscard(logs partitionLogs) *RestartRisk {
+	risk := &RestartRisk{snapshots: map[partitionKey]pile{}}
+	// The next start of a dead broker follows a crash, and is with the version that it has. A cluster may be upgraded.
+	kind := startKind{crashed: f.scan.Remains, limited: !f.scan.Remains || f.limitsSnapshots()}
+	first, most := curve.Forever, 0.0
+	for i := range logs {
+		l := &logs[i]
+		until := l.untilDiscard(f.scan.Ended, kind)
+		if until == curve.Forever {
 			continue
 		}
-		risk.snapshots[key] = s
-		if cmp.Or(cmp.Compare(s.until, first.until), cmp.Compare(first.entries, s.entries)) < 0 {
-			first, risk.topic, risk.Partition = s, p.Topic, key.String()
+		risk.snapshots[l.now.partitionKey] = l.future
+		entries := l.now.read(kind)
+		if cmp.Or(cmp.Compare(until, first), cmp.Compare(most, entries)) < 0 {
+			first = until
+			most = entries
+			risk.topic = l.now.topic
+			risk.Partition = l.now.String()
+			risk.Stale = l.stale
 		}
 	}
-	risk.Partitions, risk.Entries = len(risk.snapshots), int64(min(first.entries, 1e18))
-	risk.Stale, risk.Seconds = first.stale, first.until.Seconds()
+	risk.Partitions = len(risk.snapshots)
+	risk.Entries = int64(min(most, 1e18))
+	risk.Seconds = first.Seconds()
 	return risk
 }
 
@@ -202,11 +175,40 @@ func (f *findings) describeDiscard(risk *RestartRisk, stored func(time.Duration)
 	risk.ReplayBytes = f.keptAfter(stored(0), kind)
 	risk.replay = soon.replay()
 	for key := range risk.snapshots {
-		risk.replay.topics = appendUnique(risk.replay.topics, key.topic)
+		if key.topic != "" {
+			risk.replay.topics = appendUnique(risk.replay.topics, key.topic)
+		}
 	}
 	slices.Sort(risk.replay.topics)
 	risk.replay.discards = true
 	risk.Warning = prose(f.restartAdvice(until), f.restartReason(risk))
+	if f.scan.Remains {
+		risk.Warning = f.discardWarning(risk)
+	}
+}
+
+// discardWarning describes the snapshots that a dead broker discards when it starts.
+func (f *findings) discardWarning(risk *RestartRisk) string {
+	what := "Do not restart the broker with its usual heap. This version of Kafka may discard"
+	if len(f.scan.Replays) > 0 {
+		what = "At startup, Kafka discarded"
+	}
+	where := risk.Partition
+	if risk.Partitions > 1 {
+		where = fmt.Sprintf("%d partitions, such as %s", risk.Partitions, where)
+	}
+	bound := cmp.Or(f.countBound(), "about ")
+	return fmt.Sprintf("%s the producer snapshot of %s, because it reads none with more than a million entries. "+
+		"Each start then replays the log, loads %s%s producers, even expired ones, and needs %s%s of heap.",
+		what, where, bound, phrase.Count(risk.replay.producers), bound, phrase.Bytes(risk.StartBytes))
+}
+
+// countBound returns the words that precede a figure of a start if the files cover only a part of a log, or else "".
+func (f *findings) countBound() string {
+	if f.scan.Remains && f.mayReplayUnread() {
+		return "at least "
+	}
+	return ""
 }
 
 // describeFailure sets the figures of a risk from a start that fails.
@@ -218,7 +220,7 @@ func (f *findings) describeFailure(
 	risk.OnlyAfterCrash = failed.cleanBytes <= failed.heap
 	risk.topic = failed.largest.topic
 	risk.Partition = failed.largest.String()
-	risk.Partitions = max(failed.partitions, 1)
+	risk.Partitions = max(len(failed.partitions), 1)
 	risk.Entries = int64(min(failed.largestEntries, 1e18))
 	risk.Seconds = failed.after.Seconds()
 	risk.Broker = failed.broker
@@ -252,70 +254,16 @@ func (f *findings) startWarning(s *failedStart) string {
 	if s.cleanBytes > s.heap {
 		advice = "Do not restart " + brokerName(s.broker) + when + "."
 	}
-	loads := phrase.Count(s.largestEntries) + " producers of " + s.largest.String()
+	loads := f.countBound() + phrase.Count(s.largestEntries) + " producers of " + s.largest.String()
 	if s.replays() {
 		loads += ", also expired ones"
 	}
 	warning := fmt.Sprintf("%s It would load %s, and need %s of heap instead of %s.",
-		advice, loads, phrase.Bytes(s.bytes), heap)
+		advice, loads, f.countBound()+phrase.Bytes(s.bytes), heap)
 	if s.replays() && !f.scan.Remains && f.byName[s.largest.topic].segmentAgeSetting().Value == "" {
 		warning += " That assumes a " + keySegmentAge + " of " + inWords(segmentAgeDefault) + "."
 	}
 	return warning
-}
-
-// lastWrites returns the time of the newest record that was read in each partition.
-func (f *findings) lastWrites() map[partitionKey]time.Time {
-	times := map[partitionKey]time.Time{}
-	add := func(key partitionKey, ms int64) { times[key] = later(times[key], time.UnixMilli(ms)) }
-	for i := range f.scan.Tails {
-		add(partitionKey{f.scan.Tails[i].Topic, f.scan.Tails[i].Partition}, f.scan.Tails[i].LastTime)
-	}
-	for i := range f.scan.Histories {
-		for _, x := range f.scan.Histories[i].Samples {
-			add(partitionKey{f.scan.Histories[i].Topic, x.Partition}, x.To)
-		}
-	}
-	return times
-}
-
-// snapshotOf returns the snapshot of a partition that has so many entries now. written is the time of its newest
-// record that was read.
-func (f *findings) snapshotOf(t *topicFacts, p *evidence.Partition, entries float64, written time.Time) snapshot {
-	share := t.shares[p.Index]
-	s := snapshot{entries: entries, until: curve.Forever, future: t.trend.pile(t.forecast, share, entries, 1)}
-	if t.leak != noLeak {
-		// A broker that has run out of memory gets no further entries.
-		horizon := restartOutlook
-		if len(f.heap) > 0 && f.heap[0].HeapMax > 0 {
-			horizon = min(horizon, f.heap[0].judgedUntilFull().Latest)
-		}
-		if until := s.future.project(curve.High).Until(nearLimit); until <= horizon {
-			s.until = until
-		}
-	}
-	s.entries, s.stale = f.savedEntries(t, p, entries, later(written, t.trend.Last))
-	s.stale = s.stale && s.entries >= nearLimit
-	return s
-}
-
-// savedEntries returns the entries in the newest snapshot that a clean stop would leave of a partition, which has so
-// many now. It also reports whether that snapshot would be from an earlier time, and larger.
-func (f *findings) savedEntries(
-	t *topicFacts, p *evidence.Partition, entries float64, written time.Time,
-) (saved float64, stale bool) {
-	if entries >= nearLimit || f.scan.Ended.Sub(written) < checkInterval {
-		return entries, false
-	}
-	// Kafka writes no new snapshot of a partition that has not grown, so the last one can be as old as its newest
-	// record. The expiration may have been shortened since a leak stopped.
-	stay := t.stay
-	mayHaveStopped := t.pace.Activity != Running && !t.pace.Paused
-	if mayHaveStopped && written.Sub(t.trend.End) < checkInterval {
-		stay = max(stay, day)
-	}
-	then := min(t.shares[p.Index]*t.forecast.Created(written.Add(-stay), written), t.loggedEntries(p))
-	return max(then, entries), then > entries
 }
 
 // restartAdvice says what the operator must not do, once a time has passed.
@@ -361,17 +309,22 @@ func (risk *RestartRisk) fitsSnapshots(life time.Duration) bool {
 	if risk == nil {
 		return true
 	}
-	for _, s := range risk.snapshots {
-		if max(s.future.plateau(life), s.future.younger(life)) > SnapshotEntriesMax/2 {
+	for _, future := range risk.snapshots {
+		if max(future.plateau(life), future.younger(life)) > SnapshotEntriesMax/2 {
 			return false
 		}
 	}
 	return true
 }
 
+// discardsAtStart reports whether the verdict is on the files of a broker whose next start discards a snapshot.
+func (t *treatment) discardsAtStart() bool {
+	return t.s.Remains && t.v.RestartUnsafe() && len(t.v.Restart.snapshots) > 0
+}
+
 // beforeRestart returns the comment that precedes every command which restarts a broker, or "" if none is needed.
 func (t *treatment) beforeRestart() string {
-	if len(t.s.Replays) > 0 {
+	if t.discardsAtStart() {
 		return comments("Restart only after Kafka has written new snapshots, and the check of that step has passed.")
 	}
 	if !t.v.RestartUnsafe() {
@@ -407,24 +360,35 @@ func (t *treatment) renewSnapshots() (out []Remedy) {
 // restartRiskSince is like restartRisk, for a reading after the first. The snapshots that were large in the first scan
 // remain so until their entries have expired, and their partitions have grown since. done is Fix.Done.
 func (r *reading) restartRiskSince(first *reading, done time.Time) *RestartRisk {
-	was, written := first.restartRisk(nil), r.lastWrites()
-	if was == nil {
-		return r.restartRisk(nil)
+	large := map[partitionKey]float64{}
+	for i := range first.logs {
+		if l := &first.logs[i]; l.untilDiscard(first.scan.Ended, startKind{limited: true}) != curve.Forever {
+			large[l.now.partitionKey] = l.now.saved
+		}
 	}
+	written := r.lastWrites()
 	expired := r.scan.Ended.Add(-checkInterval)
 	if !done.IsZero() {
 		expired = earlier(expired, done)
 	}
 	pending := r.stay > r.expiration+checkInterval
-	return r.restartRisk(func(p *evidence.Partition) float64 {
+	logs := slices.Clone(r.logs)
+	for i := range r.scan.Partitions {
+		p := &r.scan.Partitions[i]
 		key := partitionKey{p.Topic, p.Index}
 		fallen := !pending || r.sets[key] != nil
 		empty := p.End >= 0 && p.End == p.Start
-		if empty || (fallen && written[key].After(expired)) {
-			return 0
+		renewed := fallen && written[key].After(expired)
+		if large[key] > 0 && !empty && !renewed {
+			logs = logs.withSnapshot(storedPartition{
+				partitionKey: key,
+				replicas:     p.Replicas,
+				size:         r.entryBytes(1),
+				saved:        large[key],
+			})
 		}
-		return was.snapshots[key].entries
-	})
+	}
+	return r.restartRisk(logs)
 }
 
 // undoWords says how long a shortened expiration must stay, or returns "" if it was not shortened.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"ottla/internal/investigate/evidence"
 )
@@ -36,6 +35,9 @@ const (
 	// segment (UnifiedLog.loadProducersFromRecords).
 	replayCopyBytes = 260
 
+	// nearLimit is the estimated number of entries from which a snapshot counts as too large.
+	nearLimit = 0.8 * SnapshotEntriesMax
+
 	// startEntriesMin is the number of entries below which a partition without a leak makes no difference to a start.
 	startEntriesMin = 10_000
 )
@@ -62,6 +64,8 @@ type storedPartition struct {
 	base      float64 // in the snapshot at the start of the last segment
 	recovered float64 // in the last segment, and unexpired in base
 	logged    float64 // in the newest snapshot within SnapshotEntriesMax, and in the log after it
+
+	exact bool // the numbers are counts of a snapshot or a heap, and no estimates
 }
 
 // A startKind selects the rules for one start.
@@ -70,17 +74,30 @@ type startKind struct {
 	limited bool // the version has SnapshotEntriesMax
 }
 
+// read returns the entries of the largest snapshot that a start reads of p.
+func (p *storedPartition) read(kind startKind) float64 {
+	if kind.crashed {
+		return max(p.saved, p.base, p.recovered)
+	}
+	return p.saved
+}
+
+// tooLarge reports whether a snapshot of p with so many entries may exceed SnapshotEntriesMax.
+func (p *storedPartition) tooLarge(entries float64) bool {
+	if p.exact {
+		return entries > SnapshotEntriesMax
+	}
+	return entries >= nearLimit
+}
+
 // load returns the most entries that are on the heap while a broker loads p, and those that remain afterwards.
 func (p *storedPartition) load(kind startKind) (peak, kept float64, discards bool) {
-	read := p.saved
-	if kind.crashed {
-		read = max(read, p.base, p.recovered)
-	}
-	if !kind.limited || read < nearLimit {
+	read := p.read(kind)
+	if !kind.limited || !p.tooLarge(read) {
 		return read, max(p.held-p.expired, min(read, p.unexpired)), false
 	}
 	// The snapshot that a recovery has just written is too large, but the one before it is not.
-	if max(p.saved, p.base) < nearLimit {
+	if !p.tooLarge(max(p.saved, p.base)) {
 		return read, read, true
 	}
 	return max(read, p.logged), max(read, p.logged), true
@@ -94,7 +111,7 @@ type start struct {
 	kept   float64 // the bytes of leaked state once all partitions are loaded
 	// These describe the partitions of which the start loads expired producers.
 	producers  float64
-	partitions int
+	partitions []evidence.Replay
 	topics     []string
 	discards   bool
 	// largest is the partition with the most entries.
@@ -134,8 +151,12 @@ func (f *findings) startOf(broker int32, partitions []*storedPartition, kind sta
 		}
 		if discards || peak > nearlySame*(p.held-p.expired)+startEntriesMin {
 			s.producers = finite(s.producers + peak)
-			s.partitions++
-			s.topics = appendUnique(s.topics, p.topic)
+			s.partitions = append(s.partitions, evidence.Replay{
+				Topic: p.topic, Partition: p.index, Producers: int64(min(peak, 1e18)),
+			})
+			if p.topic != "" {
+				s.topics = appendUnique(s.topics, p.topic)
+			}
 			s.discards = s.discards || discards
 		}
 	}
@@ -224,7 +245,7 @@ func (f *findings) addStarts(v *Verdict) {
 	if !f.loadsProducers() {
 		return
 	}
-	now := f.stored(nil)(0)
+	now := f.logs.from(f.scan.Ended)(0)
 	clean := f.starts(now, startKind{limited: f.limitsSnapshots()})
 	crash := f.starts(now, startKind{crashed: true, limited: f.limitsSnapshots()})
 	unread := f.mayReplayUnread()
@@ -234,6 +255,23 @@ func (f *findings) addStarts(v *Verdict) {
 	}
 	hardest, _ := f.hardestOf(crash)
 	v.replay = hardest.replay()
+	v.replay.atLeast = unread
+	v.replayed = hardest.partitions
+}
+
+// Replayed returns the partitions of which the hardest start after a crash loads clearly more producers than the
+// running broker holds.
+func (v *Verdict) Replayed() []evidence.Replay { return v.replayed }
+
+// rankByStart puts the topics first of which a start loads the most entries. Minor topics remain last.
+func (v *Verdict) rankByStart() {
+	loaded := map[string]float64{}
+	for _, r := range v.replayed {
+		loaded[r.Topic] += float64(r.Producers)
+	}
+	slices.SortStableFunc(v.Suspects, func(a, b Topic) int {
+		return cmp.Or(order(a.Minor)-order(b.Minor), cmp.Compare(loaded[b.Name], loaded[a.Name]))
+	})
 }
 
 // mayReplayUnread reports whether a start may replay a part of a log that the evidence does not cover.
@@ -241,7 +279,8 @@ func (f *findings) mayReplayUnread() bool {
 	if f.scan.Remains {
 		isBound := func(r evidence.Replay) bool { return r.AtLeast }
 		isPartial := func(r evidence.Recovery) bool { return r.AtLeast }
-		return len(f.scan.Recoveries) == 0 || slices.ContainsFunc(f.scan.Replays, isBound) ||
+		lacksFiles := len(f.logs) > len(f.scan.Recoveries)
+		return len(f.scan.Recoveries) == 0 || lacksFiles || slices.ContainsFunc(f.scan.Replays, isBound) ||
 			slices.ContainsFunc(f.scan.Recoveries, isPartial)
 	}
 	internal := f.internalTopics()
@@ -259,27 +298,19 @@ func (f *findings) mayReplayUnread() bool {
 	return f.couldMatter(unread) || f.unreadLeaks() != nil
 }
 
-// stored returns a function that gives the partitions that matter to a start, at a time from now. snapshots has what is
-// known of their newest snapshots from an earlier scan; it may be nil.
-func (f *findings) stored(snapshots map[partitionKey]snapshot) func(after time.Duration) []storedPartition {
-	if f.scan.Remains {
-		found := f.foundInFiles()
-		return func(time.Duration) []storedPartition { return found }
+// storedLogs returns the partitions that matter to a start.
+func (f *findings) storedLogs() partitionLogs {
+	switch {
+	case !f.loadsProducers():
+		return nil
+	case f.scan.Remains:
+		return f.foundInFiles()
 	}
-	logs := f.partitionLogs()
-	return func(after time.Duration) []storedPartition {
-		out := make([]storedPartition, len(logs))
-		for i := range logs {
-			out[i] = logs[i].at(f.scan.Ended, after)
-			out[i].saved = max(out[i].saved, snapshots[out[i].partitionKey].entries)
-		}
-		return out
-	}
+	return f.estimateLogs()
 }
 
 // foundInFiles returns the partitions of a broker's remains.
-func (f *findings) foundInFiles() []storedPartition {
-	var out []storedPartition
+func (f *findings) foundInFiles() (out partitionLogs) {
 	index := map[partitionKey]int{}
 	var replicas []int32
 	size := f.entryBytes(1)
@@ -289,25 +320,41 @@ func (f *findings) foundInFiles() []storedPartition {
 	}
 	at := func(key partitionKey) *storedPartition {
 		if _, found := index[key]; !found || key.topic == "" {
-			index[key] = len(out)
-			out = append(out, storedPartition{partitionKey: key, replicas: replicas, size: size})
+			p := storedPartition{partitionKey: key, replicas: replicas, size: size, exact: true}
 			if set := f.sets[key]; set != nil {
-				out[index[key]].held = float64(set.Producers)
+				p.held = float64(set.Producers)
 			}
+			index[key] = len(out)
+			out = append(out, partitionLog{now: p})
 		}
-		return &out[index[key]]
+		return &out[index[key]].now
 	}
 	for _, r := range f.scan.Recoveries {
 		p := at(partitionKey{r.Topic, r.Partition})
-		p.saved = float64(max(r.Saved, 0))
+		p.exact = r.Producers == 0 // The producers of segments are counted in a sample.
+		p.expired = min(float64(max(r.SavedExpired, 0)), p.held)
+		p.saved = max(float64(r.Saved), p.held-p.expired)
 		p.base = float64(max(r.Base, 0))
 		p.recovered = float64(max(r.Producers-r.BaseExpired, 0))
-		p.expired = min(float64(max(r.SavedExpired, 0)), p.held)
 		p.logged = float64(max(r.Logged, 0))
+		if r.Base <= SnapshotEntriesMax { // The replay after a discard starts from the same snapshot.
+			p.logged = float64(max(r.Logged-r.BaseExpired, 0))
+		}
 	}
 	for _, r := range f.scan.Replays {
-		p := at(partitionKey{r.Topic, r.Partition})
-		p.saved = max(p.saved, float64(r.Producers))
+		// The files of a partition are newer than a log's warning about it.
+		key := partitionKey{r.Topic, r.Partition}
+		if _, counted := index[key]; r.AtLeast || !counted {
+			p := at(key)
+			p.saved = max(p.saved, float64(r.Producers))
+		}
+	}
+	for i := range f.scan.Sets {
+		set := &f.scan.Sets[i]
+		key := partitionKey{set.Topic, set.Partition}
+		if _, found := index[key]; !found && set.Producers >= startEntriesMin {
+			at(key).saved = float64(set.Producers)
+		}
 	}
 	return out
 }

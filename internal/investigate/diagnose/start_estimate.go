@@ -1,9 +1,11 @@
 package diagnose
 
 import (
+	"slices"
 	"strings"
 	"time"
 
+	"ottla/internal/investigate/curve"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -22,8 +24,14 @@ const (
 
 // A partitionLog is what a scan has seen of one partition's producers.
 type partitionLog struct {
-	now storedPartition
-	// topic is nil if nothing suggests that the log has more producers than the heap. The other fields are then unset.
+	now   storedPartition
+	stale bool // the entries of now.saved may have expired; see RestartRisk.Stale
+	// future has the entries, at one byte each. growsLarge is the time until it can reach nearLimit, or 0 if it does
+	// not within restartOutlook.
+	future     pile
+	growsLarge time.Duration
+
+	// topic is nil if nothing suggests that the log has more producers than the heap. The later fields are then unset.
 	topic *topicFacts
 	share float64 // of the topic's producers
 
@@ -37,54 +45,155 @@ type partitionLog struct {
 	unread         bool          // the topic has no history
 }
 
-// partitionLogs returns the partitions that matter to a start.
-func (f *findings) partitionLogs() (out []partitionLog) {
+// partitionLogs are the partitions that matter to a start.
+type partitionLogs []partitionLog
+
+// from returns a function that gives the partitions at a time after now.
+func (logs partitionLogs) from(now time.Time) func(after time.Duration) []storedPartition {
+	return func(after time.Duration) []storedPartition {
+		out := make([]storedPartition, len(logs))
+		for i := range logs {
+			out[i] = logs[i].at(now, after)
+		}
+		return out
+	}
+}
+
+// withSnapshot adds that the newest snapshot of a partition may still be one with p.saved entries. It modifies logs.
+func (logs partitionLogs) withSnapshot(p storedPartition) partitionLogs {
+	i := slices.IndexFunc(logs, func(l partitionLog) bool { return l.now.partitionKey == p.partitionKey })
+	if i < 0 {
+		return append(logs, partitionLog{now: p, stale: p.saved >= nearLimit})
+	}
+	if l := &logs[i]; l.now.saved < nearLimit {
+		l.now.saved = max(l.now.saved, p.saved)
+		l.stale = p.saved >= nearLimit
+	}
+	return logs
+}
+
+// estimateLogs returns the partitions of a running cluster.
+func (f *findings) estimateLogs() (out partitionLogs) {
 	written, sizes, startStay := f.lastWrites(), f.bytesPerProducer(), f.expirationAtStart()
+	estimated := map[partitionKey]bool{}
 	for _, t := range f.topics {
-		if !t.leavesProducers() {
+		if t.trend == nil || t.forecast == nil {
 			continue
 		}
 		live := f.live(t)
-		age, lastAge := segmentAgesOf(t)
 		for i, p := range f.partitions[t.name] {
 			key := partitionKey{p.Topic, p.Index}
-			l := partitionLog{
-				now:            storedPartition{partitionKey: key, replicas: p.Replicas, size: f.entrySize(t)},
-				topic:          t,
-				share:          t.shares[p.Index],
-				written:        later(written[key], t.trend.Last),
-				segmentAge:     age,
-				lastAge:        lastAge,
-				segmentEntries: segmentEntriesOf(t, sizes[t.name]),
-				startStay:      max(t.stay, startStay),
-				unread:         !f.hasHistory(t.name),
+			l := f.newestSnapshot(t, p, live.each[i], later(written[key], t.trend.Last))
+			if t.leavesProducers() {
+				l.topic = t
+				l.share = t.shares[p.Index]
+				l.written = later(written[key], t.trend.Last)
+				l.segmentAge, l.lastAge = segmentAgesOf(t)
+				l.segmentEntries = segmentEntriesOf(t, sizes[t.name])
+				l.startStay = max(t.stay, startStay)
+				l.unread = !f.hasHistory(t.name)
+				if p.ClosedTime > 0 {
+					l.closed = time.UnixMilli(p.ClosedTime)
+				}
+			} else if l.now.saved < nearLimit && l.growsLarge == 0 {
+				continue
 			}
-			if p.ClosedTime > 0 {
-				l.closed = time.UnixMilli(p.ClosedTime)
-			}
-			l.now.held = live.each[i]
-			l.now.saved, _ = f.savedEntries(t, p, live.each[i], l.written)
-			l.now.logged = t.loggedEntries(p)
 			out = append(out, l)
+			estimated[key] = true
 		}
 	}
 	for i := range f.scan.Partitions {
 		p := &f.scan.Partitions[i]
 		key := partitionKey{p.Topic, p.Index}
 		set := f.sets[key]
-		if set == nil || set.Producers < startEntriesMin || f.byName[p.Topic].leavesProducers() {
+		if set == nil || set.Producers < startEntriesMin || estimated[key] {
 			continue
 		}
 		size, _ := f.countedSize(p.Topic, set)
-		out = append(out, partitionLog{now: storedPartition{
-			partitionKey: key,
-			replicas:     p.Replicas,
-			size:         size,
-			held:         float64(set.Producers),
-			saved:        float64(set.Producers),
-		}})
+		entries := float64(set.Producers)
+		out = append(out, partitionLog{
+			now:    storedPartition{partitionKey: key, replicas: p.Replicas, size: size, held: entries, saved: entries},
+			future: pile{count: entries},
+		})
 	}
 	return out
+}
+
+// newestSnapshot returns a partition that has so many entries now, without its segments. written is the time of its
+// newest record that was read.
+func (f *findings) newestSnapshot(
+	t *topicFacts, p *evidence.Partition, entries float64, written time.Time,
+) partitionLog {
+	saved, stale := f.savedEntries(t, p, entries, written)
+	l := partitionLog{
+		now: storedPartition{
+			partitionKey: partitionKey{p.Topic, p.Index},
+			replicas:     p.Replicas,
+			size:         f.entrySize(t),
+			held:         entries,
+			saved:        saved,
+			logged:       t.loggedEntries(p),
+		},
+		stale:  stale && saved >= nearLimit,
+		future: t.trend.pile(t.forecast, t.shares[p.Index], entries, 1),
+	}
+	if t.leak == noLeak {
+		return l
+	}
+	// A broker that has run out of memory gets no further entries.
+	horizon := restartOutlook
+	if len(f.heap) > 0 && f.heap[0].HeapMax > 0 {
+		horizon = min(horizon, f.heap[0].judgedUntilFull().Latest)
+	}
+	if until := l.future.project(curve.High).Until(nearLimit); until <= horizon {
+		l.growsLarge = max(until, time.Second)
+	}
+	return l
+}
+
+// lastWrites returns the time of the newest record that was read in each partition.
+func (f *findings) lastWrites() map[partitionKey]time.Time {
+	times := map[partitionKey]time.Time{}
+	add := func(key partitionKey, ms int64) { times[key] = later(times[key], time.UnixMilli(ms)) }
+	for i := range f.scan.Tails {
+		add(partitionKey{f.scan.Tails[i].Topic, f.scan.Tails[i].Partition}, f.scan.Tails[i].LastTime)
+	}
+	for i := range f.scan.Histories {
+		for _, x := range f.scan.Histories[i].Samples {
+			add(partitionKey{f.scan.Histories[i].Topic, x.Partition}, x.To)
+		}
+	}
+	return times
+}
+
+// savedEntries returns the entries in the newest snapshot that a clean stop would leave of a partition, which has so
+// many now. It also reports whether that snapshot would be from an earlier time, and larger.
+func (f *findings) savedEntries(
+	t *topicFacts, p *evidence.Partition, entries float64, written time.Time,
+) (saved float64, stale bool) {
+	if entries >= nearLimit || f.scan.Ended.Sub(written) < checkInterval {
+		return entries, false
+	}
+	// Kafka writes no new snapshot of a partition that has not grown, so the last one can be as old as its newest
+	// record. The expiration may have been shortened since a leak stopped.
+	stay := t.stay
+	mayHaveStopped := t.pace.Activity != Running && !t.pace.Paused
+	if mayHaveStopped && written.Sub(t.trend.End) < checkInterval {
+		stay = max(stay, day)
+	}
+	then := min(t.shares[p.Index]*t.forecast.Created(written.Add(-stay), written), t.loggedEntries(p))
+	return max(then, entries), then > entries
+}
+
+// untilDiscard returns the time until a start discards a snapshot of the partition, or curve.Forever.
+func (l *partitionLog) untilDiscard(now time.Time, kind startKind) time.Duration {
+	for _, after := range slices.Compact([]time.Duration{0, l.growsLarge}) {
+		p := l.at(now, after)
+		if _, _, discards := p.load(kind); discards {
+			return after
+		}
+	}
+	return curve.Forever
 }
 
 // leavesProducers reports whether t exists, and its log is known to have short-lived producers. The restart of a
@@ -96,6 +205,9 @@ func (t *topicFacts) leavesProducers() bool {
 // at returns the partition at a time from now.
 func (l *partitionLog) at(now time.Time, after time.Duration) storedPartition {
 	p := l.now
+	if l.growsLarge > 0 && after >= l.growsLarge {
+		p.saved = max(p.saved, nearLimit)
+	}
 	if l.topic == nil {
 		return p
 	}

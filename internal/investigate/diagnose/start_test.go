@@ -7,6 +7,8 @@ import (
 
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/investigate/fleet"
+	"ottla/internal/investigate/report"
 )
 
 // smallLeak returns a broker with 768 MiB, of which the entries of a leak take an eighth. The leak has written to two
@@ -157,5 +159,47 @@ func TestUnreadLogIsNeverSafe(t *testing.T) {
 	}
 	if start := diagnose.Diagnose(after).Worst.Start; !start.AtLeast {
 		t.Errorf("got %+v, want a lower bound", start)
+	}
+}
+
+// The heap is so large that every replay fits.
+func TestWarnsOfEveryLargeSnapshot(t *testing.T) {
+	for _, perSecond := range []float64{20, 30, 45, 150} {
+		for _, age := range []float64{5 * hour, 3 * day} {
+			c := largePartitions(perSecond)
+			c.heap = 31 * 1024 * mib
+			c.topics[0].series[0].from = -age
+			s := c.scan(0, loss{})
+			setSegmentAge(s, hour, "static")
+			untilLarge := max(800_000/(perSecond/3)-age, 0)
+			warns := perSecond/3*day >= 800_000
+			for version, affected := range map[string]bool{"4.4.0": true, "3.9.1": false} {
+				s.Given.Version = version
+				risk := diagnose.Diagnose(s).Restart
+				if (risk != nil) != warns {
+					t.Errorf("%s, %.0f/s for %.0f s: got %+v, want a warning: %v", version, perSecond, age, risk, warns)
+				} else if warns && (risk.Affected != affected || risk.Partitions != 3 || risk.Seconds > 1.05*untilLarge) {
+					t.Errorf("%s, %.0f/s for %.0f s: got %+v, want %.0f s", version, perSecond, age, risk, untilLarge)
+				}
+			}
+		}
+	}
+}
+
+func TestFleetShowsAnUnsafeStartOfAHealthyCluster(t *testing.T) {
+	_, stopped := stoppedLeak()
+	stopped.Given.Version = "4.4.0"
+	running := largePartitions(1).scan(0, loss{})
+	scans := map[string]*evidence.Scan{"a-running.json": running, "b-stopped.json": stopped}
+	read := func(path string) (*evidence.Scan, error) { return scans[path], nil }
+	r := fleet.Replay(t.Context(), nil, []string{"a-running.json", "b-stopped.json"}, read, fleet.Options{})
+	var text strings.Builder
+	if err := fleet.Terminal(&text, r, report.Style{}); err != nil {
+		t.Fatal(err)
+	}
+	if first := r.Rows[0]; first.Name != "b-stopped" || first.Level != diagnose.Healthy ||
+		!strings.Contains(text.String(), "A restart is unsafe in 1 cluster.") ||
+		!strings.Contains(text.String(), "may not start after a crash") {
+		t.Error(text.String())
 	}
 }

@@ -166,9 +166,3 @@ func (r releases) limitsSnapshots() bool {
 	}
 	return r.least.known() && !r.least.below(4, 4)
 }
-
-// MayLimitSnapshots reports whether the brokers of a cluster may run a version that discards a producer snapshot with
-// more than SnapshotEntriesMax entries. It does if the version is unknown.
-func MayLimitSnapshots(c *evidence.Cluster, given evidence.Given) bool {
-	return releasesOf(c, given).mayLimitSnapshots()
-}

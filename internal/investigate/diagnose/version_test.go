@@ -34,7 +34,7 @@ func TestVersionsThatMayLimitSnapshots(t *testing.T) {
 		"4.0.3": true, "4.1.3": true, "4.2": true, "4.2.2": true, "4.3.x": true, "4.3.2": true, "4.3.10": true,
 		"4.4.0": true, "4.9.0": true, "": true,
 	} {
-		if got := MayLimitSnapshots(&evidence.Cluster{}, evidence.Given{Version: version}); got != want {
+		if got := releasesOf(&evidence.Cluster{}, evidence.Given{Version: version}).mayLimitSnapshots(); got != want {
 			t.Errorf("given %q: %v, want %v", version, got, want)
 		}
 	}
@@ -43,7 +43,7 @@ func TestVersionsThatMayLimitSnapshots(t *testing.T) {
 		{"4.1", "4.2"}: true, {"4.3", "4.3"}: true, {"4.4", ""}: true, {"3.5", ""}: true,
 	} {
 		c := evidence.Cluster{VersionLeast: seen[0], VersionMost: seen[1]}
-		if got := MayLimitSnapshots(&c, evidence.Given{}); got != want {
+		if got := releasesOf(&c, evidence.Given{}).mayLimitSnapshots(); got != want {
 			t.Errorf("seen %q: %v, want %v", seen, got, want)
 		}
 	}

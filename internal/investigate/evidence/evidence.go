@@ -175,7 +175,8 @@ type Broker struct {
 	ListFailure string `json:"list_failure,omitempty"`
 }
 
-// Replay is a partition whose log a broker replays at startup, because it has too many producers for a snapshot.
+// Replay is a partition whose log a broker replays at startup. A scan has those whose snapshot the broker has discarded
+// as too large.
 type Replay struct {
 	Topic     string `json:"topic"` // empty if unknown
 	Partition int32  `json:"partition"`
@@ -195,7 +196,7 @@ type Recovery struct {
 	Producers int64 `json:"producers"`
 	// Logged is like Producers, for a version that also deletes each snapshot with more than a million entries.
 	Logged int64 `json:"logged"`
-	// AtLeast is set if the counts are extrapolated from a part of the log, so that the rest may have more producers.
+	// AtLeast is set if a part of the log was not read, so that it may have more producers.
 	AtLeast bool `json:"at_least,omitempty"`
 	// SavedExpired and BaseExpired are the entries of the two snapshots that are known to have expired. A broker drops
 	// them once it has read the snapshot.

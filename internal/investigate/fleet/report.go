@@ -87,7 +87,7 @@ func (r *Report) sentence() string {
 	}
 	unsafe := 0.0
 	for i := range r.Rows {
-		if risk := r.Rows[i].Restart; risk != nil && risk.Affected {
+		if r.Rows[i].restartUnsafe() {
 			unsafe++
 		}
 	}

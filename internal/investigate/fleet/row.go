@@ -168,12 +168,15 @@ func blindness(v *diagnose.Verdict) string {
 	return strings.Join(out, "; ")
 }
 
-// urgency is the group of rows that a row stands in: what runs full, what is a storm, what nobody knows, the rest.
+// restartUnsafe reports whether a broker may not start again with its present version.
+func (r *Row) restartUnsafe() bool { return r.Restart != nil && r.Restart.Affected }
+
+// urgency returns the rank of a row's group: heaps that fill, storms and unsafe restarts, unknown clusters, the rest.
 func (r *Row) urgency() int {
 	switch {
 	case r.fills():
 		return 0
-	case r.Level == diagnose.Storm:
+	case r.Level == diagnose.Storm, r.restartUnsafe():
 		return 1
 	case r.Level == diagnose.Inconclusive, r.Level == Unreachable, r.UntilFull == Unknown && r.Level != diagnose.Healthy:
 		return 2
