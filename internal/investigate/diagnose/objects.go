@@ -31,7 +31,7 @@ var causes = []cause{
 		weight:  transactionalIDBytes,
 		many:    100_000,
 		means:   "applications use a new transactional.id each time",
-		next:    "group the output of ottla kafka-transactions.sh list by id prefix; ids expire after transactional.id.expiration.ms",
+		next:    "if the heap has space for the list, group the output of ottla kafka-transactions.sh list by id prefix; ids expire after transactional.id.expiration.ms",
 	},
 	{
 		id:      "committed-offsets",
@@ -40,7 +40,7 @@ var causes = []cause{
 		weight:  offsetBytes,
 		many:    2_000_000,
 		means:   "consumer groups are abandoned, or applications use a new group id each time",
-		next:    "ottla kafka-consumer-groups.sh --list | wc -l; an empty group's offsets expire after offsets.retention.minutes",
+		next:    "if the heap has space for the list, ottla kafka-consumer-groups.sh --list | wc -l; an empty group's offsets expire after offsets.retention.minutes",
 	},
 	{
 		id:      "group-members",
@@ -49,7 +49,7 @@ var causes = []cause{
 		weight:  2_000,
 		many:    100_000,
 		means:   "consumers keep rejoining and leave dead members behind, or groups are very large",
-		next:    "ottla kafka-consumer-groups.sh --describe --members; session.timeout.ms",
+		next:    "if the heap has space for the list, ottla kafka-consumer-groups.sh --describe --members; session.timeout.ms",
 	},
 	{
 		id:      "connections",
@@ -103,7 +103,7 @@ var causes = []cause{
 		weight:  150,
 		many:    1_000_000,
 		means:   "transactions hang, or very many are open concurrently",
-		next:    "ottla kafka-transactions.sh find-hanging",
+		next:    "if the heap has space for a list of all producers, ottla kafka-transactions.sh find-hanging",
 	},
 	{
 		id:      "metadata-image",

@@ -85,9 +85,22 @@ func endTransactions(s *evidence.Scan) []Remedy {
 		ID: "R3-open-transactions", Kind: KindRepair, Priority: Next,
 		Title: "Find the transactions that stay open, and have their owners end them.", Effect: openWords(open),
 		Command: lines(list, "ottla txn hanging"+sh.connection()), Check: list,
-		Why:  blocksConsumers + " With a shorter transaction.timeout.ms, the coordinator aborts it sooner.",
-		Risk: "`ottla txn abort ID --execute` aborts one immediately. Its application must then create a new producer.",
+		Why: blocksConsumers + " With a shorter transaction.timeout.ms, the coordinator aborts it sooner.",
+		Risk: prose(hangingRisk(s),
+			"`ottla txn abort ID --execute` aborts one immediately. Its application must then create a new producer."),
 	}}
+}
+
+// hangingRisk warns of the lists that `ottla txn hanging` requests, which have no limit.
+func hangingRisk(s *evidence.Scan) string {
+	if !LikeKafka(s.Cluster.Vendor) {
+		return ""
+	}
+	const lists = "`ottla txn hanging` lists all producers of each partition with an open transaction, which takes heap."
+	if sets := s.Source(evidence.SourceSets); sets != nil && sets.State == evidence.Seen {
+		return lists
+	}
+	return lists + " This scan did not request all such lists. Skip that command if a broker is nearly full or its request logger is at DEBUG."
 }
 
 // withEndTransactions inserts the remedy for long-running transactions after the urgent remedies and before the

@@ -319,7 +319,7 @@ func (t *treatment) deleteGroups(planned plan) []Remedy {
 		Priority: nextIf(planned.has(evidence.ConsumerGroups)),
 		Title:    "Delete the consumer groups that the leak has left. This needs no restart.",
 		Effect:   effect,
-		Risk:     "A deleted group loses its offsets. The list itself takes heap, so do not request it from a broker that is nearly full.",
+		Risk:     "A deleted group loses its offsets. The list itself takes heap, so do not request it from a broker that is nearly full or has its request logger at DEBUG.",
 		Command: lines(list+" > groups.txt", comments("Remove the groups that are still needed from groups.txt. Then:"),
 			// Some groups expire while the list is reviewed.
 			"xargs -r -d '\\n' -n 500 ottla group delete --if-exists"+t.connection()+" -- < "+
