@@ -196,6 +196,7 @@ func routes() []route {
 // New returns a console. Only Options.Sampling starts a goroutine, and the templates are parsed on first use.
 func New(o Options) *Console {
 	c := &Console{o: o, mux: http.NewServeMux()}
+	c.lists.Count = countGroups
 	c.pages = newSlots("page loads", true, pagesMax, userPagesMax)
 	c.searches = newSlots("searches and downloads", false, searchesMax, userSearchesMax)
 	c.liveViews = newSlots("live views", false, liveViewsMax, userLiveViewsMax)

@@ -7,6 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/client/query"
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
@@ -20,6 +23,8 @@ const (
 	// investigationTTL is how long an investigation is kept after its user last viewed it. It is then cancelled, and
 	// its verdict is discarded.
 	investigationTTL = 5 * time.Minute
+	// countTimeout limits how long a page waits for the estimate that precedes a list of groups.
+	countTimeout = 5 * time.Second
 )
 
 // investigation holds the progress and the result of one investigation, for display.
@@ -84,7 +89,7 @@ func (r *request) investigate() error {
 		Interval:  r.c.o.interval,
 		Given:     evidence.Given{ClientConfig: r.c.o.ClientConfig},
 	}
-	if !r.c.investigations.start(r.user.Name, o) {
+	if !r.c.investigations.start(r.user.Name, o, &r.c.lists) {
 		return &problem{
 			http.StatusServiceUnavailable, "Other users are investigating this cluster. Try again in a minute.",
 		}
@@ -94,7 +99,7 @@ func (r *request) investigate() error {
 
 // start starts an investigation unless the user already has one running. It returns false if a limit is reached or the
 // console is closed.
-func (all *investigations) start(user string, o collect.Options) bool {
+func (all *investigations) start(user string, o collect.Options, lists *query.ListGuard) bool {
 	all.Lock()
 	defer all.Unlock()
 	before := all.byUser[user]
@@ -119,11 +124,12 @@ func (all *investigations) start(user string, o collect.Options) bool {
 	})
 	all.byUser[user] = i
 	all.running++
-	all.ended.Go(func() { all.run(ctx, i, o) })
+	all.ended.Go(func() { all.run(ctx, i, o, lists) })
 	return true
 }
 
-func (all *investigations) run(ctx context.Context, i *investigation, o collect.Options) {
+func (all *investigations) run(ctx context.Context, i *investigation, o collect.Options, lists *query.ListGuard) {
+	o.NoLists = lists.Paused()
 	o.Progress = func(p collect.Progress) {
 		all.Lock()
 		defer all.Unlock()
@@ -137,6 +143,7 @@ func (all *investigations) run(ctx context.Context, i *investigation, o collect.
 	scan, err := collect.Scan(ctx, o)
 	var verdict *diagnose.Verdict
 	if err == nil {
+		pauseFailed(lists, scan)
 		verdict = diagnose.Diagnose(scan)
 	}
 	all.Lock()
@@ -146,6 +153,21 @@ func (all *investigations) run(ctx context.Context, i *investigation, o collect.
 	if err != nil {
 		i.Problem = err.Error()
 	}
+}
+
+// pauseFailed keeps pages and later investigations from requesting lists from the brokers that failed to send one
+// during a scan. Ottla's lists cannot exhaust its memory.
+func pauseFailed(lists *query.ListGuard, scan *evidence.Scan) {
+	for i := range scan.Brokers {
+		if b := &scan.Brokers[i]; b.ListFailure != "" && scan.Cluster.Vendor != evidence.VendorOttla {
+			lists.Pause(b.ID, time.Now())
+		}
+	}
+}
+
+// countGroups implements query.ListGuard.Count.
+func countGroups(ctx context.Context, connect []kgo.Opt) (map[int32]int, error) {
+	return collect.CountGroups(ctx, collect.Options{Client: connect, TimeMax: countTimeout})
 }
 
 func (all *investigations) close() {

@@ -43,7 +43,9 @@ func TestPagesReportWhatTheySkip(t *testing.T) {
 	var named atomic.Int64
 	cluster.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		for _, topic := range req.(*kmsg.ListOffsetsRequest).Topics {
-			named.Add(int64(len(topic.Partitions)))
+			if topic.Topic != "__consumer_offsets" { // it is read to estimate the number of groups
+				named.Add(int64(len(topic.Partitions)))
+			}
 		}
 		return nil, nil, false
 	})

@@ -182,18 +182,11 @@ func (c *Client) probeSources(ctx context.Context) (bool, error) {
 
 // SourcesOn returns the client that created each producer on a partition, keyed by producer id.
 func (c *Client) SourcesOn(ctx context.Context, p TopicPartition) (map[int64]*sources.Source, error) {
-	cluster, err := c.admin.Metadata(ctx, p.Topic) // cached, so a scan of all partitions requests it once
+	leader, err := c.leaderOf(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	switch found, exists := cluster.Topics[p.Topic].Partitions[p.Partition]; {
-	case !exists:
-		return nil, &PartitionError{p, cmp.Or(cluster.Topics[p.Topic].Err, error(kerr.UnknownTopicOrPartition))}
-	case found.Leader < 0:
-		return nil, &PartitionError{p, kerr.LeaderNotAvailable}
-	default:
-		return c.describeSources(ctx, found.Leader, p)
-	}
+	return c.describeSources(ctx, leader, p)
 }
 
 func (c *Client) describeSources(

@@ -83,7 +83,8 @@ func (c *Client) GroupsByBroker(ctx context.Context, states, types []string) (ou
 	if slices.Contains(states, "NotReady") {
 		req.StatesFilter = append(slices.Clone(states), "not_ready") // Kafka matches only this spelling.
 	}
-	for _, shard := range c.requestGroups(ctx, req) {
+	c.countGroups(ctx)
+	for _, shard := range c.requestAll(ctx, func() kmsg.Request { return new(*req) }) {
 		if shard.Err != nil {
 			out = append(out, BrokerGroups{Broker: shard.Meta.NodeID, Err: shard.Err})
 			continue

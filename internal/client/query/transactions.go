@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/protocol/fields"
@@ -135,7 +136,8 @@ func (c *Client) DescribeOpen(
 	ctx context.Context, partitions []TopicPartition,
 ) (out []OpenTransaction, errs []error, err error) {
 	size := producersBatch
-	if c.limits.Producers > 0 && len(partitions) > 1 && !c.KnowsSources(ctx) {
+	cautious := (c.limits.Producers > 0 || c.guard != nil) && len(partitions) > 0 && !c.KnowsSources(ctx)
+	if cautious {
 		size = 1 // the limit applies to each response
 	}
 	for batch := range slices.Chunk(partitions, size) {
@@ -145,7 +147,13 @@ func (c *Client) DescribeOpen(
 				Topic: t.Topic, Partitions: t.Partitions,
 			})
 		}
-		for _, shard := range c.raw.RequestSharded(ctx, req) {
+		var shards []kgo.ResponseShard
+		if cautious && c.guard != nil {
+			shards = append(shards, c.requestLeader(ctx, batch[0], req))
+		} else {
+			shards = c.raw.RequestSharded(ctx, req)
+		}
+		for _, shard := range shards {
 			if shard.Err != nil {
 				return nil, errs, &RequestError{"looking for open transactions", "DescribeProducers", "2.8", shard.Err}
 			}
@@ -252,7 +260,7 @@ func (c *Client) transactionalIDs(ctx context.Context, producers []int64) (ids [
 	req := kmsg.NewPtrListTransactionsRequest()
 	req.ProducerIDFilters = producers
 	var failures []error
-	shards := c.raw.RequestSharded(ctx, req)
+	shards := c.requestAll(ctx, func() kmsg.Request { return new(*req) })
 	for _, shard := range shards {
 		if shard.Err != nil {
 			failures = append(failures, shard.Err)

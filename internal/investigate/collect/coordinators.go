@@ -126,6 +126,13 @@ func (c *census) read(ctx context.Context, s *step) (evidence.Tally, bool) {
 			return evidence.Tally{}, false
 		}
 	}
+	c.sampleShards(ctx, s)
+	c.listNames(ctx, s)
+	return c.tally()
+}
+
+// sampleShards reads the offsets and a sample of the records of each partition.
+func (c *census) sampleShards(ctx context.Context, s *step) {
 	var parts []*evidence.Partition
 	for _, sh := range c.shards {
 		if sh.part.Leader >= 0 {
@@ -141,8 +148,34 @@ func (c *census) read(ctx context.Context, s *step) (evidence.Tally, bool) {
 		sh.rounds[s.round].end = ends[sh.part]
 	}
 	c.readLog(ctx, s)
-	c.listNames(ctx, s)
-	return c.tally()
+}
+
+// CountGroups estimates the number of groups that each broker coordinates from a sample of __consumer_offsets, and
+// requests no list. It omits the partitions that it could not read, and returns an error if it read none.
+func CountGroups(ctx context.Context, o Options) (map[int32]int, error) {
+	ctx, s, end, err := begin(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	s.step(&sourceAPIVersions).runRound(ctx, 0)
+	isGroups := func(k *stateKind) bool { return k.kind == evidence.ConsumerGroups }
+	c := newCensus(stateKinds[slices.IndexFunc(stateKinds, isGroups)])
+	step := s.step(&sourceCoordinators)
+	if err := c.locate(ctx, step); err != nil {
+		return nil, fmt.Errorf("%s: %w", c.topic, err)
+	}
+	c.sampleShards(ctx, step)
+	counts := map[int32]int{}
+	for _, sh := range c.shards {
+		if n, ok := sh.maxNames(0); ok && sh.rounds[0].read && sh.rounds[0].end.offset > sh.part.Start {
+			counts[sh.part.Leader] += int(n)
+		}
+	}
+	if len(counts) == 0 {
+		return nil, errors.New("no record of " + c.topic + " was read")
+	}
+	return counts, nil
 }
 
 // withoutLog returns the count for a cluster that lacks __transaction_state or __consumer_offsets. Kafka creates these

@@ -1,8 +1,7 @@
 package collect
 
-// A list is a response that grows with a leak: that of DescribeProducers, ListTransactions or ListGroups. It has no
-// pages, so the broker builds all of it on its heap. This file decides how long a list may be, and stops requesting
-// lists from a broker that has failed to send one.
+// This file decides how long a list may be, and stops requesting lists from a broker that has failed to send one.
+// Package lists defines a list.
 
 import (
 	"context"
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/client/lists"
 	"ottla/internal/investigate/clientlog"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
@@ -65,6 +65,10 @@ func (l *listLimits) obstacle(ctx context.Context, broker int32, items int64) st
 	if items <= shortList || !diagnose.LikeKafka(l.s.scan.Cluster.Vendor) {
 		return ""
 	}
+	// The brokers are alike and hold the same replicas, so the estimate that was wrong for one is unsafe for all.
+	if l.s.anyListsStopped() {
+		return "a broker has failed to send a list, and the others may be as short of memory"
+	}
 	if l.free == nil {
 		l.free = l.s.freeHeaps(ctx)
 	}
@@ -75,6 +79,8 @@ func (l *listLimits) obstacle(ctx context.Context, broker int32, items int64) st
 		return "the heap size is unknown (pass --heap)"
 	case known && needed > freeHeapShare*free:
 		return "the list could take more than half of the broker's free heap"
+	case l.s.o.Given.SomeTopics && needed > unknownHeapBytes:
+		return "the free heap is unknown, since the topics that --topic excludes may fill it"
 	case l.early && needed > unknownHeapBytes:
 		return "the free heap was not yet known"
 	}
@@ -130,38 +136,17 @@ func (s *step) loggerObstacle(ctx context.Context, broker int32) string {
 	return unreadable
 }
 
-// isList reports whether the response to a request can grow with a leak.
+// isList reports whether the response to a request can grow with a leak. That of a check for permission cannot: it
+// describes one name, which does not exist.
 func isList(req kmsg.Request) bool {
-	key := kmsg.Key(req.Key())
-	return key == kmsg.DescribeProducers || key == kmsg.ListTransactions || key == kmsg.ListGroups
-}
-
-// listFailure returns the error of a request for a list if a lack of memory may have caused it, and otherwise nil.
-// Kafka responds to an OutOfMemoryError with UNKNOWN_SERVER_ERROR, closes the connection, or exits.
-func listFailure(resp kmsg.Response, err error) error {
-	if err != nil {
-		if isDial(err) || classify(err) != evidence.Failed { // the broker has not worked on the request
-			return nil
-		}
-		return err
+	probe := []string{ClientID}
+	switch r := req.(type) {
+	case *kmsg.DescribeGroupsRequest:
+		return !slices.Equal(r.Groups, probe)
+	case *kmsg.DescribeTransactionsRequest:
+		return !slices.Equal(r.TransactionalIDs, probe)
 	}
-	var codes []int16
-	switch r := resp.(type) {
-	case *kmsg.ListTransactionsResponse:
-		codes = append(codes, r.ErrorCode)
-	case *kmsg.ListGroupsResponse:
-		codes = append(codes, r.ErrorCode)
-	case *kmsg.DescribeProducersResponse:
-		for _, t := range r.Topics {
-			for i := range t.Partitions {
-				codes = append(codes, t.Partitions[i].ErrorCode)
-			}
-		}
-	}
-	if slices.Contains(codes, kerr.UnknownServerError.Code) {
-		return errors.New(kerr.UnknownServerError.Message)
-	}
-	return nil
+	return lists.Is(req)
 }
 
 // requestList sends a request for a list, and never repeats it.
@@ -200,6 +185,18 @@ func (s *session) listsStopped(broker int32) bool {
 	defer s.mu.Unlock()
 	m := s.brokers[broker]
 	return m != nil && m.noLists
+}
+
+// anyListsStopped reports whether any broker has failed to send a list.
+func (s *session) anyListsStopped() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range s.brokers {
+		if m.noLists {
+			return true
+		}
+	}
+	return false
 }
 
 // reportListFailures adds the failures since the last call to this source's line in the ledger.

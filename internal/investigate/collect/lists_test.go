@@ -169,3 +169,110 @@ func TestBrokersThatFailedEarlierGetNoList(t *testing.T) {
 		t.Errorf("requested %v; %+v", asked(), line)
 	}
 }
+
+func TestExcludedTopicsMayFillTheHeap(t *testing.T) {
+	c := fake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "leak"))
+	loggerAt(c, "WARN")
+	o := quick(c)
+	o.Given.HeapBytes, o.Topics = 2<<30, []string{"leak"}
+	s := firstSources(t, o)
+	s.scan.Cluster.Vendor = evidence.VendorKafka
+	l := s.step(&sourceSets).listLimits(producerHeapBytes)
+	at, above := l.obstacle(t.Context(), 0, 20_000), l.obstacle(t.Context(), 0, 20_001)
+	if at != "" || !strings.Contains(above, "--topic") {
+		t.Errorf("at the limit %q, above it %q", at, above)
+	}
+}
+
+func TestOneBrokerDiffers(t *testing.T) {
+	for _, differs := range []string{"full", "logger"} {
+		c := fake(t, kfake.NumBrokers(3))
+		loggerAt(c, "WARN")
+		s := firstSources(t, quick(c))
+		s.scan.Cluster.Vendor = evidence.VendorKafka
+		sets := s.step(&sourceSets)
+		l := sets.listLimits(producerHeapBytes)
+		l.free = map[int32]float64{0: 1 << 30, 1: 1 << 30, 2: 1 << 30}
+		if differs == "full" {
+			l.free[1] = 1 << 20
+		} else {
+			l.loggers[1] = "at DEBUG"
+		}
+		p := &evidence.Partition{Topic: "leak", End: 100_000, Replicas: []int32{0, 1, 2}}
+		if broker, why := sets.replicaToAsk(t.Context(), p, l); broker != 2 || why != "" {
+			t.Errorf("%s: broker %d, %q", differs, broker, why)
+		}
+		p.Leader, p.Replicas = 1, []int32{1}
+		if _, why := sets.replicaToAsk(t.Context(), p, l); why == "" {
+			t.Errorf("%s: the only replica is asked", differs)
+		}
+	}
+}
+
+// A list that has ended one broker must not end the others too, in this scan or in the next one of `watch`.
+func TestFailedListSparesTheOtherBrokers(t *testing.T) {
+	for want, earlier := range [][]int32{{1}, nil} {
+		c := fake(t, kfake.NumBrokers(3), kfake.SeedTopics(6, "leak"))
+		loggerAt(c, "WARN")
+		var lists atomic.Int32
+		c.ControlKey(int16(kmsg.DescribeProducers), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			c.KeepControl()
+			if len(req.(*kmsg.DescribeProducersRequest).Topics) == 0 {
+				return nil, nil, false
+			}
+			lists.Add(1)
+			return nil, errors.New("out of memory"), true
+		})
+		o := quick(c)
+		o.Given.HeapBytes, o.NoLists = 8<<30, earlier
+		s := firstSources(t, o)
+		s.scan.Cluster.Vendor = evidence.VendorKafka
+		for i := range s.scan.Partitions {
+			p := &s.scan.Partitions[i]
+			p.Since, p.End, p.Leader = 0, 100_000, p.Index%3
+			p.Replicas = []int32{p.Leader}
+		}
+		sets := s.step(&sourceSets)
+		sets.runRound(t.Context(), 0)
+		why := strings.Join(sets.mu.cut, "; ")
+		if int(lists.Load()) != want || !strings.Contains(why, "the others may be as short of memory") {
+			t.Errorf("after %v: %d lists, want %d; %s", earlier, lists.Load(), want, why)
+		}
+	}
+}
+
+func TestFailedDescriptionEndsAllLists(t *testing.T) {
+	for req, ends := range map[kmsg.Request]bool{
+		&kmsg.DescribeGroupsRequest{Groups: []string{"a"}}:                      true,
+		&kmsg.ConsumerGroupDescribeRequest{Groups: []string{"a"}}:               true,
+		&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"a"}}:      true,
+		&kmsg.DescribeGroupsRequest{Groups: []string{ClientID}}:                 false,
+		&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{ClientID}}: false,
+	} {
+		c := fake(t, kfake.NumBrokers(1))
+		s := firstSources(t, quick(c))
+		var requests atomic.Int32
+		c.ControlKey(req.Key(), func(kmsg.Request) (kmsg.Response, error, bool) {
+			c.KeepControl()
+			requests.Add(1)
+			return nil, errors.New("out of memory"), true
+		})
+		_, err := s.ask(t.Context(), 0, req, 0)
+		if err == nil || s.listsStopped(0) != ends || requests.Load() != 1 {
+			t.Errorf("%+v: %d requests, stopped %t, error %v", req, requests.Load(), s.listsStopped(0), err)
+		}
+	}
+}
+
+func TestGroupsAreCountedWithoutAList(t *testing.T) {
+	c := newCoordinators(t)
+	o := quick(c.Cluster)
+	if counts, err := CountGroups(t.Context(), o); err == nil {
+		t.Errorf("no record was read, but the counts are %v", counts)
+	}
+	c.add(numbered("job-", 0, 600), false)
+	counts, err := CountGroups(t.Context(), o)
+	if err != nil || counts[0] != len(c.names[0]) || counts[1] != len(c.names[1]) || c.lists > 0 {
+		t.Errorf("got %v, %v, after %d lists", counts, err, c.lists)
+	}
+}

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"ottla/internal/client/lists"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -273,7 +274,7 @@ func (s *session) askWithin(ctx context.Context, timeout time.Duration, broker i
 	}
 	s.judge(broker, err)
 	if isList(req) {
-		s.stopLists(broker, req, listFailure(resp, err))
+		s.stopLists(broker, req, lists.Failure(resp, err))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("broker %d, %s: %w", broker, kmsg.NameForKey(req.Key()), err)

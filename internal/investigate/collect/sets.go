@@ -55,9 +55,20 @@ func runSets(ctx context.Context, s *step) error {
 	defer s.addListedHistories(listed, s.now())
 	limits := s.listLimits(producerHeapBytes)
 	parts := s.stillSmall(ctx, s.setsWanted(ctx, limits))
+	unsafe := map[string]int{}
+	defer s.reportUnsafe(unsafe)
 	for _, work := range s.setRequests(ctx, parts, limits) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
+		}
+		var most int64
+		for _, p := range work.parts {
+			most += s.mostProducers(p)
+		}
+		if why := limits.obstacle(ctx, work.broker, most); why != "" { // an earlier list has failed
+			unsafe[why] += len(work.parts)
+			s.progressed(len(work.parts), 0)
+			continue
 		}
 		again := s.describe(ctx, work, listed)
 		s.progressed(len(work.parts)-len(again), 0)
