@@ -23,3 +23,20 @@ func TestFreeHeapsFromMetrics(t *testing.T) {
 		t.Errorf("got %v, want 500 MiB on broker 1, nothing on broker 2, and no figure for broker 3", free)
 	}
 }
+
+func TestFreeHeapsAllowForHiddenTopics(t *testing.T) {
+	s := calm(0)
+	s.Given.HeapBytes = 256 << 20
+	visible := FreeHeaps(s)
+	s.Histories = []evidence.History{nightly(evidence.ProducerIDs, 5)}
+	hidden := FreeHeaps(s)
+	if len(visible) == 0 {
+		t.Fatal("no broker has a figure")
+	}
+	// The 500,000 ids take about 130 MB if each has one entry.
+	for broker, free := range visible {
+		if free-hidden[broker] < 90<<20 {
+			t.Errorf("broker %d has %.0f bytes free with the hidden leak, and %.0f without", broker, hidden[broker], free)
+		}
+	}
+}
