@@ -16,6 +16,7 @@ import (
 
 	"ottla/internal/cli/connect"
 	"ottla/internal/cli/exit"
+	"ottla/internal/cli/leakcmd"
 	"ottla/internal/cli/output"
 	"ottla/internal/cli/usage"
 	"ottla/internal/client/connection"
@@ -60,6 +61,7 @@ itself, at http://127.0.0.1:9464/.`,
 	f.Flags.Add(p)
 	p.BoolVar(&o.Writable, "allow-changes", false,
 		"allow producing records, and changing topics, groups, users, ACLs and quotas")
+	leakcmd.AddBrokerConfig(p, &o.BrokerConfigs)
 	schemas.add(p)
 	h.add(p)
 	p.DurationVar(&f.Timeout, "timeout", 15*time.Second, "how long to wait for the cluster at startup")

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/internal/client/query"
+	"ottla/internal/investigate/evidence"
 	"ottla/internal/schema"
 	"ottla/internal/security/audit"
 	"ottla/internal/security/origin"
@@ -60,6 +61,8 @@ type Options struct {
 	Bootstrap []string // the broker addresses shown in pages and suggested commands
 	// ClientConfig is the file that suggested commands pass to --config. It may be empty.
 	ClientConfig string
+	// BrokerConfigs stand in for the settings that an investigation cannot read.
+	BrokerConfigs evidence.BrokerConfigs
 	// Hosts lists the accepted host names of the console. localhost and IP addresses are always accepted.
 	Hosts []string
 	// Writable allows changes to the cluster. For a read-only console, the field Otherwise holds the text that explains

@@ -87,7 +87,7 @@ func (r *request) investigate() error {
 		Client:    r.user.Connect,
 		Tool:      r.c.o.Tool,
 		Interval:  r.c.o.interval,
-		Given:     evidence.Given{ClientConfig: r.c.o.ClientConfig},
+		Given:     evidence.Given{ClientConfig: r.c.o.ClientConfig, BrokerConfigs: r.c.o.BrokerConfigs},
 	}
 	if !r.c.investigations.start(r.user.Name, o, &r.c.lists) {
 		return &problem{

@@ -118,6 +118,7 @@ func TestProducers(t *testing.T) {
 		push(i) // keep leaking during the investigation
 	}
 	other.get("/", "HEALTHY", "client id mailer-*: ", "Have the owner repair the application.")
+	other.get("/", "--broker-config segment.ms=3600000")
 }
 
 // TestOtherKafka runs the console against a cluster other than Ottla. It checks that sensitive values remain hidden,

@@ -77,6 +77,7 @@ func newSite(t testing.TB, set ...string) *site {
 func siteFor(t *testing.T, address string) *site {
 	c := console.New(console.WithInterval(console.Options{
 		Bootstrap: []string{address}, Writable: true,
+		BrokerConfigs: map[string]string{"segment.ms": "3600000"},
 		User: func(*http.Request, console.Credentials) (console.User, error) {
 			return console.User{Connect: []kgo.Opt{kgo.SeedBrokers(address)}}, nil
 		},

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/cli/cmdenv"
@@ -26,7 +27,7 @@ func (f *investigateFlags) addLimits(cmd *cobra.Command, env *cmdenv.Env) {
 	p.StringVar(&f.heap, "heap", "", "the brokers' -Xmx, such as 6g; needed to estimate when the heap will be full")
 	p.Var((*versionValue)(&o.Given.Version), "kafka-version", "the brokers' version, such as 3.6.2; overrides the detected one")
 	p.BoolVar(&o.Given.CompactHeaders, "compact-headers", false, "brokers run with -XX:+UseCompactObjectHeaders")
-	p.Var((*brokerConfigValue)(&o.Given.BrokerConfigs), "broker-config", brokerConfigHelp)
+	AddBrokerConfig(p, &o.Given.BrokerConfigs)
 	o.BytesMax = collect.DefaultBytesMax
 	p.Var((*sizeValue)(&o.BytesMax), "max-bytes", "maximum bytes to read in one scan, such as 64m")
 	p.Int64Var(&o.RequestsMax, "max-requests", collect.DefaultRequestsMax, "maximum number of requests in one scan")
@@ -107,6 +108,11 @@ func (v *versionValue) String() string { return string(*v) }
 
 // Type implements pflag.Value.
 func (v *versionValue) Type() string { return "string" }
+
+// AddBrokerConfig adds the flag --broker-config, which adds its settings to configs.
+func AddBrokerConfig(flags *pflag.FlagSet, configs *evidence.BrokerConfigs) {
+	flags.Var((*brokerConfigValue)(configs), "broker-config", brokerConfigHelp)
+}
 
 // brokerConfigValue is a repeatable flag that takes a broker setting.
 type brokerConfigValue evidence.BrokerConfigs

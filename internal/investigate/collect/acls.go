@@ -25,14 +25,17 @@ const permissionACLs = "DESCRIBE on Cluster"
 
 var sourceACLs = source{
 	name:        evidence.SourceACLs,
-	what:        "the principals that may write to the suspect topics",
+	what:        "the principals that may write to the suspect topics, and this account's permissions for the remedies",
 	permissions: permissionACLs,
 	run:         runACLs,
-	most:        func(*step) (int64, int64) { return aclTopicsMax, aclTopicsMax * aclAnswerBytes / 16 },
+	most: func(*step) (int64, int64) {
+		return aclTopicsMax + permissionRequestsMax, aclTopicsMax * aclAnswerBytes / 16
+	},
 }
 
 func runACLs(ctx context.Context, s *step) error {
 	topics := diagnose.SuspectTopics(s.scan, aclTopicsMax)
+	s.findDenials(ctx, topics)
 	brokers := s.answering()
 	out := &evidence.ACLsSeen{}
 	for _, topic := range topics {

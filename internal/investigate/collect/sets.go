@@ -6,9 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,9 +25,6 @@ const (
 	setsPartitions = 200
 	setsMax        = 2_000 // partitions in all
 )
-
-// defaultExpiration is the default of producer.id.expiration.ms.
-const defaultExpiration = 24 * time.Hour
 
 var sourceSets = source{
 	name:        evidence.SourceSets,
@@ -92,7 +86,8 @@ func (s *step) findOldestEntries(ctx context.Context) {
 	if life.TrimmingHelps || life.Bounded != "" {
 		return
 	}
-	former := diagnose.StateLife{Seconds: formerExpiration(s.scan.Brokers).Seconds()}
+	former := life
+	former.Seconds = diagnose.ReplacedExpirations(s.scan.Brokers, life).Longest.Seconds()
 	shortened := former.Expiration() > life.Expiration()
 	s.oldestEntry = map[*evidence.Partition]int64{}
 	var lookUp []*evidence.Partition
@@ -112,20 +107,6 @@ func (s *step) findOldestEntries(ctx context.Context) {
 			}
 		})
 	})
-}
-
-// formerExpiration returns the longest producer expiration that a dynamic value may have replaced, or 0 if no broker
-// has a dynamic value.
-func formerExpiration(brokers []evidence.Broker) (longest time.Duration) {
-	for i := range brokers {
-		if v := brokers[i].Configs[keyExpiration]; strings.HasPrefix(v.Source, "dynamic") {
-			for _, text := range []string{v.Cluster, v.File} {
-				ms, _ := strconv.ParseInt(text, 10, 32) // 0 if it is not set
-				longest = max(longest, defaultExpiration, time.Duration(ms)*time.Millisecond)
-			}
-		}
-	}
-	return longest
 }
 
 // mostProducers returns the most producers that a response for the partition can have, or -1 if that is unknown.

@@ -2,17 +2,19 @@ package diagnose
 
 import (
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
+	"strconv"
+	"time"
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
 )
 
-// This file reports what follows from an account with few permissions: the defaults that stand in for unread settings,
-// and the steps that the account may not run.
+// This file handles the settings that were not read: the values that the administrator gave, and the defaults that
+// stand in for the others.
 
-// An Assumption is a broker setting on which the forecast depends, and that was neither read, given nor measured.
+// An Assumption is a setting on which the report depends, and that was neither read, given nor measured.
 type Assumption struct {
 	Key   string `json:"key"`
 	Value string `json:"value"` // in words, such as "1 day"
@@ -28,18 +30,104 @@ func settingOf(brokers []evidence.Broker, given evidence.Given, key string) conf
 	return v
 }
 
+// sourceGiven is the source of a topic's setting that the administrator gave.
+const sourceGiven = "given"
+
+// withGivenTopics returns s with the given topic settings in each topic whose own were not read. It does not change s.
+func withGivenTopics(s *evidence.Scan) *evidence.Scan {
+	given := map[string]evidence.Value{}
+	for _, key := range evidence.TopicConfigKeys {
+		if value := s.Given.BrokerConfigs[key]; value != "" {
+			given[key] = evidence.Value{Value: value, Source: sourceGiven}
+		}
+	}
+	if len(given) == 0 {
+		return s
+	}
+	filled := *s
+	filled.Topics = slices.Clone(s.Topics)
+	for i := range filled.Topics {
+		if t := &filled.Topics[i]; len(t.Configs) == 0 && !t.Internal {
+			t.Configs = given
+		}
+	}
+	return &filled
+}
+
+// hasReadConfigs reports whether the settings of t, which may be nil, were read.
+func hasReadConfigs(t *evidence.Topic) bool {
+	if t == nil {
+		return false
+	}
+	for _, v := range t.Configs {
+		if v.Source != sourceGiven {
+			return true
+		}
+	}
+	return false
+}
+
+// assumesSetting reports whether a setting of t, which may be nil, was neither read nor given.
+func assumesSetting(t *evidence.Topic, key string) bool {
+	return t == nil || (!hasReadConfigs(t) && t.Configs[key].Value == "")
+}
+
+// A nameCheck is the setting for the interval at which coordinators remove expired transactional ids or groups.
+type nameCheck struct {
+	key       string
+	byDefault time.Duration
+	life      string // the key of the expiration
+}
+
+var nameChecks = map[evidence.Kind]nameCheck{
+	evidence.TransactionalIDs: {
+		"transaction.remove.expired.transaction.cleanup.interval.ms", time.Hour, keyTransactionalExpiration,
+	},
+	evidence.ConsumerGroups: {"offsets.retention.check.interval.ms", 10 * time.Minute, keyOffsetsRetention},
+}
+
+// checkOfNames returns the interval of a nameCheck, and whether it is an assumed default.
+func checkOfNames(s *evidence.Scan, kind evidence.Kind) (interval time.Duration, assumed bool) {
+	c := nameChecks[kind]
+	if v := settingOf(s.Brokers, s.Given, c.key); v.found {
+		return evidence.Duration(v.number / 1000), false
+	}
+	return c.byDefault, !valueOf(s.Brokers, c.life).found
+}
+
+// recoverySettings returns the settings that decide how many partitions a broker loads at once, and the assumption in
+// them, if any.
+func (f *findings) recoverySettings(broker int32) (configs map[string]evidence.Value, assumed *Assumption) {
+	if i := slices.IndexFunc(f.scan.Brokers, func(b evidence.Broker) bool { return b.ID == broker }); i >= 0 {
+		configs = f.scan.Brokers[i].Configs
+	}
+	// A managed service may report a few settings, and hide the others.
+	if configs[keyRecoveryThreads].Value != "" || (len(configs) > 0 && f.life.read) {
+		return configs, nil
+	}
+	given := f.scan.Given.BrokerConfigs
+	threads := given[keyRecoveryThreads]
+	switch {
+	case threads == "":
+		threads = strconv.Itoa(recoveryThreadsAssumed)
+		assumed = &Assumption{keyRecoveryThreads, threads}
+	case given[keyLogDirs] == "":
+		assumed = &Assumption{keyLogDirs, "1 directory"}
+	}
+	return map[string]evidence.Value{
+		keyRecoveryThreads: {Value: threads},
+		keyLogDirs:         {Value: given[keyLogDirs]},
+	}, assumed
+}
+
 // assumptions returns Verdict.Assumed. Without a sign of a leak, no default matters.
 func (f *findings) assumptions(v *Verdict) (out []Assumption) {
 	if !v.onHeap() {
 		return nil
 	}
-	if f.life.Assumed && (len(f.ranked) > 0 || v.Level == Armed || v.Level == Storm) {
-		out = append(out, Assumption{f.life.Key, f.life.words()})
-	}
-	for _, l := range f.leftovers {
-		listed := slices.ContainsFunc(out, func(a Assumption) bool { return a.Key == l.Key })
-		if l.LifeAssumed && (l.Leaks || l.suspect) && !listed {
-			out = append(out, Assumption{l.Key, inWords(LifeOfNames(f.scan, l.Kind))})
+	for _, a := range slices.Concat(f.assumedForEntries(v), f.assumedForNames(), f.assumedForStart(v)) {
+		if !slices.ContainsFunc(out, func(listed Assumption) bool { return listed.Key == a.Key }) {
+			out = append(out, a)
 		}
 	}
 	estimatesRest := v.Worst != nil && v.Worst.RestLeast < v.Worst.RestMost
@@ -47,6 +135,136 @@ func (f *findings) assumptions(v *Verdict) (out []Assumption) {
 		out = append(out, Assumption{keyCleanerBuffer, phrase.Bytes(f.cleaner)})
 	}
 	return out
+}
+
+// assumedForEntries returns the assumptions on how long producer entries stay.
+func (f *findings) assumedForEntries(v *Verdict) (out []Assumption) {
+	if len(f.ranked) == 0 && v.Level != Armed && v.Level != Storm {
+		return nil
+	}
+	if f.life.Assumed {
+		out = append(out, Assumption{f.life.Key, f.life.words()})
+	}
+	if id, found := f.brokerWithoutSettings(); found && len(f.ranked) > 0 {
+		out = append(out, Assumption{f.life.Key, f.life.words() + " on " + brokerName(id)})
+	}
+	if f.life.assumesCheck() && len(f.ranked) > 0 {
+		out = append(out, Assumption{keyProducerCheck, inWords(f.life.check())})
+	}
+	if v.Cluster.Vendor == evidence.VendorRedpanda && !f.knowsRedpandaLimit() {
+		out = append(out, Assumption{keyRedpandaProducers, "no limit"})
+	}
+	for _, t := range f.ranked {
+		if f.life.TrimmingHelps {
+			out = append(out, assumedRetention(t.topic, "no limit")...)
+		}
+	}
+	return out
+}
+
+// brokerWithoutSettings returns a running broker for which the forecast takes the expiration of the others. A given
+// value that is no longer than theirs confirms that.
+func (f *findings) brokerWithoutSettings() (id int32, found bool) {
+	given := settingOf(nil, f.scan.Given, f.life.Key)
+	if !f.life.read || (given.found && given.number/1000 <= f.life.Seconds) {
+		return 0, false
+	}
+	for i := range f.scan.Brokers {
+		if b := &f.scan.Brokers[i]; b.Answered && len(b.Configs) == 0 {
+			return b.ID, true
+		}
+	}
+	return 0, false
+}
+
+func (f *findings) knowsRedpandaLimit() bool {
+	return settingOf(f.scan.Brokers, f.scan.Given, keyRedpandaProducers).found
+}
+
+// assumedRetention returns the assumption on how long a topic keeps its records, if there is one.
+func assumedRetention(t *evidence.Topic, period string) []Assumption {
+	switch {
+	case t != nil && t.Configs[keyCleanupPolicy].Value == "compact":
+		return nil
+	case assumesSetting(t, keyRetention):
+		return []Assumption{{keyRetention, period}}
+	case assumesSetting(t, keyCleanupPolicy):
+		return []Assumption{{keyCleanupPolicy, "delete"}}
+	}
+	return nil
+}
+
+// assumedForNames returns the assumptions on how long transactional ids and groups stay.
+func (f *findings) assumedForNames() (out []Assumption) {
+	for _, l := range f.leftovers {
+		if l.LifeAssumed && (l.Leaks || l.suspect) {
+			out = append(out, Assumption{l.Key, inWords(LifeOfNames(f.scan, l.Kind))})
+		}
+		check, assumed := checkOfNames(f.scan, l.Kind)
+		if assumed && l.Leaks && LikeKafka(f.scan.Cluster.Vendor) {
+			out = append(out, Assumption{nameChecks[l.Kind].key, inWords(check)})
+		}
+	}
+	return out
+}
+
+// assumedForStart returns the assumptions in the heap that a start needs. One that is the worst case matters only if
+// the verdict warns of a start.
+func (f *findings) assumedForStart(v *Verdict) (out []Assumption) {
+	if !f.loadsProducers() {
+		return nil
+	}
+	if f.scan.Remains {
+		return f.assumedForRecovery()
+	}
+	warns, replicas := v.Restart != nil, map[int32]int{}
+	for _, t := range f.topics {
+		if !t.leavesProducers() || (!warns && t.leak != realLeak) {
+			continue
+		}
+		for _, p := range f.partitions[t.name] {
+			for _, id := range p.Replicas {
+				replicas[id]++
+			}
+		}
+		if assumesSetting(t.topic, keySegmentAge) {
+			out = append(out, Assumption{keySegmentAge, inWords(segmentAgeDefault)})
+		}
+		if warns && assumesSetting(t.topic, keySegmentBytes) {
+			out = append(out, Assumption{keySegmentBytes, "no limit"})
+		}
+	}
+	if warns && v.Restart.segments != nil {
+		for _, t := range v.Restart.segments.topics {
+			out = append(out, assumedRetention(t.topic, inWords(retentionAssumed))...)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(replicas)) {
+		_, assumed := f.recoverySettings(id)
+		matters := replicas[id] > f.recoveryThreads(id) || (warns && replicas[id] > 1)
+		if assumed != nil && matters {
+			out = append(out, *assumed)
+		}
+	}
+	return out
+}
+
+// assumedForRecovery is like assumedForStart, for the files of a broker. They show the segments, but not how many
+// partitions it loads at once.
+func (f *findings) assumedForRecovery() []Assumption {
+	large := 0
+	for _, r := range f.scan.Recoveries {
+		if max(r.Saved, r.Producers) >= startEntriesMin {
+			large++
+		}
+	}
+	if large < 2 || len(f.heap) == 0 {
+		return nil
+	}
+	if _, assumed := f.recoverySettings(f.heap[0].Broker); assumed != nil {
+		return []Assumption{*assumed}
+	}
+	return nil
 }
 
 // assumesCleaner reports whether the size of the log cleaner's buffer is a default that stands in for an unread value.
@@ -87,50 +305,10 @@ func unlessShorter(key, number string) string {
 	return fmt.Sprintf("First look up %s, which was not read. Skip this step if it is %s or less.", key, number)
 }
 
-// stepPermissions has the permissions that the commands of remedies need. Kafka grants the permission in implied along
-// with each, so an account that was denied the implied one has neither.
-var stepPermissions = []struct{ command, needs, source, implied string }{
-	{"--alter --entity-type brokers", alterCluster, evidence.SourceConfigs, describeCluster},
-	{"--alter --entity-type broker-loggers", alterCluster, evidence.SourceConfigs, describeCluster},
-	{"--alter --entity-type users", alterCluster, evidence.SourceConfigs, describeCluster},
-	{"--alter --entity-type clients", alterCluster, evidence.SourceConfigs, describeCluster},
-	{"--alter --entity-type ips", alterCluster, evidence.SourceConfigs, describeCluster},
-	{"ottla quota set", alterCluster, evidence.SourceConfigs, describeCluster},
-	{"--alter --entity-type topics", alterTopic, evidence.SourceConfigs, describeTopic},
-	{"ottla topic roll", alterTopic, evidence.SourceConfigs, describeTopic},
-	{"ottla topic roll", "ALTER on Cluster", evidence.SourceACLs, "DESCRIBE on Cluster"},
-	{"kafka-acls.sh", "ALTER on Cluster", evidence.SourceACLs, "DESCRIBE on Cluster"},
+// keepIfShorter is like unlessShorter, for a step that has other parts.
+func keepIfShorter(key, number string) string {
+	return fmt.Sprintf("%s was not read. If it is %s or less, omit the commands that set it.", key, number)
 }
 
-const (
-	alterCluster    = "ALTER_CONFIGS on Cluster"
-	describeCluster = "DESCRIBE_CONFIGS on Cluster"
-	alterTopic      = "ALTER_CONFIGS on Topic"
-	describeTopic   = "DESCRIBE_CONFIGS on Topic"
-)
-
-// namesUnreadTopic reports whether a command has a topic as an argument whose settings were not read.
-func namesUnreadTopic(s *evidence.Scan, command string) bool {
-	words := strings.Fields(command)
-	return slices.ContainsFunc(s.Topics, func(t evidence.Topic) bool {
-		return t.Configs == nil && slices.Contains(words, t.Name)
-	})
-}
-
-// markDenied sets Remedy.Needs in the remedies that the scanning account may not run.
-func markDenied(s *evidence.Scan, remedies []Remedy) {
-	for i := range remedies {
-		var needs []string
-		for _, p := range stepPermissions {
-			source := s.Source(p.source)
-			denied := source != nil && strings.Contains(source.Permission, p.implied)
-			if !denied || !strings.Contains(remedies[i].Command, p.command) {
-				continue
-			}
-			if p.needs != alterTopic || namesUnreadTopic(s, remedies[i].Command) {
-				needs = appendUnique(needs, p.needs)
-			}
-		}
-		remedies[i].Needs = strings.Join(needs, ", ")
-	}
-}
+// unreadUndo is the comment in front of a command that removes a setting whose earlier value is unknown.
+const unreadUndo = "The configuration was not read. If the key had a value, set that again instead."

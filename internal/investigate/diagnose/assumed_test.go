@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -25,18 +26,25 @@ func TestAssumedSettingsCannotWait(t *testing.T) {
 	}
 	s := slowLeak(false)
 	v := Diagnose(s)
-	const caveat = "Unread settings are assumed: 1 day for producer.id.expiration.ms and 128 MiB for " +
-		"log.cleaner.dedupe.buffer.size. Specify them with --broker-config KEY=VALUE."
+	const caveat = "Unread settings are assumed: 1 day for producer.id.expiration.ms, 10 minutes for " +
+		"producer.id.expiration.check.interval.ms, 7 days for segment.ms, no limit for segment.bytes, 1 year for " +
+		"retention.ms, 8 for num.recovery.threads.per.data.dir and 128 MiB for log.cleaner.dedupe.buffer.size. " +
+		"Specify them with --broker-config KEY=VALUE."
 	if v.Urgency() != "Whether this can wait is unknown." || !slices.Contains(v.Details, caveat) ||
 		!strings.HasSuffix(v.Holding, "Brokers are assumed to keep each producer for 1 day.") {
 		t.Errorf("without them: %s\n%q\n%s", v.Sentence, v.Details, v.Holding)
 	}
-	s.Given.BrokerConfigs = evidence.BrokerConfigs{keyProducerExpiration: "43200000", keyCleanerBuffer: "16777216"}
+	s.Given.BrokerConfigs = evidence.BrokerConfigs{
+		keyProducerExpiration: "43200000",
+		keyProducerCheck:      "600000",
+		keyCleanerBuffer:      "16777216",
+		keySegmentAge:         "3600000",
+	}
 	v = Diagnose(s)
 	if v.Life.Expiration() != 12*time.Hour || v.Assumed != nil || !strings.HasSuffix(v.Sentence, "working hours.") {
 		t.Errorf("with given ones: %s %v %v", v.Sentence, v.Life, v.Assumed)
 	}
-	wantRemedy(t, v.Remedies, "R4-alerts", " --broker-config producer.id.expiration.ms=43200000 --broker-config log.cleaner")
+	wantRemedy(t, v.Remedies, "R4-alerts", " --broker-config producer.id.expiration.ms=43200000 --broker-config producer.id")
 	if got := find(v.Remedies, "R5-verify").Check; !strings.Contains(got, "--broker-config producer.id.expiration.ms=43200000") {
 		t.Errorf("the next scan lacks the setting: %s", got)
 	}
@@ -67,6 +75,134 @@ func TestUnreadExpirationIsNotLengthened(t *testing.T) {
 	if !strings.HasSuffix(unread.Command, "ms=600000") || !strings.Contains(unread.Effect, "Skip this step if it is 600000 or less.") ||
 		unread.Needs != "ALTER_CONFIGS on Cluster" {
 		t.Errorf("without them: %+v", unread)
+	}
+}
+
+func assumedKeys(v *Verdict) (keys []string) {
+	for _, a := range v.Assumed {
+		keys = append(keys, a.Key)
+	}
+	return keys
+}
+
+func setOnBrokers(s *evidence.Scan, key, value string) *evidence.Scan {
+	for i := range s.Brokers {
+		s.Brokers[i].Configs = maps.Clone(s.Brokers[i].Configs)
+		s.Brokers[i].Configs[key] = evidence.Value{Value: value, Source: "static"}
+	}
+	return s
+}
+
+func TestGivenValuesEndEachAssumption(t *testing.T) {
+	values := map[string]string{
+		keyProducerExpiration: "86400000",
+		keyProducerCheck:      "600000",
+		keyCleanerBuffer:      "134217728",
+		keyRecoveryThreads:    "8",
+		keyLogDirs:            "/data",
+		keySegmentAge:         "604800000",
+		keySegmentBytes:       "1073741824",
+		keyRetention:          "-1",
+		keyCleanupPolicy:      "delete",
+	}
+	s := slowLeak(false)
+	for range 2 { // A value can reveal that another one matters.
+		for _, key := range assumedKeys(Diagnose(s)) {
+			if !slices.Contains(evidence.BrokerConfigKeys, key) {
+				t.Errorf("%s cannot be given", key)
+			}
+			s.Given.BrokerConfigs = s.Given.BrokerConfigs.With(evidence.BrokerConfigs{key: values[key]})
+		}
+	}
+	if v := Diagnose(s); v.Assumed != nil || len(s.Given.BrokerConfigs) != len(values) {
+		t.Errorf("with %v, it still assumes %v", s.Given.BrokerConfigs, v.Assumed)
+	}
+	if s.Topics[0].Configs != nil {
+		t.Error("the diagnosis changed the scan")
+	}
+}
+
+func TestPartlyUnreadSettingsCannotWait(t *testing.T) {
+	topics, broker := slowLeak(true), slowLeak(true)
+	for i := range topics.Topics {
+		topics.Topics[i].Configs = nil
+	}
+	broker.Brokers[1].Configs = nil
+	for key, s := range map[string]*evidence.Scan{keySegmentAge: topics, keyProducerExpiration: broker} {
+		if v := Diagnose(s); !slices.Contains(assumedKeys(v), key) || strings.Contains(v.Sentence, "working hours") {
+			t.Errorf("without %s: %s %v", key, v.Sentence, v.Assumed)
+		}
+	}
+}
+
+func TestAutopsyNamesAssumedThreads(t *testing.T) {
+	s := slowLeak(false)
+	s.Remains = true
+	s.Recoveries = []evidence.Recovery{{Topic: "t", Producers: 700_000}, {Topic: "t", Partition: 1, Producers: 700_000}}
+	assumed := Diagnose(s)
+	if !strings.Contains(strings.Join(assumed.Details, " "), "assumed: 8 for "+keyRecoveryThreads) {
+		t.Errorf("the assumption is missing: %q", assumed.Details)
+	}
+	s.Given.BrokerConfigs = evidence.BrokerConfigs{keyRecoveryThreads: "1", keyLogDirs: "/data"}
+	given := Diagnose(s)
+	if strings.Contains(strings.Join(given.Details, " "), keyRecoveryThreads) ||
+		given.Worst.Start.CrashBytes >= assumed.Worst.Start.CrashBytes {
+		t.Errorf("with one thread: %+v instead of %+v, %q", given.Worst.Start, assumed.Worst.Start, given.Details)
+	}
+}
+
+func TestCheckIntervalLengthensTheStay(t *testing.T) {
+	usual, rare := Diagnose(slowLeak(true)), Diagnose(setOnBrokers(slowLeak(true), keyProducerCheck, "86400000"))
+	if rare.Worst.Peak() < 1.9*usual.Worst.Peak() || !strings.Contains(rare.Life.Rule, "checked every 1 day;") {
+		t.Errorf("the peak is %.0f instead of %.0f: %s", rare.Worst.Peak(), usual.Worst.Peak(), rare.Life.Rule)
+	}
+	s := slowLeak(false)
+	if check, assumed := checkOfNames(s, evidence.TransactionalIDs); check != time.Hour || !assumed {
+		t.Errorf("ids are checked every %s, assumed: %t", check, assumed)
+	}
+	s.Given.BrokerConfigs = evidence.BrokerConfigs{nameChecks[evidence.TransactionalIDs].key: "60000"}
+	if check, assumed := checkOfNames(s, evidence.TransactionalIDs); check != time.Minute || assumed {
+		t.Errorf("with a given value, ids are checked every %s, assumed: %t", check, assumed)
+	}
+}
+
+func TestNoStepLengthensAValue(t *testing.T) {
+	s := setOnBrokers(slowLeak(true), keyProducerExpiration, "86400000")
+	s.Brokers[1].Configs[keyProducerExpiration] = evidence.Value{Value: "60000", Source: sourceOwn}
+	r := find(Diagnose(s).Remedies, idExpiration)
+	if !strings.HasSuffix(r.Command, "ms=600000") || !strings.Contains(r.Effect, "use 60000 instead of 600000") {
+		t.Errorf("with a broker that has 1 minute: %+v", r)
+	}
+	r = find(Diagnose(slowLeak(false)).Remedies, IDCrashLoop)
+	if !strings.Contains(r.Risk, keyProducerExpiration+" was not read. If it is 600000 or less") {
+		t.Errorf("a start with an unread expiration: %+v", r)
+	}
+	s = slowLeak(false)
+	s.Cluster.Vendor = evidence.VendorRedpanda
+	if r = find(Diagnose(s).Remedies, "R1-redpanda"); !strings.Contains(r.Effect, "Skip this step if it is 10000 or less") {
+		t.Errorf("with an unread limit: %+v", r)
+	}
+	s.Given.BrokerConfigs = evidence.BrokerConfigs{keyRedpandaProducers: "1000"}
+	if slices.ContainsFunc(Diagnose(s).Remedies, func(r Remedy) bool { return r.ID == "R1-redpanda" }) {
+		t.Error("a limit of 1000 producers is raised")
+	}
+}
+
+func TestReplacedExpirations(t *testing.T) {
+	for name, c := range map[string]struct {
+		value evidence.Value
+		want  Replaced
+	}{
+		"static":             {evidence.Value{Value: "600000", Source: "static"}, Replaced{}},
+		"dynamic":            {evidence.Value{Value: "600000", Source: sourceCluster}, Replaced{day, day}},
+		"also in the file":   {evidence.Value{Value: "600000", Source: sourceOwn, File: "3600000"}, Replaced{time.Hour, day}},
+		"over the cluster's": {evidence.Value{Value: "600000", Source: sourceOwn, Cluster: "604800000"}, Replaced{day, week}},
+		"given":              {evidence.Value{}, Replaced{day, day}},
+	} {
+		brokers := []evidence.Broker{{Configs: map[string]evidence.Value{keyProducerExpiration: c.value}}}
+		if got := ReplacedExpirations(brokers, StateLife{Key: keyProducerExpiration, Seconds: 600}); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
 	}
 }
 

@@ -193,6 +193,8 @@ type StateLife struct {
 	Measured bool `json:"measured,omitempty"`
 	// Least is the expiration that the listed entries prove at least. It is set only with Assumed or Measured.
 	Least float64 `json:"least_seconds,omitempty"`
+	// CheckSeconds is the interval at which brokers remove expired entries. It is 0 if that was neither read nor given.
+	CheckSeconds float64 `json:"check_seconds,omitempty"`
 	// TrimmingHelps: below 2.4, deleting records frees their producers.
 	TrimmingHelps bool `json:"trimming_helps"`
 	// Bounded is set where the broker's memory does not grow with entries (Ottla), or it bounds by forgetting (Redpanda).

@@ -63,6 +63,7 @@ func (s share) of() float64 {
 
 // examine applies the rules in their order.
 func examine(s *evidence.Scan) *findings {
+	s = withGivenTopics(s)
 	f := &findings{
 		scan: s, version: releasesOf(&s.Cluster, s.Given), life: lifeOfScan(s),
 		partitions: partitionsByTopic(s), byName: map[string]*topicFacts{}, sets: exactSets(s), heapMax: s.Given.HeapBytes, remembered: entryTotalsOf(s),
@@ -210,6 +211,7 @@ func (f *findings) verdict() *Verdict {
 	v.Assumed = f.assumptions(v)
 	if s.Remains {
 		f.describeRemains(v)
+		v.Details = appendUnique(v.Details, assumedWords(f.assumedForStart(v)))
 		if v.Restart != nil {
 			v.Details = slices.Insert(v.Details, 0, v.Restart.Warning)
 		}

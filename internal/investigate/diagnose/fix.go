@@ -174,10 +174,10 @@ func (r *reading) read(first, prev *reading) {
 	// The time of a change is unknown. Between scans that are hours apart, it was hardly in the last minutes.
 	if r.expiration != prev.expiration {
 		if r.changed = r.scan.Ended; r.since(prev) > longQuiet {
-			r.changed = r.scan.Ended.Add(-checkInterval)
+			r.changed = r.scan.Ended.Add(-r.life.check())
 		}
 	}
-	if r.stay = r.expiration + checkInterval; r.scan.Ended.Before(r.changed.Add(checkInterval)) {
+	if r.stay = r.expiration + r.life.check(); r.scan.Ended.Before(r.changed.Add(r.life.check())) {
 		r.stay = max(r.stay, prev.stay)
 	}
 	r.silent, r.basis, r.source = map[string]time.Time{}, evidence.Counted, evidence.SourceSets
@@ -359,7 +359,7 @@ func (f *findings) factsFor(topic string) *topicFacts {
 // addEntries adds the entries of a topic of the first scan. The forecast of that scan stands in if this one has no
 // curve of the topic, or if the brokers may not have applied a shorter expiration yet.
 func (r *reading) addEntries(was *topicFacts, first *reading, activity Activity) {
-	t, pending := *r.factsFor(was.name), r.stay > r.expiration+checkInterval
+	t, pending := *r.factsFor(was.name), r.stay > r.expiration+r.life.check()
 	live := r.live(&t)
 	if t.trend == nil || pending {
 		t.trend, t.shares = was.trend, was.shares
@@ -409,7 +409,7 @@ func (r *reading) predicted(first *reading, stopped time.Time) (entries float64)
 
 // gone returns when the last entry is removed at the latest.
 func (r *reading) gone(stopped time.Time) time.Time {
-	due := later(stopped.Add(r.expiration), r.changed).Add(checkInterval)
+	due := later(stopped.Add(r.expiration), r.changed).Add(r.life.check())
 	if r.basis == evidence.Counted && r.entries < 1 {
 		due = earlier(due, r.scan.Ended)
 	}

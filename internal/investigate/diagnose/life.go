@@ -1,7 +1,9 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"ottla/internal/investigate/evidence"
@@ -11,6 +13,7 @@ import (
 const (
 	keyProducerExpiration      = "producer.id.expiration.ms"
 	keyTransactionalExpiration = "transactional.id.expiration.ms"
+	keyProducerCheck           = "producer.id.expiration.check.interval.ms"
 	keyRedpandaProducers       = "max_concurrent_producer_ids"
 	keyRedpandaExpiration      = "transactional_id_expiration_ms"
 )
@@ -18,8 +21,8 @@ const (
 const (
 	day  = 24 * time.Hour
 	week = 7 * day
-	// checkInterval is how often brokers look for idle producers: LogManager.ProducerIdExpirationCheckInterval, which later
-	// became producer.id.expiration.check.interval.ms. An entry outlives its time by at most this.
+	// checkInterval is how often brokers look for idle producers by default. Before 3.4, it is a constant. An entry
+	// outlives its time by at most this.
 	checkInterval = 10 * time.Minute
 	// lifeMax keeps nonsense in configurations from overflowing times.
 	lifeMax = evidence.DurationMax
@@ -87,7 +90,16 @@ func kafkaLife(v releases, brokers []evidence.Broker, given evidence.Given, key 
 	}
 	switch {
 	case l.Dynamic:
-		l.Rule = "Kafka 3.4 and later: removed when idle for " + key + ", checked every 10 minutes; deleting records frees nothing"
+		// The key is internal, so a broker reports it only if it is set.
+		if check := settingOf(brokers, given, keyProducerCheck); check.found && !(check.given && l.read) {
+			l.CheckSeconds = check.number / 1000
+		}
+		every := inWords(l.check())
+		if l.assumesCheck() {
+			every += " by default"
+		}
+		l.Rule = "Kafka 3.4 and later: removed when idle for " + key + ", checked every " + every +
+			"; deleting records frees nothing"
 		if l.Assumed && (v.someBelow(3, 4) || !v.least.known()) {
 			older := week
 			if value := settingOf(brokers, given, keyTransactionalExpiration); value.found {
@@ -190,7 +202,43 @@ func (l StateLife) LongestExpiration() time.Duration {
 }
 
 // Stay is the longest that an entry stays on the heap: its life and the wait for the next check.
-func (l StateLife) Stay() time.Duration { return l.Expiration() + checkInterval }
+func (l StateLife) Stay() time.Duration { return l.Expiration() + l.check() }
 
 // stay is how long an entry stays on the heap: its life and the wait for the next check.
-func (l *life) stay(t *evidence.Topic) time.Duration { return l.of(t) + checkInterval }
+func (l *life) stay(t *evidence.Topic) time.Duration { return l.of(t) + l.check() }
+
+// check returns the interval at which brokers remove expired entries.
+func (l StateLife) check() time.Duration {
+	return cmp.Or(evidence.Duration(l.CheckSeconds), checkInterval)
+}
+
+// assumesCheck reports whether check returns a default that stands in for an unread setting.
+func (l *life) assumesCheck() bool {
+	return l.Key == keyProducerExpiration && !l.read && l.CheckSeconds == 0
+}
+
+// Replaced has the producer expirations that a dynamic value may have replaced. Both are 0 if no broker can have one.
+type Replaced struct {
+	// AtStart is the longest with which a broker may load its partitions, before it applies the dynamic value.
+	AtStart time.Duration
+	// Longest is the longest that may have applied before the change.
+	Longest time.Duration
+}
+
+// ReplacedExpirations returns the expirations that the one in l may have replaced. A value that was given or measured
+// may be a dynamic one that has replaced the default.
+func ReplacedExpirations(brokers []evidence.Broker, l StateLife) (r Replaced) {
+	if l.Key == keyProducerExpiration && !valueOf(brokers, l.Key).found {
+		return Replaced{AtStart: day, Longest: day}
+	}
+	orDefault := func(ms string) time.Duration {
+		return cmp.Or(min(evidence.Duration(max(numberOf(ms), 0)/1000), lifeMax), day)
+	}
+	for i := range brokers {
+		if v := brokers[i].Configs[keyProducerExpiration]; strings.HasPrefix(v.Source, "dynamic") {
+			r.AtStart = max(r.AtStart, orDefault(v.File))
+			r.Longest = max(r.Longest, r.AtStart, orDefault(v.Cluster), day)
+		}
+	}
+	return r
+}

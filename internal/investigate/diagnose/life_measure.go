@@ -26,8 +26,8 @@ func lifeOfScan(s *evidence.Scan) life {
 	if !l.Assumed || s.Remains || !LikeKafka(s.Cluster.Vendor) {
 		return l
 	}
-	b := boundsOfLife(s)
-	narrow := b.most <= scaled(b.least+checkInterval, measuredSpread)+checkInterval
+	b := boundsOfLife(s, l.check())
+	narrow := b.most <= scaled(b.least+l.check(), measuredSpread)+l.check()
 	l.Least = b.least.Seconds()
 	switch {
 	case b.most > 0 && (narrow || b.most < l.Expiration()):
@@ -61,7 +61,7 @@ func (l StateLife) words() string {
 
 // boundsOfLife returns the bounds that the topics with listed entries prove. If they contradict each other, the brokers
 // have different expirations, and there is no bound that holds for all.
-func boundsOfLife(s *evidence.Scan) (all lifeBounds) {
+func boundsOfLife(s *evidence.Scan, check time.Duration) (all lifeBounds) {
 	byTopic := map[string][]*evidence.ProducerSet{}
 	for _, set := range exactSets(s) {
 		if set.OldestTime > 0 {
@@ -80,7 +80,7 @@ func boundsOfLife(s *evidence.Scan) (all lifeBounds) {
 		if !agesSteadily(oldest, age) {
 			continue
 		}
-		all.least = max(all.least, age-checkInterval)
+		all.least = max(all.least, age-check)
 		for _, h := range histories[historyKey{evidence.ProducerEntries, topic}] {
 			most := youngestExpired(h, sets, oldest.OldestTime, len(sets) == len(partitions[topic]))
 			if most > 0 && (all.most == 0 || most < all.most) {

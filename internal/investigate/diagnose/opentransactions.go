@@ -87,7 +87,8 @@ func endTransactions(s *evidence.Scan) []Remedy {
 		Command: lines(list, "ottla txn hanging"+sh.connection()), Check: list,
 		Why: blocksConsumers + " With a shorter transaction.timeout.ms, the coordinator aborts it sooner.",
 		Risk: prose(hangingRisk(s),
-			"`ottla txn abort ID --execute` aborts one immediately. Its application must then create a new producer."),
+			"`ottla txn abort ID --execute` aborts one immediately, and needs WRITE on its transactional id.",
+			"Its application must then create a new producer."),
 	}}
 }
 

@@ -93,6 +93,7 @@ type treatment struct {
 }
 
 func newTreatment(s *evidence.Scan, v *Verdict) *treatment {
+	s = withGivenTopics(s)
 	t := &treatment{
 		shell: newShell(s), s: s, v: v, life: lifeOfScan(s),
 		versions: releasesOf(&s.Cluster, s.Given), place: placeOf(s.Brokers),

@@ -59,7 +59,7 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker, replay star
 	}
 	var file []string // assignments for server.properties
 	var later, laterUndo, kept, notYet string
-	wait := checkInterval
+	wait := t.life.check()
 	r.Title = "Start a broker that keeps dying with " + larger + "."
 	expiries := t.expiries()
 	// Producer entries that the files do not count may take far more heap than the leak that they show.
@@ -85,6 +85,12 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker, replay star
 		}
 		r.Title = "Start a broker that keeps dying with " + larger + " and a short expiration."
 		r.Risk = prose(r.Risk, strings.Replace(x.risk, "%s", inWords(x.least), 1))
+		switch {
+		case x.unread:
+			r.Risk = prose(r.Risk, keepIfShorter(x.key, x.number(x.least)))
+		case t.shortest(&x) < x.least:
+			r.Risk = prose(r.Risk, t.unlessLengthened(&x, x.least))
+		}
 		wait = max(wait, x.least+x.check)
 		// A broker may load its partitions before it applies dynamic configs, so the file always needs the value too.
 		file = append(file, x.key+"="+x.number(x.least))

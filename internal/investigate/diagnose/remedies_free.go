@@ -16,8 +16,6 @@ const (
 	deliveryTimeout = 2 * time.Minute
 	// expirationLeast leaves room for producers with a longer timeout. Less gains little: see checkInterval.
 	expirationLeast = 5 * deliveryTimeout
-	// idCleanupInterval is the default of transaction.remove.expired.transaction.cleanup.interval.ms.
-	idCleanupInterval = time.Hour
 	// heapWanted is the share of the heap that one kind of leaked state may take after a remedy.
 	heapWanted = 0.10
 )
@@ -39,19 +37,38 @@ type expiry struct {
 	unit       time.Duration // of the key's value
 	now, least time.Duration // least is the shortest time that is safe
 	check      time.Duration // how often brokers look for expired state
-	// unread is set if now is assumed or measured. The true value is then known only to be at least proven.
+	// unread is set if now is assumed or measured. The true value is then probably at least proven.
 	unread bool
 	proven time.Duration
 	part   HeapPart
 	pile   pile // the forecast of part
 }
 
-// surely returns the time that the current setting has at least.
-func (x *expiry) surely() time.Duration {
+// shortest returns the time that the current setting has at least, on every broker that reported it.
+func (t *treatment) shortest(x *expiry) time.Duration {
 	if x.unread {
 		return x.proven
 	}
-	return x.now
+	shortest := x.now
+	for i := range t.s.Brokers {
+		if n := numberOf(t.s.Brokers[i].Configs[x.key].Value); n > 0 {
+			shortest = min(shortest, evidence.Duration(n*x.unit.Seconds()))
+		}
+	}
+	return shortest
+}
+
+// unlessLengthened returns the caveat of a step that sets x to target, or "" if that lengthens it on no broker. The age
+// of the listed entries is no proof of that, because the setting may have been shortened since the brokers' last check.
+func (t *treatment) unlessLengthened(x *expiry, target time.Duration) string {
+	switch shortest := t.shortest(x); {
+	case x.unread:
+		return unlessShorter(x.key, x.number(target))
+	case shortest < target:
+		return fmt.Sprintf("A broker already has %s for %s. To keep that, use %s instead of %s.",
+			inWords(shortest), x.key, x.number(shortest), x.number(target))
+	}
+	return ""
 }
 
 func (x *expiry) number(d time.Duration) string { return strconv.FormatInt(int64(d/x.unit), 10) }
@@ -71,8 +88,9 @@ func (t *treatment) expiries() (out []expiry) {
 		x := expiry{
 			id: "R1-transactional", key: keyTransactionalExpiration, kind: evidence.TransactionalIDs, what: "idle transactional ids",
 			risk: "A transactional producer that pauses for more than %s fails, and must be recreated.",
-			unit: time.Millisecond, least: time.Hour, check: idCleanupInterval,
+			unit: time.Millisecond, least: time.Hour,
 		}
+		x.check, _ = checkOfNames(t.s, x.kind)
 		x.now, x.unread = lifeOfNames(t.s, x.kind)
 		x.part, x.pile = t.onHeap(x.kind), t.pileOn(x.kind)
 		if n := len(out) - 1; n >= 0 && out[n].key == x.key { // before 3.4, one key covers both kinds
@@ -85,10 +103,11 @@ func (t *treatment) expiries() (out []expiry) {
 	}
 	if t.leaking(evidence.ConsumerGroups) != nil {
 		now, assumed := lifeOfNames(t.s, evidence.ConsumerGroups)
+		check, _ := checkOfNames(t.s, evidence.ConsumerGroups)
 		out = append(out, expiry{
 			id: "R1-offsets-retention", key: keyOffsetsRetention, kind: evidence.ConsumerGroups, what: "empty consumer groups",
 			risk: "Any group that is empty for more than %s loses its offsets. Its consumers then skip or repeat records.",
-			unit: time.Minute, now: now, least: day, check: checkInterval,
+			unit: time.Minute, now: now, least: day, check: check,
 			unread: assumed,
 			part:   t.onHeap(evidence.ConsumerGroups), pile: t.pileOn(evidence.ConsumerGroups),
 		})
@@ -105,7 +124,7 @@ func (t *treatment) entryExpiry(rule *life) expiry {
 	x := expiry{
 		id: idExpiration, key: rule.Key, kind: evidence.ProducerEntries, what: "idle producers", dynamic: rule.Dynamic,
 		risk: "A write that is retried after more than %s may be stored twice.",
-		unit: time.Millisecond, now: rule.Expiration(), least: expirationLeast, check: checkInterval,
+		unit: time.Millisecond, now: rule.Expiration(), least: expirationLeast, check: rule.check(),
 		part: t.onHeap(evidence.ProducerEntries), pile: t.pileOn(evidence.ProducerEntries),
 		unread: rule.Assumed || rule.Measured,
 		proven: evidence.Duration(rule.Least),
@@ -139,7 +158,7 @@ func (t *treatment) target(x *expiry) time.Duration {
 	if len(t.running()) == 0 || (x.part.BytesPerSecond <= 0 && !slices.ContainsFunc(t.heaps(), grows)) {
 		return x.least
 	}
-	return t.longestStep(t.kindsOf(x), x.least, x.surely(), x.check)
+	return t.longestStep(t.kindsOf(x), x.least, t.shortest(x), x.check)
 }
 
 // free returns the remedies that give memory back, those that need a restart last. The short report has those of
@@ -202,10 +221,7 @@ func (t *treatment) shorten(x *expiry, target time.Duration, planned plan) Remed
 		// The figures assume that entries expire. How many of them do is unknown, so promise nothing.
 		r.Frees, r.Effect = nil, "This does not free the entries of "+phrase.List(dated)+" that are dated in the future."
 	}
-	r.Effect = prose(r.Effect, t.notRemoved(x, planned))
-	if target > x.surely() {
-		r.Effect = prose(unlessShorter(x.key, x.number(target)), r.Effect)
-	}
+	r.Effect = prose(t.unlessLengthened(x, target), r.Effect, t.notRemoved(x, planned))
 	t.setBrokers(&r, x, x.number(target))
 	if r.Restarts && r.Command != "" {
 		r.Command, r.Undo = lines(t.beforeRestart(), r.Command), lines(t.beforeRestart(), r.Undo)
@@ -339,6 +355,12 @@ func (t *treatment) freeRedpanda() []Remedy {
 		Risk:   "A forgotten producer's retry may be stored twice. Keep the limit well above the number of healthy producers.",
 		Why:    "There is no limit by default before 26.1.3. Before 23.3, the limit applies to each partition.",
 	})}
+	switch limit := settingOf(t.s.Brokers, t.s.Given, keyRedpandaProducers); {
+	case !limit.found:
+		out[0].Effect = prose(unlessShorter(keyRedpandaProducers, strconv.Itoa(most)), out[0].Effect)
+	case limit.number <= most:
+		out = nil
+	}
 	if t.life.Expiration() > target {
 		condition := ""
 		if t.life.Assumed {

@@ -12,6 +12,7 @@ import (
 )
 
 const (
+	idDeleteTopic = "R1-delete-topic"
 	// remedyPartitionsMax is the maximum number of partitions listed in a suggested kafka-delete-records.sh command.
 	remedyPartitionsMax = 200
 	// trimKeeps determines how much of a partition is left by the remedy that deletes old records. It is a fraction of
@@ -159,7 +160,7 @@ func (t *treatment) deleteTopic(l *leaker) []Remedy {
 		}
 	}
 	r := Remedy{
-		ID:      "R1-delete-topic",
+		ID:      idDeleteTopic,
 		Kind:    kindFree,
 		Title:   "Delete the topic " + l.name + ", as a last resort. LOSES RECORDS, all of them.",
 		Frees:   t.relief(sumParts(l.parts, evidence.ProducerEntries).Bytes, time.Minute),
@@ -183,6 +184,9 @@ func (t *treatment) deleteTopic(l *leaker) []Remedy {
 	}
 	r.Effect = r.Frees.words()
 	r.Undo = comments("The records cannot be restored. This creates the topic again, empty:") + create
+	if !hasReadConfigs(new(t.topicNamed(l.name))) {
+		r.Risk += " The topic's settings were not read, so note them first."
+	}
 	r.Check = comments("The topic is no longer in this list:") + r.Check
 	return []Remedy{r}
 }

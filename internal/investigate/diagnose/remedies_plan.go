@@ -137,12 +137,13 @@ func (t *treatment) mustThrottle() bool {
 	if !t.isKafka() || t.s.Remains || t.died() {
 		return false
 	}
-	if t.v.RestartUnsafe() && !t.v.Restart.fitsSnapshots(expirationLeast+checkInterval) {
+	if t.v.RestartUnsafe() && !t.v.Restart.fitsSnapshots(expirationLeast+t.life.check()) {
 		return true
 	}
 	p := t.planFor(t.expiries())
 	overflows := func(after time.Duration) bool { return t.overflowing(p, after) != nil }
-	return t.pressing() && (overflows(checkInterval) || overflows(idCleanupInterval) || overflows(curve.Forever))
+	idCheck, _ := checkOfNames(t.s, evidence.TransactionalIDs)
+	return t.pressing() && (overflows(t.life.check()) || overflows(idCheck) || overflows(curve.Forever))
 }
 
 // deletionInterval returns how often the leaked consumer groups must be deleted to take at most heapWanted.

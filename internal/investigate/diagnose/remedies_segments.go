@@ -7,12 +7,15 @@ import (
 	"time"
 
 	"ottla/internal/base/phrase"
+	"ottla/internal/investigate/evidence"
 )
 
 // This file has the remedy for a running leak whose last segments a broker could not replay: smaller segments.
 
 const (
-	idSegments = "R1-segments"
+	idSegments       = "R1-segments"
+	keyRetention     = "retention.ms"
+	keyCleanupPolicy = "cleanup.policy"
 	// replayWanted is the share of the heap that a replay of the last segments may add after the remedy.
 	replayWanted = 0.25
 	// A segment has a log, two indexes and a snapshot, and Kafka maps both indexes into memory.
@@ -119,10 +122,10 @@ func (f *findings) segmentCost(logs []partitionLog, age time.Duration) *segmentP
 
 // retentionOf returns the time for which a topic keeps its records, or retentionAssumed if there is no known limit.
 func retentionOf(t *topicFacts) time.Duration {
-	if t.topic == nil || t.topic.Configs["cleanup.policy"].Value == "compact" {
+	if t.topic == nil || t.topic.Configs[keyCleanupPolicy].Value == "compact" {
 		return retentionAssumed
 	}
-	ms := numberOf(t.topic.Configs["retention.ms"].Value)
+	ms := numberOf(t.topic.Configs[keyRetention].Value)
 	if ms <= 0 {
 		return retentionAssumed
 	}
@@ -135,6 +138,9 @@ func (t *treatment) shortenSegments(risk *RestartRisk) Remedy {
 	plan := risk.segments
 	cost := fmt.Sprintf("Within %s, it adds %s files and %s of snapshots to %s.", inWords(plan.period),
 		phrase.Count(plan.segments*segmentFiles), phrase.Bytes(plan.snapshotBytes), brokerName(risk.Broker))
+	if slices.ContainsFunc(plan.topics, func(x *topicFacts) bool { return assumedRetention(x.topic, "") != nil }) {
+		cost += " That retention is assumed."
+	}
 	if plan.tooCostly() || !plan.fits {
 		heap := phrase.Bytes(t.replayHeap(risk.latestReplay))
 		why := "A segment.ms of " + inWords(plan.age) + " would be the greater danger. " + cost
@@ -169,7 +175,7 @@ func (t *treatment) shortenSegments(risk *RestartRisk) Remedy {
 		alter := "--alter --entity-type topics --entity-name" + value(topic.name)
 		set := alter + " --add-config " + keySegmentAge + "="
 		setting := topic.segmentAgeSetting()
-		unread = unread || setting.Value == ""
+		unread = unread || setting.Value == "" || setting.Source == sourceGiven
 		r.Command = lines(r.Command, t.configs(set+millis))
 		undo := alter + " --delete-config " + keySegmentAge
 		if setting.Source == "dynamic-topic" {
@@ -178,8 +184,14 @@ func (t *treatment) shortenSegments(risk *RestartRisk) Remedy {
 		r.Undo = lines(r.Undo, t.configs(undo))
 	}
 	if unread {
-		r.Effect = prose(unlessShorter(keySegmentAge, millis), r.Effect, "That retention is assumed.")
+		r.Effect = prose(unlessShorter(keySegmentAge, millis), r.Effect)
 		r.Undo = comments("If the topic had its own "+keySegmentAge+", set that again instead.") + r.Undo
+	}
+	if t.given.BrokerConfigs[keySegmentAge] != "" && unread {
+		r.Effect = prose(r.Effect, "After this step, pass --broker-config "+keySegmentAge+"="+millis+" to each scan.")
+		after := t.shell
+		after.given.BrokerConfigs = after.given.BrokerConfigs.With(evidence.BrokerConfigs{keySegmentAge: millis})
+		r.Check = after.follow()
 	}
 	r.Title = fmt.Sprintf("Make Kafka close the segments of %s after %s. This needs no restart.",
 		namesWords(names), inWords(plan.age))

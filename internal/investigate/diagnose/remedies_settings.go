@@ -59,6 +59,9 @@ func (t *treatment) setBrokers(r *Remedy, x *expiry, number string) {
 	case t.place.name == placeStrimzi:
 		r.Command = t.place.patchKafka("config", x.key, number)
 		r.Undo = t.place.patchKafka("config", x.key, t.wasSet(x.key))
+		if !t.life.read {
+			r.Undo = lines(r.Undo, comments(unreadUndo))
+		}
 		r.Why += " Strimzi's operator may revert a value that is set elsewhere."
 	case x.dynamic:
 		where := t.effectiveScopes(x.key)
@@ -67,7 +70,7 @@ func (t *treatment) setBrokers(r *Remedy, x *expiry, number string) {
 			r.Why += " A broker's own dynamic value overrides that of the cluster."
 		}
 		if !t.life.read {
-			r.Undo = lines(r.Undo, comments("The configuration was not read. If the key had a value, set that again instead."))
+			r.Undo = lines(r.Undo, comments(unreadUndo))
 		}
 	case t.place.name == placeMSK:
 		r.Command, r.Undo = updateMSK("the revision with "+assignment), updateMSK("the previous revision")
@@ -143,6 +146,9 @@ func (t *treatment) setTopic(topic, key, number string, r Remedy) Remedy {
 		was = v.Value
 	}
 	r.Command, r.Undo = t.alter(entity, key, number, was)
+	if !hasReadConfigs(new(t.topicNamed(topic))) {
+		r.Undo = lines(r.Undo, comments(unreadUndo))
+	}
 	r.Check = t.configs("--describe "+entity) + " | grep '" + key + "=" + number + " '"
 	return r
 }

@@ -367,11 +367,11 @@ func (r *reading) restartRiskSince(first *reading, done time.Time) *RestartRisk 
 		}
 	}
 	written := r.lastWrites()
-	expired := r.scan.Ended.Add(-checkInterval)
+	expired := r.scan.Ended.Add(-r.life.check())
 	if !done.IsZero() {
 		expired = earlier(expired, done)
 	}
-	pending := r.stay > r.expiration+checkInterval
+	pending := r.stay > r.expiration+r.life.check()
 	logs := slices.Clone(r.logs)
 	for i := range r.scan.Partitions {
 		p := &r.scan.Partitions[i]

@@ -181,11 +181,7 @@ func (f *findings) startOf(broker int32, partitions []*storedPartition, kind sta
 
 // recoveryThreads returns the number of partitions that a broker loads at once.
 func (f *findings) recoveryThreads(broker int32) int {
-	i := slices.IndexFunc(f.scan.Brokers, func(b evidence.Broker) bool { return b.ID == broker })
-	if i < 0 || len(f.scan.Brokers[i].Configs) == 0 {
-		return recoveryThreadsAssumed
-	}
-	configs := f.scan.Brokers[i].Configs
+	configs, _ := f.recoverySettings(broker)
 	threads := numberOf(configs[keyRecoveryThreads].Value)
 	if threads < 1 {
 		threads = 2 // The default has been 2 since 4.0.

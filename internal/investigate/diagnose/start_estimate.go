@@ -74,7 +74,8 @@ func (logs partitionLogs) withSnapshot(p storedPartition) partitionLogs {
 
 // estimateLogs returns the partitions of a running cluster.
 func (f *findings) estimateLogs() (out partitionLogs) {
-	written, sizes, startStay := f.lastWrites(), f.bytesPerProducer(), f.expirationAtStart()
+	written, sizes := f.lastWrites(), f.bytesPerProducer()
+	startStay := ReplacedExpirations(f.scan.Brokers, f.life.StateLife).AtStart
 	estimated := map[partitionKey]bool{}
 	for _, t := range f.topics {
 		if t.trend == nil || t.forecast == nil {
@@ -171,14 +172,14 @@ func (f *findings) lastWrites() map[partitionKey]time.Time {
 func (f *findings) savedEntries(
 	t *topicFacts, p *evidence.Partition, entries float64, written time.Time,
 ) (saved float64, stale bool) {
-	if entries >= nearLimit || f.scan.Ended.Sub(written) < checkInterval {
+	if entries >= nearLimit || f.scan.Ended.Sub(written) < f.life.check() {
 		return entries, false
 	}
 	// Kafka writes no new snapshot of a partition that has not grown, so the last one can be as old as its newest
 	// record. The expiration may have been shortened since a leak stopped.
 	stay := t.stay
 	mayHaveStopped := t.pace.Activity != Running && !t.pace.Paused
-	if mayHaveStopped && written.Sub(t.trend.End) < checkInterval {
+	if mayHaveStopped && written.Sub(t.trend.End) < f.life.check() {
 		stay = max(stay, day)
 	}
 	then := min(t.shares[p.Index]*t.forecast.Created(written.Add(-stay), written), t.loggedEntries(p))
@@ -263,7 +264,7 @@ func segmentAgesOf(t *topicFacts) (configured, last time.Duration) {
 	age := min(evidence.Duration(ms/1000), lifeMax)
 	// Kafka closes a segment only before an append. A value that was shortened after the leak had stopped may therefore
 	// never have applied.
-	if t.pace.Activity != Running && strings.HasPrefix(setting.Source, "dynamic") {
+	if t.pace.Activity != Running && (strings.HasPrefix(setting.Source, "dynamic") || setting.Source == sourceGiven) {
 		return age, max(age, segmentAgeDefault)
 	}
 	return age, age
@@ -300,21 +301,4 @@ func (f *findings) bytesPerProducer() map[string]float64 {
 		bytes[topic] /= births[topic]
 	}
 	return bytes
-}
-
-// expirationAtStart returns the longest expiration with which a broker may load its partitions before it applies a
-// dynamic one. It is 0 if no broker has a dynamic one.
-func (f *findings) expirationAtStart() (longest time.Duration) {
-	for i := range f.scan.Brokers {
-		setting := f.scan.Brokers[i].Configs[keyProducerExpiration]
-		if !strings.HasPrefix(setting.Source, "dynamic") {
-			continue
-		}
-		inFile := day
-		if ms := numberOf(setting.File); ms > 0 {
-			inFile = min(evidence.Duration(ms/1000), lifeMax)
-		}
-		longest = max(longest, inFile)
-	}
-	return longest
 }

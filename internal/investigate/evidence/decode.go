@@ -92,6 +92,7 @@ func (d *decoder) fields(s *Scan) map[string]func() error {
 		"metrics":      list(d, &s.Metrics, MetricSeriesMax, func(m *BrokerMetrics) int { return len(m.Values) }),
 		"heap_objects": list(d, &s.HeapObjects, HeapObjectsMax, func(*HeapObjects) int { return 0 }),
 		"tallies":      list(d, &s.Tallies, TalliesMax, func(*Tally) int { return 0 }),
+		"denials":      list(d, &s.Denials, DenialsMax, func(*Denial) int { return 0 }),
 		"sources":      list(d, &s.Sources, SourcesMax, func(s *Source) int { return len(s.Errors) }),
 	}
 }

@@ -72,6 +72,7 @@ type Scan struct {
 	HeapObjects  []HeapObjects     `json:"heap_objects,omitempty"` // of one broker, those that rules know
 	Tallies      []Tally           `json:"tallies,omitempty"`
 	Histories    []History         `json:"histories,omitempty"`
+	Denials      []Denial          `json:"denials,omitempty"`
 	// Bursts are the tails that a scan would have read during the latest activity of a leak that is now silent. They
 	// describe its producers. At is the time of their last batch.
 	Bursts []Tail `json:"bursts,omitempty"`

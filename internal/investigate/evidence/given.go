@@ -1,6 +1,7 @@
 package evidence
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,21 +11,40 @@ import (
 	"ottla/internal/base/phrase"
 )
 
-// BrokerConfigs are broker settings that the administrator specifies, because the scan may not read them. The values
+// BrokerConfigs are settings that the administrator specifies, because the scan may not read them. The values
 // are in the form that DescribeConfigs returns. A value that was read takes precedence.
 type BrokerConfigs map[string]string
 
-const keyCleanerEnabled = "log.cleaner.enable"
+const (
+	keyCleanerEnabled = "log.cleaner.enable"
+	keyLogDirs        = "log.dirs"
+	keyRetention      = "retention.ms"
+	keyCleanupPolicy  = "cleanup.policy"
+)
+
+// TopicConfigKeys are the keys of BrokerConfigs that apply to each topic whose settings were not read.
+var TopicConfigKeys = []string{"segment.ms", "segment.bytes", keyRetention, keyCleanupPolicy}
 
 // BrokerConfigKeys are the settings for which a diagnosis otherwise assumes a default.
-var BrokerConfigKeys = []string{
+var BrokerConfigKeys = slices.Concat([]string{
 	"producer.id.expiration.ms",
+	"producer.id.expiration.check.interval.ms",
 	"transactional.id.expiration.ms",
+	"transaction.remove.expired.transaction.cleanup.interval.ms",
 	"offsets.retention.minutes",
+	"offsets.retention.check.interval.ms",
 	"log.cleaner.dedupe.buffer.size",
 	keyCleanerEnabled,
+	"num.recovery.threads.per.data.dir",
+	keyLogDirs,
 	"transactional_id_expiration_ms",
 	"max_concurrent_producer_ids",
+}, TopicConfigKeys)
+
+// keyChoices has the values of the settings that are not numbers.
+var keyChoices = map[string][]string{
+	keyCleanerEnabled: {"true", "false"},
+	keyCleanupPolicy:  {"delete", "compact", "compact,delete", "delete,compact"},
 }
 
 // ParseBrokerConfig parses KEY=VALUE. A duration or a size may have a unit, as in 4h or 128MiB.
@@ -33,22 +53,39 @@ func ParseBrokerConfig(assignment string) (BrokerConfigs, error) {
 	if !slices.Contains(BrokerConfigKeys, key) {
 		return nil, fmt.Errorf("want KEY=VALUE with one of the keys %s", strings.Join(BrokerConfigKeys, ", "))
 	}
-	if key == keyCleanerEnabled {
-		if text != "true" && text != "false" {
-			return nil, fmt.Errorf("%s: want true or false", key)
+	value, err := parseValue(key, text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", key, err)
+	}
+	return BrokerConfigs{key: value}, nil
+}
+
+func parseValue(key, text string) (string, error) {
+	if choices := keyChoices[key]; choices != nil {
+		if !slices.Contains(choices, text) {
+			return "", errors.New("want " + strings.Join(choices, " or "))
 		}
-		return BrokerConfigs{key: text}, nil
+		return text, nil
+	}
+	if key == keyLogDirs {
+		if slices.Contains(strings.Split(text, ","), "") {
+			return "", errors.New("want directories that are separated by commas")
+		}
+		return text, nil
 	}
 	// Redpanda's keys have underscores where Kafka's have dots.
 	number, err := phrase.ParseSetting(strings.ReplaceAll(key, "_", "."), text)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", key, err)
+		return "", err
+	}
+	if key == keyRetention && number == "-1" {
+		return number, nil
 	}
 	n, err := strconv.ParseUint(strings.TrimSpace(number), 10, 64)
 	if err != nil || n == 0 {
-		return nil, fmt.Errorf("%s: want a positive whole number", key)
+		return "", errors.New("want a positive whole number")
 	}
-	return BrokerConfigs{key: strconv.FormatUint(n, 10)}, nil
+	return strconv.FormatUint(n, 10), nil
 }
 
 // With returns the settings of c and newer together, where those of newer take precedence. It changes neither.
