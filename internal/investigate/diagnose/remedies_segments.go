@@ -163,7 +163,7 @@ func (t *treatment) shortenSegments(risk *RestartRisk) Remedy {
 		ID:       idSegments,
 		Kind:     kindFree,
 		Priority: Next,
-		Effect:   "A start after a crash then replays only that much. " + cost,
+		Effect:   "From a partition's next write on, a start after a crash replays only that much. " + cost,
 		Risk: "Retention and compaction work on closed segments, so they remove records sooner. " +
 			"A consumer that reads later than retention.ms allows may lose records.",
 		Why:   "A shorter expiration does not shorten the replay.",

@@ -20,6 +20,8 @@ const (
 	// mixedSlack is how much more of a segment a leak may take than it does of the newest records, if its topic also
 	// has healthy producers.
 	mixedSlack = 2
+	// idleAfter is the time without a write after which a partition may not have applied a new segment.ms.
+	idleAfter = time.Minute
 )
 
 // A partitionLog is what a scan has seen of one partition's producers.
@@ -76,6 +78,7 @@ func (logs partitionLogs) withSnapshot(p storedPartition) partitionLogs {
 func (f *findings) estimateLogs() (out partitionLogs) {
 	written, sizes := f.lastWrites(), f.bytesPerProducer()
 	startStay := ReplacedExpirations(f.scan.Brokers, f.life.StateLife).AtStart
+	idle := f.idlePartitions()
 	estimated := map[partitionKey]bool{}
 	for _, t := range f.topics {
 		if t.trend == nil || t.forecast == nil {
@@ -89,7 +92,7 @@ func (f *findings) estimateLogs() (out partitionLogs) {
 				l.topic = t
 				l.share = t.shares[p.Index]
 				l.written = later(written[key], t.trend.Last)
-				l.segmentAge, l.lastAge = segmentAgesOf(t)
+				l.segmentAge, l.lastAge = segmentAgesOf(t, t.pace.Activity == Running && !idle[key])
 				l.segmentEntries = segmentEntriesOf(t, sizes[t.name])
 				l.startStay = max(t.stay, startStay)
 				l.unread = !f.hasHistory(t.name)
@@ -165,6 +168,18 @@ func (f *findings) lastWrites() map[partitionKey]time.Time {
 		}
 	}
 	return times
+}
+
+// idlePartitions returns the partitions whose newest record was read, and is older than idleAfter. A leak with keys can
+// leave some partitions of its topic while it runs.
+func (f *findings) idlePartitions() map[partitionKey]bool {
+	idle := map[partitionKey]bool{}
+	written := f.lastWrites()
+	for i := range f.scan.Tails {
+		key := partitionKey{f.scan.Tails[i].Topic, f.scan.Tails[i].Partition}
+		idle[key] = f.scan.Started.Sub(written[key]) > idleAfter
+	}
+	return idle
 }
 
 // savedEntries returns the entries in the newest snapshot that a clean stop would leave of a partition, which has so
@@ -254,17 +269,18 @@ func (t *topicFacts) segmentAgeSetting() evidence.Value {
 	return t.topic.Configs[keySegmentAge]
 }
 
-// segmentAgesOf returns a topic's segment.ms, and the longest time that its present last segments can span.
-func segmentAgesOf(t *topicFacts) (configured, last time.Duration) {
+// segmentAgesOf returns a topic's segment.ms, and the longest time that a partition's last segment can span.
+// written reports whether the partition gets writes now.
+func segmentAgesOf(t *topicFacts, written bool) (configured, last time.Duration) {
 	setting := t.segmentAgeSetting()
 	ms := numberOf(setting.Value)
 	if ms <= 0 {
 		return segmentAgeDefault, segmentAgeDefault
 	}
 	age := min(evidence.Duration(ms/1000), lifeMax)
-	// Kafka closes a segment only before an append. A value that was shortened after the leak had stopped may therefore
-	// never have applied.
-	if t.pace.Activity != Running && (strings.HasPrefix(setting.Source, "dynamic") || setting.Source == sourceGiven) {
+	// Kafka closes a segment only before an append. A value that was shortened after the last write has therefore
+	// never applied.
+	if !written && (strings.HasPrefix(setting.Source, "dynamic") || setting.Source == sourceGiven) {
 		return age, max(age, segmentAgeDefault)
 	}
 	return age, age

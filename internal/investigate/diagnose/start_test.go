@@ -2,8 +2,10 @@ package diagnose_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
@@ -83,6 +85,27 @@ func TestShorterSegmentsEndTheWarning(t *testing.T) {
 	setSegmentAge(s, day, "dynamic-topic")
 	if risk := diagnose.Diagnose(s).Restart; risk != nil {
 		t.Errorf("after the step: %s", risk.Warning)
+	}
+}
+
+func TestShorterSegmentsDoNotHelpAnIdlePartition(t *testing.T) {
+	s := smallLeak().scan(0, loss{})
+	s.Given.Version = "4.4.0"
+	setSegmentAge(s, day, "dynamic-topic")
+	// The leak last wrote to partition 1 before segment.ms was changed.
+	before := s.Started.Add(-8 * time.Minute).UnixMilli()
+	for i := range s.Tails {
+		if tail := &s.Tails[i]; tail.Partition == 1 {
+			tail.LastTime = before
+		}
+	}
+	for i := range s.Histories {
+		h := &s.Histories[i]
+		h.Samples = slices.DeleteFunc(h.Samples, func(x evidence.Sample) bool { return x.Partition == 1 && x.To > before })
+	}
+	v := diagnose.Diagnose(s)
+	if !v.RestartUnsafe() || v.Restart.Partition != "documents-1" || stepOf(v, "R1-snapshots").ID == "" {
+		t.Errorf("want a warning and a roll: %q %+v", v.Details, v.Restart)
 	}
 }
 
