@@ -223,7 +223,13 @@ func (l historyLog) Fetch(ctx context.Context, reads []history.Request, done fun
 // producerBatches is the batchDecoder for the topics of applications.
 func producerBatches(dst []history.Batch, w stretch, records []byte) []history.Batch {
 	walk := walkHeaders(records, func(h batch.Header) {
-		b := history.Batch{Offset: h.BaseOffset, Next: h.LastOffset() + 1, Time: h.MaxTimestamp, PID: h.ProducerID}
+		b := history.Batch{
+			Offset: h.BaseOffset,
+			Next:   h.LastOffset() + 1,
+			Time:   h.MaxTimestamp,
+			Bytes:  h.Size(),
+			PID:    h.ProducerID,
+		}
 		if h.HasProducer() && h.ProducerEpoch == 0 && !h.Control() {
 			b.Sequence = h.BaseSequence
 			b.New, b.Early = h.BaseSequence == 0, int64(h.BaseSequence) < earlyBatches*(b.Next-b.Offset)

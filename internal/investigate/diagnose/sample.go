@@ -42,7 +42,8 @@ type topicSample struct {
 
 	producers []seen // by id
 	// parts has one element for each sampled partition, in the order of their indexes.
-	parts []partitionSample
+	parts    []partitionSample
+	batching batching
 	// watched has the new entries between the scan's two readings. It is empty if there was only one.
 	watched window
 	// common is the time from which on all sampled tails overlap.
@@ -136,6 +137,7 @@ func (t *topicSample) merge(tails []*evidence.Tail, partitions []*evidence.Parti
 	slices.SortStableFunc(tails, func(a, b *evidence.Tail) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), a.At.Compare(b.At))
 	})
+	t.batching = batchingOf(tails)
 	merged := map[int64]*seen{}
 	for len(tails) > 0 {
 		n := 1
@@ -199,7 +201,7 @@ func (t *topicSample) addPart(first, last *evidence.Tail, earlier, later float64
 			t.watched.from, t.watched.to = first.At, last.At
 		}
 		if appended > 0 {
-			n := (later + float64(max(last.NewbornLeftOut, 0))) * appended / read
+			n := (later + float64(max(last.NewbornLeftOut, 0))) * t.batching.scale(last, read, appended)
 			p.offsets, p.entries = p.offsets+appended, p.entries+n
 			// Partitions are read one after the other, so their intervals differ a little.
 			t.watched.seen += n * t.watched.length().Seconds() / last.At.Sub(first.At).Seconds()

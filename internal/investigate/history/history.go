@@ -47,6 +47,7 @@ type Request struct {
 type Batch struct {
 	Offset, Next int64 // its first offset, and the one after its last
 	Time         int64 // in Unix ms
+	Bytes        int64 // its whole size, even if the read has only its start; 0 if unknown
 	PID          int64 // not positive if there is none
 	Sequence     int32 // the number of records that the producer has written before it, or 0 if that is unknown
 	// New is set if the batch creates an item, as the first batch of a producer does. Early is set if it is among the
@@ -160,7 +161,7 @@ func Read(ctx context.Context, log Log, topics []Topic, o Options) []evidence.Hi
 	for _, p := range refinements {
 		r.findHideouts(all)
 		chosen := slices.DeleteFunc(slices.Clone(all), func(s *subject) bool {
-			return s.hits < p.hitsMin && !s.Suspect && s.hidden == 0
+			return !r.needsPass(s, p.hitsMin, p.density)
 		})
 		slices.SortStableFunc(chosen, func(a, b *subject) int { return cmp.Compare(b.priority(), a.priority()) })
 		r.pass(ctx, chosen[:min(len(chosen), p.topicsMax)], fineSpans, p.density, p.budget)
@@ -172,6 +173,17 @@ func Read(ctx context.Context, log Log, topics []Topic, o Options) []evidence.Hi
 		}
 	}
 	return out
+}
+
+// needsPass reports whether a finer pass should read a topic, given the hits that select one and the pass's density.
+func (r *reader) needsPass(s *subject, hitsMin int, density float64) bool {
+	selected := s.hits >= hitsMin || s.Suspect || s.hidden > 0
+	if !s.bulky() {
+		return selected
+	}
+	// Without the counter, nothing else can clear a topic that has had so few reads.
+	uncleared := r.NextID == 0 && r.Matters > 0 && s.history != nil && s.history.Unseen() >= r.Matters
+	return density == 1 && (selected || s.hits > 0 || uncleared)
 }
 
 // A subject is a topic, and what has been read of it.
@@ -187,6 +199,8 @@ type subject struct {
 	items   float64 // the most new items that a pass has estimated
 	hidden  float64 // see findHideouts
 	longer  float64 // the factor by which its reads are longer than usual, or 0
+	sizes   []int64 // of the batches in which its first reads have started, in ascending order
+	crowded bool    // the small batches between two large ones may exceed bulkySlack
 	writers map[writer]*progress
 	beyond  []glimpse
 }
@@ -243,5 +257,8 @@ func (s *subject) trust() float64 {
 }
 
 func (s *subject) readBytes() int64 {
+	if s.bulky() {
+		return s.bulkyReadBytes()
+	}
 	return min(int64(float64(max(batchesPerRead*s.BatchBytes, readBytesMin))*max(s.longer, 1)), readBytesMax)
 }

@@ -116,6 +116,9 @@ func (r *reader) locate(ctx context.Context, subjects []*subject, age time.Durat
 
 // windows divides a topic by the spans.
 func (r *reader) windows(s *subject, spans []span, density float64) (out []*window) {
+	if s.bulky() && !spans[0].coarse {
+		spans = bulkySpans
+	}
 	for i, span := range spans {
 		w := &window{span: span, subject: s, to: r.Now.UnixMilli(), skipped: 1}
 		if span.age > 0 {
@@ -178,10 +181,31 @@ func (r *reader) pass(ctx context.Context, subjects []*subject, spans []span, de
 	for _, span := range slices.Backward(spans) {
 		r.locate(ctx, subjects, span.age)
 	}
+	windows, plan := r.schedule(subjects, spans, density, budget)
+	if spans[0].coarse {
+		var first []read
+		first, plan = pilot(plan)
+		r.fetch(ctx, first)
+		if slices.ContainsFunc(plan, undersized) {
+			r.refund(plan)
+			windows, plan = r.schedule(subjects, spans, density, budget)
+		}
+	}
+	r.fetch(ctx, plan)
+	for i, s := range subjects {
+		r.conclude(s, windows[i])
+	}
+}
+
+// schedule returns the windows of each subject and the reads of a pass. It takes those from the remaining budget.
+func (r *reader) schedule(subjects []*subject, spans []span, density, budget float64) ([][]*window, []read) {
 	windows := make([][]*window, len(subjects))
-	var reads, bytes float64
 	for i, s := range subjects {
 		windows[i] = r.windows(s, spans, density)
+	}
+	fitBulky(slices.Concat(windows...), budget*float64(r.BytesMax))
+	var reads, bytes float64
+	for i, s := range subjects {
 		for _, w := range windows[i] {
 			reads, bytes = reads+math.Ceil(w.wanted), bytes+math.Ceil(w.wanted)*float64(s.readBytes())
 		}
@@ -211,24 +235,42 @@ func (r *reader) pass(ctx context.Context, subjects []*subject, spans []span, de
 	// If time runs out, the reads that were done are still spread over all topics and times.
 	random.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
 	slices.SortStableFunc(plan, func(a, b read) int { return cmp.Compare(a.window.turn(), b.window.turn()) })
+	return windows, plan
+}
+
+// refund returns the budget of reads that will not be done.
+func (r *reader) refund(plan []read) {
+	for _, x := range plan {
+		r.ReadsMax++
+		r.BytesMax += int64(x.Bytes)
+	}
+}
+
+// fetch does the reads of a plan, and adds their results to their windows.
+func (r *reader) fetch(ctx context.Context, plan []read) {
 	requests := make([]Request, len(plan))
 	for i := range plan {
 		requests[i] = plan[i].Request
 	}
 	if len(plan) > 0 && ctx.Err() == nil {
 		r.log.Fetch(ctx, requests, func(i int, batches []Batch) {
+			if len(batches) > 0 && batches[0].Bytes > 0 {
+				plan[i].window.subject.measure(batches)
+				excess := max(batches[0].Bytes-int64(plan[i].Bytes), 0)
+				r.BytesMax = max(r.BytesMax-excess, 0)
+			}
 			plan[i].evaluate(batches, r.Now.UnixMilli(), r.Life)
 		})
-	}
-	for i, s := range subjects {
-		r.conclude(s, windows[i])
 	}
 }
 
 // lengthen gives the bytes that the last pass does not need to the topics in which a leak is rare among the batches.
 func (r *reader) lengthen(subjects []*subject, spare float64) {
 	sparse := slices.DeleteFunc(slices.Clone(subjects), func(s *subject) bool {
-		return s.history == nil || r.Matters == 0 || s.history.Unseen() < r.Matters || s.hits >= batchesHitsMin
+		if s.history == nil || s.bulky() {
+			return true
+		}
+		return r.Matters == 0 || s.history.Unseen() < r.Matters || s.hits >= batchesHitsMin
 	})
 	reads := 0.0
 	for _, span := range fineSpans {

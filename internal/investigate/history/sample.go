@@ -73,13 +73,13 @@ func (r *read) evaluate(batches []Batch, now int64, life time.Duration) {
 	w := r.window
 	w.done++
 	w.skipped = min(w.skipped, float64(r.Offset-r.within.from)/float64(r.within.to-r.within.from))
-	length := min(usedShare*float64(batches[len(batches)-1].Next-r.Offset), w.records/float64(w.planned))
+	from, length := r.evaluated(batches)
 	thinned := batches[0].Offset > r.Offset
 	for i, b := range batches[1:] {
 		thinned = thinned || b.Offset > batches[i].Next
 	}
 	i := slices.IndexFunc(batches, func(b Batch) bool { return b.New })
-	if i > 0 && float64(batches[i].Offset-r.Offset) >= length {
+	if i > 0 && float64(batches[i].Offset-from) >= length {
 		w.subject.beyond = append(w.subject.beyond, glimpse{batches[i].Time, batches[len(batches)-1].Time})
 	}
 	var items []item
@@ -89,7 +89,7 @@ func (r *read) evaluate(batches []Batch, now int64, life time.Duration) {
 		newest = batches[i].Time
 	}
 	for _, b := range batches {
-		overlap := min(float64(b.Next-r.Offset), length) - max(float64(b.Offset-r.Offset), 0)
+		overlap := min(float64(b.Next-from), length) - max(float64(b.Offset-from), 0)
 		if overlap <= 0 || b.Time <= 0 { // A broker expires an entry without a timestamp immediately.
 			continue
 		}
