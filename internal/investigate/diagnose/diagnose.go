@@ -355,6 +355,8 @@ type Verdict struct {
 	unexplained bool
 	// ifResumed is set if all leaks have stopped, and the fullest heap fills only if one of them resumes.
 	ifResumed bool
+	// onHoliday is set if the worst case has a leak return from a holiday.
+	onHoliday bool
 	// replay is what the hardest start after a crash loads, whether or not it fits into the heap.
 	replay   startupReplay
 	replayed []evidence.Replay // see Replayed

@@ -168,7 +168,7 @@ func (f *findings) running() bool {
 
 // fillsIfResumed returns Verdict.ifResumed.
 func (f *findings) fillsIfResumed() bool {
-	mayResume := slices.ContainsFunc(f.trends(), func(t *trend) bool { return t.mayResume })
+	mayResume := slices.ContainsFunc(f.trends(), func(t *trend) bool { return t.mayResume || t.onHoliday })
 	if !mayResume || f.running() || len(f.openSuspects()) > 0 || len(f.heap) == 0 {
 		return false
 	}
@@ -191,6 +191,7 @@ func (f *findings) verdict() *Verdict {
 		v.Worst = &v.Heap[0]
 	}
 	v.ifResumed = f.fillsIfResumed()
+	v.onHoliday = slices.ContainsFunc(f.trends(), func(t *trend) bool { return t.onHoliday })
 	v.Horsemen = f.unproven([]Horseman{f.recreated(), f.idempotence(), f.longLife(), f.noStableID(), f.idChurn(), f.immortal()})
 	v.OnHeap = f.onHeap()
 	v.Growth = f.remembered.growth

@@ -83,6 +83,8 @@ func (f *findings) judgeTopic(t *topicFacts) {
 		large = f.fillsHeap(t, &live)
 	case t.over && f.canReturn(t):
 		large, t.harmless = true, false
+	case t.over && x.onHoliday: // Most such leaks are repaired, so only a dangerous return counts.
+		large = peak > shareFound
 	case x.mayResume:
 		fewJobs := producers/day.Seconds() < harmlessRate && t.batchesEach() > 1
 		t.harmless = !large && (t.harmless || fewJobs)
@@ -98,6 +100,8 @@ func (f *findings) judgeTopic(t *topicFacts) {
 	expiresAtOnce := t.backdated() > f.life.Expiration() && !f.life.keptWithRecords && !t.transactional
 	tooFew := rate < birthsPerSecondMin || (producers < youngBirths && !t.churns())
 	switch {
+	case t.hideout:
+		t.leak, t.why = maybeLeak, whyHideout
 	case expiresAtOnce && peak < harmlessShare:
 		t.why = "its records are dated so far in the past that their entries expire at once"
 	case !proven && f.mayBeRestart(t, large):

@@ -184,6 +184,7 @@ func (f *findings) traceLeftover(l *Leftover, ofTopics pile) pile {
 	c, shape := f.upToNow(curve.Of(f.histories[historyKey{l.Kind, ""}]...), now)
 	if sustained(&shape) {
 		l.trend = trendOf(c, shape, now, byHistory, true)
+		f.allowHoliday(l.trend)
 		forecast := l.trend.forecast(l.life)
 		all = l.trend.pile(forecast, 1, forecast.Held(0), l.BytesEach)
 	} else if l.Kind == evidence.TransactionalIDs {

@@ -58,6 +58,7 @@ type topicFacts struct {
 	earliest  time.Time         // see firstSeen
 	own       *curve.Shape      // of its own records, if the past that ids add to curve may be that of others
 	confirmed bool              // the counter agrees with its samples, however few they are
+	hideout   bool              // its curve has the ids that no topic explains, and no samples confirm that
 	trend     *trend            // nil if nothing suggests a leak
 	forecast  *curve.Forecast   // of the entries in one replica; nil without a trend
 	shares    map[int32]float64 // of the trend, by partition

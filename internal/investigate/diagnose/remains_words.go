@@ -53,6 +53,9 @@ func (f *findings) remainsHeadline(v *Verdict) string {
 	case v.Level == Armed && f.allStopped():
 		return fmt.Sprintf("The files show %s that has stopped.", leak)
 	case v.Level == Storm && f.fullWords(v) != "" && !f.mayMissCause(v):
+		if v.leadsWithLikely() {
+			return fmt.Sprintf("The broker is at risk because of %s. %s", leak, likelyFullWords(v))
+		}
 		return fmt.Sprintf("The heap %s because of %s.", f.fullWords(v), leak)
 	case share > shareFound && f.allStopped():
 		return fmt.Sprintf("Much of the heap is still taken by %s that has stopped.", leak)
@@ -131,6 +134,11 @@ func (f *findings) fullWords(v *Verdict) string {
 	default:
 		return "is full " + left.when()
 	}
+}
+
+// likelyFullWords returns the sentence that replaces fullWords if the heap may never fill.
+func likelyFullWords(v *Verdict) string {
+	return likelyWords(v.Worst, "the heap may be full ", "the heap is full ")
 }
 
 // taken returns the heap usage of producer entries, and of transactional ids and groups if they leak or are numerous.
@@ -216,7 +224,11 @@ func (f *findings) remainsDetails(v *Verdict) (out []string) {
 	add(otherWords(v))
 	add(f.numbersWords(v))
 	if full := f.fullWords(v); full != "" && (v.Level == Armed || f.mayMissCause(v)) {
-		add("The heap " + full + ".")
+		if v.leadsWithLikely() {
+			add(likelyFullWords(v))
+		} else {
+			add("The heap " + full + ".")
+		}
 	}
 	switch b, g := &v.Births, f.remembered.growth; {
 	case len(v.Suspects) > 0: // The report's table of leaks already shows the rates and start times.

@@ -30,6 +30,7 @@ func (f *findings) trace() {
 	}
 	f.ids = f.readIDs()
 	f.completeByIDs()
+	f.suspectHideout()
 	for _, t := range f.topics {
 		f.addRetainedPause(t)
 		f.settle(t)
@@ -145,7 +146,7 @@ func (f *findings) addRetainedPause(t *topicFacts) {
 // settle sets the trend of a topic, and replaces what its newest records suggest by what follows from that.
 func (f *findings) settle(t *topicFacts) {
 	switch {
-	case t.confirmed || sustained(&t.shape):
+	case t.confirmed || t.hideout || sustained(&t.shape):
 		t.trend = trendOf(t.curve, t.shape, t.now, byHistory, true)
 	case t.churns():
 		c, source := f.shortCurve(t)
@@ -153,6 +154,7 @@ func (f *findings) settle(t *topicFacts) {
 	default:
 		return
 	}
+	f.allowHoliday(t.trend)
 	t.shares, t.pace = f.sharesOf(t), t.trend.pace
 	t.over = t.pace.Activity == Stopped
 	if !t.trend.recorded() && !t.trend.Bursts {
@@ -270,6 +272,7 @@ func (f *findings) pool() {
 		}
 		members = append(members, old)
 		old.future = curve.Constant(0) // It continues in another topic.
+		old.onHoliday = false
 		if next[j].rate > 0 && !slices.Contains(continuing, next[j]) {
 			continuing = append(continuing, next[j])
 		}
@@ -287,6 +290,10 @@ func (f *findings) pool() {
 	shape := sum.Shape(0)
 	shape.Onset = later(shape.Onset, spread)
 	future := sum.Future(&shape, 0)
+	if slices.ContainsFunc(continuing, func(t *trend) bool { return t.onHoliday }) {
+		allPaused := !slices.ContainsFunc(continuing, func(t *trend) bool { return !t.pace.Paused })
+		future, _ = sum.AfterHoliday(future, allPaused)
+	}
 	for _, t := range continuing {
 		mean += t.Mean
 	}

@@ -32,6 +32,8 @@ type trend struct {
 	share  float64
 	// mayResume is set if the leak has stopped, but may have been on the first day of a daily schedule.
 	mayResume bool
+	// onHoliday is set if the leak follows working days, and has missed the latest ones. Its worst case is a return.
+	onHoliday bool
 }
 
 // present is what the two readings of a scan show of a leak. It is the newest point of the curve.
@@ -139,6 +141,13 @@ func (t *trend) settle(now present) {
 		}
 	default:
 		t.presume(now)
+	}
+}
+
+// allowHoliday lets a leak return that may be on holiday. An autopsy explains the past, so it assumes no return.
+func (f *findings) allowHoliday(t *trend) {
+	if t.recorded() && !t.mayResume && !f.scan.Remains {
+		t.future, t.onHoliday = t.curve.AfterHoliday(t.future, t.pace.Paused)
 	}
 }
 

@@ -127,7 +127,7 @@ func forecastWords(v *Verdict) string {
 		return "The leaked state keeps growing, but the heaps will last more than " + inWords(forecastMax) + "."
 	}
 	if left.Soonest > forecastMax {
-		return fmt.Sprintf("The leaked state will reach %s on %s, %s of its heap.",
+		return fmt.Sprintf("The leaked state probably reaches %s on %s, %s of its heap.",
 			phrase.Bytes(worst.Peak()), brokerName(worst.Broker),
 			phrase.Percent(shareOf(worst.Peak(), worst.JudgedMax)))
 	}
@@ -145,35 +145,58 @@ func forecastWords(v *Verdict) string {
 		verb = "may"
 	}
 	words := brokersWords(ids, verb, verb) + " run out of memory "
-	if v.ifResumed {
-		return "If it returns each day, " + words + left.when() + "."
-	}
-	if left.openEnded() && left.Soonest >= time.Minute && worst.load != nil {
-		return likelyWords(worst, ids, left.Soonest)
+	switch {
+	case v.ifResumed && v.onHoliday:
+		return "If that is only a holiday, " + words + left.atWorst() + "."
+	case v.ifResumed:
+		return "If it returns each day, " + words + left.atWorst() + "."
+	case v.leadsWithLikely():
+		return likelyWords(worst, words, brokersWords(ids, "runs", "run")+" out of memory ")
 	}
 	return sentenceFrom(words + left.when())
 }
 
+// leadsWithLikely reports whether the forecast is that of likelyWords.
+func (v *Verdict) leadsWithLikely() bool {
+	left := v.TimeLeft()
+	return left.openEnded() && left.Soonest >= time.Minute && left.Soonest <= forecastMax && v.Worst.load != nil
+}
+
 // likelyWords returns the forecast for a range without a useful late end. Most such heaps never fill, so it gives the
-// likely outcome before the worst case.
-func likelyWords(h *Heap, brokers []int32, soonest time.Duration) string {
-	likely := h.load.project(curve.Likely)
+// likely outcome before the worst case. mayFill and fills are clauses that a time can follow, as "the heap is full ".
+func likelyWords(h *Heap, mayFill, fills string) string {
+	likely, soonest := h.load.project(curve.Likely), h.Deadline()
 	if full := likely.Until(Fillable*h.JudgedMax - h.RestLeast); full <= forecastMax {
-		return sentenceFrom(fmt.Sprintf("%s run out of memory in about %s: at worst in %s, at best not within %s",
-			brokersWords(brokers, "may", "may"), inWords(max(full, soonest)), inWords(soonest), inWords(forecastMax)))
+		if inWords(max(full, soonest)) == inWords(soonest) {
+			return sentenceFrom(fmt.Sprintf("%sin about %s, or at best not within %s",
+				mayFill, inWords(soonest), inWords(forecastMax)))
+		}
+		return sentenceFrom(fmt.Sprintf("%sin about %s: at worst in %s, at best not within %s",
+			mayFill, inWords(max(full, soonest)), inWords(soonest), inWords(forecastMax)))
 	}
 	peak := likely.Peak(0, forecastMax)
 	course := "The leaked state probably levels off at "
 	if likely.Peak(0, 2*forecastMax) > peak*(1+fixNoise) {
 		course = "Within " + inWords(forecastMax) + ", the leaked state probably reaches "
 	}
-	return fmt.Sprintf("%s%s of the heap; at worst, %s out of memory in %s.",
-		course, phrase.Percent(shareOf(peak, h.JudgedMax)), brokersWords(brokers, "runs", "run"), inWords(soonest))
+	return fmt.Sprintf("%s%s of the heap; at worst, %sin %s.",
+		course, phrase.Percent(shareOf(peak, h.JudgedMax)), fills, inWords(soonest))
 }
 
 // openEnded reports whether the late end is of no use: it is beyond forecastMax, or days after an early end of "now".
 func (r Range) openEnded() bool {
 	return r.Latest > forecastMax || (r.Soonest < time.Minute && r.Latest >= day)
+}
+
+// Certain reports whether the heap fills even at the late end of the range.
+func (r Range) Certain() bool { return !r.openEnded() }
+
+// atWorst returns the early end as a part of a sentence.
+func (r Range) atWorst() string {
+	if r.Soonest < time.Minute {
+		return "at any moment"
+	}
+	return "in " + inWords(r.Soonest) + " at worst"
 }
 
 // wide reports whether the ends are so far apart that they call for different plans.

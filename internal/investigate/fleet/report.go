@@ -83,7 +83,11 @@ func (r *Report) sentence() string {
 		out = fmt.Sprintf("1 cluster: %s.", r.Rows[0].Level)
 	}
 	if len(r.Rows) > 0 && r.Rows[0].fills() {
-		out += fmt.Sprintf(" The first to run out of memory is %s.", r.Rows[0].Name)
+		first := "The first that may run out of memory"
+		if r.Rows[0].timeLeft().Certain() {
+			first = "The first to run out of memory"
+		}
+		out += fmt.Sprintf(" %s is %s.", first, r.Rows[0].Name)
 	}
 	unsafe := 0.0
 	for i := range r.Rows {
