@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/evidence"
 )
 
 // forecastOf scans a story whose heap must fill within a month, and checks the topic and the range of the time left.
@@ -69,5 +70,47 @@ func TestRepairIsNoHoliday(t *testing.T) {
 		if v := diagnose.Diagnose(scan); v.Level != diagnose.Healthy {
 			t.Errorf("after %v: %s", silence, v.Sentence)
 		}
+	}
+}
+
+// repairedOffice returns scans from before and after the repair of a leak in office hours. The heap has room for a
+// multiple of its peak. A second leak continues at the rate other, unless that is 0.
+func repairedOffice(t *testing.T, room, other float64) (before, after *evidence.Scan) {
+	t.Helper()
+	const repaired = 5*week + 2*day + 20*hour
+	s := newStory(1, "4.3", 1)
+	s.now = repaired + 12*day - 6*hour
+	s.documents(0, s.leak(shape(office).rising(s.begin, 0.6).during(0, repaired), 7))
+	if other > 0 {
+		s.add(&topic{name: "mail", partitions: 3}, s.leak(shape(daily).during(s.begin, modelled), other))
+	}
+	s.heap = room*s.peak(s.begin, repaired) + s.idle()
+	before, _ = s.scan(t, repaired-6*hour)
+	after, _ = s.scan(t, s.now)
+	return before, after
+}
+
+func TestVerifyFixDuringPossibleHoliday(t *testing.T) {
+	before, after := repairedOffice(t, 6, 0)
+	if left := diagnose.Diagnose(after).TimeLeft().Soonest; left < week || left > 30*day {
+		t.Fatalf("the worst case of the story is %v", left)
+	}
+	fix := diagnose.VerifyFix([]*evidence.Scan{before, after})
+	details := strings.Join(fix.Details, " ")
+	if fix.Exit != 0 || strings.Contains(details, "are safe") || !strings.Contains(details, "only a holiday") {
+		t.Errorf("exit %d: %s %s", fix.Exit, fix.Sentence, details)
+	}
+}
+
+// The leak that still runs decides whether there is a storm, and not the one that may be on holiday.
+func TestRepairBesideAnotherLeak(t *testing.T) {
+	for other, want := range map[float64]diagnose.Level{0.3: diagnose.Armed, 10: diagnose.Storm} {
+		_, after := repairedOffice(t, 1.5, other)
+		v := diagnose.Diagnose(after)
+		conditional := strings.Contains(v.Sentence, "only on holiday")
+		if v.Level != want || conditional != (want == diagnose.Armed) || v.TimeLeft().Soonest > week {
+			t.Errorf("beside a leak of %v: %s", other, v.Sentence)
+		}
+		t.Log(v.Sentence)
 	}
 }

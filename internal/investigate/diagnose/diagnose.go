@@ -353,10 +353,12 @@ type Verdict struct {
 	// unexplained is set if the forecast omits producer ids that the cluster hands out now, or groups or transactional
 	// ids that could not be checked. It is also set if most old records of a leak could not be read.
 	unexplained bool
-	// ifResumed is set if all leaks have stopped, and the fullest heap fills only if one of them resumes.
+	// ifResumed is set if the fullest heap fills only if a leak that has stopped resumes.
 	ifResumed bool
 	// onHoliday is set if the worst case has a leak return from a holiday.
 	onHoliday bool
+	// running is set if a leak, or a topic that may leak, has not been seen to stop.
+	running bool
 	// replay is what the hardest start after a crash loads, whether or not it fits into the heap.
 	replay   startupReplay
 	replayed []evidence.Replay // see Replayed

@@ -44,6 +44,10 @@ type findings struct {
 	metrics      map[int32]brokerMetric
 	// birthsOfTopics: the rate of births is the sum of the sampled topics, so that what they explain of it says nothing.
 	birthsOfTopics bool
+	// repaired makes the forecast assume that no stopped leak is only on holiday.
+	repaired bool
+	// safeIfRepaired is set if a stopped leak may be on holiday, and no heap is in danger unless it returns.
+	safeIfRepaired bool
 }
 
 // brokersOf is how many brokers the cluster has, as far as that is known.
@@ -63,11 +67,22 @@ func (s share) of() float64 {
 
 // examine applies the rules in their order.
 func examine(s *evidence.Scan) *findings {
+	f := examineWith(s, false)
+	if slices.ContainsFunc(f.trends(), func(t *trend) bool { return t.onHoliday && t.pace.Activity == Stopped }) {
+		rest := examineWith(s, true)
+		f.safeIfRepaired = len(rest.heap) > 0 && !rest.endangered() && rest.heap[0].Deadline() > forecastMax
+	}
+	return f
+}
+
+// examineWith is examine with a given value of findings.repaired.
+func examineWith(s *evidence.Scan, repaired bool) *findings {
 	s = withGivenTopics(s)
 	f := &findings{
 		scan: s, version: releasesOf(&s.Cluster, s.Given), life: lifeOfScan(s),
 		partitions: partitionsByTopic(s), byName: map[string]*topicFacts{}, sets: exactSets(s), heapMax: s.Given.HeapBytes, remembered: entryTotalsOf(s),
 		cleaner: cleanerBufferOfScan(s), metrics: metricsOf(s), histories: historiesOf(s), bursts: burstsOf(s),
+		repaired: repaired,
 	}
 	for _, m := range f.metrics {
 		if s.Given.HeapBytes <= 0 {
@@ -169,7 +184,8 @@ func (f *findings) running() bool {
 // fillsIfResumed returns Verdict.ifResumed.
 func (f *findings) fillsIfResumed() bool {
 	mayResume := slices.ContainsFunc(f.trends(), func(t *trend) bool { return t.mayResume || t.onHoliday })
-	if !mayResume || f.running() || len(f.openSuspects()) > 0 || len(f.heap) == 0 {
+	othersMayFill := (f.running() || len(f.openSuspects()) > 0) && !f.safeIfRepaired
+	if !mayResume || othersMayFill || len(f.heap) == 0 {
 		return false
 	}
 	return f.heap[0].Deadline() > 0 && f.heap[0].Deadline() <= forecastMax
@@ -191,6 +207,7 @@ func (f *findings) verdict() *Verdict {
 		v.Worst = &v.Heap[0]
 	}
 	v.ifResumed = f.fillsIfResumed()
+	v.running = f.running() || len(f.openSuspects()) > 0
 	v.onHoliday = slices.ContainsFunc(f.trends(), func(t *trend) bool { return t.onHoliday })
 	v.Horsemen = f.unproven([]Horseman{f.recreated(), f.idempotence(), f.longLife(), f.noStableID(), f.idChurn(), f.immortal()})
 	v.OnHeap = f.onHeap()

@@ -181,7 +181,11 @@ func (r *reading) safety(first *reading, risk *RestartRisk) string {
 		return "The last scan cannot rule out a full heap. It lacks " + phrase.List(lacks) + "."
 	}
 	worst := &r.heap[0]
-	peak := fmt.Sprintf("will take at most %s of a heap of %s.", phrase.Bytes(worst.Peak()), phrase.Bytes(worst.HeapMax))
+	if worst.Deadline() <= forecastMax {
+		return forecastWords(r.verdict())
+	}
+	peak := fmt.Sprintf("probably take at most %s of a heap of %s.",
+		phrase.Bytes(worst.Peak()), phrase.Bytes(worst.HeapMax))
 	if risk != nil && risk.Affected {
 		return "Unless a broker restarts, short-lived clients " + peak
 	}

@@ -39,7 +39,7 @@ func (f *findings) level(v *Verdict) Level {
 	storm := h1 == Found || f.running() || full && (f.leaks() || h1 == Half && f.growing() && f.death() != nil)
 	young := slices.ContainsFunc(f.leftovers, func(l Leftover) bool { return l.suspect })
 	switch {
-	case storm && danger && f.scan.Cluster.Vendor != evidence.VendorWarpStream:
+	case storm && danger && !f.safeIfRepaired && f.scan.Cluster.Vendor != evidence.VendorWarpStream:
 		return Storm
 	case f.death() != nil && h1 == NotChecked && f.leaks() && !danger:
 		return Inconclusive // The leak that the files show is too small to have killed the broker.

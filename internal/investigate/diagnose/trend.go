@@ -146,7 +146,8 @@ func (t *trend) settle(now present) {
 
 // allowHoliday lets a leak return that may be on holiday. An autopsy explains the past, so it assumes no return.
 func (f *findings) allowHoliday(t *trend) {
-	if t.recorded() && !t.mayResume && !f.scan.Remains {
+	repaired := f.repaired && t.pace.Activity == Stopped
+	if t.recorded() && !t.mayResume && !f.scan.Remains && !repaired {
 		t.future, t.onHoliday = t.curve.AfterHoliday(t.future, t.pace.Paused)
 	}
 }

@@ -146,6 +146,8 @@ func forecastWords(v *Verdict) string {
 	}
 	words := brokersWords(ids, verb, verb) + " run out of memory "
 	switch {
+	case v.ifResumed && v.onHoliday && v.running:
+		return "If the leak that has stopped is only on holiday, " + words + left.atWorst() + "."
 	case v.ifResumed && v.onHoliday:
 		return "If that is only a holiday, " + words + left.atWorst() + "."
 	case v.ifResumed:
