@@ -34,8 +34,8 @@ const (
 	settleTime = 2 * time.Minute
 )
 
-// findLastSegments sets ClosedTime in the large partitions of the suspects. Each replica has its own segments, so all
-// of them must respond.
+// findLastSegments sets ClosedTime and RolledAtRestart in the large partitions of the suspects. Each replica has its
+// own segments, so all of them must respond.
 func (s *step) findLastSegments(ctx context.Context) {
 	if s.scan.Cluster.Vendor != evidence.VendorKafka {
 		return
@@ -66,9 +66,13 @@ func (s *step) probeReplicas(ctx context.Context, parts []*evidence.Partition) {
 		}
 		deadline := s.now().Add(probingMax)
 		for _, p := range parts {
-			if at := quiet.closedTime(ctx, broker, p, deadline); at > 0 {
-				s.write(func(*evidence.Scan) { closed[p] = append(closed[p], at) })
-			}
+			at, newLeader := quiet.closedTime(ctx, broker, p, deadline)
+			s.write(func(*evidence.Scan) {
+				p.RolledAtRestart = p.RolledAtRestart || newLeader
+				if at > 0 {
+					closed[p] = append(closed[p], at)
+				}
+			})
 		}
 	})
 	s.write(func(*evidence.Scan) {
@@ -80,47 +84,61 @@ func (s *step) probeReplicas(ctx context.Context, parts []*evidence.Partition) {
 	})
 }
 
-// closedTime returns the time of a late batch in a closed segment of one replica, in Unix ms, or 0 if it finds none.
-func (s *step) closedTime(ctx context.Context, broker int32, p *evidence.Partition, deadline time.Time) (at int64) {
+// closedTime returns the time of a late batch in a closed segment of one replica, in Unix ms, or 0 if it finds none. It
+// also reports whether the last segment may start with the first batch of a new leader.
+func (s *step) closedTime(
+	ctx context.Context, broker int32, p *evidence.Partition, deadline time.Time,
+) (at int64, newLeader bool) {
 	// The offset low is in a closed segment or before the log, and high is in the last segment.
 	low, high := p.Start-1, p.End-1
+	var closed batch.Header // at low
+	if !s.now().Before(deadline) {
+		return 0, false
+	}
+	open, _, ok := s.probeOffset(ctx, broker, p, high, 0)
+	if !ok {
+		return 0, false
+	}
 	// The first guess is right after ottla topic roll, and the second for a log of one segment.
 	guesses := []int64{p.End - 2, p.Start}
-	for high-low > max((p.End-high)/probePrecision, 1) && s.now().Before(deadline) {
+	for high-low > 1 && s.now().Before(deadline) {
+		precise := high-low <= (p.End-high)/probePrecision
+		if precise && !newLeader {
+			break
+		}
 		offset := low + (high-low)/2
 		if len(guesses) > 0 {
 			offset = guesses[0]
 			guesses = guesses[1:]
 		}
-		timestamp, early, ok := s.probeOffset(ctx, broker, p, offset, probeWait)
+		header, early, ok := s.probeOffset(ctx, broker, p, offset, probeWait)
 		if !ok {
 			break
 		}
-		if !early {
+		if early {
+			low = offset
+			closed = header
+		} else {
 			high = offset
-			continue
+			open = header
 		}
-		low = offset
-		if timestamp <= s.now().UnixMilli() {
-			at = timestamp
+		if early && header.MaxTimestamp <= s.now().UnixMilli() {
+			at = header.MaxTimestamp
 		}
-	}
-	if at == 0 {
-		return 0
+		newLeader = low >= p.Start && closed.LeaderEpoch != open.LeaderEpoch
 	}
 	// The last segment is at least as old as the batch at high.
-	timestamp, _, ok := s.probeOffset(ctx, broker, p, high, 0)
-	if !ok || evidence.Between(timestamp, s.now().UnixMilli()) < settleTime {
-		return 0
+	if evidence.Between(open.MaxTimestamp, s.now().UnixMilli()) < settleTime {
+		return 0, newLeader
 	}
-	return at
+	return at, newLeader
 }
 
-// probeOffset fetches the batch at an offset. It returns its timestamp, and whether the broker responded before the
+// probeOffset fetches the batch at an offset. It returns its header, and whether the broker responded before the
 // wait was over.
 func (s *step) probeOffset(
 	ctx context.Context, broker int32, p *evidence.Partition, offset int64, wait time.Duration,
-) (timestamp int64, early, ok bool) {
+) (header batch.Header, early, ok bool) {
 	partition := kmsg.NewFetchRequestTopicPartition()
 	partition.Partition = p.Index
 	partition.FetchOffset = offset
@@ -140,9 +158,9 @@ func (s *step) probeOffset(
 	// Kafka's timer can expire a little early.
 	early = s.now().Sub(began) < wait*3/4
 	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return 0, false, false
+		return header, false, false
 	}
 	// An error also comes early, but has no batch.
-	header, err := batch.DecodeHeader(resp.Topics[0].Partitions[0].RecordBatches)
-	return header.MaxTimestamp, early, err == nil
+	header, err = batch.DecodeHeader(resp.Topics[0].Partitions[0].RecordBatches)
+	return header, early, err == nil
 }

@@ -1,6 +1,7 @@
 package collect
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -12,8 +13,8 @@ import (
 )
 
 // segmented makes a cluster respond to fetches as Kafka does. The last segment of each broker starts at the given
-// offset. The time of a batch is its offset plus the time first.
-func segmented(t *testing.T, c *kfake.Cluster, lastSegment []int64, first int64) {
+// offset. The time of a batch is its offset plus the time first. A new leader wrote the batches from newLeader on.
+func segmented(t *testing.T, c *kfake.Cluster, lastSegment []int64, first, newLeader int64) {
 	c.ControlKey(int16(kmsg.Fetch), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		req := r.(*kmsg.FetchRequest)
@@ -22,6 +23,9 @@ func segmented(t *testing.T, c *kfake.Cluster, lastSegment []int64, first int64)
 			c.SleepControl(func() { <-time.After(time.Duration(req.MaxWaitMillis) * time.Millisecond) })
 		}
 		header := batch.Header{BaseOffset: offset, ProducerID: offset, MaxTimestamp: first + offset}
+		if offset >= newLeader {
+			header.LeaderEpoch = 1
+		}
 		records, err := batch.Build(nil, header, batch.CodecNone, []batch.Record{{Offset: offset, Timestamp: first + offset}})
 		if err != nil {
 			t.Error(err)
@@ -53,7 +57,7 @@ func TestLastSegmentIsNeverUnderestimated(t *testing.T) {
 			t.Parallel()
 			cluster := fake(t, kfake.NumBrokers(2), kfake.SleepOutOfOrder())
 			s := firstSources(t, quick(cluster))
-			segmented(t, cluster, c.lastSegment, c.first)
+			segmented(t, cluster, c.lastSegment, c.first, 0)
 			p := &evidence.Partition{Topic: "payments", Replicas: []int32{0, 1}, End: end}
 			for range 5 {
 				s.step(&sourceHistory).probeReplicas(t.Context(), []*evidence.Partition{p})
@@ -64,6 +68,27 @@ func TestLastSegmentIsNeverUnderestimated(t *testing.T) {
 			if p.ClosedTime < c.least || p.ClosedTime > c.most {
 				t.Errorf("got the time %d, want %d to %d", p.ClosedTime, c.least, c.most)
 			}
+		})
+	}
+}
+
+func TestSegmentThatStartsWithANewLeader(t *testing.T) {
+	const end, lastSegment = 64, 33
+	for newLeader, want := range map[int64]bool{lastSegment - 1: false, lastSegment: true, lastSegment + 1: false} {
+		t.Run(strconv.FormatInt(newLeader, 10), func(t *testing.T) {
+			t.Parallel()
+			cluster := fake(t, kfake.NumBrokers(1), kfake.SleepOutOfOrder())
+			s := firstSources(t, quick(cluster))
+			segmented(t, cluster, []int64{lastSegment}, 1, newLeader)
+			var p evidence.Partition
+			for range 5 { // A late response moves the start of the segment, as in the test above.
+				p = evidence.Partition{Topic: "payments", Replicas: []int32{0}, End: end}
+				s.step(&sourceHistory).probeReplicas(t.Context(), []*evidence.Partition{&p})
+				if p.RolledAtRestart == want {
+					return
+				}
+			}
+			t.Errorf("got %+v, want RolledAtRestart to be %t", p, want)
 		})
 	}
 }

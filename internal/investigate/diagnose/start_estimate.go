@@ -96,7 +96,9 @@ func (f *findings) estimateLogs() (out partitionLogs) {
 				l.segmentEntries = segmentEntriesOf(t, sizes[t.name])
 				l.startStay = max(t.stay, startStay)
 				l.unread = !f.hasHistory(t.name)
-				if p.ClosedTime > 0 {
+				if p.RolledAtRestart { // The segment before the last still counts, and may be older than the setting.
+					l.lastAge = max(l.lastAge, segmentAgeDefault)
+				} else if p.ClosedTime > 0 {
 					l.closed = time.UnixMilli(p.ClosedTime)
 				}
 			} else if l.now.saved < nearLimit && l.growsLarge == 0 {

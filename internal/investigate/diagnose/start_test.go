@@ -153,6 +153,7 @@ func TestYoungLeakGetsATimeForTheWarning(t *testing.T) {
 func TestStoppedLeakRemainsInTheLastSegment(t *testing.T) {
 	before, after := stoppedLeak()
 	after.Given.Version = "4.4.0"
+	isLeaking := func(p evidence.Partition) bool { return p.Topic == "documents" }
 	check := func(what string, unsafe bool) {
 		t.Helper()
 		v, fix := diagnose.Diagnose(after), diagnose.VerifyFix([]*evidence.Scan{before, after})
@@ -171,6 +172,8 @@ func TestStoppedLeakRemainsInTheLastSegment(t *testing.T) {
 		after.Partitions[i].ClosedTime = after.Ended.UnixMilli()
 	}
 	check("after a roll", false)
+	after.Partitions[slices.IndexFunc(after.Partitions, isLeaking)].RolledAtRestart = true
+	check("after a roll that kept the snapshot of a recovery", true)
 }
 
 func TestUnreadLogIsNeverSafe(t *testing.T) {

@@ -238,6 +238,9 @@ type Partition struct {
 	Since int64 `json:"since"`
 	// ClosedTime is the time of a batch that is before the last segment on every replica, in Unix ms; 0 if unknown.
 	ClosedTime int64 `json:"closed_time_ms,omitempty"`
+	// RolledAtRestart is set if the last segment may start with the first batch after a restart of the leader. The
+	// snapshot at its start is then the one that a recovery wrote, with every producer of the segment before it.
+	RolledAtRestart bool `json:"rolled_at_restart,omitempty"`
 }
 
 // Trimmed reports whether records may have been deleted that are young enough to have an entry.
