@@ -111,6 +111,8 @@ func TestRepairBesideAnotherLeak(t *testing.T) {
 		if v.Level != want || conditional != (want == diagnose.Armed) || v.TimeLeft().Soonest > week {
 			t.Errorf("beside a leak of %v: %s", other, v.Sentence)
 		}
-		t.Log(v.Sentence)
+		if v.FillsOnlyAfterHoliday() != conditional {
+			t.Errorf("beside a leak of %v, watch would treat this wrongly: %s", other, v.Sentence)
+		}
 	}
 }

@@ -32,6 +32,9 @@ func (v *Verdict) TimeLeft() Range {
 	return v.Worst.judgedUntilFull()
 }
 
+// FillsOnlyAfterHoliday reports whether the heaps fill only if a leak that has stopped returns from a holiday.
+func (v *Verdict) FillsOnlyAfterHoliday() bool { return v.ifResumed && v.onHoliday }
+
 // MustMeasure reports whether the first step is to measure the heap.
 func (v *Verdict) MustMeasure() bool { return len(v.Remedies) > 0 && v.Remedies[0].ID == idMeasure }
 

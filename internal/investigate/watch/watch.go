@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"ottla/internal/investigate/collect"
+	"ottla/internal/investigate/curve"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/report"
@@ -274,9 +275,15 @@ func (w *Watch) show(scan *evidence.Scan, v *diagnose.Verdict, rate gauge, took 
 	for i := range v.Heap {
 		h := &v.Heap[i]
 		missing := slices.ContainsFunc(v.Missing, func(m diagnose.MissingBroker) bool { return m.ID == h.Broker })
+		left := h.Deadline()
+		unsure := v.Level == diagnose.Inconclusive || v.Partial || missing
+		if v.FillsOnlyAfterHoliday() { // A repair looks the same, and must not page for weeks. The level still warns.
+			left = curve.Forever
+			unsure = true
+		}
 		brokers = append(brokers, brokerState{
 			broker: h.Broker, entries: h.Entries, bytes: h.Bytes, plateau: h.Plateau, heapMax: cmp.Or(h.HeapMax, h.JudgedMax),
-			heapKnown: h.HeapMax > 0, untilFull: h.Deadline(), unsure: v.Level == diagnose.Inconclusive || v.Partial || missing,
+			heapKnown: h.HeapMax > 0, untilFull: left, unsure: unsure,
 		})
 	}
 	was, first, warned := 0, false, false
