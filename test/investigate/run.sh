@@ -14,6 +14,8 @@
 #   crash-VERSION     a broker that dies again at each start is brought back by what is printed
 #   replay            a broker that discards a producer snapshot and replays its log is brought back by what is printed
 #   start-VERSION     the predicted heap for a start after kill -9 is enough, and not far too much
+#   segments          the printed segment.ms lets a broker with a running leak start after kill -9
+#   spare             a scan does not harm a broker at 95 % of its heap
 #   page              the HTML report in a browser
 # --quick runs trial, weeks, who, the oldest and the newest version, ottla, replay and start-4.4.0. The jars come from Maven Central. Results go to $RESULTS,
 # one JSON object a line, as those of test/compat. LANES (2) chains run side by side; KEEP keeps what they leave.
@@ -28,6 +30,7 @@ source "$here/remedies.sh"
 source "$here/crash.sh"
 source "$here/replay.sh"
 source "$here/start.sh"
+source "$here/spare.sh"
 source "$here/who.sh"
 
 quick=
@@ -37,7 +40,7 @@ shift
 steps=("$@")
 if [ $# = 0 ]; then
   steps=(trial weeks who 4.4.0 2.3.1 ottla replay start-4.4.0)
-  [ -n "$quick" ] || steps=(trial weeks who 4.4.0 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla slow diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.4.0} crash-{3.3.2,4.4.0} replay start-{2.6.3,3.9.1,4.4.0} page)
+  [ -n "$quick" ] || steps=(trial weeks who 4.4.0 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla slow diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.4.0} crash-{3.3.2,4.4.0} replay start-{2.6.3,3.9.1,4.4.0} segments spare page)
 fi
 lanes=${LANES:-2}
 all=$(mktemp -d "${TMPDIR:-/tmp}/investigate.XXXXXX")
@@ -110,6 +113,8 @@ step() (
     crash-*) crash "${1#crash-}" ;;
     replay) replay ;;
     start-*) start "${1#start-}" ;;
+    segments) segments ;;
+    spare) spare ;;
     page) page ;;
     *) chain_kafka "$1" ;;
   esac
@@ -133,7 +138,7 @@ whole() {
 go build -o "$all/bin/" "$root"/test/investigate/{backlog,healthy,trial,weeks}
 for name in "${steps[@]}"; do
   case $name in
-    trial | slow | who | diseases | secured | replay) "$harness" classpath 4.4.0 >/dev/null || true ;; # its step fails
+    trial | slow | who | diseases | secured | replay | segments | spare) "$harness" classpath 4.4.0 >/dev/null || true ;; # its step fails
     [0-9]* | remedies-* | crash-* | start-*) "$harness" classpath "${name##*-}" >/dev/null || true ;;
     ottla | page | weeks) ;;
     *) echo "there is no step $name" >&2; exit 64 ;;
@@ -141,7 +146,7 @@ for name in "${steps[@]}"; do
 done
 for name in "${steps[@]}"; do
   # These steps need both cores.
-  if [[ $name = trial || $name = crash-* || $name = start-* || $name = replay || $name = page ]]; then
+  if [[ $name = trial || $name = crash-* || $name = start-* || $name = replay || $name = segments || $name = spare || $name = page ]]; then
     wait
     whole "$name"
     continue

@@ -1,12 +1,10 @@
 # Compares the predicted heap for a start after kill -9 with what a real broker needs, and tests the remedies. Sourced by
 # run.sh.
 
-# start VERSION gives each of two partitions six days of a leak, of which 4.5 are in the last segment. The producers of
-# one day fit the usual heap, but those of the last segments do not.
-start() {
-  local d=$work/broker address version=$1 topic=documents records=1500000 usual=384m need partition
-  local client="Apache Kafka $version, -Xmx$usual, a start after kill -9"
-  local expiration=producer.id.expiration.ms
+# with_backlog FLAG... starts a broker, and gives each of two partitions six days of a leak, of which 4.5 are in the last
+# segment. The producers of one day fit the usual heap, but those of the last segments do not. The flags are backlog's.
+with_backlog() {
+  local partition expiration=producer.id.expiration.ms
   ! kafka_below "$version" 3.4 || expiration=transactional.id.expiration.ms
   export START_SECONDS=${START_SECONDS:-200} JVM_OPTS="${JVM_OPTS:-} -XX:+ExitOnOutOfMemoryError"
   kafka_start "$version" "$d" $usual $expiration=86400000 producer.id.expiration.check.interval.ms=2000
@@ -15,12 +13,19 @@ start() {
   "$harness" kill "$d"
   for partition in 0 1; do
     rm -f "$d/data/$topic-$partition"/*index
-    "$all/bin/backlog" -dir "$d/data/$topic-$partition" -records $records -span 144h
+    "$all/bin/backlog" -dir "$d/data/$topic-$partition" -records 1500000 -span 144h "$@"
   done
   KAFKA_HEAP_OPTS=-Xmx3g "$harness" resume "$d"
   # As in a broker that has run for days, the closed segments are now flushed.
   "$harness" stop "$d"
   KAFKA_HEAP_OPTS=-Xmx3g "$harness" resume "$d"
+}
+
+# start VERSION tests the prediction and the remedy for a leak that has stopped.
+start() {
+  local d=$work/broker address version=$1 topic=documents usual=384m need
+  local client="Apache Kafka $version, -Xmx$usual, a start after kill -9"
+  with_backlog
   scan ill
   check "the scan warns of a crash" judge "$work/ill.json" 'v["restart_risk"]["version_affected"]' \
     'v["details"][0] == v["restart_risk"]["warning"]'
@@ -46,10 +51,47 @@ start() {
   check "the broker starts with its usual heap after kill -9" "$harness" resume "$d"
 }
 
-# scan NAME writes a report on the running broker to $work/NAME.json.
+# segments tests the remedy for a leak that continues through the remedy and up to the crash.
+segments() {
+  local d=$work/broker address version=4.4.0 topic=ottla-storm-documents usual=384m
+  local client="Apache Kafka $version, -Xmx$usual, a shorter segment.ms"
+  with_backlog -idle 0s
+  leak_into 1
+  scan ill
+  check "the scan warns of a crash, and advises shorter segments" judge "$work/ill.json" \
+    'v["restart_risk"]["version_affected"]' 'any(r["id"] == "R1-segments" for r in v["remedies"])'
+  shown R1-segments title >/dev/null
+  shown R1-segments effect >/dev/null
+  recovering "$d"
+  check "the printed command sets segment.ms" paste "$(shown R1-segments command)"
+  scan partly
+  check "the scan still warns of the partition that has had no write since" judge "$work/partly.json" \
+    'v["restart_risk"]["version_affected"]' "v['restart_risk']['partition'] == '$topic-1'"
+  # The first write to that partition closes its segment, but Kafka keeps the snapshot of the last recovery. The write
+  # is backdated, so that the next one closes a segment again, as it would a day later.
+  "$ottla" storm -b "$address" --topic $topic --reuse-topic -p 2 -n 20 --ahead -25h -q >"$work/backdated.log"
+  scan rolled --record "$work/evidence.json"
+  check "the scan sees that this segment starts with a restart" judge "$work/evidence.json" \
+    '[p["index"] for p in v["partitions"] if p.get("rolled_at_restart")] == [1]'
+  ended leak
+  leak_into 2
+  sleep 130 # Kafka saves its recovery point once a minute.
+  scan after
+  check "the scan no longer warns of a crash" judge "$work/after.json" \
+    '"restart_risk" not in v or not v["restart_risk"]["version_affected"]'
+  check "the leak still runs" running leak
+  "$harness" kill "$d"
+  ended leak
+  check "the broker starts with its usual heap after kill -9" "$harness" resume "$d"
+}
+
+# leak_into N continues the leak in the first N partitions.
+leak_into() { begin leak "$ottla" storm -b "$address" --topic $topic --reuse-topic -p "$1" --rate 6 --max-seconds 900 -q; }
+
+# scan NAME FLAG... writes a report on the running broker to $work/NAME.json.
 scan() {
   timeout 200 "$ottla" investigate -b "$address" --heap $usual --kafka-version "$version" --interval 3s \
-    --fail-on never -q -o json >"$work/$1.json"
+    --fail-on never -q -o json "${@:2}" >"$work/$1.json"
 }
 
 # crash_mib FIELD prints the heap for a start after a crash, from that field of the report on its standard input.

@@ -1,7 +1,8 @@
 // Command backlog writes the log of a leak into the directory of a stopped broker's partition. Kafka takes many
 // minutes to accept millions of producers, and only seconds to recover them from a segment.
 //
-// Each record has its own producer, and its offset as its value. The leak ended an hour ago.
+// Each record has its own producer, and its offset as its value. The leak ended an hour ago, unless -idle
+// specifies another time.
 package main
 
 import (
@@ -25,6 +26,7 @@ var (
 	dir     = flag.String("dir", "", "the directory of an empty partition")
 	records = flag.Int64("records", 0, "the number of records")
 	span    = flag.Duration("span", 0, "the time from the first record to the last")
+	idle    = flag.Duration("idle", time.Hour, "the age of the last record")
 )
 
 func main() {
@@ -32,7 +34,7 @@ func main() {
 	if *dir == "" || *records < 4 {
 		log.Fatal("specify -dir, and at least 4 -records")
 	}
-	start, rolled := time.Now().Add(-time.Hour-*span), *records/4
+	start, rolled := time.Now().Add(-*idle-*span), *records/4
 	if err := errors.Join(writeSegment(start, 0, rolled), writeSegment(start, rolled, *records)); err != nil {
 		log.Fatal(err)
 	}
