@@ -1,10 +1,12 @@
 package harness
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -12,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 )
 
 // KafkaVersion is the newest version of Apache Kafka that the checks use.
@@ -179,17 +182,36 @@ func (k *Kafka) startZooKeeper(ctx context.Context) error {
 		return err
 	}
 	args := slices.Concat(briefJVM, k.Java, []string{"-Dzookeeper.admin.enableServer=false",
+		"-Dzookeeper.4lw.commands.whitelist=dump",
 		"org.apache.zookeeper.server.ZooKeeperServerMain", k.file("zookeeper.properties")})
 	if k.zooKeeper, err = StartProcess(exec.Command("java", args...), k.file("zookeeper.log")); err != nil {
 		return err
 	}
-	return k.zooKeeper.Poll(ctx, func() error {
-		conn, err := net.Dial("tcp", k.Controller)
-		if err != nil {
-			return err
-		}
-		return conn.Close()
-	})
+	return k.zooKeeper.Poll(ctx, k.checkUnregistered)
+}
+
+// checkUnregistered returns nil once ZooKeeper runs, and the session of a killed broker has expired. A broker that
+// finds its id still registered exits.
+func (k *Kafka) checkUnregistered() error {
+	conn, err := net.Dial("tcp", k.Controller)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if err := conn.SetDeadline(time.Now().Add(5 * time.Second)); err != nil {
+		return err
+	}
+	if _, err := io.WriteString(conn, "dump"); err != nil {
+		return err
+	}
+	dump, err := io.ReadAll(conn)
+	if err != nil {
+		return err
+	}
+	if !bytes.Contains(dump, []byte("Ephemerals")) || bytes.Contains(dump, []byte("/brokers/ids/")) {
+		return fmt.Errorf("ZooKeeper is not ready, or still has the broker's session: %s", dump)
+	}
+	return nil
 }
 
 // Kill kills the broker and its ZooKeeper. It may be called at any time, and more than once.
