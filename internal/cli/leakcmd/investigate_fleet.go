@@ -20,9 +20,9 @@ import (
 	"ottla/internal/investigate/report"
 )
 
-const fleetLong = `Investigate a list of clusters concurrently, and print one line for each, sorted by the time until
-it runs out of memory. "ottla investigate fleet.yaml" is short for "ottla investigate fleet
-fleet.yaml".
+const fleetLong = `Investigate a list of clusters concurrently, and print a row for each. Leaks come first, sorted by
+the time until the cluster runs out of memory. Equal failures are grouped. "ottla investigate
+fleet.yaml" is short for "ottla investigate fleet fleet.yaml".
 
 The list is a YAML file with the keys clusters, defaults and concurrency. Each cluster can set name,
 bootstrap, config (a client.properties), x (settings as for -X), heap, version, labels, level,
@@ -33,7 +33,8 @@ difference between two runs gives the number of new producers per day. A cluster
 of the last week exceeded --births-per-day. Level 1 is a full scan.
 
 The exit code is that of the worst cluster, in this order: 2 storm, 1 armed, 3 inconclusive, 4
-cannot connect, 0 healthy. Verdicts milder than --fail-on give 0. A usage error gives 64.`
+cannot connect, 0 healthy. Verdicts milder than --fail-on give 0. A usage error gives 64. So does
+an unset ${VARIABLE} in the list, after the clusters that do not need it have been scanned.`
 
 type fleetFlags struct {
 	state, replay, record, html, markdown, output, failOn string
@@ -84,7 +85,7 @@ func (f *fleetFlags) add(cmd *cobra.Command, env *cmdenv.Env) {
 	p := cmd.Flags()
 	p.SortFlags = false
 	p.IntVar(&f.level, "level", -1, "scan `level`, overriding the list: 0 requests one producer id per broker; 1 is a full scan")
-	p.IntVar(&f.concurrency, "concurrency", 0, fmt.Sprintf("number of clusters to scan concurrently, overriding the list (default %d)", fleet.DefaultConcurrency))
+	p.IntVar(&f.concurrency, "concurrency", 0, fmt.Sprintf("number of clusters that get requests at the same time, overriding the list (default %d)", fleet.DefaultConcurrency))
 	p.StringVar(&f.state, "state", "", "directory that keeps results between runs, one file per cluster and day")
 	p.DurationVar(&f.resume, "resume-within", 0, "skip clusters that responded within this time, to resume an interrupted run")
 	p.BoolVar(&f.baseline, "baseline", false, "report the changes since the last run")
@@ -97,7 +98,7 @@ func (f *fleetFlags) add(cmd *cobra.Command, env *cmdenv.Env) {
 	p.StringVar(&f.markdown, "markdown", "", "also write the table as Markdown to a file; without =FILE, print it instead of text")
 	p.Lookup("markdown").NoOptDefVal = "-"
 	p.BoolVar(&f.noColor, "no-color", false, "disable colours (implied if NO_COLOR is set or the output is not a terminal)")
-	p.BoolVarP(&f.verbose, "verbose", "v", false, "list all healthy clusters, even if there are many")
+	p.BoolVarP(&f.verbose, "verbose", "v", false, "list every cluster, even if many are healthy or fail alike")
 	p.BoolVarP(&f.quiet, "quiet", "q", false, "do not show progress")
 	p.StringVar(&f.failOn, "fail-on", "any", "the mildest verdict that gives a non-zero exit code: storm, armed, inconclusive, any, never")
 	completeAnswer(cmd, env)
@@ -164,17 +165,10 @@ func (f *fleetFlags) run(cmd *cobra.Command, env *cmdenv.Env, args []string) err
 		f.markdown: func(w io.Writer) error { return fleet.Markdown(w, r) },
 	})
 	lost = errors.Join(lost, f.print(cmd.OutOrStdout(), env, r))
-	warnUnreachable(cmd.ErrOrStderr(), r)
-	return exitWith(cmd.ErrOrStderr(), lost, exitOf(r.ExitFor(f.failOn)))
-}
-
-// warnUnreachable names the clusters that did not respond, because the exit code may not show that there are any.
-func warnUnreachable(w io.Writer, r *fleet.Report) {
-	for i := range r.Rows {
-		if row := &r.Rows[i]; row.Level == fleet.Unreachable {
-			fmt.Fprintf(w, "ottla: cluster %s is unreachable: %s\n", report.Clean(row.Name), report.Clean(row.Why))
-		}
+	for _, warning := range r.Warnings() {
+		fmt.Fprintf(cmd.ErrOrStderr(), "ottla: %s\n", warning)
 	}
+	return exitWith(cmd.ErrOrStderr(), lost, exitOf(r.ExitFor(f.failOn)))
 }
 
 // directories opens what runs write into.

@@ -48,6 +48,14 @@ type Options struct {
 	LogFiles    []string // request logs, authorizer logs: matched to producer ids
 	// Progress is called from one goroutine at a time, not more often than ten times a second.
 	Progress func(Progress)
+
+	// Admit is called before the first probe, with a key that all addresses of one cluster share. If it returns an error,
+	// Scan returns that error. nil admits every scan.
+	Admit func(key string) error
+	// Pause replaces each long wait between two readings. The scan has no connection during the call. Pause may return
+	// after until, and that delay does not count against TimeMax. It returns earlier only if the scan's context has ended.
+	// If it is nil, the scan waits by itself and keeps its connections.
+	Pause func(until time.Time)
 }
 
 // The defaults of Options.
@@ -143,13 +151,18 @@ func SourceNames() []string {
 }
 
 // Scan asks the cluster. It returns what was seen also when it was cut short by ctx or a limit; the sources say so. Its only error
-// is *ErrConnect, or options that make no sense.
-func Scan(ctx context.Context, o Options) (*evidence.Scan, error) {
-	ctx, s, end, err := begin(ctx, o)
+// is *ErrConnect, that of Options.Admit, or options that make no sense.
+func Scan(caller context.Context, o Options) (*evidence.Scan, error) {
+	ctx, s, end, err := begin(caller, o)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
+	if o.Admit != nil {
+		if err := o.Admit(s.clusterKey()); err != nil {
+			return nil, err
+		}
+	}
 	scan := s.scan
 	lines := map[string]*step{}
 	for i := range sources {
@@ -164,33 +177,43 @@ func Scan(ctx context.Context, o Options) (*evidence.Scan, error) {
 		}
 	}
 	s.budget.hold(0)
-	s.readAgain(ctx, lines)
+	s.readAgain(caller, ctx, lines)
 	for i := range sources {
 		scan.Sources = append(scan.Sources, lines[sources[i].name].ledger())
 	}
-	scan.Interrupted = errors.Is(context.Cause(ctx), context.Canceled)
+	scan.Interrupted = errors.Is(context.Cause(caller), context.Canceled)
 	scan.Budget = s.budget.used()
 	scan.Ended = s.now().UTC()
 	return scan, nil
 }
 
-// readAgain runs the second rounds, after what became of the topics was asked.
-func (s *session) readAgain(ctx context.Context, lines map[string]*step) {
+// readAgain runs the second rounds, after what became of the topics was asked. ctx is caller with the scan's time limit.
+func (s *session) readAgain(caller, ctx context.Context, lines map[string]*step) {
 	// The wait ends early enough for the second round to fit into the scan's time, even if a broker times out.
 	now := s.now()
-	last := now.Add(s.o.Interval)
-	if deadline, ok := ctx.Deadline(); ok {
-		last = deadline.Add(-min(3*s.o.Timeout, deadline.Sub(now)/2))
-	}
+	deadline, _ := ctx.Deadline() // begin has set one
+	last := deadline.Add(-min(3*s.o.Timeout, deadline.Sub(now)/2))
 	renewed := false
+	var lost error // why no further request can be sent
 	for i := range sources {
 		step := lines[sources[i].name]
+		if !sources[i].twice || !step.again() {
+			continue
+		}
 		due := step.ended.Add(s.o.Interval)
 		if due.After(last) {
 			due = last
 		}
+		if lost == nil && ctx.Err() == nil && s.worthPausing(due) {
+			deadline = deadline.Add(s.pause(due))
+			extended, cancel := context.WithDeadlineCause(caller, deadline, errTimeMax)
+			defer cancel()
+			ctx = extended
+			lost = s.reconnect(ctx)
+		}
 		switch {
-		case !sources[i].twice || !step.again():
+		case lost != nil:
+			step.trouble(lost, "")
 		case s.waitShown(ctx, due):
 			if topics := lines[evidence.SourceMetadata]; !renewed && topics.again() {
 				renewed = true

@@ -47,7 +47,7 @@ func TestTopicsChangeDuringTheScan(t *testing.T) {
 	}
 	defer client.Close()
 	ctx := context.Background()
-	_, s, end, err := begin(ctx, quick(c))
+	limited, s, end, err := begin(ctx, quick(c))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func TestTopicsChangeDuringTheScan(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	s.readAgain(ctx, steps)
+	s.readAgain(ctx, limited, steps)
 	want := map[string]evidence.Partition{
 		"stays": {Leader: 1 - before["stays"]}, "goes": {Leader: -1, Error: topicDeleted}, "returns": {Leader: -1, Error: topicDeleted},
 	}

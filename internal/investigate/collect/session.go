@@ -62,7 +62,7 @@ func (e errUnsupported) Error() string { return "the broker does not support " +
 // session is one scan's way to the cluster: the client, the budget, and what is known of each broker's manners.
 type session struct {
 	o       Options
-	client  *kgo.Client
+	client  *kgo.Client // nil during a pause
 	budget  *budget
 	now     func() time.Time
 	started time.Time
@@ -106,6 +106,19 @@ func open(ctx context.Context, o Options) (*session, error) {
 		Schema: evidence.SchemaVersion, Tool: o.Tool, Started: s.started.UTC(), Bootstrap: o.Bootstrap, Given: o.Given,
 		Cluster: evidence.Cluster{Controller: -1, Vendor: evidence.VendorUnknown, TransactionVersion: -1},
 	}
+	if err := s.newClient(); err != nil {
+		return nil, err
+	}
+	if err := s.bootstrap(ctx); err != nil {
+		s.close()
+		return nil, &ErrConnect{err}
+	}
+	return s, nil
+}
+
+// newClient sets the session's client, which connects with its first request.
+func (s *session) newClient() error {
+	o := &s.o
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(int16(kmsg.Fetch), fetchVersionMost)
 	software, version := "ottla-investigate", "0"
@@ -122,14 +135,10 @@ func open(ctx context.Context, o Options) (*session, error) {
 		kgo.MetadataMaxAge(time.Hour),
 	)...)
 	if err != nil {
-		return nil, fmt.Errorf("connection settings: %w", err)
+		return fmt.Errorf("connection settings: %w", err)
 	}
 	s.client = client
-	if err := s.bootstrap(ctx); err != nil {
-		s.close()
-		return nil, &ErrConnect{err}
-	}
-	return s, nil
+	return nil
 }
 
 // clientWord keeps to what KIP-511 allows in a software's name and version; brokers refuse the rest.
@@ -147,11 +156,17 @@ func clientWord(s string) string {
 	return out
 }
 
-func (s *session) close() { s.client.Close() }
+func (s *session) close() {
+	if s.client != nil {
+		s.client.Close()
+		s.client = nil
+	}
+}
 
 // bootstrap tries the seeds one by one, so that dead ones cost their time once, and then learns all brokers.
 func (s *session) bootstrap(ctx context.Context) error {
 	var errs []string
+	var failures []Failure
 	seeds := s.client.SeedBrokers()
 	for i, seed := range seeds[:min(len(seeds), seedsMax)] {
 		limited, cancel := context.WithTimeout(ctx, min(s.o.Timeout, firstTimeout))
@@ -168,12 +183,13 @@ func (s *session) bootstrap(ctx context.Context) error {
 			s.seed = s.seedName(i, len(seeds))
 			return s.learnBrokers(ctx)
 		}
+		failures = append(failures, failureOf(err))
 		errs = append(errs, s.seedName(i, len(seeds))+": "+firstAnswer(err))
 	}
 	if len(errs) == 0 {
 		return errors.New("no address to connect to")
 	}
-	return errors.New(strings.Join(errs, "; "))
+	return classified{errors.New(strings.Join(errs, "; ")), mostTelling(failures)}
 }
 
 // firstAnswer is plain, with what else may listen there if what came back is not a Kafka broker's answer.
@@ -404,8 +420,9 @@ func (s *session) unreachable() error {
 	if slices.Contains(names, s.seed) {
 		return fmt.Errorf("%s is reachable, but requests to it fail: %s", s.seed, why)
 	}
-	return fmt.Errorf("%s responds, but the cluster advertises %s, which cannot be reached from here: %s; set the brokers' advertised.listeners to addresses that clients can reach",
+	err := fmt.Errorf("%s responds, but the cluster advertises %s, which cannot be reached from here: %s; set the brokers' advertised.listeners to addresses that clients can reach",
 		s.seed, strings.Join(names, ", "), why)
+	return classified{err, FailureAdvertised}
 }
 
 // waitUntil waits and says whether the time has come before the scan's end.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/report"
 )
 
 func TestBrokerConfigAddsToDefaults(t *testing.T) {
@@ -41,7 +42,9 @@ func TestAssumedSettingsAreMarked(t *testing.T) {
 	})
 	var text strings.Builder
 	out := bufio.NewWriter(&text)
-	printTable(out, []Row{row}, false, false)
+	if err := printTable(out, []*Row{&row}, report.Style{}); err != nil {
+		t.Fatal(err)
+	}
 	if err := out.Flush(); err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,7 @@ const (
 
 // Config is the list of clusters.
 type Config struct {
-	Concurrency int // clusters at the same time
+	Concurrency int // clusters that get requests at the same time
 	Clusters    []Cluster
 }
 
@@ -57,6 +57,14 @@ type Cluster struct {
 	Topics    []string
 	Metrics   []string // URLs
 	Skip      []string // sources that are not asked
+	// Unset has the variables in X that the environment lacks. A cluster with any must not be contacted.
+	Unset []Variable
+}
+
+// A Variable is a ${NAME} in the value of a connection setting.
+type Variable struct {
+	Key  string // of the setting
+	Name string
 }
 
 // Load reads a list from a file. environ resolves ${NAME} in values of x. Its errors name lines.

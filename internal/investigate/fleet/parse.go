@@ -178,7 +178,7 @@ func (p *parser) set(c *Cluster, f field) {
 			c.Config = filepath.Join(p.dir, c.Config)
 		}
 	case "x":
-		c.X = append(slices.Clone(c.X), p.options(v)...)
+		p.options(c, v)
 	case "heap":
 		c.Given.HeapBytes = p.size(v, f.key, phrase.ParseHeap)
 	case "version":
@@ -344,32 +344,36 @@ func (p *parser) brokerConfigs(n *yaml.Node, key string) (out evidence.BrokerCon
 	return out
 }
 
-// options are those of x: a list of KEY=VALUE, or a mapping.
-func (p *parser) options(n *yaml.Node) []string {
+// options adds those of x to a cluster: a list of KEY=VALUE, or a mapping.
+func (p *parser) options(c *Cluster, n *yaml.Node) {
 	n = resolve(n)
-	var out []string
+	c.X = slices.Clone(c.X) // Both are shared with the defaults.
+	c.Unset = slices.Clone(c.Unset)
 	if n.Kind != yaml.MappingNode {
 		for _, s := range p.list(n, "x") {
-			if !strings.Contains(s, "=") {
+			key, _, found := strings.Cut(s, "=")
+			if !found {
 				p.wrong(at(n, "x: want KEY=VALUE")) // what is there may be a password
 				continue
 			}
-			out = append(out, p.expand(n, s))
+			c.X = append(c.X, p.expand(c, n, key, s))
 		}
-		return out
+		return
 	}
 	if len(n.Content) > 2*listMax {
 		p.wrong(at(n, "x: want at most %d keys", listMax))
-		return nil
+		return
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		out = append(out, p.text(n.Content[i], "x")+"="+p.expand(n.Content[i+1], p.text(n.Content[i+1], "x")))
+		key, value := p.text(n.Content[i], "x"), n.Content[i+1]
+		c.X = append(c.X, key+"="+p.expand(c, value, key, p.text(value, "x")))
 	}
-	return out
 }
 
-// expand puts the environment's values where ${NAME} stands, so that a list can be kept without its secrets.
-func (p *parser) expand(n *yaml.Node, s string) string {
+// expand puts the environment's values where ${NAME} stands, so that a list can be kept without its secrets. It records
+// the unset variables in c. s overrides earlier values of key, so their variables are no longer needed.
+func (p *parser) expand(c *Cluster, n *yaml.Node, key, s string) string {
+	c.Unset = slices.DeleteFunc(c.Unset, func(v Variable) bool { return v.Key == key })
 	var out strings.Builder
 	for {
 		before, rest, found := strings.Cut(s, "${")
@@ -378,10 +382,13 @@ func (p *parser) expand(n *yaml.Node, s string) string {
 			return out.String()
 		}
 		name, after, closed := strings.Cut(rest, "}")
-		value, known := p.env[name]
-		if !closed || !known {
-			p.wrong(at(n, "x: ${%s}: no such variable in the environment", printable(name)))
+		if !closed {
+			p.wrong(at(n, "x: ${ has no closing }")) // the rest may be a password
 			return ""
+		}
+		value, known := p.env[name]
+		if !known && len(c.Unset) < listMax {
+			c.Unset = append(c.Unset, Variable{Key: key, Name: printable(name)})
 		}
 		out.WriteString(value)
 		s = after

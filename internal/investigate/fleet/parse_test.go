@@ -82,7 +82,7 @@ func TestParseRefuses(t *testing.T) {
 		{one("    timeout: 90"), "line 4: timeout: want a duration"},
 		{one("    timeout: 90s\n    timeout: 91s"), `line 5: duplicate key "timeout"`},
 		{one("    x: [secretvalue]"), "line 4: x: want KEY=VALUE"},
-		{one("    x: ['pass=${NOT_THERE}']"), "line 4: x: ${NOT_THERE}: no such variable"},
+		{one("    x: ['pass=${secretvalue']"), "line 4: x: ${ has no closing }"},
 		{one("    skip: [sun]"), `line 4: skip: unknown source "sun"`},
 		{one("    labels: [a]"), "line 4: labels"},
 		{one("    compact-headers: perhaps"), "line 4: compact-headers"},

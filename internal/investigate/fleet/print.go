@@ -10,7 +10,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
@@ -26,19 +25,20 @@ func JSON(w io.Writer, r *Report) error {
 	return e.Encode(r)
 }
 
-// whyMax is the longest reason in a terminal's table, in characters.
-const whyMax = 90
-
 // line is a row in words.
 type line struct {
-	Cluster, Labels, Broker, Births, Topic, Heap, Until, Level, Change, Why string
-	Class                                                                   string
+	Cluster, Labels, Broker, Births, Topic, Application, Heap, Until, Level, Change, Why string
+	Class                                                                                string
 }
 
 func (r *Row) line() line {
 	l := line{
 		Cluster: report.Clean(r.Name), Labels: report.Clean(labelWords(r.Labels)), Broker: "?", Births: r.birthWords(), Topic: "-", Heap: "?", Until: r.untilWords(),
 		Level: string(r.Level), Change: r.changeWords(), Why: report.Clean(cmp.Or(r.Why, r.note())), Class: string(r.Level),
+	}
+	l.Application = report.Clean(r.Application)
+	if r.Cause != "" {
+		l.Why = report.Clean(r.Cause.before(r.Why))
 	}
 	if r.Restart != nil {
 		l.Why = strings.TrimSuffix(r.restartWords()+"; "+l.Why, "; ")
@@ -135,94 +135,20 @@ func labelWords(labels map[string]string) string {
 	return strings.Join(out, " ")
 }
 
-var heading = []string{"CLUSTER", "VENDOR", "NEW PRODUCERS", "TOP TOPIC", "HEAP", "OUT OF MEMORY", "LEVEL", "CHANGE", ""}
-
-func (l *line) cells() []string {
-	why := l.Why
-	if utf8.RuneCountInString(why) > whyMax {
-		why = string([]rune(why)[:whyMax-3]) + "..."
-	}
-	return []string{l.Cluster, l.Broker, l.Births, l.Topic, l.Heap, l.Until, l.Level, l.Change, why}
-}
-
-const changeColumn = 7
-
-// healthyRowsMax is the number of uneventful rows above which a terminal only counts them.
-const healthyRowsMax = 10
-
-// uneventful reports whether a cluster is healthy, has no leak, and has not just recovered from one.
-func (r *Row) uneventful() bool {
-	return r.Level == diagnose.Healthy && r.TopTopic == "" && r.Why == "" && r.Restart == nil &&
-		r.Was != string(diagnose.Armed) && r.Was != string(diagnose.Storm)
-}
-
-// Terminal prints the sentence and one line for each cluster, the most urgent first. Unless the style is verbose, it
-// omits the healthy clusters if they could scroll the others off the screen.
-func Terminal(w io.Writer, r *Report, style report.Style) error {
-	var shown []Row
-	brief := 0.0
-	for i := range r.Rows {
-		if row := &r.Rows[i]; !row.uneventful() {
-			shown = append(shown, *row)
-		} else if row.brieflySwept() {
-			brief++
-		}
-	}
-	if style.Verbose || len(r.Rows)-len(shown) <= healthyRowsMax {
-		shown = r.Rows
-	}
-	out := bufio.NewWriter(w)
-	fmt.Fprintln(out, report.Clean(r.Sentence))
-	if len(shown) > 0 {
-		fmt.Fprintln(out)
-		printTable(out, shown, len(r.Changes) > 0, style.Colour)
-	}
-	if omitted := len(r.Rows) - len(shown); omitted > 0 {
-		fmt.Fprintf(out, "\n%s healthy clusters are not shown. -v lists them.\n", phrase.Count(float64(omitted)))
-		if brief > 0 {
-			fmt.Fprintf(out, "The sweeps of %s of them cover less than %s, so a leak that pauses can be missed.\n",
-				phrase.Count(brief), phrase.SpanInWords(longWeekend.Seconds()))
-		}
-	}
-	for _, note := range r.Notes {
-		fmt.Fprintf(out, "\nnote: %s\n", report.Clean(note))
-	}
-	return out.Flush()
-}
-
-func printTable(out *bufio.Writer, clusters []Row, changes, colour bool) {
-	shown := func(cells []string) []string {
-		if changes {
-			return cells
-		}
-		return slices.Delete(cells, changeColumn, changeColumn+1)
-	}
-	t, assumed := report.Table{Head: shown(slices.Clone(heading))}, false
-	for i := range clusters {
-		l := clusters[i].line()
-		t.Rows, t.Levels = append(t.Rows, shown(l.cells())), append(t.Levels, clusters[i].Level)
-		assumed = assumed || clusters[i].HeapAssumed
-	}
-	report.WideTable(out, &t, colour)
-	if assumed {
-		fmt.Fprintln(out, "\n~ The heap size is unknown, so 6 GiB is assumed. Set `heap:` in the list.")
-	}
-	if slices.ContainsFunc(clusters, func(r Row) bool { return len(r.Assumed) > 0 }) {
-		fmt.Fprintln(out, "\n~ Broker settings were not read, so defaults are assumed. Set `broker-config:` in the list.")
-	}
-}
-
 // Markdown prints the report for a ticket or a chat.
 func Markdown(w io.Writer, r *Report) error {
 	out := bufio.NewWriter(w)
 	fmt.Fprintf(out, "**%s** (%s)\n\n", report.MarkdownCell(r.Sentence), phrase.Clock(r.At))
-	head := slices.Clone(heading)
-	head[len(head)-1] = "WHY"
+	head := []string{
+		"CLUSTER", "VENDOR", "NEW PRODUCERS", "TOP TOPIC", "HEAP", "OUT OF MEMORY", "LEVEL", "CHANGE", "WHY",
+		"APPLICATION", "LABELS",
+	}
 	fmt.Fprintf(out, "| %s |\n|%s\n", strings.Join(head, " | "), strings.Repeat("---|", len(head)))
-	for i := range r.Rows {
-		l := r.Rows[i].line()
-		cells := l.cells()
-		cells[len(cells)-1] = l.Why
+	for _, g := range groupsOf(r.Rows) {
+		l := g.line()
+		cells := []string{
+			l.Cluster, l.Broker, l.Births, l.Topic, l.Heap, l.Until, l.Level, l.Change, l.Why, l.Application, l.Labels,
+		}
 		for j := range cells {
 			cells[j] = report.MarkdownCell(cells[j])
 		}
@@ -246,8 +172,8 @@ func HTML(w io.Writer, r *Report) error {
 		When   string
 		Lines  []line
 	}{r, phrase.Clock(r.At), nil}
-	for i := range r.Rows {
-		page.Lines = append(page.Lines, r.Rows[i].line())
+	for _, g := range groupsOf(r.Rows) {
+		page.Lines = append(page.Lines, g.line())
 	}
 	out := bufio.NewWriter(w)
 	if err := report.Page(out, pageTemplate, page); err != nil {

@@ -21,7 +21,7 @@ type Report struct {
 	Tool     string    `json:"tool"`
 	At       time.Time `json:"at"` // the run's begin
 	Seconds  float64   `json:"seconds"`
-	Exit     int       `json:"exit"` // of the worst level: 2 before 1 before 3 before 4 before 0
+	Exit     int       `json:"exit"` // 64 for an unset variable, else of the worst level: 2 before 1 before 3 before 4 before 0
 	Sentence string    `json:"sentence"`
 	Clusters int       `json:"clusters"`
 	// Levels and Changes count rows.
@@ -60,7 +60,11 @@ var failOn = map[string][]diagnose.Level{
 }
 
 // ExitFor is the exit code of the worst level among those that name says: any, inconclusive, armed, storm, never.
+// An unset variable is a usage error, whatever the levels.
 func (r *Report) ExitFor(name string) int {
+	if r.count(CauseUnsetVariable) > 0 {
+		return exitUsage
+	}
 	worst := diagnose.Healthy
 	for _, l := range failOn[name] {
 		if r.Levels[l] > 0 && severity(l) > severity(worst) {
@@ -68,6 +72,16 @@ func (r *Report) ExitFor(name string) int {
 		}
 	}
 	return exitOf(worst)
+}
+
+// count returns the number of rows with a cause.
+func (r *Report) count(cause Cause) (n float64) {
+	for i := range r.Rows {
+		if r.Rows[i].Cause == cause {
+			n++
+		}
+	}
+	return n
 }
 
 // sentence says it all in one.
@@ -97,6 +111,9 @@ func (r *Report) sentence() string {
 	}
 	if unsafe > 0 {
 		out += " A restart is unsafe in " + phrase.Plural(unsafe, "cluster", "clusters") + "."
+	}
+	if n := r.count(causeAuthentication); n > 0 {
+		out += " Authentication failed for " + phrase.Plural(n, "cluster", "clusters") + "."
 	}
 	return out
 }

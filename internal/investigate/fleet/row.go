@@ -33,8 +33,9 @@ type Row struct {
 	At        time.Time         `json:"at"`
 	Level     diagnose.Level    `json:"level"`
 	Sentence  string            `json:"sentence,omitempty"`
-	Why       string            `json:"why,omitempty"` // it is inconclusive, unreachable, or healthy in spite of births
-	Asked     int               `json:"asked_level"`   // LevelSweep or LevelFull
+	Why       string            `json:"why,omitempty"`   // it is inconclusive, unreachable, or healthy in spite of births
+	Cause     Cause             `json:"cause,omitempty"` // of the failure that left it inconclusive or unreachable
+	Asked     int               `json:"asked_level"`     // LevelSweep or LevelFull
 	Escalated bool              `json:"escalated,omitempty"`
 	Resumed   bool              `json:"resumed,omitempty"` // by an earlier run, not asked again
 	Covers    string            `json:"covers,omitempty"`  // a sentence on the scope of the verdict
@@ -55,6 +56,7 @@ type Row struct {
 
 	TopTopic    string  `json:"top_topic,omitempty"`
 	TopExplains float64 `json:"top_topic_explains_share,omitempty"`
+	Application string  `json:"application,omitempty"` // that leaks into TopTopic
 	// HeapShare is the plateau's share of the fullest broker's heap; -1: not known. UntilFull is seconds to out-of-memory there;
 	// Never, Unknown. HeapAssumed: nothing told the heap's size, both are for 6 GiB.
 	HeapShare   float64 `json:"heap_share"`
@@ -121,6 +123,7 @@ func (r *Row) ofVerdict(v *diagnose.Verdict) {
 	r.Ever = v.Births.Ever
 	if i := slices.IndexFunc(v.Suspects, func(t diagnose.Topic) bool { return !t.Minor }); i >= 0 {
 		r.TopTopic, r.TopExplains = v.Suspects[i].Name, math.Max(v.Suspects[i].Explains, 0)
+		r.Application = v.Suspects[i].Application
 	}
 	var why []string
 	for _, b := range v.Missing {
@@ -171,17 +174,23 @@ func blindness(v *diagnose.Verdict) string {
 // restartUnsafe reports whether a broker may not start again with its present version.
 func (r *Row) restartUnsafe() bool { return r.Restart != nil && r.Restart.Affected }
 
-// urgency returns the rank of a row's group: heaps that fill, storms and unsafe restarts, unknown clusters, the rest.
+// leaks reports whether a leak was found. A cluster whose memory is not at risk is healthy even then.
+func (r *Row) leaks() bool { return r.TopTopic != "" || r.Why == harmlessLeak }
+
+// urgency returns the rank of a row's group: heaps that fill, storms and unsafe restarts, other leaks and warnings,
+// unknown clusters, the rest.
 func (r *Row) urgency() int {
 	switch {
 	case r.fills():
 		return 0
 	case r.Level == diagnose.Storm, r.restartUnsafe():
 		return 1
-	case r.Level == diagnose.Inconclusive, r.Level == Unreachable, r.UntilFull == Unknown && r.Level != diagnose.Healthy:
+	case r.Level == diagnose.Armed, r.leaks():
 		return 2
+	case r.Level != diagnose.Healthy:
+		return 3
 	}
-	return 3
+	return 4
 }
 
 // severity orders levels for the exit code and for what got worse: storm, armed, inconclusive, unreachable, healthy.
@@ -201,6 +210,9 @@ func severity(l diagnose.Level) int {
 
 // exitUnreachable is the exit code of a cluster that did not answer.
 const exitUnreachable = 4
+
+// exitUsage is the exit code of a list with an unset variable.
+const exitUsage = 64
 
 func exitOf(l diagnose.Level) int {
 	if l == Unreachable {

@@ -3,6 +3,7 @@ package fleet
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -17,14 +18,13 @@ import (
 
 var sampleAt = time.Date(2026, 11, 23, 8, 0, 0, 0, time.UTC)
 
-// sample is a report with one row of each kind, in no order.
-func sample() *Report {
+// sample is a report with one row of each kind, in no order, and with the given ones.
+func sample(rows ...Row) *Report {
 	kafka := func(name string, l diagnose.Level) Row {
 		r := newRow(name, nil)
 		r.At, r.Level, r.Vendor, r.Version, r.Asked, r.Brokers = sampleAt, l, evidence.VendorKafka, "3.6 (given)", LevelFull, 3
 		return r
 	}
-	var rows []Row
 	add := func(r Row, f func(r *Row)) {
 		f(&r)
 		rows = append(rows, r)
@@ -38,6 +38,7 @@ func sample() *Report {
 	})
 	add(kafka("tonight", diagnose.Storm), func(r *Row) {
 		r.BirthsKnown, r.BirthsPerSecond, r.HeapShare, r.UntilFull, r.HeapAssumed, r.TopTopic, r.Change = true, 310, 4, 9*3600, true, "evil|topic\x1b[31m<b>", ChangeNew
+		r.Application = "24 addresses in 10.2.0.0/27, kafka-python"
 		r.Labels = map[string]string{"team": "example", "site": "north"}
 	})
 	add(kafka("fits", diagnose.Storm), func(r *Row) { r.HeapShare, r.UntilFull = 0.4, Never })
@@ -55,10 +56,17 @@ func sample() *Report {
 }
 
 func TestPrint(t *testing.T) {
+	locked := func(name string, host int) Row {
+		r := newRow(name, map[string]string{"team": "logs"})
+		r.Level = Unreachable
+		r.Cause = causeAuthentication
+		r.Why = fmt.Sprintf("10.0.1.%d:9092: SASL_AUTHENTICATION_FAILED: wrong password", host)
+		return r
+	}
 	datadriven.RunTest(t, "testdata/print", func(t *testing.T, d *datadriven.TestData) string {
 		var out bytes.Buffer
 		var err error
-		switch r := sample(); d.Cmd {
+		switch r := sample(locked("locked-a", 1), locked("locked-b", 2)); d.Cmd {
 		case "text":
 			err = Terminal(&out, r, report.Style{})
 		case "colour":

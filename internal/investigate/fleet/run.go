@@ -2,10 +2,8 @@ package fleet
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"runtime"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -17,7 +15,7 @@ import (
 )
 
 const (
-	// overrunMax is how long a scan may go on after its cluster's time is over before it is left alone.
+	// overrunMax is how long a scan may go on after its cluster's time is over, or the run is stopped, before it is left alone.
 	overrunMax = time.Second
 	notesMax   = 100
 )
@@ -56,6 +54,8 @@ func (o *Options) complete() {
 type run struct {
 	o       Options
 	started time.Time
+	slots   *slots
+	claims  claims
 	mu      struct {
 		sync.Mutex
 		done  int
@@ -79,7 +79,33 @@ func Run(ctx context.Context, c *Config, o Options) *Report {
 	if o.Concurrency > 0 {
 		workers = o.Concurrency
 	}
-	rows := r.all(len(c.Clusters), workers, func(i int) Row { return r.cluster(ctx, &c.Clusters[i]) })
+	r.slots = newSlots(min(max(workers, 1), ConcurrencyMax), heapInUse)
+	grace, giveUp := context.WithCancel(context.WithoutCancel(ctx))
+	defer giveUp()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(overrunMax, giveUp) })()
+
+	rows := make([]Row, len(c.Clusters))
+	var wg sync.WaitGroup
+	for i := range c.Clusters {
+		v := &visit{
+			run:     r,
+			cluster: &c.Clusters[i],
+			grace:   grace,
+		}
+		if !v.start(ctx) {
+			rows[i] = newRow(v.cluster.Name, v.cluster.Labels)
+			if !rows[i].lacksVariables(v.cluster) {
+				rows[i].failed(errStopped)
+			}
+			continue
+		}
+		wg.Go(func() {
+			defer v.end()
+			rows[i] = v.row(ctx)
+			r.progress(len(rows), &rows[i])
+		})
+	}
+	wg.Wait()
 	return r.report(rows)
 }
 
@@ -102,7 +128,9 @@ func Replay(ctx context.Context, c *Config, files []string, read func(path strin
 	rows := r.all(len(files), min(workers, runtime.GOMAXPROCS(0)), func(i int) Row {
 		name := recordedName(files[i])
 		if ctx.Err() != nil {
-			return r.stopped(newRow(name, nil))
+			row := newRow(name, nil)
+			row.failed(errStopped)
+			return row
 		}
 		return r.recorded(name, known[name], files[i], read)
 	})
@@ -139,77 +167,6 @@ func (r *run) progress(total int, row *Row) {
 	}
 }
 
-func (r *run) stopped(row Row) Row {
-	row.inconclusive("not scanned, because the run was stopped")
-	return row
-}
-
-// cluster asks one cluster and remembers what it said.
-func (r *run) cluster(ctx context.Context, c *Cluster) Row {
-	row := newRow(c.Name, c.Labels)
-	if ctx.Err() != nil {
-		return r.stopped(row)
-	}
-	known := r.o.State.before(c.Name, r.o.Now())
-	for _, note := range known.notes {
-		r.note("%s: %s", c.Name, note)
-	}
-	level := c.Level
-	if r.o.Level != nil {
-		level = *r.o.Level
-	}
-	if old := known.last; old != nil && old.Row.answered() && r.o.ResumeWithin > 0 && r.o.Now().Sub(old.At) < r.o.ResumeWithin && old.Row.Asked >= level {
-		row = old.Row
-		row.Name, row.Labels, row.Resumed = c.Name, c.Labels, true
-		return row
-	}
-	probes, ids := r.ask(ctx, c, level, known, &row)
-	if r.o.Baseline {
-		var was *Row
-		if known.last != nil {
-			was = &known.last.Row
-		}
-		row.compare(was)
-	}
-	if r.o.State == nil || ctx.Err() != nil { // what was cut short is no day's record
-		return row
-	}
-	if err := r.o.State.save(&Record{Cluster: c.Name, At: r.o.Now().UTC(), IDs: ids, Probes: probes, Row: row}, known.today); err != nil {
-		r.note("%s: failed to save the result for the next run: %v", c.Name, err)
-	}
-	return row
-}
-
-// ask fills the row, within the cluster's time in all.
-func (r *run) ask(ctx context.Context, c *Cluster, level int, before earlier, row *Row) ([]evidence.CounterProbe, evidence.IDModel) {
-	limited, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	row.At = r.o.Now().UTC()
-	scan, err := r.scan(limited, c, level, before)
-	if err != nil {
-		row.failed(err)
-		return nil, evidence.IDsUnknown
-	}
-	probes, ids := scan.Counter, scan.Cluster.IDs
-	if level == LevelFull {
-		row.judge(scan, r.o.BirthsPerDay)
-		return probes, ids
-	}
-	row.sweep(scan, before, r.o.BirthsPerDay)
-	if !r.o.Escalate || !row.suspicious() {
-		return probes, ids
-	}
-	before.readings = append(before.readings, probes)
-	scan, err = r.scan(limited, c, LevelFull, before)
-	if err != nil {
-		row.Why = "the follow-up full scan failed: " + err.Error()
-		return probes, ids
-	}
-	row.Escalated = true
-	row.judge(scan, r.o.BirthsPerDay)
-	return append(slices.Clone(probes), scan.Counter...), scan.Cluster.IDs
-}
-
 // judge fills the row from a full scan. If sweeps have counted more than limit ids a day, the scan clears the cluster
 // only if it shows where they went.
 func (r *Row) judge(s *evidence.Scan, limit float64) {
@@ -222,6 +179,7 @@ func (r *Row) judge(s *evidence.Scan, limit float64) {
 	exceeded := sweep.Level == diagnose.Armed || counted.busiestDay() > limit && !s.Given.SomeTopics
 	if !exceeded || r.Vendor == evidence.VendorOttla || r.TopTopic != "" || r.Level == diagnose.Storm ||
 		r.Level != diagnose.Inconclusive && counted.accountedFor(s) {
+		r.ofDenials(s)
 		return
 	}
 	perDay := phrase.Count(max(counted.busiestDay(), sweep.birthsPerDay()))
@@ -233,61 +191,6 @@ func (r *Row) judge(s *evidence.Scan, limit float64) {
 		r.HeapShare, r.PeakShare, r.UntilFull, r.HeapAssumed = -1, 0, Unknown, false
 		r.Assumed = nil
 	}
-}
-
-func (r *Row) failed(err error) {
-	var connect *collect.ErrConnect
-	switch {
-	case errors.As(err, &connect):
-		r.Level, r.Why = Unreachable, connect.Cause.Error()
-	case errors.Is(err, errOverrun):
-		r.Level, r.Why = Unreachable, err.Error()
-	default:
-		r.inconclusive(err.Error())
-	}
-}
-
-var errOverrun = errors.New("no response within the cluster's time limit")
-
-// scan asks once. One that does not end in time is left alone: it must not hold up the other clusters.
-func (r *run) scan(ctx context.Context, c *Cluster, level int, before earlier) (*evidence.Scan, error) {
-	o, err := c.Options(level, r.o.Tool)
-	if err != nil {
-		return nil, err
-	}
-	type result struct {
-		scan *evidence.Scan
-		err  error
-	}
-	done := make(chan result, 1)
-	go func() {
-		scan, err := r.o.Ask(ctx, o)
-		done <- result{scan, err}
-	}()
-	var got result
-	select {
-	case got = <-done:
-	case <-ctx.Done():
-		timer := time.NewTimer(overrunMax)
-		defer timer.Stop()
-		select {
-		case got = <-done:
-		case <-timer.C:
-			return nil, errOverrun
-		}
-	}
-	if got.err != nil {
-		return nil, got.err
-	}
-	if level == LevelFull {
-		got.scan.AddProducerIDs(before.countsUntil(got.scan))
-	}
-	if r.o.Keep != nil {
-		if err := r.o.Keep(c.Name, got.scan); err != nil {
-			r.note("%s: failed to record the scan: %v", c.Name, err)
-		}
-	}
-	return got.scan, nil
 }
 
 // recorded judges one recorded scan.

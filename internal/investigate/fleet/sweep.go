@@ -20,6 +20,7 @@ const (
 	longWeekend = 4 * day
 
 	escalateHint = "scan it with --level 1, or use --escalate"
+	harmlessLeak = "many new producers, but memory does not grow with them"
 )
 
 // sweep judges a reading of the counter, with an earlier one if there is: the difference is new producers per day.
@@ -35,6 +36,7 @@ func (r *Row) sweep(s *evidence.Scan, known earlier, most float64) {
 	r.Version = versionOf(&s.Cluster)
 	if !slices.ContainsFunc(s.Counter, func(p evidence.CounterProbe) bool { return p.PID >= 0 }) {
 		r.inconclusive("no broker returned a producer id" + sourceWhy(s, evidence.SourceCounter))
+		r.ofDenials(s)
 		return
 	}
 	if alone.Model == evidence.IDsRandom || alone.Model == evidence.IDsUnknown {
@@ -151,7 +153,7 @@ func (r *Row) harmless() {
 	r.Level, r.UntilFull = diagnose.Healthy, Never
 	r.Sentence, r.Why = "The rate of new producers is unknown.", "the rate cannot be measured across a restart or takeover; memory is not at risk"
 	if r.BirthsKnown {
-		r.Sentence, r.Why = r.perDay(), "many new producers, but memory does not grow with them"
+		r.Sentence, r.Why = r.perDay(), harmlessLeak
 	}
 	r.Sentence += " Ottla's memory is not at risk."
 }
