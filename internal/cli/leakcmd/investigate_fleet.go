@@ -165,7 +165,7 @@ func (f *fleetFlags) run(cmd *cobra.Command, env *cmdenv.Env, args []string) err
 		f.markdown: func(w io.Writer) error { return fleet.Markdown(w, r) },
 	})
 	lost = errors.Join(lost, f.print(cmd.OutOrStdout(), env, r))
-	for _, warning := range r.Warnings() {
+	for _, warning := range r.Notices() {
 		fmt.Fprintf(cmd.ErrOrStderr(), "ottla: %s\n", warning)
 	}
 	return exitWith(cmd.ErrOrStderr(), lost, exitOf(r.ExitFor(f.failOn)))

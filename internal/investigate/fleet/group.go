@@ -98,9 +98,9 @@ func (g group) names(limit int) string {
 	return strings.Join(names, ", ")
 }
 
-// Warnings returns lines on the clusters that did not respond or were not contacted, because the exit code may not
+// Notices returns lines on the clusters that did not respond or were not contacted, because the exit code may not
 // show that there are any.
-func (r *Report) Warnings() (lines []string) {
+func (r *Report) Notices() (lines []string) {
 	for _, g := range groupsOf(r.Rows) {
 		one, many := "is unreachable", "are unreachable"
 		switch {

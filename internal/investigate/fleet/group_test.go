@@ -32,8 +32,8 @@ func TestLeaksComeBeforeGroupedFailures(t *testing.T) {
 		rows = append(rows, row)
 	}
 	r := reportOf(rows...)
-	if r.Rows[0].Name != "leak-armed" || r.Rows[1].Name != "leak-healthy" || len(r.Warnings()) != 1 {
-		t.Errorf("%s, then %s; warnings %q", r.Rows[0].Name, r.Rows[1].Name, r.Warnings())
+	if r.Rows[0].Name != "leak-armed" || r.Rows[1].Name != "leak-healthy" || len(r.Notices()) != 1 {
+		t.Errorf("%s, then %s; warnings %q", r.Rows[0].Name, r.Rows[1].Name, r.Notices())
 	}
 	terminal := func(w io.Writer, r *Report) error { return Terminal(w, r, report.Style{}) }
 	for i, write := range []func(io.Writer, *Report) error{terminal, Markdown, HTML, JSON} {
@@ -110,7 +110,7 @@ clusters:
 		}
 	}
 	w := &world{}
-	if r := Run(t.Context(), c, w.options()); w.asked.Load() != 1 || r.Exit != 64 || len(r.Warnings()) != 2 {
-		t.Errorf("%d scans, exit %d, warnings %q", w.asked.Load(), r.Exit, r.Warnings())
+	if r := Run(t.Context(), c, w.options()); w.asked.Load() != 1 || r.Exit != 64 || len(r.Notices()) != 2 {
+		t.Errorf("%d scans, exit %d, warnings %q", w.asked.Load(), r.Exit, r.Notices())
 	}
 }
