@@ -111,6 +111,8 @@ func (f *Client) Explain(err error) error {
 	switch {
 	case err == nil, errors.Is(err, exit.ErrFailed):
 		return err
+	case connection.IsReset(err):
+		return ExplainReset(err)
 	case errors.As(err, &closed), Advice(err) != "":
 		return fmt.Errorf("%s: %w", strings.Join(f.reach.Seeds, ","), err)
 	case errors.Is(err, context.DeadlineExceeded) && waited != "":
@@ -122,15 +124,26 @@ func (f *Client) Explain(err error) error {
 	return err
 }
 
+// ExplainReset adds the likely cause to the error of a connection that a broker has reset. It returns others unchanged.
+func ExplainReset(err error) error {
+	if !connection.IsReset(err) {
+		return err
+	}
+	return fmt.Errorf("the broker closed the connection: %w\n%s", err, connection.LimitAdvice)
+}
+
+// adviceLimit is for a connection that was closed without a reset, as by a proxy in front of a full broker.
+const adviceLimit = ". If the settings are right, the broker may have reached max.connections; see its console and log"
+
 // advices holds advice for errors, most of them about TLS or a login. They are matched by their words, because not all
 // have types, and some arrive as text. The first match applies.
 var advices = []struct{ words, advice string }{
 	{connection.IAMFailed, "This login was not sent, so Amazon MSK has not rejected it"},
 	{connection.TokenUnavailable, "A login needs a token from " + connection.TokenURLKey + "; the broker has not rejected anything"},
 	{connection.TokenRejected, "Renew the token if it has expired. Otherwise check its audience and issuer; the broker's log has the reason"},
-	{"using TLS when the broker is not expecting it", "If this listener does not use TLS, connect with security.protocol=PLAINTEXT or SASL_PLAINTEXT, and without tls.enabled"},
+	{"using TLS when the broker is not expecting it", "If this listener does not use TLS, connect with security.protocol=PLAINTEXT or SASL_PLAINTEXT, and without tls.enabled" + adviceLimit},
 	{"is SASL missing?", "The broker may require SASL authentication, which is set with --config FILE or -X KEY=VALUE: " + usage.HowToLogIn + ". For other causes, see the broker's log"},
-	{"is TLS missing?", "The broker requires TLS. Set security.protocol=SSL or SASL_SSL with --config FILE or -X KEY=VALUE. If that is already set, the broker rejected the client certificate; see the broker's log"},
+	{"is TLS missing?", "The broker may require TLS. Set security.protocol=SSL or SASL_SSL with --config FILE or -X KEY=VALUE. If that is already set, check the client certificate" + adviceLimit},
 	{"tls alert record", "The broker requires TLS. Set security.protocol=SSL or SASL_SSL with --config FILE or -X KEY=VALUE"},
 	{"tls: certificate required", "The broker requires a client certificate. Set ssl.keystore.location in --config FILE, or pass -X tls.cert=FILE -X tls.key=FILE"},
 	{"certificate has expired or is not yet valid", "Renew the broker's certificate, or check the system clock"},

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ottla/internal/cli/cmdenv"
+	"ottla/internal/client/connection"
 )
 
 // DialTracker records which addresses were reachable. An address that is not a seed must have come from a broker's
@@ -32,10 +33,10 @@ var errNoResponse = errors.New("no response")
 func (r *DialTracker) Watch(dial cmdenv.DialFunc) cmdenv.DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		r.record(address, errNoResponse) // placeholder until the dial's result is known
-		connection := requestKey{node: -1, address: address}
-		r.inflight.add(connection)
+		key := requestKey{node: -1, address: address}
+		r.inflight.add(key)
 		conn, err := dial(ctx, network, address)
-		r.inflight.remove(connection)
+		r.inflight.remove(key)
 		if !errors.Is(err, context.Canceled) {
 			r.record(address, err)
 		}
@@ -67,6 +68,9 @@ func (r *DialTracker) record(address string, err error) {
 	}
 	if before, seen := r.advertised[address]; seen && before == nil {
 		return // the address worked before, so it is not misconfigured
+	}
+	if connection.IsReset(err) {
+		err = nil // the address leads to a broker, which is probably full
 	}
 	if r.advertised == nil {
 		r.advertised = map[string]error{}

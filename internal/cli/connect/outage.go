@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/internal/cli/output"
+	"ottla/internal/client/connection"
 )
 
 // ReportOutages returns a client option that prints a line when a broker becomes unreachable and when it recovers.
@@ -55,6 +56,9 @@ func (o *outages) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ 
 	switch {
 	case err != nil && !o.down[address]:
 		output.PrintLine(o.out, "failed to connect to %s, will retry: %v", address, err)
+		if connection.IsReset(err) {
+			output.PrintLine(o.out, "%s", connection.LimitAdvice)
+		}
 	case err == nil && o.down[address]:
 		output.PrintLine(o.out, "%s is reachable again", address)
 	}

@@ -253,7 +253,7 @@ func (f *stormFlags) finish(cmd *cobra.Command, s storm.Summary, err error) erro
 	if advertised := f.reach.Explain(err); advertised != nil {
 		return advertised
 	}
-	return closedWords(err)
+	return connect.ExplainReset(closedWords(err))
 }
 
 // closedWords says of a connection that ended that it was closed, where readers say EOF.

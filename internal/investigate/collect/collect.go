@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/internal/client/connection"
 	"ottla/internal/investigate/clientlog"
 	"ottla/internal/investigate/evidence"
 )
@@ -91,6 +92,9 @@ type ErrConnect struct{ Cause error }
 // Error says which addresses did not answer and why. Silence is what a network without a way gives, and a broker at the end of its heap.
 func (e *ErrConnect) Error() string {
 	s := "cannot connect: " + e.Cause.Error()
+	if strings.Contains(s, closedEarly) || connection.IsReset(e.Cause) {
+		s += "\n" + connection.LimitAdvice
+	}
 	if strings.Contains(s, noAnswer) || errors.Is(e.Cause, context.DeadlineExceeded) {
 		s += "\nTry another broker. If this one runs, its heap may be full. On its machine, run:\n" +
 			"  jcmd PID GC.class_histogram | ottla autopsy -"

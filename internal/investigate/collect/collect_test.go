@@ -401,7 +401,11 @@ func TestGarbage(t *testing.T) {
 			}()
 			_, err = Scan(context.Background(), Options{Bootstrap: []string{l.Addr().String()}, Timeout: time.Second})
 			var connect *ErrConnect
-			if !errors.As(err, &connect) || !strings.Contains(err.Error(), "KRaft controller, TLS or HTTP port?") {
+			want, wrong := "KRaft controller, TLS or HTTP port?", "max.connections"
+			if answer == "" {
+				want, wrong = "max.connections", "port?"
+			}
+			if !errors.As(err, &connect) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), wrong) {
 				t.Errorf("got %v", err)
 			}
 		})

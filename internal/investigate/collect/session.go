@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"ottla/internal/client/connection"
 	"ottla/internal/client/lists"
 	"ottla/internal/investigate/evidence"
 )
@@ -192,12 +193,16 @@ func (s *session) bootstrap(ctx context.Context) error {
 	return classified{errors.New(strings.Join(errs, "; ")), mostTelling(failures)}
 }
 
-// firstAnswer is plain, with what else may listen there if what came back is not a Kafka broker's answer.
+// closedEarly marks the error of a connection that was closed before any response.
+const closedEarly = "the broker accepted the connection and closed it"
+
+// firstAnswer is like plain, but adds the likely cause if the connection was closed, or the response is not Kafka's.
 func firstAnswer(err error) string {
-	var early *kgo.ErrFirstReadEOF
+	if connection.IsReset(err) || errors.As(err, new(*kgo.ErrFirstReadEOF)) || errors.Is(err, io.EOF) {
+		return closedEarly + " (" + plain(err) + ")"
+	}
 	var tlsRecord tls.RecordHeaderError
-	strange := classify(err) == evidence.Unsupported || errors.As(err, &early) || errors.As(err, &tlsRecord) ||
-		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
+	strange := classify(err) == evidence.Unsupported || errors.As(err, &tlsRecord) || errors.Is(err, io.ErrUnexpectedEOF)
 	for _, words := range notKafka {
 		strange = strange || strings.Contains(err.Error(), words)
 	}

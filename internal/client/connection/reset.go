@@ -1,0 +1,18 @@
+package connection
+
+import (
+	"errors"
+	"net"
+	"syscall"
+)
+
+// LimitAdvice explains why a broker may close a connection that it has just accepted.
+const LimitAdvice = "A likely cause is a connection limit of the broker: max.connections, max.connections.per.ip, " +
+	"its open files, or a connection quota. On Ottla, the broker's own console and the warning `connection rejected` " +
+	"in its log name the client with the most connections; see also the metric ottla_server_connections"
+
+// IsReset reports whether the other side has aborted a network connection, as a broker does above a connection limit.
+func IsReset(err error) bool {
+	op, is := errors.AsType[*net.OpError](err)
+	return is && (errors.Is(op, syscall.ECONNRESET) || errors.Is(op, syscall.EPIPE))
+}
