@@ -28,6 +28,7 @@ type brokerPage struct {
 	Pager                 pager
 	Hanging               []query.OpenTransaction
 	Missing               struct{ Disks, Quotas, Hanging, Sources string }
+	Crowded               []sources.Crowding
 	Steps                 []step
 	NotChecked            bool // the search for hanging transactions skipped some partitions
 }
@@ -68,6 +69,7 @@ func (r *request) broker() (err error) {
 	var traffic *sources.Report
 	if report, err := r.cluster.Sources(r.ctx, applicationsShown); err == nil {
 		p.Counters, leaks, traffic = r.counters(&report), report.Advice(), &report
+		p.Crowded = report.Crowded
 		if err := report.Incomplete(); err != nil {
 			p.Missing.Sources = err.Error()
 		}
@@ -137,6 +139,9 @@ func (r *request) steps(p *brokerPage, leaks []sources.Advice) (out []step) {
 	}
 	if p.Missing.Sources != "" {
 		out = append(out, step{Text: "The check for leaks is incomplete: " + p.Missing.Sources})
+	}
+	for _, c := range p.Crowded {
+		out = append(out, step{Text: c.Finding()})
 	}
 	for _, d := range p.Disks {
 		if d.LacksLeader() {

@@ -59,7 +59,7 @@ func (r *request) seesOnlyGroups() bool {
 func (r *request) showProducers(orStart bool) error {
 	p := producersPage{Investigation: r.c.investigations.get(r.user.Name)}
 	report, err := r.sourcesReport()
-	noProducers := err == nil && report.Living == 0 && report.Incomplete() == nil
+	noProducers := err == nil && report.Living == 0 && report.Incomplete() == nil && len(report.Crowded) == 0
 	switch {
 	case orStart && noProducers && p.Investigation == nil && r.isEmpty():
 		r.address = r.link("/start", nil)

@@ -17,6 +17,7 @@ func (n *Node) warnOfSettings() {
 	if names := n.config.NotApplicable(); len(names) > 0 {
 		n.logger.Info("ignored Kafka configuration keys that do not apply to Ottla", "keys", strings.Join(names, " "))
 	}
+	n.warnOfFileLimit()
 	for _, note := range n.config.Adjusted() {
 		n.logger.Warn(note)
 	}
@@ -102,7 +103,7 @@ func (n *Node) banner() string {
 		size(n.config.Int("producer.state.memory.bytes")), size(shares.HotBytes), size(shares.OverlayBytes), size(shares.ColdBytes))
 	line("", "producer state is kept while its records are retained, and for at least %s", millis(n.config.Int("producer.id.expiration.ms")))
 	line("limits", "%d connections, %d per address; %s per request, %s for all requests in memory",
-		n.config.Int("max.connections"), n.config.Int("max.connections.per.ip"),
+		n.files.connections, n.config.Int("max.connections.per.ip"),
 		size(n.config.Int("socket.request.max.bytes")), size(inFlightBytes(n.config)))
 	return b.String()
 }

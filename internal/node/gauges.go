@@ -17,6 +17,7 @@ func (n *Node) scraped(page http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		now := time.Now()
 		n.refreshCertificates(now)
+		n.refreshConnections()
 		if n.cluster != nil {
 			n.cluster.refreshGauges(now)
 		} else if n.shared != nil {

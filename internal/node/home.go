@@ -43,7 +43,8 @@ type homeOptions struct {
 	share  layout.Share // zero means layout.Whole
 	dial   dialFunc     // see Options.DialSource
 
-	passFilesMax int // see Stepped
+	passFilesMax int              // see Stepped
+	connections  *connectionWatch // nil in modeCluster, where the front reports them
 
 	// The following fields are nil in modeSingle.
 	front    *clusterFront // also nil in modeLevel1
@@ -238,6 +239,7 @@ func (h *home) openStore(name string, memoryBytes int64, m *metrics.Cold, damage
 	o := coldstate.Options{
 		FS: h.coldFS, Dir: dir, MemoryBytes: memoryBytes, OnFatal: h.goOffline, Metrics: m, Logger: h.logger,
 		DeferCompactions: name == producersDir, // groups overwrite their keys and depend on fast scans
+		OpenTablesMax:    max(fileBudgetOf(h.config).tables/int(h.share.Modulus), 1),
 	}
 	store, err := coldstate.Open(o)
 	if !errors.Is(err, coldstate.ErrCorrupt) {
@@ -273,7 +275,7 @@ func (h *home) openProducers() error {
 	h.logs, err = seglog.OpenStore(seglog.Options{
 		FS:            h.fs,
 		Dir:           h.dir,
-		OpenFilesMax:  max(openFilesMax(h.config)/int(h.share.Modulus), 1),
+		OpenFilesMax:  max(fileBudgetOf(h.config).segments/int(h.share.Modulus), 1),
 		TopicID:       h.journalOwners(),
 		FreeBytesMin:  freeBytesMin(h.config),
 		JournalBytes:  h.journalBytes(),

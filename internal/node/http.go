@@ -70,13 +70,13 @@ func healthy(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }
 func (n *Node) serveHandler(handler http.Handler) {
 	l, _ := n.config.HTTP()
 	n.http = &http.Server{Handler: handler, ReadTimeout: httpHeaderTimeout}
-	n.startHTTP(n.http, l, n.httpBound, func(err error) {
+	n.startHTTP(n.http, l, n.httpBound, &httpSlots{max: n.files.http, closesNew: true}, func(err error) {
 		n.logger.Error("the HTTP listener failed; metrics and health checks are unavailable until the broker restarts", "address", n.HTTPAddr(), "error", err)
 	})
 }
 
 // startHTTP completes a server with the limits and the TLS settings of its listener, and starts it.
-func (n *Node) startHTTP(s *http.Server, l config.Listener, bound net.Listener, failed func(error)) {
+func (n *Node) startHTTP(s *http.Server, l config.Listener, bound net.Listener, slots *httpSlots, failed func(error)) {
 	s.ReadHeaderTimeout, s.MaxHeaderBytes, s.IdleTimeout = httpHeaderTimeout, httpHeaderBytes, httpIdleTimeout
 	serve := s.Serve
 	if l.TLS {
@@ -85,8 +85,9 @@ func (n *Node) startHTTP(s *http.Server, l config.Listener, bound net.Listener, 
 		s.ConnState = n.auditHandshakes(l.Name)
 		serve = func(bound net.Listener) error { return s.ServeTLS(bound, "", "") }
 	}
+	limited := slots.apply(s, bound)
 	n.serving.Go(func() {
-		if err := serve(bound); !errors.Is(err, http.ErrServerClosed) {
+		if err := serve(limited); !errors.Is(err, http.ErrServerClosed) {
 			failed(err)
 		}
 	})

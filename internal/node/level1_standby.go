@@ -50,7 +50,7 @@ func (s *clusterProcess) standBy(view *member.View) (end func(), err error) {
 func (s *clusterProcess) relay(n *Node, view *member.View) (*peers.Relay, error) {
 	o := peers.RelayOptions{
 		Secret:         s.secret,
-		ConnectionsMax: int(n.config.Int("max.connections")),
+		ConnectionsMax: n.files.relayed,
 		Logger:         n.logger,
 		Rejected:       n.auditHandshake,
 		Owner:          func() string { return view.Owner().Address },

@@ -24,6 +24,7 @@ import (
 	"ottla/internal/security/audit"
 	"ottla/internal/security/certs"
 	"ottla/internal/storage/catalog"
+	"ottla/internal/storage/sourcestore"
 )
 
 // Options say what a node is made of.
@@ -68,6 +69,9 @@ type Node struct {
 	faults   *disk.Faults // nil unless killable
 	metrics  *metrics.Metrics
 
+	files       fileBudget
+	connections connectionWatch
+
 	homes    homeSet
 	home     *home          // the home that is open as long as the front; nil at level 2
 	shared   *Shared        // set at level 1
@@ -92,6 +96,8 @@ type Node struct {
 func newFront(o Options) *Node {
 	n := &Node{dir: o.Config.Text("log.dirs"), version: o.Version, listen: o.Listen, dial: o.DialSource, started: time.Now(), metrics: metrics.New()}
 	n.mapped = o.Mapped
+	n.files = fileBudgetOf(o.Config)
+	n.connections.broker = int32(o.Config.Int("node.id"))
 	n.schemas = schemaRegistry{Node: n, slots: make(chan struct{}, registryRequestsMax)}
 	broker.AddSeries(n.metrics.Server)
 	n.metrics.Share.GroupLetters.SetLimit(namesMax(o.Config, "metrics.groups.max"))
@@ -114,6 +120,7 @@ func newFront(o Options) *Node {
 func Start(ctx context.Context, o Options) (*Node, error) {
 	n := newFront(o)
 	where := homeOptions{config: n.config, fs: o.FS, dir: n.dir, logger: n.logger, dial: n.dial}
+	where.connections = &n.connections
 	if o.Shared != nil {
 		o.Shared.applyTo(n, &where)
 	}
@@ -230,8 +237,11 @@ func (n *Node) serve() (err error) {
 	}
 	o := server.Options{
 		Handler:             n.broker,
-		ConnectionsMax:      int(n.config.Int("max.connections")),
+		ConnectionsMax:      n.files.connections,
+		ConnectionsMaxName:  n.connectionLimitName(),
 		ConnectionsPerIPMax: int(n.config.Int("max.connections.per.ip")),
+		FoldClientID:        sourcestore.Fold,
+		DelayedMax:          n.files.delayed,
 		ConnectionWait:      n.connectionWait,
 		IdleMax:             n.config.Millis("connections.max.idle.ms"),
 		InFlightBytesMax:    inFlightBytes(n.config),
@@ -249,6 +259,7 @@ func (n *Node) serve() (err error) {
 		return err
 	}
 	n.server, err = server.Start(o)
+	n.connections.server.Store(n.server)
 	return err
 }
 

@@ -4,10 +4,8 @@ import (
 	"strconv"
 
 	"ottla/internal/base/configkey"
-	"ottla/internal/base/disk"
 	"ottla/internal/node/config"
 	"ottla/internal/storage/catalog"
-	"ottla/internal/storage/seglog"
 )
 
 // staticConfigs hands the configuration to the catalog, which shows it to clients and derives the defaults of topics from it.
@@ -58,27 +56,6 @@ func namesMax(c *config.Config, key string) int {
 		return 0
 	}
 	return int(c.Int(key))
-}
-
-// openFilesMax is log.open.files.max, or else what the process may open beside its connections.
-func openFilesMax(c *config.Config) int {
-	if n := c.Int("log.open.files.max"); n > 0 {
-		return int(n)
-	}
-	limit, err := disk.OpenFiles()
-	if err != nil {
-		limit = 1024 // what systems allow that allow little
-	}
-	return segmentFilesMax(int64(limit), c.Int("max.connections"))
-}
-
-// segmentFilesMax is how many segment files may stay open of a process that may open limit files: what all connections and
-// the files of everything else leave. Where they leave little, connections are rarely all there, and the store gives way
-// when they are.
-func segmentFilesMax(limit, connections int64) int {
-	const others, least = 512, 512
-	n := max(limit-connections-others, min(least, limit/4), 1)
-	return int(min(n, seglog.OpenFilesMaxDefault))
 }
 
 // journalBytes is the size of each of the journal's two files; below zero there is none. A volume is a journal itself.

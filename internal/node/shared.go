@@ -159,7 +159,8 @@ func (s *clusterProcess) connect(ctx context.Context) (err error) {
 	if err := s.refuseCopiedStore(ctx); err != nil {
 		return fmt.Errorf("store=%s: %w", location, err)
 	}
-	if s.port, err = peers.Listen(net.JoinHostPort(bind, c.Text("store.peer.port")), s.secret, s.logger); err != nil {
+	address := net.JoinHostPort(bind, c.Text("store.peer.port"))
+	if s.port, err = peers.Listen(address, s.secret, fileBudgetOf(c).peerHellos, s.logger); err != nil {
 		return fmt.Errorf("cannot listen for other brokers: %w (choose another port with store.peer.port)", err)
 	}
 	return nil

@@ -14,10 +14,11 @@ import (
 
 // brokerUsage is one broker's part of a report on sources.
 type brokerUsage struct {
-	Counters    sources.Broker `json:"counters"`
-	Volumes     []layout.Share `json:"volumes"`
-	MemoryBytes int64          `json:"memory_bytes"`
-	BudgetBytes int64          `json:"budget_bytes"`
+	Counters    sources.Broker    `json:"counters"`
+	Volumes     []layout.Share    `json:"volumes"`
+	MemoryBytes int64             `json:"memory_bytes"`
+	BudgetBytes int64             `json:"budget_bytes"`
+	Crowding    *sources.Crowding `json:"crowding,omitempty"`
 }
 
 // usageCall returns when the broker's events have reached the registry.
@@ -26,7 +27,7 @@ var usageCall = peers.Call[struct{}, brokerUsage]{
 }
 
 func (c *clusterFront) serveUsage(ctx context.Context, _ *struct{}) (*brokerUsage, error) {
-	u := &brokerUsage{Counters: sources.Broker(c.metrics.Totals())}
+	u := &brokerUsage{Counters: sources.Broker(c.metrics.Totals()), Crowding: c.connections.crowding()}
 	for h := range c.homes.all {
 		u.addHome(h)
 	}
@@ -44,6 +45,9 @@ func (u *brokerUsage) addTo(r *sources.Report) {
 	r.Broker.Add(u.Counters)
 	r.MemoryBytes += u.MemoryBytes
 	r.BudgetBytes += u.BudgetBytes
+	if u.Crowding != nil {
+		r.Crowded = append(r.Crowded, *u.Crowding)
+	}
 }
 
 // reportSources implements broker.Home.Report.
@@ -52,6 +56,7 @@ func (h *home) reportSources(ctx context.Context, top int) sources.Report {
 		return h.front.reportSources(ctx, h.sources, top)
 	}
 	u, r := brokerUsage{Counters: sources.Broker(h.metrics.Totals())}, h.sources.Top(top, time.Now())
+	u.Crowding = h.connections.crowding()
 	u.addHome(h)
 	u.addTo(&r)
 	return r

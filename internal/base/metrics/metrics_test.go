@@ -17,7 +17,7 @@ import (
 
 // What the page may grow to: a scrape every few seconds must stay cheap.
 const (
-	seriesMax    = 413
+	seriesMax    = 416
 	pageBytesMax = 64 << 10
 )
 

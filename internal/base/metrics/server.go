@@ -12,6 +12,8 @@ import (
 type Server struct {
 	ConnectionsCurrent  prometheus.Gauge
 	ConnectionsAccepted prometheus.Counter
+	// The limits in effect, and the connections of the address that is closest to its limit.
+	ConnectionsLimit, ConnectionsPerIPLimit, ConnectionsOfBusiestIP prometheus.Gauge
 	// ConnectionsRejected counts connections closed at once, by the limit they hit.
 	ConnectionsRejectedTotal, ConnectionsRejectedPerIP prometheus.Counter
 	// ConnectionsClosed counts ends of connections by reason; the reasons are the CloseReason constants.
@@ -115,6 +117,11 @@ func newServer(f promauto.Factory) *Server {
 		Panics:                   f.NewCounter(counterOpts(s, "panics_total", "Panics in requests and TLS handshakes. Each is a bug.")),
 		AcceptErrors:             f.NewCounter(counterOpts(s, "accept_errors_total", "Failed attempts to accept.")),
 	}
+	m.ConnectionsLimit = f.NewGauge(gaugeOpts(s, "connections_limit",
+		"The limit on connections: max.connections, or less if the limit on open files is low."))
+	m.ConnectionsPerIPLimit = f.NewGauge(gaugeOpts(s, "connections_per_ip_limit", "max.connections.per.ip."))
+	m.ConnectionsOfBusiestIP = f.NewGauge(gaugeOpts(s, "connections_of_busiest_ip",
+		"Open connections of the address that has the most."))
 	for r := range closeReasons {
 		m.closed[r] = closed.WithLabelValues(r.String())
 	}

@@ -120,6 +120,10 @@ func printSources(w io.Writer, r *sources.Report, bySource bool) error {
 }
 
 func printAdvice(w io.Writer, r *sources.Report) {
+	for _, c := range r.Crowded {
+		fmt.Fprintln(w)
+		output.PrintLine(w, "%s", c.Finding())
+	}
 	if caution := r.Caution(); caution != "" {
 		fmt.Fprintln(w)
 		output.PrintLine(w, "%s", caution)

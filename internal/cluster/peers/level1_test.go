@@ -43,7 +43,7 @@ func TestRelay(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		port, err := Listen("127.0.0.1:0", secret, logger)
+		port, err := Listen("127.0.0.1:0", secret, hellosMax, logger)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -78,7 +78,7 @@ func TestSilentOwner(t *testing.T) {
 	secret, logger := make([]byte, secretBytes), slog.New(slog.DiscardHandler)
 	var owner atomic.Value
 	serve := func() net.Listener {
-		port, err := Listen("127.0.0.1:0", secret, logger)
+		port, err := Listen("127.0.0.1:0", secret, hellosMax, logger)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -133,7 +133,7 @@ func TestSilentOwner(t *testing.T) {
 
 // TestWrongSecret checks that both sides reject a peer with a different secret.
 func TestWrongSecret(t *testing.T) {
-	port, err := Listen("127.0.0.1:0", make([]byte, secretBytes), slog.New(slog.DiscardHandler))
+	port, err := Listen("127.0.0.1:0", make([]byte, secretBytes), hellosMax, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +162,7 @@ func TestWrongSecret(t *testing.T) {
 // TestCloseWithPendingConnection checks that Close returns even if a forwarded connection was never accepted.
 func TestCloseWithPendingConnection(t *testing.T) {
 	secret := make([]byte, secretBytes)
-	port, err := Listen("127.0.0.1:0", secret, slog.New(slog.DiscardHandler))
+	port, err := Listen("127.0.0.1:0", secret, hellosMax, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

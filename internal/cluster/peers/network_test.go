@@ -27,7 +27,7 @@ func must[T any](v T, err error) T {
 }
 
 func openPort(t testing.TB, secret []byte) *Port {
-	p := must(Listen("127.0.0.1:0", secret, slog.New(slog.DiscardHandler)))
+	p := must(Listen("127.0.0.1:0", secret, hellosMax, slog.New(slog.DiscardHandler)))
 	t.Cleanup(p.Close)
 	return p
 }

@@ -16,8 +16,6 @@ import (
 const (
 	// helloMax is the timeout for the TLS handshake and the first message of an incoming connection.
 	helloMax = 10 * time.Second
-	// hellosMax is the maximum number of incoming connections that are being set up concurrently.
-	hellosMax = 1000
 	// callConnsMax and streamsMax limit the authenticated incoming connections. The former leaves room for many kinds
 	// of calls that are all at handlersMax.
 	callConnsMax, streamsMax = 16 * handlersMax, 1024
@@ -65,8 +63,9 @@ func (s slots) take() bool {
 
 func (s slots) free() { <-s }
 
-// Listen opens a Port that accepts brokers with the same secret.
-func Listen(address string, secret []byte, logger *slog.Logger) (*Port, error) {
+// Listen opens a Port that accepts brokers with the same secret. hellosMax limits the incoming connections that are
+// being set up concurrently.
+func Listen(address string, secret []byte, hellosMax int, logger *slog.Logger) (*Port, error) {
 	config, err := tlsConfig(secret)
 	if err != nil {
 		return nil, err

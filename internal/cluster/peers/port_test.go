@@ -16,6 +16,8 @@ import (
 	"time"
 )
 
+const hellosMax = 1000
+
 const rawEcho = "POST /echo HTTP/1.1\r\nHost: peer\r\nConnection: close\r\nContent-Length: 3\r\n\r\n\"x\""
 
 func listen(t *testing.T) net.Listener {

@@ -59,6 +59,8 @@ type conn struct {
 	muted         atomic.Int64 // until when no request is read, in nanoseconds since the start of the server
 	active        atomic.Int64 // when the last request came or the last answer went, in nanoseconds since the start of the server
 
+	client atomic.Pointer[Client] // the sender of the last request; nil before the first
+
 	reason   atomic.Int32 // metrics.CloseReason + 1 once the connection has ended
 	served   bool         // of the writer: it has an answer for a client that does more than get started
 	answered atomic.Bool  // such an answer was sent
@@ -519,6 +521,7 @@ func (c *conn) handle(frame []byte) (*inFlight, error) {
 		c.release(f)
 		return nil, err
 	}
+	c.recordClient(&f.request)
 	if c.login != nil && c.session.Principal != "" {
 		c.loginEnded()
 	}

@@ -32,6 +32,18 @@ func isSampler(nc net.Conn) bool {
 	return is && in.principal == wire.Sampler
 }
 
+// consoleAllowance is by how many connections the consoles of all brokers may exceed the limits, so that they can
+// show which client has filled them. It covers the requests that one console serves concurrently.
+const consoleAllowance = 128
+
+// allowanceOf returns by how much a connection may exceed the limits. No network client can pass for an inProcessConn.
+func allowanceOf(nc net.Conn) int {
+	if _, is := nc.(inProcessConn); is {
+		return consoleAllowance
+	}
+	return 0
+}
+
 var unpublished = sync.OnceValue(metrics.UnpublishedServer)
 
 // metricsFor returns the counters for a connection. The console's sampler must not make an idle broker look used.
@@ -43,8 +55,8 @@ func (s *Server) metricsFor(nc net.Conn) *metrics.Server {
 }
 
 // Connect returns a connection for an in-process client. The server treats it like a connection from the given address
-// to the given listener, with all limits. logIn replaces SASL: it is called now, and again whenever the session has
-// expired.
+// to the given listener, except for consoleAllowance. logIn replaces SASL: it is called now, and again whenever the
+// session has expired.
 func (s *Server) Connect(ctx context.Context, listener string, from netip.AddrPort, logIn Login) (net.Conn, error) {
 	if s.drainCtx.Err() != nil {
 		return nil, net.ErrClosed

@@ -7,14 +7,17 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"ottla/internal/base/metrics"
+	"ottla/internal/base/timing"
 	"ottla/internal/protocol/wire"
 )
 
@@ -60,6 +63,12 @@ type Options struct {
 	ConnectionsMax      int
 	ConnectionsPerIPMax int           // default: no limit of its own
 	IdleMax             time.Duration // connections.max.idle.ms
+	// ConnectionsMaxName is the name of ConnectionsMax in messages. The default is max.connections.
+	ConnectionsMaxName string
+	// FoldClientID returns the part of a client id that all instances of an application share. Nil keeps the id.
+	FoldClientID func(string) string
+	// DelayedMax limits the connections that stay open for a moment after ConnectionWait has rejected them.
+	DelayedMax int
 	// ConnectionWait returns 0 to admit a new connection. Otherwise it returns how long the address has to wait before
 	// it may connect again. Nil admits all connections.
 	ConnectionWait      func(netip.Addr) time.Duration
@@ -89,6 +98,15 @@ func (o *Options) setDefaults() {
 	}
 	if o.ConnectionsPerIPMax <= 0 {
 		o.ConnectionsPerIPMax = math.MaxInt
+	}
+	if o.ConnectionsMaxName == "" {
+		o.ConnectionsMaxName = overTotal
+	}
+	if o.FoldClientID == nil {
+		o.FoldClientID = func(id string) string { return id }
+	}
+	if o.DelayedMax <= 0 {
+		o.DelayedMax = delayedMaxDefault
 	}
 	if o.IdleMax <= 0 {
 		o.IdleMax = IdleMaxDefault
@@ -144,8 +162,10 @@ type Server struct {
 	apart atomic.Int32  // readers that wait for something else than their client
 	waits chan struct{} // wakes the watchdog
 
-	rejections, acceptFailures, badConnections, failedRequests, slowReaders, stuckClients, expiredLogins quietLog
-	handshakeFaults                                                                                      [handshakeFaults]quietLog
+	rejections timing.Limiter // of warnOfLimit
+
+	acceptFailures, badConnections, failedRequests, slowReaders, stuckClients, expiredLogins quietLog
+	handshakeFaults                                                                          [handshakeFaults]quietLog
 
 	// ctx ends when whatever still runs is cut off, drainCtx already when the server begins to stop.
 	ctx      context.Context
@@ -196,6 +216,8 @@ func Start(o Options) (*Server, error) {
 		}
 		s.listeners = append(s.listeners, bound)
 	}
+	o.Metrics.ConnectionsLimit.Set(float64(o.ConnectionsMax))
+	o.Metrics.ConnectionsPerIPLimit.Set(float64(o.ConnectionsPerIPMax))
 	s.running.Go(s.watchdog)
 	for i, l := range s.listeners {
 		s.running.Go(func() { s.accept(l, &s.options.Listeners[i]) })
@@ -233,10 +255,7 @@ func (s *Server) Addrs() []net.Addr {
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
 	s.mu.draining = true // no connection is added from here on
-	open := make([]*conn, 0, len(s.mu.connections))
-	for c := range s.mu.connections {
-		open = append(open, c)
-	}
+	open := s.connectionsLocked()
 	s.mu.Unlock()
 	s.closeListeners()
 	s.drain()
@@ -267,6 +286,10 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	case <-grace.C:
 		return fmt.Errorf("server: requests were still running %s after their connections were forcibly closed: %w", cutOffGrace, context.Cause(ctx))
 	}
+}
+
+func (s *Server) connectionsLocked() []*conn {
+	return slices.AppendSeq(make([]*conn, 0, len(s.mu.connections)), maps.Keys(s.mu.connections))
 }
 
 // cutOffGrace is how long Shutdown waits for handlers whose context has ended.
@@ -333,18 +356,19 @@ func (s *Server) admit(nc net.Conn, l *Listener) {
 	c.cancel()
 	reset(nc)
 	if over != overDraining {
-		s.rejections.warn(s.options.Logger, "connection rejected: too many connections; raise the limit if this load is expected", "limit", over, "from", c.session.RemoteAddr)
+		s.warnOfLimit(over, c.session.RemoteAddr.Addr())
 	}
 }
 
 const (
-	// delayMax is how long a refused connection stays open, so that its client does not come back at once, and delayedMax how many do.
-	delayMax, delayedMax = time.Second, 1000
+	// delayMax is how long a refused connection stays open, so that its client does not come back at once.
+	delayMax          = time.Second
+	delayedMaxDefault = 1000
 )
 
 // refuseLater closes a connection whose address makes too many, unread.
 func (s *Server) refuseLater(nc net.Conn, wait time.Duration) {
-	if s.delayed.Add(1) > delayedMax || s.drainCtx.Err() != nil {
+	if int(s.delayed.Add(1)) > s.options.DelayedMax || s.drainCtx.Err() != nil {
 		s.delayed.Add(-1)
 		reset(nc)
 		return
@@ -367,14 +391,14 @@ const (
 func (s *Server) register(c *conn, l *Listener) (over string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	ip := c.session.RemoteAddr.Addr()
+	ip, allowance := c.session.RemoteAddr.Addr(), allowanceOf(c.nc)
 	switch {
 	case s.mu.draining:
 		return overDraining
 	case isSampler(c.nc): // each broker has one, which connects only for a moment
-	case len(s.mu.connections) >= s.options.ConnectionsMax:
+	case len(s.mu.connections)-allowance >= s.options.ConnectionsMax:
 		return overTotal
-	case s.mu.perIP[ip] >= s.options.ConnectionsPerIPMax:
+	case s.mu.perIP[ip]-allowance >= s.options.ConnectionsPerIPMax:
 		return overPerIP
 	}
 	s.mu.connections[c] = struct{}{}

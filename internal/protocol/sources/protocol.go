@@ -55,6 +55,9 @@ type Report struct {
 	RecentIDs    int64         `json:"recent_ids"`   // producer ids issued within PaceMinutes
 	Verdict      string        `json:"verdict,omitempty"`
 
+	// Crowded lists the brokers that are close to a connection limit.
+	Crowded []Crowding `json:"crowded,omitempty"`
+
 	// Only a cluster sends the fields below.
 	Brokers        []int32  `json:"brokers,omitempty"`         // the brokers that the counters and the memory cover
 	ServingBrokers int      `json:"serving_brokers,omitempty"` // how many of them serve a volume

@@ -52,6 +52,8 @@ type Options struct {
 	Dir string
 	// MemoryBytes bounds everything the store allocates; less than MemoryBytesMin counts as that.
 	MemoryBytes int64
+	// OpenTablesMax limits the table files that stay open while they are not read. With 0, only MemoryBytes does.
+	OpenTablesMax int
 	// DeferCompactions lets a large store compact less often while commits fill one memtable after another, up to the
 	// next Flush. This keeps the cost of a new entry constant as the store grows, but slows scans in the meantime.
 	DeferCompactions bool
@@ -109,6 +111,9 @@ type Store struct {
 // ErrNewerFormat; every other error is the file system's. On a volume, damage gives disk.ErrDamaged instead: see damage.
 func Open(o Options) (*Store, error) {
 	h := split(o.MemoryBytes)
+	if o.OpenTablesMax > 0 {
+		h.openTables = min(h.openTables, o.OpenTablesMax)
+	}
 	if o.DeferCompactions {
 		h = h.withDeferral(o.MemoryBytes)
 	}
