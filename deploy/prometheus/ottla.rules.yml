@@ -242,6 +242,17 @@ groups:
           summary: "consumers with read_committed have been blocked for {{ $value | humanizeDuration }} on {{ $labels.instance }}: a transaction hangs"
           description: "To find the transaction and the command that ends it, run: ottla txn hanging --bootstrap BROKER:9092"
           runbook: docs/runbooks/transaction-hangs.md
+  - name: ottla-connections
+    rules:
+      # From the same share on, the console names the client with the most connections.
+      - alert: OttlaConnectionsNearLimit
+        expr: ottla_server_connections / ottla_server_connections_limit >= 0.8 or ottla_server_connections_of_busiest_ip / ottla_server_connections_per_ip_limit >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "clients use {{ $value | humanizePercentage }} of a connection limit on {{ $labels.instance }}"
+          description: "To find the client that holds them, open the broker's console, or run: ottla producers top --bootstrap BROKER:9092"
+          runbook: docs/runbooks/connections.md
   - name: ottla-certificates
     rules:
       # The last part keeps quiet about certificates that are made for days and renewed in time.
