@@ -58,7 +58,7 @@ func TestWarningNamesTheClientWithTheMostConnections(t *testing.T) {
 		f.connectAs(t, "10.0.0.3", "leak\n4")
 		f.pipes.dial(t, "10.0.0.4")
 		f.pipes.dial(t, "10.0.0.9").expectClosed() // too soon for another line
-		time.Sleep(quietLogPeriod + time.Second)
+		<-time.After(quietLogPeriod + time.Second) // fake time
 		f.pipes.dial(t, "10.0.0.9").expectClosed()
 		wantLast(2, `limit=max.connections max=7 connections=4 client="leak\n" library="lib 1.2" user=ANONYMOUS `+
 			`address=10.0.0.2 addresses=3 omitted=1`)
