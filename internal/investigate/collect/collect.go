@@ -92,7 +92,7 @@ type ErrConnect struct{ Cause error }
 // Error says which addresses did not answer and why. Silence is what a network without a way gives, and a broker at the end of its heap.
 func (e *ErrConnect) Error() string {
 	s := "cannot connect: " + e.Cause.Error()
-	if strings.Contains(s, closedEarly) || connection.IsReset(e.Cause) {
+	if e.Failure() == FailureClosed {
 		s += "\n" + connection.LimitAdvice
 	}
 	if strings.Contains(s, noAnswer) || errors.Is(e.Cause, context.DeadlineExceeded) {

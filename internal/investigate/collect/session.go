@@ -193,13 +193,10 @@ func (s *session) bootstrap(ctx context.Context) error {
 	return classified{errors.New(strings.Join(errs, "; ")), mostTelling(failures)}
 }
 
-// closedEarly marks the error of a connection that was closed before any response.
-const closedEarly = "the broker accepted the connection and closed it"
-
 // firstAnswer is like plain, but adds the likely cause if the connection was closed, or the response is not Kafka's.
 func firstAnswer(err error) string {
 	if connection.IsReset(err) || errors.As(err, new(*kgo.ErrFirstReadEOF)) || errors.Is(err, io.EOF) {
-		return closedEarly + " (" + plain(err) + ")"
+		return "the broker accepted the connection and closed it (" + plain(err) + ")"
 	}
 	var tlsRecord tls.RecordHeaderError
 	strange := classify(err) == evidence.Unsupported || errors.As(err, &tlsRecord) || errors.Is(err, io.ErrUnexpectedEOF)
@@ -421,6 +418,10 @@ func (s *session) unreachable() error {
 		b := &s.scan.Brokers[i]
 		names = append(names, net.JoinHostPort(b.Host, fmt.Sprint(b.Port)))
 		why = b.Error
+	}
+	// A nearly full broker may have admitted only the first connection. Broker.Error keeps only the text of the error.
+	if strings.Contains(why, syscall.ECONNRESET.Error()) || strings.Contains(why, syscall.EPIPE.Error()) {
+		return classified{fmt.Errorf("%s responded, but further connections are closed: %s", s.seed, why), FailureClosed}
 	}
 	if slices.Contains(names, s.seed) {
 		return fmt.Errorf("%s is reachable, but requests to it fail: %s", s.seed, why)
