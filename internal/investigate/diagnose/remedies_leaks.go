@@ -26,6 +26,14 @@ type leaker struct {
 // suspectApp holds the names by which a quota or an ACL can select an application.
 type suspectApp struct {
 	principal, client, address, library string
+
+	addresses []string // all addresses that create producers; address is set only if there is exactly one
+}
+
+// creatingAddresses returns the addresses that were seen to create the leak's producers, and their client library.
+// Either may be empty.
+func (l *leaker) creatingAddresses() (addresses []string, library string) {
+	return l.addresses, l.library
 }
 
 // unsure reports whether the topic may be healthy.
@@ -144,6 +152,7 @@ func (t *treatment) suspectAppOf(topic string, who []Suspect) (c suspectApp) {
 			if b.what == w.What && b.name == w.Name {
 				c.principal, c.address = cmp.Or(c.principal, only(b.principals)), cmp.Or(c.address, only(b.addresses))
 				c.library = cmp.Or(c.library, only(b.software))
+				c.addresses = b.addresses
 			}
 		}
 	}
