@@ -15,6 +15,7 @@ const (
 	// dropped. A leaking client survives that, because it requests the most producer ids.
 	ClientsMax = 16 * evidence.AttributionsMax
 	nameMax    = 200     // bytes kept of each name
+	restsMax   = 64      // sums of clients that were dropped
 	idsMax     = 1 << 16 // distinct client ids that are tracked, over all clients
 )
 
@@ -29,6 +30,8 @@ type Count struct {
 	more   bool                // it wrote to more topics than are listed
 	id     string              // the first client id that was seen
 	ids    int64               // lower bound on the number of distinct client ids
+	// omitted is the number of clients that were added up in this Count. It is 0 for a single client.
+	omitted int64
 }
 
 // wrote counts requests for one topic. It does nothing if the topic is unknown (empty).
@@ -59,6 +62,7 @@ func (n *Count) Match(topic string) {
 // Tally counts requests by client, in bounded memory. Client ids that differ only in a number count as one client.
 type Tally struct {
 	counts    map[Client]*Count
+	rests     rests // the clients that were dropped
 	ids       map[uint64]struct{}
 	seed      maphash.Seed
 	forgotten int64
@@ -66,7 +70,7 @@ type Tally struct {
 
 // NewTally returns an empty Tally.
 func NewTally() *Tally {
-	return &Tally{counts: map[Client]*Count{}, ids: map[uint64]struct{}{}, seed: maphash.MakeSeed()}
+	return &Tally{counts: map[Client]*Count{}, rests: rests{}, ids: map[uint64]struct{}{}, seed: maphash.MakeSeed()}
 }
 
 // Of returns a client's Count, creating it if necessary. The caller must update it before the next call, which may
@@ -108,20 +112,21 @@ func (t *Tally) Add(r Request) *Count {
 
 // forget drops the less active half of the clients.
 func (t *Tally) forget() {
-	for _, c := range t.ranked()[ClientsMax/2:] {
+	for _, c := range ranked(t.counts)[ClientsMax/2:] {
+		t.rests.add(c, t.counts[c])
 		delete(t.counts, c)
 		t.forgotten++
 	}
 }
 
 // ranked returns the clients in descending order of producer ids requested, and then of their other activity.
-func (t *Tally) ranked() []Client {
-	out := make([]Client, 0, len(t.counts))
-	for c := range t.counts {
+func ranked(counts map[Client]*Count) []Client {
+	out := make([]Client, 0, len(counts))
+	for c := range counts {
 		out = append(out, c)
 	}
 	slices.SortFunc(out, func(a, b Client) int {
-		x, y := t.counts[a], t.counts[b]
+		x, y := counts[a], counts[b]
 		return cmp.Or(
 			cmp.Compare(y.Matched, x.Matched),
 			cmp.Compare(y.Inits, x.Inits),
@@ -139,40 +144,99 @@ func (t *Tally) ranked() []Client {
 	return out
 }
 
-// Attributions returns the most active clients, up to limit. The second result is the number of clients beyond the
-// limit plus the number of earlier evictions, so it may count a client more than once.
-func (t *Tally) Attributions(limit int) (out []evidence.Attribution, left int64) {
-	left = t.forgotten
-	for _, c := range t.ranked() {
-		if len(out) >= limit {
-			left++
-			continue
-		}
-		n := t.counts[c]
-		a := evidence.Attribution{
-			From: c.From, ClientID: c.ClientID, Principal: c.Principal, Address: c.Address, Software: c.Software,
-			Inits: n.Inits, Produces: n.Produces, Matched: n.Matched, Early: n.Early, Connections: n.Connections,
-		}
-		if len(n.topics) == 1 && !n.more {
-			a.Topic = n.topics[0].Topic
-		} else if len(n.topics) > 0 {
-			a.TopicsLeftOut = n.more
-			a.Topics = slices.SortedFunc(slices.Values(n.topics), func(a, b evidence.TopicUse) int {
-				return cmp.Or(
-					cmp.Compare(b.Matched, a.Matched),
-					cmp.Compare(b.Produces, a.Produces),
-					cmp.Compare(a.Topic, b.Topic),
-				)
-			})
-		}
-		if n.ids == 1 {
-			a.ClientID = n.id // report the exact id, which a quota can match
-		} else {
-			a.ClientIDs = n.ids
-		}
-		out = append(out, a)
+// rests sums up dropped clients that requested producer ids and differ only in their address. Without these sums, the
+// listed instances of a large application would seem to cause all of its leak.
+type rests map[Client]*Count
+
+func (r rests) add(c Client, n *Count) {
+	if n.Inits == 0 || (c.Address == "" && n.omitted == 0) {
+		return
 	}
-	return out, left
+	c.Address = ""
+	sum := r[c]
+	if sum == nil {
+		if len(r) >= restsMax {
+			return
+		}
+		sum = &Count{id: n.id, ids: n.ids}
+		r[c] = sum
+	}
+	if n.id != sum.id || n.ids > 1 {
+		sum.ids = max(sum.ids, n.ids, 2)
+	}
+	sum.omitted += max(n.omitted, 1)
+	sum.Inits += n.Inits
+	sum.Produces += n.Produces
+	sum.Matched += n.Matched
+	sum.Early += n.Early
+	sum.more = sum.more || n.more
+	for _, use := range n.topics {
+		sum.wrote(use.Topic, use.Produces, use.Matched)
+	}
+}
+
+// restsOf returns the sums of the given clients and of those that were evicted.
+func (t *Tally) restsOf(dropped []Client) rests {
+	out := rests{}
+	for _, c := range ranked(t.rests) {
+		out.add(c, t.rests[c])
+	}
+	for _, c := range dropped {
+		out.add(c, t.counts[c])
+	}
+	return out
+}
+
+// Attributions returns the most active clients, up to limit. If there are more, up to a tenth of the elements are sums
+// of the others (see evidence.Attribution.Omitted). The second result is the number of clients that are not listed
+// singly plus the number of earlier evictions, so it may count a client more than once.
+func (t *Tally) Attributions(limit int) (out []evidence.Attribution, left int64) {
+	all := ranked(t.counts)
+	listed := min(len(all), limit)
+	sums := min(len(t.restsOf(all[listed:])), limit/10)
+	listed = min(listed, limit-sums)
+	for _, c := range all[:listed] {
+		out = append(out, t.counts[c].attribution(c))
+	}
+	others := t.restsOf(all[listed:])
+	for _, c := range ranked(others)[:sums] {
+		out = append(out, others[c].attribution(c))
+	}
+	return out, t.forgotten + int64(len(all)-listed)
+}
+
+func (n *Count) attribution(c Client) evidence.Attribution {
+	a := evidence.Attribution{
+		From:        c.From,
+		ClientID:    c.ClientID,
+		Principal:   c.Principal,
+		Address:     c.Address,
+		Software:    c.Software,
+		Inits:       n.Inits,
+		Produces:    n.Produces,
+		Matched:     n.Matched,
+		Early:       n.Early,
+		Connections: n.Connections,
+		Omitted:     n.omitted,
+	}
+	if len(n.topics) == 1 && !n.more {
+		a.Topic = n.topics[0].Topic
+	} else if len(n.topics) > 0 {
+		a.TopicsLeftOut = n.more
+		a.Topics = slices.SortedFunc(slices.Values(n.topics), func(a, b evidence.TopicUse) int {
+			return cmp.Or(
+				cmp.Compare(b.Matched, a.Matched),
+				cmp.Compare(b.Produces, a.Produces),
+				cmp.Compare(a.Topic, b.Topic),
+			)
+		})
+	}
+	if n.ids == 1 {
+		a.ClientID = n.id // report the exact id, which a quota can match
+	} else {
+		a.ClientIDs = n.ids
+	}
+	return a
 }
 
 // short returns a truncated copy of a name. Copying avoids retaining the much longer line that contains it.

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	registryClientsMax    = 100     // maximum number of clients that the broker is asked to report
+	// registryClientsMax is the maximum number of clients that the broker is asked to report.
+	registryClientsMax    = evidence.RegistryClientsMax
 	registryResponseBytes = 1 << 20 // bytes of the scan's read budget reserved for one response
 	// registryIDsMin is the number of producer ids that some client must obtain during the scan for the report to use
 	// the counts from that period, instead of the broker's running totals.

@@ -135,10 +135,11 @@ func (s *step) addTransaction(out *evidence.TransactionsSeen, id string, pid int
 		out.LeftOut++
 		return
 	}
+	subtask := clients.IsSubtaskTransaction(id)
 	if !s.o.ShowIDs {
 		id = maskedID(id)
 	}
-	out.Known = append(out.Known, evidence.Transaction{ID: id, PID: pid, State: state})
+	out.Known = append(out.Known, evidence.Transaction{ID: id, PID: pid, State: state, Subtask: subtask})
 }
 
 // seenPIDs are producer ids of the tails: newborn ones, and those in transactions, at most most of each, spread over all tails.

@@ -3,7 +3,6 @@ package diagnose
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -23,134 +22,190 @@ const (
 	placesNamed      = 2 // maximum number of names in a printed list; the rest are only counted
 )
 
-// application sums up the activity of the clients that share a name, over all brokers and addresses.
+// application sums up the clients that share a name and keep creating producers, over all brokers and addresses.
 type application struct {
+	activity
 	what, name string
-	library    string // the client library, if the application uses its default client id
-	ids        string // the pattern of the library's default client ids, such as producer-*
-
-	clientIDs, inits, early, produces, connections int64
-	// waiting is a fallback estimate of the number of new producers: the number of requests that the application sent
-	// right after connecting. It is set only if no client at all was seen writing, which happens when a broker's heap
-	// is so full that the broker no longer responds.
-	waiting int64
-
-	addresses, principals, software, from []string
-	direct                                bool // it was seen writing to the topic under investigation
+	writers    []*writer
+	part       float64 // its share of all new producers that were seen
+	direct     bool    // it was seen writing to the topic under investigation
+	// waiting is set if births is only the number of requests that the application sent right after connecting. That
+	// estimate is used if no client at all was seen writing, which happens when a broker's heap is so full that the
+	// broker no longer responds.
+	waiting bool
+	ranking []*application // all applications that leak, including this one; set by Applications
 }
 
-// applicationsOf groups clients into applications by their most reliable name: an explicit client id, else the
-// principal, else the address, else the library. If topic is not empty, only clients that may write to it are included.
-func applicationsOf(seen []evidence.Attribution, topic string) []*application {
-	var out []*application
-	// The key is {kind of name, name}. Client ids that differ only in a number share a key.
-	byName := map[[2]string]*application{}
-	for i := range seen {
-		a := &seen[i]
-		if !mayWriteTo(a, topic) {
+// Values of Suspect.What.
+const (
+	clientID   = "client id"
+	addressSet = "addresses" // several addresses whose clients have no better name
+)
+
+// nameKinds lists the kinds of names that identify an application, the most reliable first.
+var nameKinds = []string{clientID, "principal", addressSet, "address", "client library"}
+
+// applicationsOf groups the writers that keep creating producers into applications, by their most reliable name.
+func applicationsOf(writers []*writer) (out []*application) {
+	var keys []nameKey
+	peers := map[nameKey][]*writer{}
+	for _, w := range writers {
+		key := keyOf(w)
+		if key.what == "" {
 			continue
 		}
-		what, name := bestName(a)
-		if name == "" {
-			continue
+		if peers[key] == nil {
+			keys = append(keys, key)
 		}
-		key := [2]string{what, name}
-		if what == clientID {
-			key[1] = clients.Family(name)
+		peers[key] = append(peers[key], w)
+	}
+	total := max(birthsOfWriters(writers), 1)
+	for _, key := range keys {
+		creators := creatorsAmong(peers[key])
+		sets := [][]*writer{creators}
+		if key.what == "address" {
+			sets = splitByTopic(creators)
 		}
-		b := byName[key]
-		if b == nil {
-			b = &application{what: what, name: name}
-			byName[key], out = b, append(out, b)
+		for _, set := range sets {
+			if len(set) > 0 {
+				out = append(out, newApplication(key.what, set, total))
+			}
 		}
-		b.add(a, topic, name)
 	}
 	return out
 }
 
-// mayWriteTo reports whether a client may cause the leak in a topic, given the topics that it was seen writing to. A
-// client whose new producers were seen only in other topics is ruled out.
-func mayWriteTo(a *evidence.Attribution, topic string) bool {
-	if topic == "" || a.Topic == topic || (a.Topic == "" && len(a.Topics) == 0) {
-		return true
-	}
-	if i := slices.IndexFunc(a.Topics, func(t evidence.TopicUse) bool { return t.Topic == topic }); i >= 0 {
-		return a.Topics[i].Matched > 0 || a.Matched == 0
-	}
-	return a.TopicsLeftOut && a.Matched == 0
-}
+// A nameKey is equal for the instances of one application.
+type nameKey struct{ what, name, library string }
 
-// wroteTo reports whether a client was seen writing to a topic.
-func wroteTo(a *evidence.Attribution, topic string) bool {
-	return a.Topic == topic || slices.ContainsFunc(a.Topics, func(t evidence.TopicUse) bool { return t.Topic == topic })
-}
-
-func (b *application) add(a *evidence.Attribution, topic, name string) {
-	if b.name != name {
-		b.name = clients.Family(name)
-	}
-	if library := clients.DefaultOf(a.ClientID); library != "" {
-		b.library, b.ids = library, clients.Family(a.ClientID)
-	}
-	b.clientIDs += max(a.ClientIDs, 0)
-	b.inits += max(a.Inits, 0)
-	b.early += max(a.Early, 0)
-	b.produces += max(a.Produces, 0)
-	b.connections += max(a.Connections, 0)
-	b.direct = b.direct || (topic != "" && wroteTo(a, topic))
-	b.addresses = appendUnique(b.addresses, a.Address)
-	b.principals = appendUnique(b.principals, a.Principal)
-	b.software = appendUnique(b.software, a.Software)
-	b.from = appendUnique(b.from, a.From)
-}
-
-// clientID is the Suspect.What of an application that is identified by its client id.
-const clientID = "client id"
-
-// nameKinds lists the kinds of names that identify an application, the most reliable first.
-var nameKinds = []string{clientID, "principal", "address", "client library"}
-
-// bestName returns the most reliable name for finding and throttling a client, and the kind of that name. A library's
-// default client id identifies only the library.
-func bestName(a *evidence.Attribution) (what, name string) {
+// keyOf returns the most reliable name for finding and throttling a client: an explicit client id, else the principal,
+// else the address, else the library. An address identifies only one instance, so clients without a better name are
+// grouped by their library.
+func keyOf(w *writer) nameKey {
 	switch {
-	case a.ClientID != "" && clients.DefaultOf(a.ClientID) == "":
-		return clientID, a.ClientID
-	case a.Principal != "" && a.Principal != "User:ANONYMOUS":
-		return "principal", a.Principal
-	case a.Address != "":
-		return "address", a.Address
-	case a.Software != "":
-		return "client library", a.Software
-	case a.ClientID != "":
-		return "client library", clients.DefaultOf(a.ClientID)
+	case w.ownID() != "":
+		return nameKey{what: clientID, name: w.folded}
+	case principalOf(w) != "":
+		return nameKey{what: "principal", name: clients.Fold(w.principal)}
+	case w.address != "", w.omitted > 0 && w.id+w.principal+w.software != "":
+		return nameKey{what: "address", name: clients.DefaultOf(w.id), library: w.library()}
+	case w.software != "":
+		return nameKey{what: "client library", name: w.software}
+	case w.id != "":
+		return nameKey{what: "client library", name: clients.DefaultOf(w.id)}
 	}
-	return "", ""
+	return nameKey{}
 }
 
-// births returns the number of producers that the application was seen to create.
-func (b *application) births() float64 {
-	n := max(b.inits, b.waiting)
-	if b.inits+b.produces > 0 {
-		n = max(n, b.early) // The client writes, so count its requests on new connections as new producers.
+// splitByTopic separates clients that have only their library in common, where their topics tell them apart.
+func splitByTopic(creators []*writer) (sets [][]*writer) {
+	// A client that creates many producers without a visible write leaks into a topic of another broker.
+	elsewhere := func(w *writer) bool { return w.topic == "" && !w.direct && w.births >= usedOnceEach }
+	topicOf := func(w *writer) string { return w.topic }
+	topics := distinct(creators, topicOf)
+	switch {
+	case slices.ContainsFunc(creators, func(w *writer) bool { return w.direct }):
+		here := slices.DeleteFunc(slices.Clone(creators), elsewhere)
+		return [][]*writer{here, slices.DeleteFunc(creators, func(w *writer) bool { return !elsewhere(w) })}
+	case len(topics) < 2:
+		return [][]*writer{creators}
 	}
-	if b.clientIDs >= idsMany {
-		n = max(n, b.clientIDs)
+	for _, topic := range append(topics, "") {
+		sets = append(sets, slices.DeleteFunc(slices.Clone(creators), func(w *writer) bool { return w.topic != topic }))
 	}
-	return float64(n)
+	return sets
 }
 
-// leaks reports whether the application keeps creating producers, as opposed to having just started. part is its share
-// of all new producers that were seen.
-func (b *application) leaks(part float64) bool {
-	if b.waiting > 0 {
-		return part >= 0.5
+// newApplication sums up writers that have the same nameKey. total is the number of all new producers that were seen.
+func newApplication(what string, writers []*writer, total float64) *application {
+	b := &application{what: what, writers: writers}
+	for _, w := range writers {
+		b.clientIDs += w.clientIDs
+		b.inits += w.inits
+		b.early += w.early
+		b.produces += w.produces
+		b.connections += w.connections
+		b.births += w.births
+		b.direct = b.direct || w.direct
 	}
-	return b.births() > 0 && ((b.direct && part >= 0.5) || b.births() >= birthsOfProduces*float64(b.produces))
+	b.part = b.births / total
+	first := writers[0]
+	family := only(distinct(writers, func(w *writer) string { return clients.Family(w.id) }))
+	switch what {
+	case clientID:
+		b.name = cmp.Or(only(distinct(writers, (*writer).ownID)), family, first.folded)
+	case "principal":
+		b.name = cmp.Or(only(distinct(writers, principalOf)), clients.Fold(first.principal))
+	case "address":
+		b.name = whereWords(writers)
+		if b.name == "" {
+			b.what = "client library"
+			b.name = cmp.Or(first.software, clients.DefaultOf(first.id), "unknown")
+		} else if b.name != first.address {
+			b.what = addressSet
+		}
+	default:
+		b.name = keyOf(first).name
+	}
+	return b
 }
 
-// why describes the application's observed activity. part is its share of all new producers that were seen.
-func (b *application) why(part float64) string {
+// repeats reports whether most of the application's producers are those of others, as seen by another source.
+func (b *application) repeats(others []*application) bool {
+	repeated := slices.DeleteFunc(slices.Clone(b.writers), func(w *writer) bool {
+		return !slices.ContainsFunc(others, func(o *application) bool {
+			return o != b && slices.ContainsFunc(o.writers, w.repeats)
+		})
+	})
+	return 2*birthsOfWriters(repeated) > b.births
+}
+
+// startedOnce reports whether the application is merely a set of addresses that each created a producer or two.
+func (b *application) startedOnce() bool {
+	return b.what == addressSet && b.births < birthsFew*float64(len(b.writers))
+}
+
+// leaks reports whether the application keeps creating producers, as opposed to having just started.
+func (b *application) leaks() bool {
+	if b.waiting {
+		return b.part >= 0.5
+	}
+	writesLittle := b.births >= birthsOfProduces*float64(b.produces)
+	return b.births > 0 && ((b.direct && b.part >= 0.5) || writesLittle)
+}
+
+func (b *application) confidence() Confidence {
+	switch {
+	case b.births < birthsFew, b.waiting, b.startedOnce() && b.births < usedOnceEach:
+		return Possible
+	case b.direct && b.part >= 0.5:
+		return Confirmed
+	case b.direct || b.part >= 0.5 || b.inits >= youngBirths:
+		// An application restart needs fewer than youngBirths producer ids.
+		return Likely
+	}
+	return Possible
+}
+
+// sources returns the files and endpoints that showed the application.
+func (b *application) sources() (from []string) {
+	for _, w := range b.writers {
+		for _, name := range w.from {
+			from = appendUnique(from, name)
+		}
+	}
+	return from
+}
+
+// why describes the application's observed activity.
+func (b *application) why() string {
+	library, ids := "", ""
+	for _, w := range b.writers {
+		if name := clients.DefaultOf(w.id); name != "" {
+			library = name
+			ids = clients.Family(w.id)
+		}
+	}
 	var did []string
 	if b.inits > 0 {
 		did = append(did, "requested "+phrase.Plural(float64(b.inits), "producer id", "producer ids"))
@@ -161,7 +216,7 @@ func (b *application) why(part float64) string {
 	if b.early > 0 {
 		did = append(did, "sent "+phrase.Plural(float64(b.early), "request", "requests")+" right after connecting")
 	}
-	if b.clientIDs >= idsMany || (b.clientIDs > 1 && b.library != "") {
+	if b.clientIDs >= idsMany || (b.clientIDs > 1 && library != "") {
 		did = append(did, fmt.Sprintf("used %s client ids", phrase.Exact(float64(b.clientIDs))))
 	}
 	if b.connections > 0 {
@@ -169,30 +224,34 @@ func (b *application) why(part float64) string {
 	}
 	s := phrase.List(did)
 	switch {
-	case b.waiting > 0:
-		s += fmt.Sprintf(" (%s of all such requests; no client managed to write)", phrase.Percent(part))
-	case b.births() > 0:
-		s += fmt.Sprintf(" (%s of all new producers seen)", phrase.Percent(part))
+	case b.waiting:
+		s += fmt.Sprintf(" (%s of all such requests; no client managed to write)", phrase.Percent(b.part))
+	case b.births > 0:
+		s += fmt.Sprintf(" (%s of all new producers seen)", phrase.Percent(b.part))
 	}
 	for _, w := range []struct {
 		before, what string
 		names        []string
-	}{{"from", "address", b.addresses}, {"as", "principal", b.principals}, {"with", "client library", b.software}} {
+	}{
+		{"from", "address", distinct(b.writers, addressOf)},
+		{"as", "principal", distinct(b.writers, func(w *writer) string { return w.principal })},
+		{"with", "client library", distinct(b.writers, softwareOf)},
+	} {
 		if len(w.names) > 0 && w.what != b.what {
 			s += ", " + w.before + " " + shortList(w.names)
 		}
 	}
-	s += "; found in " + shortList(b.from)
-	if b.library != "" {
+	s += "; found in " + shortList(b.sources())
+	if library != "" {
 		s += fmt.Sprintf(". Its client id %s is the default of the %s, so a quota on that id would also affect other applications",
-			b.ids, b.library)
+			ids, library)
 	}
 	return s
 }
 
 // source returns the first evidence source other than logs that showed the application, or else SourceLogs.
 func (b *application) source() string {
-	for _, from := range b.from {
+	for _, from := range b.sources() {
 		for _, source := range []string{evidence.SourceMetrics, evidence.SourceHeapDump, evidence.SourceRegistry} {
 			if strings.HasPrefix(from, source) {
 				return source
@@ -202,9 +261,12 @@ func (b *application) source() string {
 	return evidence.SourceLogs
 }
 
-func shortList(names []string) string {
-	s := strings.Join(names[:min(len(names), placesNamed)], ", ")
-	if more := len(names) - placesNamed; more > 0 {
+func shortList(names []string) string { return namedList(names, placesNamed) }
+
+// namedList joins up to limit names, and counts the rest.
+func namedList(names []string, limit int) string {
+	s := strings.Join(names[:min(len(names), limit)], ", ")
+	if more := len(names) - limit; more > 0 {
 		s += fmt.Sprintf(" and %d more", more)
 	}
 	return s
@@ -214,45 +276,47 @@ func shortList(names []string) string {
 // suggests that they never close their producers. Those that created the most come first. An empty topic means all
 // topics.
 func Applications(seen []evidence.Attribution, topic string) []Suspect {
-	all := applicationsOf(seen, topic)
-	if !slices.ContainsFunc(all, func(b *application) bool { return b.births() > 0 || b.produces > 0 }) {
-		for _, b := range all {
-			b.waiting = b.early
+	writers := writersOf(seen, topic)
+	waiting := !slices.ContainsFunc(writers, func(w *writer) bool { return w.births > 0 || w.produces > 0 })
+	connections := int64(0)
+	for _, w := range writers {
+		connections += w.connections
+		if waiting {
+			w.births = float64(w.early)
 		}
 	}
-	total, most, connections := 0.0, 0.0, int64(0)
+	all := applicationsOf(writers)
+	most := 0.0
 	for _, b := range all {
-		total += b.births()
-		connections += b.connections
-		most = max(most, b.births())
+		b.waiting = waiting && b.births > 0
+		most = max(most, b.births)
 	}
 	// One application may appear under several names, because some evidence sources lack the client id. Among the
 	// busiest applications, rank the most reliable kind of name first.
 	rank := func(b *application) int {
-		if b.births() < most/2 {
+		if b.births < most/2 {
 			return len(nameKinds)
 		}
 		return slices.Index(nameKinds, b.what)
 	}
 	slices.SortStableFunc(all, func(a, b *application) int {
-		return cmp.Or(rank(a)-rank(b), cmp.Compare(b.births(), a.births()))
+		return cmp.Or(rank(a)-rank(b), cmp.Compare(b.births, a.births))
+	})
+	all = slices.DeleteFunc(all, func(b *application) bool {
+		crowd := b.connections >= idsMany && 2*b.connections > connections
+		return !b.leaks() && !crowd
 	})
 	var out []Suspect
 	for _, b := range all {
-		part := b.births() / math.Max(total, 1)
-		if crowd := b.connections >= idsMany && 2*b.connections > connections; !b.leaks(part) && !crowd {
-			continue
-		}
-		s := Suspect{What: b.what, Name: b.name, Confidence: Possible, Source: b.source(), Why: b.why(part)}
-		switch {
-		case b.births() < birthsFew, b.waiting > 0:
-		case b.direct && part >= 0.5:
-			s.Confidence = Confirmed
-		case b.direct || part >= 0.5 || b.inits >= youngBirths:
-			// An application restart needs fewer than youngBirths producer ids.
-			s.Confidence = Likely
-		}
-		out = append(out, s)
+		b.ranking = all
+		out = append(out, Suspect{
+			What:       b.what,
+			Name:       b.name,
+			Confidence: b.confidence(),
+			Source:     b.source(),
+			Why:        b.why(),
+			app:        b,
+		})
 	}
 	return out
 }
@@ -264,23 +328,19 @@ const usedOnceEach = 20
 // usesOnce reports whether the application creates a producer for every one or two writes. Many instances that each
 // create one producer at startup do not count.
 func (b *application) usesOnce() bool {
-	return len(b.addresses) > 0 && b.inits >= int64(usedOnceEach*len(b.addresses)) && b.produces > 0 &&
-		b.produces <= 2*b.inits
+	addresses := len(distinct(b.writers, addressOf))
+	return addresses > 0 && b.inits >= int64(usedOnceEach*addresses) && b.produces > 0 && b.produces <= 2*b.inits
 }
 
 // logsShowLeak reports whether a client requested more producer ids than a restart explains. If so, it records that in
 // h, the finding that producers are recreated (H1).
 func (f *findings) logsShowLeak(h *Horseman) bool {
-	all, total := applicationsOf(f.scan.Attributions, ""), 0.0
-	for _, b := range all {
-		total += b.births()
-	}
-	for _, b := range all {
-		if !b.leaks(b.births()/total) || (b.inits < youngBirths && !b.usesOnce()) {
+	for _, b := range applicationsOf(writersOf(f.scan.Attributions, "")) {
+		if !b.leaks() || b.startedOnce() || (b.inits < youngBirths && !b.usesOnce()) {
 			continue
 		}
 		h.Status, h.Confidence = Half, Likely
-		h.Sentence = fmt.Sprintf("%s %s requested %s producer ids", b.what, b.name, phrase.Exact(float64(b.inits)))
+		h.Sentence = fmt.Sprintf("%s requested %s producer ids", label(b.what, b.name), phrase.Exact(float64(b.inits)))
 		if b.usesOnce() {
 			h.Sentence += fmt.Sprintf(" and wrote %s", phrase.Plural(float64(b.produces), "time", "times"))
 		}

@@ -160,6 +160,8 @@ type Topic struct {
 	Parts []HeapPart `json:"parts,omitempty"`
 	// Application is a short name for the application, or empty if no evidence ties one to this topic.
 	Application string `json:"application,omitempty"`
+	// Creators is missing unless clients were seen to create this topic's producers.
+	Creators *Creators `json:"creators,omitempty"`
 	// DiskBytesPerDay is the growth of the producer store that this leak causes on Ottla.
 	DiskBytesPerDay float64 `json:"disk_bytes_per_day,omitempty"`
 	// Curve is missing if the scan has no history of the topic.
@@ -176,6 +178,8 @@ type Suspect struct {
 	Confidence Confidence `json:"confidence"`
 	Source     string     `json:"source"`
 	Why        string     `json:"why"`
+
+	app *application // nil unless its clients were observed
 }
 
 // StateLife is how long a producer's entry lives on this version, and by which rule.

@@ -20,20 +20,20 @@ type leaker struct {
 	parts       []HeapPart
 	share       float64 // this leak's fraction of all leaked memory
 	stopped     bool
-	trend       *trend // may be nil
+	trend       *trend            // may be nil
+	culprits    culprits          // empty unless clients were seen to create its producers
+	framework   clients.Framework // empty if the evidence shows none
 }
 
 // suspectApp holds the names by which a quota or an ACL can select an application.
 type suspectApp struct {
 	principal, client, address, library string
-
-	addresses []string // all addresses that create producers; address is set only if there is exactly one
 }
 
-// creatingAddresses returns the addresses that were seen to create the leak's producers, and their client library.
-// Either may be empty.
+// creatingAddresses returns the addresses that were seen to create the leak's producers, the busiest first, and
+// their client library. Either may be empty.
 func (l *leaker) creatingAddresses() (addresses []string, library string) {
-	return l.addresses, l.library
+	return distinct(l.culprits.writers, addressOf), l.library
 }
 
 // unsure reports whether the topic may be healthy.
@@ -53,7 +53,8 @@ func (t *treatment) findLeaks() (out []leaker) {
 			continue
 		}
 		l := leaker{
-			suspectApp:  t.suspectAppOf(c.Name, c.Who),
+			suspectApp:  suspectAppOf(c.Who),
+			culprits:    culpritsOf(c.Who),
 			name:        c.Name,
 			application: c.Application,
 			kind:        evidence.ProducerEntries,
@@ -86,6 +87,9 @@ func (t *treatment) findLeaks() (out []leaker) {
 	if len(out) == 0 && t.present("H4b") {
 		out = append(out, leaker{name: string(evidence.TransactionalIDs), kind: evidence.TransactionalIDs})
 	}
+	for i := range out {
+		out[i].framework = t.frameworkOf(&out[i])
+	}
 	slices.SortStableFunc(out, func(a, b leaker) int { return cmp.Compare(b.share, a.share) })
 	return out
 }
@@ -93,19 +97,25 @@ func (t *treatment) findLeaks() (out []leaker) {
 // leaksWithoutTopic returns a leak for each application identified from its requests, or else one anonymous leak.
 func (t *treatment) leaksWithoutTopic() (out []leaker) {
 	apps := Applications(t.s.Attributions, "")
+	everyone := writersOf(t.s.Attributions, "")
 	for i := range apps {
 		if a := &apps[i]; a.Confidence != Possible && a.identifies() && len(out) < SuspectsMax {
-			name := a.What + " " + a.Name
+			name := a.Label()
+			title := a.What + " " + a.app.title(everyone)
+			if a.What == addressSet {
+				title = "clients at " + a.app.title(everyone)
+			}
 			out = append(out, leaker{
-				suspectApp:  t.suspectAppOf("", apps[i:i+1]),
+				suspectApp:  suspectAppOf(apps[i : i+1]),
+				culprits:    culpritsIn(a.app),
 				name:        name,
-				application: name,
+				application: title,
 				kind:        evidence.ProducerEntries,
 			})
 		}
 	}
 	if len(out) == 0 {
-		out = []leaker{{suspectApp: t.suspectAppOf("", apps), name: "producers", kind: evidence.ProducerEntries}}
+		out = []leaker{{suspectApp: suspectAppOf(apps), name: "producers", kind: evidence.ProducerEntries}}
 	}
 	return out
 }
@@ -128,7 +138,7 @@ func (t *treatment) leaking(kind evidence.Kind) (names []string) {
 // suspectAppOf returns the principal, client id, address and library of the first likely or confirmed suspect. A
 // suspect found through ACLs has only a principal, so the next suspect supplies the other fields. Further suspects are
 // ignored, because a quota that mixed the names of two applications would match neither.
-func (t *treatment) suspectAppOf(topic string, who []Suspect) (c suspectApp) {
+func suspectAppOf(who []Suspect) (c suspectApp) {
 	done := false
 	for _, w := range who {
 		switch {
@@ -140,20 +150,20 @@ func (t *treatment) suspectAppOf(topic string, who []Suspect) (c suspectApp) {
 		case w.What == clientID && clients.DefaultOf(w.Name) == "":
 			// Use only an explicit client id, because other applications may share a default one.
 			c.client = w.Name
-		case w.What == "principal":
+		case w.What == "principal" && w.app == nil:
 			c.principal = cmp.Or(c.principal, w.Name)
 		case w.What == "address":
 			c.address = w.Name
+		case w.app != nil: // Its name may stand for several principals or addresses.
 		default:
 			continue
 		}
 		done = w.Source != evidence.SourceACLs
-		for _, b := range applicationsOf(t.s.Attributions, topic) {
-			if b.what == w.What && b.name == w.Name {
-				c.principal, c.address = cmp.Or(c.principal, only(b.principals)), cmp.Or(c.address, only(b.addresses))
-				c.library = cmp.Or(c.library, only(b.software))
-				c.addresses = b.addresses
-			}
+		if w.app != nil {
+			c.principal = cmp.Or(c.principal, only(distinct(w.app.writers, principalOf)))
+			c.address = cmp.Or(c.address, only(distinct(w.app.writers, addressOf)))
+			c.library = cmp.Or(c.library, only(distinct(w.app.writers, softwareOf)),
+				only(distinct(w.app.writers, (*writer).library)))
 		}
 	}
 	if slices.Contains(sharedPrincipals, c.principal) {

@@ -179,7 +179,8 @@ func TestQuotasNameBystanders(t *testing.T) {
 	want("R2-connections", "client id search at 10.0.0.7")
 	want("R2-requests", "client id audit at 10.0.0.9")
 	s.Cluster.Vendor, v.Level, v.Worst = evidence.VendorOttla, Healthy, nil
-	want("R2-quota", "client id ledger at 10.0.0.8, client id audit at 10.0.0.9")
+	want("R2-quota", "client id audit at 10.0.0.9")
+	wantRemedy(t, advise(s, v), "R2-quota", "--user payments --client-id audit ", "!ledger")
 
 	s.Attributions = nil
 	v.Suspects[0].Who = []Suspect{{What: clientID, Name: "mailer-3-producer", Confidence: Confirmed}}

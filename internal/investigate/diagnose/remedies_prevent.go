@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -100,6 +101,12 @@ func (t *treatment) useless() (out []Remedy) {
 	} else if entries {
 		add("R0-move", true, "moving partitions",
 			"A new replica replays the whole log, and loads even expired producers for up to 10 minutes.")
+	}
+	for _, l := range t.running() {
+		if addresses, _ := l.creatingAddresses(); len(addresses) > 1 && len(l.fastAddresses()) == 0 {
+			add("R0-connections", false, "a connection quota against the leak of "+l.name,
+				"None of its "+phrase.Exact(float64(len(addresses)))+" addresses creates more than one producer a second.")
+		}
 	}
 	add("R0-heap", false, "only adding heap", "A larger heap buys time, but the leak fills it too.")
 	for i := range t.leaks {

@@ -49,6 +49,12 @@ func (t *treatment) repair() (out []Remedy) {
 // repairOf returns the remedy of changing the application that causes a leak.
 func (t *treatment) repairOf(l *leaker) Remedy {
 	how := repairs[l.kind]
+	section := explain.Library(l.library)
+	if own, found := frameworkRepairs[l.framework][l.kind]; found {
+		how.change = "The evidence points to " + string(l.framework) + ". " + own.change
+		how.risk = own.risk
+		section = string(l.framework) // If the page has no such section, its code for plain Java would not fit either.
+	}
 	// A leak that has stopped is in the short report only if the verdict is a storm and the leak's history is known.
 	recordedInStorm := t.v.Level == Storm && l.trend.recorded()
 	inShortReport := !l.stopped || recordedInStorm
@@ -67,7 +73,7 @@ func (t *treatment) repairOf(l *leaker) Remedy {
 	if l.topic != nil {
 		r.Frees = l.topic.Frees
 	}
-	r.Code, _ = explain.Snippet(how.page, explain.Library(l.library))
+	r.Code, _ = explain.Snippet(how.page, section)
 	return r
 }
 
@@ -100,7 +106,7 @@ func (t *treatment) savings(l *leaker) string {
 // such as serverless functions and short jobs.
 func (t *treatment) withoutIdempotence(l *leaker) Remedy {
 	library := explain.Library(l.library)
-	snippet, _ := explain.Snippet("H2", library)
+	snippet, _ := explain.Snippet("H2", cmp.Or(string(l.framework), library))
 	r := Remedy{
 		ID:      "R3-idempotence",
 		Kind:    KindRepair,
@@ -109,7 +115,7 @@ func (t *treatment) withoutIdempotence(l *leaker) Remedy {
 		Effect:  t.savings(l),
 		Risk:    "A retry may then be stored twice, or out of order.",
 		Command: "ottla investigate explain H2",
-		Code:    cmp.Or(snippet, "enable.idempotence=false"),
+		Code:    cmp.Or(snippet, idempotenceOff[l.framework], "enable.idempotence=false"),
 		Undo:    comments("Set enable.idempotence=true."),
 		Check:   t.look(), // the command that investigates again
 	}

@@ -1,6 +1,8 @@
 package diagnose
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -16,7 +18,17 @@ const (
 	leftByRequests    = 5
 )
 
-// throttle returns the remedies that slow a leak until it is repaired, the most effective first.
+const (
+	// leftAtAddress is the measured value of leftByConnections.
+	leftAtAddress = 0.4
+	// entitiesSpelled is the maximum number of addresses that get separate commands. More share a loop.
+	entitiesSpelled = 3
+	// clientQuotasMax is the maximum number of request quotas for one application that specify a client id.
+	clientQuotasMax = 8
+)
+
+// throttle returns the remedies that slow a leak until it is repaired. The most effective comes first, unless another
+// covers as much of the leak and spares other clients.
 func (t *treatment) throttle() (out []Remedy) {
 	leaks := slices.DeleteFunc(t.running(), func(l leaker) bool {
 		return l.unsure() || l.kind == evidence.ConsumerGroups
@@ -35,8 +47,16 @@ func (t *treatment) throttle() (out []Remedy) {
 	case !t.isKafka(), t.place.provided():
 		return nil // The user cannot set Kafka quotas on this cluster.
 	}
-	return slices.Concat(t.limitConnections(fasterThan(leaks, leftByConnections)),
-		t.limitRequests(fasterThan(leaks, leftByRequests)))
+	connections, byAddress := t.limitConnections(fasterThan(leaks, leftByConnections))
+	requests, byName := t.limitRequests(fasterThan(leaks, leftByRequests))
+	switch {
+	case len(byAddress.entities) == 0: // There is no reach to compare.
+	case byAddress.narrowerThan(&byName):
+		return connections // The request quota would slow every request of healthy clients.
+	case byName.narrowerThan(&byAddress), byName.covered > byAddress.covered && len(byName.others) == 0:
+		return slices.Concat(requests, connections)
+	}
+	return slices.Concat(connections, requests)
 }
 
 // fasterThan returns the leaks that create more than perSecond producers a second, or whose rate is unknown. A throttle
@@ -47,25 +67,9 @@ func fasterThan(leaks []leaker, perSecond float64) []leaker {
 	})
 }
 
-// selected calls entity to get the quota entity of each leak, and skips the leaks for which it returns "". It returns
-// the distinct entities, the names of their leaks, and the leaks' combined growth in bytes per second.
-func selected(leaks []leaker, entity func(*leaker) string) (entities []string, names string, growth float64) {
-	var all []string
-	for i := range leaks {
-		if e := entity(&leaks[i]); e != "" {
-			entities, all = appendUnique(entities, e), append(all, leaks[i].name)
-			growth += sumParts(leaks[i].parts, "").BytesPerSecond
-		}
-	}
-	return entities, phrase.List(all), growth
-}
-
-// quotas returns r with the commands that set the quota key to 1 for each entity, or nil if there are no entities. The
-// function configs builds a kafka-configs.sh command line.
+// quotas returns r with the commands that set the quota key to 1 for each entity. The function configs builds a
+// kafka-configs.sh command line.
 func (t *treatment) quotas(configs func(string) string, entities []string, key string, r Remedy) []Remedy {
-	if len(entities) == 0 {
-		return nil
-	}
 	r.Undo = comments(printedBefore)
 	for _, entity := range entities {
 		show := configs("--describe" + entity)
@@ -77,59 +81,180 @@ func (t *treatment) quotas(configs func(string) string, entities []string, key s
 	return []Remedy{r}
 }
 
-func (t *treatment) limitConnections(leaks []leaker) []Remedy {
+// birthsByAddress returns a leak's addresses, the busiest first, and the new producers a second of each. The rates are
+// 0 if they are unknown.
+func (l *leaker) birthsByAddress() (addresses []string, perSecond map[string]float64) {
+	addresses, _ = l.creatingAddresses()
+	perSecond = map[string]float64{}
+	for _, w := range l.culprits.writers {
+		if l.topic != nil {
+			perSecond[w.address] += l.topic.BirthsPerSecond * share{w.births, l.culprits.births}.of()
+		}
+	}
+	slices.SortStableFunc(addresses, func(a, b string) int { return cmp.Compare(perSecond[b], perSecond[a]) })
+	return addresses, perSecond
+}
+
+// fastAddresses returns the addresses of a leak that a connection quota would slow.
+func (l *leaker) fastAddresses() (out []entity) {
+	addresses, perSecond := l.birthsByAddress()
+	if len(addresses) == 0 && l.address != "" {
+		return []entity{{address: l.address}}
+	}
+	rateKnown := l.topic != nil && l.topic.BirthsPerSecond > 0
+	for _, address := range addresses[:min(len(addresses), addressesMax)] {
+		if !rateKnown || perSecond[address] > leftByConnections {
+			out = append(out, entity{address: address})
+		}
+	}
+	return out
+}
+
+func (t *treatment) limitConnections(leaks []leaker) ([]Remedy, reach) {
 	if t.versions.allBelow(2, 8) || len(leaks) == 0 { // KIP-612 added quotas for addresses in 2.8
-		return nil
+		return nil, reach{}
 	}
 	const ip = " --entity-type ips --entity-name"
-	entities, names, growth := selected(leaks, func(l *leaker) string {
-		if l.address == "" {
-			return ""
-		}
-		return ip + value(l.address)
-	})
-	if entities == nil {
-		entities, names, growth = selected(leaks[:1], func(*leaker) string {
-			return ip + " " + unknown("ADDRESS", "IP address of the application")
-		})
-	}
-	sameAddress := func(l *leaker, c *suspectApp) bool { return l.address != "" && c.address == l.address }
+	const key = "connection_creation_rate"
 	r := Remedy{
-		ID: "R2-connections", Kind: kindThrottle, Effect: t.spares(growth),
-		Title: "Slow the leak of " + names + " to one new connection a second for each address.",
-		Risk: "Every client at that address is delayed when it connects, including ottla. Behind a NAT, that can be many clients." +
-			t.bystanders(leaks, sameAddress),
-		Why: "On Kafka 4.3.1, this reduced 18 new producers a second to 0.4. It does not slow a client that keeps its connections.",
+		ID:   "R2-connections",
+		Kind: kindThrottle,
+		Risk: "Every client at that address is delayed when it connects, including ottla. Behind a NAT, that can be many clients.",
+		Why:  "On Kafka 4.3.1, this reduced 18 new producers a second to 0.4. It does not slow a client that keeps its connections.",
 	}
-	if !t.versions.known() || t.versions.someBelow(2, 8) {
-		r.Title += " This needs Kafka 2.8."
-	}
-	return t.quotas(t.configs, entities, "connection_creation_rate", r)
-}
-
-// sharesRequestQuota reports whether the request quota for a leak also applies to the client c. The quota specifies
-// the leak's user, its exact client id, or both.
-func sharesRequestQuota(l *leaker, c *suspectApp) bool {
-	byClient, byUser := clients.Exact(l.client), l.principal != ""
-	if byClient && c.client != l.client {
-		return false
-	}
-	if byUser && c.principal != l.principal {
-		return false
-	}
-	return byClient || byUser
-}
-
-func (t *treatment) limitRequests(leaks []leaker) []Remedy {
-	entities, names, growth := selected(leaks, func(l *leaker) (s string) {
-		if user, found := strings.CutPrefix(l.principal, "User:"); found {
-			s = " --entity-type users --entity-name" + value(user)
-		}
-		if l.client != "" && clients.Exact(l.client) { // Kafka's quotas cannot match a pattern such as job-*.
-			s += " --entity-type clients --entity-name" + value(l.client)
+	title := func(names []string, where string) string {
+		s := "Slow the leak of " + phrase.List(names) + " to one new connection a second for " + where + "."
+		if !t.versions.known() || t.versions.someBelow(2, 8) {
+			s += " This needs Kafka 2.8."
 		}
 		return s
-	})
+	}
+	reached := t.reachOf(leaks, (*leaker).fastAddresses)
+	if len(reached.entities) == 0 {
+		l := &leaks[0]
+		if addresses, _ := l.creatingAddresses(); len(addresses) > 0 {
+			return nil, reached // See R0-connections.
+		}
+		r.Title = title([]string{l.name}, "each address")
+		r.Effect = prose("Repeat it for every address of the application.", t.spares(sumParts(l.parts, "").BytesPerSecond))
+		return t.quotas(t.configs, []string{ip + " " + unknown("ADDRESS", "IP address of the application")}, key, r), reached
+	}
+	var words []string
+	for _, e := range reached.entities {
+		words = append(words, value(e.address))
+	}
+	r.Title = title(reached.leaks, "each address")
+	r.Risk = prose(r.Risk, t.alsoAffected(&reached))
+	left, growth := leftByAddresses(leaks)
+	remains := ""
+	if left > 0 {
+		remains = fmt.Sprintf("About %s new producers a second remain, because the limit is per address.", phrase.Number(left))
+	}
+	r.Effect = prose(reached.coverage(), remains, t.spares(reached.growth-growth))
+	if len(words) <= entitiesSpelled {
+		for i := range words {
+			words[i] = ip + words[i]
+		}
+		return t.quotas(t.configs, words, key, r), reached
+	}
+	r.Title = title(reached.leaks, fmt.Sprintf("each of %d addresses", len(words)))
+	each := func(arguments string) string {
+		var list string
+		for _, e := range reached.entities {
+			list += " " + phrase.ShellWordASCII(e.address)
+		}
+		return "for ip in" + list + "; do " + t.configs("--alter"+ip+` "$ip" `+arguments) + "; done"
+	}
+	show := t.configs("--describe --entity-type ips")
+	r.Command = lines(show, each("--add-config "+key+"=1"))
+	r.Undo = lines(comments(printedBefore), each("--delete-config "+key))
+	r.Check = lines(show+" | grep "+key, comments("The rate of new producers falls within a minute:")+t.look())
+	return []Remedy{r}, reached
+}
+
+// leftByAddresses returns the new producers a second that leaks with several addresses still create under a connection
+// quota, and the growth in bytes a second that the limited addresses still cause.
+func leftByAddresses(leaks []leaker) (perSecond, growth float64) {
+	for i := range leaks {
+		l := &leaks[i]
+		limited := l.fastAddresses()
+		if len(limited) < 2 || l.topic == nil || l.topic.BirthsPerSecond <= 0 {
+			continue
+		}
+		part, _ := l.coveredBy(limited)
+		left := leftAtAddress * float64(len(limited))
+		perSecond += left + (1-part)*l.topic.BirthsPerSecond
+		growth += left / l.topic.BirthsPerSecond * sumParts(l.parts, "").BytesPerSecond
+	}
+	return perSecond, growth
+}
+
+// requestEntities returns the narrowest entities for a request quota that cover a leak: the user with the client id,
+// or else the one of them that is usable.
+func (l *leaker) requestEntities() (out []entity) {
+	if len(l.culprits.apps) == 0 {
+		e := entity{principal: l.user(l.principal)}
+		if clients.Exact(l.client) { // Kafka's quotas cannot match a pattern such as job-*.
+			e.id = l.client
+		}
+		return withEntity(nil, e)
+	}
+	for _, b := range l.culprits.apps {
+		stable := b.hasStableIDs()
+		for _, w := range culpritsIn(b).writers {
+			e := entity{principal: l.user(w.principal)}
+			if stable {
+				e.id = w.id
+			}
+			out = withEntity(out, e)
+		}
+	}
+	return out[:min(len(out), addressesMax)]
+}
+
+// user returns the principal by which a quota can select a client of the leak, or "". observed is the principal of the
+// client's requests. If those do not show one, the ACLs may.
+func (l *leaker) user(observed string) string {
+	principal := ownPrincipal(cmp.Or(observed, l.principal))
+	if !strings.HasPrefix(principal, "User:") {
+		return ""
+	}
+	return principal
+}
+
+// withEntity appends e unless it is empty or already present.
+func withEntity(entities []entity, e entity) []entity {
+	if e.principal+e.id == "" || slices.Contains(entities, e) {
+		return entities
+	}
+	return append(entities, e)
+}
+
+// hasStableIDs reports whether the application has a few client ids of its own that its next producers will have too.
+func (b *application) hasStableIDs() bool {
+	ids := distinct(b.writers, (*writer).ownID)
+	changes := func(w *writer) bool {
+		return !clients.Exact(w.ownID()) || clients.IsSubtask(w.id) || (len(ids) > 1 && w.births < birthsFew)
+	}
+	return len(ids) <= clientQuotasMax && !slices.ContainsFunc(b.writers, changes)
+}
+
+func (t *treatment) limitRequests(leaks []leaker) ([]Remedy, reach) {
+	reached := t.reachOf(leaks, (*leaker).requestEntities)
+	if len(reached.entities) == 0 {
+		return nil, reached
+	}
+	var entities []string
+	for _, e := range reached.entities {
+		s := ""
+		if e.principal != "" {
+			s = " --entity-type users --entity-name" + value(strings.TrimPrefix(e.principal, "User:"))
+		}
+		if e.id != "" {
+			s += " --entity-type clients --entity-name" + value(e.id)
+		}
+		entities = append(entities, s)
+	}
 	configs := t.configs
 	if t.versions.someBelow(2, 6) { // Before 2.6, quotas must be set in ZooKeeper, with Kafka's own script.
 		configs = func(arguments string) string {
@@ -137,25 +262,57 @@ func (t *treatment) limitRequests(leaks []leaker) []Remedy {
 		}
 	}
 	return t.quotas(configs, entities, "request_percentage", Remedy{
-		ID: "R2-requests", Kind: kindThrottle, Effect: t.spares(0.85 * growth),
-		Title: "Slow the leak of " + names + " with a request quota of 1 % of a broker thread.",
-		Risk:  "The quota slows every request of this user or client id." + t.bystanders(leaks, sharesRequestQuota),
-		Why:   "On Kafka 4.3.1, this reduced 27 new producers a second to 4, and 40 to 12 for a client that creates them concurrently.",
-	})
+		ID:     "R2-requests",
+		Kind:   kindThrottle,
+		Title:  "Slow the leak of " + phrase.List(reached.leaks) + " with a request quota of 1 % of a broker thread.",
+		Effect: prose(reached.coverage(), t.spares(0.85*reached.growth)),
+		Risk:   prose("The quota slows every request of this user or client id.", t.alsoAffected(&reached)),
+		Why:    "On Kafka 4.3.1, this reduced 27 new producers a second to 4, and 40 to 12 for a client that creates them concurrently.",
+	}), reached
+}
+
+// birthEntities returns the entities for Ottla's quota on new producers. That is the user, which outlasts a change of
+// the client id. The client id is used if there is no user, or in addition if that spares other clients of the user.
+func (t *treatment) birthEntities(l *leaker) []entity {
+	writers := l.culprits.writers
+	if len(writers) == 0 {
+		writers = []*writer{{id: l.client, folded: clients.Fold(l.client)}}
+	}
+	var wide, narrow []entity
+	for _, w := range writers {
+		e := entity{principal: l.user(w.principal), folded: true}
+		if e.principal != "" {
+			wide = withEntity(wide, e)
+		}
+		if w.ownID() != "" || e.principal != "" {
+			e.id = w.folded
+		}
+		if e.principal == "" {
+			wide = withEntity(wide, e)
+		}
+		narrow = withEntity(narrow, e)
+	}
+	if len(t.bystanders(narrow)) < len(t.bystanders(wide)) {
+		return narrow
+	}
+	return wide
 }
 
 // birthQuotas returns the remedies that set Ottla's quota on new producers. The first is a dry run, which only shows
 // the clients that the quota would delay.
 func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
-	entities, names, _ := selected(leaks, func(l *leaker) string {
-		if user, found := strings.CutPrefix(l.principal, "User:"); found {
-			return " --user" + value(user)
+	reached := t.reachOf(leaks, t.birthEntities)
+	var entities []string
+	for _, e := range reached.entities {
+		s := ""
+		if e.principal != "" {
+			s = " --user" + value(strings.TrimPrefix(e.principal, "User:"))
 		}
-		if l.client != "" {
-			return " --client-id" + value(clients.Fold(l.client))
+		if e.id != "" {
+			s += " --client-id" + value(e.id)
 		}
-		return ""
-	})
+		entities = append(entities, s)
+	}
 	top := "ottla producers top" + t.connection()
 	quota := func(entities []string, key string, r Remedy) Remedy {
 		r.Kind, r.Check = kindThrottle, top
@@ -165,13 +322,9 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 		}
 		return r
 	}
-	tried, affected := entities, "Every client with this user or client id may wait up to 10 seconds on its first write to a partition."+
-		t.bystanders(leaks, func(l *leaker, c *suspectApp) bool {
-			if l.principal != "" {
-				return c.principal == l.principal
-			}
-			return l.client != "" && clients.Fold(c.client) == clients.Fold(l.client)
-		})
+	tried := entities
+	affected := prose("Every client with this user or client id may wait up to 10 seconds on its first write to a partition.",
+		t.alsoAffected(&reached))
 	enforce := "To enforce it, set producer_birth_rate instead."
 	if tried == nil {
 		tried = []string{" --default client-id"}
@@ -192,44 +345,9 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 		affected += " Each broker applies the quota separately."
 	}
 	return []Remedy{trial, quota(entities, "producer_birth_rate", Remedy{
-		ID: "R2-quota", Title: "Slow the leak of " + names + " to one new producer a second.",
-		Risk: affected + " Run the trial first.",
+		ID:     "R2-quota",
+		Title:  "Slow the leak of " + phrase.List(reached.leaks) + " to one new producer a second.",
+		Effect: reached.coverage(),
+		Risk:   affected + " Run the trial first.",
 	})}
-}
-
-// bystanders returns a sentence, with a leading space, that lists the other clients that a quota would affect. It is
-// empty if the evidence shows none, although some may exist. selects reports whether the quota for a leak applies to a
-// client.
-func (t *treatment) bystanders(leaks []leaker, selects func(l *leaker, c *suspectApp) bool) string {
-	var names []string
-	for i := range t.s.Attributions {
-		a := &t.s.Attributions[i]
-		c := suspectApp{principal: a.Principal, client: a.ClientID, address: a.Address}
-		affects := func(l leaker) bool { return selects(&l, &c) }
-		mayBeClient := func(l leaker) bool { return l.mayBe(a) }
-		if a.ClientID == "" || !slices.ContainsFunc(leaks, affects) || slices.ContainsFunc(t.leaks, mayBeClient) {
-			continue
-		}
-		name := "client id " + clients.Family(a.ClientID)
-		if a.Address != "" {
-			name += " at " + a.Address
-		}
-		names = appendUnique(names, name)
-	}
-	if names == nil {
-		return ""
-	}
-	return " Also affected: " + shortList(names) + "."
-}
-
-// mayBe reports whether an observed client may be the leaking application.
-func (l *leaker) mayBe(a *evidence.Attribution) bool {
-	if l.topic != nil && !mayWriteTo(a, l.topic.Name) {
-		return false
-	}
-	differ := func(known, seen string) bool { return known != "" && seen != "" && known != seen }
-	if l.client != "" {
-		return clients.Family(a.ClientID) == clients.Family(l.client) && !differ(l.principal, a.Principal)
-	}
-	return clients.DefaultOf(a.ClientID) != "" && !differ(l.principal, a.Principal) && !differ(l.address, a.Address)
 }

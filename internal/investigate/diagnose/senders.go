@@ -191,7 +191,7 @@ func appendUnique(names []string, name string) []string {
 func (s *Suspect) identifies() bool {
 	specific := []string{
 		string(evidence.SenderApplication), string(evidence.SenderConnector), string(evidence.SenderGroup),
-		clientID, "principal", "address", "transactional id",
+		clientID, "principal", "address", addressSet, "transactional id",
 	}
 	return slices.Contains(specific, s.What) && !slices.Contains(sharedPrincipals, s.Name)
 }
@@ -215,7 +215,9 @@ func (f *findings) clientsLacked(logs evidence.State) string {
 		if slices.ContainsFunc(who, sure) {
 			named++
 		}
-		sureClient := func(w Suspect) bool { return sure(w) && (w.What == clientID || w.What == "address") }
+		sureClient := func(w Suspect) bool {
+			return sure(w) && (w.What == clientID || w.What == "address" || w.What == addressSet)
+		}
 		if slices.ContainsFunc(who, sureClient) {
 			clientsKnown++
 		}

@@ -105,7 +105,7 @@ func (f *findings) holderWords() string {
 func (f *findings) namedByRequests() (out []string) {
 	for _, w := range Applications(f.scan.Attributions, "") {
 		if w.Confidence != Possible && len(out) <= leaksNamed {
-			out = append(out, fmt.Sprintf("The %s %s keeps creating producers.", w.What, w.Name))
+			out = append(out, "The "+w.Label()+" keeps creating producers.")
 		}
 	}
 	return out
@@ -161,10 +161,15 @@ func (f *findings) leakersWords(v *Verdict, many, one string) string {
 	n := 0
 	for i := range v.Suspects {
 		t := &v.Suspects[i]
-		if t.Maybe || t.Pace.Activity == Stopped && f.running() || t.Application != "" && slices.Contains(names, t.Application) {
+		if t.Maybe || t.Pace.Activity == Stopped && f.running() {
 			continue
 		}
-		names, n = append(names, t.Application), n+1
+		for _, name := range applicationNames(t) {
+			if name == "" || !slices.Contains(names, name) {
+				names = append(names, name)
+				n++
+			}
+		}
 	}
 	for _, l := range f.leftovers {
 		n += order(l.Unattributed && (l.growing || !f.running()))
@@ -177,6 +182,19 @@ func (f *findings) leakersWords(v *Verdict, many, one string) string {
 		count = words[n]
 	}
 	return count + " applications " + many
+}
+
+// applicationNames returns a name for each application that leaks into a topic, or one empty name if it is unknown.
+// Many names in one topic are more likely the instances of one application, so they count once.
+func applicationNames(t *Topic) (names []string) {
+	apps := culpritsOf(t.Who).apps
+	if len(apps) != placesNamed {
+		return []string{t.Application}
+	}
+	for _, b := range apps {
+		names = append(names, b.name)
+	}
+	return names
 }
 
 // leakedKinds lists the kinds of things that are leaked.

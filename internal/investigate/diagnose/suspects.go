@@ -103,7 +103,10 @@ func (f *findings) topicOf(t *topicFacts) Topic {
 	}
 	out.IdempotentShare = share{float64(t.sample.idempotent), float64(t.sample.batches)}.of()
 	out.Who, out.Onset, out.Frees = f.demoteAmbiguous(t.name, f.who(t)), f.onsetOf(t), f.freedBy(t)
-	out.Application, out.Curve = f.applicationName(out.Who), t.trend.published()
+	c := culpritsOf(out.Who)
+	out.Application = f.applicationName(out.Who)
+	out.Creators = c.published()
+	out.Curve = t.trend.published()
 	return out
 }
 
@@ -127,14 +130,9 @@ func (f *findings) applicationName(who []Suspect) string {
 		prefix, _, _ := strings.Cut(w.Name, "#")
 		return "transactional ids " + prefix
 	}
-	var addresses []string
-	for i := range f.scan.Attributions {
-		if a := &f.scan.Attributions[i]; w.is(a) && a.Address != w.Name && len(addresses) < 2 {
-			addresses = appendUnique(addresses, a.Address)
-		}
-	}
-	if len(addresses) == 1 {
-		return w.Name + " at " + addresses[0]
+	if w.app != nil {
+		c := culpritsOf(who)
+		return c.title(writersOf(f.scan.Attributions, ""))
 	}
 	return w.Name
 }
@@ -220,7 +218,13 @@ func (f *findings) byTransaction(t *topicFacts, r *consumerIndex) []Suspect {
 			continue
 		}
 		id, _, _ := strings.Cut(known.ID, "#") // the rest is masked
-		out = append(out, Suspect{"transactional id", known.ID, Likely, evidence.SourceTransactions, fmt.Sprintf("holds producer id %d, which wrote to this topic", known.PID) + r.locate(id)})
+		out = append(out, Suspect{
+			What:       "transactional id",
+			Name:       known.ID,
+			Confidence: Likely,
+			Source:     evidence.SourceTransactions,
+			Why:        fmt.Sprintf("holds producer id %d, which wrote to this topic", known.PID) + r.locate(id),
+		})
 		if len(out) == 3 {
 			break
 		}
@@ -246,10 +250,22 @@ func (f *findings) byFingerprint(t *topicFacts) []Suspect {
 					keys[j] += "=" + value
 				}
 			}
-			out = append(out, Suspect{"header keys", strings.Join(keys[:min(len(keys), 8)], ", "), Possible, evidence.SourceFingerprint, why})
+			out = append(out, Suspect{
+				What:       "header keys",
+				Name:       strings.Join(keys[:min(len(keys), 8)], ", "),
+				Confidence: Possible,
+				Source:     evidence.SourceFingerprint,
+				Why:        why,
+			})
 		}
 		if p.SchemaID > 0 {
-			out = append(out, Suspect{"schema", fmt.Sprint(p.SchemaID), Possible, evidence.SourceFingerprint, "schema id of the records; look up its subject and owner in the schema registry"})
+			out = append(out, Suspect{
+				What:       "schema",
+				Name:       fmt.Sprint(p.SchemaID),
+				Confidence: Possible,
+				Source:     evidence.SourceFingerprint,
+				Why:        "schema id of the records; look up its subject and owner in the schema registry",
+			})
 		}
 		if len(out) >= 4 {
 			break

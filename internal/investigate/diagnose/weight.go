@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"ottla/internal/base/clients"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -79,8 +78,7 @@ func (f *findings) demoteAmbiguous(topic string, who []Suspect) []Suspect {
 		w := &who[i]
 		seen := w.Source == evidence.SourceLogs || w.Source == evidence.SourceHeapDump ||
 			w.Source == evidence.SourceMetrics
-		writesTopic := func(a evidence.Attribution) bool { return wroteTo(&a, topic) && w.is(&a) }
-		if !seen || slices.ContainsFunc(f.scan.Attributions, writesTopic) {
+		if !seen || w.app.direct {
 			continue
 		}
 		w.Confidence = Possible
@@ -90,10 +88,4 @@ func (f *findings) demoteAmbiguous(topic string, who []Suspect) []Suspect {
 		return order(b.Confidence != Possible) - order(a.Confidence != Possible)
 	})
 	return who
-}
-
-// is reports whether the suspect and the attribution refer to the same client.
-func (s *Suspect) is(a *evidence.Attribution) bool {
-	what, name := bestName(a)
-	return what == s.What && (name == s.Name || (what == clientID && clients.Family(name) == clients.Family(s.Name)))
 }

@@ -29,6 +29,7 @@ const (
 	GroupMembersMax      = 5_000
 	AttributionsMax      = 1_100
 	AttributionTopicsMax = 10 // of one client
+	RegistryClientsMax   = 100
 	MetricSeriesMax      = 5_000
 	HeapObjectsMax       = 1_000
 	SourcesMax           = 100
@@ -432,6 +433,8 @@ type Transaction struct {
 	ID    string `json:"id"`
 	PID   int64  `json:"pid"`
 	State string `json:"state"`
+	// Subtask is set if the id, before it was masked, had the form that Flink gives to its subtasks.
+	Subtask bool `json:"subtask,omitempty"`
 }
 
 // ACLsSeen is who may write to the suspect topics.
@@ -530,6 +533,9 @@ type Attribution struct {
 	Early       int64   `json:"early,omitempty"`
 	Connections int64   `json:"connections,omitempty"` // that were open
 	Seconds     float64 `json:"seconds"`               // over which time
+	// Omitted is set if this is the sum of clients that differ only in their address, and were too many to list. It
+	// counts them, but may count one more than once. Address is then empty.
+	Omitted int64 `json:"omitted_clients,omitempty"`
 }
 
 // TopicUse is what one client did with one topic.

@@ -150,7 +150,7 @@ func whoTable(v *diagnose.Verdict) Table {
 		for _, w := range v.Suspects[i].Who {
 			t.Rows = append(t.Rows, []string{
 				v.Suspects[i].Name, string(w.Confidence),
-				fmt.Sprintf("%s %s: %s (%s)", w.What, w.Name, w.Why, w.Source),
+				fmt.Sprintf("%s: %s (%s)", w.Label(), w.Why, w.Source),
 			})
 		}
 	}

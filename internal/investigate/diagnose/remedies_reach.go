@@ -1,0 +1,158 @@
+package diagnose
+
+// This file works out the reach of a quota: which share of the leaks it covers, and which other clients it affects.
+
+import (
+	"fmt"
+	"slices"
+
+	"ottla/internal/base/clients"
+	"ottla/internal/base/phrase"
+)
+
+// An entity selects the clients to which a quota applies. Empty fields match every client.
+type entity struct {
+	address, principal, id string
+
+	folded bool // id is compared with folded client ids, as Ottla does for its quota on new producers
+}
+
+func (e entity) selects(w *writer) bool {
+	id := w.id
+	if e.folded {
+		id = w.folded
+	}
+	return (e.address == "" || e.address == w.address) && (e.principal == "" || e.principal == w.principal) &&
+		(e.id == "" || e.id == id)
+}
+
+// A reach describes one kind of quota for one or more leaks.
+type reach struct {
+	entities []entity
+	leaks    []string // names of the leaks that it slows
+	shares   []string // for each of them, in words, how much it covers
+	covered  float64  // sum of the covered shares
+	growth   float64  // bytes a second by which the covered parts grow
+	others   []string // the other clients that it affects
+}
+
+// reachOf calls choose for the entities of each leak, and skips the leaks that have none.
+func (t *treatment) reachOf(leaks []leaker, choose func(*leaker) []entity) (r reach) {
+	for i := range leaks {
+		l := &leaks[i]
+		entities := choose(l)
+		if len(entities) == 0 {
+			continue
+		}
+		for _, e := range entities {
+			if !slices.Contains(r.entities, e) {
+				r.entities = append(r.entities, e)
+			}
+		}
+		part, known := l.coveredBy(entities)
+		words := "an unknown share"
+		if known {
+			words = phrase.Percent(part)
+		}
+		r.leaks = append(r.leaks, l.name)
+		r.shares = append(r.shares, words)
+		r.covered += part
+		r.growth += part * sumParts(l.parts, "").BytesPerSecond
+	}
+	r.others = t.bystanders(r.entities)
+	return r
+}
+
+// coveredBy returns the share of a leak's new producers whose clients the entities select. If no client was seen to
+// create them, the share is unknown, and 1 is returned as its upper bound.
+func (l *leaker) coveredBy(entities []entity) (part float64, known bool) {
+	if l.culprits.births == 0 {
+		return 1, false
+	}
+	selected := slices.DeleteFunc(slices.Clone(l.culprits.writers), func(w *writer) bool {
+		return !slices.ContainsFunc(entities, func(e entity) bool { return e.selects(w) })
+	})
+	if len(selected) == 0 { // The entity is from other evidence, such as an ACL.
+		return 1, false
+	}
+	return birthsOfWriters(selected) / l.culprits.births, true
+}
+
+// narrowerThan reports whether r covers as much of the leaks as other, and only other affects further clients.
+func (r *reach) narrowerThan(other *reach) bool {
+	return len(r.entities) > 0 && r.covered >= other.covered && len(r.others) == 0 && len(other.others) > 0
+}
+
+// coverage returns a sentence on the share of each leak that the quota covers.
+func (r *reach) coverage() string {
+	if len(slices.Compact(slices.Clone(r.shares))) > 1 {
+		var parts []string
+		for i, name := range r.leaks {
+			parts = append(parts, fmt.Sprintf("%s of the leak of %s", r.shares[i], name))
+		}
+		return "It covers " + phrase.List(parts) + "."
+	}
+	if len(r.leaks) > 1 {
+		return "It covers " + r.shares[0] + " of each leak."
+	}
+	return "It covers " + r.shares[0] + " of the leak."
+}
+
+// alsoAffected returns a sentence on the other clients that a quota affects.
+func (t *treatment) alsoAffected(r *reach) string {
+	switch {
+	case len(r.others) > 0:
+		return "Also affected: " + namedList(r.others, bystandersNamed) + "."
+	case len(t.s.Attributions) == 0:
+		return "Whom else it affects is unknown."
+	}
+	return "No other such client was seen."
+}
+
+// bystandersNamed is the maximum number of other clients that a throttle lists.
+const bystandersNamed = 4
+
+// bystanders returns the names of the observed clients that the entities select, but that cause none of the leaks.
+func (t *treatment) bystanders(entities []entity) (names []string) {
+	if len(entities) == 0 {
+		return nil
+	}
+	var leaking []*writer
+	for i := range t.leaks {
+		leaking = append(leaking, t.writersOfLeak(&t.leaks[i])...)
+	}
+	for _, w := range writersOf(t.s.Attributions, "") {
+		selected := slices.ContainsFunc(entities, func(e entity) bool { return e.selects(w) })
+		if !selected || slices.ContainsFunc(leaking, w.mayBe) {
+			continue
+		}
+		name := "a client"
+		switch {
+		case w.id != "":
+			name = "client id " + clients.Family(w.id)
+		case principalOf(w) != "":
+			name = w.principal
+		case w.software != "":
+			name = w.library()
+		}
+		if w.address != "" {
+			name += " at " + w.address
+		}
+		names = appendUnique(names, name)
+	}
+	return names
+}
+
+// writersOfLeak returns the clients that cause a leak. If none was seen to create producers, it returns those that
+// have the suspect's names and may write to the topic.
+func (t *treatment) writersOfLeak(l *leaker) []*writer {
+	if len(l.culprits.writers) > 0 || (l.client == "" && l.principal == "" && l.address == "") {
+		return l.culprits.writers
+	}
+	topic := ""
+	if l.topic != nil {
+		topic = l.topic.Name
+	}
+	suspect := &writer{folded: clients.Fold(l.client), principal: l.principal, address: l.address}
+	return slices.DeleteFunc(writersOf(t.s.Attributions, topic), func(w *writer) bool { return !w.mayBe(suspect) })
+}
