@@ -30,7 +30,8 @@ func Networks(addresses []string) string {
 			break
 		}
 	}
-	switch last := len(names) - 1; {
+	last := len(names) - 1
+	switch {
 	case len(names) > networksNamed:
 		return fmt.Sprintf("%d networks", len(names))
 	case len(names) > 1:

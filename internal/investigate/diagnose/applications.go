@@ -335,12 +335,13 @@ func (b *application) usesOnce() bool {
 // logsShowLeak reports whether a client requested more producer ids than a restart explains. If so, it records that in
 // h, the finding that producers are recreated (H1).
 func (f *findings) logsShowLeak(h *Horseman) bool {
-	for _, b := range applicationsOf(writersOf(f.scan.Attributions, "")) {
+	everyone := writersOf(f.scan.Attributions, "")
+	for _, b := range applicationsOf(everyone) {
 		if !b.leaks() || b.startedOnce() || (b.inits < youngBirths && !b.usesOnce()) {
 			continue
 		}
 		h.Status, h.Confidence = Half, Likely
-		h.Sentence = fmt.Sprintf("%s requested %s producer ids", label(b.what, b.name), phrase.Exact(float64(b.inits)))
+		h.Sentence = fmt.Sprintf("%s requested %s producer ids", b.described(everyone), phrase.Exact(float64(b.inits)))
 		if b.usesOnce() {
 			h.Sentence += fmt.Sprintf(" and wrote %s", phrase.Plural(float64(b.produces), "time", "times"))
 		}

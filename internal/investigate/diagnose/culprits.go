@@ -114,10 +114,7 @@ func (c *culprits) title(everyone []*writer) string {
 
 // title returns the application's name, with whatever tells it apart from other clients of that name.
 func (b *application) title(everyone []*writer) string {
-	own := culpritsIn(b).writers
-	namesakes := slices.DeleteFunc(slices.Clone(everyone), func(w *writer) bool {
-		return !b.sharesName(w) || slices.ContainsFunc(own, w.mayBe)
-	})
+	namesakes := b.namesakes(everyone)
 	where := whereWords(b.writers)
 	switch {
 	case b.what == addressSet, b.what == "address" && len(namesakes) > 0:
@@ -137,11 +134,32 @@ func (b *application) title(everyone []*writer) string {
 	return title
 }
 
+// described returns a noun phrase for the application, for a sentence that has no topic to tell it apart by.
+func (b *application) described(everyone []*writer) string {
+	shared := len(b.namesakes(everyone)) > 0
+	libraries := librariesOf(b.writers)
+	switch {
+	case len(libraries) > 0 && (b.what == addressSet || (b.what == "address" && shared)):
+		return label(b.what, b.name) + " with " + shortList(libraries)
+	case shared:
+		return label(b.what, b.title(everyone))
+	}
+	return label(b.what, b.name)
+}
+
+// namesakes returns the clients that have the application's name, but do not belong to it.
+func (b *application) namesakes(everyone []*writer) []*writer {
+	own := culpritsIn(b).writers
+	return slices.DeleteFunc(slices.Clone(everyone), func(w *writer) bool {
+		return !b.sharesName(w) || slices.ContainsFunc(own, w.mayBe)
+	})
+}
+
 // sharesName reports whether the application's name also fits the client w.
 func (b *application) sharesName(w *writer) bool {
-	switch first := b.writers[0]; b.what {
+	switch b.what {
 	case clientID:
-		return w.folded == first.folded
+		return w.folded == b.writers[0].folded
 	case "principal":
 		return w.principal == b.name
 	case "address":
@@ -159,26 +177,34 @@ func whereWords(writers []*writer) string {
 		slices.Sort(addresses)
 		return phrase.List(addresses)
 	}
-	s := phrase.Plural(float64(len(addresses)), "address", "addresses")
-	if networks := clients.Networks(addresses); networks != "" {
-		s += " in " + networks
-	}
+	count := phrase.Exact(float64(len(addresses)))
+	s := count + " addresses"
+	in := " in "
 	if more {
-		s = "at least " + s
+		s = count + " or more addresses"
+		in = ", the busiest in "
+	}
+	if networks := clients.Networks(addresses); networks != "" {
+		s += in + networks
 	}
 	return s
 }
 
 // withLibraries appends the client libraries of writers to a description.
 func withLibraries(description string, writers []*writer) string {
-	libraries := distinct(writers, (*writer).library)
-	if len(libraries) == 0 {
-		libraries = distinct(writers, func(w *writer) string { return clients.DefaultOf(w.id) })
-	}
+	libraries := librariesOf(writers)
 	if len(libraries) == 0 {
 		return description
 	}
 	return description + ", " + shortList(libraries)
+}
+
+// librariesOf returns the libraries that writers reported, or else those that their default client ids reveal.
+func librariesOf(writers []*writer) []string {
+	if reported := distinct(writers, (*writer).library); len(reported) > 0 {
+		return reported
+	}
+	return distinct(writers, func(w *writer) string { return clients.DefaultOf(w.id) })
 }
 
 // incomplete reports whether the evidence dropped the addresses of some clients like writers.

@@ -53,104 +53,109 @@ func adviseOn(seen []evidence.Attribution, change func(*evidence.Scan, *Verdict)
 	return topic, advise(s, v)
 }
 
+const (
+	python    = "kafka-python-producer-*"
+	coversAll = "covers 100 % of the leak"
+)
+
+var culpritCases = []struct {
+	name        string
+	seen        [][]evidence.Attribution
+	application string
+	addresses   int
+	// The texts of the throttles, as wantRemedy takes them. nil means that the throttle must be absent.
+	connections, requests []string
+}{{
+	name:        "24 pods among healthy ones",
+	seen:        [][]evidence.Attribution{leakingPods(24, python, "", "10.2.0.%d"), steadyPods(9, python, "", "10.2.7.%d")},
+	application: "24 addresses in 10.2.0.0/27, kafka-python",
+	addresses:   24,
+	connections: []string{coversAll, "each of 24 addresses", " 10.2.0.24;", "!10.2.7.", "About 9.6 new", "No other such client"},
+}, {
+	name:        "200 pods that are each below the limit",
+	seen:        [][]evidence.Attribution{leakingPods(200, python, "", "fd00:0:0:0:0:0:0:%d")},
+	application: "200 addresses in fd00::/118, kafka-python",
+	addresses:   200,
+}, {
+	name: "five services with one client id and no user",
+	seen: [][]evidence.Attribution{
+		leakingPods(1, "shop", "", "10.0.0.7"), steadyPods(4, "shop", "", "10.0.1.%d"),
+	},
+	application: "shop at 10.0.0.7",
+	addresses:   1,
+	connections: []string{coversAll, "--entity-name 10.0.0.7 "},
+}, {
+	name: "five services with one client id and their own users",
+	seen: [][]evidence.Attribution{
+		leakingPods(3, "shop", "User:mail", "10.0.0.%d"), steadyPods(4, "shop", "User:team%d", "10.0.1.%d"),
+	},
+	application: "shop as User:mail at 3 addresses in 10.0.0.0/30",
+	addresses:   3,
+	connections: []string{coversAll},
+	requests:    []string{coversAll, "mail --entity-type clients --entity-name shop ", "No other such client"},
+}, {
+	name: "pods behind a NAT",
+	seen: [][]evidence.Attribution{
+		leakingPods(1, "mailer", "", "10.0.0.1"), steadyPods(1, "search", "", "10.0.0.1"),
+	},
+	application: "mailer at 10.0.0.1",
+	addresses:   1,
+	connections: []string{"Also affected: client id search at 10.0.0.1."},
+	requests:    []string{coversAll, "No other such client"},
+}, {
+	name: "two applications",
+	seen: [][]evidence.Attribution{
+		leakingPods(3, "mailer", "", "10.0.0.%d"), leakingPods(1, "rdkafka", "", "10.0.1.1"),
+	},
+	application: "mailer; 10.0.1.1",
+	addresses:   4,
+	connections: []string{coversAll},
+	requests:    []string{"covers 75 % of the leak", "!rdkafka"},
+}, {
+	name:        "a client id and a user for each pod",
+	seen:        [][]evidence.Attribution{leakingPods(24, "web%d", "User:web%d", "10.2.0.%d")},
+	application: "24 addresses in 10.2.0.0/27 (web1, web2 and 22 more)",
+	addresses:   24,
+	connections: []string{coversAll},
+	requests:    []string{coversAll, "--entity-name web24 "},
+}, {
+	name: "a request log and an authorizer log of the same pods",
+	seen: [][]evidence.Attribution{
+		leakingPods(24, "mailer", "User:mail", "10.2.0.%d"), leakingPods(24, "", "User:mail", "10.2.0.%d"),
+	},
+	application: "mailer",
+	addresses:   24,
+	connections: []string{coversAll, "No other such client"},
+	requests:    []string{coversAll, "No other such client"},
+}, {
+	name: "a request log and metrics of the same pods",
+	seen: [][]evidence.Attribution{
+		leakingPods(4, "mailer-*", "", "10.2.0.%d"), {{From: "metrics of x", ClientID: "mailer-*", ClientIDs: 900}},
+	},
+	application: "mailer-*",
+	addresses:   4,
+	connections: []string{coversAll},
+}, {
+	name: "more addresses than the evidence keeps",
+	seen: [][]evidence.Attribution{
+		leakingPods(10, python, "", "10.2.0.%d"),
+		pods(1, evidence.Attribution{ClientID: python, Omitted: 30, Inits: 1000, Produces: 1000}),
+	},
+	application: "10 or more addresses, the busiest in 10.2.0.0/28, kafka-python",
+	addresses:   10,
+	connections: []string{"covers 50 % of the leak", "About 54 new"},
+}, {
+	name: "samples from a heap dump",
+	seen: [][]evidence.Attribution{
+		pods(24, evidence.Attribution{From: "heap dump x", ClientID: "producer-%d", Address: "10.2.0.%d", Inits: 1}),
+	},
+	application: "24 addresses in 10.2.0.0/27, Java client",
+	addresses:   24,
+	connections: []string{coversAll},
+}}
+
 func TestCulprits(t *testing.T) {
-	const python = "kafka-python-producer-*"
-	const all = "covers 100 % of the leak"
-	for _, c := range []struct {
-		name        string
-		seen        [][]evidence.Attribution
-		application string
-		addresses   int
-		// The texts of the throttles, as wantRemedy takes them. nil means that the throttle must be absent.
-		connections, requests []string
-	}{{
-		name:        "24 pods among healthy ones",
-		seen:        [][]evidence.Attribution{leakingPods(24, python, "", "10.2.0.%d"), steadyPods(9, python, "", "10.2.7.%d")},
-		application: "24 addresses in 10.2.0.0/27, kafka-python",
-		addresses:   24,
-		connections: []string{all, "each of 24 addresses", " 10.2.0.24;", "!10.2.7.", "About 9.6 new", "No other such client"},
-	}, {
-		name:        "200 pods that are each below the limit",
-		seen:        [][]evidence.Attribution{leakingPods(200, python, "", "fd00:0:0:0:0:0:0:%d")},
-		application: "200 addresses in fd00::/118, kafka-python",
-		addresses:   200,
-	}, {
-		name: "five services with one client id and no user",
-		seen: [][]evidence.Attribution{
-			leakingPods(1, "shop", "", "10.0.0.7"), steadyPods(4, "shop", "", "10.0.1.%d"),
-		},
-		application: "shop at 10.0.0.7",
-		addresses:   1,
-		connections: []string{all, "--entity-name 10.0.0.7 "},
-	}, {
-		name: "five services with one client id and their own users",
-		seen: [][]evidence.Attribution{
-			leakingPods(3, "shop", "User:mail", "10.0.0.%d"), steadyPods(4, "shop", "User:team%d", "10.0.1.%d"),
-		},
-		application: "shop as User:mail at 3 addresses in 10.0.0.0/30",
-		addresses:   3,
-		connections: []string{all},
-		requests:    []string{all, "mail --entity-type clients --entity-name shop ", "No other such client"},
-	}, {
-		name: "pods behind a NAT",
-		seen: [][]evidence.Attribution{
-			leakingPods(1, "mailer", "", "10.0.0.1"), steadyPods(1, "search", "", "10.0.0.1"),
-		},
-		application: "mailer at 10.0.0.1",
-		addresses:   1,
-		connections: []string{"Also affected: client id search at 10.0.0.1."},
-		requests:    []string{all, "No other such client"},
-	}, {
-		name: "two applications",
-		seen: [][]evidence.Attribution{
-			leakingPods(3, "mailer", "", "10.0.0.%d"), leakingPods(1, "rdkafka", "", "10.0.1.1"),
-		},
-		application: "mailer; 10.0.1.1",
-		addresses:   4,
-		connections: []string{all},
-		requests:    []string{"covers 75 % of the leak", "!rdkafka"},
-	}, {
-		name:        "a client id and a user for each pod",
-		seen:        [][]evidence.Attribution{leakingPods(24, "web%d", "User:web%d", "10.2.0.%d")},
-		application: "24 addresses in 10.2.0.0/27 (web1, web2 and 22 more)",
-		addresses:   24,
-		connections: []string{all},
-		requests:    []string{all, "--entity-name web24 "},
-	}, {
-		name: "a request log and an authorizer log of the same pods",
-		seen: [][]evidence.Attribution{
-			leakingPods(24, "mailer", "User:mail", "10.2.0.%d"), leakingPods(24, "", "User:mail", "10.2.0.%d"),
-		},
-		application: "mailer",
-		addresses:   24,
-		connections: []string{all, "No other such client"},
-		requests:    []string{all, "No other such client"},
-	}, {
-		name: "a request log and metrics of the same pods",
-		seen: [][]evidence.Attribution{
-			leakingPods(4, "mailer-*", "", "10.2.0.%d"), {{From: "metrics of x", ClientID: "mailer-*", ClientIDs: 900}},
-		},
-		application: "mailer-*",
-		addresses:   4,
-		connections: []string{all},
-	}, {
-		name: "more addresses than the evidence keeps",
-		seen: [][]evidence.Attribution{
-			leakingPods(10, python, "", "10.2.0.%d"),
-			pods(1, evidence.Attribution{ClientID: python, Omitted: 30, Inits: 1000, Produces: 1000}),
-		},
-		application: "at least 10 addresses in 10.2.0.0/28, kafka-python",
-		addresses:   10,
-		connections: []string{"covers 50 % of the leak", "About 54 new"},
-	}, {
-		name: "samples from a heap dump",
-		seen: [][]evidence.Attribution{
-			pods(24, evidence.Attribution{From: "heap dump x", ClientID: "producer-%d", Address: "10.2.0.%d", Inits: 1}),
-		},
-		application: "24 addresses in 10.2.0.0/27, Java client",
-		addresses:   24,
-		connections: []string{all},
-	}} {
+	for _, c := range culpritCases {
 		t.Run(c.name, func(t *testing.T) {
 			topic, got := adviseOn(slices.Concat(c.seen...), nil)
 			if topic.Application != c.application || topic.Creators.AddressCount != c.addresses {
@@ -188,7 +193,8 @@ func TestRegistryThatIsCutOff(t *testing.T) {
 		Topic:    leakingTopic,
 		Inits:    50,
 	})
-	if topic, _ := adviseOn(seen, nil); topic.Application != "at least 100 addresses in 10.2.0.0/25, librdkafka" {
+	topic, _ := adviseOn(seen, nil)
+	if topic.Application != "100 or more addresses, the busiest in 10.2.0.0/25, librdkafka" {
 		t.Errorf("the application is %q", topic.Application)
 	}
 }
@@ -237,4 +243,15 @@ func TestRepairFitsTheFramework(t *testing.T) {
 		v.Suspects[0].Who = []Suspect{{Name: id, Confidence: Likely, Source: evidence.SourceTransactions}}
 	})
 	wantRemedy(t, got, "R3-pool", "POOLING")
+}
+
+// Without a topic, as in an autopsy of a request log, the name alone must tell the leaking service from the others.
+func TestSharedClientIDWithoutTopic(t *testing.T) {
+	seen := slices.Concat(leakingPods(1, "shop", "User:mail", "10.0.0.7"), steadyPods(4, "shop", "User:b%d", "10.0.1.%d"))
+	v := Diagnose(&evidence.Scan{Remains: true, Attributions: seen})
+	const want = "client id shop as User:mail at 10.0.0.7"
+	if !slices.Contains(v.Details, "The "+want+" keeps creating producers.") {
+		t.Errorf("the details are %q", v.Details)
+	}
+	wantRemedy(t, v.Remedies, "R3-client", want)
 }

@@ -100,16 +100,12 @@ func (t *treatment) leaksWithoutTopic() (out []leaker) {
 	everyone := writersOf(t.s.Attributions, "")
 	for i := range apps {
 		if a := &apps[i]; a.Confidence != Possible && a.identifies() && len(out) < SuspectsMax {
-			name := a.Label()
-			title := a.What + " " + a.app.title(everyone)
-			if a.What == addressSet {
-				title = "clients at " + a.app.title(everyone)
-			}
+			name := a.app.described(everyone)
 			out = append(out, leaker{
 				suspectApp:  suspectAppOf(apps[i : i+1]),
 				culprits:    culpritsIn(a.app),
 				name:        name,
-				application: title,
+				application: name,
 				kind:        evidence.ProducerEntries,
 			})
 		}

@@ -92,7 +92,7 @@ func (t *treatment) block(l *leaker) []Remedy {
 		rule := " --deny-principal" + value(l.principal) + " --operation Write --topic" + value(l.name)
 		r.ID, r.Title = "R2-deny", fmt.Sprintf("Forbid %s to write to %s. LOSES RECORDS.", l.principal, l.name)
 		if part, _ := l.coveredBy([]entity{{principal: l.principal}}); part < 1 {
-			r.Effect = prose("It covers "+phrase.Percent(part)+" of the leak.",
+			r.Effect = prose("The ACL covers "+phrase.Percent(part)+" of the leak.",
 				t.spares(part*sumParts(l.parts, evidence.ProducerEntries).BytesPerSecond))
 		}
 		r.Risk = "The application gets TOPIC_AUTHORIZATION_FAILED. Its records are lost unless it keeps them."

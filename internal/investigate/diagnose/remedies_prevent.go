@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -105,7 +104,7 @@ func (t *treatment) useless() (out []Remedy) {
 	for _, l := range t.running() {
 		if addresses, _ := l.creatingAddresses(); len(addresses) > 1 && len(l.fastAddresses()) == 0 {
 			add("R0-connections", false, "a connection quota against the leak of "+l.name,
-				"None of its "+phrase.Exact(float64(len(addresses)))+" addresses creates more than one producer a second.")
+				fmt.Sprintf("None of its %d addresses creates more than one producer a second.", len(addresses)))
 		}
 	}
 	add("R0-heap", false, "only adding heap", "A larger heap buys time, but the leak fills it too.")

@@ -90,12 +90,12 @@ func (r *reach) coverage() string {
 		for i, name := range r.leaks {
 			parts = append(parts, fmt.Sprintf("%s of the leak of %s", r.shares[i], name))
 		}
-		return "It covers " + phrase.List(parts) + "."
+		return "The quota covers " + phrase.List(parts) + "."
 	}
 	if len(r.leaks) > 1 {
-		return "It covers " + r.shares[0] + " of each leak."
+		return "The quota covers " + r.shares[0] + " of each leak."
 	}
-	return "It covers " + r.shares[0] + " of the leak."
+	return "The quota covers " + r.shares[0] + " of the leak."
 }
 
 // alsoAffected returns a sentence on the other clients that a quota affects.

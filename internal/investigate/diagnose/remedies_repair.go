@@ -84,6 +84,8 @@ func (l *leaker) described() string {
 		return fmt.Sprintf("the application that writes to %s (%s)", l.name, l.application)
 	case l.topic != nil:
 		return "the application that writes to " + l.name
+	case len(l.culprits.apps) > 0 && l.culprits.apps[0].what == addressSet:
+		return "the " + l.application
 	case l.application != "":
 		return "the application with " + l.application
 	case l.prefix != "":

@@ -119,8 +119,10 @@ func (t *treatment) limitConnections(leaks []leaker) ([]Remedy, reach) {
 	r := Remedy{
 		ID:   "R2-connections",
 		Kind: kindThrottle,
-		Risk: "Every client at that address is delayed when it connects, including ottla. Behind a NAT, that can be many clients.",
-		Why:  "On Kafka 4.3.1, this reduced 18 new producers a second to 0.4. It does not slow a client that keeps its connections.",
+		Risk: "Every client at that address is delayed when it connects, including ottla. " +
+			"Behind a NAT, that can be many clients.",
+		Why: "On Kafka 4.3.1, this reduced 18 new producers a second to 0.4. " +
+			"The quota does not slow a client that keeps its connections.",
 	}
 	title := func(names []string, where string) string {
 		s := "Slow the leak of " + phrase.List(names) + " to one new connection a second for " + where + "."
@@ -136,8 +138,10 @@ func (t *treatment) limitConnections(leaks []leaker) ([]Remedy, reach) {
 			return nil, reached // See R0-connections.
 		}
 		r.Title = title([]string{l.name}, "each address")
-		r.Effect = prose("Repeat it for every address of the application.", t.spares(sumParts(l.parts, "").BytesPerSecond))
-		return t.quotas(t.configs, []string{ip + " " + unknown("ADDRESS", "IP address of the application")}, key, r), reached
+		r.Effect = prose("To cover the whole leak, repeat this for every address of the application.",
+			t.spares(sumParts(l.parts, "").BytesPerSecond))
+		address := unknown("ADDRESS", "IP address of the application")
+		return t.quotas(t.configs, []string{ip + " " + address}, key, r), reached
 	}
 	var words []string
 	for _, e := range reached.entities {

@@ -103,9 +103,10 @@ func (f *findings) holderWords() string {
 
 // namedByRequests names the applications that request logs show to create producers, where no topic is known.
 func (f *findings) namedByRequests() (out []string) {
+	everyone := writersOf(f.scan.Attributions, "")
 	for _, w := range Applications(f.scan.Attributions, "") {
 		if w.Confidence != Possible && len(out) <= leaksNamed {
-			out = append(out, "The "+w.Label()+" keeps creating producers.")
+			out = append(out, "The "+w.app.described(everyone)+" keeps creating producers.")
 		}
 	}
 	return out
