@@ -3,6 +3,7 @@ package clientlog
 import (
 	"cmp"
 	"hash/maphash"
+	"maps"
 	"slices"
 
 	"ottla/internal/base/clients"
@@ -175,8 +176,9 @@ func (r rests) add(c Client, n *Count) {
 	}
 }
 
-// restsOf returns the sums of the given clients and of those that were evicted.
-func (t *Tally) restsOf(dropped []Client) rests {
+// restsOf returns the sums of the dropped clients and of those that were evicted. It leaves out the sum of a single
+// client that resembles none of the listed ones, because that would only displace a busier client.
+func (t *Tally) restsOf(listed, dropped []Client) rests {
 	out := rests{}
 	for _, c := range ranked(t.rests) {
 		out.add(c, t.rests[c])
@@ -184,6 +186,12 @@ func (t *Tally) restsOf(dropped []Client) rests {
 	for _, c := range dropped {
 		out.add(c, t.counts[c])
 	}
+	hasPeer := map[Client]bool{}
+	for _, c := range listed {
+		c.Address = ""
+		hasPeer[c] = true
+	}
+	maps.DeleteFunc(out, func(c Client, n *Count) bool { return n.omitted == 1 && !hasPeer[c] })
 	return out
 }
 
@@ -193,13 +201,13 @@ func (t *Tally) restsOf(dropped []Client) rests {
 func (t *Tally) Attributions(limit int) (out []evidence.Attribution, left int64) {
 	all := ranked(t.counts)
 	listed := min(len(all), limit)
-	sums := min(len(t.restsOf(all[listed:])), limit/10)
+	sums := min(len(t.restsOf(all[:listed], all[listed:])), limit/10)
 	listed = min(listed, limit-sums)
 	for _, c := range all[:listed] {
 		out = append(out, t.counts[c].attribution(c))
 	}
-	others := t.restsOf(all[listed:])
-	for _, c := range ranked(others)[:sums] {
+	others := t.restsOf(all[:listed], all[listed:])
+	for _, c := range ranked(others)[:min(sums, len(others))] {
 		out = append(out, others[c].attribution(c))
 	}
 	return out, t.forgotten + int64(len(all)-listed)

@@ -21,9 +21,9 @@ var frameworkRepairs = map[clients.Framework]map[evidence.Kind]frameworkRepair{
 		},
 		evidence.TransactionalIDs: {
 			change: "Keep the KafkaSink's transactionalIdPrefix constant, and set its TransactionNamingStrategy to " +
-				"POOLING (connector 4.0 and later). With an older connector, take checkpoints less often.",
-			risk: "POOLING needs Kafka 3.0 and permission to read the topics, and there is no way back. " +
-				"Switch from a savepoint.",
+				"POOLING (connector 4.0 and later; this cannot be undone). " +
+				"With an older connector, take checkpoints less often.",
+			risk: "POOLING needs Kafka 3.0 and permission to read the topics. Switch from a savepoint.",
 		},
 	},
 	clients.Spark: {

@@ -152,7 +152,7 @@ func (t *treatment) limitConnections(leaks []leaker) ([]Remedy, reach) {
 	left, growth := leftByAddresses(leaks)
 	remains := ""
 	if left > 0 {
-		remains = fmt.Sprintf("About %s new producers a second remain, because the limit is per address.", phrase.Number(left))
+		remains = "About " + phrase.Number(left) + " new producers a second remain, because the limit is per address."
 	}
 	r.Effect = prose(reached.coverage(), remains, t.spares(reached.growth-growth))
 	if len(words) <= entitiesSpelled {
@@ -271,7 +271,8 @@ func (t *treatment) limitRequests(leaks []leaker) ([]Remedy, reach) {
 		Title:  "Slow the leak of " + phrase.List(reached.leaks) + " with a request quota of 1 % of a broker thread.",
 		Effect: prose(reached.coverage(), t.spares(0.85*reached.growth)),
 		Risk:   prose("The quota slows every request of this user or client id.", t.alsoAffected(&reached)),
-		Why:    "On Kafka 4.3.1, this reduced 27 new producers a second to 4, and 40 to 12 for a client that creates them concurrently.",
+		Why: "On Kafka 4.3.1, this reduced 27 new producers a second to 4, " +
+			"and 40 to 12 for a client that creates them concurrently.",
 	}), reached
 }
 
@@ -327,8 +328,8 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 		return r
 	}
 	tried := entities
-	affected := prose("Every client with this user or client id may wait up to 10 seconds on its first write to a partition.",
-		t.alsoAffected(&reached))
+	affected := "Every client with this user or client id may wait up to 10 seconds " +
+		"on its first write to a partition. " + t.alsoAffected(&reached)
 	enforce := "To enforce it, set producer_birth_rate instead."
 	if tried == nil {
 		tried = []string{" --default client-id"}

@@ -18,7 +18,7 @@ const noTopic = "(none)"
 // the report step that shows how to identify the leaking application. A row refers to that step if the application is
 // unknown.
 func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
-	t := Table{Head: []string{"Topic", "Application", "Since", "New producers", "Share of leak"}}
+	t := Table{Head: []string{"Topic", "Application", "Since", "New producers", "Share of leak"}, whole: 1}
 	var shares []float64
 	add := func(name, topic, application, since, rate string, share float64, c *leakCurve) {
 		if application == "" && finds[name] > 0 {

@@ -2,6 +2,7 @@ package report
 
 import (
 	"bufio"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -110,7 +111,7 @@ func (p *printer) table(indent int, t *Table) {
 		rows = append([][]string{strings.Split(strings.ToUpper(strings.Join(t.Head, "\n")), "\n")}, rows...)
 	}
 	var widths []int
-	widest := max(cellMax, p.style.Width/2)
+	widest := p.cellWidth()
 	for _, row := range rows {
 		for i, cell := range row {
 			if i == len(widths) {
@@ -145,9 +146,29 @@ func (p *printer) table(indent int, t *Table) {
 			p.line(p.paint(colour, strings.TrimRight(head, " ")))
 			p.text(indent+4, last, colour)
 		}
+		if t.whole > 0 && Columns(Clean(row[t.whole])) > widest {
+			p.text(indent+2, row[t.whole], "")
+		}
 		if i := n - (len(rows) - len(t.curves)); i >= 0 && t.curves[i] != nil {
 			p.curve(indent+2, t.curves[i])
 		}
+	}
+}
+
+// cellWidth returns the width at which a table truncates every cell but the last of a row.
+func (p *printer) cellWidth() int { return max(cellMax, p.style.Width/2) }
+
+// repairs prints the table of repairs, whose rows have a leak, a change and a command. If the table would truncate a
+// cell, it prints paragraphs instead.
+func (p *printer) repairs(indent int, t *Table) {
+	tooWide := func(row []string) bool { return max(Columns(Clean(row[0])), Columns(Clean(row[1]))) > p.cellWidth() }
+	if !slices.ContainsFunc(t.Rows, tooWide) {
+		p.table(indent, t)
+		return
+	}
+	for _, row := range t.Rows {
+		p.text(indent, row[0]+": "+row[1], "")
+		p.block(indent+2, row[2], true)
 	}
 }
 

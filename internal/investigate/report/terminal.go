@@ -122,7 +122,7 @@ func (p *printer) steps(steps []Step) {
 		for _, text := range s.Text {
 			p.text(indent, text, "")
 		}
-		p.table(indent, &s.Repairs)
+		p.repairs(indent, &s.Repairs)
 		p.block(indent+2, s.Command, true)
 		if !p.style.Verbose {
 			continue

@@ -50,6 +50,8 @@ type Table struct {
 	Levels []diagnose.Level
 
 	curves []*leakCurve // only in the table of leaks: one for each row, or nil if that leak has none
+	// whole is a column whose cells are repeated below their row if a terminal truncates them. 0 means none.
+	whole int
 }
 
 // NewView returns the report on a live cluster.

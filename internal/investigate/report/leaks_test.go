@@ -1,0 +1,35 @@
+package report
+
+import (
+	"strings"
+	"testing"
+
+	"ottla/internal/investigate/diagnose"
+)
+
+// The end of a long name tells the application from its namesakes, so a terminal must not lose it.
+func TestLongApplicationsAndRepairsAreNotLost(t *testing.T) {
+	const application = "shop as User:mail at 240 or more addresses, the busiest in 10.2.0.0/24 and fd00::/120"
+	change := strings.Repeat("Change the sink. ", 8) + "Finally."
+	v := &diagnose.Verdict{
+		Level:    diagnose.Storm,
+		Suspects: []diagnose.Topic{{Name: "orders", Application: application}},
+		Remedies: []diagnose.Remedy{{
+			Kind:     diagnose.KindRepair,
+			Priority: diagnose.Next,
+			Leak:     "orders",
+			Effect:   change,
+			Command:  "ottla investigate explain H4b",
+		}},
+	}
+	var text strings.Builder
+	if err := Terminal(&text, v, Style{}); err != nil {
+		t.Fatal(err)
+	}
+	got := strings.Join(strings.Fields(text.String()), " ")
+	for _, want := range []string{application, "Finally.", "explain H4b"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is missing in\n%s", want, got)
+		}
+	}
+}
