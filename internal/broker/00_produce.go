@@ -15,6 +15,7 @@ import (
 	"ottla/internal/storage/partition"
 	"ottla/internal/storage/pidstore"
 	"ottla/internal/storage/seglog"
+	"ottla/internal/storage/sourcestore"
 )
 
 // Produce, versions 0 to 13.
@@ -161,7 +162,8 @@ func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceR
 	}
 	var a partition.Appended
 	var err error
-	if h := bt.Header(); h.Transactional() && h.HasProducer() {
+	h := bt.Header()
+	if h.Transactional() && h.HasProducer() {
 		if req.TransactionID == nil || home.Transactions == nil {
 			out.fail(codeTransactionalIDAuth, "a transactional batch needs a transactional id")
 			return seen
@@ -184,6 +186,9 @@ func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceR
 	}
 	out.baseOffset, out.logAppendTime, out.logStart = a.BaseOffset, a.LogAppendTime, a.LogStart
 	out.ticket, out.stored, out.waits = a.Ticket, true, how.AcksAll
+	if sourcestore.IsEarly(h.ProducerEpoch, h.BaseSequence) && h.HasProducer() && !a.Duplicate && home.Sources != nil {
+		b.recordBatch(r, ref.t.Name, &h)
+	}
 	return a.Seen
 }
 

@@ -56,7 +56,7 @@ func (b *Broker) handleInitProducerId(ctx context.Context, r *wire.Request) wire
 			if resp.ErrorCode = fencedBefore(req.Version, initProducerFencedMin, codeOf(err)); err == nil {
 				resp.ProducerID, resp.ProducerEpoch = who.ID, who.Epoch
 			}
-			h.issued(source, resp, r.Received)
+			b.issued(h, source, req.TransactionalID, resp, r.Received)
 			return resp, err == nil, nil
 		}}
 	}
@@ -77,7 +77,7 @@ func (b *Broker) newProducerID(ctx context.Context, r *wire.Request, resp *kmsg.
 	source := sourceOf(r)
 	if id, ok := h.IDs.TryNext(); ok {
 		resp.ProducerID, resp.ProducerEpoch = id, 0
-		h.issued(source, resp, r.Received)
+		b.issued(h, source, nil, resp, r.Received)
 		return wire.Ready(resp)
 	}
 	return replyFunc(func(context.Context) (wire.Response, error) {
@@ -85,7 +85,7 @@ func (b *Broker) newProducerID(ctx context.Context, r *wire.Request, resp *kmsg.
 		if resp.ErrorCode = b.code("issue a producer id", err); err == nil {
 			resp.ProducerID, resp.ProducerEpoch = id, 0
 		}
-		h.issued(source, resp, r.Received)
+		b.issued(h, source, nil, resp, r.Received)
 		return resp, nil
 	})
 }

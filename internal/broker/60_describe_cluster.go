@@ -85,6 +85,8 @@ func (b *Broker) withSources(r *wire.Request, req *kmsg.DescribeClusterRequest, 
 	case q == nil:
 	case !b.mayCluster(r, opDescribe):
 		resp.ErrorCode = codeClusterAuth
+	case q.ActivityFrom != nil:
+		resp.UnknownTags.Set(sources.Tag, sources.Encode(sources.Report{Activity: b.activityFor(r, *q.ActivityFrom)}))
 	default:
 		h := b.homeOf(r, inVolumeZero)
 		if h == nil {

@@ -31,6 +31,9 @@ func (b *Broker) handleConsumerGroupHeartbeat(_ context.Context, r *wire.Request
 	default:
 		var h *openHome
 		if h, code = b.groupHome(r, req.Group); code == codeNone {
+			if req.MemberEpoch == 0 {
+				b.recordJoin(r, req.Group)
+			}
 			return coordinated{h.Groups.Group(req, req.Group, b.clientOf(r))}
 		}
 	}

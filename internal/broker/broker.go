@@ -17,6 +17,7 @@ import (
 	"ottla/internal/security/quota"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/layout"
+	"ottla/internal/storage/sourcestore"
 )
 
 // Limits of what a request may ask for.
@@ -84,6 +85,8 @@ type Options struct {
 	Metrics       *metrics.Metrics
 	Logger        *slog.Logger
 	Audit         *audit.Trail // nil discards the events
+	// Events must be shared by the front and the controller of one process. Nil: a new log.
+	Events *sourcestore.EventLog
 }
 
 // Broker serves Kafka's APIs over a catalog of partitions. It implements
@@ -135,6 +138,9 @@ func New(o Options) *Broker {
 	}
 	if o.Quotas == nil {
 		o.Quotas = quota.NewManager(nil)
+	}
+	if o.Events == nil {
+		o.Events = &sourcestore.EventLog{}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -97,6 +97,9 @@ func (b *Broker) parked(r *wire.Request, groupID string, refused func(code int16
 	if code != codeNone {
 		return wire.Ready(refused(code))
 	}
+	if join, ok := r.Body.(*kmsg.JoinGroupRequest); ok && join.MemberID == "" {
+		b.recordJoin(r, groupID)
+	}
 	p := parked{coordinated: coordinated{h.Groups.Group(r.Body, groupID, b.clientOf(r))}, visit: visitOf(r), refused: refused}
 	if r.Session != nil {
 		p.draining = r.Session.Draining

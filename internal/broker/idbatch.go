@@ -224,7 +224,7 @@ func (b *Broker) issueIDs(r *wire.Request, count int) IssuedIDs {
 		if err != nil {
 			return IssuedIDs{IDs: ids, Code: b.code("issue a producer id", err)}
 		}
-		b.home.issued(source, &kmsg.InitProducerIDResponse{ProducerID: id}, r.Received)
+		b.issued(b.home, source, nil, &kmsg.InitProducerIDResponse{ProducerID: id}, r.Received)
 		ids = append(ids, id)
 	}
 	return IssuedIDs{IDs: ids}

@@ -52,9 +52,12 @@ func sourceOf(r *wire.Request) *sourcestore.Key {
 }
 
 // issued notes which client received the producer id in resp, unless the request failed.
-func (h *openHome) issued(to *sourcestore.Key, resp *kmsg.InitProducerIDResponse, now time.Time) {
+func (b *Broker) issued(
+	h *openHome, to *sourcestore.Key, transactionalID *string, resp *kmsg.InitProducerIDResponse, now time.Time,
+) {
 	if h.Sources != nil && resp.ErrorCode == codeNone {
 		h.Sources.Issued(to, resp.ProducerID, resp.ProducerEpoch, now)
+		b.recordIssued(to, transactionalID, resp)
 	}
 }
 

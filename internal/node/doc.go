@@ -36,7 +36,7 @@
 //   - Share groups: queues.go, queuecalls.go, deadletters.go.
 //   - The lag and the lost records of all groups: lag.go.
 //   - Transactions: transactions.go, txncalls.go.
-//   - Sources of producers: sources.go, sourcecalls.go, sourcereport.go.
+//   - Sources of producers: sources.go, sourcecalls.go, sourcereport.go, activity.go.
 //   - The schema registry: registry*.go.
 //   - Migration from another cluster: migration*.go.
 //

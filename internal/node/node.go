@@ -68,6 +68,7 @@ type Node struct {
 	started  time.Time
 	faults   *disk.Faults // nil unless killable
 	metrics  *metrics.Metrics
+	events   sourcestore.EventLog
 
 	files       fileBudget
 	connections connectionWatch
@@ -209,7 +210,7 @@ func (n *Node) brokerOptions(a *access) broker.Options {
 			TelemetryBytesMax: int32(n.config.Int("telemetry.max.bytes")),
 			ShareSessionsMax:  int(n.config.Int("group.share.max.share.sessions")),
 		},
-		Metrics: n.metrics, Logger: n.logger, Audit: n.trail,
+		Metrics: n.metrics, Logger: n.logger, Audit: n.trail, Events: &n.events,
 	}
 	lock := lockDurationSetting(n.config)
 	o.ShareLockDuration = func(group string) time.Duration { return lock.millis(a.catalog.GroupOverrides(group)) }

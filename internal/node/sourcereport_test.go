@@ -154,6 +154,31 @@ func (c *sourcesCluster) wantSources(count int) {
 	}
 }
 
+// wantIssuedEvents checks that an id has exactly one event, whichever broker the client has asked for it.
+func (c *sourcesCluster) wantIssuedEvents() {
+	brokers := c.connect().SeedBrokers()
+	for i, asked := range brokers {
+		resp, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(c.ctx, asked)
+		if err != nil || resp.ErrorCode != 0 {
+			c.t.Fatal(resp, err)
+		}
+		c.leaked++
+		found := 0
+		for _, b := range brokers {
+			a, err := sources.AskActivity(c.ctx, b, 0)
+			c.must(err)
+			for _, client := range a.Clients {
+				if slices.Contains(client.Events, sources.Event{Kind: sources.EventProducer, Producer: resp.ProducerID}) {
+					found++
+				}
+			}
+		}
+		if found != 1 {
+			c.t.Errorf("the id from broker %d has %d events", i, found)
+		}
+	}
+}
+
 // TestSourcesOfSeveralVolumes follows a leak while one broker with one volume becomes three brokers with six, and then
 // loses its controller.
 func TestSourcesOfSeveralVolumes(t *testing.T) {
@@ -184,6 +209,7 @@ func TestSourcesOfSeveralVolumes(t *testing.T) {
 	}
 	c.wantSources(18)
 	c.wantLeak(4)
+	c.wantIssuedEvents()
 
 	stopController()
 	c.addresses = c.addresses[1:]

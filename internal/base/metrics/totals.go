@@ -29,6 +29,9 @@ func (m *Metrics) Totals() Totals {
 	return t
 }
 
+// Count returns the number of requests so far.
+func (a *API) Count() int64 { return count(a.Requests) }
+
 // Commits returns the number and the total duration of the group commits so far.
 func (l *Log) Commits() (n int64, took time.Duration) {
 	var m dto.Metric

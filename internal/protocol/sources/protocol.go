@@ -35,6 +35,8 @@ var ErrUnsupported = errors.New("this broker does not track which clients create
 type Question struct {
 	Top int     `json:"top,omitempty"` // maximum number of sources, and of applications, to return
 	IDs []int64 `json:"ids,omitempty"` // producer ids to look up
+	// ActivityFrom requests the events of the receiving broker from this position on, instead of the statistics.
+	ActivityFrom *int64 `json:"activity_from,omitempty"`
 }
 
 // Report is the response to a Question.
@@ -57,6 +59,9 @@ type Report struct {
 
 	// Crowded lists the brokers that are close to a connection limit.
 	Crowded []Crowding `json:"crowded,omitempty"`
+
+	// Activity is the only field that is set in the response to Question.ActivityFrom.
+	Activity *Activity `json:"activity,omitempty"`
 
 	// Only a cluster sends the fields below.
 	Brokers        []int32  `json:"brokers,omitempty"`         // the brokers that the counters and the memory cover

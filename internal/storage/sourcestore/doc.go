@@ -7,5 +7,7 @@
 //
 // A cluster has one Registry. Its brokers queue their events in an Outbox, and deliver them to Registry.Apply.
 //
+// An EventLog keeps the first steps of the latest producers of one broker process, for `ottla gate`.
+//
 // The package does not depend on partitions or ACLs.
 package sourcestore

@@ -4,6 +4,7 @@ import (
 	"hash/crc32"
 	"strings"
 	"unicode"
+	"unique"
 
 	"ottla/internal/base/clients"
 	"ottla/internal/protocol/sources"
@@ -18,19 +19,22 @@ type Key struct {
 	sources.Source
 	NarrowID string // the client id normalised by FoldNumbers, for matching quotas
 	number   uint32 // a checksum of the Source, and therefore stable across crashes and evictions
+
+	interned unique.Handle[sources.Source] // shared by all events of the source; set only by NewKey
 }
 
 // NewKey returns the key of a source. It normalises the client id with Fold. It also truncates the user, the library
 // name and the library version, and replaces their unprintable characters.
 func NewKey(s sources.Source) Key {
 	k := keyOf(sources.Source{
-		User:     printable(s.User),
+		User:     Printable(s.User),
 		ClientID: Fold(s.ClientID),
 		Address:  s.Address,
-		Library:  printable(s.Library),
-		Version:  printable(s.Version),
+		Library:  Printable(s.Library),
+		Version:  Printable(s.Version),
 	})
 	k.NarrowID = FoldNumbers(s.ClientID)
+	k.interned = unique.Make(k.Source)
 	return k
 }
 
@@ -47,8 +51,8 @@ func keyOf(s sources.Source) Key {
 // 0, because 0 marks an empty slot in the ring file.
 const othersNumber = 1
 
-// printable truncates a name to nameBytesMax, and replaces unprintable characters with question marks.
-func printable(name string) string {
+// Printable truncates a name to nameBytesMax, and replaces unprintable characters with question marks.
+func Printable(name string) string {
 	name = strings.ToValidUTF8(name[:min(len(name), nameBytesMax)], "?")
 	return strings.Clone(strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {
@@ -60,7 +64,7 @@ func printable(name string) string {
 
 // Fold normalises a client id for use in a Source. It truncates the id, makes it printable, and replaces its numbers
 // and random parts with stars, so that "producer-17" becomes "producer-*".
-func Fold(clientID string) string { return clients.Fold(printable(clientID)) }
+func Fold(clientID string) string { return clients.Fold(Printable(clientID)) }
 
 // FoldNumbers is like Fold, but puts stars only in place of decimal numbers, UUIDs and long hexadecimal numbers.
-func FoldNumbers(clientID string) string { return clients.FoldNumbers(printable(clientID)) }
+func FoldNumbers(clientID string) string { return clients.FoldNumbers(Printable(clientID)) }
