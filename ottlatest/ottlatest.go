@@ -14,6 +14,8 @@
 // [Broker.Kill] simulates kill -9, and [Broker.Restart] recovers the broker on the same address. Use them to test how a
 // program handles a broker crash: which records survive, and where its consumer groups resume.
 //
+// [Broker.AssertNoLeak] fails a test whose code creates a producer for each record.
+//
 // # Defaults
 //
 // The broker uses the defaults of `ottla serve`, with the following exceptions. [Config] overrides them.
@@ -55,6 +57,7 @@ import (
 	"ottla/internal/base/disk"
 	"ottla/internal/node"
 	"ottla/internal/node/config"
+	"ottla/internal/protocol/sources"
 )
 
 // Broker is an in-process broker created by Run or Start. Its methods are safe for concurrent use.
@@ -68,7 +71,8 @@ type Broker struct {
 
 	mu        sync.Mutex
 	addresses addresses
-	node      *node.Node // nil while the broker is stopped
+	node      *node.Node         // nil while the broker is stopped
+	earlier   []sources.Activity // of the nodes that have stopped
 	closed    bool
 }
 
@@ -103,14 +107,7 @@ func Start(ctx context.Context, options ...Option) (*Broker, error) {
 	}
 	b := &Broker{dir: filepath.Join(os.TempDir(), "ottlatest-"+rand.Text()), fs: disk.NewUnsynced(disk.OS())}
 	var err error
-	b.config, err = config.Load(config.Input{SetBy: "ottlatest", Set: s.config, Preset: []string{
-		"log.dirs=" + b.dir,
-		"listeners=127.0.0.1:0",
-		"http.listener=off",
-		"group.initial.rebalance.delay.ms=0",
-		"log.free.disk.min.bytes=0",
-		"producer.state.memory.bytes=2097152",
-	}})
+	b.config, err = config.Load(config.Input{SetBy: "ottlatest", Set: s.config, Preset: config.TemporaryPreset(b.dir)})
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +150,7 @@ func (b *Broker) stop() error {
 	ctx, cancel := context.WithTimeout(context.Background(), b.config.Millis("shutdown.deadline.ms"))
 	defer cancel()
 	err := b.node.Stop(ctx)
-	b.node = nil
+	b.forgetNode()
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil // slow clients were disconnected, but the shutdown completed
 	}
@@ -174,7 +171,7 @@ func (b *Broker) Kill() {
 	defer b.mu.Unlock()
 	if b.node != nil {
 		b.node.Kill()
-		b.node = nil
+		b.forgetNode()
 	}
 }
 

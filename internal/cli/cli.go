@@ -17,6 +17,7 @@ import (
 	"ottla/internal/cli/cmdenv"
 	"ottla/internal/cli/connect"
 	"ottla/internal/cli/exit"
+	"ottla/internal/cli/gatecmd"
 	"ottla/internal/cli/leakcmd"
 	"ottla/internal/cli/migratecmd"
 	"ottla/internal/cli/output"
@@ -67,7 +68,7 @@ func takesSignals(args []string) bool {
 	for cmd.HasParent() && cmd.Parent().HasParent() {
 		cmd = cmd.Parent()
 	}
-	return !cmd.HasParent() || slices.Contains([]string{"serve", "storm", "investigate", "produce", "consume", "console-producer", "console-consumer", "console", "migrate"}, cmd.Name())
+	return !cmd.HasParent() || slices.Contains([]string{"serve", "storm", "investigate", "produce", "consume", "console-producer", "console-consumer", "console", "migrate", "gate"}, cmd.Name())
 }
 
 // Run runs one command line and returns its exit code.
@@ -153,7 +154,7 @@ Without a command, ottla starts a broker, as "ottla serve" does: on 127.0.0.1:90
 	root.AddCommand(newConsoleConsumer(env), newConsoleProducer(env))
 	root.AddCommand(newReady(env), newBrokerAPIVersions(env))
 	root.AddCommand(leakcmd.NewAutopsy(env))
-	root.AddCommand(leakcmd.NewInvestigate(env))
+	root.AddCommand(leakcmd.NewInvestigate(env), gatecmd.New(env))
 	root.AddCommand(leakcmd.NewStorm(env), migratecmd.New(env), newSchema(env))
 	acceptUnits(root)
 	return root

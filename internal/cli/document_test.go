@@ -32,6 +32,7 @@ var commandGuides = map[string]struct{ worksOn, guide string }{
 	"console":             {anyCluster, "[Console](../use/console.md)"},
 	"consume":             {anyCluster, "[Topics and records](../use/topics-and-records.md)"},
 	"dump":                {"Ottla's data directory", "[File formats](../internals/formats/directory.md)"},
+	"gate":                {"Ottla", "[Catch a leak in tests](../leaks/gate.md)"},
 	"group":               {anyCluster, "[Groups](../use/groups.md), [Queues](../use/queues.md)"},
 	"investigate":         {anyCluster, "[Find a leak](../leaks/find.md)"},
 	"migrate":             {"Ottla", "[Move topics](../migrate/move.md)"},
@@ -99,7 +100,7 @@ const documentExitCodes = `
 | 3 | Only [´storm´](#ottla-storm): the broker stopped responding. |
 
 ´investigate´ and ´autopsy´ report their verdict in [their own exit codes](investigation.md#exit-codes), and exit
-with %d if the command line is wrong.
+with %d if the command line is wrong. ´gate´ also has [its own](../leaks/gate.md#exit-codes).
 `
 
 // documentCommands returns the reference page of the commands. It is an overview: the details are in --help.

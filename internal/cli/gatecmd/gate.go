@@ -1,0 +1,216 @@
+// Package gatecmd has the command `ottla gate`. It runs a test command against a temporary broker (temporary.go) or a
+// running one (running.go), and has package gate judge what the broker saw.
+package gatecmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ottla/internal/base/phrase"
+	"ottla/internal/cli/cmdenv"
+	"ottla/internal/cli/connect"
+	"ottla/internal/cli/exit"
+	"ottla/internal/cli/output"
+	"ottla/internal/investigate/gate"
+	"ottla/internal/protocol/sources"
+)
+
+// The exit codes. The test command's own code is not passed on, because it could equal any of the others.
+const (
+	codeTestsFailed exit.Code = 1
+	codeLeak        exit.Code = 2
+	codeUnchecked   exit.Code = 3
+	codeNoClient    exit.Code = 4
+	codeSignalBase  exit.Code = 128 // plus the number of the signal, as in a shell
+)
+
+// placeholder is replaced by the broker's address in the arguments of the test command.
+const placeholder = "{bootstrap}"
+
+// addressVariables receive the broker's address.
+var addressVariables = []string{"KAFKA_BOOTSTRAP_SERVERS", "SPRING_KAFKA_BOOTSTRAP_SERVERS"}
+
+const help = `Runs a test command, in any language, and fails if its clients leak producers.
+
+It starts a temporary broker on loopback, and removes it afterwards. The command gets the address
+in KAFKA_BOOTSTRAP_SERVERS and SPRING_KAFKA_BOOTSTRAP_SERVERS, and in place of {bootstrap} in its
+arguments. With --running or a connection flag, it only reads an Ottla that is already running,
+and judges what happens there from the start of the command. That needs DESCRIBE on the cluster.
+
+It is a leak if one client creates five idempotent producers that each write only one record. A
+client is a client id without its counter, with its library and address. Five single-use groups
+or transactional ids are only a warning. The result goes to standard error.
+
+Exit codes:
+  0      no leak
+  1      the test command failed
+  2      a leak
+  3      could not check: the broker is unreachable or too old, has restarted, or lost events
+  4      no client connected to produce or consume
+  64     the command line is wrong, or the test command cannot be started
+  128+N  stopped by signal N, which the test command also received`
+
+type options struct {
+	rule      gate.Rule
+	variables []string
+	temporary temporaryOptions
+	running   bool
+	client    connect.Client
+}
+
+// broker is the broker that the tests use.
+type broker interface {
+	address() string
+	// finish returns what the broker has seen since it was opened, and releases it.
+	finish(ctx context.Context) gate.Evidence
+}
+
+// New returns the command `ottla gate`.
+func New(env *cmdenv.Env) *cobra.Command {
+	o := &options{client: connect.Client{Env: env, Output: output.Text}}
+	cmd := &cobra.Command{
+		Use:   "gate [flags] -- COMMAND [ARGUMENT...]",
+		Short: "Run an application's tests, and fail if they leak producers",
+		Long:  help,
+		Example: `  ottla gate -- ./gradlew integrationTest
+  ottla gate --topic orders:3 -- go test -count=1 ./... -args -brokers={bootstrap}
+  ottla gate --bootstrap localhost:9092 --allow-topic 'fixtures-*' -- pytest`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := o.validate(cmd, args); err != nil {
+				return exit.Usage64(err)
+			}
+			return o.run(cmd.Context(), env, args)
+		},
+	}
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		return exit.Usage64(cmd.Root().FlagErrorFunc()(cmd, err))
+	})
+	f := cmd.Flags()
+	f.SortFlags = false
+	f.StringArrayVar(&o.rule.AllowTopics, "allow-topic", nil,
+		"allow single-use producers on the topics that match `PATTERN`, in which * is any text; repeatable")
+	f.StringArrayVar(&o.rule.AllowClientIDs, "allow-client-id", nil,
+		"allow everything for the client ids that match `PATTERN`; repeatable")
+	f.IntVar(&o.rule.Records, "records", 1,
+		fmt.Sprintf("count a producer as single-use if it writes at most `N` records, up to %d", sources.RecordsMax))
+	f.BoolVar(&o.rule.Strict, "strict", false, "also fail for single-use groups and transactional ids")
+	f.StringArrayVar(&o.variables, "env", nil, "also put the address in the environment variable `NAME`; repeatable")
+	f.Uint16Var(&o.temporary.port, "port", 0, "the `PORT` of the temporary broker (default: a free one)")
+	f.StringArrayVar(&o.temporary.topics, "topic", nil,
+		"create a topic on the temporary broker, as `NAME[:PARTITIONS]`; repeatable")
+	f.StringArrayVar(&o.temporary.settings, "set", nil,
+		"set a configuration key of the temporary broker, `KEY=VALUE`; repeatable")
+	f.BoolVar(&o.running, "running", false, "judge the running Ottla that the environment or the default address specifies")
+	o.client.Flags.Add(f)
+	f.Lookup("bootstrap").Usage = "judge the running Ottla at HOST:PORT; separate several addresses by commas"
+	f.DurationVar(&o.client.Timeout, "timeout", 30*time.Second, "how long to wait for a running Ottla to respond")
+	return cmd
+}
+
+func (o *options) validate(cmd *cobra.Command, args []string) error {
+	given := cmd.Flags().Changed
+	o.running = o.running || slices.ContainsFunc([]string{"bootstrap", "config", "x"}, given)
+	switch {
+	case len(args) == 0 || cmd.ArgsLenAtDash() != 0:
+		return errors.New("put the test command after --, as in: ottla gate -- ./gradlew test")
+	case o.rule.Records < 1 || o.rule.Records > sources.RecordsMax:
+		return fmt.Errorf("--records %d: want 1 to %d", o.rule.Records, sources.RecordsMax)
+	case o.client.Timeout <= 0:
+		return fmt.Errorf("--timeout %s: want a positive duration", o.client.Timeout)
+	case o.running && slices.ContainsFunc([]string{"port", "topic", "set"}, given):
+		return errors.New("--port, --topic and --set apply only to the temporary broker; a running one is only read")
+	}
+	for _, name := range o.variables {
+		if name == "" || strings.Contains(name, "=") {
+			return fmt.Errorf("--env %q: want only the name of a variable", name)
+		}
+	}
+	return nil
+}
+
+func (o *options) run(ctx context.Context, env *cmdenv.Env, args []string) error {
+	signals, release := watchSignals(env.Signals)
+	defer release()
+	b, err := o.open(ctx, env, signals)
+	if err != nil {
+		return err
+	}
+	status, err := runTests(o.command(ctx, env, args, b.address()), signals)
+	evidence, late := finish(ctx, b, signals, err != nil || status.signal != 0)
+	status.signal = cmp.Or(status.signal, late)
+	switch {
+	case err != nil:
+		return exit.Usage64f("failed to start the test command: %w", err)
+	case status.signal != 0:
+		fmt.Fprintf(env.Stderr, "\nNOT CHECKED: stopped by a signal (%s).\n", status.signal)
+		return codeSignalBase + exit.Code(status.signal)
+	}
+	result := o.rule.Judge(evidence)
+	fmt.Fprint(env.Stderr, "\n", output.CleanLines(result.Text(gate.Syntax{
+		AllowTopic:    func(topic string) string { return "--allow-topic " + phrase.ShellWord(topic) },
+		AllowClientID: func(id string) string { return "--allow-client-id " + phrase.ShellWord(id) },
+	})))
+	verdict := result.Verdict()
+	if verdict == gate.NoClient {
+		fmt.Fprintf(env.Stderr, "The tests must use %s, which was in %s.\n"+
+			"To pass the address in another way, see --env, --port and %s in `ottla gate --help`.\n"+
+			"A build tool that reuses cached results runs no tests: use go test -count=1, or gradle --rerun-tasks.\n",
+			b.address(), addressVariables[0], placeholder)
+	}
+	switch {
+	case status.failure != nil:
+		fmt.Fprintf(env.Stderr, "\nFAILED: the test command ended with %v.\n", status.failure)
+		return codeTestsFailed
+	case verdict == gate.Passed:
+		return nil
+	case verdict == gate.Leak:
+		return codeLeak
+	case verdict == gate.NoClient:
+		return codeNoClient
+	}
+	return codeUnchecked
+}
+
+// open starts or contacts the broker. A signal ends the attempt.
+func (o *options) open(ctx context.Context, env *cmdenv.Env, signals *signalWatch) (b broker, err error) {
+	ctx, end := signals.interruptible(ctx)
+	if o.running {
+		b, err = openRunning(ctx, &o.client)
+	} else {
+		b, err = startTemporary(ctx, env, o.temporary)
+	}
+	signal := end()
+	switch {
+	case signal != 0:
+		if err == nil {
+			b.finish(ctx)
+		}
+		return nil, codeSignalBase + exit.Code(signal)
+	case err == nil:
+		return b, nil
+	case errors.As(err, new(exit.UsageError)):
+		return nil, exit.Usage64(err)
+	}
+	fmt.Fprintf(env.Stderr, "NOT CHECKED: %s\nThe test command was not started.\n",
+		output.CleanLines(connect.Advised(err)))
+	return nil, codeUnchecked
+}
+
+// finish releases the broker. It does not wait for a running one if there is nothing to judge, or after a signal, which
+// it then returns.
+func finish(ctx context.Context, b broker, signals *signalWatch, abandoned bool) (gate.Evidence, syscall.Signal) {
+	ctx, end := signals.interruptible(ctx)
+	if abandoned {
+		end()
+	}
+	evidence := b.finish(ctx)
+	return evidence, end()
+}

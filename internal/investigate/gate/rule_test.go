@@ -1,0 +1,103 @@
+package gate
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"ottla/internal/protocol/sources"
+)
+
+var mailer = sources.Source{ClientID: "mailer-*", Address: "10.0.0.1", Library: "apache-kafka-java", Version: "4.4.0"}
+
+var (
+	idempotent    = sources.Event{Kind: sources.EventProducer}
+	transactional = sources.Event{Kind: sources.EventTransactional, Name: "tx"}
+	resumed       = sources.Event{Kind: sources.EventResumed}
+	join          = sources.Event{Kind: sources.EventJoin}
+)
+
+func wrote(topic string, records int32) sources.Event {
+	return sources.Event{Kind: sources.EventBatch, Name: topic, Records: records}
+}
+
+// repeat returns the events of count producers or groups, which are numbered from first.
+func repeat(from sources.Source, first, count int64, events ...sources.Event) sources.Activity {
+	c := sources.ClientEvents{Source: from}
+	for id := first; id < first+count; id++ {
+		for _, e := range events {
+			e.Producer = id
+			if e.Kind == sources.EventJoin {
+				e.Name = fmt.Sprintf("test-%d", id)
+			}
+			c.Events = append(c.Events, e)
+		}
+	}
+	return sources.Activity{Clients: []sources.ClientEvents{c}}
+}
+
+func of(activities ...sources.Activity) Evidence { return Evidence{Activities: activities} }
+
+func TestJudge(t *testing.T) {
+	once := wrote("mails", 1)
+	five := func(events ...sources.Event) Evidence { return of(repeat(mailer, 0, 5, events...)) }
+	leak := five(idempotent, once)
+	elsewhere := mailer
+	elsewhere.Address = "10.0.0.2"
+	for name, c := range map[string]struct {
+		rule     Rule
+		evidence Evidence
+		want     Verdict
+		findings int
+	}{
+		"five":            {Rule{}, leak, Leak, 1},
+		"four":            {Rule{}, of(repeat(mailer, 0, 4, idempotent, once)), Passed, 0},
+		"two batches":     {Rule{}, five(idempotent, once, once), Passed, 0},
+		"batch of two":    {Rule{}, five(idempotent, wrote("mails", 2)), Passed, 0},
+		"two records":     {Rule{Records: 2}, five(idempotent, once, wrote("audit", 1)), Leak, 1},
+		"never wrote":     {Rule{}, five(idempotent), Passed, 0},
+		"older producers": {Rule{}, five(once), Passed, 0},
+		"two addresses": {
+			Rule{}, of(repeat(mailer, 0, 3, idempotent, once), repeat(elsewhere, 3, 3, idempotent, once)), Passed, 0,
+		},
+		"two brokers": {Rule{}, of(repeat(mailer, 0, 5, once), repeat(mailer, 0, 5, idempotent)), Leak, 1},
+		"among healthy ones": {
+			Rule{}, of(repeat(mailer, 0, 5, idempotent, once), repeat(mailer, 5, 99, idempotent, once, once)), Leak, 1,
+		},
+		"allowed topic":       {Rule{AllowTopics: []string{"ma*"}}, leak, Passed, 0},
+		"another topic":       {Rule{AllowTopics: []string{"mail", "ma.ls", "("}}, leak, Leak, 1},
+		"one of two topics":   {Rule{Records: 2, AllowTopics: []string{"a"}}, five(idempotent, once, wrote("a", 1)), Leak, 1},
+		"allowed client id":   {Rule{AllowClientIDs: []string{"mailer-7"}}, leak, Passed, 0},
+		"another client id":   {Rule{AllowClientIDs: []string{"mailer"}}, leak, Leak, 1},
+		"transactional":       {Rule{}, five(transactional, once), Passed, 1},
+		"strict transactions": {Rule{Strict: true}, five(transactional), Leak, 1},
+		"resumed":             {Rule{Strict: true}, five(transactional, once, resumed), Passed, 0},
+		"groups":              {Rule{}, five(join), Passed, 1},
+		"strict groups":       {Rule{Strict: true}, five(join), Leak, 1},
+		"groups joined twice": {Rule{Strict: true}, five(join, join), Passed, 0},
+		"no client":           {Rule{}, of(sources.Activity{}), NoClient, 0},
+		"only consumers":      {Rule{}, of(sources.Activity{Requests: 1}), Passed, 0},
+		"lost events":         {Rule{}, of(sources.Activity{Requests: 1, Lost: 1}), Unchecked, 0},
+		"gap":                 {Rule{}, Evidence{Gaps: []string{"restarted"}}, Unchecked, 0},
+		"leak despite a gap":  {Rule{}, Evidence{leak.Activities, []string{"restarted"}}, Leak, 1},
+	} {
+		got := c.rule.Judge(c.evidence)
+		text := got.Text(Syntax{AllowTopic: strings.Clone, AllowClientID: strings.Clone})
+		if got.Verdict() != c.want || len(got.Findings) != c.findings {
+			t.Errorf("%s: verdict %d, want %d with %d findings:\n%s", name, got.Verdict(), c.want, c.findings, text)
+		}
+		if strings.Contains(text, "No producer leak") != (c.want == Passed) {
+			t.Errorf("%s: the text contradicts the verdict:\n%s", name, text)
+		}
+	}
+}
+
+func TestTextNamesClientAndRepair(t *testing.T) {
+	got := Rule{}.Judge(of(repeat(mailer, 0, 12, idempotent, wrote("mails", 1))))
+	text := got.Text(Syntax{AllowTopic: func(topic string) string { return "ALLOW " + topic }})
+	want := []string{"12 producers", `"mailer-*"`, "apache-kafka-java 4.4.0", "10.0.0.1", "ALLOW mails", "new KafkaProducer"}
+	if missing := slices.DeleteFunc(want, func(s string) bool { return strings.Contains(text, s) }); len(missing) > 0 {
+		t.Errorf("the text lacks %q:\n%s", missing, text)
+	}
+}
