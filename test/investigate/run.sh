@@ -8,6 +8,7 @@
 #   ottla             the same storm against Ottla
 #   slow              a leak that began days ago and is slow
 #   who               which application it is
+#   suites            ottla gate on leaking and healthy test suites in Java, Python and Go
 #   diseases          what else producers can do to a broker
 #   secured           a broker that wants TLS and a login
 #   remedies-VERSION  all that a report prints for this version is pasted
@@ -32,6 +33,7 @@ source "$here/replay.sh"
 source "$here/start.sh"
 source "$here/spare.sh"
 source "$here/who.sh"
+source "$here/suites.sh"
 
 quick=
 [ "${1:-}" != --quick ] || { quick=yes; shift; }
@@ -40,7 +42,7 @@ shift
 steps=("$@")
 if [ $# = 0 ]; then
   steps=(trial weeks who 4.4.0 2.3.1 ottla replay start-4.4.0)
-  [ -n "$quick" ] || steps=(trial weeks who 4.4.0 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla slow diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.4.0} crash-{3.3.2,4.4.0} replay start-{2.6.3,3.9.1,4.4.0} segments spare page)
+  [ -n "$quick" ] || steps=(trial weeks who 4.4.0 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla slow suites diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.4.0} crash-{3.3.2,4.4.0} replay start-{2.6.3,3.9.1,4.4.0} segments spare page)
 fi
 lanes=${LANES:-2}
 all=$(mktemp -d "${TMPDIR:-/tmp}/investigate.XXXXXX")
@@ -107,6 +109,7 @@ step() (
     ottla) chain_ottla ;;
     slow) slow ;;
     who) who ;;
+    suites) suites ;;
     diseases) diseases ;;
     secured) secured ;;
     remedies-*) remedies "${1#remedies-}" ;;
@@ -135,10 +138,10 @@ whole() {
   log "$1 took $((SECONDS - at)) s"
 }
 
-go build -o "$all/bin/" "$root"/test/investigate/{backlog,healthy,trial,weeks}
+go build -o "$all/bin/" "$root"/test/investigate/{backlog,gate,healthy,trial,weeks}
 for name in "${steps[@]}"; do
   case $name in
-    trial | slow | who | diseases | secured | replay | segments | spare) "$harness" classpath 4.4.0 >/dev/null || true ;; # its step fails
+    trial | slow | who | suites | diseases | secured | replay | segments | spare) "$harness" classpath 4.4.0 >/dev/null || true ;; # its step fails
     [0-9]* | remedies-* | crash-* | start-*) "$harness" classpath "${name##*-}" >/dev/null || true ;;
     ottla | page | weeks) ;;
     *) echo "there is no step $name" >&2; exit 64 ;;
