@@ -1,17 +1,7 @@
-# A job for .gitlab-ci.yml; include it, or copy it.
+# A job for .gitlab-ci.yml; include it, or copy it. ottla gate starts a temporary broker, runs your tests with its address
+# in KAFKA_BOOTSTRAP_SERVERS, and fails if they leak producers. To test against Apache Kafka instead, see gate.sh.
 producer-leak:
   stage: test
   image: registry.example.com/build:latest # has what your test needs, and ottla
-  services:
-    - name: apache/kafka:4.0.0
-      alias: kafka
-  variables:
-    KAFKA_BOOTSTRAP_SERVERS: kafka:9092
-    KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://kafka:9092
-    GATE_OUT: gate
   script:
-    - deploy/ci-gate/gate.sh "$KAFKA_BOOTSTRAP_SERVERS" ./gradlew integrationTest
-  artifacts:
-    when: always
-    paths: [gate/]
-    expire_in: 2 weeks
+    - ottla gate -- ./gradlew integrationTest --rerun-tasks
