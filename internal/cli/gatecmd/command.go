@@ -12,8 +12,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"ottla/internal/cli/cmdenv"
 )
 
@@ -54,16 +52,9 @@ type status struct {
 // a terminal, it must stay in this process's group to read the keyboard, and receives the keyboard's signals directly.
 func runTests(cmd *exec.Cmd, signals *signalWatch) (s status, err error) {
 	interactive := readsTerminal(cmd)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !interactive}
-	if err := cmd.Start(); err != nil {
+	send, err := start(cmd, !interactive)
+	if err != nil {
 		return s, err
-	}
-	send := func(sig syscall.Signal) {
-		target := -cmd.Process.Pid
-		if interactive {
-			target = cmd.Process.Pid
-		}
-		_ = syscall.Kill(target, sig) // fails only if the processes have just exited
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
@@ -93,16 +84,6 @@ func runTests(cmd *exec.Cmd, signals *signalWatch) (s status, err error) {
 			send(syscall.SIGKILL)
 		}
 	}
-}
-
-// readsTerminal reports whether the standard input of cmd is a terminal in whose foreground this process runs.
-func readsTerminal(cmd *exec.Cmd) bool {
-	file, isFile := cmd.Stdin.(*os.File)
-	if !isFile {
-		return false
-	}
-	foreground, err := unix.IoctlGetInt(int(file.Fd()), unix.TIOCGPGRP)
-	return err == nil && foreground == syscall.Getpgrp()
 }
 
 // signalWatch receives every signal that would otherwise end the process before it has removed the broker's files.
