@@ -25,9 +25,9 @@ func (t *treatment) prevent() []Remedy {
 			rules + ".rules.yml.",
 	}, Remedy{
 		ID: "R4-gate", Kind: kindPrevent, Title: "Fail an application's build if its tests leak producers.",
-		Command: "bash deploy/ci-gate/gate.sh " + unknown("TEST_BROKER", "HOST:9092 of a test cluster") +
-			" sh -c " + unknown("TEST", "the command that runs the integration test"),
-		Why: "The script is in Ottla's repository, with steps for GitHub Actions and GitLab.",
+		Command: "ottla gate -- sh -c " + unknown("TEST", "the command that runs the integration test"),
+		Why: "It runs the tests against a temporary broker, whose address is in KAFKA_BOOTSTRAP_SERVERS. " +
+			"Ottla's repository has steps for GitHub Actions and GitLab in deploy/ci-gate.",
 	})
 }
 
