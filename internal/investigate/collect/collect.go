@@ -50,9 +50,8 @@ type Options struct {
 	// Progress is called from one goroutine at a time, not more often than ten times a second.
 	Progress func(Progress)
 
-	// Admit is called before the first probe, with a key that all addresses of one cluster share. If it returns an error,
-	// Scan returns that error. nil admits every scan.
-	Admit func(key string) error
+	// Admit is called before the first probe. If it returns an error, Scan returns that error. nil admits every scan.
+	Admit func(Identity) error
 	// Pause replaces each long wait between two readings. The scan has no connection during the call. Pause may return
 	// after until, and that delay does not count against TimeMax. It returns earlier only if the scan's context has ended.
 	// If it is nil, the scan waits by itself and keeps its connections.
@@ -162,11 +161,6 @@ func Scan(caller context.Context, o Options) (*evidence.Scan, error) {
 		return nil, err
 	}
 	defer end()
-	if o.Admit != nil {
-		if err := o.Admit(s.clusterKey()); err != nil {
-			return nil, err
-		}
-	}
 	scan := s.scan
 	lines := map[string]*step{}
 	for i := range sources {
@@ -175,6 +169,11 @@ func Scan(caller context.Context, o Options) (*evidence.Scan, error) {
 		step.runRound(ctx, 0)
 		if i == 0 && !s.anybody() {
 			return nil, &ErrConnect{s.unreachable()}
+		}
+		if sources[i].name == evidence.SourceMetadata && o.Admit != nil {
+			if err := o.Admit(s.identity()); err != nil {
+				return nil, err
+			}
 		}
 		if sources[i].name == evidence.SourceTails {
 			s.budget.hold(s.budget.left() * secondRoundShare / 100)

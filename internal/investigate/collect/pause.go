@@ -26,18 +26,6 @@ var errOtherCluster = errors.New("the address led to another cluster at the seco
 
 func addressOf(b *evidence.Broker) string { return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))) }
 
-// clusterKey returns the cluster's id. Without one, the advertised addresses are all that two names have in common.
-func (s *session) clusterKey() string {
-	if id := s.scan.Cluster.ID; id != "" {
-		return "id " + id
-	}
-	var addresses []string
-	for i := range s.scan.Brokers {
-		addresses = append(addresses, addressOf(&s.scan.Brokers[i]))
-	}
-	return "address " + slices.Min(addresses) // learnBrokers has found at least one
-}
-
 func (s *session) worthPausing(until time.Time) bool {
 	return s.o.Pause != nil && until.Sub(s.now()) > s.o.Interval/pauseShare
 }

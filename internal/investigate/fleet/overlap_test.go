@@ -164,6 +164,22 @@ func TestNamesOfOneClusterTakeTurns(t *testing.T) {
 	}
 }
 
+// Clusters from one container image have the same id. The last of them has two names.
+func TestClustersWithAFixedIDOverlap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(2, 10)
+		for i, s := range n.servers {
+			s.id = "fixed"
+			s.topicID[0] = byte(i + 1)
+		}
+		n.servers[9] = n.servers[8]
+		r := n.run(t.Context())
+		if math.Round(r.Seconds) != 40 || n.servers[8].overlapped() || r.Levels[diagnose.Healthy] != 10 {
+			t.Errorf("want two intervals in a row, got %.0f s: %s", r.Seconds, r.Sentence)
+		}
+	})
+}
+
 func TestClustersWithoutAnIDOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(1, 2)

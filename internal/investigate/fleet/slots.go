@@ -5,6 +5,8 @@ import (
 	"runtime/metrics"
 	"slices"
 	"sync"
+
+	"ottla/internal/investigate/collect"
 )
 
 const (
@@ -99,18 +101,36 @@ func (s *slots) mayOpenLocked() bool {
 // the producer ids that the other requests.
 type claims struct {
 	mu    sync.Mutex
-	locks map[string]chan struct{}
+	byKey map[string][]claim
 }
 
-// of returns a cluster's lock. A send takes it, and a receive releases it.
-func (c *claims) of(key string) chan struct{} {
+// A claim is the lock of one cluster. A send takes it, and a receive releases it.
+type claim struct {
+	identity collect.Identity
+	lock     chan struct{}
+}
+
+// of returns a cluster's lock. Clusters with the same key share one, unless their topics show that they differ.
+func (c *claims) of(id collect.Identity) chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.locks == nil {
-		c.locks = map[string]chan struct{}{}
+	var lock chan struct{}
+	for _, known := range c.byKey[id.Key] {
+		same, different := id.Compare(known.identity)
+		if same {
+			return known.lock
+		}
+		if !different && lock == nil {
+			lock = known.lock
+		}
 	}
-	if c.locks[key] == nil {
-		c.locks[key] = make(chan struct{}, 1)
+	if lock != nil {
+		return lock
 	}
-	return c.locks[key]
+	if c.byKey == nil {
+		c.byKey = map[string][]claim{}
+	}
+	lock = make(chan struct{}, 1)
+	c.byKey[id.Key] = append(c.byKey[id.Key], claim{id, lock})
+	return lock
 }

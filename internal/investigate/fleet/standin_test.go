@@ -30,6 +30,8 @@ type standIn struct {
 	leaks  bool
 	denies bool // the account may neither read nor write
 	origin time.Time
+	// topicID is the id of the only topic. It is zero before Kafka 2.8.
+	topicID [16]byte
 	// connections counts the open connections. Stand-ins may share it.
 	connections *atomic.Int64
 
@@ -174,6 +176,7 @@ func (s *standIn) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataRespons
 	if wanted {
 		resp.Topics = append(resp.Topics, kmsg.MetadataResponseTopic{
 			Topic:      new("orders"),
+			TopicID:    s.topicID,
 			Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: 1, Replicas: []int32{1}, ISR: []int32{1}}},
 		})
 	}

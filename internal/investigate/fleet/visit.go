@@ -207,7 +207,7 @@ func (v *visit) attempt(ctx context.Context, o collect.Options) (*evidence.Scan,
 	deadline := time.Now().Add(v.left)
 	defer func() { v.left = time.Until(deadline) }()
 	o.TimeMax = v.left
-	o.Admit = func(key string) error { return call(func() error { return v.tryClaim(key) }) }
+	o.Admit = func(id collect.Identity) error { return call(func() error { return v.tryClaim(id) }) }
 	o.Pause = func(until time.Time) {
 		// The call fails only for an abandoned scan, whose context has ended.
 		_ = call(func() error {
@@ -237,9 +237,9 @@ func (v *visit) attempt(ctx context.Context, o collect.Options) (*evidence.Scan,
 	return nil, errStopped
 }
 
-// tryClaim takes the lock of the cluster with that key, or returns a claimedError.
-func (v *visit) tryClaim(key string) error {
-	lock := v.claims.of(key)
+// tryClaim takes the lock of the cluster with that identity, or returns a claimedError.
+func (v *visit) tryClaim(id collect.Identity) error {
+	lock := v.claims.of(id)
 	if lock == v.claim {
 		return nil
 	}
