@@ -190,6 +190,9 @@ func Scan(caller context.Context, o Options) (*evidence.Scan, error) {
 	return scan, nil
 }
 
+// EndedEarly is in the reason of a source whose second round did not start.
+const EndedEarly = "the scan ended before its second measurement"
+
 // readAgain runs the second rounds, after what became of the topics was asked. ctx is caller with the scan's time limit.
 func (s *session) readAgain(caller, ctx context.Context, lines map[string]*step) {
 	// The wait ends early enough for the second round to fit into the scan's time, even if a broker times out.
@@ -224,7 +227,7 @@ func (s *session) readAgain(caller, ctx context.Context, lines map[string]*step)
 			}
 			step.runRound(ctx, 1)
 		default:
-			step.leftOut("the scan ended before its second measurement: " + plain(context.Cause(ctx)))
+			step.leftOut(EndedEarly + ": " + plain(context.Cause(ctx)))
 		}
 	}
 }

@@ -87,7 +87,8 @@ func (s *step) ok() {
 // have allowed it, if it was denied: "DESCRIBE on Topic".
 func (s *step) trouble(err error, permission string) {
 	state := classify(err)
-	if state == evidence.Denied {
+	// No permission helps if the login fails, as when a password or a token expires before the scan reconnects.
+	if state == evidence.Denied && !errors.Is(err, kerr.SaslAuthenticationFailed) {
 		s.lacks(permission)
 	}
 	s.mu.Lock()

@@ -96,3 +96,23 @@ func (r *Row) ofDenials(s *evidence.Scan) {
 		r.Cause = CauseDenied
 	}
 }
+
+// ofLostReading gives a note to a cluster that is healthy by its first reading, but failed at the second. Without a
+// note, the table would omit a cluster that has stopped responding.
+func (r *Row) ofLostReading(s *evidence.Scan) {
+	tails := s.Source(evidence.SourceTails)
+	second := slices.ContainsFunc(s.Tails, func(t evidence.Tail) bool { return t.Round > 0 })
+	if r.Level != diagnose.Healthy || tails == nil || len(s.Tails) == 0 || second {
+		return
+	}
+	var reason string
+	switch {
+	case strings.Contains(tails.Why, collect.EndedEarly):
+		reason = "the scan timed out or was stopped"
+	case len(tails.Errors) > 0 && tails.Permission == "":
+		reason = tails.Errors[len(tails.Errors)-1]
+	default:
+		return // Idle partitions need no second reading.
+	}
+	r.Why = strings.TrimPrefix(r.Why+"; judged without a second reading: "+reason, "; ")
+}

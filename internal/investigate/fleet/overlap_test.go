@@ -6,6 +6,7 @@ import (
 	"math"
 	"net"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -204,6 +205,41 @@ func TestOtherClusterAtTheSecondReading(t *testing.T) {
 		})
 		if got := n.run(t.Context()).Rows[0]; got.BirthsPerSecond != 0 || len(other.probes) > 0 {
 			t.Errorf("%d probes of the other cluster: %+v", len(other.probes), got)
+		}
+	})
+}
+
+func TestLostSecondReadingIsShown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(3, 3)
+		n.config.Clusters[0].Timeout = time.Minute
+		time.AfterFunc(time.Second, func() {
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			n.servers[0] = nil
+			n.servers[1] = newStandIn("other", &n.connections)
+		})
+		for _, got := range n.run(t.Context()).Rows {
+			if got.uneventful() != (got.Name == "c2") {
+				t.Errorf("got %+v", got)
+			}
+		}
+	})
+}
+
+func TestPasswordExpiresBetweenTheReadings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(1, 1)
+		n.config.Clusters[0].X = []string{"user=reader", "pass=" + password, "sasl.mechanism=PLAIN"}
+		s := n.servers[0]
+		time.AfterFunc(time.Second, func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.expired = true
+		})
+		got := n.run(t.Context()).Rows[0]
+		if !strings.Contains(got.Why, "SASL_AUTHENTICATION_FAILED") || strings.Contains(got.Why, "WRITE") {
+			t.Errorf("want the failed login and no permission, got %q", got.Why)
 		}
 	})
 }

@@ -173,6 +173,7 @@ func (r *Row) judge(s *evidence.Scan, limit float64) {
 	sweep, counted := *r, countsIn(s).lastWeek()
 	r.ofScan(s)
 	r.ofVerdict(diagnose.Diagnose(s))
+	r.ofLostReading(s)
 	if len(counted) > 0 && r.TopTopic == "" && (r.Level == diagnose.Healthy || counted.mean() > r.BirthsPerSecond) {
 		r.ofMean(counted)
 	}

@@ -35,8 +35,9 @@ type standIn struct {
 	// connections counts the open connections. Stand-ins may share it.
 	connections *atomic.Int64
 
-	mu     sync.Mutex
-	probes []probe
+	mu      sync.Mutex
+	probes  []probe
+	expired bool // the password is no longer valid
 }
 
 // A probe is an InitProducerId request, and the address at which it arrived.
@@ -126,7 +127,8 @@ func (s *standIn) respond(request kmsg.Request, address *net.TCPAddr) kmsg.Respo
 	case *kmsg.SASLHandshakeResponse:
 		resp.SupportedMechanisms = []string{"PLAIN"}
 	case *kmsg.SASLAuthenticateResponse:
-		if !strings.HasSuffix(string(request.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes), "\x00"+password) {
+		login := string(request.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes)
+		if s.expired || !strings.HasSuffix(login, "\x00"+password) {
 			resp.ErrorCode = kerr.SaslAuthenticationFailed.Code
 			resp.ErrorMessage = new("wrong user or password")
 		}
