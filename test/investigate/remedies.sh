@@ -79,13 +79,13 @@ PY
 
 # judge_remedies lists the ids of the remedies to test, in the order of the report. REMEDIES restricts the list. It
 # omits preventive remedies, which need a repository, a build or a port, R0-measure, which needs a metrics URL,
-# and the one that crash.sh tests.
+# and those that crash.sh and line.sh test.
 judge_remedies() {
   python3 - "$work/ill.json" <<'PY'
 import json, os, sys
 only = os.environ.get("REMEDIES", "").split()
 for r in json.load(open(sys.argv[1]))["remedies"]:
-    if r.get("command") and r["kind"] != "prevent" and r["id"] not in ("R1-crash-loop", "R1-snapshots", "R0-measure") and (not only or r["id"] in only):
+    if r.get("command") and r["kind"] != "prevent" and r["id"] not in ("R1-crash-loop", "R1-snapshots", "R0-measure", "R0-logs", "R0-pod") and (not only or r["id"] in only):
         print(r["id"])
 PY
 }

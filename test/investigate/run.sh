@@ -9,6 +9,8 @@
 #   slow              a leak that began days ago and is slow
 #   who               which application it is
 #   suites            ottla gate on leaking and healthy test suites in Java, Python and Go
+#   line              a Java leak in 24 processes is followed to the line of code, with an account that may only read
+#   libraries         the page "code" of explain finds the line of code with each client library
 #   diseases          what else producers can do to a broker
 #   secured           a broker that wants TLS and a login
 #   remedies-VERSION  all that a report prints for this version is pasted
@@ -34,6 +36,8 @@ source "$here/start.sh"
 source "$here/spare.sh"
 source "$here/who.sh"
 source "$here/suites.sh"
+source "$here/line.sh"
+source "$here/line_libraries.sh"
 
 quick=
 [ "${1:-}" != --quick ] || { quick=yes; shift; }
@@ -42,7 +46,7 @@ shift
 steps=("$@")
 if [ $# = 0 ]; then
   steps=(trial weeks who 4.4.0 2.3.1 ottla replay start-4.4.0)
-  [ -n "$quick" ] || steps=(trial weeks who 4.4.0 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla slow suites diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.4.0} crash-{3.3.2,4.4.0} replay start-{2.6.3,3.9.1,4.4.0} segments spare page)
+  [ -n "$quick" ] || steps=(trial weeks who 4.4.0 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla slow suites line libraries diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.4.0} crash-{3.3.2,4.4.0} replay start-{2.6.3,3.9.1,4.4.0} segments spare page)
 fi
 lanes=${LANES:-2}
 all=$(mktemp -d "${TMPDIR:-/tmp}/investigate.XXXXXX")
@@ -110,6 +114,8 @@ step() (
     slow) slow ;;
     who) who ;;
     suites) suites ;;
+    line) line ;;
+    libraries) libraries ;;
     diseases) diseases ;;
     secured) secured ;;
     remedies-*) remedies "${1#remedies-}" ;;
@@ -141,15 +147,15 @@ whole() {
 go build -o "$all/bin/" "$root"/test/investigate/{backlog,gate,healthy,trial,weeks}
 for name in "${steps[@]}"; do
   case $name in
-    trial | slow | who | suites | diseases | secured | replay | segments | spare) "$harness" classpath 4.4.0 >/dev/null || true ;; # its step fails
+    trial | slow | who | suites | line | diseases | secured | replay | segments | spare) "$harness" classpath 4.4.0 >/dev/null || true ;; # its step fails
     [0-9]* | remedies-* | crash-* | start-*) "$harness" classpath "${name##*-}" >/dev/null || true ;;
-    ottla | page | weeks) ;;
+    ottla | page | weeks | libraries) ;;
     *) echo "there is no step $name" >&2; exit 64 ;;
   esac
 done
 for name in "${steps[@]}"; do
   # These steps need both cores.
-  if [[ $name = trial || $name = crash-* || $name = start-* || $name = replay || $name = segments || $name = spare || $name = page ]]; then
+  if [[ $name = trial || $name = line || $name = crash-* || $name = start-* || $name = replay || $name = segments || $name = spare || $name = page ]]; then
     wait
     whole "$name"
     continue

@@ -97,6 +97,7 @@ func (f *investigateFlags) addScan(cmd *cobra.Command, env *cmdenv.Env) {
 	p, o := cmd.Flags(), &f.o
 	p.SortFlags = false
 	f.addLimits(cmd, env)
+	p.Var((*heapUsedValue)(&o.Given.HeapsUsed), "heap-used", heapUsedHelp)
 	p.StringSliceVar(&o.Only, "only", nil, "collect only this evidence; takes the same names as --skip")
 	p.BoolVar(&o.ShowIDs, "show-ids", false, "do not mask transactional ids and header values")
 	p.StringArrayVar(&o.LogFiles, "logs", nil, "a broker's request log or authorizer log, used to identify the application; repeatable")
@@ -132,6 +133,9 @@ func (f *investigateFlags) check() error {
 		}
 	}
 	if o.Given.HeapBytes, err = heapGiven(f.heap); err != nil {
+		return err
+	}
+	if err := checkHeapsFit(&o.Given); err != nil {
 		return err
 	}
 	if err := checkAnswer(f.output, f.failOn, f.markdown == "-"); err != nil {
@@ -203,6 +207,9 @@ func (f *investigateFlags) run(cmd *cobra.Command, env *cmdenv.Env) error {
 		if len(scan.Metrics) == 0 { // Metrics would have the current size.
 			scan.Given.HeapBytes = cmp.Or(scan.Given.HeapBytes, before.Given.HeapBytes)
 		}
+	}
+	if err := checkHeapsUsed(scan); err != nil {
+		return exit.Usage64(err)
 	}
 	var lost error // what could not be written must not cost the verdict
 	if f.record != "" {
@@ -291,6 +298,7 @@ func (f *investigateFlags) give(g *evidence.Given) {
 		g.Version = f.o.Given.Version
 	}
 	g.BrokerConfigs = g.BrokerConfigs.With(f.o.Given.BrokerConfigs)
+	g.HeapsUsed = g.HeapsUsed.With(f.o.Given.HeapsUsed)
 	g.CompactHeaders = g.CompactHeaders || f.o.Given.CompactHeaders
 }
 

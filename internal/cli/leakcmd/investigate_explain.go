@@ -21,7 +21,7 @@ func newInvestigateExplain() *cobra.Command {
 	markdown := false
 	cmd := &cobra.Command{
 		Use: "explain [FINDING]", Short: "Explain a finding, and show the repair for each client library",
-		Example:           "  ottla investigate explain\n  ottla investigate explain H1\n  ottla investigate explain --markdown H1 > H1.md",
+		Example:           "  ottla investigate explain\n  ottla investigate explain H1\n  ottla investigate explain code\n  ottla investigate explain --markdown H1 > H1.md",
 		ValidArgsFunction: cobra.FixedCompletions(explain.IDs(), cobra.ShellCompDirectiveNoFileComp),
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 {

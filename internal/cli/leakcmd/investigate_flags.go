@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -44,6 +45,7 @@ func (f *investigateFlags) addLimits(cmd *cobra.Command, env *cmdenv.Env) {
 const (
 	verboseHelp      = "also print all remedies, how to undo them, and the evidence"
 	brokerConfigHelp = "a broker setting to use if it cannot be read, such as producer.id.expiration.ms=4h; repeatable"
+	heapUsedHelp     = "a broker's heap in use after garbage collection, as just measured with jcmd, such as 1=812MiB; repeatable"
 	failOnHelp       = "the mildest verdict that gives a non-zero exit code: storm, armed, inconclusive (or any), never"
 )
 
@@ -131,6 +133,46 @@ func (v *brokerConfigValue) String() string {
 
 // Type implements pflag.Value.
 func (v *brokerConfigValue) Type() string { return "KEY=VALUE" }
+
+// heapUsedValue is a repeatable flag that takes the measured heap of a broker.
+type heapUsedValue evidence.HeapsUsed
+
+// Set implements pflag.Value.
+func (v *heapUsedValue) Set(text string) error {
+	one, err := evidence.ParseHeapUsed(text)
+	*v = heapUsedValue(evidence.HeapsUsed(*v).With(one))
+	return err
+}
+
+// String implements pflag.Value.
+func (v *heapUsedValue) String() string {
+	return strings.Join(evidence.HeapsUsed(*v).Assignments(), ",")
+}
+
+// Type implements pflag.Value.
+func (v *heapUsedValue) Type() string { return "BROKER=SIZE" }
+
+// checkHeapsFit rejects a --heap-used that exceeds --heap.
+func checkHeapsFit(g *evidence.Given) error {
+	for _, id := range slices.Sorted(maps.Keys(g.HeapsUsed)) {
+		if used := g.HeapsUsed[id]; g.HeapBytes > 0 && used > g.HeapBytes {
+			return fmt.Errorf("--heap-used: broker %d cannot use %s of a --heap of %s", id,
+				phrase.Bytes(float64(used)), phrase.Bytes(float64(g.HeapBytes)))
+		}
+	}
+	return nil
+}
+
+// checkHeapsUsed rejects a --heap-used that the diagnosis of a scan would ignore.
+func checkHeapsUsed(scan *evidence.Scan) error {
+	for _, id := range slices.Sorted(maps.Keys(scan.Given.HeapsUsed)) {
+		known := slices.ContainsFunc(scan.Brokers, func(b evidence.Broker) bool { return b.ID == id })
+		if !known {
+			return fmt.Errorf("--heap-used: the cluster lists no broker %d", id)
+		}
+	}
+	return checkHeapsFit(&scan.Given)
+}
 
 // sizeValue is a flag that takes bytes, as -Xmx does.
 type sizeValue int64

@@ -169,6 +169,7 @@ type Topic struct {
 
 	harmless bool
 	trend    *trend
+	leaked   leakedIDs
 }
 
 // Suspect is an application that may be the leak, and what speaks for it.

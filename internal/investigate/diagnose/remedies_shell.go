@@ -93,6 +93,16 @@ func (sh *shell) look() string {
 	return command + sh.brokerConfigs()
 }
 
+// lookMeasured is look with the heaps that were measured so far. Other commands omit them, because they run after a
+// remedy has changed the heaps.
+func (sh *shell) lookMeasured() string {
+	command := sh.look()
+	for _, assignment := range sh.given.HeapsUsed.Assignments() {
+		command += " --heap-used" + value(assignment)
+	}
+	return command
+}
+
 // brokerConfigs returns the flags that repeat the given broker settings.
 func (sh *shell) brokerConfigs() (flags string) {
 	for _, assignment := range sh.given.BrokerConfigs.Assignments() {

@@ -381,7 +381,7 @@ func bash(t *testing.T, commands string) {
 	run := exec.Command("bash", "-euc", script.String())
 	run.Dir = dir
 	run.Env = []string{"PATH=" + os.Getenv("PATH"), "SERVER_PROPERTIES=" + file, "RESTART=true", "REVIEWED=" + file}
-	for _, name := range []string{"BROKER", "ZOOKEEPER", "ADDRESS", "HEAP", "TEST", "CLUSTER_ARN", "CLUSTER_VERSION", "CONFIGURATION_ARN", "REVISION", "CLIENT_PROPERTIES"} {
+	for _, name := range []string{"BROKER", "ZOOKEEPER", "ADDRESS", "HEAP", "TEST", "CLUSTER_ARN", "CLUSTER_VERSION", "CONFIGURATION_ARN", "REVISION", "CLIENT_PROPERTIES", "LOGS", "NAMESPACE"} {
 		run.Env = append(run.Env, name+"=x")
 	}
 	if out, err := run.CombinedOutput(); err != nil || len(out) > 0 {

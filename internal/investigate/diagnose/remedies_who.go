@@ -22,12 +22,25 @@ func (t *treatment) unnamed() *leaker {
 	return nil
 }
 
-// who returns the remedy that shows how to identify a leaking application, or nil if none needs to be identified.
+// who returns the remedies that find the leaking applications. Those that need no access to Kafka come first.
 func (t *treatment) who() []Remedy {
 	l := t.unnamed()
+	out := t.findProcesses(l)
 	if l == nil {
-		return nil
+		return out
 	}
+	ask := t.askBrokers(l)
+	// Kafka's way loads a broker and needs permissions, so a search replaces it in the short report.
+	search := slices.IndexFunc(out, func(r Remedy) bool { return r.Leak == l.name })
+	if search >= 0 && t.isKafka() {
+		out[search].Effect += " If nothing is found, --remedies shows how to ask a broker."
+		ask[0].Priority = ""
+	}
+	return append(out, ask...)
+}
+
+// askBrokers returns the remedy that has a broker identify the application of a leak, or nil if the vendor has no way.
+func (t *treatment) askBrokers(l *leaker) []Remedy {
 	r := Remedy{
 		ID: "R0-who", Kind: KindWho, Priority: Next, Leak: l.name, Title: "Find out who creates the producers.",
 		Why: "Kafka's protocol does not reveal who created a producer. The client's requests reveal its client id, principal and address.",
@@ -40,7 +53,7 @@ func (t *treatment) who() []Remedy {
 		r.Command, r.Why = "ottla producers top"+t.connection(), ""
 	case t.s.Remains:
 		r.Title += " Run this on the machine of a broker that still runs."
-		r.Command = lines(`jcmd "$(pgrep -o -f kafka.Kafka)" GC.heap_dump -all /tmp/kafka.hprof`,
+		r.Command = lines(findAnyBroker(), "jcmd "+brokerPID+" GC.heap_dump -all /tmp/kafka.hprof",
 			"ottla autopsy /tmp/kafka.hprof")
 		r.Risk = "The broker pauses for some seconds per GiB, and the dump is as large as its heap."
 		r.Undo = "rm /tmp/kafka.hprof"

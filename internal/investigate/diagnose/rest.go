@@ -41,7 +41,7 @@ func (f *findings) restOf(l *load, m brokerMetric, heapMax float64) restOfHeap {
 	r := restOfHeap{least: math.Min(cleaner+idleHeap+float64(l.partitions)*partitionHeap, runnable*heapMax)}
 	if m.afterGC > entries && m.afterGC <= heapMax {
 		r.least = math.Max(m.afterGC-entries, math.Min(r.least, idleHeap))
-		r.most, r.source = r.least, f.metricsSource()+": heap in use after garbage collection, minus the entries"
+		r.most, r.source = r.least, f.usageSource(m)+": heap in use after garbage collection, minus the entries"
 		return r
 	}
 	// Assume that a busy broker uses at most half of the space that an idle one leaves free. Otherwise its operator
@@ -56,7 +56,7 @@ func (f *findings) restOf(l *load, m brokerMetric, heapMax float64) restOfHeap {
 	if used := m.used - entries; m.used > 0 && used < r.most {
 		r.most = math.Max(used, idleHeap)
 		r.least = math.Min(r.least, r.most)
-		r.source += "; capped at the heap in use according to " + f.metricsSource()
+		r.source += "; capped at the heap in use according to " + f.usageSource(m)
 	}
 	return r
 }

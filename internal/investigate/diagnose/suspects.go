@@ -101,6 +101,7 @@ func (f *findings) topicOf(t *topicFacts) Topic {
 	if f.scan.Cluster.Vendor == evidence.VendorOttla {
 		out.DiskBytesPerDay = finite(t.entries * day.Seconds() * ottlaEntryBytes)
 	}
+	out.leaked = leakedIDsOf(t)
 	out.IdempotentShare = share{float64(t.sample.idempotent), float64(t.sample.batches)}.of()
 	out.Who, out.Onset, out.Frees = f.demoteAmbiguous(t.name, f.who(t)), f.onsetOf(t), f.freedBy(t)
 	c := culpritsOf(out.Who)

@@ -263,7 +263,7 @@ func (t *treatment) measure() []Remedy {
 		ID: idMeasure, Kind: kindVerify, Priority: Next, Title: "Measure the heap of " + broker + ".",
 		Effect: fmt.Sprintf("The scan could not see what connections and requests take. If more than %s is in use, less than %s may be left",
 			phrase.Bytes(min(limit, h.RestMost+h.Taken())), inWords(horizon)),
-		Command: t.look() + " --metrics " + unknown("METRICS", "the Prometheus URL of the broker"),
+		Command: t.lookMeasured() + " --metrics " + unknown("METRICS", "the Prometheus URL of the broker"),
 	}
 	if horizon == day {
 		r.Effect += ", and the next step cannot wait"
@@ -271,8 +271,12 @@ func (t *treatment) measure() []Remedy {
 	r.Effect += "."
 	if !t.place.managed() {
 		r.Command = lines(r.Command,
-			comments("Or, on the machine of "+broker+". This pauses the broker, usually for a few seconds."),
-			`jcmd "$(pgrep -o -f kafka.Kafka)" GC.class_histogram | awk '/^Total/ {print $3/2^20, "MiB"}'`)
+			comments("Or, where "+broker+" runs. This pauses the broker, usually for a few seconds."),
+			findBroker(h.Broker),
+			`HEAP_USED=$(jcmd `+brokerPID+` GC.class_histogram | `+
+				`awk '/^Total/ {print int($3 / 1048576) + 1 "MiB"}'); echo "HEAP_USED=$HEAP_USED"`,
+			t.lookMeasured()+fmt.Sprintf(" --heap-used %d=", h.Broker)+
+				unknown("HEAP_USED", "the size that jcmd measured"))
 	}
 	return []Remedy{r}
 }

@@ -98,6 +98,7 @@ type Given struct {
 	Recorded       string `json:"recorded,omitempty"`        // path of the file that this scan was written to, for commands to paste
 	// BrokerConfigs stand in for settings that the scan could not read.
 	BrokerConfigs BrokerConfigs `json:"broker_configs,omitempty"`
+	HeapsUsed     HeapsUsed     `json:"heaps_used,omitempty"`
 }
 
 // Vendor names an implementation of the protocol.

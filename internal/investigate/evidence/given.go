@@ -108,3 +108,45 @@ func (c BrokerConfigs) Assignments() (out []string) {
 	}
 	return out
 }
+
+// HeapsUsed has the bytes of live objects on a broker's heap, as the administrator has measured them, by broker id.
+type HeapsUsed map[int32]int64
+
+// heapUsedLeast is less than any broker uses. A smaller size lacks its unit.
+const heapUsedLeast = 4 << 20
+
+// ParseHeapUsed parses BROKER=SIZE.
+func ParseHeapUsed(assignment string) (HeapsUsed, error) {
+	broker, size, found := strings.Cut(assignment, "=")
+	id, err := strconv.ParseUint(broker, 10, 31)
+	if !found || err != nil {
+		return nil, errors.New("want a broker's id and a size, such as 1=812MiB")
+	}
+	bytes, err := phrase.ParseSize(size)
+	if err != nil {
+		return nil, err
+	}
+	if bytes < heapUsedLeast {
+		return nil, errors.New("no broker uses so little heap; add a unit, as in 1=812MiB")
+	}
+	return HeapsUsed{int32(id): bytes}, nil
+}
+
+// With returns the sizes of h and newer together, where those of newer take precedence. It changes neither.
+func (h HeapsUsed) With(newer HeapsUsed) HeapsUsed {
+	if len(newer) == 0 {
+		return h
+	}
+	out := HeapsUsed{}
+	maps.Copy(out, h)
+	maps.Copy(out, newer)
+	return out
+}
+
+// Assignments returns the sizes as BROKER=SIZE, rounded up to MiB, in the order of the brokers' ids.
+func (h HeapsUsed) Assignments() (out []string) {
+	for _, id := range slices.Sorted(maps.Keys(h)) {
+		out = append(out, fmt.Sprintf("%d=%dMiB", id, (h[id]-1)>>20+1))
+	}
+	return out
+}

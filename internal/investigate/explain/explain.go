@@ -12,8 +12,11 @@ import (
 //go:embed pages/*.md
 var pages embed.FS
 
-// ids are in the order of a verdict's findings. The last page is on consumer groups, which have no numbered finding.
-var ids = []string{"H1", "H2", "H3", "H4", "H4b", "H5", "groups"}
+// CodePage is the page that leads from a producer id to the code that creates the producers. It is about no finding.
+const CodePage = "code"
+
+// ids are in the order of a verdict's findings. Consumer groups have no numbered finding.
+var ids = []string{"H1", "H2", "H3", "H4", "H4b", "H5", "groups", CodePage}
 
 // IDs are the horsemen that have a page, in the order in which a verdict lists them.
 func IDs() []string { return append([]string(nil), ids...) }
@@ -88,6 +91,16 @@ func Idempotence(library string) string {
 		}
 	}
 	return "not known for this library"
+}
+
+// LogsProducerID reports whether a client may log "ProducerId set to" at INFO, by the name of its software. That
+// includes a client whose library is unknown.
+func LogsProducerID(software string) bool {
+	switch Library(software) {
+	case "", "Java", "Spring Kafka", "Flink", "AWS Lambda and other functions":
+		return true
+	}
+	return strings.HasPrefix(strings.ToLower(software), "kafka-python")
 }
 
 // Snippet is the repair on a horseman's page for a library, without its fences; the name is one of Library's. False if the page

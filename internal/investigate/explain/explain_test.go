@@ -13,7 +13,7 @@ func TestEveryHorsemanHasAPage(t *testing.T) {
 			t.Fatalf("%s: %.40q", id, page)
 		}
 		for _, section := range []string{"What it is", "How it is measured", "Confirm by hand", "Repair", "What healthy looks like"} {
-			if !strings.Contains(page, "\n## "+section+"\n") {
+			if id != CodePage && !strings.Contains(page, "\n## "+section+"\n") {
 				t.Errorf("%s has no section %q", id, section)
 			}
 		}

@@ -26,7 +26,7 @@ type Note struct {
 }
 
 // addSteps adds the verdict's remedies to the view as numbered steps. The result maps a leak's name to the number of
-// the step that shows how to identify its application.
+// the first step that shows how to identify its application.
 func (out *View) addSteps(v *diagnose.Verdict) map[string]int {
 	finds, repairs := map[string]int{}, -1
 	var useless []string
@@ -47,7 +47,7 @@ func (out *View) addSteps(v *diagnose.Verdict) map[string]int {
 			out.Steps[repairs].addRepair(r)
 		default:
 			out.Steps = append(out.Steps, stepOf(r))
-			if r.Kind == diagnose.KindWho {
+			if r.Kind == diagnose.KindWho && finds[r.Leak] == 0 {
 				finds[r.Leak] = len(out.Steps)
 			}
 		}
