@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -74,7 +75,7 @@ func TestUnusedHTTPConnectionsMakeWay(t *testing.T) {
 				<-release
 			}
 		})}
-		limited := (&httpSlots{max: 3, closesNew: closesNew}).apply(s, bound)
+		limited := (&httpSlots{max: 3, unusedMin: httpUnusedMin, closesNew: closesNew}).apply(s, bound)
 		go func() { _ = s.Serve(limited) }()
 		t.Cleanup(func() { _ = s.Close() })
 		send := func(path string) net.Conn {
@@ -94,20 +95,56 @@ func TestUnusedHTTPConnectionsMakeWay(t *testing.T) {
 
 		slow := send("/slow")
 		<-entered
-		var unused []net.Conn
-		for range 10 {
-			if closesNew {
-				unused = append(unused, dialUntilCleanup(t, bound.Addr().String()))
-			} else {
-				unused = append(unused, send("/"))
-				receive(unused[len(unused)-1])
-			}
+		var oldest net.Conn
+		silent := 1
+		if closesNew {
+			oldest = dialUntilCleanup(t, bound.Addr().String())
+			silent = 3
+		} else {
+			oldest = send("/")
+			receive(oldest)
+		}
+		for range silent {
+			dialUntilCleanup(t, bound.Addr().String())
 		}
 		receive(send("/healthz"))
-		if _, err := unused[0].Read(make([]byte, 1)); err != io.EOF {
+		if _, err := oldest.Read(make([]byte, 1)); err != io.EOF {
 			t.Errorf("the oldest unused connection: %v, want EOF", err)
 		}
 		close(release)
 		receive(slow)
 	}
+}
+
+// More clients than slots connect together, and reuse their connections if the server lets them.
+func TestBusyHTTPClientsLoseNoRequest(t *testing.T) {
+	bound, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &http.Server{Handler: http.HandlerFunc(healthy)}
+	limited := (&httpSlots{max: 4, unusedMin: time.Hour, closesNew: true}).apply(s, bound)
+	go func() { _ = s.Serve(limited) }()
+	t.Cleanup(func() { _ = s.Close() })
+	var clients sync.WaitGroup
+	for range 12 {
+		transport := &http.Transport{}
+		t.Cleanup(transport.CloseIdleConnections)
+		client := http.Client{Transport: transport, Timeout: 30 * time.Second}
+		clients.Go(func() {
+			for range 20 {
+				// The transport does not repeat a POST that it has sent.
+				resp, err := client.Post("http://"+bound.Addr().String(), "text/plain", strings.NewReader("x"))
+				if err == nil {
+					_, err = io.Copy(io.Discard, resp.Body)
+					_ = resp.Body.Close()
+				}
+				if err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	clients.Wait()
 }

@@ -70,7 +70,8 @@ func healthy(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }
 func (n *Node) serveHandler(handler http.Handler) {
 	l, _ := n.config.HTTP()
 	n.http = &http.Server{Handler: handler, ReadTimeout: httpHeaderTimeout}
-	n.startHTTP(n.http, l, n.httpBound, &httpSlots{max: n.files.http, closesNew: true}, func(err error) {
+	slots := &httpSlots{max: n.files.http, unusedMin: httpUnusedMin, closesNew: true}
+	n.startHTTP(n.http, l, n.httpBound, slots, func(err error) {
 		n.logger.Error("the HTTP listener failed; metrics and health checks are unavailable until the broker restarts", "address", n.HTTPAddr(), "error", err)
 	})
 }

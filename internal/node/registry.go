@@ -105,7 +105,7 @@ func (s *schemaRegistry) start() {
 	s.web = &http.Server{
 		Handler: registry.NewHandler(o), ReadTimeout: registryReadTimeout, WriteTimeout: registryWriteTimeout,
 	}
-	s.startHTTP(s.web, l, s.bound, &httpSlots{max: s.files.registry}, func(err error) {
+	s.startHTTP(s.web, l, s.bound, &httpSlots{max: s.files.registry, unusedMin: httpUnusedMin}, func(err error) {
 		s.logger.Error("the listener of the schema registry failed, and is unavailable until the broker restarts",
 			"address", s.RegistryURL(), "error", err)
 	})
