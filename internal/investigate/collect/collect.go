@@ -92,7 +92,11 @@ type ErrConnect struct{ Cause error }
 func (e *ErrConnect) Error() string {
 	s := "cannot connect: " + e.Cause.Error()
 	if e.Failure() == FailureClosed {
-		s += "\n" + connection.LimitAdvice
+		advice := connection.LimitAdvice
+		if strings.Contains(s, "is TLS ") || strings.Contains(s, "is SASL ") { // the questions of kgo.ErrFirstReadEOF
+			advice = connection.LimitAdviceSecond
+		}
+		s += "\n" + advice
 	}
 	if strings.Contains(s, noAnswer) || errors.Is(e.Cause, context.DeadlineExceeded) {
 		s += "\nTry another broker. If this one runs, its heap may be full. On its machine, run:\n" +
