@@ -26,7 +26,7 @@ func (t *treatment) prevent() []Remedy {
 	}, Remedy{
 		ID: "R4-gate", Kind: kindPrevent, Title: "Fail an application's build if its tests leak producers.",
 		Command: "ottla gate -- sh -c " + unknown("TEST", "the command that runs the integration test"),
-		Why: "It runs the tests against a temporary broker, whose address is in KAFKA_BOOTSTRAP_SERVERS. " +
+		Why: "The tests run against a temporary broker, whose address is in KAFKA_BOOTSTRAP_SERVERS. " +
 			"Ottla's repository has steps for GitHub Actions and GitLab in deploy/ci-gate.",
 	})
 }
