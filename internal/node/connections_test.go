@@ -2,6 +2,7 @@ package node
 
 import (
 	"bufio"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -108,7 +109,7 @@ func TestUnusedHTTPConnectionsMakeWay(t *testing.T) {
 			dialUntilCleanup(t, bound.Addr().String())
 		}
 		receive(send("/healthz"))
-		if _, err := oldest.Read(make([]byte, 1)); err != io.EOF {
+		if _, err := oldest.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 			t.Errorf("the oldest unused connection: %v, want EOF", err)
 		}
 		close(release)
