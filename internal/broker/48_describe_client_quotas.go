@@ -77,7 +77,7 @@ func quotaMatches(req *kmsg.DescribeClientQuotasRequest, e *quota.Entity) bool {
 		switch {
 		case !n.Given(), c.MatchType == kmsg.QuotasMatchTypeDefault && !n.Default:
 			return false
-		case c.MatchType == kmsg.QuotasMatchTypeExact && (n.Default || n.Text != *c.Match):
+		case c.MatchType == kmsg.QuotasMatchTypeExact && (n.Default || n.Text != storedQuotaName(c.EntityType, *c.Match)):
 			return false
 		}
 	}

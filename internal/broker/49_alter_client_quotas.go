@@ -69,13 +69,18 @@ func entityOfEntry(e *kmsg.AlterClientQuotasRequestEntry) quota.Entity {
 	for _, part := range e.Entity {
 		n := entity.Name(part.Type)
 		if n.Default = part.Name == nil; !n.Default {
-			n.Text = *part.Name
-		}
-		if ip, err := netip.ParseAddr(n.Text); err == nil && part.Type == quota.IP {
-			n.Text = ip.Unmap().String() // as connections have it
+			n.Text = storedQuotaName(part.Type, *part.Name)
 		}
 	}
 	return entity
+}
+
+// storedQuotaName returns the name under which a quota is stored. An address is spelled as connections have it.
+func storedQuotaName(kind, name string) string {
+	if ip, err := netip.ParseAddr(name); err == nil && kind == quota.IP {
+		return ip.Unmap().String()
+	}
+	return name
 }
 
 // stageQuota notes in changed the limits that an entity has after one entry.
