@@ -33,3 +33,16 @@ func TestLongApplicationsAndRepairsAreNotLost(t *testing.T) {
 		}
 	}
 }
+
+func TestLoopOverManyAddressesIsFolded(t *testing.T) {
+	loop := "for ip in" + strings.Repeat(" 10.2.0.17", 24) + `; do ottla kafka-configs.sh --entity-name "$ip"; done`
+	lines := fold(loop, 80)
+	for _, line := range lines {
+		if len(line) > 80 {
+			t.Errorf("too long: %s", line)
+		}
+	}
+	if joined := strings.ReplaceAll(strings.Join(lines, "\n"), "\\\n  ", ""); joined != loop {
+		t.Errorf("the shell reads %s", joined)
+	}
+}

@@ -79,13 +79,18 @@ func (p *printer) block(indent int, text string, shell bool) {
 	}
 }
 
-// fold breaks a shell's line into continuation lines, only before an unquoted option, pipe or redirection.
+// fold breaks a shell's line into continuation lines, only before an unquoted option, pipe or redirection, or
+// between the words that a for loop lists.
 func fold(line string, width int) []string {
 	if Columns(line) <= width {
 		return []string{line}
 	}
 	if comment, is := strings.CutPrefix(line, "# "); is {
 		return strings.Split("# "+strings.Join(wrap(strings.Fields(comment), width-2), "\n# "), "\n")
+	}
+	listEnd := 0
+	if strings.HasPrefix(line, "for ") {
+		listEnd = strings.Index(line, "; do ") + len("; do ")
 	}
 	var parts []string
 	start, quote, escapes := 0, byte(0), true
@@ -97,7 +102,9 @@ func fold(line string, width int) []string {
 			quote, escapes = c, c == '"' || strings.HasSuffix(line[:i], "$")
 		case quote != 0 && c == quote:
 			quote, escapes = 0, true
-		case quote == 0 && (strings.HasPrefix(line[i:], " --") || strings.HasPrefix(line[i:], " | ") || strings.HasPrefix(line[i:], " >")):
+		case quote == 0 && c == ' ' && i < listEnd,
+			quote == 0 && (strings.HasPrefix(line[i:], " --") || strings.HasPrefix(line[i:], " | ") ||
+				strings.HasPrefix(line[i:], " >")):
 			parts, start = append(parts, line[start:i]), i+1
 		}
 	}
