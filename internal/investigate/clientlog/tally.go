@@ -210,7 +210,11 @@ func (t *Tally) Attributions(limit int) (out []evidence.Attribution, left int64)
 	for _, c := range ranked(others)[:min(sums, len(others))] {
 		out = append(out, others[c].attribution(c))
 	}
-	return out, t.forgotten + int64(len(all)-listed)
+	left = t.forgotten + int64(len(all)-listed)
+	for i := range out {
+		out[i].ClientsLeftOut = left > 0
+	}
+	return out, left
 }
 
 func (n *Count) attribution(c Client) evidence.Attribution {

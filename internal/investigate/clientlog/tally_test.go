@@ -20,6 +20,9 @@ func TestOmittedClientsAreSummed(t *testing.T) {
 		for _, a := range got {
 			inits += a.Inits
 			omitted += a.Omitted
+			if a.ClientsLeftOut != (pods > limit) {
+				t.Fatalf("%d pods: ClientsLeftOut is %t", pods, a.ClientsLeftOut)
+			}
 			if a.Omitted > 0 && (a.Address != "" || a.Topic != "webhooks" || a.ClientID != "producer-*") {
 				t.Errorf("%d pods: the sum is %+v", pods, a)
 			}

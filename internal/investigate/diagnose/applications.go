@@ -165,6 +165,16 @@ func (b *application) startedOnce() bool {
 	return b.what == addressSet && b.births < birthsFew*float64(len(b.writers))
 }
 
+// restarted reports whether a rolling restart explains the application's new producers: they are the smaller part of
+// all, and each instance created only one or two, which it then kept using.
+func (b *application) restarted() bool {
+	recreates := func(w *writer) bool {
+		return w.births >= birthsFew*float64(max(w.omitted, 1)) || clients.IsSubtask(w.id)
+	}
+	return b.part < 0.5 && b.inits < youngBirths && float64(b.produces) > 2*b.births &&
+		!slices.ContainsFunc(b.writers, recreates)
+}
+
 // leaks reports whether the application keeps creating producers, as opposed to having just started.
 func (b *application) leaks() bool {
 	if b.waiting {
@@ -176,7 +186,7 @@ func (b *application) leaks() bool {
 
 func (b *application) confidence() Confidence {
 	switch {
-	case b.births < birthsFew, b.waiting, b.startedOnce() && b.births < usedOnceEach:
+	case b.births < birthsFew, b.waiting, b.restarted(), b.startedOnce() && b.births < usedOnceEach:
 		return Possible
 	case b.direct && b.part >= 0.5:
 		return Confirmed

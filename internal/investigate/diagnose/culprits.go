@@ -50,7 +50,7 @@ func culpritsOf(who []Suspect) (c culprits) {
 	c = culpritsIn(first)
 	for _, b := range first.ranking {
 		whole := writer{activity: b.activity}
-		if b == first || (first.direct && !b.direct) || !whole.creates(first.births) {
+		if b == first || (first.direct && !b.direct) || b.restarted() || !whole.creates(first.births) {
 			continue
 		}
 		if b.repeats(first.ranking) || first.repeats([]*application{b}) {

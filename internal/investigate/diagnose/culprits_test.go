@@ -112,6 +112,24 @@ var culpritCases = []struct {
 	connections: []string{coversAll},
 	requests:    []string{"covers 75 % of the leak", "!rdkafka"},
 }, {
+	name: "a rolling restart of another application",
+	seen: [][]evidence.Attribution{
+		leakingPods(2, "mailer", "", "10.0.0.%d"), steadyPods(40, "billing", "", "10.0.1.%d"),
+	},
+	application: "mailer",
+	addresses:   2,
+	connections: []string{coversAll},
+	requests:    []string{coversAll, "!billing"},
+}, {
+	name: "a list that has no room for healthy clients",
+	seen: [][]evidence.Attribution{
+		pods(2, evidence.Attribution{ClientID: "shop", Address: "10.0.0.%d", Inits: 99, Produces: 99, ClientsLeftOut: true}),
+	},
+	application: "shop",
+	addresses:   2,
+	connections: []string{"too many clients", "!No other such client"},
+	requests:    []string{"too many clients", "!No other such client"},
+}, {
 	name:        "a client id and a user for each pod",
 	seen:        [][]evidence.Attribution{leakingPods(24, "web%d", "User:web%d", "10.2.0.%d")},
 	application: "24 addresses in 10.2.0.0/27 (web1, web2 and 22 more)",
@@ -231,10 +249,15 @@ func TestRepairFitsTheFramework(t *testing.T) {
 		}
 	}
 
-	_, got := adviseOn(nil, func(s *evidence.Scan, _ *Verdict) {
+	spring := func(s *evidence.Scan, _ *Verdict) {
 		s.Fingerprints = []evidence.Fingerprint{{Topic: leakingTopic, HeaderKeys: map[string]int64{"__TypeId__": 9}}}
-	})
+	}
+	_, got := adviseOn(nil, spring)
 	wantRemedy(t, got, "R3-client", "ProducerFactory bean")
+
+	// With the prefix tx-N-, Spring's ids have the form of Flink's.
+	_, got = adviseOn(leakingPods(2, "producer-tx-%d-0", "", "10.0.0.%d"), spring)
+	wantRemedy(t, got, "R3-client", "ProducerFactory bean", "!Flink")
 
 	_, got = adviseOn(nil, func(s *evidence.Scan, v *Verdict) {
 		const id = "enrich-#0a1b2c3d"

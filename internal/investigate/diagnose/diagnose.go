@@ -174,7 +174,9 @@ type Topic struct {
 
 // Suspect is an application that may be the leak, and what speaks for it.
 type Suspect struct {
-	What       string     `json:"what"` // "principal", "client id", "transactional id", "header keys", "schema", "client library"
+	// What is the kind of name, such as "principal", "client id", "address", "transactional id", "header keys", "schema"
+	// or "client library". For "addresses", the name describes several; the topic's creators lists them.
+	What       string     `json:"what"`
 	Name       string     `json:"name"`
 	Confidence Confidence `json:"confidence"`
 	Source     string     `json:"source"`

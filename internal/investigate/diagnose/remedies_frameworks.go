@@ -76,14 +76,37 @@ var idempotenceOff = map[clients.Framework]string{
 	clients.Connect: "producer.override.enable.idempotence=false   # has no effect with exactly-once source support",
 }
 
-// frameworkOf returns the framework that the evidence shows for a leak, or "". The most direct evidence comes first.
-func (t *treatment) frameworkOf(l *leaker) (found clients.Framework) {
+// frameworkOf returns the framework that the evidence shows for a leak, or "". The form of a subtask's id counts last,
+// because others use it too: Spring appends a counter to a prefix, which often ends with the instance's number.
+func (t *treatment) frameworkOf(l *leaker) clients.Framework {
+	found := t.namedFramework(l)
+	if found == "" && t.hasSubtasks(l) {
+		return clients.Flink
+	}
+	return found
+}
+
+// hasSubtasks reports whether a leak's client ids or transactional ids have the form that Flink gives to its subtasks.
+func (t *treatment) hasSubtasks(l *leaker) bool {
+	subtask := func(w *writer) bool { return clients.IsSubtask(w.id) }
+	if len(l.culprits.apps) > 0 && slices.ContainsFunc(l.culprits.apps[0].writers, subtask) {
+		return true
+	}
+	if l.topic == nil || t.s.Transactions == nil {
+		return false
+	}
+	return slices.ContainsFunc(t.s.Transactions.Known, func(known evidence.Transaction) bool {
+		return known.Subtask && slices.ContainsFunc(l.topic.Who, func(w Suspect) bool {
+			return w.Confidence != Possible && w.Source == evidence.SourceTransactions && w.Name == known.ID
+		})
+	})
+}
+
+// namedFramework returns the framework that a leak's names or headers show, or "". Direct evidence comes first.
+func (t *treatment) namedFramework(l *leaker) (found clients.Framework) {
 	if len(l.culprits.apps) > 0 {
 		for _, w := range l.culprits.apps[0].writers {
 			found = cmp.Or(found, clients.FrameworkOf(w.id))
-			if clients.IsSubtask(w.id) {
-				found = cmp.Or(found, clients.Flink)
-			}
 		}
 	}
 	found = cmp.Or(found, clients.FrameworkOf(l.prefix))
@@ -92,7 +115,7 @@ func (t *treatment) frameworkOf(l *leaker) (found clients.Framework) {
 	}
 	for _, w := range l.topic.Who {
 		if w.Confidence != Possible {
-			found = cmp.Or(found, t.frameworkOfSuspect(&w))
+			found = cmp.Or(found, frameworkOfSuspect(&w))
 		}
 	}
 	if t.hasSpringHeaders(l.topic.Name) {
@@ -101,17 +124,12 @@ func (t *treatment) frameworkOf(l *leaker) (found clients.Framework) {
 	return found
 }
 
-func (t *treatment) frameworkOfSuspect(w *Suspect) clients.Framework {
+func frameworkOfSuspect(w *Suspect) clients.Framework {
 	switch {
 	case w.What == string(evidence.SenderConnector):
 		return clients.Connect
 	case w.Source == evidence.SourceGroups: // See ofStreams.
 		return clients.Streams
-	case w.Source == evidence.SourceTransactions && t.s.Transactions != nil:
-		subtask := func(known evidence.Transaction) bool { return known.ID == w.Name && known.Subtask }
-		if slices.ContainsFunc(t.s.Transactions.Known, subtask) {
-			return cmp.Or(clients.FrameworkOf(w.Name), clients.Flink)
-		}
 	}
 	return clients.FrameworkOf(w.Name)
 }

@@ -8,6 +8,7 @@ import (
 
 	"ottla/internal/base/clients"
 	"ottla/internal/base/phrase"
+	"ottla/internal/investigate/evidence"
 )
 
 // An entity selects the clients to which a quota applies. Empty fields match every client.
@@ -100,9 +101,15 @@ func (r *reach) coverage() string {
 
 // alsoAffected returns a sentence on the other clients that a quota affects.
 func (t *treatment) alsoAffected(r *reach) string {
+	// A full list drops the clients that create no producers first, and those are the ones in question.
+	leftOut := slices.ContainsFunc(t.s.Attributions, func(a evidence.Attribution) bool { return a.ClientsLeftOut })
 	switch {
+	case len(r.others) > 0 && leftOut:
+		return "Also affected: " + namedList(r.others, bystandersNamed) + ". There were too many clients to check all."
 	case len(r.others) > 0:
 		return "Also affected: " + namedList(r.others, bystandersNamed) + "."
+	case leftOut:
+		return "Whom else it affects is unknown, because there were too many clients to check all."
 	case len(t.s.Attributions) == 0:
 		return "Whom else it affects is unknown."
 	}

@@ -537,6 +537,8 @@ type Attribution struct {
 	// Omitted is set if this is the sum of clients that differ only in their address, and were too many to list. It
 	// counts them, but may count one more than once. Address is then empty.
 	Omitted int64 `json:"omitted_clients,omitempty"`
+	// ClientsLeftOut is set if the source showed more clients than are listed singly.
+	ClientsLeftOut bool `json:"clients_left_out,omitempty"`
 }
 
 // TopicUse is what one client did with one topic.
