@@ -23,8 +23,12 @@ func AllowClientID(pattern string) LeakOption {
 }
 
 // SingleUseRecords counts a producer as single-use if it writes at most n records. n must be from 1, the default, to 5.
+// Without this option, producers that write two to five records are only logged.
 func SingleUseRecords(n int) LeakOption {
-	return LeakOption{func(r *gate.Rule) { r.Records = n }}
+	return LeakOption{func(r *gate.Rule) {
+		r.Records = n
+		r.RecordsChosen = true
+	}}
 }
 
 // Strict also fails the test for single-use groups and transactional ids, which are otherwise only logged.
@@ -37,7 +41,7 @@ func Strict() LeakOption {
 //
 // It covers everything since the broker was first started, also across Kill and Restart, and may be called after Close.
 // It also fails the test if it cannot check: if no client has produced or consumed, or if the broker has dropped events
-// because there were many thousands of producers.
+// because there were about a million producers.
 func (b *Broker) AssertNoLeak(t testing.TB, options ...LeakOption) {
 	t.Helper()
 	rule := gate.Rule{Records: 1}
@@ -54,6 +58,7 @@ func (b *Broker) AssertNoLeak(t testing.TB, options ...LeakOption) {
 	text := result.Text(gate.Syntax{
 		AllowTopic:    func(topic string) string { return fmt.Sprintf("ottlatest.AllowTopic(%q)", topic) },
 		AllowClientID: func(id string) string { return fmt.Sprintf("ottlatest.AllowClientID(%q)", id) },
+		Records:       func(n int) string { return fmt.Sprintf("ottlatest.SingleUseRecords(%d)", n) },
 	})
 	switch {
 	case result.Verdict() != gate.Passed:

@@ -55,6 +55,7 @@ import (
 	"testing"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/investigate/gate"
 	"ottla/internal/node"
 	"ottla/internal/node/config"
 	"ottla/internal/protocol/sources"
@@ -130,6 +131,7 @@ func Start(ctx context.Context, options ...Option) (*Broker, error) {
 func (b *Broker) start(ctx context.Context, topics []topic) (err error) {
 	b.node, err = node.Start(ctx, node.Options{
 		Config: b.config, FS: b.fs, Logger: b.logger, Listen: b.addresses.listen(), Killable: true,
+		EventsMax: gate.EventsMax,
 	})
 	if err != nil {
 		return err

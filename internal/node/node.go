@@ -41,6 +41,8 @@ type Options struct {
 	Listen func(network, address string) (net.Listener, error)
 	// Killable makes Kill possible, for tests.
 	Killable bool
+	// EventsMax is the number of events that Activity can return; 0: sourcestore.EventsMax.
+	EventsMax int
 	// Stepped is set by tests that must decide when the node uses its disk.
 	Stepped *Stepped
 	// Store and Peers replace the configured store and the peer port of ServeShared, for simulations.
@@ -97,6 +99,7 @@ type Node struct {
 func newFront(o Options) *Node {
 	n := &Node{dir: o.Config.Text("log.dirs"), version: o.Version, listen: o.Listen, dial: o.DialSource, started: time.Now(), metrics: metrics.New()}
 	n.mapped = o.Mapped
+	n.events.Limit = o.EventsMax
 	n.files = fileBudgetOf(o.Config)
 	n.connections.broker = int32(o.Config.Int("node.id"))
 	n.schemas = schemaRegistry{Node: n, slots: make(chan struct{}, registryRequestsMax)}

@@ -20,7 +20,7 @@ both_suites() { # CLIENT CLIENT-ID LIBRARY COMMAND...
   check "gate fails 12 requests that each create a producer" \
     gate_printed 2 "created 12 producers" "client id  $2" "library    $3" 'topic      "orders"' "Repair: "
   gated "${@:4}" healthy
-  check "gate passes 25 classes that each have a producer" gate_printed 0 "No producer leak: 25 producers"
+  check "gate passes 25 classes that each have a producer" gate_printed 0 "25 producers"
 }
 
 # gated COMMAND... prints the command line and the output of the gate, and sets gate_code.

@@ -118,6 +118,7 @@ func New(env *cmdenv.Env) *cobra.Command {
 func (o *options) validate(cmd *cobra.Command, args []string) error {
 	given := cmd.Flags().Changed
 	o.running = o.running || slices.ContainsFunc([]string{"bootstrap", "config", "x"}, given)
+	o.rule.RecordsChosen = given("records")
 	switch {
 	case len(args) == 0 || cmd.ArgsLenAtDash() != 0:
 		return errors.New("put the test command after --, as in: ottla gate -- ./gradlew test")
@@ -157,6 +158,7 @@ func (o *options) run(ctx context.Context, env *cmdenv.Env, args []string) error
 	fmt.Fprint(env.Stderr, "\n", output.CleanLines(result.Text(gate.Syntax{
 		AllowTopic:    func(topic string) string { return "--allow-topic " + phrase.ShellWord(topic) },
 		AllowClientID: func(id string) string { return "--allow-client-id " + phrase.ShellWord(id) },
+		Records:       func(n int) string { return fmt.Sprintf("--records %d", n) },
 	})))
 	verdict := result.Verdict()
 	if verdict == gate.NoClient {

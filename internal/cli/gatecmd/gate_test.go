@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -16,10 +17,15 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/disk"
 	"ottla/internal/cli/cmdenv"
+	"ottla/internal/cli/connect"
 	"ottla/internal/cli/exit"
+	"ottla/internal/cli/output"
+	"ottla/internal/protocol/sources"
+	"ottla/internal/storage/sourcestore"
 	"ottla/ottlatest"
 )
 
@@ -109,7 +115,8 @@ func TestTemporaryBroker(t *testing.T) {
 		args []string
 	}{
 		{2, `"mailer-*"`, suite("5", "1")},
-		{0, "25 producers wrote", suite("25", "2")},
+		{0, "25 producers wrote", append([]string{"--records", "1"}, suite("25", "2")...)},
+		{0, "single-use with --records 3", suite("5", "3")},
 		{2, "at most 2 records", append([]string{"--records", "2"}, suite("5", "2")...)},
 		{0, "not counted: 5", append([]string{"--allow-topic", "mails"}, suite("5", "1")...)},
 		{1, "exit status 2", []string{"--", "sh", "-c", "exit 2"}},
@@ -175,4 +182,85 @@ func TestRunningBroker(t *testing.T) {
 	})
 	expect(t, restarts, 3, "restarted", at("--", "sh", "-c", "echo; read line")...)
 	expect(t, atFirstLine(t, b.Kill), 3, "after the tests", at("--timeout", "1s", "--", "sh", "-c", "echo; read line")...)
+}
+
+func TestTrafficOfOthersDoesNotPass(t *testing.T) {
+	b := ottlatest.Run(t, ottlatest.Topic("mails", 1))
+	other, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.ConsumeTopics("mails"), kgo.FetchMaxWait(10*time.Millisecond))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	if err := write(b.Addr(), 1, 1); err != nil {
+		t.Fatal(err)
+	}
+	if err := other.PollFetches(t.Context()).Err(); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, cmdenv.Env{}, 3, "may not have connected", "--bootstrap", b.Addr(), "--", "sleep", "0.1")
+	expect(t, cmdenv.Env{}, 0, "1 producer wrote", slices.Concat([]string{"-b", b.Addr()}, suite("1", "1"))...)
+}
+
+func TestTemporaryBrokerKeepsLargeRunAndIsQuiet(t *testing.T) {
+	var stderr strings.Builder
+	b, err := startTemporary(t.Context(), &cmdenv.Env{FS: disk.OS(), Stderr: &stderr}, temporaryOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := kgo.NewClient(kgo.SeedBrokers(b.address()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	create := kmsg.NewPtrCreateTopicsRequest()
+	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "mails", NumPartitions: 1, ReplicationFactor: 1}}
+	_, err = c.Request(t.Context(), create)
+	err = errors.Join(err, requestIDs(t.Context(), c, sourcestore.EventsMax+1))
+	c.Close()
+	a := b.finish(t.Context()).Activities[0]
+	if err != nil || a.End <= sourcestore.EventsMax || a.Lost > 0 || stderr.Len() > 0 {
+		t.Errorf("lost %d of %d events, error %v, output %q", a.Lost, a.End, err, stderr.String())
+	}
+}
+
+func requestIDs(ctx context.Context, c *kgo.Client, count int) error {
+	for range count {
+		if _, err := c.Request(ctx, kmsg.NewPtrInitProducerIDRequest()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func TestRunningBrokerIsReadInChunks(t *testing.T) {
+	b := ottlatest.Run(t)
+	c, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	env := &cmdenv.Env{Environ: []string{"KAFKA_BOOTSTRAP_SERVERS=" + b.Addr()}, Stderr: io.Discard, FS: disk.OS()}
+	env.Out = &cmdenv.CountedWriter{}
+	r := &running{
+		client:        &connect.Client{Env: env, Output: output.Text, Timeout: time.Minute},
+		chunks:        map[int32][]sources.Activity{},
+		stopFollowing: func() {},
+	}
+	r.client.Flags.Add(new(cobra.Command).Flags())
+	if err := r.readStart(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, count := range []int{1, chunkEvents, 2} {
+		if err := requestIDs(t.Context(), c, count); err != nil {
+			t.Fatal(err)
+		}
+		r.collect(t.Context())
+	}
+	e := r.finish(t.Context())
+	var sizes []int
+	for _, a := range e.Activities {
+		sizes = append(sizes, len(a.Clients[0].Events))
+	}
+	if want := []int{chunkEvents + 1, 2}; !slices.Equal(sizes, want) || len(e.Gaps) > 0 {
+		t.Errorf("got chunks of %v events and the gaps %q, want %v", sizes, e.Gaps, want)
+	}
 }

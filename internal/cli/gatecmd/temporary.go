@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -39,6 +40,10 @@ type temporary struct {
 	stderr io.Writer
 }
 
+// levelledHandler makes logging.level apply to the audit trail too. A node writes the trail at any level if it
+// recognises the handler of NewLogger, which would add a line to the tests' output for each topic that they create.
+type levelledHandler struct{ slog.Handler }
+
 func startTemporary(ctx context.Context, env *cmdenv.Env, o temporaryOptions) (broker, error) {
 	t := &temporary{
 		fs:     disk.NewUnsynced(env.FS),
@@ -49,7 +54,12 @@ func startTemporary(ctx context.Context, env *cmdenv.Env, o temporaryOptions) (b
 	if err != nil {
 		return nil, exit.Usage(err)
 	}
-	t.node, err = node.Start(ctx, node.Options{Config: c, FS: t.fs, Logger: node.NewLogger(env.Stderr, c)})
+	t.node, err = node.Start(ctx, node.Options{
+		Config:    c,
+		FS:        t.fs,
+		Logger:    slog.New(levelledHandler{node.NewLogger(env.Stderr, c).Handler()}),
+		EventsMax: gate.EventsMax,
+	})
 	if err != nil {
 		t.remove()
 		return nil, fmt.Errorf("failed to start the temporary broker: %w", err)

@@ -3,6 +3,7 @@ package gate
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,6 +29,9 @@ const (
 	namesShown    = 3
 )
 
+// plainTopic matches the names that need no escaping in a string literal of any language. A hidden name does not match.
+var plainTopic = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
+
 // Result is the outcome of Rule.Judge.
 type Result struct {
 	Findings []Finding // those that fail the check come first
@@ -52,12 +56,17 @@ func (r *Result) Verdict() Verdict {
 	return Passed
 }
 
-func (r *Result) fails(f Finding) bool { return f.Kind == Producers || r.rule.Strict }
+func (r *Result) fails(f Finding) bool {
+	return !r.isSuspicion(f) && (f.Kind == Producers || r.rule.Strict)
+}
 
-// Syntax writes an exemption as the reader has to type it.
+func (r *Result) isSuspicion(f Finding) bool { return f.Records > r.rule.Records }
+
+// Syntax writes an option as the reader has to type it.
 type Syntax struct {
 	AllowTopic    func(topic string) string
 	AllowClientID func(clientID string) string
+	Records       func(n int) string
 }
 
 // Text describes the result in paragraphs, and ends with a newline.
@@ -66,7 +75,7 @@ func (r *Result) Text(syntax Syntax) string {
 	repaired := map[string]bool{}
 	for _, f := range r.Findings[:min(len(r.Findings), findingsShown)] {
 		paragraphs = append(paragraphs, r.describe(f, syntax))
-		if repair := f.repair(); !repaired[repair] {
+		if repair := f.repair(); !repaired[repair] && !r.isSuspicion(f) {
 			repaired[repair] = true
 			paragraphs = append(paragraphs, repair)
 		}
@@ -88,23 +97,26 @@ func (r *Result) Text(syntax Syntax) string {
 }
 
 func (r *Result) summary() string {
+	if len(r.Findings) > 0 {
+		return "Passed, with warnings."
+	}
 	if r.writers == 0 {
 		return "No producer leak: no new idempotent producer wrote a record.\n" +
 			"Producers without idempotence leave no state on a broker, and are not checked."
 	}
-	text := fmt.Sprintf("No producer leak: %s wrote records, and no client created %d that each wrote %s.",
-		phrase.Plural(float64(r.writers), "producer", "producers"), Threshold, r.once())
+	text := fmt.Sprintf("No producer leak: %s wrote records, and no client created %d idempotent ones that each wrote %s.",
+		phrase.Plural(float64(r.writers), "producer", "producers"), Threshold, atMost(r.rule.Records))
 	if r.allowed > 0 {
 		text += fmt.Sprintf("\nAllowed by topic or client id, and not counted: %d.", r.allowed)
 	}
 	return text
 }
 
-func (r *Result) once() string {
-	if r.rule.Records == 1 {
+func atMost(records int) string {
+	if records == 1 {
 		return "only one record"
 	}
-	return fmt.Sprintf("at most %d records", r.rule.Records)
+	return fmt.Sprintf("at most %d records", records)
 }
 
 func (r *Result) describe(f Finding, syntax Syntax) string {
@@ -114,11 +126,12 @@ func (r *Result) describe(f Finding, syntax Syntax) string {
 	} else {
 		out.WriteString("Warning: ")
 	}
+	wrote := atMost(max(f.Records, r.rule.Records))
 	switch f.Kind {
 	case Producers:
-		fmt.Fprintf(&out, "one client created %d producers that each wrote %s.", f.Count, r.once())
+		fmt.Fprintf(&out, "one client created %d producers that each wrote %s.", f.Count, wrote)
 	case TransactionalIDs:
-		fmt.Fprintf(&out, "one client created %d transactional ids that each wrote %s, or none.", f.Count, r.once())
+		fmt.Fprintf(&out, "one client created %d transactional ids that each wrote %s, or none.", f.Count, wrote)
 	case Groups:
 		fmt.Fprintf(&out, "one client joined %d groups with generated names, each only once.", f.Count)
 	}
@@ -138,6 +151,11 @@ func (r *Result) describe(f Finding, syntax Syntax) string {
 	row("names", quoteSome(f.Names))
 	if r.fails(f) {
 		out.WriteString("\nIf only the tests' own setup does this, " + f.exemption(syntax))
+	}
+	if r.isSuspicion(f) {
+		fmt.Fprintf(&out, "\nThat is a leak if the application creates one for each request: count them as single-use with %s."+
+			"\nIt is harmless if the tests create one for each class: turn this warning off with %s.",
+			syntax.Records(f.Records), syntax.Records(r.rule.Records))
 	}
 	return out.String()
 }
@@ -177,10 +195,16 @@ func (f Finding) repair() string {
 	case Producers:
 	}
 	const advice = "Repair: create one producer when the application starts, and use it for every record"
-	library := cmp.Or(explain.Library(f.Source.Library), explain.Library(clients.DefaultOf(f.Source.ClientID)))
-	snippet, found := explain.Snippet("H1", library)
+	software := f.Source.Library
+	if explain.Library(software) == "" {
+		software = clients.DefaultOf(f.Source.ClientID)
+	}
+	snippet, found := explain.ClientSnippet("H1", software)
 	if !found {
 		return advice + ".\nFor examples, run: ottla investigate explain H1"
+	}
+	if len(f.Topics) == 1 && plainTopic.MatchString(f.Topics[0]) {
+		snippet = strings.ReplaceAll(snippet, "TOPIC", f.Topics[0])
 	}
 	lines := strings.Split(strings.ReplaceAll(snippet, "\t", "    "), "\n")
 	for i, line := range lines {

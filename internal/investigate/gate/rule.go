@@ -8,6 +8,7 @@ package gate
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,10 +20,15 @@ import (
 // Threshold is the number of single-use producers, transactional ids or groups from which a source is reported.
 const Threshold = 5
 
+// EventsMax is the number of events that a check keeps of one broker. It bounds the memory of a test run.
+const EventsMax = 1 << 21
+
 // Rule holds the user's choices. The zero value is the default rule.
 type Rule struct {
 	// Records is the most that a single-use producer writes, up to sources.RecordsMax. 0 stands for 1.
 	Records int
+	// RecordsChosen is set if the user has set Records. Producers that write more then cause no warning.
+	RecordsChosen bool
 	// AllowTopics and AllowClientIDs exempt producers. In these patterns, * matches any text.
 	AllowTopics    []string
 	AllowClientIDs []string
@@ -53,6 +59,9 @@ type Finding struct {
 	Count  int
 	Topics []string // sorted
 	Names  []string // the transactional ids or groups, sorted
+	// Records is the most that one of them wrote. Above Rule.Records, the finding is only a suspicion: a leak that
+	// writes three records for each request looks the same as test classes that write three records each.
+	Records int
 }
 
 // Judge applies the rule.
@@ -75,20 +84,25 @@ func (r Rule) Judge(e Evidence) Result {
 			"dropped the first %d of this run; check the tests in smaller parts", lost))
 	}
 	t := newTally(r)
+	suspects := newTally(r)
 	for _, p := range seen.producers {
 		if p.issued && p.records > 0 {
 			out.writers++
 		}
 		if p.isSingleUse(r.Records) {
-			t.add(p.kind, p.source, p.name, p.topics)
+			t.add(p.kind, p.source, p.name, p.topics, p.records)
+		}
+		if !r.RecordsChosen && p.isSingleUse(sources.RecordsMax) {
+			suspects.add(p.kind, p.source, p.name, p.topics, p.records)
 		}
 	}
 	for name, g := range seen.groups {
 		if g.joins == 1 {
-			t.add(Groups, g.source, name, nil)
+			t.add(Groups, g.source, name, nil, 0)
 		}
 	}
-	out.Findings = t.findings()
+	maps.DeleteFunc(suspects.bySource, func(key tallyKey, _ *Finding) bool { return t.reports(key) })
+	out.Findings = append(t.findings(), suspects.findings()...)
 	out.allowed = t.allowed
 	return out
 }
@@ -184,7 +198,7 @@ func matcher(patterns []string) func(string) bool {
 	}
 }
 
-func (t *tally) add(kind Kind, from sources.Source, name string, topics []string) {
+func (t *tally) add(kind Kind, from sources.Source, name string, topics []string, records int64) {
 	forbidden := slices.DeleteFunc(slices.Clone(topics), t.allowsTopic)
 	if t.allowsClientID(from.ClientID) || (len(topics) > 0 && len(forbidden) == 0) {
 		if kind == Producers {
@@ -199,15 +213,21 @@ func (t *tally) add(kind Kind, from sources.Source, name string, topics []string
 		f.Source = from
 	}
 	f.Count++
+	f.Records = max(f.Records, int(records))
 	f.Topics = append(f.Topics, forbidden...)
 	if name != "" {
 		f.Names = append(f.Names, name)
 	}
 }
 
+func (t *tally) reports(key tallyKey) bool {
+	f := t.bySource[key]
+	return f != nil && f.Count >= Threshold
+}
+
 func (t *tally) findings() (out []Finding) {
-	for _, f := range t.bySource {
-		if f.Count >= Threshold {
+	for key, f := range t.bySource {
+		if t.reports(key) {
 			f.Topics = slices.Compact(slices.Sorted(slices.Values(f.Topics)))
 			slices.Sort(f.Names)
 			out = append(out, *f)

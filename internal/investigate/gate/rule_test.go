@@ -3,6 +3,7 @@ package gate
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -53,8 +54,12 @@ func TestJudge(t *testing.T) {
 	}{
 		"five":            {Rule{}, leak, Leak, 1},
 		"four":            {Rule{}, of(repeat(mailer, 0, 4, idempotent, once)), Passed, 0},
-		"two batches":     {Rule{}, five(idempotent, once, once), Passed, 0},
-		"batch of two":    {Rule{}, five(idempotent, wrote("mails", 2)), Passed, 0},
+		"two batches":     {Rule{}, five(idempotent, once, once), Passed, 1},
+		"batch of two":    {Rule{}, five(idempotent, wrote("mails", 2)), Passed, 1},
+		"strict, two":     {Rule{Strict: true}, five(idempotent, once, once), Passed, 1},
+		"chosen limit":    {Rule{Records: 1, RecordsChosen: true}, five(idempotent, once, once), Passed, 0},
+		"six records":     {Rule{}, five(idempotent, wrote("mails", 6)), Passed, 0},
+		"allowed, two":    {Rule{AllowTopics: []string{"mails"}}, five(idempotent, once, once), Passed, 0},
 		"two records":     {Rule{Records: 2}, five(idempotent, once, wrote("audit", 1)), Leak, 1},
 		"never wrote":     {Rule{}, five(idempotent), Passed, 0},
 		"older producers": {Rule{}, five(once), Passed, 0},
@@ -83,11 +88,11 @@ func TestJudge(t *testing.T) {
 		"leak despite a gap":  {Rule{}, Evidence{leak.Activities, []string{"restarted"}}, Leak, 1},
 	} {
 		got := c.rule.Judge(c.evidence)
-		text := got.Text(Syntax{AllowTopic: strings.Clone, AllowClientID: strings.Clone})
+		text := got.Text(Syntax{AllowTopic: strings.Clone, AllowClientID: strings.Clone, Records: strconv.Itoa})
 		if got.Verdict() != c.want || len(got.Findings) != c.findings {
 			t.Errorf("%s: verdict %d, want %d with %d findings:\n%s", name, got.Verdict(), c.want, c.findings, text)
 		}
-		if strings.Contains(text, "No producer leak") != (c.want == Passed) {
+		if strings.Contains(text, "No producer leak") != (c.want == Passed && c.findings == 0) {
 			t.Errorf("%s: the text contradicts the verdict:\n%s", name, text)
 		}
 	}
@@ -99,5 +104,22 @@ func TestTextNamesClientAndRepair(t *testing.T) {
 	want := []string{"12 producers", `"mailer-*"`, "apache-kafka-java 4.4.0", "10.0.0.1", "ALLOW mails", "new KafkaProducer"}
 	if missing := slices.DeleteFunc(want, func(s string) bool { return strings.Contains(text, s) }); len(missing) > 0 {
 		t.Errorf("the text lacks %q:\n%s", missing, text)
+	}
+}
+
+func TestRepairFitsLibraryAndTopic(t *testing.T) {
+	for _, c := range []struct{ library, clientID, topic, want string }{
+		{"kafka-python", "app", "mails", `producer.send("mails"`},
+		{"", "kafka-python-producer-*", "mails", "= KafkaProducer("},
+		{"aiokafka", "app", "mails", "AIOKafkaProducer("},
+		{"confluent-kafka-python", "rdkafka", "mails", `producer.produce("mails"`},
+		{"kgo", "app", "(hidden name 1)", `DefaultProduceTopic("TOPIC")`},
+		{"kgo", "app", `a"b`, `DefaultProduceTopic("TOPIC")`},
+	} {
+		from := sources.Source{ClientID: c.clientID, Library: c.library}
+		got := Rule{}.Judge(of(repeat(from, 0, 5, idempotent, wrote(c.topic, 1))))
+		if text := got.Text(Syntax{AllowTopic: strings.Clone}); !strings.Contains(text, c.want) {
+			t.Errorf("%+v:\n%s", c, text)
+		}
 	}
 }

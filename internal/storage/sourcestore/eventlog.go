@@ -1,6 +1,7 @@
 package sourcestore
 
 import (
+	"cmp"
 	"crypto/rand"
 	"sync"
 	"unique"
@@ -9,7 +10,7 @@ import (
 )
 
 const (
-	// EventsMax is the number of events that an EventLog keeps. Each takes 40 bytes, plus names that it does not share.
+	// EventsMax is the default limit of an EventLog. An event takes 40 bytes, plus names that it does not share.
 	EventsMax = 1 << 15
 	// earlyEpochMax ends the early batches of a producer whose sequence restarts with each transaction.
 	earlyEpochMax = 32
@@ -18,10 +19,12 @@ const (
 // EventLog keeps the latest events of one broker process in memory. The sums in a Registry cannot tell a producer that
 // wrote one record from one that wrote many, but these events can. The zero value is ready for concurrent use.
 type EventLog struct {
+	Limit int // the number of events to keep, or 0 for EventsMax; must not change after the first use
+
 	mu struct {
 		sync.Mutex
 		run    string        // set by the first call of From
-		events []loggedEvent // grows to EventsMax; the event at a position is at position % EventsMax
+		events []loggedEvent // grows to the limit; the event at a position is at position % limit
 		end    int64
 	}
 }
@@ -37,14 +40,16 @@ func IsEarly(epoch int16, baseSequence int32) bool {
 	return baseSequence <= sources.RecordsMax && epoch <= earlyEpochMax
 }
 
+func (l *EventLog) limit() int64 { return int64(cmp.Or(l.Limit, EventsMax)) }
+
 // Add appends an event. k must come from NewKey. A name that a client chose must have passed through Printable.
 func (l *EventLog) Add(k *Key, e sources.Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.mu.events) < EventsMax {
+	if l.mu.end < l.limit() {
 		l.mu.events = append(l.mu.events, loggedEvent{e, k.interned})
 	} else {
-		l.mu.events[l.mu.end%EventsMax] = loggedEvent{e, k.interned}
+		l.mu.events[l.mu.end%l.limit()] = loggedEvent{e, k.interned}
 	}
 	l.mu.end++
 }
@@ -72,10 +77,10 @@ func (l *EventLog) copyFrom(position int64) (sources.Activity, []loggedEvent) {
 	if l.mu.run == "" {
 		l.mu.run = rand.Text()
 	}
-	first := max(position, l.mu.end-EventsMax)
+	first := max(position, l.mu.end-l.limit())
 	events := make([]loggedEvent, 0, max(l.mu.end-first, 0))
 	for at := first; at < l.mu.end; at++ {
-		events = append(events, l.mu.events[at%EventsMax])
+		events = append(events, l.mu.events[at%l.limit()])
 	}
 	return sources.Activity{Run: l.mu.run, End: l.mu.end, Lost: first - position}, events
 }
