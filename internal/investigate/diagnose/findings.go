@@ -241,6 +241,7 @@ func (f *findings) verdict() *Verdict {
 	v.Partial = f.life.Bounded == "" && (f.missesProducers() || f.unchecked() != nil)
 	v.Covers, v.Holding, v.Migration = f.covers(), f.holding(v), migration(s, v)
 	v.Sentence, v.Details = f.sentence(v)
+	v.Details = append(f.ignoredHeapsWords(), v.Details...)
 	if v.Restart != nil {
 		v.Details = slices.Insert(v.Details, 0, v.Restart.Warning)
 	}

@@ -179,7 +179,7 @@ type brokerMetric struct {
 	counted                bool    // entries is known
 	heapMax, used, afterGC float64 // 0: not known
 	inits, produces        float64 // since the start; 0: not known
-	measured               bool    // used and afterGC are from --heap-used
+	measured               float64 // from --heap-used; 0: not given
 }
 
 // metricsSource names the origin of f.metrics. An autopsy passes the figures from a broker's files as metrics.
@@ -188,14 +188,6 @@ func (f *findings) metricsSource() string {
 		return "the broker's files"
 	}
 	return evidence.SourceMetrics
-}
-
-// usageSource names the origin of m.used and m.afterGC.
-func (f *findings) usageSource(m brokerMetric) string {
-	if m.measured {
-		return "--heap-used"
-	}
-	return f.metricsSource()
 }
 
 // metricsOf is the last reading of each broker. An endpoint that does not say its broker counts where there is one broker only.
@@ -219,9 +211,7 @@ func metricsOf(s *evidence.Scan) map[int32]brokerMetric {
 	}
 	for id, bytes := range s.Given.HeapsUsed {
 		m := out[id]
-		m.afterGC = float64(bytes)
-		m.used = m.afterGC
-		m.measured = true
+		m.measured = float64(bytes)
 		out[id] = m
 	}
 	return out

@@ -36,13 +36,12 @@ func TestMeasuredHeapNarrowsLikeMetrics(t *testing.T) {
 		t.Errorf("want %s in:\n%s", want, before.Remedies[0].Command)
 	}
 
-	measured, metered, low := *s, *s, *s
+	measured := *s
+	metered := *s
 	measured.Given.HeapsUsed = evidence.HeapsUsed{}
-	low.Given.HeapsUsed = evidence.HeapsUsed{}
 	for _, h := range before.Heap {
-		used := int64(h.Taken() + h.RestLeast)
+		used := int64(h.Taken()+h.RestLeast) + 1
 		measured.Given.HeapsUsed[h.Broker] = used
-		low.Given.HeapsUsed[h.Broker] = int64(h.Taken() / 2)
 		values := map[string]float64{evidence.MetricHeapAfterGC: float64(used)}
 		metered.Metrics = append(metered.Metrics, evidence.BrokerMetrics{Broker: h.Broker, Values: values})
 	}
@@ -53,7 +52,49 @@ func TestMeasuredHeapNarrowsLikeMetrics(t *testing.T) {
 	if !strings.HasPrefix(got.Worst.RestSource, "--heap-used") {
 		t.Errorf("got the source %q", got.Worst.RestSource)
 	}
-	if diagnose.Diagnose(&low).MustMeasure() {
-		t.Error("a measurement below the estimate of the entries is requested again")
+}
+
+// withHeapsUsed returns the verdict on a copy of s in which each broker has a measured size.
+func withHeapsUsed(s evidence.Scan, size func(*diagnose.Heap) float64) *diagnose.Verdict {
+	used := evidence.HeapsUsed{}
+	for _, h := range diagnose.Diagnose(&s).Heap {
+		used[h.Broker] = int64(size(&h))
+	}
+	s.Given.HeapsUsed = used
+	return diagnose.Diagnose(&s)
+}
+
+func TestImplausibleHeapUsedGainsNoTime(t *testing.T) {
+	s := scanToMeasure(t)
+	before := diagnose.Diagnose(s)
+	for name, size := range map[string]func(*diagnose.Heap) float64{
+		"below the entries":    func(h *diagnose.Heap) float64 { return h.Taken() / 2 },
+		"below an idle broker": func(h *diagnose.Heap) float64 { return h.RestLeast / 2 },
+		"above the heap":       func(h *diagnose.Heap) float64 { return 2 * h.HeapMax },
+	} {
+		got := withHeapsUsed(*s, size)
+		if got.TimeLeft() != before.TimeLeft() || !got.MustMeasure() {
+			t.Errorf("%s: got %v, want %v and a new measurement", name, got.TimeLeft(), before.TimeLeft())
+		}
+		if !strings.Contains(strings.Join(got.Details, " "), "--heap-used is ignored for broker") {
+			t.Errorf("%s: got the details %q", name, got.Details)
+		}
+	}
+	got := withHeapsUsed(*s, func(h *diagnose.Heap) float64 { return 0.95 * (h.Taken() + h.RestLeast) })
+	if got.Worst.RestMost != before.Worst.RestLeast {
+		t.Errorf("a slightly low size: got a rest of %v, want %v", got.Worst.RestMost, before.Worst.RestLeast)
+	}
+}
+
+func TestHeapUsedDoesNotLowerMetrics(t *testing.T) {
+	s := scanToMeasure(t)
+	for _, h := range diagnose.Diagnose(s).Heap {
+		values := map[string]float64{evidence.MetricHeapAfterGC: h.Taken() + h.RestMost}
+		s.Metrics = append(s.Metrics, evidence.BrokerMetrics{Broker: h.Broker, Values: values})
+	}
+	want := diagnose.Diagnose(s).TimeLeft()
+	got := withHeapsUsed(*s, func(h *diagnose.Heap) float64 { return 0.95 * (h.Taken() + h.RestLeast) }).TimeLeft()
+	if got != want {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ottla/internal/base/phrase"
+	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/explain"
 )
 
@@ -19,6 +20,9 @@ import (
 const (
 	// searchedIDsMax is the number of producer ids in a search. Some may be missing from the logs, or be healthy.
 	searchedIDsMax = 4
+	// candidatesMax is the number of the latest new producers from which those ids are taken. Older ones may have been
+	// rotated out of the logs.
+	candidatesMax = 100
 	// searchedAddressesMax is the number of addresses in a search. A few pods are enough to show their owner.
 	searchedAddressesMax = 5
 	// logMargin allows for the time between the creation of a producer and its first record, and for clock skew.
@@ -29,9 +33,10 @@ const (
 
 // leakedIDs are the ids of a few of a topic's latest short-lived producers.
 type leakedIDs struct {
-	ids    []int64   // the latest first
-	since  time.Time // of the earliest one's first batch
-	copied bool      // another cluster has issued them
+	ids    []int64       // the latest first
+	since  time.Time     // of the earliest one's first batch
+	span   time.Duration // from since to the topic's latest new producer
+	copied bool          // another cluster has issued them
 }
 
 // leakedIDsOf selects the ids to search for. They come from record batches, so none is a probe of a scan.
@@ -47,9 +52,15 @@ func leakedIDsOf(t *topicFacts) (out leakedIDs) {
 	slices.SortFunc(typical, func(a, b *seen) int {
 		return cmp.Or(cmp.Compare(b.first, a.first), cmp.Compare(b.pid, a.pid))
 	})
-	for _, p := range typical[:min(len(typical), searchedIDsMax)] {
+	// The very latest are the likeliest to be healthy: they have had no time to write again, or began while the leak
+	// was paused. So divide the candidates into equal parts, and take the earliest of each.
+	typical = typical[:min(len(typical), candidatesMax)]
+	parts := min(len(typical), searchedIDsMax)
+	for part := 1; part <= parts; part++ {
+		p := typical[part*len(typical)/parts-1]
 		out.ids = append(out.ids, p.pid)
 		out.since = time.UnixMilli(p.first)
+		out.span = evidence.Between(p.first, typical[0].first)
 	}
 	out.copied = 2*t.foreign > t.newborn
 	return out
@@ -86,7 +97,7 @@ func (t *treatment) searchLogs(topic *Topic) Remedy {
 	// Applications set the times of records, which may therefore be missing or in the future.
 	since := topic.leaked.since
 	if since.Unix() <= 0 || since.After(t.s.Ended) {
-		since = t.s.Ended
+		since = t.s.Ended.Add(-min(topic.leaked.span, day))
 	}
 	since = since.Add(-logMargin).UTC().Truncate(time.Minute)
 	r := Remedy{
@@ -97,7 +108,8 @@ func (t *treatment) searchLogs(topic *Topic) Remedy {
 		Effect: fmt.Sprintf("In a log tool, search for %q after %s. Only Java and kafka-python log that, at INFO.",
 			line(ids[0]), phrase.Moment(since, t.s.Ended)),
 		Why: "These ids are from the latest records of the leak. Other clusters issue the same numbers, so check the " +
-			"time and the cluster of a match.",
+			"time and the cluster of a match. A healthy process that has just started may match too, but only a " +
+			"leaking one keeps logging new ids.",
 		Command: lines(
 			"grep -E "+pattern+" --recursive "+unknown("LOGS", "a directory with logs of applications"),
 			"kubectl logs -n "+unknown("NAMESPACE", "a namespace of applications")+" -l '!no-such-label' "+

@@ -33,7 +33,7 @@ func TestLeakedIDsAreTheLatestShortLivedOnes(t *testing.T) {
 	}
 	sample := &topicSample{producers: producers}
 	got := leakedIDsOf(factsOf(sample, 100, true))
-	if !slices.Equal(got.ids, []int64{13, 14, 15, 16}) || got.since.UnixMilli() != 14 || got.copied {
+	if !slices.Equal(got.ids, []int64{14, 16, 18, 20}) || got.since.UnixMilli() != 10 || got.copied {
 		t.Errorf("got %+v", got)
 	}
 	if got := leakedIDsOf(factsOf(sample, 5, true)); !got.copied {
@@ -42,8 +42,20 @@ func TestLeakedIDsAreTheLatestShortLivedOnes(t *testing.T) {
 	for i := range producers {
 		producers[i].txn = !producers[i].txn
 	}
-	if got := leakedIDsOf(factsOf(sample, 100, true)); !slices.Equal(got.ids, []int64{13, 14, 15, 16}) {
+	if got := leakedIDsOf(factsOf(sample, 100, true)); !slices.Equal(got.ids, []int64{14, 16, 18, 20}) {
 		t.Errorf("transactional producers: got %+v", got)
+	}
+}
+
+func TestLeakedIDsOmitARestart(t *testing.T) {
+	const leaked = 1000
+	var producers []seen
+	for n := range int64(leaked + 24) { // The last ones are healthy, and have written only once so far.
+		producers = append(producers, seen{pid: n, batches: 1, first: 1000 * n, born: true})
+	}
+	got := leakedIDsOf(factsOf(&topicSample{producers: producers}, 0, true))
+	if len(got.ids) != searchedIDsMax || slices.Max(got.ids) >= leaked || got.span != 99*time.Second {
+		t.Errorf("got %+v", got)
 	}
 }
 
@@ -86,6 +98,8 @@ func TestSearchComesBeforeStepsThatNeedAccess(t *testing.T) {
 	v.Suspects[0].leaked.copied = true
 	v.Suspects[0].leaked.since = s.Ended.Add(time.Hour)
 	wantRemedy(t, advise(s, v), "R0-logs", "copied from another cluster", "after 09:25 UTC")
+	v.Suspects[0].leaked.span = 20 * time.Minute
+	wantRemedy(t, advise(s, v), "R0-logs", "after 09:05 UTC")
 
 	v.Suspects[0].Application = "mailer"
 	if r := find(advise(s, v), "R0-logs"); r == nil || r.Priority != "" {

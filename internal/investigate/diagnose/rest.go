@@ -39,9 +39,16 @@ type restOfHeap struct {
 func (f *findings) restOf(l *load, m brokerMetric, heapMax float64) restOfHeap {
 	cleaner, entries, idleHeap := f.cleaner, l.bytes(), f.idleHeap()
 	r := restOfHeap{least: math.Min(cleaner+idleHeap+float64(l.partitions)*partitionHeap, runnable*heapMax)}
+	// A measurement may be stale, so it lowers neither a metric nor the heap of an idle broker.
+	if m.measured > m.afterGC && m.measured <= heapMax && m.measured >= f.leastMeasurable(l) {
+		r.least = math.Max(m.measured-entries, math.Min(r.least, f.leastRest(l)))
+		r.most = r.least
+		r.source = "--heap-used: heap in use after garbage collection, minus the entries"
+		return r
+	}
 	if m.afterGC > entries && m.afterGC <= heapMax {
 		r.least = math.Max(m.afterGC-entries, math.Min(r.least, idleHeap))
-		r.most, r.source = r.least, f.usageSource(m)+": heap in use after garbage collection, minus the entries"
+		r.most, r.source = r.least, f.metricsSource()+": heap in use after garbage collection, minus the entries"
 		return r
 	}
 	// Assume that a busy broker uses at most half of the space that an idle one leaves free. Otherwise its operator
@@ -49,16 +56,48 @@ func (f *findings) restOf(l *load, m brokerMetric, heapMax float64) restOfHeap {
 	r.most = r.least + math.Min(busyShare*heapMax, math.Max(Fillable*heapMax-r.least, 0)/2)
 	r.source = fmt.Sprintf("estimated: an idle broker uses %s, including %s for the log cleaner (%s); connections, requests and groups add to that",
 		phrase.Bytes(r.least), phrase.Bytes(math.Min(cleaner, r.least)), keyCleanerBuffer)
-	if f.assumesCleaner() { // The buffer's true size may be small, so omit it from the lower bound.
-		r.least = math.Min(r.least, idleHeap+float64(l.partitions)*partitionHeap)
-	}
+	r.least = math.Min(r.least, f.leastRest(l))
 	// Current heap usage includes garbage, so it is an upper bound.
 	if used := m.used - entries; m.used > 0 && used < r.most {
 		r.most = math.Max(used, idleHeap)
 		r.least = math.Min(r.least, r.most)
-		r.source += "; capped at the heap in use according to " + f.usageSource(m)
+		r.source += "; capped at the heap in use according to " + f.metricsSource()
 	}
 	return r
+}
+
+// leastRest returns the heap that an idle broker uses at least for everything except the client state in l.
+func (f *findings) leastRest(l *load) float64 {
+	rest := f.idleHeap() + float64(l.partitions)*partitionHeap
+	if f.assumesCleaner() { // The buffer's true size may be small.
+		return rest
+	}
+	return rest + f.cleaner
+}
+
+// leastMeasurable returns the smallest --heap-used that agrees with a broker's load. A smaller one is mistyped, stale
+// or of another process, and would make a busy broker look idle.
+func (f *findings) leastMeasurable(l *load) float64 {
+	const tolerance = 0.9 // allows for the errors in the sizes of an entry and of an idle broker
+	return tolerance * (l.bytes() - l.all().doubt + f.leastRest(l))
+}
+
+// ignoredHeapsWords returns a sentence for each --heap-used that restOf ignores as implausible.
+func (f *findings) ignoredHeapsWords() (out []string) {
+	for i := range f.heap {
+		h := &f.heap[i]
+		measured := f.metrics[h.Broker].measured
+		ignored := fmt.Sprintf("--heap-used is ignored for %s: %s is ", brokerName(h.Broker), phrase.Bytes(measured))
+		switch {
+		case measured == 0 || f.life.Bounded != "":
+		case h.HeapMax > 0 && measured > h.HeapMax:
+			out = append(out, ignored+"more than its heap of "+phrase.Bytes(h.HeapMax)+".")
+		case measured < f.leastMeasurable(h.load):
+			out = append(out, ignored+"less than the "+phrase.Bytes(h.load.bytes()+f.leastRest(h.load))+
+				" that an idle broker needs with these entries. Measure again, or pass --metrics.")
+		}
+	}
+	return out
 }
 
 // cleanerBufferOf returns the bytes that the log cleaner allocates permanently. It takes the maximum over the brokers
