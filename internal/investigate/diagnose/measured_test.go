@@ -86,6 +86,27 @@ func TestImplausibleHeapUsedGainsNoTime(t *testing.T) {
 	}
 }
 
+func TestHeapUsedOfOneBrokerAmongSeveral(t *testing.T) {
+	s := scanToMeasure(t)
+	twin := s.Brokers[0]
+	twin.ID = 99
+	s.Brokers = append(s.Brokers, twin)
+	h := diagnose.Diagnose(s).Worst
+	for i := range s.Partitions {
+		if p := &s.Partitions[i]; slices.Contains(p.Replicas, h.Broker) {
+			p.Replicas = append(slices.Clone(p.Replicas), twin.ID)
+		}
+	}
+	s.Given.HeapsUsed = evidence.HeapsUsed{twin.ID: int64(h.Taken() + h.RestLeast)}
+	if v := diagnose.Diagnose(s); !v.MustMeasure() {
+		t.Errorf("an idle broker: got %q, want a measurement of the next", v.Sentence)
+	}
+	s.Given.HeapsUsed[twin.ID] = int64(h.Taken() + h.RestMost - 1<<20)
+	if v := diagnose.Diagnose(s); v.MustMeasure() || v.Urgency() != "Act now." {
+		t.Errorf("a busy broker: got %q", v.Sentence)
+	}
+}
+
 func TestHeapUsedDoesNotLowerMetrics(t *testing.T) {
 	s := scanToMeasure(t)
 	for _, h := range diagnose.Diagnose(s).Heap {

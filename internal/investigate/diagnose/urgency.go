@@ -253,6 +253,12 @@ func (t *treatment) measure() []Remedy {
 	if horizon == curve.Forever || h.judgedUntilFull().Latest < wideFactor*horizon {
 		return nil // The heap is full soon, whatever the measurement shows.
 	}
+	measuredFills := func(other Heap) bool {
+		return t.s.Given.HeapsUsed[other.Broker] > 0 && other.RestLeast >= other.RestMost && other.Deadline() < horizon
+	}
+	if slices.ContainsFunc(t.v.Heap, measuredFills) { // No measurement of another broker can gain time.
+		return nil
+	}
 	// limit is the most that may be in use now, if the heap is to last until the horizon.
 	limit := Fillable*h.HeapMax - (h.load.project(curve.High).Peak(0, horizon) - h.Taken())
 	if limit <= h.RestLeast+h.Taken() { // Even an idle broker uses more.
