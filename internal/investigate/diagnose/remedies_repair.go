@@ -49,11 +49,12 @@ func (t *treatment) repair() (out []Remedy) {
 // repairOf returns the remedy of changing the application that causes a leak.
 func (t *treatment) repairOf(l *leaker) Remedy {
 	how := repairs[l.kind]
-	section := explain.Library(l.library)
+	code, _ := explain.ClientSnippet(how.page, l.library)
 	if own, found := frameworkRepairs[l.framework][l.kind]; found {
 		how.change = "The evidence points to " + string(l.framework) + ". " + own.change
 		how.risk = own.risk
-		section = string(l.framework) // If the page has no such section, its code for plain Java would not fit either.
+		// If the page has no such section, its code for plain Java would not fit either.
+		code, _ = explain.Snippet(how.page, string(l.framework))
 	}
 	// A leak that has stopped is in the short report only if the verdict is a storm and the leak's history is known.
 	recordedInStorm := t.v.Level == Storm && l.trend.recorded()
@@ -68,12 +69,12 @@ func (t *treatment) repairOf(l *leaker) Remedy {
 		Risk:     how.risk,
 		Why:      t.savings(l),
 		Command:  "ottla investigate explain " + how.page,
+		Code:     code,
 		Check:    t.follow(), // the command that investigates again, and compares with this scan if it was saved
 	}
 	if l.topic != nil {
 		r.Frees = l.topic.Frees
 	}
-	r.Code, _ = explain.Snippet(how.page, section)
 	return r
 }
 
