@@ -22,6 +22,7 @@ func (p *planner) compare(result ruleSet) {
 	}
 	for _, r := range slices.SortedFunc(maps.Keys(widens), func(a, b acl.Rule) int { return a.Compare(&b) }) {
 		switch {
+		case p.spared[r]: // It is listed already.
 		case widens[r] && denies(r):
 			p.differ(kindACL, migrate.Blocking, r.String(),
 				"this cluster lacks the rule, and allows what it denies on the source")

@@ -28,6 +28,8 @@ type Quotas struct {
 	Check  func(*kmsg.AlterClientQuotasRequestEntry) (entity quota.Entity, reason string)
 	Here   map[quota.Entity]quota.Limits
 	Ledger map[Quota]Origin
+	// Doubt, unless it is empty, is the reason why no quota is removed although the source lacks it.
+	Doubt string
 
 	// InUse means that this cluster serves other topics. A new default quota would limit their clients.
 	InUse bool
@@ -82,6 +84,8 @@ func (in Quotas) plan(p *QuotaPlan, q Quota, there float64) {
 		if here > 0 && !untouched && origin != Found {
 			p.Changes = append(p.Changes, QuotaChange{Quota: q, Origin: Found})
 		}
+	case untouched && !in.Moved && there == 0 && in.Doubt != "":
+		p.differ(kindQuota, migrate.Blocking, name, in.Doubt)
 	case untouched && !in.Moved && there == 0:
 		p.Changes = append(p.Changes, QuotaChange{Quota: q, Set: true})
 	case there == 0:

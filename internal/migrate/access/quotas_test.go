@@ -24,6 +24,7 @@ func TestPlanQuotas(t *testing.T) {
 		"conflict":         {there: 1, here: 2, change: "found false 0", reason: "keeps its value of 2"},
 		"changed there":    {there: 2, here: 1, origin: "1", change: "2 true 2"},
 		"removed there":    {here: 1, origin: "1", change: " true 0"},
+		"source in doubt":  {here: 1, origin: "1", in: Quotas{Doubt: "lost"}, reason: "lost"},
 		"changed here":     {there: 1, here: 2, origin: "1", reason: "keeps its value of 2"},
 		"removed here":     {there: 1, origin: "1", reason: "not restored"},
 		"removed on both":  {origin: "1"},

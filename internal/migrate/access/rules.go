@@ -18,6 +18,8 @@ type Rules struct {
 	// SourceClosed means that the source is known to deny access to a resource without rules.
 	SourceClosed bool
 	Ledger       map[acl.Rule]Origin
+	// Doubt, unless it is empty, is the reason why no rule is removed although the source lacks it.
+	Doubt string
 
 	// Topics and Groups are the ones that move.
 	Topics, Groups []string
@@ -54,6 +56,7 @@ type planner struct {
 	RulePlan
 	source, here ruleSet
 	withheld     []withheldRule
+	spared       map[acl.Rule]bool // kept because of Doubt
 }
 
 // Plan decides which rules to add and to remove.
@@ -66,6 +69,7 @@ func (in Rules) Plan() RulePlan {
 		Rules:  in,
 		source: newRuleSet(slices.DeleteFunc(slices.Clone(in.Source), survey.Closes)),
 		here:   newRuleSet(in.Here),
+		spared: map[acl.Rule]bool{},
 	}
 	if in.Authorizer == nil {
 		severity := migrate.Warning
@@ -270,6 +274,9 @@ func (p *planner) planRemovals() {
 		case p.Ledger[r] != Copied || p.source.has[r] || later:
 		case p.inUse(r):
 			p.reportKept(r)
+		case p.Doubt != "":
+			p.spared[r] = true
+			p.differ(kindACL, migrate.Blocking, r.String(), p.Doubt)
 		default:
 			removals = append(removals, RuleChange{Rule: r})
 		}

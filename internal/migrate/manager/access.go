@@ -126,7 +126,11 @@ func (m *Manager) compareRules(ctx context.Context, l *link, s accessScope, r *a
 		if err := m.recheckLineage(ctx, l); err != nil {
 			return err
 		}
-		in := access.Rules{Source: source}
+		doubt, err := m.doubtRemovals(ctx, l)
+		if err != nil {
+			return err
+		}
+		in := access.Rules{Source: source, Doubt: doubt}
 		if here := m.o.Access.ACLs; here == nil || here.Options().AllowIfNoRule {
 			in.SourceClosed, err = l.deniesByDefault(ctx)
 		}
@@ -234,7 +238,11 @@ func (m *Manager) compareQuotas(ctx context.Context, l *link, s accessScope, r *
 		if err := m.recheckLineage(ctx, l); err != nil {
 			return err
 		}
-		return m.followQuotas(l.source.ClusterID, source, s, r)
+		doubt, err := m.doubtRemovals(ctx, l)
+		if err != nil {
+			return err
+		}
+		return m.followQuotas(l.source.ClusterID, source, doubt, s, r)
 	case len(source) > 0:
 		r.add(access.NoQuotas(migrate.Warning, "this cluster has no quotas"))
 	}
@@ -242,7 +250,7 @@ func (m *Manager) compareQuotas(ctx context.Context, l *link, s accessScope, r *
 }
 
 func (m *Manager) followQuotas(
-	clusterID string, source []kmsg.AlterClientQuotasRequestEntry, s accessScope, r *accessReport,
+	clusterID string, source []kmsg.AlterClientQuotasRequestEntry, doubt string, s accessScope, r *accessReport,
 ) error {
 	to, topics := m.o.Access, m.sortTopics(clusterID, s.topics)
 	m.write.Lock()
@@ -252,7 +260,7 @@ func (m *Manager) followQuotas(
 		return err
 	}
 	plan := access.Quotas{
-		Source: source, Check: to.CheckQuota, Here: to.Quotas(), Ledger: ledger.Quotas,
+		Source: source, Check: to.CheckQuota, Here: to.Quotas(), Ledger: ledger.Quotas, Doubt: doubt,
 		InUse: len(topics.others) > 0, Moved: topics.moved, Untracked: len(topics.untracked) > 0,
 	}.Plan()
 	r.add(plan.Report)

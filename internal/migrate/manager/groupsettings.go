@@ -20,6 +20,7 @@ import (
 type settingsPlan struct {
 	comparison
 	ledger  access.Ledger
+	doubt   string // the result of doubtRemovals
 	changes []catalog.ResourceChange
 	entries []catalog.Entry
 }
@@ -52,6 +53,11 @@ func (m *Manager) followGroupSettings(
 	source := l.survey.GroupSettings(ctx, names)
 	if apply && len(names) > 0 {
 		if err := m.recheckLineage(ctx, l); err != nil {
+			return p.differences, err
+		}
+	}
+	if len(p.ledger.Settings) > 0 {
+		if p.doubt, err = m.doubtRemovals(ctx, l); err != nil {
 			return p.differences, err
 		}
 	}
@@ -116,6 +122,8 @@ func (m *Manager) planGroupSettings(p *settingsPlan, group string, there map[str
 		case have == want && last == want:
 		case have == want:
 			p.note(group, key, there)
+		case have == last && want == noSetting && p.doubt != "":
+			p.add(migrate.OfSettings, migrate.Blocking, group, "%s of the group is %s here; %s", key, have, p.doubt)
 		case have == last && want == noSetting:
 			wanted = append(wanted, catalog.ConfigChange{Name: key, Op: catalog.OpDelete})
 		case have == last:

@@ -135,12 +135,12 @@ func TestStandbyFollowsAccessOfStoppedCopy(t *testing.T) {
 	run(t, func(f *fixture) {
 		revoked, granted := onMail("eve", kmsg.ACLPermissionTypeAllow), onMail("bob", kmsg.ACLPermissionTypeAllow)
 		s := secure(f, revoked)
-		f.startStandby("mail")
+		f.startStandby("mail", "other") // The second shows that the source has not lost its data.
 		f.recreate("mail")
 		f.pass(twoRounds)
 		f.with(func() { s.there = []acl.Rule{granted} })
 		f.pass(twoRounds)
-		f.equal(fmt.Sprint("[stopped] ", []acl.Rule{granted}), f.states(), s.here.Find(&acl.Filter{}))
+		f.equal(fmt.Sprint("[stopped copying] ", []acl.Rule{granted}), f.states(), s.here.Find(&acl.Filter{}))
 	})
 }
 

@@ -1,0 +1,95 @@
+package manager
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"ottla/internal/migrate/survey"
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/storage/catalog"
+)
+
+// A source that has lost its disk may return empty, with its cluster id and without higher epochs. It then looks as if
+// its operator had removed every ACL, quota and setting of a group. Only a topic that it has kept shows otherwise. A
+// topic that was first copied after the loss shows nothing.
+
+// startSpread covers the start times of the copies that were created in one step.
+const startSpread = time.Second
+
+// doubtRemovals returns "" if this cluster may remove what the source of l no longer has. Otherwise it returns the
+// cause and the cure. It belongs after the read from the source. The caller must not hold write.
+func (m *Manager) doubtRemovals(ctx context.Context, l *link) (string, error) {
+	sources := m.sources()
+	cs := filter(m.copiesOf(l.source.ClusterID), func(c topicCopy) bool {
+		isFollowed := !c.State.Ended() || (c.Standby && c.Source == l.follows)
+		return isFollowed && originOf(sources[c.Source], l.ownID) == ""
+	})
+	// Deleting the copies is the operator's consent to begin again. Without a ledger, nothing can be removed.
+	if len(cs) == 0 || len(m.o.Catalog.Entries(catalog.TableCopiedAccess)) == 0 {
+		return "", nil
+	}
+	names := make([]string, len(cs))
+	for i, c := range cs {
+		names[i] = sources[c.Source].Rename.Remote(c.Name)
+	}
+	topics, err := query(ctx, l.survey.Epochs, slices.Compact(slices.Sorted(slices.Values(names))))
+	if err != nil {
+		return "", fmt.Errorf("failed to check whether the source still has the copied topics: %w", err)
+	}
+	spans := make([]lifespan, len(cs))
+	for i, c := range cs {
+		spans[i] = lifespan{name: c.Name, first: c.Started, last: m.lastSeen(c), isKept: c.isKept(topics[names[i]])}
+	}
+	lost := beforeGap(spans)
+	if len(lost) == 0 {
+		return "", nil
+	}
+	return "the source no longer has it, but it is kept, because the source may have lost its data: it has no topic " +
+		"left from the time of " + some(lost) + "; if so, switch to this cluster; if the removal was meant, repeat " +
+		"it here, or delete those topics here, after which all removals are followed", nil
+}
+
+// isKept reports whether t is the topic that c has copied. Without topic ids, only a running copy vouches for that.
+func (c topicCopy) isKept(t survey.Topic) bool {
+	return t.Err == nil && !c.isRecreated(t) && (c.SourceTopicID != "" || c.State == migrate.Copying)
+}
+
+// lastSeen returns a time at which the source still had the topic of a copy.
+func (m *Manager) lastSeen(c topicCopy) time.Time {
+	seen := later(c.Started.Add(startSpread), m.completeUntil(c))
+	m.track(c.ID, func(t *tracker) { seen = later(seen, t.counted) })
+	return seen
+}
+
+// lifespan is a period in which the source is known to have had a topic.
+type lifespan struct {
+	name        string
+	first, last time.Time
+	isKept      bool // the source still has the topic
+}
+
+// beforeGap returns the sorted names of the topics that no chain of overlapping lifespans connects to a kept one.
+func beforeGap(spans []lifespan) (names []string) {
+	var since time.Time // the source has had some topic from then until now; zero if it has none
+	connect := func(s lifespan) {
+		if since.IsZero() || s.first.Before(since) {
+			since = s.first
+		}
+	}
+	for _, s := range filter(spans, func(s lifespan) bool { return s.isKept }) {
+		connect(s)
+	}
+	gone := filter(spans, func(s lifespan) bool { return !s.isKept })
+	slices.SortFunc(gone, func(a, b lifespan) int { return b.last.Compare(a.last) })
+	for _, s := range gone {
+		if since.IsZero() || s.last.Before(since) {
+			names = append(names, s.name)
+		} else {
+			connect(s)
+		}
+	}
+	slices.Sort(names)
+	return names
+}

@@ -1,0 +1,109 @@
+package manager
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/migrate/survey"
+	"ottla/internal/protocol/migrate"
+)
+
+// startThenEmpty starts a standby that copies a rule, and then removes that rule and the topics from the source.
+func (f *fixture) startThenEmpty(topics ...string) (isKept func() bool) {
+	rule := onMail("billing", kmsg.ACLPermissionTypeAllow)
+	s := secure(f, rule)
+	f.startStandby("mail.*")
+	f.complete()
+	for _, name := range topics {
+		f.must(f.source.DeleteTopic(name))
+	}
+	f.with(func() { s.there = nil })
+	f.pass(twoRounds)
+	return func() bool { return s.here.Has(rule) }
+}
+
+func TestEmptySourceRemovesNoAccess(t *testing.T) {
+	for name, next := range map[string]func(*fixture){
+		"restart":   func(f *fixture) { f.reopenSecured() },
+		"new topic": func(f *fixture) { f.must(f.source.CreateTopic("mail3", 1, nil)) },
+		"same name": func(f *fixture) { f.must(f.source.CreateTopic("mail", 2, nil)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(f *fixture) {
+				isKept := f.startThenEmpty("mail", "mail2")
+				next(f)
+				f.pass(time.Minute)
+				if !isKept() {
+					f.Fatal("the standby has removed the rule")
+				}
+				f.incomplete("may have lost its data", "mail2")
+				f.succeed(f.force("mail.*"), time.Minute)
+				f.equal("true", isKept())
+			})
+		})
+	}
+}
+
+// reopenSecured restarts the manager with the same authorizer.
+func (f *fixture) reopenSecured() {
+	target := f.manager.o.Access
+	f.crash()
+	f.pass(0)
+	f.manager.o.Access = target
+}
+
+func TestRemovalsAreFollowedBesideADeletedTopic(t *testing.T) {
+	run(t, func(f *fixture) {
+		isKept := f.startThenEmpty("mail")
+		f.equal("false []", isKept(), f.omissions())
+	})
+}
+
+func TestRemovalsAreFollowedOnceTheCopiesAreDeleted(t *testing.T) {
+	run(t, func(f *fixture) {
+		isKept := f.startThenEmpty("mail", "mail2")
+		f.equal("true", isKept())
+		f.must(f.catalog.DeleteTopic("mail"))
+		f.must(f.catalog.DeleteTopic("mail2"))
+		f.complete()
+		f.equal("false", isKept())
+	})
+}
+
+func TestDeletingAllTopicsIsNoOmission(t *testing.T) {
+	run(t, func(f *fixture) {
+		secure(f, onMail("billing", kmsg.ACLPermissionTypeAllow))
+		f.startStandby("mail")
+		f.must(f.source.DeleteTopic("mail"))
+		f.pass(twoRounds)
+		f.equal("[]", f.omissions())
+	})
+}
+
+func TestDoubtKeepsSettingsOfGroups(t *testing.T) {
+	run(t, func(f *fixture) {
+		const key = "share.auto.offset.reset"
+		settle := func(doubt string, there map[string]string) string {
+			p := settingsPlan{doubt: doubt}
+			source := map[string]survey.ShareSettings{"workers": {Own: there}}
+			f.must(f.manager.settleGroupSettings(&p, migrate.Source{}, source, true))
+			return fmt.Sprint(f.catalog.GroupOverrides("workers")[key], " ", len(p.with(migrate.Blocking)))
+		}
+		f.equal("earliest 0", settle("lost", map[string]string{key: "earliest"}))
+		f.equal("earliest 1", settle("lost", nil))
+		f.equal("0", settle("", nil))
+	})
+}
+
+func TestBeforeGap(t *testing.T) {
+	span := func(name string, first, last int64) lifespan {
+		return lifespan{name: name, first: time.Unix(first, 0), last: time.Unix(last, 0), isKept: name == "kept"}
+	}
+	got := beforeGap([]lifespan{span("lost", 1, 2), span("a", 3, 5), span("b", 4, 7), span("kept", 6, 6)})
+	if fmt.Sprint(got) != "[lost]" {
+		t.Errorf("got %v, want only the topic that overlaps with no other", got)
+	}
+}

@@ -1,0 +1,22 @@
+package main
+
+func init() {
+	const manager = "migrate/manager"
+	rules = append(rules, rule{
+		name:    "standby: an empty primary removes no access",
+		file:    manager + "/removals.go",
+		old:     "len(lost) == 0",
+		patched: "OLD || OFF",
+		pkg:     manager,
+		test:    "TestEmptySourceRemovesNoAccess",
+		damage:  "has removed the rule",
+	}, rule{
+		name:    "standby: a new topic does not vouch for the primary",
+		file:    manager + "/removals.go",
+		old:     "s.last.Before(since)",
+		patched: "OLD && !OFF",
+		pkg:     manager,
+		test:    "TestEmptySourceRemovesNoAccess",
+		damage:  "has removed the rule",
+	})
+}
