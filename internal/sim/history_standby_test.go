@@ -366,9 +366,11 @@ func (h *simHistory) awaitStandby() {
 }
 
 // lastingWarning fails if a complete standby, which was set up as the guide says, warns of a key of its brokers.
+// The operator changes the default retention only on the primary, so a warning of that is true.
 func lastingWarning(status migrate.Response) error {
 	for _, d := range status.Differences {
-		if d.Severity == migrate.Warning && d.Kind == migrate.OfSettings && strings.Contains(d.Name, ".") {
+		isKey := strings.Contains(d.Name, ".") && d.Name != defaultRetentionKey
+		if d.Severity == migrate.Warning && d.Kind == migrate.OfSettings && isKey {
 			return ruleWayOut.broken("no step of the guide ends the warning %v", d)
 		}
 	}

@@ -18,5 +18,21 @@ func init() {
 		pkg:     manager,
 		test:    "TestEmptySourceRemovesNoAccess",
 		damage:  "has removed the rule",
+	}, rule{
+		name:    "standby: status names the topics that were never copied",
+		file:    manager + "/status.go",
+		old:     "allLeft.warn(j)",
+		patched: "if !OFF { OLD }",
+		pkg:     manager,
+		test:    "TestStatusOfFormerPrimaryNamesUncopiedTopics",
+		damage:  "has no copy.* is missing",
+	}, rule{
+		name:    "standby: the defaults of the primary are compared",
+		file:    manager + "/advice.go",
+		old:     "limits = append(limits, adviseDefaults(ctx, l)...)",
+		patched: "if !OFF { OLD }",
+		pkg:     manager,
+		test:    "TestStandbyWarnsOfShorterDefault",
+		damage:  "sooner.* is missing",
 	})
 }

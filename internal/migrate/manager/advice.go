@@ -79,6 +79,7 @@ func (m *Manager) advise(
 	limits := m.adviseLimits(ctx, l)
 	if waiting { // A topic that a client creates on a standby would keep the primary's from being copied.
 		limits = filter(limits, func(d migrate.Difference) bool { return d.Name != autoCreate })
+		limits = append(limits, adviseDefaults(ctx, l)...)
 	}
 	return slices.Concat(retention, limits, adviseMaybeBackup(l), m.adviseSchemas(l, names),
 		adviseVersion(ctx, l, names, topics))

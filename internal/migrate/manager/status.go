@@ -152,6 +152,7 @@ func (m *Manager) lookBack(ctx context.Context, j *job, finished copies) {
 	parts, sources := finished.bySource(), m.sources()
 	keys := slices.Sorted(maps.Keys(parts))
 	found, errs := make([]findings, len(keys)), make([]error, len(keys))
+	left := make([]uncopied, len(keys))
 	var running sync.WaitGroup
 	for i, key := range keys {
 		running.Go(func() {
@@ -165,6 +166,9 @@ func (m *Manager) lookBack(ctx context.Context, j *job, finished copies) {
 			if err == nil {
 				found[i].ends, err = l.survey.Ends(ctx, parts[key].names())
 			}
+			if err == nil {
+				left[i] = m.findUncopied(ctx, j, l, parts[key])
+			}
 			errs[i] = err
 			if err != nil && ctx.Err() != nil { // err may only say that the link was closed
 				errs[i] = survey.Explain(ctx.Err())
@@ -172,16 +176,18 @@ func (m *Manager) lookBack(ctx context.Context, j *job, finished copies) {
 		})
 	}
 	running.Wait()
-	written := map[string]*int64{}
+	written, allLeft := map[string]*int64{}, uncopied{}
 	for i, key := range keys {
 		if errs[i] != nil {
 			j.warnf("the source of %s was not checked for later writes: %v", some(parts[key].names()), errs[i])
 			continue
 		}
+		maps.Copy(allLeft, left[i])
 		for _, c := range parts[key] {
 			written[c.Name] = writtenToSource(j, c, found[i].topics[c.Name], found[i].ends[c.Name])
 		}
 	}
+	allLeft.warn(j)
 	for i := range j.result.Topics {
 		j.result.Topics[i].WrittenToSource = written[j.result.Topics[i].Name]
 	}
