@@ -15,7 +15,7 @@ func newDump(env *Env) *cobra.Command {
 		Long: `Print any file of a data directory as text:
 
   catalog.log, meta.properties, .ottla-clean, .ottla-catalog-end, .ottla-defaults
-  .ottla-restored, .ottla-restored-ids, .ottla-failover, .ottla-loss
+  .ottla-restored, .ottla-restored-ids, .ottla-rewind, .ottla-failover, .ottla-loss
   journal-0.log, journal-1.log
   files of a partition: .log, .index, .timeindex, .txnindex, .keys.cleaned, leader-epoch-checkpoint, partition.metadata, log-start-offset
   the directories "producers" and "groups", only while the broker is stopped

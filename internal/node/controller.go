@@ -66,7 +66,7 @@ func (x *controller) prepare(h *home) error {
 func (x *controller) serve(ctx context.Context, h *home) {
 	c := x.front
 	home := control.Home{Share: h.share, Catalog: h.catalog, Serve: x.handlers.ServeForwarded}
-	if !h.failedOver.IsZero() {
+	if !h.rewind.failedOver.IsZero() {
 		home.FirstRevision = h.catalog.Revision()
 	}
 	if running := c.control.Load(); running != nil {

@@ -91,11 +91,10 @@ func CompareAfterFailover(ctx context.Context, o volume.Options) (volume.Finding
 	return found, err
 }
 
-// finishFailover sets h.failedOver, and does the work that the last failover has left. It must precede the
+// finishFailover does the work that the last failover has left. It must precede the
 // coordinators, which read the markers from the logs, and issue producer ids.
 func (h *home) finishFailover(ctx context.Context) error {
 	last, err := readFailover(h.fs, h.dir)
-	h.failedOver = last.Time
 	if err != nil || (len(last.Markers) == 0 && !last.SkipIDs) {
 		return err
 	}

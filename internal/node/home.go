@@ -84,8 +84,7 @@ type home struct {
 
 	schemas     homeRegistry
 	orphansHeld atomic.Bool // see dropOrphans
-	failedOver  time.Time   // see transactor.Options.PossibleLoss
-	restoredIDs int64       // see transactor.Options.RestoredIDs
+	rewind      rewind
 
 	recovered recovery
 	users     sync.WaitGroup  // see homeSet
@@ -127,7 +126,7 @@ func (h *home) open(ctx context.Context) error {
 		defer context.AfterFunc(ctx, func() { h.volume.Release(moveWaitMax) })()
 	}
 	err := runSteps(ctx, h.lockDirectory, h.refuseUnfinishedLoss, h.finishImport, h.openState, h.compareLocalDefaults,
-		h.openProducers, h.openSources, h.attach, func() error { return h.finishFailover(ctx) },
+		h.loadRewind, h.openProducers, h.openSources, h.attach, func() error { return h.finishFailover(ctx) },
 		h.openGroupsStore, h.openQueues, h.openGroups, h.openTransactions, h.openCopier)
 	if h.mode != modeSingle && errors.Is(err, disk.ErrUnreadable) {
 		h.volume.Abandon(err) // Unlike corruption, this may pass, so the volume is reopened.
@@ -205,8 +204,7 @@ func (h *home) openState() (err error) {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)
 	}
 	h.directory.clean = h.directory.clean || h.catalog.IsNew()
-	h.restoredIDs, err = updateRestoredIDs(h.fs, h.dir, h.catalog.ProducerIDEnd())
-	if err != nil {
+	if err := recordRestore(h.fs, h.dir, h.catalog.ProducerIDEnd()); err != nil {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)
 	}
 	if err := h.catalog.BeginRun(h.directory.clean); err != nil {

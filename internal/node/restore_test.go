@@ -3,6 +3,7 @@ package node
 import (
 	"path/filepath"
 	"testing"
+	"time"
 
 	"ottla/internal/base/disk"
 	"ottla/internal/storage/catalog"
@@ -16,7 +17,11 @@ func TestRestoredIDs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := updateRestoredIDs(fsys, "data", current)
+		if err := recordRestore(fsys, "data", current); err != nil {
+			t.Fatal(err)
+		}
+		r, err := readRewind(fsys, "data", current, time.Now())
+		got := r.restoredIDs
 		if err != nil || got != want {
 			t.Errorf("after %q, the restored ids end at %d, want %d: %v", event, got, want, err)
 		}
@@ -33,4 +38,38 @@ func TestRestoredIDs(t *testing.T) {
 		start(damaged, disk.WriteFileSynced(fsys, filepath.Join("data", RestoredIDsName), []byte(damaged)), replaced)
 		start("a restart", nil, replaced)
 	}
+}
+
+func TestTimeOfRewind(t *testing.T) {
+	fsys, now := disk.NewMem(), time.Unix(1_800_000_000, 0)
+	// start opens the directory an hour after an event, whose error is err, and restarts it an hour later.
+	start := func(event string, err error, want time.Time) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if err := recordRestore(fsys, "data", 100); err != nil {
+				t.Fatal(err)
+			}
+			got, err := readRewind(fsys, "data", 100, now)
+			if err != nil || !got.last.Equal(want) {
+				t.Errorf("after %s, the last rewind is at %v, want %v: %v", event, got.last, want, err)
+			}
+			if err := fsys.RemoveAll(filepath.Join("data", catalog.RestoredName)); err != nil {
+				t.Fatal(err)
+			}
+			now = now.Add(time.Hour)
+		}
+	}
+	start("the creation", fsys.MkdirAll("data"), time.Time{})
+	start("a restore by 0.7", writeRestoredIDs(fsys, "data", 0), now)
+	start("another restore by 0.7", writeRestoredIDs(fsys, "data", 50), now)
+	for range 2 {
+		start("a restore", catalog.MarkRestored(fsys, "data"), now)
+	}
+	failedOver := now.Add(-time.Minute)
+	start("a failover", failover{Time: failedOver}.write(fsys, "data"), failedOver)
+	start("an accepted catalog", MarkRewind(fsys, "data"), now)
+	start("corruption", disk.WriteFileSynced(fsys, filepath.Join("data", RewindName), []byte("{")), now)
 }

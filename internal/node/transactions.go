@@ -22,7 +22,8 @@ func (h *home) openTransactions() error {
 		Topic:      h.internalTopic(transactor.Topic, h.ensureTransactionsTopic),
 		Target:     h.transactionTarget,
 		EndOffsets: h.groups.EndTransaction, Peers: h.txnPeers(),
-		InOrder: h.logs.InOrder(), CommitInterval: interval, PossibleLoss: h.failedOver, RestoredIDs: h.restoredIDs,
+		InOrder: h.logs.InOrder(), CommitInterval: interval,
+		PossibleLoss: h.rewind.failedOver, RestoredIDs: h.rewind.restoredIDs,
 		PendingBytesMax: h.scaled(transactor.PendingBytesMaxDefault, 2<<20),
 
 		NewID: h.newProducerID, Sources: h.sourceTracker(),

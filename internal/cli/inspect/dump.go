@@ -22,7 +22,7 @@ import (
 // textFiles are printed as they are.
 var textFiles = []string{
 	"meta.properties", catalog.EndName, catalog.RestoredName,
-	node.CleanMarker, node.DefaultsName, node.FailoverName, node.LossName, node.RestoredIDsName,
+	node.CleanMarker, node.DefaultsName, node.FailoverName, node.LossName, node.RestoredIDsName, node.RewindName,
 }
 
 // groupBatchBytesMax is the size of the largest batch whose records Dump decodes.
