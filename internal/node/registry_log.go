@@ -2,12 +2,14 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"ottla/internal/protocol/batch"
+	"ottla/internal/protocol/migrate"
 	"ottla/internal/registry"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/partition"
@@ -28,7 +30,7 @@ func (x *homeRegistry) open(h *home) *registry.Registry {
 	var log registry.Log = missingLog{h}
 	t, found := h.catalog.Topic(registry.Topic)
 	if found {
-		id, log = t.ID, registryLog{h.catalog, t.ID, t.Partitions[0]}
+		id, log = t.ID, registryLog{h.catalog, t.ID, t.Partitions[0], h.rewind}
 	}
 	if (found && t.Partitions[0] == nil) || (!found && h.share.Number != 0) {
 		x.current = nil
@@ -81,6 +83,7 @@ type registryLog struct {
 	catalog *catalog.Catalog
 	id      [16]byte
 	p       *partition.Partition
+	rewind  rewind
 }
 
 // State implements registry.Log.
@@ -94,6 +97,8 @@ func (l registryLog) State(ctx context.Context, settle bool) (out registry.LogSt
 		out.Copying, out.ReadOnly = true, "its topic is being copied from another cluster, until `ottla migrate finish`"
 	case settle && t.Overrides()["cleanup.policy"] != "compact": // A default could change.
 		out.ReadOnly = "its records could expire; run `ottla topic alter " + t.Name + " --set cleanup.policy=compact`"
+	case settle:
+		out.Rewind = schemaRewind(l.rewind, t.Import)
 	}
 	state, err := l.p.State(ctx)
 	if err == nil && settle && out.ReadOnly == "" {
@@ -103,6 +108,27 @@ func (l registryLog) State(ctx context.Context, settle bool) (out registry.LogSt
 	}
 	out.End = state.HighWatermark
 	return out, err
+}
+
+// schemaRewind combines the rewinds of a directory with the end of an unverified copy of the registry's topic, such as
+// a forced switch. A copy whose record was forgotten may have been one, and keeps the name that it had.
+func schemaRewind(own rewind, copied catalog.Import) (out registry.Rewind) {
+	if !own.last.IsZero() {
+		out = registry.Rewind{Name: own.last.UTC().Format(time.RFC3339Nano), Time: own.last}
+	}
+	if copied.EpochBase == 0 {
+		return out
+	}
+	var record migrate.Record
+	err := json.Unmarshal([]byte(copied.Record), &record)
+	if err == nil && record.State == migrate.Finished && !record.Forced {
+		return out
+	}
+	out.Name += fmt.Sprint("+copy-", copied.EpochBase)
+	if record.Ended.IsZero() || record.Ended.After(out.Time) {
+		out.Time = record.Ended
+	}
+	return out
 }
 
 // Scan implements registry.Log.

@@ -43,6 +43,7 @@ type call struct {
 	x        *index
 	readOnly string // see LogState
 	copying  bool   // likewise
+	rewind   Rewind // likewise; set by lock
 	may      Permissions
 	query    url.Values
 	body     []byte
@@ -287,6 +288,7 @@ func (c *call) lock() (unlock func(), err error) {
 		return nil, err
 	}
 	c.readOnly = cmp.Or(state.ReadOnly, c.x.unreadReason())
+	c.rewind = state.Rewind
 	return unlock, nil
 }
 

@@ -102,7 +102,7 @@ func (c *call) checkDeletion(versions []*version, permanent bool) error {
 // removal returns the records that delete versions permanently.
 func (c *call) removal(versions []*version) []batch.Record {
 	_, highest := c.x.totals()
-	records := []batch.Record{{Key: keyOf(typeNoop, highestIDSubject, 0), Value: encode(registered{ID: highest})}}
+	records := []batch.Record{highestIDRecord(highest)}
 	for _, v := range versions {
 		records = append(records, tombstones(keyOf(typeSchema, v.subject, v.number), v.extra().keys)...)
 	}

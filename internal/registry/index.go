@@ -104,6 +104,7 @@ type index struct {
 	byTarget  map[reference]map[*version]bool // the versions that have a reference
 	settings  map[settingKey]*setting
 	highestID int32
+	rewind    string // see rewindSubject
 	used      usage
 	// unread has the reason for each key whose last record could not be applied. After unreadMax of them, the rest
 	// share the empty key, and remain until the next load.
@@ -173,6 +174,8 @@ func (x *index) applyLocked(r batch.Record) error {
 		return x.applyPinLocked(k, r)
 	case k.Type == typeNoop && strings.HasPrefix(k.subject(), supplierPrefix):
 		return x.applySupplierLocked(k, r)
+	case k.Type == typeNoop && k.subject() == rewindSubject:
+		return x.applyRewindLocked(r)
 	case k.Type == typeNoop && k.subject() != highestIDSubject:
 		return nil
 	case inOtherContext(k.subject()) || k.Type == "CONTEXT":

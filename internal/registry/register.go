@@ -260,12 +260,14 @@ func (c *call) placeFor(o *offer) (at place, err error) {
 		}
 	}
 	same, err := c.findAnywhere(o)
-	_, highest := c.x.totals()
+	if err != nil {
+		return at, err
+	}
 	if same != nil {
 		at.ID = same.id
-	} else {
-		at.ID = highest + 1
+		return at, nil
 	}
+	at.ID, err = c.nextID()
 	return at, err
 }
 

@@ -60,6 +60,7 @@ type LogState struct {
 	End      int64  // the offset after the durable records
 	ReadOnly string // the reason why the registry must not append, or ""
 	Copying  bool   // another cluster has the topic, and may have more records
+	Rewind   Rewind // needed only with settle
 }
 
 // ErrRepeat is the error for Log.Append to return if it has appended nothing, and the request should be routed again.

@@ -30,6 +30,7 @@ type memoryLog struct {
 	hangs    bool           // appends stay pending, and scans wait after one record
 	readOnly string
 	copying  bool
+	rewind   Rewind
 	reads    int // of single values
 }
 
@@ -47,7 +48,7 @@ func (l *memoryLog) State(_ context.Context, settle bool) (LogState, error) {
 		l.add(l.pending...)
 		l.pending = nil
 	}
-	return LogState{End: l.end, ReadOnly: l.readOnly, Copying: l.copying}, nil
+	return LogState{End: l.end, ReadOnly: l.readOnly, Copying: l.copying, Rewind: l.rewind}, nil
 }
 
 func (l *memoryLog) from(offset int64) []batch.Record {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -291,7 +292,8 @@ func (m *mishaps) losePrimary() {
 	s.fill(jobsQueue, 1)
 	s.requireJobs(jobsQueue, want.jobs, want.jobs+batchRecords)
 	schema := m.register(s.side, "profiles-value", `"bytes"`)
-	m.expect(strings.HasSuffix(schema, "id 3"), "after two schemas, the registry responds: %s", schema)
+	id, err := strconv.Atoi(schema[strings.LastIndex(schema, " ")+1:])
+	m.expect(err == nil && id > 100_000, "the registry skips no ids after a forced switch: %s", schema)
 	m.logf("TRUTH: %s has continued from %v to %v; %d orders have no invoice, and %d have two",
 		billingGroup, got.billed, billed, skipped, repeated)
 	m.logf("TRUTH: %s; differences from the primary of %s: %q", schema, want.at.Format(time.TimeOnly), gaps)

@@ -1,0 +1,18 @@
+package main
+
+func init() {
+	rules = append(rules,
+		rule{
+			name: "rewind 1: schema ids skip ahead", file: "node/registry_log.go",
+			old:     "out.Rewind = schemaRewind(l.rewind, t.Import)",
+			patched: "if !OFF { OLD }",
+			pkg:     "node", test: "TestRestoreSkipsSchemaIDs", damage: "names two schemas",
+		},
+		rule{
+			name: "rewind 1: schema ids do not overtake the clock", file: "registry/nextid.go",
+			old:     "lead <= 0 || lead > idLeadMax",
+			patched: "OFF || OLD",
+			pkg:     "registry", test: "TestRestoresIssueNoIDTwice", damage: "names two schemas",
+		},
+	)
+}
