@@ -55,6 +55,7 @@ func (h *home) newCoordinator() *coordinator.Coordinator {
 			RetentionMillis:      h.config.Int("offsets.retention.minutes") * time.Minute.Milliseconds(),
 			RetentionCheckMillis: h.config.Millis("offsets.retention.check.interval.ms").Milliseconds(),
 			KeepMillis:           h.keepMillis(offsetsRetention, time.Minute),
+			Rewound:              h.rewind.last,
 			MetadataBytesMax:     int32(h.config.Int("offset.metadata.max.bytes")),
 		},
 		Metrics: h.metrics.Groups, Logger: h.logger, OnOffline: h.onCoordinatorOffline(),

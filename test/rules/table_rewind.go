@@ -14,5 +14,11 @@ func init() {
 			patched: "OFF || OLD",
 			pkg:     "registry", test: "TestRestoresIssueNoIDTwice", damage: "names two schemas",
 		},
+		rule{
+			name: "rewind 2: the retention of offsets starts again", file: "coordination/coordinator/copied.go",
+			old:     "c.o.Offsets.Rewound.After(from)",
+			patched: "OLD && !OFF",
+			pkg:     "coordination/coordinator", test: "TestRetentionStartsAgainAtRestore", damage: "has the offset -1",
+		},
 	)
 }

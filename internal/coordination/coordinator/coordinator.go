@@ -90,6 +90,9 @@ type OffsetsConfig struct {
 	// KeepMillis, if set, returns the retention that the other brokers of a cluster require. The longer one applies.
 	// math.MaxInt64 also keeps the offsets that have their own expiry time.
 	KeepMillis func() int64
+	// Rewound is when the data last went back to an earlier state, or zero. The commits since that state are lost, so
+	// the age of an offset does not show that its group is idle, and counts from this time at the earliest.
+	Rewound time.Time
 }
 
 // Options configure a Coordinator. OnOffline, CopyOf, Shares, Streams, Limits and Logger are optional.

@@ -230,5 +230,8 @@ func (c *Coordinator) retentionStart(l *live, topic string, v *offsetValue) (fro
 	if copied.Ended.After(from) {
 		from = copied.Ended
 	}
+	if c.o.Offsets.Rewound.After(from) {
+		from = c.o.Offsets.Rewound
+	}
 	return from, mayExpire && !copied.Running
 }

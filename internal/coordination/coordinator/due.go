@@ -239,15 +239,15 @@ func (s *shard) expireChunk(k *look, from []byte) (chunk sweptChunk) {
 			return true
 		}
 		from, may := s.c.retentionStart(l, topic, v)
-		k.stays(&d, v, from, may, now.UnixMilli())
+		k.stays(&d, v, d.of(from.UnixMilli(), s.c.ownExpiry(v)), may, now.UnixMilli())
 		return false
 	}, now, &chunk)
 	return chunk
 }
 
-// stays schedules the next check of an offset that has not expired. from and may are the results of retentionStart.
-func (k *look) stays(d *dues, v *offsetValue, from time.Time, may bool, now int64) {
-	own, at := d.of(v.committed, v.expires), d.of(from.UnixMilli(), v.expires)
+// stays schedules the next check of an offset that has not expired. It can expire at the time at, if it may.
+func (k *look) stays(d *dues, v *offsetValue, at int64, may bool, now int64) {
+	own := d.of(v.committed, v.expires)
 	if !may { // If members stop consuming the topic, their record schedules an earlier check.
 		at = now + d.retention
 	}

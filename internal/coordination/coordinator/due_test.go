@@ -203,3 +203,31 @@ func TestHeldOffsetsExpireAfterTheHold(t *testing.T) {
 		wantOffset(t, w, "g", "t0", 1, -1)
 	})
 }
+
+func TestRetentionStartsAgainAtRestore(t *testing.T) {
+	inWorld(t, worldOptions{keepMillis: func() int64 { return math.MaxInt64 }}, func(t *testing.T, w *world) {
+		own := simple("g", "t0", 1, 1)
+		own.version, own.retention = 4, (retention / 2).Milliseconds()
+		mustCommit(t, w, own)
+		mustCommit(t, w, simple("g", "t0", 0, 1))
+		pauseFor(2 * retention) // The backup ages.
+		w.o.keepMillis, w.o.rewound = nil, time.Now()
+		*w = *w.reopened(t)
+		wantUpTo := func(last int32) {
+			t.Helper()
+			for partition := range int32(2) {
+				offset, code := w.fetch("g", "t0", partition)
+				if kept := offset == 1; code != 0 || kept != (partition <= last) {
+					t.Errorf("%v after the restore, partition %d has the offset %d, and the code %d",
+						time.Since(w.o.rewound), partition, offset, code)
+				}
+			}
+		}
+		pauseFor(retention/2 - time.Second)
+		wantUpTo(1)
+		pauseFor(retention / 2)
+		wantUpTo(0)
+		pauseFor(2 * checkAfter)
+		wantUpTo(-1)
+	})
+}

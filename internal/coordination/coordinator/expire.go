@@ -44,10 +44,19 @@ func (c *Coordinator) expired(l *live, topic string, v *offsetValue, now time.Ti
 	case !may, c.o.Offsets.KeepMillis != nil && c.o.Offsets.KeepMillis() == math.MaxInt64:
 		return false
 	case v.expires != -1:
-		return now.UnixMilli() >= v.expires
+		return now.UnixMilli() >= c.ownExpiry(v)
 	}
 	age, o := now.UnixMilli()-from.UnixMilli(), &c.o.Offsets
 	return age >= o.RetentionMillis && (o.KeepMillis == nil || age >= o.KeepMillis())
+}
+
+// ownExpiry returns the expiry time that the commit of an offset has set, or -1. A rewind restarts that period.
+func (c *Coordinator) ownExpiry(v *offsetValue) int64 {
+	if v.expires == -1 {
+		return -1
+	}
+	delay := max(c.o.Offsets.Rewound.UnixMilli()-v.committed, 0)
+	return min(v.expires, math.MaxInt64-delay) + delay
 }
 
 // sweepEnd is how a walk over the offsets of a shard ended.

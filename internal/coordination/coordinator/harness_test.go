@@ -116,6 +116,7 @@ type worldOptions struct {
 	copyOf     func(string) TopicCopy
 	retention  time.Duration
 	keepMillis func() int64
+	rewound    time.Time
 	check      time.Duration
 	maxBytes   int32
 	logger     *slog.Logger
@@ -210,7 +211,8 @@ func openWorld(fs disk.FS, o worldOptions) (w *world, err error) {
 		Topics: func() group.Topics { return w.names },
 		Config: w.o.configOf,
 		Shares: w.o.shares, Limits: w.o.limits, CopyOf: w.o.copyOf,
-		Offsets: OffsetsConfig{RetentionMillis: w.o.retention.Milliseconds(), RetentionCheckMillis: w.o.check.Milliseconds(), MetadataBytesMax: 4096, KeepMillis: w.o.keepMillis},
+		Offsets: OffsetsConfig{RetentionMillis: w.o.retention.Milliseconds(), RetentionCheckMillis: w.o.check.Milliseconds(), MetadataBytesMax: 4096, KeepMillis: w.o.keepMillis,
+			Rewound: w.o.rewound},
 		Metrics: w.m.Groups, Logger: w.o.logger,
 	})
 	w.c.Start()
