@@ -132,11 +132,14 @@ func (h *home) eachPartitionInParallel(ctx context.Context, visit func(*partitio
 func (h *home) retainLoop(ctx context.Context) {
 	h.warnOfHold()
 	h.compareStoredDefaults(ctx)
+	defaults := defaultsWatch{home: h}
+	defaults.check(ctx)
 	var future futureWarnings
 	outbox := &lag.Outbox{Send: h.sendDeletions}
 	defer outbox.Wait()
 	timing.Every(ctx, h.config.Millis("log.retention.check.interval.ms"), func(time.Time) {
 		h.warnOfHold()
+		defaults.check(ctx)
 		h.catalog.ResumeDeletions()
 		if h.orphansHeld.Swap(false) {
 			h.dropOrphans()

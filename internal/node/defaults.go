@@ -14,6 +14,7 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/client/query"
+	"ottla/internal/cluster/member"
 	"ottla/internal/storage/catalog"
 )
 
@@ -24,6 +25,8 @@ const (
 	defaultsBytesMax = 64 << 10
 	// namedTopicsMax limits the topics that one warning names.
 	namedTopicsMax = 10
+	// absentKey is the entry of DefaultsName that lists the brokers whose absence has been evaluated.
+	absentKey = "absent.brokers"
 )
 
 // compareLocalDefaults calls compareDefaults on a single broker. Tools must not: they lack the broker's settings.
@@ -49,21 +52,52 @@ func (h *home) compareStoredDefaults(ctx context.Context) {
 	}
 }
 
+// defaultsWatch notices the changes of the defaults while a home is open. It is owned by retainLoop.
+type defaultsWatch struct {
+	home   *home
+	absent []int32
+}
+
+// check must precede each pass of retention.
+func (w *defaultsWatch) check(ctx context.Context) {
+	if absent, known := w.home.absentBrokers(); known && !slices.Equal(absent, w.absent) {
+		w.absent = absent
+		w.home.compareStoredDefaults(ctx)
+	}
+}
+
+// absentBrokers returns the brokers that have their own settings, but do not run. Such a broker may have been replaced
+// by one with a new id. known is false if the list of the running brokers is not current.
+func (h *home) absentBrokers() (ids []int32, known bool) {
+	var others []member.Other
+	known = true
+	if h.others != nil {
+		others, known = h.others()
+	}
+	return slices.DeleteFunc(h.catalog.ConfiguredBrokers(), func(id int32) bool {
+		runs := func(o member.Other) bool { return o.ID == id && !o.Offline && o.State != member.Left }
+		return id == int32(h.config.Int("node.id")) || slices.ContainsFunc(others, runs)
+	}), known
+}
+
 // compareDefaults warns if this run's settings delete records that those of the last run kept, and then saves them.
 func (h *home) compareDefaults() error {
 	current := publishedSettings(h.config)
 	maps.DeleteFunc(current, func(key, _ string) bool {
 		return !strings.HasPrefix(key, "log.") || strings.HasPrefix(key, "log.dir")
 	})
-	text, _ := json.Marshal(current) // marshalling strings cannot fail
 	name := filepath.Join(h.dir, DefaultsName)
 	saved, err := disk.ReadFile(h.fs, name, defaultsBytesMax)
-	if err == nil && bytes.Equal(saved, text) {
-		return nil
-	}
 	var former map[string]string
 	if err == nil && json.Unmarshal(saved, &former) == nil { // Earlier versions did not write the file.
 		h.warnOfDefaults(former, current)
+	}
+	if absent := h.warnOfAbsentBrokers(former[absentKey], current); absent != "" {
+		current[absentKey] = absent
+	}
+	text, _ := json.Marshal(current) // marshalling strings cannot fail
+	if err == nil && bytes.Equal(saved, text) {
+		return nil
 	}
 	err = disk.WriteFileAtomic(h.fs, name, text)
 	if disk.NoSpaceLeft(err) { // The shorter retention may be meant to free that space.
@@ -74,10 +108,43 @@ func (h *home) compareDefaults() error {
 
 // warnOfDefaults logs a line for each setting whose change can delete records of a topic.
 func (h *home) warnOfDefaults(former, current map[string]string) {
+	former = maps.Clone(former)
+	delete(former, absentKey)
+	if maps.Equal(former, current) {
+		return
+	}
 	id := int32(h.config.Int("node.id"))
 	before := h.catalog.DefaultsOf(catalog.Peer{ID: id, Settings: former})
 	after := h.catalog.DefaultsOf(catalog.Peer{ID: id, Settings: current})
-	before[removalHold], after[removalHold] = former[removalHold], strconv.FormatBool(h.catalog.RemovalHeld())
+	before[removalHold] = former[removalHold]
+	after[removalHold] = strconv.FormatBool(h.catalog.RemovalHeld())
+	h.warnOfLosses(before, after,
+		"a default has changed since the last run, and can delete records; if that is a mistake, stop all brokers now")
+}
+
+// warnOfAbsentBrokers warns of the records that only the settings of an absent broker keep. It skips the brokers in
+// evaluated, and returns the next value of that list.
+func (h *home) warnOfAbsentBrokers(evaluated string, static map[string]string) string {
+	absent, known := h.absentBrokers()
+	if !known {
+		return evaluated
+	}
+	own := h.catalog.DefaultsOf(catalog.Peer{ID: int32(h.config.Int("node.id")), Settings: static})
+	var names []string
+	for _, id := range absent {
+		name := strconv.Itoa(int(id))
+		names = append(names, name)
+		if !slices.Contains(strings.Split(evaluated, ","), name) {
+			h.warnOfLosses(h.catalog.DefaultsOf(catalog.Peer{ID: id, Settings: static}), own,
+				"the settings of an absent broker keep records that this broker's can delete; "+
+					"to keep them, set the value for all brokers now", "absent_broker", id)
+		}
+	}
+	return strings.Join(names, ",")
+}
+
+// warnOfLosses logs message for each default whose change can delete records of a topic.
+func (h *home) warnOfLosses(before, after map[string]string, message string, fields ...any) {
 	change, now := query.NewDefaultChange(before, after), time.Now()
 	topics := map[string][]string{}
 	for _, t := range h.catalog.Topics() {
@@ -86,9 +153,14 @@ func (h *home) warnOfDefaults(former, current map[string]string) {
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(topics)) {
-		names := slices.Sorted(slices.Values(topics[key]))
-		h.logger.Warn("a default has changed since the last run, and can delete records; if that is a mistake, stop all brokers now",
-			"setting", key, "from", before[key], "to", after[key], "topics", len(names),
-			"examples", strings.Join(names[:min(len(names), namedTopicsMax)], ","))
+		h.logger.Warn(message, append(changeFields(key, before, after, topics[key]), fields...)...)
+	}
+}
+
+// changeFields returns the fields of a line about a changed default. topics must be sorted.
+func changeFields(key string, before, after map[string]string, topics []string) []any {
+	return []any{
+		"setting", key, "from", before[key], "to", after[key], "topics", len(topics),
+		"examples", strings.Join(topics[:min(len(topics), namedTopicsMax)], ","),
 	}
 }

@@ -44,7 +44,8 @@ users and ACLs. The directory is not changed, and may be read-only. An export of
 gives a store with several volumes. The import needs up to 2 GiB for temporary files (TMPDIR).
 
 Stop the directory's broker first, and start the cluster's brokers afterwards. If the import is
-interrupted, run the same command again.
+interrupted, run the same command again. Settings that were made for a single broker's id become
+cluster-wide defaults.
 
 With --log, the command first tests that database, which the brokers can then use as store.log.`,
 		Example: "  ottla cluster import ./ottla-data --store s3://bucket/orders",

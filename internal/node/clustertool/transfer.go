@@ -29,6 +29,9 @@ import (
 // importCacheBytes limits the size of the cache among the temporary files of Import.
 const importCacheBytes = 1 << 30
 
+// importCatalogBytesMax limits the changes to the catalog that Import keeps in memory.
+const importCatalogBytesMax = 1 << 30
+
 // importSource is the directory from which Import fills one volume.
 type importSource struct {
 	dir   string
@@ -102,6 +105,9 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 	if err != nil {
 		return err
 	}
+	if recovered, err = withSharedSettings(fsys, recovered, all[0], logger); err != nil {
+		return err
+	}
 	err = volume.ImportAll(ctx, o, uint32(len(all)), func(number uint32, to disk.FS, toDir string) (err error) {
 		from := all[number]
 		if number > 0 {
@@ -125,6 +131,17 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 		return fmt.Errorf("%s already contains data; import into another bucket or prefix", location)
 	}
 	return err
+}
+
+// withSharedSettings returns a view of recovered in which a single broker's own settings apply to all brokers, because
+// those of the cluster have other ids. original is the directory before its recovery.
+func withSharedSettings(original, recovered disk.FS, from importSource, logger *slog.Logger) (disk.FS, error) {
+	single, err := catalog.IsOfSingleBroker(original, from.dir)
+	if !single || from.share != layout.Whole {
+		return recovered, err
+	}
+	view := disk.NewOverlay(recovered, from.dir, importCatalogBytesMax)
+	return view, catalog.ShareOwnSettings(catalog.Options{FS: view, Dir: from.dir, Logger: logger})
 }
 
 // isInside reports whether the store at location is a directory in dir, or dir itself.

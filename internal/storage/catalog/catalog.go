@@ -81,6 +81,7 @@ type Options struct {
 	// RefreshPeers calls SetPeers before a topic is protected, or returns why it cannot. It may wait, and may be nil.
 	RefreshPeers func() error
 	// TrackEnd maintains the file EndName, and holds removal if the change log is short of it. A volume does not need it.
+	// It also makes the settings of a single broker follow its directory; see ownsettings.go.
 	TrackEnd bool
 }
 
@@ -207,7 +208,7 @@ func Open(o Options) (*Catalog, error) {
 	c.setFloors(s)
 	c.load(s)
 	if o.TrackEnd { // before any other step, which could hide that one is missing
-		err = c.trackEnd(j, s)
+		err = c.trackDirectory(j, s)
 	}
 	if err == nil {
 		err = c.writeMetaProperties(s)

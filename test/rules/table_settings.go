@@ -1,0 +1,24 @@
+package main
+
+func init() {
+	rules = append(rules,
+		rule{
+			name: "settings follow a single broker's directory", file: "storage/catalog/ownsettings.go",
+			old:     "!known || last == c.o.NodeID",
+			patched: "OFF || OLD",
+			pkg:     "node", test: "TestOwnSettingsFollowDirectory", damage: "has lost the setting",
+		},
+		rule{
+			name: "settings of a single broker survive an import", file: "node/clustertool/transfer.go",
+			old:     "!single || from.share != layout.Whole",
+			patched: "OFF || OLD",
+			pkg:     "node/clustertool", test: "TestImportSharesOwnSettings", damage: "has lost the setting",
+		},
+		rule{
+			name: "settings of an absent broker are compared", file: "node/defaults.go",
+			old:     `!slices.Contains(strings.Split(evaluated, ","), name)`,
+			patched: "!OFF && OLD",
+			pkg:     "node", test: "TestAbsentBrokerIsLoggedOnce", damage: "got 0 warnings",
+		},
+	)
+}
