@@ -148,7 +148,8 @@ func newBrokerAlter(f *clientFlags) *cobra.Command {
 cluster decides which keys can be changed. Changes survive a restart, except for log levels.
 
 It warns if the change can delete records of the topics that use these defaults, but does not ask.
-To see the warning without making the change, add --validate-only.`,
+To see the warning without making the change, add --validate-only. If a limit of retention grows,
+it names the topics that keep a lower, pinned value.`,
 		Example: `  ottla broker alter --set log.retention.ms=1d --validate-only
   ottla broker alter 1 --unset log.retention.ms
   ottla broker alter 1 --loggers --set kafka.request.logger=DEBUG`,

@@ -162,7 +162,7 @@ func (f *clientFlags) alterResource(
 			return err
 		}
 	}
-	loss := ""
+	var loss, pins string
 	switch r.kind {
 	case kmsg.ConfigResourceTypeTopic:
 		loss = f.lossWarning(ctx, c.Query(), r.name, changes, validateOnly)
@@ -171,6 +171,7 @@ func (f *clientFlags) alterResource(
 			return err
 		}
 		loss = f.defaultLossWarning(ctx, c.Query(), r, changes, validateOnly)
+		pins = f.pinWarning(ctx, c.Query(), r, changes)
 	}
 	if err := alterConfigs(ctx, c, r, changes, validateOnly); err != nil {
 		f.warnIfUnknown(loss, err)
@@ -197,6 +198,9 @@ func (f *clientFlags) alterResource(
 	}
 	if loss != "" {
 		f.PrintWarning(loss)
+	}
+	if pins != "" {
+		f.PrintWarning(pins)
 	}
 	if r.kind == kmsg.ConfigResourceTypeBroker {
 		f.warnOfUnknown(ctx, c, r, changes)

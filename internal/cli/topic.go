@@ -461,15 +461,22 @@ func newTopicDescribe(f *clientFlags) *cobra.Command {
 
 func (f *clientFlags) describeTopics(cmd *cobra.Command, names []string, all bool) error {
 	var configs []configDescription
+	pinned := map[string][]configDescription{}
 	err := describeAll(f, cmd, names, f.Query, func(ctx context.Context, c *query.Client, batch []string) ([]topicDescription, []error, error) {
 		described, errs, err := describeTopics(ctx, c, batch, all || f.Output == output.JSON)
 		for i := range described {
 			described[i].terminal, configs = f.Env.Terminal, described[i].Configs
+			if slices.ContainsFunc(configs, func(c configDescription) bool { return c.Pinned }) {
+				pinned[described[i].Name] = configs
+			}
 		}
 		return described, errs, err
 	})
 	if len(names) == 1 {
 		f.noteWords(configs)
+	}
+	for _, name := range slices.Sorted(maps.Keys(pinned)) {
+		f.notePins(name, pinned[name])
 	}
 	return err
 }

@@ -102,20 +102,25 @@ func (f *clientFlags) warnIfUnknown(loss string, err error) {
 	}
 }
 
-// sharedLossLines returns a line that lists the topics, and their effects below it.
-func sharedLossLines(loss *query.SharedLoss) []string {
+// someTopics lists the first topics, and counts the others.
+func someTopics(topics []string) string {
 	var names []string
-	for _, name := range loss.Topics[:min(len(loss.Topics), lossesShown)] {
+	for _, name := range topics[:min(len(topics), lossesShown)] {
 		names = append(names, phrase.Typed(name))
 	}
-	if more := len(loss.Topics) - len(names); more > 0 {
+	if more := len(topics) - len(names); more > 0 {
 		names = append(names, fmt.Sprint(more, " more"))
 	}
+	return phrase.List(names)
+}
+
+// sharedLossLines returns a line that lists the topics, and their effects below it.
+func sharedLossLines(loss *query.SharedLoss) []string {
 	noun, owner := "topics", "their"
 	if len(loss.Topics) == 1 {
 		noun, owner = "topic", "its"
 	}
-	lines := []string{fmt.Sprintf("%s affects %s %s:", loss.Key, noun, phrase.List(names))}
+	lines := []string{fmt.Sprintf("%s affects %s %s:", loss.Key, noun, someTopics(loss.Topics))}
 	for _, effect := range lossEffects(&loss.Loss, owner) {
 		lines = append(lines, "  "+effect)
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/base/configkey"
 	"ottla/internal/base/disk"
 	"ottla/internal/client/query"
 	"ottla/internal/cluster/member"
@@ -56,6 +57,7 @@ func (h *home) compareStoredDefaults(ctx context.Context) {
 type defaultsWatch struct {
 	home   *home
 	absent []int32
+	values map[string]string // the defaults at the last check; nil before the first
 }
 
 // check must precede each pass of retention.
@@ -63,6 +65,14 @@ func (w *defaultsWatch) check(ctx context.Context) {
 	if absent, known := w.home.absentBrokers(); known && !slices.Equal(absent, w.absent) {
 		w.absent = absent
 		w.home.compareStoredDefaults(ctx)
+	}
+	if h := w.home; h.share.Number == 0 {
+		self := catalog.Peer{ID: int32(h.config.Int("node.id")), Settings: publishedSettings(h.config)}
+		values := h.catalog.DefaultsOf(self)
+		if w.values != nil && !maps.Equal(w.values, values) {
+			h.warnOfPins(w.values, values)
+		}
+		w.values = values
 	}
 }
 
@@ -120,6 +130,26 @@ func (h *home) warnOfDefaults(former, current map[string]string) {
 	after[removalHold] = strconv.FormatBool(h.catalog.RemovalHeld())
 	h.warnOfLosses(before, after,
 		"a default has changed since the last run, and can delete records; if that is a mistake, stop all brokers now")
+	h.warnOfPins(before, after)
+}
+
+// warnOfPins logs a line for each default that has grown beyond the pins of topics. Kafka's tools do not show pins.
+func (h *home) warnOfPins(before, after map[string]string) {
+	change, now := query.NewDefaultChange(before, after), time.Now()
+	topics := map[string][]string{}
+	for _, t := range h.catalog.Topics() {
+		if t.Import.ReadOnly { // A running copy has the settings of its source.
+			continue
+		}
+		for _, key := range change.OutgrownPins(t.Overrides(), now) {
+			topics[key] = append(topics[key], t.Name)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(topics)) {
+		fields := changeFields(configkey.Topic.Find(key).Defaults[0], before, after, topics[key])
+		h.logger.Warn("a default has grown, but topics with a pin keep their lower value, and delete records sooner",
+			append(fields, "to_follow", "ottla topic alter --unset "+key+" TOPIC")...)
+	}
 }
 
 // warnOfAbsentBrokers warns of the records that only the settings of an absent broker keep. It skips the brokers in

@@ -20,5 +20,17 @@ func init() {
 			patched: "!OFF && OLD",
 			pkg:     "node", test: "TestAbsentBrokerIsLoggedOnce", damage: "got 0 warnings",
 		},
+		rule{
+			name: "settings: broker alter names the pins below a longer default", file: "cli/resource.go",
+			old:     `pins != ""`,
+			patched: "!OFF && OLD",
+			pkg:     "cli", test: "TestLongerDefaultNamesPins", damage: "names no pin",
+		},
+		rule{
+			name: "settings: a broker logs the pins below a longer default", file: "node/defaults.go",
+			old:     "h.warnOfPins(before, after)",
+			patched: "if !OFF { OLD }",
+			pkg:     "node", test: "TestLongerDefaultLogsPins", damage: "names no pin",
+		},
 	)
 }

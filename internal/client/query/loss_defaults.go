@@ -182,8 +182,7 @@ type DefaultLosses struct {
 func (c *Client) PreviewDefaultLosses(
 	ctx context.Context, broker string, changes []kadm.AlterConfig, now time.Time,
 ) (*DefaultLosses, error) {
-	all := slices.Concat(slices.Collect(maps.Values(brokerDefaults))...)
-	if !slices.ContainsFunc(changes, func(change kadm.AlterConfig) bool { return slices.Contains(all, change.Name) }) {
+	if !changesDefault(changes) {
 		return nil, nil
 	}
 	brokers, err := c.affectedBrokers(ctx, broker)
@@ -217,6 +216,12 @@ func (c *Client) PreviewDefaultLosses(
 		return nil, nil
 	}
 	return out, nil
+}
+
+// changesDefault reports whether one of the changes is to a key of brokerDefaults.
+func changesDefault(changes []kadm.AlterConfig) bool {
+	all := slices.Concat(slices.Collect(maps.Values(brokerDefaults))...)
+	return slices.ContainsFunc(changes, func(change kadm.AlterConfig) bool { return slices.Contains(all, change.Name) })
 }
 
 func (c *Client) affectedBrokers(ctx context.Context, broker string) (ids []string, err error) {
@@ -262,12 +267,7 @@ func (c *Client) findAffected(
 				out.Unread, out.UnreadErr = out.Unread+1, cmp.Or(out.UnreadErr, error(&TopicError{t.Name, err}))
 				continue
 			}
-			own := map[string]string{}
-			for _, k := range configs[t.Name] {
-				if k.Own && k.Value != nil {
-					own[k.Name] = *k.Value
-				}
-			}
+			own := ownWithMarks(configs[t.Name])
 			for _, d := range changes {
 				losses := d.Losses(own, now)
 				for _, key := range slices.Sorted(maps.Keys(losses)) {
