@@ -40,7 +40,7 @@ func migrationResponse(req kmsg.Request, result *migrate.Response) kmsg.Response
 		return migrationResponse(req, &migrate.Response{Error: "failed to encode the result: " + err.Error()})
 	}
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
-	resp.UnknownTags.Set(migrate.Tag, content)
+	resp.UnknownTags.Set(migrate.Tag, migrate.CorrectAdvice(content))
 	return resp
 }
 

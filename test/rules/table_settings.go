@@ -32,5 +32,11 @@ func init() {
 			patched: "if !OFF { OLD }",
 			pkg:     "node", test: "TestLongerDefaultLogsPins", damage: "names no pin",
 		},
+		rule{
+			name: "the rescue command omits aborted records", file: "broker/migration.go",
+			old:     "resp.UnknownTags.Set(migrate.Tag, migrate.CorrectAdvice(content))",
+			patched: "OLD; if OFF { resp.UnknownTags.Set(migrate.Tag, content) }",
+			pkg:     "broker", test: "TestRescueCommandOmitsAbortedRecords", damage: "saves aborted records",
+		},
 	)
 }
