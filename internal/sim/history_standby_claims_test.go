@@ -178,6 +178,16 @@ func offsetOfCopy(k *ledgerClient, v *ledgerValue) (got string, atStart bool, er
 	return got, err == nil && offset <= x.start, err
 }
 
+// mayBeRaisedTo reports whether a copy may have replaced a value as of a time with start, the start of its log. It does
+// so for a missing offset, and for a lower one.
+func (v *ledgerValue) mayBeRaisedTo(start string, asOf time.Time) bool {
+	limit, err := strconv.ParseInt(start, 10, 64)
+	return err == nil && slices.ContainsFunc(v.possible(asOf), func(value string) bool {
+		offset, err := strconv.ParseInt(value, 10, 64)
+		return value == "" || (err == nil && offset < limit)
+	})
+}
+
 // auditOffsetOfCopy also checks that the copy has the output that was written before the offset was committed.
 func (h *simHistory) auditOffsetOfCopy(k *ledgerClient, v *ledgerValue, asOf time.Time, claims standbyClaims) error {
 	got, atStart, err := offsetOfCopy(k, v)
@@ -185,8 +195,9 @@ func (h *simHistory) auditOffsetOfCopy(k *ledgerClient, v *ledgerValue, asOf tim
 		return err
 	}
 	h.mu.Lock()
-	if atStart && v.judge("", asOf) == nil {
-		got = ""
+	if atStart && v.mayBeRaisedTo(got, asOf) {
+		h.mu.Unlock()
+		return nil
 	}
 	err = v.judge(got, asOf)
 	var commit ledgerChange // the first that can have stored the offset

@@ -123,12 +123,15 @@ func (h *simHistory) rewindToStandby(claims standbyClaims) {
 	for _, v := range h.allValues() {
 		h.mu.Lock()
 		v.rewind(claims.valueUntil(v))
-		mayLack := slices.Contains(v.possible(h.now()), "")
 		h.mu.Unlock()
-		if v.kind != "offset" || !mayLack {
+		if v.kind != "offset" {
 			continue
 		}
-		if got, atStart, _ := offsetOfCopy(k, v); atStart { // The audit reports a failure to read it.
+		got, atStart, _ := offsetOfCopy(k, v) // The audit reports a failure to read it.
+		h.mu.Lock()
+		raised := atStart && v.mayBeRaisedTo(got, h.now())
+		h.mu.Unlock()
+		if raised {
 			h.set(v, got, h.send(v.home))
 		}
 	}

@@ -1,6 +1,7 @@
 package manager
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,17 +88,19 @@ func (m *Manager) complete(ctx context.Context, cs copies, r reports) error {
 // storeLastOffsets stores the remembered offsets up to the final ends, and lists the groups that differ from the
 // source.
 func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([]migrate.Item, error) {
-	limited, cancel := context.WithTimeout(ctx, commitTimeout)
-	defer cancel()
-	// The offsets of a copy that had stopped may refer to other records. Those of an ordinary finish were compared, and
-	// must stay so.
-	uncompared := filter(cs, func(c topicCopy) bool {
-		return c.Problem == "" && (c.Forced || c.Outcome == migrate.Aborted)
-	})
+	// The offsets of an ordinary finish were compared, and must stay so.
+	uncompared := filter(cs, func(c topicCopy) bool { return c.Forced || c.Outcome == migrate.Aborted })
 	if len(uncompared) == 0 {
 		return nil, nil
 	}
-	plan, err := m.storeOffsets(limited, uncompared, r)
+	storing, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	// The source's offsets for a copy that had stopped may refer to other records.
+	plan, err := m.storeOffsets(storing, filter(uncompared, func(c topicCopy) bool { return c.Problem == "" }), r)
+	raising, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	raised, raiseErr := m.raiseOffsets(raising, uncompared, r)
+	err = cmp.Or(err, raiseErr)
 	if err != nil {
 		var since time.Time
 		m.track(cs[0].ID, func(t *tracker) {
@@ -109,6 +112,9 @@ func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([
 		if time.Since(since) < lastOffsetsPatience {
 			return nil, err
 		}
+	}
+	for id, g := range raised {
+		plan.of(id).err = cmp.Or(plan.of(id).err, g.err)
 	}
 	skipped := plan.failed()
 	if err != nil && len(skipped) == 0 {
@@ -124,6 +130,9 @@ func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([
 			skipped = append(skipped, migrate.Item{
 				Kind: "group", Name: id.name, Reason: "the group was past the end of the copy, and continues at that end",
 			})
+		case raised[id] != nil:
+			reason := "the group was before the start of the copy's log, and continues at that start"
+			skipped = append(skipped, migrate.Item{Kind: "group", Name: id.name, Reason: reason})
 		}
 	}
 	return skipped, ctx.Err()

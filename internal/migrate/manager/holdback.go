@@ -289,16 +289,15 @@ func (plan offsetsPlan) addHeld(c topicCopy, t topicOffsets, why obstacle) {
 		g.onSource = true
 		released, isReleased := t.released.values[key]
 		here, isStored := t.stored[key]
+		start, hasStart := startOf(t.logs, key.index)
 		switch {
 		case isReleased && released.offset == s.offset, !isReleased && isStored && here.Offset == s.offset:
 			g.verify(t.latest.verified)
 			continue
-		case !isReleased && !isStored && (why.lasting || c.State == migrate.Closing):
-			// Without an offset, a consumer would by default start at the end, and skip all its input.
-			if key.index < len(t.logs) && t.logs[key.index].Loaded {
-				start := migrate.Offset{Topic: c.Name, Partition: int32(key.index), Offset: t.logs[key.index].Start}
-				g.changes = append(g.changes, start)
-			}
+		case isReleased || !hasStart:
+		case !isStored && (why.lasting || c.State == migrate.Closing), isStored && here.Offset < start:
+			// Without a valid offset, a consumer would by default start at the end, and skip all its input.
+			g.changes = append(g.changes, migrate.Offset{Topic: c.Name, Partition: int32(key.index), Offset: start})
 		}
 		g.held = why
 		g.verify(t.released.verified)

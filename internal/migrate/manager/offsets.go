@@ -217,6 +217,17 @@ type topicOffsets struct {
 	logs             []migrate.Progress
 }
 
+// groupsHere returns the groups of this cluster, with their offsets for the copies.
+func (m *Manager) groupsHere(ctx context.Context, cs copies) ([]migrate.Group, error) {
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	groups, err := m.o.Volumes.Groups(ctx, cs.names())
+	if err != nil {
+		return nil, fmt.Errorf("failed to read the offsets of this cluster: %w", err)
+	}
+	return groups, nil
+}
+
 // planOffsets reads this cluster's offsets for the copies. It clamps the remembered ones to the durable ends, so that a
 // consumer never starts out of range.
 func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offsetsPlan, error) {
@@ -224,11 +235,9 @@ func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offset
 	if len(cs) == 0 {
 		return plan, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
-	defer cancel()
-	groups, err := m.o.Volumes.Groups(ctx, cs.names())
+	groups, err := m.groupsHere(ctx, cs)
 	if err != nil {
-		return plan, fmt.Errorf("failed to read the offsets of this cluster: %w", err)
+		return plan, err
 	}
 	runs, inUse := offsetRuns{}, map[string]bool{} // by name, because the members of either type block the other
 	for _, g := range groups {
@@ -248,7 +257,7 @@ func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offset
 			t.released.ends = nil
 		}
 		if c.Standby {
-			plan.addTopic(c.Name, t.released, t.withoutAwaited(), t.logs)
+			plan.addTopic(c.Name, t.raisedReleased(), t.withoutAwaited(), t.logs)
 			plan.addHeld(c, t, m.holdOf(c.Source))
 		} else {
 			plan.addTopic(c.Name, t.latest, t.stored, t.logs)
@@ -351,13 +360,26 @@ func (plan offsetsPlan) differences() []migrate.Difference {
 
 // storeOffsets makes this cluster's offsets follow the remembered ones. A group that is in use here is not an error.
 func (m *Manager) storeOffsets(ctx context.Context, cs copies, r reports) (offsetsPlan, error) {
+	return m.storePlan(ctx, func() (offsetsPlan, error) {
+		// The end of a copy stores its last offsets. A caller that it has overtaken must not replace them.
+		closing := map[topicID]bool{}
+		for _, c := range m.reread(cs).in(migrate.Closing) {
+			closing[c.ID] = true
+		}
+		current := filter(cs, func(c topicCopy) bool { return c.State == migrate.Closing || !closing[c.ID] })
+		return m.planOffsets(ctx, current, r)
+	})
+}
+
+// storePlan creates a plan and carries it out. No other plan is stored in between.
+func (m *Manager) storePlan(ctx context.Context, create func() (offsetsPlan, error)) (offsetsPlan, error) {
 	select {
 	case m.storing <- struct{}{}:
 		defer func() { <-m.storing }()
 	case <-ctx.Done():
-		return nil, fmt.Errorf("failed to store the offsets: %w", ctx.Err())
+		return offsetsPlan{}, fmt.Errorf("failed to store the offsets: %w", ctx.Err())
 	}
-	plan, err := m.planOffsets(ctx, cs, r)
+	plan, err := create()
 	ctx, cancel := context.WithTimeout(ctx, 3*commitTimeout) // others are waiting for their turn
 	defer cancel()
 	var running sync.WaitGroup

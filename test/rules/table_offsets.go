@@ -1,0 +1,18 @@
+package main
+
+func init() {
+	rules = append(rules, []rule{
+		{
+			name: "offsets 1: a held offset follows the start of the log", file: "migrate/manager/logstart.go",
+			old:     "known && s.offset < start",
+			patched: "!OFF && OLD",
+			pkg:     "migrate/manager", test: "TestHeldOffsetFollowsStartOfLog", damage: `got "map\[g mail:1 `,
+		},
+		{
+			name: "offsets 2: a forced end leaves no offset below the log", file: "migrate/manager/logstart.go",
+			old:     "known && o.Copied",
+			patched: "!OFF && OLD",
+			pkg:     "migrate/manager", test: "TestEndWithoutSourceRaisesOffsetsToStartOfLog", damage: `got "1 7 2"`,
+		},
+	}...)
+}
