@@ -14,5 +14,11 @@ func init() {
 			patched: "!OFF && OLD",
 			pkg:     "migrate/manager", test: "TestEndWithoutSourceRaisesOffsetsToStartOfLog", damage: `got "1 7 2"`,
 		},
+		{
+			name: "offsets 3: an offset that the source has again is not deleted", file: "migrate/manager/holdback.go",
+			old:     "isAwaited && !isReleased && here.Copied",
+			patched: "OLD && !OFF",
+			pkg:     "migrate/manager", test: "TestStandbyDoesNotDeleteGroupThatHasReturned", damage: `got "map\[\]"`,
+		},
 	}...)
 }

@@ -269,20 +269,26 @@ func (m *Manager) holdOf(key string) obstacle {
 	return obstacle{cmp.Or(h.obstacle.reason, unchecked), h.obstacle.lasting || time.Since(h.oldest.taken) >= holdMax}
 }
 
-// withoutAwaited returns the stored offsets, except the starts of logs that stand in for offsets which are held back.
-// The released offsets lack these, but a group that lost them would skip its input after a switch.
+// addStandby plans the offsets for a topic of a standby. why is the reason for which the latest ones wait.
+func (plan offsetsPlan) addStandby(c topicCopy, t topicOffsets, why obstacle) {
+	plan.addTopic(c.Name, t.raisedReleased(), t.withoutAwaited(), t.logs)
+	plan.addHeld(c, t, why)
+}
+
+// withoutAwaited returns the stored offsets, except the copied ones that the latest read has and the released one
+// lacks. A group that lost them would skip its input after a switch, so addHeld decides on those.
 func (t topicOffsets) withoutAwaited() map[groupPartition]migrate.Offset {
 	stored := maps.Clone(t.stored)
 	maps.DeleteFunc(stored, func(key groupPartition, here migrate.Offset) bool {
 		_, isReleased := t.released.values[key]
 		_, isAwaited := t.latest.values[key]
-		atStart := key.index < len(t.logs) && here.Offset <= t.logs[key.index].Start
-		return isAwaited && !isReleased && here.Copied && atStart
+		return isAwaited && !isReleased && here.Copied
 	})
 	return stored
 }
 
-// addHeld marks the groups whose latest offsets for a topic are not those that it has, or is about to get.
+// addHeld marks the groups whose latest offsets for a topic are not those that it has, or is about to get. It dates
+// each group by the offsets that it has after the changes.
 func (plan offsetsPlan) addHeld(c topicCopy, t topicOffsets, why obstacle) {
 	for key, s := range t.latest.values {
 		g := plan.of(key.group.Value())
@@ -290,27 +296,42 @@ func (plan offsetsPlan) addHeld(c topicCopy, t topicOffsets, why obstacle) {
 		released, isReleased := t.released.values[key]
 		here, isStored := t.stored[key]
 		start, hasStart := startOf(t.logs, key.index)
+		// The source has deleted the stored offset, and the group has started again at an earlier one.
+		wouldSkip := t.released.complete && here.Copied && here.Offset > max(s.offset, start)
+		asOf := t.released.verified
 		switch {
 		case isReleased && released.offset == s.offset, !isReleased && isStored && here.Offset == s.offset:
 			g.verify(t.latest.verified)
 			continue
-		case isReleased || !hasStart:
-		case !isStored && (why.lasting || c.State == migrate.Closing), isStored && here.Offset < start:
+		case isReleased:
+		case hasStart && !isStored && (why.lasting || c.State == migrate.Closing),
+			hasStart && isStored && (here.Offset < start || wouldSkip):
 			// Without a valid offset, a consumer would by default start at the end, and skip all its input.
 			g.changes = append(g.changes, migrate.Offset{Topic: c.Name, Partition: int32(key.index), Offset: start})
+		case isStored && here.Copied && here.Offset > start:
+			asOf = time.Time{} // It keeps an offset that neither read has.
 		}
 		g.held = why
-		g.verify(t.released.verified)
+		g.verify(asOf)
 	}
-	for key, here := range t.stored {
-		_, remains := t.latest.values[key]
-		_, isReleased := t.released.values[key]
-		deleted := t.latest.complete && !remains
-		deletionIsHeld := deleted && (isReleased || !t.released.complete)
-		if here.Copied && deletionIsHeld {
+	if !t.latest.complete {
+		return
+	}
+	holdDeletion := func(key groupPartition) {
+		if _, remains := t.latest.values[key]; !remains {
 			g := plan.of(key.group.Value())
 			g.held = why
 			g.verify(t.released.verified)
+		}
+	}
+	for key := range t.released.values {
+		if here, isStored := t.stored[key]; here.Copied || !isStored {
+			holdDeletion(key)
+		}
+	}
+	for key, here := range t.stored {
+		if here.Copied && !t.released.complete {
+			holdDeletion(key)
 		}
 	}
 }

@@ -257,8 +257,7 @@ func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offset
 			t.released.ends = nil
 		}
 		if c.Standby {
-			plan.addTopic(c.Name, t.raisedReleased(), t.withoutAwaited(), t.logs)
-			plan.addHeld(c, t, m.holdOf(c.Source))
+			plan.addStandby(c, t, m.holdOf(c.Source))
 		} else {
 			plan.addTopic(c.Name, t.latest, t.stored, t.logs)
 		}
