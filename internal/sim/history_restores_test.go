@@ -261,6 +261,9 @@ func (h *simHistory) copyTopicBack(t *ledgerTopic, source *simCluster, audit fun
 	if isMove {
 		start = append(start, "--no-acls", "--no-quotas")
 	}
+	if strings.Contains(unwrapped(checked), "--accept records") { // The audit allows for what the standby lacks.
+		start = append(start, "--accept", "records")
+	}
 	started := h.ottla(start...)
 	if started.code != 0 {
 		return fmt.Errorf("start fails without a fault: %s", unwrapped(started))

@@ -64,6 +64,8 @@ func (m *migration) addFlags(p *pflag.FlagSet) {
 		p.BoolVar(&m.noQuotas, "no-quotas", false, "do not copy or compare quotas")
 		p.BoolVar(&m.standby, "standby", false, "keep copying new topics that match, ACLs and quotas, so that the source may die at any time")
 		p.StringVar(&m.as, "as", "", "restore the one selected topic of a backup under this name")
+		p.StringSliceVar(&m.accept, "accept", nil,
+			"with the value records, restore a topic although the source is known to lack some of its records")
 	}
 	if m.operation == migrate.Finish {
 		p.BoolVar(&m.force, "force", false, "open the topics even without the source; records that it cannot deliver will be missing")
@@ -119,6 +121,10 @@ func (m *migration) addChoices(p *pflag.FlagSet, r *migrate.Request) (err error)
 	}
 	for _, name := range m.accept {
 		name = strings.TrimSpace(name)
+		if m.needsSource() && name != string(migrate.OfRecords) {
+			return fmt.Errorf("--accept %s: %s accepts only %s; the other kinds are for finish",
+				phrase.Typed(name), m.operation, migrate.OfRecords)
+		}
 		if !slices.Contains(kindNames(), name) {
 			return fmt.Errorf("--accept %s: the kinds of differences are %s",
 				phrase.Typed(name), phrase.List(kindNames()))
@@ -255,7 +261,10 @@ func (m *migration) command(operation migrate.Operation, names ...string) string
 			line += " --as " + phrase.ShellWord(m.as)
 		}
 	}
-	if operation == migrate.Finish && len(m.accept) > 0 {
+	// The flag has one meaning for check and start, and another for finish.
+	starts := operation == migrate.Start || operation == migrate.Check
+	sameMeaning := operation == m.operation || (starts && m.needsSource())
+	if sameMeaning && len(m.accept) > 0 {
 		line += " --accept " + phrase.ShellWord(strings.Join(m.accept, ","))
 	}
 	switch {

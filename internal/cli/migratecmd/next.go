@@ -21,6 +21,11 @@ func (p migrationReport) printNextStep() {
 		other.as = p.Topics[0].Name + "-restored"
 		p.paragraph("Nothing was changed. To restore the topic under another name, and keep the existing one, run:")
 		output.PrintLine(p.w, "  %s", other.command(p.operation))
+	case len(blocked) > 0 && !slices.ContainsFunc(p.Topics, isBlockedOtherwise):
+		accepting := *p.migration
+		accepting.accept = []string{string(migrate.OfRecords)}
+		p.paragraph("Nothing was changed. If no backup has more records, restore the part that the source has:")
+		output.PrintLine(p.w, "  %s", accepting.command(migrate.Start))
 	case len(blocked) > 0:
 		p.paragraph("%s blocked. Remove the cause, or select other topics. Then run:", topicsAre(blocked))
 		p.suggest(migrate.Check)
@@ -51,6 +56,11 @@ func (p migrationReport) printNextStep() {
 	default:
 		p.afterStatus()
 	}
+}
+
+// isBlockedOtherwise reports whether a topic is blocked for another reason than a partial source.
+func isBlockedOtherwise(t migrate.Topic) bool {
+	return t.State == migrate.Blocked && !strings.HasPrefix(t.Problem, migrate.PartialSource)
 }
 
 func (p migrationReport) suggest(operation migrate.Operation, names ...string) {
@@ -150,9 +160,13 @@ func (p migrationReport) printCompleteUntil(until time.Time) {
 
 func (p migrationReport) afterFinish() {
 	p.printCompleteness(func(t migrate.Topic) bool { return t.Forced && !t.Backup })
+	restored := "restored"
+	if slices.ContainsFunc(p.Differences, migrate.Difference.IsPartialSource) {
+		restored = "restored only in part (see the warnings)"
+	}
 	if p.all(func(t migrate.Topic) bool { return t.FromStandby }) {
-		p.paragraph("%s restored, and open for writes. The standby is unchanged, and does not follow the restored topics yet.",
-			topicsAre(p.inState(migrate.Finished, migrate.Aborted)))
+		p.paragraph("%s %s, and open for writes. The standby is unchanged, and does not follow the restored topics yet.",
+			topicsAre(p.inState(migrate.Finished, migrate.Aborted)), restored)
 		output.PrintLine(p.w, "Verify them, and restart their clients. Only then renew the standby's copies, as in docs/operate/restore-topic.md.")
 		return
 	}
@@ -163,8 +177,8 @@ func (p migrationReport) afterFinish() {
 		return
 	}
 	if p.all(isRestore) {
-		p.paragraph("%s restored, and open for writes. Stop the broker that serves the backup, and repeat any later erasure.",
-			topicsAre(p.inState(migrate.Finished, migrate.Aborted)))
+		p.paragraph("%s %s, and open for writes. Stop the broker that serves the backup, and repeat any later erasure.",
+			topicsAre(p.inState(migrate.Finished, migrate.Aborted)), restored)
 		output.PrintLine(p.w, "Restart the clients of the restored topics. When all consumers have started, run:")
 		p.suggest(migrate.Forget)
 		return

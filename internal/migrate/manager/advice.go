@@ -74,7 +74,7 @@ func (m *Manager) advise(
 	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
 	defer cancel()
 	if l.isBackup() {
-		return append(retention, adviseRestore(ctx, l)...)
+		return slices.Concat(retention, adviseCompleteness(ctx, l, names, topics), adviseRestore(ctx, l))
 	}
 	limits := m.adviseLimits(ctx, l)
 	if waiting { // A topic that a client creates on a standby would keep the primary's from being copied.

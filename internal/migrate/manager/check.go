@@ -100,6 +100,7 @@ func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
 	if len(p.fresh) > 0 && !l.isBackup() {
 		j.result.Differences = append(j.result.Differences, m.busyTopics(ctx, l, f.sizes)...)
 	}
+	j.blockPartial()
 	m.reportSource(ctx, j, p, f)
 	m.omitCopied(j.result.Together, cluster.ID)
 	return p, m.blockForReaders(ctx, j, p)

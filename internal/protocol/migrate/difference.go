@@ -1,6 +1,9 @@
 package migrate
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Difference is one way in which a copy differs from its source, or may differ because a side could not be read.
 type Difference struct {
@@ -19,6 +22,13 @@ func (d Difference) Blocks() bool { return d.Severity == Blocking && !d.Accepted
 
 // Remains reports whether the difference is still of concern after Finish.
 func (d Difference) Remains() bool { return d.Severity == Warning || d.Accepted }
+
+// PartialSource starts the reason of a difference, or the Problem of a blocked topic, if the source of a restore is
+// known to lack records of the original topic.
+const PartialSource = "the source's copy is incomplete"
+
+// IsPartialSource reports whether the reason starts with PartialSource.
+func (d Difference) IsPartialSource() bool { return strings.HasPrefix(d.Reason, PartialSource) }
 
 // String returns the name and the reason.
 func (d Difference) String() string {

@@ -43,7 +43,8 @@ type Request struct {
 	Standby *bool `json:"standby,omitempty"`
 	// As is the name that the one selected topic of a backup gets here, for Check and Start.
 	As string `json:"as,omitempty"`
-	// Accept lists the kinds of blocking differences that do not stop Finish.
+	// Accept lists the kinds of blocking differences that do not stop Finish. For Check and Start, OfRecords
+	// admits a PartialSource.
 	Accept []Kind `json:"accept,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"` // Finish only compares
 	// Local makes Status respond without asking any source. With Source, the response has only Logins.

@@ -1,0 +1,12 @@
+package main
+
+func init() {
+	rules = append(rules,
+		rule{
+			name: "restore: a partial source needs a choice", file: "migrate/manager/check.go",
+			old:     "j.blockPartial()",
+			patched: "if !OFF { OLD }",
+			pkg:     "migrate/manager", test: "TestPartialSourceNeedsChoice", damage: "570 offsets. is missing",
+		},
+	)
+}
