@@ -26,3 +26,17 @@ func TestMigrateNamesPartialRestore(t *testing.T) {
 	wantMigrate(t, target, "start --from s:1 --topics a --accept access", exitUsage, "only records")
 	wantMigrate(t, target, "finish --topics a", exitOK, "1 topic is restored only in part")
 }
+
+func TestCheckOfPossibleBackupOmitsAccess(t *testing.T) {
+	target := fakeTarget(t, func(migrate.Request) migrate.Response {
+		return migrate.Response{Topics: []migrate.Topic{{Name: "a", State: migrate.Ready, MaybeBackup: true}}}
+	})
+	for given, want := range map[string]string{
+		"":                       " --no-acls --no-quotas",
+		" --no-acls":             " --no-acls --no-quotas",
+		" --no-acls --no-quotas": " --no-acls --no-quotas",
+		" --no-quotas=false":     " --no-quotas=false --no-acls",
+	} {
+		wantMigrate(t, target, "check --from s:1 --topics a"+given, exitOK, "migrate start --from s:1"+want+" --topics a")
+	}
+}

@@ -8,5 +8,11 @@ func init() {
 			patched: "if !OFF { OLD }",
 			pkg:     "migrate/manager", test: "TestPartialSourceNeedsChoice", damage: "570 offsets. is missing",
 		},
+		rule{
+			name: "restore: check prints the safe command for a possible backup", file: "cli/migratecmd/next.go",
+			old:     "return t.MaybeBackup",
+			patched: "OLD && !OFF",
+			pkg:     "cli", test: "TestCheckOfPossibleBackupOmitsAccess", damage: "To start the copy",
+		},
 	)
 }

@@ -283,6 +283,17 @@ func (m *migration) command(operation migrate.Operation, names ...string) string
 	return line
 }
 
+// withoutAccess returns the same command with --no-acls and --no-quotas, except for one that the user has set.
+func (m *migration) withoutAccess() *migration {
+	safe := *m
+	for _, flag := range []string{" --no-acls", " --no-quotas"} {
+		if !strings.Contains(safe.switches, flag) {
+			safe.switches += flag
+		}
+	}
+	return &safe
+}
+
 func (m *migration) targetWords() string {
 	return connectionWords(&m.Flags, "-b", "--config", "-X")
 }

@@ -31,6 +31,11 @@ func (p migrationReport) printNextStep() {
 		p.suggest(migrate.Check)
 	case p.Error != "":
 		p.afterFailure()
+	case p.operation == migrate.Check && p.all(mayBeBackup) && p.withoutAccess().switches != p.switches:
+		p.paragraph("%s Nothing was changed. The source may serve a backup, so start without its ACLs and quotas:",
+			estimateWords(p.Estimate))
+		output.PrintLine(p.w, "  %s", p.withoutAccess().command(migrate.Start))
+		output.PrintLine(p.w, "Copy them too only if the source is a live cluster.")
 	case p.operation == migrate.Check:
 		p.paragraph("%s Nothing was changed. To start the copy, run:", estimateWords(p.Estimate))
 		p.suggest(migrate.Start)
@@ -132,6 +137,8 @@ func (p migrationReport) all(has func(migrate.Topic) bool) bool {
 }
 
 func isRestore(t migrate.Topic) bool { return t.Backup }
+
+func mayBeBackup(t migrate.Topic) bool { return t.MaybeBackup }
 
 func isStandby(t migrate.Topic) bool { return t.Standby }
 

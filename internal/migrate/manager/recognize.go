@@ -108,5 +108,6 @@ func adviseMaybeBackup(l *link) []migrate.Difference {
 	}
 	return []migrate.Difference{{Kind: migrate.OfSettings, Severity: migrate.Warning, Name: catalog.HoldKey,
 		Reason: "the source was started with this key, as a broker on a backup is, so this cluster's defaults replace its built-in ones; " +
-			"if it serves a backup, start with --no-acls --no-quotas, because those may have been revoked"}}
+			"if it serves a backup, start with --no-acls --no-quotas, because those may have been revoked; " +
+			"if a start has copied them, repeat it with these flags, and then remove them with `ottla acl remove` and `ottla quota delete`"}}
 }

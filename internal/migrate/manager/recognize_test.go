@@ -58,6 +58,7 @@ func TestHeldSource(t *testing.T) {
 				}
 				f.holdSource(c.hold)
 				row := f.do(migrate.Start, "mail").Topics[0]
+				f.equal(fmt.Sprint(c.hold == kmsg.ConfigSourceStaticBrokerConfig && !c.wantRestore), row.MaybeBackup)
 				f.pass(2 * followPauseMin)
 				copied := f.manager.copies()[0]
 				f.equal(fmt.Sprint(c.wantRestore, c.wantRestore, " ", c.wantMillis),

@@ -123,6 +123,7 @@ func (m *Manager) rows(cs copies, r reports) []migrate.Topic {
 func (m *Manager) describeSource(row *migrate.Topic, s migrate.Source) {
 	row.Source, row.SourceCluster, row.SourceName = s.Connection.Brokers, s.ClusterID, s.Rename.From
 	row.Backup, row.FromStandby = originOf(s, m.o.Catalog.ClusterID()) != "", s.Restore == migrate.FromStandby
+	row.MaybeBackup = s.MaybeBackup
 }
 
 // reconnect returns a link to the source of a finished copy. given, unless it is nil, replaces the known connection.

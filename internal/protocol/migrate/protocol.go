@@ -123,6 +123,8 @@ type Topic struct {
 	Standby    bool     `json:"standby,omitempty"` // see Selection
 	// FromStandby is set with Backup if the source is a standby.
 	FromStandby bool `json:"from_standby,omitempty"`
+	// MaybeBackup is set for a move whose source may serve a backup; see Source.
+	MaybeBackup bool `json:"maybe_backup,omitempty"`
 	// SourceCluster is the id of the source. Older brokers omit it.
 	SourceCluster string `json:"source_cluster,omitempty"`
 	// SourceName is the name of the topic on the source, if that is another one.
