@@ -50,7 +50,7 @@
 //   - Brokers with other settings or versions: agreement.go, catalogformat.go, protection.go.
 //   - Fitness and status: fitness.go, overview.go.
 //   - The log in a database, and its failover or loss: database*.go, failover.go, compare.go, loss.go.
-//   - Export, import and restore: exportdir.go, exportpause.go, recoverimport.go, restore.go.
+//   - Export, import and restore: exportdir.go, exportpause.go, pause.go, recoverimport.go, restore.go.
 //   - A store at level 1: level1*.go.
 //
 // Commands that read a data directory without a broker use tools.go.

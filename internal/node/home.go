@@ -207,6 +207,9 @@ func (h *home) openState() (err error) {
 	if err := recordRestore(h.fs, h.dir, h.catalog.ProducerIDEnd()); err != nil {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)
 	}
+	if err := h.pauseCopies(); err != nil {
+		return fmt.Errorf("data directory %s: %w", h.dir, err)
+	}
 	if err := h.catalog.BeginRun(h.directory.clean); err != nil {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)
 	}

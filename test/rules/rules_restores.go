@@ -14,5 +14,17 @@ func init() {
 			patched: "OLD && !OFF",
 			pkg:     "cli", test: "TestCheckOfPossibleBackupOmitsAccess", damage: "To start the copy",
 		},
+		rule{
+			name: "restore: a backup of a standby is paused", file: "node/pause.go",
+			old:     "if h.share.Number > 0 {",
+			patched: "if OFF { return nil }; OLD",
+			pkg:     "node", test: "TestBackupOfStandbyDoesNotFollow", damage: "the pause in the status",
+		},
+		rule{
+			name: "restore: a paused source is not followed", file: "migrate/manager/pause.go",
+			old:     "s.Paused = true",
+			patched: "s.Paused = !OFF",
+			pkg:     "migrate/manager", test: "TestPausedSourceIsNotFollowed", damage: "g mail:7",
+		},
 	)
 }

@@ -139,6 +139,8 @@ var mainKeys = []Key{
 		Doc: "The interval between checks for segments that are past their retention."},
 	{Name: "log.removal.hold", Type: Boolean, Default: "false", MustAgree: true, Dynamic: true, ClusterWide: true, Since: versions.V0_6, Section: SectionLog,
 		Doc: "Whether to suspend all removal that follows from a setting: retention, compaction, and the expiry of offsets, producers and transactional ids. Requests to delete still work. It can be set for all brokers while they run, but a value of true at startup cannot be overridden."},
+	{Name: "migrate.pause.at.startup", Type: Boolean, Default: "false", Section: SectionLog,
+		Doc: "Whether to pause all copies from other clusters when the broker starts, or in a cluster when it becomes the controller. Set it to open the backup of a standby, which would otherwise follow the primary, including its deletions. The pause is stored, and lasts until you repeat the command that started the copy."},
 	{Name: "log.erase.deadline.ms", Type: Long, Default: "604800000", Min: 1000, Max: 10 * 365 * 24 * 3600_000, MustAgree: true, Section: SectionLog,
 		Doc: "The time within which the bytes of a record are erased from every file and from every object in the store, after retention, compaction, DeleteRecords or the deletion of its topic has made the record unreadable. A cluster may take longer by the time in store.delete.delay.ms. A shorter time makes the broker rewrite segments and objects more often. It also limits file.delete.delay.ms."},
 	{Name: "log.open.files.max", Type: Int, Default: "0", Max: 1 << 20, Section: SectionLog,

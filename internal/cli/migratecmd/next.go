@@ -242,6 +242,9 @@ func (p migrationReport) afterStatus() {
 		p.paragraph("The source has records that are missing here, and they will not be copied. Point their producers at Ottla.")
 	case len(closing) > 0:
 		p.paragraph("%s closing. The broker will allow writes without another command.", topicsAre(closing))
+	case some(func(t migrate.Topic) bool { return t.Problem == migrate.ErrPaused.Error() }):
+		p.paragraph("Paused copies stay as they are. To follow the source again, repeat their start. " +
+			"To open them for writes, see --force in `ottla migrate finish --help`.")
 	case some(func(t migrate.Topic) bool { return t.State == migrate.Copying && t.Problem != "" }):
 		p.paragraph("The broker keeps retrying. The lag may be out of date. If the source is lost, see `ottla migrate finish --help`.")
 	case slices.ContainsFunc(p.Differences, blocksApartFromReaders):

@@ -164,6 +164,10 @@ func (c *Copier) sources(pl *plan) map[string]*source {
 			setProblems(parts, errNoSource)
 			continue
 		}
+		if settings.Paused {
+			setProblems(parts, migrate.ErrPaused)
+			continue
+		}
 		out[key] = &source{
 			c: c, key: key, settings: settings, parts: parts, share: float64(len(parts)) / float64(pl.total[key]),
 			limiter: limiter{bytesPerSecond: float64(settings.BytesPerSecond)},

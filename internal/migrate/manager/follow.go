@@ -56,6 +56,9 @@ func (m *Manager) adjustFollowers(ctx context.Context, bySource map[string]copie
 
 // follow follows one stored source. The connection of a key never changes while a copy or a standby uses it.
 func (m *Manager) follow(ctx context.Context, key string) {
+	if !m.awaitResume(ctx, key) {
+		return
+	}
 	current := func() copies { return m.copies().bySource()[key].in(migrate.Copying) }
 	l, err := m.connect(ctx, m.sources()[key])
 	if err != nil {

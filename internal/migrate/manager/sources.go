@@ -30,9 +30,11 @@ type retained struct {
 }
 
 // sources returns the stored sources by key. An invalid one has no address, which connect reports.
-func (m *Manager) sources() map[string]migrate.Source {
+func (m *Manager) sources() map[string]migrate.Source { return storedSources(m.o.Catalog) }
+
+func storedSources(c *catalog.Catalog) map[string]migrate.Source {
 	all := map[string]migrate.Source{}
-	for key, value := range m.o.Catalog.Entries(catalog.TableSources) {
+	for key, value := range c.Entries(catalog.TableSources) {
 		var s migrate.Source
 		if json.Unmarshal([]byte(value), &s) != nil {
 			s.Connection.Brokers = nil
@@ -107,6 +109,9 @@ type link struct {
 func (m *Manager) connect(ctx context.Context, s migrate.Source) (*link, error) {
 	if len(s.Connection.Brokers) == 0 {
 		return nil, errors.New("the stored connection to the source is missing or invalid")
+	}
+	if s.Paused {
+		return nil, migrate.ErrPaused
 	}
 	state := &continuity{}
 	client, err := m.o.Connect(s.Connection, kgo.WithHooks(state), kgo.ConnIdleTimeout(linkIdleMax))

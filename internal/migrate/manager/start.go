@@ -142,7 +142,8 @@ func keyFor(p *proposal, sources map[string]migrate.Source) (string, error) {
 
 func (m *Manager) reconnectLocked(j *job, p *proposal, key string, sources map[string]migrate.Source) error {
 	var entries []catalog.Entry
-	if _, stored := sources[key]; !stored {
+	if s, stored := sources[key]; !stored || s.Paused {
+		sources[key] = p.source // Otherwise a change of the rate would store the pause again.
 		entries = append(entries, catalog.Entry{Key: key, Value: encode(p.source)})
 	}
 	entries = append(entries, rateEntries(sources, p.source.ClusterID, p.source.BytesPerSecond)...)

@@ -142,6 +142,7 @@ func (m *Manager) reconnect(
 	default:
 		return nil, errors.New("its secrets were removed when the copy ended; to check it, run ottla migrate status with --from and --from-config")
 	}
+	s.Paused = false // Nothing is copied from it.
 	return m.connect(ctx, s)
 }
 

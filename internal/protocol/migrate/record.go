@@ -1,6 +1,9 @@
 package migrate
 
-import "time"
+import (
+	"errors"
+	"time"
+)
 
 // State is the phase of a topic's copy. The values are stored.
 type State string
@@ -78,7 +81,13 @@ type Source struct {
 	Restore Origin `json:"restore,omitempty"`
 	// MaybeBackup means that the source was started as a broker on a backup is, but is not known to be one.
 	MaybeBackup bool `json:"maybe_backup,omitempty"`
+	// Paused means that nothing is copied until a start stores the source again. Version 0.7 ignores it.
+	Paused bool `json:"paused,omitempty"`
 }
+
+// ErrPaused is the Problem of a copy whose Source is paused.
+var ErrPaused = errors.New("copying is paused, because the data was restored, or opened with migrate.pause.at.startup; " +
+	"to follow the source again, including its deletions, repeat `ottla migrate start`")
 
 // Origin is the kind of source of a restore. The values are stored.
 type Origin string

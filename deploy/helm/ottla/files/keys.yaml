@@ -61,6 +61,7 @@ log.message.timestamp.after.max.ms: {min: "0", max: "9223372036854775807"}
 log.segment.delete.delay.ms: {min: "0", max: "9223372036854775807"}
 log.retention.check.interval.ms: {min: "1", max: "9223372036854775807"}
 log.removal.hold: {choices: "true,false"}
+migrate.pause.at.startup: {choices: "true,false"}
 log.erase.deadline.ms: {min: "1000", max: "315360000000"}
 log.open.files.max: {min: "0", max: "1048576"}
 log.journal.bytes: {min: "0", max: "268435456"}
