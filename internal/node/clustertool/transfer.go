@@ -136,7 +136,8 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 // withSharedSettings returns a view of recovered in which a single broker's own settings apply to all brokers, because
 // those of the cluster have other ids. original is the directory before its recovery.
 func withSharedSettings(original, recovered disk.FS, from importSource, logger *slog.Logger) (disk.FS, error) {
-	single, err := catalog.IsOfSingleBroker(original, from.dir)
+	// The recovery gives the directory the default id, under which an earlier broker may have left settings.
+	single, err := catalog.HasOwnSettings(original, from.dir)
 	if !single || from.share != layout.Whole {
 		return recovered, err
 	}

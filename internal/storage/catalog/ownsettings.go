@@ -59,14 +59,23 @@ func (c *Catalog) trackDirectory(j *changeLog, s *state) error {
 	return c.moveBrokerSettings(last, c.nodeName())
 }
 
+// HasOwnSettings reports whether the single broker that has used dir last has its own settings.
+func HasOwnSettings(fsys disk.FS, dir string) (bool, error) {
+	last, known, err := lastSingleBroker(fsys, dir)
+	if !known {
+		return false, err
+	}
+	view, err := Inspect(fsys, dir)
+	if err != nil {
+		return false, err
+	}
+	return len(view.Brokers[strconv.Itoa(int(last))]) > 0, nil
+}
+
 // ShareOwnSettings turns the own settings of the single broker of dir into settings of all brokers, for an import.
 func ShareOwnSettings(o Options) error {
 	last, known, err := lastSingleBroker(o.FS, o.Dir)
 	if !known {
-		return err
-	}
-	view, err := Inspect(o.FS, o.Dir)
-	if err != nil || len(view.Brokers[strconv.Itoa(int(last))]) == 0 {
 		return err
 	}
 	o.NodeID = last
