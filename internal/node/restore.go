@@ -98,7 +98,8 @@ func readRewind(fsys disk.FS, dir string, idEnd int64, now time.Time) (rewind, e
 	if missing && !restored {
 		return r, nil
 	}
-	if err != nil && !missing {
+	// A mark that root has made with `ottla check --accept-catalog` cannot be read, but can be replaced.
+	if err != nil && !missing && !errors.Is(err, fs.ErrPermission) {
 		return rewind{}, err
 	}
 	var record rewindRecord

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"io/fs"
 	"path/filepath"
 	"testing"
 	"time"
@@ -72,4 +73,24 @@ func TestTimeOfRewind(t *testing.T) {
 	start("a failover", failover{Time: failedOver}.write(fsys, "data"), failedOver)
 	start("an accepted catalog", MarkRewind(fsys, "data"), now)
 	start("corruption", disk.WriteFileSynced(fsys, filepath.Join("data", RewindName), []byte("{")), now)
+}
+
+// rootsMark is a file system in which RewindName belongs to another user.
+type rootsMark struct{ disk.FS }
+
+func (r rootsMark) Open(name string) (disk.File, error) {
+	if filepath.Base(name) == RewindName {
+		return nil, fs.ErrPermission
+	}
+	return r.FS.Open(name)
+}
+
+func TestRewindMarkedByRoot(t *testing.T) {
+	fsys, now := disk.NewMem(), time.Now()
+	if err := fsys.MkdirAll("data"); err != nil {
+		t.Fatal(err)
+	}
+	if r, err := readRewind(rootsMark{fsys}, "data", 0, now); err != nil || !r.last.Equal(now) {
+		t.Errorf("an unreadable mark gives the rewind %+v: %v", r, err)
+	}
 }
