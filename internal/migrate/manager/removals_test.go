@@ -39,7 +39,7 @@ func TestEmptySourceRemovesNoAccess(t *testing.T) {
 				if !isKept() {
 					f.Fatal("the standby has removed the rule")
 				}
-				f.incomplete("may have lost its data", "mail2")
+				f.incomplete("may have lost its data", "mail2", "ottla migrate forget", "first save")
 				f.succeed(f.force("mail.*"), time.Minute)
 				f.equal("true", isKept())
 			})
