@@ -232,7 +232,12 @@ func (p migrationReport) afterStatus() {
 	p.printCompleteness(func(t migrate.Topic) bool { return t.Standby && !t.State.Ended() })
 	switch {
 	case len(p.Standbys) > 0 && len(copying)+len(closing)+len(p.inState(migrate.Stopped)) == 0:
-		p.paragraph("The standby copies none of these topics, but still follows its source. To end it, run:")
+		state := "still follows its source"
+		isPause := func(d migrate.Difference) bool { return d.Reason == migrate.ErrPaused.Error() }
+		if slices.ContainsFunc(p.Standbys[0].Omissions, isPause) {
+			state = "has not ended"
+		}
+		p.paragraph("The standby copies none of these topics, but %s. To end it, run:", state)
 		output.PrintLine(p.w, "  ottla migrate abort --topics %s%s", standbyPatterns(p.Standbys[0]), p.targetWords())
 	case len(p.Topics) == 0:
 		p.paragraph("No topic is being copied. To prepare a copy, run:")

@@ -159,6 +159,9 @@ func (m *Manager) listOf(key string, cs copies) inventory {
 	if v.Listed.IsZero() {
 		c.omit(migrate.OfTopics, everything, notListed)
 	}
+	if len(cs.in(migrate.Copying)) == 0 && m.sources()[key].Paused { // Otherwise its topics show the pause.
+		c.omit(migrate.OfTopics, everything, "%v", migrate.ErrPaused)
+	}
 	missing := v.Copies
 	for _, t := range cs.running() {
 		c.differences = append(c.differences, m.recordOmissions(t)...)

@@ -34,3 +34,18 @@ func TestPausedSourceIsNotFollowed(t *testing.T) {
 		})
 	}
 }
+
+func TestPausedStandbyWithoutCopiesSaysSo(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.startStandby("mail")
+		f.complete()
+		f.must(f.source.DeleteTopic("mail"))
+		f.must(f.catalog.DeleteTopic("mail"))
+		f.pass(time.Minute)
+		f.stop()
+		f.must(PauseSources(f.catalog))
+		f.open()
+		f.pass(time.Minute)
+		f.incomplete("copying is paused")
+	})
+}
