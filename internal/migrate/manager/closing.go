@@ -89,7 +89,7 @@ func (m *Manager) complete(ctx context.Context, cs copies, r reports) error {
 // source.
 func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([]migrate.Item, error) {
 	// The offsets of an ordinary finish were compared, and must stay so.
-	uncompared := filter(cs, func(c topicCopy) bool { return c.Forced || c.Outcome == migrate.Aborted })
+	uncompared := filter(cs, topicCopy.endsUncompared)
 	if len(uncompared) == 0 {
 		return nil, nil
 	}
@@ -130,7 +130,7 @@ func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([
 			skipped = append(skipped, migrate.Item{
 				Kind: "group", Name: id.name, Reason: "the group was past the end of the copy, and continues at that end",
 			})
-		case raised[id] != nil:
+		case g.raised, raised[id] != nil:
 			reason := "the group was before the start of the copy's log, and continues at that start"
 			skipped = append(skipped, migrate.Item{Kind: "group", Name: id.name, Reason: reason})
 		}

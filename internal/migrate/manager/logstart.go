@@ -61,3 +61,26 @@ func (m *Manager) raiseOffsets(ctx context.Context, cs copies, r reports) (offse
 		return plan, nil
 	})
 }
+
+// endsUncompared reports whether a copy is ending without a comparison with its source.
+func (c topicCopy) endsUncompared() bool {
+	return c.State == migrate.Closing && (c.Forced || c.Outcome == migrate.Aborted)
+}
+
+// raiseChanges replaces each change that would put an offset below the start of one of the copies. An end that is
+// retried would otherwise lower the offset that it has raised, and a consumer could join before it is raised again.
+func (plan offsetsPlan) raiseChanges(cs copies, r reports) {
+	logs := make(map[string][]migrate.Progress, len(cs))
+	for _, c := range cs {
+		logs[c.Name] = r.of(c)
+	}
+	for _, g := range plan {
+		for i, o := range g.changes {
+			start, known := startOf(logs[o.Topic], int(o.Partition))
+			if known && o.Offset != migrate.NoOffset && o.Offset < start {
+				g.changes[i] = migrate.Offset{Topic: o.Topic, Partition: o.Partition, Offset: start}
+				g.raised = true
+			}
+		}
+	}
+}

@@ -167,7 +167,8 @@ type groupPlan struct {
 	inUse    bool             // on this cluster
 	onSource bool             // the source has offsets for the group
 	clamped  bool             // one of those is above the end of the copy
-	behind   bool             // such an offset is within the source's log, so the copy has yet to reach it
+	raised   bool             // one of those is below the start of the copy, which the group gets instead
+	behind   bool             // an offset above the end is within the source's log, so the copy has yet to reach it
 	unknown  bool             // the end of the copy is unknown for one of those
 	own      bool             // a client has committed an offset here that the copy must not change
 	ahead    string           // describes one of those that skips records
@@ -366,7 +367,9 @@ func (m *Manager) storeOffsets(ctx context.Context, cs copies, r reports) (offse
 			closing[c.ID] = true
 		}
 		current := filter(cs, func(c topicCopy) bool { return c.State == migrate.Closing || !closing[c.ID] })
-		return m.planOffsets(ctx, current, r)
+		plan, err := m.planOffsets(ctx, current, r)
+		plan.raiseChanges(filter(current, topicCopy.endsUncompared), r)
+		return plan, err
 	})
 }
 
