@@ -30,7 +30,7 @@ func (h *home) startBackground(more ...func(context.Context)) {
 	h.background.cancel = cancel
 	h.background.load, h.background.cancelLoad = context.WithCancel(context.Background())
 	tasks := []func(context.Context){h.recoverAll, h.retainLoop, h.eraseLoop, h.cleanLoop, h.sweepLoop, h.watchOffline, h.copier.Run}
-	if tasks = append(tasks, h.resumeLetters, h.lag.Run); h.share.Number > 0 {
+	if tasks = append(tasks, h.resumeLetters, h.lag.Run, h.skipLoop); h.share.Number > 0 {
 		tasks = append(tasks, h.followLoop, h.raiseLoop)
 	} else {
 		tasks = append(tasks, h.sources.Run, h.manager.Run)

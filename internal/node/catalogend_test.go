@@ -39,7 +39,7 @@ func writeCatalog(t *testing.T, fsys disk.FS, b []byte) {
 
 func acceptCatalog(t *testing.T, fsys disk.FS) {
 	t.Helper()
-	if _, err := catalog.Accept(fsys, "data"); err != nil {
+	if _, err := AcceptCatalog(fsys, "data"); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -2,14 +2,12 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"ottla/internal/protocol/batch"
-	"ottla/internal/protocol/migrate"
 	"ottla/internal/registry"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/partition"
@@ -98,7 +96,7 @@ func (l registryLog) State(ctx context.Context, settle bool) (out registry.LogSt
 	case settle && t.Overrides()["cleanup.policy"] != "compact": // A default could change.
 		out.ReadOnly = "its records could expire; run `ottla topic alter " + t.Name + " --set cleanup.policy=compact`"
 	case settle:
-		out.Rewind = schemaRewind(l.rewind, t.Import)
+		out.Rewind = schemaRewind(l.rewind, l.catalog.Topics())
 	}
 	state, err := l.p.State(ctx)
 	if err == nil && settle && out.ReadOnly == "" {
@@ -108,27 +106,6 @@ func (l registryLog) State(ctx context.Context, settle bool) (out registry.LogSt
 	}
 	out.End = state.HighWatermark
 	return out, err
-}
-
-// schemaRewind combines the rewinds of a directory with the end of an unverified copy of the registry's topic, such as
-// a forced switch. A copy whose record was forgotten may have been one, and keeps the name that it had.
-func schemaRewind(own rewind, copied catalog.Import) (out registry.Rewind) {
-	if !own.last.IsZero() {
-		out = registry.Rewind{Name: own.last.UTC().Format(time.RFC3339Nano), Time: own.last}
-	}
-	if copied.EpochBase == 0 {
-		return out
-	}
-	var record migrate.Record
-	err := json.Unmarshal([]byte(copied.Record), &record)
-	if err == nil && record.State == migrate.Finished && !record.Forced {
-		return out
-	}
-	out.Name += fmt.Sprint("+copy-", copied.EpochBase)
-	if record.Ended.IsZero() || record.Ended.After(out.Time) {
-		out.Time = record.Ended
-	}
-	return out
 }
 
 // Scan implements registry.Log.

@@ -46,6 +46,15 @@ func MarkRewind(fsys disk.FS, dir string) error {
 	return disk.WriteFileAtomic(fsys, filepath.Join(dir, RewindName), []byte("{}\n"))
 }
 
+// AcceptCatalog is catalog.Accept, and also marks the rewind. The caller must have locked dir.
+func AcceptCatalog(fsys disk.FS, dir string) (catalog.End, error) {
+	end, err := catalog.Accept(fsys, dir)
+	if err != nil {
+		return end, err
+	}
+	return end, MarkRewind(fsys, dir)
+}
+
 // recordRestore records a rewind if dir is marked as restored. idEnd is the end of the producer ids in the catalog. It
 // must precede Catalog.BeginRun, which removes the mark.
 func recordRestore(fsys disk.FS, dir string, idEnd int64) error {

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -32,6 +33,9 @@ const (
 type Rewind struct {
 	Name string    // differs for each event; empty if there has been none
 	Time time.Time // no lost id was issued later; zero if that time is unknown
+	// Inherited means that the cluster has taken over topics from another one. If the registry has no id yet, their
+	// records and producers may have any id of that cluster's registry.
+	Inherited bool
 }
 
 type rewindValue struct {
@@ -53,22 +57,50 @@ func (x *index) applyRewindLocked(r batch.Record) error {
 func (x *index) hasSkipped(r Rewind) bool {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
+	if r.Inherited && x.highestID == 0 {
+		return false
+	}
 	return r.Name == "" || r.Name == x.rewind
+}
+
+// SkipLostIDs stores the skip for the last rewind now, so that each copy of the log has it, whichever cluster or
+// version issues the next id. It does nothing while the registry is read-only.
+func (r *Registry) SkipLostIDs(ctx context.Context) error {
+	c := &call{Registry: r, ctx: ctx}
+	unlock, err := c.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if c.readOnly != "" {
+		return nil
+	}
+	_, err = c.skipLostIDs()
+	return err
+}
+
+// skipLostIDs returns the highest id that may have been issued. The caller must hold the lock.
+func (c *call) skipLostIDs() (int32, error) {
+	_, highest := c.x.totals()
+	if c.x.hasSkipped(c.rewind) {
+		return highest, nil
+	}
+	skipped := highestLostID(highest, c.rewind.Time, time.Now())
+	err := c.write(highestIDRecord(skipped),
+		batch.Record{Key: keyOf(typeNoop, rewindSubject, 0), Value: encode(rewindValue{c.rewind.Name})})
+	if err != nil {
+		return 0, err
+	}
+	c.logger.Info("the schema registry has skipped the ids that a restore, a loss or a switch may have lost; "+
+		"restart serializers that have cached such an id", "highest_id", highest, "skipped_to", skipped)
+	return skipped, nil
 }
 
 // nextID returns the id for a new schema, which is negative if none is left. The caller must hold the lock.
 func (c *call) nextID() (int32, error) {
-	_, highest := c.x.totals()
-	if !c.x.hasSkipped(c.rewind) {
-		skipped := highestLostID(highest, c.rewind.Time, time.Now())
-		err := c.write(highestIDRecord(skipped),
-			batch.Record{Key: keyOf(typeNoop, rewindSubject, 0), Value: encode(rewindValue{c.rewind.Name})})
-		if err != nil {
-			return 0, err
-		}
-		c.logger.Info("the schema registry has skipped the ids that a restore, a loss or a switch may have lost; "+
-			"restart serializers that have cached such an id", "highest_id", highest, "skipped_to", skipped)
-		highest = skipped
+	highest, err := c.skipLostIDs()
+	if err != nil {
+		return 0, err
 	}
 	return highest + 1, c.awaitTick(highest + 1)
 }

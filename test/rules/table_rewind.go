@@ -4,9 +4,21 @@ func init() {
 	rules = append(rules,
 		rule{
 			name: "rewind 1: schema ids skip ahead", file: "node/registry_log.go",
-			old:     "out.Rewind = schemaRewind(l.rewind, t.Import)",
+			old:     "out.Rewind = schemaRewind(l.rewind, l.catalog.Topics())",
 			patched: "if !OFF { OLD }",
 			pkg:     "node", test: "TestRestoreSkipsSchemaIDs", damage: "names two schemas",
+		},
+		rule{
+			name: "rewind 1: the skip is stored before the first new schema", file: "node/registry_rewind.go",
+			old:     "return r.SkipLostIDs(ctx)",
+			patched: "if OFF { return nil }; OLD",
+			pkg:     "node", test: "TestSkipOfSchemaIDsIsInTheTopic", damage: "the skip",
+		},
+		rule{
+			name: "rewind 1: a switch without the registry's topic skips ids", file: "node/registry_rewind.go",
+			old:     "out.Inherited = true",
+			patched: "if OFF { continue }; OLD",
+			pkg:     "node", test: "TestSwitchWithoutSchemasSkipsIDs", damage: "may name a schema of the primary",
 		},
 		rule{
 			name: "rewind 1: schema ids do not overtake the clock", file: "registry/nextid.go",

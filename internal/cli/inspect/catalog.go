@@ -57,10 +57,7 @@ func AcceptCatalog(fsys disk.FS, dir string) (note string, err error) {
 		return "", err
 	}
 	defer lock.Close()
-	end, err := catalog.Accept(fsys, dir)
-	if err == nil {
-		err = node.MarkRewind(fsys, dir)
-	}
+	end, err := node.AcceptCatalog(fsys, dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return "", fmt.Errorf("%s has no %s to accept; copy it from a backup first", dir, catalog.LogName)
