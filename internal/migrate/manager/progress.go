@@ -363,5 +363,16 @@ func (m *Manager) recordProgress(active copies, r reports) error {
 			}))
 		}
 	}
-	return err
+	// Otherwise a restart would forget that the copy of an idle topic has ever caught up.
+	caughtUp := filter(copying.standbys(), func(c topicCopy) bool {
+		return c.CompleteUntil.IsZero() && !m.completeUntil(c).IsZero()
+	})
+	if len(caughtUp) == 0 {
+		return err
+	}
+	return errors.Join(err, m.update(caughtUp, func(c *topicCopy) {
+		if c.State == migrate.Copying {
+			c.CompleteUntil = m.completeUntil(*c)
+		}
+	}))
 }
