@@ -46,7 +46,7 @@ func init() {
 		fault{
 			name: "standby: no lasting warning about the creation of topics",
 			patches: []patched.Patch{
-				{File: "migrate/manager/advice.go", Old: "return d.Name != autoCreate", New: "OLD || OFF"},
+				{File: "migrate/manager/policy_standby.go", Old: "return d.Name != autoCreate", New: "OLD || OFF"},
 			},
 			having: []string{"standby"}, rules: []int{6},
 		},

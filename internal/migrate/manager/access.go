@@ -90,7 +90,7 @@ func (r *accessReport) add(part access.Report) {
 // compareAccess compares the ACLs and quotas, and changes those of this cluster as the step requires. A source that
 // cannot be read is a difference, not an error. The caller must not hold write.
 func (m *Manager) compareAccess(ctx context.Context, l *link, s accessScope) (r accessReport, err error) {
-	if l.isBackup() {
+	if !l.rules().copiesAccess {
 		const effect = ", so its users, ACLs, quotas and settings of groups are neither copied nor compared"
 		r.add(access.NoRules(migrate.Note, l.restoreReason()+effect))
 		return r, nil
@@ -101,7 +101,7 @@ func (m *Manager) compareAccess(ctx context.Context, l *link, s accessScope) (r 
 		return r, err
 	}
 	streams := accessScope{groups: filter(s.groups, func(g survey.Group) bool { return g.Streams })}
-	if s.selection.Standby { // It copies all settings of groups.
+	if copyRulesOf(s.selection).followsGroupSettings { // None of them is left to report.
 		s.groups = nil
 	}
 	skipped, notes := l.survey.Uncopied(limited, s.groupNames(), m.o.Access.HasUser, streams.groupNames()...)
@@ -158,7 +158,7 @@ func (m *Manager) followRules(
 	to, topics := m.o.Access, m.sortTopics(clusterID, s.topics)
 	in.Topics, in.Groups = slices.Sorted(slices.Values(s.topics)), s.groupNames()
 	in.Later, in.OtherTopics, in.Untracked = topics.later, topics.others, topics.untracked
-	if s.selection.Standby {
+	if copyRulesOf(s.selection).addsTopics {
 		in.Expects = m.expects(clusterID)
 	}
 	if to.ACLs == nil {

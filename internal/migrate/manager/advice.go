@@ -59,30 +59,21 @@ var brokerLimits = []brokerLimit{
 var oldFormat = regexp.MustCompile(`^0\.(8|9|10)(\.|$)`)
 
 // advise returns the differences that outlast a move, and so are no reason to refuse it. topics is the result of
-// survey.Source.Topics for the names. waiting is set for a standby that is not about to be opened.
+// survey.Source.Topics for the names.
 func (m *Manager) advise(
-	ctx context.Context, l *link, names []string, topics map[string]survey.Topic, waiting bool,
+	ctx context.Context, l *link, names []string, topics map[string]survey.Topic, p policy,
 ) []migrate.Difference {
 	if len(names) == 0 {
 		return nil
 	}
 	examined := names
-	if waiting { // A topic in steady use always has records that are about to expire, on the source as here.
+	if p.copy.expectsRetention {
 		examined = filter(names, func(name string) bool { return m.retainsLess(name, topics[name]) })
 	}
 	retention := m.adviseRetention(ctx, l, examined, topics)
 	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
 	defer cancel()
-	if l.isBackup() {
-		return slices.Concat(retention, adviseCompleteness(ctx, l, names, topics), adviseRestore(ctx, l))
-	}
-	limits := m.adviseLimits(ctx, l)
-	if waiting { // A topic that a client creates on a standby would keep the primary's from being copied.
-		limits = filter(limits, func(d migrate.Difference) bool { return d.Name != autoCreate })
-		limits = append(limits, adviseDefaults(ctx, l)...)
-	}
-	return slices.Concat(retention, limits, adviseMaybeBackup(l), m.adviseSchemas(l, names),
-		adviseVersion(ctx, l, names, topics))
+	return slices.Concat(retention, p.advise(ctx, m, l, names, topics))
 }
 
 func (m *Manager) adviseLimits(ctx context.Context, l *link) (out []migrate.Difference) {

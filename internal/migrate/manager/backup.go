@@ -13,27 +13,15 @@ import (
 	"ottla/internal/storage/catalog"
 )
 
-// A restore copies topics of this cluster back from a backup or a standby; see recognize. It copies only topics and
-// their offsets. All else is still here and newer, so a copy could only undo later changes.
+// This file has the steps that only a restore takes. Its rules are in policy_restore.go.
 
 // existsBesideBackup must not advise a deletion: the topic may have the only copy of the records since the mistake.
 const existsBesideBackup = migrate.Exists + ", and may have records that the source lacks; " +
 	"restore it under another name, or merge the two as in docs/operate/restore-topic.md"
 
-// originOf returns "" unless copies from s are restores. ownID is the id of this cluster.
-func originOf(s migrate.Source, ownID string) migrate.Origin {
-	if ownID != "" && s.ClusterID == ownID {
-		return migrate.FromBackup
-	}
-	return s.Restore
-}
-
-// isBackup reports whether copies from the source are restores. A standby then serves as a backup.
-func (l *link) isBackup() bool { return originOf(l.source, l.ownID) != "" }
-
 // restoreReason starts a message about the rules of a restore.
 func (l *link) restoreReason() string {
-	return "the source is a " + string(originOf(l.source, l.ownID)) + " of this cluster"
+	return "the source is a " + string(l.rules().origin) + " of this cluster"
 }
 
 // checkNotSelf returns nil only if every address of the source is known to lead to another controller than this one.
@@ -64,15 +52,15 @@ func (m *Manager) switched(cs copies) copies {
 	}
 	return filter(cs, func(c topicCopy) bool {
 		s := sources[c.Source]
-		single := c.Standby && (followed[s.ClusterID] || c.Problem != "")
-		return originOf(s, own) == "" && !single
+		single := c.rules().isStandby && (followed[s.ClusterID] || c.Problem != "")
+		return sourceRulesOf(s, own).hasClients && !single
 	})
 }
 
 // blockForReaders blocks the new topics of a restore whose groups are waiting for them here. Their members would start
 // to read as soon as the topic exists, before its offsets do, and so repeat or skip all of it.
 func (m *Manager) blockForReaders(ctx context.Context, j *job, p *proposal) error {
-	if !p.isBackup() || len(p.fresh) == 0 {
+	if !p.rules().blocksForReaders || len(p.fresh) == 0 {
 		return nil
 	}
 	here, err := m.awaitGroups(ctx, p.names)
@@ -111,8 +99,8 @@ func (m *Manager) awaitGroups(ctx context.Context, topics []string) ([]migrate.G
 	}
 }
 
-// adviseRestore is the part of advise for a restore.
-func adviseRestore(ctx context.Context, l *link) []migrate.Difference {
+// adviseOrigin reports the erased records that return with a restore, and those that may have expired on its source.
+func adviseOrigin(ctx context.Context, l *link) []migrate.Difference {
 	var c comparison
 	if l.source.Restore == migrate.FromStandby {
 		c.add(migrate.OfRecords, migrate.Note, everything,
@@ -134,15 +122,15 @@ func adviseRestore(ctx context.Context, l *link) []migrate.Difference {
 	return c.differences
 }
 
-// describe is survey.Source.Topics by the names here. It omits the defaults of the source of a restore, which may have
-// been started without this cluster's configuration. They would become settings of the topic, such as a shorter
-// retention.
+// describe is survey.Source.Topics by the names here. It omits the source's defaults that must not become settings of
+// the topics.
 func (l *link) describe(ctx context.Context, names []string) (map[string]survey.Topic, error) {
 	topics, err := l.survey.Topics(ctx, l.remoteNames(names))
+	defaults := l.rules().defaults
 	for name, t := range topics {
-		if l.isBackup() {
+		if defaults == noDefaults {
 			t.Inherited = nil
-		} else if l.source.MaybeBackup {
+		} else if defaults == configuredDefaults {
 			l.omitBuiltIn(t)
 		}
 		topics[name] = t
@@ -179,7 +167,7 @@ func (l *link) renameFor(as string, names []string) (migrate.Rename, error) {
 	switch {
 	case as == "":
 		return migrate.Rename{}, nil
-	case !l.isBackup():
+	case !l.rules().allowsRename:
 		return migrate.Rename{}, errors.New("only a topic from a backup or a standby of this cluster can get another name, because ACLs would not follow it")
 	case len(names) > 1:
 		return migrate.Rename{}, fmt.Errorf("only one topic can get the new name, but %s are selected", some(names))

@@ -94,10 +94,10 @@ func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
 		return nil, err
 	}
 	m.estimate(j, p, f)
-	j.result.Differences = append(j.result.Differences, m.advise(ctx, l, names, f.topics, p.selection.Standby)...)
+	j.result.Differences = append(j.result.Differences, m.advise(ctx, l, names, f.topics, l.policy(p.selection))...)
 	j.result.Differences = append(j.result.Differences, adviseExpanding(f)...)
 	j.result.Differences = append(j.result.Differences, m.adviseSchemaIDs(ctx, l, f.sample.SchemaIDs)...)
-	if len(p.fresh) > 0 && !l.isBackup() {
+	if len(p.fresh) > 0 && l.rules().hasClients {
 		j.result.Differences = append(j.result.Differences, m.busyTopics(ctx, l, f.sizes)...)
 	}
 	j.blockPartial()
@@ -191,7 +191,7 @@ func (m *Manager) admit(j *job, p *proposal, f findings, sources map[string]migr
 	if t, exists := m.o.Catalog.Topic(name); exists {
 		c := decode(t)
 		switch {
-		case p.isBackup() && !t.Import.ReadOnly:
+		case p.rules().protectsOpenTopics && !t.Import.ReadOnly:
 			return errors.New(existsBesideBackup)
 		case t.Import.Record == "" || c.State == migrate.Aborted:
 			return errors.New(migrate.Exists + "; leave it out, or save the records that only it has, and delete it here")

@@ -207,7 +207,7 @@ func (c *comparison) setUnreachable(cs copies, err error) {
 // compareTopics adds the source's topics that would stay behind. Only one that a start would have selected is
 // blocking, so that a wide pattern can still finish the first of several waves.
 func (o *comparer) compareTopics(c *comparison, l *link, cs copies) {
-	if l.isBackup() { // It gains no topics, and its others are meant to stay behind.
+	if !l.rules().reportsOtherTopics {
 		return
 	}
 	started, known := cs.startPatterns()
@@ -247,8 +247,10 @@ func (o *comparer) compareSettings(ctx context.Context, c *comparison, l *link, 
 		c.fail(migrate.OfSettings, everything, fmt.Errorf("failed to read the settings of the topics: %w", err))
 		return
 	}
+	// A standby that is about to be opened needs the advice for a move.
 	waiting := len(cs.standbys()) == len(cs) && o.job.request.Operation != migrate.Finish
-	c.differences = append(c.differences, o.advise(ctx, l, cs.names(), topics, waiting)...)
+	p := l.policy(migrate.Selection{Standby: waiting})
+	c.differences = append(c.differences, o.advise(ctx, l, cs.names(), topics, p)...)
 	for _, t := range cs {
 		switch source := topics[t.Name]; {
 		case isDeleted(source): // compareRecords reports it

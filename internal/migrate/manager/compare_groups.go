@@ -37,11 +37,11 @@ func (l *link) readGroups(ctx context.Context, names []string, s migrate.Selecti
 	}
 	r.only = lines(s.Groups)
 	source := l.survey.Selecting(selected.match, selected.literals())
-	if s.Standby || l.isBackup() { // Its applications may always have a transaction open.
+	if copyRulesOf(s).readsLastCommitted || !l.rules().hasClients {
 		source = source.LastCommitted()
 	}
 	r.groups, r.skipped, r.err = source.Groups(ctx, l.remoteNames(names))
-	if l.isBackup() && errors.Is(r.err, kerr.UnstableOffsetCommit) { // No producer will commit that transaction.
+	if !l.rules().hasClients && errors.Is(r.err, kerr.UnstableOffsetCommit) { // No producer will commit it.
 		r.err = nil
 	}
 	l.renameIn(r.groups)
@@ -87,7 +87,7 @@ func (o *comparer) compareGroups(ctx context.Context, c *comparison, l *link, pa
 	if slices.ContainsFunc(source.groups, func(g survey.Group) bool { return len(g.Backlogs) > 0 }) {
 		later, _ := query(ctx, l.ends, part.names()) // compareRecords reports a failure
 		for _, g := range source.groups {
-			c.addRepeatedJobs(g, later, l.isBackup())
+			c.addRepeatedJobs(g, later, l.rules().isRestore())
 		}
 	}
 	settings, _ := o.compareShareSettings(ctx, l, part, source.groups, false) // only applying them can fail
@@ -103,7 +103,7 @@ func (o *comparer) compareGroups(ctx context.Context, c *comparison, l *link, pa
 		case !active[g.Name].IsZero():
 			c.add(migrate.OfReaders, migrate.Blocking, g.Name,
 				"the group is still committing on the source, and would read records again here; stop its consumers")
-		case g.Active && !l.isBackup(): // A backup has the members of its time, until their sessions expire.
+		case g.Active && l.rules().hasClients:
 			c.add(migrate.OfReaders, migrate.Warning, g.Name,
 				"the group has members on the source; what they read after the cut-over is read again here")
 		}
@@ -125,9 +125,9 @@ func (o *comparer) compareGroups(ctx context.Context, c *comparison, l *link, pa
 	return source.groups
 }
 
-// together returns the sets of topics that must move at the same time. The other topics of a backup are here already.
+// together returns the sets of topics that must move at the same time.
 func (l *link) together(groups []survey.Group, moving []string) []migrate.Together {
-	if l.isBackup() {
+	if !l.rules().reportsOtherTopics {
 		return nil
 	}
 	return survey.Together(survey.WithChangelogs(groups, l.topics), moving)

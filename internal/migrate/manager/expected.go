@@ -13,7 +13,7 @@ import (
 func (m *Manager) expects(clusterID string) func(acl.Rule) bool {
 	sources := m.sources()
 	cs := filter(m.copies().active(), func(c topicCopy) bool {
-		return c.Standby && sources[c.Source].ClusterID == clusterID
+		return c.rules().addsTopics && sources[c.Source].ClusterID == clusterID
 	})
 	ps, _ := cs.startPatterns()
 	for key, s := range m.storedStandbys() { // A standby may have no copy.

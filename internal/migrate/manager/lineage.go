@@ -38,7 +38,7 @@ var errRestored = errors.New(migrate.SourceRestored)
 // checkLineage returns nil if the source of l has not been restored since its running copies started. If it has, it
 // stops them all, and returns errRestored. cs are the copies that the caller is about to follow.
 func (m *Manager) checkLineage(ctx context.Context, l *link, cs copies) error {
-	if l.isBackup() {
+	if !l.rules().checksLineage {
 		return nil
 	}
 	l.followed = cs

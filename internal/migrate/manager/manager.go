@@ -1,5 +1,7 @@
 // Package manager decides what is copied from other clusters, and ends the copies. It runs on the controller.
 //
+// A copy is a move, a standby or a restore. policy.go decides which, and lists the rules in which they differ.
+//
 // The catalog is its only durable state. Three kinds of goroutines act on it:
 //   - A job runs one request (jobs.go). To end a copy, it stores the state Closing, and then only waits.
 //   - The loop in Run watches the volumes, completes Closing and removes secrets. It never contacts a source.

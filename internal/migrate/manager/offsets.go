@@ -72,10 +72,10 @@ func (m *Manager) refreshOffsets(ctx context.Context, l *link, cs copies) source
 		return source
 	}
 	intact := filter(cs, func(c topicCopy) bool { return topics[c.Name].Err == nil && !c.isRecreated(topics[c.Name]) })
-	standby := cs[0].Standby
-	whole := source.err == nil || (standby && errors.Is(source.err, kerr.UnstableOffsetCommit))
+	rules := cs[0].rules()
+	whole := source.err == nil || (rules.readsLastCommitted && errors.Is(source.err, kerr.UnstableOffsetCommit))
 	m.remember(intact, source.groups, began, whole && len(source.unread()) == 0)
-	if standby {
+	if rules.holdsOffsets {
 		m.holdOffsets(ctx, l, cs[0].Source)
 	}
 	return source
@@ -257,7 +257,7 @@ func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offset
 		if c.State != migrate.Copying {
 			t.released.ends = nil
 		}
-		if c.Standby {
+		if c.rules().holdsOffsets {
 			plan.addStandby(c, t, m.holdOf(c.Source))
 		} else {
 			plan.addTopic(c.Name, t.latest, t.stored, t.logs)

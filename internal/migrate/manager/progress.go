@@ -204,7 +204,7 @@ func (m *Manager) observe(active copies, r reports) {
 			t.sample(summarize(list))
 			row := t.describe(c, list)
 			one := metrics.TopicCopy{Topic: c.Name, Lag: row.Lag, Bytes: t.bytes, Advanced: advanced}
-			if c.Standby {
+			if c.rules().exportsCompleteness {
 				one.Complete = cmp.Or(row.CompleteUntil, c.Started)
 			}
 			series = append(series, one)

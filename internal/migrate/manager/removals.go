@@ -23,8 +23,8 @@ const startSpread = time.Second
 func (m *Manager) doubtRemovals(ctx context.Context, l *link) (string, error) {
 	sources := m.sources()
 	cs := filter(m.copiesOf(l.source.ClusterID), func(c topicCopy) bool {
-		isFollowed := !c.State.Ended() || (c.Standby && c.Source == l.follows)
-		return isFollowed && originOf(sources[c.Source], l.ownID) == ""
+		isFollowed := !c.State.Ended() || (c.rules().isStandby && c.Source == l.follows)
+		return isFollowed && sourceRulesOf(sources[c.Source], l.ownID).copiesAccess
 	})
 	// Deleting the copies is the operator's consent to begin again. Without a ledger, nothing can be removed.
 	if len(cs) == 0 || len(m.o.Catalog.Entries(catalog.TableCopiedAccess)) == 0 {

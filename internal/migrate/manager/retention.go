@@ -104,7 +104,7 @@ func (c *comparison) addExpired(ctx context.Context, l *link, names []string, mi
 		switch n := counts[l.source.Rename.Remote(name)]; {
 		case err != nil:
 			c.addRetentionUnknown(name, retentionMillis, err)
-		case n > 0 && l.isBackup():
+		case n > 0 && l.rules().countsExpired:
 			c.addRetention(name, retentionMillis, millis, offsets(n))
 		case n > 0: // Without the number, the many topics of a move share a line.
 			c.addRetention(name, retentionMillis, millis, "records")

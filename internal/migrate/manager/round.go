@@ -144,8 +144,8 @@ func (r *round) listOwnGroups(plan offsetsPlan) {
 
 // listUnstarted adds the topics that the start of an ordinary copy would select now.
 func (m *Manager) listUnstarted(r *round, cs copies) {
-	started, known := filter(cs.in(migrate.Copying), func(c topicCopy) bool { return !c.Standby }).startPatterns()
-	if !known || len(started) == 0 || r.link.isBackup() {
+	started, known := filter(cs.in(migrate.Copying), topicCopy.needsStart).startPatterns()
+	if !known || len(started) == 0 || !r.link.rules().reportsOtherTopics {
 		return
 	}
 	for _, name := range r.link.topics {

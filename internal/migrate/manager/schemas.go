@@ -46,11 +46,11 @@ func (m *Manager) compareSchemas(ctx context.Context, l *link) []migrate.Differe
 	return c.differences
 }
 
-// hasOwnSchemas reports whether this cluster has a registry's topic that does not stem from the source. A backup shares
-// its past with this cluster, and a copy that was forgotten is taken to be the source's.
+// hasOwnSchemas reports whether this cluster has a registry's topic that does not stem from the source. A copy that was
+// forgotten is taken to be the source's.
 func (m *Manager) hasOwnSchemas(l *link) bool {
 	t, exists := m.o.Catalog.Topic(schemasTopic)
-	if !exists || l.isBackup() {
+	if !exists || !l.rules().hasOtherSchemas {
 		return false
 	}
 	origin, known := m.sources()[decode(t).Source]

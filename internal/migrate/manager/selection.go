@@ -24,15 +24,16 @@ func lines(text string) []string {
 // copies, or else of the cluster's newest copy, so that a later start does not copy what the first one has left out.
 func (m *Manager) selectionFor(j *job, l *link) (s migrate.Selection, err error) {
 	sources := m.sources()
-	r, backup := j.request, l.isBackup()
+	r := j.request
+	rules := l.rules()
 	earlier := filter(m.copies(), func(c topicCopy) bool {
 		s := sources[c.Source]
-		return s.ClusterID == l.source.ClusterID && (originOf(s, l.ownID) != "") == backup
+		return s.ClusterID == l.source.ClusterID && sourceRulesOf(s, l.ownID).isRestore() == rules.isRestore()
 	})
 	selected := filter(earlier, func(c topicCopy) bool {
 		return j.patterns.match(sources[c.Source].Rename.Remote(c.Name))
 	})
-	if backup { // An earlier restore has nothing to do with this one.
+	if !rules.continuesEarlierStarts {
 		earlier = selected.active()
 	} else if len(selected) > 0 {
 		earlier = selected
@@ -42,7 +43,7 @@ func (m *Manager) selectionFor(j *job, l *link) (s migrate.Selection, err error)
 		s = newest.Selection
 		s.Standby = s.Standby && !newest.State.Ended()
 	}
-	if backup { // A controller of an earlier version goes by these fields alone.
+	if !rules.copiesAccess { // A controller of an earlier version goes by these fields alone.
 		s.NoACLs, s.NoQuotas = true, true
 	}
 	if r.Standby != nil {
@@ -57,7 +58,7 @@ func (m *Manager) selectionFor(j *job, l *link) (s migrate.Selection, err error)
 	if r.Groups != nil {
 		s.Groups = strings.Join(r.Groups, "\n")
 	}
-	if backup && (!s.NoACLs || !s.NoQuotas || s.Standby) {
+	if rules.isRestore() && (!s.NoACLs || !s.NoQuotas || s.Standby) {
 		return s, errors.New(l.restoreReason() + ", so it can have no standby, and its ACLs and quotas, which may be revoked, are never copied")
 	}
 	if len(s.Groups) > storedPatternsMax {
@@ -73,7 +74,7 @@ func (m *Manager) selectionFor(j *job, l *link) (s migrate.Selection, err error)
 // not match it, so that they still select topics after the deletion of their last one here.
 func noteStart(r *migrate.Record, name string, ps patterns, s migrate.Selection) {
 	text := withPatterns(r.Patterns, ps)
-	if !s.Standby || text == "" {
+	if !copyRulesOf(s).addsTopics || text == "" {
 		text = withPatterns(r.Patterns, filter(ps, func(p *regexp.Regexp) bool { return patterns{p}.match(name) }))
 	}
 	r.Selection, r.Patterns = s, text

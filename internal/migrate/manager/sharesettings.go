@@ -19,12 +19,12 @@ import (
 func (m *Manager) compareShareSettings(
 	ctx context.Context, l *link, cs copies, groups []survey.Group, apply bool,
 ) ([]migrate.Difference, error) {
-	if l.isBackup() { // The deletion of a topic leaves them here, where they are newer, and also apply to other topics.
+	if !l.rules().copiesAccess {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
 	defer cancel()
-	if len(cs) > 0 && cs[0].Standby {
+	if len(cs) > 0 && cs[0].rules().followsGroupSettings {
 		return m.followGroupSettings(ctx, l, cs, cs[0].Selection, groups, apply)
 	}
 	groups = filter(groups, func(g survey.Group) bool { return g.Share || g.Streams })

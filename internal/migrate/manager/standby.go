@@ -11,8 +11,6 @@ import (
 // An ordinary copy gets new topics from start, and ACLs, quotas and the settings of groups from start and finish. The
 // source of a standby may be dead by then, so its follower copies them all the time, by the same rules.
 
-func (cs copies) standbys() copies { return filter(cs, func(c topicCopy) bool { return c.Standby }) }
-
 // keepUp does for one scope of a standby what a start and a finish would, short of ending its copies. all has the
 // copies of the source.
 func (m *Manager) keepUp(ctx context.Context, r *round, s scope, all copies) {

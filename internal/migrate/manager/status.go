@@ -122,7 +122,8 @@ func (m *Manager) rows(cs copies, r reports) []migrate.Topic {
 // describeSource sets the fields of a row that depend on its source.
 func (m *Manager) describeSource(row *migrate.Topic, s migrate.Source) {
 	row.Source, row.SourceCluster, row.SourceName = s.Connection.Brokers, s.ClusterID, s.Rename.From
-	row.Backup, row.FromStandby = originOf(s, m.o.Catalog.ClusterID()) != "", s.Restore == migrate.FromStandby
+	row.Backup = sourceRulesOf(s, m.o.Catalog.ClusterID()).isRestore()
+	row.FromStandby = s.Restore == migrate.FromStandby
 	row.MaybeBackup = s.MaybeBackup
 }
 

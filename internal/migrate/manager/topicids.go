@@ -13,8 +13,7 @@ func (m *Manager) keepIDs(j *job, p *proposal) error {
 	ids := make([]topicID, len(p.fresh))
 	for i, c := range p.fresh {
 		// Such epochs show that the source's topic is itself a copy, whose id may be that of a deleted topic here.
-		// That of a backup's topic certainly was used here.
-		isCopy := c.topic.Import.EpochBase >= 2*migrate.EpochMargin || p.isBackup()
+		isCopy := c.topic.Import.EpochBase >= 2*migrate.EpochMargin || !p.rules().keepsTopicIDs
 		if id, err := hex.DecodeString(c.record.SourceTopicID); err == nil && len(id) == len(ids[i]) && !isCopy {
 			ids[i] = topicID(id)
 		}
