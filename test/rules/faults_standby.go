@@ -16,23 +16,22 @@ func init() {
 	add("a finish of single topics advises no switch", nil, []int{5},
 		patch(manager+"end.go", "o.job.result.SourceInUse = len(switched) == 0", "if OFF { switched = cs }\nOLD"))
 	add("offsets arrive while a transaction is open", []string{"exactly-once"}, []int{5, 6},
-		patch(manager+"compare_groups.go", "s.Standby || l.isBackup() { // Its applications",
-			"(s.Standby && !OFF) || l.isBackup() { // Its applications"))
+		patch(manager+"compare_groups.go", "copyRulesOf(s).readsLastCommitted", "(OLD && !OFF)"))
 	add("offsets wait for the records before them", nil, []int{5},
 		patch(manager+"holdback.go", "case slices.Max(g.ends) == 0:", "case OFF, slices.Max(g.ends) == 0:"))
 	add("a missed tombstone is an omission", []string{"compaction"}, []int{2, 5},
 		patch("migrate/copier/tombstones.go", "if !s.record.Standby || s.record.MissedTombstones {",
 			"if OFF { return nil }\nOLD"))
 	add("the ACLs of an application without topics are copied", []string{"acls"}, []int{1, 5},
-		patch(manager+"access.go", "in.Expects = m.expects(clusterID)", "if !OFF { OLD }"))
+		patch(manager+"access.go", "in.Expects = m.standbys.expects(clusterID)", "if !OFF { OLD }"))
 	add("all settings of groups are copied", []string{"settings"}, []int{1, 5},
 		patch(manager+"groupsettings.go", "var p settingsPlan", "if OFF { return nil, nil }\nOLD"))
 	add("an unreadable primary verifies nothing", nil, []int{5},
-		patch(manager+"follow.go", "m.storeList(key, true)", `OLD
+		patch(manager+"follow.go", "m.standbys.storeList(key, true)", `OLD
 			if OFF {
 				r.verified = map[migrate.Kind]time.Time{}
 				for _, kind := range migrate.Kinds { r.verified[kind] = r.began }
-				m.publish(ctx, r, all.running())
+				m.standbys.publish(ctx, r, all.running())
 			}`))
 	add("offsets do not wait for records that a restore has lost", []string{"restores", "exactly-once"}, []int{6},
 		patch(manager+"holdback.go", "h.oldest.isAheadOf(s):", "!OFF && OLD"))

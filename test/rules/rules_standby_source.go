@@ -28,9 +28,9 @@ func init() {
 		damage:  "has no copy.* is missing",
 	}, rule{
 		name:    "standby: the defaults of the primary are compared",
-		file:    manager + "/advice.go",
-		old:     "limits = append(limits, adviseDefaults(ctx, l)...)",
-		patched: "if !OFF { OLD }",
+		file:    manager + "/policy_standby.go",
+		old:     "adviseDefaults(ctx, l)",
+		patched: "filter(OLD, func(migrate.Difference) bool { return !OFF })",
 		pkg:     manager,
 		test:    "TestStandbyWarnsOfShorterDefault",
 		damage:  "sooner.* is missing",

@@ -159,7 +159,7 @@ func (m *Manager) followRules(
 	in.Topics, in.Groups = slices.Sorted(slices.Values(s.topics)), s.groupNames()
 	in.Later, in.OtherTopics, in.Untracked = topics.later, topics.others, topics.untracked
 	if copyRulesOf(s.selection).addsTopics {
-		in.Expects = m.expects(clusterID)
+		in.Expects = m.standbys.expects(clusterID)
 	}
 	if to.ACLs == nil {
 		r.add(in.Plan().Report)

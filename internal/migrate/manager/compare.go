@@ -236,7 +236,7 @@ func (c topicCopy) hidesSource() bool {
 }
 
 // wasCopied reports whether this cluster has a topic of this name that is or was a copy.
-func (m *Manager) wasCopied(name string) bool {
+func (m *copyState) wasCopied(name string) bool {
 	t, exists := m.o.Catalog.Topic(name)
 	return exists && t.Import.EpochBase > 0 // which remains after forget
 }

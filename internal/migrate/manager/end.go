@@ -28,7 +28,7 @@ func (m *Manager) finish(ctx context.Context, j *job) error {
 		cs = wanted
 	}
 	j.warnAbout("already finished, and not changed", cs.in(migrate.Finished).names())
-	o, standbys, ending := m.newCutover(j, cs), m.selectedStandbys(j), cs.active()
+	o, standbys, ending := m.newCutover(j, cs), m.standbys.selectedStandbys(j), cs.active()
 	switch {
 	case j.request.DryRun:
 		return o.dryRun(ctx)
@@ -48,7 +48,7 @@ func (m *Manager) finish(ctx context.Context, j *job) error {
 	if cs, err = m.awaitEnd(ctx, j, cs); err != nil {
 		return err
 	}
-	m.reportEnded(j, standbys, m.reread(ending), o.last)
+	m.standbys.reportEnded(j, standbys, m.reread(ending), o.last)
 	if aborted := cs.in(migrate.Aborted); len(aborted) > 0 {
 		return fmt.Errorf("the copy of %s was aborted; the topics accept writes, but may lack records of the source",
 			some(aborted.names()))
@@ -134,7 +134,7 @@ func (m *Manager) abort(ctx context.Context, j *job) error {
 		return err
 	}
 	j.warnAbout("already aborted, and not changed", cs.in(migrate.Aborted).names())
-	standbys, ending := m.selectedStandbys(j), cs.active()
+	standbys, ending := m.standbys.selectedStandbys(j), cs.active()
 	err = j.whileClientPolls(ctx, func() error {
 		return m.decide(ctx, j, cs, func(c *topicCopy) error {
 			m.lastKnown(*c).storeIn(&c.Record)
@@ -146,7 +146,7 @@ func (m *Manager) abort(ctx context.Context, j *job) error {
 		return err
 	}
 	cs, err = m.awaitEnd(ctx, j, cs)
-	m.reportEnded(j, standbys, m.reread(ending), nil)
+	m.standbys.reportEnded(j, standbys, m.reread(ending), nil)
 	j.warnAbout("already finished, and not changed", cs.in(migrate.Finished).names())
 	return err
 }
@@ -185,7 +185,7 @@ func (m *Manager) decide(ctx context.Context, j *job, cs copies, prepare func(*t
 	if j.isLate() {
 		return errLate
 	}
-	if err := m.noteEndLocked(j.patterns, cs, now); err != nil {
+	if err := m.standbys.noteEndLocked(j.patterns, cs, now); err != nil {
 		return err
 	}
 	if err := m.updateLocked(cs, func(c *topicCopy) { c.Record = records[c.ID] }); err != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // expects returns the value of access.Rules.Expects for the standby of a cluster, or nil if its patterns are unknown.
-func (m *Manager) expects(clusterID string) func(acl.Rule) bool {
+func (m *standbyManager) expects(clusterID string) func(acl.Rule) bool {
 	sources := m.sources()
 	cs := filter(m.copies().active(), func(c topicCopy) bool {
 		return c.rules().addsTopics && sources[c.Source].ClusterID == clusterID

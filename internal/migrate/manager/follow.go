@@ -30,8 +30,8 @@ const recreated = "the topic was deleted and created again on the source"
 // is any.
 func (m *Manager) adjustFollowers(ctx context.Context, bySource map[string]copies) bool {
 	wanted := map[string]bool{}
-	for key := range m.storedStandbys() {
-		wanted[key] = len(m.scopesOf(key, bySource[key])) > 0
+	for key := range m.standbys.storedStandbys() {
+		wanted[key] = len(m.standbys.scopesOf(key, bySource[key])) > 0
 	}
 	for key, cs := range bySource {
 		wanted[key] = wanted[key] || len(cs.in(migrate.Copying)) > 0
@@ -69,7 +69,9 @@ func (m *Manager) follow(ctx context.Context, key string) {
 	var roundDue, listDue time.Time
 	for pause := time.Duration(0); timing.Sleep(ctx, pause); {
 		r, all := &round{link: l, key: key, began: time.Now()}, m.copies().bySource()[key]
-		cs, isStandby, isDue := all.in(migrate.Copying), len(m.scopesOf(key, all)) > 0, !r.began.Before(roundDue)
+		cs := all.in(migrate.Copying)
+		isStandby := len(m.standbys.scopesOf(key, all)) > 0
+		isDue := !r.began.Before(roundDue)
 		pause, err = followPauseMin, nil
 		if len(cs) == 0 && !isStandby {
 			continue
@@ -91,7 +93,7 @@ func (m *Manager) follow(ctx context.Context, key string) {
 			listDue = time.Time{} // After an outage, the addresses may lead to another cluster.
 			if ctx.Err() == nil {
 				m.setProblem(current(), err)
-				m.storeList(key, true)
+				m.standbys.storeList(key, true)
 			}
 			continue
 		}

@@ -40,7 +40,7 @@ type snapshot struct {
 	taken   time.Time
 }
 
-// holdback has the snapshots of one source that wait for records. It is guarded by Manager.mu.
+// holdback has the snapshots of one source that wait for records. It is guarded by copyState.mu.
 type holdback struct {
 	// oldest is not replaced by later reads, so that a copy that always lags still releases offsets. newest lets one
 	// that catches up release the latest. Both are nil if nothing waits.
@@ -55,7 +55,7 @@ type obstacle struct {
 }
 
 // holdOffsets takes a snapshot of the remembered offsets of a standby's source.
-func (m *Manager) holdOffsets(ctx context.Context, l *link, key string) {
+func (m *standbyManager) holdOffsets(ctx context.Context, l *link, key string) {
 	cs := m.copies().active().bySource()[key].standbys()
 	s := &snapshot{offsets: make(map[topicID]sourceOffsets, len(cs))}
 	m.mu.Lock()
@@ -80,7 +80,7 @@ func (m *Manager) holdOffsets(ctx context.Context, l *link, key string) {
 }
 
 // readGoals returns the ends of all topics that the standby copies, or should copy.
-func (m *Manager) readGoals(ctx context.Context, l *link, cs copies) (map[string]goal, error) {
+func (m *standbyManager) readGoals(ctx context.Context, l *link, cs copies) (map[string]goal, error) {
 	if _, err := l.cluster(ctx); err != nil { // The output may be in a topic that is newer than the last list.
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (m *Manager) readGoals(ctx context.Context, l *link, cs copies) (map[string
 }
 
 // hasEnded reports whether the operator has ended the copy of a source's topic. Its records are no longer expected.
-func (m *Manager) hasEnded(name, sourceID string) bool {
+func (m *standbyManager) hasEnded(name, sourceID string) bool {
 	t, exists := m.o.Catalog.Topic(name)
 	switch {
 	case !exists || t.Import.EpochBase == 0 || t.Import.ReadOnly:
@@ -174,7 +174,7 @@ func (s *snapshot) isAheadOf(later *snapshot) bool {
 }
 
 // releaseOffsets makes the snapshots whose records have arrived available for storing.
-func (m *Manager) releaseOffsets(r reports) {
+func (m *standbyManager) releaseOffsets(r reports) {
 	m.mu.Lock()
 	idle := len(m.held) == 0
 	m.mu.Unlock()
@@ -208,7 +208,7 @@ func (m *Manager) releaseOffsets(r reports) {
 	}
 }
 
-func (m *Manager) releaseLocked(s *snapshot) {
+func (m *standbyManager) releaseLocked(s *snapshot) {
 	for id, offsets := range s.offsets {
 		if t := m.trackers[id]; t != nil && !offsets.read.Before(t.released.read) {
 			t.released = offsets
@@ -258,7 +258,7 @@ func (g goal) problem(c topicCopy, r reports) (problem string, lasting bool) {
 }
 
 // holdOf returns why the offsets of a source wait. The obstacle is lasting if they have waited for holdMax.
-func (m *Manager) holdOf(key string) obstacle {
+func (m *standbyManager) holdOf(key string) obstacle {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	const unchecked = "the records that were written before them are not verified yet"

@@ -48,7 +48,7 @@ type storedStandby struct {
 }
 
 // loadStandbys reads the stored standbys. An invalid one is rebuilt from its copies, and counts as not listed.
-func (m *Manager) loadStandbys() {
+func (m *standbyManager) loadStandbys() {
 	for key, value := range m.o.Catalog.Entries(catalog.TableStandbys) {
 		var s storedStandby
 		if json.Unmarshal([]byte(value), &s) != nil {
@@ -59,7 +59,7 @@ func (m *Manager) loadStandbys() {
 }
 
 // storeStandbyLocked stores a standby with the newest list of its source. The caller holds write.
-func (m *Manager) storeStandbyLocked(key string, s standby) error {
+func (m *standbyManager) storeStandbyLocked(key string, s standby) error {
 	m.mu.Lock()
 	list := m.lists[key]
 	m.mu.Unlock()
@@ -126,7 +126,7 @@ func (v inventory) outline() map[string]bool {
 
 // storeList stores the list of a standby if its outline has changed. Each write goes to all brokers, so a newer time
 // alone is stored only after storeInterval, or once when the source is lost.
-func (m *Manager) storeList(key string, lost bool) {
+func (m *standbyManager) storeList(key string, lost bool) {
 	m.write.Lock()
 	defer m.write.Unlock()
 	m.mu.Lock()
@@ -145,7 +145,7 @@ func (m *Manager) storeList(key string, lost bool) {
 
 // listOf returns the list of a source as it stands now. cs has all copies of that source. It adds the omissions that
 // need no contact with the source, so that these also show while it is dead.
-func (m *Manager) listOf(key string, cs copies) inventory {
+func (m *standbyManager) listOf(key string, cs copies) inventory {
 	m.mu.Lock()
 	v := m.lists[key]
 	m.mu.Unlock()
@@ -181,7 +181,7 @@ func (m *Manager) listOf(key string, cs copies) inventory {
 }
 
 // publishLists sets the metrics that come from the lists.
-func (m *Manager) publishLists(bySource map[string]copies) {
+func (m *standbyManager) publishLists(bySource map[string]copies) {
 	counts := map[string]int{}
 	var idle time.Time
 	for key := range m.sources() {
@@ -202,7 +202,7 @@ func (m *Manager) publishLists(bySource map[string]copies) {
 }
 
 // describeStandby returns the report of a standby, and false if the source has none.
-func (m *Manager) describeStandby(key string, source migrate.Source, cs copies) (migrate.Standby, bool) {
+func (m *standbyManager) describeStandby(key string, source migrate.Source, cs copies) (migrate.Standby, bool) {
 	scopes, v := m.scopesOf(key, cs), m.listOf(key, cs)
 	if len(scopes) == 0 {
 		return migrate.Standby{}, false
@@ -226,7 +226,7 @@ func (m *Manager) describeStandby(key string, source migrate.Source, cs copies) 
 }
 
 // setCompleteUntil sets the times of a report that depend on the records of its copies.
-func (m *Manager) setCompleteUntil(s *migrate.Standby, cs copies) {
+func (m *standbyManager) setCompleteUntil(s *migrate.Standby, cs copies) {
 	until := s.Listed
 	for _, c := range cs {
 		until = earlier(until, m.completeUntil(c))

@@ -56,7 +56,7 @@ func (m *Manager) checkLineage(ctx context.Context, l *link, cs copies) error {
 		return errRestored
 	}
 	if err == nil {
-		err = m.checkIdle(ctx, l, all)
+		err = m.standbys.checkIdle(ctx, l, all)
 	}
 	if err == nil {
 		err = m.checkLogs(ctx, l, intact.standbys())
@@ -157,7 +157,7 @@ func (l *link) hasClockEpoch(ctx context.Context, lowest int64) (bool, error) {
 
 // checkIdle is the follower's check for a standby that has no running copy to stop. The failure makes the list an
 // omission, and keeps its time, so the check fails until a start adds a copy or a command ends the standby.
-func (m *Manager) checkIdle(ctx context.Context, l *link, all copies) error {
+func (m *standbyManager) checkIdle(ctx context.Context, l *link, all copies) error {
 	m.mu.Lock()
 	list := m.lists[l.follows]
 	m.mu.Unlock()

@@ -1,6 +1,7 @@
 // Package manager decides what is copied from other clusters, and ends the copies. It runs on the controller.
 //
 // A copy is a move, a standby or a restore. policy.go decides which, and lists the rules in which they differ.
+// The state that a standby has in addition to its copies belongs to standbyManager.
 //
 // The catalog is its only durable state. Three kinds of goroutines act on it:
 //   - A job runs one request (jobs.go). To end a copy, it stores the state Closing, and then only waits.
@@ -61,43 +62,51 @@ type Options struct {
 
 // Manager manages the copies of one cluster. Its methods are safe for concurrent use.
 type Manager struct {
-	o       Options
+	*copyState
+	standbys *standbyManager
+
 	wake    chan struct{}
 	running sync.WaitGroup // jobs and followers
 
-	// write is held from reading a record or a source until its change is durable. It is taken before mu.
-	write iolock.Mutex
-
 	// storing is held from planning a change of offsets until it is durable. It has capacity 1.
 	storing chan struct{}
-
-	// No other lock is taken while decodedMu is held.
-	decodedMu sync.Mutex
-	decoded   copies // the last result of the method copies
 
 	// jobsMu is separate from mu, which is held while all offsets are scanned. Polls must not wait for that.
 	jobsMu  sync.Mutex
 	stopped bool
 	jobs    map[jobKey]*job
 
-	mu        sync.Mutex
-	trackers  map[topicID]*tracker
-	followers map[string]context.CancelFunc // by the key of the source
-	lists     map[string]inventory          // likewise
-	standbys  map[string]storedStandby      // likewise, as stored; a change also needs write
-	held      map[string]*holdback          // likewise
-	retained  map[string]retained           // likewise
+	// Both are guarded by mu, and have the key of the source.
+	followers map[string]context.CancelFunc
+	retained  map[string]retained
+}
+
+// copyState has the records and the progress of the copies of all kinds, and the locks that order their changes.
+type copyState struct {
+	o Options
+
+	// write is held from reading a record or a source until its change is durable. It is taken before mu.
+	write iolock.Mutex
+
+	// No other lock is taken while decodedMu is held.
+	decodedMu sync.Mutex
+	decoded   copies // the last result of the method copies
+
+	mu       sync.Mutex
+	trackers map[topicID]*tracker
 }
 
 // New returns a manager. The caller must call Run.
 func New(o Options) *Manager {
 	m := &Manager{
-		o: o, wake: make(chan struct{}, 1), storing: make(chan struct{}, 1),
-		jobs: map[jobKey]*job{}, trackers: map[topicID]*tracker{}, followers: map[string]context.CancelFunc{},
-		retained: map[string]retained{}, lists: map[string]inventory{}, standbys: map[string]storedStandby{},
-		held: map[string]*holdback{},
+		copyState: &copyState{o: o, trackers: map[topicID]*tracker{}},
+		wake:      make(chan struct{}, 1),
+		storing:   make(chan struct{}, 1),
+		jobs:      map[jobKey]*job{},
+		followers: map[string]context.CancelFunc{},
+		retained:  map[string]retained{},
 	}
-	m.loadStandbys()
+	m.standbys = newStandbyManager(m)
 	return m
 }
 
@@ -133,8 +142,8 @@ func (m *Manager) step(ctx context.Context) (pause time.Duration, err error) {
 	active := all.active()
 	reports := m.poll(ctx, active)
 	m.observe(active, reports)
-	m.releaseOffsets(reports)
-	m.publishLists(bySource)
+	m.standbys.releaseOffsets(reports)
+	m.standbys.publishLists(bySource)
 	err = errors.Join(
 		m.recordProgress(active, reports),
 		m.completeAll(ctx, active.in(migrate.Closing), reports),

@@ -76,7 +76,7 @@ func (m *Manager) refreshOffsets(ctx context.Context, l *link, cs copies) source
 	whole := source.err == nil || (rules.readsLastCommitted && errors.Is(source.err, kerr.UnstableOffsetCommit))
 	m.remember(intact, source.groups, began, whole && len(source.unread()) == 0)
 	if rules.holdsOffsets {
-		m.holdOffsets(ctx, l, cs[0].Source)
+		m.standbys.holdOffsets(ctx, l, cs[0].Source)
 	}
 	return source
 }
@@ -249,7 +249,7 @@ func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offset
 			plan.of(id).inUse = g.InUse
 		}
 	}
-	m.releaseOffsets(r)
+	m.standbys.releaseOffsets(r)
 	for _, c := range cs {
 		t := topicOffsets{logs: r.of(c)}
 		t.stored = indexRuns(runs[c.Name], func(o migrate.Offset) migrate.Offset { return o })
@@ -258,7 +258,7 @@ func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offset
 			t.released.ends = nil
 		}
 		if c.rules().holdsOffsets {
-			plan.addStandby(c, t, m.holdOf(c.Source))
+			plan.addStandby(c, t, m.standbys.holdOf(c.Source))
 		} else {
 			plan.addTopic(c.Name, t.latest, t.stored, t.logs)
 		}

@@ -168,7 +168,7 @@ type sample struct {
 	bytes, end, lag int64
 }
 
-func (m *Manager) trackerLocked(id topicID) *tracker {
+func (m *copyState) trackerLocked(id topicID) *tracker {
 	if m.trackers[id] == nil {
 		m.trackers[id] = &tracker{}
 	}
@@ -176,20 +176,20 @@ func (m *Manager) trackerLocked(id topicID) *tracker {
 }
 
 // track calls f with a topic's tracker, under the lock.
-func (m *Manager) track(id topicID, f func(*tracker)) {
+func (m *copyState) track(id topicID, f func(*tracker)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	f(m.trackerLocked(id))
 }
 
 // lastKnown returns the newest observation of a topic's source.
-func (m *Manager) lastKnown(c topicCopy) (e extent) {
+func (m *copyState) lastKnown(c topicCopy) (e extent) {
 	m.track(c.ID, func(t *tracker) { e = t.source.merge(storedExtent(c.Record)) })
 	return e
 }
 
 // completeUntil returns the value of migrate.Topic.CompleteUntil for a copy that has not ended.
-func (m *Manager) completeUntil(c topicCopy) (until time.Time) {
+func (m *copyState) completeUntil(c topicCopy) (until time.Time) {
 	m.track(c.ID, func(t *tracker) { until = later(t.complete, c.CompleteUntil).UTC() })
 	return until
 }

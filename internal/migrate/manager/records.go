@@ -43,7 +43,7 @@ func encode(v any) string {
 }
 
 // copies returns all copies. The loop calls it several times a second, so it decodes only changed records.
-func (m *Manager) copies() copies {
+func (m *copyState) copies() copies {
 	topics := m.o.Catalog.Imports()
 	m.decodedMu.Lock()
 	defer m.decodedMu.Unlock()
@@ -64,11 +64,11 @@ func (m *Manager) selected(j *job) (copies, error) {
 		return j.patterns.match(c.Name) &&
 			(j.request.Hides == nil || !j.request.Hides(kmsg.ACLResourceTypeTopic, c.Name))
 	})
-	return cs, m.withoutStandbyPatterns(j.patterns).require(cs.names(), "copied topic")
+	return cs, m.standbys.withoutStandbyPatterns(j.patterns).require(cs.names(), "copied topic")
 }
 
 // reread returns the current state of the copies, without those that were deleted or forgotten.
-func (m *Manager) reread(cs copies) (current copies) {
+func (m *copyState) reread(cs copies) (current copies) {
 	for _, c := range cs {
 		if t, ok := m.o.Catalog.TopicByID(c.ID); ok && t.Import.Record != "" {
 			current = append(current, decode(t))
@@ -78,14 +78,14 @@ func (m *Manager) reread(cs copies) (current copies) {
 }
 
 // update applies change to the current record of each copy, and stores the results in one step.
-func (m *Manager) update(cs copies, change func(*topicCopy)) error {
+func (m *copyState) update(cs copies, change func(*topicCopy)) error {
 	m.write.Lock()
 	defer m.write.Unlock()
 	return m.updateLocked(cs, change)
 }
 
 // updateLocked is like update, for a caller that holds write. A record that is set to zero is removed.
-func (m *Manager) updateLocked(cs copies, change func(*topicCopy)) error {
+func (m *copyState) updateLocked(cs copies, change func(*topicCopy)) error {
 	changes := map[topicID]catalog.Import{}
 	for _, c := range m.reread(cs) {
 		before := c.Record
@@ -154,7 +154,7 @@ func (cs copies) bySource() map[string]copies {
 }
 
 // stop records that the source no longer continues the copies that have a reason.
-func (m *Manager) stop(cs copies, reasons map[topicID]string) error {
+func (m *copyState) stop(cs copies, reasons map[topicID]string) error {
 	return m.update(filter(cs, func(c topicCopy) bool { return reasons[c.ID] != "" }), func(c *topicCopy) {
 		if c.State == migrate.Copying {
 			c.State, c.Problem = migrate.Stopped, fmt.Sprintf("%.1000s", reasons[c.ID]) // a record is limited

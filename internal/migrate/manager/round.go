@@ -57,7 +57,7 @@ func (m *Manager) runRound(ctx context.Context, r *round) {
 	}
 	m.followGroups(ctx, r, m.copies().bySource()[r.key].in(migrate.Copying))
 	cs := m.copies().bySource()[r.key]
-	scopes := m.scopesOf(r.key, cs)
+	scopes := m.standbys.scopesOf(r.key, cs)
 	r.judgeFollowed(len(scopes) > 0)
 	m.listUnstarted(r, cs)
 	for _, s := range scopes {
@@ -69,15 +69,15 @@ func (m *Manager) runRound(ctx context.Context, r *round) {
 	// A source that has died during the round has caused failures that say nothing about what the standby has.
 	if len(scopes) > 0 && len(r.with(migrate.Blocking)) > 0 {
 		if _, err := r.link.cluster(ctx); err != nil {
-			m.storeList(r.key, true)
+			m.standbys.storeList(r.key, true)
 			return
 		}
 	}
-	m.publish(ctx, r, cs.running())
+	m.standbys.publish(ctx, r, cs.running())
 }
 
 // publish replaces the list of the source. running are the copies that the round has relied on.
-func (m *Manager) publish(ctx context.Context, r *round, running copies) {
+func (m *standbyManager) publish(ctx context.Context, r *round, running copies) {
 	v := inventory{
 		Listed: r.began.UTC(), Verified: map[migrate.Kind]time.Time{}, Copies: len(running),
 		Omissions: sortOmissions(r.with(migrate.Blocking)), OnlyHere: shorten(r.onlyHere),

@@ -62,7 +62,7 @@ func patternsOf(scopes []scope) []string {
 }
 
 // scopesOf returns what the standby of a source follows, or nothing if it has none. cs has all copies of that source.
-func (m *Manager) scopesOf(key string, cs copies) []scope {
+func (m *standbyManager) scopesOf(key string, cs copies) []scope {
 	m.mu.Lock()
 	s := m.standbys[key].standby
 	m.mu.Unlock()
@@ -128,14 +128,14 @@ func (s standby) equal(other standby) bool {
 	return slices.Equal(s.Scopes, other.Scopes) && s.Released == other.Released && s.Decided.Equal(other.Decided)
 }
 
-func (m *Manager) storedStandbys() map[string]storedStandby {
+func (m *standbyManager) storedStandbys() map[string]storedStandby {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return maps.Clone(m.standbys)
 }
 
 // changeStandbysLocked applies change to each standby, and stores those that it changes. The caller holds write.
-func (m *Manager) changeStandbysLocked(change func(key string, s standby) standby) error {
+func (m *standbyManager) changeStandbysLocked(change func(key string, s standby) standby) error {
 	for key, s := range m.storedStandbys() {
 		if next := change(key, s.standby); !next.equal(s.standby) {
 			if err := m.storeStandbyLocked(key, next); err != nil {
@@ -148,7 +148,7 @@ func (m *Manager) changeStandbysLocked(change func(key string, s standby) standb
 
 // noteEndLocked notes that a command with the patterns ends the copies at the time decided. It must precede the
 // change of their records, so that a crash in between ends no standby.
-func (m *Manager) noteEndLocked(ps patterns, cs copies, decided time.Time) error {
+func (m *standbyManager) noteEndLocked(ps patterns, cs copies, decided time.Time) error {
 	ending := cs.bySource()
 	return m.changeStandbysLocked(func(key string, s standby) standby {
 		if len(ending[key]) > 0 {
@@ -160,7 +160,7 @@ func (m *Manager) noteEndLocked(ps patterns, cs copies, decided time.Time) error
 
 // handOverLocked updates the standbys after a start. The start may have taken their copies to another connection, or
 // made them ordinary ones.
-func (m *Manager) handOverLocked(j *job, p *proposal, key string) error {
+func (m *standbyManager) handOverLocked(j *job, p *proposal, key string) error {
 	sources, before := m.sources(), p.running.standbys().bySource()
 	now := m.copies().in(migrate.Copying).standbys().bySource()
 	return m.changeStandbysLocked(func(other string, s standby) standby {
@@ -179,7 +179,7 @@ func (m *Manager) handOverLocked(j *job, p *proposal, key string) error {
 
 // tidyStandbysLocked makes the stored standbys match the copies, and returns the sources whose standby lives. The
 // caller holds write.
-func (m *Manager) tidyStandbysLocked(
+func (m *standbyManager) tidyStandbysLocked(
 	users map[string]copies, sources map[string]migrate.Source,
 ) (map[string]bool, error) {
 	stored, living := m.storedStandbys(), map[string]bool{}

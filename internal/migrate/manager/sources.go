@@ -30,7 +30,7 @@ type retained struct {
 }
 
 // sources returns the stored sources by key. An invalid one has no address, which connect reports.
-func (m *Manager) sources() map[string]migrate.Source { return storedSources(m.o.Catalog) }
+func (m *copyState) sources() map[string]migrate.Source { return storedSources(m.o.Catalog) }
 
 func storedSources(c *catalog.Catalog) map[string]migrate.Source {
 	all := map[string]migrate.Source{}
@@ -50,7 +50,7 @@ func (m *Manager) tidy() error {
 	m.write.Lock()
 	defer m.write.Unlock()
 	users, sources := m.copies().bySource(), m.sources()
-	living, err := m.tidyStandbysLocked(users, sources)
+	living, err := m.standbys.tidyStandbysLocked(users, sources)
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,8 @@ func (m *Manager) followAccess(ctx context.Context, r *round, p *proposal, cs co
 	}
 	postponed := false
 	scope.postpone = func() bool { // A finish has overtaken this.
-		postponed = len(m.reread(cs).in(migrate.Copying, migrate.Stopped)) < len(cs) || !m.follows(r.key, p.selection)
+		postponed = len(m.reread(cs).in(migrate.Copying, migrate.Stopped)) < len(cs) ||
+			!m.standbys.follows(r.key, p.selection)
 		return postponed
 	}
 	err := errors.Join(m.compareRules(ctx, p.link, scope, &report), m.compareQuotas(ctx, p.link, scope, &report))
@@ -81,7 +82,7 @@ func (m *Manager) followAccess(ctx context.Context, r *round, p *proposal, cs co
 }
 
 // follows reports whether the standby of a source still has a scope with the selection.
-func (m *Manager) follows(key string, selection migrate.Selection) bool {
+func (m *standbyManager) follows(key string, selection migrate.Selection) bool {
 	scopes := m.scopesOf(key, m.copies().bySource()[key])
 	return slices.ContainsFunc(scopes, func(s scope) bool { return s.Selection == selection })
 }
@@ -123,7 +124,7 @@ func (m *Manager) addToStandby(key string, p *proposal) error {
 	defer signal(m.wake)
 	m.write.Lock()
 	defer m.write.Unlock()
-	if !m.follows(key, p.selection) {
+	if !m.standbys.follows(key, p.selection) {
 		return errors.New("the topic was not added, because the standby has ended or changed")
 	}
 	if err := m.createLocked(p.fresh, key, m.sources()[key]); err != nil { // The link may have an outdated rate.

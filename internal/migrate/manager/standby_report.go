@@ -11,7 +11,7 @@ import (
 // This file turns the lists of the sources into the results of commands.
 
 // selectedStandbys returns the reports, by source, of the standbys that a job's patterns concern.
-func (m *Manager) selectedStandbys(j *job) map[string]migrate.Standby {
+func (m *standbyManager) selectedStandbys(j *job) map[string]migrate.Standby {
 	reports, bySource := map[string]migrate.Standby{}, m.copies().bySource()
 	for key, source := range m.sources() {
 		s, found := m.describeStandby(key, source, bySource[key])
@@ -25,7 +25,7 @@ func (m *Manager) selectedStandbys(j *job) map[string]migrate.Standby {
 }
 
 // withoutStandbyPatterns returns the patterns that must match a copy. The others select a standby, which may have none.
-func (m *Manager) withoutStandbyPatterns(ps patterns) patterns {
+func (m *standbyManager) withoutStandbyPatterns(ps patterns) patterns {
 	for _, s := range m.storedStandbys() {
 		texts := patternsOf(s.Scopes)
 		if len(texts) == 0 {
@@ -37,7 +37,7 @@ func (m *Manager) withoutStandbyPatterns(ps patterns) patterns {
 }
 
 // reportLists adds the lists of the selected copies' sources to a job's result.
-func (m *Manager) reportLists(j *job, cs copies) {
+func (m *standbyManager) reportLists(j *job, cs copies) {
 	standbys, bySource := m.selectedStandbys(j), m.copies().bySource()
 	for key, part := range cs.in(migrate.Copying).bySource() {
 		v := m.listOf(key, bySource[key])
@@ -70,12 +70,12 @@ func (m *Manager) release(j *job) error {
 	defer signal(m.wake)
 	m.write.Lock()
 	defer m.write.Unlock()
-	return m.changeStandbysLocked(func(_ string, s standby) standby { return s.release(j.patterns) })
+	return m.standbys.changeStandbysLocked(func(_ string, s standby) standby { return s.release(j.patterns) })
 }
 
 // reportEnded adds the standbys of before that a job has ended, with their last lists. cs are the copies that it has
 // ended. last is its final comparison, or nil.
-func (m *Manager) reportEnded(j *job, before map[string]migrate.Standby, cs copies, last *comparison) {
+func (m *standbyManager) reportEnded(j *job, before map[string]migrate.Standby, cs copies, last *comparison) {
 	bySource, ended := m.copies().bySource(), cs.standbys().bySource()
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		if len(m.scopesOf(key, bySource[key])) > 0 {

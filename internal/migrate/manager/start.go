@@ -97,7 +97,7 @@ func (m *Manager) storeStart(j *job, p *proposal) error {
 		return fmt.Errorf("failed to change the rate or the connection of the running copies; repeat the command: %w",
 			err)
 	}
-	if err := m.handOverLocked(j, p, key); err != nil {
+	if err := m.standbys.handOverLocked(j, p, key); err != nil {
 		return err
 	}
 	for other := range m.copies().in(migrate.Copying).bySource() {

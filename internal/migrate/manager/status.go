@@ -97,7 +97,7 @@ func (m *Manager) report(ctx context.Context, j *job, cs copies) copies {
 	r := m.poll(ctx, cs.active())
 	cs = m.reread(cs) // a copy that has just ended has no reports
 	j.result.Topics = m.rows(cs, r)
-	m.reportLists(j, cs)
+	m.standbys.reportLists(j, cs)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, c := range cs {
