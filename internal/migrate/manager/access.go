@@ -126,15 +126,14 @@ func (m *Manager) compareRules(ctx context.Context, l *link, s accessScope, r *a
 		if err := m.recheckLineage(ctx, l); err != nil {
 			return err
 		}
-		doubt, err := m.doubtRemovals(ctx, l)
-		if err != nil {
-			return err
-		}
-		in := access.Rules{Source: source, Doubt: doubt}
+		in := access.Rules{Source: source}
 		if here := m.o.Access.ACLs; here == nil || here.Options().AllowIfNoRule {
 			in.SourceClosed, err = l.deniesByDefault(ctx)
 		}
-		return errors.Join(err, m.followRules(ctx, l.source.ClusterID, in, s, r))
+		return errors.Join(err, m.withDoubt(ctx, l, func(doubt string) error {
+			in.Doubt = doubt
+			return m.followRules(ctx, l.source.ClusterID, in, s, r)
+		}))
 	}
 	return nil
 }
@@ -184,6 +183,9 @@ func (m *Manager) followRules(
 	}
 	in.Here, in.Authorizer, in.Ledger = to.ACLs.Find(&acl.Filter{}), new(to.ACLs.Options()), ledger.Rules
 	plan := in.Plan()
+	if err := requireCheckedDoubt(plan.Differences); err != nil {
+		return err
+	}
 	r.add(plan.Report)
 	if s.step == beforeFinish {
 		r.add(plan.Pending())
@@ -238,11 +240,9 @@ func (m *Manager) compareQuotas(ctx context.Context, l *link, s accessScope, r *
 		if err := m.recheckLineage(ctx, l); err != nil {
 			return err
 		}
-		doubt, err := m.doubtRemovals(ctx, l)
-		if err != nil {
-			return err
-		}
-		return m.followQuotas(l.source.ClusterID, source, doubt, s, r)
+		return m.withDoubt(ctx, l, func(doubt string) error {
+			return m.followQuotas(l.source.ClusterID, source, doubt, s, r)
+		})
 	case len(source) > 0:
 		r.add(access.NoQuotas(migrate.Warning, "this cluster has no quotas"))
 	}
@@ -263,6 +263,9 @@ func (m *Manager) followQuotas(
 		Source: source, Check: to.CheckQuota, Here: to.Quotas(), Ledger: ledger.Quotas, Doubt: doubt,
 		InUse: len(topics.others) > 0, Moved: topics.moved, Untracked: len(topics.untracked) > 0,
 	}.Plan()
+	if err := requireCheckedDoubt(plan.Differences); err != nil {
+		return err
+	}
 	r.add(plan.Report)
 	if s.step == beforeFinish {
 		r.add(plan.Pending())

@@ -3,6 +3,7 @@ package manager
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -56,15 +57,15 @@ func (m *Manager) followGroupSettings(
 			return p.differences, err
 		}
 	}
-	if len(p.ledger.Settings) > 0 {
-		if p.doubt, err = m.doubtRemovals(ctx, l); err != nil {
-			return p.differences, err
+	err = m.withDoubt(ctx, l, func(doubt string) error {
+		settled := settingsPlan{doubt: doubt}
+		isOvertaken := len(m.reread(cs).in(migrate.Copying)) < len(cs) // by a finish
+		err := m.settleGroupSettings(&settled, l.source, source, apply && !isOvertaken)
+		if !errors.Is(err, errDoubtUnchecked) {
+			p.differences = append(p.differences, settled.differences...)
 		}
-	}
-	if len(m.reread(cs).in(migrate.Copying)) < len(cs) { // A finish has overtaken this.
-		apply = false
-	}
-	err = m.settleGroupSettings(&p, l.source, source, apply)
+		return err
+	})
 	for _, g := range filter(groups, func(g survey.Group) bool { return g.Share }) {
 		p.differences = append(p.differences, m.checkDeadLetterTopic(g.Name, source[g.Name], cs)...)
 	}
@@ -91,8 +92,8 @@ func (m *Manager) settleGroupSettings(
 		}
 		m.planGroupSettings(p, group, source[group].Own)
 	}
-	if !apply {
-		return nil
+	if err := requireCheckedDoubt(p.differences); err != nil || !apply {
+		return err
 	}
 	// The ledger follows the settings. After a crash in between, both sides agree, which restores the entry.
 	for step := range slices.Chunk(p.changes, accessChangesMax) {

@@ -2,8 +2,10 @@ package manager
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"ottla/internal/migrate/survey"
@@ -17,6 +19,34 @@ import (
 
 // startSpread covers the start times of the copies that were created in one step.
 const startSpread = time.Second
+
+// doubtUnchecked stands in for the result of doubtRemovals in a first plan. It is never shown.
+const doubtUnchecked = "the source has not been checked for a loss of data"
+
+var errDoubtUnchecked = errors.New(doubtUnchecked)
+
+// withDoubt calls follow with the result of doubtRemovals, but spares the source that query unless a removal is
+// pending. follow must pass its plan to requireCheckedDoubt before it changes or reports anything, and may be called
+// twice. The caller must not hold write.
+func (m *Manager) withDoubt(ctx context.Context, l *link, follow func(doubt string) error) error {
+	if err := follow(doubtUnchecked); !errors.Is(err, errDoubtUnchecked) {
+		return err
+	}
+	doubt, err := m.doubtRemovals(ctx, l)
+	if err != nil {
+		return err
+	}
+	return follow(doubt)
+}
+
+// requireCheckedDoubt returns errDoubtUnchecked if a plan has withheld a removal only because of doubtUnchecked.
+func requireCheckedDoubt(planned []migrate.Difference) error {
+	isWithheld := func(d migrate.Difference) bool { return strings.HasSuffix(d.Reason, doubtUnchecked) }
+	if slices.ContainsFunc(planned, isWithheld) {
+		return errDoubtUnchecked
+	}
+	return nil
+}
 
 // doubtRemovals returns "" if this cluster may remove what the source of l no longer has. Otherwise it returns the
 // cause and the cure. It belongs after the read from the source. The caller must not hold write.

@@ -2,6 +2,7 @@ package manager
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -80,6 +81,30 @@ func TestDeletingAllTopicsIsNoOmission(t *testing.T) {
 		f.must(f.source.DeleteTopic("mail"))
 		f.pass(twoRounds)
 		f.equal("[]", f.omissions())
+	})
+}
+
+func TestSourceIsCheckedForLossOnlyBeforeRemoval(t *testing.T) {
+	run(t, func(f *fixture) {
+		rule := onMail("billing", kmsg.ACLPermissionTypeAllow)
+		s := secure(f, rule)
+		f.do(migrate.Start, "mail")
+		var requests atomic.Int64
+		f.source.ControlKey(kmsg.Metadata.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			if len(req.(*kmsg.MetadataRequest).Topics) > 0 {
+				requests.Add(1)
+			}
+			return nil, nil, false
+		})
+		f.pass(followPauseMin / 2) // The follower is between two rounds.
+		compare := func() int64 {
+			before := requests.Load()
+			s.severities(accessScope{step: atFinish})
+			return requests.Load() - before
+		}
+		withoutRemoval := compare()
+		f.with(func() { s.there = nil })
+		f.equal("1 false", compare()-withoutRemoval, s.here.Has(rule))
 	})
 }
 
