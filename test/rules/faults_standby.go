@@ -20,7 +20,7 @@ func init() {
 	add("offsets wait for the records before them", nil, []int{5},
 		patch(manager+"holdback.go", "case slices.Max(g.ends) == 0:", "case OFF, slices.Max(g.ends) == 0:"))
 	add("a missed tombstone is an omission", []string{"compaction"}, []int{2, 5},
-		patch("migrate/copier/tombstones.go", "if !s.record.Standby || s.record.MissedTombstones {",
+		patch("migrate/copier/tombstones.go", "if s.record.MissedTombstones {",
 			"if OFF { return nil }\nOLD"))
 	add("the ACLs of an application without topics are copied", []string{"acls"}, []int{1, 5},
 		patch(manager+"access.go", "in.Expects = m.standbys.expects(clusterID)", "if !OFF { OLD }"))

@@ -65,7 +65,7 @@ func (m *migration) addFlags(p *pflag.FlagSet) {
 		p.BoolVar(&m.standby, "standby", false, "keep copying new topics that match, ACLs and quotas, so that the source may die at any time")
 		p.StringVar(&m.as, "as", "", "restore the one selected topic of a backup under this name")
 		p.StringSliceVar(&m.accept, "accept", nil,
-			"with the value records, restore a topic although the source is known to lack some of its records")
+			"with the value records, restore a topic whose source is known to lack records, or keep an unverified copy of a compacted topic")
 	}
 	if m.operation == migrate.Finish {
 		p.BoolVar(&m.force, "force", false, "open the topics even without the source; records that it cannot deliver will be missing")

@@ -14,7 +14,7 @@
 //	compare.go   whether the source's log still continues the copy
 //	holes.go     proof that the source has no batch in a range
 //	markers.go   transactions whose markers the source has compacted away
-//	tombstones.go  whether a standby may have missed a tombstone
+//	tombstones.go  whether a copy may have missed a tombstone
 //	report.go    Progress, Verify and the log
 package copier
 

@@ -40,6 +40,7 @@ func (p *part) progress(failure error) migrate.Progress {
 		Topic: p.topicID, Partition: p.log.Index(), Bytes: s.bytes,
 		Contact: s.contact, SourceStart: s.source.start, SourceStable: s.source.stable, SourceEnd: s.source.end,
 		MissedTombstones: !s.tombstones.missed.IsZero(),
+		TombstonesSafe:   s.tombstones.safe,
 		RemovalHeld:      errors.Is(s.problems[trimming], partition.ErrRemovalHeld),
 	}
 	if p.log.Loaded() {

@@ -14,7 +14,7 @@ import (
 )
 
 // The source removes a tombstone no earlier than delete.retention.ms after it has first compacted it, and it compacts
-// only below the last stable offset. So a standby keeps an erased key only if all of the following holds:
+// only below the last stable offset. So a copy keeps an erased key only if all of the following holds:
 //
 //   - The copy has older records that the source's retention has not removed.
 //   - The source's log continues with a gap.
@@ -66,7 +66,7 @@ func (d *delivery) hasGap() bool {
 // catalog says so, because after a restart nothing would show how far behind the copy was.
 func (l *link) checkTombstones(ctx context.Context, d *delivery) error {
 	s := d.get()
-	if !s.record.Standby || s.record.MissedTombstones {
+	if s.record.MissedTombstones {
 		return nil
 	}
 	if missed := s.tombstones.missed; !missed.IsZero() {
@@ -75,7 +75,8 @@ func (l *link) checkTombstones(ctx context.Context, d *delivery) error {
 		}
 		return nil
 	}
-	safe := slices.MaxFunc([]time.Time{s.tombstones.safe, s.record.CompleteUntil, s.record.Started}, time.Time.Compare)
+	known := []time.Time{s.tombstones.safe, s.record.TombstonesSafe, s.record.CompleteUntil, s.record.Started}
+	safe := slices.MaxFunc(known, time.Time.Compare)
 	behind := time.Since(safe)
 	if d.local.end <= d.source.start || behind < compactionMin || !d.hasGap() {
 		return nil

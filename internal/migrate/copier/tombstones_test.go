@@ -68,6 +68,40 @@ func TestMissedTombstones(t *testing.T) {
 	}
 }
 
+func TestMoveNoticesMissedTombstones(t *testing.T) {
+	scenario(t, "move", 1, func(r *rig) {
+		r.startStandby()
+		r.record.Standby = false
+		r.setState(migrate.Copying)
+		r.edit(func() { r.src.fetchErr = 6 })
+		r.pass(2 * time.Hour)
+		r.edit(func() { r.src.add(plain(3, 1)) })
+		r.then(func() { r.src.fetchErr = 0 })
+		if p := r.copier.Progress()[0]; !p.MissedTombstones || p.End != 2 {
+			r.t.Fatalf("the move has passed the gap: %+v", p)
+		}
+	})
+}
+
+func TestRestartCountsFromStoredSafeTime(t *testing.T) {
+	for away, missed := range map[time.Duration]bool{10 * time.Second: false, 61 * time.Minute: true} {
+		scenario(t, away.String(), 1, func(r *rig) {
+			r.startStandby()
+			r.pass(2 * time.Hour)
+			r.record.TombstonesSafe = r.copier.Progress()[0].TombstonesSafe
+			r.setState(migrate.Copying)
+			r.edit(func() { r.src.fetchErr = 6 })
+			r.start()
+			r.pass(away)
+			r.edit(func() { r.src.add(plain(3, 1)) })
+			r.then(func() { r.src.fetchErr = 0 })
+			if p := r.copier.Progress()[0]; p.MissedTombstones != missed || (p.End == 2) != missed {
+				r.t.Fatalf("after the restart: %+v", p)
+			}
+		})
+	}
+}
+
 func TestIdleTopicMissesNoTombstone(t *testing.T) {
 	scenario(t, "idle", 1, func(r *rig) {
 		r.startStandby()

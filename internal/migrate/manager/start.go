@@ -114,6 +114,7 @@ func (m *Manager) createLocked(fresh []candidate, key string, source migrate.Sou
 	var topics []catalog.ImportedTopic
 	for _, c := range fresh {
 		c.record.Source, c.record.Started, c.record.AccessTracked = key, time.Now().UTC(), true
+		c.record.TombstonesChecked = true
 		c.topic.Import.Record = encode(c.record)
 		topics = append(topics, c.topic)
 	}
@@ -154,6 +155,9 @@ func (m *Manager) reconnectLocked(j *job, p *proposal, key string, sources map[s
 		if c.State == migrate.Copying {
 			c.Source = key
 			noteStart(&c.Record, c.Name, j.patterns, p.selection)
+			if slices.Contains(j.request.Accept, migrate.OfRecords) {
+				c.TombstonesChecked = true
+			}
 		}
 	})
 }

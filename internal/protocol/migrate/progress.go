@@ -27,6 +27,9 @@ type Progress struct {
 	Diverged bool `json:"diverged,omitempty"`
 	// MissedTombstones asks the manager to set that field of the Record.
 	MissedTombstones bool `json:"missed_tombstones,omitempty"`
+	// TombstonesSafe is a time before which the source has compacted no tombstone that the copy needs and lacks. It is
+	// zero if unknown. Unlike Topic.CompleteUntil, it advances while a transaction is open on the source.
+	TombstonesSafe time.Time `json:"tombstones_safe,omitzero"`
 	// RemovalHeld means that log.removal.hold keeps Start below SourceStart.
 	RemovalHeld bool `json:"removal_held,omitempty"`
 

@@ -44,7 +44,7 @@ type Request struct {
 	// As is the name that the one selected topic of a backup gets here, for Check and Start.
 	As string `json:"as,omitempty"`
 	// Accept lists the kinds of blocking differences that do not stop Finish. For Check and Start, OfRecords
-	// admits a PartialSource.
+	// admits a PartialSource. For Start, it also sets Record.TombstonesChecked of the running copies.
 	Accept []Kind `json:"accept,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"` // Finish only compares
 	// Local makes Status respond without asking any source. With Source, the response has only Logins.

@@ -52,6 +52,11 @@ type Record struct {
 	Unrestored time.Time `json:"unrestored,omitzero"`
 	// MissedTombstones means that the copy may keep keys that the source has erased. It is never reset.
 	MissedTombstones bool `json:"missed_tombstones,omitempty"`
+	// TombstonesChecked means that the copy has been checked for missed tombstones since its start, or since the
+	// operator has accepted it. Versions before 0.8 drop the field when they write the record.
+	TombstonesChecked bool `json:"tombstones_checked,omitempty"`
+	// TombstonesSafe is the earliest Progress.TombstonesSafe of the partitions, as last stored.
+	TombstonesSafe time.Time `json:"tombstones_safe,omitzero"`
 	// The source's delete.retention.ms was as low as FormerRetentionMillis until RetentionRaised, unless that is zero.
 	FormerRetentionMillis int64     `json:"former_retention_ms,omitempty"`
 	RetentionRaised       time.Time `json:"retention_raised,omitzero"`
