@@ -36,6 +36,11 @@ const (
 	CatalogEnd
 	StandbyCopies
 	BackupCopies
+	TombstoneVerdict
+	TombstoneRetention
+	SourceLineage
+	RestoreOrigin
+	PausedCopies
 )
 
 // The highest numbers in the table. A new store gets LevelMax.
@@ -83,6 +88,13 @@ var features = [...]struct {
 	CatalogEnd:    {since: V0_6, reason: "a catalog that has lost its last change"},
 	StandbyCopies: {since: V0_6, reason: "a standby copy"},
 	BackupCopies:  {since: V0_6, reason: "a running copy from a backup"},
+
+	TombstoneVerdict:   {since: V0_7, reason: "a running copy that may have missed tombstones"},
+	TombstoneRetention: {since: V0_7, reason: "a running copy whose source has raised delete.retention.ms"},
+	SourceLineage:      {since: V0_7, reason: "a standby that checks whether its source was restored"},
+	RestoreOrigin:      {since: V0_7, reason: "a running copy from a standby, or a backup with another cluster id"},
+
+	PausedCopies: {since: V0_8, reason: "a paused copy"},
 }
 
 // Since returns the first version that has the feature.

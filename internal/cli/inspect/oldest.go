@@ -119,8 +119,31 @@ func (o *oldest) copies() error {
 		case mechanism == "AWS_MSK_IAM":
 			o.Require(versions.CopyWithIAM)
 		}
+		o.copyGuards(record, source)
 	}
 	return nil
+}
+
+// copyGuards adds the warnings and precautions of a running copy. An earlier version would ignore them, and erase them
+// with its next write.
+func (o *oldest) copyGuards(record migrate.Record, source migrate.Source) {
+	if record.MissedTombstones {
+		o.Require(versions.TombstoneVerdict)
+	}
+	if !record.RetentionRaised.IsZero() {
+		o.Require(versions.TombstoneRetention)
+	}
+	if !record.Unrestored.IsZero() {
+		o.Require(versions.SourceLineage)
+	}
+	// Version 0.6 recognizes a backup by the id of this cluster.
+	recognized := source.Restore == migrate.FromBackup && source.ClusterID == o.view.ClusterID
+	if source.MaybeBackup || (source.Restore != "" && !recognized) {
+		o.Require(versions.RestoreOrigin)
+	}
+	if source.Paused {
+		o.Require(versions.PausedCopies)
+	}
 }
 
 func (o *oldest) files(fsys disk.FS, dir string) error {
