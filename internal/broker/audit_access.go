@@ -170,6 +170,7 @@ func (a requestAudit) alterUsers(resp wire.Response) {
 var migrateActions = map[migrate.Operation]*audit.Action{
 	migrate.Start: audit.MigrateStart, migrate.Finish: audit.MigrateFinish, migrate.Abort: audit.MigrateAbort,
 	migrate.Forget: audit.MigrateForget, migrate.Check: audit.MigrateCheck, migrate.Status: audit.MigrateCheck,
+	migrate.Resume: audit.MigrateStart,
 }
 
 // migrationAudit returns the function that records the result of a request of `ottla migrate`, which may end after r

@@ -162,6 +162,7 @@ func (c *clusterFront) isBroker(id int32) bool {
 func (c *clusterFront) describe() member.Entry {
 	e, homes := c.process.describe(), c.volumes.homes()
 	e.Splits, e.Copies = true, true
+	e.Resumes = true
 	e.Volumes = entriesOf(homes)
 	e.Erasure = erasureOf(homes, c.process.o.Config, true)
 	e.CatalogFormat = versions.CatalogMax

@@ -103,8 +103,8 @@ func (h *home) serveMigration(ctx context.Context, principal string, r *migrate.
 		ownAWS := h.loginPolicy().CheckAWS(r.Source.Brokers, r.Source.Settings) == nil
 		return &migrate.Response{Logins: &migrate.Logins{RenewsTokens: renews, UsesOwnAWS: ownAWS}}
 	}
-	if r.Operation == migrate.Check || r.Operation == migrate.Start {
-		if err := h.checkCanCopy(); err != nil {
+	if r.Operation == migrate.Check || r.Operation == migrate.Start || r.Operation == migrate.Resume {
+		if err := h.checkCanCopy(r.Operation); err != nil {
 			r.Ended(migrate.Ending{Stage: migrate.NotStarted, Err: err})
 			return &migrate.Response{Error: err.Error()}
 		}
@@ -113,7 +113,7 @@ func (h *home) serveMigration(ctx context.Context, principal string, r *migrate.
 }
 
 // checkCanCopy returns an error if a broker of the cluster might not support the catalog's format for copies.
-func (h *home) checkCanCopy() error {
+func (h *home) checkCanCopy(op migrate.Operation) error {
 	switch {
 	case h.mode == modeSingle:
 		return nil
@@ -121,7 +121,8 @@ func (h *home) checkCanCopy() error {
 		return errors.New("the cluster's store is at level 1, which cannot hold copied topics; first run `ottla cluster upgrade`")
 	}
 	for _, other := range h.front.view.Others() {
-		if !other.Copies && !other.Offline {
+		supports := other.Copies && (other.Resumes || op != migrate.Resume)
+		if !supports && !other.Offline {
 			return fmt.Errorf("broker %d runs an older version, which would stop when a copy starts; upgrade all brokers first",
 				other.ID)
 		}

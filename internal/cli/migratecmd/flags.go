@@ -49,7 +49,7 @@ func (m *migration) needsSource() bool {
 func (m *migration) addFlags(p *pflag.FlagSet) {
 	p.StringArrayVar(&m.topics, "topics", nil,
 		"regular expressions that match whole topic names, separated by commas; repeatable")
-	if m.needsSource() || m.operation == migrate.Status {
+	if m.needsSource() || m.operation == migrate.Status || m.operation == migrate.Resume {
 		p.StringVar(&m.from.Bootstrap, "from", "", "brokers of the source as HOST:PORT, separated by commas")
 		p.StringVar(&m.from.Config, "from-config", "",
 			"file with the source's connection settings, in the format of --config")
@@ -66,6 +66,10 @@ func (m *migration) addFlags(p *pflag.FlagSet) {
 		p.StringVar(&m.as, "as", "", "restore the one selected topic of a backup under this name")
 		p.StringSliceVar(&m.accept, "accept", nil,
 			"with the value records, restore a topic whose source is known to lack records, or keep an unverified copy of a compacted topic")
+	}
+	if m.operation == migrate.Resume {
+		p.StringSliceVar(&m.accept, "accept", nil,
+			"follow the source in spite of differences of these kinds: "+strings.Join(resumeKinds, ", "))
 	}
 	if m.operation == migrate.Finish {
 		p.BoolVar(&m.force, "force", false, "open the topics even without the source; records that it cannot deliver will be missing")
@@ -107,6 +111,9 @@ func (m *migration) request(p *pflag.FlagSet) (r migrate.Request, err error) {
 	return r, nil
 }
 
+// resumeKinds are the kinds of differences that resume can accept. Other records are never among them.
+var resumeKinds = []string{string(migrate.OfSettings), string(migrate.OfAccess), string(migrate.OfQuotas)}
+
 func kindNames() (names []string) {
 	for _, kind := range migrate.Kinds {
 		names = append(names, string(kind))
@@ -124,6 +131,9 @@ func (m *migration) addChoices(p *pflag.FlagSet, r *migrate.Request) (err error)
 		if m.needsSource() && name != string(migrate.OfRecords) {
 			return fmt.Errorf("--accept %s: %s accepts only %s; the other kinds are for finish",
 				phrase.Typed(name), m.operation, migrate.OfRecords)
+		}
+		if m.operation == migrate.Resume && !slices.Contains(resumeKinds, name) {
+			return fmt.Errorf("--accept %s: resume accepts only %s", phrase.Typed(name), phrase.List(resumeKinds))
 		}
 		if !slices.Contains(kindNames(), name) {
 			return fmt.Errorf("--accept %s: the kinds of differences are %s",

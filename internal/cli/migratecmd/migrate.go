@@ -56,6 +56,14 @@ The exit code is 1 if a copy has stopped.
 
 After "finish", it warns if clients still write to the source. The broker forgets the source's
 credentials within an hour. To check it later, add --from and --from-config.`, ""},
+	{migrate.Resume, "Continue the copies that an import or a restore of the source has stopped",
+		`Continues stopped copies if the source still has their records, as after "ottla cluster import".
+It compares the end of each partition with the source, and resumes nothing if one differs.
+
+It lists the ACLs, quotas and settings of topics that would change here, and resumes nothing until
+--accept names their kinds. The committed offsets and the settings of groups follow the source again.
+If the source has a new address, add --from, which is stored even if nothing is resumed.`,
+		" --topics '.*'"},
 	{migrate.Finish, "Cut over: complete the copy, and open the topics for writes",
 		`Waits until the source has stopped growing and has no open transaction, compares both sides, copies
 what has changed, and opens the topics for writes. Stop the producers and consumers of the topics

@@ -39,7 +39,7 @@ func (p migrationReport) printNextStep() {
 	case p.operation == migrate.Check:
 		p.paragraph("%s Nothing was changed. To start the copy, run:", estimateWords(p.Estimate))
 		p.suggest(migrate.Start)
-	case p.operation == migrate.Start && len(p.inState(migrate.Copying)) > 0:
+	case (p.operation == migrate.Start || p.operation == migrate.Resume) && len(p.inState(migrate.Copying)) > 0:
 		p.paragraph("%s being copied, and read-only here until the cut-over. To follow the copy, run:",
 			topicsAre(p.inState(migrate.Copying)))
 		p.suggest(migrate.Status)
@@ -120,7 +120,16 @@ func (p migrationReport) explainStopped() bool {
 	}
 	only := *p.migration
 	only.force, only.topics = true, nil // The user's patterns may also match healthy copies.
-	p.paragraph("%s stopped and read-only. A stopped copy cannot continue. To keep its records, run:", topicsAre(names))
+	offersResume := func(t migrate.Topic) bool { return strings.Contains(t.Problem, "ottla migrate resume") }
+	if slices.ContainsFunc(p.Topics, offersResume) {
+		p.paragraph("%s stopped and read-only. If the source has lost nothing, as after an import, run:",
+			topicsAre(names))
+		output.PrintLine(p.w, "  ottla migrate resume --topics '.*'%s", p.targetWords())
+		output.PrintLine(p.w, "Otherwise the copy cannot continue. To keep its records, run:")
+	} else {
+		p.paragraph("%s stopped and read-only. A stopped copy cannot continue. To keep its records, run:",
+			topicsAre(names))
+	}
 	output.PrintLine(p.w, "  %s", only.command(migrate.Finish, names...))
 	if p.all(isStandby) { // An abort could end the standby and its alerts, and hands _schemas to the registry.
 		output.PrintLine(p.w, "To copy again, save the records that only it has, delete the topics here, and repeat the start.")

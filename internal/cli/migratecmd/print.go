@@ -140,7 +140,10 @@ func (p migrationReport) printDifferences() {
 	of := func(s migrate.Severity) []string {
 		return lines(func(d migrate.Difference) bool { return d.Severity == s })
 	}
-	if p.operation != migrate.Finish || p.Error == "" { // That error lists them.
+	if p.operation == migrate.Resume {
+		p.section("Differences that resume refuses, unless --accept names their kind:",
+			lines(migrate.Difference.Blocks))
+	} else if p.operation != migrate.Finish || p.Error == "" { // That error lists them.
 		p.section("Differences that finish refuses, unless --accept names their kind:",
 			lines(migrate.Difference.Blocks))
 	}
@@ -188,7 +191,7 @@ func (p migrationReport) columns() (heading []string, cells func(migrate.Topic) 
 		return []string{"OFFSETS", "SIZE"}, func(t migrate.Topic) []string {
 			return []string{formatKnown(t.Offsets, phrase.Exact), formatKnown(t.SourceBytes, phrase.Bytes)}
 		}
-	case p.operation == migrate.Start:
+	case p.operation == migrate.Start, p.operation == migrate.Resume:
 		return nil, func(migrate.Topic) []string { return nil }
 	case p.operation != migrate.Status && p.Error == "" && !p.dryRun:
 		return []string{"LAST KNOWN LAG", "AS OF (UTC)", "ABORTED TRANSACTIONS"}, func(t migrate.Topic) []string {

@@ -46,9 +46,29 @@ func (p migrationReport) printVerdicts() (covered bool) {
 		case !s.CompleteUntil.IsZero() && (p.operation == migrate.Status || (s.Ended && p.force)):
 			covered = true
 			p.printCompleteUntil(s.CompleteUntil)
+			p.printDeleted(s)
 		}
 	}
 	return covered
+}
+
+// printDeleted prints the times of the topics that the source has deleted, which the time of the standby omits.
+func (p migrationReport) printDeleted(s migrate.Standby) {
+	var lines []string
+	for _, t := range p.Topics {
+		isOnlyHere := func(item migrate.Item) bool { return item.Kind == "topic" && item.Name == t.Name }
+		if !t.CompleteUntil.Before(s.CompleteUntil) || !slices.ContainsFunc(s.OnlyHere, isOnlyHere) {
+			continue
+		}
+		state := "is not known to have caught up"
+		if !t.CompleteUntil.IsZero() {
+			state = "has the records from before " + phrase.ClockSeconds(t.CompleteUntil)
+		}
+		lines = append(lines, "The source has deleted "+phrase.Typed(t.Name)+", whose copy "+state+".")
+	}
+	for _, line := range bounded(lines) {
+		output.PrintLine(p.w, "%s", line)
+	}
 }
 
 // standbyPatterns returns the value of --topics that selects a standby as a whole.

@@ -50,6 +50,8 @@ type Entry struct {
 	Volumes []VolumeEntry `json:"volumes,omitempty"`
 	// Copies is set if the broker supports topics that are copied from another cluster.
 	Copies bool `json:"copies,omitempty"`
+	// Resumes is set if the broker can raise the leader epochs of such a topic.
+	Resumes bool `json:"resumes,omitempty"`
 	// CatalogFormat is the highest format version of the catalog that the broker reads. Versions before 4 omit it.
 	CatalogFormat uint32 `json:"catalog_format,omitempty"`
 	// Address is the host and port for connections from other brokers. It is open for the lifetime of the process.

@@ -15,6 +15,7 @@
 //	holes.go     proof that the source has no batch in a range
 //	markers.go   transactions whose markers the source has compacted away
 //	tombstones.go  whether a copy may have missed a tombstone
+//	stopped.go   whether the source continues a copy that has stopped
 //	report.go    Progress, Verify and the log
 package copier
 
@@ -112,7 +113,7 @@ func (pl *plan) add(t *catalog.Topic, known map[*partition.Partition]*part) {
 	}
 	for log := range t.Local {
 		p := known[log]
-		if p == nil {
+		if p == nil || !p.get().record.Resumed.Equal(r.Resumed) { // A resumed copy forgets why it had diverged.
 			p = &part{log: log, topicID: t.ID, sourceTopicID: r.SourceTopicID, epochBase: t.Import.EpochBase}
 		}
 		p.change(func(s *state) { s.record = &r })

@@ -82,12 +82,21 @@ func (c *Copier) Verify(ctx context.Context, topics [][16]byte) []migrate.Progre
 			continue
 		}
 		failed, err := c.verify(ctx, key, parts)
+		if err == nil {
+			followStarts(ctx, parts)
+			err = ctx.Err()
+		}
 		for _, p := range parts {
 			results[p] = cmp.Or(err, failed[p])
 		}
 	}
+	stopped := c.verifyStopped(ctx, selected(pl.all))
 	var out []migrate.Progress
 	for _, p := range selected(pl.all) {
+		if err, isStopped := stopped[p]; isStopped {
+			out = append(out, p.stoppedProgress(err))
+			continue
+		}
 		err, compared := results[p]
 		_, permanent := errors.AsType[divergence](err)
 		switch s := p.get(); {
@@ -134,7 +143,6 @@ func (c *Copier) verify(ctx context.Context, key string, parts []*part) (map[*pa
 		}
 		return nil
 	})
-	followStarts(ctx, parts)
 	return failed, ctx.Err()
 }
 

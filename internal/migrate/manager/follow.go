@@ -236,6 +236,7 @@ func (m *Manager) followGroups(ctx context.Context, r *round, cs copies) {
 			r.fail(migrate.OfOffsets, everything, failure)
 		}
 		verdict.add(plan)
+		r.noteExcused(plan)
 		r.listOwnGroups(plan)
 		r.result.Skipped = slices.Concat(r.result.Skipped, source.skipped, plan.failed())
 		r.groups[part[0].Selection] = source.groups

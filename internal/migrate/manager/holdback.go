@@ -21,7 +21,8 @@ import (
 // not be. The offsets are therefore released when the last stable offsets of the copy reach those high watermarks:
 // every transaction with an earlier record then has its marker in the copy, and a forced finish cannot abort it.
 
-// holdMax is how long offsets may wait for records before they count as an omission.
+// holdMax is how long offsets may wait for records before they count as an omission. The time in which they wait
+// only for transactions does not count; see transactions.go.
 const holdMax = 30 * time.Second
 
 // goal is what the copy of a topic must have before a snapshot is released.
@@ -30,6 +31,7 @@ type goal struct {
 	ends []int64 // by partition
 	// sourceEnds also has the ends of empty partitions, for which nothing waits.
 	sourceEnds []int64
+	unstable   bool // a transaction was open on the source
 }
 
 // snapshot is the offsets that were known at one time, for all topics of a standby. It shares the trackers' maps.
@@ -46,12 +48,14 @@ type holdback struct {
 	// that catches up release the latest. Both are nil if nothing waits.
 	oldest, newest *snapshot
 	obstacle       obstacle // of oldest
+	transactions   transactionWait
 }
 
 // obstacle is the reason why a snapshot is not released. The zero value means that there is none.
 type obstacle struct {
 	reason  string
-	lasting bool // waiting alone is unlikely to remove it
+	lasting bool // it has lasted for holdMax, or waiting alone is unlikely to remove it
+	excused bool // it has lasted only because of transactions within their timeout, so it is no omission
 }
 
 // holdOffsets takes a snapshot of the remembered offsets of a standby's source.
@@ -70,12 +74,14 @@ func (m *standbyManager) holdOffsets(ctx context.Context, l *link, key string) {
 		offsets.ends = s.goals[c.Name].sourceEnds
 		s.offsets[c.ID] = offsets
 	}
+	timeout := l.transactionTimeout(ctx, s.goals)
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.held[key] == nil {
 		m.held[key] = &holdback{}
 	}
+	m.held[key].transactions.timeout = timeout
 	m.held[key].add(s)
 }
 
@@ -115,6 +121,7 @@ func (m *standbyManager) readGoals(ctx context.Context, l *link, cs copies) (map
 				return nil, fmt.Errorf("%s-%d: %w", name, i, e.Err)
 			}
 			g.sourceEnds = append(g.sourceEnds, e.End)
+			g.unstable = g.unstable || e.Stable < e.End
 			if e.End > e.Start { // An empty partition has nothing to wait for.
 				g.ends[i] = e.End
 			}
@@ -205,6 +212,7 @@ func (m *standbyManager) releaseOffsets(r reports) {
 			m.releaseLocked(h.oldest)
 			h.oldest, h.obstacle = h.newest, next
 		}
+		h.transactions.observe(h.oldest, byName, r)
 	}
 }
 
@@ -227,7 +235,7 @@ func (s *snapshot) obstacle(byName map[string]topicCopy, r reports) (worst obsta
 		switch {
 		case problem == "" || (worst.lasting && !lasting):
 		case first == "" || name < first || lasting != worst.lasting:
-			first, worst = name, obstacle{"topic " + name + " " + problem, lasting}
+			first, worst = name, obstacle{reason: "topic " + name + " " + problem, lasting: lasting}
 		}
 	}
 	return worst
@@ -246,15 +254,18 @@ func (g goal) problem(c topicCopy, r reports) (problem string, lasting bool) {
 		return "is no longer being copied", true
 	}
 	for i, end := range g.ends {
-		p := r.partitions[partitionID{c.ID, int32(i)}]
-		// Closing aborts the open transactions, which moves the last stable offset past records that are lost.
-		intact := c.State == migrate.Copying || (p.Closed && p.AbortedTransactions == 0 && c.Problem == "")
-		arrived := p.Loaded && !p.Diverged && intact && max(p.Stable, p.SourceStart) >= end
-		if end > 0 && !arrived {
+		if !c.hasReached(r.partitions[partitionID{c.ID, int32(i)}], end) {
 			return fmt.Sprintf("lacks records, or the end of a transaction, in partition %d", i), false
 		}
 	}
 	return "", false
+}
+
+// hasReached reports whether a partition has the records before end, and the markers of their transactions.
+func (c topicCopy) hasReached(p migrate.Progress, end int64) bool {
+	// Closing aborts the open transactions, which moves the last stable offset past records that are lost.
+	intact := c.State == migrate.Copying || (p.Closed && p.AbortedTransactions == 0 && c.Problem == "")
+	return end <= 0 || (p.Loaded && !p.Diverged && intact && max(p.Stable, p.SourceStart) >= end)
 }
 
 // holdOf returns why the offsets of a source wait. The obstacle is lasting if they have waited for holdMax.
@@ -266,7 +277,11 @@ func (m *standbyManager) holdOf(key string) obstacle {
 	if h == nil {
 		return obstacle{reason: unchecked}
 	}
-	return obstacle{cmp.Or(h.obstacle.reason, unchecked), h.obstacle.lasting || time.Since(h.oldest.taken) >= holdMax}
+	return obstacle{
+		reason:  cmp.Or(h.obstacle.reason, unchecked),
+		lasting: h.obstacle.lasting || time.Since(h.oldest.taken) >= holdMax,
+		excused: !h.obstacle.lasting && time.Since(h.transactions.excused) < holdMax,
+	}
 }
 
 // addStandby plans the offsets for a topic of a standby. why is the reason for which the latest ones wait.

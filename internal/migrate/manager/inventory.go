@@ -36,6 +36,8 @@ type inventory struct {
 	// or ended since, without a stored name for each.
 	Copies int       `json:"copies,omitempty"`
 	Newest time.Time `json:"newest,omitzero"`
+	// OffsetsWait is as in migrate.Standby.
+	OffsetsWait *time.Time `json:"offsets_wait,omitempty"`
 
 	skipped     []migrate.Item // groups
 	offsetsAsOf map[string]time.Time
@@ -209,7 +211,7 @@ func (m *standbyManager) describeStandby(key string, source migrate.Source, cs c
 	}
 	s := migrate.Standby{
 		Source: source.Connection.Brokers, Topics: patternsOf(scopes), Listed: v.Listed,
-		Verified: map[migrate.Kind]time.Time{}, OffsetsAsOf: v.offsetsAsOf,
+		Verified: map[migrate.Kind]time.Time{}, OffsetsAsOf: v.offsetsAsOf, OffsetsWait: v.OffsetsWait,
 		Omissions: shortenDifferences(v.Omissions), OnlyHere: shorten(slices.Clone(v.OnlyHere)),
 	}
 	for _, kind := range migrate.Kinds {
@@ -227,9 +229,11 @@ func (m *standbyManager) describeStandby(key string, source migrate.Source, cs c
 
 // setCompleteUntil sets the times of a report that depend on the records of its copies.
 func (m *standbyManager) setCompleteUntil(s *migrate.Standby, cs copies) {
-	until := s.Listed
+	until, deleted := s.Listed, m.deletedOnPurpose(s, cs)
 	for _, c := range cs {
-		until = earlier(until, m.completeUntil(c))
+		if !deleted[c.Name] {
+			until = earlier(until, m.completeUntil(c))
+		}
 		// An earlier time says nothing about this copy, whose topic may have had offsets by then.
 		if !s.Verified[migrate.OfOffsets].After(c.Started) {
 			delete(s.Verified, migrate.OfOffsets)
@@ -241,9 +245,35 @@ func (m *standbyManager) setCompleteUntil(s *migrate.Standby, cs copies) {
 	if !until.IsZero() && !lacksRecords {
 		s.Verified[migrate.OfRecords] = until
 	}
+	if s.OffsetsWait != nil {
+		until = earlier(until, *s.OffsetsWait)
+	}
 	if len(s.Omissions) == 0 {
 		s.CompleteUntil = until
 	}
+}
+
+// deletedOnPurpose returns the copies whose topic the source has deleted while it kept others. They have their own
+// times. A source that has none of the topics of their time may have lost its data instead; see removals.go.
+func (m *standbyManager) deletedOnPurpose(s *migrate.Standby, cs copies) map[string]bool {
+	onlyHere, deleted := map[string]bool{}, map[string]bool{}
+	for _, item := range s.OnlyHere {
+		if item.Kind == "topic" {
+			onlyHere[item.Name] = true
+		}
+	}
+	if len(onlyHere) == 0 {
+		return nil
+	}
+	spans := make([]lifespan, len(cs))
+	for i, c := range cs {
+		deleted[c.Name] = onlyHere[c.Name] && c.Started.Before(s.Listed) // A later copy is of another topic.
+		spans[i] = lifespan{name: c.Name, first: c.Started, last: m.lastSeen(c), isKept: !deleted[c.Name]}
+	}
+	for _, name := range beforeGap(spans) {
+		delete(deleted, name)
+	}
+	return deleted
 }
 
 func isAboutRecords(d migrate.Difference) bool {

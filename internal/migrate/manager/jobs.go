@@ -94,6 +94,7 @@ type operation func(*Manager, context.Context, *job) error
 var operations = map[migrate.Operation]operation{
 	migrate.Check: (*Manager).check, migrate.Start: (*Manager).start, migrate.Status: (*Manager).status,
 	migrate.Finish: (*Manager).finish, migrate.Abort: (*Manager).abort, migrate.Forget: (*Manager).forget,
+	migrate.Resume: (*Manager).resume,
 }
 
 func validate(r *migrate.Request) error {

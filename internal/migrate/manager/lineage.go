@@ -38,7 +38,7 @@ var errRestored = errors.New(migrate.SourceRestored)
 // checkLineage returns nil if the source of l has not been restored since its running copies started. If it has, it
 // stops them all, and returns errRestored. cs are the copies that the caller is about to follow.
 func (m *Manager) checkLineage(ctx context.Context, l *link, cs copies) error {
-	if !l.rules().checksLineage {
+	if !l.rules().checksLineage || l.resuming {
 		return nil
 	}
 	l.followed = cs
@@ -121,7 +121,7 @@ func (l *link) readLineage(ctx context.Context, running copies) (restored bool, 
 func (l *link) hasRestoredTopic(ctx context.Context, running copies) (bool, error) {
 	var lowest int64
 	for _, c := range running {
-		lowest = max(lowest, catalog.RunAt(c.Started.Add(restoreTimeMin)))
+		lowest = max(lowest, catalog.RunAt(c.EpochsSet().Add(restoreTimeMin)))
 		// If the source's topic is itself a copy, its epochs may be beyond any that the clock can give.
 		if epoch := int64(c.RestoredEpoch(c.Import.EpochBase)); epoch <= clockEpochMax() {
 			lowest = max(lowest, epoch)

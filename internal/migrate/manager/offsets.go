@@ -330,7 +330,7 @@ func (plan offsetsPlan) differences() []migrate.Difference {
 				g.ahead, strings.Join(g.aheadIn[:min(len(g.aheadIn), namesMax)], " --topic "))
 		case inUse && len(g.changes) > 0:
 			c.add(migrate.OfOffsets, migrate.Blocking, id.name, groupInUse)
-		case g.held.lasting:
+		case g.held.lasting && !g.held.excused:
 			c.add(migrate.OfOffsets, migrate.Blocking, id.name,
 				"the group's latest offsets are held back, because %s; "+
 					"correct that, or the group reads records again after a switch", g.held.reason)

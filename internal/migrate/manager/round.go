@@ -37,6 +37,7 @@ type round struct {
 	verified    map[migrate.Kind]time.Time // holds unless the kind has an omission
 	onlyHere    []migrate.Item
 	offsetsAsOf map[string]time.Time
+	excused     []time.Time // see noteExcused
 	// hasOwnTopic means that a topic that is open here has the name of a matching one. Its ACLs are not followed.
 	hasOwnTopic bool
 }
@@ -83,6 +84,12 @@ func (m *standbyManager) publish(ctx context.Context, r *round, running copies) 
 		Omissions: sortOmissions(r.with(migrate.Blocking)), OnlyHere: shorten(r.onlyHere),
 		skipped: r.result.Skipped, offsetsAsOf: r.offsetsAsOf,
 	}
+	if len(r.excused) > 0 {
+		v.OffsetsWait = new(slices.MinFunc(r.excused, time.Time.Compare))
+	}
+	if r.hasLostAll() {
+		clear(r.verified)
+	}
 	for _, c := range running {
 		v.Newest = later(v.Newest, c.Started)
 	}
@@ -103,6 +110,17 @@ func (m *standbyManager) publish(ctx context.Context, r *round, running copies) 
 	}
 	m.mu.Unlock()
 	m.storeList(r.key, false)
+}
+
+// hasLostAll reports whether the source has none of the followed topics. It may have lost its data, so it verifies
+// nothing.
+func (r *round) hasLostAll() bool {
+	for _, t := range r.followed {
+		if !isDeleted(t.source) {
+			return false
+		}
+	}
+	return len(r.followed) > 0
 }
 
 // judgeFollowed gives a verdict on the partitions and settings of each followed topic.

@@ -95,9 +95,12 @@ type link struct {
 	topics []string // all of the source, as of the last call of cluster
 	closed *bool    // the result of deniesByDefault, once it is known
 
+	transactionMax cachedTimeout
+
 	followed   copies // those of the last call of checkLineage
 	follows    string // the key of the source, if the link is that of its follower
 	continuity *continuity
+	resuming   bool // the link reads a source that is known to be restored, and nothing is followed from it
 
 	ownID, ownInstance string                  // of this cluster
 	ownDefault         func(key string) string // returns this cluster's default for a key of topics

@@ -86,6 +86,7 @@ func (m *standbyManager) reportEnded(j *job, before map[string]migrate.Standby, 
 		isOfSource := func(p comparedPart) bool { return p.copies[0].Source == key }
 		if last != nil && slices.ContainsFunc(last.parts, isOfSource) {
 			// The job has read the source since, and has copied or reported all else.
+			s.OffsetsWait = nil
 			lasting := filter(s.Omissions, func(d migrate.Difference) bool {
 				return isAboutRecords(d) && d.Reason != notListed
 			})

@@ -16,7 +16,8 @@ type Volumes interface {
 	// Progress returns the reports of all volumes that respond, and an error if any does not.
 	Progress(ctx context.Context) ([]migrate.Progress, error)
 	// Verify compares the last batch of each partition of the topics with the source, and returns the reports for these
-	// partitions. A difference sets Diverged, and a comparison that could not be made sets Problem.
+	// partitions. A difference sets Diverged, and a comparison that could not be made sets Problem. For a stopped
+	// copy, only Continued shows that the comparison has passed.
 	Verify(ctx context.Context, topics [][16]byte) ([]migrate.Progress, error)
 	// Groups returns the groups and share groups that have offsets for the topics, with only those offsets. It
 	// also returns all other groups that use the topics, which need not exist. For those, Share is not set.

@@ -24,14 +24,22 @@ const (
 	restartsMin = 10
 )
 
-// RestoredEpoch returns the lowest leader epoch of the source which shows that it was restored after the copy started.
+// EpochsSet returns when the first epoch of the copy was derived from the epochs of the source.
+func (r Record) EpochsSet() time.Time {
+	if r.Resumed.IsZero() {
+		return r.Started
+	}
+	return r.Resumed
+}
+
+// RestoredEpoch returns the lowest leader epoch of the source which shows that it was restored after EpochsSet.
 // epochBase is the first epoch of the copy.
 func (r Record) RestoredEpoch(epochBase int32) int32 {
 	first := epochBase - EpochMargin
 	if first < clockEpochMin || r.Unrestored.IsZero() {
 		return epochBase
 	}
-	seconds := int64(r.Unrestored.Sub(r.Started) / time.Second)
+	seconds := int64(r.Unrestored.Sub(r.EpochsSet()) / time.Second)
 	return first + int32(min(max(seconds, restartsMin), EpochMargin))
 }
 
@@ -44,6 +52,6 @@ func (r Record) IsUnrestoredDue(epochBase int32, now time.Time) bool {
 	case r.Unrestored.IsZero():
 		return true
 	}
-	stored := max(r.Unrestored.Sub(r.Started), restartsMin*time.Second)
-	return r.RestoredEpoch(epochBase) < epochBase && now.Sub(r.Started) >= 2*stored
+	stored := max(r.Unrestored.Sub(r.EpochsSet()), restartsMin*time.Second)
+	return r.RestoredEpoch(epochBase) < epochBase && now.Sub(r.EpochsSet()) >= 2*stored
 }

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -28,5 +29,20 @@ func TestRestoredEpoch(t *testing.T) {
 		if got, due := r.RestoredEpoch(base), r.IsUnrestoredDue(base, started.Add(time.Hour)); got != c.want || due != c.due {
 			t.Errorf("%+v: got %d, %v", c, got, due)
 		}
+	}
+}
+
+func TestRestoreAfterResumeIsNoticed(t *testing.T) {
+	const first = 30 * EpochMargin
+	now := time.Now()
+	r := Record{Started: now.Add(-24 * time.Hour), Resumed: now, Unrestored: now.Add(time.Minute)}
+	if got := r.RestoredEpoch(first+EpochMargin) - first; got != 60 {
+		t.Errorf("a restore must add %d to the epochs", got)
+	}
+}
+
+func TestAdviceNamesResume(t *testing.T) {
+	if got := string(CorrectAdvice([]byte(SourceRestored))); !strings.Contains(got, "`ottla migrate resume ") {
+		t.Errorf("the advice lacks the command: %s", got)
 	}
 }

@@ -25,6 +25,8 @@ type Progress struct {
 	Problem string `json:"problem,omitempty"` // starts with the partition
 	// Diverged means that Problem is permanent. The copier retries after all others.
 	Diverged bool `json:"diverged,omitempty"`
+	// Continued is set by a comparison of a Stopped copy, if the source's log still has the copied records.
+	Continued bool `json:"continued,omitempty"`
 	// MissedTombstones asks the manager to set that field of the Record.
 	MissedTombstones bool `json:"missed_tombstones,omitempty"`
 	// TombstonesSafe is a time before which the source has compacted no tombstone that the copy needs and lacks. It is

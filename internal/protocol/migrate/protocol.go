@@ -18,6 +18,7 @@ const (
 	Check  Operation = "check"
 	Start  Operation = "start"
 	Status Operation = "status"
+	Resume Operation = "resume" // continues the copies that SourceRestored has stopped
 	Finish Operation = "finish"
 	Abort  Operation = "abort"
 	Forget Operation = "forget" // removes ended copies from the status
@@ -30,7 +31,8 @@ type Request struct {
 	Operation Operation `json:"operation"`
 	// Topics are regular expressions, each of which must match a whole name. Only Status may omit them.
 	Topics []string `json:"topics,omitempty"`
-	// Source is required for Check and Start. Status uses it to look at the source of a finished copy.
+	// Source is required for Check and Start. Status uses it to look at the source of a finished copy. Resume
+	// stores it in place of the connection of the stopped copies.
 	Source *Connection `json:"source,omitempty"`
 	// BytesPerSecond limits the reads from the source, for Check and Start. 0 is unlimited, and nil changes nothing.
 	BytesPerSecond *int64 `json:"bytes_per_second,omitempty"`
@@ -43,7 +45,7 @@ type Request struct {
 	Standby *bool `json:"standby,omitempty"`
 	// As is the name that the one selected topic of a backup gets here, for Check and Start.
 	As string `json:"as,omitempty"`
-	// Accept lists the kinds of blocking differences that do not stop Finish. For Check and Start, OfRecords
+	// Accept lists the kinds of blocking differences that do not stop Finish or Resume. For Check and Start, OfRecords
 	// admits a PartialSource. For Start, it also sets Record.TombstonesChecked of the running copies.
 	Accept []Kind `json:"accept,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"` // Finish only compares

@@ -8,8 +8,8 @@ import (
 // State is the phase of a topic's copy. The values are stored.
 type State string
 
-// A copy goes from Copying, perhaps through Stopped, to Closing, and from there to Finished or Aborted. It never goes
-// back. Only in the last two states can clients write to the topic.
+// A copy goes from Copying, perhaps through Stopped, to Closing, and from there to Finished or Aborted. Only Resume
+// takes it back, from Stopped to Copying. Only in the last two states can clients write to the topic.
 const (
 	Copying  State = "copying"
 	Stopped  State = "stopped" // the source's log no longer continues the copy
@@ -50,6 +50,8 @@ type Record struct {
 	CompleteUntil time.Time `json:"complete_until,omitzero"`
 	// Unrestored is a time until which the source has not been restored; see RestoredEpoch.
 	Unrestored time.Time `json:"unrestored,omitzero"`
+	// Resumed is the time of the last Resume, which has set the epochs of the copy again.
+	Resumed time.Time `json:"resumed,omitzero"`
 	// MissedTombstones means that the copy may keep keys that the source has erased. It is never reset.
 	MissedTombstones bool `json:"missed_tombstones,omitempty"`
 	// TombstonesChecked means that the copy has been checked for missed tombstones since its start, or since the

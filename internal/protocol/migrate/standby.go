@@ -19,6 +19,9 @@ type Standby struct {
 	// OffsetsAsOf has, for the groups with the oldest offsets here, the time at which the source had these. It is zero
 	// if they are not verified. The map is not kept across a restart.
 	OffsetsAsOf map[string]time.Time `json:"offsets_as_of,omitempty"`
+	// OffsetsWait is the time of the oldest offsets whose successors have long waited for an open transaction, or nil.
+	// That is no omission, but CompleteUntil is no later.
+	OffsetsWait *time.Time `json:"offsets_wait,omitempty"`
 	// Omissions are the parts of the source that the standby lacks, or cannot verify. Each reason has the cure.
 	Omissions []Difference `json:"omissions,omitempty"`
 	// OnlyHere has the topics and groups that the source is known to lack.

@@ -22,7 +22,8 @@ const (
 
 // Import is the state of a topic that is, or was, copied from another cluster, the source.
 type Import struct {
-	// EpochBase is above the leader epochs of the copied batches. It is positive, and never changes.
+	// EpochBase is above the leader epochs of the copied batches. It is positive. It can only rise, and only while
+	// the topic is ReadOnly.
 	EpochBase int32
 	// ReadOnly means that only the copy changes the topic. Once it is false, it remains so.
 	ReadOnly bool
@@ -53,7 +54,17 @@ func (i Import) check(topic string) error {
 
 // mayBecome reports whether next can be a later state of the same topic.
 func (i Import) mayBecome(next Import) bool {
-	return i.EpochBase == next.EpochBase && (i.ReadOnly || !next.ReadOnly)
+	if i.ReadOnly {
+		return next.EpochBase >= i.EpochBase
+	}
+	return next.EpochBase == i.EpochBase && !next.ReadOnly
+}
+
+// raisesEpochs reports whether a change raises the EpochBase of a topic. Version 0.7 rejects such a change in a file,
+// but accepts its result, so the step must be stored as a snapshot.
+func (s *state) raisesEpochs(c change) bool {
+	t := s.topics[c.id]
+	return c.kind == kindImportState && t != nil && t.imported.EpochBase != c.imported.EpochBase
 }
 
 // ReadOnlyError returns the error for a client's attempt to change a topic that is being copied.
@@ -172,7 +183,8 @@ func (c *Catalog) BeginImport(topics []ImportedTopic, source Entry) error {
 }
 
 // SetImports changes the states of imported topics, by id, in one durable step, or changes nothing. It skips deleted
-// topics and unchanged states. It rejects another EpochBase, and a return to ReadOnly.
+// topics and unchanged states. It rejects a lower EpochBase, a higher one for a writable topic, and a return to
+// ReadOnly.
 func (c *Catalog) SetImports(imports map[[16]byte]Import) error {
 	ids := slices.SortedFunc(maps.Keys(imports), func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
 	return c.committer.propose(func(t *tx) error {
@@ -191,6 +203,7 @@ func (c *Catalog) SetImports(imports map[[16]byte]Import) error {
 			}
 			changes = append(changes, change{kind: kindImportState, id: id, imported: next})
 		}
+		t.rewrite = t.rewrite || slices.ContainsFunc(changes, t.raisesEpochs)
 		for _, x := range changes {
 			t.add(x)
 		}

@@ -235,3 +235,25 @@ func TestImportableConfigs(t *testing.T) {
 		noErrors(t, c.CheckImport(ImportedTopic{Name: "i", Partitions: 1, Configs: got, Import: copying}))
 	}
 }
+
+// TestRaisedEpochsAreStoredAsSnapshot keeps the files readable for version 0.7, which rejects such a change.
+func TestRaisedEpochsAreStoredAsSnapshot(t *testing.T) {
+	parent, child := splitInTwo(t)
+	beginImport(t, parent.Catalog, importedTopic("i", 4))
+	noErrors(t, child.Apply(since(t, parent.Catalog, child.Revision())))
+	if err := setAllImports(parent.Catalog, Import{testEpochBase - 1, true, "lower"}); !errors.Is(err, ErrInvalidRequest) {
+		t.Errorf("lower epochs: %v", err)
+	}
+	noErrors(t, setAllImports(parent.Catalog, Import{2 * testEpochBase, true, "resumed"}))
+	noErrors(t, child.Apply(since(t, parent.Catalog, child.Revision())))
+	for _, v := range []*volumeOf{parent, child} {
+		if bytes.Contains(readLog(t, v.fs), []byte(copying.Record)) {
+			t.Errorf("volume %v stores the change after the former state", v.o.Share)
+		}
+		for p := range v.Imports()[0].Local {
+			if p.LeaderEpoch() != 2*testEpochBase+v.Run() {
+				t.Errorf("%s has epoch %d", p.Dir(), p.LeaderEpoch())
+			}
+		}
+	}
+}

@@ -65,7 +65,7 @@ func (c *Catalog) storeLocked(changes []change, revision uint64) error {
 			}
 		}
 	}
-	t := &tx{state: w.staged}
+	t := &tx{state: w.staged, rewrite: slices.ContainsFunc(changes, w.staged.raisesEpochs)}
 	for _, x := range changes {
 		if x.kind != kindIdentity && x.kind != kindRun && x.kind != kindTable {
 			t.add(x)

@@ -347,6 +347,11 @@ func (c *Catalog) publishLocked(x *change) {
 	case kindImportState:
 		t := *c.live.byID[x.id]
 		opened := t.Import.ReadOnly != x.imported.ReadOnly
+		if t.Import.EpochBase != x.imported.EpochBase {
+			for p := range t.Local {
+				p.RaiseEpochs(x.imported.LeaderEpoch(c.Run()), x.imported.EpochBase)
+			}
+		}
 		t.Import = x.imported
 		c.putLocked(&t)
 		if opened {

@@ -208,5 +208,17 @@ func (p *Partition) HighestProducerID(ctx context.Context) (int64, error) {
 // WasImported reports whether the batch at offset is known to have been copied from another cluster.
 func (p *Partition) WasImported(ctx context.Context, offset int64) (bool, error) {
 	epoch, err := p.EpochAt(ctx, offset)
-	return epoch >= 0 && epoch < p.o.EpochBase, err
+	return epoch >= 0 && epoch < p.epochBase.Load(), err
+}
+
+// RaiseEpochs replaces Options.LeaderEpoch and EpochBase, so that a copy can continue with higher epochs of its source.
+// The partition must have only copied batches.
+func (p *Partition) RaiseEpochs(leader, base int32) {
+	p.load.Lock() // A load that ends now sets the epochs of its log under this lock.
+	defer p.load.Unlock()
+	p.leaderEpoch.Store(leader)
+	p.epochBase.Store(base)
+	if l := p.log.Load(); l != nil {
+		l.SetEpochs(leader, base)
+	}
 }

@@ -127,7 +127,7 @@ func (p *Partition) abort(ctx context.Context, l *seglog.Log, open []OpenTransac
 		if err != nil {
 			return err
 		}
-		markers[i].Patch(l.End()+int64(i), p.o.LeaderEpoch)
+		markers[i].Patch(l.End()+int64(i), p.LeaderEpoch())
 	}
 	return p.importBatches(ctx, l, markers, 0)
 }

@@ -87,6 +87,8 @@ type Partition struct {
 	settings atomic.Pointer[Settings]
 	log      atomic.Pointer[seglog.Log] // nil until loaded
 	prod     *pidstore.Partition
+	// leaderEpoch and epochBase start with the values of Options; see RaiseEpochs.
+	leaderEpoch, epochBase atomic.Int32
 	// transacts says that a transaction was open at some time since the load: else the last stable offset costs a fetch nothing.
 	transacts atomic.Bool
 	// untouched is set from Options.Fresh until the first load starts.
@@ -119,6 +121,8 @@ type Partition struct {
 func New(o Options) *Partition {
 	p := &Partition{o: o, prod: o.Producers.AddPartition(o.Num, o.CreatedPID)}
 	p.settings.Store(o.Settings)
+	p.leaderEpoch.Store(o.LeaderEpoch)
+	p.epochBase.Store(o.EpochBase)
 	p.untouched.Store(o.Fresh)
 	p.prod.SetOwner(p)
 	return p
@@ -143,7 +147,7 @@ func (p *Partition) String() string { return p.Dir() }
 func (p *Partition) Dir() string { return fmt.Sprintf("%s-%d", p.o.Topic, p.o.Index) }
 
 // LeaderEpoch returns the epoch under which this broker leads the partition.
-func (p *Partition) LeaderEpoch() int32 { return p.o.LeaderEpoch }
+func (p *Partition) LeaderEpoch() int32 { return p.leaderEpoch.Load() }
 
 // Settings returns the settings in force.
 func (p *Partition) Settings() *Settings { return p.settings.Load() }
@@ -248,6 +252,7 @@ func (p *Partition) runLoad(running chan struct{}) {
 		p.log.Store(l)
 		// Settings may have changed since the log was opened. SetSettings waits for the lock.
 		l.SetConfig(p.settings.Load().Log)
+		l.SetEpochs(p.LeaderEpoch(), p.epochBase.Load())
 	}
 	p.load.running = nil
 	close(running)
@@ -268,8 +273,8 @@ func (p *Partition) recover() (*seglog.Log, error) {
 		Checkpoint:    seglog.Position{Offset: c.Offset, SegmentBase: c.SegmentBase, Position: c.Position},
 		HasCheckpoint: found,
 		Unclean:       p.o.Unclean,
-		LeaderEpoch:   p.o.LeaderEpoch,
-		EpochBase:     p.o.EpochBase,
+		LeaderEpoch:   p.LeaderEpoch(),
+		EpochBase:     p.epochBase.Load(),
 		Replay:        p.replay,
 		ReplayControl: p.replayControl,
 		Listener:      p,

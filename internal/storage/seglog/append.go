@@ -42,7 +42,7 @@ func (l *Log) appendLocked(b batch.Batch, o AppendOptions) (int64, Ticket, error
 	}
 	l.touched.Store(true)
 	cfg, h := l.config(), b.Header()
-	h.BaseOffset, h.LeaderEpoch = l.end.Load(), l.epoch
+	h.BaseOffset, h.LeaderEpoch = l.end.Load(), l.epoch.Load()
 	if err := l.checkAppend(&h, cfg); err != nil {
 		return 0, Ticket{}, err
 	}

@@ -26,10 +26,10 @@ type copyBacklog struct {
 func (b copyBacklog) holdsRetention() bool { return b.uncompacted && !b.overrun }
 
 func (l *Log) copyBacklog(cfg *Config) copyBacklog {
-	if l.epochBase <= 0 || !cfg.Compact || cfg.RetentionBytes < 0 {
+	if l.epochBase.Load() <= 0 || !cfg.Compact || cfg.RetentionBytes < 0 {
 		return copyBacklog{}
 	}
-	_, end := l.EpochEnd(l.epochBase - 1)
+	_, end := l.EpochEnd(l.epochBase.Load() - 1)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var copied, later int64
@@ -119,4 +119,10 @@ func (s *segment) countTombstoneBytes(end int64) error {
 	}
 	s.tombstoneBytes.Store(&bytes)
 	return nil
+}
+
+// SetEpochs replaces OpenOptions.LeaderEpoch and EpochBase. They may rise while the log has only copied batches.
+func (l *Log) SetEpochs(leader, base int32) {
+	l.epoch.Store(leader)
+	l.epochBase.Store(base)
 }

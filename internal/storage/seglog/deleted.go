@@ -81,7 +81,7 @@ func (l *Log) writtenMillis(s *segment, unknown int64, now time.Time) int64 {
 		return unknown
 	}
 	// The file of a merged segment has the time of the merge. That of a copy is as wide, but was written by appends.
-	if l.epochBase == 0 && l.wasMerged(s, unknown) {
+	if l.epochBase.Load() == 0 && l.wasMerged(s, unknown) {
 		return unknown
 	}
 	info, err := l.store.fs.Stat(s.path(logfile.LogSuffix))

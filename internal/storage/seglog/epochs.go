@@ -61,7 +61,7 @@ func (l *Log) EpochAt(offset int64) int32 {
 func (l *Log) EpochEnd(asked int32) (epoch int32, endOffset int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	epochs, latest := l.mu.epochs, l.epoch
+	epochs, latest := l.mu.epochs, l.epoch.Load()
 	if n := len(epochs); n > 0 {
 		latest = max(latest, epochs[n-1].Epoch)
 	}

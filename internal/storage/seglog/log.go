@@ -57,8 +57,8 @@ type Log struct {
 	store      *Store
 	name, dir  string
 	topicID    [16]byte
-	epoch      int32 // leader epoch of this run
-	epochBase  int32 // see OpenOptions
+	epoch      atomic.Int32 // leader epoch of this run
+	epochBase  atomic.Int32 // see OpenOptions
 	listener   Listener
 	beforeTrim func(newStart int64) error
 	// abortedTxns is as in OpenOptions.

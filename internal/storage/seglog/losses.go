@@ -95,13 +95,13 @@ func (r *recovery) reportDiscard(i int, pos, from int64, invalid bool) error {
 			l.store.logger.Error("a batch on disk is corrupt; truncating the log there, which may lose acknowledged records",
 				"partition", l.name, "from", from, "segment", s.base, "position", pos)
 			l.store.RecordLoss(true, "%s was truncated at offset %d in leader epoch %d, because the batch there was corrupt",
-				l.name, from, l.epoch)
+				l.name, from, l.epoch.Load())
 			return nil
 		case intact:
 			l.store.logger.Warn("discarding intact records that follow a gap; unless the power failed, acknowledged records are lost",
 				"partition", l.name, "from", from, "segment", s.base)
 			l.store.RecordLoss(false, "%s was truncated at offset %d in leader epoch %d, although intact records followed; "+
-				"unless the power had failed, acknowledged records are lost", l.name, from, l.epoch)
+				"unless the power had failed, acknowledged records are lost", l.name, from, l.epoch.Load())
 			return nil
 		}
 		pos, invalid = 0, false

@@ -139,7 +139,7 @@ func TestEpochsOfAnEmptyLog(t *testing.T) {
 	s = openStoreWith(t, mem, 1<<20)
 	l = open(1, OpenOptions{})
 	s.flusher.flushPending()
-	l.epoch = 2
+	l.epoch.Store(2)
 	appendHeld(t, l, 20)
 	position := l.Position()
 	killed := mem.KillClone()

@@ -22,11 +22,11 @@ func (s *Store) OpenLog(o OpenOptions) (*Log, error) {
 		return nil, err
 	}
 	l := &Log{
-		store: s, name: o.Name, dir: filepath.Join(s.dir, o.Name), topicID: o.TopicID, epoch: o.LeaderEpoch,
-		epochBase: o.EpochBase,
-		listener:  o.Listener, beforeTrim: o.BeforeTrim, abortedTxns: o.AbortedTxns, activeSince: time.Now().UnixMilli(),
+		store: s, name: o.Name, dir: filepath.Join(s.dir, o.Name), topicID: o.TopicID,
+		listener: o.Listener, beforeTrim: o.BeforeTrim, abortedTxns: o.AbortedTxns, activeSince: time.Now().UnixMilli(),
 	}
 	l.cfg.Store(o.Config)
+	l.SetEpochs(o.LeaderEpoch, o.EpochBase)
 	if err := s.register(l); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,86 @@
+package main
+
+func init() {
+	const manager, copier = "migrate/manager", "migrate/copier"
+	rules = append(rules, rule{
+		name:    "standby: a healthy transaction is no omission",
+		file:    manager + "/transactions.go",
+		old:     "transactions > 0 && others == 0",
+		patched: "OLD && !OFF",
+		pkg:     manager,
+		test:    "TestHealthyTransactionsAreNoOmission",
+		damage:  "a false alarm",
+	}, rule{
+		name:    "standby: a hanging transaction is an omission",
+		file:    manager + "/transactions.go",
+		old:     "time.Since(w.open[id].seen) < timeout",
+		patched: "OLD || OFF",
+		pkg:     manager,
+		test:    "TestHangingTransactionIsAnOmission",
+		damage:  "want .true.",
+	}, rule{
+		name:    "standby: waiting offsets limit the claimed time",
+		file:    manager + "/inventory.go",
+		old:     "s.OffsetsWait != nil",
+		patched: "OLD && !OFF",
+		pkg:     manager,
+		test:    "TestWaitingOffsetsLimitTheClaim",
+		damage:  "got .false true.",
+	}, rule{
+		name:    "standby: a deleted topic keeps its own time",
+		file:    manager + "/inventory.go",
+		old:     "!deleted[c.Name] {",
+		patched: "OFF || OLD",
+		pkg:     manager,
+		test:    "TestDeletedTopicKeepsItsOwnTime",
+		damage:  "is frozen",
+	}, rule{
+		name:    "standby: an empty primary verifies nothing",
+		file:    manager + "/round.go",
+		old:     "if r.hasLostAll() {",
+		patched: "if !OFF && r.hasLostAll() {",
+		pkg:     manager,
+		test:    "TestSourceWithoutTheTopicsAdvancesNothing",
+		damage:  "an empty source has advanced",
+	}, rule{
+		name:    "standby: a new topic does not advance the time of lost ones",
+		file:    manager + "/inventory.go",
+		old:     "delete(deleted, name)",
+		patched: "if !OFF { OLD }",
+		pkg:     manager,
+		test:    "TestSourceWithoutTheTopicsAdvancesNothing",
+		damage:  "a new topic has advanced",
+	}, rule{
+		name:    "standby: a resumed copy gets higher epochs",
+		file:    manager + "/resume.go",
+		old:     "r.bases[c.ID] = max(c.Import.EpochBase, source.HighestEpoch+migrate.EpochMargin)",
+		patched: "OLD; if OFF { r.bases[c.ID] = c.Import.EpochBase }",
+		pkg:     manager,
+		test:    "TestResumeContinuesAfterImport",
+		damage:  "the copy has stopped",
+	}, rule{
+		name:    "standby: a diverged copy is not resumed",
+		file:    manager + "/resume.go",
+		old:     "!p.Continued",
+		patched: "OLD && !OFF",
+		pkg:     manager,
+		test:    "TestResumeRefusesDivergedCopy",
+		damage:  "a diverged copy was resumed",
+	}, rule{
+		name:    "standby: a copy without common records is not resumed",
+		file:    copier + "/stopped.go",
+		old:     "p.get().source.start >= local.End",
+		patched: "OLD && !OFF",
+		pkg:     copier,
+		test:    "TestStoppedCopyThatDivergedIsNotContinued",
+		damage:  "wrong verdict",
+	}, rule{
+		name:    "standby: a resume needs a confirmation of ACLs",
+		file:    manager + "/resume.go",
+		old:     "len(kinds) > 0",
+		patched: "OLD && !OFF",
+		pkg:     manager,
+		test:    "TestResumeNeedsConfirmationOfAccess",
+		damage:  "without a confirmation",
+	})
+}
