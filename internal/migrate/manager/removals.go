@@ -88,7 +88,7 @@ func (c topicCopy) isKept(t survey.Topic) bool {
 }
 
 // lastSeen returns a time at which the source still had the topic of a copy.
-func (m *Manager) lastSeen(c topicCopy) time.Time {
+func (m *copyState) lastSeen(c topicCopy) time.Time {
 	seen := later(c.Started.Add(startSpread), m.completeUntil(c))
 	m.track(c.ID, func(t *tracker) { seen = later(seen, t.counted) })
 	return seen

@@ -43,7 +43,9 @@ func (m *Manager) resume(ctx context.Context, j *job) error {
 	}
 	// The lists are from before the copies stopped.
 	j.result.Standbys = nil
-	j.result.Warnings = filter(j.result.Warnings, func(w string) bool { return !strings.HasPrefix(w, migrate.Incomplete) })
+	j.result.Warnings = filter(j.result.Warnings, func(w string) bool {
+		return !strings.HasPrefix(w, migrate.Incomplete)
+	})
 	return err
 }
 
@@ -91,7 +93,8 @@ func (m *Manager) resumable(selected copies) (copies, error) {
 	for key := range cs.bySource() {
 		all := filter(m.copiesOf(m.sources()[key].ClusterID).in(migrate.Stopped), topicCopy.isOfRestored)
 		if others := all.without(cs); len(others) > 0 {
-			return nil, fmt.Errorf("the stopped copies of a source resume together; also select %s", some(others.names()))
+			return nil, fmt.Errorf("the stopped copies of a source resume together; also select %s",
+				some(others.names()))
 		}
 	}
 	return cs, nil
@@ -148,7 +151,7 @@ func (m *Manager) replaceConnection(oldKey string, l *link, cs copies) error {
 	if err != nil || len(m.copies().bySource()[oldKey].running().standbys()) > 0 {
 		return err
 	}
-	return m.changeStandbysLocked(func(other string, s standby) standby {
+	return m.standbys.changeStandbysLocked(func(other string, s standby) standby {
 		if other == oldKey { // tidy creates the standby of the new key from its copies.
 			return s.release(patterns{regexp.MustCompile(".*")})
 		}
