@@ -43,13 +43,13 @@ func init() {
 		test:    "TestSourceWithoutTheTopicsAdvancesNothing",
 		damage:  "an empty source has advanced",
 	}, rule{
-		name:    "standby: a new topic does not advance the time of lost ones",
+		name:    "standby: lost topics keep limiting the time",
 		file:    manager + "/inventory.go",
 		old:     "delete(deleted, name)",
 		patched: "if !OFF { OLD }",
 		pkg:     manager,
 		test:    "TestSourceWithoutTheTopicsAdvancesNothing",
-		damage:  "a new topic has advanced",
+		damage:  "has advanced the time",
 	}, rule{
 		name:    "standby: a resumed copy gets higher epochs",
 		file:    manager + "/resume.go",
