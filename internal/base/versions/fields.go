@@ -26,6 +26,9 @@ const (
 	keptTable      = "version 0.6 keeps the table, and a later one notices which copies it has ended"
 	keptRecord     = "an earlier version keeps the record, and ignores it"
 	keptFile       = "an earlier version keeps the file, and a later one uses it again"
+	comparesLogs   = "without it, a restore soon after a resume is still noticed if it has lost copied records"
+	ownList        = "an earlier version makes its own list, in which a long wait is an omission"
+	refusesResume  = "without it, a resume is refused"
 	warnsAgain     = "without it, a warning is repeated"
 )
 
@@ -40,6 +43,7 @@ var structures = []structure{
 		{since: V0_7, names: "missed_tombstones", guard: TombstoneVerdict},
 		{since: V0_8, names: "tombstones_safe", harmless: earlierTime},
 		{since: V0_8, names: "tombstones_checked", harmless: uncheckedAgain},
+		{since: V0_8, names: "resumed", harmless: comparesLogs},
 	}},
 	{"protocol/migrate.Selection", "catalog.md", []fields{
 		{since: V0_5, names: "groups no_acls no_quotas"},
@@ -69,6 +73,7 @@ var structures = []structure{
 	}},
 	{"migrate/manager.inventory", "catalog.md", []fields{
 		{since: V0_7, names: "listed verified omissions unnamed only_here copies newest", harmless: keptTable},
+		{since: V0_8, names: "offsets_wait", harmless: ownList},
 	}},
 	{"protocol/migrate.Difference", "catalog.md", []fields{
 		{since: V0_4, names: "kind name reason"},
@@ -211,6 +216,7 @@ var structures = []structure{
 		{since: V0_4, names: "formats level splits volumes copies settings"},
 		{since: V0_5, names: "millis fitness erasure database rows unfit differences"},
 		{since: V0_6, names: "catalog_format"},
+		{since: V0_8, names: "resumes", harmless: refusesResume},
 	}},
 	{"cluster/member.VolumeEntry", "store.md", []fields{
 		{since: V0_4, names: "epoch run position traffic"},
