@@ -61,7 +61,8 @@ credentials within an hour. To check it later, add --from and --from-config.`, "
 It compares the end of each partition with the source, and resumes nothing if one differs.
 
 It lists the ACLs, quotas and settings of topics that would change here, and resumes nothing until
---accept names their kinds. The committed offsets and the settings of groups follow the source again.
+--accept names their kinds. Committed offsets and settings of groups follow the source again.
+
 If the source has a new address, add --from, which is stored even if nothing is resumed.`,
 		" --topics '.*'"},
 	{migrate.Finish, "Cut over: complete the copy, and open the topics for writes",
