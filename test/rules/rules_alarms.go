@@ -69,7 +69,7 @@ func init() {
 	}, rule{
 		name:    "standby: a copy without common records is not resumed",
 		file:    copier + "/stopped.go",
-		old:     "p.get().source.start >= local.End",
+		old:     "start >= local.End",
 		patched: "OLD && !OFF",
 		pkg:     copier,
 		test:    "TestStoppedCopyThatDivergedIsNotContinued",

@@ -15,7 +15,10 @@ import (
 // The leader epochs of a source jump after an import as they do after a restore, and stop its copies. Only the logs
 // show whether it has lost anything. A stopped copy may have the only records, so comparing it must change nothing.
 
-var errNoOverlap = errors.New("the source has deleted all records that the copy has, so none can be compared")
+var (
+	errNoOverlap = errors.New("the source has deleted all records that the copy has, so none can be compared")
+	errReturned  = errors.New("the source has records again at offsets that it had deleted, which the copy would skip")
+)
 
 // verifyStopped returns a result for each of the parts whose copy has stopped. nil means that the source continues it.
 func (c *Copier) verifyStopped(ctx context.Context, parts []*part) map[*part]error {
@@ -58,13 +61,21 @@ func (c *Copier) newProbe(ctx context.Context, p *part) (*part, error) {
 	return probe, err
 }
 
-// checkOverlap fails if a comparison has passed only because the source's log starts after the copied records.
+// checkOverlap fails if a comparison has passed only because the two logs have no record in common. An empty copy has
+// neither a batch nor an epoch to compare, so only the log start shows that its source has gone back.
 func (p *part) checkOverlap(ctx context.Context) error {
 	local, err := p.log.State(ctx)
-	if err == nil && local.End > local.LogStart && p.get().source.start >= local.End {
+	if err != nil {
+		return err
+	}
+	start := p.get().source.start
+	if local.End > local.LogStart && start >= local.End {
 		return errNoOverlap
 	}
-	return err
+	if local.End == local.LogStart && start < local.End {
+		return errReturned
+	}
+	return nil
 }
 
 // stoppedProgress returns the report for a result of verifyStopped. It always has a Problem, so that no cut-over takes

@@ -61,3 +61,24 @@ func TestStoppedCopyThatDivergedIsNotContinued(t *testing.T) {
 		})
 	}
 }
+
+func TestEmptyCopyIsContinuedOnlyFromItsStart(t *testing.T) {
+	for name, start := range map[string]int64{"import": 4, "restore": 0} {
+		scenario(t, name, 1, func(r *rig) {
+			r.src.add(plain(0, 2), plain(2, 2))
+			r.start()
+			r.then(func() { r.src.start = 4 })
+			r.verify() // moves the log start
+			r.expect("4 [] 4", "")
+			r.then(func() { r.src.epoch = importedEpoch })
+			r.setState(migrate.Stopped)
+			r.then(func() {
+				r.src.add(plain(4, 2))
+				r.src.start = start
+			})
+			if p := r.verify()[0]; p.Continued != (start == 4) {
+				r.t.Errorf("wrong verdict on an empty copy: %+v", p)
+			}
+		})
+	}
+}
