@@ -36,3 +36,18 @@ func TestMigrateListsEachSettingOnce(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestStatusPromisesNoRetryForADeletedTopic(t *testing.T) {
+	m := &migration{Client: &connect.Client{Env: &cmdenv.Env{Out: &cmdenv.CountedWriter{}}}}
+	for other, want := range map[string]string{"": "only copy", "no contact": "keeps retrying"} {
+		var out strings.Builder
+		topics := []migrate.Topic{
+			{Name: "a", State: migrate.Copying, Problem: migrate.DeletedOnSource},
+			{Name: "b", State: migrate.Copying, Problem: other},
+		}
+		migrationReport{m, &migrate.Response{Topics: topics}, &out}.afterStatus()
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("got %q, want %q in it", out.String(), want)
+		}
+	}
+}

@@ -151,6 +151,14 @@ func mayBeBackup(t migrate.Topic) bool { return t.MaybeBackup }
 
 func isStandby(t migrate.Topic) bool { return t.Standby }
 
+func isDeletedOnSource(t migrate.Topic) bool {
+	return t.State == migrate.Copying && t.Problem == migrate.DeletedOnSource
+}
+
+func isRetried(t migrate.Topic) bool {
+	return t.State == migrate.Copying && t.Problem != "" && !isDeletedOnSource(t)
+}
+
 // printCompleteness prints the time from which the selected topics may lack records, unless none is selected.
 func (p migrationReport) printCompleteness(selected func(migrate.Topic) bool) {
 	covered := p.printVerdicts()
@@ -259,8 +267,11 @@ func (p migrationReport) afterStatus() {
 	case some(func(t migrate.Topic) bool { return t.Problem == migrate.ErrPaused.Error() }):
 		p.paragraph("Paused copies stay as they are. To follow the source again, repeat their start. " +
 			"To open them for writes, see --force in `ottla migrate finish --help`.")
-	case some(func(t migrate.Topic) bool { return t.State == migrate.Copying && t.Problem != "" }):
+	case some(isRetried):
 		p.paragraph("The broker keeps retrying. The lag may be out of date. If the source is lost, see `ottla migrate finish --help`.")
+	case some(isDeletedOnSource):
+		p.paragraph("This cluster may have the only copy of a topic that the source has deleted. " +
+			"Before you delete it here, read docs/runbooks/migration-stuck.md.")
 	case slices.ContainsFunc(p.Differences, blocksApartFromReaders):
 		if p.all(isStandby) {
 			p.paragraph("Remove the differences while the source runs. If it is lost, switch to the standby as in docs/operate/standby.md.")

@@ -44,15 +44,19 @@ func (l *link) checkNotSelf(ctx context.Context) error {
 }
 
 // switched returns the ended copies whose clients leave the source. That excludes restores, and single topics of a
-// standby: those that it has opened while it follows others, or after the primary had replaced them.
+// standby: those that it has opened while it keeps others, or after the primary had replaced them. A restore of the
+// primary stops all copies, so ending the last of those is a switch.
 func (m *Manager) switched(cs copies) copies {
 	sources, own, followed := m.sources(), m.o.Catalog.ClusterID(), map[string]bool{}
-	for _, c := range m.copies().in(migrate.Copying).standbys() {
-		followed[sources[c.Source].ClusterID] = true
+	for _, c := range m.copies().in(migrate.Copying, migrate.Stopped).standbys() {
+		if c.State == migrate.Copying || c.isOfRestored() {
+			followed[sources[c.Source].ClusterID] = true
+		}
 	}
 	return filter(cs, func(c topicCopy) bool {
 		s := sources[c.Source]
-		single := c.rules().isStandby && (followed[s.ClusterID] || c.Problem != "")
+		replaced := c.Problem != "" && !c.isOfRestored()
+		single := c.rules().isStandby && (followed[s.ClusterID] || replaced)
 		return sourceRulesOf(s, own).hasClients && !single
 	})
 }

@@ -30,7 +30,7 @@ func (o *comparer) compareRecords(ctx context.Context, c *comparison, l *link, c
 		_, err := extentOf(ends)
 		switch {
 		case errors.Is(err, kerr.UnknownTopicOrPartition) && len(ends) == 1:
-			err = errors.New("the topic was deleted on the source")
+			err = errors.New(migrate.DeletedOnSource)
 		case err == nil && len(ends) < t.PartitionCount():
 			err = fmt.Errorf("the source reports %d partitions, but the copy has %d", len(ends), t.PartitionCount())
 		}

@@ -75,7 +75,7 @@ func (o *cutover) adviseSwitch(ctx context.Context, cs copies) {
 	switched, replaced := o.switched(cs), map[topicID]bool{}
 	if o.last != nil { // A source that responds, but lacks a topic, may create another one of that name.
 		for _, c := range o.last.lost.standbys() {
-			replaced[c.ID] = true
+			replaced[c.ID] = !c.isOfRestored() // A restore stops all copies, whether or not the source responds.
 		}
 		for _, c := range o.last.unreachable {
 			delete(replaced, c.ID)
@@ -84,6 +84,7 @@ func (o *cutover) adviseSwitch(ctx context.Context, cs copies) {
 	switched = filter(switched, func(c topicCopy) bool { return !replaced[c.ID] })
 	o.job.result.SourceInUse = len(switched) == 0 && len(cs.standbys()) > 0
 	lostPrimary := o.last != nil && len(switched.standbys()) > 0 && len(o.last.unreachable) > 0
+	lostPrimary = lostPrimary || slices.ContainsFunc(switched.standbys(), topicCopy.isOfRestored)
 	if lostPrimary && o.o.Settings[autoCreate] == "false" {
 		o.job.warnf("%s is false here, as a standby needs it; if it was true on the primary, set it, and restart the brokers",
 			autoCreate)

@@ -173,7 +173,7 @@ func isDeleted(t survey.Topic) bool { return errors.Is(t.Err, kerr.UnknownTopicO
 func (m *Manager) followTopicLocked(c topicCopy, source survey.Topic, asOf time.Time) error {
 	switch {
 	case isDeleted(source):
-		return errors.New("the topic was deleted on the source")
+		return errors.New(migrate.DeletedOnSource)
 	case source.Err != nil:
 		return source.Err
 	case int(source.Partitions) < c.PartitionCount():

@@ -20,6 +20,9 @@ import (
 // them if the source still has their records. No log shows whether its ACLs, quotas and settings went back, so the
 // operator must accept each kind in which the two sides differ.
 
+var errNothingToResume = errors.New("the source was not restored or imported, so there is nothing to resume; " +
+	"to change the connection of running copies, repeat `ottla migrate start`")
+
 // resumption is the state of one resume.
 type resumption struct {
 	comparison
@@ -33,7 +36,11 @@ func (m *Manager) resume(ctx context.Context, j *job) error {
 		return err
 	}
 	r := &resumption{bases: map[topicID]int32{}, refused: map[topicID]string{}}
+	former := m.sources()
 	err = m.resumeSelected(ctx, j, r, cs.running())
+	if err != nil {
+		err = errors.Join(err, m.revertConnections(cs, former))
+	}
 	j.result.Differences = r.differences
 	for i, c := range m.report(ctx, j, cs) {
 		j.result.Topics[i].Problem = cmp.Or(r.refused[c.ID], c.Problem)
@@ -108,6 +115,9 @@ func (m *Manager) replaceConnections(ctx context.Context, j *job, cs copies) err
 	}
 	for key, part := range cs.bySource() {
 		source := m.sources()[key]
+		if len(part.in(migrate.Copying)) > 0 && m.isIntact(ctx, source) {
+			return errNothingToResume // The new address may be that of a backup, which must not stop the copies.
+		}
 		source.Connection = *j.request.Source
 		source.Paused = false
 		l, err := m.connect(ctx, source)
@@ -118,28 +128,52 @@ func (m *Manager) replaceConnections(ctx context.Context, j *job, cs copies) err
 			err = m.checkLineage(ctx, l, nil)
 		}
 		if err == nil {
-			return errors.New("the source was not restored or imported, so there is nothing to resume; " +
-				"to change the connection of running copies, repeat `ottla migrate start`")
+			return errNothingToResume
 		}
 		if !errors.Is(err, errRestored) {
 			return err
 		}
-		if err := m.replaceConnection(key, l, part); err != nil {
+		if err := m.replaceConnection(key, l.source, part); err != nil {
 			return fmt.Errorf("failed to store the connection to the source: %w", err)
 		}
 	}
 	return nil
 }
 
-func (m *Manager) replaceConnection(oldKey string, l *link, cs copies) error {
+// isIntact reports whether a stored connection reaches a source that was not restored.
+func (m *Manager) isIntact(ctx context.Context, source migrate.Source) bool {
+	l, err := m.connect(ctx, source)
+	if err == nil {
+		_, err = l.cluster(ctx)
+	}
+	return err == nil && m.checkLineage(ctx, l, nil) == nil
+}
+
+// revertConnections undoes replaceConnections after a failed resume. Otherwise a standby that is rebuilt would copy
+// from the source that was rejected. before and former are the copies and the sources from before the resume.
+func (m *Manager) revertConnections(before copies, former map[string]migrate.Source) error {
+	for key, part := range before.bySource() {
+		for newKey, changed := range m.reread(part).in(migrate.Stopped).bySource() {
+			if newKey == key && m.sources()[key].Paused == former[key].Paused {
+				continue
+			}
+			if err := m.replaceConnection(newKey, former[key], changed); err != nil {
+				return fmt.Errorf("failed to store the former connection to the source again: %w", err)
+			}
+		}
+	}
+	return nil
+}
+
+func (m *Manager) replaceConnection(oldKey string, source migrate.Source, cs copies) error {
 	defer signal(m.wake)
 	m.write.Lock()
 	defer m.write.Unlock()
-	key, err := keyFor(&proposal{link: l}, m.sources())
+	key, err := keyFor(&proposal{link: &link{source: source}}, m.sources())
 	if err != nil {
 		return err
 	}
-	entry := catalog.Entry{Key: key, Value: encode(l.source)}
+	entry := catalog.Entry{Key: key, Value: encode(source)}
 	if err := m.o.Catalog.SetEntries(catalog.TableSources, []catalog.Entry{entry}); err != nil {
 		return err
 	}
@@ -154,6 +188,10 @@ func (m *Manager) replaceConnection(oldKey string, l *link, cs copies) error {
 	return m.standbys.changeStandbysLocked(func(other string, s standby) standby {
 		if other == oldKey { // tidy creates the standby of the new key from its copies.
 			return s.release(patterns{regexp.MustCompile(".*")})
+		}
+		if other == key { // The copies return to a connection whose standby their departure has released.
+			started, _ := cs.startPatterns()
+			s.Released = strings.Join(slices.DeleteFunc(lines(s.Released), started.covers), "\n")
 		}
 		return s
 	})

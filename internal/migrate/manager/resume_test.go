@@ -98,3 +98,29 @@ func TestResumeNeedsConfirmationOfAccess(t *testing.T) {
 		f.equal("true", s.here.Has(revoked))
 	})
 }
+
+func TestRefusedResumeKeepsConnection(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.startNearRestore()
+		f.importSource(1)
+		r := f.request(migrate.Resume, "mail.*")
+		r.Source = f.connection("another")
+		f.has(f.send(r, time.Minute).Error, "nothing was resumed")
+		f.pass(time.Minute)
+		f.equal("1 1 true", len(f.manager.sources()), len(f.localStatus().Standbys), f.onDisk(password))
+		f.must(f.catalog.DeleteTopic("mail"))
+		f.must(f.catalog.DeleteTopic("mail2"))
+		f.pass(time.Minute)
+		f.equal("1", len(f.localStatus().Standbys))
+	})
+}
+
+func TestFinishOfAllStoppedCopiesIsASwitch(t *testing.T) {
+	for topics, sourceInUse := range map[string]string{"mail2": "true", "mail.*": "false"} {
+		run(t, func(f *fixture) {
+			f.startNearRestore()
+			f.importSource(1)
+			f.equal(sourceInUse, f.succeed(f.force(topics), time.Minute).SourceInUse)
+		})
+	}
+}

@@ -64,3 +64,6 @@ type Group struct {
 	InUse   bool     `json:"in_use,omitempty"`
 	Offsets []Offset `json:"offsets"`
 }
+
+// DeletedOnSource is the Problem of a running copy whose topic the source no longer has. No retry can resolve it.
+const DeletedOnSource = "the topic was deleted on the source"
