@@ -28,8 +28,8 @@ func schemaRewind(own rewind, topics []*catalog.Topic) (out registry.Rewind) {
 	if !own.last.IsZero() {
 		out.Name = own.last.UTC().Format(time.RFC3339Nano)
 	}
-	var schemasEnded, switched time.Time
-	timeUnknown := false
+	var schemasEnded, switched, lastEnded time.Time
+	timeUnknown, someEndUnknown := false, false
 	for _, t := range topics {
 		if t.Import.EpochBase == 0 || t.Import.ReadOnly {
 			continue
@@ -37,6 +37,10 @@ func schemaRewind(own rewind, topics []*catalog.Topic) (out registry.Rewind) {
 		out.Inherited = true
 		var record migrate.Record
 		err := json.Unmarshal([]byte(t.Import.Record), &record) // It fails for a copy that was forgotten.
+		someEndUnknown = someEndUnknown || record.Ended.IsZero()
+		if record.Ended.After(lastEnded) {
+			lastEnded = record.Ended
+		}
 		if err == nil && record.State == migrate.Finished && !record.Forced {
 			continue
 		}
@@ -51,7 +55,12 @@ func schemaRewind(own rewind, topics []*catalog.Topic) (out registry.Rewind) {
 	if switched.After(schemasEnded) {
 		out.Name += "+switch-" + switched.UTC().Format(time.RFC3339Nano)
 	}
-	if !timeUnknown {
+	if out.Name == "" {
+		// Only the ids in the copied records count. A skip to the present would ration the ids of a healthy move.
+		if !someEndUnknown {
+			out.Time = lastEnded
+		}
+	} else if !timeUnknown {
 		out.Time = slices.MaxFunc([]time.Time{own.last, schemasEnded, switched}, time.Time.Compare)
 	}
 	return out

@@ -60,6 +60,24 @@ func TestIncompleteCopyOfSchemasIsRewind(t *testing.T) {
 	}
 }
 
+// The registry issues the ids between that time and the present without a wait.
+func TestInheritedIDsEndWithTheLastCopy(t *testing.T) {
+	copied := func(record string) *catalog.Topic {
+		return &catalog.Topic{Name: "payments", Import: catalog.Import{EpochBase: 1, Record: record}}
+	}
+	topics := []*catalog.Topic{
+		copied(`{"state":"finished","ended":"2026-03-02T00:00:00Z"}`),
+		copied(`{"state":"finished","ended":"2026-03-01T00:00:00Z"}`),
+	}
+	want := time.Date(2026, time.March, 2, 0, 0, 0, 0, time.UTC)
+	if got := schemaRewind(rewind{}, topics); !got.Inherited || !got.Time.Equal(want) {
+		t.Errorf("two moves have the rewind %+v, want the time %v", got, want)
+	}
+	if got := schemaRewind(rewind{}, append(topics, copied(""))); !got.Time.IsZero() {
+		t.Errorf("a forgotten copy may have ended later than %v", got.Time)
+	}
+}
+
 // rewindEvents happen to the directory of a stopped broker.
 var rewindEvents = map[string]func(disk.FS) error{
 	"restore": func(fsys disk.FS) error { return catalog.MarkRestored(fsys, "data") },
