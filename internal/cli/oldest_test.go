@@ -50,6 +50,18 @@ func TestOldestVersionOfDirectory(t *testing.T) {
 			return c.BeginImport([]catalog.ImportedTopic{{Name: "a", Partitions: 1, Import: i}}, catalog.Entry{Key: "s", Value: source})
 		}
 	}
+	checkedCompacted := func(record string) func(*catalog.Catalog) error {
+		return func(c *catalog.Catalog) error {
+			record := `{"state":"copying","source":"s","tombstones_checked":true` + record + `}`
+			topic := catalog.ImportedTopic{
+				Name:       "a",
+				Partitions: 1,
+				Configs:    map[string]string{"cleanup.policy": "compact"},
+				Import:     catalog.Import{EpochBase: 1, ReadOnly: true, Record: record},
+			}
+			return c.BeginImport([]catalog.ImportedTopic{topic}, catalog.Entry{Key: "s", Value: "{}"})
+		}
+	}
 	feature := func(name string) func(*catalog.Catalog) error {
 		return func(c *catalog.Catalog) error { return c.SetFeatures(map[string]int16{name: 1}) }
 	}
@@ -74,6 +86,8 @@ func TestOldestVersionOfDirectory(t *testing.T) {
 		"from a standby": {change: copied("", `{"restore":"standby"}`), want: "0.7 (a running copy from"},
 		"maybe a backup": {change: copied("", `{"maybe_backup":true}`), want: "0.7 (a running copy from"},
 		"a checked copy": {change: copied(`,"tombstones_checked":true`, "{}"), want: "0.4"},
+		"moved keys":     {change: checkedCompacted(""), want: "0.8 (a running copy of a compacted"},
+		"standby's keys": {change: checkedCompacted(`,"standby":true`), want: "0.7 (a standby of a compacted"},
 		"a paused copy":  {change: copied("", `{"paused":true}`), want: "0.8 (a paused copy)"},
 		"streams groups": {change: (*catalog.Catalog).EnableStreamsGroups, want: "0.6 (a dead-letter topic, a streams group"},
 		"a new key":      {change: feature("new.key"), want: string(versions.Current) + " (the setting new.key)"},

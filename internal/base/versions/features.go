@@ -40,7 +40,9 @@ const (
 	TombstoneRetention
 	SourceLineage
 	RestoreOrigin
+	CheckedStandby
 	PausedCopies
+	CheckedMove
 )
 
 // The highest numbers in the table. A new store gets LevelMax.
@@ -93,8 +95,10 @@ var features = [...]struct {
 	TombstoneRetention: {since: V0_7, reason: "a running copy whose source has raised delete.retention.ms"},
 	SourceLineage:      {since: V0_7, reason: "a standby that checks whether its source was restored"},
 	RestoreOrigin:      {since: V0_7, reason: "a running copy from a standby, or a backup with another cluster id"},
+	CheckedStandby:     {since: V0_7, reason: "a standby of a compacted topic that is checked for tombstones"},
 
 	PausedCopies: {since: V0_8, reason: "a paused copy"},
+	CheckedMove:  {since: V0_8, reason: "a running copy of a compacted topic that is checked for missed tombstones"},
 }
 
 // Since returns the first version that has the feature.

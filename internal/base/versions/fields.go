@@ -20,7 +20,6 @@ type fields struct {
 }
 
 const (
-	uncheckedAgain = "without it, a compacted copy counts as unverified"
 	earlierTime    = "without it, the check for missed tombstones counts from an earlier time"
 	stricterImport = "without it, an import refuses the export"
 	keptTable      = "version 0.6 keeps the table, and a later one notices which copies it has ended"
@@ -42,7 +41,7 @@ var structures = []structure{
 		{since: V0_7, names: "former_retention_ms retention_raised", guard: TombstoneRetention},
 		{since: V0_7, names: "missed_tombstones", guard: TombstoneVerdict},
 		{since: V0_8, names: "tombstones_safe", harmless: earlierTime},
-		{since: V0_8, names: "tombstones_checked", harmless: uncheckedAgain},
+		{since: V0_8, names: "tombstones_checked", guard: CheckedMove},
 		{since: V0_8, names: "resumed", harmless: comparesLogs},
 	}},
 	{"protocol/migrate.Selection", "catalog.md", []fields{

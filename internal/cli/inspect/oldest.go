@@ -120,8 +120,24 @@ func (o *oldest) copies() error {
 			o.Require(versions.CopyWithIAM)
 		}
 		o.copyGuards(record, source)
+		o.tombstoneCheck(t, record)
 	}
 	return nil
+}
+
+// tombstoneCheck adds the first version that checks a copy for missed tombstones. An earlier one can copy past them
+// without writing the record, which then still claims that the copy was checked.
+func (o *oldest) tombstoneCheck(t catalog.TopicView, record migrate.Record) {
+	// The policy can come from the broker's configuration, but only a compacted topic has a safe time.
+	compacted := strings.Contains(t.Configs["cleanup.policy"], "compact") || !record.TombstonesSafe.IsZero()
+	if !compacted || !record.TombstonesChecked {
+		return
+	}
+	if record.Standby {
+		o.Require(versions.CheckedStandby)
+	} else {
+		o.Require(versions.CheckedMove)
+	}
 }
 
 // copyGuards adds the warnings and precautions of a running copy. An earlier version would ignore them, and erase them
