@@ -105,7 +105,7 @@ interleavings-long: ## interleavings for five minutes with new seeds
 DURATION ?= 10m
 
 histories: ## Random histories across all features, for DURATION
-	DURATION=$(DURATION) $(GO) test -count 1 -v -timeout 0 -run '^TestSearch$$' ./internal/sim
+	DURATION=$(DURATION) $(GO) test -count 1 -v -timeout 0 -run '^TestSearch$$' ./internal/sim/history
 
 rules: ## Switch off each rule of a cluster and bring back each known fault; a test must fail
 	$(GO) run ./test/rules

@@ -45,7 +45,7 @@ var pureDirs = []string{
 // osFileDirs are the directories whose code may access files without disk.FS.
 var osFileDirs = []string{
 	"internal/base/disk", "internal/base/userfile", "internal/cli", "internal/node/config", "internal/client/connection",
-	"internal/investigate", "bench", "scripts", "test", "ottlatest",
+	"internal/investigate", "internal/sim/history", "bench", "scripts", "test", "ottlatest",
 }
 
 func bans() []ban {

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/protocol/batch"
+	"ottla/internal/sim/fixture"
 )
 
 // apps simulates applications like Kafka Streams, which write to the compacted topic and commit their input offsets in
@@ -61,13 +61,6 @@ type clientCall struct {
 	apply   func(kmsg.Response) // updates the model after a success
 }
 
-// isRetriable reports whether a client retries after an error code. Kafka's client retries CONCURRENT_TRANSACTIONS,
-// although kerr does not mark it as retriable.
-func isRetriable(code int16) bool {
-	err := kerr.ErrorForCode(code)
-	return kerr.IsRetriable(err) || errors.Is(err, kerr.ConcurrentTransactions)
-}
-
 // finish retries a call until it succeeds. It fails the test on a permanent error, or after a minute.
 func (a *apps) finish(e clientCall) {
 	a.r.t.Helper()
@@ -81,7 +74,7 @@ func (a *apps) finish(e clientCall) {
 		case err == nil && code == codeNone:
 			e.apply(resp)
 			return
-		case code != codeNone && !isRetriable(code):
+		case code != codeNone && !fixture.IsRetriable(code):
 			a.r.t.Fatalf("%s: %v", e.name, kerr.ErrorForCode(code))
 		case time.Now().After(deadline):
 			a.r.t.Fatalf("%s: still %v, %v", e.name, kerr.ErrorForCode(code), err)
@@ -118,7 +111,7 @@ func (a *apps) write(x *app) clientCall {
 	return clientCall{
 		name: fmt.Sprintf("%s writes %s, sequence %d of epoch %d", x.id, value, p.sequence, p.epoch), version: 12,
 		request: func() kmsg.Request {
-			req := produceRequest(compacted, -1, slices.Clone(data))
+			req := fixture.ProduceRequest(compacted, -1, slices.Clone(data))
 			req.TransactionID = &x.id
 			return req
 		},

@@ -17,6 +17,7 @@ import (
 	"ottla/internal/node"
 	"ottla/internal/node/config"
 	"ottla/internal/protocol/wire"
+	"ottla/internal/sim/fixture"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/logfile"
 	"ottla/internal/storage/partition"
@@ -52,19 +53,19 @@ var testConfig = config.Default().With(map[string]string{
 })
 
 func startBroker(fsys disk.FS, settings map[string]string) (*testBroker, error) {
-	b, log := &testBroker{fs: fsys}, &errorLog{}
+	b, log := &testBroker{fs: fsys}, &fixture.ErrorLog{}
 	if settings[largePasses] == bySyncFS {
 		b.steps.PassFilesMax = 2
 	}
 	settings = maps.Clone(settings)
 	delete(settings, largePasses)
 	o := node.Options{
-		Config: testConfig.With(settings), FS: fsys, Logger: log.logger(), Killable: true, Stepped: &b.steps,
-		Listen: func(_, _ string) (net.Listener, error) { return newPipeListener(), nil },
+		Config: testConfig.With(settings), FS: fsys, Logger: log.Logger(), Killable: true, Stepped: &b.steps,
+		Listen: func(_, _ string) (net.Listener, error) { return fixture.NewPipeListener(), nil },
 	}
 	shared, onVolume := fsys.(sharedFS)
 	if onVolume {
-		passedOn := map[string]net.Listener{"PLAINTEXT": newPipeListener()}
+		passedOn := map[string]net.Listener{"PLAINTEXT": fixture.NewPipeListener()}
 		o.Shared = &node.Shared{Volume: shared.v, View: &member.View{}, Forwarded: passedOn, Requests: metrics.NewStore()}
 	}
 	var err error

@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-
 	"time"
+
+	"ottla/internal/sim/fixture"
 )
 
 // foreignPID is an id that this cluster never issued: as from a mirror.
@@ -194,7 +195,7 @@ func wrapAndDeletionCases() []producerCase {
 func TestProducerCases(t *testing.T) {
 	for n, c := range producerCases() {
 		for i, way := range ways {
-			if way.name == "evicted" && !sampled(n) {
+			if way.name == "evicted" && !fixture.Sampled(n) {
 				continue // An eviction takes thousands of requests.
 			}
 			t.Run(fmt.Sprintf("%s/%s", c.name, way.name), func(t *testing.T) {

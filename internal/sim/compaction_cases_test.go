@@ -9,6 +9,7 @@ import (
 
 	"ottla/internal/base/longtest"
 	"ottla/internal/protocol/batch"
+	"ottla/internal/sim/fixture"
 	"ottla/internal/storage/compact"
 	"ottla/internal/storage/partition"
 	"ottla/internal/storage/seglog"
@@ -338,7 +339,7 @@ func TestCompactedKeysOnly(t *testing.T) {
 	t.Parallel()
 	w := openCompacted(t)
 	const codeInvalidRecord = 87
-	code, _, err := w.raw(compacted, batchOf(-1, -1, -1, 2, 1))
+	code, _, err := w.raw(compacted, fixture.BatchOf(-1, -1, -1, 2, 1))
 	if err != nil || code != codeInvalidRecord {
 		t.Errorf("code %d, %v", code, err)
 	}

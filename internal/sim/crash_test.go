@@ -9,6 +9,7 @@ import (
 	"ottla/internal/base/disk"
 	"ottla/internal/base/longtest"
 	"ottla/internal/node"
+	"ottla/internal/sim/fixture"
 )
 
 // The crash loop: run a workload whose k-th disk operation crashes, for k = 0, 1, 2,
@@ -79,7 +80,7 @@ func (r *loopRun) initPID() (int64, error) {
 // append sends a batch that is new, with acks=all.
 func (r *loopRun) append(name string, pid int64, base, records int64, pad int) error {
 	m := r.models[name]
-	code, offset, err := r.raw(name, paddedBatch(pid, 0, base, int(records), pad))
+	code, offset, err := r.raw(name, fixture.PaddedBatch(pid, 0, base, int(records), pad))
 	if err != nil {
 		code = codeStorage
 	}
@@ -435,6 +436,7 @@ func inColdStore(name string) bool {
 }
 
 func (l lyingFS) Create(name string) (disk.File, error) { return lie(name)(l.FS.Create(name)) }
+
 func (l lyingFS) OpenReadWrite(name string, create bool) (disk.File, error) {
 	return lie(name)(l.FS.OpenReadWrite(name, create))
 }

@@ -1,11 +1,13 @@
-// Package sim tests whole brokers on simulated disks, networks, stores and clocks. It has no product code, and nothing
-// may import it.
+// Package sim and the packages below it test whole brokers on simulated disks, networks, stores and clocks. They have
+// no product code, and the binary must not link them.
 //
-// The random histories combine all features, an operator and faults, and compare the result with one ledger; see
-// history_test.go, ledger_test.go and docs/internals/histories.md. They run on the simulated cluster of
-// cluster_test.go, as do the tests of single cases.
+//	fixture  parts that all the others share
+//	world    simulated brokers and clusters, and their faults
+//	ledger   what was requested and acknowledged, and the rules that judge it
+//	history  random histories of all features in that world, and the search for one that breaks a rule
+//	cases    tests of single situations in that world
 //
-// Other tests run one broker, without its network, on a crashable in-memory filesystem: the cases of producer state in
+// The tests here run one broker, without its network, on a crashable in-memory disk: the cases of producer state in
 // five ways, and the loop that fails or crashes every durable step at its k-th disk operation. The package owns the
 // reference model against which those are judged.
 package sim

@@ -10,6 +10,7 @@ import (
 	"ottla/internal/base/disk"
 	"ottla/internal/base/longtest"
 	"ottla/internal/protocol/wire"
+	"ottla/internal/sim/fixture"
 )
 
 var small = map[string]string{"producer.state.memory.bytes": fmt.Sprint(smallBudget)}
@@ -34,11 +35,11 @@ func TestRetryWaitsForDurability(t *testing.T) {
 				w.wantAppend(w.send(topic, pid, 0, 2, 1))
 			}
 			g.hold()
-			original := w.launch(topic, -1, batchOf(pid, 0, 3, 4, 0))
+			original := w.launch(topic, -1, fixture.BatchOf(pid, 0, 3, 4, 0))
 			<-g.reached
-			retry := w.launch(topic, -1, batchOf(pid, 0, 3, 4, 0))
-			durable := w.launch(topic, -1, batchOf(pid, 0, 2, 1, 0))
-			hasty := w.launch(topic, 1, batchOf(pid, 0, 3, 4, 0))
+			retry := w.launch(topic, -1, fixture.BatchOf(pid, 0, 3, 4, 0))
+			durable := w.launch(topic, -1, fixture.BatchOf(pid, 0, 2, 1, 0))
+			hasty := w.launch(topic, 1, fixture.BatchOf(pid, 0, 3, 4, 0))
 			if original.answered() || retry.answered() {
 				t.Fatal("answered before the batch was durable")
 			}
@@ -79,8 +80,8 @@ func TestCrashBeforeDurable(t *testing.T) {
 			m := w.models[topic]
 			g.hold()
 			at := m.end
-			original := w.launch(topic, -1, batchOf(pid, 0, 1, 2, 0))
-			retry := w.launch(topic, -1, batchOf(pid, 0, 1, 2, 0))
+			original := w.launch(topic, -1, fixture.BatchOf(pid, 0, 1, 2, 0))
+			retry := w.launch(topic, -1, fixture.BatchOf(pid, 0, 1, 2, 0))
 			if original.answered() || retry.answered() {
 				t.Fatal("answered before the batch was durable")
 			}
@@ -112,7 +113,7 @@ func TestSameBatchAtOnce(t *testing.T) {
 				var outcomes [connections]outcome
 				var wg sync.WaitGroup
 				for i := range outcomes {
-					wg.Go(func() { outcomes[i], _ = w.launch(topic, -1, batchOf(pid, 0, seq, 1, 0)).land() })
+					wg.Go(func() { outcomes[i], _ = w.launch(topic, -1, fixture.BatchOf(pid, 0, seq, 1, 0)).land() })
 				}
 				wg.Wait()
 				for _, o := range outcomes {
@@ -185,7 +186,7 @@ func firstInFlightFails(w *world, faults *disk.Faults, rules []disk.Fault, pid, 
 	}
 	end := w.latest(topic)
 	for _, code := range []int16{codeStorage, codeOutOfOrder, codeOutOfOrder, codeOutOfOrder, codeOutOfOrder} {
-		f := w.launch(topic, -1, batchOf(pid, 0, next, 2, 0))
+		f := w.launch(topic, -1, fixture.BatchOf(pid, 0, next, 2, 0))
 		defer func() { f.mustLand(code) }() // the answers come when all five are in flight
 		next += 2
 	}
@@ -235,7 +236,7 @@ func TestFailedFsync(t *testing.T) {
 			var flights []flight
 			for i := range 5 {
 				for j, pid := range pids {
-					flights = append(flights, w.launch(topic, -1, batchOf(pid, 0, next[j]+int64(i), 1, 0)))
+					flights = append(flights, w.launch(topic, -1, fixture.BatchOf(pid, 0, next[j]+int64(i), 1, 0)))
 				}
 			}
 			for _, f := range flights {
@@ -244,8 +245,8 @@ func TestFailedFsync(t *testing.T) {
 			if w.b.logs.Offline() == nil {
 				t.Fatal("the data directory is still in use")
 			}
-			w.launch(topic, -1, batchOf(pids[0], 0, next[0]+5, 1, 0)).mustLand(codeStorage)
-			w.launch(topic, -1, batchOf(foreignPID, 0, 0, 1, 0)).mustLand(codeStorage)
+			w.launch(topic, -1, fixture.BatchOf(pids[0], 0, next[0]+5, 1, 0)).mustLand(codeStorage)
+			w.launch(topic, -1, fixture.BatchOf(foreignPID, 0, 0, 1, 0)).mustLand(codeStorage)
 			faults.Clear()
 			w.crash(c.survivor(w.mem))
 			kept := w.learnFlights(topic)
@@ -292,20 +293,20 @@ func TestAcks(t *testing.T) {
 				w.create(topic)
 				pid := w.init()
 				for seq := range int64(6) {
-					w.launch(topic, acks, batchOf(pid, 0, seq, 1, 0)).mustLand(codeNone)
+					w.launch(topic, acks, fixture.BatchOf(pid, 0, seq, 1, 0)).mustLand(codeNone)
 					w.models[topic].acknowledge(pid, 0, seq, 1, seq)
 				}
-				w.launch(topic, acks, batchOf(pid, 0, 5, 1, 0)).mustLand(codeNone)
+				w.launch(topic, acks, fixture.BatchOf(pid, 0, 5, 1, 0)).mustLand(codeNone)
 				if way.name != "after kill -9" {
 					// A retry with acks=all makes the original durable.
 					w.want(w.send(topic, pid, 0, 5, 1), codeNone)
 				}
 				way.disturb(w)
 				for seq := int64(1); seq < 6; seq++ {
-					w.launch(topic, acks, batchOf(pid, 0, seq, 1, 0)).mustLand(codeNone)
+					w.launch(topic, acks, fixture.BatchOf(pid, 0, seq, 1, 0)).mustLand(codeNone)
 					w.want(w.send(topic, pid, 0, seq, 1), codeNone)
 				}
-				gap, err := w.launch(topic, acks, batchOf(pid, 0, 7, 1, 0)).land()
+				gap, err := w.launch(topic, acks, fixture.BatchOf(pid, 0, 7, 1, 0)).land()
 				if acks == 0 && !errors.Is(err, wire.ErrCloseConnection) || acks == 1 && gap.code != codeOutOfOrder {
 					t.Errorf("a gap was answered with %+v, %v", gap, err)
 				}
@@ -334,7 +335,7 @@ func TestUnsyncedAcksLost(t *testing.T) {
 			w.settle()
 			g.hold()
 			send := func(pid, seq int64) {
-				w.launch(topic, c.acks, batchOf(pid, 0, seq, 1, 0)).mustLand(codeNone)
+				w.launch(topic, c.acks, fixture.BatchOf(pid, 0, seq, 1, 0)).mustLand(codeNone)
 				w.models[topic].acknowledge(pid, 0, seq, 1, w.models[topic].end)
 			}
 			for seq := range int64(7) {
@@ -406,7 +407,7 @@ func TestLogAppendTime(t *testing.T) {
 			pid := w.init()
 			var originals []outcome
 			for seq := range int64(5) {
-				o := w.launch(topic, -1, batchOf(pid, 0, seq*3, 3, 17)).mustLand(codeNone)
+				o := w.launch(topic, -1, fixture.BatchOf(pid, 0, seq*3, 3, 17)).mustLand(codeNone)
 				if o.logAppendTime <= 17 {
 					t.Fatalf("appended with the time %d", o.logAppendTime)
 				}
@@ -415,7 +416,7 @@ func TestLogAppendTime(t *testing.T) {
 			}
 			way.disturb(w)
 			for i, want := range originals {
-				if got := w.launch(topic, -1, batchOf(pid, 0, int64(i)*3, 3, 17)).mustLand(codeNone); got != want {
+				if got := w.launch(topic, -1, fixture.BatchOf(pid, 0, int64(i)*3, 3, 17)).mustLand(codeNone); got != want {
 					t.Errorf("retry %d: got %+v, the original was %+v", i, got, want)
 				}
 			}
@@ -464,7 +465,7 @@ func (w *world) launchCrowd(topic string, n int) (pids []int64) {
 		for range window {
 			pid := w.init()
 			pids = append(pids, pid)
-			flights = append(flights, w.launch(topic, -1, batchOf(pid, 0, 0, 1, 0)))
+			flights = append(flights, w.launch(topic, -1, fixture.BatchOf(pid, 0, 0, 1, 0)))
 		}
 		for i, f := range flights {
 			w.models[topic].acknowledge(pids[len(pids)-window+i], 0, 0, 1, f.mustLand(codeNone).offset)
@@ -484,7 +485,7 @@ func TestOfflineStaysReadable(t *testing.T) {
 	if got := len(w.log(topic)); got != 4 {
 		t.Errorf("%d records can be read, want 4", got)
 	}
-	w.launch(topic, -1, batchOf(pid, 0, 2, 2, 0)).mustLand(codeStorage)
+	w.launch(topic, -1, fixture.BatchOf(pid, 0, 2, 2, 0)).mustLand(codeStorage)
 	p, err := w.b.catalog.Partition(topic, 0)
 	if err != nil {
 		t.Fatal(err)

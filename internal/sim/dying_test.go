@@ -7,6 +7,7 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/longtest"
+	"ottla/internal/sim/fixture"
 )
 
 // In this test, many clients write concurrently to several partitions while the disk fails permanently. Several parts
@@ -45,7 +46,7 @@ func (c *dyingClient) run(w *world, bursts int) {
 					if (n+i)%8 == 7 {
 						pad = 20_000 // too large for the journal
 					}
-					flights[i] = w.launch(c.topic, -1, paddedBatch(c.pid, 0, b.base, int(b.records), pad))
+					flights[i] = w.launch(c.topic, -1, fixture.PaddedBatch(c.pid, 0, b.base, int(b.records), pad))
 				}
 			}
 			failed = false

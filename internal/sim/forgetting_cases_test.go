@@ -10,6 +10,7 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/longtest"
+	"ottla/internal/sim/fixture"
 	"ottla/internal/storage/pidstore"
 )
 
@@ -364,7 +365,7 @@ func (s *storeWorld) surviveDamage(fs *disk.Mem, what string) (rebuilt, offline 
 		for _, pid := range s.pids {
 			batches := s.models[topic].batches[pid]
 			for _, m := range batches[max(0, len(batches)-windowBatches):] {
-				code, offset, err := v.raw(topic, batchOf(pid, 0, m.base, int(m.records), 0))
+				code, offset, err := v.raw(topic, fixture.BatchOf(pid, 0, m.base, int(m.records), 0))
 				healthy = healthy && code == codeNone
 				switch {
 				case err == nil && code == codeNone && offset == m.offset:

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/sim/fixture"
 )
 
 // staleQuery is a request to which a replaced broker would give an outdated response. It changes nothing on that
@@ -79,7 +80,7 @@ func (f *formerWorld) queries() []staleQuery {
 	fetch.MaxBytes, fetch.SessionEpoch, fetch.Topics = 1<<20, -1, []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	one, created := []int32{0}, kmsg.StringPtr("created")
 	return []staleQuery{
-		{"a batch that follows", 9, produceRequest(topic, -1, batchOf(f.pid, 0, 4, 1, 0))},
+		{"a batch that follows", 9, fixture.ProduceRequest(topic, -1, fixture.BatchOf(f.pid, 0, 4, 1, 0))},
 		{"records at the end", 11, fetch},
 		{"the end of a log", 5, listOffsets(-1)},
 		{"the start of a log", 5, listOffsets(-2)},

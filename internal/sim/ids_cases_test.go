@@ -6,12 +6,12 @@ import (
 	"path/filepath"
 	"testing"
 
-	dto "github.com/prometheus/client_model/go"
-
 	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/longtest"
+	"ottla/internal/sim/fixture"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/pidstore"
 )
@@ -66,7 +66,7 @@ func (r *idRun) workload(*loopRun) error {
 	above := func(n int64) func() error {
 		return func() error {
 			pid := r.b.ids.Issued() + n
-			code, _, err := r.raw(topic, batchOf(pid, 0, 0, 1, 0))
+			code, _, err := r.raw(topic, fixture.BatchOf(pid, 0, 0, 1, 0))
 			if err != nil {
 				code = codeStorage
 			}
@@ -218,7 +218,7 @@ func TestForgedIDs(t *testing.T) {
 			for i, pid := range forged {
 				w.wantAppend(w.send(topic, pid, 0, int64(i), 2))
 			}
-			w.launch(topic, -1, batchOf(math.MaxInt64, 0, 0, 1, 0)).mustLand(codeInvalidRecord)
+			w.launch(topic, -1, fixture.BatchOf(math.MaxInt64, 0, 0, 1, 0)).mustLand(codeInvalidRecord)
 			way.disturb(w)
 			if err := w.b.loadAll(); err != nil {
 				t.Fatal(err)
@@ -301,15 +301,15 @@ func TestLostState(t *testing.T) {
 				last := m.batches[pid][len(m.batches[pid])-1]
 				w.want(w.send(topic, pid, 0, last.base, last.records), codeNone) // in the log
 			}
-			code, _, err := w.raw(topic, batchOf(s.pids[0], 0, 7, 1, 0)) // in neither, and before one that is known
+			code, _, err := w.raw(topic, fixture.BatchOf(s.pids[0], 0, 7, 1, 0)) // in neither, and before one that is known
 			if err != nil || code != codeOutOfOrder {
 				t.Errorf("a batch that is in neither was answered with code %d, %v", code, err)
 			}
-			code, _, err = w.raw(topic, batchOf(s.pids[1], 0, 6, 1, 0)) // in the copy
+			code, _, err = w.raw(topic, fixture.BatchOf(s.pids[1], 0, 6, 1, 0)) // in the copy
 			if want := map[bool]int16{false: codeNone, true: codeOutOfOrder}[lost]; err != nil || code != want {
 				t.Errorf("a batch of the copy was answered with code %d, %v; want %d", code, err, want)
 			}
-			code, _, err = w.raw(topic, batchOf(s.pids[2], 0, 2, 1, 0)) // in neither; the id is young
+			code, _, err = w.raw(topic, fixture.BatchOf(s.pids[2], 0, 2, 1, 0)) // in neither; the id is young
 			if err != nil || code != codeOutOfOrder {
 				t.Errorf("a batch of a young producer that is in neither was answered with code %d, %v", code, err)
 			}

@@ -10,6 +10,7 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/longtest"
+	"ottla/internal/sim/fixture"
 )
 
 // The random walk: operations in any order against the model. What a walk does is
@@ -225,7 +226,7 @@ func (r *walk) burst(topic string) (all []sent) {
 	for range 1 + r.rng.IntN(5) {
 		n := r.size()
 		r.note("%s: in flight: producer %d epoch %d sequence %d, %d records", topic, pid, epoch, seq%seqMod, n)
-		all = append(all, sent{pid, epoch, seq % seqMod, n, batchOf(pid, epoch, seq%seqMod, int(n), time.Now().UnixMilli())})
+		all = append(all, sent{pid, epoch, seq % seqMod, n, fixture.BatchOf(pid, epoch, seq%seqMod, int(n), time.Now().UnixMilli())})
 		seq += n
 	}
 	return all
@@ -353,7 +354,7 @@ func (r *walk) run(steps int, ops []walkOp) {
 func TestRandomWalk(t *testing.T) {
 	t.Parallel()
 	steps := longtest.Or(700, 1500)
-	for i, seed := range walkSeeds(t, longtest.IfPlain(1, 2), 6) {
+	for i, seed := range fixture.WalkSeeds(t, longtest.IfPlain(1, 2), 6) {
 		t.Run(fmt.Sprintf("walk %d", i), func(t *testing.T) {
 			t.Parallel()
 			r := newWalk(newWorld(t, expiring), seed, fsynced, stamped, cached)

@@ -16,6 +16,7 @@ import (
 	"ottla/internal/base/disk"
 	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/sim/fixture"
 )
 
 // This file runs random sequences of operations on a cluster's volume. The broker that owns the volume, its disk or its
@@ -202,7 +203,7 @@ func (r *sharedWalk) reconnectFormer() {
 	}
 	i := r.rng.IntN(len(r.former))
 	r.note("former owner %d of %d wakes up", i, len(r.former))
-	r.former[i].link.cut.Store(false)
+	r.former[i].link.Cut.Store(false)
 	select {
 	case <-r.former[i].done:
 	case <-time.After(time.Second): // the interval at which the former owner polls the object store
@@ -222,7 +223,7 @@ func (r *sharedWalk) stopFormer(i int) {
 	old := r.former[i]
 	r.former = slices.Delete(r.former, i, i+1)
 	old.stop(r.t)
-	if old.code != codeNone && !isRetriable(old.code) {
+	if old.code != codeNone && !fixture.IsRetriable(old.code) {
 		r.t.Fatalf("%s: a former owner responds %v", old.call, kerr.ErrorForCode(old.code))
 	}
 	refused := false
@@ -253,10 +254,10 @@ func (r *sharedWalk) failures() []walkOp {
 	}
 	return []walkOp{
 		replaced(12, "replaced by mistake", func(*formerOwner) {}),
-		replaced(12, "cut off from the store", func(old *formerOwner) { old.link.cut.Store(true) }),
-		replaced(12, "died", func(old *formerOwner) { old.link.cut.Store(true); old.local.Crash() }),
+		replaced(12, "cut off from the store", func(old *formerOwner) { old.link.Cut.Store(true) }),
+		replaced(12, "died", func(old *formerOwner) { old.link.Cut.Store(true); old.local.Crash() }),
 		replaced(4, "died, as did all former ones", func(old *formerOwner) {
-			old.link.cut.Store(true)
+			old.link.Cut.Store(true)
 			for len(r.former) > 0 {
 				r.stopFormer(0)
 			}
@@ -284,7 +285,7 @@ func TestSharedWalk(t *testing.T) {
 	t.Cleanup(func() {
 		t.Logf("%d faults and %d takeovers; %d requests to the store got no response", faults.Load(), taken.Load(), noResponse.Load())
 	})
-	for i, seed := range walkSeeds(t, longtest.IfPlain(1, 2), 4) {
+	for i, seed := range fixture.WalkSeeds(t, longtest.IfPlain(1, 2), 4) {
 		t.Run(fmt.Sprintf("walk %d", i), func(t *testing.T) {
 			t.Parallel()
 			r := newSharedWalk(t, seed)
@@ -295,12 +296,12 @@ func TestSharedWalk(t *testing.T) {
 			}()
 			r.run(steps, append(r.ops(), r.failures()...))
 			r.apps.check()
-			if r.o.fetched.Load() == 0 {
+			if r.o.Fetched.Load() == 0 {
 				t.Error("no old data was read from the store")
 			}
 			t.Logf("seed %d: %d takeovers, %v", seed, r.taken, r.seen)
 			taken.Add(int64(r.taken))
-			noResponse.Add(r.o.noResponse.Load())
+			noResponse.Add(r.o.NoResponse.Load())
 			for _, n := range r.seen {
 				faults.Add(int64(n))
 			}

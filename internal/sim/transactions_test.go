@@ -13,6 +13,7 @@ import (
 	"ottla/internal/base/disk"
 	"ottla/internal/base/longtest"
 	"ottla/internal/protocol/batch"
+	"ottla/internal/sim/fixture"
 	"ottla/internal/storage/partition"
 	"ottla/internal/storage/pidstore"
 )
@@ -295,7 +296,7 @@ func TestCompactedTransactions(t *testing.T) {
 
 // TestTransactionWalk runs writes, markers, compactions and restarts in random order.
 func TestTransactionWalk(t *testing.T) {
-	for _, seed := range soakSeeds(t, 0, 4, 40) {
+	for _, seed := range fixture.SoakSeeds(t, 0, 4, 40) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			w, rng := newTxnWorld(t), rand.New(rand.NewPCG(seed, 5))

@@ -13,6 +13,7 @@ import (
 	"ottla/internal/base/disk"
 	"ottla/internal/protocol/batch"
 	"ottla/internal/protocol/wire"
+	"ottla/internal/sim/fixture"
 )
 
 const (
@@ -160,7 +161,7 @@ func (w *world) try(req kmsg.Request, version int16) (kmsg.Response, error) {
 	if err := decoded.ReadFrom(resp.AppendTo(nil)); err != nil {
 		return nil, fmt.Errorf("decode answer: %w", err)
 	}
-	mem.Note("%v", exchange{req, decoded})
+	mem.Note("%v", fixture.Exchange{Req: req, Resp: decoded})
 	return decoded, nil
 }
 
@@ -221,48 +222,9 @@ func (w *world) init() int64 {
 	return pid
 }
 
-// batchOf builds what a client would send. Values name their record, so that a read
-// shows which one it is.
-func batchOf(pid int64, epoch int16, base int64, records int, timestamp int64) []byte {
-	return buildBatch(pid, epoch, base, records, timestamp, 0)
-}
-
-// paddedBatch is batchOf with a key of pad bytes in the first record.
-func paddedBatch(pid int64, epoch int16, base int64, records, pad int) []byte {
-	return buildBatch(pid, epoch, base, records, 0, pad)
-}
-
-func buildBatch(pid int64, epoch int16, base int64, records int, timestamp int64, pad int) []byte {
-	recs := make([]batch.Record, records)
-	for i := range recs {
-		recs[i] = batch.Record{Offset: int64(i), Timestamp: timestamp, Value: fmt.Appendf(nil, "%d/%d/%d", pid, epoch, (base+int64(i))%seqMod)}
-	}
-	recs[0].Key = make([]byte, pad)
-	b, err := batch.Build(nil, batch.Header{
-		ProducerID: pid, ProducerEpoch: epoch, BaseSequence: int32(base), LeaderEpoch: -1,
-		BaseTimestamp: timestamp, MaxTimestamp: timestamp, LastOffsetDelta: int32(records - 1), RecordCount: int32(records),
-	}, 0, recs)
-	if err != nil {
-		panic("BUG: " + err.Error())
-	}
-	return b
-}
-
-func produceRequest(topic string, acks int16, records []byte) *kmsg.ProduceRequest {
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = acks, 30_000
-	rt := kmsg.NewProduceRequestTopic()
-	rt.Topic = topic
-	rp := kmsg.NewProduceRequestTopicPartition()
-	rp.Records = records
-	rt.Partitions = append(rt.Partitions, rp)
-	req.Topics = append(req.Topics, rt)
-	return req
-}
-
 // raw sends a batch with acks=all and returns what the broker said.
 func (w *world) raw(topic string, records []byte) (code int16, offset int64, err error) {
-	resp, err := w.try(produceRequest(topic, -1, records), 9)
+	resp, err := w.try(fixture.ProduceRequest(topic, -1, records), 9)
 	if err != nil {
 		return codeStorage, -1, err
 	}
@@ -280,7 +242,7 @@ func (w *world) sendAt(topic string, pid int64, epoch int16, base, records, time
 	w.t.Helper()
 	m := w.models[topic]
 	want := m.expect(pid, epoch, base, records, w.issued[pid])
-	code, offset, err := w.raw(topic, batchOf(pid, epoch, base, int(records), timestamp))
+	code, offset, err := w.raw(topic, fixture.BatchOf(pid, epoch, base, int(records), timestamp))
 	if err != nil {
 		w.t.Fatalf("produce: %v", err)
 	}
@@ -301,7 +263,7 @@ func (w *world) sendAt(topic string, pid int64, epoch int16, base, records, time
 // post is send without a look at the model, for producers that are only a crowd.
 func (w *world) post(topic string, pid int64, epoch int16, base, records int64) {
 	w.t.Helper()
-	code, offset, err := w.raw(topic, batchOf(pid, epoch, base, int(records), 0))
+	code, offset, err := w.raw(topic, fixture.BatchOf(pid, epoch, base, int(records), 0))
 	if err != nil || code != codeNone {
 		w.t.Fatalf("produce to %s: code %d, %v", topic, code, err)
 	}
@@ -385,7 +347,8 @@ func (w *world) fetch(topic string, offset int64) kmsg.FetchResponseTopicPartiti
 }
 
 func (w *world) earliest(topic string) int64 { return w.listOffset(topic, -2) }
-func (w *world) latest(topic string) int64   { return w.listOffset(topic, -1) }
+
+func (w *world) latest(topic string) int64 { return w.listOffset(topic, -1) }
 
 func (w *world) listOffset(topic string, timestamp int64) int64 {
 	w.t.Helper()
@@ -463,7 +426,7 @@ func (w *world) fill(topic string, size int) {
 	w.t.Helper()
 	const step = 256 << 10
 	for ; size > 0; size -= step {
-		code, _, err := w.raw(topic, paddedBatch(-1, -1, -1, 1, step))
+		code, _, err := w.raw(topic, fixture.PaddedBatch(-1, -1, -1, 1, step))
 		if err != nil || code != codeNone {
 			w.t.Fatalf("fill %s: code %d, %v", topic, code, err)
 		}
@@ -522,14 +485,14 @@ func (w *world) probeProducers(topic string, m *model) error {
 	m.end = w.latest(topic)
 	for pid, batches := range m.batches {
 		for _, b := range batches[max(0, len(batches)-windowBatches):] {
-			code, offset, err := w.raw(topic, batchOf(pid, b.epoch, b.base, int(b.records), 0))
+			code, offset, err := w.raw(topic, fixture.BatchOf(pid, b.epoch, b.base, int(b.records), 0))
 			if err != nil || code != codeNone || offset != b.offset {
 				return fmt.Errorf("retry of producer %d sequence %d: code %d offset %d (%v), it is stored at %d", pid, b.base, code, offset, err, b.offset)
 			}
 		}
 		last := batches[len(batches)-1]
 		next := (last.last + 1) % seqMod
-		code, offset, err := w.raw(topic, batchOf(pid, last.epoch, next, 1, 0))
+		code, offset, err := w.raw(topic, fixture.BatchOf(pid, last.epoch, next, 1, 0))
 		if err != nil || code != codeNone || offset != m.end {
 			return fmt.Errorf("next batch of producer %d, sequence %d: code %d offset %d (%v), want it appended at %d", pid, next, code, offset, err, m.end)
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 // The packages in "rewritten" get yield points, at which a goroutine may pause. They are all the concurrent packages
-// between a client's request and the disk. Their tests are run together with those of package sim, which tests the
+// between a client's request and the disk. Their tests are run together with those of the simulation, which tests the
 // whole broker on a crashing disk.
 var (
 	rewritten = []string{
@@ -23,7 +23,7 @@ var (
 		"coordination/statelog", "coordination/coordinator", "coordination/transactor", "coordination/sharestate",
 		"cluster/volume", "cluster/member", "migrate/copier", "migrate/manager",
 	}
-	tested = append([]string{"sim"}, rewritten...)
+	tested = append([]string{"sim", "sim/cases", "sim/history"}, rewritten...)
 )
 
 // mainFile is added to each tested package. After a failure, it prints the last disk operations.
@@ -156,8 +156,8 @@ func (o *overlay) build(root string, args, packages []string) error {
 }
 
 // faultWords matches test files that crash a disk, inject disk faults, or use a shared store. It matches all of
-// packages sim, sharestate, copier and manager, whose tests do so through helpers.
-var faultWords = regexp.MustCompile(`^package (sim|sharestate|copier|manager)\b|\bdisk\.NewFaults\b|\.CrashClone\b|\.KillClone\b|\bobjects\.NewMem\b`)
+// simulation, and those of sharestate, copier and manager, whose tests do so through helpers.
+var faultWords = regexp.MustCompile(`^package (sim|cases|history|sharestate|copier|manager)\b|\bdisk\.NewFaults\b|\.CrashClone\b|\.KillClone\b|\bobjects\.NewMem\b`)
 
 // canaries matches the names of tests that crash a deliberately unreliable disk repeatedly, and expect to detect
 // damage. They are skipped, because such a disk does no harm under some goroutine schedules.

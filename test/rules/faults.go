@@ -16,7 +16,7 @@ import (
 	"ottla/test/patched"
 )
 
-// fault brings back a bug that Ottla once had. No test is written for it: the random histories of internal/sim must
+// fault brings back a bug that Ottla once had. No test is written for it: the random histories must
 // find it by themselves.
 type fault struct {
 	name    string
@@ -40,6 +40,8 @@ func faultPatches(selected []fault) (all []patched.Patch) {
 }
 
 const (
+	// historyPackage has the random histories. The path is relative to internal.
+	historyPackage = "sim/history"
 	// seedsMax is the number of seeds within which the histories must catch a fault.
 	seedsMax = 300
 	// seedsPerProcess bounds the memory that a process can accumulate.
@@ -106,9 +108,9 @@ func (f fault) check(run func(off string, first, count int) (string, error)) (fa
 
 // runHistories clears the variables that would restrict the histories.
 func runHistories(root, off string, having []string, first, count int) (string, error) {
-	binary := filepath.Join(buildDir(root), "sim.test")
+	binary := filepath.Join(buildDir(root), "history.test")
 	cmd := exec.Command(binary, "-test.v", "-test.timeout=10m", "-test.run=^TestHistories$")
-	cmd.Dir = filepath.Join(root, "internal", "sim")
+	cmd.Dir = filepath.Join(root, "internal", historyPackage)
 	cmd.Env = append(os.Environ(), patched.Variable+"="+off, "HAVING="+strings.Join(having, ","),
 		fmt.Sprint("SEED=", first), fmt.Sprint("SEEDS=", count), "WITH=", "ONLY=", "STEPS=", "WITHOUT=", "KEEP=")
 	output, err := cmd.CombinedOutput()

@@ -4,12 +4,12 @@
 // from these copies (go test -overlay). An environment variable then selects the rule. The test of each rule must pass
 // with all rules in effect, and without that rule it must report the expected damage.
 //
-// A fault is a switch without a test of its own: the random histories of internal/sim must catch it within 300 seeds,
-// and the seed that does must pass without the switch.
+// A fault is a switch without a test of its own: the random histories must catch it within 300 seeds, and the seed
+// that does must pass without the switch.
 //
 //	go run ./test/rules                      all rules and faults
 //	go run ./test/rules -v -run ^15          some, with the output of their tests
-//	go run ./test/rules -build -run standby  only build bin/.cache/rules/sim.test, in which RULE_OFF selects a fault
+//	go run ./test/rules -build -run standby  only build bin/.cache/rules/history.test; RULE_OFF selects a fault
 //
 // The rules of the log's database need Debian's package postgresql.
 //
@@ -59,14 +59,14 @@ func run(pattern string, verbose, onlyBuild bool) error {
 	}
 	root := filepath.Dir(strings.TrimSpace(string(module)))
 	if onlyBuild {
-		return build(root, faultPatches(selectedFaults), []string{"sim"})
+		return build(root, faultPatches(selectedFaults), []string{historyPackage})
 	}
 	var packages []string
 	for _, r := range selected {
 		packages = append(packages, r.pkg)
 	}
 	if len(selectedFaults) > 0 {
-		packages = append(packages, "sim")
+		packages = append(packages, historyPackage)
 	}
 	// With all patches, Go's cache serves any selection.
 	if err := build(root, patches(), packages); err != nil {

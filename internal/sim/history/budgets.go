@@ -1,0 +1,107 @@
+package history
+
+import (
+	"fmt"
+	"math/rand/v2"
+
+	"ottla/internal/base/memory"
+	"ottla/internal/coordination/coordinator"
+	"ottla/internal/sim/ledger"
+	"ottla/internal/sim/world"
+)
+
+// smallestScale is that of a broker with the least memory. Each volume then has 8 MiB for the members of groups.
+const smallestScale memory.Scale = 1.0 / 32
+
+// volumeBudgetBytes is each volume's share of the three keys for the memory of producers, groups and share groups. All
+// histories set them to their minimum.
+const volumeBudgetBytes = 1 << 20
+
+// budgetGauges lists the gauges that one of those keys limits together.
+var budgetGauges = []struct {
+	names []string
+	// margin is the factor by which the manual lets their sum exceed the key.
+	margin float64
+}{
+	{[]string{"ottla_producer_memory_bytes", "ottla_cold_memory_bytes"}, 1.15}, // docs/runbooks/producer-memory.md
+	{[]string{"ottla_group_cold_memory_bytes"}, 1},
+	{[]string{"ottla_share_memory_bytes"}, 1},
+}
+
+func init() {
+	addFeature(historyFeature{
+		name: "budgets", share: 1,
+		configure: func(_ *simHistory, _ *rand.Rand, o *world.Options) {
+			o.Settings = append(o.Settings, fmt.Sprint("share.state.memory.bytes=", volumeBudgetBytes))
+		},
+		check: (*simHistory).auditBudgets,
+	})
+}
+
+func (h *simHistory) auditBudgets() {
+	volumes := uint32(1)
+	if !h.C.O.Single {
+		var err error
+		volumes, err = h.wantedVolumes()
+		h.Report("the number of volumes", err)
+	}
+	all := h.C.Scrape()
+	for _, up := range all["up"] { // Without its gauges, a broker would seem to use no memory and to raise no alert.
+		if up.Value == 0 {
+			h.Report(fmt.Sprint("broker ", up.Broker), ledger.RuleWayOut.Broken("it serves no metrics"))
+		}
+	}
+	for _, gauges := range budgetGauges {
+		var used float64
+		for _, name := range gauges.names {
+			sum, found := all.Sum(name)
+			used += sum
+			if !found {
+				h.Report("budgets", ledger.RuleBudget.Broken("no broker has the gauge %s", name))
+			}
+		}
+		if limit := float64(volumes) * volumeBudgetBytes; used > gauges.margin*limit {
+			h.Report("budgets", ledger.RuleBudget.Broken("%v show %.0f bytes of %.0f", gauges.names, used, limit))
+		}
+	}
+}
+
+func (h *simHistory) memberBytesMax() int64 {
+	return h.C.O.MemoryScale.Of(coordinator.MemberBytesMaxDefault, 8<<20)
+}
+
+// bytesOf returns what docs/reference/limits.md counts for that many of the member's partitions or tasks.
+func (m *groupMember) bytesOf(n int) int64 {
+	if m.subtopologies == 0 {
+		return 80 * int64(n)
+	}
+	return 128 * int64(n)
+}
+
+// memberMetadataBytes is more than the ids, subscriptions and topologies of all members take.
+func (h *simHistory) memberMetadataBytes() int64 {
+	n := int64(64 << 10)
+	for _, m := range h.members {
+		n += 512 * int64(m.subtopologies)
+	}
+	return n
+}
+
+// auditMemberBytes measures what the members were really given, because a gauge cannot show memory that it omits.
+func (h *simHistory) auditMemberBytes() {
+	var given int64
+	for _, m := range h.members {
+		given += m.bytesOf(m.assigned())
+	}
+	gauge, _ := h.C.Scrape().Sum("ottla_group_member_bytes")
+	counted, limit := int64(gauge), h.memberBytesMax()
+	switch {
+	case given > limit:
+		h.Report("members", ledger.RuleBudget.Broken("their partitions and tasks take %d bytes of %d", given, limit))
+	case given > counted:
+		h.Report("members", ledger.RuleBudget.Broken("their partitions and tasks take %d bytes, but %d count", given,
+			counted))
+	case counted > limit+h.memberMetadataBytes(): // Partitions and tasks never keep a member out.
+		h.Report("members", ledger.RuleBudget.Broken("ottla_group_member_bytes shows %d bytes of %d", counted, limit))
+	}
+}

@@ -1,0 +1,400 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"ottla/internal/base/timing"
+	"ottla/internal/sim/ledger"
+	"ottla/internal/sim/world"
+)
+
+// This file has the clients that run during and between the steps. They retry until a fault has ended.
+
+const (
+	// loadTime is how long the clients continue after the start or the end of a step. It bounds the cost of waits.
+	loadTime = 3 * time.Minute
+	// loadPlaces is the number of partitions that the clients use at a time.
+	loadPlaces = 12
+)
+
+// exclusiveFeatures have steps that replace the primary or its data, for which the operator first stops all clients.
+var exclusiveFeatures = []string{"restores", "migration"}
+
+// historyLoad is the state of the feature "load".
+type historyLoad struct {
+	// The following fields are owned by the test's goroutine.
+	run  *loadRun // nil while the clients are stopped
+	held bool     // by stopLoad
+	rng  *rand.Rand
+
+	mu       sync.Mutex
+	places   []ledger.Place
+	failures []loadFailure
+	issued   map[issuedID]time.Time
+}
+
+type issuedID struct {
+	site *world.Cluster
+	pid  int64
+}
+
+// loadFailure is judged at the next rest, because Ottla may report a loss only after a client has noticed it.
+type loadFailure struct {
+	client string
+	err    error
+	since  time.Time     // an event after this time may excuse it
+	topic  *ledger.Topic // the only one whose deletion does, or nil
+}
+
+// loadRun is the time from a start of the clients to their stop.
+type loadRun struct {
+	site    *world.Cluster
+	wide    *ledger.Topic
+	working context.Context // when it is cancelled, each client finishes its operation and exits
+	pause   context.CancelFunc
+	idle    *time.Timer // calls pause
+	aborted atomic.Bool // the clients no longer retry
+	clients sync.WaitGroup
+}
+
+// loadClient is a kind of client.
+type loadClient struct {
+	name     string
+	version  int // of its transactions, or 0
+	pauseMax time.Duration
+	operate  func(h *simHistory, run *loadRun, k *ledger.Client, rng *rand.Rand) error
+}
+
+var loadClients = []loadClient{
+	{"tracker-1", 0, 4 * time.Second, (*simHistory).writeSome},
+	{"tracker-2", 0, 4 * time.Second, (*simHistory).writeSome},
+	{"pipeline-1", 1, 4 * time.Second, (*simHistory).transact},
+	{"pipeline-2", 2, 4 * time.Second, (*simHistory).transact},
+	{"short jobs", 0, time.Minute, (*simHistory).abandon},
+	{"monitor", 0, 4 * time.Second, (*simHistory).watchLeaders},
+}
+
+func init() {
+	addFeature(historyFeature{
+		name: "load", share: 0.1, order: 90,
+		start: func(h *simHistory, rng *rand.Rand) {
+			h.load.rng, h.load.issued = rng, map[issuedID]time.Time{}
+			h.startLoad()
+		},
+		before: func(h *simHistory, feature string) {
+			h.load.held = false
+			if slices.Contains(exclusiveFeatures, feature) {
+				h.stopLoad()
+			}
+			h.startLoad()
+		},
+		watch:     func(h *simHistory) { h.load.held = false; h.startLoad() },
+		endFaults: (*simHistory).pauseLoad,
+		quiet:     (*simHistory).quietLoad,
+		resume:    (*simHistory).startLoad,
+		leave:     (*simHistory).abortLoad,
+		close:     (*simHistory).abortLoad,
+	})
+}
+
+// startLoad starts the clients, or lets them continue with the topics that exist now.
+func (h *simHistory) startLoad() {
+	l := &h.load
+	if l.held {
+		return
+	}
+	wide := h.wideTopic()
+	var places []ledger.Place
+	for range loadPlaces / 2 {
+		places = append(places, ledger.Place{Topic: wide, Index: l.rng.Int32N(historyVolumes)})
+		if p, found := h.anyPlace(l.rng); found {
+			places = append(places, p)
+		}
+	}
+	l.mu.Lock()
+	l.places = places
+	l.mu.Unlock()
+	if l.run != nil { // If the clients have become idle, they start again after the next rest.
+		l.run.idle.Reset(loadTime)
+		return
+	}
+	run := &loadRun{site: h.C, wide: wide}
+	run.working, run.pause = context.WithCancel(h.t.Context())
+	run.idle, l.run = time.AfterFunc(loadTime, run.pause), run
+	for _, client := range loadClients {
+		rng := rand.New(rand.NewPCG(l.rng.Uint64(), 0))
+		run.clients.Go(func() { h.repeat(run, client, rng) })
+	}
+}
+
+func (h *simHistory) pauseLoad() {
+	if run := h.load.run; run != nil {
+		run.idle.Stop()
+		run.pause()
+	}
+}
+
+// abortLoad returns when the requests in flight have ended. Their outcomes may be unknown.
+func (h *simHistory) abortLoad() {
+	if run := h.load.run; run != nil {
+		run.aborted.Store(true)
+		h.awaitLoad()
+	}
+}
+
+func (h *simHistory) awaitLoad() {
+	if run := h.load.run; run != nil {
+		h.pauseLoad()
+		run.clients.Wait()
+		h.load.run = nil
+	}
+}
+
+// stopLoad stops the clients until the end of the step.
+func (h *simHistory) stopLoad() {
+	h.load.held = true
+	if h.faulty {
+		h.abortLoad()
+	}
+	h.awaitLoad()
+}
+
+// quietLoad lets the clients finish, judges their errors, and ends the transactions that they have left.
+func (h *simHistory) quietLoad() {
+	late := time.AfterFunc(auditPatience, func() {
+		h.Report("the clients after the last fault", context.DeadlineExceeded)
+	})
+	h.awaitLoad()
+	late.Stop()
+	for _, f := range h.load.failures {
+		if !h.IsTopicDisruptedSince(f.topic, f.since) {
+			h.Report(f.client, f.err)
+		}
+	}
+	h.load.failures = nil
+	h.restartPipelines()
+}
+
+// restartPipelines ends the transactions that the stopped clients have left, also in a restored backup.
+func (h *simHistory) restartPipelines() {
+	for _, client := range loadClients {
+		if client.version > 0 {
+			k := h.Transactional(client.name, client.version)
+			k.Patience = auditPatience
+			h.Report("restart "+client.name, k.Init())
+			h.Decide(k.Txn, ledger.FateAborted)
+			k.Close()
+		}
+	}
+}
+
+// repeat runs a client. A quarter of its operations follow the previous one without a pause. It starts again after an
+// error, and after an event that may have cost it its state.
+func (h *simHistory) repeat(run *loadRun, client loadClient, rng *rand.Rand) {
+	proceed := func() bool {
+		return timing.Sleep(run.working, world.UpTo(rng, client.pauseMax*4/3)-client.pauseMax/3) && !h.t.Failed()
+	}
+	for proceed() {
+		k := h.ClientOf(run.site)
+		if client.version > 0 {
+			k.ID, k.Bumps, k.Group = &client.name, client.version == 2, "group-of-"+client.name
+		}
+		since := h.Now()
+		k.Timeout, k.Patience = 5*time.Second, world.Day
+		k.GivesUp = func() bool { return run.aborted.Load() || h.IsTopicDisruptedSince(k.Using, since) }
+		var err error
+		for more := true; more; more = err == nil && proceed() && !k.GivesUp() {
+			k.Using = nil
+			err = client.operate(h, run, k, rng)
+		}
+		if err != nil && !(run.aborted.Load() && world.MayRetry(err) && !errors.As(err, new(ledger.Violation))) {
+			h.failLoad(loadFailure{client.name, err, since, k.Using})
+		}
+		if k.Txn != nil {
+			h.DecideIfOpen(k.Txn, ledger.FateAborted)
+		}
+		k.Close()
+	}
+}
+
+func (h *simHistory) failLoad(f loadFailure) {
+	h.say("%s fails: %v", f.client, f.err)
+	h.load.mu.Lock()
+	defer h.load.mu.Unlock()
+	h.load.failures = append(h.load.failures, f)
+}
+
+// loadPlace is like anyPlace for the goroutines of the clients.
+func (h *simHistory) loadPlace(rng *rand.Rand) (p ledger.Place, found bool) {
+	h.load.mu.Lock()
+	p = oneOf(rng, h.load.places...)
+	h.load.mu.Unlock()
+	return p, h.Exists(p.Topic)
+}
+
+// renewProducer gets a new producer id, which must never have been issued before.
+func (h *simHistory) renewProducer(k *ledger.Client) error {
+	if err := k.Init(); err != nil {
+		return err
+	}
+	id := issuedID{k.C, k.Pid}
+	h.load.mu.Lock()
+	first, used := h.load.issued[id]
+	h.load.issued[id] = k.Started
+	h.load.mu.Unlock()
+	if used {
+		err := ledger.RuleVanishes.Broken("producer id %d was issued twice", k.Pid)
+		h.failLoad(loadFailure{client: "a new producer", err: err, since: first})
+	}
+	return nil
+}
+
+// writeSome pipelines up to five batches, and sometimes repeats them later as if the responses were lost.
+func (h *simHistory) writeSome(_ *loadRun, k *ledger.Client, rng *rand.Rand) error {
+	if k.Pid < 0 || rng.IntN(10) == 0 {
+		if err := h.renewProducer(k); err != nil {
+			return err
+		}
+	}
+	p, found := h.loadPlace(rng)
+	if !found {
+		return nil
+	}
+	k.Using = p.Topic
+	all := k.Prepare(p, 1+rng.IntN(5))
+	if err := k.Send(all); err != nil || rng.IntN(4) > 0 {
+		return err
+	}
+	world.Elapse(world.UpTo(rng, 5*time.Second))
+	if k.GivesUp() {
+		return nil
+	}
+	h.tally.add("repeated batches", len(all))
+	return k.Send(all)
+}
+
+// transact runs one transaction with records and an offset.
+func (h *simHistory) transact(run *loadRun, k *ledger.Client, rng *rand.Rand) error {
+	started, err := time.Now(), h.fillTransaction(run, k, rng)
+	fenced := errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch)
+	if fenced && time.Since(started) >= k.TxnTimeout {
+		h.DecideIfOpen(k.Txn, ledger.FateAborted)
+		k.Pid, k.Epoch, err = -1, -1, nil
+	}
+	return err
+}
+
+func (h *simHistory) fillTransaction(run *loadRun, k *ledger.Client, rng *rand.Rand) (err error) {
+	input := ledger.Place{Topic: run.wide, Index: 0}
+	if !h.Exists(input.Topic) {
+		return nil
+	}
+	if k.Pid < 0 {
+		if err := k.Init(); err != nil {
+			return err
+		}
+	}
+	places := []ledger.Place{input}
+	for range rng.IntN(3) {
+		if p, found := h.loadPlace(rng); found {
+			places = append(places, p)
+		}
+	}
+	rng.Shuffle(len(places), func(i, j int) { places[i], places[j] = places[j], places[i] })
+	for _, p := range places {
+		k.Using = p.Topic
+		if err := k.Write(p, 1+rng.IntN(2)); err != nil {
+			return err
+		}
+	}
+	h.Mu.Lock()
+	offset := k.Last[input].Offset + 1 // No other transaction has it.
+	h.Mu.Unlock()
+	v, text := h.OffsetOf(k.Group, input), strconv.FormatInt(offset, 10)
+	h.Set(v, text, k.Txn)
+	k.Using = input.Topic
+	if err := k.CommitInTxn(input.Topic, offset); err != nil {
+		return err
+	}
+	k.Using = nil
+	switch n := rng.IntN(10); {
+	case n < 2:
+		err = h.restartInTransaction(k, v, text, n == 0)
+	case n < 5:
+		err = k.End(ledger.FateAborted)
+	default:
+		err = k.End(ledger.FateCommitted)
+	}
+	h.tally.add("transactions", 1)
+	if err == nil && rng.IntN(2) == 0 {
+		k.Using = input.Topic
+		_, err = h.AuditValue(k, v, false)
+	}
+	return err
+}
+
+// restartInTransaction replaces a producer whose transaction is open, or whose commit has had no response. The group's
+// offset then shows the outcome, with which the records must agree.
+func (h *simHistory) restartInTransaction(k *ledger.Client, v *ledger.Value, offset string, commits bool) error {
+	txn, timeout := k.Txn, k.Timeout
+	if commits {
+		h.Decide(txn, ledger.FateUnknown)
+		k.Timeout = 20 * time.Millisecond
+		_, _ = k.Try(world.ToTransaction(*k.ID), k.EndRequest(true))
+		k.Timeout = timeout
+		h.tally.add("commits without a response", 1)
+	}
+	h.DecideIfOpen(txn, ledger.FateAborted)
+	if err := k.Init(); err != nil {
+		return err
+	}
+	k.Using = v.Topic
+	got, err := h.AuditValue(k, v, false)
+	switch {
+	case err != nil || !commits:
+	case got == offset:
+		h.Decide(txn, ledger.FateCommitted)
+	case !k.GivesUp() && k.C.O.Database == nil: // A failover may lose the offset alone, which Ottla reports later.
+		h.Decide(txn, ledger.FateAborted)
+	}
+	return err
+}
+
+// abandon leaves a transaction to its timeout, which may race with its last batch.
+func (h *simHistory) abandon(run *loadRun, parent *ledger.Client, rng *rand.Rand) error {
+	k := h.ClientOf(run.site)
+	defer k.Close()
+	k.ID, k.Bumps = new(fmt.Sprint("abandoned-", rng.Uint64())), rng.IntN(2) == 0
+	k.Timeout, k.Patience, k.GivesUp, k.TxnTimeout = parent.Timeout, parent.Patience, parent.GivesUp, world.AbandonedTimeout
+	started, err := time.Now(), k.Init()
+	for i := 0; i < 2 && err == nil; i++ {
+		world.Elapse(time.Duration(i) * world.UpTo(rng, 2*world.AbandonedTimeout))
+		if p, found := h.loadPlace(rng); found {
+			parent.Using = p.Topic
+			err = k.Write(p, 1)
+		}
+	}
+	h.Decide(k.Txn, ledger.FateAborted)
+	fenced := errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch)
+	if fenced && time.Since(started) >= world.AbandonedTimeout {
+		return nil
+	}
+	return err
+}
+
+// watchLeaders lets placementAt check the leader epochs of any broker.
+func (h *simHistory) watchLeaders(run *loadRun, k *ledger.Client, rng *rand.Rand) error {
+	k.Timeout = time.Second
+	_, _ = h.placementAt(k, run.wide, oneOf(rng, run.site.IDs()...)) // The broker may be down, or lag.
+	return nil
+}

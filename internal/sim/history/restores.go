@@ -1,0 +1,401 @@
+package history
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/base/disk"
+	"ottla/internal/sim/ledger"
+	"ottla/internal/sim/world"
+)
+
+func init() {
+	addFeature(historyFeature{
+		name: "restores", needs: []string{"backups"},
+		steps: []historyStep{
+			{"restore everything", byOperator, 1, (*simHistory).restoreEverything},
+			{"restore a topic from a backup", byOperator, 2, (*simHistory).restoreTopicFromBackup},
+			{"restore a topic from the standby", byOperator, 2, (*simHistory).restoreTopicFromStandby},
+		},
+	})
+}
+
+// anyBackup prefers the newest of those that suit. It returns nil if none does.
+func (h *simHistory) anyBackup(rng *rand.Rand, suits func(*historyBackup) bool) *historyBackup {
+	all := slices.DeleteFunc(slices.Clone(h.backups.kept), func(b *historyBackup) bool { return !suits(b) })
+	if len(all) == 0 {
+		return nil
+	}
+	return oneOf(rng, all[len(all)-1], oneOf(rng, all...))
+}
+
+// restoreTime is how long the operator needs to put a backup in place. A restore takes its epochs from the clock, so
+// two within a few seconds would look like restarts.
+const restoreTime = 20 * time.Second
+
+// restoreEverything keeps the addresses of the primary, so that a standby meets the restored brokers.
+func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
+	b := h.anyBackup(rng, func(b *historyBackup) bool { return b.site == h.C })
+	if b == nil {
+		return false
+	}
+	h.restWithoutResuming()
+	if h.t.Failed() {
+		return true
+	}
+	c := h.C
+	h.say("the operator stops all brokers, and restores %v", b)
+	h.closeApps()
+	for _, id := range c.IDs() {
+		c.Terminate(id)
+		c.LoseDisk(id)
+	}
+	c.AwaitExits()
+	world.Elapse(restoreTime)
+	if c.O.Database != nil { // The old one belongs to the old store.
+		h.serverOf(c.O.Database).outOfReach = true
+		c.Update(func() { c.O.Database = h.newDatabase(rng).Mem })
+	}
+	setStaticRetention(c, b.retention)
+	first := c.IDs()[0]
+	h.unpack(b, c, first)
+	if c.O.Single {
+		h.Report("mark the restore",
+			disk.WriteFileAtomic(c.DiskOf(first), path.Join(world.DataDir, ".ottla-restored"), nil))
+	} else if r := h.ottla("cluster", "check"); r.code != 0 {
+		h.Report("check the restored store", ledger.RuleClaim.Broken("it has problems: %s", r.output()))
+	}
+	h.AbortOpenTransactions()
+	h.awaitBrokers()
+	h.restartFailedApps()
+	if h.plan.has("load") {
+		h.restartPipelines()
+	}
+	h.Report("the restore of "+b.String(), h.auditBackup(b, h.topics))
+	h.Rewind(nil, b.began)
+	if h.standby.site != nil { // The operator reads its status only once it has seen the restored brokers.
+		world.Elapse(restoreTime)
+	}
+	h.rest()
+	return true
+}
+
+// auditBackup checks that the primary has the given topics and their offsets as they were in the backup.
+func (h *simHistory) auditBackup(b *historyBackup, topics []*ledger.Topic) error {
+	k := h.Client()
+	defer k.Close()
+	k.Patience = auditPatience
+	for _, t := range topics {
+		if err := h.AuditCopy(k, t, b.began); err != nil {
+			return err
+		}
+		if err := h.AuditDeletions(k, t, b.began); err != nil {
+			return err
+		}
+	}
+	for _, v := range h.AllValues() {
+		if v.Kind != "offset" || !slices.Contains(topics, v.Topic) {
+			continue
+		}
+		if err := h.AuditValueOfCopy(k, h.RequestedUntil(v, b.ended), b.began); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// missTopic returns one of the candidates that the primary surely lacks, or nil. If there is none, the operator first
+// makes that mistake. The applications are then stopped.
+func (h *simHistory) missTopic(rng *rand.Rand, candidates []*ledger.Topic) *ledger.Topic {
+	h.restWithoutResuming()
+	defer h.restartFailedApps() // That ends their transactions.
+	defer h.closeApps()
+	missing := slices.DeleteFunc(slices.Clone(candidates), h.Exists)
+	if len(missing) > 0 {
+		return oneOf(rng, missing...)
+	}
+	h.letApplicationsWork(rng, oneOf(rng, 0, 2*time.Second))
+	t := oneOf(rng, candidates...)
+	change := h.DeleteTopic(t)
+	h.Decide(change, h.ottla("topic", "delete", t.Name).fate())
+	world.Elapse(oneOf(rng, time.Second, 35*time.Second, 35*time.Second))
+	if h.FateOf(change) != ledger.FateCommitted || h.t.Failed() {
+		return nil
+	}
+	return t
+}
+
+func unreserved(topics []*ledger.Topic) []*ledger.Topic {
+	return slices.DeleteFunc(slices.Clone(topics), func(t *ledger.Topic) bool { return t.Reserved })
+}
+
+func (h *simHistory) restoreTopicFromBackup(rng *rand.Rand) bool {
+	if rng.IntN(2) == 0 { // The scheduled job has just run.
+		h.backUp(rng)
+	}
+	b := h.anyBackup(rng, func(b *historyBackup) bool { return len(unreserved(b.topics)) > 0 })
+	if b == nil {
+		return false
+	}
+	defer h.rest()
+	t := h.missTopic(rng, unreserved(b.topics))
+	if t == nil {
+		return false
+	}
+	second, stop := h.serveBackup(b)
+	defer stop()
+	h.Report("the restore of "+t.Name, h.copyTopicBack(t, second, func() error {
+		err := h.auditBackup(b, []*ledger.Topic{t})
+		h.Rewind(t, b.began)
+		return err
+	}))
+	return true
+}
+
+func (h *simHistory) restoreTopicFromStandby(rng *rand.Rand) bool {
+	candidates := slices.DeleteFunc(unreserved(h.topics), func(t *ledger.Topic) bool { return !h.Exists(t) })
+	if h.standby.site == nil || len(candidates) == 0 {
+		return false
+	}
+	defer h.rest()
+	h.restWithoutResuming()
+	h.awaitStandby()
+	candidates = slices.DeleteFunc(candidates, func(t *ledger.Topic) bool { return !h.Exists(t) })
+	if len(candidates) == 0 { // The rest has revealed a loss.
+		return false
+	}
+	t := h.missTopic(rng, candidates)
+	status, ok := h.standbyStatus()
+	if t == nil || !ok {
+		return false
+	}
+	until := h.claimsOf(status).row(t.Name).CompleteUntil
+	h.Report("the restore of "+t.Name, h.copyTopicBack(t, h.standby.site, func() error {
+		return h.auditReturnFromStandby(t, until)
+	}))
+	return true
+}
+
+// auditReturnFromStandby checks a restored topic, whose copy was said to be complete until the given time.
+func (h *simHistory) auditReturnFromStandby(t *ledger.Topic, until time.Time) error {
+	from, to := h.ClientOf(h.standby.site), h.Client()
+	defer from.Close()
+	defer to.Close()
+	from.Patience, to.Patience = auditPatience, auditPatience
+	if err := h.AuditCopy(to, t, until); err != nil {
+		return err
+	}
+	h.Rewind(t, until)
+	h.AllowOlderValues(t)
+	for _, v := range h.AllValues() {
+		if v.Topic != t || v.Kind != "offset" {
+			continue
+		}
+		copied, err := v.Read(from)
+		if err != nil {
+			return err
+		}
+		h.SetKnown(v, copied)
+	}
+	return nil
+}
+
+// mayBeBackup is in the warning about a source that Ottla cannot tell from a live cluster.
+const mayBeBackup = "if it serves a backup, start with --no-acls --no-quotas"
+
+var (
+	refusesRepeatedJobs = regexp.MustCompile(`share group.* jobs?\b.*--accept offsets`)
+	ongoingTransaction  = regexp.MustCompile(`(?m)^(.+?) +Ongoing `)
+)
+
+// abortTransactionsOf follows docs/runbooks/migration-stuck.md, because a move waits for open transactions. One of
+// them may time out before the operator aborts it.
+func (h *simHistory) abortTransactionsOf(source *world.Cluster) {
+	listed := h.ottla("txn", "list", "--state", "Ongoing", "-b", source.Bootstrap())
+	for _, row := range ongoingTransaction.FindAllStringSubmatch(listed.stdout, -1) {
+		if h.ottla("txn", "abort", row[1], "--execute", "-b", source.Bootstrap()).code == 0 {
+			h.tally.add("transactions aborted in a backup", 1)
+		}
+	}
+}
+
+// copyTopicBack restores a topic that the primary lacks. audit checks the result, and enters it in the ledger.
+func (h *simHistory) copyTopicBack(t *ledger.Topic, source *world.Cluster, audit func() error) error {
+	from, to := h.ClientOf(source), h.Client()
+	defer from.Close()
+	defer to.Close()
+	from.Patience, to.Patience = auditPatience, auditPatience
+	if count, err := from.PartitionsOf(t); count == 0 {
+		return err // An earlier loss may have removed it.
+	}
+	selected := []string{"--topics", regexp.QuoteMeta(t.Name)}
+	start := append([]string{"migrate", "start", "--from", source.Bootstrap()}, selected...)
+	checked := h.execute(simCommand{args: append([]string{"migrate", "check"}, start[2:]...)})
+	isMove := strings.Contains(unwrapped(checked), mayBeBackup)
+	if isMove {
+		start = append(start, "--no-acls", "--no-quotas")
+	}
+	if strings.Contains(unwrapped(checked), "--accept records") { // The audit allows for what the standby lacks.
+		start = append(start, "--accept", "records")
+	}
+	started := h.ottla(start...)
+	if started.code != 0 {
+		return fmt.Errorf("start fails without a fault: %s", unwrapped(started))
+	}
+	if isMove {
+		h.abortTransactionsOf(source)
+	}
+	began := time.Now()
+	finish := append([]string{"migrate", "finish"}, selected...)
+	finished := h.ottla(finish...)
+	if isMove && finished.code != 0 && refusesRepeatedJobs.MatchString(unwrapped(finished)) {
+		finished = h.ottla(append(finish, "--accept", "offsets")...) // They run again after any restore.
+	}
+	if finished.code != 0 {
+		return fmt.Errorf("finish fails without a fault: %s", unwrapped(finished))
+	}
+	if err := audit(); err != nil {
+		return err
+	}
+	h.Decide(h.CreateTopic(t), ledger.FateCommitted)
+	h.adoptSettings(to, t)
+	if err := h.checkOpenedRetention(from, to, t, began, unwrapped(started)+unwrapped(finished)); err != nil {
+		return err
+	}
+	if !isMove {
+		if err := compareOwnSettings(from, to, t); err != nil {
+			return err
+		}
+	}
+	h.ottla(append([]string{"migrate", "forget"}, selected...)...)
+	if h.backups.copiedBack == nil {
+		h.backups.copiedBack = map[*ledger.Topic]time.Time{}
+	}
+	h.backups.copiedBack[t] = time.Now()
+	return nil
+}
+
+// discardLastRestores deletes the topics that were restored in the minute before a reported loss. They may lack copied
+// records, or be read-only copies again, so such a restore must be repeated. A later step may do that.
+func (h *simHistory) discardLastRestores(f *failover) {
+	for _, t := range h.topics {
+		if !f.lost || h.t.Failed() || h.backups.copiedBack[t].Before(f.at.Add(-lossMax)) {
+			continue
+		}
+		h.say("the loss may have undone a part of the restore of %s", t.Name)
+		h.tally.add("restores discarded after a loss", 1)
+		remove := func() commandResult {
+			change := h.DeleteTopic(t)
+			r := h.ottla("topic", "delete", t.Name)
+			h.Decide(change, r.fate())
+			return r
+		}
+		r := remove()
+		if strings.Contains(r.stderr, "protected=false") {
+			if strings.Contains(r.stderr, "migrate abort") {
+				h.ottla("migrate", "abort", "--topics", regexp.QuoteMeta(t.Name))
+			}
+			change := h.Send(world.ToController())
+			h.Set(topicSettingOf(h.Ledger, t, protectedKey), "false", change)
+			h.Decide(change, h.ottla("topic", "alter", t.Name, "--set", "protected=false").fate())
+			r = remove()
+		}
+		if r.code == 0 {
+			delete(h.backups.copiedBack, t)
+		}
+	}
+}
+
+// unwrapped returns the output of a command on one line.
+func unwrapped(r commandResult) string { return strings.Join(strings.Fields(r.output()), " ") }
+
+// settingsOf returns the values that apply to a topic, and those among them that are its own. The value of a pin has
+// a suffix there, so that a copy must keep it as a pin.
+func settingsOf(k *ledger.Client, t *ledger.Topic) (all, own map[string]string, err error) {
+	resp, err := k.Request(world.ToController(), &kmsg.DescribeConfigsRequest{
+		Version: 4, IncludeSynonyms: true,
+		Resources: []kmsg.DescribeConfigsRequestResource{
+			{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.Name},
+		},
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	all, own = map[string]string{}, map[string]string{}
+	for _, c := range resp.(*kmsg.DescribeConfigsResponse).Resources[0].Configs {
+		if c.Value == nil {
+			continue
+		}
+		all[c.Name] = *c.Value
+		if isPin(&c) {
+			own[c.Name] = *c.Value + " (pinned)"
+		} else if c.Source == kmsg.ConfigSourceDynamicTopicConfig {
+			own[c.Name] = *c.Value
+		}
+	}
+	return all, own, nil
+}
+
+// compareOwnSettings fails if a restored topic has lost a setting, or has one that the operator never chose.
+func compareOwnSettings(from, to *ledger.Client, t *ledger.Topic) error {
+	_, want, err := settingsOf(from, t)
+	if err != nil {
+		return err
+	}
+	_, got, err := settingsOf(to, t)
+	if err == nil && !maps.Equal(got, want) {
+		return ledger.RuleClaim.Broken("%s is restored with the settings %v, but had %v", t.Name, got, want)
+	}
+	return err
+}
+
+// checkOpenedRetention is checkRetentionWarning for a copy that finish has opened.
+func (h *simHistory) checkOpenedRetention(
+	from, to *ledger.Client, t *ledger.Topic, began time.Time, said string,
+) error {
+	settings, _, err := settingsOf(to, t)
+	if err != nil {
+		return err
+	}
+	return h.checkRetentionWarning(from, t, settings, began, said)
+}
+
+// checkRetentionWarning fails if a command was silent, although the retention in the settings of the copy had passed
+// the source's first record before the command began.
+func (h *simHistory) checkRetentionWarning(from *ledger.Client, t *ledger.Topic, settings map[string]string,
+	began time.Time, said string,
+) error {
+	millis, err := strconv.ParseInt(settings[retentionKey], 10, 64)
+	expires := millis >= 0 && strings.Contains(settings["cleanup.policy"], "delete")
+	if err != nil || !expires || strings.Contains(said, "may delete the oldest") {
+		return err
+	}
+	count, err := from.PartitionsOf(t)
+	if err != nil {
+		return err
+	}
+	for index := range count {
+		x, err := from.Consume(ledger.Place{Topic: t, Index: index})
+		if err != nil {
+			return err
+		}
+		if len(x.Records) == 0 || x.Records[0].Offset != x.Start {
+			continue
+		}
+		first := h.RecordNumbered(x.Records[0].Number)
+		if began.Sub(first.Timestamp).Milliseconds() > millis {
+			return ledger.RuleClaim.Broken("there is no warning for %s, although retention.ms=%d removes record %d at once",
+				t.Name, millis, first.Number)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,480 @@
+package history
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/sim/ledger"
+	"ottla/internal/sim/world"
+)
+
+// The operator keeps a standby as in docs/operate/standby.md.
+//
+//	standby.go   its start, its outages, and the cures of its omissions
+//	standby_claims.go the comparison of its status with the ledger
+//	switches.go  the switch to it
+
+const (
+	// standbyPatience is how long a standby may take to become complete once nothing hinders it.
+	standbyPatience = 4 * time.Minute
+	// standbyPoll is the pause between two looks at the status, and about that between two rounds of the standby.
+	standbyPoll = 3 * time.Second
+	// sitesMax limits the clusters of a history, which cost time.
+	sitesMax = 4
+)
+
+type standbySite struct {
+	// endedWithOldKeys has the topics whose copies the operator has finished despite a warning of missed tombstones.
+	endedWithOldKeys []string
+
+	site      *world.Cluster // nil while there is no standby
+	blind     bool           // it cannot reach the primary
+	staysAway bool           // its outage outlasts a rest
+	began     time.Time      // when it last started to copy the primary from the beginning
+	looked    time.Time      // when the operator last read its status
+	curesBusy bool           // the operator cures it once the applications have resumed
+	rests     int
+	// verified has the last times that it has claimed before any restore of the primary.
+	verified map[migrate.Kind]time.Time
+	// dropped has the last time at which the operator has deleted each copy.
+	dropped map[string]time.Time
+}
+
+func init() {
+	addFeature(historyFeature{
+		name: "standby", order: 50,
+		configure: func(_ *simHistory, rng *rand.Rand, o *world.Options) {
+			o.Settings = append(o.Settings, fmt.Sprint("auto.create.topics.enable=", rng.IntN(2) == 0))
+		},
+		start: func(h *simHistory, rng *rand.Rand) { h.startStandby(rng) },
+		steps: []historyStep{
+			{"start a standby", byOperator, 3, (*simHistory).startStandby},
+			{"read the status", byOperator, 3, (*simHistory).readStandbyStatus},
+			{"outage", byOperator, 2, (*simHistory).standbyOutage},
+			{"crash", byFault, 1, (*simHistory).crashStandby},
+			{"finish one topic", byMistake, 1, (*simHistory).finishOneTopic},
+		},
+		watch:     (*simHistory).watchStandby,
+		endFaults: (*simHistory).endStandbyFaults,
+		check:     (*simHistory).reviewStandby,
+		resume:    (*simHistory).cureBusyStandby,
+		finish: func(h *simHistory) {
+			h.awaitStandby()
+			h.awaitOffsetsOfBusyApp()
+			h.commitOpenTransactions()
+			h.awaitStandby()
+		},
+	})
+}
+
+// startStandby gives an empty cluster the settings of the primary.
+func (h *simHistory) startStandby(rng *rand.Rand) bool {
+	if h.standby.site != nil || h.faulty || len(h.sites) >= sitesMax {
+		return false
+	}
+	o := world.Options{Brokers: 1, Single: true, Settings: slices.Clone(h.C.O.Settings)}
+	o.Settings = append(o.Settings, "auto.create.topics.enable=false")
+	kind := "broker"
+	if !h.C.O.Single && rng.IntN(4) == 0 {
+		o.Brokers, o.Single, o.Latency, kind = 2, false, h.C.O.Latency, "cluster"
+	}
+	h.say("the operator starts an empty %s in another region", kind)
+	h.standby = standbySite{site: h.newSite(o), began: h.Now(), dropped: map[string]time.Time{}}
+	h.standby.site.StartBrokers()
+	if h.repeatStandbyStart().code != 0 { // It refuses patterns that match no topic.
+		h.endSite(h.standby.site)
+		h.standby.site = nil
+	}
+	return true
+}
+
+// endSite stops a cluster for good. The databases of a former primary are then beyond the reach of erasure.
+func (h *simHistory) endSite(c *world.Cluster) {
+	for _, id := range c.IDs() {
+		c.Kill(id)
+	}
+	if c == h.C {
+		for _, server := range h.databases.servers {
+			server.outOfReach = true
+		}
+	}
+}
+
+// onStandby runs a command there, and adds it to the story.
+func (h *simHistory) onStandby(args ...string) commandResult {
+	args = append(args, "-b", h.standby.site.Bootstrap())
+	return h.tell(simCommand{site: h.standby.site, args: args})
+}
+
+func (h *simHistory) repeatStandbyStart() commandResult {
+	return h.onStandby("migrate", "start", "--from", h.C.Bootstrap(), "--topics", ".*", "--standby")
+}
+
+func (s *standbySite) isUp() bool {
+	return s.site != nil && !slices.ContainsFunc(s.site.IDs(), func(id int32) bool { return !s.site.IsRunning(id) })
+}
+
+// standbyStatus returns the output of `migrate status`, which has one standby. It reports false if there is none.
+func (h *simHistory) standbyStatus() (status migrate.Response, ok bool) {
+	if !h.standby.isUp() || h.t.Failed() {
+		return status, false
+	}
+	h.standby.looked = time.Now()
+	r := h.execute(simCommand{site: h.standby.site, args: []string{"migrate", "status", "-o", "json"}})
+	err := r.decode(&status)
+	if err == nil && len(status.Standbys) != 1 {
+		err = ledger.RuleClaim.Broken("it lists %d standbys instead of one: %s", len(status.Standbys), r.output())
+	}
+	h.Report("the status of the standby", err)
+	return status, err == nil
+}
+
+func (h *simHistory) readStandbyStatus(rng *rand.Rand) bool {
+	if !h.standby.isUp() {
+		return false
+	}
+	world.Elapse(oneOf(rng, 0, standbyPoll, 2*standbyPoll))
+	h.lookAtStandby()
+	return true
+}
+
+// watchStandby leaves faults alone, during which a status takes seconds.
+func (h *simHistory) watchStandby() {
+	if !h.faulty && !h.standby.blind && time.Since(h.standby.looked) >= 3*standbyPoll {
+		h.lookAtStandby()
+	}
+}
+
+func (h *simHistory) lookAtStandby() {
+	if status, ok := h.standbyStatus(); ok {
+		h.auditStandby(status)
+	}
+}
+
+// standbyOutage lasts until the next rest, or for a time in which the applications keep working.
+func (h *simHistory) standbyOutage(rng *rand.Rand) bool {
+	s := &h.standby
+	if !s.isUp() || s.blind {
+		return false
+	}
+	if rng.IntN(2) == 0 {
+		h.letApplicationsWork(rng, 2*standbyPoll)
+	}
+	if s.blind = rng.IntN(2) == 0; s.blind {
+		h.say("the standby loses sight of the primary")
+		s.site.CutSources(true)
+	} else {
+		h.say("the operator stops the standby")
+		for _, id := range s.site.IDs() {
+			s.site.Stop(id)
+		}
+	}
+	if rng.IntN(4) == 0 {
+		return true
+	}
+	h.letApplicationsWork(rng, oneOf(rng, 5*time.Second, 30*time.Second, time.Minute))
+	if h.plan.has("days") && rng.IntN(3) == 0 && !h.t.Failed() {
+		s.staysAway = true
+		h.passDays(rng)
+		s.staysAway = false
+	}
+	h.letApplicationsWork(rng, oneOf(rng, 0, 30*time.Second, 45*time.Second))
+	h.lookAtStandby()
+	h.endStandbyFaults()
+	return h.readStandbyStatus(rng)
+}
+
+// letApplicationsWork takes steps of the plan's applications for about the given time. It starts no fault.
+func (h *simHistory) letApplicationsWork(rng *rand.Rand, d time.Duration) {
+	const count = 10
+	steps := slices.DeleteFunc(slices.Clone(h.plan.steps), func(s plannedStep) bool {
+		return s.kind != byApplication || s.name == competeStep
+	})
+	for end := time.Now().Add(d); time.Now().Before(end) && !h.t.Failed(); world.Elapse(d / count) {
+		if len(steps) > 0 {
+			s := oneOf(rng, steps...)
+			h.acted[s.feature] = s.do(h, rng) || h.acted[s.feature]
+		}
+	}
+}
+
+func (h *simHistory) crashStandby(rng *rand.Rand) bool {
+	c := h.standby.site
+	if !h.standby.isUp() {
+		return false
+	}
+	id := oneOf(rng, c.IDs()...)
+	if c.O.Single && rng.IntN(2) == 0 {
+		h.say("the standby loses power, and restarts")
+		c.LosePower(id, rng.Float64())
+	} else {
+		h.say("broker %d of the standby dies, and restarts", id)
+		c.Kill(id)
+	}
+	world.Elapse(time.Second)
+	c.Start(id)
+	c.AwaitServing(id)
+	return h.readStandbyStatus(rng)
+}
+
+func (h *simHistory) endStandbyFaults() {
+	s := &h.standby
+	if s.site == nil || s.staysAway {
+		return
+	}
+	if s.blind {
+		h.say("the standby can reach the primary again")
+		s.site.CutSources(false)
+		s.blind = false
+	}
+	h.restartStandby()
+}
+
+func (h *simHistory) restartStandby() {
+	if c := h.standby.site; !h.standby.isUp() {
+		h.say("the standby starts again")
+		for _, id := range c.IDs() {
+			c.Start(id)
+		}
+		c.AwaitServing(c.IDs()...)
+	}
+}
+
+// finishOneTopic opens one copy to keep its records, mostly one that has a problem. The primary keeps its clients.
+func (h *simHistory) finishOneTopic(rng *rand.Rand) bool {
+	status, ok := h.standbyStatus()
+	if !ok {
+		return false
+	}
+	var names []string
+	for _, row := range status.Topics {
+		switch t := h.topicNamed(row.Name); {
+		case t == nil || t.Reserved || row.State.Ended():
+		case row.Problem != "":
+			names = append(names, row.Name, row.Name, row.Name)
+		default:
+			names = append(names, row.Name)
+		}
+	}
+	if len(names) == 0 {
+		return false
+	}
+	name := oneOf(rng, names...)
+	others := slices.ContainsFunc(status.Topics, func(row migrate.Topic) bool {
+		return row.Name != name && row.State == migrate.Copying && row.Problem == ""
+	})
+	r := h.onStandby("migrate", "finish", "--topics", name, "--force")
+	if strings.Contains(unwrapped(r), name+": the copy "+missedTombstones) {
+		h.standby.endedWithOldKeys = append(h.standby.endedWithOldKeys, name)
+	}
+	advisesSwitch := strings.Contains(r.stdout, "close the source") || strings.Contains(r.stdout, "Point the clients")
+	if advisesSwitch && others && !h.faulty { // A finish of the last copy is a switch.
+		h.Report("finish", ledger.RuleClaim.Broken("it advises a switch away from the live primary: %s", r.output()))
+	}
+	return h.readStandbyStatus(rng)
+}
+
+// reviewStandby leaves every other cure to a later rest, so that the applications also work before it. If there is a
+// busy application, the operator mostly replaces stopped copies once it has resumed.
+func (h *simHistory) reviewStandby() {
+	s := &h.standby
+	s.rests++
+	turn := s.rests + int(h.plan.seed)
+	status, ok := h.standbyStatus()
+	s.curesBusy = ok && turn%4 != 0 && h.plan.has("exactly-once") && slices.ContainsFunc(status.Topics, isStopped)
+	switch {
+	case !ok:
+	case turn%2 == 0 && !s.curesBusy:
+		h.awaitStandby()
+	default:
+		h.auditStandby(status)
+	}
+}
+
+// cureBusyStandby replaces stopped copies while an application always has a transaction open.
+func (h *simHistory) cureBusyStandby() {
+	if !h.standby.curesBusy || h.standby.staysAway || h.t.Failed() {
+		return
+	}
+	h.standby.curesBusy = false
+	h.processOnce(randomFor(h.plan.seed, "busy cure"))
+	h.awaitStandby()
+	h.awaitOffsetsOfBusyApp()
+	h.commitOpenTransactions()
+}
+
+// awaitOffsetsOfBusyApp checks that the offsets advance although some transaction is always open.
+func (h *simHistory) awaitOffsetsOfBusyApp() {
+	rng, start := randomFor(h.plan.seed, "busy application"), time.Now()
+	work := h.writeInTransaction
+	if h.plan.has("exactly-once") {
+		work = h.processNewInput
+	}
+	for h.standby.site != nil && h.HasOpenTransaction() {
+		h.commitOpenTransactions()
+		if h.HasOpenTransaction() || !work(rng) { // Another feature keeps one open, or has no topic.
+			return
+		}
+		h.standbyStatus() // It makes the standby read the offsets, so that its latest ones always wait.
+		world.Elapse(standbyPoll)
+		status, ok := h.standbyStatus()
+		if !ok || status.Standbys[0].Verified[migrate.OfOffsets].After(start) {
+			return
+		}
+		if time.Since(start) > standbyPatience/2 {
+			h.Report("the standby", ledger.RuleWayOut.Broken("its offsets do not advance: %+v", status.Standbys[0]))
+		}
+	}
+}
+
+// processNewInput lets the offset of the busy application move on.
+func (h *simHistory) processNewInput(rng *rand.Rand) bool {
+	input := ledger.Place{Topic: h.topicNamed("orders"), Index: 0}
+	if h.Exists(input.Topic) {
+		h.runApp("the producer", 0, func(k *ledger.Client) error { return h.writeRecords(k, input, rng) })
+	}
+	return h.processOnce(rng)
+}
+
+// awaitStandby cures what the status reports, until the standby is complete. The primary must be at rest.
+func (h *simHistory) awaitStandby() {
+	if h.standby.staysAway {
+		return
+	}
+	for start := time.Now(); ; world.Elapse(standbyPoll) {
+		status, ok := h.standbyStatus()
+		if !ok {
+			return
+		}
+		lacks := h.standbyLacks(status, start)
+		if lacks == "" {
+			h.auditStandby(status)
+			h.Report("the standby", lastingWarning(status))
+			return
+		}
+		if time.Since(start) > standbyPatience {
+			h.Report("the standby",
+				ledger.RuleWayOut.Broken("%s; after %v: %+v", lacks, standbyPatience, status.Standbys))
+		}
+		lastsBack := slices.ContainsFunc(status.Topics, wentBack) && time.Since(start) > 5*standbyPoll
+		isCurrent := status.Standbys[0].Listed.After(start)
+		if isCurrent || lastsBack || slices.ContainsFunc(status.Topics, isStopped) || isIdle(status) {
+			h.cureStandby(status)
+		}
+	}
+}
+
+// lastingWarning fails if a complete standby, which was set up as the guide says, warns of a key of its brokers.
+// The operator changes the default retention only on the primary, so a warning of that is true.
+func lastingWarning(status migrate.Response) error {
+	for _, d := range status.Differences {
+		isKey := strings.Contains(d.Name, ".") && d.Name != defaultRetentionKey
+		if d.Severity == migrate.Warning && d.Kind == migrate.OfSettings && isKey {
+			return ledger.RuleWayOut.Broken("no step of the guide ends the warning %v", d)
+		}
+	}
+	return nil
+}
+
+func isStopped(row migrate.Topic) bool { return row.State == migrate.Stopped }
+
+// wentBack lasts if the primary was restored a second time, so that its epochs have not risen.
+func wentBack(row migrate.Topic) bool {
+	return strings.Contains(row.Problem, "the source reports an older leader epoch than before")
+}
+
+func isIdle(status migrate.Response) bool {
+	return !slices.ContainsFunc(status.Topics, func(row migrate.Topic) bool { return row.State == migrate.Copying })
+}
+
+// standbyLacks returns why the status does not yet show everything that the primary had at the given time, or "". An
+// open transaction holds back records and offsets, as the manual says.
+func (h *simHistory) standbyLacks(status migrate.Response, since time.Time) string {
+	s, open, blocked := status.Standbys[0], h.HasOpenTransaction(), false
+	if !slices.ContainsFunc(h.topics, h.Exists) && isIdle(status) { // `start` needs a topic.
+		return ""
+	}
+	for _, d := range s.Omissions {
+		switch {
+		case strings.Contains(d.Reason, "could not write its dead letters"): // Nor can it on the primary.
+			blocked = true
+		case !open || d.Kind != migrate.OfOffsets:
+			return fmt.Sprintf("it has the omission [%s] %s: %s", d.Kind, d.Name, d.Reason)
+		}
+	}
+	switch {
+	case s.Listed.Before(since):
+		return "it has not compared itself with the primary"
+	case slices.ContainsFunc(s.OnlyHere, func(item migrate.Item) bool { return item.Kind == "topic" }):
+		return "it keeps a deleted topic"
+	case !open && !blocked && s.CompleteUntil.Before(since):
+		return "its records are not complete"
+	case !open && s.Verified[migrate.OfOffsets].Before(since):
+		return "its offsets are not complete"
+	}
+	return ""
+}
+
+// cureStandby follows docs/runbooks/migration-stuck.md. The operator needs no record that only the standby has.
+func (h *simHistory) cureStandby(status migrate.Response) {
+	s := status.Standbys[0]
+	asksToDeleteEnded := slices.ContainsFunc(s.Omissions, func(d migrate.Difference) bool {
+		return strings.Contains(d.Reason, "delete the ended copies here")
+	})
+	var names []string
+	for _, row := range status.Topics {
+		named := func(d migrate.Difference) bool {
+			says := func(cure string) bool { return strings.Contains(d.Reason, cure) }
+			return d.Name == row.Name && (says("delete it here") || says("delete the topic here"))
+		}
+		onlyHere := func(item migrate.Item) bool { return item.Kind == "topic" && item.Name == row.Name }
+		isListed := slices.ContainsFunc(s.Omissions, named) || slices.ContainsFunc(s.OnlyHere, onlyHere)
+		if isStopped(row) || wentBack(row) || isListed || (asksToDeleteEnded && row.State.Ended()) {
+			names = append(names, row.Name)
+		}
+	}
+	asksForStart := slices.ContainsFunc(s.Omissions, func(d migrate.Difference) bool {
+		return strings.Contains(d.Reason, "repeat `ottla migrate start` once")
+	})
+	if len(names) == 0 && !asksForStart {
+		return
+	}
+	h.auditStandby(status)
+	for _, name := range names {
+		h.deleteCopy(name)
+	}
+	h.standby.began = h.Now()
+	h.repeatStandbyStart()
+}
+
+// deleteCopy does what the refusal says if the topic is protected.
+func (h *simHistory) deleteCopy(name string) {
+	r := h.onStandby("topic", "delete", name)
+	if r.code != 0 && strings.Contains(r.stderr, "protected=false") {
+		if strings.Contains(r.stderr, "migrate abort") {
+			h.onStandby("migrate", "abort", "--topics", name)
+		}
+		h.onStandby("topic", "alter", name, "--set", "protected=false")
+		r = h.onStandby("topic", "delete", name)
+	}
+	if r.code != 0 {
+		h.Report("the cure of the standby", fmt.Errorf("failed to delete %s: %s", name, r.output()))
+	}
+	h.standby.dropped[name] = h.Now()
+	h.standby.endedWithOldKeys = slices.DeleteFunc(h.standby.endedWithOldKeys, func(n string) bool { return n == name })
+}
+
+func (h *simHistory) commitOpenTransactions() {
+	for _, name := range h.apps.names {
+		k := h.apps.clients[name]
+		if h.apps.site == h.C && k != nil && k.Txn != nil && h.FateOf(k.Txn) == ledger.FateOpen && h.HasRecords(k.Txn) {
+			h.say("%s commits its transaction", name)
+			h.runApp(name, h.apps.versions[name], func(k *ledger.Client) error { return k.End(ledger.FateCommitted) })
+		}
+	}
+	h.restartFailedApps()
+}

@@ -1,0 +1,238 @@
+package history
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/sim/ledger"
+)
+
+// standbyClaims is the output of `migrate status` or `finish` for a standby. A zero time claims nothing.
+type standbyClaims struct {
+	migrate.Standby
+	rows    []migrate.Topic
+	dropped map[string]time.Time // see standbySite
+}
+
+func (h *simHistory) claimsOf(r migrate.Response) standbyClaims {
+	return standbyClaims{r.Standbys[0], r.Topics, h.standby.dropped}
+}
+
+// wasDroppedAfter reports whether the standby lacks a topic whose copy the operator has deleted since the given time.
+func (c standbyClaims) wasDroppedAfter(name string, t time.Time) bool {
+	return c.row(name).Name == "" && c.dropped[name].After(t)
+}
+
+func (c standbyClaims) row(name string) migrate.Topic {
+	for _, row := range c.rows {
+		if row.Name == name {
+			return row
+		}
+	}
+	return migrate.Topic{}
+}
+
+func (c standbyClaims) isReadOnly(name string) bool {
+	state := c.row(name).State
+	return state == migrate.Copying || state == migrate.Stopped
+}
+
+// omits reports whether an omission of the topics or their records may concern a topic.
+func (c standbyClaims) omits(name string) bool {
+	return slices.ContainsFunc(c.Omissions, func(d migrate.Difference) bool {
+		return (d.Kind == migrate.OfTopics || d.Kind == migrate.OfRecords) && (d.Name == name || d.Name == "*")
+	})
+}
+
+func (c standbyClaims) hasOnlyHere(name string) bool {
+	return slices.ContainsFunc(c.OnlyHere, func(item migrate.Item) bool {
+		return item.Kind == "topic" && item.Name == name
+	})
+}
+
+// recordsUntil returns the time until which the copy of a topic is said to be complete. An omission takes back the
+// claim only for its own topic.
+func (c standbyClaims) recordsUntil(name string) time.Time {
+	row := c.row(name)
+	switch {
+	case c.omits(name), c.wasDroppedAfter(name, c.CompleteUntil):
+		return time.Time{}
+	case row.CompleteUntil.After(c.CompleteUntil):
+		return justBefore(row.CompleteUntil)
+	}
+	return justBefore(c.CompleteUntil)
+}
+
+// justBefore returns the last time that a claim covers. On the simulated clock, a commit can follow the standby's read
+// at the same instant.
+func justBefore(claimed time.Time) time.Time {
+	if claimed.IsZero() {
+		return claimed
+	}
+	return claimed.Add(-time.Nanosecond)
+}
+
+// standbyKinds has the kind in the status for each kind of the ledger's values.
+var standbyKinds = map[string]migrate.Kind{
+	"topic": migrate.OfTopics, "offset": migrate.OfOffsets, "setting": migrate.OfSettings,
+	"acl": migrate.OfAccess, "quota": migrate.OfQuotas,
+}
+
+// valueUntil returns the time as of which the standby is said to have a value.
+func (c standbyClaims) valueUntil(v *ledger.Value) time.Time {
+	switch {
+	case v.Kind == "schema":
+		return c.recordsUntil("_schemas")
+	case v.Kind == "acl" && c.ownsTopicOf(v), v.Kind == "quota" && c.keepsQuota(v):
+		return time.Time{}
+	case v.Topic == nil:
+		return justBefore(c.Verified[standbyKinds[v.Kind]])
+	case c.hasOnlyHere(v.Topic.Name), c.recordsUntil(v.Topic.Name).IsZero():
+		return time.Time{}
+	case c.wasDroppedAfter(v.Topic.Name, c.Verified[standbyKinds[v.Kind]]):
+		return time.Time{}
+	}
+	return justBefore(c.Verified[standbyKinds[v.Kind]])
+}
+
+// ownsTopicOf reports whether an ACL is on a topic that only the standby has, and that is no longer a copy. The manual
+// says that Ottla keeps the access to its other topics.
+func (c standbyClaims) ownsTopicOf(v *ledger.Value) bool {
+	name := v.Name[strings.LastIndex(v.Name, " ")+1:]
+	return c.hasOnlyHere(name) && c.row(name).State.Ended()
+}
+
+// keepsQuota reports whether the standby says that only it has a quota, and has finished a copy. The manual says that
+// quotas are followed only until the first cut-over.
+func (c standbyClaims) keepsQuota(v *ledger.Value) bool {
+	cutOver := slices.ContainsFunc(c.rows, func(row migrate.Topic) bool { return row.State.Ended() })
+	for _, at := range c.dropped {
+		cutOver = cutOver || at.After(c.Verified[migrate.OfQuotas])
+	}
+	entity := "user " + strings.TrimPrefix(v.Name, "the quota of ") + ":"
+	return cutOver && slices.ContainsFunc(c.OnlyHere, func(item migrate.Item) bool {
+		return item.Kind == "quota" && strings.HasPrefix(item.Name, entity)
+	})
+}
+
+// auditStandby checks all claims of a status.
+func (h *simHistory) auditStandby(status migrate.Response) {
+	s, claims := &h.standby, h.claimsOf(status)
+	k := h.ClientOf(s.site)
+	defer k.Close()
+	k.Patience = auditPatience
+	h.Mu.Lock()
+	restored := h.Restored
+	h.Mu.Unlock()
+	if restored.After(s.began) {
+		h.auditStandbyOfRestored(k, claims, restored)
+		return
+	}
+	s.verified = maps.Clone(claims.Verified)
+	h.tally.add(fmt.Sprint("standby: complete is ", !claims.CompleteUntil.IsZero()), 1)
+	for _, d := range claims.Omissions {
+		h.tally.add("standby: omission of "+string(d.Kind), 1)
+	}
+	h.auditClaims(k, claims)
+}
+
+func (h *simHistory) auditClaims(k *ledger.Client, claims standbyClaims) {
+	for _, t := range h.topics {
+		if until := claims.recordsUntil(t.Name); !until.IsZero() {
+			h.reportClaim("the topic "+t.Name, until, h.AuditCopy(k, t, until))
+		}
+		if row := claims.row(t.Name); claims.isReadOnly(t.Name) {
+			until := justBefore(row.CompleteUntil)
+			h.reportClaim("the topic "+t.Name, until, h.AuditDeletions(k, t, until))
+		}
+	}
+	for _, v := range h.AllValues() {
+		until := claims.valueUntil(v)
+		switch {
+		case until.IsZero():
+		case v.Kind == "offset":
+			h.reportClaim("offsets", until, h.auditOffsetOfCopy(k, v, until, claims))
+		default:
+			h.reportClaim(v.Name, until, h.AuditValueOfCopy(k, v, until))
+		}
+	}
+}
+
+func (h *simHistory) reportClaim(what string, until time.Time, err error) {
+	if err != nil {
+		h.Report("the standby",
+			ledger.RuleClaim.Broken("it claims %s as of %s, but: %v", what, ledger.ClockTime(until), err))
+	}
+}
+
+// offsetOfCopy reads an offset. A group without a verified one gets the start of the log, which atStart reports.
+func offsetOfCopy(k *ledger.Client, v *ledger.Value) (got string, atStart bool, err error) {
+	if got, err = v.Read(k); got == "" {
+		return "", false, err
+	}
+	offset, _ := strconv.ParseInt(got, 10, 64)
+	x, err := k.Consume(v.Place)
+	return got, err == nil && offset <= x.Start, err
+}
+
+// auditOffsetOfCopy also checks that the copy has the output that was written before the offset was committed.
+func (h *simHistory) auditOffsetOfCopy(k *ledger.Client, v *ledger.Value, asOf time.Time, claims standbyClaims) error {
+	got, atStart, err := offsetOfCopy(k, v)
+	if err != nil {
+		return err
+	}
+	h.Mu.Lock()
+	if atStart && v.MayBeRaisedTo(got, asOf) {
+		h.Mu.Unlock()
+		return nil
+	}
+	err = v.Judge(got, asOf)
+	var commit ledger.Change // the first that can have stored the offset
+	var output []*ledger.Record
+	i := slices.IndexFunc(v.Writes, func(w ledger.Write) bool { return w.Value == got && w.MayTakeEffect() })
+	if i >= 0 {
+		commit = *v.Writes[i].Change
+		output = slices.DeleteFunc(slices.Clone(h.Records), func(r *ledger.Record) bool {
+			inCommit := r.Txn == v.Writes[i].Change && r.Offset >= 0 && !r.Excused && !commit.Excused
+			// What the operator has since deleted on the standby is no longer there.
+			expected := r.Created.After(h.standby.began) && !claims.row(r.Place.Topic.Name).State.Ended()
+			// An offset does not wait for a topic that the primary has deleted, even if it is restored later.
+			wasDeleted := commit.Sent.Before(h.backups.copiedBack[r.Place.Topic])
+			return !expected || wasDeleted || !(inCommit || r.HeldAt(commit.Sent))
+		})
+	}
+	h.Mu.Unlock()
+	if err != nil || got == "" || atStart {
+		return err
+	}
+	if err := h.AuditOutput(k, output); err != nil {
+		return fmt.Errorf("%s is %s, which is ahead of the output: %w", v.Name, got, err)
+	}
+	return nil
+}
+
+// auditStandbyOfRestored checks that the standby has not followed the primary back to its older values.
+func (h *simHistory) auditStandbyOfRestored(k *ledger.Client, claims standbyClaims, restored time.Time) {
+	h.tally.add("standby: the primary was restored", 1)
+	for _, v := range h.AllValues() {
+		asOf := justBefore(h.standby.verified[standbyKinds[v.Kind]])
+		if asOf.IsZero() || (v.Topic != nil && (v.Kind != "offset" || !claims.isReadOnly(v.Topic.Name))) {
+			continue
+		}
+		got, atStart, err := "", false, error(nil)
+		if v.Kind == "offset" {
+			got, atStart, err = offsetOfCopy(k, v)
+		} else {
+			got, err = v.Read(k)
+		}
+		if err == nil && !atStart {
+			err = h.JudgeBefore(v, got, asOf, restored)
+		}
+		h.Report("the standby of a restored primary", err)
+	}
+}

@@ -1,0 +1,15 @@
+// Package ledger judges what applications receive from a simulated cluster.
+//
+// The ledger is the one model of the simulated clusters. It records what was requested and acknowledged, what the
+// operator asked to remove, and which losses Ottla reported. It knows nothing of Ottla's mechanisms.
+//
+//	ledger.go    the rules, changes and records
+//	topics.go    topics, and what may remove their records
+//	values.go    offsets, settings, ACLs and schemas
+//	queues.go    the jobs of share groups
+//	losses.go    reported losses, restores and switches
+//	client.go    a client that keeps the ledger
+//	read.go      a consumer
+//	audit.go     the comparison of records
+//	erasure.go   the search for marks, and what is due for removal
+package ledger

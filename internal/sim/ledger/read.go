@@ -1,0 +1,161 @@
+package ledger
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/protocol/batch"
+	"ottla/internal/sim/world"
+)
+
+// Consumed is a partition as a consumer with isolation.level=read_committed sees it.
+type Consumed struct {
+	began              time.Time // before the first fetch
+	Start, Stable, End int64
+	next               int64 // the offset of the next fetch
+	epoch              int32 // of the last batch
+	Records            []ConsumedRecord
+	letters            []deadLetter
+}
+
+type ConsumedRecord struct {
+	Offset     int64
+	Number     int
+	key, value string
+}
+
+func EarliestRequest(p Place) kmsg.Request {
+	return &kmsg.ListOffsetsRequest{Version: 6, ReplicaID: -1,
+		Topics: []kmsg.ListOffsetsRequestTopic{{Topic: p.Topic.Name,
+			Partitions: []kmsg.ListOffsetsRequestTopicPartition{
+				{Partition: p.Index, CurrentLeaderEpoch: -1, Timestamp: -2},
+			}}}}
+}
+
+// numberOf returns the index in the ledger of a record that a consumer has received.
+func numberOf(r batch.Record) (int, error) {
+	for _, h := range r.Headers {
+		if h.Key == NumberHeader {
+			return strconv.Atoi(string(h.Value))
+		}
+	}
+	return 0, fmt.Errorf("no client has sent the record %q at offset %d", r.Value, r.Offset)
+}
+
+// The isolation levels of a fetch.
+const ReadUncommitted, readCommitted = 0, 1
+
+func (k *Client) Consume(p Place) (*Consumed, error) {
+	return k.ConsumeAt(p, readCommitted)
+}
+
+// ConsumeAt reads a partition to its end. A former owner may return records without proving its ownership, so the end
+// in such a response can be stale. If the ledger has reason for doubt, ListOffsets leads the client to the real owner.
+func (k *Client) ConsumeAt(p Place, isolation int8) (*Consumed, error) {
+	x, err := k.fetchAll(p, isolation)
+	if err != nil || k.C.O.Single || k.C != k.L.C || !k.L.mayReach(p, x) {
+		return x, err
+	}
+	if _, err := k.Request(p.Route(), EarliestRequest(p)); err != nil {
+		return nil, err
+	}
+	return k.fetchAll(p, isolation)
+}
+
+// mayReach reports whether a record that was sent before a read may be beyond the end that the read has found.
+func (l *Ledger) mayReach(p Place, x *Consumed) bool {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	return slices.ContainsFunc(p.Topic.Records, func(r *Record) bool {
+		beyond := r.Offset >= x.End || (r.Offset < 0 && r.State() == FateUnknown)
+		return r.Place == p && beyond && r.Gone.IsZero() && r.Created.Before(x.began)
+	})
+}
+
+func (k *Client) fetchAll(p Place, isolation int8) (*Consumed, error) {
+	for x := (&Consumed{began: k.L.Now(), epoch: -1}); ; {
+		req := world.ReadRequest(p.Topic.Name, p.Index, x.next)
+		req.IsolationLevel = isolation
+		resp, err := k.Request(p.Route(), req)
+		if errors.Is(err, kerr.OffsetOutOfRange) {
+			if resp, err = k.Request(p.Route(), EarliestRequest(p)); err != nil {
+				return nil, err
+			}
+			if x.Start = resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset; x.Start <= x.next {
+				return nil, fmt.Errorf("offset %d is out of range, and the log starts at %d", x.next, x.Start)
+			}
+			x.next = x.Start
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		fetched := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
+		x.Stable, x.End = fetched.LastStableOffset, fetched.HighWatermark
+		end := x.Stable
+		if isolation == ReadUncommitted {
+			end = x.End
+		}
+		if err := x.take(fetched); err != nil || x.next >= end || len(fetched.RecordBatches) == 0 {
+			return x, err
+		}
+	}
+}
+
+// take adds the records of a response, except those of aborted transactions.
+func (x *Consumed) take(p *kmsg.FetchResponseTopicPartition) error {
+	ended := map[int64]int64{} // the offset after each producer's last abort marker
+	from := x.next             // The log may start within a batch.
+	for rest := p.RecordBatches; len(rest) > 0; {
+		b, err := batch.Parse(rest)
+		if err != nil {
+			return err
+		}
+		h := b.Header()
+		// Only the empty batch that stands for a gap at the start of a copy has no epoch.
+		if h.LeaderEpoch < 0 && h.RecordCount > 0 {
+			return fmt.Errorf("the batch at offset %d has no leader epoch", h.BaseOffset)
+		}
+		if h.LeaderEpoch < x.epoch {
+			return fmt.Errorf("the leader epoch goes back from %d to %d at offset %d", x.epoch, h.LeaderEpoch,
+				h.BaseOffset)
+		}
+		rest, x.next, x.epoch = rest[b.Size():], h.LastOffset()+1, h.LeaderEpoch
+		aborted := false
+		for _, a := range p.AbortedTransactions {
+			aborted = aborted || a.ProducerID == h.ProducerID && a.FirstOffset <= h.BaseOffset &&
+				a.FirstOffset >= ended[h.ProducerID]
+		}
+		if h.Control() {
+			if m, found, err := b.Marker(); err != nil {
+				return err
+			} else if found && !m.Commit {
+				ended[h.ProducerID] = x.next
+			}
+		}
+		if h.Control() || aborted {
+			continue
+		}
+		if err := b.Records(func(r batch.Record) error {
+			if r.Offset < from {
+				return nil
+			}
+			if letter, is := asDeadLetter(r); is {
+				x.letters = append(x.letters, letter)
+				return nil
+			}
+			number, err := numberOf(r)
+			x.Records = append(x.Records, ConsumedRecord{r.Offset, number, string(r.Key), string(r.Value)})
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
