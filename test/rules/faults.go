@@ -127,7 +127,7 @@ type failedHistory struct {
 
 var (
 	startLine   = regexp.MustCompile(`(?m)^=== RUN +TestHistories/seed(\d{1,9})$`)
-	verdictLine = regexp.MustCompile(`seed \d+ breaks rule (\d), .*`)
+	verdictLine = regexp.MustCompile(`seed \d+ breaks rule (\d+), .*`)
 )
 
 func parseFailure(output string) failedHistory {

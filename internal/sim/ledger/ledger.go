@@ -23,6 +23,9 @@ const (
 	RuleClaim
 	RuleWayOut
 	RuleBudget
+	RuleResume
+	RuleOperator
+	RuleQuiet
 )
 
 var Rules = map[Rule]string{
@@ -33,6 +36,9 @@ var Rules = map[Rule]string{
 	RuleClaim:    "each claim is true",
 	RuleWayOut:   "there is a way out",
 	RuleBudget:   "budgets hold",
+	RuleResume:   "applications resume as they are",
+	RuleOperator: "the operator knows only what is printed",
+	RuleQuiet:    "while nothing is wrong, nothing warns",
 }
 
 // Violation is an error that breaks a rule.
