@@ -20,9 +20,20 @@ const switchFile = "package %s\n\nimport \"os\"\n\nvar ruleOff = os.Getenv(%q)\n
 // Patch switches off one rule of the broker.
 type Patch struct {
 	Name string
+	// Aliases are further names that select the patch.
+	Aliases []string
 	// Old must occur once in File, a path below internal, and is replaced by New. There, OLD stands for Old, and OFF
 	// for a condition that holds if Variable selects the patch.
 	File, Old, New string
+}
+
+// condition returns the expression that replaces OFF.
+func (p Patch) condition() string {
+	text := fmt.Sprintf("ruleOff == %q", p.Name)
+	for _, alias := range p.Aliases {
+		text += fmt.Sprintf(" || ruleOff == %q", alias)
+	}
+	return "(" + text + ")"
 }
 
 // Sources returns the changed and the added sources, by their paths below internal. root is the module's directory.
@@ -40,7 +51,7 @@ func Sources(root string, patches []Patch) (map[string]string, error) {
 			return nil, fmt.Errorf("internal/%s contains %q %d times instead of once; update the patch %q",
 				p.File, p.Old, n, p.Name)
 		}
-		text := strings.NewReplacer("OLD", p.Old, "OFF", fmt.Sprintf("(ruleOff == %q)", p.Name)).Replace(p.New)
+		text := strings.NewReplacer("OLD", p.Old, "OFF", p.condition()).Replace(p.New)
 		sources[p.File] = strings.Replace(sources[p.File], p.Old, text, 1)
 		dir := path.Dir(p.File)
 		sources[dir+"/rule_off.go"] = fmt.Sprintf(switchFile, path.Base(dir), Variable)

@@ -20,7 +20,7 @@ import (
 // find it by themselves.
 type fault struct {
 	name    string
-	patches []patched.Patch // without names
+	patches []patched.Patch // without names, or from patchOf
 	// having lists the features without which a history cannot run the patched code. Other seeds are skipped.
 	having []string
 	rules  []int // of the ledger; the history must report one of them, so that a crash does not count
@@ -29,14 +29,13 @@ type fault struct {
 // faults is filled by the init functions of the files faults_*.go.
 var faults []fault
 
-func faultPatches(selected []fault) (all []patched.Patch) {
-	for _, f := range selected {
-		for _, p := range f.patches {
-			p.Name = f.name
-			all = append(all, p)
-		}
+// patchOf returns references to the patches of rules, for fault.patches. They are resolved at the build, so the order
+// of the init functions does not matter. The name of the fault then selects those patches too.
+func patchOf(ruleNames ...string) (references []patched.Patch) {
+	for _, name := range ruleNames {
+		references = append(references, patched.Patch{Name: name})
 	}
-	return all
+	return references
 }
 
 const (

@@ -53,13 +53,16 @@ func run(pattern string, verbose, onlyBuild bool) error {
 	if total == 0 && !onlyBuild {
 		return fmt.Errorf("no rule or fault matches %q", pattern)
 	}
+	if err := checkReferences(faults); err != nil {
+		return err
+	}
 	module, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
 		return fmt.Errorf("go env GOMOD: %w", err)
 	}
 	root := filepath.Dir(strings.TrimSpace(string(module)))
 	if onlyBuild {
-		return build(root, faultPatches(selectedFaults), []string{historyPackage})
+		return build(root, patchesFor(nil, selectedFaults), []string{historyPackage})
 	}
 	var packages []string
 	for _, r := range selected {
@@ -69,7 +72,7 @@ func run(pattern string, verbose, onlyBuild bool) error {
 		packages = append(packages, historyPackage)
 	}
 	// With all patches, Go's cache serves any selection.
-	if err := build(root, patches(), packages); err != nil {
+	if err := build(root, patchesFor(rules, faults), packages); err != nil {
 		return err
 	}
 	missed := checkRules(root, selected, verbose) + checkFaults(root, selectedFaults, verbose)

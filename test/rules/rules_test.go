@@ -19,7 +19,7 @@ import (
 const moduleRoot = "../.."
 
 func TestPatchesApply(t *testing.T) {
-	sources, err := patched.Sources(moduleRoot, patches())
+	sources, err := patched.Sources(moduleRoot, patchesFor(rules, faults))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,13 +53,33 @@ func TestFaultsAreComplete(t *testing.T) {
 		names[r.name] = true
 	}
 	for _, f := range faults {
-		if names[f.name] || len(f.patches) == 0 || len(f.rules) == 0 || slices.Min(f.rules) < 1 || slices.Max(f.rules) > 7 {
-			t.Errorf("the fault %q needs a unique name, patches, and rules from 1 to 7", f.name)
+		hasRules := len(f.rules) > 0 && slices.Min(f.rules) >= 1 && slices.Max(f.rules) <= 10
+		if names[f.name] || len(f.patches) == 0 || !hasRules {
+			t.Errorf("the fault %q needs a unique name, patches, and rules from 1 to 10", f.name)
 		}
-		if !slices.ContainsFunc(f.patches, func(p patched.Patch) bool { return strings.Contains(p.New, "OFF") }) {
+		own := patchesFor(nil, []fault{f})
+		if !slices.ContainsFunc(own, func(p patched.Patch) bool { return strings.Contains(p.New, "OFF") }) {
 			t.Errorf("no patch of the fault %q depends on its switch", f.name)
 		}
 		names[f.name] = true
+	}
+}
+
+func TestFaultSharesPatchOfRule(t *testing.T) {
+	if err := checkReferences(faults); err != nil {
+		t.Error(err)
+	}
+	if checkReferences([]fault{{patches: patchOf("no such rule")}}) == nil {
+		t.Error("a reference to an unknown rule passes")
+	}
+	shared := rules[0]
+	sharing := []fault{{name: "x", patches: patchOf(shared.name)}}
+	for _, someRules := range [][]rule{nil, rules} {
+		sources, err := patched.Sources(moduleRoot, patchesFor(someRules, sharing))
+		want := fmt.Sprintf(`(ruleOff == %q || ruleOff == "x")`, shared.name)
+		if err != nil || strings.Count(sources[shared.file], want) != 1 {
+			t.Errorf("with %d rules, %s lacks %s: %v", len(someRules), shared.file, want, err)
+		}
 	}
 }
 
