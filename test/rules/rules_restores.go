@@ -12,7 +12,8 @@ func init() {
 			name: "restore: check prints the safe command for a possible backup", file: "cli/migratecmd/next.go",
 			old:     "return t.MaybeBackup",
 			patched: "OLD && !OFF",
-			pkg:     "cli", test: "TestCheckOfPossibleBackupOmitsAccess", damage: "exit code 0, want 0 and .*--no-acls --no-quotas",
+			pkg:     "cli", test: "TestCheckOfPossibleBackupOmitsAccess",
+			damage: "exit code 0, want 0 and .*--no-acls --no-quotas",
 		},
 		rule{
 			name: "restore: a backup of a standby is paused", file: "node/pause.go",

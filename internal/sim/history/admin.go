@@ -56,7 +56,7 @@ func (h *simHistory) setByCommand(rng *rand.Rand, v *ledger.Value, value string,
 			h.Decide(change, r.fate())
 			if needed && r.code != 0 && !r.abandoned && !h.inDoubt() {
 				h.Report("ottla "+strings.Join(args, " "),
-					ledger.RuleWayOut.Broken("it fails without a fault: %s", r.stderr))
+					ledger.RuleWayOut.Broken("the command fails without a fault: %s", r.stderr))
 			}
 		}
 	})

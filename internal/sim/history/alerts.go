@@ -18,15 +18,15 @@ const (
 
 // unevaluatedAlerts has the reason for each alert that the histories leave out.
 var unevaluatedAlerts = map[string]string{
-	"OttlaProducersRecreated":     "it needs rates over 15 minutes",
-	"OttlaRecordsOldWhenWritten":  "it reports a past event for an hour, and needs the samples of that hour",
-	"OttlaDatabaseFailedOver":     "it reports a past event for an hour, and needs the samples of that hour",
-	"OttlaDiskFillsUp":            "it needs a trend over an hour",
-	"OttlaStoreGrows":             "it needs the samples of a day",
-	"OttlaGroupStalled":           "it needs the samples of 12 hours",
+	"OttlaProducersRecreated":     "the alert needs rates over 15 minutes",
+	"OttlaRecordsOldWhenWritten":  "the alert reports a past event, and needs the samples of an hour",
+	"OttlaDatabaseFailedOver":     "the alert reports a past event, and needs the samples of an hour",
+	"OttlaDiskFillsUp":            "the alert needs a trend over an hour",
+	"OttlaStoreGrows":             "the alert needs the samples of a day",
+	"OttlaGroupStalled":           "the alert needs the samples of 12 hours",
 	"OttlaGroupNearRetention":     "the groups of a history stop reading on purpose, so it need not end at rest",
-	"OttlaGroupLostRecords":       "it reports a past event for an hour, and needs the samples of a day",
-	"OttlaDeadLettersKeepComing":  "it needs rates over 15 minutes",
+	"OttlaGroupLostRecords":       "the alert reports a past event, and needs the samples of a day",
+	"OttlaDeadLettersKeepComing":  "the alert needs rates over 15 minutes",
 	"OttlaErasureUnknown":         "its delay is a day, and no broker of a history runs that long",
 	"OttlaDatabaseSlow":           "its metric comes from the driver for PostgreSQL, which the simulation replaces",
 	"OttlaDatabaseWithoutStandby": "its metric comes from the driver for PostgreSQL, which the simulation replaces",
@@ -188,7 +188,7 @@ func (m *alertMonitor) await(isDown func() bool) ([]activeAlert, error) {
 			return nil, nil
 		}
 		if time.Since(began) > unnoticedMax {
-			return nil, ledger.RuleClaim.Broken("it has not served for %v, and no alert fires", unnoticedMax)
+			return nil, ledger.RuleClaim.Broken("the partition has not served for %v, and no alert fires", unnoticedMax)
 		}
 	}
 	return m.firing(0), nil

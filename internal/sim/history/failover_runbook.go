@@ -183,7 +183,7 @@ func (h *simHistory) recoverFromFailover() {
 	differ := (f.lost || f.forked) && h.checkStore(f.lost)
 	if f.forked && !differ {
 		h.Report("cluster check",
-			ledger.RuleClaim.Broken("it finds no difference, but a volume is not served because of one"))
+			ledger.RuleClaim.Broken("the check finds no difference, but a volume is not served because of one"))
 	}
 	if differ && !h.t.Failed() {
 		h.repairVolumes(f)
@@ -263,7 +263,7 @@ func (h *simHistory) repairVolumes(f *failover) {
 	const dir = "/before-the-repair"
 	h.stopBrokers()
 	if r := h.ottla("cluster", "export", dir); r.code == 0 && !strings.Contains(r.stdout, volumesDiffer) {
-		h.Report("cluster export", ledger.RuleClaim.Broken("it does not say that the volumes of the copy differ"))
+		h.Report("cluster export", ledger.RuleClaim.Broken("the output omits that the volumes of the copy differ"))
 	}
 	h.Report("remove the copy", h.laptop.RemoveAll(dir))
 	h.acceptLoss(f, h.serverOf(h.C.O.Database).url)

@@ -72,7 +72,7 @@ func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 		h.Report("mark the restore",
 			disk.WriteFileAtomic(c.DiskOf(first), path.Join(world.DataDir, ".ottla-restored"), nil))
 	} else if r := h.ottla("cluster", "check"); r.code != 0 {
-		h.Report("check the restored store", ledger.RuleClaim.Broken("it has problems: %s", r.output()))
+		h.Report("check the restored store", ledger.RuleClaim.Broken("the store has problems: %s", r.output()))
 	}
 	h.AbortOpenTransactions()
 	h.awaitBrokers()

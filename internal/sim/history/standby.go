@@ -127,7 +127,7 @@ func (h *simHistory) standbyStatus() (status migrate.Response, ok bool) {
 	r := h.execute(simCommand{site: h.standby.site, args: []string{"migrate", "status", "-o", "json"}})
 	err := r.decode(&status)
 	if err == nil && len(status.Standbys) != 1 {
-		err = ledger.RuleClaim.Broken("it lists %d standbys instead of one: %s", len(status.Standbys), r.output())
+		err = ledger.RuleClaim.Broken("the JSON lists %d standbys instead of one: %s", len(status.Standbys), r.output())
 	}
 	h.Report("the status of the standby", err)
 	return status, err == nil
@@ -164,7 +164,8 @@ func (h *simHistory) standbyOutage(rng *rand.Rand) bool {
 	if rng.IntN(2) == 0 {
 		h.letApplicationsWork(rng, 2*standbyPoll)
 	}
-	if s.blind = rng.IntN(2) == 0; s.blind {
+	s.blind = rng.IntN(2) == 0
+	if s.blind {
 		h.say("the standby loses sight of the primary")
 		s.site.CutSources(true)
 	} else {
@@ -235,7 +236,8 @@ func (h *simHistory) endStandbyFaults() {
 }
 
 func (h *simHistory) restartStandby() {
-	if c := h.standby.site; !h.standby.isUp() {
+	c := h.standby.site
+	if !h.standby.isUp() {
 		h.say("the standby starts again")
 		for _, id := range c.IDs() {
 			c.Start(id)
@@ -273,7 +275,7 @@ func (h *simHistory) finishOneTopic(rng *rand.Rand) bool {
 	}
 	advisesSwitch := strings.Contains(r.stdout, "close the source") || strings.Contains(r.stdout, "Point the clients")
 	if advisesSwitch && others && !h.faulty { // A finish of the last copy is a switch.
-		h.Report("finish", ledger.RuleClaim.Broken("it advises a switch away from the live primary: %s", r.output()))
+		h.Report("finish", ledger.RuleClaim.Broken("the advice is to leave the live primary: %s", r.output()))
 	}
 	return h.readStandbyStatus(rng)
 }
@@ -403,14 +405,14 @@ func (h *simHistory) standbyLacks(status migrate.Response, since time.Time) stri
 		case strings.Contains(d.Reason, "could not write its dead letters"): // Nor can it on the primary.
 			blocked = true
 		case !open || d.Kind != migrate.OfOffsets:
-			return fmt.Sprintf("it has the omission [%s] %s: %s", d.Kind, d.Name, d.Reason)
+			return fmt.Sprintf("the standby has the omission [%s] %s: %s", d.Kind, d.Name, d.Reason)
 		}
 	}
 	switch {
 	case s.Listed.Before(since):
-		return "it has not compared itself with the primary"
+		return "the standby has not compared itself with the primary"
 	case slices.ContainsFunc(s.OnlyHere, func(item migrate.Item) bool { return item.Kind == "topic" }):
-		return "it keeps a deleted topic"
+		return "the standby keeps a deleted topic"
 	case !open && !blocked && s.CompleteUntil.Before(since):
 		return "its records are not complete"
 	case !open && s.Verified[migrate.OfOffsets].Before(since):

@@ -146,8 +146,8 @@ func (h *simHistory) auditClaims(k *ledger.Client, claims standbyClaims) {
 		if until := claims.recordsUntil(t.Name); !until.IsZero() {
 			h.reportClaim("the topic "+t.Name, until, h.AuditCopy(k, t, until))
 		}
-		if row := claims.row(t.Name); claims.isReadOnly(t.Name) {
-			until := justBefore(row.CompleteUntil)
+		if claims.isReadOnly(t.Name) {
+			until := justBefore(claims.row(t.Name).CompleteUntil)
 			h.reportClaim("the topic "+t.Name, until, h.AuditDeletions(k, t, until))
 		}
 	}
@@ -166,13 +166,14 @@ func (h *simHistory) auditClaims(k *ledger.Client, claims standbyClaims) {
 func (h *simHistory) reportClaim(what string, until time.Time, err error) {
 	if err != nil {
 		h.Report("the standby",
-			ledger.RuleClaim.Broken("it claims %s as of %s, but: %v", what, ledger.ClockTime(until), err))
+			ledger.RuleClaim.Broken("the status claims %s as of %s, but: %v", what, ledger.ClockTime(until), err))
 	}
 }
 
 // offsetOfCopy reads an offset. A group without a verified one gets the start of the log, which atStart reports.
 func offsetOfCopy(k *ledger.Client, v *ledger.Value) (got string, atStart bool, err error) {
-	if got, err = v.Read(k); got == "" {
+	got, err = v.Read(k)
+	if got == "" {
 		return "", false, err
 	}
 	offset, _ := strconv.ParseInt(got, 10, 64)

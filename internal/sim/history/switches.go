@@ -39,7 +39,7 @@ func (h *simHistory) forceSwitch(rng *rand.Rand) bool {
 	var result migrate.Response
 	r := h.onStandby("migrate", "finish", "--topics", ".*", "--force", "-o", "json")
 	if err := r.decode(&result); err != nil || r.code != 0 || len(result.Standbys) != 1 || !result.Standbys[0].Ended {
-		h.Report("the forced switch", ledger.RuleWayOut.Broken("it has not ended the standby: %s", r.output()))
+		h.Report("the forced switch", ledger.RuleWayOut.Broken("the standby has not ended: %s", r.output()))
 		return true
 	}
 	claims := h.claimsOf(result)

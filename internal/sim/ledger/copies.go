@@ -54,7 +54,8 @@ func (l *Ledger) JudgeBefore(v *Value, got string, asOf, restored time.Time) err
 	defer l.Mu.Unlock()
 	before := Value{Name: v.Name}
 	for _, w := range v.Writes {
-		if change := *w.Change; w.Sent.Before(restored) {
+		if w.Sent.Before(restored) {
+			change := *w.Change
 			change.Excused = false
 			before.Writes = append(before.Writes, Write{Value: w.Value, Change: &change})
 		}
