@@ -298,7 +298,7 @@ func (m *move) check() error {
 func (m *move) start() bool {
 	result := m.migrate(append([]string{"start"}, m.selection()...)...)
 	if result.Error != "" && !m.harmed {
-		m.Report("start", ledger.RuleWayOut.Broken("it refuses a harmless move: %s", result.Error))
+		m.Report("start", ledger.RuleWayOut.Broken("the command refuses a harmless move: %s", result.Error))
 	}
 	m.target.awaitPartitions()
 	return result.Error == ""
@@ -333,9 +333,9 @@ func (m *move) finish() migrate.Response {
 func (m *move) checkRefusal(result migrate.Response) error {
 	switch {
 	case !m.harmed:
-		return ledger.RuleWayOut.Broken("it refuses a harmless move: %q", result.Error)
+		return ledger.RuleWayOut.Broken("the command refuses a harmless move: %q", result.Error)
 	case strings.Contains(result.Error, "did not complete within"):
-		return ledger.RuleWayOut.Broken("it has neither refused nor finished: %s", result.Error)
+		return ledger.RuleWayOut.Broken("the command has neither refused nor finished: %s", result.Error)
 	}
 	world.Elapse(15 * time.Second)
 	client := m.target.connect(kgo.DisableIdempotentWrite())

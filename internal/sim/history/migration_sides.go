@@ -64,8 +64,10 @@ func startSource(c *world.Cluster) (s *moveSide, stop func()) {
 // connect returns another client, which the caller must close.
 func (s *moveSide) connect(opts ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(slices.Concat([]kgo.Opt{
-		kgo.SeedBrokers(s.host + ":9092"), kgo.Dialer(s.c.Dial), kgo.DisableClientMetrics(), kgo.MetadataMinAge(10 * time.Millisecond),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(time.Minute), kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.SeedBrokers(s.host + ":9092"), kgo.Dialer(s.c.Dial), kgo.DisableClientMetrics(),
+		kgo.MetadataMinAge(10 * time.Millisecond),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(time.Minute),
+		kgo.ProducerBatchCompression(kgo.NoCompression()),
 	}, opts)...)
 	s.must(err)
 	return client

@@ -150,7 +150,8 @@ func (h *simHistory) applyOffsets(file *offsetsFile) bool {
 			To           int64
 		}
 	}
-	if err := r.decode(&done); r.code == 0 {
+	err := r.decode(&done)
+	if r.code == 0 {
 		h.Report("reset", err)
 	}
 	h.offerUndo(h.parseOffsets(file.group, done.Former+"\n"+r.stderr))

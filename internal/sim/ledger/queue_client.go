@@ -19,7 +19,8 @@ import (
 
 // QueueSettings let locks expire soon, and keep records from using up their deliveries.
 var QueueSettings = []string{
-	"group.share.min.record.lock.duration.ms=5000", "group.share.record.lock.duration.ms=5000", "group.share.delivery.count.limit=10",
+	"group.share.min.record.lock.duration.ms=5000", "group.share.record.lock.duration.ms=5000",
+	"group.share.delivery.count.limit=10",
 }
 
 // QueueClient produces to a topic and administers a share group that reads it. Its methods return the errors of
@@ -33,10 +34,12 @@ type QueueClient struct {
 	Partitions int32
 }
 
+// QueueClient adds a queue, and returns a client of it.
 func (l *Ledger) QueueClient(group string, topic *Topic) *QueueClient {
 	return l.AddQueue(group, topic).Client()
 }
 
+// Client returns a new client of the queue.
 func (jobs *Queue) Client() *QueueClient {
 	q := &QueueClient{Client: jobs.l.Client(), Jobs: jobs, Topic: jobs.Topic}
 	q.Group, q.Patience = jobs.Group, 2*time.Minute
@@ -70,6 +73,7 @@ func (q *QueueClient) Run(steps ...func() error) {
 	}
 }
 
+// EachPartition calls do for the partitions until one call fails.
 func (q *QueueClient) EachPartition(do func(partition int32) error) error {
 	for p := range q.width() {
 		if err := do(p); err != nil {
@@ -79,8 +83,10 @@ func (q *QueueClient) EachPartition(do func(partition int32) error) error {
 	return nil
 }
 
+// EnsureTopic creates the topic, unless it exists.
 func (q *QueueClient) EnsureTopic() error { return q.Create(q.Topic) }
 
+// Configure sets a key of a topic or a group. The ledger does not record it.
 func (q *QueueClient) Configure(kind kmsg.ConfigResourceType, name, key, value string) error {
 	_, err := q.Request(world.ToAnyBroker(),
 		&kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{
@@ -93,6 +99,7 @@ func (q *QueueClient) Configure(kind kmsg.ConfigResourceType, name, key, value s
 	return err
 }
 
+// FromEarliest makes the group start at the first record of a partition that is new to it.
 func (q *QueueClient) FromEarliest() error {
 	err := q.Configure(kmsg.ConfigResourceTypeGroupConfig, q.Group, "share.auto.offset.reset", "earliest")
 	q.Jobs.SetEarliest(err == nil)
@@ -110,7 +117,8 @@ func (q *QueueClient) Join() error {
 	}
 	err := q.Retry(func() error {
 		resp, err := q.Try(world.ToGroup(q.Group), req)
-		if req.MemberEpoch = 0; err != nil {
+		req.MemberEpoch = 0
+		if err != nil {
 			return err
 		}
 		r := resp.(*kmsg.ShareGroupHeartbeatResponse)
@@ -152,6 +160,7 @@ func (q *QueueClient) Enqueue(partition int32) error {
 	})
 }
 
+// Fill appends a batch to each partition.
 func (q *QueueClient) Fill() error { return q.EachPartition(q.Enqueue) }
 
 // Work appends to each partition, and leaves it with finished, released and abandoned records.
@@ -185,6 +194,7 @@ func (q *QueueClient) Drain() error {
 	return err
 }
 
+// QueueOffsets has the start offset and the lag of one partition.
 type QueueOffsets = kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
 
 // Describe does not retry.
@@ -207,6 +217,7 @@ func (q *QueueClient) Describe() ([]QueueOffsets, error) {
 	return all, nil
 }
 
+// ResetRequest returns a request that moves the start offsets of all partitions.
 func (q *QueueClient) ResetRequest(start func(partition int32) int64) kmsg.Request {
 	topic := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: q.Topic.Name}
 	for p := range q.width() {
@@ -247,7 +258,7 @@ func (q *QueueClient) Reset() error {
 	return q.restartAt(2, q.ResetRequest(func(int32) int64 { return 2 }), nil)
 }
 
-// DeleteOffsets and deleteGroup need FromEarliest.
+// DeleteOffsets deletes the group's state for the topic. It needs FromEarliest.
 func (q *QueueClient) DeleteOffsets() error {
 	req := &kmsg.DeleteShareGroupOffsetsRequest{
 		GroupID: q.Group,
@@ -256,6 +267,7 @@ func (q *QueueClient) DeleteOffsets() error {
 	return q.restartAt(StartAnew, req, kerr.UnknownTopicOrPartition)
 }
 
+// DeleteGroup deletes the group. It needs FromEarliest.
 func (q *QueueClient) DeleteGroup() error {
 	return q.restartAt(StartAnew, &kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{q.Group}},
 		kerr.GroupIDNotFound)
@@ -279,6 +291,7 @@ type QueueConsumer struct {
 	BeforeJudging func()
 }
 
+// Consumer returns a new worker, with separate connections.
 func (q *QueueClient) Consumer(partition int32) *QueueConsumer {
 	return &QueueConsumer{QueueClient: q.Another(), Partition: partition, To: world.ToLeader(q.Topic.Name, partition)}
 }
@@ -294,7 +307,8 @@ func (k *QueueConsumer) exchange(req kmsg.Request) (kmsg.Response, error) {
 		err = cmp.Or(acknowledgeError(resp), err)
 		k.L.Conclude(change, err)
 	}
-	if k.sessionEpoch++; err == nil {
+	k.sessionEpoch++
+	if err == nil {
 		return resp, nil
 	}
 	k.sessionEpoch = 0
@@ -310,18 +324,20 @@ func acknowledgeError(resp kmsg.Response) error {
 	var code int16
 	var message *string
 	if r, is := resp.(*kmsg.ShareFetchResponse); is && r.ErrorCode == 0 {
-		code, message = r.Topics[0].Partitions[0].AcknowledgeErrorCode, r.Topics[0].Partitions[0].AcknowledgeErrorMessage
+		code = r.Topics[0].Partitions[0].AcknowledgeErrorCode
+		message = r.Topics[0].Partitions[0].AcknowledgeErrorMessage
 	} else if r, is := resp.(*kmsg.ShareAcknowledgeResponse); is && r.ErrorCode == 0 {
 		code, message = r.Topics[0].Partitions[0].ErrorCode, r.Topics[0].Partitions[0].ErrorMessage
 	}
 	// A reloaded state can end before the offset. As in Kafka, the code is then INVALID_REQUEST.
-	if code == kerr.InvalidRecordState.Code || message != nil &&
-		strings.Contains(*message, "is after the acquired records") {
+	afterEnd := message != nil && strings.Contains(*message, "is after the acquired records")
+	if code == kerr.InvalidRecordState.Code || afterEnd {
 		return errLockLost
 	}
 	return kerr.ErrorForCode(code)
 }
 
+// Acknowledge acknowledges the held records, and acquires no others.
 func (k *QueueConsumer) Acknowledge() error {
 	if len(k.Held) == 0 {
 		return nil
