@@ -131,7 +131,7 @@ func (h *simHistory) copyDataDirectory(b *historyBackup, rng *rand.Rand) bool {
 func (h *simHistory) exportStore(b *historyBackup, _ *rand.Rand) bool {
 	r := h.ottla("cluster", "export", b.dir)
 	if r.code != 0 && !h.faulty {
-		h.Report("export", fmt.Errorf("it fails without a fault: %s", r.output()))
+		h.Report("export", fmt.Errorf("the command fails without a fault: %s", r.output()))
 	}
 	b.needsRepair = strings.Contains(r.stdout, volumesDiffer)
 	if b.needsRepair && !h.plan.has("failovers") {
@@ -151,7 +151,7 @@ func (h *simHistory) unpack(b *historyBackup, c *world.Cluster, id int32) {
 	c.Store, c.Location = objects.NewMem(), fmt.Sprint("s3://simulated/restored", storeLocations.Add(1))
 	h.cleanUp = append(h.cleanUp, objects.Substitute(c.Location, c.Store))
 	if r := h.tell(simCommand{site: c, args: []string{"cluster", "import", b.dir}}); r.code != 0 {
-		h.Report("import "+b.String(), fmt.Errorf("it fails without a fault: %s", r.output()))
+		h.Report("import "+b.String(), fmt.Errorf("the command fails without a fault: %s", r.output()))
 	}
 }
 

@@ -41,7 +41,8 @@ func init() {
 			o.MemoryScale = smallestScale
 			for _, kind := range []string{"group.consumer.", "group.streams."} {
 				o.Settings = append(o.Settings,
-					kind+"session.timeout.ms=86400000", kind+"max.session.timeout.ms=86400000", kind+"assignment.interval.ms=0")
+					kind+"session.timeout.ms=86400000", kind+"max.session.timeout.ms=86400000",
+					kind+"assignment.interval.ms=0")
 			}
 			o.Settings = append(o.Settings, "group.streams.initial.rebalance.delay.ms=500")
 		},

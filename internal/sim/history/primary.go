@@ -171,7 +171,7 @@ func (h *simHistory) awaitBrokers() {
 		h.Report(fmt.Sprint("broker ", id), k.Retry(func() error {
 			h.startBrokersThatAreDown() // A drained broker has no listener while all others are down.
 			if h.C.Process(id).Stopping.Err() != nil {
-				return errors.New("it does not exit")
+				return errors.New("the broker does not exit")
 			}
 			_, err := k.At(id, world.MetadataRequest())
 			return err

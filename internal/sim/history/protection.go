@@ -43,7 +43,7 @@ func (h *simHistory) assessDamage() {
 	snapshot := h.C.DiskOf(h.C.IDs()[0]).CrashClone(1, 0)
 	h.Report("copy the snapshot", copyDirectory(h.laptop, dir, snapshot, world.DataDir))
 	if r := h.ottla("check", dir); r.code != 0 {
-		h.Report("check the snapshot", ledger.RuleClaim.Broken("it finds problems in sound data: %s", r.output()))
+		h.Report("check the snapshot", ledger.RuleClaim.Broken("sound data has problems: %s", r.output()))
 	}
 	h.Report("delete the snapshot", h.laptop.RemoveAll(dir))
 }

@@ -126,7 +126,7 @@ func (h *simHistory) reconnectToKnownBrokers() {
 		})
 		k.Close()
 		if errors.Is(err, kerr.RebootstrapRequired) {
-			err = ledger.RuleWayOut.Broken("it strands a producer that expects the id %d there: %v", b.node, err)
+			err = ledger.RuleWayOut.Broken("a producer that expects the id %d there is stranded: %v", b.node, err)
 		}
 		h.Report(fmt.Sprint("the address of broker ", b.host), err)
 	}
