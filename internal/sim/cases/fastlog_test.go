@@ -304,7 +304,8 @@ func TestFastLogLostRowsWithDeadOwner(t *testing.T) {
 		f.Start(1)
 		f.checkStopped()
 		f.O.Database.Restore(primary)
-		f.writeAll(world.FailoverMax) // This needs a takeover, and the broker pauses for up to 16 s between its attempts.
+		// This needs a takeover, and the broker pauses for up to 16 s between its attempts.
+		f.writeAll(world.FailoverMax)
 		f.checkRecords()
 	})
 }

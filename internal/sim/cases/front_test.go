@@ -100,7 +100,8 @@ func TestConsoleReadsFromAnotherBroker(t *testing.T) {
 		}
 		want("admin", http.StatusOK)
 		want("unknown", http.StatusUnauthorized)
-		admin.Must(world.ToController(), allowRequest("t", kmsg.ACLOperationDescribe)) // only the leader can now deny her
+		// Only the leader can now deny her.
+		admin.Must(world.ToController(), allowRequest("t", kmsg.ACLOperationDescribe))
 		want("ann", http.StatusForbidden)
 		admin.Must(world.ToController(), allowRequest("t", kmsg.ACLOperationRead))
 		want("ann", http.StatusOK)

@@ -17,7 +17,8 @@ func TestFutureRecordIsLogged(t *testing.T) {
 	world.Simulate(t, world.Options{Brokers: 2, Settings: settings}, func(t *testing.T, c *world.Cluster) {
 		k, date := c.Client(), time.Now().AddDate(10, 0, 0)
 		k.CreateTopic("sensors", 2)
-		k.Produce("sensors", 0, fixture.BatchOf(-1, -1, -1, 1, time.Now().Add(5*time.Minute).UnixMilli())) // only a fast clock
+		// The first producer only has a fast clock.
+		k.Produce("sensors", 0, fixture.BatchOf(-1, -1, -1, 1, time.Now().Add(5*time.Minute).UnixMilli()))
 		k.Produce("sensors", 1, fixture.BatchOf(-1, -1, -1, 1, date.UnixMilli()))
 		world.Elapse(time.Minute)
 		want := "partition=sensors-1 largest_timestamp=" + date.UTC().Format(time.RFC3339) + " segment_end=1"

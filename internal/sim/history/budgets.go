@@ -48,7 +48,7 @@ func (h *simHistory) auditBudgets() {
 	all := h.C.Scrape()
 	for _, up := range all["up"] { // Without its gauges, a broker would seem to use no memory and to raise no alert.
 		if up.Value == 0 {
-			h.Report(fmt.Sprint("broker ", up.Broker), ledger.RuleWayOut.Broken("it serves no metrics"))
+			h.Report(fmt.Sprint("broker ", up.Broker), ledger.RuleWayOut.Broken("its metrics are missing"))
 		}
 	}
 	for _, gauges := range budgetGauges {

@@ -53,7 +53,8 @@ func (h *simHistory) grow(rng *rand.Rand) bool {
 	if len(targets) == 0 {
 		return false
 	}
-	switch target := oneOf(rng, targets...); rng.IntN(4) {
+	target := oneOf(rng, targets...)
+	switch rng.IntN(4) {
 	case 0:
 		h.growTo(target, oneOf(rng, time.Second, 30*time.Second))
 	default:

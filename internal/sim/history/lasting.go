@@ -418,7 +418,8 @@ func (h *simHistory) damageVolume(rng *rand.Rand) {
 			h.Report("damage", fmt.Errorf("partition %d has moved from %v to %v", i, before[i], now))
 		}
 	}
-	fencesMax := len(h.C.IDs()) * int(1+world.SteadyTime/world.FailoverMax) // by now, each broker pauses for at least that long
+	// By now, each broker pauses for at least world.FailoverMax.
+	fencesMax := len(h.C.IDs()) * int(1+world.SteadyTime/world.FailoverMax)
 	if added := len(log()) - objectsBefore; added > fencesMax && int(served.Load()) < len(probes) {
 		h.Report("damage", fmt.Errorf("the log of volume %d has grown by %d objects in %v", number, added,
 			world.SteadyTime))

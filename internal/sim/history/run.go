@@ -42,7 +42,8 @@ func runSeed(t *testing.T, plan *historyPlan, total *eventTally) bool {
 	if os.Getenv("SEEDS") != "" || os.Getenv("RULE_OFF") != "" || longtest.Race {
 		limit = 0
 	}
-	if limit = durationFromEnv(t, "SHRINK", limit); limit > 0 {
+	limit = durationFromEnv(t, "SHRINK", limit)
+	if limit > 0 {
 		t.Log(shortStory(t.Context(), plan, outcome, limit))
 	}
 	return false

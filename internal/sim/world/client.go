@@ -36,6 +36,7 @@ type Client struct {
 	Lookups        int             // selects the broker that is asked next
 }
 
+// Client returns a new client with the timeouts of Java's producer.
 func (c *Cluster) Client() *Client {
 	return &Client{
 		C:        c,
@@ -53,6 +54,7 @@ func (k *Client) disconnect(id int32) {
 	}
 }
 
+// Close closes all connections. The next request opens another.
 func (k *Client) Close() {
 	for id := range k.Conns {
 		k.disconnect(id)
@@ -69,7 +71,8 @@ func (k *Client) connect(id int32) error {
 	if err != nil {
 		return err
 	}
-	if k.Conns[id] = conn; k.User == "" {
+	k.Conns[id] = conn
+	if k.User == "" {
 		return nil
 	}
 	if _, err = k.At(id, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"}); err == nil {
@@ -84,6 +87,7 @@ func (k *Client) connect(id int32) error {
 	return err
 }
 
+// RawClient returns a client for one connection, without routes or retries.
 func RawClient(conn net.Conn) *rawkafka.Client { return &rawkafka.Client{Conn: conn, ClientID: "sim"} }
 
 // Pipeline sends requests to a broker without waiting for responses in between. It returns the responses that arrived
@@ -114,6 +118,7 @@ func (k *Client) At(id int32, req kmsg.Request) (kmsg.Response, error) {
 	return responses[0], ErrorIn(responses[0])
 }
 
+// ErrorIn returns the first error in a response, at any depth.
 func ErrorIn(resp kmsg.Response) error {
 	return kerr.ErrorForCode(firstCode(reflect.ValueOf(resp).Elem()))
 }
@@ -139,16 +144,22 @@ type Route struct {
 	Number int32
 }
 
+// ToAnyBroker is the route of requests that each broker serves.
 func ToAnyBroker() Route { return Route{Kind: "any"} }
 
+// ToController is the route to the controller.
 func ToController() Route { return Route{Kind: "controller"} }
 
+// ToBroker is the route to one broker.
 func ToBroker(id int32) Route { return Route{"broker", "", id} }
 
+// ToLeader is the route to the leader of a partition.
 func ToLeader(topic string, partition int32) Route { return Route{"leader", topic, partition} }
 
+// ToGroup is the route to the coordinator of a group.
 func ToGroup(group string) Route { return Route{"coordinator", group, 0} }
 
+// ToTransaction is the route to the coordinator of a transactional id.
 func ToTransaction(id string) Route { return Route{"coordinator", id, 1} }
 
 // LookUp asks the next broker in turn where a route leads. It neither retries nor uses the cache.
@@ -198,7 +209,8 @@ func (k *Client) LookUpAt(asked int32, to Route) (int32, error) {
 		}
 		id = partitions[i].Leader
 	}
-	if id = k.C.IDIn(m, id); id < 0 {
+	id = k.C.IDIn(m, id)
+	if id < 0 {
 		return -1, kerr.LeaderNotAvailable
 	}
 	return id, nil
@@ -266,6 +278,7 @@ func (c *Cluster) AwaitServing(ids ...int32) {
 	}
 }
 
+// MetadataRequest returns a request for the metadata of some topics.
 func MetadataRequest(topics ...string) *kmsg.MetadataRequest {
 	req := &kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{}}
 	for _, name := range topics {
@@ -274,11 +287,13 @@ func MetadataRequest(topics ...string) *kmsg.MetadataRequest {
 	return req
 }
 
+// CreateTopicRequest returns a request for one topic with the default settings.
 func CreateTopicRequest(name string, partitions int32) *kmsg.CreateTopicsRequest {
 	return &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 30_000,
 		Topics: []kmsg.CreateTopicsRequestTopic{{Topic: name, NumPartitions: partitions, ReplicationFactor: -1}}}
 }
 
+// DeleteTopicRequest returns a request that deletes one topic.
 func DeleteTopicRequest(name string) *kmsg.DeleteTopicsRequest {
 	return &kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: 30_000, TopicNames: []string{name}}
 }

@@ -60,7 +60,8 @@ func watchClock() *clockWatch {
 				stuck = mutexWaiters()
 			}
 			if stuck != "" && stuck == last {
-				panic("BUG: the fake clock has stopped; a mutex that is held across I/O must be from package iolock:\n\n" + stuck)
+				panic("BUG: the fake clock has stopped; a mutex that is held across I/O must be from package iolock:\n\n" +
+					stuck)
 			}
 			last = stuck
 		}
@@ -95,10 +96,12 @@ func allStacks() string {
 	return string(buffer[:runtime.Stack(buffer, true)])
 }
 
+// UpTo returns a random duration below limit.
 func UpTo(rng *rand.Rand, limit time.Duration) time.Duration {
 	return time.Duration(rng.Int64N(int64(limit)))
 }
 
+// Day is 24 hours on the simulated clock.
 const Day = 24 * time.Hour
 
 // HistoryStart is a time at which brokers trust their clock. Before 2026, a restore would not take its epochs from it.

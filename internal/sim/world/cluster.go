@@ -42,7 +42,8 @@ const DataDir = "/data"
 // simDefaults are the settings of all brokers. Small budgets make a volume cheap to open. The bucket is never
 // contacted; its name selects the default intervals for S3.
 var simDefaults = []string{
-	"store=s3://simulated/cluster", "log.dirs=" + DataDir, "http.listener=off", "log.free.disk.min.bytes=0", "log.retention.ms=-1",
+	"store=s3://simulated/cluster", "log.dirs=" + DataDir, "http.listener=off", "log.free.disk.min.bytes=0",
+	"log.retention.ms=-1",
 	"producer.state.memory.bytes=1048576", "group.state.memory.bytes=1048576", "auto.create.topics.enable=false",
 	"offsets.topic.num.partitions=6", "transaction.state.log.num.partitions=6", "listeners=PLAINTEXT://HOST:9092",
 }
@@ -139,11 +140,21 @@ func Simulate(t *testing.T, o Options, test func(t *testing.T, c *Cluster)) {
 
 func newSimCluster(t *testing.T, o Options, clock *clockWatch, network *simNetwork) *Cluster {
 	c := &Cluster{
-		T: t, O: o, Store: o.Store, clock: clock, network: network,
-		changed: make(chan struct{}), random: rand.New(rand.NewPCG(o.Seed, 0)),
-		processes: map[int32]*Process{}, Disks: map[int32]*disk.Mem{},
-		frozen: map[int32]bool{}, storeCuts: map[int32]bool{}, linkCuts: map[[2]int32]bool{}, fullDisks: map[int32]bool{},
-		databaseCuts: map[int32]bool{}, Databases: map[int32]*logdb.Mem{},
+		T:            t,
+		O:            o,
+		Store:        o.Store,
+		clock:        clock,
+		network:      network,
+		changed:      make(chan struct{}),
+		random:       rand.New(rand.NewPCG(o.Seed, 0)),
+		processes:    map[int32]*Process{},
+		Disks:        map[int32]*disk.Mem{},
+		frozen:       map[int32]bool{},
+		storeCuts:    map[int32]bool{},
+		linkCuts:     map[[2]int32]bool{},
+		fullDisks:    map[int32]bool{},
+		databaseCuts: map[int32]bool{},
+		Databases:    map[int32]*logdb.Mem{},
 	}
 	if c.Store == nil {
 		c.Store = objects.NewMem()
@@ -173,6 +184,7 @@ func (c *Cluster) StartBrokers() {
 	c.AwaitServing(c.IDs()...)
 }
 
+// Close kills all brokers. If the test has failed, it prints the end of their log.
 func (c *Cluster) Close() {
 	lines := c.Logged("")
 	if c.T.Failed() {
@@ -195,8 +207,10 @@ func (c *Cluster) AwaitExits() {
 // simHostPrefix starts the host of each broker. No socket is ever opened.
 const simHostPrefix = "192.0.2."
 
+// Host returns a broker's address in the simulated network.
 func Host(id int32) string { return fmt.Sprint(simHostPrefix, id) }
 
+// PeerAddress returns the address at which other brokers call a broker.
 func PeerAddress(id int32) string { return Host(id) + ":9093" }
 
 // IDs returns the ids of all brokers that were ever started, in order.
@@ -206,17 +220,21 @@ func (c *Cluster) IDs() []int32 {
 	return slices.Sorted(maps.Keys(c.processes))
 }
 
+// Process returns the latest process of a broker, or nil if it was never started.
 func (c *Cluster) Process(id int32) *Process {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.processes[id]
 }
 
+// IsRunning reports whether a broker has been started and is still alive.
 func (c *Cluster) IsRunning(id int32) bool {
 	p := c.Process(id)
 	return p != nil && p.Life.Err() == nil
 }
 
+// ConfigOf returns the configuration of a broker. The settings override those of the cluster, and a key without a value
+// removes that setting. A single broker has no store.
 func (c *Cluster) ConfigOf(id int32, single bool, settings []string) *config.Config {
 	byKey := map[string]string{}
 	for _, s := range slices.Concat(simDefaults, []string{fmt.Sprint("node.id=", id)}, c.O.Settings, settings) {
@@ -330,6 +348,7 @@ func (c *Cluster) Kill(id int32) {
 // LoseDisk gives a broker an empty disk at its next start.
 func (c *Cluster) LoseDisk(id int32) { c.Update(func() { delete(c.Disks, id) }) }
 
+// DiskOf returns a broker's disk, or nil if it has none.
 func (c *Cluster) DiskOf(id int32) *disk.Mem {
 	c.mu.Lock()
 	defer c.mu.Unlock()

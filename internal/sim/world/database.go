@@ -36,6 +36,7 @@ func (c *Cluster) CutDatabase(id int32) {
 	c.Update(func() { c.databaseCuts[id] = true })
 }
 
+// ErrDatabaseFails is the error of a request to a database that is down.
 var ErrDatabaseFails = errors.New("the database is away (injected)")
 
 // InterruptDatabase makes all requests to the database fail or hang, until HealDatabase.
@@ -72,6 +73,7 @@ func (c *Cluster) FillDatabase(full bool) {
 	c.Update(func() { c.databaseFull = full })
 }
 
+// DatabaseOf returns the database that a broker connects to.
 func (c *Cluster) DatabaseOf(id int32) *logdb.Mem {
 	c.mu.Lock()
 	defer c.mu.Unlock()

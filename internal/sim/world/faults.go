@@ -96,7 +96,8 @@ var errKilled = fmt.Errorf("the process was killed: %w", objects.ErrGaveUp)
 func (p *Process) awaitPassage(ctx context.Context, toStore bool) error {
 	for c := p.C; ; {
 		c.mu.Lock()
-		blocked, changed := c.frozen[p.ID] || toStore && c.storeCuts[p.ID], c.changed
+		blocked := c.frozen[p.ID] || (toStore && c.storeCuts[p.ID])
+		changed := c.changed
 		c.mu.Unlock()
 		if p.Life.Err() != nil {
 			return errKilled
@@ -123,6 +124,7 @@ func (c *Cluster) TakeCounts() (counts Counts) {
 	return counts
 }
 
+// SumOf returns the total of some counts.
 func SumOf(counts map[string]int) (sum int) {
 	for _, n := range counts {
 		sum += n
@@ -140,6 +142,7 @@ type PeerCall struct {
 // cuts are applied. nil removes it.
 func (c *Cluster) OnCall(hook func(PeerCall) peers.Fault) { c.Update(func() { c.callHook = hook }) }
 
+// IDOf returns the id of the broker at an address, or 0.
 func IDOf(address string) int32 {
 	number, _, _ := strings.Cut(strings.TrimPrefix(address, simHostPrefix), ":")
 	id, _ := strconv.Atoi(number) // no broker has the id 0
@@ -205,6 +208,7 @@ func (s simPort) Probe(ctx context.Context, address string) error {
 // StoreLatency is the least time that a request to the store takes. The most is twice that.
 type StoreLatency struct{ Read, Write time.Duration }
 
+// LikeS3 is the usual latency of S3.
 var LikeS3 = StoreLatency{Read: 15 * time.Millisecond, Write: 50 * time.Millisecond}
 
 // StoreRequest describes a request to the store.
@@ -237,6 +241,7 @@ func (c *Cluster) Refuse(err error, matches func(StoreRequest) bool) {
 	c.Update(func() { c.refusals = append(c.refusals, storeRefusal{matches, err}) })
 }
 
+// EndRefusals lets the store accept all requests again.
 func (c *Cluster) EndRefusals() { c.Update(func() { c.refusals = nil }) }
 
 // ObserveStore adds a function that sees each request that is not refused, before it leaves its broker.

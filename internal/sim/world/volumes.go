@@ -12,6 +12,7 @@ import (
 	"ottla/internal/cluster/volume"
 )
 
+// ObjectNames lists the objects with a prefix.
 func ObjectNames(t *testing.T, store objects.Store, prefix string) (names []string) {
 	t.Helper()
 	all, err := store.List(t.Context(), prefix, "", 1<<20)
@@ -35,6 +36,7 @@ func GrownTo(store objects.Store, volumes uint32) error {
 	return nil
 }
 
+// ErrNoStripes is an error of CheckBalance.
 var ErrNoStripes = errors.New("the volumes are not in stripes")
 
 // CheckBalance takes the owner of each volume.
