@@ -103,9 +103,10 @@ interleavings-long: ## interleavings for five minutes with new seeds
 
 # The search uses all processors, and starts from SEED or from a new seed.
 DURATION ?= 10m
+COVERED := ./internal/storage/...,./internal/coordination/...,./internal/cluster/...,./internal/migrate/...
 
-histories: ## Random histories across all features, for DURATION
-	DURATION=$(DURATION) $(GO) test -count 1 -v -timeout 0 -run '^TestSearch$$' ./internal/sim/history
+histories: ## Random histories across all features, for DURATION, with their coverage and their excuses
+	DURATION=$(DURATION) $(GO) test -count 1 -v -vet=off -timeout 0 -coverpkg $(COVERED) -run '^TestSearch$$' ./internal/sim/history
 
 rules: ## Switch off each rule of a cluster and bring back each known fault; a test must fail
 	$(GO) run ./test/rules

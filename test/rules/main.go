@@ -114,7 +114,7 @@ func (r rule) check(root string, passed map[[2]string]bool) (damage, output stri
 	if output, err = r.runTest(root, r.name); err == nil {
 		return "", output, errors.New("the test passes without the rule")
 	}
-	damage = regexp.MustCompile(`\w+_test\.go:\d+: .*(` + r.damage + `).*`).FindString(output)
+	damage = regexp.MustCompile(`\w+\.go:\d+: .*(` + r.damage + `).*`).FindString(output)
 	if damage == "" {
 		return "", output, fmt.Errorf("the test fails without reporting %q: %w", r.damage, err)
 	}

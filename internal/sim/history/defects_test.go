@@ -20,9 +20,13 @@ import (
 // defectVariable passes the way in which that feature fails to the workers.
 const defectVariable = "HISTORY_DEFECT"
 
+const defectExcuse = "one use in each worker"
+
 func init() {
 	if how := os.Getenv(defectVariable); how != "" && isWorker {
 		addDefect(how)
+		// No step uses it, so the parent must count one use for each worker, even for one that crashes.
+		ledger.NewExcuse(defectExcuse, "a test").Use()
 	}
 }
 
@@ -62,11 +66,13 @@ func searchWithDefect(t *testing.T, how string, seeds uint64, patience, shrink t
 	var reports strings.Builder
 	s := &historySearch{
 		setting: historySetting{always: []string{"a defect", "crashes"}, only: true, steps: 10},
-		logs:    t.TempDir(), shrinkTime: shrink, pairs: pairCounts{},
+		logs:    t.TempDir(), shrinkTime: shrink, patience: patience, excuses: excuseUses{},
 		fail: func(args ...any) { fmt.Fprintln(&reports, args...) },
 	}
-	if err := s.complete(t.Context(), workerJob{s.setting, 1, seeds, patience}); err != nil {
-		t.Fatal(err)
+	for seed := range seeds {
+		if err := s.try(t.Context(), 1+seed); err != nil {
+			t.Fatal(err)
+		}
 	}
 	return s, reports.String()
 }
@@ -96,6 +102,9 @@ func TestSearchContinuesAfterPanic(t *testing.T) {
 	requireTexts(t, reports, "seed 1 ends its process", "seed 3 ends its process", "BUG: on purpose", "the operator pulls")
 	if s.passed != 1 || len(s.failures) != 2 || s.processor == 0 || s.memoryBytes == 0 {
 		t.Errorf("%d passed and %d failed, in %v and %d bytes", s.passed, len(s.failures), s.processor, s.memoryBytes)
+	}
+	if uses := s.excuses[defectExcuse]; uses != 3 {
+		t.Errorf("three workers have used the excuse %d times", uses)
 	}
 	saved, err := os.ReadFile(filepath.Join(s.logs, "seed-3.log"))
 	if err != nil {

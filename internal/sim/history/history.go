@@ -23,7 +23,6 @@ type simHistory struct {
 	topics  []*ledger.Topic  // of the primary, including deleted ones
 	laptop  *disk.Mem        // the disk of the operator's machine
 	tally   *eventTally
-	acted   map[string]bool // the features that have had an effect
 	cleanUp []func()
 
 	// faulty is set by a step that starts a fault, until the next rest. Requests may fail meanwhile.
@@ -76,7 +75,7 @@ func runHistory(t *testing.T, plan *historyPlan, total *eventTally) *simHistory 
 }
 
 func newHistory(plan *historyPlan, total *eventTally) *simHistory {
-	return &simHistory{plan: plan, laptop: disk.NewMem(), tally: total, acted: map[string]bool{}}
+	return &simHistory{plan: plan, laptop: disk.NewMem(), tally: total}
 }
 
 // play runs the history. After a failure or a panic it logs the story, below the logs of the brokers.
@@ -104,7 +103,6 @@ func (h *simHistory) play(t *testing.T) {
 
 func (h *simHistory) run() {
 	for _, f := range h.plan.features {
-		h.acted[f.name] = len(f.steps) == 0
 		if f.start != nil && !h.t.Failed() {
 			f.start(h, randomFor(h.plan.seed, "start "+f.name))
 		}
@@ -135,7 +133,6 @@ func (h *simHistory) take(s plannedStep) {
 		h.taken = h.taken[:len(h.taken)-1]
 		return
 	}
-	h.acted[s.feature] = true
 	h.tally.add("step: "+s.feature+": "+s.name, 1)
 	h.each(func(f *historyFeature) func(*simHistory) { return f.watch })
 }

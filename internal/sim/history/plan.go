@@ -15,7 +15,7 @@ type historyFeature struct {
 	name string
 	// share is the part of the histories that draw the feature. 0 stands for a third.
 	share float64
-	// needs are switched on with it. conflicts switch it off; each needs a row in conflictReasons.
+	// needs are switched on with it. conflicts switch it off; a comment gives the reason for each.
 	needs, conflicts []string
 	// given, if set, is a feature without which the seed does not draw this one. share then applies to the histories
 	// that have it. This keeps the histories with an expensive feature few, and makes them rich.

@@ -61,8 +61,7 @@ type historyOutcome struct {
 	Seed    uint64
 	Failure string // "" if it has passed; the same for all histories that break the same rule
 	Detail  string
-	Acted   []string // the features that had an effect
-	Taken   []int    // see simHistory.taken
+	Taken   []int // see simHistory.taken
 	story   []string
 }
 
@@ -71,11 +70,6 @@ func (h *simHistory) outcome(failed bool) historyOutcome {
 	h.storyMu.Lock()
 	defer h.storyMu.Unlock()
 	o := historyOutcome{Seed: h.plan.seed, Taken: h.taken, story: h.story}
-	for _, f := range h.plan.features {
-		if h.acted[f.name] {
-			o.Acted = append(o.Acted, f.name)
-		}
-	}
 	switch {
 	case !failed:
 	case h.Ledger == nil || h.Violated.Load() == nil:

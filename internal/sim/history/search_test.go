@@ -1,14 +1,16 @@
 package history
 
 import (
+	"flag"
 	"math/rand/v2"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"sync"
 	"testing"
 	"time"
 )
+
+const moduleRoot = "../../.."
 
 // TestSearch is the long form of the histories. It runs the seeds from SEED, or from a random one, for DURATION.
 func TestSearch(t *testing.T) {
@@ -16,19 +18,22 @@ func TestSearch(t *testing.T) {
 	if duration == 0 {
 		t.Skip("set DURATION, or run make histories")
 	}
-	logs, err := filepath.Abs("../../../bin/logs/histories")
+	logs, err := filepath.Abs(filepath.Join(moduleRoot, "bin", "logs", "histories"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := &historySearch{
-		setting: settingFromEnv(t), next: numberFromEnv(t, "SEED", rand.Uint64N(1<<32)), end: time.Now().Add(duration),
-		patience: workerPatience, shrinkTime: durationFromEnv(t, "SHRINK", searchShrinkTime),
-		logs: logs, fail: t.Error, pairs: pairCounts{},
+		setting:    settingFromEnv(t),
+		next:       numberFromEnv(t, "SEED", rand.Uint64N(1<<32)),
+		end:        time.Now().Add(duration),
+		patience:   workerPatience,
+		shrinkTime: durationFromEnv(t, "SHRINK", searchShrinkTime),
+		logs:       logs,
+		fail:       t.Error,
+		excuses:    excuseUses{},
 	}
-	restricted := !slices.Equal(s.setting.environment(), historySetting{}.environment())
-	s.aimFrom = s.end
-	if !restricted {
-		s.aimFrom, s.extraSeeds = s.end.Add(-duration/4), searchExtraSeedsMax
+	if testing.CoverMode() != "" {
+		s.coverage = newSearchCoverage(t.TempDir(), flag.Lookup("test.gocoverdir").Value.String())
 	}
 	first, workers := s.next, runtime.GOMAXPROCS(0)
 	t.Logf("searching for %v with %d workers, from SEED=%d", duration, workers, first)
@@ -37,12 +42,15 @@ func TestSearch(t *testing.T) {
 		running.Go(func() { s.work(t.Context()) })
 	}
 	running.Wait()
-	t.Logf("how many histories each pair of features met in:\n%v", s.pairs)
-	// A restricted search excludes pairs, and one that has given up has not had the time to reach them.
-	if restricted || len(s.failures) >= searchFailuresMax {
-		t.Log("the pairs are not checked, because the search was restricted or has given up")
-	} else if err := s.pairs.check(); err != nil {
-		t.Error(err)
+	t.Logf("uses of each excuse:\n%v", s.excuses)
+	if s.coverage == nil {
+		t.Log("this binary does not measure coverage; make histories does")
+	} else {
+		report, err := s.coverage.report(moduleRoot, filepath.Join(logs, "unreached.txt"))
+		if err != nil {
+			t.Error(err)
+		}
+		t.Log(report)
 	}
 	if s.passed == 0 {
 		t.Error("no history has passed")

@@ -38,7 +38,7 @@ func shortStory(ctx context.Context, plan *historyPlan, outcome historyOutcome, 
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	s := shrinker{plan: plan, outcome: outcome, run: func(p *historyPlan) (*historyOutcome, error) {
-		r, err := workerJob{setting: p.setting, first: p.seed, count: 1, patience: workerPatience}.run(ctx)
+		r, err := workerJob{setting: p.setting, seed: p.seed, patience: workerPatience}.run(ctx)
 		if err != nil {
 			return nil, err
 		}

@@ -198,7 +198,7 @@ func (h *simHistory) letApplicationsWork(rng *rand.Rand, d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end) && !h.t.Failed(); world.Elapse(d / count) {
 		if len(steps) > 0 {
 			s := oneOf(rng, steps...)
-			h.acted[s.feature] = s.do(h, rng) || h.acted[s.feature]
+			s.do(h, rng)
 		}
 	}
 }

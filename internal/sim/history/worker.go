@@ -19,13 +19,14 @@ import (
 	"ottla/internal/base/timing"
 )
 
-// A worker is this test binary in another process, where it runs TestHistories. It prints messages for its parent
-// between the test's output, so that the parent has the seed and the story also after a panic or a hang.
+// A worker is this test binary in another process, where TestHistories runs one history. It prints messages for its
+// parent between the test's output, so that the parent has the story and the excuses also after a panic or a hang. A
+// test binary writes its coverage only when it exits, so a crash would take along that of any earlier history.
 
 const (
 	workerVariable = "HISTORY_WORKER"
 	workerPrefix   = "history: "
-	// workerMemoryBytesMax ends a worker. It is above the soft limit of runtime_test.go, so only live data reaches it.
+	// workerMemoryBytesMax ends a worker. It is above the soft limit of package fixture, so only live data reaches it.
 	workerMemoryBytesMax = 4 << 30
 	// workerOutputBytesMax is how much the parent keeps of the output of one history, from its start.
 	workerOutputBytesMax = 64 << 20
@@ -43,6 +44,8 @@ type workerMessage struct {
 	Sentence    string          `json:",omitempty"`
 	Ended       *historyOutcome `json:",omitempty"`
 	MemoryBytes uint64          `json:",omitempty"`
+	// Excuses has the uses so far. Each message but a sentence has it.
+	Excuses excuseUses `json:",omitempty"`
 }
 
 func tellParent(m workerMessage) {
@@ -51,6 +54,9 @@ func tellParent(m workerMessage) {
 	}
 	if m.Ended != nil {
 		m.MemoryBytes = memoryBytes()
+	}
+	if m.Sentence == "" {
+		m.Excuses = usedExcuses()
 	}
 	text, err := json.Marshal(m)
 	if err != nil {
@@ -74,18 +80,20 @@ func watchMemory(ctx context.Context) {
 	}
 }
 
-// workerJob is a range of seeds.
+// workerJob is one history.
 type workerJob struct {
-	setting      historySetting
-	first, count uint64
-	patience     time.Duration // for each step
+	setting  historySetting
+	seed     uint64
+	patience time.Duration // for each step
+	flags    []string      // further flags of the test binary
 }
 
-// workerResult is what a worker has done. It stops at its first failure.
+// workerResult is what a worker has done.
 type workerResult struct {
-	passed      []historyOutcome
+	passed      bool
 	failed      *historyOutcome
-	output      []byte // since the start of the last history
+	excuses     excuseUses
+	output      []byte // since the start of the history
 	processor   time.Duration
 	memoryBytes uint64
 
@@ -103,8 +111,9 @@ func (job workerJob) run(ctx context.Context) (*workerResult, error) {
 	life, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	cmd := exec.CommandContext(life, binary, "-test.run=^TestHistories$", "-test.v")
+	cmd.Args = append(cmd.Args, job.flags...)
 	cmd.Env = slices.Concat(os.Environ(), job.setting.environment(), []string{
-		workerVariable + "=1", fmt.Sprint("SEED=", job.first), fmt.Sprint("SEEDS=", job.count), "HAVING=", "SHRINK=0",
+		workerVariable + "=1", fmt.Sprint("SEED=", job.seed), "SEEDS=1", "HAVING=", "SHRINK=0",
 	})
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // It prints the stacks.
 	cmd.WaitDelay = 10 * time.Second
@@ -133,19 +142,19 @@ func (job workerJob) run(ctx context.Context) (*workerResult, error) {
 		r.failed.Failure, r.failed.Detail = failedCrash, fmt.Sprintf("%v: %s", err, crashLine.Find(r.output))
 	case r.failed != nil && r.failed.Failure == failedCheck:
 		r.failed.Detail = string(logLine.Find(r.output))
-	case r.failed == nil && (err != nil || uint64(len(r.passed)) != job.count):
-		return nil, errors.Join(fmt.Errorf("a worker has stopped after %d histories:\n%s", len(r.passed), r.output),
-			err)
+	case r.failed == nil && (err != nil || !r.passed):
+		return nil, errors.Join(fmt.Errorf("the worker of seed %d has failed outside its history:\n%s", job.seed,
+			r.output), err)
 	}
 	return r, nil
 }
 
 var (
 	crashLine = regexp.MustCompile(`(?m)^(panic|fatal error): .*`)
-	logLine   = regexp.MustCompile(`\w+_test\.go:\d+: .*`)
+	logLine   = regexp.MustCompile(`\w+\.go:\d+: .*`)
 )
 
-// read returns when the worker has exited. It calls started at the start of each history and of each planned step.
+// read returns when the worker has exited. It calls started at the start of the history and of each planned step.
 func (r *workerResult) read(output io.Reader, started func()) {
 	for lines := bufio.NewReader(output); ; {
 		line, err := lines.ReadString('\n')
@@ -155,18 +164,24 @@ func (r *workerResult) read(output io.Reader, started func()) {
 		case !isMessage || json.Unmarshal([]byte(text), &m) != nil:
 			r.output = append(r.output, line[:min(len(line), workerOutputBytesMax-len(r.output))]...)
 		case m.Started != nil:
-			r.running, r.output = &historyOutcome{Seed: *m.Started}, r.output[:0]
+			r.running = &historyOutcome{Seed: *m.Started}
+			r.output = r.output[:0]
 			started()
 		case m.Step > 0:
 			started()
-		case r.running == nil: // a sentence between two histories
+		case r.running == nil: // a sentence after the end
 		case m.Ended == nil:
 			r.running.story = append(r.running.story, m.Sentence)
 		case m.Ended.Failure == "":
-			r.passed, r.running = append(r.passed, *m.Ended), nil
+			r.passed = true
+			r.running = nil
 		default:
 			m.Ended.story = r.running.story
-			r.failed, r.running = m.Ended, nil
+			r.failed = m.Ended
+			r.running = nil
+		}
+		if m.Excuses != nil {
+			r.excuses = m.Excuses
 		}
 		r.memoryBytes = max(r.memoryBytes, m.MemoryBytes)
 		if err != nil {
