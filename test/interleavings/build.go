@@ -105,7 +105,8 @@ func (b *builder) build(packages *regexp.Regexp) (places int, err error) {
 			}
 		}
 	}
-	args := []string{"test", "-c", "-ldflags=-s -w", "-o", b.dir + string(filepath.Separator)}
+	// Vet would analyze each rewritten package and all above it once more. make lint has checked their originals.
+	args := []string{"test", "-c", "-vet=off", "-ldflags=-s -w", "-o", b.dir + string(filepath.Separator)}
 	var paths []string
 	for _, pkg := range tested {
 		if !packages.MatchString(pkg) {
@@ -155,9 +156,10 @@ func (o *overlay) build(root string, args, packages []string) error {
 	return nil
 }
 
-// faultWords matches test files that crash a disk, inject disk faults, or use a shared store. It matches all of
-// simulation, and those of sharestate, copier and manager, whose tests do so through helpers.
-var faultWords = regexp.MustCompile(`^package (sim|cases|history|sharestate|copier|manager)\b|\bdisk\.NewFaults\b|\.CrashClone\b|\.KillClone\b|\bobjects\.NewMem\b`)
+// faultWords matches the test files that crash a disk, inject disk faults, or use a shared store. The tests of the
+// simulation, sharestate, copier and manager do so through helpers, so it matches all files of those packages.
+var faultWords = regexp.MustCompile(`^package (sim|cases|history|sharestate|copier|manager)\b|` +
+	`\bdisk\.NewFaults\b|\.CrashClone\b|\.KillClone\b|\bobjects\.NewMem\b`)
 
 // canaries matches the names of tests that crash a deliberately unreliable disk repeatedly, and expect to detect
 // damage. They are skipped, because such a disk does no harm under some goroutine schedules.

@@ -1,5 +1,5 @@
 // Command quick tests the changed packages and those that import them directly, and checks the rules of internal/lint.
-// Run it in the root of the repository.
+// The packages of internal/sim count as one. Run it in the root of the repository.
 //
 //	go run ./test/quick               the changes since origin/main, committed or not
 //	go run ./test/quick -base HEAD    only the uncommitted ones

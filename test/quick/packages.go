@@ -13,6 +13,8 @@ import (
 const (
 	module      = "ottla"
 	lintPackage = module + "/internal/lint"
+	// simulation and the packages below it count as one: most of their tests reach the product only through a helper.
+	simulation = module + "/internal/sim"
 )
 
 // importGraph maps each package of the module to the packages that it or its tests import.
@@ -41,17 +43,26 @@ func affected(packages importGraph, files []string) []string {
 		return slices.Sorted(maps.Keys(packages))
 	}
 	selected := map[string]bool{lintPackage: true}
+	wholeSimulation := false
 	for _, file := range files {
 		owner := packages.ownerOf(file)
 		onlyForTests := strings.HasSuffix(file, "_test.go") || strings.Contains(file, "/testdata/")
 		for name, imports := range packages {
 			if name == owner || (!onlyForTests && slices.Contains(imports, owner)) {
 				selected[name] = true
+				wholeSimulation = wholeSimulation || (!onlyForTests && isSimulation(name))
 			}
+		}
+	}
+	for name := range packages {
+		if wholeSimulation && isSimulation(name) {
+			selected[name] = true
 		}
 	}
 	return slices.Sorted(maps.Keys(selected))
 }
+
+func isSimulation(name string) bool { return strings.HasPrefix(name+"/", simulation+"/") }
 
 // unowned returns the sorted files that select no package, such as those of a nested module.
 func (g importGraph) unowned(files []string) []string {

@@ -51,3 +51,21 @@ func TestAffected(t *testing.T) {
 		}
 	}
 }
+
+func TestSimulationCountsAsOnePackage(t *testing.T) {
+	packages := importGraph{
+		"ottla/node":          nil,
+		simulation:            nil,
+		simulation + "/world": {"ottla/node"},
+		simulation + "/cases": {simulation + "/world"},
+	}
+	for file, want := range map[string]string{
+		"node/node.go":                 "internal/lint internal/sim internal/sim/cases internal/sim/world node",
+		"internal/sim/cases/a_test.go": "internal/lint internal/sim/cases",
+	} {
+		got := strings.Join(affected(packages, []string{file}), " ")
+		if strings.ReplaceAll(got, "ottla/", "") != want {
+			t.Errorf("a change of %q selects %q, want %q", file, got, want)
+		}
+	}
+}

@@ -18,6 +18,9 @@ import (
 
 var testName = regexp.MustCompile(`^(Test|Fuzz|Example)($|[^a-z])`)
 
+// simulationDir has tests whose helpers are in ordinary files.
+const simulationDir = "internal/sim"
+
 // changedTests returns the names of the tests that have changed since the work branched from base, by directory. If
 // dirs are given, it returns only the tests in and below them.
 func changedTests(base string, dirs ...string) (map[string][]string, error) {
@@ -26,7 +29,7 @@ func changedTests(base string, dirs ...string) (map[string][]string, error) {
 			return nil, fmt.Errorf("%q is not the relative path of a directory of the repository", dir)
 		}
 	}
-	changes, err := worktree.Since(base, "*_test.go", ":!*/testdata/*")
+	changes, err := worktree.Since(base, "*_test.go", simulationDir+"/*.go", ":!*/testdata/*")
 	if err != nil {
 		return nil, err
 	}
@@ -46,19 +49,46 @@ func changedTests(base string, dirs ...string) (map[string][]string, error) {
 		if len(dirs) > 0 && !isBelow(name, dirs) {
 			continue
 		}
-		source, err := os.ReadFile(name)
-		if err != nil {
-			return nil, err
+		var decls []declaration
+		for _, file := range withCompanion(name) {
+			source, err := os.ReadFile(file)
+			if err != nil {
+				return nil, err
+			}
+			own, err := declarations(file, source)
+			if err != nil {
+				return nil, err
+			}
+			if !slices.Contains(changes.After, file) {
+				for _, d := range own {
+					known[d.code()] = true
+				}
+			}
+			decls = append(decls, own...)
 		}
-		decls, err := declarations(name, source)
-		if err != nil {
-			return nil, err
-		}
+		dir := path.Dir(name)
 		for _, test := range affected(decls, known) {
-			tests[path.Dir(name)] = append(tests[path.Dir(name)], test)
+			if !slices.Contains(tests[dir], test) {
+				tests[dir] = append(tests[dir], test)
+			}
 		}
 	}
 	return tests, nil
+}
+
+// withCompanion returns the files that count as one with a file: in the simulation, NAME.go and NAME_test.go.
+func withCompanion(name string) []string {
+	if !isBelow(name, []string{simulationDir}) {
+		return []string{name}
+	}
+	stem := strings.TrimSuffix(strings.TrimSuffix(name, ".go"), "_test")
+	var files []string
+	for _, file := range []string{stem + ".go", stem + "_test.go"} {
+		if _, err := os.Stat(file); !os.IsNotExist(err) {
+			files = append(files, file)
+		}
+	}
+	return files
 }
 
 // isBelow reports whether a file is in or below one of dirs.

@@ -31,6 +31,8 @@ func TestChangedTests(t *testing.T) {
 	const indirect = "func TestIndirect() { helper() }; func helper() { f(limit) }; "
 	write("a/a_test.go", indirect+"const limit = 1; func TestSame() { f(1) }; func TestEdited() { f(1) }")
 	write("a/old_test.go", "func TestMoved() {}")
+	write("internal/sim/s.go", "func step() { f(1) }")
+	write("internal/sim/s_test.go", "func TestStep() { step() }; func TestOther() {}")
 	must(worktree.Git("init", "-q"))
 	must(worktree.Git("add", "."))
 	must(worktree.Git("-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-qm", "Start"))
@@ -47,6 +49,11 @@ func TestChangedTests(t *testing.T) {
 	delete(want, "a")
 	if got, err := changedTests("HEAD", "./b/"); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("below b: got %v, %v; want %v", got, err, want)
+	}
+	write("internal/sim/s.go", "func step() { f(2) }")
+	want = map[string][]string{"internal/sim": {"TestStep"}}
+	if got, err := changedTests("HEAD", "internal"); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("after a change of a step: got %v, %v; want %v", got, err, want)
 	}
 	if _, err := changedTests("HEAD", "c"); err == nil {
 		t.Error("a directory that does not exist was accepted")

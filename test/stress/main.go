@@ -7,7 +7,7 @@
 //	go run ./test/stress -all -count 1    the whole suite, once
 //
 // A test has changed if its code has, or that of a declaration in the same file that it uses. Comments, formatting and
-// moves do not count.
+// moves do not count. In internal/sim, NAME.go and NAME_test.go count as one file.
 package main
 
 import (
