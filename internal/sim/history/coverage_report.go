@@ -32,7 +32,7 @@ func (g coverageGap) String() string {
 func (c *searchCoverage) report(root, gapsFile string) (string, error) {
 	text := "statement coverage:\n" + c.percentages()
 	if len(c.missing) > 0 {
-		text += fmt.Sprintf("It lacks the seeds %v, whose workers have crashed or hung.\n", c.missing)
+		text += fmt.Sprintf("The counts lack the seeds %v, whose workers have crashed or hung.\n", c.missing)
 	}
 	gaps, err := c.gaps(root)
 	if err != nil {

@@ -56,7 +56,7 @@ func TestCoverageOfWorkersIsMerged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	requireTexts(t, report, "storage         15.0 %  3 of 20\n", "It lacks the seeds [3]",
+	requireTexts(t, report, "storage         15.0 %  3 of 20\n", "The counts lack the seeds [3]",
 		":\n  10  internal/storage/log.go:11-11  Open\n   7  internal/storage/log.go:6-7  Log.Cut\n")
 	if _, err := os.Stat(filepath.Join(c.counters, "covcounters.1")); err != nil {
 		t.Error(err)

@@ -10,6 +10,8 @@
 //	client.go    a Kafka client
 //	clock.go     waiting, and the diagnosis of a clock that has stopped
 //	metrics.go   scraping /metrics
+//	volumes.go   checks of the objects and the volumes in the store
+//	limits.go    the times within which a cluster must recover
 //
 // A run does not repeat exactly, because the brokers draw random numbers and goroutines run in any order.
 package world
