@@ -63,11 +63,15 @@ type activeAlert struct {
 
 func (a activeAlert) String() string { return a.name + a.labels[len("map"):] }
 
+var excuseUnevaluatedAlert = ledger.NewExcuse("an alert is not evaluated",
+	"A history lacks its samples or its metric. unevaluatedAlerts has the reason for each.")
+
 func (m *alertMonitor) evaluate() {
 	m.history = append(m.history, timedScrape{time.Now(), m.c.Scrape()})
 	since := map[activeAlert]time.Time{}
 	for _, rule := range alertRules() {
 		if unevaluatedAlerts[rule.name] != "" {
+			excuseUnevaluatedAlert.Use()
 			continue
 		}
 		for labels := range rule.condition(m.history) {

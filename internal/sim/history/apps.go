@@ -108,8 +108,7 @@ func (h *simHistory) restartFailedApps() {
 	}
 }
 
-// runApp calls work with the client of an application. An error ends the application. It breaks a rule unless a fault
-// explains it or, for a final error, an event that may have cost the producer its state.
+// runApp calls work with the client of an application. An error ends the application, and the ledger judges it.
 func (h *simHistory) runApp(name string, version int, work func(*ledger.Client) error) {
 	k, err := h.app(name, version)
 	k.Patience = auditPatience
@@ -123,12 +122,7 @@ func (h *simHistory) runApp(name string, version int, work func(*ledger.Client) 
 		return
 	}
 	h.say("%s fails: %v", name, err)
-	h.Mu.Lock()
-	disrupted := h.Disrupted.After(k.Started)
-	h.Mu.Unlock()
-	if !disrupted && !(h.faulty && world.MayRetry(err)) {
-		h.Report(name, err)
-	}
+	h.Report(name, h.JudgeError(err, k.Started, h.faulty))
 	h.stopApp(name)
 }
 
@@ -302,8 +296,10 @@ func storeOffset(k *ledger.Client, group string, p ledger.Place, offset int64) e
 	_, err := k.Request(world.ToGroup(group), &kmsg.OffsetCommitRequest{
 		Version: 8, Group: group, Generation: -1,
 		Topics: []kmsg.OffsetCommitRequestTopic{{
-			Topic:      p.Topic.Name,
-			Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: p.Index, Offset: offset, LeaderEpoch: -1}},
+			Topic: p.Topic.Name,
+			Partitions: []kmsg.OffsetCommitRequestTopicPartition{
+				{Partition: p.Index, Offset: offset, LeaderEpoch: -1, Metadata: k.L.Annotate(group, p, offset)},
+			},
 		}},
 	})
 	k.L.Conclude(change, err)

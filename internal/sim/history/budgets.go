@@ -38,6 +38,10 @@ func init() {
 	})
 }
 
+var excuseProducerMargin = ledger.NewExcuse("the producers' memory exceeds its key by less than 15 %",
+	"In the smallest budget it shows that Pebble evicts before it adds a block, and that each table has "+
+		"metadata: docs/runbooks/producer-memory.md.")
+
 func (h *simHistory) auditBudgets() {
 	volumes := uint32(1)
 	if !h.C.O.Single {
@@ -62,6 +66,8 @@ func (h *simHistory) auditBudgets() {
 		}
 		if limit := float64(volumes) * volumeBudgetBytes; used > gauges.margin*limit {
 			h.Report("budgets", ledger.RuleBudget.Broken("%v show %.0f bytes of %.0f", gauges.names, used, limit))
+		} else if used > limit {
+			excuseProducerMargin.Use()
 		}
 	}
 }
@@ -87,6 +93,9 @@ func (h *simHistory) memberMetadataBytes() int64 {
 	return n
 }
 
+var excuseMemberMetadata = ledger.NewExcuse("the members' own metadata exceeds their limit",
+	"Partitions and tasks never keep a member out, but must fit themselves: docs/reference/limits.md.")
+
 // auditMemberBytes measures what the members were really given, because a gauge cannot show memory that it omits.
 func (h *simHistory) auditMemberBytes() {
 	var given int64
@@ -103,5 +112,7 @@ func (h *simHistory) auditMemberBytes() {
 			counted))
 	case counted > limit+h.memberMetadataBytes(): // Partitions and tasks never keep a member out.
 		h.Report("members", ledger.RuleBudget.Broken("ottla_group_member_bytes shows %d bytes of %d", counted, limit))
+	case counted > limit:
+		excuseMemberMetadata.Use()
 	}
 }

@@ -118,6 +118,9 @@ func (h *simHistory) changeTopicsAndCheck(rng *rand.Rand) bool {
 	return true
 }
 
+var excuseVolumesDiffer = ledger.NewExcuse("the volumes' catalogs differ after a loss",
+	"`cluster check` must find that, and the repair must end it: docs/cluster/repair.md#volumes-that-differ.")
+
 // checkStore runs `cluster check`, and reports whether the volumes differ. Only a loss can explain that.
 func (h *simHistory) checkStore(afterLoss bool) (differ bool) {
 	if h.t.Failed() {
@@ -127,6 +130,8 @@ func (h *simHistory) checkStore(afterLoss bool) (differ bool) {
 	differ = strings.Contains(r.stdout, volumesDiffer)
 	if differ && !afterLoss {
 		h.Report("cluster check", ledger.RuleClaim.Broken("no loss was reported, but it says: %s", r.stdout))
+	} else if differ {
+		excuseVolumesDiffer.Use()
 	}
 	return differ
 }

@@ -22,7 +22,7 @@ import (
 const (
 	// lossMax is the most that the manual lets a volume lose.
 	lossMax = time.Minute
-	// shortlyBefore is how the operator understands these words of move-log.
+	// shortlyBefore bounds these words of move-log, which gives no figure. An excuse without an end would hide faults.
 	shortlyBefore = 5 * time.Second
 
 	volumesDiffer = "the volumes differ"
@@ -100,6 +100,10 @@ func (h *simHistory) excuseVolume(f *failover, volume string, from time.Time) {
 	h.Excuse(ledger.ReportedLoss{Covers: covers, From: from, To: h.Now()})
 }
 
+var excuseForkedCopy = ledger.NewExcuse("a broker exits because a failover has lost a change of the catalog",
+	"A restart must cure that, and the store may have no difference: "+
+		"docs/runbooks/database.md#the-volume-has-continued.")
+
 // readFailoverLog enters the losses that the brokers have logged.
 func (h *simHistory) readFailoverLog() {
 	f := h.databases.failover
@@ -110,6 +114,9 @@ func (h *simHistory) readFailoverLog() {
 	f.logRead += len(lines)
 	text := strings.Join(lines, "")
 	// The copy in a broker's memory ends with its process, and says nothing about the volumes.
+	if forkedCopy.MatchString(text) {
+		excuseForkedCopy.Use()
+	}
 	f.forked = f.forked || forkedCatalog.MatchString(forkedCopy.ReplaceAllString(text, ""))
 	for _, match := range possibleLoss.FindAllStringSubmatch(text, -1) {
 		f.continued = true
@@ -291,6 +298,9 @@ func (h *simHistory) resetOffsetsAfterEnd() {
 	}
 }
 
+var excuseOffsetAfterEnd = ledger.NewExcuse("an offset is after its partition's end after a loss",
+	"The operator must look for a negative lag, and reset it: docs/reference/postgres.md#after-a-loss.")
+
 func (h *simHistory) resetIfAfterEnd(k *ledger.Client, v *ledger.Value) error {
 	offset, err := k.FetchOffset(v.Group, v.Place, true)
 	if offset <= 0 {
@@ -304,6 +314,7 @@ func (h *simHistory) resetIfAfterEnd(k *ledger.Client, v *ledger.Value) error {
 	if err != nil || offset <= x.End {
 		return err
 	}
+	excuseOffsetAfterEnd.Use()
 	end, change := strconv.FormatInt(x.End, 10), h.Send(v.Home)
 	h.Set(v, end, change)
 	partition := fmt.Sprint(v.Topic.Name, ":", v.Place.Index)

@@ -153,6 +153,10 @@ func anotherBroker(c *world.Cluster, id int32) int32 {
 	return ids[(slices.Index(ids, id)+1)%len(ids)]
 }
 
+var excuseOnlyOwner = ledger.NewExcuse("the only owner is never unfit",
+	"A broker is unfit only if it lacks a listener or an authorizer that all owners have: "+
+		"docs/reference/cluster.md#unfit-brokers.")
+
 // endure injects a fault into a balanced cluster, checks the cluster while it lasts, and brings the history to rest.
 func (h *simHistory) endure(f enduredFault, rng *rand.Rand, victim int32) {
 	probes := h.warmProbes()
@@ -161,6 +165,7 @@ func (h *simHistory) endure(f enduredFault, rng *rand.Rand, victim int32) {
 	ledByOther := func(p placement) bool { return p.leader != victim }
 	if f.relative && !slices.ContainsFunc(h.mustPlacementAt(witness), ledByOther) {
 		f.unfit = false
+		excuseOnlyOwner.Use()
 	}
 	h.inject(briefFault{"lasting " + f.name, f.inject}, rng, victim)
 	h.tally.add("lasting faults", 1)
@@ -345,6 +350,9 @@ func (h *simHistory) uncommittedIn(p ledger.Place) (ranges [][2]int64) {
 	return ranges
 }
 
+var excuseHastyLoss = ledger.NewExcuse("a takeover loses records with acks=1",
+	"The broker logs their offsets: docs/reference/warnings.md.")
+
 func (h *simHistory) excuseUncommitted() {
 	wide := h.wideTopic()
 	for i := range int32(historyVolumes) {
@@ -354,7 +362,7 @@ func (h *simHistory) excuseUncommitted() {
 		for _, r := range wide.Records {
 			named := slices.ContainsFunc(ranges, func(x [2]int64) bool { return r.Offset >= x[0] && r.Offset <= x[1] })
 			if r.Place == p && r.Hasty && named {
-				r.Excused = true
+				r.Excuse(excuseHastyLoss)
 			}
 		}
 		h.Mu.Unlock()

@@ -375,7 +375,10 @@ func (h *simHistory) abandon(run *loadRun, parent *ledger.Client, rng *rand.Rand
 	k := h.ClientOf(run.site)
 	defer k.Close()
 	k.ID, k.Bumps = new(fmt.Sprint("abandoned-", rng.Uint64())), rng.IntN(2) == 0
-	k.Timeout, k.Patience, k.GivesUp, k.TxnTimeout = parent.Timeout, parent.Patience, parent.GivesUp, world.AbandonedTimeout
+	k.Timeout = parent.Timeout
+	k.Patience = parent.Patience
+	k.GivesUp = parent.GivesUp
+	k.TxnTimeout = world.AbandonedTimeout
 	started, err := time.Now(), k.Init()
 	for i := 0; i < 2 && err == nil; i++ {
 		world.Elapse(time.Duration(i) * world.UpTo(rng, 2*world.AbandonedTimeout))

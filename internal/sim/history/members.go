@@ -96,6 +96,10 @@ func (m *groupMember) request() kmsg.Request {
 	return req
 }
 
+var excuseUnknownTasks = ledger.NewExcuse("a member's tasks are rejected after a loss",
+	"The coordinator may have lost the topology or the partitions to which they belong. The member joins "+
+		"again.")
+
 // heartbeat joins again if the coordinator no longer knows the member, or its tasks.
 func (m *groupMember) heartbeat(k *ledger.Client) error {
 	var resp kmsg.Response
@@ -107,6 +111,9 @@ func (m *groupMember) heartbeat(k *ledger.Client) error {
 	forgotten := slices.ContainsFunc([]error{kerr.UnknownMemberID, kerr.FencedMemberEpoch, kerr.GroupIDNotFound},
 		func(code error) bool { return errors.Is(err, code) })
 	if m.epoch > 0 && (forgotten || (errors.Is(err, kerr.InvalidRequest) && k.L.WasDisrupted())) {
+		if !forgotten {
+			excuseUnknownTasks.Use()
+		}
 		m.epoch, m.partitions, m.tasks = 0, nil, nil
 		return m.heartbeat(k)
 	}
@@ -197,6 +204,9 @@ func (h *simHistory) growViews(*rand.Rand) bool {
 	return true
 }
 
+var excuseTasksDoNotFit = ledger.NewExcuse("a member lacks partitions or tasks that may not fit",
+	"Those of all groups together exceed the memory for members: docs/reference/limits.md.")
+
 // auditMembers checks that each member gets all its partitions or tasks, unless those of all groups cannot fit.
 func (h *simHistory) auditMembers() {
 	if len(h.members) == 0 {
@@ -221,6 +231,8 @@ func (h *simHistory) auditMembers() {
 			if !m.stopped && m.assigned() != want && needed <= h.memberBytesMax() {
 				return fmt.Errorf("the member of group %s has %d partitions or tasks, want %d", m.group, m.assigned(),
 					want)
+			} else if !m.stopped && m.assigned() != want {
+				excuseTasksDoNotFit.Use()
 			}
 		}
 		return nil

@@ -329,6 +329,10 @@ func (m *move) finish() migrate.Response {
 	return result
 }
 
+var excuseHarmedMove = ledger.NewExcuse("a move is refused after a harmful step",
+	"The sides may differ, and the copies must then stay read-only: "+
+		"docs/reference/migration.md#kinds-of-differences.")
+
 // checkRefusal also writes to each partition of the copies.
 func (m *move) checkRefusal(result migrate.Response) error {
 	switch {
@@ -337,6 +341,7 @@ func (m *move) checkRefusal(result migrate.Response) error {
 	case strings.Contains(result.Error, "did not complete within"):
 		return ledger.RuleWayOut.Broken("the command has neither refused nor finished: %s", result.Error)
 	}
+	excuseHarmedMove.Use()
 	world.Elapse(15 * time.Second)
 	client := m.target.connect(kgo.DisableIdempotentWrite())
 	defer client.Close()
@@ -386,6 +391,9 @@ func (m *move) switchToTarget() {
 	}
 }
 
+var excuseUnmoved = ledger.NewExcuse("a move omits settings of groups, and ACLs of missing topics",
+	"The manual lists them: docs/reference/migration.md#what-is-copied.")
+
 // forgetUnmoved enters what "What is copied" in docs/reference/migration.md leaves out: most settings of groups, and
 // the ACLs of topics that do not exist.
 func (m *move) forgetUnmoved() {
@@ -400,6 +408,6 @@ func (m *move) forgetUnmoved() {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	for _, v := range unmoved {
-		v.Rewind(time.Time{})
+		v.RewindFor(excuseUnmoved, time.Time{})
 	}
 }

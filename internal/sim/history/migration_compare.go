@@ -22,6 +22,9 @@ import (
 // earliest marks an offset that is not after the start of its log.
 const earliest = "earliest "
 
+var excuseTrialOffsets = ledger.NewExcuse("the offsets of a trial stay on the target of a move",
+	"They skip no record, or the source does not have their group.")
+
 // compare returns the first difference between the sides.
 func (m *move) compare() error {
 	want, got := m.facts(m.source), m.facts(m.target)
@@ -35,6 +38,7 @@ func (m *move) compare() error {
 		skipsNothing := strings.HasPrefix(value, earliest) &&
 			(want[key] == "" || strings.HasPrefix(want[key], earliest))
 		if tried && (!moving[key.group] || skipsNothing) {
+			excuseTrialOffsets.Use()
 			delete(want, key)
 		} else if _, has := want[key]; !has {
 			return ledger.RuleReturns.Broken("%v: only the target has %s", key, value)

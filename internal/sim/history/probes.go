@@ -236,6 +236,9 @@ func (h *simHistory) checkRecovery() {
 
 type placement struct{ leader, epoch int32 }
 
+var excuseEpochReused = ledger.NewExcuse("a leader epoch is used again after a loss",
+	"A loss or a restore may take the commit that had raised the epoch.")
+
 // placementAt returns a broker's view of a topic. It returns an error if the broker lags behind an epoch that any
 // broker has reported, and reports an epoch that has two leaders. It is safe for concurrent use.
 func (h *simHistory) placementAt(k *ledger.Client, t *ledger.Topic, id int32) (all []placement, err error) {
@@ -265,6 +268,8 @@ func (h *simHistory) placementAt(k *ledger.Client, t *ledger.Topic, id int32) (a
 		if known && other.id != p.Leader && !h.IsDisruptedSince(other.at) {
 			h.Report("metadata", ledger.RuleClaim.Broken("partition %d of %s has the leaders %d and %d in epoch %d",
 				p.Partition, t.Name, other.id, p.Leader, p.LeaderEpoch))
+		} else if known && other.id != p.Leader {
+			excuseEpochReused.Use()
 		}
 		v.epochs[epoch] = seenLeader{p.Leader, h.Now()}
 		if p.LeaderEpoch < v.latest[partition] {
@@ -315,6 +320,14 @@ func (h *simHistory) longestRest() (rest time.Duration) {
 	return rest
 }
 
+var excuseNoStripes = ledger.NewExcuse("neighbouring volumes share a broker after a replacement",
+	"The manual promises only equal numbers of volumes: docs/reference/cluster.md#placement-of-volumes. At "+
+		"other times the test asks for more.")
+
+var excuseRestingBroker = ledger.NewExcuse("a broker that has failed repeatedly gets volumes later",
+	"Its pause doubles with each setback, so that volumes do not keep moving: "+
+		"docs/reference/cluster.md#unfit-brokers.")
+
 // awaitBalance waits until all volumes are split and spread, and all brokers have reported the same owners, with the
 // highest epochs, for several seconds. It takes that long until they have all noticed the end of a drain.
 func (h *simHistory) awaitBalance() {
@@ -329,6 +342,7 @@ func (h *simHistory) awaitBalance() {
 	k := h.Client()
 	defer k.Close()
 	k.Patience = world.BalanceMax + h.longestRest()
+	began := time.Now()
 	var agreed []placement
 	var since time.Time
 	stripesDue := time.Now().Add(k.Patience - world.BalanceMax/3)
@@ -340,6 +354,7 @@ func (h *simHistory) awaitBalance() {
 				err = world.CheckBalance(h.C.IDs(), leadersOf(now[:min(volumes, historyVolumes)]))
 			}
 			if errors.Is(err, world.ErrNoStripes) && time.Now().After(stripesDue) && h.remembersReplaced() {
+				excuseNoStripes.Use()
 				err = nil
 			}
 			if err != nil || !slices.Equal(now, agreed) {
@@ -352,6 +367,9 @@ func (h *simHistory) awaitBalance() {
 		}
 		return world.GrownTo(h.C.Store, volumes)
 	}))
+	if time.Since(began) > world.BalanceMax {
+		excuseRestingBroker.Use()
+	}
 }
 
 func leadersOf(all []placement) (leaders []int32) {

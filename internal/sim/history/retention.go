@@ -103,6 +103,10 @@ func (h *simHistory) inheritedRetentions() []string {
 	return all
 }
 
+var excuseLongerPin = ledger.NewExcuse("a pin may keep the longer default of a replaced broker",
+	"That default stays in effect for an hour, and no broker of a history runs that long: "+
+		"docs/runbooks/settings-differ.md, docs/reference/records.md#protected-topics.")
+
 // longerPins returns the retentions that a new pin may get instead of the default. A broker that was replaced before
 // the files were edited still counts with its former default, and a pin keeps what any broker would keep.
 func (h *simHistory) longerPins() []string {
@@ -122,6 +126,7 @@ func (h *simHistory) longerPins() []string {
 	if len(longer) == 0 || !h.MayBe(h.defaultRetention(), "") {
 		return nil
 	}
+	excuseLongerPin.Use() // The ledger cannot tell whether the pin then takes one of them.
 	return longer
 }
 

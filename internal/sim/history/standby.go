@@ -393,6 +393,12 @@ func isIdle(status migrate.Response) bool {
 	return !slices.ContainsFunc(status.Topics, func(row migrate.Topic) bool { return row.State == migrate.Copying })
 }
 
+var excuseBlockedLetters = ledger.NewExcuse("a standby lists blocked dead letters as an omission",
+	"The primary cannot write them either: docs/reference/migration.md#kinds-of-differences.")
+
+var excuseHeldStandby = ledger.NewExcuse("an open transaction holds a standby back",
+	"The offsets that wait may be an omission: docs/reference/migration.md#offsets-on-a-standby.")
+
 // standbyLacks returns why the status does not yet show everything that the primary had at the given time, or "". An
 // open transaction holds back records and offsets, as the manual says.
 func (h *simHistory) standbyLacks(status migrate.Response, since time.Time) string {
@@ -404,6 +410,7 @@ func (h *simHistory) standbyLacks(status migrate.Response, since time.Time) stri
 		switch {
 		case strings.Contains(d.Reason, "could not write its dead letters"): // Nor can it on the primary.
 			blocked = true
+			excuseBlockedLetters.Use()
 		case !open || d.Kind != migrate.OfOffsets:
 			return fmt.Sprintf("the standby has the omission [%s] %s: %s", d.Kind, d.Name, d.Reason)
 		}
@@ -417,6 +424,8 @@ func (h *simHistory) standbyLacks(status migrate.Response, since time.Time) stri
 		return "its records are not complete"
 	case !open && s.Verified[migrate.OfOffsets].Before(since):
 		return "its offsets are not complete"
+	case open && (s.CompleteUntil.Before(since) || s.Verified[migrate.OfOffsets].Before(since)):
+		excuseHeldStandby.Use()
 	}
 	return ""
 }

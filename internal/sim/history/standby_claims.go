@@ -83,16 +83,33 @@ var standbyKinds = map[string]migrate.Kind{
 	"acl": migrate.OfAccess, "quota": migrate.OfQuotas,
 }
 
+var excuseOwnACLs = ledger.NewExcuse("a standby keeps the ACLs of an ended copy",
+	"Once the primary has deleted the original, it is the standby's own topic: "+
+		"docs/reference/migration.md#acls-settings-of-groups-and-schemas-on-a-standby.")
+
+var excuseKeptQuota = ledger.NewExcuse("a standby keeps a deleted quota once a copy was finished",
+	"Its status must list that under only_here: docs/reference/migration.md#acls-and-quotas.")
+
+var excuseKeptTopic = ledger.NewExcuse("a standby keeps a topic that the primary has deleted",
+	"The topic is back after a switch, and the command must list it: docs/operate/standby.md.")
+
 // valueUntil returns the time as of which the standby is said to have a value.
 func (c standbyClaims) valueUntil(v *ledger.Value) time.Time {
 	switch {
 	case v.Kind == "schema":
 		return c.recordsUntil("_schemas")
-	case v.Kind == "acl" && c.ownsTopicOf(v), v.Kind == "quota" && c.keepsQuota(v):
+	case v.Kind == "acl" && c.ownsTopicOf(v):
+		excuseOwnACLs.Use()
+		return time.Time{}
+	case v.Kind == "quota" && c.keepsQuota(v):
+		excuseKeptQuota.Use()
 		return time.Time{}
 	case v.Topic == nil:
 		return justBefore(c.Verified[standbyKinds[v.Kind]])
-	case c.hasOnlyHere(v.Topic.Name), c.recordsUntil(v.Topic.Name).IsZero():
+	case c.hasOnlyHere(v.Topic.Name):
+		excuseKeptTopic.Use()
+		return time.Time{}
+	case c.recordsUntil(v.Topic.Name).IsZero():
 		return time.Time{}
 	case c.wasDroppedAfter(v.Topic.Name, c.Verified[standbyKinds[v.Kind]]):
 		return time.Time{}
@@ -181,6 +198,12 @@ func offsetOfCopy(k *ledger.Client, v *ledger.Value) (got string, atStart bool, 
 	return got, err == nil && offset <= x.Start, err
 }
 
+var excuseRaisedOffset = ledger.NewExcuse("a standby gives a group the start of the log",
+	"The group has no verified offset, or a lower one: docs/reference/migration.md#offsets-on-a-standby.")
+
+var excuseDeletedOutput = ledger.NewExcuse("an offset may be ahead of its output in a restored topic",
+	"Offsets wait only for records that the primary has: docs/reference/migration.md#offsets-on-a-standby.")
+
 // auditOffsetOfCopy also checks that the copy has the output that was written before the offset was committed.
 func (h *simHistory) auditOffsetOfCopy(k *ledger.Client, v *ledger.Value, asOf time.Time, claims standbyClaims) error {
 	got, atStart, err := offsetOfCopy(k, v)
@@ -189,6 +212,9 @@ func (h *simHistory) auditOffsetOfCopy(k *ledger.Client, v *ledger.Value, asOf t
 	}
 	h.Mu.Lock()
 	if atStart && v.MayBeRaisedTo(got, asOf) {
+		if !slices.ContainsFunc(v.Writes, func(w ledger.Write) bool { return w.Value == got }) {
+			excuseRaisedOffset.Use()
+		}
 		h.Mu.Unlock()
 		return nil
 	}
@@ -204,6 +230,9 @@ func (h *simHistory) auditOffsetOfCopy(k *ledger.Client, v *ledger.Value, asOf t
 			expected := r.Created.After(h.standby.began) && !claims.row(r.Place.Topic.Name).State.Ended()
 			// An offset does not wait for a topic that the primary has deleted, even if it is restored later.
 			wasDeleted := commit.Sent.Before(h.backups.copiedBack[r.Place.Topic])
+			if expected && wasDeleted {
+				excuseDeletedOutput.Use()
+			}
 			return !expected || wasDeleted || !(inCommit || r.HeldAt(commit.Sent))
 		})
 	}

@@ -61,6 +61,10 @@ func (c standbyClaims) times() string {
 	return strings.Join(slices.Compact(all), ", ")
 }
 
+var excuseRepeatedJobs = ledger.NewExcuse("a planned switch is refused because of a share group",
+	"The group would repeat jobs, or could not write its dead letters: "+
+		"docs/reference/migration.md#kinds-of-differences.")
+
 // switchAsPlanned follows step 4 of docs/migrate/move.md, which loses nothing. With a standby in the old region, it is
 // also the way back.
 func (h *simHistory) switchAsPlanned(rng *rand.Rand) bool {
@@ -79,6 +83,7 @@ func (h *simHistory) switchAsPlanned(rng *rand.Rand) bool {
 		if !strings.Contains(r.output(), "share group") { // The operator lets no jobs repeat, and stays.
 			h.Report("the planned switch", ledger.RuleWayOut.Broken("a complete standby refuses it: %s", r.output()))
 		}
+		excuseRepeatedJobs.Use()
 		h.rest()
 		return true
 	}

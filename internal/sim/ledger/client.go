@@ -25,6 +25,8 @@ type Client struct {
 	GivesUp func() bool // if set, it ends the retries by reporting true
 	Using   *Topic      // the topic of the load's current or failed request, or nil if that names none
 
+	firstUses map[string]time.Time // by the name of the topic
+
 	Started   time.Time // when the client last got a producer id or an epoch
 	Pid       int64
 	Epoch     int16
@@ -48,6 +50,7 @@ func (l *Ledger) ClientOf(c *world.Cluster) *Client {
 	k := &Client{Client: c.Client(), L: l, Pid: -1, Epoch: -1, Offset: -1, TxnTimeout: 15 * time.Minute}
 	k.Timeout, k.Patience, k.Last = 12*time.Second, 10*time.Minute, map[Place]*Record{}
 	k.LastBatch = map[Place]Batch{}
+	k.firstUses = map[string]time.Time{}
 	return k
 }
 
@@ -80,8 +83,9 @@ func (k *Client) Retry(attempt func() error) error {
 }
 
 func (k *Client) Request(to world.Route, req kmsg.Request) (resp kmsg.Response, err error) {
+	failed := k.use(topicIn(to, req))
 	if err = k.Retry(func() (err error) { resp, err = k.Try(to, req); return err }); err != nil {
-		err = fmt.Errorf("%s to %v: %w", kmsg.NameForKey(req.Key()), to, err)
+		err = failed(fmt.Errorf("%s to %v: %w", kmsg.NameForKey(req.Key()), to, err))
 	}
 	return resp, err
 }
@@ -130,7 +134,9 @@ func (k *Client) Remove(t *Topic, id [16]byte) error {
 func (k *Client) Init() error {
 	to, req := world.ToAnyBroker(), &kmsg.InitProducerIDRequest{Version: 4, ProducerID: -1, ProducerEpoch: -1}
 	if k.ID != nil {
-		to, req.TransactionalID, req.TransactionTimeoutMillis = world.ToTransaction(*k.ID), k.ID, int32(k.TxnTimeout.Milliseconds())
+		to = world.ToTransaction(*k.ID)
+		req.TransactionalID = k.ID
+		req.TransactionTimeoutMillis = int32(k.TxnTimeout.Milliseconds())
 		req.ProducerID, req.ProducerEpoch, k.Txn = k.Pid, k.Epoch, k.L.openTransaction(*k.ID)
 	}
 	k.Started = k.L.Now()
@@ -206,7 +212,8 @@ func (k *Client) SendTo(id int32, all ...Batch) (left []Batch, first error) {
 		} else if !world.MayRetry(err) && !errors.Is(err, kerr.OutOfOrderSequenceNumber) { // a failure leaves a gap
 			return left, err
 		}
-		if first = cmp.Or(first, err); first == nil {
+		first = cmp.Or(first, err)
+		if first == nil {
 			left = left[1:]
 		}
 	}
@@ -216,6 +223,7 @@ func (k *Client) SendTo(id int32, all ...Batch) (left []Batch, first error) {
 // Send retries batches of one partition until all are acknowledged.
 func (k *Client) Send(all []Batch) error {
 	p := all[0].Record.Place
+	failed := k.use(p.Topic.Name)
 	err := k.Retry(func() (err error) {
 		id, known := k.Routes[p.Route()]
 		if !known {
@@ -230,7 +238,7 @@ func (k *Client) Send(all []Batch) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("produce to %v as producer %d in epoch %d: %w", p, k.Pid, k.Epoch, err)
+		return failed(fmt.Errorf("produce to %v as producer %d in epoch %d: %w", p, k.Pid, k.Epoch, err))
 	}
 	return nil
 }
@@ -258,7 +266,9 @@ func (k *Client) CommitInTxn(t *Topic, offset int64) (err error) {
 	req := &kmsg.TxnOffsetCommitRequest{
 		Version: 5, TransactionalID: *k.ID, Group: k.Group, ProducerID: k.Pid, ProducerEpoch: k.Epoch, Generation: -1,
 		Topics: []kmsg.TxnOffsetCommitRequestTopic{
-			{Topic: t.Name, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: offset}}},
+			{Topic: t.Name, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{
+				{Offset: offset, Metadata: k.L.Annotate(k.Group, Place{t, 0}, offset)},
+			}},
 		},
 	}
 	if !k.Bumps {

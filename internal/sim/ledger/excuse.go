@@ -26,8 +26,12 @@ func NewExcuse(name, reason string) *Excuse {
 	return e
 }
 
-// Use counts that a check has passed only because of the excuse.
-func (e *Excuse) Use() { e.uses.Add(1) }
+// Use counts that a check has passed only because of the excuse, or was omitted because of it. nil counts nothing.
+func (e *Excuse) Use() {
+	if e != nil {
+		e.uses.Add(1)
+	}
+}
 
 // Uses returns how often this process has used the excuse.
 func (e *Excuse) Uses() int64 { return e.uses.Load() }

@@ -74,11 +74,11 @@ type Ledger struct {
 	queues  []*Queue
 	settled []time.Time // the end of each audit at rest
 	Rewound time.Time   // when the primary, or a topic, last returned to a copy
-	// Disrupted is the last event that may cost a running producer its state, such as a deletion or a reported loss.
+	// Disrupted is the last event that may cost any running producer its state, such as a reported loss.
 	Disrupted          time.Time
-	disruptedAll       time.Time // the last of those events that was not a deletion in one topic
-	Restored           time.Time // the last return of everything to an older copy
-	Compacted, Expired int       // how many records an audit has found removed for these reasons
+	deletions          map[string][]*Removal // the requests to delete each topic, by its name
+	Restored           time.Time             // the last return of everything to an older copy
+	Compacted, Expired int                   // how many records an audit has found removed for these reasons
 }
 
 // Now returns a later time at each call. It orders events between which the fake clock has not advanced.
@@ -129,6 +129,7 @@ type Change struct {
 	ended time.Time
 	// Excused is set if a reported loss covers the change. It may then have taken effect in part.
 	Excused bool
+	excuse  *Excuse // why, or nil if a test has set Excused itself
 	// WhenCommitted is called once, under ledger.mu.
 	WhenCommitted func()
 }
@@ -212,6 +213,7 @@ type Record struct {
 	Stored  time.Time // when that was
 	Refused bool      // its only attempt got a final error
 	Excused bool      // a reported loss covers it, so it may be absent or at another offset
+	excuse  *Excuse   // why, or nil if it was never acknowledged, or a test has set Excused itself
 	// Gone is when its removal was acknowledged, or when it was first found absent. That is never too early.
 	Gone time.Time
 	// keptUntil is set if the record was surely stored until the operator's request that removed it.
@@ -295,22 +297,6 @@ func (l *Ledger) Acknowledge(r *Record, offset int64) {
 // MayHaveMoved reports whether a retry may have stored the record again, because its first copy no longer exists.
 func (r *Record) MayHaveMoved() bool { return r.Excused || r.MayBeDeleted() }
 
-// Disrupt notes an event after which a running producer may get a final error.
-func (l *Ledger) Disrupt() {
-	l.Mu.Lock()
-	defer l.Mu.Unlock()
-	l.disruptLocked(l.Now())
-}
-
-func (l *Ledger) disruptLocked(at time.Time) { l.Disrupted, l.disruptedAll = at, at }
-
-// IsTopicDisruptedSince is like IsDisruptedSince, but ignores the deletions in other topics than t, which may be nil.
-func (l *Ledger) IsTopicDisruptedSince(t *Topic, since time.Time) bool {
-	l.Mu.Lock()
-	defer l.Mu.Unlock()
-	return l.disruptedAll.After(since) || (t != nil && t.disrupted.After(since))
-}
-
 // Settle is called after an audit of everything at rest. What has not happened by then must not happen later.
 func (l *Ledger) Settle(topics []*Topic) {
 	l.Mu.Lock()
@@ -337,18 +323,6 @@ func (l *Ledger) DecideIfOpen(txn *Change, fate TxnFate) {
 	if l.FateOf(txn) == FateOpen {
 		l.Decide(txn, fate)
 	}
-}
-
-func (l *Ledger) WasDisrupted() bool {
-	l.Mu.Lock()
-	defer l.Mu.Unlock()
-	return !l.Disrupted.IsZero()
-}
-
-func (l *Ledger) IsDisruptedSince(t time.Time) bool {
-	l.Mu.Lock()
-	defer l.Mu.Unlock()
-	return l.Disrupted.After(t)
 }
 
 func (l *Ledger) RecordNumbered(n int) *Record {

@@ -28,12 +28,15 @@ func (c *Change) isCommitInDoubt() bool {
 	return c.To == world.ToTransaction(c.To.Name) && c.Fate == FateUnknown && c.ended.IsZero()
 }
 
+var excuseLostWrite = NewExcuse("a reported loss undoes the write of a value",
+	"Offsets, topics, settings and ACLs may be back at older values: docs/reference/postgres.md#after-a-loss.")
+
 // Excuse lets what was acknowledged within a reported loss be absent, and what was removed within it return. The next
 // audit at rest finds out which, and that then holds. An aborted record is never excused.
 func (l *Ledger) Excuse(x ReportedLoss) {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
-	l.disruptLocked(l.Now())
+	l.Disrupted = l.Now()
 	for _, change := range l.changes {
 		if x.Covers(change.To) && x.mayIncludeEndOf(change) {
 			change.Excused = true
@@ -42,7 +45,7 @@ func (l *Ledger) Excuse(x ReportedLoss) {
 	for _, v := range l.values {
 		for i, w := range v.Writes {
 			if x.Covers(v.Home) && x.mayIncludeEndOf(w.Change) && !w.Excused {
-				v.Writes[i].Change = w.excusedCopy()
+				v.Writes[i].Change = w.excusedCopy(excuseLostWrite)
 			}
 		}
 		if x.Covers(v.Home) {
@@ -70,9 +73,10 @@ func (l *Ledger) Excuse(x ReportedLoss) {
 }
 
 // excusedCopy leaves the change itself binding, because its other values may be stored elsewhere.
-func (c *Change) excusedCopy() *Change {
+func (c *Change) excusedCopy(e *Excuse) *Change {
 	lost := *c
 	lost.Excused = true
+	lost.excuse = e
 	return &lost
 }
 
@@ -105,7 +109,7 @@ func (l *Ledger) Rewind(only *Topic, completeUntil time.Time) {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	now := l.Now()
-	l.disruptLocked(now)
+	l.Disrupted = now
 	l.Rewound = now
 	for _, q := range l.queues {
 		switch only {
@@ -164,15 +168,31 @@ func (t *Topic) rewind(to, now time.Time) {
 			x.until = time.Time{}
 		}
 		if x.Change != nil && x.ended.After(to) {
-			x.Change = x.excusedCopy()
+			x.Change = x.excusedCopy(nil)
 		}
 	}
 }
 
-func (v *Value) Rewind(to time.Time) {
+// Excuse lets the record be absent, or at another offset. The audit that finds it so counts the excuse. The caller
+// must hold Ledger.Mu.
+func (r *Record) Excuse(e *Excuse) {
+	if !r.Excused {
+		r.Excused = true
+		r.excuse = e
+	}
+}
+
+var excuseOlderValue = NewExcuse("a copy lacks the later writes of a value",
+	"A restore or a forced switch has printed the time until which it is complete: docs/operate/standby.md.")
+
+// Rewind lets the writes after the given time be absent, because a copy has replaced the value.
+func (v *Value) Rewind(to time.Time) { v.RewindFor(excuseOlderValue, to) }
+
+// RewindFor is like Rewind with another excuse.
+func (v *Value) RewindFor(e *Excuse, to time.Time) {
 	for i, w := range v.Writes {
 		if w.ended.After(to) || w.isCommitInDoubt() {
-			v.Writes[i].Change = w.excusedCopy()
+			v.Writes[i].Change = w.excusedCopy(e)
 		}
 	}
 }

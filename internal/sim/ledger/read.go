@@ -87,7 +87,8 @@ func (k *Client) fetchAll(p Place, isolation int8) (*Consumed, error) {
 			if resp, err = k.Request(p.Route(), EarliestRequest(p)); err != nil {
 				return nil, err
 			}
-			if x.Start = resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset; x.Start <= x.next {
+			x.Start = resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset
+			if x.Start <= x.next {
 				return nil, fmt.Errorf("offset %d is out of range, and the log starts at %d", x.next, x.Start)
 			}
 			x.next = x.Start
@@ -129,8 +130,8 @@ func (x *Consumed) take(p *kmsg.FetchResponseTopicPartition) error {
 		rest, x.next, x.epoch = rest[b.Size():], h.LastOffset()+1, h.LeaderEpoch
 		aborted := false
 		for _, a := range p.AbortedTransactions {
-			aborted = aborted || a.ProducerID == h.ProducerID && a.FirstOffset <= h.BaseOffset &&
-				a.FirstOffset >= ended[h.ProducerID]
+			includes := a.FirstOffset <= h.BaseOffset && a.FirstOffset >= ended[h.ProducerID]
+			aborted = aborted || (a.ProducerID == h.ProducerID && includes)
 		}
 		if h.Control() {
 			if m, found, err := b.Marker(); err != nil {

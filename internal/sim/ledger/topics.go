@@ -31,7 +31,6 @@ type Topic struct {
 	Records    []*Record
 	existence  *Value // "exists" or ""
 	Removals   []*Removal
-	disrupted  time.Time          // the last start or end of a removal
 	Retentions []*ChosenRetention // empty until the operator changes it
 }
 
@@ -143,7 +142,6 @@ func (l *Ledger) remove(t *Topic, partition int32, below int64, to world.Route) 
 		}
 	}
 	x.WhenCommitted = func() {
-		l.Disrupted, t.disrupted = x.ended, x.ended
 		for _, r := range covered {
 			if partition == AllPartitions || !r.MayHaveMoved() {
 				r.Gone = x.ended
@@ -154,7 +152,12 @@ func (l *Ledger) remove(t *Topic, partition int32, below int64, to world.Route) 
 		}
 	}
 	t.Removals = append(t.Removals, x)
-	l.Disrupted, t.disrupted = x.Sent, x.Sent
+	if partition == AllPartitions {
+		if l.deletions == nil {
+			l.deletions = map[string][]*Removal{}
+		}
+		l.deletions[t.Name] = append(l.deletions[t.Name], x)
+	}
 	return x.Change
 }
 

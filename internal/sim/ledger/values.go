@@ -32,7 +32,10 @@ type Write struct {
 	Value string
 	*Change
 	// entered is when a client was about to send the write. Its transaction may have started long before.
-	entered time.Time
+	entered   time.Time
+	metadata  string  // of an offset; see Annotate
+	observed  bool    // an audit has found the value, and no client has sent this write
+	allowedBy *Excuse // set if the write stands for the loss of another
 }
 
 // Value returns the ledger's value with the name of v, and adds v if there is none.
@@ -90,6 +93,7 @@ func (l *Ledger) MayBe(v *Value, value string) bool {
 func (v *Value) Judge(got string, asOf time.Time) error {
 	possible := v.possible(asOf)
 	if slices.Contains(possible, got) {
+		v.excuseFor(got).Use()
 		return nil
 	}
 	rule := RuleVanishes
@@ -105,6 +109,19 @@ func (v *Value) Judge(got string, asOf time.Time) error {
 		}
 	}
 	return rule.Broken("%s is %q, want one of %q", v.Name, got, possible)
+}
+
+// excuseFor returns the excuse without which the value could not be got, or nil if it needs none.
+func (v *Value) excuseFor(got string) *Excuse {
+	for _, w := range slices.Backward(v.Writes) {
+		if w.MayTakeEffect() && w.Value == got {
+			return w.allowedBy
+		}
+		if w.Fate == FateCommitted {
+			return w.excuse
+		}
+	}
+	return nil
 }
 
 // AuditValue compares a value of the primary with the ledger. If no client changes it meanwhile, and no request for it
@@ -139,12 +156,14 @@ func (v *Value) observe(got string, now time.Time) {
 		case w.ended.IsZero(): // Other values of the same change have yet to be audited.
 			known := *w.Change
 			known.ended = now
-			ended = append(ended, Write{Value: w.Value, Change: &known})
+			w.Change = &known
+			ended = append(ended, w)
 		default:
 			ended = append(ended, w)
 		}
 	}
 	observed := Write{Value: got, Change: &Change{To: v.Home, Fate: FateCommitted, Sent: now, ended: now}}
+	observed.observed = true
 	v.Writes = slices.Concat(ended, []Write{observed}, open)
 }
 
@@ -209,17 +228,20 @@ func (k *Client) PartitionsOf(t *Topic) (count int32, err error) {
 
 // OffsetOf returns the committed offset of a group. A write is the offset in decimal digits.
 func (l *Ledger) OffsetOf(group string, p Place) *Value {
-	name := fmt.Sprintf("the offset of group %s in %v", group, p)
+	name := offsetName(group, p)
 	return l.Value(Value{
 		Name: name, Kind: "offset", Topic: p.Topic, Home: world.ToGroup(group), Group: group, Place: p,
 		Read: func(k *Client) (string, error) {
 			// The producer of an open transaction has completed the one before it.
-			stable := !l.HasOpenWrite(l.Value(Value{Name: name}))
-			offset, err := k.FetchOffset(group, p, stable)
+			v := l.Value(Value{Name: name})
+			offset, metadata, err := k.fetchCommit(group, p, !l.HasOpenWrite(v))
 			if offset < 0 {
 				return "", err
 			}
-			return fmt.Sprint(offset), err
+			if err := k.checkMetadata(v, offset, metadata); err != nil {
+				return "", err
+			}
+			return fmt.Sprint(offset), nil
 		},
 	})
 }
@@ -232,17 +254,26 @@ func (l *Ledger) HasOpenWrite(v *Value) bool {
 
 // FetchOffset returns -1 if the group has none. With stable, it waits until no transaction is about to change it.
 func (k *Client) FetchOffset(group string, p Place, stable bool) (int64, error) {
+	offset, _, err := k.fetchCommit(group, p, stable)
+	return offset, err
+}
+
+func (k *Client) fetchCommit(group string, p Place, stable bool) (offset int64, metadata string, err error) {
 	resp, err := k.Request(world.ToGroup(group), &kmsg.OffsetFetchRequest{
 		Version: 7, Group: group, RequireStable: stable,
 		Topics: []kmsg.OffsetFetchRequestTopic{{Topic: p.Topic.Name, Partitions: []int32{p.Index}}},
 	})
 	if errors.Is(err, kerr.GroupIDNotFound) {
-		return -1, nil
+		return -1, "", nil
 	}
 	if err != nil {
-		return -1, err
+		return -1, "", err
 	}
-	return resp.(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0].Offset, nil
+	found := resp.(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0]
+	if found.Metadata != nil {
+		metadata = *found.Metadata
+	}
+	return found.Offset, metadata, nil
 }
 
 // SetKnown enters what a value is now.
