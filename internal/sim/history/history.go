@@ -44,6 +44,9 @@ type simHistory struct {
 	members []*groupMember
 	apps    applications
 
+	large    largeRecords
+	impolite impoliteClients
+
 	databases databases
 	standby   standbySite
 }

@@ -296,7 +296,7 @@ func (m *move) check() error {
 }
 
 func (m *move) start() bool {
-	result := m.migrate(append([]string{"start"}, m.selection()...)...)
+	result := m.migrate(slices.Concat([]string{"start"}, m.selection(), sometimes(m.random, "--rate=500KB"))...)
 	if result.Error != "" && !m.harmed {
 		m.Report("start", ledger.RuleWayOut.Broken("the command refuses a harmless move: %s", result.Error))
 	}

@@ -81,7 +81,7 @@ func losesRecords(l *ledger.Ledger, t *ledger.Topic) bool {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	limited := func(x *ledger.ChosenRetention) bool { return x.Retention > 0 && x.Retention < 365*world.Day }
-	return t.Compacts || t.Retention > 0 || slices.ContainsFunc(t.Retentions, limited)
+	return t.RemovesByItself() || slices.ContainsFunc(t.Retentions, limited)
 }
 
 // factKey names something that a move must keep. group is empty unless it is a group's offset.

@@ -65,7 +65,7 @@ func startSource(c *world.Cluster) (s *moveSide, stop func()) {
 func (s *moveSide) connect(opts ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(slices.Concat([]kgo.Opt{
 		kgo.SeedBrokers(s.host + ":9092"), kgo.Dialer(s.c.Dial), kgo.DisableClientMetrics(),
-		kgo.MetadataMinAge(10 * time.Millisecond),
+		kgo.MetadataMinAge(10 * time.Millisecond), kgo.WithDecompressor(simDecompressor{}),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(time.Minute),
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
 	}, opts)...)
@@ -167,7 +167,7 @@ func (s *moveSide) read(
 				Offset:             p.FetchOffset,
 				IsolationLevel:     level,
 			},
-				&resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+				&resp.Topics[0].Partitions[0], simDecompressor{}, nil)
 			return got.Err
 		})
 		for _, r := range got.Records {

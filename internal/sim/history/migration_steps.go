@@ -49,6 +49,8 @@ var moveSteps = []moveStep{
 	{"an ACL is added on the target", 1, false, false, true, func(m *move) {
 		m.addRule(m.target, m.randomRule(localUser))
 	}},
+	{"", 3, false, false, false, (*move).loseLink},
+	{"", 1, false, false, false, func(m *move) { m.migrate("finish", "--topics", m.pattern(), "--dry-run") }},
 	{"a broker of the target restarts", 2, false, false, false, (*move).restart},
 	{"", 4, false, false, false, func(m *move) { world.Elapse(world.UpTo(m.random, 8*time.Second)) }},
 
@@ -94,6 +96,28 @@ func (m *move) takePlannedStep() {
 		m.stopLoad()
 		m.restWithoutResuming()
 	}
+}
+
+// loseLink separates the sites, while the applications continue to write to all topics of the source.
+func (m *move) loseLink() {
+	writeToAll := func() {
+		for _, t := range unreserved(m.topics) {
+			if m.Exists(t) {
+				m.writeBurst(ledger.AnyPlace(m.random, []*ledger.Topic{t}), m.random)
+			}
+		}
+	}
+	outage := oneOf(m.random, 5*time.Second, 80*time.Second)
+	m.say("a producer writes to all topics, and continues while the target cannot reach the source for %v", outage)
+	writeToAll()
+	world.Elapse(time.Second)
+	m.target.c.CutSources(true)
+	writeToAll()
+	world.Elapse(outage)
+	m.target.c.CutSources(false)
+	// The source may have removed records or tombstones that the copy lacks.
+	lossy := slices.ContainsFunc(m.topics, func(t *ledger.Topic) bool { return losesRecords(m.Ledger, t) })
+	m.harmed = m.harmed || lossy
 }
 
 func pickFrom[T any](m *move, from []T) T { return from[m.random.IntN(len(from))] }

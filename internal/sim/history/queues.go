@@ -45,6 +45,7 @@ func init() {
 		start: (*simHistory).startQueue,
 		steps: []historyStep{
 			{"enqueue", byApplication, 2, (*simHistory).enqueueJobs},
+			{"enqueue in transactions", byApplication, 2, (*simHistory).enqueueInTransactions},
 			{"work", byApplication, 8, (*simHistory).workOnJobs},
 			{competeStep, byApplication, 1, (*simHistory).competeDuringFault},
 			{"a worker dies", byApplication, 1, (*simHistory).killWorker},
@@ -153,6 +154,26 @@ func (h *simHistory) enqueueJobs(rng *rand.Rand) bool {
 	p := ledger.Place{Topic: topic, Index: rng.Int32N(min(q.Partitions, topic.Partitions))}
 	h.say("a producer writes jobs to %v", p)
 	h.runApp("the producer", 0, func(k *ledger.Client) error { return h.writeRecords(k, p, rng) })
+	return true
+}
+
+// enqueueInTransactions has one producer commit and abort a few transactions in a row.
+func (h *simHistory) enqueueInTransactions(rng *rand.Rand) bool {
+	p := ledger.Place{Topic: h.queue.jobs.Topic, Index: rng.Int32N(2)}
+	if !h.Exists(p.Topic) {
+		return false
+	}
+	name, version := anyTransactionalApp(rng)
+	for range 1 + rng.IntN(3) {
+		fate := oneOf(rng, ledger.FateCommitted, ledger.FateAborted)
+		h.say("%s writes jobs to %v, and has its transaction %s", name, p, fate)
+		h.runApp(name, version, func(k *ledger.Client) error {
+			if err := h.writeRecords(k, p, rng); err != nil {
+				return err
+			}
+			return k.End(fate)
+		})
+	}
 	return true
 }
 

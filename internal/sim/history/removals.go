@@ -158,7 +158,7 @@ func (h *simHistory) tallyRemovals() {
 		case r.Gone.IsZero() || r.Excused || slices.ContainsFunc(t.Removals, func(x *ledger.Removal) bool {
 			return x.MayCover(r) && x.Sent.Before(r.Gone)
 		}):
-		case !t.Compacts:
+		case !t.Compacts, t.AlsoDeletes && !slices.ContainsFunc(t.Records, r.MayPrecede):
 			h.tally.add("removed by "+ledger.ByRetention, 1)
 		case r.Tombstone && !slices.ContainsFunc(t.Records, r.MayPrecede):
 			h.tally.add("removed by "+ledger.ByExpiry, 1)
@@ -166,28 +166,6 @@ func (h *simHistory) tallyRemovals() {
 			h.tally.add("removed by "+ledger.ByCompaction, 1)
 		}
 	}
-}
-
-// deleteAnyRecords mostly cuts within a batch. A compacted topic refuses it.
-func (h *simHistory) deleteAnyRecords(rng *rand.Rand) bool {
-	for range 3 {
-		p, found := h.anyPlace(rng)
-		if !found {
-			return false
-		}
-		if below := h.anyOffset(p, rng); below > 0 {
-			h.deleteRecordsBelow(p, below)
-			return true
-		}
-	}
-	return false
-}
-
-func (h *simHistory) deleteRecordsBelow(p ledger.Place, below int64) {
-	change := h.DeleteRecords(p, below)
-	fate := h.ottla("topic", "delete-records", fmt.Sprintf("%s:%d:%d", p.Topic.Name, p.Index, below)).fate()
-	h.Decide(change, fate)
-	h.tally.add(fmt.Sprint("deletions of records: ", fate), 1)
 }
 
 // timestampAfterMax is the default of message.timestamp.after.max.ms.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"ottla/internal/sim/ledger"
 	"ottla/internal/sim/world"
@@ -111,9 +112,16 @@ func (h *simHistory) resetGroup(rng *rand.Rand) bool {
 	if !found || !h.Exists(p.Topic) {
 		return false
 	}
-	target := oneOf(rng, "--to-earliest", "--to-earliest", "--to-latest", "--to-offset=2")
-	r := h.ottla(h.resetArgs(group, "--topic", p.Topic.Name, target, "--export")...)
+	scope := oneOf(rng, "--topic="+p.Topic.Name, "--topic="+p.Topic.Name, "--topic="+p.Topic.Name+":0", "--all-topics")
+	r := h.ottla(h.resetArgs(group, scope, anyResetTarget(rng), "--export")...)
 	return r.code == 0 && h.applyOffsets(h.parseOffsets(group, r.stdout))
+}
+
+func anyResetTarget(rng *rand.Rand) string {
+	recently := time.Now().Add(-world.UpTo(rng, time.Minute)).UTC().Format(time.RFC3339)
+	return oneOf(rng, "--to-earliest", "--to-earliest", "--to-earliest", "--to-latest", "--to-current",
+		fmt.Sprint("--to-offset=", rng.IntN(12)), fmt.Sprint("--shift-by=", rng.IntN(12)-8),
+		"--by-duration=20s", "--to-datetime="+recently)
 }
 
 func (h *simHistory) undoReset(*rand.Rand) bool {
@@ -200,7 +208,7 @@ func (h *simHistory) deleteGroup(rng *rand.Rand) bool {
 	event := fmt.Sprintf("resource=\"group %s\" audit=offsets.before-deletion", group)
 	earlier := len(h.C.Logged(event))
 	change := h.Send(world.ToGroup(group))
-	r := h.ottla("group", "delete", group)
+	r := h.ottla(append([]string{"group", "delete", group}, sometimes(rng, "--if-exists")...)...)
 	former := h.parseOffsets(group, "")
 	if lines := h.C.Logged(event)[earlier:]; len(lines) > 0 {
 		_, text, _ := strings.Cut(lines[0], " offsets=")

@@ -166,7 +166,7 @@ func (h *simHistory) enterRetention(t *ledger.Topic, change *ledger.Change, poss
 			change = h.Send(world.ToController()) // whose outcome remains unknown
 		}
 		h.Set(retentionOf(h.Ledger, t), millis, change)
-		if !t.Compacts {
+		if t.Deletes() {
 			h.ChooseRetention(t, retentionIn(millis), change)
 		}
 	}
@@ -237,7 +237,7 @@ func (h *simHistory) inherit(t *ledger.Topic, millis string, change *ledger.Chan
 	}
 	h.Set(retentionOf(h.Ledger, t), millis, change)
 	switch {
-	case t.Compacts:
+	case !t.Deletes():
 	case warned:
 		h.ChooseRetention(t, retentionIn(millis), change)
 	default:

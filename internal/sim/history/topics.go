@@ -10,15 +10,24 @@ import (
 	"ottla/internal/sim/world"
 )
 
+const (
+	// sensorsTopic is limited only by retention.bytes.
+	sensorsTopic  = "sensors"
+	removedBySize = "limits: records removed by retention.bytes"
+)
+
 func init() {
 	addFeature(historyFeature{
 		name: "compaction", needs: []string{"producers"},
-		start: func(h *simHistory, _ *rand.Rand) {
-			h.addTopic(&ledger.Topic{
-				Name: "users", Partitions: 1, Compacts: true, Tombstones: 15 * time.Second,
-				Settings: map[string]string{"max.compaction.lag.ms": "15000"},
-			})
+		start: func(h *simHistory, rng *rand.Rand) { h.addTopic(anyCompactedTopic(rng)) },
+	})
+	addFeature(historyFeature{
+		name: "size limits", share: 0.25, needs: []string{"producers"},
+		start: func(h *simHistory, rng *rand.Rand) {
+			h.addTopic(&ledger.Topic{Name: sensorsTopic, Partitions: 1, Cleanup: anySizeLimit(rng)})
 		},
+		steps:  []historyStep{{"a burst of readings", byApplication, 2, (*simHistory).writeReadings}},
+		finish: func(h *simHistory) { h.tally.add(removedBySize, h.RemovedBySize(h.topicNamed(sensorsTopic))) },
 	})
 	addFeature(historyFeature{
 		name: "retention", needs: []string{"producers"},
@@ -36,13 +45,62 @@ func init() {
 	}})
 }
 
+// anySizeLimit is about one segment, or a few.
+func anySizeLimit(rng *rand.Rand) ledger.Cleanup {
+	return ledger.Cleanup{RetentionBytes: oneOf[int64](rng, 500, 1500, 3000)}
+}
+
+// anyCompactedTopic draws the policy and the lag. Half of the topics also delete, by size or by time.
+func anyCompactedTopic(rng *rand.Rand) *ledger.Topic {
+	t := &ledger.Topic{Name: "users", Partitions: 1, Compacts: true, Tombstones: 15 * time.Second}
+	switch rng.IntN(4) {
+	case 0:
+		t.Cleanup = anySizeLimit(rng)
+		t.AlsoDeletes = true
+	case 1:
+		t.Retention = oneOf(rng, time.Minute, 2*world.Day)
+		t.AlsoDeletes = true
+	}
+	t.CompactionLag = oneOf(rng, 0, 0, 0, 12*time.Second, 12*time.Second, 2*world.Day)
+	if t.CompactionLag < world.Day { // The longest lag must not be below the shortest.
+		t.Settings = map[string]string{ledger.CompactionLagKey: "15000"}
+	}
+	return t
+}
+
+func (h *simHistory) writeReadings(rng *rand.Rand) bool {
+	p := ledger.Place{Topic: h.topicNamed(sensorsTopic)}
+	if !h.Exists(p.Topic) {
+		return false
+	}
+	h.say("a producer writes a burst to %v", p)
+	h.writeBurst(p, rng)
+	return true
+}
+
+// writeBurst fills a few segments.
+func (h *simHistory) writeBurst(p ledger.Place, rng *rand.Rand) {
+	for range 4 {
+		h.runApp("the producer", 0, func(k *ledger.Client) error { return h.writeRecords(k, p, rng) })
+	}
+}
+
+// sometimes returns the flags for a third of the commands.
+func sometimes(rng *rand.Rand, flags ...string) []string {
+	if rng.IntN(3) > 0 {
+		return nil
+	}
+	return flags
+}
+
 func (h *simHistory) deleteAnyTopic(rng *rand.Rand) bool {
 	p, found := h.anyPlace(rng)
 	if !found {
 		return false
 	}
 	change := h.DeleteTopic(p.Topic)
-	h.Decide(change, h.ottla("topic", "delete", p.Topic.Name).fate())
+	args := append([]string{"topic", "delete", p.Topic.Name}, sometimes(rng, "--if-exists")...)
+	h.Decide(change, h.ottla(args...).fate())
 	if rng.IntN(3) == 0 {
 		h.createTopicAgain(rng)
 	}

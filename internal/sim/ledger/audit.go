@@ -186,8 +186,8 @@ func (l *Ledger) observeAbsent(r *Record, x *Consumed, atRest bool, now time.Tim
 		return nil
 	}
 	reason := r.removable(now)
-	if reason == ByRetention && r.Offset >= x.Start && r.Offset < x.End && !r.Place.Topic.Compacts {
-		reason = "" // Retention moves the start of the log.
+	if reason == ByRetention && r.Offset >= x.Start && r.Offset < x.End {
+		reason = r.cleanable(now) // Retention moves the start of the log.
 	}
 	// This audit may just have found another record of the same transaction, and so that it has committed.
 	held := r.HeldAt(x.began) || (atRest && r.Stored.Before(x.began) && r.HeldAt(l.Now()))

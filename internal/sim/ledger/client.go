@@ -180,10 +180,7 @@ func (k *Client) BatchWith(records ...*Record) Batch {
 			Headers: []batch.RecordHeader{{Key: NumberHeader, Value: []byte(strconv.Itoa(r.Number))}},
 		})
 	}
-	data, err := batch.Build(nil, h, batch.CodecNone, content)
-	if err != nil {
-		panic("BUG: " + err.Error())
-	}
+	data := k.encode(h, content, records)
 	req := world.AppendRequest(p.Topic.Name, p.Index, data)
 	req.TransactionID = k.ID
 	if k.Bumps {

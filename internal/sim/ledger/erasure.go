@@ -21,6 +21,11 @@ type FoundMarks map[string]string
 func KeyMark(n int) string { return fmt.Sprintf("%sk%05d%s", markPrefix, n, markSuffix) }
 
 func (f FoundMarks) Search(place string, data []byte) {
+	f.searchPlain(place, data)
+	f.searchCompressed(place, data)
+}
+
+func (f FoundMarks) searchPlain(place string, data []byte) {
 	for {
 		i := bytes.Index(data, []byte(markPrefix))
 		if i < 0 || i+markBytes > len(data) {
@@ -145,6 +150,9 @@ func (l *Ledger) CheckSearch(p Place, x *Consumed, found FoundMarks) error {
 		r := l.Records[got.Number]
 		mayBeRemoved := r.removable(l.Now()) != "" || (p.Topic.Compacts && r.State() != FateCommitted)
 		if !r.Tombstone && !mayBeRemoved && found[r.mark()] == "" {
+			if l.excusesHidden() {
+				continue
+			}
 			return RuleVanishes.Broken("no file, object or row has %v", r)
 		}
 	}
@@ -258,4 +266,4 @@ const (
 	ErasurePoll = 3 * time.Second
 )
 
-func (t *Topic) RemovesByItself() bool { return t.Compacts || t.Retention > 0 }
+func (t *Topic) RemovesByItself() bool { return t.Compacts || t.Retention > 0 || t.RetentionBytes > 0 }

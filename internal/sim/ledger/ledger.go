@@ -64,6 +64,9 @@ type Ledger struct {
 	// These are called for each request to create or delete a topic. They change only while no client runs.
 	CreationHooks, DeletionHooks []func(*Topic, *Change)
 
+	// Codecs are those that the producers use in turn. If set, topics may compress too. It changes like the hooks.
+	Codecs []int8
+
 	clockMu sync.Mutex
 	latest  time.Time // the last result of now
 
@@ -208,6 +211,7 @@ type Record struct {
 	producer  int64
 	Txn       *Change // nil outside a transaction
 	Created   time.Time
+	bytes     int // its share of the most that its batch takes in a log
 
 	Offset  int64     // -1 until it is acknowledged or read
 	Stored  time.Time // when that was

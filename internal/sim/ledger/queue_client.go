@@ -424,15 +424,26 @@ func (k *QueueConsumer) receive(sent time.Time, p *kmsg.ShareFetchResponseTopicP
 			if err != nil {
 				return err
 			}
-			if k.Mixed && int64(d.count) <= offset%3 {
-				d.Ack = share.Release
-			} else if k.Mixed && offset%5 == 3 {
-				d.Ack = share.Reject
+			if k.Mixed {
+				d.Ack = mixedVerdict(d, len(r.Key))
 			}
 			k.Held = append(k.Held, d)
 		}
 	}
 	return nil
+}
+
+// mixedVerdict returns the acknowledgement of a worker that does not accept all jobs.
+func mixedVerdict(d Delivery, keyBytes int) int8 {
+	switch {
+	case keyBytes >= largeJobBytes:
+		return share.Reject
+	case int64(d.count) <= d.offset%3:
+		return share.Release
+	case d.offset%5 == 3:
+		return share.Reject
+	}
+	return share.Accept
 }
 
 // AcceptAll fetches until it gets no records, and disconnects.

@@ -23,6 +23,7 @@ type Topic struct {
 	Retention  time.Duration     // the operator's latest choice; 0 is unlimited
 	Tombstones time.Duration     // delete.retention.ms; 0 stands for tombstoneRetention
 	Settings   map[string]string // for its creation, in addition to those above
+	Cleanup
 
 	CopiedTo *Topic // where dead letters repeat its records, or nil
 	Reserved bool   // one feature alone writes to it, and deletes it
@@ -39,11 +40,12 @@ type Topic struct {
 func (t *Topic) CreationSettings() (all []string) {
 	if t.Compacts {
 		tombstones := cmp.Or(t.Tombstones, tombstoneRetention)
-		all = append(all, "cleanup.policy=compact", fmt.Sprint("delete.retention.ms=", tombstones.Milliseconds()))
+		all = append(all, "cleanup.policy="+t.policy(), fmt.Sprint("delete.retention.ms=", tombstones.Milliseconds()))
 	}
 	if t.Retention > 0 {
 		all = append(all, fmt.Sprint("retention.ms=", t.Retention.Milliseconds()))
 	}
+	all = append(all, t.limits()...)
 	if len(all) > 0 {
 		all = append(all, "internal.segment.bytes=600")
 	}
@@ -203,6 +205,9 @@ func (l *Ledger) ChooseRetentionSince(t *Topic, retention time.Duration, change 
 
 // mayHaveExpired reports whether a retention that the operator chose had passed the record by the given time.
 func (r *Record) mayHaveExpired(by time.Time) bool {
+	if r.mayExceedSize() {
+		return true
+	}
 	t := r.Place.Topic
 	if len(t.Retentions) == 0 {
 		return t.Retention > 0 && by.Sub(r.Timestamp) >= t.Retention
@@ -230,16 +235,23 @@ const (
 
 // removable returns what may have removed the record by the given time, or "".
 func (r *Record) removable(by time.Time) string {
-	t := r.Place.Topic
-	tombstones := cmp.Or(t.Tombstones, tombstoneRetention)
 	switch {
-	case slices.ContainsFunc(t.Removals, func(x *Removal) bool { return x.MayCover(r) }):
+	case slices.ContainsFunc(r.Place.Topic.Removals, func(x *Removal) bool { return x.MayCover(r) }):
 		return byRequest
 	case r.mayHaveExpired(by):
 		return ByRetention
-	case t.Compacts && slices.ContainsFunc(t.Records, r.MayPrecede):
+	}
+	return r.cleanable(by)
+}
+
+// cleanable is like removable for a record that is not before the start of its log.
+func (r *Record) cleanable(by time.Time) string {
+	t := r.Place.Topic
+	tombstones := cmp.Or(t.Tombstones, tombstoneRetention)
+	switch {
+	case r.mayBeCompactedBy(by) && slices.ContainsFunc(t.Records, r.MayPrecede):
 		return ByCompaction
-	case t.Compacts && r.Tombstone && by.Sub(r.Created) >= tombstones:
+	case r.mayBeCompactedBy(by) && r.Tombstone && by.Sub(r.Created) >= tombstones:
 		return ByExpiry
 	}
 	return ""

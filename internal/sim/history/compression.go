@@ -1,0 +1,84 @@
+package history
+
+import (
+	"math/rand/v2"
+
+	"github.com/klauspost/compress/zstd"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/protocol/batch"
+	"ottla/internal/sim/ledger"
+	"ottla/internal/sim/world"
+)
+
+const compressionKey = "compression.type"
+
+var codecs = []int8{batch.CodecNone, batch.CodecGzip, batch.CodecSnappy, batch.CodecLZ4, batch.CodecZstd}
+
+func init() {
+	addFeature(historyFeature{
+		name: "compression", share: 0.25, needs: []string{"producers"},
+		order:     90, // after the features that create topics
+		configure: func(*simHistory, *rand.Rand, *world.Options) { prepareZstd() },
+		start:     (*simHistory).startCompression,
+		steps:     []historyStep{{"change a topic's codec", byOperator, 1, (*simHistory).changeAnyCodec}},
+		quiet:     (*simHistory).awaitLateRequests,
+	})
+}
+
+// prepareZstd creates the encoder and the decoder that the process shares. Their channels must not belong to a
+// simulation, because no other could then use them.
+func prepareZstd() {
+	data, err := batch.Build(nil, batch.Header{}, batch.CodecZstd, []batch.Record{{Value: []byte("value")}})
+	if err != nil {
+		panic("BUG: " + err.Error())
+	}
+	b, err := batch.Parse(data)
+	if err == nil {
+		err = b.Records(func(batch.Record) error { return nil })
+	}
+	if err != nil {
+		panic("BUG: " + err.Error())
+	}
+}
+
+// sharedZstd is created outside any simulation. Without options, that cannot fail.
+var sharedZstd, _ = zstd.NewReader(nil)
+
+// simDecompressor replaces the zstd decoders of franz-go. Their finalizers close a channel of the simulation from
+// outside it, which ends the process.
+type simDecompressor struct{}
+
+// Decompress implements kgo.Decompressor.
+func (simDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	if codec == kgo.CodecZstd {
+		return sharedZstd.DecodeAll(src, nil)
+	}
+	return kgo.DefaultDecompressor().Decompress(src, codec)
+}
+
+// startCompression lets the producers alternate between two codecs. Half of the topics have their own.
+func (h *simHistory) startCompression(rng *rand.Rand) {
+	first, second := oneOf(rng, codecs[1:]...), oneOf(rng, codecs...)
+	h.say("the producers use the codecs %s and %s", batch.CodecName(first), batch.CodecName(second))
+	h.Codecs = []int8{first, second}
+	for _, t := range unreserved(h.topics) {
+		if rng.IntN(2) == 0 {
+			h.changeCodec(rng, t)
+		}
+	}
+}
+
+func (h *simHistory) changeAnyCodec(rng *rand.Rand) bool {
+	p, found := h.anyPlace(rng)
+	if found {
+		h.changeCodec(rng, p.Topic)
+	}
+	return found
+}
+
+func (h *simHistory) changeCodec(rng *rand.Rand, t *ledger.Topic) {
+	codec := oneOf(rng, "uncompressed", "gzip", "snappy", "lz4", "zstd", "producer")
+	h.setByCommand(rng, topicSettingOf(h.Ledger, t, compressionKey), codec,
+		"topic", "alter", t.Name, "--set", compressionKey+"="+codec)
+}
