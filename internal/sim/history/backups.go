@@ -159,7 +159,7 @@ func (h *simHistory) unpack(b *historyBackup, c *world.Cluster, id int32) {
 func (h *simHistory) serveBackup(b *historyBackup) (c *world.Cluster, stop func()) {
 	c = h.C.Neighbour(world.Options{
 		Brokers: 1, IDsAfter: secondBrokerID - 1, Single: b.site.O.Single, Seed: h.plan.seed,
-		Settings: []string{"log.removal.hold=true", "log.retention.ms"},
+		Settings: []string{"log.removal.hold=true", "migrate.pause.at.startup=true", "log.retention.ms"},
 	})
 	h.unpack(b, c, secondBrokerID)
 	h.say("the operator serves a copy of %v with a second broker", b)

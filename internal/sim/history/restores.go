@@ -1,7 +1,6 @@
 package history
 
 import (
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"path"
@@ -25,6 +24,9 @@ func init() {
 			{"restore everything", byOperator, 1, (*simHistory).restoreEverything},
 			{"restore a topic from a backup", byOperator, 2, (*simHistory).restoreTopicFromBackup},
 			{"restore a topic from the standby", byOperator, 2, (*simHistory).restoreTopicFromStandby},
+			{"restore from a backup of the standby", byOperator, 1, (*simHistory).restoreTopicFromStandbyBackup},
+			{"restore a topic under another name", byOperator, 1, (*simHistory).restoreUnderAnotherName},
+			{"practise a restore", byOperator, 1, (*simHistory).practiseRestore},
 		},
 	})
 }
@@ -153,7 +155,8 @@ func (h *simHistory) restoreTopicFromBackup(rng *rand.Rand) bool {
 	}
 	second, stop := h.serveBackup(b)
 	defer stop()
-	h.Report("the restore of "+t.Name, h.copyTopicBack(t, second, func() error {
+	x := &topicRestore{topic: t, source: second, target: h.C, name: t.Name}
+	h.Report("the restore of "+t.Name, h.copyTopicBack(rng, x, func() error {
 		err := h.auditBackup(b, []*ledger.Topic{t})
 		h.Rewind(t, b.began)
 		return err
@@ -179,15 +182,17 @@ func (h *simHistory) restoreTopicFromStandby(rng *rand.Rand) bool {
 		return false
 	}
 	until := h.claimsOf(status).row(t.Name).CompleteUntil
-	h.Report("the restore of "+t.Name, h.copyTopicBack(t, h.standby.site, func() error {
-		return h.auditReturnFromStandby(t, until)
+	x := &topicRestore{topic: t, source: h.standby.site, target: h.C, fromStandby: true, name: t.Name}
+	h.Report("the restore of "+t.Name, h.copyTopicBack(rng, x, func() error {
+		return h.auditReturnFromStandby(x, laterOf(until, x.completeUntil()))
 	}))
 	return true
 }
 
 // auditReturnFromStandby checks a restored topic, whose copy was said to be complete until the given time.
-func (h *simHistory) auditReturnFromStandby(t *ledger.Topic, until time.Time) error {
-	from, to := h.ClientOf(h.standby.site), h.Client()
+func (h *simHistory) auditReturnFromStandby(x *topicRestore, until time.Time) error {
+	t := x.topic
+	from, to := h.ClientOf(x.source), h.Client()
 	defer from.Close()
 	defer to.Close()
 	from.Patience, to.Patience = auditPatience, auditPatience
@@ -209,74 +214,33 @@ func (h *simHistory) auditReturnFromStandby(t *ledger.Topic, until time.Time) er
 	return nil
 }
 
-// mayBeBackup is in the warning about a source that Ottla cannot tell from a live cluster.
-const mayBeBackup = "if it serves a backup, start with --no-acls --no-quotas"
-
-var (
-	refusesRepeatedJobs = regexp.MustCompile(`share group.* jobs?\b.*--accept offsets`)
-	ongoingTransaction  = regexp.MustCompile(`(?m)^(.+?) +Ongoing `)
-)
-
-// abortTransactionsOf follows docs/runbooks/migration-stuck.md, because a move waits for open transactions. One of
-// them may time out before the operator aborts it.
-func (h *simHistory) abortTransactionsOf(source *world.Cluster) {
-	listed := h.ottla("txn", "list", "--state", "Ongoing", "-b", source.Bootstrap())
-	for _, row := range ongoingTransaction.FindAllStringSubmatch(listed.stdout, -1) {
-		if h.ottla("txn", "abort", row[1], "--execute", "-b", source.Bootstrap()).code == 0 {
-			h.tally.add("transactions aborted in a backup", 1)
-		}
-	}
-}
-
 // copyTopicBack restores a topic that the primary lacks. audit checks the result, and enters it in the ledger.
-func (h *simHistory) copyTopicBack(t *ledger.Topic, source *world.Cluster, audit func() error) error {
-	from, to := h.ClientOf(source), h.Client()
+func (h *simHistory) copyTopicBack(rng *rand.Rand, x *topicRestore, audit func() error) error {
+	t := x.topic
+	from, to := h.ClientOf(x.source), h.Client()
 	defer from.Close()
 	defer to.Close()
 	from.Patience, to.Patience = auditPatience, auditPatience
 	if count, err := from.PartitionsOf(t); count == 0 {
 		return err // An earlier loss may have removed it.
 	}
-	selected := []string{"--topics", regexp.QuoteMeta(t.Name)}
-	start := append([]string{"migrate", "start", "--from", source.Bootstrap()}, selected...)
-	checked := h.execute(simCommand{args: append([]string{"migrate", "check"}, start[2:]...)})
-	isMove := strings.Contains(unwrapped(checked), mayBeBackup)
-	if isMove {
-		start = append(start, "--no-acls", "--no-quotas")
-	}
-	if strings.Contains(unwrapped(checked), "--accept records") { // The audit allows for what the standby lacks.
-		start = append(start, "--accept", "records")
-	}
-	started := h.ottla(start...)
-	if started.code != 0 {
-		return fmt.Errorf("start fails without a fault: %s", unwrapped(started))
-	}
-	if isMove {
-		h.abortTransactionsOf(source)
-	}
-	began := time.Now()
-	finish := append([]string{"migrate", "finish"}, selected...)
-	finished := h.ottla(finish...)
-	if isMove && finished.code != 0 && refusesRepeatedJobs.MatchString(unwrapped(finished)) {
-		finished = h.ottla(append(finish, "--accept", "offsets")...) // They run again after any restore.
-	}
-	if finished.code != 0 {
-		return fmt.Errorf("finish fails without a fault: %s", unwrapped(finished))
+	if err := h.restoreByGuide(rng, x); err != nil {
+		return err
 	}
 	if err := audit(); err != nil {
 		return err
 	}
 	h.Decide(h.CreateTopic(t), ledger.FateCommitted)
 	h.adoptSettings(to, t)
-	if err := h.checkOpenedRetention(from, to, t, began, unwrapped(started)+unwrapped(finished)); err != nil {
+	if err := h.checkOpenedRetention(from, to, t, x.began, unwrapped(x.started)+unwrapped(x.finished)); err != nil {
 		return err
 	}
-	if !isMove {
+	if !x.isMove() {
 		if err := compareOwnSettings(from, to, t); err != nil {
 			return err
 		}
 	}
-	h.ottla(append([]string{"migrate", "forget"}, selected...)...)
+	h.ottla("migrate", "forget", "--topics", regexp.QuoteMeta(t.Name))
 	if h.backups.copiedBack == nil {
 		h.backups.copiedBack = map[*ledger.Topic]time.Time{}
 	}

@@ -14,9 +14,12 @@ import (
 
 // The operator keeps a standby as in docs/operate/standby.md.
 //
-//	standby.go   its start, its outages, and the cures of its omissions
-//	standby_claims.go the comparison of its status with the ledger
-//	switches.go  the switch to it
+//	standby.go         its start, its outages, and the wait for its completeness
+//	printed.go         the text of its status, which is all that the operator knows
+//	standby_cures.go   the cures of its omissions
+//	standby_claims.go  the comparison of its status with the ledger
+//	standby_quiet.go   times in which nothing may warn
+//	switches.go        the switch to it
 
 const (
 	// standbyPatience is how long a standby may take to become complete once nothing hinders it.
@@ -38,6 +41,7 @@ type standbySite struct {
 	looked    time.Time      // when the operator last read its status
 	curesBusy bool           // the operator cures it once the applications have resumed
 	rests     int
+	looks     int
 	// verified has the last times that it has claimed before any restore of the primary.
 	verified map[migrate.Kind]time.Time
 	// dropped has the last time at which the operator has deleted each copy.
@@ -55,6 +59,7 @@ func init() {
 			{"start a standby", byOperator, 3, (*simHistory).startStandby},
 			{"read the status", byOperator, 3, (*simHistory).readStandbyStatus},
 			{"outage", byOperator, 2, (*simHistory).standbyOutage},
+			{"a quiet time", byOperator, 1, (*simHistory).passQuietTime},
 			{"crash", byFault, 1, (*simHistory).crashStandby},
 			{"finish one topic", byMistake, 1, (*simHistory).finishOneTopic},
 		},
@@ -84,12 +89,40 @@ func (h *simHistory) startStandby(rng *rand.Rand) bool {
 	}
 	h.say("the operator starts an empty %s in another region", kind)
 	h.standby = standbySite{site: h.newSite(o), began: h.Now(), dropped: map[string]time.Time{}}
+	forgets := o.Single && h.keepsRecordsByDefault() && rng.IntN(4) == 0
+	if forgets {
+		h.say("the operator forgets %s there", defaultRetentionKey)
+		h.standby.site.O.Settings = append(slices.Clone(o.Settings), defaultRetentionKey)
+	}
 	h.standby.site.StartBrokers()
-	if h.repeatStandbyStart().code != 0 { // It refuses patterns that match no topic.
+	r := h.repeatStandbyStart()
+	if r.code != 0 { // It refuses patterns that match no topic.
 		h.endSite(h.standby.site)
 		h.standby.site = nil
+	} else if forgets {
+		h.correctStandby(r, o.Settings)
 	}
 	return true
+}
+
+func (h *simHistory) keepsRecordsByDefault() bool {
+	if !h.plan.has("settings") {
+		return staticRetention(h.C) == unlimited
+	}
+	return slices.Equal(h.inheritedRetentions(), []string{unlimited})
+}
+
+// correctStandby restarts a standby with a forgotten default retention, of which its start must have warned.
+func (h *simHistory) correctStandby(start commandResult, settings []string) {
+	if !strings.Contains(start.stdout, defaultRetentionKey+": ") {
+		h.Report("the start of the standby", ledger.RuleOperator.Broken(
+			"a topic that is created after a switch would lose records, and nothing warns: %s", start.output()))
+	}
+	h.say("the operator stops the standby, and corrects its settings")
+	c := h.standby.site
+	c.Stop(c.IDs()[0])
+	c.Update(func() { c.O.Settings = settings })
+	h.restartStandby()
 }
 
 // endSite stops a cluster for good. The databases of a former primary are then beyond the reach of erasure.
@@ -150,8 +183,14 @@ func (h *simHistory) watchStandby() {
 }
 
 func (h *simHistory) lookAtStandby() {
-	if status, ok := h.standbyStatus(); ok {
-		h.auditStandby(status)
+	status, ok := h.standbyStatus()
+	if !ok {
+		return
+	}
+	h.auditStandby(status)
+	h.standby.looks++
+	if h.standby.looks%2 == 0 { // Each audit reads all records.
+		h.auditPrinted(h.readStatus())
 	}
 }
 
@@ -365,7 +404,7 @@ func (h *simHistory) awaitStandby() {
 		lastsBack := slices.ContainsFunc(status.Topics, wentBack) && time.Since(start) > 5*standbyPoll
 		isCurrent := status.Standbys[0].Listed.After(start)
 		if isCurrent || lastsBack || slices.ContainsFunc(status.Topics, isStopped) || isIdle(status) {
-			h.cureStandby(status)
+			h.cureStandby()
 		}
 	}
 }
@@ -428,55 +467,6 @@ func (h *simHistory) standbyLacks(status migrate.Response, since time.Time) stri
 		excuseHeldStandby.Use()
 	}
 	return ""
-}
-
-// cureStandby follows docs/runbooks/migration-stuck.md. The operator needs no record that only the standby has.
-func (h *simHistory) cureStandby(status migrate.Response) {
-	s := status.Standbys[0]
-	asksToDeleteEnded := slices.ContainsFunc(s.Omissions, func(d migrate.Difference) bool {
-		return strings.Contains(d.Reason, "delete the ended copies here")
-	})
-	var names []string
-	for _, row := range status.Topics {
-		named := func(d migrate.Difference) bool {
-			says := func(cure string) bool { return strings.Contains(d.Reason, cure) }
-			return d.Name == row.Name && (says("delete it here") || says("delete the topic here"))
-		}
-		onlyHere := func(item migrate.Item) bool { return item.Kind == "topic" && item.Name == row.Name }
-		isListed := slices.ContainsFunc(s.Omissions, named) || slices.ContainsFunc(s.OnlyHere, onlyHere)
-		if isStopped(row) || wentBack(row) || isListed || (asksToDeleteEnded && row.State.Ended()) {
-			names = append(names, row.Name)
-		}
-	}
-	asksForStart := slices.ContainsFunc(s.Omissions, func(d migrate.Difference) bool {
-		return strings.Contains(d.Reason, "repeat `ottla migrate start` once")
-	})
-	if len(names) == 0 && !asksForStart {
-		return
-	}
-	h.auditStandby(status)
-	for _, name := range names {
-		h.deleteCopy(name)
-	}
-	h.standby.began = h.Now()
-	h.repeatStandbyStart()
-}
-
-// deleteCopy does what the refusal says if the topic is protected.
-func (h *simHistory) deleteCopy(name string) {
-	r := h.onStandby("topic", "delete", name)
-	if r.code != 0 && strings.Contains(r.stderr, "protected=false") {
-		if strings.Contains(r.stderr, "migrate abort") {
-			h.onStandby("migrate", "abort", "--topics", name)
-		}
-		h.onStandby("topic", "alter", name, "--set", "protected=false")
-		r = h.onStandby("topic", "delete", name)
-	}
-	if r.code != 0 {
-		h.Report("the cure of the standby", fmt.Errorf("failed to delete %s: %s", name, r.output()))
-	}
-	h.standby.dropped[name] = h.Now()
-	h.standby.endedWithOldKeys = slices.DeleteFunc(h.standby.endedWithOldKeys, func(n string) bool { return n == name })
 }
 
 func (h *simHistory) commitOpenTransactions() {

@@ -62,7 +62,7 @@ func (c standbyClaims) recordsUntil(name string) time.Time {
 	switch {
 	case c.omits(name), c.wasDroppedAfter(name, c.CompleteUntil):
 		return time.Time{}
-	case row.CompleteUntil.After(c.CompleteUntil):
+	case row.CompleteUntil.After(c.CompleteUntil), c.hasOnlyHere(name): // A deleted topic keeps its own time.
 		return justBefore(row.CompleteUntil)
 	}
 	return justBefore(c.CompleteUntil)
@@ -156,6 +156,23 @@ func (h *simHistory) auditStandby(status migrate.Response) {
 		h.tally.add("standby: omission of "+string(d.Kind), 1)
 	}
 	h.auditClaims(k, claims)
+}
+
+// auditPrinted checks the claims in the text of a status. Those about a restored primary are left to auditStandby.
+func (h *simHistory) auditPrinted(p printedReport) {
+	if !p.hasVerdict() {
+		h.Report("the standby", ledger.RuleOperator.Broken("the status does not say how complete it is: %s", p.output()))
+	}
+	h.Mu.Lock()
+	restored := h.Restored
+	h.Mu.Unlock()
+	if restored.After(h.standby.began) {
+		return
+	}
+	k := h.ClientOf(h.standby.site)
+	defer k.Close()
+	k.Patience = auditPatience
+	h.auditClaims(k, p.standbyClaims)
 }
 
 func (h *simHistory) auditClaims(k *ledger.Client, claims standbyClaims) {

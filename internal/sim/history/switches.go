@@ -11,11 +11,16 @@ import (
 	"ottla/internal/sim/world"
 )
 
+// newAppTopic is created in the course of a history.
+const newAppTopic = "signups"
+
 func init() {
 	addFeature(historyFeature{
 		name: "switches", share: 0.2, needs: []string{"standby"},
 		steps: []historyStep{
 			{"the primary dies", byFault, 2, (*simHistory).forceSwitch},
+			{"the region fails slowly", byOperator, 1, (*simHistory).loseRegionSlowly},
+			{"import the primary", byOperator, 1, (*simHistory).importPrimary},
 			{"switch as planned", byOperator, 1, (*simHistory).switchAsPlanned},
 		},
 	})
@@ -30,24 +35,49 @@ func (h *simHistory) forceSwitch(rng *rand.Rand) bool {
 	h.endSite(h.C)
 	h.leavePrimary()
 	world.Elapse(oneOf(rng, 0, time.Second, 10*time.Second))
+	returnsEmpty := h.C.O.Single && rng.IntN(3) == 0
+	if returnsEmpty {
+		h.returnEmpty(rng)
+	}
 	h.restartStandby()
 	status, ok := h.standbyStatus()
 	if !ok {
 		return true
 	}
 	h.auditStandby(status)
-	var result migrate.Response
-	r := h.onStandby("migrate", "finish", "--topics", ".*", "--force", "-o", "json")
-	if err := r.decode(&result); err != nil || r.code != 0 || len(result.Standbys) != 1 || !result.Standbys[0].Ended {
-		h.Report("the forced switch", ledger.RuleWayOut.Broken("the standby has not ended: %s", r.output()))
+	told := h.readReport(h.onStandby("migrate", "finish", "--topics", ".*", "--force"))
+	if told.code != 0 || !strings.Contains(told.stdout, "The standby has ended") {
+		h.Report("the forced switch", ledger.RuleWayOut.Broken("the standby has not ended: %s", told.output()))
 		return true
 	}
-	claims := h.claimsOf(result)
-	claims.rows = slices.Concat(claims.rows, status.Topics) // The others have ended before.
-	h.say("the standby is open, with %d omissions, and complete until %s", len(claims.Omissions), claims.times())
-	h.rewindToStandby(claims)
+	if !told.hasVerdict() {
+		h.Report("the forced switch", ledger.RuleOperator.Broken("nothing says what is lost: %s", told.output()))
+	}
+	h.say("the standby is open, with %d omissions, and complete until %s", len(told.Omissions), told.times())
+	h.rewindToStandby(h.claimsOf(status), told)
+	if h.C.O.Single && !returnsEmpty && rng.IntN(2) == 0 && !h.t.Failed() {
+		h.inspectFormerPrimary()
+	}
 	h.serveFromStandby(rng)
 	return true
+}
+
+// loseRegionSlowly cuts the standby off first, so that it lacks the last work of the applications.
+func (h *simHistory) loseRegionSlowly(rng *rand.Rand) bool {
+	if !h.standby.isUp() || h.faulty {
+		return false
+	}
+	h.say("the standby loses sight of the primary")
+	h.standby.blind = true
+	h.standby.site.CutSources(true)
+	if h.topicNamed(newAppTopic) == nil && rng.IntN(2) == 0 {
+		h.say("a new application creates %s, and writes to it", newAppTopic)
+		p := ledger.Place{Topic: h.addTopic(&ledger.Topic{Name: newAppTopic, Partitions: 1})}
+		h.runApp("the producer", 0, func(k *ledger.Client) error { return h.writeRecords(k, p, rng) })
+	}
+	h.letApplicationsWork(rng, oneOf(rng, 2*time.Second, 20*time.Second))
+	h.faulty = true
+	return h.t.Failed() || h.forceSwitch(rng)
 }
 
 func (c standbyClaims) times() string {
@@ -105,17 +135,18 @@ func (h *simHistory) leavePrimary() {
 // missedTombstones is in the warning that erased keys may return with a copy.
 const missedTombstones = "may have missed tombstones"
 
-// rewindToStandby enters what a forced switch has said that it loses.
-func (h *simHistory) rewindToStandby(claims standbyClaims) {
+// rewindToStandby enters what a forced switch has said that it loses. The JSON of the last status can only narrow that.
+func (h *simHistory) rewindToStandby(claims standbyClaims, told printedReport) {
 	for _, t := range h.topics {
 		until := claims.row(t.Name).CompleteUntil
 		// The command lists a topic that the primary has deleted. It returns as it was at the time in its own row.
 		if !claims.omits(t.Name) && !claims.hasOnlyHere(t.Name) {
 			until = claims.recordsUntil(t.Name)
 		}
+		until = laterOf(until, told.recordsUntil(t.Name))
 		h.Rewind(t, until)
 		h.ReviveCleaned(t, until)
-		warned := slices.ContainsFunc(claims.Omissions, func(d migrate.Difference) bool {
+		warned := slices.ContainsFunc(told.Omissions, func(d migrate.Difference) bool {
 			return d.Name == t.Name && strings.Contains(d.Reason, missedTombstones)
 		})
 		if warned || slices.Contains(h.standby.endedWithOldKeys, t.Name) {
@@ -127,7 +158,7 @@ func (h *simHistory) rewindToStandby(claims standbyClaims) {
 	defer k.Close()
 	for _, v := range h.AllValues() {
 		h.Mu.Lock()
-		v.Rewind(claims.valueUntil(v))
+		v.Rewind(laterOf(claims.valueUntil(v), told.valueUntil(v)))
 		h.Mu.Unlock()
 		if v.Kind != "offset" {
 			continue

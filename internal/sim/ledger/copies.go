@@ -66,3 +66,51 @@ func (l *Ledger) JudgeBefore(v *Value, got string, asOf, restored time.Time) err
 	}
 	return before.Judge(got, asOf)
 }
+
+// AuditRenamedCopy is like AuditCopy for a copy that may have another name.
+func (l *Ledger) AuditRenamedCopy(k *Client, t *Topic, name string, asOf time.Time) error {
+	renamed := &Topic{Name: name, Partitions: t.Partitions}
+	return k.checkPartitions(renamed, k.Consume, func(p Place, x *Consumed) error {
+		return l.compareCopy(Place{t, p.Index}, x, asOf)
+	})
+}
+
+// AuditNothingAfter fails if a backup has a record that was sent after it was taken.
+func (l *Ledger) AuditNothingAfter(k *Client, t *Topic, taken time.Time) error {
+	return k.checkPartitions(t, k.Consume, func(_ Place, x *Consumed) error {
+		for _, got := range x.Records {
+			if r := l.RecordNumbered(got.Number); r.Created.After(taken) {
+				return RuleClaim.Broken("the backup of %s has changed: it has %v", ClockTime(taken), r)
+			}
+		}
+		return nil
+	})
+}
+
+// Position is the place of a record in its topic, as `ottla consume -o json` prints it.
+type Position struct {
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
+}
+
+// CommittedOffsets returns the positions of the records that a consumer with read_committed gets.
+func (k *Client) CommittedOffsets(t *Topic) (map[Position]bool, error) {
+	all := map[Position]bool{}
+	err := k.checkPartitions(t, k.Consume, func(p Place, x *Consumed) error {
+		for _, got := range x.Records {
+			all[Position{p.Index, got.Offset}] = true
+		}
+		return nil
+	})
+	return all, err
+}
+
+// Ends returns the end of each partition, which is 0 if it does not exist.
+func (k *Client) Ends(t *Topic) (map[int32]int64, error) {
+	all := map[int32]int64{}
+	err := k.checkPartitions(t, k.Consume, func(p Place, x *Consumed) error {
+		all[p.Index] = x.End
+		return nil
+	})
+	return all, err
+}

@@ -71,6 +71,8 @@ type Options struct {
 	Start time.Time
 	// WrapDisk, if set, wraps the local disk of each broker.
 	WrapDisk func(disk.FS) disk.FS
+	// ClusterID, if set, is the variable CLUSTER_ID of Kafka's images: the id of a new data directory.
+	ClusterID string
 	// Single runs one broker without a store, whose data is on its local disk.
 	Single bool
 	// MemoryScale shrinks the buffers that have no key, as a memory limit does.
@@ -250,7 +252,12 @@ func (c *Cluster) ConfigOf(id int32, single bool, settings []string) *config.Con
 	} else if c.O.AutomaticIDs {
 		delete(byKey, "node.id")
 	}
-	loaded, err := config.Load(config.Input{Set: slices.Sorted(maps.Values(byKey))})
+	in := config.Input{Set: slices.Sorted(maps.Values(byKey))}
+	if c.O.ClusterID != "" {
+		in.KafkaEnv = true
+		in.Environ = []string{"CLUSTER_ID=" + c.O.ClusterID}
+	}
+	loaded, err := config.Load(in)
 	if err != nil {
 		panic("BUG: " + err.Error())
 	}

@@ -1,0 +1,134 @@
+package history
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"ottla/internal/protocol/migrate"
+	"ottla/internal/sim/ledger"
+	"ottla/internal/sim/world"
+)
+
+// This file checks that nothing warns while nothing is wrong.
+
+const (
+	// quietTime is the length of a time without faults and mistakes. It is well above claimAgeMax.
+	quietTime = 2 * time.Minute
+	// claimAgeMax is how old "complete until" may be without an open transaction. The manual allows a minute for
+	// noticing new partitions.
+	claimAgeMax = time.Minute + scrapeInterval
+	// healthyTransaction is how long the slow application keeps each transaction open.
+	healthyTransaction = time.Minute
+	// shortRestart is how long a broker is down for an update.
+	shortRestart = 5 * time.Second
+	// storedTimeAgeMax is how old the time is that a standby has stored.
+	storedTimeAgeMax = 5 * time.Minute
+	slowApp          = "the slow application"
+)
+
+var excuseStoredTime = ledger.NewExcuse("a restarted standby claims its stored time",
+	"Until an open transaction ends, that time may be five minutes too early: docs/reference/migration.md#standby.")
+
+// passQuietTime starts with a complete standby. Applications and the operator then do only ordinary things.
+func (h *simHistory) passQuietTime(rng *rand.Rand) bool {
+	if h.standby.site == nil || h.standby.staysAway {
+		return false
+	}
+	defer h.rest()
+	h.restWithoutResuming()
+	h.commitOpenTransactions()
+	h.awaitStandby()
+	if h.t.Failed() || h.HasOpenTransaction() {
+		return true
+	}
+	first := h.readStatus()
+	if first.CompleteUntil.IsZero() || !slices.ContainsFunc(first.rows, isCopying) {
+		return true
+	}
+	h.say("nothing is wrong for %v", quietTime)
+	h.tally.add("quiet times", 1)
+	const rounds = int(quietTime / scrapeInterval)
+	ageMax, isSlow := claimAgeMax, rng.IntN(2) == 0
+	if isSlow { // The offsets that wait for one transaction were read during the previous one.
+		ageMax += 2 * healthyTransaction
+	}
+	deletion, restart := rng.IntN(4), rng.IntN(2*rounds)
+	monitors := []*alertMonitor{{c: h.C}, {c: h.standby.site}}
+	for round := 0; round < rounds && !h.t.Failed(); round++ {
+		if isSlow && round%int(healthyTransaction/scrapeInterval) == 0 {
+			h.beginSlowTransaction(rng)
+		}
+		if round == deletion && round < 2 {
+			h.retireTopic(rng)
+		}
+		h.produce(rng)
+		h.commitOffset(rng)
+		if round == restart {
+			h.restartBriefly(rng)
+			if h.HasOpenTransaction() && !h.faulty {
+				excuseStoredTime.Use()
+				ageMax += storedTimeAgeMax
+			}
+		}
+		world.Elapse(scrapeInterval)
+		h.Report("a quiet time", h.checkQuiet(monitors, ageMax))
+	}
+	h.commitOpenTransactions()
+	return true
+}
+
+func isCopying(row migrate.Topic) bool { return row.State == migrate.Copying }
+
+func (h *simHistory) checkQuiet(monitors []*alertMonitor, ageMax time.Duration) error {
+	p := h.readStatus()
+	switch {
+	case p.CompleteUntil.IsZero() || p.code != 0:
+		return ledger.RuleQuiet.Broken("the standby is not called complete: %s", p.output())
+	case time.Since(p.CompleteUntil) > ageMax:
+		return ledger.RuleQuiet.Broken("the claimed time is %v old: %s", time.Since(p.CompleteUntil), p.stdout)
+	}
+	for _, m := range monitors {
+		m.evaluate()
+		if fired := m.firing(0); len(fired) > 0 {
+			return ledger.RuleQuiet.Broken("the alerts %v fire for %s", fired, m.c.Bootstrap())
+		}
+	}
+	return nil
+}
+
+// beginSlowTransaction commits the previous one first.
+func (h *simHistory) beginSlowTransaction(rng *rand.Rand) {
+	h.commitOpenTransactions()
+	p, found := h.anyPlace(rng)
+	// A copy that waits for longer than its tombstones last is really in danger.
+	if found && !p.Topic.Compacts {
+		h.say("%s writes to %v in a transaction of %v", slowApp, p, healthyTransaction)
+		h.runApp(slowApp, 2, func(k *ledger.Client) error { return h.writeRecords(k, p, rng) })
+	}
+}
+
+// retireTopic deletes a topic on purpose, unless it is the last one, or an application is still using it.
+func (h *simHistory) retireTopic(rng *rand.Rand) {
+	usable := slices.DeleteFunc(unreserved(h.topics), func(t *ledger.Topic) bool { return !h.Exists(t) })
+	if len(usable) < 2 || h.HasOpenTransaction() {
+		return
+	}
+	t := oneOf(rng, usable...)
+	change := h.DeleteTopic(t)
+	h.Decide(change, h.ottla("topic", "delete", t.Name).fate())
+}
+
+func (h *simHistory) restartBriefly(rng *rand.Rand) {
+	c := oneOf(rng, h.standby.site, h.standby.site, h.C)
+	if !c.O.Single {
+		return
+	}
+	id := c.IDs()[0]
+	h.say("the operator restarts broker %d for an update", id)
+	h.faulty = c == h.C // for requests that are on their way
+	c.Stop(id)
+	world.Elapse(shortRestart)
+	c.Start(id)
+	c.AwaitServing(id)
+}
