@@ -97,7 +97,7 @@ func (h *simHistory) excuseVolume(f *failover, volume string, from time.Time) {
 	h.say("Ottla says that volume %d may have lost commits since %s", number, ledger.ClockTime(from))
 	f.lost, h.databases.lagUnchecked = true, true
 	covers := func(to world.Route) bool { return f.places.mayHave(uint32(number), to) }
-	h.Excuse(ledger.ReportedLoss{Covers: covers, From: from, To: h.Now()})
+	h.Excuse(ledger.ReportedLoss{Covers: covers, From: from, To: h.Now(), Failed: f.at})
 }
 
 var excuseForkedCopy = ledger.NewExcuse("a broker exits because a failover has lost a change of the catalog",

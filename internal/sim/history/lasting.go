@@ -294,6 +294,9 @@ func (h *simHistory) interruptStore(rng *rand.Rand, _ int32) {
 	})
 }
 
+var excuseHastyProducer = ledger.NewExcuse("a producer with acks=1 fails after a logged loss",
+	"Its sequence numbers have a gap: docs/reference/warnings.md.")
+
 // interrupt returns at the end of an outage that is longer than a lease. start makes all commits fail or hang. No
 // broker fails, so the ledger expects even the records with acks=1 to survive, unless a broker has named their offsets.
 // The probes that follow make them durable.
@@ -320,6 +323,8 @@ func (h *simHistory) interrupt(rng *rand.Rand, start func(fails bool)) {
 					h.Report("acks=1", err)
 				} else if !world.MayRetry(err) && len(h.uncommittedIn(p)) == 0 {
 					h.Report("acks=1", err)
+				} else if err != nil && !world.MayRetry(err) {
+					excuseHastyProducer.Use()
 				}
 			}
 		})

@@ -21,8 +21,11 @@ func init() {
 			{"break their topic", byMistake, 3, (*simHistory).breakLetterTopic},
 			{"follow the runbook", byOperator, 1, func(h *simHistory, _ *rand.Rand) bool { return h.unblockLetters() }},
 		},
-		recover: (*simHistory).recoverLetters,
-		check:   (*simHistory).auditLetters,
+		before:    func(h *simHistory, _ string) { h.noteFaults() },
+		watch:     (*simHistory).noteFaults,
+		endFaults: (*simHistory).noteFaults,
+		recover:   (*simHistory).recoverLetters,
+		check:     (*simHistory).auditLetters,
 	})
 }
 
@@ -46,6 +49,8 @@ func (h *simHistory) startLetters(rng *rand.Rand) {
 	s.settings[letterCopyKey] = strconv.FormatBool(copies)
 	h.configureQueue()
 }
+
+func (h *simHistory) noteFaults() { h.queue.jobs.NoteFaults(h.faulty) }
 
 func (h *simHistory) breakLetterTopic(rng *rand.Rand) bool {
 	t := h.queue.letters
@@ -109,6 +114,7 @@ func (h *simHistory) repairLetterTopic() bool {
 
 // recoverLetters also repairs a topic for which no letter waits if there is a standby, which calls that an omission.
 func (h *simHistory) recoverLetters() {
+	h.noteFaults()
 	if h.standby.site != nil {
 		h.repairLetterTopic()
 	} else {

@@ -40,7 +40,7 @@ type historyLoad struct {
 	mu       sync.Mutex
 	places   []ledger.Place
 	failures []loadFailure
-	issued   map[issuedID]time.Time
+	issued   map[issuedID]bool
 }
 
 type issuedID struct {
@@ -52,8 +52,7 @@ type issuedID struct {
 type loadFailure struct {
 	client string
 	err    error
-	since  time.Time     // an event after this time may excuse it
-	topic  *ledger.Topic // the only one whose deletion does, or nil
+	since  time.Time // an event after this time may excuse it
 }
 
 // loadRun is the time from a start of the clients to their stop.
@@ -88,7 +87,7 @@ func init() {
 	addFeature(historyFeature{
 		name: "load", share: 0.1, order: 90,
 		start: func(h *simHistory, rng *rand.Rand) {
-			h.load.rng, h.load.issued = rng, map[issuedID]time.Time{}
+			h.load.rng, h.load.issued = rng, map[issuedID]bool{}
 			h.startLoad()
 		},
 		before: func(h *simHistory, feature string) {
@@ -177,9 +176,7 @@ func (h *simHistory) quietLoad() {
 	h.awaitLoad()
 	late.Stop()
 	for _, f := range h.load.failures {
-		if !h.IsTopicDisruptedSince(f.topic, f.since) {
-			h.Report(f.client, f.err)
-		}
+		h.Report(f.client, h.JudgeError(h.JudgeAgain(f.err), f.since, false))
 	}
 	h.load.failures = nil
 	h.restartPipelines()
@@ -197,6 +194,10 @@ func (h *simHistory) restartPipelines() {
 		}
 	}
 }
+
+var excuseStoppedClient = ledger.NewExcuse("a client of the load stops retrying",
+	"The test ends its retries when it stops the load, after a disruption, and when its topic is deleted. The "+
+		"last error must be retriable.")
 
 // repeat runs a client. A quarter of its operations follow the previous one without a pause. It starts again after an
 // error, and after an event that may have cost it its state.
@@ -217,8 +218,11 @@ func (h *simHistory) repeat(run *loadRun, client loadClient, rng *rand.Rand) {
 			k.Using = nil
 			err = client.operate(h, run, k, rng)
 		}
-		if err != nil && !(run.aborted.Load() && world.MayRetry(err) && !errors.As(err, new(ledger.Violation))) {
-			h.failLoad(loadFailure{client.name, err, since, k.Using})
+		stopped := k.GivesUp() && world.MayRetry(err) && !errors.As(err, new(ledger.Violation))
+		if stopped {
+			excuseStoppedClient.Use()
+		} else if err != nil {
+			h.failLoad(loadFailure{client.name, err, since})
 		}
 		if k.Txn != nil {
 			h.DecideIfOpen(k.Txn, ledger.FateAborted)
@@ -249,12 +253,11 @@ func (h *simHistory) renewProducer(k *ledger.Client) error {
 	}
 	id := issuedID{k.C, k.Pid}
 	h.load.mu.Lock()
-	first, used := h.load.issued[id]
-	h.load.issued[id] = k.Started
+	used := h.load.issued[id]
+	h.load.issued[id] = true
 	h.load.mu.Unlock()
 	if used {
-		err := ledger.RuleVanishes.Broken("producer id %d was issued twice", k.Pid)
-		h.failLoad(loadFailure{client: "a new producer", err: err, since: first})
+		h.Report("a new producer", ledger.RuleVanishes.Broken("producer id %d was issued twice", k.Pid))
 	}
 	return nil
 }
@@ -283,11 +286,15 @@ func (h *simHistory) writeSome(_ *loadRun, k *ledger.Client, rng *rand.Rand) err
 	return k.Send(all)
 }
 
+var excuseTimedOut = ledger.NewExcuse("a producer is fenced after its transaction's timeout",
+	"The coordinator has aborted the transaction, as Kafka does.")
+
 // transact runs one transaction with records and an offset.
 func (h *simHistory) transact(run *loadRun, k *ledger.Client, rng *rand.Rand) error {
 	started, err := time.Now(), h.fillTransaction(run, k, rng)
 	fenced := errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch)
 	if fenced && time.Since(started) >= k.TxnTimeout {
+		excuseTimedOut.Use()
 		h.DecideIfOpen(k.Txn, ledger.FateAborted)
 		k.Pid, k.Epoch, err = -1, -1, nil
 	}
@@ -390,6 +397,7 @@ func (h *simHistory) abandon(run *loadRun, parent *ledger.Client, rng *rand.Rand
 	h.Decide(k.Txn, ledger.FateAborted)
 	fenced := errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch)
 	if fenced && time.Since(started) >= world.AbandonedTimeout {
+		excuseTimedOut.Use()
 		return nil
 	}
 	return err

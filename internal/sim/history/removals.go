@@ -123,6 +123,9 @@ func (h *simHistory) acknowledgeByReading(r *ledger.Record) error {
 	if i < 0 {
 		return ledger.RuleVanishes.Broken("%v is lost", r)
 	}
+	h.Mu.Lock()
+	r.Timestamp = x.Records[i].Timestamp // The producer has chosen it.
+	h.Mu.Unlock()
 	h.Acknowledge(r, x.Records[i].Offset)
 	return nil
 }

@@ -248,6 +248,9 @@ func (h *simHistory) copyTopicBack(rng *rand.Rand, x *topicRestore, audit func()
 	return nil
 }
 
+var excuseLostRestore = ledger.NewExcuse("a reported loss undoes a part of the restore of a topic",
+	"The operator must repeat the changes of the last minute: docs/reference/postgres.md#after-a-loss.")
+
 // discardLastRestores deletes the topics that were restored in the minute before a reported loss. They may lack copied
 // records, or be read-only copies again, so such a restore must be repeated. A later step may do that.
 func (h *simHistory) discardLastRestores(f *failover) {
@@ -256,7 +259,7 @@ func (h *simHistory) discardLastRestores(f *failover) {
 			continue
 		}
 		h.say("the loss may have undone a part of the restore of %s", t.Name)
-		h.tally.add("restores discarded after a loss", 1)
+		excuseLostRestore.Use()
 		remove := func() commandResult {
 			change := h.DeleteTopic(t)
 			r := h.ottla("topic", "delete", t.Name)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -87,6 +86,9 @@ func (l *Ledger) Compare(p Place, x *Consumed, atRest bool) error {
 	if err != nil {
 		return err
 	}
+	if err := l.checkSuffix(p, x, present); err != nil {
+		return err
+	}
 	now := l.Now()
 	for _, got := range x.Records {
 		r := l.Records[got.Number]
@@ -94,6 +96,7 @@ func (l *Ledger) Compare(p Place, x *Consumed, atRest bool) error {
 			return RuleReturns.Broken("%v is back; it was gone at %s", r, ClockTime(r.Gone))
 		}
 		if atRest {
+			r.noteSpared(got.Offset)
 			l.observePresent(r, got.Offset, now)
 		}
 	}
@@ -108,8 +111,11 @@ func (l *Ledger) Compare(p Place, x *Consumed, atRest bool) error {
 			return err
 		}
 	}
-	return nil
+	return p.Topic.checkWholeRemovals()
 }
+
+var excuseMovedRecord = NewExcuse("a retry stores a record at another offset",
+	"A reported loss or the deletion of its topic may have taken its first copy.")
 
 // checkPresent checks what holds for the records of any copy of a partition at any time. It returns their set.
 func (l *Ledger) checkPresent(p Place, x *Consumed) (map[*Record]bool, error) {
@@ -120,6 +126,7 @@ func (l *Ledger) checkPresent(p Place, x *Consumed) (map[*Record]bool, error) {
 		}
 		r := l.Records[got.Number]
 		moved := r.Offset >= 0 && r.Offset != got.Offset && !r.MayHaveMoved()
+		changed := got.checkContent(r)
 		previous := lastOf[r.producer]
 		overtaken := previous != nil && r.producer >= 0 && r.Number < previous.Number
 		switch {
@@ -127,8 +134,8 @@ func (l *Ledger) checkPresent(p Place, x *Consumed) (map[*Record]bool, error) {
 			return nil, RuleVanishes.Broken("%v is doubled at offset %d", r, got.Offset)
 		case r.Place != p || moved:
 			return nil, RuleVanishes.Broken("%v has moved to offset %d of %v", r, got.Offset, p)
-		case strings.TrimRight(got.key, "\x00") != r.Key || got.value != string(r.value()):
-			return nil, RuleVanishes.Broken("%v has changed to %q=%q", r, got.key, got.value)
+		case changed != nil:
+			return nil, changed
 		case overtaken:
 			return nil, RuleVanishes.Broken("%v is out of order, after %v", r, previous)
 		case r.State() == FateRefused:
@@ -136,10 +143,16 @@ func (l *Ledger) checkPresent(p Place, x *Consumed) (map[*Record]bool, error) {
 		case r.State() == FateOpen || r.State() == FateAborted:
 			return nil, RuleReturns.Broken("%v is visible", r)
 		}
+		if r.Offset >= 0 && r.Offset != got.Offset {
+			excuseMovedRecord.Use()
+		}
 		present[r], lastOf[r.producer] = true, r
 	}
 	return present, nil
 }
+
+var excuseMissedTombstone = NewExcuse("an erased key is back after a switch",
+	"The status has reported missed tombstones for its topic: docs/reference/migration.md#compacted-topics.")
 
 // checkErasedKeys fails if a consumer gets a record without the tombstone that followed it before the given time.
 func (l *Ledger) checkErasedKeys(p Place, x *Consumed, present map[*Record]bool, asOf time.Time) error {
@@ -152,9 +165,13 @@ func (l *Ledger) checkErasedKeys(p Place, x *Consumed, present map[*Record]bool,
 		erases := r.Place == p && r.Tombstone && r.HeldAt(asOf) && !r.MayBeDeleted()
 		// The consumer may have read the record just before compaction removed it. Its tombstone then stays a while.
 		withheld := r.Offset >= x.Stable && x.Stable < x.End
-		if erases && has && !present[r] && !withheld && l.Records[got.Number].Stored.Before(r.Created) &&
-			got.Offset < r.Offset {
+		outlived := has && !present[r] && !withheld && l.Records[got.Number].Stored.Before(r.Created) &&
+			got.Offset < r.Offset
+		if erases && outlived {
 			return RuleReturns.Broken("%v is visible, although %v has erased it", l.Records[got.Number], r)
+		}
+		if outlived && r.Place == p && r.excuse == excuseMissedTombstone {
+			excuseMissedTombstone.Use()
 		}
 	}
 	return nil
@@ -167,9 +184,16 @@ func (l *Ledger) observePresent(r *Record, offset int64, now time.Time) {
 		r.revived, r.Stored = now, now
 	}
 	r.seen = now
+	if r.Offset != offset {
+		r.acked = time.Time{}
+	}
 	if r.Offset != offset || r.Excused {
 		r.Offset, r.Stored, r.Excused = offset, now, false
 	}
+	r.returnedBy.Use()
+	r.returnedBy = nil
+	r.excuse = nil
+	r.cut = time.Time{}
 	switch {
 	case r.Txn == nil:
 	case r.Txn.Excused: // The loss may have torn the transaction, so the record no longer depends on it.
@@ -185,9 +209,21 @@ func (l *Ledger) observeAbsent(r *Record, x *Consumed, atRest bool, now time.Tim
 	if withheld || r.Created.After(x.began) {
 		return nil
 	}
+	if atRest {
+		r.returnedBy = nil
+	}
 	reason := r.removable(now)
 	if reason == ByRetention && r.Offset >= x.Start && r.Offset < x.End {
 		reason = r.cleanable(now) // Retention moves the start of the log.
+	}
+	if reason == ByCompaction && !r.isReplaced(now) {
+		if !atRest { // The record that replaces it may be on its way.
+			return nil
+		}
+		reason = ""
+		if r.mayBeExpiredTombstone(now) {
+			reason = ByExpiry
+		}
 	}
 	// This audit may just have found another record of the same transaction, and so that it has committed.
 	held := r.HeldAt(x.began) || (atRest && r.Stored.Before(x.began) && r.HeldAt(l.Now()))
@@ -195,6 +231,7 @@ func (l *Ledger) observeAbsent(r *Record, x *Consumed, atRest bool, now time.Tim
 	case held && reason == "":
 		return RuleVanishes.Broken("%v is lost; the log has the offsets from %d to %d", r, x.Start, x.End)
 	case held && (atRest || reason != byRequest):
+		r.noteTaken(now)
 		r.Gone = now
 		if reason == ByRetention {
 			l.Expired++
@@ -205,6 +242,9 @@ func (l *Ledger) observeAbsent(r *Record, x *Consumed, atRest bool, now time.Tim
 	case r.State() == FateUnknown && r.Offset >= 0 && !r.Excused && !r.Txn.Excused && reason == "":
 		l.decideLocked(r.Txn, FateAborted)
 	default: // It was never acknowledged, or a reported loss covers it.
+		if reason == "" && r.Offset >= 0 {
+			r.excuse.Use()
+		}
 		r.Gone, r.Excused = now, true
 	}
 	return nil
@@ -215,6 +255,10 @@ func (l *Ledger) observeAbsent(r *Record, x *Consumed, atRest bool, now time.Tim
 func (l *Ledger) AuditCopy(k *Client, t *Topic, asOf time.Time) error {
 	return k.checkPartitions(t, k.Consume, func(p Place, x *Consumed) error { return l.compareCopy(p, x, asOf) })
 }
+
+var excuseWithheld = NewExcuse("a copy withholds the records after an open transaction",
+	"That transaction may have held back the primary's readers too, since a marker follows its commit after "+
+		"any delay.")
 
 func (l *Ledger) compareCopy(p Place, x *Consumed, asOf time.Time) error {
 	l.Mu.Lock()
@@ -228,7 +272,11 @@ func (l *Ledger) compareCopy(p Place, x *Consumed, asOf time.Time) error {
 	heldBack := x.Stable < x.End && l.mayHaveBeenOpen(p, x.Stable, asOf)
 	for _, r := range p.Topic.Records {
 		withheld := heldBack && r.Offset >= x.Stable && r.Offset < x.End
-		if r.Place != p || present[r] || withheld || !r.HeldAt(asOf) {
+		if r.Place != p || present[r] || !r.HeldAt(asOf) {
+			continue
+		}
+		if withheld {
+			excuseWithheld.Use()
 			continue
 		}
 		// A copy keeps a topic that was deleted afterwards. A standby still follows the other kinds of removal.

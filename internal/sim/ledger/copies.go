@@ -48,6 +48,9 @@ func (l *Ledger) mayBeRemoved(r *Record) bool {
 	return !r.Gone.IsZero() || r.removable(l.Now()) != ""
 }
 
+var excuseKeptOffsets = NewExcuse("the standby of a restored primary keeps the offsets of a deleted topic",
+	"A standby keeps a deleted topic: docs/operate/standby.md.")
+
 // JudgeBefore judges a value of a copy by the ledger as it stood just before a restore.
 func (l *Ledger) JudgeBefore(v *Value, got string, asOf, restored time.Time) error {
 	l.Mu.Lock()
@@ -62,6 +65,7 @@ func (l *Ledger) JudgeBefore(v *Value, got string, asOf, restored time.Time) err
 	}
 	// The standby keeps the offsets of a deleted topic.
 	if v.Topic != nil && slices.Contains(before.possible(asOf), "") {
+		excuseKeptOffsets.Use()
 		return nil
 	}
 	return before.Judge(got, asOf)

@@ -115,6 +115,9 @@ func (l *Ledger) RemovedMarks(since, read time.Time) (all []RemovedMark) {
 	return all
 }
 
+var excuseLetterCopy = NewExcuse("a removed job's data stays in its dead letter",
+	"The operator must remove that too: docs/operate/erase.md#repeat-this-for-the-copies-in-other-topics.")
+
 // goneWithCopies is like r.gone, and includes the record's dead letters. The guide leaves those to the operator.
 func (r *Record) goneWithCopies() time.Time {
 	letters := r.Place.Topic.CopiedTo
@@ -126,6 +129,7 @@ func (r *Record) goneWithCopies() time.Time {
 			return x.ended
 		}
 	}
+	excuseLetterCopy.Use()
 	return time.Time{}
 }
 
@@ -159,6 +163,9 @@ func (l *Ledger) CheckSearch(p Place, x *Consumed, found FoundMarks) error {
 	return nil
 }
 
+var excuseOmittedAbort = NewExcuse("a copy lacks records that were not committed",
+	"No consumer of committed records can tell: docs/reference/migration.md#what-is-copied.")
+
 // CompareUncommitted is compare for a consumer with isolation.level=read_uncommitted. It enters the removal of aborted
 // records, which no other consumer sees. A copy omits those, so it need not have any from before since.
 func (l *Ledger) CompareUncommitted(p Place, x *Consumed, since time.Time) error {
@@ -170,10 +177,13 @@ func (l *Ledger) CompareUncommitted(p Place, x *Consumed, since time.Time) error
 			return RuleReturns.Broken("no client has sent the record at offset %d", got.Offset)
 		}
 		r := l.Records[got.Number]
+		changed := got.checkContent(r)
 		moved := r.Place != p || (r.Offset >= 0 && r.Offset != got.Offset && !r.MayHaveMoved())
 		switch {
-		case moved || strings.TrimRight(got.key, "\x00") != r.Key || got.value != string(r.value()):
-			return RuleVanishes.Broken("%v is %q=%q at offset %d of %v", r, got.key, got.value, got.Offset, p)
+		case moved:
+			return RuleVanishes.Broken("%v has moved to offset %d of %v", r, got.Offset, p)
+		case changed != nil:
+			return changed
 		case r.Refused:
 			return RuleRefusal.Broken("%v is visible as uncommitted", r)
 		case r.Gone.IsZero() || r.Gone.After(x.began):
@@ -196,12 +206,24 @@ func (l *Ledger) CompareUncommitted(p Place, x *Consumed, since time.Time) error
 			return RuleVanishes.Broken("%v is lost as uncommitted; the log has the offsets from %d to %d",
 				r, x.Start, x.End)
 		}
+		if r.removable(now) == "" && copyOmits {
+			excuseOmittedAbort.Use()
+		}
 		if r.State() == FateAborted {
 			r.Gone = now
 		}
 	}
 	return nil
 }
+
+var excuseHeldCompaction = NewExcuse("an open transaction holds removals back",
+	"Compaction stops at the last stable offset: docs/operate/erase.md#3-wait-until-the-records-are-removed.")
+
+var excuseFutureDate = NewExcuse("a future date holds retention back",
+	"The broker warns of it: docs/runbooks/disk-full.md#if-a-record-is-dated-in-the-future.")
+
+var excuseChangedRetention = NewExcuse("no removal is awaited if a retention may have changed",
+	"The ledger then knows only which retentions may apply, and not which one must.")
 
 // DueForRemoval returns a record that retention or compaction must remove if no client writes after start, or nil.
 func (l *Ledger) DueForRemoval(p Place, x *Consumed, start time.Time) *Record {
@@ -221,8 +243,17 @@ func (l *Ledger) DueForRemoval(p Place, x *Consumed, start time.Time) *Record {
 			newest = Latest(newest, r.Txn.ended)
 		}
 	}
-	// An open transaction and a date in the future hold removals back, as the manual says.
-	if len(present) == 0 || x.Stable < x.End || newest.After(now) || len(t.Retentions) > 0 {
+	switch {
+	case len(present) == 0:
+		return nil
+	case x.Stable < x.End:
+		excuseHeldCompaction.Use()
+		return nil
+	case newest.After(now):
+		excuseFutureDate.Use()
+		return nil
+	case len(t.Retentions) > 0:
+		excuseChangedRetention.Use()
 		return nil
 	}
 	if !t.Compacts {

@@ -2,6 +2,8 @@ package ledger
 
 import (
 	"errors"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -42,7 +44,7 @@ func (j *judgedLedger) storedIn(fate TxnFate) (first, second *Record) {
 func (j *judgedLedger) reads(records ...*Record) *Consumed {
 	x := &Consumed{began: j.Now(), Stable: j.end, End: j.end}
 	for _, r := range records {
-		x.Records = append(x.Records, ConsumedRecord{r.Offset, r.Number, r.Key, string(r.value())})
+		x.Records = append(x.Records, ConsumedRecord{r.Offset, r.Number, r.Timestamp, r.Key, string(r.value())})
 	}
 	return x
 }
@@ -83,6 +85,18 @@ var recordJudgements = []judgement{
 		x := j.reads(a)
 		x.Records[0].value = ""
 		return j.rests(a), j.Compare(j.p, x, true)
+	}},
+	{"with another timestamp", RuleVanishes, "has the timestamp", func(j *judgedLedger) (error, error) {
+		a := j.stored(nil)
+		x := j.reads(a)
+		x.Records[0].Timestamp = a.Timestamp.Add(time.Millisecond)
+		return j.rests(a), j.Compare(j.p, x, true)
+	}},
+	{"with another timestamp in a copy", RuleVanishes, "has the timestamp", func(j *judgedLedger) (error, error) {
+		a := j.stored(nil)
+		x := j.reads(a)
+		x.Records[0].Timestamp = a.Timestamp.Add(time.Millisecond)
+		return j.compareCopy(j.p, j.reads(a), j.Now()), j.compareCopy(j.p, x, j.Now())
 	}},
 	{"reordered", RuleVanishes, "out of order", func(j *judgedLedger) (error, error) {
 		a, b := j.stored(nil), j.stored(nil)
@@ -208,10 +222,39 @@ func (j *judgedLedger) finds(value string) error {
 	return err
 }
 
+// committed enters the commit of an offset, and returns its metadata.
+func (j *judgedLedger) committed(offset int64) (*Value, string) {
+	v := j.OffsetOf("g", j.p)
+	j.SetKnown(v, strconv.FormatInt(offset, 10))
+	return v, *j.Annotate("g", j.p, offset)
+}
+
+// client returns one of the primary that cannot send.
+func (j *judgedLedger) client() *Client {
+	return &Client{Client: &world.Client{C: j.C}, L: j.Ledger, firstUses: map[string]time.Time{}}
+}
+
 var valueJudgements = []judgement{
 	{"absent value", RuleVanishes, `is ""`, func(j *judgedLedger) (error, error) {
 		j.written("a", FateCommitted)
 		return j.finds("a"), j.finds("")
+	}},
+	{"offset without its metadata", RuleVanishes, "with the metadata", func(j *judgedLedger) (error, error) {
+		v, metadata := j.committed(7)
+		return j.client().checkMetadata(v, 7, metadata), j.client().checkMetadata(v, 7, "")
+	}},
+	{"offset with the metadata of another", RuleVanishes, "with the metadata", func(j *judgedLedger) (error, error) {
+		_, former := j.committed(6)
+		v, metadata := j.committed(7)
+		return j.client().checkMetadata(v, 7, metadata), j.client().checkMetadata(v, 7, former)
+	}},
+	{"value that is read before its loss is reported", RuleVanishes, `is ""`, func(j *judgedLedger) (error, error) {
+		j.written("a", FateCommitted)
+		lost := j.written("b", FateCommitted)
+		older, absent := j.finds("a"), j.finds("")
+		j.Excuse(ReportedLoss{Covers: everywhere, From: lost.Sent, To: j.Now()})
+		j.written("", FateCommitted)
+		return j.JudgeAgain(older), j.JudgeError(j.JudgeAgain(absent), lost.Sent, true)
 	}},
 	{"old value", RuleVanishes, `is "a"`, func(j *judgedLedger) (error, error) {
 		j.written("a", FateCommitted)
@@ -267,14 +310,14 @@ func (j *judgedLedger) commitsWithoutValue(event func()) error {
 
 // TestLedgerJudgements shows that each judgement of records and values can fail, and where its excuses end.
 func TestLedgerJudgements(t *testing.T) {
-	for _, c := range append(recordJudgements, valueJudgements...) {
+	for _, c := range slices.Concat(recordJudgements, valueJudgements, shapeJudgements, queueJudgements) {
 		t.Run(c.name, func(t *testing.T) { synctest.Test(t, c.check) })
 	}
 }
 
 func (c judgement) check(t *testing.T) {
 	topic := &Topic{Name: "t", Partitions: 1}
-	accepted, rejected := c.judge(&judgedLedger{Ledger: new(Ledger), p: Place{topic, 0}})
+	accepted, rejected := c.judge(&judgedLedger{Ledger: &Ledger{C: new(world.Cluster)}, p: Place{topic, 0}})
 	if accepted != nil {
 		t.Errorf("the correct result is rejected: %v", accepted)
 	}

@@ -221,9 +221,12 @@ type Record struct {
 	// Gone is when its removal was acknowledged, or when it was first found absent. That is never too early.
 	Gone time.Time
 	// keptUntil is set if the record was surely stored until the operator's request that removed it.
-	keptUntil time.Time
-	seen      time.Time // when an audit at rest last read it, unless the topic has returned to a copy since
-	revived   time.Time // when an audit at rest first read it after a restore had undone its removal
+	keptUntil  time.Time
+	returnedBy *Excuse   // why it may be back although it was gone, until an audit at rest finds out
+	acked      time.Time // when a producer last got its present offset, or zero
+	cut        time.Time // set with Excused if the log may have lost its end, but not before this time
+	seen       time.Time // when an audit at rest last read it, unless the topic has returned to a copy since
+	revived    time.Time // when an audit at rest first read it after a restore had undone its removal
 }
 
 func (r *Record) mark() string {
@@ -296,6 +299,7 @@ func (l *Ledger) Acknowledge(r *Record, offset int64) {
 	if r.Offset != offset {
 		r.Offset, r.Stored = offset, l.Now()
 	}
+	r.acked = l.Now()
 }
 
 // MayHaveMoved reports whether a retry may have stored the record again, because its first copy no longer exists.

@@ -48,6 +48,9 @@ func (q *Queue) isOf(letter deadLetter, partition int32, r *Record, offset int64
 	return strings.HasPrefix(letter.headers, origin) && partition == r.Place.Index%q.letters.Partitions
 }
 
+var excuseBareLetter = NewExcuse("a dead letter has only headers",
+	"Its job may have been removed: docs/reference/queues.md#dead-letters.")
+
 // checkLetters fails if a partition of the dead-letter topic has a wrong letter. It returns the rejections that have
 // one. copies is set if the letters have the values of their jobs.
 func (q *Queue) checkLetters(partition int32, letters []deadLetter, copies bool) (found []*JobAck, err error) {
@@ -61,11 +64,14 @@ func (q *Queue) checkLetters(partition int32, letters []deadLetter, copies bool)
 			if !bare && letter.value != string(r.value()) {
 				continue
 			}
+			if bare && copies && q.isOf(letter, partition, r, r.Offset) {
+				excuseBareLetter.Use()
+			}
 			exhausted := strings.HasSuffix(letter.headers, " 10 Offset delivery count exceeded the threshold. ")
 			explained = explained || (exhausted && q.isOf(letter, partition, r, r.Offset))
 			for _, a := range q.Acks[r] {
 				inTime := !letter.written.Before(a.Sent.Truncate(time.Millisecond))
-				if a.Ack == share.Reject && inTime && q.isOf(letter, partition, r, a.offset) {
+				if a.Ack == share.Reject && a.MayTakeEffect() && inTime && q.isOf(letter, partition, r, a.offset) {
 					explained, found = true, append(found, a)
 				}
 			}
@@ -77,6 +83,10 @@ func (q *Queue) checkLetters(partition int32, letters []deadLetter, copies bool)
 	}
 	return found, nil
 }
+
+var excuseLateRejection = NewExcuse("a rejection after the end of its lock has no dead letter",
+	"Another worker has finished the job, or it was removed or skipped: "+
+		"docs/reference/queues.md#dead-letters.")
 
 // checkRejections fails if a job needs a dead letter, and is not among those found. After a drain, a job that no worker
 // has accepted must have been rejected, even if that was late, or never confirmed.
@@ -91,33 +101,98 @@ func (q *Queue) checkRejections(found []*JobAck, drained bool) error {
 	}
 	for _, r := range q.Topic.Records {
 		acks := q.Acks[r]
-		accepted := slices.ContainsFunc(acks, func(a *JobAck) bool { return a.Ack == share.Accept })
+		accepted := slices.ContainsFunc(acks, func(a *JobAck) bool { return a.Ack == share.Accept && a.MayTakeEffect() })
 		hasAny := slices.ContainsFunc(found, func(a *JobAck) bool { return a.Record == r })
 		passed := drained && !accepted && !hasAny && r.removable(now) == "" &&
 			q.states(r, r.Offset, now)&jobSkipped == 0
 		for _, a := range acks {
 			binding := a.heldAt(now) && !a.wasLate()
-			needed := a.Ack == share.Reject && (binding || (passed && !a.Excused))
-			if needed && !slices.Contains(found, a) && !q.mayLackLetter(a) {
+			needed := binding || (passed && !a.Excused)
+			switch {
+			case a.Ack != share.Reject || !a.MayTakeEffect() || slices.Contains(found, a):
+				continue
+			case !needed:
+				if a.heldAt(now) {
+					excuseLateRejection.Use()
+				}
+				continue
+			case q.lettersSince.IsZero() || a.Sent.Before(q.lettersSince): // The group may have had no such topic.
+				continue
+			}
+			excuse := q.excuseForLetter(a)
+			if excuse == nil {
 				return RuleVanishes.Broken("%v was rejected at %s, and has no dead letter", r, ClockTime(a.Sent))
 			}
+			excuse.Use()
 		}
 	}
 	return nil
 }
 
-// mayLackLetter reports whether the operator has asked for something that drops or deletes the letter of a rejection.
-func (q *Queue) mayLackLetter(a *JobAck) bool {
-	unset := q.lettersSince.IsZero() || a.Sent.Before(q.lettersSince)
-	dropped := a.letterSeen.IsZero() && (a.Record.MayBeDeleted() || a.Record.Excused)
-	deleted := slices.ContainsFunc(q.letters.Removals, func(x *Removal) bool {
-		safe := x.closed
-		if q.l.C.O.Single {
-			safe = x.ended
+var excuseDroppedLetter = NewExcuse("a waiting dead letter is dropped with its job",
+	"The job's topic was deleted, or a reported loss covers the job: docs/reference/queues.md#dead-letters.")
+
+var excuseDeletedLetter = NewExcuse("a dead letter is deleted with its topic",
+	"The job was rejected before that deletion had ended.")
+
+var excuseLostLetter = NewExcuse("a reported loss or a copy lacks a dead letter",
+	"The letter may have been written in the lost time: docs/reference/postgres.md#after-a-loss.")
+
+var excuseSkippedRejection = NewExcuse("a reset or a deletion of the group skips a job that a worker holds",
+	"Its rejection then needs no dead letter: docs/use/queues.md#reset-or-delete-the-group.")
+
+var excuseLaggingLetter = NewExcuse("a broker that lags writes a dead letter to a topic that was just deleted",
+	"The letter goes as if the deletion had come a moment later. Only a fault makes that moment longer than "+
+		"catalogLagMax: docs/reference/cluster.md#without-a-controller.")
+
+// excuseForLetter returns why a rejection may lack its letter, or nil.
+func (q *Queue) excuseForLetter(a *JobAck) *Excuse {
+	switch {
+	case a.letterSeen.IsZero() && (a.Record.MayBeDeleted() || a.Record.Excused):
+		return excuseDroppedLetter
+	case slices.ContainsFunc(q.letters.Removals, func(x *Removal) bool { return x.mayFollow(a, x.ended) }):
+		return excuseDeletedLetter
+	case a.letterExcused:
+		return excuseLostLetter
+	case q.mayHaveSkipped(a):
+		return excuseSkippedRejection
+	case slices.ContainsFunc(q.letters.Removals, func(x *Removal) bool { return x.mayFollow(a, q.knownToAll(x)) }):
+		return excuseLaggingLetter
+	}
+	return nil
+}
+
+// mayFollow reports whether the removal may have taken the letter of a rejection, if it was complete at the given time.
+// That is zero while it is unknown.
+func (x *Removal) mayFollow(a *JobAck, complete time.Time) bool {
+	return x.MayTakeEffect() && (complete.IsZero() || a.Sent.Before(complete))
+}
+
+// catalogLagMax is how long the brokers of a cluster without faults may take to learn of a deletion.
+const catalogLagMax = 500 * time.Millisecond
+
+// knownToAll returns from when no broker writes to a deleted topic, or zero.
+func (q *Queue) knownToAll(x *Removal) time.Time {
+	switch {
+	case q.l.C.O.Single:
+		return x.ended
+	case x.lagging || x.ended.IsZero():
+		return x.closed
+	}
+	return x.ended.Add(catalogLagMax)
+}
+
+// NoteFaults enters whether there may have been a fault since the last call. A broker that is cut off keeps its copy of
+// the catalog, and so a dead-letter topic that was deleted.
+func (q *Queue) NoteFaults(faulty bool) {
+	q.l.Mu.Lock()
+	defer q.l.Mu.Unlock()
+	if faulty && q.letters != nil {
+		for _, x := range q.letters.Removals {
+			x.lagging = x.lagging || x.ended.IsZero() || x.ended.Add(catalogLagMax).After(q.faultsNoted)
 		}
-		return x.MayTakeEffect() && (safe.IsZero() || a.Sent.Before(safe))
-	})
-	return unset || dropped || deleted || a.letterExcused || q.mayHaveSkipped(a)
+	}
+	q.faultsNoted = q.l.Now()
 }
 
 // mayHaveSkipped reports whether a reset or a deletion may have moved the start offset past a job while its worker held
@@ -155,7 +230,7 @@ func (q *Queue) rewindLetters(to time.Time) {
 	if q.letters != nil {
 		for _, x := range q.letters.Removals {
 			if x.ended.After(to) {
-				x.Change = x.asExcused()
+				x.Change = x.asExcused(nil)
 			}
 		}
 	}

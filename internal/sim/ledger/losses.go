@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -12,6 +13,8 @@ import (
 type ReportedLoss struct {
 	Covers   func(world.Route) bool // reports whether the loss includes what that leader or coordinator stores
 	From, To time.Time              // of the acknowledgements
+	// Failed is when the storage failed, if that was before To. The logs may have continued without their ends since.
+	Failed time.Time
 }
 
 func everywhere(world.Route) bool { return true }
@@ -40,6 +43,7 @@ func (l *Ledger) Excuse(x ReportedLoss) {
 	for _, change := range l.changes {
 		if x.Covers(change.To) && x.mayIncludeEndOf(change) {
 			change.Excused = true
+			change.excuse = excuseLostWrite
 		}
 	}
 	for _, v := range l.values {
@@ -56,20 +60,57 @@ func (l *Ledger) Excuse(x ReportedLoss) {
 		q.excuse(x)
 	}
 	for _, r := range l.Records {
-		inPartition := x.Covers(r.Place.Route())
-		switch {
-		case !r.Gone.IsZero():
-			if (inPartition || x.Covers(world.ToController())) && x.includes(r.Gone) {
-				r.Gone, r.Excused = time.Time{}, true
-			}
-		case inPartition && x.includes(r.Stored):
-			r.Excused = true
-		case r.Txn != nil && x.mayIncludeEndOf(r.Txn) && (inPartition || r.Txn.Excused):
-			r.Excused = true
-		case r.Place.Topic.creationIsExcused():
-			r.Excused = true
+		r.excuseIn(x)
+		for _, removal := range r.Place.Topic.Removals {
+			removal.inLoss = removal.inLoss || removal.isInDoubt()
 		}
 	}
+}
+
+var excuseUndoneRemoval = NewExcuse("a reported loss undoes a removal",
+	"The records may be back: docs/reference/postgres.md#after-a-loss.")
+
+var excuseLostRecord = NewExcuse("a reported loss takes the end of a partition",
+	"Ottla has named the volume and the time: docs/reference/postgres.md#after-a-loss.")
+
+var excuseTornTransaction = NewExcuse("a reported loss tears a transaction",
+	"That includes one whose commit had no response yet: docs/reference/postgres.md#after-a-loss.")
+
+var excuseLostTopic = NewExcuse("a reported loss undoes the creation of a topic",
+	"Its records go with it: docs/reference/postgres.md#after-a-loss.")
+
+// excuseIn is called for a reported loss, which has already excused the changes and the values that it covers.
+func (r *Record) excuseIn(x ReportedLoss) {
+	inPartition, cut := x.Covers(r.Place.Route()), cmp.Or(x.Failed, x.To)
+	switch {
+	case !r.Gone.IsZero():
+		if (inPartition || x.Covers(world.ToController())) && x.includes(r.Gone) {
+			r.allowReturn(excuseUndoneRemoval)
+		}
+	case inPartition && x.includes(r.Stored):
+		r.excuseWithEnd(excuseLostRecord, cut)
+	case r.Txn != nil && x.mayIncludeEndOf(r.Txn) && (inPartition || r.Txn.Excused):
+		r.excuseWithEnd(excuseTornTransaction, cut)
+	case r.Place.Topic.creationIsExcused():
+		r.excuseWithEnd(excuseLostTopic, cut)
+	}
+}
+
+// excuseWithEnd lets the record be lost together with all that followed it in the log at the given time.
+func (r *Record) excuseWithEnd(e *Excuse, cut time.Time) {
+	if !r.Excused {
+		r.cut = cut
+	}
+	r.Excuse(e)
+}
+
+// allowReturn lets a record that was gone be present or absent.
+func (r *Record) allowReturn(e *Excuse) {
+	r.Gone = time.Time{}
+	r.Excused = true
+	r.returnedBy = e
+	r.excuse = nil
+	r.cut = time.Time{}
 }
 
 // excusedCopy leaves the change itself binding, because its other values may be stored elsewhere.
@@ -80,6 +121,9 @@ func (c *Change) excusedCopy(e *Excuse) *Change {
 	return &lost
 }
 
+var excuseLostOpenWrite = NewExcuse("a transaction that was open at a reported loss commits without its offset",
+	"The volumes end at different moments: docs/reference/postgres.md#after-a-loss.")
+
 // excuseOpenWrite lets an open transaction commit without its write, as it may without a record that the loss covers.
 // The value then stays what it was, which is entered as another write of that transaction.
 func (v *Value) excuseOpenWrite(x ReportedLoss, now time.Time) {
@@ -89,7 +133,7 @@ func (v *Value) excuseOpenWrite(x ReportedLoss, now time.Time) {
 	}
 	txn, before := v.Writes[i].Change, Value{Writes: v.Writes[:i]}
 	for _, value := range before.possible(now) {
-		v.Writes = append(v.Writes, Write{Value: value, Change: txn})
+		v.Writes = append(v.Writes, Write{Value: value, Change: txn, allowedBy: excuseLostOpenWrite})
 	}
 }
 
@@ -128,7 +172,7 @@ func (l *Ledger) Rewind(only *Topic, completeUntil time.Time) {
 	for _, r := range l.Records {
 		if only == nil || r.Place.Topic == only {
 			topics[r.Place.Topic] = true
-			r.rewind(completeUntil)
+			r.rewind(completeUntil, now)
 		}
 	}
 	for t := range topics {
@@ -141,17 +185,25 @@ func (l *Ledger) Rewind(only *Topic, completeUntil time.Time) {
 	}
 }
 
-func (r *Record) rewind(to time.Time) {
+var excuseOlderLog = NewExcuse("a copy lacks the end of a partition",
+	"A restore or a forced switch has printed the time until which it is complete: docs/operate/standby.md.")
+
+var excuseRestoredRecord = NewExcuse("a copy has a record that was removed after its time",
+	"The operator has asked for that older state: docs/operate/back-up.md.")
+
+func (r *Record) rewind(to, now time.Time) {
 	r.seen = time.Time{}
 	if r.revived.After(to) {
 		r.revived = time.Time{}
 	}
 	if r.Gone.After(to) {
-		r.Excused = r.Excused || r.keptUntil.Before(to)
+		if r.Excused || r.keptUntil.Before(to) {
+			r.allowReturn(excuseRestoredRecord)
+		}
 		r.Gone, r.keptUntil = time.Time{}, time.Time{}
 	}
 	if !r.HeldAt(to) {
-		r.Excused = true
+		r.excuseWithEnd(excuseOlderLog, now)
 	}
 }
 
@@ -206,22 +258,28 @@ func (l *Ledger) RequestedUntil(v *Value, until time.Time) *Value {
 	return &then
 }
 
+var excuseUncompacted = NewExcuse("older values of a key are back after a switch, or a restore from a standby",
+	"A standby does not compact: docs/reference/migration.md#compacted-topics.")
+
 // AllowOlderValues lets the records return that compaction has removed only on the primary.
 func (l *Ledger) AllowOlderValues(t *Topic) {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	for _, r := range t.Records {
 		if !r.Gone.IsZero() && t.Compacts {
-			r.Gone, r.Excused = time.Time{}, true
+			r.allowReturn(excuseUncompacted)
 		}
 	}
 }
 
+// ExcuseTombstones enters a warning that a copy of the topic may lack tombstones.
 func (l *Ledger) ExcuseTombstones(t *Topic) {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	for _, r := range t.Records {
-		r.Excused = r.Excused || r.Tombstone
+		if r.Tombstone {
+			r.Excuse(excuseMissedTombstone)
+		}
 	}
 }
 
@@ -237,7 +295,9 @@ func (l *Ledger) ReviveCleaned(t *Topic, until time.Time) {
 		// A loss also excuses the records that compaction has removed in its time.
 		reason := r.removable(l.Now())
 		lost := r.Excused && reason != ByCompaction && reason != ByExpiry
-		if !requested && !lost && t.Compacts {
+		if !requested && !lost && t.Compacts && !r.Gone.IsZero() {
+			r.returnedBy = excuseUncompacted
+			r.cut = time.Time{}
 			r.Gone = time.Time{}
 		}
 	}

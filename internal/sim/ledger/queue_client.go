@@ -305,7 +305,7 @@ func (k *QueueConsumer) exchange(req kmsg.Request) (kmsg.Response, error) {
 	resp, err := k.Try(k.To, req)
 	if resp != nil && len(held) > 0 {
 		err = cmp.Or(acknowledgeError(resp), err)
-		k.L.Conclude(change, err)
+		k.L.concludeAck(change, err)
 	}
 	k.sessionEpoch++
 	if err == nil {
@@ -419,7 +419,7 @@ func (k *QueueConsumer) receive(sent time.Time, p *kmsg.ShareFetchResponseTopicP
 			if err != nil {
 				return err
 			}
-			got := ConsumedRecord{offset, number, string(r.Key), string(r.Value)}
+			got := consumedAs(r, number)
 			d, err := k.Jobs.deliver(sent, p.Partition, got, a.DeliveryCount)
 			if err != nil {
 				return err

@@ -16,12 +16,9 @@ import (
 // rejection was confirmed is not delivered again, and no other job is lost. Dead letters add a third: each rejected job
 // has one.
 //
-//	queues.go    the first two promises
-//	letters.go   the third
-//	queues_clients_test.go the clients that keep the ledger
-//	queues_disk_test.go a single broker on a disk that fails
-//	queues_cluster_test.go takeovers, splits and calls between brokers
-//	queues_letters_test.go dead letters under both kinds of faults
+//	queues.go         the first two promises
+//	letters.go        the third
+//	queue_client.go   the clients that keep the ledger
 
 // Queue is what the clients know of one share group on one topic. It is safe for concurrent use.
 type Queue struct {
@@ -30,13 +27,15 @@ type Queue struct {
 	Topic *Topic
 
 	// The following fields are guarded by ledger.mu.
-	earliest     bool // share.auto.offset.reset surely is earliest
-	Acks         map[*Record][]*JobAck
-	Moves        []*QueueMove
-	markers      []*heldMarker
-	losses       []int32   // the partitions that a reported loss has covered
-	letters      *Topic    // nil if the group has no dead-letter topic
-	lettersSince time.Time // from when it surely has it; zero if that is in doubt
+	earliest      bool // share.auto.offset.reset surely is earliest
+	Acks          map[*Record][]*JobAck
+	Moves         []*QueueMove
+	lastDelivered map[*Record]time.Time // when each job used up its deliveries
+	faultsNoted   time.Time             // the last call of NoteFaults
+	markers       []*heldMarker
+	losses        []int32   // the partitions that a reported loss has covered
+	letters       *Topic    // nil if the group has no dead-letter topic
+	lettersSince  time.Time // from when it surely has it; zero if that is in doubt
 }
 
 // Delivery is an offset that a worker holds.
@@ -59,6 +58,9 @@ type JobAck struct {
 
 // jobLock is the duration of a lock in QueueSettings.
 const jobLock = 5 * time.Second
+
+// deliveriesMax is the limit of deliveries in QueueSettings.
+const deliveriesMax = 10
 
 // wasLate reports whether the lock may have expired first. If the start offset has passed the job since, the broker
 // confirms the acknowledgement and ignores it, as Kafka does.
@@ -89,6 +91,7 @@ func (l *Ledger) AddQueue(group string, topic *Topic) *Queue {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	q := &Queue{l: l, Group: group, Topic: topic, Acks: map[*Record][]*JobAck{}}
+	q.lastDelivered = map[*Record]time.Time{}
 	l.queues = append(l.queues, q)
 	return q
 }
@@ -169,9 +172,12 @@ func (q *Queue) states(r *Record, offset int64, asOf time.Time) jobStates {
 		}
 	}
 	for _, a := range acks {
-		if a.Sent.After(held.Sent) { // An earlier one has lost its lock.
+		if a.MayTakeEffect() && a.Sent.After(held.Sent) { // An earlier one has lost its lock.
 			states |= jobFinished
 		}
+	}
+	if q.lastDelivered[r].After(held.Sent) {
+		states |= jobFinished
 	}
 	return states
 }
@@ -235,7 +241,25 @@ func (q *Queue) deliver(sent time.Time, partition int32, got ConsumedRecord, cou
 	case count <= q.counted(r, got.Offset, sent):
 		err = q.blame(r, got.Offset, jobOpen, RuleVanishes).Broken("the delivery count of %v is back at %d", r, count)
 	}
+	if count >= deliveriesMax {
+		q.lastDelivered[r] = l.Now()
+	}
+	if err == nil {
+		q.countRepetition(r, got.Offset)
+	}
 	return Delivery{r, got.Offset, count, share.Accept, sent}, err
+}
+
+// countRepetition counts the excuse for the delivery of a job that a worker had finished.
+func (q *Queue) countRepetition(r *Record, offset int64) {
+	acks := q.Acks[r]
+	if len(acks) == 0 {
+		return
+	}
+	last := acks[len(acks)-1]
+	if last.Fate == FateCommitted && last.Ack != share.Release && last.offset == offset {
+		last.excuse.Use()
+	}
 }
 
 // deliverMarker is like deliver, for a transaction's marker.
@@ -278,6 +302,21 @@ func (q *Queue) acknowledge(partition int32, all []Delivery) *Change {
 	return change
 }
 
+var excuseSkippedJob = NewExcuse("a group skips a job from before its first fetch, or one that met a reset",
+	"With share.auto.offset.reset=latest it starts at the end, also after the group or the topic was deleted: "+
+		"docs/reference/queues.md.")
+
+// concludeAck enters the response to acknowledgements, which a worker never repeats. The broker checks the session and
+// the locks before it changes anything. After other errors the change may be in its memory, or even durable.
+func (l *Ledger) concludeAck(change *Change, err error) {
+	refusals := []error{errLockLost, kerr.ShareSessionNotFound, kerr.InvalidShareSessionEpoch}
+	if slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(err, refusal) }) {
+		l.Decide(change, FateRefused)
+		return
+	}
+	l.Conclude(change, err)
+}
+
 // CheckPassed fails if a job below an offset has yet to be delivered, although the group will never get it.
 func (q *Queue) CheckPassed(partition int32, below int64) error {
 	q.l.Mu.Lock()
@@ -287,8 +326,17 @@ func (q *Queue) CheckPassed(partition int32, below int64) error {
 		if r.Place.Index != partition || r.Offset >= below || !r.HeldAt(now) || !r.Gone.IsZero() {
 			continue
 		}
-		if q.states(r, r.Offset, now) == jobOpen && r.removable(now) == "" {
+		if r.removable(now) != "" {
+			continue
+		}
+		switch q.states(r, r.Offset, now) {
+		case jobOpen:
+			if slices.ContainsFunc(q.Acks[r], func(a *JobAck) bool { return a.Fate == FateRefused }) {
+				return RuleRefusal.Broken("group %s has skipped %v after a refused acknowledgement", q.Group, r)
+			}
 			return q.blame(r, r.Offset, jobSkipped, RuleVanishes).Broken("group %s has lost %v", q.Group, r)
+		case jobOpen | jobSkipped:
+			excuseSkippedJob.Use()
 		}
 	}
 	return nil
@@ -307,7 +355,7 @@ func (q *Queue) excuse(x ReportedLoss) {
 		for _, m := range q.Moves {
 			if covered && m.covers(index) && m.MayTakeEffect() &&
 				(x.includes(m.ended) || x.includes(m.fetched[index])) {
-				m.Change, lost = m.asExcused(), true
+				m.Change, lost = m.asExcused(nil), true
 			}
 		}
 		if lost {
@@ -317,40 +365,52 @@ func (q *Queue) excuse(x ReportedLoss) {
 	q.excuseLetters(x)
 }
 
+var excuseLostShareState = NewExcuse("a share group has no state in a partition after a loss",
+	"Its fetches fail, and a reset must cure that: docs/reference/postgres.md#after-a-loss.")
+
 // MayHaveLostState reports whether err is what a fetch gets if a reported loss has taken the state of the partition.
+// It counts that excuse.
 func (q *Queue) MayHaveLostState(partition int32, err error) bool {
 	q.l.Mu.Lock()
 	defer q.l.Mu.Unlock()
-	return errors.Is(err, kerr.UnknownServerError) && slices.Contains(q.losses, partition)
+	lost := errors.Is(err, kerr.UnknownServerError) && slices.Contains(q.losses, partition)
+	if lost {
+		excuseLostShareState.Use()
+	}
+	return lost
 }
 
 // asExcused returns a copy of a change that a reported loss covers. An outcome that is not known yet needs none.
-func (c *Change) asExcused() *Change {
-	if c.ended.IsZero() {
+func (c *Change) asExcused(e *Excuse) *Change {
+	if c.ended.IsZero() || c.Excused {
 		return c
 	}
-	lost := *c
-	lost.Excused = true
-	return &lost
+	return c.excusedCopy(e)
 }
+
+var excuseOlderAcks = NewExcuse("a copy lacks the later acknowledgements of jobs",
+	"Those jobs run again after a restore or a forced switch: docs/operate/standby.md.")
 
 // rewind enters the return to a copy of the brokers' files.
 func (q *Queue) rewind(to time.Time) {
 	for _, acks := range q.Acks {
 		for _, a := range acks {
 			if a.ended.After(to) {
-				a.Change = a.asExcused()
+				a.Change = a.asExcused(excuseOlderAcks)
 			}
 		}
 	}
 	for _, m := range q.Moves {
 		if m.ended.After(to) {
-			m.Change = m.asExcused()
+			m.Change = m.asExcused(nil)
 		}
 		maps.DeleteFunc(m.fetched, func(_ int32, at time.Time) bool { return at.After(to) })
 	}
 	q.rewindLetters(to)
 }
+
+var excuseOnlyStarts = NewExcuse("finished jobs after the first open one run again on a copy",
+	"A copy has one start offset for each partition: docs/reference/migration.md#share-groups.")
 
 // RewindToStarts enters the return to a copy that has only the start offsets. The jobs after the first open one of a
 // partition may be delivered again, with new counts. The copy keeps a start offset until the source has another.
@@ -358,7 +418,7 @@ func (q *Queue) RewindToStarts(to time.Time) {
 	q.rewind(to)
 	for _, m := range q.Moves {
 		if m.start == StartAnew && len(m.fetched) < int(q.Topic.Partitions) {
-			m.Change = m.asExcused()
+			m.Change = m.asExcused(nil)
 		}
 	}
 	firstOpen := map[int32]int64{}
@@ -383,7 +443,7 @@ func (q *Queue) RewindToStarts(to time.Time) {
 		first, has := firstOpen[r.Place.Index]
 		for _, a := range acks {
 			if a.Ack == share.Release || (has && a.offset >= first) {
-				a.Change = a.asExcused()
+				a.Change = a.asExcused(excuseOnlyStarts)
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -24,10 +25,28 @@ type Consumed struct {
 	letters            []deadLetter
 }
 
+// ConsumedRecord is a record as a consumer has received it.
 type ConsumedRecord struct {
 	Offset     int64
 	Number     int
+	Timestamp  time.Time
 	key, value string
+}
+
+func consumedAs(r batch.Record, number int) ConsumedRecord {
+	return ConsumedRecord{r.Offset, number, time.UnixMilli(r.Timestamp), string(r.Key), string(r.Value)}
+}
+
+// checkContent fails unless the key, the value and the timestamp are those that were sent.
+func (got ConsumedRecord) checkContent(r *Record) error {
+	if strings.TrimRight(got.key, "\x00") != r.Key || got.value != string(r.value()) {
+		return RuleVanishes.Broken("%v has changed to %q=%q", r, got.key, got.value)
+	}
+	if got.Timestamp.UnixMilli() != r.Timestamp.UnixMilli() {
+		return RuleVanishes.Broken("%v has the timestamp %s, want %s", r, ClockTime(got.Timestamp),
+			ClockTime(r.Timestamp))
+	}
+	return nil
 }
 
 func EarliestRequest(p Place) kmsg.Request {
@@ -152,7 +171,7 @@ func (x *Consumed) take(p *kmsg.FetchResponseTopicPartition) error {
 				return nil
 			}
 			number, err := numberOf(r)
-			x.Records = append(x.Records, ConsumedRecord{r.Offset, number, string(r.Key), string(r.Value)})
+			x.Records = append(x.Records, consumedAs(r, number))
 			return err
 		}); err != nil {
 			return err

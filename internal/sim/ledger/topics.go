@@ -32,6 +32,7 @@ type Topic struct {
 	Records    []*Record
 	existence  *Value // "exists" or ""
 	Removals   []*Removal
+	takings    []taking           // since the last audit at rest
 	Retentions []*ChosenRetention // empty until the operator changes it
 }
 
@@ -75,6 +76,10 @@ type Removal struct {
 	// closed is the time from which new records are safe, or zero. A broker that lags can accept a record for a deleted
 	// topic until its successor exists.
 	closed time.Time
+	// spared is a record by which the next audit at rest has shown that a request of unknown outcome had no effect.
+	spared  *Record
+	inLoss  bool // a loss was reported before that audit
+	lagging bool // a fault may have kept the request from a broker
 }
 
 func (x *Removal) MayCover(r *Record) bool {
@@ -247,26 +252,31 @@ func (r *Record) removable(by time.Time) string {
 // cleanable is like removable for a record that is not before the start of its log.
 func (r *Record) cleanable(by time.Time) string {
 	t := r.Place.Topic
-	tombstones := cmp.Or(t.Tombstones, tombstoneRetention)
 	switch {
 	case r.mayBeCompactedBy(by) && slices.ContainsFunc(t.Records, r.MayPrecede):
 		return ByCompaction
-	case r.mayBeCompactedBy(by) && r.Tombstone && by.Sub(r.Created) >= tombstones:
+	case r.mayBeExpiredTombstone(by):
 		return ByExpiry
 	}
 	return ""
 }
 
+func (r *Record) mayBeExpiredTombstone(by time.Time) bool {
+	t := r.Place.Topic
+	return r.mayBeCompactedBy(by) && r.Tombstone && by.Sub(r.Created) >= cmp.Or(t.Tombstones, tombstoneRetention)
+}
+
 // MayPrecede reports whether other may be a later, committed record of the same key.
 func (r *Record) MayPrecede(other *Record) bool {
 	committed := other.State() == FateCommitted || other.State() == FateUnknown
-	goneBefore := !other.Gone.IsZero() && other.Gone.Before(r.Created)
+	goneBefore := !other.Gone.IsZero() && !other.Gone.After(Latest(r.Created, r.seen))
 	later := (other.Offset < 0 || other.Offset > r.Offset) && !goneBefore
 	return other != r && other.Place == r.Place && other.Key == r.Key && committed && later
 }
 
 // settle closes what an audit at rest has accounted for.
 func (t *Topic) settle(now time.Time) {
+	t.takings = nil
 	for _, x := range t.Removals {
 		if x.closed.IsZero() {
 			x.closed = now

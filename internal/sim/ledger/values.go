@@ -135,12 +135,34 @@ func (l *Ledger) AuditValue(k *Client, v *Value, atRest bool) (string, error) {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	if err := v.Judge(got, began); err != nil {
-		return got, err
+		return got, wrongValue{err, v, got, began, l.Now()}
 	}
 	if atRest {
 		v.observe(got, l.Now())
 	}
 	return got, nil
+}
+
+// wrongValue is a violation with the read that has shown it.
+type wrongValue struct {
+	error
+	v            *Value
+	got          string
+	began, ended time.Time
+}
+
+func (e wrongValue) Unwrap() error { return e.error }
+
+// JudgeAgain returns err, or nil if it is a wrong value that a loss explains which was reported after the read.
+func (l *Ledger) JudgeAgain(err error) error {
+	read, is := errors.AsType[wrongValue](err)
+	if !is {
+		return err
+	}
+	then := l.RequestedUntil(read.v, read.ended)
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	return then.Judge(read.got, read.began)
 }
 
 // observe adds a write for what an audit has found. The writes of open transactions are still to come.
