@@ -28,7 +28,7 @@ func (l *Ledger) Audit(t *Topic, atRest bool) {
 	}
 }
 
-// AuditAtRest is like audit, for a topic that may not exist, and in which applications may keep transactions open. It
+// AuditAtRest is like Audit, for a topic that may not exist, and in which applications may keep transactions open. It
 // waits for the end of all other transactions.
 func (l *Ledger) AuditAtRest(k *Client, t *Topic) error {
 	return k.checkPartitions(t, k.consumeStable, func(p Place, x *Consumed) error { return l.Compare(p, x, true) })

@@ -44,8 +44,10 @@ type Client struct {
 	Txn        *Change // the open transaction
 }
 
+// Client returns a client of the primary. The caller must close it.
 func (l *Ledger) Client() *Client { return l.ClientOf(l.C) }
 
+// ClientOf is like Client for any cluster.
 func (l *Ledger) ClientOf(c *world.Cluster) *Client {
 	k := &Client{Client: c.Client(), L: l, Pid: -1, Epoch: -1, Offset: -1, TxnTimeout: 15 * time.Minute}
 	k.Timeout, k.Patience, k.Last = 12*time.Second, 10*time.Minute, map[Place]*Record{}
@@ -70,7 +72,7 @@ func NameInShard(prefix string, shard, shards int32) string {
 	}
 }
 
-// Retry is like Client.do for any operation. It gives up once the test has failed.
+// Retry is like Client.Do for any operation. It gives up once the test has failed.
 func (k *Client) Retry(attempt func() error) error {
 	for start, backoff := time.Now(), world.Backoff; ; backoff = min(2*backoff, world.BackoffMax) {
 		err := attempt()
@@ -82,6 +84,7 @@ func (k *Client) Retry(attempt func() error) error {
 	}
 }
 
+// Request retries a request until it succeeds, fails for good, or the client gives up.
 func (k *Client) Request(to world.Route, req kmsg.Request) (resp kmsg.Response, err error) {
 	failed := k.use(topicIn(to, req))
 	if err = k.Retry(func() (err error) { resp, err = k.Try(to, req); return err }); err != nil {
@@ -251,6 +254,7 @@ func (k *Client) Register(p Place) (err error) {
 	return err
 }
 
+// Write sends that many batches of one record, in the transaction if there is one.
 func (k *Client) Write(p Place, batches int) error {
 	if err := k.Register(p); err != nil {
 		return err
@@ -285,6 +289,7 @@ func (k *Client) CommitInTxn(t *Topic, offset int64) (err error) {
 	return err
 }
 
+// EndRequest returns the request that commits or aborts the transaction.
 func (k *Client) EndRequest(commit bool) kmsg.Request {
 	req := &kmsg.EndTxnRequest{
 		Version:         3,
@@ -338,6 +343,7 @@ func (k *Client) StableOffset(t *Topic) (int64, error) {
 	return resp.(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0].Offset, nil
 }
 
+// CheckOffset fails unless the group has the offset that the client last committed.
 func (k *Client) CheckOffset(t *Topic) error {
 	got, err := k.StableOffset(t)
 	if err == nil && got != k.Offset {

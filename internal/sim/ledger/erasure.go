@@ -20,6 +20,7 @@ type FoundMarks map[string]string
 // KeyMark returns a key that a search finds, like the mark of a record.
 func KeyMark(n int) string { return fmt.Sprintf("%sk%05d%s", markPrefix, n, markSuffix) }
 
+// Search adds the marks in data.
 func (f FoundMarks) Search(place string, data []byte) {
 	f.searchPlain(place, data)
 	f.searchCompressed(place, data)
@@ -35,6 +36,7 @@ func (f FoundMarks) searchPlain(place string, data []byte) {
 	}
 }
 
+// SearchStore adds the marks in all objects of a cluster's store.
 func (f FoundMarks) SearchStore(c *world.Cluster) error {
 	ctx, store := c.T.Context(), c.Store.Clone() // without its faults
 	all, err := store.List(ctx, "", "", math.MaxInt32)
@@ -118,7 +120,7 @@ func (l *Ledger) RemovedMarks(since, read time.Time) (all []RemovedMark) {
 var excuseLetterCopy = NewExcuse("a removed job's data stays in its dead letter",
 	"The operator must remove that too: docs/operate/erase.md#repeat-this-for-the-copies-in-other-topics.")
 
-// goneWithCopies is like r.gone, and includes the record's dead letters. The guide leaves those to the operator.
+// goneWithCopies is like r.Gone, and includes the record's dead letters. The guide leaves those to the operator.
 func (r *Record) goneWithCopies() time.Time {
 	letters := r.Place.Topic.CopiedTo
 	if letters == nil || r.Gone.IsZero() {
@@ -166,7 +168,7 @@ func (l *Ledger) CheckSearch(p Place, x *Consumed, found FoundMarks) error {
 var excuseOmittedAbort = NewExcuse("a copy lacks records that were not committed",
 	"No consumer of committed records can tell: docs/reference/migration.md#what-is-copied.")
 
-// CompareUncommitted is compare for a consumer with isolation.level=read_uncommitted. It enters the removal of aborted
+// CompareUncommitted is Compare for a consumer with isolation.level=read_uncommitted. It enters the removal of aborted
 // records, which no other consumer sees. A copy omits those, so it need not have any from before since.
 func (l *Ledger) CompareUncommitted(p Place, x *Consumed, since time.Time) error {
 	l.Mu.Lock()
@@ -277,8 +279,10 @@ func (l *Ledger) DueForRemoval(p Place, x *Consumed, start time.Time) *Record {
 	return nil
 }
 
+// CompactionLagKey is the setting without which no compaction is due.
 const CompactionLagKey = "max.compaction.lag.ms"
 
+// Latest returns the later of two times.
 func Latest(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b
@@ -297,4 +301,5 @@ const (
 	ErasurePoll = 3 * time.Second
 )
 
+// RemovesByItself reports whether compaction or the retention of its creation removes records.
 func (t *Topic) RemovesByItself() bool { return t.Compacts || t.Retention > 0 || t.RetentionBytes > 0 }

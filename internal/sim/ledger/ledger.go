@@ -15,6 +15,7 @@ import (
 // Rule is a promise to users.
 type Rule int
 
+// docs/internals/histories.md explains the rules.
 const (
 	RuleVanishes Rule = iota + 1
 	RuleReturns
@@ -28,6 +29,7 @@ const (
 	RuleQuiet
 )
 
+// Rules has the words for each rule.
 var Rules = map[Rule]string{
 	RuleVanishes: "nothing vanishes in silence",
 	RuleReturns:  "nothing returns in silence",
@@ -51,6 +53,7 @@ func (v Violation) Error() string {
 	return fmt.Sprintf("rule %d, %s: %s", v.Rule, Rules[v.Rule], v.Text)
 }
 
+// Broken returns a Violation of the rule.
 func (r Rule) Broken(format string, args ...any) error {
 	return Violation{r, fmt.Sprintf(format, args...)}
 }
@@ -68,7 +71,7 @@ type Ledger struct {
 	Codecs []int8
 
 	clockMu sync.Mutex
-	latest  time.Time // the last result of now
+	latest  time.Time // the last result of Now
 
 	Mu      sync.Mutex
 	Records []*Record // by their numbers
@@ -122,7 +125,7 @@ const (
 	FateRefused   TxnFate = "refused"
 )
 
-// Change is a transaction, or a request that changes anything but the end of a log. Guarded by ledger.mu.
+// Change is a transaction, or a request that changes anything but the end of a log. Guarded by Ledger.Mu.
 type Change struct {
 	To   world.Route // the coordinator that makes it durable
 	Fate TxnFate
@@ -133,11 +136,11 @@ type Change struct {
 	// Excused is set if a reported loss covers the change. It may then have taken effect in part.
 	Excused bool
 	excuse  *Excuse // why, or nil if a test has set Excused itself
-	// WhenCommitted is called once, under ledger.mu.
+	// WhenCommitted is called once, under Ledger.Mu.
 	WhenCommitted func()
 }
 
-// Send enters a request just before it is sent. Its outcome is unknown until decide or conclude.
+// Send enters a request just before it is sent. Its outcome is unknown until Decide or Conclude.
 func (l *Ledger) Send(to world.Route) *Change {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
@@ -156,6 +159,7 @@ func (l *Ledger) openTransaction(id string) *Change {
 	return txn
 }
 
+// Decide enters the outcome of a change.
 func (l *Ledger) Decide(change *Change, fate TxnFate) {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
@@ -199,8 +203,8 @@ const (
 // NumberHeader has the number of a record, by which a consumer also recognises a tombstone.
 const NumberHeader = "n"
 
-// Record is a record that a producer has sent. Its sender may set key, tombstone and timestamp before that. All
-// other fields are guarded by ledger.mu.
+// Record is a record that a producer has sent. Its sender may set Key, Tombstone and Timestamp before that. All
+// other fields are guarded by Ledger.Mu.
 type Record struct {
 	Place     Place
 	Number    int
@@ -259,6 +263,7 @@ func ClockTime(t time.Time) string {
 	return fmt.Sprintf("day %d %s", 1+t.Sub(start)/world.Day, t.UTC().Format("15:04:05.000"))
 }
 
+// State returns the outcome of the record's transaction. Without one, the record is committed unless refused.
 func (r *Record) State() TxnFate {
 	switch {
 	case r.Refused:
@@ -289,6 +294,7 @@ func (l *Ledger) Add(p Place, producer int64, txn *Change) *Record {
 	return r
 }
 
+// Acknowledge enters the offset that a producer has got for a record.
 func (l *Ledger) Acknowledge(r *Record, offset int64) {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
@@ -321,18 +327,21 @@ func (l *Ledger) Settle(topics []*Topic) {
 	}
 }
 
+// FateOf returns the state of a change.
 func (l *Ledger) FateOf(change *Change) TxnFate {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	return change.Fate
 }
 
+// DecideIfOpen is like Decide, unless the client has already asked to end the transaction.
 func (l *Ledger) DecideIfOpen(txn *Change, fate TxnFate) {
 	if l.FateOf(txn) == FateOpen {
 		l.Decide(txn, fate)
 	}
 }
 
+// RecordNumbered returns the record with the number in its header.
 func (l *Ledger) RecordNumbered(n int) *Record {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()

@@ -13,18 +13,22 @@ type LetterClient struct {
 	Bare  bool // the letters have only headers
 }
 
+// DeadLetters returns the client for a dead-letter topic, which it does not create.
 func (q *QueueClient) DeadLetters(name string, partitions int32) LetterClient {
 	return LetterClient{Q: q, Topic: &Topic{Name: name, Partitions: partitions}}
 }
 
+// Allow sets whether the topic takes dead letters.
 func (l LetterClient) Allow(value string) error {
 	return l.Q.Configure(kmsg.ConfigResourceTypeTopic, l.Topic.Name, "errors.deadletterqueue.group.enable", value)
 }
 
+// Create creates the topic, and lets it take dead letters.
 func (l LetterClient) Create() error {
 	return InOrder(func() error { return l.Q.Create(l.Topic) }, func() error { return l.Allow("true") })
 }
 
+// Use makes it the group's dead-letter topic, with copies of the jobs.
 func (l LetterClient) Use() error {
 	set := func(key, value string) func() error {
 		return func() error {
@@ -42,6 +46,7 @@ func (l LetterClient) CheckConfirmed() error { return l.Await(false) }
 // CheckAll must follow a drain, after which a record that no consumer has accepted must have been rejected.
 func (l LetterClient) CheckAll() error { return l.Await(true) }
 
+// Await is CheckAll if drained is set, and otherwise CheckConfirmed.
 func (l LetterClient) Await(drained bool) error {
 	return l.Q.Retry(func() error {
 		found, err := l.read()

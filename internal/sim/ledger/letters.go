@@ -101,7 +101,9 @@ func (q *Queue) checkRejections(found []*JobAck, drained bool) error {
 	}
 	for _, r := range q.Topic.Records {
 		acks := q.Acks[r]
-		accepted := slices.ContainsFunc(acks, func(a *JobAck) bool { return a.Ack == share.Accept && a.MayTakeEffect() })
+		accepted := slices.ContainsFunc(acks, func(a *JobAck) bool {
+			return a.Ack == share.Accept && a.MayTakeEffect()
+		})
 		hasAny := slices.ContainsFunc(found, func(a *JobAck) bool { return a.Record == r })
 		passed := drained && !accepted && !hasAny && r.removable(now) == "" &&
 			q.states(r, r.Offset, now)&jobSkipped == 0

@@ -26,7 +26,7 @@ type Queue struct {
 	Group string
 	Topic *Topic
 
-	// The following fields are guarded by ledger.mu.
+	// The following fields are guarded by Ledger.Mu.
 	earliest      bool // share.auto.offset.reset surely is earliest
 	Acks          map[*Record][]*JobAck
 	Moves         []*QueueMove
@@ -87,6 +87,7 @@ type QueueMove struct {
 	fetched map[int32]time.Time
 }
 
+// AddQueue enters a share group that reads a topic.
 func (l *Ledger) AddQueue(group string, topic *Topic) *Queue {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
@@ -96,6 +97,7 @@ func (l *Ledger) AddQueue(group string, topic *Topic) *Queue {
 	return q
 }
 
+// SetEarliest enters whether the group surely has share.auto.offset.reset=earliest.
 func (q *Queue) SetEarliest(surely bool) {
 	q.l.Mu.Lock()
 	defer q.l.Mu.Unlock()

@@ -49,6 +49,7 @@ func (got ConsumedRecord) checkContent(r *Record) error {
 	return nil
 }
 
+// EarliestRequest returns a request for the start of a partition.
 func EarliestRequest(p Place) kmsg.Request {
 	return &kmsg.ListOffsetsRequest{Version: 6, ReplicaID: -1,
 		Topics: []kmsg.ListOffsetsRequestTopic{{Topic: p.Topic.Name,
@@ -70,6 +71,7 @@ func numberOf(r batch.Record) (int, error) {
 // The isolation levels of a fetch.
 const ReadUncommitted, readCommitted = 0, 1
 
+// Consume reads the committed records of a partition.
 func (k *Client) Consume(p Place) (*Consumed, error) {
 	return k.ConsumeAt(p, readCommitted)
 }

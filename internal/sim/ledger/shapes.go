@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// This file checks the shape of what is absent. Each record may have a reason, and their set still be impossible: a loss
-// takes the end of a log, a deletion takes all that it covers or nothing, and compaction leaves a key's last record.
+// This file checks the shape of what is absent. Each record may have a reason, and their set still be impossible: a
+// loss takes the end of a log, a deletion takes all that it covers or nothing, and compaction leaves the last
+// record of a key.
 
 // checkSuffix fails if a loss or a switch has left a hole.
 func (l *Ledger) checkSuffix(p Place, x *Consumed, present map[*Record]bool) error {
@@ -27,8 +28,8 @@ func (l *Ledger) checkSuffix(p Place, x *Consumed, present map[*Record]bool) err
 	return nil
 }
 
-// provesSurvivalOf reports whether a log that has r must also show an earlier record that a loss covers. That needs both
-// to have been in the same log before it was cut, since the log then uses its offsets again.
+// provesSurvivalOf reports whether a log that has r must also show an earlier record that a loss covers. Both must
+// have been in the same log before it was cut, since the log then uses its offsets again.
 func (r *Record) provesSurvivalOf(earlier *Record) bool {
 	sameLog := r.acked.After(earlier.Created) && r.acked.Before(earlier.cut) &&
 		!slices.ContainsFunc(r.Place.Topic.Removals, func(x *Removal) bool {
@@ -57,8 +58,8 @@ func (r *Record) noteSpared(offset int64) {
 	}
 }
 
-// noteTaken enters that an audit has missed an acknowledged record. If only requests explain that, one of them has taken
-// effect.
+// noteTaken enters that an audit has missed an acknowledged record. If only requests explain that, one of them has
+// taken effect.
 func (r *Record) noteTaken(now time.Time) {
 	causes := slices.DeleteFunc(slices.Clone(r.Place.Topic.Removals), func(x *Removal) bool { return !x.MayCover(r) })
 	if r.mayHaveExpired(now) || r.cleanable(now) != "" || len(causes) == 0 {

@@ -12,7 +12,7 @@ import (
 	"ottla/internal/sim/world"
 )
 
-// tombstoneRetention is delete.retention.ms of a compacted topic, unless Topic.tombstones is set.
+// tombstoneRetention is delete.retention.ms of a compacted topic, unless Topic.Tombstones is set.
 const tombstoneRetention = time.Minute
 
 // Topic is the name of a topic, with all topics that have had it.
@@ -28,7 +28,7 @@ type Topic struct {
 	CopiedTo *Topic // where dead letters repeat its records, or nil
 	Reserved bool   // one feature alone writes to it, and deletes it
 
-	// The following fields are guarded by ledger.mu.
+	// The following fields are guarded by Ledger.Mu.
 	Records    []*Record
 	existence  *Value // "exists" or ""
 	Removals   []*Removal
@@ -56,6 +56,7 @@ func (t *Topic) CreationSettings() (all []string) {
 	return all
 }
 
+// Place is a partition.
 type Place struct {
 	Topic *Topic
 	Index int32
@@ -63,6 +64,7 @@ type Place struct {
 
 func (p Place) String() string { return fmt.Sprintf("%s-%d", p.Topic.Name, p.Index) }
 
+// Route returns the route to the partition's leader.
 func (p Place) Route() world.Route { return world.ToLeader(p.Topic.Name, p.Index) }
 
 // AllPartitions is the partition of a removal that deletes the topic.
@@ -82,6 +84,7 @@ type Removal struct {
 	lagging bool // a fault may have kept the request from a broker
 }
 
+// MayCover reports whether the request may have removed the record, or still can.
 func (x *Removal) MayCover(r *Record) bool {
 	inRange := x.partition == AllPartitions || (x.partition == r.Place.Index && r.Offset < x.below)
 	inTime := x.closed.IsZero() || r.Created.Before(x.closed)
@@ -304,6 +307,7 @@ func (l *Ledger) HasRecords(txn *Change) bool {
 	return false
 }
 
+// AnyPlace returns a random partition of one of the topics.
 func AnyPlace(rng *rand.Rand, topics []*Topic) Place {
 	t := topics[rng.IntN(len(topics))]
 	return Place{t, rng.Int32N(t.Partitions)}

@@ -25,9 +25,10 @@ type Value struct {
 	// Read asks the client's cluster. It must retry, and return "" only if the value surely is absent.
 	Read func(*Client) (string, error)
 
-	Writes []Write // in the order of sending; guarded by ledger.mu
+	Writes []Write // in the order of sending; guarded by Ledger.Mu
 }
 
+// Write is a request to change a value.
 type Write struct {
 	Value string
 	*Change
@@ -79,12 +80,14 @@ func (v *Value) possible(asOf time.Time) (all []string) {
 	return all
 }
 
+// Possible returns all that the value can be on the primary now.
 func (l *Ledger) Possible(v *Value) []string {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	return v.possible(l.Now())
 }
 
+// MayBe reports whether value is among the possible ones.
 func (l *Ledger) MayBe(v *Value, value string) bool {
 	return slices.Contains(l.Possible(v), value)
 }
@@ -268,6 +271,7 @@ func (l *Ledger) OffsetOf(group string, p Place) *Value {
 	})
 }
 
+// HasOpenWrite reports whether an open transaction has written the value.
 func (l *Ledger) HasOpenWrite(v *Value) bool {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
