@@ -49,7 +49,12 @@ func init() {
 	})
 	addFeature(historyFeature{
 		name: "groups", needs: []string{"producers"},
-		steps: []historyStep{{"commit", byApplication, 4, (*simHistory).commitOffset}},
+		start:  func(h *simHistory, rng *rand.Rand) { h.consume(rng) },
+		before: (*simHistory).workBefore,
+		steps: []historyStep{
+			{"commit", byApplication, 4, (*simHistory).commitOffset},
+			{"consume", byApplication, 4, (*simHistory).consume},
+		},
 	})
 }
 

@@ -173,7 +173,9 @@ func (h *simHistory) stopSecondBroker(c *world.Cluster) {
 		c.Close() // It prints the log.
 		return
 	}
-	c.Kill(secondBrokerID)
+	for _, id := range c.IDs() {
+		c.Kill(id)
+	}
 	c.AwaitExits()
 }
 

@@ -292,7 +292,7 @@ func (h *simHistory) readBothLevels(k *ledger.Client, p ledger.Place) (*ledger.C
 func (h *simHistory) checkErasure() {
 	e := &h.erasure
 	h.noteOutage()
-	h.retryLastBatches()
+	h.repeatLastBatches() // also those whose records are erased
 	all := h.readTopics(func(*ledger.Topic) bool { return true })
 	if e.read.IsZero() {
 		e.read = h.Now()
@@ -303,24 +303,6 @@ func (h *simHistory) checkErasure() {
 	}
 	e.searched = time.Time{}
 	h.checkPromise()
-}
-
-// retryLastBatches checks that a late retry is recognised, even if its records have been removed and erased.
-func (h *simHistory) retryLastBatches() {
-	k := h.apps.clients["the producer"]
-	if k == nil || h.apps.site != h.C || k.Started.Before(h.erasure.since) {
-		return
-	}
-	k.Patience = auditPatience
-	for p, b := range k.LastBatch {
-		h.Mu.Lock()
-		known := b.Record.HeldAt(h.Now()) && !b.Record.MayHaveMoved() && time.Since(b.Record.Stored) < time.Hour
-		h.Mu.Unlock()
-		if known {
-			h.Report("a retry to "+p.String(), k.Send([]ledger.Batch{b}))
-			h.tally.add("retried batches", 1)
-		}
-	}
 }
 
 // awaitRemovals waits, without writes, until retention and compaction have removed all that is due.

@@ -43,6 +43,7 @@ type simHistory struct {
 	queue   queueState
 	members []*groupMember
 	apps    applications
+	resume  resumeState
 
 	large    largeRecords
 	impolite impoliteClients

@@ -19,24 +19,29 @@ var worldSettings = []string{
 	"store.delete.delay.ms=10000", "log.retention.check.interval.ms=10000", "log.segment.delete.delay.ms=1000",
 	"log.cleaner.backoff.ms=5000", "log.cleaner.dedupe.buffer.size=1048576", "log.free.disk.min.bytes=1",
 	"offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
-	"offsets.retention.minutes=5256000", // The ledger does not let offsets expire.
+	"offsets.retention.check.interval.ms=10000",
 	world.MetricsSetting,
 }
 
 func init() {
 	addFeature(historyFeature{
 		name: baseFeature, order: -100,
-		configure: func(_ *simHistory, _ *rand.Rand, o *world.Options) {
+		configure: func(h *simHistory, rng *rand.Rand, o *world.Options) {
 			o.Brokers, o.Single, o.Settings = 1, true, slices.Clone(worldSettings)
 			o.Start = world.HistoryStart
+			h.drawOffsetRetention(rng, o)
 		},
-		start: func(h *simHistory, _ *rand.Rand) { h.addTopic(&ledger.Topic{Name: "orders", Partitions: 3}) },
+		start: func(h *simHistory, _ *rand.Rand) {
+			h.startResuming()
+			h.addTopic(&ledger.Topic{Name: "orders", Partitions: 3})
+		},
 		steps: []historyStep{
 			{"wait", byOperator, 3, (*simHistory).wait},
 			{"rest", byOperator, 3, func(h *simHistory, _ *rand.Rand) bool { h.rest(); return true }},
 		},
 		endFaults: (*simHistory).healBrokers,
 		recover:   (*simHistory).awaitBrokers,
+		check:     (*simHistory).resumeApplications,
 	})
 	addFeature(historyFeature{
 		name: "cluster", order: -90, share: 0.2,
@@ -92,8 +97,8 @@ func (h *simHistory) wait(rng *rand.Rand) bool {
 // segments, producers and stored times really become old, but no process does.
 func (h *simHistory) passDays(rng *rand.Rand) bool {
 	h.restWithoutResuming()
-	days := oneOf(rng, 1, 3, 3, 10, 91)
-	h.say("%d days pass", days)
+	pause := oneOf(rng, 2*time.Hour, world.Day, 3*world.Day, 3*world.Day, 10*world.Day, 10*world.Day, 91*world.Day)
+	h.say("%.2g days pass", pause.Hours()/24)
 	running := map[*world.Cluster][]int32{}
 	for _, c := range h.sites {
 		running[c] = slices.DeleteFunc(c.IDs(), func(id int32) bool { return !c.IsRunning(id) })
@@ -105,7 +110,7 @@ func (h *simHistory) passDays(rng *rand.Rand) bool {
 		c.AwaitExits()
 	}
 	h.Disrupt()
-	h.C.Skip(time.Duration(days) * world.Day)
+	h.C.Skip(pause)
 	h.AbortOpenTransactions()
 	for _, c := range h.sites {
 		for _, id := range running[c] {

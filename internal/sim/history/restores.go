@@ -84,6 +84,7 @@ func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 	}
 	h.Report("the restore of "+b.String(), h.auditBackup(b, h.topics))
 	h.Rewind(nil, b.began)
+	h.RenewOffsets(nil, b.ended)
 	if h.standby.site != nil { // The operator reads its status only once it has seen the restored brokers.
 		world.Elapse(restoreTime)
 	}
@@ -159,6 +160,7 @@ func (h *simHistory) restoreTopicFromBackup(rng *rand.Rand) bool {
 	h.Report("the restore of "+t.Name, h.copyTopicBack(rng, x, func() error {
 		err := h.auditBackup(b, []*ledger.Topic{t})
 		h.Rewind(t, b.began)
+		h.RenewOffsets(t, b.ended)
 		return err
 	}))
 	return true

@@ -94,6 +94,14 @@ func setStaticRetention(c *world.Cluster, millis string) {
 
 // inheritedRetentions returns what a topic without a setting of its own may get.
 func (h *simHistory) inheritedRetentions() []string {
+	if h.hasOwnRetention() {
+		return h.Possible(h.ownRetention())
+	}
+	return h.sharedRetentions()
+}
+
+// sharedRetentions is like inheritedRetentions for a broker without a setting of its own.
+func (h *simHistory) sharedRetentions() []string {
 	all := h.Possible(h.defaultRetention())
 	for i := range all {
 		if all[i] == "" {
@@ -258,14 +266,22 @@ func (h *simHistory) changeDefaultRetention(rng *rand.Rand) bool {
 		value, effective, args = "", staticRetention(h.C), []string{"broker", "alter", "--unset", defaultRetentionKey}
 	}
 	h.administer(rng, args, func() func(commandResult) {
-		heirs, change := h.heirs(), h.Send(world.ToController())
+		var heirs, pinned []*ledger.Topic
+		if !h.hasOwnRetention() {
+			heirs = h.heirs()
+			pinned = h.pinsBelow(effective)
+		}
+		change := h.Send(world.ToController())
 		h.Set(v, value, change)
 		return func(r commandResult) {
 			h.Decide(change, r.fate())
 			unchecked := strings.Contains(r.stderr, "failed to check whether this change deletes records") ||
 				strings.Contains(r.stderr, "so the effect there is unknown")
 			for _, t := range heirs {
-				h.inherit(t, effective, change, unchecked || mentions(r.stderr, t.Name))
+				h.inherit(t, effective, change, unchecked || mentions(lossesIn(r.stderr), t.Name))
+			}
+			if r.code == 0 && !r.abandoned {
+				h.checkPinsNamed(pinned, pinsIn(r.stderr))
 			}
 		}
 	})
@@ -282,10 +298,12 @@ func (h *simHistory) restartWithRetention(rng *rand.Rand) bool {
 	if h.t.Failed() {
 		return true
 	}
-	var heirs []*ledger.Topic
-	if h.MayBe(h.defaultRetention(), "") {
+	var heirs, pinned []*ledger.Topic
+	if h.MayBe(h.defaultRetention(), "") && !h.hasOwnRetention() {
 		heirs = h.heirs()
+		pinned = h.pinsBelow(millis)
 	}
+	knownPins := len(h.C.Logged(loggedPinWarning))
 	h.say("the operator restarts all brokers with %s=%s", defaultRetentionKey, millis)
 	known, change := len(h.C.Logged(changedDefaultWarning)), h.Send(world.ToController())
 	for _, id := range h.C.IDs() {
@@ -303,6 +321,7 @@ func (h *simHistory) restartWithRetention(rng *rand.Rand) bool {
 	for _, t := range heirs {
 		h.inherit(t, millis, change, mentions(warnings, t.Name))
 	}
+	h.checkPinsNamed(pinned, strings.Join(h.C.Logged(loggedPinWarning)[knownPins:], ""))
 	h.rest()
 	return true
 }

@@ -19,9 +19,14 @@ func init() {
 			o.Settings = append(o.Settings,
 				"schema.registry.listener=HOST:8081", "schema.registry.allow.anonymous=true")
 		},
-		start: func(h *simHistory, rng *rand.Rand) { h.registerSchema(rng) },
-		steps: []historyStep{{"register", byApplication, 3, (*simHistory).registerSchema}},
-		quiet: (*simHistory).awaitLateRequests,
+		start: (*simHistory).startSerializers,
+		steps: []historyStep{
+			{"register", byApplication, 3, (*simHistory).registerSchema},
+			{"register many schemas", byOperator, 1, (*simHistory).registerManySchemas},
+		},
+		quiet:  (*simHistory).awaitLateRequests,
+		check:  (*simHistory).readWithCachedIDs,
+		resume: (*simHistory).redeploy,
 	})
 }
 
@@ -115,10 +120,10 @@ func schemaValue(l *ledger.Ledger, s ledgerSchema, property string, of func(regi
 }
 
 func (h *simHistory) registerSchema(rng *rand.Rand) bool {
-	const schemasMax = 6 // Each audit reads them all.
-	if h.admin.schemas == schemasMax {
+	if h.resume.serializers.left == 0 {
 		return false
 	}
+	h.resume.serializers.left--
 	h.admin.schemas++
 	s := ledgerSchema{oneOf(rng, "orders-value", "users-value"), h.admin.schemas}
 	h.say("an application registers %v", s)
@@ -142,6 +147,7 @@ func (h *simHistory) registerSchema(rng *rand.Rand) bool {
 	}
 	h.Set(schemaValue(h.Ledger, s, "id", func(a registryResponse) any { return a.ID }), fmt.Sprint(got.ID), change)
 	h.Decide(change, ledger.FateCommitted)
+	h.cacheID(got.ID, s)
 	if found, err := s.find(k); err == nil && found.ID != 0 { // Otherwise the next audit tells why.
 		version := schemaValue(h.Ledger, s, "version", func(a registryResponse) any { return a.Version })
 		h.Set(version, fmt.Sprint(found.Version), change)

@@ -190,6 +190,7 @@ func (k *Client) BatchWith(records ...*Record) Batch {
 		req.Version = 12
 	}
 	k.LastBatch[p] = Batch{Record: records[0], others: records[1:], Request: req}
+	k.L.keepBatch(k, k.LastBatch[p])
 	return k.LastBatch[p]
 }
 

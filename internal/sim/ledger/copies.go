@@ -55,7 +55,8 @@ var excuseKeptOffsets = NewExcuse("the standby of a restored primary keeps the o
 func (l *Ledger) JudgeBefore(v *Value, got string, asOf, restored time.Time) error {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
-	before := Value{Name: v.Name}
+	before := Value{Name: v.Name, expiry: v.expiry}
+	before.expiry.frozen = restored
 	for _, w := range v.Writes {
 		if w.Sent.Before(restored) {
 			change := *w.Change

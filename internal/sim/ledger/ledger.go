@@ -70,6 +70,9 @@ type Ledger struct {
 	// Codecs are those that the producers use in turn. If set, topics may compress too. It changes like the hooks.
 	Codecs []int8
 
+	// OffsetRetention is offsets.retention.minutes, or 0 if no offset may expire. It is set before the first commit.
+	OffsetRetention time.Duration
+
 	clockMu sync.Mutex
 	latest  time.Time // the last result of Now
 
@@ -78,6 +81,7 @@ type Ledger struct {
 	values  []*Value
 	changes []*Change
 	queues  []*Queue
+	last    lastBatches
 	settled []time.Time // the end of each audit at rest
 	Rewound time.Time   // when the primary, or a topic, last returned to a copy
 	// Disrupted is the last event that may cost any running producer its state, such as a reported loss.

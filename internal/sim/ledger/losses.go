@@ -254,6 +254,7 @@ func (l *Ledger) RequestedUntil(v *Value, until time.Time) *Value {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	then := *v
+	then.expiry.frozen = until
 	then.Writes = slices.DeleteFunc(slices.Clone(v.Writes), func(w Write) bool { return w.Sent.After(until) })
 	return &then
 }

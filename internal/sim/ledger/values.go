@@ -26,6 +26,7 @@ type Value struct {
 	Read func(*Client) (string, error)
 
 	Writes []Write // in the order of sending; guarded by Ledger.Mu
+	expiry offsetExpiry
 }
 
 // Write is a request to change a value.
@@ -97,6 +98,10 @@ func (v *Value) Judge(got string, asOf time.Time) error {
 	possible := v.possible(asOf)
 	if slices.Contains(possible, got) {
 		v.excuseFor(got).Use()
+		return nil
+	}
+	if v.expiryExplains(got) {
+		idleOffsetExpires.Use()
 		return nil
 	}
 	rule := RuleVanishes
@@ -256,6 +261,7 @@ func (l *Ledger) OffsetOf(group string, p Place) *Value {
 	name := offsetName(group, p)
 	return l.Value(Value{
 		Name: name, Kind: "offset", Topic: p.Topic, Home: world.ToGroup(group), Group: group, Place: p,
+		expiry: offsetExpiry{retention: l.OffsetRetention},
 		Read: func(k *Client) (string, error) {
 			// The producer of an open transaction has completed the one before it.
 			v := l.Value(Value{Name: name})

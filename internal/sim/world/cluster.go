@@ -75,6 +75,8 @@ type Options struct {
 	ClusterID string
 	// Single runs one broker without a store, whose data is on its local disk.
 	Single bool
+	// SingleID, if set, is the node.id of that broker from its next start on. Its host remains the same.
+	SingleID int32
 	// MemoryScale shrinks the buffers that have no key, as a memory limit does.
 	MemoryScale memory.Scale
 }
@@ -249,6 +251,9 @@ func (c *Cluster) ConfigOf(id int32, single bool, settings []string) *config.Con
 	if single {
 		delete(byKey, "store")
 		delete(byKey, "store.volumes")
+		if c.O.SingleID != 0 {
+			byKey["node.id"] = fmt.Sprint("node.id=", c.O.SingleID)
+		}
 	} else if c.O.AutomaticIDs {
 		delete(byKey, "node.id")
 	}
@@ -409,6 +414,9 @@ func (c *Cluster) Logged(text string) []string {
 
 // NodeID returns the id in the cluster of the broker that has last served at the host of id.
 func (c *Cluster) NodeID(id int32) int32 {
+	if c.O.SingleID != 0 {
+		return c.O.SingleID
+	}
 	if !c.O.AutomaticIDs {
 		return id
 	}
@@ -424,7 +432,7 @@ func (c *Cluster) NodeID(id int32) int32 {
 
 // idAt returns the id by which the simulation knows a broker that a response has named.
 func (c *Cluster) idAt(node int32, host string) int32 {
-	if c.O.AutomaticIDs {
+	if c.O.AutomaticIDs || c.O.SingleID != 0 {
 		return IDOf(host)
 	}
 	return node
