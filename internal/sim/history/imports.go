@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/sim/ledger"
 	"ottla/internal/sim/world"
 )
 

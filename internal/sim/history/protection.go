@@ -14,6 +14,9 @@ func init() {
 		name: "protection", needs: []string{"groups"},
 		start: func(h *simHistory, rng *rand.Rand) {
 			h.DeletionHooks = append(h.DeletionHooks, h.forbidDeletion)
+			if h.plan.has("settings") && rng.IntN(2) == 0 { // Most clusters have a limited default from the start.
+				h.changeStaticRetention(rng)
+			}
 			h.protect(rng)
 		},
 		steps: []historyStep{

@@ -288,15 +288,21 @@ func (h *simHistory) changeDefaultRetention(rng *rand.Rand) bool {
 	return true
 }
 
-// restartWithRetention edits the files of all brokers, restarts them together, and reads their logs.
 func (h *simHistory) restartWithRetention(rng *rand.Rand) bool {
+	h.restWithoutResuming()
+	if !h.t.Failed() {
+		h.changeStaticRetention(rng)
+		h.rest()
+	}
+	return true
+}
+
+// changeStaticRetention edits the files of all brokers, restarts them together, and reads their logs. There must be no
+// fault.
+func (h *simHistory) changeStaticRetention(rng *rand.Rand) {
 	millis := anyRetention(rng)
 	for millis == staticRetention(h.C) {
 		millis = anyRetention(rng)
-	}
-	h.restWithoutResuming()
-	if h.t.Failed() {
-		return true
 	}
 	var heirs, pinned []*ledger.Topic
 	if h.MayBe(h.defaultRetention(), "") && !h.hasOwnRetention() {
@@ -322,6 +328,4 @@ func (h *simHistory) restartWithRetention(rng *rand.Rand) bool {
 		h.inherit(t, millis, change, mentions(warnings, t.Name))
 	}
 	h.checkPinsNamed(pinned, strings.Join(h.C.Logged(loggedPinWarning)[knownPins:], ""))
-	h.rest()
-	return true
 }
