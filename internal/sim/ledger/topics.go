@@ -36,6 +36,9 @@ type Topic struct {
 	Retentions []*ChosenRetention // empty until the operator changes it
 }
 
+// SegmentBytesKey in Topic.Settings replaces the tiny segments.
+const SegmentBytesKey = "internal.segment.bytes"
+
 // CreationSettings returns the settings with which the topic is created, as KEY=VALUE. The segments are tiny, so that
 // a few records fill one.
 func (t *Topic) CreationSettings() (all []string) {
@@ -47,8 +50,8 @@ func (t *Topic) CreationSettings() (all []string) {
 		all = append(all, fmt.Sprint("retention.ms=", t.Retention.Milliseconds()))
 	}
 	all = append(all, t.limits()...)
-	if len(all) > 0 {
-		all = append(all, "internal.segment.bytes=600")
+	if len(all) > 0 && t.Settings[SegmentBytesKey] == "" {
+		all = append(all, SegmentBytesKey+"=600")
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.Settings)) {
 		all = append(all, name+"="+t.Settings[name])

@@ -1,0 +1,51 @@
+package history
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"ottla/internal/base/disk"
+	"ottla/internal/sim/world"
+)
+
+func init() {
+	addFeature(historyFeature{
+		name:  "full disks",
+		share: 0.25,
+		needs: []string{"producers"},
+		steps: []historyStep{{"the disk runs full", byFault, 2, (*simHistory).runOutOfSpace}},
+	})
+}
+
+// runOutOfSpace fails a single broker's writes without a warning, as a disk quota or another program does. The broker
+// must recover by itself once there is space: docs/runbooks/disk-full.md.
+func (h *simHistory) runOutOfSpace(rng *rand.Rand) bool {
+	id := h.C.IDs()[0]
+	if !h.C.O.Single || !h.C.IsRunning(id) {
+		return false
+	}
+	h.awaitBrokers() // A start needs free space.
+	faults := h.C.Process(id).Faults
+	fault := disk.Fault{
+		At:    rng.Int64N(8),
+		Times: disk.Forever,
+		Kind:  oneOf(rng, disk.FaultNoSpace, disk.FaultShortWrite),
+		Ops:   oneOf(rng, disk.OpWrite|disk.OpCreate, disk.OpCreate),
+	}
+	h.say("the broker's disk runs full after %d more operations", fault.At)
+	faults.Add(fault)
+	for range 1 + rng.IntN(3) {
+		oneOf(rng, h.produce, h.produceOnce, h.wait)(rng)
+	}
+	h.tally.add("full disks: failed operations", int(faults.Fired()))
+	if rng.IntN(3) == 0 {
+		h.say("the broker loses power, and the operator enlarges its disk")
+		h.C.LosePower(id, rng.Float64())
+		world.Elapse(time.Second)
+		h.C.Start(id)
+		return true
+	}
+	h.say("the operator enlarges the disk")
+	faults.Clear()
+	return true
+}
