@@ -22,6 +22,7 @@ func init() {
 			{"change the broker's own retention", byOperator, 2, (*simHistory).changeOwnRetention},
 			{"change the broker's id", byOperator, 1, (*simHistory).changeBrokerID},
 		},
+		quiet: (*simHistory).shareOwnRetention,
 		check: (*simHistory).auditOwnRetention,
 	})
 }
@@ -60,6 +61,22 @@ func readOwnRetention(k *ledger.Client) (string, error) {
 }
 
 func (h *simHistory) hasOwnRetention() bool { return !h.MayBe(h.ownRetention(), "") }
+
+// shareOwnRetention enters that an import of the primary has made the setting one of all brokers.
+func (h *simHistory) shareOwnRetention() {
+	possible := h.Possible(h.ownRetention())
+	if h.C.O.Single || slices.Equal(possible, []string{""}) {
+		return
+	}
+	for _, millis := range possible {
+		if len(possible) == 1 {
+			h.SetKnown(h.defaultRetention(), millis)
+		} else if millis != "" { // A backup of the single broker was imported. The audit finds which it had.
+			h.Set(h.defaultRetention(), millis, h.Send(world.ToController()))
+		}
+	}
+	h.SetKnown(h.ownRetention(), "")
+}
 
 func (h *simHistory) auditOwnRetention() {
 	if !h.C.O.Single {

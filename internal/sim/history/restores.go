@@ -44,15 +44,27 @@ func (h *simHistory) anyBackup(rng *rand.Rand, suits func(*historyBackup) bool) 
 // two within a few seconds would look like restarts.
 const restoreTime = 20 * time.Second
 
-// restoreEverything keeps the addresses of the primary, so that a standby meets the restored brokers.
+// restoreEverything may come days after the damage. Sometimes the operator is not content, and starts over.
 func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 	b := h.anyBackup(rng, func(b *historyBackup) bool { return b.site == h.C })
 	if b == nil {
 		return false
 	}
+	if h.plan.has("days") && rng.IntN(2) == 0 {
+		h.passDays(rng)
+	}
+	h.restoreBackup(rng, b)
+	if rng.IntN(4) == 0 {
+		h.restoreBackup(rng, b)
+	}
+	return true
+}
+
+// restoreBackup keeps the addresses of the primary, so that a standby meets the restored brokers.
+func (h *simHistory) restoreBackup(rng *rand.Rand, b *historyBackup) {
 	h.restWithoutResuming()
 	if h.t.Failed() {
-		return true
+		return
 	}
 	c := h.C
 	h.say("the operator stops all brokers, and restores %v", b)
@@ -89,7 +101,6 @@ func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 		world.Elapse(restoreTime)
 	}
 	h.rest()
-	return true
 }
 
 // auditBackup checks that the primary has the given topics and their offsets as they were in the backup.

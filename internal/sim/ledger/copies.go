@@ -56,7 +56,7 @@ func (l *Ledger) JudgeBefore(v *Value, got string, asOf, restored time.Time) err
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	before := Value{Name: v.Name, expiry: v.expiry}
-	before.expiry.frozen = restored
+	before.expiry.frozen = restored.Add(-time.Second)
 	for _, w := range v.Writes {
 		if w.Sent.Before(restored) {
 			change := *w.Change

@@ -34,7 +34,7 @@ func (v *Value) mayHaveExpired(by time.Time) bool {
 		return false
 	}
 	for _, restored := range v.expiry.restores {
-		if restored.After(active) && restored.Before(by) {
+		if restored.After(active) && !restored.After(by) {
 			active = restored
 		}
 	}

@@ -414,7 +414,7 @@ func (c *Cluster) Logged(text string) []string {
 
 // NodeID returns the id in the cluster of the broker that has last served at the host of id.
 func (c *Cluster) NodeID(id int32) int32 {
-	if c.O.SingleID != 0 {
+	if c.O.Single && c.O.SingleID != 0 {
 		return c.O.SingleID
 	}
 	if !c.O.AutomaticIDs {
