@@ -13,7 +13,7 @@ import (
 // unknown, which fails loudly, but must never lead to another schema.
 
 const (
-	// firstSchemas may be registered at first, and laterSchemas after each switch or restore. Each audit reads them all.
+	// firstSchemas may be registered at first, and laterSchemas after each switch or restore. Audits read them all.
 	firstSchemas, laterSchemas = 6, 2
 	// manySchemas is the size of a deployment that registers the schemas of all applications at once.
 	manySchemas = 120
@@ -64,7 +64,8 @@ func (h *simHistory) readWithCachedIDs() {
 			continue
 		}
 		if err == nil && got.Schema != all.cached[id].text() {
-			err = ledger.RuleResume.Broken("records with the id %d of %v are read with %s", id, all.cached[id], got.Schema)
+			err = ledger.RuleResume.Broken("records with the id %d of %v are read with %s",
+				id, all.cached[id], got.Schema)
 		}
 		h.Report("the registry", err)
 	}

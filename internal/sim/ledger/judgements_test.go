@@ -310,7 +310,8 @@ func (j *judgedLedger) commitsWithoutValue(event func()) error {
 
 // TestLedgerJudgements shows that each judgement of records and values can fail, and where its excuses end.
 func TestLedgerJudgements(t *testing.T) {
-	for _, c := range slices.Concat(recordJudgements, valueJudgements, shapeJudgements, queueJudgements) {
+	all := slices.Concat(recordJudgements, readerJudgements, valueJudgements, shapeJudgements, queueJudgements)
+	for _, c := range all {
 		t.Run(c.name, func(t *testing.T) { synctest.Test(t, c.check) })
 	}
 }

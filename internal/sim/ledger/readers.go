@@ -61,12 +61,17 @@ func (rd *Reader) Resume(k *Client, p Place) (*Resumption, error) {
 	if err != nil {
 		return nil, err
 	}
+	x := newResumption(p, stored, log)
+	return x, rd.judge(k.L, x)
+}
+
+func newResumption(p Place, stored int64, log *Consumed) *Resumption {
 	x := &Resumption{Place: p, Position: stored, stored: stored, log: log}
 	x.IsReset = stored < log.Start || stored > log.End
 	if x.IsReset {
 		x.Position = max(log.Stable, log.Start)
 	}
-	return x, rd.judge(k.L, x)
+	return x
 }
 
 func (rd *Reader) judge(l *Ledger, x *Resumption) error {
