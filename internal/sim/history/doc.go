@@ -4,15 +4,30 @@
 // and a list of their steps. Now and then the history comes to rest: the faults end, the operator follows the runbooks,
 // and everything is compared with the ledger.
 //
-//	history.go   runs a plan
-//	plan.go      features and steps, and how a seed draws them
-//	primary.go   the primary, its topics, and time
-//	command.go   the operator's commands
-//	run.go       runs seeds in this process: the short form
-//	search.go    runs seeds for a duration: the long form
-//	worker.go    runs seeds in another process
-//	shrink.go    shortens a history that has failed
-//	pairs.go     counts how often features meet
+// These files run one history. Read them first:
 //
-// Each other file adds features. A seed fixes the choices, but not the order of goroutines.
+//	plan.go         features and steps, and how a seed draws them
+//	history.go      runs a plan
+//	primary.go      the primary, its topics, and time
+//	command.go      the operator's commands
+//	printed.go      the text that the operator reads
+//
+// These run many:
+//
+//	run.go          runs seeds in this process: the short form
+//	search.go       runs seeds for a duration: the long form
+//	worker.go       runs a seed in another process
+//	shrink.go       shortens a history that has failed
+//	coverage*.go    the code that a search has reached
+//	excuse_uses.go  the excuses that it has used
+//
+// The other files add features, or help one. seeks.go is a small example, and these are good places to start:
+//
+//	applications    apps.go, load.go, members.go, queues.go, schemas.go, resume.go, impolite.go
+//	administration  topics.go, settings.go, retention.go, removals.go, acls.go, growth.go
+//	copies          backups.go, restores*.go, standby*.go, switches*.go, migration*.go
+//	faults          faults.go, lasting.go, full_disks.go, database*.go, failover*.go
+//	Ottla's claims  alerts.go, budgets.go, erasure.go
+//
+// A seed fixes the choices, but not the order of goroutines.
 package history

@@ -12,4 +12,11 @@
 //	read.go      a consumer
 //	audit.go     the comparison of records
 //	erasure.go   the search for marks, and what is due for removal
+//	excuse.go    the named exceptions from the rules
+//	errors.go    the errors that may end an application
+//	shapes.go    the shapes that a loss may have
+//	readers.go   consumer groups that resume
+//	retries.go   batches that producers repeat
+//	copies.go    standbys and backups
+//	seeks.go     lookups by time
 package ledger

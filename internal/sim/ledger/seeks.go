@@ -54,7 +54,7 @@ func (k *Client) CheckSeek(p Place, target int64) error {
 	return k.L.judgeSeek(s, x)
 }
 
-// judgeSeek leaves records that nobody has sent, or that have moved, to the audit.
+// judgeSeek leaves unknown records, and those that have moved, to the audit.
 func (l *Ledger) judgeSeek(s seek, x *Consumed) error {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
