@@ -71,6 +71,9 @@ func (h *simHistory) placesOf(c *world.Cluster) volumePlaces {
 	return places
 }
 
+var excuseUnknownVolume = ledger.NewExcuse("a reported loss covers a partition whose volume is unknown",
+	"The catalog that the operator can read lacks the newest topics.")
+
 // mayHave reports whether a volume may store what is sent along a route.
 func (x volumePlaces) mayHave(number uint32, to world.Route) bool {
 	partitions, index := x.topics[to.Name], to.Number
@@ -86,6 +89,7 @@ func (x volumePlaces) mayHave(number uint32, to world.Route) bool {
 		index = partition.ForName(to.Name, int32(len(partitions)))
 	}
 	if int(index) >= len(partitions) || x.moduli[number] == 0 {
+		excuseUnknownVolume.Use()
 		return true
 	}
 	return layout.Slot(partitions[index].Num, x.moduli[number]) == number

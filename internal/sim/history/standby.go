@@ -409,14 +409,19 @@ func (h *simHistory) awaitStandby() {
 	}
 }
 
+var excuseDefaultWarning = ledger.NewExcuse("a standby keeps warning of the default retention",
+	"The operator changes that default only on the primary, so the warning is true.")
+
 // lastingWarning fails if a complete standby, which was set up as the guide says, warns of a key of its brokers.
-// The operator changes the default retention only on the primary, so a warning of that is true.
 func lastingWarning(status migrate.Response) error {
 	for _, d := range status.Differences {
-		isKey := strings.Contains(d.Name, ".") && d.Name != defaultRetentionKey
-		if d.Severity == migrate.Warning && d.Kind == migrate.OfSettings && isKey {
+		if d.Severity != migrate.Warning || d.Kind != migrate.OfSettings || !strings.Contains(d.Name, ".") {
+			continue
+		}
+		if d.Name != defaultRetentionKey {
 			return ledger.RuleWayOut.Broken("no step of the guide ends the warning %v", d)
 		}
+		excuseDefaultWarning.Use()
 	}
 	return nil
 }

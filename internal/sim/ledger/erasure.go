@@ -166,7 +166,7 @@ func (l *Ledger) CheckSearch(p Place, x *Consumed, found FoundMarks) error {
 }
 
 var excuseOmittedAbort = NewExcuse("a copy lacks records that were not committed",
-	"No consumer of committed records can tell: docs/reference/migration.md#what-is-copied.")
+	"No consumer of committed records can tell.")
 
 // CompareUncommitted is Compare for a consumer with isolation.level=read_uncommitted. It enters the removal of aborted
 // records, which no other consumer sees. A copy omits those, so it need not have any from before since.
