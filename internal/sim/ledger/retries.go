@@ -53,7 +53,9 @@ func (l *Ledger) RecognizedBatches(copied time.Time) (all []Batch) {
 		r := b.Record
 		stored := r.Offset >= 0 && !r.Hasty && !r.Refused && !r.MayHaveMoved()
 		known := r.Gone.IsZero() || r.Stored.After(copied)
-		if stored && known && (r.Txn == nil || r.Txn.Fate == FateOpen) {
+		// The record of a torn transaction has no Txn, but its producer has moved on to a later epoch.
+		current := b.Request.TransactionID == nil || r.State() == FateOpen
+		if stored && known && current {
 			all = append(all, b)
 		}
 	}
