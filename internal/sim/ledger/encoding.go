@@ -17,14 +17,14 @@ const (
 )
 
 // encode builds a batch, and enters the most that its records may take in a log. Padded batches are not compressed,
-// because they must be large.
+// because they must be large. Nor are those of reserved topics, which may have too many for each search to decode.
 func (k *Client) encode(h batch.Header, content []batch.Record, records []*Record) []byte {
 	data := mustBuild(h, batch.CodecNone, content)
 	size, codecs := len(data), k.L.Codecs
 	if len(codecs) > 0 {
 		size += codecBytesMax // The topic may compress what the producer has not.
 	}
-	if len(codecs) > 0 && k.Padding == 0 {
+	if len(codecs) > 0 && k.Padding == 0 && !records[0].Place.Topic.Reserved {
 		data = mustBuild(h, codecs[records[0].Number%len(codecs)], content)
 	}
 	k.L.Mu.Lock()
