@@ -128,6 +128,26 @@ func TestReportSaysThatRemovalIsHeld(t *testing.T) {
 	})
 }
 
+func TestHeldCopyStartsInsideBatch(t *testing.T) {
+	scenario(t, "first delivery", 1, func(r *rig) {
+		r.static = []catalog.StaticConfig{{Name: catalog.HoldKey, Value: "true", Type: configkey.Boolean}}
+		r.src.add(plain(0, 5), plain(5, 5))
+		r.src.start = 7
+		r.start()
+		r.pass(time.Minute)
+		if p := r.copier.Progress()[0]; p.RemovalHeld || p.Start != 7 {
+			r.t.Errorf("got %+v, want a log that starts at 7, like the source's", p)
+		}
+		r.then(func() {
+			r.src.add(plain(10, 5))
+			r.src.start = 12
+		})
+		if p := r.copier.Progress()[0]; !p.RemovalHeld || p.Start != 7 {
+			r.t.Errorf("got %+v, want a held log that keeps the records from 7 on", p)
+		}
+	})
+}
+
 // TestPassingFaults checks that no fault skips a record or stops the copy.
 func TestPassingFaults(t *testing.T) {
 	for name, c := range map[string]struct {

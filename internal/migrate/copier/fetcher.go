@@ -286,7 +286,7 @@ func (d *delivery) write(ctx context.Context) (t seglog.Ticket, err error) {
 		t, err = d.log.ImportEnd(ctx, d.holeEnd)
 	}
 	if err == nil && d.source.start > start && len(d.batches) > 0 { // The log starts inside the first batch.
-		err = d.log.ImportStart(ctx, min(d.source.start, d.batches[0].Header().LastOffset()))
+		err = d.log.ImportStartInside(ctx, start, min(d.source.start, d.batches[0].Header().LastOffset()))
 	}
 	return t, err
 }

@@ -152,11 +152,17 @@ func (p *Partition) importEnd(ctx context.Context, l *seglog.Log, end int64) err
 // ImportStart durably raises the log start to the source's. start may be inside an imported batch, or above the end of
 // the log, which then moves there too. After an error or a crash, call it again if the log start is still below start.
 func (p *Partition) ImportStart(ctx context.Context, start int64) error {
+	return p.ImportStartInside(ctx, start, start)
+}
+
+// ImportStartInside is like ImportStart, just after the import of the batch at base, whose first records the source had
+// already deleted. A hold does not keep those, unless the log has older records.
+func (p *Partition) ImportStartInside(ctx context.Context, base, start int64) error {
 	return p.importing(ctx, func(l *seglog.Log) error {
 		if start <= l.Start() {
 			return nil
 		}
-		if p.settings.Load().HoldRemoval && l.End() > l.Start() {
+		if p.settings.Load().HoldRemoval && min(base, l.End()) > l.Start() {
 			return ErrRemovalHeld
 		}
 		// The end moves first, so that this is an ordinary deletion to recovery and to the producers' checkpoint.
