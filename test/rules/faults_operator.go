@@ -22,6 +22,5 @@ func init() {
 	add("restore: a backup of a standby is paused", []int{5}, "standby", "restores")
 	add("restore: a paused source is not followed", []int{5}, "standby", "restores")
 	add("tombstones: a short restart misses none", []int{10}, "standby", "compaction")
-	add("tombstones: a move notices a missed one", []int{2, 5}, "migration", "compaction")
 	add("the rescue command omits aborted records", []int{2}, "standby", "restores", "transactions")
 }

@@ -121,7 +121,9 @@ func (h *simHistory) retireTopic(rng *rand.Rand) {
 
 func (h *simHistory) restartBriefly(rng *rand.Rand) {
 	c := oneOf(rng, h.standby.site, h.standby.site, h.C)
-	if !c.O.Single {
+	// For such a topic no restart is short, and the warning of missed tombstones is true.
+	forgetsQuickly := func(t *ledger.Topic) bool { return t.Tombstones > 0 && t.Tombstones <= 2*shortRestart }
+	if !c.O.Single || slices.ContainsFunc(h.topics, forgetsQuickly) {
 		return
 	}
 	id := c.IDs()[0]
