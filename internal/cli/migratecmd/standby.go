@@ -47,9 +47,18 @@ func (p migrationReport) printVerdicts() (covered bool) {
 			covered = true
 			p.printCompleteUntil(s.CompleteUntil)
 			p.printDeleted(s)
+			p.printMissingOffsets(s)
 		}
 	}
 	return covered
+}
+
+// printMissingOffsets limits the claim of a standby whose newest copy has its records, but not yet its offsets.
+func (p migrationReport) printMissingOffsets(s migrate.Standby) {
+	if len(p.Topics) > 0 && len(s.Verified) > 0 && s.Verified[migrate.OfOffsets].IsZero() {
+		output.PrintLine(p.w, "The newest copies may still lack the groups' offsets. "+
+			"After a switch, check each group with `ottla group describe` before its consumers start.")
+	}
 }
 
 // printDeleted prints the times of the topics that the source has deleted, which the time of the standby omits.

@@ -17,6 +17,7 @@ const offsetsLossMax = time.Minute
 
 const (
 	timePattern  = `(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d) UTC`
+	lacksOffsets = "may still lack the groups' offsets"
 	neverCurrent = "is not known to have caught up"
 )
 
@@ -160,6 +161,9 @@ func (p *printedReport) readTimes() {
 		p.Verified[kind] = p.CompleteUntil
 	}
 	p.Verified[migrate.OfOffsets] = p.CompleteUntil.Add(-offsetsLossMax)
+	if strings.Contains(p.stdout, lacksOffsets) {
+		delete(p.Verified, migrate.OfOffsets)
+	}
 }
 
 // hasVerdict reports whether the text says anything about how complete the standby is.

@@ -161,7 +161,7 @@ func (h *simHistory) auditStandby(status migrate.Response) {
 // auditPrinted checks the claims in the text of a status. Those about a restored primary are left to auditStandby.
 func (h *simHistory) auditPrinted(p printedReport) {
 	if !p.hasVerdict() {
-		h.Report("the standby", ledger.RuleOperator.Broken("the status does not say how complete it is: %s", p.output()))
+		h.Report("the standby", ledger.RuleOperator.Broken("the status has no verdict: %s", p.output()))
 	}
 	h.Mu.Lock()
 	restored := h.Restored
