@@ -53,14 +53,14 @@ func (h *simHistory) passQuietTime(rng *rand.Rand) bool {
 	if isSlow { // The offsets that wait for one transaction were read during the previous one.
 		ageMax += 2 * healthyTransaction
 	}
-	deletion, restart := rng.IntN(4), rng.IntN(2*rounds)
+	restart := rng.IntN(2 * rounds)
+	if rng.IntN(2) == 0 {
+		h.retireTopic(rng)
+	}
 	monitors := []*alertMonitor{{c: h.C}, {c: h.standby.site}}
 	for round := 0; round < rounds && !h.t.Failed(); round++ {
 		if isSlow && round%int(healthyTransaction/scrapeInterval) == 0 {
 			h.beginSlowTransaction(rng)
-		}
-		if round == deletion && round < 2 {
-			h.retireTopic(rng)
 		}
 		h.produce(rng)
 		h.commitOffset(rng)
@@ -108,10 +108,10 @@ func (h *simHistory) beginSlowTransaction(rng *rand.Rand) {
 	}
 }
 
-// retireTopic deletes a topic on purpose, unless it is the last one, or an application is still using it.
+// retireTopic deletes a topic on purpose, unless it is the last one.
 func (h *simHistory) retireTopic(rng *rand.Rand) {
 	usable := slices.DeleteFunc(unreserved(h.topics), func(t *ledger.Topic) bool { return !h.Exists(t) })
-	if len(usable) < 2 || h.HasOpenTransaction() {
+	if len(usable) < 2 {
 		return
 	}
 	t := oneOf(rng, usable...)

@@ -19,7 +19,7 @@ func init() {
 		name: "switches", share: 0.2, needs: []string{"standby"},
 		steps: []historyStep{
 			{"the primary dies", byFault, 2, (*simHistory).forceSwitch},
-			{"the region fails slowly", byOperator, 1, (*simHistory).loseRegionSlowly},
+			{"the region fails slowly", byOperator, 2, (*simHistory).loseRegionSlowly},
 			{"import the primary", byOperator, 1, (*simHistory).importPrimary},
 			{"switch as planned", byOperator, 1, (*simHistory).switchAsPlanned},
 		},
@@ -35,7 +35,7 @@ func (h *simHistory) forceSwitch(rng *rand.Rand) bool {
 	h.endSite(h.C)
 	h.leavePrimary()
 	world.Elapse(oneOf(rng, 0, time.Second, 10*time.Second))
-	returnsEmpty := h.C.O.Single && rng.IntN(3) == 0
+	returnsEmpty := h.C.O.Single && rng.IntN(2) == 0
 	if returnsEmpty {
 		h.returnEmpty(rng)
 	}
@@ -55,7 +55,7 @@ func (h *simHistory) forceSwitch(rng *rand.Rand) bool {
 	}
 	h.say("the standby is open, with %d omissions, and complete until %s", len(told.Omissions), told.times())
 	h.rewindToStandby(h.claimsOf(status), told)
-	if h.C.O.Single && !returnsEmpty && rng.IntN(2) == 0 && !h.t.Failed() {
+	if h.C.O.Single && !returnsEmpty && !h.t.Failed() {
 		h.inspectFormerPrimary()
 	}
 	h.serveFromStandby(rng)
@@ -70,7 +70,7 @@ func (h *simHistory) loseRegionSlowly(rng *rand.Rand) bool {
 	h.say("the standby loses sight of the primary")
 	h.standby.blind = true
 	h.standby.site.CutSources(true)
-	if h.topicNamed(newAppTopic) == nil && rng.IntN(2) == 0 {
+	if h.topicNamed(newAppTopic) == nil && rng.IntN(3) > 0 {
 		h.say("a new application creates %s, and writes to it", newAppTopic)
 		p := ledger.Place{Topic: h.addTopic(&ledger.Topic{Name: newAppTopic, Partitions: 1})}
 		h.runApp("the producer", 0, func(k *ledger.Client) error { return h.writeRecords(k, p, rng) })
