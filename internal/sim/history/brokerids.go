@@ -130,6 +130,7 @@ func (h *simHistory) changeBrokerID(rng *rand.Rand) bool {
 	h.say("the operator restarts the broker with node.id=%d", id)
 	h.C.Stop(host)
 	h.C.O.SingleID = id
+	h.volumes.known = nil // Only a cluster promises to serve the clients of a former id.
 	h.C.Start(host)
 	h.rest()
 	return true
