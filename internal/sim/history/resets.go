@@ -195,11 +195,18 @@ func (h *simHistory) offerUndo(former *offsetsFile) {
 			continue
 		}
 		v := h.OffsetOf(former.group, x.place)
-		if possible := h.Possible(v); !slices.Contains(possible, x.value()) {
+		if !h.mayHaveOffset(v, x.value()) {
 			h.Report("undo", ledger.RuleClaim.Broken("%s is said to have been %q, want one of %q", v.Name, x.value(),
-				possible))
+				h.Possible(v)))
 		}
 	}
+}
+
+// mayHaveOffset is like MayBe, and also allows that the offset has expired since the last audit.
+func (h *simHistory) mayHaveOffset(v *ledger.Value, offset string) bool {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	return v.Judge(offset, h.Now()) == nil
 }
 
 // deleteGroup finds the former offsets in the audit trail, as docs/operate/mistakes.md says.
@@ -224,7 +231,7 @@ func (h *simHistory) deleteGroup(rng *rand.Rand) bool {
 			continue
 		}
 		logged := slices.ContainsFunc(former.lines, func(x offsetLine) bool { return h.OffsetOf(group, x.place) == v })
-		if r.code == 0 && !h.faulty && !logged && !slices.Contains(h.Possible(v), "") {
+		if r.code == 0 && !h.faulty && !logged && !h.mayHaveOffset(v, "") {
 			h.Report("delete a group", ledger.RuleVanishes.Broken("the audit trail lacks %s", v.Name))
 		}
 		h.Set(v, "", change)
