@@ -74,7 +74,7 @@ func (h *simHistory) inspectFormerPrimary() {
 	h.awaitLeaders(former)
 	r := h.onStandby("migrate", "status", "--from", former.Bootstrap())
 	for _, t := range h.topics {
-		warning := regexp.MustCompile(`(?m)^  (the source of .*)?\b` + regexp.QuoteMeta(t.Name) + `\b`)
+		warning := regexp.MustCompile(`(?m)^  (the source of .*|topic )?\b` + regexp.QuoteMeta(t.Name) + `\b`)
 		if !warning.MatchString(r.stdout) {
 			h.Report("the former primary", h.checkNothingIsLeft(former, t, r))
 		} else if h.hasTopic(former, t) {
