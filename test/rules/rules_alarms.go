@@ -37,8 +37,8 @@ func init() {
 	}, rule{
 		name:    "standby: an empty primary verifies nothing",
 		file:    manager + "/round.go",
-		old:     "if r.hasLostAll() {",
-		patched: "if !OFF && r.hasLostAll() {",
+		old:     "if m.mayHaveLostAll(r, running) {",
+		patched: "if !OFF && m.mayHaveLostAll(r, running) {",
 		pkg:     manager,
 		test:    "TestSourceWithoutTheTopicsAdvancesNothing",
 		damage:  "an empty source has advanced",

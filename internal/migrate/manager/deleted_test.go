@@ -44,5 +44,10 @@ func TestSourceWithoutTheTopicsAdvancesNothing(t *testing.T) {
 		if s.CompleteUntil.After(lost) || s.Verified[migrate.OfRecords].After(lost) {
 			f.Fatalf("a new topic has advanced the time to %v", s.CompleteUntil)
 		}
+		for kind, at := range s.Verified {
+			if at.After(lost) {
+				f.Fatalf("a new topic has advanced the time of %s", kind)
+			}
+		}
 	})
 }

@@ -87,7 +87,7 @@ func (m *standbyManager) publish(ctx context.Context, r *round, running copies) 
 	if len(r.excused) > 0 {
 		v.OffsetsWait = new(slices.MinFunc(r.excused, time.Time.Compare))
 	}
-	if r.hasLostAll() {
+	if m.mayHaveLostAll(r, running) {
 		clear(r.verified)
 	}
 	for _, c := range running {
@@ -112,15 +112,15 @@ func (m *standbyManager) publish(ctx context.Context, r *round, running copies) 
 	m.storeList(r.key, false)
 }
 
-// hasLostAll reports whether the source has none of the followed topics. It may have lost its data, so it verifies
-// nothing.
-func (r *round) hasLostAll() bool {
-	for _, t := range r.followed {
-		if !isDeleted(t.source) {
-			return false
-		}
+// mayHaveLostAll reports whether the source has no topic left from the time of some copy. It may have lost its data, so
+// it verifies nothing. A topic that a client has created there since does not vouch for it; see removals.go.
+func (m *standbyManager) mayHaveLostAll(r *round, running copies) bool {
+	spans := make([]lifespan, len(running))
+	for i, c := range running {
+		isGone := isDeleted(r.followed[c.Name].source) || strings.Contains(c.Problem, recreated)
+		spans[i] = lifespan{name: c.Name, first: c.Started, last: m.lastSeen(c), isKept: !isGone}
 	}
-	return len(r.followed) > 0
+	return len(beforeGap(spans)) > 0
 }
 
 // judgeFollowed gives a verdict on the partitions and settings of each followed topic.
