@@ -88,9 +88,13 @@ func (m *Manager) complete(ctx context.Context, cs copies, r reports) error {
 // storeLastOffsets stores the remembered offsets up to the final ends, and lists the groups that differ from the
 // source.
 func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([]migrate.Item, error) {
-	// The offsets of an ordinary finish were compared, and must stay so.
-	uncompared := filter(cs, topicCopy.endsUncompared)
-	if len(uncompared) == 0 {
+	// The offsets of an ordinary finish were compared, and must stay so. But those of a standby are themselves copies,
+	// and may be older than the start of its log.
+	uncompared, sources := filter(cs, topicCopy.endsUncompared), m.sources()
+	mayLag := filter(cs, func(c topicCopy) bool {
+		return c.endsUncompared() || sources[c.Source].Restore == migrate.FromStandby
+	})
+	if len(mayLag) == 0 {
 		return nil, nil
 	}
 	storing, cancel := context.WithTimeout(ctx, commitTimeout)
@@ -99,7 +103,7 @@ func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([
 	plan, err := m.storeOffsets(storing, filter(uncompared, func(c topicCopy) bool { return c.Problem == "" }), r)
 	raising, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	raised, raiseErr := m.raiseOffsets(raising, uncompared, r)
+	raised, raiseErr := m.raiseOffsets(raising, mayLag, r)
 	err = cmp.Or(err, raiseErr)
 	if err != nil {
 		var since time.Time

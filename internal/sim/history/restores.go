@@ -218,9 +218,16 @@ func (h *simHistory) auditReturnFromStandby(x *topicRestore, until time.Time) er
 		if v.Topic != t || v.Kind != "offset" {
 			continue
 		}
-		copied, err := v.Read(from)
+		copied, atStart, err := offsetOfCopy(from, v)
 		if err != nil {
 			return err
+		}
+		if atStart { // The restore raises a lower offset, so that the group does not start at the end.
+			log, err := from.Consume(v.Place)
+			if err != nil {
+				return err
+			}
+			copied = strconv.FormatInt(log.Start, 10)
 		}
 		h.SetKnown(v, copied)
 	}
