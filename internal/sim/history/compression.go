@@ -13,8 +13,6 @@ import (
 
 const compressionKey = "compression.type"
 
-var codecs = []int8{batch.CodecNone, batch.CodecGzip, batch.CodecSnappy, batch.CodecLZ4, batch.CodecZstd}
-
 func init() {
 	addFeature(historyFeature{
 		name: "compression", share: 0.25, needs: []string{"producers"},
@@ -57,9 +55,20 @@ func (simDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([
 	return kgo.DefaultDecompressor().Decompress(src, codec)
 }
 
+// codecs returns those that the history may use. The first is none. With a standby, the operator runs `ottla consume`,
+// whose zstd decoder simDecompressor cannot replace.
+func (h *simHistory) codecs() []int8 {
+	all := []int8{batch.CodecNone, batch.CodecGzip, batch.CodecSnappy, batch.CodecLZ4}
+	if h.plan.has("standby") {
+		return all
+	}
+	return append(all, batch.CodecZstd)
+}
+
 // startCompression lets the producers alternate between two codecs. Half of the topics have their own.
 func (h *simHistory) startCompression(rng *rand.Rand) {
-	first, second := oneOf(rng, codecs[1:]...), oneOf(rng, codecs...)
+	first := oneOf(rng, h.codecs()[1:]...)
+	second := oneOf(rng, h.codecs()...)
 	h.say("the producers use the codecs %s and %s", batch.CodecName(first), batch.CodecName(second))
 	h.Codecs = []int8{first, second}
 	for _, t := range unreserved(h.topics) {
@@ -78,7 +87,11 @@ func (h *simHistory) changeAnyCodec(rng *rand.Rand) bool {
 }
 
 func (h *simHistory) changeCodec(rng *rand.Rand, t *ledger.Topic) {
-	codec := oneOf(rng, "uncompressed", "gzip", "snappy", "lz4", "zstd", "producer")
+	names := []string{"uncompressed", "producer"}
+	for _, c := range h.codecs()[1:] {
+		names = append(names, batch.CodecName(c))
+	}
+	codec := oneOf(rng, names...)
 	h.setByCommand(rng, topicSettingOf(h.Ledger, t, compressionKey), codec,
 		"topic", "alter", t.Name, "--set", compressionKey+"="+codec)
 }
