@@ -51,3 +51,23 @@ func TestSourceWithoutTheTopicsAdvancesNothing(t *testing.T) {
 		}
 	})
 }
+
+// A round does not follow a stopped copy, but that does not show that the source still has its topic.
+func TestStoppedCopyDoesNotVouchForEmptySource(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.startStandby("mail.*")
+		f.pass(time.Minute)
+		first := f.manager.copies()[:1]
+		f.must(f.manager.stop(first, map[topicID]string{first[0].ID: "the logs differ"}))
+		f.pass(time.Minute)
+		f.must(f.source.DeleteTopic("mail"))
+		f.must(f.source.DeleteTopic("mail2"))
+		lost := time.Now()
+		f.pass(time.Minute)
+		for kind, at := range f.localStatus().Standbys[0].Verified {
+			if at.After(lost) {
+				f.Errorf("a stopped copy has advanced the time of %s", kind)
+			}
+		}
+	})
+}

@@ -256,12 +256,7 @@ func (m *standbyManager) setCompleteUntil(s *migrate.Standby, cs copies) {
 // deletedOnPurpose returns the copies whose topic the source has deleted while it kept others. They have their own
 // times. A source that has none of the topics of their time may have lost its data instead; see removals.go.
 func (m *standbyManager) deletedOnPurpose(s *migrate.Standby, cs copies) map[string]bool {
-	onlyHere, deleted := map[string]bool{}, map[string]bool{}
-	for _, item := range s.OnlyHere {
-		if item.Kind == "topic" {
-			onlyHere[item.Name] = true
-		}
-	}
+	onlyHere, deleted := topicsOf(s.OnlyHere), map[string]bool{}
 	if len(onlyHere) == 0 {
 		return nil
 	}
@@ -274,6 +269,17 @@ func (m *standbyManager) deletedOnPurpose(s *migrate.Standby, cs copies) map[str
 		delete(deleted, name)
 	}
 	return deleted
+}
+
+// topicsOf returns the names of the items that are topics.
+func topicsOf(items []migrate.Item) map[string]bool {
+	names := map[string]bool{}
+	for _, item := range items {
+		if item.Kind == "topic" {
+			names[item.Name] = true
+		}
+	}
+	return names
 }
 
 func isAboutRecords(d migrate.Difference) bool {

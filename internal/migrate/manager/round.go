@@ -115,9 +115,10 @@ func (m *standbyManager) publish(ctx context.Context, r *round, running copies) 
 // mayHaveLostAll reports whether the source has no topic left from the time of some copy. It may have lost its data, so
 // it verifies nothing. A topic that a client has created there since does not vouch for it; see removals.go.
 func (m *standbyManager) mayHaveLostAll(r *round, running copies) bool {
+	onlyHere := topicsOf(r.onlyHere) // also those of stopped copies, which the round has not followed
 	spans := make([]lifespan, len(running))
 	for i, c := range running {
-		isGone := isDeleted(r.followed[c.Name].source) || strings.Contains(c.Problem, recreated)
+		isGone := onlyHere[c.Name] || strings.Contains(c.Problem, recreated)
 		spans[i] = lifespan{name: c.Name, first: c.Started, last: m.lastSeen(c), isKept: !isGone}
 	}
 	return len(beforeGap(spans)) > 0
