@@ -43,6 +43,7 @@ func (p migrationReport) printVerdicts() (covered bool) {
 			covered = true
 			p.paragraph("The standby is incomplete: see the %s above.%s", omissionKinds(s), asOf)
 			p.printCopiedUntil()
+			p.printMissingOffsets(s)
 		case !s.CompleteUntil.IsZero() && (p.operation == migrate.Status || (s.Ended && p.force)):
 			covered = true
 			p.printCompleteUntil(s.CompleteUntil)
