@@ -88,12 +88,10 @@ func (m *Manager) complete(ctx context.Context, cs copies, r reports) error {
 // storeLastOffsets stores the remembered offsets up to the final ends, and lists the groups that differ from the
 // source.
 func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([]migrate.Item, error) {
-	// The offsets of an ordinary finish were compared, and must stay so. But those of a standby are themselves copies,
-	// and may be older than the start of its log.
+	// The offsets of an ordinary finish were compared, and must stay so. But a restore may come from a standby or its
+	// backup, whose offsets are themselves copies, and may be older than the start of its log.
 	uncompared, sources := filter(cs, topicCopy.endsUncompared), m.sources()
-	mayLag := filter(cs, func(c topicCopy) bool {
-		return c.endsUncompared() || sources[c.Source].Restore == migrate.FromStandby
-	})
+	mayLag := filter(cs, func(c topicCopy) bool { return c.endsUncompared() || sources[c.Source].Restore != "" })
 	if len(mayLag) == 0 {
 		return nil, nil
 	}

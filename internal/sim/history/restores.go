@@ -172,9 +172,39 @@ func (h *simHistory) restoreTopicFromBackup(rng *rand.Rand) bool {
 		err := h.auditBackup(b, []*ledger.Topic{t})
 		h.Rewind(t, b.began)
 		h.RenewOffsets(t, b.ended)
-		return err
+		if err != nil || x.isMove() {
+			return err
+		}
+		return h.expectRaisedOffsets(x)
 	}))
 	return true
+}
+
+// expectRaisedOffsets enters that a restore raises each offset that is below the start of the source's log.
+func (h *simHistory) expectRaisedOffsets(x *topicRestore) error {
+	from := h.ClientOf(x.source)
+	defer from.Close()
+	from.Patience = auditPatience
+	for _, v := range h.AllValues() {
+		if v.Topic != x.topic || v.Kind != "offset" {
+			continue
+		}
+		copied, atStart, err := offsetOfCopy(from, v)
+		if err != nil {
+			return err
+		}
+		if !atStart {
+			continue
+		}
+		log, err := from.Consume(v.Place)
+		if err != nil {
+			return err
+		}
+		if start := strconv.FormatInt(log.Start, 10); start != copied {
+			h.SetKnown(v, start)
+		}
+	}
+	return nil
 }
 
 func (h *simHistory) restoreTopicFromStandby(rng *rand.Rand) bool {
@@ -218,20 +248,13 @@ func (h *simHistory) auditReturnFromStandby(x *topicRestore, until time.Time) er
 		if v.Topic != t || v.Kind != "offset" {
 			continue
 		}
-		copied, atStart, err := offsetOfCopy(from, v)
+		copied, err := v.Read(from)
 		if err != nil {
 			return err
 		}
-		if atStart { // The restore raises a lower offset, so that the group does not start at the end.
-			log, err := from.Consume(v.Place)
-			if err != nil {
-				return err
-			}
-			copied = strconv.FormatInt(log.Start, 10)
-		}
 		h.SetKnown(v, copied)
 	}
-	return nil
+	return h.expectRaisedOffsets(x)
 }
 
 // copyTopicBack restores a topic that the primary lacks. audit checks the result, and enters it in the ledger.
