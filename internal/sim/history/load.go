@@ -289,14 +289,27 @@ func (h *simHistory) writeSome(_ *loadRun, k *ledger.Client, rng *rand.Rand) err
 var excuseTimedOut = ledger.NewExcuse("a producer is fenced after its transaction's timeout",
 	"The coordinator has aborted the transaction, as Kafka does.")
 
+// excuseTimeout returns nil instead of the error with which a transaction is fenced after its timeout.
+func excuseTimeout(err error, started time.Time, timeout time.Duration) error {
+	fenced := errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch)
+	if !fenced || time.Since(started) < timeout {
+		return err
+	}
+	excuseTimedOut.Use()
+	return nil
+}
+
 // transact runs one transaction with records and an offset.
 func (h *simHistory) transact(run *loadRun, k *ledger.Client, rng *rand.Rand) error {
 	started, err := time.Now(), h.fillTransaction(run, k, rng)
-	fenced := errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch)
-	if fenced && time.Since(started) >= k.TxnTimeout {
-		excuseTimedOut.Use()
+	if err == nil {
+		return nil
+	}
+	err = excuseTimeout(err, started, k.TxnTimeout)
+	if err == nil {
 		h.DecideIfOpen(k.Txn, ledger.FateAborted)
-		k.Pid, k.Epoch, err = -1, -1, nil
+		k.Pid = -1
+		k.Epoch = -1
 	}
 	return err
 }
@@ -395,12 +408,7 @@ func (h *simHistory) abandon(run *loadRun, parent *ledger.Client, rng *rand.Rand
 		}
 	}
 	h.Decide(k.Txn, ledger.FateAborted)
-	fenced := errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch)
-	if fenced && time.Since(started) >= world.AbandonedTimeout {
-		excuseTimedOut.Use()
-		return nil
-	}
-	return err
+	return excuseTimeout(err, started, world.AbandonedTimeout)
 }
 
 // watchLeaders lets placementAt check the leader epochs of any broker.

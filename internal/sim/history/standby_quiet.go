@@ -57,6 +57,7 @@ func (h *simHistory) passQuietTime(rng *rand.Rand) bool {
 	if rng.IntN(2) == 0 {
 		h.retireTopic(rng)
 	}
+	var storedUntil time.Time // until then, the standby may claim its stored time
 	monitors := []*alertMonitor{{c: h.C}, {c: h.standby.site}}
 	for round := 0; round < rounds && !h.t.Failed(); round++ {
 		if isSlow && round%int(healthyTransaction/scrapeInterval) == 0 {
@@ -65,14 +66,13 @@ func (h *simHistory) passQuietTime(rng *rand.Rand) bool {
 		h.produce(rng)
 		h.commitOffset(rng)
 		if round == restart {
-			h.restartBriefly(rng)
-			if h.HasOpenTransaction() && !h.faulty {
-				excuseStoredTime.Use()
-				ageMax += storedTimeAgeMax
+			restarted := h.restartBriefly(rng)
+			if restarted == h.standby.site && h.HasOpenTransaction() {
+				storedUntil = time.Now().Add(healthyTransaction + scrapeInterval)
 			}
 		}
 		world.Elapse(scrapeInterval)
-		h.Report("a quiet time", h.checkQuiet(monitors, ageMax))
+		h.Report("a quiet time", h.checkQuiet(monitors, ageMax, storedUntil))
 	}
 	h.commitOpenTransactions()
 	return true
@@ -80,13 +80,16 @@ func (h *simHistory) passQuietTime(rng *rand.Rand) bool {
 
 func isCopying(row migrate.Topic) bool { return row.State == migrate.Copying }
 
-func (h *simHistory) checkQuiet(monitors []*alertMonitor, ageMax time.Duration) error {
+func (h *simHistory) checkQuiet(monitors []*alertMonitor, ageMax time.Duration, storedUntil time.Time) error {
 	p := h.readStatus()
+	age := time.Since(p.CompleteUntil)
 	switch {
 	case p.CompleteUntil.IsZero() || p.code != 0:
 		return ledger.RuleQuiet.Broken("the standby is not called complete: %s", p.output())
-	case time.Since(p.CompleteUntil) > ageMax:
-		return ledger.RuleQuiet.Broken("the claimed time is %v old: %s", time.Since(p.CompleteUntil), p.stdout)
+	case age > ageMax && age <= ageMax+storedTimeAgeMax && time.Now().Before(storedUntil):
+		excuseStoredTime.Use()
+	case age > ageMax:
+		return ledger.RuleQuiet.Broken("the claimed time is %v old: %s", age, p.stdout)
 	}
 	for _, m := range monitors {
 		m.evaluate()
@@ -119,12 +122,13 @@ func (h *simHistory) retireTopic(rng *rand.Rand) {
 	h.Decide(change, h.ottla("topic", "delete", t.Name).fate())
 }
 
-func (h *simHistory) restartBriefly(rng *rand.Rand) {
+// restartBriefly returns the site that it has restarted, or nil.
+func (h *simHistory) restartBriefly(rng *rand.Rand) *world.Cluster {
 	c := oneOf(rng, h.standby.site, h.standby.site, h.C)
 	// For such a topic no restart is short, and the warning of missed tombstones is true.
 	forgetsQuickly := func(t *ledger.Topic) bool { return t.Tombstones > 0 && t.Tombstones <= 2*shortRestart }
 	if !c.O.Single || slices.ContainsFunc(h.topics, forgetsQuickly) {
-		return
+		return nil
 	}
 	id := c.IDs()[0]
 	h.say("the operator restarts broker %d for an update", id)
@@ -133,4 +137,5 @@ func (h *simHistory) restartBriefly(rng *rand.Rand) {
 	world.Elapse(shortRestart)
 	c.Start(id)
 	c.AwaitServing(id)
+	return c
 }
