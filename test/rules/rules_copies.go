@@ -1,0 +1,46 @@
+package main
+
+func init() {
+	const manager = "migrate/manager"
+	rules = append(rules, rule{
+		name:    "copies: a held copy starts inside a batch",
+		file:    "storage/partition/import.go",
+		old:     "min(base, l.End()) > l.Start()",
+		patched: "(OLD || OFF && l.End() > l.Start())",
+		pkg:     "migrate/copier",
+		test:    "TestHeldCopyStartsInsideBatch",
+		damage:  "want a log that starts at 7",
+	}, rule{
+		name:    "copies: a new standby says that it lacks offsets",
+		file:    "cli/migratecmd/standby.go",
+		old:     "s.Verified[migrate.OfOffsets].IsZero()",
+		patched: "OLD && !OFF",
+		pkg:     "cli/migratecmd",
+		test:    "TestEachVerdictSaysThatOffsetsAreMissing",
+		damage:  "is printed: false",
+	}, rule{
+		name:    "copies: a new topic does not vouch for an empty primary",
+		file:    manager + "/round.go",
+		old:     "return len(beforeGap(spans)) > 0",
+		patched: "OLD && !(OFF && slices.ContainsFunc(spans, func(s lifespan) bool { return s.isKept }))",
+		pkg:     manager,
+		test:    "TestSourceWithoutTheTopicsAdvancesNothing",
+		damage:  "a new topic has advanced the time of",
+	}, rule{
+		name:    "copies: a stopped copy does not vouch for an empty primary",
+		file:    manager + "/round.go",
+		old:     "isGone := onlyHere[c.Name]",
+		patched: "OLD && !(OFF && c.State == migrate.Stopped)",
+		pkg:     manager,
+		test:    "TestStoppedCopyDoesNotVouchForEmptySource",
+		damage:  "a stopped copy has advanced",
+	}, rule{
+		name:    "copies: a restore raises offsets to the start of the log",
+		file:    manager + "/closing.go",
+		old:     `sources[c.Source].Restore != ""`,
+		patched: "OLD && !OFF",
+		pkg:     manager,
+		test:    "TestRestoreRaisesOffsetsToStartOfLog",
+		damage:  "has the offset 2",
+	})
+}
