@@ -94,7 +94,7 @@ func (h *simHistory) restoreBackup(rng *rand.Rand, b *historyBackup) {
 	if h.plan.has("load") {
 		h.restartPipelines()
 	}
-	h.Report("the restore of "+b.String(), h.auditBackup(b, h.topics))
+	h.Report("the restore of "+b.String(), h.auditBackup(b, h.topics, nil))
 	h.Rewind(nil, b.began)
 	h.RenewOffsets(nil, b.ended)
 	if h.standby.site != nil { // The operator reads its status only once it has seen the restored brokers.
@@ -104,7 +104,7 @@ func (h *simHistory) restoreBackup(rng *rand.Rand, b *historyBackup) {
 }
 
 // auditBackup checks that the primary has the given topics and their offsets as they were in the backup.
-func (h *simHistory) auditBackup(b *historyBackup, topics []*ledger.Topic) error {
+func (h *simHistory) auditBackup(b *historyBackup, topics []*ledger.Topic, raised raisedOffsets) error {
 	k := h.Client()
 	defer k.Close()
 	k.Patience = auditPatience
@@ -120,7 +120,11 @@ func (h *simHistory) auditBackup(b *historyBackup, topics []*ledger.Topic) error
 		if v.Kind != "offset" || !slices.Contains(topics, v.Topic) {
 			continue
 		}
-		if err := h.AuditValueOfCopy(k, h.RequestedUntil(v, b.ended), b.began); err != nil {
+		holder := k
+		if r, isRaised := raised[v]; isRaised { // The next rest checks the primary's.
+			holder = r.source
+		}
+		if err := h.AuditValueOfCopy(holder, h.RequestedUntil(v, b.ended), b.began); err != nil {
 			return err
 		}
 	}
@@ -169,42 +173,20 @@ func (h *simHistory) restoreTopicFromBackup(rng *rand.Rand) bool {
 	defer stop()
 	x := &topicRestore{topic: t, source: second, target: h.C, name: t.Name}
 	h.Report("the restore of "+t.Name, h.copyTopicBack(rng, x, func() error {
-		err := h.auditBackup(b, []*ledger.Topic{t})
+		from := h.ClientOf(second)
+		defer from.Close()
+		from.Patience = auditPatience
+		raised, err := h.offsetsToRaise(from, x)
+		if err != nil {
+			return err
+		}
+		err = h.auditBackup(b, []*ledger.Topic{t}, raised)
 		h.Rewind(t, b.began)
 		h.RenewOffsets(t, b.ended)
-		if err != nil || x.isMove() {
-			return err
-		}
-		return h.expectRaisedOffsets(x)
+		h.expectRaised(raised)
+		return err
 	}))
 	return true
-}
-
-// expectRaisedOffsets enters that a restore raises each offset that is below the start of the source's log.
-func (h *simHistory) expectRaisedOffsets(x *topicRestore) error {
-	from := h.ClientOf(x.source)
-	defer from.Close()
-	from.Patience = auditPatience
-	for _, v := range h.AllValues() {
-		if v.Topic != x.topic || v.Kind != "offset" {
-			continue
-		}
-		copied, atStart, err := offsetOfCopy(from, v)
-		if err != nil {
-			return err
-		}
-		if !atStart {
-			continue
-		}
-		log, err := from.Consume(v.Place)
-		if err != nil {
-			return err
-		}
-		if start := strconv.FormatInt(log.Start, 10); start != copied {
-			h.SetKnown(v, start)
-		}
-	}
-	return nil
 }
 
 func (h *simHistory) restoreTopicFromStandby(rng *rand.Rand) bool {
@@ -254,7 +236,9 @@ func (h *simHistory) auditReturnFromStandby(x *topicRestore, until time.Time) er
 		}
 		h.SetKnown(v, copied)
 	}
-	return h.expectRaisedOffsets(x)
+	raised, err := h.offsetsToRaise(from, x)
+	h.expectRaised(raised)
+	return err
 }
 
 // copyTopicBack restores a topic that the primary lacks. audit checks the result, and enters it in the ledger.
