@@ -13,11 +13,27 @@ func init() {
 	}, rule{
 		name:    "copies: a new standby says that it lacks offsets",
 		file:    "cli/migratecmd/standby.go",
-		old:     "s.Verified[migrate.OfOffsets].IsZero()",
+		old:     "verified.IsZero()",
 		patched: "OLD && !OFF",
 		pkg:     "cli/migratecmd",
 		test:    "TestEachVerdictSaysThatOffsetsAreMissing",
 		damage:  "is printed: false",
+	}, rule{
+		name:    "copies: a standby gives the time of old offsets",
+		file:    "cli/migratecmd/standby.go",
+		old:     "claimed.Sub(verified) > offsetsLossMax",
+		patched: "OLD && !OFF",
+		pkg:     "cli/migratecmd",
+		test:    "TestClaimGivesTimeOfOldOffsets",
+		damage:  "is printed: false",
+	}, rule{
+		name:    "copies: the time of a standby's topics does not vouch for offsets",
+		file:    "cli/migratecmd/next.go",
+		old:     "slices.ContainsFunc(topics, isStandby)",
+		patched: "OLD && !OFF",
+		pkg:     "cli/migratecmd",
+		test:    "TestTimeOfTopicsSaysThatOffsetsAreMissing",
+		damage:  "want a warning of the offsets",
 	}, rule{
 		name:    "copies: a new topic does not vouch for an empty primary",
 		file:    manager + "/round.go",

@@ -175,6 +175,12 @@ func (p migrationReport) printCompleteness(selected func(migrate.Topic) bool) {
 		return
 	}
 	p.printCompleteUntil(last.CompleteUntil)
+	// A standby has no time as a whole while offsets of unknown age wait for a transaction, but its topics have one.
+	if slices.ContainsFunc(topics, isStandby) {
+		for _, s := range p.Standbys {
+			p.printMissingOffsets(s, last.CompleteUntil)
+		}
+	}
 }
 
 func (p migrationReport) printCompleteUntil(until time.Time) {

@@ -3,6 +3,7 @@ package migratecmd
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/cli/output"
@@ -10,6 +11,9 @@ import (
 )
 
 // This file prints the lists of standbys. An older broker reports none.
+
+// offsetsLossMax is how much older than "complete until" docs/operate/standby.md lets the offsets be without a notice.
+const offsetsLossMax = time.Minute
 
 // isOmission reports whether printStandbys covers a warning, which repeats an omission for scripts.
 func (p migrationReport) isOmission(warning string) bool {
@@ -43,22 +47,30 @@ func (p migrationReport) printVerdicts() (covered bool) {
 			covered = true
 			p.paragraph("The standby is incomplete: see the %s above.%s", omissionKinds(s), asOf)
 			p.printCopiedUntil()
-			p.printMissingOffsets(s)
+			p.printMissingOffsets(s, s.Listed)
 		case !s.CompleteUntil.IsZero() && (p.operation == migrate.Status || (s.Ended && p.force)):
 			covered = true
 			p.printCompleteUntil(s.CompleteUntil)
 			p.printDeleted(s)
-			p.printMissingOffsets(s)
+			p.printMissingOffsets(s, s.CompleteUntil)
 		}
 	}
 	return covered
 }
 
-// printMissingOffsets limits the claim of a standby whose newest copy has its records, but not yet its offsets.
-func (p migrationReport) printMissingOffsets(s migrate.Standby) {
-	if len(p.Topics) > 0 && len(s.Verified) > 0 && s.Verified[migrate.OfOffsets].IsZero() {
+// printMissingOffsets limits a claim for a standby that has the records of that time, but not yet the offsets. These
+// follow the records, so they are missing in a new copy, and as old as the outage in one that has just caught up.
+func (p migrationReport) printMissingOffsets(s migrate.Standby, claimed time.Time) {
+	if len(p.Topics) == 0 || len(s.Verified) == 0 {
+		return
+	}
+	switch verified := s.Verified[migrate.OfOffsets]; {
+	case verified.IsZero():
 		output.PrintLine(p.w, "The newest copies may still lack the groups' offsets. "+
 			"After a switch, check each group with `ottla group describe` before its consumers start.")
+	case claimed.Sub(verified) > offsetsLossMax:
+		output.PrintLine(p.w, "The groups' offsets may be as old as %s. "+
+			"After a switch, their consumers read the records since then again.", phrase.ClockSeconds(verified))
 	}
 }
 

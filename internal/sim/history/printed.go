@@ -28,6 +28,7 @@ var (
 	incomplete    = regexp.MustCompile(`The standby is incomplete: see the lines with (.*) above`)
 	completeUntil = regexp.MustCompile(`The copies are complete until ` + timePattern)
 	copiedUntil   = regexp.MustCompile(`Apart from that, the copies have the records from before ` + timePattern)
+	offsetsUntil  = regexp.MustCompile(`The groups' offsets may be as old as ` + timePattern)
 	deletedUntil  = regexp.MustCompile(`The source has deleted (\S+), whose copy has .* before ` + timePattern)
 )
 
@@ -161,6 +162,9 @@ func (p *printedReport) readTimes() {
 		p.Verified[kind] = p.CompleteUntil
 	}
 	p.Verified[migrate.OfOffsets] = p.CompleteUntil.Add(-offsetsLossMax)
+	if older := timeIn(p.stdout, offsetsUntil); !older.IsZero() {
+		p.Verified[migrate.OfOffsets] = older
+	}
 	if strings.Contains(p.stdout, lacksOffsets) {
 		delete(p.Verified, migrate.OfOffsets)
 	}
