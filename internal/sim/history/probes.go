@@ -239,6 +239,9 @@ type placement struct{ leader, epoch int32 }
 var excuseEpochReused = ledger.NewExcuse("a leader epoch is used again after a loss",
 	"A loss or a restore may take the commit that had raised the epoch.")
 
+var excuseRenamedLeader = ledger.NewExcuse("a single broker keeps its leader epochs under another id",
+	"It is still the only leader, and clients reject only metadata with a lower epoch.")
+
 // placementAt returns a broker's view of a topic. It returns an error if the broker lags behind an epoch that any
 // broker has reported, and reports an epoch that has two leaders. It is safe for concurrent use.
 func (h *simHistory) placementAt(k *ledger.Client, t *ledger.Topic, id int32) (all []placement, err error) {
@@ -265,11 +268,8 @@ func (h *simHistory) placementAt(k *ledger.Client, t *ledger.Topic, id int32) (a
 		epoch := partition
 		epoch.epoch = p.LeaderEpoch
 		other, known := v.epochs[epoch]
-		if known && other.id != p.Leader && !h.IsDisruptedSince(other.at) {
-			h.Report("metadata", ledger.RuleClaim.Broken("partition %d of %s has the leaders %d and %d in epoch %d",
-				p.Partition, t.Name, other.id, p.Leader, p.LeaderEpoch))
-		} else if known && other.id != p.Leader {
-			excuseEpochReused.Use()
+		if known && other.id != p.Leader {
+			h.judgeSecondLeader(k.C, t, p, other)
 		}
 		v.epochs[epoch] = seenLeader{p.Leader, h.Now()}
 		if p.LeaderEpoch < v.latest[partition] {
@@ -369,6 +369,21 @@ func (h *simHistory) awaitBalance() {
 	}))
 	if time.Since(began) > world.BalanceMax {
 		excuseRestingBroker.Use()
+	}
+}
+
+// judgeSecondLeader reports that the epoch of a partition has had another leader, unless that has an excuse.
+func (h *simHistory) judgeSecondLeader(
+	site *world.Cluster, t *ledger.Topic, p kmsg.MetadataResponseTopicPartition, other seenLeader,
+) {
+	switch {
+	case h.IsDisruptedSince(other.at):
+		excuseEpochReused.Use()
+	case site.O.Single:
+		excuseRenamedLeader.Use()
+	default:
+		h.Report("metadata", ledger.RuleClaim.Broken("partition %d of %s has the leaders %d and %d in epoch %d",
+			p.Partition, t.Name, other.id, p.Leader, p.LeaderEpoch))
 	}
 }
 

@@ -247,10 +247,11 @@ func (h *simHistory) auditOffsetOfCopy(k *ledger.Client, v *ledger.Value, asOf t
 			expected := r.Created.After(h.standby.began) && !claims.row(r.Place.Topic.Name).State.Ended()
 			// An offset does not wait for a topic that the primary has deleted, even if it is restored later.
 			wasDeleted := commit.Sent.Before(h.backups.copiedBack[r.Place.Topic])
-			if expected && wasDeleted {
+			precedes := inCommit || r.HeldAt(commit.Sent)
+			if expected && wasDeleted && precedes {
 				excuseDeletedOutput.Use()
 			}
-			return !expected || wasDeleted || !(inCommit || r.HeldAt(commit.Sent))
+			return !expected || wasDeleted || !precedes
 		})
 	}
 	h.Mu.Unlock()
