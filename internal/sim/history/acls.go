@@ -22,6 +22,9 @@ func init() {
 		start: func(h *simHistory, rng *rand.Rand) {
 			h.grant(rng)
 			h.grant(rng)
+			if rng.IntN(2) == 0 {
+				h.changeQuota(rng)
+			}
 		},
 		steps: []historyStep{
 			{"grant", byOperator, 2, (*simHistory).grant},

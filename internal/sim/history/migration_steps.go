@@ -100,19 +100,12 @@ func (m *move) takePlannedStep() {
 
 // loseLink separates the sites, while the applications continue to write to all topics of the source.
 func (m *move) loseLink() {
-	writeToAll := func() {
-		for _, t := range unreserved(m.topics) {
-			if m.Exists(t) {
-				m.writeBurst(ledger.AnyPlace(m.random, []*ledger.Topic{t}), m.random)
-			}
-		}
-	}
 	outage := oneOf(m.random, 5*time.Second, 80*time.Second)
 	m.say("a producer writes to all topics, and continues while the target cannot reach the source for %v", outage)
-	writeToAll()
+	m.writeToAllTopics(m.random)
 	world.Elapse(time.Second)
 	m.target.c.CutSources(true)
-	writeToAll()
+	m.writeToAllTopics(m.random)
 	world.Elapse(outage)
 	m.target.c.CutSources(false)
 	// The source may have removed records or tombstones that the copy lacks.

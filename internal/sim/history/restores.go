@@ -50,6 +50,9 @@ func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 	if b == nil {
 		return false
 	}
+	if !h.faulty { // A backup is rarely of the last moment, and a standby has what followed it.
+		h.letApplicationsWork(rng, oneOf(rng, 0, standbyPoll, standbyPoll))
+	}
 	if h.plan.has("days") && rng.IntN(2) == 0 {
 		h.passDays(rng)
 	}

@@ -25,7 +25,8 @@ func TestHistories(t *testing.T) {
 	}
 	for seed := first; seed < first+count && !t.Failed(); seed++ {
 		plan := planHistory(seed, setting)
-		if !slices.ContainsFunc(having, func(name string) bool { return !plan.has(name) }) {
+		lacksFeature := slices.ContainsFunc(having, func(name string) bool { return !plan.has(name) })
+		if !lacksFeature && !slices.ContainsFunc(listFromEnv("TAKING"), plan.lacksStep) {
 			runSeed(t, plan, total)
 		}
 	}

@@ -18,8 +18,8 @@ const (
 	// claimAgeMax is how old "complete until" may be without an open transaction. The manual allows a minute for
 	// noticing new partitions.
 	claimAgeMax = time.Minute + scrapeInterval
-	// healthyTransaction is how long the slow application keeps each transaction open.
-	healthyTransaction = time.Minute
+	// The slow application keeps each transaction open for one of these times.
+	healthyTransaction, longTransaction = time.Minute, 90 * time.Second
 	// shortRestart is how long a broker is down for an update.
 	shortRestart = 5 * time.Second
 	// storedTimeAgeMax is how old the time is that a standby has stored.
@@ -50,8 +50,9 @@ func (h *simHistory) passQuietTime(rng *rand.Rand) bool {
 	h.tally.add("quiet times", 1)
 	const rounds = int(quietTime / scrapeInterval)
 	ageMax, isSlow := claimAgeMax, rng.IntN(2) == 0
+	length := oneOf(randomFor(h.plan.seed, slowApp), healthyTransaction, longTransaction)
 	if isSlow { // The offsets that wait for one transaction were read during the previous one.
-		ageMax += 2 * healthyTransaction
+		ageMax += 2 * length
 	}
 	restart := rng.IntN(2 * rounds)
 	if rng.IntN(2) == 0 {
@@ -60,8 +61,8 @@ func (h *simHistory) passQuietTime(rng *rand.Rand) bool {
 	var storedUntil time.Time // until then, the standby may claim its stored time
 	monitors := []*alertMonitor{{c: h.C}, {c: h.standby.site}}
 	for round := 0; round < rounds && !h.t.Failed(); round++ {
-		if isSlow && round%int(healthyTransaction/scrapeInterval) == 0 {
-			h.beginSlowTransaction(rng)
+		if isSlow && round%int(length/scrapeInterval) == 0 {
+			h.beginSlowTransaction(rng, length)
 		}
 		h.produce(rng)
 		h.commitOffset(rng)
@@ -73,6 +74,9 @@ func (h *simHistory) passQuietTime(rng *rand.Rand) bool {
 		}
 		world.Elapse(scrapeInterval)
 		h.Report("a quiet time", h.checkQuiet(monitors, ageMax, storedUntil))
+	}
+	if !h.t.Failed() { // Silence must not come from a claim that is too good.
+		h.auditPrinted(h.readStatus())
 	}
 	h.commitOpenTransactions()
 	return true
@@ -101,12 +105,12 @@ func (h *simHistory) checkQuiet(monitors []*alertMonitor, ageMax time.Duration, 
 }
 
 // beginSlowTransaction commits the previous one first.
-func (h *simHistory) beginSlowTransaction(rng *rand.Rand) {
+func (h *simHistory) beginSlowTransaction(rng *rand.Rand, length time.Duration) {
 	h.commitOpenTransactions()
 	p, found := h.anyPlace(rng)
 	// A copy that waits for longer than its tombstones last is really in danger.
 	if found && !p.Topic.Compacts {
-		h.say("%s writes to %v in a transaction of %v", slowApp, p, healthyTransaction)
+		h.say("%s writes to %v in a transaction of %v", slowApp, p, length)
 		h.runApp(slowApp, 2, func(k *ledger.Client) error { return h.writeRecords(k, p, rng) })
 	}
 }
@@ -134,6 +138,9 @@ func (h *simHistory) restartBriefly(rng *rand.Rand) *world.Cluster {
 	h.say("the operator restarts broker %d for an update", id)
 	h.faulty = c == h.C // for requests that are on their way
 	c.Stop(id)
+	if c != h.C { // The applications do not notice that the standby is down.
+		h.writeToAllTopics(rng)
+	}
 	world.Elapse(shortRestart)
 	c.Start(id)
 	c.AwaitServing(id)

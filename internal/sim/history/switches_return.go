@@ -117,7 +117,7 @@ func (h *simHistory) checkNothingIsLeft(former *world.Cluster, t *ledger.Topic, 
 
 // importPrimary turns a single broker into a cluster at the same address, as in docs/cluster/back-up.md. That loses
 // nothing, so the command that the standby's status prints must let it continue.
-func (h *simHistory) importPrimary(*rand.Rand) bool {
+func (h *simHistory) importPrimary(rng *rand.Rand) bool {
 	// The time of erasure is drawn for one kind of primary.
 	if !h.C.O.Single || h.standby.site == nil || h.plan.has("erasure") {
 		return false
@@ -143,14 +143,30 @@ func (h *simHistory) importPrimary(*rand.Rand) bool {
 	h.Report("delete the copy", h.laptop.RemoveAll(b.dir))
 	h.awaitBrokers()
 	world.Elapse(restoreTime + 10*time.Second)
-	h.Report("the standby of an imported primary", h.resumeAfterImport())
+	changed := rng.IntN(2) == 0 && h.administerAccess(rng)
+	h.Report("the standby of an imported primary", h.resumeAfterImport(changed))
 	return true
 }
+
+// administerAccess takes a few of the plan's steps for ACLs and quotas, and reports whether there were any.
+func (h *simHistory) administerAccess(rng *rand.Rand) (changed bool) {
+	steps := slices.DeleteFunc(slices.Clone(h.plan.steps), func(s plannedStep) bool { return s.feature != "acls" })
+	for range min(len(steps), 3) {
+		done := oneOf(rng, steps...).do(h, rng)
+		changed = changed || done
+	}
+	h.awaitLateRequests()
+	return changed
+}
+
+// acceptAdvice is in the refusal of a resume whose source has other ACLs or quotas.
+var acceptAdvice = regexp.MustCompile(`follow it as it is with (--accept [\w,]+)`)
 
 // noCommonRecords is in the refusal of a resume for a partition that cannot be compared.
 const noCommonRecords = "so none can be compared"
 
-func (h *simHistory) resumeAfterImport() error {
+// resumeAfterImport confirms differences only if the operator has changed the access since the import.
+func (h *simHistory) resumeAfterImport(changedAccess bool) error {
 	p := h.readStatus()
 	if !slices.ContainsFunc(p.rows, isStopped) {
 		return nil
@@ -160,6 +176,12 @@ func (h *simHistory) resumeAfterImport() error {
 		return ledger.RuleOperator.Broken("the status offers no resume: %s", p.stdout)
 	}
 	r := h.resumeStandby(resume)
+	advice := acceptAdvice.FindStringSubmatch(unwrapped(r))
+	if changedAccess && advice != nil {
+		r = h.tell(simCommand{site: h.standby.site, args: append(resume, strings.Fields(advice[1])...)})
+		h.tally.add("standby: resumed with a confirmation", 1)
+		h.standby.began = h.Now()
+	}
 	if r.code == 0 {
 		return nil
 	}

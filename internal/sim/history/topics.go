@@ -85,6 +85,15 @@ func (h *simHistory) writeBurst(p ledger.Place, rng *rand.Rand) {
 	}
 }
 
+// writeToAllTopics writes a burst to one partition of each.
+func (h *simHistory) writeToAllTopics(rng *rand.Rand) {
+	for _, t := range unreserved(h.topics) {
+		if h.Exists(t) {
+			h.writeBurst(ledger.AnyPlace(rng, []*ledger.Topic{t}), rng)
+		}
+	}
+}
+
 // sometimes returns the flags for a third of the commands.
 func sometimes(rng *rand.Rand, flags ...string) []string {
 	if rng.IntN(3) > 0 {

@@ -113,7 +113,7 @@ func (job workerJob) run(ctx context.Context) (*workerResult, error) {
 	cmd := exec.CommandContext(life, binary, "-test.run=^TestHistories$", "-test.v")
 	cmd.Args = append(cmd.Args, job.flags...)
 	cmd.Env = slices.Concat(os.Environ(), job.setting.environment(), []string{
-		workerVariable + "=1", fmt.Sprint("SEED=", job.seed), "SEEDS=1", "HAVING=", "SHRINK=0",
+		workerVariable + "=1", fmt.Sprint("SEED=", job.seed), "SEEDS=1", "HAVING=", "TAKING=", "SHRINK=0",
 	})
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // It prints the stacks.
 	cmd.WaitDelay = 10 * time.Second
