@@ -23,7 +23,34 @@ type fault struct {
 	patches []patched.Patch // without names, or from patchOf
 	// having lists the features without which a history cannot run the patched code. Other seeds are skipped.
 	having []string
-	rules  []int // of the ledger; the history must report one of them, so that a crash does not count
+	taking []string // the same for the names of steps
+	rules  []int    // of the ledger; the history must report one of them, so that a crash does not count
+	// only runs histories that have no features but those of having, and what they need. They are cheaper, and meet the
+	// patched code more often. But they do not show that an unrestricted search would find the bug.
+	only  bool
+	steps int // the mean number of steps of such a history; 0 selects it by the features
+}
+
+// environment selects the fault's histories. It clears the variables that would restrict them further.
+func (f fault) environment() []string {
+	features := strings.Join(f.having, ",")
+	common := []string{"HAVING=" + features, "TAKING=" + strings.Join(f.taking, ","), "WITHOUT=", "KEEP="}
+	if !f.only {
+		return append(common, "WITH=", "ONLY=", "STEPS=")
+	}
+	return append(common, "WITH="+features, "ONLY=1", fmt.Sprint("STEPS=", f.steps))
+}
+
+// title returns the name for the output, with any restriction of the histories.
+func (f fault) title() string {
+	if !f.only {
+		return f.name
+	}
+	restriction := "with only " + strings.Join(f.having, ",")
+	if f.steps > 0 {
+		restriction += fmt.Sprintf(" and about %d steps", f.steps)
+	}
+	return fmt.Sprintf("%s (%s)", f.name, restriction)
 }
 
 // faults is filled by the init functions of the files faults_*.go.
@@ -57,15 +84,15 @@ func checkFaults(root string, selected []fault, verbose bool) (missed int) {
 		running.Go(func() {
 			defer func() { <-processors }()
 			failure, err := f.check(func(off string, first, count int) (string, error) {
-				return runHistories(root, off, f.having, first, count)
+				return runHistories(root, off, f.environment(), first, count)
 			})
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
 				missed++
-				fmt.Printf("FAILED  %s: %v\n", f.name, err)
+				fmt.Printf("FAILED  %s: %v\n", f.title(), err)
 			} else {
-				fmt.Printf("caught  %s: %s\n", f.name, failure.verdict)
+				fmt.Printf("caught  %s: %s\n", f.title(), failure.verdict)
 			}
 			if err != nil || verbose {
 				fmt.Println(failure.output)
@@ -105,13 +132,12 @@ func (f fault) check(run func(off string, first, count int) (string, error)) (fa
 	return last, errors.New(strings.Join(append([]string{missed}, others...), "\n\t"))
 }
 
-// runHistories clears the variables that would restrict the histories.
-func runHistories(root, off string, having []string, first, count int) (string, error) {
+func runHistories(root, off string, environment []string, first, count int) (string, error) {
 	binary := filepath.Join(buildDir(root), "history.test")
 	cmd := exec.Command(binary, "-test.v", "-test.timeout=10m", "-test.run=^TestHistories$")
 	cmd.Dir = filepath.Join(root, "internal", historyPackage)
-	cmd.Env = append(os.Environ(), patched.Variable+"="+off, "HAVING="+strings.Join(having, ","),
-		fmt.Sprint("SEED=", first), fmt.Sprint("SEEDS=", count), "WITH=", "ONLY=", "STEPS=", "WITHOUT=", "KEEP=")
+	cmd.Env = slices.Concat(os.Environ(), environment,
+		[]string{patched.Variable + "=" + off, fmt.Sprint("SEED=", first), fmt.Sprint("SEEDS=", count)})
 	output, err := cmd.CombinedOutput()
 	return string(output), err
 }

@@ -6,8 +6,10 @@ func init() {
 	faults = append(faults, fault{
 		name:    "moves: an erased key does not return",
 		patches: patchOf("tombstones: a move notices a missed one"),
-		having:  []string{"migration"},
+		having:  []string{"migration", "compaction"},
+		taking:  []string{"move"},
 		rules:   []int{2},
+		only:    true,
 	}, fault{
 		name: "queues: an abort hides no later job of its producer",
 		patches: []patched.Patch{{
@@ -15,7 +17,8 @@ func init() {
 			Old:  "h.BaseOffset < a.Last",
 			New:  "(OFF || OLD)",
 		}},
-		having: []string{"queues"},
+		having: []string{"queues", "transactions"},
 		rules:  []int{1},
+		only:   true,
 	})
 }

@@ -5,7 +5,12 @@ import "ottla/test/patched"
 func init() {
 	const manager = "migrate/manager/"
 	add := func(name string, having []string, rules []int, patches ...patched.Patch) {
-		faults = append(faults, fault{"standby: " + name, patches, append(having, "standby"), rules})
+		faults = append(faults, fault{
+			name:    "standby: " + name,
+			patches: patches,
+			having:  append(having, "standby"),
+			rules:   rules,
+		})
 	}
 	patch := func(file, old, replacement string) patched.Patch {
 		return patched.Patch{File: file, Old: old, New: replacement}

@@ -9,6 +9,7 @@
 //
 //	go run ./test/rules                      all rules and faults
 //	go run ./test/rules -v -run ^15          some, with the output of their tests
+//	go run ./test/rules -lean -run ^15       some, without compiling the other patches
 //	go run ./test/rules -build -run standby  only build bin/.cache/rules/history.test; RULE_OFF selects a fault
 //
 // The rules of the log's database need Debian's package postgresql.
@@ -35,14 +36,15 @@ func main() {
 	pattern := flag.String("run", "", "check only the rules and faults whose names match this regular expression")
 	verbose := flag.Bool("v", false, "print the output of each test that fails as required")
 	only := flag.Bool("build", false, "only build the histories, with the selected faults and no other patch")
+	lean := flag.Bool("lean", false, "compile only the selected patches, which is faster unless Go has cached all")
 	flag.Parse()
-	if err := run(*pattern, *verbose, *only); err != nil {
+	if err := run(*pattern, *verbose, *only, *lean); err != nil {
 		fmt.Fprintln(os.Stderr, "rules:", err)
 		os.Exit(1)
 	}
 }
 
-func run(pattern string, verbose, onlyBuild bool) error {
+func run(pattern string, verbose, onlyBuild, lean bool) error {
 	names, err := regexp.Compile(pattern)
 	if err != nil {
 		return err
@@ -71,8 +73,11 @@ func run(pattern string, verbose, onlyBuild bool) error {
 	if len(selectedFaults) > 0 {
 		packages = append(packages, historyPackage)
 	}
-	// With all patches, Go's cache serves any selection.
-	if err := build(root, patchesFor(rules, faults), packages); err != nil {
+	patches := patchesFor(rules, faults) // With all of them, Go's cache serves any selection.
+	if lean {
+		patches = patchesFor(selected, selectedFaults)
+	}
+	if err := build(root, patches, packages); err != nil {
 		return err
 	}
 	missed := checkRules(root, selected, verbose) + checkFaults(root, selectedFaults, verbose)

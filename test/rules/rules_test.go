@@ -65,6 +65,23 @@ func TestFaultsAreComplete(t *testing.T) {
 	}
 }
 
+func TestOnlyRestrictsHistoriesAndSaysSo(t *testing.T) {
+	f := fault{name: "x", having: []string{"standby", "acls"}}
+	if f.title() != "x" || !slices.Contains(f.environment(), "ONLY=") || !slices.Contains(f.environment(), "WITH=") {
+		t.Errorf("an unrestricted fault is %q, with %q", f.title(), f.environment())
+	}
+	f.only = true
+	f.steps = 4
+	if want := "x (with only standby,acls and about 4 steps)"; f.title() != want {
+		t.Errorf("got %q, want %q", f.title(), want)
+	}
+	for _, want := range []string{"WITH=standby,acls", "ONLY=1", "STEPS=4"} {
+		if !slices.Contains(f.environment(), want) {
+			t.Errorf("%q lacks %s", f.environment(), want)
+		}
+	}
+}
+
 func TestFaultSharesPatchOfRule(t *testing.T) {
 	if err := checkReferences(faults); err != nil {
 		t.Error(err)

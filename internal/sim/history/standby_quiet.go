@@ -69,7 +69,7 @@ func (h *simHistory) passQuietTime(rng *rand.Rand) bool {
 		if round == restart {
 			restarted := h.restartBriefly(rng)
 			if restarted == h.standby.site && h.HasOpenTransaction() {
-				storedUntil = time.Now().Add(healthyTransaction + scrapeInterval)
+				storedUntil = time.Now().Add(length + scrapeInterval)
 			}
 		}
 		world.Elapse(scrapeInterval)
