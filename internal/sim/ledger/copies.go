@@ -11,7 +11,11 @@ import (
 // so for a missing offset, and for a lower one.
 func (v *Value) MayBeRaisedTo(start string, asOf time.Time) bool {
 	limit, err := strconv.ParseInt(start, 10, 64)
-	return err == nil && slices.ContainsFunc(v.possible(asOf), func(value string) bool {
+	former := v.possible(asOf)
+	if v.mayHaveExpiredBeforeCommit(asOf) {
+		former = append(former, "")
+	}
+	return err == nil && slices.ContainsFunc(former, func(value string) bool {
 		offset, err := strconv.ParseInt(value, 10, 64)
 		return value == "" || (err == nil && offset < limit)
 	})

@@ -41,13 +41,21 @@ func (v *Value) mayHaveExpired(by time.Time) bool {
 	return by.Sub(active) >= v.expiry.retention-expirySlack
 }
 
+// mayHaveExpiredBeforeCommit reports whether the offset may have expired before a commit that came after asOf. A
+// cluster with all changes up to that time may have the expiry without the commit.
+func (v *Value) mayHaveExpiredBeforeCommit(asOf time.Time) bool {
+	return slices.ContainsFunc(v.Writes, func(w Write) bool {
+		return w.Value != "" && w.Fate == FateCommitted && w.ended.After(asOf) && v.mayHaveExpired(w.Sent)
+	})
+}
+
 // expiryExplains reports whether got is the absence of an offset that may have expired.
-func (v *Value) expiryExplains(got string) bool {
+func (v *Value) expiryExplains(got string, asOf time.Time) bool {
 	by := v.expiry.frozen
 	if by.IsZero() {
 		by = time.Now()
 	}
-	return got == "" && v.mayHaveExpired(by)
+	return got == "" && (v.mayHaveExpired(by) || v.mayHaveExpiredBeforeCommit(asOf))
 }
 
 // RenewOffsets enters that the retention of offsets starts again, because a copy that was completed at the given time

@@ -30,6 +30,17 @@ func (j *judgedLedger) committedBefore(group string, age time.Duration) *Value {
 	return v
 }
 
+// committedAgain is like committedBefore, and adds a new commit. It also returns a time just before that.
+func (j *judgedLedger) committedAgain(group string, age time.Duration) (*Value, time.Time) {
+	v := j.committedBefore(group, age)
+	before := j.Now()
+	world.Elapse(time.Second)
+	j.SetKnown(v, "2")
+	v.Writes[1].Sent = j.Now().Add(-time.Millisecond) // Otherwise it looks like the finding of an audit.
+	world.Elapse(time.Second)
+	return v, before
+}
+
 var readerJudgements = []judgement{
 	{"old offset below the log", RuleResume, "skips", func(j *judgedLedger) (error, error) {
 		rd := NewReader("g")
@@ -48,6 +59,15 @@ var readerJudgements = []judgement{
 		idle := j.committedBefore("idle", 8*world.Day)
 		active := j.committedBefore("active", 6*world.Day)
 		return idle.Judge("", j.Now()), active.Judge("", j.Now())
+	}},
+	{"expiry that outlasts a later commit", RuleVanishes, `is ""`, func(j *judgedLedger) (error, error) {
+		v, before := j.committedAgain("g", 8*world.Day)
+		return v.Judge("", before), v.Judge("", j.Now())
+	}},
+	{"copy that loses an offset before a later commit", RuleVanishes, `is ""`, func(j *judgedLedger) (error, error) {
+		idle, idleBefore := j.committedAgain("idle", 8*world.Day)
+		active, activeBefore := j.committedAgain("active", 6*world.Day)
+		return idle.Judge("", idleBefore), active.Judge("", activeBefore)
 	}},
 	{"expiry that counts from before a restore", RuleVanishes, `is ""`, func(j *judgedLedger) (error, error) {
 		v := j.committedBefore("g", 8*world.Day)

@@ -100,7 +100,7 @@ func (v *Value) Judge(got string, asOf time.Time) error {
 		v.excuseFor(got).Use()
 		return nil
 	}
-	if v.expiryExplains(got) {
+	if v.expiryExplains(got, asOf) {
 		idleOffsetExpires.Use()
 		return nil
 	}
