@@ -240,7 +240,7 @@ var excuseEpochReused = ledger.NewExcuse("a leader epoch is used again after a l
 	"A loss or a restore may take the commit that had raised the epoch.")
 
 var excuseRenamedLeader = ledger.NewExcuse("a single broker keeps its leader epochs under another id",
-	"It is still the only leader, and clients reject only metadata with a lower epoch.")
+	"The broker is still the only leader, and clients reject only metadata with a lower epoch.")
 
 // placementAt returns a broker's view of a topic. It returns an error if the broker lags behind an epoch that any
 // broker has reported, and reports an epoch that has two leaders. It is safe for concurrent use.
