@@ -62,7 +62,7 @@ func (h *simHistory) placesOf(c *world.Cluster) volumePlaces {
 	if err != nil {
 		return places
 	}
-	defer end()
+	defer func() { _ = end() }() // It has only read.
 	if view, err := catalog.Inspect(fsys, o.Dir); err == nil {
 		for _, t := range view.Topics {
 			places.topics[t.Name] = t.Partitions

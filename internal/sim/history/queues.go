@@ -128,17 +128,22 @@ func (h *simHistory) configureQueue() bool {
 	return fate == ledger.FateCommitted
 }
 
-// queueClient returns a client that knows the number of partitions, which is 0 if the topic may not exist.
-func (h *simHistory) queueClient() (q *ledger.QueueClient, err error) {
-	q = h.queue.jobs.Client()
+// queueClient returns a client of the queue. It needs countPartitions before its first request.
+func (h *simHistory) queueClient() *ledger.QueueClient {
+	q := h.queue.jobs.Client()
 	q.Patience = auditPatience
 	if h.faulty {
 		q.Patience = appPatience
 	}
+	return q
+}
+
+// countPartitions sets the client's number of partitions, which is 0 if the topic may not exist.
+func (h *simHistory) countPartitions(q *ledger.QueueClient) (err error) {
 	if h.Exists(q.Topic) {
 		q.Partitions, err = q.PartitionsOf(q.Topic)
 	}
-	return q, err
+	return err
 }
 
 func (h *simHistory) enqueueJobs(rng *rand.Rand) bool {
@@ -146,8 +151,9 @@ func (h *simHistory) enqueueJobs(rng *rand.Rand) bool {
 	if !h.Exists(topic) {
 		return false
 	}
-	q, err := h.queueClient()
+	q := h.queueClient()
 	defer q.Close()
+	err := h.countPartitions(q)
 	if err != nil || q.Partitions == 0 {
 		return false
 	}
@@ -183,8 +189,9 @@ func (h *simHistory) workOnJobs(rng *rand.Rand) bool {
 	if !h.Exists(h.queue.jobs.Topic) || !h.configureQueue() {
 		return false
 	}
-	q, err := h.queueClient()
+	q := h.queueClient()
 	defer q.Close()
+	err := h.countPartitions(q)
 	if err != nil || q.Partitions == 0 {
 		return false
 	}
@@ -236,8 +243,9 @@ func (h *simHistory) competeDuringFault(rng *rand.Rand) bool {
 	if len(faults) == 0 || mayLose || !h.Exists(h.queue.jobs.Topic) || !h.configureQueue() {
 		return false
 	}
-	q, err := h.queueClient()
+	q := h.queueClient()
 	defer q.Close()
+	err := h.countPartitions(q)
 	if err != nil || q.Partitions == 0 || q.Join() != nil {
 		return false
 	}
@@ -246,7 +254,7 @@ func (h *simHistory) competeDuringFault(rng *rand.Rand) bool {
 	var running sync.WaitGroup
 	for i := range 2 * min(q.Partitions, q.Topic.Partitions) {
 		k, own := q.Consumer(i/2), rand.New(rand.NewPCG(rng.Uint64(), 0))
-		running.Go(func() { compete(k, ctx, own) })
+		running.Go(func() { compete(ctx, k, own) })
 	}
 	h.queue.endCompetition = sync.OnceFunc(func() {
 		stop()
@@ -268,7 +276,7 @@ func (h *simHistory) stopCompetitors() {
 }
 
 // compete produces and consumes until ctx is cancelled.
-func compete(k *ledger.QueueConsumer, ctx context.Context, rng *rand.Rand) {
+func compete(ctx context.Context, k *ledger.QueueConsumer, rng *rand.Rand) {
 	producer := k.Another()
 	defer k.Close()
 	defer producer.Close()
@@ -318,8 +326,9 @@ func (h *simHistory) stopWorkers() {
 
 // drainQueue accepts all jobs, except those that an open transaction holds back. No other may then be open.
 func (h *simHistory) drainQueue() {
-	q, err := h.queueClient()
+	q := h.queueClient()
 	defer q.Close()
+	err := h.countPartitions(q)
 	h.Report("the queue", err)
 	if q.Partitions == 0 {
 		return
