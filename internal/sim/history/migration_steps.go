@@ -76,13 +76,24 @@ var moveSteps = []moveStep{
 var replacesPrimary = []string{"migration", "restores", "switches", "days"}
 
 // harmlessOnSource lists the features whose operator's steps a move must follow.
-var harmlessOnSource = []string{baseFeature, "backups", "partitions", "record deletions", "settings"}
+var harmlessOnSource = []string{baseFeature, "backups", "partitions", "record deletions", "settings", tombstonesFeature}
 
-// takePlannedStep takes a step of another feature on the source. Faults and the load end before the next one.
+// takePlannedStep takes a step of another feature on the source.
 func (m *move) takePlannedStep() {
-	steps := slices.DeleteFunc(slices.Clone(m.plan.steps), func(s plannedStep) bool {
+	m.takeOneOf(slices.DeleteFunc(slices.Clone(m.plan.steps), func(s plannedStep) bool {
 		return slices.Contains(replacesPrimary, s.feature) || (s.kind == byMistake && !m.mayHarm)
-	})
+	}))
+}
+
+// administerSource takes one of the operator's steps that a move must follow.
+func (m *move) administerSource() {
+	m.takeOneOf(slices.DeleteFunc(slices.Clone(m.plan.steps), func(s plannedStep) bool {
+		return s.kind != byOperator || s.feature == baseFeature || !slices.Contains(harmlessOnSource, s.feature)
+	}))
+}
+
+// takeOneOf ends the faults and the load that the step has started.
+func (m *move) takeOneOf(steps []plannedStep) {
 	if len(steps) == 0 {
 		return
 	}
@@ -98,7 +109,7 @@ func (m *move) takePlannedStep() {
 	}
 }
 
-// loseLink separates the sites, while the applications continue to write to all topics of the source.
+// loseLink separates the sites, while the applications and the operator continue to work on the source.
 func (m *move) loseLink() {
 	outage := oneOf(m.random, 5*time.Second, 80*time.Second)
 	m.say("a producer writes to all topics, and continues while the target cannot reach the source for %v", outage)
@@ -107,6 +118,7 @@ func (m *move) loseLink() {
 	m.target.c.CutSources(true)
 	m.writeToAllTopics(m.random)
 	world.Elapse(outage)
+	m.administerSource()
 	m.target.c.CutSources(false)
 	// The source may have removed records or tombstones that the copy lacks.
 	lossy := slices.ContainsFunc(m.topics, func(t *ledger.Topic) bool { return losesRecords(m.Ledger, t) })

@@ -56,11 +56,52 @@ func (h *simHistory) restoreEverything(rng *rand.Rand) bool {
 	if h.plan.has("days") && rng.IntN(2) == 0 {
 		h.passDays(rng)
 	}
+	h.standby.neglected = h.standby.site != nil && h.plan.seed%2 == 1
 	h.restoreBackup(rng, b)
 	if rng.IntN(4) == 0 {
 		h.restoreBackup(rng, b)
 	}
+	if h.standby.neglected {
+		h.catchUpBeforeCure(rng)
+	}
 	return true
+}
+
+// catchUpRounds is how often the applications work on each partition after a restore, before the standby is cured.
+const catchUpRounds = 3
+
+// catchUpBeforeCure is the operator who first brings the applications back, and only then turns to the standby. The
+// primary's logs have then moved on, at both ends.
+func (h *simHistory) catchUpBeforeCure(rng *rand.Rand) {
+	h.say("the applications work off their backlog in all topics, before the operator turns to the standby")
+	for range catchUpRounds {
+		for _, t := range unreserved(h.topics) {
+			h.workOnTopic(rng, t)
+		}
+		world.Elapse(oneOf(rng, time.Second, 15*time.Second))
+	}
+	h.standby.neglected = false
+	h.restWithoutResuming()
+	h.awaitStandby()
+	h.rest()
+}
+
+// workOnTopic writes a burst to each partition, and lets the consumer process a part of it.
+func (h *simHistory) workOnTopic(rng *rand.Rand, t *ledger.Topic) {
+	if h.t.Failed() || !h.Exists(t) {
+		return
+	}
+	k := h.Client()
+	defer k.Close()
+	k.Patience = auditPatience
+	count, err := k.PartitionsOf(t)
+	h.Report("the partitions of "+t.Name, err)
+	for index := range count {
+		h.writeBurst(ledger.Place{Topic: t, Index: index}, rng)
+	}
+	if h.plan.has("groups") {
+		h.consumeTopic(rng, t)
+	}
 }
 
 // restoreBackup keeps the addresses of the primary, so that a standby meets the restored brokers.

@@ -24,9 +24,11 @@ func init() {
 			{"register", byApplication, 3, (*simHistory).registerSchema},
 			{"register many schemas", byOperator, 1, (*simHistory).registerManySchemas},
 		},
+		before: (*simHistory).deployBefore,
 		quiet:  (*simHistory).awaitLateRequests,
 		check:  (*simHistory).readWithCachedIDs,
 		resume: (*simHistory).redeploy,
+		finish: (*simHistory).endFreeze,
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ottla/internal/sim/ledger"
+	"ottla/internal/sim/world"
 )
 
 // A producer caches the id of its schema for as long as it runs, and writes it into each record. So an id may become
@@ -29,11 +30,17 @@ type serializers struct {
 	copied    time.Time // the last switch or restore that redeploy has seen
 	deployed  bool      // registerManySchemas has run since then
 	deployers int       // how often it has run
+
+	// In some histories a bad deployment causes the restores. The operator then allows no other on that primary.
+	freezes  bool
+	frozenOn *world.Cluster
 }
 
 // startSerializers sometimes leaves the registry without its topic, which the first schema creates.
 func (h *simHistory) startSerializers(rng *rand.Rand) {
 	h.resume.serializers = serializers{cached: map[int]ledgerSchema{}, left: firstSchemas}
+	mayLeave := h.plan.hasAny("migration", "switches") // Otherwise a freeze would last for the whole history.
+	h.resume.serializers.freezes = mayLeave && randomFor(h.plan.seed, "freeze").IntN(2) == 0
 	if rng.IntN(3) > 0 {
 		h.registerSchema(rng)
 	}
@@ -74,10 +81,24 @@ func (h *simHistory) readWithCachedIDs() {
 // redeploy often starts new applications after a switch or a restore, while the old ones keep their ids.
 func (h *simHistory) redeploy() {
 	all := &h.resume.serializers
-	if !h.resume.copied.After(all.copied) {
+	if !h.resume.copied.After(all.copied) || all.frozenOn == h.C {
 		return
 	}
+	h.Mu.Lock()
+	restored := h.Restored.After(all.copied)
+	h.Mu.Unlock()
 	all.copied = h.resume.copied
+	if all.frozenOn != nil {
+		h.endFreeze()
+		return
+	}
+	if all.freezes && restored {
+		h.say("the operator freezes all deployments")
+		all.frozenOn = h.C
+		all.left = 0
+		all.deployed = true
+		return
+	}
 	all.left = max(all.left, laterSchemas)
 	all.deployed = false
 	rng := randomFor(h.plan.seed, fmt.Sprint("redeploy ", len(h.taken)))
@@ -87,6 +108,29 @@ func (h *simHistory) redeploy() {
 	case 1:
 		h.registerManySchemas(rng)
 	}
+}
+
+// deployBefore is the bad deployment before a restore.
+func (h *simHistory) deployBefore(feature string) {
+	all := &h.resume.serializers
+	if feature != "restores" || !all.freezes || all.frozenOn != nil || h.inDoubt() {
+		return
+	}
+	all.left++
+	h.registerSchema(randomFor(h.plan.seed, fmt.Sprint("deploy before ", len(h.taken))))
+}
+
+// endFreeze starts the deployment that has waited.
+func (h *simHistory) endFreeze() {
+	all := &h.resume.serializers
+	if all.frozenOn == nil {
+		return
+	}
+	h.say("the operator allows deployments again")
+	all.frozenOn = nil
+	all.left = laterSchemas
+	all.deployed = false
+	h.registerSchema(randomFor(h.plan.seed, fmt.Sprint("end of freeze ", len(h.taken))))
 }
 
 // registerManySchemas enters only their ids, because an audit of so many would be slow. So would their commits on a

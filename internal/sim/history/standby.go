@@ -40,6 +40,7 @@ type standbySite struct {
 	began     time.Time      // when it last started to copy the primary from the beginning
 	looked    time.Time      // when the operator last read its status
 	curesBusy bool           // the operator cures it once the applications have resumed
+	neglected bool           // the operator has no time to cure it
 	rests     int
 	looks     int
 	// verified has the last times that it has claimed before any restore of the primary.
@@ -326,10 +327,11 @@ func (h *simHistory) reviewStandby() {
 	s.rests++
 	turn := s.rests + int(h.plan.seed)
 	status, ok := h.standbyStatus()
-	s.curesBusy = ok && turn%4 != 0 && h.plan.has("exactly-once") && slices.ContainsFunc(status.Topics, isStopped)
+	isBusy := h.plan.has("exactly-once") && !s.neglected
+	s.curesBusy = ok && turn%4 != 0 && isBusy && slices.ContainsFunc(status.Topics, isStopped)
 	switch {
 	case !ok:
-	case turn%2 == 0 && !s.curesBusy:
+	case turn%2 == 0 && !s.curesBusy && !s.neglected:
 		h.awaitStandby()
 	default:
 		h.auditStandby(status)
@@ -476,11 +478,15 @@ func (h *simHistory) standbyLacks(status migrate.Response, since time.Time) stri
 
 func (h *simHistory) commitOpenTransactions() {
 	for _, name := range h.apps.names {
-		k := h.apps.clients[name]
-		if h.apps.site == h.C && k != nil && k.Txn != nil && h.FateOf(k.Txn) == ledger.FateOpen && h.HasRecords(k.Txn) {
-			h.say("%s commits its transaction", name)
-			h.runApp(name, h.apps.versions[name], func(k *ledger.Client) error { return k.End(ledger.FateCommitted) })
-		}
+		h.commitOpenTransaction(name)
 	}
 	h.restartFailedApps()
+}
+
+func (h *simHistory) commitOpenTransaction(name string) {
+	k := h.apps.clients[name]
+	if h.apps.site == h.C && k != nil && k.Txn != nil && h.FateOf(k.Txn) == ledger.FateOpen && h.HasRecords(k.Txn) {
+		h.say("%s commits its transaction", name)
+		h.runApp(name, h.apps.versions[name], func(k *ledger.Client) error { return k.End(ledger.FateCommitted) })
+	}
 }

@@ -113,8 +113,20 @@ func (c standbyClaims) valueUntil(v *ledger.Value) time.Time {
 		return time.Time{}
 	case c.wasDroppedAfter(v.Topic.Name, c.Verified[standbyKinds[v.Kind]]):
 		return time.Time{}
+	case v.Kind == "offset":
+		return justBefore(c.offsetsUntil())
 	}
 	return justBefore(c.Verified[standbyKinds[v.Kind]])
+}
+
+// offsetsUntil returns the time as of which the standby is said to have all offsets. They may briefly trail
+// complete_until. Once they have waited for long, docs/reference/migration.md says that this time covers them too.
+func (c standbyClaims) offsetsUntil() time.Time {
+	verified := c.Verified[migrate.OfOffsets]
+	if verified.IsZero() || c.OffsetsWait == nil {
+		return verified
+	}
+	return laterOf(verified, c.CompleteUntil)
 }
 
 // ownsTopicOf reports whether an ACL is on a topic that only the standby has, and that is no longer a copy. The manual

@@ -60,13 +60,19 @@ func (h *simHistory) resumeAfterRestore(p printedReport) bool {
 }
 
 // resumeStandby runs a resume that accepts no difference. It must therefore change no ACL or quota, and the copies
-// must then keep running.
+// must then keep running. None of them may have a record that the primary has lost: following the primary would delete
+// that record, or mix it with those that have its offset there.
 func (h *simHistory) resumeStandby(args []string) commandResult {
 	site := h.standby.site
 	before := h.accessOn(site)
+	lost := h.lostRecordsOfStoppedCopies()
 	r := h.tell(simCommand{site: site, args: args})
 	if r.code != 0 {
 		return r
+	}
+	if len(lost) > 0 {
+		h.Report("the resume", ledger.RuleVanishes.Broken(
+			"the standby follows the primary again, and nothing says that only it has %v: %s", lost[0], r.output()))
 	}
 	h.tally.add("standby: resumed", 1)
 	h.standby.began = h.Now()
@@ -78,6 +84,22 @@ func (h *simHistory) resumeStandby(args []string) commandResult {
 		h.Report("the resume", ledger.RuleClaim.Broken("a resumed copy has stopped again: %s", p.stdout))
 	}
 	return r
+}
+
+func (h *simHistory) lostRecordsOfStoppedCopies() (all []*ledger.Record) {
+	k := h.ClientOf(h.standby.site)
+	defer k.Close()
+	k.Patience = auditPatience
+	for _, row := range h.readStatus().rows {
+		t := h.topicNamed(row.Name)
+		if t == nil || !isStopped(row) {
+			continue
+		}
+		lost, err := h.LostRecordsOf(k, t)
+		h.Report("the stopped copy of "+t.Name, err)
+		all = append(all, lost...)
+	}
+	return all
 }
 
 // accessOn returns the ACLs and quotas of the ledger that a site has.

@@ -25,6 +25,8 @@ const (
 	// storedTimeAgeMax is how old the time is that a standby has stored.
 	storedTimeAgeMax = 5 * time.Minute
 	slowApp          = "the slow application"
+	// otherSlowApp runs in some histories. Its transactions overlap with those of slowApp, so one is always open.
+	otherSlowApp = "the other slow application"
 )
 
 var excuseStoredTime = ledger.NewExcuse("a restarted standby claims its stored time",
@@ -51,6 +53,7 @@ func (h *simHistory) passQuietTime(rng *rand.Rand) bool {
 	const rounds = int(quietTime / scrapeInterval)
 	ageMax, isSlow := claimAgeMax, rng.IntN(2) == 0
 	length := oneOf(randomFor(h.plan.seed, slowApp), healthyTransaction, longTransaction)
+	overlaps := randomFor(h.plan.seed, otherSlowApp).IntN(2) == 0
 	if isSlow { // The offsets that wait for one transaction were read during the previous one.
 		ageMax += 2 * length
 	}
@@ -61,8 +64,12 @@ func (h *simHistory) passQuietTime(rng *rand.Rand) bool {
 	var storedUntil time.Time // until then, the standby may claim its stored time
 	monitors := []*alertMonitor{{c: h.C}, {c: h.standby.site}}
 	for round := 0; round < rounds && !h.t.Failed(); round++ {
-		if isSlow && round%int(length/scrapeInterval) == 0 {
-			h.beginSlowTransaction(rng, length)
+		phase := time.Duration(round) * scrapeInterval % length
+		if isSlow && phase == 0 {
+			h.beginSlowTransaction(rng, slowApp, length)
+		}
+		if isSlow && overlaps && phase == length/2 {
+			h.beginSlowTransaction(rng, otherSlowApp, length)
 		}
 		h.produce(rng)
 		h.commitOffset(rng)
@@ -77,6 +84,12 @@ func (h *simHistory) passQuietTime(rng *rand.Rand) bool {
 	}
 	if !h.t.Failed() { // Silence must not come from a claim that is too good.
 		h.auditPrinted(h.readStatus())
+	}
+	if isSlow { // The standby's next rounds must also account for the last interval of waiting.
+		world.Elapse(2 * standbyPoll)
+	}
+	if status, ok := h.standbyStatus(); ok {
+		h.auditStandby(status)
 	}
 	h.commitOpenTransactions()
 	return true
@@ -104,14 +117,15 @@ func (h *simHistory) checkQuiet(monitors []*alertMonitor, ageMax time.Duration, 
 	return nil
 }
 
-// beginSlowTransaction commits the previous one first.
-func (h *simHistory) beginSlowTransaction(rng *rand.Rand, length time.Duration) {
-	h.commitOpenTransactions()
+// beginSlowTransaction commits the application's previous one first.
+func (h *simHistory) beginSlowTransaction(rng *rand.Rand, name string, length time.Duration) {
+	h.commitOpenTransaction(name)
+	h.restartFailedApps()
 	p, found := h.anyPlace(rng)
 	// A copy that waits for longer than its tombstones last is really in danger.
 	if found && !p.Topic.Compacts {
-		h.say("%s writes to %v in a transaction of %v", slowApp, p, length)
-		h.runApp(slowApp, 2, func(k *ledger.Client) error { return h.writeRecords(k, p, rng) })
+		h.say("%s writes to %v in a transaction of %v", name, p, length)
+		h.runApp(name, 2, func(k *ledger.Client) error { return h.writeRecords(k, p, rng) })
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 )
 
 const (
+	// usersTopic is compacted.
+	usersTopic = "users"
 	// sensorsTopic is limited only by retention.bytes.
 	sensorsTopic  = "sensors"
 	removedBySize = "limits: records removed by retention.bytes"
@@ -52,7 +54,7 @@ func anySizeLimit(rng *rand.Rand) ledger.Cleanup {
 
 // anyCompactedTopic draws the policy and the lag. Half of the topics also delete, by size or by time.
 func anyCompactedTopic(rng *rand.Rand) *ledger.Topic {
-	t := &ledger.Topic{Name: "users", Partitions: 1, Compacts: true, Tombstones: 15 * time.Second}
+	t := &ledger.Topic{Name: usersTopic, Partitions: 1, Compacts: true, Tombstones: 15 * time.Second}
 	switch rng.IntN(4) {
 	case 0:
 		t.Cleanup = anySizeLimit(rng)

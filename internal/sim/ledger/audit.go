@@ -244,6 +244,7 @@ func (l *Ledger) observeAbsent(r *Record, x *Consumed, atRest bool, now time.Tim
 	default: // It was never acknowledged, or a reported loss covers it.
 		if reason == "" && r.Offset >= 0 {
 			r.excuse.Use()
+			r.lost = now
 		}
 		r.Gone, r.Excused = now, true
 	}

@@ -96,6 +96,21 @@ func (l *Ledger) AuditNothingAfter(k *Client, t *Topic, taken time.Time) error {
 	})
 }
 
+// LostRecordsOf returns the records of a copy that the primary has lost, although nothing was to remove them.
+func (l *Ledger) LostRecordsOf(k *Client, t *Topic) (lost []*Record, err error) {
+	err = k.checkPartitions(t, k.Consume, func(_ Place, x *Consumed) error {
+		l.Mu.Lock()
+		defer l.Mu.Unlock()
+		for _, got := range x.Records {
+			if r := l.Records[got.Number]; !r.lost.IsZero() && r.lost.Equal(r.Gone) {
+				lost = append(lost, r)
+			}
+		}
+		return nil
+	})
+	return lost, err
+}
+
 // Position is the place of a record in its topic, as `ottla consume -o json` prints it.
 type Position struct {
 	Partition int32 `json:"partition"`

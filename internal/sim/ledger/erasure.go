@@ -271,7 +271,7 @@ func (l *Ledger) DueForRemoval(p Place, x *Consumed, start time.Time) *Record {
 		replaced := slices.ContainsFunc(present[i+1:], func(later *Record) bool {
 			return later.Key == r.Key && later.State() == FateCommitted
 		})
-		expires := r.Tombstone && cmp.Or(t.Tombstones, tombstoneRetention) < RemovalSoon
+		expires := r.Tombstone && !t.TombstonesRaised && cmp.Or(t.Tombstones, tombstoneRetention) < RemovalSoon
 		if replaced || expires || r.State() == FateAborted {
 			return r
 		}

@@ -235,6 +235,7 @@ type Record struct {
 	cut        time.Time // set with Excused if the log may have lost its end, but not before this time
 	seen       time.Time // when an audit at rest last read it, unless the topic has returned to a copy since
 	revived    time.Time // when an audit at rest first read it after a restore had undone its removal
+	lost       time.Time // equals Gone if only a reported loss or a restore explains its absence
 }
 
 func (r *Record) mark() string {

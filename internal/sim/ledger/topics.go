@@ -34,6 +34,8 @@ type Topic struct {
 	Removals   []*Removal
 	takings    []taking           // since the last audit at rest
 	Retentions []*ChosenRetention // empty until the operator changes it
+	// TombstonesRaised means that the operator has requested a longer delete.retention.ms. Tombstones is the shortest.
+	TombstonesRaised bool
 }
 
 // SegmentBytesKey in Topic.Settings replaces the tiny segments.
