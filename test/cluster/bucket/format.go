@@ -177,24 +177,24 @@ type savedFile struct {
 
 // broker is the status that a broker publishes in the store, under the prefix b/.
 type broker struct {
-	Format, Formats, Level int
-	Splits, Copies         bool
-	CatalogFormat          int `json:"catalog_format"`
-	Volumes                []servedVolume
-	ID                     uint64
-	Process, Beat          uint64
-	State                  string
-	Epoch                  uint64
-	Address, Version, Rack string
-	Listeners, Settings    map[string]string
-	Requests               map[string]uint64
-	Seconds, Millis        uint64
-	Fitness                *fitness
-	Unfit                  map[uint64]string
-	Differences            []string
-	Erasure                *erasure
-	Database               *brokerDatabase
-	Rows                   map[string]map[uint64]struct{ Number, Epoch uint64 }
+	Format, Formats, Level  int
+	Splits, Copies, Resumes bool
+	CatalogFormat           int `json:"catalog_format"`
+	Volumes                 []servedVolume
+	ID                      uint64
+	Process, Beat           uint64
+	State                   string
+	Epoch                   uint64
+	Address, Version, Rack  string
+	Listeners, Settings     map[string]string
+	Requests                map[string]uint64
+	Seconds, Millis         uint64
+	Fitness                 *fitness
+	Unfit                   map[uint64]string
+	Differences             []string
+	Erasure                 *erasure
+	Database                *brokerDatabase
+	Rows                    map[string]map[uint64]struct{ Number, Epoch uint64 }
 }
 
 type fitness struct {
