@@ -412,7 +412,8 @@ async function incident(page, cluster) {
   await fill(page, /^Time in Asia/, local(Date.now() - 3_600_000).slice(0, 16));
   await fill(page, "Search for", "status=failed");
   await press(page, "Show");
-  await says(page, "Searched 100,000 records and found 1.");
+  // This waits for work, not for a page, and a busy machine needs longer than the default.
+  await page.locator("main").getByText("Searched 100,000 records and found 1.").first().waitFor({ timeout: 120_000 });
   const time = page.locator("#records time");
   assert.equal(await time.innerText(), local(Date.parse(await time.getAttribute("datetime"))).replace("T", " ").slice(0, -1));
   await unfold(page, "order-73519");
