@@ -45,6 +45,8 @@ type standbySite struct {
 	looks     int
 	// verified has the last times that it has claimed before any restore of the primary.
 	verified map[migrate.Kind]time.Time
+	// offsetsVerified has that time for the offsets of each topic. It stands still while the topic's copy is stopped.
+	offsetsVerified map[string]time.Time
 	// dropped has the last time at which the operator has deleted each copy.
 	dropped map[string]time.Time
 }
@@ -90,6 +92,7 @@ func (h *simHistory) startStandby(rng *rand.Rand) bool {
 	}
 	h.say("the operator starts an empty %s in another region", kind)
 	h.standby = standbySite{site: h.newSite(o), began: h.Now(), dropped: map[string]time.Time{}}
+	h.standby.offsetsVerified = map[string]time.Time{}
 	forgets := o.Single && h.keepsRecordsByDefault() && rng.IntN(4) == 0
 	if forgets {
 		h.say("the operator forgets %s there", defaultRetentionKey)

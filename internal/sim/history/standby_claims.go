@@ -163,6 +163,11 @@ func (h *simHistory) auditStandby(status migrate.Response) {
 		return
 	}
 	s.verified = maps.Clone(claims.Verified)
+	for _, t := range h.topics {
+		if !isStopped(claims.row(t.Name)) || !claims.omits(t.Name) {
+			s.offsetsVerified[t.Name] = claims.Verified[migrate.OfOffsets]
+		}
+	}
 	h.tally.add(fmt.Sprint("standby: complete is ", !claims.CompleteUntil.IsZero()), 1)
 	for _, d := range claims.Omissions {
 		h.tally.add("standby: omission of "+string(d.Kind), 1)
@@ -281,6 +286,9 @@ func (h *simHistory) auditStandbyOfRestored(k *ledger.Client, claims standbyClai
 	h.tally.add("standby: the primary was restored", 1)
 	for _, v := range h.AllValues() {
 		asOf := justBefore(h.standby.verified[standbyKinds[v.Kind]])
+		if v.Kind == "offset" {
+			asOf = justBefore(h.standby.offsetsVerified[v.Topic.Name])
+		}
 		if asOf.IsZero() || (v.Topic != nil && (v.Kind != "offset" || !claims.isReadOnly(v.Topic.Name))) {
 			continue
 		}
