@@ -3,6 +3,7 @@ package history
 import (
 	"fmt"
 	"math/rand/v2"
+	"time"
 
 	"ottla/internal/base/memory"
 	"ottla/internal/coordination/coordinator"
@@ -16,6 +17,9 @@ const smallestScale memory.Scale = 1.0 / 32
 // volumeBudgetBytes is each volume's share of the three keys for the memory of producers, groups and share groups. All
 // histories set them to their minimum.
 const volumeBudgetBytes = 1 << 20
+
+// formerOwnerPatience is how long after the end of all faults a broker may keep a volume that another has taken over.
+const formerOwnerPatience = 15 * time.Second
 
 // budgetGauges lists the gauges that one of those keys limits together.
 var budgetGauges = []struct {
@@ -50,6 +54,10 @@ func (h *simHistory) auditBudgets() {
 		h.Report("the number of volumes", err)
 	}
 	all := h.C.Scrape()
+	for time.Since(h.rested) < formerOwnerPatience && exceedsOnlyInSum(all, volumes) {
+		world.Elapse(time.Second)
+		all = h.C.Scrape()
+	}
 	for _, up := range all["up"] { // Without its gauges, a broker would seem to use no memory and to raise no alert.
 		if up.Value == 0 {
 			h.Report(fmt.Sprint("broker ", up.Broker), ledger.RuleWayOut.Broken("its metrics are missing"))
@@ -70,6 +78,30 @@ func (h *simHistory) auditBudgets() {
 			excuseProducerMargin.Use()
 		}
 	}
+}
+
+// exceedsOnlyInSum reports whether the brokers together exceed a budget, and none does alone. A volume counts twice
+// until its former owner, which was cut off, learns of the takeover. The keys limit each broker, so that is no fault.
+func exceedsOnlyInSum(all world.Scraped, volumes uint32) bool {
+	exceeds := false
+	for _, gauges := range budgetGauges {
+		limit := gauges.margin * float64(volumes) * volumeBudgetBytes
+		var total float64
+		byBroker := map[int32]float64{}
+		for _, name := range gauges.names {
+			for _, sample := range all[name] {
+				total += sample.Value
+				byBroker[sample.Broker] += sample.Value
+			}
+		}
+		for _, used := range byBroker {
+			if used > limit {
+				return false
+			}
+		}
+		exceeds = exceeds || total > limit
+	}
+	return exceeds
 }
 
 func (h *simHistory) memberBytesMax() int64 {
