@@ -108,7 +108,11 @@ func (h *simHistory) noteOutage() {
 		e.erasedUsers = 0 // The operator repeats the erasures, which the copy may lack.
 	}
 	allDown := !slices.ContainsFunc(h.C.IDs(), h.C.IsRunning) || now.Sub(e.watched) > world.Day/2
-	if n := len(h.C.Logged("this broker serves a volume")); n != e.openings {
+	opening := "this broker serves a volume"
+	if h.C.O.Single { // It opens its data at each start, also at one that is no fault.
+		opening = "msg=ready"
+	}
+	if n := len(h.C.Logged(opening)); n != e.openings {
 		e.openings, e.opened = n, now
 	}
 	switch {
