@@ -220,6 +220,7 @@ func (h *simHistory) restoreTopicFromBackup(rng *rand.Rand) bool {
 		from := h.ClientOf(second)
 		defer from.Close()
 		from.Patience = auditPatience
+		from.OfBackup = true
 		raised, err := h.offsetsToRaise(from, x)
 		if err != nil {
 			return err

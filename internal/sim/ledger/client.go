@@ -25,6 +25,9 @@ type Client struct {
 	GivesUp func() bool // if set, it ends the retries by reporting true
 	Using   *Topic      // the topic of the load's current or failed request, or nil if that names none
 
+	// OfBackup is set if the cluster serves a backup. A transaction can be open there that has ended in the ledger.
+	OfBackup bool
+
 	firstUses map[string]time.Time // by the name of the topic
 
 	Started   time.Time // when the client last got a producer id or an epoch

@@ -265,7 +265,7 @@ func (l *Ledger) OffsetOf(group string, p Place) *Value {
 		Read: func(k *Client) (string, error) {
 			// The producer of an open transaction has completed the one before it.
 			v := l.Value(Value{Name: name})
-			offset, metadata, err := k.fetchCommit(group, p, !l.HasOpenWrite(v))
+			offset, metadata, err := k.fetchCommit(group, p, !k.OfBackup && !l.HasOpenWrite(v))
 			if offset < 0 {
 				return "", err
 			}
