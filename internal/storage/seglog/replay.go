@@ -45,8 +45,11 @@ func (s *Store) replay(topicID func(log string) (id [16]byte, owned bool)) error
 					continue
 				}
 				// A directory that no topic owns is still updated, because it may hold the only copy of its records.
-				// But it is not recreated.
-				p.Create = p.Create && owned
+				// That includes a segment that only the journal has. But the directory is not recreated.
+				if p.Create && !owned {
+					_, err := s.fs.Stat(filepath.Join(s.dir, p.Log))
+					p.Create = !errors.Is(err, fs.ErrNotExist)
+				}
 			}
 			logs[p.Log] = append(logs[p.Log], p)
 		}
