@@ -63,7 +63,7 @@ It compares the end of each partition with the source, and resumes nothing if on
 It lists the ACLs, quotas and settings of topics that would change here, and resumes nothing until
 --accept names their kinds. Committed offsets and settings of groups follow the source again.
 
-If the source has a new address, add --from, which is stored even if nothing is resumed.`,
+If the source has a new address, add --from, which is stored only if the copies are resumed.`,
 		" --topics '.*'"},
 	{migrate.Finish, "Cut over: complete the copy, and open the topics for writes",
 		`Waits until the source has stopped growing and has no open transaction, compares both sides, copies
