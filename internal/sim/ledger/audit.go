@@ -154,6 +154,17 @@ func (l *Ledger) checkPresent(p Place, x *Consumed) (map[*Record]bool, error) {
 var excuseMissedTombstone = NewExcuse("an erased key is back after a switch",
 	"The status has reported missed tombstones for its topic: docs/reference/migration.md#compacted-topics.")
 
+// ExcuseTombstones enters a warning that a copy of the topic may lack tombstones.
+func (l *Ledger) ExcuseTombstones(t *Topic) {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	for _, r := range t.Records {
+		if r.Tombstone {
+			r.Excuse(excuseMissedTombstone)
+		}
+	}
+}
+
 // checkErasedKeys fails if a consumer gets a record without the tombstone that followed it before the given time.
 func (l *Ledger) checkErasedKeys(p Place, x *Consumed, present map[*Record]bool, asOf time.Time) error {
 	newest := map[string]ConsumedRecord{}

@@ -52,12 +52,22 @@ var successorErrors = []error{
 	kerr.OutOfOrderSequenceNumber, kerr.UnknownProducerID, kerr.InvalidTxnState, kerr.TransactionAbortable,
 }
 
+// forgottenErrors are the other final errors of a client that the brokers have forgotten, or know in an older state.
+var forgottenErrors = []error{
+	kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping, kerr.TransactionalIDNotFound,
+	kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.FencedMemberEpoch, kerr.StaleMemberEpoch, kerr.GroupIDNotFound,
+}
+
+func isOneOf(err error, codes []error) bool {
+	return slices.ContainsFunc(codes, func(code error) bool { return errors.Is(err, code) })
+}
+
 var excuseFault = NewExcuse("a request gets a retriable error during a fault",
 	"The application has less patience than the fault lasts. The request must succeed at the next rest.")
 
 var excuseDisruption = NewExcuse("a running client fails after a loss, a switch or a long pause",
-	"Its producer id, its sequence numbers or its transaction may be gone, so it must start again: "+
-		"docs/reference/postgres.md#after-a-loss.")
+	"Its producer id, its sequence numbers, its transaction or its membership may be gone, so it must start again: "+
+		"docs/reference/postgres.md#after-a-loss. The error must report that, or be retriable.")
 
 var excuseDeletedTopic = NewExcuse("a request fails because its topic was deleted",
 	"The topic is missing, or its successor lacks the producer's state. The client has used the deleted "+
@@ -75,7 +85,7 @@ func (l *Ledger) JudgeError(err error, since time.Time, faulty bool) error {
 		excuseFault.Use()
 	case l.isCausedByDeletion(err, since):
 		excuseDeletedTopic.Use()
-	case l.Disrupted.After(since):
+	case l.Disrupted.After(since) && isCausedByLostState(err):
 		excuseDisruption.Use()
 	default:
 		return err
@@ -83,11 +93,15 @@ func (l *Ledger) JudgeError(err error, since time.Time, faulty bool) error {
 	return nil
 }
 
+// isCausedByLostState reports whether an error fits brokers that were away, or have lost the client's state.
+func isCausedByLostState(err error) bool {
+	return world.MayRetry(err) || isOneOf(err, successorErrors) || isOneOf(err, forgottenErrors)
+}
+
 // isCausedByDeletion reports whether the deletion of a topic can have caused an error. That of records causes none.
 func (l *Ledger) isCausedByDeletion(err error, since time.Time) bool {
 	failed, named := errors.AsType[topicError](err)
-	lostState := slices.ContainsFunc(successorErrors, func(code error) bool { return errors.Is(err, code) })
-	if !named || !(lostState || world.MayRetry(err)) {
+	if !named || !(isOneOf(err, successorErrors) || world.MayRetry(err)) {
 		return false
 	}
 	return slices.ContainsFunc(l.deletions[failed.topic], func(x *Removal) bool {

@@ -33,6 +33,8 @@ func TestDeletionExcusesOnlyItsErrors(t *testing.T) {
 		{"a refused deletion", "t", "t", refuse, gap, false},
 		{"a violation", "t", "t", recreate, RuleVanishes.Broken("wrong"), false},
 		{"a loss", "t", "t", (*judgedLedger).Disrupt, kerr.ProducerFenced, true},
+		{"a corrupt record after a loss", "t", "t", (*judgedLedger).Disrupt, kerr.InvalidRecord, false},
+		{"a broker's failure after a loss", "t", "t", (*judgedLedger).Disrupt, kerr.UnknownServerError, false},
 		{"a violation after a loss", "t", "t", (*judgedLedger).Disrupt, RuleVanishes.Broken("wrong"), false},
 	} {
 		j := &judgedLedger{Ledger: &Ledger{C: new(world.Cluster)}, p: Place{&Topic{Name: "t", Partitions: 1}, 0}}

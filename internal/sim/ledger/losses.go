@@ -273,17 +273,6 @@ func (l *Ledger) AllowOlderValues(t *Topic) {
 	}
 }
 
-// ExcuseTombstones enters a warning that a copy of the topic may lack tombstones.
-func (l *Ledger) ExcuseTombstones(t *Topic) {
-	l.Mu.Lock()
-	defer l.Mu.Unlock()
-	for _, r := range t.Records {
-		if r.Tombstone {
-			r.Excuse(excuseMissedTombstone)
-		}
-	}
-}
-
 // ReviveCleaned lets a standby have records that compaction has removed on the primary. It does not compact until the
 // switch. until is the time of its copy.
 func (l *Ledger) ReviveCleaned(t *Topic, until time.Time) {
