@@ -148,6 +148,21 @@ func TestHeldCopyStartsInsideBatch(t *testing.T) {
 	})
 }
 
+// The end of the log moves before its start. A crash in between leaves an empty batch, which a hold need not keep.
+func TestHeldCopyContinuesAfterCrashInMoveOfStart(t *testing.T) {
+	scenario(t, "first delivery", 1, func(r *rig) {
+		r.static = []catalog.StaticConfig{{Name: catalog.HoldKey, Value: "true", Type: configkey.Boolean}}
+		r.src.add(plain(5, 5))
+		r.src.start = 5
+		r.topicErr = kerr.UnknownTopicOrPartition.Code
+		r.start()
+		must(r.topic().Partitions[0].ImportEnd(r.t.Context(), 5))
+		r.start()
+		r.then(func() { r.topicErr = 0 })
+		r.expect("5 [5] 10", "")
+	})
+}
+
 // TestPassingFaults checks that no fault skips a record or stops the copy.
 func TestPassingFaults(t *testing.T) {
 	for name, c := range map[string]struct {

@@ -162,8 +162,8 @@ func (p *Partition) ImportStartInside(ctx context.Context, base, start int64) er
 		if start <= l.Start() {
 			return nil
 		}
-		if p.settings.Load().HoldRemoval && min(base, l.End()) > l.Start() {
-			return ErrRemovalHeld
+		if err := p.checkRemovable(ctx, l, min(base, l.End())); err != nil {
+			return err
 		}
 		// The end moves first, so that this is an ordinary deletion to recovery and to the producers' checkpoint.
 		if err := p.importEnd(ctx, l, start); err != nil {
@@ -179,6 +179,32 @@ func (p *Partition) ImportStartInside(ctx context.Context, base, start int64) er
 		}
 		return p.deleteBelow(l, start)
 	})
+}
+
+// checkRemovable returns ErrRemovalHeld if a hold keeps a batch below end. It does not keep the batches of importEnd,
+// or a move of the log start that was interrupted could not be repeated.
+func (p *Partition) checkRemovable(ctx context.Context, l *seglog.Log, end int64) error {
+	if !p.settings.Load().HoldRemoval {
+		return nil
+	}
+	for next := l.Start(); next < end; {
+		data, err := l.ReadContext(ctx, nil, next, batch.HeaderSize, false)
+		if err != nil {
+			return err
+		}
+		if len(data) == 0 { // The batch has records, or is not committed yet.
+			return ErrRemovalHeld
+		}
+		h, err := batch.DecodeHeader(data)
+		if err != nil {
+			return err
+		}
+		if h.RecordCount > 0 || h.HasProducer() {
+			return ErrRemovalHeld
+		}
+		next = h.LastOffset() + 1
+	}
+	return nil
 }
 
 func (p *Partition) deleteBelow(l *seglog.Log, offset int64) error {
