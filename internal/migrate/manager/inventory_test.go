@@ -79,6 +79,25 @@ func TestStandbyReportsTopicWhoseNameAnOldCopyHas(t *testing.T) {
 	}
 }
 
+func TestOmittedTopicKeepsOffsetsAndSettingsUnverified(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.startStandby("mail", "other")
+		f.pass(twoRounds)
+		f.complete()
+		f.recreate("other")
+		f.commit("g", "other", 0)
+		committed := time.Now()
+		f.pass(time.Minute)
+		verified := f.incomplete("other: the source's topic is not being copied").Verified
+		f.equal("map[]", f.committed())
+		for _, kind := range []migrate.Kind{migrate.OfOffsets, migrate.OfSettings} {
+			if at := verified[kind]; at.IsZero() || at.After(committed) {
+				f.Errorf("the %s are verified as of %v, want a time up to %v", kind, at, committed)
+			}
+		}
+	})
+}
+
 func TestListOutlivesSourceAndRestart(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.startStandby("mail.*")

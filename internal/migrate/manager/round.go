@@ -95,8 +95,12 @@ func (m *standbyManager) publish(ctx context.Context, r *round, running copies) 
 	}
 	for _, d := range v.Omissions {
 		delete(r.verified, d.Kind)
-		if d.Kind == migrate.OfGroups {
+		switch d.Kind {
+		case migrate.OfGroups:
 			delete(r.verified, migrate.OfOffsets)
+		case migrate.OfTopics: // The round reads offsets and settings only for the topics that are being copied.
+			delete(r.verified, migrate.OfOffsets)
+			delete(r.verified, migrate.OfSettings)
 		}
 	}
 	m.mu.Lock()
