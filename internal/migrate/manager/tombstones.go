@@ -86,10 +86,16 @@ func (m *Manager) storeSafeTimes(copying copies, r reports) error {
 			continue
 		}
 		stored := later(c.TombstonesSafe, later(c.CompleteUntil, c.Started))
-		unstoredMillis := m.safeTime(c, r).Sub(stored).Milliseconds()
+		safe := m.safeTime(c, r)
+		passesRaise := false
+		if c.RetentionRaised.After(stored) { // A restart would still be measured against the former value.
+			retentionMillis = min(retentionMillis, c.FormerRetentionMillis)
+			passesRaise = !c.RetentionRaised.After(safe)
+		}
+		unstoredMillis := safe.Sub(stored).Milliseconds()
 		limit := safeIntervalMillis(retentionMillis)
-		due = due || unstoredMillis > limit
-		if unstoredMillis > limit/2 {
+		due = due || passesRaise || unstoredMillis > limit
+		if passesRaise || unstoredMillis > limit/2 {
 			soon = append(soon, c)
 		}
 	}

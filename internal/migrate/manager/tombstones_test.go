@@ -69,6 +69,28 @@ func TestMoveStoresFormerRetention(t *testing.T) {
 	})
 }
 
+// Until the stored safe time has passed the change, a restart is measured against the former value.
+func TestSafeTimeIsStoredSoonAfterRetentionWasRaised(t *testing.T) {
+	for _, former := range []time.Duration{5 * time.Second, time.Minute} {
+		run(t, func(f *fixture) {
+			f.createCompacted("keys", former)
+			f.do(migrate.Start, "keys")
+			f.pass(time.Second)
+			raise := []kadm.AlterConfig{{Name: "delete.retention.ms", Value: new("86400000")}}
+			_, err := f.admin.AlterTopicConfigs(f.Context(), raise, "keys")
+			f.must(err)
+			f.pass(twoRounds + restartTime)
+			c := f.manager.copies()[0]
+			stored := later(c.TombstonesSafe, c.CompleteUntil)
+			if c.RetentionRaised.IsZero() || c.RetentionRaised.After(stored) {
+				f.Fatalf("raised from %v at %v, but safe only until %v", former, c.RetentionRaised, stored)
+			}
+			f.pass(time.Minute)
+			f.equal("true", f.manager.copies()[0].TombstonesSafe.Equal(c.TombstonesSafe))
+		})
+	}
+}
+
 func TestStandbyOfVersion06IsUnverified(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.createCompacted("keys", time.Hour)
