@@ -79,7 +79,7 @@ func TestStandbyReportsTopicWhoseNameAnOldCopyHas(t *testing.T) {
 	}
 }
 
-func TestOmittedTopicKeepsOffsetsAndSettingsUnverified(t *testing.T) {
+func TestOmittedTopicKeepsItsOtherStateUnverified(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.startStandby("mail", "other")
 		f.pass(twoRounds)
@@ -90,7 +90,7 @@ func TestOmittedTopicKeepsOffsetsAndSettingsUnverified(t *testing.T) {
 		f.pass(time.Minute)
 		verified := f.incomplete("other: the source's topic is not being copied").Verified
 		f.equal("map[]", f.committed())
-		for _, kind := range []migrate.Kind{migrate.OfOffsets, migrate.OfSettings} {
+		for _, kind := range []migrate.Kind{migrate.OfOffsets, migrate.OfSettings, migrate.OfAccess} {
 			if at := verified[kind]; at.IsZero() || at.After(committed) {
 				f.Errorf("the %s are verified as of %v, want a time up to %v", kind, at, committed)
 			}

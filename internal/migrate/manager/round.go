@@ -98,7 +98,8 @@ func (m *standbyManager) publish(ctx context.Context, r *round, running copies) 
 		switch d.Kind {
 		case migrate.OfGroups:
 			delete(r.verified, migrate.OfOffsets)
-		case migrate.OfTopics: // The round reads offsets and settings only for the topics that are being copied.
+		case migrate.OfTopics: // The round reads these only for the topics that are being copied.
+			delete(r.verified, migrate.OfAccess)
 			delete(r.verified, migrate.OfOffsets)
 			delete(r.verified, migrate.OfSettings)
 		}
