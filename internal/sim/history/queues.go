@@ -254,6 +254,7 @@ func (h *simHistory) competeDuringFault(rng *rand.Rand) bool {
 	var running sync.WaitGroup
 	for i := range 2 * min(q.Partitions, q.Topic.Partitions) {
 		k, own := q.Consumer(i/2), rand.New(rand.NewPCG(rng.Uint64(), 0))
+		k.RecordLimit = h.recordLimit(i % 2)
 		running.Go(func() { compete(ctx, k, own) })
 	}
 	h.queue.endCompetition = sync.OnceFunc(func() {
@@ -302,7 +303,13 @@ func (h *simHistory) worker(q *ledger.QueueClient, name [2]int32) *ledger.QueueC
 	k = q.Consumer(name[0])
 	k.Mixed, h.queue.workers[name] = true, k
 	k.BeforeJudging = func() { h.readFailoverLog() }
+	k.RecordLimit = h.recordLimit(name[1])
 	return k
+}
+
+// recordLimit draws the acquire mode of a partition's first or second worker, once for a history.
+func (h *simHistory) recordLimit(worker int32) int32 {
+	return oneOf[int32](randomFor(h.plan.seed, fmt.Sprint("record limit ", worker)), 0, 0, 0, 1, 3, 20)
 }
 
 func (h *simHistory) killWorker(rng *rand.Rand) bool {

@@ -278,6 +278,9 @@ func (q *QueueClient) Recreate() error {
 	return cmp.Or(q.Remove(q.Topic, q.TopicID), q.EnsureTopic())
 }
 
+// acquireModeRecordLimit is the protocol's number for share.acquire.mode=record_limit.
+const acquireModeRecordLimit = 1
+
 // QueueConsumer has a share session for one partition. Its methods do not retry.
 type QueueConsumer struct {
 	*QueueClient
@@ -289,6 +292,9 @@ type QueueConsumer struct {
 	Held         []Delivery
 	// BeforeJudging, if set, enters the losses that were reported while a fetch was on its way.
 	BeforeJudging func()
+	// RecordLimit, if above 0, selects the acquire mode record_limit with that many records. The broker then finishes
+	// the offsets without a record itself.
+	RecordLimit int32
 }
 
 // Consumer returns a new worker, with separate connections.
@@ -373,13 +379,18 @@ func (k *QueueConsumer) Fetch() error {
 	for _, d := range k.Held {
 		p.AcknowledgementBatches = append(p.AcknowledgementBatches, d.batch())
 	}
-	resp, err := k.exchange(&kmsg.ShareFetchRequest{
+	req := &kmsg.ShareFetchRequest{
 		Version: 2, GroupID: &k.Group, MemberID: &k.member, ShareSessionEpoch: k.sessionEpoch,
 		MaxWaitMillis: 50, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 20, BatchSize: 20,
 		Topics: []kmsg.ShareFetchRequestTopic{
 			{TopicID: k.TopicID, Partitions: []kmsg.ShareFetchRequestTopicPartition{p}},
 		},
-	})
+	}
+	if k.RecordLimit > 0 {
+		req.ShareAcquireMode = acquireModeRecordLimit
+		req.MaxRecords = k.RecordLimit
+	}
+	resp, err := k.exchange(req)
 	if err != nil {
 		return err
 	}
