@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -9,10 +10,15 @@ import (
 	"ottla/internal/sim/world"
 )
 
+// repeatTimeMax bounds the time from the choice of batches at a rest to their retries.
+const repeatTimeMax = 15 * time.Second
+
 // lastBatches has the last batch of each idempotent producer in each partition. Guarded by Ledger.Mu.
 type lastBatches struct {
 	all   []Batch
 	index map[batchSender]int // in all; nil disables the list
+	// expiration is producer.id.expiration.ms, or 0 for the default: a day of running time, which no history reaches.
+	expiration time.Duration
 }
 
 type batchSender struct {
@@ -26,6 +32,13 @@ func (l *Ledger) KeepLastBatches() {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	l.last.index = map[batchSender]int{}
+}
+
+// ExpireProducersAfter enters the brokers' producer.id.expiration.ms.
+func (l *Ledger) ExpireProducersAfter(expiration time.Duration) {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	l.last.expiration = expiration
 }
 
 func (l *Ledger) keepBatch(k *Client, b Batch) {
@@ -45,7 +58,7 @@ func (l *Ledger) keepBatch(k *Client, b Batch) {
 
 // RecognizedBatches returns the last batches whose retry the manual promises to recognize. It must follow an audit at
 // rest. copied is when the primary's data last came from a copy, which knows only the producers whose records it has.
-// A broker also knows the others for a day of its own running time, which no history reaches.
+// A broker also knows the others until their expiration.
 func (l *Ledger) RecognizedBatches(copied time.Time) (all []Batch) {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
@@ -55,11 +68,29 @@ func (l *Ledger) RecognizedBatches(copied time.Time) (all []Batch) {
 		known := r.Gone.IsZero() || r.Stored.After(copied)
 		// The record of a torn transaction has no Txn, but its producer has moved on to a later epoch.
 		current := b.Request.TransactionID == nil || r.State() == FateOpen
-		if stored && known && current {
-			all = append(all, b)
+		if !stored || !known || !current {
+			continue
 		}
+		if l.mayBeForgotten(b) {
+			excuseExpiredProducer.Use()
+			continue
+		}
+		all = append(all, b)
 	}
 	return all
+}
+
+var excuseExpiredProducer = NewExcuse("an expired producer does not repeat its last batch",
+	"The producer was idle for producer.id.expiration.ms, and the partition may no longer retain that batch.")
+
+// mayBeForgotten reports whether the brokers may forget the producer of its last batch before a retry arrives.
+func (l *Ledger) mayBeForgotten(b Batch) bool {
+	by := time.Now().Add(repeatTimeMax)
+	if l.last.expiration == 0 || by.Sub(b.Record.Created) < l.last.expiration {
+		return false
+	}
+	retained := func(r *Record) bool { return r.Gone.IsZero() && r.removable(by) == "" }
+	return !retained(b.Record) && !slices.ContainsFunc(b.others, retained)
 }
 
 var repeatedBatchIsFenced = NewExcuse("a retry in an open transaction is refused",
