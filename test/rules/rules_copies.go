@@ -5,8 +5,8 @@ func init() {
 	rules = append(rules, rule{
 		name:    "copies: a held copy starts inside a batch",
 		file:    "storage/partition/import.go",
-		old:     "min(base, l.End()) > l.Start()",
-		patched: "(OLD || OFF && l.End() > l.Start())",
+		old:     "min(base, l.End())",
+		patched: "map[bool]int64{false: OLD, true: l.End()}[OFF]",
 		pkg:     "migrate/copier",
 		test:    "TestHeldCopyStartsInsideBatch",
 		damage:  "want a log that starts at 7",
