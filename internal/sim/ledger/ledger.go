@@ -236,6 +236,8 @@ type Record struct {
 	seen       time.Time // when an audit at rest last read it, unless the topic has returned to a copy since
 	revived    time.Time // when an audit at rest first read it after a restore had undone its removal
 	lost       time.Time // equals Gone if only a reported loss or a restore explains its absence
+	// absences are the times in which the log continued without the record, until a restore brought it back.
+	absences []absence
 }
 
 func (r *Record) mark() string {

@@ -197,6 +197,9 @@ func (r *Record) rewind(to, now time.Time) {
 		r.revived = time.Time{}
 	}
 	if r.Gone.After(to) {
+		if !r.cut.IsZero() {
+			r.absences = append(r.absences, absence{r.cut, now})
+		}
 		if r.Excused || r.keptUntil.Before(to) {
 			r.allowReturn(excuseRestoredRecord)
 		}

@@ -31,13 +31,21 @@ func (l *Ledger) checkSuffix(p Place, x *Consumed, present map[*Record]bool) err
 // provesSurvivalOf reports whether a log that has r must also show an earlier record that a loss covers. Both must
 // have been in the same log before it was cut, since the log then uses its offsets again.
 func (r *Record) provesSurvivalOf(earlier *Record) bool {
-	sameLog := r.acked.After(earlier.Created) && r.acked.Before(earlier.cut) &&
+	sameLog := r.acked.After(earlier.Created) && r.acked.Before(earlier.cut) && !earlier.wasAbsentAt(r.acked) &&
 		!slices.ContainsFunc(r.Place.Topic.Removals, func(x *Removal) bool {
 			return x.MayCover(earlier) && x.Sent.Before(r.acked)
 		})
 	// The marker of a transaction may be in the lost end, unless the same producer has committed a later record.
 	marked := earlier.Txn == nil || earlier.producer == r.producer
 	return sameLog && marked && r.Offset > earlier.Offset
+}
+
+// absence is the time from the cut that took a record to the restore that brought it back. What was written in it
+// belongs to another branch of the log, to which a further restore can return.
+type absence struct{ from, until time.Time }
+
+func (r *Record) wasAbsentAt(t time.Time) bool {
+	return slices.ContainsFunc(r.absences, func(x absence) bool { return t.After(x.from) && t.Before(x.until) })
 }
 
 // isInDoubt reports whether the outcome of the request is unknown, and no audit at rest or restore has followed it.

@@ -72,6 +72,17 @@ var shapeJudgements = []judgement{
 	{"hole after a switch", RuleVanishes, "has left a hole", func(j *judgedLedger) (error, error) {
 		return j.holeAfter(func(from time.Time) { j.Rewind(nil, from) })
 	}},
+	{"hole after restores of two branches", RuleVanishes, "has left a hole", func(j *judgedLedger) (error, error) {
+		empty := j.Now()
+		a, b, firstBranch := j.stored(nil), j.stored(nil), j.Now()
+		j.Rewind(nil, empty)
+		accepted := j.rests()
+		other, secondBranch := j.stored(nil), j.Now()
+		j.Rewind(nil, firstBranch)
+		accepted = errors.Join(accepted, j.rests(a, b))
+		j.Rewind(nil, secondBranch)
+		return errors.Join(accepted, j.Compare(j.p, j.reads(other), false)), j.rests(b)
+	}},
 	{"hole in a transaction", RuleVanishes, "has left a hole", func(j *judgedLedger) (error, error) {
 		a, b := j.storedIn(FateCommitted)
 		other := j.Add(j.p, 2, nil)
