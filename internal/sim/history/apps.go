@@ -127,7 +127,8 @@ func (h *simHistory) runApp(name string, version int, work func(*ledger.Client) 
 		return
 	}
 	h.say("%s fails: %v", name, err)
-	h.Report(name, h.JudgeError(err, k.Started, h.faulty))
+	err = h.JudgeError(err, k.Started, h.faulty)
+	h.Report(name, k.ExcuseTimeout(err, h.FirstWriteIn(k.Txn)))
 	h.stopApp(name)
 }
 

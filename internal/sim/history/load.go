@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ottla/internal/base/timing"
 	"ottla/internal/sim/ledger"
@@ -286,26 +285,13 @@ func (h *simHistory) writeSome(_ *loadRun, k *ledger.Client, rng *rand.Rand) err
 	return k.Send(all)
 }
 
-var excuseTimedOut = ledger.NewExcuse("a producer is fenced after its transaction's timeout",
-	"The coordinator has aborted the transaction, as Kafka does.")
-
-// excuseTimeout returns nil instead of the error with which a transaction is fenced after its timeout.
-func excuseTimeout(err error, started time.Time, timeout time.Duration) error {
-	fenced := errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch)
-	if !fenced || time.Since(started) < timeout {
-		return err
-	}
-	excuseTimedOut.Use()
-	return nil
-}
-
 // transact runs one transaction with records and an offset.
 func (h *simHistory) transact(run *loadRun, k *ledger.Client, rng *rand.Rand) error {
 	started, err := time.Now(), h.fillTransaction(run, k, rng)
 	if err == nil {
 		return nil
 	}
-	err = excuseTimeout(err, started, k.TxnTimeout)
+	err = k.ExcuseTimeout(err, started)
 	if err == nil {
 		h.DecideIfOpen(k.Txn, ledger.FateAborted)
 		k.Pid = -1
@@ -408,7 +394,7 @@ func (h *simHistory) abandon(run *loadRun, parent *ledger.Client, rng *rand.Rand
 		}
 	}
 	h.Decide(k.Txn, ledger.FateAborted)
-	return excuseTimeout(err, started, world.AbandonedTimeout)
+	return k.ExcuseTimeout(err, started)
 }
 
 // watchLeaders lets placementAt check the leader epochs of any broker.

@@ -59,7 +59,7 @@ func (l *Ledger) ClientOf(c *world.Cluster) *Client {
 	return k
 }
 
-// Transactional returns a client whose transactions never time out.
+// Transactional returns a client whose transactions have the longest timeout that a broker allows by default.
 func (l *Ledger) Transactional(id string, version int) *Client {
 	k := l.Client()
 	k.ID, k.Bumps, k.Group = &id, version == 2, "group-of-"+id
