@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-
 	"ottla/internal/base/timing"
 	"ottla/internal/sim/ledger"
 	"ottla/internal/sim/world"

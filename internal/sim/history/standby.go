@@ -48,7 +48,7 @@ type standbySite struct {
 	// offsetsVerified has that time for the offsets of each topic. It stands still while the topic's copy is stopped.
 	offsetsVerified map[string]time.Time
 	// dropped has the last time at which the operator has deleted each copy.
-	dropped map[string]time.Time
+	dropped map[string]droppedCopy
 }
 
 func init() {
@@ -91,7 +91,7 @@ func (h *simHistory) startStandby(rng *rand.Rand) bool {
 		o.Brokers, o.Single, o.Latency, kind = 2, false, h.C.O.Latency, "cluster"
 	}
 	h.say("the operator starts an empty %s in another region", kind)
-	h.standby = standbySite{site: h.newSite(o), began: h.Now(), dropped: map[string]time.Time{}}
+	h.standby = standbySite{site: h.newSite(o), began: h.Now(), dropped: map[string]droppedCopy{}}
 	h.standby.offsetsVerified = map[string]time.Time{}
 	forgets := o.Single && h.keepsRecordsByDefault() && rng.IntN(4) == 0
 	if forgets {

@@ -16,17 +16,32 @@ import (
 type standbyClaims struct {
 	migrate.Standby
 	rows    []migrate.Topic
-	dropped map[string]time.Time // see standbySite
+	dropped map[string]droppedCopy // see standbySite
 }
 
 func (h *simHistory) claimsOf(r migrate.Response) standbyClaims {
 	return standbyClaims{r.Standbys[0], r.Topics, h.standby.dropped}
 }
 
+// droppedCopy is the operator's deletion of a topic on the standby.
+type droppedCopy struct {
+	at              time.Time
+	originalDeleted time.Time // when the primary had last deleted a topic of that name by then, or zero
+}
+
 // wasDroppedAfter reports whether the standby lacks a topic whose copy the operator has deleted since the given time.
 func (c standbyClaims) wasDroppedAfter(name string, t time.Time) bool {
-	return c.row(name).Name == "" && c.dropped[name].After(t)
+	return c.row(name).Name == "" && c.dropped[name].at.After(t)
 }
+
+// wasDeletedOnBothAfter reports whether the operator has deleted a topic since the given time, and then its copy. A
+// copy that now has its name is of a successor.
+func (c standbyClaims) wasDeletedOnBothAfter(name string, t time.Time) bool {
+	return !t.IsZero() && c.dropped[name].originalDeleted.After(t)
+}
+
+var excuseDeletedOnBoth = ledger.NewExcuse("a standby lacks a topic that was deleted on both sites after its time",
+	"The time does not cover the records that the source has deleted: docs/reference/migration.md.")
 
 func (c standbyClaims) row(name string) migrate.Topic {
 	for _, row := range c.rows {
@@ -64,6 +79,9 @@ func (c standbyClaims) recordsUntil(name string) time.Time {
 		return time.Time{}
 	case row.CompleteUntil.After(c.CompleteUntil), c.hasOnlyHere(name): // A deleted topic keeps its own time.
 		return justBefore(row.CompleteUntil)
+	case c.wasDeletedOnBothAfter(name, c.CompleteUntil):
+		excuseDeletedOnBoth.Use()
+		return time.Time{}
 	}
 	return justBefore(c.CompleteUntil)
 }
@@ -140,8 +158,8 @@ func (c standbyClaims) ownsTopicOf(v *ledger.Value) bool {
 // quotas are followed only until the first cut-over.
 func (c standbyClaims) keepsQuota(v *ledger.Value) bool {
 	cutOver := slices.ContainsFunc(c.rows, func(row migrate.Topic) bool { return row.State.Ended() })
-	for _, at := range c.dropped {
-		cutOver = cutOver || at.After(c.Verified[migrate.OfQuotas])
+	for _, dropped := range c.dropped {
+		cutOver = cutOver || dropped.at.After(c.Verified[migrate.OfQuotas])
 	}
 	entity := "user " + strings.TrimPrefix(v.Name, "the quota of ") + ":"
 	return cutOver && slices.ContainsFunc(c.OnlyHere, func(item migrate.Item) bool {

@@ -164,7 +164,7 @@ func (h *simHistory) rescue(site *world.Cluster, t *ledger.Topic, line string) e
 // deleteCopy removes a topic from the standby.
 func (h *simHistory) deleteCopy(name string) {
 	h.Report("the cure of the standby", deleteAsTold(h.onStandby, name))
-	h.standby.dropped[name] = h.Now()
+	h.standby.dropped[name] = droppedCopy{at: h.Now(), originalDeleted: h.LastDeletionOf(name)}
 	h.standby.endedWithOldKeys = slices.DeleteFunc(h.standby.endedWithOldKeys, func(n string) bool { return n == name })
 }
 

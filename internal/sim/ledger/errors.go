@@ -115,6 +115,18 @@ func (x *Removal) isSince(t time.Time) bool {
 	return x.Sent.After(t) || (x.Fate == FateCommitted && x.ended.After(t))
 }
 
+// LastDeletionOf returns when the latest acknowledged deletion of a topic was sent, or zero.
+func (l *Ledger) LastDeletionOf(name string) (sent time.Time) {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	for _, x := range l.deletions[name] {
+		if x.Fate == FateCommitted {
+			sent = x.Sent
+		}
+	}
+	return sent
+}
+
 // Disrupt notes an event after which any running producer may get a final error.
 func (l *Ledger) Disrupt() {
 	l.Mu.Lock()
