@@ -2,8 +2,15 @@
 groups:
   - name: ottla-investigate
     rules:
+      # A failed scan sets the level to 3, and a storm makes scans fail. So the last verdict holds until
+      # KafkaInvestigationBlind fires.
+      - record: cluster:ottla_investigate_level:conclusive
+        expr: ottla_investigate_level < 3
+      # A single reading covers a minute, in which a slow leak may create no producer, and is absent after a failed scan.
+      - record: cluster:ottla_investigate_births_per_second:avg15m
+        expr: avg_over_time(ottla_investigate_births_per_second[15m])
       - alert: KafkaProducerStormFound
-        expr: ottla_investigate_level == 2
+        expr: last_over_time(cluster:ottla_investigate_level:conclusive[30m]) == 2
         for: 10m
         labels: {severity: critical, horseman: H1}
         annotations:
@@ -11,7 +18,7 @@ groups:
           description: "Run: ottla investigate --bootstrap BROKER:9092, and apply the first remedy in its report. If it names consumer groups, follow docs/runbooks/groups.md"
           runbook: docs/runbooks/H1.md
       - alert: KafkaProducerLeakArmed
-        expr: ottla_investigate_level == 1
+        expr: last_over_time(cluster:ottla_investigate_level:conclusive[30m]) == 1
         for: 6h
         labels: {severity: warning, horseman: H1}
         annotations:
@@ -19,7 +26,7 @@ groups:
           description: "Run: ottla investigate --bootstrap BROKER:9092"
           runbook: docs/runbooks/H1.md
       - alert: KafkaTopicHasNewbornProducers
-        expr: ottla_investigate_newborn_ratio > 0.5 and on (cluster) ottla_investigate_births_per_second > 1 / 60
+        expr: ottla_investigate_newborn_ratio > 0.5 and on (cluster) cluster:ottla_investigate_births_per_second:avg15m > 1 / 60
         for: 1h
         labels: {severity: warning, horseman: H1}
         annotations:
@@ -27,7 +34,7 @@ groups:
           description: "Run: ottla investigate --bootstrap BROKER:9092 --topic {{ $labels.topic }}"
           runbook: docs/runbooks/H1.md
       - alert: KafkaInitProducerIdPerProduce
-        expr: ottla_investigate_init_producer_id_per_produce > 0.05 and on (cluster) ottla_investigate_births_per_second > 1 / 60
+        expr: ottla_investigate_init_producer_id_per_produce > 0.05 and on (cluster) cluster:ottla_investigate_births_per_second:avg15m > 1 / 60
         for: 30m
         labels: {severity: warning, horseman: H1}
         annotations:

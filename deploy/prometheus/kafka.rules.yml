@@ -21,9 +21,10 @@ groups:
           summary: "{{ $value | humanizePercentage }} as many producer ids as produce requests: an application keeps creating new producers"
           description: "Each producer leaves an entry on the heap of every replica for hours or days. Run: ottla investigate --bootstrap BROKER:9092"
           runbook: docs/runbooks/H1.md
+      # The wait outlasts the range, so that a large job that starts all its producers together does not count.
       - alert: KafkaProducerStorm
         expr: kafka:init_producer_id:rate15m / (kafka:produce:rate15m > 0) > 0.3 and kafka:init_producer_id:rate15m > 1
-        for: 10m
+        for: 20m
         labels: {severity: critical, horseman: H1}
         annotations:
           summary: "producer storm: clients create more than 3 new producers for every 10 produce requests"
@@ -68,8 +69,12 @@ groups:
       # What is left after a collection, and where that is going. Any leak, not only of producers.
       - record: kafka:heap_full_in_seconds
         expr: (0.9 * kafka:heap_max_bytes - kafka:heap_after_gc_bytes) / (deriv(kafka:heap_after_gc_bytes[6h]) > 0)
+      # The load of each morning, and the hours after a restart, have the trend of a leak, but only return to yesterday's
+      # level. A heap that is three quarters full is never exempt, because a leak can crash a broker every day.
+      - record: kafka:heap_as_yesterday_bytes
+        expr: kafka:heap_after_gc_bytes < 0.75 * kafka:heap_max_bytes and abs(kafka:heap_after_gc_bytes - kafka:heap_after_gc_bytes offset 1d) < 0.05 * kafka:heap_max_bytes
       - alert: KafkaHeapFullThisWeek
-        expr: predict_linear(kafka:heap_after_gc_bytes[6h], 7 * 86400) > 0.9 * kafka:heap_max_bytes and kafka:heap_after_gc_bytes > 0.3 * kafka:heap_max_bytes
+        expr: predict_linear(kafka:heap_after_gc_bytes[6h], 7 * 86400) > 0.9 * kafka:heap_max_bytes and kafka:heap_after_gc_bytes > 0.3 * kafka:heap_max_bytes unless kafka:heap_as_yesterday_bytes
         for: 3h
         labels: {severity: warning}
         annotations:
@@ -77,7 +82,7 @@ groups:
           description: "Heap usage after garbage collection is growing. To check for a producer leak, run: ottla investigate --bootstrap BROKER:9092 --heap SIZE; for other causes, run: ottla autopsy HISTOGRAM"
           runbook: docs/runbooks/H3.md
       - alert: KafkaHeapFullToday
-        expr: predict_linear(kafka:heap_after_gc_bytes[2h], 86400) > 0.9 * kafka:heap_max_bytes and kafka:heap_after_gc_bytes > 0.5 * kafka:heap_max_bytes
+        expr: predict_linear(kafka:heap_after_gc_bytes[2h], 86400) > 0.9 * kafka:heap_max_bytes and kafka:heap_after_gc_bytes > 0.5 * kafka:heap_max_bytes unless kafka:heap_as_yesterday_bytes
         for: 30m
         labels: {severity: critical}
         annotations:

@@ -42,9 +42,10 @@ groups:
           runbook: docs/runbooks/checkpoint-old.md
   - name: ottla-retention
     rules:
-      # A topic's series begins with its first loss, of which increase() sees nothing: the second half does.
+      # A topic's series begins with its first loss, of which increase() sees nothing: the second half does. Its range
+      # keeps a failed scrape from making an old loss look new an hour later.
       - alert: OttlaRecordsOldWhenWritten
-        expr: increase(ottla_log_deleted_bytes_total{reason="old_when_written"}[1h]) > 0 or (ottla_log_deleted_bytes_total{reason="old_when_written"} unless ottla_log_deleted_bytes_total{reason="old_when_written"} offset 1h)
+        expr: increase(ottla_log_deleted_bytes_total{reason="old_when_written"}[1h]) > 0 or (ottla_log_deleted_bytes_total{reason="old_when_written"} unless ottla_log_deleted_bytes_total{reason="old_when_written"} == last_over_time(ottla_log_deleted_bytes_total{reason="old_when_written"}[1d] offset 1h))
         labels: {severity: warning}
         annotations:
           summary: "retention deletes new records of {{ $labels.topic }} on {{ $labels.instance }}: their timestamps are older than retention.ms"
@@ -129,8 +130,9 @@ groups:
           runbook: docs/runbooks/dead-letters-keep-coming.md
   - name: ottla-share-groups
     rules:
+      # increase() misses the records that are skipped between the start of a broker and its first scrape.
       - alert: OttlaShareRecordsExhausted
-        expr: increase(ottla_share_records_exhausted_total[1h]) > 0
+        expr: increase(ottla_share_records_exhausted_total[1h]) > 0 or (ottla_share_records_exhausted_total > 0 and time() - process_start_time_seconds < 3600)
         labels: {severity: warning}
         annotations:
           summary: "records on {{ $labels.instance }} have used up their deliveries, so their share group skips them"
@@ -199,8 +201,9 @@ groups:
   - name: ottla-single-broker
     rules:
       # A target is a single broker if, within the last day, it exported a series of every broker but none of a cluster.
+      # After that day, the alert sustains itself for as long as the target is down.
       - alert: OttlaBrokerDown
-        expr: (up == 0 and last_over_time(ottla_log_offline[1d])) unless last_over_time(ottla_cluster_serves[1d])
+        expr: (up == 0 and ignoring (alertname, alertstate, severity) (last_over_time(ottla_log_offline[1d]) or last_over_time(ALERTS{alertname="OttlaBrokerDown"}[6h]))) unless last_over_time(ottla_cluster_serves[1d])
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -289,9 +292,10 @@ groups:
           summary: "the database lacks the last commits of a volume's former owner, or is the wrong one"
           description: "Volumes may be stopped. Keep the disk of the former primary, and follow the runbook before you restart a broker."
           runbook: docs/runbooks/database.md
-      # The counter may rise before the first scrape, where increase() would miss it.
+      # The counter may rise before the first scrape, where increase() would miss it. After a restart, it may also reach
+      # its former value. The range bridges failed scrapes.
       - alert: OttlaDatabaseFailedOver
-        expr: ottla_database_possible_losses_total > 0 unless ottla_database_possible_losses_total == ottla_database_possible_losses_total offset 1h
+        expr: ottla_database_possible_losses_total > 0 unless (ottla_database_possible_losses_total == last_over_time(ottla_database_possible_losses_total[1d] offset 1h) unless time() - process_start_time_seconds < 3600)
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has continued the volume of a dead broker after a failover of the database"
@@ -409,8 +413,9 @@ groups:
           runbook: docs/runbooks/settings-differ.md
       # The cluster is remembered for a day, so that the alert also fires when no broker can be scraped. A pod
       # that now belongs to a working cluster does not count, because a change of its job must not page for that day.
+      # After that day, the alert sustains itself for as long as targets are down.
       - alert: OttlaNoBrokerServes
-        expr: count by (job, namespace, cluster) (last_over_time(ottla_cluster_serves[1d]) unless on (namespace, cluster, pod) (ottla_cluster_serves{pod!=""} and on (job, namespace, cluster) ottla_cluster_serves == 1)) unless on (job, namespace, cluster) ottla_cluster_serves == 1
+        expr: count by (job, namespace, cluster) ((last_over_time(ottla_cluster_serves[1d]) unless on (namespace, cluster, pod) (ottla_cluster_serves{pod!=""} and on (job, namespace, cluster) ottla_cluster_serves == 1)) or (up == 0 and on (job, namespace, cluster) last_over_time(ALERTS{alertname="OttlaNoBrokerServes"}[6h]))) unless on (job, namespace, cluster) ottla_cluster_serves == 1
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -418,9 +423,9 @@ groups:
           description: "All brokers stand by, are down, or cannot be scraped. Run: ottla cluster status --store STORE"
           runbook: docs/runbooks/no-broker-serves.md
       # A failed scrape counts too: without a controller, a broker cannot check the password for /metrics.
-      # If the cluster has no controller at all, only OttlaNoBrokerServes fires.
+      # If the cluster has no controller at all, only OttlaNoBrokerServes fires. The alert sustains itself likewise.
       - alert: OttlaBrokerWithoutController
-        expr: (ottla_controller_contact_age_seconds >= 30 or (up == 0 and last_over_time(ottla_controller_contact_age_seconds[1d]))) and on (job, namespace, cluster) ottla_cluster_serves == 1
+        expr: (ottla_controller_contact_age_seconds >= 30 or (up == 0 and ignoring (alertname, alertstate, severity) (last_over_time(ottla_controller_contact_age_seconds[1d]) or last_over_time(ALERTS{alertname="OttlaBrokerWithoutController"}[6h])))) and on (job, namespace, cluster) ottla_cluster_serves == 1
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -192,3 +192,23 @@ tests:
       - {eval_time: 480m, alertname: KafkaHeapFullOfProducersToday, exp_alerts: []}
       - {eval_time: 480m, alertname: KafkaInvestigationBlind, exp_alerts: []}
       - {eval_time: 480m, alertname: KafkaInvestigationDenied, exp_alerts: []}
+  - name: a storm crashes the brokers, so that scans fail every few minutes
+    interval: 1m
+    input_series:
+      - {series: 'ottla_investigate_level{cluster="canary"}', values: 2x6 3x1 2x6 3x1 2x6 3x1}
+    promql_expr_test:
+      - eval_time: 26m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="KafkaProducerStormFound"}', value: 1}]
+  - name: a slow leak creates no producer in some minutes, and one reading fails
+    interval: 1m
+    input_series:
+      - {series: 'ottla_investigate_births_per_second{cluster="canary"}', values: 0.05x19 0 0.05x19 stale 0.05x19 0 0.05x9}
+      - {series: 'ottla_investigate_newborn_ratio{cluster="canary", topic="audit"}', values: 0.97x72}
+      - {series: 'ottla_investigate_init_producer_id_per_produce{cluster="canary"}', values: 0.4x72}
+    promql_expr_test:
+      - eval_time: 65m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="KafkaTopicHasNewbornProducers"}', value: 1}
+          - {labels: '{alertname="KafkaInitProducerIdPerProduce"}', value: 1}

@@ -140,3 +140,11 @@ tests:
               summary: "the heap of b2 will be full within a day"
               description: "Save a class histogram before the broker runs out of memory: jcmd PID GC.class_histogram > histogram.txt; ottla autopsy histogram.txt"
               runbook: docs/runbooks/H3.md
+
+  - name: a job starts 2,000 producers together on a quiet cluster
+    interval: 1m
+    input_series:
+      - {series: 'kafka_network_requestmetrics_requests_total{request="InitProducerId"}', values: 0x19 1000 2000x39}
+      - {series: 'kafka_network_requestmetrics_requests_total{request="Produce"}', values: 0+120x60}
+    promql_expr_test:
+      - {eval_time: 1h, expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', exp_samples: []}

@@ -20,6 +20,7 @@ const (
 var unevaluatedAlerts = map[string]string{
 	"OttlaProducersRecreated":     "the alert needs rates over 15 minutes",
 	"OttlaRecordsOldWhenWritten":  "the alert reports a past event, and needs the samples of an hour",
+	"OttlaShareRecordsExhausted":  "the alert reports a past event, and needs the start time of a process",
 	"OttlaDatabaseFailedOver":     "the alert reports a past event, and needs the samples of an hour",
 	"OttlaDiskFillsUp":            "the alert needs a trend over an hour",
 	"OttlaStoreGrows":             "the alert needs the samples of a day",

@@ -193,7 +193,8 @@ func (p *promParser) selector(name string) promExpr {
 	if x := p.recorded[name]; x != nil {
 		return selected(x, wanted)
 	}
-	if name != "up" && !strings.HasPrefix(name, "ottla_") {
+	// ALERTS is always empty here. The rules need it only for outages that last longer than a day.
+	if name != "up" && name != "ALERTS" && !strings.HasPrefix(name, "ottla_") {
 		p.fail(name)
 	}
 	return selected(promMetric(name), wanted)
