@@ -392,7 +392,8 @@ console-long: ## console, also on Apache Kafka
 deploy-test: build ## The alert rules, dashboards, chart, manifests and gate in deploy/
 	bash deploy/test.sh
 
-deploy-test-long: ## All cases of the chart against an API server
+deploy-test-long: ## All cases of the chart against an API server, and the alerts at each sample of their days
+	bash deploy/test.sh days
 	LONG_TESTS=1 bash deploy/test/run.sh
 
 manifest: ## Generate deploy/kubernetes/broker.yml from the chart

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Tests everything in deploy/: alert rules by promtool, the dashboards against Grafana's types, the chart against an API server, scripts,
 # and that every series and every command line in it exists. One line for each: PASS, FAIL or SKIP; ends with 1 if one failed.
+# With the argument days, it only runs the alerts' tests over days, and evaluates the rules at each of their samples.
 # It needs bin/ottla. What else it needs and does not find it fetches into CACHE (test/compat/.cache/deploy): promtool from Debian's prometheus
 # package, which is unpacked and not installed; the npm packages of the checks. test/run.sh installs Helm and Kubernetes.
 set -uo pipefail
@@ -123,9 +124,22 @@ acls() {
   rm -rf "$dir"
 }
 
+each_sample() { # FILE: a copy of it, with the interval of its samples as the interval of evaluation
+  local interval copy=$cache/each-sample.test.yml
+  interval=$(sed -n 's/^    interval: //p' "$1" | head -n 1)
+  sed -e "s/^evaluation_interval: .*/evaluation_interval: $interval/" -e "s|^rule_files: \[\.\./\.\./\(.*\)\]|rule_files: ['$deploy/prometheus/\1']|" "$1" >"$copy" || return 1
+  timeout 900 "$promtool" test rules "$copy"
+}
+
+if [ "${1:-}" = days ]; then
+  promtool=$(fetch_promtool) || exit 1
+  for file in "$deploy"/prometheus/tests/days/*.test.yml; do check "promtool at each sample of days/$(basename "$file")" each_sample "$file"; done
+  exit $failed
+fi
+
 if promtool=$(fetch_promtool); then
   for file in "$deploy"/prometheus/*.rules.yml; do check "promtool check rules $(basename "$file")" "$promtool" check rules "$file"; done
-  for file in "$deploy"/prometheus/tests/*.test.yml; do check "promtool test rules $(basename "$file")" timeout 300 "$promtool" test rules "$file"; done
+  for file in "$deploy"/prometheus/tests/{,days/}*.test.yml; do check "promtool test rules ${file#"$deploy"/prometheus/tests/}" timeout 300 "$promtool" test rules "$file"; done
 else
   check "promtool" false
 fi
