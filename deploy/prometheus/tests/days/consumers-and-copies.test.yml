@@ -11,6 +11,13 @@ tests:
       - {series: 'ottla_group_stalled_seconds{job="poison", instance="o1", group="billing", topic="orders"}', values: 0x215 0+300x107 stale}
       - {series: 'ottla_group_active_members{job="poison", instance="o2", group="billing", kind="classic"}', values: _x325 3x635}
       - {series: 'ottla_group_stalled_seconds{job="poison", instance="o2", group="billing", topic="orders"}', values: _x325 32700+300x635}
+      # A consumer is 4.5 days behind on a topic that keeps a week, and has almost come to a halt.
+      - {series: 'ottla_group_active_members{job="slow", group="search", kind="classic"}', values: 1x960}
+      - {series: 'ottla_group_abandoned{job="slow", group="search"}', values: 0x960}
+      - {series: 'ottla_group_stalled_seconds{job="slow", group="search", topic="orders"}', values: 30x960}
+      - {series: 'ottla_group_retention_left_seconds{job="slow", group="search", topic="orders"}', values: 216000-300x719 0x240}
+      - {series: 'ottla_group_retention_seconds{job="slow", group="search", topic="orders"}', values: 604800x960}
+      - {series: 'ottla_group_lost_records_total{job="slow", group="search", topic="orders"}', values: 0x719 100+100x240}
       # Every job fails. The counter starts with the first dead letter on each broker.
       - {series: 'ottla_group_abandoned{job="jobs", instance="o1", group="workers"}', values: 0x323 stale}
       - {series: 'ottla_group_dead_letters_total{job="jobs", instance="o1", group="workers"}', values: _x216 20+20x107 stale}
@@ -43,6 +50,7 @@ tests:
           - {labels: '{job="standby", alertname="OttlaMigrationStuck"}', value: 1}
           - {labels: '{job="standby", alertname="OttlaStandbyLags"}', value: 1}
           - {labels: '{job="denied", alertname="OttlaMigrationIncomplete"}', value: 1}
+          - {labels: '{job="slow", alertname="OttlaGroupNearRetention"}', value: 1}
       - eval_time: 80h # Monday at 08:00
         expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         exp_samples:
@@ -54,6 +62,8 @@ tests:
           - {labels: '{job="standby", alertname="OttlaMigrationStuck"}', value: 1}
           - {labels: '{job="standby", alertname="OttlaStandbyLags"}', value: 1}
           - {labels: '{job="denied", alertname="OttlaMigrationIncomplete"}', value: 1}
+          - {labels: '{job="slow", alertname="OttlaGroupNearRetention"}', value: 1}
+          - {labels: '{job="slow", alertname="OttlaGroupLostRecords"}', value: 1}
   - name: healthy consumers, queues and copies, with a takeover on Saturday at 03:00
     interval: 5m
     input_series:
