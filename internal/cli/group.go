@@ -16,7 +16,6 @@ import (
 	"ottla/internal/base/phrase"
 	"ottla/internal/cli/connect"
 	"ottla/internal/cli/exit"
-	"ottla/internal/cli/output"
 	"ottla/internal/cli/scripts"
 	"ottla/internal/cli/usage"
 	"ottla/internal/client/query"
@@ -99,52 +98,6 @@ func (f *clientFlags) groupNames(ctx context.Context, wanted func(query.Group) b
 		return err
 	})
 	return names, err
-}
-
-func newGroupList(f *clientFlags) *cobra.Command {
-	var states, types []string
-	cmd := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List groups", Args: usage.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			states, err := choices("--state", states, groupStates)
-			if err != nil {
-				return err
-			}
-			types, err := choices("--type", types, groupTypes)
-			if err != nil {
-				return err
-			}
-			return f.Query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
-				groups, err := c.FindGroups(ctx, states, types)
-				if f.AwaitsTakeover(ctx, err) {
-					return connect.ErrRepeat
-				} else if err != nil && !query.IsIncomplete(err) {
-					return err
-				}
-				if len(groups) == 0 {
-					f.WarnIfHidden(ctx, c, kmsg.ACLResourceTypeGroup)
-				}
-				groups = slices.DeleteFunc(groups, func(g query.Group) bool { return !f.Env.Script.Selects(g) })
-				if f.Output == output.JSON {
-					return output.PrintListJSON(cmd.OutOrStdout(), groups, err)
-				}
-				if f.printsAs(scripts.Groups) && len(states)+len(types) == 0 {
-					for _, g := range groups {
-						output.PrintLine(cmd.OutOrStdout(), "%s", g.Name)
-					}
-					return err
-				}
-				var rows [][]string
-				for _, g := range groups {
-					rows = append(rows, []string{g.Name, output.Dash(g.Type), output.Dash(g.ProtocolType), output.Dash(g.State)})
-				}
-				return output.PrintListTable(cmd.OutOrStdout(), []string{"GROUP", "TYPE", "PROTOCOL", "STATE"}, rows, err)
-			})
-		},
-	}
-	cmd.Flags().StringSliceVar(&states, "state", nil, "only groups in these states: "+strings.Join(groupStates, ", "))
-	cmd.Flags().StringSliceVar(&types, "type", nil, "only groups of these types: "+strings.Join(groupTypes, ", "))
-	return cmd
 }
 
 // The states and types that Kafka has.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -27,6 +28,7 @@ type groupDescription struct {
 	TotalLag   *int64 `json:"total_lag"`
 	LagUnknown int    `json:"lag_unknown,omitempty"` // partitions
 	groupRetention
+	waiting
 	// TotalInFlight is set for a share group, if the broker reports it.
 	TotalInFlight *int64 `json:"total_in_flight,omitempty"`
 	// DeadLetters is set for a share group that is known to have a dead-letter topic.
@@ -46,6 +48,7 @@ type groupPartition struct {
 	LoneGone  bool   `json:"lone_offset_deleted,omitempty"`
 	Metadata  string `json:"metadata,omitempty"`
 	Error     string `json:"error,omitempty"`
+	waiting
 }
 
 func newGroupDescribe(f *clientFlags) *cobra.Command {
@@ -103,6 +106,7 @@ func describedGroup(g *query.GroupDetail) groupDescription {
 	for _, p := range g.Positions {
 		row := groupPartition{Topic: p.Topic, Partition: p.Partition, Committed: ifKnown(p.Committed), End: ifKnown(p.End), Lag: ifKnown(p.Lag()), Metadata: p.Metadata}
 		row.InFlight, row.Gone, row.LoneGone = p.InFlight, p.Gone(), p.LoneOffsetGone()
+		row.waiting = waitingOf(g.WaitingAt(p.TopicPartition))
 		if p.Member != nil {
 			row.Member = p.Member.ID
 		}
@@ -112,6 +116,7 @@ func describedGroup(g *query.GroupDetail) groupDescription {
 		d.Partitions = append(d.Partitions, row)
 	}
 	d.groupRetention = retentionOfGroup(g)
+	d.waiting = waitingOf(g.Waiting())
 	total, unknown := query.KnownLag(g.Positions)
 	if d.LagUnknown = unknown; total > 0 || query.Lag(g.Positions) == 0 {
 		d.TotalLag = &total
@@ -159,7 +164,7 @@ func (d *groupDescription) print(w io.Writer) error {
 		if d.IsShare() {
 			held = known(p.InFlight)
 		}
-		remark := p.Error
+		remark := cmp.Or(p.Error, p.stallRemark())
 		if p.LoneGone {
 			remark = "1 deleted unread, perhaps a transaction marker"
 		}
@@ -202,6 +207,7 @@ func (d *groupDescription) printTotal(w io.Writer) {
 	default:
 		output.PrintLine(w, "total lag at least %d: the lag of %s is unavailable", *d.TotalLag, output.Quantity(d.LagUnknown, "partition"))
 	}
+	d.printWaiting(w)
 	d.printRetention(w)
 	if d.TotalInFlight != nil {
 		output.PrintLine(w, "records in flight %d", *d.TotalInFlight)

@@ -57,6 +57,7 @@ func summaryOf(t *query.Topic) topicSummary {
 
 func newTopicList(f *clientFlags) *cobra.Command {
 	internal := false
+	var wide wideFlag
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List topics", Args: usage.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -68,14 +69,21 @@ func newTopicList(f *clientFlags) *cobra.Command {
 				if len(all) == 0 {
 					f.WarnIfHidden(ctx, c, kmsg.ACLResourceTypeTopic)
 				}
+				var listed []*query.Topic
 				topics := []topicSummary{}
 				for _, t := range all {
 					if internal || !t.Internal {
+						listed = append(listed, t)
 						topics = append(topics, summaryOf(t))
 					}
 				}
 				if f.printsAs(scripts.Topics) {
 					return f.printTopicNames(cmd.OutOrStdout(), topics)
+				}
+				if wide.applies(f, cmd, len(topics)) {
+					limited, cancel := wide.limit(ctx, c)
+					defer cancel()
+					return f.printWideTopics(limited, cmd, c, listed)
 				}
 				if f.Output == output.JSON {
 					return output.PrintJSON(cmd.OutOrStdout(), topics)
@@ -89,6 +97,7 @@ func newTopicList(f *clientFlags) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&internal, "internal", false, "also list internal topics")
+	wide.add(cmd, "size and retention")
 	if f.Env.Linked {
 		cmd.Flags().String("topic", "", "with text output, list only the topics that match this regular expression")
 	}

@@ -178,7 +178,7 @@ func (r *request) steps(p *brokerPage, leaks []sources.Advice) (out []step) {
 		})
 	}
 	for _, leak := range leaks {
-		out = append(out, step{Text: leak.Finding, Link: "/"})
+		out = append(out, step{Text: leak.Finding, Link: "/producers"})
 	}
 	if p.Counters != nil && p.Counters.Refusals.Known && p.Counters.Refusals.PerSecond > 0 {
 		out = append(out, step{Text: "Clients are failing to authenticate. The broker's log lists the users and their addresses."})

@@ -92,6 +92,7 @@ type Console struct {
 	resets         pastResets
 	trends         trends
 	lags           watched[lagTrend]
+	stalls         stalls
 	letters        watched[*groupLetters]
 	history        history
 	sampler        *sampler // nil without Options.Sampling
@@ -141,6 +142,7 @@ type route struct {
 func routes() []route {
 	return []route{
 		{pattern: "GET /{$}", handle: (*request).firstPage, needs: "DESCRIBE cluster"},
+		{pattern: "GET /overview", handle: (*request).overview, needs: "DESCRIBE cluster"},
 		{pattern: "GET /producers", handle: (*request).producers, needs: "DESCRIBE cluster"},
 		{pattern: "POST " + investigatePath, handle: (*request).investigate, needs: "DESCRIBE cluster"},
 		{pattern: "GET /start", handle: (*request).start, needs: "DESCRIBE topic"},
@@ -200,6 +202,7 @@ func routes() []route {
 func New(o Options) *Console {
 	c := &Console{o: o, mux: http.NewServeMux()}
 	c.lists.Count = countGroups
+	c.stalls.keep = stallKeep
 	c.pages = newSlots("page loads", true, pagesMax, userPagesMax)
 	c.searches = newSlots("searches and downloads", false, searchesMax, userSearchesMax)
 	c.liveViews = newSlots("live views", false, liveViewsMax, userLiveViewsMax)
@@ -223,7 +226,7 @@ func New(o Options) *Console {
 		http.ServeFileFS(w, r, files, name)
 	})
 	if o.Sampling != nil {
-		c.sampler = startSampler(*o.Sampling, &c.history, &c.lists)
+		c.sampler = startSampler(*o.Sampling, &c.history, &c.stalls, &c.lists)
 	}
 	return c
 }
@@ -237,6 +240,7 @@ func (c *Console) Close() {
 	c.investigations.close()
 	c.trends.close()
 	c.lags.close()
+	c.stalls.close()
 }
 
 // ServeHTTP implements http.Handler.

@@ -7,7 +7,9 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
+	"time"
 
 	"ottla/internal/client/query"
 )
@@ -18,6 +20,8 @@ type groupRow struct {
 	More    int
 	Lag     int64
 	Outlook string
+	Wait    wait // set by addBacklogs
+	trend   Trend
 	past    *curve             // the lag in the last hour
 	Unread  int                // partitions that have records, but no committed offset
 	detail  *query.GroupDetail // nil until the lag is known
@@ -28,7 +32,8 @@ type groupRow struct {
 func (g groupRow) Retention() query.Retention { return g.detail.Retention() }
 
 // addBacklogs requests the broker's figures for the rows that a page shows, unless they have too many partitions.
-func (r *request) addBacklogs(rows ...groupRow) {
+// It then completes their outlooks.
+func (r *request) addBacklogs(rows []groupRow) {
 	var details []*query.GroupDetail
 	for _, row := range rows {
 		if !row.detail.NotChecked() {
@@ -36,6 +41,19 @@ func (r *request) addBacklogs(rows ...groupRow) {
 		}
 	}
 	r.cluster.AddBacklogs(r.ctx, details...)
+	for i := range rows {
+		row := &rows[i]
+		row.Wait = r.groupWait(row.detail)
+		row.Outlook = cmp.Or(row.Outlook, groupOutlook(row.Group, row.Lag, row.trend, row.Wait))
+	}
+}
+
+// Members returns the number of members, or query.Unknown.
+func (g groupRow) Members() int {
+	if g.detail.Err != nil {
+		return query.Unknown
+	}
+	return len(g.detail.Members)
 }
 
 func (r *request) groupRow(g query.Group, d *query.GroupDetail) groupRow {
@@ -50,13 +68,14 @@ func (r *request) groupRow(g query.Group, d *query.GroupDetail) groupRow {
 	}
 	row.Unread = query.Unread(positions)
 	past, trend := r.lagHistory(g.Name, positions)
-	row.past, row.Outlook = past, groupOutlook(g, row.Lag, r.trend("group", g.Name, positions).orPast(trend))
+	row.past = past
+	row.trend = r.trend("group", g.Name, positions).orPast(trend)
 	return row
 }
 
 // groupOutlook is like outlook. A share group without lag may have failed on every record, so it is not "caught up".
-func groupOutlook(g query.Group, lag int64, t Trend) string {
-	text := outlook(lag, t)
+func groupOutlook(g query.Group, lag int64, t Trend, w wait) string {
+	text := w.outlook(lag, t)
 	if g.IsShare() && text == caughtUp {
 		return "nothing to deliver"
 	}
@@ -97,6 +116,11 @@ func (r *request) groups() error {
 			rows = append(rows, groupRow{Group: g})
 		}
 	}
+	if topic := strings.TrimSpace(r.get("topic")); topic != "" {
+		readers, err := r.readersOf(topic, rows)
+		data["ReadersMissing"] = r.errorText(r.needing(err, need("DESCRIBE", "topic", topic)))
+		rows = readers
+	}
 	byLag := r.sortsBy("", "lag")
 	if byLag && len(rows) > lagSortedMax {
 		byLag, fallback, data["Unsorted"] = false, "name", lagSortedMax
@@ -112,9 +136,27 @@ func (r *request) groups() error {
 			return err
 		}
 	}
-	r.addBacklogs(rows...)
+	r.addBacklogs(rows)
 	data["Rows"] = rows
 	return r.show("groups", "groups", "Groups", data)
+}
+
+// readersOf returns the rows whose groups read a topic. With an error, it returns a part of them.
+func (r *request) readersOf(topic string, rows []groupRow) ([]groupRow, error) {
+	t, err := r.cluster.Topic(r.ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	groups := make([]query.Group, len(rows))
+	for i := range rows {
+		groups[i] = rows[i].Group
+	}
+	readers, err := r.cluster.Readers(r.ctx, groups, t)
+	reads := map[string]bool{}
+	for _, reader := range readers[topic] {
+		reads[reader.Group] = true
+	}
+	return slices.DeleteFunc(rows, func(g groupRow) bool { return !reads[g.Name] }), err
 }
 
 // addLags completes rows that have only their Group.
@@ -131,7 +173,7 @@ func (r *request) addLags(rows []groupRow) error {
 		rows[i] = r.groupRow(rows[i].Group, d)
 		if len(d.Positions) == 0 {
 			reason := r.needing(groupProblem(d), need("DESCRIBE", "group", d.Name))
-			rows[i].Outlook = cmp.Or(r.errorText(reason), rows[i].Outlook)
+			rows[i].Outlook = r.errorText(reason)
 			rows[i].unused = d.Err == nil
 		}
 	}
@@ -193,8 +235,9 @@ func (r *request) group() error {
 		return err
 	}
 	name, positions := d.Name, d.Positions
-	row := r.groupRow(d.Group, d)
-	r.addBacklogs(row)
+	only := []groupRow{r.groupRow(d.Group, d)}
+	r.addBacklogs(only)
+	row := only[0]
 	data := map[string]any{
 		"Group": row, "Retention": row.Retention(), "Members": len(d.Members), "Topics": query.TopicsOf(positions),
 	}
@@ -224,7 +267,8 @@ func (r *request) group() error {
 	for i, p := range shown {
 		own := shown[i : i+1]
 		trend := r.trend(fmt.Sprint(p.TopicPartition), name, own)
-		rows[i] = positionRow{Position: p, Outlook: groupOutlook(d.Group, p.Lag(), trend), Held: query.InFlight(own)}
+		w := r.c.stalls.waitOf(d, own, d.WaitingAt(p.TopicPartition), time.Now())
+		rows[i] = positionRow{Position: p, Outlook: groupOutlook(d.Group, p.Lag(), trend, w), Held: query.InFlight(own)}
 		if p.Err != nil {
 			rows[i].Outlook = "unknown: " + p.Err.Error()
 		} else if p.Uncommitted() && p.Lag() == 0 {

@@ -171,7 +171,7 @@ func TestHostileText(t *testing.T) {
 	s.must(err)
 	escaped := url.QueryEscape(evil)
 	for _, path := range []string{
-		"/", "/topics", "/topics?filter=" + escaped, "/topic?name=t", "/messages?topic=t&format=text", "/message?topic=t&format=text", "/groups", "/broker",
+		"/producers", "/topics", "/topics?filter=" + escaped, "/topic?name=t", "/messages?topic=t&format=text", "/message?topic=t&format=text", "/groups", "/broker",
 		"/message/edit?topic=t", "/messages/forward?topic=t&search=" + escaped,
 		"/group?to=end&name=" + escaped, "/messages?topic=t&search=" + escaped, "/messages/stream?topic=t&format=text&search=script",
 	} {

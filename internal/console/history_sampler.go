@@ -39,6 +39,7 @@ type Sampling struct {
 type sampler struct {
 	Sampling
 	history *history
+	stalls  *stalls
 	lists   *query.ListGuard
 	stop    func()
 	partial atomic.Bool // the cluster exceeds the limits of a round
@@ -49,10 +50,10 @@ type sampler struct {
 	reuse  int // the number of further rounds that use topics and groups
 }
 
-func startSampler(o Sampling, h *history, lists *query.ListGuard) *sampler {
+func startSampler(o Sampling, h *history, stalls *stalls, lists *query.ListGuard) *sampler {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	s := &sampler{Sampling: o, history: h, lists: lists, stop: func() { cancel(); <-done }}
+	s := &sampler{Sampling: o, history: h, stalls: stalls, lists: lists, stop: func() { cancel(); <-done }}
 	go func() {
 		defer close(done)
 		// The first round leaves a starting broker alone for a step. Rounds start early in a step, to end within it.
@@ -87,7 +88,9 @@ func (s *sampler) round(ctx context.Context) {
 	cluster.SetListGuard(s.lists)
 	// With the lowest limit on loads, Ottla reports offsets in summaries, for which it loads no partitions.
 	cluster.SetLimits(query.Limits{Loads: 1, Partitions: sampledPartitionsMax, Positions: sampledPositionsMax})
-	if report, err := cluster.Sources(ctx, 1); err == nil {
+	report, err := cluster.Sources(ctx, 1)
+	reportsStalls := err == nil // Only Ottla reports either.
+	if err == nil {
 		s.history.recordReport(&report, time.Now())
 	}
 	complete := false
@@ -106,6 +109,9 @@ func (s *sampler) round(ctx context.Context) {
 		s.history.recordTopic(t, time.Now())
 	}
 	readers, err := cluster.Readers(ctx, s.groups, topics...)
+	if !reportsStalls {
+		s.stalls.observeReaders(readers, time.Now())
+	}
 	for topic, groups := range readers {
 		for _, g := range groups {
 			s.history.gauge(lagKey(g.Group, topic), float64(g.Lag), time.Now())

@@ -94,7 +94,7 @@ func (r *request) investigate() error {
 			http.StatusServiceUnavailable, "Other users are investigating this cluster. Try again in a minute.",
 		}
 	}
-	return r.done("", "/")
+	return r.done("", "/producers")
 }
 
 // start starts an investigation unless the user already has one running. It returns false if a limit is reached or the

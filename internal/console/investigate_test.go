@@ -18,8 +18,8 @@ func TestPausedLeakIsCharted(t *testing.T) {
 		Name: "mails", BirthsPerSecond: 2, Pace: diagnose.Pace{Paused: true},
 		Curve: &diagnose.Curve{StepSeconds: 1800, PerSecond: []float64{4, 0, 4, 0}, Rhythm: "hourly"},
 	}}})
-	s.get("/", "2 a second (mean, paused)", "Over 2 hours: hourly.", "This covers 1 topic.")
-	if page := s.body(http.StatusOK, "/", nil); strings.Contains(page, quiet) || !strings.Contains(page, `<polyline class="bar"`) {
+	s.get("/producers", "2 a second (mean, paused)", "Over 2 hours: hourly.", "This covers 1 topic.")
+	if page := s.body(http.StatusOK, "/producers", nil); strings.Contains(page, quiet) || !strings.Contains(page, `<polyline class="bar"`) {
 		t.Error(page)
 	}
 }
@@ -30,5 +30,6 @@ func TestLeakWithoutTopicIsNotCalledQuiet(t *testing.T) {
 	s.console.SetVerdict(&diagnose.Verdict{
 		Level: diagnose.Armed, Sentence: "ARMED: An application leaks transactional ids. Act now.", Leftovers: []diagnose.Leftover{{Leaks: true}},
 	})
-	s.get("/", "An application leaks transactional ids.", "Act now.", "not No client creates")
+	s.get("/producers", "An application leaks transactional ids.", "Act now.", "not No client creates")
+	s.get("/", "An application leaks transactional ids.", "not No client creates")
 }

@@ -40,7 +40,7 @@ func TestListThatFailedInAnInvestigationIsNotRepeated(t *testing.T) {
 	s.produce("mails", kgo.StringRecord("one"))
 	for range 2 {
 		s.body(http.StatusOK, "/investigate", form())
-		s.await("/", "failed to send an earlier list|may be short of memory")
+		s.await("/producers", "failed to send an earlier list|may be short of memory")
 	}
 	s.get("/topics", "broker 0 failed to send a list")
 	if n := lists.Load(); n != 1 {

@@ -19,11 +19,8 @@ import (
 func TestPagesFitTheUser(t *testing.T) {
 	t.Parallel()
 	s := siteWithACLs(t)
-	s.get("/", "Producers · Ottla")
-	s.grant("DESCRIBE", "group", "t")
-	s.get("/", "Groups · Ottla")
 	s.grant("READ", "topic", "t")
-	s.get("/", "Topics · Ottla", "not protected")
+	s.get("/topics", "Topics · Ottla", "not protected")
 
 	s.user = "admin"
 	s.topic("unsafe", 1)

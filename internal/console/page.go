@@ -45,7 +45,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	names := []string{
 		"start", "producers", "topics", "topic", "messages", "message", "edit", "forward", "groups", "group",
 		"subjects", "subject", "broker", "cluster", "users", "user", "acls", "quotas", "access_note", "confirm",
-		"problem", "signin",
+		"problem", "signin", "overview",
 	}
 	for _, name := range names {
 		out[name] = template.Must(template.Must(layout.Clone()).ParseFS(files, path.Join("pages", name+".html")))

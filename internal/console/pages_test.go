@@ -96,7 +96,7 @@ func TestProducers(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.topic("mails", 1)
-	s.get("/", "No client creates producers continuously")
+	s.get("/producers", "No client creates producers continuously")
 	push := func(i int) {
 		c, err := kgo.NewClient(kgo.SeedBrokers(s.node.Addr()), kgo.ClientID(fmt.Sprint("mailer-", i)), kgo.ProducerLinger(0))
 		s.must(err)
@@ -106,19 +106,20 @@ func TestProducers(t *testing.T) {
 	for i := range 120 {
 		push(i)
 	}
-	text := s.await("/", "This looks like a leak")
+	text := s.await("/producers", "This looks like a leak")
 	trial, enforce := strings.Index(text, "quota set --client-id 'mailer-*' producer_birth_rate_trial=1"), strings.Index(text, "'mailer-*' producer_birth_rate=1")
 	if trial < 0 || enforce < trial || !strings.Contains(text, "shared by all clients with this client id") || !strings.Contains(text, "Living producers 120 ") {
 		t.Error(text)
 	}
+	s.get("/", "This looks like a leak", "mailer-*", "not Nothing needs")
 	s.get("/broker", "came from client id mailer-* ")
 	other := siteFor(t, s.node.Addr())
 	other.body(http.StatusOK, "/investigate", form())
-	for i := 120; strings.Contains(other.body(http.StatusOK, "/", nil), "Progress of the investigation"); i++ {
+	for i := 120; strings.Contains(other.body(http.StatusOK, "/producers", nil), "Progress of the investigation"); i++ {
 		push(i) // keep leaking during the investigation
 	}
-	other.get("/", "HEALTHY", "client id mailer-*: ", "Have the owner repair the application.")
-	other.get("/", "--broker-config segment.ms=3600000")
+	other.get("/producers", "HEALTHY", "client id mailer-*: ", "Have the owner repair the application.")
+	other.get("/producers", "--broker-config segment.ms=3600000")
 }
 
 // TestOtherKafka runs the console against a cluster other than Ottla. It checks that sensitive values remain hidden,
@@ -132,7 +133,7 @@ func TestOtherKafka(t *testing.T) {
 	defer cluster.Close()
 	s := siteFor(t, cluster.ListenAddrs()[0])
 	s.topic("t", 6, kgo.StringRecord("first"), &kgo.Record{Partition: 5, Value: []byte("last")})
-	s.get("/", "does not count its producers")
+	s.get("/producers", "does not count its producers")
 	s.get("/messages?topic=t", "first", "last")
 	cluster.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
@@ -180,6 +181,7 @@ func TestMissingVolume(t *testing.T) {
 		return nil, nil, false
 	})
 	s := siteFor(t, cluster.ListenAddrs()[0])
-	s.get("/", "no broker responded for volume 2", "not No client creates", "not No idempotent")
+	s.get("/producers", "no broker responded for volume 2", "not No client creates", "not No idempotent")
+	s.get("/", "responded for volume 2", "not No client creates", "not Nothing needs")
 	s.get("/broker", "no broker responded for volume 2", "not No problems")
 }

@@ -2,7 +2,6 @@ package console
 
 import (
 	"errors"
-	"net/http"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -30,40 +29,10 @@ var applicationColumns = columns[sources.Application]{
 	"slowed": by(func(a sources.Application) int64 { return a.Slowed }),
 }
 
-func (r *request) producers() error { return r.showProducers(false) }
-
-// firstPage shows the producers, or the first steps if the cluster is empty. It sends a user who may not see the
-// producers to another page.
-func (r *request) firstPage() error {
-	if !r.lacks(need("DESCRIBE", "cluster", "")) {
-		return r.showProducers(!r.isRefresh())
-	}
-	to := "/topics"
-	if r.seesOnlyGroups() {
-		to = "/groups"
-	}
-	http.Redirect(r.w, r.Request, r.link(to, nil), http.StatusSeeOther)
-	return nil
-}
-
-// seesOnlyGroups reports whether the user is known to see a group, but no topic.
-func (r *request) seesOnlyGroups() bool {
-	topics, err := r.userTopics()
-	if err != nil || len(topics) > 0 {
-		return false
-	}
-	groups, _ := r.cluster.Groups(r.ctx) // After a failure, the list of topics is as good a start.
-	return len(groups) > 0
-}
-
-func (r *request) showProducers(orStart bool) error {
+func (r *request) producers() error {
 	p := producersPage{Investigation: r.c.investigations.get(r.user.Name)}
 	report, err := r.sourcesReport()
-	noProducers := err == nil && report.Living == 0 && report.Incomplete() == nil && len(report.Crowded) == 0
 	switch {
-	case orStart && noProducers && p.Investigation == nil && r.isEmpty():
-		r.address = r.link("/start", nil)
-		return r.start()
 	case err == nil:
 		p.Report, p.Leaks, p.Rows = &report, r.leaksOf(&report), slices.Clone(report.Rows(false))
 		p.Charts = r.producerCharts(&report)

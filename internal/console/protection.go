@@ -21,12 +21,8 @@ func protectionOf(settings []query.Setting) protection {
 	return protection{On: slices.ContainsFunc(settings, protects), Offered: len(settings) > 0}
 }
 
-// protectedTopics returns those of the topics that are known to be protected. It does not request settings that the
-// user may not see, because each refresh would add denials to the audit trail.
+// protectedTopics returns those of the topics that are known to be protected.
 func (r *request) protectedTopics(names []string) (map[string]bool, error) {
-	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		return r.lacks(need("DESCRIBE_CONFIGS", "topic", name))
-	})
 	if len(names) == 0 {
 		return nil, nil
 	}

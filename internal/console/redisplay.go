@@ -22,6 +22,9 @@ func formPage(action string) (page route, at string, found bool) {
 	if strings.HasPrefix(action, "/message") {
 		return route{}, "", false
 	}
+	if action == investigatePath {
+		action = "/producers"
+	}
 	all := routes()
 	for ; ; action = path.Dir(action) {
 		for _, at := range []string{action, action + "s"} { // The form /acl/delete is on the page /acls.

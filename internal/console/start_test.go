@@ -16,7 +16,7 @@ func TestEmptyBroker(t *testing.T) {
 	s.get("/", "bootstrap.servers="+s.node.Addr(), "echo hello | ottla produce greetings -b "+s.node.Addr(), "Create a topic", "not Memory")
 	s.get(s.attribute("/", `href="([^"]*)" *>Producers`), "Investigate", "not bootstrap.servers")
 	s.topic("t", 1)
-	s.get("/", "Memory for producers", "not bootstrap.servers")
+	s.get("/", "Overview · Ottla", "not bootstrap.servers")
 	s.get("/start", "has the topic t")
 	s.get("/messages?topic=t", "This topic has no records", "not Download")
 }
@@ -87,7 +87,7 @@ func TestNoLinkToDeletedTopic(t *testing.T) {
 		s.topic("gone", 1, kgo.StringRecord("a"))
 		s.topic("kept", 1, kgo.StringRecord("a"))
 		s.want(http.StatusOK, "/topic/delete?name=gone", form("confirm", "gone"), "was deleted")
-		wantLinks(s, "/")
+		wantLinks(s, "/producers")
 		s.want(http.StatusNotFound, "/topic?name=gone", nil, "Show all topics")
 	})
 	t.Run("offsets that outlive their topic", func(t *testing.T) {

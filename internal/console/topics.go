@@ -113,10 +113,14 @@ func (r *request) topics() error {
 		names[i] = rows[i].Name
 	}
 	r.loadTopicPermissions(names)
+	// A request for settings that the user may not see would add denials to the audit trail on each refresh.
+	names = slices.DeleteFunc(names, func(name string) bool { return r.lacks(need("DESCRIBE_CONFIGS", "topic", name)) })
+	retentions, retentionsErr := r.cluster.Keepings(r.ctx, names)
 	protected, err := r.protectedTopics(names)
 	return r.show("topics", "topics", "Topics", map[string]any{
 		"Rows": rows, "Pager": pager, "Readers": readers, "Copies": r.copies(excluded),
 		"Protected": protected, "ProtectedMissing": r.errorText(err),
+		"Retentions": retentions, "RetentionsMissing": r.errorText(retentionsErr),
 	})
 }
 

@@ -23,6 +23,7 @@ type watched[T any] struct {
 	sync.Mutex
 	samples map[uint64]*watchedValue[T] // keyed by hash because names can be long
 	expiry  *time.Timer                 // calls forget; set with the first sample
+	keep    time.Duration               // replaces trendKeep if it is longer
 }
 
 type watchedValue[T any] struct {
@@ -54,7 +55,8 @@ func (w *watched[T]) update(key seriesKey, now time.Time, f func(*T)) {
 func (w *watched[T]) forget() {
 	w.Lock()
 	defer w.Unlock()
-	maps.DeleteFunc(w.samples, func(_ uint64, v *watchedValue[T]) bool { return time.Since(v.used) >= trendKeep })
+	keep := max(w.keep, trendKeep)
+	maps.DeleteFunc(w.samples, func(_ uint64, v *watchedValue[T]) bool { return time.Since(v.used) >= keep })
 	if len(w.samples) == 0 {
 		w.samples = nil
 		return
@@ -150,6 +152,9 @@ func (t Trend) Bytes() string {
 
 const caughtUp = "caught up"
 
+// steadyRateMax is the change of a lag, in records per second, below which it counts as flat.
+const steadyRateMax = 0.05
+
 // outlook describes whether a consumer lag is growing, steady or shrinking.
 func outlook(lag int64, t Trend) string {
 	switch {
@@ -159,7 +164,7 @@ func outlook(lag int64, t Trend) string {
 		return caughtUp
 	case !t.Known:
 		return "measuring…"
-	case math.Abs(t.PerSecond) < 0.05:
+	case math.Abs(t.PerSecond) < steadyRateMax:
 		return "steady"
 	case t.PerSecond > 0:
 		return "growing by " + rate(t.PerSecond) + "/s"

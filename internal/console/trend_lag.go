@@ -94,8 +94,8 @@ func (l *lagTrend) trend(value float32, number int32, age time.Duration) Trend {
 	case enough && min(lows, highs) > noise && value > low.low:
 		return slope(highs, high.number-oldHigh.number)
 	}
-	flat := age >= trendMin && high.high-low.low <= lagNoise
-	return Trend{Known: enough || flat, sawTooth: enough && active && high.high > low.low}
+	// Even a constant lag needs enough samples: until then, a stuck consumer looks like one between two commits.
+	return Trend{Known: enough, sawTooth: enough && active && high.high > low.low}
 }
 
 // extremes returns the buckets with the lowest and the highest lag in a range of numbers, which must contain a bucket.

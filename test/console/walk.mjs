@@ -90,7 +90,23 @@ async function signOut(page) {
   assert.deepEqual(await page.context().cookies(), []);
 }
 
+// noBlankRows checks that no cell outside the screen makes a row of a list taller than its visible cells need.
+async function noBlankRows(page) {
+  const blank = await page.evaluate(() => [...document.querySelectorAll(".wide:not(.prose) tbody tr")].filter((row) => {
+    const heights = [...row.cells].filter((cell) => cell.getBoundingClientRect().left < innerWidth).map((cell) => {
+      const content = document.createRange();
+      content.selectNodeContents(cell);
+      return content.getBoundingClientRect().height;
+    });
+    return row.offsetHeight > Math.max(...heights) + 30;
+  }).map((row) => row.cells[0].innerText));
+  assert.deepEqual(blank, []);
+}
+
 async function mainPages(page, name, dark) {
+  await says(page, name.startsWith("kafka") ? "Only Ottla reports leaks" : "has lost 50 records");
+  await looksRight(page, `${name}-overview`);
+  await follow(page, "Producers");
   await says(page, "Investigation");
   const [red] = (await page.evaluate(() => getComputedStyle(document.body).backgroundColor)).match(/\d+/g).map(Number);
   assert.equal(red < 128, dark);
@@ -98,6 +114,7 @@ async function mainPages(page, name, dark) {
   await follow(page, "Topics");
   await says(page, "billing 2,100");
   await looksRight(page, `${name}-topics`);
+  await noBlankRows(page);
   await follow(page, "orders");
   await says(page, "billing is 2,100 behind");
   await looksRight(page, `${name}-topic`);
@@ -306,7 +323,7 @@ async function resetByKeyboard(page) {
   await reach("Groups");
   await says(page, "billing");
   await reach("billing");
-  await says(page, "steady"); // after a refresh
+  await page.waitForResponse((response) => response.url().includes("/group?name=billing&refresh=1"));
   await reach("Preview");
   await says(page, "would read 900 records again and skip 0");
   await reach("Reset");
@@ -337,6 +354,7 @@ async function troubledGroups(page) {
   const stopped = page.getByRole("row", { name: /nightly_invoice/ }), lag = await stopped.getByText(/^90$/).boundingBox();
   assert.ok(lag.x + lag.width <= page.viewportSize().width, "a long name pushes the lag off the screen");
   await looksRight(page, "phone-groups");
+  await noBlankRows(page);
   await stopped.getByRole("link", { name: /nightly_invoice/ }).click();
   await says(page, "deleted before the group read them");
   await looksRightEverywhere(page, "ottla", "lost-records");
@@ -497,6 +515,7 @@ async function timeRange(page) {
 const clusters = [["ottla", OTTLA_CONSOLE], ...(KAFKA_CONSOLE ? [["kafka", KAFKA_CONSOLE]] : [])];
 // The investigations mostly wait, so other checks run at the same time.
 await Promise.all([withSignIn(), ...clusters.map(([cluster, address]) => check(`${cluster}: the investigation finds the leak`, address, desk, async (page) => {
+  await follow(page, "Producers");
   await press(page, "Investigate");
   await page.getByLabel("Progress of the investigation").waitFor();
   await page.locator("#verdict").waitFor({ timeout: 120_000 });
@@ -520,7 +539,7 @@ await check("ottla: groups with lost records and with dead letters", OTTLA_CONSO
 for (const [user, seesAll, sends] of [["reader", false, false], ["writer", false, true], ["admin", true, true]]) {
   await check(`${user} sees and does what it may`, SECURED_CONSOLE, desk, async (page) => {
     await signIn(page, user);
-    await says(page, seesAll ? "Clients with the most producers" : "Groups and lag");
+    await says(page, seesAll ? "All partitions have a leader" : "Only the groups and topics that you are allowed to see");
     await follow(page, "Messages");
     await says(page, "orders");
     assert.equal(await page.getByText("salaries").count(), seesAll ? 1 : 0);

@@ -87,12 +87,12 @@ func (d *GroupDetail) readBacklog(g *kmsg.DescribeGroupsResponseGroup) error {
 	if err := json.Unmarshal(text, &report); err != nil {
 		return fmt.Errorf("the coordinator's report is malformed: %w", err)
 	}
-	d.setBacklog(&report)
+	d.SetBacklog(&report)
 	return nil
 }
 
-// setBacklog also marks the positions after which only transaction markers, aborted records and gaps were deleted.
-func (d *GroupDetail) setBacklog(r *backlog.Report) {
+// SetBacklog also marks the positions after which only transaction markers, aborted records and gaps were deleted.
+func (d *GroupDetail) SetBacklog(r *backlog.Report) {
 	d.Backlog = r
 	for i := range d.Positions {
 		p := &d.Positions[i]

@@ -338,6 +338,8 @@ type Reader struct {
 	Group string
 	Lag   int64
 	Gone  int64 // see Position.Gone
+	// Positions has the group's partitions of the topic.
+	Positions []Position
 }
 
 // Readers returns, for each topic, the groups that consume it, in the order of CompareLags. The offsets of the topics
@@ -368,7 +370,7 @@ func (c *Client) Readers(ctx context.Context, groups []Group, topics ...*Topic) 
 			for rest := d.Positions; len(rest) > 0; {
 				topic := rest[0].Topic
 				n := sort.Search(len(rest), func(i int) bool { return rest[i].Topic != topic })
-				out[topic] = append(out[topic], Reader{d.Name, Lag(rest[:n]), Gone(rest[:n])})
+				out[topic] = append(out[topic], Reader{d.Name, Lag(rest[:n]), Gone(rest[:n]), rest[:n]})
 				rest = rest[n:]
 			}
 		}

@@ -45,7 +45,7 @@ func TestDeletedMarkersAreNoLoss(t *testing.T) {
 		"an unavailable partition":      {15, 0, 5, backlog.Partition{}, false},
 	} {
 		d := GroupDetail{Positions: []Position{{TopicPartition: TopicPartition{Topic: "t"}, Committed: 10, Start: c.start, End: c.start}}}
-		d.setBacklog(&backlog.Report{Topics: []backlog.Topic{{Name: "t", Lost: c.counted, Partitions: []backlog.Partition{c.measured}}}})
+		d.SetBacklog(&backlog.Report{Topics: []backlog.Topic{{Name: "t", Lost: c.counted, Partitions: []backlog.Partition{c.measured}}}})
 		if lost, lone := d.Retention().Lost, d.Positions[0].LoneOffsetGone(); lost != c.want || lone != c.lone {
 			t.Errorf("%s: %d records are lost, and LoneOffsetGone is %t", name, lost, lone)
 		}

@@ -7,6 +7,8 @@
 const firstRefresh = 1200, refreshPause = 2500;
 /** A slow page is refreshed less often, so that it keeps the cluster busy for at most a fifth of the time. */
 const pausePerWork = 4;
+/** The overview checks all groups, and often stays open all day. It names the address of its refreshes. */
+const overviewPause = 15000, overviewSource = document.querySelector("[data-source]")?.getAttribute("data-source");
 
 /**
  * Shows a notice that explains why the page is out of date. An empty reason hides the notice.
@@ -103,7 +105,7 @@ async function refresh() {
   const began = performance.now();
   if (!document.hidden) {
     try {
-      const address = new URL(location.href);
+      const address = new URL(overviewSource ?? location.href, location.href);
       address.searchParams.set("refresh", "1");
       const page = await pageOf(await fetch(address.origin + address.pathname + address.search));
       localizeTimes(page);
@@ -116,7 +118,7 @@ async function refresh() {
       showStale(errorText(error));
     }
   }
-  setTimeout(refresh, Math.max(refreshPause, pausePerWork * (performance.now() - began)));
+  setTimeout(refresh, Math.max(overviewSource ? overviewPause : refreshPause, pausePerWork * (performance.now() - began)));
 }
 
 /** @typedef {{row?: string, problem?: string, summary?: string, done?: number, total?: number, end?: boolean, parts?: Record<string, string>}} StreamEvent */
@@ -204,4 +206,4 @@ for (const field of document.querySelectorAll("input")) {
 }
 const records = document.getElementById("records");
 if (records?.dataset.stream) void follow(records);
-if (document.querySelector("[data-live]")) setTimeout(refresh, firstRefresh);
+if (document.querySelector("[data-live]")) setTimeout(refresh, overviewSource ? overviewPause : firstRefresh);

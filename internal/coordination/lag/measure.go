@@ -329,6 +329,12 @@ func (s *topicSum) add(index int, f figures) {
 		s.partitions[index].Lag = new(f.lag)
 		s.lag += min(f.lag, math.MaxInt64-s.lag)
 	}
+	if f.lag > 0 {
+		s.partitions[index].StalledSeconds = new(f.stalled / 1000)
+	}
+	if f.lag > 0 && f.age != unknown {
+		s.partitions[index].AgeSeconds = new(f.age / 1000)
+	}
 	s.lagUnknown, s.ageUnknown = s.lagUnknown || f.lag == unknown, s.ageUnknown || f.age == unknown
 	s.age, s.stalled = max(s.age, f.age), max(s.stalled, f.stalled)
 	s.deleted += min(f.deleted, math.MaxInt64-s.deleted)

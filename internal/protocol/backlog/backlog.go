@@ -52,6 +52,9 @@ type Partition struct {
 	// Deleted is the number of offsets between the group's position and the log start, whatever has deleted them.
 	// It is 0 if they are known to have had no record, and meaningless if Lag is nil.
 	Deleted int64 `json:"deleted,omitempty"`
+	// AgeSeconds and StalledSeconds are as in Topic. They are nil without lag, and from a broker before 0.8.
+	AgeSeconds     *int64 `json:"age_seconds,omitempty"`
+	StalledSeconds *int64 `json:"stalled_seconds,omitempty"`
 }
 
 // Topic returns the named topic, or nil. r may be nil.

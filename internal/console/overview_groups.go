@@ -1,0 +1,239 @@
+package console
+
+// This file has the overview's checks of groups. On Ottla, one request yields the backlogs of hundreds of groups, and
+// only those that look troubled are described. On other clusters, each group must be described.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"ottla/internal/base/phrase"
+	"ottla/internal/client/query"
+	"ottla/internal/protocol/backlog"
+)
+
+const (
+	// screenedGroupsMax limits the groups whose backlog the overview requests, and describedGroupsMax those whose
+	// members and offsets it requests.
+	screenedGroupsMax, describedGroupsMax = 5000, 500
+	// attentionSeconds is how long unread records must have waited for a stall to need attention, as in the alert
+	// OttlaGroupStalled. Some healthy consumers commit only every few minutes.
+	attentionSeconds = 10 * 60
+)
+
+// groupSurvey holds the cluster's responses.
+type groupSurvey struct {
+	listed     int
+	suspects   []*query.GroupDetail // described, with their backlog if there is one
+	skipped    int                  // because of the limits
+	denied     int
+	unmeasured int // groups of which the broker reports only a part of the figures
+	failed     int
+	failure    error // the first of the failed groups
+	listErr    error
+}
+
+func surveyGroups(ctx context.Context, c *query.Client) (s groupSurvey) {
+	var all []*query.GroupDetail
+	for _, part := range c.GroupsByBroker(ctx, nil, nil) {
+		s.listErr = cmp.Or(s.listErr, part.Err)
+		for _, g := range part.Groups {
+			all = append(all, &query.GroupDetail{Group: g, Coordinator: part.Broker})
+		}
+	}
+	sortStable(all, compareByUse)
+	s.listed = len(all)
+	screened := all[:min(len(all), screenedGroupsMax)]
+	s.skipped = len(all) - len(screened)
+	c.AddBacklogs(ctx, screened...)
+	var suspects []*query.GroupDetail
+	for _, d := range screened {
+		switch {
+		case d.BacklogErr != nil:
+			s.fail(d.BacklogErr)
+		case d.Backlog == nil || looksTroubled(d):
+			suspects = append(suspects, d)
+		case d.Waiting().StalledSeconds == query.Unknown && len(d.Backlog.Topics) > 0:
+			s.unmeasured++
+		}
+	}
+	// Stopped groups may be many, and must not displace those that lose records.
+	sortStable(suspects, by(func(d *query.GroupDetail) int64 { return -min(d.Retention().Lost, 1) }))
+	s.skipped += max(len(suspects)-describedGroupsMax, 0)
+	s.describe(ctx, c, suspects[:min(len(suspects), describedGroupsMax)])
+	return s
+}
+
+// compareByUse puts the groups with members first.
+func compareByUse(a, b *query.GroupDetail) int {
+	switch {
+	case (a.State == "Empty") == (b.State == "Empty"):
+		return strings.Compare(a.Name, b.Name)
+	case a.State == "Empty":
+		return 1
+	}
+	return -1
+}
+
+// looksTroubled reports whether the backlog of a group may lead to a finding.
+func looksTroubled(d *query.GroupDetail) bool {
+	retention := d.Retention()
+	hasDeleted := slices.ContainsFunc(d.Backlog.Topics, func(t backlog.Topic) bool { return t.Deleted > 0 })
+	if retention.Lost > 0 || hasDeleted {
+		return true
+	}
+	return !isDisused(d) && (retention.IsShort || isOverdue(d.Waiting()))
+}
+
+// isDisused reports whether no application is expected to return to a group. The alerts omit the same groups.
+func isDisused(d *query.GroupDetail) bool {
+	isOneOff := d.State == "Empty" && strings.HasPrefix(d.Name, "console-consumer-")
+	return isOneOff || (d.Backlog != nil && d.Backlog.Abandoned)
+}
+
+func isOverdue(w query.Waiting) bool {
+	return w.IsStalled() && max(w.StalledSeconds, w.AgeSeconds) >= attentionSeconds
+}
+
+func (s *groupSurvey) describe(ctx context.Context, c *query.Client, suspects []*query.GroupDetail) {
+	names := make([]string, len(suspects))
+	for i, d := range suspects {
+		names[i] = d.Name
+	}
+	details, err := c.DescribeGroups(ctx, names...)
+	for i, d := range details {
+		failure := cmp.Or(err, d.Err)
+		switch {
+		case d.NotChecked():
+			s.skipped++
+		case failure != nil:
+			s.fail(failure)
+			continue
+		case len(d.Positions) > 0 && query.Lag(d.Positions) == query.Unknown:
+			s.unmeasured++
+		}
+		if report := suspects[i].Backlog; report != nil {
+			d.SetBacklog(report)
+		}
+		s.suspects = append(s.suspects, d)
+	}
+}
+
+func (s *groupSurvey) fail(err error) {
+	switch {
+	case query.IsDenied(err):
+		s.denied++
+	case !errors.Is(err, kerr.GroupIDNotFound): // That group was deleted after it was listed.
+		s.failed++
+		s.failure = cmp.Or(s.failure, err)
+	}
+}
+
+func groupCount(n int) string { return phrase.Plural(float64(n), "group", "groups") }
+
+// groupGaps returns the reasons why the checks of groups are incomplete.
+func (r *request) groupGaps(s *groupSurvey) (gaps []string) {
+	if s.listErr != nil {
+		gaps = append(gaps, "The list of groups is incomplete. "+r.whyNot(s.listErr))
+	}
+	if s.failed > 0 {
+		gaps = append(gaps, "Failed to check "+groupCount(s.failed)+". "+r.whyNot(s.failure))
+	}
+	if s.skipped > 0 {
+		gaps = append(gaps, fmt.Sprintf("There are too many groups or partitions for one page, so it has skipped %s "+
+			"of %s. To see all, run: %s", number(s.skipped), groupCount(s.listed), r.command("group list --wide")))
+	}
+	if s.unmeasured > 0 {
+		gaps = append(gaps, "A part of the lag of "+groupCount(s.unmeasured)+" is unknown.")
+	}
+	if s.denied > 0 || r.lacks(need("DESCRIBE", "cluster", "")) || r.mayHideTopics() {
+		gaps = append(gaps, "Only the groups and topics that you are allowed to see were checked.")
+	}
+	return gaps
+}
+
+func (r *request) checkGroups(s *groupSurvey) (stalled, lost, deadlines *check) {
+	link, gaps := r.link("/groups", nil), r.groupGaps(s)
+	newCheck := func(subject, passed string) *check {
+		return &check{Subject: subject, Link: link, Passed: passed, gaps: slices.Clone(gaps)}
+	}
+	stalled = newCheck("Stalled groups", "None among "+groupCount(s.listed)+".")
+	lost = newCheck("Lost records", "No group is known to have lost any.")
+	deadlines = newCheck("Deadlines", "No group is about to lose unread records.")
+	sortStable(s.suspects, by(func(d *query.GroupDetail) int64 { return -d.Retention().Lost }))
+	unreported := false
+	for _, d := range s.suspects {
+		unreported = unreported || d.Backlog == nil
+		r.checkLosses(d, lost, deadlines)
+		r.checkStall(d, stalled)
+	}
+	if unreported {
+		for _, c := range []*check{stalled, lost, deadlines} {
+			c.skip("This cluster does not report them. The console sees only the stalls that it has watched " +
+				"itself, and the losses that a group has not yet skipped.")
+		}
+	}
+	return stalled, lost, deadlines
+}
+
+func (r *request) checkStall(d *query.GroupDetail, c *check) {
+	w := r.groupWait(d)
+	if !isOverdue(w.Waiting) || isDisused(d) {
+		return
+	}
+	u, state := warning, "has members, but"
+	if !w.hasMembers {
+		u, state = harmless, "has no members, and"
+	}
+	text := fmt.Sprintf("%s %s has not advanced in %s for %s.", phrase.Typed(d.Name), state, w.Topic,
+		phrase.SpanInWords(float64(w.StalledSeconds)))
+	if w.AgeSeconds > 0 {
+		text += " Its oldest unread record was written " + phrase.SpanInWords(float64(w.AgeSeconds)) + " ago."
+	}
+	c.find(u, r.link("/group", nil, "name", d.Name), text)
+}
+
+func (r *request) checkLosses(d *query.GroupDetail, lost, deadlines *check) {
+	name, link := phrase.Typed(d.Name), r.link("/group", nil, "name", d.Name)
+	all, read := d.Retention(), withoutLeftTopics(d).Retention()
+	switch {
+	case read.Lost > 0 && isDisused(d):
+		lost.find(harmless, link, name+" has lost "+recordCount(read.Lost)+", but seems to be out of use.")
+	case read.Lost > 0:
+		lost.find(harmful, link, name+" has lost "+recordCount(read.Lost)+", deleted before it read them.")
+	case all.Lost > 0:
+		lost.find(harmless, link, name+" has offsets in a topic that it no longer subscribes to.")
+	}
+	if read.IsShort && !isDisused(d) {
+		deadlines.find(warning, link, fmt.Sprintf("Retention reaches the unread records of %s in %s %s.",
+			name, read.LeftTopic, within(read.LeftSeconds)))
+	}
+}
+
+func within(seconds int64) string {
+	if seconds <= 0 {
+		return "at any moment"
+	}
+	return "in " + phrase.SpanInWords(float64(seconds))
+}
+
+// withoutLeftTopics returns a copy of a group without the topics that its members no longer subscribe to.
+func withoutLeftTopics(d *query.GroupDetail) *query.GroupDetail {
+	read := *d
+	read.Positions = slices.DeleteFunc(slices.Clone(d.Positions), func(p query.Position) bool {
+		return d.HasLeft(p.Topic)
+	})
+	if d.Backlog != nil {
+		read.Backlog = new(*d.Backlog)
+		read.Backlog.Topics = slices.DeleteFunc(slices.Clone(d.Backlog.Topics), func(t backlog.Topic) bool {
+			return d.HasLeft(t.Name)
+		})
+	}
+	return &read
+}
