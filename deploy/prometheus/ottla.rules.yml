@@ -128,6 +128,39 @@ groups:
           summary: "jobs of share group {{ $labels.group }} keep becoming dead letters"
           description: "Its lag does not show this, because a failed job counts as finished. The dead letters name the cause."
           runbook: docs/runbooks/dead-letters-keep-coming.md
+      # A group becomes a service when it has had members for more than 6 of the last 12 hours. The subquery counts
+      # steps, because an average would take the first run of a job for a service. The group remains one until it is
+      # seen to work without meeting that condition. So neither a long outage nor a failed restart ends OttlaGroupDown.
+      - record: group:ottla_group_is_service:bool
+        expr: (sum_over_time(group:ottla_group_active_members:any5m[12h:5m]) > bool 72) == 1 or 0 * (group:ottla_group_active_members:any5m == 1 and max by (job, namespace, cluster, group) (ottla_group_stalled_seconds) < 60) or (last_over_time(group:ottla_group_is_service:bool[1d]) and group:ottla_group_active_members:any5m)
+      # The next three alerts exempt the groups that tools name at random, and never use again. Add yours to the patterns.
+      - alert: OttlaGroupDown
+        expr: max by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_stalled_seconds{group!~"(console|perf)-consumer-[0-9]+|anonymous[.].+"}[3m])) > 600 and ignoring (topic) group:ottla_group_active_members:any5m == 0 and ignoring (topic) group:ottla_group_is_service:bool == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "group {{ $labels.group }} has lost all its members, and records of {{ $labels.topic }} are waiting"
+          description: "It had members for most of the 12 hours before. Start the application, or delete the group if it is retired."
+          runbook: docs/runbooks/group-down.md
+      # Half of the default retention is longer than a weekend, both before the alert and after it. A group with members
+      # loses only the offsets of topics that it no longer reads. An abandoned group is not exempt, because with the
+      # defaults its offsets expire at the moment when it becomes one.
+      - alert: OttlaGroupOffsetsExpireSoon
+        expr: min by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_expiry_left_seconds{group!~"(console|perf)-consumer-[0-9]+|anonymous[.].+"}[3m]) < last_over_time(ottla_group_expiry_seconds[3m]) / 2) and ignoring (topic) group:ottla_group_active_members:any5m == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "in {{ $value | humanizeDuration }}, group {{ $labels.group }} loses its offsets in {{ $labels.topic }}, where it has unread records"
+          description: "A consumer with auto.offset.reset=latest then skips those records. Start the application, or save and renew the offsets."
+          runbook: docs/runbooks/group-expiry.md
+      # The series of a group end with its offsets. The counter tells an expiry from a rescue at the last moment.
+      - alert: OttlaGroupOffsetsExpired
+        expr: min by (job, namespace, cluster, group, topic) (min_over_time(ottla_group_expiry_left_seconds{group!~"(console|perf)-consumer-[0-9]+|anonymous[.].+"}[1h])) < 300 unless max by (job, namespace, cluster, group, topic) (ottla_group_expiry_left_seconds) and ignoring (topic) min_over_time(group:ottla_group_active_members:any5m[1h]) == 0 and on (job, namespace, cluster) increase(ottla_group_offsets_expired_unread_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "the offsets of group {{ $labels.group }} in {{ $labels.topic }} have expired before it read all records"
+          description: "Restore them from the broker's log before the application starts. With auto.offset.reset=latest, it skips the unread records."
+          runbook: docs/runbooks/group-expiry.md
   - name: ottla-share-groups
     rules:
       # increase() misses the records that are skipped between the start of a broker and its first scrape.

@@ -217,6 +217,13 @@ func (b *Broker) logFormerOf(r *wire.Request, on audit.Resource, f *formerOffset
 	if f.missing == nil && !slices.ContainsFunc(f.offsets, differs) {
 		return
 	}
+	b.o.Audit.RecordParts(audit.Event{
+		Action: action, Actor: actorOf(r), Resource: on, Result: audit.OK, Limit: limitOf(r),
+	}, f.lines())
+}
+
+// lines returns the fields of each line of the event.
+func (f *formerOffsets) lines() [][]slog.Attr {
 	change, parts := strings.ToLower(rand.Text()[:8]), f.parts()
 	lines := make([][]slog.Attr, len(parts))
 	for i, part := range parts {
@@ -229,9 +236,7 @@ func (b *Broker) logFormerOf(r *wire.Request, on audit.Resource, f *formerOffset
 		// The offsets precede the names that a client chooses, so that a command can cut them out safely.
 		lines[i] = append(details, slog.String("offsets", string(bytes.TrimSuffix(part, []byte(";")))))
 	}
-	b.o.Audit.RecordParts(audit.Event{
-		Action: action, Actor: actorOf(r), Resource: on, Result: audit.OK, Limit: limitOf(r),
-	}, lines)
+	return lines
 }
 
 // parts returns the offsets as TOPIC,PARTITION,OFFSET; in one or more pieces that each fit a value of the log.

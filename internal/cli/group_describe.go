@@ -88,6 +88,7 @@ func (f *clientFlags) describeGroups(ctx context.Context, c *query.Client, names
 			return nil, nil, connect.ErrRepeat
 		case d.Err == nil:
 			out = append(out, describedGroup(d))
+			out[len(out)-1].groupSkip = f.skipOfGroup(d)
 		case connect.IsNoResponse(d.Err), len(names) == 1 && query.IsDenied(d.Err):
 			return nil, errs, d.Err
 		default:

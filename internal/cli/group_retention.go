@@ -17,11 +17,15 @@ type groupRetention struct {
 	LeftSeconds *int64    `json:"retention_left_seconds,omitempty"`
 	LeftTopic   string    `json:"retention_left_topic,omitempty"`
 	Failure     string    `json:"retention_error,omitempty"`
+	groupExpiry
+	groupSkip
 }
 
 func retentionOfGroup(g *query.GroupDetail) groupRetention {
 	r := g.Retention()
-	return groupRetention{r.Lost, r.Gone, r.LostAt, ifKnown(r.LeftSeconds), r.LeftTopic, r.Failure}
+	return groupRetention{
+		r.Lost, r.Gone, r.LostAt, ifKnown(r.LeftSeconds), r.LeftTopic, r.Failure, expiryOfGroup(r.Expiry), groupSkip{},
+	}
 }
 
 func (r *groupRetention) printRetention(w io.Writer) {
@@ -32,6 +36,10 @@ func (r *groupRetention) printRetention(w io.Writer) {
 		}
 		output.PrintLine(w, "lost records %d: %s", r.Lost, text)
 	}
+	r.printSkip(w)
+	if r.expiry.IsFirst {
+		r.printExpiry(w)
+	}
 	switch {
 	case r.Failure != "":
 		output.PrintLine(w, "past losses and the time until retention are unknown: %s", r.Failure)
@@ -41,5 +49,8 @@ func (r *groupRetention) printRetention(w io.Writer) {
 	default:
 		output.PrintLine(w, "retention reaches the unread records of %s in %s",
 			phrase.Typed(r.LeftTopic), phrase.SpanInWords(float64(*r.LeftSeconds)))
+	}
+	if r.expiry.IsShort && !r.expiry.IsFirst {
+		r.printExpiry(w)
 	}
 }

@@ -18,8 +18,8 @@ const groupsDir = "groups"
 // openGroups starts the group coordinator.
 func (h *home) openGroups() error {
 	h.groups = h.newCoordinator()
+	h.lag = h.newTracker() // The coordinator's sweeps use it.
 	h.groups.Start()
-	h.lag = h.newTracker()
 	h.tellOffline(h.groups.SetOffline)
 	return nil
 }
@@ -59,6 +59,7 @@ func (h *home) newCoordinator() *coordinator.Coordinator {
 			MetadataBytesMax:     int32(h.config.Int("offset.metadata.max.bytes")),
 		},
 		Metrics: h.metrics.Groups, Logger: h.logger, OnOffline: h.onCoordinatorOffline(),
+		NewExpiryObserver: h.newExpiryObserver,
 	})
 }
 

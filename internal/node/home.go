@@ -25,6 +25,7 @@ import (
 	"ottla/internal/migrate/copier"
 	"ottla/internal/migrate/manager"
 	"ottla/internal/node/config"
+	"ottla/internal/security/audit"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/coldstate"
 	"ottla/internal/storage/layout"
@@ -40,6 +41,7 @@ type homeOptions struct {
 	fs     disk.FS
 	dir    string
 	logger *slog.Logger
+	trail  *audit.Trail // nil in a home that serves no clients
 	share  layout.Share // zero means layout.Whole
 	dial   dialFunc     // see Options.DialSource
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/broker"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/coordination/coordinator"
 	"ottla/internal/coordination/lag"
@@ -53,6 +54,14 @@ func (h *home) newTracker() *lag.Tracker {
 	}
 	return lag.New(lag.Options{
 		Groups: h.groups, NewProber: h.newProber, IsOwner: h.isOwner, Pool: pool, Metrics: h.metrics.Lag,
+		Logger: h.logger,
+	})
+}
+
+// newExpiryObserver implements coordinator.Options.NewExpiryObserver.
+func (h *home) newExpiryObserver() coordinator.ExpiryObserver {
+	return h.lag.NewExpiryObserver(func(group string, offsets []coordinator.ExpiredOffset, isComplete bool) {
+		broker.LogExpiredOffsets(h.trail, group, offsets, isComplete)
 	})
 }
 

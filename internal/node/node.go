@@ -125,6 +125,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	n := newFront(o)
 	where := homeOptions{config: n.config, fs: o.FS, dir: n.dir, logger: n.logger, dial: n.dial}
 	where.connections = &n.connections
+	where.trail = n.trail
 	if o.Shared != nil {
 		o.Shared.applyTo(n, &where)
 	}

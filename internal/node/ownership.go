@@ -104,6 +104,7 @@ func (x *ownership) openHome(ctx context.Context) (only bool, err error) {
 		fs:       v.FS(),
 		dir:      member.VolumeDir(c.dir, x.number),
 		logger:   x.logger(),
+		trail:    c.trail,
 		share:    v.Share(),
 		dial:     c.dial,
 		front:    c,

@@ -39,6 +39,7 @@ type TopicLag struct {
 	Name                                   string
 	Offsets, Seconds, StalledSeconds       float64
 	RetentionLeftSeconds, RetentionSeconds float64
+	ExpiryLeftSeconds, ExpirySeconds       float64
 	Lost                                   float64
 }
 
@@ -55,22 +56,27 @@ type LagSnapshot struct {
 // Lag exports the groups of one home, as of the last call to Set.
 type Lag struct {
 	// Lost counts the lost records of all groups and homes.
-	Lost     prometheus.Counter
-	all      *allLags
-	snapshot atomic.Pointer[LagSnapshot]
+	Lost prometheus.Counter
+	// ExpiredUnread counts the offsets of all groups and homes that have expired with unread records.
+	ExpiredUnread prometheus.Counter
+	all           *allLags
+	snapshot      atomic.Pointer[LagSnapshot]
 }
 
 // allLags combines the Lag of all open homes.
 type allLags struct {
-	lost                             prometheus.Counter
+	lost, expiredUnread              prometheus.Counter
 	omitted                          *Omitted
 	members, abandoned, topicLost    *prometheus.Desc
 	offsets, seconds, stalledSeconds *prometheus.Desc
 	leftSeconds, retentionSeconds    *prometheus.Desc
+	expiryLeftSeconds, expirySeconds *prometheus.Desc
 	parts                            parts[*Lag]
 }
 
-func (a *allLags) add(s *scope) *Lag { return a.parts.add(s, &Lag{Lost: a.lost, all: a}) }
+func (a *allLags) add(s *scope) *Lag {
+	return a.parts.add(s, &Lag{Lost: a.lost, ExpiredUnread: a.expiredUnread, all: a})
+}
 
 func newLag(r prometheus.Registerer, omitted *Omitted) *Lag {
 	describe := func(name, help string, labels ...string) *prometheus.Desc {
@@ -80,6 +86,12 @@ func newLag(r prometheus.Registerer, omitted *Omitted) *Lag {
 	a := &allLags{
 		lost: promauto.With(r).NewCounter(counterOpts("group", "all_lost_records_total",
 			"The sum of ottla_group_lost_records_total, including the groups that have no series.")),
+		expiredUnread: promauto.With(r).NewCounter(counterOpts("group", "offsets_expired_unread_total",
+			"Committed offsets that expired while their lag was above 0, or unknown.")),
+		expiryLeftSeconds: describe("expiry_left_seconds",
+			"Time until a committed offset expires whose lag is above 0, or unknown. Absent if none does.", "topic"),
+		expirySeconds: describe("expiry_seconds",
+			"The retention of offsets that the time until the expiry is a part of.", "topic"),
 		omitted: omitted,
 		members: describe("active_members",
 			"Members of the group. The kind is classic, consumer, share or streams.", "kind"),
@@ -112,6 +124,7 @@ func (a *allLags) Describe(to chan<- *prometheus.Desc) {
 	a.omitted.vec.Describe(to)
 	for _, d := range []*prometheus.Desc{
 		a.members, a.abandoned, a.topicLost, a.offsets, a.seconds, a.stalledSeconds, a.leftSeconds, a.retentionSeconds,
+		a.expiryLeftSeconds, a.expirySeconds,
 	} {
 		to <- d
 	}
@@ -144,6 +157,8 @@ func (a *allLags) Collect(to chan<- prometheus.Metric) {
 			gauge(a.stalledSeconds, t.StalledSeconds, labels)
 			gauge(a.leftSeconds, t.RetentionLeftSeconds, labels)
 			gauge(a.retentionSeconds, t.RetentionSeconds, labels)
+			gauge(a.expiryLeftSeconds, t.ExpiryLeftSeconds, labels)
+			gauge(a.expirySeconds, t.ExpirySeconds, labels)
 			to <- &labelled{desc: a.topicLost, labels: labels, value: t.Lost, counter: true}
 		}
 	}

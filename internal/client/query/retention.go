@@ -16,6 +16,8 @@ type Retention struct {
 	LeftSeconds int64
 	LeftTopic   string
 	IsShort     bool // in some topic, less than a quarter of the retention is left
+	// Expiry is the group's other deadline, which may be earlier.
+	Expiry Expiry
 	// Failure is why the broker's figures are missing, if the request for them has failed. Lost may then be too low.
 	Failure string
 }
@@ -50,5 +52,6 @@ func (d *GroupDetail) Retention() Retention {
 			r.IsShort = true
 		}
 	}
+	r.Expiry = expiryOf(d.Backlog, r.LeftSeconds)
 	return r
 }

@@ -99,6 +99,8 @@ type OffsetsConfig struct {
 type Options struct {
 	// OnOffline, if set, receives the error that takes the coordinator offline, instead of the log. It must not block.
 	OnOffline func(error)
+	// NewExpiryObserver, if set, is called at the start of each sweep for expired offsets.
+	NewExpiryObserver func() ExpiryObserver
 
 	statelog.Topic
 	// Topics is the cluster's topics as they are now; the value is used for one step.

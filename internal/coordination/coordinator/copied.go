@@ -224,14 +224,14 @@ func (s *shard) committedLocked(key []byte, topic [16]byte) (offsetValue, error)
 // retentionStart returns the time from which the retention of an offset runs, or false if it must not expire now. A
 // group's members are on the source until the copy of their topic ends, so the retention starts no earlier. Committing
 // the copied offsets repeatedly would prevent their expiry only while the source is alive.
-func (c *Coordinator) retentionStart(l *live, topic string, v *offsetValue) (from time.Time, mayExpire bool) {
-	from, mayExpire = l.g.OffsetsExpireFrom(topic, time.UnixMilli(v.committed))
-	copied := c.o.CopyOf(topic)
-	if copied.Ended.After(from) {
-		from = copied.Ended
+func (r *expiryRule) retentionStart(committed int64) (from time.Time, mayExpire bool) {
+	from, mayExpire = r.g.OffsetsExpireFrom(r.topic, time.UnixMilli(committed))
+	if r.copied.Ended.After(from) {
+		from = r.copied.Ended
 	}
+	c := r.c
 	if c.o.Offsets.Rewound.After(from) {
 		from = c.o.Offsets.Rewound
 	}
-	return from, mayExpire && !copied.Running
+	return from, mayExpire && !r.copied.Running
 }

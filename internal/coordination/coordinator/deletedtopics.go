@@ -143,7 +143,7 @@ func (s *shard) removeGoneOf(space byte, gone *goneTopics) sweepEnd {
 		if chunk.end == sweepCut || !s.await(chunk.wait) {
 			return sweepCut
 		}
-		s.c.o.Metrics.OffsetsDeleted.Add(float64(chunk.removed))
+		s.c.o.Metrics.OffsetsDeleted.Add(float64(len(chunk.removed)))
 		end = max(end, chunk.end)
 		from = chunk.next
 		more = from != nil

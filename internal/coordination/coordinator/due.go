@@ -99,7 +99,7 @@ type dueGroup struct {
 }
 
 // expireShard looks at the groups of a shard that are due.
-func (c *Coordinator) expireShard(s *shard) {
+func (c *Coordinator) expireShard(s *shard, observe ExpiryObserver) {
 	now := time.Now()
 	if !s.indexDue() {
 		return
@@ -112,7 +112,7 @@ func (c *Coordinator) expireShard(s *shard) {
 			return
 		}
 		for i := range groups {
-			if !s.expireGroup(&groups[i]) {
+			if !s.expireGroup(&groups[i], observe) {
 				return
 			}
 		}
@@ -158,7 +158,7 @@ type look struct {
 
 // expireGroup removes the expired offsets of a group, and the group if nothing is left, as
 // GroupCoordinatorShard.cleanupGroupMetadata does. False: the shard cannot go on now.
-func (s *shard) expireGroup(g *dueGroup) bool {
+func (s *shard) expireGroup(g *dueGroup, observe ExpiryObserver) bool {
 	k := &look{dueGroup: g, next: math.MaxInt64}
 	if !s.beginLook(k) {
 		return false
@@ -166,10 +166,11 @@ func (s *shard) expireGroup(g *dueGroup) bool {
 	var from []byte
 	for more := true; more; {
 		chunk := s.expireChunk(k, from)
+		s.c.reportExpired(observe, k.id, chunk.removed) // A removal whose wait fails may be durable all the same.
 		if chunk.end == sweepCut || !s.await(chunk.wait) {
 			return false
 		}
-		s.c.o.Metrics.OffsetsExpired.Add(float64(chunk.removed))
+		s.c.o.Metrics.OffsetsExpired.Add(float64(len(chunk.removed)))
 		k.skipped = k.skipped || chunk.end == sweepSkipped
 		from = chunk.next
 		more = from != nil
@@ -235,11 +236,12 @@ func (s *shard) expireChunk(k *look, from []byte) (chunk sweptChunk) {
 		return chunk
 	}
 	s.sweepGroupLocked(offsets, func(l *live, topic string, v *offsetValue) bool {
-		if !pending && s.c.expired(l, topic, v, now) {
+		rule := s.c.expiryRule(l.g, topic)
+		if !pending && rule.isExpired(v, now) {
 			return true
 		}
-		from, may := s.c.retentionStart(l, topic, v)
-		k.stays(&d, v, d.of(from.UnixMilli(), s.c.ownExpiry(v)), may, now.UnixMilli())
+		from, may := rule.retentionStart(v.committed)
+		k.stays(&d, v, d.of(from.UnixMilli(), s.c.ownExpiry(v.committed, v.expires)), may, now.UnixMilli())
 		return false
 	}, now, &chunk)
 	return chunk

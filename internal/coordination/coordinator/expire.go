@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"bytes"
-	"math"
 	"time"
 
 	"ottla/internal/base/timing"
@@ -32,31 +31,13 @@ func (c *Coordinator) expireLoop() {
 }
 
 func (c *Coordinator) expire() {
+	var observe ExpiryObserver
+	if c.o.NewExpiryObserver != nil {
+		observe = c.o.NewExpiryObserver()
+	}
 	for _, s := range c.host.All() {
-		c.expireShard(s)
+		c.expireShard(s, observe)
 	}
-}
-
-// expired is OffsetExpirationConditionImpl.isOffsetExpired with Group.offsetExpirationCondition.
-func (c *Coordinator) expired(l *live, topic string, v *offsetValue, now time.Time) bool {
-	from, may := c.retentionStart(l, topic, v)
-	switch {
-	case !may, c.o.Offsets.KeepMillis != nil && c.o.Offsets.KeepMillis() == math.MaxInt64:
-		return false
-	case v.expires != -1:
-		return now.UnixMilli() >= c.ownExpiry(v)
-	}
-	age, o := now.UnixMilli()-from.UnixMilli(), &c.o.Offsets
-	return age >= o.RetentionMillis && (o.KeepMillis == nil || age >= o.KeepMillis())
-}
-
-// ownExpiry returns the expiry time that the commit of an offset has set, or -1. A rewind restarts that period.
-func (c *Coordinator) ownExpiry(v *offsetValue) int64 {
-	if v.expires == -1 {
-		return -1
-	}
-	delay := max(c.o.Offsets.Rewound.UnixMilli()-v.committed, 0)
-	return min(v.expires, math.MaxInt64-delay) + delay
 }
 
 // sweepEnd is how a walk over the offsets of a shard ended.
@@ -71,7 +52,7 @@ const (
 // sweptChunk is what came of a chunk.
 type sweptChunk struct {
 	next    []byte // nil: that was the last
-	removed int
+	removed []coldOffset
 	wait    []*Future
 	end     sweepEnd
 }
@@ -95,6 +76,7 @@ func (s *shard) sweepGroupLocked(offsets []coldOffset, remove func(*live, string
 	l.g.Simple()
 	touched := l.unappliedOffsets()
 	var keys []topicPartition
+	var removed []coldOffset
 	for _, o := range offsets {
 		if !remove(l, o.topic, o.v) {
 			continue
@@ -104,6 +86,7 @@ func (s *shard) sweepGroupLocked(offsets []coldOffset, remove func(*live, string
 			continue
 		}
 		keys = append(keys, o.topicPartition)
+		removed = append(removed, o)
 	}
 	if len(keys) == 0 {
 		return
@@ -113,7 +96,7 @@ func (s *shard) sweepGroupLocked(offsets []coldOffset, remove func(*live, string
 		chunk.end = sweepSkipped
 		return
 	}
-	chunk.removed += len(keys)
+	chunk.removed = append(chunk.removed, removed...)
 	if f := l.appliedLocked(); f != nil {
 		chunk.wait = append(chunk.wait, f)
 	}

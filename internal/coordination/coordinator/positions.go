@@ -48,7 +48,11 @@ type TopicPositions struct {
 }
 
 // Position is a committed offset with the time of its commit in milliseconds. The offset is -1 if there is none.
-type Position struct{ Offset, Committed int64 }
+type Position struct {
+	Offset, Committed int64
+	Expiry            Expiry // set only by Positions
+	expires           int64  // see offsetValue
+}
 
 // Size returns the number of partitions in all topics.
 func (p *Positions) Size() (n int) {
@@ -149,6 +153,7 @@ func (c *Coordinator) Positions(id string, sizeMax int) (*Positions, error) {
 	inMemory := l != nil && !l.broken
 	var err error
 	if inMemory {
+		c.addExpiries(p, l.g)
 		err = p.addGroup(l.g, topics, sizeMax)
 	}
 	s.mu.Unlock()
@@ -217,20 +222,25 @@ func (p *Positions) addGroup(g *group.Group, topics group.Topics, sizeMax int) e
 	return nil
 }
 
-// addColdGroup is like addGroup, for a group without members. It decodes only the records of a share group.
+// addColdGroup is like addExpiries and addGroup, for a group without members.
 func (c *Coordinator) addColdGroup(num uint64, id string, p *Positions, topics group.Topics, sizeMax int) error {
-	prefix, kind := groupPrefix(spaceGroup, id), group.KindClassic
-	_, _, err := c.o.Store.ScanBytes(num, prefix, nil, 1, func(key, _ []byte) ([]byte, error) {
-		kind = kindOfCold(key[len(prefix):])
-		return nil, nil
-	})
-	p.Type = kind.Type()
-	if err != nil || kind != group.KindShare {
+	prefix, g := groupPrefix(spaceGroup, id), group.New(id, c.o.Config(id))
+	_, err := c.scanAll(c.ctx, num, prefix, func(key, value []byte) error {
+		record, err := metadataRecordKey(id, key[len(prefix):])
+		if err == nil {
+			// A load skips an unreadable record too, and reports it. Each pass would repeat that warning.
+			_ = g.Replay(group.Record{Key: record, Value: slices.Clone(value)})
+		}
 		return err
-	}
-	g, _, err := c.readGroup(num, id)
+	})
+	g.Simple()
+	p.Type = g.Listing().Type
 	if err != nil {
 		return err
+	}
+	c.addExpiries(p, g)
+	if g.StoresOffsets() {
+		return nil
 	}
 	return p.addGroup(g, topics, sizeMax)
 }
@@ -265,7 +275,8 @@ func storedOffset(key, value []byte) (o StoredOffset, ok bool) {
 	end := len(key) - partitionBytes
 	return StoredOffset{
 		Group: key[1+lengthBytes : end-len(topic)], Topic: topic[lengthBytes:], TopicID: v.topicID,
-		Partition: int32(binary.BigEndian.Uint32(key[end:])), Position: Position{v.offset, v.committed},
+		Partition: int32(binary.BigEndian.Uint32(key[end:])),
+		Position:  Position{Offset: v.offset, Committed: v.committed, expires: v.expires},
 	}, true
 }
 

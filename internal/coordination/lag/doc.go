@@ -11,6 +11,9 @@
 //     compare it with the positions of their groups (losses.go). So lost records need no state for each group, and
 //     nothing else that moves a position or the log start can count as a loss.
 //
+// The coordinator removes the offsets of idle groups. A pass reports when, and the tracker counts and logs those that
+// had unread records (expiry.go).
+//
 // The census and the passes estimate their work, and pause long enough to stay within a share of one core.
 //
 // The package must not know about requests, permissions, or how brokers call each other.

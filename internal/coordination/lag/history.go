@@ -3,6 +3,7 @@ package lag
 import (
 	"cmp"
 	"maps"
+	"math/big"
 	"slices"
 	"sync"
 )
@@ -21,7 +22,14 @@ type lossKey struct {
 }
 
 // loss is a number of lost offsets, with the time of the latest in milliseconds.
-type loss struct{ records, at int64 }
+type loss struct {
+	records, at int64
+	// partitions has a bit for each partition below groupPartitionsMax that has a part of the loss, or is nil. It is
+	// replaced instead of modified, so a copy of the loss needs no lock.
+	partitions *big.Int
+}
+
+func (l loss) has(index int32) bool { return l.partitions != nil && l.partitions.Bit(int(index)) == 1 }
 
 // history remembers the losses of groups for reports. It is safe for concurrent use.
 type history struct {
@@ -54,7 +62,20 @@ func (h *history) add(now int64, key lossKey, records int64, isWatched bool) {
 	case h.losses == nil:
 		h.losses = map[lossKey]loss{}
 	}
-	h.losses[key] = loss{before.records + records, now}
+	h.losses[key] = loss{before.records + records, now, before.partitions}
+}
+
+// addPartition adds a partition to a remembered loss, and reports whether that has changed the loss.
+func (h *history) addPartition(key lossKey, index int32) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	l, known := h.losses[key]
+	if !known || index < 0 || index >= groupPartitionsMax || l.has(index) {
+		return false
+	}
+	l.partitions = new(big.Int).SetBit(cmp.Or(l.partitions, new(big.Int)), int(index), 1)
+	h.losses[key] = l
+	return true
 }
 
 // groups returns the set of groups that have losses.

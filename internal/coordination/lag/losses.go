@@ -148,8 +148,8 @@ func (t *Tracker) countWatched(now int64, name string, byTopic map[string][]*pen
 			if d.TopicID != topic.ID || d.Partition < 0 || int(d.Partition) >= len(topic.Partitions) {
 				continue
 			}
-			lost := d.unread(topic.Partitions[d.Partition].Offset)
-			if lost == 0 {
+			position := topic.Partitions[d.Partition].Offset
+			if d.unread(position) == 0 {
 				continue
 			}
 			if d.counted == nil {
@@ -157,7 +157,7 @@ func (t *Tracker) countWatched(now int64, name string, byTopic map[string][]*pen
 			}
 			d.counted[name] = true
 			t.pending.weight++
-			t.count(now, lossKey{name, d.TopicID}, lost)
+			t.countPosition(now, name, d.Deletion, position)
 		}
 	}
 }
@@ -166,8 +166,23 @@ func (t *Tracker) countWatched(now int64, name string, byTopic map[string][]*pen
 func (t *Tracker) countStored(now int64, name string, o *coordinator.StoredOffset) {
 	for _, d := range t.pending.byTopic[string(o.Topic)][o.Partition] {
 		if o.IsOf(d.TopicID) && !d.counted[name] {
-			t.count(now, lossKey{name, d.TopicID}, d.unread(o.Offset))
+			t.countPosition(now, name, d.Deletion, o.Offset)
 		}
+	}
+}
+
+// countPosition counts the loss of a group with committed offsets. It also logs where the loss starts, because the
+// group's next commit overwrites the only evidence. Deletions that extend the same loss are not logged.
+func (t *Tracker) countPosition(now int64, name string, d *Deletion, position int64) {
+	key, lost := lossKey{name, d.TopicID}, d.unread(position)
+	if lost == 0 {
+		return
+	}
+	t.count(now, key, lost)
+	isFirst := t.losses.addPartition(key, d.Partition)
+	if isFirst || position >= d.From {
+		t.o.Logger.Warn("retention has deleted records that a group had not read; its consumers may also skip those that remain",
+			"topic", d.Topic, "partition", d.Partition, "first_lost", position, "log_start", d.To, "group", name)
 	}
 }
 

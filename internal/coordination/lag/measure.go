@@ -135,6 +135,7 @@ func (m *measurement) finish(now, started int64) *backlog.Report {
 	for i := range g.Topics {
 		sum := m.measureTopic(now, i)
 		r.Topics[i] = sum.topic(g.Topics[i].Name, g.Topics[i].Unsubscribed)
+		addExpiry(&r.Topics[i], now, g.Topics[i].Partitions)
 		switch {
 		case !g.Share:
 		case sum.moved:

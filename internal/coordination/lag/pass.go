@@ -208,6 +208,7 @@ func (p *pass) export(m *measurement, r *backlog.Report) {
 		g.Topics[i] = metrics.TopicLag{
 			Name: t.Name, Offsets: value(t.Lag), Seconds: value(t.AgeSeconds), StalledSeconds: value(t.StalledSeconds),
 			RetentionLeftSeconds: value(t.RetentionLeftSeconds), RetentionSeconds: value(t.RetentionSeconds),
+			ExpiryLeftSeconds: value(t.ExpiryLeftSeconds), ExpirySeconds: value(t.ExpirySeconds),
 			Lost: float64(lost),
 		}
 	}

@@ -2,6 +2,7 @@ package lag
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -53,7 +54,7 @@ type Groups interface {
 // homes that it has called.
 type Prober func(ctx context.Context, queries []Query) (calls int)
 
-// Options configure a Tracker. All fields are required.
+// Options configure a Tracker. All fields but Logger are required.
 type Options struct {
 	Groups Groups
 	// NewProber returns a Prober for one pass or request, which may skip the homes that have failed in it.
@@ -62,6 +63,7 @@ type Options struct {
 	IsOwner func() bool
 	Pool    *Pool
 	Metrics *metrics.Lag
+	Logger  *slog.Logger
 }
 
 // Tracker tracks the groups of one coordinator. Its methods are safe for concurrent use.
@@ -89,6 +91,9 @@ type Tracker struct {
 
 // New returns a tracker, which exports nothing until Run.
 func New(o Options) *Tracker {
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
 	return &Tracker{
 		o: o, started: time.Now().UnixMilli(), wake: make(chan struct{}, 1), reports: make(chan struct{}, reportsMax),
 		watched: map[string]*groupState{}, counters: map[lossKey]int64{},
@@ -155,6 +160,9 @@ func (t *Tracker) Reporter(visible func(topic string) bool) func(context.Context
 			l := t.losses.get(lossKey{name, positions.Topics[i].ID})
 			if l.records > 0 {
 				r.Topics[i].Lost, r.Topics[i].LostAt = l.records, time.UnixMilli(l.at).UTC()
+			}
+			for index := range r.Topics[i].Partitions {
+				r.Topics[i].Partitions[index].HasLost = l.has(int32(index))
 			}
 		}
 		return r, nil

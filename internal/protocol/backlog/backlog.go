@@ -34,6 +34,10 @@ type Topic struct {
 	// which for retention by size is the estimated time that a record stays.
 	RetentionLeftSeconds *int64 `json:"retention_left_seconds"`
 	RetentionSeconds     *int64 `json:"retention_seconds"`
+	// ExpiryLeftSeconds is the time until a committed offset expires whose lag is not known to be 0. It is a part of
+	// ExpirySeconds, the retention of that offset.
+	ExpiryLeftSeconds *int64 `json:"expiry_left_seconds,omitempty"`
+	ExpirySeconds     *int64 `json:"expiry_seconds,omitempty"`
 	// Lost is the number of offsets that retention deleted before the group had read them, most recently at LostAt. It
 	// remains for a week after that, even if the group skips ahead, but not after its coordinator restarts or moves.
 	Lost   int64     `json:"lost"`
@@ -55,6 +59,8 @@ type Partition struct {
 	// AgeSeconds and StalledSeconds are as in Topic. They are nil without lag, and from a broker before 0.8.
 	AgeSeconds     *int64 `json:"age_seconds,omitempty"`
 	StalledSeconds *int64 `json:"stalled_seconds,omitempty"`
+	// HasLost is set if the partition has a part of Topic.Lost. It is never set for a share group.
+	HasLost bool `json:"has_lost,omitempty"`
 }
 
 // Topic returns the named topic, or nil. r may be nil.

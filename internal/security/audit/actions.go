@@ -65,6 +65,7 @@ var (
 	OffsetsDelete      = define("offsets.delete", "committed offsets deleted", notable)
 	BeforeReset        = define("offsets.before-reset", "offsets before a reset", notable)
 	BeforeDeletion     = define("offsets.before-deletion", "offsets before a deletion", notable)
+	OffsetsExpire      = define("offsets.expire", "offsets expired with unread records", notable)
 	ShareOffsetsReset  = define("share.reset", "offsets reset", notable)
 	ShareOffsetsDelete = define("share.delete", "start offsets deleted", notable)
 	TransactionFence   = define("transaction.fence", "producer fenced", notable)
