@@ -117,7 +117,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "retention has deleted records of {{ $labels.topic }} that group {{ $labels.group }} had not read"
-          description: "The loss continues until you raise the topic's retention, or the group catches up."
+          description: "The group may also have skipped the records that remain: ottla group describe GROUP prints the reset that reads them. The loss continues until you raise the topic's retention, or the group catches up."
           runbook: docs/runbooks/group-retention.md
       # A single burst leaves the range before the alert fires.
       - alert: OttlaDeadLettersKeepComing
@@ -128,11 +128,11 @@ groups:
           summary: "jobs of share group {{ $labels.group }} keep becoming dead letters"
           description: "Its lag does not show this, because a failed job counts as finished. The dead letters name the cause."
           runbook: docs/runbooks/dead-letters-keep-coming.md
-      # A group becomes a service when it has had members for more than 6 of the last 12 hours. The subquery counts
-      # steps, because an average would take the first run of a job for a service. The group remains one until it is
-      # seen to work without meeting that condition. So neither a long outage nor a failed restart ends OttlaGroupDown.
+      # A group becomes a service when it has had members for most of the last 12 hours. It must be that old, or the first
+      # run of a job would count. It remains a service until it is seen to advance without meeting that condition. So
+      # neither a long outage nor a failed restart ends OttlaGroupDown.
       - record: group:ottla_group_is_service:bool
-        expr: (sum_over_time(group:ottla_group_active_members:any5m[12h:5m]) > bool 72) == 1 or 0 * (group:ottla_group_active_members:any5m == 1 and max by (job, namespace, cluster, group) (ottla_group_stalled_seconds) < 60) or (last_over_time(group:ottla_group_is_service:bool[1d]) and group:ottla_group_active_members:any5m)
+        expr: ((avg_over_time(group:ottla_group_active_members:any5m[12h]) > bool 0.5) == 1 and group:ottla_group_active_members:any5m offset 12h) or 0 * (group:ottla_group_active_members:any5m == 1 and max by (job, namespace, cluster, group) (ottla_group_stalled_seconds) < 60) or (last_over_time(group:ottla_group_is_service:bool[1d]) and group:ottla_group_active_members:any5m)
       # The next three alerts exempt the groups that tools name at random, and never use again. Add yours to the patterns.
       - alert: OttlaGroupDown
         expr: max by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_stalled_seconds{group!~"(console|perf)-consumer-[0-9]+|anonymous[.].+"}[3m])) > 600 and ignoring (topic) group:ottla_group_active_members:any5m == 0 and ignoring (topic) group:ottla_group_is_service:bool == 1
@@ -155,7 +155,7 @@ groups:
           runbook: docs/runbooks/group-expiry.md
       # The series of a group end with its offsets. The counter tells an expiry from a rescue at the last moment.
       - alert: OttlaGroupOffsetsExpired
-        expr: min by (job, namespace, cluster, group, topic) (min_over_time(ottla_group_expiry_left_seconds{group!~"(console|perf)-consumer-[0-9]+|anonymous[.].+"}[1h])) < 300 unless max by (job, namespace, cluster, group, topic) (ottla_group_expiry_left_seconds) and ignoring (topic) min_over_time(group:ottla_group_active_members:any5m[1h]) == 0 and on (job, namespace, cluster) increase(ottla_group_offsets_expired_unread_total[1h]) > 0
+        expr: min by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_expiry_left_seconds{group!~"(console|perf)-consumer-[0-9]+|anonymous[.].+"}[1h])) < 300 unless max by (job, namespace, cluster, group, topic) (ottla_group_expiry_left_seconds) and ignoring (topic) min_over_time(group:ottla_group_active_members:any5m[1h]) == 0 and on (job, namespace, cluster) increase(ottla_group_offsets_expired_unread_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "the offsets of group {{ $labels.group }} in {{ $labels.topic }} have expired before it read all records"

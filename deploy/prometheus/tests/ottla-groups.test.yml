@@ -36,7 +36,7 @@ tests:
           - exp_labels: {job: ottla, group: billing, topic: orders, severity: critical}
             exp_annotations:
               summary: "retention has deleted records of orders that group billing had not read"
-              description: "The loss continues until you raise the topic's retention, or the group catches up."
+              description: "The group may also have skipped the records that remain: ottla group describe GROUP prints the reset that reads them. The loss continues until you raise the topic's retention, or the group catches up."
               runbook: docs/runbooks/group-retention.md
       - {eval_time: 43m, alertname: OttlaGroupStalled, exp_alerts: []}
       - {eval_time: 46m, alertname: OttlaGroupNearRetention, exp_alerts: []}
@@ -177,7 +177,7 @@ tests:
           - exp_labels: {job: ottla, group: billing, topic: orders, severity: critical}
             exp_annotations:
               summary: "retention has deleted records of orders that group billing had not read"
-              description: "The loss continues until you raise the topic's retention, or the group catches up."
+              description: "The group may also have skipped the records that remain: ottla group describe GROUP prints the reset that reads them. The loss continues until you raise the topic's retention, or the group catches up."
               runbook: docs/runbooks/group-retention.md
   - name: jobs keep failing, through a takeover
     interval: 1m

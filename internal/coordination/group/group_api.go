@@ -231,20 +231,6 @@ const (
 	KindStreams              // any metadata of a streams group: 17, 19 to 23
 )
 
-// Type returns the Listing.Type of a group that has records of this kind.
-func (k Kind) Type() string {
-	switch k {
-	case KindConsumer:
-		return "consumer"
-	case KindShare:
-		return shareType
-	case KindStreams:
-		return "streams"
-	default:
-		return "classic"
-	}
-}
-
 // KindOf returns the kind of a record from the version of its key.
 func KindOf(version int16) Kind {
 	switch {
