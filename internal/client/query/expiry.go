@@ -5,8 +5,8 @@ import "ottla/internal/protocol/backlog"
 const (
 	// expiryWarnDivisor is like warnDivisor, for the retention of offsets.
 	expiryWarnDivisor = 2
-	// sameDeadlineShare is the part of the time left by which two deadlines may differ, and still read the same. With the
-	// defaults, both are a week away when a consumer stops, and their order would otherwise flip with each record.
+	// sameDeadlineShare is the part of the time left by which two deadlines may differ, and still read the same. With
+	// the defaults, both are a week away when a consumer stops, and their order would otherwise flip with each record.
 	sameDeadlineShare = 0.01
 )
 
