@@ -141,6 +141,8 @@ var anonymous = []struct {
 	{regexp.MustCompile(`(?m)^retention reaches .*\n|,\s+"retention_left_(seconds|topic)": [^,\n]*`), ""},
 	// So do the age and the stall. TestStallOfGroup covers them.
 	{regexp.MustCompile(`,\s+"(lag|stalled)_seconds": \d+`), ""},
+	// So does the time until offsets expire. TestEarlierDeadlineComesFirst covers it.
+	{regexp.MustCompile(`(?m)^the offsets of \S+ expire in .*\n|,\s+"expiry_left_(seconds|topic)": [^,\n]*`), ""},
 	{regexp.MustCompile(`\b[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\b`), "<uuid>"},
 	{regexp.MustCompile(`[A-Za-z0-9+/_-]{22}==`), "<id>"},
 	{regexp.MustCompile(`\b[A-Za-z0-9_-]{22}\b`), "<id>"},
