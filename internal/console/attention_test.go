@@ -95,6 +95,14 @@ func TestOverviewOfReportedBacklogs(t *testing.T) {
 	s.get("/", "g has members, but has not advanced in t for 2 minutes", "written 3 hours ago")
 	s.get("/group?name=g", "Stalled for 2 min", "Oldest unread record 3 h", "t 0 2 stalled for 2 min")
 	s.get("/groups", "g 2 stalled for 2 min Stable 1 3 h")
+
+	topic.Store(new(`"retention_left_seconds": 604800, "retention_seconds": 604800,
+		"expiry_left_seconds": 7200, "expiry_seconds": 604800`))
+	s.get("/", "not The offsets of g")
+	member.Close()
+	s.get("/", "The offsets of g in t expire in 2 hours")
+	s.get("/group?name=g", "Time left 2 h until the offsets of t expire", "not until retention")
+	s.get("/groups", "offsets expire in 2 h")
 }
 
 func TestColumnsOfLists(t *testing.T) {

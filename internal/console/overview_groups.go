@@ -85,7 +85,7 @@ func compareByUse(a, b *query.GroupDetail) int {
 func looksTroubled(d *query.GroupDetail) bool {
 	retention := d.Retention()
 	hasDeleted := slices.ContainsFunc(d.Backlog.Topics, func(t backlog.Topic) bool { return t.Deleted > 0 })
-	if retention.Lost > 0 || hasDeleted {
+	if retention.Lost > 0 || hasDeleted || expiresSoon(d) {
 		return true
 	}
 	return !isDisused(d) && (retention.IsShort || isOverdue(d.Waiting()))
@@ -93,8 +93,16 @@ func looksTroubled(d *query.GroupDetail) bool {
 
 // isDisused reports whether no application is expected to return to a group. The alerts omit the same groups.
 func isDisused(d *query.GroupDetail) bool {
-	isOneOff := d.State == "Empty" && strings.HasPrefix(d.Name, "console-consumer-")
-	return isOneOff || (d.Backlog != nil && d.Backlog.Abandoned)
+	return isOneOff(d) || (d.Backlog != nil && d.Backlog.Abandoned)
+}
+
+func isOneOff(d *query.GroupDetail) bool {
+	return d.State == "Empty" && strings.HasPrefix(d.Name, "console-consumer-")
+}
+
+// expiresSoon follows the alert OttlaGroupOffsetsExpireSoon, which does not omit abandoned groups.
+func expiresSoon(d *query.GroupDetail) bool {
+	return d.State == "Empty" && !isOneOff(d) && d.Retention().Expiry.IsShort
 }
 
 func isOverdue(w query.Waiting) bool {
@@ -213,6 +221,10 @@ func (r *request) checkLosses(d *query.GroupDetail, lost, deadlines *check) {
 	if read.IsShort && !isDisused(d) {
 		deadlines.find(warning, link, fmt.Sprintf("Retention reaches the unread records of %s in %s %s.",
 			name, read.LeftTopic, within(read.LeftSeconds)))
+	}
+	if expiresSoon(d) {
+		deadlines.find(warning, link, fmt.Sprintf("The offsets of %s in %s expire %s, and it has unread records.",
+			name, all.Expiry.Topic, within(all.Expiry.LeftSeconds)))
 	}
 }
 
