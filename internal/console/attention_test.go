@@ -85,7 +85,6 @@ func TestOverviewOfReportedBacklogs(t *testing.T) {
 		`"stalled_seconds": 0, "retention_left_seconds": 7200, "retention_seconds": 86400`: {
 			"Retention reaches the unread records of g in t in 2 hours",
 		},
-		//MORE
 	} {
 		topic.Store(&figures)
 		s.get("/", want...)

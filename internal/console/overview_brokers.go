@@ -80,6 +80,9 @@ func diskReserves(ctx context.Context, c *query.Client, cluster *query.Cluster) 
 func (r *request) checkBrokers(cluster *query.Cluster, s *brokerSurvey) *check {
 	c := &check{Subject: "Brokers", Link: r.link("/broker", nil)}
 	c.Passed = "All partitions have a leader, and are in sync."
+	if s.report != nil && s.report.Assessed {
+		c.Passed += " No broker is unfit, as it would be with a full disk."
+	}
 	counts := &brokerPage{Cluster: cluster, Leads: map[int32]int{}}
 	counts.countPartitions()
 	if n := float64(counts.Leaderless); n > 0 {
@@ -104,6 +107,10 @@ func (r *request) checkBrokers(cluster *query.Cluster, s *brokerSurvey) *check {
 
 func (r *request) checkDisks(s *brokerSurvey) *check {
 	c := &check{Subject: "Disks", Link: r.link("/broker", nil)}
+	if s.report != nil && s.report.Level > 1 {
+		// Such a cluster reports no sizes. A broker whose disk is full becomes unfit, which checkBrokers shows.
+		return c
+	}
 	if s.disksErr != nil {
 		c.skip(r.whyNot(s.disksErr))
 		return c

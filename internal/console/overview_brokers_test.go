@@ -10,6 +10,7 @@ import (
 
 	"ottla/internal/client/query"
 	"ottla/internal/protocol/migrate"
+	"ottla/internal/protocol/overview"
 )
 
 func TestOverviewOfDisksAndStandby(t *testing.T) {
@@ -22,8 +23,11 @@ func TestOverviewOfDisksAndStandby(t *testing.T) {
 		survey.standbys = []migrate.Standby{s}
 		return survey
 	}
+	inCluster := disk(query.Unknown, query.Unknown)
+	inCluster.report = &overview.Report{Level: 3}
 	for want, survey := range map[string]brokerSurvey{
 		"Nothing needs attention":          standby(migrate.Standby{CompleteUntil: time.Now()}),
+		"Nothing needs":                    inCluster,
 		"1 hour behind":                    standby(migrate.Standby{CompleteUntil: time.Now().Add(-time.Hour)}),
 		"has not caught up":                standby(migrate.Standby{}),
 		"The standby is incomplete":        standby(migrate.Standby{Omissions: []migrate.Difference{{}}}),

@@ -350,6 +350,8 @@ async function shareGroup(page, cluster) {
 
 // troubledGroups looks at a queue whose jobs have failed, and at a stopped group with a long name and lost records.
 async function troubledGroups(page) {
+  await page.goto(new URL("topics?filter=orders", page.url()).href); // A long name would widen the column of groups.
+  await noBlankRows(page);
   await follow(page, "Groups");
   const stopped = page.getByRole("row", { name: /nightly_invoice/ }), lag = await stopped.getByText(/^90$/).boundingBox();
   assert.ok(lag.x + lag.width <= page.viewportSize().width, "a long name pushes the lag off the screen");
