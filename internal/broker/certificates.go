@@ -153,7 +153,7 @@ func storesOf(keys []catalog.ConfigChange) (stores []CertificateStore, err error
 	for _, x := range keys {
 		listener, key := configkey.CutListener(x.Name)
 		if listener == "" {
-			return nil, invalidReload("Cannot update %s dynamically. To reload a certificate, set listener.name.LISTENER.ssl.keystore.location to its current value.",
+			return nil, invalidReload("Cannot update %s dynamically. To reload a certificate, set listener.name.LISTENER.ssl.keystore.location to its current value. With kafka-configs.sh, put a value that has commas in brackets: KEY=[A,B].",
 				key)
 		}
 		if seen[x.Name] {

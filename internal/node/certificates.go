@@ -117,6 +117,9 @@ func (n *Node) checkLocation(store broker.CertificateStore) error {
 			store.Listener, store.Key)
 	}
 	if !slices.Equal(pathsOf(store.Location), pathsOf(configured)) {
+		if strings.Contains(configured, ",") { // in the form that kafka-configs.sh does not split
+			configured = "[" + configured + "]"
+		}
 		return fmt.Errorf("%s of listener %s is %s, and cannot be changed while the broker runs; replace that file and repeat the request with that location, or change the broker's configuration and restart it",
 			store.Key, store.Listener, configured)
 	}
