@@ -82,6 +82,7 @@ func (f *clientFlags) describeGroups(ctx context.Context, c *query.Client, names
 		return nil, nil, err
 	}
 	c.AddBacklogs(ctx, details...)
+	c.CheckMemory(ctx, details...)
 	for _, d := range details {
 		switch {
 		case slices.ContainsFunc(d.Positions, func(p query.Position) bool { return f.AwaitsTakeover(ctx, p.Err) }):
@@ -135,6 +136,9 @@ func ifKnown(n int64) *int64 {
 func (d *groupDescription) print(w io.Writer) error {
 	output.PrintLine(w, "group %s  type %s  protocol %s  state %s  assignor %s  coordinator %d", phrase.Typed(d.Name), output.Dash(d.Type), phrase.Typed(output.Dash(d.ProtocolType)),
 		output.Dash(d.State), phrase.Typed(output.Dash(d.Assignor)), d.Coordinator)
+	if note := d.MemoryNote(); note != "" {
+		output.PrintLine(w, "%s", phrase.Typed(note))
+	}
 	if d.DeadLetters != nil {
 		d.DeadLetters.print(w)
 	}

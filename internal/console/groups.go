@@ -245,6 +245,8 @@ func (r *request) group() error {
 	data["InFlight"] = query.InFlight(positions)
 	data["WaitingLetters"] = query.WaitingLetters(positions)
 	data["Blocked"], data["NotReady"] = query.BlockedLetters(positions), d.NotReadyNote()
+	r.cluster.CheckMemory(r.ctx, d)
+	data["NoMemory"] = d.MemoryNote()
 	if d.MayHaveDeadLetters() {
 		data["Letters"] = r.groupLetters(name)
 	}

@@ -128,6 +128,9 @@ type GroupDetail struct {
 	Members     []Member `json:"members"`
 	// NotReady is why a streams group has that state. Only Ottla reports it.
 	NotReady string `json:"not_ready,omitempty"`
+	// LacksMemory is set if the group lacks partitions or tasks, because its coordinator's memory for groups is
+	// exhausted. Only Ottla reports it. For a consumer or share group, it requires CheckMemory.
+	LacksMemory bool `json:"lacks_memory,omitempty"`
 	// Positions lists, in sorted order, every partition of the topics in which the group has an offset, an assignment
 	// or a subscription.
 	Positions []Position `json:"-"`
@@ -139,6 +142,8 @@ type GroupDetail struct {
 	Err error `json:"-"`
 
 	subscribed    []string // topics that the members subscribe to; may have duplicates
+	memoryErr     error    // why CheckMemory has failed
+	hasPattern    bool     // a member subscribes with a regular expression that the coordinator resolves
 	noShareGroups bool     // the group was not found, and the cluster cannot describe share groups
 }
 
@@ -259,6 +264,7 @@ func (d *GroupDetail) setConsumer(g kadm.DescribedConsumerGroup) {
 			m.MemberID, m.InstanceID, m.ClientID, m.ClientHost, &m.MemberEpoch, assigned(m.Assignment), nil,
 		})
 		d.subscribed = append(d.subscribed, m.SubscribedTopics...)
+		d.hasPattern = d.hasPattern || (m.SubscribedTopicRegex != nil && *m.SubscribedTopicRegex != "")
 	}
 }
 

@@ -114,6 +114,7 @@ func (c *Client) setStreams(ctx context.Context, d *GroupDetail, g *kmsg.Streams
 	d.Group, d.Epoch = Group{g.Group, TypeStreams, TypeStreams, g.State}, &g.Epoch
 	cause, _ := fields.Tagged(&g.UnknownTags, fields.NotReadyTag)
 	d.NotReady = string(cause)
+	_, d.LacksMemory = fields.Tagged(&g.UnknownTags, fields.NoMemoryTag)
 	if g.AssignorName != nil {
 		d.Assignor = *g.AssignorName
 	}

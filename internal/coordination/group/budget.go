@@ -1,5 +1,11 @@
 package group
 
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/protocol/fields"
+)
+
 // Growth foresees only what a request carries. Partitions and tasks arrive later, and without a request of their size:
 // after a delay, when a topic grows or a pattern matches another, or when a setting adds standby tasks. So a group
 // reserves their memory at the moment when it takes them.
@@ -69,6 +75,30 @@ func (c *roster) reserve(size, bytesEach int) bool {
 // awaitsMemory reports whether the target for the group epoch still does not fit. It saves computing that target again.
 func (c *roster) awaitsMemory(bytesEach int) bool {
 	return c.wantedEpoch == c.epoch && !c.reserve(c.wanted, bytesEach)
+}
+
+// lacksMemory reports whether the members wait for a target that did not fit at the last attempt.
+func (c *roster) lacksMemory() bool {
+	return len(c.members) > 0 && c.epoch > c.assignmentEpoch && c.wantedEpoch == c.epoch && c.wanted > c.reserved
+}
+
+// lacksMemory also covers the topics that a pattern matches, which the group's state does not show.
+func (c *consumerGroup) lacksMemory() bool {
+	for _, r := range c.regexes {
+		if r.starved && r.members > 0 {
+			return true
+		}
+	}
+	return c.roster.lacksMemory()
+}
+
+func (c *shareGroup) lacksMemory() bool { return len(c.members) > 0 && c.starved }
+
+// tagMemory adds fields.NoMemoryTag to the description of a group that lacks memory.
+func tagMemory(tags *kmsg.Tags, c interface{ lacksMemory() bool }) {
+	if c.lacksMemory() {
+		tags.Set(fields.NoMemoryTag, nil)
+	}
 }
 
 // measureTarget must follow each change of the target as a whole.

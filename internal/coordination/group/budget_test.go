@@ -8,7 +8,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/protocol/fields"
 )
+
+func wantMemoryTag(t *testing.T, when string, tags kmsg.Tags, want bool) {
+	t.Helper()
+	if _, got := fields.Tagged(&tags, fields.NoMemoryTag); got != want {
+		t.Errorf("%s: the description reports a lack of memory: %v, want %v", when, got, want)
+	}
+}
 
 // limitTo gives a group a budget that the test can change.
 func limitTo(g *Group, limit int64) *int64 {
@@ -48,6 +57,20 @@ func (h *budgetedConsumers) want(when, want string, members ...string) {
 	if got != want {
 		h.t.Errorf("%s: the partitions and the state are %q, want %q", when, got, want)
 	}
+	wantMemoryTag(h.t, when, h.group.DescribeConsumer(&h.topics).UnknownTags, strings.HasSuffix(want, "Assigning"))
+}
+
+func TestMatchesOfPatternLackMemory(t *testing.T) {
+	h := newBudgetedConsumers(t)
+	h.topics.set("t1", 1)
+	h.want("at first", "1 Stable", "a")
+	limit := limitTo(h.group, h.group.Bytes())
+	h.topics.set("t2", 1)
+	h.now = h.now.Add(regexRefreshInterval)
+	h.beat("a", h.epochs["a"])
+	wantMemoryTag(t, "a new match", h.group.DescribeConsumer(&h.topics).UnknownTags, true)
+	*limit = 1 << 20
+	h.want("with memory", "2 Stable", "a")
 }
 
 func TestConsumerPartitionsKeepToTheBudget(t *testing.T) {
@@ -129,6 +152,7 @@ func TestStreamsTasksKeepToTheBudget(t *testing.T) {
 		if got != tasks || strings.Contains(status, "memory") != waits || h.g.Bytes() > *limit {
 			t.Errorf("%s: %d tasks in %d bytes, and the status %q; want %d tasks", when, got, h.g.Bytes(), status, tasks)
 		}
+		wantMemoryTag(t, when, h.g.DescribeStreams(&h.topics).UnknownTags, waits)
 	}
 	want("after the delay", 0, true)
 	*limit = 250 * taskBytes
@@ -164,6 +188,8 @@ func TestSharePartitionsKeepToTheBudget(t *testing.T) {
 	want("at first", 2)
 	h.topics.set("a", 200)
 	want("a topic grows", 2)
+	wantMemoryTag(t, "a topic grows", h.group.DescribeShare(&h.topics).UnknownTags, true)
 	*limit = 1 << 20
 	want("with memory", 200)
+	wantMemoryTag(t, "with memory", h.group.DescribeShare(&h.topics).UnknownTags, false)
 }

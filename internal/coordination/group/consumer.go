@@ -168,6 +168,7 @@ type regexSubscription struct {
 	version  int64    // revision of the topics it was resolved against
 	millis   int64
 	compiled *topicRegex // nil until it is needed
+	starved  bool        // its last matches did not fit the budget
 }
 
 func newConsumerGroup(g *Group) *consumerGroup {

@@ -41,6 +41,7 @@ func (c *consumerGroup) describe(topics Topics) kmsg.ConsumerGroupDescribeRespon
 	d := kmsg.NewConsumerGroupDescribeResponseGroup()
 	d.Group, d.State = c.g.id, c.stateName()
 	d.Epoch, d.AssignmentEpoch, d.AssignorName = c.epoch, c.assignmentEpoch, c.assignorName()
+	tagMemory(&d.UnknownTags, c)
 	for _, id := range c.memberIDs() {
 		m := c.members[id]
 		one := kmsg.NewConsumerGroupDescribeResponseGroupMember()

@@ -300,10 +300,12 @@ func (c *consumerGroup) matchNames(r *regexSubscription, pattern string, topics 
 func (c *consumerGroup) resolved(now time.Time, r *regexSubscription, pattern string, out *Output) bool {
 	names := c.pass.found
 	slices.Sort(names)
+	r.starved = false
 	if r.resolved && slices.Equal(r.topics, names) {
 		return false
 	}
 	if !c.g.grow((len(names) - len(r.topics)) * regexTopicBytes) {
+		r.starved = true
 		c.regexesStale = true // It is resolved again after regexRefreshInterval.
 		return false
 	}

@@ -28,6 +28,7 @@ type shareGroup struct {
 	topicsBytes int                // the approximate size of topics
 	waiting     map[Call][]topicID // calls that wait for the changes of these topics; the host limits their number
 	changedAt   time.Time          // when the group epoch last increased
+	starved     bool               // followTopics has skipped a topic that did not fit the budget
 }
 
 func newShareGroup(g *Group) *shareGroup {
@@ -145,6 +146,7 @@ func (g *Group) DescribeShare(topics Topics) kmsg.ShareGroupDescribeResponseGrou
 	}
 	d.GroupState, d.Assignor = c.listing().State, assignorSimple
 	d.GroupEpoch, d.AssignmentEpoch = c.epoch, c.assignmentEpoch
+	tagMemory(&d.UnknownTags, c)
 	for _, id := range c.memberIDs() {
 		m := c.members[id]
 		one := kmsg.ShareGroupDescribeResponseGroupMember{

@@ -104,6 +104,7 @@ func (c *shareGroup) topicIDs() []topicID { return slices.SortedFunc(maps.Keys(c
 // 0, because producers can write to it before the group fetches from it.
 func (c *shareGroup) followTopics(s *ShareStep) {
 	changed := c.forgetDeleted(s.Topics)
+	c.starved = false
 	added := 0 // the bytes that topicsBytes lacks until saveTopics
 	for name := range c.names {
 		info, exists := s.Topics.Topic(name)
@@ -116,6 +117,7 @@ func (c *shareGroup) followTopics(s *ShareStep) {
 			more += shareTopicBytes + len(name)
 		}
 		if !c.g.grow(added + more) {
+			c.starved = true
 			c.revisionKnown = false // The next heartbeat retries.
 			continue
 		}

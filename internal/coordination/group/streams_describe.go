@@ -80,6 +80,7 @@ func (g *Group) DescribeStreams(topics Topics) kmsg.StreamsGroupDescribeResponse
 		return d
 	}
 	d.State, d.Epoch, d.AssignmentEpoch, d.AssignorName = c.stateName(), c.epoch, c.assignmentEpoch, new(AssignorSticky)
+	tagMemory(&d.UnknownTags, c)
 	d.Topology = &kmsg.StreamsGroupDescribeResponseGroupTopology{
 		Subtopologies: []kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{},
 	}

@@ -68,6 +68,9 @@ func (h *streamsHost) restart() {
 		for i := range d.Members {
 			d.Members[i].TaskOffsets, d.Members[i].TaskEndOffsets = nil, nil // They are not stored.
 		}
+		if d.State == "Assigning" {
+			d.UnknownTags = kmsg.Tags{} // A lack of memory is not stored either. The next heartbeat finds it again.
+		}
 		return fmt.Sprintf("%q", (&kmsg.StreamsGroupDescribeResponse{Groups: []kmsg.StreamsGroupDescribeResponseGroup{d}}).AppendTo(nil))
 	}
 	before := describe()
