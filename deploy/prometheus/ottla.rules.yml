@@ -212,9 +212,9 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "writes are rejected on {{ $labels.instance }}, usually because the disk is full; see /readyz for the cause"
-          description: "Reads continue, and producers retry. Writes resume automatically when disk space is free."
+          description: "Producers retry until disk space is free. Groups, queues and transactions stop too when half of log.free.disk.min.bytes is used; ottla_log_state_appends_refused is then 1."
           runbook: docs/runbooks/disk-full.md
-      # Below log.free.disk.min.bytes nothing is appended. A cluster's broker reports 0 for both gauges while it serves
+      # Below log.free.disk.min.bytes no record is appended. A cluster's broker reports 0 for both gauges while it serves
       # no data, so the trend ignores zeros.
       - alert: OttlaDiskFillsUp
         expr: (predict_linear((ottla_log_free_bytes > 0)[1h:1m], 4 * 3600) < ottla_log_free_min_bytes and ottla_log_free_bytes > 0) or ottla_log_free_bytes < 2 * ottla_log_free_min_bytes

@@ -10,6 +10,7 @@ import (
 	"ottla/internal/protocol/batch"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/partition"
+	"ottla/internal/storage/seglog"
 )
 
 // This file connects the share partitions of a home to the dead-letter topics of all volumes. A call that arrives late
@@ -121,7 +122,8 @@ func serveLetters(ctx context.Context, h *home, r *lettersRequest) (*lettersResp
 	if _, err := p.CaughtUp(ctx); err != nil {
 		return nil, err
 	}
-	a, err := p.Append(ctx, b, partition.AppendOptions{AcksAll: true, Hurry: true, Now: time.Now()})
+	how := partition.AppendOptions{AcksAll: true, Hurry: true, Now: time.Now(), Claim: seglog.ClaimLetters}
+	a, err := p.Append(ctx, b, how)
 	switch {
 	case errors.Is(err, batch.ErrTooLarge):
 		return &lettersResponse{TooLarge: true}, nil

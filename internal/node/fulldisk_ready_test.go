@@ -48,6 +48,26 @@ func TestReadyOnAFullDisk(t *testing.T) {
 	stop(t, n)
 }
 
+// TestReadyNamesWhatHasStopped checks both stages of a full disk.
+func TestReadyNamesWhatHasStopped(t *testing.T) {
+	t.Parallel()
+	for capacity, want := range map[int64]string{
+		900 << 20: "consumer groups, queues and transactions stop below 536870912",
+		400 << 20: "consumer groups, queues and transactions have stopped",
+	} {
+		mem := disk.NewMem()
+		mem.SetCapacity(capacity)
+		n := start(t, mem, "log.free.disk.min.bytes=1073741824")
+		statuses := map[string]int{"/readyz": http.StatusServiceUnavailable, "/readyz?reads": http.StatusOK}
+		for path, status := range statuses {
+			if code, text := get(t, n, path); code != status || !strings.Contains(text, want) {
+				t.Errorf("%s responds with %d %q, want %d and %q", path, code, text, status, want)
+			}
+		}
+		stop(t, n)
+	}
+}
+
 // TestNotReadyForReadsWhileOffline checks that the parameter "reads" excuses only a full disk.
 func TestNotReadyForReadsWhileOffline(t *testing.T) {
 	t.Parallel()

@@ -52,6 +52,10 @@ func (h *home) refreshGauges(ctx context.Context, now time.Time) {
 	if h.refusing() != nil {
 		h.metrics.Log.Refusing.Set(1)
 	}
+	h.metrics.Log.RefusingState.Set(0)
+	if h.logs.Exhausted() != nil {
+		h.metrics.Log.RefusingState.Set(1)
+	}
 	h.metrics.Log.SizeBytes.Set(float64(h.refreshPartitions(ctx, now, &h.standstills)))
 }
 

@@ -183,7 +183,7 @@ func (n *Node) outdated() error {
 // because a load balancer would then also keep out the clients that could read the records or delete them.
 func (n *Node) ready(w http.ResponseWriter, r *http.Request) {
 	text, err := n.readiness()
-	if errors.Is(err, errOnlyReads) && r.URL.Query().Has("reads") {
+	if (errors.Is(err, errOnlyReads) || errors.Is(err, errGroupsStopped)) && r.URL.Query().Has("reads") {
 		text, err = "ready for reads: "+err.Error(), nil
 	}
 	if err != nil {
@@ -193,24 +193,32 @@ func (n *Node) ready(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintln(w, text)
 }
 
-// errOnlyReads is the mildest reason why a broker is not ready.
-var errOnlyReads = errors.New("writes are temporarily rejected, but reads still work")
+// The mildest reasons why a broker is not ready are the two stages of a full disk.
+var (
+	errOnlyReads     = errors.New("writes are temporarily rejected, but reads still work")
+	errGroupsStopped = errors.New("writes are temporarily rejected, and consumer groups, queues and transactions " +
+		"have stopped; only reads without a group work")
+)
 
-// readiness returns the reason why the broker is not ready, or else the text of /readyz. It returns errOnlyReads only
+// readiness returns the reason why the broker is not ready, or else the text of /readyz. It reports a full disk only
 // if there is no other reason.
 func (n *Node) readiness() (text string, err error) {
 	text, err = "ready: stands by", n.outdated()
 	if err == nil && n.cluster != nil && n.cluster.listeners.isLockedOut() {
 		err = errors.New("this broker cannot bind its listeners; see its log")
 	}
-	var refusing error
+	var refusing, exhausted error
 	for h := range n.homes.all {
 		text, err, refusing = "ready", cmp.Or(n.unready(h), err), cmp.Or(h.refusing(), refusing)
+		exhausted = cmp.Or(exhausted, h.logs.Exhausted())
 	}
 	if n.cluster != nil {
 		for _, x := range n.cluster.volumes.sorted() {
 			err = cmp.Or(err, x.stuck())
 		}
+	}
+	if err == nil && exhausted != nil {
+		err = fmt.Errorf("%w: %w", errGroupsStopped, exhausted)
 	}
 	if err == nil && refusing != nil {
 		err = fmt.Errorf("%w: %w", errOnlyReads, refusing)

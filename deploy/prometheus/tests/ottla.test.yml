@@ -146,7 +146,7 @@ tests:
           - exp_labels: {severity: critical, instance: o1}
             exp_annotations:
               summary: "writes are rejected on o1, usually because the disk is full; see /readyz for the cause"
-              description: "Reads continue, and producers retry. Writes resume automatically when disk space is free."
+              description: "Producers retry until disk space is free. Groups, queues and transactions stop too when half of log.free.disk.min.bytes is used; ottla_log_state_appends_refused is then 1."
               runbook: docs/runbooks/disk-full.md
       - {eval_time: 230m, alertname: OttlaAppendsRefused, exp_alerts: []}
       - {eval_time: 310m, alertname: OttlaDiskFillsUp, exp_alerts: []}

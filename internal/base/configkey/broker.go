@@ -148,7 +148,7 @@ var mainKeys = []Key{
 	{Name: "log.journal.bytes", Type: Long, Default: "33554432", Max: 256 << 20, Floor: 16384, Section: SectionLog,
 		Doc: "The maximum disk space for the journal, a write-ahead log of two files that all partitions share. Small appends go to the journal first, where one write makes the appends of many partitions durable. They are copied to the segments later. The journal starts at 1 MiB and grows as needed. A larger journal is copied less often, but makes a start after a crash slower. 0 disables the journal, so that the broker makes appends durable by syncing the segment file of each partition. Values from 1 to 16383 are raised to 16384. Lowering the value does not shrink existing files; you can delete them after a clean stop."},
 	{Name: "log.free.disk.min.bytes", Type: Long, Default: "268435456", Section: SectionLog,
-		Doc: "The minimum free disk space. Below it, the broker rejects appends and /readyz returns 503 until space is free again. Reads, retention and deletions continue."},
+		Doc: "The reserve of free disk space. Below it, the broker rejects records and /readyz returns 503 until space is free again. Dead letters may use a quarter of the reserve, and the state of consumer groups, queues and transactions half of it. After that they stop too, and only reads without a group, retention and deletions continue."},
 
 	// The cleaner.
 	{Name: "log.cleaner.enable", Type: Boolean, Default: "true", Kafka: true, MustAgree: true, Section: SectionCleaner,

@@ -65,7 +65,7 @@ func TestGaugesOfHomes(t *testing.T) {
 	maxima := strings.Fields(`topics log_free_min_bytes log_appends_refused log_offline cleaner_max_dirty_ratio
 		cleaner_buffer_utilization_ratio producer_checkpoint_age_seconds producer_memory_budget_bytes
 		transaction_oldest_open_seconds transaction_stable_lag_max_offsets transaction_stable_stuck_seconds
-		transaction_timeout_max_seconds store_delete_delay_seconds removal_held`)
+		transaction_timeout_max_seconds store_delete_delay_seconds removal_held log_state_appends_refused`)
 	minima := strings.Fields("log_free_bytes cleaner_last_look_timestamp_seconds store_last_sweep_timestamp_seconds")
 	m, alone := New(), New()
 	idle := values(t, m)

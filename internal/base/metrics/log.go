@@ -21,7 +21,8 @@ type Log struct {
 	SizeBytes          prometheus.Gauge     // of all loaded partitions, as of the last scrape
 	FreeBytes          prometheus.Gauge     // free space of the data directory, as last looked up
 	FreeBytesMin       prometheus.Gauge     // log.free.disk.min.bytes
-	Refusing           prometheus.Gauge     // 1 while nothing is appended for now
+	Refusing           prometheus.Gauge     // 1 while no records are appended
+	RefusingState      prometheus.Gauge     // 1 while the states of groups, queues and transactions are rejected too
 	Offline            prometheus.Gauge     // 1 after a failed fsync
 	RecoveredBytes     prometheus.Counter   // tail bytes scanned, rewritten and fsynced at unclean starts
 	TruncatedBytes     prometheus.Counter   // torn tail bytes cut at unclean starts
@@ -67,8 +68,9 @@ func NewLog(reg prometheus.Registerer) *Log {
 		OpenFiles:          gauge(sum, "open_files", "Segment files held open."),
 		SizeBytes:          gauge(sum, "size_bytes", "Size of the loaded partitions' segments."),
 		FreeBytes:          gauge(lowest, "free_bytes", "Free space for the data directory."),
-		FreeBytesMin:       gauge(highest, "free_min_bytes", "Free space below which appends are rejected, or 0."),
-		Refusing:           gauge(highest, "appends_refused", "1 while appends are rejected. /readyz gives the reason."),
+		FreeBytesMin:       gauge(highest, "free_min_bytes", "Free space below which records are rejected, or 0."),
+		Refusing:           gauge(highest, "appends_refused", "1 while records are rejected. /readyz gives the reason."),
+		RefusingState:      gauge(highest, "state_appends_refused", "1 while a full disk also stops groups, queues and transactions."),
 		Offline:            gauge(highest, "offline", "1 after a failed write or fsync in the data directory."),
 		RecoveredBytes:     counter("recovered_bytes_total", "Bytes checked and rewritten after a crash."),
 		TruncatedBytes:     counter("truncated_bytes_total", "Incomplete writes removed after a crash."),

@@ -89,6 +89,7 @@ func (q *Queue[T]) AppendLocked(
 func (q *Queue[T]) AppendBatchLocked(
 	ctx context.Context, s *Shard, b batch.Batch, o partition.AppendOptions, item T,
 ) error {
+	o.Claim = seglog.ClaimState
 	a, err := s.P.Append(ctx, b, o)
 	if err != nil {
 		return err

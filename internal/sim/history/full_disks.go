@@ -8,12 +8,18 @@ import (
 	"ottla/internal/sim/world"
 )
 
+// The simulated disks are unlimited, so the reserve only needs room for the stage in which groups still write.
+const reserveSetting, freeInReserve = "log.free.disk.min.bytes=4", 3
+
 func init() {
 	addFeature(historyFeature{
 		name:  "full disks",
 		share: 0.25,
 		needs: []string{"producers"},
-		steps: []historyStep{{"the disk runs full", byFault, 2, (*simHistory).runOutOfSpace}},
+		steps: []historyStep{
+			{"the disk runs full", byFault, 2, (*simHistory).runOutOfSpace},
+			{"records reach the reserve", byFault, 1, (*simHistory).reachReserve},
+		},
 	})
 }
 
@@ -47,5 +53,27 @@ func (h *simHistory) runOutOfSpace(rng *rand.Rand) bool {
 	}
 	h.say("the operator enlarges the disk")
 	faults.Clear()
+	return true
+}
+
+// reachReserve leaves each broker too little space for records. A group must still be able to commit.
+func (h *simHistory) reachReserve(rng *rand.Rand) bool {
+	h.rest()
+	p, found := h.anyPlace(rng)
+	if !found || h.t.Failed() {
+		return false
+	}
+	h.say("all disks are filled up to the reserve, and a group commits")
+	for _, id := range h.C.IDs() {
+		h.C.LeaveFree(id, freeInReserve)
+	}
+	world.Elapse(2*time.Second + world.UpTo(rng, 10*time.Second))
+	k := h.Client()
+	defer k.Close()
+	k.Patience = auditPatience
+	group := oneOf(rng, consumerGroups...)
+	h.Report("a commit in the reserve", k.Retry(func() error { return h.advanceOffset(k, group, p) }))
+	h.say("the operator enlarges the disks")
+	h.C.Heal(world.EveryBroker)
 	return true
 }

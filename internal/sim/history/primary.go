@@ -17,7 +17,7 @@ const baseFeature = "time"
 // worldSettings make the brokers' background work take seconds instead of minutes.
 var worldSettings = []string{
 	"store.delete.delay.ms=10000", "log.retention.check.interval.ms=10000", "log.segment.delete.delay.ms=1000",
-	"log.cleaner.backoff.ms=5000", "log.cleaner.dedupe.buffer.size=1048576", "log.free.disk.min.bytes=1",
+	"log.cleaner.backoff.ms=5000", "log.cleaner.dedupe.buffer.size=1048576", reserveSetting,
 	"offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
 	"offsets.retention.check.interval.ms=10000",
 	world.MetricsSetting,

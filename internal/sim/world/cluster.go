@@ -100,7 +100,7 @@ type Cluster struct {
 	frozen    map[int32]bool
 	storeCuts map[int32]bool
 	linkCuts  map[[2]int32]bool // from, to
-	fullDisks map[int32]bool
+	fullDisks map[int32]int64   // the free bytes that they report
 	storeHook func(StoreRequest) error
 	refusals  []storeRefusal
 	observers []func(StoreRequest)
@@ -156,7 +156,7 @@ func newSimCluster(t *testing.T, o Options, clock *clockWatch, network *simNetwo
 		frozen:       map[int32]bool{},
 		storeCuts:    map[int32]bool{},
 		linkCuts:     map[[2]int32]bool{},
-		fullDisks:    map[int32]bool{},
+		fullDisks:    map[int32]int64{},
 		databaseCuts: map[int32]bool{},
 		Databases:    map[int32]*logdb.Mem{},
 	}
@@ -301,7 +301,7 @@ func (c *Cluster) Start(id int32, settings ...string) {
 	}
 	serve := node.ServeShared
 	if c.O.Single {
-		serve, o.FS = p.serveSingle, disk.NewFaulty(local, p.Faults)
+		serve, o.FS = p.serveSingle, disk.NewFaulty(simDisk{local, p}, p.Faults)
 	}
 	if c.O.WrapDisk != nil {
 		o.FS = c.O.WrapDisk(o.FS)

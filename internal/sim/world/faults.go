@@ -45,9 +45,12 @@ func (c *Cluster) CutPeers(id int32) {
 }
 
 // FillDisk makes a broker's disk report that it has no free space, until heal. Writes still succeed.
-func (c *Cluster) FillDisk(id int32) {
-	c.Note("fill the disk of broker %d", id)
-	c.Update(func() { c.fullDisks[id] = true })
+func (c *Cluster) FillDisk(id int32) { c.LeaveFree(id, 0) }
+
+// LeaveFree is like FillDisk, but the disk reports the given number of free bytes.
+func (c *Cluster) LeaveFree(id int32, bytes int64) {
+	c.Note("fill the disk of broker %d, except for %d bytes", id, bytes)
+	c.Update(func() { c.fullDisks[id] = bytes })
 }
 
 // simDisk is the local disk of a process.
@@ -58,10 +61,10 @@ type simDisk struct {
 
 func (d simDisk) FreeBytes(dir string) (int64, error) {
 	d.p.C.mu.Lock()
-	full := d.p.C.fullDisks[d.p.ID]
+	free, full := d.p.C.fullDisks[d.p.ID]
 	d.p.C.mu.Unlock()
 	if full {
-		return 0, nil
+		return free, nil
 	}
 	return d.FS.FreeBytes(dir)
 }

@@ -39,6 +39,8 @@ type AppendOptions struct {
 	Hurry   bool
 	Linger  time.Duration
 	Now     time.Time
+	// Claim is that of seglog.AppendOptions. Coordinated implies seglog.ClaimState.
+	Claim seglog.Claim
 	// AnySize is for what the broker must be able to write, whatever max.message.bytes is.
 	AnySize bool
 	// Txn goes with a batch of a transaction.
@@ -65,6 +67,7 @@ func (p *Partition) Append(ctx context.Context, b batch.Batch, o AppendOptions) 
 	}
 	var in producer.Incoming
 	if o.Coordinated {
+		o.Claim = seglog.ClaimState // An open transaction stops the consumers that read only committed records.
 		in, err = coordinated(b)
 	} else if b, err = batch.Validate(b, p.rules(o), o.Now); err == nil {
 		in = producer.IncomingOf(b.Header())
@@ -101,7 +104,7 @@ func (p *Partition) rules(o AppendOptions) batch.Rules {
 }
 
 func (o AppendOptions) ofLog() seglog.AppendOptions {
-	return seglog.AppendOptions{AcksAll: o.AcksAll, Hurry: o.Hurry, Linger: o.Linger, Now: o.Now}
+	return seglog.AppendOptions{AcksAll: o.AcksAll, Hurry: o.Hurry, Linger: o.Linger, Now: o.Now, Claim: o.Claim}
 }
 
 // writableLocked returns nil if clients may append to l. The caller must hold appendMu.
@@ -134,7 +137,7 @@ func (p *Partition) appendPlain(l *seglog.Log, b batch.Batch, o AppendOptions) (
 func (p *Partition) appendIdempotent(ctx context.Context, l *seglog.Log, b batch.Batch, in producer.Incoming, o AppendOptions) (Appended, error) {
 	// On a full disk a batch that is stored is still recognised: clients take the
 	// error for a sign that theirs is not.
-	full := p.o.Logs.Writable()
+	full := p.o.Logs.WritableFor(o.Claim)
 	if full != nil {
 		ctx = ended // the look-up would wait for the same disk
 	}

@@ -17,7 +17,7 @@ import (
 // Truncating to the committed offset instead would fail batches that were written correctly, and would require a
 // rollback of producer state.
 func (l *Log) Append(b batch.Batch, o AppendOptions) (baseOffset int64, t Ticket, err error) {
-	if err = l.store.Writable(); err == nil {
+	if err = l.store.WritableFor(o.Claim); err == nil {
 		l.appendMu.Lock()
 		baseOffset, t, err = l.appendLocked(b, o)
 		l.appendMu.Unlock()

@@ -97,7 +97,7 @@ func (c *cleaning) roomFor(group []*segment) error {
 	if s.freeBytesMin < 0 {
 		return nil
 	}
-	bytes := s.freeBytesMin / 2
+	bytes := ClaimState.FreeBytesMin(s.freeBytesMin)
 	for _, seg := range group {
 		bytes += seg.size
 	}

@@ -11,8 +11,6 @@ import (
 )
 
 const (
-	// freeCheckBytes is how much may be written between two looks at the free space.
-	freeCheckBytes = 64 << 20
 	// recordBytesMax is the size of the largest record of few segments. A pass with more is flushed: then it is its bytes that cost, and those
 	// are written once there.
 	recordBytesMax = 256 << 10
@@ -145,7 +143,7 @@ func (c *committer) pass(now time.Time, last bool) {
 	if c.s.publisher == nil {
 		c.s.countPass(len(c.logs))
 	}
-	c.s.refreshFreeAfter(freeCheckBytes)
+	c.s.refreshFreeIfDue()
 	clear(c.logs)
 	c.spare = c.logs[:0]
 	if r != nil {

@@ -158,7 +158,7 @@ func (y *flusher) flushPending() {
 	y.restorePending(logs, full)
 	y.s.metrics.BackgroundErrors.Inc()
 	wasStuck := y.stuck.Swap(true)
-	if !wasStuck && !disk.NoSpaceLeft(err) { // a full disk is logged in room.go
+	if !wasStuck && !disk.NoSpaceLeft(err) { // a full disk is logged in reserve.go
 		y.s.logger.Warn("failed to flush the journal to the segments; will retry", "dir", y.s.dir, "error", err)
 	}
 }

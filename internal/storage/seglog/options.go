@@ -44,7 +44,7 @@ type Options struct {
 	Dir string
 	// OpenFilesMax bounds the segment files kept open; 0 means OpenFilesMaxDefault.
 	OpenFilesMax int
-	// FreeBytesMin refuses appends with ErrDiskFull while less is free; 0 means FreeBytesMinDefault, negative never.
+	// FreeBytesMin refuses appends with ErrDiskFull while less is free, but see Claim; 0 means FreeBytesMinDefault, negative never.
 	FreeBytesMin int64
 	// JournalBytes is the largest size of each of the two files of the journal; 0 means JournalBytesDefault, negative that no
 	// pass writes to it. Below 8 KiB it counts as 8 KiB, above 128 MiB as that.
@@ -162,6 +162,8 @@ type AppendOptions struct {
 	Linger time.Duration
 	// Now is the time of the broker, for segment.ms.
 	Now time.Time
+	// Claim lets the append use a part of Options.FreeBytesMin.
+	Claim Claim
 }
 
 // SegmentInfo describes one segment.

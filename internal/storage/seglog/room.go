@@ -2,9 +2,6 @@ package seglog
 
 import (
 	"errors"
-	"fmt"
-	"sync"
-	"sync/atomic"
 
 	"ottla/internal/base/disk"
 )
@@ -16,70 +13,6 @@ const spaceFactor = 8
 func (s *Store) spaceFor(bytes int64) bool {
 	free, err := s.fs.FreeBytes(s.dir)
 	return err == nil && free-max(s.freeBytesMin, 0) > spaceFactor*bytes
-}
-
-// fullLooksMax is how many looks a second apart find no failed write before it is over, where a quota or a file system without room for names
-// refuses writes though there is free space.
-const fullLooksMax = 3
-
-// fullness is whether the disk is full: one condition, of which the log says once that it has begun, and once that it is over.
-type fullness struct {
-	failed atomic.Pointer[error] // the last write that found no space, since the last look
-
-	mu    sync.Mutex
-	why   error // nil: it is not
-	low   bool  // by the free space
-	looks int   // left until it is over
-}
-
-// Full says that the disk is full, and why that is believed.
-func (s *Store) Full() error {
-	s.full.mu.Lock()
-	defer s.full.mu.Unlock()
-	return s.full.why
-}
-
-// look takes what was found free, and what has failed since the last look. It says whether there is news, and returns why the disk is full, if it
-// is.
-func (f *fullness) look(low bool, free, freeMin int64) (news bool, why error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	was, failed := f.why != nil, f.failed.Swap(nil)
-	f.looks--
-	switch {
-	case low:
-		f.why = fmt.Errorf("%w: %d bytes are free, %d are needed", ErrDiskFull, free, freeMin)
-	case failed != nil:
-		f.why, f.looks = fmt.Errorf("%w: %w", ErrDiskFull, *failed), fullLooksMax
-	case f.low || f.looks <= 0:
-		f.why = nil
-	}
-	f.low = low
-	return was != (f.why != nil), f.why
-}
-
-// refreshFree looks the free space up. A look that fails changes nothing.
-func (s *Store) refreshFree() {
-	s.written.Store(0)
-	s.refreshFiles()
-	free, err := s.fs.FreeBytes(s.dir)
-	if err != nil {
-		return
-	}
-	s.metrics.FreeBytes.Set(float64(free))
-	low := free < s.freeBytesMin
-	s.freeLow.Store(low)
-	switch news, why := s.full.look(low, free, s.freeBytesMin); {
-	case !news:
-	case why != nil:
-		says := []any{"dir", s.dir, "free_bytes", free, "needed_bytes", max(s.freeBytesMin, 0), "key", "log.free.disk.min.bytes"}
-		if !low { // a quota, or no room for names
-			says = append(says, "error", why)
-		}
-		s.logger.Error("the disk is full; appends are rejected until space is freed, but reads continue", says...)
-	default:
-		s.logger.Info("the disk has space again; appends have resumed", "dir", s.dir, "free_bytes", free)
-	}
 }
 
 // storeFS is the store's file system. Where no handle is left it has the store's files give way, whatever bound they were

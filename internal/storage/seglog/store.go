@@ -60,7 +60,6 @@ type Store struct {
 	isOffline atomic.Bool
 	closed    atomic.Bool    // set under mu
 	opening   sync.WaitGroup // recoveries under way; added to under mu while not closed
-	freeLow   atomic.Bool
 	full      fullness
 	stalled   atomic.Pointer[error] // why the last pass was put off; nil: it was not
 	endWaits  sync.Once
@@ -112,6 +111,7 @@ func OpenStore(o Options) (*Store, error) {
 	s.passFilesMax = cmp.Or(o.PassFilesMax, passFilesMax)
 	s.mu.round = newRound(s)
 	s.mu.logs = map[string]*Log{}
+	s.full.init()
 	s.refreshFree()
 	s.recallLosses()
 	if err := s.replay(o.TopicID); err != nil {
@@ -207,16 +207,20 @@ func (s *Store) openLogs() []*Log {
 	return out
 }
 
-// Writable says whether appends may be tried, and else why not.
-func (s *Store) Writable() error {
+// Writable returns nil if records may be appended, and else why not.
+func (s *Store) Writable() error { return s.WritableFor(ClaimNone) }
+
+// WritableFor is like Writable, for appends that may use a part of the reserve.
+func (s *Store) WritableFor(c Claim) error {
 	stalled := s.stalled.Load()
+	needed := c.FreeBytesMin(s.freeBytesMin)
 	switch {
 	case s.isOffline.Load():
 		return s.Offline()
 	case s.closed.Load():
 		return fmt.Errorf("%w: store", ErrClosed)
-	case s.freeLow.Load():
-		return fmt.Errorf("%w: less than %d bytes free in %s", ErrDiskFull, s.freeBytesMin, s.dir)
+	case s.full.free.Load() < needed:
+		return fmt.Errorf("%w: less than %d bytes free in %s", ErrDiskFull, needed, s.dir)
 	case stalled != nil:
 		return *stalled
 	}
@@ -306,12 +310,6 @@ func (s *Store) passDue(now time.Time, stop bool) bool {
 	defer s.mu.Unlock()
 	over := func(t time.Time) bool { return !t.IsZero() && !t.After(now) }
 	return stop || s.mu.hurry || over(s.mu.due) || over(s.mu.waitingDue) || s.mu.offline != nil && len(s.mu.queue) > 0
-}
-
-func (s *Store) refreshFreeAfter(bytes int64) {
-	if s.written.Load() >= bytes {
-		s.refreshFree()
-	}
 }
 
 // DeleteLog removes a log: its name is gone durably on return, its files are unlinked in the background. l may be nil if
