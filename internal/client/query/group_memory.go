@@ -20,7 +20,8 @@ func (c *Client) CheckMemory(ctx context.Context, groups ...*GroupDetail) {
 			continue
 		}
 		tags, err := c.groupTags(ctx, d)
-		if d.memoryErr = err; err == nil {
+		d.memoryErr = err
+		if err == nil {
 			_, d.LacksMemory = fields.Tagged(tags, fields.NoMemoryTag)
 		}
 	}
