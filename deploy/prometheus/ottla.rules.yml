@@ -89,6 +89,10 @@ groups:
       # The range also covers the pauses of a consumer that crashes and restarts.
       - record: group:ottla_group_active_members:any5m
         expr: max by (job, namespace, cluster, group) (max_over_time(ottla_group_active_members[5m])) > bool 0
+      # The running members have dropped the topic. The range bridges a rollout. If the members stay away for longer, the
+      # exemption ends, also for the losses of the last hour.
+      - record: group_topic:ottla_group_unsubscribed:max5m
+        expr: max by (job, namespace, cluster, group, topic) (max_over_time(ottla_group_unsubscribed[5m]))
       - record: group_topic:ottla_group_lost_records_total:max
         expr: max by (job, namespace, cluster, group, topic) (ottla_group_lost_records_total > 0)
       # A batch job starts with a position that has not moved since its last run, and may commit only at its end. The
@@ -102,8 +106,9 @@ groups:
           summary: "group {{ $labels.group }} has members, but has not advanced in a partition of {{ $labels.topic }} for {{ $value | humanizeDuration }}"
           description: "Unread records are waiting. To find the partition and its member, run: ottla group describe GROUP"
           runbook: docs/runbooks/group-stalled.md
+      # The records of a backfill are near retention when they arrive, so a group that keeps up is exempt.
       - alert: OttlaGroupNearRetention
-        expr: min by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_retention_left_seconds[3m]) < last_over_time(ottla_group_retention_seconds[3m]) / 4) and ignoring (topic) group:ottla_group_abandoned:max5m == 0
+        expr: min by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_retention_left_seconds[3m]) < last_over_time(ottla_group_retention_seconds[3m]) / 4) and ignoring (topic) group:ottla_group_abandoned:max5m == 0 unless group_topic:ottla_group_unsubscribed:max5m == 1 unless min by (job, namespace, cluster, group, topic) (last_over_time(ottla_group_keeps_up[3m])) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -113,7 +118,7 @@ groups:
       # increase() misses a loss that precedes the first scrape of a series. The second half finds it, unless the former
       # broker of the group had reported as much.
       - alert: OttlaGroupLostRecords
-        expr: (sum by (job, namespace, cluster, group, topic) (increase(ottla_group_lost_records_total[1h])) > 0 or group_topic:ottla_group_lost_records_total:max > (max_over_time(group_topic:ottla_group_lost_records_total:max[1d] offset 1h) or 0 * group_topic:ottla_group_lost_records_total:max)) and ignoring (topic) group:ottla_group_abandoned:max5m == 0
+        expr: (sum by (job, namespace, cluster, group, topic) (increase(ottla_group_lost_records_total[1h])) > 0 or group_topic:ottla_group_lost_records_total:max > (max_over_time(group_topic:ottla_group_lost_records_total:max[1d] offset 1h) or 0 * group_topic:ottla_group_lost_records_total:max)) and ignoring (topic) group:ottla_group_abandoned:max5m == 0 unless group_topic:ottla_group_unsubscribed:max5m == 1
         labels: {severity: critical}
         annotations:
           summary: "retention has deleted records of {{ $labels.topic }} that group {{ $labels.group }} had not read"

@@ -26,6 +26,7 @@ func newGroup(env *Env) *cobra.Command {
 	group := &cobra.Command{Use: "group", Short: "List, describe, configure, reset and delete consumer, share and streams groups", Args: usage.WantSubcommand, RunE: usage.ShowHelp}
 	f.Add(group, env)
 	group.AddCommand(newGroupList(f), newGroupDescribe(f), newGroupAlter(f), newGroupDelete(f), newGroupReset(f))
+	group.AddCommand(newGroupDeleteOffsets(f))
 	return group
 }
 

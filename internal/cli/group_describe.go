@@ -27,6 +27,8 @@ type groupDescription struct {
 	// TotalLag is the sum of the known lags. It is null if that is 0, but the group is not known to be caught up.
 	TotalLag   *int64 `json:"total_lag"`
 	LagUnknown int    `json:"lag_unknown,omitempty"` // partitions
+	// UnsubscribedTopics have offsets, but none of the running members subscribes to them. Only Ottla reports them.
+	UnsubscribedTopics []string `json:"unsubscribed_topics,omitempty"`
 	groupRetention
 	waiting
 	// TotalInFlight is set for a share group, if the broker reports it.
@@ -41,7 +43,8 @@ type groupPartition struct {
 	Partition int32  `json:"partition"`
 	Committed *int64 `json:"committed"` // null: nothing was committed; for a share group, its start offset
 	End       *int64 `json:"end_offset"`
-	Lag       *int64 `json:"lag"` // null: not known
+	Lag       *int64 `json:"lag"`                 // null: not known
+	Uncounted int64  `json:"uncounted,omitempty"` // see query.Position.Uncounted
 	Member    string `json:"member,omitempty"`
 	InFlight  *int64 `json:"in_flight,omitempty"`      // as TotalInFlight
 	Gone      int64  `json:"deleted_unread,omitempty"` // see query.Position.Gone
@@ -109,6 +112,7 @@ func describedGroup(g *query.GroupDetail) groupDescription {
 		row := groupPartition{Topic: p.Topic, Partition: p.Partition, Committed: ifKnown(p.Committed), End: ifKnown(p.End), Lag: ifKnown(p.Lag()), Metadata: p.Metadata}
 		row.InFlight, row.Gone, row.LoneGone = p.InFlight, p.Gone(), p.LoneOffsetGone()
 		row.waiting = waitingOf(g.WaitingAt(p.TopicPartition))
+		row.Uncounted = p.Uncounted()
 		if p.Member != nil {
 			row.Member = p.Member.ID
 		}
@@ -119,6 +123,7 @@ func describedGroup(g *query.GroupDetail) groupDescription {
 	}
 	d.groupRetention = retentionOfGroup(g)
 	d.waiting = waitingOf(g.Waiting())
+	d.UnsubscribedTopics = g.Unsubscribed()
 	total, unknown := query.KnownLag(g.Positions)
 	if d.LagUnknown = unknown; total > 0 || query.Lag(g.Positions) == 0 {
 		d.TotalLag = &total
@@ -170,6 +175,9 @@ func (d *groupDescription) print(w io.Writer) error {
 			held = known(p.InFlight)
 		}
 		remark := cmp.Or(p.Error, p.stallRemark())
+		if p.Uncounted > 0 && remark == "" {
+			remark = strconv.FormatInt(p.Uncounted, 10) + " not counted"
+		}
 		if p.LoneGone {
 			remark = "1 deleted unread, perhaps a transaction marker"
 		}
@@ -220,8 +228,13 @@ func (d *groupDescription) printTotal(w io.Writer) {
 		output.PrintLine(w, "records in flight unknown: the cluster did not report them")
 	}
 	if n := query.Unread(d.Positions); n > 0 {
-		output.PrintLine(w, "no %s on %s with records: all these records count as lag", d.OffsetName(), output.Quantity(n, "partition"))
+		effect := "all these records count as lag"
+		if uncounted := query.Uncounted(d.Positions); uncounted > 0 {
+			effect = "the lag omits " + output.Quantity(uncounted, "record") + " that the group may have read or skipped"
+		}
+		output.PrintLine(w, "no %s on %s with records: %s", d.OffsetName(), output.Quantity(n, "partition"), effect)
 	}
+	d.printUnsubscribed(w)
 }
 
 // assignmentText writes an assignment as orders:0,1 payments:3.

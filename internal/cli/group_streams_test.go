@@ -30,7 +30,7 @@ func TestStreamsGroupCommands(t *testing.T) {
 			Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0", SourceTopics: []string{"jobs"}}},
 		},
 	})
-	q.want(0, "group describe app", "type streams", "state Stable", "assignor sticky", "jobs:0", "host:80", "0_0", "total lag 3")
+	q.want(0, "group describe app", "type streams", "state Stable", "assignor sticky", "jobs:0", "host:80", "0_0", "3 not counted")
 	q.want(0, "group describe app -o json", `"process"`, `"active_tasks"`)
 	q.want(0, "kafka-streams-groups.sh --describe --all-groups --members", "group app")
 	if list := q.want(0, "kafka-streams-groups.sh --list", "app"); strings.Contains(list, "readers") {

@@ -65,6 +65,8 @@ var auditedRoutes = map[string]audited{
 	"POST /acls": {
 		audit.ConsoleACLCreate, "acl", "", "of user permission operation topic group transactional-id cluster prefix host",
 	},
+	"POST /group/delete-offsets": {audit.ConsoleOffsetsDelete, "group", "name", "topic"},
+
 	"POST /acl/delete":   {audit.ConsoleACLDelete, "acl", "", "rule"},
 	"POST /quotas":       {audit.ConsoleQuotaSet, "quota", "", quotaFields},
 	"POST /quota/remove": {audit.ConsoleQuotaDelete, "quota", "", quotaFields},

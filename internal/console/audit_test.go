@@ -104,6 +104,7 @@ func TestAuditTrail(t *testing.T) {
 		{"/topic/delete?name=u", form("confirm", "mistyped"), "console.topic.delete refused topic u"},
 		{"/topic/delete?name=u", form("confirm", "u"), "console.topic.delete ok topic u"},
 		{"/group/reset?name=g&to=start", form(), "console.group.reset ok group g"},
+		{"/group/delete-offsets?name=g&topic=t", form("confirm", "u"), "console.offsets.delete refused group g"},
 		{"/group/delete?name=g", form("confirm", "g"), "console.group.delete ok group g"},
 		{"/users", form("name", "bob", "password", "hunter2hunter2", "again", "hunter2hunter2"), "console.user.create ok user bob"},
 		{"/user/delete?name=bob", form("confirmed", "1"), "console.user.delete ok user bob"},

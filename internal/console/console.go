@@ -179,6 +179,10 @@ func routes() []route {
 		{pattern: "GET /groups", handle: (*request).groups, needs: "DESCRIBE group"},
 		{pattern: "GET /group", handle: (*request).group, needs: "DESCRIBE group name"},
 		{pattern: "POST /group/reset", handle: (*request).resetGroup, needs: "READ group name, READ topic topic"},
+		{
+			pattern: "POST /group/delete-offsets", handle: (*request).deleteOffsets,
+			needs: "DELETE group name, READ topic topic",
+		},
 		{pattern: "POST /group/delete", handle: (*request).deleteGroup, needs: "DELETE group name"},
 		{pattern: "GET /subjects", handle: (*request).subjects, needs: "DESCRIBE topic"},
 		{pattern: "GET /subject", handle: (*request).subject, needs: "DESCRIBE topic"},

@@ -275,6 +275,8 @@ func (r *request) group() error {
 			rows[i].Outlook = "unknown: " + p.Err.Error()
 		} else if p.Uncommitted() && p.Lag() == 0 {
 			rows[i].Outlook = "no records"
+		} else if p.Lag() == query.Unknown {
+			rows[i].Outlook = "unknown: no commit"
 		}
 	}
 	data["Rows"], data["Pager"] = rows, pager

@@ -99,9 +99,12 @@ func (r *request) lagHistory(group string, positions []query.Position) (*curve, 
 	}
 	var lags, topics []seriesKey
 	for topic, partitions := range byTopic {
+		if query.IsUncounted(partitions) {
+			continue
+		}
 		// The assignments of a classic group also list topics that the user may not describe.
 		if !slices.ContainsFunc(partitions, func(p query.Position) bool { return query.IsDenied(p.Err) }) {
-			h.gauge(lagKey(group, topic), float64(query.Lag(partitions)), now)
+			h.gauge(lagKey(group, topic), float64(query.CountedLag(partitions)), now)
 			lags, topics = append(lags, lagKey(group, topic)), append(topics, topicKey(topic))
 		}
 	}
@@ -110,7 +113,12 @@ func (r *request) lagHistory(group string, positions []query.Position) (*curve, 
 }
 
 // Chart returns the chart of the group's lag.
-func (g groupRow) Chart() *chart { return newChart("Lag in records", g.past, phrase.Exact) }
+func (g groupRow) Chart() *chart {
+	if g.Uncounted() > 0 {
+		return newChart("Lag in records, at least", g.past, phrase.Exact)
+	}
+	return newChart("Lag in records", g.past, phrase.Exact)
+}
 
 // Charts returns the data of the template "charts".
 func (p *page) Charts(list ...*chart) charts { return p.r.charts(list...) }

@@ -114,7 +114,7 @@ func (s *sampler) round(ctx context.Context) {
 	}
 	for topic, groups := range readers {
 		for _, g := range groups {
-			s.history.gauge(lagKey(g.Group, topic), float64(g.Lag), time.Now())
+			s.history.gauge(lagKey(g.Group, topic), float64(query.CountedLag(g.Positions)), time.Now())
 		}
 	}
 	if complete && err == nil {

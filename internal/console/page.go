@@ -41,6 +41,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 		"editable":    editable,
 		"words":       phrase.Setting,
 	}).ParseFS(files, "pages/layout.html", "pages/access.html", "pages/chart.html", "pages/record.html"))
+	template.Must(layout.ParseFS(files, "pages/group_offsets.html"))
 	out := map[string]*template.Template{}
 	names := []string{
 		"start", "producers", "topics", "topic", "messages", "message", "edit", "forward", "groups", "group",
@@ -166,6 +167,8 @@ var notices = map[string]string{
 	"reset":         "The offsets were reset.",
 	"group-deleted": "The group was deleted.",
 	"emptied":       "The records were deleted. The size includes them until their segments are removed.",
+
+	"offsets-deleted": "The offsets were deleted.",
 }
 
 // done redirects the browser to a page that shows the given notice.

@@ -78,9 +78,9 @@ func TestGroups(t *testing.T) {
 	s.want(http.StatusNotFound, "/group?name=none", nil, "no such group")
 
 	s.commit("half", "t", 10)
-	s.get("/groups", "half 90 ")
-	s.get("/topic?name=t", "half is 90 behind")
-	s.get("/group?name=half&to=shift&number=1", "Lag 90 ", "no committed offset on 1 of", "none 50", "skip 1.")
+	s.get("/groups", "half 40 ")
+	s.get("/topic?name=t", "half is 40 behind")
+	s.get("/group?name=half&to=shift&number=1", "Lag 40 ", "no committed offset on 1 of", "has read 50 records", "none 50", "skip 1.")
 	s.get("/group?name=half&to=end", "skip 90. It would also get its first offset on 1 of")
 	s.want(http.StatusOK, "/group/reset?name=half&to=offset&number=45", form(), "Lag 10 ")
 

@@ -15,14 +15,14 @@ import (
 func TestPagesLoadNoPartitions(t *testing.T) {
 	s := newSite(t, "offsets.topic.num.partitions=1")
 	s.topic("t", 600, &kgo.Record{Partition: 599}, &kgo.Record{Partition: 599}, &kgo.Record{Partition: 0})
-	s.commit("g", "t", 1)
+	s.commit("g", "t", 0)
 	loaded := func() string {
 		return regexp.MustCompile(`(?m)^ottla_partition_loaded (\d+)`).FindStringSubmatch(s.body(http.StatusOK, "/metrics", nil))[1]
 	}
 	before := loaded()
 	for path, want := range map[string]string{
-		"/broker?": "No problems were found", "/topics?": "3 600 g 2", "/topics?sort=-size": "3 600 g 2", "/topic?name=t": "g is 2 behind",
-		"/groups?": "g 2", "/group?name=g": "Lag 2", "/group?name=g&to=time&time=2001-01-01T00:00": "Lag 2",
+		"/broker?": "No problems were found", "/topics?": "3 600 g 1", "/topics?sort=-size": "3 600 g 1", "/topic?name=t": "g is 1 behind",
+		"/groups?": "g 1", "/group?name=g": "Lag 1", "/group?name=g&to=time&time=2001-01-01T00:00": "Lag 1",
 	} {
 		s.get(path, want, "not not checked")
 		s.get(path+"&refresh=1", want, "not not checked")

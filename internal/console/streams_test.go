@@ -27,8 +27,8 @@ func TestStreamsGroup(t *testing.T) {
 	}
 	send("app", 0, "words")
 	send("waiting", 0, "absent")
-	s.get("/topic?name=words", "app is 2 behind")
-	s.get("/group?name=app", "This is a streams group.", "Lag 2", "Members 1", "<one> 0_0 -")
+	s.get("/topic?name=words", "app has an unknown lag")
+	s.get("/group?name=app", "This is a streams group.", "has read 2 records there is unknown", "Members 1", "<one> 0_0 -")
 	s.get("/group?name=waiting", "No tasks are assigned. These source topics do not exist: absent.")
 	s.topic("absent", 1)
 	s.get("/group?name=waiting", "waits for the next heartbeat")

@@ -137,7 +137,7 @@ func groupCases() []adminCase {
 		{args: "--delete --group grp-a --topic top-a", want: fails},
 		{args: "--delete --group grp-a --offsets", want: fails},
 		{args: "--delete --all-groups", want: rejected},
-		{args: "--delete-offsets --group grp-a --topic top-a", want: rejected},
+		{args: "--delete-offsets --group grp-a --topic top-a"},
 	}
 }
 

@@ -41,6 +41,8 @@ type TopicLag struct {
 	RetentionLeftSeconds, RetentionSeconds float64
 	ExpiryLeftSeconds, ExpirySeconds       float64
 	Lost                                   float64
+	Uncounted                              float64
+	Unsubscribed, KeepsUp                  bool
 }
 
 // LagSnapshot holds the groups of one home. It must not be modified after Lag.Set.
@@ -71,6 +73,7 @@ type allLags struct {
 	offsets, seconds, stalledSeconds *prometheus.Desc
 	leftSeconds, retentionSeconds    *prometheus.Desc
 	expiryLeftSeconds, expirySeconds *prometheus.Desc
+	uncounted, unsubscribed, keepsUp *prometheus.Desc
 	parts                            parts[*Lag]
 }
 
@@ -100,6 +103,14 @@ func newLag(r prometheus.Registerer, omitted *Omitted) *Lag {
 			"Offsets that retention deleted before the group had read them.", "topic"),
 		offsets: describe("lag_offsets",
 			"Offsets that the group can still read, in all partitions. Absent if unknown for any of them.", "topic"),
+		uncounted: describe("uncounted_offsets",
+			"Offsets from before the group began, in partitions without a commit. The lag omits them. Absent if 0.",
+			"topic"),
+		unsubscribed: describe("unsubscribed",
+			"1 if the group has members, and none of them subscribes to the topic. Otherwise absent.", "topic"),
+		keepsUp: describe("keeps_up",
+			"1 if the group reads the topic's records soon after they arrive, whatever their timestamps are, else 0.",
+			"topic"),
 		seconds: describe("lag_seconds",
 			"Age of the oldest unread record, or 0 without lag. Absent if unknown.", "topic"),
 		stalledSeconds: describe("stalled_seconds",
@@ -125,6 +136,7 @@ func (a *allLags) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		a.members, a.abandoned, a.topicLost, a.offsets, a.seconds, a.stalledSeconds, a.leftSeconds, a.retentionSeconds,
 		a.expiryLeftSeconds, a.expirySeconds,
+		a.uncounted, a.unsubscribed, a.keepsUp,
 	} {
 		to <- d
 	}
@@ -153,6 +165,17 @@ func (a *allLags) Collect(to chan<- prometheus.Metric) {
 			t := &g.Topics[i]
 			labels := []*dto.LabelPair{name, {Name: topicLabel, Value: &t.Name}}
 			gauge(a.offsets, t.Offsets, labels)
+			if t.Uncounted > 0 {
+				gauge(a.uncounted, t.Uncounted, labels)
+			}
+			if t.Unsubscribed {
+				gauge(a.unsubscribed, 1, labels)
+			}
+			keepsUp := 0.0
+			if t.KeepsUp {
+				keepsUp = 1
+			}
+			gauge(a.keepsUp, keepsUp, labels)
 			gauge(a.seconds, t.Seconds, labels)
 			gauge(a.stalledSeconds, t.StalledSeconds, labels)
 			gauge(a.leftSeconds, t.RetentionLeftSeconds, labels)

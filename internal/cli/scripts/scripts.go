@@ -77,6 +77,8 @@ func (s Script) Selects(g query.Group) bool {
 var Defaults = []struct{ Script, Command, Flag, Value string }{
 	{Topics, "ottla topic list", "internal", "true"},
 	{Offsets, "ottla topic describe", "time", "latest"},
+	{Groups, "ottla group delete-offsets", "execute", "true"},
+	{Streams, "ottla group delete-offsets", "execute", "true"},
 	{Transactions, "ottla txn hanging", "longer-than", "15m"},
 	{Transactions, "ottla txn abort", "execute", "true"},
 }
@@ -100,7 +102,7 @@ func (s Script) Apply(root *cobra.Command, args []string) error {
 	cmd, _, _ := root.Find(args) // an unknown command is reported when it is executed
 	// Reject --state for these commands. The translate function drops the flag but not its value, which would be
 	// mistaken for another group to delete or reset.
-	if (cmd.Name() == "delete" || cmd.Name() == "reset-offsets") && s.count("state") > 0 {
+	if slices.Contains([]string{"delete", "delete-offsets", "reset-offsets"}, cmd.Name()) && s.count("state") > 0 {
 		return exit.Usage(errors.New("--state requires --list or --describe"))
 	}
 	if s.Name == "" {

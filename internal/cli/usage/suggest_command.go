@@ -13,7 +13,7 @@ import (
 // rollback. People run a suggestion without reading its help, so a wrong guess must be harmless.
 var NeverSuggested = []string{
 	"storm", "probe", "start", "delete", "delete-records", "remove", "abort", "forget", "forget-database", "drain",
-	"finish", "upgrade",
+	"finish", "upgrade", "delete-offsets",
 }
 
 // deletingWords get no suggestion, not even by spelling.

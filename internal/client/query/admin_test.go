@@ -86,7 +86,7 @@ func (f *adminFixture) readers() string {
 	return fmt.Sprint(readers["t"])
 }
 
-func TestLagCountsPartitionsWithoutOffset(t *testing.T) {
+func TestLagIsUnknownWithoutOffset(t *testing.T) {
 	f := newAdminFixture(t)
 	assigned := make(chan struct{}, 10)
 	f.connect(kgo.ConsumerGroup("new"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit(),
@@ -96,12 +96,12 @@ func TestLagCountsPartitionsWithoutOffset(t *testing.T) {
 		group  *GroupDetail
 		lag    int64
 		unread int
-	}{{f.group("done", 10, 10), 0, 0}, {f.group("half", 10), 8, 1}, {f.group("new"), 16, 2}} {
+	}{{f.group("done", 10, 10), 0, 0}, {f.group("half", 10), Unknown, 1}, {f.group("new"), Unknown, 2}} {
 		if p := test.group.Positions; len(p) != 2 || Lag(p) != test.lag || Unread(p) != test.unread {
 			t.Errorf("%s: lag %d with %d unread partitions, want %d with %d: %+v", test.group.Name, Lag(p), Unread(p), test.lag, test.unread, p)
 		}
 	}
-	if got, want := f.readers(), "[{new 16 0} {half 8 0} {done 0 0}]"; got != want {
+	if got, want := f.readers(), "[{new -1 0} {done 0 0} {half -1 0}]"; got != want {
 		t.Errorf("readers are %s, want %s", got, want)
 	}
 }
@@ -113,7 +113,7 @@ func TestLagCountsSubscribedTopics(t *testing.T) {
 		{SubscribedTopics: []string{"t"}}, {SubscribedTopics: []string{"missing", "t"}},
 	}})
 	f.must(f.findLags(t.Context(), []*GroupDetail{d}))
-	if Lag(d.Positions) != 16 {
+	if Lag(d.Positions) != Unknown || Uncounted(d.Positions) != 16 {
 		t.Errorf("members without an assignment: %+v", d.Positions)
 	}
 }
@@ -217,7 +217,7 @@ func TestMissingGroup(t *testing.T) {
 		f.group("g", 3)
 		details, err := f.DescribeGroups(t.Context(), "none", "g")
 		f.must(err)
-		if !errors.Is(details[0].Err, kerr.GroupIDNotFound) || details[1].Err != nil || Lag(details[1].Positions) != 15 {
+		if !errors.Is(details[0].Err, kerr.GroupIDNotFound) || details[1].Err != nil || Lag(details[1].Positions) != 7 {
 			t.Errorf("%s: %+v, %+v", name, details[0], details[1])
 		}
 	}

@@ -21,10 +21,11 @@ const backlogTimeout = 8 * time.Second
 
 // AddBacklogs sets the Backlog of described groups. It remains nil if the group has an error, or if its coordinator is
 // not a recent Ottla. A failure sets BacklogErr instead, because the description is still useful then.
+// It skips the groups that already have either.
 func (c *Client) AddBacklogs(ctx context.Context, groups ...*GroupDetail) {
 	byCoordinator := map[int32][]*GroupDetail{}
 	for _, d := range groups {
-		if d.Err == nil {
+		if d.Err == nil && d.Backlog == nil && d.BacklogErr == nil {
 			byCoordinator[d.Coordinator] = append(byCoordinator[d.Coordinator], d)
 		}
 	}
@@ -91,7 +92,8 @@ func (d *GroupDetail) readBacklog(g *kmsg.DescribeGroupsResponseGroup) error {
 	return nil
 }
 
-// SetBacklog also marks the positions after which only transaction markers, aborted records and gaps were deleted.
+// SetBacklog also marks the positions after which only transaction markers, aborted records and gaps were deleted, and
+// sets where the lag starts without a commit.
 func (d *GroupDetail) SetBacklog(r *backlog.Report) {
 	d.Backlog = r
 	for i := range d.Positions {
@@ -100,6 +102,7 @@ func (d *GroupDetail) SetBacklog(r *backlog.Report) {
 		if t != nil && p.Partition >= 0 && int(p.Partition) < len(t.Partitions) {
 			measured := t.Partitions[p.Partition]
 			p.recordless = measured.Lag != nil && measured.Deleted == 0
+			p.countedFrom = measured.CountedFrom
 		}
 	}
 }

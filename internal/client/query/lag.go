@@ -37,23 +37,21 @@ type Position struct {
 	finished   share.Bitmap // these finished records; nil unless the broker reports them, which only Ottla does
 	letters    *int64       // the records that wait for a dead-letter topic; nil unless Ottla reports that it has one
 	blocked    *string      // the content of share.BlockedTag; nil without one
+
+	countedFrom  *int64 // see backlog.Partition; nil unless the broker reports it
+	ofShareGroup bool
 }
 
 // Uncommitted reports whether the group is known to have no offset on the partition.
 func (p Position) Uncommitted() bool { return p.Committed == Unknown && !p.unfetched }
 
-// Lag returns how many offsets the group has yet to read, or Unknown. Without a committed offset, that is everything
-// in the partition: the broker has no evidence that the group has read any of it.
+// Lag returns how many offsets the group has yet to read, or Unknown. It omits the Uncounted offsets, and is Unknown
+// instead of 0 if there are any.
 func (p Position) Lag() int64 {
-	switch {
-	case p.Err != nil:
+	if p.Err != nil || (p.counted() == 0 && p.Uncounted() > 0) {
 		return Unknown
-	case p.Committed == Unknown:
-		return max(p.End-p.Start, 0)
-	case p.unfinished != nil:
-		return *p.unfinished
 	}
-	return p.End - p.Committed
+	return p.counted()
 }
 
 // Gone returns how many of the offsets that the group has yet to read are before the start of the log. Retention or a
@@ -104,12 +102,12 @@ func KnownLag(positions []Position) (total int64, unknown int) {
 	return total, unknown
 }
 
-// Lag returns the total lag of the partitions. It returns Unknown if the lag of any partition is unknown, because a
-// partial sum would look like progress. It also returns Unknown if there are no partitions, because the user may lack
-// the permission to see them.
+// Lag returns the total lag of the partitions. It returns Unknown if any partition has an error, because a partial sum
+// would look like progress. It also returns Unknown if there are no partitions, because the user may lack the
+// permission to see them, and instead of 0 if there are Uncounted offsets.
 func Lag(positions []Position) int64 {
-	total, unknown := KnownLag(positions)
-	if unknown > 0 || len(positions) == 0 {
+	total := CountedLag(positions)
+	if total == 0 && Uncounted(positions) > 0 {
 		return Unknown
 	}
 	return total
@@ -118,7 +116,7 @@ func Lag(positions []Position) int64 {
 // Unread returns the number of partitions that have records, but no committed offset.
 func Unread(positions []Position) (n int) {
 	for _, p := range positions {
-		if p.Uncommitted() && p.Lag() > 0 {
+		if p.Uncommitted() && p.Err == nil && p.End > p.Start {
 			n++
 		}
 	}
@@ -262,6 +260,7 @@ func (c *Client) findLags(ctx context.Context, groups []*GroupDetail) error {
 		return err
 	}
 	c.newBudget().complete(groups, topics)
+	c.countUncommitted(ctx, groups)
 	return nil
 }
 
@@ -360,6 +359,7 @@ func (c *Client) Readers(ctx context.Context, groups []Group, topics ...*Topic) 
 		}
 		completed.complete(details, wanted)
 		c.refreshEnds(ctx, details)
+		c.countUncommitted(ctx, details)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
@@ -376,7 +376,9 @@ func (c *Client) Readers(ctx context.Context, groups []Group, topics ...*Topic) 
 		}
 	}
 	for _, readers := range out {
-		slices.SortStableFunc(readers, func(a, b Reader) int { return CompareLags(a.Lag, b.Lag) })
+		slices.SortStableFunc(readers, func(a, b Reader) int {
+			return CompareLags(CountedLag(a.Positions), CountedLag(b.Positions))
+		})
 	}
 	return out, err
 }

@@ -16,7 +16,7 @@ func TestGroupsBeyondTheLimitAreNotChecked(t *testing.T) {
 		f.limits.Positions = 2
 		details, err := f.DescribeGroups(t.Context(), "a", "b")
 		f.must(err)
-		if a, b := details[0], details[1]; a.NotChecked() || Lag(a.Positions) != 13 || !b.NotChecked() || Lag(b.Positions) != Unknown {
+		if a, b := details[0], details[1]; a.NotChecked() || Lag(a.Positions)+Uncounted(a.Positions) != 13 || !b.NotChecked() || Lag(b.Positions) != Unknown {
 			t.Errorf("%s: %+v, %+v", name, a, b)
 		}
 		topics, err := f.withOffsets(t.Context(), []string{"t"}, nil)

@@ -15,7 +15,7 @@ type Retention struct {
 	// no record is at risk, or if the cluster does not report it.
 	LeftSeconds int64
 	LeftTopic   string
-	IsShort     bool // in some topic, less than a quarter of the retention is left
+	IsShort     bool // in some topic in which the group is behind, less than a quarter of the retention is left
 	// Expiry is the group's other deadline, which may be earlier.
 	Expiry Expiry
 	// Failure is why the broker's figures are missing, if the request for them has failed. Lost may then be too low.
@@ -48,7 +48,8 @@ func (d *GroupDetail) Retention() Retention {
 		if r.LeftSeconds == Unknown || left < r.LeftSeconds {
 			r.LeftSeconds, r.LeftTopic = left, t.Name
 		}
-		if t.RetentionSeconds != nil && left < *t.RetentionSeconds/warnDivisor {
+		isExempt := t.KeepsUp || t.Unsubscribed
+		if !isExempt && t.RetentionSeconds != nil && left < *t.RetentionSeconds/warnDivisor {
 			r.IsShort = true
 		}
 	}

@@ -32,8 +32,10 @@ type Positions struct {
 	// Committed is the time of the last commit in milliseconds, or 0. For a share group, it is when partitions were
 	// last assigned.
 	Committed int64
-	Topics    []TopicPositions // by name
-	added     int              // the partitions that addTopic has added
+	// Assigned is when the current members received their partitions, in milliseconds, or 0.
+	Assigned int64
+	Topics   []TopicPositions // by name
+	added    int              // the partitions that addTopic has added
 }
 
 // TopicPositions holds the committed offsets of a group in a topic that exists.
@@ -60,6 +62,20 @@ func (p *Positions) Size() (n int) {
 		n += len(p.Topics[i].Partitions)
 	}
 	return n
+}
+
+// Began returns the earliest time at which the group is known to have read a topic, in milliseconds, or 0. That is its
+// oldest commit there, or the assignment of its members, because clients repeat their commits.
+func (p *Positions) Began(t *TopicPositions) (millis int64) {
+	if !t.Unsubscribed {
+		millis = p.Assigned
+	}
+	for _, position := range t.Partitions {
+		if position.Committed > 0 && (millis == 0 || position.Committed < millis) {
+			millis = position.Committed
+		}
+	}
+	return millis
 }
 
 func (p *Positions) addTopic(t group.TopicInfo, sizeMax int) error {
@@ -208,8 +224,9 @@ func (p *Positions) addGroup(g *group.Group, topics group.Topics, sizeMax int) e
 		}
 	}
 	p.SubscriptionKnown = p.Members > 0 && !g.IsCollectingMembers()
+	p.Assigned = g.AssignedAt()
 	for i := range p.Topics {
-		p.Topics[i].Unsubscribed = p.SubscriptionKnown && !g.Subscribed(p.Topics[i].Name)
+		p.Topics[i].Unsubscribed = g.HasDropped(p.Topics[i].Name)
 	}
 	var subscribed []group.TopicInfo
 	for _, name := range g.Subscription(subscriptionMax) {

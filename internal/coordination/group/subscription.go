@@ -47,3 +47,63 @@ func (g *Group) Subscription(limit int) []string {
 	slices.Sort(names)
 	return slices.Compact(names)
 }
+
+// dropWorkMax limits the work of matching one topic in HasDropped, in the unit of regexWorkMax.
+const dropWorkMax = 100_000
+
+// HasDropped reports whether the group has members, all their subscriptions are known, and none includes the topic. An
+// empty subscription is no evidence: a client's pattern yields it if the client may not see the topics.
+func (g *Group) HasDropped(topic string) bool {
+	if g.MembersCount() == 0 || g.IsCollectingMembers() || g.Subscribed(topic) {
+		return false
+	}
+	switch c := g.kind.(type) {
+	case *classicGroup:
+		return len(c.subscription) > 0
+	case *streamsGroup:
+		return c.topology != nil
+	case *consumerGroup:
+		return len(c.names)+len(c.regexes) > 0 && !c.mayMatch(topic)
+	}
+	return true
+}
+
+// mayMatch reports whether a member's pattern may match the topic. The resolved topics do not suffice, because they may
+// be out of date, and lack those that the member may not describe.
+func (c *consumerGroup) mayMatch(topic string) bool {
+	work := 0
+	for pattern, r := range c.regexes {
+		if r.members <= 0 {
+			continue
+		}
+		if r.compiled == nil {
+			compiled, err := compileRegex(pattern)
+			if err != nil {
+				return true
+			}
+			r.compiled = compiled
+		}
+		work += r.compiled.work(topic)
+		if work > dropWorkMax || r.compiled.match(topic) {
+			return true
+		}
+	}
+	return false
+}
+
+// AssignedAt returns when the members last received their partitions, in milliseconds. It returns 0 if that is unknown,
+// or if the group has no members. The time is stored, so it outlasts a restart.
+func (g *Group) AssignedAt() int64 {
+	if g.MembersCount() == 0 {
+		return 0
+	}
+	switch c := g.kind.(type) {
+	case *classicGroup:
+		return max(c.changed, 0)
+	case *consumerGroup:
+		return max(c.assignmentMillis, 0)
+	case *streamsGroup:
+		return max(c.assignmentMillis, 0)
+	}
+	return 0
+}

@@ -34,14 +34,15 @@ const (
 type partitionState struct {
 	measured bool  // whether the lag has ever been known
 	position int64 // as in Probe
+	isOrigin bool  // The group has no commit, and position is where its lag is counted from.
 	progress int64 // It changes when the group finishes any record.
-	firstEnd int64 // the end of the log when the progress was first seen
 	// stalledSince is when unread records were first seen at this progress, or 0.
 	stalledSince int64
 	rereadAt     int64
 	rereadPause  int64 // the time between the last failure and rereadAt
 	next         partition.Search
 	older, newer endSample
+	pace         pace
 }
 
 // endSample is the end of a log at a time.
@@ -106,10 +107,19 @@ func newMeasurement(now int64, name string, positions *coordinator.Positions, be
 		if positions.Share {
 			q.Share = []byte(name)
 		}
+		began := positions.Began(t)
 		for index := range states {
 			s, p := &states[index], &q.Probes[index]
 			p.Index, p.Position, p.Next = int32(index), t.Partitions[index].Offset, s.next
-			p.KeepClosed = now < s.rereadAt && (positions.Share || p.Position == s.position)
+			switch {
+			case positions.Share, p.Position >= 0:
+				s.isOrigin = false
+			case s.isOrigin:
+				p.Position = s.position
+			default:
+				p.Since = began
+			}
+			p.KeepClosed = now < s.rereadAt && (positions.Share || p.Position == s.position || p.Since > 0)
 		}
 		state := topicState{id: t.ID, partitions: states}
 		switch {
@@ -161,10 +171,16 @@ func (m *measurement) measureTopic(now int64, i int) *topicSum {
 	t, probes := &m.positions.Topics[i], m.queries[i].Probes
 	states := m.state.topics[t.Name].partitions
 	sum := &topicSum{partitions: make([]backlog.Partition, len(probes))}
+	began := m.positions.Began(t)
 	for index := range probes {
-		f := states[index].measure(now, &probes[index], t.Partitions[index].Committed, m.positions.Share)
-		if t.Uncommitted && f.lag > 0 { // Only the members know where they have started.
-			f.lag, f.age = unknown, unknown
+		var f figures
+		if m.positions.Share || t.Partitions[index].Offset >= 0 {
+			f = states[index].measure(now, &probes[index], t.Partitions[index].Committed, m.positions.Share)
+		} else {
+			f = states[index].measureUncommitted(now, &probes[index], began)
+		}
+		if t.Uncommitted && (f.lag != 0 || f.uncounted > 0) { // The members may never commit, by design.
+			f = figures{lag: unknown, age: unknown, stalled: f.stalled}
 		}
 		sum.add(index, f)
 	}
@@ -179,7 +195,14 @@ type figures struct {
 	// deadlineUnknown is set if retention may come earlier than deadline says.
 	deadlineUnknown bool
 	first, moved    bool // whether this is the first known lag, and whether the group has made progress
+	keepsUp         bool
+	// origin is set if the lag does not count from a commit. uncounted is the number of offsets before it.
+	origin    *int64
+	uncounted int64
 }
+
+// isLagKnown reports whether the lag may be shown. It is a lower bound if offsets are uncounted, so 0 means nothing.
+func (f *figures) isLagKnown() bool { return f.lag > 0 || (f.lag == 0 && f.uncounted == 0) }
 
 // deadline is the time left, as a part of a retention. The zero value means never.
 type deadline struct {
@@ -200,6 +223,12 @@ func worse(a, b deadline) deadline {
 	return a
 }
 
+// postponeRead doubles the pause after a failed read.
+func (s *partitionState) postponeRead(now int64) {
+	s.rereadPause = min(max(2*s.rereadPause, rereadMillisMin), rereadMillisMax)
+	s.rereadAt = now + s.rereadPause
+}
+
 // measure updates the state with the response to its probe. committed is the time of the position's commit, or 0.
 func (s *partitionState) measure(now int64, p *Probe, committed int64, isShare bool) figures {
 	f := figures{lag: unknown, age: unknown, deadlineUnknown: true}
@@ -210,8 +239,7 @@ func (s *partitionState) measure(now int64, p *Probe, committed int64, isShare b
 		s.rereadAt, s.rereadPause = 0, 0
 	}
 	if p.Outcome == Unreadable {
-		s.rereadPause = min(max(2*s.rereadPause, rereadMillisMin), rereadMillisMax)
-		s.rereadAt = now + s.rereadPause
+		s.postponeRead(now)
 	}
 	s.position, s.next = p.Position, p.Next
 	if p.Position >= 0 && p.Position < p.Next.From { // Otherwise the deleted offsets are known to have had no record.
@@ -224,11 +252,12 @@ func (s *partitionState) measure(now int64, p *Probe, committed int64, isShare b
 	progress := p.Position + p.Finished
 	f.first, f.moved = !s.measured, s.measured && progress != s.progress
 	if f.first || f.moved {
-		s.measured, s.progress, s.firstEnd, s.stalledSince = true, progress, p.End, 0
+		s.measured, s.progress, s.stalledSince = true, progress, 0
 	}
 	rate, hasRate := s.growth(now, p)
 	if f.lag == 0 {
 		s.stalledSince, f.age, f.deadlineUnknown = 0, 0, false
+		f.keepsUp = s.pace.keepsUp(now, p, f)
 		return f
 	}
 	hasTime := p.Next.Found && p.Next.Timestamp >= 0
@@ -237,25 +266,23 @@ func (s *partitionState) measure(now int64, p *Probe, committed int64, isShare b
 	}
 	switch {
 	case s.stalledSince != 0:
-	case p.Position < 0 && p.End == s.firstEnd: // The group may have started at the end, and have nothing to commit.
 	case f.first && hasTime && committed > 0: // as after a restart
 		s.stalledSince = min(max(committed, p.Next.Timestamp), now)
 	default:
 		s.stalledSince = now
 	}
-	if s.stalledSince != 0 {
-		f.stalled = max(now-s.stalledSince, 0)
-	}
+	f.stalled = max(now-s.stalledSince, 0)
 	switch {
-	case p.Position < 0: // There is no position that retention could reach.
+	case s.isOrigin: // There is no position that retention could reach.
 		f.deadlineUnknown = false
 	case p.Next.Found:
 		f.deadline, f.deadlineUnknown = p.deadline(now, rate, hasRate)
 	}
+	f.keepsUp = s.pace.keepsUp(now, p, f)
 	return f
 }
 
-// lag returns the offsets that the group can still read. Without a committed offset, that is all of them.
+// lag returns the offsets that the group can still read.
 func (p *Probe) lag(isShare, unreadable bool) int64 {
 	switch {
 	case p.Position > p.End:
@@ -321,12 +348,13 @@ func (p *Probe) deadline(now int64, rate float64, hasRate bool) (d deadline, isU
 type topicSum struct {
 	figures
 	lagUnknown, ageUnknown bool
+	behind                 bool // The group does not keep up in some partition.
 	partitions             []backlog.Partition
 }
 
 func (s *topicSum) add(index int, f figures) {
-	s.partitions[index] = backlog.Partition{Index: int32(index), Deleted: f.deleted}
-	if f.lag != unknown {
+	s.partitions[index] = backlog.Partition{Index: int32(index), Deleted: f.deleted, CountedFrom: f.origin}
+	if f.isLagKnown() {
 		s.partitions[index].Lag = new(f.lag)
 		s.lag += min(f.lag, math.MaxInt64-s.lag)
 	}
@@ -336,6 +364,8 @@ func (s *topicSum) add(index int, f figures) {
 	if f.lag > 0 && f.age != unknown {
 		s.partitions[index].AgeSeconds = new(f.age / 1000)
 	}
+	s.uncounted += min(f.uncounted, math.MaxInt64-s.uncounted)
+	s.behind = s.behind || !f.keepsUp
 	s.lagUnknown, s.ageUnknown = s.lagUnknown || f.lag == unknown, s.ageUnknown || f.age == unknown
 	s.age, s.stalled = max(s.age, f.age), max(s.stalled, f.stalled)
 	s.deleted += min(f.deleted, math.MaxInt64-s.deleted)
@@ -346,10 +376,13 @@ func (s *topicSum) add(index int, f figures) {
 // topic omits the figures that an unknown partition could change, except those that are alarming already.
 func (s *topicSum) topic(name string, unsubscribed bool) backlog.Topic {
 	t := backlog.Topic{Name: name, Deleted: s.deleted, Partitions: s.partitions}
-	if !s.lagUnknown {
+	t.Unsubscribed = unsubscribed
+	t.Uncounted = s.uncounted
+	t.KeepsUp = !s.behind
+	if !s.lagUnknown && s.isLagKnown() {
 		t.Lag = new(s.lag)
 	}
-	if !s.ageUnknown {
+	if !s.ageUnknown && s.isLagKnown() {
 		t.AgeSeconds = new(s.age / 1000)
 	}
 	switch {

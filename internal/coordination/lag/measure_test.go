@@ -86,7 +86,7 @@ func TestFigures(t *testing.T) {
 		"caught up":      {[]Probe{unread(10, 10, 0), unread(-1, 0, 0)}, "0 0 0 - -"},
 		"only markers":   {[]Probe{with(behind, func(p *Probe) { p.Next.Found, p.Next.Offset = false, 10 })}, "0 0 0 - -"},
 		"sum and worst":  {[]Probe{behind, unread(0, 3, epoch-day)}, "9 86400 0 518400 604800"},
-		"uncommitted":    {[]Probe{unread(10, 10, 0), unread(-1, 5, epoch-7*day)}, "5 604800 0 - -"},
+		"uncommitted":    {[]Probe{unread(10, 10, 0), unread(-1, 5, epoch-7*day)}, "- - 0 - -"},
 		"unavailable":    {[]Probe{behind, {}}, "- - - - -"},
 		"urgent remains": {[]Probe{urgent, {}}, "- - - 86400 604800"},
 		"past the end":   {[]Probe{unread(11, 10, 0)}, "- - - - -"},
@@ -120,13 +120,6 @@ func TestStall(t *testing.T) {
 	o.expect(t, epoch+day+minute, "1 86460 60 - -", forever(10, 11, epoch))
 	o.left = true
 	o.expect(t, epoch+day+minute, "1 86460 0 - -", forever(10, 11, epoch))
-
-	// Without a commit, only the records that arrive later are certainly unread.
-	o = &observer{}
-	o.see(epoch, forever(-1, 5, epoch))
-	o.expect(t, epoch+minute, "5 60 0 - -", forever(-1, 5, epoch))
-	o.see(epoch+2*minute, forever(-1, 6, epoch))
-	o.expect(t, epoch+3*minute, "6 180 60 - -", forever(-1, 6, epoch))
 
 	// A queue advances while one job holds its start offset back.
 	o = &observer{positions: coordinator.Positions{Share: true}}

@@ -209,7 +209,10 @@ func (p *pass) export(m *measurement, r *backlog.Report) {
 			Name: t.Name, Offsets: value(t.Lag), Seconds: value(t.AgeSeconds), StalledSeconds: value(t.StalledSeconds),
 			RetentionLeftSeconds: value(t.RetentionLeftSeconds), RetentionSeconds: value(t.RetentionSeconds),
 			ExpiryLeftSeconds: value(t.ExpiryLeftSeconds), ExpirySeconds: value(t.ExpirySeconds),
-			Lost: float64(lost),
+			Lost:         float64(lost),
+			Uncounted:    float64(t.Uncounted),
+			Unsubscribed: t.Unsubscribed,
+			KeepsUp:      t.KeepsUp,
 		}
 	}
 	p.snapshot.Groups = append(p.snapshot.Groups, g)

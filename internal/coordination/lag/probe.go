@@ -38,6 +38,8 @@ type Probe struct {
 	Index int32
 	// Position is the committed offset, or -1. For a share group, the response sets it to the start offset.
 	Position int64
+	// Since is a time in milliseconds, or 0. With it, the response replaces a Position of -1: see findOrigin.
+	Since int64
 	// Finished is the number of later offsets in the log that a share group has finished.
 	Finished int64
 	// KeepClosed forbids reading the log.
@@ -98,6 +100,12 @@ func (p *Probe) respond(ctx context.Context, home Partitions, q *Query) Outcome 
 	if state != nil {
 		p.Position = state.Start()
 	}
+	if p.Position < 0 && p.Since > 0 {
+		failure, found := p.findOrigin(ctx, log)
+		if !found {
+			return failure
+		}
+	}
 	began, reached := time.Now(), max(p.Position, p.Next.Offset)
 	p.Backlog, err = log.Backlog(ctx, p.Position, p.Next, !p.KeepClosed)
 	if state != nil {
@@ -126,13 +134,16 @@ type Probes []Probe
 
 var errMalformed = errors.New("malformed probes")
 
+// numbersMin is the count of numbers that version 0.7 encodes.
+const numbersMin = 16
+
 // numbers lists the encoded fields. rest stands for Index, Outcome and the flags.
-func (p *Probe) numbers(rest *[3]int64) [16]*int64 {
+func (p *Probe) numbers(rest *[3]int64) [17]*int64 {
 	n := &p.Next
 	return [...]*int64{
 		&rest[0], &rest[1], &rest[2], &p.Position, &p.Finished, &p.Start, &p.End,
 		&n.From, &n.Offset, &n.Timestamp, &n.Newest, &n.ClosedBytes,
-		&p.RetentionMillis, &p.RetentionBytes, &p.BytesAfter, &p.BytesPerOffset,
+		&p.RetentionMillis, &p.RetentionBytes, &p.BytesAfter, &p.BytesPerOffset, &p.Since,
 	}
 }
 
@@ -172,7 +183,7 @@ func (list *Probes) UnmarshalText(text []byte) error {
 		var p Probe
 		var rest [3]int64
 		numbers, count := p.numbers(&rest), int(b[0])
-		if count < len(numbers) {
+		if count < numbersMin {
 			return errMalformed
 		}
 		b = b[1:]

@@ -24,8 +24,14 @@ type Report struct {
 // Topic is the backlog of a group in one topic. A nil value is unknown, or does not apply.
 type Topic struct {
 	Name string `json:"name"`
-	// Lag is the sum of the partitions' lags.
+	// Unsubscribed is set if the group has members, their subscriptions are known, and none includes the topic.
+	Unsubscribed bool `json:"unsubscribed,omitempty"`
+	// Lag is the sum of the partitions' lags. It is nil instead of 0 if there are uncounted offsets.
 	Lag *int64 `json:"lag"`
+	// Uncounted is the number of offsets before Partition.CountedFrom. Whether the group has read them is unknown.
+	Uncounted int64 `json:"uncounted,omitempty"`
+	// KeepsUp is set if the group reads records soon after they arrive, whatever their timestamps are.
+	KeepsUp bool `json:"keeps_up,omitempty"`
 	// AgeSeconds is the age of the oldest record that is next to be read in a partition, or 0 without lag.
 	AgeSeconds *int64 `json:"age_seconds"`
 	// StalledSeconds is the longest time for which a partition has had unread records, and the position has not moved.
@@ -53,6 +59,9 @@ type Partition struct {
 	// Lag is the number of offsets from the group's position, or from the log start if that is later, to the end. It is
 	// 0 if they hold only transaction markers, aborted records and gaps.
 	Lag *int64 `json:"lag"`
+	// CountedFrom replaces the position if a consumer group has committed only in other partitions of the topic. It is
+	// the first offset that arrived after the group began.
+	CountedFrom *int64 `json:"counted_from,omitempty"`
 	// Deleted is the number of offsets between the group's position and the log start, whatever has deleted them.
 	// It is 0 if they are known to have had no record, and meaningless if Lag is nil.
 	Deleted int64 `json:"deleted,omitempty"`

@@ -146,6 +146,7 @@ var (
 	ConsoleTopicDelete    = define("console.topic.delete", consoleChange, notable)
 	ConsoleGroupReset     = define("console.group.reset", consoleChange, notable)
 	ConsoleGroupDelete    = define("console.group.delete", consoleChange, notable)
+	ConsoleOffsetsDelete  = define("console.offsets.delete", consoleChange, notable)
 	ConsoleUserCreate     = define("console.user.create", consoleChange, notable)
 	ConsoleUserPassword   = define("console.user.password", consoleChange, notable)
 	ConsoleUserDelete     = define("console.user.delete", consoleChange, notable)
