@@ -97,10 +97,10 @@ var groupColumns = columns[groupRow]{
 	"name":  by(func(g groupRow) string { return g.Name }),
 	"state": by(func(g groupRow) string { return g.State }),
 	"lag": by(func(g groupRow) uint64 {
-		if g.unused {
+		if g.unused || g.detail == nil {
 			return 0
 		}
-		return uint64(g.Lag) // An unknown lag may be the worst.
+		return uint64(query.CountedLag(g.detail.Positions)) // An unknown lag may be the worst.
 	}),
 }
 

@@ -123,7 +123,7 @@ func (s *groupSurvey) describe(ctx context.Context, c *query.Client, suspects []
 		case failure != nil:
 			s.fail(failure)
 			continue
-		case len(d.Positions) > 0 && query.Lag(d.Positions) == query.Unknown:
+		case len(d.Positions) > 0 && query.CountedLag(d.Positions) == query.Unknown:
 			s.unmeasured++
 		}
 		if report := suspects[i].Backlog; report != nil {
