@@ -83,7 +83,16 @@ func (f *adminFixture) readers() string {
 	f.must(err)
 	readers, err := f.Readers(f.t.Context(), groups, topic)
 	f.must(err)
-	return fmt.Sprint(readers["t"])
+	return readersText(readers["t"])
+}
+
+// readersText omits the positions.
+func readersText(readers []Reader) string {
+	var parts []string
+	for _, r := range readers {
+		parts = append(parts, fmt.Sprintf("{%s %d %d}", r.Group, r.Lag, r.Gone))
+	}
+	return fmt.Sprint(parts)
 }
 
 func TestLagIsUnknownWithoutOffset(t *testing.T) {
@@ -128,7 +137,7 @@ func TestUnknownLagIsNotZero(t *testing.T) {
 	}
 	f.group("fast", 10, 10)
 	stale := &Topic{Name: "t", Partitions: []Partition{{Index: 0, End: 9}, {Index: 1, End: 9}}}
-	if readers, err := f.Readers(t.Context(), []Group{{Name: "fast"}, {Name: "g"}}, stale); err != nil || fmt.Sprint(readers["t"]) != "[{g -1 0} {fast 0 0}]" {
+	if readers, err := f.Readers(t.Context(), []Group{{Name: "fast"}, {Name: "g"}}, stale); err != nil || readersText(readers["t"]) != "[{g -1 0} {fast 0 0}]" {
 		t.Errorf("with ends that are older than the offsets: %v, %v", readers, err)
 	}
 	f.fake.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
