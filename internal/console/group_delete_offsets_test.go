@@ -1,8 +1,10 @@
 package console_test
 
 import (
+	"context"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -21,7 +23,10 @@ func TestDeleteOffsetsOfRunningGroup(t *testing.T) {
 		s.commit(name, "orders", 0)
 		s.commit(name, "clicks", 0)
 		s.get(page, "Type clicks", "Type orders", "not No member subscribes")
-		s.connect(s.node.Addr(), append(opts, kgo.ConsumerGroup(name), kgo.DisableAutoCommit(), kgo.ClientID("worker"))...)
+		joined, assigned := context.WithTimeout(t.Context(), time.Minute)
+		onAssigned := kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { assigned() })
+		s.connect(s.node.Addr(), append(opts, kgo.ConsumerGroup(name), kgo.DisableAutoCommit(), kgo.ClientID("worker"), onAssigned)...)
+		<-joined.Done()
 		s.await(page, "worker at ")
 		s.get(page, "No member subscribes to clicks", "Type clicks", "not Type orders", "not subscribes to orders")
 		s.want(http.StatusConflict, remove+"orders", form("confirm", "orders"), "subscribe to this topic")
