@@ -85,6 +85,10 @@ func TestOverviewOfReportedBacklogs(t *testing.T) {
 		`"stalled_seconds": 0, "retention_left_seconds": 7200, "retention_seconds": 86400`: {
 			"Retention reaches the unread records of g in t in 2 hours",
 		},
+		`"unsubscribed": true, "lost": 9, "retention_left_seconds": 0, "retention_seconds": 86400`: {
+			"Worth knowing", "no longer subscribes to", "not Needs attention", "not Retention reaches",
+		},
+		`"stalled_seconds": 0, "lost": 9`: {"Needs attention", "g has lost 9 records"},
 	} {
 		topic.Store(&figures)
 		s.get("/", want...)

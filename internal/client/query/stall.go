@@ -73,8 +73,12 @@ func (d *GroupDetail) HasReadAll(at TopicPartition) bool {
 	return p != nil && p.Lag != nil && *p.Lag == 0 && p.Deleted == 0
 }
 
-// HasLeft reports whether the group has running members, of which none reads a topic.
+// HasLeft reports whether the group has running members, of which none reads a topic. Ottla marks such a topic.
+// For other clusters, the members' subscriptions tell.
 func (d *GroupDetail) HasLeft(topic string) bool {
+	if t := d.Backlog.Topic(topic); t != nil {
+		return t.Unsubscribed
+	}
 	if len(d.subscribed) == 0 || d.State != "Stable" {
 		return false
 	}
