@@ -385,6 +385,7 @@ upgrade-test: build ## A rolling upgrade and a rollback of a cluster under trans
 
 console: build ## A walk through the console in Chromium
 	$(GO) run ./test/console
+	$(GO) run ./test/console -sso
 
 console-long: ## console, also on Apache Kafka
 	LONG_TESTS=1 $(MAKE) console

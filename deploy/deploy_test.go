@@ -56,6 +56,7 @@ func known(t *testing.T) map[string]bool {
 	}
 	descs := make(chan *prometheus.Desc)
 	m := metrics.New()
+	m.AddWithheld()
 	metrics.NewStore().AddTo(m)
 	metrics.NewDatabase().AddTo(m)
 	metrics.NewTail().AddTo(m)

@@ -55,7 +55,8 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
-      - if: startsWith(matrix.step, 'deploy') # These steps install Helm and an API server from conda-forge.
+      - # These steps install Helm, an API server and oauth2-proxy from conda-forge.
+        if: startsWith(matrix.step, 'deploy') || startsWith(matrix.step, 'console')
         uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

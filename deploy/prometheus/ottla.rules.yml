@@ -294,6 +294,17 @@ groups:
           summary: "clients use {{ $value | humanizePercentage }} of a connection limit on {{ $labels.instance }}"
           description: "To find the client that holds them, open the broker's console, or run: ottla producers top --bootstrap BROKER:9092"
           runbook: docs/runbooks/connections.md
+  - name: ottla-scraper
+    rules:
+      # A broker also withholds the series while it has no contact with the controller, which is usually brief.
+      - alert: OttlaMetricsWithheld
+        expr: ottla_metrics_names_withheld > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} withholds the series of topics and groups from Prometheus, so their alerts cannot fire"
+          description: "Give the scraper a login, and DESCRIBE on the cluster."
+          runbook: docs/runbooks/metrics-withheld.md
   - name: ottla-certificates
     rules:
       # The last part keeps quiet about certificates that are made for days and renewed in time.

@@ -41,7 +41,8 @@ The console uses your permissions on the cluster, so the URL contains a random t
 who knows the URL gets these permissions too.
 
 With --listen the console serves a team instead. Each visitor signs in with their own Kafka name and
-password, and your credentials are never used. The cluster must have a SASL listener.
+password, or a proxy such as oauth2-proxy sends their bearer token. Your credentials are never used.
+The cluster must have a SASL listener.
 
 The console is read-only unless you pass --allow-changes. An Ottla broker also serves the console
 itself, at http://127.0.0.1:9464/.`,

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"slices"
@@ -23,14 +24,16 @@ import (
 	"ottla/internal/node/config"
 	"ottla/internal/security/audit"
 	"ottla/internal/security/certs"
+	"ottla/internal/security/login"
 )
 
 // hostingFlags specify where ottla console listens, and for whom.
 type hostingFlags struct {
-	port              uint16
-	listen, cert, key string
-	behindProxy       bool
-	hosts             []string
+	port                  uint16
+	listen, cert, key     string
+	behindProxy           bool
+	hosts                 []string
+	signOutURL, userClaim string
 }
 
 func (h *hostingFlags) add(p *pflag.FlagSet) {
@@ -41,6 +44,10 @@ func (h *hostingFlags) add(p *pflag.FlagSet) {
 	p.BoolVar(&h.behindProxy, "behind-tls-proxy", false,
 		"allow --listen without a certificate, because a reverse proxy provides HTTPS")
 	p.StringSliceVar(&h.hosts, "hosts", nil, "host `names` under which browsers reach the console, other than localhost and IP addresses")
+	p.StringVar(&h.signOutURL, "sign-out-url", "",
+		"where visitors with a bearer token sign out: a path or `URL` of the proxy, such as /oauth2/sign_out")
+	p.StringVar(&h.userClaim, "user-claim", "sub",
+		"the `claim` of a bearer token that names the visitor in pages and in the audit trail")
 }
 
 func (h *hostingFlags) check(given func(flag string) bool) error {
@@ -49,7 +56,13 @@ func (h *hostingFlags) check(given func(flag string) bool) error {
 			return fmt.Errorf("--hosts %q: want a host name without a scheme, port or wildcard", name)
 		}
 	}
+	if err := config.CheckSignOutURL(h.signOutURL); err != nil {
+		return fmt.Errorf("--sign-out-url: %w", err)
+	}
 	if !given("listen") {
+		if given("sign-out-url") || given("user-claim") {
+			return errors.New("--sign-out-url and --user-claim need --listen")
+		}
 		if h.cert != "" || h.key != "" || h.behindProxy {
 			return errors.New("--listen-cert, --listen-key and --behind-tls-proxy need --listen")
 		}
@@ -94,20 +107,15 @@ func (f *clientFlags) listenForTeam(
 	if err != nil {
 		return nil, err
 	}
-	anonymous, err := s.AnonymousOptions()
-	if err != nil {
-		return nil, exit.Usage(err)
-	}
 	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
 	defer cancel()
-	mechanism, err := chooseMechanism(ctx, anonymous, s.PasswordMechanisms())
+	logins, err := findVisitorLogins(ctx, s)
 	if err != nil {
-		return nil, fmt.Errorf("visitors cannot sign in to %s: %w", strings.Join(s.Brokers, ","), err)
+		return nil, err
 	}
 	o.Audit = audit.New(log.Handler())
-	o.User = console.ClusterLogin(func(name, password string) []kgo.Opt {
-		return slices.Concat(anonymous, []kgo.Opt{kgo.SASL(connection.WithPassword(mechanism, name, password))})
-	}, o.Audit)
+	o.SignOutURL = h.signOutURL
+	logins.apply(o, h.userClaim)
 	// Suggested commands run on the visitor's machine, with the visitor's own file.
 	o.ClientConfig, o.BehindTLSProxy = "client.properties", h.behindProxy
 	if host, _, _ := net.SplitHostPort(h.listen); host != "" {
@@ -117,34 +125,100 @@ func (f *clientFlags) listenForTeam(
 	if err != nil {
 		return nil, fmt.Errorf("%w (choose another address with --listen)", err)
 	}
-	output.PrintLine(f.Env.Stderr,
-		"Visitors sign in with their own name and password, which the cluster checks with %s.", mechanism)
+	logins.describe(f.Env.Stderr)
 	if encrypted != nil {
 		bound = tls.NewListener(bound, encrypted)
 	}
 	return bound, nil
 }
 
-// chooseMechanism returns the first of the wanted SASL mechanisms that the cluster offers. It needs no credentials.
-func chooseMechanism(ctx context.Context, anonymous []kgo.Opt, wanted []string) (string, error) {
+// visitorLogins are the ways in which visitors can log in to a cluster. There is at least one.
+type visitorLogins struct {
+	anonymous []kgo.Opt
+	mechanism string    // for passwords; empty if the cluster takes none
+	forTokens []kgo.Opt // nil if tokens are not passed on
+	noTokens  error     // why tokens are not passed on although the cluster takes them
+}
+
+func findVisitorLogins(ctx context.Context, s *connection.Settings) (l visitorLogins, err error) {
+	if l.anonymous, err = s.AnonymousOptions(); err != nil {
+		return l, exit.Usage(err)
+	}
+	forTokens, err := s.TokenOptions()
+	if err != nil {
+		return l, exit.Usage(err)
+	}
+	var offered []string
+	l.mechanism, offered, err = chooseMechanism(ctx, l.anonymous, s.PasswordMechanisms())
+	if slices.Contains(offered, login.OAuthBearer) {
+		// This fails if the connection would expose tokens.
+		_, l.noTokens = connect.SaslHandshake(ctx, forTokens, login.OAuthBearer)
+		if l.noTokens == nil {
+			l.forTokens = forTokens
+			return l, nil
+		}
+		// Any other failure may be temporary, and must not turn off tokens until the next restart.
+		if err != nil || !errors.Is(l.noTokens, connection.ErrTokenExposed) {
+			err = l.noTokens
+		}
+	}
+	if err != nil {
+		return l, fmt.Errorf("visitors cannot sign in to %s: %w", strings.Join(s.Brokers, ","), err)
+	}
+	return l, nil
+}
+
+func (l *visitorLogins) apply(o *console.Options, userClaim string) {
+	if l.mechanism != "" {
+		o.User = console.ClusterLogin(func(name, password string) []kgo.Opt {
+			return slices.Concat(l.anonymous, []kgo.Opt{kgo.SASL(connection.WithPassword(l.mechanism, name, password))})
+		}, o.Audit)
+	}
+	if l.forTokens == nil {
+		return
+	}
+	withToken := func(token string) []kgo.Opt {
+		return slices.Concat(l.forTokens, []kgo.Opt{kgo.SASL(connection.WithToken(token))})
+	}
+	o.TakesTokens = true
+	o.OnlyTokens = l.mechanism == ""
+	tokens := console.TokenLogin{Connect: withToken, UserClaim: userClaim, Trail: o.Audit}
+	o.User = console.ClusterTokenLogin(tokens, o.User)
+}
+
+func (l *visitorLogins) describe(w io.Writer) {
+	if l.mechanism != "" {
+		output.PrintLine(w, "Visitors sign in with their own name and password, which the cluster checks with %s.",
+			l.mechanism)
+	}
+	if l.forTokens != nil {
+		output.PrintLine(w, "A visitor's bearer token is passed on to the cluster, which checks it with OAUTHBEARER.")
+	} else if l.noTokens != nil {
+		output.PrintLine(w, "Bearer tokens are ignored: %v.", l.noTokens)
+	}
+}
+
+// chooseMechanism returns the first of the wanted SASL mechanisms that the cluster offers, and all that it offers. It
+// needs no credentials.
+func chooseMechanism(ctx context.Context, anonymous []kgo.Opt, wanted []string) (string, []string, error) {
 	resp, err := connect.SaslHandshake(ctx, anonymous, wanted[0])
-	const instead = "Connect to a SASL listener that takes passwords, or let each user run ottla console without --listen"
+	const instead = "Connect to a SASL listener that takes passwords or tokens, or let each user run ottla console without --listen"
 	switch {
 	case err != nil && strings.Contains(err.Error(), "tls: certificate required"):
-		return "", errors.New(
+		return "", nil, errors.New(
 			"the listener requires a client certificate, and yours is never used for visitors\n" + instead)
 	case err != nil:
-		return "", err
+		return "", nil, err
 	case resp.ErrorCode == 0:
-		return wanted[0], nil
+		return wanted[0], resp.SupportedMechanisms, nil
 	case resp.ErrorCode != kerr.UnsupportedSaslMechanism.Code || len(resp.SupportedMechanisms) == 0:
-		return "", errors.New("the listener does not use SASL, so it cannot verify any user\n" + instead)
+		return "", nil, errors.New("the listener does not use SASL, so it cannot verify any user\n" + instead)
 	}
 	for _, mechanism := range wanted {
 		if slices.Contains(resp.SupportedMechanisms, mechanism) {
-			return mechanism, nil
+			return mechanism, resp.SupportedMechanisms, nil
 		}
 	}
-	return "", fmt.Errorf("the listener offers %q, but not %s\n%s",
+	return "", resp.SupportedMechanisms, fmt.Errorf("the listener offers %q, but not %s\n%s",
 		resp.SupportedMechanisms, strings.Join(wanted, " or "), instead)
 }

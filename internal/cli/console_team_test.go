@@ -52,6 +52,8 @@ func TestTeamConsoleRefusesToStart(t *testing.T) {
 		"--listen :0 --behind-tls-proxy":                      "does not use SASL",
 		"--listen=":                                           "want HOST:PORT",
 		"--behind-tls-proxy":                                  "need --listen",
+		"--user-claim email":                                  "need --listen",
+		local + "--sign-out-url javascript:x":                 "want a path",
 		local + "--port 1":                                    "only one of",
 		local + "--hosts a.example:80":                        "without a scheme",
 		local + "--listen-cert a":                             "must be set together",

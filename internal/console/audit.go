@@ -25,6 +25,9 @@ import (
 // auditListener is the listener in the events of logins.
 const auditListener = "http.console"
 
+// tokenMechanism is the mechanism in the event of a login with a bearer token.
+const tokenMechanism = "OAUTHBEARER"
+
 // audited describes the event of a route.
 type audited struct {
 	action *audit.Action
@@ -250,7 +253,9 @@ func (r *request) auditLogin(user User, c Credentials) {
 		Actor: actorOf(r.Request), User: user.Name, Mechanism: "PLAIN", Listener: auditListener, More: r.forwardedFor,
 	}
 	l.Principal = user.Principal
-	if !c.Given {
+	if c.Token != "" {
+		l.Mechanism = tokenMechanism
+	} else if !c.Given {
 		l.Mechanism = audit.ByCertificate
 	}
 	r.c.o.Audit.Login(audit.LoginConsole, l)
@@ -258,14 +263,18 @@ func (r *request) auditLogin(user User, c Credentials) {
 
 func (r *request) auditLogout() {
 	if s := r.findSession(); s != nil {
-		who := actorOf(r.Request)
-		who.Principal = "User:" + s.user
-		r.c.o.Audit.Record(audit.Event{
-			Action:   audit.ConsoleLogout,
-			Actor:    who,
-			Resource: audit.Resource{Kind: "listener", Name: auditListener},
-			Result:   audit.OK,
-			More:     r.forwardedFor,
-		})
+		r.recordLogout("User:" + s.user)
 	}
+}
+
+func (r *request) recordLogout(principal string) {
+	who := actorOf(r.Request)
+	who.Principal = principal
+	r.c.o.Audit.Record(audit.Event{
+		Action:   audit.ConsoleLogout,
+		Actor:    who,
+		Resource: audit.Resource{Kind: "listener", Name: auditListener},
+		Result:   audit.OK,
+		More:     r.forwardedFor,
+	})
 }

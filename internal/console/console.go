@@ -38,6 +38,11 @@ type User struct {
 	Connect []kgo.Opt // client options for connecting as this user
 	// Principal identifies the user in ACLs. The default is "User:" and Name.
 	Principal string
+	// Expires is the expiry of the user's token, at which all work for the request ends. It is zero without a token.
+	Expires time.Time
+
+	token  string
+	claims string // a hash of the claims, if only the cluster can derive the principal from the token; see owner
 }
 
 // ErrLoginEnded is the error for the dialer in User.Connect to return when the user's credentials are no longer valid.
@@ -56,6 +61,10 @@ type Options struct {
 	User func(*http.Request, Credentials) (User, error)
 	// BehindTLSProxy specifies that browsers use HTTPS, even if requests arrive unencrypted.
 	BehindTLSProxy bool
+	// TakesTokens specifies that User gets the bearer token of a request. OnlyTokens hides the form for a password.
+	TakesTokens, OnlyTokens bool
+	// SignOutURL is where a visitor with a token signs out. If it is empty, they have no button for that.
+	SignOutURL string
 	// Root is the URL path prefix of all pages. It is either empty or of the form "/name".
 	Root      string
 	Bootstrap []string // the broker addresses shown in pages and suggested commands
@@ -89,6 +98,7 @@ type Console struct {
 	o              Options
 	mux            *http.ServeMux
 	sessions       sessions
+	tokenRequests  tokenRequests
 	resets         pastResets
 	trends         trends
 	lags           watched[lagTrend]
@@ -285,6 +295,8 @@ func (c *Console) serve(w http.ResponseWriter, req *http.Request, to route) {
 	}
 	ctx, cancel := context.WithTimeoutCause(req.Context(), limit, cause)
 	defer cancel()
+	ctx, done := c.tokenRequests.track(ctx, r)
+	defer done()
 	r.ctx = ctx
 	if r.session != nil {
 		defer context.AfterFunc(r.session.ctx, cancel)()

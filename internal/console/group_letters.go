@@ -53,7 +53,7 @@ type letterRow struct {
 // groupLetters looks up the dead letters of a group. A refresh keeps the settings that the page has read, and repeats
 // the search only if the topic has changed.
 func (r *request) groupLetters(group string) *groupLetters {
-	key := seriesKey{r.user.Name, "letters", group}
+	key := seriesKey{r.user.owner(), "letters", group}
 	var last *groupLetters
 	if r.isRefresh() {
 		r.c.letters.update(key, time.Now(), func(kept **groupLetters) { last = *kept })

@@ -69,7 +69,7 @@ func (r *request) brokerCharts(topics []*query.Topic, records Trend, report *sou
 		set += keys[i].hash()
 	}
 	// The page knows only the total. It fills the gaps for this user, as long as the same topics are visible.
-	total := seriesKey{"total", r.user.Name, fmt.Sprint(set, report != nil)}
+	total := seriesKey{"total", r.user.owner(), fmt.Sprint(set, report != nil)}
 	if records.Known {
 		h.gauge(total, records.PerSecond, now)
 	}

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"sync"
@@ -70,15 +71,26 @@ type investigations struct {
 }
 
 // get returns a copy of the user's investigation, or nil if there is none. It restarts the expiry timer.
-func (all *investigations) get(user string) *investigation {
+func (all *investigations) get(u User) *investigation {
 	all.Lock()
 	defer all.Unlock()
-	i := all.byUser[user]
+	i := all.byUser[u.owner()]
 	if i == nil {
 		return nil
 	}
 	i.expiry.Reset(investigationTTL)
 	return new(*i)
+}
+
+// discard cancels the user's investigation, and forgets its result.
+func (all *investigations) discard(user string) {
+	all.Lock()
+	defer all.Unlock()
+	if i := all.byUser[user]; i != nil {
+		i.cancel()
+		i.expiry.Stop()
+		delete(all.byUser, user)
+	}
 }
 
 func (r *request) investigate() error {
@@ -89,7 +101,7 @@ func (r *request) investigate() error {
 		Interval:  r.c.o.interval,
 		Given:     evidence.Given{ClientConfig: r.c.o.ClientConfig, BrokerConfigs: r.c.o.BrokerConfigs},
 	}
-	if !r.c.investigations.start(r.user.Name, o, &r.c.lists) {
+	if !r.c.investigations.start(r.user, o, &r.c.lists) {
 		return &problem{
 			http.StatusServiceUnavailable, "Other users are investigating this cluster. Try again in a minute.",
 		}
@@ -99,7 +111,8 @@ func (r *request) investigate() error {
 
 // start starts an investigation unless the user already has one running. It returns false if a limit is reached or the
 // console is closed.
-func (all *investigations) start(user string, o collect.Options, lists *query.ListGuard) bool {
+func (all *investigations) start(u User, o collect.Options, lists *query.ListGuard) bool {
+	user := u.owner()
 	all.Lock()
 	defer all.Unlock()
 	before := all.byUser[user]
@@ -112,7 +125,7 @@ func (all *investigations) start(user string, o collect.Options, lists *query.Li
 	if all.byUser == nil {
 		all.byUser = map[string]*investigation{}
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := u.untilExpiry(context.Background())
 	i := &investigation{Running: true, Steps: len(collect.SourceNames()) + 1, cancel: cancel}
 	i.expiry = time.AfterFunc(investigationTTL, func() {
 		all.Lock()
@@ -124,11 +137,13 @@ func (all *investigations) start(user string, o collect.Options, lists *query.Li
 	})
 	all.byUser[user] = i
 	all.running++
-	all.ended.Go(func() { all.run(ctx, i, o, lists) })
+	all.ended.Go(func() { all.run(ctx, i, o, lists, u.token) })
 	return true
 }
 
-func (all *investigations) run(ctx context.Context, i *investigation, o collect.Options, lists *query.ListGuard) {
+func (all *investigations) run(
+	ctx context.Context, i *investigation, o collect.Options, lists *query.ListGuard, token string,
+) {
 	o.NoLists = lists.Paused()
 	o.Progress = func(p collect.Progress) {
 		all.Lock()
@@ -141,6 +156,9 @@ func (all *investigations) run(ctx context.Context, i *investigation, o collect.
 		}
 	}
 	scan, err := collect.Scan(ctx, o)
+	if errors.Is(context.Cause(ctx), errTokenExpired) { // A partial scan would report its brokers as failed.
+		err = errors.New("your token expired while the investigation was running; start it again")
+	}
 	var verdict *diagnose.Verdict
 	if err == nil {
 		pauseFailed(lists, scan)
@@ -151,7 +169,7 @@ func (all *investigations) run(ctx context.Context, i *investigation, o collect.
 	all.running--
 	i.Running, i.Verdict = false, verdict
 	if err != nil {
-		i.Problem = err.Error()
+		i.Problem = withoutToken(err.Error(), token)
 	}
 }
 

@@ -280,7 +280,7 @@ func (r *request) streamMessages() error {
 			problems++
 			if problems <= problemsMax {
 				// Ignore a write error here, because the next write fails too and reports it.
-				_ = out.Encode(event{Problem: err.Error()})
+				_ = out.Encode(event{Problem: withoutToken(err.Error(), r.user.token)})
 			}
 		},
 	})

@@ -161,7 +161,7 @@ func (r *request) checkAll() (p *overviewPage, isNew bool, err error) {
 		r.checkLeaks(brokers), r.checkCopies(brokers),
 	})
 	isNew = len(p.Findings) == 0 && brokers.sourcesErr == nil && brokers.sources.Living == 0 &&
-		brokers.sources.Incomplete() == nil && r.c.investigations.get(r.user.Name) == nil
+		brokers.sources.Incomplete() == nil && r.c.investigations.get(r.user) == nil
 	return p, isNew, nil
 }
 

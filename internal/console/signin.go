@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"errors"
 	"net"
 	"net/http"
@@ -12,10 +13,11 @@ import (
 // signInBytesMax limits the sign-in form, and therefore the memory of a session.
 const signInBytesMax = 8 << 10
 
-// Credentials are a name and a password from the sign-in form or from Basic authentication.
+// Credentials are a name and a password from the sign-in form or from Basic authentication, or a bearer token.
 type Credentials struct {
 	Name, Password string
-	Given          bool // false if the request has no credentials
+	Token          string
+	Given          bool // whether the request has a name and a password
 	fromSession    bool // whether they were accepted when the session started
 }
 
@@ -23,7 +25,10 @@ type Credentials struct {
 // holds them. Any other error means that they could not be checked, and keeps the session.
 var ErrRejected = errors.New("the credentials were rejected")
 
-type signInPage struct{ Name, Next, Problem string }
+type signInPage struct {
+	Name, Next, Problem string
+	HasToken            bool
+}
 
 // cookieName includes the port, because browsers share cookies between the consoles on one host.
 func (r *request) cookieName() string {
@@ -57,17 +62,21 @@ func (r *request) findSession() *session {
 	return nil
 }
 
-// authenticate sets r.user from the session or, without one, from Basic authentication. If that fails, it responds with
-// the sign-in form and returns false.
+// authenticate sets r.user from the session or, without one, from the Authorization header. If that fails, it responds
+// with the sign-in form and returns false.
 func (r *request) authenticate() bool {
 	var c Credentials
+	var user User
+	var err error
 	s := r.findSession()
 	if s != nil {
 		c = s.credentials
 	} else {
-		c.Name, c.Password, c.Given = r.BasicAuth()
+		c, err = r.headerCredentials()
 	}
-	user, err := r.c.o.User(r.Request, c)
+	if err == nil {
+		user, err = r.identify(c)
+	}
 	if err == nil {
 		r.user, r.session = user, s
 		if s == nil {
@@ -88,10 +97,15 @@ func (r *request) authenticate() bool {
 
 // askToSignIn responds with the sign-in form, and the reason why the credentials were not accepted.
 func (r *request) askToSignIn(c Credentials, next string, why error) {
-	status, form := http.StatusUnauthorized, signInPage{Name: c.Name, Next: next}
+	status, form := http.StatusUnauthorized, signInPage{Name: c.Name, Next: next, HasToken: c.Token != ""}
 	switch {
+	case errors.Is(why, ErrTokenExposed):
+		status = http.StatusForbidden
+		form.Problem = "You are not signed in: " + why.Error() + "."
 	case !errors.Is(why, ErrRejected):
 		status, form.Problem = http.StatusServiceUnavailable, why.Error()
+	case c.Token != "":
+		form.Problem = "Your token has expired, or this cluster does not accept it. The console's log has the reason."
 	case c.fromSession:
 		form.Problem = "Your credentials are no longer valid. Sign in again."
 	case c.Given:
@@ -104,6 +118,11 @@ func (r *request) askToSignIn(c Credentials, next string, why error) {
 	challenge := `Basic realm="ottla", charset="UTF-8"`
 	if strings.Contains(r.Header.Get("Accept"), "application/xhtml+xml") || r.Referer() != "" {
 		challenge = `Cookie realm="ottla"`
+	}
+	if c.Token != "" {
+		challenge = `Bearer realm="ottla", error="invalid_token"`
+	} else if r.c.o.OnlyTokens {
+		challenge = `Bearer realm="ottla"`
 	}
 	if status == http.StatusUnauthorized {
 		r.w.Header().Set("WWW-Authenticate", challenge)
@@ -149,6 +168,11 @@ func (r *request) goToNext() {
 
 // signOut ends the session and its requests. It needs neither valid credentials nor the cluster.
 func (r *request) signOut() {
+	c, _ := r.headerCredentials() // An exposed token is not returned.
+	if c.Token != "" && r.c.o.SignOutURL != "" && r.findSession() == nil {
+		r.signOutAtProxy(c)
+		return
+	}
 	r.auditLogout()
 	r.endSession()
 	r.setCookie("")
@@ -161,13 +185,24 @@ func (r *request) endSession() {
 	}
 }
 
-// SignedIn reports whether the user has a session, and can therefore sign out.
-func (p *page) SignedIn() bool { return p.r.session != nil }
+// SignedIn reports whether the user can sign out: of a session, or at the proxy.
+func (p *page) SignedIn() bool {
+	return p.r.session != nil || (p.r.user.token != "" && p.SignOutURL != "")
+}
 
-// orSignedOut returns errSignedOut if the session has ended, which cancels the request, and err otherwise.
+// orSignedOut returns the reason if the session or the token has ended, which cancels the request, and err otherwise.
 func (r *request) orSignedOut(err error) error {
-	if r.session != nil && r.session.ctx.Err() != nil {
-		return errSignedOut
+	var ended *problem
+	switch {
+	case r.session != nil && r.session.ctx.Err() != nil, errors.Is(context.Cause(r.ctx), errSignedOut):
+		ended = errSignedOut
+	case r.user.hasExpired():
+		ended = errTokenExpired
+	default:
+		return err
 	}
-	return err
+	if r.Method == http.MethodPost {
+		return &problem{ended.status, ended.text + " The change may have taken effect, so check before you retry."}
+	}
+	return ended
 }

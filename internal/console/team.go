@@ -22,6 +22,9 @@ const (
 	failedLoginDelay = time.Second
 )
 
+var errUnchecked = &problem{http.StatusServiceUnavailable,
+	"Failed to check your credentials with the cluster. Reload the page to try again. The console's log has the reason."}
+
 // team authenticates visitors by logging in to the cluster with their credentials.
 type team struct {
 	connect func(name, password string) []kgo.Opt
@@ -83,8 +86,7 @@ func (t *team) user(r *http.Request, c Credentials) (User, error) {
 		if errors.Is(err, kerr.SaslAuthenticationFailed) {
 			return ErrRejected
 		}
-		return &problem{http.StatusServiceUnavailable,
-			"Failed to check your credentials with the cluster. Reload the page to try again. The console's log has the reason."}
+		return errUnchecked
 	})
 }
 

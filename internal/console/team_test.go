@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -17,6 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/internal/client/query"
+	"ottla/internal/investigate/collect"
 	"ottla/internal/security/audit"
 )
 
@@ -47,6 +50,23 @@ func TestSessionsAreBoundedAndExpire(t *testing.T) {
 		}
 		if _, err := table.start("late", Credentials{}); err == nil {
 			t.Error("a full table accepts a session")
+		}
+	})
+}
+
+func TestInvestigationEndsWithTheToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		silent := func(ctx context.Context, _, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		var all investigations
+		defer all.close()
+		ann := User{Name: "ann", Expires: time.Now().Add(time.Second)}
+		all.start(ann, collect.Options{Client: []kgo.Opt{kgo.SeedBrokers("127.0.0.1:1"), kgo.Dialer(silent)}}, &query.ListGuard{})
+		<-time.After(2 * time.Second)
+		if i := all.get(ann); i.Running || !strings.Contains(i.Problem, "token expired") {
+			t.Errorf("after the expiry: %+v", i)
 		}
 	})
 }

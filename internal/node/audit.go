@@ -49,12 +49,9 @@ func (n *Node) auditWebLogin(c *credentials, listener, principal string, refused
 	l := audit.Login{
 		Actor:     audit.Actor{Principal: principal, Client: c.agent, Address: c.from},
 		User:      c.name,
-		Mechanism: login.Plain,
+		Mechanism: c.mechanism(),
 		Listener:  listener,
 		More:      func() []slog.Attr { return c.proxied },
-	}
-	if !c.hasPassword {
-		l.Mechanism = audit.ByCertificate
 	}
 	if refused != nil {
 		l.Failed, l.Reason, l.Unchecked = true, refused.Reason, refused.Temporary

@@ -42,6 +42,10 @@ func (n *Node) openConsole() error {
 		Sampling:        n.consoleSampling(),
 		BuiltInRegistry: n.schemas.On,
 		Audit:           n.trail,
+		TakesTokens:     n.takesTokens(),
+		OnlyTokens:      n.takesOnlyTokens(),
+		BehindTLSProxy:  n.config.Bool("console.behind.tls.proxy"),
+		SignOutURL:      n.config.Text("console.sign.out.url"),
 	})
 	return nil
 }
@@ -69,17 +73,19 @@ func (n *Node) consoleRequiresLogin() bool {
 func (n *Node) consoleUser(r *http.Request, given console.Credentials) (u console.User, err error) {
 	c := credentialsOf(r)
 	c.name, c.password, c.hasPassword = given.Name, given.Password, given.Given
+	c.token = given.Token
 	who, refused := n.consoleIdentity(r.Context(), &c)
 	if refused != nil {
 		n.loginFailed(&c, consoleLogins, refused)
 		n.delayRefusal(r.Context(), &c)
-		if refused.Temporary && c.hasPassword {
-			return u, errors.New("the broker cannot check passwords now; reload the page to try again")
+		if refused.Temporary && c.hasSecret() {
+			return u, errors.New("the broker cannot check credentials now; reload the page to try again")
 		}
 		return u, console.ErrRejected
 	}
 	u.Principal = who.Principal
-	if who.Principal != wire.Anonymous {
+	u.Expires = who.TokenExpires
+	if who.Principal != wire.Anonymous || c.token != "" {
 		u.Name = strings.TrimPrefix(who.Principal, "User:")
 	} else if n.consoleRequiresLogin() {
 		u.Name = c.name
@@ -107,6 +113,9 @@ func (n *Node) consoleUser(r *http.Request, given console.Credentials) (u consol
 }
 
 func (n *Node) consoleIdentity(ctx context.Context, c *credentials) (*login.Identity, *login.Refusal) {
+	if c.token != "" {
+		return n.tokenIdentity(c)
+	}
 	own, _ := n.config.HTTP()
 	return n.webIdentity(ctx, c, own, httpLogins)
 }

@@ -20,7 +20,7 @@
 //   - Settings: settings.go, defaults.go, groupconfig.go, memory.go.
 //   - Listeners and their limits: listen.go, machine.go, http.go, httpslots.go, connections.go, filebudget.go.
 //   - Certificates, users, ACLs and quotas: security.go, certificates.go, access.go, quotas.go.
-//   - Logs and metrics: logger.go, audit.go, gauges.go, topicgauges.go.
+//   - Logs and metrics: logger.go, audit.go, gauges.go, topicgauges.go, metricsaccess.go.
 //   - The console: console*.go, schemas.go.
 //
 // A home:

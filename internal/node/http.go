@@ -14,6 +14,7 @@ import (
 
 	"ottla/internal/console"
 	"ottla/internal/node/config"
+	"ottla/internal/security/audit"
 	"ottla/internal/security/login"
 )
 
@@ -27,7 +28,7 @@ const (
 func (n *Node) serveHTTP() error {
 	n.schemas.start()
 	if n.httpBound != nil {
-		n.servePages(n.scraped(n.metrics.Handler()), n.ready)
+		n.servePages(n.metricsPage(), n.ready)
 	}
 	return nil
 }
@@ -114,10 +115,24 @@ func (n *Node) forUsers(next http.Handler) http.Handler {
 type credentials struct {
 	name, password string
 	hasPassword    bool
+	token          string              // a bearer token, which replaces the password
 	chain          []*x509.Certificate // from the TLS handshake; nil without a client certificate
 	from           netip.AddrPort
 	agent          string
 	proxied        []slog.Attr // see console.ForwardedFor
+}
+
+func (c *credentials) hasSecret() bool { return c.hasPassword || c.token != "" }
+
+// mechanism returns the name of the login in metrics and in the audit trail.
+func (c *credentials) mechanism() string {
+	switch {
+	case c.token != "":
+		return login.OAuthBearer
+	case c.hasPassword:
+		return login.Plain
+	}
+	return audit.ByCertificate
 }
 
 func credentialsOf(r *http.Request) credentials {
@@ -130,10 +145,10 @@ func credentialsOf(r *http.Request) credentials {
 	return c
 }
 
-// loginFailed counts and logs a rejected password. A browser's first request has none, which is not a failure.
+// loginFailed counts and logs a rejected secret. A browser's first request has none, which is not a failure.
 func (n *Node) loginFailed(c *credentials, listener string, why *login.Refusal) {
-	if c.hasPassword {
-		n.metrics.Logins.Count(login.Plain, false)
+	if c.hasSecret() {
+		n.metrics.Logins.Count(c.mechanism(), false)
 		n.auditWebLogin(c, listener, "", why)
 	}
 }

@@ -2,7 +2,7 @@
 // and one with authentication. It also resolves an incident through ottla console --listen behind nginx. With
 // LONG_TESTS=1 it does the same on Apache Kafka. Run it in the root of the repository, after make build:
 //
-//	go run ./test/console [-ottla BINARY] [-pictures DIRECTORY] [-measure] [-schemas]
+//	go run ./test/console [-ottla BINARY] [-pictures DIRECTORY] [-measure] [-schemas] [-sso]
 //
 // With THROUGH=2, each broker is broker 2 of a cluster; see harness.Target.
 package main
@@ -58,6 +58,8 @@ func main() {
 		err = s.measure(ctx)
 	} else if *onlySchemas {
 		err = s.schemas(ctx)
+	} else if *onlySSO {
+		err = s.signOn(ctx)
 	} else {
 		err = s.walk(ctx)
 	}

@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strings"
 
 	"ottla/test/harness"
 )
@@ -45,15 +44,11 @@ func (s *session) nginx(ctx context.Context, upstream string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	recipe := string(found[1])
-	replacements := map[string]string{
+	recipe, err := replaceEach(string(found[1]), map[string]string{
 		"listen 443": "listen " + address.String(), "127.0.0.1:9464": upstream, "/etc/ssl/console": dir + "/broker",
-	}
-	for old, local := range replacements {
-		if !strings.Contains(recipe, old) {
-			return "", fmt.Errorf("the nginx recipe no longer contains %q", old)
-		}
-		recipe = strings.ReplaceAll(recipe, old, local)
+	})
+	if err != nil {
+		return "", err
 	}
 	file := filepath.Join(dir, "nginx.conf")
 	config := fmt.Appendf(nil, nginxFrame, recipe)

@@ -67,4 +67,24 @@ accounts() {
   "$OTTLA" acl add --user writer --operation read,write --topic orders "${admin[@]}" >/dev/null
 }
 
+# sso_types installs the scripts of the check of single sign-on, and checks their types.
+sso_types() {
+  cp "$here/sso.mjs" "$here/provider.mjs" "$cache/"
+  (cd "$cache" && node_modules/.bin/tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2022 --module nodenext sso.mjs provider.mjs)
+}
+
+# teams creates a topic and a group that has lost records for each of two teams. The user olga may do everything, and
+# ann and brief may read the data of one team. TOKEN is a file with the token of a super user.
+teams() {
+  ottla() { "$OTTLA" "$@" -b "$BOOTSTRAP" -X sasl.mechanism=OAUTHBEARER -X "sasl.oauthbearer.token.endpoint.url=file://$TOKEN" >/dev/null; }
+  for team in orders:billing salaries:payroll; do
+    ottla topic create "${team%:*}" --partitions 1
+    seq 100 | ottla produce "${team%:*}"
+    ottla consume "${team%:*}" --group "${team#*:}" --from start -n 10
+    ottla topic delete-records "${team%:*}:0:60"
+  done
+  ottla acl add --user olga --operation all --topic '*' --group '*' --cluster
+  for user in ann brief; do ottla acl add --user $user --operation read --topic orders --group billing; done
+}
+
 "$1"

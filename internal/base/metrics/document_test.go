@@ -78,6 +78,7 @@ const anyValue = "any"
 // gathered, so its type would be unknown.
 func allMetrics() *Metrics {
 	m := New()
+	m.AddWithheld()
 	store := NewStore()
 	store.AddTo(m)
 	NewDatabase().AddTo(m)

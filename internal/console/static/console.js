@@ -28,8 +28,11 @@ function showStale(why) {
  */
 async function pageOf(response) {
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
-  if (!response.ok) throw new Error((page.getElementById("problem") ?? page.body).textContent ?? "");
-  return page;
+  if (response.ok) return page;
+  const problem = page.getElementById("problem"), isText = response.headers.get("Content-Type")?.startsWith("text/plain");
+  // A proxy for single sign-on responds with its own sign-in page once its session has ended.
+  if (!problem && !isText && [401, 403].includes(response.status)) throw new Error("You are signed out. Reload the page to sign in.");
+  throw new Error((problem ?? page.body).textContent ?? "");
 }
 
 /**

@@ -36,6 +36,19 @@ func CheckRegistry(address string) error {
 	return nil
 }
 
+// CheckSignOutURL returns an error if address is neither empty nor a place to which a browser can be sent.
+func CheckSignOutURL(address string) error {
+	u, err := url.Parse(address)
+	if err == nil && !strings.ContainsAny(address, ` "'`) {
+		isPath := u.Scheme == "" && u.Host == "" && strings.HasPrefix(address, "/")
+		isWeb := (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
+		if address == "" || isPath || isWeb {
+			return nil
+		}
+	}
+	return errors.New("want a path such as /oauth2/sign_out, or a URL that starts with https://")
+}
+
 // isBaseURL reports whether address is an HTTP or HTTPS URL to which a path can be appended.
 func isBaseURL(address string) bool {
 	u, err := url.Parse(address)
@@ -52,6 +65,15 @@ func (c *Config) checkConsole() {
 		c.problem(c.at(registryKey, fmt.Errorf("%w: %s: %w", ErrInvalid, registryKey, err)))
 	}
 	c.checkHostNames("console.hosts")
+	const signOutKey, namesKey = "console.sign.out.url", "metrics.names.authorize"
+	if err := CheckSignOutURL(c.Text(signOutKey)); err != nil {
+		c.problem(c.at(signOutKey, fmt.Errorf("%w: %s: %w", ErrInvalid, signOutKey, err)))
+	}
+	if c.Bool(namesKey) && !c.Authorizes() {
+		c.problem(c.at(namesKey, fmt.Errorf(
+			"%w: %s requires authorizer.class.name, because every user has all permissions without ACLs",
+			ErrInvalid, namesKey)))
+	}
 	if mode := c.Text("console"); mode != "" && mode != ConsoleOff && c.Text("http.listener") == "off" {
 		c.problem(c.at("console",
 			fmt.Errorf("%w: console=%s requires an HTTP address, but http.listener is off", ErrInvalid, mode)))

@@ -80,6 +80,8 @@ type Identity struct {
 	Principal string        // TYPE:NAME
 	Expires   time.Time     // when the session expires; zero means never
 	Lifetime  time.Duration // time until Expires; 0 if there is no expiry, or if the token has just expired
+	// TokenExpires is set only by LogInWithToken. The session may expire earlier, and can then be renewed.
+	TokenExpires time.Time
 }
 
 // Refusal describes why authentication failed. It contains no secrets.

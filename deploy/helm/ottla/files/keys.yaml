@@ -107,12 +107,15 @@ offset.metadata.max.bytes: {min: "-2147483648", max: "2147483647"}
 http.listener: {}
 console: {choices: "off,read,write"}
 console.hosts: {}
+console.behind.tls.proxy: {choices: "true,false"}
+console.sign.out.url: {}
 console.schema.registry.url: {}
 console.schema.registry.ca.location: {}
 console.proto.files: {}
 console.proto.paths: {}
 console.proto.types: {}
 metrics.names.enable: {choices: "true,false"}
+metrics.names.authorize: {choices: "true,false"}
 metrics.groups.max: {min: "0", max: "100000"}
 metrics.topics.max: {min: "0", max: "100000"}
 http.pprof.enable: {choices: "true,false"}
