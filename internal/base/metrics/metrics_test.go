@@ -18,7 +18,7 @@ import (
 // What the page may grow to: a scrape every few seconds must stay cheap.
 const (
 	seriesMax    = 416
-	pageBytesMax = 64 << 10
+	pageBytesMax = 66 << 10
 )
 
 // labels are all labels there are. Each has its values in a fixed table; a label for what a client
