@@ -40,6 +40,9 @@ func (r *request) headerCredentials() (c Credentials, err error) {
 	if r.c.o.TakesTokens {
 		c.Token, err = BearerToken(r.Request, r.c.o.BehindTLSProxy)
 	}
+	if c.Token != "" && r.c.o.IsStrayToken != nil && r.c.o.IsStrayToken(r.Request, c.Token) {
+		c.Token = ""
+	}
 	return c, err
 }
 

@@ -63,6 +63,8 @@ type Options struct {
 	BehindTLSProxy bool
 	// TakesTokens specifies that User gets the bearer token of a request. OnlyTokens hides the form for a password.
 	TakesTokens, OnlyTokens bool
+	// IsStrayToken, if set, reports whether to treat a request as if it had no token.
+	IsStrayToken func(r *http.Request, token string) bool
 	// SignOutURL is where a visitor with a token signs out. If it is empty, they have no button for that.
 	SignOutURL string
 	// Root is the URL path prefix of all pages. It is either empty or of the form "/name".

@@ -44,6 +44,7 @@ func (n *Node) openConsole() error {
 		Audit:           n.trail,
 		TakesTokens:     n.takesTokens(),
 		OnlyTokens:      n.takesOnlyTokens(),
+		IsStrayToken:    n.isStrayToken,
 		BehindTLSProxy:  n.config.Bool("console.behind.tls.proxy"),
 		SignOutURL:      n.config.Text("console.sign.out.url"),
 	})

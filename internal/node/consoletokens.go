@@ -1,6 +1,7 @@
 package node
 
 import (
+	"net/http"
 	"slices"
 	"time"
 
@@ -22,6 +23,13 @@ func (n *Node) takesOnlyTokens() bool {
 		return n.logins.TakesPasswords(l.Name) || (mayCertify && own.Login)
 	}
 	return n.takesTokens() && !slices.ContainsFunc(n.config.Listeners(), usesPassword)
+}
+
+// isStrayToken reports whether the sender logs in with a client certificate, and has attached the token of another
+// service. That is never assumed of a proxy, whose visitors must not get the permissions of its certificate.
+func (n *Node) isStrayToken(r *http.Request, token string) bool {
+	c := credentialsOf(r)
+	return len(c.proxied) == 0 && n.logins.IsForeign(token) && n.certifiedPrincipal(c.chain) != ""
 }
 
 // tokenIdentity returns the identity that a Kafka listener would give to a client with the same token and certificate.

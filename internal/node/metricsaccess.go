@@ -50,6 +50,9 @@ func (n *Node) metricsReader(w http.ResponseWriter, r *http.Request) (who acl.Re
 			return who, false
 		}
 	}
+	if c.token != "" && n.isStrayToken(r, c.token) {
+		c.token = ""
+	}
 	identity, refused := n.consoleIdentity(r.Context(), &c)
 	switch {
 	case refused == nil:
@@ -60,6 +63,10 @@ func (n *Node) metricsReader(w http.ResponseWriter, r *http.Request) (who acl.Re
 	case c.hasSecret():
 		n.loginFailed(&c, httpLogins, refused)
 		n.delayRefusal(r.Context(), &c)
+		if refused.Temporary {
+			http.Error(w, "the broker cannot check credentials now; try again", http.StatusServiceUnavailable)
+			return who, false
+		}
 		w.Header().Set("WWW-Authenticate", `Bearer realm="ottla"`)
 		http.Error(w, "the credentials were not accepted; the broker's log has the reason", http.StatusUnauthorized)
 		return who, false

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"time"
+
+	"github.com/go-jose/go-jose/v4/jwt"
 )
 
 // TakesTokens reports whether a listener has OAUTHBEARER enabled.
@@ -30,4 +32,23 @@ func (s *Service) LogInWithToken(listeners []string, token string) (*Identity, *
 		reasons = []string{"the listeners that take tokens also require a trusted client certificate"}
 	}
 	return nil, &Refusal{Reason: "invalid token: " + strings.Join(reasons, "; "), Temporary: unchecked}
+}
+
+// IsForeign reports whether a token is evidently meant for another service: it is not a JWT with a public-key
+// signature, or each listener expects another issuer. It verifies nothing.
+func (s *Service) IsForeign(token string) bool {
+	parsed, err := jwt.ParseSigned(token, algorithms)
+	if err != nil {
+		return true
+	}
+	var claims jwt.Claims
+	if err := parsed.UnsafeClaimsWithoutVerification(&claims); err != nil {
+		return true
+	}
+	for _, v := range s.tokens {
+		if v.o.Issuer == "" || v.o.Issuer == claims.Issuer {
+			return false
+		}
+	}
+	return true
 }
