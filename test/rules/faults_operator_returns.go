@@ -15,7 +15,7 @@ func init() {
 		patches: patchOf("standby: a diverged copy is not resumed"),
 		having:  []string{"standby", "restores"},
 		taking:  []string{"restore everything"},
-		rules:   []int{5},
+		rules:   []int{1},
 		only:    true,
 		steps:   4,
 	}, fault{
