@@ -167,8 +167,21 @@ func (d *offsetDeletion) print(w io.Writer) error {
 
 // printUnsubscribed prints a line for each topic that the group has left behind.
 func (d *groupDescription) printUnsubscribed(w io.Writer) {
-	for _, topic := range d.UnsubscribedTopics {
-		output.PrintLine(w, "no member subscribes to %s, so it raises no alert; to remove it, run: "+
-			"ottla group delete-offsets --topic %s %s", phrase.Typed(topic), topic, phrase.LastArgument(d.Name))
+	for _, line := range d.unsubscribedAdvice {
+		output.PrintLine(w, "%s", line)
 	}
+}
+
+// unsubscribedAdvice returns the lines of printUnsubscribed. Their commands reach the same cluster as this one.
+func (f *clientFlags) unsubscribedAdvice(g query.Group, topics []string) (lines []string) {
+	action := "run"
+	if g.IsShare() {
+		action = "stop the members and run"
+	}
+	for _, topic := range topics {
+		command := f.command("group delete-offsets --topic %s --execute", phrase.ShellWord(topic))
+		lines = append(lines, fmt.Sprintf("no member subscribes to %s, so it raises no alert; to remove it, %s: %s %s",
+			phrase.Typed(topic), action, command, phrase.LastArgument(g.Name)))
+	}
+	return lines
 }

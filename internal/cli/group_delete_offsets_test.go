@@ -1,6 +1,11 @@
 package cli
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"ottla/internal/client/query"
+)
 
 func TestDeleteOffsets(t *testing.T) {
 	q := ottlaQueue(t)
@@ -13,4 +18,16 @@ func TestDeleteOffsets(t *testing.T) {
 	q.want(0, "kafka-consumer-groups.sh --delete-offsets --group readers --topic jobs", "jobs,0,3")
 	q.want(1, "group delete-offsets readers --topic jobs --execute", "has no offset in the selected partitions")
 	q.want(0, "group delete-offsets readers --topic other:0 --execute -o json", `"former": "other,0,0\n"`)
+}
+
+func TestAdviceForUnsubscribedTopic(t *testing.T) {
+	f := new(clientFlags)
+	f.Bootstrap = "broker:9093"
+	const command = ": ottla group delete-offsets --topic clicks --execute --bootstrap broker:9093 -- '-a; b'"
+	for kind, want := range map[string]string{"classic": "it, run", query.TypeShare: "it, stop the members and run"} {
+		got := f.unsubscribedAdvice(query.Group{Name: "-a; b", Type: kind}, []string{"clicks"})
+		if len(got) != 1 || !strings.HasSuffix(got[0], want+command) {
+			t.Errorf("%s: got %q, want a line that ends with %q", kind, got, want+command)
+		}
+	}
 }

@@ -29,6 +29,7 @@ type groupDescription struct {
 	LagUnknown int    `json:"lag_unknown,omitempty"` // partitions
 	// UnsubscribedTopics have offsets, but none of the running members subscribes to them. Only Ottla reports them.
 	UnsubscribedTopics []string `json:"unsubscribed_topics,omitempty"`
+	unsubscribedAdvice []string
 	groupRetention
 	waiting
 	// TotalInFlight is set for a share group, if the broker reports it.
@@ -93,6 +94,7 @@ func (f *clientFlags) describeGroups(ctx context.Context, c *query.Client, names
 		case d.Err == nil:
 			out = append(out, describedGroup(d))
 			out[len(out)-1].groupSkip = f.skipOfGroup(d)
+			out[len(out)-1].unsubscribedAdvice = f.unsubscribedAdvice(d.Group, d.Unsubscribed())
 		case connect.IsNoResponse(d.Err), len(names) == 1 && query.IsDenied(d.Err):
 			return nil, errs, d.Err
 		default:
