@@ -143,3 +143,19 @@ func TestAuditTellsChangesApart(t *testing.T) {
 		}
 	}
 }
+
+func TestAuditHasDeletedOffsets(t *testing.T) {
+	s := newSite(t)
+	s.topic("t", 1, aged(3), kgo.StringRecord("b"))
+	s.topic("u", 1)
+	s.commit("g", "t", 1)
+	s.commit("g", "u", 0)
+	a := newAuditedConsole(t, s.node.Addr(), true)
+	const path = "/group/delete-offsets?name=g&topic=t"
+	if log := a.want(path, form("confirm", "t"), "console.offsets.delete ok group g"); !strings.Contains(log, " offsets=t,0,1 ") {
+		t.Errorf("got %s, want the former offset of t alone", log)
+	}
+	if log := a.want(path, form("confirm", "t"), "console.offsets.delete refused group g"); strings.Contains(log, " offsets=") {
+		t.Errorf("got %s, want no offsets, because none was deleted", log)
+	}
+}
