@@ -226,6 +226,11 @@ func (s *shard) committedLocked(key []byte, topic [16]byte) (offsetValue, error)
 // the copied offsets repeatedly would prevent their expiry only while the source is alive.
 func (r *expiryRule) retentionStart(committed int64) (from time.Time, mayExpire bool) {
 	from, mayExpire = r.g.OffsetsExpireFrom(r.topic, time.UnixMilli(committed))
+	// Kafka ignores the commits to a classic group after its last member has left. There, only a deletion of the group
+	// renews its offsets, and a consumer that starts before they are committed again skips its backlog.
+	if last := time.UnixMilli(committed); last.After(from) {
+		from = last
+	}
 	if r.copied.Ended.After(from) {
 		from = r.copied.Ended
 	}

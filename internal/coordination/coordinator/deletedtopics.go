@@ -176,7 +176,7 @@ func (s *shard) removeGoneChunk(space byte, gone *goneTopics, from []byte) (chun
 		for n < len(offsets) && offsets[n].group == offsets[0].group {
 			n++
 		}
-		s.sweepGroupLocked(offsets[:n], func(*live, string, *offsetValue) bool { return true }, now, &chunk)
+		s.sweepGroupLocked(offsets[:n], func(*live, coldOffset) bool { return true }, now, &chunk)
 		offsets = offsets[n:]
 	}
 	return chunk

@@ -18,8 +18,7 @@ import (
 // Every committed offset has an entry no later than the moment it can expire by its own time, and every other record of a group one for
 // the next sweep: it may have been the last member, the last offset, or a subscription that kept offsets. Entries are written without
 // looking what is there, together with the record they are for, and never for a time more than RetentionCheckMillis past. A look at a
-// group leaves an entry for the offsets that stay and whose own entry is over, or too late: those committed after the last member left
-// go with the others. An entry too many costs one look.
+// group leaves an entry for the offsets that stay and whose own entry is over, or too late. An entry too many costs one look.
 //
 // Entries of offsets are rounded down to a part of the retention, so that a group has a bounded number of them however often it
 // commits. A sweep costs O(groups that are due, with their offsets); a group that goes on committing is due dueSteps times per retention,
@@ -165,8 +164,7 @@ func (s *shard) expireGroup(g *dueGroup, observe ExpiryObserver) bool {
 	}
 	var from []byte
 	for more := true; more; {
-		chunk := s.expireChunk(k, from)
-		s.c.reportExpired(observe, k.id, chunk.removed) // A removal whose wait fails may be durable all the same.
+		chunk := s.reportAndExpire(k, from, observe)
 		if chunk.end == sweepCut || !s.await(chunk.wait) {
 			return false
 		}
@@ -214,8 +212,9 @@ func (s *shard) await(futures []*Future) bool {
 	return true
 }
 
-// expireChunk removes the expired ones of a chunk of a group's offsets. While a transaction is about to commit others none goes.
-func (s *shard) expireChunk(k *look, from []byte) (chunk sweptChunk) {
+// expireChunk removes the expired ones of a chunk of a group's offsets, if they are among the reported ones, and returns
+// the others as unreported. While a transaction is about to commit others none goes.
+func (s *shard) expireChunk(k *look, from []byte, reported map[topicPartition]int64) (chunk sweptChunk) {
 	now := time.Now()
 	d := s.c.newDues()
 	s.mu.Lock()
@@ -235,10 +234,15 @@ func (s *shard) expireChunk(k *look, from []byte) (chunk sweptChunk) {
 	if chunk.next = next; len(offsets) == 0 {
 		return chunk
 	}
-	s.sweepGroupLocked(offsets, func(l *live, topic string, v *offsetValue) bool {
-		rule := s.c.expiryRule(l.g, topic)
+	s.sweepGroupLocked(offsets, func(l *live, o coldOffset) bool {
+		rule, v := s.c.expiryRule(l.g, o.topic), o.v
 		if !pending && rule.isExpired(v, now) {
-			return true
+			if offset, found := reported[o.topicPartition]; found && offset == v.offset {
+				return true
+			}
+			chunk.unreported = append(chunk.unreported, o)
+			chunk.end = sweepSkipped
+			return false
 		}
 		from, may := rule.retentionStart(v.committed)
 		k.stays(&d, v, d.of(from.UnixMilli(), s.c.ownExpiry(v.committed, v.expires)), may, now.UnixMilli())

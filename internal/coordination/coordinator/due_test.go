@@ -109,13 +109,15 @@ func TestEntriesOfAGroupThatNeverRests(t *testing.T) {
 	})
 }
 
-// TestExpiryOfAnEmptyGroup: what is committed for a group whose members have left goes when the group has been empty for the
-// retention, as at Kafka, and not a retention later.
+// TestExpiryOfAnEmptyGroup: an offset that is committed after the members have left is kept for a whole retention. The
+// others go when the group has been empty for that long.
 func TestExpiryOfAnEmptyGroup(t *testing.T) {
 	inWorld(t, worldOptions{}, func(t *testing.T, w *world) {
 		member, generation := mustJoin(t, w, "g")
 		m := simple("g", "t0", 0, 1)
 		m.member, m.generation = member, generation
+		mustCommit(t, w, m)
+		m.partition = 1
 		mustCommit(t, w, m)
 		if w.leave("g", member) != 0 {
 			t.Fatal("leave")
@@ -123,7 +125,11 @@ func TestExpiryOfAnEmptyGroup(t *testing.T) {
 		pauseFor(retention / 2)
 		mustCommit(t, w, simple("g", "t0", 0, 2)) // it is reset
 		pauseFor(retention/2 - time.Second)
-		wantOffset(t, w, "g", "t0", 0, 2) // though it was looked at when the first one's time came
+		wantOffset(t, w, "g", "t0", 1, 1)
+		pauseFor(checkAfter)
+		wantOffset(t, w, "g", "t0", 1, -1)
+		pauseFor(retention/2 - checkAfter)
+		wantOffset(t, w, "g", "t0", 0, 2)
 		pauseFor(checkAfter)
 		wantOffset(t, w, "g", "t0", 0, -1)
 		pauseFor(2 * checkAfter)

@@ -55,6 +55,8 @@ type sweptChunk struct {
 	removed []coldOffset
 	wait    []*Future
 	end     sweepEnd
+	// unreported has the expired offsets that remain until an ExpiryObserver has received them.
+	unreported []coldOffset
 }
 
 // coldOffset is one offset as the cold store has it.
@@ -66,7 +68,7 @@ type coldOffset struct {
 }
 
 // sweepGroupLocked looks at some offsets of one group. What is being committed just now is not looked at.
-func (s *shard) sweepGroupLocked(offsets []coldOffset, remove func(*live, string, *offsetValue) bool, now time.Time, chunk *sweptChunk) {
+func (s *shard) sweepGroupLocked(offsets []coldOffset, remove func(*live, coldOffset) bool, now time.Time, chunk *sweptChunk) {
 	l, code := s.groupLocked(offsets[0].group, now)
 	if code != 0 {
 		chunk.end = sweepSkipped
@@ -78,7 +80,7 @@ func (s *shard) sweepGroupLocked(offsets []coldOffset, remove func(*live, string
 	var keys []topicPartition
 	var removed []coldOffset
 	for _, o := range offsets {
-		if !remove(l, o.topic, o.v) {
+		if !remove(l, o) {
 			continue
 		}
 		if _, busy := touched[string(o.key)]; busy {

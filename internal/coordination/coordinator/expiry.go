@@ -80,7 +80,7 @@ func (c *Coordinator) addExpiries(p *Positions, g *group.Group) {
 	}
 }
 
-// ExpiredOffset is an offset that the sweep has removed.
+// ExpiredOffset is an offset that the sweep is about to remove.
 type ExpiredOffset struct {
 	Topic     string
 	TopicID   [16]byte
@@ -88,24 +88,45 @@ type ExpiredOffset struct {
 	Offset    int64
 }
 
-// ExpiryObserver receives the expired offsets of one sweep, sorted by topic. Those of a large group take several calls.
-// The sweep waits for it, but holds no lock.
-type ExpiryObserver func(ctx context.Context, group string, offsets []ExpiredOffset)
+// ExpiryObserver receives the expired offsets of one sweep before their removal, sorted by topic. Those of a large
+// group take several calls. The sweep waits for it, but holds no lock, so a member or a commit may still save the
+// offsets. Otherwise the sweep calls onRemoval, unless that is nil.
+type ExpiryObserver func(ctx context.Context, group string, offsets []ExpiredOffset) (onRemoval func())
+
+// reportAndExpire removes the expired ones of a chunk of a group's offsets. It reports them first, because a crash
+// after the removal would otherwise lose the only copy.
+func (s *shard) reportAndExpire(k *look, from []byte, observe ExpiryObserver) sweptChunk {
+	chunk := s.expireChunk(k, from, nil)
+	if len(chunk.unreported) == 0 {
+		return chunk
+	}
+	onRemoval := s.c.reportExpired(observe, k.id, chunk.unreported)
+	reported := make(map[topicPartition]int64, len(chunk.unreported))
+	for _, o := range chunk.unreported {
+		reported[o.topicPartition] = o.v.offset
+	}
+	chunk = s.expireChunk(k, from, reported)
+	if onRemoval != nil && len(chunk.removed) > 0 { // A removal whose wait fails may be durable all the same.
+		onRemoval()
+	}
+	return chunk
+}
 
 // reportExpired omits the offsets that name no position in a topic that exists.
-func (c *Coordinator) reportExpired(observe ExpiryObserver, id string, removed []coldOffset) {
-	if observe == nil || len(removed) == 0 {
-		return
+func (c *Coordinator) reportExpired(observe ExpiryObserver, id string, expired []coldOffset) (onRemoval func()) {
+	if observe == nil {
+		return nil
 	}
 	topics := c.o.Topics()
 	var offsets []ExpiredOffset
-	for _, o := range removed {
+	for _, o := range expired {
 		t, found := topics.Topic(o.topic)
 		if found && !otherTopic(o.v.topicID, t.ID) && o.v.offset >= 0 {
 			offsets = append(offsets, ExpiredOffset{o.topic, t.ID, o.partition, o.v.offset})
 		}
 	}
-	if len(offsets) > 0 {
-		observe(c.ctx, id, offsets)
+	if len(offsets) == 0 {
+		return nil
 	}
+	return observe(c.ctx, id, offsets)
 }

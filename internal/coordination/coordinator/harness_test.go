@@ -116,6 +116,8 @@ type worldOptions struct {
 	copyOf     func(string) TopicCopy
 	retention  time.Duration
 	keepMillis func() int64
+	observe    ExpiryObserver
+	streams    StreamsFormat
 	rewound    time.Time
 	check      time.Duration
 	maxBytes   int32
@@ -210,7 +212,8 @@ func openWorld(fs disk.FS, o worldOptions) (w *world, err error) {
 			EnsureTopic: func() error { w.made++; w.newPartitions(20 * w.made); return nil }},
 		Topics: func() group.Topics { return w.names },
 		Config: w.o.configOf,
-		Shares: w.o.shares, Limits: w.o.limits, CopyOf: w.o.copyOf,
+		Shares: w.o.shares, Limits: w.o.limits, CopyOf: w.o.copyOf, Streams: w.o.streams,
+		NewExpiryObserver: func() ExpiryObserver { return w.o.observe },
 		Offsets: OffsetsConfig{RetentionMillis: w.o.retention.Milliseconds(), RetentionCheckMillis: w.o.check.Milliseconds(), MetadataBytesMax: 4096, KeepMillis: w.o.keepMillis,
 			Rewound: w.o.rewound},
 		Metrics: w.m.Groups, Logger: w.o.logger,

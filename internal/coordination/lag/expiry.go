@@ -52,16 +52,15 @@ func (t *Tracker) NewExpiryObserver(log ExpiryLog) coordinator.ExpiryObserver {
 
 // observe logs all offsets if any has unread records. Without the others, a restored group would skip the records that
 // reach their partitions after the expiry.
-func (s *expirySweep) observe(ctx context.Context, group string, offsets []coordinator.ExpiredOffset) {
+func (s *expirySweep) observe(ctx context.Context, group string, offsets []coordinator.ExpiredOffset) func() {
 	s.t.mu.Lock()
 	isWatched := s.t.watched[group] != nil
 	s.t.mu.Unlock()
 	left := expiredLoggedMax - s.logged[isWatched]
 	unread := s.countUnread(ctx, offsets, left > 0)
 	if unread == 0 {
-		return
+		return nil
 	}
-	s.t.o.Metrics.ExpiredUnread.Add(float64(unread))
 	n := min(len(offsets), left)
 	s.logged[isWatched] += n
 	if n > 0 {
@@ -72,6 +71,7 @@ func (s *expirySweep) observe(ctx context.Context, group string, offsets []coord
 		s.t.o.Logger.Warn("too many offsets with unread records have expired; the rest are counted, but not logged",
 			"first_group", group, "limit", expiredLoggedMax)
 	}
+	return func() { s.t.o.Metrics.ExpiredUnread.Add(float64(unread)) }
 }
 
 // countUnread returns the number of offsets whose lag is not known to be 0. Unless mayRead is set, it reads no log, and

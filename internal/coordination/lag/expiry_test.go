@@ -34,11 +34,12 @@ func TestExpiredOffsetsAreLoggedWithinBound(t *testing.T) {
 		}
 	})
 	observe(t.Context(), "current", []coordinator.ExpiredOffset{{Offset: 100}})
-	observe(t.Context(), "unknown", []coordinator.ExpiredOffset{{Offset: 0}})
+	observe(t.Context(), "unknown", []coordinator.ExpiredOffset{{Offset: 0}})()
 	for range expiredLoggedMax {
-		observe(t.Context(), "leak", []coordinator.ExpiredOffset{{Offset: 4}, {Partition: 1, Offset: 100}})
+		observe(t.Context(), "leak", []coordinator.ExpiredOffset{{Offset: 4}, {Partition: 1, Offset: 100}})()
 	}
-	observe(t.Context(), "service", []coordinator.ExpiredOffset{{Offset: 4}, {Partition: 1, Offset: 100}})
+	observe(t.Context(), "service", []coordinator.ExpiredOffset{{Offset: 4}, {Partition: 1, Offset: 100}})()
+	observe(t.Context(), "saved in time", []coordinator.ExpiredOffset{{Offset: 4}})
 	if logged["current"] != 0 || logged["unknown"] != 1 || logged["leak"] != expiredLoggedMax-1 || logged["service"] != 2 {
 		t.Errorf("the log has these offsets: %v", logged)
 	}
