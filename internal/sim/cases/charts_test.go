@@ -36,7 +36,7 @@ func TestConsoleChartsThePast(t *testing.T) {
 			t.Errorf("the metrics of an idle broker changed from\n%s\nto\n%s", before, after)
 		}
 		for _, want := range []struct{ user, path, chart string }{
-			{"admin", "/", `New producers, last hour. First: [^"]* ago`},
+			{"admin", "/producers", `New producers, last hour. First: [^"]* ago`},
 			{"admin", "/topic?name=secret", `Highest: (1\.9|2|2\.1)/s, `},
 			{"admin", "/broker", `Throughput in records, [^"]* Highest: (1\.9|2|2\.1)/s, `},
 			{"admin", "/group?name=g", `First: 0, [^"]* Latest: 60 now`},
