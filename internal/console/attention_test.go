@@ -36,7 +36,7 @@ func TestOverviewShowsLossesWithinRights(t *testing.T) {
 	s.grant("DESCRIBE", "topic", "salaries")
 	s.get("/overview", "payroll-6 has lost 3 records", "not payroll-0")
 	s.grant("DESCRIBE", "cluster", "kafka-cluster") // It lists all groups, but describes none.
-	s.get("/", "payroll-6 has lost", "not payroll-0", "Only the groups and topics", "All partitions have a leader")
+	s.get("/", "payroll-6 has lost", "not payroll-0", "Only the groups and topics", "not All partitions have a leader")
 }
 
 func TestAddressesOfTheProducers(t *testing.T) {

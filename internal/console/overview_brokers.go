@@ -59,7 +59,7 @@ func surveyBrokers(ctx context.Context, c *query.Client, cluster *query.Cluster,
 	return s
 }
 
-// diskReserves omits the brokers whose setting cannot be read. Their disks are then judged only by the used share.
+// diskReserves omits the brokers whose setting cannot be read.
 func diskReserves(ctx context.Context, c *query.Client, cluster *query.Cluster) map[int32]int64 {
 	names := make([]string, len(cluster.Brokers))
 	for i, b := range cluster.Brokers {
@@ -90,6 +90,9 @@ func (r *request) checkBrokers(cluster *query.Cluster, s *brokerSurvey) *check {
 	}
 	if n := float64(counts.OutOfSync); n > 0 {
 		c.find(warning, c.Link, phrase.Plural(n, "partition has", "partitions have")+" replicas that are out of sync.")
+	}
+	if r.mayHideTopics() {
+		c.skip(onlyVisible)
 	}
 	for _, crowding := range s.sources.Crowded {
 		c.find(harmful, r.link("/producers", nil), "Connections are running out. "+crowding.Finding())
@@ -123,7 +126,8 @@ func (r *request) checkDisks(s *brokerSurvey) *check {
 		used := 1 - float64(d.Free)/float64(d.Total)
 		text := fmt.Sprintf("The disk of broker %d is %s full, with %s free.",
 			d.Broker, phrase.Percent(used), size(d.Free))
-		switch reserve := s.reserves[d.Broker]; {
+		reserve, hasReserve := s.reserves[d.Broker]
+		switch {
 		case d.LacksLeader():
 			c.skip(fmt.Sprintf("Broker %d does not report its disk while a volume has no owner.", d.Broker))
 		case d.Err != nil:
@@ -134,6 +138,9 @@ func (r *request) checkDisks(s *brokerSurvey) *check {
 			c.find(harmful, c.Link, text+" That is below "+reserveKey+", so the broker rejects records.")
 		case d.Free/2 < reserve || used >= diskFullShare:
 			c.find(warning, c.Link, text+" Add disk space, or shorten the retention of large topics.")
+		case !hasReserve && s.sourcesErr == nil: // Only Ottla has that setting.
+			c.skip(text + " Whether that is below " + reserveKey + " is unknown: reading it needs DESCRIBE_CONFIGS " +
+				"on the cluster.")
 		default:
 			fullest = max(fullest, used)
 		}

@@ -34,6 +34,7 @@ func TestOverviewOfDisksAndStandby(t *testing.T) {
 		"with 5 GiB free":                  disk(100*gib, 5*gib),
 		"3 GiB free. Add disk space":       disk(6*gib, 3*gib),
 		"so the broker rejects records":    disk(4*gib, gib),
+		"min.bytes is unknown":             {disks: []query.Disk{{Total: 4 * gib, Free: gib}}},
 		"does not report the size":         disk(query.Unknown, query.Unknown),
 		"cluster did not respond in time.": *deniedSurvey(context.DeadlineExceeded),
 	} {

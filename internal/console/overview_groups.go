@@ -25,6 +25,8 @@ const (
 	// attentionSeconds is how long unread records must have waited for a stall to need attention, as in the alert
 	// OttlaGroupStalled. Some healthy consumers commit only every few minutes.
 	attentionSeconds = 10 * 60
+	// onlyVisible is the gap of a user from whom the cluster may hide groups or topics.
+	onlyVisible = "Only the groups and topics that you are allowed to see were checked."
 )
 
 // groupSurvey holds the cluster's responses.
@@ -161,7 +163,7 @@ func (r *request) groupGaps(s *groupSurvey) (gaps []string) {
 		gaps = append(gaps, "A part of the lag of "+groupCount(s.unmeasured)+" is unknown.")
 	}
 	if s.denied > 0 || r.lacks(need("DESCRIBE", "cluster", "")) || r.mayHideTopics() {
-		gaps = append(gaps, "Only the groups and topics that you are allowed to see were checked.")
+		gaps = append(gaps, onlyVisible)
 	}
 	return gaps
 }
