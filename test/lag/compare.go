@@ -55,6 +55,7 @@ func (t *trial) createGroups() {
 	t.commit("classic", "orders", partitions, 1)
 	t.commit("consumer", "orders", partitions, 2)
 	t.commit("memberless", "orders", partitions, 3)
+	t.commit("partial", "orders", 1, recordsPerPartition) // It gives the dashboard uncounted offsets.
 	t.commit("finished", "orders", partitions, recordsPerPartition)
 	t.joinWithoutCommits("classic", "orders")
 	t.joinWithoutCommits("finished", "orders")
