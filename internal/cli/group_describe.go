@@ -214,9 +214,14 @@ func (d *groupDescription) printTasks(w io.Writer) error {
 }
 
 func (d *groupDescription) printTotal(w io.Writer) {
+	// Uncounted records are no failure. They have a line of their own, so that scripts still find the number here.
+	hasError := slices.ContainsFunc(d.Partitions, func(p groupPartition) bool { return p.Error != "" })
+	hasFailed := hasError || query.LacksOrigin(d.Positions)
 	switch {
-	case d.LagUnknown == 0:
+	case !hasFailed && d.TotalLag != nil:
 		output.PrintLine(w, "total lag %d", *d.TotalLag)
+	case !hasFailed:
+		output.PrintLine(w, "total lag unknown: no record is known to be unread, but some are not counted")
 	case d.TotalLag == nil:
 		output.PrintLine(w, "total lag unknown: the lag of %s is unavailable", output.Quantity(d.LagUnknown, "partition"))
 	default:

@@ -57,7 +57,7 @@ func TestResetWithFiles(t *testing.T) {
 		{"kafka-consumer-groups.sh --delete --group a --state Empty", exitUsage, "--state requires"},
 		{"group reset-offsets a --topic t --to-latest", exitOK, "read 0 records again and skip 16"},
 		{"group reset-offsets a --all-topics --to-latest", exitOK, "omits 1 partition with records"},
-		{"group describe a", exitOK, "total lag at least 6: the lag of 1 partition is unavailable\nno committed offset on 1 partition"},
+		{"group describe a", exitOK, "total lag 6\nno committed offset on 1 partition"},
 	})
 	c.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
@@ -105,7 +105,7 @@ func TestScriptsChangeNoMoreThanKafka(t *testing.T) {
 		{groups + "--describe --offsets", exitOK, "total lag 14"},
 		{groups + "--delete-offsets --topic t:1 --state Empty", exitUsage, "--state requires"},
 		{groups + "--delete-offsets --topic t:1", exitOK, "t,1,3"},
-		{groups + "--describe", exitOK, "total lag at least 7"},
+		{groups + "--describe", exitOK, "total lag 7"},
 	})
 	exactSteps(t, c, []step{{"topic delete --topic t orders", exitOK, "orders\nt\n"}})
 }

@@ -228,7 +228,24 @@ func (c *Client) describeMembers(ctx context.Context, names []string) []*GroupDe
 	}
 	c.describeShareMembers(ctx, out)
 	c.describeStreamsMembers(ctx, out)
+	c.describeConverted(ctx, out)
 	return out
+}
+
+// describeConverted looks again for the groups that were not found. A classic group that has changed to the consumer
+// protocol between the requests for the two types is missing from both responses.
+func (c *Client) describeConverted(ctx context.Context, groups []*GroupDetail) {
+	missing := slices.DeleteFunc(slices.Clone(groups), func(d *GroupDetail) bool {
+		return !errors.Is(d.Err, kerr.GroupIDNotFound)
+	})
+	consumers, _ := describeEach(ctx, distinctNames(missing), c.admin.DescribeConsumerGroups)
+	for _, d := range missing {
+		g, found := consumers[d.Name]
+		if found && g.Err == nil {
+			d.Err = nil
+			d.setConsumer(g)
+		}
+	}
 }
 
 // describeEach calls describe, which is one of kadm's functions that describe groups. It returns the descriptions, and

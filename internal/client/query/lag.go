@@ -39,6 +39,7 @@ type Position struct {
 	blocked    *string      // the content of share.BlockedTag; nil without one
 
 	countedFrom  *int64 // see backlog.Partition; nil unless the broker reports it
+	lacksOrigin  bool   // the broker has failed to report countedFrom
 	ofShareGroup bool
 }
 

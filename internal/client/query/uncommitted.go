@@ -39,10 +39,10 @@ func Uncounted(positions []Position) (total int64) {
 	return total
 }
 
-// IsUncounted reports whether the partitions have uncounted offsets, and no committed offset at all.
+// IsUncounted reports whether the partitions have uncounted offsets, and neither a committed offset nor a lag.
 func IsUncounted(positions []Position) bool {
-	isCommitted := func(p Position) bool { return p.Committed != Unknown }
-	return !slices.ContainsFunc(positions, isCommitted) && Uncounted(positions) > 0
+	isCounted := func(p Position) bool { return p.Committed != Unknown || p.Lag() > 0 }
+	return !slices.ContainsFunc(positions, isCounted) && Uncounted(positions) > 0
 }
 
 // CountedLag is like Lag, but returns 0 if the group has read all that is counted. It is for trends, which would
@@ -52,7 +52,7 @@ func CountedLag(positions []Position) (total int64) {
 		return Unknown
 	}
 	for _, p := range positions {
-		if p.Err != nil {
+		if p.Err != nil || p.lacksOrigin {
 			return Unknown
 		}
 		total = add(total, p.counted())
@@ -69,7 +69,7 @@ func (c *Client) countUncommitted(ctx context.Context, groups []*GroupDetail) {
 		for i := range d.Positions {
 			d.Positions[i].ofShareGroup = d.IsShare()
 		}
-		if d.Err != nil || !d.hasPartlyCommittedTopic() {
+		if d.Err != nil || Uncounted(d.Positions) == 0 {
 			continue
 		}
 		wanted = append(wanted, d)
@@ -82,21 +82,28 @@ func (c *Client) countUncommitted(ctx context.Context, groups []*GroupDetail) {
 		for _, d := range wanted {
 			if d.Members == nil {
 				d.Coordinator = found[d.Name].NodeID
+				d.BacklogErr = found[d.Name].Err
 			}
 		}
-		wanted = slices.DeleteFunc(wanted, func(d *GroupDetail) bool { return found[d.Name].Err != nil })
 	}
 	c.AddBacklogs(ctx, wanted...)
+	for _, d := range wanted {
+		d.markMissingOrigins()
+	}
 }
 
-// hasPartlyCommittedTopic reports whether some topic has both a committed offset and uncounted offsets. In other
-// topics, the coordinator counts nothing either.
-func (d *GroupDetail) hasPartlyCommittedTopic() bool {
-	committed := map[string]bool{}
-	for _, p := range d.Positions {
-		if p.Committed != Unknown {
-			committed[p.Topic] = true
-		}
+// markMissingOrigins marks the partitions whose lag the coordinator has failed to count. Any number of records may wait
+// there, so the lag of the other partitions must not pass for the total.
+func (d *GroupDetail) markMissingOrigins() {
+	for i := range d.Positions {
+		p := &d.Positions[i]
+		measured := d.measured(p.TopicPartition)
+		isUnmeasured := measured != nil && measured.Lag == nil && measured.CountedFrom == nil
+		p.lacksOrigin = p.Uncounted() > 0 && (d.BacklogErr != nil || isUnmeasured)
 	}
-	return slices.ContainsFunc(d.Positions, func(p Position) bool { return committed[p.Topic] && p.Uncounted() > 0 })
+}
+
+// LacksOrigin reports whether the coordinator has failed to count the lag of a partition without a committed offset.
+func LacksOrigin(positions []Position) bool {
+	return slices.ContainsFunc(positions, func(p Position) bool { return p.lacksOrigin })
 }

@@ -180,7 +180,7 @@ func (m *measurement) measureTopic(now int64, i int) *topicSum {
 			f = states[index].measureUncommitted(now, &probes[index], began)
 		}
 		if t.Uncommitted && (f.lag != 0 || f.uncounted > 0) { // The members may never commit, by design.
-			f = figures{lag: unknown, age: unknown, stalled: f.stalled}
+			f = figures{lag: unknown, age: unknown, stalled: f.stalled, origin: f.origin}
 		}
 		sum.add(index, f)
 	}

@@ -47,6 +47,17 @@ func TestLagWithoutCommit(t *testing.T) {
 	}
 }
 
+func TestOriginOfTopicWithoutCommits(t *testing.T) {
+	topic := coordinator.TopicPositions{Name: "t", Uncommitted: true, Partitions: []coordinator.Position{{Offset: -1}}}
+	positions := &coordinator.Positions{Assigned: epoch - day, Topics: []coordinator.TopicPositions{topic}}
+	m := newMeasurement(epoch, "g", positions, nil)
+	m.queries[0].Probes[0] = unread(100, 103, epoch-hour)
+	got := m.finish(epoch, epoch).Topics[0]
+	if from := got.Partitions[0].CountedFrom; got.Lag != nil || from == nil || *from != 100 {
+		t.Errorf("a consumer that is stuck at its first record has %+v", got)
+	}
+}
+
 func TestProbeOfVersion07(t *testing.T) {
 	encoded := append([]byte{numbersMin}, make([]byte, numbersMin)...)
 	var list Probes

@@ -59,8 +59,8 @@ type Partition struct {
 	// Lag is the number of offsets from the group's position, or from the log start if that is later, to the end. It is
 	// 0 if they hold only transaction markers, aborted records and gaps.
 	Lag *int64 `json:"lag"`
-	// CountedFrom replaces the position if a consumer group has committed only in other partitions of the topic. It is
-	// the first offset that arrived after the group began.
+	// CountedFrom replaces the position if a consumer group has no commit in the partition. It is the first offset that
+	// arrived after the group began.
 	CountedFrom *int64 `json:"counted_from,omitempty"`
 	// Deleted is the number of offsets between the group's position and the log start, whatever has deleted them.
 	// It is 0 if they are known to have had no record, and meaningless if Lag is nil.
