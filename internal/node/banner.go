@@ -26,7 +26,9 @@ func (n *Node) warnOfSettings() {
 			n.logger.Warn(warning, "listener", l.Name, "address", n.boundTo(l).String())
 		}
 	}
-	if l, _ := n.config.HTTP(); n.console != nil && !l.Loopback() && (!l.TLS || !n.consoleRequiresLogin()) {
+	l, _ := n.config.HTTP()
+	hasTLS := l.TLS || n.config.Bool("console.behind.tls.proxy")
+	if n.console != nil && !l.Loopback() && (!hasTLS || !n.consoleRequiresLogin()) {
 		n.logger.Warn("the console is reachable from other machines but lacks TLS or authentication; set http.listener=SASL_SSL://HOST:PORT or console=off", "address", n.HTTPAddr())
 	}
 }
