@@ -124,14 +124,15 @@ func TestWorkEndsWithTheToken(t *testing.T) {
 	bothConsoles(t, func(s *site) {
 		const live = "/messages/stream?topic=orders&from=live"
 		ends := func(view *http.Response, reason string) {
-			defer view.Body.Close()
 			if text, _ := io.ReadAll(view.Body); !strings.Contains(string(text), reason) {
 				s.t.Errorf("the live view ends with %s", text)
 			}
 		}
 		s.bearing(tokenOf("olga")).want(http.StatusOK, "/investigate", form())
 		expiring := s.bearing(tokenOf("olga", "exp", time.Now().Unix()+6)).open(s.t.Context(), live, nil)
+		defer expiring.Body.Close()
 		leaving := s.bearing(tokenOf("ann", "jti", "older")).open(s.t.Context(), live, nil)
+		defer leaving.Body.Close()
 		s.bearing(tokenOf("ann")).want(http.StatusOK, "/signout", form(), "continue to sign out")
 		ends(leaving, "You are signed out.")
 		ends(expiring, "Your token has expired.")
