@@ -14,6 +14,7 @@ import (
 
 	"ottla/internal/client/query"
 	"ottla/internal/security/audit"
+	"ottla/internal/security/login"
 )
 
 // A read is recorded before the first byte of its response, because a live view or a download may run for an hour. A
@@ -24,9 +25,6 @@ import (
 
 // auditListener is the listener in the events of logins.
 const auditListener = "http.console"
-
-// tokenMechanism is the mechanism in the event of a login with a bearer token.
-const tokenMechanism = "OAUTHBEARER"
 
 // audited describes the event of a route.
 type audited struct {
@@ -254,7 +252,7 @@ func (r *request) auditLogin(user User, c Credentials) {
 	}
 	l.Principal = user.Principal
 	if c.Token != "" {
-		l.Mechanism = tokenMechanism
+		l.Mechanism = login.OAuthBearer
 	} else if !c.Given {
 		l.Mechanism = audit.ByCertificate
 	}

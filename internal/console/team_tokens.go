@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/internal/security/audit"
+	"ottla/internal/security/login"
 )
 
 // TokenLogin describes how the tokens of visitors are passed on to a cluster.
@@ -80,7 +81,7 @@ func (t *tokenTeam) user(r *http.Request, token string) (User, error) {
 func (t *tokenTeam) auditFailure(r *http.Request, reason string, unchecked bool) {
 	t.Trail.Login(audit.LoginConsole, audit.Login{
 		Actor:     actorOf(r),
-		Mechanism: tokenMechanism,
+		Mechanism: login.OAuthBearer,
 		Listener:  auditListener,
 		More:      func() []slog.Attr { return ForwardedFor(r) },
 		Failed:    true,
