@@ -257,7 +257,7 @@ func (s *partitionState) measure(now int64, p *Probe, committed int64, isShare b
 	rate, hasRate := s.growth(now, p)
 	if f.lag == 0 {
 		s.stalledSince, f.age, f.deadlineUnknown = 0, 0, false
-		f.keepsUp = s.pace.keepsUp(now, p, f)
+		f.keepsUp = s.pace.update(now, p, f)
 		return f
 	}
 	hasTime := p.Next.Found && p.Next.Timestamp >= 0
@@ -278,7 +278,7 @@ func (s *partitionState) measure(now int64, p *Probe, committed int64, isShare b
 	case p.Next.Found:
 		f.deadline, f.deadlineUnknown = p.deadline(now, rate, hasRate)
 	}
-	f.keepsUp = s.pace.keepsUp(now, p, f)
+	f.keepsUp = s.pace.update(now, p, f)
 	return f
 }
 

@@ -19,8 +19,8 @@ type pace struct {
 	known bool
 }
 
-// keepsUp updates the pace with a response and its figures, and reports whether the group keeps up.
-func (c *pace) keepsUp(now int64, p *Probe, f figures) bool {
+// update records a response and its figures, and reports whether the group keeps up.
+func (c *pace) update(now int64, p *Probe, f figures) (keepsUp bool) {
 	current := endSample{now, p.End}
 	switch {
 	case f.lag == 0:
