@@ -2,7 +2,9 @@ package lint
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"ottla/internal/base/versions"
@@ -33,5 +35,36 @@ func TestExamplesInstallTheCurrentVersion(t *testing.T) {
 	}
 	if found == 0 {
 		t.Error("no example has the tag of a release")
+	}
+}
+
+// versionRemark matches the usual ways in which prose names a version of Ottla. A bare number is more often a
+// measurement, and a number with a suffix, such as 0.8-devel, names the build that a generated page reports.
+var versionRemark = regexp.MustCompile(
+	`(?i)\b(?:ottla|versions?|releases?|before|since|runs?|brokers? of|older than|back to)\s+0\.\d+(?:[\s,;:)*]|\.\s)`)
+
+// pagesOnVersions are the pages and folders below docs that describe the differences between versions.
+var pagesOnVersions = []string{
+	"operate/upgrade.md",
+	"reference/upgrade-notes.md",
+	"reference/store-levels.md",
+	"internals/formats",
+}
+
+// TestManualDescribesOneVersion keeps remarks on versions in the pages that an operator reads for an upgrade.
+func TestManualDescribesOneVersion(t *testing.T) {
+	allowed := 0
+	for _, name := range documents(t) {
+		page := strings.TrimPrefix(filepath.ToSlash(name), "../../docs/")
+		for _, m := range versionRemark.FindAllStringSubmatch(document(t, name), -1) {
+			if within(page, pagesOnVersions...) {
+				allowed++
+				continue
+			}
+			t.Errorf("%s has %q: move the remark to one of %v, and link to it", name, m[0], pagesOnVersions)
+		}
+	}
+	if allowed == 0 {
+		t.Error("no page names a version: the pattern is broken")
 	}
 }
