@@ -27,7 +27,7 @@ This page lists every metric that a broker exports at ~/metrics~, for people who
 - Counters start at 0 when the broker starts.
 - A histogram ~NAME~ has the series ~NAME_bucket~, ~NAME_sum~ and ~NAME_count~.
 - A label with fixed values is shown with them. A metric with any other label appears only once it has a value.
-- The gauges of topics, logs, producers, groups and transactions describe the data that this broker serves. A broker that stands by reports 0 for them, or omits them.
+- The gauges of topics, logs, producers, groups and transactions describe the data that this broker serves. A spare broker reports 0 for them, or omits them.
 `
 
 // sections lists the sections of docs/reference/metrics.md. A metric belongs to the section with the longest
