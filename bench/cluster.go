@@ -140,7 +140,8 @@ type system struct {
 
 // measure starts the servers, measures the rows, and stops the servers.
 func (s *system) measure(ctx context.Context, o options) error {
-	o.log, o.duration = "", cmp.Or(o.duration, 5*time.Second)
+	o.log = ""
+	o.duration = cmp.Or(o.duration, 5*time.Second)
 	o.settings = append([]string{joinAtOnce}, o.settings...)
 	o.storeParent = cmp.Or(o.storeParent, memoryDir)
 	switch s.name {
@@ -183,7 +184,9 @@ func (s *system) startKafka(ctx context.Context) error {
 		if err := k.Launch(ctx); err != nil {
 			return err
 		}
-		controller, s.kafkas, s.addresses = k.Controller, append(s.kafkas, k), append(s.addresses, k.Address)
+		controller = k.Controller
+		s.kafkas = append(s.kafkas, k)
+		s.addresses = append(s.addresses, k.Address)
 	}
 	for _, k := range s.kafkas {
 		if err := k.AwaitMetadata(ctx, k.Address); err != nil {
@@ -228,7 +231,8 @@ func (s *system) serverCPU() (u serverCPU, err error) {
 		if err != nil {
 			return u, err
 		}
-		pids, u.compilers = append(pids, k.Pid()), u.compilers+compilers
+		pids = append(pids, k.Pid())
+		u.compilers = u.compilers + compilers
 	}
 	if u.brokers, err = bed.ProcessCPU(pids); err == nil && s.database != nil {
 		u.database, err = bed.ProcessCPU(s.database.Pids())

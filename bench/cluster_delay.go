@@ -28,14 +28,16 @@ func (o options) clusterResultsTable() results.Section {
 // delayReplication makes the other brokers of Kafka reach this one through a line. Only fetchers get the delay, because
 // the calls between Ottla's brokers, such as those for the markers of transactions, have none either.
 func (s *system) delayReplication(o *harness.KafkaOptions) error {
-	line, near := &relay.Line{Delay: s.delay, Only: fetcherID}, ""
+	line := &relay.Line{Delay: s.delay, Only: fetcherID}
+	near := ""
 	if err := harness.FreeAddresses(&o.Address, &line.Target, &near); err != nil {
 		return err
 	}
 	if err := line.Listen(near); err != nil {
 		return err
 	}
-	s.lines, o.Listeners = append(s.lines, line), []string{"PEERS://" + line.Target}
+	s.lines = append(s.lines, line)
+	o.Listeners = []string{"PEERS://" + line.Target}
 	o.Settings = append(o.Settings, "inter.broker.listener.name=PEERS",
 		"listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PEERS:PLAINTEXT",
 		"advertised.listeners=PLAINTEXT://"+o.Address+",PEERS://"+near)

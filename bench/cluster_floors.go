@@ -53,7 +53,8 @@ func (all clusterResults) checkFloor(c *limits, f floor) {
 	if !found || len(r.Rounds) == 0 {
 		return
 	}
-	name, measure := f.system+", "+f.row, "the rate, as a share of Kafka's"
+	name := f.system + ", " + f.row
+	measure := "the rate, as a share of Kafka's"
 	limited := r.Rounds[0].Limit > 0 && !f.cpu
 	if limited {
 		measure = "the rate, as a share of its limit"

@@ -45,7 +45,8 @@ func (r tally) cpuMillis() float64 { return 1000 * (r.BrokerSeconds + r.Database
 
 // sample returns the tally of one round as it is stored.
 func (r tally) sample(section string, l clusterLoad, kind results.Broker, round int) results.Sample {
-	metric, limit := rate, rateLimit
+	metric := rate
+	limit := rateLimit
 	if l.unit == "MB" {
 		metric = throughput
 		limit = throughputLimit

@@ -173,7 +173,8 @@ func (s *system) runClient(ctx context.Context, cmd *exec.Cmd, l clusterLoad) (r
 		} else {
 			var end snapshot
 			end, err = s.snapshotAfter(out, s.duration)
-			round, start = end.since(start), end
+			round = end.since(start)
+			start = end
 		}
 		round.Limit = s.rateLimit(l, round)
 		r.add(round)
@@ -185,7 +186,8 @@ func (s *system) runClient(ctx context.Context, cmd *exec.Cmd, l clusterLoad) (r
 	if err := errors.Join(err, s.checkDelayed()); err != nil {
 		return r, p.Failure("was not measured", err)
 	}
-	r.WarmSeconds, s.measured = warm.Seconds(), append(s.measured, samples...)
+	r.WarmSeconds = warm.Seconds()
+	s.measured = append(s.measured, samples...)
 	return r, nil
 }
 

@@ -40,8 +40,12 @@ func (b *bench) entries(n int64) load {
 			return s, err
 		}
 		o := stormOf(k, topic, time.Hour)
-		o.Mode, o.Partitions, o.Connections, o.RecordBytes = storm.Wide, entriesPartitions, 4, 16
-		o.MaxProducers, o.Keep = b.number(n)/entriesPartitions/entriesSteps, true
+		o.Mode = storm.Wide
+		o.Partitions = entriesPartitions
+		o.Connections = 4
+		o.RecordBytes = 16
+		o.MaxProducers = b.number(n) / entriesPartitions / entriesSteps
+		o.Keep = true
 		for step := 1; step <= entriesSteps; step++ {
 			first, err := b.takeReading(k, 0)
 			if err != nil {

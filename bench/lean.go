@@ -38,12 +38,16 @@ func (c leanConsumer) run(ctx context.Context, address string) error {
 		return err
 	}
 	request := kmsg.NewPtrFetchRequest()
-	request.Version, request.MaxBytes, request.MinBytes, request.MaxWaitMillis = leanVersion, 50<<20, 1, 500
+	request.Version = leanVersion
+	request.MaxBytes = 50 << 20
+	request.MinBytes = 1
+	request.MaxWaitMillis = 500
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: c.topic}}
 	wanted := &request.Topics[0].Partitions
 	for _, index := range c.partitions {
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.PartitionMaxBytes = index, 1<<20
+		p.Partition = index
+		p.PartitionMaxBytes = 1 << 20
 		*wanted = append(*wanted, p)
 	}
 	to := &conn{Conn: socket}

@@ -130,7 +130,8 @@ func (b *bench) copyBacklog(w workload, records int64) load {
 		if err != nil {
 			return s, err
 		}
-		start, rest := time.Now(), max(before+records-first, 0)
+		start := time.Now()
+		rest := max(before+records-first, 0)
 		if _, err := awaitOffsets(ctx, k, topic, before+records); err != nil {
 			return s, err
 		}
@@ -164,7 +165,8 @@ func (b *bench) move(
 		if _, err := awaitOffsets(ctx, k, copiedTopic(k), records); err != nil {
 			return s, err
 		}
-		s, start = values(map[string]float64{"copy": time.Since(start).Seconds()}), time.Now()
+		s = values(map[string]float64{"copy": time.Since(start).Seconds()})
+		start = time.Now()
 		if err := b.migrate(ctx, k, "finish"); err != nil {
 			return s, err
 		}

@@ -19,7 +19,8 @@ import (
 // set to run on Ottla without fsync, so that the profile shows the broker's own work. The section quiet keeps fsync,
 // because the wait for it is part of a commit's cost.
 func (b *bench) profileOnly(all []section, text string) (out []section, err error) {
-	b.rounds, b.profile = 1, true
+	b.rounds = 1
+	b.profile = true
 	out = narrow(all, results.OttlaNoFsync, func(name string) bool { return strings.Contains(name, text) })
 	if len(out) == 0 {
 		return nil, fmt.Errorf("--profile: no row name contains %q; use --sections to search other sections than %q",

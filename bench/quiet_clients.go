@@ -51,12 +51,16 @@ func (f *fetcher) leave() error {
 func (f *fetcher) fetch(wait time.Duration) error {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.MaxWaitMillis = javaFetchVersion, int32(wait.Milliseconds())
-	req.MinBytes, req.MaxBytes = 1, javaFetchBytes
-	req.SessionID, req.SessionEpoch = f.sessionID, f.sessionEpoch
+	req.MinBytes = 1
+	req.MaxBytes = javaFetchBytes
+	req.SessionID = f.sessionID
+	req.SessionEpoch = f.sessionEpoch
 	if f.sessionEpoch == 0 || f.offset != f.sentOffset { // An incremental fetch lists only what has changed.
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.CurrentLeaderEpoch = f.partition, f.leaderEpoch
-		p.FetchOffset, p.PartitionMaxBytes = f.offset, mib
+		p.Partition = f.partition
+		p.CurrentLeaderEpoch = f.leaderEpoch
+		p.FetchOffset = f.offset
+		p.PartitionMaxBytes = mib
 		req.Topics = []kmsg.FetchRequestTopic{{TopicID: f.topicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 		f.sentOffset = f.offset
 	}
@@ -64,7 +68,8 @@ func (f *fetcher) fetch(wait time.Duration) error {
 	if err != nil {
 		return err
 	}
-	f.sessionID, f.sessionEpoch = resp.SessionID, f.sessionEpoch+1
+	f.sessionID = resp.SessionID
+	f.sessionEpoch = f.sessionEpoch + 1
 	if f.sessionID == 0 {
 		f.sessionEpoch = 0
 	}
@@ -174,7 +179,8 @@ func (m *classicMember) rebalance() error {
 	if err != nil {
 		return err
 	}
-	m.memberID, m.generation = cmp.Or(joined.MemberID, m.memberID), joined.Generation
+	m.memberID = cmp.Or(joined.MemberID, m.memberID)
+	m.generation = joined.Generation
 	if err := kerr.ErrorForCode(joined.ErrorCode); err != nil {
 		return err
 	}
@@ -262,7 +268,8 @@ func (m *consumerMember) heartbeat() error {
 		RebalanceTimeoutMillis: -1,
 	}
 	if m.generation == 0 {
-		req.RebalanceTimeoutMillis, req.SubscribedTopicNames = int32(sessionTimeout.Milliseconds()), []string{m.topic}
+		req.RebalanceTimeoutMillis = int32(sessionTimeout.Milliseconds())
+		req.SubscribedTopicNames = []string{m.topic}
 	}
 	if !m.reported {
 		req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
@@ -274,7 +281,8 @@ func (m *consumerMember) heartbeat() error {
 	if err := cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode)); err != nil {
 		return err
 	}
-	m.generation, m.reported = resp.MemberEpoch, resp.Assignment == nil
+	m.generation = resp.MemberEpoch
+	m.reported = resp.Assignment == nil
 	if resp.Assignment != nil {
 		m.owned = nil
 		for _, t := range resp.Assignment.Topics {

@@ -82,7 +82,8 @@ func gather(ctx context.Context, l quietLoad, brokers []string) (*crowd, error) 
 	}
 	id := time.Now().UnixNano()
 	c := &crowd{quietLoad: l, producer: producer}
-	c.topic, c.writeTopic = fmt.Sprint("quiet-", id), fmt.Sprint("writes-", id)
+	c.topic = fmt.Sprint("quiet-", id)
+	c.writeTopic = fmt.Sprint("writes-", id)
 	for _, step := range []func(context.Context) error{c.createTopics, c.findLeaders, c.findCoordinators, c.connect} {
 		if err := untilSettled(ctx, step); err != nil {
 			c.close()

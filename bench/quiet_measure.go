@@ -84,11 +84,13 @@ func (c *crowd) observe(ctx context.Context, o observation, start time.Time) (s 
 	if err != nil {
 		return s, err
 	}
-	began, responses := time.Now(), c.responses.Load()
+	began := time.Now()
+	responses := c.responses.Load()
 	if !timing.Sleep(ctx, o.counted) {
 		return s, context.Cause(ctx)
 	}
-	took, responses := time.Since(began), c.responses.Load()-responses
+	took := time.Since(began)
+	responses = c.responses.Load() - responses
 	after, err := o.processorTime()
 	if err != nil {
 		return s, err
@@ -143,7 +145,8 @@ func (c *crowd) write(
 		left  sync.WaitGroup
 		acked latencies // The client runs one callback at a time.
 	)
-	start, value := time.Now(), make([]byte, size)
+	start := time.Now()
+	value := make([]byte, size)
 	for i := 0; more(i) && ctx.Err() == nil; i++ {
 		due := start.Add(time.Duration(i) * interval)
 		sleepUntil(ctx, due)

@@ -57,7 +57,9 @@ func (b *bench) onRig(
 	name, purpose string, partitions int, size int64, counts bool, measure func(context.Context, *rig) error,
 ) section {
 	o := b.options
-	o.ottla, o.partitions, o.mib = cmp.Or(o.ottla, "bin/ottla"), cmp.Or(o.partitions, partitions), cmp.Or(o.mib, size)
+	o.ottla = cmp.Or(o.ottla, "bin/ottla")
+	o.partitions = cmp.Or(o.partitions, partitions)
+	o.mib = cmp.Or(o.mib, size)
 	return section{
 		Section: results.Section{
 			Name: name, Title: fmt.Sprintf("%s (--partitions %d --mib %d)", purpose, o.partitions, o.mib),

@@ -32,7 +32,8 @@ func history(ctx context.Context, r *rig) error {
 		return fmt.Errorf("failed to generate the history: %w", err)
 	}
 	fmt.Println("before merging:")
-	start, counts := time.Now(), r.store.Delayed.Counts()
+	start := time.Now()
+	counts := r.store.Delayed.Counts()
 	b, err := r.addBroker(ctx) // The wait for the tail would count in the time and the requests.
 	if err == nil {
 		err = h.measure(ctx, b, "the start", start, counts)
@@ -77,7 +78,8 @@ func (h *pastLoad) measureSettled(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	killedAt, counts := time.Now(), h.store.Delayed.Counts()
+	killedAt := time.Now()
+	counts := h.store.Delayed.Counts()
 	first.Kill()
 	if err := h.measure(ctx, standby, "the kill", killedAt, counts); err != nil {
 		return err
@@ -116,7 +118,8 @@ func (h *pastLoad) measure(
 	if err := printMemory("memory after the takeover", b); err != nil {
 		return err
 	}
-	counts, at = h.store.Delayed.Counts(), time.Now()
+	counts = h.store.Delayed.Counts()
+	at = time.Now()
 	if err := h.resetByTime(ctx, kadm.NewClient(c)); err != nil {
 		return err
 	}
@@ -149,7 +152,8 @@ func (h *pastLoad) awaitQuiet(ctx context.Context) error {
 		case err != nil:
 			return err
 		case last.Position != position:
-			position, changed = last.Position, time.Now()
+			position = last.Position
+			changed = time.Now()
 		case time.Since(changed) >= h.quiet:
 			fmt.Printf("merging took %.0f s\n", changed.Sub(start).Seconds())
 			return nil

@@ -90,7 +90,8 @@ func (h *pastLoad) writeWeeks(fsys disk.FS, dir string, from, to int) error {
 		logfile.StartFileName: logfile.EncodeStart(logfile.StartFile{Recovery: int64(h.weeks-1) * weeklyRecords}),
 	}
 	for w := from; w < to; w++ {
-		base, records := int64(w*weeklyRecords), make([]batch.Record, weeklyRecords)
+		base := int64(w * weeklyRecords)
+		records := make([]batch.Record, weeklyRecords)
 		for i := range records {
 			records[i] = batch.Record{Timestamp: h.millis(w) + int64(i), Value: make([]byte, 75)}
 		}

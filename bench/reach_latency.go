@@ -32,7 +32,9 @@ func storeLatency(ctx context.Context, r *rig) error {
 	if err != nil {
 		return err
 	}
-	start, sampled, loadErr := time.Now(), make(chan struct{}), make(chan error)
+	start := time.Now()
+	sampled := make(chan struct{})
+	loadErr := make(chan error)
 	go func() {
 		loadErr <- each(ctx, l, func(ctx context.Context, p *producer) error {
 			return p.producePaced(ctx, float64(r.busyRate)*1e6/float64(len(l)), sampled)

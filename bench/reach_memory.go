@@ -57,7 +57,8 @@ func withMemory(limitMiB int64, disk bool) func(context.Context, *rig) error {
 	return func(ctx context.Context, r *rig) error {
 		settings := []string{fmt.Sprint("memory.limit.bytes=", limitMiB*mib)}
 		if disk {
-			r.cluster.Store, r.log = "", ""
+			r.cluster.Store = ""
+			r.log = ""
 		} else { // The cache is small, so that consumers also read from the store.
 			settings = append(settings, fmt.Sprint("store.volumes=", memoryVolumes),
 				fmt.Sprint("store.cache.bytes=", 256*mib))

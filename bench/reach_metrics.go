@@ -93,8 +93,11 @@ func (r *rig) startPair(ctx context.Context, load lagLoad) (with, without *watch
 	if err := errors.Join(load.fill(ctx, first.Address), first.Stop(ctx)); err != nil {
 		return nil, nil, err
 	}
-	same, other := first.Options, first.Options
-	other.Address, other.Data, other.Log = "", first.Data+"-copy", filepath.Join(r.dir, "without.log")
+	same := first.Options
+	other := first.Options
+	other.Address = ""
+	other.Data = first.Data + "-copy"
+	other.Log = filepath.Join(r.dir, "without.log")
 	other.Binary = r.before
 	if other.Binary == "" {
 		other.Binary, err = harness.Released(ctx, versionWithoutSeries)
@@ -127,7 +130,8 @@ func (w *watched) checkSeries(ctx context.Context, load lagLoad) (err error) {
 	if w.page, err = w.get(ctx, "/metrics"); err != nil {
 		return err
 	}
-	lags, omitted := w.values("ottla_group_lag_offsets"), w.values(`ottla_metrics_omitted{what="groups"}`)
+	lags := w.values("ottla_group_lag_offsets")
+	omitted := w.values(`ottla_metrics_omitted{what="groups"}`)
 	complete := len(lags) > 0 && slices.Equal(omitted, []float64{float64(load.groups - len(lags))})
 	if complete && slices.Min(lags) == lagOffsets && slices.Max(lags) == lagOffsets {
 		return nil
@@ -151,7 +155,8 @@ func (w *watched) measure(ctx context.Context, load lagLoad, rounds int) error {
 		}
 		sent := time.Now()
 		page, err := w.get(ctx, "/metrics")
-		w.page, w.scrapes = page, append(w.scrapes, time.Since(sent))
+		w.page = page
+		w.scrapes = append(w.scrapes, time.Since(sent))
 		used, memoryErr := bed.ReadMemory(w.Pid())
 		cpu, cpuErr := bed.ProcessCPU([]int{w.Pid()})
 		if err := errors.Join(err, memoryErr, cpuErr); err != nil {
@@ -160,7 +165,8 @@ func (w *watched) measure(ctx context.Context, load lagLoad, rounds int) error {
 		if round == 0 {
 			before = cpu
 		}
-		w.cpu, w.private = cpu-before, append(w.private, used.Private*mib/1e6)
+		w.cpu = cpu - before
+		w.private = append(w.private, used.Private*mib/1e6)
 	}
 	slices.Sort(w.private)
 	return w.measureHeap(ctx)

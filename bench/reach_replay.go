@@ -81,7 +81,8 @@ func (l writers) consume(ctx context.Context, address string) (time.Duration, er
 		return 0, err
 	}
 	defer c.Close()
-	left, start := 0, time.Now()
+	left := 0
+	start := time.Now()
 	for _, p := range l {
 		left += int(p.acked) * len(p.partitions)
 	}

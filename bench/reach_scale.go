@@ -45,11 +45,13 @@ func (r *rig) throughputOf(ctx context.Context, brokers int) (bytesPerSecond flo
 		if _, err := r.pin(ctx, l); err != nil {
 			return err
 		}
-		before, start := r.store.Delayed.Counts(), time.Now()
+		before := r.store.Delayed.Counts()
+		start := time.Now()
 		if err := l.produce(ctx, r.mib*mib/int64(r.partitions)); err != nil {
 			return err
 		}
-		took, counts := time.Since(start), r.store.Delayed.Counts().Since(before)
+		took := time.Since(start)
+		counts := r.store.Delayed.Counts().Since(before)
 		bytesPerSecond = float64(l.bytes()) / took.Seconds()
 		fmt.Printf("a cluster of %d: %s; checkpoints completed in that time: %d\n  requests: %s\n",
 			brokers, formatRate(l.bytes(), took), counts[checkpointPuts].Requests, counts)

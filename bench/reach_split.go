@@ -37,9 +37,12 @@ func split(ctx context.Context, r *rig) error {
 	if err := errors.Join(l.produce(ctx, perPartition), r.useCoordinators(ctx, "split")); err != nil {
 		return err
 	}
-	start, filled, before := time.Now(), l.bytes(), r.store.Delayed.Counts()
+	start := time.Now()
+	filled := l.bytes()
+	before := r.store.Delayed.Counts()
 	fmt.Printf("before the split: %d partitions, %.0f MiB\n", r.partitions, float64(filled)/mib)
-	grown, loadErr := make(chan struct{}), make(chan error)
+	grown := make(chan struct{})
+	loadErr := make(chan error)
 	go func() {
 		loadErr <- each(ctx, l, func(ctx context.Context, p *producer) error {
 			return p.produceUntil(ctx, grown, r.mib == 0)
@@ -93,7 +96,8 @@ func (r *rig) useCoordinators(ctx context.Context, topic string) error {
 
 // produceUntil resets longestWait, and sends one request at a time until stop is closed.
 func (p *producer) produceUntil(ctx context.Context, stop <-chan struct{}, small bool) error {
-	p.inFlight, p.longestWait = 1, 0
+	p.inFlight = 1
+	p.longestWait = 0
 	return p.produce(ctx, func() []byte {
 		switch {
 		case isClosed(stop):

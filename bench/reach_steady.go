@@ -91,7 +91,8 @@ func (r *rig) measureSteady(ctx context.Context) (result steadyResult, err error
 	if err := c.ProduceSync(ctx, &kgo.Record{Value: value}).FirstErr(); err != nil { // It gets a producer id.
 		return result, err
 	}
-	before, start := r.store.Delayed.Counts(), time.Now()
+	before := r.store.Delayed.Counts()
+	start := time.Now()
 	putRate := func() float64 {
 		return float64(r.store.Delayed.Counts().Since(before).Total(delayed.Put).Requests) / time.Since(start).Seconds()
 	}
@@ -127,7 +128,8 @@ func (r *rig) fillWithRepeats(ctx context.Context) error {
 	if _, other := admin.CreateTopic(ctx, 1, 1, nil, "latency"); err != nil || other != nil {
 		return errors.Join(err, other)
 	}
-	value, promise := make([]byte, recordBytes), kgo.AbortingFirstErrPromise(c)
+	value := make([]byte, recordBytes)
+	promise := kgo.AbortingFirstErrPromise(c)
 	for i := range r.mib * mib / recordBytes {
 		key := strconv.AppendInt(nil, i*3/4, 10)
 		c.Produce(ctx, &kgo.Record{Topic: compactedTopic, Key: key, Value: value}, promise.Promise())

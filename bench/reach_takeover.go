@@ -56,7 +56,8 @@ func takeover(ctx context.Context, r *rig) error {
 		return fmt.Errorf("the standby took over before the kill: %s", line.Text)
 	}
 	fmt.Printf("before the kill: %d partitions, %s\n", r.partitions, formatRate(l.bytes(), time.Since(start)))
-	before, killedAt := r.store.Delayed.Counts(), time.Now()
+	before := r.store.Delayed.Counts()
+	killedAt := time.Now()
 	stopFlushing()
 	first.Kill()
 	<-finished
@@ -86,7 +87,8 @@ func takeover(ctx context.Context, r *rig) error {
 func (p *producer) produceAcross(ctx context.Context, victim *harness.Broker, small bool) error {
 	b := p.bulk
 	if small {
-		b, p.inFlight = p.small, 1
+		b = p.small
+		p.inFlight = 1
 	}
 	probed := false
 	return p.produce(ctx, func() []byte {

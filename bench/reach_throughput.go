@@ -93,7 +93,8 @@ func compareSingles(ctx context.Context, c *kgo.Client, store objects.Store) err
 // measureRecords returns the total throughput of all producers, in acknowledged value bytes per second.
 func measureRecords(ctx context.Context, producers []*kgo.Client, duration time.Duration) (float64, error) {
 	var sent atomic.Int64
-	value, began := randomBytes(recordBytes), time.Now()
+	value := randomBytes(recordBytes)
+	began := time.Now()
 	err := each(ctx, producers, func(ctx context.Context, c *kgo.Client) error {
 		promise := kgo.AbortingFirstErrPromise(c)
 		for time.Since(began) < duration && ctx.Err() == nil {
@@ -111,7 +112,8 @@ func measureRecords(ctx context.Context, producers []*kgo.Client, duration time.
 // measureObjects returns the throughput of concurrent uploads, in bytes per second.
 func measureObjects(ctx context.Context, store objects.Store, duration time.Duration) (float64, error) {
 	var sent atomic.Int64
-	data, began := randomBytes(uploadBytes), time.Now()
+	data := randomBytes(uploadBytes)
+	began := time.Now()
 	err := each(ctx, make([]struct{}, uploads), func(ctx context.Context, _ struct{}) error {
 		name := fmt.Sprint("raw/", rand.Uint64()) // It is overwritten, so that the disk does not fill up.
 		for time.Since(began) < duration {

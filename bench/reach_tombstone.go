@@ -89,7 +89,8 @@ func (r *rig) fillCompacted(ctx context.Context, records int64) error {
 	if _, other := admin.CreateTopic(ctx, 1, 1, nil, "latency"); err != nil || other != nil {
 		return errors.Join(err, other)
 	}
-	value, promise := make([]byte, compactedValueBytes), kgo.AbortingFirstErrPromise(c)
+	value := make([]byte, compactedValueBytes)
+	promise := kgo.AbortingFirstErrPromise(c)
 	for i := range records {
 		record := &kgo.Record{Topic: compactedTopic, Key: strconv.AppendInt(nil, i, 10), Value: value}
 		c.Produce(ctx, record, promise.Promise())

@@ -106,7 +106,8 @@ func (r *rig) watchTable(ctx context.Context) (check func() error) {
 				done <- fmt.Errorf("failed to get the size of the table: %w", err)
 				return
 			}
-			largest, final = max(largest, size), size
+			largest = max(largest, size)
+			final = size
 		}
 		done <- nil
 	}()

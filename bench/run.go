@@ -168,13 +168,17 @@ func (b *bench) discard() {
 
 // record runs the load of a row on a broker, and stores the sample along with any error.
 func (b *bench) record(ctx context.Context, section string, r row, k *bed.Broker, round int) {
-	began, take := time.Now(), r.load
+	began := time.Now()
+	take := r.load
 	b.warming = round == 0
 	if b.profile && round > 0 {
 		take = b.profiled(r)
 	}
 	s, err := take(ctx, k)
-	s.Section, s.Row, s.Broker, s.Round = section, r.name, k.Kind, round
+	s.Section = section
+	s.Row = r.name
+	s.Broker = k.Kind
+	s.Round = round
 	s.Seconds = time.Since(began).Seconds()
 	if err != nil {
 		s.Note = err.Error()

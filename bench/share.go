@@ -24,7 +24,10 @@ const javaFetchBytes = 50 << 20
 // shareGroup returns a load in which the consumers of a share group read and accept the records of one partition. If
 // they reach its end early, another group continues the measurement.
 func (b *bench) shareGroup(consumers int, fetchBytes int32) load {
-	w := with(small, javaBatches, func(w *workload) { w.partitions, w.count = 1, 4_000_000 })
+	w := with(small, javaBatches, func(w *workload) {
+		w.partitions = 1
+		w.count = 4_000_000
+	})
 	return func(ctx context.Context, k *bed.Broker) (results.Sample, error) {
 		topic, err := b.prepare(ctx, k, w)
 		if err != nil {

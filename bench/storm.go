@@ -23,7 +23,9 @@ const mib = 1 << 20
 func stormOf(k *bed.Broker, topic string, duration time.Duration) storm.Options {
 	o := storm.Defaults()
 	o.Bootstrap, o.BrokerPID, o.Topic, o.ReuseTopic = []string{k.Addr}, k.PID(), topic, true
-	o.MaxProducers, o.MaxBytes, o.MaxDuration = math.MaxInt64, math.MaxInt64, duration
+	o.MaxProducers = math.MaxInt64
+	o.MaxBytes = math.MaxInt64
+	o.MaxDuration = duration
 	return o
 }
 
@@ -32,7 +34,8 @@ func (b *bench) storm(partitions int, mode storm.Mode) load {
 	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 		err = withTopic(ctx, k, partitions, func(topic string) error {
 			o := stormOf(k, topic, b.seconds(2))
-			o.Mode, o.Partitions = mode, partitions
+			o.Mode = mode
+			o.Partitions = partitions
 			if mode == storm.Wide {
 				o.Connections = 4
 			}
@@ -62,7 +65,8 @@ func (b *bench) bystander(rate float64) load {
 	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 		err = withTopic(ctx, k, 1, func(topic string) error {
 			o := stormOf(k, topic, b.seconds(4))
-			o.Rate, o.Probe = rate, 5*time.Millisecond
+			o.Rate = rate
+			o.Probe = 5 * time.Millisecond
 			if rate == 0 {
 				o.MaxProducers = 0
 			}
@@ -97,7 +101,11 @@ func (b *bench) deadly(ctx context.Context, k *bed.Broker) (s results.Sample, er
 		return s, err
 	}
 	o := stormOf(k, topic, b.seconds(120))
-	o.Mode, o.Partitions, o.Connections, o.RecordBytes, o.Stall = storm.Wide, deadlyPartitions, 4, 16, deadlySilence
+	o.Mode = storm.Wide
+	o.Partitions = deadlyPartitions
+	o.Connections = 4
+	o.RecordBytes = 16
+	o.Stall = deadlySilence
 	done, err := storm.Run(ctx, o, func(p storm.Progress) {
 		if p.Phase == storm.PhaseStorm && p.RSSBytes > 0 {
 			s.Curve = append(s.Curve, [2]float64{float64(p.Entries), float64(p.RSSBytes) / mib})
@@ -133,7 +141,9 @@ func (b *bench) remembered(n int64, mode storm.Mode) load {
 		}
 		n := b.number(n)
 		o := stormOf(k, topic, time.Hour)
-		o.Mode, o.MaxProducers, o.RecordBytes = mode, n, 0
+		o.Mode = mode
+		o.MaxProducers = n
+		o.RecordBytes = 0
 		if _, err := storm.Run(ctx, o, nil); err != nil {
 			return s, err
 		}
@@ -146,7 +156,8 @@ func (b *bench) remembered(n int64, mode storm.Mode) load {
 		samples := map[string]time.Duration{"known": 0, "known-old": -48 * time.Hour}
 		for name, ahead := range samples {
 			o := stormOf(k, topic, time.Minute)
-			o.MaxProducers, o.RetrySample = retriedProducers, retriedProducers
+			o.MaxProducers = retriedProducers
+			o.RetrySample = retriedProducers
 			o.Batches = 5
 			o.Ahead = ahead
 			o.SampleOut = k.Data + "." + name
@@ -163,7 +174,8 @@ func (b *bench) remembered(n int64, mode storm.Mode) load {
 		}
 		for name := range samples {
 			o := storm.Defaults()
-			o.Bootstrap, o.Retry = []string{k.Addr}, k.Data+"."+name
+			o.Bootstrap = []string{k.Addr}
+			o.Retry = k.Data + "." + name
 			done, err := storm.Run(ctx, o, nil)
 			if err != nil {
 				return s, err

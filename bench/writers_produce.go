@@ -182,7 +182,8 @@ func (p *producer) encode(r request) *kmsg.ProduceRequest {
 
 // receiveAck reads the response to the oldest unacknowledged request.
 func (p *producer) receiveAck(c *conn) error {
-	r, resp := p.window[0], &kmsg.ProduceResponse{Version: produceVersion}
+	r := p.window[0]
+	resp := &kmsg.ProduceResponse{Version: produceVersion}
 	if err := c.receive(resp); err != nil {
 		return err
 	}

@@ -16,7 +16,8 @@ func (a *addresses) listen() func(network, address string) (net.Listener, error)
 			return net.Listen(network, address)
 		}
 		if len(again) > 0 {
-			address, again = again[0], again[1:]
+			address = again[0]
+			again = again[1:]
 			return net.Listen(network, address)
 		}
 		l, err := net.Listen(network, address)

@@ -30,7 +30,8 @@ func (k *Broker) Mirror(ctx context.Context, source *Broker, topic string) error
 	if err != nil {
 		return err
 	}
-	file, lines := k.Data+".mirror.properties", slices.Concat(mirrorTuning, []string{
+	file := k.Data + ".mirror.properties"
+	lines := slices.Concat(mirrorTuning, []string{
 		"clusters=kafka,ottla", "kafka.bootstrap.servers=" + source.Addr, "ottla.bootstrap.servers=" + k.Addr,
 		"kafka->ottla.enabled=true", "topics=" + topic, "sync.topic.acls.enabled=false",
 		"replication.policy.class=org.apache.kafka.connect.mirror.IdentityReplicationPolicy",

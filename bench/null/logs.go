@@ -137,8 +137,10 @@ func (l *logs) syncRound() (err error) {
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
 	l.mu.Lock()
-	dirty, done := l.mu.dirty, l.mu.done
-	l.mu.dirty, l.mu.done = map[*logFile]bool{}, make(chan struct{})
+	dirty := l.mu.dirty
+	done := l.mu.done
+	l.mu.dirty = map[*logFile]bool{}
+	l.mu.done = make(chan struct{})
 	l.mu.Unlock()
 	if len(dirty) > filesMax {
 		err = l.fs.SyncFS(l.dir)

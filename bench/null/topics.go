@@ -24,7 +24,8 @@ func (s *server) fill(req kmsg.Request, resp kmsg.Response) {
 		for _, t := range req.(*kmsg.CreateTopicsRequest).Topics {
 			s.mu.topics[t.Topic] = int(t.NumPartitions)
 			made := kmsg.NewCreateTopicsResponseTopic()
-			made.Topic, made.NumPartitions = t.Topic, t.NumPartitions
+			made.Topic = t.Topic
+			made.NumPartitions = t.NumPartitions
 			r.Topics = append(r.Topics, made)
 		}
 	case *kmsg.DeleteTopicsResponse:

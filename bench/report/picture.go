@@ -50,13 +50,15 @@ func (c *canvas) finish() []byte { return []byte(c.String() + "</svg>\n") }
 // a curve. The x axis extends past the end of Kafka's curve, which is marked with a cross if Kafka died. Ottla's curve
 // is clipped at the end of the axis.
 func picture(t *Table) []byte {
-	curves, ends := map[results.Broker][][2]float64{}, map[results.Broker]string{}
+	curves := map[results.Broker][][2]float64{}
+	ends := map[results.Broker]string{}
 	for _, s := range t.samples {
 		if len(s.Curve) > 0 {
 			curves[s.Broker], ends[s.Broker] = s.Curve, html.EscapeString(s.Texts["end"])
 		}
 	}
-	kafka, ottla := curves[results.Kafka], curves[results.Ottla]
+	kafka := curves[results.Kafka]
+	ottla := curves[results.Ottla]
 	if kafka == nil || ottla == nil {
 		return nil
 	}

@@ -122,9 +122,15 @@ func (s Summary) chart() []byte {
 	}
 	for i, l := range s.lines {
 		y := float64(top + step*i + step/2)
-		factor, class, direction, anchor := l.times, "bar ottla", 1.0, ""
+		factor := l.times
+		class := "bar ottla"
+		direction := 1.0
+		anchor := ""
 		if factor < 1 {
-			factor, class, direction, anchor = 1/factor, "bar kafka", -1, "end"
+			factor = 1 / factor
+			class = "bar kafka"
+			direction = -1
+			anchor = "end"
 		}
 		if !l.clear {
 			class += " pale"

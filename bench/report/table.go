@@ -189,7 +189,8 @@ func (c *cell) String() string {
 // their values do not overlap. The third is false if the two cannot be compared, for example because a value is
 // missing.
 func (l *line) compare(kafka, ottla results.Broker) (times float64, clear, ok bool) {
-	k, o := l.cells[kafka], l.cells[ottla]
+	k := l.cells[kafka]
+	o := l.cells[ottla]
 	measured := func(c *cell) bool { return c != nil && len(c.values) > 0 }
 	if !measured(k) || !measured(o) || l.metric.Better == results.Fact {
 		return 0, false, false
@@ -217,7 +218,8 @@ func (t *Table) markdown(lines []*line) string {
 	if len(lines) == 0 {
 		return ""
 	}
-	head, table := []string{""}, make([][]string, len(lines))
+	head := []string{""}
+	table := make([][]string, len(lines))
 	for i, l := range lines {
 		table[i] = []string{l.title + t.coldMark(l.row)}
 		if t.clientLimits(l.row) {

@@ -50,7 +50,8 @@ func (c *coldReads) BeforeWait() {
 		}
 	}
 	ctx, cancel := context.WithCancel(c.Context)
-	round, left := &coldRound{cancel: cancel, done: make(chan struct{})}, c.left
+	round := &coldRound{cancel: cancel, done: make(chan struct{})}
+	left := c.left
 	c.round = round
 	go func() {
 		defer close(round.done)
@@ -82,7 +83,9 @@ func (c *coldReads) end() {
 // the order of the request, and returns the unused part as soon as that is known. Of the others it loads one header,
 // from which the fetch learns whether a batch fits the remaining space. It returns the rest field of the first of them.
 func prefetchParts(ctx context.Context, parts []coldPart, limit int64) (uncovered int) {
-	unused, running, left := make(chan int64), 0, limit
+	unused := make(chan int64)
+	running := 0
+	left := limit
 	for _, part := range parts {
 		for ; running == coldPartitionsMax || (running > 0 && left <= 0 && uncovered == 0); running-- {
 			left += <-unused
@@ -92,9 +95,11 @@ func prefetchParts(ctx context.Context, parts []coldPart, limit int64) (uncovere
 		}
 		bytes := min(part.bytesMax, limit)
 		if left <= 0 {
-			bytes, uncovered = 0, max(uncovered, part.rest)
+			bytes = 0
+			uncovered = max(uncovered, part.rest)
 		}
-		left, running = left-bytes, running+1
+		left = left - bytes
+		running = running + 1
 		go func() { unused <- bytes - part.p.Prefetch(ctx, part.offset, bytes) }()
 	}
 	for range running {

@@ -44,7 +44,8 @@ func (b *Broker) handleAddPartitionsToTxn(ctx context.Context, r *wire.Request) 
 	var finish pendingAdd
 	// franz-go pipelines one request for each leader. Their records share a commit only if they are appended here.
 	if v := visitOf(r); v.actEarly() {
-		start, before := time.Now(), v.waitTime
+		start := time.Now()
+		before := v.waitTime
 		finish = b.addPartitions(ctx, r, x)
 		v.waitTime = before + time.Since(start) // mostly for the markers of the previous transaction
 	}
@@ -94,7 +95,8 @@ func (b *Broker) addPartitions(
 ) pendingAdd {
 	producer := txn.Producer{ID: x.ProducerID, Epoch: x.ProducerEpoch}
 	byBroker := r.Version >= addPartitionsBatchMin
-	h, refusal := (*openHome)(nil), codeTransactionalIDAuth
+	h := (*openHome)(nil)
+	refusal := codeTransactionalIDAuth
 	if byBroker || b.may(r, opWrite, ofTxn, x.TransactionalID) {
 		h, refusal = b.txnHome(r, x.TransactionalID)
 	}

@@ -27,7 +27,8 @@ func (b *Broker) handleEndTxn(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.EndTxnRequest)
 	return &recordingReply{wait: func(ctx context.Context) (wire.Response, bool, error) {
 		resp := req.ResponseKind().(*kmsg.EndTxnResponse)
-		resp.ProducerID, resp.ProducerEpoch = noProducerID, noProducerEpoch
+		resp.ProducerID = noProducerID
+		resp.ProducerEpoch = noProducerEpoch
 		h, code := b.txnFor(r, opWrite, req.TransactionalID)
 		resp.ErrorCode = code
 		if code != codeNone {
@@ -44,7 +45,8 @@ func (b *Broker) handleEndTxn(_ context.Context, r *wire.Request) wire.Reply {
 			resp.ErrorCode = codeUnknownProducerID
 		}
 		if err == nil {
-			resp.ProducerID, resp.ProducerEpoch = ended.Next.ID, ended.Next.Epoch
+			resp.ProducerID = ended.Next.ID
+			resp.ProducerEpoch = ended.Next.Epoch
 		}
 		return resp, ended.Recorded, nil
 	}}

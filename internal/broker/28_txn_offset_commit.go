@@ -56,7 +56,8 @@ func (b *Broker) handleTxnOffsetCommit(_ context.Context, r *wire.Request) wire.
 func (b *Broker) beginOffsets(
 	ctx context.Context, r *wire.Request, h *openHome, commit *coordinator.TxnCommit,
 ) (written func(), code int16) {
-	req, c := commit.Request, h.Transactions
+	req := commit.Request
+	c := h.Transactions
 	p, code := b.offsetsPartition(ctx, r, h, req.Group)
 	if code != codeNone {
 		return nil, code
@@ -91,14 +92,17 @@ func (b *Broker) txnOffsetCommit(r *wire.Request, req *kmsg.TxnOffsetCommitReque
 	resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
 	commit := coordinator.TxnCommit{Request: req, Response: resp}
 	resp.Topics = make([]kmsg.TxnOffsetCommitResponseTopic, len(req.Topics))
-	h, refusal := (*openHome)(nil), codeTransactionalIDAuth
+	h := (*openHome)(nil)
+	refusal := codeTransactionalIDAuth
 	if b.may(r, opWrite, ofTxn, req.TransactionalID) {
 		h, refusal = b.groupFor(r, opRead, req.Group)
 	}
 	for i := range req.Topics {
-		rt, out := &req.Topics[i], &resp.Topics[i]
+		rt := &req.Topics[i]
+		out := &resp.Topics[i]
 		out.Default()
-		out.Topic, out.TopicID = rt.Topic, rt.TopicID
+		out.Topic = rt.Topic
+		out.TopicID = rt.TopicID
 		out.Partitions = make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(rt.Partitions))
 		ref := topicRef{code: refusal}
 		if refusal == codeNone {

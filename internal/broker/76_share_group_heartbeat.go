@@ -23,11 +23,13 @@ func (b *Broker) handleShareGroupHeartbeat(ctx context.Context, r *wire.Request)
 	case !b.may(r, opRead, ofGroup, req.GroupID):
 		resp.ErrorCode = codeGroupAuth
 	case !validShareMemberID(req.MemberID):
-		resp.ErrorCode, resp.ErrorMessage = codeInvalidRequest, new("MemberId is empty or longer than a UUID.")
+		resp.ErrorCode = codeInvalidRequest
+		resp.ErrorMessage = new("MemberId is empty or longer than a UUID.")
 	case slices.ContainsFunc(req.SubscribedTopicNames, isHidden):
 		resp.ErrorCode = codeTopicAuthorizationFailed
 	case req.GroupID == "": // Every broker reports this, not only the coordinator.
-		resp.ErrorCode, resp.ErrorMessage = codeInvalidRequest, new("GroupId can't be empty.")
+		resp.ErrorCode = codeInvalidRequest
+		resp.ErrorMessage = new("GroupId can't be empty.")
 	default:
 		var h *openHome
 		h, resp.ErrorCode = b.groupHome(r, req.GroupID)

@@ -26,7 +26,8 @@ func (b *Broker) handleShareGroupDescribe(_ context.Context, r *wire.Request) wi
 				return nil, err
 			}
 			g := b.describeShareGroup(r, name, held)
-			g.GroupID, g.AuthorizedOperations = name, operationsNotAsked
+			g.GroupID = name
+			g.AuthorizedOperations = operationsNotAsked
 			if req.IncludeAuthorizedOperations && g.ErrorCode == codeNone {
 				g.AuthorizedOperations = b.operations(r, ofGroup, name)
 			}
@@ -44,7 +45,8 @@ func (b *Broker) describeShareGroup(
 		return kmsg.ShareGroupDescribeResponseGroup{ErrorCode: code}
 	}
 	g := h.Groups.DescribeShare(name)
-	bytes, visible := int64(groupAnswerBytes), map[string]bool{}
+	bytes := int64(groupAnswerBytes)
+	visible := map[string]bool{}
 	for i := range g.Members {
 		m := &g.Members[i]
 		bytes += memberAnswerBytes + int64(len(m.MemberID)+len(m.ClientID)+len(m.ClientHost)) + textBytes(m.RackID)

@@ -84,7 +84,8 @@ func (f *shareRequest) fetchRecords(ctx context.Context, deadline time.Time) {
 	}
 	for _, p := range f.wanted {
 		if p.code != codeNone || len(p.acquired) > 0 || (reads && !p.reported) {
-			p.listed, p.reported = true, p.code == codeNone
+			p.listed = true
+			p.reported = p.code == codeNone
 		}
 	}
 	f.b.shareSessions.end(f)
@@ -143,7 +144,10 @@ func (f *shareFetch) close(p *sharePart) {
 
 func (f *shareFetch) fail(p *sharePart, err error) {
 	f.close(p)
-	p.code, p.data, p.acquired, f.failed = f.b.shareCode(p, err), nil, nil, true
+	p.code = f.b.shareCode(p, err)
+	p.data = nil
+	p.acquired = nil
+	f.failed = true
 	if errors.Is(err, sharestate.ErrUninitialized) { // Kafka's code for it explains nothing.
 		p.message = new("The share group has no state for this partition. If this persists, reset the group's offsets.")
 	}
@@ -215,7 +219,8 @@ func (f *shareFetch) acquire(ctx context.Context) {
 		},
 	}
 	for _, p := range f.wanted {
-		want.BytesMax, want.AtLeastOne = int(f.bytesMax-f.bytes), f.bytes == 0
+		want.BytesMax = int(f.bytesMax - f.bytes)
+		want.AtLeastOne = f.bytes == 0
 		if want.RecordsMax <= 0 || want.BytesMax <= 0 {
 			return
 		}
@@ -231,7 +236,8 @@ func (f *shareFetch) acquire(ctx context.Context) {
 			shareBuffers.put(got.Data)
 			continue
 		}
-		p.data, p.acquired = shareBuffers.fit(got.Data), got.Acquired
+		p.data = shareBuffers.fit(got.Data)
+		p.acquired = got.Acquired
 		f.bytes += int64(len(p.data))
 		offsets := int64(0)
 		for _, a := range p.acquired {

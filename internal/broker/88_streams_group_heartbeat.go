@@ -34,7 +34,9 @@ func (b *Broker) handleStreamsGroupHeartbeat(ctx context.Context, r *wire.Reques
 	}
 	if code != codeNone {
 		resp := req.ResponseKind().(*kmsg.StreamsGroupHeartbeatResponse)
-		resp.ErrorCode, resp.ErrorMessage, resp.Status = code, why, []kmsg.StreamsGroupHeartbeatResponseStatus{}
+		resp.ErrorCode = code
+		resp.ErrorMessage = why
+		resp.Status = []kmsg.StreamsGroupHeartbeatResponseStatus{}
 		return wire.Ready(resp)
 	}
 	if req.Topology != nil {
@@ -92,7 +94,8 @@ func (b *Broker) checkStreamsHeartbeat(
 func (b *Broker) createInternalTopics(
 	ctx context.Context, r *wire.Request, missing []kmsg.CreateTopicsRequestTopic,
 ) (failures []string) {
-	req, partitions := &kmsg.CreateTopicsRequest{Version: 7}, 0
+	req := &kmsg.CreateTopicsRequest{Version: 7}
+	partitions := 0
 	for _, t := range missing {
 		if !b.mayCreateTopic(r, t.Topic) {
 			failures = append(failures, t.Topic+" (the user lacks the permission CREATE)")

@@ -48,7 +48,8 @@ func (b *Broker) describeStreamsGroup(
 ) kmsg.StreamsGroupDescribeResponseGroup {
 	rejected := kmsg.NewStreamsGroupDescribeResponseGroup()
 	h, code := b.namedGroupFor(r, opDescribe, name)
-	rejected.Group, rejected.ErrorCode = name, code
+	rejected.Group = name
+	rejected.ErrorCode = code
 	if code != codeNone {
 		return rejected
 	}
@@ -105,7 +106,8 @@ func streamsGroupContent(g *kmsg.StreamsGroupDescribeResponseGroup) (topics []st
 		for _, o := range slices.Concat(m.TaskOffsets, m.TaskEndOffsets) {
 			item(o.SubtopologyID)
 		}
-		owned, target := &m.Assignment, &m.TargetAssignment
+		owned := &m.Assignment
+		target := &m.TargetAssignment
 		tasks := slices.Concat(owned.ActiveTasks, owned.StandbyTasks, target.ActiveTasks, target.StandbyTasks)
 		for _, t := range tasks {
 			item(t.SubtopologyID)

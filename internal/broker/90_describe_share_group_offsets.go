@@ -62,13 +62,15 @@ func (b *Broker) handleDescribeShareGroupOffsets(_ context.Context, r *wire.Requ
 				held.release()
 				return nil, err
 			}
-			g, before := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: req.Groups[i].GroupID}, held.bytes
+			g := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: req.Groups[i].GroupID}
+			before := held.bytes
 			more, code := b.listSharePartitions(r, &g, req.Groups[i].Topics, held)
 			if code != codeNone {
 				g.Topics, g.ErrorCode, g.ErrorMessage = nil, code, codeDescription(code)
 				held.giveBackTo(before)
 			}
-			resp.Groups, queries = append(resp.Groups, g), append(queries, more...)
+			resp.Groups = append(resp.Groups, g)
+			queries = append(queries, more...)
 		}
 		ctx, cancel := context.WithTimeout(ctx, summariesWaitMax)
 		defer cancel()
@@ -131,11 +133,14 @@ func (b *Broker) listSharePartitions(r *wire.Request, g *kmsg.DescribeShareGroup
 		entries := make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition, len(t.Partitions))
 		for i, index := range t.Partitions {
 			p := &entries[i]
-			p.Partition, p.StartOffset, p.Lag = index, share.Unresolved, -1
+			p.Partition = index
+			p.StartOffset = share.Unresolved
+			p.Lag = -1
 			if ref.code == codeTopicAuthorizationFailed {
 				p.ErrorCode, p.ErrorMessage = ref.code, codeDescription(ref.code)
 			} else if _, has := slices.BinarySearch(known[q.topic], index); has {
-				q.partitions, q.entries = append(q.partitions, index), append(q.entries, p)
+				q.partitions = append(q.partitions, index)
+				q.entries = append(q.entries, p)
 			}
 		}
 		g.Topics = append(g.Topics, kmsg.DescribeShareGroupOffsetsResponseGroupTopic{
@@ -159,7 +164,9 @@ func (q *summaryQuery) run(ctx context.Context, take func(bytes int) bool) {
 		p.ErrorCode, p.ErrorMessage = code, codeDescription(code)
 		if code == codeNone {
 			s := summaries[i]
-			p.StartOffset, p.Lag, p.LeaderEpoch = s.Start, s.Lag, max(s.LeaderEpoch, 0)
+			p.StartOffset = s.Start
+			p.Lag = s.Lag
+			p.LeaderEpoch = max(s.LeaderEpoch, 0)
 			p.UnknownTags.Set(share.LockedTag, binary.AppendUvarint(nil, uint64(s.Locked)))
 			if s.Letters != nil {
 				p.UnknownTags.Set(share.LettersTag, binary.AppendUvarint(nil, uint64(*s.Letters)))

@@ -37,7 +37,8 @@ func (b *Broker) alterShareOffsets(ctx context.Context, r *wire.Request, req *km
 		return kerr.ErrorForCode(code)
 	}
 	var reset changed
-	starts, to := map[[16]byte][]share.Start{}, newOffsets{}
+	starts := map[[16]byte][]share.Start{}
+	to := newOffsets{}
 	for _, t := range req.Topics {
 		ref := b.topicFor(r, opRead, false, t.Topic, [16]byte{})
 		out := kmsg.AlterShareGroupOffsetsResponseTopic{Topic: t.Topic}

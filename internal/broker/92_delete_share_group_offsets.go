@@ -34,14 +34,16 @@ func (b *Broker) deleteShareOffsets(ctx context.Context, r *wire.Request,
 	if code != codeNone {
 		return nil, kerr.ErrorForCode(code)
 	}
-	out, ids := make([]kmsg.DeleteShareGroupOffsetsResponseTopic, len(req.Topics)), make([][16]byte, len(req.Topics))
+	out := make([]kmsg.DeleteShareGroupOffsetsResponseTopic, len(req.Topics))
+	ids := make([][16]byte, len(req.Topics))
 	topics := selection{}
 	for i, t := range req.Topics {
 		ref := b.topicFor(r, opRead, false, t.Topic, [16]byte{})
 		code := b.checkStored(r, h, &ref, 0)
 		out[i].Topic, out[i].ErrorCode, out[i].ErrorMessage = t.Topic, code, codeDescription(code)
 		if code == codeNone {
-			ids[i], topics[t.Topic] = ref.t.ID, nil
+			ids[i] = ref.t.ID
+			topics[t.Topic] = nil
 		}
 	}
 	if visitOf(r).isUncertain() { // Clients retry only after an error of the whole group.

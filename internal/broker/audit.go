@@ -98,7 +98,8 @@ func (b *Broker) auditUnforwarded(r *wire.Request, err error) {
 	if describe == nil || migrationField(r.Body) != nil { // The command repeats its request until there is a result.
 		return
 	}
-	code, why := codeRequestTimedOut, "the controller did not respond"
+	code := codeRequestTimedOut
+	why := "the controller did not respond"
 	if errors.Is(err, ErrNoController) {
 		code, why = codeNotController, ErrNoController.Error()
 	}
@@ -200,7 +201,8 @@ func (p *parts) with(code int16) *changed {
 		p.names = map[int16]*changed{}
 	}
 	if p.names[code] == nil {
-		p.codes, p.names[code] = append(p.codes, code), &changed{}
+		p.codes = append(p.codes, code)
+		p.names[code] = &changed{}
 	}
 	return p.names[code]
 }

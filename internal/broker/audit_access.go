@@ -101,7 +101,8 @@ func (a requestAudit) alterQuotas(resp wire.Response) {
 		if x.ErrorCode == codeNone {
 			continue
 		}
-		e, on := &a.r.Body.(*kmsg.AlterClientQuotasRequest).Entries[i], audit.Resource{Kind: "quota"}
+		e := &a.r.Body.(*kmsg.AlterClientQuotasRequest).Entries[i]
+		on := audit.Resource{Kind: "quota"}
 		if _, invalid := quotaKeysOf(e.Entity); invalid == "" {
 			on = quotaResource(entityOfEntry(e))
 		}

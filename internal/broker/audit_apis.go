@@ -224,7 +224,8 @@ func (a requestAudit) removeMembers(response wire.Response) {
 	req, resp := a.r.Body.(*kmsg.LeaveGroupRequest), response.(*kmsg.LeaveGroupResponse)
 	var all parts
 	for i, m := range req.Members {
-		code, name := resp.ErrorCode, m.MemberID
+		code := resp.ErrorCode
+		name := m.MemberID
 		if i < len(resp.Members) {
 			code = cmp.Or(code, resp.Members[i].ErrorCode)
 		}

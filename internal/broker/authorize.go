@@ -101,8 +101,10 @@ func (b *Broker) logDenial(r *wire.Request, d denial, allow acl.Rule) {
 }
 
 func (b *Broker) commandToAllow(r *wire.Request, d denial, allow acl.Rule) string {
-	allow.Principal, allow.Host = d.principal, acl.AnyHost
-	allow.Pattern, allow.Permission = kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLPermissionTypeAllow
+	allow.Principal = d.principal
+	allow.Host = acl.AnyHost
+	allow.Pattern = kmsg.ACLResourcePatternTypeLiteral
+	allow.Permission = kmsg.ACLPermissionTypeAllow
 	command := ""
 	if denying, found := b.o.Rules.Denying(requesterOf(r), allow.Operation, allow.Resource, allow.Name); found {
 		command = denying.RemoveCommand()

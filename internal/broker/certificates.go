@@ -106,7 +106,8 @@ func (b *Broker) reloadAndAlter(
 				continue
 			}
 		}
-		stored, origins = append(stored, c), append(origins, i)
+		stored = append(stored, c)
+		origins = append(origins, i)
 	}
 	if len(stored) == 0 {
 		return out

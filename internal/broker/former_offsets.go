@@ -164,7 +164,8 @@ func (f *formerReader) topicStarts(
 		wanted = known
 	}
 	if len(wanted) > f.left {
-		wanted, out.missing = wanted[:f.left], errFormerOffsetsMax
+		wanted = wanted[:f.left]
+		out.missing = errFormerOffsetsMax
 	}
 	var stored []int32
 	for _, p := range wanted {
@@ -212,7 +213,8 @@ func (b *Broker) logFormerOf(r *wire.Request, on audit.Resource, f *formerOffset
 	action := audit.BeforeReset
 	differs := func(o formerOffset) bool { return o.offset != max(to[o.topic][o.partition], noOffset) }
 	if to == nil {
-		action, differs = audit.BeforeDeletion, func(o formerOffset) bool { return o.offset != noOffset }
+		action = audit.BeforeDeletion
+		differs = func(o formerOffset) bool { return o.offset != noOffset }
 	}
 	if f.missing == nil && !slices.ContainsFunc(f.offsets, differs) {
 		return
@@ -224,7 +226,8 @@ func (b *Broker) logFormerOf(r *wire.Request, on audit.Resource, f *formerOffset
 
 // lines returns the fields of each line of the event.
 func (f *formerOffsets) lines() [][]slog.Attr {
-	change, parts := strings.ToLower(rand.Text()[:8]), f.parts()
+	change := strings.ToLower(rand.Text()[:8])
+	parts := f.parts()
 	lines := make([][]slog.Attr, len(parts))
 	for i, part := range parts {
 		details := []slog.Attr{

@@ -38,7 +38,9 @@ func changeError(request kmsg.Request, code int16, why *string) kmsg.Response {
 	case *kmsg.CreateTopicsResponse:
 		for _, t := range request.(*kmsg.CreateTopicsRequest).Topics {
 			out := kmsg.NewCreateTopicsResponseTopic()
-			out.Topic, out.ErrorCode, out.ErrorMessage = t.Topic, code, why
+			out.Topic = t.Topic
+			out.ErrorCode = code
+			out.ErrorMessage = why
 			resp.Topics = append(resp.Topics, out)
 		}
 	case *kmsg.DeleteTopicsResponse:
@@ -94,10 +96,12 @@ func changeError(request kmsg.Request, code int16, why *string) kmsg.Response {
 			})
 		}
 	case *kmsg.AlterPartitionAssignmentsResponse:
-		resp.ErrorCode, resp.ErrorMessage = code, why
+		resp.ErrorCode = code
+		resp.ErrorMessage = why
 		resp.Topics = reassignmentErrors(request.(*kmsg.AlterPartitionAssignmentsRequest), code, why)
 	case *kmsg.UpdateFeaturesResponse:
-		resp.ErrorCode, resp.ErrorMessage = code, why
+		resp.ErrorCode = code
+		resp.ErrorMessage = why
 	default:
 		return nil
 	}

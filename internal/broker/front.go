@@ -170,7 +170,8 @@ func (v *visit) isUncertain() bool { return v != nil && v.uncertain }
 
 // handleInFront forwards a change, or runs the request's handler.
 func (b *Broker) handleInFront(ctx context.Context, a *api, r *wire.Request) (reply wire.Reply) {
-	s, v := frontSessionOf(r.Session), newVisit(ctx, r.Session)
+	s := frontSessionOf(r.Session)
+	v := newVisit(ctx, r.Session)
 	r.State = v
 	// A change need not wait for earlier ones here, because it is forwarded in the second phase.
 	forwards := a.route == forwarded && !onlyReloads(r.Body)

@@ -67,8 +67,10 @@ func (b *Broker) forwardProducerID(ctx context.Context, r *wire.Request, resp *k
 	if !known {
 		// The fields of the client's request have been checked, and have no influence on the id.
 		f := newForwarded(r, kmsg.NewPtrInitProducerIDRequest())
-		f.SoftwareName, f.SoftwareVersion = r.Session.SoftwareName, r.Session.SoftwareVersion
-		client, x.indexes[source] = len(x.clients), len(x.clients)
+		f.SoftwareName = r.Session.SoftwareName
+		f.SoftwareVersion = r.Session.SoftwareVersion
+		client = len(x.clients)
+		x.indexes[source] = len(x.clients)
 		x.clients, x.connections = append(x.clients, f), append(x.connections, ctx.Done())
 	}
 	reply := &idReply{b: b, batch: x, client: client, position: x.clients[client].IDCount, resp: resp}
@@ -114,7 +116,8 @@ func (b *Broker) callForIDs(ctx context.Context, clients []*Forwarded) []IssuedI
 	if err == nil && len(result.Issued) == len(clients) {
 		return result.Issued
 	}
-	issued, single := make([]IssuedIDs, len(clients)), kmsg.InitProducerIDResponse{Version: f.Version}
+	issued := make([]IssuedIDs, len(clients))
+	single := kmsg.InitProducerIDResponse{Version: f.Version}
 	if err == nil {
 		err = single.ReadFrom(result.Body)
 	}
@@ -153,7 +156,8 @@ func (p *idReply) Done() bool {
 // fill sets the response from a client's result. It reports whether the controller has served the request.
 func (p *idReply) fill(issued IssuedIDs, position int) bool {
 	if position < len(issued.IDs) {
-		p.resp.ProducerID, p.resp.ProducerEpoch = issued.IDs[position], 0
+		p.resp.ProducerID = issued.IDs[position]
+		p.resp.ProducerEpoch = 0
 		return true
 	}
 	p.resp.ErrorCode = issued.Code
@@ -185,7 +189,8 @@ func (b *Broker) serveIDBatch(ctx context.Context, f *Forwarded) (*ForwardResult
 		return nil, fmt.Errorf("%w: %w", ErrInvalidForward, err)
 	}
 	// See checkedReply.recentIDs for why ids need only a recent check. An error may be fatal to its client.
-	result, check := &ForwardResult{Issued: make([]IssuedIDs, len(clients))}, recentCheck
+	result := &ForwardResult{Issued: make([]IssuedIDs, len(clients))}
+	check := recentCheck
 	for i, r := range requests {
 		result.Issued[i] = b.issueIDs(r, clients[i].IDCount)
 		if result.Issued[i].Code != codeNone {
@@ -208,7 +213,8 @@ func (b *Broker) decodeIDBatch(clients []*Forwarded) (requests []*wire.Request, 
 		if err != nil {
 			return nil, err
 		}
-		requests, ids = append(requests, r), ids+f.IDCount
+		requests = append(requests, r)
+		ids = ids + f.IDCount
 	}
 	return requests, nil
 }
@@ -218,7 +224,8 @@ func (b *Broker) issueIDs(r *wire.Request, count int) IssuedIDs {
 	if !b.mayGetProducerID(r) {
 		return IssuedIDs{Code: codeClusterAuth}
 	}
-	source, ids := sourceOf(r), make([]int64, 0, count)
+	source := sourceOf(r)
+	ids := make([]int64, 0, count)
 	for range count {
 		id, err := b.home.IDs.Next()
 		if err != nil {

@@ -67,7 +67,8 @@ func (b *Broker) mayLogIn(r *wire.Request) bool {
 	if r.Session.Principal == "" {
 		return true
 	}
-	l, now := loginOf(r.Session), time.Now()
+	l := loginOf(r.Session)
+	now := time.Now()
 	if r.Session.Expires.IsZero() || (!l.lastReauth.IsZero() && now.Sub(l.lastReauth) < reauthIntervalMin) {
 		return false
 	}
@@ -84,7 +85,8 @@ func (b *Broker) loginSucceeded(r *wire.Request, who *login.Identity) {
 	if r.Session.Principal == "" {
 		r.Session.Principal = who.Principal
 	}
-	r.Session.Expires, r.Session.BareTokens = who.Expires, false
+	r.Session.Expires = who.Expires
+	r.Session.BareTokens = false
 	b.countLogin(l.mechanism, true)
 }
 
@@ -99,7 +101,8 @@ func (b *Broker) loginRefused(r *wire.Request, mechanism string, why *login.Refu
 // auditLogin records a SASL exchange, before it changes the session.
 func (b *Broker) auditLogin(r *wire.Request, l audit.Login) {
 	action := audit.LoginSASL
-	l.Actor, l.Listener = actorOf(r), r.Session.Listener
+	l.Actor = actorOf(r)
+	l.Listener = r.Session.Listener
 	if l.Principal != "" {
 		action = audit.LoginRenew
 	}
@@ -134,7 +137,8 @@ type loginFailure struct {
 // the delay are not served.
 func (b *Broker) failLogin(r *wire.Request, response wire.Response) wire.Reply {
 	l := loginOf(r.Session)
-	l.failed, l.exchange = true, nil
+	l.failed = true
+	l.exchange = nil
 	return loginFailure{response, b.o.Logins.FailedDelay()}
 }
 

@@ -65,7 +65,8 @@ func decodeMigration(content []byte) (*migrate.Request, error) {
 	if len(content) > migrationBytesMax {
 		return nil, fmt.Errorf("the JSON exceeds %d bytes", migrationBytesMax)
 	}
-	req, d := new(migrate.Request), json.NewDecoder(bytes.NewReader(content))
+	req := new(migrate.Request)
+	d := json.NewDecoder(bytes.NewReader(content))
 	d.DisallowUnknownFields()
 	if err := d.Decode(req); err != nil {
 		return nil, err

@@ -175,8 +175,10 @@ func (w *clusterView) place(t *catalog.Topic, index int32) (*placement, int32) {
 }
 
 func (w *clusterView) newPlacement(leader int32) *placement {
-	p, self := &placement{leader: leader}, w.b.o.NodeID
-	online, offline := []int32{self}, []int32(nil)
+	p := &placement{leader: leader}
+	self := w.b.o.NodeID
+	online := []int32{self}
+	offline := []int32(nil)
 	for _, o := range w.layout.Brokers {
 		switch {
 		case o.ID == self:
@@ -190,11 +192,13 @@ func (w *clusterView) newPlacement(leader int32) *placement {
 	if at := slices.Index(online, leader); at > 0 {
 		online = slices.Insert(slices.Delete(online, at, at+1), 0, leader)
 	}
-	p.all, p.online = append(online, offline...), len(online)
+	p.all = append(online, offline...)
+	p.online = len(online)
 	if leader == layout.None {
 		p.code = codeLeaderNotAvailable
 	} else if w.node(leader) == nil {
-		p.leader, p.code = layout.None, codeListenerNotFound
+		p.leader = layout.None
+		p.code = codeListenerNotFound
 	}
 	return p
 }

@@ -283,14 +283,16 @@ func (p *produceReply) requiredCheck(h *openHome) ownershipCheck {
 }
 
 func (f *fetch) requiredCheck(h *openHome) ownershipCheck {
-	used, hasRecords := h == nil, false
+	used := h == nil
+	hasRecords := false
 	for i := range f.parts {
 		switch part := &f.parts[i]; {
 		case h != nil && part.home != h:
 		case part.code != codeNone || part.diverges:
 			return freshCheck
 		default:
-			used, hasRecords = true, hasRecords || len(part.data) > 0
+			used = true
+			hasRecords = hasRecords || len(part.data) > 0
 		}
 	}
 	if used && !hasRecords {

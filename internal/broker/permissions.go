@@ -117,9 +117,11 @@ func (b *Broker) alterAllowed(
 	made := alter(allowed)
 	for i := range out {
 		if out[i] == nil {
-			out[i], made = made[0], made[1:]
+			out[i] = made[0]
+			made = made[1:]
 			changes[i].Protection = allowed[0].Protection
-			changes[i].Changed, allowed = out[i] == nil && allowed[0].Changed, allowed[1:]
+			changes[i].Changed = out[i] == nil && allowed[0].Changed
+			allowed = allowed[1:]
 		}
 	}
 	return out

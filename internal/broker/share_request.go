@@ -139,7 +139,9 @@ func (f *shareRequest) Wait(ctx context.Context) (wire.Response, error) {
 	case codeNone:
 		f.serve(ctx, deadline)
 	case codeShareSessionLimitReached:
-		f.parts, f.byKey, f.wanted = nil, nil, nil
+		f.parts = nil
+		f.byKey = nil
+		f.wanted = nil
 		f.b.log.Warn("a share consumer gets no records, because the table of share sessions is full", "group", f.group,
 			"client", f.r.ClientID, "sessions_max", f.b.shareSessions.sessionsMax,
 			"partitions_max", f.b.shareSessions.partitionsMax)

@@ -72,7 +72,8 @@ func (f *shareRequest) listedTopics() (topics [][]*sharePart) {
 	})
 	for from, to := 0, 1; to <= len(parts); to++ {
 		if to == len(parts) || parts[to].topic != parts[from].topic {
-			topics, from = append(topics, parts[from:to]), to
+			topics = append(topics, parts[from:to])
+			from = to
 		}
 	}
 	return topics
@@ -87,9 +88,12 @@ func (f *shareRequest) encodePart(e *encoder, p *sharePart, dst net.Buffers) net
 	}
 	e.int16(p.ackCode)
 	e.nullableString(p.ackMessage)
-	id, epoch := int32(-1), noEpoch // Kafka sends zeros for no hint, which franz-go takes for a move to broker 0.
+	// Kafka sends zeros for no hint, which franz-go takes for a move to broker 0.
+	id := int32(-1)
+	epoch := noEpoch
 	if p.leader != nil {
-		id, epoch = p.leader.id, p.leader.epoch
+		id = p.leader.id
+		epoch = p.leader.epoch
 		e.addLeader(p.leader)
 	}
 	e.int32(id)
@@ -100,7 +104,8 @@ func (f *shareRequest) encodePart(e *encoder, p *sharePart, dst net.Buffers) net
 		if len(p.data) < segmentBytesMin {
 			e.b = append(e.b, p.data...)
 		} else {
-			dst, e.b = append(dst, e.b, p.data), e.b[len(e.b):]
+			dst = append(dst, e.b, p.data)
+			e.b = e.b[len(e.b):]
 		}
 		e.arrayLen(len(p.acquired))
 		for _, a := range p.acquired {

@@ -220,7 +220,8 @@ func (b *Broker) releaseRecords(s *shareSession) {
 	defer s.acquiring.Unlock()
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel() // A partition that is still loading has no locks.
-	v, view := newVisit(ctx, s.connection), b.view(s.connection)
+	v := newVisit(ctx, s.connection)
+	view := b.view(s.connection)
 	defer v.release()
 	for _, e := range s.entries {
 		t, _ := b.o.Catalog.TopicByID(e.topic)

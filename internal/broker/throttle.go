@@ -52,14 +52,16 @@ func (b *Broker) throttled(r *wire.Request, class quotaClass, reply wire.Reply, 
 	if !remote && b.o.Quotas.Empty() {
 		return reply
 	}
-	client, key := quotaClient(r), class.key
+	client := quotaClient(r)
+	key := class.key
 	timed := class.timed && !isTimeExempt(r) && b.o.Quotas.Limited(client, quota.RequestTime)
 	if !remote && !timed && !b.o.Quotas.Limited(client, key) {
 		return reply
 	}
 	// Charge produced bytes and request time now, not in Wait, because the client may disconnect while its response is
 	// delayed.
-	t, now := &throttledReply{Reply: reply, b: b, r: r, class: class}, time.Now()
+	t := &throttledReply{Reply: reply, b: b, r: r, class: class}
+	now := time.Now()
 	if key == quota.ProducerBytes {
 		t.throttle(key, b.o.Quotas.Count(client, key, float64(r.Bytes), now))
 	}
@@ -105,7 +107,8 @@ func (t *throttledReply) throttle(key string, wait time.Duration) {
 	if wait <= t.wait {
 		return
 	}
-	t.key, t.wait = key, wait
+	t.key = key
+	t.wait = wait
 	if t.r.Session.Muter != nil {
 		t.r.Session.Muter.Mute(wait)
 	}

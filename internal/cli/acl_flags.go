@@ -308,7 +308,8 @@ func (f *ruleFlags) subjects() (out []subject) {
 	for _, user := range f.users {
 		principals = append(principals, acl.UserType+strings.TrimPrefix(user, acl.UserType))
 	}
-	permission, hosts := kmsg.ACLPermissionTypeAny, f.hosts
+	permission := kmsg.ACLPermissionTypeAny
+	hosts := f.hosts
 	if f.complete() {
 		permission = kmsg.ACLPermissionTypeAllow
 		hosts = orAnyHost(hosts)

@@ -101,7 +101,8 @@ func (d *brokerDescription) print(w io.Writer) error {
 }
 
 func newBrokerDescribe(f *clientFlags) *cobra.Command {
-	all, loggers := false, false
+	all := false
+	loggers := false
 	cmd := &cobra.Command{
 		Use:   "describe [ID]",
 		Short: "Show a broker's configuration, or the cluster-wide defaults",
@@ -139,7 +140,8 @@ value is followed by its source. With --all, it shows the broker's whole effecti
 }
 
 func newBrokerAlter(f *clientFlags) *cobra.Command {
-	a, loggers := &alterFlags{}, false
+	a := &alterFlags{}
+	loggers := false
 	cmd := &cobra.Command{
 		Use:   "alter [ID]",
 		Short: "Change the configuration of a running broker, or of all brokers",

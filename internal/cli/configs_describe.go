@@ -20,7 +20,8 @@ import (
 )
 
 func (f *scriptFlags) runDescribe(cmd *cobra.Command, entities []scriptEntity) error {
-	e, typ := entities[0], entityTypes[entities[0].typeIndex]
+	e := entities[0]
+	typ := entityTypes[entities[0].typeIndex]
 	if f.Output == output.JSON && typ.kind == kmsg.ConfigResourceTypeTopic && e.named {
 		return f.describeTopics(cmd, []string{e.name}, true)
 	}
@@ -124,7 +125,8 @@ func printScriptQuotas(w io.Writer, quotas kadm.DescribedClientQuotas) {
 
 // javaDouble formats a quota like Java's Double.toString.
 func javaDouble(v float64) string {
-	digits, exponent := strconv.FormatFloat(v, 'f', -1, 64), ""
+	digits := strconv.FormatFloat(v, 'f', -1, 64)
+	exponent := ""
 	if v >= 1e7 || (v > 0 && v < 1e-3) {
 		digits, exponent, _ = strings.Cut(strconv.FormatFloat(v, 'E', -1, 64), "E")
 		n, _ := strconv.Atoi(exponent) // drops the plus sign and leading zeros

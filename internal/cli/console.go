@@ -28,8 +28,11 @@ import (
 const consoleReadMax, consoleIdleMax = 30 * time.Second, time.Minute
 
 func newConsole(env *Env) *cobra.Command {
-	f, o, h := &clientFlags{}, console.Options{}, &hostingFlags{}
-	f.Env, f.Output = env, output.Text
+	f := &clientFlags{}
+	o := console.Options{}
+	h := &hostingFlags{}
+	f.Env = env
+	f.Output = output.Text
 	var schemas schemaFlags
 	cmd := &cobra.Command{
 		Use:   "console",
@@ -140,7 +143,8 @@ func (f *clientFlags) listenForOperator(
 	}
 	// A random token in the URL path protects the console. A cookie would leak the token, because browsers send cookies
 	// to every port of a host.
-	o.Root, o.ClientConfig = "/"+rand.Text(), f.Config
+	o.Root = "/" + rand.Text()
+	o.ClientConfig = f.Config
 	o.Sampling = &console.Sampling{Connect: connect}
 	o.User = func(*http.Request, console.Credentials) (console.User, error) {
 		return console.User{Connect: connect}, nil

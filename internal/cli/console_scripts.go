@@ -25,9 +25,11 @@ type consumerScript struct {
 }
 
 func newConsoleConsumer(env *Env) *cobra.Command {
-	f, s := &consumeFlags{script: true}, &consumerScript{}
+	f := &consumeFlags{script: true}
+	s := &consumerScript{}
 	cmd := f.command(env)
-	cmd.Use, cmd.Hidden = "console-consumer TOPIC", true
+	cmd.Use = "console-consumer TOPIC"
+	cmd.Hidden = true
 	cmd.Long = `Print records as kafka-console-consumer.sh does: start at the end of the topic unless
 --from-beginning or --offset is given, and wait for more until --max-messages or --timeout-ms is
 reached.`
@@ -42,7 +44,8 @@ reached.`
 	for name, value := range map[string]string{"from": "end", "follow": "true"} {
 		p.Lookup(name).DefValue = value
 	}
-	f.from, f.follow = "end", true
+	f.from = "end"
+	f.follow = true
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := s.apply(f); err != nil {
@@ -83,7 +86,9 @@ func (s *consumerScript) apply(f *consumeFlags) error {
 
 // applyClientProperties applies the settings of a Java consumer that decide which records it reads.
 func (f *consumeFlags) applyClientProperties() error {
-	group, reset, isolation := f.group, "", f.isolation
+	group := f.group
+	reset := ""
+	isolation := f.isolation
 	err := setProperties(f.clientProperties, map[string]any{
 		"group.id": &group, "auto.offset.reset": &reset, "isolation.level": &isolation,
 	})
@@ -112,7 +117,8 @@ func (f *consumeFlags) applyClientProperties() error {
 func newConsoleProducer(env *Env) *cobra.Command {
 	f := &produceFlags{script: true}
 	cmd := f.command(env)
-	cmd.Use, cmd.Hidden = "console-producer TOPIC", true
+	cmd.Use = "console-producer TOPIC"
+	cmd.Hidden = true
 	cmd.Long = `Write lines of stdin as records, as kafka-console-producer.sh does. A line ends with LF, CR or CR LF, and must be UTF-8.`
 	cmd.Example = "  ottla kafka-console-producer.sh --topic greetings --property parse.key=true --property key.separator=:"
 	cmd.PreRunE = func(*cobra.Command, []string) error {

@@ -117,7 +117,8 @@ func (f *clientFlags) listenForTeam(
 	o.SignOutURL = h.signOutURL
 	logins.apply(o, h.userClaim)
 	// Suggested commands run on the visitor's machine, with the visitor's own file.
-	o.ClientConfig, o.BehindTLSProxy = "client.properties", h.behindProxy
+	o.ClientConfig = "client.properties"
+	o.BehindTLSProxy = h.behindProxy
 	if host, _, _ := net.SplitHostPort(h.listen); host != "" {
 		o.Hosts = append(o.Hosts, host)
 	}

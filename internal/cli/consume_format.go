@@ -58,7 +58,8 @@ func (l *lineFormat) line(r *kgo.Record) (out []byte) {
 	next := "" // separator before the next column
 	column := func(wanted bool, text func() string) {
 		if wanted {
-			out, next = append(append(out, next...), text()...), l.separator
+			out = append(append(out, next...), text()...)
+			next = l.separator
 		}
 	}
 	column(l.timestamp, func() string { return timestampText(r) })

@@ -192,7 +192,8 @@ func (c *shareConsumption) pollShare(ctx context.Context) error {
 			c.active = time.Now() // a failure is no evidence that the queue is empty
 			continue
 		}
-		succeeded, noticed = time.Now(), false
+		succeeded = time.Now()
+		noticed = false
 	}
 	return nil
 }

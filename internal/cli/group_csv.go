@@ -39,7 +39,8 @@ func readOffsets(path string, groups []string) (offsetsByGroup, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, lines := offsetsByGroup{}, offsetsReader(text)
+	out := offsetsByGroup{}
+	lines := offsetsReader(text)
 	columns := 0 // number of columns in the first line
 	for {
 		fields, err := lines.Read()

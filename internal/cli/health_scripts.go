@@ -107,11 +107,13 @@ func (f *clientFlags) printBrokerAPIs(
 	ctx context.Context, cmd *cobra.Command, c connect.Admin, brokers []kmsg.MetadataResponseBroker,
 ) error {
 	slices.SortFunc(brokers, func(a, b kmsg.MetadataResponseBroker) int { return cmp.Compare(a.NodeID, b.NodeID) })
-	out, errs := []brokerAPIs{}, []error(nil)
+	out := []brokerAPIs{}
+	errs := []error(nil)
 	for _, b := range brokers {
 		one := brokerAPIs{ID: b.NodeID, Address: net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), Rack: b.Rack}
 		req := kmsg.NewPtrApiVersionsRequest()
-		req.ClientSoftwareName, req.ClientSoftwareVersion = "ottla-cli", "1"
+		req.ClientSoftwareName = "ottla-cli"
+		req.ClientSoftwareVersion = "1"
 		resp, err := req.RequestWith(ctx, c.Raw.Broker(int(b.NodeID)))
 		if err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)

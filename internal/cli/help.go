@@ -41,7 +41,9 @@ func wrapHelp(text string) string {
 // after a backslash, so that it can still be pasted into a shell.
 func wrapHelpLine(line string) string {
 	current := helpLabel.FindString(line)
-	words, indent, suffix := strings.Fields(line[len(current):]), strings.Repeat(" ", report.Columns(current)), ""
+	words := strings.Fields(line[len(current):])
+	indent := strings.Repeat(" ", report.Columns(current))
+	suffix := ""
 	if strings.HasPrefix(line, "  ottla ") {
 		current, words, indent, suffix = "  ", exampleWord.FindAllString(line, -1), "      ", ` \`
 	}

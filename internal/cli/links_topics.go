@@ -90,7 +90,8 @@ func printTopicAsKafka(w io.Writer, t *query.Topic, configs []query.Config) {
 			set = append(set, c.Name+"="+deref(c.Value))
 		}
 	}
-	s, name := summaryOf(t), report.Clean(t.Name)
+	s := summaryOf(t)
+	name := report.Clean(t.Name)
 	fmt.Fprintf(w, "Topic: %s\tTopicId: %s\tPartitionCount: %d\tReplicationFactor: %d\tConfigs: %s\n",
 		name, s.ID, s.Partitions, s.Replicas, report.Clean(strings.Join(set, ",")))
 	for _, p := range t.Partitions {

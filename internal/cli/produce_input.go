@@ -72,13 +72,15 @@ func (f *produceFlags) parser(notes io.Writer) (*lineParser, error) {
 		if marker == l.separator {
 			return nil, errors.New("null.marker and key.separator must differ")
 		}
-		l.nullKeys, l.nullValues = []string{marker}, []string{marker}
+		l.nullKeys = []string{marker}
+		l.nullValues = []string{marker}
 	}
 	if f.Given("null-value") {
 		l.nullValues = []string{f.nullValue}
 	}
 	if f.emptyAsNull {
-		l.nullKeys, l.nullValues = append(l.nullKeys, ""), append(l.nullValues, "")
+		l.nullKeys = append(l.nullKeys, "")
+		l.nullValues = append(l.nullValues, "")
 	}
 	return l, nil
 }
@@ -125,7 +127,8 @@ func (l *lineParser) parse(number int, line []byte) (*kgo.Record, error) {
 }
 
 func (l *lineParser) parseText(number int, line []byte) (*kgo.Record, error) {
-	f, value := l.flags, string(line)
+	f := l.flags
+	value := string(line)
 	switch {
 	case f.kcat && len(line) == 0:
 		return nil, nil
@@ -147,7 +150,8 @@ func (l *lineParser) parseText(number int, line []byte) (*kgo.Record, error) {
 		case !ok:
 			return nil, fmt.Errorf("line %d has no %q between key and value", number, l.separator)
 		default:
-			record.Key, value = bytesOrNull(key, l.nullKeys), rest
+			record.Key = bytesOrNull(key, l.nullKeys)
+			value = rest
 		}
 	}
 	record.Value = bytesOrNull(value, l.nullValues)

@@ -136,7 +136,8 @@ func quotaError(entity kadm.ClientQuotaEntity, err error, message string) error 
 	ofIP := slices.ContainsFunc(entity, func(e kadm.ClientQuotaEntityComponent) bool { return e.Type == quotaIP })
 	var brokerErr *kadm.ErrAndMessage
 	if errors.As(err, &brokerErr) {
-		err, message = brokerErr.Err, cmp.Or(message, brokerErr.ErrMessage)
+		err = brokerErr.Err
+		message = cmp.Or(message, brokerErr.ErrMessage)
 	}
 	switch {
 	case connect.IsTooOld(err) && message == "":
@@ -175,7 +176,8 @@ func alterQuotas(
 	if err == nil {
 		return nil
 	}
-	message, hint := "", ""
+	message := ""
+	hint := ""
 	if refusal, is := errors.AsType[*query.Refusal](err); is {
 		message = refusal.Message
 	}
@@ -366,7 +368,8 @@ func newQuotaList(f *clientFlags) *cobra.Command {
 const validateOnlyHelp = "validate the change without applying it"
 
 func newQuotaSet(f *clientFlags) *cobra.Command {
-	q, validateOnly := quotaFlags{}, false
+	q := quotaFlags{}
+	validateOnly := false
 	cmd := &cobra.Command{
 		Use:     "set QUOTA=VALUE...",
 		Aliases: []string{"add", "alter"},
@@ -415,7 +418,8 @@ func (f *clientFlags) printAlteredQuotas(
 }
 
 func newQuotaDelete(f *clientFlags) *cobra.Command {
-	q, validateOnly := quotaFlags{}, false
+	q := quotaFlags{}
+	validateOnly := false
 	cmd := &cobra.Command{
 		Use:     "delete [QUOTA]...",
 		Aliases: []string{"rm", "remove"},

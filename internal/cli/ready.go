@@ -58,7 +58,8 @@ that a Kafka listener responds. It needs no credentials, and does not verify the
 			if err != nil {
 				return err
 			}
-			flags, of.Environ = broker.flags, broker.environ
+			flags = broker.flags
+			of.Environ = broker.environ
 		}
 		c, err := loadConfig(flags, &of)
 		if err != nil {

@@ -36,7 +36,8 @@ func findBrokers(proc string) (brokers []runningBroker, sawAll bool) {
 			continue
 		}
 		// A process that has exited in the meantime has no arguments.
-		args, environ := readStrings(filepath.Join(dir, "cmdline")), readStrings(filepath.Join(dir, "environ"))
+		args := readStrings(filepath.Join(dir, "cmdline"))
+		environ := readStrings(filepath.Join(dir, "environ"))
 		if len(args) == 0 {
 			continue
 		}

@@ -99,7 +99,8 @@ func (f *consumeFlags) builtInSession(ctx context.Context) *schema.Session {
 func (d *recordDecoder) decode(r *kgo.Record, key bool) (text []byte, typeName, reason string) {
 	part, name, data := partOf(r, key)
 	if d.findSession != nil && schema.NamesSchema(part, *data) {
-		d.session, d.findSession = d.findSession(), nil
+		d.session = d.findSession()
+		d.findSession = nil
 	}
 	text, ref, err := d.session.Decode(nil, part, *data)
 	if err == nil || errors.Is(err, schema.ErrPlain) {

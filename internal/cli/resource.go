@@ -238,7 +238,9 @@ func splitReloads(
 func (f *clientFlags) printChanges(w io.Writer, r resource, changes []kadm.AlterConfig, validateOnly bool) {
 	var shown []configDescription
 	for _, change := range changes {
-		done, what, words := verb("Set", "Would set", validateOnly), change.Name, ""
+		done := verb("Set", "Would set", validateOnly)
+		what := change.Name
+		words := ""
 		if change.Op == kadm.DeleteConfig {
 			done = verb("Unset", "Would unset", validateOnly)
 		} else if change.Value != nil && plainValue.MatchString(*change.Value) && !secretKey.MatchString(change.Name) {

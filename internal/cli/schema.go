@@ -185,7 +185,8 @@ func (c registryClient) numbers(
 func (c registryClient) versions(ctx context.Context, subject string, withDeleted bool) ([]schemaVersion, error) {
 	versions, err := c.numbers(ctx, subject, withDeleted)
 	for i := 0; i < len(versions) && err == nil; i++ {
-		v, deleted := &versions[i], versions[i].Deleted
+		v := &versions[i]
+		deleted := versions[i].Deleted
 		err = c.get(sr.WithParams(ctx, sr.ShowDeleted), v, "/subjects/%v/versions/%v", subject, v.Version)
 		v.Deleted = deleted
 	}
@@ -249,7 +250,8 @@ func (f *registryCommand) show() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "show {SUBJECT | --id ID}", Short: "Print a schema", Args: usage.WantArgs(0, 1, "one subject, or --id"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			byID, byVersion := cmd.Flags().Changed("id"), cmd.Flags().Changed("version")
+			byID := cmd.Flags().Changed("id")
+			byVersion := cmd.Flags().Changed("version")
 			if byID == (len(args) > 0) || (byID && byVersion) {
 				return exit.Usage(errors.New("specify either a subject and optionally --version, or --id"))
 			}
@@ -313,7 +315,8 @@ func (f *registryCommand) config() *cobra.Command {
 		Args:    usage.WantArgs(0, 1, "at most one subject"),
 		Example: "  ottla schema config orders-value --compatibility FULL_TRANSITIVE",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, owner := cmd.Context(), "the registry"
+			ctx := cmd.Context()
+			owner := "the registry"
 			if len(args) > 0 {
 				owner = "subject " + phrase.Typed(args[0])
 			}

@@ -114,7 +114,8 @@ func (c *registryCopy) read(ctx context.Context) (map[string][]schemaVersion, er
 	if err != nil {
 		return nil, err
 	}
-	subjects, bytes := map[string][]schemaVersion{}, 0
+	subjects := map[string][]schemaVersion{}
+	bytes := 0
 	for _, name := range names {
 		if strings.HasPrefix(name, ":.") {
 			return nil, fmt.Errorf("the subject %s is in a context, and contexts cannot be copied", phrase.Typed(name))
@@ -164,7 +165,8 @@ func (c *registryCopy) order() {
 func (c *registryCopy) importVersion(ctx context.Context, v *schemaVersion) (guidKept bool, err error) {
 	var got schemaVersion
 	offered := *v
-	offered.Subject, offered.Deleted = "", false
+	offered.Subject = ""
+	offered.Deleted = false
 	err = c.target.do(ctx, http.MethodPost, offered, &got, "/subjects/%v/versions", v.Subject)
 	refused := isRefusal(err) && v.GUID != ""
 	if refused { // The target may not know the field.

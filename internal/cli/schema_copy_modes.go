@@ -39,7 +39,8 @@ func (c *registryCopy) readModes(ctx context.Context) (map[string]string, error)
 	case global.Mode != "READWRITE":
 		c.note("the global mode %s is not copied: the target gets the mode READWRITE", phrase.Typed(global.Mode))
 	}
-	modes, writable := map[string]string{}, 0
+	modes := map[string]string{}
+	writable := 0
 	for _, name := range slices.Sorted(maps.Keys(c.subjects)) {
 		var own registrySettings
 		switch err := c.source.setting(ctx, http.MethodGet, nil, &own, "mode", name); {

@@ -113,7 +113,9 @@ func (f *schemaFlags) open(builtIn http.RoundTripper) (s *schema.Schemas, err er
 	if err != nil {
 		return nil, err
 	}
-	o.BuiltIn, o.ProtoFiles, o.ProtoPaths = builtIn, f.files, f.paths
+	o.BuiltIn = builtIn
+	o.ProtoFiles = f.files
+	o.ProtoPaths = f.paths
 	if o.ProtoTypes, err = schema.ParseProtoTypes(f.types); err != nil {
 		return nil, exit.Usagef("--proto-type: %w", err)
 	}

@@ -64,7 +64,8 @@ be meant for an existing subject, as "orders" is for "orders-value", unless you 
 			if err != nil {
 				return err
 			}
-			ctx, subject := cmd.Context(), args[0]
+			ctx := cmd.Context()
+			subject := args[0]
 			return f.with(ctx, func(c registryClient) error {
 				exists, meant, err := c.lookUpSubject(ctx, subject)
 				if err != nil {

@@ -51,13 +51,15 @@ func parseDatetime(s string) (time.Time, error) {
 	if m := yearLast.FindStringSubmatch(text); m != nil {
 		first, _ := strconv.Atoi(m[1])
 		second, _ := strconv.Atoi(m[3])
-		day, month := first, second
+		day := first
+		month := second
 		switch {
 		case first <= 12 && second <= 12 && first != second:
 			return time.Time{}, fmt.Errorf("%q is ambiguous: write %s-%02d-%02d or %s-%02d-%02d",
 				s, m[4], first, second, m[4], second, first)
 		case second > 12:
-			day, month = second, first
+			day = second
+			month = first
 		}
 		text = fmt.Sprintf("%s-%d-%d", m[4], month, day) + text[len(m[0]):]
 	}

@@ -45,14 +45,16 @@ func (f *clientFlags) printWideTopics(
 	}
 	var rows [][]string
 	for _, t := range list {
-		size, retention := "-", "-"
+		size := "-"
+		retention := "-"
 		if t.Bytes != nil {
 			size = phrase.Bytes(float64(*t.Bytes))
 		}
 		if t.Retention != nil {
 			retention = t.Retention.String()
 		}
-		partitions, replicas := strconv.Itoa(t.Partitions), strconv.Itoa(t.Replicas)
+		partitions := strconv.Itoa(t.Partitions)
+		replicas := strconv.Itoa(t.Replicas)
 		rows = append(rows, []string{t.Name, partitions, replicas, t.ID, size, retention})
 	}
 	heading := []string{"NAME", "PARTITIONS", "REPLICAS", "ID", "SIZE", "RETENTION"}

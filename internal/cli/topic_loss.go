@@ -116,9 +116,11 @@ func someTopics(topics []string) string {
 
 // sharedLossLines returns a line that lists the topics, and their effects below it.
 func sharedLossLines(loss *query.SharedLoss) []string {
-	noun, owner := "topics", "their"
+	noun := "topics"
+	owner := "their"
 	if len(loss.Topics) == 1 {
-		noun, owner = "topic", "its"
+		noun = "topic"
+		owner = "its"
 	}
 	lines := []string{fmt.Sprintf("%s affects %s %s:", loss.Key, noun, someTopics(loss.Topics))}
 	for _, effect := range lossEffects(&loss.Loss, owner) {

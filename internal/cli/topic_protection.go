@@ -20,7 +20,8 @@ func withLift(changes []kadm.AlterConfig) (first []kadm.AlterConfig, lifts bool)
 	first = slices.Clone(changes)
 	for i, change := range first {
 		if change.Op == kadm.DeleteConfig && change.Name == catalog.ProtectedKey {
-			first[i].Op, first[i].Value = kadm.SetConfig, new("false")
+			first[i].Op = kadm.SetConfig
+			first[i].Value = new("false")
 			lifts = true
 		}
 	}

@@ -141,7 +141,8 @@ func addOffsetsOf(to kadm.Offsets, path string) error {
 func entryLine(text []byte, index int) int {
 	var file struct{ Partitions []json.RawMessage }
 	_ = json.Unmarshal(text, &file) // The caller has parsed the text.
-	start, end := 0, 0
+	start := 0
+	end := 0
 	for _, entry := range file.Partitions[:index+1] {
 		start = end + bytes.Index(text[end:], entry)
 		end = start + len(entry)

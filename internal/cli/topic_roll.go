@@ -131,7 +131,8 @@ func (f *clientFlags) prepareRoll(
 				"Wait for it, or restore the former value with ottla topic alter",
 				phrase.Typed(topic.Name), rollKey, rollValue)
 		}
-		restore.Op, restore.Value = kadm.SetConfig, &s.Value
+		restore.Op = kadm.SetConfig
+		restore.Value = &s.Value
 	}
 	changes := []kadm.AlterConfig{lower}
 	err = c.Alter(ctx, topic, changes, true)

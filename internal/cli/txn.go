@@ -74,7 +74,8 @@ func txnInProgress(state string) bool {
 func (c txnClient) describeTxns(
 	ctx context.Context, ids []string,
 ) (found map[string]txnDescription, problems map[string]error, err error) {
-	found, problems = map[string]txnDescription{}, map[string]error{}
+	found = map[string]txnDescription{}
+	problems = map[string]error{}
 	req := kmsg.NewPtrDescribeTransactionsRequest()
 	req.TransactionalIDs = ids
 	for _, shard := range c.Raw.RequestSharded(ctx, req) {

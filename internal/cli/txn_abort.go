@@ -157,7 +157,8 @@ const fencePause = 50 * time.Millisecond
 // timeout.
 func (c txnClient) fence(ctx context.Context, d *txnDescription) error {
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionalID, req.TransactionTimeoutMillis = &d.ID, d.TimeoutMillis
+	req.TransactionalID = &d.ID
+	req.TransactionTimeoutMillis = d.TimeoutMillis
 	for {
 		resp, err := req.RequestWith(ctx, c.Raw)
 		if err == nil {
@@ -271,9 +272,12 @@ func (a *abortFlags) txnFromFlags() (*openTxn, error) {
 
 func (c txnClient) writeAbort(ctx context.Context, t *openTxn) error {
 	topic := kmsg.NewWriteTxnMarkersRequestMarkerTopic()
-	topic.Topic, topic.Partitions = t.Topic, []int32{t.Partition}
+	topic.Topic = t.Topic
+	topic.Partitions = []int32{t.Partition}
 	marker := kmsg.NewWriteTxnMarkersRequestMarker()
-	marker.ProducerID, marker.ProducerEpoch, marker.Topics = t.ProducerID, t.ProducerEpoch, append(marker.Topics, topic)
+	marker.ProducerID = t.ProducerID
+	marker.ProducerEpoch = t.ProducerEpoch
+	marker.Topics = append(marker.Topics, topic)
 	// The coordinator epoch is -1 if the producer has never completed a transaction. All brokers accept 0 in that case.
 	marker.CoordinatorEpoch = max(t.CoordinatorEpoch, 0)
 	req := kmsg.NewPtrWriteTxnMarkersRequest()

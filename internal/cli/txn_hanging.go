@@ -92,12 +92,14 @@ record.`,
 // joinByTopic is like errors.Join, but has one line for all partitions of a topic that have failed for one reason.
 func joinByTopic(errs []error) error {
 	type failure struct{ topic, cause string }
-	partitions, causes := map[failure][]int32{}, map[failure]error{}
+	partitions := map[failure][]int32{}
+	causes := map[failure]error{}
 	var joined []error
 	for _, err := range errs {
 		if p, is := errors.AsType[*query.PartitionError](err); is {
 			key := failure{p.Topic, p.Err.Error()}
-			partitions[key], causes[key] = append(partitions[key], p.Partition), p.Err
+			partitions[key] = append(partitions[key], p.Partition)
+			causes[key] = p.Err
 		} else {
 			joined = append(joined, err)
 		}
@@ -137,7 +139,8 @@ func printOpenTxns(cmd *cobra.Command, found []openTxn, all bool) error {
 	var commands []string
 	for i := range found {
 		t := &found[i]
-		last, since := "-", "-"
+		last := "-"
+		since := "-"
 		if t.LastWrite != nil {
 			last, since = t.LastWrite.Format(time.RFC3339), ago(*t.LastWrite)
 		}

@@ -135,7 +135,8 @@ func (w *txnFilter) accepts(t *txnSummary) bool {
 // *query.IncompleteError, it returns a part of the list.
 func (c txnClient) listTxns(ctx context.Context, w *txnFilter) ([]txnSummary, error) {
 	req := kmsg.NewPtrListTransactionsRequest()
-	req.StateFilters, req.ProducerIDFilters = w.states, w.producerIDs
+	req.StateFilters = w.states
+	req.ProducerIDFilters = w.producerIDs
 	if w.longerThan > 0 {
 		req.DurationFilterMillis = w.longerThan.Milliseconds()
 	}

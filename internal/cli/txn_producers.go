@@ -70,13 +70,15 @@ func (f *clientFlags) printProducers(cmd *cobra.Command, found kadm.DescribedPro
 			one := activeProducer{
 				p.Topic, p.Partition, p.ProducerID, p.ProducerEpoch, p.CoordinatorEpoch, p.LastSequence, nil, nil,
 			}
-			last, start := "-", "-"
+			last := "-"
+			start := "-"
 			if p.LastTimestamp >= 0 {
 				at := time.UnixMilli(p.LastTimestamp).UTC()
 				one.LastWrite, last = &at, at.Format(time.RFC3339)
 			}
 			if p.CurrentTxnStartOffset >= 0 {
-				one.StartOffset, start = &p.CurrentTxnStartOffset, strconv.FormatInt(p.CurrentTxnStartOffset, 10)
+				one.StartOffset = &p.CurrentTxnStartOffset
+				start = strconv.FormatInt(p.CurrentTxnStartOffset, 10)
 			}
 			out = append(out, one)
 			rows = append(rows, []string{

@@ -26,7 +26,8 @@ const passwordBytesMax = 4 << 10
 // newPassword reads a user's new password from the file, the environment or a prompt, in that order of preference.
 // Errors never contain any part of the password.
 func newPassword(env *Env, file, user string) (string, error) {
-	password, err := "", error(nil)
+	password := ""
+	err := error(nil)
 	variable, given := lookupVariable(env, passwordVariable)
 	switch {
 	case file == "-":
@@ -105,7 +106,8 @@ func restoreOnSignal(env *Env, terminal int) (done func()) {
 	if err != nil {
 		return func() {}
 	}
-	signals, end := make(chan os.Signal, 1), make(chan struct{})
+	signals := make(chan os.Signal, 1)
+	end := make(chan struct{})
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT)
 	go func() {
 		select {

@@ -58,7 +58,8 @@ func credentials(
 		}
 		iterations, err := strconv.ParseInt(value[1], 10, 32)
 		if value[1] == "" || iterations == -1 {
-			iterations, err = kafkaIterations, nil
+			iterations = kafkaIterations
+			err = nil
 		}
 		if err != nil || iterations < kafkaIterations || iterations > query.ScramIterations {
 			return nil, nil, fmt.Errorf("--add-config %s: iterations: want %d to %d",

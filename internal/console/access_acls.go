@@ -67,7 +67,8 @@ func (r *request) acls() error {
 	if err != nil {
 		return r.showUnlisted("ACLs", err)
 	}
-	excluded, user := r.filter(), r.aclUser()
+	excluded := r.filter()
+	user := r.aclUser()
 	var applies acl.Filter
 	if topic := strings.TrimSpace(r.get("topic")); topic != "" {
 		applies = acl.Filter{

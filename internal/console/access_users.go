@@ -29,7 +29,8 @@ func (r *request) users() error {
 	if err != nil {
 		return r.showUnlisted("Users", err)
 	}
-	supers, excluded := r.superUsers(), r.filter()
+	supers := r.superUsers()
+	excluded := r.filter()
 	var all []userRow
 	for name, user := range found {
 		if !excluded(name) {

@@ -114,7 +114,8 @@ func (r *request) auditDetails(details ...slog.Attr) {
 func (r *request) auditDone() {
 	r.audit.mu.Lock()
 	defer r.audit.mu.Unlock()
-	r.audit.result, r.audit.code = audit.OK, ""
+	r.audit.result = audit.OK
+	r.audit.code = ""
 }
 
 // auditProblem notes the first error of a request. status is the one that explains err.

@@ -58,7 +58,8 @@ func (r *request) broker() (err error) {
 	}
 	p.Quotas, p.Pager = paged(r, quotas)
 	written, _ := r.cluster.Written(r.ctx, p.Cluster)
-	p.Records, p.Uncounted = r.growth("cluster", "", written), written == query.Unknown
+	p.Records = r.growth("cluster", "", written)
+	p.Uncounted = written == query.Unknown
 	p.Hanging, err = r.cluster.Hanging(r.ctx, p.Cluster)
 	p.NotChecked = errors.Is(err, query.ErrNotChecked)
 	if !p.NotChecked {
@@ -121,7 +122,9 @@ func (p *brokerPage) countPartitions() {
 }
 
 func (r *request) counters(report *sources.Report) *counters {
-	b, brokers := &report.Broker, fmt.Sprint(report.Brokers) // sums over different brokers give no rate
+	// sums over different brokers give no rate
+	b := &report.Broker
+	brokers := fmt.Sprint(report.Brokers)
 	return &counters{
 		r.growth("received", brokers, b.ReceivedBytes), r.growth("sent", brokers, b.SentBytes),
 		r.growth("requests", brokers, b.Requests), r.growth("logins", brokers, b.LoginsRefused),

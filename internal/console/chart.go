@@ -23,14 +23,18 @@ func perSecond(v float64) string { return strings.TrimSuffix(rate(v), ".0") + "/
 
 func newChart(title string, values *curve, format func(float64) string) *chart {
 	known := func(i int) bool { return i >= 0 && i < len(values) && !math.IsNaN(values[i]) }
-	first, last, peak, count := -1, -1, -1, 0
+	first := -1
+	last := -1
+	peak := -1
+	count := 0
 	for i, v := range values {
 		if !known(i) {
 			continue
 		}
 		count++
 		if first < 0 {
-			first, peak = i, i
+			first = i
+			peak = i
 		}
 		last = i
 		if v >= values[peak] {

@@ -44,7 +44,8 @@ type total struct {
 }
 
 func (t *total) add(part Trend) {
-	t.perSecond, t.measuring = t.perSecond+part.PerSecond, t.measuring || !part.Known
+	t.perSecond = t.perSecond + part.PerSecond
+	t.measuring = t.measuring || !part.Known
 }
 
 // String returns the formatted rate.
@@ -124,7 +125,8 @@ func (r *request) describeBrokers(p *clusterPage) {
 					fmt.Sprintf("Some requests of broker %d to the store failed in the last half minute.", b.ID))
 			}
 		} else if !b.Offline {
-			p.Requests.missing, p.Failures.missing = true, true
+			p.Requests.missing = true
+			p.Failures.missing = true
 		}
 		p.Brokers = append(p.Brokers, row)
 	}

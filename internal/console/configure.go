@@ -43,14 +43,16 @@ func (r *request) configureTopic() error {
 		if err != nil {
 			return err
 		}
-		p.Value, value = parsed, &parsed
+		p.Value = parsed
+		value = &parsed
 	}
 	loss, err := r.cluster.PreviewLoss(r.ctx, p.Topic, p.Key, value, time.Now())
 	if err != nil {
 		return err
 	}
 	if loss != nil {
-		p.Loss, p.Token = loss, fmt.Sprintf("%x", sha256.Sum256([]byte(p.Topic+" "+loss.Terms)))
+		p.Loss = loss
+		p.Token = fmt.Sprintf("%x", sha256.Sum256([]byte(p.Topic+" "+loss.Terms)))
 		if given := r.PostFormValue("confirm"); given != p.Token {
 			p.Outdated = given != ""
 			return r.show("confirm", "topics", p.Topic, p)

@@ -290,9 +290,11 @@ func (c *Console) serve(w http.ResponseWriter, req *http.Request, to route) {
 	if !r.authenticate() {
 		return
 	}
-	limit, cause := pageTimeout, context.DeadlineExceeded
+	limit := pageTimeout
+	cause := context.DeadlineExceeded
 	if to.streams {
-		limit, cause = streamTimeout, errStreamTimeout
+		limit = streamTimeout
+		cause = errStreamTimeout
 		w.Header().Set("X-Accel-Buffering", "no") // makes nginx pass on each chunk immediately
 	}
 	ctx, cancel := context.WithTimeoutCause(req.Context(), limit, cause)

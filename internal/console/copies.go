@@ -77,7 +77,8 @@ func (r *request) copies(excluded func(name string) bool) copiesPanel {
 				row.TimeLeft = phrase.Span(max(*t.SecondsLeft, 1))
 			}
 		}
-		p.Rows, names = append(p.Rows, row), append(names, t.Name)
+		p.Rows = append(p.Rows, row)
+		names = append(names, t.Name)
 	}
 	r.findGone(names...)
 	return p

@@ -43,14 +43,16 @@ func diffLines(a, b []string) (out []diffLine) {
 	}
 	for len(a) > 0 && len(b) > 0 && a[0] == b[0] {
 		add(" ", a[0])
-		a, b = a[1:], b[1:]
+		a = a[1:]
+		b = b[1:]
 	}
 	same := 0
 	for same < min(len(a), len(b)) && a[len(a)-1-same] == b[len(b)-1-same] {
 		same++
 	}
 	a, b, tail := a[:len(a)-same], b[:len(b)-same], a[len(a)-same:]
-	i, k := 0, 0
+	i := 0
+	k := 0
 	width := len(b) + 1
 	if len(a)*len(b) <= diffCellsMax {
 		common := make([]int32, (len(a)+1)*width) // the length of the subsequence of a[i:] and b[k:], at i*width+k
@@ -67,7 +69,8 @@ func diffLines(a, b []string) (out []diffLine) {
 			switch {
 			case a[i] == b[k]:
 				add(" ", a[i])
-				i, k = i+1, k+1
+				i = i + 1
+				k = k + 1
 			case common[(i+1)*width+k] >= common[i*width+k+1]:
 				add("-", a[i])
 				i++

@@ -60,7 +60,8 @@ func (r *request) download() error {
 
 // encoder returns a function that writes a record in the format selected by the "as" parameter.
 func (r *request) encoder(out io.Writer, f *formatter, q *selection) (func(*query.Record) error, error) {
-	name, decode := q.Topic, f.format != formatText && f.format != formatHex
+	name := q.Topic
+	decode := f.format != formatText && f.format != formatHex
 	if r.skipsUndecoded() {
 		name += "-without-undecoded"
 	}

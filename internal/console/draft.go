@@ -61,7 +61,8 @@ func (f *draftField) Rows(minRows int) int {
 func (f *draftField) offer(text string) {
 	f.Text = text
 	if len(text) > wholeBytes {
-		f.Text, f.Note = "", "Too large to edit here. Leave the field empty to keep its content."
+		f.Text = ""
+		f.Note = "Too large to edit here. Leave the field empty to keep its content."
 	}
 	f.Was = f.digest()
 }

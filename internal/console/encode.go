@@ -68,7 +68,8 @@ func (r *request) encodeWithSchema(
 		return out, invalid("The topic %s has no schema for the %s. Choose another encoding.", target, f.Name)
 	case latest.Format != "" && (latest != own || ownErr != nil):
 		out = encoded{ref: latest, notice: "sent-target"}
-		from, to := own.TypeName(), latest.TypeName()
+		from := own.TypeName()
+		to := latest.TypeName()
 		changesType := from != to && from != "" && to != ""
 		if f.As == asSchema && ownErr == nil && changesType {
 			out.warning = fmt.Sprintf("The %s has the type %.200q, but becomes %s. "+
@@ -80,7 +81,8 @@ func (r *request) encodeWithSchema(
 	case ownErr != nil:
 		return out, f.lookupFailed(ownErr)
 	default:
-		out.notice, out.keepsSchema = "sent-own", true
+		out.notice = "sent-own"
+		out.keepsSchema = true
 		out.data, out.ref, err = r.schemas().Edit(part, was, []byte(f.Text))
 	}
 	if err != nil {
@@ -115,7 +117,9 @@ func withLineEnds(text string, was []byte) []byte {
 	if !bytes.Contains(was, []byte("\r")) || !isText(was) {
 		return []byte(text)
 	}
-	ends, olds, lines := lineEnd.FindAll(was, -1), lineEnd.Split(string(was), -1), strings.Split(text, "\n")
+	ends := lineEnd.FindAll(was, -1)
+	olds := lineEnd.Split(string(was), -1)
+	lines := strings.Split(text, "\n")
 	same := 0
 	for same < min(len(olds), len(lines)) && olds[same] == lines[same] {
 		same++

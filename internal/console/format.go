@@ -121,7 +121,8 @@ func (f *formatter) row(r *query.Record) recordRow {
 	row.MoreHeaders = count < len(r.Headers) || r.HeadersClipped
 	row.IsCut = row.MoreHeaders || row.Key.isCut || row.Value.isCut
 	for _, h := range r.Headers[:count] {
-		maxBytes, name := max(f.maxBytes/count, 100), []byte(h.Key)
+		maxBytes := max(f.maxBytes/count, 100)
+		name := []byte(h.Key)
 		nameMarks, valueMarks := f.headerMarks(name, h.Value)
 		value := template.HTML("null")
 		if h.Value != nil {
@@ -179,9 +180,12 @@ func (f *formatter) decode(r *kgo.Record, key bool) ([]byte, schema.Ref, error) 
 
 // part formats the key or the value of a record. size is its length before any truncation.
 func (f *formatter) part(r *kgo.Record, key bool, size int) shown {
-	name, b, format := "value", r.Value, f.format
+	name := "value"
+	b := r.Value
+	format := f.format
 	if key {
-		name, b = "key", r.Key
+		name = "key"
+		b = r.Key
 	}
 	if b == nil {
 		return shown{Kind: "null"}
@@ -196,7 +200,8 @@ func (f *formatter) part(r *kgo.Record, key bool, size int) shown {
 		out.Schema, out.Type = schemaLabel(ref), shortTypeName(ref)
 		return out
 	}
-	out, note := f.show(name, b, size, format), ""
+	out := f.show(name, b, size, format)
+	note := ""
 	switch plain := errors.Is(err, schema.ErrPlain); {
 	case plain && (key || f.format != formatAvro):
 	case plain && !f.hasRegistry:
@@ -204,7 +209,8 @@ func (f *formatter) part(r *kgo.Record, key bool, size int) shown {
 	case plain:
 		note = "Not shown as Avro: no schema of a registry applies to the value."
 	case len(b) < size:
-		out.Line, note = "Expand to decode this large record.", "Too large to decode in a list."
+		out.Line = "Expand to decode this large record."
+		note = "Too large to decode in a list."
 	case key && len(b) == 8:
 		// Most 64-bit numbers start with a zero byte, as a schema id does, so this is no reason for a warning.
 		note = fmt.Sprintf("Probably the 64-bit number %d. %s", int64(binary.BigEndian.Uint64(b)), notDecoded(err))
@@ -271,7 +277,8 @@ func (f *formatter) show(part string, b []byte, size int, format string) shown {
 
 // depth returns the nesting depth of b, which must be valid JSON.
 func depth(b []byte) (deepest int) {
-	level, quoted := 0, false
+	level := 0
+	quoted := false
 	for i := 0; i < len(b); i++ {
 		switch c := b[i]; {
 		case c == '\\':

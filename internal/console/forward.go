@@ -51,7 +51,8 @@ func (r *request) confirmForward() error {
 	}
 	var at query.Progress
 	var count atomic.Int64
-	last, letterTopic := map[int32]int64{}, ""
+	last := map[int32]int64{}
+	letterTopic := ""
 	report := func() string {
 		return "Counting the matches: " + number(count.Load()) + " so far. Nothing has been sent yet."
 	}
@@ -170,7 +171,8 @@ func (r *request) sendHits(p *forwardPage, last map[int32]int64, confirmed *atom
 	if err != nil {
 		return err
 	}
-	p.Partial, p.Pending = at.Partial, at.Pending
+	p.Partial = at.Partial
+	p.Pending = at.Pending
 	return p.Result.Flush(r.ctx)
 }
 
@@ -222,7 +224,8 @@ func (r *request) showForward(p *forwardPage, err error) error {
 	status := http.StatusOK
 	if err != nil {
 		explained := r.explain(err)
-		status, p.Problem = explained.status, explained.text
+		status = explained.status
+		p.Problem = explained.text
 	}
 	return r.render(status, "forward", r.forwardPage(p))
 }

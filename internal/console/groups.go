@@ -110,7 +110,9 @@ func (r *request) groups() error {
 		return err
 	}
 	var rows []groupRow
-	excluded, data, fallback := r.filter(), map[string]any{}, "-lag"
+	excluded := r.filter()
+	data := map[string]any{}
+	fallback := "-lag"
 	for _, g := range all {
 		if !excluded(g.Name) {
 			rows = append(rows, groupRow{Group: g})
@@ -123,7 +125,9 @@ func (r *request) groups() error {
 	}
 	byLag := r.sortsBy("", "lag")
 	if byLag && len(rows) > lagSortedMax {
-		byLag, fallback, data["Unsorted"] = false, "name", lagSortedMax
+		byLag = false
+		fallback = "name"
+		data["Unsorted"] = lagSortedMax
 	} else if byLag {
 		err = r.addLags(rows)
 	}
@@ -234,7 +238,8 @@ func (r *request) group() error {
 	if err != nil {
 		return err
 	}
-	name, positions := d.Name, d.Positions
+	name := d.Name
+	positions := d.Positions
 	only := []groupRow{r.groupRow(d.Group, d)}
 	r.addBacklogs(only)
 	row := only[0]
@@ -315,7 +320,8 @@ func (r *request) plan(positions []query.Position) (_ []query.Move, err error) {
 		minValue := int64(0)
 		reset.To = query.ToOffset
 		if to == "shift" {
-			minValue, reset.To = math.MinInt64, query.ShiftBy
+			minValue = math.MinInt64
+			reset.To = query.ShiftBy
 		}
 		reset.Number, err = r.integer("number", 0, minValue, math.MaxInt64)
 		if r.get("number") == "" {
@@ -344,7 +350,8 @@ func (r *request) plan(positions []query.Position) (_ []query.Move, err error) {
 
 // resetScope returns the partitions that the URL selects, of which there is at least one.
 func (r *request) resetScope(positions []query.Position, to query.Target) (map[string][]int32, error) {
-	topic, scope := r.get("topic"), map[string][]int32{}
+	topic := r.get("topic")
+	scope := map[string][]int32{}
 	partition, err := r.integer("partition", query.AllPartitions, 0, math.MaxInt32)
 	switch all := partition == query.AllPartitions; {
 	case err != nil:
@@ -371,7 +378,8 @@ func (r *request) resetScope(positions []query.Position, to query.Target) (map[s
 // passRecord extends a move past the first committed record at or after its target. Adding one is not enough, because
 // a stuck group's offset can be that of a marker, or of a record that compaction has removed.
 func (r *request) passRecord(m *query.Move) error {
-	from, unreadable := m.To, error(nil)
+	from := m.To
+	unreadable := error(nil)
 	q := query.Read{
 		Topic: m.Topic, Partition: m.Partition, From: query.FromOffset, Offset: from, Limit: 1, ScanMax: scanDefault,
 	}

@@ -93,14 +93,16 @@ func (h *history) counter(key seriesKey, origin string, count int64, now time.Ti
 	if s == nil || count < 0 {
 		return
 	}
-	current, from := sample{float64(count), now}, maphash.String(keySeed, origin)
+	current := sample{float64(count), now}
+	from := maphash.String(keySeed, origin)
 	switch steps := s.last - stepOf(s.latest.at); {
 	case s.latest.at.IsZero(), steps > 1, current.value < s.latest.value, from != s.origin:
 		s.base = current
 	case steps == 1:
 		s.base = s.latest
 	}
-	s.latest, s.origin = current, from
+	s.latest = current
+	s.origin = from
 	if passed := now.Sub(s.base.at); passed >= trendMin {
 		s.values[s.last%historySteps] = float32((current.value - s.base.value) / passed.Seconds())
 	}
@@ -129,7 +131,8 @@ func (h *history) sum(now time.Time, keys ...seriesKey) *curve {
 	var out curve
 	for i := range out {
 		step := stepOf(now) - historySteps + 1 + int64(i)
-		known, later := 0, len(keys)-len(found)
+		known := 0
+		later := len(keys) - len(found)
 		for _, s := range found {
 			v := float64(s.values[step%historySteps])
 			if step <= s.last && step > s.last-historySteps && !math.IsNaN(v) {

@@ -51,7 +51,8 @@ func (r *request) charts(list ...*chart) charts {
 }
 
 func (r *request) producerCharts(report *sources.Report) charts {
-	h, now := &r.c.history, time.Now()
+	h := &r.c.history
+	now := time.Now()
 	h.recordReport(report, now)
 	return r.charts(newChart("New producers", h.sum(now, seriesKey{"producers"}), perSecond))
 }
@@ -62,8 +63,10 @@ func (r *request) topicCharts(t *query.Topic) charts {
 
 // brokerCharts returns the throughput of topics, whose current rate is records. report may be nil.
 func (r *request) brokerCharts(topics []*query.Topic, records Trend, report *sources.Report) charts {
-	h, now := &r.c.history, time.Now()
-	keys, set := make([]seriesKey, len(topics)), uint64(0)
+	h := &r.c.history
+	now := time.Now()
+	keys := make([]seriesKey, len(topics))
+	set := uint64(0)
 	for i, t := range topics {
 		keys[i] = topicKey(t.Name)
 		set += keys[i].hash()
@@ -92,7 +95,8 @@ func (r *request) brokerCharts(topics []*query.Topic, records Trend, report *sou
 
 // lagHistory records the lag of a group. It returns its last hour, and the trend that this proves, if any.
 func (r *request) lagHistory(group string, positions []query.Position) (*curve, Trend) {
-	h, now := &r.c.history, time.Now()
+	h := &r.c.history
+	now := time.Now()
 	byTopic := map[string][]query.Position{}
 	for _, p := range positions {
 		byTopic[p.Topic] = append(byTopic[p.Topic], p)

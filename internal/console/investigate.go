@@ -167,7 +167,8 @@ func (all *investigations) run(
 	all.Lock()
 	defer all.Unlock()
 	all.running--
-	i.Running, i.Verdict = false, verdict
+	i.Running = false
+	i.Verdict = verdict
 	if err != nil {
 		i.Problem = withoutToken(err.Error(), token)
 	}

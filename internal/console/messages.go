@@ -52,7 +52,8 @@ func (r *request) selection(maxLimit int64) (*selection, error) {
 		Whole:          s.needsWhole,
 	}
 	if search != nil || s.Group != "" {
-		s.search, s.Match = search, s.matches
+		s.search = search
+		s.Match = s.matches
 	}
 	if !s.inKey && !s.inValue && !s.inHeaders {
 		return s, invalid("Cannot search in %.50q. Use key, value or headers.", in)
@@ -260,7 +261,9 @@ func (r *request) streamMessages() error {
 		return err
 	}
 	r.w.Header().Set("Content-Type", "application/x-ndjson")
-	out, reported, problems := json.NewEncoder(r), time.Time{}, 0
+	out := json.NewEncoder(r)
+	reported := time.Time{}
+	problems := 0
 	at, err := r.cluster.Read(r.ctx, q.Read, query.Sink{
 		Record: func(record *query.Record) error {
 			html, err := r.fragment("record", f.row(record))

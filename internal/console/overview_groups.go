@@ -169,7 +169,8 @@ func (r *request) groupGaps(s *groupSurvey) (gaps []string) {
 }
 
 func (r *request) checkGroups(s *groupSurvey) (stalled, lost, deadlines *check) {
-	link, gaps := r.link("/groups", nil), r.groupGaps(s)
+	link := r.link("/groups", nil)
+	gaps := r.groupGaps(s)
 	newCheck := func(subject, passed string) *check {
 		return &check{Subject: subject, Link: link, Passed: passed, gaps: slices.Clone(gaps)}
 	}
@@ -197,9 +198,11 @@ func (r *request) checkStall(d *query.GroupDetail, c *check) {
 	if !isOverdue(w.Waiting) || isDisused(d) {
 		return
 	}
-	u, state := warning, "has members, but"
+	u := warning
+	state := "has members, but"
 	if !w.hasMembers {
-		u, state = harmless, "has no members, and"
+		u = harmless
+		state = "has no members, and"
 	}
 	text := fmt.Sprintf("%s %s has not advanced in %s for %s.", phrase.Typed(d.Name), state, w.Topic,
 		phrase.SpanInWords(float64(w.StalledSeconds)))
@@ -210,8 +213,10 @@ func (r *request) checkStall(d *query.GroupDetail, c *check) {
 }
 
 func (r *request) checkLosses(d *query.GroupDetail, lost, deadlines *check) {
-	name, link := phrase.Typed(d.Name), r.link("/group", nil, "name", d.Name)
-	all, read := d.Retention(), withoutLeftTopics(d).Retention()
+	name := phrase.Typed(d.Name)
+	link := r.link("/group", nil, "name", d.Name)
+	all := d.Retention()
+	read := withoutLeftTopics(d).Retention()
 	switch {
 	case read.Lost > 0 && isDisused(d):
 		lost.find(harmless, link, name+" has lost "+recordCount(read.Lost)+", but seems to be out of use.")

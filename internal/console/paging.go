@@ -20,7 +20,8 @@ func encodeBoundary(b query.Boundary) string {
 	var out []byte
 	previous := int64(0)
 	for _, offset := range b {
-		out, previous = binary.AppendVarint(out, offset-previous), offset
+		out = binary.AppendVarint(out, offset-previous)
+		previous = offset
 	}
 	return base64.RawURLEncoding.EncodeToString(out)
 }
@@ -35,7 +36,8 @@ func (r *request) boundary(key string) (out query.Boundary, _ error) {
 			return nil, invalid("The parameter %s is not a position in a topic. "+
 				"Remove it from the URL to get the first page.", key)
 		}
-		out, b = append(out, offset), b[size:]
+		out = append(out, offset)
+		b = b[size:]
 	}
 	return out, nil
 }

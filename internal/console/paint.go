@@ -59,9 +59,13 @@ func (p *painter) write(to int) {
 		for len(p.marks) > 0 && p.marks[0][1] <= p.at {
 			p.marks = p.marks[1:]
 		}
-		next, before, after := min(to, p.end), "", ""
+		next := min(to, p.end)
+		before := ""
+		after := ""
 		if len(p.marks) > 0 && p.marks[0][0] <= p.at {
-			next, before, after = min(next, p.marks[0][1]), "<mark>", "</mark>"
+			next = min(next, p.marks[0][1])
+			before = "<mark>"
+			after = "</mark>"
 		} else if len(p.marks) > 0 {
 			next = min(next, p.marks[0][0])
 		}
@@ -90,14 +94,16 @@ const jsonSpace = " \t\r\n"
 // json returns the text, which must be valid JSON, indented and coloured. It copies tokens as they are, so large
 // numbers and repeated names are shown as stored.
 func (p *painter) json() template.HTML {
-	level, previous := 0, byte(0)
+	level := 0
+	previous := byte(0)
 	for p.hasMore() {
 		c := p.text[p.at]
 		if strings.IndexByte(jsonSpace, c) >= 0 {
 			p.at++
 			continue
 		}
-		opened, closes := previous == '{' || previous == '[', c == '}' || c == ']'
+		opened := previous == '{' || previous == '['
+		closes := c == '}' || c == ']'
 		if opened {
 			level++
 		}

@@ -56,7 +56,8 @@ func need(op, kind, name string) permission {
 
 // String returns a phrase such as "READ on the topic orders".
 func (p permission) String() string {
-	op, kind := acl.OperationName(p.op), kindName(p.kind)
+	op := acl.OperationName(p.op)
+	kind := kindName(p.kind)
 	switch {
 	case p.kind == kmsg.ACLResourceTypeCluster:
 		return op + " on the cluster"

@@ -75,7 +75,8 @@ func (r *request) makePlan(d *draft, old *kgo.Record) (place *string, err error)
 	if err != nil {
 		return &d.Value.Problem, err
 	}
-	record.Key, record.Value = key.data, value.data
+	record.Key = key.data
+	record.Value = value.data
 	record.Headers = key.withID(record.Headers, old.Headers, schema.Part{Key: true}.IDHeader())
 	record.Headers = value.withID(record.Headers, old.Headers, schema.Part{}.IDHeader())
 	p := &plan{record: record, notice: value.notice, message: r.get("message")}
@@ -132,12 +133,14 @@ func unreadWarning(topic string, err error) string {
 
 // place chooses the partition, unless the user did.
 func (p *plan) place(usual *convention.Topic, old *kgo.Record) {
-	r, reason := p.record, "as you chose"
+	r := p.record
+	reason := "as you chose"
 	stays := r.Topic == old.Topic && isSame(r.Key, old.Key)
 	switch {
 	case r.Partition != query.AllPartitions:
 	case stays:
-		r.Partition, reason = old.Partition, "the same as the original"
+		r.Partition = old.Partition
+		reason = "the same as the original"
 	case r.Key == nil:
 		p.Partition = "any, because the record has no key"
 		return

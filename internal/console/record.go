@@ -37,7 +37,8 @@ func (r *request) message() error {
 	if r.get("copy") != "" {
 		text, isBase64 := asTyped(record.Value)
 		if decoded, _, err := f.decode(&record.Record, false); err == nil {
-			text, isBase64 = string(decoded), false
+			text = string(decoded)
+			isBase64 = false
 		}
 		r.w.Header().Set("Content-Type", "application/json")
 		// The browser may have disconnected.

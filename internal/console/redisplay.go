@@ -45,7 +45,8 @@ func (r *request) keepingForm(err error) error {
 	if !found {
 		return err
 	}
-	reason, out := r.explain(err).text, &pageBuffer{header: http.Header{}}
+	reason := r.explain(err).text
+	out := &pageBuffer{header: http.Header{}}
 	get := r.Clone(r.ctx)
 	get.Method = http.MethodGet
 	get.URL.Path = r.c.o.Root + at
@@ -107,12 +108,15 @@ func restoreForm(page []byte, action string, fields url.Values, reason string) [
 func submittedForm(root *html.Node, action string, fields url.Values) (best *html.Node) {
 	fewest := 0
 	for _, form := range elements(root, atom.Form) {
-		isTarget, pressed, differences := attribute(form, "action") == action, false, 0
+		isTarget := attribute(form, "action") == action
+		pressed := false
+		differences := 0
 		for _, e := range elements(form, atom.Input, atom.Button) {
 			name := attribute(e, "name")
 			isSent := name == "" || slices.Contains(fields[name], attribute(e, "value"))
 			if e.DataAtom == atom.Button {
-				isTarget, pressed = isTarget || attribute(e, "formaction") == action, pressed || isSent
+				isTarget = isTarget || attribute(e, "formaction") == action
+				pressed = pressed || isSent
 			} else if attribute(e, "type") == "hidden" && !isSent {
 				differences++
 			}
@@ -121,7 +125,8 @@ func submittedForm(root *html.Node, action string, fields url.Values) (best *htm
 			differences++
 		}
 		if isTarget && attribute(form, "method") == "post" && (best == nil || differences < fewest) {
-			best, fewest = form, differences
+			best = form
+			fewest = differences
 		}
 	}
 	return best

@@ -83,7 +83,8 @@ func (s *selection) matches(record *kgo.Record) bool {
 		return true
 	}
 	if keyErr != nil || valueErr != nil {
-		s.undecoded, s.reason = s.undecoded+1, cmp.Or(s.reason, valueErr, keyErr)
+		s.undecoded = s.undecoded + 1
+		s.reason = cmp.Or(s.reason, valueErr, keyErr)
 		for _, err := range []error{keyErr, valueErr} {
 			if errors.Is(err, schema.ErrUnavailable) {
 				s.reason = err
@@ -162,7 +163,8 @@ func (r *request) hits() (*selection, error) {
 	s.Whole = func(*query.Record) bool { return true }
 	s.AllMatches = s.Filters() && r.get("limit") == ""
 	if s.AllMatches {
-		s.Before, s.After = nil, nil
+		s.Before = nil
+		s.After = nil
 		if r.get("scan") == "" {
 			s.ScanMax = math.MaxInt64
 		}

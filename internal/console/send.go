@@ -25,7 +25,8 @@ func (r *request) edit() error {
 		return err
 	}
 	d := r.draft()
-	d.Edits, d.Value.Null = true, old.Value == nil
+	d.Edits = true
+	d.Value.Null = old.Value == nil
 	for _, f := range []*draftField{&d.Key, &d.Value} {
 		part, b := partOf(&old.Record, f == &d.Key, r.get("message"))
 		decoded, ref, err := r.schemas().Decode(nil, part, b)

@@ -63,7 +63,8 @@ func (t *sessions) start(user string, c Credentials) (string, error) {
 	}
 	t.started++
 	c.fromSession = true
-	s, token := &session{credentials: c, user: user, number: t.started}, rand.Text()
+	s := &session{credentials: c, user: user, number: t.started}
+	token := rand.Text()
 	s.ctx, s.end = context.WithTimeout(context.Background(), sessionLifetime)
 	key := sha256.Sum256([]byte(token))
 	t.byToken[key] = s

@@ -78,7 +78,8 @@ func (r *request) authenticate() bool {
 		user, err = r.identify(c)
 	}
 	if err == nil {
-		r.user, r.session = user, s
+		r.user = user
+		r.session = s
 		if s == nil {
 			r.auditLogin(user, c)
 		}
@@ -97,7 +98,8 @@ func (r *request) authenticate() bool {
 
 // askToSignIn responds with the sign-in form, and the reason why the credentials were not accepted.
 func (r *request) askToSignIn(c Credentials, next string, why error) {
-	status, form := http.StatusUnauthorized, signInPage{Name: c.Name, Next: next, HasToken: c.Token != ""}
+	status := http.StatusUnauthorized
+	form := signInPage{Name: c.Name, Next: next, HasToken: c.Token != ""}
 	switch {
 	case errors.Is(why, ErrTokenExposed):
 		status = http.StatusForbidden

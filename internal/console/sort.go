@@ -43,12 +43,15 @@ func sortStable[T any](rows []T, compare func(a, b T) int) {
 	}
 	slices.SortFunc(order, func(i, k int) int { return cmp.Or(compare(rows[i], rows[k]), i-k) })
 	for first := range order { // rotate each cycle of the permutation
-		row, to := rows[first], first
+		row := rows[first]
+		to := first
 		for from := order[to]; from != first; from = order[to] {
-			rows[to], order[to] = rows[from], to
+			rows[to] = rows[from]
+			order[to] = to
 			to = from
 		}
-		rows[to], order[to] = row, to
+		rows[to] = row
+		order[to] = to
 	}
 }
 
@@ -71,9 +74,11 @@ func (p *page) Column(order, title string) heading {
 	h := heading{Title: title, Numeric: numeric}
 	switch p.r.order {
 	case key:
-		h.Sorted, order = "ascending", "-"+key
+		h.Sorted = "ascending"
+		order = "-" + key
 	case "-" + key:
-		h.Sorted, order = "descending", key
+		h.Sorted = "descending"
+		order = key
 	}
 	h.Link = p.Here(p.Path(), "sort", order, "page", "")
 	return h

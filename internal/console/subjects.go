@@ -129,7 +129,8 @@ type subjectPage struct {
 }
 
 func (r *request) subject() error {
-	client, name := r.registry(), r.get("name")
+	client := r.registry()
+	name := r.get("name")
 	if client == nil {
 		return r.subjects()
 	}

@@ -56,7 +56,8 @@ func (r *request) rows(topics []*query.Topic, maxReaders int) (rows []topicRow, 
 	}
 	for i := range rows {
 		all := readers[rows[i].Name]
-		rows[i].Readers, rows[i].More = all[:min(len(all), maxReaders)], max(len(all)-maxReaders, 0)
+		rows[i].Readers = all[:min(len(all), maxReaders)]
+		rows[i].More = max(len(all)-maxReaders, 0)
 	}
 	return rows, state, nil
 }
@@ -96,7 +97,8 @@ func (r *request) topics() error {
 	if err != nil {
 		return err
 	}
-	excluded, internal := r.filter(), r.get("internal") != ""
+	excluded := r.filter()
+	internal := r.get("internal") != ""
 	topics := slices.DeleteFunc(cluster.Topics, func(t *query.Topic) bool {
 		return excluded(t.Name) || (t.Internal && !internal)
 	})

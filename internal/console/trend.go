@@ -109,7 +109,8 @@ func (t *trends) observe(key seriesKey, value float64, now time.Time) (trend Tre
 // trend records the total lag of positions, and returns its rate of change without the effect of single commits.
 // Samples are kept per user, because users see different parts of the cluster.
 func (r *request) trend(kind, name string, positions []query.Position) Trend {
-	lag, end := float64(query.CountedLag(positions)), 0.0
+	lag := float64(query.CountedLag(positions))
+	end := 0.0
 	if lag < 0 {
 		return Trend{}
 	}

@@ -48,16 +48,20 @@ func (l *lagTrend) observe(lag, end float64, now time.Time) Trend {
 	} else if now.Sub(l.last.at) <= lagFallMin {
 		l.refreshes++
 	}
-	age, value := now.Sub(l.first.at), float32(lag-l.first.value)
+	age := now.Sub(l.first.at)
+	value := float32(lag - l.first.value)
 	number := int32(age / lagBucket)
 	if len(l.buckets) == 0 || l.buckets[len(l.buckets)-1].number < number {
 		l.buckets = slices.DeleteFunc(l.buckets, func(b lagRange) bool { return b.number <= number-lagBucketsMax })
 		l.buckets = append(l.buckets, lagRange{number: number, low: value, high: value})
 	}
 	b, rise := &l.buckets[len(l.buckets)-1], float32(lag-l.last.value)
-	b.low, b.high, b.written = min(b.low, value), max(b.high, value), max(b.written, float32(end-l.end))
+	b.low = min(b.low, value)
+	b.high = max(b.high, value)
+	b.written = max(b.written, float32(end-l.end))
 	b.riseRate = max(b.riseRate, rise/float32(max(now.Sub(l.last.at), time.Millisecond).Seconds()))
-	l.last, l.end = sample{lag, now}, end
+	l.last = sample{lag, now}
+	l.end = end
 	return l.trend(value, number, age)
 }
 
@@ -81,7 +85,8 @@ func (l *lagTrend) trend(value float32, number int32, age time.Duration) Trend {
 	}
 	enough := number+1 >= lagBucketsMin
 	noise := lagMargin*written + lagNoise
-	lows, highs := low.low-oldLow.low, high.high-oldHigh.high
+	lows := low.low - oldLow.low
+	highs := high.high - oldHigh.high
 	// A few samples that are far apart can miss every rise of a saw-tooth.
 	riseKnown := enough || (age >= lagFallMin && l.refreshes >= 2)
 	// If no sample has seen a whole rise, commits are less than two samples apart.
@@ -100,7 +105,8 @@ func (l *lagTrend) trend(value float32, number int32, age time.Duration) Trend {
 
 // extremes returns the buckets with the lowest and the highest lag in a range of numbers, which must contain a bucket.
 func (l *lagTrend) extremes(from, to int32) (low, high lagRange) {
-	low.low, high.high = math.MaxFloat32, -math.MaxFloat32
+	low.low = math.MaxFloat32
+	high.high = -math.MaxFloat32
 	for _, b := range l.buckets {
 		if b.number < from || b.number > to {
 			continue

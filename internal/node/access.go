@@ -92,7 +92,8 @@ func (a *access) openLogins() (err error) {
 	}
 	asking := o.Listeners
 	if a.noListeners {
-		o.Listeners, o.Copied = nil, true
+		o.Listeners = nil
+		o.Copied = true
 	}
 	if a.isCopy {
 		o.Store = nil
@@ -135,7 +136,8 @@ const firstUserBytesMax = 4 << 10
 // exist, a missing file is not an error.
 func (a *access) createFirstUser() error {
 	users := a.logins.Users()
-	text, key := a.config.Text("bootstrap.user"), "bootstrap.user"
+	text := a.config.Text("bootstrap.user")
+	key := "bootstrap.user"
 	path := a.config.Text("bootstrap.user.file")
 	if text == "" && path != "" && (len(users) == 0 || path != "-") { // reading stdin could block a restart forever
 		key = "bootstrap.user.file"
@@ -200,7 +202,8 @@ func (a *access) openACLs() error {
 		}
 		rules = append(rules, r)
 	}
-	supers, anyIfNone := a.config.SuperUsers(), a.config.Bool("allow.everyone.if.no.acl.found")
+	supers := a.config.SuperUsers()
+	anyIfNone := a.config.Bool("allow.everyone.if.no.acl.found")
 	a.rules = acl.NewAuthorizer(acl.Options{SuperUsers: supers, AllowIfNoRule: anyIfNone}, rules)
 	// unlike those in super.users, they lose the privilege when deleted
 	for _, principal := range a.logins.SuperUsers() {

@@ -67,7 +67,8 @@ func protocolsOf(e *member.Entry) map[string]string {
 
 // comparedSettings returns the settings of a broker that should be the same on all.
 func comparedSettings(c *catalog.Catalog, e *member.Entry) map[string]string {
-	defaults, out := c.DefaultsOf(catalog.Peer{ID: e.ID, Settings: e.Settings}), map[string]string{}
+	defaults := c.DefaultsOf(catalog.Peer{ID: e.ID, Settings: e.Settings})
+	out := map[string]string{}
 	for _, key := range agreedKeys {
 		value, found := defaults[key]
 		if !found {
@@ -147,7 +148,8 @@ func parseLimit(text string) int64 {
 
 // differences describes each compared setting that is not the same on all brokers.
 func differences(c *catalog.Catalog, brokers []member.Other) (out []string) {
-	settings, keys := map[int32]map[string]string{}, map[string]bool{}
+	settings := map[int32]map[string]string{}
+	keys := map[string]bool{}
 	var stopped []string
 	slices.SortFunc(brokers, func(a, b member.Other) int { return cmp.Compare(a.ID, b.ID) })
 	for _, b := range brokers {

@@ -54,7 +54,9 @@ func (n *Node) auditWebLogin(c *credentials, listener, principal string, refused
 		More:      func() []slog.Attr { return c.proxied },
 	}
 	if refused != nil {
-		l.Failed, l.Reason, l.Unchecked = true, refused.Reason, refused.Temporary
+		l.Failed = true
+		l.Reason = refused.Reason
+		l.Unchecked = refused.Temporary
 	}
 	n.trail.Login(webLogins[listener], l)
 }

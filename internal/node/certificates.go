@@ -45,9 +45,11 @@ func (n *Node) sendReload(ctx context.Context, id int32, req *broker.Certificate
 	var transport peers.Transport
 	switch {
 	case n.cluster != nil:
-		brokers, transport = n.cluster.follower.Layout(), n.cluster
+		brokers = n.cluster.follower.Layout()
+		transport = n.cluster
 	case n.shared != nil:
-		brokers, transport = n.shared.layout(), n.shared.transport
+		brokers = n.shared.layout()
+		transport = n.shared.transport
 	}
 	to, found := brokers.Broker(id)
 	if !found {

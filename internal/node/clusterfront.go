@@ -58,7 +58,9 @@ func (s *clusterProcess) runLevel2(ctx context.Context) error {
 	m.OwnerResponds = func() bool { return time.Since(c.follower.Complete()) < respondsMax }
 	m.Describe = c.describe
 	m.Failed = func(err error) { c.noteFailure(0, err) }
-	m.Joined, m.Serve, m.Rank = c.start, c.becomeController, c.rank
+	m.Joined = c.start
+	m.Serve = c.becomeController
+	m.Rank = c.rank
 	m.RackTurns = func(ctx context.Context) int { return c.follower.RackTurns(ctx) }
 	m.HasSuccessor = func() bool {
 		l := c.follower.Layout()
@@ -73,10 +75,15 @@ func (s *clusterProcess) runLevel2(ctx context.Context) error {
 
 // start builds the front, and starts to follow the controller. It implements member.Options.Joined.
 func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop func(), err error) {
-	s, o := c.process, c.process.o
+	s := c.process
+	o := c.process.o
 	o.Config = o.Config.With(map[string]string{"node.id": strconv.Itoa(int(id)), "log.dirs": s.dir})
-	c.Node, c.id, c.view = newFront(o), id, view
-	c.cluster, c.requests, c.isCopy = c, s.requests, true
+	c.Node = newFront(o)
+	c.id = id
+	c.view = view
+	c.cluster = c
+	c.requests = s.requests
+	c.isCopy = true
 	s.requests.AddTo(c.metrics)
 	s.database.addMetricsTo(c.metrics)
 	c.bypassGauge = metrics.NewBypassed(c.metrics)
@@ -160,8 +167,10 @@ func (c *clusterFront) isBroker(id int32) bool {
 
 // describe returns the descriptive fields of this broker's heartbeat.
 func (c *clusterFront) describe() member.Entry {
-	e, homes := c.process.describe(), c.volumes.homes()
-	e.Splits, e.Copies = true, true
+	e := c.process.describe()
+	homes := c.volumes.homes()
+	e.Splits = true
+	e.Copies = true
 	e.Resumes = true
 	e.Volumes = entriesOf(homes)
 	e.Erasure = erasureOf(homes, c.process.o.Config, true)
@@ -213,7 +222,8 @@ func (c *clusterFront) Call(
 }
 
 func (c *clusterFront) refreshGauges(now time.Time) {
-	contact, m := c.follower.Complete(), c.requests.Peers
+	contact := c.follower.Complete()
+	m := c.requests.Peers
 	if contact.IsZero() {
 		contact = c.started
 	}

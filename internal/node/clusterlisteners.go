@@ -30,7 +30,8 @@ func (c *clusterFront) bindListeners() error {
 	x := &c.listeners
 	for _, l := range c.config.Listeners() {
 		g := newGate(l, c.listenOn)
-		x.kafka, c.bound = append(x.kafka, g), append(c.bound, g)
+		x.kafka = append(x.kafka, g)
+		c.bound = append(c.bound, g)
 	}
 	err := c.bindKafka()
 	x.yields = errors.Is(err, syscall.EADDRINUSE) && c.process.sharesAddress()
@@ -76,7 +77,9 @@ func (c *clusterFront) bindKafkaLocked() error {
 			return listenError(c.config.Listeners()[i], err)
 		}
 	}
-	x.bound, x.since, x.yields = true, time.Now(), false
+	x.bound = true
+	x.since = time.Now()
+	x.yields = false
 	return nil
 }
 
@@ -128,7 +131,8 @@ func (x *clusterListeners) isBound() bool {
 // applyLease opens or closes the Kafka listeners, depending on the age of the copy of the catalog. The handlers check
 // that age for each request, so this only makes clients and load balancers turn to other brokers sooner.
 func (c *clusterFront) applyLease() {
-	x, now := &c.listeners, time.Now()
+	x := &c.listeners
+	now := time.Now()
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	switch current := c.follower.Current(now); {

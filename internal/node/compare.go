@@ -107,7 +107,8 @@ func takeSnapshots(ctx context.Context, o volume.Options) (all []snapshot, err e
 		if err != nil {
 			return nil, fmt.Errorf("volume %d: %w", number, err)
 		}
-		all, count = append(all, s), max(count, s.Modulus)
+		all = append(all, s)
+		count = max(count, s.Modulus)
 	}
 	return all, nil
 }
@@ -116,7 +117,8 @@ func takeSnapshots(ctx context.Context, o volume.Options) (all []snapshot, err e
 func takeSnapshot(ctx context.Context, o volume.Options, number uint32) (snapshot, error) {
 	last, tail, err := volume.ReadTail(ctx, o.Store, o.Database, number)
 	if errors.Is(err, volume.ErrRowsLost) || errors.Is(err, volume.ErrNoDatabase) {
-		tail, err = &volume.Tail{}, nil
+		tail = &volume.Tail{}
+		err = nil
 	}
 	if err != nil || last.Position == 0 {
 		return snapshot{}, err
@@ -215,9 +217,11 @@ func (c *comparer) compareCatalog(number uint32, d catalog.Directory) error {
 	if err != nil {
 		return err
 	}
-	found, behind := c.catalogs[0].Compare(stored), number
+	found := c.catalogs[0].Compare(stored)
+	behind := number
 	if found.Forked {
-		c.catalogs, behind = append(c.catalogs, stored), 0
+		c.catalogs = append(c.catalogs, stored)
+		behind = 0
 	}
 	if found.Text != "" {
 		text := fmt.Sprintf("the catalog of volume %d %s", number, found.Text)

@@ -73,7 +73,9 @@ func (n *Node) consoleRequiresLogin() bool {
 // connection and each new session.
 func (n *Node) consoleUser(r *http.Request, given console.Credentials) (u console.User, err error) {
 	c := credentialsOf(r)
-	c.name, c.password, c.hasPassword = given.Name, given.Password, given.Given
+	c.name = given.Name
+	c.password = given.Password
+	c.hasPassword = given.Given
 	c.token = given.Token
 	who, refused := n.consoleIdentity(r.Context(), &c)
 	if refused != nil {

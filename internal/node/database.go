@@ -163,7 +163,8 @@ func (d *database) probeIfFailing(ctx context.Context) error {
 		return nil
 	}
 	d.mu.Lock()
-	d.setback, d.setbackAt = failure, time.Now()
+	d.setback = failure
+	d.setbackAt = time.Now()
 	d.mu.Unlock()
 	return d.server.Probe(ctx)
 }
@@ -297,7 +298,8 @@ func (d *database) probe(ctx context.Context) error {
 		return volume.ErrNoDatabase
 	}
 	d.mu.Lock()
-	err, recovered := d.err, d.recovered
+	err := d.err
+	recovered := d.recovered
 	d.mu.Unlock()
 	if err != nil || time.Since(recovered) < databaseSettleTime {
 		return cmp.Or(err, errors.New("the database has only just returned"))
@@ -318,7 +320,8 @@ func (d *database) entry() *member.Database {
 	unusable := err != nil
 	if d.server != nil {
 		if server, known := d.server.Server(); known {
-			e.Version, e.SynchronousStandby = server.Version, server.SynchronousStandby
+			e.Version = server.Version
+			e.SynchronousStandby = server.SynchronousStandby
 			e.HiddenTimeline = logdb.IsHidden(server.Timeline)
 			e.Server = server.Instance
 		}
@@ -337,7 +340,8 @@ func (d *database) entry() *member.Database {
 		err = d.lost[slices.Min(slices.Collect(maps.Keys(d.lost)))].err
 	}
 	if err != nil {
-		e.Problem, e.Lost = heartbeatText(err.Error()), errors.Is(err, volume.ErrRowsLost)
+		e.Problem = heartbeatText(err.Error())
+		e.Lost = errors.Is(err, volume.ErrRowsLost)
 	}
 	return e
 }
@@ -360,7 +364,8 @@ func (d *database) refreshGauges(homes []*home) {
 	state := metrics.TailState{Usable: d.problem() == nil, Lost: d.entry().Lost}
 	for _, h := range homes {
 		bytes, age := h.volume.Unbundled()
-		state.Bytes, state.Age = state.Bytes+bytes, max(state.Age, age)
+		state.Bytes = state.Bytes + bytes
+		state.Age = max(state.Age, age)
 	}
 	d.tail.Set(state)
 }

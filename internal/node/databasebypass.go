@@ -67,7 +67,8 @@ func (c *clusterFront) couldSucceed(b layout.Broker) bool {
 // bypassed counts the given volumes that commit to the store instead of a database, by reason, and explains one of
 // them. The map is nil if no broker is known to have a database.
 func (c *clusterFront) bypassed(homes []*home) (counts map[string]int, why string) {
-	d, reason := c.process.database, metrics.BypassBrokers
+	d := c.process.database
+	reason := metrics.BypassBrokers
 	if d == nil {
 		// This broker may own all volumes, so no other would report them.
 		usesOne := func(b layout.Broker) bool { return c.couldSucceed(b) && b.Database != "" }

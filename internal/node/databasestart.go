@@ -90,9 +90,14 @@ func (s *clusterProcess) checkVolumes(ctx context.Context, from, to uint32) erro
 // while volume 0, and thus the controller, is stopped.
 func (s *clusterProcess) saveRows(ctx context.Context, first volume.Status) {
 	o := s.memberOptions(first.Level).Volume
-	o.Store, o.Logger = s.store, s.o.Logger
-	o.Local, o.Dir = disk.NewMem(), "/volume" // The broker has not locked a directory yet.
-	o.Budget, o.CacheBytes, o.FreeBytesMin = nil, saveCacheBytes, -1
+	o.Store = s.store
+	o.Logger = s.o.Logger
+	// The broker has not locked a directory yet.
+	o.Local = disk.NewMem()
+	o.Dir = "/volume"
+	o.Budget = nil
+	o.CacheBytes = saveCacheBytes
+	o.FreeBytesMin = -1
 	o.EraseDeadline = 0
 	o.Advise = func() volume.Advice { return volume.Advice{Raise: first.Level >= versions.LogSwitch.Level()} }
 	saved, err := volume.SaveRows(ctx, o, max(first.Modulus, 1))

@@ -46,7 +46,8 @@ type deadLetters struct{ h *home }
 func (d deadLetters) Target(
 	ctx context.Context, group string, index int32,
 ) (target sharestate.Target, found bool, err error) {
-	h, current := d.h, true
+	h := d.h
+	current := true
 	if h.mode == modeCluster {
 		current = h.front.follower.Current(time.Now())
 		if err := h.awaitRevision(ctx, h.front.catalog.Revision()); err != nil {

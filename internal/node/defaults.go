@@ -135,7 +135,8 @@ func (h *home) warnOfDefaults(former, current map[string]string) {
 
 // warnOfPins logs a line for each default that has grown beyond the pins of topics. Kafka's tools do not show pins.
 func (h *home) warnOfPins(before, after map[string]string) {
-	change, now := query.NewDefaultChange(before, after), time.Now()
+	change := query.NewDefaultChange(before, after)
+	now := time.Now()
 	topics := map[string][]string{}
 	for _, t := range h.catalog.Topics() {
 		if t.Import.ReadOnly { // A running copy has the settings of its source.
@@ -175,7 +176,8 @@ func (h *home) warnOfAbsentBrokers(evaluated string, static map[string]string) s
 
 // warnOfLosses logs message for each default whose change can delete records of a topic.
 func (h *home) warnOfLosses(before, after map[string]string, message string, fields ...any) {
-	change, now := query.NewDefaultChange(before, after), time.Now()
+	change := query.NewDefaultChange(before, after)
+	now := time.Now()
 	topics := map[string][]string{}
 	for _, t := range h.catalog.Topics() {
 		for key := range change.Losses(t.Overrides(), now) {

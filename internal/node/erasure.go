@@ -81,7 +81,8 @@ func (n *Node) brokersErasure() *overview.Erasure {
 // ErasureOf combines the brokers' promises. Each holds for the partitions that the broker had when it made it, also
 // after a takeover or a split, because later objects have no records that were removed earlier.
 func ErasureOf(entries []member.Entry, differences []string) *overview.Erasure {
-	out, slots := &overview.Erasure{}, uint32(1)
+	out := &overview.Erasure{}
+	slots := uint32(1)
 	for _, e := range entries {
 		for _, s := range e.Shares() {
 			slots = max(slots, s.Modulus)

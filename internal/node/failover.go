@@ -106,7 +106,8 @@ func (h *home) finishFailover(ctx context.Context) error {
 	if err := transactor.AppendAwaited(ctx, last.Markers, h.transactionTarget); err != nil {
 		return fmt.Errorf("failed to end the transactions that a failover of the database has interrupted: %w", err)
 	}
-	last.Markers, last.SkipIDs = nil, false
+	last.Markers = nil
+	last.SkipIDs = false
 	return last.write(h.fs, h.dir)
 }
 

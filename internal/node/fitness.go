@@ -79,7 +79,8 @@ func (s *clusterProcess) fitness() member.Fitness {
 			TooLarge: stuck.Dir, StuckBytes: stuck.Bytes, StuckTotal: stuck.Total,
 		}
 		if stuck.AnySize {
-			f.Stuck, f.TooLarge = stuck.Dir, ""
+			f.Stuck = stuck.Dir
+			f.TooLarge = ""
 		}
 		return f
 	}
@@ -173,7 +174,8 @@ func (c *clusterFront) noteLayout() {
 
 // probeBesideStuck keeps a trial running for each stuck owner, until ctx is cancelled.
 func (c *clusterFront) probeBesideStuck(ctx context.Context) {
-	s, trials := &c.standing, member.Trials{Probe: c.process.probe}
+	s := &c.standing
+	trials := member.Trials{Probe: c.process.probe}
 	defer trials.Wait()
 	timing.Every(ctx, fitnessInterval, func(time.Time) {
 		s.mu.Lock()

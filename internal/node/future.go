@@ -46,7 +46,8 @@ func (w *futureWarnings) log(logger *slog.Logger, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if now.Sub(w.windowStart) >= logWindow {
-		w.windowStart, w.lines = now, 0
+		w.windowStart = now
+		w.lines = 0
 	}
 	slices.SortFunc(w.found, func(a, b blockedPartition) int {
 		return cmp.Or(a.loggedAt.Compare(b.loggedAt), cmp.Compare(a.name, b.name))

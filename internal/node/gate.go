@@ -61,7 +61,8 @@ func (g *gate) unbind() {
 	if g.socket != nil {
 		_ = g.socket.Close() // nothing is lost if a listener does not close cleanly
 	}
-	g.socket, g.admits = nil, false
+	g.socket = nil
+	g.admits = false
 	g.changed.Broadcast()
 }
 

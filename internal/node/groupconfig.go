@@ -86,12 +86,14 @@ func (h *home) configOfGroups() func(groupID string) *group.Config {
 		"group.share.min.heartbeat.interval.ms", "group.share.max.heartbeat.interval.ms")
 	shareAssignment := newGroupSetting(h.config, "group.share.assignment.interval.ms",
 		"group.share.min.assignment.interval.ms", "group.share.max.assignment.interval.ms")
-	general, streamsConfig := h.groupConfig(), configOfStreams(h.config)
+	general := h.groupConfig()
+	streamsConfig := configOfStreams(h.config)
 	staticStreamsInterval := h.config.Text(streamsAssignmentInterval)
 	general.Streams = streamsConfig(nil, staticStreamsInterval)
 	return func(groupID string) *group.Config {
 		latest := h.latestCatalog()
-		overrides, dynamic := latest.GroupOverrides(groupID), shareAssignment
+		overrides := latest.GroupOverrides(groupID)
+		dynamic := shareAssignment
 		dynamic.def = dynamic.parse(latest.BrokerValue(shareAssignmentInterval))
 		streamsInterval := latest.BrokerValue(streamsAssignmentInterval)
 		if overrides == nil && dynamic == shareAssignment && streamsInterval == staticStreamsInterval {
@@ -128,7 +130,8 @@ func configOfStreams(c *config.Config) func(overrides map[string]string, interva
 		def:  c.Int("group.streams.num.standby.replicas"),
 		high: c.Int("group.streams.max.standby.replicas"),
 	}
-	members, tags := int(c.Int("group.streams.max.size")), c.List("group.streams.rack.aware.assignment.tags")
+	members := int(c.Int("group.streams.max.size"))
+	tags := c.List("group.streams.rack.aware.assignment.tags")
 	return func(overrides map[string]string, interval string) group.StreamsConfig {
 		dynamic := assignment
 		dynamic.def = dynamic.parse(interval)
@@ -189,7 +192,8 @@ func (h *home) configOfQueues() func(groupID string) share.Config {
 		if reset := overrides["share.auto.offset.reset"]; reset == "earliest" {
 			c.Reset = share.ResetEarliest
 		} else if age, ok := configkey.ResetAge(reset); ok {
-			c.Reset, c.ResetAge = share.ResetByDuration, age
+			c.Reset = share.ResetByDuration
+			c.ResetAge = age
 		}
 		return c
 	}

@@ -114,7 +114,8 @@ func newHome(o homeOptions, m *metrics.Metrics) *home {
 	h.share = cmp.Or(o.share, layout.Whole)
 	h.listed, h.unlist = context.WithCancel(context.Background())
 	h.metrics, h.releaseMetrics = m.ForHome()
-	h.recovered.over, h.offline.since = make(chan struct{}), make(chan struct{})
+	h.recovered.over = make(chan struct{})
+	h.offline.since = make(chan struct{})
 	if o.mode != modeSingle {
 		h.coldFS = o.volume.Background() // what a cold store loses is rebuilt from the logs
 		h.volumeMetrics = metrics.NewVolume(h.metrics)
@@ -142,7 +143,8 @@ func (h *home) open(ctx context.Context) error {
 		Migrate: h.serveMigration, Instance: h.instance, OffsetsPage: h.offsetsPage, Lag: h.lag,
 	}
 	if h.mode != modeSingle {
-		h.parts.Confirm, h.parts.Overdue = h.volume.ConfirmOwnership, h.volume.Overdue
+		h.parts.Confirm = h.volume.ConfirmOwnership
+		h.parts.Overdue = h.volume.Overdue
 		h.parts.Hurry = h.volume.Hurry
 	}
 	return nil

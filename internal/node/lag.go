@@ -161,7 +161,8 @@ func (h *home) splitProbes(queries []lag.Query) map[uint32]*volumeProbes {
 				byVolume[volume] = v
 			}
 			if v.last != i {
-				v.queries, v.last = append(v.queries, lag.Query{Topic: q.Topic, Share: q.Share}), i
+				v.queries = append(v.queries, lag.Query{Topic: q.Topic, Share: q.Share})
+				v.last = i
 			}
 			part := &v.queries[len(v.queries)-1]
 			part.Probes, v.origins = append(part.Probes, q.Probes[k]), append(v.origins, &q.Probes[k])
@@ -180,7 +181,8 @@ func (v *volumeProbes) send(ctx context.Context, from *home) bool {
 	origins := v.origins
 	for _, q := range *responses {
 		for _, p := range q.Probes[:min(len(q.Probes), len(origins))] {
-			*origins[0], origins = p, origins[1:]
+			*origins[0] = p
+			origins = origins[1:]
 		}
 	}
 	return true

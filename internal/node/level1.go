@@ -31,10 +31,12 @@ type Shared struct {
 
 // applyTo makes a front and its home use the volume.
 func (s *Shared) applyTo(n *Node, where *homeOptions) {
-	n.shared, n.requests = s, s.Requests
+	n.shared = s
+	n.requests = s.Requests
 	s.Requests.AddTo(n.metrics)
 	where.mode = modeLevel1
-	where.fs, where.volume = s.Volume.FS(), s.Volume
+	where.fs = s.Volume.FS()
+	where.volume = s.Volume
 	where.others = s.View.Roster
 	where.isBroker = func(id int32) bool {
 		_, found := s.layout().Broker(id)

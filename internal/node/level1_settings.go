@@ -24,7 +24,8 @@ const publishedBytesMax = 8 << 10
 func publishedSettings(c *config.Config) map[string]string {
 	given := slices.DeleteFunc(staticConfigs(c), func(s catalog.StaticConfig) bool { return !s.Explicit })
 	slices.SortStableFunc(given, func(a, b catalog.StaticConfig) int { return len(a.Value) - len(b.Value) })
-	out, left := map[string]string{}, publishedBytesMax
+	out := map[string]string{}
+	left := publishedBytesMax
 	for _, s := range given {
 		left -= len(s.Name)
 		if left < 0 {
@@ -33,7 +34,8 @@ func publishedSettings(c *config.Config) map[string]string {
 		if len(s.Value) > left {
 			s.Value = ""
 		}
-		out[s.Name], left = s.Value, left-len(s.Value)
+		out[s.Name] = s.Value
+		left = left - len(s.Value)
 	}
 	return out
 }
@@ -81,11 +83,14 @@ func settingsOf(e *member.Entry, own []catalog.StaticConfig) []catalog.StaticCon
 		delete(given, s.Name)
 		switch {
 		case explicit:
-			s.Value, s.Null, s.NoValue = value, value == "", s.NoValue || value == ""
+			s.Value = value
+			s.Null = value == ""
+			s.NoValue = s.NoValue || value == ""
 		case strings.HasPrefix(s.Name, "listener.name."): // per-listener keys have no default to report
 			continue
 		case s.Explicit:
-			s.Value, s.Null = s.Default, s.NoValue
+			s.Value = s.Default
+			s.Null = s.NoValue
 		}
 		s.Explicit = explicit
 		out = append(out, s)

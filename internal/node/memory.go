@@ -43,7 +43,8 @@ var scaledKeys = []struct {
 func FitMemory(
 	c *config.Config, goLimit int64, root fs.FS, logger *slog.Logger,
 ) (_ *config.Config, runtimeBytes int64) {
-	limit, source := c.Int("memory.limit.bytes"), "memory.limit.bytes"
+	limit := c.Int("memory.limit.bytes")
+	source := "memory.limit.bytes"
 	if limit == 0 {
 		var err error
 		source = "cgroup"
@@ -58,7 +59,9 @@ func FitMemory(
 	available := runtimePart(limit)
 	switch {
 	case goLimit > 0 && (limit == 0 || goLimit < available):
-		limit, available, source = goLimit, goLimit, "GOMEMLIMIT"
+		limit = goLimit
+		available = goLimit
+		source = "GOMEMLIMIT"
 	case goLimit > limit:
 		logger.Warn("GOMEMLIMIT exceeds the memory limit, so the broker may be killed; remove or lower it",
 			"gomemlimit", size(goLimit), "limit", size(limit))
@@ -114,7 +117,9 @@ func explicitExcess(c *config.Config, scale memory.Scale) (excess int64, keys []
 			share = responseBytes(scale)
 		}
 		if over := c.Int(key) - share; v.Origin != config.FromDefault && over > 0 {
-			excess, keys = excess+min(over, 1<<50), append(keys, key) // The minimum prevents an overflow.
+			// The minimum prevents an overflow.
+			excess = excess + min(over, 1<<50)
+			keys = append(keys, key)
 		}
 	}
 	return excess, keys

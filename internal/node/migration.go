@@ -51,7 +51,8 @@ func (h *home) loginPolicy() connection.Policy {
 func (h *home) openCopier() error {
 	o := copier.Options{Catalog: h.catalog, Source: h.migrationSource, Connect: h.connectSource, Logger: h.logger}
 	if h.mode == modeCluster {
-		o.Memory, o.Pace = h.front.copyMemory, h.paceCopy
+		o.Memory = h.front.copyMemory
+		o.Pace = h.paceCopy
 	}
 	h.copier = copier.New(o)
 	return nil

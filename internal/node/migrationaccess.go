@@ -18,7 +18,8 @@ var groupNamesCall = newHomeCall("migrate-group-names",
 	callLimits{1 << 10, 8 * groupNamesBytesMax, migrationCallTimeout}, serveGroupNames)
 
 func serveGroupNames(ctx context.Context, h *home, _ *struct{}) (*reportOf[string], error) {
-	report, bytes := &reportOf[string]{Share: h.share}, 0
+	report := &reportOf[string]{Share: h.share}
+	bytes := 0
 	err := h.groups.List(ctx, nil, nil, func(l group.Listing) error {
 		bytes += len(l.ID) + 1
 		if bytes > groupNamesBytesMax {

@@ -107,7 +107,8 @@ func gatherReports[T any](volumes []uint64, call func(number uint64) (*reportOf[
 			err = cmp.Or(err, fmt.Errorf("volume %d: %w", volumes[i], errs[i]))
 			continue
 		}
-		all, slots = append(all, r.Items...), max(slots, r.Share.Modulus)
+		all = append(all, r.Items...)
+		slots = max(slots, r.Share.Modulus)
 	}
 	for slot := uint64(0); err == nil && slot < uint64(slots); slot++ {
 		if !slices.ContainsFunc(reports, func(r *reportOf[T]) bool { return r.Share.Has(slot) }) {

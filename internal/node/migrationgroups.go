@@ -107,7 +107,8 @@ func packGroups(groups []migrate.Group, topics []string) []packedGroup {
 // unpackGroups is the inverse of packGroups. It fails if the offsets would take more than bytesMax in memory.
 func unpackGroups(packed []packedGroup, topics []string, bytesMax int) ([]migrate.Group, error) {
 	const offsetBytes = 64
-	groups, size := make([]migrate.Group, len(packed)), 0
+	groups := make([]migrate.Group, len(packed))
+	size := 0
 	for i, p := range packed {
 		malformed := func() error { return fmt.Errorf("received malformed offsets of group %q", p.Name) }
 		if p.Count < 0 || p.Count > len(p.Offsets) {
@@ -117,7 +118,8 @@ func unpackGroups(packed []packedGroup, topics []string, bytesMax int) ([]migrat
 		if size > bytesMax {
 			return nil, fmt.Errorf("the offsets take more than %d MiB; copy fewer topics at a time", bytesMax>>20)
 		}
-		r, offsets := kbin.Reader{Src: p.Offsets}, make([]migrate.Offset, p.Count)
+		r := kbin.Reader{Src: p.Offsets}
+		offsets := make([]migrate.Offset, p.Count)
 		for j := range offsets {
 			topic := int(r.Varint())
 			if topic < 0 || topic >= len(topics) {

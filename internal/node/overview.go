@@ -41,7 +41,8 @@ func (n *Node) activity() *brokerActivity {
 		a.Database = overviewOfDatabase(n.cluster.databaseEntry(n.cluster.volumes.homes()))
 	}
 	for h := range n.homes.all {
-		traffic, usage := h.volume.Traffic(), h.volume.Usage()
+		traffic := h.volume.Traffic()
+		usage := h.volume.Usage()
 		a.Volumes[h.share.Number] = &overview.Use{
 			Epoch: h.volume.Epoch(), Bytes: traffic.Bytes, Requests: sumOfCounts(traffic.Requests),
 			NeededBytes: usage.NeededBytes, StoreBytes: usage.StoreBytes, Swept: usage.Swept,
@@ -71,8 +72,10 @@ func (n *Node) overviewOfVolumes(ctx context.Context) *overview.Report {
 	case n.shared == nil:
 		return &overview.Report{}
 	}
-	l, id := n.shared.layout(), int32(n.config.Int("node.id"))
-	l.Controller, l.Slots = id, []layout.Volume{{Share: layout.Whole, Owner: id}}
+	l := n.shared.layout()
+	id := int32(n.config.Int("node.id"))
+	l.Controller = id
+	l.Slots = []layout.Volume{{Share: layout.Whole, Owner: id}}
 	l.Differences = n.shared.agreement.list()
 	l.Brokers = append(l.Brokers, layout.Broker{ID: id, Rack: n.config.Text("broker.rack")})
 	slices.SortFunc(l.Brokers, func(a, b layout.Broker) int { return cmp.Compare(a.ID, b.ID) })
@@ -106,7 +109,8 @@ func newOverview(level int, l *layout.Layout, activity map[int32]*brokerActivity
 		out := overview.Broker{
 			ID: b.ID, Rack: b.Rack, Controller: b.ID == l.Controller, Offline: b.Offline, Unfit: b.Unfit,
 		}
-		out.Unchecked, out.Drained = b.Flaw == layout.Unchecked, b.Flaw == layout.Absent && !b.Offline
+		out.Unchecked = b.Flaw == layout.Unchecked
+		out.Drained = b.Flaw == layout.Absent && !b.Offline
 		if a := activity[b.ID]; a != nil {
 			out.Activity = &a.Activity
 		}

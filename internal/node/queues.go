@@ -132,7 +132,8 @@ func (s shareStates) Apply(ctx context.Context, c *share.Change) error {
 func (s shareStates) Summaries(
 	ctx context.Context, group string, topic [16]byte, partitions []int32,
 ) ([]share.Summary, []error) {
-	summaries, errs := make([]share.Summary, len(partitions)), make([]error, len(partitions))
+	summaries := make([]share.Summary, len(partitions))
+	errs := make([]error, len(partitions))
 	t, err := s.topic(ctx, topic)
 	if err != nil {
 		return summaries, slices.Repeat([]error{err}, len(partitions))

@@ -28,7 +28,8 @@ func (x *homeRegistry) open(h *home) *registry.Registry {
 	var log registry.Log = missingLog{h}
 	t, found := h.catalog.Topic(registry.Topic)
 	if found {
-		id, log = t.ID, registryLog{h.catalog, t.ID, t.Partitions[0], h.rewind}
+		id = t.ID
+		log = registryLog{h.catalog, t.ID, t.Partitions[0], h.rewind}
 	}
 	if (found && t.Partitions[0] == nil) || (!found && h.share.Number != 0) {
 		x.current = nil
@@ -92,7 +93,8 @@ func (l registryLog) State(ctx context.Context, settle bool) (out registry.LogSt
 	case t.PartitionCount() > 1:
 		return out, fmt.Errorf("the topic %s has %d partitions, but a registry uses one", t.Name, t.PartitionCount())
 	case t.Import.ReadOnly:
-		out.Copying, out.ReadOnly = true, "its topic is being copied from another cluster, until `ottla migrate finish`"
+		out.Copying = true
+		out.ReadOnly = "its topic is being copied from another cluster, until `ottla migrate finish`"
 	case settle && t.Overrides()["cleanup.policy"] != "compact": // A default could change.
 		out.ReadOnly = "its records could expire; run `ottla topic alter " + t.Name + " --set cleanup.policy=compact`"
 	case settle:

@@ -29,7 +29,8 @@ func schemaRewind(own rewind, topics []*catalog.Topic) (out registry.Rewind) {
 		out.Name = own.last.UTC().Format(time.RFC3339Nano)
 	}
 	var schemasEnded, switched, lastEnded time.Time
-	timeUnknown, someEndUnknown := false, false
+	timeUnknown := false
+	someEndUnknown := false
 	for _, t := range topics {
 		if t.Import.EpochBase == 0 || t.Import.ReadOnly {
 			continue

@@ -133,7 +133,9 @@ func (s *clusterProcess) setVolumesOfNewStore(ctx context.Context) error {
 // connect checks the store, and opens the port for other brokers.
 func (s *clusterProcess) connect(ctx context.Context) (err error) {
 	c := s.o.Config
-	location, opened, local := c.Text("store"), s.o.Store, true
+	location := c.Text("store")
+	opened := s.o.Store
+	local := true
 	if opened == nil {
 		if opened, local, err = objects.Open(location); err != nil { // omit the location, which may contain a secret
 			return fmt.Errorf("store: %w", err)
@@ -198,7 +200,8 @@ func (s *clusterProcess) memberOptions(level int) member.Options {
 		},
 	}
 	if v, _ := c.Lookup("node.id"); v.Origin != config.FromDefault {
-		m.ID, m.HasID = int32(c.Int("node.id")), true
+		m.ID = int32(c.Int("node.id"))
+		m.HasID = true
 	}
 	return m
 }

@@ -83,7 +83,8 @@ func (c *clusterFront) serveFindSources(ctx context.Context, ids *[]int64) (*fou
 		indexes := map[*sources.Source]uint32{}
 		for _, s := range found {
 			if _, known := indexes[s]; !known {
-				indexes[s], resp.Distinct = uint32(len(resp.Distinct)), append(resp.Distinct, s)
+				indexes[s] = uint32(len(resp.Distinct))
+				resp.Distinct = append(resp.Distinct, s)
 			}
 			resp.Indexes = append(resp.Indexes, indexes[s])
 		}

@@ -45,7 +45,8 @@ func (h *home) refreshSources(now time.Time) {
 			User: a.User, ClientID: a.ClientID, BirthsPerSecond: a.BirthsPerSecond, Living: float64(a.Living),
 		}
 		if a.Source == (sources.Source{}) {
-			use.User, use.ClientID = sources.Others, sources.Others
+			use.User = sources.Others
+			use.ClientID = sources.Others
 		}
 		if a.Leaks {
 			use.Leaked = float64(a.RecentIDs)

@@ -41,7 +41,8 @@ func (s *clusterProcess) awaitAddress(ctx context.Context) error {
 	s.o.Logger.Info("waiting until the advertised address leads to this broker", "listener", l.Name, "address", address)
 	s.startup.awaitsAddress.Store(true)
 	defer s.startup.awaitsAddress.Store(false)
-	started, patience := time.Now(), s.startupPatience().Failure
+	started := time.Now()
+	patience := s.startupPatience().Failure
 	warned := started
 	return awaitToken(ctx, bound, address, func(cause error) error {
 		if patience > 0 && time.Since(started) >= patience {
@@ -62,7 +63,8 @@ func (s *clusterProcess) awaitAddress(ctx context.Context) error {
 // not be enough, because a load balancer may accept it before it has a target, and a name may lead to another broker.
 // awaitToken calls failed after each other attempt, and gives up if that returns an error.
 func awaitToken(ctx context.Context, bound net.Listener, address string, failed func(error) error) error {
-	token, arrived := rand.Text(), make(chan struct{})
+	token := rand.Text()
+	arrived := make(chan struct{})
 	var accepting sync.WaitGroup
 	defer accepting.Wait()
 	defer bound.Close()

@@ -25,6 +25,10 @@ type Stepped struct {
 func (s *Stepped) bind(n *Node) {
 	h := n.home
 	h.background.load = context.Background()
-	s.Broker, s.Home, s.Logs, s.Clean, s.GoOffline = n.broker, h.parts, h.logs, h.directory.clean, h.goOffline
+	s.Broker = n.broker
+	s.Home = h.parts
+	s.Logs = h.logs
+	s.Clean = h.directory.clean
+	s.GoOffline = h.goOffline
 	s.Recover = sync.OnceFunc(func() { h.recoverAll(context.Background()) })
 }

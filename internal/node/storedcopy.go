@@ -121,7 +121,8 @@ func (h *home) raiseLoop(ctx context.Context) {
 // followLoop stores the changes of the front's catalog in the home's.
 func (h *home) followLoop(ctx context.Context) {
 	for from := h.front.catalog; ; {
-		changed, hadGroups := from.Changed(), h.partitionsOf(coordinator.Topic) > 0
+		changed := from.Changed()
+		hadGroups := h.partitionsOf(coordinator.Topic) > 0
 		update, err := from.Since(h.catalog.Revision())
 		if err == nil {
 			err = h.catalog.Apply(update)

@@ -68,7 +68,8 @@ func (s *volumeSet) markClosed(x *ownership, failure error) (pause time.Duration
 	defer s.mu.Unlock()
 	s.ended[x.number] = time.Now()
 	if failure != nil {
-		backoff, limit := s.failed[x.number], failurePauseMax
+		backoff := s.failed[x.number]
+		limit := failurePauseMax
 		if errors.Is(failure, disk.ErrDamaged) || (x.fenced && errors.Is(failure, volume.ErrRowsLost)) {
 			limit = damagePauseMax
 		} else if errors.Is(failure, volume.ErrTailWaits) && !x.fenced {

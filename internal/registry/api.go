@@ -159,7 +159,8 @@ func (c *call) route(req *schemacall.Request) (*route, error) {
 }
 
 func (c *call) match(pattern string, segments []string) bool {
-	c.subject, c.argument = "", ""
+	c.subject = ""
+	c.argument = ""
 	for want := range strings.SplitSeq(pattern, "/") {
 		switch {
 		case len(segments) == 0:

@@ -45,9 +45,11 @@ func (c *content) withoutComments() string {
 			out, text = closeGap(out, text)
 		case text[0] == '"' || text[0] == '\'':
 			end := stringLength(text)
-			out, text = append(out, text[:end]...), text[end:]
+			out = append(out, text[:end]...)
+			text = text[end:]
 		default:
-			out, text = append(out, text[0]), text[1:]
+			out = append(out, text[0])
+			text = text[1:]
 		}
 	}
 	return string(out)
@@ -55,7 +57,8 @@ func (c *content) withoutComments() string {
 
 // closeGap adjusts the spaces in the texts before and after a comment.
 func closeGap(before []byte, after string) ([]byte, string) {
-	before, after = bytes.TrimRight(before, " \t"), strings.TrimLeft(after, " \t")
+	before = bytes.TrimRight(before, " \t")
+	after = strings.TrimLeft(after, " \t")
 	startsLine := len(before) == 0 || before[len(before)-1] == '\n'
 	endsLine := after == "" || after[0] == '\r' || after[0] == '\n'
 	switch {

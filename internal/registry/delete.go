@@ -15,7 +15,8 @@ func (c *call) deleteVersion() (any, error) {
 		return nil, err
 	}
 	defer unlock()
-	permanent, among := c.flag("permanent"), everything
+	permanent := c.flag("permanent")
+	among := everything
 	if number, _ := c.versionNumber(); number == latest && !permanent {
 		among = onlyLive
 	}
@@ -55,7 +56,8 @@ func (c *call) deleteSubject() (any, error) {
 	}
 	defer unlock()
 	all, err := c.subjectVersions(everything)
-	permanent, live := c.flag("permanent"), c.x.versions(c.subject, onlyLive)
+	permanent := c.flag("permanent")
+	live := c.x.versions(c.subject, onlyLive)
 	switch {
 	case err != nil:
 		return nil, err

@@ -138,7 +138,9 @@ func (c *call) settleIDs(writable bool) {
 	c.ctx, cancel = context.WithTimeout(whole, settleTimeMax)
 	defer func() {
 		cancel()
-		c.ctx, c.proven = whole, false // The pins are no change by the request; see Result.Proven.
+		// The pins are no change by the request; see Result.Proven.
+		c.ctx = whole
+		c.proven = false
 	}()
 	unchecked, unpinned := c.x.openIDs()
 	var err error
@@ -177,14 +179,16 @@ func (c *call) pin(ids []int32) error {
 			return err
 		}
 		value := joined(pinValue{holder.supplier(), id}, s.fields)
-		records, bytes = append(records, batch.Record{Key: pinKey(id), Value: value}), bytes+len(value)
+		records = append(records, batch.Record{Key: pinKey(id), Value: value})
+		bytes = bytes + len(value)
 		if bytes < pinBatchBytes {
 			continue
 		}
 		if err := c.write(records...); err != nil {
 			return err
 		}
-		records, bytes = nil, 0
+		records = nil
+		bytes = 0
 	}
 	if len(records) == 0 {
 		return nil
@@ -216,7 +220,8 @@ func idsOf(versions []*version) (ids []int32) {
 // versionRecords returns the records of a new version. If its id is in use, it gets the text of that id, because
 // Confluent's registry ignores a record with another one. The caller must hold the lock.
 func (c *call) versionRecords(at place, offered content, guid string) (records []batch.Record, _ error) {
-	name, supplier := reference{at.Subject, at.Version}, at.Subject
+	name := reference{at.Subject, at.Version}
+	supplier := at.Subject
 	if c.x.holder(at.ID) != nil {
 		holder, s, err := c.textOf(at.ID)
 		if err != nil {
@@ -225,7 +230,8 @@ func (c *call) versionRecords(at place, offered content, guid string) (records [
 		if s.Schema != offered.Schema && s.withoutComments() != s.Schema {
 			supplier = holder.supplier()
 		}
-		offered.Schema, offered.References = s.Schema, s.References
+		offered.Schema = s.Schema
+		offered.References = s.References
 	} else if c.x.isPinned(at.ID) { // Another registry has deleted the versions, and left the pin.
 		records = append(records, batch.Record{Key: pinKey(at.ID)})
 	}

@@ -52,7 +52,8 @@ func (x *index) trackTextLocked(v, old *version) {
 
 // untrackTextLocked is called after v was removed for good.
 func (x *index) untrackTextLocked(v *version) {
-	first, last := x.overwritten[v.id], x.byID.oldest[v.id] == nil
+	first := x.overwritten[v.id]
+	last := x.byID.oldest[v.id] == nil
 	if first != nil && (last || first.name() == v.name()) {
 		delete(x.overwritten, v.id)
 	}
@@ -83,7 +84,8 @@ func (x *index) applyPinLocked(k key, r batch.Record) error {
 		delete(x.pins, id)
 	}
 	if pin != nil {
-		x.pins[id], x.unchecked[id] = pin, true
+		x.pins[id] = pin
+		x.unchecked[id] = true
 		x.used.weights += pin.weight()
 		delete(x.unpinned, id)
 		delete(x.overwritten, id)

@@ -154,7 +154,8 @@ type stored struct {
 }
 
 func decodeStored(value []byte) (*stored, error) {
-	s, fields := &stored{}, map[string]json.RawMessage{}
+	s := &stored{}
+	fields := map[string]json.RawMessage{}
 	if err := errors.Join(json.Unmarshal(value, &s.content), json.Unmarshal(value, &fields)); err != nil {
 		return nil, err
 	}

@@ -106,7 +106,8 @@ func (c *call) pinReferences(o *offer) (err error) {
 
 func (c *call) tidy(o *offer) error {
 	o.sent = o.Schema
-	source, normalize := o.source, o.normalize
+	source := o.source
+	normalize := o.normalize
 	// Only the sender's own parameter shows how it counts message indexes. It does not know the subject's setting.
 	senderNormalizes := c.flag("normalize")
 	tidy, invalid, err := compute(c.ctx, c.Registry, func() (*schema.Source, error) {

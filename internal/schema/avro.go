@@ -154,7 +154,8 @@ func compileAvro(texts []string) (*avroType, error) {
 
 // compileInOrder is like compileAvro, but each type must be defined once, before its use.
 func compileInOrder(texts []string) (t *avroType, err error) {
-	parse, names := newAvroParser(len(texts)), avroNames{}
+	parse := newAvroParser(len(texts))
+	names := avroNames{}
 	var accepted []string
 	for i, text := range texts {
 		if slices.Contains(texts[:i], text) && i < len(texts)-1 { // registered under two subjects
@@ -241,7 +242,8 @@ func (names avroNames) compile(n *avro.SchemaNode, namespace string) (t *avroTyp
 		if !strings.Contains(n.Name, ".") {
 			t.name = n.Namespace + "." + n.Name
 		}
-		namespace, t.name = t.name[:strings.LastIndex(t.name, ".")], strings.TrimPrefix(t.name, ".")
+		namespace = t.name[:strings.LastIndex(t.name, ".")]
+		t.name = strings.TrimPrefix(t.name, ".")
 		if known := names[t.name]; known != nil { // the library repeats the definitions of referenced schemas
 			return known, nil
 		}
@@ -331,9 +333,11 @@ func (names avroNames) addBranches(t *avroType, branches []avro.SchemaNode, name
 	for i := range t.members {
 		switch m := &t.members[i]; {
 		case count[m.of.shape()] > 1:
-			m.tag, anyTag = tagAlways, true
+			m.tag = tagAlways
+			anyTag = true
 		case numbersAndStrings && (m.of.isFloat() || m.of.isTime()):
-			m.tag, anyTag = tagUnusual, true
+			m.tag = tagUnusual
+			anyTag = true
 		}
 	}
 	for i := range t.members {

@@ -71,7 +71,9 @@ func checkAvro(referenced []string, main string) (*avroChecker, error) {
 			return nil, fmt.Errorf("a schema that it references is invalid: %w", err)
 		}
 	}
-	c.inReference, c.irregular, c.repeatsReference = false, false, false
+	c.inReference = false
+	c.irregular = false
+	c.repeatsReference = false
 	if err := c.read(main); err != nil {
 		return nil, err
 	}
@@ -243,7 +245,8 @@ func (c *avroChecker) define(n *avroNode, namespace string) error {
 		c.irregular = c.irregular || name[0] == '.'
 		namespace, name = splitName(name)
 	}
-	n.name, n.referenced = joinName(namespace, name), c.inReference
+	n.name = joinName(namespace, name)
+	n.referenced = c.inReference
 	if isPrimitive(n.name) {
 		return fmt.Errorf("a type cannot have the name of the primitive type %s", n.name)
 	}

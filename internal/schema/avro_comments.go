@@ -12,7 +12,8 @@ func WithoutAvroComments(text string) string {
 		return text
 	}
 	var out strings.Builder
-	copied, inString := 0, false
+	copied := 0
+	inString := false
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '"':

@@ -41,7 +41,8 @@ func (t *avroType) appendJSON(dst, data []byte, schemaBytes int) ([]byte, error)
 
 func (d *avroDecoder) fail(err error) {
 	if d.err == nil {
-		d.err, d.data = err, nil
+		d.err = err
+		d.data = nil
 	}
 }
 
@@ -60,7 +61,8 @@ func (d *avroDecoder) take(size int64) (b []byte) {
 		d.fail(errShort)
 		return nil
 	}
-	b, d.data = d.data[:size], d.data[size:]
+	b = d.data[:size]
+	d.data = d.data[size:]
 	return b
 }
 
@@ -230,7 +232,8 @@ func (d *avroDecoder) choice(dst []byte, t *avroType, depth int) []byte {
 		d.fail(errRange)
 		return dst
 	}
-	m, first := &t.members[i], len(dst)
+	m := &t.members[i]
+	first := len(dst)
 	switch {
 	case t.kind == avroEnum:
 		return append(dst, m.label...)

@@ -72,7 +72,8 @@ func (e *defaultEncoder) encode(t *avroType, value any) bool {
 		for _, m := range t.members {
 			field, given := object[m.name]
 			if !given {
-				field, given = m.defaultValue, m.fallback != nil
+				field = m.defaultValue
+				given = m.fallback != nil
 			}
 			if !given || !e.encode(m.of, field) {
 				return false

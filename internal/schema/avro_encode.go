@@ -222,7 +222,8 @@ func (t *avroType) encodeUnion(dst []byte, value any) ([]byte, error) {
 		// Text that may be meant for another branch must not pass as the bytes of a logical type.
 		asBytes := func(i int) bool { return t.members[i].of.isAvroBytes(text) }
 		if rest := slices.DeleteFunc(slices.Clone(usual), asBytes); len(rest) > 0 {
-			usual, others = rest, slices.DeleteFunc(others, asBytes)
+			usual = rest
+			others = slices.DeleteFunc(others, asBytes)
 		}
 	}
 	if object, ok := value.(map[string]any); ok {

@@ -52,7 +52,9 @@ func relaxDecimal(n map[string]any) {
 		}
 		return i
 	}
-	precision, scale, size := integer(n["precision"]), 0, n["size"]
+	precision := integer(n["precision"])
+	scale := 0
+	size := n["size"]
 	if n["scale"] != nil {
 		scale = integer(n["scale"])
 	}

@@ -60,9 +60,12 @@ var (
 func (t *avroType) setLogical(n *avro.SchemaNode) {
 	switch known, isTime := timeTypes[n.LogicalType]; {
 	case isTime && known.kind == t.kind:
-		t.logical, t.scale = known.logical, known.scale
+		t.logical = known.logical
+		t.scale = known.scale
 	case n.LogicalType == "decimal" && t.isBinary() && n.Precision > 0 && n.Scale >= 0:
-		t.logical, t.precision, t.scale = logicalDecimal, n.Precision, n.Scale
+		t.logical = logicalDecimal
+		t.precision = n.Precision
+		t.scale = n.Scale
 	case n.LogicalType == "uuid" && (t.kind == avroString || (t.kind == avroFixed && t.size == 16)):
 		t.logical = logicalUUID
 	case n.LogicalType == "duration" && t.kind == avroFixed && t.size == 12:
@@ -80,9 +83,11 @@ func (t *avroType) isBinary() bool { return t.kind == avroBytes || t.kind == avr
 // time.Time.AppendFormat.
 func (t *avroType) appendTime(dst []byte, n int64) []byte {
 	units := unitsPerSecond[t.scale]
-	seconds, fraction := n/units, n%units
+	seconds := n / units
+	fraction := n % units
 	if fraction < 0 {
-		seconds, fraction = seconds-1, fraction+units
+		seconds = seconds - 1
+		fraction = fraction + units
 	}
 	if t.logical == logicalDate {
 		seconds *= daySeconds
@@ -95,11 +100,13 @@ func (t *avroType) appendTime(dst []byte, n int64) []byte {
 	two := func(dst []byte, before byte, n int) []byte {
 		return append(dst, before, '0'+byte(n)/10, '0'+byte(n)%10)
 	}
-	at, before := time.Unix(seconds, 0).UTC(), byte('"')
+	at := time.Unix(seconds, 0).UTC()
+	before := byte('"')
 	if t.logical != logicalTime {
 		year, month, day := at.Date()
 		dst = append(two(dst, before, year/100), '0'+byte(year%100)/10, '0'+byte(year%10))
-		dst, before = two(two(dst, '-', int(month)), '-', day), 'T'
+		dst = two(two(dst, '-', int(month)), '-', day)
+		before = 'T'
 	}
 	if t.logical != logicalDate {
 		hour, minute, second := at.Clock()
@@ -147,10 +154,12 @@ func (t *avroType) appendDecimal(dst, b []byte) (out []byte, digits int) {
 	for len(b) > 8 && b[0] == byte(int8(b[1])>>7) { // sign extension
 		b = b[1:]
 	}
-	first, negative := len(dst), len(b) > 0 && b[0] >= 0x80
+	first := len(dst)
+	negative := len(b) > 0 && b[0] >= 0x80
 	var n int64
 	if negative {
-		n, first = -1, first+1
+		n = -1
+		first = first + 1
 	}
 	if len(b) <= 8 {
 		for _, c := range b {
@@ -186,7 +195,8 @@ func (t *avroType) parseDecimal(text string) ([]byte, error) {
 	if !r.Mul(r, new(big.Rat).SetInt(new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(t.scale)), nil))).IsInt() {
 		return nil, fmt.Errorf("want at most %d digits after the point, got %.50s", t.scale, text)
 	}
-	n, magnitude := r.Num(), r.Num()
+	n := r.Num()
+	magnitude := r.Num()
 	if n.Sign() < 0 {
 		magnitude = new(big.Int).Not(n)
 	}

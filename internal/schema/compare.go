@@ -38,7 +38,8 @@ func Compare(ctx context.Context, reader, writer Side) (reasons []string, err er
 		found = broken("SCHEMA_TYPE_CHANGED", "{reader} is %v, but {writer} is %v", reader.kind, writer.kind)
 	case reader.avro != nil:
 		c := avroComparison{newComparison[[2]*avroType](ctx)}
-		found, err = c.reads(reader.avro, writer.avro), c.err
+		found = c.reads(reader.avro, writer.avro)
+		err = c.err
 	case reader.json != nil:
 		found, err = compareJSONSchemas(ctx, reader.json, writer.json)
 	default:
@@ -126,7 +127,8 @@ func (c *comparison[K]) once(pair K, compare func() []problem) []problem {
 		known.reused = true
 		return known.problems
 	}
-	result, before := &outcome{}, len(c.passed)
+	result := &outcome{}
+	before := len(c.passed)
 	c.results[pair] = result
 	c.depth++
 	result.problems = compare()

@@ -79,7 +79,8 @@ func (s *Session) merger(p Part, ref Ref, data []byte) (merge func(was, base, ed
 
 // mergeJSON keeps the white space of was before the first change and after the last. The others are compact.
 func mergeJSON(was, base, edited []byte) []byte {
-	start, end := 0, 0
+	start := 0
+	end := 0
 	for start < min(len(base), len(edited)) && base[start] == edited[start] {
 		start++
 	}
@@ -90,7 +91,8 @@ func mergeJSON(was, base, edited []byte) []byte {
 		return was
 	}
 	// Compacting only removes bytes, so each byte of base is the next equal one of was.
-	from, to := 0, len(was)
+	from := 0
+	to := len(was)
 	for i := 0; i <= start && i < len(base); i++ {
 		from += bytes.IndexByte(was[from:], base[i]) + min(1, start-i)
 	}
@@ -105,7 +107,9 @@ func (t *avroType) merge(was, base, edited []byte) (out []byte) {
 	if bytes.Equal(base, edited) {
 		return was
 	}
-	w, b, e := avroCursor(was), avroCursor(base), avroCursor(edited)
+	w := avroCursor(was)
+	b := avroCursor(base)
+	e := avroCursor(edited)
 	switch t.kind {
 	case avroRecord:
 		for _, m := range t.members {
@@ -131,7 +135,8 @@ func (t *avroType) merge(was, base, edited []byte) (out []byte) {
 
 // mergeMap keeps the order of the entries in w, and appends the new ones.
 func (t *avroType) mergeMap(w, b, e *avroDecoder) []byte {
-	bases, news := map[string][]byte{}, map[string][]byte{}
+	bases := map[string][]byte{}
+	news := map[string][]byte{}
 	keys, values := b.items(t)
 	for i, key := range keys {
 		bases[key] = values[i]

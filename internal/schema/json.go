@@ -105,7 +105,8 @@ var verbatim = func() (table [256]bool) {
 func appendQuoted(dst, b []byte, isText bool) (out []byte, valid bool) {
 	const digits = "0123456789abcdef"
 	dst = append(dst, '"')
-	from, ascii := 0, true
+	from := 0
+	ascii := true
 	for i, c := range b {
 		if verbatim[c] {
 			continue

@@ -317,7 +317,8 @@ func (c *jsonComparison) acceptsConditions(r subschema, w jsonCase) []problem {
 	}
 	for _, s := range w.all {
 		if s.If != nil && len(c.reads(r.If, s.If)) == 0 && c.covers(s.If, r.If) {
-			then, otherwise := append(slices.Clone(w.all), s.If, s.Then), append(slices.Clone(w.all), s.Else)
+			then := append(slices.Clone(w.all), s.If, s.Then)
+			otherwise := append(slices.Clone(w.all), s.Else)
 			return more(slices.Clone(c.reads(r.Then, then...)), c.reads(r.Else, otherwise...)...)
 		}
 	}

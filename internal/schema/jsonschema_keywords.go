@@ -40,7 +40,8 @@ func acceptsCounts(r subschema, all written, noun string, limits func(subschema)
 }
 
 func acceptsStrings(r subschema, w jsonCase) []problem {
-	all, text := w.all, ""
+	all := w.all
+	text := ""
 	if w.value != "" {
 		_ = json.Unmarshal([]byte(w.value), &text) // the value is a string
 		length := utf8.RuneCountInString(text)
@@ -274,7 +275,8 @@ func property(s, named subschema, matches func(jsonschema.Regexp) bool) (out []s
 // acceptsProperties compares each property that either side names, then each pattern, and then all other properties.
 // Different patterns are taken to match different names.
 func (c *jsonComparison) acceptsProperties(r subschema, all written) (found []problem) {
-	names, patterns := map[string]bool{}, map[string]bool{}
+	names := map[string]bool{}
+	patterns := map[string]bool{}
 	for _, s := range append(written{r}, all...) {
 		for name := range s.Properties {
 			names[name] = true

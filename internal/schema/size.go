@@ -38,7 +38,8 @@ type jsonSize struct {
 // add measures a text, which need not be valid, and may have comments.
 func (size *jsonSize) add(text string) {
 	size.tokens += len(text) / tokenBytes
-	s, depth := jsonSketch{rest: text}, 0
+	s := jsonSketch{rest: text}
+	depth := 0
 	var isValue bool // the next token follows a key
 	var key string   // the last key, until its object or array ends
 	for c := s.next(); s.rest != ""; c = s.next() {
@@ -68,20 +69,27 @@ func (size *jsonSize) add(text string) {
 			}
 			isValue = isKey
 		case c == '{':
-			s.rest, depth, isValue = s.rest[1:], depth+1, false
+			s.rest = s.rest[1:]
+			depth = depth + 1
+			isValue = false
 			size.tokens += objectTokens
 		case c == '[':
-			s.rest, depth, isValue = s.rest[1:], depth+1, false
+			s.rest = s.rest[1:]
+			depth = depth + 1
+			isValue = false
 			size.branches++
 			size.tokens++
 		case c == '}' || c == ']':
-			s.rest, depth, key = s.rest[1:], depth-1, ""
+			s.rest = s.rest[1:]
+			depth = depth - 1
+			key = ""
 		default:
 			end := 1
 			for end < len(s.rest) && !endsLiteral(s.rest[end]) && s.rest[end] != '/' {
 				end++
 			}
-			s.rest, isValue = s.rest[end:], false
+			s.rest = s.rest[end:]
+			isValue = false
 			size.tokens++
 		}
 		size.depth = max(size.depth, depth)

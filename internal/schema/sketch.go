@@ -96,10 +96,12 @@ func (s *jsonSketch) value(depth int, isName bool) (sum uint64) {
 
 // text consumes a string.
 func (s *jsonSketch) text() (text string) {
-	end, escaped := 1, false
+	end := 1
+	escaped := false
 	for ; end < len(s.rest) && s.rest[end] != '"'; end++ {
 		if s.rest[end] == '\\' {
-			end, escaped = end+1, true
+			end = end + 1
+			escaped = true
 		}
 	}
 	quoted := s.rest[:min(end+1, len(s.rest))]

@@ -116,7 +116,8 @@ func (s *suite) consoleTools(ctx context.Context) {
 // consoleEffect runs a case, and returns a consumer's output or the records that a producer wrote. name is the topic or
 // group to use.
 func (s *suite) consoleEffect(ctx context.Context, c consoleCase, name string, ottla bool) (string, error) {
-	topic, writes := "console", c.tool == consoleProducer || c.tool == "-P"
+	topic := "console"
+	writes := c.tool == consoleProducer || c.tool == "-P"
 	if writes {
 		topic = name
 		err := errors.Join(s.createTopic(ctx, topic, 1, nil), os.WriteFile(s.path(name), []byte(c.input), 0o600))
@@ -175,10 +176,13 @@ func (s *suite) command(ctx context.Context, program, input string, args ...stri
 func runProgram(ctx context.Context, program, input string, args ...string) (r toolResult, err error) {
 	cmd := exec.CommandContext(ctx, program, args...)
 	var stdout, stderr bytes.Buffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &stdout, &stderr
+	cmd.Stdin = strings.NewReader(input)
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	err = cmd.Run()
 	if code := (*exec.ExitError)(nil); errors.As(err, &code) && ctx.Err() == nil {
-		r.Exit, err = code.ExitCode(), nil
+		r.Exit = code.ExitCode()
+		err = nil
 	}
 	r.Stdout, r.Stderr = stdout.String(), stderr.String()
 	return r, err

@@ -307,7 +307,8 @@ func (v *securedEnv) logins(client string, mechanisms []string) (accepted, rejec
 	accepted = append(accepted, login{
 		"produces and reads with a client certificate", topic + "certificate", certificate, (*act).producesAndReads,
 	})
-	right, wrong := v.password(mechanisms[0], appPassword), v.password(mechanisms[0], "guessed")
+	right := v.password(mechanisms[0], appPassword)
+	wrong := v.password(mechanisms[0], "guessed")
 	return accepted, []login{
 		{"is refused to write to a topic that no rule allows", privateTopic, right,
 			func(a *act, ctx context.Context) error { return a.refused(ctx, deniedPattern) }},

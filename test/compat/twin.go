@@ -94,7 +94,8 @@ func (t *twin) start(ctx context.Context) (err error) {
 	if err := t.process.Start(ctx); err != nil {
 		return err
 	}
-	t.suite.broker, t.started = &broker{bootstrap: t.process.Address}, time.Now()
+	t.suite.broker = &broker{bootstrap: t.process.Address}
+	t.started = time.Now()
 	if t.client, err = t.suite.broker.client(kgo.RecordPartitioner(kgo.ManualPartitioner())); err != nil {
 		return err
 	}

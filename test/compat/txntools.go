@@ -54,7 +54,8 @@ func (s *suite) transactionTools(ctx context.Context) {
 // transactionSteps returns the runs of kafka-transactions, in their order. The later ones end the open transaction.
 func (s *suite) transactionSteps(ctx context.Context, topic string) []step {
 	const producers = "BOOTSTRAP describe-producers --topic transactional --partition "
-	doneAt, openAt := s.txnCoordinator(ctx, "tool-done"), s.txnCoordinator(ctx, "tool-open")
+	doneAt := s.txnCoordinator(ctx, "tool-done")
+	openAt := s.txnCoordinator(ctx, "tool-open")
 	row := `^` + openAt + `\s+tool-open\s+\d+\s+\d+\s+`
 	hanging := "BOOTSTRAP find-hanging --max-transaction-timeout 0 --broker-id " + s.leader(ctx, topic, 1)
 	return []step{

@@ -12,9 +12,11 @@ import (
 
 func (s *Script) createTopic(a *args) exchange {
 	r := kmsg.NewPtrCreateTopicsRequest()
-	r.Version, r.TimeoutMillis = 7, 30_000
+	r.Version = 7
+	r.TimeoutMillis = 30_000
 	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.NumPartitions, topic.ReplicationFactor = int32(a.number("partitions", 1)), 1
+	topic.NumPartitions = int32(a.number("partitions", 1))
+	topic.ReplicationFactor = 1
 	topic.Topic = s.names.sent(a.word())
 	r.Topics = append(r.Topics, topic)
 	show := func(resp kmsg.Response) string {
@@ -31,7 +33,8 @@ func (s *Script) createTopic(a *args) exchange {
 
 func (s *Script) deleteTopic(a *args) exchange {
 	r := kmsg.NewPtrDeleteTopicsRequest()
-	r.Version, r.TimeoutMillis = 6, 30_000
+	r.Version = 6
+	r.TimeoutMillis = 30_000
 	name := s.names.sent(a.word())
 	topic := kmsg.NewDeleteTopicsRequestTopic()
 	topic.Topic = &name
@@ -73,7 +76,8 @@ func (s *Script) deleteRecords(a *args) exchange {
 // learn of a change later than its controller.
 func (s *Script) awaitLogs(ctx context.Context, topic string, partitions int32, exist bool) error {
 	r := kmsg.NewPtrListOffsetsRequest()
-	r.Version, r.ReplicaID = 7, -1
+	r.Version = 7
+	r.ReplicaID = -1
 	var all []int32
 	for p := range partitions {
 		all = append(all, p)
@@ -104,9 +108,11 @@ func (s *Script) findCoordinator(a *args) exchange {
 	if group != nil {
 		r.CoordinatorKey = *group
 	} else if key, found := a.list("share"); found {
-		r.CoordinatorKey, r.CoordinatorType = key[0], shareKey
+		r.CoordinatorKey = key[0]
+		r.CoordinatorType = shareKey
 	} else {
-		r.CoordinatorKey, r.CoordinatorType = a.name("id"), 1
+		r.CoordinatorKey = a.name("id")
+		r.CoordinatorType = 1
 	}
 	r.CoordinatorKeys = []string{r.CoordinatorKey}
 	return exchange{req: r, show: func(resp kmsg.Response) string {
@@ -133,7 +139,8 @@ func level(r *kmsg.ApiVersionsResponse, name string) int16 {
 func apiVersions() *kmsg.ApiVersionsRequest {
 	r := kmsg.NewPtrApiVersionsRequest()
 	r.Version = 4
-	r.ClientSoftwareName, r.ClientSoftwareVersion = "script", "1"
+	r.ClientSoftwareName = "script"
+	r.ClientSoftwareVersion = "1"
 	return r
 }
 
@@ -159,7 +166,8 @@ func (s *Script) apiVersions(a *args) exchange {
 
 func (s *Script) updateFeatures(a *args) exchange {
 	r := kmsg.NewPtrUpdateFeaturesRequest()
-	r.Version, r.TimeoutMillis = a.version(2), 30_000
+	r.Version = a.version(2)
+	r.TimeoutMillis = 30_000
 	u := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
 	u.Feature, u.MaxVersionLevel, u.UpgradeType = feature, int16(a.number(feature, 2)), int8(a.number("type", 1))
 	r.FeatureUpdates = append(r.FeatureUpdates, u)

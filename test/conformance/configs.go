@@ -28,7 +28,8 @@ func (s *Script) setConfig(a *args) exchange {
 		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{
 			Name: c.Key, Value: &c.Vals[0],
 		})
-		keys, wanted = append(keys, c.Key), append(wanted, c.Key+"="+c.Vals[0])
+		keys = append(keys, c.Key)
+		wanted = append(wanted, c.Key+"="+c.Vals[0])
 	}
 	r := &kmsg.IncrementalAlterConfigsRequest{
 		Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource},

@@ -46,7 +46,8 @@ func (c *conn) requestAs(ctx context.Context, client string, req kmsg.Request) (
 		if err != nil {
 			return nil, err
 		}
-		c.open, c.raw.Conn = open, open
+		c.open = open
+		c.raw.Conn = open
 	}
 	resp, err := c.exchange(client, req)
 	if err != nil {

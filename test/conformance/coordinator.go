@@ -152,7 +152,8 @@ func (s *Script) describeUntil(
 }
 
 func (s *Script) awaitState(ctx context.Context, a *args) (string, error) {
-	id, wanted := a.name("id"), a.text("state", "")
+	id := a.name("id")
+	wanted := a.text("state", "")
 	if err := a.done(); err != nil {
 		return "", err
 	}

@@ -18,10 +18,12 @@ func (s *Script) txnOffsetCommit(a *args) exchange {
 	r.InstanceID = a.optional("instance")
 	for _, t := range a.topics() {
 		topic := kmsg.NewTxnOffsetCommitRequestTopic()
-		topic.Topic, topic.TopicID = t.name, s.topics[t.name]
+		topic.Topic = t.name
+		topic.TopicID = s.topics[t.name]
 		for _, p := range t.places {
 			partition := kmsg.NewTxnOffsetCommitRequestTopicPartition()
-			partition.Partition, partition.Offset = p.partition, p.offset
+			partition.Partition = p.partition
+			partition.Offset = p.offset
 			topic.Partitions = append(topic.Partitions, partition)
 		}
 		r.Topics = append(r.Topics, topic)
@@ -45,10 +47,12 @@ func (s *Script) offsetCommit(a *args) exchange {
 	r.Generation, r.MemberID = int32(a.number("gen", -1)), s.names.member(a.text("member", ""))
 	for _, t := range a.topics() {
 		topic := kmsg.NewOffsetCommitRequestTopic()
-		topic.Topic, topic.TopicID = t.name, s.topics[t.name]
+		topic.Topic = t.name
+		topic.TopicID = s.topics[t.name]
 		for _, p := range t.places {
 			partition := kmsg.NewOffsetCommitRequestTopicPartition()
-			partition.Partition, partition.Offset = p.partition, p.offset
+			partition.Partition = p.partition
+			partition.Offset = p.offset
 			topic.Partitions = append(topic.Partitions, partition)
 		}
 		r.Topics = append(r.Topics, topic)
@@ -73,7 +77,8 @@ func (s *Script) offsetFetch(a *args) exchange {
 	}
 	r.RequireStable = a.flag("stable")
 	group := kmsg.NewOffsetFetchRequestGroup()
-	group.Group, group.MemberEpoch = a.name("group"), -1
+	group.Group = a.name("group")
+	group.MemberEpoch = -1
 	for _, t := range a.topics() {
 		topic := kmsg.NewOffsetFetchRequestGroupTopic()
 		topic.Topic, topic.TopicID, topic.Partitions = t.name, s.topics[t.name], t.partitions()
@@ -102,7 +107,9 @@ func (s *Script) joinGroup(ctx context.Context, a *args) (string, error) {
 	r := kmsg.NewPtrJoinGroupRequest()
 	r.Version = 9
 	r.Group, r.MemberID = a.name("group"), s.names.member(a.text("member", ""))
-	r.SessionTimeoutMillis, r.RebalanceTimeoutMillis, r.ProtocolType = 60_000, 60_000, "consumer"
+	r.SessionTimeoutMillis = 60_000
+	r.RebalanceTimeoutMillis = 60_000
+	r.ProtocolType = "consumer"
 	protocol := kmsg.NewJoinGroupRequestProtocol()
 	protocol.Name = "range"
 	r.Protocols = append(r.Protocols, protocol)
@@ -124,8 +131,11 @@ func (s *Script) joinGroup(ctx context.Context, a *args) (string, error) {
 	}
 	sync := kmsg.NewPtrSyncGroupRequest()
 	sync.Version = 5
-	sync.Group, sync.Generation, sync.MemberID = r.Group, joined.Generation, joined.MemberID
-	sync.ProtocolType, sync.Protocol = joined.ProtocolType, joined.Protocol
+	sync.Group = r.Group
+	sync.Generation = joined.Generation
+	sync.MemberID = joined.MemberID
+	sync.ProtocolType = joined.ProtocolType
+	sync.Protocol = joined.Protocol
 	resp, err := s.conn.request(ctx, sync)
 	if err != nil {
 		return "", err

@@ -15,14 +15,17 @@ func (s *Script) produce(a *args) exchange {
 	r := kmsg.NewPtrProduceRequest()
 	r.Version = a.version(12)
 	r.TransactionID = a.optional("id")
-	r.Acks, r.TimeoutMillis = int16(a.number("acks", -1)), 30_000
+	r.Acks = int16(a.number("acks", -1))
+	r.TimeoutMillis = 30_000
 	records := s.batchOf(a)
 	for _, t := range a.topics() {
 		topic := kmsg.NewProduceRequestTopic()
-		topic.Topic, topic.TopicID = t.name, s.topics[t.name]
+		topic.Topic = t.name
+		topic.TopicID = s.topics[t.name]
 		for _, p := range t.places {
 			partition := kmsg.NewProduceRequestTopicPartition()
-			partition.Partition, partition.Records = p.partition, records
+			partition.Partition = p.partition
+			partition.Records = records
 			topic.Partitions = append(topic.Partitions, partition)
 		}
 		r.Topics = append(r.Topics, topic)
@@ -94,14 +97,20 @@ func (s *Script) topicName(name string, id [16]byte) string {
 func (s *Script) fetch(a *args) exchange {
 	r := kmsg.NewPtrFetchRequest()
 	r.Version = a.version(12)
-	r.ReplicaID, r.SessionEpoch, r.MaxBytes, r.MinBytes = -1, -1, 1<<20, 0
+	r.ReplicaID = -1
+	r.SessionEpoch = -1
+	r.MaxBytes = 1 << 20
+	r.MinBytes = 0
 	r.IsolationLevel = isolation(a)
 	for _, t := range a.topics() {
 		topic := kmsg.NewFetchRequestTopic()
-		topic.Topic, topic.TopicID = t.name, s.topics[t.name]
+		topic.Topic = t.name
+		topic.TopicID = s.topics[t.name]
 		for _, p := range t.places {
 			partition := kmsg.NewFetchRequestTopicPartition()
-			partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = p.partition, p.offset, 1<<20
+			partition.Partition = p.partition
+			partition.FetchOffset = p.offset
+			partition.PartitionMaxBytes = 1 << 20
 			topic.Partitions = append(topic.Partitions, partition)
 		}
 		r.Topics = append(r.Topics, topic)
@@ -226,7 +235,8 @@ func listOffsetsTopic(name string, partitions []int32, at int64) kmsg.ListOffset
 	topic.Topic = name
 	for _, p := range partitions {
 		partition := kmsg.NewListOffsetsRequestTopicPartition()
-		partition.Partition, partition.Timestamp = p, at
+		partition.Partition = p
+		partition.Timestamp = at
 		topic.Partitions = append(topic.Partitions, partition)
 	}
 	return topic

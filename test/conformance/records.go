@@ -43,7 +43,8 @@ func (s *Script) stateOf(ctx context.Context, id string) (int32, error) {
 
 // writeRecord writes a record directly to __transaction_state. The coordinator sees it only after a restart.
 func (s *Script) writeRecord(ctx context.Context, a *args) (string, error) {
-	id, v := a.name("id"), kmsg.NewTxnMetadataValue()
+	id := a.name("id")
+	v := kmsg.NewTxnMetadataValue()
 	v.Version = int16(a.number("format", 1))
 	v.ProducerID, v.ProducerEpoch = a.producer()
 	v.PreviousProducerID, v.NextProducerID = a.pid(a.text("previous", "-1")), a.pid(a.text("next", "-1"))
@@ -52,8 +53,12 @@ func (s *Script) writeRecord(ctx context.Context, a *args) (string, error) {
 	if !known {
 		a.fail("unknown state")
 	}
-	now, timeout := time.Now().UnixMilli(), int32(a.number("timeout", 60_000))
-	v.State, v.TimeoutMillis, v.LastUpdateTimestamp, v.StartTimestamp = kmsg.TransactionState(state), timeout, now, now
+	now := time.Now().UnixMilli()
+	timeout := int32(a.number("timeout", 60_000))
+	v.State = kmsg.TransactionState(state)
+	v.TimeoutMillis = timeout
+	v.LastUpdateTimestamp = now
+	v.StartTimestamp = now
 	if state == txn.Empty {
 		v.StartTimestamp = -1
 	} else {
@@ -77,10 +82,15 @@ func (s *Script) writeRecord(ctx context.Context, a *args) (string, error) {
 		return "", err
 	}
 	r := kmsg.NewPtrProduceRequest()
-	r.Version, r.Acks, r.TimeoutMillis = 9, -1, 30_000
-	topic, p := kmsg.NewProduceRequestTopic(), kmsg.NewProduceRequestTopicPartition()
-	p.Partition, p.Records = index, records
-	topic.Topic, topic.Partitions = stateTopic, append(topic.Partitions, p)
+	r.Version = 9
+	r.Acks = -1
+	r.TimeoutMillis = 30_000
+	topic := kmsg.NewProduceRequestTopic()
+	p := kmsg.NewProduceRequestTopicPartition()
+	p.Partition = index
+	p.Records = records
+	topic.Topic = stateTopic
+	topic.Partitions = append(topic.Partitions, p)
 	r.Topics = append(r.Topics, topic)
 	resp, err := s.conn.requestAs(ctx, internalClient, r)
 	if err != nil {
@@ -91,7 +101,8 @@ func (s *Script) writeRecord(ctx context.Context, a *args) (string, error) {
 
 // showRecords shows the last records that __transaction_state holds for a transactional id.
 func (s *Script) showRecords(ctx context.Context, a *args) (string, error) {
-	id, last := a.name("id"), int(a.number("last", 1))
+	id := a.name("id")
+	last := int(a.number("last", 1))
 	if err := a.done(); err != nil {
 		return "", err
 	}
@@ -100,7 +111,8 @@ func (s *Script) showRecords(ctx context.Context, a *args) (string, error) {
 		return "", err
 	}
 	ends := kmsg.NewPtrListOffsetsRequest()
-	ends.Version, ends.ReplicaID = 7, -1
+	ends.Version = 7
+	ends.ReplicaID = -1
 	ends.Topics = append(ends.Topics, listOffsetsTopic(stateTopic, []int32{index}, -1))
 	resp, err := s.conn.request(ctx, ends)
 	if err != nil {
@@ -139,10 +151,17 @@ func (s *Script) showRecords(ctx context.Context, a *args) (string, error) {
 func (s *Script) fetchFrom(ctx context.Context, topic string, index int32, offset int64) ([]byte, error) {
 	r := kmsg.NewPtrFetchRequest()
 	r.Version = 12
-	r.ReplicaID, r.SessionEpoch, r.MaxBytes, r.MinBytes = -1, -1, 1<<20, 0
-	t, p := kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = index, offset, 1<<20
-	t.Topic, t.Partitions = topic, append(t.Partitions, p)
+	r.ReplicaID = -1
+	r.SessionEpoch = -1
+	r.MaxBytes = 1 << 20
+	r.MinBytes = 0
+	t := kmsg.NewFetchRequestTopic()
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition = index
+	p.FetchOffset = offset
+	p.PartitionMaxBytes = 1 << 20
+	t.Topic = topic
+	t.Partitions = append(t.Partitions, p)
 	r.Topics = append(r.Topics, t)
 	resp, err := s.conn.request(ctx, r)
 	if err != nil {

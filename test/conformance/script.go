@@ -145,7 +145,8 @@ func (s *Script) Run(ctx context.Context, d *datadriven.TestData) (string, error
 	if !found {
 		return "", fmt.Errorf("unknown command %q", d.Cmd)
 	}
-	first, wanted := a.flag("first"), a.text("until", "")
+	first := a.flag("first")
+	wanted := a.text("until", "")
 	unwanted, _ := a.list("while")
 	e := build(s, a)
 	if err := a.done(); err != nil {
@@ -172,7 +173,8 @@ func (s *Script) runLine(ctx context.Context, line string) (string, error) {
 
 // repeat runs the lines after the command several times, and counts the equal responses.
 func (s *Script) repeat(ctx context.Context, a *args) (string, error) {
-	times, body := int(a.number("times", 1)), a.input
+	times := int(a.number("times", 1))
+	body := a.input
 	a.input = ""
 	if err := a.done(); err != nil {
 		return "", err

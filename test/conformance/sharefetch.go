@@ -178,7 +178,8 @@ func (s *Script) shareFetched(r *kmsg.ShareFetchResponse, acknowledged map[strin
 	var lines []string
 	for _, t := range r.Topics {
 		for _, p := range t.Partitions {
-			name, details := fmt.Sprintf("%s:%d", s.topicName("", t.TopicID), p.Partition), acquiredText(p)
+			name := fmt.Sprintf("%s:%d", s.topicName("", t.TopicID), p.Partition)
+			details := acquiredText(p)
 			if acknowledged[name] || p.AcknowledgeErrorCode != 0 {
 				details = " ack=" + codeName(p.AcknowledgeErrorCode) + details
 			}

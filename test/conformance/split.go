@@ -73,14 +73,16 @@ func (r *router) split(ctx context.Context, req kmsg.Request) ([]part, error) {
 func byBroker[T any](
 	items []T, locate func(T) (string, error), build func([]T) kmsg.Request,
 ) (parts []part, err error) {
-	start, current := 0, ""
+	start := 0
+	current := ""
 	for i, item := range items {
 		addr, err := locate(item)
 		if err != nil {
 			return nil, err
 		}
 		if addr != "" && current != "" && addr != current {
-			parts, start = append(parts, part{current, build(items[start:i])}), i
+			parts = append(parts, part{current, build(items[start:i])})
+			start = i
 		}
 		current = cmp.Or(addr, current)
 	}
@@ -129,7 +131,8 @@ func merge(all, next kmsg.Response) kmsg.Response {
 		a.Topics = append(a.Topics, next.(*kmsg.ProduceResponse).Topics...)
 	case *kmsg.FetchResponse:
 		n := next.(*kmsg.FetchResponse)
-		a.ErrorCode, a.Topics = cmp.Or(a.ErrorCode, n.ErrorCode), append(a.Topics, n.Topics...)
+		a.ErrorCode = cmp.Or(a.ErrorCode, n.ErrorCode)
+		a.Topics = append(a.Topics, n.Topics...)
 	case *kmsg.ListOffsetsResponse:
 		a.Topics = append(a.Topics, next.(*kmsg.ListOffsetsResponse).Topics...)
 	case *kmsg.DescribeProducersResponse:
@@ -141,7 +144,8 @@ func merge(all, next kmsg.Response) kmsg.Response {
 			next.(*kmsg.DescribeTransactionsResponse).TransactionStates...)
 	case *kmsg.AddPartitionsToTxnResponse:
 		n := next.(*kmsg.AddPartitionsToTxnResponse)
-		a.ErrorCode, a.Transactions = cmp.Or(a.ErrorCode, n.ErrorCode), append(a.Transactions, n.Transactions...)
+		a.ErrorCode = cmp.Or(a.ErrorCode, n.ErrorCode)
+		a.Transactions = append(a.Transactions, n.Transactions...)
 	case *kmsg.ListTransactionsResponse:
 		n := next.(*kmsg.ListTransactionsResponse)
 		a.ErrorCode = cmp.Or(a.ErrorCode, n.ErrorCode)
@@ -149,7 +153,8 @@ func merge(all, next kmsg.Response) kmsg.Response {
 		a.UnknownStateFilters = n.UnknownStateFilters
 	case *kmsg.ListGroupsResponse:
 		n := next.(*kmsg.ListGroupsResponse)
-		a.ErrorCode, a.Groups = cmp.Or(a.ErrorCode, n.ErrorCode), append(a.Groups, n.Groups...)
+		a.ErrorCode = cmp.Or(a.ErrorCode, n.ErrorCode)
+		a.Groups = append(a.Groups, n.Groups...)
 	default:
 		panic("BUG: cannot merge responses to " + kmsg.NameForKey(all.Key()))
 	}

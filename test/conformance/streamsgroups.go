@@ -132,7 +132,8 @@ func (s *Script) streamsHeartbeat(a *args) exchange {
 		Version: a.version(1), Group: m.group, MemberID: m.id, RebalanceTimeoutMillis: -1,
 	}
 	if subtopologies, joins := a.list("topology"); joins {
-		c, r.RebalanceTimeoutMillis = streamsClient{endpoints: -1}, 60_000
+		c = streamsClient{endpoints: -1}
+		r.RebalanceTimeoutMillis = 60_000
 		r.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{Epoch: int32(a.number("topology-epoch", 0))}
 		for i, text := range subtopologies {
 			r.Topology.Subtopologies = append(r.Topology.Subtopologies, a.subtopology(i, text))
@@ -146,13 +147,16 @@ func (s *Script) streamsHeartbeat(a *args) exchange {
 	r.RebalanceTimeoutMillis = int32(a.number("timeout", int64(r.RebalanceTimeoutMillis)))
 	if !a.flag("silent") {
 		none := []kmsg.TaskIDs{}
-		r.ActiveTasks, r.StandbyTasks, r.WarmupTasks = append(none, c.active...), append(none, c.standby...), none
+		r.ActiveTasks = append(none, c.active...)
+		r.StandbyTasks = append(none, c.standby...)
+		r.WarmupTasks = none
 	}
 	r.ActiveTasks = a.tasks("active", r.ActiveTasks)
 	r.StandbyTasks = a.tasks("standby", r.StandbyTasks)
 	r.WarmupTasks = a.tasks("warmup", r.WarmupTasks)
 	a.streamsMetadata(r)
-	repeats, settings := a.flag("repeats"), a.flag("settings")
+	repeats := a.flag("repeats")
+	settings := a.flag("settings")
 	return exchange{req: r, show: func(resp kmsg.Response) string {
 		got := resp.(*kmsg.StreamsGroupHeartbeatResponse)
 		if got.ErrorCode != 0 {
@@ -167,7 +171,8 @@ func (s *Script) streamsHeartbeat(a *args) exchange {
 		text += c.receive(got, repeats || r.Topology != nil) + s.statusText(got)
 		s.streams[m] = c
 		if r.Topology == nil && r.MemberEpoch > 0 { // The request may be repeated.
-			r.MemberEpoch, r.EndpointInformationEpoch = c.epoch, c.endpoints
+			r.MemberEpoch = c.epoch
+			r.EndpointInformationEpoch = c.endpoints
 		}
 		return text
 	}}
@@ -176,7 +181,8 @@ func (s *Script) streamsHeartbeat(a *args) exchange {
 // receive applies a response, and returns its tasks as text. That is empty if they are unchanged, unless always is set.
 func (c *streamsClient) receive(got *kmsg.StreamsGroupHeartbeatResponse, always bool) (text string) {
 	if got.MemberEpoch != c.epoch {
-		c.previous, c.epoch = c.epoch, got.MemberEpoch
+		c.previous = c.epoch
+		c.epoch = got.MemberEpoch
 	}
 	c.endpoints = got.EndpointInformationEpoch
 	if got.ActiveTasks == nil {
@@ -186,7 +192,8 @@ func (c *streamsClient) receive(got *kmsg.StreamsGroupHeartbeatResponse, always 
 	if !always && text == tasksText(c.active, c.standby, nil) {
 		return ""
 	}
-	c.active, c.standby = got.ActiveTasks, got.StandbyTasks
+	c.active = got.ActiveTasks
+	c.standby = got.StandbyTasks
 	return text
 }
 
@@ -293,7 +300,8 @@ func (s *Script) streamsMemberText(m *kmsg.StreamsGroupDescribeResponseGroupMemb
 		offsets = append(offsets, fmt.Sprintf("%s_%d@%d", o.SubtopologyID, o.Partition, o.Offset))
 	}
 	slices.Sort(tags)
-	has, target := m.Assignment, m.TargetAssignment
+	has := m.Assignment
+	target := m.TargetAssignment
 	return text + listText("tags", tags) + listText("offsets", offsets) +
 		"\n    has" + tasksText(has.ActiveTasks, has.StandbyTasks, has.WarmupTasks) +
 		" target" + tasksText(target.ActiveTasks, target.StandbyTasks, target.WarmupTasks)

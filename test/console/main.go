@@ -80,7 +80,9 @@ func main() {
 func run(ctx context.Context, line string, env ...string) error {
 	words := strings.Fields(line)
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(append(os.Environ(), "OTTLA="+*ottla), env...), os.Stdout, os.Stderr
+	cmd.Env = append(append(os.Environ(), "OTTLA="+*ottla), env...)
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("%s: %w", line, err)
 	}
@@ -170,8 +172,10 @@ func (s *session) broker(
 	if err := harness.FreeAddresses(&o.Address, &o.HTTP); err != nil {
 		return nil, err
 	}
-	o.Binary, o.Listeners = *ottla, []string{protocol + "://" + o.Address}
-	o.Data, o.Log = filepath.Join(s.dir, name), filepath.Join(s.dir, name+".log")
+	o.Binary = *ottla
+	o.Listeners = []string{protocol + "://" + o.Address}
+	o.Data = filepath.Join(s.dir, name)
+	o.Log = filepath.Join(s.dir, name+".log")
 	ctx, cancel := context.WithTimeout(ctx, startMax)
 	defer cancel()
 	t, err := harness.NewTarget(o)

@@ -56,7 +56,8 @@ func ciCommands(script, makefile string) string {
 	variables := strings.NewReplacer("$(GO)", "go", "$(MAKE)", "make")
 	commands := []string{script}
 	for _, rule := range makeRule.FindAllStringSubmatch(makefile, -1) {
-		target, recipe := rule[1], rule[2]
+		target := rule[1]
+		recipe := rule[2]
 		if strings.Contains(script, "step_"+target+"()") {
 			commands = append(commands, variables.Replace(recipe))
 		}

@@ -56,7 +56,8 @@ func parse(page string) (blocks []block, err error) {
 		info, fence := strings.CutPrefix(trimmed, "```")
 		switch {
 		case open == nil && fence:
-			open, indent = &block{line: i + 1}, line[:len(line)-len(trimmed)]
+			open = &block{line: i + 1}
+			indent = line[:len(line)-len(trimmed)]
 			if err := open.mark(strings.Fields(info)); err != nil {
 				return nil, fmt.Errorf("line %d: %w", open.line, err)
 			}
@@ -67,7 +68,8 @@ func parse(page string) (blocks []block, err error) {
 			if open.output && (len(blocks) == 0 || !blocks[len(blocks)-1].runs()) {
 				return nil, fmt.Errorf("line %d: the output does not follow a block that runs", open.line)
 			}
-			blocks, open = append(blocks, *open), nil
+			blocks = append(blocks, *open)
+			open = nil
 		default:
 			open.text += strings.TrimPrefix(line, indent) + "\n"
 		}

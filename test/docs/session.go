@@ -112,12 +112,14 @@ func (s *session) step(ctx context.Context, b block) error {
 }
 
 func (s *session) start(b block, dir string) (*process, error) {
-	script, env := prelude, s.env
+	script := prelude
+	env := s.env
 	switch {
 	case b.clone && b.serve: // the broker must not open a developer's data in the clone
 		dir, env = s.root, append(slices.Clone(env), "OTTLA_LOG_DIRS="+s.path("data"))
 	case b.clone: // do not save the working directory, so that the next block does not run in the repository
-		dir, script = s.root, script+`trap '`+saveVariables+`' EXIT; `
+		dir = s.root
+		script = script + `trap '` + saveVariables + `' EXIT; `
 	case !b.serve:
 		script += `trap '` + saveVariables + `; printf %s "$PWD" >"$2"' EXIT; `
 	}
@@ -132,7 +134,10 @@ func (s *session) start(b block, dir string) (*process, error) {
 		return nil, err
 	}
 	defer log.Close()
-	p.cmd.Dir, p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = dir, env, log, log
+	p.cmd.Dir = dir
+	p.cmd.Env = env
+	p.cmd.Stdout = log
+	p.cmd.Stderr = log
 	// Detach from the terminal, so that no command prompts for a password.
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	p.cmd.WaitDelay = time.Second

@@ -184,7 +184,8 @@ func (c *cluster) recoverFrom(r *crash) (err error) {
 	if err != nil {
 		return err
 	}
-	r.reported, r.action = lossesSince(r.before, now), noAction
+	r.reported = lossesSince(r.before, now)
+	r.action = noAction
 	if stopped {
 		if r.action, err = c.operate(r); err != nil {
 			return err

@@ -186,7 +186,8 @@ func (c *cluster) hitting(hit func(context.Context) (int, error)) step {
 		probing, stop := context.WithCancel(ctx)
 		var probes sync.WaitGroup
 		probes.Go(func() { c.probeUntilDone(probing) })
-		rounds, commits := 0, 0
+		rounds := 0
+		commits := 0
 		err := Retry(ctx, c.Settle, func(ctx context.Context) error {
 			n, err := hit(ctx)
 			rounds += min(n, 1)

@@ -42,7 +42,8 @@ func (s *Servers) Inject(ctx context.Context, random *rand.Rand, load Load) (err
 	owes := func() bool { return false }
 	if len(s.Brokers) > 1 {
 		c := &cluster{Servers: s, Load: load, random: random, volumes: 1, outages: map[string][]time.Duration{}}
-		c.actions, c.repairs = map[string]map[string]int{}, map[string]uint64{}
+		c.actions = map[string]map[string]int{}
+		c.repairs = map[string]uint64{}
 		if c.direct, err = s.newDirect(); err != nil {
 			return err
 		}
@@ -54,7 +55,8 @@ func (s *Servers) Inject(ctx context.Context, random *rand.Rand, load Load) (err
 		if len(s.Grow) > 0 {
 			return c.growUnderFaults(ctx)
 		}
-		next, owes = c.injectIntoOwner, c.owesFaults
+		next = c.injectIntoOwner
+		owes = c.owesFaults
 	}
 	for {
 		life := s.KillEvery/2 + time.Duration(random.Int64N(int64(s.KillEvery)))

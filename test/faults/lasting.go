@@ -122,7 +122,8 @@ func (c *cluster) dropAuthorizer() (time.Duration, error) {
 func (c *cluster) endureOptions(unfit bool, change func(*harness.Options)) (time.Duration, error) {
 	usual := c.cluster.Brokers[c.victim].Options
 	changed := usual
-	changed.Settings, changed.Listeners = slices.Clone(usual.Settings), slices.Clone(usual.Listeners)
+	changed.Settings = slices.Clone(usual.Settings)
+	changed.Listeners = slices.Clone(usual.Listeners)
 	change(&changed)
 	if err := c.replaceVictim(changed); err != nil {
 		return 0, err

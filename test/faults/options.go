@@ -64,7 +64,8 @@ func (o *Options) setGrow(list string) error {
 		if err != nil || n <= last || n%last != 0 {
 			return fmt.Errorf("%s is not a larger multiple of %d", text, last)
 		}
-		o.Grow, last = append(o.Grow, n), n
+		o.Grow = append(o.Grow, n)
+		last = n
 	}
 	return nil
 }

@@ -138,7 +138,8 @@ func (c *cluster) viewOf(ctx context.Context, broker *kgo.Broker) (v view, err e
 		return v, fmt.Errorf("the metadata lists an address twice: %+v", m.Brokers)
 	}
 	for _, p := range m.Topics[0].Partitions {
-		v.leaders[p.Partition], v.epochs[p.Partition] = index(p.Leader), p.LeaderEpoch
+		v.leaders[p.Partition] = index(p.Leader)
+		v.epochs[p.Partition] = p.LeaderEpoch
 	}
 	return v, nil
 }

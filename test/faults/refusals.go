@@ -46,7 +46,10 @@ type refusal struct {
 // service is nil for S3.
 func (x refusal) handler(service flaky.Service, target string, transport http.RoundTripper) http.Handler {
 	pass := &httputil.ReverseProxy{
-		Rewrite:      func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", target },
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.Out.URL.Scheme = "http"
+			r.Out.URL.Host = target
+		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
 		Transport:    transport,
 	}

@@ -113,7 +113,8 @@ func (s *Servers) start(ctx context.Context) (addresses []string, err error) {
 		if s.objects, _, err = objects.Open(s.store.Location); err != nil {
 			return nil, err
 		}
-		brokers, s.cluster.Store = 3, s.store.Location
+		brokers = 3
+		s.cluster.Store = s.store.Location
 	}
 	ctx, cancel := context.WithTimeout(ctx, startMax)
 	defer cancel()
@@ -141,7 +142,8 @@ func (s *Servers) start(ctx context.Context) (addresses []string, err error) {
 		}
 		if len(s.Grow) > 0 {
 			k := &link{}
-			s.links, b.Settings = append(s.links, k), append(b.Settings, sweepSoon)
+			s.links = append(s.links, k)
+			b.Settings = append(b.Settings, sweepSoon)
 			if s.selects(authorizerFault) {
 				b.Settings = append(b.Settings, authorizer, "allow.everyone.if.no.acl.found=true")
 			}

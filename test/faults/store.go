@@ -44,7 +44,8 @@ func (s *Servers) stop(ctx context.Context) error {
 
 // compareReaders checks that Ottla and the independent reader get the same valid files from the store.
 func (s *Servers) compareReaders(ctx context.Context, out io.Writer, swept bool) error {
-	read, exported := filepath.Join(s.cluster.Dir, "read"), filepath.Join(s.cluster.Dir, "exported")
+	read := filepath.Join(s.cluster.Dir, "read")
+	exported := filepath.Join(s.cluster.Dir, "exported")
 	reader := slices.Concat([]string{"run", "ottla/test/cluster/bucket", "-out", read}, s.logFlag())
 	summary, err := output(ctx, "go", append(reader, s.store.Location)...)
 	checked, checkErr := s.command(ctx, "check")

@@ -80,7 +80,8 @@ func (c *cluster) writeToStore(d time.Duration) error {
 // failOverWithLag makes the standby asynchronous, stops it while the brokers commit, and promotes it. It then lacks
 // acknowledged rows. The owners live, so nothing may be lost, not even with acks=1.
 func (c *cluster) failOverWithLag() (time.Duration, error) {
-	ctx, db := context.Background(), c.database
+	ctx := context.Background()
+	db := c.database
 	awaitTails := func(context.Context) error { return c.awaitTails(usualDatabase) }
 	err := runSteps(db.MakeAsync, awaitTails, db.AwaitStandby, db.StopStandby)
 	if err != nil {

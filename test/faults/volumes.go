@@ -24,7 +24,8 @@ var errUnbalanced = errors.New("the volumes are not spread evenly")
 // growUnderFaults injects faults for c.Duration, and grows the cluster in the first half of that time. It ends with the
 // volumes spread evenly over all brokers.
 func (c *cluster) growUnderFaults(ctx context.Context) error {
-	started, period := time.Now(), c.Duration/time.Duration(6*len(c.Grow))
+	started := time.Now()
+	period := c.Duration / time.Duration(6*len(c.Grow))
 	// Unless it was requested, half of the runs keep the last growth for another fault.
 	forbids := c.selects(forbiddenFault().name) && (len(c.Only) > 0 || c.random.IntN(2) == 0)
 	if forbids {

@@ -18,7 +18,8 @@ const finished, copying = "finished", "copying"
 // useCopies checks that the finished copy accepts writes, that the other one rejects them and still follows the
 // source, and that both have all their records.
 func (d *data) useCopies(ctx context.Context, b *harness.Broker, client *kgo.Client) error {
-	from, run := d.source, d.run
+	from := d.source
+	run := d.run
 	source, err := kgo.NewClient(kgo.SeedBrokers(from), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		return err

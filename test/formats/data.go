@@ -107,7 +107,8 @@ func (d *data) write(ctx context.Context, client *kgo.Client) (err error) {
 		if d.lastOffset, err = produce(ctx, client, d.last); err != nil {
 			return err
 		}
-		d.values, d.sequence = append(d.values, value), d.sequence+1
+		d.values = append(d.values, value)
+		d.sequence = d.sequence + 1
 	}
 	d.committed = d.lastOffset - 7
 	var offsets kadm.Offsets
@@ -121,7 +122,8 @@ func produce(ctx context.Context, client *kgo.Client, records []byte) (offset in
 		return 0, err
 	}
 	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = -1, 30_000
+	req.Acks = -1
+	req.TimeoutMillis = 30_000
 	req.Topics = []kmsg.ProduceRequestTopic{{
 		Topic: topic, TopicID: metadata[topic].ID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}},
 	}}
@@ -188,7 +190,10 @@ func (d *data) verifyRecords(ctx context.Context, seed kgo.Opt) error {
 		if err := fetches.Err(); err != nil {
 			return fmt.Errorf("after offset %d: %w", offset, err)
 		}
-		fetches.EachRecord(func(r *kgo.Record) { values, offset = append(values, string(r.Value)), r.Offset })
+		fetches.EachRecord(func(r *kgo.Record) {
+			values = append(values, string(r.Value))
+			offset = r.Offset
+		})
 	}
 	if !slices.Equal(values, d.values) {
 		return fmt.Errorf("read %d records that differ from the %d that were acknowledged", len(values), len(d.values))

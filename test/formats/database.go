@@ -36,7 +36,8 @@ func checkMovedLog(ctx context.Context, o harness.Options, d *data, current stri
 	if err != nil {
 		return err
 	}
-	db, logger := memDatabase{logdb.NewMem()}, slog.New(slog.DiscardHandler)
+	db := memDatabase{logdb.NewMem()}
+	logger := slog.New(slog.DiscardHandler)
 	if moved, err := volume.MoveLog(ctx, store, db); err != nil || moved != volumes {
 		return errors.Join(fmt.Errorf("%d of %d volumes were moved", moved, volumes), err)
 	}
@@ -51,7 +52,9 @@ func checkMovedLog(ctx context.Context, o harness.Options, d *data, current stri
 	if err := checkRefusals(ctx, o, backup, databaseFormat); err != nil {
 		return err
 	}
-	o.Binary, o.Store, o.Data = current, o.Store+"-back", o.Data+"-back"
+	o.Binary = current
+	o.Store = o.Store + "-back"
+	o.Data = o.Data + "-back"
 	if err := clustertool.Import(ctx, disk.OS(), backup, o.Store, logger); err != nil {
 		return err
 	}

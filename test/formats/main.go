@@ -187,7 +187,8 @@ func try(f format, old, current string, kill bool) (err error) {
 	}()
 	ctx, cancel := context.WithTimeout(context.Background(), trialMax)
 	defer cancel()
-	o, d := f.options(dir), &data{format: f}
+	o := f.options(dir)
+	d := &data{format: f}
 	binaries, lastKilled := f.runs(old, current)
 	check := []string{"check", o.Data}
 	if f.level > 0 {
@@ -198,7 +199,8 @@ func try(f format, old, current string, kill bool) (err error) {
 			return fmt.Errorf("the database: %w (kept: %s)", err, dir)
 		}
 		defer d.postgres.Close()
-		o.Settings, check = append(o.Settings, "store.log="+d.postgres.URL), append(check, "--log", d.postgres.URL)
+		o.Settings = append(o.Settings, "store.log="+d.postgres.URL)
+		check = append(check, "--log", d.postgres.URL)
 	}
 	if f.copies {
 		source, err := harness.Start(ctx, harness.Options{
@@ -211,12 +213,15 @@ func try(f format, old, current string, kill bool) (err error) {
 			return fmt.Errorf("the source of the copies: %w (kept: %s)", err, dir)
 		}
 		defer source.Kill()
-		d.source, o.Settings = source.Address, append(o.Settings, withAuthorizer...)
+		d.source = source.Address
+		o.Settings = append(o.Settings, withAuthorizer...)
 	}
 	for i := range binaries {
 		last := i == len(binaries)-1
 		// Rows do not count towards a checkpoint.
-		o.Binary, d.run, d.checkpoint = binaries[i], i, f.level > 0 && !f.database && !last
+		o.Binary = binaries[i]
+		d.run = i
+		d.checkpoint = f.level > 0 && !f.database && !last
 		if o.Binary == "" {
 			if o.Binary, err = oldestBinary(ctx, o, d, current, f.latestNeeded(kill)); err != nil {
 				return fmt.Errorf("%w (kept: %s)", err, dir)

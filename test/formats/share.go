@@ -72,7 +72,10 @@ type worker struct {
 // heartbeat joins the group, and fails until the worker has an assignment.
 func (w *worker) heartbeat(ctx context.Context) error {
 	req := kmsg.NewPtrShareGroupHeartbeatRequest()
-	req.GroupID, req.MemberID, req.MemberEpoch, req.SubscribedTopicNames = shareGroup, w.id, w.epoch, []string{queue}
+	req.GroupID = shareGroup
+	req.MemberID = w.id
+	req.MemberEpoch = w.epoch
+	req.SubscribedTopicNames = []string{queue}
 	resp, err := req.RequestWith(ctx, w.client)
 	if err != nil {
 		return err
@@ -87,8 +90,12 @@ func (w *worker) heartbeat(ctx context.Context) error {
 // fetch opens a session, acquires records up to the offset last, and returns their delivery counts by offset.
 func (w *worker) fetch(ctx context.Context, partition int32, last int64) (map[int64]int16, error) {
 	req := kmsg.NewPtrShareFetchRequest()
-	req.GroupID, req.MemberID = new(shareGroup), &w.id
-	req.MaxWaitMillis, req.MinBytes, req.MaxRecords, req.BatchSize = 500, 1, 100, 100
+	req.GroupID = new(shareGroup)
+	req.MemberID = &w.id
+	req.MaxWaitMillis = 500
+	req.MinBytes = 1
+	req.MaxRecords = 100
+	req.BatchSize = 100
 	req.Topics = []kmsg.ShareFetchRequestTopic{{
 		TopicID: w.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: partition}},
 	}}
@@ -134,7 +141,9 @@ func (w *worker) acknowledge(ctx context.Context, partition int32, first int64) 
 	add(first+1, kgo.AckAccept)
 	add(first+2, kgo.AckReject)
 	req := kmsg.NewPtrShareAcknowledgeRequest()
-	req.GroupID, req.MemberID, req.ShareSessionEpoch = new(shareGroup), &w.id, -1
+	req.GroupID = new(shareGroup)
+	req.MemberID = &w.id
+	req.ShareSessionEpoch = -1
 	req.Topics = []kmsg.ShareAcknowledgeRequestTopic{{
 		TopicID: w.topic, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{p},
 	}}

@@ -42,7 +42,8 @@ func onStore(ctx context.Context, o harness.Options, args ...string) (string, er
 // it. The binary current must serve all the data, and after a clean stop also without the database. If kill is set, the
 // last run has left records that only the database has, and so does the next.
 func checkLevel3(ctx context.Context, o harness.Options, d *data, current string, kill bool) (err error) {
-	old, backup := o, o.Store+"-backup"
+	old := o
+	backup := o.Store + "-backup"
 	o.Binary = current
 	if _, err := onStore(ctx, o, "export", backup, "--log", d.postgres.URL); err != nil {
 		return err
@@ -92,7 +93,8 @@ func checkWayBack(ctx context.Context, o harness.Options, d *data) (err error) {
 	if o.Binary, err = oldestBinary(ctx, harness.Options{Data: export}, d, o.Binary, d.version); err != nil {
 		return err
 	}
-	o.Store, o.Data = o.Store+"-imported", o.Data+"-imported"
+	o.Store = o.Store + "-imported"
+	o.Data = o.Data + "-imported"
 	if _, err := onStore(ctx, o, "import", export); err != nil {
 		return err
 	}

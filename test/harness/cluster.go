@@ -29,8 +29,11 @@ func (c *Cluster) Add(ctx context.Context, settings ...string) (*Broker, error) 
 // AddWith is like Add, with more options. The cluster sets Binary, Store, Data and Log.
 func (c *Cluster) AddWith(ctx context.Context, o Options) (*Broker, error) {
 	name := fmt.Sprint("broker", len(c.Brokers)+1)
-	o.Binary, o.Store, o.Env = c.Binary, c.Store, slices.Concat(c.Env, o.Env)
-	o.Data, o.Log = filepath.Join(c.Dir, "local", name), filepath.Join(c.Dir, name+".log")
+	o.Binary = c.Binary
+	o.Store = c.Store
+	o.Env = slices.Concat(c.Env, o.Env)
+	o.Data = filepath.Join(c.Dir, "local", name)
+	o.Log = filepath.Join(c.Dir, name+".log")
 	b, err := Start(ctx, o)
 	if err == nil {
 		c.Brokers = append(c.Brokers, b)

@@ -85,7 +85,8 @@ func NewKafka(ctx context.Context, o KafkaOptions) (k *Kafka, err error) {
 	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
 		return nil, err
 	}
-	o.Version, o.Data = cmp.Or(o.Version, KafkaVersion), cmp.Or(o.Data, filepath.Join(o.Dir, "data"))
+	o.Version = cmp.Or(o.Version, KafkaVersion)
+	o.Data = cmp.Or(o.Data, filepath.Join(o.Dir, "data"))
 	o.ID = cmp.Or(o.ID, 1)
 	if o.ID != 1 && (o.Controller == "" || below(o.Version, 3, 3)) {
 		return nil, fmt.Errorf("broker %d needs the Controller of broker 1, and Kafka 3.3 or later", o.ID)
@@ -133,7 +134,8 @@ func (k *Kafka) writeProperties() error {
 	if !k.hasZooKeeper() {
 		roles := "process.roles=broker"
 		if k.ID == 1 {
-			roles, listeners = roles+",controller", listeners+",CONTROLLER://"+k.Controller
+			roles = roles + ",controller"
+			listeners = listeners + ",CONTROLLER://" + k.Controller
 		}
 		lines = []string{roles, fmt.Sprint("node.id=", k.ID), "controller.quorum.voters=1@" + k.Controller,
 			"controller.listener.names=CONTROLLER", listeners,

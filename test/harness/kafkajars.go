@@ -107,9 +107,11 @@ func (k *Kafka) withLogging(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	config, flag := log4j2Config, "-Dlog4j2.configurationFile="
+	config := log4j2Config
+	flag := "-Dlog4j2.configurationFile="
 	if below(k.Version, 4, 0) {
-		config, flag = log4jConfig, "-Dlog4j.configuration=file:"
+		config = log4jConfig
+		flag = "-Dlog4j.configuration=file:"
 	}
 	file := k.file("log4j.properties")
 	config = strings.ReplaceAll(config, "DIR", k.Dir)

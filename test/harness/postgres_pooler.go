@@ -23,7 +23,8 @@ func (p *Postgres) StartPooler(ctx context.Context) (url string, stop func(), er
 	if err != nil {
 		return "", nil, err
 	}
-	users, config := filepath.Join(p.data, "users.txt"), filepath.Join(p.data, "pgbouncer.ini")
+	users := filepath.Join(p.data, "users.txt")
+	config := filepath.Join(p.data, "pgbouncer.ini")
 	err = errors.Join(p.install.writeFile(users, fmt.Appendf(nil, "%q %q\n", "ottla", PostgresPassword)),
 		p.install.writeFile(config, fmt.Appendf(nil, `[databases]
 ottla = host=127.0.0.1 port=%d
@@ -41,7 +42,8 @@ server_round_robin = 1
 		return "", nil, err
 	}
 	cmd := p.install.command(context.Background(), "", config)
-	cmd.Path, cmd.Args[0] = poolerBinary, poolerBinary
+	cmd.Path = poolerBinary
+	cmd.Args[0] = poolerBinary
 	process, err := StartProcess(cmd, filepath.Join(p.Dir, "pgbouncer.log"))
 	if err != nil {
 		return "", nil, err

@@ -84,7 +84,9 @@ func (in *postgresInstall) writeFile(name string, data []byte) error {
 
 func (in *postgresInstall) command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, filepath.Join(in.bin, name), args...)
-	cmd.Dir, cmd.Env = "/", []string{"LC_ALL=C"} // No PG* variable may redirect it.
+	// No PG* variable may redirect it.
+	cmd.Dir = "/"
+	cmd.Env = []string{"LC_ALL=C"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: in.user}
 	return cmd
 }

@@ -52,7 +52,8 @@ func StartProcess(cmd *exec.Cmd, log string) (*Process, error) {
 		return nil, err
 	}
 	p := &Process{name: filepath.Base(cmd.Path), log: log, exited: make(chan struct{}), changed: make(chan struct{})}
-	cmd.Stderr, cmd.WaitDelay = io.MultiWriter(file, (*lineWriter)(p)), drainMax
+	cmd.Stderr = io.MultiWriter(file, (*lineWriter)(p))
+	cmd.WaitDelay = drainMax
 	if cmd.Stdout == nil {
 		cmd.Stdout = cmd.Stderr
 	}

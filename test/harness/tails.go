@@ -17,7 +17,8 @@ func Tails(ctx context.Context, store objects.Store) (ids []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		ids, count = append(ids, last.Database), max(count, last.Modulus)
+		ids = append(ids, last.Database)
+		count = max(count, last.Modulus)
 	}
 	return ids, nil
 }

@@ -42,7 +42,8 @@ func NewTarget(o Options) (*Target, error) {
 		return &Target{b, []*Broker{b}}, nil
 	}
 	o.Store = o.Data + "-store"
-	t, through := &Target{}, os.Getenv("THROUGH")
+	t := &Target{}
+	through := os.Getenv("THROUGH")
 	for _, id := range []string{"1", "2", "3"} {
 		b := &Broker{Options: o}
 		b.Settings = append(slices.Clone(o.Settings), "node.id="+id)
@@ -62,7 +63,8 @@ func NewTarget(o Options) (*Target, error) {
 // relocate replaces the data directory and all addresses.
 func (o *Options) relocate(data string) error {
 	old := *o
-	o.Data, o.Listeners = data, nil
+	o.Data = data
+	o.Listeners = nil
 	err := FreeAddresses(&o.Address)
 	if o.HTTP != "" {
 		err = errors.Join(err, FreeAddresses(&o.HTTP))

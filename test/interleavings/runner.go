@@ -93,7 +93,8 @@ func (r *runner) run(t *test, seed uint64) (output []byte, err error) {
 func (r *runner) report(t *test, seed uint64, took time.Duration, output []byte, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	t.spent, t.running = t.spent+took, false
+	t.spent = t.spent + took
+	t.running = false
 	r.mu.runs++
 	if r.verbose {
 		fmt.Fprintf(r.out, "%s %s, seed %d: %.1f s\n", t.pkg, t.name, seed, took.Seconds())

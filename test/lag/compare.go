@@ -140,7 +140,8 @@ func (t *trial) compareLags() {
 		t.awaitValue("ottla_group_lag_offsets"+labels, want.series)
 		t.awaitValue("sgn(ottla_group_lag_seconds"+labels+")", min(want.series, 1))
 	}
-	printed, outputs := map[subscription]int{}, ""
+	printed := map[subscription]int{}
+	outputs := ""
 	for _, tool := range []tool{consumerGroups, shareGroups, streamsGroups} {
 		command := t.java("org.apache.kafka.tools."+tool.class, "--bootstrap-server", t.bootstrap(),
 			"--timeout", "60000", "--describe")

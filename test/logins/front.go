@@ -57,7 +57,8 @@ func (f *front) cut() {
 func (f *front) takeLogins() (logins []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	logins, f.logins = f.logins, nil
+	logins = f.logins
+	f.logins = nil
 	return logins
 }
 

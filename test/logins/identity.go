@@ -47,7 +47,8 @@ func (m *mockAWS) environment() []string {
 // checkOwnIdentity copies from a source that asks for AWS_MSK_IAM, with the default credentials and with a role. The
 // user and the broker have separate identities. The broker must use its own only if its lists allow that.
 func (l *lab) checkOwnIdentity() {
-	users, brokers := startMockAWS("AKIAOFTHEUSER"), startMockAWS("AKIAOFTHEBROKER")
+	users := startMockAWS("AKIAOFTHEUSER")
+	brokers := startMockAWS("AKIAOFTHEBROKER")
 	defer users.Close()
 	defer brokers.Close()
 	for _, variable := range users.environment() {

@@ -59,7 +59,8 @@ func (s *side) startBilling() *billing {
 // bill leaves a transaction open that has the invoices for the orders, and the offset after them.
 func (b *billing) bill(p *transactor, partition int32, orders []record) {
 	b.must(p.producer.BeginTransaction())
-	p.open, p.commit = true, true
+	p.open = true
+	p.commit = true
 	var invoices []*kgo.Record
 	for _, order := range orders {
 		invoices = append(invoices, &kgo.Record{Topic: billingOutput, Value: []byte(order.value)})

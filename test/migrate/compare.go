@@ -22,7 +22,8 @@ func compareViews(source, target view, level isolation, compacted bool) error {
 	case target.start > source.start:
 		return fmt.Errorf("the copy starts at %d, and the source at %d", target.start, source.start)
 	}
-	wanted, last := source.records, int64(-1)
+	wanted := source.records
+	last := int64(-1)
 	for _, r := range target.records {
 		switch {
 		case r.offset <= last:

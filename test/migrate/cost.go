@@ -154,17 +154,22 @@ func (u usage) idle() time.Duration { return u.at.Sub(u.lastRequest) }
 
 // sampleRounds returns samples from one listing of the groups until the same point, costRounds rounds later.
 func (t *trial) sampleRounds(p *tap, standby, primary int) (samples []usage) {
-	rounds, seen, paused := 0, 0, false
+	rounds := 0
+	seen := 0
+	paused := false
 	for rounds <= costRounds {
 		timing.Sleep(t.ctx, sampleInterval)
 		t.must()
 		p.mu.Lock()
-		last, listings := p.last, p.listings
+		last := p.last
+		listings := p.listings
 		p.mu.Unlock()
 		if paused && listings > seen {
-			rounds, paused = rounds+1, false
+			rounds = rounds + 1
+			paused = false
 		}
-		seen, paused = listings, paused || time.Since(last) >= pauseMin
+		seen = listings
+		paused = paused || time.Since(last) >= pauseMin
 		if rounds > 0 {
 			samples = append(samples,
 				usage{time.Now(), last, [2]time.Duration{t.processorTime(standby), t.processorTime(primary)}})
@@ -205,14 +210,16 @@ func (t *trial) printCost(samples []usage) {
 	var paused, quiet time.Duration
 	var background [2]time.Duration
 	for _, pause := range findPauses(samples) {
-		from, to := pause[len(pause)/8], pause[len(pause)*7/8]
+		from := pause[len(pause)/8]
+		to := pause[len(pause)*7/8]
 		paused, quiet = paused+pause[len(pause)-1].idle(), quiet+to.at.Sub(from.at)
 		for side := range background {
 			background[side] += to.processor[side] - from.processor[side]
 		}
 	}
 	t.require(quiet > 0, "the rounds have no pause")
-	first, last := samples[0], samples[len(samples)-1]
+	first := samples[0]
+	last := samples[len(samples)-1]
 	elapsed := last.at.Sub(first.at)
 	t.logf("a round starts every %.1f s, and lasts %.2f s", elapsed.Seconds()/costRounds,
 		(elapsed-paused).Seconds()/costRounds)

@@ -14,7 +14,8 @@ import (
 func fromKafka(t *trial) {
 	t.output("test/migrate/install.sh")
 	brokers := t.launchThreeKafkas()
-	source, target := t.connectKafka(brokers...), t.startOttla("target", keepAll...)
+	source := t.connectKafka(brokers...)
+	target := t.startOttla("target", keepAll...)
 	source.create(briefTopic, partitions, append([]string{"delete.retention.ms=1"}, compactSoon...)...)
 	source.create(expiringTopic, partitions, "segment.ms=500", "retention.bytes=4000")
 	source.create(countsTopic, partitions, "min.insync.replicas=2")
@@ -74,7 +75,8 @@ func (m *move) overtake(target *single) {
 	m.awaitCopy()
 	target.kill()
 	m.load.awaitRounds(3) // These complete the open transactions.
-	expiring, brief := m.source.ends(expiringTopic), m.source.ends(briefTopic)
+	expiring := m.source.ends(expiringTopic)
+	brief := m.source.ends(briefTopic)
 	m.source.awaitOffsets(expiringTopic, earliest, expiring)
 	m.await("the removal of markers", func() (err error) {
 		for p, v := range m.source.read(briefTopic, uncommitted) {

@@ -14,7 +14,8 @@ import (
 
 func fromOldKafka(t *trial) {
 	k := t.launchKafka("kafka", harness.KafkaOptions{Version: "2.8.2"})
-	source, target := t.connectKafka(k), t.startOttla("target", keepAll...)
+	source := t.connectKafka(k)
+	target := t.startOttla("target", keepAll...)
 	m := newMove(source, target.side)
 	m.start()
 	m.killTarget(target, 2)

@@ -11,7 +11,8 @@ import (
 )
 
 func fromOttla(t *trial) {
-	source, target := t.startOttla("source", cleanSoon...), t.startOttla("target", keepAll...)
+	source := t.startOttla("source", cleanSoon...)
+	target := t.startOttla("target", keepAll...)
 	m := newMove(source.side, target.side)
 	m.start()
 	m.killTarget(target, 2)
@@ -56,7 +57,8 @@ func throughCluster(t *trial) {
 // enterCluster moves topics to a cluster that grows under faults. The copy must catch up after each fault.
 func enterCluster(t *trial, servers *faults.Servers) *move {
 	const probes = "probes"
-	source, cluster := t.startOttla("source", cleanSoon...), t.connect(servers.Brokers...)
+	source := t.startOttla("source", cleanSoon...)
+	cluster := t.connect(servers.Brokers...)
 	cluster.create(probes, int32(servers.Partitions))
 	m := newMove(source.side, cluster)
 	m.start()

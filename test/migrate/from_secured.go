@@ -34,7 +34,8 @@ func fromSecuredKafka(t *trial) {
 		Users: []string{user + ":" + password}, Settings: append([]string{"sasl.enabled.mechanisms=SCRAM-SHA-512",
 			"listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=" + scramModule + ";"}, withACLs...),
 	})
-	source, target := t.connectKafka(k), t.startOttla("target", slices.Concat(keepAll, withACLs)...)
+	source := t.connectKafka(k)
+	target := t.startOttla("target", slices.Concat(keepAll, withACLs)...)
 	config := t.file("source.properties")
 	t.must(os.WriteFile(config, fmt.Appendf(nil, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\n"+
 		"sasl.jaas.config=%s username=%q password=%q;\n", scramModule, user, password), 0o600))

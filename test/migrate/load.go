@@ -45,7 +45,8 @@ func (s *side) newTransactor(id string, codec kgo.CompressionCodec) *transactor 
 // begin starts a transaction, and writes to each partition of the topics. Some records are tombstones.
 func (p *transactor) begin(commit bool, topics ...string) {
 	p.must(p.producer.BeginTransaction())
-	p.open, p.commit = true, commit
+	p.open = true
+	p.commit = commit
 	header := kgo.RecordHeader{Key: "outcome", Value: []byte(abortedHeader)}
 	if commit {
 		header.Value = []byte("committed")

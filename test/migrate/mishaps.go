@@ -220,7 +220,8 @@ func (m *mishaps) restorePrimary() {
 	p.cluster.Store = m.file("restored-store")
 	m.output(m.binary, "cluster", "import", backup, "--store", p.cluster.Store)
 	for _, b := range p.cluster.Brokers {
-		b.Options.Store, b.Options.Data = p.cluster.Store, b.Options.Data+"-restored"
+		b.Options.Store = p.cluster.Store
+		b.Options.Data = b.Options.Data + "-restored"
 	}
 	restored := time.Now()
 	p.restart()
@@ -246,7 +247,8 @@ func (m *mishaps) restorePrimary() {
 // losePrimary ends the primary at the worst time: the standby has the latest input, but not its output.
 func (m *mishaps) losePrimary() {
 	m.logf("== 5. The primary dies, and the standby is opened")
-	p, s := m.primary, m.standby
+	p := m.primary
+	s := m.standby
 	want := p.contents()
 	s.awaitClaim("a verified standby", verifiedAfter(want.at))
 	slow := p.newTransactor("slow", kgo.NoCompression()).producer

@@ -100,7 +100,8 @@ func (m *move) changeSource() {
 // awaitChanges waits until the target has followed changeSource.
 func (m *move) awaitChanges() {
 	m.await("the new setting and partition", func() error {
-		got, ends := m.target.setting(leakTopic, changedKey), m.target.ends(leakTopic)
+		got := m.target.setting(leakTopic, changedKey)
+		ends := m.target.ends(leakTopic)
 		return unless(got == changedValue && len(ends) == partitions+1, "%s is %s, and the ends are %v",
 			changedKey, got, ends)
 	})
@@ -152,7 +153,8 @@ func (m *move) topics() []string {
 func (m *move) checkCoverage() {
 	m.require(sum(m.target.read(stateTopic, uncommitted)).holes > 0, "the copy has no holes")
 	m.require(sum(m.target.read(ordersTopic, uncommitted)).aborted > 0, "the copy has no aborted records")
-	from, to := m.source.starts(leakTopic), m.target.starts(leakTopic)
+	from := m.source.starts(leakTopic)
+	to := m.target.starts(leakTopic)
 	m.require(slices.Min(to[:partitions]) > 0 && slices.Equal(from, to), "%s starts at %v, and its copy at %v",
 		leakTopic, from, to)
 }

@@ -20,7 +20,8 @@ const queueBatches = 10
 // queuesFromKafka moves share groups. Each has a topic of its own name.
 func queuesFromKafka(t *trial) {
 	const drained, transacted, backlog, jobs = "drained", "transacted", "backlog", queueBatches * batchRecords
-	source, target := t.connectKafka(t.launchKafka("kafka", harness.KafkaOptions{})), t.startOttla("target", keepAll...)
+	source := t.connectKafka(t.launchKafka("kafka", harness.KafkaOptions{}))
+	target := t.startOttla("target", keepAll...)
 	for _, queue := range []string{drained, backlog} {
 		source.createQueue(queue)
 		source.fill(queue, queueBatches)

@@ -55,11 +55,15 @@ func (s *side) readPartition(topic string, p kmsg.MetadataResponseTopicPartition
 	opts := kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, Offset: v.start}
 	limit := &v.end
 	if level == committed {
-		opts.IsolationLevel, limit = kgo.ReadCommitted(), &v.stable
+		opts.IsolationLevel = kgo.ReadCommitted()
+		limit = &v.stable
 	}
 	for {
-		req, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-		part.Partition, part.FetchOffset, part.PartitionMaxBytes = p.Partition, opts.Offset, fetchBytes
+		req := kmsg.NewPtrFetchRequest()
+		part := kmsg.NewFetchRequestTopicPartition()
+		part.Partition = p.Partition
+		part.FetchOffset = opts.Offset
+		part.PartitionMaxBytes = fetchBytes
 		req.IsolationLevel = int8(level)
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
 		resp, err := req.RequestWith(s.ctx, s.client.Broker(int(p.Leader)))
@@ -67,7 +71,8 @@ func (s *side) readPartition(topic string, p kmsg.MetadataResponseTopicPartition
 			return v, errors.Join(err, fmt.Errorf("failed to fetch partition %d", p.Partition))
 		}
 		raw := &resp.Topics[0].Partitions[0]
-		v.stable, v.end = raw.LastStableOffset, raw.HighWatermark
+		v.stable = raw.LastStableOffset
+		v.end = raw.HighWatermark
 		v.holes += countHoles(raw.RecordBatches, opts.Offset)
 		fetched, next := kgo.ProcessFetchPartition(opts, raw, kgo.DefaultDecompressor(), nil)
 		for _, r := range fetched.Records {

@@ -119,7 +119,11 @@ func (r *restore) refuseCopiedStore() {
 
 	r.output("ln", "-s", store, link)
 	o := r.live.cluster.Brokers[0].Options
-	o.Store, o.Data, o.Log, o.Address, o.HTTP = link, link+"-local", link+".log", "", ""
+	o.Store = link
+	o.Data = link + "-local"
+	o.Log = link + ".log"
+	o.Address = ""
+	o.HTTP = ""
 	b, err := harness.Start(r.ctx, o)
 	r.must(err)
 	r.cleanup(b.Kill)

@@ -34,7 +34,8 @@ func runThroughTakeovers(t *trial) {
 		t.must(err)
 		return b
 	}
-	bootstrap, advertised := t.newAlias(), t.newAlias()
+	bootstrap := t.newAlias()
+	advertised := t.newAlias()
 	first := add("advertised.listeners=PLAINTEXT://" + advertised.address)
 	bootstrap.leadTo(first.Address)
 	advertised.leadTo(first.Address)
@@ -61,14 +62,16 @@ func runThroughTakeovers(t *trial) {
 }
 
 func runThroughCutOver(t *trial) {
-	bootstrap, advertised := t.newAlias(), t.newAlias()
+	bootstrap := t.newAlias()
+	advertised := t.newAlias()
 	var controller string
 	t.must(harness.FreeAddresses(&controller))
 	kafka := t.launchKafka("kafka", harness.KafkaOptions{Controller: controller,
 		Settings: []string{"advertised.listeners=PLAINTEXT://" + advertised.address + ",CONTROLLER://" + controller}})
 	bootstrap.leadTo(kafka.Address)
 	advertised.leadTo(kafka.Address)
-	source, target := t.connectKafka(kafka), t.startOttla("target")
+	source := t.connectKafka(kafka)
+	target := t.startOttla("target")
 	source.create(runningTopic, 1)
 	app := t.startRunning("cut-over", bootstrap.address, "assign")
 	app.round()
@@ -182,7 +185,8 @@ func (a *alias) leadTo(target string) {
 func (a *alias) serve(client net.Conn) {
 	defer client.Close()
 	a.mu.Lock()
-	ctx, target := a.ctx, a.target
+	ctx := a.ctx
+	target := a.target
 	a.mu.Unlock()
 	if server, err := net.Dial("tcp", target); err == nil {
 		relay.Join(ctx, client, server)

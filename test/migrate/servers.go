@@ -61,7 +61,8 @@ func indent(text string) string {
 
 // launchKafka starts a Kafka broker without waiting for it.
 func (t *trial) launchKafka(name string, o harness.KafkaOptions) *harness.Kafka {
-	o.Dir, o.JVM = t.file(name), smallJVM
+	o.Dir = t.file(name)
+	o.JVM = smallJVM
 	o.Settings = slices.Concat(harness.KafkaSmall, cleanSoon, []string{"log.initial.task.delay.ms=1000"}, o.Settings)
 	k, err := harness.NewKafka(t.ctx, o)
 	t.must(err)

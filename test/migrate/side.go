@@ -144,7 +144,8 @@ const batchRecords = 3 // in each result of newBatch
 func (t *trial) newBatch(producerID int64) []byte {
 	h := batch.Header{ProducerID: producerID, LeaderEpoch: -1}
 	if producerID == batch.NoProducerID {
-		h.ProducerEpoch, h.BaseSequence = -1, batch.NoSequence
+		h.ProducerEpoch = -1
+		h.BaseSequence = batch.NoSequence
 	}
 	var records []batch.Record
 	for i := range int64(batchRecords) {
@@ -194,7 +195,8 @@ func (s *side) rejectsWrites(topic string) error {
 	s.await("the result of a write to "+topic, func() error {
 		_, err := s.tryProduce(topic, 0, s.newBatch(batch.NoProducerID))
 		if code, ok := errors.AsType[*kerr.Error](err); ok && !code.Retriable {
-			rejected, err = true, nil
+			rejected = true
+			err = nil
 		}
 		return err
 	})

@@ -22,7 +22,8 @@ type site struct {
 func (t *trial) startSite(name string, brokers int, settings ...string) *site {
 	c := &harness.Cluster{Binary: t.binary, Dir: t.file(name)}
 	if brokers > 1 {
-		c.Store, settings = t.file(name+"-store"), append(slices.Clone(settings), "store.volumes=2")
+		c.Store = t.file(name + "-store")
+		settings = append(slices.Clone(settings), "store.volumes=2")
 	}
 	return t.serve(c, brokers, settings...)
 }

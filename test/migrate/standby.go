@@ -89,7 +89,8 @@ func (r *regions) follow() *consumer {
 	c.awaitEnd(r.source)
 	c.leave()
 	r.await("the changes on the standby", func() error {
-		from, to := r.source.access(), r.target.access()
+		from := r.source.access()
+		to := r.target.access()
 		return unless(from == to && r.source.committed(c.name, ordersTopic) == r.target.committed(c.name, ordersTopic),
 			"it has\n%s\nwant\n%s", to, from)
 	})
@@ -125,7 +126,8 @@ func (r *regions) die() {
 			b.Kill()
 		}
 	}
-	wait, died := time.Second, time.Now()
+	wait := time.Second
+	died := time.Now()
 	if r.standby.isCluster() { // The standby must remember its lag.
 		wait = 20 * time.Second
 		timing.Sleep(r.ctx, wait)
@@ -145,7 +147,8 @@ func (r *regions) switchOver() {
 	r.require(matches("complete until", printed), "finish does not say from when records may be missing")
 	until := r.target.awaitStatus(laterTopic, func(t migrate.Topic) bool { return t.Forced }).Topics[0].CompleteUntil
 	r.require(until.After(r.written[0].at), "the copy is complete only until %v", until)
-	end, lost := r.target.ends(laterTopic)[0], 0
+	end := r.target.ends(laterTopic)[0]
+	lost := 0
 	for _, w := range r.written {
 		if w.end > end {
 			r.require(w.at.After(until),

@@ -25,7 +25,8 @@ func story(version string) func(*trial) {
 	return func(t *trial) {
 		k := t.launchKafka("kafka", harness.KafkaOptions{Version: version})
 		jvm := t.compileClients(version)
-		source, target := t.connectKafka(k), t.startOttla("target", keepAll...)
+		source := t.connectKafka(k)
+		target := t.startOttla("target", keepAll...)
 		source.replicas = 1 // Kafka 2.3 has no default for it.
 		source.create(ordersTopic, partitions)
 		m := &move{trial: t, source: source, target: target.side}

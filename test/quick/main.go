@@ -56,7 +56,8 @@ func run() error {
 	}
 	// Vet would also analyze every dependency. It runs in make lint.
 	cmd := exec.Command("go", append([]string{"test", buildTags, "-vet=off"}, selected...)...)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("go test: %w", err)
 	}

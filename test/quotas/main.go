@@ -41,7 +41,8 @@ func run(args []string) error {
 	if len(args) < 3 {
 		return errors.New("usage: quotas produce|consume|steady|sources BROKER NAME [USER], or quotas compare OTTLA KAFKA")
 	}
-	mode, name := args[0], args[2]
+	mode := args[0]
+	name := args[2]
 	if mode == "compare" {
 		return compare(args[1], args[2])
 	}

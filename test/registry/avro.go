@@ -86,7 +86,8 @@ func (g *generator) schema(place string, depth int) (schema, fallback any) {
 func (g *generator) union(place string, depth int) (schema, fallback any) {
 	var branches []any
 	if choose(g, place+"null", true, true, false) {
-		branches, fallback = []any{"null"}, json.RawMessage("null")
+		branches = []any{"null"}
+		fallback = json.RawMessage("null")
 	}
 	for i := range choose(g, place+"branches", 1, 1, 2, 3) {
 		before := len(g.defined)
@@ -115,7 +116,8 @@ func branchName(branch any) string {
 
 // named starts a named type. Few names are used, so that short names and aliases often meet.
 func (g *generator) named(place, kind string) object {
-	space, name := choose(g, place+"space", "a", "a", "b", "c.d"), choose(g, place+"name", "X", "X", "Y")
+	space := choose(g, place+"space", "a", "a", "b", "c.d")
+	name := choose(g, place+"name", "X", "X", "Y")
 	for slices.Contains(g.defined, space+"."+name) {
 		name += "x"
 	}
@@ -129,7 +131,8 @@ func (g *generator) named(place, kind string) object {
 }
 
 func (g *generator) record(place string, depth int) object {
-	r, fields := g.named(place, "record"), []any{}
+	r := g.named(place, "record")
+	fields := []any{}
 	for i := range 4 {
 		at := fmt.Sprint(place, "f", i)
 		if !choose(g, at+"present", true, true, false) {
@@ -161,11 +164,14 @@ func (l *lab) avro() {
 		}
 		pairs = append(pairs, pair[0]+"\t"+pair[1])
 	}
-	in, out := filepath.Join(l.dir, "pairs"), filepath.Join(l.dir, "verdicts")
+	in := filepath.Join(l.dir, "pairs")
+	out := filepath.Join(l.dir, "verdicts")
 	l.must(os.WriteFile(in, []byte(strings.Join(pairs, "\n")), 0o600))
 	l.prepare("java")
 	l.run("", "java", "-XX:TieredStopAtLevel=1", "-cp", cache+"java/libs/*", here+"Pairs.java", in, out)
-	s, agreed, differing := l.start("broker", ""), map[string]int{}, 0
+	s := l.start("broker", "")
+	agreed := map[string]int{}
+	differing := 0
 	for i, want := range strings.Fields(string(must(os.ReadFile(out)))) {
 		reader, writer, _ := strings.Cut(pairs[i], "\t")
 		var result sr.CheckCompatibilityResult

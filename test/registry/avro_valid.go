@@ -66,7 +66,8 @@ func objectsIn(node any) (found []object) {
 
 // damage changes one type or field of a schema. The result may still be valid.
 func damage(r *rand.Rand, objects []object) {
-	target, other := pick(r, objects), pick(r, objects)
+	target := pick(r, objects)
+	other := pick(r, objects)
 	fields, _ := target["fields"].([]any)
 	inner, _ := target["type"].(object)
 	keys := slices.Sorted(maps.Keys(target))
@@ -116,7 +117,8 @@ func (l *lab) javaForms(texts []string) []string {
 	for _, text := range texts {
 		lines = append(base64.StdEncoding.AppendEncode(lines, []byte(text)), '\n')
 	}
-	in, out := filepath.Join(l.dir, "texts"), filepath.Join(l.dir, "forms")
+	in := filepath.Join(l.dir, "texts")
+	out := filepath.Join(l.dir, "forms")
 	l.must(os.WriteFile(in, lines, 0o600))
 	l.run("", "java", "-XX:TieredStopAtLevel=1", "-cp", cache+"java/libs/*", here+"Forms.java", in, out)
 	forms := strings.Fields(string(must(os.ReadFile(out))))
@@ -131,7 +133,8 @@ func (l *lab) avroValidity(s *server) {
 	for seed := range uint64(avroTexts) {
 		texts = append(texts, damagedSchema(seed))
 	}
-	refused, differing := 0, 0
+	refused := 0
+	differing := 0
 	differ := func(format string, args ...any) {
 		differing++
 		if differing <= 5 {
@@ -144,7 +147,8 @@ func (l *lab) avroValidity(s *server) {
 		case form == "invalid" && hasStatus(err, http.StatusUnprocessableEntity):
 			refused++
 		case form != "invalid" && err == nil:
-			served, wanted = append(served, must(s.SchemaByID(l.ctx, id)).Schema), append(wanted, form)
+			served = append(served, must(s.SchemaByID(l.ctx, id)).Schema)
+			wanted = append(wanted, form)
 		default:
 			differ("seed %d: Java has %s, and Ottla %v\n%s", i, form, err, texts[i])
 		}

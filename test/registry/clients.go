@@ -86,7 +86,8 @@ func (l *lab) franz(s *server) (report string) {
 		var ids []int
 		for i := range 2 {
 			created := must(s.CreateSchema(l.ctx, subject, version(i)))
-			found, byID := must(s.LookupSchema(l.ctx, subject, version(i))), must(s.SchemaByID(l.ctx, created.ID))
+			found := must(s.LookupSchema(l.ctx, subject, version(i)))
+			byID := must(s.SchemaByID(l.ctx, created.ID))
 			l.require(created.Version == i+1 && found.ID == created.ID && byID.Type == kind &&
 				len(byID.References) == len(version(i).References),
 				"%s: version %d is %+v, %+v and %+v", name, i+1, created, found, byID)

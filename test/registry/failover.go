@@ -81,7 +81,8 @@ func (l *lab) failover() {
 // registerUntil registers schemas, some of which other writers register too, and reads earlier ones.
 func (l *lab) registerUntil(ctx context.Context, client *sr.Client, g *ledger) {
 	for timing.Sleep(ctx, 20*time.Millisecond) {
-		schema, start := numbered(g.size()+rand.IntN(100)), time.Now()
+		schema := numbered(g.size() + rand.IntN(100))
+		start := time.Now()
 		id, err := client.RegisterSchema(l.ctx, fmt.Sprint("subject", rand.IntN(5)), schema, -1, -1)
 		isDown := err != nil && !errors.As(err, new(*sr.ResponseError))
 		l.require(err == nil || isDown || hasStatus(err, http.StatusServiceUnavailable),

@@ -121,7 +121,8 @@ func (l *lab) await(event string, try func() error) {
 func (l *lab) run(input string, command ...string) string {
 	cmd := exec.CommandContext(l.ctx, command[0], command[1:]...)
 	var notes strings.Builder
-	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &notes
+	cmd.Stdin = strings.NewReader(input)
+	cmd.Stderr = &notes
 	out, err := cmd.Output()
 	l.require(err == nil, "%s: %v\n%s%s", strings.Join(command, " "), err, out, &notes)
 	return string(out)

@@ -68,7 +68,8 @@ func (l *lab) memory() {
 	log.Printf("with %d versions of 1 KB, the broker is ready after %v with %.0f MB",
 		versions, ready.At.Sub(s.Started).Round(time.Millisecond), before)
 	step := func(name string, try func() error) {
-		start, used := time.Now(), processorTime(s.Pid())
+		start := time.Now()
+		used := processorTime(s.Pid())
 		l.await(name, func() error {
 			err := try()
 			l.require(err == nil || hasStatus(err, http.StatusServiceUnavailable), "%s: %v", name, err)
@@ -132,7 +133,8 @@ func (l *lab) speed() {
 func (l *lab) lookUp(s *server, ids int) int64 {
 	var count atomic.Int64
 	var clients sync.WaitGroup
-	address, end := strings.TrimPrefix(s.url, "http://"), time.Now().Add(l.duration)
+	address := strings.TrimPrefix(s.url, "http://")
+	end := time.Now().Add(l.duration)
 	for range 8 {
 		clients.Go(func() {
 			conn := must(net.Dial("tcp", address))

@@ -40,7 +40,9 @@ func (l *load) allowLetters(ctx context.Context, allow bool) error {
 // otherwise waits for milliseconds, so hardly any fault would meet one.
 func (l *load) interruptLetters(ctx context.Context, random *rand.Rand) {
 	const step = 100 * time.Millisecond
-	open, wanted, until := false, false, time.Now()
+	open := false
+	wanted := false
+	until := time.Now()
 	for last := false; !last && timing.Sleep(ctx, step); {
 		if time.Now().After(until) {
 			pause := letterPause/2 + time.Duration(random.Int64N(int64(letterPause)))
@@ -78,7 +80,8 @@ func (l *load) readLetters(ctx context.Context) error {
 
 // parseLetter returns a dead letter without a group if the headers are not Kafka's.
 func parseLetter(r *kgo.Record) history.Letter {
-	letter, text := history.Letter{In: r.Partition, Value: string(r.Value)}, ""
+	letter := history.Letter{In: r.Partition, Value: string(r.Value)}
+	text := ""
 	for _, h := range r.Headers {
 		text += strings.TrimPrefix(h.Key, "__dlq.errors.") + "=" + string(h.Value) + " "
 	}

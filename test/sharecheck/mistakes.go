@@ -61,10 +61,12 @@ func catchMistakes(ctx context.Context, o options, out, problems io.Writer) int 
 	if o.Ottla, err = buildPatched(ctx); err != nil {
 		return inconclusive(problems, err)
 	}
-	codes, outputs := make([]int, len(mistakes)), make([]bytes.Buffer, len(mistakes))
+	codes := make([]int, len(mistakes))
+	outputs := make([]bytes.Buffer, len(mistakes))
 	var runs sync.WaitGroup
 	for i, m := range mistakes {
-		servers, output := o.Options, &outputs[i]
+		servers := o.Options
+		output := &outputs[i]
 		servers.Env = []string{patched.Variable + "=" + m.Name}
 		o := o
 		o.holdLetters = m.Name == string(history.LostLetter)

@@ -42,7 +42,8 @@ func useGroupsOnce(ctx context.Context, s *faults.Servers, count int, out, probl
 	if err != nil {
 		return inconclusive(problems, err)
 	}
-	started, peak := time.Now(), int64(0)
+	started := time.Now()
+	peak := int64(0)
 	for done := 0; done < count; {
 		used := min(onceWorkers, count-done)
 		if err := useGroups(ctx, clients[:used], created.ID, done); err != nil {
@@ -131,7 +132,8 @@ func (v visitor) fetch(
 	code := resp.ErrorCode
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			acquired, code = p.AcquiredRecords, cmp.Or(code, p.ErrorCode)
+			acquired = p.AcquiredRecords
+			code = cmp.Or(code, p.ErrorCode)
 		}
 	}
 	return acquired, kerr.ErrorForCode(code)

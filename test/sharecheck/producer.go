@@ -27,7 +27,8 @@ func (l *load) send(
 	ctx context.Context, client *kgo.Client, partition int, random *rand.Rand, done func(value string, err error),
 ) (values []string) {
 	for range 1 + random.IntN(6) {
-		value, sent := fmt.Sprint(l.ids.Add(1)), l.now()
+		value := fmt.Sprint(l.ids.Add(1))
+		sent := l.now()
 		if random.IntN(50) == 0 {
 			value = poison + value
 		}
@@ -47,7 +48,8 @@ func (l *load) decide(committed, aborted bool, values ...string) {
 	l.update(func(h *history.History) {
 		for _, value := range values {
 			w := h.Writes[value]
-			w.Committed, w.Aborted = committed, aborted
+			w.Committed = committed
+			w.Aborted = aborted
 			h.Writes[value] = w
 		}
 	})

@@ -95,7 +95,9 @@ func (t *tap) feed(buffer *[]byte, b []byte, handle func(*kbin.Reader) error) {
 }
 
 func (t *tap) onRequest(r *kbin.Reader) error {
-	key, version, id := kmsg.Key(r.Int16()), r.Int16(), r.Int32()
+	key := kmsg.Key(r.Int16())
+	version := r.Int16()
+	id := r.Int32()
 	if key != kmsg.ShareFetch && key != kmsg.ShareAcknowledge {
 		return nil
 	}
@@ -127,9 +129,12 @@ func (t *tap) onRequest(r *kbin.Reader) error {
 
 func (t *tap) enterSession(c *call, group, member string, epoch int32) {
 	if epoch == 0 || t.session == 0 {
-		t.session, t.partitions = t.load.ids.Add(1), map[int32]bool{}
+		t.session = t.load.ids.Add(1)
+		t.partitions = map[int32]bool{}
 	}
-	c.Group, c.Member, c.Session = group, member, t.session
+	c.Group = group
+	c.Member = member
+	c.Session = t.session
 }
 
 func (t *tap) onFetch(c *call, req *kmsg.ShareFetchRequest) {
@@ -170,14 +175,17 @@ func (t *tap) onResponse(r *kbin.Reader) error {
 	delete(t.pending, id)
 	defer t.finish(c)
 	kmsg.SkipTags(r)
-	err, listed := c.response.ReadFrom(r.Src), map[int32]bool{}
+	err := c.response.ReadFrom(r.Src)
+	listed := map[int32]bool{}
 	switch resp := c.response.(type) {
 	case *kmsg.ShareFetchResponse:
 		c.Code = resp.ErrorCode
 		for _, topic := range resp.Topics {
 			for _, p := range topic.Partitions {
 				part := c.part(p.Partition)
-				part.FetchCode, part.AckCode, listed[p.Partition] = p.ErrorCode, p.AcknowledgeErrorCode, true
+				part.FetchCode = p.ErrorCode
+				part.AckCode = p.AcknowledgeErrorCode
+				listed[p.Partition] = true
 				err = errors.Join(err, addDeliveries(part, &p))
 			}
 		}
@@ -185,7 +193,8 @@ func (t *tap) onResponse(r *kbin.Reader) error {
 		c.Code = resp.ErrorCode
 		for _, topic := range resp.Topics {
 			for _, p := range topic.Partitions {
-				c.part(p.Partition).AckCode, listed[p.Partition] = p.ErrorCode, true
+				c.part(p.Partition).AckCode = p.ErrorCode
+				listed[p.Partition] = true
 			}
 		}
 	}

@@ -60,7 +60,9 @@ func (a *app) connect(addresses ...string) {
 		kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	a.must(err)
 	a.cleanups = append(a.cleanups, client.Close)
-	a.addresses, a.client, a.results = addresses, client, &results{counts: map[string]int{}, paid: map[string]bool{}}
+	a.addresses = addresses
+	a.client = client
+	a.results = &results{counts: map[string]int{}, paid: map[string]bool{}}
 	go a.results.read(a.ctx, client)
 }
 
@@ -100,7 +102,8 @@ func (a *app) feed() (stop func()) {
 		var err error
 		for err == nil && timing.Sleep(stopped, orderInterval) {
 			n := a.ordered.Load()
-			key, partition := strconv.AppendInt(nil, n, 10), int32(n%partitions)
+			key := strconv.AppendInt(nil, n, 10)
+			partition := int32(n % partitions)
 			ctx, cancel := context.WithTimeout(a.ctx, *waitMax)
 			order := &kgo.Record{
 				Topic: orders, Partition: partition, Key: key, Value: fmt.Append(nil, "c", n%customers),
@@ -129,7 +132,8 @@ func (a *app) awaitStable(instances int) (g *query.GroupDetail) {
 		if g.Err != nil {
 			return g.Err
 		}
-		active, standby := 0, 0
+		active := 0
+		standby := 0
 		for _, m := range g.Members {
 			if m.StreamsMember == nil || m.Endpoint == "" {
 				return fmt.Errorf("member %s has no endpoint", m.ID)

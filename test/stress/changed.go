@@ -160,7 +160,8 @@ func affected(decls []declaration, known map[string]bool) (tests []string) {
 		found = false
 		for _, d := range decls {
 			if d.name != "_" && !changed[d.name] && (!known[d.code()] || slices.ContainsFunc(d.tokens, isChanged)) {
-				changed[d.name], found = true, true
+				changed[d.name] = true
+				found = true
 			}
 		}
 	}

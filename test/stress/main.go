@@ -78,7 +78,9 @@ func testUnderLoad(dir, selection string) error {
 	}
 	cmd := exec.Command("go", "test", "-tags=checks", "-vet=off", "-shuffle=on", "-timeout=1h",
 		fmt.Sprint("-count=", *count), selection)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, os.Stdout, os.Stderr
+	cmd.Dir = dir
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("the tests in %s failed: %w", dir, err)
 	}

@@ -85,7 +85,8 @@ func (l *load) awaitCopies(ctx context.Context) error {
 		case reached(offsets, ends):
 			return nil
 		case !maps.Equal(offsets, before):
-			before, progress = offsets, time.Now()
+			before = offsets
+			progress = time.Now()
 			o.Error = fmt.Sprint("still at ", offsets)
 		}
 	}
@@ -126,11 +127,13 @@ func (l *load) readAgain(ctx context.Context) error {
 // readLog reads each partition up to its final sentinel record, or until reading stalls, and adds the records to the
 // history.
 func (l *load) readLog(ctx context.Context, kind history.Kind, isolation kgo.IsolationLevel) error {
-	from, unfinished := map[string]map[int32]kgo.Offset{}, map[string]int64{}
+	from := map[string]map[int32]kgo.Offset{}
+	unfinished := map[string]int64{}
 	for topic, keys := range l.keys {
 		from[topic] = map[int32]kgo.Offset{}
 		for p, key := range keys {
-			from[topic][int32(p)], unfinished[key] = kgo.NewOffset().At(0), 0
+			from[topic][int32(p)] = kgo.NewOffset().At(0)
+			unfinished[key] = 0
 		}
 	}
 	client, err := kgo.NewClient(kgo.SeedBrokers(l.brokers...), kgo.Dialer(faults.Dial), kgo.DisableClientMetrics(),
@@ -146,7 +149,8 @@ func (l *load) readLog(ctx context.Context, kind history.Kind, isolation kgo.Iso
 		idle := reading.Err() != nil
 		cancel()
 		if idle && len(records) == 0 {
-			o.Outcome, o.Offsets = history.Unknown, unfinished
+			o.Outcome = history.Unknown
+			o.Offsets = unfinished
 			break
 		}
 		o.Read = append(o.Read, l.seen(records)...)

@@ -81,7 +81,8 @@ func newLoad(ctx context.Context, o options, out io.Writer) (*load, error) {
 		keys:    map[string][]string{},
 		settle:  o.timeout + time.Minute,
 	}
-	l.mu.newest, l.mu.lastHang = map[string]int64{}, l.began
+	l.mu.newest = map[string]int64{}
+	l.mu.lastHang = l.began
 	ctx, cancel := context.WithTimeout(ctx, l.settle)
 	defer cancel()
 	if err := faults.AwaitBroker(ctx, admin); err != nil {

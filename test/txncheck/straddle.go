@@ -20,7 +20,8 @@ func (l *load) straddler() func() (abort, resume func()) {
 	return func() (abort, resume func()) {
 		c.old = c.random.IntN(4) > 0 // Only version 1 keeps its epoch.
 		s := c.connect(false)
-		aborting, committing := c.open(s, all), func() {}
+		aborting := c.open(s, all)
+		committing := func() {}
 		abort = func() {
 			if aborting(kgo.TryAbort) {
 				committing = func() { c.open(s, all)(kgo.TryCommit) }

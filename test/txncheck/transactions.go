@@ -146,7 +146,8 @@ func (c *client) copy(s *session) *session {
 		return s
 	}
 	o := c.begin(s)
-	o.Read, o.Offsets = c.seen(inputs), map[string]int64{}
+	o.Read = c.seen(inputs)
+	o.Offsets = map[string]int64{}
 	for _, r := range inputs {
 		o.Offsets[c.keys[r.Topic][r.Partition]] = r.Offset + 1
 	}

@@ -114,7 +114,8 @@ func replaceWords(s string, generated func(s string, start, end int) bool) strin
 	for start := 0; start < len(s); {
 		end := wordEnd(s, start)
 		if end > start && generated(s, start, end) {
-			out, copied = append(append(out, s[copied:start]...), '*'), end
+			out = append(append(out, s[copied:start]...), '*')
+			copied = end
 		}
 		start = end + 1
 	}
@@ -178,7 +179,8 @@ func isPodSuffix(word string) bool {
 func withoutNanoids(s string) string {
 	var out []byte
 	for {
-		best, bestOdd := -1, nanoidOddPairsMin
+		best := -1
+		bestOdd := nanoidOddPairsMin
 		for start := 0; start+nanoidBytes <= len(s) && (best < 0 || start < best+nanoidBytes); start++ {
 			end := start + nanoidBytes
 			startsInWord := start > 0 && isAlphanumeric(s[start-1])
@@ -187,18 +189,21 @@ func withoutNanoids(s string) string {
 				continue
 			}
 			if odd := oddPairs(s[start:end]); odd >= bestOdd {
-				best, bestOdd = start, odd
+				best = start
+				bestOdd = odd
 			}
 		}
 		if best < 0 {
 			return string(out) + s
 		}
-		out, s = append(append(out, s[:best]...), '*'), s[best+nanoidBytes:]
+		out = append(append(out, s[:best]...), '*')
+		s = s[best+nanoidBytes:]
 	}
 }
 
 func mayBeNanoid(s string) bool {
-	upper, lower := false, false
+	upper := false
+	lower := false
 	for i := range len(s) {
 		if !isAlphanumeric(s[i]) && s[i] != '-' && s[i] != '_' {
 			return false

@@ -98,7 +98,9 @@ func groupKey(kind string, section Section, name string, n number, doc string) K
 // name without a prefix, the default, the range, the effects and the documentation of the first.
 func boundedGroupKeys(kind string, section Section, k Key, low, high number) []Key {
 	value := groupKey(kind, section, k.Name, number{k.Default, k.Min, k.Max}, k.Doc+overriddenBy(kind+k.Name))
-	value.MustAgree, value.Dynamic, value.Since = k.MustAgree, k.Dynamic, k.Since
+	value.MustAgree = k.MustAgree
+	value.Dynamic = k.Dynamic
+	value.Since = k.Since
 	allowed := " value allowed for " + value.Name + " and for the group configuration " + kind + k.Name + "."
 	return []Key{
 		value,

@@ -54,7 +54,9 @@ func link(topic, broker *Scope) (*Scope, *Scope) {
 		k.deriveValues(t)
 		if t.Defaults == nil {
 			k.Dynamic = true
-			k.Removes, k.MustAgree, k.Since = t.Removes, t.MustAgree, t.Since
+			k.Removes = t.Removes
+			k.MustAgree = t.MustAgree
+			k.Since = t.Since
 		}
 		t.Defaults = append(t.Defaults, k.Name)
 	}
@@ -64,17 +66,22 @@ func link(topic, broker *Scope) (*Scope, *Scope) {
 // deriveValues gives a broker key the values of the topic key t.
 func (k *Key) deriveValues(t *Key) {
 	k.Kafka = true
-	k.Type, k.Default, k.Choices = t.Type, t.Default, t.Choices
-	k.Min, k.Max = t.Min, t.Max
+	k.Type = t.Type
+	k.Default = t.Default
+	k.Choices = t.Choices
+	k.Min = t.Min
+	k.Max = t.Max
 	if k.Unit != 0 {
 		millis, _ := strconv.ParseInt(t.Default, 10, 64) // A test checks that all defaults are valid.
-		k.Type, k.Default = Int, strconv.FormatInt(millis/k.Unit, 10)
+		k.Type = Int
+		k.Default = strconv.FormatInt(millis/k.Unit, 10)
 	}
 	if k.Unlimited {
 		k.Min = -1
 	}
 	if k.NoDefault {
-		k.Default, k.Nullable = "", true
+		k.Default = ""
+		k.Nullable = true
 	}
 }
 

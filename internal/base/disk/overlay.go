@@ -70,7 +70,8 @@ func (o *overlay) findLocked(name string) (overlayPlace, *overlayNode, error) {
 	if err != nil || rel == ".." || strings.HasPrefix(rel, ".."+string(filepath.Separator)) {
 		return overlayPlace{}, nil, fs.ErrPermission // the path is outside the overlay
 	}
-	at, n := overlayPlace{}, o.root
+	at := overlayPlace{}
+	n := o.root
 	if rel == "." {
 		return at, n, nil
 	}
@@ -477,7 +478,8 @@ func (o *overlay) truncateLocked(n *overlayNode, size int64) {
 	if n.size != size {
 		n.modTime = time.Now()
 	}
-	n.size, n.belowSize = size, min(n.belowSize, size)
+	n.size = size
+	n.belowSize = min(n.belowSize, size)
 	for i, page := range n.pages {
 		keep := min(int64(len(page)), max(size-i*overlayPage, 0))
 		o.bytes -= int64(len(page)) - keep

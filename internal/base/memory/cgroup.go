@@ -41,7 +41,9 @@ func memoryGroup(groups string) (group string, v1 bool) {
 		if len(fields) < 3 {
 			continue
 		}
-		hierarchy, controllers, name := fields[0], fields[1], fields[2]
+		hierarchy := fields[0]
+		controllers := fields[1]
+		name := fields[2]
 		if listsMemory(controllers) {
 			return name, true
 		}
@@ -65,11 +67,13 @@ func locate(line, group string, v1 bool) (top, dir string, found bool) {
 		return "", "", false
 	}
 	before, after, _ := strings.Cut(line, " - ")
-	mountFields, fsFields := strings.Fields(before), strings.Fields(after)
+	mountFields := strings.Fields(before)
+	fsFields := strings.Fields(after)
 	if len(mountFields) < 5 || len(fsFields) < 3 {
 		return "", "", false
 	}
-	fsType, fsOptions := fsFields[0], fsFields[2]
+	fsType := fsFields[0]
+	fsOptions := fsFields[2]
 	controlsMemory := fsType == "cgroup2"
 	if v1 {
 		controlsMemory = fsType == "cgroup" && listsMemory(fsOptions)
@@ -78,7 +82,8 @@ func locate(line, group string, v1 bool) (top, dir string, found bool) {
 		return "", "", false
 	}
 	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
-	subtree, mountPoint := unescape(mountFields[3]), unescape(mountFields[4])
+	subtree := unescape(mountFields[3])
+	mountPoint := unescape(mountFields[4])
 	// Both paths get a final slash, so that the subtree "/a" matches the cgroup "/a", but not "/ab".
 	subtree = strings.TrimSuffix(subtree, "/") + "/"
 	below, found := strings.CutPrefix(group+"/", subtree)

@@ -16,7 +16,8 @@ import (
 //
 // m must be a result of New.
 func (m *Metrics) ForHome() (home *Metrics, release func()) {
-	h, s := *m, &scope{}
+	h := *m
+	s := &scope{}
 	h.Log, h.Cleaner, h.Cold = split(s, m.Log), split(s, m.Cleaner), split(s, m.Cold)
 	h.Producers, h.Partitions = split(s, m.Producers), split(s, m.Partitions)
 	h.Groups, h.Transactions = split(s, m.Groups), split(s, m.Transactions)
@@ -50,7 +51,8 @@ func (s *scope) release() {
 	for _, remove := range s.removals {
 		remove()
 	}
-	s.released, s.removals = true, nil
+	s.released = true
+	s.removals = nil
 }
 
 // parts holds one value for each open home.

@@ -147,7 +147,9 @@ func (a *allLags) Collect(to chan<- prometheus.Metric) {
 	groups, omitted := a.combine()
 	a.omitted.groups.Set(float64(omitted))
 	a.omitted.vec.Collect(to)
-	groupLabel, topicLabel, kindLabel := new("group"), new("topic"), new("kind")
+	groupLabel := new("group")
+	topicLabel := new("topic")
+	kindLabel := new("kind")
 	gauge := func(desc *prometheus.Desc, value float64, labels []*dto.LabelPair) {
 		if !math.IsNaN(value) {
 			to <- &labelled{desc: desc, labels: labels, value: value}
@@ -189,13 +191,15 @@ func (a *allLags) Collect(to chan<- prometheus.Metric) {
 
 // combine returns the groups of all homes, each once, and the number of omitted ones.
 func (a *allLags) combine() (groups []*GroupLag, omitted int) {
-	limit, seen := 0, map[string]bool{}
+	limit := 0
+	seen := map[string]bool{}
 	for _, part := range slices.Backward(a.parts.list()) { // If a volume was reopened, its later home is right.
 		s := part.snapshot.Load()
 		if s == nil || !s.Current() {
 			continue
 		}
-		limit, omitted = s.GroupsMax, omitted+s.Omitted
+		limit = s.GroupsMax
+		omitted = omitted + s.Omitted
 		for i := range s.Groups {
 			g := &s.Groups[i]
 			if !seen[g.Name] {

@@ -59,10 +59,12 @@ func (g *GroupLetters) admitLocked(now time.Time, label string) bool {
 	if found || len(g.mu.last) < g.mu.limit {
 		return true
 	}
-	quietest, since := "", now
+	quietest := ""
+	since := now
 	for other, last := range g.mu.last {
 		if last.Before(since) {
-			quietest, since = other, last
+			quietest = other
+			since = last
 		}
 	}
 	if now.Sub(since) < lettersQuietTime {

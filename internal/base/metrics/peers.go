@@ -29,7 +29,8 @@ func newPeers() *Peers {
 // Called counts a finished call. name must be a constant of the program, so that the label values are bounded.
 func (p *Peers) Called(name string, err error) {
 	// Create both series at the first call, so that a query sees the first failure as an increase.
-	succeeded, failed := p.calls.WithLabelValues(name, "success"), p.calls.WithLabelValues(name, "failure")
+	succeeded := p.calls.WithLabelValues(name, "success")
+	failed := p.calls.WithLabelValues(name, "failure")
 	if err == nil {
 		succeeded.Inc()
 	} else {

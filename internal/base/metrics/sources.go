@@ -68,7 +68,9 @@ func (s *Sources) Set(births, living float64, largest []SourceUse) {
 	defer s.mu.Unlock()
 	births = max(births, s.mu.births) // concurrent scrapes can call Set out of order
 	s.all.births.Add(births - s.mu.births)
-	s.mu.births, s.mu.living, s.mu.largest = births, living, largest[:min(len(largest), SourceSeriesMax)]
+	s.mu.births = births
+	s.mu.living = living
+	s.mu.largest = largest[:min(len(largest), SourceSeriesMax)]
 }
 
 // Describe implements prometheus.Collector.

@@ -13,7 +13,10 @@ import (
 const otherNames = "(other)"
 
 // HideTopicNames makes the series of deletions and of copies add up all topics. It must be called before they are used.
-func (m *Metrics) HideTopicNames() { m.Log.Deleted.unnamed, m.Migration.seriesMax = true, 0 }
+func (m *Metrics) HideTopicNames() {
+	m.Log.Deleted.unnamed = true
+	m.Migration.seriesMax = 0
+}
 
 // Traffic is an amount of appended and fetched data.
 type Traffic struct {
@@ -89,7 +92,8 @@ func (t *Topics) Update(now time.Time, limit int, samples iter.Seq[TopicSample],
 		x.total.Add(x.fresh)
 		exported = append(exported, topicValues{x.name, x.total, x.sizeBytes, x.local && !x.unloaded})
 	}
-	other, omitted := topicValues{name: otherNames, hasSize: true}, 0
+	other := topicValues{name: otherNames, hasSize: true}
+	omitted := 0
 	for _, x := range hidden {
 		if x.local {
 			omitted++

@@ -51,11 +51,15 @@ type topicRanking struct {
 func (r *topicRanking) observe(now time.Time, samples iter.Seq[TopicSample], exists func(string) bool) []*rankedTopic {
 	decay := 1.0
 	if now.After(r.now) { // Concurrent scrapes can arrive out of order.
-		decay, r.now = math.Exp2(-float64(now.Sub(r.now))/float64(trafficHalfLife)), now
+		decay = math.Exp2(-float64(now.Sub(r.now)) / float64(trafficHalfLife))
+		r.now = now
 	}
 	all := make(map[string]*rankedTopic, len(r.topics))
 	for name, x := range r.topics {
-		x.fresh, x.sizeBytes, x.local, x.unloaded = Traffic{}, 0, false, false
+		x.fresh = Traffic{}
+		x.sizeBytes = 0
+		x.local = false
+		x.unloaded = false
 		all[name] = x
 	}
 	for s := range samples {
@@ -66,7 +70,9 @@ func (r *topicRanking) observe(now time.Time, samples iter.Seq[TopicSample], exi
 		}
 		x.fresh.Add(s.Traffic)
 		x.sizeBytes += s.SizeBytes
-		x.local, x.unloaded, x.lastLocal = true, x.unloaded || s.Unloaded, r.now
+		x.local = true
+		x.unloaded = x.unloaded || s.Unloaded
+		x.lastLocal = r.now
 	}
 	for name, x := range all {
 		x.trafficRank = x.trafficRank*decay + float64(x.fresh.BytesIn+x.fresh.BytesOut)
@@ -89,10 +95,12 @@ func (r *topicRanking) choose(all []*rankedTopic, limit int) (shown, hidden []*r
 		r.sort(all[limit-limit/2:], func(x *rankedTopic) float64 { return x.trafficRank })
 	}
 	n := min(limit, len(all))
-	shown, hidden = all[:n], all[n:]
+	shown = all[:n]
+	hidden = all[n:]
 	r.topics = make(map[string]*rankedTopic, n)
 	for _, x := range shown {
-		x.shown, x.lastShown = true, r.now
+		x.shown = true
+		x.lastShown = r.now
 		r.topics[x.name] = x
 	}
 	for i, x := range hidden {

@@ -42,7 +42,8 @@ func Typed(name string) string {
 		default:
 			fmt.Fprintf(&b, `\u%04x`, r)
 		}
-		before, name = r, name[size:]
+		before = r
+		name = name[size:]
 	}
 	return b.String() + "'"
 }

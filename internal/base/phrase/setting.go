@@ -43,7 +43,8 @@ func timeUnit(key string) (unit time.Duration, name string) {
 // The error quotes the value, but does not name the key.
 func ParseSetting(key, text string) (string, error) {
 	unit, unitName := timeUnit(key)
-	isRate, value := rateKey.MatchString(key), strings.TrimSpace(text)
+	isRate := rateKey.MatchString(key)
+	value := strings.TrimSpace(text)
 	_, notFloat := strconv.ParseFloat(value, 64)
 	hasUnit := unit != 0 || isRate || sizeKey.MatchString(key)
 	isPlainNumber := wholeNumber.MatchString(value) || (isRate && notFloat == nil)

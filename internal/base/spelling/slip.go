@@ -33,7 +33,8 @@ func Words(name string) []string {
 // It compares word by word. The distance between whole names is no evidence of a slip, because names of opposite
 // meaning share most of their letters, as "to-oldest" and "to-latest" do.
 func Slip(typed, known string) int {
-	a, b := Words(typed), Words(known)
+	a := Words(typed)
+	b := Words(known)
 	if len(a) != len(b) { // A separator may be missing or extra, but not a word such as "no".
 		d := wordSlip(strings.Join(a, ""), strings.Join(b, ""))
 		if d > 1 {

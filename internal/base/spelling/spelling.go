@@ -9,11 +9,13 @@ const Unrelated = math.MaxInt
 // Closest returns the known name with the smallest distance, or "" if none is within maxDistance. Among equally close
 // names, it returns the first in sort order, so the order of known does not matter.
 func Closest(known []string, maxDistance int, distance func(known string) int) string {
-	best, bestDistance := "", maxDistance+1
+	best := ""
+	bestDistance := maxDistance + 1
 	for _, name := range known {
 		d := distance(name)
 		if d < bestDistance || (d == bestDistance && name < best) {
-			best, bestDistance = name, d
+			best = name
+			bestDistance = d
 		}
 	}
 	return best
@@ -22,7 +24,8 @@ func Closest(known []string, maxDistance int, distance func(known string) int) s
 // Distance returns the Levenshtein distance between the first 64 bytes of a and b.
 func Distance(a, b string) int {
 	const lengthMax = 64
-	a, b = a[:min(len(a), lengthMax)], b[:min(len(b), lengthMax)]
+	a = a[:min(len(a), lengthMax)]
+	b = b[:min(len(b), lengthMax)]
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j

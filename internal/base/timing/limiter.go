@@ -24,6 +24,7 @@ func (l *Limiter) Allow(period time.Duration) (omitted int, allowed bool) {
 		return 0, false
 	}
 	omitted = l.omitted
-	l.last, l.omitted = now, 0
+	l.last = now
+	l.omitted = 0
 	return omitted, true
 }

@@ -13,7 +13,8 @@ func Secret(text []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	line, rest := string(text), ""
+	line := string(text)
+	rest := ""
 	if end := strings.IndexAny(line, "\r\n"); end >= 0 {
 		line, rest = line[:end], line[end:]
 	}

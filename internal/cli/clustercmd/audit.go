@@ -64,7 +64,8 @@ func auditClusterCommand(
 	}
 	e.Machine, _ = os.Hostname() // The event is still useful without it.
 	if err != nil {
-		e.Result, e.Reason = audit.Failed, fmt.Sprintf("%.1000s", err)
+		e.Result = audit.Failed
+		e.Reason = fmt.Sprintf("%.1000s", err)
 	}
 	if cmd.Context().Err() != nil && err != nil { // The brokers may complete an interrupted command.
 		e.Result = audit.Unknown

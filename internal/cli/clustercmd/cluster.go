@@ -50,7 +50,8 @@ cluster-wide defaults.
 With --log, the command first tests that database, which the brokers can then use as store.log.`,
 		Example: "  ottla cluster import ./ottla-data --store s3://bucket/orders",
 	}, func(cmd *cobra.Command, store string, db clustertool.Database, args []string, logger *slog.Logger) error {
-		ctx, out := cmd.Context(), cmd.OutOrStdout()
+		ctx := cmd.Context()
+		out := cmd.OutOrStdout()
 		if db != nil {
 			server, err := clustertool.ExerciseDatabase(ctx, db)
 			if err != nil {

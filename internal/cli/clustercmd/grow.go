@@ -16,7 +16,8 @@ import (
 )
 
 func newClusterGrow(env *cmdenv.Env) *cobra.Command {
-	yes, volumes := false, 0
+	yes := false
+	volumes := 0
 	cmd := &cobra.Command{
 		Use:   "grow --volumes N",
 		Short: "Split a store into more volumes, so that more brokers share the load",
@@ -36,7 +37,8 @@ it again to see their progress.`,
 		if !cmd.Flags().Changed("volumes") {
 			return exit.Usage(errors.New("specify the new number of volumes: --volumes N"))
 		}
-		out, progress := cmd.OutOrStdout(), cmd.ErrOrStderr()
+		out := cmd.OutOrStdout()
+		progress := cmd.ErrOrStderr()
 		grown, err := clustertool.Grow(cmd.Context(), clustertool.GrowOptions{
 			Location: store, Volumes: volumes, Logger: logger,
 			Confirm: func(p clustertool.GrowPlan) error {

@@ -28,7 +28,8 @@ import (
 )
 
 func newClusterStatus(env *cmdenv.Env) *cobra.Command {
-	format, measure := output.Text, time.Duration(0)
+	format := output.Text
+	measure := time.Duration(0)
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the brokers, the volumes that they serve, and the store's size and cost",
@@ -113,9 +114,11 @@ func printClusterStatus(w io.Writer, s *clustertool.ClusterStatus) {
 	if len(s.Volumes) < int(s.VolumesWanted) {
 		output.PrintLine(w, "growing to %d volumes", s.VolumesWanted)
 	}
-	first, takeover := "", "a takeover"
+	first := ""
+	takeover := "a takeover"
 	if len(s.Volumes) > 1 {
-		first, takeover = "volume 0: ", "a takeover of all volumes"
+		first = "volume 0: "
+		takeover = "a takeover of all volumes"
 	}
 	output.PrintLine(w, "store: %d objects, %.1f MiB; %sepoch %d, position %d; %s reads %.1f MiB of the log",
 		s.Objects, float64(s.Bytes)/(1<<20), first, s.Epoch, s.Position, takeover, float64(s.LogBytes)/(1<<20))
@@ -203,7 +206,8 @@ func volumeState(v *clustertool.VolumeStatus) string {
 	case v.Owner == nil:
 		return "no live owner: its partitions are unavailable"
 	}
-	load, cost := "load unknown", "cost unknown"
+	load := "load unknown"
+	cost := "cost unknown"
 	if v.Load != nil {
 		load = fmt.Sprintf("writes %s/s  %.1f requests/s",
 			phrase.Bytes(v.Load.BytesPerSecond), v.Load.RequestsPerSecond)

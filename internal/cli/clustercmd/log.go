@@ -99,7 +99,8 @@ func fileSetting(cmd *cobra.Command, key string) (value, origin string, err erro
 	}
 	for _, p := range properties {
 		if p.Name == key {
-			value, origin = strings.TrimSpace(p.Value), fmt.Sprintf("%s:%d", file, p.Line)
+			value = strings.TrimSpace(p.Value)
+			origin = fmt.Sprintf("%s:%d", file, p.Line)
 		}
 	}
 	return value, origin, nil

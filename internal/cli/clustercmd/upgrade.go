@@ -19,7 +19,8 @@ import (
 )
 
 func newClusterUpgrade(env *cmdenv.Env) *cobra.Command {
-	yes, level := false, versions.LevelMax
+	yes := false
+	level := versions.LevelMax
 	cmd := &cobra.Command{
 		Use: "upgrade", Short: "Raise the level of a store; there is no way back", Args: usage.NoArgs,
 		Long: `Raises a store that an earlier version created. At level 2, new data has checksums, checkpoints are
@@ -38,7 +39,8 @@ no broker is running. You can interrupt it and run it again.`,
 		if level < 2 || level > versions.LevelMax {
 			return exit.Usagef("--level %d: must be between 2 and %d", level, versions.LevelMax)
 		}
-		out, progress := cmd.OutOrStdout(), cmd.ErrOrStderr()
+		out := cmd.OutOrStdout()
+		progress := cmd.ErrOrStderr()
 		before, err := clustertool.Upgrade(cmd.Context(), clustertool.UpgradeOptions{
 			Location: store, Level: level, Logger: logger,
 			Confirm: func(from int) error {

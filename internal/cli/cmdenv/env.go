@@ -78,7 +78,8 @@ func (e Env) FollowLink() Env {
 	if script == "" {
 		return e
 	}
-	e.Linked, e.Args = true, slices.Concat([]string{script}, e.Args)
+	e.Linked = true
+	e.Args = slices.Concat([]string{script}, e.Args)
 	if !strings.HasPrefix(script, "kafka-server-start") {
 		// Kafka's scripts ignore these variables. In a broker's container, they hold the broker's keys and protocols.
 		e.Environ = slices.DeleteFunc(slices.Clone(e.Environ), func(v string) bool {

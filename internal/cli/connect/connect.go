@@ -97,12 +97,14 @@ func (f *Flags) NoteIgnored(w io.Writer, s *connection.Settings) {
 		from string
 		keys []string
 	}{{"the environment", s.Unused}, {f.Config, s.Ignored}} {
-		keys, more := unused.keys, ""
+		keys := unused.keys
+		more := ""
 		if len(keys) == 0 {
 			continue
 		}
 		if n := len(keys) - ignoredMax; n > 0 {
-			keys, more = keys[:ignoredMax], fmt.Sprintf(" and %d more", n)
+			keys = keys[:ignoredMax]
+			more = fmt.Sprintf(" and %d more", n)
 		}
 		fmt.Fprintf(w, "ottla: ignoring settings from %s that are not needed to connect: %s%s\n",
 			unused.from, strings.Join(keys, ", "), more)

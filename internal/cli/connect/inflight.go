@@ -124,7 +124,8 @@ func (f *inflight) longest() (what string, waited time.Duration) {
 	defer f.mu.Unlock()
 	for k, since := range f.waiting {
 		if d := time.Since(since); what == "" || d > waited {
-			what, waited = k.String(), d
+			what = k.String()
+			waited = d
 		}
 	}
 	return what, waited
@@ -146,9 +147,11 @@ func (k requestKey) String() string {
 func (f *inflight) start(ctx context.Context, lost func(error), out io.Writer, limit time.Duration) (stop func()) {
 	f.mu.Lock()
 	f.until, _ = ctx.Deadline()
-	f.lost, f.waiting = lost, nil
+	f.lost = lost
+	f.waiting = nil
 	f.mu.Unlock()
-	end, ended := make(chan struct{}), make(chan struct{})
+	end := make(chan struct{})
+	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		for pause := NoticeDelay; ; pause = NoticeInterval {

@@ -155,10 +155,12 @@ func (n listenerNeeds) missing(s *connection.Settings) (added []string, required
 	encrypted, _ := s.TLS() // probeListener has checked the error.
 	complete := n.tls == (encrypted != nil) && !n.ca
 	if n.tls {
-		protocol, required = "SSL", "TLS"
+		protocol = "SSL"
+		required = "TLS"
 	}
 	if n.ca {
-		added, required = append(added, "tls.ca=CA_FILE"), "TLS with a CA that is not trusted yet"
+		added = append(added, "tls.ca=CA_FILE")
+		required = "TLS with a CA that is not trusted yet"
 	}
 	if len(n.mechanisms) > 0 {
 		mechanism, hasUser, hasPassword := s.Login()
@@ -167,7 +169,8 @@ func (n listenerNeeds) missing(s *connection.Settings) (added []string, required
 			if i < 0 {
 				return nil, ""
 			}
-			mechanism, complete = preferredMechanisms[i], false
+			mechanism = preferredMechanisms[i]
+			complete = false
 			added = append(added, "sasl.mechanism="+mechanism)
 			if mechanism == "OAUTHBEARER" {
 				added = append(added, "token=TOKEN")
@@ -175,10 +178,12 @@ func (n listenerNeeds) missing(s *connection.Settings) (added []string, required
 		}
 		takesPassword := mechanism == "PLAIN" || strings.HasPrefix(mechanism, "SCRAM-")
 		if takesPassword && !hasUser {
-			added, complete = append(added, "user=NAME"), false
+			added = append(added, "user=NAME")
+			complete = false
 		}
 		if takesPassword && !hasPassword {
-			added, complete = append(added, "pass=PASSWORD"), false
+			added = append(added, "pass=PASSWORD")
+			complete = false
 		}
 		protocol = "SASL_" + protocol
 		required = strings.TrimPrefix(required+", and a login with "+strings.Join(n.mechanisms, " or "), ", and ")

@@ -384,7 +384,8 @@ func (c *check) log(t catalog.TopicView, p catalog.PartitionView, audit *pidstor
 			c.note("offsets %d to %d of %s are missing, and consumers skip them: restore a backup, or have the producers resend them",
 				found.MissingFrom, found.MissingTo-1, p.Dir)
 		} else if !found.Repairable && strings.HasSuffix(found.File, ".log") && found.File != advised {
-			advised, state.corrupt = found.File, true
+			advised = found.File
+			state.corrupt = true
 			c.adviseCorrupt(t, p, filepath.Join(log.Dir, found.File))
 		}
 		c.report.Problems = append(c.report.Problems, Problem{

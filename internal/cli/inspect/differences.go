@@ -56,7 +56,8 @@ func (r *Report) checkRepair(v clustertool.Inspected) error {
 	}
 	err := node.RefuseUnfinishedLoss(v.FS, v.Dir)
 	if errors.Is(err, node.ErrLossUnfinished) {
-		r.Problems, r.Oldest = append(r.Problems, Problem{Where: node.LossName, Text: err.Error()}), Unverified
+		r.Problems = append(r.Problems, Problem{Where: node.LossName, Text: err.Error()})
+		r.Oldest = Unverified
 		return nil
 	}
 	return err

@@ -47,7 +47,8 @@ func (c *check) previewRetention(ctx context.Context) error {
 		if t.StateOf != "" || t.Import.ReadOnly { // No setting applies to these.
 			continue
 		}
-		config, before := configOf(t), len(c.report.Retention)
+		config := configOf(t)
+		before := len(c.report.Retention)
 		if config.Compact && !catalog.IsInternal(t.Name) {
 			compacted = append(compacted, t.Name)
 		}
@@ -92,7 +93,8 @@ func (c *check) retain(logs *seglog.Store, t catalog.TopicView, p catalog.Partit
 	if err != nil {
 		return err
 	}
-	start, now := l.Start(), time.Now()
+	start := l.Start()
+	now := time.Now()
 	if _, err := l.Retain(now); err != nil {
 		return err
 	}

@@ -27,7 +27,9 @@ func Salvage(ctx context.Context, fsys disk.FS, dir string) (*Report, error) {
 }
 
 func (s *salvage) all(ctx context.Context) (*Report, error) {
-	fsys, dir, share := s.fs, s.dir, s.share
+	fsys := s.fs
+	dir := s.dir
+	share := s.share
 	s.known = map[string]knownPartition{}
 	view, catalogErr := catalog.Inspect(ordered{fsys, fsys}, dir)
 	if catalogErr == nil {

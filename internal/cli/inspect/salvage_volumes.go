@@ -28,7 +28,8 @@ func SalvageAll(ctx context.Context, fsys disk.FS, copied []clustertool.Copied) 
 		if err != nil {
 			return nil, err
 		}
-		all[i], views[i] = s, view
+		all[i] = s
+		views[i] = view
 		if view != nil && (newest < 0 || view.Followed > views[newest].Followed) {
 			newest = i
 		}
@@ -37,7 +38,8 @@ func SalvageAll(ctx context.Context, fsys disk.FS, copied []clustertool.Copied) 
 	if err != nil {
 		return nil, err
 	}
-	sum, left := &Report{}, error(nil)
+	sum := &Report{}
+	left := error(nil)
 	for i, s := range all {
 		s.noteDamage()
 		if newest < 0 && s.damage.Total {
@@ -97,7 +99,8 @@ func (s *salvage) readCatalog() (*catalog.View, error) {
 		return view, nil
 	}
 	// The volume's log is gone, so its parent was copied, which has removed the volume's partitions since the split.
-	s.damage.Total, s.damage.Objects = true, []string{fmt.Sprintf("v/%d/log/", s.share.Number)}
+	s.damage.Total = true
+	s.damage.Objects = []string{fmt.Sprintf("v/%d/log/", s.share.Number)}
 	return nil, s.removeIf(func(name string) bool { return name != node.LabelName })
 }
 

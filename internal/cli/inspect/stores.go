@@ -312,7 +312,8 @@ func (c *check) checkGroups(ctx context.Context) error {
 	topics := slices.DeleteFunc(slices.Clone(c.view.Topics), func(t catalog.TopicView) bool {
 		return entryTextOf(t) == nil
 	})
-	leftovers, internal := 0, 0
+	leftovers := 0
+	internal := 0
 	err := c.compare(ctx, &c.groups, topics, c.compareGroups, func(num uint64) {
 		if isOfStateTopic(num) { // A running broker removes only the states of partitions that it has loaded.
 			leftovers++
@@ -380,7 +381,8 @@ func (c *check) repairStores() error {
 		slices.Reverse(stores) // so that the note on dropped entries precedes the note on the renamed store
 	}
 	for _, s := range stores {
-		dir, err := filepath.Join(c.dir, s.name), error(nil)
+		dir := filepath.Join(c.dir, s.name)
+		err := error(nil)
 		switch {
 		case !c.repair:
 		case s.aside:

@@ -41,7 +41,9 @@ func (r *Report) Add(part *Report) {
 	}
 	r.Volumes++
 	if r.Volumes == 1 {
-		r.ClusterID, r.Topics, r.Clean = part.ClusterID, part.Topics, true
+		r.ClusterID = part.ClusterID
+		r.Topics = part.Topics
+		r.Clean = true
 	}
 	r.Clean = r.Clean && part.Clean
 	r.Need(part.Version, part.Reason)

@@ -37,7 +37,8 @@ func NewProducers(env *cmdenv.Env) *cobra.Command {
 }
 
 func newProducersTop(f *connect.Client) *cobra.Command {
-	count, bySource := 0, false
+	count := 0
+	bySource := false
 	cmd := &cobra.Command{
 		Use: "top", Short: "List the applications that create the most producers", Args: usage.NoArgs,
 		Long: fmt.Sprintf(`Lists the applications that create producers. Leaking applications come first, then those with the

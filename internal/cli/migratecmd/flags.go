@@ -174,7 +174,9 @@ func (m *migration) source() (*migrate.Connection, error) {
 	}
 	m.from.NoteIgnored(m.Env.Stderr, s)
 	// Until chooseLogin has asked the broker, assume that it renews tokens, so that no token is requested in vain.
-	m.login.settings, s.DelegateTokens, s.DelegateAWS = s, true, true
+	m.login.settings = s
+	s.DelegateTokens = true
+	s.DelegateAWS = true
 	return portable(s)
 }
 
@@ -236,7 +238,8 @@ func (m *migration) patternsOf(flag string, lists []string) (all []string, err e
 
 // splitPatterns splits a list of regular expressions at the commas outside of brackets, so that a{1,2} is one.
 func splitPatterns(list string) (patterns []string) {
-	start, depth := 0, 0
+	start := 0
+	depth := 0
 	for i := 0; i < len(list); i++ {
 		switch list[i] {
 		case '\\':
@@ -247,7 +250,8 @@ func splitPatterns(list string) (patterns []string) {
 			depth--
 		case ',':
 			if depth <= 0 {
-				patterns, start = append(patterns, strings.TrimSpace(list[start:i])), i+1
+				patterns = append(patterns, strings.TrimSpace(list[start:i]))
+				start = i + 1
 			}
 		}
 	}

@@ -29,7 +29,8 @@ func (m *migration) chooseLogin(ctx context.Context, request *migrate.Request) e
 	if s == nil {
 		return nil
 	}
-	endpoint, ownAWS := s.TokenEndpoint(), connection.DelegatesAWS(request.Source.Settings)
+	endpoint := s.TokenEndpoint()
+	ownAWS := connection.DelegatesAWS(request.Source.Settings)
 	if _, expires := s.Expiry(); !expires && endpoint == "" && !ownAWS {
 		return nil
 	}

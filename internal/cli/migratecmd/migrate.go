@@ -185,7 +185,8 @@ func (m *migration) send(ctx context.Context, request migrate.Request) (*migrate
 		m.pending = r.Pending
 		since := time.Since(printedAt)
 		if since >= connect.NoticeInterval || (since >= connect.NoticeDelay && r.Pending != printed) {
-			printed, printedAt = r.Pending, time.Now()
+			printed = r.Pending
+			printedAt = time.Now()
 			output.PrintLine(m.Env.Stderr, "ottla: %s", r.Pending)
 		}
 	})

@@ -119,7 +119,9 @@ func (p migrationReport) explainStopped() bool {
 		return false
 	}
 	only := *p.migration
-	only.force, only.topics = true, nil // The user's patterns may also match healthy copies.
+	// The user's patterns may also match healthy copies.
+	only.force = true
+	only.topics = nil
 	offersResume := func(t migrate.Topic) bool { return strings.Contains(t.Problem, "ottla migrate resume") }
 	if slices.ContainsFunc(p.Topics, offersResume) {
 		p.paragraph("%s stopped and read-only. If the source has lost nothing, as after an import, run:",
@@ -251,7 +253,8 @@ func (p migrationReport) afterAbort() {
 
 func (p migrationReport) afterStatus() {
 	some := func(is func(migrate.Topic) bool) bool { return slices.ContainsFunc(p.Topics, is) }
-	copying, closing := p.inState(migrate.Copying), p.inState(migrate.Closing)
+	copying := p.inState(migrate.Copying)
+	closing := p.inState(migrate.Closing)
 	p.printCompleteness(func(t migrate.Topic) bool { return t.Standby && !t.State.Ended() })
 	switch {
 	case len(p.Standbys) > 0 && len(copying)+len(closing)+len(p.inState(migrate.Stopped)) == 0:

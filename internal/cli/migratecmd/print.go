@@ -103,9 +103,11 @@ func (p migrationReport) printDetails() error {
 		}
 	}
 	p.section("Problems:", itemLines(problems))
-	copied, skipped := "Also copied:", "Not copied:"
+	copied := "Also copied:"
+	skipped := "Not copied:"
 	if p.operation == migrate.Check || p.dryRun {
-		copied, skipped = "Would also be copied:", "Would not be copied:"
+		copied = "Would also be copied:"
+		skipped = "Would not be copied:"
 	}
 	p.section(copied, itemLines(p.Copied))
 	isDifference := func(item migrate.Item) bool {
@@ -207,7 +209,9 @@ func (p migrationReport) columns() (heading []string, cells func(migrate.Topic) 
 		heading = append(heading, "ONLY ON SOURCE")
 	}
 	return heading, func(t migrate.Topic) []string {
-		rate, left, written := "-", "-", "-"
+		rate := "-"
+		left := "-"
+		written := "-"
 		switch t.State {
 		case migrate.Copying:
 			rate, left = phrase.Bytes(t.BytesPerSecond)+"/s", formatKnown(t.SecondsLeft, timeLeft)
@@ -281,7 +285,8 @@ func itemLines(items []migrate.Item) (lines []string) {
 	for _, item := range items {
 		key := migrate.Item{Kind: item.Kind, Reason: item.Reason}
 		if topic, setting, ok := strings.Cut(item.Name, ": "); ok && item.Kind == "setting" {
-			key.Name, item.Name = setting, topic
+			key.Name = setting
+			item.Name = topic
 		}
 		if names[key] == nil {
 			order = append(order, key)

@@ -118,13 +118,15 @@ func Translate(root *cobra.Command, args []string) []string {
 		return slices.Concat(args[:1], Translate(root, args[1:last]), args[last:])
 	}
 	args = translateCommand(root, args)
-	cmd, rest := root, args
+	cmd := root
+	rest := args
 	// path holds the command names as the user typed them. Aliases are kept, because some commands behave differently
 	// depending on the alias.
 	var path []string
 	if len(args) > 0 && strings.HasPrefix(args[0], "-") {
 		if found, others, err := root.Find(args); err == nil {
-			cmd, rest = found, others
+			cmd = found
+			rest = others
 			for _, arg := range args {
 				if len(others) > 0 && arg == others[0] {
 					others = others[1:]
@@ -139,13 +141,17 @@ func Translate(root *cobra.Command, args []string) []string {
 		if next == nil {
 			break
 		}
-		cmd, path, rest = next, append(path, rest[0]), rest[1:]
+		cmd = next
+		path = append(path, rest[0])
+		rest = rest[1:]
 	}
 	if cmd.HasSubCommands() && cmd != root { // rewrite "topic --list" to "topic list"
 		for i, arg := range rest {
 			name := strings.TrimLeft(arg, "-")
 			if next := Subcommand(cmd, name); next != nil && name != arg && OwnFlag(cmd, "--"+name) == nil {
-				cmd, path, rest = next, append(path, name), slices.Concat(rest[:i], rest[i+1:])
+				cmd = next
+				path = append(path, name)
+				rest = slices.Concat(rest[:i], rest[i+1:])
 				break
 			}
 		}
@@ -158,7 +164,9 @@ func Translate(root *cobra.Command, args []string) []string {
 			for name < len(others) && rest[name] == others[name] {
 				name++
 			}
-			cmd, path, rest = next, append(path, rest[name]), others
+			cmd = next
+			path = append(path, rest[name])
+			rest = others
 		}
 	}
 	return append(path, translateFlags(cmd, rest)...)

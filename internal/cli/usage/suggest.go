@@ -69,7 +69,8 @@ func completion(name string, known []string) string {
 	if len(name) < 3 || len(candidates) == 0 {
 		return ""
 	}
-	first, last := slices.Min(candidates), slices.Max(candidates)
+	first := slices.Min(candidates)
+	last := slices.Max(candidates)
 	isRisky := func(word string) bool { return slices.Contains(riskyWords, word) }
 	if !strings.HasPrefix(last, first) || slices.ContainsFunc(spelling.Words(first), isRisky) {
 		return ""

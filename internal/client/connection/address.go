@@ -41,7 +41,8 @@ func (s *Settings) BootstrapDefault(brokers string) error {
 func (s *Settings) bootstrap(from source, brokers, origin string) {
 	isProtocol := func(listener string) bool { return slices.Contains(protocols, listener) }
 	before := slices.DeleteFunc(s.listeners, func(l string) bool { return !isProtocol(l) })
-	s.Brokers, s.listeners = nil, nil
+	s.Brokers = nil
+	s.listeners = nil
 	delete(s.origins, "bootstrap.servers")
 	if origin != "" {
 		s.origins["bootstrap.servers"] = origin
@@ -85,7 +86,8 @@ func (s *Settings) bootstrap(from source, brokers, origin string) {
 		// Keep the earlier protocol, so that overriding the address does not downgrade the connection to plaintext.
 		s.listeners = append(before, s.listeners...)
 	} else {
-		s.listenersFrom, s.listenersOrigin = from, origin
+		s.listenersFrom = from
+		s.listenersOrigin = origin
 	}
 }
 

@@ -117,7 +117,8 @@ func (p Policy) checkAWSHost(address string) error {
 	admits := func(entry string) bool {
 		pattern, wantPort, err := net.SplitHostPort(entry)
 		if err != nil {
-			pattern, wantPort = entry, port
+			pattern = entry
+			wantPort = port
 		}
 		matches, _ := path.Match(labels(pattern), labels(host)) // an invalid pattern matches nothing
 		return matches && port == wantPort

@@ -70,7 +70,9 @@ func (s *Settings) set(from source, key, value, origin string) bool {
 	}
 	value = strings.TrimSpace(value)
 	if s.values == nil {
-		s.values, s.origins, s.sources = map[string]string{}, map[string]string{}, map[string]source{}
+		s.values = map[string]string{}
+		s.origins = map[string]string{}
+		s.sources = map[string]source{}
 	}
 	if key == "bootstrap.servers" {
 		s.bootstrap(from, value, origin)
@@ -83,7 +85,9 @@ func (s *Settings) set(from source, key, value, origin string) bool {
 			delete(s.values, other)
 		}
 	}
-	s.values[key], s.origins[key], s.sources[key] = value, origin, from
+	s.values[key] = value
+	s.origins[key] = origin
+	s.sources[key] = from
 	return true
 }
 

@@ -18,9 +18,11 @@ import (
 // File applies a Java client.properties or an rpk.yaml, and detects the format from the extension or the contents. A
 // path of the form FILE.yaml#NAME selects the profile NAME instead of the current profile.
 func (s *Settings) File(path string) error {
-	file, profile := path, ""
+	file := path
+	profile := ""
 	if i := strings.LastIndexByte(path, '#'); i > 0 && isYAML(path[:i]) {
-		file, profile = path[:i], path[i+1:]
+		file = path[:i]
+		profile = path[i+1:]
 	}
 	text, err := readText(file)
 	switch {

@@ -171,7 +171,9 @@ func (s *Settings) endpoint(u *url.URL, login userfile.JAAS) (*endpoint, error) 
 		return nil, err
 	}
 	if encode {
-		e.id, e.secret, e.scope = url.QueryEscape(e.id), url.QueryEscape(e.secret), url.QueryEscape(e.scope)
+		e.id = url.QueryEscape(e.id)
+		e.secret = url.QueryEscape(e.secret)
+		e.scope = url.QueryEscape(e.scope)
 	}
 	if e.timeout, err = s.endpointTimeout(); err != nil {
 		return nil, err

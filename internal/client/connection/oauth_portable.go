@@ -52,7 +52,8 @@ func (s *Settings) exportBearer(b *bearer, settings, secrets map[string]string) 
 	}
 	if !s.DelegateTokens || s.TokenEndpoint() == "" {
 		t, err := b.token(context.Background())
-		secrets[ownToken], s.expiry = t.text, t.expires
+		secrets[ownToken] = t.text
+		s.expiry = t.expires
 		return err
 	}
 	s.export(secrets, portableEndpoint)
@@ -61,7 +62,8 @@ func (s *Settings) exportBearer(b *bearer, settings, secrets map[string]string) 
 	if err != nil {
 		return err
 	}
-	public, private := map[string]string{}, map[string]string{}
+	public := map[string]string{}
+	private := map[string]string{}
 	if err := secured.exportTLS(public, private); err != nil {
 		return err
 	}
@@ -93,7 +95,8 @@ func (s *Settings) adoptEndpoint(settings, secrets map[string]string) error {
 		return errors.New("the token endpoint is not in this broker's migrate.token.endpoint.urls; add it there, or run ottla migrate start again")
 	}
 	for _, key := range portableEndpoint {
-		s.values[key], s.sources[key] = secrets[key], fromFile
+		s.values[key] = secrets[key]
+		s.sources[key] = fromFile
 		delete(secrets, key)
 	}
 	public := takePrefixed(settings)

@@ -39,7 +39,8 @@ func (s *Settings) Portable() (settings, secrets map[string]string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	settings, secrets = map[string]string{"security.protocol": "PLAINTEXT"}, map[string]string{}
+	settings = map[string]string{"security.protocol": "PLAINTEXT"}
+	secrets = map[string]string{}
 	if encrypted {
 		settings["security.protocol"] = "SSL"
 		if err := s.exportTLS(settings, secrets); err != nil {
@@ -131,7 +132,8 @@ func FromPortable(brokers []string, settings, secrets map[string]string, policy 
 		values: map[string]string{}, origins: map[string]string{}, sources: map[string]source{}, portable: true,
 	}
 	s.policy = policy
-	settings, secrets = maps.Clone(settings), maps.Clone(secrets)
+	settings = maps.Clone(settings)
+	secrets = maps.Clone(secrets)
 	if err := s.adoptEndpoint(settings, secrets); err != nil {
 		return nil, err
 	}
@@ -163,7 +165,8 @@ func (s *Settings) adopt(values map[string]string, allowed []string) error {
 		if !slices.Contains(allowed, key) {
 			return fmt.Errorf("the connection setting %q is not accepted from a client", printable(key))
 		}
-		s.values[key], s.sources[key] = value, fromFile
+		s.values[key] = value
+		s.sources[key] = fromFile
 	}
 	return nil
 }

@@ -79,7 +79,8 @@ func (s *Settings) security() (tls, sasl bool, err error) {
 // unless its source has a higher precedence than the given source.
 func (s *Settings) enabledBy(keys []string, above source) bool {
 	return slices.ContainsFunc(keys, func(key string) bool {
-		value, from := s.values[key], s.sources[key]
+		value := s.values[key]
+		from := s.sources[key]
 		if value == "" || from <= above {
 			return false
 		}

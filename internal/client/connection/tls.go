@@ -64,7 +64,8 @@ func (s *Settings) applyVersions(c *tls.Config) error {
 		return nil
 	}
 	list := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })
-	has12, has13 := slices.Contains(list, "TLSV1.2"), slices.Contains(list, "TLSV1.3")
+	has12 := slices.Contains(list, "TLSV1.2")
+	has13 := slices.Contains(list, "TLSV1.3")
 	switch {
 	case !has12 && !has13:
 		return fmt.Errorf("%s must include TLSv1.2 or TLSv1.3; no other version is supported",

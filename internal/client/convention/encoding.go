@@ -41,7 +41,8 @@ type Encoding struct {
 func (t *Topic) EncodingOf(r *kgo.Record, key bool) Encoding { return t.encodingOf(r, key, false) }
 
 func (t *Topic) encodingOf(r *kgo.Record, key, clipped bool) Encoding {
-	part, data := schema.Part{Topic: t.name, Message: t.message, Headers: r.Headers}, r.Value
+	part := schema.Part{Topic: t.name, Message: t.message, Headers: r.Headers}
+	data := r.Value
 	if key {
 		part.Key, part.Message, data = true, "", r.Key
 	}
@@ -119,12 +120,14 @@ func (t *Topic) UsesIDs(key bool) bool {
 // CheckEncoding returns a warning if most of the topic's keys or values are encoded otherwise than e, or if none has
 // its type. Otherwise it returns "". A few stray records thus do not silence the warning.
 func (t *Topic) CheckEncoding(e Encoding, key bool) string {
-	all, name := t.sampled(key), "value"
+	all := t.sampled(key)
+	name := "value"
 	if key {
 		name = "key"
 	}
 	if 2*count(all, e.suits) < len(all) {
-		counts, usual := map[string]int{}, ""
+		counts := map[string]int{}
+		usual := ""
 		for _, other := range all {
 			counts[other.Kind]++
 			if !e.suits(other) && (usual == "" || counts[other.Kind] > counts[usual]) {

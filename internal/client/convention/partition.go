@@ -40,7 +40,8 @@ func (t *Topic) findPartitioner() (best *partitioner) {
 			}
 		}
 		if count > bestCount && 100*count >= explainedPercentMin*len(t.keys) {
-			best, bestCount = &partitioners[i], count
+			best = &partitioners[i]
+			bestCount = count
 		}
 	}
 	return best

@@ -14,8 +14,10 @@ import (
 // ACLs returns all ACLs, sorted. The error is kerr.SecurityDisabled if the cluster has no authorizer.
 func (c *Client) ACLs(ctx context.Context) (out []acl.Rule, err error) {
 	req := kmsg.NewPtrDescribeACLsRequest()
-	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
-	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
+	req.ResourceType = kmsg.ACLResourceTypeAny
+	req.ResourcePatternType = kmsg.ACLResourcePatternTypeAny
+	req.Operation = kmsg.ACLOperationAny
+	req.PermissionType = kmsg.ACLPermissionTypeAny
 	resp, err := req.RequestWith(ctx, c.raw)
 	if err != nil {
 		return nil, err
@@ -37,8 +39,13 @@ func (c *Client) CreateACLs(ctx context.Context, rules ...acl.Rule) (results []e
 	req := kmsg.NewPtrCreateACLsRequest()
 	for i := range rules {
 		r, x := &rules[i], kmsg.NewCreateACLsRequestCreation()
-		x.ResourceType, x.ResourceName, x.ResourcePatternType = r.Resource, r.Name, r.Pattern
-		x.Principal, x.Host, x.Operation, x.PermissionType = r.Principal, r.Host, r.Operation, r.Permission
+		x.ResourceType = r.Resource
+		x.ResourceName = r.Name
+		x.ResourcePatternType = r.Pattern
+		x.Principal = r.Principal
+		x.Host = r.Host
+		x.Operation = r.Operation
+		x.PermissionType = r.Permission
 		req.Creations = append(req.Creations, x)
 	}
 	resp, err := req.RequestWith(ctx, c.raw)
@@ -56,8 +63,13 @@ func (c *Client) DeleteACLs(ctx context.Context, rules ...acl.Rule) (results []e
 	req := kmsg.NewPtrDeleteACLsRequest()
 	for i := range rules {
 		r, x := &rules[i], kmsg.NewDeleteACLsRequestFilter()
-		x.ResourceType, x.ResourceName, x.ResourcePatternType = r.Resource, &r.Name, r.Pattern
-		x.Principal, x.Host, x.Operation, x.PermissionType = &r.Principal, &r.Host, r.Operation, r.Permission
+		x.ResourceType = r.Resource
+		x.ResourceName = &r.Name
+		x.ResourcePatternType = r.Pattern
+		x.Principal = &r.Principal
+		x.Host = &r.Host
+		x.Operation = r.Operation
+		x.PermissionType = r.Permission
 		req.Filters = append(req.Filters, x)
 	}
 	resp, err := req.RequestWith(ctx, c.raw)

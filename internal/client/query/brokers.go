@@ -113,7 +113,8 @@ func (c *Client) Hanging(ctx context.Context, cluster *Cluster) ([]OpenTransacti
 		return cmp.Compare(blocked[b], blocked[a])
 	})
 	if exceeds(len(suspects), c.limits.Partitions) {
-		suspects, skipped = suspects[:c.limits.Partitions], cmp.Or(skipped, ErrNotChecked)
+		suspects = suspects[:c.limits.Partitions]
+		skipped = cmp.Or(skipped, ErrNotChecked)
 	}
 	open, errs, err := c.OpenTransactions(ctx, append(rest, suspects...), 0)
 	hanging := slices.DeleteFunc(open, func(t OpenTransaction) bool { return !t.Hanging })

@@ -55,7 +55,9 @@ func Connect(ctx context.Context, opts []kgo.Opt) (*Client, error) {
 		return nil, err
 	}
 	c := On(raw)
-	c.opts, c.limits, c.changes = opts, pageLimits, changes
+	c.opts = opts
+	c.limits = pageLimits
+	c.changes = changes
 	c.SetChangeTimeout(changeTimeout)
 	return c, nil
 }

@@ -101,7 +101,8 @@ func (c *Client) describeConfigs(
 ) (map[string][]Config, map[string]error, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.IncludeSynonyms = true
-	out, errs := map[string][]Config{}, map[string]error{}
+	out := map[string][]Config{}
+	errs := map[string]error{}
 	for _, name := range names {
 		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
 			ResourceType: kind, ResourceName: name, ConfigNames: keys,

@@ -143,11 +143,16 @@ func (r *reader) request(
 		return nil, kerr.LeaderNotAvailable
 	}
 	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID, req.MaxBytes, req.IsolationLevel, req.SessionEpoch = -1, fetchBytes, to.isolation, -1
+	req.ReplicaID = -1
+	req.MaxBytes = fetchBytes
+	req.IsolationLevel = to.isolation
+	req.SessionEpoch = -1
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topic.Name, TopicID: r.topic.ID}}
 	for _, c := range cursors {
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.FetchOffset, p.PartitionMaxBytes = c.partition, c.next, bytesEach
+		p.Partition = c.partition
+		p.FetchOffset = c.next
+		p.PartitionMaxBytes = bytesEach
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
 	}
 	return req.RequestWith(ctx, r.c.raw.Broker(int(to.leader)))
@@ -193,7 +198,8 @@ func (c *cursor) held() bool { return c.next == c.heldAt && !c.heldSince.IsZero(
 // holds reports whether a live read should keep waiting for the open transaction at offset.
 func (c *cursor) holds(offset int64) bool {
 	if c.heldAt != offset || c.heldSince.IsZero() {
-		c.heldAt, c.heldSince = offset, time.Now()
+		c.heldAt = offset
+		c.heldSince = time.Now()
 	}
 	return time.Since(c.heldSince) < holdMax
 }
@@ -212,7 +218,9 @@ func (r *reader) deliver(
 	} else if err != nil {
 		return err
 	}
-	c.highWatermark, c.lastStable, c.fetched = p.HighWatermark, p.LastStableOffset, true
+	c.highWatermark = p.HighWatermark
+	c.lastStable = p.LastStableOffset
+	c.fetched = true
 	o := kgo.ProcessFetchPartitionOpts{
 		Offset:             c.next,
 		Topic:              r.topic.Name,
@@ -241,7 +249,9 @@ func (r *reader) deliver(
 	}
 	// Most transactions complete within moments, so a live read waits at the first open one.
 	if i := slices.Index(outcomes, Uncommitted); r.live && i >= 0 && c.holds(read.Records[i].Offset) {
-		read.Records, read.Err, next = read.Records[:i], nil, c.heldAt
+		read.Records = read.Records[:i]
+		read.Err = nil
+		next = c.heldAt
 	}
 	for i, record := range read.Records {
 		switch {
@@ -249,7 +259,8 @@ func (r *reader) deliver(
 		case record.Attrs.IsControl():
 			r.skipped++
 		case !r.record(record, outcomes[i]):
-			c.next, r.stopped = record.Offset+1, true
+			c.next = record.Offset + 1
+			r.stopped = true
 			return nil
 		}
 	}

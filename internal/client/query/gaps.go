@@ -37,7 +37,9 @@ func skipGaps(cursors []*cursor, isolation int8) (moved bool) {
 		}
 		if to := min(readable, c.end); c.fetched && c.next < to && c.silences >= gapSilences {
 			c.gap = Gap{From: c.next, To: to}
-			c.next, c.silences, moved = to, 0, true
+			c.next = to
+			c.silences = 0
+			moved = true
 		}
 	}
 	return moved
@@ -46,7 +48,8 @@ func skipGaps(cursors []*cursor, isolation int8) (moved bool) {
 // gapBefore returns the number of offsets just before end that have no batch. It bisects, and trusts each response, so
 // the result must not be used to skip offsets unread.
 func (r *reader) gapBefore(ctx context.Context, c *cursor, end int64) int64 {
-	low, high := c.start, end
+	low := c.start
+	high := end
 	for at := end - 1; low < high; at = low + (high-low)/2 {
 		empty, known := r.isEmpty(ctx, c, at, end)
 		switch {

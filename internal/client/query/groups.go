@@ -79,7 +79,8 @@ type BrokerGroups struct {
 // by state and by type.
 func (c *Client) GroupsByBroker(ctx context.Context, states, types []string) (out []BrokerGroups) {
 	req := kmsg.NewPtrListGroupsRequest()
-	req.StatesFilter, req.TypesFilter = states, types
+	req.StatesFilter = states
+	req.TypesFilter = types
 	if slices.Contains(states, "NotReady") {
 		req.StatesFilter = append(slices.Clone(states), "not_ready") // Kafka matches only this spelling.
 	}
@@ -253,7 +254,8 @@ func (c *Client) describeConverted(ctx context.Context, groups []*GroupDetail) {
 func describeEach[M ~map[string]G, G any](
 	ctx context.Context, names []string, describe func(context.Context, ...string) (M, error),
 ) (M, map[string]error) {
-	found, errs := M{}, map[string]error{}
+	found := M{}
+	errs := map[string]error{}
 	if len(names) == 0 {
 		return found, errs // with no names, kadm would describe all groups
 	}
@@ -275,7 +277,9 @@ func describeEach[M ~map[string]G, G any](
 
 func (d *GroupDetail) setConsumer(g kadm.DescribedConsumerGroup) {
 	d.Group = Group{g.Group, "consumer", "consumer", g.State}
-	d.Assignor, d.Coordinator, d.Epoch = g.AssignorName, g.Coordinator.NodeID, &g.Epoch
+	d.Assignor = g.AssignorName
+	d.Coordinator = g.Coordinator.NodeID
+	d.Epoch = &g.Epoch
 	for _, m := range g.Members {
 		d.Members = append(d.Members, Member{
 			m.MemberID, m.InstanceID, m.ClientID, m.ClientHost, &m.MemberEpoch, assigned(m.Assignment), nil,
@@ -287,7 +291,8 @@ func (d *GroupDetail) setConsumer(g kadm.DescribedConsumerGroup) {
 
 func (d *GroupDetail) setClassic(g kadm.DescribedGroup) {
 	d.Group = Group{g.Group, "classic", g.ProtocolType, g.State}
-	d.Assignor, d.Coordinator = g.Protocol, g.Coordinator.NodeID
+	d.Assignor = g.Protocol
+	d.Coordinator = g.Coordinator.NodeID
 	for _, m := range g.Members {
 		if join, ok := m.Join.AsConsumer(); ok {
 			d.subscribed = append(d.subscribed, join.Topics...)
@@ -322,7 +327,8 @@ func (c *Client) findOtherTypes(ctx context.Context, groups []*GroupDetail) {
 	for _, d := range groups {
 		i := slices.IndexFunc(others, func(g Group) bool { return g.Name == d.Name })
 		if i >= 0 && notFound(d) && (others[i].IsShare() || others[i].IsStreams()) {
-			d.Group, d.Err = others[i], ErrGroupType
+			d.Group = others[i]
+			d.Err = ErrGroupType
 		}
 	}
 }

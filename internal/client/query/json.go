@@ -130,7 +130,8 @@ func ParseLine(line []byte) (*Record, error) {
 		}
 		r.Headers = append(r.Headers, h)
 	}
-	r.KeyBytes, r.ValueBytes = len(r.Key), len(r.Value)
+	r.KeyBytes = len(r.Key)
+	r.ValueBytes = len(r.Value)
 	return r, nil
 }
 

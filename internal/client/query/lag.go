@@ -164,7 +164,8 @@ func committedPositions(topics []kmsg.OffsetFetchResponseGroupTopic) (found []Po
 			p := newPosition(TopicPartition{t.Topic, reported.Partition})
 			switch err := kerr.ErrorForCode(reported.ErrorCode); {
 			case err != nil:
-				p.Err, p.unfetched = err, true
+				p.Err = err
+				p.unfetched = true
 			case reported.Offset >= 0:
 				p.Committed = reported.Offset
 				if reported.Metadata != nil {
@@ -326,7 +327,8 @@ func (p *Position) setBounds(t *Topic) {
 	case partition == nil:
 		p.Err = ErrNoPartition
 	default:
-		p.Start, p.End = partition.Start, partition.End
+		p.Start = partition.Start
+		p.End = partition.End
 		if p.Start < 0 || p.End < 0 {
 			p.Err = cmp.Or(partition.Err, errNotInResponse)
 		}
@@ -348,7 +350,8 @@ type Reader struct {
 func (c *Client) Readers(ctx context.Context, groups []Group, topics ...*Topic) (out map[string][]Reader, err error) {
 	wanted := byName(topics)
 	out = map[string][]Reader{}
-	fetched, completed := c.newBudget(), c.newBudget()
+	fetched := c.newBudget()
+	completed := c.newBudget()
 	for batch := range slices.Chunk(groups, groupsBatch) {
 		if errors.Is(err, ErrNotChecked) {
 			break
@@ -398,7 +401,8 @@ func (c *Client) refreshEnds(ctx context.Context, groups []*GroupDetail) {
 	c.eachOffset(ctx, slices.Collect(maps.Keys(past)), atEnd, readUncommitted, func(end Offset) {
 		for _, p := range past[end.TopicPartition] {
 			if end.At >= p.Committed {
-				p.End, p.Err = end.At, nil
+				p.End = end.At
+				p.Err = nil
 			}
 		}
 	})

@@ -60,7 +60,8 @@ func (c *Client) Last(
 	for _, c := range r.all {
 		switch {
 		case c.seen > n: // Too many records were found. Reread the oldest range to locate the first one needed.
-			c.next, c.seen = c.from, c.seen-n
+			c.next = c.from
+			c.seen = c.seen - n
 			r.cursors = append(r.cursors, c)
 		case c.seen < n && c.partial:
 			return nil, fmt.Errorf("partition %d: found only %d records after searching back to offset %d; stopped after skipping %d markers and aborted records",
@@ -97,7 +98,8 @@ func (c *Client) Exhausted(
 	}
 	for _, c := range r.cursors {
 		c.start = c.next
-		c.next, c.end = max(next[c.partition], c.start), ends[c.partition]
+		c.next = max(next[c.partition], c.start)
+		c.end = ends[c.partition]
 		cursors[c.partition] = c
 	}
 	if err := r.run(ctx); err != nil {
@@ -122,9 +124,11 @@ func (c *Client) Exhausted(
 func (r *reading) track(each, window int64) {
 	r.each, r.all = each, make(map[int32]*cursor, len(r.cursors))
 	for _, c := range r.cursors {
-		c.start, c.top = c.next, c.end
+		c.start = c.next
+		c.top = c.end
 		if r.Backward() && window < c.end-c.next {
-			c.next, c.partial = c.end-window, true
+			c.next = c.end - window
+			c.partial = true
 		}
 		c.from, r.all[c.partition] = c.next, c
 	}
@@ -147,8 +151,10 @@ func (r *reading) widen(ctx context.Context) bool {
 		if !r.Backward() || !c.partial || c.seen >= r.each || (r.skipped-skippedMax)/int64(len(r.all)) >= r.each {
 			continue
 		}
-		read, found := c.end-c.from-c.empty, c.seen-c.seenBefore
-		missing, width := r.each-c.seen, 4*min(read, windowMax/4)
+		read := c.end - c.from - c.empty
+		found := c.seen - c.seenBefore
+		missing := r.each - c.seen
+		width := 4 * min(read, windowMax/4)
 		// Choose how many offsets to read next, assuming that earlier offsets have a similar density of records.
 		if found > 0 {
 			width = int64(min(float64(width), 2*float64(missing)*float64(read)/float64(found)))
@@ -162,8 +168,11 @@ func (r *reading) widen(ctx context.Context) bool {
 		}
 		last := c.from - c.empty
 		c.from, c.end = last-min(last-c.start, max(width, missing)), c.from
-		c.next, c.partial, c.seenBefore = c.from, c.from > c.start, c.seen
-		c.rank, c.rankMax = math.MinInt64, c.lowestRank
+		c.next = c.from
+		c.partial = c.from > c.start
+		c.seenBefore = c.seen
+		c.rank = math.MinInt64
+		c.rankMax = c.lowestRank
 		r.cursors = append(r.cursors, c)
 		r.at.Total += c.end - c.from
 	}
@@ -173,16 +182,20 @@ func (r *reading) widen(ctx context.Context) bool {
 // rewind first scans each partition backwards, without reporting records, to find an offset that has enough records
 // after it. It then resets the cursors to read forward from those offsets.
 func (r *reading) rewind(ctx context.Context) error {
-	r.cursors, r.counting = nil, true
+	r.cursors = nil
+	r.counting = true
 	for _, c := range r.all {
 		if c.partial {
 			r.cursors = append(r.cursors, c)
 		}
 	}
 	err := r.sweep(ctx)
-	r.cursors, r.counting = nil, false
+	r.cursors = nil
+	r.counting = false
 	for _, c := range r.all {
-		c.next, c.end, c.seen = c.from, c.top, 0
+		c.next = c.from
+		c.end = c.top
+		c.seen = 0
 		r.cursors = append(r.cursors, c)
 	}
 	return err
@@ -196,7 +209,8 @@ func (r *reading) skipSurplus(out map[int32]int64) func(*kgo.Record, Outcome) bo
 		if r.shows(outcome) {
 			c.seen--
 			if c.seen < 0 {
-				out[c.partition], c.end = record.Offset, record.Offset
+				out[c.partition] = record.Offset
+				c.end = record.Offset
 			}
 		}
 		return true

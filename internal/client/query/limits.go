@@ -56,7 +56,9 @@ func (c *Client) survey(ctx context.Context, topics []*Topic) (rest []TopicParti
 		total += len(t.Partitions)
 		for i := range t.Partitions { // discard the results of an earlier call
 			p := &t.Partitions[i]
-			p.Start, p.End, p.blocked = Unknown, Unknown, 0
+			p.Start = Unknown
+			p.End = Unknown
+			p.blocked = 0
 			if errors.Is(p.Err, ErrNotChecked) {
 				p.Err = nil
 			}
@@ -99,13 +101,15 @@ func (c *Client) readSummaries(ctx context.Context, topics []*Topic) (supported 
 			}
 		}
 	}
-	named, failed := byName(topics), map[int32]error{}
+	named := byName(topics)
+	failed = map[int32]error{}
 	var mu sync.Mutex // guards the results and the topics
 	var requests sync.WaitGroup
 	for leader := range led {
 		requests.Go(func() {
 			req := kmsg.NewPtrListOffsetsRequest()
-			req.ReplicaID, req.Topics = -1, led[leader]
+			req.ReplicaID = -1
+			req.Topics = led[leader]
 			req.UnknownTags.Set(summary.Tag, nil)
 			resp, err := req.RequestWith(ctx, c.raw.Broker(int(leader)))
 			mu.Lock()
@@ -188,12 +192,16 @@ func (b *positionBudget) each(groups []*GroupDetail, batchMax int, examine func(
 		n := min(len(groups), b.room(), batchMax)
 		examine(groups[:n])
 		for _, d := range groups[:n] {
-			b.spent, b.largest = b.spent+len(d.Positions), max(b.largest, len(d.Positions))
+			b.spent = b.spent + len(d.Positions)
+			b.largest = max(b.largest, len(d.Positions))
 		}
-		b.groups, groups = b.groups+n, groups[n:]
+		b.groups = b.groups + n
+		groups = groups[n:]
 	}
 	for _, d := range groups {
-		d.Err, d.Positions, d.subscribed = cmp.Or(d.Err, ErrNotChecked), nil, nil
+		d.Err = cmp.Or(d.Err, ErrNotChecked)
+		d.Positions = nil
+		d.subscribed = nil
 	}
 }
 

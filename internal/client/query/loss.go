@@ -90,7 +90,8 @@ func (c *Client) PreviewLosses(
 	if err != nil {
 		return nil, err
 	}
-	before, current := cleanup{}, map[string]kadm.Config{}
+	before := cleanup{}
+	current := map[string]kadm.Config{}
 	for _, k := range configs {
 		current[k.Key] = k
 		if k.Value != nil && slices.Contains(lossKeys, k.Key) {
@@ -101,7 +102,9 @@ func (c *Client) PreviewLosses(
 	after, losses := maps.Clone(before), map[string]*Loss{}
 	var keys []string
 	for _, change := range changes {
-		key, value, source := change.Name, change.Value, current[change.Name].Source
+		key := change.Name
+		value := change.Value
+		source := current[change.Name].Source
 		inherited := source != kmsg.ConfigSourceDynamicTopicConfig && source != kmsg.ConfigSourceUnknown
 		synonyms := current[key].Synonyms
 		pinned := len(synonyms) > 0 && configkey.IsPinMark(synonyms[0].Key)

@@ -110,7 +110,8 @@ func NewDefaultChange(before, after map[string]string) DefaultChange {
 // Losses returns the losses of a topic that has the settings own, by the broker key that causes each. It counts no
 // records.
 func (d DefaultChange) Losses(own map[string]string, now time.Time) map[string]*Loss {
-	before, after := maps.Clone(d.before), maps.Clone(d.after)
+	before := maps.Clone(d.before)
+	after := maps.Clone(d.after)
 	maps.Copy(before, own)
 	maps.Copy(after, own)
 	out := map[string]*Loss{}
@@ -154,7 +155,9 @@ func evaluateDefault(before, after cleanup, key string, now time.Time) *Loss {
 	}
 	loss := evaluateLoss(cleanup{keyPolicy: ""}, after, keyPolicy, now)
 	if loss != nil {
-		loss.From, loss.To, loss.ToKnown = "true", "false", true
+		loss.From = "true"
+		loss.To = "false"
+		loss.ToKnown = true
 	}
 	return loss
 }
@@ -264,7 +267,8 @@ func (c *Client) findAffected(
 		configs, errs, err := c.TopicConfigs(ctx, slices.Collect(maps.Keys(byName(some)))...)
 		for _, t := range some {
 			if err := cmp.Or(err, errs[t.Name]); err != nil {
-				out.Unread, out.UnreadErr = out.Unread+1, cmp.Or(out.UnreadErr, error(&TopicError{t.Name, err}))
+				out.Unread = out.Unread + 1
+				out.UnreadErr = cmp.Or(out.UnreadErr, error(&TopicError{t.Name, err}))
 				continue
 			}
 			own := ownWithMarks(configs[t.Name])
@@ -288,12 +292,14 @@ func (c *Client) countShared(ctx context.Context, affected []affectedTopic) (out
 	topics = slices.Compact(topics)
 	named := byName(topics)
 	_ = c.Measure(ctx, topics...) // After an error, the counts remain Unknown.
-	groups, tiered := map[string]*SharedLoss{}, map[string]bool{}
+	groups := map[string]*SharedLoss{}
+	tiered := map[string]bool{}
 	for _, a := range affected {
 		if a.Records() == 0 {
 			continue
 		}
-		a.loss.Terms, tiered[a.Name] = "", a.tiered
+		a.loss.Terms = ""
+		tiered[a.Name] = a.tiered
 		effect := fmt.Sprint(a.key, *a.loss)
 		if groups[effect] == nil {
 			groups[effect] = &SharedLoss{Loss: *a.loss, Key: a.key}
@@ -308,7 +314,10 @@ func (c *Client) countShared(ctx context.Context, affected []affectedTopic) (out
 			members = append(members, named[name])
 		}
 		kept := c.firstOffsetsAt(ctx, shared.Before, members...)
-		shared.Records, shared.Bytes, shared.OldRecords, shared.ExcessBytes = 0, 0, 0, 0
+		shared.Records = 0
+		shared.Bytes = 0
+		shared.OldRecords = 0
+		shared.ExcessBytes = 0
 		for _, t := range members {
 			one := Loss{Limit: shared.Limit, Bytes: Unknown, ExcessBytes: Unknown}
 			one.count(t, kept, tiered[t.Name])

@@ -57,17 +57,20 @@ func (c *Client) eachOffset(
 			}
 			delete(pending[topic], partition)
 			if err != nil {
-				offset, timestamp = Unknown, Unknown
+				offset = Unknown
+				timestamp = Unknown
 			}
 			do(Offset{TopicPartition{topic, partition}, offset, timestamp, err})
 		}
 		req := kmsg.NewPtrListOffsetsRequest()
-		req.ReplicaID, req.IsolationLevel = -1, isolation
+		req.ReplicaID = -1
+		req.IsolationLevel = isolation
 		for _, topic := range pending.Sorted() {
 			t := kmsg.ListOffsetsRequestTopic{Topic: topic.Topic}
 			for _, number := range topic.Partitions {
 				p := kmsg.NewListOffsetsRequestTopicPartition()
-				p.Partition, p.Timestamp = number, at
+				p.Partition = number
+				p.Timestamp = at
 				t.Partitions = append(t.Partitions, p)
 			}
 			req.Topics = append(req.Topics, t)

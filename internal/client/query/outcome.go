@@ -107,7 +107,8 @@ func (r *reader) unstableOutcomes(
 		if after <= at {
 			break
 		}
-		at, read = after, read+len(batches)
+		at = after
+		read = read + len(batches)
 	}
 	outcome := Uncommitted
 	if at < c.highWatermark {
@@ -160,6 +161,7 @@ func eachMarker(batches []byte, found func(producerID int64, outcome Outcome)) (
 				found(b.ProducerID, outcome)
 			}
 		}
-		next, batches = b.FirstOffset+int64(b.LastOffsetDelta)+1, batches[prefixBytes+int(b.Length):]
+		next = b.FirstOffset + int64(b.LastOffsetDelta) + 1
+		batches = batches[prefixBytes+int(b.Length):]
 	}
 }

@@ -70,7 +70,8 @@ func (r *reading) open(ctx context.Context, wanted func(partition int32) bool) (
 	for i, p := range partitions {
 		e := extent{p.Partition, Unknown, Unknown, r.requestedOrigin(i), Unknown}
 		if start, listed := offsets[0][p]; listed && known(offsets[1], p) >= 0 {
-			e.start, e.end = start, offsets[1][p]
+			e.start = start
+			e.end = offsets[1][p]
 			if start < 0 { // All records are older than the range.
 				e.start = e.end
 			}
@@ -121,9 +122,11 @@ func (r *reading) place(e *extent, until, late int64) {
 		rank: math.MinInt64, lowestRank: math.MaxInt64, rankMax: math.MaxInt64,
 	}
 	if r.From == FromLive {
-		c.next, c.end = e.end, math.MaxInt64
+		c.next = e.end
+		c.end = math.MaxInt64
 	} else if r.Backward() {
-		c.next, c.end = e.start, e.origin
+		c.next = e.start
+		c.end = e.origin
 	}
 	if c.next < c.end {
 		r.cursors = append(r.cursors, c)
@@ -166,7 +169,8 @@ func (r *reading) keep(record *kgo.Record, outcome Outcome) {
 		r.kept = r.kept[:r.Limit-1]
 	}
 	r.kept = slices.Insert(r.kept, at, clip(record))
-	r.kept[at].Outcome, r.kept[at].key = outcome, key
+	r.kept[at].Outcome = outcome
+	r.kept[at].key = key
 }
 
 // exclude leaves a record, and the rest of its partition in the direction of the read, to the next page.
@@ -195,9 +199,11 @@ func (r *reading) settled() int {
 
 // findNeighbors sets the boundaries to the older and the newer page, after a complete read.
 func (r *reading) findNeighbors() {
-	older, newer := make(Boundary, len(r.extents)), make(Boundary, len(r.extents))
+	older := make(Boundary, len(r.extents))
+	newer := make(Boundary, len(r.extents))
 	for i, e := range r.extents {
-		older[i], newer[i] = e.origin, e.origin
+		older[i] = e.origin
+		newer[i] = e.origin
 		if c := r.all[e.partition]; c != nil && r.Backward() {
 			older[i] = max(c.from, c.excluded)
 		} else if c != nil {

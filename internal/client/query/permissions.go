@@ -110,7 +110,8 @@ func (c *Client) anyTopicPermissions(ctx context.Context) (p Permissions) {
 // topicPermissions prefers DescribeTopicPartitions, because Metadata lists every partition of the topic.
 func (c *Client) topicPermissions(ctx context.Context, name string) Permissions {
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
-	req.Topics, req.ResponsePartitionLimit = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: name}}, 1
+	req.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: name}}
+	req.ResponsePartitionLimit = 1
 	if resp, err := req.RequestWith(ctx, c.raw); err == nil && len(resp.Topics) == 1 {
 		return permissionsOf(resp.Topics[0].ErrorCode, resp.Topics[0].AuthorizedOperations)
 	} else if !IsUnsupported(err) {
@@ -126,7 +127,8 @@ func (c *Client) TopicPermissions(
 	ctx context.Context, topics []string,
 ) (out map[string]Permissions, errs map[string]error, err error) {
 	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation, req.IncludeTopicAuthorizedOperations = false, true
+	req.AllowAutoTopicCreation = false
+	req.IncludeTopicAuthorizedOperations = true
 	for _, name := range topics {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
@@ -134,7 +136,8 @@ func (c *Client) TopicPermissions(
 	if err != nil {
 		return nil, nil, err
 	}
-	out, errs = map[string]Permissions{}, map[string]error{}
+	out = map[string]Permissions{}
+	errs = map[string]error{}
 	for _, t := range resp.Topics {
 		if t.Topic != nil {
 			out[*t.Topic] = permissionsOf(t.ErrorCode, t.AuthorizedOperations)
@@ -175,15 +178,18 @@ func groupOperations(resp kmsg.Response) (code int16, operations int32) {
 	switch resp := resp.(type) {
 	case *kmsg.DescribeGroupsResponse:
 		for _, g := range resp.Groups {
-			code, operations = g.ErrorCode, g.AuthorizedOperations
+			code = g.ErrorCode
+			operations = g.AuthorizedOperations
 		}
 	case *kmsg.ConsumerGroupDescribeResponse:
 		for _, g := range resp.Groups {
-			code, operations = g.ErrorCode, g.AuthorizedOperations
+			code = g.ErrorCode
+			operations = g.AuthorizedOperations
 		}
 	case *kmsg.ShareGroupDescribeResponse:
 		for _, g := range resp.Groups {
-			code, operations = g.ErrorCode, g.AuthorizedOperations
+			code = g.ErrorCode
+			operations = g.AuthorizedOperations
 		}
 	}
 	return code, operations

@@ -166,7 +166,8 @@ func (c *Client) Read(ctx context.Context, q Read, sink Sink) (Progress, error) 
 	}
 	r.flush(ctx, len(r.kept)) // deliver partial results even after a failure
 	if r.err != nil {
-		r.at.Older, r.at.Newer = nil, nil
+		r.at.Older = nil
+		r.at.Newer = nil
 	}
 	return r.at, cmp.Or(r.err, err)
 }
@@ -271,7 +272,8 @@ func (r *reading) report() error {
 			continue
 		}
 		if behind := c.highWatermark - c.next - int64(r.Limit); r.From == FromLive && r.Match == nil && behind > 0 {
-			c.next, r.at.Skipped = c.next+behind, r.at.Skipped+behind
+			c.next = c.next + behind
+			r.at.Skipped = r.at.Skipped + behind
 		} else if r.From != FromLive {
 			left += max(c.end-c.next, 0)
 		}
@@ -364,7 +366,8 @@ func clip(r *kgo.Record) *Record {
 	for _, h := range r.Headers {
 		left -= headerBytes + len(h.Key) + len(h.Value)
 		if left < 0 {
-			out.Clipped, out.HeadersClipped = true, true
+			out.Clipped = true
+			out.HeadersClipped = true
 			break
 		}
 		out.Headers = append(out.Headers, kgo.RecordHeader{Key: string([]byte(h.Key)), Value: bytes.Clone(h.Value)})

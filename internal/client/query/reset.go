@@ -57,8 +57,10 @@ func (m Move) within(offset int64) int64 { return max(min(offset, m.End), m.Star
 // counts returns upper bounds of the offsets that are repeated and skipped, and whether both are exact. A share group
 // finishes records in any order, so one move can do both.
 func (m Move) counts() (again, skipped int64, exact bool) {
-	from, to := m.within(m.Committed), m.within(m.To)
-	back, passed := max(from-to, 0), max(to-from, 0)
+	from := m.within(m.Committed)
+	to := m.within(m.To)
+	back := max(from-to, 0)
+	passed := max(to-from, 0)
 	rest := m.End - from - passed
 	switch {
 	case m.finished != nil:
@@ -70,7 +72,9 @@ func (m Move) counts() (again, skipped int64, exact bool) {
 		return back + rest, passed, passed+rest == 0
 	}
 	ahead := min(m.ahead, passed+rest)
-	passedMin, passedMax := max(ahead-rest, 0), min(ahead, passed) // how many of them the move passes
+	// how many of them the move passes
+	passedMin := max(ahead-rest, 0)
+	passedMax := min(ahead, passed)
 	return back + ahead - passedMin, passed - passedMin, passedMin == passedMax
 }
 
@@ -161,7 +165,8 @@ func (c *Client) PlanReset(ctx context.Context, positions []Position, r Reset) (
 			if p.unfetched {
 				m.Err = p.Err
 			} else if p.unfinished != nil {
-				m.finished, m.ahead = p.finished, Unknown
+				m.finished = p.finished
+				m.ahead = Unknown
 				if p.Err == nil {
 					m.ahead = max(p.End-max(p.Committed, p.Start)-p.Lag(), 0)
 				}

@@ -46,7 +46,8 @@ func (d *GroupDetail) Retention() Retention {
 		}
 		left := max(*t.RetentionLeftSeconds, 0)
 		if r.LeftSeconds == Unknown || left < r.LeftSeconds {
-			r.LeftSeconds, r.LeftTopic = left, t.Name
+			r.LeftSeconds = left
+			r.LeftTopic = t.Name
 		}
 		isExempt := t.KeepsUp || t.Unsubscribed
 		if !isExempt && t.RetentionSeconds != nil && left < *t.RetentionSeconds/warnDivisor {

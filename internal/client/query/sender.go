@@ -81,7 +81,8 @@ func (s *Sender) Add(ctx context.Context, r *kgo.Record) error {
 // Flush sends the buffered records and waits for the responses.
 func (s *Sender) Flush(ctx context.Context) error {
 	pending := s.pending
-	s.pending, s.bytes = map[int32]batches{}, 0
+	s.pending = map[int32]batches{}
+	s.bytes = 0
 	for leader, all := range pending {
 		if err := s.produce(ctx, leader, all); err != nil {
 			return err
@@ -91,7 +92,8 @@ func (s *Sender) Flush(ctx context.Context) error {
 }
 
 func (s *Sender) produce(ctx context.Context, leader int32, all batches) error {
-	topic, count := kmsg.ProduceRequestTopic{Topic: s.topic.Name, TopicID: s.topic.ID}, 0
+	topic := kmsg.ProduceRequestTopic{Topic: s.topic.Name, TopicID: s.topic.ID}
+	count := 0
 	for partition, records := range all {
 		header := batch.Header{LeaderEpoch: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}
 		b, err := batch.Build(nil, header, batch.CodecNone, records)
@@ -102,7 +104,8 @@ func (s *Sender) produce(ctx context.Context, leader int32, all batches) error {
 		count += len(records)
 	}
 	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.Topics = -1, []kmsg.ProduceRequestTopic{topic}
+	req.Acks = -1
+	req.Topics = []kmsg.ProduceRequestTopic{topic}
 	s.Unknown += int64(count) // until the response settles them
 	resp, err := req.RequestWith(ctx, s.c.raw.Broker(int(leader)))
 	if err != nil {

@@ -91,7 +91,9 @@ func (c *Client) describeShareMembers(ctx context.Context, groups []*GroupDetail
 
 func (d *GroupDetail) setShare(g kadm.DescribedShareGroup) {
 	d.Group = Group{g.GroupID, TypeShare, TypeShare, g.GroupState}
-	d.Assignor, d.Coordinator, d.Epoch = g.Assignor, g.Coordinator.NodeID, &g.GroupEpoch
+	d.Assignor = g.Assignor
+	d.Coordinator = g.Coordinator.NodeID
+	d.Epoch = &g.GroupEpoch
 	for _, m := range g.Members {
 		d.Members = append(d.Members, Member{
 			m.MemberID, nil, m.ClientID, m.ClientHost, &m.MemberEpoch, assigned(m.Assignment), nil,
@@ -121,7 +123,8 @@ func sharePositions(topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic) m
 			if p.Err = codeError(reported.ErrorCode, reported.ErrorMessage); p.Err != nil {
 				p.unfetched = true
 			} else if reported.StartOffset >= 0 {
-				p.Committed, p.unfinished = reported.StartOffset, &reported.Lag
+				p.Committed = reported.StartOffset
+				p.unfinished = &reported.Lag
 				if reported.Lag < 0 {
 					p.Err = errNoLag
 				}

@@ -67,7 +67,9 @@ func (m *ShareMember) Acquire(ctx context.Context, limit int32) (*Delivery, erro
 		m.sessions = append(m.sessions[1:], s)
 		d, err := s.acquire(ctx, limit, wait)
 		if err != nil {
-			failure, m.nextHeartbeat = err, time.Time{} // the next call looks up the leaders
+			// the next call looks up the leaders
+			failure = err
+			m.nextHeartbeat = time.Time{}
 		}
 		m.busy = d != nil
 		if m.busy {
@@ -89,7 +91,8 @@ func (m *ShareMember) Heartbeat(ctx context.Context) error {
 	defer cancel()
 	resp, err := m.sendHeartbeat(ctx, m.epoch)
 	if m.epoch > 0 && isEvicted(err) {
-		m.epoch, m.assignment = 0, nil
+		m.epoch = 0
+		m.assignment = nil
 		resp, err = m.sendHeartbeat(ctx, 0)
 	}
 	if err != nil {
@@ -114,7 +117,10 @@ func isEvicted(err error) bool {
 func (m *ShareMember) sendHeartbeat(ctx context.Context, epoch int32) (*kmsg.ShareGroupHeartbeatResponse, error) {
 	req := kmsg.NewPtrShareGroupHeartbeatRequest()
 	// With the subscription, each response has the assignment, so a lost response does no harm.
-	req.GroupID, req.MemberID, req.MemberEpoch, req.SubscribedTopicNames = m.group, m.id, epoch, []string{m.topic}
+	req.GroupID = m.group
+	req.MemberID = m.id
+	req.MemberEpoch = epoch
+	req.SubscribedTopicNames = []string{m.topic}
 	resp, err := req.RequestWith(ctx, coordinator{m.c, m.group})
 	if err != nil {
 		return nil, err

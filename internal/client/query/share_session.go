@@ -122,18 +122,27 @@ func (s *shareSession) fetch(ctx context.Context, limit int32, wait time.Duratio
 	ctx, cancel := context.WithTimeout(ctx, shareRequestMax)
 	defer cancel()
 	// The higher limit for a gap must not reach other partitions, where it would use up the deliveries of records.
-	partitions, narrow := s.partitions, s.gap.offsets > 0 && len(s.partitions) > 1
+	partitions := s.partitions
+	narrow := s.gap.offsets > 0 && len(s.partitions) > 1
 	if narrow {
 		partitions = []int32{s.gap.partition}
 	}
 	if narrow || s.narrowed {
 		s.epoch = 0 // The member holds no record, so a new session loses nothing.
 	}
-	limit, s.gap, s.narrowed = limit+s.gap.offsets, shareGap{}, narrow
+	limit = limit + s.gap.offsets
+	s.gap = shareGap{}
+	s.narrowed = narrow
 	req := kmsg.NewPtrShareFetchRequest()
-	req.GroupID, req.MemberID, req.ShareSessionEpoch = &s.m.group, &s.m.id, s.epoch
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(wait.Milliseconds()), 1, shareFetchBytes
-	req.MaxRecords, req.BatchSize, req.ShareAcquireMode = limit, limit, modeRecordLimit
+	req.GroupID = &s.m.group
+	req.MemberID = &s.m.id
+	req.ShareSessionEpoch = s.epoch
+	req.MaxWaitMillis = int32(wait.Milliseconds())
+	req.MinBytes = 1
+	req.MaxBytes = shareFetchBytes
+	req.MaxRecords = limit
+	req.BatchSize = limit
+	req.ShareAcquireMode = modeRecordLimit
 	if s.epoch == 0 {
 		t := kmsg.ShareFetchRequestTopic{TopicID: s.m.topicID}
 		for _, p := range partitions {
@@ -181,8 +190,11 @@ func (s *shareSession) acknowledge(ctx context.Context, all acks) error {
 	ctx, cancel := context.WithTimeout(ctx, shareRequestMax)
 	defer cancel()
 	req := kmsg.NewPtrShareAcknowledgeRequest()
-	req.GroupID, req.MemberID, req.ShareSessionEpoch = &s.m.group, &s.m.id, s.epoch
-	t, errs := kmsg.ShareAcknowledgeRequestTopic{TopicID: s.m.topicID}, map[int32]error{}
+	req.GroupID = &s.m.group
+	req.MemberID = &s.m.id
+	req.ShareSessionEpoch = s.epoch
+	t := kmsg.ShareAcknowledgeRequestTopic{TopicID: s.m.topicID}
+	errs := map[int32]error{}
 	for p, ranges := range all {
 		t.Partitions = append(t.Partitions, kmsg.ShareAcknowledgeRequestTopicPartition{
 			Partition: p, AcknowledgementBatches: ranges,

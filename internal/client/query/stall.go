@@ -30,7 +30,8 @@ func (d *GroupDetail) Waiting() Waiting {
 		return Waiting{AgeSeconds: Unknown, StalledSeconds: Unknown}
 	}
 	var w Waiting
-	lacksAge, lacksStall := false, false
+	lacksAge := false
+	lacksStall := false
 	for _, t := range d.Backlog.Topics {
 		if d.HasLeft(t.Name) {
 			continue

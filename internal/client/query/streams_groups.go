@@ -111,7 +111,8 @@ func (c *Client) describeStreamsMembers(ctx context.Context, groups []*GroupDeta
 
 // setStreams gives each member the partitions that its active tasks read.
 func (c *Client) setStreams(ctx context.Context, d *GroupDetail, g *kmsg.StreamsGroupDescribeResponseGroup) error {
-	d.Group, d.Epoch = Group{g.Group, TypeStreams, TypeStreams, g.State}, &g.Epoch
+	d.Group = Group{g.Group, TypeStreams, TypeStreams, g.State}
+	d.Epoch = &g.Epoch
 	cause, _ := fields.Tagged(&g.UnknownTags, fields.NotReadyTag)
 	d.NotReady = string(cause)
 	_, d.LacksMemory = fields.Tagged(&g.UnknownTags, fields.NoMemoryTag)

@@ -157,7 +157,8 @@ func (c *Client) metadata(
 	ctx context.Context, topics []kmsg.MetadataRequestTopic, cached bool,
 ) (_ *Cluster, err error) {
 	req := kmsg.NewPtrMetadataRequest()
-	req.Topics, req.AllowAutoTopicCreation = topics, false
+	req.Topics = topics
+	req.AllowAutoTopicCreation = false
 	var resp *kmsg.MetadataResponse
 	if cached {
 		resp, err = c.raw.RequestCachedMetadata(ctx, req, 0)

@@ -235,7 +235,8 @@ func (c *Client) FindOwners(ctx context.Context, open []OpenTransaction) error {
 	for i := range open {
 		t := &open[i]
 		owner, known := owners[t.ProducerID]
-		t.ID, t.State = owner.TxnID, owner.State
+		t.ID = owner.TxnID
+		t.State = owner.State
 		t.Hanging = (known || missing == nil) && !owner.Topics.Lookup(t.Topic, t.Partition)
 		if !known {
 			unknown = append(unknown, t)

@@ -102,7 +102,8 @@ func (p *peer) setVerdict(v verdict, now time.Time) {
 	} else if now.Sub(p.fitSince) >= returnsKept {
 		p.returns = returns{}
 	}
-	p.verdict, p.restarted = v, p.restarted && v.flaw > layout.New
+	p.verdict = v
+	p.restarted = p.restarted && v.flaw > layout.New
 }
 
 // setOutlasted records whether another broker outlasts this one.
@@ -117,14 +118,20 @@ func (p *peer) setOutlasted(outlasted bool, now time.Time) {
 func (p *peer) broker() layout.Broker {
 	b := p.Broker
 	b.Returns = p.returns.count()
-	b.Offline, b.Flaw, b.Unfit, b.StuckIn = p.isOffline(), p.verdict.flaw, p.verdict.reason, ""
+	b.Offline = p.isOffline()
+	b.Flaw = p.verdict.flaw
+	b.Unfit = p.verdict.reason
+	b.StuckIn = ""
 	switch {
 	case p.isDown():
 		b.Unfit = ""
 	case p.storeless:
-		b.Flaw, b.Unfit = layout.Stuck, "the broker writes no heartbeats to the store"
+		b.Flaw = layout.Stuck
+		b.Unfit = "the broker writes no heartbeats to the store"
 	case p.Health != nil && len(p.Volumes) > 0:
-		b.StuckIn, b.StuckBytes, b.StuckTotal = p.Health.StuckIn(), p.Health.StuckBytes, p.Health.StuckTotal
+		b.StuckIn = p.Health.StuckIn()
+		b.StuckBytes = p.Health.StuckBytes
+		b.StuckTotal = p.Health.StuckTotal
 	}
 	if b.Offline || p.Drained {
 		b.Flaw = layout.Absent
@@ -157,8 +164,14 @@ func (c *Controller) acceptLocked(r *report) *peer {
 		c.mu.planner.adopt(&r.Status)
 	}
 	if r.Process != p.Process && (p.Sequence > 0 || p.isDown()) { // a restart may have mended or caused a fault
-		p.reached, p.called, p.failing, p.unreachable, p.derived = false, time.Time{}, time.Time{}, nil, nil
-		p.restUntil, p.storeless, p.restarted = time.Time{}, false, true
+		p.reached = false
+		p.called = time.Time{}
+		p.failing = time.Time{}
+		p.unreachable = nil
+		p.derived = nil
+		p.restUntil = time.Time{}
+		p.storeless = false
+		p.restarted = true
 		clear(p.failed)
 	}
 	if r.ID == c.o.ID && p.Sequence == 0 && len(c.o.Previous.Brokers) == 0 { // no controller has judged this process
@@ -174,7 +187,9 @@ func (c *Controller) acceptLocked(r *report) *peer {
 		}
 		p.failed[number] = time.Now()
 	}
-	p.report, p.heard, p.dead = *r, time.Now(), false
+	p.report = *r
+	p.heard = time.Now()
+	p.dead = false
 	c.mu.reported.raise()
 	if !unchanged {
 		c.observeLocked(&r.Status)
@@ -187,7 +202,8 @@ func (c *Controller) acceptLocked(r *report) *peer {
 func (c *Controller) publishLocked() {
 	changed := c.planLocked()
 	next := &layout.Layout{Controller: c.o.ID, Slots: c.slotsLocked(), Differences: c.o.Differences(), MarksPins: true}
-	next.Racks, next.Successor = c.mu.planner.racks, c.mu.planner.successor
+	next.Racks = c.mu.planner.racks
+	next.Successor = c.mu.planner.successor
 	for _, id := range slices.Sorted(maps.Keys(c.mu.peers)) {
 		// A broker that has stopped remains, so that topics keep their replication factor while it restarts.
 		next.Brokers = append(next.Brokers, c.mu.peers[id].broker())
@@ -217,7 +233,8 @@ func (c *Controller) supervise() {
 		case !isMember[id] && time.Since(p.heard) >= silenceMax: // by now, all its reports have expired
 			delete(c.mu.peers, id)
 		case !p.calling && !p.Leaves && needsCall:
-			p.calling, p.called = true, time.Now()
+			p.calling = true
+			p.called = time.Now()
 			before := *p
 			c.calls.Go(func() { c.announce(p, &before, missing) })
 		}
@@ -300,9 +317,13 @@ func (c *Controller) checkOwnPort(witness *peer) {
 func (p *peer) noteCall(started time.Time, err error) {
 	switch {
 	case err == nil:
-		p.reached, p.failing, p.unreachable = true, time.Time{}, nil
+		p.reached = true
+		p.failing = time.Time{}
+		p.unreachable = nil
 	case p.isDown(): // a broker that returns starts with a clean record
-		p.reached, p.failing, p.unreachable = false, time.Time{}, nil
+		p.reached = false
+		p.failing = time.Time{}
+		p.unreachable = nil
 	case p.failing.IsZero():
 		p.failing = started
 	case time.Since(p.failing) >= unreachableAfter:

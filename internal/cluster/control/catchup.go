@@ -61,7 +61,8 @@ func (f *Follower) runCatchUps() {
 	for x := &f.catchUps; ; {
 		x.Lock()
 		c := x.next
-		x.next, x.running = nil, c != nil
+		x.next = nil
+		x.running = c != nil
 		x.Unlock()
 		if c == nil {
 			return

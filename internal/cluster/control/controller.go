@@ -80,12 +80,15 @@ func StartController(o ControllerOptions) *Controller {
 	c := &Controller{o: o, started: time.Now()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.Resume(o.Home)
-	c.mu.planner, c.mu.removed = newPlanner(o.ID), map[layout.Share]uint64{}
+	c.mu.planner = newPlanner(o.ID)
+	c.mu.removed = map[layout.Share]uint64{}
 	for _, v := range o.Previous.Slots {
 		c.mu.planner.observe(v.Share)
 	}
-	c.mu.owned, c.mu.slots = o.Owned, slices.Clone(o.Previous.Slots)
-	c.mu.peers, c.mu.started = map[int32]*peer{}, map[uint64]time.Duration{}
+	c.mu.owned = o.Owned
+	c.mu.slots = slices.Clone(o.Previous.Slots)
+	c.mu.peers = map[int32]*peer{}
+	c.mu.started = map[uint64]time.Duration{}
 	for _, b := range o.Previous.Brokers {
 		c.mu.peers[b.ID] = expectedPeer(b)
 		// An offline broker keeps no volumes, and may never report. Its entry remains in the store for an hour, and

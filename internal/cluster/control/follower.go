@@ -81,7 +81,8 @@ func NewFollower(o FollowerOptions) *Follower {
 	f.complete.Store(&time.Time{})
 	f.orders.Store(&Orders{})
 	f.mu.link.ctx, f.mu.link.cancel = context.WithCancel(context.Background())
-	f.mu.interrupt, f.mu.failure = func() {}, errUnknownController
+	f.mu.interrupt = func() {}
+	f.mu.failure = errUnknownController
 	announceCall.Handle(o.Mux, func(_ context.Context, at *Location) (*int32, error) {
 		f.Follow(*at)
 		return &o.ID, nil
@@ -276,7 +277,8 @@ func (f *Follower) poll(ctx context.Context, l *link) (*news, error) {
 		f.version = 0 // each controller numbers its own layouts
 	}
 	if f.mu.link.Location == l.Location {
-		f.mu.link.stamp, f.mu.link.received = n.Stamp, time.Now()
+		f.mu.link.stamp = n.Stamp
+		f.mu.link.received = time.Now()
 	}
 	return n, nil
 }

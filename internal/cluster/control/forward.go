@@ -151,7 +151,8 @@ func (c *Controller) start(r *forwardRequest) error {
 func (c *Controller) awaitSpread(ctx context.Context, revision uint64) {
 	for timeout := time.After(spreadMax); ; {
 		c.mu.Lock()
-		reported, lagging := c.mu.reported.next(), false
+		reported := c.mu.reported.next()
+		lagging := false
 		for _, p := range c.mu.peers {
 			lagging = lagging || (p.Revision < revision && !p.isOffline() && time.Since(p.heard) < callMax)
 		}

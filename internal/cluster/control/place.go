@@ -127,7 +127,8 @@ func (r *round) choose(number uint32) (best int32, found bool) {
 	if len(able) == 0 {
 		return 0, false
 	}
-	counts, count := r.counts(), r.all[len(r.all)-1]+1
+	counts := r.counts()
+	count := r.all[len(r.all)-1] + 1
 	nearness := map[int32]uint32{}
 	for other, a := range r.assigned {
 		apart := max(other, number) - min(other, number)
@@ -162,7 +163,8 @@ func (r *round) choose(number uint32) (best int32, found bool) {
 // volume 0 to the controller if it is in the tier. A move of a volume to its home does not change the result, and
 // neither does an attempt to open a suspect volume.
 func (r *round) homes(tier int) map[uint32]int32 {
-	counts, controller := r.counts(), r.assigned[0].owner
+	counts := r.counts()
+	controller := r.assigned[0].owner
 	ids := slices.DeleteFunc(slices.Clone(r.ids), func(id int32) bool {
 		return r.tier(id) != tier || (!r.receives(id) && (counts[id] == 0 || !r.isFit(id)))
 	})
@@ -173,7 +175,8 @@ func (r *round) homes(tier int) map[uint32]int32 {
 		stripe uint32
 		id     int32
 	}
-	k, has := uint32(len(ids)), map[pair]int{{0, controller}: len(r.all)}
+	k := uint32(len(ids))
+	has := map[pair]int{{0, controller}: len(r.all)}
 	for number, a := range r.assigned {
 		if slices.Contains(ids, a.owner) && !r.suspect[number] {
 			has[pair{number % k, a.owner}]++
@@ -191,7 +194,8 @@ func (r *round) homes(tier int) map[uint32]int32 {
 	homes := map[uint32]int32{}
 	for _, number := range r.all {
 		if _, taken := owners[number%k]; !taken {
-			owners[number%k], ids = ids[0], ids[1:]
+			owners[number%k] = ids[0]
+			ids = ids[1:]
 		}
 		homes[number] = owners[number%k]
 	}
@@ -201,7 +205,8 @@ func (r *round) homes(tier int) map[uint32]int32 {
 // moveOne takes one volume from a broker that is not its home, starting with the greatest imbalance. The volume is
 // assigned again once its owner has closed it.
 func (r *round) moveOne() {
-	counts, tier := r.counts(), r.worstTier()
+	counts := r.counts()
+	tier := r.worstTier()
 	// A stuck owner may only be the first to report an outage, or the last to report its end.
 	isStuck := func(id int32) bool { return r.verdicts[id].flaw == layout.Stuck }
 	if slices.ContainsFunc(r.ids, func(id int32) bool { return counts[id] > 0 && isStuck(id) }) {
@@ -237,7 +242,8 @@ func (r *round) moveOne() {
 		misplaced := taken && has && home != a.owner
 		movable := misplaced && !r.suspect[number] && !slices.Contains(r.brokers[home].Failed, number)
 		if movable && r.tier(a.owner) == tier && r.receives(home) && counts[a.owner]-counts[home] >= gainMin {
-			chosen, gainMin = number, counts[a.owner]-counts[home]
+			chosen = number
+			gainMin = counts[a.owner] - counts[home]
 		}
 	}
 	if chosen > 0 {

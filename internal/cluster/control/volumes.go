@@ -122,7 +122,8 @@ func (c *Controller) planLocked() (changed bool) {
 	}
 	planner := &c.mu.planner
 	planner.settling = len(c.o.Previous.Brokers) > 0 && now.Sub(c.started) < settleTime
-	planner.recovering, planner.complete = now.Sub(c.mu.paused) < recoveryTime, len(brokers) == len(c.mu.peers)
+	planner.recovering = now.Sub(c.mu.paused) < recoveryTime
+	planner.complete = len(brokers) == len(c.mu.peers)
 	before := maps.Clone(planner.assigned)
 	c.mu.unserved = planner.plan(brokers)
 	for id, v := range planner.verdicts {

@@ -33,7 +33,9 @@ func Exercise(ctx context.Context, db Database) error {
 
 func exercise(ctx context.Context, db Database, k Key) error {
 	// The data is large enough to need the table's storage for long values.
-	first, row, fence := Mark{1, 1}, Row{Mark{2, 1}, bytes.Repeat([]byte("ottla"), 20<<10)}, Mark{3, 2}
+	first := Mark{1, 1}
+	row := Row{Mark{2, 1}, bytes.Repeat([]byte("ottla"), 20<<10)}
+	fence := Mark{3, 2}
 	if err := db.Start(ctx, k, first); err != nil {
 		return err
 	}

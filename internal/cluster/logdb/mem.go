@@ -183,7 +183,8 @@ func (m *Mem) Fence(ctx context.Context, k Key, epoch int32) (Mark, bool, error)
 func (m *Mem) Newest(ctx context.Context, k Key) (newest Mark, found bool, err error) {
 	err = m.request(ctx, false, func() error {
 		if rows := m.rows[k]; len(rows) > 0 {
-			newest, found = rows[len(rows)-1].Mark, true
+			newest = rows[len(rows)-1].Mark
+			found = true
 		}
 		return nil
 	})

@@ -87,7 +87,8 @@ func (m *member) readOwner(ctx context.Context, v *vigil) (silent time.Duration,
 		if e.Process != v.owner.Process {
 			m.logOwner(e)
 		}
-		v.owner, v.seen = e, now
+		v.owner = e
+		v.seen = now
 	default:
 		v.seen = v.seen.Add(now.Sub(asked))
 		if m.o.OwnerResponds != nil && m.o.OwnerResponds() {
@@ -95,7 +96,8 @@ func (m *member) readOwner(ctx context.Context, v *vigil) (silent time.Duration,
 		}
 	}
 	if t := m.trials.Update(ctx, v.trial, v.owner.Fitness.stuck()); t != v.trial || !t.isPassing() {
-		v.trial, v.stuckUntil = t, 0
+		v.trial = t
+		v.stuckUntil = 0
 	}
 	m.view.setOwner(v.owner)
 	return max(min(now.Sub(v.seen), now.Sub(m.writing.since())), 0), nil
@@ -192,7 +194,8 @@ func (m *member) refuses(ctx context.Context, address string) bool {
 // watch probes the owner's port until it is time to reread the owner's status entry. That the owner's process has
 // exited shows as a port that used to accept connections and now refuses them.
 func (m *member) watch(ctx context.Context, v *vigil) {
-	state, until := v.owner.State, time.After(heartbeatInterval)
+	state := v.owner.State
+	until := time.After(heartbeatInterval)
 	// Poll more often while clients are waiting.
 	if state != Serves || ((!v.due.IsZero() || v.stuckUntil != 0) && !m.view.Drained()) {
 		until = time.After(stopInterval)
@@ -201,9 +204,11 @@ func (m *member) watch(ctx context.Context, v *vigil) {
 		if (state == Serves || state == TakesOver || state == Stops) && v.owner.Address != "" {
 			switch err := m.o.Listens(ctx, v.owner.Address); {
 			case err == nil:
-				v.listened, v.exited = true, false
+				v.listened = true
+				v.exited = false
 			case v.listened && errors.Is(err, syscall.ECONNREFUSED):
-				v.listened, v.exited = false, true
+				v.listened = false
+				v.exited = true
 				return
 			}
 		}

@@ -31,7 +31,8 @@ const (
 // delays neither a takeover nor a handover.
 func (m *member) setState(s State, epoch int32) {
 	m.mu.Lock()
-	m.mu.state, m.mu.epoch = s, epoch
+	m.mu.state = s
+	m.mu.epoch = epoch
 	m.mu.Unlock()
 	select {
 	case m.changed <- struct{}{}:
@@ -51,7 +52,8 @@ func (m *member) epoch() int32 {
 // cancelled write could still arrive after the next one.
 func (m *member) startHeartbeats(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stopping, stopped := make(chan struct{}), make(chan struct{})
+	stopping := make(chan struct{})
+	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
 		m.heartbeatLoop(ctx, stopping)
@@ -100,7 +102,8 @@ func (m *member) heartbeatLoop(ctx context.Context, stopping <-chan struct{}) {
 
 // writeEntry writes one heartbeat. Each attempt writes the latest state.
 func (m *member) writeEntry(ctx context.Context) error {
-	size, attempts := m.writing.start(), 0
+	size := m.writing.start()
+	attempts := 0
 	// Success comes with the first attempt at the ordinary size if the store refuses only the padded ones.
 	defer func() { m.writing.finish(attempts > 1, size > 0 && attempts == paddedAttempts+1) }()
 	return objects.Retry(ctx, func() error {
@@ -134,7 +137,9 @@ func (w *writing) match(overdue *Entry) {
 func (w *writing) start() (size int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.started, size, w.size = time.Now(), w.size, 0
+	w.started = time.Now()
+	size = w.size
+	w.size = 0
 	return size
 }
 
@@ -168,7 +173,12 @@ func (m *member) nextEntry() []byte {
 	e := m.o.Describe()
 	e.Formats, e.Level, e.Fitness = versions.LevelMax, m.view.Level(), cmp.Or(e.Fitness, &Fitness{})
 	m.mu.Lock()
-	e.Format, e.ID, e.Process, e.Beat, e.State, e.Epoch = formatVersion, m.id, m.process, m.beat, m.mu.state, m.mu.epoch
+	e.Format = formatVersion
+	e.ID = m.id
+	e.Process = m.process
+	e.Beat = m.beat
+	e.State = m.mu.state
+	e.Epoch = m.mu.epoch
 	m.noteVolumesLocked(e.Volumes)
 	m.mu.Unlock()
 	m.rows.update(e.Rows)

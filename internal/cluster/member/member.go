@@ -186,7 +186,9 @@ func Run(ctx context.Context, o Options) error {
 			o.Started()
 		}
 	})
-	m.seen.byID, m.mu.volumes, m.saving = map[int32]lastSeen{}, map[uint32]progress{}, make(chan struct{}, 1)
+	m.seen.byID = map[int32]lastSeen{}
+	m.mu.volumes = map[uint32]progress{}
+	m.saving = make(chan struct{}, 1)
 	var err error
 	if m.dir, err = openDirectory(o.Local, o.Path); err != nil {
 		return err
@@ -211,7 +213,8 @@ func (m *member) checkLevel(ctx context.Context) error {
 	}
 	m.view.raiseLevel(cmp.Or(last.Level, min(m.o.Level, 2))) // An older broker may yet start a new store.
 	if last.Vacant {
-		m.known, m.vacant = last.Epoch, last.Epoch
+		m.known = last.Epoch
+		m.vacant = last.Epoch
 	}
 	return nil
 }
@@ -228,7 +231,8 @@ func (m *member) run(ctx context.Context) (err error) {
 				return fmt.Errorf("allocate a broker id: %w", err)
 			}
 		}
-		m.id, m.view.former.allocated = given, given
+		m.id = given
+		m.view.former.allocated = given
 	}
 	m.view.former.own = m.o.Describe().Listeners
 	before, err := read(ctx, m.o.Store, entryName(m.id))
@@ -241,7 +245,9 @@ func (m *member) run(ctx context.Context) (err error) {
 	case m.isAlive(ctx, &before):
 		return duplicateIDError(m.id, &before)
 	case before.Address == m.o.Describe().Address:
-		m.predecessor, m.owned = before, before.Epoch // our first heartbeat replaces the record of who owns that epoch
+		// our first heartbeat replaces the record of who owns that epoch
+		m.predecessor = before
+		m.owned = before.Epoch
 	}
 	m.rows.update(before.Rows)
 	maps.Copy(m.servers, before.Servers)
@@ -253,9 +259,11 @@ func (m *member) run(ctx context.Context) (err error) {
 	if err := m.dir.saveIdentity(m.self); err != nil {
 		return err
 	}
-	m.mu.state, m.mu.epoch = StandsBy, m.owned
+	m.mu.state = StandsBy
+	m.mu.epoch = m.owned
 	maps.Copy(m.mu.volumes, m.self.Volumes)
-	stopSaving, stopHeartbeats := m.startSaving(), m.startHeartbeats(ctx)
+	stopSaving := m.startSaving()
+	stopHeartbeats := m.startHeartbeats(ctx)
 	stopPolling := m.startPolling(ctx)
 	if err = m.runCycles(ctx); err == nil { // The entry remains, because the settings of a stopped broker still count.
 		m.setState(Left, m.owned)
@@ -360,7 +368,8 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	defer cancel()
-	o, epoch := m.o.Volume, int32(0)
+	o := m.o.Volume
+	epoch := int32(0)
 	o.Store, o.Local, o.Dir, o.Logger = m.o.Store, disk.NewUnsynced(m.o.Local), VolumeDir(m.dir.path, 0), m.o.Logger
 	o.Level, o.Replace = m.o.Level, m.replaceOnly(owner)
 	var raise atomic.Bool
@@ -372,7 +381,9 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 		return a
 	}
 	o.Taken = func(taken int32) {
-		epoch, m.known, m.owned = taken, taken, taken
+		epoch = taken
+		m.known = taken
+		m.owned = taken
 		m.o.Logger.Info("this broker is taking over", "reason", m.reason, "epoch", taken)
 		m.setState(TakesOver, taken)
 		tasks.Go(func() { every(owning, func() { m.refreshView(owning, true) }) })
@@ -439,7 +450,8 @@ func (m *member) watchForResignation(ctx context.Context, resign chan<- string) 
 			resign <- "handing over to a broker in a preferred rack"
 			return
 		}
-		was, had = unfit, has
+		was = unfit
+		had = has
 	}
 }
 

@@ -87,7 +87,8 @@ func (m *member) refreshView(ctx context.Context, owner bool) {
 // restoreEntry records that a broker has left. Earlier versions delete their entry when they stop, but their settings
 // must count as long as those of any stopped broker.
 func (m *member) restoreEntry(ctx context.Context, e Entry) {
-	e.State, e.Volumes = Left, nil
+	e.State = Left
+	e.Volumes = nil
 	if text, err := json.Marshal(e); err == nil {
 		_ = objects.Retrying(m.o.Store).Create(ctx, entryName(e.ID), text) // fails if the broker has returned
 	}
@@ -99,7 +100,8 @@ func (m *member) restoreEntry(ctx context.Context, e Entry) {
 // No broker can write heartbeats while the store fails. Therefore silence does not include the time of the reading, and
 // starts anew when this broker's own heartbeats work again.
 func (m *member) updateSeen(all []Entry, asked time.Time) (others []lastSeen) {
-	now, writing := time.Now(), m.writing.since()
+	now := time.Now()
+	writing := m.writing.since()
 	m.seen.Lock()
 	defer m.seen.Unlock()
 	for _, e := range all {

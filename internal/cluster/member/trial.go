@@ -81,7 +81,8 @@ func (ts *Trials) Wait() { ts.running.Wait() }
 
 func (t *Trial) run(ctx context.Context, probe ProbeFunc) {
 	for {
-		started, passes := time.Now(), int64(0)
+		started := time.Now()
+		passes := int64(0)
 		if probe(ctx, t.dir, t.bytes) == nil {
 			passes = t.passes.Load() + 1
 		}

@@ -131,7 +131,8 @@ func (u *upgrader) awaitOld(ctx context.Context, old []watchedBroker, before map
 		case len(b.Rows) == 0:
 			dead = append(dead, entryName(b.ID))
 		default: // The next owners of its volumes compare these rows with the database.
-			b.State, b.Volumes = Left, nil
+			b.State = Left
+			b.Volumes = nil
 			text, err := json.Marshal(b.Entry)
 			if err == nil {
 				err = u.store.Put(ctx, entryName(b.ID), text)

@@ -92,13 +92,15 @@ func (m *member) noteVolumesLocked(served []VolumeEntry) {
 // startSaving saves the progress that the heartbeats have published: soon after a takeover, at each saveInterval, and
 // when stop is called. It has its own goroutine, so that a slow disk delays no heartbeat.
 func (m *member) startSaving() (stop func()) {
-	saved, at := m.dir.last.Volumes, time.Now()
+	saved := m.dir.last.Volumes
+	at := time.Now()
 	save := func(all bool) {
 		m.mu.Lock()
 		now := maps.Clone(m.mu.volumes)
 		m.mu.Unlock()
 		if !maps.EqualFunc(saved, now, func(a, b progress) bool { return a == b || (!all && a.Epoch == b.Epoch) }) {
-			saved, at = now, time.Now()
+			saved = now
+			at = time.Now()
 			m.updateIdentity(func(i *identity) { i.Volumes = now })
 		}
 	}

@@ -58,7 +58,8 @@ func newAddresses(s awsSettings, bucket string) (*addresses, error) {
 	}
 	// Omit a default port, because proxies drop it from the Host header, which is signed.
 	host := strings.TrimSuffix(at.Host, map[string]string{"http": ":80", "https": ":443"}[at.Scheme])
-	now, a := address{scheme: at.Scheme, host: host, region: s.region}, &addresses{fips: s.fips}
+	now := address{scheme: at.Scheme, host: host, region: s.region}
+	a := &addresses{fips: s.fips}
 	if amazon := amazonHost.FindStringSubmatch(host); amazon != nil {
 		now.region = cmp.Or(now.region, amazon[1])
 		// Put the bucket in the host name if possible. With HTTPS, the bucket's name must have no dot, or Amazon's
@@ -70,12 +71,15 @@ func newAddresses(s awsSettings, bucket string) (*addresses, error) {
 	}
 	now.region = cmp.Or(now.region, defaultRegion)
 	if public := publicHost.FindStringSubmatch(host); public != nil {
-		a.public, a.anyRegion, now.dualStack = true, s.region == "", s.dualStack || public[1] != ""
+		a.public = true
+		a.anyRegion = s.region == ""
+		now.dualStack = s.dualStack || public[1] != ""
 		if now, err = a.withHost(now); err != nil {
 			return nil, err
 		}
 	}
-	a.mu.current, a.mu.settled = now, now.dualStack || !a.public
+	a.mu.current = now
+	a.mu.settled = now.dualStack || !a.public
 	return a, nil
 }
 
@@ -129,7 +133,8 @@ func (a *addresses) responded(at address, region string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !a.mu.settled {
-		a.mu.current, a.mu.settled = at, true
+		a.mu.current = at
+		a.mu.settled = true
 	}
 	if !a.anyRegion || region == "" || region == at.region {
 		return nil

@@ -38,7 +38,8 @@ func loadAzureAccount(name string) (*azureAccount, error) {
 	if err := a.setEndpoint(fields); err != nil {
 		return nil, fmt.Errorf("%s: %w", source, err)
 	}
-	key, sas := fields["accountkey"], fields["sharedaccesssignature"]
+	key := fields["accountkey"]
+	sas := fields["sharedaccesssignature"]
 	if key == "" && sas == "" {
 		key = strings.TrimSpace(os.Getenv("AZURE_STORAGE_KEY"))
 		sas = strings.TrimSpace(os.Getenv("AZURE_STORAGE_SAS_TOKEN"))

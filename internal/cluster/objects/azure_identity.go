@@ -95,8 +95,10 @@ func chooseAzureIdentity() (azureIdentity, error) {
 // openAzureApplication, like openAzureWorkload, disables instance discovery. That would ask the public cloud about the
 // operator's own AZURE_AUTHORITY_HOST.
 func openAzureApplication(o azcore.ClientOptions) (azcore.TokenCredential, error) {
-	tenant, client := os.Getenv("AZURE_TENANT_ID"), os.Getenv("AZURE_CLIENT_ID")
-	secret, path := os.Getenv("AZURE_CLIENT_SECRET"), os.Getenv("AZURE_CLIENT_CERTIFICATE_PATH")
+	tenant := os.Getenv("AZURE_TENANT_ID")
+	client := os.Getenv("AZURE_CLIENT_ID")
+	secret := os.Getenv("AZURE_CLIENT_SECRET")
+	path := os.Getenv("AZURE_CLIENT_CERTIFICATE_PATH")
 	switch {
 	case tenant == "" || client == "" || secret+path == "":
 		return nil, errors.New("a variable is not set")
@@ -166,7 +168,8 @@ func newAzureTokens(config *tls.Config) (*tokens, error) {
 	request := policy.TokenRequestOptions{Scopes: []string{azureScope}}
 	if id.local {
 		// The SDK caches a managed identity's tokens for the whole process. Claims bypass that cache, and are not sent.
-		transport.Proxy, request.Claims = nil, "{}"
+		transport.Proxy = nil
+		request.Claims = "{}"
 	}
 	options := azcore.ClientOptions{
 		Transport: azureTokenClient{transport},
@@ -191,7 +194,8 @@ func newAzureTokens(config *tls.Config) (*tokens, error) {
 // failure shortens an error of the SDK to one line. The full text quotes the response, which may hold a token.
 func (id azureIdentity) failure(err error) error {
 	// The SDK puts the cause of a failed connection on a second line.
-	cause, permanent := firstLine(strings.Replace(err.Error(), "server response error:\n ", "", 1)), true
+	cause := firstLine(strings.Replace(err.Error(), "server response error:\n ", "", 1))
+	permanent := true
 	if e, ok := errors.AsType[*azidentity.AuthenticationFailedError](err); ok {
 		cause, _, _ = strings.Cut(cause, " To troubleshoot")
 		permanent = false

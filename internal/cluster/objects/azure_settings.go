@@ -137,7 +137,8 @@ func (s *Azure) inferSoftDelete(ctx context.Context, settings *Settings) bool {
 	if !last.permanent {
 		settings.SoftDelete = s.keptFor(ctx, last.name)
 		if settings.SoftDelete == 0 {
-			settings.SoftDelete, settings.SoftDeleteAtLeast = azureDay, true
+			settings.SoftDelete = azureDay
+			settings.SoftDeleteAtLeast = true
 		}
 	}
 	return true

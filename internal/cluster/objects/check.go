@@ -153,7 +153,8 @@ func (c *checker) race(ctx context.Context, name string) (winner []byte, err err
 	create := func(i int) error { return c.s.Create(ctx, name, content(i)) }
 	for i, err := range fanout.All(checkCreates, checkCreates, create) {
 		if err == nil {
-			winner, winners = content(i), winners+1
+			winner = content(i)
+			winners = winners + 1
 		} else if !errors.Is(err, fs.ErrExist) {
 			return nil, err
 		}

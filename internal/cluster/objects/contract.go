@@ -138,7 +138,8 @@ func (c *contract) ranges(ctx context.Context) error {
 		{0, -1}, {0, 0}, {0, 1}, {1, 3}, {7, 1}, {7, -1}, {size - 1, 100}, {size, 1}, {size, -1}, {size + 7, 1},
 	}
 	return fanout.UntilError(len(all), len(all), func(i int) error {
-		off, n := all[i][0], all[i][1]
+		off := all[i][0]
+		n := all[i][1]
 		want := data[min(off, size):]
 		if n >= 0 {
 			want = want[:min(n, int64(len(want)))]

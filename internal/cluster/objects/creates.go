@@ -75,7 +75,9 @@ func (c *creates) note(name string, bytes int, err error) {
 	if !known {
 		f.first = failingSince(err)
 	}
-	f.last, f.bytes, f.err = time.Now(), int64(bytes), err
+	f.last = time.Now()
+	f.bytes = int64(bytes)
+	f.err = err
 	c.failed[name] = f
 	if f.isStuck() {
 		c.probed[path.Dir(name)] = f.last
@@ -89,10 +91,13 @@ func (o *Observer) StuckCreate() (s Stuck, err error) {
 	defer o.mu.Unlock()
 	oldest := time.Now()
 	for name, f := range o.mu.creates.failed {
-		s.Bytes, s.Total = max(s.Bytes, f.bytes), s.Total+f.bytes
+		s.Bytes = max(s.Bytes, f.bytes)
+		s.Total = s.Total + f.bytes
 		// The choice must be stable, because other brokers start their probes anew when the directory changes.
 		if f.isStuck() && cmp.Or(f.first.Compare(oldest), cmp.Compare(path.Dir(name), s.Dir)) < 0 {
-			oldest, s.Dir, err = f.first, path.Dir(name), f.err
+			oldest = f.first
+			s.Dir = path.Dir(name)
+			err = f.err
 		}
 	}
 	if err == nil {
@@ -109,7 +114,8 @@ func (o *Observer) RecheckCreates(ctx context.Context) {
 	o.tryEmpty(ctx)
 	o.tidyProbes(ctx)
 	o.mu.Lock()
-	failed, mayProbe := maps.Clone(o.mu.creates.failed), !time.Now().Before(o.mu.creates.recheck)
+	failed := maps.Clone(o.mu.creates.failed)
+	mayProbe := !time.Now().Before(o.mu.creates.recheck)
 	o.mu.Unlock()
 	for name, f := range failed {
 		if time.Since(f.last) < abandonedAfter || (f.isStuck() && !mayProbe) {
@@ -122,7 +128,8 @@ func (o *Observer) RecheckCreates(ctx context.Context) {
 		o.mu.Lock()
 		switch c := &o.mu.creates; {
 		case f.isStuck() && !mayProbe:
-			c.recheck, c.probed[path.Dir(name)] = started.Add(ProbePause(f.bytes)), time.Now()
+			c.recheck = started.Add(ProbePause(f.bytes))
+			c.probed[path.Dir(name)] = time.Now()
 		case c.failed[name].last.Equal(f.last):
 			delete(c.failed, name)
 		}
@@ -150,7 +157,8 @@ func (o *Observer) tryEmpty(ctx context.Context) {
 // leaves its object, which may take the very space that those creates need.
 func (o *Observer) tidyProbes(ctx context.Context) {
 	var names []string
-	now, c := time.Now(), &o.mu.creates
+	now := time.Now()
+	c := &o.mu.creates
 	o.mu.Lock()
 	if now.Sub(c.tidied) >= tidyInterval {
 		c.tidied = now
@@ -182,7 +190,8 @@ func ProbePause(bytes int64) time.Duration {
 // objects there. A policy or a fault of the store may apply to some names only, and a quota or a slow link to some
 // sizes. Unless the object is empty, Probe also fails if it may remain. It does not retry after a failure.
 func Probe(ctx context.Context, s Store, dir string, bytes int64) error {
-	name, data := path.Join(dir, probeName), make([]byte, min(max(bytes, 0), probeBytesMax))
+	name := path.Join(dir, probeName)
+	data := make([]byte, min(max(bytes, 0), probeBytesMax))
 	_, _ = rand.Read(data) // A store may compress. Read never fails.
 	ctx, cancel := context.WithTimeout(ctx, silenceMax+time.Duration(len(data)/probeSlowBytes)*time.Second)
 	defer cancel()

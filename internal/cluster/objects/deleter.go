@@ -70,7 +70,8 @@ func (d *deleter) each(ctx context.Context, names []string, remove func(ctx cont
 		case errors.Is(err, errSkipped):
 			partial.left = append(partial.left, i)
 		case err != nil:
-			failed, partial.error = append(failed, i), cmp.Or(partial.error, err)
+			failed = append(failed, i)
+			partial.error = cmp.Or(partial.error, err)
 		default:
 			partial.advanced = true
 		}
@@ -100,7 +101,8 @@ func (d *deleter) wait(ctx context.Context) error {
 func (d *deleter) reserve(now time.Time) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	pace, pause := cmp.Or(d.pace, paceStart), max(d.next.Sub(now), 0)
+	pace := cmp.Or(d.pace, paceStart)
+	pause := max(d.next.Sub(now), 0)
 	drift := paceGrowth * max(now.Sub(d.next), 0).Seconds()
 	pace += min(max(paceStart-pace, -drift), drift)
 	d.next = now.Add(pause + time.Duration(float64(time.Second)/pace))

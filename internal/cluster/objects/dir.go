@@ -97,7 +97,8 @@ func (d *Dir) Put(_ context.Context, name string, data []byte) error {
 }
 
 func (d *Dir) write(name string, data []byte, place func(temp, path string) error) error {
-	path, temp := d.file(name), filepath.Join(d.path, fmt.Sprintf("%s%016x", tempPrefix, rand.Uint64()))
+	path := d.file(name)
+	temp := filepath.Join(d.path, fmt.Sprintf("%s%016x", tempPrefix, rand.Uint64()))
 	if err := d.checkRoot(); err != nil {
 		return err
 	}

@@ -117,7 +117,8 @@ func (s Settings) describeSoftDelete() string {
 // Keeps returns the longest time for which the bucket keeps an object after its deletion, or the reason why no such
 // time is known. The periods add up, because an expired version can be soft-deleted.
 func (s Settings) Keeps() (kept time.Duration, unknown string) {
-	versioning, softDeleteUnread := s.assessVersioning(), s.WhyUnread("soft delete")
+	versioning := s.assessVersioning()
+	softDeleteUnread := s.WhyUnread("soft delete")
 	switch {
 	case versioning.State == Harmful:
 		return 0, "the bucket's " + versioning.Detail

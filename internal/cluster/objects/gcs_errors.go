@@ -34,11 +34,14 @@ func (s *GCS) errorOf(resp *http.Response, body []byte) *gcsError {
 	switch {
 	case json.Unmarshal(body, &document) == nil && len(document.Error.Errors) > 0 &&
 		document.Error.Errors[0].Reason != "":
-		e.fromService, e.reason, e.message = true, document.Error.Errors[0].Reason, document.Error.Message
+		e.fromService = true
+		e.reason = document.Error.Errors[0].Reason
+		e.message = document.Error.Message
 	case resp.Header.Get("X-Guploader-Uploadid") != "", resp.Header.Get("X-Goog-Generation") != "",
 		strings.HasPrefix(text, "No such object: "):
 		// The error of a download is a line of text, which is labeled and escaped as HTML.
-		e.fromService, e.message = true, html.UnescapeString(text)
+		e.fromService = true
+		e.message = html.UnescapeString(text)
 	}
 	return e
 }

@@ -32,7 +32,9 @@ type googleMetadata struct{ transport *googleTokenTransport }
 func (m googleMetadata) Token() (*oauth2.Token, error) {
 	ctx, cancel := context.WithTimeout(m.transport.ctx, gcsMetadataWait)
 	defer cancel()
-	m.transport.ctx, m.transport.next.Proxy = ctx, nil // A proxy would request the token of its own machine.
+	// A proxy would request the token of its own machine.
+	m.transport.ctx = ctx
+	m.transport.next.Proxy = nil
 	host := cmp.Or(os.Getenv(gcsMetadataVariable), gcsMetadataHost)
 	tokenURL := "http://" + host + "/computeMetadata/v1/instance/service-accounts/default/token"
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, tokenURL, nil)

@@ -166,7 +166,9 @@ type pageFunc func(token string, size int) (page []Object, next string, err erro
 // location. fetch must ask for the names that begin with root+prefix, from root+after on.
 func listPages(root, prefix, after string, limit int, fetch pageFunc) ([]Object, error) {
 	var out []Object
-	last, token, empty := root+after, "", 0
+	last := root + after
+	token := ""
+	empty := 0
 	for len(out) < limit {
 		size := min(limit-len(out), pageMax)
 		if len(out) == 0 && after != "" {
@@ -188,7 +190,9 @@ func listPages(root, prefix, after string, limit int, fetch pageFunc) ([]Object,
 			case o.Name <= last:
 				return nil, badListing(unordered)
 			}
-			last, o.Name, empty = o.Name, o.Name[len(root):], 0
+			last = o.Name
+			o.Name = o.Name[len(root):]
+			empty = 0
 			out = append(out, o)
 		}
 		if next == "" {

@@ -122,7 +122,8 @@ func (t *transfer) end(succeeded bool) {
 	}
 	t.progressLocked(0)
 	c := t.class()
-	c.silence, c.limit = (c.silence+t.silence)/2, c.limit/2
+	c.silence = (c.silence + t.silence) / 2
+	c.limit = c.limit / 2
 	if t.isLarge() {
 		l.finished, l.speed = t.moved, float64(t.size())/max(t.moved.Sub(t.began), time.Microsecond).Seconds()
 	}
@@ -158,7 +159,8 @@ func (t *transfer) claimCopy() (claimed, overtaken bool) {
 	l := t.link
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now, c := time.Now(), t.class()
+	now := time.Now()
+	c := t.class()
 	// On a slow network, send buffers drain in bursts. So tolerate a pause that is as long as the transfer has been
 	// sending so far.
 	usual := max(resendMin, 2*c.silence, 2*t.silence, t.moved.Sub(t.began))
@@ -171,7 +173,8 @@ func (t *transfer) claimCopy() (claimed, overtaken bool) {
 		return false, false
 	}
 	secondsPerCopy := min(float64(t.size())/slowBytesPerSecond, resendMax.Seconds())
-	c.debt, c.repaid = max(c.debt-now.Sub(c.repaid).Seconds()/secondsPerCopy, 0), now
+	c.debt = max(c.debt-now.Sub(c.repaid).Seconds()/secondsPerCopy, 0)
+	c.repaid = now
 	if c.debt > creditMax-1 {
 		return false, false
 	}

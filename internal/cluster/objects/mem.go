@@ -38,7 +38,8 @@ type memObject struct {
 // NewMem returns an empty store without faults.
 func NewMem() *Mem {
 	m := &Mem{}
-	m.mu.objects, m.mu.names = map[string]memObject{}, map[string][]string{}
+	m.mu.objects = map[string]memObject{}
+	m.mu.names = map[string][]string{}
 	return m
 }
 

@@ -69,7 +69,8 @@ func Observed(s Store, m *metrics.Store, logger *slog.Logger) *Observer {
 func (o *Observer) SetPatience(p Patience) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.mu.patience, o.mu.gaveUp = p, map[metrics.StoreRequest]error{}
+	o.mu.patience = p
+	o.mu.gaveUp = map[metrics.StoreRequest]error{}
 }
 
 // ReadErr returns the error of a Get or List that ran out of retries, or nil.
@@ -229,7 +230,8 @@ func (o *Observer) logResultLocked(t target, err error) {
 		if len(o.mu.suspects) == suspectsMax {
 			clear(o.mu.suspects)
 		}
-		o.mu.warned, o.mu.suspects[t] = true, false
+		o.mu.warned = true
+		o.mu.suspects[t] = false
 		o.logger.Warn("requests to the store are failing; operations that need it will wait and retry",
 			"request", t.kind.String(), "object", t.name, "error", err)
 	}

@@ -126,9 +126,12 @@ func (r *race) adjust(ctx context.Context) {
 func (r *race) start(ctx context.Context) *requestCopy {
 	c := &requestCopy{transfer: r.link.begin(r.size)}
 	ctx, c.cancel = context.WithCancel(withProgress(ctx, c.progress))
-	r.live, r.running, r.started = append(r.live, c), r.running+1, r.started+1
+	r.live = append(r.live, c)
+	r.running = r.running + 1
+	r.started = r.started + 1
 	r.next = c.began.Add(min(resendMin<<min(max(r.started-2, 0), 8), resendMax))
-	do, done := r.do, r.done
+	do := r.do
+	done := r.done
 	go func() {
 		c.response = do(ctx)
 		c.end(isResult(c.err))

@@ -158,7 +158,8 @@ func (s *S3) signed(ctx context.Context, at address, r s3Request) (*http.Request
 	}
 	u := &url.URL{Scheme: at.scheme, Host: at.host, Path: "/" + s.bucket + "/" + r.key, RawQuery: r.query.Encode()}
 	if at.virtual {
-		u.Host, u.Path = s.bucket+"."+at.host, "/"+r.key
+		u.Host = s.bucket + "." + at.host
+		u.Path = "/" + r.key
 	}
 	u.RawPath = httpbinding.EscapePath(u.Path, false)
 	req := &http.Request{

@@ -75,12 +75,14 @@ func (r *uploadReader) Read(p []byte) (int, error) {
 	n := 0
 	for r.part < len(r.parts) && n < len(p) {
 		if rest := r.parts[r.part][r.off:]; len(rest) == 0 {
-			r.part, r.off = r.part+1, 0
+			r.part = r.part + 1
+			r.off = 0
 		} else if r.released {
 			return 0, context.Canceled
 		} else {
 			copied := copy(p[n:], rest)
-			n, r.off = n+copied, r.off+copied
+			n = n + copied
+			r.off = r.off + copied
 		}
 	}
 	if n == 0 && r.part == len(r.parts) {

@@ -45,7 +45,8 @@ func (p *Port) receiveRelayed(secure *tls.Conn, hello []byte) error {
 	}
 	nc := secure.NetConn()
 	p.relayed.Lock()
-	l, hasServed := p.relayed.listeners[client.Listener], len(p.relayed.listeners) > 0
+	l := p.relayed.listeners[client.Listener]
+	hasServed := len(p.relayed.listeners) > 0
 	p.relayed.Unlock()
 	if l == nil && hasServed {
 		p.logger.Warn("connection closed: a standby broker forwarded a client for a listener that this broker does not have",
@@ -63,7 +64,8 @@ func (p *Port) Listeners(names []string) map[string]net.Listener {
 	out, listeners := map[string]net.Listener{}, map[string]*chanListener{}
 	for _, name := range names {
 		l := newChanListener(p.Addr())
-		out[name], listeners[name] = l, l
+		out[name] = l
+		listeners[name] = l
 	}
 	p.relayed.Lock()
 	defer p.relayed.Unlock()

@@ -93,12 +93,14 @@ func (m *Mux) admit(name string, bytes int64) (h handler, done func(), err error
 	if err != nil {
 		return h, nil, notSent(err)
 	}
-	r.calls, r.bytes = r.calls+1, r.bytes+bytes
+	r.calls = r.calls + 1
+	r.bytes = r.bytes + bytes
 	m.running.Add(1)
 	return r.handler, func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		r.calls, r.bytes = r.calls-1, r.bytes-bytes
+		r.calls = r.calls - 1
+		r.bytes = r.bytes - bytes
 		m.running.Done()
 	}, nil
 }
@@ -125,7 +127,8 @@ func (m *Mux) run(ctx context.Context, h handler, request []byte) (response []by
 // drain waits for the running calls. m.life must have ended.
 func (m *Mux) drain() {
 	m.mu.Lock() // every later admit sees that life has ended
-	m.mu.routes, m.mu.stream = nil, nil
+	m.mu.routes = nil
+	m.mu.stream = nil
 	m.mu.Unlock()
 	m.running.Wait()
 }

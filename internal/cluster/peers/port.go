@@ -80,7 +80,8 @@ func Listen(address string, secret []byte, hellosMax int, logger *slog.Logger) (
 		hellos: make(slots, hellosMax), callConns: make(slots, callConnsMax), streams: make(slots, streamsMax),
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
-	p.mux.life, p.mux.logger = p.ctx, logger
+	p.mux.life = p.ctx
+	p.mux.logger = logger
 	p.running.Go(p.accept)
 	p.running.Go(p.serveCalls)
 	return p, nil

@@ -63,7 +63,8 @@ func (p *Port) serveCall(w http.ResponseWriter, r *http.Request) {
 }
 
 func respond(w http.ResponseWriter, timeout time.Duration, body []byte, err error) {
-	status, contentType := http.StatusOK, "application/json"
+	status := http.StatusOK
+	contentType := "application/json"
 	if err != nil {
 		status, contentType, body = statusFailed, "text/plain", []byte(errorText(err))
 	}

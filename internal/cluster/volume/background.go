@@ -47,7 +47,8 @@ func (b *changeSet) rowData() (data []byte) {
 		for at < s.from {
 			part := b.changes.parts[at/partBytes][at%partBytes:]
 			part = part[:min(int64(len(part)), s.from-at)]
-			data, at = append(data, part...), at+int64(len(part))
+			data = append(data, part...)
+			at = at + int64(len(part))
 		}
 		at = s.to
 	}
@@ -62,7 +63,8 @@ func (v *Volume) planRowLocked(t *tail, c *change, f *file, from int64) {
 	switch {
 	case f == nil:
 	case c.kind == kindWrite && v.isScratch(f.name):
-		t.plan.omitted, t.scratch[f.id] = append(t.plan.omitted, span{from, v.mu.changes.bytes}), v.mu.count
+		t.plan.omitted = append(t.plan.omitted, span{from, v.mu.changes.bytes})
+		t.scratch[f.id] = v.mu.count
 	case t.scratch[f.id] > 0:
 		t.plan.direct = true
 	}

@@ -34,7 +34,8 @@ func (s *blockSummer) sum(at int64, content []byte) uint32 {
 
 // stored returns the range of the object that must be read to verify p, which must not be a list.
 func (p piece) stored() span {
-	from, n := p.At-int64(p.Skip), int64(p.Skip)+p.Bytes+int64(p.Rest)
+	from := p.At - int64(p.Skip)
+	n := int64(p.Skip) + p.Bytes + int64(p.Rest)
 	if block := int64(p.Block); block > 0 {
 		n += (n + block - 1) / block * crc32.Size
 	}
@@ -46,11 +47,13 @@ func (p piece) encode(buf []byte) {
 	if p.Block == 0 {
 		return
 	}
-	summer, content := newBlockSummer(p.Object), buf[int64(len(buf))-p.Bytes:]
+	summer := newBlockSummer(p.Object)
+	content := buf[int64(len(buf))-p.Bytes:]
 	for at := 0; len(content) > 0; {
 		n := copy(buf[at:], content[:min(len(content), int(p.Block))])
 		binary.BigEndian.PutUint32(buf[at+n:], summer.sum(p.At+int64(at), buf[at:at+n]))
-		at, content = at+n+crc32.Size, content[n:]
+		at = at + n + crc32.Size
+		content = content[n:]
 	}
 }
 
@@ -64,7 +67,8 @@ func (p piece) decode(buf []byte) (content []byte, err error) {
 	content = buf
 	if p.Block > 0 {
 		content = buf[:0]
-		summer, step := newBlockSummer(p.Object), int64(p.Block)+crc32.Size
+		summer := newBlockSummer(p.Object)
+		step := int64(p.Block) + crc32.Size
 		for at := int64(0); at < s.bytes() && min(at+step, s.bytes()) <= int64(len(buf)); at += step {
 			end := min(at+step, s.bytes()) - crc32.Size
 			if summer.sum(s.from+at, buf[at:end]) != binary.BigEndian.Uint32(buf[end:]) {

@@ -23,7 +23,8 @@ const (
 func (v *Volume) enqueue(t *tail, b changeSet, urgent bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	t.last, t.bytes = b.row, t.bytes+b.changes.bytes
+	t.last = b.row
+	t.bytes = t.bytes + b.changes.bytes
 	// A quarter of the limit leaves room for rows during the upload.
 	urgent = urgent || t.bytes-t.uploading >= min(bundleBytes, v.tailLimit()/4)
 	t.queue = append(t.queue, queued{b, time.Now(), urgent})
@@ -106,7 +107,8 @@ func (v *Volume) bundleLoop(t *tail) {
 // for which there may be no bundle.
 func (v *Volume) checkIdle(t *tail) error {
 	v.mu.Lock()
-	stale, b := v.headIsStaleLocked(), changeSet{row: t.bundled}
+	stale := v.headIsStaleLocked()
+	b := changeSet{row: t.bundled}
 	v.mu.Unlock()
 	if stale {
 		defer v.watchOverdue()()
@@ -139,7 +141,10 @@ func (v *Volume) nextBundle(t *tail, due bool) (commits []queued) {
 // joinCommits returns the content of a bundle.
 func joinCommits(commits []queued) (b changeSet) {
 	for _, q := range commits {
-		b.count, b.row, b.cut, b.closes = q.count, q.row, q.cut, q.closes
+		b.count = q.count
+		b.row = q.row
+		b.cut = q.cut
+		b.closes = q.closes
 		if q.ready != nil {
 			b.ready = q.ready
 		}
@@ -167,7 +172,9 @@ func (v *Volume) bundle(t *tail, commits []queued) error {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	t.queue, t.bytes, t.bundled = slices.Delete(t.queue, 0, len(commits)), t.bytes-b.changes.bytes, b.row
+	t.queue = slices.Delete(t.queue, 0, len(commits))
+	t.bytes = t.bytes - b.changes.bytes
+	t.bundled = b.row
 	t.uploading = 0
 	t.forgetScratchLocked(b.count)
 	v.mu.positions++

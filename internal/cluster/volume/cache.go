@@ -78,9 +78,12 @@ func (v *Volume) evict() {
 	if v.o.CacheBytes < 0 {
 		return
 	}
-	all, saved, unsaved := v.cachedFiles(), int64(0), int64(0)
+	all := v.cachedFiles()
+	saved := int64(0)
+	unsaved := int64(0)
 	for _, c := range all {
-		saved, unsaved = saved+c.saved, unsaved+c.unsaved
+		saved = saved + c.saved
+		unsaved = unsaved + c.unsaved
 	}
 	limit := v.cacheLimit(saved + unsaved)
 	if saved <= limit {
@@ -135,7 +138,9 @@ func (f *file) evictLocked(local disk.File) error {
 		if err := readWhole(local, rest[:n], data); err != nil {
 			return err
 		}
-		runs, starts, rest = append(runs, data), append(starts, rest[0].from), rest[n:]
+		runs = append(runs, data)
+		starts = append(starts, rest[0].from)
+		rest = rest[n:]
 		kept.bytes += int64(len(data))
 	}
 	f.local = kept

@@ -86,14 +86,16 @@ func (b *changeBuffer) write(p []byte) {
 		if size := len(*last); cap(*last)-size < n {
 			*last = slices.Grow(*last, min(size+n, partBytes-size)+crc32.Size)
 		}
-		*last, p = append(*last, p[:n]...), p[n:]
+		*last = append(*last, p[:n]...)
+		p = p[n:]
 	}
 }
 
 // join appends the changes of another buffer, which must not be used afterwards. A large one is not copied.
 func (b *changeBuffer) join(other changeBuffer) {
 	if len(other.parts) > 1 {
-		b.parts, b.bytes = append(b.parts, other.parts...), b.bytes+other.bytes
+		b.parts = append(b.parts, other.parts...)
+		b.bytes = b.bytes + other.bytes
 	} else if other.bytes > 0 {
 		b.write(other.parts[0])
 	}
@@ -108,7 +110,8 @@ type reader struct {
 func (r *reader) number() uint64 {
 	n, size := binary.Uvarint(r.b)
 	if size <= 0 {
-		r.b, r.err = nil, ErrCorrupt
+		r.b = nil
+		r.err = ErrCorrupt
 		return 0
 	}
 	r.b = r.b[size:]
@@ -118,7 +121,8 @@ func (r *reader) number() uint64 {
 func (r *reader) bytes() []byte {
 	n := r.number()
 	if n > uint64(len(r.b)) {
-		r.b, r.err = nil, ErrCorrupt
+		r.b = nil
+		r.err = ErrCorrupt
 		return nil
 	}
 	out := r.b[:n:n]

@@ -202,14 +202,19 @@ type changeSet struct {
 // commit makes all buffered changes durable. It also completes the ConfirmOwnership calls that started before it.
 func (v *Volume) commit() (owned bool) {
 	v.mu.Lock()
-	b, confirmations := changeSet{changes: v.mu.changes, count: v.mu.count, ready: v.mu.ready}, v.mu.confirmations
-	v.mu.changes, v.mu.confirmations, v.mu.ready = changeBuffer{previous: b.changes.bytes}, nil, nil
+	b := changeSet{changes: v.mu.changes, count: v.mu.count, ready: v.mu.ready}
+	confirmations := v.mu.confirmations
+	v.mu.changes = changeBuffer{previous: b.changes.bytes}
+	v.mu.confirmations = nil
+	v.mu.ready = nil
 	syncs := v.mu.gather.startCommit()
-	v.mu.bytes, v.mu.started = v.mu.bytes+b.changes.bytes, b.count
+	v.mu.bytes = v.mu.bytes + b.changes.bytes
+	v.mu.started = b.count
 	write := v.appendToLog
 	if t := v.tail.Load(); t != nil {
 		write = func(b changeSet) error { return v.commitToTail(t, b) }
-		b.plan, t.plan = t.plan, rowPlan{}
+		b.plan = t.plan
+		t.plan = rowPlan{}
 	} else {
 		v.mu.positions++
 	}
@@ -222,7 +227,8 @@ func (v *Volume) commit() (owned bool) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.mu.done, v.mu.committed = b.count, time.Now()
+	v.mu.done = b.count
+	v.mu.committed = time.Now()
 	v.mu.gather.endCommit(b.changes.bytes, syncs, started, v.mu.committed)
 	v.meter.committed.Add(b.changes.bytes)
 	if v.mu.preparing && b.ready == nil {
@@ -246,7 +252,9 @@ func (v *Volume) appendToLog(b changeSet) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.last.Store(n)
-	v.mu.logged, v.mu.listed.level, v.mu.listed.void = time.Now(), h.Format, len(h.Void)
+	v.mu.logged = time.Now()
+	v.mu.listed.level = h.Format
+	v.mu.listed.void = len(h.Void)
 	if b.closes != nil {
 		v.mu.void = append(slices.Clip(v.mu.void), h.Void[len(h.Void)-1])
 	}
@@ -256,7 +264,8 @@ func (v *Volume) appendToLog(b changeSet) error {
 		notify(v.adopted)
 	}
 	if b.cut != nil {
-		b.cut.Covered, b.cut.Fences = n, slices.Clone(v.log.fences)
+		b.cut.Covered = n
+		b.cut.Fences = slices.Clone(v.log.fences)
 		v.running.Go(func() { v.checkpoint(b.cut) })
 	}
 	return nil

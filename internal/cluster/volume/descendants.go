@@ -60,7 +60,8 @@ func (s *sweeper) spare(children []uint32) (independent bool, err error) {
 				return false, err
 			}
 			// The log may still be swept, but only if the other children exist too; see pendingChildren.
-			s.listErr, independent = cmp.Or(s.listErr, err), false
+			s.listErr = cmp.Or(s.listErr, err)
+			independent = false
 			continue
 		}
 		for name := range d.needs {
@@ -151,7 +152,9 @@ func (s *sweeper) readNeeds(number uint32, position uint64, d *descendant) error
 	if err != nil {
 		return fmt.Errorf("%w: %w", errList, err)
 	}
-	d.horizon, d.needs, d.lists = b.name, map[string]bool{}, map[piece][]string{}
+	d.horizon = b.name
+	d.needs = map[string]bool{}
+	d.lists = map[piece][]string{}
 	d.erased = b.Erased
 	if d.erased > time.Now().UnixMilli() { // The clock of the descendant's owner is ahead.
 		d.erased = 0
@@ -181,7 +184,8 @@ func (s *sweeper) readChildren(number uint32, d *descendant) error {
 	}
 	b, err := readBase(s.reads(), v.o.Store, number, h.Base)
 	if err == nil {
-		d.modulus, d.children = b.Modulus, b.Children
+		d.modulus = b.Modulus
+		d.children = b.Children
 	}
 	return err
 }

@@ -88,7 +88,8 @@ func (v *Volume) startErasure() {
 		return
 	}
 	if v.mu.base == nil && v.mu.bytes == 0 { // The volume is new, so no earlier record was ever in it.
-		e.round, e.reported = e.opened, e.opened
+		e.round = e.opened
+		e.reported = e.opened
 	}
 	due := time.UnixMilli(e.round).Add(v.o.EraseDeadline / roundsPerDeadline)
 	v.running.Go(func() { v.eraseLoop(due) })
@@ -164,7 +165,8 @@ func (v *Volume) filesErased() int64 {
 func (v *Volume) eraseRound() (err error) {
 	before := v.filesErased()
 	v.mu.Lock()
-	b, changed := v.mu.base, v.mu.busy || v.mu.bytes+v.mu.changes.bytes > 0
+	b := v.mu.base
+	changed := v.mu.busy || v.mu.bytes+v.mu.changes.bytes > 0
 	v.mu.Unlock()
 	if b == nil || changed {
 		if b, err = v.runStep(&eraseStep{}); err != nil {
@@ -233,7 +235,8 @@ func (v *Volume) vacate(objects []string) error {
 		if err != nil {
 			return err
 		}
-		left, known := len(objects), len(bad)
+		left := len(objects)
+		known := len(bad)
 		objects = slices.DeleteFunc(objects, func(name string) bool { return uses[name] == nil })
 		maps.Copy(bad, s.bad)
 		if len(objects) < left || len(bad) > known {
@@ -371,7 +374,8 @@ func (v *Volume) reportSweep(s *sweeper, err error) {
 	// The sweep has also kept the objects of s.current, which may be older than the horizon.
 	own := min(v.erasedIn(s.horizon), v.erasedIn(s.current))
 	before, slowest := s.erasedBefore(own)
-	e.reported, e.sweepProblem = max(e.reported, before), ""
+	e.reported = max(e.reported, before)
+	e.sweepProblem = ""
 	if own-before > (v.o.EraseDeadline / 2).Milliseconds() {
 		e.sweepProblem = fmt.Sprintf("volume %d shares objects with this one, and has not erased its part of them; "+
 			"check that a broker of this version serves it, and that this broker's clock is right", slowest)

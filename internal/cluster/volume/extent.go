@@ -106,7 +106,8 @@ func (x *extents) put(from int64, data []byte) {
 	for at, rest := from, data; len(rest) > 0; {
 		n := min(int64(len(rest)), blockBytes-at%blockBytes)
 		added = append(added, newExtent(at, rest[:n]))
-		at, rest = at+n, rest[n:]
+		at = at + n
+		rest = rest[n:]
 	}
 	i := x.drop(span{from, from + int64(len(data))})
 	x.list = slices.Insert(x.list, i, added...)
@@ -128,7 +129,8 @@ func (x *extents) join(i int) {
 	if i == 0 || i >= len(x.list) {
 		return
 	}
-	a, b := &x.list[i-1], x.list[i]
+	a := &x.list[i-1]
+	b := x.list[i]
 	if a.to() != b.from || b.from%blockBytes == 0 {
 		return
 	}
@@ -161,14 +163,16 @@ func (x *extents) split(local io.ReaderAt, at int64) error {
 // the end of the given extents, which must be contiguous.
 func readRun(local io.ReaderAt, run []extent, p []byte, off int64) (n int, err error) {
 	for len(run) > 0 && err == nil {
-		at, whole := off+int64(n), 0
+		at := off + int64(n)
+		whole := 0
 		for run[0].from == at && whole < len(run) && run[whole].to() <= off+int64(len(p)) {
 			whole++
 		}
 		if whole > 0 {
 			end := int(run[whole-1].to() - off)
 			err = readWhole(local, run[:whole], p[n:end])
-			n, run = end, run[whole:]
+			n = end
+			run = run[whole:]
 			continue
 		}
 		buf := blockBuffers.Get().(*[blockBytes]byte)

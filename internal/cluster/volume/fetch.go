@@ -48,7 +48,8 @@ func (v *Volume) read(
 	ctx context.Context, f *file, local disk.File, p []byte, off int64, cache bool,
 ) (n int, err error) {
 	for n < len(p) && err == nil {
-		at, more := off+int64(n), 0
+		at := off + int64(n)
+		more := 0
 		if more, err = f.readLocal(local, p[n:], at); more == 0 && err == nil {
 			more, err = v.fetch(ctx, f, local, p[n:], at, cache)
 		}
@@ -92,7 +93,9 @@ func (v *Volume) fetch(ctx context.Context, f *file, local disk.File, p []byte, 
 		_, s.to = v.downloads.find(f, span{off, max(s.to, off+f.readAhead(off))})
 	}
 	f.mu.Lock()
-	gaps, pieces, drops := f.local.gaps(span{off, min(s.to, f.size)}), f.pieces, f.drops
+	gaps := f.local.gaps(span{off, min(s.to, f.size)})
+	pieces := f.pieces
+	drops := f.drops
 	f.mu.Unlock()
 	if len(gaps) == 0 || gaps[0].from != off {
 		return 0, nil
@@ -160,7 +163,8 @@ func (v *Volume) assemble(pieces []piece, s span, tries int) ([]byte, error) {
 // assembleUntil is like assemble, but ends with ctx.
 func (v *Volume) assembleUntil(ctx context.Context, pieces []piece, s span, tries int) ([]byte, error) {
 	wanted := slicePieces(pieces, s)
-	parts, errs := make([][]byte, len(wanted)), make([]error, len(wanted))
+	parts := make([][]byte, len(wanted))
+	errs := make([]error, len(wanted))
 	_ = fanout.UntilError(len(wanted), requestsMax, func(i int) error {
 		parts[i], errs[i] = v.getPiece(ctx, wanted[i], tries)
 		return nil
@@ -220,7 +224,9 @@ func (v *Volume) getRange(ctx context.Context, object string, s span, tries int)
 	if before != nil && time.Since(before.at) < failedPause {
 		return nil, before.readError()
 	}
-	store, l, started := v.o.Store, &limited{Store: v.o.Store}, time.Now()
+	store := v.o.Store
+	l := &limited{Store: v.o.Store}
+	started := time.Now()
 	if before != nil { // Test the store after the first failure, so that each retry of a client does not wait again.
 		l.started, l.failure = before.at, v.retest(ctx, object, s.from)
 	}
@@ -251,7 +257,8 @@ func (v *Volume) getRange(ctx context.Context, object string, s span, tries int)
 	defer v.mu.Unlock()
 	switch {
 	case l.failure != nil:
-		v.mu.unreadable[object], v.mu.failing[object] = true, l.failure
+		v.mu.unreadable[object] = true
+		v.mu.failing[object] = l.failure
 		return nil, l.failure.readError()
 	case err != nil && ctx.Err() != nil:
 		v.noteHangLocked(object, started)
@@ -329,7 +336,8 @@ func (d directory) LocateDamage(name string, from, to int64) string {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	saved, pieces := f.savedLocked(), v.expandCached(f.pieces)
+	saved := f.savedLocked()
+	pieces := v.expandCached(f.pieces)
 	var places []string
 	for _, p := range slicePieces(pieces, span{from, min(max(to, from+1), saved)}) {
 		if len(places) < placesMax && !slices.Contains(places, p.Object) {

@@ -115,7 +115,8 @@ func (f *file) readLocal(local io.ReaderAt, p []byte, off int64) (int, error) {
 	var buf [runMax]extent
 	wanted := span{off, off + int64(len(p))}
 	f.mu.Lock()
-	run, size := f.local.run(wanted, buf[:]), f.size
+	run := f.local.run(wanted, buf[:])
+	size := f.size
 	f.mu.Unlock()
 	if off >= size {
 		return 0, io.EOF

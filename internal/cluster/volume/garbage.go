@@ -54,10 +54,12 @@ func (r *retention) erasedBefore(own int64) (before int64, slowest uint32) {
 	if r.horizon == nil || r.listErr != nil {
 		return 0, r.number
 	}
-	before, slowest = own, r.number
+	before = own
+	slowest = r.number
 	for _, number := range slices.Sorted(maps.Keys(r.sharing)) {
 		if r.sharing[number] < before {
-			before, slowest = r.sharing[number], number
+			before = r.sharing[number]
+			slowest = number
 		}
 	}
 	return before, slowest

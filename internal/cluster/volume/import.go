@@ -35,7 +35,10 @@ func ImportAll(
 	ctx context.Context, o Options, count uint32, fill func(number uint32, to disk.FS, dir string) error,
 ) error {
 	o.setDefaults()
-	o.Number, o.Position, o.Database, o.imported = 0, 0, nil, count
+	o.Number = 0
+	o.Position = 0
+	o.Database = nil
+	o.imported = count
 	// Check before the takeover, which would fence any broker that is serving from this store.
 	for _, step := range []func(context.Context) error{o.checkEmpty, o.checkCount, o.upgradeForImport} {
 		if err := step(ctx); err != nil {
@@ -116,7 +119,8 @@ func importVolume(ctx context.Context, o Options, fill func(*Volume) error) (err
 	}
 	defer context.AfterFunc(ctx, func() { v.fail(context.Cause(ctx)) })()
 	defer func() { err = errors.Join(err, v.Close(ctx)) }()
-	to, mark := v.FS(), filepath.Join(o.Dir, unfinishedName)
+	to := v.FS()
+	mark := filepath.Join(o.Dir, unfinishedName)
 	names, err := to.List(o.Dir)
 	if o.Number == 0 && len(names) > 0 && !slices.Contains(names, unfinishedName) {
 		return ErrNotEmpty

@@ -185,7 +185,8 @@ func (w *listWriter) add(pieces []piece) piece {
 		panic("BUG: " + err.Error())
 	}
 	if len(w.data) == 0 || len(w.data[len(w.data)-1])+len(text) > packBytes {
-		w.names, w.data = append(w.names, w.v.nextName(dataPrefix)), append(w.data, nil)
+		w.names = append(w.names, w.v.nextName(dataPrefix))
+		w.data = append(w.data, nil)
 	}
 	data := &w.data[len(w.data)-1]
 	p := piece{Object: w.names[len(w.names)-1], At: int64(len(*data)), Block: storedBlockBytes, List: int32(len(text))}

@@ -48,7 +48,8 @@ func (v *Volume) load(ctx context.Context, rows []logdb.Row) (err error) {
 		if err != nil {
 			return err
 		}
-		v.mu.base, v.log.fences = b, append(v.log.fences, b.Fences...)
+		v.mu.base = b
+		v.log.fences = append(v.log.fences, b.Fences...)
 		v.restore(b)
 		if err := v.prefetch(ctx, b); err != nil {
 			return err
@@ -156,7 +157,8 @@ func coalesce(all []piece) (requests []objectRange) {
 		return cmp.Or(strings.Compare(a.Object, b.Object), cmp.Compare(a.At, b.At))
 	})
 	for _, p := range all {
-		s, last := p.stored(), len(requests)-1
+		s := p.stored()
+		last := len(requests) - 1
 		if last >= 0 && p.Object == requests[last].object && s.from-requests[last].to <= gapMax {
 			requests[last].to = max(requests[last].to, s.to)
 		} else {

@@ -57,7 +57,8 @@ func (v *Volume) makeLocalDir(dir string) error {
 
 // renameLocal applies a valid rename to the local copy. The caller must hold Volume.mu, and then update the table.
 func (v *Volume) renameLocal(from, to string) error {
-	t, local := v.mu.t, v.o.Local
+	t := v.mu.t
+	local := v.o.Local
 	// Remove the target first, because ext4 flushes a file that is renamed over another. The local copy need not wait
 	// for that.
 	if f := t.names[to]; f != nil && f.hasLocalFile() {
@@ -107,7 +108,8 @@ func (v *Volume) createAllLocal() error {
 func (v *Volume) readUnopened(f *file, p []byte, off int64) (done bool, err error) {
 	v.mu.Lock()
 	f.mu.Lock()
-	unopened, pieces := v.mu.t.files[f.id] == f && !f.hasLocalFile(), f.pieces
+	unopened := v.mu.t.files[f.id] == f && !f.hasLocalFile()
+	pieces := f.pieces
 	f.mu.Unlock()
 	v.mu.Unlock()
 	if !unopened {

@@ -180,7 +180,8 @@ func (o *Options) acceptLoss(
 	}
 	b := changeSet{changes: changesOf(rows).changes}
 	b.changes.join(v.mu.changes)
-	former, last := logdb.Key{Log: log.head.Database, Volume: o.Number}, log.head.Row
+	former := logdb.Key{Log: log.head.Database, Volume: o.Number}
+	last := log.head.Row
 	if len(rows) > 0 {
 		last = rows[len(rows)-1].Mark
 	}
@@ -192,7 +193,9 @@ func (o *Options) acceptLoss(
 		}
 		log.head.Void = append(slices.Clip(log.head.Void), Sequence{former.Log, table})
 	}
-	log.head.Format, log.head.Database, log.head.Server = max(log.head.Format, o.Level), id, tailServer{}
+	log.head.Format = max(log.head.Format, o.Level)
+	log.head.Database = id
+	log.head.Server = tailServer{}
 	if _, err := log.append(ctx, b); err != nil {
 		return loss, err
 	}

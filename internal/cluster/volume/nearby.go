@@ -87,7 +87,11 @@ func (c *nearbyCache) clear() {
 	if c.expiry != nil {
 		c.expiry.Stop()
 	}
-	c.byObject, c.order, c.bytes, c.misses, c.expiry = nil, nil, 0, nil, nil
+	c.byObject = nil
+	c.order = nil
+	c.bytes = 0
+	c.misses = nil
+	c.expiry = nil
 }
 
 // read returns the verified content of p, which must not be a list. It returns nil if the content is not in memory. A

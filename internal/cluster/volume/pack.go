@@ -54,11 +54,15 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 	for i := range b.Files {
 		s := &b.Files[i]
 		pieces := make([]piece, 0, len(s.Pieces))
-		run, first := span{}, 0 // a contiguous range of the file that must be uploaded, and its first piece
+		// a contiguous range of the file that must be uploaded, and its first piece
+		run := span{}
+		first := 0
 		for j, p := range s.Pieces {
 			run.to += p.Bytes
 			if !p.planned() {
-				pieces, run.from, first = append(pieces, p), run.to, j+1
+				pieces = append(pieces, p)
+				run.from = run.to
+				first = j + 1
 			}
 			if run.bytes() == 0 || (j+1 < len(s.Pieces) && s.Pieces[j+1].planned()) {
 				continue
@@ -69,7 +73,8 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 				last := open[class]
 				if last == nil || packBytes-last.bytes < min(run.bytes(), packBytes/2) {
 					last = &pack{name: v.nextName(dataPrefix)}
-					packs, open[class] = append(packs, last), last
+					packs = append(packs, last)
+					open[class] = last
 				}
 				n := min(run.bytes(), packBytes-last.bytes)
 				added := piece{Object: last.name, At: last.stored, Bytes: n, settled: class.settled}
@@ -78,7 +83,8 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 				}
 				last.ranges, last.stored = append(last.ranges, packRange{added, s.file, run.from}), added.stored().to
 				pieces = append(pieces, added)
-				last.bytes, run.from = last.bytes+n, run.from+n
+				last.bytes = last.bytes + n
+				run.from = run.from + n
 			}
 		}
 		s.Pieces = pieces

@@ -63,10 +63,13 @@ func (p piece) slice(s span) piece {
 	case block == 0:
 		p.At += s.from
 	default:
-		from, to := skip+s.from, skip+s.to // relative to the start of the first block
+		// relative to the start of the first block
+		from := skip + s.from
+		to := skip + s.to
 		end := min((to+block-1)/block*block, skip+p.Bytes+int64(p.Rest))
 		p.At += s.from + from/block*crc32.Size
-		p.Skip, p.Rest = int32(from%block), int32(end-to)
+		p.Skip = int32(from % block)
+		p.Rest = int32(end - to)
 	}
 	p.Bytes = s.bytes()
 	return p

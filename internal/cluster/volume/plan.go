@@ -35,13 +35,15 @@ func (s *savedFile) planChanges() (bytes int64) {
 	at := s.low
 	plan := func(to int64) {
 		if to > at {
-			s.Pieces, bytes = append(s.Pieces, piece{Bytes: to - at}), bytes+to-at
+			s.Pieces = append(s.Pieces, piece{Bytes: to - at})
+			bytes = bytes + to - at
 		}
 	}
 	// Changed bytes cannot be evicted before a checkpoint, so any range that is missing locally is unchanged.
 	for _, gap := range f.local.gaps(span{s.low, min(s.Size, f.size)}) {
 		plan(gap.from)
-		s.Pieces, at = append(s.Pieces, slicePieces(f.pieces, gap)...), gap.to
+		s.Pieces = append(s.Pieces, slicePieces(f.pieces, gap)...)
+		at = gap.to
 	}
 	plan(s.Size)
 	return bytes
@@ -67,7 +69,8 @@ func (v *Volume) planRewrites(b *base, changedBytes int64) {
 	v.mu.Lock()
 	sparse := v.mu.sparse
 	v.mu.Unlock()
-	budget, damaged := v.checkpointBytes(), v.badObjects()
+	budget := v.checkpointBytes()
+	damaged := v.badObjects()
 	if budget < 0 {
 		budget = CheckpointBytesDefault
 	}
@@ -77,7 +80,8 @@ func (v *Volume) planRewrites(b *base, changedBytes int64) {
 		return !p.settled && !p.isList() && !damaged[p.Object] && v.wrote(p.Object)
 	})
 	if b.step != nil && len(b.step.objects) > 0 {
-		sparse, budget = slices.Clone(b.step.objects), max(budget/eraseShare, 1)
+		sparse = slices.Clone(b.step.objects)
+		budget = max(budget/eraseShare, 1)
 	} else if len(sparse) > 0 {
 		waiting := v.awaitingMerges(b)
 		sparse = slices.DeleteFunc(slices.Clone(sparse), func(object string) bool { return waiting[object] })
@@ -112,7 +116,8 @@ func (v *Volume) planMerges(b *base, budget int64, mergeable func(piece) bool) {
 		if len(s.Pieces) == 0 || !s.Pieces[len(s.Pieces)-1].planned() {
 			continue
 		}
-		m, bytes := merge{file: s}, int64(0)
+		m := merge{file: s}
+		bytes := int64(0)
 		for _, p := range slices.Backward(s.Pieces) {
 			if !p.planned() && (!mergeable(p) || p.Bytes >= min(pieceGrowth*bytes, pieceBytes)) {
 				break
@@ -120,9 +125,11 @@ func (v *Volume) planMerges(b *base, budget int64, mergeable func(piece) bool) {
 			bytes += p.Bytes
 			m.pieces, m.cost = m.pieces+1, m.cost+s.cost(p, s.Size-bytes)
 		}
-		enough, tiny := mergePieces, int64(tinyMergeBytes)
+		enough := mergePieces
+		tiny := int64(tinyMergeBytes)
 		if m.pieces > 1 && v.isPermanent(s) {
-			enough, tiny = permanentMergePieces, permanentTinyBytes
+			enough = permanentMergePieces
+			tiny = permanentTinyBytes
 		}
 		if m.pieces > 1 && (m.pieces >= enough || bytes >= mergeBytes || bytes <= tiny) {
 			merges = append(merges, m)
@@ -146,10 +153,12 @@ func (v *Volume) planMoves(b *base, budget int64, sparse []string) {
 	if len(sparse) == 0 {
 		return
 	}
-	costs, chosen := v.moveCosts(b, sparse), map[string]bool{}
+	costs := v.moveCosts(b, sparse)
+	chosen := map[string]bool{}
 	for _, object := range sparse {
 		if budget > 0 {
-			budget, chosen[object] = budget-costs[object], true
+			budget = budget - costs[object]
+			chosen[object] = true
 		}
 	}
 	moves := func(p piece) bool { return chosen[p.Object] }

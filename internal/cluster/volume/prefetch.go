@@ -74,12 +74,16 @@ func (v *Volume) downloadLimit() int64 {
 // was capacity for all. Downloads for a request wait in a queue for it; those that read ahead are not added.
 func (v *Volume) startDownloads(request context.Context, f *file, s span, ahead bool) (_ disk.Presence, all bool) {
 	f.mu.Lock()
-	gaps, pieces := f.local.gaps(span{s.from, min(s.to, f.size)}), f.pieces
+	gaps := f.local.gaps(span{s.from, min(s.to, f.size)})
+	pieces := f.pieces
 	f.mu.Unlock()
 	if len(gaps) == 0 || v.inspected {
 		return disk.Local, true
 	}
-	presence, reads, limit, ds := disk.Remote, v.readContext(), v.downloadLimit(), &v.downloads
+	presence := disk.Remote
+	reads := v.readContext()
+	limit := v.downloadLimit()
+	ds := &v.downloads
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	for _, gap := range gaps {
@@ -103,7 +107,8 @@ func (v *Volume) startDownloads(request context.Context, f *file, s span, ahead 
 			ds.byFile[f], ds.queue, ds.count = append(ds.byFile[f], d), append(ds.queue, d), ds.count+1
 			ds.admitLocked(limit)
 			go v.runDownload(life, request, d)
-			presence, at = disk.Requested, next
+			presence = disk.Requested
+			at = next
 		}
 	}
 	return presence, true
@@ -138,7 +143,9 @@ func (ds *downloads) admitLocked(limit int64) {
 // startLocked starts d if it is in the queue.
 func (ds *downloads) startLocked(d *download) {
 	if i := slices.Index(ds.queue, d); i >= 0 {
-		ds.queue, d.started, d.running = slices.Delete(ds.queue, i, i+1), true, true
+		ds.queue = slices.Delete(ds.queue, i, i+1)
+		d.started = true
+		d.running = true
 		ds.running, ds.bytes = ds.running+1, ds.bytes+d.bytes()
 		close(d.start)
 	}
@@ -217,7 +224,8 @@ func (v *Volume) readDownload(
 	if err := v.awaitDownload(ctx, d); err != nil {
 		return 0, err
 	}
-	f, end := d.file, d.from+int64(len(d.data))
+	f := d.file
+	end := d.from + int64(len(d.data))
 	f.mu.Lock()
 	// A byte that is not local is as in the last checkpoint, so the download is current if the pieces are the same.
 	usable := off < end && slices.Equal(slicePieces(f.pieces, d.span), d.pieces)
@@ -226,7 +234,8 @@ func (v *Volume) readDownload(
 		data := d.data[off-d.from : gaps[0].to-d.from]
 		f.fillLocked(local, data, off)
 		v.fetched.Add(int64(len(data)))
-		n, usable = copy(p, data), gaps[0].to < end
+		n = copy(p, data)
+		usable = gaps[0].to < end
 	}
 	f.mu.Unlock()
 	if !usable {

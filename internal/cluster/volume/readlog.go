@@ -94,7 +94,8 @@ func (l *objectLog) readParts(ctx context.Context, entries []entry) error {
 		if e := &entries[i]; len(e.head.Parts) > 0 {
 			e.changes = make([][]byte, len(e.head.Parts))
 			for j, name := range e.head.Parts {
-				names, into = append(names, name), append(into, &e.changes[j])
+				names = append(names, name)
+				into = append(into, &e.changes[j])
 			}
 		}
 	}
@@ -108,7 +109,8 @@ func (l *objectLog) readParts(ctx context.Context, entries []entry) error {
 func batches(entries []entry, bytesMax int64, size func(*entry) int64) iter.Seq[[]entry] {
 	return func(yield func([]entry) bool) {
 		for len(entries) > 0 {
-			n, bytes := 1, size(&entries[0])
+			n := 1
+			bytes := size(&entries[0])
 			for ; n < len(entries) && bytes+size(&entries[n]) <= bytesMax; n++ {
 				bytes += size(&entries[n])
 			}

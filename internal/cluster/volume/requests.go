@@ -62,7 +62,8 @@ func newest(ctx context.Context, o objects.Store, number uint32) (n uint64, h he
 			return 0, h, err
 		}
 		if n != missing {
-			missing, misses = n, 0
+			missing = n
+			misses = 0
 		}
 		data, err := get(ctx, o, logNameOf(number, n), 0, -1)
 		switch {

@@ -66,7 +66,10 @@ func (v *Volume) PrepareSplit(ctx context.Context) error {
 	defer v.mu.Unlock()
 	v.mu.preparing = true
 	defer v.signal() // A round of erasure may be waiting.
-	defer func() { v.mu.preparing, v.mu.requested = false, false }()
+	defer func() {
+		v.mu.preparing = false
+		v.mu.requested = false
+	}()
 	for range prepareRoundsMax {
 		started := time.Now()
 		if err := v.awaitCheckpointLocked(ctx); err != nil {

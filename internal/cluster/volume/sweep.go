@@ -62,7 +62,10 @@ func (v *Volume) sweepLoop() {
 // half garbage. b is the current checkpoint, or nil if there is none yet.
 func (v *Volume) sweep(b *base) {
 	s := &sweeper{v: v, current: b, sparse: map[string]float64{}, old: v.marks.oldPosition(v.last.Load(), v.o.Keep)}
-	s.number, s.epoch, s.spared, s.sharing = v.o.Number, v.epoch, map[string]bool{}, map[uint32]int64{}
+	s.number = v.o.Number
+	s.epoch = v.epoch
+	s.spared = map[string]bool{}
+	s.sharing = map[uint32]int64{}
 	defer func() { v.forgetLists(s.horizon) }()
 	var err error
 	s.needed, s.listErr = v.needs(b)
@@ -95,7 +98,9 @@ func (v *Volume) sweep(b *base) {
 	if b != nil && b.Modulus == v.mu.modulus { // otherwise new children share these objects
 		v.mu.sparse = sparse
 	}
-	v.mu.storeBytes, v.mu.swept, v.sweepFailures = s.bytes, time.Now(), 0
+	v.mu.storeBytes = s.bytes
+	v.mu.swept = time.Now()
+	v.sweepFailures = 0
 	clear(v.mu.unreadable)
 	clear(v.mu.failing)
 }
@@ -169,7 +174,8 @@ func (s *sweeper) reads() context.Context { return context.WithValue(s.v.ctx, li
 // setHorizon ends the search for the horizon, and finds the objects to keep. After an error there is no horizon, so
 // nothing is deleted.
 func (s *sweeper) setHorizon(b *base) (err error) {
-	s.decided, s.kept = true, s.needed
+	s.decided = true
+	s.kept = s.needed
 	if b != s.current {
 		s.kept, err = s.v.needs(b)
 		s.listErr = cmp.Or(s.listErr, err)
@@ -188,7 +194,8 @@ func (s *sweeper) setHorizon(b *base) (err error) {
 func (s *sweeper) walk(prefix string) error {
 	v := s.v
 	v.mu.Lock()
-	last, committed := v.last.Load(), v.mu.logged
+	last := v.last.Load()
+	committed := v.mu.logged
 	v.mu.Unlock()
 	after := ""
 	if prefix == logPrefix {
@@ -230,7 +237,8 @@ func (s *sweeper) walk(prefix string) error {
 func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
 	v := s.v
 	if s.localTime.IsZero() {
-		s.storeTime, s.localTime = o.Modified, committed
+		s.storeTime = o.Modified
+		s.localTime = committed
 	}
 	if logPosition(o.Name) > s.old && !s.isOld(o) {
 		return nil

@@ -34,8 +34,10 @@ func (t *table) has(name string) bool { return t.names[name] != nil || t.isDir(n
 
 // add registers f under its id and name.
 func (t *table) add(f *file) {
-	t.files[f.id], t.names[f.name] = f, f
-	t.next, t.peak = max(t.next, f.id+1), max(t.peak, len(t.files))
+	t.files[f.id] = f
+	t.names[f.name] = f
+	t.next = max(t.next, f.id+1)
+	t.peak = max(t.peak, len(t.files))
 	t.link(f.name)
 }
 

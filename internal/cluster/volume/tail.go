@@ -159,7 +159,8 @@ func (v *Volume) commitToTail(t *tail, b changeSet) error {
 		return v.closeTail(t, b, context.Cause(t.ctx))
 	}
 	data, ok := v.chooseRow(t, &b)
-	b.row, b.plan.direct = t.last, !ok
+	b.row = t.last
+	b.plan.direct = !ok
 	if !ok {
 		v.enqueue(t, b, true)
 		return v.awaitBundles(t)

@@ -130,7 +130,8 @@ func refuseDoubt(k logdb.Key, h head, now logdb.Server) error {
 func (v *Volume) judgeFailover(
 	ctx context.Context, t *tail, now logdb.Server, rows []logdb.Row,
 ) (Doubt, Finding, error) {
-	doubt, several := t.server.doubt(now), v.first.Modulus > 1
+	doubt := t.server.doubt(now)
+	several := v.first.Modulus > 1
 	if err := refuseDoubt(t.key, v.first, now); err != nil || doubt == NoDoubt {
 		return doubt, Finding{}, err
 	}
@@ -161,7 +162,8 @@ func (v *Volume) judgeFailover(
 	case errors.Is(err, disk.ErrDamaged) && !errors.Is(err, disk.ErrUnreadable):
 		// Waiting would not help, and the damage of one partition must not stop all others.
 		v.o.Logger.Error("failed to compare the volumes after a failover of the database", "error", err)
-		doubt, err = SeriousDoubt, nil
+		doubt = SeriousDoubt
+		err = nil
 	case err != nil:
 		err = notCompared(err)
 	}

@@ -76,7 +76,8 @@ func (o *Options) limitRetries(ctx context.Context, h head) context.Context {
 // retryRows is objects.Retry for a request to the database. After limitRetries, it fails with ErrTailWaits once the
 // attempts have taken closeAfter.
 func retryRows(ctx context.Context, do func() error) error {
-	started, limited := time.Now(), ctx.Value(limitedRetriesKey{}) != nil
+	started := time.Now()
+	limited := ctx.Value(limitedRetriesKey{}) != nil
 	var last error
 	err := objects.Retry(ctx, func() error {
 		last = do()
@@ -187,7 +188,8 @@ func rowsAfter(k logdb.Key, rows []logdb.Row, after logdb.Mark) ([]logdb.Row, er
 // tail.go). The last is the fence. It changes nothing unless the rows continue the log, because they may be those of
 // another store, of which this one is a copy.
 func fenceRows(ctx context.Context, db logdb.Database, l *objectLog) (rows []logdb.Row, err error) {
-	k, last := logdb.Key{Log: l.head.Database, Volume: l.number}, l.head.Row
+	k := logdb.Key{Log: l.head.Database, Volume: l.number}
+	last := l.head.Row
 	readMore := func() error {
 		more, err := readRows(ctx, db, k, last.Number)
 		if err == nil {
@@ -230,7 +232,8 @@ func changesOf(rows []logdb.Row) (b changeSet) {
 
 // loadWithTail is load for a new owner whose log names a database.
 func (v *Volume) loadWithTail(ctx context.Context) error {
-	db, table := v.o.Database, ""
+	db := v.o.Database
+	table := ""
 	rows, err := fenceRows(ctx, db, v.log)
 	server, _ := db.Server()
 	if err == nil {

@@ -92,7 +92,8 @@ func (l *objectLog) findFences(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		l.fences, epoch = b.Fences, int32(len(b.Fences))
+		l.fences = b.Fences
+		epoch = int32(len(b.Fences))
 	}
 	var search func(from, to uint64, fromEpoch, toEpoch int32) error
 	search = func(from, to uint64, fromEpoch, toEpoch int32) error {
@@ -185,7 +186,8 @@ func (v *Volume) rowsAfterFalseBundle(ctx context.Context, bundle entry) ([]logd
 	if err != nil {
 		return nil, err
 	}
-	l, held := *v.log, []byte(nil)
+	l := *v.log
+	held := []byte(nil)
 	l.head.Row = before.Row
 	err = l.readBatch(ctx, []entry{bundle}, readAheadBytes, func(changes []byte) error {
 		held = changes
@@ -198,14 +200,17 @@ func (v *Volume) rowsAfterFalseBundle(ctx context.Context, bundle entry) ([]logd
 	if err != nil {
 		return nil, err
 	}
-	k, dropped := logdb.Key{Log: l.head.Database, Volume: l.number}, 0
+	k := logdb.Key{Log: l.head.Database, Volume: l.number}
+	dropped := 0
 	for i, row := range rows {
 		switch {
 		case row.Epoch >= bundle.head.Epoch: // Its owner has worked on a directory that lacked the skipped rows.
-			dropped, rows[i].Data = dropped+len(row.Data), nil
+			dropped = dropped + len(row.Data)
+			rows[i].Data = nil
 		case len(held) == 0:
 		case bytes.HasPrefix(held, row.Data):
-			held, rows[i].Data = held[len(row.Data):], nil
+			held = held[len(row.Data):]
+			rows[i].Data = nil
 		default:
 			return nil, rowsLost(k, "%s differs from the store", describeRow(row.Mark))
 		}

@@ -70,7 +70,9 @@ func (o *Options) saveRows(ctx context.Context, position uint64) (done bool, err
 // Save takes a volume over, writes its rows to the store, and leaves it without an owner. It reports whether
 // there is a SeriousDoubt about them.
 func Save(ctx context.Context, o Options) (doubt bool, err error) {
-	o.CheckpointBytes, o.CheckpointAge, o.Keep = -1, -1, KeepForever
+	o.CheckpointBytes = -1
+	o.CheckpointAge = -1
+	o.Keep = KeepForever
 	v, err := Open(ctx, o)
 	if err != nil {
 		return false, err

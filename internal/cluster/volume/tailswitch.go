@@ -141,7 +141,8 @@ func (v *Volume) steer() (owned bool) {
 	if !v.switches() {
 		return true
 	}
-	advice, t := v.o.advice(), v.tail.Load()
+	advice := v.o.advice()
+	t := v.tail.Load()
 	if t == nil {
 		return !advice.Open || !v.startOpening() || v.openTail()
 	}
@@ -176,7 +177,8 @@ func (v *Volume) openTail() (owned bool) {
 		v.setTail(nil)
 		return true
 	}
-	v.log.head.Database, v.log.head.Server = t.key.Log, t.server
+	v.log.head.Database = t.key.Log
+	v.log.head.Server = t.server
 	if err := v.awaitStore(0, func() error { return v.appendToLog(changeSet{row: t.last}) }); err != nil {
 		v.fail(err)
 		return false
@@ -225,7 +227,9 @@ func (v *Volume) closeTail(t *tail, b changeSet, cause error) error {
 	if v.ctx.Err() != nil || errors.Is(cause, ErrLost) || !v.endTail(t, cause) {
 		return cause
 	}
-	b.row, b.closes, b.plan.direct = t.last, t, true
+	b.row = t.last
+	b.closes = t
+	b.plan.direct = true
 	v.enqueue(t, b, true)
 	if err := v.awaitBundles(t); err != nil {
 		return err
@@ -264,7 +268,9 @@ func closingReason(ended, failed error) error {
 func (v *Volume) closeHead(b *changeSet, t *tail) {
 	h := &v.log.head
 	h.Void = append(slices.Clip(h.Void), Sequence{t.key.Log, t.table})
-	h.Database, h.Server, b.row = "", tailServer{}, logdb.Mark{}
+	h.Database = ""
+	h.Server = tailServer{}
+	b.row = logdb.Mark{}
 }
 
 // leaveStoreComplete is the last step of Close. It tries to leave no changes in the database, and at level 3 no rows.

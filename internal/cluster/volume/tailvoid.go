@@ -68,7 +68,8 @@ func (v *Volume) voidLoop(taken uint64) {
 		var retry <-chan time.Time
 		v.deleteVoid(v.ctx)
 		if len(v.voidSequences()) > 0 {
-			retry, pause = time.After(pause), min(2*pause, voidPauseMax)
+			retry = time.After(pause)
+			pause = min(2*pause, voidPauseMax)
 		}
 		select {
 		case <-retry:
@@ -85,7 +86,8 @@ func (v *Volume) voidLoop(taken uint64) {
 
 // deleteVoid makes one attempt for each void sequence. The database logs its failures.
 func (v *Volume) deleteVoid(ctx context.Context) {
-	void, table := v.voidSequences(), ""
+	void := v.voidSequences()
+	table := ""
 	if len(void) > 0 && v.o.Database != nil {
 		table, _ = v.o.Database.TableID(ctx)
 	}

@@ -17,9 +17,11 @@ type walker struct {
 // walk calls visit for each string, number, boolean and null in b, if b is an object or an array. The range excludes
 // quotes. The path has the folded names of the enclosing fields, each after a dot; arrays add nothing to it.
 func (w *walker) walk(b []byte, visit func(path []byte, start, end int, quoted bool)) {
-	w.path, w.levels = w.path[:0], w.levels[:0]
+	w.path = w.path[:0]
+	w.levels = w.levels[:0]
 	for i := skipSpace(b, 0); i < len(b) && len(w.levels) <= depthMax; i = skipSpace(b, i) {
-		start, last := i, len(w.levels)-1
+		start := i
+		last := len(w.levels) - 1
 		i++
 		switch {
 		case b[start] == '{' || b[start] == '[':
@@ -27,7 +29,8 @@ func (w *walker) walk(b []byte, visit func(path []byte, start, end int, quoted b
 		case last < 0:
 			return
 		case b[start] == '}' || b[start] == ']':
-			w.path, w.levels = w.path[:w.levels[last]], w.levels[:last]
+			w.path = w.path[:w.levels[last]]
+			w.levels = w.levels[:last]
 		case b[start] == '"':
 			end := closingQuote(b, i)
 			i = skipSpace(b, end+1)
@@ -54,10 +57,12 @@ func endsScalar(c byte) bool { return c <= ' ' || c == ',' || c == '}' || c == '
 // scalar may be the only field of an object: that is the form of a union's named branch, and of a wrapper message.
 func scalarOf(p Part) (start, end int, quoted bool) {
 	b := p.Text
-	start, end = skipSpace(b, 0), len(bytes.TrimRight(b, " \t\r\n"))
+	start = skipSpace(b, 0)
+	end = len(bytes.TrimRight(b, " \t\r\n"))
 	if p.Decoded && start < end && b[start] == '{' {
 		colon := skipSpace(b, closingQuote(b, skipSpace(b, start+1)+1)+1)
-		start, end = skipSpace(b, colon+1), len(bytes.TrimRight(b[:end-1], " \t\r\n"))
+		start = skipSpace(b, colon+1)
+		end = len(bytes.TrimRight(b[:end-1], " \t\r\n"))
 	}
 	switch {
 	case start >= end:
@@ -93,7 +98,8 @@ func appendNumber(dst, b []byte) []byte {
 	b, negative := bytes.CutPrefix(b, []byte("-"))
 	b, power, hasPower := bytes.Cut(b, []byte("e"))
 	whole, fraction, _ := bytes.Cut(b, []byte("."))
-	exponent, start := -int64(len(fraction)), len(dst)
+	exponent := -int64(len(fraction))
+	start := len(dst)
 	for _, digits := range [][]byte{whole, fraction} {
 		for _, c := range digits {
 			if c < '0' || c > '9' {

@@ -83,7 +83,8 @@ func parseConditions(text string) (out []condition) {
 		if c.number != nil { // It has many spellings, so only the name is certain to occur.
 			c.clue = c.path[bytes.LastIndexByte(c.path, '.')+1:]
 		}
-		out, text = append(out, c), text[end:]
+		out = append(out, c)
+		text = text[end:]
 	}
 	return out
 }

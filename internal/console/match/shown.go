@@ -60,10 +60,15 @@ type spaced struct {
 
 // set fills s from b. If isJSON is set, white space is optional next to punctuation outside strings.
 func (s *spaced) set(b []byte, as reading, isJSON, withSources bool) {
-	s.text, s.gaps, s.sources = s.text[:0], s.gaps[:0], s.sources[:0]
-	next, quoted, escapedAt := gapNone, false, -1
+	s.text = s.text[:0]
+	s.gaps = s.gaps[:0]
+	s.sources = s.sources[:0]
+	next := gapNone
+	quoted := false
+	escapedAt := -1
 	for i, size := 0, 0; i < len(b); i += size {
-		start, c := len(s.text), b[i]
+		start := len(s.text)
+		c := b[i]
 		size = 0
 		if as.escape && (c != '\r' || as.escapeCR) {
 			s.text, size = AppendEscape(s.text, b[i:])
@@ -72,7 +77,8 @@ func (s *spaced) set(b []byte, as reading, isJSON, withSources bool) {
 			s.text, size = foldFirst(s.text, b[i:], as.unescape)
 		}
 		if r, _ := utf8.DecodeRune(s.text[start:]); unicode.IsSpace(r) {
-			s.text, next = s.text[:start], max(next, gapSpace)
+			s.text = s.text[:start]
+			next = max(next, gapSpace)
 			continue
 		}
 		after := gapNone
@@ -83,7 +89,8 @@ func (s *spaced) set(b []byte, as reading, isJSON, withSources bool) {
 		case c == '"':
 			quoted = !quoted
 		case isJSON && !quoted && strings.IndexByte(punctuation, c) >= 0:
-			next, after = gapOptional, gapOptional
+			next = gapOptional
+			after = gapOptional
 		}
 		for ; len(s.gaps) < len(s.text); next = gapNone {
 			s.gaps = append(s.gaps, next)
@@ -183,7 +190,9 @@ func (e *excerpt) find(b []byte, withSources bool, yield func(start, end int) bo
 // fitsAt reports whether the white space of the excerpt agrees with that of e.record from the given index on. White
 // space around the excerpt is often copied by accident, so it only keeps the excerpt from matching within a word.
 func (e *excerpt) fitsAt(at int) bool {
-	text, gaps, end := e.record.text, e.record.gaps, at+len(e.text)
+	text := e.record.text
+	gaps := e.record.gaps
+	end := at + len(e.text)
 	for i := 1; i < len(e.text); i++ {
 		if gaps[at+i] != e.gaps[i] && gaps[at+i] != gapOptional {
 			return false

@@ -111,7 +111,8 @@ func (c *Coordinator) coldListings(num uint64) func(from []byte) ([]group.Listin
 			}
 			if open == nil || id != openID {
 				end()
-				open, openID = group.New(id, c.o.Config(id)), id
+				open = group.New(id, c.o.Config(id))
+				openID = id
 			}
 			return nil, c.replayCold(open, id, rest, val)
 		}

@@ -59,7 +59,8 @@ func (c *Coordinator) FollowOffsets(ctx context.Context, g migrate.Group) (wrote
 		if err != nil {
 			return false, err
 		}
-		offsets, wrote = offsets[step.handled:], wrote || len(step.records) > 0
+		offsets = offsets[step.handled:]
+		wrote = wrote || len(step.records) > 0
 	}
 	return wrote, nil
 }
@@ -167,7 +168,10 @@ func topicOfOffset(key []byte) (string, error) {
 
 // planFollowLocked stops at the first offset whose current value is not in the cold store yet.
 func (s *shard) planFollowLocked(l *live, offsets []migrate.Offset, now time.Time) (step followStep, err error) {
-	topics, unapplied, inBatch, bytes := s.c.o.Topics(), l.unappliedOffsets(), map[string]bool{}, 0
+	topics := s.c.o.Topics()
+	unapplied := l.unappliedOffsets()
+	inBatch := map[string]bool{}
+	bytes := 0
 	for _, o := range offsets[:min(len(offsets), followOffsetsMax)] {
 		key := offsetColdKey(l.g.ID(), o.Topic, o.Partition)
 		if _, busy := unapplied[string(key)]; busy || inBatch[string(key)] || bytes >= followBytesMax {
@@ -193,7 +197,8 @@ func (s *shard) planFollowLocked(l *live, offsets []migrate.Offset, now time.Tim
 				topicID: topic, copied: true,
 			}).encode()
 		}
-		step.records, inBatch[string(key)] = append(step.records, r), true
+		step.records = append(step.records, r)
+		inBatch[string(key)] = true
 		bytes += len(r.Key) + len(r.Value)
 	}
 	return step, nil

@@ -76,7 +76,8 @@ func (d *deletedTopics) take() *goneTopics {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	g := &goneTopics{d.mu.byName, newTopicFilter(maps.Keys(d.mu.byName))}
-	d.mu.byName, d.mu.count = map[string][]deletedTopic{}, 0
+	d.mu.byName = map[string][]deletedTopic{}
+	d.mu.count = 0
 	return g
 }
 
@@ -89,7 +90,8 @@ func (c *Coordinator) deleteLoop() {
 		case <-c.ctx.Done():
 			return
 		}
-		gone, began := c.deleted.take(), time.Now()
+		gone := c.deleted.take()
+		began := time.Now()
 		for _, s := range c.host.All() {
 			s.awaitApplied()
 			for s.removeGone(gone) != sweepWhole {

@@ -72,7 +72,8 @@ func (c *Coordinator) OffsetsPage(ctx context.Context, index int32, from []byte)
 	if err != nil {
 		return nil, err
 	}
-	page, size := &OffsetsPage{Next: next}, 0
+	page := &OffsetsPage{Next: next}
+	size := 0
 	for _, id := range ids {
 		if size >= pageBytes {
 			page.Next = groupPrefix(space, id)

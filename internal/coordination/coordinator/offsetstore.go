@@ -186,7 +186,8 @@ func (o *offsetStore) decide(num uint64, key, value []byte, producer int64, d *d
 // committedEnds returns, for each key, the position in __consumer_offsets at which its committed offset was written, or
 // 0 if no position is stored. keys must be sorted. It uses a single scan, which is cheaper than a lookup per key.
 func (o *offsetStore) committedEnds(num uint64, keys [][]byte) ([]int64, error) {
-	ends, i := make([]int64, len(keys)), 0
+	ends := make([]int64, len(keys))
+	i := 0
 	if len(keys) == 0 {
 		return ends, nil
 	}

@@ -212,7 +212,8 @@ func (p *Positions) addGroup(g *group.Group, topics group.Topics, sizeMax int) e
 	p.Type, p.Members = g.Listing().Type, g.MembersCount()
 	assigned, isShare := g.ShareAssigned()
 	if isShare {
-		p.Share, p.Committed = true, assigned
+		p.Share = true
+		p.Committed = assigned
 	}
 	for id := range g.SharePartitions() {
 		topic, found := topics.TopicByID(id)
@@ -241,7 +242,8 @@ func (p *Positions) addGroup(g *group.Group, topics group.Topics, sizeMax int) e
 
 // addColdGroup is like addExpiries and addGroup, for a group without members.
 func (c *Coordinator) addColdGroup(num uint64, id string, p *Positions, topics group.Topics, sizeMax int) error {
-	prefix, g := groupPrefix(spaceGroup, id), group.New(id, c.o.Config(id))
+	prefix := groupPrefix(spaceGroup, id)
+	g := group.New(id, c.o.Config(id))
 	_, err := c.scanAll(c.ctx, num, prefix, func(key, value []byte) error {
 		record, err := metadataRecordKey(id, key[len(prefix):])
 		if err == nil {

@@ -94,7 +94,8 @@ func (r *recentGroups) remove(id string) {
 func (r *recentGroups) removeAll() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mu.byID, r.mu.bytes = nil, 0
+	r.mu.byID = nil
+	r.mu.bytes = 0
 }
 
 // sweep removes the groups that have not committed since the last call. It replaces the map, which would never shrink.
@@ -102,7 +103,8 @@ func (r *recentGroups) sweep() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	all := r.mu.byID
-	r.mu.byID, r.mu.bytes = nil, 0
+	r.mu.byID = nil
+	r.mu.bytes = 0
 	for id, g := range all {
 		if g.used {
 			g.used = false

@@ -224,7 +224,8 @@ func (s *shard) deleteShareLocked(l *live, now time.Time, checked membership) (*
 func (c *Coordinator) DescribeShare(id string) kmsg.ShareGroupDescribeResponseGroup {
 	d := kmsg.NewShareGroupDescribeResponseGroup()
 	if code := c.look(id, func(g *group.Group) { d = g.DescribeShare(c.o.Topics()) }); code != 0 {
-		d.GroupID, d.ErrorCode = id, code
+		d.GroupID = id
+		d.ErrorCode = code
 	}
 	return d
 }

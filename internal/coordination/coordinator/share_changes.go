@@ -84,7 +84,9 @@ func (w *changeSender) watchLocked(s *shard, l *live) {
 }
 
 func (w *changeSender) run(g changingGroup) {
-	slots, delay, since := w.first, shareRetryMin, time.Now()
+	slots := w.first
+	delay := shareRetryMin
+	since := time.Now()
 	for {
 		changes, durable := w.next(g)
 		if len(changes) == 0 {
@@ -97,13 +99,16 @@ func (w *changeSender) run(g changingGroup) {
 			err = cmp.Or(err, g.record(applied))
 		}
 		if err == nil {
-			slots, delay, since = w.first, shareRetryMin, time.Now()
+			slots = w.first
+			delay = shareRetryMin
+			since = time.Now()
 			continue
 		}
 		if !timing.Sleep(w.c.ctx, delay) {
 			return
 		}
-		slots, delay = w.retries, min(2*delay, shareRetryMax)
+		slots = w.retries
+		delay = min(2*delay, shareRetryMax)
 		if time.Since(since) >= shareWarnAfter {
 			w.c.warn("failed to initialize, reset or delete partitions of a share group; will retry",
 				"group", g.id, "error", err)

@@ -92,7 +92,8 @@ func (c *Coordinator) stepStreams(req *kmsg.StreamsGroupHeartbeatRequest, parsed
 func (c *Coordinator) DescribeStreams(id string) kmsg.StreamsGroupDescribeResponseGroup {
 	d := kmsg.NewStreamsGroupDescribeResponseGroup()
 	if code := c.look(id, func(g *group.Group) { d = g.DescribeStreams(c.o.Topics()) }); code != 0 {
-		d.Group, d.ErrorCode = id, code
+		d.Group = id
+		d.ErrorCode = code
 	}
 	return d
 }

@@ -54,8 +54,10 @@ func (c *Coordinator) CommitTxnOffsets(commit TxnCommit) *Future {
 func (m *TxnCommit) plain() *offsetCommit {
 	r := kmsg.NewPtrOffsetCommitRequest()
 	r.Version = m.Request.Version
-	r.Group, r.Generation = m.Request.Group, m.Request.Generation
-	r.MemberID, r.InstanceID = m.Request.MemberID, m.Request.InstanceID
+	r.Group = m.Request.Group
+	r.Generation = m.Request.Generation
+	r.MemberID = m.Request.MemberID
+	r.InstanceID = m.Request.InstanceID
 	out := &offsetCommit{
 		Commit:   Commit{Request: r, Partitions: make([]CommitPartition, len(m.Partitions))},
 		response: m.Response, by: writer{m.Request.ProducerID, m.Request.ProducerEpoch, m.Since},

@@ -103,7 +103,8 @@ func tagMemory(tags *kmsg.Tags, c interface{ lacksMemory() bool }) {
 
 // measureTarget must follow each change of the target as a whole.
 func (c *roster) measureTarget() {
-	c.targetSize, c.covered = 0, map[topicID]int32{}
+	c.targetSize = 0
+	c.covered = map[topicID]int32{}
 	for _, target := range c.target {
 		c.targetSize += target.size()
 		target.each(func(id topicID, partition int32) { c.covered[id] = max(c.covered[id], partition+1) })

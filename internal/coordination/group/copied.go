@@ -112,7 +112,8 @@ func (g *Group) CopyShareOffsets(
 		s.Out.Replies = append(s.Out.Replies, Reply{Call: s.Call})
 		return nil
 	}
-	g.kind, c.waiting[s.Call] = c, ids
+	g.kind = c
+	c.waiting[s.Call] = ids
 	c.forgetDeleted(s.Topics)
 	c.deleting = !slices.ContainsFunc(c.topicIDs(), func(id topicID) bool { return !c.topics[id].isDeleting() })
 	c.conclude(s.Out)
@@ -121,7 +122,8 @@ func (g *Group) CopyShareOffsets(
 
 // copyStarts decides the change of one topic, and reports whether there is any.
 func (c *shareGroup) copyStarts(stamp share.Stamp, info TopicInfo, source []share.Start, before []ShareStart) bool {
-	read, now := map[int32]int64{}, map[int32]ShareStart{}
+	read := map[int32]int64{}
+	now := map[int32]ShareStart{}
 	for _, start := range before {
 		read[start.Partition] = start.Offset
 	}
@@ -137,7 +139,8 @@ func (c *shareGroup) copyStarts(stamp share.Stamp, info TopicInfo, source []shar
 	for _, next := range source {
 		old := now[next.Partition] // If there is none, offset 0 yields to the same values.
 		if Follows(old.Offset, old.Copied, next.Offset) && (!old.Copied || old.Start != next) {
-			changes, now[next.Partition] = append(changes, next), ShareStart{next, next.Offset >= 0}
+			changes = append(changes, next)
+			now[next.Partition] = ShareStart{next, next.Offset >= 0}
 		}
 	}
 	if len(changes) == 0 {

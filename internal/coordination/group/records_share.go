@@ -159,7 +159,8 @@ func (b *valueReader) shareTopics() map[topicID]*shareTopic {
 	topics := map[topicID]*shareTopic{}
 	for list := range listsCount {
 		for n := b.CompactArrayLen(); n > 0 && b.Ok(); n-- {
-			id, name := b.Uuid(), b.CompactString()
+			id := b.Uuid()
+			name := b.CompactString()
 			t := cmp.Or(topics[id], &shareTopic{name: name})
 			switch list {
 			case listInitializing:
@@ -213,19 +214,27 @@ func (g *Group) replayShare(kind int16, r Record) error {
 	m := cmp.Or(c.members[member], &consumerMember{id: member})
 	switch kind {
 	case keyShareMember:
-		v.epoch, v.previous, v.owned = m.epoch, m.previous, m.owned
+		v.epoch = m.epoch
+		v.previous = m.previous
+		v.owned = m.owned
 		c.put(m, v.memberData)
 	case keyShareAssignment:
-		m.epoch, m.previous, m.owned = v.epoch, v.previous, v.owned
+		m.epoch = v.epoch
+		m.previous = v.previous
+		m.owned = v.owned
 		c.put(m, m.memberData)
 	case keyShareMetadata:
-		c.epoch, c.hash = v.epoch, v.hash
+		c.epoch = v.epoch
+		c.hash = v.hash
 	case keyShareTargetMetadata:
-		c.assignmentEpoch, c.assignmentMillis = v.epoch, v.millis
+		c.assignmentEpoch = v.epoch
+		c.assignmentMillis = v.millis
 	case keyShareTargetMember:
 		c.target[member] = v.owned
 	case keyShareTopics:
-		c.topics, c.deleting, c.copiedEpoch = v.topics, v.deleting, v.copiedEpoch
+		c.topics = v.topics
+		c.deleting = v.deleting
+		c.copiedEpoch = v.copiedEpoch
 		c.countTopics()
 	}
 	return nil

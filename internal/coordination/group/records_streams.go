@@ -287,17 +287,27 @@ func (g *Group) replayStreams(kind int16, r Record) error {
 	m := cmp.Or(c.members[member], newStreamsMember(member))
 	switch kind {
 	case keyStreamsMetadata:
-		c.epoch, c.hash, c.streamsState = v.epoch, v.hash, v.group
+		c.epoch = v.epoch
+		c.hash = v.hash
+		c.streamsState = v.group
 	case keyStreamsMember:
-		v.epoch, v.previous, v.state, v.owned, v.revoking = m.epoch, m.previous, m.state, m.owned, m.revoking
+		v.epoch = m.epoch
+		v.previous = m.previous
+		v.state = m.state
+		v.owned = m.owned
+		v.revoking = m.revoking
 		c.put(m, v.memberData)
 	case keyStreamsAssignment:
 		data := m.memberData
-		data.epoch, data.previous, data.state = v.epoch, v.previous, v.state
-		data.owned, data.revoking = v.owned, v.revoking
+		data.epoch = v.epoch
+		data.previous = v.previous
+		data.state = v.state
+		data.owned = v.owned
+		data.revoking = v.revoking
 		c.put(m, data)
 	case keyStreamsTargetMetadata:
-		c.assignmentEpoch, c.assignmentMillis = v.epoch, v.millis
+		c.assignmentEpoch = v.epoch
+		c.assignmentMillis = v.millis
 	case keyStreamsTargetMember:
 		c.target[member] = v.owned
 	case keyStreamsTopology:
@@ -305,7 +315,8 @@ func (g *Group) replayStreams(kind int16, r Record) error {
 		if invalid != nil {
 			return fmt.Errorf("%w: %s", ErrRecord, invalid.message)
 		}
-		c.topology, c.layout = t, nil
+		c.topology = t
+		c.layout = nil
 	}
 	g.kind = c
 	return nil

@@ -141,11 +141,14 @@ func (g *Group) DescribeShare(topics Topics) kmsg.ShareGroupDescribeResponseGrou
 	d.GroupID = g.id
 	c, r := g.shareFor(false)
 	if r != nil {
-		d.ErrorCode, d.ErrorMessage = r.code, &r.message
+		d.ErrorCode = r.code
+		d.ErrorMessage = &r.message
 		return d
 	}
-	d.GroupState, d.Assignor = c.listing().State, assignorSimple
-	d.GroupEpoch, d.AssignmentEpoch = c.epoch, c.assignmentEpoch
+	d.GroupState = c.listing().State
+	d.Assignor = assignorSimple
+	d.GroupEpoch = c.epoch
+	d.AssignmentEpoch = c.assignmentEpoch
 	tagMemory(&d.UnknownTags, c)
 	for _, id := range c.memberIDs() {
 		m := c.members[id]

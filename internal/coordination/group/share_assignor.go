@@ -15,7 +15,8 @@ const assignorSimple = "simple"
 // that leaves no member without a partition. The members' numbers of partitions differ by at most one, and members keep
 // their partitions where that allows it.
 func assignSimple(members []assigned, ready assignment) []assignment {
-	targets, loads := make([]assignment, len(members)), make([]int, len(members))
+	targets := make([]assignment, len(members))
+	loads := make([]int, len(members))
 	for _, p := range poolsOf(members, ready) {
 		// Additional partitions go to the first members, so these should have the fewest from other pools.
 		slices.SortStableFunc(p.members, func(a, b int) int { return cmp.Compare(loads[a], loads[b]) })
@@ -66,7 +67,8 @@ func poolsOf(members []assigned, ready assignment) (pools []*pool) {
 		p := bySubscribers[string(key)]
 		if p == nil {
 			p = &pool{members: subscribers[t.id]}
-			bySubscribers[string(key)], pools = p, append(pools, p)
+			bySubscribers[string(key)] = p
+			pools = append(pools, p)
 		}
 		p.topics = append(p.topics, t)
 		for _, partition := range t.parts {
@@ -79,7 +81,8 @@ func poolsOf(members []assigned, ready assignment) (pools []*pool) {
 
 // previous returns the last target of each member of the pool, as indexes in p.partitions.
 func (p *pool) previous(members []assigned) [][]int {
-	out, first := make([][]int, len(p.members)), 0
+	out := make([][]int, len(p.members))
+	first := 0
 	for _, t := range p.topics {
 		for i, m := range p.members {
 			old, _ := members[m].target.topic(t.id)
@@ -98,8 +101,10 @@ func (p *pool) previous(members []assigned) [][]int {
 func distribute(count int, previous [][]int) [][]int {
 	members := len(previous)
 	sharing := (members + count - 1) / count
-	quota, extra := count*sharing/members, count*sharing%members
-	held, free := make([][]int, members), slices.Repeat([]int{sharing}, count)
+	quota := count * sharing / members
+	extra := count * sharing % members
+	held := make([][]int, members)
+	free := slices.Repeat([]int{sharing}, count)
 	give := func(m, p int) {
 		held[m] = append(held[m], p)
 		free[p]--

@@ -68,7 +68,8 @@ func (g *Group) ShareHeartbeat(s *ShareStep, req *kmsg.ShareGroupHeartbeatReques
 	}
 	g.kind = c
 	resp := req.ResponseKind().(*kmsg.ShareGroupHeartbeatResponse)
-	resp.MemberID, resp.MemberEpoch = &m.id, epochLeave
+	resp.MemberID = &m.id
+	resp.MemberEpoch = epochLeave
 	s.Out.Replies = append(s.Out.Replies, Reply{s.Call, resp})
 	if req.MemberEpoch == epochLeave {
 		c.evict(m, s.Out)
@@ -119,7 +120,8 @@ func (c *shareGroup) subscribe(
 	m *consumerMember, req *kmsg.ShareGroupHeartbeatRequest, client Client, out *Output,
 ) bool {
 	next := m.memberData
-	next.clientID, next.clientHost = keptID(client.ID), client.Host
+	next.clientID = keptID(client.ID)
+	next.clientHost = client.Host
 	update(&next.rack, req.RackID)
 	if req.SubscribedTopicNames != nil && !slices.Equal(req.SubscribedTopicNames, m.names) {
 		next.names = sortedNames(req.SubscribedTopicNames)
@@ -140,7 +142,8 @@ func (c *shareGroup) refresh(s *ShareStep, resubscribed bool) bool {
 	if !resubscribed && c.revisionKnown && revision == c.revision {
 		return false
 	}
-	c.revision, c.revisionKnown = revision, true
+	c.revision = revision
+	c.revisionKnown = true
 	c.followTopics(s)
 	hash := c.metadataHash(s.Topics)
 	outdated := resubscribed || hash != c.hash || (c.assignmentEpoch >= c.epoch && c.hasUnassigned())
@@ -156,7 +159,8 @@ func (c *shareGroup) metadataHash(topics Topics) int64 {
 
 func (c *shareGroup) bump(now time.Time, hash int64, out *Output) {
 	c.epoch++
-	c.hash, c.changedAt = hash, now
+	c.hash = hash
+	c.changedAt = now
 	c.record(out, keyShareMetadata, "", encodeShareMetadata(c.epoch, hash))
 }
 
@@ -206,7 +210,8 @@ func (c *shareGroup) reconcile(s *ShareStep, m *consumerMember) bool {
 	})
 	moved := !owned.equal(m.owned)
 	if m.epoch != c.assignmentEpoch {
-		m.previous, m.epoch = m.epoch, c.assignmentEpoch
+		m.previous = m.epoch
+		m.epoch = c.assignmentEpoch
 	} else if !moved {
 		return false
 	}

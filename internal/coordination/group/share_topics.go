@@ -85,7 +85,8 @@ func (c *shareGroup) saveTopics(out *Output) {
 }
 
 func (c *shareGroup) countTopics() {
-	c.pending, c.topicsBytes = 0, 0
+	c.pending = 0
+	c.topicsBytes = 0
 	for _, t := range c.topics {
 		c.topicsBytes += shareTopicBytes + len(t.name) + sharePartitionBytes*(len(t.ready)+len(t.copied))
 		if t.pending != nil {
@@ -187,7 +188,8 @@ func (g *Group) ChangesApplied(changes []share.Change, out *Output) {
 		case t.isDeleting():
 			delete(c.topics, done.Topic)
 		default:
-			t.ready, t.pending = t.partitions(), nil
+			t.ready = t.partitions()
+			t.pending = nil
 		}
 		progress = true
 	}
@@ -261,7 +263,8 @@ func (g *Group) ResetShareOffsets(s *ShareStep, starts map[[16]byte][]share.Star
 		s.Out.Replies = append(s.Out.Replies, Reply{Call: s.Call})
 		return nil
 	}
-	g.kind, c.waiting[s.Call] = c, ids
+	g.kind = c
+	c.waiting[s.Call] = ids
 	c.forgetDeleted(s.Topics)
 	c.conclude(s.Out)
 	return nil

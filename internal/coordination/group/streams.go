@@ -73,7 +73,8 @@ func (s *streamsMetadata) samePlacement(t *streamsMetadata) bool {
 }
 
 func (s *streamsMetadata) sameEndpoint(t *streamsMetadata) bool {
-	a, b := s.endpoint, t.endpoint
+	a := s.endpoint
+	b := t.endpoint
 	if a == nil || b == nil {
 		return a == b
 	}
@@ -157,7 +158,8 @@ func (c *streamsGroup) fence(members []*consumerMember, out *Output) {
 		c.epoch++
 	}
 	if len(c.members) == 0 {
-		c.assignmentEpoch, c.assignmentMillis = c.epoch, 0
+		c.assignmentEpoch = c.epoch
+		c.assignmentMillis = 0
 		c.targetSize = 0
 		c.shutdownBy = ""
 		c.record(out, keyStreamsTargetMetadata, "", encodeTargetMetadata(c.assignmentEpoch, 0))

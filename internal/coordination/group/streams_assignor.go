@@ -70,7 +70,8 @@ func (s *evenShare) size() int {
 // record must be called when a member's tasks have grown to n.
 func (s *evenShare) record(n int) {
 	if n == s.size() {
-		s.tasks, s.members = s.tasks-n, s.members-1
+		s.tasks = s.tasks - n
+		s.members = s.members - 1
 	}
 }
 
@@ -114,10 +115,12 @@ func (a *stickyAssignor) addMembers(members []*consumerMember, planned map[parti
 		p := processes[m.streams.process]
 		if p == nil {
 			p = &taskProcess{id: m.streams.process, tasks: map[*plannedTask]bool{}}
-			a.processes, processes[p.id] = append(a.processes, p), p
+			a.processes = append(a.processes, p)
+			processes[p.id] = p
 		}
 		h := &taskHolder{process: p}
-		a.holders, p.members = append(a.holders, h), append(p.members, h)
+		a.holders = append(a.holders, h)
+		p.members = append(p.members, h)
 		h.recordState(m, planned)
 	}
 	slices.SortFunc(a.processes, func(p, q *taskProcess) int { return cmp.Compare(p.id, q.id) })

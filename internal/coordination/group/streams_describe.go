@@ -76,10 +76,14 @@ func (g *Group) DescribeStreams(topics Topics) kmsg.StreamsGroupDescribeResponse
 	d.Group = g.id
 	c, r := g.streamsFor(false)
 	if r != nil {
-		d.ErrorCode, d.ErrorMessage = r.code, &r.message
+		d.ErrorCode = r.code
+		d.ErrorMessage = &r.message
 		return d
 	}
-	d.State, d.Epoch, d.AssignmentEpoch, d.AssignorName = c.stateName(), c.epoch, c.assignmentEpoch, new(AssignorSticky)
+	d.State = c.stateName()
+	d.Epoch = c.epoch
+	d.AssignmentEpoch = c.assignmentEpoch
+	d.AssignorName = new(AssignorSticky)
 	tagMemory(&d.UnknownTags, c)
 	d.Topology = &kmsg.StreamsGroupDescribeResponseGroupTopology{
 		Subtopologies: []kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{},

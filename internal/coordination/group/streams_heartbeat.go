@@ -64,7 +64,8 @@ func (g *Group) StreamsHeartbeat(s *StreamsStep, req *StreamsRequest) []kmsg.Cre
 		}
 	}
 	if r != nil {
-		h.resp.ErrorCode, h.resp.ErrorMessage = r.code, &r.message
+		h.resp.ErrorCode = r.code
+		h.resp.ErrorMessage = &r.message
 	}
 	return nil
 }
@@ -82,7 +83,8 @@ func (h *streamsHeartbeat) leave() *refusal {
 	default:
 		c.fence([]*consumerMember{m}, h.Out)
 	}
-	h.resp.MemberID, h.resp.MemberEpoch = m.id, h.req.MemberEpoch
+	h.resp.MemberID = m.id
+	h.resp.MemberEpoch = h.req.MemberEpoch
 	return nil
 }
 
@@ -106,9 +108,12 @@ func (h *streamsHeartbeat) check() (r *refusal) {
 	}
 	if old := h.replaces; old != nil {
 		stored := *old.streams
-		stored.offsets, stored.endOffsets = nil, nil
+		stored.offsets = nil
+		stored.endOffsets = nil
 		h.member.memberData = old.memberData
-		h.member.epoch, h.member.previous, h.member.streams = 0, 0, &stored
+		h.member.epoch = 0
+		h.member.previous = 0
+		h.member.streams = &stored
 	}
 	h.next = h.update(h.member.memberData, h.Client)
 	counted := cmp.Or(h.replaces, h.member).id
@@ -153,7 +158,9 @@ func (h *streamsHeartbeat) checkTasks() *refusal {
 }
 
 func (h *streamsHeartbeat) run() {
-	c, m, cfg := h.c, h.member, &h.c.g.cfg.Streams
+	c := h.c
+	m := h.member
+	cfg := &h.c.g.cfg.Streams
 	h.install()
 	if len(c.members) == 0 && !c.delayedUntil.After(h.Now) {
 		c.delayedUntil = h.Now.Add(cfg.InitialRebalanceDelay)
@@ -166,14 +173,18 @@ func (h *streamsHeartbeat) run() {
 	c.startSession(m, h.Now, cfg.SessionTimeout)
 
 	resp := h.resp
-	resp.MemberID, resp.MemberEpoch = m.id, m.epoch
+	resp.MemberID = m.id
+	resp.MemberEpoch = m.epoch
 	resp.HeartbeatIntervalMillis = int32(cfg.HeartbeatInterval.Milliseconds())
-	resp.TaskOffsetIntervalMillis, resp.AcceptableRecoveryLag = taskOffsetIntervalMillis, acceptableRecoveryLag
+	resp.TaskOffsetIntervalMillis = taskOffsetIntervalMillis
+	resp.AcceptableRecoveryLag = acceptableRecoveryLag
 	moved := !before.owned.equal(m.owned)
 	// A member reports its tasks after a failed heartbeat. If they differ, it may have missed a response.
 	if h.req.MemberEpoch == epochJoin || moved || (h.owned != nil && !h.owned.is(m.owned)) {
 		tasks := c.topology.lists(m.owned)
-		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = tasks[roleActive], tasks[roleStandby], tasks[roleWarmup]
+		resp.ActiveTasks = tasks[roleActive]
+		resp.StandbyTasks = tasks[roleStandby]
+		resp.WarmupTasks = tasks[roleWarmup]
 	}
 	if !before.streams.sameEndpoint(m.streams) || (moved && m.streams.endpoint != nil) {
 		c.endpointEpoch++
@@ -203,7 +214,9 @@ func (h *streamsHeartbeat) install() {
 // admit stores the member with its new metadata, and reports whether that needs a new target. A static member that
 // restarts with another client id, host or endpoint keeps its target.
 func (h *streamsHeartbeat) admit() (outdated bool) {
-	c, m, next := h.c, h.member, &h.next
+	c := h.c
+	m := h.member
+	next := &h.next
 	isNew := c.members[m.id] != m
 	changed := isNew || !m.sameMetadata(next)
 	if changed {
@@ -234,7 +247,9 @@ func (h *streamsHeartbeat) admit() (outdated bool) {
 
 // refresh increases the group epoch if the members, the topics or the configuration have changed.
 func (h *streamsHeartbeat) refresh(membersChanged bool) {
-	c, cfg, validated := h.c, &h.c.g.cfg.Streams, h.group.epoch
+	c := h.c
+	cfg := &h.c.g.cfg.Streams
+	validated := h.group.epoch
 	if h.layout.problem != nil {
 		validated = notValidated
 	}
@@ -242,8 +257,10 @@ func (h *streamsHeartbeat) refresh(membersChanged bool) {
 	configChanged := cfg.Standbys != c.standbys || !slices.Equal(cfg.RackTags, c.tags)
 	if membersChanged || topicsChanged || configChanged {
 		c.epoch++
-		c.hash, c.validatedEpoch = h.layout.hash, validated
-		c.standbys, c.tags = cfg.Standbys, cfg.RackTags
+		c.hash = h.layout.hash
+		c.validatedEpoch = validated
+		c.standbys = cfg.Standbys
+		c.tags = cfg.RackTags
 		c.recordState(h.Out)
 	}
 }
@@ -283,7 +300,8 @@ func (h *streamsHeartbeat) retarget() *streamsStatus {
 			break
 		}
 	}
-	c.wanted, c.wantedEpoch = sizeOf(targets), c.epoch
+	c.wanted = sizeOf(targets)
+	c.wantedEpoch = c.epoch
 	return statusNoMemory
 }
 
@@ -304,7 +322,8 @@ func (h *streamsHeartbeat) installTargets(members []assigned, targets []assignme
 }
 
 func (h *streamsHeartbeat) addStatuses(delay *streamsStatus) {
-	c, m := h.c, h.member.streams
+	c := h.c
+	m := h.member.streams
 	add := func(s *streamsStatus) {
 		if s != nil {
 			h.resp.Status = append(h.resp.Status, *s)

@@ -152,7 +152,8 @@ func (p *partitionPlan) copartitionAll() *streamsStatus {
 			switch {
 			case len(sources) > 0 || len(internal) == 0:
 			case len(fixed) > 0: // As in Kafka, this includes the topics of other copartition groups.
-				n, problem = fixedCount, fixedProblem
+				n = fixedCount
+				problem = fixedProblem
 			default:
 				for _, name := range internal {
 					n = max(n, p.count(name))
@@ -226,7 +227,8 @@ func (p *partitionPlan) findMissing() (missing []kmsg.CreateTopicsRequestTopic, 
 			for _, c := range info.Configs {
 				topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: c.Key, Value: &c.Value})
 			}
-			missing, names = append(missing, topic), append(names, name)
+			missing = append(missing, topic)
+			names = append(names, name)
 		case n != info.NumPartitions:
 			return nil, newStatus(statusWrongPartitions,
 				"Internal topic %s has %d partitions, but the topology needs %d.", name, n, info.NumPartitions)

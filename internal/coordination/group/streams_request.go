@@ -45,8 +45,10 @@ func (cfg *Config) ParseStreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest)
 
 // checkFields makes Kafka's checks, in its order.
 func (s *StreamsRequest) checkFields() *refusal {
-	req, joins := s.req, s.req.MemberEpoch == epochJoin
-	omitted, listed := 0, 0
+	req := s.req
+	joins := s.req.MemberEpoch == epochJoin
+	omitted := 0
+	listed := 0
 	for _, list := range s.tasks {
 		listed += len(list)
 		if list == nil {
@@ -159,7 +161,9 @@ func (s *StreamsRequest) copyTopology() *refusal {
 // update returns a member's data after the request. Fields that it omits are unchanged.
 func (s *StreamsRequest) update(m memberData, client Client) memberData {
 	req, next := s.req, *m.streams
-	m.clientID, m.clientHost, m.streams = keptID(client.ID), client.Host, &next
+	m.clientID = keptID(client.ID)
+	m.clientHost = client.Host
+	m.streams = &next
 	update(&m.instance, req.InstanceID)
 	update(&m.rack, req.RackID)
 	if req.RebalanceTimeoutMillis != -1 {

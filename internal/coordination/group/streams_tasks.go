@@ -134,7 +134,8 @@ func (c *streamsGroup) countTasks(m *consumerMember, by int) {
 // on only one member of a process, whatever its role, because these share a state directory.
 func (c *streamsGroup) mustWait(m *consumerMember, task partitionKey) bool {
 	onOwnProcess := func(role taskRole) bool {
-		id, own := withRole(task.id, role), 0
+		id := withRole(task.id, role)
+		own := 0
 		if m.owned.has(id, task.partition) { // A member can change the role of its own task in place.
 			own = 1
 		}

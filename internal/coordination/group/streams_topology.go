@@ -81,10 +81,12 @@ func topologySize(spec *topologySpec) (size, topics int) {
 		s := &spec.Subtopologies[i]
 		size += topologyItemBytes + len(s.SubtopologyID)
 		for _, name := range slices.Concat(s.SourceTopics, s.RepartitionSinkTopics) {
-			size, topics = size+len(name), topics+1
+			size = size + len(name)
+			topics = topics + 1
 		}
 		for _, info := range internalTopics(s) {
-			size, topics = size+len(info.Topic), topics+1
+			size = size + len(info.Topic)
+			topics = topics + 1
 			for _, c := range info.Configs {
 				size += topologyItemBytes + len(c.Key) + len(c.Value)
 			}
@@ -130,7 +132,8 @@ func newTopology(spec *topologySpec) (*topology, *refusal) {
 		if r := s.check(); r != nil {
 			return nil, r
 		}
-		t.subtopologies, t.byID[s.id] = append(t.subtopologies, s), s
+		t.subtopologies = append(t.subtopologies, s)
+		t.byID[s.id] = s
 	}
 	sortLikeKafka(t.subtopologies)
 	for _, s := range t.subtopologies {

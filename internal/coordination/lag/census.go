@@ -89,8 +89,10 @@ func (t *Tracker) isCensusDue(now time.Time) bool {
 // takeCensus finds candidates, and compares the pending deletions with the offsets of all groups.
 func (t *Tracker) takeCensus(ctx context.Context, now time.Time) {
 	next := census{at: now, changes: t.o.Groups.Changes()}
-	millis, limit := now.UnixMilli(), t.o.Pool.limits.groups*candidatesPerGroup
-	withMembers, vanished := t.o.Groups.WithMembers(), t.losses.groups()
+	millis := now.UnixMilli()
+	limit := t.o.Pool.limits.groups * candidatesPerGroup
+	withMembers := t.o.Groups.WithMembers()
+	vanished := t.losses.groups()
 	earlier := make(map[string]candidate, len(t.census.candidates))
 	for _, c := range t.census.candidates {
 		earlier[c.name] = c

@@ -16,7 +16,8 @@ const expiredLoggedMax = 10_000
 func addExpiry(t *backlog.Topic, now int64, positions []coordinator.Position) {
 	var first coordinator.Expiry
 	for index, position := range positions {
-		lag, e := t.Partitions[index].Lag, position.Expiry
+		lag := t.Partitions[index].Lag
+		e := position.Expiry
 		isCaughtUp := lag != nil && *lag == 0
 		if isCaughtUp || !e.Applies() {
 			continue

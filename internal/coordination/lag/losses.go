@@ -102,7 +102,8 @@ func (t *Tracker) Deleted(deletions []*Deletion) {
 func (t *Tracker) receive(now time.Time) {
 	t.mu.Lock()
 	deletions := t.inbox
-	t.inbox, t.inboxWeight = nil, 0
+	t.inbox = nil
+	t.inboxWeight = 0
 	t.mu.Unlock()
 	if len(deletions) == 0 {
 		return

@@ -109,8 +109,11 @@ func newMeasurement(now int64, name string, positions *coordinator.Positions, be
 		}
 		began := positions.Began(t)
 		for index := range states {
-			s, p := &states[index], &q.Probes[index]
-			p.Index, p.Position, p.Next = int32(index), t.Partitions[index].Offset, s.next
+			s := &states[index]
+			p := &q.Probes[index]
+			p.Index = int32(index)
+			p.Position = t.Partitions[index].Offset
+			p.Next = s.next
 			switch {
 			case positions.Share, p.Position >= 0:
 				s.isOrigin = false
@@ -136,9 +139,11 @@ func newMeasurement(now int64, name string, positions *coordinator.Positions, be
 
 // finish computes the figures, except for lost records. started is when the tracker started.
 func (m *measurement) finish(now, started int64) *backlog.Report {
-	g, state := m.positions, m.state
+	g := m.positions
+	state := m.state
 	r := &backlog.Report{Topics: make([]backlog.Topic, len(g.Topics))}
-	state.used, state.hadMembers = g.Committed, g.Members > 0
+	state.used = g.Committed
+	state.hadMembers = g.Members > 0
 	if g.Share && g.Committed == 0 {
 		state.used = started
 	}
@@ -158,7 +163,8 @@ func (m *measurement) finish(now, started int64) *backlog.Report {
 		state.used = now
 	}
 	if m.before != nil {
-		state.used, state.advanced = max(state.used, m.before.used), m.before.advanced
+		state.used = max(state.used, m.before.used)
+		state.advanced = m.before.advanced
 		if state.used > m.before.used {
 			state.advanced = now
 		}
@@ -168,7 +174,8 @@ func (m *measurement) finish(now, started int64) *backlog.Report {
 }
 
 func (m *measurement) measureTopic(now int64, i int) *topicSum {
-	t, probes := &m.positions.Topics[i], m.queries[i].Probes
+	t := &m.positions.Topics[i]
+	probes := m.queries[i].Probes
 	states := m.state.topics[t.Name].partitions
 	sum := &topicSum{partitions: make([]backlog.Partition, len(probes))}
 	began := m.positions.Began(t)
@@ -236,12 +243,14 @@ func (s *partitionState) measure(now int64, p *Probe, committed int64, isShare b
 		return f
 	}
 	if p.Position != s.position {
-		s.rereadAt, s.rereadPause = 0, 0
+		s.rereadAt = 0
+		s.rereadPause = 0
 	}
 	if p.Outcome == Unreadable {
 		s.postponeRead(now)
 	}
-	s.position, s.next = p.Position, p.Next
+	s.position = p.Position
+	s.next = p.Next
 	if p.Position >= 0 && p.Position < p.Next.From { // Otherwise the deleted offsets are known to have had no record.
 		f.deleted = max(p.Start-p.Position, 0)
 	}
@@ -250,13 +259,18 @@ func (s *partitionState) measure(now int64, p *Probe, committed int64, isShare b
 		return f
 	}
 	progress := p.Position + p.Finished
-	f.first, f.moved = !s.measured, s.measured && progress != s.progress
+	f.first = !s.measured
+	f.moved = s.measured && progress != s.progress
 	if f.first || f.moved {
-		s.measured, s.progress, s.stalledSince = true, progress, 0
+		s.measured = true
+		s.progress = progress
+		s.stalledSince = 0
 	}
 	rate, hasRate := s.growth(now, p)
 	if f.lag == 0 {
-		s.stalledSince, f.age, f.deadlineUnknown = 0, 0, false
+		s.stalledSince = 0
+		f.age = 0
+		f.deadlineUnknown = false
 		f.keepsUp = s.pace.update(now, p, f)
 		return f
 	}
@@ -299,15 +313,18 @@ func (p *Probe) lag(isShare, unreadable bool) int64 {
 
 // growth records the end of the log, and returns the recent offsets per millisecond.
 func (s *partitionState) growth(now int64, p *Probe) (rate float64, known bool) {
-	window, sample := int64(growthWindowMin), endSample{now, p.End}
+	window := int64(growthWindowMin)
+	sample := endSample{now, p.End}
 	if p.Next.Found && p.Next.Newest > 0 {
 		window = max(window, (now-p.Next.Newest)/growthWindowsPerAge)
 	}
 	switch {
 	case s.newer.at == 0, now < s.newer.at, p.End < s.newer.end:
-		s.older, s.newer = sample, sample
+		s.older = sample
+		s.newer = sample
 	case now-s.newer.at >= window:
-		s.older, s.newer = s.newer, sample
+		s.older = s.newer
+		s.newer = sample
 	}
 	if now == s.older.at {
 		return 0, false
@@ -366,11 +383,15 @@ func (s *topicSum) add(index int, f figures) {
 	}
 	s.uncounted += min(f.uncounted, math.MaxInt64-s.uncounted)
 	s.behind = s.behind || !f.keepsUp
-	s.lagUnknown, s.ageUnknown = s.lagUnknown || f.lag == unknown, s.ageUnknown || f.age == unknown
-	s.age, s.stalled = max(s.age, f.age), max(s.stalled, f.stalled)
+	s.lagUnknown = s.lagUnknown || f.lag == unknown
+	s.ageUnknown = s.ageUnknown || f.age == unknown
+	s.age = max(s.age, f.age)
+	s.stalled = max(s.stalled, f.stalled)
 	s.deleted += min(f.deleted, math.MaxInt64-s.deleted)
-	s.deadline, s.deadlineUnknown = worse(s.deadline, f.deadline), s.deadlineUnknown || f.deadlineUnknown
-	s.first, s.moved = s.first || f.first, s.moved || f.moved
+	s.deadline = worse(s.deadline, f.deadline)
+	s.deadlineUnknown = s.deadlineUnknown || f.deadlineUnknown
+	s.first = s.first || f.first
+	s.moved = s.moved || f.moved
 }
 
 // topic omits the figures that an unknown partition could change, except those that are alarming already.

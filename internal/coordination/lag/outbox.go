@@ -70,7 +70,8 @@ func (o *Outbox) take(to uint64) []*Deletion {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	q := o.queues[to]
-	n, weight := 0, 0
+	n := 0
+	weight := 0
 	for ; n < len(q.deletions) && weight < sendWeightMax; n++ {
 		weight += q.deletions[n].weight()
 	}
@@ -78,6 +79,7 @@ func (o *Outbox) take(to uint64) []*Deletion {
 		delete(o.queues, to)
 	}
 	batch := q.deletions[:n:n]
-	q.deletions, q.weight = q.deletions[n:], q.weight-weight
+	q.deletions = q.deletions[n:]
+	q.weight = q.weight - weight
 	return batch
 }

@@ -163,10 +163,12 @@ func (p *pass) flush(ctx context.Context) {
 		p.chargeProbes(m)
 		p.export(m, m.finish(now, p.t.started))
 		p.t.mu.Lock()
-		p.t.watched[m.name], p.kept[m.name] = m.state, true
+		p.t.watched[m.name] = m.state
+		p.kept[m.name] = true
 		p.t.mu.Unlock()
 	}
-	p.chunk, p.probes = nil, 0
+	p.chunk = nil
+	p.probes = 0
 }
 
 // chargeProbes adds the work of a group's responses to that of the pass. It must precede m.finish.

@@ -91,7 +91,8 @@ func (p *Pool) update(c *claim, used claim, work time.Duration) (total time.Dura
 func (p *Pool) allowances(c *claim) (allowed [ranks]size) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	own, left := slices.Index(p.claims, c), p.limits
+	own := slices.Index(p.claims, c)
+	left := p.limits
 	for r := range ranks {
 		for i, other := range p.claims {
 			if i == own {

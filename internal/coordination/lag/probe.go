@@ -106,7 +106,8 @@ func (p *Probe) respond(ctx context.Context, home Partitions, q *Query) Outcome 
 			return failure
 		}
 	}
-	began, reached := time.Now(), max(p.Position, p.Next.Offset)
+	began := time.Now()
+	reached := max(p.Position, p.Next.Offset)
 	p.Backlog, err = log.Backlog(ctx, p.Position, p.Next, !p.KeepClosed)
 	if state != nil {
 		p.Finished = max(p.End-max(p.Position, p.Start), 0) - state.Lag(p.Start, p.End)
@@ -182,7 +183,8 @@ func (list *Probes) UnmarshalText(text []byte) error {
 	for len(b) > 0 {
 		var p Probe
 		var rest [3]int64
-		numbers, count := p.numbers(&rest), int(b[0])
+		numbers := p.numbers(&rest)
+		count := int(b[0])
 		if count < numbersMin {
 			return errMalformed
 		}

@@ -167,7 +167,8 @@ func (s *State) releaseLocks(cfg *Config, match func(lock) bool, out *Outcome) {
 func (s *State) Deadline() (at time.Time, ok bool) {
 	for _, l := range s.locks {
 		if l.records > 0 && (!ok || l.deadline.Before(at)) {
-			at, ok = l.deadline, true
+			at = l.deadline
+			ok = true
 		}
 	}
 	return at, ok

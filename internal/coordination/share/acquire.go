@@ -56,7 +56,8 @@ func (s *State) Horizon(cfg *Config, r *Request) int64 {
 			break
 		}
 		if x.available() {
-			left, last = left-1, i
+			left = left - 1
+			last = i
 		}
 	}
 	if grows && left > 0 {
@@ -76,7 +77,8 @@ func (s *State) Missing(cfg *Config, from, to int64, out *Outcome) {
 		s.SkipTo(to, out)
 	default: // The rest of a long gap is skipped when the window has moved on.
 		for s.End() < to && len(s.window) < cfg.LocksMax {
-			s.window, out.Changed = append(s.window, slot{flags: finished | startsLot | hole}), true
+			s.window = append(s.window, slot{flags: finished | startsLot | hole})
+			out.Changed = true
 		}
 	}
 }
@@ -194,7 +196,8 @@ func (a *acquisition) takeLot(from, to, size int) {
 			return
 		}
 	}
-	taken, takenMax := 0, 0
+	taken := 0
+	takenMax := 0
 	for i := from; i < to; i++ {
 		x := &a.window[i]
 		if !x.available() {

@@ -163,7 +163,8 @@ func (s *State) SkipTo(offset int64, out *Outcome) {
 	}
 	s.advance()
 	if len(s.window) == 0 {
-		s.start, out.Changed = max(s.start, offset), true
+		s.start = max(s.start, offset)
+		out.Changed = true
 	}
 }
 
@@ -203,7 +204,9 @@ func (s *State) advance() {
 	s.start += int64(n)
 	s.window = slices.Delete(s.window, 0, n)
 	if len(s.window) == 0 {
-		s.window, s.locks, s.passed = nil, nil, 0
+		s.window = nil
+		s.locks = nil
+		s.passed = 0
 	}
 }
 
@@ -211,7 +214,8 @@ func (s *State) advance() {
 func (s *State) newLock(member string, deadline time.Time) uint16 {
 	at := slices.IndexFunc(s.locks, func(l lock) bool { return l.records == 0 })
 	if at < 0 {
-		at, s.locks = len(s.locks), append(s.locks, lock{})
+		at = len(s.locks)
+		s.locks = append(s.locks, lock{})
 	}
 	s.locks[at] = lock{member: member, deadline: deadline}
 	return uint16(at + 1)

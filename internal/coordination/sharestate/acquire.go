@@ -72,7 +72,9 @@ func (q *Queue) plan(ctx context.Context, cfg *share.Config, r *share.Request) (
 		p.To = log.Stable
 	}
 	if ok && p.To > q.state.End() && q.m.exceeds(growPercentMax) {
-		p.To, cfg.LocksMax = q.state.End(), 0 // Redeliveries need no memory, and let the window shrink.
+		// Redeliveries need no memory, and let the window shrink.
+		p.To = q.state.End()
+		cfg.LocksMax = 0
 		_ = q.m.busy()
 	}
 	if !ok {
@@ -100,7 +102,8 @@ func (q *Queue) resolveLocked(ctx context.Context, cfg *share.Config) error {
 		}
 		if q.state.Start() == share.Unresolved {
 			q.state.SkipTo(start, &out)
-			q.state.LeaderEpoch, q.started = q.epoch, nil
+			q.state.LeaderEpoch = q.epoch
+			q.started = nil
 		}
 	}
 	if q.started != nil {

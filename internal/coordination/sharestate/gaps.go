@@ -11,7 +11,8 @@ import (
 // findGaps sets the gaps of a batch, including those from the offset next to its start. It returns how many of these
 // offsets have nothing to deliver, counting only those from windowEnd on.
 func (r *records) findGaps(index int, next, windowEnd int64) (count int64) {
-	b, start := &r.batches[index], 0
+	b := &r.batches[index]
+	start := 0
 	if index > 0 {
 		start = r.ends[index-1]
 	}
@@ -53,5 +54,7 @@ func (r *records) dropFrom(offset int64) {
 	for n > 1 && r.batches[n-1].First >= offset {
 		n--
 	}
-	r.data, r.batches, r.ends = r.data[:r.ends[n-1]], r.batches[:n], r.ends[:n]
+	r.data = r.data[:r.ends[n-1]]
+	r.batches = r.batches[:n]
+	r.ends = r.ends[:n]
 }

@@ -93,9 +93,11 @@ func (p *poster) add(q *Queue, isRetry bool) (added bool) {
 	if p.closed {
 		return false
 	}
-	l, limit := &p.first, letterWorkersMax
+	l := &p.first
+	limit := letterWorkersMax
 	if isRetry {
-		l, limit = &p.retries, retryWorkersMax
+		l = &p.retries
+		limit = retryWorkersMax
 	}
 	l.due = append(l.due, q)
 	if l.workers < limit {
@@ -177,7 +179,8 @@ func (q *Queue) writeLetters() ([]share.Letter, error) {
 		case tooLarge && len(d.records) > 1:
 			letters = letters[:len(d.records)/2]
 		case tooLarge && d.copies:
-			letters, omits = letters[:1], true
+			letters = letters[:1]
+			omits = true
 		default:
 			return nil, err
 		}
@@ -226,7 +229,8 @@ func (q *Queue) failLocked(err error) {
 	}
 	f := q.failure
 	f.cause = fmt.Sprintf("%.*s", causeRunesMax, err)
-	f.retryAt, f.pause = now.Add(f.pause), min(2*f.pause, letterRetryMax)
+	f.retryAt = now.Add(f.pause)
+	f.pause = min(2*f.pause, letterRetryMax)
 	if !now.Before(f.warnAt) {
 		f.warnAt = now.Add(letterWarnAfter)
 		q.m.o.Logger.Warn("failed to write dead letters; their records hold back the share group, and the write will be retried",

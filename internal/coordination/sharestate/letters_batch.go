@@ -166,9 +166,12 @@ func (d *draft) copyBatch(ctx context.Context, letters []share.Letter) error {
 func (d *draft) add(l share.Letter, original *batch.Record, reason string) error {
 	r := batch.Record{Headers: d.headers(l)}
 	if original != nil {
-		r.Key, r.Value = original.Key, original.Value
+		r.Key = original.Key
+		r.Value = original.Value
 		if batch.HeaderSize+recordBytes(&r) > d.bytesMax {
-			r.Key, r.Value, reason = nil, nil, reasonTooLarge
+			r.Key = nil
+			r.Value = nil
+			reason = reasonTooLarge
 		}
 	}
 	r.Offset = int64(len(d.records))
@@ -177,8 +180,11 @@ func (d *draft) add(l share.Letter, original *batch.Record, reason string) error
 	if (total > letterBatchBytes && !d.large) || (total > d.bytesMax && len(d.records) > 0) {
 		return errBatchFull
 	}
-	r.Key, r.Value = bytes.Clone(r.Key), bytes.Clone(r.Value) // They would keep their whole batch in memory.
-	d.records, d.bytes = append(d.records, r), d.bytes+size
+	// They would keep their whole batch in memory.
+	r.Key = bytes.Clone(r.Key)
+	r.Value = bytes.Clone(r.Value)
+	d.records = append(d.records, r)
+	d.bytes = d.bytes + size
 	if reason != "" {
 		d.bare = append(d.bare, bareLetter{l.Offset, reason})
 	}

@@ -73,7 +73,9 @@ func (q *Queue) countLocked(bytes int64, locked, blocked int) {
 	q.m.o.Metrics.MemoryBytes.Add(float64(bytes - q.bytes))
 	q.m.o.Metrics.Locked.Add(float64(locked - q.locked))
 	q.m.o.Metrics.Blocked.Add(float64(blocked - q.blocked))
-	q.bytes, q.locked, q.blocked = bytes, locked, blocked
+	q.bytes = bytes
+	q.locked = locked
+	q.blocked = blocked
 }
 
 // settleLocked must follow each change of a queue. It counts its memory, and sets its timer or removes it.
@@ -81,7 +83,10 @@ func (q *Queue) settleLocked() {
 	if q.removed {
 		return
 	}
-	bytes, locked, waiting, blocked := int64(queueBytes+len(q.group)), 0, 0, 0
+	bytes := int64(queueBytes + len(q.group))
+	locked := 0
+	waiting := 0
+	blocked := 0
 	if q.state != nil {
 		bytes, locked, waiting = bytes+q.state.Bytes(), q.state.Locked(), q.state.Waiting()
 	}

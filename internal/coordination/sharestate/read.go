@@ -34,8 +34,10 @@ func (q *Queue) read(ctx context.Context, cfg *share.Config, f *Fetch, p plan, b
 	r := records{data: buffer}
 	horizonMax := min(p.horizon+int64(cfg.LocksMax), p.To-1)
 	for next := p.From; next <= p.horizon; {
-		before, known := len(r.data), len(r.batches)
-		left, atLeastOne := f.BytesMax-before, f.AtLeastOne && before == 0
+		before := len(r.data)
+		known := len(r.batches)
+		left := f.BytesMax - before
+		atLeastOne := f.AtLeastOne && before == 0
 		size := int(min(q.sizes.estimate(p.horizon-next+1), int64(left)))
 		if f.Reserve != nil {
 			size = min(size, f.Reserve(before+size)-before)
@@ -96,7 +98,8 @@ func (r *records) parse(at int, aborted []pidstore.Aborted) error {
 
 // keep removes the batches without an acquired record from the data, in place, and returns the rest.
 func (r *records) keep(acquired []share.Acquired) []byte {
-	kept, from := r.data[:0], 0
+	kept := r.data[:0]
+	from := 0
 	for i, b := range r.batches {
 		for len(acquired) > 0 && acquired[0].Last < b.First {
 			acquired = acquired[1:]

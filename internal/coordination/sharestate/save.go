@@ -69,7 +69,8 @@ func (q *Queue) saveLocked() (Receipt, error) {
 	if m.writes.Bytes() >= pendingBytesMax {
 		return Receipt{}, fmt.Errorf("%w: too many changes are waiting for the disk", ErrUnavailable)
 	}
-	w, now := &write{q: q}, time.Now()
+	w := &write{q: q}
+	now := time.Now()
 	if q.state != nil {
 		w.value = q.state.Encode()
 	}
@@ -87,7 +88,8 @@ func (q *Queue) saveLocked() (Receipt, error) {
 		return Receipt{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	q.users++
-	q.dirty, q.last = false, Receipt{ticket: w.Ticket}
+	q.dirty = false
+	q.last = Receipt{ticket: w.Ticket}
 	if q.started == nil {
 		q.started = new(q.last)
 	}

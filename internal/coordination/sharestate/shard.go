@@ -32,7 +32,8 @@ func (m *Manager) closeShardLocked(s *shard) {
 		q.removeLocked()
 	}
 	m.countUnloadedLocked(s, -s.unloaded.records)
-	s.queues, s.unloaded = nil, unloadedLetters{}
+	s.queues = nil
+	s.unloaded = unloadedLetters{}
 }
 
 func at(list []*partition.Partition, index int32) *partition.Partition {

@@ -213,7 +213,8 @@ func (h *Host[S]) Enter(ctx context.Context, s S) (*partition.Partition, error) 
 	b := s.Base()
 	b.Lock()
 	err := h.EnterLocked(s)
-	p, loading := b.P, b.loading
+	p := b.P
+	loading := b.loading
 	b.Unlock()
 	if !errors.Is(err, ErrLoading) {
 		return p, err

@@ -35,7 +35,8 @@ func (h *Host[S]) Replay(
 		return err
 	}
 	end := state.HighWatermark
-	from, ahead := max(check.Offset, state.LogStart), max(check.Offset, flushed.Offset) > end
+	from := max(check.Offset, state.LogStart)
+	ahead := max(check.Offset, flushed.Offset) > end
 	if from > end {
 		h.o.Logger.Warn("the log of "+h.o.What+" has lost its newest records; replaying the whole log",
 			"partition", p.Dir(), "end", end, "known", check.Offset)
@@ -43,7 +44,8 @@ func (h *Host[S]) Replay(
 		if err := forget(end); err != nil {
 			return err
 		}
-		from, known = state.LogStart, false
+		from = state.LogStart
+		known = false
 	}
 	commit := func(position int64) error {
 		b.SetCheckpoint(num, coldstate.Checkpoint{Offset: position})

@@ -29,12 +29,14 @@ func (c *Coordinator) Admit(
 		return nil, kerr.InvalidRequest
 	}
 	for wait := callRetryMin; ctx.Err() == nil; wait = min(2*wait, callRetryMax) {
-		out, req := make([]Admission, len(partitions)), &BeginRequest{ID: []byte(id), Producer: who, Add: add}
+		out := make([]Admission, len(partitions))
+		req := &BeginRequest{ID: []byte(id), Producer: who, Add: add}
 		var asked []*Admission
 		for i, p := range partitions {
 			// Note the end before the call. The marker of any transaction that the coordinator finds open comes later.
 			if out[i].Since, out[i].Err = p.EndPoint(ctx); out[i].Err == nil {
-				req.Places, asked = append(req.Places, Place{p.Topic(), p.Index(), p.Num()}), append(asked, &out[i])
+				req.Places = append(req.Places, Place{p.Topic(), p.Index(), p.Num()})
+				asked = append(asked, &out[i])
 			}
 		}
 		if len(asked) == 0 {

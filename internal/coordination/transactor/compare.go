@@ -168,8 +168,11 @@ func (x Actives) Compare(
 	}
 	for _, o := range open {
 		d := Difference{Place: place, First: o.First, number: p.Num()}
-		d.ID, d.Epoch, d.Open = o.ProducerID, o.Epoch, true
-		a, before := cmp.Or(x.byProducer[d.ID], &Active{}), len(all)
+		d.ID = o.ProducerID
+		d.Epoch = o.Epoch
+		d.Open = true
+		a := cmp.Or(x.byProducer[d.ID], &Active{})
+		before := len(all)
 		if d.MarkedMillis, err = markedBefore(ctx, p, o, a.endedOn(place)); err != nil {
 			return nil, nil, err
 		}
@@ -190,7 +193,9 @@ func (x Actives) Compare(
 		}
 		if !e.Txn.Open && e.Txn.Marked && !copied {
 			d := Difference{Place: place, number: p.Num()}
-			d.ID, d.Epoch, d.MarkedMillis = a.txn.ProducerID, e.Epoch, e.Txn.Timestamp
+			d.ID = a.txn.ProducerID
+			d.Epoch = e.Epoch
+			d.MarkedMillis = e.Txn.Timestamp
 			all = a.appendIfDifferent(all, d)
 		}
 	}

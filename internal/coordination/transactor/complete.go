@@ -103,7 +103,8 @@ func (l *live) marker() timedMarker {
 // saveProgress completes the transaction if left, the partitions that still lack their marker, is empty. Otherwise it
 // records them for the retry, and returns CONCURRENT_TRANSACTIONS.
 func (l *live) saveProgress(left []txn.Partition) error {
-	c, t := l.c, l.state
+	c := l.c
+	t := l.state
 	if len(left) > 0 {
 		madeProgress := len(left) != len(t.Partitions)
 		if madeProgress {

@@ -122,7 +122,8 @@ func (c *Coordinator) lookEarly(t *txn.Txn) points {
 	}
 	remote, _ := c.parcels(t.Partitions)
 	shipments := c.route(remote)
-	results, looks := make(chan *Progress, len(shipments)), points{}
+	results := make(chan *Progress, len(shipments))
+	looks := points{}
 	for _, s := range shipments {
 		c.inBackground(func() { results <- c.look(s) })
 	}
@@ -232,7 +233,8 @@ func (l *live) ship(s shipment, early points) {
 		if _, committed := marked.Committed[p.Number]; committed {
 			p.done = true
 		} else if end, appended := marked.Pending[p.Number]; appended {
-			p.pending, p.err = &end, partition.ErrUncommitted
+			p.pending = &end
+			p.err = partition.ErrUncommitted
 		} else if p.err == nil {
 			p.err = errors.New(marked.Failure)
 		}
@@ -262,9 +264,11 @@ func (s shipment) targets(looked *Progress) (out []Target) {
 		case !found:
 			p.err = errors.New(looked.Failure)
 		case p.pending != nil && p.pending.SameLog(at):
-			p.done, p.err = at.Offset >= p.pending.Offset, partition.ErrUncommitted
+			p.done = at.Offset >= p.pending.Offset
+			p.err = partition.ErrUncommitted
 		default:
-			out, p.err = append(out, Target{p.Place, at}), nil
+			out = append(out, Target{p.Place, at})
+			p.err = nil
 		}
 	}
 	return out

@@ -49,7 +49,8 @@ func (s Service) Look(ctx context.Context, req *LookRequest) (*Progress, error) 
 func (s Service) Mark(ctx context.Context, req *MarkRequest) (*Progress, error) {
 	ctx, cancel := context.WithTimeout(ctx, serveWaitMax)
 	defer cancel()
-	out, tickets := &Progress{Committed: points{}, Pending: points{}}, map[uint64]seglog.Ticket{}
+	out := &Progress{Committed: points{}, Pending: points{}}
+	tickets := map[uint64]seglog.Ticket{}
 	m := timedMarker{req.Marker, req.DecidedMillis}
 	for _, t := range req.Targets {
 		s.withPartition(ctx, t.Place, out, func(ctx context.Context, c *Coordinator, p *partition.Partition) error {

@@ -46,7 +46,8 @@ type decision struct {
 // It commits those for which __transaction_state has that decision, and aborts the others. Nothing else may use the
 // partitions. It may be repeated after an interruption, and then decides alike.
 func Settle(ctx context.Context, all []*partition.Partition, logger *slog.Logger) (s Settled, err error) {
-	orphans, corrupt := make([][]*orphan, len(all)), make([]bool, len(all))
+	orphans := make([][]*orphan, len(all))
+	corrupt := make([]bool, len(all))
 	// A corrupt partition cannot be served anyway, and must not keep the others from being served.
 	tolerate := func(i int, err error) error {
 		if !errors.Is(err, disk.ErrDamaged) || errors.Is(err, disk.ErrUnreadable) {
@@ -114,13 +115,15 @@ func findDecisions(ctx context.Context, p *partition.Partition, byProducer map[i
 
 // note records a state of the orphan's producer.
 func (o *orphan) note(id string, t *txn.Txn) {
-	d, epoch := decision{t.UpdateMillis, t.State == txn.PrepareCommit, t.Version >= txn.VersionBumps}, t.Epoch
+	d := decision{t.UpdateMillis, t.State == txn.PrepareCommit, t.Version >= txn.VersionBumps}
+	epoch := t.Epoch
 	if d.bumps {
 		epoch--
 	}
 	o.id, o.awaited = id, t.Decided() && epoch == o.Epoch && t.Holds(o.place)
 	if o.awaited {
-		o.decisions, o.undecided = append(o.decisions, d), false
+		o.decisions = append(o.decisions, d)
+		o.undecided = false
 	} else if t.State == txn.Ongoing && t.Epoch == o.Epoch && t.Holds(o.place) {
 		o.undecided = true
 	}
@@ -210,7 +213,8 @@ func endOrphans(
 func endOpen(
 	ctx context.Context, p *partition.Partition, o partition.OpenTransaction, commit bool, millis int64,
 ) (seglog.Ticket, error) {
-	now, m := time.Now(), batch.Marker{Commit: commit, CoordinatorEpoch: o.CoordinatorEpoch}
+	now := time.Now()
+	m := batch.Marker{Commit: commit, CoordinatorEpoch: o.CoordinatorEpoch}
 	raw, err := batch.BuildMarker(nil, o.ProducerID, o.Epoch, m, millis)
 	if err != nil {
 		return seglog.Ticket{}, err

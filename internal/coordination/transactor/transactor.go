@@ -347,7 +347,8 @@ func (l *live) write(next *txn.Txn) (seglog.Ticket, error) {
 
 // writeWithin is like write, but requests the commit only after delay, unless another append does so earlier.
 func (l *live) writeWithin(delay time.Duration, next *txn.Txn) (seglog.Ticket, error) {
-	c, now := l.c, time.Now()
+	c := l.c
+	now := time.Now()
 	r := batch.Record{Timestamp: now.UnixMilli(), Key: txn.Key(l.id)}
 	if next != nil {
 		r.Value = next.Value(c.o.Level())
@@ -376,7 +377,8 @@ func (l *live) writeWithin(delay time.Duration, next *txn.Txn) (seglog.Ticket, e
 	if delay > 0 {
 		time.AfterFunc(delay, p.Ticket.Hurry)
 	}
-	l.state, l.last = next, p.Ticket
+	l.state = next
+	l.last = p.Ticket
 	l.pending = append(l.pending, p)
 	return p.Ticket, nil
 }

@@ -119,7 +119,8 @@ func (c *Coordinator) correctDue(p *partition.Partition, d statelog.Due, due int
 // measure updates the metrics of open transactions. It finds them in the deadline index, because their deadlines all
 // lie within the maximum transaction timeout. It counts all that it can read, and returns the first read error.
 func (c *Coordinator) measure(now time.Time) (failed error) {
-	open, oldest := 0, now
+	open := 0
+	oldest := now
 	until := now.Add(time.Duration(c.o.Config.TimeoutMillisMax) * time.Millisecond)
 	for _, s := range c.host.All() {
 		p, err := c.enter(c.ctx, s)

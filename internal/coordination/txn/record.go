@@ -44,10 +44,13 @@ const lastEpochTag = 10_000
 func (t *Txn) Value(level int16) []byte {
 	v := kmsg.NewTxnMetadataValue()
 	v.Version = min(level, VersionFlexible)
-	v.ProducerID, v.ProducerEpoch = t.ProducerID, t.Epoch
-	v.PreviousProducerID, v.NextProducerID = t.PreviousID, t.NextID
+	v.ProducerID = t.ProducerID
+	v.ProducerEpoch = t.Epoch
+	v.PreviousProducerID = t.PreviousID
+	v.NextProducerID = t.NextID
 	v.TimeoutMillis, v.State, v.ClientTransactionVersion = t.TimeoutMillis, kmsg.TransactionState(t.State), t.Version
-	v.LastUpdateTimestamp, v.StartTimestamp = t.UpdateMillis, t.StartMillis
+	v.LastUpdateTimestamp = t.UpdateMillis
+	v.StartTimestamp = t.StartMillis
 	if t.State != Empty {
 		v.Topics = []kmsg.TxnMetadataValueTopic{} // empty rather than null, which Kafka cannot read here
 	} else if t.LastEpoch != noEpoch {

@@ -120,7 +120,10 @@ type Producer struct {
 // producer that has the new id.
 func (t *Txn) step(state State, now int64) *Txn {
 	next := *t
-	next.State, next.UpdateMillis, next.PreviousID, next.NextID = state, now, t.ProducerID, noID
+	next.State = state
+	next.UpdateMillis = now
+	next.PreviousID = t.ProducerID
+	next.NextID = noID
 	return &next
 }
 
@@ -150,13 +153,17 @@ func Init(t *Txn, producer Producer, timeoutMillis int32, now int64, newID NewID
 		return nil, nil
 	}
 	next := t.step(Empty, now)
-	next.Partitions, next.StartMillis, next.TimeoutMillis = nil, -1, timeoutMillis
+	next.Partitions = nil
+	next.StartMillis = -1
+	next.TimeoutMillis = timeoutMillis
 	if t.exhausted() && (producer.ID == noID || producer.Epoch == t.Epoch) {
 		id, err := newID()
 		if err != nil {
 			return nil, err
 		}
-		next.ProducerID, next.Epoch, next.LastEpoch = id, 0, noEpoch
+		next.ProducerID = id
+		next.Epoch = 0
+		next.LastEpoch = noEpoch
 		if producer.ID != noID {
 			next.LastEpoch = t.Epoch
 		}
@@ -164,7 +171,8 @@ func Init(t *Txn, producer Producer, timeoutMillis int32, now int64, newID NewID
 	}
 	switch {
 	case producer.ID == noID:
-		next.Epoch, next.LastEpoch = t.Epoch+1, noEpoch
+		next.Epoch = t.Epoch + 1
+		next.LastEpoch = noEpoch
 	case t.Epoch == noEpoch || producer.Epoch == t.Epoch:
 		next.Epoch, next.LastEpoch = t.Epoch+1, t.Epoch
 	case producer.Epoch == t.LastEpoch: // This is a retry after a lost response. Keep PreviousID for further retries.
@@ -196,7 +204,8 @@ func (t *Txn) Add(producer Producer, version int16, partitions []Partition, now 
 		return t, nil
 	}
 	next := t.step(Ongoing, now)
-	next.Partitions, next.Version = all, version
+	next.Partitions = all
+	next.Version = version
 	if t.State != Ongoing {
 		next.StartMillis = now
 	}
@@ -310,7 +319,9 @@ func (t *Txn) Fence(level int16, now int64, newID NewID) (*Txn, error) {
 		return t.decideAndBump(level, false, now, newID)
 	}
 	next := t.decide(false, now)
-	next.Epoch, next.LastEpoch, next.Version = t.epochAfter(), noEpoch, 0
+	next.Epoch = t.epochAfter()
+	next.LastEpoch = noEpoch
+	next.Version = 0
 	return next, nil
 }
 
@@ -332,7 +343,8 @@ func (t *Txn) Complete(now int64) *Txn {
 	// Switch to the new producer id if the old one ran out of epochs. Leave LastEpoch unchanged: a retry carries the
 	// epoch from before the bump, not the bumped epoch of the markers.
 	if t.NextID != noID {
-		next.ProducerID, next.Epoch = t.NextID, 0
+		next.ProducerID = t.NextID
+		next.Epoch = 0
 	}
 	return next
 }

@@ -63,7 +63,8 @@ func allocationOf(t *trace) *Allocation {
 		return a
 	}
 	a.site = causeOf(t.reason, frames)
-	a.What, a.Setting = cmp.Or(a.site.what, "a buffer in "+a.Method), a.site.setting
+	a.What = cmp.Or(a.site.what, "a buffer in "+a.Method)
+	a.Setting = a.site.setting
 	if a.site.what == "" && !bufferFrame.MatchString(frames) && !strings.HasPrefix(t.reason, "Requested array") {
 		a.site = nil
 	}
@@ -109,7 +110,8 @@ func (r *remains) allocation() *Allocation {
 	}
 	a := *log.failed
 	used, source := r.usedAt(&a, log)
-	size, limit := r.allocationSize(&a), r.heap.Max
+	size := r.allocationSize(&a)
+	limit := r.heap.Max
 	switch {
 	case strings.HasPrefix(a.reason, "Requested array"):
 		a.Why = "The array was larger than Java allows."
@@ -146,7 +148,8 @@ func (a *Allocation) directWords() string {
 func (r *remains) usedAt(a *Allocation, log *TextLog) (used int64, source string) {
 	for i := range r.e.Logs {
 		if l := &r.e.Logs[i]; l.LiveBytes > 0 && l.rival == "" && a.followsCollection(l.liveAt) {
-			used, source = l.LiveBytes, l.Path
+			used = l.LiveBytes
+			source = l.Path
 		}
 	}
 	if alive := log.Last.Sub(a.last); r.heap.Died && !a.last.IsZero() && alive > 0 {
@@ -197,7 +200,8 @@ const leakBlamedShare = 0.25
 // blameCause makes the remedy for a crash the first step, if the cause was not a full heap. A large allocation also
 // becomes the headline. The level is unchanged, because it describes leaks.
 func (r *Report) blameCause() {
-	a, short := r.files.failed, r.files.shortage
+	a := r.files.failed
+	short := r.files.shortage
 	byLeak := r.heap.Share > leakBlamedShare && short == ""
 	r.blamed = a != nil && a.Cause && r.heap.Died && !byLeak
 	step := diagnose.Remedy{ID: diagnose.IDCrashLoop, Kind: "free memory", Priority: diagnose.Now}
@@ -213,13 +217,17 @@ func (r *Report) blameCause() {
 	case c.reason == "":
 		return
 	default:
-		step.Priority, step.Why = diagnose.Next, "A larger heap would not help ("+r.heap.DiedHow+")."
+		step.Priority = diagnose.Next
+		step.Why = "A larger heap would not help (" + r.heap.DiedHow + ")."
 		// If the error names no size, a buffer of the network may or may not have been too large.
 		if c.reason == directMemory && a != nil && a.site.what != "" && !onHeap(a.reason) {
-			c, step.Effect = a.site, "If that is not the cause, raise -XX:MaxDirectMemorySize."
+			c = a.site
+			step.Effect = "If that is not the cause, raise -XX:MaxDirectMemorySize."
 		}
 	}
-	step.Title, step.Command, step.Undo = c.remedy, c.command, c.undo
+	step.Title = c.remedy
+	step.Command = c.command
+	step.Undo = c.undo
 	i := slices.IndexFunc(r.Remedies, func(m diagnose.Remedy) bool { return m.ID == step.ID })
 	if i >= 0 && r.RestartUnsafe() { // The next start needs the larger heap all the same.
 		step.ID = "R1-crash-cause"

@@ -50,7 +50,8 @@ func (r *reader) packed(f *file, kind string) error {
 		r.unread(f.path, userfile.UnpackFirst(kind, f.path))
 		return nil
 	}
-	f.kind, f.files = KindArchive, map[Kind]int64{}
+	f.kind = KindArchive
+	f.files = map[Kind]int64{}
 	h, err := f.open()
 	if err != nil {
 		r.unread(f.path, err)
@@ -116,7 +117,8 @@ func (r *reader) keep(f *file) error {
 	if err != nil {
 		return err
 	}
-	f.data, f.rest = append(f.data, more...), nil
+	f.data = append(f.data, more...)
+	f.rest = nil
 	if r.kept+int64(len(f.data)) > spoolBytesMax {
 		f.data = nil
 		return fmt.Errorf("%w: at most %d MiB of binary files are read from archives",

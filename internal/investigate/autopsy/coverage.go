@@ -80,14 +80,17 @@ func (r *reader) dataDir(path string) *dataDir {
 
 // checkDataDirs compares the partitions that were read with those that the checkpoints list.
 func (r *reader) checkDataDirs() {
-	read, withTopics := map[string]bool{}, map[string]bool{}
+	read := map[string]bool{}
+	withTopics := map[string]bool{}
 	for i := range r.out.Partitions {
 		if p := &r.out.Partitions[i]; p.Topic != metadataTopic {
-			read[fmt.Sprintf("%s-%d", p.Topic, p.Partition)], withTopics[filepath.Dir(p.Dir)] = true, true
+			read[fmt.Sprintf("%s-%d", p.Topic, p.Partition)] = true
+			withTopics[filepath.Dir(p.Dir)] = true
 		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(r.dataDirs)) {
-		files, dir := r.dataDirs[path], DataDir{Path: path}
+		files := r.dataDirs[path]
+		dir := DataDir{Path: path}
 		// A directory with only the metadata log may be a controller's, and proves nothing about the partitions.
 		if !files.checkpoint && (!files.properties || (files.metadata && !withTopics[path])) {
 			continue
@@ -97,7 +100,8 @@ func (r *reader) checkDataDirs() {
 				dir.Missing++
 			}
 		}
-		r.out.DataDirs, r.out.Node = append(r.out.DataDirs, dir), cmp.Or(r.out.Node, files.node)
+		r.out.DataDirs = append(r.out.DataDirs, dir)
+		r.out.Node = cmp.Or(r.out.Node, files.node)
 	}
 }
 
@@ -106,7 +110,8 @@ func (r *remains) crashed() bool { return r.scan.Brokers[0].Death != nil || r.re
 
 // heapGap returns a sentence on why the histogram may miss the objects that filled the heap, or "" if it is complete.
 func (r *remains) heapGap() string {
-	h, heap := r.hist, &r.heap
+	h := r.hist
+	heap := &r.heap
 	what := "The histogram"
 	if slices.ContainsFunc(r.e.Dumps, func(d Dump) bool { return d.Path == h.Source }) {
 		what = "The heap dump"
@@ -159,7 +164,9 @@ func (r *remains) partitionGap() string {
 		return ""
 	}
 	count := func(n int) string { return phrase.Plural(float64(n), "partition", "partitions") }
-	read, missing, behind := 0, 0, 0
+	read := 0
+	missing := 0
+	behind := 0
 	for _, dir := range e.DataDirs {
 		missing += dir.Missing
 	}
@@ -196,7 +203,8 @@ func (r *remains) partitionGap() string {
 // loggedGap returns a warning for the report if the entry counts of some partitions come only from text logs, and ""
 // otherwise. Such counts may be old, because a broker logs one only when it writes a producer snapshot.
 func (r *remains) loggedGap() string {
-	n, oldest := 0, time.Time{}
+	n := 0
+	oldest := time.Time{}
 	for _, h := range r.partitions {
 		if h.logged {
 			n++

@@ -118,20 +118,24 @@ func (t *trace) addFrame(b []byte) {
 
 // endTrace counts the pending OutOfMemoryError, unless its frames are those of another process.
 func (p *textParser) endTrace() {
-	t, l := p.trace, p.log
+	t := p.trace
+	l := p.log
 	p.trace = nil
 	if t == nil {
 		return
 	}
 	if by := (t.signs & neighbours).first(); by != 0 {
 		p.plain.add(by)
-		l.aside, l.asideCrashed = l.aside|by, l.asideCrashed|by
+		l.aside = l.aside | by
+		l.asideCrashed = l.asideCrashed | by
 		return
 	}
 	p.plain.add(t.signs.first())
 	l.OutOfMem++
 	if l.recovered {
-		l.recovered, l.died, l.failed = false, t.at, nil
+		l.recovered = false
+		l.died = t.at
+		l.failed = nil
 	}
 	if l.OutFirst.IsZero() {
 		l.OutFirst = t.at

@@ -59,7 +59,8 @@ func holdings(e *Evidence, life diagnose.StateLife) (out []*holding, expired int
 	// A broker drops expired entries while it runs and when it loads a snapshot, also those of an idle partition
 	// (ProducerStateManager.removeExpiredProducers, loadFromSnapshot). It may have died long ago, so its present is the
 	// newest write to any partition.
-	end, stay := newestWrite(e), stayOf(life)
+	end := newestWrite(e)
+	stay := stayOf(life)
 	for i := range e.Partitions {
 		p := &e.Partitions[i]
 		idle := p.lastWrite() < end-stay.Milliseconds()
@@ -171,7 +172,8 @@ func (p *Partition) current() bool {
 // producers that appeared later, and subtracts the expired ones. The stay parameter is the idle time after which an
 // entry expires.
 func (p *Partition) entries(end int64, stay time.Duration) int64 {
-	s, g := p.snapshot(), p.Segments
+	s := p.snapshot()
+	g := p.Segments
 	switch {
 	case s == nil && g == nil:
 		return 0
@@ -216,15 +218,19 @@ func (h *holding) pids(p *Producers, how string) {
 		return
 	}
 	if h.PIDHow != "" { // widen the known range of producer ids, since a sample may have missed the extremes
-		h.PIDMin, h.PIDMax = min(h.PIDMin, p.PIDMin), max(h.PIDMax, p.PIDMax)
+		h.PIDMin = min(h.PIDMin, p.PIDMin)
+		h.PIDMax = max(h.PIDMax, p.PIDMax)
 		return
 	}
-	h.PIDMin, h.PIDMax, h.PIDHow = p.PIDMin, p.PIDMax, how
+	h.PIDMin = p.PIDMin
+	h.PIDMax = p.PIDMax
+	h.PIDHow = how
 	h.First, h.Last = msTime(p.TimeMin), msTime(p.TimeMax)
 }
 
 func (h *holding) fromDump(d *Dump, p *DumpPartition) {
-	h.Topic, h.Partition = p.Topic, p.Partition
+	h.Topic = p.Topic
+	h.Partition = p.Partition
 	if h.Entries >= 0 && h.Entries >= p.Entries { // keep the dump with the most entries
 		return
 	}
@@ -296,10 +302,14 @@ func (h *holding) fromSnapshot(last *Snapshot) {
 	}
 	once := float64(c.OneBatch+c.OneCommit) / float64(c.Entries)
 	if h.sample == nil {
-		h.sample, h.sampled, h.once = c, c.Entries, once
+		h.sample = c
+		h.sampled = c.Entries
+		h.once = once
 	}
 	h.pids(c, "snapshot "+last.Path)
-	h.SingleUse, h.SingleOf, h.SingleHow = once, c.Entries, "entries of the snapshot with one batch or one transaction"
+	h.SingleUse = once
+	h.SingleOf = c.Entries
+	h.SingleHow = "entries of the snapshot with one batch or one transaction"
 	span := evidence.Between(c.TimeMin, c.TimeMax)
 	if span >= time.Second && c.Entries >= singleLeast && h.SingleUse >= 0.5 {
 		h.PerSecond = float64(c.Entries-c.Future) / span.Seconds()
@@ -309,7 +319,9 @@ func (h *holding) fromSnapshot(last *Snapshot) {
 
 func (h *holding) fromSegments(g *Segments) {
 	if h.PIDHow == "" {
-		h.PIDMin, h.PIDMax, h.PIDHow = g.PIDMin, g.PIDMax, "batch headers"
+		h.PIDMin = g.PIDMin
+		h.PIDMax = g.PIDMax
+		h.PIDHow = "batch headers"
 		h.First, h.Last = msTime(g.TimeMin), msTime(g.TimeMax)
 	} else if g.Unsaved != [9]int64{} { // the segments contain producers that are newer than the snapshot
 		h.PIDMax, h.Last = max(h.PIDMax, g.PIDMax), msTime(max(h.Last.UnixMilli(), g.TimeMax))
@@ -334,19 +346,24 @@ func (h *holding) fromLog(path string, p *LoggedPartition) {
 	if h.Topic == "" {
 		h.Topic, h.Partition = partitionFromDir(h.Name)
 	}
-	first, last := p.Points[0], p.Points[len(p.Points)-1]
+	first := p.Points[0]
+	last := p.Points[len(p.Points)-1]
 	if h.first.At.IsZero() || first.At.Before(h.first.At) {
 		h.first = first
 	}
 	if !last.At.Before(h.last.At) { // if several logs have an entry count, keep the newest
 		h.last = last
 		if h.Entries < 0 || h.Source == "" || h.logged {
-			h.Entries, h.Source, h.logged = last.Entries, "snapshot message in "+path, true
-			h.LowerBound, h.loggedOffset = true, p.Offset
+			h.Entries = last.Entries
+			h.Source = "snapshot message in " + path
+			h.logged = true
+			h.LowerBound = true
+			h.loggedOffset = p.Offset
 		}
 	}
 	if h.First.IsZero() || h.logged {
-		h.First, h.Last = h.first.At, h.last.At
+		h.First = h.first.At
+		h.Last = h.last.At
 	}
 	span := h.last.At.Sub(h.first.At)
 	if (h.PerSecond < 0 || h.logged) && span > 0 && h.last.Entries > h.first.Entries {

@@ -158,7 +158,8 @@ func JSON(w io.Writer, r *Report) error {
 }
 
 func (r *Report) document() *document {
-	v, e := r.Verdict, r.files.e
+	v := r.Verdict
+	e := r.files.e
 	d := &document{
 		Schema:     SchemaVersion,
 		Tool:       e.Tool,

@@ -20,7 +20,8 @@ func nextRank(rank, count int64) int64 {
 
 func lastWritesOf(e *events, weight int64) *lastWrites {
 	w := &lastWrites{count: e.count, weight: weight}
-	rank, newer := int64(1), int64(0)
+	rank := int64(1)
+	newer := int64(0)
 	for _, x := range slices.Backward(e.slots.Samples(1)) {
 		for ; rank <= newer+x.New; rank = nextRank(rank, w.count) {
 			w.times = append(w.times, x.To-(x.To-x.From)*(rank-newer-1)/max(x.New-1, 1))

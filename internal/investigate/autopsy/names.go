@@ -66,7 +66,8 @@ func (n *names) add(name []byte, ms int64, deleted bool) {
 		n.prefixes = map[string]int64{}
 	}
 	if ms > 0 {
-		n.first, n.last = min(cmp.Or(n.first, ms), ms), max(n.last, ms)
+		n.first = min(cmp.Or(n.first, ms), ms)
+		n.last = max(n.last, ms)
 	}
 	h := fnv.New64a()
 	_, _ = h.Write(name) // never fails
@@ -83,7 +84,8 @@ func (n *names) add(name []byte, ms int64, deleted bool) {
 	}
 	u.first = min(u.first, ms)
 	if ms >= u.last {
-		u.last, u.deleted = ms, deleted
+		u.last = ms
+		u.deleted = deleted
 	}
 	n.seen.put(key, u, namesTracked)
 }
@@ -100,7 +102,8 @@ func prefixOf(name string) string {
 // __transaction_state and __consumer_offsets, a key starts with a 16-bit type followed by the id.
 func (n *names) addKeys(w *window, h batch.Header, size int64) error {
 	if size > headerWindow || h.Codec() != batch.CodecNone {
-		n.partial, n.skipped = true, max(n.skipped, h.MaxTimestamp)
+		n.partial = true
+		n.skipped = max(n.skipped, h.MaxTimestamp)
 		return nil
 	}
 	raw, err := w.peek(int(size))
@@ -127,7 +130,8 @@ func (n *names) addKeys(w *window, h batch.Header, size int64) error {
 func (n *names) tally(kind evidence.Kind) evidence.Tally {
 	t := evidence.Tally{Kind: kind, At: msTime(n.last), RateBasis: evidence.Unchecked}
 	window := min(evidence.Between(n.first, n.last)/2, rateWindowMax)
-	each, brief := float64(n.seen.weight()), 0.0
+	each := float64(n.seen.weight())
+	brief := 0.0
 	for _, u := range n.seen.kept {
 		if !u.deleted && (u.last <= 0 || evidence.Between(u.last, n.last) <= nameLife) {
 			t.Count += each
@@ -137,7 +141,8 @@ func (n *names) tally(kind evidence.Kind) evidence.Tally {
 		}
 	}
 	if window >= rateWindowMin {
-		t.Seconds, t.RateBasis = window.Seconds(), evidence.Estimated
+		t.Seconds = window.Seconds()
+		t.RateBasis = evidence.Estimated
 		t.PerSecond = brief / t.Seconds
 	}
 	for _, p := range slices.Sorted(maps.Keys(n.prefixes)) {
@@ -174,7 +179,8 @@ func (n *names) timeline(kind evidence.Kind, source string) *timeline {
 		return nil // A few hours do not show how many names were created in a week.
 	}
 	if n.skipped > e.last {
-		t.to, t.current = min(t.to, e.last), false
+		t.to = min(t.to, e.last)
+		t.current = false
 	}
 	t.count = t.sum(t.from, t.to)
 	return t
@@ -260,7 +266,8 @@ func (r *reader) nameTallies() (out []evidence.Tally) {
 		}
 		if n := r.stored.ofTopic(k.topic); n.seen.count() > 0 {
 			t := n.tally(k.kind)
-			t.Basis, t.Source = evidence.Estimated, evidence.SourceTails
+			t.Basis = evidence.Estimated
+			t.Source = evidence.SourceTails
 			t.How = "the keys of " + k.topic + ", including partitions for which the broker was a follower"
 			if n.partial {
 				t.Basis = evidence.AtLeast

@@ -48,7 +48,8 @@ func (a bounds) intersect(b bounds) bounds {
 	}
 	switch {
 	case c.complete:
-		c.from, c.expiring = min(a.from, b.from), false
+		c.from = min(a.from, b.from)
+		c.expiring = false
 	case a.complete:
 		c.from = b.from
 	case b.complete:
@@ -75,7 +76,9 @@ type events struct {
 func (e *events) add(ms int64) {
 	if ms > 0 {
 		e.slots.Add(ms)
-		e.count, e.first, e.last = e.count+1, min(cmp.Or(e.first, ms), ms), max(e.last, ms)
+		e.count = e.count + 1
+		e.first = min(cmp.Or(e.first, ms), ms)
+		e.last = max(e.last, ms)
 	}
 }
 
@@ -186,8 +189,11 @@ func (l *logRange) prepend(older *logRange, finished bool) bool {
 		l.cleaned = max(l.cleaned, cmp.Or(l.from, older.to))
 	}
 	l.merge(&older.events)
-	l.start, l.from, l.to = older.start, cmp.Or(older.from, l.from), max(l.to, older.to)
-	l.cleaned, l.doubtful = max(l.cleaned, older.cleaned), l.doubtful+older.doubtful
+	l.start = older.start
+	l.from = cmp.Or(older.from, l.from)
+	l.to = max(l.to, older.to)
+	l.cleaned = max(l.cleaned, older.cleaned)
+	l.doubtful = l.doubtful + older.doubtful
 	return true
 }
 
@@ -233,9 +239,14 @@ func (l *logRange) fillIn(entries *period) {
 	e.addBetween(&l.events, 0, entries.from)
 	e.addBetween(&entries.events, entries.from, until)
 	e.addBetween(&l.events, until, math.MaxInt64)
-	l.events, l.to, l.cleaned = e, max(l.to, entries.to), min(l.cleaned, entries.from)
+	l.events = e
+	l.to = max(l.to, entries.to)
+	l.cleaned = min(l.cleaned, entries.from)
 	if l.from == 0 || entries.from < l.from {
-		l.from, l.complete, l.expiring, l.cleaned = entries.from, false, true, 0
+		l.from = entries.from
+		l.complete = false
+		l.expiring = true
+		l.cleaned = 0
 	}
 }
 
@@ -260,7 +271,8 @@ func (p *Partition) period(ranges []*logRange) *period {
 		endsLog := i == 0 && p.Segments.From >= 0 && p.saved() <= l.next
 		l.current = endsLog && (p.saved() > 0 || ranges[len(ranges)-1].start == 0)
 		if l.doubtful >= singleLeast {
-			l.to, l.current = cmp.Or(l.last, l.to), false
+			l.to = cmp.Or(l.last, l.to)
+			l.current = false
 		}
 		all = append(all, &l.period)
 	}

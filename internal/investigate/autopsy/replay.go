@@ -140,7 +140,8 @@ func (c *producerCounter) after(offset int64) (count int64, whole bool) {
 	if i := slices.IndexFunc(segments, containsOffset); i >= 0 {
 		segments = segments[:i+1]
 	}
-	budget, whole := max(replayBudget/int64(len(segments)), replaySegmentMin), true
+	budget := max(replayBudget/int64(len(segments)), replaySegmentMin)
+	whole = true
 	for _, f := range segments {
 		if c.read[f] == nil {
 			c.read[f] = c.reader.producersIn(f, budget)

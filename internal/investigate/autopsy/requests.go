@@ -127,7 +127,8 @@ func (o *object) read(kind objectKind, i instance) {
 	}
 	switch kind {
 	case kindData:
-		o.api, o.correlation = i.short("requestApiKey"), -1
+		o.api = i.short("requestApiKey")
+		o.correlation = -1
 		if n, ok := i.int("correlationId"); ok {
 			o.correlation = n
 		}
@@ -146,7 +147,8 @@ func (o *object) read(kind objectKind, i instance) {
 // content stores up to nameBytesMax bytes of the array that holds a Java string's characters.
 func (p *clientResolver) content(o *object, kind byte, b []byte) {
 	if !o.found {
-		o.found, o.char = true, kind == typeChar
+		o.found = true
+		o.char = kind == typeChar
 		o.text = append([]byte(nil), b[:min(len(b), nameBytesMax)]...)
 		p.missing--
 	}
@@ -194,7 +196,8 @@ func (p *clientResolver) attributions(from string) []evidence.Attribution {
 		data, api := header, p.follow(header, 1).api
 		name := 2
 		if header.refs[0] != 0 {
-			data, name = p.follow(header, 0), 0
+			data = p.follow(header, 0)
+			name = 0
 			api = data.api
 		}
 		if !data.found {
@@ -209,7 +212,8 @@ func (p *clientResolver) attributions(from string) []evidence.Attribution {
 		if principal := p.follow(o, 2); principal.found {
 			c.Principal = p.text(principal, 0) + ":" + p.text(principal, 1)
 		}
-		n, each := tally.Of(c), p.requests.weight()
+		n := tally.Of(c)
+		each := p.requests.weight()
 		switch api {
 		case apiInitProducerID:
 			n.Inits += each

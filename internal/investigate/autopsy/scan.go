@@ -102,7 +102,8 @@ func (r *remains) cluster() {
 			r.started = s
 		}
 	}
-	b, id := evidence.Broker{ID: -1, Answered: true, Configs: configs}, r.e.Node
+	b := evidence.Broker{ID: -1, Answered: true, Configs: configs}
+	id := r.e.Node
 	for i := range r.e.Logs {
 		l := &r.e.Logs[i]
 		id = cmp.Or(l.brokerID(), id)
@@ -125,7 +126,8 @@ func (r *remains) cluster() {
 					phrase.Clock(l.OutFirst), how)
 			}
 		default:
-			b.Death, r.shortage = &evidence.Death{At: at, How: how}, ""
+			b.Death = &evidence.Death{At: at, How: how}
+			r.shortage = ""
 			if !onHeap(l.OutKind) {
 				r.shortage = l.OutKind
 			}
@@ -169,7 +171,8 @@ func (r *remains) prefers(h, other *Histogram) bool {
 func (r *remains) heapSize() {
 	h := &r.heap
 	if r.hist != nil {
-		h.Used, h.UsedSource = r.hist.Total.Bytes, r.hist.Source
+		h.Used = r.hist.Total.Bytes
+		h.UsedSource = r.hist.Source
 	}
 	for i := range r.e.Logs {
 		l := &r.e.Logs[i]
@@ -177,27 +180,34 @@ func (r *remains) heapSize() {
 			continue
 		}
 		if l.HeapMax > 0 {
-			h.Max, h.MaxSource = l.HeapMax, l.Path
+			h.Max = l.HeapMax
+			h.MaxSource = l.Path
 		} else if l.HeapSize > h.Max {
-			h.Max, h.MaxSource = l.HeapSize, "heap capacity after a garbage collection in "+l.Path
+			h.Max = l.HeapSize
+			h.MaxSource = "heap capacity after a garbage collection in " + l.Path
 		}
 		if l.LiveBytes > 0 && r.hist == nil {
-			h.Used, h.UsedSource = l.LiveBytes, "after the last full collection in "+l.Path
+			h.Used = l.LiveBytes
+			h.UsedSource = "after the last full collection in " + l.Path
 		}
 	}
 	if r.e.Given.HeapBytes > 0 {
-		h.Max, h.MaxSource = r.e.Given.HeapBytes, "given"
+		h.Max = r.e.Given.HeapBytes
+		h.MaxSource = "given"
 	}
 	if h.Max > 0 && h.Used > h.Max {
 		r.tooSmall = fmt.Sprintf("The heap size of %s (%s) is too small for its objects, which take %s (%s). The report uses the larger value.",
 			phrase.Bytes(float64(h.Max)), h.MaxSource, phrase.Bytes(float64(h.Used)), h.UsedSource)
-		h.Max, h.MaxSource = h.Used, "a lower bound, taken from the amount of heap in use"
+		h.Max = h.Used
+		h.MaxSource = "a lower bound, taken from the amount of heap in use"
 		if r.scan.Given.HeapBytes > 0 {
 			r.scan.Given.HeapBytes = h.Max
 		}
 	}
 	if d := r.scan.Brokers[0].Death; d != nil {
-		h.Died, h.DiedAt, h.DiedHow = true, d.At, d.How
+		h.Died = true
+		h.DiedAt = d.At
+		h.DiedHow = d.How
 	}
 }
 
@@ -251,7 +261,8 @@ func (r *remains) addPartitions() {
 			Topic: h.topic(), Index: h.Partition, Leader: id, Replicas: []int32{id}, Start: -1, End: -1, Since: -1,
 		}
 		if h.offset > 0 && h.Topic != "" {
-			p.Start, p.End = 0, h.offset
+			p.Start = 0
+			p.End = h.offset
 		}
 		r.scan.Partitions = append(r.scan.Partitions, p)
 		if h.Entries > 0 {
@@ -279,8 +290,11 @@ func (h *holding) set(broker int32) evidence.ProducerSet {
 		MostPID:   h.PIDMax,
 	}
 	if c := h.sample; c != nil {
-		s.EpochZero, s.SequenceZero, s.OpenTxn = c.EpochZero, c.SequenceZero, c.OpenTxn
-		s.Future, s.FutureTime = c.Future, c.FutureMax
+		s.EpochZero = c.EpochZero
+		s.SequenceZero = c.SequenceZero
+		s.OpenTxn = c.OpenTxn
+		s.Future = c.Future
+		s.FutureTime = c.FutureMax
 		s.Ages = c.Ages
 	}
 	return s
@@ -297,22 +311,35 @@ func (h *holding) tail() (evidence.Tail, bool) {
 		// it writes records to.
 		return t, false
 	case h.bySegments():
-		t.FirstTime, t.LastTime = g.TimeMin, g.TimeMax
-		t.Batches, t.Idempotent, t.Transactional = g.Batches, g.Idempotent, g.Transactional
-		t.Control, t.OldFormat = g.Control, g.OldFormat
-		t.Records, t.Bytes = g.Records, g.Bytes
-		t.Future, t.FutureTime = g.Future, g.FutureMax
+		t.FirstTime = g.TimeMin
+		t.LastTime = g.TimeMax
+		t.Batches = g.Batches
+		t.Idempotent = g.Idempotent
+		t.Transactional = g.Transactional
+		t.Control = g.Control
+		t.OldFormat = g.OldFormat
+		t.Records = g.Records
+		t.Bytes = g.Bytes
+		t.Future = g.Future
+		t.FutureTime = g.FutureMax
 		t.ProducersLeftOut, t.NewbornLeftOut = g.Producers, g.began()
-		n.LeastPID, n.MostPID = g.PIDMin, g.PIDMax // The entries lack the ids that have expired.
-		n.BatchesMedian, n.LifeMedian, n.Transactional = g.BatchesMedian, g.LifeMedian, g.NewTransactional
+		// The entries lack the ids that have expired.
+		n.LeastPID = g.PIDMin
+		n.MostPID = g.PIDMax
+		n.BatchesMedian = g.BatchesMedian
+		n.LifeMedian = g.LifeMedian
+		n.Transactional = g.NewTransactional
 		n.FirstTime, n.LastTime = cmp.Or(g.BornMin, g.TimeMin), leakEnd(g.BornMax, g.TimeMax)
 	case c != nil && c.Entries > 0:
 		of := func(part int64) int64 { // scales a count from the sample up to all entries
 			return int64(math.Round(float64(part) / float64(c.Entries) * float64(h.sampled)))
 		}
-		t.FirstTime, t.LastTime = c.TimeMin, c.TimeMax
+		t.FirstTime = c.TimeMin
+		t.LastTime = c.TimeMax
 		t.Batches, t.Idempotent, t.Transactional = h.sampled, h.sampled, of(c.Transactional)
-		t.Future, t.FutureTime, t.ProducersLeftOut = c.Future, c.FutureMax, h.sampled
+		t.Future = c.Future
+		t.FutureTime = c.FutureMax
+		t.ProducersLeftOut = h.sampled
 		t.NewbornLeftOut = int64(math.Round(h.once * float64(h.sampled)))
 		n.Transactional = min(max(of(c.OneCommit), t.NewbornLeftOut-(t.Batches-t.Transactional)), t.NewbornLeftOut)
 		n.BatchesMedian, n.FirstTime, n.LastTime = 1, c.TimeMin, leakEnd(c.onceMax, c.TimeMax)
@@ -399,7 +426,8 @@ func (r *remains) addReadings() {
 func (r *remains) addReading(m evidence.BrokerMetrics, entries int64) {
 	m.Broker, m.Values = r.scan.Brokers[0].ID, map[string]float64{evidence.MetricProducerIDs: float64(entries)}
 	r.scan.Metrics = append(r.scan.Metrics, m)
-	r.heap.Source, r.heap.LowerBound = m.URL, m.AtLeast
+	r.heap.Source = m.URL
+	r.heap.LowerBound = m.AtLeast
 }
 
 // sawPartitions reports whether any input contains a count of a partition's entries, even if that is 0.
@@ -422,7 +450,8 @@ func (r *remains) firstHistogram() (first *Histogram) {
 // counts only the entries that partitions refer to. The others are garbage: each append creates a temporary entry
 // (ProducerAppendInfo), which a dump taken without garbage collection may still contain.
 func (r *remains) held() (entries int64, source string) {
-	entries, source = r.hist.Entries().Objects, r.hist.Source
+	entries = r.hist.Entries().Objects
+	source = r.hist.Source
 	for i := range r.e.Dumps {
 		d := &r.e.Dumps[i]
 		if d.Path != r.hist.Source || d.Cut != "" || d.LeftOut > 0 || len(d.Partitions) == 0 {
@@ -433,7 +462,8 @@ func (r *remains) held() (entries int64, source string) {
 			held += d.Partitions[j].Entries
 		}
 		if held < entries {
-			entries, source = held, "the partitions' producer maps in "+d.Path
+			entries = held
+			source = "the partitions' producer maps in " + d.Path
 		}
 	}
 	return entries, source
@@ -493,7 +523,8 @@ func (r *remains) addClock() {
 	}
 	blocks = slices.Clone(blocks)
 	slices.SortStableFunc(blocks, func(a, b Block) int { return a.At.Compare(b.At) })
-	kept, brokers := blocks[:0], map[int32]bool{}
+	kept := blocks[:0]
+	brokers := map[int32]bool{}
 	for _, b := range blocks {
 		brokers[b.Broker] = true
 		if len(kept) == 0 || b.Next > kept[len(kept)-1].Next { // skip records that were logged again during a replay

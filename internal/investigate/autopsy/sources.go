@@ -47,7 +47,8 @@ var exceptionLine = regexp.MustCompile(`^(Caused by: )?[\w.$]+(Error|Exception)\
 // setAside reports whether another process wrote the line, and records that. A record continues with its indented lines
 // and its exception.
 func (p *textParser) setAside(l logline.Line) bool {
-	s, sign := p.sourceOf(l.From), lineSign(l.Text)
+	s := p.sourceOf(l.From)
+	sign := lineSign(l.Text)
 	if isFrame(l.Text) {
 		if p.trace != nil && s.record == 0 && (s == &p.plain || !s.writer.foreign()) {
 			return false // The whole trace decides.
@@ -82,7 +83,8 @@ func (p *textParser) setAside(l logline.Line) bool {
 
 // identify decides which process wrote the text, once all of it has been read.
 func (p *textParser) identify() {
-	l, signs := p.log, p.plain.signs
+	l := p.log
+	signs := p.plain.signs
 	for _, s := range p.sources {
 		if !s.writer.foreign() {
 			signs |= s.signs & (byBroker | byServer)

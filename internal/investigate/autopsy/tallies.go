@@ -44,7 +44,8 @@ func (r *remains) tally(kind evidence.Kind, classes ...string) evidence.Tally {
 	if best.Seconds == 0 && named.Seconds > 0 && named.Count > 0 {
 		// Scale the rate down, because it may include ids from partitions for which the broker was only a follower.
 		best.PerSecond = named.PerSecond * min(best.Count/named.Count, 1)
-		best.Seconds, best.RateBasis = named.Seconds, named.RateBasis
+		best.Seconds = named.Seconds
+		best.RateBasis = named.RateBasis
 	}
 	return best
 }
@@ -78,7 +79,8 @@ func (r *remains) heapTally(kind evidence.Kind, classes []string) evidence.Tally
 	}
 	if h.At.Sub(first.At) >= rateWindowMin && !r.restartedBetween(first.At, h.At) {
 		// The rate is a lower bound, because some ids may have expired between the two histograms.
-		t.Seconds, t.RateBasis = h.At.Sub(first.At).Seconds(), evidence.AtLeast
+		t.Seconds = h.At.Sub(first.At).Seconds()
+		t.RateBasis = evidence.AtLeast
 		t.PerSecond = max(n-before, 0) / t.Seconds
 	}
 	return t
@@ -95,7 +97,8 @@ func (r *remains) alignWithTally(h *evidence.History) {
 	if i < 0 || j < 0 {
 		return
 	}
-	t, named := &r.scan.Tallies[i], &r.e.Names[j]
+	t := &r.scan.Tallies[i]
+	named := &r.e.Names[j]
 	if t.Basis == evidence.Counted && t.Count < named.Count { // The broker was a follower for the rest.
 		for k := range h.Samples {
 			h.Samples[k].Weight *= t.Count / named.Count

@@ -18,7 +18,8 @@ func members(b []byte, each func(key string, value []byte)) (ended bool) {
 			return len(b) > 0
 		}
 		n := valueEnd(b)
-		key, rest := b[:n], bytes.TrimLeft(b[n:], " \t")
+		key := b[:n]
+		rest := bytes.TrimLeft(b[n:], " \t")
 		if n < 2 || key[0] != '"' || len(rest) == 0 || rest[0] != ':' {
 			return false
 		}

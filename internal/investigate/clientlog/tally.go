@@ -127,7 +127,8 @@ func ranked(counts map[Client]*Count) []Client {
 		out = append(out, c)
 	}
 	slices.SortFunc(out, func(a, b Client) int {
-		x, y := counts[a], counts[b]
+		x := counts[a]
+		y := counts[b]
 		return cmp.Or(
 			cmp.Compare(y.Matched, x.Matched),
 			cmp.Compare(y.Inits, x.Inits),

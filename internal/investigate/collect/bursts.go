@@ -51,7 +51,9 @@ func burstStart(h *evidence.History) (start evidence.Sample, ok bool) {
 	var shortest int64
 	for i := 0; i+burstRun <= len(hits); i++ {
 		if length := hits[i+burstRun-1].From - hits[i].From; !ok || length < shortest {
-			start, shortest, ok = hits[i], length, true
+			start = hits[i]
+			shortest = length
+			ok = true
 		}
 	}
 	return start, ok
@@ -78,7 +80,8 @@ func (s *step) readBurst(ctx context.Context, topic string, start evidence.Sampl
 		c := newTailCounter(topic, work[i].part.Index, 0, s.now())
 		c.add(records)
 		tails[i] = c.take(burstProducersMax / len(work))
-		tails[i].At, tails[i].End = time.UnixMilli(c.tail.LastTime).UTC(), c.tail.To
+		tails[i].At = time.UnixMilli(c.tail.LastTime).UTC()
+		tails[i].End = c.tail.To
 		return c.tail.To > c.tail.From
 	})
 	tails = slices.DeleteFunc(tails, func(t evidence.Tail) bool { return t.LastTime == 0 })

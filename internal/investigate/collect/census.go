@@ -154,8 +154,10 @@ func (c *census) find(sh *shard, id string) *name {
 
 // addRecord counts one record, whose key starts with its type and a name. Records may come in any order, and twice.
 func (c *census) addRecord(sh *shard, r batch.Record, ms int64, compacted bool) {
-	key, value := kbin.Reader{Src: r.Key}, kbin.Reader{Src: r.Value}
-	keyType, id := key.Int16(), key.String()
+	key := kbin.Reader{Src: r.Key}
+	value := kbin.Reader{Src: r.Value}
+	keyType := key.Int16()
+	id := key.String()
 	isShare := c.kind == evidence.ConsumerGroups && keyType == shareGroupKey
 	creates := c.creates(keyType, &value) && value.Ok()
 	ofName := uint16(keyType) < c.keyTypes || isShare
@@ -201,13 +203,16 @@ func (n *name) seenAt(offset, ms int64, run int32) {
 		n.family.logged++
 	}
 	if n.first < 0 || offset < n.first {
-		n.first, n.firstMillis = offset, ms
+		n.first = offset
+		n.firstMillis = ms
 	}
 	if offset > n.last {
 		if n.last < 0 || n.run != run {
 			n.runs++
 		}
-		n.last, n.lastMillis, n.run = offset, ms, run
+		n.last = offset
+		n.lastMillis = ms
+		n.run = run
 	}
 	if was != lasting && n.class() == lasting {
 		n.family.lasting++
@@ -239,7 +244,8 @@ func createsGroup(keyType int16, value *kbin.Reader) bool {
 		}
 		return value.Int32() == 1 // the generation
 	case consumerAssignmentKey, shareAssignmentKey:
-		epoch, previous := value.Int32(), value.Int32()
+		epoch := value.Int32()
+		previous := value.Int32()
 		return previous == 0 && epoch > 0 && epoch <= firstEpochMax
 	}
 	return false

@@ -32,7 +32,8 @@ var sourceCoordinators = source{
 		permissionTransactions + ", " + permissionGroups,
 	run: runCoordinators,
 	most: func(s *step) (int64, int64) {
-		brokers, runs := int64(len(s.scan.Brokers)), int64(2*len(stateKinds))
+		brokers := int64(len(s.scan.Brokers))
+		runs := int64(2 * len(stateKinds))
 		lists := min(brokers*listOfBrokerMax, listOfClusterMax) * listedNameBytes
 		return runs * (3 + brokers*(3+2*stateLogWindows)), runs * (s.o.BytesMax*stateLogShare/100 + lists)
 	},
@@ -198,7 +199,8 @@ func (c *census) withoutLog(s *step) (evidence.Tally, bool) {
 	if s.round == 0 {
 		c.absent = t.At
 	} else if !c.absent.IsZero() {
-		t.Seconds, t.RateBasis = t.At.Sub(c.absent).Seconds(), evidence.Counted
+		t.Seconds = t.At.Sub(c.absent).Seconds()
+		t.RateBasis = evidence.Counted
 	}
 	return t, true
 }
@@ -263,7 +265,8 @@ func (s *step) topicExists(ctx context.Context, topic string) error {
 // listNames requests the list of transactional ids or groups from each coordinator that has few enough to list them
 // safely.
 func (c *census) listNames(ctx context.Context, s *step) {
-	most, unbounded := map[int32]float64{}, map[int32]bool{}
+	most := map[int32]float64{}
+	unbounded := map[int32]bool{}
 	for _, sh := range c.shards {
 		n, ok := sh.maxNames(s.round)
 		most[sh.part.Leader] += n

@@ -93,7 +93,8 @@ func (s *step) historyTopics() (topics []history.Topic) {
 		p := &s.scan.Partitions[i]
 		parts[p.Topic] = append(parts[p.Topic], p)
 	}
-	bytes, batches := map[string]int64{}, map[string]int64{}
+	bytes := map[string]int64{}
+	batches := map[string]int64{}
 	for i := range s.scan.Tails {
 		t := &s.scan.Tails[i]
 		bytes[t.Topic] += t.Bytes
@@ -232,7 +233,8 @@ func producerBatches(dst []history.Batch, w stretch, records []byte) []history.B
 		}
 		if h.HasProducer() && h.ProducerEpoch == 0 && !h.Control() {
 			b.Sequence = h.BaseSequence
-			b.New, b.Early = h.BaseSequence == 0, int64(h.BaseSequence) < earlyBatches*(b.Next-b.Offset)
+			b.New = h.BaseSequence == 0
+			b.Early = int64(h.BaseSequence) < earlyBatches*(b.Next-b.Offset)
 		}
 		dst = append(dst, b)
 	})

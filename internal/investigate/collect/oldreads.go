@@ -167,7 +167,8 @@ func (r *oldReader) next(work []stretch, queue []int) (some, rest []int) {
 	r.results.Lock()
 	defer r.results.Unlock()
 	ahead := queue[:min(len(queue), oldLookahead)]
-	taken, bytes := map[*evidence.Partition]bool{}, r.fetchRequestBytes()
+	taken := map[*evidence.Partition]bool{}
+	bytes := r.fetchRequestBytes()
 	var later []int
 	for _, i := range ahead {
 		switch w := work[i]; {
@@ -175,7 +176,9 @@ func (r *oldReader) next(work []stretch, queue []int) (some, rest []int) {
 		case taken[w.part] || len(some) == fetchPartitionsMax || (len(some) > 0 && w.most > bytes):
 			later = append(later, i)
 		default:
-			some, taken[w.part], bytes = append(some, i), true, bytes-w.most
+			some = append(some, i)
+			taken[w.part] = true
+			bytes = bytes - w.most
 		}
 	}
 	rest = queue[len(ahead)-len(later):]

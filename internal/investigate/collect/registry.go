@@ -92,7 +92,8 @@ func suspectProducers(scan *evidence.Scan) (ids []int64, topics []string) {
 		slices.Sort(born)
 		born = slices.Compact(born)
 		for _, id := range born[max(len(born)-registry.QuestionIDsMax/burstTopicsMax, 0):] {
-			ids, topics = append(ids, id), append(topics, topic)
+			ids = append(ids, id)
+			topics = append(topics, topic)
 		}
 	}
 	return ids, topics
@@ -126,10 +127,12 @@ func creatorsOf(clients []*registry.Source, topics []string) (creators []evidenc
 // producers. A topic that gets many new producers now is attributed by the increases. A paused leak is attributed to
 // its creators, even if they are not among the broker's top clients, or another client has leaked more in the past.
 func relevantClients(totals, recent, creators []evidence.Attribution) (out []evidence.Attribution) {
-	others, running := totals, map[string]bool{}
+	others := totals
+	running := map[string]bool{}
 	for _, a := range recent {
 		if a.Inits >= registryIDsMin {
-			others, running[a.Topic] = recent, true
+			others = recent
+			running[a.Topic] = true
 		}
 	}
 	traced := map[string]int64{}
@@ -181,7 +184,8 @@ func attributionOf(u *registry.Usage, counted time.Duration) evidence.Attributio
 // withFirstTopic sets a.Topic to the topic with the most new producers.
 func withFirstTopic(a evidence.Attribution) evidence.Attribution {
 	slices.SortStableFunc(a.Topics, func(x, y evidence.TopicUse) int { return cmp.Compare(y.Matched, x.Matched) })
-	a.Topic, a.Matched = "", 0
+	a.Topic = ""
+	a.Matched = 0
 	if len(a.Topics) > 0 {
 		a.Topic, a.Matched = a.Topics[0].Topic, min(a.Topics[0].Matched, a.Inits)
 	}
@@ -198,7 +202,8 @@ func since(before, now []evidence.Attribution) (out []evidence.Attribution) {
 		// client's counters and began counting again from zero.
 		if i >= 0 && before[i].Inits <= a.Inits {
 			old := &before[i]
-			a.Inits, a.Seconds = a.Inits-old.Inits, max(a.Seconds-old.Seconds, 0)
+			a.Inits = a.Inits - old.Inits
+			a.Seconds = max(a.Seconds-old.Seconds, 0)
 			for k := range a.Topics {
 				j := slices.IndexFunc(old.Topics, func(t evidence.TopicUse) bool {
 					return t.Topic == a.Topics[k].Topic

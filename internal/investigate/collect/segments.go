@@ -90,7 +90,8 @@ func (s *step) closedTime(
 	ctx context.Context, broker int32, p *evidence.Partition, deadline time.Time,
 ) (at int64, newLeader bool) {
 	// The offset low is in a closed segment or before the log, and high is in the last segment.
-	low, high := p.Start-1, p.End-1
+	low := p.Start - 1
+	high := p.End - 1
 	var closed batch.Header // at low
 	if !s.now().Before(deadline) {
 		return 0, false

@@ -32,17 +32,20 @@ type listedTopic struct {
 
 // add returns t with the producers of one more partition. It reorders them.
 func (t listedTopic) add(producers []listedProducer) listedTopic {
-	t.partitions, t.entries = t.partitions+1, t.entries+len(producers)
+	t.partitions = t.partitions + 1
+	t.entries = t.entries + len(producers)
 	slices.SortFunc(producers, func(a, b listedProducer) int { return cmp.Compare(b.ProducerID, a.ProducerID) })
 	// A producer was created before any write of a higher id in its block. That reveals old ones that rarely write.
-	block, created := int64(-1), int64(math.MaxInt64)
+	block := int64(-1)
+	created := int64(math.MaxInt64)
 	for i := range producers {
 		p := &producers[i]
 		if p.LastTimestamp <= 0 {
 			continue
 		}
 		if p.ProducerID/idBlock != block || p.LastTimestamp < created {
-			block, created = p.ProducerID/idBlock, p.LastTimestamp
+			block = p.ProducerID / idBlock
+			created = p.LastTimestamp
 		}
 		// One transaction can raise the epoch to 1.
 		wroteLittle := p.ProducerEpoch <= 1 && p.LastSequence < longLivedRecords

@@ -66,7 +66,8 @@ func (c *census) readHistory(ctx context.Context, s *step, maxBytes int64) {
 	for _, period := range statePeriods {
 		cursors = endAt(ctx, s, cursors, now, period.age)
 		for _, cur := range cursors {
-			cur.left, cur.span = cur.left+each*period.fetches, bytes/max(cur.shard.recordBytes, 1)
+			cur.left = cur.left + each*period.fetches
+			cur.span = bytes / max(cur.shard.recordBytes, 1)
 		}
 		c.sample(ctx, r, cursors, bytes)
 		// The part of a period that was not read would look like a pause, so only complete partitions are used.
@@ -92,7 +93,8 @@ func endAt(ctx context.Context, s *step, cursors []*cursor, now time.Time, age t
 	for _, cur := range cursors {
 		cur.end = cur.shard.rounds[0].end.offset
 		if age > 0 {
-			byPart[cur.shard.part], cur.end = cur, -1
+			byPart[cur.shard.part] = cur
+			cur.end = -1
 		}
 	}
 	setEnd := func(p *evidence.Partition, offset, _ int64) {
@@ -129,7 +131,9 @@ func (c *census) history(shards []*shard, series int, now time.Time, life time.D
 			x = evidence.Sample{From: ms, To: ms, Span: length.Milliseconds(), Partition: -1}
 		}
 		x.Weight += (weight/part - x.Weight) / float64(x.New+1)
-		x.From, x.To, x.New = min(x.From, ms), max(x.To, ms), x.New+names
+		x.From = min(x.From, ms)
+		x.To = max(x.To, ms)
+		x.New = x.New + names
 		slots[start] = x
 	}
 	for _, sh := range shards {

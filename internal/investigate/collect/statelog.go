@@ -81,7 +81,8 @@ func (cur *cursor) place(phase float64) (offset, end int64) {
 func (c *census) sample(ctx context.Context, r *oldReader, cursors []*cursor, bytes int64) {
 	active := slices.DeleteFunc(slices.Clone(cursors), func(cur *cursor) bool { return cur.next >= cur.end })
 	for len(active) > 0 && c.records < stateRecordsMax {
-		work, ends := make([]stretch, len(active)), make([]int64, len(active))
+		work := make([]stretch, len(active))
+		ends := make([]int64, len(active))
 		for i, cur := range active {
 			// Names are spread evenly over the partitions, so each partition reads at another time. The golden ratio
 			// varies the distances, which could otherwise coincide with the rhythm of a leak.
@@ -97,7 +98,9 @@ func (c *census) sample(ctx context.Context, r *oldReader, cursors []*cursor, by
 				return c.records >= stateRecordsMax
 			}
 			w.represented = max(ends[i], w.to) - cur.next
-			cur.windows, cur.next, cur.left = append(cur.windows, w), cur.next+w.represented, cur.left-1
+			cur.windows = append(cur.windows, w)
+			cur.next = cur.next + w.represented
+			cur.left = cur.left - 1
 			if cur.edges {
 				cur.span = w.to - w.from
 			}
@@ -171,7 +174,8 @@ func (c *census) decode(sh *shard, from, end int64, data []byte) window {
 				c.records++
 				if r.Offset >= from && r.Offset < end { // A batch may reach beyond the window.
 					c.addRecord(sh, r, h.MaxTimestamp, w.records < r.Offset-from)
-					w.records, w.millis = w.records+1, h.MaxTimestamp
+					w.records = w.records + 1
+					w.millis = h.MaxTimestamp
 				}
 				return nil
 			})

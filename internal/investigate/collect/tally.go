@@ -33,7 +33,9 @@ func (c *census) tally() (evidence.Tally, bool) {
 // countFamilies counts the existing names of each family. It also resets the counts of new names, which growth sets.
 func (c *census) countFamilies() {
 	for _, f := range c.families {
-		f.current, f.fresh, f.doubtful = 0, 0, 0
+		f.current = 0
+		f.fresh = 0
+		f.doubtful = 0
 	}
 	for _, sh := range c.shards {
 		for _, n := range sh.names {
@@ -122,7 +124,8 @@ func (c *census) markLowerBounds(t *evidence.Tally, omitted float64) {
 
 	// The rate omits the doubtful names. That matters if there are enough of them to come from a program: in one
 	// family, or in all families together if the names have many prefixes.
-	inOneFamily, inAll := 0, 0
+	inOneFamily := 0
+	inAll := 0
 	for _, f := range c.families {
 		inOneFamily = max(inOneFamily, f.doubtful)
 		inAll += f.doubtful
@@ -231,7 +234,8 @@ func (c *census) hasList(sh *shard, round int) bool {
 	if !r.read || sh.sampled() {
 		return true // Only a log that was read in full can show that the list lacks names.
 	}
-	logged, missing := 0, 0
+	logged := 0
+	missing := 0
 	for _, n := range sh.names {
 		if n.live() && n.first < r.end.offset {
 			logged++
@@ -294,7 +298,8 @@ func (sh *shard) weightAt(offset int64) float64 { return sh.windowAt(offset).wei
 // are 0 unless the names were listed both times, or read from the log both times. It also adds the new and the doubtful
 // names to their families.
 func (c *census) growth(sh *shard) (fresh float64, span time.Duration, basis evidence.Basis) {
-	first, second := &sh.rounds[0], &sh.rounds[1]
+	first := &sh.rounds[0]
+	second := &sh.rounds[1]
 	switch {
 	case c.hasList(sh, 0) && c.hasList(sh, 1):
 		return sh.growthByLists(), second.listed.Sub(first.listed), evidence.Counted
@@ -338,7 +343,8 @@ func (sh *shard) growthByLog() (fresh float64) {
 // request their list. Unlike estimate, it extrapolates from every short-lived name, whatever its prefix. ok is false if
 // the shard's end offset is unknown.
 func (sh *shard) maxNames(round int) (count float64, ok bool) {
-	now, first := &sh.rounds[round], &sh.rounds[0]
+	now := &sh.rounds[round]
+	first := &sh.rounds[0]
 	if now.end.at.IsZero() {
 		return 0, false
 	}

@@ -77,7 +77,8 @@ func Of(histories ...*evidence.History) *Curve {
 			}
 		}
 		if i == 0 || (h.From < from && !c.Complete) {
-			from, c.Complete = h.From, h.Complete
+			from = h.From
+			c.Complete = h.Complete
 		}
 		to = max(to, h.To)
 	}
@@ -116,7 +117,8 @@ func Total(curves ...*Curve) *Curve {
 		if c.To.After(sum.To) {
 			sum.To = c.To
 		}
-		sum.Complete, sum.steps = sum.Complete && c.Complete, append(sum.steps, c.steps...)
+		sum.Complete = sum.Complete && c.Complete
+		sum.steps = append(sum.steps, c.steps...)
 	}
 	return sum.indexed()
 }
@@ -134,8 +136,12 @@ func (c *Curve) After(older *Curve) *Curve {
 		}
 		part := (start - s.from) / (s.to - s.from)
 		if s.to > start {
-			s.count, s.seen, s.variance = part*s.count, part*s.seen, part*part*s.variance
-			s.to, s.first, s.last = start, min(s.first, start), min(s.last, start)
+			s.count = part * s.count
+			s.seen = part * s.seen
+			s.variance = part * part * s.variance
+			s.to = start
+			s.first = min(s.first, start)
+			s.last = min(s.last, start)
 		}
 		out.steps = append(out.steps, s)
 	}
@@ -146,7 +152,8 @@ func (c *Curve) After(older *Curve) *Curve {
 func (c *Curve) Scaled(factor float64) *Curve {
 	out := &Curve{From: c.From, To: c.To, Complete: c.Complete}
 	for _, s := range c.steps {
-		s.count, s.variance = min(s.count*factor, countMax), s.variance*factor*factor
+		s.count = min(s.count*factor, countMax)
+		s.variance = s.variance * factor * factor
 		if s.count > 0 {
 			out.steps = append(out.steps, s)
 		}
@@ -162,7 +169,8 @@ func (c *Curve) Capped(limits []Slot) *Curve {
 		factor := min(limit.Count/max(total(slices.DeleteFunc(slices.Clone(c.steps), outside)), 1), 1)
 		for i, s := range c.steps {
 			if !outside(s) {
-				out.steps[i].count, out.steps[i].variance = s.count*factor, s.variance*factor*factor
+				out.steps[i].count = s.count * factor
+				out.steps[i].variance = s.variance * factor * factor
 			}
 		}
 	}
@@ -184,7 +192,10 @@ func (c *Curve) Delayed(d time.Duration) *Curve {
 
 func (s *step) delayed(by float64) step {
 	out := *s
-	out.from, out.to, out.first, out.last = s.from+by, s.to+by, s.first+by, s.last+by
+	out.from = s.from + by
+	out.to = s.to + by
+	out.first = s.first + by
+	out.last = s.last + by
 	return out
 }
 
@@ -234,9 +245,11 @@ func (c *Curve) addSteps(samples []evidence.Sample) (read []float64) {
 				s.reach = s.span
 			}
 			read = append(read, shares/max(silent, 1))
-			silent, shares = 0, 0
+			silent = 0
+			shares = 0
 		} else {
-			silent, shares = silent+1, shares+1/x.Weight
+			silent = silent + 1
+			shares = shares + 1/x.Weight
 		}
 		// The differences between neighbours estimate the variance of a sample that is spread evenly. A jump in
 		// the weights only marks a change in the spacing.
@@ -294,7 +307,8 @@ func (c *Curve) isPause(i int, a, b *step, read float64) bool {
 			return true
 		}
 	}
-	before, after := c.steps[max(i-neighbours, 0):i], c.steps[i:min(i+neighbours, len(c.steps))]
+	before := c.steps[max(i-neighbours, 0):i]
+	after := c.steps[i:min(i+neighbours, len(c.steps))]
 	return gap*read*max(rateOf(before), rateOf(after)) >= pauseItems
 }
 
@@ -302,12 +316,14 @@ func (c *Curve) isPause(i int, a, b *step, read float64) bool {
 func rateOf(steps []step) float64 {
 	var count, seen float64
 	for i := range steps {
-		count, seen = count+steps[i].count, seen+steps[i].seen
+		count = count + steps[i].count
+		seen = seen + steps[i].seen
 	}
 	if seen < sideItemsMin {
 		return 0
 	}
-	first, last := &steps[0], &steps[len(steps)-1]
+	first := &steps[0]
+	last := &steps[len(steps)-1]
 	return count / max(last.last+last.margin()-first.first+first.margin(), 1)
 }
 
@@ -325,13 +341,17 @@ func (c *Curve) indexed() *Curve {
 		edges = append(edges, edge{from, s.count / (s.to - from), 1}, edge{s.to, -s.count / (s.to - from), -1})
 	}
 	slices.SortStableFunc(edges, func(a, b edge) int { return cmp.Compare(a.at, b.at) })
-	sum, rate, open := 0.0, 0.0, 0
+	sum := 0.0
+	rate := 0.0
+	open := 0
 	for i, e := range edges {
 		if i == 0 || e.at > edges[i-1].at {
 			sum += max(rate, 0) * (e.at - edges[max(i-1, 0)].at)
-			c.times, c.sums = append(c.times, e.at), append(c.sums, sum)
+			c.times = append(c.times, e.at)
+			c.sums = append(c.sums, sum)
 		}
-		rate, open = rate+e.rate, open+e.opens
+		rate = rate + e.rate
+		open = open + e.opens
 		if open == 0 {
 			rate = 0 // Rounding errors must not fill a pause.
 		}

@@ -112,12 +112,14 @@ func (f *Future) between(from, to float64, s Scenario) float64 {
 func (c *Curve) Continued(s Shape, f *Future, last, end time.Time) (*Curve, Shape) {
 	const slotMin, slotsMax = 5 * minute, 2000
 	var slots []Slot
-	start, length := unix(c.To), unix(last)-unix(c.To)
+	start := unix(c.To)
+	length := unix(last) - unix(c.To)
 	for from, step := 0.0, max(length/slotsMax, slotMin); from < length; from += step {
 		to := min(from+step, length)
 		if count := f.created(to, Likely) - f.created(from, Likely); count > 0 {
 			slots = append(slots, Slot{moment(start + from), moment(start + to), count})
-			s.End, s.Count = moment(start+to), s.Count+count
+			s.End = moment(start + to)
+			s.Count = s.Count + count
 		}
 	}
 	out := Total(c, OfSlots(c.To, end, slots...))

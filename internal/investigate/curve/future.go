@@ -62,7 +62,8 @@ func (f *Future) Repeats() bool { return f.Period > 0 }
 // of a job. A younger leak repeats its days, or has a constant rate. current is the rate at the end of c, or 0 if
 // that was not measured.
 func (c *Curve) Future(s *Shape, current float64) *Future {
-	end, age := unix(c.To), c.To.Sub(s.Onset).Seconds()
+	end := unix(c.To)
+	age := c.To.Sub(s.Onset).Seconds()
 	p := pattern{model: c, end: end, period: week, ratio: 1, jump: 1}
 	switch {
 	case s.runs != nil:
@@ -72,7 +73,9 @@ func (c *Curve) Future(s *Shape, current float64) *Future {
 	// All that was seen may be a weekly run.
 	case s.Older && s.Age().Seconds() < day && c.To.Sub(s.End).Seconds() > day:
 	case c.isDailyJob(s, current):
-		p.model, p.period, p.hidden = c.sampled(), day, unseenGrowth
+		p.model = c.sampled()
+		p.period = day
+		p.hidden = unseenGrowth
 	case age < day || (age < week && s.Bursts && s.Rhythm.Period == 0):
 		return Constant(s.Mean)
 	case age < week:
@@ -96,7 +99,9 @@ func (c *Curve) isDailyJob(s *Shape, current float64) bool {
 	if !s.Older && !s.Blurred {
 		return false
 	}
-	end, onset, seen := unix(c.To), unix(s.Onset), c.sampled()
+	end := unix(c.To)
+	onset := unix(s.Onset)
+	seen := c.sampled()
 	run := seen.sum(end-day, end)
 	oneDay := seen.sum(onset, end-day-shift) < StrayShare*run
 	paused := current == 0 && end-unix(s.Last) >= hour
@@ -144,7 +149,8 @@ func (p *pattern) repeatWeek(s *Shape) {
 	if !s.Blurred && (!s.Bursts || (s.Rhythm.Period > 0 && s.Rhythm.Period.Seconds() <= day)) {
 		p.model = p.model.withoutHolidays(onset, s.Mean)
 	}
-	c, from := p.model, max(onset+week, p.end-week)
+	c := p.model
+	from := max(onset+week, p.end-week)
 	if p.end-onset < 2*week {
 		p.hidden = c.hiddenGrowth(onset)
 	} else if c.blur(p.end-2*week, p.end) > day { // The weeks may have got each other's items, which can hide a rise.
@@ -191,15 +197,18 @@ func (p *pattern) discountRollout(from, settled float64) {
 	if ratio, _ := p.model.compare(later, p.jumped, week); ratio > 0 && ratio*(1+dayNoise) < p.ratio {
 		p.ratio = p.model.rise(later, p.jumped, week)
 	}
-	p.unconfirmed, p.tentative = p.jumped < settled, later < settled && p.ratio > jumpMin
+	p.unconfirmed = p.jumped < settled
+	p.tentative = later < settled && p.ratio > jumpMin
 }
 
 // weighGrowth measures the last week against the way in which the leak's own days differ. A trend is tentative unless
 // that week stands out from an earlier one. So is a slow rise that shows only against the oldest.
 func (p *pattern) weighGrowth(onset float64) {
-	c, start := p.model, p.end-week
+	c := p.model
+	start := p.end - week
 	weeks := min(math.Floor((start-onset)/week), slowWeeks)
-	chance, rises := scatter(c.dailyRatios(max(onset+week, start-week), p.end)), false
+	chance := scatter(c.dailyRatios(max(onset+week, start-week), p.end))
+	rises := false
 	for ago := 1.0; ago <= weeks; ago++ {
 		ratio, noise := c.compare(start, p.end, ago*week)
 		if math.Log(ratio) <= max(trendSigmas*max(chance, noise), trendMin) {
@@ -207,7 +216,8 @@ func (p *pattern) weighGrowth(onset float64) {
 		}
 		rises = true
 		if p.ratio == 1 && ago == weeks && weeks > trendWeeks {
-			p.ratio, p.tentative = 1/(1-(1-1/ratio)/ago), true
+			p.ratio = 1 / (1 - (1-1/ratio)/ago)
+			p.tentative = true
 		}
 	}
 	// Two weeks are too few to doubt a rise: that would miss more growth than it avoids false alarms.
@@ -229,13 +239,15 @@ func scatter(ratios []float64) float64 {
 // than the last one alone, so it corrects the ratio, unless the two clearly disagree. Blurred weeks may have got each
 // other's items, so only the mean of all of them counts.
 func (p *pattern) steadyGrowth(weeks float64) {
-	c, start := p.model, p.end-week
+	c := p.model
+	start := p.end - week
 	blurred := c.blur(start-week, p.end) > day
 	weeks = min(weeks, slowWeeks)
 	if !blurred {
 		weeks = min(math.Floor(weeks), trendWeeks)
 	}
-	last, earlier := c.sum(start, p.end), c.sum(start-weeks*week, start)/weeks
+	last := c.sum(start, p.end)
+	earlier := c.sum(start-weeks*week, start) / weeks
 	recent, noise := c.compare(start, p.end, week)
 	margin := trendSigmas * math.Hypot(noise, dayNoise/math.Sqrt(7))
 	ratio := 1.0
@@ -255,7 +267,8 @@ func (c *Curve) withoutHolidays(onset, mean float64) *Curve {
 	out := &Curve{From: c.From, To: c.To, steps: slices.Clone(c.steps)}
 	for end := unix(c.To); end > unix(c.To)-week && end-shift-week >= onset; end -= shift {
 		for _, pair := range [][2]float64{{end, end - week}, {end - week, end}} {
-			idle, busy := pair[0], pair[1]
+			idle := pair[0]
+			busy := pair[1]
 			var copies []step
 			for _, s := range since(c.steps, busy-shift) {
 				if s.from >= busy {
@@ -275,8 +288,10 @@ func (c *Curve) withoutHolidays(onset, mean float64) *Curve {
 // newLevel finds a sudden change after from, such as a rollout or a partial repair. It returns its factor and its time,
 // or else 1 and the end of c.
 func (c *Curve) newLevel(from, mean float64) (jump, at float64) {
-	end, best := unix(c.To), float64(jumpSigmas)
-	jump, at = 1, end
+	end := unix(c.To)
+	best := float64(jumpSigmas)
+	jump = 1
+	at = end
 	for length := shift / 2; end-length >= from+day; length += min(length, shift) {
 		start := end - length
 		after, afterNoise := c.compare(start, end, week)
@@ -294,7 +309,9 @@ func (c *Curve) newLevel(from, mean float64) (jump, at float64) {
 		size := math.Abs(math.Log(after / before))
 		score := size / math.Hypot(chance, math.Hypot(afterNoise, beforeNoise))
 		if score > best && size > math.Log(jumpMin) && c.standsOut(start, end, after > before) {
-			jump, at, best = after/before, start, score
+			jump = after / before
+			at = start
+			best = score
 		}
 	}
 	return jump, at
@@ -335,7 +352,8 @@ func (c *Curve) rise(from, to, period float64) float64 {
 // in either week, or that are blurred.
 func (c *Curve) dailyRatios(from, to float64) (ratios []float64) {
 	for end := to; end-day >= from; end -= day {
-		now, before := c.sum(end-day, end), c.sum(end-day-week, end-week)
+		now := c.sum(end-day, end)
+		before := c.sum(end-day-week, end-week)
 		bothActive := min(now, before) > idleDayShare*max(now, before)
 		if bothActive && max(c.blur(end-day, end), c.blur(end-day-week, end-week)) < shift {
 			ratios = append(ratios, now/before)
@@ -356,14 +374,16 @@ func (c *Curve) dailyRise(from, to float64) float64 {
 
 // changed compares a current rate with the usual one at this time of the day or the week.
 func (p *pattern) changed(current, now, age float64) (usual float64, changed bool) {
-	ago, factor := week, float64(changeFactor)
+	ago := week
+	factor := float64(changeFactor)
 	if age < week+2*hour {
 		ago = day
 	}
 	around := func(t float64) float64 { return p.model.rate(t-hour, t+hour) }
 	usual = around(now - ago)
 	if p.model.blur(now-ago-hour, now-ago+hour) > phaseBlurMax {
-		usual, factor = p.model.rate(now-ago, now), 2*changeFactor
+		usual = p.model.rate(now-ago, now)
+		factor = 2 * changeFactor
 	}
 	// Gradual growth can multiply the rate within a week, so a rise counts only against yesterday too.
 	usual *= p.ratio
@@ -408,7 +428,8 @@ func returning(s *Shape, end, current float64) *Future {
 	length := max(latest.to-latest.from, 1)
 	rate := latest.count / length
 	if latest.to >= end {
-		length, rate = max(previous.to-previous.from, (1+trendSpread)*length), max(current, rate)
+		length = max(previous.to-previous.from, (1+trendSpread)*length)
+		rate = max(current, rate)
 	}
 	p := pattern{period: period, centre: latest.from, ratio: 1}
 	if ratio := rate * length / previous.count; ratio > 1+dayNoise {

@@ -29,7 +29,8 @@ func (c *Curve) AfterHoliday(f *Future, expected bool) (*Future, bool) {
 		return f, false
 	}
 	expected = expected && weekends
-	usual, elapsed := before.Future(&shape, 0), unix(c.To)-start
+	usual := before.Future(&shape, 0)
+	elapsed := unix(c.To) - start
 	create := func(from, to float64, s Scenario) float64 {
 		switch {
 		case s == High:
@@ -76,7 +77,8 @@ func (c *Curve) lastWorkday() (start float64, found bool) {
 
 // missedWorkday reports whether the leak may have been due on a day since start, and whether it has had weekends.
 func (c *Curve) missedWorkday(start float64) (missed, weekends bool) {
-	end, workday := unix(c.To), c.workday()
+	end := unix(c.To)
+	workday := c.workday()
 	// days has the week before start, the latest first, from its first working day on.
 	var days []float64
 	for to := start; to > start-week-day && c.blur(to-day, to) <= shift; to -= day {

@@ -106,12 +106,14 @@ func fold(steps []step, period float64) (r arc, fits bool) {
 			sum += counts[end%phases]
 		}
 		if length := float64(end-i) * width; sum >= needed && length < r.length {
-			r.start, r.length = float64(i)*width, length
+			r.start = float64(i) * width
+			r.length = length
 		}
 		sum -= counts[i]
 	}
 	omitted := max(r.length/arcItems-r.length, 1)
-	r.start, r.length = r.start-omitted/2, r.length+omitted
+	r.start = r.start - omitted/2
+	r.length = r.length + omitted
 	return r, r.length <= arcMax*period && r.convincing(steps)
 }
 
@@ -120,10 +122,13 @@ func fold(steps []step, period float64) (r arc, fits bool) {
 func mayPause(steps []step, period float64) bool {
 	const parts = 2 / (1 - arcMax)
 	var counts [int(parts)]float64
-	first, last, spare := math.Inf(1), math.Inf(-1), (1-arcItems)*total(steps)
+	first := math.Inf(1)
+	last := math.Inf(-1)
+	spare := (1 - arcItems) * total(steps)
 	for i := range steps {
 		s := &steps[i]
-		first, last = min(first, s.first), max(last, s.last)
+		first = min(first, s.first)
+		last = max(last, s.last)
 		counts[uint64(s.first/(period/parts))%parts] += s.count / 2
 		counts[uint64(s.last/(period/parts))%parts] += s.count / 2
 	}
@@ -175,7 +180,8 @@ func (r *arc) hours(layout string) string {
 	} else if r.length > hour {
 		unit = 15 * time.Minute
 	}
-	from, to := moment(r.start).Round(unit), moment(r.start+r.length).Round(unit)
+	from := moment(r.start).Round(unit)
+	to := moment(r.start + r.length).Round(unit)
 	if from.Equal(to) {
 		return from.Format(layout) + " UTC"
 	}
@@ -185,7 +191,8 @@ func (r *arc) hours(layout string) string {
 // days names the weekdays on which a daily rhythm is active. A weekday that the leak has not reached counts as active.
 func (r *arc) days(steps []step) string {
 	var counts [7]float64
-	first, last := math.Inf(1), math.Inf(-1)
+	first := math.Inf(1)
+	last := math.Inf(-1)
 	for at, count := range r.cycles(steps) {
 		d := moment(at).Weekday()
 		counts[d], first, last = max(counts[d], count), min(first, at), max(last, at)

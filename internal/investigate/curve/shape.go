@@ -110,15 +110,20 @@ func (c *Curve) shape(current float64, reference []step) Shape {
 	if len(bursts) == 0 {
 		return Shape{}
 	}
-	onset, latest := bursts[0].from, bursts[len(bursts)-1]
+	onset := bursts[0].from
+	latest := bursts[len(bursts)-1]
 	steps = slices.DeleteFunc(steps, func(x step) bool { return x.from < onset || x.to > latest.to })
 	s := Shape{Onset: moment(onset), End: moment(latest.to), Count: total(steps), runs: runs}
-	first, last, watched := latest.to, onset, latest.to
+	first := latest.to
+	last := onset
+	watched := latest.to
 	for i := range steps {
 		x := &steps[i]
-		first, last = min(first, x.first), max(last, x.last)
+		first = min(first, x.first)
+		last = max(last, x.last)
 		if !x.inferred {
-			s.Seen, s.Samples = s.Seen+x.seen, s.Samples+1
+			s.Seen = s.Seen + x.seen
+			s.Samples = s.Samples + 1
 		}
 		if !x.inferred || x.to-x.from < nightMin {
 			watched = min(watched, x.from)
@@ -191,9 +196,11 @@ func (s *Shape) findPauses(steps []step, bursts []burst, watched float64) {
 			pause = max(pause, b.from-bursts[i].to)
 		}
 	}
-	start, count := unix(s.Onset), s.Count
+	start := unix(s.Onset)
+	count := s.Count
 	if x := &steps[0]; !x.inferred { // The time starts with an item, so n items span only n-1 gaps.
-		start, count = unix(s.First), count-x.count/max(x.seen, 1)
+		start = unix(s.First)
+		count = count - x.count/max(x.seen, 1)
 	}
 	s.Active = count / max(unix(s.Last)-start-paused, 1)
 	r, words := rhythmOf(steps, steps)
@@ -203,15 +210,18 @@ func (s *Shape) findPauses(steps []step, bursts []burst, watched float64) {
 		words = ""
 	}
 	if r.period == week && pause < day { // Quiet weekends alone are no weekly schedule.
-		r, words = arc{}, ""
+		r = arc{}
+		words = ""
 	}
-	pause, longest = max(pause, r.period-r.length), max(longest, r.length)
+	pause = max(pause, r.period-r.length)
+	longest = max(longest, r.length)
 	// One pause may be an outage. A leak that has outlasted all its bursts has become steady.
 	repeats := len(bursts) > 2 && paused >= pausedShareMin*age && latest.to-latest.from <= SilenceFactor*longest+pause
 	if r.period == 0 && !s.Blurred { // The leak may have a rhythm, and only slow down between its bursts.
 		most, how := rhythmOf(above(steps, trickleShare*usualRate(steps)), steps)
 		if most.period > 0 && most.period < week {
-			r, words = most, "mostly "+how
+			r = most
+			words = "mostly " + how
 		}
 	}
 	s.Rhythm = Rhythm{duration(r.period), words}
@@ -284,7 +294,8 @@ func burstsOf(steps, reference []step) []burst {
 // withoutStrays returns the bursts that are large enough for the silence around them.
 func withoutStrays(all []burst, reference []step) (bursts []burst) {
 	const trimmed, straySteps = 0.1, 2
-	count, largest := total(reference), 0.0
+	count := total(reference)
+	largest := 0.0
 	mean := (1 - 2*trimmed) * count / max(quantile(reference, 1-trimmed).to-quantile(reference, trimmed).from, 1)
 	for _, b := range all {
 		largest = max(largest, min(b.count, count))
@@ -322,7 +333,8 @@ func latestLeak(all []burst, end float64) (bursts, runs []burst) {
 	}
 	first := len(runs) - 1
 	for ; first > 0; first-- {
-		a, b := runs[first-1], runs[first]
+		a := runs[first-1]
+		b := runs[first]
 		similar := a.count >= b.count/runFactor && (b.count >= a.count/runFactor || b.to >= end)
 		if !similar || max(a.to-a.from, b.to-b.from) > runMax || b.from-a.from > Month.Seconds() {
 			break

@@ -27,10 +27,12 @@ func (c *Curve) firstHours(onset, current float64) *Future {
 	if length < hour/2 {
 		return Constant(current)
 	}
-	least, most := current, current
+	least := current
+	most := current
 	for i := 0.0; i < parts; i++ {
 		rate := c.rate(end-(i+1)*length, end-i*length)
-		least, most = min(least, rate), max(most, rate)
+		least = min(least, rate)
+		most = max(most, rate)
 	}
 	if most-least < trendSigmas*math.Sqrt(parts)*c.uncertainty(onset, end)*most+trendMin*most {
 		return Constant(current)
@@ -60,7 +62,8 @@ func (c *Curve) AfterFirstRun(s *Shape) *Future {
 // days that were seen return after a week, except for the low first ones of a rollout. A working day fills the others.
 // The calendar is of no help, since the application's time zone and its weekend are unknown.
 func (c *Curve) firstDays(s *Shape, current float64) *Future {
-	now, days := unix(c.To), c.days(unix(s.Onset))
+	now := unix(c.To)
+	days := c.days(unix(s.Onset))
 	first := now - float64(len(days)+1)*day
 	if begun := c.sum(first, first+day); begun > jumpMin*slices.Max(days) {
 		days = append(days, begun) // Only the day of the onset was a working day.
@@ -98,7 +101,8 @@ func (c *Curve) firstDays(s *Shape, current float64) *Future {
 		return count
 	}
 	// The scenario High has larger days if the few that were seen may include a weekend, or if a rollout goes on.
-	hidden, larger := c.hiddenGrowth(unix(s.Onset)), 1.0
+	hidden := c.hiddenGrowth(unix(s.Onset))
+	larger := 1.0
 	if len(days) < daysEnough {
 		larger = max(c.Busiest(duration(day), s.Onset)/max(days[latest], 1), 1)
 	}

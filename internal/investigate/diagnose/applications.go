@@ -209,7 +209,8 @@ func (b *application) sources() (from []string) {
 
 // why describes the application's observed activity.
 func (b *application) why() string {
-	library, ids := "", ""
+	library := ""
+	ids := ""
 	for _, w := range b.writers {
 		if name := clients.DefaultOf(w.id); name != "" {
 			library = name
@@ -350,7 +351,8 @@ func (f *findings) logsShowLeak(h *Horseman) bool {
 		if !b.leaks() || b.startedOnce() || (b.inits < youngBirths && !b.usesOnce()) {
 			continue
 		}
-		h.Status, h.Confidence = Half, Likely
+		h.Status = Half
+		h.Confidence = Likely
 		h.Sentence = fmt.Sprintf("%s requested %s producer ids", b.described(everyone), phrase.Exact(float64(b.inits)))
 		if b.usesOnce() {
 			h.Sentence += fmt.Sprintf(" and wrote %s", phrase.Plural(float64(b.produces), "time", "times"))

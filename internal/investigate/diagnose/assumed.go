@@ -217,7 +217,8 @@ func (f *findings) assumedForStart(v *Verdict) (out []Assumption) {
 	if f.scan.Remains {
 		return f.assumedForRecovery()
 	}
-	warns, replicas := v.Restart != nil, map[int32]int{}
+	warns := v.Restart != nil
+	replicas := map[int32]int{}
 	for _, t := range f.topics {
 		if !t.leavesProducers() || (!warns && t.leak != realLeak) {
 			continue

@@ -28,7 +28,8 @@ func batchingOf(tails []*evidence.Tail) (b batching) {
 // offsets. A tail with few batches takes their size and number from the other partitions. Otherwise one small batch of
 // a leak would represent all records of the large batches before it.
 func (b batching) scale(tail *evidence.Tail, read, appended float64) float64 {
-	scale, batches := appended/read, float64(tail.Batches)
+	scale := appended / read
+	batches := float64(tail.Batches)
 	if scale <= 1 || batches < 1 || batches >= batchesFew {
 		return scale
 	}

@@ -54,7 +54,8 @@ func (f *findings) narrowingWords(v *Verdict) string {
 	}
 	const lead = "The time left depends on "
 	// byLeak is the range that would remain if the load at which the broker fails were known.
-	future, limit := projectionOf(h.load), Fillable*h.HeapMax-h.RestLeast
+	future := projectionOf(h.load)
+	limit := Fillable*h.HeapMax - h.RestLeast
 	byLeak := Range{future.high.Until(limit), future.low.Until(limit)}
 	measured := h.RestLeast >= h.RestMost
 	switch {
@@ -74,7 +75,8 @@ func (f *findings) narrowingWords(v *Verdict) string {
 // diskWords returns a sentence on the disk space that leaked producer entries will take on an Ottla broker. Ottla keeps
 // an entry until the producer's records are deleted.
 func (f *findings) diskWords() string {
-	perSecond, longest := 0.0, time.Duration(0)
+	perSecond := 0.0
+	longest := time.Duration(0)
 	for _, t := range f.ranked {
 		perSecond += t.entries
 		if t.topic == nil {

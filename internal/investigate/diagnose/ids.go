@@ -65,7 +65,8 @@ func (f *findings) readIDs() idHistory {
 	}
 	var slots []curve.Slot
 	for i := 1; i < len(h.points); i++ {
-		a, b := h.points[i-1], &h.points[i]
+		a := h.points[i-1]
+		b := &h.points[i]
 		// The number of producers across a restart is unknown.
 		if jump := b.PID - a.PID - 1; jump >= evidence.RestartJump {
 			for j := i; j < len(h.points); j++ {
@@ -94,7 +95,8 @@ func (f *findings) sightings() (all []evidence.ClockPoint) {
 	if f.counter.Model == evidence.IDsRandom || f.counter.Model == evidence.IDsUnknown {
 		return nil
 	}
-	most, until := f.counter.counterMost(len(f.scan.Brokers)), f.scan.Ended.Add(time.Hour).UnixMilli()
+	most := f.counter.counterMost(len(f.scan.Brokers))
+	until := f.scan.Ended.Add(time.Hour).UnixMilli()
 	add := func(p evidence.ClockPoint) {
 		t := f.byName[p.Topic]
 		ofThisCluster := p.PID >= 0 && (most == 0 || p.PID <= most)
@@ -240,7 +242,8 @@ func (f *findings) limitByIDs(t *topicFacts) {
 		if from := slots[i].From; end.Sub(from) >= day || i == 0 {
 			x := curve.Slot{From: from, To: end, Count: f.ids.curve.Sum(from, end) + f.ids.off}
 			if entries := t.curve.Sum(from, end); entries > f.ids.off {
-				days, ratios = append(days, x), append(ratios, entries/x.Count)
+				days = append(days, x)
+				ratios = append(ratios, entries/x.Count)
 			}
 			end = from
 		}
@@ -248,7 +251,8 @@ func (f *findings) limitByIDs(t *topicFacts) {
 	usual := median(slices.Clone(ratios))
 	if usual > t.fanOut/explainedEnough {
 		t.fanOut = max(min(usual, float64(t.partitions)), 1)
-		t.births, t.current = t.entries/t.fanOut, t.entries/t.fanOut
+		t.births = t.entries / t.fanOut
+		t.current = t.entries / t.fanOut
 	}
 	var excessive []curve.Slot
 	for i, x := range days {
@@ -268,13 +272,19 @@ func (f *findings) follow(faint, clear []*topicFacts) bool {
 	if len(faint) == 0 {
 		return false
 	}
-	own, others, ids := idsOf(faint), idsOf(clear), f.ids.curve
-	from, hits, thinned := later(own.From, ids.From), 0.0, false
+	own := idsOf(faint)
+	others := idsOf(clear)
+	ids := f.ids.curve
+	from := later(own.From, ids.From)
+	hits := 0.0
+	thinned := false
 	for _, t := range faint {
-		hits, thinned = hits+float64(t.shape.Samples), thinned || t.history.Thinned
+		hits = hits + float64(t.shape.Samples)
+		thinned = thinned || t.history.Thinned
 	}
 	// Before another leak's oldest record, its ids would be taken for those of the faint curves.
-	slots, known := ids.Slots(), ids.From
+	slots := ids.Slots()
+	known := ids.From
 	for _, t := range clear {
 		if t.shape.Older && t.shape.Mean/t.fanOut > (1-ownPastShare)*own.Rate(from, ids.To) {
 			known = later(known, t.curve.From)
@@ -290,7 +300,8 @@ func (f *findings) follow(faint, clear []*topicFacts) bool {
 		hits = max(hits*own.Sum(from, ids.To)/max(own.Count(), 1), faintHitsMin)
 	}
 	rest, sampled := ids.Sum(from, ids.To)-others.Sum(from, ids.To), own.Sum(from, ids.To)
-	least, most := sampled*math.Pow(1-1.3/math.Sqrt(hits), 2), sampled*math.Pow(1+1.5/math.Sqrt(hits), 2)
+	least := sampled * math.Pow(1-1.3/math.Sqrt(hits), 2)
+	most := sampled * math.Pow(1+1.5/math.Sqrt(hits), 2)
 	if rest < max(least, 10*f.ids.off, ownShareMin*ids.Sum(from, ids.To)) || (rest > most && !thinned) {
 		return false
 	}
@@ -303,7 +314,8 @@ func (f *findings) follow(faint, clear []*topicFacts) bool {
 		spare += t.localBirths()
 	}
 	for _, t := range faint {
-		part, seen := t.curve.Count()/t.fanOut/own.Count(), t.shape
+		part := t.curve.Count() / t.fanOut / own.Count()
+		seen := t.shape
 		counted := slotsUntil(slots, t.curve.To)
 		followed := curve.OfSlots(known, t.curve.To, counted...).Scaled(part * t.fanOut)
 		if known.After(ids.From) {
@@ -315,12 +327,16 @@ func (f *findings) follow(faint, clear []*topicFacts) bool {
 		t.now = present{witnessed: t.now.witnessed}
 		// The few new producers in the newest records show no rate, but the counter does.
 		if c := &f.counter; c.Known && spare*c.Span.Seconds() >= newbornFew && precise(spare, c.Error) {
-			t.current, t.now.rate, t.now.last = part*spare, part*spare*t.fanOut, f.scan.Ended
+			t.current = part * spare
+			t.now.rate = part * spare * t.fanOut
+			t.now.last = f.scan.Ended
 			t.now.pace = Pace{Activity: Running, From: f.scan.Started, To: f.scan.Ended}
 			t.how = "its share of the new producer ids"
 		}
 		t.shape = t.curve.Shape(t.now.rate)
-		t.shape.Seen, t.shape.Samples, t.confirmed = seen.Seen, seen.Samples, t.shape.Count > 0
+		t.shape.Seen = seen.Seen
+		t.shape.Samples = seen.Samples
+		t.confirmed = t.shape.Count > 0
 	}
 	return true
 }
@@ -348,7 +364,8 @@ func slotsUntil(slots []curve.Slot, end time.Time) []curve.Slot {
 // no other curve explains, if they explain the counter now. A leak whose records show its start gets none.
 func (f *findings) extend(topics []*topicFacts) {
 	ids, all := f.ids.curve, idsOf(topics)
-	rates, total := map[*topicFacts]float64{}, 0.0
+	rates := map[*topicFacts]float64{}
+	total := 0.0
 	var open []*topicFacts
 	for _, t := range topics {
 		rates[t] = t.curve.Rate(later(t.curve.From, t.curve.To.Add(-week)), t.curve.To) / t.fanOut
@@ -364,7 +381,8 @@ func (f *findings) extend(topics []*topicFacts) {
 		}
 		return rate
 	}
-	slots, shared := ids.Slots(), lacking(ids.From)
+	slots := ids.Slots()
+	shared := lacking(ids.From)
 	if len(open) == 0 || shared < ownShareMin*total || len(open)*len(slots) > inferredMax {
 		return
 	}
@@ -373,7 +391,8 @@ func (f *findings) extend(topics []*topicFacts) {
 	for _, t := range open {
 		from = later(from, t.shape.First)
 	}
-	explained, background := all.Sum(from, ids.To)/max(ids.Sum(from, ids.To), 1), 0.0
+	explained := all.Sum(from, ids.To) / max(ids.Sum(from, ids.To), 1)
+	background := 0.0
 	if explained < explainedEnough || (explained > 1/explainedEnough && len(open) == 1) {
 		return
 	} else if explained < 1-startShare {
@@ -462,7 +481,8 @@ func (f *findings) unaccountedWords() string {
 // backdated topics. Any id that was in use before shows how far the counter had come.
 func (f *findings) recentIDs() (ids float64, known bool) {
 	ever, known := f.counter.Ever()
-	before, reached := f.scan.Ended.Add(-firstPauseMax).UnixMilli(), int64(0)
+	before := f.scan.Ended.Add(-firstPauseMax).UnixMilli()
+	reached := int64(0)
 	for i := range f.scan.Histories {
 		for _, x := range f.scan.Histories[i].Samples {
 			if x.PID <= ever && x.To < before {

@@ -48,7 +48,8 @@ func (w *IDWalk) Add(p evidence.CounterProbe) {
 		w.inBlocks += float64(blockSize - 1 - before%blockSize + p.PID%blockSize)
 		w.met += int64(order(block > w.base))
 	case block > w.base: // The used part of an older block may precede the walk.
-		w.inBlocks, w.met = w.inBlocks+float64(p.PID%blockSize), w.met+1
+		w.inBlocks = w.inBlocks + float64(p.PID%blockSize)
+		w.met = w.met + 1
 	}
 	w.probes++
 	if w.probes == 1 || p.PID < w.least {

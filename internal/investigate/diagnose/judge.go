@@ -43,7 +43,10 @@ func (f *findings) judge() {
 		}
 		for _, t := range small {
 			if t.trend.Mean >= curve.StrayShare*mean {
-				t.leak, t.minor, t.harmless, t.why = realLeak, false, false, ""
+				t.leak = realLeak
+				t.minor = false
+				t.harmless = false
+				t.why = ""
 			}
 		}
 	}
@@ -82,7 +85,8 @@ func (f *findings) judgeTopic(t *topicFacts) {
 	case !proven:
 		large = f.fillsHeap(t, &live)
 	case t.over && f.canReturn(t):
-		large, t.harmless = true, false
+		large = true
+		t.harmless = false
 	case t.over && x.onHoliday: // Most such leaks are repaired, so only a dangerous return counts.
 		large = peak > shareFound
 	case x.mayResume:
@@ -101,7 +105,8 @@ func (f *findings) judgeTopic(t *topicFacts) {
 	tooFew := rate < birthsPerSecondMin || (producers < youngBirths && !t.churns())
 	switch {
 	case t.hideout:
-		t.leak, t.why = maybeLeak, whyHideout
+		t.leak = maybeLeak
+		t.why = whyHideout
 	case expiresAtOnce && peak < harmlessShare:
 		t.why = "its records are dated so far in the past that their entries expire at once"
 	case !proven && f.mayBeRestart(t, large):
@@ -110,16 +115,20 @@ func (f *findings) judgeTopic(t *topicFacts) {
 		mayContinue := t.pace.Activity != Stopped && !f.scan.Remains
 		likeLeak := t.newborn >= newbornEnough && t.batchesMedian <= batchesRemembered && !jobs
 		if mayContinue && likeLeak {
-			t.leak, t.why = maybeLeak, "the scan could not determine whether new producers still appear"
+			t.leak = maybeLeak
+			t.why = "the scan could not determine whether new producers still appear"
 		}
 	case proven && !large && tooFew:
 		t.why = "the topic gets too few new producers to matter"
 	case t.livesOn() && t.harmless:
-		t.minor, t.why = true, "its new producers are reused, and too few to matter"
+		t.minor = true
+		t.why = "its new producers are reused, and too few to matter"
 	case jobs:
-		t.minor, t.why = true, "its producers are short jobs, and too few to matter"
+		t.minor = true
+		t.why = "its producers are short jobs, and too few to matter"
 	case t.livesOn() && x.Age() < day:
-		t.leak, t.why = maybeLeak, whyReused
+		t.leak = maybeLeak
+		t.why = whyReused
 	case !proven && f.tooYoung(t, &live, large):
 	default:
 		t.leak = realLeak
@@ -129,13 +138,15 @@ func (f *findings) judgeTopic(t *topicFacts) {
 // canReturn reports whether a leak that has stopped filled much of a heap, and has not yet stayed away for longer than
 // a monthly job does, or an application over the holidays.
 func (f *findings) canReturn(t *topicFacts) bool {
-	x, patience := t.trend, outlook
+	x := t.trend
+	patience := outlook
 	if (x.Age() <= jobMax && !x.Bursts) || x.Rhythm.Period >= week {
 		patience = curve.Month
 	} else if !x.Bursts {
 		return false
 	}
-	shares, fullest := map[int32]float64{}, 0.0
+	shares := map[int32]float64{}
+	fullest := 0.0
 	for _, p := range f.partitions[t.name] {
 		for _, id := range p.Replicas {
 			shares[id] += t.shares[p.Index]
@@ -155,7 +166,8 @@ func (f *findings) mayBeRestart(t *topicFacts, fills bool) bool {
 	case t.span > 0 && few && !fills:
 		t.why = "its few new producers appeared within an hour, as in a rolling restart"
 	case t.livesOn() && f.hasGoneOn(t) && t.newborn >= newbornEnough:
-		t.leak, t.why = maybeLeak, whyReused
+		t.leak = maybeLeak
+		t.why = whyReused
 	case t.livesOn():
 		t.why = "its new producers are reused"
 	case float64(t.rose) >= survivalHealthy*float64(t.newborn):

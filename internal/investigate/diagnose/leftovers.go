@@ -79,9 +79,11 @@ func LifeOfNames(s *evidence.Scan, kind evidence.Kind) time.Duration {
 
 // lifeOfNames is like LifeOfNames, and also reports whether the time is an assumed default.
 func lifeOfNames(s *evidence.Scan, kind evidence.Kind) (life time.Duration, assumed bool) {
-	keys, unit := []string{keyTransactionalExpiration, keyRedpandaExpiration}, time.Millisecond
+	keys := []string{keyTransactionalExpiration, keyRedpandaExpiration}
+	unit := time.Millisecond
 	if kind == evidence.ConsumerGroups {
-		keys, unit = []string{keyOffsetsRetention}, time.Minute
+		keys = []string{keyOffsetsRetention}
+		unit = time.Minute
 	}
 	for _, given := range []evidence.Given{{}, s.Given} { // A value that was read takes precedence, under either key.
 		for _, key := range keys {
@@ -119,15 +121,18 @@ func (f *findings) addLeftovers(loads map[int32]*load) {
 	for _, kind := range kinds[1:] {
 		l := Leftover{Kind: kind, Basis: evidence.Unchecked, RateBasis: evidence.Unchecked}
 		l.life, l.LifeAssumed = lifeOfNames(f.scan, kind)
-		l.Key, l.BytesEach = keyOffsetsRetention, groupBytes+offsetBytes
+		l.Key = keyOffsetsRetention
+		l.BytesEach = groupBytes + offsetBytes
 		var ofTopics pile
 		if kind == evidence.TransactionalIDs {
-			l.Key, l.BytesEach = keyTransactionalExpiration, transactionalIDBytes
+			l.Key = keyTransactionalExpiration
+			l.BytesEach = transactionalIDBytes
 			ofTopics = f.idsOfTopics(&l)
 		}
 		f.addTally(&l)
 		all := f.traceLeftover(&l, ofTopics)
-		count, rate := all.count, all.rate
+		count := all.count
+		rate := all.rate
 		l.LifeSeconds = l.life.Seconds()
 		f.spread(loads, kind, all)
 		// Deploying an application also creates transactional ids or groups. Growth therefore proves a leak only if
@@ -178,7 +183,9 @@ func (f *findings) pileMatters(kind evidence.Kind, p pile) bool {
 func (f *findings) traceLeftover(l *Leftover, ofTopics pile) pile {
 	now := present{witnessed: len(f.missing) == 0 && complete(l.RateBasis)}
 	if l.growing && f.talliedRate(l.Kind)*l.measured.Seconds() >= newbornFew {
-		now.pace.Activity, now.rate, now.last = Running, l.PerSecond, f.scan.Ended
+		now.pace.Activity = Running
+		now.rate = l.PerSecond
+		now.last = f.scan.Ended
 	}
 	var all pile
 	c, shape := f.upToNow(curve.Of(f.histories[historyKey{l.Kind, ""}]...), now)
@@ -189,10 +196,12 @@ func (f *findings) traceLeftover(l *Leftover, ofTopics pile) pile {
 		all = l.trend.pile(forecast, 1, forecast.Held(0), l.BytesEach)
 	} else if l.Kind == evidence.TransactionalIDs {
 		if i := slices.IndexFunc(f.ranked, (*topicFacts).leaksIDsInRhythm); i >= 0 {
-			l.trend, all = f.ranked[i].trend, ofTopics
+			l.trend = f.ranked[i].trend
+			all = ofTopics
 		}
 	}
-	t, part := l.trend, 1.0
+	t := l.trend
+	part := 1.0
 	switch {
 	// The trend does not apply if the ids or groups are deleted after use, or if the history is too short for a count.
 	case t == nil,
@@ -226,7 +235,8 @@ func (f *findings) traceLeftover(l *Leftover, ofTopics pile) pile {
 	}
 	var out pile
 	out.add(all, part)
-	out.count, out.bytes = l.Count, l.Count*l.BytesEach
+	out.count = l.Count
+	out.bytes = l.Count * l.BytesEach
 	return out
 }
 
@@ -273,7 +283,10 @@ func (f *findings) addTally(l *Leftover) {
 	l.life = min(l.life, scaled(l.life, 1-uncommitted)+scaled(checkInterval, uncommitted))
 	raisesEstimate := t.Basis == evidence.AtLeast && t.Count >= l.Count
 	if t.Basis == evidence.Counted || t.Basis == evidence.Estimated || raisesEstimate {
-		l.Count, l.Basis, l.At, l.How = bounded(t.Count), t.Basis, t.At, t.How
+		l.Count = bounded(t.Count)
+		l.Basis = t.Basis
+		l.At = t.At
+		l.How = t.How
 	}
 	l.measured = max(t.Measured(), 0)
 	if l.measured == 0 {

@@ -32,7 +32,8 @@ func lifeOfScan(s *evidence.Scan) life {
 	switch {
 	case b.most > 0 && (narrow || b.most < l.Expiration()):
 		l.Seconds = b.most.Seconds() // The forecast must not be too low.
-		l.Assumed, l.Measured = false, true
+		l.Assumed = false
+		l.Measured = true
 		l.Source = fmt.Sprintf("%s: measured from the oldest listed entries; the configuration was not read",
 			evidence.SourceSets)
 		l.Rule += "; the listed entries show " + l.words()
@@ -47,7 +48,8 @@ func lifeOfScan(s *evidence.Scan) life {
 
 // words returns the expiration as a part of a sentence. A measured one is a range.
 func (l StateLife) words() string {
-	least, most := inWords(evidence.Duration(l.Least)), inWords(l.Expiration())
+	least := inWords(evidence.Duration(l.Least))
+	most := inWords(l.Expiration())
 	switch {
 	case !l.Measured:
 		return most
@@ -71,7 +73,8 @@ func boundsOfLife(s *evidence.Scan, check time.Duration) (all lifeBounds) {
 	if len(byTopic) == 0 {
 		return all
 	}
-	histories, partitions := historiesOf(s), partitionsByTopic(s)
+	histories := historiesOf(s)
+	partitions := partitionsByTopic(s)
 	for topic, sets := range byTopic {
 		oldest := slices.MinFunc(sets, func(a, b *evidence.ProducerSet) int {
 			return cmp.Or(cmp.Compare(a.OldestTime, b.OldestTime), cmp.Compare(a.Partition, b.Partition))
@@ -108,7 +111,8 @@ func youngestExpired(h *evidence.History, sets []*evidence.ProducerSet, oldest i
 		return 0
 	}
 	var listedAt, wroteAgain, started int64
-	leastPID, listed := sets[0].LeastPID, map[int32]bool{-1: whole}
+	leastPID := sets[0].LeastPID
+	listed := map[int32]bool{-1: whole}
 	for _, set := range sets {
 		listed[set.Partition] = true
 		listedAt = max(listedAt, set.At.UnixMilli())

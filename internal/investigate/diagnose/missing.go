@@ -21,7 +21,8 @@ func missingBrokers(s *evidence.Scan) (out []MissingBroker) {
 	for i := range s.Partitions {
 		for _, id := range s.Partitions[i].Replicas {
 			if !known[id] && id >= 0 && len(s.Brokers) > 0 && len(out) < evidence.BrokersMax {
-				known[id], out = true, append(out, MissingBroker{ID: id, Down: true})
+				known[id] = true
+				out = append(out, MissingBroker{ID: id, Down: true})
 			}
 		}
 	}

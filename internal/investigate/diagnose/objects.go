@@ -158,7 +158,8 @@ func (f *findings) onHeap() []HeapCause {
 		o := HeapCause{ID: c.id, Name: c.name, Status: Absent}
 		for _, n := range f.scan.HeapObjects {
 			if slices.Contains(c.classes, n.Class) {
-				o.Objects, o.Bytes = o.Objects+n.Objects, o.Bytes+float64(n.Bytes)
+				o.Objects = o.Objects + n.Objects
+				o.Bytes = o.Bytes + float64(n.Bytes)
 			}
 		}
 		if o.Objects == 0 {
@@ -173,7 +174,8 @@ func (f *findings) onHeap() []HeapCause {
 			o.Status = Half
 		}
 		if o.Status != Absent {
-			o.Means, o.Next = c.means, c.next
+			o.Means = c.means
+			o.Next = c.next
 		}
 		out = append(out, o)
 	}

@@ -35,7 +35,9 @@ type flow struct {
 
 // recentCurve returns the new producers of the time that the tails cover, and the entries that each represents.
 func (f *topicFacts) recentCurve() (c *curve.Curve, weight float64) {
-	times, most, lag := f.birthTimes(), 0.0, f.backdated().Milliseconds()
+	times := f.birthTimes()
+	most := 0.0
+	lag := f.backdated().Milliseconds()
 	if n := len(times); n > 0 && times[n*9/10] > f.at { // The clock of the producers is ahead.
 		lag = f.at - times[n*9/10]
 	}
@@ -46,7 +48,8 @@ func (f *topicFacts) recentCurve() (c *curve.Curve, weight float64) {
 	limit := int64(0)
 	for _, p := range f.parts {
 		if p.since > 0 && p.entries >= minorPart*most {
-			h.From, h.Complete = min(h.From, p.since+lag), h.Complete && p.whole
+			h.From = min(h.From, p.since+lag)
+			h.Complete = h.Complete && p.whole
 			if p.cut {
 				limit = max(limit, p.since+lag)
 			}
@@ -66,9 +69,11 @@ func (f *topicFacts) recentCurve() (c *curve.Curve, weight float64) {
 			ids, entries, unlisted = ids+1, entries+float64(p.bornIn), unlisted-float64(int(p.bornIn)*order(p.later))
 		}
 	}
-	h.Samples, weight = slots.Samples(1), max(entries/max(ids, 1), 1)
+	h.Samples = slots.Samples(1)
+	weight = max(entries/max(ids, 1), 1)
 	// Of the producers that are not listed, only the number and the interval are known.
-	from, to := time.UnixMilli(h.From), time.UnixMilli(h.To)
+	from := time.UnixMilli(h.From)
+	to := time.UnixMilli(h.To)
 	first := curve.Slot{From: from, To: earlier(cmp.Or(f.watched.from, to), to)}
 	for _, p := range f.parts {
 		first.Count += p.unlisted / weight
@@ -88,9 +93,11 @@ func (f *topicFacts) recentCurve() (c *curve.Curve, weight float64) {
 
 // watchedShare returns the share of the sample's new entries that is in partitions which were read twice.
 func (f *topicFacts) watchedShare() float64 {
-	watched, all := 1.0, 1.0
+	watched := 1.0
+	all := 1.0
 	for _, p := range f.parts {
-		watched, all = watched+p.entries*float64(order(p.twice)), all+p.entries
+		watched = watched + p.entries*float64(order(p.twice))
+		all = all + p.entries
 	}
 	return watched / all
 }
@@ -99,15 +106,19 @@ func (f *topicFacts) watchedShare() float64 {
 // whether that curve continues. intact must be false if a broker was missing, because that can also lower the rate.
 func (f *topicFacts) observe(intact bool) {
 	var s curve.Shape
-	weight, scale := 1.0, float64(f.written)/float64(max(f.sampled, 1))/f.watchedShare()
+	weight := 1.0
+	scale := float64(f.written) / float64(max(f.sampled, 1)) / f.watchedShare()
 	if f.newborn >= newbornFew {
 		f.recent, weight = f.recentCurve()
 		s, f.recent = f.recent.Shape(0), f.recent.Scaled(weight)
 	}
-	watched, seen := f.watched.length(), f.watched.seen
-	usual, patience := weight*s.Active, time.Duration(0)
+	watched := f.watched.length()
+	seen := f.watched.seen
+	usual := weight * s.Active
+	patience := time.Duration(0)
 	if s.Bursts {
-		usual, patience = weight*s.Mean, s.Patience
+		usual = weight * s.Mean
+		patience = s.Patience
 		// Tails of a few minutes always look like one run of a weekly job. Only the history can show such a schedule.
 		if s.Age() < youngAge {
 			patience = curve.SilenceFactor * s.Pause
@@ -129,16 +140,20 @@ func (f *topicFacts) observe(intact bool) {
 	doubtfulDrop := change < -changeSigmas && (!intact || seen == 0)
 
 	f.pace = Pace{Activity: Running, From: f.watched.from, To: f.watched.to}
-	f.entries, f.how = usual, "new producers in the sampled records, confirmed by a second sample"
+	f.entries = usual
+	f.how = "new producers in the sampled records, confirmed by a second sample"
 	switch {
 	case f.silence.stops(0): // Its trend decides whether that is a pause.
-		f.pace.Activity, f.entries, f.how = Unmeasured, 0, "new producers no longer appear"
+		f.pace.Activity = Unmeasured
+		f.entries = 0
+		f.how = "new producers no longer appear"
 	case silent || watched == 0 || doubtfulDrop:
 		f.pace = Pace{Activity: Unmeasured, From: momentOf(float64(f.firstBirth)), To: momentOf(float64(f.lastBirth))}
 		f.how = "new producers in the sampled records; the current rate was not measured"
 	case waves && change <= changeSigmas: // The scan may have seen a part of a pause.
 	case math.Abs(change) > changeSigmas || usual == 0:
-		f.entries, f.how = measured, "new producers between the scan's two samples"
+		f.entries = measured
+		f.how = "new producers between the scan's two samples"
 	case intact && seen >= birthsConfirm:
 		f.entries = min(max(usual, measured-agreeSigmas*sigma), measured+agreeSigmas*sigma)
 	}

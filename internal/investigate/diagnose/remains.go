@@ -117,7 +117,8 @@ func (f *findings) unproven(hs []Horseman) []Horseman {
 		// its status, because it does not depend on the missing files.
 		ofLeaks := h.ID == "H4" && len(f.ranked) > 0
 		if h.Status == Absent && !ofLeaks {
-			h.Status, h.Why = NotChecked, whyPartial
+			h.Status = NotChecked
+			h.Why = whyPartial
 		}
 	}
 	return hs
@@ -214,7 +215,8 @@ func (f *findings) byNumbers(h *Horseman) bool {
 	if !r.known || f.covered >= 0.5 {
 		return false
 	}
-	entries, once := phrase.Count(r.entries), r.usedOnce()
+	entries := phrase.Count(r.entries)
+	once := r.usedOnce()
 	source := "entries on the heap"
 	h.Evidence = []Number{{Name: "entries of producers", Value: r.entries, Source: source}}
 	if r.batches > 0 {
@@ -225,24 +227,29 @@ func (f *findings) byNumbers(h *Horseman) bool {
 	h.Sentence = "the broker holds " + entries + " producer entries"
 	switch {
 	case f.manyUsedOnce():
-		h.Status, h.Confidence = Found, Possible
+		h.Status = Found
+		h.Confidence = Possible
 		h.Sentence = fmt.Sprintf("%s entries belong to producers that were used once", phrase.Count(r.entries*once))
 		h.Why = fmt.Sprintf("%.2f batches per entry", r.batches)
 	case f.growing():
 		h.Status, h.Confidence, h.Sentence = Half, Possible, r.growth.words()
 		h.Why = "many applications starting together could also cause this"
 		if r.growth.span() >= restartSpan && !r.growth.Guessed {
-			h.Confidence, h.Why = Likely, "the growth lasted too long to be caused by applications restarting"
+			h.Confidence = Likely
+			h.Why = "the growth lasted too long to be caused by applications restarting"
 		}
 	case r.entries >= manyEntries && once >= newbornShareNone,
 		r.entries >= fewEntries && once >= newbornShareFound && f.largestShare(f.loaded) >= shareAbsent:
-		h.Status, h.Confidence = Half, Possible
+		h.Status = Half
+		h.Confidence = Possible
 		h.Sentence = fmt.Sprintf("at least %s of %s entries belong to producers that were used once",
 			phrase.Percent(once), entries)
 	case r.atLeast:
-		h.Sentence, h.Why = "the broker holds at least "+entries+" producer entries", whyPartial
+		h.Sentence = "the broker holds at least " + entries + " producer entries"
+		h.Why = whyPartial
 	case r.entries < fewEntries:
-		h.Status, h.Sentence = Absent, h.Sentence+", too few for a leak"
+		h.Status = Absent
+		h.Sentence = h.Sentence + ", too few for a leak"
 		if r.entries == 0 {
 			h.Sentence = "the broker holds no producer entries"
 		}
@@ -313,7 +320,8 @@ func (f *topicFacts) addSummaries() {
 	if entries <= 0 {
 		return
 	}
-	f.firstBirth, f.lastBirth = first, last
+	f.firstBirth = first
+	f.lastBirth = last
 	f.span = max(evidence.Between(first, last), time.Second)
 	// Estimate the number of distinct producers, since one producer can have entries in many partitions. Cap the
 	// estimate at the size of the producer id range and, if known, at the number of producers that wrote only one batch
@@ -323,7 +331,8 @@ func (f *topicFacts) addSummaries() {
 		ids = math.Min(ids, float64(f.usedOnce))
 	}
 	f.spread = float64(entries) / ids
-	f.newborn, f.total = int64(ids), max(int64(ids), int64(float64(f.total)/f.spread))
+	f.newborn = int64(ids)
+	f.total = max(int64(ids), int64(float64(f.total)/f.spread))
 	f.newTransactional += int64(math.Round(float64(transactional) / f.spread))
 	if f.lifeMedian >= shortLife {
 		// The median producer started halfway through the observed period, so it can have lived for only half of it.
@@ -349,7 +358,10 @@ func (f *findings) latestRate(t *topicFacts) {
 	if !x.future.Repeats() {
 		x.future = curve.Constant(rate)
 	}
-	t.pace, t.entries, t.births, t.current = x.pace, rate, rate/t.fanOut, rate/t.fanOut
+	t.pace = x.pace
+	t.entries = rate
+	t.births = rate / t.fanOut
+	t.current = rate / t.fanOut
 	t.how = "new producers in the leak's last hour"
 }
 

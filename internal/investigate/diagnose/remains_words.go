@@ -174,7 +174,8 @@ func (f *findings) takenWords(v *Verdict) string {
 		return "The files contain no count of producer entries."
 	}
 	var counts []string
-	bytes, least := 0.0, ""
+	bytes := 0.0
+	least := ""
 	for _, p := range parts {
 		bytes += p.Bytes
 		if p.Basis == evidence.AtLeast {
@@ -188,7 +189,8 @@ func (f *findings) takenWords(v *Verdict) string {
 	case bytes == 0:
 		return "The broker holds no producer entries."
 	}
-	heapMax, guessed := v.Worst.JudgedMax, v.Worst.HeapMax == 0
+	heapMax := v.Worst.JudgedMax
+	guessed := v.Worst.HeapMax == 0
 	of := fmt.Sprintf("the %s heap", phrase.Bytes(heapMax))
 	switch {
 	case guessed && f.remembered.used > 0:
@@ -247,7 +249,8 @@ func (f *findings) remainsDetails(v *Verdict) (out []string) {
 // numbersWords returns a sentence on the evidence for a leak whose topic is unknown. It returns "" if there is nothing
 // to add to the rest of the report.
 func (f *findings) numbersWords(v *Verdict) string {
-	h1, r := &v.Horsemen[0], &f.remembered
+	h1 := &v.Horsemen[0]
+	r := &f.remembered
 	switch {
 	case f.mayMissCause(v):
 		return "The total of producer entries is unknown. They may take far more heap than this leak."
@@ -282,7 +285,8 @@ func (f *findings) shortGrowthWords(v *Verdict) (out []string) {
 	}
 	heapMax := v.Worst.JudgedMax
 	again := 10 * time.Minute
-	grown, room := f.grownPile(0, v.Worst.EntryBytes), Fillable*heapMax-math.Max(v.Worst.Bytes, f.remembered.used)
+	grown := f.grownPile(0, v.Worst.EntryBytes)
+	room := Fillable*heapMax - math.Max(v.Worst.Bytes, f.remembered.used)
 	if left := grown.project(curve.Likely).Until(room); room > 0 && left <= forecastMax {
 		// Suggest checking again well before the heap is full.
 		again = min(again, max(left/4, time.Minute))

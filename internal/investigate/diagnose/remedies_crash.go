@@ -47,7 +47,8 @@ func (t *treatment) crashLoop() []Remedy {
 }
 
 func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker, replay startupReplay) {
-	heap, usual := unknown("HEAP", "twice the heap that the broker died with, such as 12g"), ""
+	heap := unknown("HEAP", "twice the heap that the broker died with, such as 12g")
+	usual := ""
 	if h := t.v.Worst; h != nil && h.HeapMax > 0 && h.HeapMax <= 1<<50 {
 		heap, usual = jvmSize(2*h.HeapMax), jvmSize(h.HeapMax)
 	}
@@ -122,7 +123,8 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker, replay star
 	if replay.producers > 0 && !replay.discards {
 		when = "After the step for new snapshots"
 	} else if replay.producers > 0 {
-		when, restart = "After the step for new snapshots, and only if its check passes", largeSnapshots+" && "+restart
+		when = "After the step for new snapshots, and only if its check passes"
+		restart = largeSnapshots + " && " + restart
 	}
 	if notYet == "" {
 		r.Undo = lines(comments(when+", return to the usual heap and settings:"), restore, laterUndo, restart)

@@ -46,7 +46,8 @@ func AddRemediesFor(s *evidence.Scan, v *Verdict, topic string) {
 		}
 	}
 	for i := range out {
-		out[i].Priority, out[i].Leak = Requested, topic
+		out[i].Priority = Requested
+		out[i].Leak = topic
 	}
 	markDenied(s, out)
 	v.Remedies = append(v.Remedies, out...)
@@ -90,7 +91,8 @@ func (t *treatment) block(l *leaker) []Remedy {
 	switch {
 	case ruled && strings.HasPrefix(l.principal, "User:"):
 		rule := " --deny-principal" + value(l.principal) + " --operation Write --topic" + value(l.name)
-		r.ID, r.Title = "R2-deny", fmt.Sprintf("Forbid %s to write to %s. LOSES RECORDS.", l.principal, l.name)
+		r.ID = "R2-deny"
+		r.Title = fmt.Sprintf("Forbid %s to write to %s. LOSES RECORDS.", l.principal, l.name)
 		if part, _ := l.coveredBy([]entity{{principal: l.principal}}); part < 1 {
 			r.Effect = prose("The ACL covers "+phrase.Percent(part)+" of the leak.",
 				t.spares(part*sumParts(l.parts, evidence.ProducerEntries).BytesPerSecond))
@@ -157,10 +159,12 @@ func (t *treatment) trim(l *leaker) []Remedy {
 // deleteTopic returns a remedy that deletes the topic. It works on every version, and is the only way to free entries
 // that are dated in the future.
 func (t *treatment) deleteTopic(l *leaker) []Remedy {
-	partitions, replicas := 0, 1
+	partitions := 0
+	replicas := 1
 	for i := range t.s.Partitions {
 		if p := &t.s.Partitions[i]; p.Topic == l.name {
-			partitions, replicas = partitions+1, max(replicas, len(p.Replicas))
+			partitions = partitions + 1
+			replicas = max(replicas, len(p.Replicas))
 		}
 	}
 	r := Remedy{
@@ -176,7 +180,8 @@ func (t *treatment) deleteTopic(l *leaker) []Remedy {
 		value(l.name), max(partitions, 1), replicas))
 	option := " --config "
 	if t.s.Cluster.Vendor == evidence.VendorRedpanda {
-		r.Command, r.Check = "rpk topic delete"+value(l.name), "rpk topic list"
+		r.Command = "rpk topic delete" + value(l.name)
+		r.Check = "rpk topic list"
 		create = fmt.Sprintf("rpk topic create%s -p %d -r %d", value(l.name), max(partitions, 1), replicas)
 		option = " -c "
 	}

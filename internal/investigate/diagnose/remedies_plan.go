@@ -154,7 +154,8 @@ func (t *treatment) deletionInterval() time.Duration {
 // longestStep returns the longest of expirationSteps between least and limit with which some kinds of state take at
 // most heapWanted of each heap, or else least. The items stay for the time check longer.
 func (t *treatment) longestStep(of []evidence.Kind, least, limit, check time.Duration) time.Duration {
-	longest, heaps := least, t.heaps()
+	longest := least
+	heaps := t.heaps()
 	for _, step := range expirationSteps {
 		exceeds := func(h *Heap) bool {
 			var items pile

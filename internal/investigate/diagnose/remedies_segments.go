@@ -98,7 +98,8 @@ func (f *findings) replayWith(broker int32, logs []partitionLog, age time.Durati
 func (f *findings) segmentCost(logs []partitionLog, age time.Duration) *segmentPlan {
 	plan, sizes := &segmentPlan{age: age}, f.bytesPerProducer()
 	for i := range logs {
-		l, t := &logs[i], logs[i].topic
+		l := &logs[i]
+		t := logs[i].topic
 		if l.segmentAge <= age {
 			continue
 		}
@@ -158,7 +159,8 @@ func (t *treatment) shortenSegments(risk *RestartRisk) Remedy {
 		}
 	}
 	var names []string
-	millis, unread := strconv.FormatInt(plan.age.Milliseconds(), 10), false
+	millis := strconv.FormatInt(plan.age.Milliseconds(), 10)
+	unread := false
 	r := Remedy{
 		ID:       idSegments,
 		Kind:     kindFree,

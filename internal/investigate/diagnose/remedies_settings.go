@@ -85,7 +85,8 @@ func (t *treatment) setBrokers(r *Remedy, x *expiry, number string) {
 	for i := range t.s.Brokers {
 		if id := t.s.Brokers[i].ID; len(t.s.Bootstrap) > 0 && !t.missing(id) && checked < remedyBrokersMax {
 			show := t.configs(fmt.Sprintf("--describe --all --entity-type brokers --entity-name %d", id))
-			r.Check, checked = lines(r.Check, show+" | grep '"+assignment+" '"), checked+1
+			r.Check = lines(r.Check, show+" | grep '"+assignment+" '")
+			checked = checked + 1
 		}
 	}
 	after := t.shell
@@ -99,7 +100,8 @@ func (t *treatment) setBrokers(r *Remedy, x *expiry, number string) {
 // effectiveScopes returns the scopes in which a key must be set to take effect: each broker that has its own value, and
 // the cluster unless all brokers have one.
 func (t *treatment) effectiveScopes(key string) []setting {
-	cluster, own := setting{broker: everyBroker}, []setting(nil)
+	cluster := setting{broker: everyBroker}
+	own := []setting(nil)
 	for i := range t.s.Brokers {
 		b := &t.s.Brokers[i]
 		switch v := b.Configs[key]; v.Source {
@@ -141,7 +143,8 @@ func (sh *shell) alterBrokers(key, number string, where []setting) (do, undo str
 
 // setTopic gives a remedy the commands that change a topic's setting.
 func (t *treatment) setTopic(topic, key, number string, r Remedy) Remedy {
-	entity, was := "--entity-type topics --entity-name"+value(topic), ""
+	entity := "--entity-type topics --entity-name" + value(topic)
+	was := ""
 	if v := t.topicNamed(topic).Configs[key]; v.Source == "dynamic-topic" {
 		was = v.Value
 	}

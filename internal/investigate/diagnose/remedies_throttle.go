@@ -320,7 +320,8 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 	}
 	top := "ottla producers top" + t.connection()
 	quota := func(entities []string, key string, r Remedy) Remedy {
-		r.Kind, r.Check = kindThrottle, top
+		r.Kind = kindThrottle
+		r.Check = top
 		for _, e := range entities {
 			r.Command = lines(r.Command, "ottla quota set"+t.connection()+e+" "+key+"=1")
 			r.Undo = lines(r.Undo, "ottla quota delete"+t.connection()+e+" "+key)

@@ -50,7 +50,8 @@ func (t *treatment) askBrokers(l *leaker) []Remedy {
 	}
 	switch vendor := t.s.Cluster.Vendor; {
 	case vendor == evidence.VendorOttla:
-		r.Command, r.Why = "ottla producers top"+t.connection(), ""
+		r.Command = "ottla producers top" + t.connection()
+		r.Why = ""
 	case t.s.Remains:
 		r.Title += " Run this on the machine of a broker that still runs."
 		r.Command = lines(findAnyBroker(), "jcmd "+brokerPID+" GC.heap_dump -all /tmp/kafka.hprof",
@@ -95,7 +96,8 @@ func (t *treatment) logRequests(r *Remedy, broker int32) {
 	entity := fmt.Sprintf("--entity-type broker-loggers --entity-name %d", broker)
 	on, off := t.alter(entity, "kafka.request.logger", "DEBUG", "WARN")
 	r.Title += " This takes two minutes."
-	r.Command, r.Undo = lines(on, "sleep 60", off, read), off
+	r.Command = lines(on, "sleep 60", off, read)
+	r.Undo = off
 }
 
 // leaderOf returns the responding broker that leads the most partitions of a topic, or else any responding broker.
@@ -109,7 +111,8 @@ func (t *treatment) leaderOf(topic *Topic) (best int32) {
 	most := -1
 	for i := range t.s.Brokers {
 		if id := t.s.Brokers[i].ID; leads[id] > most && !t.missing(id) {
-			best, most = id, leads[id]
+			best = id
+			most = leads[id]
 		}
 	}
 	return best

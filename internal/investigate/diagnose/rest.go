@@ -170,7 +170,8 @@ func (r restOfHeap) untilFull(p projection, heapMax float64) Range {
 // leaving returns r for a broker that has worked with a load of so many bytes. The rest of its heap left room for them.
 func (r restOfHeap) leaving(survived, heapMax float64) restOfHeap {
 	if most := max(Fillable*heapMax-survived, r.least); most < r.most {
-		r.most, r.source = most, r.source+"; capped at the room that the leaks have left so far"
+		r.most = most
+		r.source = r.source + "; capped at the room that the leaks have left so far"
 	}
 	return r
 }
@@ -188,7 +189,8 @@ func (f *findings) survived(l *load, future projection) float64 {
 	if f.scan.Remains || len(f.missing) > 0 || len(trends) == 0 || slices.ContainsFunc(trends, unrecorded) {
 		return 0
 	}
-	peak, doubt := l.held(proof), l.all().doubt
+	peak := l.held(proof)
+	doubt := l.all().doubt
 	if slices.ContainsFunc(trends, func(t *trend) bool { return t.Blurred && t.Bursts }) {
 		return peak*sameLoad + doubt // The peaks of such a leak do not show in its curve.
 	}

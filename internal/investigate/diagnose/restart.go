@@ -139,7 +139,8 @@ func (f *findings) firstDiscard(logs partitionLogs) *RestartRisk {
 	risk := &RestartRisk{snapshots: map[partitionKey]pile{}}
 	// The next start of a dead broker follows a crash, and is with the version that it has. A cluster may be upgraded.
 	kind := startKind{crashed: f.scan.Remains, limited: !f.scan.Remains || f.limitsSnapshots()}
-	first, most := curve.Forever, 0.0
+	first := curve.Forever
+	most := 0.0
 	for i := range logs {
 		l := &logs[i]
 		until := l.untilDiscard(f.scan.Ended, kind)

@@ -155,9 +155,12 @@ func (f *findings) covers() string {
 	if len(f.partitions) == 0 {
 		return ""
 	}
-	topics, whole, period := 0.0, false, curve.Forever
+	topics := 0.0
+	whole := false
+	period := curve.Forever
 	var unread []string
-	internal, silent := f.internalTopics(), map[string]time.Duration{}
+	internal := f.internalTopics()
+	silent := map[string]time.Duration{}
 	for i := range f.scan.Topics {
 		if silence, empty := f.emptyFor(&f.scan.Topics[i]); empty && !f.scan.Topics[i].Internal {
 			silent[f.scan.Topics[i].Name] = silence

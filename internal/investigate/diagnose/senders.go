@@ -208,7 +208,8 @@ var traceHeaders = []string{
 // clientsLacked returns the report's note on which client details are unknown because request logs are missing or
 // incomplete. It returns "" if other evidence supplied them.
 func (f *findings) clientsLacked(logs evidence.State) string {
-	named, clientsKnown := 0, 0
+	named := 0
+	clientsKnown := 0
 	for _, t := range f.ranked {
 		who := f.who(t)
 		sure := func(w Suspect) bool { return w.identifies() && w.Confidence != Possible }

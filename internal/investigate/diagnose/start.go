@@ -134,8 +134,10 @@ func (f *findings) startOf(broker int32, partitions []*storedPartition, kind sta
 		copyBytes = structCopyBytes
 	}
 	l := loadAt(f.loaded, broker)
-	others, loaded := l.bytes(), 0.0 // the bytes that stay, without and of these partitions
-	var passing []float64            // the bytes that each partition takes only while it is loaded
+	// the bytes that stay, without and of these partitions
+	others := l.bytes()
+	loaded := 0.0
+	var passing []float64 // the bytes that each partition takes only while it is loaded
 	for _, p := range partitions {
 		peak, kept, discards := p.load(kind)
 		others -= p.held * p.size

@@ -76,7 +76,8 @@ func (logs partitionLogs) withSnapshot(p storedPartition) partitionLogs {
 
 // estimateLogs returns the partitions of a running cluster.
 func (f *findings) estimateLogs() (out partitionLogs) {
-	written, sizes := f.lastWrites(), f.bytesPerProducer()
+	written := f.lastWrites()
+	sizes := f.bytesPerProducer()
 	startStay := ReplacedExpirations(f.scan.Brokers, f.life.StateLife).AtStart
 	idle := f.idlePartitions()
 	estimated := map[partitionKey]bool{}
@@ -230,7 +231,8 @@ func (l *partitionLog) at(now time.Time, after time.Duration) storedPartition {
 		return p
 	}
 	created := func(from, to time.Time) float64 { return l.share * l.topic.forecast.Created(from, to) }
-	then, end := now.Add(after), l.written
+	then := now.Add(after)
+	end := l.written
 	if l.topic.pace.Activity != Stopped {
 		end = then
 	}
@@ -306,7 +308,8 @@ func segmentEntriesOf(t *topicFacts, bytesEach float64) float64 {
 
 // bytesPerProducer returns the bytes of each topic's log for one new producer, in the reads that had any.
 func (f *findings) bytesPerProducer() map[string]float64 {
-	bytes, births := map[string]float64{}, map[string]float64{}
+	bytes := map[string]float64{}
+	births := map[string]float64{}
 	for _, tails := range [][]evidence.Tail{f.scan.Tails, f.scan.Bursts} {
 		for i := range tails {
 			if n := tails[i].Births(); n > 0 {

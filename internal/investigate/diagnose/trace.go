@@ -100,7 +100,8 @@ func (f *topicFacts) present(witnessed bool) present {
 // not show the time since. That time is unknown, not quiet, so the leak continues as forecast until the present
 // contradicts it.
 func (f *findings) upToNow(c *curve.Curve, now present) (*curve.Curve, curve.Shape) {
-	shape, last := c.Shape(now.rate), f.scan.Ended
+	shape := c.Shape(now.rate)
+	last := f.scan.Ended
 	if f.scan.Remains || !c.To.Before(f.scan.Started) || !sustained(&shape) {
 		return c, shape
 	}
@@ -155,7 +156,8 @@ func (f *findings) settle(t *topicFacts) {
 		return
 	}
 	f.allowHoliday(t.trend)
-	t.shares, t.pace = f.sharesOf(t), t.trend.pace
+	t.shares = f.sharesOf(t)
+	t.pace = t.trend.pace
 	t.over = t.pace.Activity == Stopped
 	if !t.trend.recorded() && !t.trend.Bursts {
 		t.over = t.silence.exists()
@@ -165,7 +167,8 @@ func (f *findings) settle(t *topicFacts) {
 		return
 	}
 	t.entries = t.trend.rate
-	t.births, t.whileActive = finite(t.entries/t.fanOut), cmp.Or(t.entries, t.trend.Mean)
+	t.births = finite(t.entries / t.fanOut)
+	t.whileActive = cmp.Or(t.entries, t.trend.Mean)
 	if f.scan.Remains { // The files have no present, so the trend's rate is the latest one.
 		t.current = t.births
 	} else if t.over || t.pace.Paused {
@@ -179,9 +182,11 @@ func (f *findings) settle(t *topicFacts) {
 // shortCurve returns the curve of a topic that churns, but has no sustained history, and its source. The leak is
 // minutes old, or its old records were not read.
 func (f *findings) shortCurve(t *topicFacts) (c *curve.Curve, source string) {
-	c, source = t.recent, byTails
+	c = t.recent
+	source = byTails
 	if t.shape.Seen >= birthsConfirm && !t.shape.End.Before(t.recent.From) {
-		c, source = t.recent.After(t.curve), byHistory
+		c = t.recent.After(t.curve)
+		source = byHistory
 		if t.span > 0 { // A summary has no times.
 			c = t.curve
 		}
@@ -202,17 +207,22 @@ func (f *topicFacts) shortShape(c *curve.Curve, source string) curve.Shape {
 	lasting := source == byHistory && s.Age() > youngAge && s.Count >= youngBirths
 	// If the newest records show a far higher rate than the curve does, they are from a burst.
 	s.Bursts = lasting && f.quiet() < longQuiet && f.whileActive > burstFactor*s.Active
-	s.Older, s.Mean, s.Patience = false, s.Active, 0
+	s.Older = false
+	s.Mean = s.Active
+	s.Patience = 0
 	if f.pace.Activity != Running {
 		s.Mean = f.whileActive
 	}
 	if s.Bursts {
-		s.Mean, s.Pause, s.Patience = c.Rate(s.Onset, c.To), longQuiet/2, longQuiet
+		s.Mean = c.Rate(s.Onset, c.To)
+		s.Pause = longQuiet / 2
+		s.Patience = longQuiet
 	} else {
 		s.End = c.To
 	}
 	if f.silence.exists() {
-		s.End, s.Last = f.silence.from, f.silence.from
+		s.End = f.silence.from
+		s.Last = f.silence.from
 	}
 	return s
 }
@@ -229,11 +239,14 @@ func (f *findings) withUnread(t *topicFacts, c *curve.Curve, source string) (*cu
 	if unread <= 0 {
 		return c, source
 	}
-	rate, how := t.whileActive, byRate
+	rate := t.whileActive
+	how := byRate
 	if listed, all := f.listedEntries(t); all {
-		rate, how = (listed-c.Count())/unread, byOffsets
+		rate = (listed - c.Count()) / unread
+		how = byOffsets
 	} else if records, bounded := f.recentRecords(t); bounded {
-		rate, how = (records*t.entriesPerOffset()-c.Count())/unread, byOffsets
+		rate = (records*t.entriesPerOffset() - c.Count()) / unread
+		how = byOffsets
 	}
 	count := rate * c.From.Sub(start).Seconds()
 	if ids := f.counter.counterMost(len(f.scan.Brokers)); ids > 0 && t.foreign == 0 {
@@ -286,7 +299,8 @@ func (f *findings) pool() {
 	for _, t := range members {
 		curves = append(curves, t.curve)
 	}
-	sum, mean := curve.Total(curves...), 0.0
+	sum := curve.Total(curves...)
+	mean := 0.0
 	shape := sum.Shape(0)
 	shape.Onset = later(shape.Onset, spread)
 	future := sum.Future(&shape, 0)
@@ -300,7 +314,8 @@ func (f *findings) pool() {
 	// The sum's latest leak may lack a part that has been silent for long.
 	if mean > 0 && future.Repeats() && shape.Mean > mean/moveFactor {
 		for _, t := range continuing {
-			t.future, t.share = future, t.Mean/mean
+			t.future = future
+			t.share = t.Mean / mean
 		}
 	}
 }
@@ -336,7 +351,8 @@ func (t *trend) succeeds(old *trend) bool {
 
 // foresee sets the forecast of a topic's entries. It corrects the curve by the entries that brokers have listed.
 func (f *findings) foresee(t *topicFacts) {
-	c, life := t.trend.curve, t.stay
+	c := t.trend.curve
+	life := t.stay
 	covered := t.curve.To.Sub(t.curve.From)
 	switch {
 	case !t.trend.recorded():
@@ -351,7 +367,8 @@ func (f *findings) foresee(t *topicFacts) {
 	var counted, part float64
 	for _, p := range f.partitions[t.name] {
 		if set := f.sets[partitionKey{p.Topic, p.Index}]; set != nil {
-			counted, part = counted+float64(set.Producers), part+t.shares[p.Index]
+			counted = counted + float64(set.Producers)
+			part = part + t.shares[p.Index]
 		}
 	}
 	t.forecast = corrected(t.forecast, calibration(counted, part*t.forecast.Held(0)))
@@ -363,7 +380,8 @@ func (f *findings) sharesOf(t *topicFacts) map[int32]float64 {
 	parts := f.partitions[t.name]
 	set := func(p *evidence.Partition) *evidence.ProducerSet { return f.sets[partitionKey{p.Topic, p.Index}] }
 	counted := !slices.ContainsFunc(parts, func(p *evidence.Partition) bool { return set(p) == nil })
-	shares, usual := map[int32]float64{}, t.entriesPerOffset()
+	shares := map[int32]float64{}
+	usual := t.entriesPerOffset()
 	var records, known float64
 	for _, p := range parts {
 		records, known = records+float64(max(p.Bound(), 0)), known+float64(order(p.Bound() >= 0))
@@ -393,15 +411,18 @@ func (f *findings) sharesOf(t *topicFacts) map[int32]float64 {
 	if counted || !t.trend.recorded() {
 		return shares
 	}
-	sampled, all := map[int32]float64{}, 0.0
+	sampled := map[int32]float64{}
+	all := 0.0
 	for _, x := range t.history.Samples {
 		count := finite(float64(x.New) * x.Weight)
 		if x.Partition >= 0 && count >= 0 && x.To > t.trend.End.Add(-week).UnixMilli() {
-			sampled[x.Partition], all = sampled[x.Partition]+count, all+count
+			sampled[x.Partition] = sampled[x.Partition] + count
+			all = all + count
 		}
 	}
 	for index, count := range sampled {
-		seen, expected := share{count, all}.of(), shares[index]
+		seen := share{count, all}.of()
+		expected := shares[index]
 		larger := max(seen, expected)
 		if larger > 2*min(seen, expected) && larger*float64(t.trend.Samples) >= skewSamples {
 			shares[index] = seen

@@ -99,7 +99,9 @@ func (f *findings) tallied(count, rate float64, life time.Duration) *trend {
 	t := &trend{
 		curve: curve.OfSlots(end, end), basis: evidence.Unchecked, rate: rate, future: curve.Constant(rate), share: 1,
 	}
-	t.Onset, t.End, t.Last = end, end, end
+	t.Onset = end
+	t.End = end
+	t.Last = end
 	if rate > 0 {
 		t.Onset = end.Add(-min(evidence.Duration(count/rate), life))
 		t.curve = curve.OfSlots(t.Onset, end, curve.Slot{From: t.Onset, To: end, Count: count})
@@ -161,7 +163,8 @@ func (t *trend) run(now present) {
 			t.rate, t.future, t.pace.Mean = t.Mean, curve.Constant(t.Mean), true
 		}
 	case t.curve.To.Sub(t.End) <= max(t.Patience, longQuiet): // A short gap starts no new leak.
-		t.future, t.pace.Mean = t.curve.Future(&t.Shape, now.rate), t.Bursts
+		t.future = t.curve.Future(&t.Shape, now.rate)
+		t.pace.Mean = t.Bursts
 		if t.Bursts {
 			t.rate = t.Mean
 		}

@@ -170,7 +170,8 @@ func (v *Verdict) leadsWithLikely() bool {
 // likelyWords returns the forecast for a range without a useful late end. Most such heaps never fill, so it gives the
 // likely outcome before the worst case. mayFill and fills are clauses that a time can follow, as "the heap is full ".
 func likelyWords(h *Heap, mayFill, fills string) string {
-	likely, soonest := h.load.project(curve.Likely), h.Deadline()
+	likely := h.load.project(curve.Likely)
+	soonest := h.Deadline()
 	if full := likely.Until(Fillable*h.JudgedMax - h.RestLeast); full <= forecastMax {
 		if inWords(max(full, soonest)) == inWords(soonest) {
 			return sentenceFrom(fmt.Sprintf("%sin about %s, or at best not within %s",

@@ -15,7 +15,8 @@ import (
 // So that growth counts as well as current size, the shares use each leak's projected size at the time when the first
 // broker runs out of heap. If no broker will run out, they use each leak's peak size.
 func (f *findings) weigh() {
-	horizon, total := lifeMax, 0.0
+	horizon := lifeMax
+	total := 0.0
 	if len(f.heap) > 0 {
 		horizon = min(f.heap[0].Deadline(), lifeMax)
 	}

@@ -120,7 +120,8 @@ func wroteTo(a *evidence.Attribution, topic string) bool {
 
 // creatorsAmong returns those of peers that keep creating producers. The peers have the same name.
 func creatorsAmong(peers []*writer) []*writer {
-	busiest, total := 0.0, 0.0
+	busiest := 0.0
+	total := 0.0
 	for _, w := range peers {
 		total += w.births
 		if w.omitted == 0 {

@@ -23,7 +23,9 @@ func (s *Scan) AddIDs(points []ClockPoint) {
 // AddPast adds a history for each topic that has none, but whose ranges show a leak. It has one sample, from the
 // partition in which the leak is oldest.
 func (s *Scan) AddPast(past []Past) {
-	ranges, parts, tails := map[string]map[int32][]Past{}, map[string][]Partition{}, map[string][]Tail{}
+	ranges := map[string]map[int32][]Past{}
+	parts := map[string][]Partition{}
+	tails := map[string][]Tail{}
 	for _, p := range past {
 		if ranges[p.Topic] == nil {
 			ranges[p.Topic] = map[int32][]Past{}
@@ -65,7 +67,8 @@ func historyOf(ranges []Past, parts []Partition, tails []Tail) (h *History, from
 	slices.SortStableFunc(ranges, func(a, b Past) int {
 		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To))
 	})
-	i, last := len(ranges)-1, ranges[len(ranges)-1]
+	i := len(ranges) - 1
+	last := ranges[len(ranges)-1]
 	for i > 0 && ranges[i].Through && ranges[i-1].Since > 0 {
 		i--
 	}
@@ -81,10 +84,13 @@ func historyOf(ranges []Past, parts []Partition, tails []Tail) (h *History, from
 		h.From = min(ranges[i-1].LastTime, first.Since)
 	}
 	// The ranges represent all records up to the partition's first tail, and the same share of the other partitions.
-	end, own, all := last.To, 0.0, 0.0
+	end := last.To
+	own := 0.0
+	all := 0.0
 	j := slices.IndexFunc(tails, func(t Tail) bool { return t.Partition == last.Partition })
 	if j >= 0 && tails[j].To > end {
-		end, h.To = tails[j].To, tails[j].LastTime
+		end = tails[j].To
+		h.To = tails[j].LastTime
 	}
 	for _, p := range parts {
 		records := float64(max(p.Bound(), 0) + 1)

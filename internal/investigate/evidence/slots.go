@@ -49,7 +49,8 @@ func (s *Slots) add(x Sample) {
 
 func (s *Slots) widen() {
 	old := s.slots
-	s.slots, s.shift = make(map[int64]Sample, min(2*len(old), HistorySamplesMax+1)), s.shift+1
+	s.slots = make(map[int64]Sample, min(2*len(old), HistorySamplesMax+1))
+	s.shift = s.shift + 1
 	for _, slot := range old {
 		s.add(slot)
 	}

@@ -42,13 +42,15 @@ func AgeClass(age time.Duration) int {
 // FutureEntries returns the batches of a tail that are dated in the future and have a producer id, and the latest of
 // their dates. Other batches create no entry. Unless the tail lists all its producers, the results are upper bounds.
 func (t *Tail) FutureEntries() (batches, latest int64) {
-	batches, latest = min(t.Future, t.Idempotent), t.FutureTime
+	batches = min(t.Future, t.Idempotent)
+	latest = t.FutureTime
 	if len(t.Producers) > 0 && t.ProducersLeftOut == 0 {
 		listed := int64(0)
 		latest = 0
 		for _, p := range t.Producers {
 			if Between(t.At.UnixMilli(), p.LastTime) > FutureSlack {
-				listed, latest = listed+int64(p.Batches), max(latest, p.LastTime)
+				listed = listed + int64(p.Batches)
+				latest = max(latest, p.LastTime)
 			}
 		}
 		batches = min(batches, listed)

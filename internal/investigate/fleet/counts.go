@@ -45,7 +45,8 @@ func (e *earlier) countsUntil(s *evidence.Scan) (out counts) {
 		if !b.Known || b.Span < sweepLeast {
 			continue // These probes become a part of the next interval.
 		}
-		to, span := probes[len(probes)-1].At.UnixMilli(), b.Span.Milliseconds()
+		to := probes[len(probes)-1].At.UnixMilli()
+		span := b.Span.Milliseconds()
 		out = append(out, evidence.Sample{
 			From: to - span, To: to, New: int64(b.Count), Weight: 1, Span: span, Partition: -1,
 		})
@@ -59,7 +60,8 @@ func lastRun(probes []evidence.CounterProbe) (out []evidence.CounterProbe) {
 	seen := map[int32]bool{}
 	for _, p := range slices.Backward(probes) {
 		if !seen[p.Broker] && probes[len(probes)-1].At.Sub(p.At) <= runLength {
-			out, seen[p.Broker] = append(out, p), true
+			out = append(out, p)
+			seen[p.Broker] = true
 		}
 	}
 	return out
@@ -123,7 +125,8 @@ func (c counts) accountedFor(s *evidence.Scan) bool {
 	rate := 0.0
 	for i := range s.Histories {
 		if h := &s.Histories[i]; h.Kind == evidence.ProducerEntries || h.Kind == evidence.TransactionalIDs {
-			shown, from := curve.Of(h), time.UnixMilli(c[0].From)
+			shown := curve.Of(h)
+			from := time.UnixMilli(c[0].From)
 			if !shown.Complete && shown.From.After(from) {
 				from = shown.From
 			}

@@ -102,7 +102,8 @@ func (g group) names(limit int) string {
 // show that there are any.
 func (r *Report) Notices() (lines []string) {
 	for _, g := range groupsOf(r.Rows) {
-		one, many := "is unreachable", "are unreachable"
+		one := "is unreachable"
+		many := "are unreachable"
 		switch {
 		case g[0].Cause == CauseUnsetVariable:
 			one = "was not contacted"

@@ -120,7 +120,8 @@ func (v *visit) ask(ctx context.Context, level int, before earlier, row *Row) (
 		row.failed(err)
 		return nil, evidence.IDsUnknown
 	}
-	probes, ids := scan.Counter, scan.Cluster.IDs
+	probes := scan.Counter
+	ids := scan.Cluster.IDs
 	if level == LevelFull {
 		row.judge(scan, v.o.BirthsPerDay)
 		return probes, ids
@@ -193,7 +194,8 @@ func (v *visit) attempt(ctx context.Context, o collect.Options) (*evidence.Scan,
 	}
 	limited, cancel := context.WithCancel(ctx)
 	defer cancel()
-	calls, abandoned := make(chan func()), make(chan struct{})
+	calls := make(chan func())
+	abandoned := make(chan struct{})
 	defer close(abandoned)
 	call := func(f func() error) error {
 		result := make(chan error, 1)

@@ -46,7 +46,8 @@ func (s *subject) follow(w writer, b Batch) {
 func (s *subject) births() []evidence.ClockPoint {
 	best := map[int64]evidence.ClockPoint{}
 	for w, p := range s.writers {
-		span, records := evidence.Between(p.first.Time, p.last.Time), float64(p.last.Sequence)-float64(p.first.Sequence)
+		span := evidence.Between(p.first.Time, p.last.Time)
+		records := float64(p.last.Sequence) - float64(p.first.Sequence)
 		if span < followedSpanMin || records <= 0 {
 			continue
 		}

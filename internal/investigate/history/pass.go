@@ -62,7 +62,8 @@ func (r *reader) findOldest(ctx context.Context, subjects []*subject) {
 		}
 		for _, p := range s.Partitions {
 			if p.Start > 0 && holdsRecords(p) && p.End-p.Start >= records/int64(2*len(s.Partitions)) {
-				trimmed, asked[p] = append(trimmed, p), true
+				trimmed = append(trimmed, p)
+				asked[p] = true
 			}
 		}
 	}
@@ -126,7 +127,8 @@ func (r *reader) windows(s *subject, spans []span, density float64) (out []*wind
 		}
 		for _, p := range s.Partitions {
 			from, hasFrom := s.starts[span.age][p]
-			to, hasTo := p.End, true
+			to := p.End
+			hasTo := true
 			if i+1 < len(spans) {
 				w.to = r.Now.Add(-spans[i+1].age).UnixMilli()
 				to, hasTo = s.starts[spans[i+1].age][p]
@@ -165,7 +167,8 @@ func allot(windows []*window, oldest int64, density float64) {
 			if w.from > 0 && w.from < oldest {
 				w.wanted = max(all*float64(w.to-oldest)/float64(w.to-w.from), windowReadsMin)
 			}
-			reads, records = reads+w.wanted, records+w.records
+			reads = reads + w.wanted
+			records = records + w.records
 		}
 		spare += all - w.wanted
 	}

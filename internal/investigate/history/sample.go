@@ -83,7 +83,8 @@ func (r *read) evaluate(batches []Batch, now int64, life time.Duration) {
 		w.subject.beyond = append(w.subject.beyond, glimpse{batches[i].Time, batches[len(batches)-1].Time})
 	}
 	var items []item
-	seen, newest := map[int64]bool{}, int64(0)
+	seen := map[int64]bool{}
+	newest := int64(0)
 	// The records of a window were written after its start, so older timestamps among newer ones are backdated.
 	if i := slices.IndexFunc(batches, func(b Batch) bool { return b.Time >= w.from && b.Time <= now }); i > 0 {
 		newest = batches[i].Time
@@ -138,7 +139,8 @@ func splitAtPauses(items []item) (runs [][]item) {
 	var last int64
 	for _, x := range items {
 		if isNew(x) {
-			gaps, last = append(gaps, evidence.Between(last, x.time)), x.time
+			gaps = append(gaps, evidence.Between(last, x.time))
+			last = x.time
 		}
 	}
 	if len(items) == 0 {
@@ -147,27 +149,32 @@ func splitAtPauses(items []item) (runs [][]item) {
 		return [][]item{items}
 	}
 	slices.Sort(gaps[1:])
-	limit, start := max(evidence.Duration(splitFactor*gaps[len(gaps)/2].Seconds()), splitGapMin), 0
+	limit := max(evidence.Duration(splitFactor*gaps[len(gaps)/2].Seconds()), splitGapMin)
+	start := 0
 	for i := range items {
 		if i+1 == len(items) || evidence.Between(items[i].time, items[i+1].time) > limit {
-			runs, start = append(runs, items[start:i+1]), i+1
+			runs = append(runs, items[start:i+1])
+			start = i + 1
 		}
 	}
 	return slices.DeleteFunc(runs, func(run []item) bool { return !slices.ContainsFunc(run, isNew) })
 }
 
 func summarize(run []item) (p piece) {
-	p.From, p.To = run[0].time, run[len(run)-1].time
+	p.From = run[0].time
+	p.To = run[len(run)-1].time
 	p.span = float64(p.To-p.From) * float64(len(run)) / float64(max(len(run)-1, 1))
 	shares := 0.0
 	for _, x := range run {
-		p.PID, p.early = max(p.PID, x.pid), p.early+x.early
+		p.PID = max(p.PID, x.pid)
+		p.early = p.early + x.early
 		if isNew(x) {
 			p.New++
 			if p.New == 1 {
 				p.From = x.time
 			}
-			p.To, shares = x.time, shares+x.share
+			p.To = x.time
+			shares = shares + x.share
 		}
 	}
 	p.Weight = 1
@@ -221,7 +228,8 @@ func (r *reader) conclude(s *subject, windows []*window) {
 		}
 		// A time without a sample counts as quiet, so the period must exclude what could not be read at either end.
 		if done == 0 && h.From == h.To {
-			h.From, h.To = w.from, w.from
+			h.From = w.from
+			h.To = w.from
 			continue
 		}
 		if done == 0 {
@@ -230,7 +238,8 @@ func (r *reader) conclude(s *subject, windows []*window) {
 		from, share := w.reached(windows[:i])
 		for _, p := range w.pieces {
 			records := share * w.records / float64(w.done)
-			p.Weight, p.Span = p.Weight*records/w.located, int64(min(p.span*records, float64(now)))
+			p.Weight = p.Weight * records / w.located
+			p.Span = int64(min(p.span*records, float64(now)))
 			p.From = s.firstItem(p.Sample)
 			h.Samples = append(h.Samples, p.Sample)
 		}
@@ -276,11 +285,14 @@ func (s *subject) keep(h *evidence.History, reads int) {
 	if extra := len(h.Samples) - evidence.HistorySamplesMax; extra > 0 {
 		h.Samples, h.From, h.Complete = h.Samples[extra:], max(h.From, h.Samples[extra].From), false
 	}
-	earlier, items := s.hits, 0.0
-	s.history, s.reads = h, reads
+	earlier := s.hits
+	items := 0.0
+	s.history = h
+	s.reads = reads
 	for _, x := range h.Samples {
 		if x.New > 0 {
-			s.hits, items = s.hits+1, items+float64(x.New)*x.Weight
+			s.hits = s.hits + 1
+			items = items + float64(x.New)*x.Weight
 		}
 	}
 	s.items = max(s.items, items)
@@ -289,7 +301,8 @@ func (s *subject) keep(h *evidence.History, reads int) {
 		highest, coarsest := int64(-1), h.Coarsest()
 		for i, x := range h.Samples {
 			if x.PID > highest || i == coarsest {
-				rising, highest = append(rising, x), max(highest, x.PID)
+				rising = append(rising, x)
+				highest = max(highest, x.PID)
 			}
 		}
 		h.Samples = rising
@@ -307,9 +320,11 @@ func compactionLoss(windows []*window, expired int64) (lost, thinned bool) {
 			compacted = compacted || (p.From < expired && p.thinned)
 			switch {
 			case p.New > 0 && p.From >= expired:
-				recent, recentHits = recent+float64(p.New)*p.Weight, recentHits+1
+				recent = recent + float64(p.New)*p.Weight
+				recentHits = recentHits + 1
 			case p.New > 0 && p.thinned:
-				old, oldHits = old+float64(p.New)*p.Weight, oldHits+1
+				old = old + float64(p.New)*p.Weight
+				oldHits = oldHits + 1
 			}
 		}
 	}

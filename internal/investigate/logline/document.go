@@ -52,7 +52,8 @@ func (d *document) add(b []byte, max int) (records []object, s state) {
 		case len(d.text) > max, d.quoted && c == '\n':
 			return records, broken
 		case d.quoted:
-			d.quoted, d.escaped = d.escaped || c != '"', !d.escaped && c == '\\'
+			d.quoted = d.escaped || c != '"'
+			d.escaped = !d.escaped && c == '\\'
 			continue
 		case c == ' ', c == '\n', c == '\t', c == '\r':
 			continue
@@ -105,7 +106,9 @@ func (d *document) end() (o object, ok bool) {
 		o, ok = parseRow(d.text[begin:])
 	}
 	if ok {
-		d.text, d.last, d.found = d.text[:begin], '[', true
+		d.text = d.text[:begin]
+		d.last = '['
+		d.found = true
 	}
 	return o, ok
 }
@@ -119,11 +122,13 @@ func parseRow(b []byte) (object, bool) {
 	if d.Decode(&cells) != nil || len(cells) < 2 {
 		return nil, false
 	}
-	at, message := "", ""
+	at := ""
+	message := ""
 	for _, cell := range cells {
 		s, ok := cell.(string)
 		if n, isNumber := cell.(json.Number); isNumber {
-			s, ok = n.String(), true
+			s = n.String()
+			ok = true
 		}
 		if _, _, _, dated := Time([]byte(s)); ok && at == "" && dated {
 			at = s

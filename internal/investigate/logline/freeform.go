@@ -104,7 +104,8 @@ func (d *dateLine) take(first bool) bool {
 	}
 	if h, rest := halfOf(s); h != 0 && d.half == 0 {
 		if _, clock := d.takeClock(strings.TrimLeft(rest, " ")); d.clock || clock {
-			d.half, d.rest = h, rest
+			d.half = h
+			d.rest = rest
 			return true
 		}
 	}
@@ -118,7 +119,8 @@ func (d *dateLine) take(first bool) bool {
 	if n < 0 {
 		n = len(s)
 	}
-	word, rest := s[:n], s[n:]
+	word := s[:n]
+	rest := s[n:]
 	if word == "" || d.takeZone(s, n) {
 		return word != ""
 	}
@@ -134,7 +136,8 @@ func (d *dateLine) take(first bool) bool {
 	default:
 		return false
 	}
-	d.rest, d.joint = rest, 0
+	d.rest = rest
+	d.joint = 0
 	return true
 }
 
@@ -155,8 +158,12 @@ func (d *dateLine) named() bool {
 func (d *dateLine) takeNumber(s string) bool {
 	if !d.clock {
 		if m, ok := d.takeClock(s); ok {
-			d.hour, d.minute, d.second, d.nano = m.hour, m.minute, m.second, m.nano
-			d.rest, d.clock = m.rest, true
+			d.hour = m.hour
+			d.minute = m.minute
+			d.second = m.second
+			d.nano = m.nano
+			d.rest = m.rest
+			d.clock = true
 			if d.named() { // The year may follow, as in "Dec 1 12:00:00 2026".
 				d.joint = 0
 			}
@@ -169,11 +176,14 @@ func (d *dateLine) takeNumber(s string) bool {
 		return false
 	}
 	joint, size := utf8.DecodeRuneInString(s[n:])
-	d.numbers, d.joint, d.rest = append(d.numbers, s[:n]), joint, s[n:]
+	d.numbers = append(d.numbers, s[:n])
+	d.joint = joint
+	d.rest = s[n:]
 	d.slashes = d.slashes || joint == '/' || joint == '-'
 	switch {
 	case strings.ContainsRune("年月日년월일", joint):
-		d.chinese, d.rest = d.chinese || joint == '年', s[n+size:]
+		d.chinese = d.chinese || joint == '年'
+		d.rest = s[n+size:]
 	case joint == ':' && n == 4: // skip the colon after the year in 14/Dec/2026:08:00:00
 		d.rest = s[n+size:]
 	}
@@ -217,7 +227,10 @@ func (d *dateLine) takeZone(s string, n int) bool {
 	}
 	// the Indonesian locale prints an empty AM or PM marker
 	d.halves = d.halves || (d.clock && strings.HasPrefix(d.rest, "  "))
-	d.offset, d.zoned, d.rest, d.joint = m.offset, true, m.rest, 0
+	d.offset = m.offset
+	d.zoned = true
+	d.rest = m.rest
+	d.joint = 0
 	if d.chinese && s[:n] == "CST" {
 		d.offset = 8 * 60 * 60 // China Standard Time
 	}
@@ -232,14 +245,16 @@ func (d *dateLine) dates(known Order) []time.Time {
 	if len(d.numbers) != 2 {
 		return nil
 	}
-	year, day := d.numbers[1], d.numbers[0]
+	year := d.numbers[1]
+	day := d.numbers[0]
 	if len(day) == 4 {
 		year, day = day, year
 	}
 	var all, fitting []time.Time // all candidate dates, and those that fall on a weekday named in the text
 	for month := 1; month <= monthsOfYear; month++ {
 		at, ok := date(year, strconv.Itoa(month), day)
-		named, fits := false, false
+		named := false
+		fits := false
 		isWeekday := func(m meaning) bool { return m.day(int(at.Weekday())) }
 		for i, m := range d.names {
 			if m.month(month) {
@@ -279,7 +294,9 @@ const oldest = 2017
 // numeric interprets the three parsed numbers as day, month and year in each allowed order, and returns the distinct
 // valid dates. It also updates d.orders.
 func (d *dateLine) numeric(known Order) (out []time.Time) {
-	a, b, c := d.numbers[0], d.numbers[1], d.numbers[2]
+	a := d.numbers[0]
+	b := d.numbers[1]
+	c := d.numbers[2]
 	if len(a) == 4 {
 		if at, ok := date(a, b, c); ok {
 			out = append(out, at)

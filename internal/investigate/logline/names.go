@@ -53,7 +53,8 @@ func (m meaning) day(weekday int) bool { return m&(1<<(monthsOfYear+weekday)) !=
 // treated as a prefix. For example, "mar" denotes March or the French Tuesday, but not the Finnish "marraskuu"
 // (November).
 var meanings = sync.OnceValue(func() map[string]meaning {
-	byName, byPrefix := map[string]meaning{}, map[string]meaning{}
+	byName := map[string]meaning{}
+	byPrefix := map[string]meaning{}
 	for row, names := range nameRows {
 		bit := meaning(1) << row
 		lettersMin := 3

@@ -80,7 +80,8 @@ func (g guarded) Read(b []byte) (int, error) {
 // Next returns the next line, or io.EOF after the last one.
 func (r *Reader) Next() (Line, error) {
 	for r.next == len(r.ready) {
-		r.ready, r.next = r.ready[:0], 0
+		r.ready = r.ready[:0]
+		r.next = 0
 		if r.err != nil {
 			return Line{}, r.err
 		}
@@ -115,7 +116,8 @@ func (r *Reader) innermost(b []byte, o envelope, depth int) {
 	if first {
 		r.json = &document{}
 	}
-	text, before := b, len(r.json.text)
+	text := b
+	before := len(r.json.text)
 	if !o.long {
 		text = append(b[:len(b):len(b)], '\n')
 	}
@@ -228,7 +230,8 @@ func (r *Reader) line(b []byte, o envelope) Line {
 			r.shift = l.At.Sub(o.at).Round(15 * time.Minute) // zone offsets are multiples of 15 minutes
 		}
 	case !o.at.IsZero():
-		l.At, l.Date = o.at.Add(r.shift), len(b) == 0
+		l.At = o.at.Add(r.shift)
+		l.Date = len(b) == 0
 	case unclear:
 		l.Unclear = true
 	}

@@ -137,11 +137,13 @@ func epoch(s string) (moment, bool) {
 	if err != nil {
 		return moment{}, false
 	}
-	t, rest := time.Unix(0, v*unit), s[n:]
+	t := time.Unix(0, v*unit)
+	rest := s[n:]
 	switch {
 	case n == 10 && fraction(rest) > 0:
 		size := fraction(rest)
-		t, rest = t.Add(time.Duration(nanos(rest[1:size]))), rest[size:]
+		t = t.Add(time.Duration(nanos(rest[1:size])))
+		rest = rest[size:]
 	case n == 10 && strings.TrimSpace(rest) != "":
 		return moment{}, false // reject ten digits followed by text, which need not be a timestamp
 	case rest != "" && strings.IndexByte(" ]\t|,:", rest[0]) < 0:
@@ -209,13 +211,16 @@ func iso(s string) (m moment, ok bool) {
 			m.second, _ = take(2, separator)
 		}
 		if n := fraction(m.rest); n > 0 {
-			m.nano, m.rest = nanos(m.rest[1:n]), m.rest[n:]
+			m.nano = nanos(m.rest[1:n])
+			m.rest = m.rest[n:]
 		} else if n := digits(m.rest); n == 3 { // milliseconds without a separator, as in 20261214080000123
-			m.nano, m.rest = nanos(m.rest[:n]), m.rest[n:]
+			m.nano = nanos(m.rest[:n])
+			m.rest = m.rest[n:]
 		}
 	}
 	if h, rest := halfOf(strings.TrimLeft(m.rest, " ")); h != 0 {
-		m.hour, m.rest = h.hour24(m.hour), rest
+		m.hour = h.hour24(m.hour)
+		m.rest = rest
 	}
 	m.zone()
 	return m, m.valid() && (ok2 || m.zoned)
@@ -241,7 +246,9 @@ func (m *moment) zone() {
 		case n != 2:
 			return
 		}
-		m.offset, m.zoned, m.rest = (hours*60+minutes)*60, true, s[end:]
+		m.offset = (hours*60 + minutes) * 60
+		m.zoned = true
+		m.rest = s[end:]
 		if s[0] == '-' {
 			m.offset = -m.offset
 		}
@@ -252,7 +259,9 @@ func (m *moment) zone() {
 		n++
 	}
 	if quarters, known := zones[s[:n]]; known && (n == len(s) || !unicode.IsLetter(rune(s[n]))) {
-		m.offset, m.zoned, m.rest = quarters*15*60, true, s[n:]
+		m.offset = quarters * 15 * 60
+		m.zoned = true
+		m.rest = s[n:]
 	}
 }
 

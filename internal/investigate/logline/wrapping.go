@@ -145,7 +145,8 @@ func (r *Reader) peel(b []byte, o *envelope) (text []byte, ok bool) {
 	if indented || kafkaTimestamp {
 		return b, false
 	}
-	first, head := firstOf(begin), b[:min(len(b), wrappingMax)]
+	first := firstOf(begin)
+	head := b[:min(len(b), wrappingMax)]
 	for i := range wrappings {
 		w := &wrappings[i]
 		if (w.first != 0 && w.first != first) || (w.has != "" && !bytes.ContainsAny(head, w.has)) {

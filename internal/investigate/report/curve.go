@@ -33,7 +33,8 @@ func newLeakCurve(title string, curve *diagnose.Curve, pace diagnose.Pace) *leak
 	if curve == nil || len(curve.PerSecond) == 0 || curve.StepSeconds <= 0 {
 		return nil
 	}
-	c, rhythm := &leakCurve{Curve: curve, title: title}, curve.Rhythm
+	c := &leakCurve{Curve: curve, title: title}
+	rhythm := curve.Rhythm
 	switch {
 	case rhythm != "" && pace.Activity == diagnose.Stopped:
 		rhythm += ", until it stopped"
@@ -56,8 +57,10 @@ func (c *leakCurve) seconds() float64 { return c.StepSeconds * float64(len(c.Per
 
 // sparkline draws the curve in at most so many columns.
 func (c *leakCurve) sparkline(columns int, glyphs string) string {
-	levels, rates := []rune(glyphs), c.resampled(columns)
-	line, highest := make([]rune, len(rates)), slices.Max(rates)
+	levels := []rune(glyphs)
+	rates := c.resampled(columns)
+	line := make([]rune, len(rates))
+	highest := slices.Max(rates)
 	for i, rate := range rates {
 		line[i] = levels[0]
 		if rate > silentShare*highest {
@@ -78,7 +81,8 @@ func (c *leakCurve) resampled(n int) []float64 {
 			break
 		}
 	}
-	rates, steps := make([]float64, max(int(math.Round(c.seconds()/length)), 1)), length/c.StepSeconds
+	rates := make([]float64, max(int(math.Round(c.seconds()/length)), 1))
+	steps := length / c.StepSeconds
 	for i := range rates {
 		to := float64(len(c.PerSecond)) - float64(len(rates)-1-i)*steps
 		from := max(to-steps, 0)

@@ -129,7 +129,8 @@ func sampleTable(v *diagnose.Verdict) Table {
 	}
 	for i := range v.Suspects {
 		s := &v.Suspects[i]
-		entries, leak := count(s.Live), strings.ToLower(string(s.Confidence))
+		entries := count(s.Live)
+		leak := strings.ToLower(string(s.Confidence))
 		if s.Live < 0 && s.LiveBound >= 0 {
 			entries = "at most " + count(s.LiveBound)
 		}
@@ -192,7 +193,10 @@ func heapTable(v *diagnose.Verdict) Table {
 	for i := range v.Heap {
 		h := &v.Heap[i]
 		rate, bytes, plateau := leaked(h)
-		entries, now, size, full := count(h.Entries), phrase.Bytes(bytes), unknown, unknown
+		entries := count(h.Entries)
+		now := phrase.Bytes(bytes)
+		size := unknown
+		full := unknown
 		if h.EntryBytesBound {
 			now = "at most " + now
 		}
@@ -213,10 +217,14 @@ func heapTable(v *diagnose.Verdict) Table {
 // leaked sums a broker's producer entries, transactional ids and groups. It returns their growth in bytes per second,
 // their current size, and the size at which they level off.
 func leaked(h *diagnose.Heap) (rate, bytes, plateau float64) {
-	rate, bytes, plateau = h.PerSecond*h.EntryBytes, h.Bytes, h.Plateau
+	rate = h.PerSecond * h.EntryBytes
+	bytes = h.Bytes
+	plateau = h.Plateau
 	for _, p := range h.Parts {
 		if p.Kind != evidence.ProducerEntries {
-			rate, bytes, plateau = rate+p.BytesPerSecond, bytes+p.Bytes, plateau+p.Plateau
+			rate = rate + p.BytesPerSecond
+			bytes = bytes + p.Bytes
+			plateau = plateau + p.Plateau
 		}
 	}
 	return rate, bytes, plateau

@@ -33,15 +33,19 @@ func Figures(v *diagnose.Verdict) (figures []Figure) {
 }
 
 func (c *leakCurve) figure() Figure {
-	highest, unit, per := slices.Max(c.PerSecond), "/s", 1.0
+	highest := slices.Max(c.PerSecond)
+	unit := "/s"
+	per := 1.0
 	for _, longer := range []string{"/min", "/h"} {
 		if highest*per < 1 {
-			unit, per = longer, per*60
+			unit = longer
+			per = per * 60
 		}
 	}
 	var s svg
 	s.begin(chartHeight, c.title+" over "+c.words)
-	from, step := seconds(c.From), round125(highest*per/ticks)
+	from := seconds(c.From)
+	step := round125(highest * per / ticks)
 	label := func(rate float64) string { return short(rate) + unit }
 	x, y := s.axes(from, from+c.seconds(), max(math.Ceil(highest*per/step), 1)*step, label, step)
 	outline := [][2]float64{{x.at, y.at}}
@@ -75,16 +79,20 @@ func courseFigure(v *diagnose.Verdict) Figure {
 	limit := "assumed heap of " + phrase.Bytes(size)
 	if h.HeapMax > 0 {
 		limit = "heap of " + phrase.Bytes(size)
-		earliest, latest := y.of(diagnose.Fillable*size-h.RestMost), y.of(size-h.RestLeast)
+		earliest := y.of(diagnose.Fillable*size - h.RestMost)
+		latest := y.of(size - h.RestLeast)
 		s.rect("error", x.at, latest, x.until-x.at, earliest-latest)
 		f.Caption += " The red zone is the range in which a leak would fill the heap, which also holds other data."
 	} else {
 		f.Caption += " A heap is full well below the red line, because it also holds other data."
 	}
 	s.line("limit", x.at, y.of(size), x.until, y.of(size))
-	now, anchor, at := x.of(seconds(v.At)), "start", x.at+6
+	now := x.of(seconds(v.At))
+	anchor := "start"
+	at := x.at + 6
 	if now < chartWidth/2 {
-		anchor, at = "end", x.until-6
+		anchor = "end"
+		at = x.until - 6
 	}
 	s.text("label", anchor, at, y.of(size)-5, limit)
 
@@ -92,7 +100,10 @@ func courseFigure(v *diagnose.Verdict) Figure {
 	for _, p := range v.Course {
 		point := func(bytes float64) [2]float64 { return [2]float64{x.of(seconds(p.At)), y.of(bytes)} }
 		if !p.At.After(v.At) {
-			past, future, lower, upper = append(past, point(p.Bytes)), nil, nil, nil
+			past = append(past, point(p.Bytes))
+			future = nil
+			lower = nil
+			upper = nil
 		}
 		// The line ends where it leaves the chart. Along the edge, it would look like a leak that levels off.
 		if len(future) == 0 || future[len(future)-1][1] > y.until {

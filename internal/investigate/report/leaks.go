@@ -34,7 +34,8 @@ func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
 		for topic == noTopic && at > 0 && shares[at-1] < share {
 			at--
 		}
-		t.Rows, shares = slices.Insert(t.Rows, at, row), slices.Insert(shares, at, share)
+		t.Rows = slices.Insert(t.Rows, at, row)
+		shares = slices.Insert(shares, at, share)
 		t.curves = slices.Insert(t.curves, at, c)
 	}
 	for i := range v.Suspects {

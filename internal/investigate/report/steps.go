@@ -28,7 +28,8 @@ type Note struct {
 // addSteps adds the verdict's remedies to the view as numbered steps. The result maps a leak's name to the number of
 // the first step that shows how to identify its application.
 func (out *View) addSteps(v *diagnose.Verdict) map[string]int {
-	finds, repairs := map[string]int{}, -1
+	finds := map[string]int{}
+	repairs := -1
 	var useless []string
 	out.NoHelp.Title = "Measures that do not help"
 	for i := range v.Remedies {
@@ -42,7 +43,8 @@ func (out *View) addSteps(v *diagnose.Verdict) map[string]int {
 			out.Further = append(out.Further, stepOf(r))
 		case r.Kind == diagnose.KindRepair && r.Leak != "":
 			if repairs < 0 {
-				repairs, out.Steps = len(out.Steps), append(out.Steps, Step{})
+				repairs = len(out.Steps)
+				out.Steps = append(out.Steps, Step{})
 			}
 			out.Steps[repairs].addRepair(r)
 		default:
@@ -68,7 +70,8 @@ func (out *View) addSteps(v *diagnose.Verdict) map[string]int {
 }
 
 func stepOf(r *diagnose.Remedy) Step {
-	s, check := Step{id: r.ID, Title: r.Title, Command: r.Command}, r.Check
+	s := Step{id: r.ID, Title: r.Title, Command: r.Command}
+	check := r.Check
 	if r.Priority == diagnose.Now {
 		s.Title = "NOW: " + uncapital(r.Title)
 	}
@@ -82,7 +85,8 @@ func stepOf(r *diagnose.Remedy) Step {
 		s.Text = append(s.Text, "Risk: "+uncapital(r.Risk))
 	}
 	if s.Command == "" {
-		s.Command, check = check, ""
+		s.Command = check
+		check = ""
 	}
 	s.note(
 		Note{Label: "Why", Text: r.Why},

@@ -68,7 +68,8 @@ func newView(v *diagnose.Verdict, files Files) *View {
 		Migration: v.Migration,
 	}
 	if cause, outlook, found := strings.Cut(out.Sentence, ". "); found && files.Facts == nil {
-		out.Sentence, out.Outlook = cause+".", outlook
+		out.Sentence = cause + "."
+		out.Outlook = outlook
 	}
 	if !slices.Contains(v.Details, v.Covers) {
 		out.Covers = v.Covers
@@ -156,7 +157,8 @@ func footer(v *diagnose.Verdict, files Files) string {
 	default:
 		product = phrase.Capital(cmp.Or(product, "an unknown product")) + " with the APIs of Kafka " + v.Version
 	}
-	all, answered := v.Brokers, v.Brokers
+	all := v.Brokers
+	answered := v.Brokers
 	for _, m := range v.Missing {
 		if m.Down { // Add the broker to the total, because v.Brokers omits brokers that are down.
 			all++

@@ -61,7 +61,8 @@ func (l *load) checkTransactions(ctx context.Context) error {
 		endTxn:          lowest(func(v versions) int16 { return v.endTxn }),
 	}
 	if feature < txnVersion2 { // TxnOffsetCommit and EndTxn above v4 imply transaction version 2 (KIP-890)
-		l.txn.commitOffsets, l.txn.endTxn = min(l.txn.commitOffsets, 4), min(l.txn.endTxn, 4)
+		l.txn.commitOffsets = min(l.txn.commitOffsets, 4)
+		l.txn.endTxn = min(l.txn.endTxn, 4)
 	} else {
 		l.txn.produce = lowest(func(v versions) int16 { return v.produceTxn })
 	}
@@ -86,7 +87,8 @@ func (c *cluster) transactionVersion(ctx context.Context) (int16, error) {
 	defer conn.close()
 	request := kmsg.NewPtrApiVersionsRequest()
 	request.Version = hasFeatures
-	request.ClientSoftwareName, request.ClientSoftwareVersion = clientID, "1"
+	request.ClientSoftwareName = clientID
+	request.ClientSoftwareVersion = "1"
 	response, err := conn.call(request)
 	if err != nil {
 		return 0, err

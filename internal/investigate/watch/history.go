@@ -106,8 +106,10 @@ func (h *histories) complete(scan *evidence.Scan, begun time.Time) {
 	*source = h.source
 	h.keep(scan, topics)
 
-	scan.Histories, scan.Bursts = nil, nil
-	samples, producers := 0, 0
+	scan.Histories = nil
+	scan.Bursts = nil
+	samples := 0
+	producers := 0
 	for _, k := range slices.SortedFunc(maps.Values(h.kept), largestFirst) {
 		samples += len(k.Samples)
 		full := samples > keptSamplesMax || len(scan.Histories) == evidence.HistoriesMax
@@ -122,14 +124,16 @@ func (h *histories) complete(scan *evidence.Scan, begun time.Time) {
 		if producers > evidence.ProducersMax || len(scan.Bursts)+len(k.burst) > evidence.BurstsMax {
 			k.burst = nil
 		}
-		scan.Histories, scan.Bursts = append(scan.Histories, k.History), append(scan.Bursts, k.burst...)
+		scan.Histories = append(scan.Histories, k.History)
+		scan.Bursts = append(scan.Bursts, k.burst...)
 	}
 }
 
 // keep replaces the kept histories by those of a scan, unless those show less.
 func (h *histories) keep(scan *evidence.Scan, topics map[string]topicReading) {
 	for _, fresh := range scan.Histories {
-		key, t := subject{fresh.Kind, fresh.Topic}, topics[fresh.Topic]
+		key := subject{fresh.Kind, fresh.Topic}
+		t := topics[fresh.Topic]
 		if old := h.kept[key]; old == nil || old.obsolete(scan, t) || supersedes(&fresh, &old.History) {
 			h.kept[key] = &keptHistory{History: fresh, read: scan.Ended, ends: t.ends, burst: t.burst}
 		}

@@ -35,7 +35,9 @@ func (p *planner) compare(result ruleSet) {
 }
 
 func (p *planner) compareResource(result ruleSet, kind kmsg.ACLResourceType, name string, widens map[acl.Rule]bool) {
-	there, here, open := p.source.on(kind, name), result.on(kind, name), p.Authorizer.AllowIfNoRule
+	there := p.source.on(kind, name)
+	here := result.on(kind, name)
+	open := p.Authorizer.AllowIfNoRule
 	both := slices.Concat(there, here)
 	name = display(name)
 	wider := func(through func(request) bool) bool {

@@ -23,7 +23,8 @@ type ruleSet struct {
 func newRuleSet(rules []acl.Rule) ruleSet {
 	s := ruleSet{map[acl.Rule]bool{}, map[resource][]acl.Rule{}, map[resource][]acl.Rule{}}
 	for _, r := range rules {
-		to, key := s.literal, resource{r.Resource, r.Name}
+		to := s.literal
+		key := resource{r.Resource, r.Name}
 		if r.Pattern == kmsg.ACLResourcePatternTypePrefixed {
 			to = s.prefixed
 		}

@@ -76,9 +76,11 @@ func (in Quotas) Plan() (p QuotaPlan) {
 
 // plan decides about one quota. A valid value is positive, so 0 means that a side lacks the quota.
 func (in Quotas) plan(p *QuotaPlan, q Quota, there float64) {
-	here, origin := in.Here[q.Entity][q.Key], in.Ledger[q]
+	here := in.Here[q.Entity][q.Key]
+	origin := in.Ledger[q]
 	untouched := origin == Origin(number(here))
-	name, reason := q.describe(cmp.Or(there, here)), ""
+	name := q.describe(cmp.Or(there, here))
+	reason := ""
 	switch {
 	case here == there:
 		if here > 0 && !untouched && origin != Found {

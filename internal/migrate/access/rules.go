@@ -82,7 +82,9 @@ func (in Rules) Plan() RulePlan {
 				"set authorizer.class.name, or start with --no-acls")}
 	}
 	if len(p.OtherTopics) == 0 {
-		p.OtherGroups, p.GroupsUnknown = nil, false // They can only belong to copies.
+		// They can only belong to copies.
+		p.OtherGroups = nil
+		p.GroupsUnknown = false
 	}
 	p.planAdditions(selected)
 	p.planRemovals()
@@ -113,7 +115,8 @@ func (p *planner) moves(r acl.Rule) bool {
 
 // result returns the rules of this cluster after the changes.
 func (p *planner) result(changes []RuleChange) ruleSet {
-	rules, removed := slices.Clone(p.Here), map[acl.Rule]bool{}
+	rules := slices.Clone(p.Here)
+	removed := map[acl.Rule]bool{}
 	for _, c := range changes {
 		removed[c.Rule] = c.Origin == ""
 		if c.Origin == Copied {
@@ -228,7 +231,8 @@ func (p *planner) listCopied(r acl.Rule) {
 // "". Rules that each have no such effect have none together.
 func (p *planner) affected(r acl.Rule) string {
 	changes := func(name string, counts func(q request, was bool) bool) bool {
-		before, open := p.here.on(r.Resource, name), p.Authorizer.AllowIfNoRule
+		before := p.here.on(r.Resource, name)
+		open := p.Authorizer.AllowIfNoRule
 		after := append(slices.Clip(before), r)
 		return anyRequest(r.Resource, after, p.Authorizer.SuperUsers, func(q request) bool {
 			was := q.allowedBy(before, open)

@@ -180,7 +180,8 @@ func (l *link) compareStarts(ctx context.Context, checks []*check) {
 		case err != nil:
 			c.err = err
 		case start > c.offset:
-			c.offset, c.bytes = start, 1
+			c.offset = start
+			c.bytes = 1
 			c.refetch()
 		default:
 			l.compareEnd(ctx, c)

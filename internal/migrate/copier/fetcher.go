@@ -103,7 +103,8 @@ func (f *fetcher) drain(ctx context.Context, cursors []*cursor) {
 
 // due returns the partitions to fetch now, starting with those that have waited longest, or else the time to wait.
 func (f *fetcher) due() (due []*cursor, wait time.Duration) {
-	now, wait := time.Now(), retryMax
+	now := time.Now()
+	wait = retryMax
 	for _, c := range f.queue {
 		if !c.due.After(now) {
 			if s := c.get(); s.loaded && s.diverged == nil {
@@ -252,7 +253,8 @@ func (f *fetcher) prepare(ctx context.Context, d *delivery) (err error) {
 		fatal = f.restoreMarkers(ctx, d)
 	}
 	if fatal != nil {
-		d.batches, d.holeEnd = nil, 0
+		d.batches = nil
+		d.holeEnd = 0
 	}
 	return cmp.Or(fatal, err)
 }
@@ -309,14 +311,17 @@ func (f *fetcher) schedule(ctx context.Context, d *delivery) {
 		c.delay(backoff(c.idle, idleMax))
 		c.idle++
 	}
-	c.served, c.failures, c.oldEpoch = f.turn, 0, time.Time{}
+	c.served = f.turn
+	c.failures = 0
+	c.oldEpoch = time.Time{}
 	c.setProblem(copying, nil)
 }
 
 func (f *fetcher) fail(ctx context.Context, c *cursor, err error) {
 	c.txns = transactions{}
 	if !errors.Is(err, errOmitted) { // A comparison would use up the quota again.
-		c.compared, c.served = false, f.turn
+		c.compared = false
+		c.served = f.turn
 	}
 	switch {
 	case ctx.Err() != nil:

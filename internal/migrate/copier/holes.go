@@ -18,7 +18,8 @@ var errWithheld = errors.New("the source has records but returns none; its tiere
 
 // parse returns the verified batches of a read that end below limit. With an error, it returns those before the fault.
 func (r *read) parse(limit int64) (batches []batch.Batch, err error) {
-	next, afterHole := r.offset, false
+	next := r.offset
+	afterHole := false
 	for data := r.data; len(data) > 0; {
 		b, err := batch.Parse(data)
 		if errors.Is(err, batch.ErrTruncated) && (len(batches) > 0 || !r.first) {

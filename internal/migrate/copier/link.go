@@ -63,7 +63,9 @@ type read struct {
 func (r *read) observe() {
 	r.change(func(s *state) {
 		if !r.sent.Before(s.contact) {
-			s.contact, s.source, s.epoch = r.sent, r.source, r.epoch
+			s.contact = r.sent
+			s.source = r.source
+			s.epoch = r.epoch
 			s.tombstones.observe(s.end, r.source, r.sent)
 		}
 	})
@@ -108,9 +110,12 @@ func (l *link) fetch(ctx context.Context, isolation int8, reads ...*read) {
 	if err == nil {
 		err = sourceError(resp.ErrorCode)
 	}
-	byKey, names := make(map[key]*read, len(reads)), map[[16]byte]string{}
+	byKey := make(map[key]*read, len(reads))
+	names := map[[16]byte]string{}
 	for _, r := range reads {
-		r.err, r.data, r.sent = err, nil, sent
+		r.err = err
+		r.data = nil
+		r.sent = sent
 		if err == nil {
 			r.err, byKey[r.key()], names[r.id] = errOmitted, r, r.log.Topic()
 		}
@@ -129,7 +134,8 @@ func (l *link) fetch(ctx context.Context, isolation int8, reads ...*read) {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
 			if r := byKey[key{t.Topic, p.Partition}]; r != nil {
-				r.err, r.data = sourceError(p.ErrorCode), p.RecordBatches
+				r.err = sourceError(p.ErrorCode)
+				r.data = p.RecordBatches
 				r.source = offsets{p.LogStartOffset, p.LastStableOffset, p.HighWatermark}
 				if wholeLog {
 					r.source.stable = r.source.end
@@ -152,9 +158,14 @@ func (l *link) fetch(ctx context.Context, isolation int8, reads ...*read) {
 
 // fetchRequest keeps the order of the reads, in which the source fills the response.
 func (l *link) fetchRequest(isolation int8, reads []*read) kmsg.Request {
-	req, bytes, hasIDs := kmsg.NewPtrFetchRequest(), l.limiter.fetchBytes(), true
-	req.ReplicaID, req.SessionEpoch = -1, -1
-	req.IsolationLevel, req.MaxBytes, req.MaxWaitMillis = isolation, int32(bytes), tieredWaitMillis
+	req := kmsg.NewPtrFetchRequest()
+	bytes := l.limiter.fetchBytes()
+	hasIDs := true
+	req.ReplicaID = -1
+	req.SessionEpoch = -1
+	req.IsolationLevel = isolation
+	req.MaxBytes = int32(bytes)
+	req.MaxWaitMillis = tieredWaitMillis
 	for i, r := range reads {
 		if i == 0 || r.topicID != reads[i-1].topicID {
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{
@@ -163,8 +174,10 @@ func (l *link) fetchRequest(isolation int8, reads []*read) kmsg.Request {
 			hasIDs = hasIDs && r.id != [16]byte{}
 		}
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.CurrentLeaderEpoch = r.log.Index(), r.epoch
-		p.FetchOffset, p.PartitionMaxBytes = r.offset, int32(min(r.bytes, bytes))
+		p.Partition = r.log.Index()
+		p.CurrentLeaderEpoch = r.epoch
+		p.FetchOffset = r.offset
+		p.PartitionMaxBytes = int32(min(r.bytes, bytes))
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, p)
 	}
@@ -216,7 +229,8 @@ func (l *link) free() {
 	if l.release != nil {
 		l.release()
 	}
-	l.large, l.release = nil, nil
+	l.large = nil
+	l.release = nil
 }
 
 func (l *link) leader() *kgo.Broker { return l.client.Broker(int(l.broker)) }

@@ -220,7 +220,8 @@ func (w *rewriter) add(b batch.Batch) error {
 	coordinatorEpoch, open := w.open[h.ProducerID]
 	exposed := false
 	if i := w.index(h.ProducerID); i >= 0 && h.Transactional() {
-		exposed, coordinatorEpoch = w.orphans[i].exposed, w.orphans[i].CoordinatorEpoch
+		exposed = w.orphans[i].exposed
+		coordinatorEpoch = w.orphans[i].CoordinatorEpoch
 		w.orphans = slices.Delete(w.orphans, i, i+1)
 	}
 	switch {

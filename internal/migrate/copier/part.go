@@ -131,7 +131,8 @@ func (c *Copier) load(ctx context.Context, p *part) error {
 	}
 	p.change(func(s *state) {
 		if !s.loaded { // A concurrent call may have let the fetcher start.
-			s.loaded, s.end = true, local.End
+			s.loaded = true
+			s.end = local.End
 			s.setLast(last)
 		}
 	})
@@ -151,7 +152,8 @@ func (p *part) findOldest(ctx context.Context) {
 		return
 	}
 	p.change(func(s *state) {
-		s.oldest, s.oldestStart = 0, local.LogStart
+		s.oldest = 0
+		s.oldestStart = local.LogStart
 		if found {
 			s.oldest = max(first.Timestamp, 1)
 		}
@@ -191,9 +193,11 @@ func (p *part) advance(ctx context.Context, batches []batch.Batch) (bytes int, e
 	}
 	p.change(func(s *state) {
 		if s.end != local.End {
-			s.end, s.bytes = local.End, s.bytes+int64(bytes)
+			s.end = local.End
+			s.bytes = s.bytes + int64(bytes)
 			if s.oldest == 0 && bytes > 0 { // until findOldest reads it from the log
-				s.oldest, s.oldestStart = max(batches[0].Header().MaxTimestamp, 0), -1
+				s.oldest = max(batches[0].Header().MaxTimestamp, 0)
+				s.oldestStart = -1
 			}
 			s.setLast(last)
 		}
@@ -230,7 +234,10 @@ func closePart(ctx context.Context, p *part) error {
 	if err != nil {
 		return fmt.Errorf("failed to find the highest producer id: %w", err)
 	}
-	p.change(func(s *state) { s.closed, s.highestPID = true, highest })
+	p.change(func(s *state) {
+		s.closed = true
+		s.highestPID = highest
+	})
 	return nil
 }
 

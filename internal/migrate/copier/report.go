@@ -49,12 +49,16 @@ func (p *part) progress(failure error) migrate.Progress {
 		_, copied, epochErr := p.log.EpochEnd(context.Background(), p.epochBase-1)
 		failure = cmp.Or(failure, stateErr, epochErr)
 		if stateErr == nil && epochErr == nil {
-			out.Loaded, out.Start = true, local.LogStart
+			out.Loaded = true
+			out.Start = local.LogStart
 			_, out.Size, _ = p.log.Peek()
 			out.Oldest = s.oldest
-			out.End, out.Stable = min(local.HighWatermark, copied), min(local.Stable, copied)
+			out.End = min(local.HighWatermark, copied)
+			out.Stable = min(local.Stable, copied)
 			if s.closed {
-				out.Closed, out.AbortedTransactions, out.HighestProducerID = true, int(local.End-copied), s.highestPID
+				out.Closed = true
+				out.AbortedTransactions = int(local.End - copied)
+				out.HighestProducerID = s.highestPID
 			}
 		}
 	}

@@ -44,13 +44,16 @@ type tombstones struct {
 // observe applies the source's offsets as of a time. end is that of the copy.
 func (t *tombstones) observe(end int64, source offsets, at time.Time) {
 	if !t.goalAt.IsZero() && end >= t.goal {
-		t.safe, t.goalAt = t.goalAt, time.Time{}
+		t.safe = t.goalAt
+		t.goalAt = time.Time{}
 	}
 	switch {
 	case end >= source.stable || end <= source.start:
-		t.safe, t.goalAt = at, time.Time{}
+		t.safe = at
+		t.goalAt = time.Time{}
 	case t.goalAt.IsZero():
-		t.goal, t.goalAt = source.stable, at
+		t.goal = source.stable
+		t.goalAt = at
 	}
 }
 
@@ -113,7 +116,8 @@ func (l *link) deleteRetention(ctx context.Context, topic string) (millis int64,
 			return r.millis, r.found, nil
 		}
 	}
-	req, r := kmsg.NewPtrDescribeConfigsRequest(), retention{read: time.Now()}
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	r := retention{read: time.Now()}
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: l.settings.Rename.Remote(topic),
 		ConfigNames: []string{name},

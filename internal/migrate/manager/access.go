@@ -156,7 +156,9 @@ func (m *Manager) followRules(
 ) error {
 	to, topics := m.o.Access, m.sortTopics(clusterID, s.topics)
 	in.Topics, in.Groups = slices.Sorted(slices.Values(s.topics)), s.groupNames()
-	in.Later, in.OtherTopics, in.Untracked = topics.later, topics.others, topics.untracked
+	in.Later = topics.later
+	in.OtherTopics = topics.others
+	in.Untracked = topics.untracked
 	if copyRulesOf(s.selection).addsTopics {
 		in.Expects = m.standbys.expects(clusterID)
 	}
@@ -301,7 +303,8 @@ type topicRoles struct {
 }
 
 func (m *Manager) sortTopics(clusterID string, moving []string) (roles topicRoles) {
-	sources, moving := m.sources(), slices.Sorted(slices.Values(moving))
+	sources := m.sources()
+	moving = slices.Sorted(slices.Values(moving))
 	for _, t := range m.o.Catalog.Topics() {
 		var c topicCopy
 		if t.Import.Record != "" {

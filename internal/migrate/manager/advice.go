@@ -165,9 +165,11 @@ func adviseExpanding(f findings) (out []migrate.Difference) {
 	for _, name := range slices.Sorted(maps.Keys(f.sample.Expanding)) {
 		b := f.sample.Expanding[name]
 		allowed, _ := strconv.ParseInt(f.topics[name].Setting("max.message.bytes"), 10, 64) // 0 if unknown
-		size, remedy := fmt.Sprint(b.Bytes, " bytes"), "raise max.message.bytes on the source to more than that"
+		size := fmt.Sprint(b.Bytes, " bytes")
+		remedy := "raise max.message.bytes on the source to more than that"
 		if b.Bytes > batch.DecompressedBytesMax {
-			size, remedy = "more than 1 GiB", "no setting allows that, so make them send smaller batches"
+			size = "more than 1 GiB"
+			remedy = "no setting allows that, so make them send smaller batches"
 		} else if b.Bytes <= allowed {
 			continue
 		}

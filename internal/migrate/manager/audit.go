@@ -56,7 +56,8 @@ func (m *Manager) auditGroupSettings(source migrate.Source, changes []catalog.Re
 		if errs[i] != nil || !c.Changed {
 			continue
 		}
-		before, set := map[string]string{}, map[string]string{}
+		before := map[string]string{}
+		set := map[string]string{}
 		for _, x := range c.Changes {
 			if x.Op == catalog.OpDelete {
 				before[x.Name] = ""

@@ -47,7 +47,9 @@ func (l *link) checkNotSelf(ctx context.Context) error {
 // standby: those that it has opened while it keeps others, or after the primary had replaced them. A restore of the
 // primary stops all copies, so ending the last of those is a switch.
 func (m *Manager) switched(cs copies) copies {
-	sources, own, followed := m.sources(), m.o.Catalog.ClusterID(), map[string]bool{}
+	sources := m.sources()
+	own := m.o.Catalog.ClusterID()
+	followed := map[string]bool{}
 	for _, c := range m.copies().in(migrate.Copying, migrate.Stopped).standbys() {
 		if c.State == migrate.Copying || c.isOfRestored() {
 			followed[sources[c.Source].ClusterID] = true
@@ -71,7 +73,8 @@ func (m *Manager) blockForReaders(ctx context.Context, j *job, p *proposal) erro
 	if err != nil {
 		return fmt.Errorf("failed to check whether groups are waiting for the topics: %w", err)
 	}
-	inUse, readers := map[string]bool{}, map[string][]string{}
+	inUse := map[string]bool{}
+	readers := map[string][]string{}
 	for _, g := range here {
 		inUse[string(g.Name)] = inUse[string(g.Name)] || g.InUse
 	}
@@ -159,7 +162,8 @@ func (l *link) ends(ctx context.Context, names []string) (map[string][]survey.En
 	for _, ends := range all {
 		for i, e := range ends {
 			if l.source.Restore != "" && e.Stable < e.End {
-				ends[i].Stable, ends[i].Abandoned = e.End, true
+				ends[i].Stable = e.End
+				ends[i].Abandoned = true
 			}
 		}
 	}

@@ -176,10 +176,12 @@ func (l *link) examine(ctx context.Context, names []string) (f findings, err err
 
 // admit adds a topic to the proposal and completes its row, or returns the reason why it cannot be copied.
 func (m *Manager) admit(j *job, p *proposal, f findings, sources map[string]migrate.Source, row *migrate.Topic) error {
-	name, source := row.Name, f.topics[row.Name]
+	name := row.Name
+	source := f.topics[row.Name]
 	size, endsErr := extentOf(f.ends[name])
 	if endsErr == nil {
-		row.Offsets, row.Contact = new(size.after(0)), size.at
+		row.Offsets = new(size.after(0))
+		row.Contact = size.at
 	}
 	if s, ok := f.sizes[name]; ok && s.Bytes >= 0 {
 		row.SourceBytes = &s.Bytes
@@ -208,7 +210,9 @@ func (m *Manager) admit(j *job, p *proposal, f findings, sources map[string]migr
 			p.running = append(p.running, c)
 			p.names = append(p.names, name)
 		}
-		row.State, row.Started, row.Ended = c.State, c.Started, c.Ended
+		row.State = c.State
+		row.Started = c.Started
+		row.Ended = c.Ended
 		return nil
 	}
 	if unreadable != nil {
@@ -263,7 +267,8 @@ func (m *Manager) estimate(j *job, p *proposal, f findings) {
 			phrase.Bytes(float64(e.Bytes)), phrase.Bytes(float64(free)))
 	}
 	if limit := float64(p.source.BytesPerSecond); limit > 0 && (f.sample.Rate <= 0 || limit <= f.sample.Rate) {
-		e.BytesPerSecond, e.Measured = limit, false
+		e.BytesPerSecond = limit
+		e.Measured = false
 	}
 	if e.BytesPerSecond > 0 {
 		e.Seconds = float64(e.Bytes) / e.BytesPerSecond
@@ -304,7 +309,8 @@ func (m *Manager) reportSource(ctx context.Context, j *job, p *proposal, f findi
 
 // omitCopied removes the topics that an earlier start has selected from the missing topics of each set.
 func (m *Manager) omitCopied(sets []migrate.Together, clusterID string) {
-	sources, copied := m.sources(), map[string]bool{}
+	sources := m.sources()
+	copied := map[string]bool{}
 	for _, c := range m.copies().in(migrate.Copying, migrate.Closing, migrate.Finished) {
 		copied[c.Name] = sources[c.Source].ClusterID == clusterID && c.Outcome != migrate.Aborted
 	}

@@ -66,7 +66,8 @@ func (m *Manager) complete(ctx context.Context, cs copies, r reports) error {
 	m.track(cs[0].ID, func(t *tracker) { t.skippedGroups = skipped })
 	now := time.Now().UTC()
 	err = m.update(cs, func(c *topicCopy) {
-		c.State, c.Ended = c.Outcome, now
+		c.State = c.Outcome
+		c.Ended = now
 		m.lastKnown(*c).storeIn(&c.Record)
 		for _, p := range r.of(*c) {
 			c.CopiedEnd += p.End
@@ -90,7 +91,8 @@ func (m *Manager) complete(ctx context.Context, cs copies, r reports) error {
 func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([]migrate.Item, error) {
 	// The offsets of an ordinary finish were compared, and must stay so. But a restore may come from a standby or its
 	// backup, whose offsets are themselves copies, and may be older than the start of its log.
-	uncompared, sources := filter(cs, topicCopy.endsUncompared), m.sources()
+	uncompared := filter(cs, topicCopy.endsUncompared)
+	sources := m.sources()
 	mayLag := filter(cs, func(c topicCopy) bool { return c.endsUncompared() || sources[c.Source].Restore != "" })
 	if len(mayLag) == 0 {
 		return nil, nil

@@ -139,7 +139,8 @@ func (o *comparer) reach(ctx context.Context, l *link) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	probe, done := *l, make(chan error, 1)
+	probe := *l
+	done := make(chan error, 1)
 	o.running.Go(func() { // The client ignores ctx while it opens a connection.
 		_, err := probe.cluster(ctx)
 		done <- err
@@ -163,7 +164,8 @@ func (o *comparer) compareEnds(ctx context.Context, cs copies) *comparison {
 // eachSource calls f in parallel for the running copies of each source, so that dead sources share their timeout.
 func (o *comparer) eachSource(ctx context.Context, cs copies, f func(*comparison, *link, copies)) *comparison {
 	all := &comparison{ends: map[topicID][]survey.Ends{}, retried: map[migrate.Difference]bool{}}
-	running, sources := cs.in(migrate.Copying).bySource(), o.sources()
+	running := cs.in(migrate.Copying).bySource()
+	sources := o.sources()
 	results := make([]comparison, len(running))
 	var calls sync.WaitGroup
 	for i, key := range slices.Sorted(maps.Keys(running)) {

@@ -159,7 +159,8 @@ func (c *comparison) addRepeatedJobs(g survey.Group, later map[string][]survey.E
 	advice := "the source does not report which ones they are; stop the producers, and let the workers continue on the source until the lag is 0"
 	severity := migrate.Blocking
 	if backup {
-		severity, advice = migrate.Warning, "the group also repeats those that it has completed since these offsets were saved"
+		severity = migrate.Warning
+		advice = "the group also repeats those that it has completed since these offsets were saved"
 	} else if unknown != "" {
 		advice = "the source reports no lag for " + unknown + ", so any job after the start offset may be complete; " +
 			"if all are, stop the workers, and reset the group to the latest offsets on the source"
@@ -173,7 +174,8 @@ func (c *comparison) addRepeatedJobs(g survey.Group, later map[string][]survey.E
 func (m *Manager) activeGroups(cs copies) map[string]time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	active, since := map[string]time.Time{}, time.Now().Add(-activePeriod)
+	active := map[string]time.Time{}
+	since := time.Now().Add(-activePeriod)
 	for _, c := range cs {
 		for key, o := range m.trackerLocked(c.ID).offsets.values {
 			if name := key.group.Value().name; o.changed.After(since) && o.changed.After(active[name]) {

@@ -21,7 +21,8 @@ func (o *comparer) compareRecords(ctx context.Context, c *comparison, l *link, c
 		c.setUnreachable(cs, err)
 		return
 	}
-	r, lost := o.poll(ctx, cs), c.lost.nameSet()
+	r := o.poll(ctx, cs)
+	lost := c.lost.nameSet()
 	for _, t := range cs {
 		if lost[t.Name] {
 			continue
@@ -65,7 +66,8 @@ func (t *tracker) observeEnds(ends []survey.Ends) (growing bool) {
 	if sum > t.logEnd && time.Since(t.logEndRead) < quietPeriod {
 		t.grew = time.Now()
 	}
-	t.logEnd, t.logEndRead = max(t.logEnd, sum), time.Now()
+	t.logEnd = max(t.logEnd, sum)
+	t.logEndRead = time.Now()
 	return time.Since(t.grew) < quietPeriod
 }
 

@@ -85,7 +85,8 @@ func (m *Manager) checkLogs(ctx context.Context, l *link, cs copies) error {
 			return uncompared
 		}
 	}
-	state.compared, state.waiting = opened, time.Time{}
+	state.compared = opened
+	state.waiting = time.Time{}
 	return nil
 }
 

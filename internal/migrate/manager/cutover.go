@@ -188,7 +188,8 @@ func (o *cutover) compareAgain(ctx context.Context, cs copies) error {
 	for i, d := range o.last.differences {
 		// An idle group of the other type is in no report, and shows only when offsets are stored.
 		if d.Kind == migrate.OfOffsets && d.Severity == migrate.Pending && o.inUse[d.Name] {
-			o.last.differences[i].Severity, o.last.differences[i].Reason = migrate.Blocking, groupInUse
+			o.last.differences[i].Severity = migrate.Blocking
+			o.last.differences[i].Reason = groupInUse
 		}
 	}
 	return o.awaitRecords(ctx, cs, o.last)
@@ -263,7 +264,8 @@ func (o *cutover) verify(ctx context.Context, cs copies) error {
 // apply copies the settings, offsets, ACLs and quotas that a comparison has read. It returns the differences that it
 // meets, because the rules may have changed since. It returns errLate if it has postponed a change of rules.
 func (o *cutover) apply(ctx context.Context, c *comparison) (applied *comparison, err error) {
-	applied, o.inUse = &comparison{}, map[string]bool{}
+	applied = &comparison{}
+	o.inUse = map[string]bool{}
 	late := false
 	needsOffsets := func(d migrate.Difference) bool {
 		return d.Kind == migrate.OfOffsets && d.Severity != migrate.Warning
@@ -304,7 +306,8 @@ func (o *cutover) conclude(ctx context.Context, cs copies) error {
 		lacking[d.Name] = lacking[d.Name] || d.Kind == migrate.OfRecords
 	}
 	err := o.decide(ctx, o.job, cs, func(c *topicCopy) error {
-		c.Outcome, c.Forced = migrate.Finished, o.job.request.Force || lacking[c.Name]
+		c.Outcome = migrate.Finished
+		c.Forced = o.job.request.Force || lacking[c.Name]
 		ends, compared := o.last.ends[c.ID]
 		if !c.Forced && (c.State != migrate.Copying || c.PartitionCount() != len(ends)) {
 			return notYet("waiting for another comparison, because topic " + c.Name + " has changed")

@@ -28,7 +28,9 @@ func (m *Manager) finish(ctx context.Context, j *job) error {
 		cs = wanted
 	}
 	j.warnAbout("already finished, and not changed", cs.in(migrate.Finished).names())
-	o, standbys, ending := m.newCutover(j, cs), m.standbys.selectedStandbys(j), cs.active()
+	o := m.newCutover(j, cs)
+	standbys := m.standbys.selectedStandbys(j)
+	ending := cs.active()
 	switch {
 	case j.request.DryRun:
 		return o.dryRun(ctx)
@@ -72,7 +74,8 @@ func (m *Manager) finish(ctx context.Context, j *job) error {
 
 // adviseSwitch adds the next steps for the clients and the sources of the finished copies.
 func (o *cutover) adviseSwitch(ctx context.Context, cs copies) {
-	switched, replaced := o.switched(cs), map[topicID]bool{}
+	switched := o.switched(cs)
+	replaced := map[topicID]bool{}
 	if o.last != nil { // A source that responds, but lacks a topic, may create another one of that name.
 		for _, c := range o.last.lost.standbys() {
 			replaced[c.ID] = !c.isOfRestored() // A restore stops all copies, whether or not the source responds.
@@ -113,9 +116,12 @@ func offsets(n int64) string { return phrase.Plural(float64(n), "offset", "offse
 func (o *cutover) addCloseCommands(ctx context.Context, cs copies) {
 	sources := o.sources()
 	for key, part := range cs.bySource() {
-		l, limit := o.links[key], sourceTimeout
+		l := o.links[key]
+		limit := sourceTimeout
 		if l == nil || slices.ContainsFunc(o.last.unreachable, func(c topicCopy) bool { return c.Source == key }) {
-			l, limit = nil, attemptInterval // only closing a link ends its attempt to connect
+			// only closing a link ends its attempt to connect
+			l = nil
+			limit = attemptInterval
 		}
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		if l == nil {
@@ -135,7 +141,8 @@ func (m *Manager) abort(ctx context.Context, j *job) error {
 		return err
 	}
 	j.warnAbout("already aborted, and not changed", cs.in(migrate.Aborted).names())
-	standbys, ending := m.standbys.selectedStandbys(j), cs.active()
+	standbys := m.standbys.selectedStandbys(j)
+	ending := cs.active()
 	err = j.whileClientPolls(ctx, func() error {
 		return m.decide(ctx, j, cs, func(c *topicCopy) error {
 			m.lastKnown(*c).storeIn(&c.Record)
@@ -175,7 +182,8 @@ func (m *Manager) decide(ctx context.Context, j *job, cs copies, prepare func(*t
 	m.write.Lock()
 	defer m.write.Unlock()
 	cs = m.reread(cs).in(migrate.Copying, migrate.Stopped)
-	now, records := time.Now().UTC(), map[topicID]migrate.Record{}
+	now := time.Now().UTC()
+	records := map[topicID]migrate.Record{}
 	for _, c := range cs {
 		if err := cmp.Or(ctx.Err(), prepare(&c)); err != nil {
 			return err

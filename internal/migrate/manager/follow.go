@@ -72,7 +72,8 @@ func (m *Manager) follow(ctx context.Context, key string) {
 		cs := all.in(migrate.Copying)
 		isStandby := len(m.standbys.scopesOf(key, all)) > 0
 		isDue := !r.began.Before(roundDue)
-		pause, err = followPauseMin, nil
+		pause = followPauseMin
+		err = nil
 		if len(cs) == 0 && !isStandby {
 			continue
 		}
@@ -182,7 +183,8 @@ func (m *Manager) followTopicLocked(c topicCopy, source survey.Topic, asOf time.
 	}
 	m.track(c.ID, func(t *tracker) {
 		if !asOf.Before(t.counted) {
-			t.count, t.counted = int(source.Partitions), asOf
+			t.count = int(source.Partitions)
+			t.counted = asOf
 		}
 	})
 	var configs map[string]string // nil leaves the settings unchanged
@@ -190,7 +192,9 @@ func (m *Manager) followTopicLocked(c topicCopy, source survey.Topic, asOf time.
 		importable, skipped := m.settings(c.Name, source)
 		m.track(c.ID, func(t *tracker) {
 			if !asOf.Before(t.described) { // a follower must not undo the newer settings of a finish
-				configs, t.described, t.skipped = importable, asOf, skipped
+				configs = importable
+				t.described = asOf
+				t.skipped = skipped
 			}
 		})
 	}

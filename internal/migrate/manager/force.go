@@ -61,7 +61,8 @@ func (o *cutover) attemptForce(ctx context.Context) error {
 func (o *cutover) catchUp(ctx context.Context, cs copies) (waited bool, err error) {
 	for healthy := time.Now(); ; waited = true {
 		cs = o.reread(cs).in(migrate.Copying)
-		r, behind := o.poll(ctx, cs), ""
+		r := o.poll(ctx, cs)
+		behind := ""
 		for _, c := range cs {
 			ends, compared := o.last.ends[c.ID]
 			list := r.of(c)
@@ -73,7 +74,8 @@ func (o *cutover) catchUp(ctx context.Context, cs copies) (waited bool, err erro
 				switch {
 				case i < len(ends) && p.End >= ends[i].Stable:
 				case isCatchingUp(p):
-					behind, healthy = c.Name, time.Now()
+					behind = c.Name
+					healthy = time.Now()
 				case compared && time.Since(healthy) < failingMax:
 					behind = c.Name
 				}

@@ -113,7 +113,8 @@ func (m *Manager) settleGroupSettings(
 }
 
 func (m *Manager) planGroupSettings(p *settingsPlan, group string, there map[string]string) {
-	here, agreed := m.o.Catalog.GroupOverrides(group), p.ledger.Settings[group]
+	here := m.o.Catalog.GroupOverrides(group)
+	agreed := p.ledger.Settings[group]
 	keys := slices.Concat(slices.Collect(maps.Keys(there)), slices.Collect(maps.Keys(here)))
 	keys = slices.AppendSeq(keys, maps.Keys(agreed))
 	slices.Sort(keys)

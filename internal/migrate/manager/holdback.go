@@ -146,11 +146,13 @@ func (m *standbyManager) hasEnded(name, sourceID string) bool {
 func (h *holdback) add(s *snapshot) {
 	switch {
 	case h.oldest == nil:
-		h.oldest, h.newest = s, s
+		h.oldest = s
+		h.newest = s
 	case s.taken.Before(h.newest.taken): // A faster reader has overtaken this one.
 	case h.oldest.err != nil, h.oldest.isAheadOf(s):
 		s.taken = h.oldest.taken // The offsets have waited since then.
-		h.oldest, h.newest = s, s
+		h.oldest = s
+		h.newest = s
 	case s.err == nil:
 		// The records of a topic that was deleted, or whose copy was ended, will never arrive.
 		maps.DeleteFunc(h.oldest.goals, func(name string, _ goal) bool { return s.goals[name].ends == nil })
@@ -189,7 +191,8 @@ func (m *standbyManager) releaseOffsets(r reports) {
 		return
 	}
 	// The states are read after the reports. So a copy that is still Copying had aborted nothing in them.
-	all, byName := m.copies().active(), map[string]topicCopy{}
+	all := m.copies().active()
+	byName := map[string]topicCopy{}
 	for _, c := range all {
 		byName[c.Name] = c
 	}
@@ -210,7 +213,8 @@ func (m *standbyManager) releaseOffsets(r reports) {
 		h.obstacle = h.oldest.obstacle(byName, r)
 		if h.obstacle.reason == "" {
 			m.releaseLocked(h.oldest)
-			h.oldest, h.obstacle = h.newest, next
+			h.oldest = h.newest
+			h.obstacle = next
 		}
 		h.transactions.observe(h.oldest, byName, r)
 	}
@@ -235,7 +239,8 @@ func (s *snapshot) obstacle(byName map[string]topicCopy, r reports) (worst obsta
 		switch {
 		case problem == "" || (worst.lasting && !lasting):
 		case first == "" || name < first || lasting != worst.lasting:
-			first, worst = name, obstacle{reason: "topic " + name + " " + problem, lasting: lasting}
+			first = name
+			worst = obstacle{reason: "topic " + name + " " + problem, lasting: lasting}
 		}
 	}
 	return worst

@@ -56,7 +56,8 @@ func (m *standbyManager) loadStandbys() {
 		if json.Unmarshal([]byte(value), &s) != nil {
 			s = storedStandby{}
 		}
-		m.standbys[key], m.lists[key] = s, s.List
+		m.standbys[key] = s
+		m.lists[key] = s.List
 	}
 }
 
@@ -79,8 +80,11 @@ func (m *standbyManager) storeStandbyLocked(key string, s standby) error {
 // bounded returns the part of the list that is stored.
 func (v inventory) bounded() inventory {
 	out := v
-	out.Omissions, out.OnlyHere, out.Unnamed = nil, nil, map[migrate.Kind]int{}
-	out.skipped, out.offsetsAsOf = nil, nil
+	out.Omissions = nil
+	out.OnlyHere = nil
+	out.Unnamed = map[migrate.Kind]int{}
+	out.skipped = nil
+	out.offsetsAsOf = nil
 	maps.Copy(out.Unnamed, v.Unnamed)
 	size := 0
 	for _, d := range v.Omissions {
@@ -98,7 +102,8 @@ func (v inventory) bounded() inventory {
 	for i, item := range v.OnlyHere {
 		size += len(encode(item))
 		if size > storedListBytesMax {
-			item.Name, item.Reason = fmt.Sprintf("(%d more)", len(v.OnlyHere)-i), "omitted from this list"
+			item.Name = fmt.Sprintf("(%d more)", len(v.OnlyHere)-i)
+			item.Reason = "omitted from this list"
 			out.OnlyHere = append(out.OnlyHere, item)
 			break
 		}
@@ -205,7 +210,8 @@ func (m *standbyManager) publishLists(bySource map[string]copies) {
 
 // describeStandby returns the report of a standby, and false if the source has none.
 func (m *standbyManager) describeStandby(key string, source migrate.Source, cs copies) (migrate.Standby, bool) {
-	scopes, v := m.scopesOf(key, cs), m.listOf(key, cs)
+	scopes := m.scopesOf(key, cs)
+	v := m.listOf(key, cs)
 	if len(scopes) == 0 {
 		return migrate.Standby{}, false
 	}
@@ -256,7 +262,8 @@ func (m *standbyManager) setCompleteUntil(s *migrate.Standby, cs copies) {
 // deletedOnPurpose returns the copies whose topic the source has deleted while it kept others. They have their own
 // times. A source that has none of the topics of their time may have lost its data instead; see removals.go.
 func (m *standbyManager) deletedOnPurpose(s *migrate.Standby, cs copies) map[string]bool {
-	onlyHere, deleted := topicsOf(s.OnlyHere), map[string]bool{}
+	onlyHere := topicsOf(s.OnlyHere)
+	deleted := map[string]bool{}
 	if len(onlyHere) == 0 {
 		return nil
 	}

@@ -201,7 +201,8 @@ func (m *Manager) runJob(ctx context.Context, principal string, j *job) {
 	j.result.Copied, j.result.Skipped = shorten(j.result.Copied), shorten(j.result.Skipped)
 	end := migrate.Ending{Stage: migrate.Ran, Topics: j.result.Topics}
 	if err != nil {
-		j.result.Error, j.interrupted = err.Error(), context.Cause(ctx)
+		j.result.Error = err.Error()
+		j.interrupted = context.Cause(ctx)
 		end.Err = cmp.Or(j.interrupted, err)
 		if j.interrupted != nil {
 			end.Stage = migrate.Interrupted

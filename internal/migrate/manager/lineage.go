@@ -42,7 +42,8 @@ func (m *Manager) checkLineage(ctx context.Context, l *link, cs copies) error {
 		return nil
 	}
 	l.followed = cs
-	began, all := time.Now().UTC(), m.copiesOf(l.source.ClusterID)
+	began := time.Now().UTC()
+	all := m.copiesOf(l.source.ClusterID)
 	// Nothing is copied again until the operator has dealt with each copy that a restore has stopped.
 	if slices.ContainsFunc(all.in(migrate.Stopped), topicCopy.isOfRestored) {
 		return cmp.Or(m.stopRestored(l.source.ClusterID), errRestored)

@@ -41,7 +41,8 @@ func (t topicOffsets) raisedReleased() sourceOffsets {
 // comparison: a group may have advanced since the last read of the source, and a restart forgets even that read.
 func (m *Manager) raiseOffsets(ctx context.Context, cs copies, r reports) (offsetsPlan, error) {
 	return m.storePlan(ctx, func() (offsetsPlan, error) {
-		plan, logs := offsetsPlan{}, make(map[string][]migrate.Progress, len(cs))
+		plan := offsetsPlan{}
+		logs := make(map[string][]migrate.Progress, len(cs))
 		for _, c := range cs {
 			logs[c.Name] = r.of(c)
 		}

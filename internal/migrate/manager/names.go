@@ -113,7 +113,8 @@ func shortenDifferences(all []migrate.Difference) (out []migrate.Difference) {
 		out = append(out, all[:min(n, itemsMax)]...)
 		if n > itemsMax {
 			rest := all[0]
-			rest.Name, rest.Reason = fmt.Sprintf("(%d more)", n-itemsMax), "omitted from this list"
+			rest.Name = fmt.Sprintf("(%d more)", n-itemsMax)
+			rest.Reason = "omitted from this list"
 			out = append(out, rest)
 		}
 		all = all[n:]

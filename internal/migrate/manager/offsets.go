@@ -83,7 +83,8 @@ func (m *Manager) refreshOffsets(ctx context.Context, l *link, cs copies) source
 
 // remember keeps the result of a read that started at began. If it is complete, it drops all other offsets.
 func (m *Manager) remember(cs copies, groups []survey.Group, began time.Time, complete bool) {
-	runs, read := offsetRuns{}, map[string]map[groupPartition]sourceOffset{}
+	runs := offsetRuns{}
+	read := map[string]map[groupPartition]sourceOffset{}
 	for _, g := range groups {
 		runs.add(groupID{g.Name, g.Share}, g.Offsets)
 	}
@@ -111,7 +112,8 @@ type offsetRun struct {
 
 func (runs offsetRuns) add(id groupID, offsets []migrate.Offset) {
 	for group := unique.Make(id); len(offsets) > 0; {
-		topic, n := offsets[0].Topic, 1
+		topic := offsets[0].Topic
+		n := 1
 		for n < len(offsets) && offsets[n].Topic == topic {
 			n++
 		}
@@ -155,7 +157,9 @@ func (s *sourceOffsets) update(next map[groupPartition]sourceOffset, began time.
 			}
 		}
 	}
-	s.values, s.read, s.complete = next, began, s.complete || complete
+	s.values = next
+	s.read = began
+	s.complete = s.complete || complete
 	if complete {
 		s.verified = began
 	}
@@ -183,7 +187,8 @@ type groupPlan struct {
 // verify records that some offsets of the group are the source's as of a time. The oldest such time counts.
 func (g *groupPlan) verify(asOf time.Time) {
 	if !g.dated || asOf.Before(g.asOf) {
-		g.asOf, g.dated = asOf, true
+		g.asOf = asOf
+		g.dated = true
 	}
 }
 
@@ -240,7 +245,9 @@ func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offset
 	if err != nil {
 		return plan, err
 	}
-	runs, inUse := offsetRuns{}, map[string]bool{} // by name, because the members of either type block the other
+	// by name, because the members of either type block the other
+	runs := offsetRuns{}
+	inUse := map[string]bool{}
 	for _, g := range groups {
 		id := groupID{string(g.Name), g.Share}
 		inUse[id.name] = inUse[id.name] || g.InUse
@@ -253,7 +260,10 @@ func (m *Manager) planOffsets(ctx context.Context, cs copies, r reports) (offset
 	for _, c := range cs {
 		t := topicOffsets{logs: r.of(c)}
 		t.stored = indexRuns(runs[c.Name], func(o migrate.Offset) migrate.Offset { return o })
-		m.track(c.ID, func(tracked *tracker) { t.latest, t.released = tracked.offsets, tracked.released })
+		m.track(c.ID, func(tracked *tracker) {
+			t.latest = tracked.offsets
+			t.released = tracked.released
+		})
 		if c.State != migrate.Copying {
 			t.released.ends = nil
 		}
@@ -289,7 +299,10 @@ func (plan offsetsPlan) addTopic(
 		}
 		want := migrate.Offset{Topic: topic, Partition: int32(key.index), Offset: s.offset, Metadata: s.metadata}
 		if end := logs[key.index].End; want.Offset > end {
-			want.Offset, want.Metadata, g.clamped = end, nil, true // the metadata describes another offset
+			// the metadata describes another offset
+			want.Offset = end
+			want.Metadata = nil
+			g.clamped = true
 			g.behind = g.behind || s.offset <= logs[key.index].SourceEnd
 		}
 		switch here, has := stored[key]; {

@@ -69,7 +69,8 @@ func (j *job) blockPartial() {
 	if slices.Contains(j.request.Accept, migrate.OfRecords) {
 		return
 	}
-	reasons, blocked := map[string]string{}, map[string]bool{}
+	reasons := map[string]string{}
+	blocked := map[string]bool{}
 	for _, d := range filter(j.result.Differences, migrate.Difference.IsPartialSource) {
 		reasons[d.Name] = d.Reason
 	}

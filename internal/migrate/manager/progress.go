@@ -144,7 +144,8 @@ func hasPassed(p migrate.Progress, goal extent) bool {
 // pursue updates the goal with the report of a loaded partition.
 func (tp *trackedPartition) pursue(p migrate.Progress) {
 	if hasPassed(p, tp.goal) {
-		tp.complete, tp.goal = later(tp.complete, tp.goal.at), extent{}
+		tp.complete = later(tp.complete, tp.goal.at)
+		tp.goal = extent{}
 	}
 	source := extent{p.SourceStart, p.SourceEnd, p.Contact}
 	switch {
@@ -235,7 +236,10 @@ func (t *tracker) advance(c topicCopy, list []migrate.Progress) (slowest time.Ti
 			if tp.seen {
 				t.bytes += p.Bytes - tp.bytes
 			}
-			tp.seen, tp.end, tp.bytes, tp.contact = true, p.End, p.Bytes, p.Contact
+			tp.seen = true
+			tp.end = p.End
+			tp.bytes = p.Bytes
+			tp.contact = p.Contact
 			if c.State == migrate.Copying {
 				tp.pursue(p)
 			}
@@ -303,9 +307,11 @@ func (t *tracker) describe(c topicCopy, list []migrate.Progress) migrate.Topic {
 	out.Problem = cmp.Or(out.Problem, t.openTransaction(list))
 	var shrinks float64 // offsets per second
 	if n := len(t.samples); n > 1 {
-		first, last := t.samples[0], t.samples[n-1]
+		first := t.samples[0]
+		last := t.samples[n-1]
 		seconds := last.at.Sub(first.at).Seconds()
-		out.BytesPerSecond, shrinks = float64(last.bytes-first.bytes)/seconds, float64(first.lag-last.lag)/seconds
+		out.BytesPerSecond = float64(last.bytes-first.bytes) / seconds
+		shrinks = float64(first.lag-last.lag) / seconds
 		// The lag of a copy that keeps up with a busy source never shrinks, because it consists of the latest writes.
 		// The time left is then the time to copy these.
 		if copied := last.end - first.end; copied >= max(first.lag, lag)*keepsUpFactor {

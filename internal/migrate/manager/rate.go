@@ -21,7 +21,8 @@ func (m *Manager) changeOnlyRate(ctx context.Context, j *job, cause error) error
 	running := filter(m.copies().in(migrate.Copying), func(c topicCopy) bool {
 		return j.patterns.match(c.Name) && sameConnection(sources[c.Source].Connection, *j.request.Source)
 	})
-	names, isRunning := running.names(), running.nameSet()
+	names := running.names()
+	isRunning := running.nameSet()
 	isNew := func(row migrate.Topic) bool { return row.State == migrate.Blocked && !isRunning[row.Name] }
 	if len(j.patterns.unmatched(names)) > 0 || slices.ContainsFunc(j.result.Topics, isNew) {
 		return cause

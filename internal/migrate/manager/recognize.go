@@ -24,11 +24,13 @@ func (m *Manager) recognize(ctx context.Context, j *job, l *link, names []string
 		l.source.Restore = migrate.FromBackup
 		return nil
 	}
-	sources, r := m.sources(), j.request
+	sources := m.sources()
+	r := j.request
 	earlier := filter(m.copies(), func(c topicCopy) bool { return sources[c.Source].ClusterID == l.source.ClusterID })
 	if running := earlier.active(); len(running) > 0 { // All running copies of one cluster have the same rules.
 		s := sources[running[0].Source]
-		l.source.Restore, l.source.MaybeBackup = s.Restore, s.MaybeBackup
+		l.source.Restore = s.Restore
+		l.source.MaybeBackup = s.MaybeBackup
 		return nil
 	}
 	wantsMove := (r.Standby != nil && *r.Standby) || (r.ACLs != nil && *r.ACLs)

@@ -157,7 +157,9 @@ func (cs copies) bySource() map[string]copies {
 func (m *copyState) stop(cs copies, reasons map[topicID]string) error {
 	return m.update(filter(cs, func(c topicCopy) bool { return reasons[c.ID] != "" }), func(c *topicCopy) {
 		if c.State == migrate.Copying {
-			c.State, c.Problem = migrate.Stopped, fmt.Sprintf("%.1000s", reasons[c.ID]) // a record is limited
+			// a record is limited
+			c.State = migrate.Stopped
+			c.Problem = fmt.Sprintf("%.1000s", reasons[c.ID])
 			m.o.Logger.Error("the copy of a topic has stopped, because the source no longer continues it",
 				"topic", c.Name, "reason", c.Problem)
 		}

@@ -326,7 +326,8 @@ func (m *Manager) storeResumed(j *job, r *resumption, cs copies) error {
 	if j.isLate() {
 		return errLate
 	}
-	now, changes := time.Now().UTC(), map[topicID]catalog.Import{}
+	now := time.Now().UTC()
+	changes := map[topicID]catalog.Import{}
 	for _, c := range m.reread(cs).in(migrate.Stopped) {
 		c.State = migrate.Copying
 		c.Problem = ""

@@ -68,7 +68,8 @@ func (m *Manager) adviseRetention(
 	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
 	defer cancel()
 	now := time.Now().UnixMilli()
-	byMillis, bytesOf := map[int64][]string{}, map[string]int64{}
+	byMillis := map[int64][]string{}
+	bytesOf := map[string]int64{}
 	for _, name := range filter(names, func(name string) bool { return topics[name].Own != nil }) {
 		overrides, _ := m.settings(name, topics[name])
 		millis, bytes := m.retentionOf(overrides)
@@ -163,7 +164,8 @@ func (c *comparison) addRetentionUnknown(name, key string, err error) {
 // adviseRetentionHere is like adviseRetention for copies whose source cannot be examined. It goes by the local logs.
 func (m *Manager) adviseRetentionHere(ctx context.Context, cs copies) []migrate.Difference {
 	var c comparison
-	r, now := m.poll(ctx, cs), time.Now().UnixMilli()
+	r := m.poll(ctx, cs)
+	now := time.Now().UnixMilli()
 	for _, t := range cs {
 		millis, bytes := m.retentionOf(t.Overrides())
 		list := r.of(t)

@@ -161,7 +161,8 @@ func (m *standbyManager) noteEndLocked(ps patterns, cs copies, decided time.Time
 // handOverLocked updates the standbys after a start. The start may have taken their copies to another connection, or
 // made them ordinary ones.
 func (m *standbyManager) handOverLocked(j *job, p *proposal, key string) error {
-	sources, before := m.sources(), p.running.standbys().bySource()
+	sources := m.sources()
+	before := p.running.standbys().bySource()
 	now := m.copies().in(migrate.Copying).standbys().bySource()
 	return m.changeStandbysLocked(func(other string, s standby) standby {
 		switch {
@@ -182,7 +183,8 @@ func (m *standbyManager) handOverLocked(j *job, p *proposal, key string) error {
 func (m *standbyManager) tidyStandbysLocked(
 	users map[string]copies, sources map[string]migrate.Source,
 ) (map[string]bool, error) {
-	stored, living := m.storedStandbys(), map[string]bool{}
+	stored := m.storedStandbys()
+	living := map[string]bool{}
 	for key, source := range sources {
 		cs := users[key]
 		old, found := stored[key]

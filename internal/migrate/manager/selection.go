@@ -44,7 +44,8 @@ func (m *Manager) selectionFor(j *job, l *link) (s migrate.Selection, err error)
 		s.Standby = s.Standby && !newest.State.Ended()
 	}
 	if !rules.copiesAccess { // A controller of an earlier version goes by these fields alone.
-		s.NoACLs, s.NoQuotas = true, true
+		s.NoACLs = true
+		s.NoQuotas = true
 	}
 	if r.Standby != nil {
 		s.Standby = *r.Standby
@@ -77,12 +78,14 @@ func noteStart(r *migrate.Record, name string, ps patterns, s migrate.Selection)
 	if !copyRulesOf(s).addsTopics || text == "" {
 		text = withPatterns(r.Patterns, filter(ps, func(p *regexp.Regexp) bool { return patterns{p}.match(name) }))
 	}
-	r.Selection, r.Patterns = s, text
+	r.Selection = s
+	r.Patterns = text
 }
 
 // withPatterns adds patterns to a stored list. It returns "" if the list would exceed storedPatternsMax.
 func withPatterns(stored string, ps patterns) string {
-	all, size := lines(stored), len(stored)
+	all := lines(stored)
+	size := len(stored)
 	for _, p := range ps {
 		if size <= storedPatternsMax && !slices.Contains(all, p.String()) {
 			size += len(p.String()) + min(len(all), 1)

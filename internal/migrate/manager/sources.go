@@ -49,7 +49,8 @@ func storedSources(c *catalog.Catalog) map[string]migrate.Source {
 func (m *Manager) tidy() error {
 	m.write.Lock()
 	defer m.write.Unlock()
-	users, sources := m.copies().bySource(), m.sources()
+	users := m.copies().bySource()
+	sources := m.sources()
 	living, err := m.standbys.tidyStandbysLocked(users, sources)
 	if err != nil {
 		return err
@@ -63,7 +64,8 @@ func (m *Manager) tidy() error {
 			changes = append(changes, catalog.Entry{Key: key, Removed: true})
 		case len(users[key].active()) == 0 && len(s.Connection.Secrets) > 0:
 			m.retained[key] = retained{s.Connection, time.Now().Add(retainSecrets)}
-			s.Connection.Secrets, s.SecretsRemoved = nil, true
+			s.Connection.Secrets = nil
+			s.SecretsRemoved = true
 			changes = append(changes, catalog.Entry{Key: key, Value: encode(s)})
 		}
 	}

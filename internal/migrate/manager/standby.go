@@ -107,7 +107,8 @@ func (m *Manager) proposeMissing(ctx context.Context, c *comparison, p *proposal
 		err = m.admitAll(j, p, f, missing)
 	}
 	if err != nil {
-		p.fresh, p.names = nil, nil
+		p.fresh = nil
+		p.names = nil
 		c.failAll(missing, err)
 		return
 	}

@@ -12,7 +12,8 @@ import (
 
 // selectedStandbys returns the reports, by source, of the standbys that a job's patterns concern.
 func (m *standbyManager) selectedStandbys(j *job) map[string]migrate.Standby {
-	reports, bySource := map[string]migrate.Standby{}, m.copies().bySource()
+	reports := map[string]migrate.Standby{}
+	bySource := m.copies().bySource()
 	for key, source := range m.sources() {
 		s, found := m.describeStandby(key, source, bySource[key])
 		selects := len(j.patterns) == 0 || slices.ContainsFunc(s.Topics, j.patterns.covers) ||
@@ -38,7 +39,8 @@ func (m *standbyManager) withoutStandbyPatterns(ps patterns) patterns {
 
 // reportLists adds the lists of the selected copies' sources to a job's result.
 func (m *standbyManager) reportLists(j *job, cs copies) {
-	standbys, bySource := m.selectedStandbys(j), m.copies().bySource()
+	standbys := m.selectedStandbys(j)
+	bySource := m.copies().bySource()
 	for key, part := range cs.in(migrate.Copying).bySource() {
 		v := m.listOf(key, bySource[key])
 		j.result.Skipped = append(j.result.Skipped, v.skipped...)
@@ -76,7 +78,8 @@ func (m *Manager) release(j *job) error {
 // reportEnded adds the standbys of before that a job has ended, with their last lists. cs are the copies that it has
 // ended. last is its final comparison, or nil.
 func (m *standbyManager) reportEnded(j *job, before map[string]migrate.Standby, cs copies, last *comparison) {
-	bySource, ended := m.copies().bySource(), cs.standbys().bySource()
+	bySource := m.copies().bySource()
+	ended := cs.standbys().bySource()
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		if len(m.scopesOf(key, bySource[key])) > 0 {
 			continue
@@ -116,6 +119,9 @@ func restrictStandbys(standbys []migrate.Standby, details string) {
 			s.Omissions[k].Name = everything
 			s.Omissions[k].Reason = "there is an omission of the kind " + string(d.Kind) + "; " + details
 		}
-		s.Topics, s.Omissions, s.OnlyHere, s.OffsetsAsOf = []string{}, slices.Compact(s.Omissions), nil, nil
+		s.Topics = []string{}
+		s.Omissions = slices.Compact(s.Omissions)
+		s.OnlyHere = nil
+		s.OffsetsAsOf = nil
 	}
 }

@@ -51,11 +51,13 @@ func addHeldBack(rows []migrate.Topic, cs copies, c *comparison) {
 	lost := c.lost.nameSet()
 	for i, t := range cs {
 		if t.State == migrate.Copying && lost[t.Name] {
-			rows[i].Lag, rows[i].SecondsLeft = nil, nil
+			rows[i].Lag = nil
+			rows[i].SecondsLeft = nil
 		}
 		ends := filter(c.ends[t.ID], func(e survey.Ends) bool { return e.Underreplicated })
 		if n := heldBack(ends); n > 0 && rows[i].Lag != nil {
-			rows[i].Lag, rows[i].SecondsLeft = new(*rows[i].Lag+n), nil
+			rows[i].Lag = new(*rows[i].Lag + n)
+			rows[i].SecondsLeft = nil
 		}
 	}
 }
@@ -108,7 +110,8 @@ func (m *Manager) report(ctx context.Context, j *job, cs copies) copies {
 }
 
 func (m *Manager) rows(cs copies, r reports) []migrate.Topic {
-	rows, sources := make([]migrate.Topic, len(cs)), m.sources()
+	rows := make([]migrate.Topic, len(cs))
+	sources := m.sources()
 	for i, c := range cs {
 		m.track(c.ID, func(t *tracker) { rows[i] = t.describe(c, r.of(c)) })
 		m.describeSource(&rows[i], sources[c.Source])
@@ -121,7 +124,9 @@ func (m *Manager) rows(cs copies, r reports) []migrate.Topic {
 
 // describeSource sets the fields of a row that depend on its source.
 func (m *Manager) describeSource(row *migrate.Topic, s migrate.Source) {
-	row.Source, row.SourceCluster, row.SourceName = s.Connection.Brokers, s.ClusterID, s.Rename.From
+	row.Source = s.Connection.Brokers
+	row.SourceCluster = s.ClusterID
+	row.SourceName = s.Rename.From
 	row.Backup = sourceRulesOf(s, m.o.Catalog.ClusterID()).isRestore()
 	row.FromStandby = s.Restore == migrate.FromStandby
 	row.MaybeBackup = s.MaybeBackup
@@ -152,9 +157,11 @@ func (m *Manager) lookBack(ctx context.Context, j *job, finished copies) {
 	j.setPending("checking the source for later writes")
 	ctx, cancel := context.WithTimeout(ctx, lookBackTimeout)
 	defer cancel()
-	parts, sources := finished.bySource(), m.sources()
+	parts := finished.bySource()
+	sources := m.sources()
 	keys := slices.Sorted(maps.Keys(parts))
-	found, errs := make([]findings, len(keys)), make([]error, len(keys))
+	found := make([]findings, len(keys))
+	errs := make([]error, len(keys))
 	left := make([]uncopied, len(keys))
 	var running sync.WaitGroup
 	for i, key := range keys {
@@ -179,7 +186,8 @@ func (m *Manager) lookBack(ctx context.Context, j *job, finished copies) {
 		})
 	}
 	running.Wait()
-	written, allLeft := map[string]*int64{}, uncopied{}
+	written := map[string]*int64{}
+	allLeft := uncopied{}
 	for i, key := range keys {
 		if errs[i] != nil {
 			j.warnf("the source of %s was not checked for later writes: %v", some(parts[key].names()), errs[i])

@@ -42,7 +42,8 @@ func idDifferences(name string, id topicID, r migrate.Record) []migrate.Differen
 	case hex.EncodeToString(id[:]):
 		return nil
 	case "":
-		d.Severity, d.Reason = migrate.Note, "the source has no topic id to keep, so the copy has a new one"
+		d.Severity = migrate.Note
+		d.Reason = "the source has no topic id to keep, so the copy has a new one"
 	default:
 		d.Severity = migrate.Warning
 		d.Reason = "the topic id differs from the source's; restart running clients at the cut-over, or they may stall"

@@ -71,7 +71,8 @@ func (w *transactionWait) observe(s *snapshot, byName map[string]topicCopy, r re
 	if w.open == nil {
 		w.open = map[partitionID]openTransaction{}
 	}
-	transactions, others := 0, 0
+	transactions := 0
+	others := 0
 	for name, g := range s.goals {
 		c := byName[name]
 		if problem, _ := g.problem(c, r); problem == "" {

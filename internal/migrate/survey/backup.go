@@ -22,7 +22,8 @@ func (s *Source) Instances(ctx context.Context) (found []string, err error) {
 			brokers = append(brokers, s.client.Broker(int(b.NodeID)))
 		}
 	}
-	instances, errs := make([]string, len(brokers)), make([]error, len(brokers))
+	instances := make([]string, len(brokers))
+	errs := make([]error, len(brokers))
 	var calls sync.WaitGroup
 	for i, b := range brokers {
 		calls.Go(func() { instances[i], errs[i] = migrate.Instance(ctx, b) })

@@ -70,7 +70,8 @@ func (s *Source) Groups(ctx context.Context, names []string) (groups []Group, sk
 	scan := &groupScan{Source: s, topics: sorted(names)}
 	listed := scan.list(ctx)
 	for batch := range slices.Chunk(slices.Sorted(maps.Keys(listed)), namesPerRequest) {
-		shares, others := map[string]query.Group{}, map[string]query.Group{}
+		shares := map[string]query.Group{}
+		others := map[string]query.Group{}
 		for _, name := range batch {
 			if g := listed[name]; g.IsShare() {
 				shares[name] = g
@@ -142,7 +143,8 @@ func newGroup(listed query.Group) Group {
 
 // addGroup returns false, and adds nothing, if whole is set and an offset of a selected topic is unstable.
 func (s *groupScan) addGroup(listed query.Group, topics []kmsg.OffsetFetchResponseGroupTopic, whole bool) bool {
-	g, count := newGroup(listed), 0
+	g := newGroup(listed)
+	count := 0
 	// This makes it cheap to sort the offsets.
 	slices.SortFunc(topics, func(a, b kmsg.OffsetFetchResponseGroupTopic) int { return cmp.Compare(a.Topic, b.Topic) })
 	for _, t := range topics {

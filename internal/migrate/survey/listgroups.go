@@ -43,7 +43,8 @@ func (s *groupScan) list(ctx context.Context) map[string]query.Group {
 		s.fail(action, err)
 		return nil
 	}
-	listed, responded := map[string]query.Group{}, map[int32]bool{}
+	listed := map[string]query.Group{}
+	responded := map[int32]bool{}
 	for _, part := range s.query.GroupsByBroker(ctx, nil, nil) {
 		for _, g := range part.Groups {
 			listed[g.Name] = g

@@ -58,7 +58,8 @@ type ExpandingBatch struct {
 // Sample reads the oldest records of the topics for a short time. Unless bytesPerSecond is 0, it reads only one
 // second's worth.
 func (s *Source) Sample(ctx context.Context, names []string, bytesPerSecond int64) (out Sample, err error) {
-	out.Expanding, out.SchemaIDs = map[string]ExpandingBatch{}, map[string][]int32{}
+	out.Expanding = map[string]ExpandingBatch{}
+	out.SchemaIDs = map[string][]int32{}
 	if out.Problems, err = s.unreadable(ctx, names); err != nil {
 		return out, err
 	}
@@ -77,7 +78,8 @@ func (s *Source) Sample(ctx context.Context, names []string, bytesPerSecond int6
 		if len(queue) == 0 {
 			break
 		}
-		requested, maxBytes := nextFetch(queue), int32(min(budget-total, fetchBytesMax))
+		requested := nextFetch(queue)
+		maxBytes := int32(min(budget-total, fetchBytesMax))
 		served, n, err := s.fetch(ctx, requested, maxBytes, &out)
 		if err != nil {
 			if !s.findUnreadable(ctx, requested, maxBytes, &out) {
@@ -95,7 +97,8 @@ func (s *Source) Sample(ctx context.Context, names []string, bytesPerSecond int6
 // measure records b in Expanding if it belongs there. It ignores a batch that does not decompress, because a copy
 // stores batches as they are.
 func (s *Sample) measure(c *cursor, b batch.Batch) {
-	h, largest := b.Header(), s.Expanding[c.topic.Name].Bytes
+	h := b.Header()
+	largest := s.Expanding[c.topic.Name].Bytes
 	// A topic that has a finding leaves half of the time to the others.
 	if h.Codec() == batch.CodecNone || s.measuring > measureTimeMax || (largest > 0 && s.measuring > measureTimeMax/2) {
 		return
@@ -191,7 +194,9 @@ func (s *Source) fetch(
 	ctx context.Context, requested []*cursor, maxBytes int32, out *Sample,
 ) (served []*cursor, n int64, err error) {
 	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID, req.MaxBytes, req.SessionEpoch = -1, maxBytes, -1
+	req.ReplicaID = -1
+	req.MaxBytes = maxBytes
+	req.SessionEpoch = -1
 	for _, c := range requested {
 		c.addTo(req)
 	}
@@ -208,7 +213,8 @@ func (s *Source) fetch(
 			if i < 0 {
 				continue
 			}
-			c, before := requested[i], requested[i].next
+			c := requested[i]
+			before := requested[i].next
 			if err := c.advance(&p, out); err != nil {
 				out.Problems[c.topic.Name] = c.problem(err)
 			}
@@ -235,7 +241,9 @@ func (c *cursor) addTo(req *kmsg.FetchRequest) {
 		req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: c.topic.Name, TopicID: c.topic.ID})
 	}
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = c.partition, c.next, partitionBytesMax
+	p.Partition = c.partition
+	p.FetchOffset = c.next
+	p.PartitionMaxBytes = partitionBytesMax
 	req.Topics[i].Partitions = append(req.Topics[i].Partitions, p)
 }
 

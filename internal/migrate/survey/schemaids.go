@@ -23,7 +23,8 @@ func (s *Sample) scan(topic string, b batch.Batch) {
 	if b.Header().Control() || expands || unmeasured || s.scanning > scanTimeMax {
 		return
 	}
-	start, ids := time.Now(), s.SchemaIDs[topic]
+	start := time.Now()
+	ids := s.SchemaIDs[topic]
 	_ = b.Records(func(r batch.Record) error { // Like measure, it ignores a batch that does not decompress.
 		ids = withSchemaID(withSchemaID(ids, r.Key), r.Value)
 		return nil

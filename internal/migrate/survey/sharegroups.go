@@ -111,7 +111,8 @@ func (s *groupScan) furtherPartitions(t *shareTopic) (out []sharePartition) {
 }
 
 func (s *groupScan) addShareGroup(listed query.Group, topics []shareTopic) {
-	g, unstarted := newGroup(listed), false
+	g := newGroup(listed)
+	unstarted := false
 	slices.SortFunc(topics, func(a, b shareTopic) int { return cmp.Compare(a.Topic, b.Topic) })
 	for _, t := range topics {
 		g.Topics = append(g.Topics, t.Topic)

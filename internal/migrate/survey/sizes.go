@@ -110,11 +110,13 @@ func (s *Source) BusyTopics(
 			large = append(large, t)
 		}
 	}
-	busy, periodEnds := map[string]float64{}, map[query.TopicPartition]int64{}
+	busy := map[string]float64{}
+	periodEnds := map[query.TopicPartition]int64{}
 	for at, p := range partitions {
 		periodEnds[at] = p.End
 	}
-	now, previous := time.Now(), time.Duration(0)
+	now := time.Now()
+	previous := time.Duration(0)
 	for _, age := range rateAges {
 		offsets, err := s.query.OffsetsAt(ctx, now.Add(-age).UnixMilli(), false, large...)
 		if err != nil {
@@ -124,7 +126,8 @@ func (s *Source) BusyTopics(
 			if o.Err != nil {
 				return busy, Explain(&query.PartitionError{TopicPartition: o.TopicPartition, Err: o.Err})
 			}
-			p, records := partitions[o.TopicPartition], periodEnds[o.TopicPartition]-o.At
+			p := partitions[o.TopicPartition]
+			records := periodEnds[o.TopicPartition] - o.At
 			if o.At < 0 || records <= 0 {
 				continue
 			}

@@ -35,7 +35,8 @@ func Together(groups []Group, names []string) (out []migrate.Together) {
 			}
 		}
 	}
-	seenTopics, seenGroups := map[string]bool{}, map[string]bool{}
+	seenTopics := map[string]bool{}
+	seenGroups := map[string]bool{}
 	for _, first := range names {
 		var set migrate.Together
 		for queue := []string{first}; len(queue) > 0; queue = queue[1:] {

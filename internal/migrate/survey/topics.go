@@ -106,7 +106,8 @@ func newTopic(t *query.Topic, configs []query.Config, configErr error) Topic {
 	if configErr != nil {
 		return out
 	}
-	out.Own, out.Inherited = map[string]string{}, map[string]string{}
+	out.Own = map[string]string{}
+	out.Inherited = map[string]string{}
 	for _, c := range configs {
 		switch {
 		case c.Value == nil:
@@ -148,7 +149,8 @@ func (s *Source) Ends(ctx context.Context, names []string) (map[string][]Ends, e
 
 // EndsWithIDs is like Ends, and also returns Topic.ID of each topic.
 func (s *Source) EndsWithIDs(ctx context.Context, names []string) (map[string][]Ends, map[string]string, error) {
-	out, ids := make(map[string][]Ends, len(names)), make(map[string]string, len(names))
+	out := make(map[string][]Ends, len(names))
+	ids := make(map[string]string, len(names))
 	err := s.eachBatch(ctx, names, func(topics []*query.Topic) error {
 		logEnds := s.logEnds(ctx, topics)
 		err := s.query.FindOffsets(ctx, topics...)

@@ -85,7 +85,8 @@ func (s *groupScan) findStates(ctx context.Context, groups map[string]query.Grou
 		for _, d := range shard.Resp.(*kmsg.DescribeGroupsResponse).Groups {
 			errs[d.Group] = kerr.ErrorForCode(d.ErrorCode)
 			if d.ErrorCode == kerr.GroupIDNotFound.Code { // deleted since it was listed
-				d.ErrorCode, d.State = 0, "Dead"
+				d.ErrorCode = 0
+				d.State = "Dead"
 			}
 			if g, found := groups[d.Group]; found && d.ErrorCode == 0 {
 				g.State = d.State

@@ -68,7 +68,8 @@ func (m *move) planRepair(ctx context.Context) (needed bool, err error) {
 	m.plan.Comparison, err = m.compare(ctx)
 	needed = needed || len(m.plan.Differences) > 0
 	if err != nil && needed && ctx.Err() == nil && m.store.ReadErr() == nil { // Damage must not prevent the repair.
-		m.plan.Repairs, err = append(m.plan.Repairs, fmt.Sprintf("this list may be incomplete: %v", err)), nil
+		m.plan.Repairs = append(m.plan.Repairs, fmt.Sprintf("this list may be incomplete: %v", err))
+		err = nil
 	}
 	return needed, err
 }

@@ -239,7 +239,8 @@ func (s *ClusterStatus) describeLog(ctx context.Context, store objects.Store, al
 func findVoid(
 	ctx context.Context, store objects.Store, all []storedVolume,
 ) (numbers []uint32, void []volume.Sequence, err error) {
-	numbers, found := []uint32{}, make([][]volume.Sequence, len(all))
+	numbers = []uint32{}
+	found := make([][]volume.Sequence, len(all))
 	err = fanout.UntilError(len(all), logReadsMax, func(i int) (err error) {
 		if all[i].last.Level >= versions.LogSwitch.Level() {
 			found[i], err = volume.VoidOf(ctx, store, all[i].Number)
@@ -296,7 +297,8 @@ func (s *ClusterStatus) CheckDatabase(ctx context.Context, location string, db D
 	s.Log.Check = &DatabaseCheck{}
 	server, problem := ProbeDatabase(ctx, db)
 	if problem == nil {
-		s.Log.Check.Address, s.Log.Check.Version = server.Address, server.Version
+		s.Log.Check.Address = server.Address
+		s.Log.Check.Version = server.Version
 		s.Log.noteStandby(server.SynchronousStandby)
 		s.Log.HiddenTimeline = s.Log.HiddenTimeline || HidesTimeline(server)
 		found, err := findLostRows(ctx, store, db, all)

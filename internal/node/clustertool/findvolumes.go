@@ -36,7 +36,8 @@ func (r logReader) readVolumes(ctx context.Context) (all []storedVolume, wanted 
 		if step == len(chain) {
 			break
 		}
-		from, to := chain[step-1], chain[step]
+		from := chain[step-1]
+		to := chain[step]
 		if err := findLostSplits(ctx, r.store, all, from, to); err != nil {
 			return nil, 0, err
 		}

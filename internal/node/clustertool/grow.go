@@ -96,7 +96,8 @@ func Grow(ctx context.Context, o GrowOptions) (grown bool, err error) {
 // checkVolumeCount returns an error unless a store can grow from one count to another.
 func checkVolumeCount(from, to int) error {
 	highest := volume.CountMax / from * from
-	below, above := min(to/from*from, highest), max(min(to, highest)/from+1, 2)*from
+	below := min(to/from*from, highest)
+	above := max(min(to, highest)/from+1, 2) * from
 	choice := fmt.Sprintf("choose %d or %d", below, above)
 	switch {
 	case highest == from:
@@ -215,7 +216,9 @@ func (o *GrowOptions) await(ctx context.Context, store objects.Store) error {
 		return err
 	}
 	moduli := make([]uint32, o.Volumes) // the highest with which each volume was served
-	heard, advanced, reported := time.Now(), time.Now(), time.Now()
+	heard := time.Now()
+	advanced := time.Now()
+	reported := time.Now()
 	for ready, shown := 0, -1; ready < o.Volumes; {
 		if !timing.Sleep(ctx, pollInterval) {
 			return ctx.Err()
@@ -226,12 +229,15 @@ func (o *GrowOptions) await(ctx context.Context, store objects.Store) error {
 		}
 		now := time.Now()
 		if !slices.EqualFunc(all, before, func(a, b member.Entry) bool { return sameHeartbeat(&a, &b) }) {
-			heard, before = now, all
+			heard = now
+			before = all
 		}
 		for _, e := range all {
 			for _, v := range e.Volumes {
 				if modulus := min(v.Modulus, uint32(o.Volumes)); v.Number < modulus && modulus > moduli[v.Number] {
-					moduli[v.Number], advanced, reported = modulus, now, now
+					moduli[v.Number] = modulus
+					advanced = now
+					reported = now
 					if int(modulus) == o.Volumes {
 						ready++
 					}
@@ -248,7 +254,8 @@ func (o *GrowOptions) await(ctx context.Context, store objects.Store) error {
 			if ready != shown {
 				stalled = 0
 			}
-			shown, reported = ready, now
+			shown = ready
+			reported = now
 			o.Progress(ready, stalled)
 		}
 	}

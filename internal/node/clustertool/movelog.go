@@ -120,7 +120,8 @@ func (o MoveOptions) start(ctx context.Context) (m move, err error) {
 	case o.Database == nil:
 		for _, v := range m.volumes {
 			if v.inDatabase() {
-				m.plan.Lost, m.lostErr = append(m.plan.Lost, v.Number), ErrNoDatabase
+				m.plan.Lost = append(m.plan.Lost, v.Number)
+				m.lostErr = ErrNoDatabase
 			}
 		}
 		return m, nil
@@ -130,7 +131,9 @@ func (o MoveOptions) start(ctx context.Context) (m move, err error) {
 	if err == nil {
 		var found lostRows
 		found, err = findLostRows(ctx, m.store, o.Database, m.volumes)
-		m.plan.Lost, m.plan.Unproven, m.lostErr = found.lost, found.unproven, found.first
+		m.plan.Lost = found.lost
+		m.plan.Unproven = found.unproven
+		m.lostErr = found.first
 	}
 	if err != nil {
 		return m, fmt.Errorf("%w; nothing was changed", err)
@@ -146,7 +149,11 @@ func (m *move) inspect(ctx context.Context, check func(fsys disk.FS, dir string)
 
 // inspectLog calls check with the commits of a volume that the store has.
 func (m *move) inspectLog(ctx context.Context, v storedVolume, check func(fsys disk.FS, dir string) error) error {
-	choose := func(o *volume.Options) { o.Number, o.Position, o.Tail = v.Number, v.last.Position, &volume.Tail{} }
+	choose := func(o *volume.Options) {
+		o.Number = v.Number
+		o.Position = v.last.Position
+		o.Tail = &volume.Tail{}
+	}
 	return m.inspectWith(ctx, choose, check)
 }
 
@@ -271,7 +278,9 @@ func (m *move) complete(ctx context.Context) (Moved, error) {
 			err = m.save(ctx, &result.Tails[i])
 		}
 		if errors.Is(err, ErrRowsLost) { // Only the takeover compares the volumes.
-			result.Tails[i].State, lostErr, err = Missing, err, nil
+			result.Tails[i].State = Missing
+			lostErr = err
+			err = nil
 		}
 	}
 	if err == nil && lostErr == nil {
@@ -287,7 +296,8 @@ const ownerPollsMax = 3
 // so it polls again while brokers run and a tail seems to have no owner.
 func (m *move) awaitOwners(ctx context.Context) (s ClusterStatus, tails []Tail, err error) {
 	for range ownerPollsMax {
-		s, tails = ClusterStatus{}, nil
+		s = ClusterStatus{}
+		tails = nil
 		if slices.ContainsFunc(m.volumes, storedVolume.inDatabase) {
 			if err := s.pollBrokers(ctx, m.store, nil); err != nil {
 				return s, nil, err
@@ -310,7 +320,8 @@ func (m *move) awaitOwners(ctx context.Context) (s ClusterStatus, tails []Tail, 
 
 // tailState returns where the newest commits of a volume are. s must have been polled after v was read.
 func (m *move) tailState(ctx context.Context, s *ClusterStatus, v storedVolume) (TailState, error) {
-	lost, owned := slices.Contains(m.plan.Lost, v.Number), s.describeVolume(v).Owner != nil
+	lost := slices.Contains(m.plan.Lost, v.Number)
+	owned := s.describeVolume(v).Owner != nil
 	if v.inDatabase() && !owned {
 		// The owner may have closed the tail during the poll, to stop or to hand the volume over.
 		now, err := volume.LastOf(ctx, m.store, v.Number)
@@ -405,7 +416,8 @@ func (m *move) save(ctx context.Context, t *Tail) error {
 		return err
 	}
 	o := m.volumeOptions(temp)
-	o.Number, o.Database = t.Number, oneOfServers{m.Database}
+	o.Number = t.Number
+	o.Database = oneOfServers{m.Database}
 	var declined error
 	o.ListLoss = func(fsys disk.FS, dir, text string, doubt volume.Doubt) error {
 		if doubt == volume.SeriousDoubt && !m.plan.Doubtful {

@@ -175,7 +175,9 @@ func Status(
 	s.Fitness, s.Preference = s.assessment(), s.preference()
 	var entries []member.Entry
 	for i := range s.Brokers {
-		s.Brokers[i].Settings, s.Brokers[i].Rows = nil, nil // they are not part of the status
+		// they are not part of the status
+		s.Brokers[i].Settings = nil
+		s.Brokers[i].Rows = nil
 		entries = append(entries, s.Brokers[i].Entry)
 	}
 	s.Bucket = inspectBucket(ctx, store)
@@ -233,7 +235,8 @@ func (s *ClusterStatus) describeVolume(v storedVolume) VolumeStatus {
 		}
 		for _, e := range served {
 			if b.Lives && e.Number == v.Number && e.Epoch >= out.Epoch {
-				out.Owner, out.Epoch = &b.ID, e.Epoch
+				out.Owner = &b.ID
+				out.Epoch = e.Epoch
 				out.Load, out.Cost = b.measureVolume(e, s.Cost.Prices)
 			}
 		}
@@ -244,7 +247,8 @@ func (s *ClusterStatus) describeVolume(v storedVolume) VolumeStatus {
 // pollBrokers reads heartbeats until each broker has written enough of them for a rate, or heartbeatWait has passed.
 // Rates start at the earlier heartbeats, if there are any.
 func (s *ClusterStatus) pollBrokers(ctx context.Context, store objects.Store, earlier []member.Entry) (err error) {
-	before, first := map[int32]uint64{}, map[int32]member.Entry{}
+	before := map[int32]uint64{}
+	first := map[int32]member.Entry{}
 	for _, e := range earlier {
 		first[e.ID] = e
 	}

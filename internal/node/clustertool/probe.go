@@ -113,7 +113,8 @@ func probe(ctx context.Context, store *objects.Observer) ProbeResult {
 		r.Verdict = Unfit
 		r.Problem = r.Bucket.danger()
 	case ctx.Err() != nil:
-		r.Verdict, r.Problem = Unknown, "the probe was interrupted"
+		r.Verdict = Unknown
+		r.Problem = "the probe was interrupted"
 	case err != nil:
 		r.Verdict, r.Problem = Unknown, err.Error()
 	default:
@@ -171,7 +172,8 @@ func (r *ProbeResult) measure(ctx context.Context, s objects.Store) error {
 			took = append(took, float64(time.Since(began).Microseconds())/1000)
 		}
 		slices.Sort(took)
-		median, slowest := took[len(took)/2], took[len(took)-1]
+		median := took[len(took)/2]
+		slowest := took[len(took)-1]
 		r.Latencies = append(r.Latencies, Latency{kind.request, kind.bytes, len(took), median, slowest})
 	}
 	return nil

@@ -100,7 +100,9 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 	}
 	defer func() { err = errors.Join(err, fsys.RemoveAll(temp)) }()
 	o := volume.Options{Store: store, Interval: -1, SecretPrefix: catalog.LogName, Logger: logger}
-	o.Local, o.Dir, o.CacheBytes = disk.NewUnsynced(fsys), filepath.Join(temp, "volume"), importCacheBytes
+	o.Local = disk.NewUnsynced(fsys)
+	o.Dir = filepath.Join(temp, "volume")
+	o.CacheBytes = importCacheBytes
 	recovered, err := node.RecoveredView(ctx, fsys, all[0].dir, all[0].share, logger) // before the store is changed
 	if err != nil {
 		return err

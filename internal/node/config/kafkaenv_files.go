@@ -44,7 +44,10 @@ func (c *Config) withMountedFile(in Input) Input {
 			continue
 		}
 		c.problemOf("configuration file", err)
-		in.FileName, in.File, in.defaults, in.Preset = name, text, in.Preset, nil
+		in.FileName = name
+		in.File = text
+		in.defaults = in.Preset
+		in.Preset = nil
 		break
 	}
 	return in

@@ -64,7 +64,9 @@ func (c *Config) completeImage(in Input) {
 	}
 	if c.ofBitnami() && c.packaged("sasl.enabled.mechanisms") {
 		v := c.values["sasl.enabled.mechanisms"]
-		v.Text, v.Origin = "PLAIN,"+v.Text, FromPackage // the default of that image
+		// the default of that image
+		v.Text = "PLAIN," + v.Text
+		v.Origin = FromPackage
 		c.values[v.Key.Name] = v
 	}
 	c.putJAASFile(in)

@@ -65,7 +65,9 @@ func find(name string) (k *configkey.Key, slot string) {
 		return nil, ""
 	}
 	own := *row
-	own.Name, own.Aliases, own.Default = strings.ToLower(name), nil, ""
+	own.Name = strings.ToLower(name)
+	own.Aliases = nil
+	own.Default = ""
 	return &own, EnvName(own.Name)
 }
 

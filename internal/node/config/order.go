@@ -33,7 +33,9 @@ var ordered = slices.Concat(
 // withinBounds returns the checks of keys that have a minimum key and a maximum key.
 func withinBounds(prefix string, names ...string) (all []order) {
 	for _, name := range names {
-		low, value, high := prefix+"min."+name, prefix+name, prefix+"max."+name
+		low := prefix + "min." + name
+		value := prefix + name
+		high := prefix + "max." + name
 		all = append(all, order{low: low, high: high}, order{low: low, high: value}, order{low: value, high: high})
 	}
 	return all
@@ -64,7 +66,8 @@ func (c *Config) resetLenientConflict() bool {
 
 // conflict returns an error if the two keys are out of order.
 func (c *Config) conflict(o order) error {
-	low, high := c.Int(o.low), c.Int(o.high)
+	low := c.Int(o.low)
+	high := c.Int(o.high)
 	if low < high || (!o.strict && low == high) {
 		return nil
 	}

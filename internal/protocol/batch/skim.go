@@ -24,7 +24,8 @@ func (d *constraints) allowsTimestamp(timestamp int64) bool {
 // small enough to be inlined. The caller decodes the record at which skim stops with walker.next. FuzzSkim compares
 // skim with walker.next.
 func (w *walker) skim(first, count int, d *constraints) (index int, maxTimestamp int64) {
-	b, pos := w.b, w.pos
+	b := w.b
+	pos := w.pos
 	last := len(b) - shortVarintMax // the last position at which shortVarint stays inside b
 	maxTimestamp = NoTimestamp
 	for index = first; index < count && pos <= last; index++ {
@@ -59,7 +60,8 @@ func (w *walker) skim(first, count int, d *constraints) (index int, maxTimestamp
 		if at != end-1 || b[at] != 0 { // the record must end with a header count of zero
 			break
 		}
-		pos, maxTimestamp = end, max(maxTimestamp, timestamp)
+		pos = end
+		maxTimestamp = max(maxTimestamp, timestamp)
 	}
 	w.pos = pos
 	return index, maxTimestamp

@@ -16,7 +16,8 @@ const NoMemoryTag = 0x4f47
 func Tagged(tags *kmsg.Tags, number uint32) (content []byte, found bool) {
 	tags.Each(func(tag uint32, value []byte) {
 		if tag == number {
-			content, found = value, true
+			content = value
+			found = true
 		}
 	})
 	return content, found

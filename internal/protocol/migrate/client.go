@@ -125,7 +125,8 @@ func (c *call) sendWithRetries(ctx context.Context, waiting func(*Response)) (*R
 		if err == nil || errors.Is(err, ErrUnsupported) || ctx.Err() != nil {
 			return result, err
 		}
-		c.broker, c.supported = nil, false
+		c.broker = nil
+		c.supported = false
 		c.failures++
 		if time.Since(started) >= outageMax || (!c.responded && c.failures >= firstAttemptsMax) {
 			return nil, err
@@ -168,7 +169,8 @@ func (c *call) send(ctx context.Context, content []byte) (*Response, error) {
 	case field == nil:
 		return nil, ErrUnsupported
 	}
-	c.supported, c.responded = true, true
+	c.supported = true
+	c.responded = true
 	result := new(Response)
 	if err := json.Unmarshal(field, result); err != nil {
 		return nil, fmt.Errorf("the broker's response is invalid: %w", err)

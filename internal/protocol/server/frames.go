@@ -132,7 +132,9 @@ func (m *frameMemory) grantLocked() {
 	if len(m.mu.waiting) == 0 {
 		return
 	}
-	left, full, fullForLarge := m.mu.waiting[:0], false, false
+	left := m.mu.waiting[:0]
+	full := false
+	fullForLarge := false
 	// refused is the smallest remaining size of any partly read frame that this loop has refused memory. The loop skips
 	// partly read frames that have more bytes left than that.
 	refused := int64(math.MaxInt64)
@@ -149,7 +151,8 @@ func (m *frameMemory) grantLocked() {
 		if f.held > 0 {
 			refused = min(refused, f.remaining())
 		} else {
-			full, fullForLarge = full || !f.large(), true
+			full = full || !f.large()
+			fullForLarge = true
 		}
 		left = append(left, f)
 	}

@@ -75,7 +75,8 @@ var faultsByText = []struct {
 // returns an error, the caller must close the connection.
 func (c *conn) identify(l *Listener) (reason metrics.CloseReason, err error) {
 	if known, is := c.nc.(inProcessConn); is {
-		c.session.Principal, c.session.Expires = known.principal, known.expires
+		c.session.Principal = known.principal
+		c.session.Expires = known.expires
 		return 0, nil
 	}
 	s, ok := c.nc.(*tlsConn)
@@ -96,7 +97,8 @@ func (c *conn) identify(l *Listener) (reason metrics.CloseReason, err error) {
 			c.server.options.Metrics.Panics.Inc()
 			c.server.options.Logger.Error("panic in a TLS handshake; report it with this line",
 				"panic", p, "from", c.session.RemoteAddr, "stack", string(debug.Stack()))
-			reason, err = metrics.ClosePanic, errPanic
+			reason = metrics.ClosePanic
+			err = errPanic
 		}
 	}()
 	if err := c.handshake(s); err != nil {

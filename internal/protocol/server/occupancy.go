@@ -60,7 +60,8 @@ func (s *Server) BusiestAddress() (address netip.Addr, open int) {
 func busiest(counts map[netip.Addr]int) (address netip.Addr, open int) {
 	for a, n := range counts {
 		if n > open || (n == open && a.Less(address)) {
-			address, open = a, n
+			address = a
+			open = n
 		}
 	}
 	return address, open
@@ -114,7 +115,8 @@ func (s *Server) occupancy(limit string, address netip.Addr) Occupancy {
 	}
 	for client, n := range held {
 		if cmp.Or(cmp.Compare(n, o.Held), cmp.Compare(client.ClientID, o.Client.ClientID)) > 0 {
-			o.Client, o.Held = client, n
+			o.Client = client
+			o.Held = n
 		}
 	}
 	o.Address, _ = busiest(addresses[o.Client])

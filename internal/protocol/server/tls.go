@@ -72,7 +72,8 @@ func (s *tlsConn) SyscallConn() (syscall.RawConn, error) {
 // tryRead reads without blocking from fd, which the runtime has locked for the call. If no complete TLS record is
 // available, it returns the socket's error.
 func (s *tlsConn) tryRead(fd uintptr, b []byte) (int, error) {
-	s.socket.fd, s.socket.nonblocking = fd, true
+	s.socket.fd = fd
+	s.socket.nonblocking = true
 	n, err := s.Conn.Read(b)
 	s.socket.nonblocking = false
 	s.empty = n <= 0 && err != nil
@@ -131,7 +132,8 @@ func (s *tlsConn) writeRecords(pieces net.Buffers) (sent int64, err error) {
 				continue
 			}
 			n := min(len(b), recordBytes-len(gathered))
-			gathered, b = append(gathered, b[:n]...), b[n:]
+			gathered = append(gathered, b[:n]...)
+			b = b[n:]
 			if len(gathered) == recordBytes {
 				write(gathered)
 				gathered = gathered[:0]

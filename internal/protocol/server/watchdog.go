@@ -54,7 +54,8 @@ func (s *Server) checkConnections() {
 		open = append(open, c)
 	}
 	s.mu.Unlock()
-	frames, responses := s.frames.hasWaiters(), s.responses.Short() || s.decoded.Short()
+	frames := s.frames.hasWaiters()
+	responses := s.responses.Short() || s.decoded.Short()
 	for _, c := range open {
 		switch {
 		case c.apart.Load() && c.input.peerClosed():

@@ -161,7 +161,8 @@ func (c *compiler) add(ctx context.Context, src source, path string) error {
 		c.exports[path] = c.exports[original]
 		return nil
 	}
-	visible, exports := fileSet{unknownTypePath: true}, fileSet{path: true}
+	visible := fileSet{unknownTypePath: true}
+	exports := fileSet{path: true}
 	for i, name := range file.Dependency {
 		imported, err := c.addImport(ctx, src, path, name)
 		if err != nil {
@@ -207,8 +208,11 @@ var errNoImport = errors.New("imported file not found")
 // link resolves the type names of a file, validates it, and registers it.
 func (c *compiler) link(file *descriptorpb.FileDescriptorProto, visible fileSet) error {
 	// Public imports are flattened, because protodesc takes exponential time to follow them.
-	file.Dependency, file.PublicDependency, file.WeakDependency = slices.Sorted(maps.Keys(visible)), nil, nil
-	file.Service, file.SourceCodeInfo = nil, nil
+	file.Dependency = slices.Sorted(maps.Keys(visible))
+	file.PublicDependency = nil
+	file.WeakDependency = nil
+	file.Service = nil
+	file.SourceCodeInfo = nil
 	local := map[protoreflect.FullName]proto.Message{}
 	fields := map[protoreflect.FullName]*descriptorpb.FieldDescriptorProto{}
 	err := walk.DescriptorProtos(file, func(name protoreflect.FullName, element proto.Message) error {

@@ -43,7 +43,8 @@ func readableDecimal(standard []byte) ([]byte, error) {
 		text = append(text, '-')
 		n.Sub(modulus(len(d.Value)), n)
 	}
-	digits, scale := n.String(), int(d.Scale)
+	digits := n.String()
+	scale := int(d.Scale)
 	switch {
 	case scale == 0:
 		text = append(text, digits...)
@@ -74,7 +75,8 @@ func standardDecimal(text []byte) ([]byte, error) {
 		if err := json.Unmarshal(text, &object); err != nil || !decimalSyntax.Match(object["value"]) {
 			return text, err // In the standard mapping, the value is a string.
 		}
-		number, precision = object["value"], object["precision"]
+		number = object["value"]
+		precision = object["precision"]
 		if precision == nil || len(object) != 2 {
 			return nil, fmt.Errorf(`want %.50s alone, or only with "precision"`, number)
 		}
@@ -99,7 +101,8 @@ func parseDecimal(number string) (decimal, error) {
 	if parts == nil {
 		return decimal{}, fmt.Errorf("want a decimal number, got %.50q", number)
 	}
-	whole, fraction := parts[1], parts[2]
+	whole := parts[1]
+	fraction := parts[2]
 	exponent, err := strconv.ParseInt(cmp.Or(parts[3], "0"), 10, 32)
 	scale := int64(len(fraction)) - exponent
 	if err != nil || scale != int64(int32(scale)) {

@@ -103,7 +103,8 @@ func (m *Message) AppendBinary(dst, text []byte) ([]byte, error) {
 
 // jsonCost estimates the bytes for the message that text describes.
 func jsonCost(text []byte) int {
-	cost, quoted := len(text), false
+	cost := len(text)
+	quoted := false
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '\\':

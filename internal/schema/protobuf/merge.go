@@ -105,7 +105,8 @@ func onlyField(raw []byte) wireField {
 
 // mergeMap keeps the order of the entries in was, and appends the new ones.
 func mergeMap(was, base, edited [][]byte, merge func(was, base, edited []byte) []byte) (out [][]byte) {
-	bases, news := map[string][]byte{}, map[string][]byte{}
+	bases := map[string][]byte{}
+	news := map[string][]byte{}
 	for _, entry := range base {
 		bases[entryKey(entry)] = entry
 	}

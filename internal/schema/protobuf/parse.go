@@ -139,7 +139,8 @@ func interpret(options interface {
 }) error {
 	for _, option := range options.GetUninterpretedOption() {
 		var text string
-		name, value := optionName(option), option.GetIdentifierValue()
+		name := optionName(option)
+		value := option.GetIdentifierValue()
 		switch feature, isFeature := strings.CutPrefix(name, "features."); {
 		case isFeature:
 			text = "features {" + feature + ":" + value + "}"

@@ -42,7 +42,8 @@ type printer struct {
 // Text returns the file as .proto text without comments. A descriptor loses its custom options, whose types are
 // unknown.
 func (d *Definition) Text(style Style) string {
-	p, f := &printer{Style: style, file: d.file, isText: d.isText, grouped: map[*messageProto]bool{}}, d.file
+	p := &printer{Style: style, file: d.file, isText: d.isText, grouped: map[*messageProto]bool{}}
+	f := d.file
 	if f.GetSyntax() == "editions" {
 		p.line("edition = %q;", strings.TrimPrefix(f.GetEdition().String(), "EDITION_"))
 	} else {

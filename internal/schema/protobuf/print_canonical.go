@@ -45,7 +45,8 @@ func (p *printer) canonicalOptions(options []*descriptorpb.UninterpretedOption) 
 	}
 	all := optionFields{}
 	for _, option := range options {
-		fields, last := all, len(option.Name)-1
+		fields := all
+		last := len(option.Name) - 1
 		for _, part := range option.Name[:last] {
 			fields = fields.message(p.fieldName(part.GetNamePart(), part.GetIsExtension()))
 		}

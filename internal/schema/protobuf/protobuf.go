@@ -113,7 +113,8 @@ func (m *Message) Index() []int {
 				index--
 			}
 		}
-		path, desc = slices.Insert(path, 0, index), parent
+		path = slices.Insert(path, 0, index)
+		desc = parent
 	}
 	return path
 }

@@ -175,7 +175,8 @@ func (w *rewriter) takeRaw(text []byte) ([]byte, error) {
 	}
 	var out []byte
 	w.written = map[[2]string][]byte{}
-	decoder, copied := json.NewDecoder(bytes.NewReader(text)), 0
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	copied := 0
 	decoder.UseNumber()
 	for opened := -1; ; {
 		token, err := decoder.Token()

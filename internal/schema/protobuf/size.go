@@ -75,7 +75,8 @@ func (m *meter) addText(text string) error {
 		case "{", "<", "[":
 			depth++
 			if literalDepth == 0 && word == "{" && previous == "=" {
-				literalDepth, literalTokens = depth, 0
+				literalDepth = depth
+				literalTokens = 0
 			}
 			if literalDepth == 0 && word != "[" {
 				tokens += blockTokens

@@ -62,7 +62,8 @@ func declared(words []string) (d declaration) {
 	case at < 0 && words[0] == "package":
 		d.name = strings.Join(words, "")
 	case at < 0 && isDefinition(words[0]) && !strings.HasSuffix(words[1], "Entry"):
-		d.kind, d.name = words[0], words[1]
+		d.kind = words[0]
+		d.name = words[1]
 	case at > 0 && at < len(words)-1 && words[at-1] != "key" && words[at-1] != "value":
 		d.name = words[at-1]
 		d.number, _ = strconv.ParseUint(words[len(words)-1], 0, 64) // Any result will do for an invalid number.

@@ -80,7 +80,8 @@ func (w *rewriter) split(fields []wireField, data []byte) ([]wireField, error) {
 
 // value appends a message, or the stand-in for it if it is odd.
 func (w *rewriter) value(dst []byte, desc protoreflect.MessageDescriptor, data []byte, depth int) ([]byte, error) {
-	tag, shown := rawTags[desc.FullName()], len(w.shown)
+	tag := rawTags[desc.FullName()]
+	shown := len(w.shown)
 	if raw, found := w.restore(tag, data); found {
 		return append(dst, raw...), nil
 	}
@@ -117,9 +118,11 @@ func (w *rewriter) message(dst []byte, desc protoreflect.MessageDescriptor, data
 	known := false
 	var cut map[protowire.Number]bool // lists whose rest is among the unknown fields, which keeps the order
 	for _, f := range fields {
-		field, shown := w.declared(desc, f.number), len(w.shown)
+		field := w.declared(desc, f.number)
+		shown := len(w.shown)
 		fits := field != nil && acceptsWireType(field, f.kind)
-		out, err := dst, errOdd
+		out := dst
+		err := errOdd
 		known = known || fits
 		switch {
 		case field == nil && w.encoding:
@@ -134,7 +137,8 @@ func (w *rewriter) message(dst []byte, desc protoreflect.MessageDescriptor, data
 				}
 				cut[f.number] = true
 			}
-			w.shown, w.cost = w.shown[:shown], w.cost+messageCost+2*len(f.raw)
+			w.shown = w.shown[:shown]
+			w.cost = w.cost + messageCost + 2*len(f.raw)
 			out, err = wrapUnknown(dst, f.raw)
 		}
 		dst = out
@@ -236,7 +240,8 @@ func (w *rewriter) declared(desc protoreflect.MessageDescriptor, number protowir
 func (w *rewriter) anyMessage(dst []byte, fields []wireField, depth int) ([]byte, error) {
 	// Decoding merges the occurrences of a field. Always write a value, so that this type cannot apply to the value of
 	// an earlier occurrence, which was checked as another type.
-	url, value := wireField{}, wireField{number: 2, kind: protowire.BytesType}
+	url := wireField{}
+	value := wireField{number: 2, kind: protowire.BytesType}
 	for _, f := range fields {
 		switch {
 		case f.number > 2 || f.kind != protowire.BytesType:
@@ -286,7 +291,8 @@ func wireType(field protoreflect.FieldDescriptor) protowire.Type {
 
 // emptyCost estimates the bytes for a message without data, whose JSON still has its fields' names and zero values.
 func emptyCost(desc protoreflect.MessageDescriptor) int {
-	cost, fields := messageCost, desc.Fields()
+	cost := messageCost
+	fields := desc.Fields()
 	for i := range fields.Len() {
 		field := fields.Get(i)
 		cost += len(field.Name()) + len(`"":false,`)

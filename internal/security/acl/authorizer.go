@@ -145,7 +145,8 @@ func (a *Authorizer) allowed(by *index, who Requester, op kmsg.ACLOperation, t k
 	if (*a.supers.Load())[who.Principal] {
 		return true
 	}
-	found, allowed := false, false
+	found := false
+	allowed := false
 	for of := range by.matching(t, name) {
 		found = true
 		switch of.evaluate(who, op) {

@@ -79,11 +79,13 @@ func example(r *Rule) resource {
 func newIndex(rules map[Rule]struct{}) *index {
 	x := &index{prefixed: map[kmsg.ACLResourceType][]prefixRules{}}
 	for i := range shards {
-		x.literal[i], x.allowing[i] = map[resource]*resourceRules{}, map[string][]resource{}
+		x.literal[i] = map[resource]*resourceRules{}
+		x.allowing[i] = map[string][]resource{}
 	}
 	prefixed := map[resource]*resourceRules{}
 	for r := range rules {
-		to, key := x.literal[shardOf(r.Name)], resource{r.Resource, r.Name}
+		to := x.literal[shardOf(r.Name)]
+		key := resource{r.Resource, r.Name}
 		if r.Pattern == kmsg.ACLResourcePatternTypePrefixed {
 			to = prefixed
 		}
@@ -129,7 +131,8 @@ func (x *index) changed(r *Rule, add bool) *index {
 		out.prefixed = maps.Clone(x.prefixed)
 		out.prefixed[r.Resource] = changedPrefixes(x.prefixed[r.Resource], r, add)
 	} else {
-		shard, key := shardOf(r.Name), resource{r.Resource, r.Name}
+		shard := shardOf(r.Name)
+		key := resource{r.Resource, r.Name}
 		part := maps.Clone(x.literal[shard])
 		part[key] = part[key].changed(r, add)
 		if part[key] == nil {
@@ -167,7 +170,8 @@ func changedPrefixes(all []prefixRules, r *Rule, add bool) []prefixRules {
 func (r *resourceRules) changed(rule *Rule, add bool) *resourceRules {
 	out := &resourceRules{by: map[string][]entry{}}
 	if r != nil {
-		out.count, out.by = r.count, maps.Clone(r.by)
+		out.count = r.count
+		out.by = maps.Clone(r.by)
 	}
 	if add {
 		out.count++

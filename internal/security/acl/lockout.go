@@ -21,12 +21,14 @@ func LocksOut(principal string, before, after []Rule) bool {
 		return false
 	}
 	// Assume the worse value of allow.everyone.if.no.acl.found on each side.
-	was, is := NewAuthorizer(Options{AllowIfNoRule: true}, before), NewAuthorizer(Options{}, after)
+	was := NewAuthorizer(Options{AllowIfNoRule: true}, before)
+	is := NewAuthorizer(Options{}, after)
 	manages := func(a *Authorizer, who Requester) bool {
 		return a.Allowed(who, kmsg.ACLOperationAlter, kmsg.ACLResourceTypeCluster, ClusterName) &&
 			a.Allowed(who, kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeCluster, ClusterName)
 	}
-	principals, hosts := map[string]bool{principal: true}, map[netip.Addr]bool{netip.IPv4Unspecified(): true}
+	principals := map[string]bool{principal: true}
+	hosts := map[netip.Addr]bool{netip.IPv4Unspecified(): true}
 	for _, r := range slices.Concat(before, after) {
 		if principal == "" {
 			principals[r.Principal] = true

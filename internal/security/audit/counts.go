@@ -113,7 +113,10 @@ func (e *Event) common(p precision) Event {
 	out := Event{Action: e.Action, Result: e.Result}
 	switch {
 	case p == sameKind:
-		out.Principal, out.Resource, out.Error, out.Details = e.Principal, e.Resource, e.Error, e.Details
+		out.Principal = e.Principal
+		out.Resource = e.Resource
+		out.Error = e.Error
+		out.Details = e.Details
 		out.Limit = e.Limit
 	case p == sameSender && !e.isFailedLogin(): // A client that guesses passwords invents its names.
 		out.Principal = e.Principal
@@ -166,7 +169,9 @@ func (t *Trail) admit(e *Event) bool {
 		return true
 	}
 	if c.end == nil {
-		c.byKey, c.used, c.end = map[countKey]*count{}, map[budget]int{}, time.AfterFunc(window, t.flush)
+		c.byKey = map[countKey]*count{}
+		c.used = map[budget]int{}
+		c.end = time.AfterFunc(window, t.flush)
 	}
 	n := c.findLocked(e, sameKind, kinds)
 	if n != nil && n.listed < listed {
@@ -209,7 +214,10 @@ func (t *Trail) flush() {
 			t.writeCount(n)
 		}
 	}
-	c.end, c.byKey, c.all, c.used = nil, nil, nil, nil
+	c.end = nil
+	c.byKey = nil
+	c.all = nil
+	c.used = nil
 }
 
 func (t *Trail) writeCount(n *count) {

@@ -174,7 +174,8 @@ func newLoader(dial Dialer, usesKeys bool) (l *loader, err error) {
 		if dial != nil {
 			t.DialContext = dial
 		}
-		t.DisableKeepAlives, t.TLSClientConfig = true, &tls.Config{MinVersion: tls.VersionTLS12}
+		t.DisableKeepAlives = true
+		t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12}
 		t.TLSClientConfig.RootCAs, _ = x509.SystemCertPool() // nil if the system has no certificate pool
 	})
 	return l, nil

@@ -99,7 +99,8 @@ func (r Role) provider(c aws.Config) aws.CredentialsProvider {
 		}
 	})
 	return stscreds.NewAssumeRoleProvider(client, r.ARN, func(o *stscreds.AssumeRoleOptions) {
-		o.RoleSessionName, o.Duration = r.SessionName, roleLifetime
+		o.RoleSessionName = r.SessionName
+		o.Duration = roleLifetime
 		if r.ExternalID != "" {
 			o.ExternalID = &r.ExternalID
 		}

@@ -66,7 +66,8 @@ func (c *Client) verify(presented []*x509.Certificate, host string) error {
 	for _, other := range presented[1:] {
 		intermediates.AddCert(other)
 	}
-	byCommonName, err := false, error(nil)
+	byCommonName := false
+	err := error(nil)
 	if !c.AnyName {
 		byCommonName, err = verifyHost(presented[0], host)
 	}
@@ -118,7 +119,8 @@ func isUnconstrained(chain []*x509.Certificate) bool {
 var hostPattern = regexp.MustCompile(`^([a-z0-9_*-]+\.)*[a-z0-9_-]+$`)
 
 func matches(pattern, host string) bool {
-	pattern, host = strings.ToLower(strings.TrimSuffix(pattern, ".")), strings.ToLower(strings.TrimSuffix(host, "."))
+	pattern = strings.ToLower(strings.TrimSuffix(pattern, "."))
+	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	if !hostPattern.MatchString(pattern) || strings.Contains(host, "/") {
 		return false
 	}

@@ -156,7 +156,8 @@ func groupOf(digits string, last int) (group, used int) {
 		if err != nil || n > last {
 			break
 		}
-		group, used = n, i
+		group = n
+		used = i
 	}
 	return group, used
 }

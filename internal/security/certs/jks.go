@@ -35,7 +35,8 @@ type jks struct {
 // openJKS parses a store. Like Java, it verifies the checksum only if there is a password. passwordKey is the setting
 // that holds it.
 func openJKS(b []byte, password, passwordKey string) (*jks, error) {
-	store, r := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases()), bytes.NewReader(b)
+	store := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
+	r := bytes.NewReader(b)
 	switch err := store.Load(r, nil); {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return nil, errors.New("the file is truncated or corrupt: it ends before the data that it announces")
@@ -43,7 +44,8 @@ func openJKS(b []byte, password, passwordKey string) (*jks, error) {
 		return nil, fmt.Errorf("the file is corrupt: %w", err)
 	}
 	end := len(b) - r.Len()
-	content, checksum := b[:end-sha1.Size], b[end-sha1.Size:end]
+	content := b[:end-sha1.Size]
+	checksum := b[end-sha1.Size : end]
 	matches := func(form []byte) bool { return bytes.Equal(sha1Of(form, []byte(jksChecksumText), content), checksum) }
 	if password != "" && !slices.ContainsFunc(jksPasswords(password), matches) {
 		return nil, fmt.Errorf("%s is wrong, or the file is corrupt", passwordKey)
@@ -126,7 +128,8 @@ func (s *jks) decryptKey(alias, password string) ([]byte, bool) {
 	}
 	end := len(key.Data) - sha1.Size
 	for _, form := range jksPasswords(password) {
-		pad, plain := key.Data[:sha1.Size], slices.Clone(key.Data[sha1.Size:end])
+		pad := key.Data[:sha1.Size]
+		plain := slices.Clone(key.Data[sha1.Size:end])
 		for block := range slices.Chunk(plain, sha1.Size) {
 			pad = sha1Of(form, pad)
 			subtle.XORBytes(block, block, pad)

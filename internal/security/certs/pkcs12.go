@@ -266,7 +266,8 @@ func (p part) decrypt(password string) ([]part, error) {
 		"2.16.840.1.101.3.4.1.2": 16, "2.16.840.1.101.3.4.1.22": 24, "2.16.840.1.101.3.4.1.42": 32,
 	}
 	sum, length := hashes[d.Hash.Algorithm.String()], lengths[how.Cipher.Algorithm.String()]
-	data, iv := slices.Clone(outer.Content.Data.Bytes), how.Cipher.Parameters.Bytes
+	data := slices.Clone(outer.Content.Data.Bytes)
+	iv := how.Cipher.Parameters.Bytes
 	if sum == nil || length == 0 {
 		return nil, errOldCipher
 	}

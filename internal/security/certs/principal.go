@@ -125,9 +125,11 @@ func parseRule(text string) (r rule, note, rest string, err error) {
 	switch {
 	case strings.HasPrefix(rest, "L"):
 		// Create a Caser for each call, because it is stateful.
-		r.convertCase, rest = func(s string) string { return cases.Lower(language.English).String(s) }, rest[1:]
+		r.convertCase = func(s string) string { return cases.Lower(language.English).String(s) }
+		rest = rest[1:]
 	case strings.HasPrefix(rest, "U"):
-		r.convertCase, rest = func(s string) string { return cases.Upper(language.English).String(s) }, rest[1:]
+		r.convertCase = func(s string) string { return cases.Upper(language.English).String(s) }
+		rest = rest[1:]
 	}
 	return r, note, rest, nil
 }

@@ -64,7 +64,8 @@ func NewServer(o Options) (*Server, error) {
 		return nil, err
 	}
 	s.current.Store(c)
-	s.reload.seen, s.reload.last = src, time.Now()
+	s.reload.seen = src
+	s.reload.last = time.Now()
 	s.warnIfInvalid(s.reload.last)
 	return s, nil
 }
@@ -281,7 +282,8 @@ func (s *Server) buildConfig(src sources) (*tls.Config, error) {
 	}
 	c := &tls.Config{Certificates: keys, ClientAuth: s.auth, MinVersion: tls.VersionTLS12}
 	if s.auth != tls.NoClientCert {
-		label, location := "ssl.truststore.certificates", text("ssl.truststore.location")
+		label := "ssl.truststore.certificates"
+		location := text("ssl.truststore.location")
 		if location != "" {
 			label = "ssl.truststore.location: " + location
 		}
@@ -303,7 +305,8 @@ func (s *Server) buildConfig(src sources) (*tls.Config, error) {
 // setVersions applies ssl.enabled.protocols to c, ignoring insecure versions.
 func setVersions(c *tls.Config, text string) error {
 	list := words(text)
-	older, newer := slices.Contains(list, "TLSV1.2"), slices.Contains(list, "TLSV1.3")
+	older := slices.Contains(list, "TLSV1.2")
+	newer := slices.Contains(list, "TLSV1.3")
 	switch {
 	case len(list) == 0:
 	case !older && !newer:

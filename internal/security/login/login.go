@@ -185,7 +185,8 @@ func (s *Service) Begin(listener, mechanism string, from netip.Addr) *Exchange {
 	case Plain:
 		x.machine = &plain{service: s, listener: listener, from: from}
 	case OAuthBearer:
-		x.machine, x.tokenMax = &bearer{tokens: s.tokens[listener]}, tokenBytesMax
+		x.machine = &bearer{tokens: s.tokens[listener]}
+		x.tokenMax = tokenBytesMax
 	default:
 		x.machine = &scram{users: s.users, mechanism: mechanism}
 	}

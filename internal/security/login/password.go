@@ -31,7 +31,8 @@ func (s *Service) LogIn(
 			case OAuthBearer:
 				continue
 			case Plain:
-				configured, mechanisms = append(configured, l.Passwords), append(mechanisms, scramMechanisms...)
+				configured = append(configured, l.Passwords)
+				mechanisms = append(mechanisms, scramMechanisms...)
 			default:
 				mechanisms = append(mechanisms, m)
 			}

@@ -26,7 +26,9 @@ func (p *plain) step(ctx context.Context, token string) (string, *subject, *Refu
 		return "", nil, publicRefusal("",
 			fmt.Sprintf("Invalid SASL/PLAIN response: expected %d tokens, got %d", plainFields, len(fields)))
 	}
-	as, user, password := fields[0], fields[1], fields[2]
+	as := fields[0]
+	user := fields[1]
+	password := fields[2]
 	if refused := p.service.CheckPassword(ctx, p.listener, p.from, user, password); refused != nil {
 		return "", nil, refused
 	}
@@ -76,7 +78,8 @@ func (s *Service) check(
 
 func configured(passwords map[string]string, name, password string) bool {
 	want, found := passwords[name]
-	a, b := sha256.Sum256([]byte(want)), sha256.Sum256([]byte(password))
+	a := sha256.Sum256([]byte(want))
+	b := sha256.Sum256([]byte(password))
 	return subtle.ConstantTimeCompare(a[:], b[:]) == 1 && found
 }
 

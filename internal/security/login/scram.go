@@ -82,7 +82,9 @@ func (s *scram) first(token string) (string, *Refusal) {
 	if other, good := authorizationID(as); !good || (other != "" && other != user) {
 		return "", otherIdentity(user)
 	}
-	s.clientFirst, s.clientNonce, s.nonce = bare, nonce, nonce+rand.Text()
+	s.clientFirst = bare
+	s.clientNonce = nonce
+	s.nonce = nonce + rand.Text()
 	salt := base64.StdEncoding.EncodeToString(s.credential.Salt)
 	s.serverFirst = fmt.Sprintf("r=%s,s=%s,i=%d", s.nonce, salt, s.credential.Iterations)
 	return s.serverFirst, nil

@@ -90,7 +90,8 @@ func paramsOf(c Credential) scramParams {
 // Store is not written to. Without a stored secret it uses a temporary one, so that fake salts are never predictable.
 func loadUsers(s Store, saslEnabled bool) (*users, error) {
 	u := &users{store: s}
-	u.mu.by, u.mu.params = map[string]user{}, map[string]map[scramParams]int{}
+	u.mu.by = map[string]user{}
+	u.mu.params = map[string]map[scramParams]int{}
 	var entries map[string]string
 	if s != nil {
 		entries = s.Entries()
@@ -151,13 +152,15 @@ func (u *users) get(name string) user {
 func (u *users) commonParams(mechanism string) (f scramParams, iterationsMax int) {
 	u.mu.RLock()
 	defer u.mu.RUnlock()
-	f, most := scramParams{IterationsDefault, saltBytesDefault}, 0
+	f = scramParams{IterationsDefault, saltBytesDefault}
+	most := 0
 	for x, n := range u.mu.params[mechanism] {
 		iterationsMax = max(iterationsMax, x.iterations)
 		// A tie goes to the cheaper parameters, so that the result does not depend on the order of the map.
 		cheaper := x.iterations < f.iterations || (x.iterations == f.iterations && x.saltBytes < f.saltBytes)
 		if n > most || (n == most && cheaper) {
-			f, most = x, n
+			f = x
+			most = n
 		}
 	}
 	return f, max(iterationsMax, f.iterations)
@@ -273,7 +276,10 @@ func (s *Service) Bootstrap(name, password string) (created bool, err error) {
 		}
 		credentials[mechanism] = NewCredential(mechanism, key, salt, IterationsDefault)
 	}
-	err = s.users.editLocked(name, func(u *user) { u.Super, u.Credentials = true, credentials })
+	err = s.users.editLocked(name, func(u *user) {
+		u.Super = true
+		u.Credentials = credentials
+	})
 	return err == nil, err
 }
 

@@ -55,7 +55,8 @@ func (m *Manager) Replace(all map[Entity]Limits) {
 	if old := m.limits.Load(); old != nil {
 		before = *old
 	}
-	keys, changed := map[string]bool{}, map[string]bool{}
+	keys := map[string]bool{}
+	changed := map[string]bool{}
 	for entity, limits := range all {
 		for key, limit := range limits {
 			keys[key], changed[key] = true, changed[key] || before[entity][key] != limit
@@ -92,7 +93,9 @@ func (m *Manager) find(c Client, key string) (limit float64, who Client, found b
 		}
 		return 0, Client{}, false
 	}
-	user, client, every := Name{Text: c.User}, Name{Text: c.ClientID}, Name{Default: true}
+	user := Name{Text: c.User}
+	client := Name{Text: c.ClientID}
+	every := Name{Default: true}
 	for _, e := range [...]Entity{
 		{User: user, ClientID: client}, {User: user, ClientID: every}, {User: user},
 		{User: every, ClientID: client}, {User: every, ClientID: every}, {User: every},

@@ -44,14 +44,16 @@ func ruleOf(key string, limit float64) rule {
 	case ProducerBytes:
 		r.forgets = true
 	case RequestTime:
-		r.forgets, r.waitMax = true, requestWaitMax
+		r.forgets = true
+		r.waitMax = requestWaitMax
 	case Connections:
 		r.burst = Window
 	case Mutations:
 		r.burst = Window + time.Second // the size of Kafka's token bucket
 	case Births, BirthsTrial:
 		// The burst covers at least one new producer, even at a rate below one a second.
-		r.burst, r.debtMax = max(burst, cost(1, limit)), HoldMax
+		r.burst = max(burst, cost(1, limit))
+		r.debtMax = HoldMax
 	}
 	return r
 }

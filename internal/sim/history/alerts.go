@@ -102,7 +102,8 @@ func (m *alertMonitor) firing(atLeast time.Duration) (all []activeAlert) {
 // checkNoAlertRemains waits until no condition of an alert holds. It ignores the samples from before the rest, with
 // which some alerts would continue for a while.
 func (h *simHistory) checkNoAlertRemains() {
-	m, followed := &alertMonitor{c: h.C}, map[string]bool{}
+	m := &alertMonitor{c: h.C}
+	followed := map[string]bool{}
 	deadline := time.Now().Add(2 * (longestAlertDelay() + auditPatience))
 	for m.evaluate(); len(m.since) > 0 && !h.t.Failed(); m.evaluate() {
 		for a := range m.since {

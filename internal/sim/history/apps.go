@@ -63,20 +63,25 @@ func (h *simHistory) app(name string, version int) (*ledger.Client, error) {
 	a := &h.apps
 	if a.site != h.C {
 		h.closeApps()
-		a.clients, a.versions, a.names, a.site = map[string]*ledger.Client{}, map[string]int{}, nil, h.C
+		a.clients = map[string]*ledger.Client{}
+		a.versions = map[string]int{}
+		a.names = nil
+		a.site = h.C
 	}
 	if k := a.clients[name]; k != nil && (k.Txn == nil || h.FateOf(k.Txn) == ledger.FateOpen) {
 		return k, nil
 	}
 	h.stopApp(name)
 	if _, known := a.versions[name]; !known {
-		a.names, a.versions[name] = append(a.names, name), version
+		a.names = append(a.names, name)
+		a.versions[name] = version
 	}
 	k := h.Client()
 	if version > 0 {
 		k = h.Transactional(name, version)
 	}
-	k.Timeout, k.Patience = 5*time.Second, appPatience
+	k.Timeout = 5 * time.Second
+	k.Patience = appPatience
 	if !h.faulty {
 		k.Patience = auditPatience
 	}
@@ -204,7 +209,8 @@ func (h *simHistory) endTransactionAnd(rng *rand.Rand, startNext bool) bool {
 	if len(open) == 0 {
 		return false
 	}
-	name, fate := oneOf(rng, open...), oneOf(rng, ledger.FateCommitted, ledger.FateAborted)
+	name := oneOf(rng, open...)
+	fate := oneOf(rng, ledger.FateCommitted, ledger.FateAborted)
 	h.say("%s has its transaction %s", name, fate)
 	h.runApp(name, h.apps.versions[name], func(k *ledger.Client) error {
 		if err := k.End(fate); err != nil {
@@ -229,7 +235,8 @@ func (h *simHistory) leaveTransaction(rng *rand.Rand) bool {
 	h.apps.abandoned++
 	k := h.Transactional(fmt.Sprint("job-", h.apps.abandoned), 1+rng.IntN(2))
 	defer k.Close()
-	k.Patience, k.TxnTimeout = appPatience, world.AbandonedTimeout
+	k.Patience = appPatience
+	k.TxnTimeout = world.AbandonedTimeout
 	h.say("%s writes to %v in a transaction, and dies", *k.ID, p)
 	if k.Init() == nil {
 		_ = h.writeRecords(k, p, rng) // The timeout may overtake it.
@@ -287,7 +294,8 @@ func (h *simHistory) commitOffset(rng *rand.Rand) bool {
 	if !found {
 		return false
 	}
-	group, offset := oneOf(rng, consumerGroups...), h.anyOffset(p, rng)
+	group := oneOf(rng, consumerGroups...)
+	offset := h.anyOffset(p, rng)
 	h.say("group %s commits offset %d in %v", group, offset, p)
 	h.runApp("a consumer", 0, func(k *ledger.Client) error {
 		return storeOffset(k, group, p, offset)

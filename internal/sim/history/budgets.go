@@ -135,7 +135,8 @@ func (h *simHistory) auditMemberBytes() {
 		given += m.bytesOf(m.assigned())
 	}
 	gauge, _ := h.C.Scrape().Sum("ottla_group_member_bytes")
-	counted, limit := int64(gauge), h.memberBytesMax()
+	counted := int64(gauge)
+	limit := h.memberBytesMax()
 	switch {
 	case given > limit:
 		h.Report("members", ledger.RuleBudget.Broken("their partitions and tasks take %d bytes of %d", given, limit))

@@ -38,7 +38,8 @@ func (h *simHistory) addSite(c *world.Cluster) {
 
 // newSite returns another cluster, whose brokers have not started. The history closes it.
 func (h *simHistory) newSite(o world.Options) *world.Cluster {
-	o.IDsAfter, o.Seed = int32(len(h.sites))*idsPerSite, h.plan.seed
+	o.IDsAfter = int32(len(h.sites)) * idsPerSite
+	o.Seed = h.plan.seed
 	c := h.C.Neighbour(o)
 	h.addSite(c)
 	return c

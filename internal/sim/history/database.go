@@ -62,7 +62,8 @@ func (h *simHistory) awaitRows() {
 		closed := false
 		for number, count := uint32(0), uint32(1); number < count; number++ {
 			last, err := volume.LastOf(h.t.Context(), h.C.Store, number)
-			closed, count = closed || err != nil || last.Database == "", max(count, last.Modulus)
+			closed = closed || err != nil || last.Database == ""
+			count = max(count, last.Modulus)
 		}
 		if !closed {
 			return

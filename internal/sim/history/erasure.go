@@ -104,7 +104,11 @@ func (h *simHistory) noteOutage() {
 	rewound := h.Rewound
 	h.Mu.Unlock()
 	if e.site != h.C || rewound.After(e.since) {
-		e.site, e.since, e.read, e.searched, e.upSince = h.C, now, time.Time{}, time.Time{}, now
+		e.site = h.C
+		e.since = now
+		e.read = time.Time{}
+		e.searched = time.Time{}
+		e.upSince = now
 		e.erasedUsers = 0 // The operator repeats the erasures, which the copy may lack.
 	}
 	allDown := !slices.ContainsFunc(h.C.IDs(), h.C.IsRunning) || now.Sub(e.watched) > world.Day/2
@@ -113,7 +117,8 @@ func (h *simHistory) noteOutage() {
 		opening = "msg=ready"
 	}
 	if n := len(h.C.Logged(opening)); n != e.openings {
-		e.openings, e.opened = n, now
+		e.openings = n
+		e.opened = now
 	}
 	switch {
 	case allDown:

@@ -130,7 +130,8 @@ func (h *simHistory) createNewTopic(rng *rand.Rand) bool {
 
 // failOver lets the primary die alone, or with the brokers of its zone.
 func (h *simHistory) failOver(rng *rand.Rand) bool {
-	c, db := h.C, h.C.O.Database
+	c := h.C
+	db := h.C.O.Database
 	if db == nil || h.databases.failover != nil {
 		return false
 	}

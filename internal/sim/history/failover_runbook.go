@@ -43,11 +43,13 @@ type volumePlaces struct {
 }
 
 func (h *simHistory) placesOf(c *world.Cluster) volumePlaces {
-	ctx, places := h.t.Context(), volumePlaces{map[string][]catalog.PartitionView{}, map[uint32]uint32{}}
+	ctx := h.t.Context()
+	places := volumePlaces{map[string][]catalog.PartitionView{}, map[uint32]uint32{}}
 	for number, count := uint32(0), uint32(1); number < count; number++ {
 		last, err := volume.LastOf(ctx, c.Store, number)
 		h.Report("read the store", err)
-		places.moduli[number], count = last.Modulus, max(count, last.Modulus)
+		places.moduli[number] = last.Modulus
+		count = max(count, last.Modulus)
 	}
 	// Without rows, the catalog may lack the newest topics. Any volume then counts as theirs.
 	last, _ := volume.LastOf(ctx, c.Store, 0)
@@ -56,7 +58,8 @@ func (h *simHistory) placesOf(c *world.Cluster) volumePlaces {
 		Local: disk.NewUnsynced(disk.NewMem()), Dir: "/temp", FreeBytesMin: -1,
 	}
 	if now, tail, err := volume.ReadTail(ctx, c.Store, c.O.Database.Clone(), 0); err == nil {
-		o.Position, o.Tail = now.Position, tail
+		o.Position = now.Position
+		o.Tail = tail
 	}
 	fsys, end, err := volume.Inspect(ctx, o)
 	if err != nil {
@@ -76,7 +79,8 @@ var excuseUnknownVolume = ledger.NewExcuse("a reported loss covers a partition w
 
 // mayHave reports whether a volume may store what is sent along a route.
 func (x volumePlaces) mayHave(number uint32, to world.Route) bool {
-	partitions, index := x.topics[to.Name], to.Number
+	partitions := x.topics[to.Name]
+	index := to.Number
 	switch to {
 	case world.ToController():
 		return number == 0
@@ -99,7 +103,8 @@ func (x volumePlaces) mayHave(number uint32, to world.Route) bool {
 func (h *simHistory) excuseVolume(f *failover, volume string, from time.Time) {
 	number, _ := strconv.ParseUint(volume, 10, 32) // The patterns match only digits.
 	h.say("Ottla says that volume %d may have lost commits since %s", number, ledger.ClockTime(from))
-	f.lost, h.databases.lagUnchecked = true, true
+	f.lost = true
+	h.databases.lagUnchecked = true
 	covers := func(to world.Route) bool { return f.places.mayHave(uint32(number), to) }
 	h.Excuse(ledger.ReportedLoss{Covers: covers, From: from, To: h.Now(), Failed: f.at})
 }
@@ -319,7 +324,8 @@ func (h *simHistory) resetIfAfterEnd(k *ledger.Client, v *ledger.Value) error {
 		return err
 	}
 	excuseOffsetAfterEnd.Use()
-	end, change := strconv.FormatInt(x.End, 10), h.Send(v.Home)
+	end := strconv.FormatInt(x.End, 10)
+	change := h.Send(v.Home)
 	h.Set(v, end, change)
 	partition := fmt.Sprint(v.Topic.Name, ":", v.Place.Index)
 	r := h.ottla("group", "reset-offsets", v.Group, "--topic", partition, "--to-offset", end, "--execute")

@@ -139,7 +139,8 @@ func (h *simHistory) cutLinks(rng *rand.Rand, _ int32) {
 	ids := h.C.IDs()
 	for range 1 + rng.IntN(4) {
 		order := rng.Perm(len(ids))
-		from, to := ids[order[0]], ids[order[1]]
+		from := ids[order[0]]
+		to := ids[order[1]]
 		h.say("broker %d no longer reaches broker %d", from, to)
 		h.C.CutLink(from, to)
 	}
@@ -149,7 +150,8 @@ func (h *simHistory) cutLinks(rng *rand.Rand, _ int32) {
 func (h *simHistory) spoilCalls(seeds *rand.Rand, _ int32) {
 	h.say("the network loses, delays and repeats calls between brokers")
 	var mu sync.Mutex
-	rng, kinds := rand.New(rand.NewPCG(seeds.Uint64(), 0)), 8+seeds.IntN(16)
+	rng := rand.New(rand.NewPCG(seeds.Uint64(), 0))
+	kinds := 8 + seeds.IntN(16)
 	h.C.OnCall(func(world.PeerCall) (f peers.Fault) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -164,7 +166,8 @@ func (h *simHistory) spoilCalls(seeds *rand.Rand, _ int32) {
 		case 3:
 			f.ResponseDelay = late
 		case 4, 5, 6:
-			f.Twice, f.TwiceAfter = true, late
+			f.Twice = true
+			f.TwiceAfter = late
 		}
 		return f
 	})

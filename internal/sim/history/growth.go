@@ -73,7 +73,8 @@ func (h *simHistory) growTo(volumes uint32, abandonAfter time.Duration) commandR
 
 // startGrowth interrupts the command as soon as its request is in effect.
 func (h *simHistory) startGrowth(volumes uint32) {
-	ctx, store := h.t.Context(), h.C.Store
+	ctx := h.t.Context()
+	store := h.C.Store
 	h.runGrow(volumes, simCommand{abandonAfter: 30 * time.Second, abandonWhen: func() bool {
 		chain, err := volume.Growth(ctx, store, nil)
 		return err == nil && slices.Contains(chain, volumes)

@@ -84,7 +84,8 @@ func newHistory(plan *historyPlan, total *eventTally) *simHistory {
 
 // play runs the history. After a failure or a panic it logs the story, below the logs of the brokers.
 func (h *simHistory) play(t *testing.T) {
-	plan, returned := h.plan, false
+	plan := h.plan
+	returned := false
 	defer func() {
 		if t.Failed() || !returned {
 			t.Logf("%v\n%v", plan, h.outcome(true))
@@ -97,7 +98,8 @@ func (h *simHistory) play(t *testing.T) {
 		}
 	}
 	world.Simulate(t, o, func(t *testing.T, c *world.Cluster) {
-		h.t, h.Ledger = t, &ledger.Ledger{C: c}
+		h.t = t
+		h.Ledger = &ledger.Ledger{C: c}
 		h.addSite(c)
 		defer h.close()
 		h.run()

@@ -161,7 +161,8 @@ var excuseOnlyOwner = ledger.NewExcuse("the only owner is never unfit",
 func (h *simHistory) endure(f enduredFault, rng *rand.Rand, victim int32) {
 	probes := h.warmProbes()
 	defer probes.close()
-	witness, what := anotherBroker(h.C, victim), fmt.Sprintf("%s with broker %d", f.name, victim)
+	witness := anotherBroker(h.C, victim)
+	what := fmt.Sprintf("%s with broker %d", f.name, victim)
 	ledByOther := func(p placement) bool { return p.leader != victim }
 	if f.relative && !slices.ContainsFunc(h.mustPlacementAt(witness), ledByOther) {
 		f.unfit = false
@@ -215,7 +216,8 @@ func (h *simHistory) isolate(rng *rand.Rand) bool {
 	if len(h.C.IDs()) > 3 || !h.balanced() {
 		return false
 	}
-	victim, probes := oneOf(rng, h.C.IDs()...), h.warmProbes()
+	victim := oneOf(rng, h.C.IDs()...)
+	probes := h.warmProbes()
 	defer probes.close()
 	f := oneOf(rng, outages...)
 	h.inject(f, rng, victim)
@@ -304,18 +306,22 @@ func (h *simHistory) interrupt(rng *rand.Rand, start func(fails bool)) {
 	ctx, stop := context.WithCancel(h.t.Context())
 	var overdue atomic.Bool
 	for i := range int32(historyVolumes) {
-		k, p := h.Client(), ledger.Place{Topic: h.wideTopic(), Index: i}
+		k := h.Client()
+		p := ledger.Place{Topic: h.wideTopic(), Index: i}
 		if i%2 == 0 { // The retry of a batch must not be acknowledged sooner than the batch.
 			h.Report("acks=1", k.Init())
 		} else {
-			k.Sequences, k.Patience = map[ledger.Place]int32{}, 0 // without a producer id, it must not retry
+			// without a producer id, it must not retry
+			k.Sequences = map[ledger.Place]int32{}
+			k.Patience = 0
 		}
 		h.volumes.writers.Go(func() {
 			defer k.Close()
 			for timing.Sleep(ctx, hastyPause) && !h.t.Failed() {
 				all := k.Prepare(p, 1)
 				h.Mu.Lock()
-				all[0].Request.Acks, all[0].Record.Hasty = 1, true
+				all[0].Request.Acks = 1
+				all[0].Record.Hasty = true
 				h.Mu.Unlock()
 				err := k.Send(all)
 				if err == nil && overdue.Load() {
@@ -384,7 +390,8 @@ func (h *simHistory) damageVolume(rng *rand.Rand) {
 	}
 	probes := h.warmProbes()
 	defer probes.close()
-	ctx, number := h.t.Context(), 1+rng.Uint32N(volumes-1)
+	ctx := h.t.Context()
+	number := 1 + rng.Uint32N(volumes-1)
 	// The names are newest first. The prefix leaves out the empty object that a probe may have left.
 	log := func() []string { return world.ObjectNames(h.t, h.C.Store, fmt.Sprintf("v/%d/log/f", number)) }
 	entries, err := member.Entries(ctx, h.C.Store)
@@ -418,7 +425,8 @@ func (h *simHistory) damageVolume(rng *rand.Rand) {
 	}
 	world.Elapse(world.FailoverMax)
 	witness := h.C.IDs()[0]
-	before, objectsBefore := h.mustPlacementAt(witness), len(log())
+	before := h.mustPlacementAt(witness)
+	objectsBefore := len(log())
 	// Each kind of probes is spread evenly over the volumes.
 	perVolume := func(n int) int { return (n + int(volumes) - 1) / int(volumes) }
 	affected := perVolume(historyVolumes) + 2*perVolume((len(probes)-historyVolumes)/2)

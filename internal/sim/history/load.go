@@ -85,7 +85,8 @@ func init() {
 	addFeature(historyFeature{
 		name: "load", share: 0.1, order: 90,
 		start: func(h *simHistory, rng *rand.Rand) {
-			h.load.rng, h.load.issued = rng, map[issuedID]bool{}
+			h.load.rng = rng
+			h.load.issued = map[issuedID]bool{}
 			h.startLoad()
 		},
 		before: func(h *simHistory, feature string) {
@@ -206,10 +207,13 @@ func (h *simHistory) repeat(run *loadRun, client loadClient, rng *rand.Rand) {
 	for proceed() {
 		k := h.ClientOf(run.site)
 		if client.version > 0 {
-			k.ID, k.Bumps, k.Group = &client.name, client.version == 2, "group-of-"+client.name
+			k.ID = &client.name
+			k.Bumps = client.version == 2
+			k.Group = "group-of-" + client.name
 		}
 		since := h.Now()
-		k.Timeout, k.Patience = 5*time.Second, world.Day
+		k.Timeout = 5 * time.Second
+		k.Patience = world.Day
 		k.GivesUp = func() bool { return run.aborted.Load() || h.IsTopicDisruptedSince(k.Using, since) }
 		var err error
 		for more := true; more; more = err == nil && proceed() && !k.GivesUp() {
@@ -286,7 +290,8 @@ func (h *simHistory) writeSome(_ *loadRun, k *ledger.Client, rng *rand.Rand) err
 
 // transact runs one transaction with records and an offset.
 func (h *simHistory) transact(run *loadRun, k *ledger.Client, rng *rand.Rand) error {
-	started, err := time.Now(), h.fillTransaction(run, k, rng)
+	started := time.Now()
+	err := h.fillTransaction(run, k, rng)
 	if err == nil {
 		return nil
 	}
@@ -325,7 +330,8 @@ func (h *simHistory) fillTransaction(run *loadRun, k *ledger.Client, rng *rand.R
 	h.Mu.Lock()
 	offset := k.Last[input].Offset + 1 // No other transaction has it.
 	h.Mu.Unlock()
-	v, text := h.OffsetOf(k.Group, input), strconv.FormatInt(offset, 10)
+	v := h.OffsetOf(k.Group, input)
+	text := strconv.FormatInt(offset, 10)
 	h.Set(v, text, k.Txn)
 	k.Using = input.Topic
 	if err := k.CommitInTxn(input.Topic, offset); err != nil {
@@ -351,7 +357,8 @@ func (h *simHistory) fillTransaction(run *loadRun, k *ledger.Client, rng *rand.R
 // restartInTransaction replaces a producer whose transaction is open, or whose commit has had no response. The group's
 // offset then shows the outcome, with which the records must agree.
 func (h *simHistory) restartInTransaction(k *ledger.Client, v *ledger.Value, offset string, commits bool) error {
-	txn, timeout := k.Txn, k.Timeout
+	txn := k.Txn
+	timeout := k.Timeout
 	if commits {
 		h.Decide(txn, ledger.FateUnknown)
 		k.Timeout = 20 * time.Millisecond
@@ -384,7 +391,8 @@ func (h *simHistory) abandon(run *loadRun, parent *ledger.Client, rng *rand.Rand
 	k.Patience = parent.Patience
 	k.GivesUp = parent.GivesUp
 	k.TxnTimeout = world.AbandonedTimeout
-	started, err := time.Now(), k.Init()
+	started := time.Now()
+	err := k.Init()
 	for i := 0; i < 2 && err == nil; i++ {
 		world.Elapse(time.Duration(i) * world.UpTo(rng, 2*world.AbandonedTimeout))
 		if p, found := h.loadPlace(rng); found {

@@ -82,7 +82,9 @@ func (m *groupMember) request() kmsg.Request {
 	}
 	if !m.reported {
 		none := []kmsg.TaskIDs{}
-		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = append(none, m.tasks...), none, none
+		req.ActiveTasks = append(none, m.tasks...)
+		req.StandbyTasks = none
+		req.WarmupTasks = none
 	}
 	if m.epoch == 0 {
 		req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{}
@@ -114,7 +116,9 @@ func (m *groupMember) heartbeat(k *ledger.Client) error {
 		if !forgotten {
 			excuseUnknownTasks.Use()
 		}
-		m.epoch, m.partitions, m.tasks = 0, nil, nil
+		m.epoch = 0
+		m.partitions = nil
+		m.tasks = nil
 		return m.heartbeat(k)
 	}
 	if err != nil {
@@ -132,7 +136,8 @@ func (m *groupMember) heartbeat(k *ledger.Client) error {
 	case *kmsg.StreamsGroupHeartbeatResponse:
 		m.epoch = r.MemberEpoch
 		if r.ActiveTasks != nil {
-			m.tasks, m.reported = r.ActiveTasks, false
+			m.tasks = r.ActiveTasks
+			m.reported = false
 		}
 	}
 	return nil
@@ -189,7 +194,10 @@ func (h *simHistory) leaveGroup(m *groupMember) {
 	k := h.Client()
 	defer k.Close()
 	k.Patience = appPatience
-	m.stopped, m.epoch, m.partitions, m.tasks = true, -1, nil, nil
+	m.stopped = true
+	m.epoch = -1
+	m.partitions = nil
+	m.tasks = nil
 	_, _ = k.Request(world.ToGroup(m.group), m.request()) // Otherwise it stays until its session ends.
 }
 

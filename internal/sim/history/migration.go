@@ -103,7 +103,10 @@ func (h *simHistory) moveToNewSite(rng *rand.Rand) bool {
 	}
 	o := world.Options{Brokers: 1, Single: true, Settings: slices.Clone(h.C.O.Settings)}
 	if rng.IntN(6) == 0 {
-		o.Brokers, o.Single, o.Latency, o.Settings = 2, false, world.LikeS3, append(o.Settings, "store.volumes=2")
+		o.Brokers = 2
+		o.Single = false
+		o.Latency = world.LikeS3
+		o.Settings = append(o.Settings, "store.volumes=2")
 	}
 	site := h.newSite(o)
 	h.say("the operator starts an empty site at %s, to move there", world.Host(site.O.IDsAfter+1))
@@ -163,7 +166,8 @@ func (m *move) run() bool {
 		m.tally.add(moveFinished, 1)
 	}
 	m.Report("the move", m.compare())
-	from, to := m.Client(), m.ClientOf(m.target.c)
+	from := m.Client()
+	to := m.ClientOf(m.target.c)
 	defer from.Close()
 	defer to.Close()
 	for _, t := range unreserved(m.topics) {
@@ -306,7 +310,8 @@ func (m *move) start() bool {
 
 // finish goes on changing the source for less than the 3 seconds that the command waits, and may restart the target.
 func (m *move) finish() migrate.Response {
-	done, args := make(chan migrate.Response, 1), []string{"finish", "--topics", m.pattern(), "--timeout", "4m"}
+	done := make(chan migrate.Response, 1)
+	args := []string{"finish", "--topics", m.pattern(), "--timeout", "4m"}
 	go func() { done <- m.migrate(args...) }()
 	changes := m.random.IntN(3)
 	if !m.C.O.Single { // Its steps take time.
@@ -373,7 +378,9 @@ func (m *move) switchToTarget() {
 	}
 	m.forgetUnmoved()
 	m.Disrupt()
-	m.C, m.standby, m.rested = m.target.c, standbySite{}, time.Now()
+	m.C = m.target.c
+	m.standby = standbySite{}
+	m.rested = time.Now()
 	m.restWithoutResuming()
 	for name, described := range m.target.topics() {
 		t := m.topicNamed(name)

@@ -27,7 +27,8 @@ var excuseTrialOffsets = ledger.NewExcuse("the offsets of a trial stay on the ta
 
 // compare returns the first difference between the sides.
 func (m *move) compare() error {
-	want, got := m.facts(m.source), m.facts(m.target)
+	want := m.facts(m.source)
+	got := m.facts(m.target)
 	moving := map[string]bool{} // the groups that have offsets on the source
 	for key := range want {
 		moving[key.group] = true
@@ -92,7 +93,10 @@ type factKey struct {
 }
 
 func (m *move) facts(s *moveSide) map[factKey]string {
-	facts, topics, starts, logStarts := map[factKey]string{}, m.steadyTopics(s), s.starts(shareGroup), s.logStarts()
+	facts := map[factKey]string{}
+	topics := m.steadyTopics(s)
+	starts := s.starts(shareGroup)
+	logStarts := s.logStarts()
 	levels := map[string]kgo.IsolationLevel{"committed records": kgo.ReadCommitted(), "records": kgo.ReadUncommitted()}
 	for name, t := range topics {
 		configs, err := s.admin.DescribeTopicConfigs(s.ctx, name)

@@ -147,7 +147,8 @@ func (s *moveSide) logStarts() (starts kadm.ListedOffsets) {
 func (s *moveSide) read(
 	t kmsg.MetadataResponseTopic, partition int32, start int64, level kgo.IsolationLevel,
 ) (end int64, records []string) {
-	req, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	req := kmsg.NewPtrFetchRequest()
+	p := kmsg.NewFetchRequestTopicPartition()
 	if level == kgo.ReadCommitted() {
 		req.IsolationLevel = 1
 	}

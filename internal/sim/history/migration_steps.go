@@ -227,7 +227,8 @@ func (m *move) randomRule(user string) moveRule {
 	r := allowRule(user, kmsg.ACLResourceTypeTopic, oneOf(m.random, "orders", pickFrom(m, m.topics).Name, prefix, "*"),
 		pickFrom(m, []kmsg.ACLOperation{kmsg.ACLOperationRead, kmsg.ACLOperationWrite, kmsg.ACLOperationAll}))
 	if m.random.IntN(3) == 0 {
-		r.ResourceType, r.Operation = kmsg.ACLResourceTypeGroup, kmsg.ACLOperationRead
+		r.ResourceType = kmsg.ACLResourceTypeGroup
+		r.Operation = kmsg.ACLOperationRead
 		r.ResourceName = pickFrom(m, moveGroups)
 	}
 	if r.ResourceName == prefix {

@@ -27,7 +27,9 @@ func init() {
 	addFeature(historyFeature{
 		name: baseFeature, order: -100,
 		configure: func(h *simHistory, rng *rand.Rand, o *world.Options) {
-			o.Brokers, o.Single, o.Settings = 1, true, slices.Clone(worldSettings)
+			o.Brokers = 1
+			o.Single = true
+			o.Settings = slices.Clone(worldSettings)
 			o.Start = world.HistoryStart
 			h.drawOffsetRetention(rng, o)
 		},
@@ -46,7 +48,9 @@ func init() {
 	addFeature(historyFeature{
 		name: "cluster", order: -90, share: 0.2,
 		configure: func(_ *simHistory, rng *rand.Rand, o *world.Options) {
-			o.Brokers, o.Single, o.Latency = oneOf[int32](rng, 2, 2, 3), false, world.LikeS3
+			o.Brokers = oneOf[int32](rng, 2, 2, 3)
+			o.Single = false
+			o.Latency = world.LikeS3
 			o.Settings = append(o.Settings, fmt.Sprint("store.volumes=", oneOf(rng, 1, 2, 3, 3)))
 		},
 	})

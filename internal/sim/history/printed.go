@@ -110,7 +110,8 @@ func (h *simHistory) readReport(r commandResult) printedReport {
 
 // readLine reads a line of the section with the given title.
 func (p *printedReport) readLine(title, line string) {
-	difference, verdict := kindLine.FindStringSubmatch(line), incomplete.FindString(p.stdout)
+	difference := kindLine.FindStringSubmatch(line)
+	verdict := incomplete.FindString(p.stdout)
 	mayBeOmission := title != "Notes:" && !strings.Contains(title, "finish waits for")
 	switch {
 	case strings.HasPrefix(title, "TOPIC "):

@@ -122,7 +122,8 @@ func (h *simHistory) newProbes() (all volumeProbes) {
 		all = append(all, volumeProbe{k: k, to: to, use: use})
 	}
 	for i := range int32(historyVolumes) {
-		k, p := h.Client(), ledger.Place{Topic: wide, Index: i}
+		k := h.Client()
+		p := ledger.Place{Topic: wide, Index: i}
 		add(k, p.Route(), func() error {
 			if k.Pid >= 0 {
 				return k.Write(p, 1)
@@ -135,7 +136,8 @@ func (h *simHistory) newProbes() (all volumeProbes) {
 	}
 	groups := h.internalPartitions("offsets.topic.num.partitions")
 	for i := range groups {
-		k, group := h.Client(), ledger.NameInShard("probe-", i, groups)
+		k := h.Client()
+		group := ledger.NameInShard("probe-", i, groups)
 		add(k, world.ToGroup(group), func() error {
 			return h.advanceOffset(k, group, ledger.Place{Topic: wide, Index: 0})
 		})
@@ -225,7 +227,8 @@ func (h *simHistory) checkRecovery() {
 	if h.volumes.startup < 0 || h.C.O.Single {
 		return
 	}
-	probes, started := h.newProbes(), time.Now()
+	probes := h.newProbes()
+	started := time.Now()
 	defer probes.close()
 	defer time.AfterFunc(time.Second, h.startBrokersThatAreDown).Stop()
 	what := fmt.Sprintf("%v after the end of all faults", h.volumes.startup)
@@ -249,14 +252,16 @@ func (h *simHistory) placementAt(k *ledger.Client, t *ledger.Topic, id int32) (a
 	if resp == nil { // The error of a partition shows in its leader.
 		return nil, err
 	}
-	m, v := resp.(*kmsg.MetadataResponse), &h.volumes
+	m := resp.(*kmsg.MetadataResponse)
+	v := &h.volumes
 	if len(m.Topics[0].Partitions) < historyVolumes {
 		return nil, fmt.Errorf("broker %d lacks partitions of %s", id, t.Name)
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.epochs == nil {
-		v.epochs, v.latest = map[leaderEpoch]seenLeader{}, map[leaderEpoch]int32{}
+		v.epochs = map[leaderEpoch]seenLeader{}
+		v.latest = map[leaderEpoch]int32{}
 	}
 	err = nil
 	for _, p := range m.Topics[0].Partitions {
@@ -358,7 +363,8 @@ func (h *simHistory) awaitBalance() {
 				err = nil
 			}
 			if err != nil || !slices.Equal(now, agreed) {
-				agreed, since = now, time.Now()
+				agreed = now
+				since = time.Now()
 				return cmp.Or(err, fmt.Errorf("broker %d has other leaders: %v", id, now))
 			}
 		}

@@ -104,7 +104,8 @@ var promRanges = map[string]func([]float64) float64{
 
 // reduced combines the values of the series that have the same labels after a filter.
 func reduced(reduce func([]float64) float64, by labelFilter, vectors ...promVector) promVector {
-	out, values := promVector{}, map[string][]float64{}
+	out := promVector{}
+	values := map[string][]float64{}
 	for _, v := range vectors {
 		for _, x := range v {
 			labels := by.apply(x.labels)
@@ -140,7 +141,8 @@ type promOperator struct {
 
 func (op promOperator) of(left, right promExpr) promExpr {
 	return func(s scrapeHistory) promVector {
-		a, b := left(s), right(s)
+		a := left(s)
+		b := right(s)
 		if op.symbol == "or" {
 			present := op.match.index(a)
 			maps.DeleteFunc(b, func(_ string, x promSeries) bool {

@@ -109,7 +109,8 @@ func (h *simHistory) configureQueue() bool {
 	if len(missing) == 0 {
 		return true
 	}
-	change, args := h.Send(world.ToController()), []string{"group", "alter", s.jobs.Group}
+	change := h.Send(world.ToController())
+	args := []string{"group", "alter", s.jobs.Group}
 	for _, key := range missing {
 		h.Set(groupSetting(h.Ledger, s.jobs.Group, key), s.settings[key], change)
 		args = append(args, "--set", key+"="+s.settings[key])
@@ -253,7 +254,8 @@ func (h *simHistory) competeDuringFault(rng *rand.Rand) bool {
 	ctx, stop := context.WithCancel(h.t.Context())
 	var running sync.WaitGroup
 	for i := range 2 * min(q.Partitions, q.Topic.Partitions) {
-		k, own := q.Consumer(i/2), rand.New(rand.NewPCG(rng.Uint64(), 0))
+		k := q.Consumer(i / 2)
+		own := rand.New(rand.NewPCG(rng.Uint64(), 0))
 		k.RecordLimit = h.recordLimit(i % 2)
 		running.Go(func() { compete(ctx, k, own) })
 	}
@@ -281,7 +283,8 @@ func compete(ctx context.Context, k *ledger.QueueConsumer, rng *rand.Rand) {
 	producer := k.Another()
 	defer k.Close()
 	defer producer.Close()
-	k.Mixed, producer.Patience = true, 0
+	k.Mixed = true
+	producer.Patience = 0
 	calls := []func() error{k.Fetch, k.Fetch, k.Acknowledge, func() error { return producer.Enqueue(k.Partition) }}
 	for timing.Sleep(ctx, world.UpTo(rng, time.Second)) {
 		err := oneOf(rng, calls...)()

@@ -88,7 +88,8 @@ func (h *simHistory) storedEpochs() (epochs []int32) {
 func (h *simHistory) writeLarge(victim int32, acks int16) (stop func()) {
 	ctx, stop := context.WithCancel(h.t.Context())
 	for i, now := range h.mustPlacementAt(victim) {
-		k, p := h.Client(), ledger.Place{Topic: h.wideTopic(), Index: int32(i)}
+		k := h.Client()
+		p := ledger.Place{Topic: h.wideTopic(), Index: int32(i)}
 		h.Report("producer id for large records", k.Init())
 		h.volumes.writers.Go(func() {
 			defer k.Close()
@@ -99,7 +100,8 @@ func (h *simHistory) writeLarge(victim int32, acks int16) (stop func()) {
 				}
 				all := k.Prepare(p, 1)
 				h.Mu.Lock()
-				all[0].Request.Acks, all[0].Record.Hasty = acks, acks == 1
+				all[0].Request.Acks = acks
+				all[0].Record.Hasty = acks == 1
 				h.Mu.Unlock()
 				h.Report("large records", k.Send(all))
 			}
@@ -111,7 +113,8 @@ func (h *simHistory) writeLarge(victim int32, acks int16) (stop func()) {
 // outlastLimit returns at the end of a fault that start injects. No broker fails, so no volume may be fenced, and the
 // ledger expects even the records with acks=1 to survive. The probes that follow make them durable.
 func (h *simHistory) outlastLimit(victim int32, start func(*simHistory)) {
-	stop, before := h.writeLarge(victim, 1), h.storedEpochs()
+	stop := h.writeLarge(victim, 1)
+	before := h.storedEpochs()
 	start(h)
 	world.Elapse(limitTime)
 	if now := h.storedEpochs(); !slices.Equal(now, before) {

@@ -46,7 +46,8 @@ func (h *simHistory) updateProfiles(rng *rand.Rand) bool {
 		return false
 	}
 	e.users = max(e.users, user+1)
-	name, version := "the producer", 0
+	name := "the producer"
+	version := 0
 	if h.plan.has("transactions") && rng.IntN(3) == 0 {
 		name, version = anyTransactionalApp(rng)
 	}
@@ -56,7 +57,8 @@ func (h *simHistory) updateProfiles(rng *rand.Rand) bool {
 			return err
 		}
 		// The batch also has a record that must stay.
-		own, other := h.Add(p, k.Pid, k.Txn), h.Add(p, k.Pid, k.Txn)
+		own := h.Add(p, k.Pid, k.Txn)
+		other := h.Add(p, k.Pid, k.Txn)
 		own.Key, other.Key = ledger.KeyMark(user), fmt.Sprint("key", rng.IntN(6))
 		return k.Send([]ledger.Batch{k.BatchWith(own, other)})
 	})
@@ -79,7 +81,8 @@ func (h *simHistory) eraseUser(rng *rand.Rand) bool {
 	e.erasedUsers++
 	h.say("the operator erases user %d", user)
 	tombstone := h.Add(p, -1, nil)
-	tombstone.Key, tombstone.Tombstone = ledger.KeyMark(user), true
+	tombstone.Key = ledger.KeyMark(user)
+	tombstone.Tombstone = true
 	h.Report("the tombstone", h.writeTombstone(tombstone))
 	if rng.IntN(2) == 0 {
 		h.awaitRemovals(func(t *ledger.Topic) bool { return t == p.Topic })

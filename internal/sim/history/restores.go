@@ -262,10 +262,12 @@ func (h *simHistory) restoreTopicFromStandby(rng *rand.Rand) bool {
 // auditReturnFromStandby checks a restored topic, whose copy was said to be complete until the given time.
 func (h *simHistory) auditReturnFromStandby(x *topicRestore, until time.Time) error {
 	t := x.topic
-	from, to := h.ClientOf(x.source), h.Client()
+	from := h.ClientOf(x.source)
+	to := h.Client()
 	defer from.Close()
 	defer to.Close()
-	from.Patience, to.Patience = auditPatience, auditPatience
+	from.Patience = auditPatience
+	to.Patience = auditPatience
 	if err := h.AuditCopy(to, t, until); err != nil {
 		return err
 	}
@@ -289,10 +291,12 @@ func (h *simHistory) auditReturnFromStandby(x *topicRestore, until time.Time) er
 // copyTopicBack restores a topic that the primary lacks. audit checks the result, and enters it in the ledger.
 func (h *simHistory) copyTopicBack(rng *rand.Rand, x *topicRestore, audit func() error) error {
 	t := x.topic
-	from, to := h.ClientOf(x.source), h.Client()
+	from := h.ClientOf(x.source)
+	to := h.Client()
 	defer from.Close()
 	defer to.Close()
-	from.Patience, to.Patience = auditPatience, auditPatience
+	from.Patience = auditPatience
+	to.Patience = auditPatience
 	if count, err := from.PartitionsOf(t); count == 0 {
 		return err // An earlier loss may have removed it.
 	}
@@ -369,7 +373,8 @@ func settingsOf(k *ledger.Client, t *ledger.Topic) (all, own map[string]string, 
 	if err != nil {
 		return nil, nil, err
 	}
-	all, own = map[string]string{}, map[string]string{}
+	all = map[string]string{}
+	own = map[string]string{}
 	for _, c := range resp.(*kmsg.DescribeConfigsResponse).Resources[0].Configs {
 		if c.Value == nil {
 			continue

@@ -183,7 +183,8 @@ func (h *simHistory) enterRetention(t *ledger.Topic, change *ledger.Change, poss
 // alterRetention runs a command that names a topic, and gives it one of the possible retentions.
 func (h *simHistory) alterRetention(rng *rand.Rand, t *ledger.Topic, possible []string, flags ...string) {
 	h.administer(rng, append([]string{"topic", "alter", t.Name}, flags...), func() func(commandResult) {
-		before, guarded := h.Possible(retentionOf(h.Ledger, t)), h.isProtected(t)
+		before := h.Possible(retentionOf(h.Ledger, t))
+		guarded := h.isProtected(t)
 		change := h.Send(world.ToController())
 		h.enterRetention(t, change, possible...)
 		return func(r commandResult) {
@@ -260,8 +261,10 @@ func mentions(text, name string) bool {
 }
 
 func (h *simHistory) changeDefaultRetention(rng *rand.Rand) bool {
-	v, value := h.defaultRetention(), anyRetention(rng)
-	effective, args := value, []string{"broker", "alter", "--set", defaultRetentionKey + "=" + value}
+	v := h.defaultRetention()
+	value := anyRetention(rng)
+	effective := value
+	args := []string{"broker", "alter", "--set", defaultRetentionKey + "=" + value}
 	if !h.MayBe(v, "") && rng.IntN(2) == 0 {
 		value, effective, args = "", staticRetention(h.C), []string{"broker", "alter", "--unset", defaultRetentionKey}
 	}
@@ -311,7 +314,8 @@ func (h *simHistory) changeStaticRetention(rng *rand.Rand) {
 	}
 	knownPins := len(h.C.Logged(loggedPinWarning))
 	h.say("the operator restarts all brokers with %s=%s", defaultRetentionKey, millis)
-	known, change := len(h.C.Logged(changedDefaultWarning)), h.Send(world.ToController())
+	known := len(h.C.Logged(changedDefaultWarning))
+	change := h.Send(world.ToController())
 	for _, id := range h.C.IDs() {
 		h.C.Terminate(id)
 	}

@@ -73,10 +73,12 @@ func (h *simHistory) outcome(failed bool) historyOutcome {
 	switch {
 	case !failed:
 	case h.Ledger == nil || h.Violated.Load() == nil:
-		o.Failure, o.Detail = failedCheck, "see the test's output"
+		o.Failure = failedCheck
+		o.Detail = "see the test's output"
 	default:
 		v := h.Violated.Load()
-		o.Failure, o.Detail = fmt.Sprintf("breaks rule %d, %s", v.Rule, ledger.Rules[v.Rule]), v.Text
+		o.Failure = fmt.Sprintf("breaks rule %d, %s", v.Rule, ledger.Rules[v.Rule])
+		o.Detail = v.Text
 	}
 	return o
 }

@@ -61,7 +61,8 @@ func askRegistry(k *ledger.Client, path, schema string) (result registryResponse
 			return err
 		}
 		defer resp.Body.Close()
-		result, status = registryResponse{}, resp.StatusCode
+		result = registryResponse{}
+		status = resp.StatusCode
 		err = json.NewDecoder(resp.Body).Decode(&result)
 		if status >= http.StatusInternalServerError {
 			return fmt.Errorf("%s: %s: %s", path, resp.Status, result.Message)

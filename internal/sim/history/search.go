@@ -97,7 +97,8 @@ func (s *historySearch) add(r *workerResult) {
 // report saves the output of a failure before it spends time on a shorter story.
 func (s *historySearch) report(ctx context.Context, r *workerResult) error {
 	o := *r.failed
-	plan, file := planHistory(o.Seed, s.setting), filepath.Join(s.logs, fmt.Sprintf("seed-%d.log", o.Seed))
+	plan := planHistory(o.Seed, s.setting)
+	file := filepath.Join(s.logs, fmt.Sprintf("seed-%d.log", o.Seed))
 	s.fail(fmt.Sprintf("%s\nits output: %s\nto repeat it: %s", o.verdict(), file, plan.command()))
 	if err := os.MkdirAll(s.logs, 0o755); err != nil {
 		return err

@@ -88,7 +88,10 @@ func (h *simHistory) startStandby(rng *rand.Rand) bool {
 	o.Settings = append(o.Settings, "auto.create.topics.enable=false")
 	kind := "broker"
 	if !h.C.O.Single && rng.IntN(4) == 0 {
-		o.Brokers, o.Single, o.Latency, kind = 2, false, h.C.O.Latency, "cluster"
+		o.Brokers = 2
+		o.Single = false
+		o.Latency = h.C.O.Latency
+		kind = "cluster"
 	}
 	h.say("the operator starts an empty %s in another region", kind)
 	h.standby = standbySite{site: h.newSite(o), began: h.Now(), dropped: map[string]droppedCopy{}}
@@ -355,7 +358,8 @@ func (h *simHistory) cureBusyStandby() {
 
 // awaitOffsetsOfBusyApp checks that the offsets advance although some transaction is always open.
 func (h *simHistory) awaitOffsetsOfBusyApp() {
-	rng, start := randomFor(h.plan.seed, "busy application"), time.Now()
+	rng := randomFor(h.plan.seed, "busy application")
+	start := time.Now()
 	work := h.writeInTransaction
 	if h.plan.has("exactly-once") {
 		work = h.processNewInput

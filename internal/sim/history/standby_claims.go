@@ -310,7 +310,9 @@ func (h *simHistory) auditStandbyOfRestored(k *ledger.Client, claims standbyClai
 		if asOf.IsZero() || (v.Topic != nil && (v.Kind != "offset" || !claims.isReadOnly(v.Topic.Name))) {
 			continue
 		}
-		got, atStart, err := "", false, error(nil)
+		got := ""
+		atStart := false
+		err := error(nil)
 		if v.Kind == "offset" {
 			got, atStart, err = offsetOfCopy(k, v)
 		} else {

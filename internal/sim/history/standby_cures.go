@@ -39,7 +39,8 @@ func (h *simHistory) cureStandby() {
 	}
 	h.lookAtStandby()
 	for _, row := range doomed {
-		advice, t := rescueCommand.FindStringSubmatch(row.Problem), h.topicNamed(row.Name)
+		advice := rescueCommand.FindStringSubmatch(row.Problem)
+		t := h.topicNamed(row.Name)
 		if advice != nil && t != nil {
 			h.Report("the rescue of "+t.Name, h.rescue(h.standby.site, t, advice[1]))
 		}

@@ -51,7 +51,8 @@ func (h *simHistory) passQuietTime(rng *rand.Rand) bool {
 	h.say("nothing is wrong for %v", quietTime)
 	h.tally.add("quiet times", 1)
 	const rounds = int(quietTime / scrapeInterval)
-	ageMax, isSlow := claimAgeMax, rng.IntN(2) == 0
+	ageMax := claimAgeMax
+	isSlow := rng.IntN(2) == 0
 	length := oneOf(randomFor(h.plan.seed, slowApp), healthyTransaction, longTransaction)
 	overlaps := randomFor(h.plan.seed, otherSlowApp).IntN(2) == 0
 	if isSlow { // The offsets that wait for one transaction were read during the previous one.

@@ -176,7 +176,8 @@ func (h *simHistory) rewindToStandby(claims standbyClaims, told printedReport) {
 // serveFromStandby makes the standby the primary. The operator mostly starts a new one in the old region.
 func (h *simHistory) serveFromStandby(rng *rand.Rand) {
 	h.standby.site.CutSources(false)
-	h.C, h.standby = h.standby.site, standbySite{}
+	h.C = h.standby.site
+	h.standby = standbySite{}
 	h.rested = time.Now()
 	h.Disrupt()
 	if rng.IntN(2) == 0 {

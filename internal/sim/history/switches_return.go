@@ -94,10 +94,12 @@ func (h *simHistory) hasTopic(site *world.Cluster, t *ledger.Topic) bool {
 
 // checkNothingIsLeft fails if the former primary has a committed record after the end of its copy.
 func (h *simHistory) checkNothingIsLeft(former *world.Cluster, t *ledger.Topic, status commandResult) error {
-	from, to := h.ClientOf(former), h.ClientOf(h.standby.site)
+	from := h.ClientOf(former)
+	to := h.ClientOf(h.standby.site)
 	defer from.Close()
 	defer to.Close()
-	from.Patience, to.Patience = auditPatience, auditPatience
+	from.Patience = auditPatience
+	to.Patience = auditPatience
 	committed, err := from.CommittedOffsets(t)
 	if err != nil {
 		return err

@@ -136,7 +136,8 @@ func (job workerJob) run(ctx context.Context) (*workerResult, error) {
 		return nil, ctx.Err()
 	case r.running != nil && errors.Is(context.Cause(life), errHistoryHangs):
 		r.failed = r.running
-		r.failed.Failure, r.failed.Detail = failedHang, fmt.Sprint("a step has not ended after ", job.patience)
+		r.failed.Failure = failedHang
+		r.failed.Detail = fmt.Sprint("a step has not ended after ", job.patience)
 	case r.running != nil:
 		r.failed = r.running
 		r.failed.Failure, r.failed.Detail = failedCrash, fmt.Sprintf("%v: %s", err, crashLine.Find(r.output))

@@ -146,7 +146,8 @@ func (l *Ledger) checkPresent(p Place, x *Consumed) (map[*Record]bool, error) {
 		if r.Offset >= 0 && r.Offset != got.Offset {
 			excuseMovedRecord.Use()
 		}
-		present[r], lastOf[r.producer] = true, r
+		present[r] = true
+		lastOf[r.producer] = r
 	}
 	return present, nil
 }
@@ -192,14 +193,17 @@ func (l *Ledger) checkErasedKeys(p Place, x *Consumed, present map[*Record]bool,
 func (l *Ledger) observePresent(r *Record, offset int64, now time.Time) {
 	undone := func(x *Removal) bool { return x.Fate == FateCommitted && x.MayCover(r) }
 	if slices.ContainsFunc(r.Place.Topic.Removals, undone) { // A copy from before the restore need not have it.
-		r.revived, r.Stored = now, now
+		r.revived = now
+		r.Stored = now
 	}
 	r.seen = now
 	if r.Offset != offset {
 		r.acked = time.Time{}
 	}
 	if r.Offset != offset || r.Excused {
-		r.Offset, r.Stored, r.Excused = offset, now, false
+		r.Offset = offset
+		r.Stored = now
+		r.Excused = false
 	}
 	r.returnedBy.Use()
 	r.returnedBy = nil
@@ -208,7 +212,8 @@ func (l *Ledger) observePresent(r *Record, offset int64, now time.Time) {
 	switch {
 	case r.Txn == nil:
 	case r.Txn.Excused: // The loss may have torn the transaction, so the record no longer depends on it.
-		r.Txn, r.Stored = nil, now
+		r.Txn = nil
+		r.Stored = now
 	case r.Txn.Fate == FateUnknown:
 		l.decideLocked(r.Txn, FateCommitted)
 	}
@@ -257,7 +262,8 @@ func (l *Ledger) observeAbsent(r *Record, x *Consumed, atRest bool, now time.Tim
 			r.excuse.Use()
 			r.lost = now
 		}
-		r.Gone, r.Excused = now, true
+		r.Gone = now
+		r.Excused = true
 	}
 	return nil
 }

@@ -62,7 +62,9 @@ func (l *Ledger) ClientOf(c *world.Cluster) *Client {
 // Transactional returns a client whose transactions have the longest timeout that a broker allows by default.
 func (l *Ledger) Transactional(id string, version int) *Client {
 	k := l.Client()
-	k.ID, k.Bumps, k.Group = &id, version == 2, "group-of-"+id
+	k.ID = &id
+	k.Bumps = version == 2
+	k.Group = "group-of-" + id
 	return k
 }
 
@@ -138,7 +140,8 @@ func (k *Client) Remove(t *Topic, id [16]byte) error {
 
 // Init gets a new producer id or, with a transactional id, a new epoch. That aborts an open transaction.
 func (k *Client) Init() error {
-	to, req := world.ToAnyBroker(), &kmsg.InitProducerIDRequest{Version: 4, ProducerID: -1, ProducerEpoch: -1}
+	to := world.ToAnyBroker()
+	req := &kmsg.InitProducerIDRequest{Version: 4, ProducerID: -1, ProducerEpoch: -1}
 	if k.ID != nil {
 		to = world.ToTransaction(*k.ID)
 		req.TransactionalID = k.ID
@@ -149,7 +152,9 @@ func (k *Client) Init() error {
 	resp, err := k.Request(to, req)
 	if err == nil {
 		r := resp.(*kmsg.InitProducerIDResponse)
-		k.Pid, k.Epoch, k.Sequences = r.ProducerID, r.ProducerEpoch, map[Place]int32{}
+		k.Pid = r.ProducerID
+		k.Epoch = r.ProducerEpoch
+		k.Sequences = map[Place]int32{}
 	}
 	return err
 }
@@ -321,7 +326,9 @@ func (k *Client) End(to TxnFate) error {
 	k.Txn = k.L.openTransaction(*k.ID)
 	if k.Bumps {
 		r := resp.(*kmsg.EndTxnResponse)
-		k.Pid, k.Epoch, k.Sequences = r.ProducerID, r.ProducerEpoch, map[Place]int32{}
+		k.Pid = r.ProducerID
+		k.Epoch = r.ProducerEpoch
+		k.Sequences = map[Place]int32{}
 	}
 	return nil
 }

@@ -23,7 +23,8 @@ func (v *Value) MayBeRaisedTo(start string, asOf time.Time) bool {
 
 // AuditOutput fails if a copy lacks one of the records for no reason.
 func (l *Ledger) AuditOutput(k *Client, output []*Record) error {
-	read, present := map[Place]bool{}, map[int]bool{}
+	read := map[Place]bool{}
+	present := map[int]bool{}
 	for _, r := range output {
 		if !read[r.Place] && !l.mayBeRemoved(r) {
 			read[r.Place] = true

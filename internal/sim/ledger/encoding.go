@@ -20,7 +20,8 @@ const (
 // because they must be large. Nor are those of reserved topics, which may have too many for each search to decode.
 func (k *Client) encode(h batch.Header, content []batch.Record, records []*Record) []byte {
 	data := mustBuild(h, batch.CodecNone, content)
-	size, codecs := len(data), k.L.Codecs
+	size := len(data)
+	codecs := k.L.Codecs
 	if len(codecs) > 0 {
 		size += codecBytesMax // The topic may compress what the producer has not.
 	}

@@ -32,13 +32,16 @@ func (f FoundMarks) searchPlain(place string, data []byte) {
 		if i < 0 || i+markBytes > len(data) {
 			return
 		}
-		f[string(data[i:i+markBytes])], data = place, data[i+len(markPrefix):]
+		f[string(data[i:i+markBytes])] = place
+		data = data[i+len(markPrefix):]
 	}
 }
 
 // SearchStore adds the marks in all objects of a cluster's store.
 func (f FoundMarks) SearchStore(c *world.Cluster) error {
-	ctx, store := c.T.Context(), c.Store.Clone() // without its faults
+	// without its faults
+	ctx := c.T.Context()
+	store := c.Store.Clone()
 	all, err := store.List(ctx, "", "", math.MaxInt32)
 	if err != nil {
 		return err
@@ -92,7 +95,8 @@ type RemovedMark struct {
 func (l *Ledger) RemovedMarks(since, read time.Time) (all []RemovedMark) {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
-	keys, keptKeys := map[string]RemovedMark{}, map[string]bool{}
+	keys := map[string]RemovedMark{}
+	keptKeys := map[string]bool{}
 	for _, r := range l.Records {
 		removed := r.goneWithCopies()
 		if !removed.IsZero() && !removed.After(since) {

@@ -72,7 +72,8 @@ func (q *Queue) checkLetters(partition int32, letters []deadLetter, copies bool)
 			for _, a := range q.Acks[r] {
 				inTime := !letter.written.Before(a.Sent.Truncate(time.Millisecond))
 				if a.Ack == share.Reject && a.MayTakeEffect() && inTime && q.isOf(letter, partition, r, a.offset) {
-					explained, found = true, append(found, a)
+					explained = true
+					found = append(found, a)
 				}
 			}
 		}

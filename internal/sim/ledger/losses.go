@@ -81,7 +81,8 @@ var excuseLostTopic = NewExcuse("a reported loss undoes the creation of a topic"
 
 // excuseIn is called for a reported loss, which has already excused the changes and the values that it covers.
 func (r *Record) excuseIn(x ReportedLoss) {
-	inPartition, cut := x.Covers(r.Place.Route()), cmp.Or(x.Failed, x.To)
+	inPartition := x.Covers(r.Place.Route())
+	cut := cmp.Or(x.Failed, x.To)
 	switch {
 	case !r.Gone.IsZero():
 		if (inPartition || x.Covers(world.ToController())) && x.includes(r.Gone) {
@@ -131,7 +132,8 @@ func (v *Value) excuseOpenWrite(x ReportedLoss, now time.Time) {
 	if i < 0 {
 		return
 	}
-	txn, before := v.Writes[i].Change, Value{Writes: v.Writes[:i]}
+	txn := v.Writes[i].Change
+	before := Value{Writes: v.Writes[:i]}
 	for _, value := range before.possible(now) {
 		v.Writes = append(v.Writes, Write{Value: value, Change: txn, allowedBy: excuseLostOpenWrite})
 	}
@@ -203,7 +205,8 @@ func (r *Record) rewind(to, now time.Time) {
 		if r.Excused || r.keptUntil.Before(to) {
 			r.allowReturn(excuseRestoredRecord)
 		}
-		r.Gone, r.keptUntil = time.Time{}, time.Time{}
+		r.Gone = time.Time{}
+		r.keptUntil = time.Time{}
 	}
 	if !r.HeldAt(to) {
 		r.excuseWithEnd(excuseOlderLog, now)

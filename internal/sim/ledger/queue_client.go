@@ -42,14 +42,17 @@ func (l *Ledger) QueueClient(group string, topic *Topic) *QueueClient {
 // Client returns a new client of the queue.
 func (jobs *Queue) Client() *QueueClient {
 	q := &QueueClient{Client: jobs.l.Client(), Jobs: jobs, Topic: jobs.Topic}
-	q.Group, q.Patience = jobs.Group, 2*time.Minute
+	q.Group = jobs.Group
+	q.Patience = 2 * time.Minute
 	return q
 }
 
 // Another returns a client of the same queue, with separate connections.
 func (q *QueueClient) Another() *QueueClient {
 	other := q.Jobs.Client()
-	other.TopicID, other.Partitions, other.Patience = q.TopicID, q.Partitions, q.Patience
+	other.TopicID = q.TopicID
+	other.Partitions = q.Partitions
+	other.Patience = q.Patience
 	return other
 }
 
@@ -333,7 +336,8 @@ func acknowledgeError(resp kmsg.Response) error {
 		code = r.Topics[0].Partitions[0].AcknowledgeErrorCode
 		message = r.Topics[0].Partitions[0].AcknowledgeErrorMessage
 	} else if r, is := resp.(*kmsg.ShareAcknowledgeResponse); is && r.ErrorCode == 0 {
-		code, message = r.Topics[0].Partitions[0].ErrorCode, r.Topics[0].Partitions[0].ErrorMessage
+		code = r.Topics[0].Partitions[0].ErrorCode
+		message = r.Topics[0].Partitions[0].ErrorMessage
 	}
 	// A reloaded state can end before the offset. As in Kafka, the code is then INVALID_REQUEST.
 	afterEnd := message != nil && strings.Contains(*message, "is after the acquired records")
@@ -372,7 +376,8 @@ func (d Delivery) batch() kmsg.ShareFetchRequestTopicPartitionAcknowledgementBat
 
 // Fetch acknowledges the held records, and acquires others.
 func (k *QueueConsumer) Fetch() error {
-	sent, p := k.L.Now(), kmsg.ShareFetchRequestTopicPartition{Partition: k.Partition}
+	sent := k.L.Now()
+	p := kmsg.ShareFetchRequestTopicPartition{Partition: k.Partition}
 	if k.sessionEpoch == 0 {
 		k.member = fmt.Sprint("consumer-", sent.UnixNano())
 	}
@@ -407,7 +412,8 @@ func (k *QueueConsumer) Fetch() error {
 }
 
 func (k *QueueConsumer) receive(sent time.Time, p *kmsg.ShareFetchResponseTopicPartition) error {
-	byOffset, markers := map[int64]batch.Record{}, map[int64]bool{}
+	byOffset := map[int64]batch.Record{}
+	markers := map[int64]bool{}
 	for rest := p.Records; len(rest) > 0; {
 		b, err := batch.Parse(rest)
 		if err == nil {

@@ -153,7 +153,8 @@ func (q *Queue) stateAfter(m *QueueMove, r *Record, offset int64) jobStates {
 
 // states returns what the job at the given offset can be, once the changes that were confirmed by asOf have happened.
 func (q *Queue) states(r *Record, offset int64, asOf time.Time) jobStates {
-	held, states := &Change{}, jobOpen
+	held := &Change{}
+	states := jobOpen
 	moves := slices.DeleteFunc(slices.Clone(q.Moves), func(m *QueueMove) bool { return !m.covers(r.Place.Index) })
 	acks := slices.DeleteFunc(slices.Clone(q.Acks[r]), func(a *JobAck) bool {
 		return a.Ack == share.Release || a.offset != offset
@@ -165,7 +166,8 @@ func (q *Queue) states(r *Record, offset int64, asOf time.Time) jobStates {
 	}
 	for _, a := range acks {
 		if a.heldAt(asOf) && a.Sent.After(held.Sent) {
-			held, states = a.Change, jobFinished
+			held = a.Change
+			states = jobFinished
 		}
 	}
 	for _, m := range moves {
@@ -357,7 +359,8 @@ func (q *Queue) excuse(x ReportedLoss) {
 		for _, m := range q.Moves {
 			if covered && m.covers(index) && m.MayTakeEffect() &&
 				(x.includes(m.ended) || x.includes(m.fetched[index])) {
-				m.Change, lost = m.asExcused(nil), true
+				m.Change = m.asExcused(nil)
+				lost = true
 			}
 		}
 		if lost {

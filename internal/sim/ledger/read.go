@@ -119,7 +119,8 @@ func (k *Client) fetchAll(p Place, isolation int8) (*Consumed, error) {
 			return nil, err
 		}
 		fetched := &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
-		x.Stable, x.End = fetched.LastStableOffset, fetched.HighWatermark
+		x.Stable = fetched.LastStableOffset
+		x.End = fetched.HighWatermark
 		end := x.Stable
 		if isolation == ReadUncommitted {
 			end = x.End

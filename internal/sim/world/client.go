@@ -301,15 +301,20 @@ func DeleteTopicRequest(name string) *kmsg.DeleteTopicsRequest {
 // AppendRequest returns a Produce request with acks=all.
 func AppendRequest(topic string, partition int32, records []byte) *kmsg.ProduceRequest {
 	req := fixture.ProduceRequest(topic, -1, records)
-	req.Version, req.Topics[0].Partitions[0].Partition = 11, partition
+	req.Version = 11
+	req.Topics[0].Partitions[0].Partition = partition
 	return req
 }
 
 // ReadRequest returns a Fetch request that does not wait, and includes uncommitted records.
 func ReadRequest(topic string, partition int32, offset int64) *kmsg.FetchRequest {
-	req, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, offset, 1<<20
-	req.Version, req.Topics = 12, []kmsg.FetchRequestTopic{
+	req := kmsg.NewPtrFetchRequest()
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition = partition
+	p.FetchOffset = offset
+	p.PartitionMaxBytes = 1 << 20
+	req.Version = 12
+	req.Topics = []kmsg.FetchRequestTopic{
 		{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}},
 	}
 	return req

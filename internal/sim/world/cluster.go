@@ -287,7 +287,8 @@ func (c *Cluster) Start(id int32, settings ...string) {
 			}
 			local = old.KillClone()
 		}
-		c.processes[id], c.Disks[id] = p, local
+		c.processes[id] = p
+		c.Disks[id] = local
 	})
 	o := node.Options{
 		Config: c.ConfigOf(id, c.O.Single, settings), FS: disk.NewFaulty(simDisk{disk.NewUnsynced(local), p},
@@ -399,7 +400,8 @@ func (c *Cluster) Note(format string, args ...any) {
 	if c.logBytes > simLogBytesMax {
 		return
 	}
-	c.log, c.logBytes = append(c.log, line), c.logBytes+len(line)
+	c.log = append(c.log, line)
+	c.logBytes = c.logBytes + len(line)
 	if c.logBytes > simLogBytesMax {
 		c.T.Errorf("the log exceeds %d bytes", simLogBytesMax)
 	}

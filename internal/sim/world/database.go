@@ -17,7 +17,8 @@ const simDatabaseLatency, simDatabaseMax = 2 * time.Millisecond, 5 * time.Second
 
 // createStore starts the store at Options.level, as an earlier version would.
 func (c *Cluster) createStore() {
-	ctx, o := c.T.Context(), volume.Options{Store: c.Store, Level: c.O.Level, Local: disk.NewMem(), Dir: "/new"}
+	ctx := c.T.Context()
+	o := volume.Options{Store: c.Store, Level: c.O.Level, Local: disk.NewMem(), Dir: "/new"}
 	if c.O.Database != nil {
 		o.Database = c.O.Database
 	}
@@ -90,7 +91,8 @@ type simDatabase struct{ p *Process }
 func (d simDatabase) pass(ctx context.Context) error {
 	for c := d.p.C; ; {
 		c.mu.Lock()
-		blocked, changed := c.frozen[d.p.ID] || c.databaseCuts[d.p.ID], c.changed
+		blocked := c.frozen[d.p.ID] || c.databaseCuts[d.p.ID]
+		changed := c.changed
 		c.mu.Unlock()
 		if d.p.Life.Err() != nil {
 			return errKilled

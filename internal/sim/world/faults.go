@@ -123,7 +123,10 @@ type Counts struct {
 
 // TakeCounts returns the counts since its last call.
 func (c *Cluster) TakeCounts() (counts Counts) {
-	c.Update(func() { counts, c.counted = c.counted, Counts{map[string]int{}, map[string]int{}} })
+	c.Update(func() {
+		counts = c.counted
+		c.counted = Counts{map[string]int{}, map[string]int{}}
+	})
 	return counts
 }
 
@@ -153,7 +156,8 @@ func IDOf(address string) int32 {
 }
 
 func (c *Cluster) peerFault(fromAddress, toAddress, name string) (f peers.Fault) {
-	from, to := IDOf(fromAddress), IDOf(toAddress)
+	from := IDOf(fromAddress)
+	to := IDOf(toAddress)
 	c.mu.Lock()
 	hook := c.callHook
 	c.mu.Unlock()
@@ -255,7 +259,8 @@ func (c *Cluster) ObserveStore(observe func(StoreRequest)) {
 // admit applies the refusals to a request.
 func (c *Cluster) admit(r StoreRequest) error {
 	c.mu.Lock()
-	refusals, observers := c.refusals, c.observers
+	refusals := c.refusals
+	observers := c.observers
 	c.mu.Unlock()
 	for _, x := range refusals {
 		if x.matches(r) {
@@ -299,7 +304,8 @@ func (s simStore) pass(ctx context.Context, r StoreRequest) (err error) {
 func (s simStore) do(
 	ctx context.Context, r StoreRequest, latency time.Duration, execute func(context.Context, *objects.Mem) error,
 ) error {
-	c, always := s.p.C, context.Background()
+	c := s.p.C
+	always := context.Background()
 	r.Broker = s.p.ID
 	if err := s.pass(ctx, r); err != nil {
 		return err

@@ -94,7 +94,8 @@ func CutLabels(text string) (labels map[string]string, rest string) {
 func (s Scraped) Sum(name string, labels ...string) (sum float64, found bool) {
 	for _, x := range s[name] {
 		if x.has(labels...) {
-			sum, found = sum+x.Value, true
+			sum = sum + x.Value
+			found = true
 		}
 	}
 	return sum, found

@@ -88,7 +88,11 @@ type sourceLink struct {
 // CutSources ends the connections of a cluster to other clusters and refuses new ones, or allows them again.
 func (c *Cluster) CutSources(cut bool) {
 	var conns []net.Conn
-	c.Update(func() { conns, c.sources.conns, c.sources.cut = c.sources.conns, nil, cut })
+	c.Update(func() {
+		conns = c.sources.conns
+		c.sources.conns = nil
+		c.sources.cut = cut
+	})
 	for _, conn := range conns {
 		_ = conn.Close()
 	}

@@ -51,7 +51,8 @@ func CheckBalance(brokers, owners []int32) error {
 	// Equal numbers are not final: once no broker rests, the controller also separates neighbouring volumes. owners may
 	// start with any volume.
 	for first := range owners {
-		rotated, k := slices.Concat(owners[first:], owners[:first]), min(len(brokers), len(owners))
+		rotated := slices.Concat(owners[first:], owners[:first])
+		k := min(len(brokers), len(owners))
 		if slices.Equal(rotated[k:], rotated[:len(rotated)-k]) {
 			return nil
 		}

@@ -173,7 +173,9 @@ func (s *Stored) lastCommon(other *Stored) (common *state, revision uint64) {
 		middle := len(both) / 2
 		at := both[middle].revision
 		if then := s.stateAt(at); then.sameContent(other.stateAt(at)) {
-			common, revision, both = then, at, both[middle+1:]
+			common = then
+			revision = at
+			both = both[middle+1:]
 		} else {
 			both = both[:middle]
 		}

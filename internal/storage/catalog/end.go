@@ -207,7 +207,8 @@ func Accept(fsys disk.FS, dir string) (End, error) {
 	t := &tx{state: l.state}
 	t.holdAfterLoss()
 	step := appendFrame(nil, l.revision+1, flagAppend, t.encoded)
-	at.revision, at.size = l.revision+1, l.size+int64(len(step))
+	at.revision = l.revision + 1
+	at.size = l.size + int64(len(step))
 	_, err = f.WriteAt(step, l.size)
 	if err == nil {
 		err = f.Sync()

@@ -12,7 +12,8 @@ var errCopy = errors.New("catalog: this is a read-only copy of the controller's 
 // NewCopy returns an empty catalog in memory, which follows another one through Apply. It resolves settings with its
 // own Static and NodeID, and ignores FS and Dir. Its topics have no Partitions, and all other changes fail.
 func NewCopy(o Options) (*Catalog, error) {
-	o.FS, o.Dir = nil, ""
+	o.FS = nil
+	o.Dir = ""
 	c, err := newCatalog(o)
 	if err != nil {
 		return nil, err

@@ -29,12 +29,14 @@ func (h *history) advance(revision uint64, steps [][]byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(steps) == 0 {
-		h.frames, h.bytes = nil, 0
+		h.frames = nil
+		h.bytes = 0
 	}
 	if h.followed {
 		for i, changes := range steps {
 			f := appendFrame(nil, revision-uint64(len(steps)-i), flagAppend, changes)
-			h.frames, h.bytes = append(h.frames, f), h.bytes+len(f)
+			h.frames = append(h.frames, f)
+			h.bytes = h.bytes + len(f)
 		}
 	}
 	for len(h.frames) > historyFramesMax || h.bytes > historyBytesMax {

@@ -34,7 +34,8 @@ var conflictingKeys = []string{
 // A max.message.bytes that closes the source for writes is in both results. BeginImport and FollowSource do not store
 // it, but FollowSource must be able to tell it from a key that was removed.
 func (c *Catalog) ImportableConfigs(own, inherited map[string]string) (configs, rejected map[string]string) {
-	configs, rejected = map[string]string{}, map[string]string{}
+	configs = map[string]string{}
+	rejected = map[string]string{}
 	wanted := inheritedDataConfigs(inherited)
 	maps.Copy(wanted, own)
 	for name, text := range wanted {

@@ -14,13 +14,16 @@ func (c *Catalog) FreeIDs(ids [][16]byte) (free []bool, err error) {
 }
 
 func (s *state) freeIDs(ids [][16]byte) []bool {
-	free, taken, used := make([]bool, len(ids)), map[[16]byte]bool{}, s.tables[TableImportedIDs]
+	free := make([]bool, len(ids))
+	taken := map[[16]byte]bool{}
+	used := s.tables[TableImportedIDs]
 	for i, id := range ids {
 		_, wasUsed := used[formatID(id)]
 		reserved := binary.BigEndian.Uint64(id[:]) == 0 // Kafka's ids for "none" and for its metadata log
 		inUse := wasUsed || taken[id] || s.unpurged(id) != nil
 		if !reserved && !inUse && len(used)+len(taken) < TableEntriesMax {
-			free[i], taken[id] = true, true
+			free[i] = true
+			taken[id] = true
 		}
 	}
 	return free

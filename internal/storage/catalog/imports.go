@@ -108,7 +108,8 @@ func (c *Catalog) checkImport(s *state, t ImportedTopic) (change, error) {
 	created, err := c.checkTopic(s, &spec)
 	settings := applySettings(nil, created.settings)
 	MarkPins(settings, pinsOf(t.Configs)...)
-	created.settings, created.imported = settingsOf(settings), t.Import
+	created.settings = settingsOf(settings)
+	created.imported = t.Import
 	return created, cmp.Or(err, t.Import.check(t.Name))
 }
 
@@ -149,7 +150,8 @@ func (s *state) importCount() (n int) {
 // BeginImport creates the topics and stores source in TableSources, in one durable step, or changes nothing. An earlier
 // value of source is removed as by ReplaceSecrets. The first call raises the format of the catalog.
 func (c *Catalog) BeginImport(topics []ImportedTopic, source Entry) error {
-	names, checkProtection := make([]string, len(topics)), c.protectionCheck()
+	names := make([]string, len(topics))
+	checkProtection := c.protectionCheck()
 	for i := range topics {
 		names[i] = topics[i].Name
 		if err := checkProtection(names[i], topics[i].Configs[ProtectedKey]); err != nil {
@@ -190,7 +192,8 @@ func (c *Catalog) SetImports(imports map[[16]byte]Import) error {
 	return c.committer.propose(func(t *tx) error {
 		var changes []change
 		for _, id := range ids {
-			topic, next := t.topics[id], imports[id]
+			topic := t.topics[id]
+			next := imports[id]
 			if topic == nil || topic.imported == next {
 				continue
 			}

@@ -127,11 +127,15 @@ func (d Directory) advance(next state, revision uint64) error {
 	if err := d.movePartitions(own, &next); err != nil {
 		return err
 	}
-	next.share, next.directoryID, next.run, next.tables = own.share, own.directoryID, own.run, own.tables
+	next.share = own.share
+	next.directoryID = own.directoryID
+	next.run = own.run
+	next.tables = own.tables
 	j := &changeLog{fs: d.FS, dir: d.Path, revision: l.revision}
 	next.followed = revision
 	if own.share.Number == 0 {
-		next.followed, j.revision = 0, revision-1
+		next.followed = 0
+		j.revision = revision - 1
 	}
 	if err := j.rewrite(&next); err != nil {
 		return err
@@ -186,7 +190,8 @@ func (d Directory) movePartitions(own, next *state) error {
 			}
 			exists[from.dir], exists[to.dir] = false, to.dir != ""
 		}
-		before, left = len(left), waiting
+		before = len(left)
+		left = waiting
 	}
 	return nil
 }

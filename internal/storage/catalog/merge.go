@@ -106,12 +106,15 @@ func (m *merger) advanceTo(newest *Stored) {
 
 // add gives m.next the topics and partitions that only a fork has.
 func (m *merger) add(fork *Stored) {
-	next, s := m.next, fork.state
+	next := m.next
+	s := fork.state
 	common, _ := m.all[0].lastCommon(fork)
 	next.nextNum = max(next.nextNum, s.nextNum)
-	next.shareGroups, next.hasImported = next.shareGroups || s.shareGroups, next.hasImported || s.hasImported
+	next.shareGroups = next.shareGroups || s.shareGroups
+	next.hasImported = next.hasImported || s.hasImported
 	if s.pidEnd > next.pidEnd {
-		next.pidEnd, next.marks = s.pidEnd, s.marks
+		next.pidEnd = s.pidEnd
+		next.marks = s.marks
 	}
 	for _, t := range sortedByNumber(next.topics) {
 		if s.topics[t.id] == nil && (fork.seen[t.id] || (common != nil && common.topics[t.id] != nil)) {
@@ -147,7 +150,8 @@ func (m *merger) restore(t topicState) {
 }
 
 func (m *merger) insert(t topicState) {
-	m.next.topics[t.id], m.next.byName[t.name] = &t, &t
+	m.next.topics[t.id] = &t
+	m.next.byName[t.name] = &t
 	m.use(t.ranges)
 }
 

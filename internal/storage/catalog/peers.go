@@ -102,17 +102,20 @@ func (r removal) restrict(s *partition.Settings, overrides map[string]string) {
 		return max(own, theirs)
 	}
 	s.HoldRemoval = s.HoldRemoval || r.held
-	policy, log := configkey.SplitList(value("cleanup.policy")), s.Log
+	policy := configkey.SplitList(value("cleanup.policy"))
+	log := s.Log
 	log.RetentionMillis = higher(log.RetentionMillis, "retention.ms")
 	log.RetentionBytes = higher(log.RetentionBytes, "retention.bytes")
 	if !slices.Contains(policy, "delete") {
-		log.RetentionMillis, log.RetentionBytes = -1, -1
+		log.RetentionMillis = -1
+		log.RetentionBytes = -1
 	}
 	tombstones := higher(log.DeleteRetentionMillis, "delete.retention.ms")
 	lag := higher(log.MinCompactionMillis, "min.compaction.lag.ms")
 	if r.noCleaner || !slices.Contains(policy, "compact") || min(tombstones, lag) < 0 {
 		s.HoldCompaction = true
 	} else {
-		log.DeleteRetentionMillis, log.MinCompactionMillis = tombstones, lag
+		log.DeleteRetentionMillis = tombstones
+		log.MinCompactionMillis = lag
 	}
 }

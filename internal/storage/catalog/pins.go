@@ -94,7 +94,8 @@ func (c *Catalog) keepPins(current, next map[string]string, r *ResourceChange) (
 			keep = !r.lists(key) || (removesSooner && isProtected(next))
 		}
 		if keep {
-			next[key], pins = value, append(pins, key)
+			next[key] = value
+			pins = append(pins, key)
 		}
 	}
 	return pins

@@ -107,7 +107,8 @@ func (c *Catalog) initialConfig(overrides map[string]string) map[string]string {
 // guarded key that the request removes is pinned at its default, so the request fails if that removes records sooner.
 func (c *Catalog) guardAlteration(t *topicState, r *ResourceChange, settings []setting) ([]setting, error) {
 	next := applySettings(t.configs, settings)
-	was, remains := isProtected(t.configs), isProtected(next)
+	was := isProtected(t.configs)
+	remains := isProtected(next)
 	_, stated := next[ProtectedKey]
 	switch {
 	case !was && !remains:
@@ -117,8 +118,10 @@ func (c *Catalog) guardAlteration(t *topicState, r *ResourceChange, settings []s
 	case !stated: // Tools unset every key that their declaration lacks, and cannot be told from an operator.
 		return nil, t.refuseProtected("unsetting " + ProtectedKey + " does not lift the protection")
 	}
-	before, after := c.pinned(t.configs), c.pinned(next)
-	from, to := c.valuesOf(c.effective(t.name, before)), c.valuesOf(c.effective(t.name, after))
+	before := c.pinned(t.configs)
+	after := c.pinned(next)
+	from := c.valuesOf(c.effective(t.name, before))
+	to := c.valuesOf(c.effective(t.name, after))
 	log := to.settings().Log
 	for _, key := range guardedKeys {
 		g := guardOf(key)

@@ -58,7 +58,8 @@ type deletions struct {
 
 func (x *deletions) add(t *Topic, after, by uint64) *deletion {
 	d := &deletion{topic: t, after: after, by: by}
-	x.byID[t.ID], x.byName[t.Name] = d, d
+	x.byID[t.ID] = d
+	x.byName[t.Name] = d
 	x.count += t.PartitionCount()
 	return d
 }
@@ -110,7 +111,9 @@ func (c *Catalog) resumeLocked(d *deletion) {
 			d.left = append(d.left, t.Partitions...)
 		}
 	}
-	d.done, d.failed, d.err = make(chan struct{}), nil, nil
+	d.done = make(chan struct{})
+	d.failed = nil
+	d.err = nil
 	x.queue = append(x.queue, d)
 	c.startWorkerLocked()
 }
@@ -135,7 +138,8 @@ func (c *Catalog) runPurges() {
 		err := c.purgePartition(p)
 		c.live.Lock()
 		if err != nil {
-			d.failed, d.err = append(d.failed, p), cmp.Or(d.err, err)
+			d.failed = append(d.failed, p)
+			d.err = cmp.Or(d.err, err)
 		}
 		d.busy--
 		if d.busy == 0 && len(d.left) == 0 {

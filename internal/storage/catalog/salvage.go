@@ -26,7 +26,8 @@ func Rebuild(fsys disk.FS, dir string, share layout.Share, from string) error {
 	if own, err := loadChangeLog(fsys, dir); err == nil {
 		s.run = max(s.run, own.state.run)
 		if share.Number == 0 {
-			s.tables, s.tableBytes = own.state.tables, own.state.tableBytes
+			s.tables = own.state.tables
+			s.tableBytes = own.state.tableBytes
 		}
 	}
 	s.run = restoredRun(s.run, time.Now()) // Batches may be from runs that the catalog has lost.

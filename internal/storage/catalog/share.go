@@ -31,7 +31,8 @@ func (c *Catalog) revisionOf(j *changeLog, s *state) uint64 {
 // adoptShare records Options.Share when a catalog is first opened after a split. Parent and children all start with the
 // parent's catalog.
 func (c *Catalog) adoptShare(j *changeLog, s *state) error {
-	own, stored := c.o.Share, s.share
+	own := c.o.Share
+	stored := s.share
 	switch {
 	case own == stored:
 		return nil

@@ -120,7 +120,8 @@ func (x *tx) checkEntries(t Table, entries []Entry) error {
 	if step > tableStepBytesMax {
 		return Refuse(ErrPolicyViolation, "Unable to perform excessively large batch operation.")
 	}
-	added, bytes := 0, 0
+	added := 0
+	bytes := 0
 	for _, e := range entries {
 		old, there := x.tables[t][e.Key]
 		if there {

@@ -37,7 +37,8 @@ func sealUpdate(log []byte, clusterID [16]byte) []byte {
 }
 
 func decodeUpdate(b []byte) (*update, error) {
-	end, sum := len(b)-updateTrailerBytes, len(b)-crc32.Size
+	end := len(b) - updateTrailerBytes
+	sum := len(b) - crc32.Size
 	if end < headerBytes || binary.BigEndian.Uint32(b[sum:]) != crc32.Checksum(b[:sum], crcTable) {
 		return nil, fmt.Errorf("%w: the update is truncated or has a wrong checksum", ErrCorrupt)
 	}
@@ -95,7 +96,8 @@ func (u *update) after(s *state, revision uint64) (changes []change, steps [][]b
 		return nil, nil, fmt.Errorf("%w: the update starts at %d, but the copy is at %d", ErrStale, from, revision)
 	}
 	for _, x := range u.steps[revision-from:] {
-		changes, steps = append(changes, x.changes...), append(steps, x.encoded)
+		changes = append(changes, x.changes...)
+		steps = append(steps, x.encoded)
 	}
 	return changes, steps, nil
 }
@@ -125,8 +127,11 @@ func (s *state) check(changes []change) error {
 // that the changes refer to. Its cost does not depend on the number of other topics.
 func (s *state) excerpt(changes []change) *state {
 	x := newState()
-	x.nextNum, x.pidEnd, x.count = s.nextNum, s.pidEnd, s.count
-	x.shareGroups, x.hasImported = s.shareGroups, s.hasImported
+	x.nextNum = s.nextNum
+	x.pidEnd = s.pidEnd
+	x.count = s.count
+	x.shareGroups = s.shareGroups
+	x.hasImported = s.hasImported
 	clone := func(t topicState) *topicState {
 		t.ranges = slices.Clone(t.ranges[len(t.ranges)-1:]) // the last range determines the partition count
 		return &t
@@ -136,7 +141,8 @@ func (s *state) excerpt(changes []change) *state {
 		for _, t := range []*topicState{s.topics[c.id], s.byName[c.name]} {
 			if t != nil {
 				t = clone(*t)
-				x.topics[t.id], x.byName[t.name] = t, t
+				x.topics[t.id] = t
+				x.byName[t.name] = t
 			}
 		}
 		if t := s.deleting[c.id]; t != nil {

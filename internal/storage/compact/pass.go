@@ -86,7 +86,8 @@ func NewPass(o Options, stats *Stats) *Pass {
 // indexed.
 func (p *Pass) Index(b batch.Batch) error {
 	m, h := p.o.Map, b.Header()
-	skip, err := h.LastOffset() < p.o.FirstDirty || h.Control(), error(nil)
+	skip := h.LastOffset() < p.o.FirstDirty || h.Control()
+	err := error(nil)
 	if !skip {
 		skip, err = p.aborted(h)
 	}

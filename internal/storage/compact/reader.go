@@ -92,6 +92,7 @@ func (r *Reader) fill(n int64) error {
 	if err := logfile.ReadFull(r.f, space[rest:], r.Pos+int64(rest)); err != nil {
 		return err
 	}
-	r.space, r.buf = space, space
+	r.space = space
+	r.buf = space
 	return nil
 }

@@ -60,7 +60,9 @@ type Summarizer struct {
 // NewSummarizer returns a Summarizer for a segment of about bytesMax or less. It does not modify entered.
 func NewSummarizer(base, bytesMax int64, entered Entered) *Summarizer {
 	z := &Summarizer{filter: logfile.NewKeyFilter(base, bytesMax), entered: maps.Clone(entered)}
-	z.s.Base, z.s.TombstoneAt, z.s.VisitAt = base, logfile.Never, logfile.Never
+	z.s.Base = base
+	z.s.TombstoneAt = logfile.Never
+	z.s.VisitAt = logfile.Never
 	z.walker.Keep = func(_ int64, key []byte, hasValue bool) bool {
 		z.filter.Add(key)
 		if !hasValue {
@@ -73,7 +75,8 @@ func NewSummarizer(base, bytesMax int64, entered Entered) *Summarizer {
 
 // Add implements Writer.
 func (z *Summarizer) Add(h batch.Header, b []byte) error {
-	z.s.LastPos, z.s.LastCRC = z.s.Size, h.CRC
+	z.s.LastPos = z.s.Size
+	z.s.LastCRC = h.CRC
 	z.s.Size += int64(len(b))
 	z.empty = z.empty || h.RecordCount == 0
 	z.horizon, _ = h.DeleteHorizon() // without one, the next pass must set it
@@ -108,12 +111,15 @@ func (z *Summarizer) addMarker(h batch.Header) {
 // check again whether its empty batches are still needed, if it has any.
 func (z *Summarizer) Finish(end, emptyAt int64) (*logfile.Summary, []byte) {
 	s := z.s
-	s.End, s.Open = end, slices.Sorted(maps.Keys(z.open.pids))
+	s.End = end
+	s.Open = slices.Sorted(maps.Keys(z.open.pids))
 	if z.empty {
 		s.VisitAt = min(s.VisitAt, emptyAt)
 	}
 	if z.open.overflow || max(len(s.Open), len(s.Closed)) > logfile.SummaryProducersMax {
-		s.Open, s.Closed, s.VisitAt = nil, nil, 0
+		s.Open = nil
+		s.Closed = nil
+		s.VisitAt = 0
 	}
 	return &s, z.filter.Encode(&s)
 }

@@ -130,7 +130,8 @@ func (w *Log) Begin(bytes int64) (*Builder, error) {
 
 // placeLocked reports whether there is space for a record of need bytes. It starts the next generation if necessary.
 func (w *Log) placeLocked(need int64) bool {
-	size, other := w.mu.size[w.mu.generation%2], w.mu.size[1-w.mu.generation%2]
+	size := w.mu.size[w.mu.generation%2]
+	other := w.mu.size[1-w.mu.generation%2]
 	if w.mu.at+need <= size {
 		return true
 	}
@@ -148,7 +149,9 @@ func (w *Log) placeLocked(need int64) bool {
 	if need > other && need > size {
 		return false // the record fits neither file, so switching would not help
 	}
-	w.mu.generation, w.mu.at, w.mu.free = w.mu.generation+1, 0, false
+	w.mu.generation = w.mu.generation + 1
+	w.mu.at = 0
+	w.mu.free = false
 	w.o.Full()
 	// Reject the record if it does not fit the file that just became active. The previous file is large enough for
 	// records of this size, and Release will soon make it available again.
@@ -189,7 +192,8 @@ func (w *Log) createLocked() error {
 	if err := w.o.FS.SyncDir(w.o.Dir); err != nil {
 		return fmt.Errorf("fsync directory %s: %w", w.o.Dir, err)
 	}
-	w.mu.generation, w.mu.free = 1, true
+	w.mu.generation = 1
+	w.mu.free = true
 	return nil
 }
 
@@ -215,7 +219,8 @@ func grow(f disk.File, from, to int64) (int64, error) {
 func (w *Log) Append(r *Builder) error {
 	w.mu.Lock()
 	i := w.mu.generation % 2
-	f, at := w.mu.files[i], w.mu.at
+	f := w.mu.files[i]
+	at := w.mu.at
 	b := r.seal(w.run, w.mu.generation, w.mu.sequence)
 	w.mu.Unlock()
 	w.wiped = false
@@ -273,7 +278,10 @@ func (w *Log) write(f disk.File, direct *disk.File, b []byte, at int64) error {
 func (w *Log) Release() error {
 	w.mu.Lock()
 	i := 1 - w.mu.generation%2
-	f, size, doubled, wanted := w.mu.files[i], w.mu.size[i], 2*w.mu.size[1-i], w.mu.wanted
+	f := w.mu.files[i]
+	size := w.mu.size[i]
+	doubled := 2 * w.mu.size[1-i]
+	wanted := w.mu.wanted
 	w.mu.Unlock()
 	if f == nil {
 		return nil
@@ -321,8 +329,10 @@ func (w *Log) closeLocked() (err error) {
 		if f != nil {
 			err = errors.Join(err, f.Close())
 		}
-		w.mu.files[i], w.direct[i] = nil, nil
+		w.mu.files[i] = nil
+		w.direct[i] = nil
 	}
-	w.mu.broken, w.mu.generation = true, 0
+	w.mu.broken = true
+	w.mu.generation = 0
 	return err
 }

@@ -38,7 +38,8 @@ func Read(fsys disk.FS, dir string) (records []Record, corrupt bool, err error) 
 		}
 		corrupt = corrupt || bad
 	}
-	a, b := files[0], files[1]
+	a := files[0]
+	b := files[1]
 	if len(a) > 0 && len(b) > 0 && a[0].Run != b[0].Run {
 		return nil, false, fmt.Errorf("%w: %s and %s in %s", ErrMixed, Names[0], Names[1], dir)
 	}
@@ -113,7 +114,8 @@ func isLeftover(r Record, records []Record) bool {
 	if len(records) == 0 {
 		return false
 	}
-	first, last := records[0], records[len(records)-1]
+	first := records[0]
+	last := records[len(records)-1]
 	return r.Run != first.Run || r.Generation != first.Generation || r.Sequence <= last.Sequence
 }
 

@@ -146,7 +146,8 @@ func (r *Builder) reset(bytes int64) {
 		doubled := min(2*int64(cap(r.b)), bufferDoubledMax)
 		r.b = aligned(max(bytes, doubled))
 	}
-	r.b, r.entries = r.b[:headBytes], 0
+	r.b = r.b[:headBytes]
+	r.entries = 0
 }
 
 // seal completes the record and returns its bytes, padded.

@@ -13,7 +13,8 @@ func (w *Log) Wipe() error {
 	w.mu.Lock()
 	if w.mu.generation > 0 {
 		// The next record starts the same file anew. Its generation differs from any that a failed wipe leaves there.
-		w.mu.generation, w.mu.at = w.mu.generation+2, 0
+		w.mu.generation = w.mu.generation + 2
+		w.mu.at = 0
 	}
 	w.mu.Unlock()
 	// Invalidate the records first. Otherwise a crash could leave some of them, which would look like corruption.

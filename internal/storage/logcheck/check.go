@@ -123,7 +123,8 @@ func (c *Checked) reportGap(expected, base int64, format string, args ...any) {
 	i := len(c.Problems)
 	c.report(logfile.SegmentName(base, logfile.LogSuffix), false, format, args...)
 	if i < len(c.Problems) && expected < base {
-		c.Problems[i].MissingFrom, c.Problems[i].MissingTo = expected, base
+		c.Problems[i].MissingFrom = expected
+		c.Problems[i].MissingTo = base
 	}
 }
 
@@ -181,7 +182,8 @@ func (c *Checked) run() error {
 			next = c.bases[i+1]
 		}
 		if end, err = c.segment(base, next); errors.Is(err, disk.ErrDamaged) {
-			end, c.ended = -1, true
+			end = -1
+			c.ended = true
 		}
 		if err := c.unlessUnreadable(logfile.SegmentName(base, logfile.LogSuffix), err); err != nil {
 			return err
@@ -223,7 +225,10 @@ func (c *Checked) metadata() error {
 // segment, and any offset gap is attributed to compaction.
 func (c *Checked) start() error {
 	s, err := logfile.ReadStart(c.fsys, filepath.Join(c.log.Dir, logfile.StartFileName))
-	c.Start, c.Holes, c.sparse, c.jump = s.Start, s.Holes, s.Sparse, s.Jump
+	c.Start = s.Start
+	c.Holes = s.Holes
+	c.sparse = s.Sparse
+	c.jump = s.Jump
 	if s.Holes > s.Cleaned {
 		c.Salvaged = s.Holes
 	}
@@ -231,7 +236,9 @@ func (c *Checked) start() error {
 		if c.unlessUnreadable(logfile.StartFileName, err) != nil {
 			c.report(logfile.StartFileName, false, "%v", err)
 		}
-		c.startLost, c.Holes, err = true, math.MaxInt64, nil
+		c.startLost = true
+		c.Holes = math.MaxInt64
+		err = nil
 		if len(c.bases) > 0 {
 			c.Start = c.bases[0]
 		}
@@ -249,7 +256,8 @@ func (c *Checked) holeAllowed(from, to int64) bool { return to > from && to <= c
 // segment checks a segment's batches against its name and its indexes. It returns the segment's end offset, or -1 if
 // that is unknown. next is the base offset of the following segment, or math.MaxInt64 for the active one.
 func (c *Checked) segment(base, next int64) (end int64, err error) {
-	name, active := logfile.SegmentName(base, logfile.LogSuffix), next == math.MaxInt64
+	name := logfile.SegmentName(base, logfile.LogSuffix)
+	active := next == math.MaxInt64
 	f, size, err := openSized(c.fsys, filepath.Join(c.log.Dir, name))
 	if err != nil {
 		return 0, err
@@ -446,7 +454,9 @@ func (x *indexChecker) report(suffix, format string, args ...any) {
 
 func (x *indexChecker) batch(pos, last, maxTimestamp int64) {
 	if !x.any {
-		x.any, x.max, x.lastTS = true, batch.NoTimestamp, batch.NoTimestamp
+		x.any = true
+		x.max = batch.NoTimestamp
+		x.lastTS = batch.NoTimestamp
 	}
 	for len(x.offsets) > 0 && int64(x.offsets[0].Pos) <= pos {
 		if e := x.offsets[0]; int64(e.Pos) != pos || x.base+int64(e.Rel) != last {

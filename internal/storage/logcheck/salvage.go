@@ -94,7 +94,8 @@ func invalid(err error) bool {
 // so that the broker rebuilds them.
 func (s *salvage) texts() (err error) {
 	if s.start, err = logfile.ReadStart(s.FS, s.path(logfile.StartFileName)); invalid(err) {
-		s.StartLost, s.start.Holes = true, math.MaxInt64
+		s.StartLost = true
+		s.start.Holes = math.MaxInt64
 	} else if err != nil {
 		return err
 	}
@@ -119,10 +120,13 @@ func (s *salvage) segments(checkpoint int64) error {
 	if err != nil {
 		return err
 	}
-	bases, end := segmentBases(names), max(s.start.Start, s.start.Recovery)
+	bases := segmentBases(names)
+	end := max(s.start.Start, s.start.Recovery)
 	reached := s.start.Start // the end of the previous segment
 	for i, base := range bases {
-		limit, last := base+math.MaxInt32+1, i+1 == len(bases) // offsets relative to a segment's base fit in an int32
+		// offsets relative to a segment's base fit in an int32
+		limit := base + math.MaxInt32 + 1
+		last := i+1 == len(bases)
 		if !last {
 			limit = bases[i+1]
 		}
@@ -166,7 +170,8 @@ func (s *salvage) segments(checkpoint int64) error {
 func (s *salvage) loseEnd(end int64) int64 {
 	loss := Loss{From: end, To: end + lostOffsetsMax, AtEnd: true}
 	if n := len(s.Losses); n > 0 && s.Losses[n-1].AtEnd {
-		loss.From, s.Losses = s.Losses[n-1].From, s.Losses[:n-1]
+		loss.From = s.Losses[n-1].From
+		s.Losses = s.Losses[:n-1]
 	}
 	if s.total {
 		loss.To = unknownEnd
@@ -186,7 +191,8 @@ func (s *salvage) continueAt(end int64, bases []int64) error {
 	if err != nil {
 		return err
 	}
-	s.start.Recovery, s.start.Holes = end, end
+	s.start.Recovery = end
+	s.start.Holes = end
 	closeErr := f.Close()
 	writeErr := disk.WriteFileAtomic(s.FS, s.path(logfile.StartFileName), logfile.EncodeStart(s.start))
 	return errors.Join(closeErr, writeErr)

@@ -85,7 +85,8 @@ func (c *Truncation) add(fsys disk.FS, dir, name string, from, expired int64) er
 		return nil
 	}
 	if c.Bytes == 0 {
-		c.File, c.Position = name, from
+		c.File = name
+		c.Position = from
 		if c.Flipped, err = logfile.HasFlippedBit(f, from, size); err != nil {
 			return err
 		}

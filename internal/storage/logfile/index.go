@@ -171,7 +171,8 @@ func SearchIndex(
 		return nil, false, err
 	}
 	for ; len(block) > 0 && atMost(block[:entryBytes]); block = block[entryBytes:] {
-		entry, found = block[:entryBytes], true
+		entry = block[:entryBytes]
+		found = true
 	}
 	return append([]byte(nil), entry...), found, nil
 }
@@ -214,7 +215,9 @@ func ValidTimes(b []byte, entriesMax int) []TimeEntry {
 // entries. It fills buf with consecutive entries, and returns the filled part. The wanted entry is among the first
 // indexProbe entries returned, so buf must have space for at least that many.
 func ReadIndexAround(f disk.File, n, entryBytes int, buf []byte, atMost func(entry []byte) bool) ([]byte, error) {
-	lo, hi := 0, n // The last entry that satisfies atMost is in [lo-1, hi-1].
+	// The last entry that satisfies atMost is in [lo-1, hi-1].
+	lo := 0
+	hi := n
 	for hi-lo >= indexProbe {
 		mid := int(uint(lo+hi) >> 1)
 		if err := ReadFull(f, buf[:entryBytes], int64(mid)*int64(entryBytes)); err != nil {

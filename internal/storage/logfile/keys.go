@@ -114,7 +114,8 @@ func (f *KeyFilter) shrink(segmentBytes int64) {
 			return
 		}
 		for i := range n {
-			to, from := f.bits[i*keyBlockBytes:][:keyBlockBytes], f.bits[2*i*keyBlockBytes:]
+			to := f.bits[i*keyBlockBytes:][:keyBlockBytes]
+			from := f.bits[2*i*keyBlockBytes:]
 			for k := range to {
 				to[k] = from[k] | from[keyBlockBytes+k]
 			}
@@ -179,7 +180,8 @@ func ReadSummary(f io.ReaderAt) (*Summary, error) {
 // file that has s as its header.
 func (s *Summary) MayHold(f io.ReaderAt, hashes []uint64) (bool, error) {
 	header, sum := s.encode()
-	block, loaded := make([]byte, keyBlockBytes+crc32.Size), -1
+	block := make([]byte, keyBlockBytes+crc32.Size)
+	loaded := -1
 	for _, hash := range hashes {
 		if i := keyBlock(hash, int(s.Blocks)); i != loaded {
 			if err := ReadFull(f, block, int64(len(header))+int64(i)*int64(len(block))); err != nil {

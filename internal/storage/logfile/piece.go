@@ -102,7 +102,8 @@ func decodeOldPieces(r journal.Record) (out []Piece, err error) {
 	b := r.Body
 	next := func(n int) []byte {
 		if n > len(b) {
-			err, n = fmt.Errorf("%w: journal record is %d bytes too short", ErrCorrupt, n-len(b)), len(b)
+			err = fmt.Errorf("%w: journal record is %d bytes too short", ErrCorrupt, n-len(b))
+			n = len(b)
 		}
 		part := b[:n]
 		b = b[n:]

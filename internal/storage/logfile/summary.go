@@ -29,11 +29,13 @@ type SegmentTime struct {
 
 // EncodeSegmentTimes returns the content of TimesFileName. The bases must ascend.
 func EncodeSegmentTimes(segments []SegmentTime) []byte {
-	out, base := []byte(timesMagic), int64(0)
+	out := []byte(timesMagic)
+	base := int64(0)
 	for _, s := range segments {
 		out = binary.AppendUvarint(binary.AppendUvarint(out, uint64(s.Base-base)), uint64(s.Size))
 		out = binary.AppendUvarint(out, uint64(max(s.Max.Timestamp, batch.NoTimestamp))+1)
-		out, base = binary.AppendUvarint(out, uint64(max(s.Max.Offset-s.Base, 0))), s.Base
+		out = binary.AppendUvarint(out, uint64(max(s.Max.Offset-s.Base, 0)))
+		base = s.Base
 	}
 	return binary.BigEndian.AppendUint32(out, crc32.Checksum(out, castagnoli))
 }
@@ -45,10 +47,12 @@ func DecodeSegmentTimes(b []byte) (segments []SegmentTime, err error) {
 	if !hasMagic || crc32.Checksum(b[:end], castagnoli) != binary.BigEndian.Uint32(b[end:]) {
 		return nil, fmt.Errorf("%w: %s has the wrong format or checksum", ErrCorrupt, TimesFileName)
 	}
-	rest, valid := b[len(timesMagic):end], true
+	rest := b[len(timesMagic):end]
+	valid := true
 	next := func(limit uint64) uint64 {
 		x, n := binary.Uvarint(rest)
-		rest, valid = rest[max(n, 0):], valid && n > 0 && x <= limit
+		rest = rest[max(n, 0):]
+		valid = valid && n > 0 && x <= limit
 		return x
 	}
 	for base := int64(0); len(rest) > 0; {
@@ -57,7 +61,8 @@ func DecodeSegmentTimes(b []byte) (segments []SegmentTime, err error) {
 		timestamp := int64(next(math.MaxInt64+1) - 1)
 		rel := int64(next(uint64(min(math.MaxInt32, math.MaxInt64-base))))
 		if timestamp != batch.NoTimestamp {
-			s.Max.Timestamp, s.Max.Offset = timestamp, base+rel
+			s.Max.Timestamp = timestamp
+			s.Max.Offset = base + rel
 		}
 		if !valid {
 			return nil, fmt.Errorf("%w: %s has an invalid entry", ErrCorrupt, TimesFileName)

@@ -70,12 +70,17 @@ func (p *Partition) Backlog(ctx context.Context, position int64, previous Search
 	if !b.Next.Found {
 		return b, nil
 	}
-	at, settings := l.Place(b.Next.Offset), p.Settings()
-	b.Next.Newest, b.Next.ByBatch = max(b.Next.Newest, at.Newest), b.Next.ByBatch || at.Trimmed
-	b.BytesAfter, b.BytesPerOffset = at.BytesAfter, at.BytesPerOffset
-	b.RetentionMillis, b.RetentionBytes = settings.Log.RetentionMillis, settings.Log.RetentionBytes
+	at := l.Place(b.Next.Offset)
+	settings := p.Settings()
+	b.Next.Newest = max(b.Next.Newest, at.Newest)
+	b.Next.ByBatch = b.Next.ByBatch || at.Trimmed
+	b.BytesAfter = at.BytesAfter
+	b.BytesPerOffset = at.BytesPerOffset
+	b.RetentionMillis = settings.Log.RetentionMillis
+	b.RetentionBytes = settings.Log.RetentionBytes
 	if settings.ReadOnly || settings.HoldRemoval {
-		b.RetentionMillis, b.RetentionBytes = -1, -1
+		b.RetentionMillis = -1
+		b.RetentionBytes = -1
 	}
 	return b, nil
 }
@@ -153,7 +158,8 @@ func (p *Partition) endOfRecords(ctx context.Context, l *seglog.Log, from, to in
 	ctx, cancel := context.WithTimeout(ctx, expirySearchMax)
 	defer cancel()
 	for length := int64(2); to > from && length <= expiryOffsetsMax; length *= 2 {
-		start, end := max(to-length, from), int64(0)
+		start := max(to-length, from)
+		end := int64(0)
 		next, err := l.EachRun(ctx, seglog.RunSearch{
 			From: start, To: to, IsAborted: p.isAborted,
 			Visit: func(run seglog.Run) bool {

@@ -43,7 +43,8 @@ func (a *abortedBatches) lookUp(pid, offset int64) (abortedSpan, error) {
 	}
 	s := abortedSpan{from: offset, first: math.MaxInt64, last: math.MaxInt64}
 	if found {
-		s.first, s.last = t.First, t.Last
+		s.first = t.First
+		s.last = t.Last
 	}
 	if len(a.next) >= abortedProducersMax {
 		clear(a.next)

@@ -76,7 +76,8 @@ func (p *Partition) importBatches(ctx context.Context, l *seglog.Log, batches []
 			return err
 		}
 		// A holder of pins must not wait for more. After any error here, the next round starts with that batch.
-		n, limit := 1, min(len(batches), len(pins))
+		n := 1
+		limit := min(len(batches), len(pins))
 		for n < limit && p.pin(ended, batches[n], &pins[n]) == nil {
 			n++
 		}

@@ -44,7 +44,8 @@ func (p *Partition) openTransactions(ctx context.Context, l *seglog.Log, limit i
 	if err != nil || len(offsets) == 0 {
 		return nil, err
 	}
-	open, found := make([]OpenTransaction, len(offsets)), 0
+	open := make([]OpenTransaction, len(offsets))
+	found := 0
 	add := func(pid int64, e *producer.Entry) error {
 		if i, listed := slices.BinarySearch(offsets, e.Txn.First); listed && e.Txn.Open {
 			open[i] = OpenTransaction{pid, e.Epoch, e.Txn.CoordinatorEpoch, e.Txn.First}
@@ -117,7 +118,8 @@ func (p *Partition) AbortImported(ctx context.Context) (aborted int, err error) 
 }
 
 func (p *Partition) abort(ctx context.Context, l *seglog.Log, open []OpenTransaction) error {
-	markers, now := make([]batch.Batch, len(open)), time.Now().UnixMilli()
+	markers := make([]batch.Batch, len(open))
+	now := time.Now().UnixMilli()
 	for i, t := range open {
 		marker := batch.Marker{CoordinatorEpoch: t.CoordinatorEpoch}
 		data, err := batch.BuildMarker(nil, t.ProducerID, t.Epoch, marker, now)

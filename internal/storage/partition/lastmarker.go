@@ -44,14 +44,16 @@ func (p *Partition) MarkerBefore(ctx context.Context, t OpenTransaction) (millis
 	// Walk reads only forwards. So the search steps backwards in ranges of doubling length, and keeps the last match in
 	// a range, which is the nearest to the transaction.
 	var bytesRead int64
-	end, length := t.First, int64(markerSearchFirstOffsets)
+	end := t.First
+	length := int64(markerSearchFirstOffsets)
 	for end > l.Start() && bytesRead < markerSearchBytesMax {
 		from := max(end-length, l.Start())
 		_, err = p.Walk(ctx, from, end, func(b batch.Batch) error {
 			h := b.Header()
 			bytesRead += int64(b.Size())
 			if h.Control() && h.ProducerID == t.ProducerID && h.BaseOffset < t.First {
-				millis, found = h.MaxTimestamp, true
+				millis = h.MaxTimestamp
+				found = true
 			}
 			return nil
 		})

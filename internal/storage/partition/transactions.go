@@ -45,7 +45,8 @@ func marker(b batch.Batch) (in producer.Incoming, ends bool, err error) {
 		return in, false, err
 	}
 	in = producer.IncomingOf(b.Header())
-	in.CoordinatorEpoch, in.Marker = m.CoordinatorEpoch, producer.Abort
+	in.CoordinatorEpoch = m.CoordinatorEpoch
+	in.Marker = producer.Abort
 	if m.Commit {
 		in.Marker = producer.Commit
 	}

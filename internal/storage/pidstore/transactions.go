@@ -237,7 +237,8 @@ func (p *Partition) AwaitStable(ctx context.Context, committed int64) {
 func (p *Partition) reachedCold(end int64) {
 	p.mu.Lock()
 	p.mu.written = max(p.mu.written, end)
-	t, from := p.mu.txns, int64(noneEvicted)
+	t := p.mu.txns
+	from := int64(noneEvicted)
 	if t != nil {
 		t.reachedCold(end, p.s.openKept)
 		if t.oldestEvicted() {
@@ -415,7 +416,8 @@ func (p *Partition) EachAborted(from int64, fn func(Aborted) (more bool, err err
 	p.mu.Unlock()
 	// A transaction leaves memory only after it is in the cold store, so none is missed. It may be in both places, so
 	// track the next marker offset to avoid reporting it twice.
-	next, more := from, true
+	next := from
+	more := true
 	err := p.scanTxns(spaceAborted, from, func(key, val []byte) (bool, error) {
 		a, err := decodeAborted(key, val)
 		if err == nil {
@@ -438,7 +440,8 @@ func (p *Partition) NextAborted(pid, offset int64) (a Aborted, found bool, err e
 	if p.mu.txns != nil {
 		recent := p.mu.txns.aborted[p.mu.txns.findAborted(offset):]
 		if i := slices.IndexFunc(recent, func(r Aborted) bool { return r.PID == pid }); i >= 0 {
-			a, found = recent[i], true
+			a = recent[i]
+			found = true
 		}
 	}
 	p.mu.Unlock()

@@ -53,7 +53,8 @@ func (l *Log) foundOverdueLocked(now time.Time) bool {
 	s.acquireLocked()
 	l.mu.Unlock()
 	defer s.release()
-	cfg, found := l.config(), s.foundBytes.Load()
+	cfg := l.config()
+	found := s.foundBytes.Load()
 	if !cfg.hasCompactionDeadline() || found == 0 {
 		return false
 	}

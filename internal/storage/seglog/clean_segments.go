@@ -36,7 +36,8 @@ type retained struct {
 
 // Add implements compact.Writer.
 func (r *retained) Add(h batch.Header, b []byte) error {
-	r.h, r.b = h, b
+	r.h = h
+	r.b = b
 	return nil
 }
 
@@ -137,7 +138,8 @@ func (c *cleaning) join(s *segment, end, unchangedBytes int64, entered compact.E
 	}
 	g := c.group
 	s.refs.Add(1) // the caller holds one too
-	g.old, g.end = append(g.old, s), end
+	g.old = append(g.old, s)
+	g.end = end
 	return c.eachBatchBefore(s, unchangedBytes, func(b batch.Batch) error { return g.Add(b.Header(), b.Bytes()) })
 }
 

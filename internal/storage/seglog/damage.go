@@ -105,7 +105,9 @@ func (l *Log) guard(name string, argument int64, run func() error) error {
 	if !l.store.ordered {
 		return run()
 	}
-	d, op, began := &l.store.damages, operation{l.name, l.topicID, name, argument}, time.Now()
+	d := &l.store.damages
+	op := operation{l.name, l.topicID, name, argument}
+	began := time.Now()
 	if err := d.recent(op, began); err != nil {
 		return err
 	}
@@ -154,7 +156,8 @@ func (d *damages) add(op operation, err error, began, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.failed == nil {
-		d.failed, d.logAt = map[operation]damage{}, map[string]time.Time{}
+		d.failed = map[operation]damage{}
+		d.logAt = map[string]time.Time{}
 	}
 	if errors.Is(err, disk.ErrUnreadable) { // The attempt took long because it waited, not because it read much.
 		began = now

@@ -136,7 +136,8 @@ func (s *Store) eraseRound(ctx context.Context, prepare func(context.Context) er
 func (s *Store) eraseLogs(ctx context.Context, began time.Time) (before time.Time, err error) {
 	logs := s.openLogs()
 	var mu sync.Mutex
-	failed, firstName := 0, ""
+	failed := 0
+	firstName := ""
 	before = began
 	_ = fanout.UntilError(len(logs), eraseLogsMax, func(i int) error {
 		l := logs[i]
@@ -146,7 +147,8 @@ func (s *Store) eraseLogs(ctx context.Context, began time.Time) (before time.Tim
 		if logErr != nil {
 			failed++
 			if failed == 1 || l.name < firstName {
-				firstName, err = l.name, fmt.Errorf("partition %s: %w", l.name, logErr)
+				firstName = l.name
+				err = fmt.Errorf("partition %s: %w", l.name, logErr)
 			}
 		} else if at.Before(before) {
 			before = at

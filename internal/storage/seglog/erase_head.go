@@ -190,7 +190,8 @@ func (c *headCopier) copy(b batch.Batch, w *cleanWriter) error {
 // copyFirst writes the first batch that reaches the log start.
 func (c *headCopier) copyFirst(b batch.Batch, w *cleanWriter) error {
 	h := b.Header()
-	straddles, changed := h.BaseOffset < c.start, c.dropped != nil
+	straddles := h.BaseOffset < c.start
+	changed := c.dropped != nil
 	if straddles {
 		filter := batch.Filter{
 			Keep:    func(offset int64, _ []byte, _ bool) bool { return offset >= c.start },

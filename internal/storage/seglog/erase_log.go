@@ -31,10 +31,12 @@ func (l *Log) erase(ctx context.Context, began time.Time) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	before, period := began, l.store.eraser.period
+	before := began
+	period := l.store.eraser.period
 	// An application may call DeleteRecords all the time. Restarts and retries then must not cause extra rewrites.
 	if age := began.Sub(todo.mark.Time); todo.head != nil && !todo.emptied && age >= 0 && age < period/2 {
-		before, todo.head = todo.mark.Time, nil
+		before = todo.mark.Time
+		todo.head = nil
 	}
 	if todo.head == nil && len(todo.garbage) == 0 {
 		return before, nil

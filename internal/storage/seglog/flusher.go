@@ -283,7 +283,9 @@ func (w *flushWork) collect(l *Log) {
 	}
 	hasUnsyncedFiles := len(w.segments)+len(w.indexes) > filesBefore
 	if l.dirMade.Load() || hasUnsyncedFiles { // create no files for a log without data
-		f.epochs, f.meta, f.version = l.mu.epochDirty, l.mu.metaDirty, l.mu.textVersion
+		f.epochs = l.mu.epochDirty
+		f.meta = l.mu.metaDirty
+		f.version = l.mu.textVersion
 	}
 	if hasUnsyncedFiles || f.epochs || f.meta || l.newNames.Load() {
 		w.logs = append(w.logs, f)
@@ -383,7 +385,8 @@ func (l *flushedLog) writeTexts() error {
 // the next flush. The current flush still succeeds, because one unwritable directory must not stop all other logs, and
 // OpenLog can rebuild these files from the catalog and the batches.
 func (l *flushedLog) textsFailed() {
-	l.epochs, l.meta = false, false
+	l.epochs = false
+	l.meta = false
 	l.store.metrics.BackgroundErrors.Inc()
 	l.store.flusher.markPending(l.Log, true)
 }
@@ -507,5 +510,7 @@ func (w *flushWork) reset() {
 	clear(w.logs)
 	clear(w.segments)
 	clear(w.indexes)
-	w.logs, w.segments, w.indexes = w.logs[:0], w.segments[:0], w.indexes[:0]
+	w.logs = w.logs[:0]
+	w.segments = w.segments[:0]
+	w.indexes = w.indexes[:0]
 }

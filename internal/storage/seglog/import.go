@@ -72,7 +72,8 @@ func (im *importer) usable() error {
 
 // prepare validates the offsets, and raises StartFile.Sparse above their holes.
 func (im *importer) prepare(sourceEnd int64) error {
-	end, holeEnd := im.End(), int64(0)
+	end := im.End()
+	holeEnd := int64(0)
 	for _, b := range im.batches {
 		h := b.Header()
 		if err := logfile.CheckImported(h); err != nil {
@@ -203,7 +204,9 @@ func (im *importer) importFar() error {
 	s.inFile.Store(int64(b.Size()))
 	t := newTail(s.base, cfg)
 	im.mu.Lock()
-	im.mu.segments, im.mu.tail, im.mu.indexSynced = append(im.mu.segments, s), t, 0
+	im.mu.segments = append(im.mu.segments, s)
+	im.mu.tail = t
+	im.mu.indexSynced = 0
 	im.mu.Unlock()
 	im.advance(s, t, cfg, 1)
 	return nil

@@ -67,7 +67,8 @@ func (s *Store) reportUnconfirmed(logs []*Log) {
 	var offsets int64
 	for _, l := range logs {
 		if from, to := l.durable.Load(), l.acknowledged.Load(); from < to && !l.deleted.Load() {
-			ranges, offsets = append(ranges, fmt.Sprintf("%s:%d-%d", l.name, from, to-1)), offsets+to-from
+			ranges = append(ranges, fmt.Sprintf("%s:%d-%d", l.name, from, to-1))
+			offsets = offsets + to - from
 		}
 	}
 	if offsets == 0 {
@@ -104,7 +105,8 @@ func (r *recovery) reportDiscard(i int, pos, from int64, invalid bool) error {
 				"unless the power had failed, acknowledged records are lost", l.name, from, l.epoch.Load())
 			return nil
 		}
-		pos, invalid = 0, false
+		pos = 0
+		invalid = false
 	}
 	return nil
 }

@@ -73,7 +73,8 @@ func (c *cleaning) merge() error {
 		if n == 0 {
 			continue
 		}
-		run, end := held[i:i+n], ends[i+n-1]
+		run := held[i : i+n]
+		end := ends[i+n-1]
 		if ok, err := c.remainsDivisible(run); err != nil {
 			return err
 		} else if !ok {
@@ -115,7 +116,8 @@ func (c *cleaning) runLen(segments []*segment, ends []int64) (n int) {
 	bytesMax := min(segmentBytesMax(c.cfg), mergedBytesMax)
 	var total, largest int64
 	for i, s := range segments[:min(len(segments), cleanGroupSegmentsMax)] {
-		total, largest = total+s.size, max(largest, s.size)
+		total = total + s.size
+		largest = max(largest, s.size)
 		tooLarge := s.size > bytesMax/mergeRunMin || total > bytesMax
 		if s.unmergeable.Load() || tooLarge || ends[i]-1-segments[0].base > math.MaxInt32 {
 			break
@@ -174,7 +176,8 @@ func (c *cleaning) mergeRun(run []*segment, end int64) error {
 
 // readRun returns the content of each segment. Their files remain open, as the swap requires.
 func (c *cleaning) readRun(run []*segment) ([][]byte, error) {
-	contents, readers := make([][]byte, len(run)), 1
+	contents := make([][]byte, len(run))
+	readers := 1
 	if c.l.store.ordered {
 		readers = mergeReadsMax
 	}

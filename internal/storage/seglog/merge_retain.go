@@ -83,7 +83,8 @@ func (l *Log) RetainInside(now time.Time) (moved bool, err error) {
 	if l.closed.Load() {
 		return false, fmt.Errorf("%w: apply retention to %s", ErrClosed, l.name)
 	}
-	old, start := l.start.Load(), int64(0)
+	old := l.start.Load()
+	start := int64(0)
 	err = l.guardRead("apply retention", old, func() (err error) {
 		start, err = l.retainedFrom(cfg, now)
 		return err
@@ -132,7 +133,8 @@ func (l *Log) retainedFrom(cfg *Config, now time.Time) (start int64, err error) 
 
 // skipDue returns the offset after the batches from the log start on that are due, or 0. The caller holds trimMu.
 func (l *Log) skipDue(v view, isDue func(h batch.Header, endPos int64) bool) (start int64, err error) {
-	next, gapsBelow := l.start.Load(), max(l.holes, l.sparse.Load())
+	next := l.start.Load()
+	gapsBelow := max(l.holes, l.sparse.Load())
 	pos, _, err := l.seek(v, next)
 	sc := logfile.NewScanner(v.s, pos, v.limit)
 	defer sc.Close()

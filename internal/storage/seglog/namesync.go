@@ -29,7 +29,8 @@ func (s *Store) syncNames() error {
 	}
 	n := &s.naming
 	n.mu.Lock()
-	r, last := n.next, n.last
+	r := n.next
+	last := n.last
 	if r != nil {
 		n.mu.Unlock()
 		<-r.done
@@ -42,7 +43,8 @@ func (s *Store) syncNames() error {
 		<-last.done
 	}
 	n.mu.Lock()
-	n.last, n.next = r, nil
+	n.last = r
+	n.next = nil
 	n.mu.Unlock()
 	r.err = s.fs.SyncDir(s.dir)
 	close(r.done)

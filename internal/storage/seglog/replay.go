@@ -70,7 +70,8 @@ func (s *Store) restore(logs map[string][]logfile.Piece, records int) error {
 	if err := journal.Sync(s.fs, s.dir); err != nil {
 		return err
 	}
-	files, bytes := 0, int64(0)
+	files := 0
+	bytes := int64(0)
 	for name, pieces := range logs {
 		dir := filepath.Join(s.dir, name)
 		start, err := logfile.ReadStart(s.fs, filepath.Join(dir, logfile.StartFileName))
@@ -142,7 +143,8 @@ func removeCorruptMetadata(fsys disk.FS, name string) error {
 // if a piece has Create set, which means that a crash may have lost the new file. Otherwise the data is skipped. That
 // is a loss if the segment is live, which means that it does not start below the log start.
 func (s *Store) writeBack(log string, base int64, pieces []logfile.Piece, live bool) (bytes int64, err error) {
-	fsys, dir := s.fs, filepath.Join(s.dir, log)
+	fsys := s.fs
+	dir := filepath.Join(s.dir, log)
 	name := filepath.Join(dir, logfile.SegmentName(base, logfile.LogSuffix))
 	create := slices.ContainsFunc(pieces, func(p logfile.Piece) bool { return p.Create })
 	if create {
@@ -191,7 +193,8 @@ func restoreEpochs(fsys disk.FS, name string, pieces []logfile.Piece) error {
 	if err != nil {
 		return nil
 	}
-	known, last := len(epochs), logfile.EpochStart{Epoch: -1}
+	known := len(epochs)
+	last := logfile.EpochStart{Epoch: -1}
 	if known > 0 {
 		last = epochs[known-1]
 	}

@@ -130,7 +130,8 @@ func (l *Log) locate(v *view, offset, end, bytesMax int64) *Span {
 		if err != nil || sc.Pos > limit || !inRange || !valid(h) {
 			return false
 		}
-		p.Next, p.size = h.LastOffset()+1, sc.Pos-pos
+		p.Next = h.LastOffset() + 1
+		p.size = sc.Pos - pos
 		return true
 	}
 	checked := v.s.checkedBytes.Load()

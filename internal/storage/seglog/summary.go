@@ -42,7 +42,8 @@ func (l *Log) loadClosedMax(v view) error {
 	m, err := l.closedMax(v)
 	if err == nil {
 		l.mu.Lock()
-		s.maxTimestamp, s.timestampKnown = m, true
+		s.maxTimestamp = m
+		s.timestampKnown = true
 		l.mu.Unlock()
 	}
 	return err
@@ -63,11 +64,13 @@ func (l *Log) readSummary(ctx context.Context) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.summaryRead, l.mu.summarySum = true, crc32.ChecksumIEEE(data)
+	l.mu.summaryRead = true
+	l.mu.summarySum = crc32.ChecksumIEEE(data)
 	for _, e := range entries {
 		s := l.mu.segments[l.findLocked(e.Base)]
 		if s.base == e.Base && s.size == e.Size && s != l.activeLocked() && !s.timestampKnown {
-			s.maxTimestamp, s.timestampKnown = e.Max, true
+			s.maxTimestamp = e.Max
+			s.timestampKnown = true
 		}
 	}
 }
@@ -159,7 +162,8 @@ func (l *Log) Summarize(ctx context.Context) {
 func (l *Log) writeSummary() error {
 	var entries []logfile.SegmentTime
 	l.mu.Lock()
-	closed, written := l.mu.segments[:len(l.mu.segments)-1], l.mu.summarySum
+	closed := l.mu.segments[:len(l.mu.segments)-1]
+	written := l.mu.summarySum
 	for _, s := range closed {
 		if s.timestampKnown {
 			entries = append(entries, logfile.SegmentTime{Base: s.base, Size: s.size, Max: s.maxTimestamp})
@@ -184,7 +188,8 @@ func (l *Log) writeSummary() error {
 		return err
 	}
 	l.mu.Lock()
-	l.mu.summaryRead, l.mu.summarySum = true, sum
+	l.mu.summaryRead = true
+	l.mu.summarySum = sum
 	l.mu.Unlock()
 	return nil
 }

@@ -23,7 +23,8 @@ func (l *Log) writeTxnIndexes(all bool) {
 	var segments []*segment
 	for i, s := range l.mu.segments {
 		if !s.txnIndexed && (all || i+1 < len(l.mu.segments)) {
-			todo, segments = append(todo, SegmentInfo{Base: s.base, End: l.segmentEndLocked(i)}), append(segments, s)
+			todo = append(todo, SegmentInfo{Base: s.base, End: l.segmentEndLocked(i)})
+			segments = append(segments, s)
 		}
 	}
 	l.mu.Unlock()

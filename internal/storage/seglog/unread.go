@@ -196,7 +196,8 @@ func (l *Log) ObserveRetention(o RetentionObserver) { l.observer.Store(&o) }
 
 // trimByRetention is like trimTo, but notifies the observer.
 func (l *Log) trimByRetention(start int64) (deletedSegments int, err error) {
-	observe, from := l.observer.Load(), l.start.Load()
+	observe := l.observer.Load()
+	from := l.start.Load()
 	if observe == nil || *observe == nil || start <= from {
 		return l.trimTo(start)
 	}

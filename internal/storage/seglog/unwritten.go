@@ -86,7 +86,9 @@ func (s *segment) tryBuffer(b []byte) (buffered bool, err error) {
 // growLocked grows the buffer to hold need bytes, and reports whether the memory limit allowed it. Half of the limit is
 // reserved for segments that have no buffer yet.
 func (s *segment) growLocked(need int) bool {
-	u, size, limit := &s.unwritten, unwrittenBufferMin, int64(unwrittenBytesMax)
+	u := &s.unwritten
+	size := unwrittenBufferMin
+	limit := int64(unwrittenBytesMax)
 	for size < need {
 		size *= 4
 	}
@@ -161,7 +163,8 @@ func (s *segment) ReadAt(b []byte, at int64) (int, error) {
 
 // readAt is like ReadAt, but stops waiting for a cluster's store when ctx is done.
 func (s *segment) readAt(ctx context.Context, b []byte, at int64) (int, error) {
-	fromFile, inMemory := int64(math.MaxInt64), 0
+	fromFile := int64(math.MaxInt64)
+	inMemory := 0
 	s.unwritten.RLock()
 	if data := s.unwritten.data; len(data) > 0 {
 		fromFile = max(s.inFile.Load()-at, 0)

@@ -50,7 +50,8 @@ func summarize(r *sources.Report, rows []row, count int) {
 		g.addRow(s)
 		total.add(&s.activity)
 	}
-	r.RecentIDs, r.Verdict = total.recent, sources.VerdictQuiet
+	r.RecentIDs = total.recent
+	r.Verdict = sources.VerdictQuiet
 	if total.ongoing() && total.recent >= busyIDs {
 		r.Verdict = sources.VerdictBusy
 	}
@@ -133,7 +134,8 @@ func (g *group) listNames() {
 		}
 		return append(names, name)
 	}
-	addresses, births := map[string]bool{}, map[string]int64{}
+	addresses := map[string]bool{}
+	births := map[string]int64{}
 	for _, s := range g.rows {
 		if s.Address != "" {
 			addresses[s.Address] = true

@@ -65,6 +65,7 @@ func (r *Registry) Reserve(id int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if position, kept := r.mu.ring.position(id); kept {
-		r.mu.ring.End, r.mu.changed = max(r.mu.ring.End, position+1), true
+		r.mu.ring.End = max(r.mu.ring.End, position+1)
+		r.mu.changed = true
 	}
 }

@@ -77,7 +77,8 @@ func (r *Registry) load() error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", TableName, err)
 	}
-	r.mu.ring, r.mu.receipts = s.Ring, s.Receipts
+	r.mu.ring = s.Ring
+	r.mu.receipts = s.Receipts
 	for _, e := range s.Sources {
 		// Active producers are counted in time steps that depend on the expiration setting. Discard the counts if that
 		// setting has changed or they are invalid. A producer is counted again when it writes in a later step.

@@ -111,11 +111,13 @@ func (o *Outbox) add(e event, now time.Time) {
 			o.mu.dropped++
 			return
 		}
-		o.mu.queue, o.mu.open = append(o.mu.queue, nil), map[event]int{}
+		o.mu.queue = append(o.mu.queue, nil)
+		o.mu.open = map[event]int{}
 	}
 	last := &o.mu.queue[len(o.mu.queue)-1]
 	o.mu.open[e] = len(*last)
-	e.At, e.Count = at, 1
+	e.At = at
+	e.Count = 1
 	*last = append(*last, e)
 }
 
@@ -123,7 +125,8 @@ func (o *Outbox) add(e event, now time.Time) {
 func (o *Outbox) TakeDropped() (count int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	count, o.mu.dropped = o.mu.dropped, 0
+	count = o.mu.dropped
+	o.mu.dropped = 0
 	return count
 }
 
@@ -144,7 +147,8 @@ func (o *Outbox) Flush(ctx context.Context, send func(context.Context, *Batch) e
 		}
 		o.mu.Lock()
 		o.mu.queue[0] = nil
-		o.mu.queue, o.mu.delivered = o.mu.queue[1:], o.mu.delivered+1
+		o.mu.queue = o.mu.queue[1:]
+		o.mu.delivered = o.mu.delivered + 1
 		o.mu.Unlock()
 	}
 	return nil

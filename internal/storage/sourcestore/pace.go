@@ -63,7 +63,8 @@ func (p *pace) add(at time.Duration, oneInstance bool) {
 	p.bySecond.add(second, 1)
 	p.ids.add(second/paceStepSeconds, 1)
 	if p.sinceStart == 0 || at-p.last > sources.PaceMinutes*time.Minute {
-		p.started, p.sinceStart = at, 0
+		p.started = at
+		p.sinceStart = 0
 	}
 	p.last = max(p.last, at) // the events of other brokers arrive late
 	p.sinceStart++
@@ -123,7 +124,8 @@ func (a *activity) ongoing() bool {
 
 // betweenWaves reports whether producers are being created in periodic bursts, and the next burst is not overdue yet.
 func (a *activity) betweenWaves() bool {
-	newest, previous := -1, -1
+	newest := -1
+	previous := -1
 	for i, n := range a.steps {
 		if n < waveIDs {
 			continue

@@ -62,7 +62,8 @@ func (r *Registry) restoreRates(s *storedRates) {
 			e = &r.mu.others
 		}
 		if e != nil && min(x.Births.Step, x.BySecond.Step, x.IDs.Step, x.Repeats.Step) >= 0 {
-			e.recent, e.pace = x.Births, pace{x.BySecond, x.IDs, x.Repeats, x.Started, x.Last, x.SinceStart}
+			e.recent = x.Births
+			e.pace = pace{x.BySecond, x.IDs, x.Repeats, x.Started, x.Last, x.SinceStart}
 		}
 	}
 }

@@ -257,13 +257,16 @@ func (r *Registry) evictLocked(now time.Time) {
 		r.mu.missed = false
 		return
 	}
-	r.mu.missed, r.mu.changed = false, true
+	r.mu.missed = false
+	r.mu.changed = true
 	type size struct {
 		number uint32
 		weight int64
 	}
-	second, step := r.second(now), r.step(r.o.Age())
-	sizes, entries := make([]size, 0, len(r.mu.table)), map[sources.Source]int{}
+	second := r.second(now)
+	step := r.step(r.o.Age())
+	sizes := make([]size, 0, len(r.mu.table))
+	entries := map[sources.Source]int{}
 	for number, e := range r.mu.table {
 		born := e.recent.sum(second-sources.RateSeconds, second)
 		sizes = append(sizes, size{number, recentWeight*born + e.living(step)})
@@ -274,7 +277,8 @@ func (r *Registry) evictLocked(now time.Time) {
 		if len(r.mu.table) <= TableMax-dropCount {
 			return
 		}
-		e, into := r.mu.table[s.number], &r.mu.others
+		e := r.mu.table[s.number]
+		into := &r.mu.others
 		// Keep an application's aggregate entry if the application had other entries when the loop started. It may have
 		// absorbed their counts since then, which would make its weight in sizes too low. For that reason, the loop
 		// does not decrement the counts in the entries map.
@@ -334,11 +338,13 @@ func compareUsage(a, b *sources.Usage) int {
 // snapshot returns the totals and a copy of each entry, so that the caller can sort and sum them without blocking
 // producers.
 func (r *Registry) snapshot(now time.Time) (sources.Report, []row) {
-	second, step := r.second(now), r.step(r.o.Age())
+	second := r.second(now)
+	step := r.step(r.o.Age())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out := sources.Report{Sources: len(r.mu.table), ExpirationMillis: r.o.Expiration.Milliseconds()}
-	rows, recent := make([]row, 0, len(r.mu.table)+1), int64(0)
+	rows := make([]row, 0, len(r.mu.table)+1)
+	recent := int64(0)
 	for _, e := range append(slices.Collect(maps.Values(r.mu.table)), &r.mu.others) {
 		if e.Since.IsZero() {
 			continue

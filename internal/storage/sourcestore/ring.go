@@ -117,7 +117,8 @@ func (r *slotReader) read(position, id int64) (uint32, error) {
 			r.page = nil
 			return 0, err
 		}
-		r.from, r.page = from, page[:n]
+		r.from = from
+		r.page = page[:n]
 	}
 	b := r.page[min(int(at-r.from), len(r.page)):]
 	if len(b) < slotBytes || binary.BigEndian.Uint32(b) != uint32(id) {

@@ -52,7 +52,9 @@ func (c *volumeChecker) readBase(ctx context.Context, object string) error {
 	}
 	c.uses[objectUse{n, b.Format}] = struct{}{}
 	if n.volume != c.number { // The checkpoint is inherited.
-		b.Covered, b.Fences, b.Children = 0, nil, nil
+		b.Covered = 0
+		b.Fences = nil
+		b.Children = nil
 	}
 	switch {
 	case b.Format == 1 && (b.Modulus != 0 || b.Children != nil):

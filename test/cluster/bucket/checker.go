@@ -64,8 +64,10 @@ func (c *checker) getSealed(ctx context.Context, object string) ([]byte, error) 
 }
 
 func (c *checker) run(ctx context.Context) error {
-	c.objects, c.needed = map[string]int64{}, map[string]struct{}{}
-	c.volumes, c.uses = map[uint64]*volumeChecker{}, map[objectUse]struct{}{}
+	c.objects = map[string]int64{}
+	c.needed = map[string]struct{}{}
+	c.volumes = map[uint64]*volumeChecker{}
+	c.uses = map[objectUse]struct{}{}
 	// Each log is listed again after this listing, and after the brokers were read. Otherwise, running brokers could
 	// write objects of an epoch or position that is newer than the listed log.
 	if _, err := c.list(ctx, ""); err != nil {
@@ -100,7 +102,8 @@ func (c *checker) list(ctx context.Context, prefix string) (names []name, err er
 				continue // A broker has tested whether it can create objects here, and has not yet deleted this one.
 			}
 			if n, err := parseName(o.Name); err == nil {
-				c.objects[o.Name], names = o.Size, append(names, n)
+				c.objects[o.Name] = o.Size
+				names = append(names, n)
 			} else if prefix == "" {
 				_ = c.note("name", err)
 			}

@@ -351,7 +351,8 @@ type fields struct {
 func (f *fields) number() uint64 {
 	v, size := binary.Uvarint(f.rest)
 	if size <= 0 {
-		f.rest, f.ok = nil, false
+		f.rest = nil
+		f.ok = false
 		return 0
 	}
 	f.rest = f.rest[size:]
@@ -368,7 +369,8 @@ func (f *fields) offset() int64 {
 func (f *fields) data() []byte {
 	length := f.number()
 	if length > uint64(len(f.rest)) {
-		f.rest, f.ok = nil, false
+		f.rest = nil
+		f.ok = false
 		return nil
 	}
 	out := f.rest[:length]
@@ -378,7 +380,8 @@ func (f *fields) data() []byte {
 
 // decodeChange reads the next change.
 func (f *fields) decodeChange() (c change, err error) {
-	c.kind, f.rest = f.rest[0], f.rest[1:]
+	c.kind = f.rest[0]
+	f.rest = f.rest[1:]
 	switch c.kind {
 	case makeFile:
 		c.id, c.name = f.number(), string(f.data())

@@ -49,7 +49,8 @@ func (c *volumeChecker) checkLog(ctx context.Context) error {
 			_ = c.note(c.position(n), faultf("a fence that the checkpoint lists is missing"))
 		}
 	}
-	before, next := entry{}, c.newest.Covered+1
+	before := entry{}
+	next := c.newest.Covered + 1
 	for _, n := range c.positions {
 		if n > next {
 			c.broken = true
@@ -67,8 +68,10 @@ func (c *volumeChecker) checkLog(ctx context.Context) error {
 				err = cmp.Or(now.follows(before, c.number), now.followsInDatabase(before), c.noteLoss(now, changes),
 					c.noteTail(now, before, changes))
 			}
-			now.acceptsLoss, c.logIDs[now.Database] = now.endsLoss(before), true
-			before, c.formats[now.Epoch] = now, now.Format
+			now.acceptsLoss = now.endsLoss(before)
+			c.logIDs[now.Database] = true
+			before = now
+			c.formats[now.Epoch] = now.Format
 		}
 		if err := c.note(c.position(n), err); err != nil {
 			return err
@@ -102,7 +105,8 @@ func (c *volumeChecker) logName(n uint64) string {
 
 // readEntry reads the log object at position n. It returns the zero entry for an object that should be ignored.
 func (c *volumeChecker) readEntry(ctx context.Context, n uint64) (e entry, changes []byte, err error) {
-	object, covered := c.logName(n), n <= c.newest.Covered
+	object := c.logName(n)
+	covered := n <= c.newest.Covered
 	known := slices.Contains(c.base.Fences, n)
 	if known || !covered {
 		c.needed[object] = struct{}{}
@@ -127,7 +131,8 @@ func (c *volumeChecker) readEntry(ctx context.Context, n uint64) (e entry, chang
 // follows checks that e is a valid successor of the given earlier log entry. Entries between the two may have been
 // deleted, but fences, which mark a takeover, are never deleted.
 func (e entry) follows(before entry, volume uint64) error {
-	epoch, same := before.Epoch, before.Owner
+	epoch := before.Epoch
+	same := before.Owner
 	if e.Fence {
 		epoch++
 	}

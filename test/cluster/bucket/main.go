@@ -96,7 +96,8 @@ func (c *checker) open(args []string, dir string) (err error) {
 }
 
 func (c *checker) summarize(out io.Writer) {
-	total, unneeded := int64(0), int64(0)
+	total := int64(0)
+	unneeded := int64(0)
 	for _, size := range c.objects {
 		total += size
 	}

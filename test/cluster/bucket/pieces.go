@@ -61,7 +61,9 @@ func (c *volumeChecker) readPiece(ctx context.Context, p piece, use func([]byte)
 	if err := decodeStrictly(text, &list); err != nil {
 		return fmt.Errorf("the list in %s: %w", p.Object, err)
 	}
-	from, to := p.From, p.From+p.Bytes // relative to the start of the next piece of the list
+	// relative to the start of the next piece of the list
+	from := p.From
+	to := p.From + p.Bytes
 	for _, q := range list {
 		err := q.validate()
 		switch {
@@ -74,7 +76,8 @@ func (c *volumeChecker) readPiece(ctx context.Context, p piece, use func([]byte)
 		if err != nil {
 			return fmt.Errorf("the list in %s: %w", p.Object, err)
 		}
-		from, to = max(from-q.Bytes, 0), max(to-q.Bytes, 0)
+		from = max(from-q.Bytes, 0)
+		to = max(to-q.Bytes, 0)
 	}
 	if to > 0 {
 		return faultf("the list in %s is %d bytes too short", p.Object, to)
@@ -87,7 +90,8 @@ func window(from, to int64, use func([]byte) error) func([]byte) error {
 	return func(b []byte) error {
 		n := int64(len(b))
 		b = b[min(from, n):min(to, n)]
-		from, to = max(from-n, 0), max(to-n, 0)
+		from = max(from-n, 0)
+		to = max(to-n, 0)
 		return use(b)
 	}
 }
@@ -105,7 +109,9 @@ func (c *volumeChecker) readRun(ctx context.Context, p piece, use func([]byte) e
 	if err != nil {
 		return err
 	}
-	format, stored, step := 1, p.Skip+p.Bytes+p.Rest, int64(copyBytes)
+	format := 1
+	stored := p.Skip + p.Bytes + p.Rest
+	step := int64(copyBytes)
 	if p.Block > 0 {
 		format = 2
 		stored += crc32.Size * ((stored + p.Block - 1) / p.Block)
@@ -113,7 +119,8 @@ func (c *volumeChecker) readRun(ctx context.Context, p piece, use func([]byte) e
 	}
 	c.uses[objectUse{n, format}] = struct{}{}
 	c.pieces[format]++
-	at, end := p.At-p.Skip, p.At-p.Skip+stored
+	at := p.At - p.Skip
+	end := p.At - p.Skip + stored
 	if end > size {
 		return faultf("a piece is out of range: %d bytes at offset %d of %s, which has %d bytes",
 			stored, at, p.Object, size)
@@ -147,7 +154,9 @@ func unblock(object string, at int64, blockBytes int, blocks []byte) ([]byte, er
 		if blockSum(object, at, blocks[:n]) != binary.BigEndian.Uint32(blocks[n:]) {
 			return nil, faultf("checksum mismatch in the block at offset %d", at)
 		}
-		content, blocks, at = append(content, blocks[:n]...), blocks[n+crc32.Size:], at+int64(n+crc32.Size)
+		content = append(content, blocks[:n]...)
+		blocks = blocks[n+crc32.Size:]
+		at = at + int64(n+crc32.Size)
 	}
 	return content, nil
 }

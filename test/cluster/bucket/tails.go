@@ -118,7 +118,8 @@ func (c *volumeChecker) checkTable(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	id, where := "", fmt.Sprintf("the rows of %s", c)
+	id := ""
+	where := fmt.Sprintf("the rows of %s", c)
 	if len(rows) > 0 {
 		id = string(rows[0].data)
 	}

@@ -23,7 +23,8 @@ func (n *node) path() string {
 }
 
 func (n *node) put(child *node, name string) {
-	child.parent, child.name = n, name
+	child.parent = n
+	child.name = name
 	n.children[name] = child
 }
 

@@ -107,7 +107,8 @@ func (c *volumeChecker) findNewest(ctx context.Context) error {
 		return err
 	}
 	for _, n := range slices.Backward(log) {
-		c.positions, c.last = append(c.positions, n.n), n.n
+		c.positions = append(c.positions, n.n)
+		c.last = n.n
 	}
 	switch {
 	case len(log) > 0:
@@ -207,7 +208,8 @@ func (c *checker) checkShares(ctx context.Context) error {
 
 // checkSplits compares the volume's moduli and children with the chain.
 func (c *volumeChecker) checkSplits(chain []uint64) error {
-	from, to := slices.Index(chain, c.first.modulus()), slices.Index(chain, c.newest.modulus())
+	from := slices.Index(chain, c.first.modulus())
+	to := slices.Index(chain, c.newest.modulus())
 	switch {
 	case c.broken:
 		return nil // The fault is reported, and the moduli may be unknown.

@@ -72,7 +72,8 @@ func Start(ctx context.Context, brokers []string, dir string) (*Group, error) {
 	g := &Group{brokers: brokers, dir: dir, processes: map[string]*harness.Process{}, produced: make(chan error, 1)}
 	ctx, g.stop = context.WithCancel(ctx)
 	go func() { g.produced <- produce(ctx, brokers, "franz-go", filepath.Join(dir, "franz-go")) }()
-	seeds, count := strings.Join(brokers, ","), strconv.Itoa(partitions)
+	seeds := strings.Join(brokers, ",")
+	count := strconv.Itoa(partitions)
 	for name, args := range map[string][]string{
 		"librdkafka":      {python, sources + "producer.py", seeds, "librdkafka", count},
 		"librdkafka-copy": {python, sources + "copier.py", seeds, "librdkafka"},
@@ -232,7 +233,8 @@ func checkCopies(brokers []string, out io.Writer) (wrong int, err error) {
 		if err = errors.Join(err, copyErr); err != nil {
 			return wrong, fmt.Errorf("%s: %w", topic, err)
 		}
-		records, differ := 0, 0
+		records := 0
+		differ := 0
 		for p := range from {
 			records += len(to[p])
 			if !slices.EqualFunc(from[p], to[p], func(a, b *kgo.Record) bool { return bytes.Equal(a.Value, b.Value) }) {

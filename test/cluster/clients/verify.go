@@ -37,7 +37,9 @@ func parse(results string) (out []delivery, err error) {
 		if errors.Join(e1, e2, e3) != nil || partition < 0 || partition >= partitions {
 			return nil, fmt.Errorf("invalid result line %q", line)
 		}
-		a.partition, a.number, a.at = partition, number, time.UnixMilli(millis)
+		a.partition = partition
+		a.number = number
+		a.at = time.UnixMilli(millis)
 		out = append(out, a)
 	}
 	return out, nil

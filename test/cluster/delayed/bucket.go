@@ -40,7 +40,8 @@ type listEntry struct {
 }
 
 func (s *Server) list(w http.ResponseWriter, query url.Values) error {
-	prefix, after := query.Get("prefix"), query.Get("start-after")
+	prefix := query.Get("prefix")
+	after := query.Get("start-after")
 	s.count(List, prefix, 1, 0)
 	if query.Get("delimiter") != "" {
 		return errNotImplemented
@@ -77,7 +78,8 @@ func (s *Server) list(w http.ResponseWriter, query url.Values) error {
 		modified := o.modified.UTC().Format("2006-01-02T15:04:05") + ".000Z"
 		out.Contents = append(out.Contents, listEntry{encode(o.key), modified, o.etag(), o.size, "STANDARD"})
 	}
-	out.KeyCount, out.IsTruncated = len(page), more
+	out.KeyCount = len(page)
+	out.IsTruncated = more
 	if more {
 		out.NextContinuationToken = base64.StdEncoding.EncodeToString([]byte(page[len(page)-1].key))
 	}

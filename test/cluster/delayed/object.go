@@ -59,7 +59,8 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, key string) error {
 
 // receive copies the content of the object in a PUT to a file, and returns its size.
 func receive(file io.Writer, r *http.Request) (int64, error) {
-	body, want := io.Reader(r.Body), r.ContentLength
+	body := io.Reader(r.Body)
+	want := r.ContentLength
 	if strings.HasPrefix(r.Header.Get("X-Amz-Content-Sha256"), "STREAMING-") {
 		body = &chunkReader{r: bufio.NewReader(r.Body)}
 		var err error

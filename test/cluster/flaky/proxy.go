@@ -75,7 +75,10 @@ func New(service Service, target string, rates Rates) *Proxy {
 	}
 	p.pass = &httputil.ReverseProxy{
 		// The Host header stays as it is, because S3 signs it.
-		Rewrite:        func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", target },
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.Out.URL.Scheme = "http"
+			r.Out.URL.Host = target
+		},
 		Transport:      p.transport,
 		ModifyResponse: p.failAfter,
 		ErrorHandler:   p.replace,

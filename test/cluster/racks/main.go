@@ -69,7 +69,8 @@ func run(binary string) error {
 
 func command(ctx context.Context, program string, args ...string) error {
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	return cmd.Run()
 }
 
@@ -142,11 +143,13 @@ func (t *trial) awaitRack(ctx context.Context, rack string, each int) (map[uint3
 		if err != nil {
 			return nil, err
 		}
-		epochs, owners := map[uint32]int32{}, map[uint32]string{}
+		epochs := map[uint32]int32{}
+		owners := map[uint32]string{}
 		for _, e := range entries {
 			for _, v := range e.Volumes {
 				if v.Modulus == volumes && v.Epoch > epochs[v.Number] {
-					epochs[v.Number], owners[v.Number] = v.Epoch, fmt.Sprint(e.Rack, "/", e.ID)
+					epochs[v.Number] = v.Epoch
+					owners[v.Number] = fmt.Sprint(e.Rack, "/", e.ID)
 				}
 			}
 		}

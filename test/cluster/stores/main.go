@@ -104,8 +104,10 @@ func (r *run) startStore(ctx context.Context, kind string, faults flaky.Rates) (
 func (r *run) startBroker(
 	ctx context.Context, s *harness.Store, o harness.Options,
 ) (*harness.Broker, *kgo.Client, error) {
-	o.Binary, o.Store = r.ottla, s.Location
-	o.Data, o.Log = filepath.Join(s.Dir, "local"), filepath.Join(s.Dir, "broker.log")
+	o.Binary = r.ottla
+	o.Store = s.Location
+	o.Data = filepath.Join(s.Dir, "local")
+	o.Log = filepath.Join(s.Dir, "broker.log")
 	b, err := harness.Start(ctx, o)
 	if err != nil {
 		return nil, nil, err
@@ -128,7 +130,8 @@ func createTopic(ctx context.Context, client *kgo.Client, partitions int32) erro
 func (r *run) command(ctx context.Context, s *harness.Store, args ...string) error {
 	cmd := exec.CommandContext(ctx, r.ottla,
 		slices.Concat([]string{"cluster"}, args, []string{"--store", s.Location})...)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("%s: %w", cmd, err)
 	}

@@ -156,7 +156,8 @@ func (t *trial) runStreams(ctx context.Context, steps map[string][]step) error {
 	running, cancel := context.WithCancel(ctx)
 	defer cancel()
 	script := exec.CommandContext(running, "test/cluster/upgrade/streams.sh")
-	script.Env, script.Stderr = append(os.Environ(), "BOOTSTRAP="+strings.Join(t.Addresses(), ",")), os.Stderr
+	script.Env = append(os.Environ(), "BOOTSTRAP="+strings.Join(t.Addresses(), ","))
+	script.Stderr = os.Stderr
 	// Unlike SIGKILL, SIGTERM lets the script clean up.
 	script.Cancel = func() error { return script.Process.Signal(syscall.SIGTERM) }
 	in, err := script.StdinPipe()

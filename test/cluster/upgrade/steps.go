@@ -124,7 +124,8 @@ func (t *trial) checkpoint(ctx context.Context) error {
 	if _, err := kadm.NewClient(client).CreateTopic(ctx, partitions, 1, nil, topic); err != nil {
 		return err
 	}
-	records, value := make([]*kgo.Record, checkpointBytes/recordBytes), make([]byte, recordBytes)
+	records := make([]*kgo.Record, checkpointBytes/recordBytes)
+	value := make([]byte, recordBytes)
 	for i := range records {
 		records[i] = &kgo.Record{Topic: topic, Value: value}
 	}

@@ -61,10 +61,13 @@ func (t *trial) checkStore(hadLevel1 bool) step {
 }
 
 func (t *trial) compareReaders(ctx context.Context, pieces string) error {
-	read, exported := filepath.Join(t.Dir, "read"), filepath.Join(t.Dir, "exported")
-	url, tail := "", ""
+	read := filepath.Join(t.Dir, "read")
+	exported := filepath.Join(t.Dir, "exported")
+	url := ""
+	tail := ""
 	if t.database != nil {
-		url, tail = t.database.URL, `\n  log id .*: the log ends with .*(\n  .*)*`
+		url = t.database.URL
+		tail = `\n  log id .*: the log ends with .*(\n  .*)*`
 	}
 	for _, c := range []struct {
 		command []string

@@ -40,7 +40,8 @@ func fill(ctx context.Context, address string, topics int) error {
 		return err
 	}
 	defer client.Close()
-	admin, partitions := kadm.NewClient(client), partitionsTotal/topics
+	admin := kadm.NewClient(client)
+	partitions := partitionsTotal / topics
 	var names []string
 	for i := range topics {
 		names = append(names, fmt.Sprintf("topic-%05d", i))

@@ -156,7 +156,10 @@ func (c *Container) ExecInput(ctx context.Context, input io.Reader, args ...stri
 	}
 	var out bytes.Buffer
 	cmd := exec.CommandContext(ctx, self)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = input, &out, &out, time.Second
+	cmd.Stdin = input
+	cmd.Stdout = &out
+	cmd.Stderr = &out
+	cmd.WaitDelay = time.Second
 	r := request{Spec: c.Spec, Enter: c.Path("")}
 	r.Args = args
 	err := c.Host.launch(cmd, r, func() error {

@@ -77,7 +77,8 @@ func readFiles(ctx context.Context, paths ...string) ([]file, error) {
 		if err != nil {
 			return nil, err
 		}
-		args, files[i].dir = append(args, path), filepath.Dir(path)
+		args = append(args, path)
+		files[i].dir = filepath.Dir(path)
 	}
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, "go", args...)

@@ -54,7 +54,8 @@ func writeFixtures(dir string) (*tls.Config, error) {
 		block, _ := pem.Decode(read(name))
 		return block.Bytes
 	}
-	keys, trusted := keystore.New(), keystore.New()
+	keys := keystore.New()
+	trusted := keystore.New()
 	var keysJKS, trustedJKS bytes.Buffer
 	err = errors.Join(
 		keys.SetPrivateKeyEntry("broker", keystore.PrivateKeyEntry{PrivateKey: der("broker.key"),

@@ -27,7 +27,8 @@ func (l *lab) checkForeign(ctx context.Context, f file) error {
 	if len(names) != 1 {
 		return fmt.Errorf("want one service with an image of Kafka, found %q", names)
 	}
-	name, s := names[0], f.Services[names[0]]
+	name := names[0]
+	s := f.Services[names[0]]
 	s.Image = kafkaImage
 	f.Services = map[string]service{name: s}
 	p, err := l.newProject(f, name)

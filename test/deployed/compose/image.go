@@ -55,7 +55,8 @@ func (img *image) user(text string) (uid, gid int, err error) {
 	user, group, hasGroup := strings.Cut(text, ":")
 	primary := "0"
 	if fields := img.entry("passwd", user); fields != nil {
-		user, primary = fields[2], fields[3]
+		user = fields[2]
+		primary = fields[3]
 	}
 	if !hasGroup {
 		group = primary

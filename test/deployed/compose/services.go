@@ -173,7 +173,8 @@ func (p *project) inspect(ctx context.Context, c *container, want expectation) e
 // checkUnhealthy requires that the health check of a service fails while its container runs no broker.
 func (l *lab) checkUnhealthy(ctx context.Context, f file, name string) error {
 	s := f.Services[name]
-	s.Entrypoint, s.Command = []string{"sleep", "3600"}, nil
+	s.Entrypoint = []string{"sleep", "3600"}
+	s.Command = nil
 	f.Services = map[string]service{name: s}
 	p, err := l.newProject(f, name)
 	if err != nil {

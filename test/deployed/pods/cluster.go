@@ -80,7 +80,8 @@ func (k *cluster) render(ctx context.Context, values string) error {
 	var problem bytes.Buffer
 	cmd := exec.CommandContext(ctx, k.helm, "template", release, "deploy/helm/ottla", "--namespace", brokerNamespace,
 		"--values", "-")
-	cmd.Stdin, cmd.Stderr = bytes.NewBufferString(values), &problem
+	cmd.Stdin = bytes.NewBufferString(values)
+	cmd.Stderr = &problem
 	text, err := cmd.Output()
 	if err != nil {
 		return fmt.Errorf("helm template: %w: %s", err, &problem)

@@ -70,7 +70,9 @@ func (d *dnsServer) serve() {
 		}
 		q := m.Questions[0]
 		addresses := d.resolve(strings.ToLower(strings.TrimSuffix(q.Name.String(), ".")))
-		m.Response, m.RecursionAvailable, m.Additionals = true, true, nil
+		m.Response = true
+		m.RecursionAvailable = true
+		m.Additionals = nil
 		if len(addresses) == 0 {
 			m.RCode = dnsmessage.RCodeNameError
 		}

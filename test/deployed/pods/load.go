@@ -64,7 +64,8 @@ func startLoad(ctx context.Context, topic string, client *kgo.Client) (*load, er
 			for last := time.Now(); l.errs[p] == nil && timing.Sleep(ctx, writeInterval); last = time.Now() {
 				l.write(ctx, p)
 				if pause := time.Since(last); pause > l.pauses[p] {
-					l.pauses[p], l.resumed[p] = pause, time.Now()
+					l.pauses[p] = pause
+					l.resumed[p] = time.Now()
 				}
 				select {
 				case <-l.stop:

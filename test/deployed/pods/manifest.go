@@ -170,7 +170,8 @@ func parseManifest(text []byte) (*manifest, error) {
 		case "Secret":
 			for key, encoded := range head.Data {
 				value, decodeErr := base64.StdEncoding.DecodeString(encoded)
-				head.Data[key], err = string(value), errors.Join(err, decodeErr)
+				head.Data[key] = string(value)
+				err = errors.Join(err, decodeErr)
 			}
 			m.secrets[head.Metadata.Name] = head.Data
 		}

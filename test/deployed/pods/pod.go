@@ -50,7 +50,8 @@ func (k *cluster) startPod(ctx context.Context, index int) error {
 	if err != nil {
 		return err
 	}
-	c, own := p.container(), p.name+"."+set.Spec.ServiceName+"."+brokerNamespace+domain
+	c := p.container()
+	own := p.name + "." + set.Spec.ServiceName + "." + brokerNamespace + domain
 	s := box.Spec{
 		Root:       k.image.Root,
 		Dir:        filepath.Join(k.dir, p.name+"-"+host.IP),
@@ -101,7 +102,8 @@ func seconds(n, unset int) time.Duration { return time.Duration(cmp.Or(n, unset)
 
 // variables returns the container's variables, apart from those of the image.
 func (k *cluster) variables(p *pod, ip string) (map[string]string, error) {
-	all, c := map[string]string{}, p.container()
+	all := map[string]string{}
+	c := p.container()
 	if links := p.spec().ServiceLinks; links == nil || *links {
 		all = k.serviceLinks()
 	}
@@ -119,7 +121,9 @@ func (k *cluster) variables(p *pod, ip string) (map[string]string, error) {
 		fields["metadata.labels['"+name+"']"] = value
 	}
 	for _, v := range c.Env {
-		value, found, err := "", true, error(nil)
+		value := ""
+		found := true
+		err := error(nil)
 		switch from := v.From; {
 		case from == nil:
 			value = expand(v.Value, all)
@@ -149,9 +153,11 @@ func (k *cluster) variables(p *pod, ip string) (map[string]string, error) {
 
 // source returns the data of a Secret, or else of a ConfigMap.
 func (k *cluster) source(secret, configMap *reference) (map[string]string, error) {
-	ref, objects := secret, k.secrets
+	ref := secret
+	objects := k.secrets
 	if ref == nil {
-		ref, objects = configMap, k.manifest.configMaps
+		ref = configMap
+		objects = k.manifest.configMaps
 	}
 	data, found := objects[ref.Name]
 	if !found && !ref.Optional {
@@ -166,7 +172,8 @@ func (k *cluster) setUser(p *pod, s *box.Spec) error {
 	}
 	outer, inner := p.spec().Security, p.container().Security
 	if user := cmp.Or(inner.User, outer.User); user != nil {
-		s.UID, s.GID = *user, 0
+		s.UID = *user
+		s.GID = 0
 	}
 	if group := cmp.Or(inner.Group, outer.Group); group != nil {
 		s.GID = *group
@@ -215,7 +222,9 @@ func (k *cluster) createVolume(p *pod, name, podDir string) (dir string, readOnl
 			return dir, false, createDir(dir, 0o777, group)
 		case v.Secret != nil:
 			data, err := k.source(&reference{Name: v.Secret.Name}, nil)
-			files, mode, gid := data, fs.FileMode(cmp.Or(v.Secret.Mode, 0o644)), 0
+			files := data
+			mode := fs.FileMode(cmp.Or(v.Secret.Mode, 0o644))
+			gid := 0
 			if len(v.Secret.Items) > 0 {
 				files = map[string]string{}
 				for _, item := range v.Secret.Items {

@@ -45,7 +45,8 @@ func startOttla(ctx context.Context, args []string) error {
 	binary, err1 := filepath.Abs(args[0])
 	dir, err2 := filepath.Abs(args[1])
 	o := harness.Options{Binary: binary, Settings: args[2:]}
-	o.Data, o.Log = filepath.Join(dir, "data"), filepath.Join(dir, "stdout.log")
+	o.Data = filepath.Join(dir, "data")
+	o.Log = filepath.Join(dir, "stdout.log")
 	if err := errors.Join(err1, err2, os.MkdirAll(dir, 0o755), harness.FreeAddresses(&o.Address)); err != nil {
 		return err
 	}
@@ -68,7 +69,8 @@ func startKafka(ctx context.Context, args []string) error {
 		Users:     strings.Fields(os.Getenv("SCRAM_USERS")),
 	}
 	if old, err := load(o.Dir); err == nil && old.Kafka != nil {
-		o.Address, o.Controller = old.Kafka.Address, old.Kafka.Controller
+		o.Address = old.Kafka.Address
+		o.Controller = old.Kafka.Controller
 	}
 	k, err := harness.NewKafka(ctx, o)
 	if err != nil {
@@ -187,7 +189,8 @@ func signalPid(file string, s syscall.Signal) error {
 
 // stop sends SIGTERM to a daemon, and kills it if it has not exited after stopMax.
 func stop(ctx context.Context, dir string) error {
-	ticker, late := time.NewTicker(20*time.Millisecond), time.Now().Add(stopMax)
+	ticker := time.NewTicker(20 * time.Millisecond)
+	late := time.Now().Add(stopMax)
 	defer ticker.Stop()
 	for s := syscall.SIGTERM; signalPid(filepath.Join(dir, "pid"), s) == nil && ctx.Err() == nil; s = 0 {
 		if now := <-ticker.C; now.After(late) {

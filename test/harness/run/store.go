@@ -45,6 +45,7 @@ func withStore(ctx context.Context, args []string) error {
 	defer s.Kill()
 	cmd := exec.CommandContext(ctx, args[1], args[2:]...)
 	cmd.Env = append(os.Environ(), "OTTLA_TEST_STORE="+s.Location)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	return cmd.Run()
 }

@@ -58,7 +58,9 @@ func with(ctx context.Context, args []string) error {
 		return err
 	}
 	o.Listeners = []string{"PLAINTEXT://" + plain, "SASL_PLAINTEXT://" + sasl, "SASL_SSL://" + saslSSL, "SSL://" + ssl}
-	o.Address, o.Data, o.Log = plain, filepath.Join(dir, "broker"), filepath.Join(dir, "broker.log")
+	o.Address = plain
+	o.Data = filepath.Join(dir, "broker")
+	o.Log = filepath.Join(dir, "broker.log")
 	target, err := harness.NewTarget(o)
 	if err != nil {
 		return err
@@ -74,7 +76,9 @@ func with(ctx context.Context, args []string) error {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, args[dashes+1], args[dashes+2:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	// Unlike SIGKILL, SIGTERM lets the command clean up.
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.Env = append(os.Environ(), "OTTLA="+o.Binary, "SECRETS="+dir, "BOOTSTRAP="+plain, "BOOTSTRAP_SSL="+ssl,

@@ -15,9 +15,11 @@ func main() {
 	if len(os.Args) != 3 {
 		log.Fatal("usage: gate ADDRESS leaking|healthy")
 	}
-	producers, records := 25, 3
+	producers := 25
+	records := 3
 	if os.Args[2] == "leaking" {
-		producers, records = 12, 1
+		producers = 12
+		records = 1
 	}
 	for range producers {
 		if err := useProducer(os.Args[1], records); err != nil {

@@ -67,7 +67,8 @@ func startCluster(ctx context.Context, dir string) (c *cluster, err error) {
 		if err != nil {
 			return c, err
 		}
-		c.brokers, controller = append(c.brokers, k), k.Controller
+		c.brokers = append(c.brokers, k)
+		controller = k.Controller
 		if err := k.Launch(ctx); err != nil {
 			return c, err
 		}

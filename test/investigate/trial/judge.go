@@ -56,7 +56,8 @@ func judge(p *phase, r *report) []row {
 	var rows []row
 	topics := r.Suspects
 	if p.Scan == "" {
-		rows, topics = judgeAutopsy(p, r), r.Leaks
+		rows = judgeAutopsy(p, r)
+		topics = r.Leaks
 	} else {
 		rows = []row{
 			judgeLevel(p, r), judgeBrokers(p, r), judgeEntries(p, r),
@@ -82,7 +83,8 @@ func (p *phase) allStopped() bool {
 }
 
 func judgeLevel(p *phase, r *report) row {
-	truth, forecast := p.lifetime(), span{-1, -1}
+	truth := p.lifetime()
+	forecast := span{-1, -1}
 	out := row{subject: "heap", truth: hours(truth), verdict: r.Level}
 	if r.Worst != nil {
 		forecast = span{r.Worst.UntilFull, r.Worst.UntilFullMost}

@@ -148,7 +148,9 @@ func (t *trial) report(ctx context.Context, args ...string) (*report, error) {
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, t.ottla, slices.Concat(args, []string{"-o", "json"})...)
 	// Clear the environment, which could point ottla at another cluster.
-	cmd.Dir, cmd.Stderr, cmd.Env = t.dir, &stderr, []string{}
+	cmd.Dir = t.dir
+	cmd.Stderr = &stderr
+	cmd.Env = []string{}
 	out, exit := cmd.Output()
 	r := new(report)
 	if err := json.Unmarshal(out, r); err != nil {

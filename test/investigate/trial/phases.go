@@ -97,7 +97,8 @@ func (s *session) scan(ctx context.Context, name string, amend ...func(*phase)) 
 		return err
 	}
 	now := time.Now()
-	mail, invoices := s.load.mail.during(to, now, producerLife), s.load.invoices.during(to, now, producerLife)
+	mail := s.load.mail.during(to, now, producerLife)
+	invoices := s.load.invoices.during(to, now, producerLife)
 	p.HeapExpected = mail.Count.plus(invoices.Count)
 	p.Mail, p.Invoices = s.load.mail.during(from, to, producerLife), s.load.invoices.during(from, to, producerLife)
 	p.IDs, p.Groups = s.load.ids.during(from, to, idLife), s.load.groups.during(from, to, groupLife)
@@ -144,7 +145,8 @@ func (s *session) failBroker(ctx context.Context) error {
 	err := s.scan(ctx, "broker 3 frozen", func(p *phase) {
 		// The frozen broker stalls writes, which only pauses the leaks. The report must therefore give the leak rates
 		// from before the freeze.
-		p.Missing, p.Frozen = 3, true
+		p.Missing = 3
+		p.Frozen = true
 		p.Mail.Rate, p.Invoices.Rate = up.Mail.Rate, up.Invoices.Rate
 		p.IDs.Rate, p.Groups.Rate = up.IDs.Rate, up.Groups.Rate
 	})
@@ -238,7 +240,10 @@ func (s *session) repair(ctx context.Context) error {
 func (s *session) lastResorts(ctx context.Context) error {
 	s.load.set(leaking, leaking, leaking)
 	// Skip the check of the reported start time, because a restarted leak has two and a report may give either.
-	again := func(p *phase) { p.Mail.Began, p.Invoices.Began = time.Time{}, time.Time{} }
+	again := func(p *phase) {
+		p.Mail.Began = time.Time{}
+		p.Invoices.Began = time.Time{}
+	}
 	if err := s.scan(ctx, "leaks return", again); err != nil {
 		return err
 	}
@@ -283,7 +288,9 @@ func (s *session) die(ctx context.Context) error {
 			}
 		}
 	}
-	now, last, dir := time.Now(), s.last(), filepath.Base(k.Dir)
+	now := time.Now()
+	last := s.last()
+	dir := filepath.Base(k.Dir)
 	truth := phase{
 		Mail:     s.load.mail.during(now, now, last.Mail.Life),
 		Invoices: s.load.invoices.during(now, now, last.Invoices.Life),
@@ -297,8 +304,10 @@ func (s *session) die(ctx context.Context) error {
 		{Name: "dead: heap dump", Remains: []string{dir + "/" + dumpFile}},
 		{Name: "dead: all files", Remains: append([]string{dir + "/data", dir + "/" + dumpFile}, logs...)},
 	} {
-		autopsy.Mail, autopsy.Invoices = truth.Mail, truth.Invoices
-		autopsy.IDs, autopsy.Groups = truth.IDs, truth.Groups
+		autopsy.Mail = truth.Mail
+		autopsy.Invoices = truth.Invoices
+		autopsy.IDs = truth.IDs
+		autopsy.Groups = truth.Groups
 		r, err := s.report(ctx, autopsy.replayArguments()...)
 		if err != nil {
 			return err

@@ -24,7 +24,8 @@ func isTooLarge(err error) bool { return errors.Is(err, kerr.MessageTooLarge) }
 
 func (w worker) initProducer(ctx context.Context, transactionalID *string) (producer, error) {
 	request := kmsg.NewPtrInitProducerIDRequest()
-	request.TransactionalID, request.TransactionTimeoutMillis = transactionalID, 10_000
+	request.TransactionalID = transactionalID
+	request.TransactionTimeoutMillis = 10_000
 	response, err := request.RequestWith(ctx, w)
 	if err != nil {
 		return producer{}, err
@@ -71,7 +72,9 @@ func (w worker) produce(ctx context.Context, p producer, topic string,
 
 func (w worker) endTransaction(ctx context.Context, p producer, commit bool) error {
 	request := kmsg.NewPtrEndTxnRequest()
-	request.TransactionalID, request.ProducerID, request.ProducerEpoch = *p.transactionalID, p.id, p.epoch
+	request.TransactionalID = *p.transactionalID
+	request.ProducerID = p.id
+	request.ProducerEpoch = p.epoch
 	request.Commit = commit
 	response, err := request.RequestWith(ctx, w)
 	if err != nil {
@@ -84,8 +87,10 @@ func (w worker) endTransaction(ctx context.Context, p producer, commit bool) err
 func (w worker) consume(ctx context.Context, group string) error {
 	subscription := kmsg.ConsumerMemberMetadata{Topics: []string{ordersTopic}}
 	join := kmsg.NewPtrJoinGroupRequest()
-	join.Group, join.ProtocolType = group, "consumer"
-	join.SessionTimeoutMillis, join.RebalanceTimeoutMillis = 6000, 6000
+	join.Group = group
+	join.ProtocolType = "consumer"
+	join.SessionTimeoutMillis = 6000
+	join.RebalanceTimeoutMillis = 6000
 	join.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: subscription.AppendTo(nil)}}
 	member, err := join.RequestWith(ctx, w)
 	if err == nil && member.ErrorCode == kerr.MemberIDRequired.Code {
@@ -102,8 +107,11 @@ func (w worker) consume(ctx context.Context, group string) error {
 		Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: ordersTopic, Partitions: []int32{0}}},
 	}
 	sync := kmsg.NewPtrSyncGroupRequest()
-	sync.Group, sync.Generation, sync.MemberID = group, member.Generation, member.MemberID
-	sync.ProtocolType, sync.Protocol = member.ProtocolType, member.Protocol
+	sync.Group = group
+	sync.Generation = member.Generation
+	sync.MemberID = member.MemberID
+	sync.ProtocolType = member.ProtocolType
+	sync.Protocol = member.Protocol
 	sync.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{
 		{MemberID: member.MemberID, MemberAssignment: assignment.AppendTo(nil)},
 	}
@@ -112,7 +120,9 @@ func (w worker) consume(ctx context.Context, group string) error {
 		return err
 	}
 	commit := kmsg.NewPtrOffsetCommitRequest()
-	commit.Group, commit.Generation, commit.MemberID = group, member.Generation, member.MemberID
+	commit.Group = group
+	commit.Generation = member.Generation
+	commit.MemberID = member.MemberID
 	commit.Topics = []kmsg.OffsetCommitRequestTopic{
 		{Topic: ordersTopic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 1, LeaderEpoch: -1}}},
 	}
@@ -121,7 +131,8 @@ func (w worker) consume(ctx context.Context, group string) error {
 		return err
 	}
 	leave := kmsg.NewPtrLeaveGroupRequest()
-	leave.Group, leave.Members = group, []kmsg.LeaveGroupRequestMember{{MemberID: member.MemberID}}
+	leave.Group = group
+	leave.Members = []kmsg.LeaveGroupRequestMember{{MemberID: member.MemberID}}
 	_, err = leave.RequestWith(ctx, w)
 	return errors.Join(err, kerr.ErrorForCode(committed.Topics[0].Partitions[0].ErrorCode))
 }

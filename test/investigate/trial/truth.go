@@ -149,7 +149,8 @@ func (s *series) forget(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.deleted += min(n, len(s.sure))
-	s.sure, s.possible = s.sure[min(n, len(s.sure)):], s.possible[min(n, len(s.possible)):]
+	s.sure = s.sure[min(n, len(s.sure)):]
+	s.possible = s.possible[min(n, len(s.possible)):]
 }
 
 // during returns the true count and rate of the leak for a scan that ran in the period [from, to]. The rate is a range,

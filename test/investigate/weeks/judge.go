@@ -88,7 +88,9 @@ func (r *run) judge(phase string, level diagnose.Level, leaks []diagnose.Topic, 
 	if len(leaks) == 0 {
 		return
 	}
-	leak, onset, rhythm := &leaks[0], time.Time{}, ""
+	leak := &leaks[0]
+	onset := time.Time{}
+	rhythm := ""
 	if leak.Onset != nil {
 		onset = leak.Onset.At
 	}

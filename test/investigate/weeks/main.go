@@ -61,7 +61,8 @@ func checkVersions(ottla, dir string, versions []string) (err error) {
 		return err
 	}
 	fmt.Printf(rowFormat, "KAFKA", "PHASE", "SUBJECT", "", "TRUTH", "VERDICT")
-	faults, started := 0, time.Now()
+	faults := 0
+	started := time.Now()
 	for _, version := range versions {
 		r := &run{ottla: ottla}
 		if err := r.check(ctx, version, filepath.Join(dir, version)); err != nil {
@@ -125,7 +126,8 @@ func (r *run) pause(ctx context.Context) error {
 
 // burst checks the verdict while the leak runs, and returns the true number of entries.
 func (r *run) burst(ctx context.Context) (int64, error) {
-	stop, failed := make(chan struct{}), make(chan error, 1)
+	stop := make(chan struct{})
+	failed := make(chan error, 1)
 	go func() { failed <- r.leak(ctx, stop) }()
 	entries, err := r.scan(ctx, "burst")
 	close(stop)

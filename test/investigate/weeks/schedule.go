@@ -86,7 +86,8 @@ func (l *partitionLog) add(at time.Time, pid int64, sequence int32) {
 
 func (l *partitionLog) roll() error {
 	err := os.WriteFile(filepath.Join(l.dir, fmt.Sprintf("%020d.log", l.base)), l.segment, 0o644)
-	l.segment, l.base = l.segment[:0], l.next
+	l.segment = l.segment[:0]
+	l.base = l.next
 	return errors.Join(l.err, err)
 }
 
@@ -97,7 +98,8 @@ func (s schedule) write(data, topic string, now time.Time) (err error) {
 	for i := range logs {
 		logs[i].dir = filepath.Join(data, fmt.Sprint(topic, "-", i))
 	}
-	healthy, sequence := s.openingOf(historyDays), int32(0)
+	healthy := s.openingOf(historyDays)
+	sequence := int32(0)
 	writeHealthy := func(until time.Time) {
 		for ; healthy.Before(until) && healthy.Before(now); healthy, sequence = healthy.Add(healthyGap), sequence+1 {
 			for i := range logs {
@@ -105,7 +107,8 @@ func (s schedule) write(data, topic string, now time.Time) (err error) {
 			}
 		}
 	}
-	random, pid := rand.New(rand.NewPCG(1, 1)), int64(idBlock)
+	random := rand.New(rand.NewPCG(1, 1))
+	pid := int64(idBlock)
 	for ago := historyDays; ago > 0 && err == nil; ago-- {
 		for n := int64(0); n < s.perDay && topic == leakingTopic && s.works(ago); n, pid = n+1, pid+1 {
 			at := s.openingOf(ago).Add(time.Duration((float64(n) + random.Float64()) * float64(s.gap())))

@@ -109,7 +109,8 @@ func (l *Line) copyLate(to, from net.Conn) {
 		for ended := false; !ended; {
 			c := chunk{buffer: buffers.Get().(*[chunkBytes]byte)}
 			c.size, _ = from.Read(c.buffer[:]) // TCP returns either bytes or an error.
-			c.due, ended = time.Now().Add(l.Delay), c.size == 0
+			c.due = time.Now().Add(l.Delay)
+			ended = c.size == 0
 			if queued.Add(1) == 1 {
 				timer.start(l.Delay)
 			}

@@ -133,9 +133,11 @@ func (r *record) checkFinality() Kind {
 func (r *record) checkPairs() Kind {
 	for i, a := range r.deliveries {
 		for _, b := range r.deliveries[i+1:] {
-			first, second := a, b
+			first := a
+			second := b
 			if b.Done < a.Done {
-				first, second = b, a
+				first = b
+				second = a
 			}
 			if kind := r.checkOrder(first, second); kind != "" && r.checkOrder(second, first) != "" {
 				return kind
@@ -198,9 +200,11 @@ func (r *record) mayHaveMissed(seen, target int, before time.Duration) bool {
 
 // checkFate checks that the record was accepted or rejected, or has used up its deliveries.
 func (r *record) checkFate() Kind {
-	highest, latest := 0, time.Duration(0)
+	highest := 0
+	latest := time.Duration(0)
 	for _, d := range r.deliveries {
-		highest, latest = d.Count, max(latest, d.Done)
+		highest = d.Count
+		latest = max(latest, d.Done)
 	}
 	r.counts.Records++
 	switch i := slices.IndexFunc(r.acks, func(a *ack) bool { return a.confirmed() && r.mayHaveFinished(a) }); {

@@ -100,9 +100,11 @@ func Check(operations []Operation) ([]Anomaly, error) {
 		case Failover:
 			ck.failovers = append(ck.failovers, o)
 		case LogCommitted:
-			ck.committed, logs[o.Kind] = contentsOf(o), OK
+			ck.committed = contentsOf(o)
+			logs[o.Kind] = OK
 		case LogUncommitted:
-			ck.uncommitted, logs[o.Kind] = contentsOf(o), o.Outcome
+			ck.uncommitted = contentsOf(o)
+			logs[o.Kind] = o.Outcome
 		}
 	}
 	if logs[LogCommitted] != OK || logs[LogUncommitted] != OK {

@@ -185,7 +185,8 @@ func (ck *checker) checkCopies() {
 // copies maps each record of the input topic to its committed copies in the output topic. It also returns the input
 // records with a copy that an open transaction hides from read_committed readers.
 func (ck *checker) copies() (visible map[Place][]string, open map[Place]bool) {
-	visible, open = map[Place][]string{}, map[Place]bool{}
+	visible = map[Place][]string{}
+	open = map[Place]bool{}
 	for _, records := range ck.uncommitted.records {
 		for _, r := range records {
 			s, found := ck.sent[r.Value]

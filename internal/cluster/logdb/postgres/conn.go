@@ -177,7 +177,8 @@ func (c *conn) run(ctx context.Context, steps []step) (affected bool, err error)
 		batch.ExecPrepared(s.name, s.args, binaryFormat, binaryFormat)
 	}
 	c.unreplicated = false
-	results, count := c.pg.ExecBatch(ctx, &batch), 0
+	results := c.pg.ExecBatch(ctx, &batch)
+	count := 0
 	var rowErr error
 	for ; count < len(steps) && results.NextResult(); count++ {
 		rows := results.ResultReader()

@@ -175,7 +175,8 @@ type attempt struct {
 
 // do makes one attempt, and records its outcome.
 func (db *DB) do(ctx context.Context, r request, run func(*attempt) error) error {
-	began, durable := time.Now(), false
+	began := time.Now()
+	durable := false
 	db.metrics.Requests.Inc()
 	fresh, err := db.try(ctx, r, func(a *attempt) error {
 		defer func() { durable = a.durable }()

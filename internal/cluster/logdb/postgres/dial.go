@@ -64,7 +64,8 @@ func (s settings) dial(ctx context.Context, r route, hiding *atomic.Pointer[serv
 			return c, nil
 		}
 		f := explain(host, err)
-		texts, refusal = append(texts, f.text), refusal || f.refusal
+		texts = append(texts, f.text)
+		refusal = refusal || f.refusal
 	}
 	return nil, &failure{text: strings.Join(texts, "; "), refusal: refusal}
 }
@@ -87,7 +88,8 @@ func (s settings) dialHost(
 		return nil, err
 	}
 	c := &conn{host: host, noFsync: s[fsyncParameter] == "true", replicated: s[storageParameter] == "true"}
-	config.OnNotice, config.ConnectTimeout = c.notice, cmp.Or(config.ConnectTimeout, connectMax)
+	config.OnNotice = c.notice
+	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, connectMax)
 	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "ottla")
 	lookup := config.LookupFunc
 	config.LookupFunc = func(ctx context.Context, name string) ([]string, error) {

@@ -96,7 +96,8 @@ func explain(address string, err error) *failure {
 	loggedIn := unusable || errors.Is(err, errStandby)
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && !(loggedIn && e.Code == "28000") {
 		if cause, ok := causes[e.Code]; ok {
-			f.text, f.refusal = cause.text+": "+e.Error(), cause.refusal
+			f.text = cause.text + ": " + e.Error()
+			f.refusal = cause.refusal
 		}
 	}
 	untrusted := certificateAdvice.Explain(err)

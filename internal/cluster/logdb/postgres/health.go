@@ -45,7 +45,9 @@ func (h *health) failed(kind string, began time.Time, f *failure) error {
 	if s.tries == 0 {
 		s.first = began
 	}
-	s.last, s.tries, s.partial = now, s.tries+1, f.partial
+	s.last = now
+	s.tries = s.tries + 1
+	s.partial = f.partial
 	h.streaks[kind], h.err = s, f
 	if h.since.IsZero() {
 		h.since = began
@@ -82,7 +84,9 @@ func (h *health) succeeded(kind string) {
 	if h.warned {
 		h.o.Logger.Info("the database works again", "after", time.Since(h.since).Round(time.Millisecond))
 	}
-	h.since, h.err, h.warned = time.Time{}, nil, false
+	h.since = time.Time{}
+	h.err = nil
+	h.warned = false
 	h.o.Metrics.SetFailing(h.since)
 }
 

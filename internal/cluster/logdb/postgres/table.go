@@ -169,7 +169,8 @@ func (db *DB) Append(ctx context.Context, k logdb.Key, after logdb.Mark, epoch i
 	if data == nil {
 		data = []byte{} // nil would be NULL
 	}
-	began, added := time.Now(), false
+	began := time.Now()
+	added := false
 	r := request{kind: "append", limit: requestMax + time.Duration(len(data))*time.Second>>20}
 	err := db.do(ctx, r, func(a *attempt) (err error) {
 		insert := appendSQL.of(k, bigint(after.Number), integer(after.Epoch), integer(epoch), data, queueKey(k))
@@ -208,7 +209,10 @@ func (db *DB) Newest(ctx context.Context, k logdb.Key) (newest logdb.Mark, found
 func (db *DB) newest(
 	ctx context.Context, kind string, k logdb.Key, before ...step,
 ) (newest logdb.Mark, found bool, err error) {
-	read := newestSQL.of(k).scanning(func(m logdb.Mark, _ [][]byte) { newest, found = m, true })
+	read := newestSQL.of(k).scanning(func(m logdb.Mark, _ [][]byte) {
+		newest = m
+		found = true
+	})
 	err = db.do(ctx, request{kind: kind}, func(a *attempt) error {
 		return a.commit(append(before, read, lockSQL.of(k))...)
 	})

@@ -115,7 +115,8 @@ func parse(text string) (s settings, err error) {
 
 // parseURL parses the part of a URL after the scheme. Unlike net/url, it accepts a list of hosts.
 func parseURL(rest string) (settings, error) {
-	s, valid := settings{}, true
+	s := settings{}
+	valid := true
 	set := func(key, value string) {
 		value, err := url.PathUnescape(value)
 		valid = valid && err == nil
@@ -143,7 +144,8 @@ func parseURL(rest string) (settings, error) {
 			host = strings.Trim(address, "[]")
 			valid = valid && (host != address || !strings.Contains(host, ":"))
 		}
-		hosts, ports = append(hosts, host), append(ports, port)
+		hosts = append(hosts, host)
+		ports = append(ports, port)
 	}
 	set("host", strings.Join(hosts, ","))
 	if strings.Join(ports, "") != "" {
