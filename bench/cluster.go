@@ -57,7 +57,8 @@ var (
 )
 
 var clusterTable = results.Section{
-	Name: results.ClusterSection, Title: "A cluster with default clients",
+	Name:  results.ClusterSection,
+	Title: "A cluster with default clients",
 	About: "Each cluster has three brokers. [The method](#method-for-clusters) describes the servers and the loads.",
 	Metrics: []results.Metric{
 		throughput, rate, throughputLimit, rateLimit, {Name: "insert", Title: "a bare `INSERT`", Unit: "ms"},
@@ -169,8 +170,11 @@ func (s *system) startKafka(ctx context.Context) error {
 	controller := ""
 	for id := 1; id <= clusterBrokers; id++ {
 		o := harness.KafkaOptions{
-			ID: id, Dir: filepath.Join(s.dir, fmt.Sprint("kafka", id)), Controller: controller,
-			Settings: append(slices.Clone(replicated), joinAtOnce), JVM: bed.KafkaJVM(),
+			ID:         id,
+			Dir:        filepath.Join(s.dir, fmt.Sprint("kafka", id)),
+			Controller: controller,
+			Settings:   append(slices.Clone(replicated), joinAtOnce),
+			JVM:        bed.KafkaJVM(),
 		}
 		if s.delay > 0 {
 			if err := s.delayReplication(&o); err != nil {

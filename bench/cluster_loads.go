@@ -287,7 +287,8 @@ func (s *system) snapshotAfter(p *progress, d time.Duration) (now snapshot, err 
 func (s snapshot) since(earlier snapshot) tally {
 	requests := s.requests.Since(earlier.requests)
 	r := tally{
-		Seconds: s.at.Sub(earlier.at).Seconds(), Units: s.units - earlier.units,
+		Seconds:         s.at.Sub(earlier.at).Seconds(),
+		Units:           s.units - earlier.units,
 		BrokerSeconds:   (s.cpu.brokers - earlier.cpu.brokers).Seconds(),
 		DatabaseSeconds: (s.cpu.database - earlier.cpu.database).Seconds(),
 		Puts:            requests.Total(delayed.Put).Requests,

@@ -23,7 +23,11 @@ func entriesMetrics() (metrics []results.Metric) {
 		metrics = append(metrics,
 			results.Metric{Name: fmt.Sprint("rate-", step), Title: title, Unit: rate.Unit, Better: results.Higher},
 			results.Metric{
-				Name: fmt.Sprint("cpu-", step), Title: title, Unit: cpuEach.Unit, Better: results.Lower, Detail: true,
+				Name:   fmt.Sprint("cpu-", step),
+				Title:  title,
+				Unit:   cpuEach.Unit,
+				Better: results.Lower,
+				Detail: true,
 			})
 	}
 	kept := results.Metric{Name: "kept", Title: "the last rate divided by the first", Better: results.Higher}

@@ -32,7 +32,9 @@ func (b *bench) migrateSections() []section {
 	return []section{
 		{
 			Section: results.Section{
-				Name: "migrate", Title: "Copy from Kafka", Metrics: []results.Metric{throughput, peakMemory},
+				Name:    "migrate",
+				Title:   "Copy from Kafka",
+				Metrics: []results.Metric{throughput, peakMemory},
 				About: "[`ottla migrate`](../migrate/move.md) and MirrorMaker 2 each copy 12 partitions from the same Kafka to an Ottla as shipped. Records are not compressed, and are in batches of 16 KiB. " +
 					"A backlog is one transaction in the source's page cache. The measurement starts when its first records are durable on the target, and ends when all are. " +
 					"MirrorMaker is warmed up like Kafka, is [tuned](#method), and does not translate offsets. It has the heap of its script, 256 MiB to 2 GiB. " +
@@ -45,14 +47,17 @@ func (b *bench) migrateSections() []section {
 			},
 		},
 		{
-			Section: results.Section{Name: "cut-over", Title: "Copy many producers and partitions",
+			Section: results.Section{
+				Name:  "cut-over",
+				Title: "Copy many producers and partitions",
 				Metrics: []results.Metric{
 					{Name: "copy", Title: "copy", Unit: "s", Better: results.Lower},
 					{Name: "finish", Title: "cut-over", Unit: "s", Better: results.Lower},
 					peakMemory,
 				},
 				About: "The producers have each written one record to one partition of another Ottla. The idle partitions are on Kafka, each with a record and a committed offset. " +
-					"The copy includes `ottla migrate start`, and the cut-over is the whole run of `ottla migrate finish`. Memory is that of the receiving broker."},
+					"The copy includes `ottla migrate start`, and the cut-over is the whole run of `ottla migrate finish`. Memory is that of the receiving broker.",
+			},
 			brokers: []results.Broker{results.Ottla}, fresh: true,
 			rows: []row{
 				{name: "10,000,000 single-use producers", load: b.move(results.Ottla, b.manyProducers)},

@@ -37,7 +37,10 @@ var (
 	requestCPU  = results.Metric{Name: cpuEach.Name, Title: "processor time", Unit: "µs each", Better: results.Lower}
 	writeMedian = results.Metric{Name: "write-p50", Title: "a write, median", Unit: "ms", Better: results.Lower}
 	writeP99    = results.Metric{
-		Name: "write-p99", Title: "a write, 99th percentile", Unit: "ms", Better: results.Lower,
+		Name:   "write-p99",
+		Title:  "a write, 99th percentile",
+		Unit:   "ms",
+		Better: results.Lower,
 	}
 )
 
@@ -101,12 +104,15 @@ func (o options) sizes(l quietLoad) (full, tenth quietLoad) {
 func (b *bench) quietClientsSection() section {
 	s := section{
 		Section: results.Section{
-			Name: quietSection, Title: "Thousands of quiet clients",
+			Name:    quietSection,
+			Title:   "Thousands of quiet clients",
 			Metrics: []results.Metric{requestCPU, memory, writeMedian, writeP99},
 			About: "Each load also runs with a tenth of its clients. The processor time is the broker's, for each request. " +
 				"[The method](#method-for-quiet-clients) describes the loads.",
 		},
-		brokers: asShipped, options: bed.Options{Config: quietSettings}, endRow: b.dismissCrowds,
+		brokers: asShipped,
+		options: bed.Options{Config: quietSettings},
+		endRow:  b.dismissCrowds,
 	}
 	for _, l := range quietLoads {
 		full, tenth := b.sizes(l)
@@ -128,8 +134,12 @@ func (b *bench) quietRow(l quietLoad) load {
 			b.crowds[k] = c
 		}
 		o := observation{
-			ramp: b.seconds(1), counted: b.counted(), writing: b.seconds(1),
-			pids: []int{k.PID()}, isJVM: k.Kind.IsKafka(), counting: func() { b.beginCounting(k) },
+			ramp:     b.seconds(1),
+			counted:  b.counted(),
+			writing:  b.seconds(1),
+			pids:     []int{k.PID()},
+			isJVM:    k.Kind.IsKafka(),
+			counting: func() { b.beginCounting(k) },
 		}
 		s, err = c.measure(ctx, o)
 		if err != nil { // Responses may be outstanding, so the connections cannot be used again.

@@ -111,10 +111,16 @@ func (c *committer) leave() error { return nil }
 func (c *committer) commit() error {
 	c.offset++
 	p := kmsg.OffsetCommitRequestTopicPartition{
-		Partition: c.partition, Offset: c.offset, LeaderEpoch: c.leaderEpoch, Metadata: new(""),
+		Partition:   c.partition,
+		Offset:      c.offset,
+		LeaderEpoch: c.leaderEpoch,
+		Metadata:    new(""),
 	}
 	resp, err := call[*kmsg.OffsetCommitResponse](&c.conn, &kmsg.OffsetCommitRequest{
-		Version: c.version, Group: c.group, Generation: c.generation, MemberID: c.memberID,
+		Version:    c.version,
+		Group:      c.group,
+		Generation: c.generation,
+		MemberID:   c.memberID,
 		Topics: []kmsg.OffsetCommitRequestTopic{
 			{Topic: c.topic, TopicID: c.topicID, Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}},
 		},
@@ -172,9 +178,13 @@ func (m *classicMember) rebalance() error {
 	subscription := kmsg.ConsumerMemberMetadata{Version: 3, Topics: []string{m.topic}, Generation: -1}
 	timeout := int32(sessionTimeout.Milliseconds())
 	joined, err := call[*kmsg.JoinGroupResponse](&m.conn, &kmsg.JoinGroupRequest{
-		Version: javaJoinVersion, Group: m.group, MemberID: m.memberID, ProtocolType: "consumer",
-		SessionTimeoutMillis: timeout, RebalanceTimeoutMillis: timeout,
-		Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: subscription.AppendTo(nil)}},
+		Version:                javaJoinVersion,
+		Group:                  m.group,
+		MemberID:               m.memberID,
+		ProtocolType:           "consumer",
+		SessionTimeoutMillis:   timeout,
+		RebalanceTimeoutMillis: timeout,
+		Protocols:              []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: subscription.AppendTo(nil)}},
 	})
 	if err != nil {
 		return err
@@ -188,12 +198,17 @@ func (m *classicMember) rebalance() error {
 		return errUnsettled
 	}
 	req := &kmsg.SyncGroupRequest{
-		Version: javaSyncVersion, Group: m.group, Generation: m.generation, MemberID: m.memberID,
-		ProtocolType: joined.ProtocolType, Protocol: joined.Protocol,
+		Version:      javaSyncVersion,
+		Group:        m.group,
+		Generation:   m.generation,
+		MemberID:     m.memberID,
+		ProtocolType: joined.ProtocolType,
+		Protocol:     joined.Protocol,
 	}
 	for i, other := range joined.Members {
 		assignment := kmsg.ConsumerMemberAssignment{
-			Version: 3, Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: m.topic, Partitions: []int32{int32(i)}}},
+			Version: 3,
+			Topics:  []kmsg.ConsumerMemberAssignmentTopic{{Topic: m.topic, Partitions: []int32{int32(i)}}},
 		}
 		req.GroupAssignment = append(req.GroupAssignment,
 			kmsg.SyncGroupRequestGroupAssignment{MemberID: other.MemberID, MemberAssignment: assignment.AppendTo(nil)})
@@ -217,14 +232,19 @@ func (m *classicMember) request() error { return m.alternate(m.heartbeat) }
 
 func (m *classicMember) heartbeat() error {
 	resp, err := call[*kmsg.HeartbeatResponse](&m.conn, &kmsg.HeartbeatRequest{
-		Version: javaHeartbeatVersion, Group: m.group, Generation: m.generation, MemberID: m.memberID,
+		Version:    javaHeartbeatVersion,
+		Group:      m.group,
+		Generation: m.generation,
+		MemberID:   m.memberID,
 	})
 	return cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode))
 }
 
 func (m *classicMember) leave() error {
 	resp, err := call[*kmsg.LeaveGroupResponse](&m.conn, &kmsg.LeaveGroupRequest{
-		Version: javaLeaveVersion, Group: m.group, Members: []kmsg.LeaveGroupRequestMember{{MemberID: m.memberID}},
+		Version: javaLeaveVersion,
+		Group:   m.group,
+		Members: []kmsg.LeaveGroupRequestMember{{MemberID: m.memberID}},
 	})
 	return cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode))
 }
@@ -264,7 +284,10 @@ func (m *consumerMember) leave() error {
 
 func (m *consumerMember) heartbeat() error {
 	req := &kmsg.ConsumerGroupHeartbeatRequest{
-		Version: javaConsumerHeartbeatVersion, Group: m.group, MemberID: m.memberID, MemberEpoch: m.generation,
+		Version:                javaConsumerHeartbeatVersion,
+		Group:                  m.group,
+		MemberID:               m.memberID,
+		MemberEpoch:            m.generation,
 		RebalanceTimeoutMillis: -1,
 	}
 	if m.generation == 0 {

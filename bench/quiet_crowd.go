@@ -146,7 +146,11 @@ func (c *crowd) findLeaders(ctx context.Context) error {
 			return cmp.Or[error](topic.Err, kerr.LeaderNotAvailable)
 		}
 		s := &seat{
-			index: i, address: addresses[p.Leader], topic: c.topic, topicID: topic.ID, partition: p.Partition,
+			index:       i,
+			address:     addresses[p.Leader],
+			topic:       c.topic,
+			topicID:     topic.ID,
+			partition:   p.Partition,
 			leaderEpoch: p.LeaderEpoch,
 		}
 		s.due = (time.Duration(slice)*c.period + rand.N(c.period)) / time.Duration(c.clients)

@@ -62,8 +62,11 @@ func (b *bench) onRig(
 	o.mib = cmp.Or(o.mib, size)
 	return section{
 		Section: results.Section{
-			Name: name, Title: fmt.Sprintf("%s (--partitions %d --mib %d)", purpose, o.partitions, o.mib),
+			Name:  name,
+			Title: fmt.Sprintf("%s (--partitions %d --mib %d)", purpose, o.partitions, o.mib),
 		},
-		reach: true, counts: counts, own: func(ctx context.Context) error { return o.withRig(ctx, measure) },
+		reach:  true,
+		counts: counts,
+		own:    func(ctx context.Context) error { return o.withRig(ctx, measure) },
 	}
 }

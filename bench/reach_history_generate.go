@@ -39,7 +39,9 @@ func (h *pastLoad) millis(w int) int64 { return h.first.Add(time.Duration(w) * w
 // is at the end of each log. After the import, the older weeks are written directly to the volume.
 func (h *pastLoad) generate(ctx context.Context) error {
 	o := harness.Options{
-		Binary: h.ottla, Data: filepath.Join(h.dir, "local", "single"), Log: filepath.Join(h.dir, "single.log"),
+		Binary: h.ottla,
+		Data:   filepath.Join(h.dir, "local", "single"),
+		Log:    filepath.Join(h.dir, "single.log"),
 	}
 	err := withSingleBroker(ctx, o, func(c *kadm.Client) error {
 		_, err := c.CreateTopic(ctx, int32(h.partitions), 1,
@@ -128,7 +130,10 @@ func (h *pastLoad) writeWeeks(fsys disk.FS, dir string, from, to int) error {
 // broker may be running.
 func (h *pastLoad) checkpoint(ctx context.Context, change func(disk.FS) error) error {
 	v, err := h.openVolume(ctx, volume.Options{
-		Store: h.objects, Local: disk.NewMem(), Dir: volumeDir, CheckpointBytes: -1,
+		Store:           h.objects,
+		Local:           disk.NewMem(),
+		Dir:             volumeDir,
+		CheckpointBytes: -1,
 	})
 	if err != nil {
 		return err

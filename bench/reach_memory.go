@@ -151,12 +151,20 @@ func (l writers) reread(ctx context.Context, bytes *atomic.Int64) error {
 			for i := range l {
 				p := (first + i) % len(l)
 				topic.Partitions = append(topic.Partitions, kmsg.FetchRequestTopicPartition{
-					Partition: int32(p), CurrentLeaderEpoch: -1, FetchOffset: offsets[p], PartitionMaxBytes: mib,
+					Partition:          int32(p),
+					CurrentLeaderEpoch: -1,
+					FetchOffset:        offsets[p],
+					PartitionMaxBytes:  mib,
 				})
 			}
 			resp, err := call[*kmsg.FetchResponse](c, &kmsg.FetchRequest{
-				Version: 11, ReplicaID: -1, MaxWaitMillis: 500, MinBytes: 1, MaxBytes: 50 * mib, SessionEpoch: -1,
-				Topics: []kmsg.FetchRequestTopic{topic},
+				Version:       11,
+				ReplicaID:     -1,
+				MaxWaitMillis: 500,
+				MinBytes:      1,
+				MaxBytes:      50 * mib,
+				SessionEpoch:  -1,
+				Topics:        []kmsg.FetchRequestTopic{topic},
 			})
 			if err != nil {
 				return err

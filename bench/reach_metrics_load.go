@@ -123,8 +123,10 @@ func (l lagLoad) commitRange(c *conn, from, to int, offset int64) error {
 	}
 	for i := from; i < to; i++ {
 		err := c.send(&kmsg.OffsetCommitRequest{
-			Version: version, Group: fmt.Sprintf("billing-service-%06d", i), Generation: -1,
-			Topics: []kmsg.OffsetCommitRequestTopic{{Topic: l.topic(i), Partitions: partitions}},
+			Version:    version,
+			Group:      fmt.Sprintf("billing-service-%06d", i),
+			Generation: -1,
+			Topics:     []kmsg.OffsetCommitRequestTopic{{Topic: l.topic(i), Partitions: partitions}},
 		})
 		if err != nil {
 			return err

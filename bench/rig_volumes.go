@@ -49,7 +49,8 @@ func (r *rig) awaitSpread(ctx context.Context, volumes int) error {
 // leader returns the address of the broker that leads the producer's first partition, or "" if there is none.
 func (p *producer) leader(c *conn) (string, error) {
 	resp, err := call[*kmsg.MetadataResponse](c, &kmsg.MetadataRequest{
-		Version: 8, Topics: []kmsg.MetadataRequestTopic{{Topic: &p.topic}},
+		Version: 8,
+		Topics:  []kmsg.MetadataRequestTopic{{Topic: &p.topic}},
 	})
 	if err != nil {
 		return "", err

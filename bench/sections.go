@@ -13,20 +13,35 @@ var (
 	throughput = results.Metric{Name: "throughput", Unit: "MB/s", Better: results.Higher}
 	rate       = results.Metric{Name: "rate", Unit: "1/s", Better: results.Higher}
 	ackMedian  = results.Metric{
-		Name: "ack-p50", Title: "until acknowledged, median", Unit: "ms", Better: results.Lower,
+		Name:   "ack-p50",
+		Title:  "until acknowledged, median",
+		Unit:   "ms",
+		Better: results.Lower,
 	}
 	ackP99 = results.Metric{
-		Name: "ack-p99", Title: "until acknowledged, 99th percentile", Unit: "ms", Better: results.Lower,
+		Name:   "ack-p99",
+		Title:  "until acknowledged, 99th percentile",
+		Unit:   "ms",
+		Better: results.Lower,
 	}
 	readMedian = results.Metric{
-		Name: "consume-p50", Title: "until a consumer has it, median", Unit: "ms", Better: results.Lower,
+		Name:   "consume-p50",
+		Title:  "until a consumer has it, median",
+		Unit:   "ms",
+		Better: results.Lower,
 	}
 	readP99 = results.Metric{
-		Name: "consume-p99", Title: "until a consumer has it, 99th percentile", Unit: "ms", Better: results.Lower,
+		Name:   "consume-p99",
+		Title:  "until a consumer has it, 99th percentile",
+		Unit:   "ms",
+		Better: results.Lower,
 	}
 	stormMedian = results.Metric{Name: "others-p50", Title: "the others' median", Unit: "ms", Better: results.Lower}
 	stormP99    = results.Metric{
-		Name: "others-p99", Title: "the others' 99th percentile", Unit: "ms", Better: results.Lower,
+		Name:   "others-p99",
+		Title:  "the others' 99th percentile",
+		Unit:   "ms",
+		Better: results.Lower,
 	}
 	p99         = results.Metric{Name: "p99", Title: "99th percentile", Unit: "ms", Better: results.Lower}
 	memory      = results.Metric{Name: "rss", Title: "resident memory", Unit: "MiB", Better: results.Lower}
@@ -212,8 +227,10 @@ func (b *bench) produceAndConsumeSections() []section {
 		},
 		{
 			Section: results.Section{
-				Name: "fetch", Title: "Consume, with real clients", Metrics: []results.Metric{throughput, cpuGigabyte},
-				About: "librdkafka reads all partitions. The Java client is the only member of a group. Records come from the page cache, except in the last row.",
+				Name:    "fetch",
+				Title:   "Consume, with real clients",
+				Metrics: []results.Metric{throughput, cpuGigabyte},
+				About:   "librdkafka reads all partitions. The Java client is the only member of a group. Records come from the page cache, except in the last row.",
 			},
 			brokers: asShipped,
 			rows: []row{
@@ -231,8 +248,10 @@ func (b *bench) produceAndConsumeSections() []section {
 func (b *bench) securedSection() section {
 	return section{
 		Section: results.Section{
-			Name: "secured", Title: "Over TLS, with a login", Metrics: []results.Metric{throughput, cpuGigabyte},
-			About: "The clients connect with `SASL_SSL`: SCRAM-SHA-512, TLS 1.3 with TLS_AES_128_GCM_SHA256, and an ECDSA certificate. Records are not compressed and go to 12 partitions.",
+			Name:    "secured",
+			Title:   "Over TLS, with a login",
+			Metrics: []results.Metric{throughput, cpuGigabyte},
+			About:   "The clients connect with `SASL_SSL`: SCRAM-SHA-512, TLS 1.3 with TLS_AES_128_GCM_SHA256, and an ECDSA certificate. Records are not compressed and go to 12 partitions.",
 		},
 		brokers: all,
 		rows: []row{
@@ -249,8 +268,10 @@ func (b *bench) securedSection() section {
 func (b *bench) latencySection() section {
 	return section{
 		Section: results.Section{
-			Name: "latency", Title: "Latency", Metrics: []results.Metric{ackMedian, ackP99, readMedian, readP99},
-			About: "Ten idempotent producers (franz-go, `acks=all`, no linger) send single records of 1 KiB to 12 partitions at a fixed rate. One consumer reads them.",
+			Name:    "latency",
+			Title:   "Latency",
+			Metrics: []results.Metric{ackMedian, ackP99, readMedian, readP99},
+			About:   "Ten idempotent producers (franz-go, `acks=all`, no linger) send single records of 1 KiB to 12 partitions at a fixed rate. One consumer reads them.",
 		},
 		brokers: withLimit,
 		rows:    []row{{name: "200 a second", load: b.latency(200)}, {name: "2,000 a second", load: b.latency(2000)}},
@@ -262,8 +283,10 @@ func (b *bench) coordinatorSections() []section {
 	return []section{
 		{
 			Section: results.Section{
-				Name: "transactions", Title: "Transactions", Metrics: []results.Metric{rate, p99, cpuEach},
-				About: "Each producer (franz-go) commits one transaction after the other, with one record of 1 KiB.",
+				Name:    "transactions",
+				Title:   "Transactions",
+				Metrics: []results.Metric{rate, p99, cpuEach},
+				About:   "Each producer (franz-go) commits one transaction after the other, with one record of 1 KiB.",
 			},
 			brokers: all,
 			rows: []row{
@@ -272,8 +295,10 @@ func (b *bench) coordinatorSections() []section {
 		},
 		{
 			Section: results.Section{
-				Name: "groups", Title: "Consumer groups", Metrics: []results.Metric{rate, p99, cpuEach},
-				About: "32 clients (franz-go) run at a time. A single-use consumer connects, joins a group of its own, reads a record, commits and leaves.",
+				Name:    "groups",
+				Title:   "Consumer groups",
+				Metrics: []results.Metric{rate, p99, cpuEach},
+				About:   "32 clients (franz-go) run at a time. A single-use consumer connects, joins a group of its own, reads a record, commits and leaves.",
 			},
 			brokers: all,
 			rows: []row{
@@ -281,11 +306,15 @@ func (b *bench) coordinatorSections() []section {
 			},
 		},
 		{
-			Section: results.Section{Name: "share", Title: "Share groups", Metrics: []results.Metric{rate, cpuEach},
+			Section: results.Section{
+				Name:    "share",
+				Title:   "Share groups",
+				Metrics: []results.Metric{rate, cpuEach},
 				About: "The rows count the records that the consumers of one share group get from one partition. Records have 100 B, in batches of 16 KiB. " +
 					"With the Java client's defaults, a consumer fetches about 500 records, and accepts them with its next request. Both brokers allow 2,000 records in flight, so further consumers wait. " +
 					"Kafka scans all batches within `fetch.max.bytes` for each fetch, so the last row lowers that from 50 MiB. " +
-					"The consumers cost little: they receive all bytes, but decode no records and send no heartbeats. Ottla always fsyncs acknowledgements. Kafka with fsync does so in `__share_group_state`."},
+					"The consumers cost little: they receive all bytes, but decode no records and send no heartbeats. Ottla always fsyncs acknowledgements. Kafka with fsync does so in `__share_group_state`.",
+			},
 			brokers: []results.Broker{results.Kafka, results.KafkaFsync, results.Ottla},
 			rows: []row{
 				{name: "1 consumer", load: b.shareGroup(1, javaFetchBytes)},
@@ -316,9 +345,13 @@ func (b *bench) coordinatorSections() []section {
 func (b *bench) memorySections() []section {
 	return []section{
 		{
-			Section: results.Section{Name: "remembered", Title: "Memory and restart", Metrics: rememberedMetrics,
+			Section: results.Section{
+				Name:    "remembered",
+				Title:   "Memory and restart",
+				Metrics: rememberedMetrics,
 				About: "First, each producer writes once. Then 1,000 producers write five batches each, the broker restarts, and they send these batches again. " +
-					"Finally, the broker is killed. A restart ends when a partition accepts a record. After a kill, Kafka's controller waits 9 s for the old session to expire."},
+					"Finally, the broker is killed. A restart ends when a partition accepts a record. After a kill, Kafka's controller waits 9 s for the old session to expire.",
+			},
 			brokers: asShipped, fresh: true, options: rememberedOptions,
 			rows: []row{
 				{name: "1,000,000 producers", load: b.remembered(1_000_000, storm.Fast)},
@@ -361,8 +394,12 @@ func (b *bench) memorySections() []section {
 			rows:    []row{{name: "Storm", load: b.deadly}},
 		},
 		{
-			Section: results.Section{Name: "entries", Title: "100 million entries", Metrics: entriesMetrics(),
-				About: "An entry is the state of one producer on one partition. Each producer of `ottla storm --mode wide` writes one record of 16 bytes to each of 200 partitions. The rows show the new entries a second while the store grows."},
+			Section: results.Section{
+				Name:    "entries",
+				Title:   "100 million entries",
+				Metrics: entriesMetrics(),
+				About:   "An entry is the state of one producer on one partition. Each producer of `ottla storm --mode wide` writes one record of 16 bytes to each of 200 partitions. The rows show the new entries a second while the store grows.",
+			},
 			brokers: []results.Broker{results.Ottla}, fresh: true,
 			rows: []row{{name: "Entries", load: b.entries(100_000_000)}},
 		},

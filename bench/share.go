@@ -47,8 +47,10 @@ func (b *bench) shareGroup(consumers int, fetchBytes int32) load {
 				return results.Sample{}, err
 			}
 			sum = reading{
-				at: sum.at.Add(last.at.Sub(first.at)), records: sum.records + last.records - first.records,
-				cpu: sum.cpu + last.cpu - first.cpu, clientCPU: sum.clientCPU + last.clientCPU - first.clientCPU,
+				at:        sum.at.Add(last.at.Sub(first.at)),
+				records:   sum.records + last.records - first.records,
+				cpu:       sum.cpu + last.cpu - first.cpu,
+				clientCPU: sum.clientCPU + last.clientCPU - first.clientCPU,
 			}
 		}
 		if sum.records == 0 {
@@ -101,12 +103,17 @@ func newQueue(ctx context.Context, k *bed.Broker, topic string, records int64) (
 	}
 	defer client.Close()
 	q := &queue{
-		group: fmt.Sprint("share-", time.Now().UnixNano()), records: records,
-		started: make(chan struct{}), empty: make(chan struct{}),
+		group:   fmt.Sprint("share-", time.Now().UnixNano()),
+		records: records,
+		started: make(chan struct{}),
+		empty:   make(chan struct{}),
 	}
-	request := &kmsg.AlterShareGroupOffsetsRequest{GroupID: q.group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
-		{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{}}},
-	}}
+	request := &kmsg.AlterShareGroupOffsetsRequest{
+		GroupID: q.group,
+		Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
+			{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{}}},
+		},
+	}
 	var response *kmsg.AlterShareGroupOffsetsResponse
 	waited := k.Await(ctx, toolMax, func() bool { // A new broker first has to load its coordinators.
 		response, err = request.RequestWith(ctx, client)
@@ -208,7 +215,9 @@ func (q *queue) accept(p *kmsg.ShareFetchResponseTopicPartition, next *kmsg.Shar
 		}
 		next.AcknowledgementBatches = append(next.AcknowledgementBatches,
 			kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
-				FirstOffset: a.FirstOffset, LastOffset: a.LastOffset, AcknowledgeTypes: []int8{int8(kgo.AckAccept)},
+				FirstOffset:      a.FirstOffset,
+				LastOffset:       a.LastOffset,
+				AcknowledgeTypes: []int8{int8(kgo.AckAccept)},
 			})
 		received := q.received.Add(count)
 		if received == count {

@@ -176,7 +176,10 @@ func (p *producer) encode(r request) *kmsg.ProduceRequest {
 		topic.Partitions = append(topic.Partitions, kmsg.ProduceRequestTopicPartition{Partition: partition, Records: b})
 	}
 	return &kmsg.ProduceRequest{
-		Version: produceVersion, Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{topic},
+		Version:       produceVersion,
+		Acks:          -1,
+		TimeoutMillis: 30_000,
+		Topics:        []kmsg.ProduceRequestTopic{topic},
 	}
 }
 

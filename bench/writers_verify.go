@@ -31,8 +31,13 @@ func (p *producer) verify(ctx context.Context) error {
 				return nil
 			}
 			resp, err := call[*kmsg.FetchResponse](c, &kmsg.FetchRequest{
-				Version: 11, ReplicaID: -1, MaxWaitMillis: 500, MinBytes: 1, MaxBytes: 8 * mib, SessionEpoch: -1,
-				Topics: []kmsg.FetchRequestTopic{topic},
+				Version:       11,
+				ReplicaID:     -1,
+				MaxWaitMillis: 500,
+				MinBytes:      1,
+				MaxBytes:      8 * mib,
+				SessionEpoch:  -1,
+				Topics:        []kmsg.FetchRequestTopic{topic},
 			})
 			if err == nil {
 				err = p.verifyResponse(resp, offsets)

@@ -130,7 +130,11 @@ func Start(ctx context.Context, options ...Option) (*Broker, error) {
 
 func (b *Broker) start(ctx context.Context, topics []topic) (err error) {
 	b.node, err = node.Start(ctx, node.Options{
-		Config: b.config, FS: b.fs, Logger: b.logger, Listen: b.addresses.listen(), Killable: true,
+		Config:    b.config,
+		FS:        b.fs,
+		Logger:    b.logger,
+		Listen:    b.addresses.listen(),
+		Killable:  true,
 		EventsMax: gate.EventsMax,
 	})
 	if err != nil {

@@ -80,7 +80,8 @@ func listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
 		t := kmsg.ListOffsetsResponseTopic{Topic: asked.Topic}
 		for _, p := range asked.Partitions {
 			t.Partitions = append(t.Partitions, kmsg.ListOffsetsResponseTopicPartition{
-				Partition: p.Partition, LeaderEpoch: -1,
+				Partition:   p.Partition,
+				LeaderEpoch: -1,
 			})
 		}
 		resp.Topics = append(resp.Topics, t)

@@ -52,7 +52,10 @@ func (s *server) metadataLocked(req *kmsg.MetadataRequest, r *kmsg.MetadataRespo
 		} else {
 			for p := range partitions {
 				t.Partitions = append(t.Partitions, kmsg.MetadataResponseTopicPartition{
-					Partition: int32(p), Leader: self, Replicas: []int32{self}, ISR: []int32{self},
+					Partition: int32(p),
+					Leader:    self,
+					Replicas:  []int32{self},
+					ISR:       []int32{self},
 				})
 			}
 		}

@@ -38,7 +38,11 @@ func (b *Broker) summarize(r *wire.Request, topic string, withSizes bool) (field
 		}
 		if known {
 			entry := summary.Partition{
-				Index: index, Start: s.LogStart, Stable: s.Stable, End: s.HighWatermark, Bytes: size,
+				Index:  index,
+				Start:  s.LogStart,
+				Stable: s.Stable,
+				End:    s.HighWatermark,
+				Bytes:  size,
 			}
 			field = entry.Append(field)
 		}

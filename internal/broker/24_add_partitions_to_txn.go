@@ -36,7 +36,9 @@ func (b *Broker) handleAddPartitionsToTxn(ctx context.Context, r *wire.Request) 
 		return replyFunc(func(ctx context.Context) (wire.Response, error) { return b.addForBroker(ctx, r, req), nil })
 	}
 	x := &kmsg.AddPartitionsToTxnRequestTransaction{
-		TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch,
+		TransactionalID: req.TransactionalID,
+		ProducerID:      req.ProducerID,
+		ProducerEpoch:   req.ProducerEpoch,
 	}
 	for _, t := range req.Topics {
 		x.Topics = append(x.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic(t))

@@ -115,7 +115,11 @@ func (b *Broker) txnOffsetCommit(r *wire.Request, req *kmsg.TxnOffsetCommitReque
 			p.ErrorCode = b.checkStored(r, h, &ref, p.Partition)
 			if p.ErrorCode == codeNone {
 				commit.Partitions = append(commit.Partitions, coordinator.TxnCommitPartition{
-					Topic: ref.t.Name, TopicID: ref.t.ID, Request: &rt.Partitions[j], Code: &p.ErrorCode})
+					Topic:   ref.t.Name,
+					TopicID: ref.t.ID,
+					Request: &rt.Partitions[j],
+					Code:    &p.ErrorCode,
+				})
 			}
 		}
 	}

@@ -210,8 +210,10 @@ func (f *shareFetch) mayAcquire(ctx context.Context) (current bool) {
 func (f *shareFetch) acquire(ctx context.Context) {
 	want := sharestate.Fetch{
 		Request: share.Request{
-			Member: f.session.member, RecordsMax: int(f.fetch.MaxRecords), BatchSize: int(f.fetch.BatchSize),
-			Exact: f.fetch.ShareAcquireMode == acquireModeRecordLimit,
+			Member:     f.session.member,
+			RecordsMax: int(f.fetch.MaxRecords),
+			BatchSize:  int(f.fetch.BatchSize),
+			Exact:      f.fetch.ShareAcquireMode == acquireModeRecordLimit,
 		},
 		Reserve: func(bytes int) int {
 			f.memory.resize(max(f.memory.bytes, f.bytes+int64(bytes)))

@@ -137,7 +137,12 @@ func (b *Broker) createAs(
 		return created, err
 	}
 	own := &wire.Request{
-		Key: req.Key(), Version: req.Version, ClientID: r.ClientID, Body: req, Session: r.Session, Received: r.Received,
+		Key:      req.Key(),
+		Version:  req.Version,
+		ClientID: r.ClientID,
+		Body:     req,
+		Session:  r.Session,
+		Received: r.Received,
 	}
 	resp := b.createTopics(own, req)
 	requestAudit{b, own}.createTopics(resp)

@@ -109,7 +109,8 @@ func (b *Broker) listSharePartitions(r *wire.Request, g *kmsg.DescribeShareGroup
 		for id, partitions := range known {
 			if t, found := h.Catalog.TopicByID(id); found && b.allowed(r, opDescribe, ofTopic, t.Name) {
 				topics = append(topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{
-					Topic: t.Name, Partitions: partitions,
+					Topic:      t.Name,
+					Partitions: partitions,
 				})
 			}
 		}
@@ -144,7 +145,9 @@ func (b *Broker) listSharePartitions(r *wire.Request, g *kmsg.DescribeShareGroup
 			}
 		}
 		g.Topics = append(g.Topics, kmsg.DescribeShareGroupOffsetsResponseGroupTopic{
-			Topic: t.Topic, TopicID: q.topic, Partitions: entries,
+			Topic:      t.Topic,
+			TopicID:    q.topic,
+			Partitions: entries,
 		})
 		if len(q.partitions) > 0 {
 			queries = append(queries, q)

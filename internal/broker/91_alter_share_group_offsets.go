@@ -53,7 +53,9 @@ func (b *Broker) alterShareOffsets(ctx context.Context, r *wire.Request, req *km
 			}
 			reset.addOffset(code, req.GroupID, t.Topic, p.Partition, p.StartOffset)
 			out.Partitions = append(out.Partitions, kmsg.AlterShareGroupOffsetsResponseTopicPartition{
-				Partition: p.Partition, ErrorCode: code, ErrorMessage: codeDescription(code),
+				Partition:    p.Partition,
+				ErrorCode:    code,
+				ErrorMessage: codeDescription(code),
 			})
 		}
 		if ref.t != nil {

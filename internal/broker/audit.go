@@ -69,7 +69,8 @@ func unconfirmedResponse(request kmsg.Request) kmsg.Response {
 		resp := &kmsg.DeleteGroupsResponse{}
 		for _, name := range distinct(req.Groups) {
 			resp.Groups = append(resp.Groups, kmsg.DeleteGroupsResponseGroup{
-				Group: name, ErrorCode: codeRequestTimedOut,
+				Group:     name,
+				ErrorCode: codeRequestTimedOut,
 			})
 		}
 		return resp

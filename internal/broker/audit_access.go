@@ -26,8 +26,11 @@ func aclResource(t kmsg.ACLResourceType, name string) audit.Resource {
 func (b *Broker) logRules(action *audit.Action, rules []acl.Rule, who audit.Actor) {
 	for i := range rules {
 		b.o.Audit.Record(audit.Event{
-			Action: action, Actor: who, Resource: aclResource(rules[i].Resource, rules[i].Name), Result: audit.OK,
-			Details: []slog.Attr{slog.String("which", rules[i].String())},
+			Action:   action,
+			Actor:    who,
+			Resource: aclResource(rules[i].Resource, rules[i].Name),
+			Result:   audit.OK,
+			Details:  []slog.Attr{slog.String("which", rules[i].String())},
 		})
 	}
 }
@@ -37,8 +40,13 @@ func (a requestAudit) createACLs(resp wire.Response) {
 		c := &a.r.Body.(*kmsg.CreateACLsRequest).Creations[i]
 		if x.ErrorCode != codeNone {
 			rule := acl.Rule{
-				Resource: c.ResourceType, Pattern: c.ResourcePatternType, Name: c.ResourceName, Principal: c.Principal,
-				Host: c.Host, Operation: c.Operation, Permission: c.PermissionType,
+				Resource:   c.ResourceType,
+				Pattern:    c.ResourcePatternType,
+				Name:       c.ResourceName,
+				Principal:  c.Principal,
+				Host:       c.Host,
+				Operation:  c.Operation,
+				Permission: c.PermissionType,
 			}
 			a.record(audit.ACLCreate, aclResource(rule.Resource, rule.Name), x.ErrorCode, x.ErrorMessage, rule.String())
 		}
@@ -70,8 +78,11 @@ func quotaResource(entity quota.Entity) audit.Resource {
 
 func (b *Broker) logQuota(action *audit.Action, entity quota.Entity, limits quota.Limits, who audit.Actor) {
 	b.o.Audit.Record(audit.Event{
-		Action: action, Actor: who, Resource: quotaResource(entity), Result: audit.OK,
-		Details: []slog.Attr{slog.String("which", clipped(entity.Key())+" now "+limits.Text())},
+		Action:   action,
+		Actor:    who,
+		Resource: quotaResource(entity),
+		Result:   audit.OK,
+		Details:  []slog.Attr{slog.String("which", clipped(entity.Key())+" now "+limits.Text())},
 	})
 }
 

@@ -148,7 +148,9 @@ func (a requestAudit) alterConfigs(resp wire.Response) {
 		change := catalog.ResourceChange{Type: catalog.ResourceType(x.ResourceType), Name: x.ResourceName}
 		for _, c := range a.r.Body.(*kmsg.AlterConfigsRequest).Resources[i].Configs {
 			change.Changes = append(change.Changes, catalog.ConfigChange{
-				Name: c.Name, Op: catalog.OpSet, Value: c.Value,
+				Name:  c.Name,
+				Op:    catalog.OpSet,
+				Value: c.Value,
 			})
 		}
 		a.recordConfig(&change, "only ", x.ErrorCode, x.ErrorMessage)
@@ -163,7 +165,9 @@ func (a requestAudit) incrementalAlterConfigs(resp wire.Response) {
 		change := catalog.ResourceChange{Type: catalog.ResourceType(x.ResourceType), Name: x.ResourceName}
 		for _, c := range a.r.Body.(*kmsg.IncrementalAlterConfigsRequest).Resources[i].Configs {
 			change.Changes = append(change.Changes, catalog.ConfigChange{
-				Name: c.Name, Op: catalog.AlterOp(c.Op), Value: c.Value,
+				Name:  c.Name,
+				Op:    catalog.AlterOp(c.Op),
+				Value: c.Value,
 			})
 		}
 		a.recordConfig(&change, "", x.ErrorCode, x.ErrorMessage)

@@ -94,9 +94,12 @@ type denial struct {
 func (b *Broker) logDenial(r *wire.Request, d denial, allow acl.Rule) {
 	b.o.Metrics.Access.Refused.Inc()
 	b.o.Audit.Record(audit.Event{
-		Action: audit.AccessDeny, Actor: actorOf(r), Resource: aclResource(d.resource, d.name), Result: audit.Denied,
-		Details: []slog.Attr{slog.String("operation", acl.OperationName(d.operation))},
-		More:    func() []slog.Attr { return []slog.Attr{slog.String("to_allow", b.commandToAllow(r, d, allow))} },
+		Action:   audit.AccessDeny,
+		Actor:    actorOf(r),
+		Resource: aclResource(d.resource, d.name),
+		Result:   audit.Denied,
+		Details:  []slog.Attr{slog.String("operation", acl.OperationName(d.operation))},
+		More:     func() []slog.Attr { return []slog.Attr{slog.String("to_allow", b.commandToAllow(r, d, allow))} },
 	})
 }
 

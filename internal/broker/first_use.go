@@ -89,7 +89,9 @@ func (b *Broker) ensureInternalTopic(ctx context.Context, r *wire.Request, kind 
 		return t
 	case b.o.Cluster != nil:
 		req := &kmsg.FindCoordinatorRequest{
-			Version: findCoordinatorShareMin, CoordinatorType: kind, CoordinatorKeys: []string{key},
+			Version:         findCoordinatorShareMin,
+			CoordinatorType: kind,
+			CoordinatorKeys: []string{key},
 		}
 		_, _ = b.forwardFirstUse(ctx, r, req) // After a failure, the topic is missing.
 	case kind == coordinatorTransaction:

@@ -220,7 +220,11 @@ func (b *Broker) logFormerOf(r *wire.Request, on audit.Resource, f *formerOffset
 		return
 	}
 	b.o.Audit.RecordParts(audit.Event{
-		Action: action, Actor: actorOf(r), Resource: on, Result: audit.OK, Limit: limitOf(r),
+		Action:   action,
+		Actor:    actorOf(r),
+		Resource: on,
+		Result:   audit.OK,
+		Limit:    limitOf(r),
 	}, f.lines())
 }
 

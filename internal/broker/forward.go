@@ -120,11 +120,18 @@ func (b *Broker) decodeForwarded(f *Forwarded) (*wire.Request, error) {
 		return nil, errors.New("the principal is missing")
 	}
 	r := &wire.Request{
-		Key: f.Key, Version: f.Version, ClientID: string(f.ClientID), Received: time.Now(), Bytes: len(f.Body),
+		Key:      f.Key,
+		Version:  f.Version,
+		ClientID: string(f.ClientID),
+		Received: time.Now(),
+		Bytes:    len(f.Body),
 	}
 	r.Session = &wire.Session{
-		Principal: string(f.Principal), RemoteAddr: f.Address, Listener: f.Listener,
-		SoftwareName: softwareName(f.SoftwareName), SoftwareVersion: softwareName(f.SoftwareVersion),
+		Principal:       string(f.Principal),
+		RemoteAddr:      f.Address,
+		Listener:        f.Listener,
+		SoftwareName:    softwareName(f.SoftwareName),
+		SoftwareVersion: softwareName(f.SoftwareVersion),
 	}
 	d, err := b.forwardedDecoder()
 	if err != nil {

@@ -47,18 +47,25 @@ func changeError(request kmsg.Request, code int16, why *string) kmsg.Response {
 		req := request.(*kmsg.DeleteTopicsRequest)
 		for _, name := range req.TopicNames {
 			resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{
-				Topic: &name, ErrorCode: code, ErrorMessage: why,
+				Topic:        &name,
+				ErrorCode:    code,
+				ErrorMessage: why,
 			})
 		}
 		for _, t := range req.Topics {
 			resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{
-				Topic: t.Topic, TopicID: t.TopicID, ErrorCode: code, ErrorMessage: why,
+				Topic:        t.Topic,
+				TopicID:      t.TopicID,
+				ErrorCode:    code,
+				ErrorMessage: why,
 			})
 		}
 	case *kmsg.CreatePartitionsResponse:
 		for _, t := range request.(*kmsg.CreatePartitionsRequest).Topics {
 			resp.Topics = append(resp.Topics, kmsg.CreatePartitionsResponseTopic{
-				Topic: t.Topic, ErrorCode: code, ErrorMessage: why,
+				Topic:        t.Topic,
+				ErrorCode:    code,
+				ErrorMessage: why,
 			})
 		}
 	case *kmsg.CreateACLsResponse:
@@ -72,19 +79,28 @@ func changeError(request kmsg.Request, code int16, why *string) kmsg.Response {
 	case *kmsg.AlterConfigsResponse:
 		for _, x := range request.(*kmsg.AlterConfigsRequest).Resources {
 			resp.Resources = append(resp.Resources, kmsg.AlterConfigsResponseResource{
-				ResourceType: x.ResourceType, ResourceName: x.ResourceName, ErrorCode: code, ErrorMessage: why})
+				ResourceType: x.ResourceType,
+				ResourceName: x.ResourceName,
+				ErrorCode:    code,
+				ErrorMessage: why,
+			})
 		}
 	case *kmsg.IncrementalAlterConfigsResponse:
 		for _, x := range request.(*kmsg.IncrementalAlterConfigsRequest).Resources {
 			resp.Resources = append(resp.Resources, kmsg.IncrementalAlterConfigsResponseResource{
-				ResourceType: x.ResourceType, ResourceName: x.ResourceName, ErrorCode: code, ErrorMessage: why})
+				ResourceType: x.ResourceType,
+				ResourceName: x.ResourceName,
+				ErrorCode:    code,
+				ErrorMessage: why,
+			})
 		}
 	case *kmsg.AlterClientQuotasResponse:
 		for _, e := range request.(*kmsg.AlterClientQuotasRequest).Entries {
 			out := kmsg.AlterClientQuotasResponseEntry{ErrorCode: code, ErrorMessage: why}
 			for _, part := range e.Entity {
 				out.Entity = append(out.Entity, kmsg.AlterClientQuotasResponseEntryEntity{
-					Type: part.Type, Name: part.Name,
+					Type: part.Type,
+					Name: part.Name,
 				})
 			}
 			resp.Entries = append(resp.Entries, out)
@@ -92,7 +108,9 @@ func changeError(request kmsg.Request, code int16, why *string) kmsg.Response {
 	case *kmsg.AlterUserSCRAMCredentialsResponse:
 		for _, name := range alteredUsers(request.(*kmsg.AlterUserSCRAMCredentialsRequest)) {
 			resp.Results = append(resp.Results, kmsg.AlterUserSCRAMCredentialsResponseResult{
-				User: name, ErrorCode: code, ErrorMessage: why,
+				User:         name,
+				ErrorCode:    code,
+				ErrorMessage: why,
 			})
 		}
 	case *kmsg.AlterPartitionAssignmentsResponse:
@@ -125,7 +143,10 @@ func reassignmentErrors(
 		out := kmsg.AlterPartitionAssignmentsResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
 			out.Partitions = append(out.Partitions, kmsg.AlterPartitionAssignmentsResponseTopicPartition{
-				Partition: p.Partition, ErrorCode: code, ErrorMessage: why})
+				Partition:    p.Partition,
+				ErrorCode:    code,
+				ErrorMessage: why,
+			})
 		}
 		topics = append(topics, out)
 	}

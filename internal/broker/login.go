@@ -94,7 +94,11 @@ func (b *Broker) loginSucceeded(r *wire.Request, who *login.Identity) {
 func (b *Broker) loginRefused(r *wire.Request, mechanism string, why *login.Refusal) {
 	b.countLogin(mechanism, false)
 	b.auditLogin(r, audit.Login{
-		User: why.User, Mechanism: mechanism, Failed: true, Reason: why.Reason, Unchecked: why.Temporary,
+		User:      why.User,
+		Mechanism: mechanism,
+		Failed:    true,
+		Reason:    why.Reason,
+		Unchecked: why.Temporary,
 	})
 }
 

@@ -81,8 +81,13 @@ type sharePart struct {
 // newShareRequest checks the group and the member. It reports an error in the result's code.
 func (b *Broker) newShareRequest(r *wire.Request, group, member *string, epoch int32, renews bool) *shareRequest {
 	f := &shareRequest{
-		b: b, r: r, epoch: epoch, renews: renews,
-		waiter: partition.NewWaiter(), byKey: map[shareKey]*sharePart{}, memory: newAllowance(r.Session),
+		b:      b,
+		r:      r,
+		epoch:  epoch,
+		renews: renews,
+		waiter: partition.NewWaiter(),
+		byKey:  map[shareKey]*sharePart{},
+		memory: newAllowance(r.Session),
 	}
 	switch {
 	case group == nil:
@@ -120,7 +125,8 @@ func addSharePart[B ackBatch](f *shareRequest, key shareKey, batches []B) {
 	for _, batch := range batches {
 		a := kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch(batch)
 		p.acks = append(p.acks, share.Ack{
-			Range: share.Range{First: a.FirstOffset, Last: a.LastOffset}, Types: a.AcknowledgeTypes,
+			Range: share.Range{First: a.FirstOffset, Last: a.LastOffset},
+			Types: a.AcknowledgeTypes,
 		})
 		f.hasAcks = true
 	}

@@ -73,8 +73,11 @@ type shareSessions struct {
 
 func newShareSessions(sessionsMax int, m *metrics.Metrics) *shareSessions {
 	return &shareSessions{
-		sessionsMax: sessionsMax, partitionsMax: shareSessionPartitionsMax, metrics: m,
-		byMember: map[shareMember]*shareSession{}, byConnection: map[*wire.Session][]*shareSession{},
+		sessionsMax:   sessionsMax,
+		partitionsMax: shareSessionPartitionsMax,
+		metrics:       m,
+		byMember:      map[shareMember]*shareSession{},
+		byConnection:  map[*wire.Session][]*shareSession{},
 	}
 }
 

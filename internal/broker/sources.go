@@ -37,7 +37,10 @@ func sourceOf(r *wire.Request) *sourcestore.Key {
 	s, _ := c.Source.(*sessionSource)
 	if s == nil || !s.describes(r) {
 		s = &sessionSource{
-			clientID: r.ClientID, principal: c.Principal, library: c.SoftwareName, version: c.SoftwareVersion,
+			clientID:  r.ClientID,
+			principal: c.Principal,
+			library:   c.SoftwareName,
+			version:   c.SoftwareVersion,
 		}
 		s.key = sourcestore.NewKey(sources.Source{
 			User:     quotaClient(r).User,

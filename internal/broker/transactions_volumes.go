@@ -39,7 +39,8 @@ func (x *produceTxn) admissions() *admissions {
 		return v.admissions
 	}
 	a := &admissions{
-		remote: !x.home.Transactions.Hosts(*x.req.TransactionID), unused: map[txnBatch]transactor.Admission{},
+		remote: !x.home.Transactions.Hosts(*x.req.TransactionID),
+		unused: map[txnBatch]transactor.Admission{},
 	}
 	for i := range x.req.Topics {
 		rt := &x.req.Topics[i]

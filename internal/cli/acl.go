@@ -23,7 +23,10 @@ import (
 func newACL(env *Env) *cobra.Command {
 	f := &clientFlags{}
 	cmd := &cobra.Command{
-		Use: "acl", Short: "List, add and remove ACLs (access rules)", Args: usage.WantSubcommand, RunE: usage.ShowHelp,
+		Use:   "acl",
+		Short: "List, add and remove ACLs (access rules)",
+		Args:  usage.WantSubcommand,
+		RunE:  usage.ShowHelp,
 	}
 	f.Add(cmd, env)
 	cmd.AddCommand(newACLList(f), newACLAdd(f), newACLRemove(f))
@@ -110,7 +113,10 @@ func printRules(w io.Writer, rules []shownRule) error {
 func newACLList(f *clientFlags) *cobra.Command {
 	flags := ruleFlags{command: "list"}
 	cmd := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List ACLs", Args: usage.NoArgs,
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List ACLs",
+		Args:    usage.NoArgs,
 		Long: `Lists ACLs. If you specify a resource, the list includes every ACL that applies to it: by exact
 name, by prefix, or by wildcard.`,
 		Example: `  ottla acl list --user payments
@@ -143,8 +149,11 @@ name, by prefix, or by wildcard.`,
 func newACLAdd(f *clientFlags) *cobra.Command {
 	flags := ruleFlags{command: "add"}
 	cmd := &cobra.Command{
-		Use: "add", Aliases: []string{"create"}, Short: "Add ACLs that allow or deny operations", Args: usage.NoArgs,
-		Long: "Adds ACLs and prints them. Existing ACLs are unchanged.",
+		Use:     "add",
+		Aliases: []string{"create"},
+		Short:   "Add ACLs that allow or deny operations",
+		Args:    usage.NoArgs,
+		Long:    "Adds ACLs and prints them. Existing ACLs are unchanged.",
 		Example: `  ottla acl add --user payments --produce --topic orders
   ottla acl add --user billing --consume --topic orders --group billing
   ottla acl add --user billing --consume --topic orders- --group billing- --prefix
@@ -207,7 +216,10 @@ func newACLRemove(f *clientFlags) *cobra.Command {
 	flags := ruleFlags{command: "remove"}
 	execute := false
 	cmd := &cobra.Command{
-		Use: "remove", Aliases: []string{"rm", "delete"}, Short: "Remove ACLs", Args: usage.NoArgs,
+		Use:     "remove",
+		Aliases: []string{"rm", "delete"},
+		Short:   "Remove ACLs",
+		Args:    usage.NoArgs,
 		Long: "Removes ACLs. Given the same flags as `ottla acl add`, it removes exactly the ACLs added by that command. " +
 			"With fewer flags, it only lists the matching ACLs, and --execute removes them.\n\n" +
 			"A resource name matches only ACLs with that exact name; prefixed and wildcard ACLs are kept.",

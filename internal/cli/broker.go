@@ -40,7 +40,10 @@ type listedBroker struct {
 
 func newBrokerList(f *clientFlags) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the brokers of a running cluster", Args: usage.NoArgs,
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List the brokers of a running cluster",
+		Args:    usage.NoArgs,
 		Long: `Lists the brokers that the cluster advertises to clients, with their addresses on this listener.
 Brokers that are down are not listed. Apache Kafka with KRaft reports any broker as the controller.
 For the standbys and volumes of an Ottla cluster, see "ottla cluster status".`,

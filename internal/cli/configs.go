@@ -68,8 +68,11 @@ func (e funcValue) Type() string           { return e.kind }
 func newConfigs(env *Env) *cobra.Command {
 	f := &scriptFlags{}
 	cmd := &cobra.Command{
-		Use: "kafka-configs.sh", Aliases: []string{"kafka-configs", "configs"}, Hidden: true, Args: usage.NoArgs,
-		Short: "Show and change configurations and quotas with the syntax of Kafka's script",
+		Use:     "kafka-configs.sh",
+		Aliases: []string{"kafka-configs", "configs"},
+		Hidden:  true,
+		Args:    usage.NoArgs,
+		Short:   "Show and change configurations and quotas with the syntax of Kafka's script",
 		Long: `Accepts the flags of Apache Kafka's kafka-configs.sh, and prints the same output for --describe. The
 native equivalents are ottla topic, ottla broker, ottla quota and ottla user.`,
 		Example: `  ottla kafka-configs.sh --bootstrap-server HOST:9092 --describe --all --entity-type brokers --entity-name 1

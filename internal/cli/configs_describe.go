@@ -84,7 +84,8 @@ func scriptUsers(quotas kadm.DescribedClientQuotas, users kadm.DescribedUserSCRA
 			}
 		}
 		out = append(out, &scriptUser{
-			userSummary: userSummary{Name: name, Mechanisms: []userMechanism{}}, Default: isDefault,
+			userSummary: userSummary{Name: name, Mechanisms: []userMechanism{}},
+			Default:     isDefault,
 		})
 		return out[len(out)-1]
 	}

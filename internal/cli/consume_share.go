@@ -101,7 +101,8 @@ func (f *consumeFlags) runShare(cmd *cobra.Command, topic string) error {
 	defer client.Close()
 	c := &shareConsumption{
 		consumption: consumption{flags: f, cmd: cmd, topic: topic},
-		member:      query.On(client).ShareMember(f.share, topic), interrupted: interrupted,
+		member:      query.On(client).ShareMember(f.share, topic),
+		interrupted: interrupted,
 	}
 	err = f.Explain(c.pollShare(ctx))
 	cancel() // limits the time for leaving

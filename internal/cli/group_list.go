@@ -42,7 +42,10 @@ type groupList struct {
 func newGroupList(f *clientFlags) *cobra.Command {
 	l := &groupList{clientFlags: f}
 	cmd := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List groups", Args: usage.NoArgs,
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List groups",
+		Args:    usage.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if l.states, err = choices("--state", l.states, groupStates); err != nil {
 				return err

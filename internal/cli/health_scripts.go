@@ -43,7 +43,9 @@ func (f *clientFlags) bootstrapOnly(cmd *cobra.Command, args []string) error {
 func newClusterID(env *Env) *cobra.Command {
 	f := &clientFlags{}
 	cmd := &cobra.Command{
-		Use: "cluster-id", Short: "Print the id of a running cluster, as kafka-cluster.sh does", Args: f.bootstrapOnly,
+		Use:   "cluster-id",
+		Short: "Print the id of a running cluster, as kafka-cluster.sh does",
+		Args:  f.bootstrapOnly,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.Do(cmd.Context(), func(ctx context.Context, c connect.Admin) error {
 				metadata, err := brokerMetadata(ctx, c)

@@ -343,7 +343,10 @@ func showQuotas(found kadm.DescribedClientQuotas) []shownQuota {
 func newQuotaList(f *clientFlags) *cobra.Command {
 	q := quotaFlags{}
 	cmd := &cobra.Command{
-		Use: "list", Aliases: []string{"ls", "describe"}, Short: "List quotas", Args: usage.NoArgs,
+		Use:     "list",
+		Aliases: []string{"ls", "describe"},
+		Short:   "List quotas",
+		Args:    usage.NoArgs,
 		Long:    "Lists all quotas, or those of a user, a client id or an IP address.\n\n" + quotaHelp,
 		Example: "  ottla quota list\n  ottla quota list --client-id mailer",
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -34,7 +34,9 @@ const (
 
 func newReady(env *Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "ready", Short: "Check whether the broker on this machine is ready", Args: usage.NoArgs,
+		Use:   "ready",
+		Short: "Check whether the broker on this machine is ready",
+		Args:  usage.NoArgs,
 		Long: `Exits with 0 if the broker is ready, and with 1 if it is not. It reads the broker's settings as
 "ottla serve" does, and requests /readyz. If HTTP is off or requires a client certificate, it checks
 that a Kafka listener responds. It needs no credentials, and does not verify the broker's certificate.`,

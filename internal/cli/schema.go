@@ -248,7 +248,9 @@ func (f *registryCommand) listVersions(cmd *cobra.Command, c registryClient, sub
 func (f *registryCommand) show() *cobra.Command {
 	var version, id uint32
 	cmd := &cobra.Command{
-		Use: "show {SUBJECT | --id ID}", Short: "Print a schema", Args: usage.WantArgs(0, 1, "one subject, or --id"),
+		Use:   "show {SUBJECT | --id ID}",
+		Short: "Print a schema",
+		Args:  usage.WantArgs(0, 1, "one subject, or --id"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			byID := cmd.Flags().Changed("id")
 			byVersion := cmd.Flags().Changed("version")

@@ -17,7 +17,8 @@ import (
 func (f *registryCommand) register() *cobra.Command {
 	var file schemaFile
 	cmd := &cobra.Command{
-		Use: "register SUBJECT FILE", Short: "Add a schema to a subject, unless the subject has it already",
+		Use:     "register SUBJECT FILE",
+		Short:   "Add a schema to a subject, unless the subject has it already",
 		Example: "  ottla schema register orders-value order.avsc\n  ottla schema register orders-value order.proto --reference money.proto=money:1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			offered, err := file.read(args[1], cmd.InOrStdin())
@@ -54,7 +55,8 @@ func (f *registryCommand) check() *cobra.Command {
 	var file schemaFile
 	isNew := false
 	cmd := &cobra.Command{
-		Use: "check SUBJECT FILE", Short: "Check whether a schema may be the next version of a subject; exit with 1 if not",
+		Use:   "check SUBJECT FILE",
+		Short: "Check whether a schema may be the next version of a subject; exit with 1 if not",
 		Long: `Check whether a schema may be the next version of a subject; exit with 1 if not.
 
 Any valid schema may be the first version of a new subject. But the check fails if the name seems to

@@ -39,7 +39,8 @@ type deletedRecords struct {
 func newTopicDeleteRecords(f *clientFlags) *cobra.Command {
 	file := ""
 	cmd := &cobra.Command{
-		Use: "delete-records [TOPIC:PARTITION:OFFSET]...", Short: "Delete the oldest records of partitions",
+		Use:   "delete-records [TOPIC:PARTITION:OFFSET]...",
+		Short: "Delete the oldest records of partitions",
 		Long: `Deletes all records before an offset, and prints each partition's new start offset. Offset -1 means
 the end of the partition. The deletion cannot be undone.`,
 		Example: `  ottla topic delete-records orders:0:1000 orders:1:-1

@@ -146,7 +146,11 @@ func (f *clientFlags) abortID(ctx context.Context, cmd *cobra.Command, c txnClie
 		}
 	}
 	return f.Finish(cmd, abortedTxn{
-		ID: id, Executed: execute, ProducerID: d.ProducerID, ProducerEpoch: d.ProducerEpoch, Partitions: d.Partitions,
+		ID:            id,
+		Executed:      execute,
+		ProducerID:    d.ProducerID,
+		ProducerEpoch: d.ProducerEpoch,
+		Partitions:    d.Partitions,
 	}, nil)
 }
 

@@ -31,8 +31,10 @@ type txnDescription struct {
 
 func newTxnDescribe(f *clientFlags) *cobra.Command {
 	return &cobra.Command{
-		Use: "describe ID...", Short: "Show the producer, the state and the partitions of transactional ids",
-		Args: usage.WantArgs(1, -1, "at least one transactional id"), ValidArgsFunction: f.completeTxns,
+		Use:               "describe ID...",
+		Short:             "Show the producer, the state and the partitions of transactional ids",
+		Args:              usage.WantArgs(1, -1, "at least one transactional id"),
+		ValidArgsFunction: f.completeTxns,
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			return describeAll(f, cmd, ids, f.transactions, describeTxnBatch)
 		},
@@ -40,8 +42,12 @@ func newTxnDescribe(f *clientFlags) *cobra.Command {
 }
 
 func describedTxn(t *kmsg.DescribeTransactionsResponseTransactionState, coordinator int32) txnDescription {
-	d := txnDescription{txnSummary: txnSummary{t.TransactionalID, t.State, t.ProducerID, coordinator},
-		ProducerEpoch: t.ProducerEpoch, TimeoutMillis: t.TimeoutMillis, Partitions: []txnPartition{}}
+	d := txnDescription{
+		txnSummary:    txnSummary{t.TransactionalID, t.State, t.ProducerID, coordinator},
+		ProducerEpoch: t.ProducerEpoch,
+		TimeoutMillis: t.TimeoutMillis,
+		Partitions:    []txnPartition{},
+	}
 	if t.StartTimestamp > 0 && txnInProgress(t.State) { // brokers keep the start time after a transaction completes
 		started := time.UnixMilli(t.StartTimestamp).UTC()
 		d.Started = &started

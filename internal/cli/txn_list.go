@@ -42,7 +42,10 @@ type txnFilter struct {
 func newTxnList(f *clientFlags) *cobra.Command {
 	filter := txnFilter{}
 	cmd := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List transactional ids", Args: usage.NoArgs,
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List transactional ids",
+		Args:    usage.NoArgs,
 		Example: `  ottla txn list --state Ongoing --longer-than 10m
   ottla txn list --pattern 'payments-.*'`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -66,7 +66,10 @@ func credentials(
 				m, kafkaIterations, query.ScramIterations)
 		}
 		upserts = append(upserts, kadm.UpsertSCRAM{
-			User: user, Mechanism: m, Iterations: int32(iterations), Password: value[2],
+			User:       user,
+			Mechanism:  m,
+			Iterations: int32(iterations),
+			Password:   value[2],
 		})
 	}
 	for _, name := range unset {

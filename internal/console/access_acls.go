@@ -36,8 +36,10 @@ func formTerms() acl.Terms {
 			}
 			return phrase.Capital(kindName(kind))
 		},
-		Operation: "Operation", Host: "IP address",
-		WithPrefix: `with "Names are prefixes"`, NoPrefix: `without "Names are prefixes"`,
+		Operation:     "Operation",
+		Host:          "IP address",
+		WithPrefix:    `with "Names are prefixes"`,
+		NoPrefix:      `without "Names are prefixes"`,
 		SeveralTopics: "add them one at a time",
 	}
 }
@@ -72,7 +74,9 @@ func (r *request) acls() error {
 	var applies acl.Filter
 	if topic := strings.TrimSpace(r.get("topic")); topic != "" {
 		applies = acl.Filter{
-			Resource: kmsg.ACLResourceTypeTopic, Pattern: kmsg.ACLResourcePatternTypeMatch, Name: &topic,
+			Resource: kmsg.ACLResourceTypeTopic,
+			Pattern:  kmsg.ACLResourcePatternTypeMatch,
+			Name:     &topic,
 		}
 	}
 	all := slices.DeleteFunc(aclRows(rules), func(a aclRow) bool {
@@ -213,6 +217,9 @@ func (r *request) confirmLockout(button string, rules []acl.Rule) error {
 	return r.show("access_note", "access", "ACLs", accessNote{
 		Text: "This change can lock you out. Managing ACLs needs ALTER and DESCRIBE on the cluster. " +
 			"If you lose them and are not a super user, only another administrator can undo the change.",
-		Button: button, Back: "/acls", Rules: aclRows(rules), Fields: r.PostForm,
+		Button: button,
+		Back:   "/acls",
+		Rules:  aclRows(rules),
+		Fields: r.PostForm,
 	})
 }

@@ -249,7 +249,11 @@ func (r *request) auditLogin(user User, c Credentials) {
 		return
 	}
 	l := audit.Login{
-		Actor: actorOf(r.Request), User: user.Name, Mechanism: "PLAIN", Listener: auditListener, More: r.forwardedFor,
+		Actor:     actorOf(r.Request),
+		User:      user.Name,
+		Mechanism: "PLAIN",
+		Listener:  auditListener,
+		More:      r.forwardedFor,
 	}
 	l.Principal = user.Principal
 	if c.Token != "" {

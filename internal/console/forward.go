@@ -72,7 +72,11 @@ func (r *request) confirmForward() error {
 	}
 	text, _ := json.Marshal(last) // marshalling integers cannot fail
 	p := forwardPage{
-		Count: count.Load(), Last: string(text), Partial: at.Partial, Pending: at.Pending, LetterTopic: letterTopic,
+		Count:       count.Load(),
+		Last:        string(text),
+		Partial:     at.Partial,
+		Pending:     at.Pending,
+		LetterTopic: letterTopic,
 	}
 	return r.showForward(&p, nil)
 }

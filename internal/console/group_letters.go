@@ -121,9 +121,13 @@ func (r *request) findLetters(group string, last *groupLetters) *groupLetters {
 func (l *groupLetters) search(ctx context.Context, cluster *query.Client, group string) error {
 	var unreadable error
 	at, err := cluster.Read(ctx, query.Read{
-		Topic: l.Topic.Name, Partition: query.AllPartitions, PartitionsMax: readPartitionsMax, From: query.FromNewest,
-		Limit: lettersShown, ScanMax: lettersScanMax,
-		Match: func(record *kgo.Record) bool { return query.IsLetterOf(record, group) },
+		Topic:         l.Topic.Name,
+		Partition:     query.AllPartitions,
+		PartitionsMax: readPartitionsMax,
+		From:          query.FromNewest,
+		Limit:         lettersShown,
+		ScanMax:       lettersScanMax,
+		Match:         func(record *kgo.Record) bool { return query.IsLetterOf(record, group) },
 	}, query.Sink{
 		Record: func(record *query.Record) error {
 			l.Rows = append(l.Rows, letterRowOf(record))
@@ -141,8 +145,11 @@ func (l *groupLetters) search(ctx context.Context, cluster *query.Client, group 
 
 func letterRowOf(record *query.Record) letterRow {
 	row := letterRow{
-		Partition: record.Partition, Offset: record.Offset, Time: record.Timestamp,
-		Deliveries: query.Unknown, Cause: unknown,
+		Partition:  record.Partition,
+		Offset:     record.Offset,
+		Time:       record.Timestamp,
+		Deliveries: query.Unknown,
+		Cause:      unknown,
 	}
 	letter := query.AsDeadLetter(&record.Record)
 	if !letter.HasPlace() {

@@ -381,7 +381,12 @@ func (r *request) passRecord(m *query.Move) error {
 	from := m.To
 	unreadable := error(nil)
 	q := query.Read{
-		Topic: m.Topic, Partition: m.Partition, From: query.FromOffset, Offset: from, Limit: 1, ScanMax: scanDefault,
+		Topic:     m.Topic,
+		Partition: m.Partition,
+		From:      query.FromOffset,
+		Offset:    from,
+		Limit:     1,
+		ScanMax:   scanDefault,
 	}
 	at, err := r.cluster.Read(r.ctx, q, query.Sink{
 		Record: func(record *query.Record) error {

@@ -29,8 +29,13 @@ const (
 func (r *request) selection(maxLimit int64) (*selection, error) {
 	in := r.get("in")
 	s := &selection{
-		schemas: r.schemas(), message: r.get("message"), format: r.get("format"), Group: r.lettersGroup(),
-		inKey: in == "" || in == "key", inValue: in == "" || in == "value", inHeaders: in == "" || in == "headers",
+		schemas:   r.schemas(),
+		message:   r.get("message"),
+		format:    r.get("format"),
+		Group:     r.lettersGroup(),
+		inKey:     in == "" || in == "key",
+		inValue:   in == "" || in == "value",
+		inHeaders: in == "" || in == "headers",
 	}
 	partition, partitionErr := r.integer("partition", query.AllPartitions, 0, math.MaxInt32)
 	first, firstErr := r.integer("partitions", 0, 0, math.MaxInt32-readPartitionsMax)
@@ -292,7 +297,10 @@ func (r *request) streamMessages() error {
 	}
 	parts := map[string]string{}
 	p := messagesPage{
-		Read: q, Range: rangeOf(&q.Read, at.Partitions), Neighbors: r.neighbors(at), Undecoded: q.undecoded > 0,
+		Read:      q,
+		Range:     rangeOf(&q.Read, at.Partitions),
+		Neighbors: r.neighbors(at),
+		Undecoded: q.undecoded > 0,
 	}
 	for _, name := range []string{"hit-links", "neighbors"} {
 		if err == nil {

@@ -172,8 +172,11 @@ func (r *request) howToGet(missing ...permission) string {
 	var names, commands []string
 	for _, p := range missing {
 		rule := acl.Rule{
-			Resource: p.kind, Name: cmp.Or(p.name, p.kind.String()), Operation: p.op,
-			Principal: cmp.Or(r.principal(), acl.UserType+"USER"), Host: acl.AnyHost,
+			Resource:  p.kind,
+			Name:      cmp.Or(p.name, p.kind.String()),
+			Operation: p.op,
+			Principal: cmp.Or(r.principal(), acl.UserType+"USER"),
+			Host:      acl.AnyHost,
 		}
 		name := p.String()
 		if p.kind == kmsg.ACLResourceTypeGroup && p.name == acl.AnyName { // A client may choose that name.

@@ -83,9 +83,13 @@ func restoreForm(page []byte, action string, fields url.Values, reason string) [
 	if err != nil {
 		return nil
 	}
-	note := &html.Node{Type: html.ElementNode, Data: "p", Attr: []html.Attribute{
-		{Key: "id", Val: "problem"}, {Key: "class", Val: "note bad"}, {Key: "role", Val: "alert"},
-	}}
+	note := &html.Node{
+		Type: html.ElementNode,
+		Data: "p",
+		Attr: []html.Attribute{
+			{Key: "id", Val: "problem"}, {Key: "class", Val: "note bad"}, {Key: "role", Val: "alert"},
+		},
+	}
 	note.AppendChild(&html.Node{Type: html.TextNode, Data: reason})
 	form := submittedForm(root, action, fields)
 	if form != nil && reveal(form) {

@@ -190,9 +190,12 @@ func (r *request) skipsUndecoded() bool { return r.get("undecoded") == "skip" }
 // readHits calls f with each record of s. It then returns an error if records may be missing.
 func (r *request) readHits(s *selection, f func(*query.Record) error) (query.Progress, error) {
 	var incomplete error
-	at, err := r.cluster.Read(r.ctx, s.Read, query.Sink{Record: f, Problem: func(err error) {
-		incomplete = invalid("The result would be incomplete: %v", err)
-	}})
+	at, err := r.cluster.Read(r.ctx, s.Read, query.Sink{
+		Record: f,
+		Problem: func(err error) {
+			incomplete = invalid("The result would be incomplete: %v", err)
+		},
+	})
 	switch {
 	case err != nil || incomplete != nil:
 		err = cmp.Or(err, incomplete)

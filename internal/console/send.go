@@ -117,7 +117,11 @@ func (r *request) sendAgain() error {
 		return errBareLetter
 	}
 	record := &kgo.Record{
-		Topic: old.Topic, Partition: old.Partition, Key: old.Key, Value: old.Value, Headers: slices.Clone(old.Headers),
+		Topic:     old.Topic,
+		Partition: old.Partition,
+		Key:       old.Key,
+		Value:     old.Value,
+		Headers:   slices.Clone(old.Headers),
 	}
 	return r.sendRecord(record, "", r.get("message"))
 }

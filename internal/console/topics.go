@@ -180,7 +180,10 @@ func (r *request) createTopic() error {
 		return err
 	}
 	created, err := r.cluster.CreateTopics(r.ctx, query.NewTopics{
-		Names: []string{name}, Partitions: int32(partitions), Replicas: int16(replicas), Settings: settings,
+		Names:      []string{name},
+		Partitions: int32(partitions),
+		Replicas:   int16(replicas),
+		Settings:   settings,
 	})
 	if err = cmp.Or(err, created[name].Err); err != nil {
 		return err

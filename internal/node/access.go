@@ -67,7 +67,9 @@ const httpLogins, consoleLogins, registryLogins = "http.listener", "http.console
 // created in advance.
 func (a *access) openLogins() (err error) {
 	o := login.Options{
-		Store: users{a.catalog}, Listeners: map[string]login.Listener{}, Logger: a.logger,
+		Store:       users{a.catalog},
+		Listeners:   map[string]login.Listener{},
+		Logger:      a.logger,
 		FailedDelay: a.config.Millis("connection.failed.authentication.delay.ms"),
 	}
 	for _, l := range a.config.Listeners() {
@@ -116,7 +118,9 @@ func loginListener(c *config.Config, l config.Listener) (login.Listener, error) 
 		loginMax[mechanism] = c.LoginMax(l.Name, mechanism)
 	}
 	return login.Listener{
-		Mechanisms: c.Mechanisms(l.Name), Passwords: passwords, LoginMax: loginMax,
+		Mechanisms: c.Mechanisms(l.Name),
+		Passwords:  passwords,
+		LoginMax:   loginMax,
 		OAuth: login.OAuth{
 			JWKS:        c.Text(key("sasl.oauthbearer.jwks.endpoint.url")),
 			Refresh:     c.Millis(key("sasl.oauthbearer.jwks.endpoint.refresh.ms")),

@@ -119,7 +119,9 @@ func profileOf(c *catalog.Catalog, e *member.Entry) *control.Profile {
 	}
 	values := comparedSettings(c, e)
 	p := &control.Profile{
-		Protocols: protocolsOf(e), Authorizes: values["authorizer.class.name"] != "", Keeps: map[string]int64{},
+		Protocols:  protocolsOf(e),
+		Authorizes: values["authorizer.class.name"] != "",
+		Keeps:      map[string]int64{},
 	}
 	for _, key := range limitKeys {
 		p.Keeps[key] = parseLimit(values[key])

@@ -106,16 +106,22 @@ func (c *CommandEvent) Record(trail *audit.Trail) error {
 		return errors.New("this broker does not support the action")
 	}
 	trail.Record(audit.Event{
-		Action: all[at], Actor: audit.Actor{Principal: "OS:" + c.User, Client: "ottla-cli", Machine: c.Machine},
-		Resource: audit.Resource{Kind: "store", Name: c.Store}, Result: c.Result, Reason: c.Reason,
-		Details: []slog.Attr{slog.String("which", c.Which)},
+		Action:   all[at],
+		Actor:    audit.Actor{Principal: "OS:" + c.User, Client: "ottla-cli", Machine: c.Machine},
+		Resource: audit.Resource{Kind: "store", Name: c.Store},
+		Result:   c.Result,
+		Reason:   c.Reason,
+		Details:  []slog.Attr{slog.String("which", c.Which)},
 	})
 	return nil
 }
 
 // AuditCall makes a broker add the event of a command to its audit trail.
 var AuditCall = peers.Call[CommandEvent, struct{}]{
-	Name: "audit", RequestBytesMax: 64 << 10, ResponseBytesMax: 1 << 10, Timeout: time.Second,
+	Name:             "audit",
+	RequestBytesMax:  64 << 10,
+	ResponseBytesMax: 1 << 10,
+	Timeout:          time.Second,
 }
 
 func (c *clusterFront) handleAuditCalls() {

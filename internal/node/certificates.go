@@ -24,7 +24,10 @@ type reloadResult struct {
 // reloadCall makes a broker reload its certificates. A late or repeated call is harmless, because a broker also reloads
 // changed files by itself. The sizes fit a few paths for each listener, and the timeout a slow key derivation.
 var reloadCall = peers.Call[broker.CertificateReload, reloadResult]{
-	Name: "certificates", RequestBytesMax: 64 << 10, ResponseBytesMax: 64 << 10, Timeout: 10 * time.Second,
+	Name:             "certificates",
+	RequestBytesMax:  64 << 10,
+	ResponseBytesMax: 64 << 10,
+	Timeout:          10 * time.Second,
 }
 
 // reloadCertificates implements broker.Options.ReloadCertificates.

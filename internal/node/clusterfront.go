@@ -99,7 +99,12 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 		return nil, err
 	}
 	c.follower = control.NewFollower(control.FollowerOptions{
-		Transport: c, Mux: s.port.Mux(), Catalog: c.catalog, ID: id, Process: process, Status: c.status,
+		Transport: c,
+		Mux:       s.port.Mux(),
+		Catalog:   c.catalog,
+		ID:        id,
+		Process:   process,
+		Status:    c.status,
 		Followed: func() {
 			c.noteLayout()
 			c.applyLease()
@@ -111,7 +116,9 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 		},
 	})
 	c.standing = standing{
-		delay: balanceDelay(c.config, s.clients), last: c.follower.Layout(), trials: map[int32]*member.Trial{},
+		delay:  balanceDelay(c.config, s.clients),
+		last:   c.follower.Layout(),
+		trials: map[int32]*member.Trial{},
 	}
 	s.agreement.Load().catalog.Store(c.catalog)
 	c.openRemoteSources(process)
@@ -191,14 +198,17 @@ func (c *clusterFront) others() ([]member.Other, bool) {
 
 // status returns what this broker reports to the controller.
 func (c *clusterFront) status() control.Status {
-	s := control.Status{Broker: layout.Broker{
-		ID:        c.id,
-		Rack:      c.config.Text("broker.rack"),
-		Address:   c.process.address(),
-		Listeners: addressesOf(c.advertised),
-		Offline:   !c.listeners.isBound(),
-		Database:  c.process.database.identity(),
-	}, KnowsRacks: true}
+	s := control.Status{
+		Broker: layout.Broker{
+			ID:        c.id,
+			Rack:      c.config.Text("broker.rack"),
+			Address:   c.process.address(),
+			Listeners: addressesOf(c.advertised),
+			Offline:   !c.listeners.isBound(),
+			Database:  c.process.database.identity(),
+		},
+		KnowsRacks: true,
+	}
 	s.Drained = c.view.Drained()
 	s.Health = c.health()
 	s.Profile = profileOf(c.catalog, c.process.agreement.Load().self())

@@ -146,7 +146,8 @@ func (n *Node) webIdentity(
 		who.Principal = n.certifiedPrincipal(c.chain)
 		if who.Principal == "" {
 			return nil, &login.Refusal{
-				User: c.name, Reason: "the Kafka listeners require a token or a trusted client certificate",
+				User:   c.name,
+				Reason: "the Kafka listeners require a token or a trusted client certificate",
 			}
 		}
 	}

@@ -76,11 +76,19 @@ func (x *controller) serve(ctx context.Context, h *home) {
 	}
 	here := control.Location{Epoch: h.volume.Epoch(), Address: c.process.address()}
 	c.control.Store(control.StartController(control.ControllerOptions{
-		Location: here, ID: c.id, Transport: c, Mux: c.process.port.Mux(), Probe: c.process.port.Probe, Home: home,
-		CheckOwnership: h.volume.CheckOwnership, Owned: x.started, // opening the home has made a commit since then
-		ProfileOf:   func(e *member.Entry) *control.Profile { return profileOf(c.catalog, e) },
-		Differences: c.process.agreement.Load().list,
-		Members:     c.view.Members, Previous: c.follower.Layout(), Logger: c.logger,
+		Location:       here,
+		ID:             c.id,
+		Transport:      c,
+		Mux:            c.process.port.Mux(),
+		Probe:          c.process.port.Probe,
+		Home:           home,
+		CheckOwnership: h.volume.CheckOwnership,
+		Owned:          x.started, // opening the home has made a commit since then
+		ProfileOf:      func(e *member.Entry) *control.Profile { return profileOf(c.catalog, e) },
+		Differences:    c.process.agreement.Load().list,
+		Members:        c.view.Members,
+		Previous:       c.follower.Layout(),
+		Logger:         c.logger,
 		Growth: func(ctx context.Context, known []uint32) ([]uint32, error) {
 			return volume.Growth(ctx, c.process.store, known)
 		},

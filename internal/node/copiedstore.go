@@ -23,7 +23,10 @@ const (
 
 // presenceCall has no handler. Every version says so, but only to a caller with the secret of its cluster.
 var presenceCall = peers.Call[struct{}, struct{}]{
-	Name: "presence", RequestBytesMax: 1 << 10, ResponseBytesMax: 1 << 10, Timeout: 2 * time.Second,
+	Name:             "presence",
+	RequestBytesMax:  1 << 10,
+	ResponseBytesMax: 1 << 10,
+	Timeout:          2 * time.Second,
 }
 
 // refuseCopiedStore returns an error if brokers of this cluster run with another value of store, and no broker writes

@@ -73,12 +73,20 @@ func (s *clusterProcess) openDatabase() (err error) {
 		return nil
 	}
 	d := &database{
-		rows: s.o.Database, store: s.store, logger: s.o.Logger, metrics: metrics.NewDatabase(), tail: metrics.NewTail(),
-		logID: noLogID, lost: map[uint32]lostVolume{}, closed: member.Rows{},
+		rows:    s.o.Database,
+		store:   s.store,
+		logger:  s.o.Logger,
+		metrics: metrics.NewDatabase(),
+		tail:    metrics.NewTail(),
+		logID:   noLogID,
+		lost:    map[uint32]lostVolume{},
+		closed:  member.Rows{},
 	}
 	if d.rows == nil {
 		d.server, err = postgres.Open(url, postgres.Options{
-			Logger: s.o.Logger, Metrics: d.metrics, Patience: s.startupPatience(),
+			Logger:   s.o.Logger,
+			Metrics:  d.metrics,
+			Patience: s.startupPatience(),
 		})
 		if err != nil {
 			return fmt.Errorf("store.log: %w", err)

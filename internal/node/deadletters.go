@@ -67,8 +67,10 @@ func (d deadLetters) Target(
 		return target, false, err
 	}
 	return sharestate.Target{
-		Topic: t.ID, Partition: index % int32(t.PartitionCount()), // as in Kafka
-		BytesMax: t.BatchBytesMax(), Copies: overrides[catalog.DeadLetterCopyKey] == "true",
+		Topic:     t.ID,
+		Partition: index % int32(t.PartitionCount()), // as in Kafka
+		BytesMax:  t.BatchBytesMax(),
+		Copies:    overrides[catalog.DeadLetterCopyKey] == "true",
 	}, true, nil
 }
 

@@ -66,7 +66,8 @@ func (n *Node) brokersErasure() *overview.Erasure {
 			differences = n.shared.agreement.list()
 		}
 		own := member.Entry{
-			State: member.Serves, Erasure: erasureOf(slices.Collect(n.homes.all), n.config, n.shared != nil),
+			State:   member.Serves,
+			Erasure: erasureOf(slices.Collect(n.homes.all), n.config, n.shared != nil),
 		}
 		return ErasureOf([]member.Entry{own}, differences)
 	}

@@ -19,7 +19,10 @@ const (
 // PauseCall makes a broker delay the commits of its volumes, so that an export can read them as of one moment.
 // Brokers of all versions know the call by the name "hold".
 var PauseCall = peers.Call[struct{}, struct{}]{
-	Name: "hold", RequestBytesMax: 1 << 10, ResponseBytesMax: 1 << 10, Timeout: 2 * time.Second,
+	Name:             "hold",
+	RequestBytesMax:  1 << 10,
+	ResponseBytesMax: 1 << 10,
+	Timeout:          2 * time.Second,
 }
 
 // handlePauses registers the handler of PauseCall. It rejects a pause within PauseGap of the last, so that repeated

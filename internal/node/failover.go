@@ -76,8 +76,13 @@ func ListPossibleLoss(fsys disk.FS, dir, text string, _ volume.Doubt) error {
 // takeover stops it.
 func CompareAfterFailover(ctx context.Context, o volume.Options) (volume.Finding, error) {
 	compared, err := compareVolumes(ctx, volume.Options{
-		Store: o.Store, Database: o.Database, Local: o.Local, Dir: o.Dir, Logger: o.Logger,
-		CacheBytes: min(o.CacheBytes, compareCacheBytes), FreeBytesMin: o.FreeBytesMin,
+		Store:        o.Store,
+		Database:     o.Database,
+		Local:        o.Local,
+		Dir:          o.Dir,
+		Logger:       o.Logger,
+		CacheBytes:   min(o.CacheBytes, compareCacheBytes),
+		FreeBytesMin: o.FreeBytesMin,
 	}, 1)
 	found := volume.Finding{Record: func(fsys disk.FS, dir, timeline string) error {
 		return failover{time.Now(), timeline, compared.awaited[o.Number], o.Number == 0}.write(fsys, dir)

@@ -75,8 +75,10 @@ func (s *clusterProcess) checkDisk() {
 func (s *clusterProcess) fitness() member.Fitness {
 	if stuck, err := s.store.StuckCreate(); err != nil {
 		f := member.Fitness{
-			Problem:  "the broker cannot create objects in the store: " + err.Error(),
-			TooLarge: stuck.Dir, StuckBytes: stuck.Bytes, StuckTotal: stuck.Total,
+			Problem:    "the broker cannot create objects in the store: " + err.Error(),
+			TooLarge:   stuck.Dir,
+			StuckBytes: stuck.Bytes,
+			StuckTotal: stuck.Total,
 		}
 		if stuck.AnySize {
 			f.Stuck = stuck.Dir
@@ -86,7 +88,8 @@ func (s *clusterProcess) fitness() member.Fitness {
 	}
 	if err := s.database.blocker(); err != nil {
 		return member.Fitness{
-			Problem: "the broker cannot use the database: " + err.Error(), Stuck: member.StuckInDatabase,
+			Problem: "the broker cannot use the database: " + err.Error(),
+			Stuck:   member.StuckInDatabase,
 		}
 	}
 	if problem := s.diskProblem.Load(); problem != nil {
@@ -195,7 +198,8 @@ func (c *clusterFront) health() *control.Health {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := &control.Health{
-		Fitness: c.process.fitness(), New: s.delay > 0 && (s.known.IsZero() || time.Now().Before(s.known)),
+		Fitness: c.process.fitness(),
+		New:     s.delay > 0 && (s.known.IsZero() || time.Now().Before(s.known)),
 	}
 	h.Passed = map[int32]int64{}
 	for id, t := range s.trials {

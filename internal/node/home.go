@@ -138,9 +138,19 @@ func (h *home) open(ctx context.Context) error {
 		return err
 	}
 	h.parts = &broker.Home{
-		Share: h.share, Catalog: h.catalog, Producers: h.producers, IDs: h.ids, Groups: h.groups,
-		Transactions: h.transactions, Queues: h.queues, Sources: h.sourceTracker(), Report: h.reportSources,
-		Migrate: h.serveMigration, Instance: h.instance, OffsetsPage: h.offsetsPage, Lag: h.lag,
+		Share:        h.share,
+		Catalog:      h.catalog,
+		Producers:    h.producers,
+		IDs:          h.ids,
+		Groups:       h.groups,
+		Transactions: h.transactions,
+		Queues:       h.queues,
+		Sources:      h.sourceTracker(),
+		Report:       h.reportSources,
+		Migrate:      h.serveMigration,
+		Instance:     h.instance,
+		OffsetsPage:  h.offsetsPage,
+		Lag:          h.lag,
 	}
 	if h.mode != modeSingle {
 		h.parts.Confirm = h.volume.ConfirmOwnership
@@ -243,7 +253,12 @@ func (h *home) openStore(name string, memoryBytes int64, m *metrics.Cold, damage
 		return nil, err
 	}
 	o := coldstate.Options{
-		FS: h.coldFS, Dir: dir, MemoryBytes: memoryBytes, OnFatal: h.goOffline, Metrics: m, Logger: h.logger,
+		FS:               h.coldFS,
+		Dir:              dir,
+		MemoryBytes:      memoryBytes,
+		OnFatal:          h.goOffline,
+		Metrics:          m,
+		Logger:           h.logger,
 		DeferCompactions: name == producersDir, // groups overwrite their keys and depend on fast scans
 		OpenTablesMax:    max(fileBudgetOf(h.config).tables/int(h.share.Modulus), 1),
 	}
@@ -336,7 +351,8 @@ func (h *home) attach() error {
 	}
 	if h.mode != modeSingle { // Only now do the logs know which directories a split has left to be removed.
 		h.volume.SetContent(volume.Content{
-			ErasedBefore: h.logs.ErasedBefore, Lifetime: lifetimes(h.catalog.TryLogConfig),
+			ErasedBefore: h.logs.ErasedBefore,
+			Lifetime:     lifetimes(h.catalog.TryLogConfig),
 		})
 	}
 	return nil

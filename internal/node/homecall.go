@@ -30,9 +30,15 @@ type callLimits struct {
 func newHomeCall[Req, Resp any](
 	name string, l callLimits, serve func(context.Context, *home, *Req) (*Resp, error),
 ) homeCall[Req, Resp] {
-	return homeCall[Req, Resp]{serve: serve, remote: peers.Call[addressed[Req], Resp]{
-		Name: name, RequestBytesMax: l.requestBytes, ResponseBytesMax: l.responseBytes, Timeout: l.timeout,
-	}}
+	return homeCall[Req, Resp]{
+		serve: serve,
+		remote: peers.Call[addressed[Req], Resp]{
+			Name:             name,
+			RequestBytesMax:  l.requestBytes,
+			ResponseBytesMax: l.responseBytes,
+			Timeout:          l.timeout,
+		},
+	}
 }
 
 // do makes the call once.

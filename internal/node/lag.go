@@ -53,8 +53,12 @@ func (h *home) newTracker() *lag.Tracker {
 		pool = h.front.lagPool
 	}
 	return lag.New(lag.Options{
-		Groups: h.groups, NewProber: h.newProber, IsOwner: h.isOwner, Pool: pool, Metrics: h.metrics.Lag,
-		Logger: h.logger,
+		Groups:    h.groups,
+		NewProber: h.newProber,
+		IsOwner:   h.isOwner,
+		Pool:      pool,
+		Metrics:   h.metrics.Lag,
+		Logger:    h.logger,
 	})
 }
 

@@ -51,7 +51,11 @@ func (s *Shared) layout() *layout.Layout {
 		offline := o.Offline || o.State == member.Left
 		if o.Format != 0 {
 			l.Brokers = append(l.Brokers, layout.Broker{
-				ID: o.ID, Rack: o.Rack, Address: o.Address, Listeners: o.Listeners, Offline: offline,
+				ID:        o.ID,
+				Rack:      o.Rack,
+				Address:   o.Address,
+				Listeners: o.Listeners,
+				Offline:   offline,
 			})
 		}
 	}

@@ -97,7 +97,12 @@ func settingsOf(e *member.Entry, own []catalog.StaticConfig) []catalog.StaticCon
 	}
 	for name, value := range given {
 		out = append(out, catalog.StaticConfig{
-			Name: name, Value: value, Explicit: true, Null: value == "", NoValue: true, Type: configkey.String,
+			Name:     name,
+			Value:    value,
+			Explicit: true,
+			Null:     value == "",
+			NoValue:  true,
+			Type:     configkey.String,
 		})
 	}
 	return out

@@ -44,7 +44,8 @@ func (h *home) connectSource(c migrate.Connection, extra ...kgo.Opt) (*kgo.Clien
 func (h *home) loginPolicy() connection.Policy {
 	return connection.Policy{
 		TokenURLs: h.config.List("migrate.token.endpoint.urls"),
-		AWSHosts:  h.config.List("migrate.aws.hosts"), AWSRoles: h.config.List("migrate.aws.roles"),
+		AWSHosts:  h.config.List("migrate.aws.hosts"),
+		AWSRoles:  h.config.List("migrate.aws.roles"),
 	}
 }
 

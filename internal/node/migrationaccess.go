@@ -37,9 +37,12 @@ func serveGroupNames(ctx context.Context, h *home, _ *struct{}) (*reportOf[strin
 // accessTarget returns manager.Options.Access.
 func (h *home) accessTarget(a *access, handlers *broker.Broker) manager.AccessTarget {
 	return manager.AccessTarget{
-		ACLs: a.rules, StoreACLs: handlers.StoreCopiedACLs,
-		Quotas: a.quotas.Entities, CheckQuota: broker.CheckCopiedQuota, StoreQuotas: handlers.StoreCopiedQuotas,
-		HasUser: func(name string) bool { return len(a.logins.Iterations(name)) > 0 },
+		ACLs:        a.rules,
+		StoreACLs:   handlers.StoreCopiedACLs,
+		Quotas:      a.quotas.Entities,
+		CheckQuota:  broker.CheckCopiedQuota,
+		StoreQuotas: handlers.StoreCopiedQuotas,
+		HasUser:     func(name string) bool { return len(a.logins.Iterations(name)) > 0 },
 		Groups: func(ctx context.Context) ([]string, error) {
 			return gatherReports(migrationVolumes{h}.numbers(), func(number uint64) (*reportOf[string], error) {
 				return groupNamesCall.do(ctx, h, number, &struct{}{})

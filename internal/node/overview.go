@@ -22,7 +22,10 @@ type brokerActivity struct {
 }
 
 var activityCall = peers.Call[struct{}, brokerActivity]{
-	Name: "activity", RequestBytesMax: 1 << 10, ResponseBytesMax: 256 << 10, Timeout: 2 * time.Second,
+	Name:             "activity",
+	RequestBytesMax:  1 << 10,
+	ResponseBytesMax: 256 << 10,
+	Timeout:          2 * time.Second,
 }
 
 func (c *clusterFront) serveActivity(context.Context, *struct{}) (*brokerActivity, error) {
@@ -32,11 +35,18 @@ func (c *clusterFront) serveActivity(context.Context, *struct{}) (*brokerActivit
 // activity returns this broker's use of the cluster's store.
 func (n *Node) activity() *brokerActivity {
 	commits, took := n.metrics.Log.Commits()
-	a := &brokerActivity{Volumes: map[uint32]*overview.Use{}, Activity: overview.Activity{
-		Version: n.version, Started: n.started.UnixNano(), Requests: sumOfCounts(n.requests.Requests()),
-		Failures: n.requests.Failures(), FailingSeconds: int64(math.Ceil(n.requests.Failing().Seconds())),
-		Commits: commits, CommitMicros: took.Microseconds(),
-	}}
+	a := &brokerActivity{
+		Volumes: map[uint32]*overview.Use{},
+		Activity: overview.Activity{
+			Version:        n.version,
+			Started:        n.started.UnixNano(),
+			Requests:       sumOfCounts(n.requests.Requests()),
+			Failures:       n.requests.Failures(),
+			FailingSeconds: int64(math.Ceil(n.requests.Failing().Seconds())),
+			Commits:        commits,
+			CommitMicros:   took.Microseconds(),
+		},
+	}
 	if n.cluster != nil {
 		a.Database = overviewOfDatabase(n.cluster.databaseEntry(n.cluster.volumes.homes()))
 	}
@@ -44,8 +54,12 @@ func (n *Node) activity() *brokerActivity {
 		traffic := h.volume.Traffic()
 		usage := h.volume.Usage()
 		a.Volumes[h.share.Number] = &overview.Use{
-			Epoch: h.volume.Epoch(), Bytes: traffic.Bytes, Requests: sumOfCounts(traffic.Requests),
-			NeededBytes: usage.NeededBytes, StoreBytes: usage.StoreBytes, Swept: usage.Swept,
+			Epoch:       h.volume.Epoch(),
+			Bytes:       traffic.Bytes,
+			Requests:    sumOfCounts(traffic.Requests),
+			NeededBytes: usage.NeededBytes,
+			StoreBytes:  usage.StoreBytes,
+			Swept:       usage.Swept,
 		}
 	}
 	return a
@@ -103,11 +117,17 @@ func (c *clusterFront) gatherOverview(ctx context.Context) *overview.Report {
 func newOverview(level int, l *layout.Layout, activity map[int32]*brokerActivity) *overview.Report {
 	// Every version that responds to activityCall also assesses brokers.
 	r := &overview.Report{
-		Level: level, Assessed: level > 1 && activity[l.Controller] != nil, Differences: l.Differences,
+		Level:       level,
+		Assessed:    level > 1 && activity[l.Controller] != nil,
+		Differences: l.Differences,
 	}
 	for _, b := range l.Brokers {
 		out := overview.Broker{
-			ID: b.ID, Rack: b.Rack, Controller: b.ID == l.Controller, Offline: b.Offline, Unfit: b.Unfit,
+			ID:         b.ID,
+			Rack:       b.Rack,
+			Controller: b.ID == l.Controller,
+			Offline:    b.Offline,
+			Unfit:      b.Unfit,
 		}
 		out.Unchecked = b.Flaw == layout.Unchecked
 		out.Drained = b.Flaw == layout.Absent && !b.Offline

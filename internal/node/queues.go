@@ -24,7 +24,9 @@ func (h *home) openQueues() error {
 		return nil
 	}
 	h.queues = sharestate.New(sharestate.Options{
-		Store: h.groupsCold, Config: h.configOfQueues(), MemoryBytes: h.memoryShare("share.state.memory.bytes"),
+		Store:       h.groupsCold,
+		Config:      h.configOfQueues(),
+		MemoryBytes: h.memoryShare("share.state.memory.bytes"),
 		Partitions: func(id [16]byte) (data, state []*partition.Partition) {
 			// In this order, a concurrent deletion does not look like a topic without a state topic.
 			if t, found := h.catalog.StateTopic(id); found {
@@ -36,7 +38,9 @@ func (h *home) openQueues() error {
 			return data, state
 		},
 		DeadLetters: deadLetters{h},
-		OnOffline:   func(err error) { go h.goOffline(err) }, Metrics: h.metrics.Share, Logger: h.logger,
+		OnOffline:   func(err error) { go h.goOffline(err) },
+		Metrics:     h.metrics.Share,
+		Logger:      h.logger,
 	})
 	h.tellOffline(h.queues.SetOffline)
 	return nil

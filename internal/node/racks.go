@@ -14,8 +14,13 @@ import (
 // with different lists would hand the volumes back and forth.
 func racksConfig(level1 bool) catalog.StaticConfig {
 	return catalog.StaticConfig{
-		Name: layout.RacksKey, Type: configkey.List, Null: true, NoValue: true, Dynamic: true, ClusterWide: true,
-		Doc: "The racks that should serve the volumes, with the best one first.",
+		Name:        layout.RacksKey,
+		Type:        configkey.List,
+		Null:        true,
+		NoValue:     true,
+		Dynamic:     true,
+		ClusterWide: true,
+		Doc:         "The racks that should serve the volumes, with the best one first.",
 		Check: func(value string) error {
 			if level1 {
 				return errors.New("the store is at level 1; run `ottla cluster upgrade` first")

@@ -66,8 +66,10 @@ func (missingLog) Value(context.Context, int64) ([]byte, error) { return nil, ca
 // Append implements registry.Log. The new partition may belong to another volume, so the request starts again.
 func (l missingLog) Append(context.Context, []batch.Record) error {
 	_, err := l.catalog.CreateTopic(catalog.TopicSpec{
-		Name: registry.Topic, Partitions: 1, ReplicationFactor: l.replicationFactor("offsets.topic.replication.factor"),
-		Configs: map[string]*string{"cleanup.policy": new("compact")},
+		Name:              registry.Topic,
+		Partitions:        1,
+		ReplicationFactor: l.replicationFactor("offsets.topic.replication.factor"),
+		Configs:           map[string]*string{"cleanup.policy": new("compact")},
 	}, false)
 	if err == nil {
 		l.logger.Info("created the topic of the schema registry", "topic", registry.Topic)

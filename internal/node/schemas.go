@@ -14,8 +14,11 @@ func consoleSchemas(c *config.Config) (*schema.Schemas, error) {
 		return nil, fmt.Errorf("%w: console.proto.types: %w", config.ErrInvalid, err)
 	}
 	schemas, err := schema.New(schema.Options{
-		Registry: c.Text("console.schema.registry.url"), RegistryCA: c.Text("console.schema.registry.ca.location"),
-		ProtoFiles: c.List("console.proto.files"), ProtoPaths: c.List("console.proto.paths"), ProtoTypes: types,
+		Registry:   c.Text("console.schema.registry.url"),
+		RegistryCA: c.Text("console.schema.registry.ca.location"),
+		ProtoFiles: c.List("console.proto.files"),
+		ProtoPaths: c.List("console.proto.paths"),
+		ProtoTypes: types,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: failed to load the schemas of the console: %w", config.ErrInvalid, err)

@@ -175,9 +175,15 @@ func (s *clusterProcess) connect(ctx context.Context) (err error) {
 func (s *clusterProcess) memberOptions(level int) member.Options {
 	c := s.o.Config
 	m := member.Options{
-		Level: level, Store: s.store, Local: s.o.FS, Describe: s.describe, StopMax: c.Millis("shutdown.deadline.ms"),
+		Level:    level,
+		Store:    s.store,
+		Local:    s.o.FS,
+		Describe: s.describe,
+		StopMax:  c.Millis("shutdown.deadline.ms"),
 		Volume: volume.Options{
-			Database: s.database.forVolumes(), ListLoss: ListPossibleLoss, Compare: CompareAfterFailover,
+			Database: s.database.forVolumes(),
+			ListLoss: ListPossibleLoss,
+			Compare:  CompareAfterFailover,
 			Seen: func(ctx context.Context, k logdb.Key) ([]logdb.Mark, error) {
 				return member.LastRows(ctx, s.store, k)
 			},
@@ -185,14 +191,21 @@ func (s *clusterProcess) memberOptions(level int) member.Options {
 				heartbeats, err := member.Entries(ctx, s.store)
 				return member.UsedOriginal(heartbeats, k.Log, server), err
 			},
-			Interval: storeTime(c, "store.commit.interval.ms", volume.IntervalDefault, 0), Dormant: logfile.OldSegments,
-			RowInterval: storeTime(c, "store.commit.interval.ms", 0, 0), // A row costs no request to the bucket.
-			StopBy:      func() time.Time { return *cmp.Or(s.stopBy.Load(), &time.Time{}) },
-			Keep:        deleteDelay(c), EraseDeadline: c.Millis("log.erase.deadline.ms"),
-			CacheBytes: c.Int("store.cache.bytes"), FreeBytesMin: freeBytesMin(c), SecretPrefix: catalog.LogName,
-			Scratch: logfile.IsBeingCleaned, Budget: volume.NewScaledBudget(c.MemoryScale()),
+			Interval:      storeTime(c, "store.commit.interval.ms", volume.IntervalDefault, 0),
+			Dormant:       logfile.OldSegments,
+			RowInterval:   storeTime(c, "store.commit.interval.ms", 0, 0), // A row costs no request to the bucket.
+			StopBy:        func() time.Time { return *cmp.Or(s.stopBy.Load(), &time.Time{}) },
+			Keep:          deleteDelay(c),
+			EraseDeadline: c.Millis("log.erase.deadline.ms"),
+			CacheBytes:    c.Int("store.cache.bytes"),
+			FreeBytesMin:  freeBytesMin(c),
+			SecretPrefix:  catalog.LogName,
+			Scratch:       logfile.IsBeingCleaned,
+			Budget:        volume.NewScaledBudget(c.MemoryScale()),
 		},
-		Listens: s.port.Probe, Logger: s.o.Logger, Probe: s.probe,
+		Listens: s.port.Probe,
+		Logger:  s.o.Logger,
+		Probe:   s.probe,
 		Blocked: func() bool { return s.database.blocker() != nil },
 		Started: func() {
 			s.store.SetPatience(objects.Patience{})

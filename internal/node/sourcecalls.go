@@ -47,7 +47,10 @@ var (
 		Timeout:          2 * time.Second,
 	}
 	findSourcesCall = peers.Call[[]int64, foundSources]{
-		Name: "find-sources", RequestBytesMax: 1 << 20, ResponseBytesMax: 32 << 20, Timeout: 2 * time.Second,
+		Name:             "find-sources",
+		RequestBytesMax:  1 << 20,
+		ResponseBytesMax: 32 << 20,
+		Timeout:          2 * time.Second,
 	}
 )
 
@@ -61,7 +64,8 @@ type remoteSources struct {
 // openRemoteSources creates the broker's outbox, and registers the calls about sources.
 func (c *clusterFront) openRemoteSources(process uint64) {
 	c.sources = &remoteSources{
-		Outbox: sourcestore.NewOutbox(process, c.config.Millis("producer.id.expiration.ms")), front: c,
+		Outbox: sourcestore.NewOutbox(process, c.config.Millis("producer.id.expiration.ms")),
+		front:  c,
 	}
 	mux := c.process.port.Mux()
 	sourceEventsCall.Handle(mux, c.serveSourceEvents)

@@ -23,7 +23,10 @@ type brokerUsage struct {
 
 // usageCall returns when the broker's events have reached the registry.
 var usageCall = peers.Call[struct{}, brokerUsage]{
-	Name: "usage", RequestBytesMax: 1 << 10, ResponseBytesMax: 64 << 10, Timeout: 2 * time.Second,
+	Name:             "usage",
+	RequestBytesMax:  1 << 10,
+	ResponseBytesMax: 64 << 10,
+	Timeout:          2 * time.Second,
 }
 
 func (c *clusterFront) serveUsage(ctx context.Context, _ *struct{}) (*brokerUsage, error) {

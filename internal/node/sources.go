@@ -15,8 +15,13 @@ func (h *home) openSources() error {
 		return sourcestore.Remove(h.coldFS, h.dir) // a child of volume 0 inherits its files
 	}
 	h.sources = sourcestore.Open(sourcestore.Options{
-		FS: h.coldFS, Dir: h.dir, NextID: h.ids.Issued(), Age: h.producers.Age,
-		Expiration: h.config.Millis("producer.id.expiration.ms"), KeepRates: h.mode == modeCluster, Logger: h.logger,
+		FS:         h.coldFS,
+		Dir:        h.dir,
+		NextID:     h.ids.Issued(),
+		Age:        h.producers.Age,
+		Expiration: h.config.Millis("producer.id.expiration.ms"),
+		KeepRates:  h.mode == modeCluster,
+		Logger:     h.logger,
 	})
 	h.birthsBefore = h.sources.Top(0, time.Now()).Births
 	return nil
@@ -42,7 +47,10 @@ func (h *home) refreshSources(now time.Time) {
 			continue
 		}
 		use := metrics.SourceUse{
-			User: a.User, ClientID: a.ClientID, BirthsPerSecond: a.BirthsPerSecond, Living: float64(a.Living),
+			User:            a.User,
+			ClientID:        a.ClientID,
+			BirthsPerSecond: a.BirthsPerSecond,
+			Living:          float64(a.Living),
 		}
 		if a.Source == (sources.Source{}) {
 			use.User = sources.Others

@@ -40,7 +40,10 @@ type idsResponse struct {
 }
 
 var idsCall = peers.Call[idsRequest, idsResponse]{
-	Name: "ids", RequestBytesMax: 1 << 10, ResponseBytesMax: 1 << 10, Timeout: 2 * time.Second,
+	Name:             "ids",
+	RequestBytesMax:  1 << 10,
+	ResponseBytesMax: 1 << 10,
+	Timeout:          2 * time.Second,
 }
 
 // serveIDs handles idsCall.

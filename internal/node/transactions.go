@@ -19,22 +19,28 @@ func (h *home) openTransactions() error {
 		interval = h.volume.Interval
 	}
 	h.transactions = transactor.New(transactor.Options{
-		Topic:      h.internalTopic(transactor.Topic, h.ensureTransactionsTopic),
-		Target:     h.transactionTarget,
-		EndOffsets: h.groups.EndTransaction, Peers: h.txnPeers(),
-		InOrder: h.logs.InOrder(), CommitInterval: interval,
-		PossibleLoss: h.rewind.failedOver, RestoredIDs: h.rewind.restoredIDs,
+		Topic:           h.internalTopic(transactor.Topic, h.ensureTransactionsTopic),
+		Target:          h.transactionTarget,
+		EndOffsets:      h.groups.EndTransaction,
+		Peers:           h.txnPeers(),
+		InOrder:         h.logs.InOrder(),
+		CommitInterval:  interval,
+		PossibleLoss:    h.rewind.failedOver,
+		RestoredIDs:     h.rewind.restoredIDs,
 		PendingBytesMax: h.scaled(transactor.PendingBytesMaxDefault, 2<<20),
 
-		NewID: h.newProducerID, Sources: h.sourceTracker(),
-		Level: h.transactionLevel,
+		NewID:   h.newProducerID,
+		Sources: h.sourceTracker(),
+		Level:   h.transactionLevel,
 		Config: transactor.Config{
 			TimeoutMillisMax: int32(h.config.Int("transaction.max.timeout.ms")),
 			Expiration:       h.config.Millis("transactional.id.expiration.ms"),
 			KeepMillis:       h.keepMillis(txnExpiration, time.Millisecond),
 			CheckInterval:    h.config.Millis("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
 		},
-		Metrics: h.metrics.Transactions, Logger: h.logger, OnOffline: h.onCoordinatorOffline(),
+		Metrics:   h.metrics.Transactions,
+		Logger:    h.logger,
+		OnOffline: h.onCoordinatorOffline(),
 	})
 	h.metrics.Transactions.TimeoutMax.Set(h.config.Millis("transaction.max.timeout.ms").Seconds())
 	h.transactions.Start()
@@ -67,7 +73,8 @@ func (h *home) ensureTransactionsTopic() error {
 	replicas := strconv.FormatInt(h.config.Int("transaction.state.log.min.isr"), 10)
 	segment := strconv.FormatInt(h.config.Int("transaction.state.log.segment.bytes"), 10)
 	return h.catalog.EnsureInternalTopic(catalog.TopicSpec{
-		Name: transactor.Topic, Partitions: int32(h.config.Int("transaction.state.log.num.partitions")),
+		Name:              transactor.Topic,
+		Partitions:        int32(h.config.Int("transaction.state.log.num.partitions")),
 		ReplicationFactor: h.replicationFactor("transaction.state.log.replication.factor"),
 		Configs: map[string]*string{
 			"cleanup.policy":      &policy,

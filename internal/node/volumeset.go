@@ -129,7 +129,11 @@ func entriesOf(homes []*home) (out []member.VolumeEntry) {
 	for _, h := range homes {
 		v := h.volume
 		out = append(out, member.VolumeEntry{
-			Share: h.share, Epoch: v.Epoch(), Run: h.catalog.Run(), Position: v.Position(), Traffic: v.Traffic(),
+			Share:    h.share,
+			Epoch:    v.Epoch(),
+			Run:      h.catalog.Run(),
+			Position: v.Position(),
+			Traffic:  v.Traffic(),
 		})
 	}
 	return out

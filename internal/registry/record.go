@@ -256,7 +256,11 @@ func decodeValue(r batch.Record) (*version, error) {
 		return nil, errors.New("its value lacks a schema or a valid id")
 	}
 	v := &version{
-		subject: value.Subject, number: value.Version, id: value.ID, offset: r.Offset, bytes: int32(len(r.Value)),
+		subject: value.Subject,
+		number:  value.Version,
+		id:      value.ID,
+		offset:  r.Offset,
+		bytes:   int32(len(r.Value)),
 	}
 	of := content{Type: value.Type, References: value.References, Schema: *value.Schema}
 	v.sketch, v.text = of.sketch(), of.textHash()

@@ -94,9 +94,14 @@ type Registry struct {
 // New returns a registry, which reads nothing yet.
 func New(log Log, clusterID string, logger *slog.Logger) *Registry {
 	r := &Registry{
-		log: log, clusterID: clusterID, logger: logger,
-		writing: make(chan struct{}, 1), following: make(chan struct{}, 1), workers: make(chan struct{}, workersMax),
-		large: make(chan struct{}, largeMax), checking: make(chan struct{}, checksMax),
+		log:       log,
+		clusterID: clusterID,
+		logger:    logger,
+		writing:   make(chan struct{}, 1),
+		following: make(chan struct{}, 1),
+		workers:   make(chan struct{}, workersMax),
+		large:     make(chan struct{}, largeMax),
+		checking:  make(chan struct{}, checksMax),
 	}
 	r.index.Store(newIndex())
 	r.cache.byOffset = map[int64]*stored{}

@@ -149,14 +149,17 @@ func (v *validator) counting(format *jsonschema.Format) *jsonschema.Format {
 	if format == nil {
 		format = &jsonschema.Format{Validate: func(any) error { return nil }}
 	}
-	return &jsonschema.Format{Name: format.Name, Validate: func(value any) error {
-		v.steps--
-		if v.steps < 0 || time.Now().After(v.deadline) {
-			v.steps = -1
-			return errValidationLimit
-		}
-		return format.Validate(value)
-	}}
+	return &jsonschema.Format{
+		Name: format.Name,
+		Validate: func(value any) error {
+			v.steps--
+			if v.steps < 0 || time.Now().After(v.deadline) {
+				v.steps = -1
+				return errValidationLimit
+			}
+			return format.Validate(value)
+		},
+	}
 }
 
 // appendValid appends text to dst if it conforms to the schema.

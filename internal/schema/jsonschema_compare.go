@@ -56,8 +56,10 @@ func compareJSONSchemas(ctx context.Context, reader, writer *jsonDefinition) ([]
 		return nil, err
 	}
 	c := &jsonComparison{
-		comparison: newComparison[jsonPair](ctx), classes: classes,
-		branches: map[*subschema]map[int]bool{}, enums: map[subschema]map[string]string{},
+		comparison: newComparison[jsonPair](ctx),
+		classes:    classes,
+		branches:   map[*subschema]map[int]bool{},
+		enums:      map[subschema]map[string]string{},
 	}
 	found := c.reads(reader.root, writer.root)
 	return found, c.err

@@ -162,7 +162,11 @@ func (s *suite) securedBroker(v *securedEnv) (*broker, error) {
 		kgo.SASL(scram.Auth{User: adminUser, Pass: adminPassword}.AsSha512Mechanism()),
 	}
 	b := &broker{
-		name: "secured ottla", bootstrap: v.sasl, login: login, data: v.file("data"), log: v.file("broker.log"),
+		name:      "secured ottla",
+		bootstrap: v.sasl,
+		login:     login,
+		data:      v.file("data"),
+		log:       v.file("broker.log"),
 	}
 	return b, b.useOttla(harness.Options{
 		Binary:    s.options.ottla,

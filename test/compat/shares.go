@@ -67,7 +67,10 @@ func (s *suite) shareChecks(ctx context.Context) {
 // shareScenario runs a method of java/Shares.java for the topic and group with the given name.
 func (s *suite) shareScenario(ctx context.Context, name, method, what string) bool {
 	ctx = about(ctx, subject{
-		Group: "clients", Client: inProcess["java"], Version: s.versions["java"], Area: "reads in a share group",
+		Group:   "clients",
+		Client:  inProcess["java"],
+		Version: s.versions["java"],
+		Area:    "reads in a share group",
 	})
 	return s.check(ctx, "java share group "+what, func(ctx context.Context) error {
 		_, err := s.jvm.call(ctx, map[string]any{
@@ -117,7 +120,8 @@ func (s *suite) shareTools(ctx context.Context) {
 		var recs []record
 		for i := range 10 {
 			recs = append(recs, record{
-				timestamp: int64(1_700_000_000_000 + i*1000), value: fmt.Appendf(nil, "job%d", i),
+				timestamp: int64(1_700_000_000_000 + i*1000),
+				value:     fmt.Appendf(nil, "job%d", i),
 			})
 		}
 		return (&franzClient{s: s}).produce(ctx, "jobs", "", recs)

@@ -84,7 +84,9 @@ func (t *twin) start(ctx context.Context) (err error) {
 		return err
 	}
 	t.process, err = harness.NewTarget(harness.Options{
-		Binary: t.suite.options.ottla, Data: filepath.Join(t.dir, "data"), Log: filepath.Join(t.dir, "stdout.log"),
+		Binary: t.suite.options.ottla,
+		Data:   filepath.Join(t.dir, "data"),
+		Log:    filepath.Join(t.dir, "stdout.log"),
 		Settings: []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 			"super.users=User:ANONYMOUS", "log.retention.ms=-1"},
 	})
@@ -126,8 +128,13 @@ func (t *twin) populate(ctx context.Context) error {
 	}
 	var records []*kgo.Record
 	for i := range 40 {
-		records = append(records, &kgo.Record{Topic: []string{"top-a", "top-b"}[i/20], Partition: int32(i / 10 % 2),
-			Key: []byte{byte(i)}, Value: []byte("v"), Timestamp: time.Date(2020, 1, 1, i%10, 0, 0, 0, time.UTC)})
+		records = append(records, &kgo.Record{
+			Topic:     []string{"top-a", "top-b"}[i/20],
+			Partition: int32(i / 10 % 2),
+			Key:       []byte{byte(i)},
+			Value:     []byte("v"),
+			Timestamp: time.Date(2020, 1, 1, i%10, 0, 0, 0, time.UTC),
+		})
 	}
 	if err := t.client.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return err
@@ -231,7 +238,8 @@ func (r *stateReader) configs(ctx context.Context, kind kmsg.ConfigResourceType,
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range names {
 		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
-			ResourceType: kind, ResourceName: name,
+			ResourceType: kind,
+			ResourceName: name,
 		})
 	}
 	resp, err := req.RequestWith(ctx, r.client)

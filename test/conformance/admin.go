@@ -48,7 +48,9 @@ func (s *Script) deleteTopic(a *args) exchange {
 func (s *Script) createPartitions(a *args) exchange {
 	topic := kmsg.CreatePartitionsRequestTopic{Count: int32(a.number("partitions", 1)), Topic: s.names.sent(a.word())}
 	r := &kmsg.CreatePartitionsRequest{
-		Version: 3, TimeoutMillis: 30_000, Topics: []kmsg.CreatePartitionsRequestTopic{topic},
+		Version:       3,
+		TimeoutMillis: 30_000,
+		Topics:        []kmsg.CreatePartitionsRequestTopic{topic},
 	}
 	show := func(resp kmsg.Response) string {
 		return codeName(resp.(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode)
@@ -60,16 +62,23 @@ func (s *Script) createPartitions(a *args) exchange {
 
 func (s *Script) deleteRecords(a *args) exchange {
 	p := head(a.places())
-	r := &kmsg.DeleteRecordsRequest{Version: 2, TimeoutMillis: 30_000, Topics: []kmsg.DeleteRecordsRequestTopic{
-		{
-			Topic: p.topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{
-				{Partition: p.partition, Offset: p.offset},
+	r := &kmsg.DeleteRecordsRequest{
+		Version:       2,
+		TimeoutMillis: 30_000,
+		Topics: []kmsg.DeleteRecordsRequestTopic{
+			{
+				Topic: p.topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{
+					{Partition: p.partition, Offset: p.offset},
+				},
 			},
 		},
-	}}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		return codeName(resp.(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0].ErrorCode)
-	}}
+	}
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			return codeName(resp.(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0].ErrorCode)
+		},
+	}
 }
 
 // awaitLogs waits until the broker serves all partitions of a topic or, if exist is false, none of them. A broker may
@@ -115,13 +124,16 @@ func (s *Script) findCoordinator(a *args) exchange {
 		r.CoordinatorType = 1
 	}
 	r.CoordinatorKeys = []string{r.CoordinatorKey}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		r := resp.(*kmsg.FindCoordinatorResponse)
-		if r.Version < 4 {
-			return codeName(r.ErrorCode)
-		}
-		return codeName(r.Coordinators[0].ErrorCode)
-	}}
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			r := resp.(*kmsg.FindCoordinatorResponse)
+			if r.Version < 4 {
+				return codeName(r.ErrorCode)
+			}
+			return codeName(r.Coordinators[0].ErrorCode)
+		},
+	}
 }
 
 const feature = "transaction.version"
@@ -147,21 +159,24 @@ func apiVersions() *kmsg.ApiVersionsRequest {
 func (s *Script) apiVersions(a *args) exchange {
 	keys, _ := a.list("keys")
 	name := a.text("feature", feature)
-	return exchange{req: apiVersions(), show: func(resp kmsg.Response) string {
-		r := resp.(*kmsg.ApiVersionsResponse)
-		lines := []string{fmt.Sprintf("%s=%d", name, level(r, name))}
-		for _, f := range r.SupportedFeatures {
-			if f.Name == name {
-				lines[0] += fmt.Sprintf(" of %d-%d", f.MinVersion, f.MaxVersion)
+	return exchange{
+		req: apiVersions(),
+		show: func(resp kmsg.Response) string {
+			r := resp.(*kmsg.ApiVersionsResponse)
+			lines := []string{fmt.Sprintf("%s=%d", name, level(r, name))}
+			for _, f := range r.SupportedFeatures {
+				if f.Name == name {
+					lines[0] += fmt.Sprintf(" of %d-%d", f.MinVersion, f.MaxVersion)
+				}
 			}
-		}
-		for _, k := range r.ApiKeys {
-			if slices.Contains(keys, fmt.Sprint(k.ApiKey)) {
-				lines = append(lines, fmt.Sprintf("%s %d-%d", kmsg.NameForKey(k.ApiKey), k.MinVersion, k.MaxVersion))
+			for _, k := range r.ApiKeys {
+				if slices.Contains(keys, fmt.Sprint(k.ApiKey)) {
+					lines = append(lines, fmt.Sprintf("%s %d-%d", kmsg.NameForKey(k.ApiKey), k.MinVersion, k.MaxVersion))
+				}
 			}
-		}
-		return strings.Join(lines, "\n")
-	}}
+			return strings.Join(lines, "\n")
+		},
+	}
 }
 
 func (s *Script) updateFeatures(a *args) exchange {

@@ -26,13 +26,15 @@ func (s *Script) setConfig(a *args) exchange {
 			break
 		}
 		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			Name: c.Key, Value: &c.Vals[0],
+			Name:  c.Key,
+			Value: &c.Vals[0],
 		})
 		keys = append(keys, c.Key)
 		wanted = append(wanted, c.Key+"="+c.Vals[0])
 	}
 	r := &kmsg.IncrementalAlterConfigsRequest{
-		Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource},
+		Version:   1,
+		Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource},
 	}
 	show := func(resp kmsg.Response) string {
 		return codeName(resp.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode)
@@ -53,16 +55,20 @@ func (s *Script) getConfig(a *args) exchange {
 
 func describeConfig(kind kmsg.ConfigResourceType, name string, keys []string) exchange {
 	r := &kmsg.DescribeConfigsRequest{
-		Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{
+		Version: 4,
+		Resources: []kmsg.DescribeConfigsRequestResource{
 			{ResourceType: kind, ResourceName: name, ConfigNames: keys},
 		},
 	}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		resource := resp.(*kmsg.DescribeConfigsResponse).Resources[0]
-		var lines []string
-		for _, c := range resource.Configs {
-			lines = append(lines, c.Name+"="+orNull(c.Value))
-		}
-		return resultText(resource.ErrorCode, lines)
-	}}
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			resource := resp.(*kmsg.DescribeConfigsResponse).Resources[0]
+			var lines []string
+			for _, c := range resource.Configs {
+				lines = append(lines, c.Name+"="+orNull(c.Value))
+			}
+			return resultText(resource.ErrorCode, lines)
+		},
+	}
 }

@@ -15,10 +15,13 @@ func (s *Script) initProducer(a *args) exchange {
 	r.TransactionalID = a.optional("id")
 	r.TransactionTimeoutMillis = int32(a.number("timeout", 60_000))
 	r.ProducerID, r.ProducerEpoch = a.producer()
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		r := resp.(*kmsg.InitProducerIDResponse)
-		return codeName(r.ErrorCode) + " " + s.names.producer(r.ProducerID, r.ProducerEpoch)
-	}}
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			r := resp.(*kmsg.InitProducerIDResponse)
+			return codeName(r.ErrorCode) + " " + s.names.producer(r.ProducerID, r.ProducerEpoch)
+		},
+	}
 }
 
 // bump repeats InitProducerId until the producer reaches the specified epoch.
@@ -29,10 +32,13 @@ func (s *Script) bump(ctx context.Context, a *args) (string, error) {
 		return "", err
 	}
 	var last *kmsg.InitProducerIDResponse
-	step := exchange{req: e.req, show: func(resp kmsg.Response) string {
-		last = resp.(*kmsg.InitProducerIDResponse)
-		return e.show(resp)
-	}}
+	step := exchange{
+		req: e.req,
+		show: func(resp kmsg.Response) string {
+			last = resp.(*kmsg.InitProducerIDResponse)
+			return e.show(resp)
+		},
+	}
 	for {
 		text, err := s.ready(ctx, step, "", nil)
 		if err != nil || !strings.HasPrefix(text, "ok") || last.ProducerEpoch >= wanted {
@@ -100,9 +106,12 @@ func (s *Script) addOffsets(a *args) exchange {
 	r.Version = a.version(4)
 	r.TransactionalID, r.Group = a.name("id"), a.name("group")
 	r.ProducerID, r.ProducerEpoch = a.producer()
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		return codeName(resp.(*kmsg.AddOffsetsToTxnResponse).ErrorCode)
-	}}
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			return codeName(resp.(*kmsg.AddOffsetsToTxnResponse).ErrorCode)
+		},
+	}
 }
 
 func (s *Script) endTxn(a *args) exchange {
@@ -167,22 +176,25 @@ func (s *Script) describeTransactions(a *args) exchange {
 	for _, id := range ids {
 		r.TransactionalIDs = append(r.TransactionalIDs, s.names.sent(id))
 	}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		var lines []string
-		for _, t := range resp.(*kmsg.DescribeTransactionsResponse).TransactionStates {
-			line := s.names.shown(t.TransactionalID) + " " + codeName(t.ErrorCode)
-			if t.ErrorCode == 0 {
-				started := "not-started"
-				if t.StartTimestamp > 0 {
-					started = "started"
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			var lines []string
+			for _, t := range resp.(*kmsg.DescribeTransactionsResponse).TransactionStates {
+				line := s.names.shown(t.TransactionalID) + " " + codeName(t.ErrorCode)
+				if t.ErrorCode == 0 {
+					started := "not-started"
+					if t.StartTimestamp > 0 {
+						started = "started"
+					}
+					line += fmt.Sprintf(" %s %s timeout=%d %s",
+						t.State, s.names.producer(t.ProducerID, t.ProducerEpoch), t.TimeoutMillis, started)
 				}
-				line += fmt.Sprintf(" %s %s timeout=%d %s",
-					t.State, s.names.producer(t.ProducerID, t.ProducerEpoch), t.TimeoutMillis, started)
+				lines = append(lines, line+s.partitionsText(t.Topics))
 			}
-			lines = append(lines, line+s.partitionsText(t.Topics))
-		}
-		return strings.Join(lines, "\n")
-	}}
+			return strings.Join(lines, "\n")
+		},
+	}
 }
 
 // partitionsText formats the partitions of a transaction. It omits the partition numbers of __consumer_offsets, because
@@ -217,20 +229,23 @@ func (s *Script) listTransactions(a *args) exchange {
 		pattern = "(?:" + pattern + ")" + strings.ReplaceAll(s.names.suffix, ".", `\.`)
 		r.TransactionalIDPattern = &pattern
 	}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		r := resp.(*kmsg.ListTransactionsResponse)
-		var lines []string
-		for _, t := range r.TransactionStates {
-			if s.names.ours(t.TransactionalID) {
-				lines = append(lines, fmt.Sprintf("%s %s %s",
-					s.names.shown(t.TransactionalID), s.names.pid(t.ProducerID), t.TransactionState))
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			r := resp.(*kmsg.ListTransactionsResponse)
+			var lines []string
+			for _, t := range r.TransactionStates {
+				if s.names.ours(t.TransactionalID) {
+					lines = append(lines, fmt.Sprintf("%s %s %s",
+						s.names.shown(t.TransactionalID), s.names.pid(t.ProducerID), t.TransactionState))
+				}
 			}
-		}
-		slices.Sort(lines)
-		head := codeName(r.ErrorCode)
-		if len(r.UnknownStateFilters) > 0 {
-			head += " unknown states: " + strings.Join(r.UnknownStateFilters, " ")
-		}
-		return strings.Join(append([]string{head}, lines...), "\n")
-	}}
+			slices.Sort(lines)
+			head := codeName(r.ErrorCode)
+			if len(r.UnknownStateFilters) > 0 {
+				head += " unknown states: " + strings.Join(r.UnknownStateFilters, " ")
+			}
+			return strings.Join(append([]string{head}, lines...), "\n")
+		},
+	}
 }

@@ -28,16 +28,19 @@ func (s *Script) txnOffsetCommit(a *args) exchange {
 		}
 		r.Topics = append(r.Topics, topic)
 	}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		var lines []string
-		for _, t := range resp.(*kmsg.TxnOffsetCommitResponse).Topics {
-			for _, p := range t.Partitions {
-				lines = append(lines, fmt.Sprintf("%s:%d %s",
-					s.topicName(t.Topic, t.TopicID), p.Partition, codeName(p.ErrorCode)))
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			var lines []string
+			for _, t := range resp.(*kmsg.TxnOffsetCommitResponse).Topics {
+				for _, p := range t.Partitions {
+					lines = append(lines, fmt.Sprintf("%s:%d %s",
+						s.topicName(t.Topic, t.TopicID), p.Partition, codeName(p.ErrorCode)))
+				}
 			}
-		}
-		return sorted(lines)
-	}}
+			return sorted(lines)
+		},
+	}
 }
 
 func (s *Script) offsetCommit(a *args) exchange {
@@ -57,16 +60,19 @@ func (s *Script) offsetCommit(a *args) exchange {
 		}
 		r.Topics = append(r.Topics, topic)
 	}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		var lines []string
-		for _, t := range resp.(*kmsg.OffsetCommitResponse).Topics {
-			for _, p := range t.Partitions {
-				lines = append(lines, fmt.Sprintf("%s:%d %s",
-					s.topicName(t.Topic, t.TopicID), p.Partition, codeName(p.ErrorCode)))
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			var lines []string
+			for _, t := range resp.(*kmsg.OffsetCommitResponse).Topics {
+				for _, p := range t.Partitions {
+					lines = append(lines, fmt.Sprintf("%s:%d %s",
+						s.topicName(t.Topic, t.TopicID), p.Partition, codeName(p.ErrorCode)))
+				}
 			}
-		}
-		return sorted(lines)
-	}}
+			return sorted(lines)
+		},
+	}
 }
 
 func (s *Script) offsetFetch(a *args) exchange {
@@ -85,21 +91,24 @@ func (s *Script) offsetFetch(a *args) exchange {
 		group.Topics = append(group.Topics, topic)
 	}
 	r.Groups = append(r.Groups, group)
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		var lines []string
-		for _, g := range resp.(*kmsg.OffsetFetchResponse).Groups {
-			if g.ErrorCode != 0 {
-				lines = append(lines, codeName(g.ErrorCode))
-			}
-			for _, t := range g.Topics {
-				for _, p := range t.Partitions {
-					lines = append(lines, fmt.Sprintf("%s:%d %s %d",
-						s.topicName(t.Topic, t.TopicID), p.Partition, codeName(p.ErrorCode), p.Offset))
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			var lines []string
+			for _, g := range resp.(*kmsg.OffsetFetchResponse).Groups {
+				if g.ErrorCode != 0 {
+					lines = append(lines, codeName(g.ErrorCode))
+				}
+				for _, t := range g.Topics {
+					for _, p := range t.Partitions {
+						lines = append(lines, fmt.Sprintf("%s:%d %s %d",
+							s.topicName(t.Topic, t.TopicID), p.Partition, codeName(p.ErrorCode), p.Offset))
+					}
 				}
 			}
-		}
-		return sorted(lines)
-	}}
+			return sorted(lines)
+		},
+	}
 }
 
 // joinGroup creates a stable classic group with one member, or makes that member rejoin.
@@ -117,10 +126,13 @@ func (s *Script) joinGroup(ctx context.Context, a *args) (string, error) {
 		return "", err
 	}
 	var joined *kmsg.JoinGroupResponse
-	join := exchange{req: r, show: func(resp kmsg.Response) string {
-		joined = resp.(*kmsg.JoinGroupResponse)
-		return codeName(joined.ErrorCode)
-	}}
+	join := exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			joined = resp.(*kmsg.JoinGroupResponse)
+			return codeName(joined.ErrorCode)
+		},
+	}
 	text, err := s.ready(ctx, join, "", nil)
 	if err == nil && text == kerr.MemberIDRequired.Message {
 		r.MemberID = joined.MemberID
@@ -155,12 +167,15 @@ func (s *Script) joinConsumerGroup(ctx context.Context, a *args) (string, error)
 	if err := a.done(); err != nil {
 		return "", err
 	}
-	join := exchange{req: r, show: func(resp kmsg.Response) string {
-		joined := resp.(*kmsg.ConsumerGroupHeartbeatResponse)
-		if joined.ErrorCode != 0 || joined.MemberID == nil {
-			return codeName(joined.ErrorCode)
-		}
-		return fmt.Sprintf("ok gen=%d %s", joined.MemberEpoch, s.names.members.name("member", *joined.MemberID))
-	}}
+	join := exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			joined := resp.(*kmsg.ConsumerGroupHeartbeatResponse)
+			if joined.ErrorCode != 0 || joined.MemberID == nil {
+				return codeName(joined.ErrorCode)
+			}
+			return fmt.Sprintf("ok gen=%d %s", joined.MemberEpoch, s.names.members.name("member", *joined.MemberID))
+		},
+	}
 	return s.ready(ctx, join, "", nil)
 }

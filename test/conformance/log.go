@@ -30,19 +30,22 @@ func (s *Script) produce(a *args) exchange {
 		}
 		r.Topics = append(r.Topics, topic)
 	}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		var lines []string
-		for _, t := range resp.(*kmsg.ProduceResponse).Topics {
-			for _, p := range t.Partitions {
-				line := fmt.Sprintf("%s:%d %s", s.topicName(t.Topic, t.TopicID), p.Partition, codeName(p.ErrorCode))
-				if p.ErrorCode == 0 {
-					line += fmt.Sprintf(" offset=%d", p.BaseOffset)
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			var lines []string
+			for _, t := range resp.(*kmsg.ProduceResponse).Topics {
+				for _, p := range t.Partitions {
+					line := fmt.Sprintf("%s:%d %s", s.topicName(t.Topic, t.TopicID), p.Partition, codeName(p.ErrorCode))
+					if p.ErrorCode == 0 {
+						line += fmt.Sprintf(" offset=%d", p.BaseOffset)
+					}
+					lines = append(lines, line)
 				}
-				lines = append(lines, line)
 			}
-		}
-		return sorted(lines)
-	}}
+			return sorted(lines)
+		},
+	}
 }
 
 // batchOf builds the batch that a produce command describes.
@@ -115,19 +118,22 @@ func (s *Script) fetch(a *args) exchange {
 		}
 		r.Topics = append(r.Topics, topic)
 	}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		r := resp.(*kmsg.FetchResponse)
-		if r.ErrorCode != 0 {
-			return codeName(r.ErrorCode)
-		}
-		var lines []string
-		for _, t := range r.Topics {
-			for _, p := range t.Partitions {
-				lines = append(lines, s.fetched(s.topicName(t.Topic, t.TopicID), p)...)
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			r := resp.(*kmsg.FetchResponse)
+			if r.ErrorCode != 0 {
+				return codeName(r.ErrorCode)
 			}
-		}
-		return strings.Join(lines, "\n")
-	}}
+			var lines []string
+			for _, t := range r.Topics {
+				for _, p := range t.Partitions {
+					lines = append(lines, s.fetched(s.topicName(t.Topic, t.TopicID), p)...)
+				}
+			}
+			return strings.Join(lines, "\n")
+		},
+	}
 }
 
 // fetched formats one partition of a Fetch response: a line of offsets, and then a line for each batch.
@@ -218,16 +224,19 @@ func (s *Script) listOffsets(a *args) exchange {
 	for _, t := range a.topics() {
 		r.Topics = append(r.Topics, listOffsetsTopic(t.name, t.partitions(), at))
 	}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		var lines []string
-		for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
-			for _, p := range t.Partitions {
-				lines = append(lines, fmt.Sprintf("%s:%d %s %d",
-					s.names.shown(t.Topic), p.Partition, codeName(p.ErrorCode), p.Offset))
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			var lines []string
+			for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
+				for _, p := range t.Partitions {
+					lines = append(lines, fmt.Sprintf("%s:%d %s %d",
+						s.names.shown(t.Topic), p.Partition, codeName(p.ErrorCode), p.Offset))
+				}
 			}
-		}
-		return sorted(lines)
-	}}
+			return sorted(lines)
+		},
+	}
 }
 
 func listOffsetsTopic(name string, partitions []int32, at int64) kmsg.ListOffsetsRequestTopic {
@@ -259,18 +268,21 @@ func (s *Script) writeTxnMarkers(a *args) exchange {
 		m.Topics = append(m.Topics, topic)
 	}
 	r.Markers = append(r.Markers, m)
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		var lines []string
-		for _, m := range resp.(*kmsg.WriteTxnMarkersResponse).Markers {
-			for _, t := range m.Topics {
-				for _, p := range t.Partitions {
-					lines = append(lines, fmt.Sprintf("%s:%d %s",
-						s.names.shown(t.Topic), p.Partition, codeName(p.ErrorCode)))
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			var lines []string
+			for _, m := range resp.(*kmsg.WriteTxnMarkersResponse).Markers {
+				for _, t := range m.Topics {
+					for _, p := range t.Partitions {
+						lines = append(lines, fmt.Sprintf("%s:%d %s",
+							s.names.shown(t.Topic), p.Partition, codeName(p.ErrorCode)))
+					}
 				}
 			}
-		}
-		return sorted(lines)
-	}}
+			return sorted(lines)
+		},
+	}
 }
 
 func (s *Script) describeProducers(a *args) exchange {
@@ -281,17 +293,20 @@ func (s *Script) describeProducers(a *args) exchange {
 		topic.Topic, topic.Partitions = t.name, t.partitions()
 		r.Topics = append(r.Topics, topic)
 	}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		var lines []string
-		for _, t := range resp.(*kmsg.DescribeProducersResponse).Topics {
-			for _, p := range t.Partitions {
-				lines = append(lines, fmt.Sprintf("%s:%d %s",
-					s.names.shown(t.Topic), p.Partition, codeName(p.ErrorCode)))
-				lines = append(lines, s.producersText(p.ActiveProducers)...)
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			var lines []string
+			for _, t := range resp.(*kmsg.DescribeProducersResponse).Topics {
+				for _, p := range t.Partitions {
+					lines = append(lines, fmt.Sprintf("%s:%d %s",
+						s.names.shown(t.Topic), p.Partition, codeName(p.ErrorCode)))
+					lines = append(lines, s.producersText(p.ActiveProducers)...)
+				}
 			}
-		}
-		return strings.Join(lines, "\n")
-	}}
+			return strings.Join(lines, "\n")
+		},
+	}
 }
 
 func (s *Script) producersText(active []kmsg.DescribeProducersResponseTopicPartitionActiveProducer) (lines []string) {

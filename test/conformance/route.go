@@ -85,7 +85,8 @@ func (r *router) inSession(
 		addr := r.addr
 		if r.cluster && topic != [16]byte{} {
 			resp, err := r.to(r.addr).request(ctx, &kmsg.MetadataRequest{
-				Version: 12, Topics: []kmsg.MetadataRequestTopic{{TopicID: topic}},
+				Version: 12,
+				Topics:  []kmsg.MetadataRequestTopic{{TopicID: topic}},
 			})
 			if err != nil {
 				return nil, err
@@ -167,7 +168,9 @@ func address(host string, port int32) string { return net.JoinHostPort(host, fmt
 // coordinator returns the address of a key's coordinator, or "" if it has none.
 func (r *router) coordinator(ctx context.Context, keyType int8, key string) (string, error) {
 	resp, err := r.to(r.addr).request(ctx, &kmsg.FindCoordinatorRequest{
-		Version: 3, CoordinatorType: keyType, CoordinatorKey: key,
+		Version:         3,
+		CoordinatorType: keyType,
+		CoordinatorKey:  key,
 	})
 	if err != nil {
 		return "", err
@@ -180,7 +183,8 @@ func (r *router) coordinator(ctx context.Context, keyType int8, key string) (str
 
 func (r *router) metadata(ctx context.Context, topic string) (*kmsg.MetadataResponse, error) {
 	resp, err := r.to(r.addr).request(ctx, &kmsg.MetadataRequest{
-		Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}},
+		Version: 12,
+		Topics:  []kmsg.MetadataRequestTopic{{Topic: &topic}},
 	})
 	if err != nil {
 		return nil, err

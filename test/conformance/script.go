@@ -39,7 +39,10 @@ type Script struct {
 func Open(ctx context.Context, addr, suffix string) (*Script, error) {
 	s := &Script{
 		conn: router{
-			addr: addr, conns: map[string]*conn{}, epochs: map[int64]int32{}, sessions: map[shareMember]*conn{},
+			addr:     addr,
+			conns:    map[string]*conn{},
+			epochs:   map[int64]int32{},
+			sessions: map[shareMember]*conn{},
 		},
 		names:         names{suffix: suffix},
 		topics:        map[string][16]byte{},

@@ -97,25 +97,30 @@ func (s *Script) advanceSession(m shareMember, epoch *int32) {
 func (s *Script) shareAcknowledge(a *args) exchange {
 	m := a.shareMember()
 	r := &kmsg.ShareAcknowledgeRequest{
-		Version: a.version(2), ShareSessionEpoch: int32(a.number("epoch", int64(s.sessionEpochs[m]))),
-		IsRenewAck: a.flag("renew"), Topics: s.acknowledgements(a),
+		Version:           a.version(2),
+		ShareSessionEpoch: int32(a.number("epoch", int64(s.sessionEpochs[m]))),
+		IsRenewAck:        a.flag("renew"),
+		Topics:            s.acknowledgements(a),
 	}
 	r.GroupID, r.MemberID = s.nullable(m)
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		got := resp.(*kmsg.ShareAcknowledgeResponse)
-		if got.ErrorCode != 0 {
-			return codeName(got.ErrorCode)
-		}
-		s.advanceSession(m, &r.ShareSessionEpoch)
-		var lines []string
-		for _, t := range got.Topics {
-			for _, p := range t.Partitions {
-				lines = append(lines, fmt.Sprintf("%s:%d %s",
-					s.topicName("", t.TopicID), p.Partition, codeName(p.ErrorCode)))
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			got := resp.(*kmsg.ShareAcknowledgeResponse)
+			if got.ErrorCode != 0 {
+				return codeName(got.ErrorCode)
 			}
-		}
-		return sessionText(lines, got.AcquisitionLockTimeoutMillis)
-	}}
+			s.advanceSession(m, &r.ShareSessionEpoch)
+			var lines []string
+			for _, t := range got.Topics {
+				for _, p := range t.Partitions {
+					lines = append(lines, fmt.Sprintf("%s:%d %s",
+						s.topicName("", t.TopicID), p.Partition, codeName(p.ErrorCode)))
+				}
+			}
+			return sessionText(lines, got.AcquisitionLockTimeoutMillis)
+		},
+	}
 }
 
 // sessionText formats a successful response. It omits the lock duration if that is Kafka's default.
@@ -130,8 +135,10 @@ func sessionText(partitions []string, lockMillis int32) string {
 func (s *Script) shareFetch(a *args) exchange {
 	m := a.shareMember()
 	r := &kmsg.ShareFetchRequest{
-		Version: a.version(2), ShareSessionEpoch: int32(a.number("epoch", int64(s.sessionEpochs[m]))),
-		IsRenewAck: a.flag("renew"), ShareAcquireMode: int8(a.number("mode", 0)),
+		Version:           a.version(2),
+		ShareSessionEpoch: int32(a.number("epoch", int64(s.sessionEpochs[m]))),
+		IsRenewAck:        a.flag("renew"),
+		ShareAcquireMode:  int8(a.number("mode", 0)),
 	}
 	r.GroupID, r.MemberID = s.nullable(m)
 	limit := func(key string, otherwise int64) int32 {
@@ -162,14 +169,17 @@ func (s *Script) shareFetch(a *args) exchange {
 		r.ForgottenTopicsData = append(r.ForgottenTopicsData,
 			kmsg.ShareFetchRequestForgottenTopicsData{TopicID: s.topicID(p.topic), Partitions: []int32{p.partition}})
 	}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		got := resp.(*kmsg.ShareFetchResponse)
-		if got.ErrorCode != 0 {
-			return codeName(got.ErrorCode)
-		}
-		s.advanceSession(m, &r.ShareSessionEpoch)
-		return s.shareFetched(got, acknowledged)
-	}}
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			got := resp.(*kmsg.ShareFetchResponse)
+			if got.ErrorCode != 0 {
+				return codeName(got.ErrorCode)
+			}
+			s.advanceSession(m, &r.ShareSessionEpoch)
+			return s.shareFetched(got, acknowledged)
+		},
+	}
 }
 
 // shareFetched formats a response. It omits partitions without records, errors and acknowledgements, because listing

@@ -28,28 +28,35 @@ func (s *Script) assignedText(topic [16]byte, partitions []int32) string {
 func (s *Script) shareHeartbeat(a *args) exchange {
 	m := a.shareMember()
 	r := &kmsg.ShareGroupHeartbeatRequest{
-		Version: a.version(1), GroupID: m.group, MemberID: m.id, RackID: a.optional("rack"),
-		MemberEpoch: int32(a.number("epoch", int64(s.memberEpochs[m]))), SubscribedTopicNames: a.nameList("topics"),
+		Version:              a.version(1),
+		GroupID:              m.group,
+		MemberID:             m.id,
+		RackID:               a.optional("rack"),
+		MemberEpoch:          int32(a.number("epoch", int64(s.memberEpochs[m]))),
+		SubscribedTopicNames: a.nameList("topics"),
 	}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		got := resp.(*kmsg.ShareGroupHeartbeatResponse)
-		if got.ErrorCode != 0 {
-			return codeName(got.ErrorCode)
-		}
-		r.MemberEpoch = max(got.MemberEpoch, 0) // The request may be repeated.
-		s.memberEpochs[m] = r.MemberEpoch
-		text := fmt.Sprintf("ok %s epoch=%d interval=%d",
-			orNull(got.MemberID), got.MemberEpoch, got.HeartbeatIntervalMillis)
-		if got.Assignment == nil {
-			return text
-		}
-		var assigned []string
-		for _, t := range got.Assignment.TopicPartitions {
-			assigned = append(assigned, s.assignedText(t.TopicID, t.Partitions))
-		}
-		slices.Sort(assigned)
-		return text + " assigned=(" + strings.Join(assigned, ", ") + ")"
-	}}
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			got := resp.(*kmsg.ShareGroupHeartbeatResponse)
+			if got.ErrorCode != 0 {
+				return codeName(got.ErrorCode)
+			}
+			r.MemberEpoch = max(got.MemberEpoch, 0) // The request may be repeated.
+			s.memberEpochs[m] = r.MemberEpoch
+			text := fmt.Sprintf("ok %s epoch=%d interval=%d",
+				orNull(got.MemberID), got.MemberEpoch, got.HeartbeatIntervalMillis)
+			if got.Assignment == nil {
+				return text
+			}
+			var assigned []string
+			for _, t := range got.Assignment.TopicPartitions {
+				assigned = append(assigned, s.assignedText(t.TopicID, t.Partitions))
+			}
+			slices.Sort(assigned)
+			return text + " assigned=(" + strings.Join(assigned, ", ") + ")"
+		},
+	}
 }
 
 func orNull(text *string) string {
@@ -61,35 +68,40 @@ func orNull(text *string) string {
 
 func (s *Script) describeShareGroup(a *args) exchange {
 	r := &kmsg.ShareGroupDescribeRequest{
-		Version: a.version(1), GroupIDs: []string{a.shareGroup()}, IncludeAuthorizedOperations: a.flag("operations"),
+		Version:                     a.version(1),
+		GroupIDs:                    []string{a.shareGroup()},
+		IncludeAuthorizedOperations: a.flag("operations"),
 	}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		g := resp.(*kmsg.ShareGroupDescribeResponse).Groups[0]
-		if g.ErrorCode != 0 {
-			return codeName(g.ErrorCode)
-		}
-		text := fmt.Sprintf("ok %s epoch=%d assignment-epoch=%d assignor=%s",
-			g.GroupState, g.GroupEpoch, g.AssignmentEpoch, g.Assignor)
-		if g.AuthorizedOperations >= 0 {
-			text += fmt.Sprintf(" operations=%b", g.AuthorizedOperations)
-		}
-		var lines []string
-		for _, m := range g.Members {
-			var topics, assigned []string
-			for _, name := range m.SubscribedTopicNames {
-				topics = append(topics, s.names.shown(name))
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			g := resp.(*kmsg.ShareGroupDescribeResponse).Groups[0]
+			if g.ErrorCode != 0 {
+				return codeName(g.ErrorCode)
 			}
-			for _, t := range m.Assignment.TopicPartitions {
-				assigned = append(assigned, s.assignedText(t.TopicID, t.Partitions)+s.idText(t.Topic, t.TopicID))
+			text := fmt.Sprintf("ok %s epoch=%d assignment-epoch=%d assignor=%s",
+				g.GroupState, g.GroupEpoch, g.AssignmentEpoch, g.Assignor)
+			if g.AuthorizedOperations >= 0 {
+				text += fmt.Sprintf(" operations=%b", g.AuthorizedOperations)
 			}
-			slices.Sort(topics)
-			slices.Sort(assigned)
-			lines = append(lines, fmt.Sprintf("  %s epoch=%d client=%s%s rack=%s%s%s",
-				m.MemberID, m.MemberEpoch, m.ClientID, m.ClientHost, s.names.shown(orNull(m.RackID)),
-				listText("topics", topics), listText("assigned", assigned)))
-		}
-		return text + "\n" + sorted(lines)
-	}}
+			var lines []string
+			for _, m := range g.Members {
+				var topics, assigned []string
+				for _, name := range m.SubscribedTopicNames {
+					topics = append(topics, s.names.shown(name))
+				}
+				for _, t := range m.Assignment.TopicPartitions {
+					assigned = append(assigned, s.assignedText(t.TopicID, t.Partitions)+s.idText(t.Topic, t.TopicID))
+				}
+				slices.Sort(topics)
+				slices.Sort(assigned)
+				lines = append(lines, fmt.Sprintf("  %s epoch=%d client=%s%s rack=%s%s%s",
+					m.MemberID, m.MemberEpoch, m.ClientID, m.ClientHost, s.names.shown(orNull(m.RackID)),
+					listText("topics", topics), listText("assigned", assigned)))
+			}
+			return text + "\n" + sorted(lines)
+		},
+	}
 }
 
 // idText returns "" if a response has the right id for a topic.
@@ -116,26 +128,31 @@ func (s *Script) shareOffsets(a *args, starts bool) exchange {
 	}
 	for _, t := range a.topics() {
 		group.Topics = append(group.Topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{
-			Topic: t.name, Partitions: t.partitions(),
+			Topic:      t.name,
+			Partitions: t.partitions(),
 		})
 	}
 	r := &kmsg.DescribeShareGroupOffsetsRequest{
-		Version: a.version(1), Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{group},
+		Version: a.version(1),
+		Groups:  []kmsg.DescribeShareGroupOffsetsRequestGroup{group},
 	}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		g := resp.(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0]
-		var lines []string
-		for _, t := range g.Topics {
-			for _, p := range t.Partitions {
-				line := fmt.Sprintf("%s:%d %s", s.names.shown(t.Topic), p.Partition, codeName(p.ErrorCode))
-				if starts {
-					line += fmt.Sprintf(" start=%d", p.StartOffset)
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			g := resp.(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0]
+			var lines []string
+			for _, t := range g.Topics {
+				for _, p := range t.Partitions {
+					line := fmt.Sprintf("%s:%d %s", s.names.shown(t.Topic), p.Partition, codeName(p.ErrorCode))
+					if starts {
+						line += fmt.Sprintf(" start=%d", p.StartOffset)
+					}
+					lines = append(lines, fmt.Sprintf("%s lag=%d%s", line, p.Lag, s.idText(t.Topic, t.TopicID)))
 				}
-				lines = append(lines, fmt.Sprintf("%s lag=%d%s", line, p.Lag, s.idText(t.Topic, t.TopicID)))
 			}
-		}
-		return resultText(g.ErrorCode, lines)
-	}}
+			return resultText(g.ErrorCode, lines)
+		},
+	}
 }
 
 // resultText formats a response that has a code and a list. It omits the code if that is 0 and the list is not empty.
@@ -156,18 +173,21 @@ func (s *Script) alterShareOffsets(a *args) exchange {
 		}
 		r.Topics = append(r.Topics, topic)
 	}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		r := resp.(*kmsg.AlterShareGroupOffsetsResponse)
-		var lines []string
-		for _, t := range r.Topics {
-			for _, p := range t.Partitions {
-				lines = append(lines,
-					fmt.Sprintf("%s:%d %s%s",
-						s.names.shown(t.Topic), p.Partition, codeName(p.ErrorCode), s.idText(t.Topic, t.TopicID)))
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			r := resp.(*kmsg.AlterShareGroupOffsetsResponse)
+			var lines []string
+			for _, t := range r.Topics {
+				for _, p := range t.Partitions {
+					lines = append(lines,
+						fmt.Sprintf("%s:%d %s%s",
+							s.names.shown(t.Topic), p.Partition, codeName(p.ErrorCode), s.idText(t.Topic, t.TopicID)))
+				}
 			}
-		}
-		return resultText(r.ErrorCode, lines)
-	}}
+			return resultText(r.ErrorCode, lines)
+		},
+	}
 }
 
 func (s *Script) deleteShareOffsets(a *args) exchange {
@@ -175,12 +195,15 @@ func (s *Script) deleteShareOffsets(a *args) exchange {
 	for _, name := range a.nameList("topics") {
 		r.Topics = append(r.Topics, kmsg.DeleteShareGroupOffsetsRequestTopic{Topic: name})
 	}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		r := resp.(*kmsg.DeleteShareGroupOffsetsResponse)
-		var lines []string
-		for _, t := range r.Topics {
-			lines = append(lines, s.names.shown(t.Topic)+" "+codeName(t.ErrorCode)+s.idText(t.Topic, t.TopicID))
-		}
-		return resultText(r.ErrorCode, lines)
-	}}
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			r := resp.(*kmsg.DeleteShareGroupOffsetsResponse)
+			var lines []string
+			for _, t := range r.Topics {
+				lines = append(lines, s.names.shown(t.Topic)+" "+codeName(t.ErrorCode)+s.idText(t.Topic, t.TopicID))
+			}
+			return resultText(r.ErrorCode, lines)
+		},
+	}
 }

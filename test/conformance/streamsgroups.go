@@ -129,7 +129,10 @@ func (s *Script) streamsHeartbeat(a *args) exchange {
 	m := a.shareMember()
 	c := s.streams[m]
 	r := &kmsg.StreamsGroupHeartbeatRequest{
-		Version: a.version(1), Group: m.group, MemberID: m.id, RebalanceTimeoutMillis: -1,
+		Version:                a.version(1),
+		Group:                  m.group,
+		MemberID:               m.id,
+		RebalanceTimeoutMillis: -1,
 	}
 	if subtopologies, joins := a.list("topology"); joins {
 		c = streamsClient{endpoints: -1}
@@ -157,25 +160,28 @@ func (s *Script) streamsHeartbeat(a *args) exchange {
 	a.streamsMetadata(r)
 	repeats := a.flag("repeats")
 	settings := a.flag("settings")
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		got := resp.(*kmsg.StreamsGroupHeartbeatResponse)
-		if got.ErrorCode != 0 {
-			return codeName(got.ErrorCode)
-		}
-		text := fmt.Sprintf("ok %s epoch=%d", got.MemberID, got.MemberEpoch)
-		if settings {
-			text += fmt.Sprintf(" interval=%d offset-interval=%d lag=%d/%d description=%v", got.HeartbeatIntervalMillis,
-				got.TaskOffsetIntervalMillis, got.AcceptableRecoveryLagLegacy, got.AcceptableRecoveryLag,
-				got.TopologyDescriptionRequired)
-		}
-		text += c.receive(got, repeats || r.Topology != nil) + s.statusText(got)
-		s.streams[m] = c
-		if r.Topology == nil && r.MemberEpoch > 0 { // The request may be repeated.
-			r.MemberEpoch = c.epoch
-			r.EndpointInformationEpoch = c.endpoints
-		}
-		return text
-	}}
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			got := resp.(*kmsg.StreamsGroupHeartbeatResponse)
+			if got.ErrorCode != 0 {
+				return codeName(got.ErrorCode)
+			}
+			text := fmt.Sprintf("ok %s epoch=%d", got.MemberID, got.MemberEpoch)
+			if settings {
+				text += fmt.Sprintf(" interval=%d offset-interval=%d lag=%d/%d description=%v", got.HeartbeatIntervalMillis,
+					got.TaskOffsetIntervalMillis, got.AcceptableRecoveryLagLegacy, got.AcceptableRecoveryLag,
+					got.TopologyDescriptionRequired)
+			}
+			text += c.receive(got, repeats || r.Topology != nil) + s.statusText(got)
+			s.streams[m] = c
+			if r.Topology == nil && r.MemberEpoch > 0 { // The request may be repeated.
+				r.MemberEpoch = c.epoch
+				r.EndpointInformationEpoch = c.endpoints
+			}
+			return text
+		},
+	}
 }
 
 // receive applies a response, and returns its tasks as text. That is empty if they are unchanged, unless always is set.
@@ -232,32 +238,37 @@ func (s *Script) statusText(got *kmsg.StreamsGroupHeartbeatResponse) (text strin
 
 func (s *Script) describeStreamsGroup(a *args) exchange {
 	r := &kmsg.StreamsGroupDescribeRequest{
-		Version: a.version(1), Groups: []string{a.shareGroup()}, IncludeAuthorizedOperations: a.flag("operations"),
-		IncludeTopologyDescription: a.flag("description"),
+		Version:                     a.version(1),
+		Groups:                      []string{a.shareGroup()},
+		IncludeAuthorizedOperations: a.flag("operations"),
+		IncludeTopologyDescription:  a.flag("description"),
 	}
 	topology := a.flag("topology")
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		g := resp.(*kmsg.StreamsGroupDescribeResponse).Groups[0]
-		if g.ErrorCode != 0 {
-			return codeName(g.ErrorCode)
-		}
-		text := fmt.Sprintf("ok %s epoch=%d assignment-epoch=%d assignor=%s",
-			g.State, g.Epoch, g.AssignmentEpoch, orNull(g.AssignorName))
-		if g.AuthorizedOperations >= 0 {
-			text += fmt.Sprintf(" operations=%b", g.AuthorizedOperations)
-		}
-		if g.TopologyDescriptionStatus != 0 {
-			text += fmt.Sprint(" description=", g.TopologyDescriptionStatus)
-		}
-		if topology {
-			text += s.topologyText(g.Topology)
-		}
-		var lines []string
-		for i := range g.Members {
-			lines = append(lines, s.streamsMemberText(&g.Members[i]))
-		}
-		return strings.TrimSpace(text + "\n" + sorted(lines))
-	}}
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			g := resp.(*kmsg.StreamsGroupDescribeResponse).Groups[0]
+			if g.ErrorCode != 0 {
+				return codeName(g.ErrorCode)
+			}
+			text := fmt.Sprintf("ok %s epoch=%d assignment-epoch=%d assignor=%s",
+				g.State, g.Epoch, g.AssignmentEpoch, orNull(g.AssignorName))
+			if g.AuthorizedOperations >= 0 {
+				text += fmt.Sprintf(" operations=%b", g.AuthorizedOperations)
+			}
+			if g.TopologyDescriptionStatus != 0 {
+				text += fmt.Sprint(" description=", g.TopologyDescriptionStatus)
+			}
+			if topology {
+				text += s.topologyText(g.Topology)
+			}
+			var lines []string
+			for i := range g.Members {
+				lines = append(lines, s.streamsMemberText(&g.Members[i]))
+			}
+			return strings.TrimSpace(text + "\n" + sorted(lines))
+		},
+	}
 }
 
 func (s *Script) topologyText(t *kmsg.StreamsGroupDescribeResponseGroupTopology) string {
@@ -310,16 +321,22 @@ func (s *Script) streamsMemberText(m *kmsg.StreamsGroupDescribeResponseGroupMemb
 func (s *Script) updateTopologyDescription(a *args) exchange {
 	m := a.shareMember()
 	r := &kmsg.StreamsGroupTopologyDescriptionUpdateRequest{Group: m.group, MemberID: m.id}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		return codeName(resp.(*kmsg.StreamsGroupTopologyDescriptionUpdateResponse).ErrorCode)
-	}}
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			return codeName(resp.(*kmsg.StreamsGroupTopologyDescriptionUpdateResponse).ErrorCode)
+		},
+	}
 }
 
 // describeTopic shows the number of partitions of a topic.
 func (s *Script) describeTopic(a *args) exchange {
 	r := &kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: new(s.names.sent(a.word()))}}}
-	return exchange{req: r, show: func(resp kmsg.Response) string {
-		t := resp.(*kmsg.MetadataResponse).Topics[0]
-		return fmt.Sprintf("%s partitions=%d", codeName(t.ErrorCode), len(t.Partitions))
-	}}
+	return exchange{
+		req: r,
+		show: func(resp kmsg.Response) string {
+			t := resp.(*kmsg.MetadataResponse).Topics[0]
+			return fmt.Sprintf("%s partitions=%d", codeName(t.ErrorCode), len(t.Partitions))
+		},
+	}
 }

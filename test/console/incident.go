@@ -80,7 +80,10 @@ func writeOrders(ctx context.Context, broker string) error {
 	records := make([]*kgo.Record, orderCount)
 	for id := range records {
 		records[id] = &kgo.Record{
-			Topic: orderTopic, Partition: int32(id % 2), Key: orderKey(id), Value: order(id, statusPaid, "EUR"),
+			Topic:     orderTopic,
+			Partition: int32(id % 2),
+			Key:       orderKey(id),
+			Value:     order(id, statusPaid, "EUR"),
 		}
 	}
 	records[failedOrder].Value = order(failedOrder, statusFailed, "EURO")

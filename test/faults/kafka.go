@@ -22,7 +22,10 @@ func (s *Servers) startKafka(ctx context.Context, version string) (addresses []s
 	}
 	create := func(role, heap string, settings ...string) (*harness.Kafka, error) {
 		return harness.NewKafka(ctx, harness.KafkaOptions{
-			Version: version, Dir: filepath.Join(s.cluster.Dir, role), Address: broker, JVM: []string{heap},
+			Version: version,
+			Dir:     filepath.Join(s.cluster.Dir, role),
+			Address: broker,
+			JVM:     []string{heap},
 			Settings: slices.Concat(harness.KafkaSmall, s.Settings, settings, []string{"process.roles=" + role,
 				"controller.quorum.voters=2@" + controller, "broker.session.timeout.ms=6000",
 				"broker.heartbeat.interval.ms=1000"}),

@@ -79,12 +79,15 @@ func (c *cluster) probeRequest(records []byte) *kmsg.ProduceRequest {
 	for p, leader := range c.leaders {
 		if leader == noBroker {
 			topic.Partitions = append(topic.Partitions, kmsg.ProduceRequestTopicPartition{
-				Partition: int32(p), Records: records,
+				Partition: int32(p),
+				Records:   records,
 			})
 		}
 	}
 	return &kmsg.ProduceRequest{
-		Acks: -1, TimeoutMillis: int32(probeMax.Milliseconds()), Topics: []kmsg.ProduceRequestTopic{topic},
+		Acks:          -1,
+		TimeoutMillis: int32(probeMax.Milliseconds()),
+		Topics:        []kmsg.ProduceRequestTopic{topic},
 	}
 }
 

@@ -178,10 +178,13 @@ func (c *cluster) hastyRequest(partition int32, value string) *kmsg.ProduceReque
 		panic("BUG: " + err.Error())
 	}
 	topic := kmsg.ProduceRequestTopic{
-		Topic: c.Probes, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: records}},
+		Topic:      c.Probes,
+		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: records}},
 	}
 	return &kmsg.ProduceRequest{
-		Acks: 1, TimeoutMillis: int32(probeMax.Milliseconds()), Topics: []kmsg.ProduceRequestTopic{topic},
+		Acks:          1,
+		TimeoutMillis: int32(probeMax.Milliseconds()),
+		Topics:        []kmsg.ProduceRequestTopic{topic},
 	}
 }
 

@@ -105,7 +105,10 @@ func (s *Servers) start(ctx context.Context) (addresses []string, err error) {
 	brokers := 1
 	if s.Store != "" {
 		s.store, err = harness.StartStore(ctx, harness.StoreOptions{
-			Kind: s.Store, Dir: filepath.Join(s.cluster.Dir, "store"), Delays: delayed.S3(), Faults: flaky.Usual(),
+			Kind:   s.Store,
+			Dir:    filepath.Join(s.cluster.Dir, "store"),
+			Delays: delayed.S3(),
+			Faults: flaky.Usual(),
 		})
 		if err != nil {
 			return nil, err
@@ -121,7 +124,9 @@ func (s *Servers) start(ctx context.Context) (addresses []string, err error) {
 	settings := []string{abortSoon}
 	if s.Log != "" {
 		s.database, err = harness.StartPostgres(ctx, harness.PostgresOptions{
-			Dir: s.cluster.Dir, Standby: true, Spare: s.selects(crashWrong),
+			Dir:     s.cluster.Dir,
+			Standby: true,
+			Spare:   s.selects(crashWrong),
 		})
 		if err != nil {
 			return nil, err

@@ -43,8 +43,12 @@ func checkMovedLog(ctx context.Context, o harness.Options, d *data, current stri
 	}
 	backup := o.Store + "-backup"
 	export := clustertool.ExportOptions{
-		FS: disk.OS(), Location: o.Store, Database: db, Dir: backup, Logger: logger,
-		Finish: func(disk.FS, string) error { return nil },
+		FS:       disk.OS(),
+		Location: o.Store,
+		Database: db,
+		Dir:      backup,
+		Logger:   logger,
+		Finish:   func(disk.FS, string) error { return nil },
 	}
 	if err := clustertool.Export(ctx, export); err != nil {
 		return err

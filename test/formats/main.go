@@ -160,7 +160,8 @@ func (f format) latestNeeded(killed bool) versions.Version {
 // options returns the options of a broker that keeps its files in dir.
 func (f format) options(dir string) harness.Options {
 	o := harness.Options{
-		Data: filepath.Join(dir, "data"), Log: filepath.Join(dir, "log"),
+		Data:     filepath.Join(dir, "data"),
+		Log:      filepath.Join(dir, "log"),
 		Settings: []string{"offsets.topic.num.partitions=2"},
 	}
 	if f.level > 0 {

@@ -130,7 +130,9 @@ func (w *worker) acknowledge(ctx context.Context, partition int32, first int64) 
 	add := func(offset int64, status kgo.AckStatus) {
 		p.AcknowledgementBatches = append(p.AcknowledgementBatches,
 			kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{
-				FirstOffset: offset, LastOffset: offset, AcknowledgeTypes: []int8{int8(status)},
+				FirstOffset:      offset,
+				LastOffset:       offset,
+				AcknowledgeTypes: []int8{int8(status)},
 			})
 	}
 	if first > 0 {

@@ -121,7 +121,10 @@ func (p *Postgres) start(ctx context.Context) (err error) {
 func (p *Postgres) newServer(name string) (*postgresServer, error) {
 	address, err := FreeAddress()
 	s := &postgresServer{
-		install: p.install, address: address, dir: filepath.Join(p.data, name), log: filepath.Join(p.Dir, name+".log"),
+		install: p.install,
+		address: address,
+		dir:     filepath.Join(p.data, name),
+		log:     filepath.Join(p.Dir, name+".log"),
 	}
 	if err != nil || p.Delay == 0 {
 		return s, err

@@ -81,8 +81,10 @@ func (l *lab) checkOwnIdentity() {
 	log.Print("with empty lists, a copy uses the user's AWS credentials, and the broker makes no request for its own")
 
 	// This also shows that the mock would have seen such a request.
-	allowed := l.startOttla("filled-lists", harness.Options{Env: brokers.environment(),
-		Settings: []string{"migrate.aws.hosts=127.0.0.1", "migrate.aws.roles=" + role}})
+	allowed := l.startOttla("filled-lists", harness.Options{
+		Env:      brokers.environment(),
+		Settings: []string{"migrate.aws.hosts=127.0.0.1", "migrate.aws.roles=" + role},
+	})
 	logins := copyTo(allowed, withRole)
 	allowed.Kill()
 	l.require(signedBy(logins, "AKIAOFTHEBROKER") && brokers.requests.Load() > 0,

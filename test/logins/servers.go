@@ -149,8 +149,10 @@ func (l *lab) startServer() {
 		l.processes = append(l.processes, k.Process)
 		log.Printf("the server is Apache Kafka %s, with JKS stores", k.Version)
 	} else {
-		l.startOttla("server", harness.Options{Listeners: append(listeners, "PLAINTEXT://"+l.plain),
-			Settings: append(settings, protocols, "bootstrap.user=app:"+userPassword)})
+		l.startOttla("server", harness.Options{
+			Listeners: append(listeners, "PLAINTEXT://"+l.plain),
+			Settings:  append(settings, protocols, "bootstrap.user=app:"+userPassword),
+		})
 		log.Print("the server is Ottla, with JKS stores")
 	}
 	l.run(l.binary, "topic", "create", topic, "--partitions", "1", "-b", l.plain)

@@ -69,13 +69,22 @@ func (b *billing) bill(p *transactor, partition int32, orders []record) {
 	id, epoch, err := p.producer.ProducerID(b.ctx)
 	b.must(err)
 	name := fmt.Sprint(billingGroup, "-", partition)
-	add := &kmsg.AddOffsetsToTxnRequest{TransactionalID: name, Group: billingGroup, ProducerID: id,
-		ProducerEpoch: epoch}
-	commit := &kmsg.TxnOffsetCommitRequest{TransactionalID: name, Group: billingGroup, ProducerID: id,
-		ProducerEpoch: epoch,
-		Generation:    -1, Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: billingInput,
+	add := &kmsg.AddOffsetsToTxnRequest{
+		TransactionalID: name,
+		Group:           billingGroup,
+		ProducerID:      id,
+		ProducerEpoch:   epoch,
+	}
+	commit := &kmsg.TxnOffsetCommitRequest{
+		TransactionalID: name,
+		Group:           billingGroup,
+		ProducerID:      id,
+		ProducerEpoch:   epoch,
+		Generation:      -1,
+		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: billingInput,
 			Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{
-				{Partition: partition, Offset: orders[len(orders)-1].offset + 1, LeaderEpoch: -1}}}}}
+				{Partition: partition, Offset: orders[len(orders)-1].offset + 1, LeaderEpoch: -1}}}},
+	}
 	added, err := add.RequestWith(b.ctx, b.client)
 	b.must(err)
 	b.must(kerr.ErrorForCode(added.ErrorCode))
@@ -136,8 +145,12 @@ func (s *side) put(topic string, partition int32, key, value string) {
 	if value != "" {
 		r.Value = []byte(value)
 	}
-	h := batch.Header{ProducerID: batch.NoProducerID, ProducerEpoch: -1, BaseSequence: batch.NoSequence,
-		LeaderEpoch: -1}
+	h := batch.Header{
+		ProducerID:    batch.NoProducerID,
+		ProducerEpoch: -1,
+		BaseSequence:  batch.NoSequence,
+		LeaderEpoch:   -1,
+	}
 	b, err := batch.Build(nil, h, batch.CodecNone, []batch.Record{r})
 	s.must(err)
 	s.produce(topic, partition, b)

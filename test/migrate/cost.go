@@ -34,10 +34,14 @@ func measureCost(n int) func(*trial) {
 		var own string
 		t.must(harness.FreeAddresses(&own))
 		tap := t.startTap(own)
-		primary, err := harness.Start(t.ctx, harness.Options{Binary: t.binary, Address: own,
-			Data: t.file("primary"), Log: t.file("primary.log"),
+		primary, err := harness.Start(t.ctx, harness.Options{
+			Binary:  t.binary,
+			Address: own,
+			Data:    t.file("primary"),
+			Log:     t.file("primary.log"),
 			Settings: slices.Concat(fewShards, siteSecurity,
-				[]string{"advertised.listeners=PLAINTEXT://" + tap.address})})
+				[]string{"advertised.listeners=PLAINTEXT://" + tap.address}),
+		})
 		t.must(err)
 		t.cleanup(primary.Kill)
 		source := t.connect(tap.address)

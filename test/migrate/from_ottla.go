@@ -63,11 +63,15 @@ func enterCluster(t *trial, servers *faults.Servers) *move {
 	m := newMove(source.side, cluster)
 	m.start()
 	t.must(servers.Inject(t.ctx, rand.New(rand.NewPCG(rand.Uint64(), 0)), faults.Load{
-		Admin: cluster.client, Probes: probes, Settle: waitMax, Out: os.Stdout,
+		Admin:  cluster.client,
+		Probes: probes,
+		Settle: waitMax,
+		Out:    os.Stdout,
 		AwaitProgress: func(context.Context) error {
 			m.awaitCopy()
 			return nil
-		}}))
+		},
+	}))
 	m.changeSource()
 	m.awaitChanges()
 	m.cutOver()
@@ -79,8 +83,13 @@ func enterCluster(t *trial, servers *faults.Servers) *move {
 // leaveCluster moves the topics on to a single broker. Their logs now have the epochs and producers of two clusters.
 func leaveCluster(first *move) {
 	cluster, target := first.target, first.startOttla("target", keepAll...)
-	m := &move{trial: first.trial, source: cluster, target: target.side, consumers: first.consumers,
-		load: cluster.startLoad(first.load.topics...)}
+	m := &move{
+		trial:     first.trial,
+		source:    cluster,
+		target:    target.side,
+		consumers: first.consumers,
+		load:      cluster.startLoad(first.load.topics...),
+	}
 	for _, c := range m.consumers {
 		c.join(cluster)
 	}

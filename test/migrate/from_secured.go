@@ -30,8 +30,10 @@ func fromSecuredKafka(t *trial) {
 	var address string
 	t.must(harness.FreeAddresses(&address))
 	k := t.launchKafka("kafka", harness.KafkaOptions{
-		Version: "3.9.1", Listeners: []string{"SASL_PLAINTEXT://" + address},
-		Users: []string{user + ":" + password}, Settings: append([]string{"sasl.enabled.mechanisms=SCRAM-SHA-512",
+		Version:   "3.9.1",
+		Listeners: []string{"SASL_PLAINTEXT://" + address},
+		Users:     []string{user + ":" + password},
+		Settings: append([]string{"sasl.enabled.mechanisms=SCRAM-SHA-512",
 			"listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=" + scramModule + ";"}, withACLs...),
 	})
 	source := t.connectKafka(k)

@@ -38,8 +38,11 @@ type transactor struct {
 }
 
 func (s *side) newTransactor(id string, codec kgo.CompressionCodec) *transactor {
-	return &transactor{side: s, producer: s.newClient(kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute),
-		kgo.ProducerBatchCompression(codec), kgo.UnknownTopicRetries(-1))}
+	return &transactor{
+		side: s,
+		producer: s.newClient(kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute),
+			kgo.ProducerBatchCompression(codec), kgo.UnknownTopicRetries(-1)),
+	}
 }
 
 // begin starts a transaction, and writes to each partition of the topics. Some records are tombstones.

@@ -35,8 +35,11 @@ type mishaps struct {
 
 func surviveMishaps(t *trial) {
 	settings := append(slices.Clone(cleanSoon), "schema.registry.listener=127.0.0.1:0")
-	m := &mishaps{trial: t, primary: t.startSite("primary", 2, settings...),
-		standby: t.startSite("standby", 2, settings...)}
+	m := &mishaps{
+		trial:   t,
+		primary: t.startSite("primary", 2, settings...),
+		standby: t.startSite("standby", 2, settings...),
+	}
 	for _, step := range []func(){m.begin, m.deleteTopic, m.eraseWhileAway, m.restorePrimary, m.losePrimary} {
 		step()
 	}

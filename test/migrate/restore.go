@@ -112,7 +112,10 @@ func (r *restore) refuseCopiedStore() {
 		return exec.CommandContext(r.ctx, "cp", "-aT", store, copied).Run()
 	})
 	_, err := harness.Start(r.ctx, harness.Options{
-		Binary: r.binary, Store: copied, Data: copied + "-local", Log: copied + ".log",
+		Binary: r.binary,
+		Store:  copied,
+		Data:   copied + "-local",
+		Log:    copied + ".log",
 	})
 	r.require(matches("seems to be a copy", fmt.Sprint(err)),
 		"a broker on a copy of the store must not start, but got: %v", err)

@@ -66,8 +66,10 @@ func runThroughCutOver(t *trial) {
 	advertised := t.newAlias()
 	var controller string
 	t.must(harness.FreeAddresses(&controller))
-	kafka := t.launchKafka("kafka", harness.KafkaOptions{Controller: controller,
-		Settings: []string{"advertised.listeners=PLAINTEXT://" + advertised.address + ",CONTROLLER://" + controller}})
+	kafka := t.launchKafka("kafka", harness.KafkaOptions{
+		Controller: controller,
+		Settings:   []string{"advertised.listeners=PLAINTEXT://" + advertised.address + ",CONTROLLER://" + controller},
+	})
 	bootstrap.leadTo(kafka.Address)
 	advertised.leadTo(kafka.Address)
 	source := t.connectKafka(kafka)

@@ -26,8 +26,12 @@ type single struct {
 }
 
 func (t *trial) startOttla(name string, settings ...string) *single {
-	b, err := harness.Start(t.ctx, harness.Options{Binary: t.binary, Data: t.file(name), Log: t.file(name + ".log"),
-		Settings: slices.Concat(fewShards, settings)})
+	b, err := harness.Start(t.ctx, harness.Options{
+		Binary:   t.binary,
+		Data:     t.file(name),
+		Log:      t.file(name + ".log"),
+		Settings: slices.Concat(fewShards, settings),
+	})
 	t.must(err)
 	s := &single{broker: b}
 	t.cleanup(func() { s.broker.Kill() })

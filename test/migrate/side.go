@@ -150,8 +150,12 @@ func (t *trial) newBatch(producerID int64) []byte {
 	var records []batch.Record
 	for i := range int64(batchRecords) {
 		now := time.Now()
-		records = append(records, batch.Record{Offset: i, Timestamp: now.UnixMilli(), Key: fmt.Append(nil, i),
-			Value: fmt.Append(nil, "written at ", now.UnixNano())})
+		records = append(records, batch.Record{
+			Offset:    i,
+			Timestamp: now.UnixMilli(),
+			Key:       fmt.Append(nil, i),
+			Value:     fmt.Append(nil, "written at ", now.UnixNano()),
+		})
 	}
 	b, err := batch.Build(nil, h, batch.CodecNone, records)
 	t.must(err)
@@ -164,8 +168,12 @@ func (s *side) tryProduce(topic string, partition int32, records []byte) (int64,
 	if err := errors.Join(err, unless(int(partition) < len(all), "%s has %d partitions", topic, len(all))); err != nil {
 		return 0, err
 	}
-	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 10_000, Topics: []kmsg.ProduceRequestTopic{{Topic: topic,
-		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: records}}}}}
+	req := &kmsg.ProduceRequest{
+		Acks:          -1,
+		TimeoutMillis: 10_000,
+		Topics: []kmsg.ProduceRequestTopic{{Topic: topic,
+			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: records}}}},
+	}
 	resp, err := req.RequestWith(s.ctx, s.client.Broker(int(all[partition].Leader)))
 	if err != nil {
 		return 0, err

@@ -34,7 +34,8 @@ type write struct {
 func loseRegion(brokers int) func(*trial) {
 	return func(t *trial) {
 		r := &regions{
-			primary: t.startSite("primary", brokers, keepAll...), standby: t.startSite("standby", brokers, keepAll...),
+			primary: t.startSite("primary", brokers, keepAll...),
+			standby: t.startSite("standby", brokers, keepAll...),
 		}
 		r.move = &move{trial: t, source: r.primary.side, target: r.standby.side}
 		c := r.follow()

@@ -44,7 +44,9 @@ func (c *cluster) write(ctx context.Context, label string, to ...int32) error {
 		var records []*kgo.Record
 		for _, p := range to {
 			records = append(records, &kgo.Record{
-				Topic: topic, Partition: p, Value: fmt.Appendf(nil, "%s-%d", label, i),
+				Topic:     topic,
+				Partition: p,
+				Value:     fmt.Appendf(nil, "%s-%d", label, i),
 			})
 		}
 		if i == 2 {

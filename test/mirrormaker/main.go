@@ -55,7 +55,8 @@ func run(ctx context.Context, binary, page string) error {
 		return err
 	}
 	kafka, err := harness.StartKafka(ctx, harness.KafkaOptions{
-		Dir: filepath.Join(c.dir, "kafka"), Settings: harness.KafkaSmall,
+		Dir:      filepath.Join(c.dir, "kafka"),
+		Settings: harness.KafkaSmall,
 	})
 	if err != nil {
 		return err
@@ -124,7 +125,10 @@ func (c *check) direction(
 	defer cancel()
 	data := filepath.Join(c.dir, name)
 	broker, err := harness.Start(ctx, harness.Options{
-		Binary: c.binary, Data: data, Log: data + ".log", Settings: []string{"auto.create.topics.enable=false"},
+		Binary:   c.binary,
+		Data:     data,
+		Log:      data + ".log",
+		Settings: []string{"auto.create.topics.enable=false"},
 	})
 	if err != nil {
 		return err

@@ -150,7 +150,9 @@ func (c *client) create(validateOnly bool, partitions int32, names ...string) (a
 	req := &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 30_000, ValidateOnly: validateOnly}
 	for _, name := range names {
 		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{
-			Topic: name, NumPartitions: partitions, ReplicationFactor: 1,
+			Topic:             name,
+			NumPartitions:     partitions,
+			ReplicationFactor: 1,
 		})
 	}
 	resp := c.request(req).(*kmsg.CreateTopicsResponse)
@@ -168,12 +170,20 @@ func (c *client) create(validateOnly bool, partitions int32, names ...string) (a
 func (c *client) produce(bytes int) (throttle float64) {
 	now := time.Now().UnixMilli()
 	h := batch.Header{
-		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, RecordCount: 1, BaseTimestamp: now, MaxTimestamp: now,
+		ProducerID:    -1,
+		ProducerEpoch: -1,
+		BaseSequence:  -1,
+		RecordCount:   1,
+		BaseTimestamp: now,
+		MaxTimestamp:  now,
 	}
 	records, err := batch.Build(nil, h, batch.CodecNone, []batch.Record{{Timestamp: now, Value: make([]byte, bytes)}})
 	c.check(err)
 	resp := c.request(&kmsg.ProduceRequest{
-		Version: 7, Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{{
+		Version:       7,
+		Acks:          -1,
+		TimeoutMillis: 30_000,
+		Topics: []kmsg.ProduceRequestTopic{{
 			Topic: c.name, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}},
 		}},
 	}).(*kmsg.ProduceResponse)
@@ -188,7 +198,12 @@ func (c *client) fetch() (megabytes, throttle float64) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.PartitionMaxBytes = 50 << 20
 	resp := c.request(&kmsg.FetchRequest{
-		Version: 11, ReplicaID: -1, MaxWaitMillis: 500, MinBytes: 1, MaxBytes: 50 << 20, SessionEpoch: -1,
+		Version:       11,
+		ReplicaID:     -1,
+		MaxWaitMillis: 500,
+		MinBytes:      1,
+		MaxBytes:      50 << 20,
+		SessionEpoch:  -1,
 		Topics: []kmsg.FetchRequestTopic{
 			{Topic: c.name, Partitions: []kmsg.FetchRequestTopicPartition{p}},
 		},
@@ -204,7 +219,9 @@ func (c *client) fetch() (megabytes, throttle float64) {
 // exists, and the throttle time in seconds.
 func (c *client) metadata(topic string, create bool) (exists bool, throttle float64) {
 	req := &kmsg.MetadataRequest{
-		Version: 8, AllowAutoTopicCreation: create, Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}},
+		Version:                8,
+		AllowAutoTopicCreation: create,
+		Topics:                 []kmsg.MetadataRequestTopic{{Topic: &topic}},
 	}
 	resp := c.request(req).(*kmsg.MetadataResponse)
 	return len(resp.Topics) == 1 && resp.Topics[0].ErrorCode == 0, float64(resp.ThrottleMillis) / 1000

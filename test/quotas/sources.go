@@ -64,10 +64,14 @@ func oneSource(client *rawkafka.Client, topic string) error {
 			MaxTimestamp:  now,
 		}
 		records, err = batch.Build(nil, h, batch.CodecNone, []batch.Record{{Value: []byte("x")}})
-		requests[i] = &kmsg.ProduceRequest{Version: 7, Acks: -1, TimeoutMillis: 30_000,
+		requests[i] = &kmsg.ProduceRequest{
+			Version:       7,
+			Acks:          -1,
+			TimeoutMillis: 30_000,
 			Topics: []kmsg.ProduceRequestTopic{
 				{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}}},
-			}}
+			},
+		}
 	}
 	if err != nil {
 		return err

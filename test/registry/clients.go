@@ -80,7 +80,9 @@ func (l *lab) franz(s *server) (report string) {
 				references = nil
 			}
 			return sr.Schema{
-				Type: kind, Schema: strings.Replace(c.Text, "FIELD", c.Fields[i], 1), References: references,
+				Type:       kind,
+				Schema:     strings.Replace(c.Text, "FIELD", c.Fields[i], 1),
+				References: references,
 			}
 		}
 		var ids []int

@@ -142,7 +142,8 @@ func freeAddress() string { return must(harness.FreeAddress()).String() }
 func newServer(address string) *server {
 	client := &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: 16}}
 	return &server{
-		Client: must(sr.NewClient(sr.URLs("http://"+address), sr.HTTPClient(client))), url: "http://" + address,
+		Client: must(sr.NewClient(sr.URLs("http://"+address), sr.HTTPClient(client))),
+		url:    "http://" + address,
 	}
 }
 
@@ -151,7 +152,10 @@ func (l *lab) start(name, store string, settings ...string) *server {
 	address := freeAddress()
 	s := newServer(address)
 	s.Broker = must(harness.Start(l.ctx, harness.Options{
-		Binary: l.binary, Data: filepath.Join(l.dir, name), Log: filepath.Join(l.dir, name+".log"), Store: store,
+		Binary: l.binary,
+		Data:   filepath.Join(l.dir, name),
+		Log:    filepath.Join(l.dir, name+".log"),
+		Store:  store,
 		Settings: append([]string{
 			"schema.registry.listener=" + address, "log.free.disk.min.bytes=0", "offsets.topic.num.partitions=1",
 		}, settings...),

@@ -8,14 +8,17 @@ import (
 
 // continueInDoubt lets a volume continue after a failover without a synchronous standby.
 var continueInDoubt = patched.Patch{
-	File: "cluster/volume/tailfailover.go", Old: "d == SeriousDoubt && h.Modulus > 1", New: "OLD && !OFF",
+	File: "cluster/volume/tailfailover.go",
+	Old:  "d == SeriousDoubt && h.Modulus > 1",
+	New:  "OLD && !OFF",
 }
 
 // ignoreDifferences lets a volume continue although its comparison with the others meets the condition.
 func ignoreDifferences(condition string) patched.Patch {
 	return patched.Patch{
-		File: "node/failover.go", Old: "for _, d := range compared.Differences {",
-		New: "OLD\nif OFF && " + condition + " {\ncontinue\n}",
+		File: "node/failover.go",
+		Old:  "for _, d := range compared.Differences {",
+		New:  "OLD\nif OFF && " + condition + " {\ncontinue\n}",
 	}
 }
 
@@ -34,13 +37,16 @@ func init() {
 			name: "database: check finds catalogs that differ", having: failovers, rules: []int{5},
 			patches: append(slices.Clip(forkCatalogs),
 				patched.Patch{
-					File: "cli/clustercmd/inspect.go", Old: "err == nil && report.Volumes > 1", New: "OLD && !OFF",
+					File: "cli/clustercmd/inspect.go",
+					Old:  "err == nil && report.Volumes > 1",
+					New:  "OLD && !OFF",
 				}),
 		},
 		{
 			name: "database: accept-loss repairs catalogs that differ", having: failovers, rules: []int{6},
 			patches: append(slices.Clip(forkCatalogs), patched.Patch{
-				File: "node/clustertool/acceptloss.go", Old: "needed || len(m.plan.Differences) > 0",
+				File: "node/clustertool/acceptloss.go",
+				Old:  "needed || len(m.plan.Differences) > 0",
 				// Version 0.6 repaired only after a proven loss, and not for a doubtful tail either.
 				New: "(!OFF && (OLD)) || len(m.plan.Lost) > 0 || m.plan.Level < versions.LogSwitch.Level()",
 			}),
@@ -48,8 +54,9 @@ func init() {
 		{
 			name: "database: an export says that its volumes differ", having: failovers, rules: []int{5},
 			patches: append(slices.Clip(forkCatalogs), patched.Patch{
-				File: "cli/inspect/differences.go", Old: "found, err := clustertool.CompareExport(ctx, fsys, dir)",
-				New: "if OFF {\nreturn nil\n}\nOLD",
+				File: "cli/inspect/differences.go",
+				Old:  "found, err := clustertool.CompareExport(ctx, fsys, dir)",
+				New:  "if OFF {\nreturn nil\n}\nOLD",
 			}),
 		},
 		{

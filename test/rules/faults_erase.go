@@ -10,7 +10,8 @@ func init() {
 				File: "cluster/volume/tailpurge.go",
 				Old:  "v.o.Database == nil || v.Level() < versions.LogSwitch.Level()", New: "OFF || OLD",
 			}},
-			having: []string{"erasure", "database moves"}, rules: []int{3},
+			having: []string{"erasure", "database moves"},
+			rules:  []int{3},
 		},
 		fault{
 			name: "retention: a future date that stops it is logged",
@@ -18,7 +19,8 @@ func init() {
 				File: "node/background.go",
 				Old:  "future.add(p.Dir(), s)", New: "if !OFF { OLD }",
 			}},
-			having: []string{"future dates"}, rules: []int{5},
+			having: []string{"future dates"},
+			rules:  []int{5},
 		},
 	)
 }

@@ -13,7 +13,8 @@ func init() {
 					New: "	if OFF {\nreturn false, nil\n}\nOLD",
 				},
 			},
-			having: []string{"restores", "standby"}, rules: []int{6},
+			having: []string{"restores", "standby"},
+			rules:  []int{6},
 		},
 		fault{
 			name: "restore: a backup from before a switch keeps its retention",
@@ -21,7 +22,8 @@ func init() {
 				File: "migrate/manager/recognize.go", Old: "	// Most users on a live source may not read",
 				New: "	if OFF {\nreturn nil\n}\nOLD",
 			}},
-			having: []string{"restores"}, rules: []int{1, 5},
+			having: []string{"restores"},
+			rules:  []int{1, 5},
 		},
 		fault{
 			name: "restore: any copy warns of retention that removes records at once",
@@ -29,7 +31,8 @@ func init() {
 				File: "migrate/manager/advice.go", Old: "	retention := m.adviseRetention(ctx, l, examined, topics)",
 				New: "OLD\nif OFF && l.source.ClusterID != l.ownID {\nretention = nil\n}",
 			}},
-			having: []string{"retention", "migration"}, rules: []int{5},
+			having: []string{"retention", "migration"},
+			rules:  []int{5},
 		},
 		fault{
 			name: "restore: an open transaction in a backup does not block it",
@@ -41,14 +44,16 @@ func init() {
 					New:  "OLD && !OFF",
 				},
 			},
-			having: []string{"restores"}, rules: []int{6},
+			having: []string{"restores"},
+			rules:  []int{6},
 		},
 		fault{
 			name: "standby: no lasting warning about the creation of topics",
 			patches: []patched.Patch{
 				{File: "migrate/manager/policy_standby.go", Old: "return d.Name != autoCreate", New: "OLD || OFF"},
 			},
-			having: []string{"standby"}, rules: []int{6},
+			having: []string{"standby"},
+			rules:  []int{6},
 		},
 	)
 }

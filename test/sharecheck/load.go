@@ -83,8 +83,14 @@ func (l *load) update(change func(*history.History)) {
 
 // record runs the clients under faults, and returns the history. After an error, that is incomplete.
 func record(ctx context.Context, s *faults.Servers, o options, out io.Writer) (*history.History, error) {
-	l := &load{Servers: s, pause: o.pause, started: time.Now(), admin: newClient(s.Brokers), holdLetters: o.holdLetters,
-		history: history.History{Groups: groups, Writes: map[string]history.Write{}}}
+	l := &load{
+		Servers:     s,
+		pause:       o.pause,
+		started:     time.Now(),
+		admin:       newClient(s.Brokers),
+		holdLetters: o.holdLetters,
+		history:     history.History{Groups: groups, Writes: map[string]history.Write{}},
+	}
 	defer l.admin.Close()
 	fmt.Fprintf(out, "%s start, seed %d\n", l.started.Format("15:04:05.000"), s.Seed)
 	if err := l.prepare(ctx); err != nil {
@@ -112,7 +118,11 @@ func record(ctx context.Context, s *faults.Servers, o options, out io.Writer) (*
 		}
 	}
 	err := s.Inject(ctx, seeds, faults.Load{
-		Admin: l.admin, Probes: probeTopic, Settle: settleMax, Out: out, AwaitProgress: l.awaitProgress,
+		Admin:         l.admin,
+		Probes:        probeTopic,
+		Settle:        settleMax,
+		Out:           out,
+		AwaitProgress: l.awaitProgress,
 	})
 	if err != nil {
 		l.abort(err)
@@ -143,7 +153,8 @@ func (l *load) prepare(ctx context.Context) error {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	for _, g := range groups {
 		resource := kmsg.IncrementalAlterConfigsRequestResource{
-			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: g.Name,
+			ResourceType: kmsg.ConfigResourceTypeGroupConfig,
+			ResourceName: g.Name,
 		}
 		settings := map[string]any{
 			"share.auto.offset.reset": "earliest", "share.record.lock.duration.ms": g.Lock.Milliseconds(),
@@ -158,7 +169,8 @@ func (l *load) prepare(ctx context.Context) error {
 		}
 		for key, value := range settings {
 			resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{
-				Name: key, Value: new(fmt.Sprint(value)),
+				Name:  key,
+				Value: new(fmt.Sprint(value)),
 			})
 		}
 		req.Resources = append(req.Resources, resource)

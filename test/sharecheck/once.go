@@ -102,7 +102,10 @@ type visitor struct {
 
 func (v visitor) heartbeat(ctx context.Context, epoch int32) (*kmsg.ShareGroupHeartbeatResponse, error) {
 	req := kmsg.ShareGroupHeartbeatRequest{
-		GroupID: v.group, MemberID: visitorID, MemberEpoch: epoch, SubscribedTopicNames: []string{topic},
+		GroupID:              v.group,
+		MemberID:             visitorID,
+		MemberEpoch:          epoch,
+		SubscribedTopicNames: []string{topic},
 	}
 	resp, err := req.RequestWith(ctx, v.broker)
 	if err != nil {
@@ -173,10 +176,14 @@ func (v visitor) acceptAndLeave(ctx context.Context) error {
 			},
 		},
 	}
-	req := kmsg.ShareAcknowledgeRequest{GroupID: &v.group, MemberID: new(visitorID), ShareSessionEpoch: -1,
+	req := kmsg.ShareAcknowledgeRequest{
+		GroupID:           &v.group,
+		MemberID:          new(visitorID),
+		ShareSessionEpoch: -1,
 		Topics: []kmsg.ShareAcknowledgeRequestTopic{
 			{TopicID: v.topic, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{p}},
-		}}
+		},
+	}
 	resp, err := req.RequestWith(ctx, v.broker)
 	onePartition := err == nil && len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1
 	if !onePartition || resp.Topics[0].Partitions[0].ErrorCode != 0 {

@@ -33,8 +33,13 @@ func (l *load) watch(ctx context.Context, group string) {
 		l.update(func(h *history.History) {
 			for _, p := range resp.Groups[0].Topics[0].Partitions {
 				if p.ErrorCode == 0 {
-					h.Positions = append(h.Positions, history.Position{Span: history.Span{Sent: sent, Done: l.now()},
-						Group: group, Partition: p.Partition, Start: p.StartOffset, Lag: p.Lag})
+					h.Positions = append(h.Positions, history.Position{
+						Span:      history.Span{Sent: sent, Done: l.now()},
+						Group:     group,
+						Partition: p.Partition,
+						Start:     p.StartOffset,
+						Lag:       p.Lag,
+					})
 				}
 			}
 		})
@@ -100,8 +105,13 @@ func (l *load) readLog(ctx context.Context) error {
 	l.read(ctx, topic, ends[topic], kgo.ReadCommitted(), func(r *kgo.Record) { committed[string(r.Value)] = true })
 	l.read(ctx, topic, ends[topic], kgo.ReadUncommitted(), func(r *kgo.Record) {
 		l.update(func(h *history.History) {
-			h.Log = append(h.Log, history.Record{Partition: r.Partition, Offset: r.Offset, Value: string(r.Value),
-				LeaderEpoch: r.LeaderEpoch, Committed: committed[string(r.Value)]})
+			h.Log = append(h.Log, history.Record{
+				Partition:   r.Partition,
+				Offset:      r.Offset,
+				Value:       string(r.Value),
+				LeaderEpoch: r.LeaderEpoch,
+				Committed:   committed[string(r.Value)],
+			})
 		})
 	})
 	return ctx.Err()

@@ -224,7 +224,9 @@ func addDeliveries(part *history.Part, p *kmsg.ShareFetchResponseTopicPartition)
 	for _, a := range p.AcquiredRecords {
 		for offset := a.FirstOffset; offset <= a.LastOffset; offset++ {
 			part.Deliveries = append(part.Deliveries, history.Delivery{
-				Offset: offset, Count: int(a.DeliveryCount), Value: values[offset],
+				Offset: offset,
+				Count:  int(a.DeliveryCount),
+				Value:  values[offset],
 			})
 		}
 	}

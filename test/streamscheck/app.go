@@ -106,7 +106,10 @@ func (a *app) feed() (stop func()) {
 			partition := int32(n % partitions)
 			ctx, cancel := context.WithTimeout(a.ctx, *waitMax)
 			order := &kgo.Record{
-				Topic: orders, Partition: partition, Key: key, Value: fmt.Append(nil, "c", n%customers),
+				Topic:     orders,
+				Partition: partition,
+				Key:       key,
+				Value:     fmt.Append(nil, "c", n%customers),
 			}
 			payment := &kgo.Record{Topic: payments, Partition: partition, Key: key, Value: []byte("1")}
 			err = a.client.ProduceSync(ctx, order, payment).FirstErr()

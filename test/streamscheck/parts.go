@@ -163,8 +163,10 @@ func cluster(t *trial) {
 
 func migrate(t *trial) {
 	kafka, err := harness.StartKafka(t.ctx, harness.KafkaOptions{
-		Version: *version, Dir: t.file("kafka"), Settings: slices.Concat(harness.KafkaSmall, brokerSettings),
-		JVM: []string{"-Xmx320m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"},
+		Version:  *version,
+		Dir:      t.file("kafka"),
+		Settings: slices.Concat(harness.KafkaSmall, brokerSettings),
+		JVM:      []string{"-Xmx320m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"},
 	})
 	t.must(err)
 	t.cleanups = append(t.cleanups, kafka.Kill)

@@ -148,8 +148,13 @@ func (s *session) leave() {
 func (c *client) begin(s *session) history.Operation {
 	c.transactions++
 	return history.Operation{
-		Kind: history.Transaction, Name: fmt.Sprintf("%s.%d", c.name, c.transactions), Client: s.id,
-		Begin: c.now(), Outcome: history.Failed, Reader: s.reader, Connected: s.connected,
+		Kind:      history.Transaction,
+		Name:      fmt.Sprintf("%s.%d", c.name, c.transactions),
+		Client:    s.id,
+		Begin:     c.now(),
+		Outcome:   history.Failed,
+		Reader:    s.reader,
+		Connected: s.connected,
 	}
 }
 
@@ -230,7 +235,8 @@ func (l *load) seen(records []*kgo.Record) (out []history.Record) {
 	for _, r := range records {
 		if value := string(r.Value); value != endMark {
 			out = append(out, history.Record{
-				Place: history.Place{Key: l.keys[r.Topic][r.Partition], Offset: r.Offset}, Value: value,
+				Place: history.Place{Key: l.keys[r.Topic][r.Partition], Offset: r.Offset},
+				Value: value,
 			})
 		}
 	}

@@ -22,7 +22,11 @@ const pollInterval = 300 * time.Millisecond
 // broker returns an error while an open transaction has pending ones.
 func (l *load) fetchOffsets(ctx context.Context) (map[string]int64, error) {
 	o := history.Operation{
-		Kind: history.GroupOffsets, Name: "look", Begin: l.now(), Outcome: history.OK, Offsets: map[string]int64{},
+		Kind:    history.GroupOffsets,
+		Name:    "look",
+		Begin:   l.now(),
+		Outcome: history.OK,
+		Offsets: map[string]int64{},
 	}
 	responses, err := kadm.NewClient(l.admin).FetchOffsets(kadm.RequireStable(ctx), l.group)
 	if err == nil {

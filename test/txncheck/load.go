@@ -112,8 +112,12 @@ func (l *load) runClients(ctx context.Context) (err error) {
 	defer stopCopying()
 	var writers, copiers sync.WaitGroup
 	for i := range l.clients {
-		c := &client{load: l, name: fmt.Sprintf("c%d", i), old: l.bothVersions() && i%4 >= 2,
-			random: rand.New(rand.NewPCG(l.Seed, uint64(i)))}
+		c := &client{
+			load:   l,
+			name:   fmt.Sprintf("c%d", i),
+			old:    l.bothVersions() && i%4 >= 2,
+			random: rand.New(rand.NewPCG(l.Seed, uint64(i))),
+		}
 		if i%3 == 1 {
 			copiers.Go(func() { c.run(copying, c.copy) })
 		} else {

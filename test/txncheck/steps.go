@@ -22,13 +22,22 @@ const faultCommits = 3
 // injectFaults keeps the load running under faults.
 func (l *load) injectFaults(ctx context.Context) error {
 	err := l.servers.Inject(ctx, rand.New(rand.NewPCG(l.Seed, uint64(l.clients))), faults.Load{
-		Admin: l.admin, Probes: l.probes, Settle: l.settle, Out: l.out, Straddle: l.straddler(),
+		Admin:         l.admin,
+		Probes:        l.probes,
+		Settle:        l.settle,
+		Out:           l.out,
+		Straddle:      l.straddler(),
 		AwaitProgress: func(ctx context.Context) error { return l.awaitCommits(ctx, faultCommits, "the last fault") },
 	})
 	for _, f := range l.servers.Failovers {
 		l.add(history.Operation{
-			Kind: history.Failover, Name: "failover", Outcome: history.OK, Lossy: f.Lossy,
-			Begin: f.Lagging.Sub(l.began), Died: f.Died.Sub(l.began), End: f.Recovered.Sub(l.began),
+			Kind:    history.Failover,
+			Name:    "failover",
+			Outcome: history.OK,
+			Lossy:   f.Lossy,
+			Begin:   f.Lagging.Sub(l.began),
+			Died:    f.Died.Sub(l.began),
+			End:     f.Recovered.Sub(l.began),
 		})
 	}
 	if err != nil || !l.bothVersions() {

@@ -47,28 +47,45 @@ var shareKeys = slices.Concat(
 		},
 	},
 	boundedShareKeys(Key{
-		Name: "record.lock.duration.ms", Default: "30000", Min: 1000, Max: 3600_000,
-		Doc: "How long a member may hold a record without acknowledging it. The record is then delivered again.",
+		Name:    "record.lock.duration.ms",
+		Default: "30000",
+		Min:     1000,
+		Max:     3600_000,
+		Doc:     "How long a member may hold a record without acknowledging it. The record is then delivered again.",
 	}, number{"15000", 1000, 30_000}, number{"60000", 30_000, 3600_000}),
 	boundedShareKeys(Key{
-		Name: "delivery.count.limit", Default: "5", Min: 2, Max: 10, MustAgree: true,
-		Doc: "The maximum number of deliveries of a record to one share group.",
+		Name:      "delivery.count.limit",
+		Default:   "5",
+		Min:       2,
+		Max:       10,
+		MustAgree: true,
+		Doc:       "The maximum number of deliveries of a record to one share group.",
 	}, number{"2", 2, 5}, number{"10", 5, 25}),
 	boundedShareKeys(Key{
-		Name: "partition.max.record.locks", Default: "2000", Min: 100, Max: 10_000,
-		Doc: "The maximum number of records that a share group has in flight on one partition, counted from its oldest unfinished record.",
+		Name:    "partition.max.record.locks",
+		Default: "2000",
+		Min:     100,
+		Max:     10_000,
+		Doc:     "The maximum number of records that a share group has in flight on one partition, counted from its oldest unfinished record.",
 	}, number{"100", 100, 2000}, number{"4000", 2000, 10_000}),
 	boundedShareKeys(Key{
-		Name: "session.timeout.ms", Default: "45000", Min: 1,
-		Doc: "A member that sends no heartbeat for this long is removed from its share group.",
+		Name:    "session.timeout.ms",
+		Default: "45000",
+		Min:     1,
+		Doc:     "A member that sends no heartbeat for this long is removed from its share group.",
 	}, number{"45000", 1, 0}, number{"60000", 1, 0}),
 	boundedShareKeys(Key{
-		Name: "heartbeat.interval.ms", Default: "5000", Min: 1,
-		Doc: "The heartbeat interval for the members of share groups.",
+		Name:    "heartbeat.interval.ms",
+		Default: "5000",
+		Min:     1,
+		Doc:     "The heartbeat interval for the members of share groups.",
 	}, number{"5000", 1, 0}, number{"15000", 1, 0}),
 	boundedShareKeys(Key{
-		Name: "assignment.interval.ms", Default: "1000", Dynamic: true, Since: versions.V0_4,
-		Doc: "The minimum time between two assignments of a share group.",
+		Name:    "assignment.interval.ms",
+		Default: "1000",
+		Dynamic: true,
+		Since:   versions.V0_4,
+		Doc:     "The minimum time between two assignments of a share group.",
 	}, number{"0", 0, 0}, number{"15000", 0, 0}),
 )
 
@@ -89,8 +106,15 @@ func boundedShareKeys(k Key, low, high number) []Key {
 // groupKey returns a numeric broker key for a type of group. kind is that type, with a dot.
 func groupKey(kind string, section Section, name string, n number, doc string) Key {
 	return Key{
-		Name: "group." + kind + name, Type: Int, Default: n.def, Min: n.min, Max: n.max, Kafka: true, Lenient: true,
-		Section: section, Doc: doc,
+		Name:    "group." + kind + name,
+		Type:    Int,
+		Default: n.def,
+		Min:     n.min,
+		Max:     n.max,
+		Kafka:   true,
+		Lenient: true,
+		Section: section,
+		Doc:     doc,
 	}
 }
 

@@ -9,16 +9,23 @@ import (
 // streamsKeys are the keys of streams groups.
 var streamsKeys = slices.Concat(
 	boundedStreamsKeys(Key{
-		Name: "session.timeout.ms", Default: "45000", Min: 1,
-		Doc: "A member that sends no heartbeat for this long is removed from its streams group.",
+		Name:    "session.timeout.ms",
+		Default: "45000",
+		Min:     1,
+		Doc:     "A member that sends no heartbeat for this long is removed from its streams group.",
 	}, number{"45000", 1, 0}, number{"60000", 1, 0}),
 	boundedStreamsKeys(Key{
-		Name: "heartbeat.interval.ms", Default: "5000", Min: 1,
-		Doc: "The heartbeat interval for the members of streams groups.",
+		Name:    "heartbeat.interval.ms",
+		Default: "5000",
+		Min:     1,
+		Doc:     "The heartbeat interval for the members of streams groups.",
 	}, number{"5000", 1, 0}, number{"15000", 1, 0}),
 	boundedStreamsKeys(Key{
-		Name: "assignment.interval.ms", Default: "1000", Dynamic: true, Since: versions.V0_7,
-		Doc: "The minimum time between two assignments of a streams group.",
+		Name:    "assignment.interval.ms",
+		Default: "1000",
+		Dynamic: true,
+		Since:   versions.V0_7,
+		Doc:     "The minimum time between two assignments of a streams group.",
 	}, number{"0", 0, 0}, number{"15000", 0, 0}),
 	[]Key{
 		streamsKey("initial.rebalance.delay.ms", number{"3000", 0, 0},

@@ -107,7 +107,12 @@ func groupNumber(name string, since versions.Version, doc string) Key {
 	kind, rest, _ := strings.Cut(name, ".")
 	b := Broker.Find("group." + name)
 	return Key{
-		Name: name, Type: b.Type, Default: b.Default, Min: b.Min, Since: since, Doc: doc,
+		Name:     name,
+		Type:     b.Type,
+		Default:  b.Default,
+		Min:      b.Min,
+		Since:    since,
+		Doc:      doc,
 		Defaults: []string{b.Name},
 		Low:      boundOf("group." + kind + ".min." + rest),
 		High:     boundOf("group." + kind + ".max." + rest),
@@ -118,15 +123,26 @@ func boundOf(brokerKey string) Bound { return Bound{brokerKey, Broker.Find(broke
 
 func assignorOffload(name string) Key {
 	return Key{
-		Name: name, Type: Boolean, Default: "true", Defaults: []string{"group." + name},
-		Unlisted: true, Since: versions.V0_6, Doc: noThreadPools,
+		Name:     name,
+		Type:     Boolean,
+		Default:  "true",
+		Defaults: []string{"group." + name},
+		Unlisted: true,
+		Since:    versions.V0_6,
+		Doc:      noThreadPools,
 	}
 }
 
 func warmupKey(name string, typ Type, def string, minValue int64) Key {
 	return Key{
-		Name: name, Type: typ, Default: def, Min: minValue, Defaults: []string{"group." + name},
-		Unlisted: true, Since: versions.V0_6, Doc: "Has no effect: as in Kafka, no warm-up task is assigned.",
+		Name:     name,
+		Type:     typ,
+		Default:  def,
+		Min:      minValue,
+		Defaults: []string{"group." + name},
+		Unlisted: true,
+		Since:    versions.V0_6,
+		Doc:      "Has no effect: as in Kafka, no warm-up task is assigned.",
 	}
 }
 

@@ -52,8 +52,11 @@ type overlayNode struct {
 // ENOSPC. A write that changes no bytes uses no memory.
 func NewOverlay(below FS, dir string, bytesMax int64) FS {
 	return &overlay{
-		below: below, dir: filepath.Clean(dir), bytesMax: bytesMax,
-		root: &overlayNode{below: filepath.Clean(dir), isDir: true}, locks: map[*overlayNode]struct{}{},
+		below:    below,
+		dir:      filepath.Clean(dir),
+		bytesMax: bytesMax,
+		root:     &overlayNode{below: filepath.Clean(dir), isDir: true},
+		locks:    map[*overlayNode]struct{}{},
 	}
 }
 

@@ -55,8 +55,10 @@ func NewStore() *Store {
 	moved := prometheus.NewCounterVec(counterOpts("store", "bytes_total",
 		"Bytes sent to the store, and received from it."), []string{"direction"})
 	s := &Store{
-		Peers: newPeers(), assessment: newAssessmentCollector(),
-		sent: moved.WithLabelValues("sent"), received: moved.WithLabelValues("received"),
+		Peers:      newPeers(),
+		assessment: newAssessmentCollector(),
+		sent:       moved.WithLabelValues("sent"),
+		received:   moved.WithLabelValues("received"),
 	}
 	help := "1 on the controller, unless its store has failed for a minute. 0 on the other brokers, also while they serve partitions. " +
 		"If no broker reports 1, the cluster has no working controller."

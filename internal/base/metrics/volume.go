@@ -44,8 +44,11 @@ func newVolumes(r prometheus.Registerer) *volumes {
 func (v *volumes) onDemand(s *scope) func() *Volume {
 	return sync.OnceValue(func() *Volume {
 		return &Volume{
-			Needed: v.needed.add(s, 0), Local: v.local.add(s, 0), DeleteDelay: v.deleteDelay.add(s, 0),
-			swept: v.swept.add(s, 0), size: v.size.add(s, math.NaN()),
+			Needed:      v.needed.add(s, 0),
+			Local:       v.local.add(s, 0),
+			DeleteDelay: v.deleteDelay.add(s, 0),
+			swept:       v.swept.add(s, 0),
+			size:        v.size.add(s, math.NaN()),
 		}
 	})
 }

@@ -40,7 +40,9 @@ it again to see their progress.`,
 		out := cmd.OutOrStdout()
 		progress := cmd.ErrOrStderr()
 		grown, err := clustertool.Grow(cmd.Context(), clustertool.GrowOptions{
-			Location: store, Volumes: volumes, Logger: logger,
+			Location: store,
+			Volumes:  volumes,
+			Logger:   logger,
 			Confirm: func(p clustertool.GrowPlan) error {
 				printGrowPlan(progress, store, p)
 				if yes {

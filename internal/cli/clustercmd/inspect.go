@@ -72,7 +72,10 @@ and the brokers have found, or says that it could not check.`,
 			}
 		}
 		oldest := oldestOfCluster(cmd.Context(), &s, clustertool.InspectOptions{
-			FS: env.FS, Temp: os.TempDir(), Location: store, Database: db,
+			FS:       env.FS,
+			Temp:     os.TempDir(),
+			Location: store,
+			Database: db,
 		})
 		if format == output.JSON {
 			return output.PrintJSON(cmd.OutOrStdout(), struct {
@@ -220,7 +223,9 @@ func volumeState(v *clustertool.VolumeStatus) string {
 
 func newClusterCheck(env *cmdenv.Env) *cobra.Command {
 	return onStoreAndLog(env, &cobra.Command{
-		Use: "check", Short: "Check the data in a cluster's store for corruption", Args: onlyFlags,
+		Use:   "check",
+		Short: "Check the data in a cluster's store for corruption",
+		Args:  onlyFlags,
 		Long: `Reads all data from the store, and checks it as "ottla check" does. The brokers can keep running,
 and are not contacted. The check needs up to 1 GiB for temporary files (TMPDIR). The exit code is 1
 if a problem is found. If the store's log is in a database, the command needs --log.
@@ -267,7 +272,12 @@ func newClusterDump(env *cmdenv.Env) *cobra.Command {
 	number := cmd.Flags().Uint32("volume", 0, "the `number` of the volume that has the file (default 0)")
 	run := func(cmd *cobra.Command, store string, db clustertool.Database, args []string, logger *slog.Logger) error {
 		o := clustertool.InspectOptions{
-			FS: env.FS, Temp: os.TempDir(), Location: store, Volume: number, Database: db, Logger: logger,
+			FS:       env.FS,
+			Temp:     os.TempDir(),
+			Location: store,
+			Volume:   number,
+			Database: db,
+			Logger:   logger,
 		}
 		return clustertool.InspectStore(cmd.Context(), o, func(v clustertool.Inspected) error {
 			_, err := inspect.Dump(v.FS, filepath.Join(v.Dir, args[0]), cmd.OutOrStdout())

@@ -40,6 +40,7 @@ func oldestOfCluster(ctx context.Context, s *clustertool.ClusterStatus, o cluste
 		err = fmt.Errorf("no result within %s", oldestWait)
 	}
 	return versions.Oldest{
-		Version: versions.Unknown, Reason: fmt.Sprintf("run ottla cluster check; failed to read the volumes: %v", err),
+		Version: versions.Unknown,
+		Reason:  fmt.Sprintf("run ottla cluster check; failed to read the volumes: %v", err),
 	}
 }

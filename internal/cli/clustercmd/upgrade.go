@@ -22,7 +22,9 @@ func newClusterUpgrade(env *cmdenv.Env) *cobra.Command {
 	yes := false
 	level := versions.LevelMax
 	cmd := &cobra.Command{
-		Use: "upgrade", Short: "Raise the level of a store; there is no way back", Args: usage.NoArgs,
+		Use:   "upgrade",
+		Short: "Raise the level of a store; there is no way back",
+		Args:  usage.NoArgs,
 		Long: `Raises a store that an earlier version created. At level 2, new data has checksums, checkpoints are
 smaller, and every broker responds to clients itself. At level 3, brokers commit to the store while
 the database of store.log is away, and a rolling restart adds, changes or removes that key. There is
@@ -42,7 +44,9 @@ no broker is running. You can interrupt it and run it again.`,
 		out := cmd.OutOrStdout()
 		progress := cmd.ErrOrStderr()
 		before, err := clustertool.Upgrade(cmd.Context(), clustertool.UpgradeOptions{
-			Location: store, Level: level, Logger: logger,
+			Location: store,
+			Level:    level,
+			Logger:   logger,
 			Confirm: func(from int) error {
 				output.PrintLine(progress, "This raises %s from level %d to level %d. There is no way back: versions that support only a lower "+
 					"level can no longer use it.", store, from, level)

@@ -169,7 +169,12 @@ func checkVolume(
 		return nil, err
 	}
 	c := &check{
-		fs: fsys, dir: dir, repair: repair, broker: broker, view: view, logs: map[string]*logState{},
+		fs:     fsys,
+		dir:    dir,
+		repair: repair,
+		broker: broker,
+		view:   view,
+		logs:   map[string]*logState{},
 		report: Report{
 			Directory: dir,
 			ClusterID: view.ClusterID,
@@ -268,7 +273,10 @@ func (c *check) problem(where, format string, args ...any) {
 // repairable adds a problem to the report, and marks it as one that a repair can fix.
 func (c *check) repairable(where, format string, args ...any) {
 	c.report.Problems = append(c.report.Problems, Problem{
-		Where: where, Text: fmt.Sprintf(format, args...), Repairable: true, Repaired: c.repair,
+		Where:      where,
+		Text:       fmt.Sprintf(format, args...),
+		Repairable: true,
+		Repaired:   c.repair,
 	})
 }
 

@@ -49,7 +49,8 @@ func (c *check) simulateRecovery(ctx context.Context) error {
 		JournalBytes: -1,
 		TopicID:      topicID,
 		Logger: slog.New(slog.NewTextHandler(&lost, &slog.HandlerOptions{
-			Level: slog.LevelError, ReplaceAttr: textOnly,
+			Level:       slog.LevelError,
+			ReplaceAttr: textOnly,
 		})),
 	})
 	for line := range strings.Lines(lost.String()) {

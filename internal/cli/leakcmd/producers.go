@@ -40,7 +40,9 @@ func newProducersTop(f *connect.Client) *cobra.Command {
 	count := 0
 	bySource := false
 	cmd := &cobra.Command{
-		Use: "top", Short: "List the applications that create the most producers", Args: usage.NoArgs,
+		Use:   "top",
+		Short: "List the applications that create the most producers",
+		Args:  usage.NoArgs,
 		Long: fmt.Sprintf(`Lists the applications that create producers. Leaking applications come first, then those with the
 highest rate. The command needs DESCRIBE on the cluster. Advice on a leak goes to standard error.
 

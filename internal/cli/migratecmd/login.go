@@ -87,7 +87,9 @@ func (m *migration) askLogins(
 	ctx context.Context, c *migrate.Connection, endpoint string,
 ) (logins *migrate.Logins, err error) {
 	source := &migrate.Connection{
-		Brokers: c.Brokers, Settings: c.Settings, Secrets: migrate.Secrets{connection.TokenURLKey: endpoint},
+		Brokers:  c.Brokers,
+		Settings: c.Settings,
+		Secrets:  migrate.Secrets{connection.TokenURLKey: endpoint},
 	}
 	err = m.Do(ctx, func(ctx context.Context, c connect.Admin) error {
 		request := migrate.Request{Operation: migrate.Status, Local: true, Topics: []string{"^$"}, Source: source}

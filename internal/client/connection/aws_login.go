@@ -161,9 +161,17 @@ func (m *iam) presign(ctx context.Context, address string) (*url.URL, error) {
 	if err != nil {
 		return nil, err
 	}
-	req := &http.Request{Method: http.MethodGet, Header: http.Header{}, Host: host, URL: &url.URL{
-		Scheme: "https", Host: host, Path: "/", RawQuery: "Action=kafka-cluster%3AConnect&X-Amz-Expires=900",
-	}}
+	req := &http.Request{
+		Method: http.MethodGet,
+		Header: http.Header{},
+		Host:   host,
+		URL: &url.URL{
+			Scheme:   "https",
+			Host:     host,
+			Path:     "/",
+			RawQuery: "Action=kafka-cluster%3AConnect&X-Amz-Expires=900",
+		},
+	}
 	text, _, err := v4.NewSigner().PresignHTTP(ctx, value, req, emptyHash, "kafka-cluster", region, time.Now())
 	signed, parseErr := url.Parse(text)
 	if cmp.Or(err, parseErr) != nil { // omit the errors, because they may quote the session token

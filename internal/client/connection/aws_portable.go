@@ -84,8 +84,11 @@ func (s *Settings) portableIAM(mechanism string) (*iam, error) {
 		return m, nil
 	}
 	m.identity.Role = awsauth.Role{
-		ARN: s.values[keyAWSRole], SessionName: s.values[keyAWSSession], ExternalID: s.values[keyAWSExternalID],
-		Region: s.values[keyAWSSTSRegion], FIPS: s.values[keyAWSSTSFIPS] == "true",
+		ARN:         s.values[keyAWSRole],
+		SessionName: s.values[keyAWSSession],
+		ExternalID:  s.values[keyAWSExternalID],
+		Region:      s.values[keyAWSSTSRegion],
+		FIPS:        s.values[keyAWSSTSFIPS] == "true",
 	}
 	return m, checkRole(m.identity.Role)
 }

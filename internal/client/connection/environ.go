@@ -76,8 +76,13 @@ func variablesOf(environ []string) (out []variable) {
 				continue
 			}
 			key := strings.ToLower(strings.ReplaceAll(rest, "_", "."))
-			v := variable{from: fromKafkaVariable + source(i), prefix: prefix, name: name, value: value,
-				key: strings.ReplaceAll(key, "insecure.skip.verify", "insecure_skip_verify")}
+			v := variable{
+				from:   fromKafkaVariable + source(i),
+				prefix: prefix,
+				name:   name,
+				value:  value,
+				key:    strings.ReplaceAll(key, "insecure.skip.verify", "insecure_skip_verify"),
+			}
 			if _, known := canonical(v.key); !known {
 				v.near = suggestKey(key)
 			}

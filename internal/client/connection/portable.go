@@ -129,7 +129,10 @@ type Policy struct {
 // the keys that Portable writes: the result never reads a file or a variable that the client has chosen.
 func FromPortable(brokers []string, settings, secrets map[string]string, policy Policy) (*Settings, error) {
 	s := &Settings{
-		values: map[string]string{}, origins: map[string]string{}, sources: map[string]source{}, portable: true,
+		values:   map[string]string{},
+		origins:  map[string]string{},
+		sources:  map[string]source{},
+		portable: true,
 	}
 	s.policy = policy
 	settings = maps.Clone(settings)

@@ -25,8 +25,13 @@ func (c *Client) ACLs(ctx context.Context) (out []acl.Rule, err error) {
 	for _, of := range resp.Resources {
 		for _, x := range of.ACLs {
 			out = append(out, acl.Rule{
-				Resource: of.ResourceType, Pattern: of.ResourcePatternType, Name: of.ResourceName,
-				Principal: x.Principal, Host: x.Host, Operation: x.Operation, Permission: x.PermissionType,
+				Resource:   of.ResourceType,
+				Pattern:    of.ResourcePatternType,
+				Name:       of.ResourceName,
+				Principal:  x.Principal,
+				Host:       x.Host,
+				Operation:  x.Operation,
+				Permission: x.PermissionType,
 			})
 		}
 	}

@@ -105,7 +105,9 @@ func (c *Client) describeConfigs(
 	errs := map[string]error{}
 	for _, name := range names {
 		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
-			ResourceType: kind, ResourceName: name, ConfigNames: keys,
+			ResourceType: kind,
+			ResourceName: name,
+			ConfigNames:  keys,
 		})
 		errs[name] = errNotInResponse
 	}
@@ -141,7 +143,9 @@ func (c *Client) Alter(ctx context.Context, r Resource, changes []kadm.AlterConf
 	one := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: r.Kind, ResourceName: r.Name}
 	for _, change := range changes {
 		one.Configs = append(one.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			Name: change.Name, Op: kmsg.IncrementalAlterConfigOp(change.Op), Value: change.Value,
+			Name:  change.Name,
+			Op:    kmsg.IncrementalAlterConfigOp(change.Op),
+			Value: change.Value,
 		})
 	}
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
@@ -187,7 +191,8 @@ func (c *Client) replace(ctx context.Context, r Resource, changes []kadm.AlterCo
 	for _, change := range changes {
 		if change.Op == kadm.SetConfig {
 			one.Configs = append(one.Configs, kmsg.AlterConfigsRequestResourceConfig{
-				Name: change.Name, Value: change.Value,
+				Name:  change.Name,
+				Value: change.Value,
 			})
 		}
 	}

@@ -257,7 +257,12 @@ func (s cleanup) number(key string) float64 {
 // evaluateLoss compares the settings before and after a change of one key. It returns nil if no record is at risk.
 func evaluateLoss(before, after cleanup, key string, now time.Time) *Loss {
 	l := &Loss{
-		From: before[key], Records: Unknown, Bytes: Unknown, OldRecords: Unknown, Limit: Unknown, ExcessBytes: Unknown,
+		From:        before[key],
+		Records:     Unknown,
+		Bytes:       Unknown,
+		OldRecords:  Unknown,
+		Limit:       Unknown,
+		ExcessBytes: Unknown,
 	}
 	l.To, l.ToKnown = after[key]
 	// An unknown value is NaN. The comparisons are negated so that it is treated as a change that can delete records.

@@ -118,8 +118,13 @@ func (r *reading) place(e *extent, until, late int64) {
 	}
 	e.origin = min(max(e.origin, e.start), e.end)
 	c := &cursor{
-		partition: e.partition, leader: r.topic.Partitions[e.partition].Leader, next: e.origin, end: e.horizon,
-		rank: math.MinInt64, lowestRank: math.MaxInt64, rankMax: math.MaxInt64,
+		partition:  e.partition,
+		leader:     r.topic.Partitions[e.partition].Leader,
+		next:       e.origin,
+		end:        e.horizon,
+		rank:       math.MinInt64,
+		lowestRank: math.MaxInt64,
+		rankMax:    math.MaxInt64,
 	}
 	if r.From == FromLive {
 		c.next = e.end

@@ -350,7 +350,9 @@ func comparePlaces(a, b *kgo.Record) int {
 // clip returns a truncated copy of a record. Retaining the original would keep the whole Fetch response in memory.
 func clip(r *kgo.Record) *Record {
 	out := &Record{
-		KeyBytes: len(r.Key), ValueBytes: len(r.Value), Clipped: len(r.Key) > KeptBytes || len(r.Value) > KeptBytes,
+		KeyBytes:   len(r.Key),
+		ValueBytes: len(r.Value),
+		Clipped:    len(r.Key) > KeptBytes || len(r.Value) > KeptBytes,
 	}
 	out.Record = kgo.Record{
 		Topic:      r.Topic,

@@ -56,7 +56,8 @@ func (s *Sender) Add(ctx context.Context, r *kgo.Record) error {
 	size := senderRecordBytes + len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
 		record.Headers = append(record.Headers, batch.RecordHeader{
-			Key: string([]byte(h.Key)), Value: bytes.Clone(h.Value),
+			Key:   string([]byte(h.Key)),
+			Value: bytes.Clone(h.Value),
 		})
 		size += headerBytes + len(h.Key) + len(h.Value)
 	}

@@ -159,7 +159,8 @@ func (c *Client) alterStarts(ctx context.Context, group string, moves []Move) er
 		}
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{
-			Partition: m.Partition, StartOffset: m.To,
+			Partition:   m.Partition,
+			StartOffset: m.To,
 		})
 		errs[m.TopicPartition] = errNotInResponse
 	}

@@ -160,7 +160,10 @@ func (m *ShareMember) findLeaders(ctx context.Context) error {
 	}
 	for leader, partitions := range byLeader { // a new session replaces the member's old one on that broker
 		m.sessions = append(m.sessions, &shareSession{
-			m: m, leader: leader, partitions: partitions, decompressor: kgo.DefaultDecompressor(),
+			m:            m,
+			leader:       leader,
+			partitions:   partitions,
+			decompressor: kgo.DefaultDecompressor(),
 		})
 	}
 	return nil

@@ -69,7 +69,9 @@ func (a acks) add(partition int32, first, last int64, typ int8) {
 		ranges[len(ranges)-1].LastOffset = last
 	default:
 		a[partition] = append(ranges, kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{
-			FirstOffset: first, LastOffset: last, AcknowledgeTypes: []int8{typ},
+			FirstOffset:      first,
+			LastOffset:       last,
+			AcknowledgeTypes: []int8{typ},
 		})
 	}
 }
@@ -197,7 +199,8 @@ func (s *shareSession) acknowledge(ctx context.Context, all acks) error {
 	errs := map[int32]error{}
 	for p, ranges := range all {
 		t.Partitions = append(t.Partitions, kmsg.ShareAcknowledgeRequestTopicPartition{
-			Partition: p, AcknowledgementBatches: ranges,
+			Partition:              p,
+			AcknowledgementBatches: ranges,
 		})
 		req.IsRenewAck = ranges[0].AcknowledgeTypes[0] == share.Renew
 		errs[p] = errNotInResponse

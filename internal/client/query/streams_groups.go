@@ -148,7 +148,9 @@ func streamsMember(
 	m *kmsg.StreamsGroupDescribeResponseGroupMember, inputs map[string][]string, topics map[string]*Topic,
 ) Member {
 	s := &StreamsMember{
-		Process: m.ProcessID, Active: tasksOf(m.Assignment.ActiveTasks), Standby: tasksOf(m.Assignment.StandbyTasks),
+		Process: m.ProcessID,
+		Active:  tasksOf(m.Assignment.ActiveTasks),
+		Standby: tasksOf(m.Assignment.StandbyTasks),
 	}
 	if e := m.UserEndpoint; e != nil {
 		s.Endpoint = net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port)))

@@ -184,13 +184,23 @@ func (c *Client) metadata(
 			continue
 		}
 		t := &Topic{
-			Name: *rt.Topic, ID: rt.TopicID, Internal: rt.IsInternal, Partitions: make([]Partition, len(rt.Partitions)),
+			Name:       *rt.Topic,
+			ID:         rt.TopicID,
+			Internal:   rt.IsInternal,
+			Partitions: make([]Partition, len(rt.Partitions)),
 		}
 		for k := range rt.Partitions {
 			p := &rt.Partitions[k]
 			t.Partitions[k] = Partition{
-				Index: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, InSync: p.ISR,
-				Start: Unknown, End: Unknown, Bytes: Unknown, Err: kerr.ErrorForCode(p.ErrorCode),
+				Index:       p.Partition,
+				Leader:      p.Leader,
+				LeaderEpoch: p.LeaderEpoch,
+				Replicas:    p.Replicas,
+				InSync:      p.ISR,
+				Start:       Unknown,
+				End:         Unknown,
+				Bytes:       Unknown,
+				Err:         kerr.ErrorForCode(p.ErrorCode),
 			}
 		}
 		slices.SortFunc(t.Partitions, func(a, b Partition) int { return cmp.Compare(a.Index, b.Index) })

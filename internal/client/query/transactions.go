@@ -144,7 +144,8 @@ func (c *Client) DescribeOpen(
 		req := kmsg.NewPtrDescribeProducersRequest()
 		for _, t := range setOf(batch).Sorted() {
 			req.Topics = append(req.Topics, kmsg.DescribeProducersRequestTopic{
-				Topic: t.Topic, Partitions: t.Partitions,
+				Topic:      t.Topic,
+				Partitions: t.Partitions,
 			})
 		}
 		var shards []kgo.ResponseShard

@@ -54,11 +54,14 @@ func (c *Client) describeUsers(
 	out := kadm.DescribedUserSCRAMs{}
 	for _, x := range resp.Results {
 		user := kadm.DescribedUserSCRAM{
-			User: x.User, Err: kerr.ErrorForCode(x.ErrorCode), ErrMessage: *cmp.Or(x.ErrorMessage, new(string)),
+			User:       x.User,
+			Err:        kerr.ErrorForCode(x.ErrorCode),
+			ErrMessage: *cmp.Or(x.ErrorMessage, new(string)),
 		}
 		for _, info := range x.CredentialInfos {
 			user.CredInfos = append(user.CredInfos, kadm.CredInfo{
-				Mechanism: kadm.ScramMechanism(info.Mechanism), Iterations: info.Iterations,
+				Mechanism:  kadm.ScramMechanism(info.Mechanism),
+				Iterations: info.Iterations,
 			})
 		}
 		out[x.User] = user
@@ -118,7 +121,10 @@ func (c *Client) SetPassword(
 	var upserts []kadm.UpsertSCRAM
 	for _, m := range mechanisms {
 		upserts = append(upserts, kadm.UpsertSCRAM{
-			User: name, Mechanism: m, Iterations: iterations, Password: password,
+			User:       name,
+			Mechanism:  m,
+			Iterations: iterations,
+			Password:   password,
 		})
 	}
 	return c.AlterUser(ctx, name, nil, upserts)

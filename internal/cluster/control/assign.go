@@ -42,7 +42,9 @@ type planner struct {
 
 func newPlanner(controller int32) planner {
 	return planner{
-		growth: []uint32{1}, moduli: map[uint32]uint32{}, assigned: map[uint32]assignment{0: {owner: controller}},
+		growth:    []uint32{1},
+		moduli:    map[uint32]uint32{},
+		assigned:  map[uint32]assignment{0: {owner: controller}},
 		returning: map[uint32]int32{},
 	}
 }

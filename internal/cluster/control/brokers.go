@@ -61,8 +61,12 @@ type peer struct {
 // expectedPeer returns the record of a broker that has yet to report.
 func expectedPeer(b layout.Broker) *peer {
 	return &peer{
-		report: report{Status: Status{Broker: b}}, heard: time.Now(), failed: map[uint32]time.Time{},
-		verdict: verdict{b.Flaw, b.Unfit}, blamed: b.Flaw.Unfit(), returns: returns{earlier: b.Returns},
+		report:  report{Status: Status{Broker: b}},
+		heard:   time.Now(),
+		failed:  map[uint32]time.Time{},
+		verdict: verdict{b.Flaw, b.Unfit},
+		blamed:  b.Flaw.Unfit(),
+		returns: returns{earlier: b.Returns},
 	}
 }
 
@@ -70,9 +74,15 @@ func expectedPeer(b layout.Broker) *peer {
 func (p *peer) candidate(now time.Time) candidate {
 	maps.DeleteFunc(p.failed, func(_ uint32, at time.Time) bool { return now.Sub(at) >= p.rest })
 	return candidate{
-		Status: &p.Status, profile: cmp.Or(p.Profile, p.derived), reached: p.reached, unreachable: p.unreachable,
-		failures: p.failed, resting: now.Before(p.restUntil), restarted: p.restarted,
-		fitFor: now.Sub(cmp.Or(p.fitSince, now)) - p.returns.delay(), outlasted: now.Sub(cmp.Or(p.outlasted, now)),
+		Status:      &p.Status,
+		profile:     cmp.Or(p.Profile, p.derived),
+		reached:     p.reached,
+		unreachable: p.unreachable,
+		failures:    p.failed,
+		resting:     now.Before(p.restUntil),
+		restarted:   p.restarted,
+		fitFor:      now.Sub(cmp.Or(p.fitSince, now)) - p.returns.delay(),
+		outlasted:   now.Sub(cmp.Or(p.outlasted, now)),
 	}
 }
 
@@ -249,7 +259,11 @@ func (c *Controller) noteHeartbeatLocked(m *member.Other) {
 	p := c.mu.peers[m.ID]
 	if p == nil {
 		p = expectedPeer(layout.Broker{
-			ID: m.ID, Rack: m.Rack, Address: m.Address, Listeners: m.Listeners, Offline: true,
+			ID:        m.ID,
+			Rack:      m.Rack,
+			Address:   m.Address,
+			Listeners: m.Listeners,
+			Offline:   true,
 		})
 		p.Leaves = m.State == member.Left
 		c.mu.peers[m.ID] = p

@@ -30,26 +30,44 @@ const (
 
 var (
 	followCall = peers.Call[report, news]{
-		Name: "follow", RequestBytesMax: reportBytesMax, ResponseBytesMax: reportBytesMax, Timeout: callMax,
+		Name:             "follow",
+		RequestBytesMax:  reportBytesMax,
+		ResponseBytesMax: reportBytesMax,
+		Timeout:          callMax,
 	}
 	// changesCall returns the result of Catalog.Since.
 	changesCall = peers.Call[changesRequest, changesResponse]{
-		Name: "changes", RequestBytesMax: smallBytesMax, ResponseBytesMax: largeBytesMax, Timeout: time.Minute,
+		Name:             "changes",
+		RequestBytesMax:  smallBytesMax,
+		ResponseBytesMax: largeBytesMax,
+		Timeout:          time.Minute,
 	}
 	// revisionCall returns the catalog's revision after a new ownership check.
 	revisionCall = peers.Call[struct{}, uint64]{
-		Name: "revision", RequestBytesMax: smallBytesMax, ResponseBytesMax: smallBytesMax, Timeout: callMax,
+		Name:             "revision",
+		RequestBytesMax:  smallBytesMax,
+		ResponseBytesMax: smallBytesMax,
+		Timeout:          callMax,
 	}
 	forwardCall = peers.Call[forwardRequest, forwardResponse]{
-		Name: "forward", RequestBytesMax: forwardBytesMax, ResponseBytesMax: largeBytesMax, Timeout: time.Minute,
+		Name:             "forward",
+		RequestBytesMax:  forwardBytesMax,
+		ResponseBytesMax: largeBytesMax,
+		Timeout:          time.Minute,
 	}
 	// announceCall goes from the controller to a broker, which then follows it. It returns the broker's id.
 	announceCall = peers.Call[Location, int32]{
-		Name: "announce", RequestBytesMax: smallBytesMax, ResponseBytesMax: smallBytesMax, Timeout: callMax,
+		Name:             "announce",
+		RequestBytesMax:  smallBytesMax,
+		ResponseBytesMax: smallBytesMax,
+		Timeout:          callMax,
 	}
 	// callBackCall asks a broker to call the controller. It returns the error of that call, or "".
 	callBackCall = peers.Call[Location, string]{
-		Name: "callback", RequestBytesMax: smallBytesMax, ResponseBytesMax: smallBytesMax, Timeout: 2 * callMax,
+		Name:             "callback",
+		RequestBytesMax:  smallBytesMax,
+		ResponseBytesMax: smallBytesMax,
+		Timeout:          2 * callMax,
 	}
 )
 

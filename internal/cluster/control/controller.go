@@ -207,8 +207,13 @@ func (c *Controller) follow(ctx context.Context, r *report) (*news, error) {
 	}
 	p.responded = time.Now()
 	n := &news{
-		Stamp: c.now(), Accepted: true, CheckAge: time.Since(c.mu.owned), Revision: c.mu.home.Catalog.Revision(),
-		Version: c.mu.version, Orders: c.mu.planner.ordersFor(r.ID), FirstRevision: c.mu.home.FirstRevision,
+		Stamp:         c.now(),
+		Accepted:      true,
+		CheckAge:      time.Since(c.mu.owned),
+		Revision:      c.mu.home.Catalog.Revision(),
+		Version:       c.mu.version,
+		Orders:        c.mu.planner.ordersFor(r.ID),
+		FirstRevision: c.mu.home.FirstRevision,
 	}
 	if n.Version != r.Version {
 		n.Layout = c.layout.Load()

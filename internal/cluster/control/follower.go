@@ -250,8 +250,12 @@ func (f *Follower) attempt(ctx context.Context) error {
 func (f *Follower) nextReport(l *link) *report {
 	f.sequence++
 	return &report{
-		Status: f.o.Status(), Process: f.o.Process, Sequence: f.sequence, Stamp: l.stamp,
-		Revision: f.o.Catalog.Revision(), Version: f.version,
+		Status:   f.o.Status(),
+		Process:  f.o.Process,
+		Sequence: f.sequence,
+		Stamp:    l.stamp,
+		Revision: f.o.Catalog.Revision(),
+		Version:  f.version,
 	}
 }
 

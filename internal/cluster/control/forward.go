@@ -65,7 +65,9 @@ func (f *Follower) forwardTo(ctx context.Context, l *link, request *broker.Forwa
 	// than our own deadline.
 	expires := time.Now().Add(arrivalMax)
 	resp, err := forwardCall.Do(calling, f.o.Transport, l.Address, &forwardRequest{
-		ID: rand.Uint64(), Expires: stamp{l.stamp.Epoch, l.stamp.Clock + expires.Sub(l.received)}, Request: request,
+		ID:      rand.Uint64(),
+		Expires: stamp{l.stamp.Epoch, l.stamp.Clock + expires.Sub(l.received)},
+		Request: request,
 	})
 	switch {
 	case errors.Is(err, peers.ErrTooLarge):

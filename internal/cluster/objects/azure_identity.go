@@ -52,15 +52,20 @@ type azureIdentity struct {
 // would continue with the machine's identity if the intended one were misconfigured.
 func chooseAzureIdentity() (azureIdentity, error) {
 	application := azureIdentity{
-		name: "the service principal", open: openAzureApplication,
+		name:   "the service principal",
+		open:   openAzureApplication,
 		advice: "check AZURE_TENANT_ID, AZURE_CLIENT_ID, and AZURE_CLIENT_SECRET or AZURE_CLIENT_CERTIFICATE_PATH",
 	}
 	workload := azureIdentity{
-		name: "the workload identity", open: openAzureWorkload, federated: true,
-		advice: "check AZURE_TENANT_ID, AZURE_CLIENT_ID, AZURE_FEDERATED_TOKEN_FILE and the identity's federated credential",
+		name:      "the workload identity",
+		open:      openAzureWorkload,
+		federated: true,
+		advice:    "check AZURE_TENANT_ID, AZURE_CLIENT_ID, AZURE_FEDERATED_TOKEN_FILE and the identity's federated credential",
 	}
 	managed := azureIdentity{
-		name: "the managed identity", open: openAzureManaged, local: true,
+		name:  "the managed identity",
+		open:  openAzureManaged,
+		local: true,
 		advice: "on Azure, assign an identity and set AZURE_CLIENT_ID; elsewhere, set " + azureConnectionVariable +
 			", or run \"az login\" and set AZURE_TOKEN_CREDENTIALS=AzureCLICredential",
 	}

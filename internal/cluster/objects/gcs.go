@@ -74,7 +74,9 @@ func NewGCS(location string) (*GCS, error) {
 		return nil, errors.New("the location must be gs://BUCKET/PREFIX, without the query of a signed URL")
 	}
 	s := &GCS{
-		bucket: bucket, prefix: cleanPrefix(prefix), transport: newTransport(&tls.Config{MinVersion: tls.VersionTLS12}),
+		bucket:    bucket,
+		prefix:    cleanPrefix(prefix),
+		transport: newTransport(&tls.Config{MinVersion: tls.VersionTLS12}),
 	}
 	host := os.Getenv(gcsEmulatorVariable)
 	if host == "" {
@@ -218,7 +220,9 @@ func (s *GCS) upload(ctx context.Context, name string, data []byte, query url.Va
 	query.Set("name", key)
 	query.Set("fields", "name,size,crc32c")
 	r := gcsRequest{
-		method: http.MethodPost, path: "/upload" + s.bucketPath() + "/o", query: query,
+		method: http.MethodPost,
+		path:   "/upload" + s.bucketPath() + "/o",
+		query:  query,
 		header: http.Header{"Content-Type": {"multipart/related; boundary=" + boundary}},
 		body:   [][]byte{head, data, []byte("\r\n--" + boundary + "--\r\n")},
 	}

@@ -163,7 +163,11 @@ func (s *S3) signed(ctx context.Context, at address, r s3Request) (*http.Request
 	}
 	u.RawPath = httpbinding.EscapePath(u.Path, false)
 	req := &http.Request{
-		Method: r.method, URL: u, Host: u.Host, Header: http.Header{}, ContentLength: int64(len(r.body)),
+		Method:        r.method,
+		URL:           u,
+		Host:          u.Host,
+		Header:        http.Header{},
+		ContentLength: int64(len(r.body)),
 	}
 	for name, values := range r.header {
 		req.Header[name] = values

@@ -36,7 +36,8 @@ type tokens struct{ cache renew.Cache[bearerToken] }
 // is done, and should wrap ErrRefused if an operator must act. A token without an expiry is kept until it is rejected.
 func newTokens(load func(ctx context.Context) (token string, expires time.Time, err error)) *tokens {
 	return &tokens{renew.Cache[bearerToken]{
-		Valid: bearerToken.isValid, Delay: bearerToken.renewalDelay,
+		Valid: bearerToken.isValid,
+		Delay: bearerToken.renewalDelay,
 		Load: func(ctx context.Context) (bearerToken, error) {
 			ctx, cancel := context.WithTimeout(ctx, tokenTimeout)
 			defer cancel()

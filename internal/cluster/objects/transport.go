@@ -26,9 +26,12 @@ const (
 )
 
 // dial opens every connection of this package. Tests replace it.
-var dial = (&net.Dialer{Timeout: connectMax, Control: func(_, _ string, c syscall.RawConn) error {
-	return c.Control(limitUnsent)
-}}).DialContext
+var dial = (&net.Dialer{
+	Timeout: connectMax,
+	Control: func(_, _ string, c syscall.RawConn) error {
+		return c.Control(limitUnsent)
+	},
+}).DialContext
 
 // newTransport returns a transport that uses only HTTP/1.1, so that a stalled request is resent on a separate
 // connection.

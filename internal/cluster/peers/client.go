@@ -44,8 +44,10 @@ func (p *Port) pool(address string) *http.Transport {
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return p.dial(ctx, address, callProtocol)
 		},
-		MaxIdleConnsPerHost: idleConnsMax, IdleConnTimeout: idleMax,
-		DisableCompression: true, MaxResponseHeaderBytes: headerBytesMax,
+		MaxIdleConnsPerHost:    idleConnsMax,
+		IdleConnTimeout:        idleMax,
+		DisableCompression:     true,
+		MaxResponseHeaderBytes: headerBytesMax,
 	}
 	p.pools.byAddress[address] = t
 	return t

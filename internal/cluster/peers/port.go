@@ -76,8 +76,13 @@ func Listen(address string, secret []byte, hellosMax int, logger *slog.Logger) (
 		return nil, err
 	}
 	p := &Port{
-		listener: l, tls: config, logger: logger, calls: newChanListener(l.Addr()),
-		hellos: make(slots, hellosMax), callConns: make(slots, callConnsMax), streams: make(slots, streamsMax),
+		listener:  l,
+		tls:       config,
+		logger:    logger,
+		calls:     newChanListener(l.Addr()),
+		hellos:    make(slots, hellosMax),
+		callConns: make(slots, callConnsMax),
+		streams:   make(slots, streamsMax),
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.mux.life = p.ctx

@@ -23,10 +23,13 @@ const headerBytesMax = 4 << 10
 
 func (p *Port) serveCalls() {
 	s := &http.Server{
-		Handler: http.HandlerFunc(p.serveCall), ErrorLog: slog.NewLogLogger(p.logger.Handler(), slog.LevelDebug),
+		Handler:  http.HandlerFunc(p.serveCall),
+		ErrorLog: slog.NewLogLogger(p.logger.Handler(), slog.LevelDebug),
 		// The caller must be the side that closes an idle connection. Otherwise a call could cross the close, and fail
 		// with an unknown outcome. ReadTimeout also applies to a pooled connection that has not been used yet.
-		ReadTimeout: 2 * idleMax, IdleTimeout: 2 * idleMax, MaxHeaderBytes: headerBytesMax,
+		ReadTimeout:    2 * idleMax,
+		IdleTimeout:    2 * idleMax,
+		MaxHeaderBytes: headerBytesMax,
 	}
 	_ = s.Serve(p.calls) // fails only when the port is closed
 }

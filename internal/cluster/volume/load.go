@@ -78,8 +78,14 @@ func (v *Volume) restore(b *base) {
 	for i := range b.Files {
 		s := &b.Files[i]
 		t.add(&file{
-			id: s.ID, name: s.Name, size: s.Size, modified: now, pieces: s.Pieces,
-			low: s.Size, saving: math.MaxInt64, localState: noLocalFile,
+			id:         s.ID,
+			name:       s.Name,
+			size:       s.Size,
+			modified:   now,
+			pieces:     s.Pieces,
+			low:        s.Size,
+			saving:     math.MaxInt64,
+			localState: noLocalFile,
 		})
 	}
 }

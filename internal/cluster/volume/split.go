@@ -156,7 +156,13 @@ func firstHead(b *base, level int, database string) head {
 		database = ""
 	}
 	return head{
-		Format: level, Epoch: 1, Owner: noOwner, Fence: true, Base: b.name, Modulus: b.Modulus, Database: database,
+		Format:   level,
+		Epoch:    1,
+		Owner:    noOwner,
+		Fence:    true,
+		Base:     b.name,
+		Modulus:  b.Modulus,
+		Database: database,
 	}
 }
 

@@ -24,7 +24,10 @@ const shrinkFactor, shrinkFilesMin = 3, 4096
 
 func newTable() *table {
 	return &table{
-		files: map[uint64]*file{}, names: map[string]*file{}, dirs: map[string]map[string]struct{}{".": {}}, next: 1,
+		files: map[uint64]*file{},
+		names: map[string]*file{},
+		dirs:  map[string]map[string]struct{}{".": {}},
+		next:  1,
 	}
 }
 

@@ -19,7 +19,8 @@ type Traffic struct {
 func (v *Volume) Traffic() Traffic {
 	m := v.meter
 	return Traffic{
-		Seconds: int64(time.Since(m.started).Seconds()), Bytes: m.committed.Load(),
+		Seconds: int64(time.Since(m.started).Seconds()),
+		Bytes:   m.committed.Load(),
 		Requests: map[string]int64{
 			"create": m.creates.Load(), "get": m.gets.Load(), "list": m.lists.Load(), "delete": m.deletes.Load(),
 		},

@@ -193,8 +193,13 @@ func (s *shard) planFollowLocked(l *live, offsets []migrate.Offset, now time.Tim
 		r := group.Record{Key: offsetRecordKey(l.g.ID(), o.Topic, o.Partition)}
 		if o.Offset != migrate.NoOffset {
 			r.Value = (&offsetValue{
-				offset: o.Offset, epoch: -1, metadata: string(o.Metadata), committed: now.UnixMilli(), expires: -1,
-				topicID: topic, copied: true,
+				offset:    o.Offset,
+				epoch:     -1,
+				metadata:  string(o.Metadata),
+				committed: now.UnixMilli(),
+				expires:   -1,
+				topicID:   topic,
+				copied:    true,
 			}).encode()
 		}
 		step.records = append(step.records, r)

@@ -215,7 +215,10 @@ func (v *shareView) group(names map[[16]byte]string) migrate.Group {
 		for _, s := range v.starts[topic] {
 			if s.Offset >= 0 {
 				g.Offsets = append(g.Offsets, migrate.Offset{
-					Topic: names[topic], Partition: s.Partition, Offset: s.Offset, Copied: s.Copied,
+					Topic:     names[topic],
+					Partition: s.Partition,
+					Offset:    s.Offset,
+					Copied:    s.Copied,
 				})
 			}
 		}

@@ -293,7 +293,9 @@ func storedOffset(key, value []byte) (o StoredOffset, ok bool) {
 	}
 	end := len(key) - partitionBytes
 	return StoredOffset{
-		Group: key[1+lengthBytes : end-len(topic)], Topic: topic[lengthBytes:], TopicID: v.topicID,
+		Group:     key[1+lengthBytes : end-len(topic)],
+		Topic:     topic[lengthBytes:],
+		TopicID:   v.topicID,
 		Partition: int32(binary.BigEndian.Uint32(key[end:])),
 		Position:  Position{Offset: v.offset, Committed: v.committed, expires: v.expires},
 	}, true

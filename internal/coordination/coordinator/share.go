@@ -126,7 +126,9 @@ func (c *Coordinator) ShareHeartbeat(
 ) *Future {
 	refused := func(err error) kmsg.Response {
 		return &kmsg.ShareGroupHeartbeatResponse{
-			Version: req.Version, ErrorCode: codeOf(err), ErrorMessage: new(err.Error()),
+			Version:      req.Version,
+			ErrorCode:    codeOf(err),
+			ErrorMessage: new(err.Error()),
 		}
 	}
 	if err := c.o.Config(req.GroupID).CheckShareHeartbeat(req); err != nil {

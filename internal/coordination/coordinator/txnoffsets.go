@@ -60,7 +60,8 @@ func (m *TxnCommit) plain() *offsetCommit {
 	r.InstanceID = m.Request.InstanceID
 	out := &offsetCommit{
 		Commit:   Commit{Request: r, Partitions: make([]CommitPartition, len(m.Partitions))},
-		response: m.Response, by: writer{m.Request.ProducerID, m.Request.ProducerEpoch, m.Since},
+		response: m.Response,
+		by:       writer{m.Request.ProducerID, m.Request.ProducerEpoch, m.Since},
 	}
 	requests := make([]kmsg.OffsetCommitRequestTopicPartition, len(m.Partitions))
 	for i, p := range m.Partitions {

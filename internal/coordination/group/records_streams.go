@@ -211,7 +211,9 @@ func (b *valueReader) subtopology() subtopologySpec {
 		RepartitionSourceTopics: readList(b, b.topicInfo),
 		CopartitionGroups: readList(b, func() copartitionSpec {
 			return copartitionSpec{
-				SourceTopics: indexes(), SourceTopicRegex: indexes(), RepartitionSourceTopics: indexes(),
+				SourceTopics:            indexes(),
+				SourceTopicRegex:        indexes(),
+				RepartitionSourceTopics: indexes(),
 			}
 		}),
 	}
@@ -219,8 +221,10 @@ func (b *valueReader) subtopology() subtopologySpec {
 
 func (b *valueReader) topicInfo() kmsg.TopicInfo {
 	return kmsg.TopicInfo{
-		Topic: b.CompactString(), NumPartitions: b.Int32(), ReplicationFactor: b.Int16(),
-		Configs: readList(b, func() kmsg.TopicInfoConfig { return kmsg.TopicInfoConfig(b.pair()) }),
+		Topic:             b.CompactString(),
+		NumPartitions:     b.Int32(),
+		ReplicationFactor: b.Int16(),
+		Configs:           readList(b, func() kmsg.TopicInfoConfig { return kmsg.TopicInfoConfig(b.pair()) }),
 	}
 }
 

@@ -46,9 +46,14 @@ type rosterKind interface {
 
 func newRoster(g *Group, kind rosterKind) roster {
 	return roster{
-		g: g, kind: kind, epoch: firstGroupEpoch, assignmentEpoch: firstGroupEpoch,
-		members: map[string]*consumerMember{}, target: map[string]assignment{}, names: map[string]int{},
-		statics: map[string]string{},
+		g:               g,
+		kind:            kind,
+		epoch:           firstGroupEpoch,
+		assignmentEpoch: firstGroupEpoch,
+		members:         map[string]*consumerMember{},
+		target:          map[string]assignment{},
+		names:           map[string]int{},
+		statics:         map[string]string{},
 	}
 }
 

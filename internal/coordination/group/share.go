@@ -153,7 +153,11 @@ func (g *Group) DescribeShare(topics Topics) kmsg.ShareGroupDescribeResponseGrou
 	for _, id := range c.memberIDs() {
 		m := c.members[id]
 		one := kmsg.ShareGroupDescribeResponseGroupMember{
-			MemberID: id, RackID: m.rack, MemberEpoch: m.epoch, ClientID: m.clientID, ClientHost: m.clientHost,
+			MemberID:             id,
+			RackID:               m.rack,
+			MemberEpoch:          m.epoch,
+			ClientID:             m.clientID,
+			ClientHost:           m.clientHost,
 			SubscribedTopicNames: m.names,
 		}
 		for _, t := range m.owned.describe(topics).TopicPartitions {

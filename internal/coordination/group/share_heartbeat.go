@@ -189,7 +189,9 @@ func (c *shareGroup) retarget(s *ShareStep) {
 	members := make([]assigned, 0, len(c.members))
 	for _, id := range c.memberIDs() {
 		members = append(members, assigned{
-			id: id, topics: resolver.topicsOf(&c.members[id].memberData), target: c.target[id],
+			id:     id,
+			topics: resolver.topicsOf(&c.members[id].memberData),
+			target: c.target[id],
 		})
 	}
 	ready := make([]topicParts, 0, len(c.topics))

@@ -112,7 +112,8 @@ func newStreamsGroup(g *Group) *streamsGroup {
 
 func newStreamsMember(id string) *consumerMember {
 	return &consumerMember{
-		id: id, memberData: memberData{rebalanceMillis: -1, streams: &streamsMetadata{topologyEpoch: -1}},
+		id:         id,
+		memberData: memberData{rebalanceMillis: -1, streams: &streamsMetadata{topologyEpoch: -1}},
 	}
 }
 

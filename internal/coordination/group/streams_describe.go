@@ -155,7 +155,9 @@ func (c *streamsGroup) describeMember(m *consumerMember) kmsg.StreamsGroupDescri
 	tasks := func(a assignment) kmsg.StreamsAssignment {
 		l := c.topology.lists(a)
 		return kmsg.StreamsAssignment{
-			ActiveTasks: l[roleActive], StandbyTasks: l[roleStandby], WarmupTasks: l[roleWarmup],
+			ActiveTasks:  l[roleActive],
+			StandbyTasks: l[roleStandby],
+			WarmupTasks:  l[roleWarmup],
 		}
 	}
 	s := m.streams

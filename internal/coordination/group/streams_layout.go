@@ -222,7 +222,9 @@ func (p *partitionPlan) findMissing() (missing []kmsg.CreateTopicsRequestTopic, 
 		switch info, n := wanted[name], p.existing[name]; {
 		case n == 0:
 			topic := kmsg.CreateTopicsRequestTopic{
-				Topic: name, NumPartitions: info.NumPartitions, ReplicationFactor: cmp.Or(info.ReplicationFactor, -1),
+				Topic:             name,
+				NumPartitions:     info.NumPartitions,
+				ReplicationFactor: cmp.Or(info.ReplicationFactor, -1),
 			}
 			for _, c := range info.Configs {
 				topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: c.Key, Value: &c.Value})

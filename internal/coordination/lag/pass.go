@@ -208,13 +208,18 @@ func (p *pass) export(m *measurement, r *backlog.Report) {
 			p.counters[key] = lost
 		}
 		g.Topics[i] = metrics.TopicLag{
-			Name: t.Name, Offsets: value(t.Lag), Seconds: value(t.AgeSeconds), StalledSeconds: value(t.StalledSeconds),
-			RetentionLeftSeconds: value(t.RetentionLeftSeconds), RetentionSeconds: value(t.RetentionSeconds),
-			ExpiryLeftSeconds: value(t.ExpiryLeftSeconds), ExpirySeconds: value(t.ExpirySeconds),
-			Lost:         float64(lost),
-			Uncounted:    float64(t.Uncounted),
-			Unsubscribed: t.Unsubscribed,
-			KeepsUp:      t.KeepsUp,
+			Name:                 t.Name,
+			Offsets:              value(t.Lag),
+			Seconds:              value(t.AgeSeconds),
+			StalledSeconds:       value(t.StalledSeconds),
+			RetentionLeftSeconds: value(t.RetentionLeftSeconds),
+			RetentionSeconds:     value(t.RetentionSeconds),
+			ExpiryLeftSeconds:    value(t.ExpiryLeftSeconds),
+			ExpirySeconds:        value(t.ExpirySeconds),
+			Lost:                 float64(lost),
+			Uncounted:            float64(t.Uncounted),
+			Unsubscribed:         t.Unsubscribed,
+			KeepsUp:              t.KeepsUp,
 		}
 	}
 	p.snapshot.Groups = append(p.snapshot.Groups, g)

@@ -50,9 +50,12 @@ type claim [ranks]size
 
 // NewPool returns a pool for at most groupsMax watched groups.
 func NewPool(groupsMax int) *Pool {
-	return &Pool{work: map[*claim]time.Duration{}, limits: size{
-		groupsMax, max(groupsMax*topicsPerGroup, topicsMin), max(groupsMax*partitionsPerGroup, partitionsMin),
-	}}
+	return &Pool{
+		work: map[*claim]time.Duration{},
+		limits: size{
+			groupsMax, max(groupsMax*topicsPerGroup, topicsMin), max(groupsMax*partitionsPerGroup, partitionsMin),
+		},
+	}
 }
 
 func (p *Pool) join() *claim {

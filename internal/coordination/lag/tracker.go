@@ -95,8 +95,12 @@ func New(o Options) *Tracker {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	return &Tracker{
-		o: o, started: time.Now().UnixMilli(), wake: make(chan struct{}, 1), reports: make(chan struct{}, reportsMax),
-		watched: map[string]*groupState{}, counters: map[lossKey]int64{},
+		o:        o,
+		started:  time.Now().UnixMilli(),
+		wake:     make(chan struct{}, 1),
+		reports:  make(chan struct{}, reportsMax),
+		watched:  map[string]*groupState{},
+		counters: map[lossKey]int64{},
 	}
 }
 

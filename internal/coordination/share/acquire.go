@@ -117,8 +117,12 @@ func (s *State) Acquire(now time.Time, cfg *Config, r *Request, batches []Batch,
 	}
 	defer s.advance()
 	a := acquisition{
-		State: s, cfg: cfg, exact: r.Exact, from: batches[0].First, to: batches[len(batches)-1].Last + 1,
-		lock: s.newLock(r.Member, now.Add(cfg.LockDuration)),
+		State: s,
+		cfg:   cfg,
+		exact: r.Exact,
+		from:  batches[0].First,
+		to:    batches[len(batches)-1].Last + 1,
+		lock:  s.newLock(r.Member, now.Add(cfg.LockDuration)),
 	}
 	var grows bool
 	a.left, grows = s.budget(cfg, r)

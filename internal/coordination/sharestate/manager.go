@@ -83,7 +83,8 @@ func New(o Options) *Manager {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.poster.large = make(chan struct{}, largeLettersMax)
 	m.writes = statelog.NewQueue(statelog.QueueOptions[*write]{
-		Store: o.Store, Done: (*write).applied,
+		Store: o.Store,
+		Done:  (*write).applied,
 		Put: func(b *coldstate.Batch, w *write) error {
 			put(b, w.P.Num(), []byte(w.q.group), w.value)
 			return nil

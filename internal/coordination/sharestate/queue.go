@@ -91,8 +91,14 @@ func (m *Manager) open(ctx context.Context, group string, topic [16]byte, index 
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	q := &Queue{
-		m: m, s: s, p: p, group: strings.Clone(group), epoch: max(p.LeaderEpoch(), logEpoch),
-		state: state, dirty: replace, started: &Receipt{},
+		m:       m,
+		s:       s,
+		p:       p,
+		group:   strings.Clone(group),
+		epoch:   max(p.LeaderEpoch(), logEpoch),
+		state:   state,
+		dirty:   replace,
+		started: &Receipt{},
 	}
 	q.addLocked()
 	return q, nil

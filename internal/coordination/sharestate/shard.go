@@ -98,9 +98,12 @@ func (m *Manager) newHost(topic [16]byte) (h *statelog.Host[*shard]) {
 				return nil, ErrGone
 			},
 		},
-		What: "share partitions", LoadsMax: loadsMax, LoadErrors: m.o.Metrics.LoadErrors, Logger: m.o.Logger,
-		New:  func() *shard { return &shard{topic: topic, queues: map[string]*Queue{}} },
-		Lost: m.closeShardLocked,
+		What:       "share partitions",
+		LoadsMax:   loadsMax,
+		LoadErrors: m.o.Metrics.LoadErrors,
+		Logger:     m.o.Logger,
+		New:        func() *shard { return &shard{topic: topic, queues: map[string]*Queue{}} },
+		Lost:       m.closeShardLocked,
 		Load: func(ctx context.Context, s *shard, p *partition.Partition) (func(), error) {
 			if err := m.replay(ctx, h, p); err != nil {
 				return nil, err

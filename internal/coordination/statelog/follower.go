@@ -20,7 +20,11 @@ type follower[T any] struct {
 // slice. The callback ready returns a channel that is closed when the given item may be handled.
 func newFollower[T any](batchMax int, ready func(T) <-chan struct{}, handle func([]T)) *follower[T] {
 	return &follower[T]{
-		batchMax: batchMax, ready: ready, handle: handle, wake: make(chan struct{}, 1), ended: make(chan struct{}),
+		batchMax: batchMax,
+		ready:    ready,
+		handle:   handle,
+		wake:     make(chan struct{}, 1),
+		ended:    make(chan struct{}),
 	}
 }
 

@@ -25,8 +25,11 @@ type AwaitedMarker struct {
 
 func awaitedMarker(p *partition.Partition, open partition.OpenTransaction, t *txn.Txn) AwaitedMarker {
 	return AwaitedMarker{
-		Place: Place{p.Topic(), p.Index(), p.Num()}, ProducerID: open.ProducerID, First: open.First,
-		Commit: t.State == txn.PrepareCommit, DecidedMillis: t.UpdateMillis,
+		Place:         Place{p.Topic(), p.Index(), p.Num()},
+		ProducerID:    open.ProducerID,
+		First:         open.First,
+		Commit:        t.State == txn.PrepareCommit,
+		DecidedMillis: t.UpdateMillis,
 	}
 }
 

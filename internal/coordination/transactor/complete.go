@@ -247,7 +247,10 @@ func (c *Coordinator) appendMarker(
 		return c.o.EndOffsets(ctx, to.Index, marker, since)
 	}
 	a, err := p.Append(ctx, marker, partition.AppendOptions{
-		AcksAll: true, Now: now, Coordinated: true, Since: since,
+		AcksAll:     true,
+		Now:         now,
+		Coordinated: true,
+		Since:       since,
 		// From transaction version 2 on, set FromZero so that the partition rejects a marker that does not bump the
 		// producer epoch.
 		Txn: partition.Txn{FromZero: version >= txn.VersionBumps},

@@ -184,12 +184,19 @@ func New(o Options) *Coordinator {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	c := &Coordinator{
-		o: o, log: o.Logger, checks: make(chan struct{}, checksMax), deliveries: make(chan struct{}, deliveriesMax),
+		o:          o,
+		log:        o.Logger,
+		checks:     make(chan struct{}, checksMax),
+		deliveries: make(chan struct{}, deliveriesMax),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.host = statelog.NewHost(statelog.HostOptions[*shard]{
-		Topic: o.Topic, What: "transactions", New: func() *shard { return &shard{live: map[string]*live{}} },
-		Load: c.replay, LoadErrors: o.Metrics.LoadErrors, Logger: o.Logger,
+		Topic:      o.Topic,
+		What:       "transactions",
+		New:        func() *shard { return &shard{live: map[string]*live{}} },
+		Load:       c.replay,
+		LoadErrors: o.Metrics.LoadErrors,
+		Logger:     o.Logger,
 	})
 	c.queue = statelog.NewQueue(c.queueOptions())
 	return c

@@ -54,8 +54,12 @@ func (t *topicEvents) timeline(topic, source string, weight float64) *timeline {
 	}
 	largest := slices.MaxFunc(t.parts, func(a, b partBounds) int { return cmp.Compare(a.count, b.count) })
 	out := &timeline{
-		bounds: largest.bounds, kind: evidence.ProducerEntries, topic: topic, source: source,
-		samples: t.slots.Samples(weight), partitions: len(t.parts),
+		bounds:     largest.bounds,
+		kind:       evidence.ProducerEntries,
+		topic:      topic,
+		source:     source,
+		samples:    t.slots.Samples(weight),
+		partitions: len(t.parts),
 	}
 	for _, p := range t.parts {
 		if p.count >= minorShare*largest.count || p.rate >= minorShare*largest.rate {

@@ -187,7 +187,10 @@ func (r *Report) document() *document {
 		Course:     v.Course,
 		Allocation: r.files.failed,
 		Births: Births{
-			Known: v.Births.Known, PerSecond: v.Births.PerSecond, How: v.Births.How, Ever: v.Births.Ever,
+			Known:     v.Births.Known,
+			PerSecond: v.Births.PerSecond,
+			How:       v.Births.How,
+			Ever:      v.Births.Ever,
 		},
 	}
 	if v.Onset.Known {

@@ -63,7 +63,11 @@ func (r *reader) omitLogs() {
 			r.omit(l.Path, l.writer, false, l.OutOfMem > 0 || l.asideCrashed != 0)
 			if len(l.Blocks) > 0 { // A controller's blocks of producer ids apply to the whole cluster.
 				kept = append(kept, TextLog{
-					Path: l.Path, Lines: l.Lines, First: l.First, Last: l.Last, Blocks: l.Blocks,
+					Path:   l.Path,
+					Lines:  l.Lines,
+					First:  l.First,
+					Last:   l.Last,
+					Blocks: l.Blocks,
 				})
 			}
 			continue

@@ -242,7 +242,10 @@ func (r *remains) addRecoveries() {
 	for _, name := range names[:min(len(names), evidence.PartitionsMax)] {
 		topic, index := partitionFromDir(name)
 		r.scan.Replays = append(r.scan.Replays, evidence.Replay{
-			Topic: topic, Partition: index, Producers: discarded[name], AtLeast: !hasLog[name],
+			Topic:     topic,
+			Partition: index,
+			Producers: discarded[name],
+			AtLeast:   !hasLog[name],
 		})
 	}
 }

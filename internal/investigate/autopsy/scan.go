@@ -224,7 +224,9 @@ func (r *remains) addTopics() {
 		if !seen[t.Name] { // a name repeats if the topic was deleted and recreated
 			seen[t.Name] = true
 			add(evidence.Topic{
-				Name: t.Name, Internal: strings.HasPrefix(t.Name, "__"), FirstTime: max(0, t.At.UnixMilli()),
+				Name:      t.Name,
+				Internal:  strings.HasPrefix(t.Name, "__"),
+				FirstTime: max(0, t.At.UnixMilli()),
 			})
 		}
 	}
@@ -258,7 +260,13 @@ func (r *remains) addPartitions() {
 	id, newest := r.scan.Brokers[0].ID, msTime(newestWrite(r.e))
 	for _, h := range r.partitions[:min(len(r.partitions), evidence.PartitionsMax)] {
 		p := evidence.Partition{
-			Topic: h.topic(), Index: h.Partition, Leader: id, Replicas: []int32{id}, Start: -1, End: -1, Since: -1,
+			Topic:    h.topic(),
+			Index:    h.Partition,
+			Leader:   id,
+			Replicas: []int32{id},
+			Start:    -1,
+			End:      -1,
+			Since:    -1,
 		}
 		if h.offset > 0 && h.Topic != "" {
 			p.Start = 0
@@ -405,7 +413,10 @@ func (r *remains) addReadings() {
 		entries, source := r.held()
 		r.gap = r.heapGap()
 		reading := evidence.BrokerMetrics{
-			URL: "histograms", At: r.hist.At, AtLeast: r.gap != "", AtOfFile: r.hist.AtHow == fileTime,
+			URL:      "histograms",
+			At:       r.hist.At,
+			AtLeast:  r.gap != "",
+			AtOfFile: r.hist.AtHow == fileTime,
 		}
 		r.addReading(reading, entries)
 		r.heap.Source = source
@@ -498,7 +509,9 @@ func (r *remains) addHeap() {
 		isEvidence := diagnose.HeapClass(name) && (ofKafka(class) || name == class)
 		if isEvidence && len(r.scan.HeapObjects) < evidence.HeapObjectsMax {
 			r.scan.HeapObjects = append(r.scan.HeapObjects, evidence.HeapObjects{
-				Class: name, Objects: n.Objects, Bytes: n.Bytes,
+				Class:   name,
+				Objects: n.Objects,
+				Bytes:   n.Bytes,
 			})
 		}
 	}

@@ -66,8 +66,13 @@ func (r *remains) heapTally(kind evidence.Kind, classes []string) evidence.Tally
 		return evidence.Tally{}
 	}
 	t := evidence.Tally{
-		Kind: kind, At: h.At, Count: n, Basis: evidence.Counted, RateBasis: evidence.Unchecked,
-		Source: evidence.SourceHeapDump, How: "object count in " + h.Source,
+		Kind:      kind,
+		At:        h.At,
+		Count:     n,
+		Basis:     evidence.Counted,
+		RateBasis: evidence.Unchecked,
+		Source:    evidence.SourceHeapDump,
+		How:       "object count in " + h.Source,
 	}
 	if r.heapGap() != "" {
 		t.Basis = evidence.AtLeast

@@ -124,7 +124,10 @@ type family struct {
 
 func newCensus(kind *stateKind) *census {
 	return &census{
-		stateKind: kind, families: map[string]*family{}, offsets: map[uint64]struct{}{}, seed: maphash.MakeSeed(),
+		stateKind: kind,
+		families:  map[string]*family{},
+		offsets:   map[uint64]struct{}{},
+		seed:      maphash.MakeSeed(),
 	}
 }
 

@@ -273,7 +273,9 @@ func (r *groupsRun) group(name string, code int16, members int, member func(n in
 func (r *groupsRun) member(group, clientID, host string) {
 	short := func(s string) string { return clients.Text([]byte(s), groupNameBytes) }
 	m := evidence.GroupMember{
-		Group: short(group), ClientID: short(clients.Family(clientID)), Address: short(strings.TrimPrefix(host, "/")),
+		Group:    short(group),
+		ClientID: short(clients.Family(clientID)),
+		Address:  short(strings.TrimPrefix(host, "/")),
 	}
 	r.Lock()
 	defer r.Unlock()

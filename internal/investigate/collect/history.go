@@ -33,7 +33,8 @@ const (
 )
 
 var sourceHistory = source{
-	name: evidence.SourceHistory, old: true,
+	name:        evidence.SourceHistory,
+	old:         true,
 	what:        "batch headers from the last weeks of each topic, to find leaks that pause, and their rhythm and growth",
 	permissions: permissionTopic + ", " + permissionRead,
 	run:         runHistory,
@@ -46,7 +47,8 @@ var sourceHistory = source{
 
 // sourceClock makes no requests. Its name remains valid in --only and --skip.
 var sourceClock = source{
-	name: evidence.SourceClock, what: "nothing, because the history dates each leak",
+	name: evidence.SourceClock,
+	what: "nothing, because the history dates each leak",
 	run: func(_ context.Context, s *step) error {
 		s.skip("the history dates each leak")
 		return nil
@@ -105,8 +107,11 @@ func (s *step) historyTopics() (topics []history.Topic) {
 	for i := range s.scan.Topics {
 		if t := &s.scan.Topics[i]; !t.Internal && slices.ContainsFunc(parts[t.Name], mayHaveRecords) {
 			topics = append(topics, history.Topic{
-				Kind: evidence.ProducerEntries, Name: t.Name, Partitions: parts[t.Name],
-				BatchBytes: bytes[t.Name] / max(batches[t.Name], 1), Suspect: slices.Contains(suspects, t.Name),
+				Kind:       evidence.ProducerEntries,
+				Name:       t.Name,
+				Partitions: parts[t.Name],
+				BatchBytes: bytes[t.Name] / max(batches[t.Name], 1),
+				Suspect:    slices.Contains(suspects, t.Name),
 			})
 		}
 	}

@@ -44,7 +44,9 @@ func (m *metricClients) line(line, series string, value float64) {
 		m.tally.Of(clientlog.Client{From: m.from, Software: software}).Connections += int64(min(value, 1<<40))
 	case writes && labels["clientid"]+labels["user"] != "":
 		m.tally.Of(clientlog.Client{
-			From: m.from, ClientID: labels["clientid"], Principal: clients.User(labels["user"]),
+			From:      m.from,
+			ClientID:  labels["clientid"],
+			Principal: clients.User(labels["user"]),
 		})
 	default:
 		return

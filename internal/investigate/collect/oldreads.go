@@ -107,8 +107,10 @@ type oldReader struct {
 func (s *step) newOldReader(maxBytes int64) *oldReader {
 	used := s.budget.used()
 	return &oldReader{
-		step: s, bytesEnd: used.Bytes + maxBytes, requestsEnd: (used.Requests + used.RequestsMax) / 2,
-		failures: map[*evidence.Partition]int{},
+		step:        s,
+		bytesEnd:    used.Bytes + maxBytes,
+		requestsEnd: (used.Requests + used.RequestsMax) / 2,
+		failures:    map[*evidence.Partition]int{},
 	}
 }
 

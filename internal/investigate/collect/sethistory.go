@@ -72,8 +72,12 @@ func (s *step) addListedHistories(listed map[string]listedTopic, at time.Time) {
 	}) {
 		weight := max(float64(written[topic])/float64(listed[topic].partitions), 1)
 		h := evidence.History{
-			Kind: evidence.ProducerEntries, Topic: topic, Source: evidence.SourceSets,
-			From: max(at.Add(-life.Expiration()).UnixMilli(), 1), To: at.UnixMilli(), Unread: 1 - 1/weight,
+			Kind:   evidence.ProducerEntries,
+			Topic:  topic,
+			Source: evidence.SourceSets,
+			From:   max(at.Add(-life.Expiration()).UnixMilli(), 1),
+			To:     at.UnixMilli(),
+			Unread: 1 - 1/weight,
 		}
 		var slots evidence.Slots
 		for _, ms := range listed[topic].times {

@@ -113,7 +113,11 @@ func endAt(ctx context.Context, s *step, cursors []*cursor, now time.Time, age t
 func (c *census) history(shards []*shard, series int, now time.Time, life time.Duration) evidence.History {
 	part := float64(len(shards)) / float64(len(c.shards))
 	h := evidence.History{
-		Kind: c.kind, Source: evidence.SourceHistory, From: c.oldest, To: now.UnixMilli(), Unread: 1 - part,
+		Kind:   c.kind,
+		Source: evidence.SourceHistory,
+		From:   c.oldest,
+		To:     now.UnixMilli(),
+		Unread: 1 - part,
 	}
 	h.Complete = !c.compacted && !slices.ContainsFunc(shards, func(sh *shard) bool { return sh.part.Start > 0 })
 	if !h.Complete { // Compaction leaves nothing of expired names. Their time is unknown, not quiet.

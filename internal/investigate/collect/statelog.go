@@ -134,7 +134,12 @@ func (c *census) readLog(ctx context.Context, s *step) {
 		now.read = from >= now.end.offset
 		if !now.read && from >= 0 {
 			cursors = append(cursors, &cursor{
-				shard: sh, next: from, end: now.end.offset, left: stateLogWindows, span: math.MaxInt64, edges: true,
+				shard: sh,
+				next:  from,
+				end:   now.end.offset,
+				left:  stateLogWindows,
+				span:  math.MaxInt64,
+				edges: true,
 			})
 		}
 	}

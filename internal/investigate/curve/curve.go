@@ -237,8 +237,11 @@ func (c *Curve) addSteps(samples []evidence.Sample) (read []float64) {
 		count := min(float64(x.New)*x.Weight, countMax)
 		if x.New > 0 {
 			c.steps = append(c.steps, step{
-				first: max(seconds(x.From), unix(c.From)), last: min(seconds(x.To), unix(c.To)),
-				count: count, seen: float64(x.New), span: max(seconds(x.Span), 0),
+				first: max(seconds(x.From), unix(c.From)),
+				last:  min(seconds(x.To), unix(c.To)),
+				count: count,
+				seen:  float64(x.New),
+				span:  max(seconds(x.Span), 0),
 			})
 			s := &c.steps[len(c.steps)-1]
 			if x.Partition >= 0 {

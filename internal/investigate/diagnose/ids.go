@@ -74,7 +74,9 @@ func (f *findings) readIDs() idHistory {
 			}
 		}
 		slots = append(slots, curve.Slot{
-			From: time.UnixMilli(a.Time), To: time.UnixMilli(b.Time), Count: float64(b.PID - a.PID),
+			From:  time.UnixMilli(a.Time),
+			To:    time.UnixMilli(b.Time),
+			Count: float64(b.PID - a.PID),
 		})
 	}
 	if len(slots) > 0 {
@@ -117,7 +119,11 @@ func (f *findings) sightings() (all []evidence.ClockPoint) {
 			} else if len(h.IDs) == 0 && highest > 0 && x.PID > highest && evidence.Between(h.From, x.From) > margin {
 				off := margin.Milliseconds() / 2
 				add(evidence.ClockPoint{
-					Time: x.From - off, PID: x.PID, Error: off, Topic: h.Topic, Partition: x.Partition,
+					Time:      x.From - off,
+					PID:       x.PID,
+					Error:     off,
+					Topic:     h.Topic,
+					Partition: x.Partition,
 				})
 			}
 			highest = max(highest, x.PID)

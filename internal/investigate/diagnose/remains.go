@@ -221,7 +221,9 @@ func (f *findings) byNumbers(h *Horseman) bool {
 	h.Evidence = []Number{{Name: "entries of producers", Value: r.entries, Source: source}}
 	if r.batches > 0 {
 		h.Evidence = append(h.Evidence, Number{
-			Name: "remembered batches of an entry", Value: r.batches, Source: source,
+			Name:   "remembered batches of an entry",
+			Value:  r.batches,
+			Source: source,
 		})
 	}
 	h.Sentence = "the broker holds " + entries + " producer entries"

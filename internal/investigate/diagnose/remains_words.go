@@ -150,7 +150,10 @@ func (f *findings) taken(v *Verdict) (parts []HeapPart, share float64) {
 	}
 	if r := &f.remembered; r.known {
 		parts = append(parts, HeapPart{
-			Kind: evidence.ProducerEntries, Basis: r.basis(), Count: r.entries, Bytes: w.Bytes,
+			Kind:  evidence.ProducerEntries,
+			Basis: r.basis(),
+			Count: r.entries,
+			Bytes: w.Bytes,
 		})
 	}
 	for _, p := range w.Parts {

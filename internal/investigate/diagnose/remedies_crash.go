@@ -28,8 +28,10 @@ func (t *treatment) crashLoop() []Remedy {
 	responded := func(b evidence.Broker) bool { return !t.missing(b.ID) }
 	all := len(t.s.Brokers) > 0 && !slices.ContainsFunc(t.s.Brokers, responded)
 	r := Remedy{
-		ID: IDCrashLoop, Kind: kindFree, Priority: nextIf(all),
-		Why: "A broker that keeps dying accepts no commands. Do not delete its .snapshot files, or it replays every producer in its logs.",
+		ID:       IDCrashLoop,
+		Kind:     kindFree,
+		Priority: nextIf(all),
+		Why:      "A broker that keeps dying accepts no commands. Do not delete its .snapshot files, or it replays every producer in its logs.",
 	}
 	if t.place.managed() {
 		r.Title = "Ask " + t.place.name + " for a larger type of broker, if one dies at every start."

@@ -79,8 +79,13 @@ func (t *treatment) findLeaks() (out []leaker) {
 	for _, o := range t.v.Leftovers {
 		if o.Unattributed {
 			out = append(out, leaker{
-				name: string(o.Kind), prefix: o.Prefix, kind: o.Kind, parts: []HeapPart{t.onHeap(o.Kind)},
-				stopped: o.Stopped(), share: o.HeapShare, trend: o.trend,
+				name:    string(o.Kind),
+				prefix:  o.Prefix,
+				kind:    o.Kind,
+				parts:   []HeapPart{t.onHeap(o.Kind)},
+				stopped: o.Stopped(),
+				share:   o.HeapShare,
+				trend:   o.trend,
 			})
 		}
 	}

@@ -141,13 +141,16 @@ func (t *treatment) trim(l *leaker) []Remedy {
 	held := sumParts(l.parts, evidence.ProducerEntries).Bytes
 	bytes := held * (1 - trimKeeps) * float64(len(listed)) / float64(len(list))
 	r := Remedy{
-		ID: "R1-trim", Kind: kindFree, Frees: t.relief(bytes, time.Minute),
+		ID:    "R1-trim",
+		Kind:  kindFree,
+		Frees: t.relief(bytes, time.Minute),
 		Title: "Delete all but the newest records of " + l.name + ". LOSES RECORDS.",
 		Command: lines("printf '%s\\n' "+quoteJSON(map[string]any{"version": 1, "partitions": listed})+" > trim.json",
 			t.kafka("kafka-delete-records.sh", "--offset-json-file trim.json")),
-		Risk: "Consumers lose the records that they have not read. Compare the offsets with `ottla group describe GROUP` first.",
-		Undo: comments("The records cannot be restored."), Check: t.follow(),
-		Why: "Before Kafka 2.4, an entry is removed when its producer's last record is deleted.",
+		Risk:  "Consumers lose the records that they have not read. Compare the offsets with `ottla group describe GROUP` first.",
+		Undo:  comments("The records cannot be restored."),
+		Check: t.follow(),
+		Why:   "Before Kafka 2.4, an entry is removed when its producer's last record is deleted.",
 	}
 	r.Effect = r.Frees.words()
 	if len(listed) < len(list) {

@@ -17,14 +17,18 @@ func (t *treatment) prevent() []Remedy {
 		rules = string(vendor)
 	}
 	return append(t.rejectFuture(), Remedy{
-		ID: "R4-alerts", Kind: kindPrevent, Title: "Watch the cluster, to get an alert next time.",
+		ID:      "R4-alerts",
+		Kind:    kindPrevent,
+		Title:   "Watch the cluster, to get an alert next time.",
 		Command: "ottla investigate watch" + t.connection() + t.brokerConfigs(),
 		Undo:    comments("Press Ctrl-C to stop watching."),
 		Check:   "curl -s http://127.0.0.1:9465/metrics | grep ottla_investigate",
 		Why: "This command exports Prometheus metrics. Rules for the brokers' own metrics are in deploy/prometheus/" +
 			rules + ".rules.yml.",
 	}, Remedy{
-		ID: "R4-gate", Kind: kindPrevent, Title: "Fail an application's build if its tests leak producers.",
+		ID:      "R4-gate",
+		Kind:    kindPrevent,
+		Title:   "Fail an application's build if its tests leak producers.",
 		Command: "ottla gate -- sh -c " + unknown("TEST", "the command that runs the integration test"),
 		Why: "The tests run against a temporary broker, whose address is in KAFKA_BOOTSTRAP_SERVERS. " +
 			"Ottla's repository has steps for GitHub Actions and GitLab in deploy/ci-gate.",
@@ -81,7 +85,11 @@ func (t *treatment) rejectFuture() (out []Remedy) {
 func (t *treatment) useless() (out []Remedy) {
 	add := func(id string, short bool, title, why string) {
 		out = append(out, Remedy{
-			ID: id, Kind: KindUseless, Priority: nextIf(short && t.pressing()), Title: title, Why: why,
+			ID:       id,
+			Kind:     KindUseless,
+			Priority: nextIf(short && t.pressing()),
+			Title:    title,
+			Why:      why,
 		})
 	}
 	entries := t.leaking(evidence.ProducerEntries) != nil

@@ -66,7 +66,9 @@ func (t *treatment) replayHeap(r startupReplay) float64 {
 func (t *treatment) newSnapshots(priority Priority, replay startupReplay) Remedy {
 	x := t.entryExpiry(&t.life)
 	r := Remedy{
-		ID: "R1-snapshots", Kind: kindFree, Priority: priority,
+		ID:       "R1-snapshots",
+		Kind:     kindFree,
+		Priority: priority,
 		Title: fmt.Sprintf("Wait %s for the producers to expire. Then make Kafka write new snapshots.",
 			inWords(x.least+x.check)),
 		Effect: "Until then, every start replays the log again. " +

@@ -40,7 +40,9 @@ func (t *treatment) throttle() (out []Remedy) {
 		return t.birthQuotas(leaks)
 	case t.s.Cluster.Vendor == evidence.VendorRedpanda:
 		return []Remedy{t.setRedpanda("kafka_connection_rate_limit", 20, t.look(), Remedy{
-			ID: "R2-connections", Kind: kindThrottle, Title: "Slow down new connections to each broker.",
+			ID:     "R2-connections",
+			Kind:   kindThrottle,
+			Title:  "Slow down new connections to each broker.",
 			Effect: "How much that slows a leak on Redpanda was not measured.",
 			Risk:   "The limit affects every client. List the addresses that must not wait in kafka_connection_rate_limit_overrides.",
 		})}

@@ -42,8 +42,12 @@ func (t *treatment) who() []Remedy {
 // askBrokers returns the remedy that has a broker identify the application of a leak, or nil if the vendor has no way.
 func (t *treatment) askBrokers(l *leaker) []Remedy {
 	r := Remedy{
-		ID: "R0-who", Kind: KindWho, Priority: Next, Leak: l.name, Title: "Find out who creates the producers.",
-		Why: "Kafka's protocol does not reveal who created a producer. The client's requests reveal its client id, principal and address.",
+		ID:       "R0-who",
+		Kind:     KindWho,
+		Priority: Next,
+		Leak:     l.name,
+		Title:    "Find out who creates the producers.",
+		Why:      "Kafka's protocol does not reveal who created a producer. The client's requests reveal its client id, principal and address.",
 	}
 	if l.topic != nil {
 		r.Title = "Find out who writes to " + l.name + "."

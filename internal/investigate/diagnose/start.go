@@ -154,7 +154,9 @@ func (f *findings) startOf(broker int32, partitions []*storedPartition, kind sta
 		if discards || peak > nearlySame*(p.held-p.expired)+startEntriesMin {
 			s.producers = finite(s.producers + peak)
 			s.partitions = append(s.partitions, evidence.Replay{
-				Topic: p.topic, Partition: p.index, Producers: int64(min(peak, 1e18)),
+				Topic:     p.topic,
+				Partition: p.index,
+				Producers: int64(min(peak, 1e18)),
 			})
 			if p.topic != "" {
 				s.topics = appendUnique(s.topics, p.topic)

@@ -97,7 +97,11 @@ func trendOf(c *curve.Curve, shape curve.Shape, now present, source string, reco
 func (f *findings) tallied(count, rate float64, life time.Duration) *trend {
 	end := f.scan.Ended
 	t := &trend{
-		curve: curve.OfSlots(end, end), basis: evidence.Unchecked, rate: rate, future: curve.Constant(rate), share: 1,
+		curve:  curve.OfSlots(end, end),
+		basis:  evidence.Unchecked,
+		rate:   rate,
+		future: curve.Constant(rate),
+		share:  1,
 	}
 	t.Onset = end
 	t.End = end
@@ -183,7 +187,10 @@ func (t *trend) presume(now present) {
 		t.future = t.curve.Future(&t.Shape, 0)
 	}
 	t.pace = Pace{
-		Activity: Unmeasured, Mean: t.Bursts, From: dated(later(t.Onset, t.End.Add(-week))), To: dated(t.Last),
+		Activity: Unmeasured,
+		Mean:     t.Bursts,
+		From:     dated(later(t.Onset, t.End.Add(-week))),
+		To:       dated(t.Last),
 	}
 	t.End = later(t.End, t.Last)
 	recheck := t.End.Add(t.Patience)
@@ -200,7 +207,11 @@ func (t *trend) lastActive() time.Time { return later(t.End, t.Last) }
 // curve is assumed to have had its mean rate before.
 func (t *trend) forecast(life time.Duration) *curve.Forecast {
 	return &curve.Forecast{
-		Curve: t.curve, Unseen: t.Mean * float64(order(t.Older)), Future: t.future, Share: t.share, Life: life,
+		Curve:  t.curve,
+		Unseen: t.Mean * float64(order(t.Older)),
+		Future: t.future,
+		Share:  t.share,
+		Life:   life,
 	}
 }
 
@@ -219,7 +230,11 @@ func corrected(f *curve.Forecast, factor float64) *curve.Forecast {
 		return f
 	}
 	out := &curve.Forecast{
-		Curve: f.Curve.Scaled(factor), Unseen: f.Unseen * factor, Future: f.Future, Share: f.Share, Life: f.Life,
+		Curve:  f.Curve.Scaled(factor),
+		Unseen: f.Unseen * factor,
+		Future: f.Future,
+		Share:  f.Share,
+		Life:   f.Life,
 	}
 	if f.Future.Repeats() {
 		out.Share *= factor

@@ -267,7 +267,10 @@ func (t *treatment) measure() []Remedy {
 	}
 	broker := brokerName(h.Broker)
 	r := Remedy{
-		ID: idMeasure, Kind: kindVerify, Priority: Next, Title: "Measure the heap of " + broker + ".",
+		ID:       idMeasure,
+		Kind:     kindVerify,
+		Priority: Next,
+		Title:    "Measure the heap of " + broker + ".",
 		Effect: fmt.Sprintf("The scan could not see what connections and requests take. If more than %s is in use, less than %s may be left",
 			phrase.Bytes(min(limit, h.RestMost+h.Taken())), inWords(horizon)),
 		Command: t.lookMeasured() + " --metrics " + unknown("METRICS", "the Prometheus URL of the broker"),

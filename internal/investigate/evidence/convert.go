@@ -77,7 +77,12 @@ func historyOf(ranges []Past, parts []Partition, tails []Tail) (h *History, from
 		return nil, false
 	}
 	h = &History{
-		Kind: ProducerEntries, Topic: last.Topic, Source: SourceClock, From: first.Since, To: last.LastTime, Unread: 1,
+		Kind:   ProducerEntries,
+		Topic:  last.Topic,
+		Source: SourceClock,
+		From:   first.Since,
+		To:     last.LastTime,
+		Unread: 1,
 	}
 	h.Complete = !first.Through || i > 0 || first.From == 0
 	if first.Through && i > 0 && ranges[i-1].To < first.From {

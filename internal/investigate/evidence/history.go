@@ -99,7 +99,11 @@ func (s *Scan) History(kind Kind, topic string) *History {
 func (s *Scan) AddProducerIDs(counts []Sample) {
 	if n := len(counts); n > 0 && len(s.Histories) < HistoriesMax {
 		h := History{
-			Kind: ProducerIDs, Source: SourceCounter, From: counts[0].From, To: counts[n-1].To, Samples: counts,
+			Kind:    ProducerIDs,
+			Source:  SourceCounter,
+			From:    counts[0].From,
+			To:      counts[n-1].To,
+			Samples: counts,
 		}
 		s.Histories = append(s.Histories, h)
 	}

@@ -48,7 +48,12 @@ func (e *earlier) countsUntil(s *evidence.Scan) (out counts) {
 		to := probes[len(probes)-1].At.UnixMilli()
 		span := b.Span.Milliseconds()
 		out = append(out, evidence.Sample{
-			From: to - span, To: to, New: int64(b.Count), Weight: 1, Span: span, Partition: -1,
+			From:      to - span,
+			To:        to,
+			New:       int64(b.Count),
+			Weight:    1,
+			Span:      span,
+			Partition: -1,
 		})
 		interval.Counter = lastRun(probes)
 	}

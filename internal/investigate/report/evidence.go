@@ -182,7 +182,8 @@ func leftoverTable(v *diagnose.Verdict) Table {
 // producer entries, transactional ids and consumer groups.
 func heapTable(v *diagnose.Verdict) Table {
 	t := Table{
-		Title: "Heap", Head: []string{"Broker", "Entries", "Leaked", "Per hour", "Levels off at", "Heap", "Full in"},
+		Title: "Heap",
+		Head:  []string{"Broker", "Entries", "Leaked", "Per hour", "Levels off at", "Heap", "Full in"},
 	}
 	if v.Life.Bounded != "" {
 		return t

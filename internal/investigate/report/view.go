@@ -198,7 +198,8 @@ func fixView(f *diagnose.Fix) *View {
 	last := f.Points[len(f.Points)-1].At
 	out.Leaks.Head[1], out.Leaks.Head[2] = phrase.Moment(f.Points[0].At, last), phrase.Moment(last, last)
 	readings := Table{
-		Title: "Readings", Head: []string{"scanned", "entries", "predicted at most", "new producers", "from"},
+		Title: "Readings",
+		Head:  []string{"scanned", "entries", "predicted at most", "new producers", "from"},
 	}
 	for _, p := range f.Points {
 		readings.Rows = append(readings.Rows, []string{

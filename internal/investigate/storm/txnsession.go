@@ -29,7 +29,10 @@ type txnOutcomes struct{ committed, aborted, open atomic.Int64 }
 
 func (e *txnOutcomes) summary(feature int16) *Transactions {
 	return &Transactions{
-		Committed: e.committed.Load(), Aborted: e.aborted.Load(), Open: e.open.Load(), Version: feature,
+		Committed: e.committed.Load(),
+		Aborted:   e.aborted.Load(),
+		Open:      e.open.Load(),
+		Version:   feature,
 	}
 }
 

@@ -143,7 +143,9 @@ func (p *planner) planAdditions(selected []acl.Rule) {
 		switch {
 		case r.Resource != ofTopic && r.Resource != ofGroup && r.Resource != ofTransaction:
 			p.Skipped = append(p.Skipped, migrate.Item{
-				Kind: kindACL, Name: r.String(), Reason: "ACLs on the cluster, tokens and users are not copied",
+				Kind:   kindACL,
+				Name:   r.String(),
+				Reason: "ACLs on the cluster, tokens and users are not copied",
 			})
 		case survey.Closes(r):
 			if p.moves(r) {

@@ -225,7 +225,11 @@ func isRewritten(h batch.Header) bool {
 // invariant returns the fields that compaction preserves.
 func invariant(h batch.Header) batch.Header {
 	return batch.Header{
-		BaseOffset: h.BaseOffset, LastOffsetDelta: h.LastOffsetDelta, LeaderEpoch: h.LeaderEpoch,
-		ProducerID: h.ProducerID, ProducerEpoch: h.ProducerEpoch, BaseSequence: h.BaseSequence,
+		BaseOffset:      h.BaseOffset,
+		LastOffsetDelta: h.LastOffsetDelta,
+		LeaderEpoch:     h.LeaderEpoch,
+		ProducerID:      h.ProducerID,
+		ProducerEpoch:   h.ProducerEpoch,
+		BaseSequence:    h.BaseSequence,
 	}
 }

@@ -170,8 +170,12 @@ func (c *Copier) sources(pl *plan) map[string]*source {
 			continue
 		}
 		out[key] = &source{
-			c: c, key: key, settings: settings, parts: parts, share: float64(len(parts)) / float64(pl.total[key]),
-			limiter: limiter{bytesPerSecond: float64(settings.BytesPerSecond)},
+			c:        c,
+			key:      key,
+			settings: settings,
+			parts:    parts,
+			share:    float64(len(parts)) / float64(pl.total[key]),
+			limiter:  limiter{bytesPerSecond: float64(settings.BytesPerSecond)},
 		}
 	}
 	return out

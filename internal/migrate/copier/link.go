@@ -169,7 +169,8 @@ func (l *link) fetchRequest(isolation int8, reads []*read) kmsg.Request {
 	for i, r := range reads {
 		if i == 0 || r.topicID != reads[i-1].topicID {
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{
-				Topic: l.settings.Rename.Remote(r.log.Topic()), TopicID: r.id,
+				Topic:   l.settings.Rename.Remote(r.log.Topic()),
+				TopicID: r.id,
 			})
 			hasIDs = hasIDs && r.id != [16]byte{}
 		}
@@ -268,12 +269,15 @@ func (l *link) listOffsets(ctx context.Context, which int64, checks ...*check) l
 	req.ReplicaID = -1
 	topics := byTopic(checks, func(c *check) kmsg.ListOffsetsRequestTopicPartition {
 		return kmsg.ListOffsetsRequestTopicPartition{
-			Partition: c.log.Index(), CurrentLeaderEpoch: c.epoch, Timestamp: which,
+			Partition:          c.log.Index(),
+			CurrentLeaderEpoch: c.epoch,
+			Timestamp:          which,
 		}
 	})
 	for name, partitions := range topics {
 		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{
-			Topic: l.settings.Rename.Remote(name), Partitions: partitions,
+			Topic:      l.settings.Rename.Remote(name),
+			Partitions: partitions,
 		})
 	}
 	resp, err := req.RequestWith(ctx, l.leader())
@@ -301,12 +305,15 @@ func (l *link) epochEnds(ctx context.Context, checks []*check) lookups {
 	req.ReplicaID = -1
 	topics := byTopic(checks, func(c *check) kmsg.OffsetForLeaderEpochRequestTopicPartition {
 		return kmsg.OffsetForLeaderEpochRequestTopicPartition{
-			Partition: c.log.Index(), CurrentLeaderEpoch: c.epoch, LeaderEpoch: c.lastEpoch(),
+			Partition:          c.log.Index(),
+			CurrentLeaderEpoch: c.epoch,
+			LeaderEpoch:        c.lastEpoch(),
 		}
 	})
 	for name, partitions := range topics {
 		req.Topics = append(req.Topics, kmsg.OffsetForLeaderEpochRequestTopic{
-			Topic: l.settings.Rename.Remote(name), Partitions: partitions,
+			Topic:      l.settings.Rename.Remote(name),
+			Partitions: partitions,
 		})
 	}
 	resp, err := req.RequestWith(ctx, l.leader())

@@ -229,7 +229,9 @@ func (w *rewriter) add(b batch.Batch) error {
 	case h.Control():
 		if exposed || (open && h.RecordCount == 0) {
 			t := partition.OpenTransaction{
-				ProducerID: h.ProducerID, Epoch: h.ProducerEpoch, CoordinatorEpoch: coordinatorEpoch,
+				ProducerID:       h.ProducerID,
+				Epoch:            h.ProducerEpoch,
+				CoordinatorEpoch: coordinatorEpoch,
 			}
 			b = abortMarker(t, h.LastOffset(), h.LeaderEpoch)
 		}

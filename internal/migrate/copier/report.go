@@ -37,8 +37,13 @@ func (s *state) problem() error {
 func (p *part) progress(failure error) migrate.Progress {
 	s := p.get()
 	out := migrate.Progress{
-		Topic: p.topicID, Partition: p.log.Index(), Bytes: s.bytes,
-		Contact: s.contact, SourceStart: s.source.start, SourceStable: s.source.stable, SourceEnd: s.source.end,
+		Topic:            p.topicID,
+		Partition:        p.log.Index(),
+		Bytes:            s.bytes,
+		Contact:          s.contact,
+		SourceStart:      s.source.start,
+		SourceStable:     s.source.stable,
+		SourceEnd:        s.source.end,
 		MissedTombstones: !s.tombstones.missed.IsZero(),
 		TombstonesSafe:   s.tombstones.safe,
 		RemovalHeld:      errors.Is(s.problems[trimming], partition.ErrRemovalHeld),

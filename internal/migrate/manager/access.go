@@ -210,7 +210,9 @@ func (m *Manager) storeRules(ledger access.Ledger, changes []access.RuleChange) 
 		var entries []catalog.Entry
 		for _, c := range step {
 			entries = append(entries, catalog.Entry{
-				Key: ledger.RuleKey(c.Rule), Value: string(c.Origin), Removed: c.Origin == "",
+				Key:     ledger.RuleKey(c.Rule),
+				Value:   string(c.Origin),
+				Removed: c.Origin == "",
 			})
 			switch c.Origin {
 			case access.Copied:
@@ -262,8 +264,14 @@ func (m *Manager) followQuotas(
 		return err
 	}
 	plan := access.Quotas{
-		Source: source, Check: to.CheckQuota, Here: to.Quotas(), Ledger: ledger.Quotas, Doubt: doubt,
-		InUse: len(topics.others) > 0, Moved: topics.moved, Untracked: len(topics.untracked) > 0,
+		Source:    source,
+		Check:     to.CheckQuota,
+		Here:      to.Quotas(),
+		Ledger:    ledger.Quotas,
+		Doubt:     doubt,
+		InUse:     len(topics.others) > 0,
+		Moved:     topics.moved,
+		Untracked: len(topics.untracked) > 0,
 	}.Plan()
 	if err := requireCheckedDoubt(plan.Differences); err != nil {
 		return err
@@ -280,7 +288,9 @@ func (m *Manager) followQuotas(
 		var entries []catalog.Entry
 		for _, c := range step {
 			entries = append(entries, catalog.Entry{
-				Key: ledger.QuotaKey(c.Quota), Value: string(c.Origin), Removed: c.Origin == "",
+				Key:     ledger.QuotaKey(c.Quota),
+				Value:   string(c.Origin),
+				Removed: c.Origin == "",
 			})
 			if c.Set {
 				if limits[c.Entity] == nil {

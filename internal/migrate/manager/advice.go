@@ -101,9 +101,13 @@ func (m *Manager) adviseLimits(ctx context.Context, l *link) (out []migrate.Diff
 			}
 		}
 		if loosest != ours {
-			out = append(out, migrate.Difference{Kind: migrate.OfSettings, Severity: migrate.Warning, Name: limit.key,
+			out = append(out, migrate.Difference{
+				Kind:     migrate.OfSettings,
+				Severity: migrate.Warning,
+				Name:     limit.key,
 				Reason: fmt.Sprintf("the source's brokers have %s, but this cluster has %s, so %s; set the source's value here",
-					loosest, ours, limit.effect)})
+					loosest, ours, limit.effect),
+			})
 		}
 	}
 	return out
@@ -173,9 +177,13 @@ func adviseExpanding(f findings) (out []migrate.Difference) {
 		} else if b.Bytes <= allowed {
 			continue
 		}
-		out = append(out, migrate.Difference{Kind: migrate.OfRecords, Severity: migrate.Warning, Name: name,
+		out = append(out, migrate.Difference{
+			Kind:     migrate.OfRecords,
+			Severity: migrate.Warning,
+			Name:     name,
 			Reason: fmt.Sprintf("the batch at offset %d of partition %d decompresses to %s; it is copied, "+
-				"but producers get MESSAGE_TOO_LARGE for such a batch here; %s", b.Offset, b.Partition, size, remedy)})
+				"but producers get MESSAGE_TOO_LARGE for such a batch here; %s", b.Offset, b.Partition, size, remedy),
+		})
 	}
 	return out
 }
@@ -192,9 +200,13 @@ func (m *Manager) busyTopics(ctx context.Context, l *link, sizes map[string]surv
 	limit := producerBytesInFlight / latency.Seconds()
 	rates, err := l.survey.BusyTopics(ctx, sizes, limit)
 	add := func(name, finding string) {
-		out = append(out, migrate.Difference{Kind: migrate.OfRecords, Severity: migrate.Warning, Name: name,
+		out = append(out, migrate.Difference{
+			Kind:     migrate.OfRecords,
+			Severity: migrate.Warning,
+			Name:     name,
 			Reason: fmt.Sprintf("%s; a commit here takes about %.3g ms, so a Java producer with default settings writes at most %s/s to a partition; "+
-				"raise its batch.size", finding, latency.Seconds()*1000, phrase.Bytes(limit))})
+				"raise its batch.size", finding, latency.Seconds()*1000, phrase.Bytes(limit)),
+		})
 	}
 	for _, name := range slices.Sorted(maps.Keys(rates)) {
 		add(name, fmt.Sprintf("a partition received about %s/s on the source", phrase.Bytes(rates[name])))

@@ -17,7 +17,10 @@ import (
 
 func (m *Manager) recordCopied(action *audit.Action, on audit.Resource, source migrate.Source, which string) {
 	m.o.Audit.Record(audit.Event{
-		Action: action, Actor: audit.Copier, Resource: on, Result: audit.OK,
+		Action:   action,
+		Actor:    audit.Copier,
+		Resource: on,
+		Result:   audit.OK,
 		Details: []slog.Attr{
 			slog.String("which", which), slog.String("source", strings.Join(source.Connection.Brokers, ",")),
 		},

@@ -111,7 +111,10 @@ func (m *Manager) admitAll(j *job, p *proposal, f findings, names []string) erro
 	sources := m.sources()
 	for _, name := range names {
 		row := migrate.Topic{
-			Name: name, State: migrate.Ready, Partitions: f.topics[name].Partitions, Standby: p.selection.Standby,
+			Name:       name,
+			State:      migrate.Ready,
+			Partitions: f.topics[name].Partitions,
+			Standby:    p.selection.Standby,
 		}
 		m.describeSource(&row, p.source)
 		if err := m.admit(j, p, f, sources, &row); err != nil {
@@ -144,7 +147,10 @@ func reportInternal(j *job, cluster survey.Cluster) {
 	for _, name := range filter(cluster.Internal, j.patterns.match) {
 		if len(specific) > 0 && specific.match(name) {
 			j.result.Topics = append(j.result.Topics, migrate.Topic{
-				Name: name, Source: j.request.Source.Brokers, State: migrate.Blocked, Problem: reason,
+				Name:    name,
+				Source:  j.request.Source.Brokers,
+				State:   migrate.Blocked,
+				Problem: reason,
 			})
 		} else {
 			j.result.Skipped = append(j.result.Skipped, migrate.Item{Kind: "topic", Name: name, Reason: reason})
@@ -224,9 +230,16 @@ func (m *Manager) admit(j *job, p *proposal, f findings, sources map[string]migr
 	record := migrate.Record{State: migrate.Copying, SourceTopicID: source.ID, Started: time.Now().UTC()}
 	size.storeIn(&record)
 	noteStart(&record, name, j.patterns, p.selection)
-	topic := catalog.ImportedTopic{Name: name, Partitions: source.Partitions, Configs: configs, Import: catalog.Import{
-		EpochBase: max(source.HighestEpoch, 0) + migrate.EpochMargin, ReadOnly: true, Record: encode(record),
-	}}
+	topic := catalog.ImportedTopic{
+		Name:       name,
+		Partitions: source.Partitions,
+		Configs:    configs,
+		Import: catalog.Import{
+			EpochBase: max(source.HighestEpoch, 0) + migrate.EpochMargin,
+			ReadOnly:  true,
+			Record:    encode(record),
+		},
+	}
 	if err := m.o.Catalog.CheckImport(topic); err != nil {
 		return err
 	}

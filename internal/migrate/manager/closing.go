@@ -132,7 +132,9 @@ func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([
 			skipped = append(skipped, migrate.Item{Kind: "group", Name: id.name, Reason: reason})
 		case g.clamped:
 			skipped = append(skipped, migrate.Item{
-				Kind: "group", Name: id.name, Reason: "the group was past the end of the copy, and continues at that end",
+				Kind:   "group",
+				Name:   id.name,
+				Reason: "the group was past the end of the copy, and continues at that end",
 			})
 		case g.raised, raised[id] != nil:
 			reason := "the group was before the start of the copy's log, and continues at that start"

@@ -50,7 +50,10 @@ type comparedPart struct {
 
 func (c *comparison) add(kind migrate.Kind, severity migrate.Severity, name, format string, args ...any) {
 	c.differences = append(c.differences, migrate.Difference{
-		Kind: kind, Severity: severity, Name: name, Reason: fmt.Sprintf(format, args...),
+		Kind:     kind,
+		Severity: severity,
+		Name:     name,
+		Reason:   fmt.Sprintf(format, args...),
 	})
 }
 
@@ -120,7 +123,10 @@ func (o *comparer) compare(ctx context.Context, cs copies) *comparison {
 			groups := o.compareGroups(ctx, c, l, part, cs)
 			c.parts = append(c.parts, comparedPart{l, part, groups})
 			o.addAccess(ctx, c, l, accessScope{
-				topics: part.names(), groups: groups, selection: part[0].Selection, step: beforeFinish,
+				topics:    part.names(),
+				groups:    groups,
+				selection: part[0].Selection,
+				step:      beforeFinish,
 			})
 		}
 		// The ends come last. If they have not changed since before the comparison, it has seen the final source.

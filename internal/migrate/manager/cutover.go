@@ -284,8 +284,11 @@ func (o *cutover) apply(ctx context.Context, c *comparison) (applied *comparison
 			err = cmp.Or(err, storeErr)
 		}
 		o.addAccess(ctx, applied, part.link, accessScope{
-			topics: part.copies.names(), groups: part.groups, selection: part.copies[0].Selection, step: atFinish,
-			accepted: slices.Contains(o.job.request.Accept, migrate.OfAccess),
+			topics:    part.copies.names(),
+			groups:    part.groups,
+			selection: part.copies[0].Selection,
+			step:      atFinish,
+			accepted:  slices.Contains(o.job.request.Accept, migrate.OfAccess),
 			postpone: func() bool {
 				late = late || o.job.isLate()
 				return late

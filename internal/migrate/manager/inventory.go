@@ -216,15 +216,22 @@ func (m *standbyManager) describeStandby(key string, source migrate.Source, cs c
 		return migrate.Standby{}, false
 	}
 	s := migrate.Standby{
-		Source: source.Connection.Brokers, Topics: patternsOf(scopes), Listed: v.Listed,
-		Verified: map[migrate.Kind]time.Time{}, OffsetsAsOf: v.offsetsAsOf, OffsetsWait: v.OffsetsWait,
-		Omissions: shortenDifferences(v.Omissions), OnlyHere: shorten(slices.Clone(v.OnlyHere)),
+		Source:      source.Connection.Brokers,
+		Topics:      patternsOf(scopes),
+		Listed:      v.Listed,
+		Verified:    map[migrate.Kind]time.Time{},
+		OffsetsAsOf: v.offsetsAsOf,
+		OffsetsWait: v.OffsetsWait,
+		Omissions:   shortenDifferences(v.Omissions),
+		OnlyHere:    shorten(slices.Clone(v.OnlyHere)),
 	}
 	for _, kind := range migrate.Kinds {
 		if n := v.Unnamed[kind]; n > 0 {
 			s.Omissions = append(s.Omissions, migrate.Difference{
-				Kind: kind, Severity: migrate.Blocking, Name: fmt.Sprintf("(%d more)", n),
-				Reason: "the stored list has no space for their names; the next contact with the source shows them",
+				Kind:     kind,
+				Severity: migrate.Blocking,
+				Name:     fmt.Sprintf("(%d more)", n),
+				Reason:   "the stored list has no space for their names; the next contact with the source shows them",
 			})
 		}
 	}

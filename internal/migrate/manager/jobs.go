@@ -140,8 +140,12 @@ func (m *Manager) attach(key jobKey, r *migrate.Request) (*job, error) {
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
 	j := &job{
-		request: *r, result: migrate.Response{Topics: []migrate.Topic{}}, cancel: cancel,
-		done: make(chan struct{}), arrived: make(chan struct{}, 1), respond: make(chan struct{}),
+		request: *r,
+		result:  migrate.Response{Topics: []migrate.Topic{}},
+		cancel:  cancel,
+		done:    make(chan struct{}),
+		arrived: make(chan struct{}, 1),
+		respond: make(chan struct{}),
 	}
 	j.setPending("reading the state of the copies")
 	j.abandon = time.AfterFunc(abandonAfter, func() { m.dropAbandoned(key, j) })

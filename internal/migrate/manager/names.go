@@ -87,7 +87,9 @@ func shorten(items []migrate.Item) (out []migrate.Item) {
 		out = append(out, items[:min(n, itemsMax)]...)
 		if n > itemsMax {
 			out = append(out, migrate.Item{
-				Kind: items[0].Kind, Name: fmt.Sprintf("(%d more)", n-itemsMax), Reason: "omitted from this list",
+				Kind:   items[0].Kind,
+				Name:   fmt.Sprintf("(%d more)", n-itemsMax),
+				Reason: "omitted from this list",
 			})
 		}
 		items = items[n:]

@@ -322,7 +322,9 @@ func (plan offsetsPlan) addTopic(
 		case here.Copied:
 			g := plan.of(key.group.Value())
 			g.changes = append(g.changes, migrate.Offset{
-				Topic: topic, Partition: int32(key.index), Offset: migrate.NoOffset,
+				Topic:     topic,
+				Partition: int32(key.index),
+				Offset:    migrate.NoOffset,
 			})
 		default:
 			plan.of(key.group.Value()).keep(here, logs, "none")
@@ -411,7 +413,9 @@ func (m *Manager) storePlan(ctx context.Context, create func() (offsetsPlan, err
 			g.err = ctx.Err()
 			if g.err == nil {
 				g.err = m.o.Volumes.FollowOffsets(ctx, migrate.Group{
-					Name: []byte(id.name), Share: id.share, Offsets: g.changes,
+					Name:    []byte(id.name),
+					Share:   id.share,
+					Offsets: g.changes,
 				})
 			}
 		})

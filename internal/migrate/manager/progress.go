@@ -275,9 +275,15 @@ func (t *tracker) sample(s summary) {
 // describe returns the status of a copy, without the addresses of its source.
 func (t *tracker) describe(c topicCopy, list []migrate.Progress) migrate.Topic {
 	out := migrate.Topic{
-		Name: c.Name, State: c.State, Partitions: int32(c.PartitionCount()), Problem: c.Problem,
-		Started: c.Started, Ended: c.Ended, Forced: c.Forced, AbortedTransactions: c.AbortedTransactions,
-		Standby: c.Standby,
+		Name:                c.Name,
+		State:               c.State,
+		Partitions:          int32(c.PartitionCount()),
+		Problem:             c.Problem,
+		Started:             c.Started,
+		Ended:               c.Ended,
+		Forced:              c.Forced,
+		AbortedTransactions: c.AbortedTransactions,
+		Standby:             c.Standby,
 	}
 	if c.Outcome != migrate.Finished || c.Forced {
 		out.CompleteUntil = later(t.complete, c.CompleteUntil).UTC()

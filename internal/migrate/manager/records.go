@@ -96,7 +96,9 @@ func (m *copyState) updateLocked(cs copies, change func(*topicCopy)) error {
 			changes[c.ID] = catalog.Import{EpochBase: c.Import.EpochBase}
 		default:
 			changes[c.ID] = catalog.Import{
-				EpochBase: c.Import.EpochBase, ReadOnly: !c.State.Ended(), Record: encode(c.Record),
+				EpochBase: c.Import.EpochBase,
+				ReadOnly:  !c.State.Ended(),
+				Record:    encode(c.Record),
 			}
 		}
 	}

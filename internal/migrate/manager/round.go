@@ -80,9 +80,13 @@ func (m *Manager) runRound(ctx context.Context, r *round) {
 // publish replaces the list of the source. running are the copies that the round has relied on.
 func (m *standbyManager) publish(ctx context.Context, r *round, running copies) {
 	v := inventory{
-		Listed: r.began.UTC(), Verified: map[migrate.Kind]time.Time{}, Copies: len(running),
-		Omissions: sortOmissions(r.with(migrate.Blocking)), OnlyHere: shorten(r.onlyHere),
-		skipped: r.result.Skipped, offsetsAsOf: r.offsetsAsOf,
+		Listed:      r.began.UTC(),
+		Verified:    map[migrate.Kind]time.Time{},
+		Copies:      len(running),
+		Omissions:   sortOmissions(r.with(migrate.Blocking)),
+		OnlyHere:    shorten(r.onlyHere),
+		skipped:     r.result.Skipped,
+		offsetsAsOf: r.offsetsAsOf,
 	}
 	if len(r.excused) > 0 {
 		v.OffsetsWait = new(slices.MinFunc(r.excused, time.Time.Compare))

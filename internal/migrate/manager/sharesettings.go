@@ -108,7 +108,10 @@ func (m *Manager) planShareSettings(
 ) (out []migrate.Difference, change catalog.ResourceChange) {
 	add := func(severity migrate.Severity, format string, args ...any) {
 		out = append(out, migrate.Difference{
-			Kind: migrate.OfSettings, Severity: severity, Name: group, Reason: fmt.Sprintf(format, args...),
+			Kind:     migrate.OfSettings,
+			Severity: severity,
+			Name:     group,
+			Reason:   fmt.Sprintf(format, args...),
 		})
 	}
 	// Without a start offset, share.auto.offset.reset decides whether a partition's waiting records are skipped.

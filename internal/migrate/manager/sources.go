@@ -128,10 +128,13 @@ func (m *Manager) connect(ctx context.Context, s migrate.Source) (*link, error) 
 		client.Close()
 	})
 	return &link{
-		survey: survey.New(client), source: s, ownID: m.o.Catalog.ClusterID(), ownInstance: m.o.Instance,
-		ownDefault: func(key string) string { return m.o.Catalog.TopicValue(key, nil) },
-		expired:    map[int64]expiredOffsets{},
-		continuity: state,
+		survey:      survey.New(client),
+		source:      s,
+		ownID:       m.o.Catalog.ClusterID(),
+		ownInstance: m.o.Instance,
+		ownDefault:  func(key string) string { return m.o.Catalog.TopicValue(key, nil) },
+		expired:     map[int64]expiredOffsets{},
+		continuity:  state,
 	}, nil
 }
 

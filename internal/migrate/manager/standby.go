@@ -44,7 +44,10 @@ func (m *Manager) keepUp(ctx context.Context, r *round, s scope, all copies) {
 func (m *Manager) followAccess(ctx context.Context, r *round, p *proposal, cs copies) {
 	var report accessReport
 	scope := accessScope{
-		topics: slices.Concat(cs.names(), p.names), groups: p.groups, selection: p.selection, step: atFinish,
+		topics:    slices.Concat(cs.names(), p.names),
+		groups:    p.groups,
+		selection: p.selection,
+		step:      atFinish,
 	}
 	postponed := false
 	scope.postpone = func() bool { // A finish has overtaken this.

@@ -33,7 +33,10 @@ func (m *Manager) planStreamsSettings(
 ) (out []migrate.Difference, change catalog.ResourceChange) {
 	add := func(severity migrate.Severity, format string, args ...any) {
 		out = append(out, migrate.Difference{
-			Kind: migrate.OfSettings, Severity: severity, Name: group, Reason: fmt.Sprintf(format, args...),
+			Kind:     migrate.OfSettings,
+			Severity: severity,
+			Name:     group,
+			Reason:   fmt.Sprintf(format, args...),
 		})
 	}
 	if source.Err != nil {
@@ -47,7 +50,9 @@ func (m *Manager) planStreamsSettings(
 		want := source.Own[key]
 		more := change
 		more.Changes = append(slices.Clone(change.Changes), catalog.ConfigChange{
-			Name: key, Op: catalog.OpSet, Value: &want,
+			Name:  key,
+			Op:    catalog.OpSet,
+			Value: &want,
 		})
 		switch have, isSet := here[key]; {
 		case !survey.IsStreamsKey(key) || (isSet && have == want):

@@ -41,14 +41,21 @@ func (s *Source) Uncopied(
 	} {
 		switch err := step.run(ctx); {
 		case query.IsUnsupported(err):
-			notes = append(notes, migrate.Difference{Kind: migrate.OfAccess, Severity: migrate.Note, Name: everything,
-				Reason: "the source does not support the request to " + step.action})
+			notes = append(notes, migrate.Difference{
+				Kind:     migrate.OfAccess,
+				Severity: migrate.Note,
+				Name:     everything,
+				Reason:   "the source does not support the request to " + step.action,
+			})
 		case err != nil:
 			reason := Unread(step.action, step.permission, err)
 			c.skipped.add(step.kind, everything, reason)
 			if step.kind == kindTopic {
 				notes = append(notes, migrate.Difference{
-					Kind: migrate.OfTopics, Severity: migrate.Warning, Name: everything, Reason: reason,
+					Kind:     migrate.OfTopics,
+					Severity: migrate.Warning,
+					Name:     everything,
+					Reason:   reason,
 				})
 			}
 		}

@@ -24,7 +24,9 @@ func (s *Source) logEnds(ctx context.Context, topics []*query.Topic) map[query.T
 			ends[query.TopicPartition{Topic: t.Name, Partition: p.Index}] = query.Offset{Err: errNotInResponse}
 			// The current epoch makes a newer leader fail the request, instead of returning the end of an older epoch.
 			asked.Partitions = append(asked.Partitions, kmsg.OffsetForLeaderEpochRequestTopicPartition{
-				Partition: p.Index, CurrentLeaderEpoch: p.LeaderEpoch, LeaderEpoch: p.LeaderEpoch,
+				Partition:          p.Index,
+				CurrentLeaderEpoch: p.LeaderEpoch,
+				LeaderEpoch:        p.LeaderEpoch,
 			})
 		}
 		if len(asked.Partitions) > 0 {
@@ -50,7 +52,8 @@ func (s *Source) logEnds(ctx context.Context, topics []*query.Topic) map[query.T
 		for _, t := range shard.Resp.(*kmsg.OffsetForLeaderEpochResponse).Topics {
 			for _, p := range t.Partitions {
 				ends[query.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = query.Offset{
-					At: p.EndOffset, Err: kerr.ErrorForCode(p.ErrorCode),
+					At:  p.EndOffset,
+					Err: kerr.ErrorForCode(p.ErrorCode),
 				}
 			}
 		}
@@ -73,7 +76,12 @@ func newEnds(p query.Partition, stable, logEnd query.Offset) Ends {
 		logEnd.At = end
 	}
 	return Ends{
-		Start: p.Start, Stable: max(stable.At, p.Start), End: end, LogEnd: max(logEnd.At, end),
-		NoLogEnd: logEnd.At < 0, Underreplicated: len(p.InSync) < len(p.Replicas), ReadOnly: readOnly,
+		Start:           p.Start,
+		Stable:          max(stable.At, p.Start),
+		End:             end,
+		LogEnd:          max(logEnd.At, end),
+		NoLogEnd:        logEnd.At < 0,
+		Underreplicated: len(p.InSync) < len(p.Replicas),
+		ReadOnly:        readOnly,
 	}
 }

@@ -19,7 +19,8 @@ func (s *Source) Quotas(ctx context.Context) (out []kmsg.AlterClientQuotasReques
 		}
 		for _, v := range q.Values {
 			out = append(out, kmsg.AlterClientQuotasRequestEntry{
-				Entity: entity, Ops: []kmsg.AlterClientQuotasRequestEntryOp{{Key: v.Key, Value: v.Value}},
+				Entity: entity,
+				Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: v.Key, Value: v.Value}},
 			})
 		}
 	}

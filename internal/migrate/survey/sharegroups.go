@@ -136,7 +136,9 @@ func (s *groupScan) addShareGroup(listed query.Group, topics []shareTopic) {
 			}
 			backlog := Backlog{End: end, Lag: p.Lag}
 			g.Offsets = append(g.Offsets, migrate.Offset{
-				Topic: t.Topic, Partition: p.Partition, Offset: backlog.start(p.StartOffset),
+				Topic:     t.Topic,
+				Partition: p.Partition,
+				Offset:    backlog.start(p.StartOffset),
 			})
 			g.Backlogs = append(g.Backlogs, backlog)
 		}

@@ -23,8 +23,12 @@ func CompareStore(ctx context.Context, o InspectOptions) (node.Comparison, error
 			err)
 	}
 	found, err := node.CompareVolumes(ctx, volume.Options{
-		Store: store, Database: o.Database, Local: disk.NewUnsynced(o.FS), Dir: filepath.Join(temp, "volume"),
-		CacheBytes: inspectionBytes, Logger: o.Logger,
+		Store:      store,
+		Database:   o.Database,
+		Local:      disk.NewUnsynced(o.FS),
+		Dir:        filepath.Join(temp, "volume"),
+		CacheBytes: inspectionBytes,
+		Logger:     o.Logger,
 	})
 	return found, errors.Join(readFailure(store, o.Location, err), o.FS.RemoveAll(temp))
 }

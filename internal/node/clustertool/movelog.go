@@ -182,10 +182,16 @@ func (m *move) makeTemp() (string, error) {
 
 func (m *move) volumeOptions(temp string) volume.Options {
 	return volume.Options{
-		Store: m.store, Database: m.Database, Local: disk.NewUnsynced(m.FS), Dir: filepath.Join(temp, "volume"),
-		CacheBytes: inspectionBytes, SecretPrefix: catalog.LogName, Logger: m.Logger, ListLoss: node.ListPossibleLoss,
-		Compare: node.CompareAfterFailover,
-		Advise:  func() volume.Advice { return volume.Advice{Raise: m.plan.Level >= versions.LogSwitch.Level()} },
+		Store:        m.store,
+		Database:     m.Database,
+		Local:        disk.NewUnsynced(m.FS),
+		Dir:          filepath.Join(temp, "volume"),
+		CacheBytes:   inspectionBytes,
+		SecretPrefix: catalog.LogName,
+		Logger:       m.Logger,
+		ListLoss:     node.ListPossibleLoss,
+		Compare:      node.CompareAfterFailover,
+		Advise:       func() volume.Advice { return volume.Advice{Raise: m.plan.Level >= versions.LogSwitch.Level()} },
 	}
 }
 

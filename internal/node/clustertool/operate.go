@@ -362,7 +362,11 @@ func InspectStore(ctx context.Context, o InspectOptions, do func(Inspected) erro
 	}
 	defer func() { _ = o.FS.RemoveAll(dir) }() // at most the empty directory is left
 	from := volume.Options{
-		Store: store, Local: disk.NewUnsynced(o.FS), Dir: dir, CacheBytes: inspectionBytes, Logger: o.Logger,
+		Store:      store,
+		Local:      disk.NewUnsynced(o.FS),
+		Dir:        dir,
+		CacheBytes: inspectionBytes,
+		Logger:     o.Logger,
 	}
 	for _, v := range chosen {
 		err = errors.Join(err, v.read(all, from, func(from volume.Options) error {

@@ -90,7 +90,11 @@ func Probe(ctx context.Context, location string, logger *slog.Logger) (ProbeResu
 func probe(ctx context.Context, store *objects.Observer) ProbeResult {
 	scratch := objects.NewScratch(store)
 	r := ProbeResult{
-		Verdict: Fit, Scratch: scratch.Prefix, Passed: []string{}, Latencies: []Latency{}, Left: []string{},
+		Verdict:   Fit,
+		Scratch:   scratch.Prefix,
+		Passed:    []string{},
+		Latencies: []Latency{},
+		Left:      []string{},
 	}
 	limited, cancel := context.WithTimeoutCause(ctx, probeTime, fmt.Errorf("the tests did not finish in %s", probeTime))
 	defer cancel()
@@ -197,8 +201,11 @@ func (r *ProbeResult) estimate(prices Prices) {
 	}
 	commits := 1000 / period
 	r.Clients = &ClientEstimate{
-		CommitMillis: period, IdleAckMillis: upload, BusyAckMillis: period + upload,
-		PartitionBytesPerSecond: inFlightBytes * commits, WaitsPerSecond: commits,
-		TransactionsPerSecond: commits / transactionCommits,
+		CommitMillis:            period,
+		IdleAckMillis:           upload,
+		BusyAckMillis:           period + upload,
+		PartitionBytesPerSecond: inFlightBytes * commits,
+		WaitsPerSecond:          commits,
+		TransactionsPerSecond:   commits / transactionCommits,
 	}
 }

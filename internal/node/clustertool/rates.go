@@ -60,7 +60,8 @@ func (b *BrokerStatus) measureVolume(now member.VolumeEntry, prices Prices) (*Lo
 	before := b.first.Volumes[at].Traffic
 	requests := increase(before.Requests, now.Traffic.Requests)
 	load := &Load{
-		Seconds: wholeSeconds(period), BytesPerSecond: float64(now.Traffic.Bytes-before.Bytes) / period.Seconds(),
+		Seconds:        wholeSeconds(period),
+		BytesPerSecond: float64(now.Traffic.Bytes-before.Bytes) / period.Seconds(),
 	}
 	for _, count := range requests {
 		load.RequestsPerSecond += float64(count) / period.Seconds()

@@ -350,7 +350,8 @@ func (o *ExportOptions) exportVolumes(ctx context.Context, all []storedVolume, f
 	}
 	m := manifest{
 		exportHead: exportHead{exportFormat, rand.Text()},
-		Time:       time.Now().UTC().Format(time.RFC3339), Volumes: sharesOf(all),
+		Time:       time.Now().UTC().Format(time.RFC3339),
+		Volumes:    sharesOf(all),
 	}
 	var copied []Copied
 	for _, v := range all {

@@ -30,8 +30,11 @@ func BuildMarker(dst []byte, producerID int64, producerEpoch int16, m Marker, ti
 	key := binary.BigEndian.AppendUint16(make([]byte, 2, markerKeyBytes), kind)
 	value := binary.BigEndian.AppendUint32(make([]byte, 2, markerValueBytes), uint32(m.CoordinatorEpoch))
 	h := Header{
-		ProducerID: producerID, ProducerEpoch: producerEpoch, BaseSequence: NoSequence, LeaderEpoch: -1,
-		Attributes: AttributeControl | AttributeTransactional,
+		ProducerID:    producerID,
+		ProducerEpoch: producerEpoch,
+		BaseSequence:  NoSequence,
+		LeaderEpoch:   -1,
+		Attributes:    AttributeControl | AttributeTransactional,
 	}
 	return Build(dst, h, CodecNone, []Record{{Timestamp: timestamp, Key: key, Value: value}})
 }

@@ -107,6 +107,9 @@ func (t Transport) RoundTrip(r *http.Request) (_ *http.Response, err error) {
 		return nil, fmt.Errorf("the broker returned an invalid response of its registry: %w", err)
 	}
 	return &http.Response{
-		StatusCode: resp.Status, Header: http.Header{}, Body: io.NopCloser(bytes.NewReader(resp.Body)), Request: r,
+		StatusCode: resp.Status,
+		Header:     http.Header{},
+		Body:       io.NopCloser(bytes.NewReader(resp.Body)),
+		Request:    r,
 	}, nil
 }

@@ -103,7 +103,10 @@ func (r *Report) Rows(bySource bool) []Application {
 	rows := make([]Application, len(r.Top))
 	for i, u := range r.Top {
 		rows[i] = Application{
-			Usage: u, Addresses: []string{u.Address}, AddressCount: 1, Libraries: []string{u.Software()},
+			Usage:        u,
+			Addresses:    []string{u.Address},
+			AddressCount: 1,
+			Libraries:    []string{u.Software()},
 		}
 	}
 	return rows

@@ -52,7 +52,10 @@ func (m *Message) decode(w *rewriter, data []byte) ([]byte, error) {
 	}
 	// Unmarshal has already checked the required fields.
 	options := protojson.MarshalOptions{
-		Resolver: w.types, UseProtoNames: true, EmitDefaultValues: true, AllowPartial: true,
+		Resolver:          w.types,
+		UseProtoNames:     true,
+		EmitDefaultValues: true,
+		AllowPartial:      true,
 	}
 	text, err := options.MarshalAppend(make([]byte, 0, 2*len(data)+messageCost), message)
 	if len(text) > decodedBytesMax {

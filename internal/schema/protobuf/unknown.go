@@ -56,12 +56,14 @@ func addUnknownField(message *descriptorpb.DescriptorProto, editions bool) {
 	for _, r := range message.ExtensionRange {
 		if r.GetStart() < number {
 			ranges = append(ranges, &descriptorpb.DescriptorProto_ExtensionRange{
-				Start: r.Start, End: new(min(r.GetEnd(), number)),
+				Start: r.Start,
+				End:   new(min(r.GetEnd(), number)),
 			})
 		}
 		if r.GetEnd() > number+1 {
 			ranges = append(ranges, &descriptorpb.DescriptorProto_ExtensionRange{
-				Start: new(max(r.GetStart(), number+1)), End: r.End,
+				Start: new(max(r.GetStart(), number+1)),
+				End:   r.End,
 			})
 		}
 	}

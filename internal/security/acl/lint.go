@@ -30,8 +30,11 @@ type Terms struct {
 // Flags returns the terms of `ottla acl`.
 func Flags() Terms {
 	return Terms{
-		Resource:  func(kind kmsg.ACLResourceType) string { return "--" + ResourceFlag(kind) },
-		Operation: "--operation", Host: "--host", WithPrefix: "--prefix", NoPrefix: "without --prefix",
+		Resource:      func(kind kmsg.ACLResourceType) string { return "--" + ResourceFlag(kind) },
+		Operation:     "--operation",
+		Host:          "--host",
+		WithPrefix:    "--prefix",
+		NoPrefix:      "without --prefix",
 		SeveralTopics: "repeat the flag",
 	}
 }

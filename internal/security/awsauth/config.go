@@ -251,8 +251,11 @@ func loadForKeys(client *awshttp.BuildableClient, env config.EnvConfig, name str
 		shared.UseDualStackEndpoint = aws.DualStackEndpointStateEnabled
 	}
 	c := aws.Config{
-		ConfigSources: []any{env, shared}, HTTPClient: client, Region: cmp.Or(env.Region, shared.Region, DefaultRegion),
-		Retryer: noRetries, APIOptions: apiOptions,
+		ConfigSources: []any{env, shared},
+		HTTPClient:    client,
+		Region:        cmp.Or(env.Region, shared.Region, DefaultRegion),
+		Retryer:       noRetries,
+		APIOptions:    apiOptions,
 	}
 	if endpoint := cmp.Or(env.BaseEndpoint, shared.BaseEndpoint); endpoint != "" {
 		c.BaseEndpoint = &endpoint

@@ -31,7 +31,8 @@ func blocks(text []byte) iter.Seq[block] {
 				return
 			}
 			b := block{
-				kind: strings.Join(strings.Fields(kind), " "), line: 1 + strings.Count(all[:len(all)-len(after)], "\n"),
+				kind: strings.Join(strings.Fields(kind), " "),
+				line: 1 + strings.Count(all[:len(all)-len(after)], "\n"),
 			}
 			b.body, _, _ = strings.Cut(after, dashes)
 			rest = after[len(b.body):]

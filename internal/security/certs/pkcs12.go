@@ -29,7 +29,8 @@ import (
 // decrypt decrypts a PKCS #8 private key, by wrapping it in a key store together with cert.
 func decrypt(key []byte, password string, cert *x509.Certificate) (crypto.PrivateKey, error) {
 	inStore := part{
-		Type: oidEncryptedKey, Value: asn1.RawValue{Class: asn1.ClassContextSpecific, IsCompound: true, Bytes: key},
+		Type:  oidEncryptedKey,
+		Value: asn1.RawValue{Class: asn1.ClassContextSpecific, IsCompound: true, Bytes: key},
 	}
 	store, err := storeOf(password, nil, []any{inStore, item{oidCertificate, item{oidX509, cert.Raw}}})
 	if err != nil {

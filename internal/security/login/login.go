@@ -105,8 +105,12 @@ func New(o Options) (*Service, error) {
 		return nil, err
 	}
 	s := &Service{
-		o: o, users: u, tokens: map[string]*tokenValidator{}, keySets: map[keySource]*keySet{},
-		checks: newFairSemaphore(max(runtime.GOMAXPROCS(0)/2, 1)), derive: saltPassword,
+		o:       o,
+		users:   u,
+		tokens:  map[string]*tokenValidator{},
+		keySets: map[keySource]*keySet{},
+		checks:  newFairSemaphore(max(runtime.GOMAXPROCS(0)/2, 1)),
+		derive:  saltPassword,
 	}
 	for name, l := range o.Listeners {
 		if err := s.add(name, l); err != nil {

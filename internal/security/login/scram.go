@@ -150,8 +150,11 @@ func authorizationID(field string) (name string, good bool) {
 
 // otherIdentity returns the Refusal for a client whose authorization id differs from its user name.
 func otherIdentity(user string) *Refusal {
-	return &Refusal{User: user, Reason: "the requested authorization id differs from the user name",
-		ClientMessage: "Authentication failed: Client requested an authorization id that is different from username"}
+	return &Refusal{
+		User:          user,
+		Reason:        "the requested authorization id differs from the user name",
+		ClientMessage: "Authentication failed: Client requested an authorization id that is different from username",
+	}
 }
 
 func sign(newHash func() hash.Hash, key []byte, text string) []byte {

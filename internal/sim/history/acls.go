@@ -62,12 +62,17 @@ func (p permission) command(verb string, more ...string) []string {
 func aclOf(l *ledger.Ledger, p permission) *ledger.Value {
 	return l.Value(ledger.Value{
 		Name: fmt.Sprintf("the permission of %s to %v %s", p.user, p.operation, p.topic),
-		Kind: "acl", Home: world.ToController(),
+		Kind: "acl",
+		Home: world.ToController(),
 		Read: func(k *ledger.Client) (string, error) {
 			resp, err := k.Request(world.ToController(), &kmsg.DescribeACLsRequest{
-				Version: 3, ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: &p.topic,
-				ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, Principal: new("User:" + p.user),
-				Operation: p.operation, PermissionType: kmsg.ACLPermissionTypeAllow,
+				Version:             3,
+				ResourceType:        kmsg.ACLResourceTypeTopic,
+				ResourceName:        &p.topic,
+				ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+				Principal:           new("User:" + p.user),
+				Operation:           p.operation,
+				PermissionType:      kmsg.ACLPermissionTypeAllow,
 			})
 			if err != nil || len(resp.(*kmsg.DescribeACLsResponse).Resources) == 0 {
 				return "", err
@@ -97,10 +102,13 @@ const quotaKey = "producer_byte_rate"
 
 func quotaOf(l *ledger.Ledger, user string) *ledger.Value {
 	return l.Value(ledger.Value{
-		Name: "the quota of " + user, Kind: "quota", Home: world.ToController(),
+		Name: "the quota of " + user,
+		Kind: "quota",
+		Home: world.ToController(),
 		Read: func(k *ledger.Client) (string, error) {
 			resp, err := k.Request(world.ToController(), &kmsg.DescribeClientQuotasRequest{
-				Version: 1, Components: []kmsg.DescribeClientQuotasRequestComponent{{EntityType: "user", Match: &user}},
+				Version:    1,
+				Components: []kmsg.DescribeClientQuotasRequestComponent{{EntityType: "user", Match: &user}},
 			})
 			if err != nil {
 				return "", err

@@ -73,7 +73,8 @@ func (h *simHistory) awaitLateRequests() {
 // describeSetting returns the zero value if the resource does not list the key.
 func describeSetting(k *ledger.Client, kind kmsg.ConfigResourceType, name, key string) (describedSetting, error) {
 	resp, err := k.Request(world.ToController(), &kmsg.DescribeConfigsRequest{
-		Version: 4, IncludeSynonyms: true,
+		Version:         4,
+		IncludeSynonyms: true,
 		Resources: []kmsg.DescribeConfigsRequestResource{
 			{ResourceType: kind, ResourceName: name, ConfigNames: []string{key}},
 		},

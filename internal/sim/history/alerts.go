@@ -46,7 +46,9 @@ var alertRunbooks = map[string]func(*simHistory){
 
 func init() {
 	addFeature(historyFeature{
-		name: "alerts", share: 1, order: 1000,
+		name:  "alerts",
+		share: 1,
+		order: 1000,
 		start: func(h *simHistory, _ *rand.Rand) { h.checkNoAlertRemains() },
 		steps: []historyStep{{"a consumer waits", byApplication, 1, (*simHistory).awaitPartitionOrAlert}},
 		check: (*simHistory).checkNoAlertRemains,

@@ -26,7 +26,9 @@ type applications struct {
 
 func init() {
 	addFeature(historyFeature{
-		name: "producers", share: 1, order: -50,
+		name:  "producers",
+		share: 1,
+		order: -50,
 		steps: []historyStep{
 			{"produce", byApplication, 6, (*simHistory).produce},
 			{"produce once", byApplication, 2, (*simHistory).produceOnce},
@@ -35,7 +37,9 @@ func init() {
 		close: (*simHistory).closeApps,
 	})
 	addFeature(historyFeature{
-		name: "transactions", share: 0.5, needs: []string{"producers"},
+		name:  "transactions",
+		share: 0.5,
+		needs: []string{"producers"},
 		steps: []historyStep{
 			{"write in a transaction", byApplication, 5, (*simHistory).writeInTransaction},
 			{"end a transaction", byApplication, 5, (*simHistory).endTransaction},
@@ -43,12 +47,14 @@ func init() {
 		},
 	})
 	addFeature(historyFeature{
-		name: "exactly-once", needs: []string{"producers"},
+		name:  "exactly-once",
+		needs: []string{"producers"},
 		start: func(h *simHistory, _ *rand.Rand) { h.addTopic(&ledger.Topic{Name: "invoices", Partitions: 2}) },
 		steps: []historyStep{{"process", byApplication, 6, (*simHistory).processOnce}},
 	})
 	addFeature(historyFeature{
-		name: "groups", needs: []string{"producers"},
+		name:   "groups",
+		needs:  []string{"producers"},
 		start:  func(h *simHistory, rng *rand.Rand) { h.consume(rng) },
 		before: (*simHistory).workBefore,
 		steps: []historyStep{
@@ -308,7 +314,9 @@ func storeOffset(k *ledger.Client, group string, p ledger.Place, offset int64) e
 	change := k.L.Send(world.ToGroup(group))
 	k.L.Set(k.L.OffsetOf(group, p), strconv.FormatInt(offset, 10), change)
 	_, err := k.Request(world.ToGroup(group), &kmsg.OffsetCommitRequest{
-		Version: 8, Group: group, Generation: -1,
+		Version:    8,
+		Group:      group,
+		Generation: -1,
 		Topics: []kmsg.OffsetCommitRequestTopic{{
 			Topic: p.Topic.Name,
 			Partitions: []kmsg.OffsetCommitRequestTopicPartition{

@@ -45,7 +45,10 @@ type historyBackups struct {
 
 func init() {
 	addFeature(historyFeature{
-		name: "backups", share: 0.1, order: 50, needs: []string{"producers"},
+		name:  "backups",
+		share: 0.1,
+		order: 50,
+		needs: []string{"producers"},
 		start: func(h *simHistory, rng *rand.Rand) {
 			for range 3 {
 				h.produce(rng)
@@ -88,7 +91,10 @@ func (h *simHistory) takeBackup(rng *rand.Rand) bool {
 func (h *simHistory) newBackup(rng *rand.Rand) *historyBackup {
 	h.backups.taken++
 	b := &historyBackup{
-		dir: fmt.Sprint("/backups/", h.backups.taken), site: h.C, retention: staticRetention(h.C), began: h.Now(),
+		dir:       fmt.Sprint("/backups/", h.backups.taken),
+		site:      h.C,
+		retention: staticRetention(h.C),
+		began:     h.Now(),
 	}
 	b.topics = slices.DeleteFunc(slices.Clone(h.topics), func(t *ledger.Topic) bool { return !h.Exists(t) })
 	take := h.exportStore
@@ -158,7 +164,10 @@ func (h *simHistory) unpack(b *historyBackup, c *world.Cluster, id int32) {
 // serveBackup starts a second broker, without the primary's configuration. The caller must call stop.
 func (h *simHistory) serveBackup(b *historyBackup) (c *world.Cluster, stop func()) {
 	c = h.C.Neighbour(world.Options{
-		Brokers: 1, IDsAfter: secondBrokerID - 1, Single: b.site.O.Single, Seed: h.plan.seed,
+		Brokers:  1,
+		IDsAfter: secondBrokerID - 1,
+		Single:   b.site.O.Single,
+		Seed:     h.plan.seed,
 		Settings: []string{"log.removal.hold=true", "migrate.pause.at.startup=true", "log.retention.ms"},
 	})
 	h.unpack(b, c, secondBrokerID)

@@ -17,7 +17,11 @@ import (
 
 func init() {
 	addFeature(historyFeature{
-		name: "broker ids", share: 0.4, given: "settings", needs: []string{"settings"}, order: -70,
+		name:  "broker ids",
+		share: 0.4,
+		given: "settings",
+		needs: []string{"settings"},
+		order: -70,
 		steps: []historyStep{
 			{"change the broker's own retention", byOperator, 2, (*simHistory).changeOwnRetention},
 			{"change the broker's id", byOperator, 1, (*simHistory).changeBrokerID},

@@ -34,7 +34,8 @@ var budgetGauges = []struct {
 
 func init() {
 	addFeature(historyFeature{
-		name: "budgets", share: 1,
+		name:  "budgets",
+		share: 1,
 		configure: func(_ *simHistory, _ *rand.Rand, o *world.Options) {
 			o.Settings = append(o.Settings, fmt.Sprint("share.state.memory.bytes=", volumeBudgetBytes))
 		},

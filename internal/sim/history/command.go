@@ -114,9 +114,16 @@ func (h *simHistory) execute(command simCommand) commandResult {
 	defer port.Close()
 	var stdout, stderr lockedBuffer
 	env := cli.Env{
-		Program: "ottla", Args: command.args, Stdin: strings.NewReader(command.stdin), Stdout: &stdout, Stderr: &stderr,
-		Environ: []string{"RPK_BROKERS=" + c.Bootstrap()}, FS: h.laptop,
-		Dial: c.Dial, Peers: port, OpenDatabase: h.openDatabase,
+		Program:      "ottla",
+		Args:         command.args,
+		Stdin:        strings.NewReader(command.stdin),
+		Stdout:       &stdout,
+		Stderr:       &stderr,
+		Environ:      []string{"RPK_BROKERS=" + c.Bootstrap()},
+		FS:           h.laptop,
+		Dial:         c.Dial,
+		Peers:        port,
+		OpenDatabase: h.openDatabase,
 	}
 	if !c.O.Single {
 		env.Environ = append(env.Environ, "OTTLA_STORE="+c.Location)

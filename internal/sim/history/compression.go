@@ -15,7 +15,9 @@ const compressionKey = "compression.type"
 
 func init() {
 	addFeature(historyFeature{
-		name: "compression", share: 0.25, needs: []string{"producers"},
+		name:      "compression",
+		share:     0.25,
+		needs:     []string{"producers"},
 		order:     90, // after the features that create topics
 		configure: func(*simHistory, *rand.Rand, *world.Options) { prepareZstd() },
 		start:     (*simHistory).startCompression,

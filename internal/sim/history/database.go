@@ -45,7 +45,10 @@ type databaseServer struct {
 
 func init() {
 	addFeature(historyFeature{
-		name: "database", order: -80, share: 0.17, needs: []string{"cluster"},
+		name:      "database",
+		order:     -80,
+		share:     0.17,
+		needs:     []string{"cluster"},
 		configure: func(h *simHistory, rng *rand.Rand, o *world.Options) { o.Database = h.newDatabase(rng).Mem },
 		start:     func(h *simHistory, _ *rand.Rand) { h.awaitRows() },
 		steps: []historyStep{

@@ -9,7 +9,10 @@ import (
 
 func init() {
 	addFeature(historyFeature{
-		name: "database faults", given: "database", share: 0.4, needs: []string{"database"},
+		name:  "database faults",
+		given: "database",
+		share: 0.4,
+		needs: []string{"database"},
 		steps: []historyStep{
 			{"cut", byFault, 1, brieflyOrUntilRest((*simHistory).cutOffDatabase)},
 			{"outage", byFault, 1, brieflyOrUntilRest((*simHistory).interruptDatabase)},

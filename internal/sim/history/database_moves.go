@@ -12,7 +12,10 @@ import (
 
 func init() {
 	addFeature(historyFeature{
-		name: "database moves", given: "database", share: 0.6, needs: []string{"database"},
+		name:  "database moves",
+		given: "database",
+		share: 0.6,
+		needs: []string{"database"},
 		steps: []historyStep{{"move the database", byOperator, 2, (*simHistory).moveDatabase}},
 	})
 }

@@ -49,7 +49,9 @@ type erasureState struct {
 
 func init() {
 	addFeature(historyFeature{
-		name: "erasure", share: 0.4, needs: []string{"producers"},
+		name:      "erasure",
+		share:     0.4,
+		needs:     []string{"producers"},
 		order:     80, // after the features that enter reported losses in the ledger
 		configure: (*simHistory).configureErasure,
 		start:     (*simHistory).startErasure,
@@ -83,8 +85,11 @@ func (h *simHistory) startErasure(*rand.Rand) {
 	h.erasure.site = h.C
 	h.noteOutage()
 	h.addTopic(&ledger.Topic{
-		Name: profilesTopic, Partitions: 2, Compacts: true, Tombstones: 10 * time.Second,
-		Settings: map[string]string{ledger.CompactionLagKey: "5000"},
+		Name:       profilesTopic,
+		Partitions: 2,
+		Compacts:   true,
+		Tombstones: 10 * time.Second,
+		Settings:   map[string]string{ledger.CompactionLagKey: "5000"},
 	})
 }
 

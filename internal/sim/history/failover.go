@@ -63,7 +63,11 @@ type replicaState struct {
 func init() {
 	addFeature(historyFeature{
 		// The runbook comes first, because no broker serves while volume 0 is stopped.
-		name: "failovers", order: -110, given: "database", share: 0.75, needs: []string{"database", "transactions"},
+		name:  "failovers",
+		order: -110,
+		given: "database",
+		share: 0.75,
+		needs: []string{"database", "transactions"},
 		// `cluster check` must find the reason for such an exit, unless only the broker's memory had the lost change.
 		configure: func(_ *simHistory, _ *rand.Rand, o *world.Options) { o.MayExitWith = catalog.ErrCorrupt },
 		start:     func(h *simHistory, _ *rand.Rand) { h.replicate() },

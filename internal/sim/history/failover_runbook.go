@@ -54,8 +54,12 @@ func (h *simHistory) placesOf(c *world.Cluster) volumePlaces {
 	// Without rows, the catalog may lack the newest topics. Any volume then counts as theirs.
 	last, _ := volume.LastOf(ctx, c.Store, 0)
 	o := volume.Options{
-		Store: c.Store, Position: last.Position, Tail: &volume.Tail{},
-		Local: disk.NewUnsynced(disk.NewMem()), Dir: "/temp", FreeBytesMin: -1,
+		Store:        c.Store,
+		Position:     last.Position,
+		Tail:         &volume.Tail{},
+		Local:        disk.NewUnsynced(disk.NewMem()),
+		Dir:          "/temp",
+		FreeBytesMin: -1,
 	}
 	if now, tail, err := volume.ReadTail(ctx, c.Store, c.O.Database.Clone(), 0); err == nil {
 		o.Position = now.Position

@@ -69,7 +69,10 @@ func init() {
 			return func(h *simHistory, rng *rand.Rand) bool { return h.overlap(rng, faults, count) }
 		}
 		addFeature(historyFeature{
-			name: name, given: "cluster", share: 0.25, needs: []string{probesFeature},
+			name:  name,
+			given: "cluster",
+			share: 0.25,
+			needs: []string{probesFeature},
 			steps: []historyStep{
 				{"one fault", byFault, 2, several(1)},
 				{"two faults", byFault, 1, several(2)},

@@ -25,13 +25,21 @@ type drainedBroker struct {
 
 func init() {
 	addFeature(historyFeature{
-		name: "growth", given: "cluster", share: 0.3, needs: []string{probesFeature}, order: 50,
+		name:    "growth",
+		given:   "cluster",
+		share:   0.3,
+		needs:   []string{probesFeature},
+		order:   50,
 		steps:   []historyStep{{"grow", byOperator, 2, (*simHistory).grow}},
 		recover: (*simHistory).completeGrowth,
 	})
 	addFeature(historyFeature{
 		// The drains end before awaitBrokers, because no broker has a listener while all are drained.
-		name: "drains", given: "cluster", share: 0.2, needs: []string{probesFeature}, order: -110,
+		name:  "drains",
+		given: "cluster",
+		share: 0.2,
+		needs: []string{probesFeature},
+		order: -110,
 		steps: []historyStep{
 			{"drain", byOperator, 2, (*simHistory).drainAny},
 			{"undo a drain", byOperator, 1, (*simHistory).undrainAny},
@@ -75,10 +83,13 @@ func (h *simHistory) growTo(volumes uint32, abandonAfter time.Duration) commandR
 func (h *simHistory) startGrowth(volumes uint32) {
 	ctx := h.t.Context()
 	store := h.C.Store
-	h.runGrow(volumes, simCommand{abandonAfter: 30 * time.Second, abandonWhen: func() bool {
-		chain, err := volume.Growth(ctx, store, nil)
-		return err == nil && slices.Contains(chain, volumes)
-	}})
+	h.runGrow(volumes, simCommand{
+		abandonAfter: 30 * time.Second,
+		abandonWhen: func() bool {
+			chain, err := volume.Growth(ctx, store, nil)
+			return err == nil && slices.Contains(chain, volumes)
+		},
+	})
 }
 
 func (h *simHistory) runGrow(volumes uint32, command simCommand) commandResult {

@@ -27,7 +27,9 @@ type impoliteClients struct {
 
 func init() {
 	addFeature(historyFeature{
-		name: "impolite clients", share: 0.3, needs: []string{"producers"},
+		name:  "impolite clients",
+		share: 0.3,
+		needs: []string{"producers"},
 		steps: []historyStep{
 			{"commit after the timeout", byApplication, 2, (*simHistory).commitLate},
 			{"replace a producer", byApplication, 2, (*simHistory).replaceProducer},

@@ -16,7 +16,10 @@ const retentionRound = 15 * time.Second
 
 func init() {
 	addFeature(historyFeature{
-		name: "imports", share: 0.25, given: "settings", needs: []string{"settings"},
+		name:  "imports",
+		share: 0.25,
+		given: "settings",
+		needs: []string{"settings"},
 		steps: []historyStep{{"try a new cluster", byOperator, 1, (*simHistory).tryNewCluster}},
 	})
 }
@@ -31,7 +34,10 @@ func (h *simHistory) tryNewCluster(rng *rand.Rand) bool {
 		return false
 	}
 	c := h.C.Neighbour(world.Options{
-		Brokers: 1, IDsAfter: secondBrokerID - 1, Seed: h.plan.seed, Settings: slices.Clone(worldSettings),
+		Brokers:  1,
+		IDsAfter: secondBrokerID - 1,
+		Seed:     h.plan.seed,
+		Settings: slices.Clone(worldSettings),
 	})
 	setStaticRetention(c, anyRetention(rng))
 	h.unpack(b, c, secondBrokerID)

@@ -28,7 +28,10 @@ type largeRecords struct{ uploads, jobs int }
 
 func init() {
 	addFeature(historyFeature{
-		name: "uploads", given: "cluster", share: 0.3, needs: []string{"producers"},
+		name:  "uploads",
+		given: "cluster",
+		share: 0.3,
+		needs: []string{"producers"},
 		start: func(h *simHistory, _ *rand.Rand) {
 			h.addTopic(&ledger.Topic{
 				Name:       uploadsTopic,
@@ -40,7 +43,10 @@ func init() {
 		steps: []historyStep{{"upload", byApplication, 2, (*simHistory).upload}},
 	})
 	addFeature(historyFeature{
-		name: "large jobs", given: "queues", share: 0.4, needs: []string{"queues"},
+		name:   "large jobs",
+		given:  "queues",
+		share:  0.4,
+		needs:  []string{"queues"},
 		steps:  []historyStep{{"enqueue", byApplication, 2, (*simHistory).enqueueLargeJobs}},
 		finish: (*simHistory).tallyLargeLetters,
 	})

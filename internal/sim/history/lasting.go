@@ -78,7 +78,11 @@ var placementFaults = []enduredFault{
 
 func init() {
 	addFeature(historyFeature{
-		name: "lasting faults", given: "cluster", share: 0.1, needs: []string{probesFeature, "drains"}, order: 60,
+		name:  "lasting faults",
+		given: "cluster",
+		share: 0.1,
+		needs: []string{probesFeature, "drains"},
+		order: 60,
 		configure: func(_ *simHistory, _ *rand.Rand, o *world.Options) {
 			// Give all brokers something that a restarted one can lack.
 			if settingOf(o.Settings, "listeners") == "" {

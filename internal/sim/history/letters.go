@@ -15,7 +15,11 @@ const (
 
 func init() {
 	addFeature(historyFeature{
-		name: "dead letters", given: "queues", share: 0.8, needs: []string{"queues"}, order: -19,
+		name:  "dead letters",
+		given: "queues",
+		share: 0.8,
+		needs: []string{"queues"},
+		order: -19,
 		start: (*simHistory).startLetters,
 		steps: []historyStep{
 			{"break their topic", byMistake, 3, (*simHistory).breakLetterTopic},
@@ -33,8 +37,10 @@ func init() {
 func (h *simHistory) startLetters(rng *rand.Rand) {
 	s := &h.queue
 	s.letters = &ledger.Topic{
-		Name: "dlq.jobs", Partitions: 1 + rng.Int32N(2), Reserved: true,
-		Settings: map[string]string{letterAllowKey: "true", "retention.ms": "-1"},
+		Name:       "dlq.jobs",
+		Partitions: 1 + rng.Int32N(2),
+		Reserved:   true,
+		Settings:   map[string]string{letterAllowKey: "true", "retention.ms": "-1"},
 	}
 	if rng.IntN(2) == 0 {
 		h.addTopic(s.letters)

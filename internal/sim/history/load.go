@@ -83,7 +83,9 @@ var loadClients = []loadClient{
 
 func init() {
 	addFeature(historyFeature{
-		name: "load", share: 0.1, order: 90,
+		name:  "load",
+		share: 0.1,
+		order: 90,
 		start: func(h *simHistory, rng *rand.Rand) {
 			h.load.rng = rng
 			h.load.issued = map[issuedID]bool{}

@@ -36,7 +36,9 @@ type groupMember struct {
 
 func init() {
 	addFeature(historyFeature{
-		name: "members", share: 0.15, order: -10,
+		name:  "members",
+		share: 0.15,
+		order: -10,
 		configure: func(_ *simHistory, _ *rand.Rand, o *world.Options) {
 			o.MemoryScale = smallestScale
 			for _, kind := range []string{"group.consumer.", "group.streams."} {
@@ -71,13 +73,21 @@ func (m *groupMember) assigned() (n int) {
 func (m *groupMember) request() kmsg.Request {
 	if m.subtopologies == 0 {
 		return &kmsg.ConsumerGroupHeartbeatRequest{
-			Version: 1, Group: m.group, MemberID: "member", MemberEpoch: m.epoch, RebalanceTimeoutMillis: 60_000,
-			SubscribedTopicNames: []string{viewsTopic},
-			Topics:               append([]kmsg.ConsumerGroupHeartbeatRequestTopic{}, m.partitions...),
+			Version:                1,
+			Group:                  m.group,
+			MemberID:               "member",
+			MemberEpoch:            m.epoch,
+			RebalanceTimeoutMillis: 60_000,
+			SubscribedTopicNames:   []string{viewsTopic},
+			Topics:                 append([]kmsg.ConsumerGroupHeartbeatRequestTopic{}, m.partitions...),
 		}
 	}
 	req := &kmsg.StreamsGroupHeartbeatRequest{
-		Version: 1, Group: m.group, MemberID: "member", MemberEpoch: m.epoch, ProcessID: &m.group,
+		Version:                1,
+		Group:                  m.group,
+		MemberID:               "member",
+		MemberEpoch:            m.epoch,
+		ProcessID:              &m.group,
 		RebalanceTimeoutMillis: 60_000,
 	}
 	if !m.reported {
@@ -91,7 +101,8 @@ func (m *groupMember) request() kmsg.Request {
 		for i := range m.subtopologies {
 			req.Topology.Subtopologies = append(req.Topology.Subtopologies,
 				kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
-					SubtopologyID: strconv.Itoa(i), SourceTopics: []string{viewsTopic},
+					SubtopologyID: strconv.Itoa(i),
+					SourceTopics:  []string{viewsTopic},
 				})
 		}
 	}

@@ -57,7 +57,9 @@ var (
 
 func init() {
 	addFeature(historyFeature{
-		name: "migration", share: 0.2, needs: []string{"producers"},
+		name:  "migration",
+		share: 0.2,
+		needs: []string{"producers"},
 		configure: func(h *simHistory, rng *rand.Rand, o *world.Options) {
 			if h.movesOwnACLs() {
 				o.Settings = append(o.Settings, moveSecurity...)
@@ -112,9 +114,14 @@ func (h *simHistory) moveToNewSite(rng *rand.Rand) bool {
 	h.say("the operator starts an empty site at %s, to move there", world.Host(site.O.IDsAfter+1))
 	site.StartBrokers()
 	m := &move{
-		simHistory: h, random: rng, source: sideOf(h.C, h.C.IDs()[0]), target: sideOf(site, site.IDs()[0]),
-		secured: h.movesOwnACLs(), mayHarm: rng.IntN(3) > 0, trialGroup: fmt.Sprint("trial-", h.moves),
-		harmed: h.plan.hasAny("queues", "members"), // They may have jobs in progress, or keep reading.
+		simHistory: h,
+		random:     rng,
+		source:     sideOf(h.C, h.C.IDs()[0]),
+		target:     sideOf(site, site.IDs()[0]),
+		secured:    h.movesOwnACLs(),
+		mayHarm:    rng.IntN(3) > 0,
+		trialGroup: fmt.Sprint("trial-", h.moves),
+		harmed:     h.plan.hasAny("queues", "members"), // They may have jobs in progress, or keep reading.
 	}
 	defer m.source.Close()
 	defer m.target.Close()

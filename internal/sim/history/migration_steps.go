@@ -183,11 +183,14 @@ func (m *move) setStart(s *moveSide) {
 	if topic == "" {
 		return
 	}
-	req := &kmsg.AlterShareGroupOffsetsRequest{GroupID: shareGroup, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
-		{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{
-			{Partition: partition, StartOffset: offset},
-		}},
-	}}
+	req := &kmsg.AlterShareGroupOffsetsRequest{
+		GroupID: shareGroup,
+		Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
+			{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{
+				{Partition: partition, StartOffset: offset},
+			}},
+		},
+	}
 	if s == m.source {
 		s.mustSend(req)
 	} else {
@@ -217,8 +220,13 @@ type moveRule = kmsg.CreateACLsRequestCreation
 
 func allowRule(user string, kind kmsg.ACLResourceType, name string, op kmsg.ACLOperation) moveRule {
 	return moveRule{
-		ResourceType: kind, ResourceName: name, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
-		Principal: "User:" + user, Host: "*", Operation: op, PermissionType: kmsg.ACLPermissionTypeAllow,
+		ResourceType:        kind,
+		ResourceName:        name,
+		ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+		Principal:           "User:" + user,
+		Host:                "*",
+		Operation:           op,
+		PermissionType:      kmsg.ACLPermissionTypeAllow,
 	}
 }
 
@@ -293,8 +301,11 @@ func (m *move) removeAllRules(s *moveSide) {
 	req := new(kmsg.DeleteACLsRequest)
 	for _, user := range append([]string{copyUser, localUser}, moveUsers...) {
 		req.Filters = append(req.Filters, kmsg.DeleteACLsRequestFilter{
-			ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
-			Principal: new("User:" + user), Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
+			ResourceType:        kmsg.ACLResourceTypeAny,
+			ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
+			Principal:           new("User:" + user),
+			Operation:           kmsg.ACLOperationAny,
+			PermissionType:      kmsg.ACLPermissionTypeAny,
 		})
 	}
 	s.mustSend(req)

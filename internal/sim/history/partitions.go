@@ -13,7 +13,9 @@ const partitionsMax = 5
 
 func init() {
 	addFeature(historyFeature{
-		name: "partitions", needs: []string{"producers"}, order: -80,
+		name:  "partitions",
+		needs: []string{"producers"},
+		order: -80,
 		start: (*simHistory).followPartitions,
 		steps: []historyStep{{"add a partition", byOperator, 2, (*simHistory).addPartition}},
 		quiet: (*simHistory).completePartitions,
@@ -22,7 +24,10 @@ func init() {
 
 func partitionCountOf(l *ledger.Ledger, t *ledger.Topic) *ledger.Value {
 	return l.Value(ledger.Value{
-		Name: "the number of partitions of " + t.Name, Kind: "setting", Topic: t, Home: world.ToController(),
+		Name:  "the number of partitions of " + t.Name,
+		Kind:  "setting",
+		Topic: t,
+		Home:  world.ToController(),
 		Read: func(k *ledger.Client) (string, error) {
 			count, err := k.PartitionsOf(t)
 			if count == 0 {

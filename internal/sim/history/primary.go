@@ -25,7 +25,8 @@ var worldSettings = []string{
 
 func init() {
 	addFeature(historyFeature{
-		name: baseFeature, order: -100,
+		name:  baseFeature,
+		order: -100,
 		configure: func(h *simHistory, rng *rand.Rand, o *world.Options) {
 			o.Brokers = 1
 			o.Single = true
@@ -46,7 +47,9 @@ func init() {
 		check:     (*simHistory).resumeApplications,
 	})
 	addFeature(historyFeature{
-		name: "cluster", order: -90, share: 0.2,
+		name:  "cluster",
+		order: -90,
+		share: 0.2,
 		configure: func(_ *simHistory, rng *rand.Rand, o *world.Options) {
 			o.Brokers = oneOf[int32](rng, 2, 2, 3)
 			o.Single = false
@@ -55,10 +58,13 @@ func init() {
 		},
 	})
 	addFeature(historyFeature{name: "days", steps: []historyStep{{"days pass", byOperator, 1, (*simHistory).passDays}}})
-	addFeature(historyFeature{name: "crashes", steps: []historyStep{
-		{"crash", byFault, 2, (*simHistory).crash},
-		{"restart", byOperator, 2, (*simHistory).restartBrokers},
-	}})
+	addFeature(historyFeature{
+		name: "crashes",
+		steps: []historyStep{
+			{"crash", byFault, 2, (*simHistory).crash},
+			{"restart", byOperator, 2, (*simHistory).restartBrokers},
+		},
+	})
 }
 
 // addTopic creates a topic on the primary. There must be no fault.

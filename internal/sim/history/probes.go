@@ -57,7 +57,10 @@ type seenLeader struct {
 
 func init() {
 	addFeature(historyFeature{
-		name: probesFeature, share: -1, order: -85, needs: []string{"cluster"},
+		name:  probesFeature,
+		share: -1,
+		order: -85,
+		needs: []string{"cluster"},
 		start: func(h *simHistory, _ *rand.Rand) {
 			h.volumes.checkpoints = make(chan int32)
 			h.wideTopic()

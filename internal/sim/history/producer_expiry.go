@@ -20,7 +20,10 @@ const (
 
 func init() {
 	addFeature(historyFeature{
-		name: "producer expiry", given: "compaction", share: 0.25, needs: []string{"compaction"},
+		name:  "producer expiry",
+		given: "compaction",
+		share: 0.25,
+		needs: []string{"compaction"},
 		configure: func(_ *simHistory, _ *rand.Rand, o *world.Options) {
 			o.Settings = append(o.Settings, fmt.Sprint("producer.id.expiration.ms=", producerExpiration.Milliseconds()))
 		},

@@ -11,7 +11,8 @@ import (
 
 func init() {
 	addFeature(historyFeature{
-		name: "protection", needs: []string{"groups"},
+		name:  "protection",
+		needs: []string{"groups"},
 		start: func(h *simHistory, rng *rand.Rand) {
 			h.DeletionHooks = append(h.DeletionHooks, h.forbidDeletion)
 			if h.plan.has("settings") && rng.IntN(2) == 0 { // Most clusters have a limited default from the start.

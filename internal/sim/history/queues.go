@@ -36,7 +36,10 @@ const (
 
 func init() {
 	addFeature(historyFeature{
-		name: "queues", share: 0.25, needs: []string{"producers"}, order: -20,
+		name:  "queues",
+		share: 0.25,
+		needs: []string{"producers"},
+		order: -20,
 		configure: func(_ *simHistory, _ *rand.Rand, o *world.Options) {
 			o.Settings = slices.Concat(o.Settings, ledger.QueueSettings, []string{
 				"group.share.assignment.interval.ms=0",
@@ -78,10 +81,13 @@ func (h *simHistory) startQueue(rng *rand.Rand) {
 // groupSetting returns a setting of a group. The default counts as absent.
 func groupSetting(l *ledger.Ledger, group, key string) *ledger.Value {
 	return l.Value(ledger.Value{
-		Name: fmt.Sprintf("%s of group %s", key, group), Kind: "setting", Home: world.ToController(),
+		Name: fmt.Sprintf("%s of group %s", key, group),
+		Kind: "setting",
+		Home: world.ToController(),
 		Read: func(k *ledger.Client) (string, error) {
 			resp, err := k.Request(world.ToController(), &kmsg.DescribeConfigsRequest{
-				Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{
+				Version: 4,
+				Resources: []kmsg.DescribeConfigsRequestResource{
 					{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group, ConfigNames: []string{key}},
 				},
 			})

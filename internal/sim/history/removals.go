@@ -20,11 +20,14 @@ const profilesTopic = "profiles"
 
 func init() {
 	addFeature(historyFeature{
-		name: "record deletions", needs: []string{"producers"},
+		name:  "record deletions",
+		needs: []string{"producers"},
 		steps: []historyStep{{"delete records", byOperator, 2, (*simHistory).deleteAnyRecords}},
 	})
 	addFeature(historyFeature{
-		name: "future dates", share: 0.25, needs: []string{"retention"},
+		name:  "future dates",
+		share: 0.25,
+		needs: []string{"retention"},
 		steps: []historyStep{
 			{"produce with a wrong clock", byApplication, 2, (*simHistory).produceWithWrongClock},
 			{"free the disk", byOperator, 1, (*simHistory).unblockRetention},
@@ -104,10 +107,13 @@ func (h *simHistory) writeTombstone(tombstone *ledger.Record) error {
 		return k.Send([]ledger.Batch{k.BatchWith(tombstone)})
 	}
 	p := tombstone.Place
-	r := h.tell(simCommand{stdin: tombstone.Key + ":\n", args: []string{
-		"produce", p.Topic.Name, "--key-separator", ":", "--empty-as-null", "--partition", fmt.Sprint(p.Index),
-		"--header", fmt.Sprint(ledger.NumberHeader, "=", tombstone.Number),
-	}})
+	r := h.tell(simCommand{
+		stdin: tombstone.Key + ":\n",
+		args: []string{
+			"produce", p.Topic.Name, "--key-separator", ":", "--empty-as-null", "--partition", fmt.Sprint(p.Index),
+			"--header", fmt.Sprint(ledger.NumberHeader, "=", tombstone.Number),
+		},
+	})
 	if r.code != 0 {
 		return errors.New(r.output())
 	}

@@ -27,7 +27,10 @@ type knownBroker struct {
 
 func init() {
 	addFeature(historyFeature{
-		name: "replacements", given: "cluster", share: 0.4, needs: []string{probesFeature},
+		name:      "replacements",
+		given:     "cluster",
+		share:     0.4,
+		needs:     []string{probesFeature},
 		configure: func(_ *simHistory, rng *rand.Rand, o *world.Options) { o.AutomaticIDs = rng.IntN(2) == 0 },
 		start:     func(h *simHistory, _ *rand.Rand) { h.learnBrokers() },
 		steps: []historyStep{
@@ -122,7 +125,11 @@ func (h *simHistory) reconnectToKnownBrokers() {
 	for _, b := range h.volumes.known {
 		k := h.Client()
 		_, err := k.Request(world.ToBroker(b.host), &kmsg.ApiVersionsRequest{
-			Version: 5, ClientSoftwareName: "sim", ClientSoftwareVersion: "1", ClusterID: &b.cluster, NodeID: b.node,
+			Version:               5,
+			ClientSoftwareName:    "sim",
+			ClientSoftwareVersion: "1",
+			ClusterID:             &b.cluster,
+			NodeID:                b.node,
 		})
 		k.Close()
 		if errors.Is(err, kerr.RebootstrapRequired) {

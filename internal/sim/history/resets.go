@@ -27,7 +27,9 @@ type offsetLine struct {
 
 func init() {
 	addFeature(historyFeature{
-		name: "resets", share: 0.5, needs: []string{"groups"},
+		name:  "resets",
+		share: 0.5,
+		needs: []string{"groups"},
 		steps: []historyStep{
 			{"reset a group", byOperator, 2, (*simHistory).resetGroup},
 			{"delete a group", byMistake, 2, (*simHistory).deleteGroup},

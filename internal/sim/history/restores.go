@@ -19,7 +19,8 @@ import (
 
 func init() {
 	addFeature(historyFeature{
-		name: "restores", needs: []string{"backups"},
+		name:  "restores",
+		needs: []string{"backups"},
 		steps: []historyStep{
 			{"restore everything", byOperator, 1, (*simHistory).restoreEverything},
 			{"restore a topic from a backup", byOperator, 2, (*simHistory).restoreTopicFromBackup},
@@ -365,7 +366,8 @@ func unwrapped(r commandResult) string { return strings.Join(strings.Fields(r.ou
 // a suffix there, so that a copy must keep it as a pin.
 func settingsOf(k *ledger.Client, t *ledger.Topic) (all, own map[string]string, err error) {
 	resp, err := k.Request(world.ToController(), &kmsg.DescribeConfigsRequest{
-		Version: 4, IncludeSynonyms: true,
+		Version:         4,
+		IncludeSynonyms: true,
 		Resources: []kmsg.DescribeConfigsRequestResource{
 			{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.Name},
 		},

@@ -40,7 +40,10 @@ func retentionIn(millis string) time.Duration {
 // retentionOf returns the retention in effect, because a copy or a protection turns an inherited one into a setting.
 func retentionOf(l *ledger.Ledger, t *ledger.Topic) *ledger.Value {
 	return l.Value(ledger.Value{
-		Name: "the retention of " + t.Name, Kind: "setting", Topic: t, Home: world.ToController(),
+		Name:  "the retention of " + t.Name,
+		Kind:  "setting",
+		Topic: t,
+		Home:  world.ToController(),
 		Read: func(k *ledger.Client) (string, error) {
 			s, err := describeTopicSetting(k, t, retentionKey)
 			return s.value, err
@@ -53,7 +56,10 @@ func (h *simHistory) defaultRetention() *ledger.Value {
 	site := slices.Index(h.sites, h.C) + 1 // A restore changes its location.
 	v := h.Value(ledger.Value{
 		Name: fmt.Sprint("the default retention of cluster ",
-			site), Kind: "setting", Site: h.C, Home: world.ToController(),
+			site),
+		Kind: "setting",
+		Site: h.C,
+		Home: world.ToController(),
 		Read: func(k *ledger.Client) (string, error) {
 			s, err := describeSetting(k, kmsg.ConfigResourceTypeBroker, "", defaultRetentionKey)
 			return s.ownValue(), err

@@ -93,7 +93,9 @@ func (o historyOutcome) String() string { return strings.Join(o.story, "\n") + "
 
 func settingFromEnv(t *testing.T) historySetting {
 	s := historySetting{
-		always: listFromEnv("WITH"), only: os.Getenv("ONLY") == "1", steps: int(numberFromEnv(t, "STEPS", 0)),
+		always:  listFromEnv("WITH"),
+		only:    os.Getenv("ONLY") == "1",
+		steps:   int(numberFromEnv(t, "STEPS", 0)),
 		without: listFromEnv("WITHOUT"),
 	}
 	for _, text := range listFromEnv("KEEP") {

@@ -111,7 +111,9 @@ func (s ledgerSchema) find(k *ledger.Client) (registryResponse, error) {
 // schemaValue returns one property of a schema.
 func schemaValue(l *ledger.Ledger, s ledgerSchema, property string, of func(registryResponse) any) *ledger.Value {
 	return l.Value(ledger.Value{
-		Name: fmt.Sprintf("the %s of %v", property, s), Kind: "schema", Home: world.ToLeader("_schemas", 0),
+		Name: fmt.Sprintf("the %s of %v", property, s),
+		Kind: "schema",
+		Home: world.ToLeader("_schemas", 0),
 		Read: func(k *ledger.Client) (string, error) {
 			found, err := s.find(k)
 			if err != nil || found.ID == 0 {

@@ -13,7 +13,10 @@ import (
 
 func init() {
 	addFeature(historyFeature{
-		name: "settings", share: 0.4, needs: []string{"producers"}, order: -80,
+		name:  "settings",
+		share: 0.4,
+		needs: []string{"producers"},
+		order: -80,
 		start: (*simHistory).followRetention,
 		steps: []historyStep{
 			{"change a topic's setting", byOperator, 1, (*simHistory).changeTopicSetting},
@@ -31,7 +34,10 @@ func init() {
 // topicSettingOf returns a key that a topic sets itself, and that its creation does not set.
 func topicSettingOf(l *ledger.Ledger, t *ledger.Topic, key string) *ledger.Value {
 	return l.Value(ledger.Value{
-		Name: key + " of " + t.Name, Kind: "setting", Topic: t, Home: world.ToController(),
+		Name:  key + " of " + t.Name,
+		Kind:  "setting",
+		Topic: t,
+		Home:  world.ToController(),
 		Read: func(k *ledger.Client) (string, error) {
 			s, err := describeTopicSetting(k, t, key)
 			return s.ownValue(), err
@@ -41,7 +47,9 @@ func topicSettingOf(l *ledger.Ledger, t *ledger.Topic, key string) *ledger.Value
 
 func groupSettingOf(l *ledger.Ledger, group, key string) *ledger.Value {
 	return l.Value(ledger.Value{
-		Name: key + " of group " + group, Kind: "setting", Home: world.ToController(),
+		Name: key + " of group " + group,
+		Kind: "setting",
+		Home: world.ToController(),
 		Read: func(k *ledger.Client) (string, error) {
 			s, err := describeSetting(k, kmsg.ConfigResourceTypeGroupConfig, group, key)
 			return s.ownValue(), err

@@ -37,13 +37,17 @@ type shrinker struct {
 func shortStory(ctx context.Context, plan *historyPlan, outcome historyOutcome, limit time.Duration) string {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	s := shrinker{plan: plan, outcome: outcome, run: func(p *historyPlan) (*historyOutcome, error) {
-		r, err := workerJob{setting: p.setting, seed: p.seed, patience: workerPatience}.run(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return r.failed, nil
-	}}
+	s := shrinker{
+		plan:    plan,
+		outcome: outcome,
+		run: func(p *historyPlan) (*historyOutcome, error) {
+			r, err := workerJob{setting: p.setting, seed: p.seed, patience: workerPatience}.run(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return r.failed, nil
+		},
+	}
 	s.shrink()
 	title := fmt.Sprintf("shortened from %d to %d steps", len(plan.steps), len(s.plan.steps))
 	if s.plan == plan {

@@ -53,7 +53,8 @@ type standbySite struct {
 
 func init() {
 	addFeature(historyFeature{
-		name: "standby", order: 50,
+		name:  "standby",
+		order: 50,
 		configure: func(_ *simHistory, rng *rand.Rand, o *world.Options) {
 			o.Settings = append(o.Settings, fmt.Sprint("auto.create.topics.enable=", rng.IntN(2) == 0))
 		},

@@ -24,7 +24,9 @@ const (
 
 func init() {
 	addFeature(historyFeature{
-		name: "producer storms", share: 0.08, needs: []string{"producers"},
+		name:  "producer storms",
+		share: 0.08,
+		needs: []string{"producers"},
 		start: func(h *simHistory, _ *rand.Rand) {
 			h.addTopic(&ledger.Topic{Name: stormTopic, Partitions: 1, Reserved: true})
 		},

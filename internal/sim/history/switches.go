@@ -16,7 +16,9 @@ const newAppTopic = "signups"
 
 func init() {
 	addFeature(historyFeature{
-		name: "switches", share: 0.2, needs: []string{"standby"},
+		name:  "switches",
+		share: 0.2,
+		needs: []string{"standby"},
 		steps: []historyStep{
 			{"the primary dies", byFault, 2, (*simHistory).forceSwitch},
 			{"the region fails slowly", byOperator, 2, (*simHistory).loseRegionSlowly},

@@ -19,7 +19,10 @@ const slowConsumerTime = 10 * time.Second
 
 func init() {
 	addFeature(historyFeature{
-		name: tombstonesFeature, given: "compaction", needs: []string{"compaction"}, order: 10,
+		name:  tombstonesFeature,
+		given: "compaction",
+		needs: []string{"compaction"},
+		order: 10,
 		start: (*simHistory).followTombstoneRetention,
 		steps: []historyStep{{"keep tombstones for another time", byOperator, 3, (*simHistory).setTombstoneRetention}},
 		quiet: (*simHistory).awaitLateRequests,

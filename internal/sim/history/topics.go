@@ -20,11 +20,14 @@ const (
 
 func init() {
 	addFeature(historyFeature{
-		name: "compaction", needs: []string{"producers"},
+		name:  "compaction",
+		needs: []string{"producers"},
 		start: func(h *simHistory, rng *rand.Rand) { h.addTopic(anyCompactedTopic(rng)) },
 	})
 	addFeature(historyFeature{
-		name: "size limits", share: 0.25, needs: []string{"producers"},
+		name:  "size limits",
+		share: 0.25,
+		needs: []string{"producers"},
 		start: func(h *simHistory, rng *rand.Rand) {
 			h.addTopic(&ledger.Topic{Name: sensorsTopic, Partitions: 1, Cleanup: anySizeLimit(rng)})
 		},
@@ -32,7 +35,8 @@ func init() {
 		finish: func(h *simHistory) { h.tally.add(removedBySize, h.RemovedBySize(h.topicNamed(sensorsTopic))) },
 	})
 	addFeature(historyFeature{
-		name: "retention", needs: []string{"producers"},
+		name:  "retention",
+		needs: []string{"producers"},
 		start: func(h *simHistory, rng *rand.Rand) {
 			h.addTopic(&ledger.Topic{
 				Name:       "events",
@@ -41,10 +45,13 @@ func init() {
 			})
 		},
 	})
-	addFeature(historyFeature{name: "topic deletions", steps: []historyStep{
-		{"delete a topic", byMistake, 1, (*simHistory).deleteAnyTopic},
-		{"create a topic again", byMistake, 3, (*simHistory).createTopicAgain},
-	}})
+	addFeature(historyFeature{
+		name: "topic deletions",
+		steps: []historyStep{
+			{"delete a topic", byMistake, 1, (*simHistory).deleteAnyTopic},
+			{"create a topic again", byMistake, 3, (*simHistory).createTopicAgain},
+		},
+	})
 }
 
 // anySizeLimit is about one segment, or a few.

@@ -186,9 +186,11 @@ func (k *Client) BatchWith(records ...*Record) Batch {
 	for i, r := range records {
 		k.Last[p] = r
 		content = append(content, batch.Record{
-			Offset: int64(i), Timestamp: r.Timestamp.UnixMilli(),
-			Key: append([]byte(r.Key), make([]byte, k.Padding)...), Value: r.value(),
-			Headers: []batch.RecordHeader{{Key: NumberHeader, Value: []byte(strconv.Itoa(r.Number))}},
+			Offset:    int64(i),
+			Timestamp: r.Timestamp.UnixMilli(),
+			Key:       append([]byte(r.Key), make([]byte, k.Padding)...),
+			Value:     r.value(),
+			Headers:   []batch.RecordHeader{{Key: NumberHeader, Value: []byte(strconv.Itoa(r.Number))}},
 		})
 	}
 	data := k.encode(h, content, records)
@@ -256,8 +258,11 @@ func (k *Client) Send(all []Batch) error {
 func (k *Client) Register(p Place) (err error) {
 	if k.ID != nil && !k.Bumps {
 		_, err = k.Request(world.ToTransaction(*k.ID), &kmsg.AddPartitionsToTxnRequest{
-			Version: 3, TransactionalID: *k.ID, ProducerID: k.Pid, ProducerEpoch: k.Epoch,
-			Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: p.Topic.Name, Partitions: []int32{p.Index}}},
+			Version:         3,
+			TransactionalID: *k.ID,
+			ProducerID:      k.Pid,
+			ProducerEpoch:   k.Epoch,
+			Topics:          []kmsg.AddPartitionsToTxnRequestTopic{{Topic: p.Topic.Name, Partitions: []int32{p.Index}}},
 		})
 	}
 	return err
@@ -274,7 +279,12 @@ func (k *Client) Write(p Place, batches int) error {
 // CommitInTxn adds the group's next offset for partition 0 of a topic to the transaction.
 func (k *Client) CommitInTxn(t *Topic, offset int64) (err error) {
 	req := &kmsg.TxnOffsetCommitRequest{
-		Version: 5, TransactionalID: *k.ID, Group: k.Group, ProducerID: k.Pid, ProducerEpoch: k.Epoch, Generation: -1,
+		Version:         5,
+		TransactionalID: *k.ID,
+		Group:           k.Group,
+		ProducerID:      k.Pid,
+		ProducerEpoch:   k.Epoch,
+		Generation:      -1,
 		Topics: []kmsg.TxnOffsetCommitRequestTopic{
 			{Topic: t.Name, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{
 				{Offset: offset, Metadata: k.L.Annotate(k.Group, Place{t, 0}, offset)},
@@ -336,18 +346,26 @@ func (k *Client) End(to TxnFate) error {
 // Commit advances the group's offset outside a transaction.
 func (k *Client) Commit(t *Topic) error {
 	k.Offset++
-	_, err := k.Request(world.ToGroup(k.Group), &kmsg.OffsetCommitRequest{Version: 8, Group: k.Group, Generation: -1,
+	_, err := k.Request(world.ToGroup(k.Group), &kmsg.OffsetCommitRequest{
+		Version:    8,
+		Group:      k.Group,
+		Generation: -1,
 		Topics: []kmsg.OffsetCommitRequestTopic{
 			{Topic: t.Name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: k.Offset}}},
-		}})
+		},
+	})
 	return err
 }
 
 // StableOffset returns the group's offset once no transaction is about to change it.
 func (k *Client) StableOffset(t *Topic) (int64, error) {
 	resp, err := k.Request(world.ToGroup(k.Group),
-		&kmsg.OffsetFetchRequest{Version: 7, Group: k.Group, RequireStable: true,
-			Topics: []kmsg.OffsetFetchRequestTopic{{Topic: t.Name, Partitions: []int32{0}}}})
+		&kmsg.OffsetFetchRequest{
+			Version:       7,
+			Group:         k.Group,
+			RequireStable: true,
+			Topics:        []kmsg.OffsetFetchRequestTopic{{Topic: t.Name, Partitions: []int32{0}}},
+		})
 	if err != nil {
 		return -1, err
 	}

@@ -293,8 +293,14 @@ func (l *Ledger) Add(p Place, producer int64, txn *Change) *Record {
 	defer l.Mu.Unlock()
 	n := len(l.Records)
 	r := &Record{
-		Place: p, Number: n, Key: strconv.Itoa(n % 4), Timestamp: time.Now(),
-		producer: producer, Txn: txn, Created: l.Now(), Offset: -1,
+		Place:     p,
+		Number:    n,
+		Key:       strconv.Itoa(n % 4),
+		Timestamp: time.Now(),
+		producer:  producer,
+		Txn:       txn,
+		Created:   l.Now(),
+		Offset:    -1,
 	}
 	l.Records = append(l.Records, r)
 	p.Topic.Records = append(p.Topic.Records, r)

@@ -92,13 +92,16 @@ func (q *QueueClient) EnsureTopic() error { return q.Create(q.Topic) }
 // Configure sets a key of a topic or a group. The ledger does not record it.
 func (q *QueueClient) Configure(kind kmsg.ConfigResourceType, name, key, value string) error {
 	_, err := q.Request(world.ToAnyBroker(),
-		&kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{
-			{
-				ResourceType: kind,
-				ResourceName: name,
-				Configs:      []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Value: &value}},
+		&kmsg.IncrementalAlterConfigsRequest{
+			Version: 1,
+			Resources: []kmsg.IncrementalAlterConfigsRequestResource{
+				{
+					ResourceType: kind,
+					ResourceName: name,
+					Configs:      []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Value: &value}},
+				},
 			},
-		}})
+		})
 	return err
 }
 
@@ -207,9 +210,12 @@ func (q *QueueClient) Describe() ([]QueueOffsets, error) {
 		topic.Partitions = append(topic.Partitions, p)
 	}
 	resp, err := q.Try(world.ToGroup(q.Group),
-		&kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{
-			{GroupID: q.Group, Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{topic}},
-		}})
+		&kmsg.DescribeShareGroupOffsetsRequest{
+			Version: 1,
+			Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{
+				{GroupID: q.Group, Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{topic}},
+			},
+		})
 	if err != nil {
 		return nil, err
 	}
@@ -358,7 +364,10 @@ func (k *QueueConsumer) Acknowledge() error {
 			kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch(d.batch()))
 	}
 	_, err := k.exchange(&kmsg.ShareAcknowledgeRequest{
-		Version: 2, GroupID: &k.Group, MemberID: &k.member, ShareSessionEpoch: k.sessionEpoch,
+		Version:           2,
+		GroupID:           &k.Group,
+		MemberID:          &k.member,
+		ShareSessionEpoch: k.sessionEpoch,
 		Topics: []kmsg.ShareAcknowledgeRequestTopic{
 			{TopicID: k.TopicID, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{p}},
 		},
@@ -385,8 +394,15 @@ func (k *QueueConsumer) Fetch() error {
 		p.AcknowledgementBatches = append(p.AcknowledgementBatches, d.batch())
 	}
 	req := &kmsg.ShareFetchRequest{
-		Version: 2, GroupID: &k.Group, MemberID: &k.member, ShareSessionEpoch: k.sessionEpoch,
-		MaxWaitMillis: 50, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 20, BatchSize: 20,
+		Version:           2,
+		GroupID:           &k.Group,
+		MemberID:          &k.member,
+		ShareSessionEpoch: k.sessionEpoch,
+		MaxWaitMillis:     50,
+		MinBytes:          1,
+		MaxBytes:          1 << 20,
+		MaxRecords:        20,
+		BatchSize:         20,
 		Topics: []kmsg.ShareFetchRequestTopic{
 			{TopicID: k.TopicID, Partitions: []kmsg.ShareFetchRequestTopicPartition{p}},
 		},

@@ -51,11 +51,14 @@ func (got ConsumedRecord) checkContent(r *Record) error {
 
 // EarliestRequest returns a request for the start of a partition.
 func EarliestRequest(p Place) kmsg.Request {
-	return &kmsg.ListOffsetsRequest{Version: 6, ReplicaID: -1,
+	return &kmsg.ListOffsetsRequest{
+		Version:   6,
+		ReplicaID: -1,
 		Topics: []kmsg.ListOffsetsRequestTopic{{Topic: p.Topic.Name,
 			Partitions: []kmsg.ListOffsetsRequestTopicPartition{
 				{Partition: p.Index, CurrentLeaderEpoch: -1, Timestamp: -2},
-			}}}}
+			}}},
+	}
 }
 
 // numberOf returns the index in the ledger of a record that a consumer has received.

@@ -219,7 +219,10 @@ const topicExists = "exists"
 
 func (l *Ledger) existenceOf(t *Topic) *Value {
 	v := l.Value(Value{
-		Name: "the topic " + t.Name, Kind: "topic", Topic: t, Home: world.ToController(),
+		Name:  "the topic " + t.Name,
+		Kind:  "topic",
+		Topic: t,
+		Home:  world.ToController(),
 		Read: func(k *Client) (string, error) {
 			count, err := k.PartitionsOf(t)
 			if count == 0 {
@@ -260,7 +263,12 @@ func (k *Client) PartitionsOf(t *Topic) (count int32, err error) {
 func (l *Ledger) OffsetOf(group string, p Place) *Value {
 	name := offsetName(group, p)
 	return l.Value(Value{
-		Name: name, Kind: "offset", Topic: p.Topic, Home: world.ToGroup(group), Group: group, Place: p,
+		Name:   name,
+		Kind:   "offset",
+		Topic:  p.Topic,
+		Home:   world.ToGroup(group),
+		Group:  group,
+		Place:  p,
 		expiry: offsetExpiry{retention: l.OffsetRetention},
 		Read: func(k *Client) (string, error) {
 			// The producer of an open transaction has completed the one before it.
@@ -292,8 +300,10 @@ func (k *Client) FetchOffset(group string, p Place, stable bool) (int64, error) 
 
 func (k *Client) fetchCommit(group string, p Place, stable bool) (offset int64, metadata string, err error) {
 	resp, err := k.Request(world.ToGroup(group), &kmsg.OffsetFetchRequest{
-		Version: 7, Group: group, RequireStable: stable,
-		Topics: []kmsg.OffsetFetchRequestTopic{{Topic: p.Topic.Name, Partitions: []int32{p.Index}}},
+		Version:       7,
+		Group:         group,
+		RequireStable: stable,
+		Topics:        []kmsg.OffsetFetchRequestTopic{{Topic: p.Topic.Name, Partitions: []int32{p.Index}}},
 	})
 	if errors.Is(err, kerr.GroupIDNotFound) {
 		return -1, "", nil

@@ -289,8 +289,11 @@ func MetadataRequest(topics ...string) *kmsg.MetadataRequest {
 
 // CreateTopicRequest returns a request for one topic with the default settings.
 func CreateTopicRequest(name string, partitions int32) *kmsg.CreateTopicsRequest {
-	return &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 30_000,
-		Topics: []kmsg.CreateTopicsRequestTopic{{Topic: name, NumPartitions: partitions, ReplicationFactor: -1}}}
+	return &kmsg.CreateTopicsRequest{
+		Version:       7,
+		TimeoutMillis: 30_000,
+		Topics:        []kmsg.CreateTopicsRequestTopic{{Topic: name, NumPartitions: partitions, ReplicationFactor: -1}},
+	}
 }
 
 // DeleteTopicRequest returns a request that deletes one topic.

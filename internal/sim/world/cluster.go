@@ -291,10 +291,14 @@ func (c *Cluster) Start(id int32, settings ...string) {
 		c.Disks[id] = local
 	})
 	o := node.Options{
-		Config: c.ConfigOf(id, c.O.Single, settings), FS: disk.NewFaulty(simDisk{disk.NewUnsynced(local), p},
-			p.Faults), Listen: p.Listen,
-		Store: simStore{p}, Peers: simPort{c.Peers.Listen(PeerAddress(id)),
-			p}, Logger: slog.New(slog.NewTextHandler(p, nil)),
+		Config: c.ConfigOf(id, c.O.Single, settings),
+		FS: disk.NewFaulty(simDisk{disk.NewUnsynced(local), p},
+			p.Faults),
+		Listen: p.Listen,
+		Store:  simStore{p},
+		Peers: simPort{c.Peers.Listen(PeerAddress(id)),
+			p},
+		Logger:     slog.New(slog.NewTextHandler(p, nil)),
 		DialSource: c.dialSource,
 	}
 	if c.DatabaseOf(id) != nil {

@@ -45,8 +45,10 @@ func (c *Catalog) DeadLetterTopic(name string) (*Topic, error) {
 // CreateDeadLetterTopic creates a dead-letter topic with Kafka's settings, unless a topic has that name.
 func (c *Catalog) CreateDeadLetterTopic(name string) error {
 	_, err := c.CreateTopic(TopicSpec{
-		Name: name, Partitions: UseDefault, ReplicationFactor: UseDefault,
-		Configs: map[string]*string{deadLetterEnableKey: new("true"), "message.timestamp.type": new("CreateTime")},
+		Name:              name,
+		Partitions:        UseDefault,
+		ReplicationFactor: UseDefault,
+		Configs:           map[string]*string{deadLetterEnableKey: new("true"), "message.timestamp.type": new("CreateTime")},
 	}, false)
 	if errors.Is(err, ErrTopicExists) {
 		return nil

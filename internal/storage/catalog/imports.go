@@ -100,7 +100,10 @@ func (c *Catalog) checkImport(s *state, t ImportedTopic) (change, error) {
 		return change{}, Refuse(ErrInvalidPartitions, "Topic '%s' has no partitions.", t.Name)
 	}
 	spec := TopicSpec{
-		Name: t.Name, Partitions: t.Partitions, ReplicationFactor: UseDefault, Configs: map[string]*string{},
+		Name:              t.Name,
+		Partitions:        t.Partitions,
+		ReplicationFactor: UseDefault,
+		Configs:           map[string]*string{},
 	}
 	for key, value := range withoutMarks(followedConfigs(nil, t.Configs)) {
 		spec.Configs[key] = &value

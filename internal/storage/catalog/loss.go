@@ -47,8 +47,13 @@ func SkipLost(all []Directory, topic string) error {
 			s.mustApply(&change{kind: kindTopicDeleted, id: t.id})
 			s.mustApply(&change{kind: kindTopicPurged, id: t.id})
 			s.mustApply(&change{
-				kind: kindTopicCreated, name: topic, id: newID(), settings: settingsOf(t.configs),
-				num: s.nextNum, count: t.ranges.count(), pid: s.pidEnd,
+				kind:     kindTopicCreated,
+				name:     topic,
+				id:       newID(),
+				settings: settingsOf(t.configs),
+				num:      s.nextNum,
+				count:    t.ranges.count(),
+				pid:      s.pidEnd,
 			})
 		}
 	})

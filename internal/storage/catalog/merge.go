@@ -31,8 +31,11 @@ func DescribeAlign(all []*Stored) []string { return merge(all).notes }
 func merge(all []*Stored) *merger {
 	first := all[0]
 	m := &merger{
-		all: all, next: first.stateAt(first.followed()), revision: first.followed(),
-		known: maps.Clone(first.seen), numbers: map[uint64]bool{},
+		all:      all,
+		next:     first.stateAt(first.followed()),
+		revision: first.followed(),
+		known:    maps.Clone(first.seen),
+		numbers:  map[uint64]bool{},
 	}
 	forks := slices.DeleteFunc(slices.Clone(all[1:]), func(s *Stored) bool { return !first.Compare(s).Forked })
 	if len(forks) == 0 {

@@ -447,7 +447,9 @@ func readIndex[E any](
 func (x *indexChecker) report(suffix, format string, args ...any) {
 	if len(x.found) < problemsMax {
 		x.found = append(x.found, Problem{
-			File: logfile.SegmentName(x.base, suffix), Text: fmt.Sprintf(format, args...), Repairable: true,
+			File:       logfile.SegmentName(x.base, suffix),
+			Text:       fmt.Sprintf(format, args...),
+			Repairable: true,
 		})
 	}
 }

@@ -70,7 +70,11 @@ type IndexBuilder struct {
 // NewIndexBuilder returns a builder for the segment with the given base offset and index.interval.bytes.
 func NewIndexBuilder(base, interval int64) IndexBuilder {
 	return IndexBuilder{
-		base: base, interval: max(interval, 0), Limit: math.MaxInt, Max: NoMaximum, LastTime: batch.NoTimestamp,
+		base:     base,
+		interval: max(interval, 0),
+		Limit:    math.MaxInt,
+		Max:      NoMaximum,
+		LastTime: batch.NoTimestamp,
 	}
 }
 

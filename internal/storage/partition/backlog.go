@@ -102,7 +102,9 @@ func (r *Search) applies(l *seglog.Log, from int64, s State) bool {
 func (p *Partition) search(ctx context.Context, l *seglog.Log, r *Search, s State) error {
 	var first *seglog.Run
 	next, err := l.EachRun(ctx, seglog.RunSearch{
-		From: r.Offset, To: s.HighWatermark, IsAborted: p.isAborted,
+		From:      r.Offset,
+		To:        s.HighWatermark,
+		IsAborted: p.isAborted,
 		Visit: func(run seglog.Run) bool {
 			first = &run
 			return false
@@ -118,8 +120,14 @@ func (p *Partition) search(ctx context.Context, l *seglog.Log, r *Search, s Stat
 		return err
 	}
 	*r = Search{
-		From: r.From, Offset: first.First, Found: true, Undecided: first.Transactional && first.First >= s.Stable,
-		ByBatch: byBatch, Timestamp: first.Timestamp, Newest: newest, ClosedBytes: closedBytes,
+		From:        r.From,
+		Offset:      first.First,
+		Found:       true,
+		Undecided:   first.Transactional && first.First >= s.Stable,
+		ByBatch:     byBatch,
+		Timestamp:   first.Timestamp,
+		Newest:      newest,
+		ClosedBytes: closedBytes,
 	}
 	return nil
 }
@@ -161,7 +169,9 @@ func (p *Partition) endOfRecords(ctx context.Context, l *seglog.Log, from, to in
 		start := max(to-length, from)
 		end := int64(0)
 		next, err := l.EachRun(ctx, seglog.RunSearch{
-			From: start, To: to, IsAborted: p.isAborted,
+			From:      start,
+			To:        to,
+			IsAborted: p.isAborted,
 			Visit: func(run seglog.Run) bool {
 				end = run.Last + 1
 				return true

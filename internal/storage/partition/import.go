@@ -141,8 +141,12 @@ func (p *Partition) importEnd(ctx context.Context, l *seglog.Log, end int64) err
 		return nil
 	}
 	b, err := batch.Parse(batch.AppendEmpty(nil, batch.Header{
-		BaseOffset: end - 1, LeaderEpoch: l.LatestEpoch(), MaxTimestamp: batch.NoTimestamp,
-		ProducerID: batch.NoProducerID, ProducerEpoch: -1, BaseSequence: batch.NoSequence,
+		BaseOffset:    end - 1,
+		LeaderEpoch:   l.LatestEpoch(),
+		MaxTimestamp:  batch.NoTimestamp,
+		ProducerID:    batch.NoProducerID,
+		ProducerEpoch: -1,
+		BaseSequence:  batch.NoSequence,
 	}))
 	if err != nil {
 		return err

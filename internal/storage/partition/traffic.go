@@ -31,7 +31,9 @@ func (p *Partition) CountFetched(bytes, offsets int64) {
 func (p *Partition) TakeTraffic() metrics.Traffic {
 	t := &p.traffic
 	return metrics.Traffic{
-		BytesIn: t.bytesIn.Swap(0), RecordsIn: t.recordsIn.Swap(0),
-		BytesOut: t.bytesOut.Swap(0), RecordsOut: t.recordsOut.Swap(0),
+		BytesIn:    t.bytesIn.Swap(0),
+		RecordsIn:  t.recordsIn.Swap(0),
+		BytesOut:   t.bytesOut.Swap(0),
+		RecordsOut: t.recordsOut.Swap(0),
 	}
 }

@@ -243,8 +243,11 @@ func (c *headCopier) keepTime(first batch.Batch, w *cleanWriter) error {
 	}
 	// The batch needs a record, because the timestamp of an empty batch is ignored. No consumer can fetch it.
 	raw, err := batch.Build(nil, batch.Header{
-		BaseOffset: c.dropped.LastOffset(), LeaderEpoch: c.dropped.LeaderEpoch,
-		ProducerID: batch.NoProducerID, ProducerEpoch: -1, BaseSequence: -1,
+		BaseOffset:    c.dropped.LastOffset(),
+		LeaderEpoch:   c.dropped.LeaderEpoch,
+		ProducerID:    batch.NoProducerID,
+		ProducerEpoch: -1,
+		BaseSequence:  -1,
 	}, batch.CodecNone, []batch.Record{{Timestamp: c.newest, Value: []byte{}}})
 	if err != nil {
 		return err

@@ -97,7 +97,9 @@ func (im *importer) prepare(sourceEnd int64) error {
 		return err
 	}
 	return im.writeStart(logfile.StartFile{
-		Start: im.startFile, Recovery: im.recoveryPoint, Sparse: max(end, sourceEnd),
+		Start:    im.startFile,
+		Recovery: im.recoveryPoint,
+		Sparse:   max(end, sourceEnd),
 	})
 }
 

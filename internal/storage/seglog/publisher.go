@@ -51,7 +51,9 @@ func newPublisher(s *Store, fs disk.SyncStarter) *publisher {
 // handOver gives the current pass to the publisher. Like end, it lifts the rejection of appends that deferPass started.
 func (c *committer) handOver(r *round) {
 	p := &startedPass{
-		mark: c.s.flusher.mark.Load(), targets: slices.Clone(c.plan.targets), rounds: append(c.waiting, r),
+		mark:    c.s.flusher.mark.Load(),
+		targets: slices.Clone(c.plan.targets),
+		rounds:  append(c.waiting, r),
 	}
 	if len(c.plan.dirty) > 0 {
 		p.started = time.Now()

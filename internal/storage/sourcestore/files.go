@@ -159,7 +159,9 @@ func (r *Registry) save() error {
 	}
 	r.mu.changed = false
 	s := stored{
-		Format: formatVersion, StepSeconds: r.stepSeconds, Ring: ringState{Runs: r.mu.ring.Runs, End: r.mu.ring.End},
+		Format:      formatVersion,
+		StepSeconds: r.stepSeconds,
+		Ring:        ringState{Runs: r.mu.ring.Runs, End: r.mu.ring.End},
 	}
 	s.Sources = append(make([]entry, 0, len(r.mu.table)+1), r.mu.others)
 	for _, e := range r.mu.table {

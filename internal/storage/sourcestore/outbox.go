@@ -75,7 +75,10 @@ type Outbox struct {
 // NewOutbox returns an empty Outbox. sender must be unique among all processes of the cluster.
 func NewOutbox(sender uint64, expiration time.Duration) *Outbox {
 	return &Outbox{
-		sender: sender, stepSeconds: stepSecondsOf(expiration), started: time.Now(), flushLock: make(chan struct{}, 1),
+		sender:      sender,
+		stepSeconds: stepSecondsOf(expiration),
+		started:     time.Now(),
+		flushLock:   make(chan struct{}, 1),
 	}
 }
 

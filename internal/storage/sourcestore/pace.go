@@ -98,8 +98,9 @@ type activity struct {
 func (p *pace) at(second int64) activity {
 	step := second / paceStepSeconds
 	a := activity{
-		latest: p.bySecond.sum(second-sources.RateSeconds+1, second),
-		recent: p.ids.sum(step-paceSteps+1, step), repeats: p.repeats.sum(step-paceSteps+1, step),
+		latest:  p.bySecond.sum(second-sources.RateSeconds+1, second),
+		recent:  p.ids.sum(step-paceSteps+1, step),
+		repeats: p.repeats.sum(step-paceSteps+1, step),
 		earlier: p.ids.sum(step-2*paceSteps+1, step-paceSteps),
 	}
 	for i := range int64(len(a.steps)) {

@@ -93,7 +93,9 @@ func Open(o Options) *Registry {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	r := &Registry{
-		o: o, started: time.Now(), files: files{ioLock: make(chan struct{}, 1), wake: make(chan struct{}, 1)},
+		o:       o,
+		started: time.Now(),
+		files:   files{ioLock: make(chan struct{}, 1), wake: make(chan struct{}, 1)},
 	}
 	r.stepSeconds = stepSecondsOf(o.Expiration)
 	r.mu.table = map[uint32]*entry{}
@@ -351,9 +353,16 @@ func (r *Registry) snapshot(now time.Time) (sources.Report, []row) {
 		}
 		born := e.recent.sum(second-sources.RateSeconds, second-1)
 		u := sources.Usage{
-			Source: e.Source, IDs: e.IDs, Births: e.Births, Slowed: e.Slowed, WouldSlow: e.WouldSlow, Since: e.Since,
-			Topics: slices.Clone(e.Topics), MoreTopics: e.MoreTopics,
-			BirthsPerSecond: float64(born) / sources.RateSeconds, Living: e.living(step),
+			Source:          e.Source,
+			IDs:             e.IDs,
+			Births:          e.Births,
+			Slowed:          e.Slowed,
+			WouldSlow:       e.WouldSlow,
+			Since:           e.Since,
+			Topics:          slices.Clone(e.Topics),
+			MoreTopics:      e.MoreTopics,
+			BirthsPerSecond: float64(born) / sources.RateSeconds,
+			Living:          e.living(step),
 		}
 		out.Births += u.Births
 		out.Living += u.Living

@@ -119,7 +119,10 @@ func (c *volumeChecker) findNewest(ctx context.Context) error {
 		c.newest = h
 	case c.parent != nil && !c.parent.changed: // The split is unfinished.
 		c.newest = head{
-			Format: 2, level: c.parent.newest.level, Base: c.parent.newest.Base, Modulus: c.parent.newest.Modulus,
+			Format:  2,
+			level:   c.parent.newest.level,
+			Base:    c.parent.newest.Base,
+			Modulus: c.parent.newest.Modulus,
 		}
 		c.first = c.newest
 	case c.number > 0:

@@ -71,7 +71,9 @@ type Proxy struct {
 func New(service Service, target string, rates Rates) *Proxy {
 	p := &Proxy{service: service, rates: rates, injected: map[Fault]int{}}
 	p.transport = &http.Transport{
-		MaxConnsPerHost: connectionsMax, MaxIdleConnsPerHost: connectionsMax, DisableCompression: true,
+		MaxConnsPerHost:     connectionsMax,
+		MaxIdleConnsPerHost: connectionsMax,
+		DisableCompression:  true,
 	}
 	p.pass = &httputil.ReverseProxy{
 		// The Host header stays as it is, because S3 signs it.

@@ -81,7 +81,8 @@ func (r *run) startContender(ctx context.Context, kind string) (c contender, err
 	c.kind, c.counter = kind, flaky.New(nil, s.Address(), nil)
 	server := httptest.NewServer(c.counter)
 	c.broker, c.client, err = r.startBroker(ctx, s, harness.Options{
-		Env: s.EnvThrough(server.Listener.Addr().String()), Settings: []string{"store.commit.interval.ms=0"},
+		Env:      s.EnvThrough(server.Listener.Addr().String()),
+		Settings: []string{"store.commit.interval.ms=0"},
 	})
 	r.cleanUps = append(r.cleanUps, server.Close, c.counter.Close)
 	if err != nil {

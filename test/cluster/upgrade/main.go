@@ -104,7 +104,9 @@ func runPart(ctx context.Context, p part, binary string) error {
 		return err
 	}
 	t := &trial{
-		Cluster: harness.Cluster{Binary: old, Dir: dir, Store: filepath.Join(dir, "store")}, old: old, current: binary,
+		Cluster: harness.Cluster{Binary: old, Dir: dir, Store: filepath.Join(dir, "store")},
+		old:     old,
+		current: binary,
 	}
 	if _, err = output(ctx, "go", "build", "-o", dir, "./test/txncheck", "./test/cluster/bucket"); err == nil {
 		err = p.run(ctx, t)

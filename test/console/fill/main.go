@@ -52,7 +52,9 @@ func fill(ctx context.Context, address string, topics int) error {
 	var records []*kgo.Record
 	for i := 0; i < partitionsTotal; i += filledEvery {
 		records = append(records, &kgo.Record{
-			Topic: names[i/partitions], Partition: int32(i % partitions), Value: []byte("v"),
+			Topic:     names[i/partitions],
+			Partition: int32(i % partitions),
+			Value:     []byte("v"),
 		})
 	}
 	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {

@@ -58,8 +58,10 @@ func writeFixtures(dir string) (*tls.Config, error) {
 	trusted := keystore.New()
 	var keysJKS, trustedJKS bytes.Buffer
 	err = errors.Join(
-		keys.SetPrivateKeyEntry("broker", keystore.PrivateKeyEntry{PrivateKey: der("broker.key"),
-			CertificateChain: []keystore.Certificate{{Type: "X.509", Content: der("broker.crt")}}},
+		keys.SetPrivateKeyEntry("broker", keystore.PrivateKeyEntry{
+			PrivateKey:       der("broker.key"),
+			CertificateChain: []keystore.Certificate{{Type: "X.509", Content: der("broker.crt")}},
+		},
 			[]byte(secret+"-1")),
 		keys.Store(&keysJKS, []byte(secret+"-2")),
 		trusted.SetTrustedCertificateEntry("ca", keystore.TrustedCertificateEntry{

@@ -143,18 +143,22 @@ func (l *lab) ownChecks(ctx context.Context) (checks []check, err error) {
 	} {
 		add("testcontainers/"+name, func(ctx context.Context) error { return l.checkModule(ctx, m) })
 	}
-	return append(checks, check{name: "ready", alone: true, run: func(ctx context.Context) error {
-		starts := longtest.Or(1, 9)
-		took, err := l.timeToReady(ctx, own, starts)
-		if err != nil {
-			return err
-		}
-		fmt.Printf("the image is ready after %d ms (median of %d)\n", took.Milliseconds(), starts)
-		if long && took > readyMax {
-			return fmt.Errorf("the limit is %s", readyMax)
-		}
-		return nil
-	}}), nil
+	return append(checks, check{
+		name:  "ready",
+		alone: true,
+		run: func(ctx context.Context) error {
+			starts := longtest.Or(1, 9)
+			took, err := l.timeToReady(ctx, own, starts)
+			if err != nil {
+				return err
+			}
+			fmt.Printf("the image is ready after %d ms (median of %d)\n", took.Milliseconds(), starts)
+			if long && took > readyMax {
+				return fmt.Errorf("the limit is %s", readyMax)
+			}
+			return nil
+		},
+	}), nil
 }
 
 func runChecks(ctx context.Context, checks []check) error {

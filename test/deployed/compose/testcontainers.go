@@ -54,7 +54,9 @@ func javaModule(run string) module {
 			"CLUSTER_ID=" + clusterID, moduleProtocols + ",TC-0:PLAINTEXT",
 			"KAFKA_LISTENERS=CONTROLLER://0.0.0.0:9094,BROKER://0.0.0.0:9093,TC-0://kafka:19092,PLAINTEXT://0.0.0.0:9092",
 		},
-		command: []string{"sh", "-c", awaitFile(path) + path}, port: 9092, path: path,
+		command: []string{"sh", "-c", awaitFile(path) + path},
+		port:    9092,
+		path:    path,
 		script: []string{
 			"export KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:" + mappedPort + ",BROKER://" + containerID +
 				":9093,TC-0://kafka:19092",
@@ -74,7 +76,10 @@ func goModule() module {
 			"KAFKA_REST_BOOTSTRAP_SERVERS=" + listeners,
 			"CLUSTER_ID=test-cluster", // Users pass WithClusterID such a name, which is not a UUID.
 		},
-		entrypoint: []string{"sh"}, command: []string{"-c", awaitFile(path) + "bash " + path}, port: 9093, path: path,
+		entrypoint: []string{"sh"},
+		command:    []string{"-c", awaitFile(path) + "bash " + path},
+		port:       9093,
+		path:       path,
 		script: []string{
 			"source " + dir + "bash-config",
 			"export KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:" + mappedPort + ",BROKER://" +
@@ -95,11 +100,15 @@ func nodeModule(zooKeeper bool) module {
 	const path, listeners = "/testcontainers_start.sh", "KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092"
 	m := module{
 		env:        []string{"KAFKA_BROKER_ID=1", "KAFKA_CONFLUENT_SUPPORT_METRICS_ENABLE=false"},
-		entrypoint: []string{"sh"}, command: []string{"-c", awaitFile(path) + path}, port: 9093, path: path,
+		entrypoint: []string{"sh"},
+		command:    []string{"-c", awaitFile(path) + path},
+		port:       9093,
+		path:       path,
 		script: []string{
 			"export KAFKA_ADVERTISED_LISTENERS=BROKER://" + containerID + ":9092,PLAINTEXT://localhost:" + mappedPort,
 		},
-		endpoints: at("localhost:"+mappedPort, containerID+":9092"), zooKeeper: zooKeeper,
+		endpoints: at("localhost:"+mappedPort, containerID+":9092"),
+		zooKeeper: zooKeeper,
 	}
 	if zooKeeper {
 		m.env = append(m.env, listeners, strings.TrimSuffix(moduleProtocols, ",CONTROLLER:PLAINTEXT"),
@@ -116,8 +125,14 @@ func nodeModule(zooKeeper bool) module {
 }
 
 func (l *lab) checkModule(ctx context.Context, m module) error {
-	s := service{Image: kafkaImage, Hostname: containerID, Entrypoint: m.entrypoint, Command: m.command,
-		Ports: []port{{Target: m.port, Published: mappedPort}}, Environment: map[string]*string{}}
+	s := service{
+		Image:       kafkaImage,
+		Hostname:    containerID,
+		Entrypoint:  m.entrypoint,
+		Command:     m.command,
+		Ports:       []port{{Target: m.port, Published: mappedPort}},
+		Environment: map[string]*string{},
+	}
 	if !m.zooKeeper {
 		m.env = append(m.env, kraftEnv...)
 	}

@@ -37,7 +37,10 @@ func (k *cluster) job(ctx context.Context, user scram.Auth, input, command strin
 		return "", err
 	}
 	c, err := k.application.Start(box.Spec{
-		Root: k.image.Root, Dir: dir, ReadOnly: true, ResolvConf: k.resolvConf(clientNamespace),
+		Root:       k.image.Root,
+		Dir:        dir,
+		ReadOnly:   true,
+		ResolvConf: k.resolvConf(clientNamespace),
 		Mounts: []box.Mount{
 			{Source: dir + "/properties", Target: "/job/properties"}, {Source: dir + "/input", Target: "/job/input"},
 		},
@@ -58,7 +61,8 @@ func (k *cluster) job(ctx context.Context, user scram.Auth, input, command strin
 // addCertificate creates a TLS secret for all names in outsideDomain, and returns the settings of its clients.
 func (k *cluster) addCertificate(secret string) *tls.Config {
 	own := testcert.Issue(nil, x509.Certificate{
-		DNSNames: []string{"*" + outsideDomain}, NotAfter: time.Now().AddDate(1, 0, 0),
+		DNSNames: []string{"*" + outsideDomain},
+		NotAfter: time.Now().AddDate(1, 0, 0),
 	})
 	k.secrets[secret] = map[string]string{"tls.crt": own.CertPEM(), "tls.key": own.KeyPEM()}
 	return &tls.Config{RootCAs: own.Pool()}

@@ -113,7 +113,9 @@ func (k *cluster) dialer(host *box.Host, search []string) func(context.Context, 
 		}
 		if len(found) == 0 {
 			return nil, &net.OpError{
-				Op: "dial", Net: network, Err: &net.DNSError{Name: name, Err: "no such host", IsNotFound: true},
+				Op:  "dial",
+				Net: network,
+				Err: &net.DNSError{Name: name, Err: "no such host", IsNotFound: true},
 			}
 		}
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)

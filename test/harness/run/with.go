@@ -43,10 +43,13 @@ func with(ctx context.Context, args []string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	o := harness.Options{Env: []string{"OTTLA_BOOTSTRAP_USER=admin:" + adminPassword}, Settings: append([]string{
-		"ssl.keystore.location=" + dir + "/broker.pem", "ssl.truststore.location=" + dir + "/ca.pem",
-		"ssl.client.auth=required",
-	}, args[1:dashes]...)}
+	o := harness.Options{
+		Env: []string{"OTTLA_BOOTSTRAP_USER=admin:" + adminPassword},
+		Settings: append([]string{
+			"ssl.keystore.location=" + dir + "/broker.pem", "ssl.truststore.location=" + dir + "/ca.pem",
+			"ssl.client.auth=required",
+		}, args[1:dashes]...),
+	}
 	if o.Binary, err = filepath.Abs(args[0]); err != nil {
 		return err
 	}

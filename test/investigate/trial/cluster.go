@@ -57,7 +57,10 @@ func startCluster(ctx context.Context, dir string) (c *cluster, err error) {
 	for id := 1; id <= brokers; id++ {
 		home := filepath.Join(dir, fmt.Sprint("broker-", id))
 		k, err := harness.NewKafka(ctx, harness.KafkaOptions{
-			ID: id, Dir: home, Controller: controller, Settings: settings,
+			ID:         id,
+			Dir:        home,
+			Controller: controller,
+			Settings:   settings,
 			// With these limits, the OutOfMemoryError comes when the old generation is full, and not after many minutes
 			// of futile collections.
 			JVM: []string{"-Xms" + heap, "-Xmx" + heap, "-Xmn20m", "-XX:TieredStopAtLevel=1", "-XX:+UseParallelGC",

@@ -143,7 +143,9 @@ func (l *load) application(ctx context.Context, id string, host byte, rate time.
 
 func record(topic string) *kgo.Record {
 	return &kgo.Record{
-		Topic: topic, Key: []byte(topic), Value: []byte("a record that is too large for a blocked topic"),
+		Topic: topic,
+		Key:   []byte(topic),
+		Value: []byte("a record that is too large for a blocked topic"),
 	}
 }
 

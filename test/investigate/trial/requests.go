@@ -50,7 +50,8 @@ func (w worker) produce(ctx context.Context, p producer, topic string,
 	byLeader := map[int32][]kmsg.ProduceRequestTopicPartition{}
 	for _, to := range partitions {
 		byLeader[to.Leader] = append(byLeader[to.Leader], kmsg.ProduceRequestTopicPartition{
-			Partition: to.Partition, Records: records,
+			Partition: to.Partition,
+			Records:   records,
 		})
 	}
 	for leader, batches := range byLeader {

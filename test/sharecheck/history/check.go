@@ -54,8 +54,13 @@ type queue struct {
 
 // Check returns the anomalies and the counts of a history.
 func Check(h *History) Result {
-	c := &checker{History: h, Result: Result{Counts: map[string]*Counts{}},
-		epochs: map[int32]map[int32]period{}, ends: map[int32]int64{}, alive: map[int64]time.Duration{}}
+	c := &checker{
+		History: h,
+		Result:  Result{Counts: map[string]*Counts{}},
+		epochs:  map[int32]map[int32]period{},
+		ends:    map[int32]int64{},
+		alive:   map[int64]time.Duration{},
+	}
 	c.checkLog()
 	c.checkLetterOrigins()
 	for _, e := range h.Exchanges {

@@ -86,9 +86,14 @@ func Open(url string, o Options) (*DB, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	db := &DB{
-		name: s.redacted(), hosts: strings.Count(s["host"], ",") + 1, metrics: o.Metrics, cancel: cancel,
-		pool: pool{ctx: ctx}, health: health{o: o, streaks: map[string]streak{}},
-		reads: make(chan struct{}, laneConnectionsMax), deletes: make(chan struct{}, laneConnectionsMax),
+		name:    s.redacted(),
+		hosts:   strings.Count(s["host"], ",") + 1,
+		metrics: o.Metrics,
+		cancel:  cancel,
+		pool:    pool{ctx: ctx},
+		health:  health{o: o, streaks: map[string]streak{}},
+		reads:   make(chan struct{}, laneConnectionsMax),
+		deletes: make(chan struct{}, laneConnectionsMax),
 	}
 	db.pool.dial = func(ctx context.Context, r route) (*conn, error) {
 		c, err := s.dial(ctx, r, &db.hiding)
@@ -144,14 +149,17 @@ func (db *DB) inspect(ctx context.Context) {
 		return
 	}
 	db.pool.testLogin()
-	size := step{statement: sizeSQL, row: func(values [][]byte) error {
-		if len(values) == 1 && len(values[0]) == 8 {
-			bytes := int64(binary.BigEndian.Uint64(values[0]))
-			db.tableBytes.Store(bytes)
-			db.metrics.TableBytes.Set(float64(bytes))
-		}
-		return nil
-	}}
+	size := step{
+		statement: sizeSQL,
+		row: func(values [][]byte) error {
+			if len(values) == 1 && len(values[0]) == 8 {
+				bytes := int64(binary.BigEndian.Uint64(values[0]))
+				db.tableBytes.Store(bytes)
+				db.metrics.TableBytes.Set(float64(bytes))
+			}
+			return nil
+		},
+	}
 	_ = db.do(ctx, request{kind: "size", lane: db.reads}, func(a *attempt) error { // Failing reports an error.
 		_, err := a.transact(a.ctx, size)
 		return err

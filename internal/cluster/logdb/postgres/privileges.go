@@ -30,10 +30,13 @@ var grantsSQL = newStatement(`
 // checkPrivileges returns a refusal that names the missing grants, if there are any. It changes nothing.
 func (a *attempt) checkPrivileges() error {
 	var grants []string
-	_, err := a.transact(a.ctx, step{statement: grantsSQL, row: func(values [][]byte) error {
-		grants = append(grants, string(slices.Concat(values...))+";")
-		return nil
-	}})
+	_, err := a.transact(a.ctx, step{
+		statement: grantsSQL,
+		row: func(values [][]byte) error {
+			grants = append(grants, string(slices.Concat(values...))+";")
+			return nil
+		},
+	})
 	if err != nil || len(grants) == 0 {
 		return err
 	}

@@ -65,13 +65,16 @@ func (c *conn) readTimeline(ctx context.Context, hiding *atomic.Pointer[serverRu
 	if known := hiding.Load(); !run.permitted || (known != nil && *known == run) {
 		return nil
 	}
-	_, err := c.transact(ctx, step{statement: timelineSQL, row: func(values [][]byte) error {
-		if len(values) != 1 || len(values[0]) == 0 {
-			return errors.New("the server has returned no timeline")
-		}
-		c.server.Timeline = string(values[0])
-		return nil
-	}})
+	_, err := c.transact(ctx, step{
+		statement: timelineSQL,
+		row: func(values [][]byte) error {
+			if len(values) != 1 || len(values[0]) == 0 {
+				return errors.New("the server has returned no timeline")
+			}
+			c.server.Timeline = string(values[0])
+			return nil
+		},
+	})
 	if isLastingRejection(err) {
 		hiding.Store(&run)
 		return nil
