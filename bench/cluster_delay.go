@@ -19,8 +19,7 @@ func (o options) clusterResultsTable() results.Section {
 	if o.delay > 0 {
 		t.Name = fmt.Sprintf("%s --delay %s", t.Name, o.delay)
 		t.Title = fmt.Sprintf("%s, and a delay of %s", t.Title, o.delay)
-		t.About = "The same clusters have this delay in each direction between the brokers and PostgreSQL, between its " +
-			"primary and its standby, and between Kafka's leaders and followers."
+		t.About = "The same clusters have this delay in each direction between the brokers and PostgreSQL, between its primary and its standby, and between Kafka's leaders and followers."
 	}
 	return t
 }
@@ -47,8 +46,7 @@ func (s *system) delayReplication(o *harness.KafkaOptions) error {
 // checkDelayed fails if Kafka should have replicated through its lines, but has not.
 func (s *system) checkDelayed() error {
 	if len(s.lines) > 0 && !slices.ContainsFunc(s.lines, func(l *relay.Line) bool { return l.Delayed() > 0 }) {
-		return fmt.Errorf("the replication had no delay, because no client id between the brokers contains %s",
-			fetcherID)
+		return fmt.Errorf("the replication had no delay, because no client id between the brokers contains %s", fetcherID)
 	}
 	return nil
 }

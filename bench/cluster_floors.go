@@ -82,8 +82,7 @@ func (all clusterResults) checkFloor(c *limits, f floor) {
 	met := median >= f.share
 	cold := !limited && kafka.CompilerShare > results.ColdShare && !slices.Contains(slowToWarm, f.row)
 	if met && cold && !c.countsOnly {
-		c.missed = append(c.missed, fmt.Errorf("%s: undecided, because Kafka's compilers took %.0f %% of a core; raise --warm",
-			name, 100*kafka.CompilerShare))
+		c.missed = append(c.missed, fmt.Errorf("%s: undecided, because Kafka's compilers took %.0f %% of a core; raise --warm", name, 100*kafka.CompilerShare))
 		return
 	}
 	c.limitRatio(fmt.Sprintf("%s: %s (%.3f in the worst round)", name, measure, shares[0]), median, f.share, met)

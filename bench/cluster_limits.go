@@ -75,8 +75,7 @@ func (r tally) describe(l clusterLoad) string {
 		text += fmt.Sprintf("; a bare INSERT takes %.2f ms", 1000*r.InsertSeconds)
 	}
 	if r.CompilerShare > 0 {
-		text += fmt.Sprintf("; after %.0f s of warm-up, the compilers took %.0f %% of a core",
-			r.WarmSeconds, 100*r.CompilerShare)
+		text += fmt.Sprintf("; after %.0f s of warm-up, the compilers took %.0f %% of a core", r.WarmSeconds, 100*r.CompilerShare)
 	}
 	return text
 }

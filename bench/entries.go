@@ -67,8 +67,7 @@ func (b *bench) entries(n int64) load {
 			each := float64((last.cpu - first.cpu).Microseconds()) / float64(last.records)
 			s.Values[fmt.Sprint("rate-", step)], s.Values[fmt.Sprint("cpu-", step)] = perSecond, each
 			s.Values["kept"] = perSecond / s.Values["rate-1"]
-			fmt.Fprintf(b.out, "step %d of %d: %.0f entries a second, %.1f µs each\n",
-				step, entriesSteps, perSecond, each)
+			fmt.Fprintf(b.out, "step %d of %d: %.0f entries a second, %.1f µs each\n", step, entriesSteps, perSecond, each)
 		}
 		usage, err := k.Usage()
 		s.Values[memory.Name] = float64(usage.RSSBytes) / mib

@@ -110,8 +110,7 @@ func (o *options) defineServers(f *flag.FlagSet) {
 	f.DurationVar(&o.delays.Put, "put", o.delays.Put, "the store's delay of each PUT")
 	f.DurationVar(&o.delays.PutPerMiB, "put-per-mib", o.delays.PutPerMiB, "the additional delay of a PUT for each MiB")
 	f.DurationVar(&o.delays.Other, "other", o.delays.Other, "the store's delay of each other request")
-	f.StringVar(&o.storeParent, "store-dir", "",
-		"the `directory` below which the store keeps its objects, such as /dev/shm (default /dev/shm for cluster, otherwise TMPDIR)")
+	f.StringVar(&o.storeParent, "store-dir", "", "the `directory` below which the store keeps its objects, such as /dev/shm (default /dev/shm for cluster, otherwise TMPDIR)")
 	f.StringVar(&o.localParent, "local-dir", "",
 		"the `directory` below which the brokers keep their local copies (default TMPDIR)")
 }

@@ -55,8 +55,7 @@ func (b *bench) migrateSections() []section {
 					{Name: "finish", Title: "cut-over", Unit: "s", Better: results.Lower},
 					peakMemory,
 				},
-				About: "The producers have each written one record to one partition of another Ottla. The idle partitions are on Kafka, each with a record and a committed offset. " +
-					"The copy includes `ottla migrate start`, and the cut-over is the whole run of `ottla migrate finish`. Memory is that of the receiving broker.",
+				About: "The producers have each written one record to one partition of another Ottla. The idle partitions are on Kafka, each with a record and a committed offset. The copy includes `ottla migrate start`, and the cut-over is the whole run of `ottla migrate finish`. Memory is that of the receiving broker.",
 			},
 			brokers: []results.Broker{results.Ottla}, fresh: true,
 			rows: []row{

@@ -23,8 +23,7 @@ func (b *bench) profileOnly(all []section, text string) (out []section, err erro
 	b.profile = true
 	out = narrow(all, results.OttlaNoFsync, func(name string) bool { return strings.Contains(name, text) })
 	if len(out) == 0 {
-		return nil, fmt.Errorf("--profile: no row name contains %q; use --sections to search other sections than %q",
-			text, firstSection)
+		return nil, fmt.Errorf("--profile: no row name contains %q; use --sections to search other sections than %q", text, firstSection)
 	}
 	for i := range out {
 		if out[i].Name == quietSection {

@@ -107,8 +107,7 @@ func (b *bench) quietClientsSection() section {
 			Name:    quietSection,
 			Title:   "Thousands of quiet clients",
 			Metrics: []results.Metric{requestCPU, memory, writeMedian, writeP99},
-			About: "Each load also runs with a tenth of its clients. The processor time is the broker's, for each request. " +
-				"[The method](#method-for-quiet-clients) describes the loads.",
+			About:   "Each load also runs with a tenth of its clients. The processor time is the broker's, for each request. [The method](#method-for-quiet-clients) describes the loads.",
 		},
 		brokers: asShipped,
 		options: bed.Options{Config: quietSettings},

@@ -62,8 +62,7 @@ func tombstone(ctx context.Context, r *rig) error {
 	percent := func(kind delayed.Kind) float64 { return 100 * float64(counts.Total(kind).Bytes) / float64(r.mib*mib) }
 	r.limit("read", percent(delayed.Get), tombstonePercentMax, "%")
 	r.limit("uploaded", percent(delayed.Put), tombstonePercentMax, "%")
-	fmt.Printf("  requests: %s\n  another topic's median latency: usually %s, until the key was removed %s\n",
-		counts, usual, during)
+	fmt.Printf("  requests: %s\n  another topic's median latency: usually %s, until the key was removed %s\n", counts, usual, during)
 	ratio := during.Seconds() / usual.Seconds()
 	r.limitRatio("another topic's median latency", ratio, tombstoneSlowdownMax, ratio <= tombstoneSlowdownMax)
 	return nil

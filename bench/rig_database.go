@@ -58,8 +58,7 @@ func (r *rig) watchTails(ctx context.Context) (check func() error, err error) {
 		after, err := harness.Tails(ctx, store)
 		for number := range min(len(before), len(after)) {
 			if before[number] != after[number] {
-				fmt.Printf("WARNING: volume %d has committed to the store for a part of the time; --keep keeps the logs\n",
-					number)
+				fmt.Printf("WARNING: volume %d has committed to the store for a part of the time; --keep keeps the logs\n", number)
 			}
 		}
 		return err

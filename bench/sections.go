@@ -211,8 +211,7 @@ func (b *bench) produceAndConsumeSections() []section {
 				Name:    "lean",
 				Title:   "Consume, with clients that cost little",
 				Metrics: []results.Metric{throughput, cpuGigabyte},
-				About: "Four consumers read three partitions each, with records of 1 KiB. They fetch with the Java client's default sizes, and decode only the headers of the batches. " +
-					"The records are in the page cache, unless a row says otherwise.",
+				About:   "Four consumers read three partitions each, with records of 1 KiB. They fetch with the Java client's default sizes, and decode only the headers of the batches. The records are in the page cache, unless a row says otherwise.",
 			},
 			brokers: asShipped,
 			rows: []row{
@@ -349,8 +348,7 @@ func (b *bench) memorySections() []section {
 				Name:    "remembered",
 				Title:   "Memory and restart",
 				Metrics: rememberedMetrics,
-				About: "First, each producer writes once. Then 1,000 producers write five batches each, the broker restarts, and they send these batches again. " +
-					"Finally, the broker is killed. A restart ends when a partition accepts a record. After a kill, Kafka's controller waits 9 s for the old session to expire.",
+				About:   "First, each producer writes once. Then 1,000 producers write five batches each, the broker restarts, and they send these batches again. Finally, the broker is killed. A restart ends when a partition accepts a record. After a kill, Kafka's controller waits 9 s for the old session to expire.",
 			},
 			brokers: asShipped, fresh: true, options: rememberedOptions,
 			rows: []row{

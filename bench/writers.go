@@ -71,8 +71,7 @@ func (l writers) verify(ctx context.Context) error {
 func (l writers) printWaiting() {
 	for _, p := range l {
 		if len(p.window) > 0 {
-			fmt.Printf("  producer %d has %d of %d records acknowledged in each partition; its last error from a broker: %v\n",
-				p.id, p.acked, p.sent, p.lastErr)
+			fmt.Printf("  producer %d has %d of %d records acknowledged in each partition; its last error from a broker: %v\n", p.id, p.acked, p.sent, p.lastErr)
 		}
 	}
 }

@@ -30,11 +30,9 @@ type canvas struct{ strings.Builder }
 // newCanvas starts a picture with a title and a subtitle. The description is for screen readers, and must be escaped.
 func newCanvas(height int, title, subtitle, description string) *canvas {
 	c := &canvas{}
-	fmt.Fprintf(c, "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 %d %d\" role=\"img\" aria-labelledby=\"t\">\n",
-		width, height)
+	fmt.Fprintf(c, "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 %d %d\" role=\"img\" aria-labelledby=\"t\">\n", width, height)
 	fmt.Fprintf(c, "<title id=\"t\">%s</title>\n%s", strings.TrimSpace(title+". "+description), style)
-	fmt.Fprintf(c, "<rect class=\"ground\" x=\"0.5\" y=\"0.5\" width=\"%d\" height=\"%d\" rx=\"8\"/>\n",
-		width-1, height-1)
+	fmt.Fprintf(c, "<rect class=\"ground\" x=\"0.5\" y=\"0.5\" width=\"%d\" height=\"%d\" rx=\"8\"/>\n", width-1, height-1)
 	c.text(20, 30, "title", "%s", title)
 	c.text(20, 52, "mute", "%s", subtitle)
 	return c
@@ -102,8 +100,7 @@ func picture(t *Table) []byte {
 	}
 	died := kafka[len(kafka)-1]
 	if strings.HasPrefix(ends[results.Kafka], results.Silent) {
-		fmt.Fprintf(out, "<path class=\"cross kafka\" d=\"M%.0f %.0fl18 18m0 -18l-18 18\"/>\n",
-			x(died[0])-9, y(died[1])-9)
+		fmt.Fprintf(out, "<path class=\"cross kafka\" d=\"M%.0f %.0fl18 18m0 -18l-18 18\"/>\n", x(died[0])-9, y(died[1])-9)
 	}
 	text(x(died[0])+20, y(died[1])+5, "strong", "Kafka: %s", ends[results.Kafka])
 	text(right, y(ottla[len(ottla)-1][1])-12, "strong end", "Ottla: %s MiB at %s", number(last[1]), number(last[0]))

@@ -154,8 +154,7 @@ func storesOf(keys []catalog.ConfigChange) (stores []CertificateStore, err error
 	for _, x := range keys {
 		listener, key := configkey.CutListener(x.Name)
 		if listener == "" {
-			return nil, invalidReload("Cannot update %s dynamically. To reload a certificate, set listener.name.LISTENER.ssl.keystore.location to its current value. With kafka-configs.sh, put a value that has commas in brackets: KEY=[A,B].",
-				key)
+			return nil, invalidReload("Cannot update %s dynamically. To reload a certificate, set listener.name.LISTENER.ssl.keystore.location to its current value. With kafka-configs.sh, put a value that has commas in brackets: KEY=[A,B].", key)
 		}
 		if seen[x.Name] {
 			return nil, invalidReload("Error due to duplicate config keys")
@@ -175,8 +174,7 @@ func storesOf(keys []catalog.ConfigChange) (stores []CertificateStore, err error
 	}
 	for _, listener := range slices.Sorted(maps.Keys(hasLocation)) {
 		if !hasLocation[listener] {
-			return nil, invalidReload("The types and passwords of listener %s cannot be changed while the broker runs. Change them in its configuration, and restart it. To reload the files, also send their current location.",
-				quoted(clipped(listener)))
+			return nil, invalidReload("The types and passwords of listener %s cannot be changed while the broker runs. Change them in its configuration, and restart it. To reload the files, also send their current location.", quoted(clipped(listener)))
 		}
 	}
 	return stores, nil

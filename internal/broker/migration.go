@@ -51,8 +51,7 @@ func (b *Broker) handleMigration(r *wire.Request, content []byte) wire.Reply {
 	}
 	req, err := decodeMigration(content)
 	if err != nil {
-		why := fmt.Sprintf("the broker cannot read the request: %v; check that the command is not newer than the broker",
-			err)
+		why := fmt.Sprintf("the broker cannot read the request: %v; check that the command is not newer than the broker", err)
 		return wire.Ready(migrationResponse(r.Body, &migrate.Response{Error: why}))
 	}
 	return replyFunc(func(ctx context.Context) (wire.Response, error) {

@@ -23,11 +23,9 @@ type SchemaRegistry interface {
 
 var (
 	errSchemasTopic = catalog.Refuse(catalog.ErrPolicyViolation,
-		"Topic '%s' belongs to the built-in schema registry. Use its API, or restart all brokers without schema.registry.listener.",
-		catalog.SchemasTopic)
+		"Topic '%s' belongs to the built-in schema registry. Use its API, or restart all brokers without schema.registry.listener.", catalog.SchemasTopic)
 	errSchemasPolicy = catalog.Refuse(catalog.ErrPolicyViolation,
-		"Topic '%s' belongs to the built-in schema registry, and must keep cleanup.policy=compact.",
-		catalog.SchemasTopic)
+		"Topic '%s' belongs to the built-in schema registry, and must keep cleanup.policy=compact.", catalog.SchemasTopic)
 )
 
 func (b *Broker) hasRegistry() bool { return b.o.Registry != nil && b.o.Registry.On() }

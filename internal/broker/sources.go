@@ -123,8 +123,7 @@ func (b *Broker) sourcesQuestion(tags *kmsg.Tags) (*sources.Question, error) {
 		return nil, fmt.Errorf("malformed query for producer sources: %w", err)
 	}
 	if len(q.IDs) > sources.QuestionIDsMax {
-		return nil, fmt.Errorf("a query for producer sources may list at most %d producer ids, got %d",
-			sources.QuestionIDsMax, len(q.IDs))
+		return nil, fmt.Errorf("a query for producer sources may list at most %d producer ids, got %d", sources.QuestionIDsMax, len(q.IDs))
 	}
 	return q, nil
 }

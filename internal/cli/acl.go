@@ -47,8 +47,7 @@ func aclError(what string, err error, needs kmsg.ACLOperation) error {
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return fmt.Errorf("%s: permission denied: this user needs %s on the cluster", what, acl.OperationName(needs))
 	case errors.Is(err, kerr.SecurityDisabled):
-		return fmt.Errorf("%s: ACLs are disabled on this cluster, so every client has full access. To enable them, set authorizer.class.name on the brokers",
-			what)
+		return fmt.Errorf("%s: ACLs are disabled on this cluster, so every client has full access. To enable them, set authorizer.class.name on the brokers", what)
 	}
 	return connect.BrokerError(what, err, "")
 }
@@ -220,8 +219,7 @@ func newACLRemove(f *clientFlags) *cobra.Command {
 		Aliases: []string{"rm", "delete"},
 		Short:   "Remove ACLs",
 		Args:    usage.NoArgs,
-		Long: "Removes ACLs. Given the same flags as `ottla acl add`, it removes exactly the ACLs added by that command. " +
-			"With fewer flags, it only lists the matching ACLs, and --execute removes them.\n\n" +
+		Long: "Removes ACLs. Given the same flags as `ottla acl add`, it removes exactly the ACLs added by that command. With fewer flags, it only lists the matching ACLs, and --execute removes them.\n\n" +
 			"A resource name matches only ACLs with that exact name; prefixed and wildcard ACLs are kept.",
 		Example: `  ottla acl remove --user payments --produce --topic orders
   ottla acl remove --user payments --execute`,

@@ -187,8 +187,7 @@ func (f *ruleFlags) followScript() error {
 	case f.command == "remove" && !named && !f.cluster:
 		return errors.New("specify a resource: --topic, --group, --cluster, --transactional-id, --delegation-token or --user-principal")
 	case f.command == "remove" && noPrincipal && (len(f.operations) > 0 || slices.Contains(f.presets[:], true)):
-		return errors.New("without --allow-principal or --deny-principal, kafka-acls.sh ignores the operations and removes every ACL of the resource; " +
-			"specify a principal, or omit the operations")
+		return errors.New("without --allow-principal or --deny-principal, kafka-acls.sh ignores the operations and removes every ACL of the resource; specify a principal, or omit the operations")
 	case f.command == "list" && !named && !f.cluster:
 		f.patternType = "" // without a resource, the script lists all ACLs
 	case f.patternType == "" && !f.prefix:
@@ -391,8 +390,7 @@ func (f *ruleFlags) pattern() (kmsg.ACLResourcePatternType, error) {
 	case f.patternType != "":
 		pattern, err := kmsg.ParseACLResourcePatternType(f.patternType)
 		if err != nil {
-			return 0, fmt.Errorf("--resource-pattern-type %q: allowed: literal, prefixed; list and remove also accept match and any",
-				f.patternType)
+			return 0, fmt.Errorf("--resource-pattern-type %q: allowed: literal, prefixed; list and remove also accept match and any", f.patternType)
 		}
 		return pattern, nil
 	case f.prefix:

@@ -148,8 +148,7 @@ func printScriptUsers(w io.Writer, users kadm.DescribedUserSCRAMs) {
 		for _, c := range user.CredInfos {
 			values = append(values, fmt.Sprintf("%s=iterations=%d", c.Mechanism, c.Iterations))
 		}
-		output.PrintLine(w, "SCRAM credential configs for user-principal '%s' are %s",
-			user.User, strings.Join(values, ", "))
+		output.PrintLine(w, "SCRAM credential configs for user-principal '%s' are %s", user.User, strings.Join(values, ", "))
 	}
 }
 

@@ -156,8 +156,7 @@ func (f *clientFlags) listenForOperator(
 func withToken(root string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if subtle.ConstantTimeCompare([]byte(r.URL.Path[:min(len(r.URL.Path), len(root))]), []byte(root)) != 1 {
-			http.Error(w, "Open the whole address that ottla console printed. It changes each time the console starts.",
-				http.StatusForbidden)
+			http.Error(w, "Open the whole address that ottla console printed. It changes each time the console starts.", http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -143,8 +143,7 @@ func (f *clientFlags) rejectInFile(advice string, keys ...string) error {
 	}
 	for _, key := range keys {
 		if slices.Contains(settings.Ignored, key) {
-			return fmt.Errorf("%s sets %s, but only connection settings are read from this file: %s",
-				f.Config, key, advice)
+			return fmt.Errorf("%s sets %s, but only connection settings are read from this file: %s", f.Config, key, advice)
 		}
 	}
 	return nil

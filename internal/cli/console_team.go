@@ -78,8 +78,7 @@ func (h *hostingFlags) check(given func(flag string) bool) error {
 	case (h.cert == "") != (h.key == ""):
 		return errors.New("--listen-cert and --listen-key must be set together")
 	case h.cert == "" && !h.behindProxy && !(config.Listener{Host: host}).Loopback():
-		return fmt.Errorf("--listen %s is reachable from other machines, and passwords would be sent unencrypted: "+
-			"pass --listen-cert and --listen-key, or --behind-tls-proxy if a proxy provides HTTPS", h.listen)
+		return fmt.Errorf("--listen %s is reachable from other machines, and passwords would be sent unencrypted: pass --listen-cert and --listen-key, or --behind-tls-proxy if a proxy provides HTTPS", h.listen)
 	}
 	return nil
 }
@@ -189,8 +188,7 @@ func (l *visitorLogins) apply(o *console.Options, userClaim string) {
 
 func (l *visitorLogins) describe(w io.Writer) {
 	if l.mechanism != "" {
-		output.PrintLine(w, "Visitors sign in with their own name and password, which the cluster checks with %s.",
-			l.mechanism)
+		output.PrintLine(w, "Visitors sign in with their own name and password, which the cluster checks with %s.", l.mechanism)
 	}
 	if l.forTokens != nil {
 		output.PrintLine(w, "A visitor's bearer token is passed on to the cluster, which checks it with OAUTHBEARER.")

@@ -43,8 +43,7 @@ func (f *consumeFlags) checkShare() error {
 		{"partition", "the group assigns the partitions"},
 		{
 			"from",
-			"all members share one position. " + alter + "share.auto.offset.reset=earliest` makes a new group " +
-				"start at the beginning, and `ottla group reset-offsets` moves an existing one",
+			"all members share one position. " + alter + "share.auto.offset.reset=earliest` makes a new group start at the beginning, and `ottla group reset-offsets` moves an existing one",
 		},
 		{
 			"isolation-level",
@@ -147,8 +146,7 @@ func (f *consumeFlags) inspectShare(ctx context.Context, c *query.Client, topic 
 	configs, _ := c.Configs(ctx, query.Resource{Kind: kmsg.ConfigResourceTypeGroupConfig, Name: f.share})
 	startsAtEnd := func(s query.Config) bool { return s.Name == usage.ShareResetKey && configValue(&s) == "latest" }
 	if slices.ContainsFunc(configs, startsAtEnd) {
-		f.PrintWarning(fmt.Sprintf("group %s starts at the end of %s. To read the existing records, stop its members and run "+
-			"`ottla group reset-offsets %s --topic %s --to-earliest --execute`",
+		f.PrintWarning(fmt.Sprintf("group %s starts at the end of %s. To read the existing records, stop its members and run `ottla group reset-offsets %s --topic %s --to-earliest --execute`",
 			phrase.Typed(f.share), topic, phrase.ShellWord(f.share), topic))
 	}
 	return nil

@@ -60,8 +60,7 @@ func readOffsets(path string, groups []string) (offsetsByGroup, error) {
 			continue
 		case len(fields) != columns:
 			line, _ := lines.FieldPos(0)
-			return nil, fmt.Errorf("%s, line %d: want %d fields as in the first line, got %d",
-				path, line, columns, len(fields))
+			return nil, fmt.Errorf("%s, line %d: want %d fields as in the first line, got %d", path, line, columns, len(fields))
 		case len(fields) == 3 && len(groups) == 1:
 			fields = append([]string{groups[0]}, fields...)
 		}

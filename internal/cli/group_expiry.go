@@ -27,8 +27,7 @@ func (g *groupExpiry) printExpiry(w io.Writer) {
 	if g.expiry.LeftSeconds > 0 {
 		when = "expire in " + phrase.SpanInWords(float64(g.expiry.LeftSeconds))
 	}
-	output.PrintLine(w, "the offsets of %s %s (offsets.retention.minutes); a consumer with auto.offset.reset=latest then skips the unread records",
-		phrase.Typed(g.expiry.Topic), when)
+	output.PrintLine(w, "the offsets of %s %s (offsets.retention.minutes); a consumer with auto.offset.reset=latest then skips the unread records", phrase.Typed(g.expiry.Topic), when)
 }
 
 // groupSkip is the part of a group's description that has the fields of query.Skip.

@@ -150,8 +150,7 @@ func (f *clientFlags) selectTopics(cmd *cobra.Command, names []string, changes b
 	case len(matches) == 0:
 		return names, nil // the caller reports the missing topic
 	case changes && !slices.Equal(matches, names):
-		return nil, exit.Usagef("--topic %s is a regular expression that matches %s, among them %s. Nothing was changed: "+
-			"specify one topic with its dots escaped, or use `%s`",
+		return nil, exit.Usagef("--topic %s is a regular expression that matches %s, among them %s. Nothing was changed: specify one topic with its dots escaped, or use `%s`",
 			phrase.Typed(text), output.Quantity(len(matches), "topic"),
 			strings.Join(matches[:min(len(matches), 10)], ", "), cmd.CommandPath())
 	}

@@ -50,8 +50,7 @@ func (f *produceFlags) conventions(
 	})
 	if err = cmp.Or(err, failure); err != nil {
 		if !query.IsDenied(err) {
-			parser.note(fmt.Sprintf("the records of %s cannot be read, so the new ones are not compared with them: %v",
-				phrase.Typed(topic), err))
+			parser.note(fmt.Sprintf("the records of %s cannot be read, so the new ones are not compared with them: %v", phrase.Typed(topic), err))
 		}
 		return nil
 	}

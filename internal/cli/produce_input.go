@@ -183,8 +183,7 @@ func (l *lineParser) parseJSON(line []byte) (*kgo.Record, error) {
 	case saved.Partition < 0:
 		return nil, errors.New(`--keep-partitions needs the field "partition", 0 or above`)
 	case l.topic.partitions > 0 && saved.Partition >= l.topic.partitions:
-		return nil, fmt.Errorf("the topic has no partition %d: add partitions, or omit --keep-partitions",
-			saved.Partition)
+		return nil, fmt.Errorf("the topic has no partition %d: add partitions, or omit --keep-partitions", saved.Partition)
 	}
 	if err := l.checkDeadLetter(&saved.Record); err != nil {
 		return nil, err
@@ -218,9 +217,7 @@ func (l *lineParser) checkDeadLetter(saved *kgo.Record) error {
 	switch letter := query.AsDeadLetter(saved); {
 	case !letter.IsBare(), saved.Topic == l.target:
 	case letter.Topic == l.target:
-		return fmt.Errorf("this dead letter has no key and no value, so it would be an empty job; its original is at offset %d "+
-			"of partition %d; to repeat the originals, use \"Send all matches to a topic\" in the console",
-			letter.Offset, letter.Partition)
+		return fmt.Errorf("this dead letter has no key and no value, so it would be an empty job; its original is at offset %d of partition %d; to repeat the originals, use \"Send all matches to a topic\" in the console", letter.Offset, letter.Partition)
 	default:
 		l.note("the input has dead letters without the keys and values of their records: they are written as empty records")
 	}

@@ -75,8 +75,7 @@ func (l *recordLimits) maxBatchBytes() int32 {
 func (l *recordLimits) tooLargeError(r *largeRecord) error {
 	// The record fits on its own, so the compressed batch as a whole was too large.
 	if l.topic > 0 && r.bytes <= int64(min(l.client, l.topic)) {
-		return fmt.Errorf("the batch containing line %d exceeds the topic's max.message.bytes=%d: use --batch-bytes-max=%d",
-			r.line, l.topic, l.topic)
+		return fmt.Errorf("the batch containing line %d exceeds the topic's max.message.bytes=%d: use --batch-bytes-max=%d", r.line, l.topic, l.topic)
 	}
 	var over []string
 	if r.bytes > int64(l.client) {

@@ -141,11 +141,9 @@ func quotaError(entity kadm.ClientQuotaEntity, err error, message string) error 
 	}
 	switch {
 	case connect.IsTooOld(err) && message == "":
-		return fmt.Errorf("%s: managing quotas needs Kafka 2.6 or later. On this cluster, use Kafka's kafka-configs.sh --zookeeper",
-			what)
+		return fmt.Errorf("%s: managing quotas needs Kafka 2.6 or later. On this cluster, use Kafka's kafka-configs.sh --zookeeper", what)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return fmt.Errorf("%s: permission denied: this user needs DESCRIBE_CONFIGS on the cluster, and ALTER_CONFIGS to change quotas",
-			what)
+		return fmt.Errorf("%s: permission denied: this user needs DESCRIBE_CONFIGS on the cluster, and ALTER_CONFIGS to change quotas", what)
 	case ofIP && strings.Contains(message, "entity type"):
 		return fmt.Errorf("%s: this cluster does not support IP quotas, which need Kafka 2.8 or later", what)
 	}
@@ -239,8 +237,7 @@ func parseQuotas(args []string) (ops []kadm.AlterClientQuotaOp, err error) {
 			return nil, exit.Usagef("quota %s: %q is not a number, such as 5000000 or 0.5", key, text)
 		}
 		if value <= 0 { // Apache Kafka before 3.0 would accept this value and block the client indefinitely
-			return nil, exit.Usagef("quota %s: %s must be above 0; to remove the limit, use `ottla quota delete`",
-				key, text)
+			return nil, exit.Usagef("quota %s: %s must be above 0; to remove the limit, use `ottla quota delete`", key, text)
 		}
 		if slices.ContainsFunc(ops, func(op kadm.AlterClientQuotaOp) bool { return op.Key == key }) {
 			return nil, exit.Usagef("quota %s is specified twice", key)
@@ -378,8 +375,7 @@ func newQuotaSet(f *clientFlags) *cobra.Command {
 		Aliases: []string{"add", "alter"},
 		Short:   "Set quotas for a user, a client id, both combined, or an IP address",
 		Args:    usage.WantArgs(1, -1, "at least one QUOTA=VALUE"),
-		Long: "Sets quotas and prints them. Other quotas of the same user, client id or address are unchanged. " +
-			"Changes apply immediately, also to open connections.\n\n" + quotaHelp,
+		Long:    "Sets quotas and prints them. Other quotas of the same user, client id or address are unchanged. Changes apply immediately, also to open connections.\n\n" + quotaHelp,
 		Example: `  ottla quota set --client-id mailer producer_byte_rate=5MiB
   ottla quota set --user payments --client-id audit request_percentage=1
   ottla quota set --default user consumer_byte_rate=50MiB

@@ -57,13 +57,11 @@ func (r resource) wrapError(err error) error {
 	case err == nil:
 		return nil
 	case loggers && (connect.IsTooOld(err) || isUnknownResourceType(err)):
-		return fmt.Errorf("%s: this cluster does not support changing log levels at runtime (Apache Kafka does since 2.4)",
-			r)
+		return fmt.Errorf("%s: this cluster does not support changing log levels at runtime (Apache Kafka does since 2.4)", r)
 	case strings.HasSuffix(err.Error(), "unknown broker"): // kgo exports no type for this error
 		return fmt.Errorf("%s: the cluster has no such broker, or it is down", r)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return fmt.Errorf("%s: permission denied: this user needs DESCRIBE_CONFIGS on the cluster, and ALTER_CONFIGS to make changes",
-			r)
+		return fmt.Errorf("%s: permission denied: this user needs DESCRIBE_CONFIGS on the cluster, and ALTER_CONFIGS to make changes", r)
 	}
 	return connect.BrokerError(r.String(), err, "")
 }

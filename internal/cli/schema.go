@@ -83,8 +83,7 @@ func (e registryError) Error() string {
 	if r := e.response; r.Message != "" {
 		return fmt.Sprintf("%.4000s (error %d)", r.Message, r.ErrorCode)
 	}
-	return fmt.Sprintf("the schema registry responded with HTTP status %d; check its URL and the login",
-		e.response.StatusCode)
+	return fmt.Sprintf("the schema registry responded with HTTP status %d; check its URL and the login", e.response.StatusCode)
 }
 
 // hasCode reports whether a registry has responded with one of the error codes.

@@ -98,12 +98,10 @@ func (c *registryCopy) run(ctx context.Context, force bool) (err error) {
 		importing = sr.WithParams(ctx, sr.Force)
 	}
 	if err := c.target.setMode(importing, "IMPORT"); err != nil {
-		return fmt.Errorf("nothing was copied, because the target refuses the mode IMPORT: %w\nIf it has subjects, pass --force",
-			err)
+		return fmt.Errorf("nothing was copied, because the target refuses the mode IMPORT: %w\nIf it has subjects, pass --force", err)
 	}
 	if err := c.write(ctx); err != nil {
-		return fmt.Errorf("%w\nThe target remains in the mode IMPORT. Remove the cause and run the command again, or give up with `ottla schema config --mode READWRITE`",
-			err)
+		return fmt.Errorf("%w\nThe target remains in the mode IMPORT. Remove the cause and run the command again, or give up with `ottla schema config --mode READWRITE`", err)
 	}
 	return nil
 }
@@ -201,8 +199,7 @@ func (c *registryCopy) importVersions(ctx context.Context) error {
 		}
 	}
 	if len(lost) > 0 {
-		c.note("the target has not taken the GUID of %s, such as version %d of %s: "+
-			"records that have the GUID in a header cannot be decoded with the target",
+		c.note("the target has not taken the GUID of %s, such as version %d of %s: records that have the GUID in a header cannot be decoded with the target",
 			output.Quantity(len(lost), "version"), lost[0].Version, phrase.Typed(lost[0].Subject))
 	}
 	return nil
@@ -267,8 +264,7 @@ func (c *registryCopy) reserveIDs(ctx context.Context) error {
 	if source.MaxID <= highest {
 		return nil
 	}
-	c.note("the source has used ids up to %d, but shows none above %d: they were deleted permanently, "+
-		"or the login may not see their subjects", source.MaxID, highest)
+	c.note("the source has used ids up to %d, but shows none above %d: they were deleted permanently, or the login may not see their subjects", source.MaxID, highest)
 	const subject = "ottla.reserved.id"
 	reserved := schemaVersion{ID: new(source.MaxID + 1), Schema: `{"type":"fixed","name":"Reserved","size":1}`}
 	err := c.target.do(ctx, http.MethodPost, reserved, new(any), "/subjects/%s/versions", subject)

@@ -13,8 +13,6 @@ func (v *schemaVersion) warnOfTypeAfterMap(w io.Writer) {
 		return
 	}
 	if name := protobuf.TypeAfterMap(v.Schema); name != "" {
-		output.PrintLine(w, "warning: the message %s follows a map field. Serializers with auto.register.schemas=false "+
-			"write a shifted message index for it, and its records are read as another type. "+
-			"Declare nested messages before maps.", name)
+		output.PrintLine(w, "warning: the message %s follows a map field. Serializers with auto.register.schemas=false write a shifted message index for it, and its records are read as another type. Declare nested messages before maps.", name)
 	}
 }

@@ -80,8 +80,7 @@ be meant for an existing subject, as "orders" is for "orders-value", unless you 
 					return offered.inFile(args[1], err)
 				}
 				if result.Is && !exists {
-					output.PrintLine(cmd.ErrOrStderr(), "the subject %s does not exist, so any valid schema may be its first version",
-						phrase.Typed(subject))
+					output.PrintLine(cmd.ErrOrStderr(), "the subject %s does not exist, so any valid schema may be its first version", phrase.Typed(subject))
 				}
 				return f.printCheck(cmd, result)
 			})

@@ -30,8 +30,7 @@ func (f *clientFlags) lossWarning(
 	defer cancel()
 	losses, err := c.PreviewLosses(ctx, topic, changes, time.Now())
 	if err != nil {
-		return fmt.Sprintf("failed to check whether this change deletes records of topic %s: %v",
-			phrase.Typed(topic), err)
+		return fmt.Sprintf("failed to check whether this change deletes records of topic %s: %v", phrase.Typed(topic), err)
 	} else if len(losses) == 0 {
 		return ""
 	}
@@ -60,8 +59,7 @@ func (f *clientFlags) defaultLossWarning(
 	defer cancel()
 	found, err := c.PreviewDefaultLosses(ctx, r.name, changes, time.Now())
 	if err != nil {
-		return fmt.Sprintf("failed to check whether this change deletes records of the topics that use the defaults: %v",
-			err)
+		return fmt.Sprintf("failed to check whether this change deletes records of the topics that use the defaults: %v", err)
 	} else if found == nil {
 		return ""
 	}

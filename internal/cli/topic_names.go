@@ -70,8 +70,7 @@ func refuseStrayName(ctx context.Context, c *query.Client, names []string) error
 	}
 	for _, t := range topics {
 		if errors.Is(t.Err, kerr.UnknownTopicOrPartition) {
-			return fmt.Errorf("topic %s does not exist, so no topic was deleted: each argument is the name of a whole topic",
-				t.Name)
+			return fmt.Errorf("topic %s does not exist, so no topic was deleted: each argument is the name of a whole topic", t.Name)
 		}
 	}
 	return nil

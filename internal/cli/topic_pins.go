@@ -27,8 +27,7 @@ func (f *clientFlags) pinWarning(ctx context.Context, c *query.Client, r resourc
 	found, err := c.PreviewOutgrownPins(ctx, r.name, changes, time.Now())
 	var lines []string
 	if len(found) > 0 {
-		lines = append(lines, "topics that are or were protected keep their pinned values, "+
-			"and so delete records sooner than the new default")
+		lines = append(lines, "topics that are or were protected keep their pinned values, and so delete records sooner than the new default")
 	}
 	for _, key := range slices.Sorted(maps.Keys(found)) {
 		topics := found[key]

@@ -127,8 +127,7 @@ func (f *clientFlags) prepareRoll(
 			continue
 		}
 		if s.Value == rollValue { // Restoring this value would make it permanent.
-			return restore, fmt.Errorf("topic %s has %s=%s, so another roll is running or was killed. "+
-				"Wait for it, or restore the former value with ottla topic alter",
+			return restore, fmt.Errorf("topic %s has %s=%s, so another roll is running or was killed. Wait for it, or restore the former value with ottla topic alter",
 				phrase.Typed(topic.Name), rollKey, rollValue)
 		}
 		restore.Op = kadm.SetConfig
@@ -139,8 +138,7 @@ func (f *clientFlags) prepareRoll(
 	protects := func(s query.Setting) bool { return s.Key == catalog.ProtectedKey && s.Value == "true" }
 	if errors.Is(err, kerr.PolicyViolation) && slices.ContainsFunc(settings, protects) {
 		// The broker's message would advise lifting the protection.
-		return restore, fmt.Errorf("topic %s is protected, so it was not rolled. Keep the protection: "+
-			"Ottla needs no roll, which only renews the producer snapshots of Apache Kafka", phrase.Typed(topic.Name))
+		return restore, fmt.Errorf("topic %s is protected, so it was not rolled. Keep the protection: Ottla needs no roll, which only renews the producer snapshots of Apache Kafka", phrase.Typed(topic.Name))
 	}
 	if err != nil {
 		return restore, connect.TopicError(topic.Name, err)

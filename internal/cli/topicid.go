@@ -15,8 +15,7 @@ import (
 // A client never adopts a new id for a topic, and may take minutes to report that. Continuing would be wrong anyway:
 // the offsets and sequence numbers belong to the earlier topic.
 
-var errTopicReplaced = errors.New("the topic id has changed, because the topic was deleted and created again, or because " +
-	"the address now leads to another cluster; run the command again")
+var errTopicReplaced = errors.New("the topic id has changed, because the topic was deleted and created again, or because the address now leads to another cluster; run the command again")
 
 // orReplaced returns errTopicReplaced if err rejects the id of a topic that still exists, and otherwise err.
 func orReplaced(ctx context.Context, client *kgo.Client, topic string, err error) error {

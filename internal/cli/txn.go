@@ -46,8 +46,7 @@ func txnError(what string, err error, request, since string) error {
 	case errors.Is(err, kerr.TransactionalIDNotFound):
 		return fmt.Errorf("%s: no such transactional id (see `ottla txn list`)", what)
 	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
-		return fmt.Errorf("%s: permission denied: this user needs DESCRIBE on the transactional id, and WRITE to abort",
-			what)
+		return fmt.Errorf("%s: permission denied: this user needs DESCRIBE on the transactional id, and WRITE to abort", what)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return fmt.Errorf("%s: permission denied: this user needs ALTER on the cluster", what)
 	}

@@ -91,8 +91,7 @@ func (a *abortFlags) check(cmd *cobra.Command, args []string) error {
 	case len(args) == 1:
 		return nil
 	case !some:
-		return fmt.Errorf("%s requires a transactional id, or --topic, --partition and --start-offset",
-			cmd.CommandPath())
+		return fmt.Errorf("%s requires a transactional id, or --topic, --partition and --start-offset", cmd.CommandPath())
 	case a.topic == "" || a.partition < 0:
 		return errors.New("specify the hanging transaction's --topic and --partition")
 	case given("start-offset") == given("producer-id"):
@@ -136,8 +135,7 @@ func (f *clientFlags) abortID(ctx context.Context, cmd *cobra.Command, c txnClie
 	if f.Output == output.Text {
 		w := cmd.OutOrStdout()
 		if execute {
-			output.PrintLine(w, "%s: the transaction of producer %d is aborted, and the producer is fenced (PRODUCER_FENCED)",
-				phrase.Typed(id), d.ProducerID)
+			output.PrintLine(w, "%s: the transaction of producer %d is aborted, and the producer is fenced (PRODUCER_FENCED)", phrase.Typed(id), d.ProducerID)
 		} else {
 			if err := d.print(w); err != nil {
 				return err

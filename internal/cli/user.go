@@ -188,8 +188,7 @@ func newUserAdd(f *clientFlags) *cobra.Command {
 				return err
 			}
 			if name, typed := strings.CutPrefix(args[0], acl.UserType); typed {
-				f.PrintWarning(fmt.Sprintf("the prefix %s becomes part of the user name, so ACLs must repeat it; you probably want: ottla user add %s",
-					acl.UserType, phrase.ShellWord(name)))
+				f.PrintWarning(fmt.Sprintf("the prefix %s becomes part of the user name, so ACLs must repeat it; you probably want: ottla user add %s", acl.UserType, phrase.ShellWord(name)))
 			}
 			return f.setPassword(cmd, args[0], &c, func(current []kadm.ScramMechanism) ([]kadm.ScramMechanism, error) {
 				if len(current) > 0 {

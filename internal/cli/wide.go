@@ -36,8 +36,7 @@ func (w *wideFlag) applies(f *clientFlags, cmd *cobra.Command, rows int) bool {
 	}
 	isForPerson := f.Env.Terminal && !f.Env.Linked && f.Output == output.Text
 	if isForPerson && rows > unrequestedRowsMax {
-		output.PrintLine(cmd.ErrOrStderr(), "ottla: a list of more than %d rows shows its figures only with --wide",
-			unrequestedRowsMax)
+		output.PrintLine(cmd.ErrOrStderr(), "ottla: a list of more than %d rows shows its figures only with --wide", unrequestedRowsMax)
 		return false
 	}
 	return isForPerson

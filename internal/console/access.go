@@ -37,12 +37,9 @@ func (r *request) awaitVisible(visible func() (bool, error)) {
 func accessProblem(err error) error {
 	switch {
 	case errors.Is(err, kerr.SecurityDisabled):
-		return &problem{http.StatusConflict, "This cluster has no authorizer, so it has no ACLs, and every client has full access. " +
-			"To enable ACLs, set authorizer.class.name on the brokers."}
+		return &problem{http.StatusConflict, "This cluster has no authorizer, so it has no ACLs, and every client has full access. To enable ACLs, set authorizer.class.name on the brokers."}
 	case query.IsUnsupported(err):
-		return &problem{http.StatusNotImplemented, "This cluster does not support the request. " +
-			"Quotas need Kafka 2.6, and users need Kafka 2.7, or 3.5 with KRaft. " +
-			"A hosted service may manage them only with its own tools."}
+		return &problem{http.StatusNotImplemented, "This cluster does not support the request. Quotas need Kafka 2.6, and users need Kafka 2.7, or 3.5 with KRaft. A hosted service may manage them only with its own tools."}
 	}
 	return err
 }

@@ -127,15 +127,13 @@ func (r *request) newRules() (rules []acl.Rule, err error) {
 		operations := role.Operations[kind]
 		switch {
 		case rule.Name == "" && slices.Contains(role.Needs, kind):
-			return nil, invalid("The permission to %s needs a %s. Enter its name, or * for all.",
-				field("operation"), kindName(kind))
+			return nil, invalid("The permission to %s needs a %s. Enter its name, or * for all.", field("operation"), kindName(kind))
 		case rule.Name == "":
 			continue
 		case !isRole:
 			operations = []kmsg.ACLOperation{op}
 		case len(operations) == 0:
-			return nil, invalid("The permission to %s does not apply to a %s. Add that ACL separately.",
-				field("operation"), kindName(kind))
+			return nil, invalid("The permission to %s does not apply to a %s. Add that ACL separately.", field("operation"), kindName(kind))
 		}
 		if field("prefix") != "" && kind != kmsg.ACLResourceTypeCluster {
 			rule.Pattern = kmsg.ACLResourcePatternTypePrefixed
@@ -215,8 +213,7 @@ func (r *request) risksLockout(before, after []acl.Rule) bool {
 
 func (r *request) confirmLockout(button string, rules []acl.Rule) error {
 	return r.show("access_note", "access", "ACLs", accessNote{
-		Text: "This change can lock you out. Managing ACLs needs ALTER and DESCRIBE on the cluster. " +
-			"If you lose them and are not a super user, only another administrator can undo the change.",
+		Text:   "This change can lock you out. Managing ACLs needs ALTER and DESCRIBE on the cluster. If you lose them and are not a super user, only another administrator can undo the change.",
 		Button: button,
 		Back:   "/acls",
 		Rules:  aclRows(rules),

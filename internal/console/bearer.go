@@ -14,8 +14,7 @@ import (
 // console holds it only while that request, or the investigation that it has started, is running.
 
 // ErrTokenExposed is the error of BearerToken for a token that the network may have read.
-var ErrTokenExposed = errors.New("the token was sent without TLS, so it is not accepted; use HTTPS, or declare the " +
-	"proxy that provides it with console.behind.tls.proxy on a broker, or --behind-tls-proxy of ottla console")
+var ErrTokenExposed = errors.New("the token was sent without TLS, so it is not accepted; use HTTPS, or declare the proxy that provides it with console.behind.tls.proxy on a broker, or --behind-tls-proxy of ottla console")
 
 var errTokenExpired = &problem{http.StatusForbidden, "Your token has expired. Reload the page to continue."}
 

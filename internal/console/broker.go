@@ -154,16 +154,14 @@ func (r *request) steps(p *brokerPage, leaks []sources.Advice) (out []step) {
 			out = append(out, step{Text: fmt.Sprintf("Check broker %d and its disk: %v.", d.Broker, d.Err)})
 		} else if used := 1 - float64(d.Free)/float64(d.Total); d.Total > 0 && used >= diskFullShare {
 			out = append(out, step{
-				Text: fmt.Sprintf("The disk of broker %d is %s full. Add disk space, or shorten the retention of large topics.",
-					d.Broker, phrase.Percent(used)),
+				Text: fmt.Sprintf("The disk of broker %d is %s full. Add disk space, or shorten the retention of large topics.", d.Broker, phrase.Percent(used)),
 				Link: "/topics",
 			})
 		}
 	}
 	for _, t := range p.Hanging[:min(len(p.Hanging), readersShown)] {
 		out = append(out, step{
-			Text: fmt.Sprintf("A hanging transaction blocks read_committed consumers of %s, partition %d. Abort it:",
-				t.Topic, t.Partition),
+			Text: fmt.Sprintf("A hanging transaction blocks read_committed consumers of %s, partition %d. Abort it:", t.Topic, t.Partition),
 			Command: r.command("txn abort --topic %s --partition %d --start-offset %d",
 				phrase.ShellWord(t.Topic), t.Partition, t.StartOffset),
 		})

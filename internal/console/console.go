@@ -268,12 +268,10 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Cache-Control", "no-store")
 	switch {
 	case !origin.IsOwnHost(r.Host, c.o.Hosts):
-		text := "The console does not accept this host name. " +
-			"Use its IP address, or add the name to console.hosts on a broker or to --hosts of ottla console."
+		text := "The console does not accept this host name. Use its IP address, or add the name to console.hosts on a broker or to --hosts of ottla console."
 		http.Error(w, text, http.StatusMisdirectedRequest)
 	case !hasValidPrefix(r):
-		http.Error(w, "The header X-Forwarded-Prefix is invalid. Set it in the proxy to a plain path, such as /kafka.",
-			http.StatusBadRequest)
+		http.Error(w, "The header X-Forwarded-Prefix is invalid. Set it in the proxy to a plain path, such as /kafka.", http.StatusBadRequest)
 	case origin.IsCrossSite(r):
 		http.Error(w, "Cross-site requests are not allowed.", http.StatusForbidden)
 	default:

@@ -72,8 +72,7 @@ func (r *request) encodeWithSchema(
 		to := latest.TypeName()
 		changesType := from != to && from != "" && to != ""
 		if f.As == asSchema && ownErr == nil && changesType {
-			out.warning = fmt.Sprintf("The %s has the type %.200q, but becomes %s. "+
-				"To prevent that, choose the encoding “original schema”.", f.Name, from, schemaLabel(latest))
+			out.warning = fmt.Sprintf("The %s has the type %.200q, but becomes %s. To prevent that, choose the encoding “original schema”.", f.Name, from, schemaLabel(latest))
 		}
 		out.data, err = r.schemas().Encode(latest, []byte(f.Text))
 	case isPlain:
@@ -139,8 +138,7 @@ func withLineEnds(text string, was []byte) []byte {
 }
 
 func (f *draftField) lookupFailed(err error) error {
-	text := fmt.Sprintf("Failed to find the schema of the %s: %v. Try again, or choose the encoding “as typed”.",
-		f.Name, err)
+	text := fmt.Sprintf("Failed to find the schema of the %s: %v. Try again, or choose the encoding “as typed”.", f.Name, err)
 	return &problem{http.StatusBadGateway, text}
 }
 
@@ -163,8 +161,7 @@ func (r *request) encodeUnchanged(target string, f *draftField, part schema.Part
 	}
 	data, err := r.schemas().Encode(ref, was)
 	if err != nil {
-		return encoded{}, invalid("Failed to encode the %s: %v. Correct it, or choose the encoding “as typed”.",
-			f.Name, err)
+		return encoded{}, invalid("Failed to encode the %s: %v. Correct it, or choose the encoding “as typed”.", f.Name, err)
 	}
 	return encoded{data: data, ref: ref, notice: "sent-target"}, nil
 }

@@ -158,8 +158,7 @@ func (r *request) sendHits(p *forwardPage, last map[int32]int64, confirmed *atom
 		sent.Key, keyErr = key(record)
 		sent.Value, valueErr = value(record)
 		if err := cmp.Or(keyErr, valueErr); err != nil {
-			return invalid("Failed to encode the record at offset %d of partition %d: %v.",
-				record.Offset, record.Partition, err)
+			return invalid("Failed to encode the record at offset %d of partition %d: %v.", record.Offset, record.Partition, err)
 		}
 		if sent.Key != nil { // Records without a key follow their partition, so that they stay in order too.
 			sent.Partition, _ = usual.Place(sent.Key)

@@ -401,8 +401,7 @@ func (r *request) passRecord(m *query.Move) error {
 	case err != nil:
 		return err
 	case at.Pending > 0: // These records precede the one that was found, and may yet be committed.
-		return &problem{http.StatusConflict, "The next record belongs to an open transaction, or to one whose outcome is unknown. " +
-			"Wait for it to end, look for a hanging transaction on the Broker page, or reset to an offset."}
+		return &problem{http.StatusConflict, "The next record belongs to an open transaction, or to one whose outcome is unknown. Wait for it to end, look for a hanging transaction on the Broker page, or reset to an offset."}
 	case m.To == from:
 		return invalid("There is no record to skip at or after offset %d.", from)
 	}

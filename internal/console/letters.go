@@ -10,11 +10,9 @@ import (
 	"ottla/internal/client/query"
 )
 
-var errBareLetter = invalid("This dead letter has no key and no value, so sending it again repeats nothing. " +
-	"Open its original, or use Send all matches to a topic.")
+var errBareLetter = invalid("This dead letter has no key and no value, so sending it again repeats nothing. Open its original, or use Send all matches to a topic.")
 
-const bareLetterWarning = "This is a dead letter without its record's key and value, so consumers get an empty record. " +
-	"To repeat the job, open its original, or use Send all matches to a topic."
+const bareLetterWarning = "This is a dead letter without its record's key and value, so consumers get an empty record. To repeat the job, open its original, or use Send all matches to a topic."
 
 // originalOf returns the record to send in place of a dead letter. It returns nil if the record itself is to be sent:
 // because it is no dead letter, or because it has a copy of an original that cannot be sent to this target.
@@ -31,8 +29,7 @@ func (r *request) originalOf(p *forwardPage, record *kgo.Record) (*kgo.Record, e
 	place := fmt.Sprintf("offset %d of partition %d of %.250q", letter.Offset, letter.Partition, letter.Topic)
 	switch {
 	case err == nil && original.Outcome != query.Committed && r.get("uncommitted") == "":
-		return refuse(http.StatusConflict, "Its original, at %s, is not committed: its transaction is %s. "+
-			"To send it anyway, include such transactions in the search.", place, original.Outcome)
+		return refuse(http.StatusConflict, "Its original, at %s, is not committed: its transaction is %s. To send it anyway, include such transactions in the search.", place, original.Outcome)
 	case err == nil:
 		return &original.Record, nil
 	case !isUnavailableOriginal(err):
@@ -42,12 +39,9 @@ func (r *request) originalOf(p *forwardPage, record *kgo.Record) (*kgo.Record, e
 	case query.IsDenied(err):
 		return nil, r.needing(err, need("READ", "topic", p.Target))
 	case errors.Is(err, query.ErrOtherTopic):
-		return refuse(http.StatusBadRequest,
-			"The letter has no key and no value, and its original can be sent only to its own topic, %.250q.",
-			letter.Topic)
+		return refuse(http.StatusBadRequest, "The letter has no key and no value, and its original can be sent only to its own topic, %.250q.", letter.Topic)
 	case errors.Is(err, query.ErrNoRecord):
-		return refuse(http.StatusConflict, "The letter has no key and no value, and its original is gone: there is no record at %s. "+
-			"Narrow the search to send the others.", place)
+		return refuse(http.StatusConflict, "The letter has no key and no value, and its original is gone: there is no record at %s. Narrow the search to send the others.", place)
 	}
 	return refuse(http.StatusConflict, "The letter has no key and no value, and refers to %s, but %v.", place, err)
 }

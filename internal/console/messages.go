@@ -220,8 +220,7 @@ func summary(q *selection, at query.Progress, shown int) string {
 		text += " Only part of each partition was read. Select one partition to see more."
 	}
 	if at.Pending > 0 {
-		text += fmt.Sprintf(" Hidden until their transactions are known to be committed: %s. "+
-			"Include them under Limits.", recordCount(at.Pending))
+		text += fmt.Sprintf(" Hidden until their transactions are known to be committed: %s. Include them under Limits.", recordCount(at.Pending))
 	}
 	if at.LateUnchecked {
 		text += " Records that were written much later can still have a timestamp in this range. Newer pages and downloads look for them."

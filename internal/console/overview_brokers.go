@@ -139,8 +139,7 @@ func (r *request) checkDisks(s *brokerSurvey) *check {
 		case d.Free/2 < reserve || used >= diskFullShare:
 			c.find(warning, c.Link, text+" Add disk space, or shorten the retention of large topics.")
 		case !hasReserve && s.sourcesErr == nil: // Only Ottla has that setting.
-			c.skip(text + " Whether that is below " + reserveKey + " is unknown: reading it needs DESCRIBE_CONFIGS " +
-				"on the cluster.")
+			c.skip(text + " Whether that is below " + reserveKey + " is unknown: reading it needs DESCRIBE_CONFIGS on the cluster.")
 		default:
 			fullest = max(fullest, used)
 		}

@@ -156,8 +156,7 @@ func (r *request) groupGaps(s *groupSurvey) (gaps []string) {
 		gaps = append(gaps, "Failed to check "+groupCount(s.failed)+". "+r.whyNot(s.failure))
 	}
 	if s.skipped > 0 {
-		gaps = append(gaps, fmt.Sprintf("There are too many groups or partitions for one page, so it has skipped %s "+
-			"of %s. To see all, run: %s", number(s.skipped), groupCount(s.listed), r.command("group list --wide")))
+		gaps = append(gaps, fmt.Sprintf("There are too many groups or partitions for one page, so it has skipped %s of %s. To see all, run: %s", number(s.skipped), groupCount(s.listed), r.command("group list --wide")))
 	}
 	if s.unmeasured > 0 {
 		gaps = append(gaps, "A part of the lag of "+groupCount(s.unmeasured)+" is unknown.")
@@ -186,8 +185,7 @@ func (r *request) checkGroups(s *groupSurvey) (stalled, lost, deadlines *check) 
 	}
 	if unreported {
 		for _, c := range []*check{stalled, lost, deadlines} {
-			c.skip("This cluster does not report them. The console sees only the stalls that it has watched " +
-				"itself, and the losses that a group has not yet skipped.")
+			c.skip("This cluster does not report them. The console sees only the stalls that it has watched itself, and the losses that a group has not yet skipped.")
 		}
 	}
 	return stalled, lost, deadlines

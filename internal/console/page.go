@@ -248,8 +248,7 @@ func (r *request) explain(err error) (p *problem) {
 	code, hasCode := errors.AsType[*kerr.Error](err)
 	switch {
 	case hasCode && r.isOutcomeUnknown(err):
-		return &problem{http.StatusGatewayTimeout, "The outcome is unknown: the change may have taken effect, " +
-			"or may still do so. Check before you retry. The last response was: " + err.Error()}
+		return &problem{http.StatusGatewayTimeout, "The outcome is unknown: the change may have taken effect, or may still do so. Check before you retry. The last response was: " + err.Error()}
 	case query.IsDenied(err):
 		return r.denial(err, r.routeNeeds())
 	case errors.Is(err, query.ErrNotChecked):
@@ -341,11 +340,9 @@ func (r *request) integer(key string, fallback, minValue, maxValue int64) (int64
 	case err == nil && n >= minValue && n <= maxValue:
 		return n, nil
 	case maxValue >= math.MaxInt32 && minValue >= 0 && n < maxValue: // The upper limit would only confuse.
-		return 0, invalid("The field %s has the invalid value %.50q. Enter a whole number of at least %d.",
-			key, text, minValue)
+		return 0, invalid("The field %s has the invalid value %.50q. Enter a whole number of at least %d.", key, text, minValue)
 	}
-	return 0, invalid("The field %s has the invalid value %.50q. Enter a whole number from %d to %d.",
-		key, text, minValue, maxValue)
+	return 0, invalid("The field %s has the invalid value %.50q. Enter a whole number from %d to %d.", key, text, minValue, maxValue)
 }
 
 // timeField parses a field as a time. It accepts RFC 3339, and the datetime-local format of browsers, which it
@@ -357,8 +354,7 @@ func (r *request) timeField(key string) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, invalid("The field %s has the invalid value %.50q. "+
-		"Enter a time in UTC, such as 2026-01-31T14:00.", key, text)
+	return time.Time{}, invalid("The field %s has the invalid value %.50q. Enter a time in UTC, such as 2026-01-31T14:00.", key, text)
 }
 
 // rowsMax is the number of list rows per page.

@@ -33,8 +33,7 @@ func (r *request) boundary(key string) (out query.Boundary, _ error) {
 		difference, size := binary.Varint(b)
 		offset += difference
 		if err != nil || size <= 0 || offset < query.Unknown || len(out) == readPartitionsMax {
-			return nil, invalid("The parameter %s is not a position in a topic. "+
-				"Remove it from the URL to get the first page.", key)
+			return nil, invalid("The parameter %s is not a position in a topic. Remove it from the URL to get the first page.", key)
 		}
 		out = append(out, offset)
 		b = b[size:]

@@ -184,8 +184,7 @@ func (r *request) howToGet(missing ...permission) string {
 		}
 		names, commands = append(names, name), append(commands, rule.AddCommand())
 	}
-	return "You need " + strings.Join(names, " and ") + ". " +
-		"An administrator can grant that with: " + strings.Join(commands, " && ")
+	return "You need " + strings.Join(names, " and ") + ". An administrator can grant that with: " + strings.Join(commands, " && ")
 }
 
 // routeNeeds returns the permissions in route.needs, with the names that this request specifies.

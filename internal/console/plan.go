@@ -127,8 +127,7 @@ func unreadWarning(topic string, err error) string {
 	if query.IsDenied(err) {
 		reason = "you lack the permission READ"
 	}
-	return fmt.Sprintf("The records of %s cannot be read, so the partition and the encoding were not compared with theirs: %s.",
-		topic, reason)
+	return fmt.Sprintf("The records of %s cannot be read, so the partition and the encoding were not compared with theirs: %s.", topic, reason)
 }
 
 // place chooses the partition, unless the user did.
@@ -153,8 +152,7 @@ func (p *plan) place(usual *convention.Topic, old *kgo.Record) {
 	p.Partition = fmt.Sprintf("%d, %s", r.Partition, reason)
 	switch {
 	case stays && r.Key != nil && r.Partition != old.Partition:
-		p.warn(fmt.Sprintf("The original is in partition %d, but this record goes to partition %d. The key's records lose their order, and compaction keeps both.",
-			old.Partition, r.Partition))
+		p.warn(fmt.Sprintf("The original is in partition %d, but this record goes to partition %d. The key's records lose their order, and compaction keeps both.", old.Partition, r.Partition))
 	case !stays || usual.IsElsewhere(r.Key, r.Partition):
 		p.warn(usual.CheckPartition(r.Key, r.Partition))
 	}

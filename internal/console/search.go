@@ -147,8 +147,7 @@ func (s *selection) warning() string {
 	if s.undecoded == 0 {
 		return ""
 	}
-	return fmt.Sprintf("Matches may be missing, because %s could not be decoded: %v.",
-		recordCount(s.undecoded), s.reason)
+	return fmt.Sprintf("Matches may be missing, because %s could not be decoded: %v.", recordCount(s.undecoded), s.reason)
 }
 
 // Filters reports whether the selection is a search or a closed time range, whose download covers all its pages.
@@ -178,8 +177,7 @@ func (r *request) hits() (*selection, error) {
 	case s.From == query.FromLive:
 		return nil, invalid("A live view cannot be downloaded. Download the newest records instead.")
 	case s.Sorts() && s.Limit > limitMax:
-		return nil, invalid("A download is limited to %d records, except for all matches of a search. "+
-			"To get more, use ottla consume -o json.", limitMax)
+		return nil, invalid("A download is limited to %d records, except for all matches of a search. To get more, use ottla consume -o json.", limitMax)
 	}
 	return s, nil
 }

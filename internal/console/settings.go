@@ -89,13 +89,11 @@ func (r *request) newTopicSettings() (map[string]*string, error) {
 	case settings["retention.ms"] != nil:
 		return nil, invalid("The retention is set twice. Clear its field, or remove retention.ms from the configuration.")
 	case strings.Trim(text, "0123456789") == "": // The label does not suggest milliseconds.
-		return nil, invalid("The retention %.20s has no unit. "+
-			"Enter a duration such as %.20[1]sd or %.20[1]sh, or forever.", text)
+		return nil, invalid("The retention %.20s has no unit. Enter a duration such as %.20[1]sd or %.20[1]sh, or forever.", text)
 	default:
 		value, err := phrase.ParseSetting("retention.ms", text)
 		if err != nil {
-			return nil, invalid("The retention %.50q is invalid. "+
-				"Enter a duration such as 12h or 30d, or forever.", text)
+			return nil, invalid("The retention %.50q is invalid. Enter a duration such as 12h or 30d, or forever.", text)
 		}
 		settings["retention.ms"] = &value
 	}

@@ -49,16 +49,14 @@ func (s *slots) run(ctx context.Context, user string, do func() error) error {
 	if !s.take(ctx, own) {
 		return &problem{
 			http.StatusServiceUnavailable,
-			fmt.Sprintf("You have reached the limit of %d concurrent %s for one user. Stop one, and try again.",
-				s.userMax, s.kind),
+			fmt.Sprintf("You have reached the limit of %d concurrent %s for one user. Stop one, and try again.", s.userMax, s.kind),
 		}
 	}
 	defer func() { <-own }()
 	if !s.take(ctx, s.all) {
 		return &problem{
 			http.StatusServiceUnavailable,
-			fmt.Sprintf("The console has reached its limit of %d concurrent %s for all users. Try again later.",
-				cap(s.all), s.kind),
+			fmt.Sprintf("The console has reached its limit of %d concurrent %s for all users. Try again later.", cap(s.all), s.kind),
 		}
 	}
 	defer func() { <-s.all }()

@@ -43,8 +43,7 @@ func registryProblem(err error) error {
 			status = response.StatusCode
 		}
 		// The rest of the body is omitted, because a proxy might repeat the login in it.
-		text := fmt.Sprintf("The schema registry responded with status %d. %.500s",
-			response.StatusCode, response.Message)
+		text := fmt.Sprintf("The schema registry responded with status %d. %.500s", response.StatusCode, response.Message)
 		return &problem{status, text}
 	}
 	return &problem{http.StatusBadGateway, "The request to the schema registry failed: " + err.Error()}

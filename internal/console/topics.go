@@ -206,8 +206,7 @@ func (r *request) growTopic() error {
 // confirmName checks that the user has typed name, or the escaped form in which pages show it.
 func (r *request) confirmName(kind, name string) error {
 	if typed := r.PostFormValue("confirm"); typed != name && typed != phrase.Typed(name) {
-		return invalid("Nothing was deleted, because the name that you typed does not match the %s %s.",
-			kind, phrase.Typed(name))
+		return invalid("Nothing was deleted, because the name that you typed does not match the %s %s.", kind, phrase.Typed(name))
 	}
 	return nil
 }

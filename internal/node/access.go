@@ -173,8 +173,7 @@ func (a *access) createFirstUser() error {
 	case len(users) == 0:
 		return fmt.Errorf("%s: failed to create the first user: %w", key, err)
 	case err == nil && !slices.Contains(users, name):
-		a.logger.Warn("the bootstrap user was not created because other users exist; create it with `ottla user add`, and list it in super.users if it needs full access",
-			"user", name, "key", key)
+		a.logger.Warn("the bootstrap user was not created because other users exist; create it with `ottla user add`, and list it in super.users if it needs full access", "user", name, "key", key)
 	}
 	return nil
 }
@@ -186,8 +185,7 @@ func (a *access) warnOfNoUsers(asking map[string]login.Listener) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(asking)) {
 		if l := asking[name]; len(l.Passwords) == 0 && !slices.Contains(l.Mechanisms, login.OAuthBearer) {
-			a.logger.Error("clients cannot authenticate because no user exists; to create a super user, restart with OTTLA_BOOTSTRAP_USER=NAME:PASSWORD in the environment",
-				"listener", name)
+			a.logger.Error("clients cannot authenticate because no user exists; to create a super user, restart with OTTLA_BOOTSTRAP_USER=NAME:PASSWORD in the environment", "listener", name)
 		}
 	}
 }

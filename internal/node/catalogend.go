@@ -16,8 +16,7 @@ func acceptCommand(dir string) string { return "`ottla check --accept-catalog " 
 
 // CatalogLoss describes a catalog in dir that has lost its end, and what the operator can do.
 func CatalogLoss(e catalog.End, dir string) string {
-	return fmt.Sprintf("%v. It is corrupt or an older copy, so recent changes are undone: removed users and ACLs may be back, and "+
-		"retention may be shorter. Restore an up-to-date copy, or accept the loss with %s", e, acceptCommand(dir))
+	return fmt.Sprintf("%v. It is corrupt or an older copy, so recent changes are undone: removed users and ACLs may be back, and retention may be shorter. Restore an up-to-date copy, or accept the loss with %s", e, acceptCommand(dir))
 }
 
 // WithCatalogAdvice adds the remedy to an error from reading the catalog of a single broker.
@@ -26,8 +25,7 @@ func WithCatalogAdvice(err error, dir string) error {
 	case errors.Is(err, catalog.ErrFlippedBit):
 		return fmt.Errorf("%w; or accept the loss of the last change with %s", err, acceptCommand(dir))
 	case errors.Is(err, catalog.ErrCorrupt):
-		return fmt.Errorf("%w; restore the file from a backup, even an older one, and then run %s",
-			err, acceptCommand(dir))
+		return fmt.Errorf("%w; restore the file from a backup, even an older one, and then run %s", err, acceptCommand(dir))
 	}
 	return err
 }
@@ -53,8 +51,7 @@ func verifyCatalogEnd(fsys disk.FS, dir string, logger *slog.Logger) error {
 		logger.Warn("the mark of the catalog's end is corrupt, so a loss of its newest changes would go undetected",
 			"file", filepath.Join(dir, catalog.EndName))
 	case end.InvalidBytes > 0 && !end.Short:
-		logger.Info("truncating an incomplete write at the end of catalog.log after an unclean shutdown",
-			"bytes", end.InvalidBytes)
+		logger.Info("truncating an incomplete write at the end of catalog.log after an unclean shutdown", "bytes", end.InvalidBytes)
 	}
 	return nil
 }

@@ -56,8 +56,7 @@ func checkAllRead(others []member.Other, version uint32, effect string) error {
 		switch {
 		case o.Offline || o.State == member.Left:
 		case o.Format == 0:
-			return fmt.Errorf(
-				"the version of broker %d is unknown, because its status entry is invalid; try again", o.ID)
+			return fmt.Errorf("the version of broker %d is unknown, because its status entry is invalid; try again", o.ID)
 		case o.CatalogFormat < version:
 			return fmt.Errorf("broker %d runs an older version, which %s", o.ID, effect)
 		}

@@ -65,9 +65,7 @@ func (n *Node) sendReload(ctx context.Context, id int32, req *broker.Certificate
 	result, err := reloadCall.Do(ctx, transport, to.Address, req)
 	switch {
 	case peers.IsUnknownCall(err):
-		return nil, catalog.Refuse(kerr.InvalidRequest,
-			"Broker %d runs an earlier version, which takes no request to reload. It reloads changed files by itself.",
-			id)
+		return nil, catalog.Refuse(kerr.InvalidRequest, "Broker %d runs an earlier version, which takes no request to reload. It reloads changed files by itself.", id)
 	case err != nil:
 		return nil, catalog.Refuse(kerr.BrokerNotAvailable, "Broker %d did not confirm the reload: %v", id, err)
 	}
@@ -96,8 +94,7 @@ func (n *Node) reloadOwn(req *broker.CertificateReload) error {
 	}
 	for _, name := range names {
 		if err := n.certificates[name].Check(); err != nil {
-			return fmt.Errorf("listener %s: %w (the broker uses the passwords of its configuration, not those of the request)",
-				name, err)
+			return fmt.Errorf("listener %s: %w (the broker uses the passwords of its configuration, not those of the request)", name, err)
 		}
 	}
 	if req.ValidateOnly {
@@ -118,15 +115,13 @@ func (n *Node) checkLocation(store broker.CertificateStore) error {
 	}
 	configured := n.config.ListenerText(store.Listener, store.Key)
 	if configured == "" {
-		return fmt.Errorf("listener %s has no %s; set it in the broker's configuration, and restart the broker",
-			store.Listener, store.Key)
+		return fmt.Errorf("listener %s has no %s; set it in the broker's configuration, and restart the broker", store.Listener, store.Key)
 	}
 	if !slices.Equal(pathsOf(store.Location), pathsOf(configured)) {
 		if strings.Contains(configured, ",") { // in the form that kafka-configs.sh does not split
 			configured = "[" + configured + "]"
 		}
-		return fmt.Errorf("%s of listener %s is %s, and cannot be changed while the broker runs; replace that file and repeat the request with that location, or change the broker's configuration and restart it",
-			store.Key, store.Listener, configured)
+		return fmt.Errorf("%s of listener %s is %s, and cannot be changed while the broker runs; replace that file and repeat the request with that location, or change the broker's configuration and restart it", store.Key, store.Listener, configured)
 	}
 	return nil
 }

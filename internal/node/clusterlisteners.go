@@ -36,8 +36,7 @@ func (c *clusterFront) bindListeners() error {
 	err := c.bindKafka()
 	x.yields = errors.Is(err, syscall.EADDRINUSE) && c.process.sharesAddress()
 	if x.yields {
-		c.logger.Info("this broker's address is in use by another process; it will accept clients only after it takes over",
-			"reason", err)
+		c.logger.Info("this broker's address is in use by another process; it will accept clients only after it takes over", "reason", err)
 	} else if err != nil {
 		return err
 	}
@@ -57,8 +56,7 @@ func (c *clusterFront) bindPages() {
 		return
 	}
 	if err := c.listeners.http.bind(); err != nil {
-		c.logger.Warn("cannot serve metrics and the console; choose another address with --http HOST:PORT, or use --http off",
-			"error", err)
+		c.logger.Warn("cannot serve metrics and the console; choose another address with --http HOST:PORT, or use --http off", "error", err)
 	}
 }
 
@@ -141,8 +139,7 @@ func (c *clusterFront) applyLease() {
 	case x.yields && c.bindKafkaLocked() != nil: // a third broker with this address was faster
 		return
 	case !current && x.bound && now.Sub(x.since) >= control.LeaseMax:
-		c.logger.Error("this broker has no contact with a controller; it serves no clients until it has",
-			"error", c.follower.Obstacle())
+		c.logger.Error("this broker has no contact with a controller; it serves no clients until it has", "error", c.follower.Obstacle())
 		x.unbindLocked()
 		return
 	case !current:

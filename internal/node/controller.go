@@ -29,8 +29,7 @@ type controller struct {
 // becomeController opens volume 0, and starts to serve the other brokers. It implements member.Options.Serve.
 func (c *clusterFront) becomeController(ctx context.Context, p member.Assignment) (member.Server, error) {
 	if seen := c.follower.Epoch(); seen >= p.Epoch {
-		restored := fmt.Errorf("%w: its log is in epoch %d, but this broker has seen epoch %d",
-			member.ErrRestored, p.Epoch-1, seen)
+		restored := fmt.Errorf("%w: its log is in epoch %d, but this broker has seen epoch %d", member.ErrRestored, p.Epoch-1, seen)
 		return nil, cmp.Or(p.Volume.ConfirmOwnership(ctx), restored)
 	}
 	if err := c.bindKafka(); err != nil {

@@ -59,8 +59,7 @@ func (s *clusterProcess) refuseCopiedStore(ctx context.Context) error {
 	if others, err = s.responding(ctx, others); err != nil || len(others) == 0 { // They may have been stopping.
 		return err
 	}
-	return fmt.Errorf("this store seems to be a copy of %s, whose broker at %s is running and does not write here; a broker on the copy "+
-		"would disrupt that cluster. Stop its brokers, or serve the result of `ottla cluster export` and `ottla cluster import` instead",
+	return fmt.Errorf("this store seems to be a copy of %s, whose broker at %s is running and does not write here; a broker on the copy would disrupt that cluster. Stop its brokers, or serve the result of `ottla cluster export` and `ottla cluster import` instead",
 		others[0].Settings["store"], others[0].Address)
 }
 

@@ -238,9 +238,7 @@ func (d *database) warnOfServer() {
 	e := d.entry()
 	if e.Version != "" && !e.SynchronousStandby {
 		d.warned.Do(func() {
-			d.logger.Warn("the database has no synchronous standby; a failover of the database can lose up to a minute of "+
-				"writes, unless its storage is replicated synchronously, which synchronous_storage=true in store.log declares",
-				"database", e.Address)
+			d.logger.Warn("the database has no synchronous standby; a failover of the database can lose up to a minute of writes, unless its storage is replicated synchronously, which synchronous_storage=true in store.log declares", "database", e.Address)
 		})
 	}
 	wasHidden := d.hidden.Swap(e.HiddenTimeline)
@@ -248,11 +246,9 @@ func (d *database) warnOfServer() {
 		return
 	}
 	if e.SynchronousStandby {
-		d.logger.Info("the database hides its timeline, so each restart of it counts as a failover; a dead broker's "+
-			"volumes then continue unless rows are missing, and report a possible loss", "database", e.Address)
+		d.logger.Info("the database hides its timeline, so each restart of it counts as a failover; a dead broker's volumes then continue unless rows are missing, and report a possible loss", "database", e.Address)
 	} else {
-		d.logger.Warn("the database hides its timeline, so even a restart of it can stop a dead broker's volumes; if its "+
-			"storage is replicated synchronously, add synchronous_storage=true to store.log", "database", e.Address)
+		d.logger.Warn("the database hides its timeline, so even a restart of it can stop a dead broker's volumes; if its storage is replicated synchronously, add synchronous_storage=true to store.log", "database", e.Address)
 	}
 }
 

@@ -25,8 +25,7 @@ func (c *clusterFront) noteFailure(number uint32, err error) {
 	}
 	if logged, found := c.waiting.Load(number); !found || time.Since(logged.(time.Time)) >= waitingLogInterval {
 		c.waiting.Store(number, time.Now())
-		c.logger.Error("a volume is not served, because it needs a database that this broker cannot use",
-			"volume", number, "error", err)
+		c.logger.Error("a volume is not served, because it needs a database that this broker cannot use", "volume", number, "error", err)
 	}
 }
 
@@ -61,10 +60,8 @@ func (c *clusterFront) checkFormerOwners() {
 			d.mu.Unlock()
 			d.noteLostRows(number, err, c.follower.Layout())
 			if !known {
-				d.logger.Error("a volume has continued without commits that its former owner had acknowledged",
-					"broker", other.ID, "error", err)
-				h.logs.RecordLoss(true, "volume %d has continued without commits that broker %d had acknowledged before epoch %d",
-					number, other.ID, h.volume.Epoch())
+				d.logger.Error("a volume has continued without commits that its former owner had acknowledged", "broker", other.ID, "error", err)
+				h.logs.RecordLoss(true, "volume %d has continued without commits that broker %d had acknowledged before epoch %d", number, other.ID, h.volume.Epoch())
 			}
 		}
 	}

@@ -105,8 +105,7 @@ func (s *clusterProcess) saveRows(ctx context.Context, first volume.Status) {
 		s.o.Logger.Info("saved the rows of the volumes that the database fits", "volumes", saved)
 	}
 	if err != nil {
-		s.o.Logger.Error("failed to save the rows of the volumes that the database fits; start the broker again",
-			"error", err)
+		s.o.Logger.Error("failed to save the rows of the volumes that the database fits; start the broker again", "error", err)
 	}
 }
 

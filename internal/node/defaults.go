@@ -48,8 +48,7 @@ func (h *home) compareStoredDefaults(ctx context.Context) {
 		return
 	}
 	if err := h.compareDefaults(); err != nil && ctx.Err() == nil {
-		h.logger.Info("failed to save the defaults; the next owner of volume 0 will compare with earlier ones",
-			"error", err)
+		h.logger.Info("failed to save the defaults; the next owner of volume 0 will compare with earlier ones", "error", err)
 	}
 }
 
@@ -167,8 +166,7 @@ func (h *home) warnOfAbsentBrokers(evaluated string, static map[string]string) s
 		names = append(names, name)
 		if !slices.Contains(strings.Split(evaluated, ","), name) {
 			h.warnOfLosses(h.catalog.DefaultsOf(catalog.Peer{ID: id, Settings: static}), own,
-				"the settings of an absent broker keep records that this broker's can delete; "+
-					"to keep them, set the value for all brokers now", "absent_broker", id)
+				"the settings of an absent broker keep records that this broker's can delete; to keep them, set the value for all brokers now", "absent_broker", id)
 		}
 	}
 	return strings.Join(names, ",")

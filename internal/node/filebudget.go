@@ -90,8 +90,7 @@ func divideFiles(limit int, d fileDemand) fileBudget {
 func (n *Node) warnOfFileLimit() {
 	if n.files.connections < int(n.config.Int("max.connections")) ||
 		n.files.segments < int(n.config.Int("log.open.files.max")) {
-		n.logger.Warn("the limit on open files is too low for max.connections and log.open.files.max; "+
-			"using lower values. Raise it with ulimit -n or LimitNOFILE",
+		n.logger.Warn("the limit on open files is too low for max.connections and log.open.files.max; using lower values. Raise it with ulimit -n or LimitNOFILE",
 			"open_files", n.files.limit, "connections", n.files.connections, "segment_files", n.files.segments)
 	}
 }

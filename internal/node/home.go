@@ -166,8 +166,7 @@ func (h *home) startFailure(err, stopErr error) error {
 		return errors.Join(err, stopErr)
 	}
 	free, _ := h.fs.FreeBytes(h.dir)
-	return fmt.Errorf("the disk is full (%d bytes free in %s); free some space so that startup can recover the data: %w",
-		free, h.dir, err)
+	return fmt.Errorf("the disk is full (%d bytes free in %s); free some space so that startup can recover the data: %w", free, h.dir, err)
 }
 
 // lockUsedDirectory locks the data directory if a broker has used it before. A second broker then reports the locked
@@ -382,8 +381,7 @@ func (h *home) goOffline(err error) {
 	h.offline.err = err
 	close(h.offline.since)
 	if h.mode == modeSingle { // a cluster reopens the volume, and logs that
-		h.logger.Error("the data directory is offline and accepts no more writes; check the disk, then restart the broker",
-			"dir", h.dir, "error", err)
+		h.logger.Error("the data directory is offline and accepts no more writes; check the disk, then restart the broker", "dir", h.dir, "error", err)
 	}
 	for _, notify := range h.offline.parts {
 		notify(err)

@@ -25,8 +25,7 @@ func (s *clusterProcess) standBy(view *member.View) (end func(), err error) {
 	reloadCall.Handle(s.port.Mux(), n.serveReload)
 	relay, err := s.relay(n, view)
 	if errors.Is(err, syscall.EADDRINUSE) && s.sharesAddress() {
-		n.logger.Info("this broker's address is in use by another process; it will accept clients only after it takes over",
-			"reason", err)
+		n.logger.Info("this broker's address is in use by another process; it will accept clients only after it takes over", "reason", err)
 	} else if err != nil {
 		return nil, err
 	}

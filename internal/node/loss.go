@@ -42,8 +42,7 @@ const (
 )
 
 // ErrLossUnfinished is the error of RefuseUnfinishedLoss for a marked volume.
-var ErrLossUnfinished = errors.New("`ottla cluster move-log --accept-loss` has not finished on this store; stop the " +
-	"brokers, and run it again")
+var ErrLossUnfinished = errors.New("`ottla cluster move-log --accept-loss` has not finished on this store; stop the brokers, and run it again")
 
 // AcceptedLoss is the result of AcceptLoss.
 type AcceptedLoss struct {

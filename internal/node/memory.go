@@ -73,8 +73,7 @@ func FitMemory(
 	// The other buffers pay for settings that are larger than their share.
 	excess, keys := explicitExcess(c, scaleFor(available))
 	if available-excess < min(available/2, runtimePart(memoryLimitFull)) {
-		logger.Warn("the configured buffers do not fit the memory limit, so the broker may be killed under load; lower or remove these settings",
-			"keys", keys, "limit", size(limit))
+		logger.Warn("the configured buffers do not fit the memory limit, so the broker may be killed under load; lower or remove these settings", "keys", keys, "limit", size(limit))
 	}
 	scale := scaleFor(available - excess)
 	values := map[string]string{}

@@ -41,8 +41,7 @@ func (c *cleaner) merge(ctx context.Context, p *partition.Partition) bool {
 		c.h.logger.Info("merged small segments",
 			"partition", p.Dir(), "segments", stats.Segments, "bytes", stats.BytesWritten)
 	case err != nil && ctx.Err() == nil && !errors.Is(err, seglog.ErrClosed) && !errors.Is(err, seglog.ErrOffline):
-		c.h.logger.Warn("failed to merge small segments; they remain separate for now",
-			"partition", p.Dir(), "error", err)
+		c.h.logger.Warn("failed to merge small segments; they remain separate for now", "partition", p.Dir(), "error", err)
 	}
 	return stats.Segments > 0
 }

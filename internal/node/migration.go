@@ -125,8 +125,7 @@ func (h *home) checkCanCopy(op migrate.Operation) error {
 	for _, other := range h.front.view.Others() {
 		supports := other.Copies && (other.Resumes || op != migrate.Resume)
 		if !supports && !other.Offline {
-			return fmt.Errorf("broker %d runs an older version, which would stop when a copy starts; upgrade all brokers first",
-				other.ID)
+			return fmt.Errorf("broker %d runs an older version, which would stop when a copy starts; upgrade all brokers first", other.ID)
 		}
 	}
 	return nil

@@ -250,8 +250,7 @@ func (x *ownership) stuck() error {
 		return nil
 	}
 	if paused := time.Since(*x.paused.Load()); paused >= pauseMax {
-		return fmt.Errorf("this broker holds volume %d, but has not served it for %s; see its log",
-			x.number, paused.Round(time.Second))
+		return fmt.Errorf("this broker holds volume %d, but has not served it for %s; see its log", x.number, paused.Round(time.Second))
 	}
 	return nil
 }

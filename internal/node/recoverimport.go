@@ -38,8 +38,7 @@ func RecoveredView(
 	view := disk.NewOverlay(fsys, dir, importRecoveryBytesMax)
 	logs, err := recoverTornWrites(ctx, view, dir, share, logger)
 	if disk.NoSpaceLeft(err) {
-		err = fmt.Errorf("the recovery needs more than %d MiB of memory; start and stop a single broker on the directory first",
-			importRecoveryBytesMax>>20)
+		err = fmt.Errorf("the recovery needs more than %d MiB of memory; start and stop a single broker on the directory first", importRecoveryBytesMax>>20)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("failed to recover %s after an unclean stop: %w", dir, err)
@@ -118,8 +117,7 @@ func (h *home) recoverPartitions(ctx context.Context) (names []string, err error
 		case disk.NoSpaceLeft(err):
 			return nil, err
 		case err != nil:
-			h.logger.Error("failed to recover a partition; will retry when it is next used",
-				"partition", p.Dir(), "error", err)
+			h.logger.Error("failed to recover a partition; will retry when it is next used", "partition", p.Dir(), "error", err)
 		}
 		names = append(names, p.Dir())
 	}

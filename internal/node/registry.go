@@ -82,8 +82,7 @@ func (s *schemaRegistry) rebind() {
 		return
 	}
 	if err := s.gate.bind(); err != nil {
-		s.logger.Warn("cannot serve the schema registry; choose another address with schema.registry.listener",
-			"error", err)
+		s.logger.Warn("cannot serve the schema registry; choose another address with schema.registry.listener", "error", err)
 	}
 }
 

@@ -177,8 +177,7 @@ func (h *home) serveRegistry(
 	}
 	if !result.Proven && h.mode != modeSingle {
 		if err := errors.Join(h.listed.Err(), h.volume.ConfirmOwnership(ctx)); err != nil {
-			return nil, fmt.Errorf("failed to confirm that the broker still leads the topic %s: %w",
-				registry.Topic, err)
+			return nil, fmt.Errorf("failed to confirm that the broker still leads the topic %s: %w", registry.Topic, err)
 		}
 	}
 	registry.Audit(trail, req.Caller, req.Request, result)

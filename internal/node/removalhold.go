@@ -40,8 +40,7 @@ func liftHold(c *catalog.Catalog) string {
 // warnOfHold logs a reminder if removal is held, because the disk fills up in the meantime.
 func (h *home) warnOfHold() {
 	if h.removalHeld() {
-		h.logger.Warn("removal is held: retention, compaction and expiry are suspended; review the settings, then lift the hold",
-			"to_lift", liftHold(h.catalog))
+		h.logger.Warn("removal is held: retention, compaction and expiry are suspended; review the settings, then lift the hold", "to_lift", liftHold(h.catalog))
 	}
 }
 

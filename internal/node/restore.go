@@ -83,8 +83,7 @@ func (h *home) loadRewind() (err error) {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)
 	}
 	if h.rewind.last.Equal(now) {
-		h.logger.Info("the data was restored, imported or repaired; new schema ids skip ahead, "+
-			"and the retention of committed offsets starts again", "dir", h.dir)
+		h.logger.Info("the data was restored, imported or repaired; new schema ids skip ahead, and the retention of committed offsets starts again", "dir", h.dir)
 	}
 	return nil
 }

@@ -65,8 +65,7 @@ func loadCertificates(c *config.Config, logger *slog.Logger) (map[string]*certs.
 			return nil, err
 		}
 		for _, note := range notes {
-			logger.Warn("a rule in ssl.principal.mapping.rules probably gives the wrong user name",
-				"listener", l.Name, "rule", note)
+			logger.Warn("a rule in ssl.principal.mapping.rules probably gives the wrong user name", "listener", l.Name, "rule", note)
 		}
 		if !l.TLS {
 			continue

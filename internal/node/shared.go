@@ -324,12 +324,9 @@ func (s *clusterProcess) runMember(ctx context.Context, m member.Options) error 
 		switch {
 		case errors.Is(err, disk.ErrLocked) && dir.Origin == config.FromDefault && i < directoriesMax:
 		case errors.Is(err, disk.ErrLocked):
-			return fmt.Errorf("%w: %s is locked by another process; choose another directory with --data DIR",
-				ErrInUse, m.Path)
+			return fmt.Errorf("%w: %s is locked by another process; choose another directory with --data DIR", ErrInUse, m.Path)
 		case errors.Is(err, member.ErrForeign):
-			return fmt.Errorf("%w; choose an empty directory with --data DIR. With store=%s, the directory holds only a disposable copy. "+
-				"Copy the topics of a running Kafka with `ottla migrate`. "+
-				"To copy a single broker's data into an empty store, run: ottla cluster import %s --store %s",
+			return fmt.Errorf("%w; choose an empty directory with --data DIR. With store=%s, the directory holds only a disposable copy. Copy the topics of a running Kafka with `ottla migrate`. To copy a single broker's data into an empty store, run: ottla cluster import %s --store %s",
 				err, c.Text("store"), m.Path, c.Text("store"))
 		default:
 			return err
@@ -396,7 +393,5 @@ func checkReachable(c *config.Config, advertised map[string]config.Listener, loc
 	if local || !advertised[outerListener(c, advertised).Name].Loopback() {
 		return nil
 	}
-	return fmt.Errorf("the advertised address %s is a loopback address, so clients on other machines could not reach this broker after a takeover; "+
-		"add --listen :%d, and also --advertise HOST:%d if clients use another name for this machine",
-		l.Addr(), l.Port, l.Port)
+	return fmt.Errorf("the advertised address %s is a loopback address, so clients on other machines could not reach this broker after a takeover; add --listen :%d, and also --advertise HOST:%d if clients use another name for this machine", l.Addr(), l.Port, l.Port)
 }

@@ -110,8 +110,7 @@ func (s *remoteSources) sendLoop(ctx context.Context) {
 	timing.Every(ctx, sourcesSendInterval, func(time.Time) {
 		err := s.flush(ctx)
 		if dropped := s.TakeDropped(); dropped > 0 {
-			s.front.logger.Warn("failed to report new producers to the controller; the producer statistics omit them",
-				"events", dropped, "error", err)
+			s.front.logger.Warn("failed to report new producers to the controller; the producer statistics omit them", "events", dropped, "error", err)
 		}
 	})
 }

@@ -46,14 +46,11 @@ func (s *clusterProcess) awaitAddress(ctx context.Context) error {
 	warned := started
 	return awaitToken(ctx, bound, address, func(cause error) error {
 		if patience > 0 && time.Since(started) >= patience {
-			return fmt.Errorf("the advertised address %s of store.startup.listener=%s does not lead to this broker: %w; "+
-				"check its name and its load balancer, or set store.startup.wait=true to wait longer",
-				address, l.Name, cause)
+			return fmt.Errorf("the advertised address %s of store.startup.listener=%s does not lead to this broker: %w; check its name and its load balancer, or set store.startup.wait=true to wait longer", address, l.Name, cause)
 		}
 		if time.Since(warned) >= addressWarnInterval {
 			warned = time.Now()
-			s.o.Logger.Warn("the advertised address does not lead to this broker; it joins the cluster once it does",
-				"address", address, "error", cause)
+			s.o.Logger.Warn("the advertised address does not lead to this broker; it joins the cluster once it does", "address", address, "error", cause)
 		}
 		return nil
 	})

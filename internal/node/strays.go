@@ -14,8 +14,7 @@ func (h *home) reportStrays() {
 	for _, name := range names {
 		if strings.HasSuffix(name, StraySuffix) {
 			h.metrics.Log.Losses.Inc()
-			h.logger.Warn("a partition belongs to no topic, so clients cannot read its records; delete it if you do not need them",
-				"dir", name)
+			h.logger.Warn("a partition belongs to no topic, so clients cannot read its records; delete it if you do not need them", "dir", name)
 		}
 	}
 }

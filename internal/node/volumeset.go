@@ -215,8 +215,7 @@ func (c *clusterFront) own(ctx context.Context, x *ownership) {
 	}
 	pause := c.volumes.markClosed(x, err)
 	if err != nil && !errors.Is(err, volume.ErrTailWaits) {
-		o.Logger.Error("failed to serve a volume; this broker or another will reopen it from the store",
-			"error", err, "pause", pause)
+		o.Logger.Error("failed to serve a volume; this broker or another will reopen it from the store", "error", err, "pause", pause)
 	}
 	c.follower.Report() // The next owner must not wait until gigabytes of local files are removed.
 	// The copy is never used again, and no budget counts it. If this fails, the next takeover or startup removes it.

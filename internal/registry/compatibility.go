@@ -36,8 +36,7 @@ func (c *call) incompatibilities(
 		reasons, err = c.compare(d, direction, v)
 		if err != nil && timed.Err() != nil && whole.Err() == nil {
 			// The cause may be a busy machine, so this must be a status that clients retry.
-			err = fmt.Errorf("the compatibility check took more than %v; try again, and if that recurs, simplify the "+
-				"schema or choose a level that is not transitive", checkTimeMax)
+			err = fmt.Errorf("the compatibility check took more than %v; try again, and if that recurs, simplify the schema or choose a level that is not transitive", checkTimeMax)
 		}
 		if len(reasons) > 0 || err != nil {
 			break

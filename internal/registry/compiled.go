@@ -42,8 +42,7 @@ func (c *call) findCompiled(versions []*version, o *offer) (*version, error) {
 		}
 	}
 	if shifted != nil && !shifted.warned.atLookup.Swap(true) {
-		c.logger.Warn("a lookup matches a Protobuf schema only with shifted message indexes, so the client's records of "+
-			"nested messages are read as other types; declare nested messages before maps",
+		c.logger.Warn("a lookup matches a Protobuf schema only with shifted message indexes, so the client's records of nested messages are read as other types; declare nested messages before maps",
 			"subject", c.subject, "version", shifted.number, "id", shifted.id)
 	}
 	return shifted, nil
@@ -80,7 +79,6 @@ func (c *call) warnOfTypeAfterMap(number int32, name string) {
 	if v := c.x.version(c.subject, number); v != nil && v.warned.atRegistration.Swap(true) {
 		return
 	}
-	c.logger.Warn("a Protobuf schema has a nested message after a map field, so serializers that look it up write "+
-		"shifted message indexes; declare nested messages before maps",
+	c.logger.Warn("a Protobuf schema has a nested message after a map field, so serializers that look it up write shifted message indexes; declare nested messages before maps",
 		"subject", c.subject, "version", number, "type", name)
 }

@@ -25,12 +25,9 @@ func (c *call) deleteVersion() (any, error) {
 	case err != nil:
 		return nil, err
 	case permanent && !v.deleted.Load():
-		return nil, fail(codeVersionNotSoftDeleted,
-			"Version %d of the subject '%s' must be soft-deleted before it is deleted permanently.",
-			v.number, v.subject)
+		return nil, fail(codeVersionNotSoftDeleted, "Version %d of the subject '%s' must be soft-deleted before it is deleted permanently.", v.number, v.subject)
 	case !permanent && v.deleted.Load():
-		return nil, fail(codeVersionSoftDeleted, "Version %d of the subject '%s' was soft-deleted. Set permanent=true to delete it permanently.",
-			v.number, v.subject)
+		return nil, fail(codeVersionSoftDeleted, "Version %d of the subject '%s' was soft-deleted. Set permanent=true to delete it permanently.", v.number, v.subject)
 	}
 	if err := c.checkDeletion([]*version{v}, permanent); err != nil {
 		return nil, err
@@ -92,8 +89,7 @@ func (c *call) checkDeletion(versions []*version, permanent bool) error {
 		switch {
 		case !permanent && v.deleted.Load():
 		case c.sees(v.subject):
-			return fail(codeReferenced, "One or more references exist to the schema, such as in version %d of the subject '%s'. Delete that first.",
-				v.number, v.subject)
+			return fail(codeReferenced, "One or more references exist to the schema, such as in version %d of the subject '%s'. Delete that first.", v.number, v.subject)
 		default:
 			return fail(codeReferenced, "One or more references exist to the schema, in a subject that you may not see.")
 		}

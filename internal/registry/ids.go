@@ -113,9 +113,7 @@ func (c *call) refuseDisplaced(v *version) error {
 	if !displaced {
 		return err
 	}
-	return fail(codeNotPermitted, "Version %d of the subject '%s' has the id %d, which belongs to another schema. "+
-		"Read it by its number with deleted=true, and register it again to give it a new id.",
-		v.number, v.subject, v.id)
+	return fail(codeNotPermitted, "Version %d of the subject '%s' has the id %d, which belongs to another schema. Read it by its number with deleted=true, and register it again to give it a new id.", v.number, v.subject, v.id)
 }
 
 // settleIDs pins and checks the ids that have several texts. A failure must not fail the request, which may be a read.
@@ -148,8 +146,7 @@ func (c *call) settleIDs(writable bool) {
 		err = c.locked(func() error { return c.pin(unpinned) })
 	}
 	if err := errors.Join(err, c.reportDisplaced(unchecked)); err != nil {
-		c.logger.Info("the schema registry has not finished with the ids that have several texts; will retry",
-			"error", err)
+		c.logger.Info("the schema registry has not finished with the ids that have several texts; will retry", "error", err)
 		c.settleAfter = time.Now().Add(settlePause)
 	}
 }

@@ -24,8 +24,7 @@ func (c *call) byID() (*version, error) {
 	if holder == nil {
 		// The records that have an id may be copied before its schema.
 		if _, highest := c.x.totals(); c.copying && err == nil && id > int64(highest) {
-			return nil, fmt.Errorf("the topic %s is being copied from another cluster, and does not have the id %d yet",
-				Topic, id)
+			return nil, fmt.Errorf("the topic %s is being copied from another cluster, and does not have the id %d yet", Topic, id)
 		}
 		return nil, fail(codeNoSchema, "Schema %.50s not found.", c.argument)
 	}
@@ -163,8 +162,7 @@ func list[T any](c *call, find func() ([]T, error), render func(T) (any, error))
 		}
 		out = append(out, encode(value)...)
 		if len(out) > listBytesMax {
-			err = fail(codeNotPermitted, "The list exceeds the limit of %d MiB. Request it in parts, with offset and limit.",
-				listBytesMax>>20)
+			err = fail(codeNotPermitted, "The list exceeds the limit of %d MiB. Request it in parts, with offset and limit.", listBytesMax>>20)
 		}
 	}
 	return append(out, ']'), err

@@ -93,8 +93,7 @@ func (c *call) pinReferences(o *offer) (err error) {
 			v = find(c.x.versions(to.Subject, onlyLive), latest)
 		}
 		if v == nil || to.Name == "" || to.Version != int(int32(to.Version)) {
-			return fail(codeInvalidSchema, "Invalid schema: the reference %.200q has no name, or version %d of its subject %.200q does not exist.",
-				to.Name, to.Version, to.Subject)
+			return fail(codeInvalidSchema, "Invalid schema: the reference %.200q has no name, or version %d of its subject %.200q does not exist.", to.Name, to.Version, to.Subject)
 		}
 		if err := c.requireRead(v.name()); err != nil {
 			return err
@@ -228,8 +227,7 @@ func checkSubjectName(name string) error {
 	malformed := len(name) > subjectBytesMax || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl)
 	reserved := slices.Contains([]string{"__GLOBAL", "__EMPTY", "*", ".", ".."}, name)
 	if malformed || reserved {
-		return fail(codeInvalidSubject, "The subject %.100q is invalid: it is reserved, exceeds %d bytes, or has control characters.",
-			name, subjectBytesMax)
+		return fail(codeInvalidSubject, "The subject %.100q is invalid: it is reserved, exceeds %d bytes, or has control characters.", name, subjectBytesMax)
 	}
 	return nil
 }
@@ -252,8 +250,7 @@ func (c *call) placeFor(o *offer) (at place, err error) {
 	case o.isImport():
 		return at, fail(codeNotPermitted, "A schema can have a given id only in the mode IMPORT.")
 	case o.Version > 0 && o.Version != at.Version:
-		return at, fail(codeInvalidSchema, "The version %d is invalid: the next one of the subject is %d.",
-			o.Version, at.Version)
+		return at, fail(codeInvalidSchema, "The version %d is invalid: the next one of the subject is %d.", o.Version, at.Version)
 	}
 	for _, step := range []func(*offer) error{c.checkRoom, c.inherit, c.checkNew} {
 		if err := step(o); err != nil {
@@ -296,8 +293,7 @@ func (c *call) placeForImport(o *offer, at place) (place, error) {
 	if v == nil {
 		return at, c.checkRoom(o)
 	} else if v.id != at.ID {
-		return at, fail(codeNotPermitted, "Version %d of the subject '%s' already has the id %d.",
-			v.number, c.subject, v.id)
+		return at, fail(codeNotPermitted, "Version %d of the subject '%s' already has the id %d.", v.number, c.subject, v.id)
 	}
 	return at, c.refuseDisplaced(v)
 }
@@ -333,8 +329,7 @@ func (c *call) inherit(o *offer) (err error) {
 func (c *call) checkNew(o *offer) error {
 	for _, to := range o.References {
 		if v := c.x.version(to.Subject, int32(to.Version)); v == nil || v.deleted.Load() {
-			return fail(codeInvalidSchema, "Invalid schema: it references version %d of the subject '%s', which is deleted.",
-				to.Version, to.Subject)
+			return fail(codeInvalidSchema, "Invalid schema: it references version %d of the subject '%s', which is deleted.", to.Version, to.Subject)
 		}
 	}
 	release, err := c.startCheck()
@@ -359,8 +354,7 @@ func (c *call) checkNew(o *offer) error {
 func (c *call) checkRoom(o *offer) error {
 	switch used, _ := c.x.totals(); {
 	case len(c.x.versions(c.subject, everything)) >= subjectVersionsMax:
-		return fail(codeNotPermitted, "The subject '%s' has reached the limit of %d versions. Check whether an application "+
-			"registers a schema for each record, and delete versions permanently.", c.subject, subjectVersionsMax)
+		return fail(codeNotPermitted, "The subject '%s' has reached the limit of %d versions. Check whether an application registers a schema for each record, and delete versions permanently.", c.subject, subjectVersionsMax)
 	case used.versions >= versionsMax || used.textBytes+int64(len(o.Schema)) > textBytesMax ||
 		used.weights >= indexBytesMax:
 		return errFull
@@ -384,5 +378,4 @@ func (c *call) add(at place, o *offer) error {
 	return c.write(records...)
 }
 
-var errFull = fail(codeNotPermitted, "The schema registry has reached one of its limits: %d versions, %d MiB of schemas, or %d MiB of memory. "+
-	"Delete versions permanently to make room.", versionsMax, textBytesMax>>20, indexBytesMax>>20)
+var errFull = fail(codeNotPermitted, "The schema registry has reached one of its limits: %d versions, %d MiB of schemas, or %d MiB of memory. Delete versions permanently to make room.", versionsMax, textBytesMax>>20, indexBytesMax>>20)

@@ -108,8 +108,7 @@ func (c *call) putConfig() (any, error) {
 	}
 	change.Level = strings.ToUpper(change.Level)
 	if !slices.Contains(levels, change.Level) && change.Level != "" {
-		return nil, fail(codeInvalidLevel, "Invalid compatibility level. Valid values are %s.",
-			strings.Join(levels, ", "))
+		return nil, fail(codeInvalidLevel, "Invalid compatibility level. Valid values are %s.", strings.Join(levels, ", "))
 	}
 	if change.Level == "" && change.Normalize == nil {
 		return map[string]string{"compatibility": c.config(c.subject).Level}, nil

@@ -25,11 +25,9 @@ func (c avroComparison) reads(r, w *avroType) []problem {
 		case r.kind == avroUnion:
 			return c.readsWithUnion(r, w)
 		case r.kind != w.kind && !slices.Contains(avroPromotions[r.kind], w.kind):
-			return broken("TYPE_MISMATCH", "the type %s of {reader} cannot read the type %s of {writer}",
-				r.name, w.name)
+			return broken("TYPE_MISMATCH", "the type %s of {reader} cannot read the type %s of {writer}", r.name, w.name)
 		case r.isNamed() && !r.standsFor(w):
-			return broken("NAME_MISMATCH", "the type is named %s in {reader} and %s in {writer}, and has no such alias",
-				r.name, w.name)
+			return broken("NAME_MISMATCH", "the type is named %s in {reader} and %s in {writer}, and has no such alias", r.name, w.name)
 		case r.kind == avroFixed && r.size != w.size:
 			return broken("FIXED_SIZE_MISMATCH", "the size is %d in {reader}, but %d in {writer}", r.size, w.size)
 		case r.kind == avroEnum:
@@ -77,8 +75,7 @@ func readsSymbols(r, w *avroType) []problem {
 	if len(missing) == 0 || r.hasDefaultSymbol() {
 		return nil
 	}
-	return broken("MISSING_ENUM_SYMBOLS", "the enum of {reader} has no default, and lacks %.200s of {writer}",
-		strings.Join(missing, ", "))
+	return broken("MISSING_ENUM_SYMBOLS", "the enum of {reader} has no default, and lacks %.200s of {writer}", strings.Join(missing, ", "))
 }
 
 func (c avroComparison) readsFields(r, w *avroType) (found []problem) {

@@ -26,8 +26,7 @@ const (
 
 var (
 	errSlow    = fmt.Errorf("%w: the schemas did not arrive within %v", ErrUnavailable, waitMax)
-	errSkipped = fmt.Errorf("the schema id was not looked up, because those of many similar records were %w",
-		ErrNotFound)
+	errSkipped = fmt.Errorf("the schema id was not looked up, because those of many similar records were %w", ErrNotFound)
 )
 
 // idClass groups schema ids by the signs that they are real. Any data that starts with a zero byte seems to have an id.

@@ -86,8 +86,7 @@ func (l *jsonLimits) parse(address, text string) (any, error) {
 
 func (l *jsonLimits) checkBytes() {
 	if l.bytes > compileBytesMax {
-		l.exceed("%d MiB of memory, by the number, the length and the nesting of its values",
-			compileBytesMax>>20)
+		l.exceed("%d MiB of memory, by the number, the length and the nesting of its values", compileBytesMax>>20)
 	}
 }
 

@@ -101,8 +101,7 @@ func (g *schemaGraph) split(queue []*schemaNode) (next []*schemaNode) {
 
 // annotationFields lists the fields of a subschema that do not restrict the data. All others are compared, so a
 // keyword that a later version of the library adds cannot be overlooked.
-var annotationFields = strings.Fields(
-	"Location ID Anchor Title Description Default Comment ReadOnly WriteOnly Examples Deprecated")
+var annotationFields = strings.Fields("Location ID Anchor Title Description Default Comment ReadOnly WriteOnly Examples Deprecated")
 
 // describe appends an unambiguous form of a part of n to dst. The subschemas in that part become children of n.
 func (g *schemaGraph) describe(dst []byte, n *schemaNode, value reflect.Value) []byte {

@@ -154,8 +154,7 @@ func classify(err error) error {
 func classifySubject(err error) error {
 	response, ok := errors.AsType[*sr.ResponseError](err)
 	if ok && response.StatusCode == http.StatusNotFound && response.ErrorCode/100 != http.StatusNotFound {
-		return fmt.Errorf("%w: the response has HTTP status 404 without a registry's error code; check the URL",
-			ErrUnavailable)
+		return fmt.Errorf("%w: the response has HTTP status 404 without a registry's error code; check the URL", ErrUnavailable)
 	}
 	return classify(err)
 }

@@ -50,8 +50,7 @@ func consoleCases() []consoleCase {
 		{tool: consoleConsumer, args: first + "--property key.separator=:"},
 		{tool: consoleConsumer, args: first + `--property print.key=true --property key.separator=\t --property null.literal=-`},
 		{tool: consoleConsumer, args: first + "--formatter-property print.timestamp=true --formatter-property key.separator=;"},
-		{tool: consoleConsumer, args: first + "--property print.partition=true --property print.offset=true --property print.headers=true " +
-			"--property print.key=true --property print.timestamp=true --property headers.separator=+ --property line.separator=$"},
+		{tool: consoleConsumer, args: first + "--property print.partition=true --property print.offset=true --property print.headers=true --property print.key=true --property print.timestamp=true --property headers.separator=+ --property line.separator=$"},
 		{tool: consoleConsumer, args: first + "--property print.key=true --property print.value=false"},
 		{tool: consoleConsumer, args: first + "--property print.value=false --isolation-level read_committed"},
 		{tool: consoleConsumer, args: "--partition 0 --offset 2 --max-messages 1"},

@@ -116,8 +116,7 @@ func (i incident) verify(ctx context.Context) error {
 	corrected := bytes.Equal(r.Key, orderKey(failedOrder)) &&
 		bytes.Equal(r.Value, order(failedOrder, statusPaid, "EUR"))
 	if !corrected || fmt.Sprintf("%s", r.Headers) != "[{trace 7f3a}]" {
-		return fmt.Errorf("%s: the corrected order has the key %q, the value %q and the headers %q",
-			i.name, r.Key, r.Value, r.Headers)
+		return fmt.Errorf("%s: the corrected order has the key %q, the value %q and the headers %q", i.name, r.Key, r.Value, r.Headers)
 	}
 	offsets, err := kadm.NewClient(client).FetchOffsets(ctx, stuckGroup)
 	if err != nil {
@@ -127,7 +126,6 @@ func (i incident) verify(ctx context.Context) error {
 		return fmt.Errorf("%s: the group is at %d and %d, want %d and %d",
 			i.name, at[0].At, at[1].At, otherOffset, failedOrder/2+1)
 	}
-	fmt.Printf("PASS %s: a Kafka client reads the corrected order, and the group has skipped only the failed one\n",
-		i.name)
+	fmt.Printf("PASS %s: a Kafka client reads the corrected order, and the group has skipped only the failed one\n", i.name)
 	return nil
 }

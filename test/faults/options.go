@@ -32,8 +32,7 @@ type Options struct {
 
 // AddFlags defines flags for all options but Kafka and Env.
 func (o *Options) AddFlags(flags *flag.FlagSet) {
-	flags.DurationVar(&o.Duration, "for", time.Minute,
-		"the duration of the load, excluding the faults unless -grow is set; the final checks can take a few more minutes")
+	flags.DurationVar(&o.Duration, "for", time.Minute, "the duration of the load, excluding the faults unless -grow is set; the final checks can take a few more minutes")
 	flags.IntVar(&o.Partitions, "partitions", 4, "partitions of each topic")
 	flags.Uint64Var(&o.Seed, "seed", uint64(time.Now().UnixNano()),
 		"the seed for the clients' actions and the faults; their interleaving still varies")

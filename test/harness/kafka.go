@@ -139,8 +139,7 @@ func (k *Kafka) writeProperties() error {
 		}
 		lines = []string{roles, fmt.Sprint("node.id=", k.ID), "controller.quorum.voters=1@" + k.Controller,
 			"controller.listener.names=CONTROLLER", listeners,
-			"listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL," +
-				"SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL"}
+			"listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL"}
 	}
 	lines = slices.Concat(lines, []string{"log.dirs=" + k.Data}, KafkaSingle, k.Settings)
 	return os.WriteFile(k.file("server.properties"), []byte(strings.Join(lines, "\n")+"\n"), 0o600)

@@ -303,8 +303,7 @@ func (p *Postgres) BareInserts(ctx context.Context, size, count int) (took []tim
 		return nil, err
 	}
 	defer c.Close(ctx)
-	err = c.Exec(ctx, "DROP TABLE IF EXISTS bare; CREATE TABLE bare (number bigint PRIMARY KEY, data bytea); "+
-		"ALTER TABLE bare ALTER data SET STORAGE EXTERNAL").Close()
+	err = c.Exec(ctx, "DROP TABLE IF EXISTS bare; CREATE TABLE bare (number bigint PRIMARY KEY, data bytea); ALTER TABLE bare ALTER data SET STORAGE EXTERNAL").Close()
 	if err == nil {
 		_, err = c.Prepare(ctx, "bare", "INSERT INTO bare VALUES ($1, $2)", nil)
 	}

@@ -37,8 +37,7 @@ func (p *Postgres) AddAsyncStandby(ctx context.Context) error {
 		if err := p.standby.set(ctx, "primary_slot_name", ""); err != nil {
 			return err
 		}
-		return p.primary.await(ctx, "SELECT count(*) = 2 FROM pg_stat_replication WHERE state = 'streaming' AND "+
-			"(application_name, sync_state) IN (('spare', 'async'), ('walreceiver', 'sync'))")
+		return p.primary.await(ctx, "SELECT count(*) = 2 FROM pg_stat_replication WHERE state = 'streaming' AND (application_name, sync_state) IN (('spare', 'async'), ('walreceiver', 'sync'))")
 	})
 }
 

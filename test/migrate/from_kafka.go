@@ -51,8 +51,7 @@ func fromKafka(t *trial) {
 	t.require(slices.Min(target.starts(expiringTopic)) > slices.Max(starts),
 		"retention has not moved the start of the copy")
 	stored := seeker.deliveries()[seeker.delivered-1]
-	t.require(epoch > 0 && stored.epoch > epoch, "the leader epoch went from %d to %d during the copy",
-		epoch, stored.epoch)
+	t.require(epoch > 0 && stored.epoch > epoch, "the leader epoch went from %d to %d during the copy", epoch, stored.epoch)
 	t.logf("the leader epoch was %d at the start; %s has stored %+v", epoch, seeker.name, stored)
 	m.checkLateWrite()
 	m.checkClose()

@@ -236,8 +236,7 @@ func (m *mishaps) restorePrimary() {
 	only := countMissing(after.topics[paymentsTopic], p.read(paymentsTopic, committed))
 	m.require(only == batchRecords, "only the standby has %d payments, want %d", only, batchRecords)
 	m.expectOmission("restored", restored,
-		fmt.Sprintf("the primary has lost what came after the backup, such as %d payments "+
-			"and the removal of an ACL; the standby has given up: %q", only, lost))
+		fmt.Sprintf("the primary has lost what came after the backup, such as %d payments and the removal of an ACL; the standby has given up: %q", only, lost))
 
 	saved := m.standby.ottla("consume " + paymentsTopic + " -o json --isolation-level read_committed")
 	m.expect(strings.Count(saved, `"offset"`) == sum(before.topics[paymentsTopic]).records,

@@ -58,8 +58,7 @@ func restoreTopics(brokers int) func(*trial) {
 		c.awaitEnd(live.side)
 		c.leave()
 		t.require(live.committed(reader, ordersTopic) > 0, "the group has lost its offset for %s", ordersTopic)
-		t.logf("%s has read each of the %d records of %s once, without leaving its group",
-			reader, c.delivered, ordersTopic)
+		t.logf("%s has read each of the %d records of %s once, without leaving its group", reader, c.delivered, ordersTopic)
 	}
 }
 

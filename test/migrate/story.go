@@ -62,8 +62,7 @@ func story(version string) func(*trial) {
 		app.awaitMore(100)
 		app.stop()
 		app.checkRecords(target.side)
-		t.logf("Ottla has each of the %d acknowledged records at its offset, %d of them from Kafka",
-			len(app.acknowledged()), onKafka)
+		t.logf("Ottla has each of the %d acknowledged records at its offset, %d of them from Kafka", len(app.acknowledged()), onKafka)
 		for _, c := range m.consumers {
 			before := c.delivered
 			c.awaitEnd(target.side)
@@ -181,8 +180,7 @@ func (l *leaker) checkRecords(s *side) {
 	want := l.acknowledged()
 	slices.Sort(stored)
 	slices.Sort(want)
-	l.require(slices.Equal(stored, want), "the %d stored records differ from the %d acknowledged ones",
-		len(stored), len(want))
+	l.require(slices.Equal(stored, want), "the %d stored records differ from the %d acknowledged ones", len(stored), len(want))
 	l.require(len(sum(views).producers) == len(want), "%d records have %d producers",
 		len(want), len(sum(views).producers))
 }

@@ -48,8 +48,7 @@ func Sources(root string, patches []Patch) (map[string]string, error) {
 			sources[p.File] = string(original)
 		}
 		if n := strings.Count(sources[p.File], p.Old); n != 1 {
-			return nil, fmt.Errorf("internal/%s contains %q %d times instead of once; update the patch %q",
-				p.File, p.Old, n, p.Name)
+			return nil, fmt.Errorf("internal/%s contains %q %d times instead of once; update the patch %q", p.File, p.Old, n, p.Name)
 		}
 		text := strings.NewReplacer("OLD", p.Old, "OFF", p.condition()).Replace(p.New)
 		sources[p.File] = strings.Replace(sources[p.File], p.Old, text, 1)

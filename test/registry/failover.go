@@ -73,8 +73,7 @@ func (l *lab) failover() {
 		got := must(brokers[i%3].SchemaByID(l.ctx, id)).Schema
 		l.require(got == g.schemas[id], "the id %d was returned for %s, but names %s", id, g.schemas[id], got)
 	}
-	log.Printf("%d kills of the leader; %d registrations returned %d ids, each of which still names its schema; "+
-		"%d got status 503, and the slowest took %v",
+	log.Printf("%d kills of the leader; %d registrations returned %d ids, each of which still names its schema; %d got status 503, and the slowest took %v",
 		kills, g.responses, len(g.ids), g.refused, g.slowest.Round(time.Millisecond))
 }
 

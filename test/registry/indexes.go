@@ -44,6 +44,5 @@ func (l *lab) checkIndexes(s *server, files int) {
 	l.require(records > 0 && len(shifted) > 0,
 		"the files cover %d records and %d shifted lookups", records, len(shifted))
 	l.require(slices.Equal(warned, shifted), "the broker warned of the lookups in %q, want %q", warned, shifted)
-	log.Printf("%d files: %d records are read as the type that was written; %d subjects with shifted lookups have a warning",
-		files, records, len(shifted))
+	log.Printf("%d files: %d records are read as the type that was written; %d subjects with shifted lookups have a warning", files, records, len(shifted))
 }

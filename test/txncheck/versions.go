@@ -33,8 +33,7 @@ func (l *load) countCommit(s *session) {
 }
 
 func (l *load) checkVersions() error {
-	fmt.Fprintf(l.out, "the writers committed %d transactions of version 1, and %d of version 2\n",
-		l.version1.Load(), l.version2.Load())
+	fmt.Fprintf(l.out, "the writers committed %d transactions of version 1, and %d of version 2\n", l.version1.Load(), l.version2.Load())
 	if l.version1.Load() == 0 || l.version2.Load() == 0 {
 		return errors.New("one version of transactions was not tested")
 	}

@@ -20,8 +20,7 @@ var shareKeys = slices.Concat(
 			Doc:     "The memory limit for the delivery state of the partitions that share groups are reading. At the limit, members get no new records until others are acknowledged. Idle state is kept on disk. In a cluster, the limit is divided by the number of volumes, and each gets at least 1 MiB.",
 		},
 		shareKey("max.size", number{"200", 1, 1000}, "The maximum number of members of a share group."),
-		shareKey("max.share.sessions", number{"2000", 1, 0},
-			"The maximum number of share sessions of a broker. A member has one with each broker that it reads from. It must be at least group.share.max.size."),
+		shareKey("max.share.sessions", number{"2000", 1, 0}, "The maximum number of share sessions of a broker. A member has one with each broker that it reads from. It must be at least group.share.max.size."),
 		{
 			Name:      "errors.deadletterqueue.topic.name.prefix",
 			Type:      String,

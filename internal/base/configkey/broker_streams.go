@@ -33,8 +33,7 @@ var streamsKeys = slices.Concat(
 				overriddenBy("streams.initial.rebalance.delay.ms")),
 		streamsKey("num.standby.replicas", number{"0", 0, 0},
 			"The number of standby tasks for each task with state."+overriddenBy("streams.num.standby.replicas")),
-		streamsKey("max.standby.replicas", number{"2", 0, 0},
-			"The highest value allowed for group.streams.num.standby.replicas and for the group configuration streams.num.standby.replicas."),
+		streamsKey("max.standby.replicas", number{"2", 0, 0}, "The highest value allowed for group.streams.num.standby.replicas and for the group configuration streams.num.standby.replicas."),
 		{
 			Name:         "group.streams.max.size",
 			Type:         Int,

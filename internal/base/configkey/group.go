@@ -20,8 +20,7 @@ const (
 var groupKeys = []Key{
 	groupNumber("consumer.heartbeat.interval.ms", versions.V0_1,
 		"Heartbeat interval for the group's members. Applies to the consumer group protocol."),
-	groupNumber("consumer.session.timeout.ms", versions.V0_1,
-		"Time without a heartbeat after which a member is removed from the group. Applies to the consumer group protocol."),
+	groupNumber("consumer.session.timeout.ms", versions.V0_1, "Time without a heartbeat after which a member is removed from the group. Applies to the consumer group protocol."),
 	{
 		Name: "consumer.assignment.interval.ms", Type: Int, Default: "0", Since: versions.V0_1,
 		Low:  Bound{"group.consumer.min.assignment.interval.ms", "0"},
@@ -170,8 +169,7 @@ func checkShareReset(value string) string {
 	if _, ok := ResetAge(value); ok {
 		return ""
 	}
-	return "Invalid value `" + value + "` for configuration share.auto.offset.reset. " +
-		"The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'."
+	return "Invalid value `" + value + "` for configuration share.auto.offset.reset. The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'."
 }
 
 // ResetAge parses a value of share.auto.offset.reset of the form "by_duration:" and an ISO 8601 duration. The duration

@@ -25,8 +25,7 @@ var removingTopicKeys = []Key{
 	{
 		Name: "cleanup.policy", Type: List, Default: "delete", Choices: []string{"compact", "delete"},
 		Removes: ByPolicy, MustAgree: true, Since: versions.V0_1,
-		Doc: "delete removes old segments according to retention.ms and retention.bytes. compact keeps the latest record for each key." +
-			" The two policies can be combined. With an empty list, no records are removed.",
+		Doc: "delete removes old segments according to retention.ms and retention.bytes. compact keeps the latest record for each key. The two policies can be combined. With an empty list, no records are removed.",
 	},
 	{
 		Name: "retention.ms", Type: Long, Default: "604800000", Min: -1,
@@ -128,8 +127,7 @@ var otherTopicKeys = []Key{
 	},
 	{
 		Name: "flush.messages", Type: Long, Default: "1", Min: 1, Since: versions.V0_1,
-		Doc: "Number of records after which the log is fsynced. With 1, each batch is fsynced before it is acknowledged with acks=all or visible to consumers." +
-			" With a store, and for internal topics, every batch is fsynced regardless of this value.",
+		Doc: "Number of records after which the log is fsynced. With 1, each batch is fsynced before it is acknowledged with acks=all or visible to consumers. With a store, and for internal topics, every batch is fsynced regardless of this value.",
 	},
 	{
 		Name: "flush.ms", Type: Long, Default: maxLong, Since: versions.V0_1,
@@ -160,8 +158,7 @@ var otherTopicKeys = []Key{
 	{
 		Name: "max.decompressed.message.bytes", Type: Int, Default: "2147483639", Min: 1, Max: 2147483639,
 		MustAgree: true, Since: versions.V0_6,
-		Doc: "Maximum size of each record of a compressed batch, after decompression. It applies only when the batch is produced." +
-			" The whole batch may decompress to 64 MiB or max.message.bytes, whichever is larger, and to at most 1 GiB.",
+		Doc: "Maximum size of each record of a compressed batch, after decompression. It applies only when the batch is produced. The whole batch may decompress to 64 MiB or max.message.bytes, whichever is larger, and to at most 1 GiB.",
 	},
 	{
 		Name: "max.message.bytes", Type: Int, Default: "1048588",

@@ -34,9 +34,7 @@ func newAssessmentCollector() *assessmentCollector {
 		return prometheus.NewDesc(prometheus.BuildFQName(namespace, "cluster", name), help, labels, nil)
 	}
 	return &assessmentCollector{
-		unfit: desc("broker_unfit",
-			"1 for a broker that is unfit for volumes, with a short name of the reason, and 0 for an online broker that is fit.",
-			"broker", "reason"),
+		unfit:       desc("broker_unfit", "1 for a broker that is unfit for volumes, with a short name of the reason, and 0 for an online broker that is fit.", "broker", "reason"),
 		differences: desc("setting_differences", "Settings on which the brokers disagree in a way that matters."),
 		difference: desc("setting_difference_info",
 			"1 for each setting on which the brokers disagree, with its key.", "difference"),

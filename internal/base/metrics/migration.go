@@ -38,11 +38,10 @@ func newMigration(r prometheus.Registerer) *Migration {
 		return prometheus.NewDesc(prometheus.BuildFQName(namespace, "migration", name), help, []string{"topic"}, nil)
 	}
 	m := &Migration{
-		lag:     describe("lag_offsets", "Offsets that the source had at the last contact and that are not copied. Absent while unknown."),
-		bytes:   describe("copied_bytes_total", "Bytes of the batches that were copied from the source."),
-		stalled: describe("stalled_seconds", "Time since the slowest partition last advanced or was seen caught up."),
-		standbyLag: describe("standby_lag_seconds",
-			"Age of the oldest record that a standby may lack, and would lose with its source. Only for copies with --standby."),
+		lag:        describe("lag_offsets", "Offsets that the source had at the last contact and that are not copied. Absent while unknown."),
+		bytes:      describe("copied_bytes_total", "Bytes of the batches that were copied from the source."),
+		stalled:    describe("stalled_seconds", "Time since the slowest partition last advanced or was seen caught up."),
+		standbyLag: describe("standby_lag_seconds", "Age of the oldest record that a standby may lack, and would lose with its source. Only for copies with --standby."),
 		omitted: prometheus.NewDesc(prometheus.BuildFQName(namespace, "migration", "omissions"),
 			"Topics, groups, ACLs or settings of the source that are selected, but fail to be copied. Absent if there are none.",
 			[]string{"kind"}, nil),

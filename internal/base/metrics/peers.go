@@ -15,11 +15,10 @@ type Peers struct {
 func newPeers() *Peers {
 	gauge := func(name, help string) prometheus.Gauge { return prometheus.NewGauge(gaugeOpts("", name, help)) }
 	return &Peers{
-		ContactAge: gauge("controller_contact_age_seconds",
-			"Time since this broker's copy of the catalog was last known to be complete. At 30 seconds, it stops accepting clients."),
-		Revision: gauge("catalog_revision", "Revision of this broker's copy of the topics, configuration, users, ACLs and quotas. It rises with each change."),
-		Volumes:  gauge("volumes_served", "Volumes that are open on this broker."),
-		Unserved: gauge("volumes_unserved", "Volumes that no broker serves. Only the controller counts them; other brokers report 0."),
+		ContactAge: gauge("controller_contact_age_seconds", "Time since this broker's copy of the catalog was last known to be complete. At 30 seconds, it stops accepting clients."),
+		Revision:   gauge("catalog_revision", "Revision of this broker's copy of the topics, configuration, users, ACLs and quotas. It rises with each change."),
+		Volumes:    gauge("volumes_served", "Volumes that are open on this broker."),
+		Unserved:   gauge("volumes_unserved", "Volumes that no broker serves. Only the controller counts them; other brokers report 0."),
 		calls: prometheus.NewCounterVec(counterOpts("peer", "calls_total",
 			"Calls that this broker has made to brokers of its cluster, by name and result."),
 			[]string{"call", "result"}),

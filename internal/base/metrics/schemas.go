@@ -17,8 +17,7 @@ func NewSchemas(m *Metrics, versions func() float64) *Schemas {
 	requestsOpts := counterOpts(subsystem, "requests_total",
 		"Requests that clients have sent to this broker's registry, by the class of the HTTP status.")
 	requests := prometheus.NewCounterVec(requestsOpts, []string{"status"})
-	versionsOpts := gaugeOpts(subsystem, "versions",
-		"Versions in the registry, including soft-deleted ones. It is 0 unless this broker leads the topic, and has loaded it.")
+	versionsOpts := gaugeOpts(subsystem, "versions", "Versions in the registry, including soft-deleted ones. It is 0 unless this broker leads the topic, and has loaded it.")
 	m.registry.MustRegister(requests, prometheus.NewGaugeFunc(versionsOpts, versions))
 	s := &Schemas{requests: map[int]prometheus.Counter{}}
 	for _, class := range []int{2, 4, 5} {

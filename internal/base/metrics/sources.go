@@ -52,10 +52,8 @@ func newSources(r prometheus.Registerer) *Sources {
 		living: describe("living", "Partition and producer id pairs active within producer.id.expiration.ms."),
 		sourceBirths: describe("source_births_per_second",
 			"Recent new producers per second, for the 10 most active sources.", "user", "client_id"),
-		sourceLiving: describe("source_living", "The part of ottla_producer_living that belongs to each of the 10 most active sources.",
-			"user", "client_id"),
-		sourceLeaked: describe("source_leaked", "Producers that an application created in the last 5 minutes if it leaks, else 0.",
-			"user", "client_id"),
+		sourceLiving: describe("source_living", "The part of ottla_producer_living that belongs to each of the 10 most active sources.", "user", "client_id"),
+		sourceLeaked: describe("source_leaked", "Producers that an application created in the last 5 minutes if it leaks, else 0.", "user", "client_id"),
 	}
 	r.MustRegister(a, a.births)
 	return a.add(&scope{})

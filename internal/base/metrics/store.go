@@ -60,8 +60,7 @@ func NewStore() *Store {
 		sent:       moved.WithLabelValues("sent"),
 		received:   moved.WithLabelValues("received"),
 	}
-	help := "1 on the controller, unless its store has failed for a minute. 0 on the other brokers, also while they serve partitions. " +
-		"If no broker reports 1, the cluster has no working controller."
+	help := "1 on the controller, unless its store has failed for a minute. 0 on the other brokers, also while they serve partitions. If no broker reports 1, the cluster has no working controller."
 	opts := prometheus.GaugeOpts{Namespace: namespace, Subsystem: "cluster", Name: "serves", Help: help}
 	serves := prometheus.NewGaugeFunc(opts, func() float64 {
 		if s.serves.Load() && s.Failing() < servesFailingMax {

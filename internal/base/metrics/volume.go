@@ -34,9 +34,8 @@ func newVolumes(r prometheus.Registerer) *volumes {
 		local:  gauge(sum, "local_bytes", "Size of this broker's local copy of the data in the shared store."),
 		deleteDelay: gauge(highest, "delete_delay_seconds",
 			"The value of store.delete.delay.ms that is in effect, in seconds."),
-		swept: gauge(lowest, "last_sweep_timestamp_seconds",
-			"Unix time of the last successful sweep, which lists the store and deletes the objects that are no longer needed. 0 if there was none since the takeover."),
-		size: gauge(sum, "size_bytes", "Size of the objects in the store at the last successful sweep. Absent if there was none since the takeover."),
+		swept: gauge(lowest, "last_sweep_timestamp_seconds", "Unix time of the last successful sweep, which lists the store and deletes the objects that are no longer needed. 0 if there was none since the takeover."),
+		size:  gauge(sum, "size_bytes", "Size of the objects in the store at the last successful sweep. Absent if there was none since the takeover."),
 	}
 }
 

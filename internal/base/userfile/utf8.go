@@ -23,8 +23,7 @@ func UTF8(b []byte) ([]byte, error) {
 		r, size := utf8.DecodeRune(text[at:])
 		if r == utf8.RuneError && size == 1 {
 			line, column := Position(text, at)
-			return nil, fmt.Errorf("line %d, column %d: the text has another encoding than UTF-8, "+
-				"such as Windows-1252; save the file in UTF-8", line, column)
+			return nil, fmt.Errorf("line %d, column %d: the text has another encoding than UTF-8, such as Windows-1252; save the file in UTF-8", line, column)
 		}
 		at += size
 	}

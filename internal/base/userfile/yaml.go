@@ -22,8 +22,7 @@ func YAMLFault(text []byte) error {
 		case bytes.ContainsRune(indentation, '\t'):
 			return fmt.Errorf("line %d is indented with a tab; YAML requires spaces", number)
 		case bytes.ContainsRune(indentation, '\u00a0'), bytes.Contains(line, []byte(":\u00a0")):
-			return fmt.Errorf("line %d has a non-breaking space, probably from a web page or word processor; replace it with a plain space",
-				number)
+			return fmt.Errorf("line %d has a non-breaking space, probably from a web page or word processor; replace it with a plain space", number)
 		}
 	}
 	return nil

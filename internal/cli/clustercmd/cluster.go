@@ -66,8 +66,7 @@ With --log, the command first tests that database, which the brokers can then us
 		// The notes come last, because the repair must precede the brokers' start.
 		defer inspect.PrintNotes(out, &inspect.Report{Notes: notes})
 		if db == nil && len(notes) == 0 {
-			output.PrintLine(out, "imported %[2]s into %[1]s; start brokers with: ottla serve --store %[1]s",
-				store, args[0])
+			output.PrintLine(out, "imported %[2]s into %[1]s; start brokers with: ottla serve --store %[1]s", store, args[0])
 			return nil
 		}
 		output.PrintLine(out, "imported %s into %s", args[0], store)
@@ -85,8 +84,7 @@ With --log, the command first tests that database, which the brokers can then us
 		if err != nil {
 			return fmt.Errorf("%w\nThe import is complete. Do not repeat it, but run `ottla cluster move-log`", err)
 		}
-		output.PrintLine(out, "the store is at level %d; start all brokers with the URL of the database as store.log",
-			moved.Level)
+		output.PrintLine(out, "the store is at level %d; start all brokers with the URL of the database as store.log", moved.Level)
 		return nil
 	})
 }
@@ -132,8 +130,7 @@ without the database, or with one that has lost rows, and says which commits it 
 				"exported %[1]s to %[2]s; check the copy with: ottla check %[2]s", store, o.Dir)
 		case errors.Is(err, clustertool.ErrNoDatabase), errors.Is(err, clustertool.ErrRowsLost),
 			errors.Is(err, clustertool.ErrDatabaseFailed):
-			err = fmt.Errorf("%w\nNothing was exported. To do without the commits that only the database has, use: --accept-loss --log ''",
-				err)
+			err = fmt.Errorf("%w\nNothing was exported. To do without the commits that only the database has, use: --accept-loss --log ''", err)
 		}
 		return err
 	}
@@ -156,8 +153,7 @@ func exportVerified(ctx context.Context, o clustertool.ExportOptions, w io.Write
 	}
 	err := clustertool.Export(ctx, o)
 	if errors.Is(err, disk.ErrDamaged) {
-		return fmt.Errorf("%w\nNothing was exported. Restore the object, or copy all intact records with --accept-loss",
-			err)
+		return fmt.Errorf("%w\nNothing was exported. Restore the object, or copy all intact records with --accept-loss", err)
 	}
 	return err
 }
@@ -210,8 +206,7 @@ func onStore(env *cmdenv.Env, cmd *cobra.Command, do storeAction) *cobra.Command
 			if cmd.Name() == "status" {
 				hint = "\nTo list the running brokers without access to the store, use `ottla broker list`."
 			}
-			return exit.Usagef("specify the store: --store %s, or --store DIRECTORY, or set %s%s",
-				bucketLocations, storeVariable, hint)
+			return exit.Usagef("specify the store: --store %s, or --store DIRECTORY, or set %s%s", bucketLocations, storeVariable, hint)
 		}
 		if strings.HasPrefix(store, "postgres://") || strings.HasPrefix(store, "postgresql://") {
 			// Later errors would show the password.

@@ -52,8 +52,7 @@ it again to see their progress.`,
 			},
 			Progress: func(ready int, stalled time.Duration) {
 				if stalled > 0 {
-					output.PrintLine(progress, "no progress for %s, still waiting; see `ottla cluster status` and the brokers' logs",
-						stalled)
+					output.PrintLine(progress, "no progress for %s, still waiting; see `ottla cluster status` and the brokers' logs", stalled)
 				} else {
 					output.PrintLine(progress, "%d of %d volumes are ready", ready, volumes)
 				}
@@ -89,8 +88,7 @@ func printGrowPlan(w io.Writer, store string, p clustertool.GrowPlan) {
 			p.To, p.Brokers, p.To/p.Brokers+1, p.To/p.Brokers)
 	}
 	for _, key := range p.Exceeded {
-		output.PrintLine(w, "Memory: %s is below the minimum for %d volumes. A broker that serves them all uses %d MiB for it.",
-			key, p.To, p.MemoryBytes>>20)
+		output.PrintLine(w, "Memory: %s is below the minimum for %d volumes. A broker that serves them all uses %d MiB for it.", key, p.To, p.MemoryBytes>>20)
 	}
 	if p.From == 1 {
 		output.PrintLine(w, "A single broker cannot serve an export of several volumes.")

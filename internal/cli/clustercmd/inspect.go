@@ -139,8 +139,7 @@ func printClusterStatus(w io.Writer, s *clustertool.ClusterStatus) {
 		output.PrintLine(w, "erasure is held up: %s", phrase.Typed(problem))
 	}
 	for _, delay := range s.Erasure.Delays {
-		output.PrintLine(w, "erasure is delayed, because only what all brokers would delete is deleted: %s",
-			phrase.Typed(delay))
+		output.PrintLine(w, "erasure is delayed, because only what all brokers would delete is deleted: %s", phrase.Typed(delay))
 	}
 	requests := "unknown"
 	if s.Cost.Seconds > 0 {
@@ -246,8 +245,7 @@ transaction with its coordinator. They differ only if one has lost commits.`,
 			err = report.CompareStore(cmd.Context(), o)
 		}
 		if errors.Is(err, disk.ErrDamaged) {
-			err = fmt.Errorf("%w\nRestore the object, or copy all intact records with: ottla cluster export DIR --accept-loss",
-				err)
+			err = fmt.Errorf("%w\nRestore the object, or copy all intact records with: ottla cluster export DIR --accept-loss", err)
 		}
 		if err != nil {
 			report.Oldest = inspect.Unverified
@@ -320,8 +318,7 @@ cluster is unavailable. --undo allows the broker to serve again.`,
 			}
 			output.PrintLine(cmd.OutOrStdout(), "broker %d may serve again%s", id, of)
 		} else {
-			output.PrintLine(cmd.OutOrStdout(), "broker %d will hand over within a few seconds if it is serving. It remains a standby until you run: ottla cluster drain %d --undo --store %s",
-				id, id, store)
+			output.PrintLine(cmd.OutOrStdout(), "broker %d will hand over within a few seconds if it is serving. It remains a standby until you run: ottla cluster drain %d --undo --store %s", id, id, store)
 		}
 		return nil
 	})

@@ -22,19 +22,14 @@ import (
 // The broker's key for the URL of the database, and its environment variable.
 const logKey, logVariable = "store.log", "OTTLA_STORE_LOG"
 
-const noStandbyWarning = "warning: the database has no synchronous standby, so its failover or loss can lose up to a minute " +
-	"of acknowledged records, unless your provider replicates its storage synchronously; if so, add " +
-	"synchronous_storage=true to the URL of each broker"
+const noStandbyWarning = "warning: the database has no synchronous standby, so its failover or loss can lose up to a minute of acknowledged records, unless your provider replicates its storage synchronously; if so, add synchronous_storage=true to the URL of each broker"
 
 // restartEffect describes what a restart does to a server that hides its timeline.
 func restartEffect(synchronous bool) string {
 	if synchronous {
-		return "the server hides its timeline, so each restart counts as a failover: a dead broker's volumes then " +
-			"continue unless rows are missing, and report a possible loss"
+		return "the server hides its timeline, so each restart counts as a failover: a dead broker's volumes then continue unless rows are missing, and report a possible loss"
 	}
-	return "warning: the server hides its timeline, so even a restart can stop a dead broker's volumes. " +
-		"synchronous_storage=true prevents that, also afterwards. It is false for a restore, a failover between regions, " +
-		"or one to an asynchronous replica"
+	return "warning: the server hides its timeline, so even a restart can stop a dead broker's volumes. synchronous_storage=true prevents that, also afterwards. It is false for a restore, a failover between regions, or one to an asynchronous replica"
 }
 
 // onlyFlags is like NoArgs, but does not repeat the argument, which may be the URL of a database.
@@ -164,8 +159,7 @@ func printTails(w io.Writer, s *clustertool.ClusterStatus, wanted bool) {
 		output.PrintLine(w, "log: the newest commits are in a database")
 		output.PrintLine(w, "  the store is not complete without it for %s", volumeList(open))
 		if len(l.NotMoved) > 0 && s.Level < versions.LogSwitch.Level() {
-			output.PrintLine(w, "  not moved: %s; stop the brokers, and run `ottla cluster move-log` again",
-				volumeList(l.NotMoved))
+			output.PrintLine(w, "  not moved: %s; stop the brokers, and run `ottla cluster move-log` again", volumeList(l.NotMoved))
 		} else if len(l.NotMoved) > 0 {
 			output.PrintLine(w, "  the store is complete for %s", volumeList(l.NotMoved))
 		}
@@ -174,8 +168,7 @@ func printTails(w io.Writer, s *clustertool.ClusterStatus, wanted bool) {
 		}
 	}
 	if former := s.Log.FormerRows; len(former) > 0 {
-		output.PrintLine(w, "  a database may still have former rows of %s, which hold up erasure; if it is gone, run: ottla cluster forget-database",
-			volumeList(former))
+		output.PrintLine(w, "  a database may still have former rows of %s, which hold up erasure; if it is gone, run: ottla cluster forget-database", volumeList(former))
 	}
 }
 
@@ -198,8 +191,7 @@ func printLog(w io.Writer, s *clustertool.ClusterStatus) {
 	case c.Problem != "":
 		output.PrintLine(w, "  this command: %s", strings.Join(strings.Fields(c.Problem), " "))
 	default:
-		output.PrintLine(w, "  this command: PostgreSQL %s at %s accepts writes, and fits the log in the store",
-			c.Version, c.Address)
+		output.PrintLine(w, "  this command: PostgreSQL %s at %s accepts writes, and fits the log in the store", c.Version, c.Address)
 	}
 	switch {
 	case !wanted:

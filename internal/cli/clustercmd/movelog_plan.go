@@ -18,8 +18,7 @@ func printServer(w io.Writer, s *clustertool.DatabaseServer) {
 	if s.SynchronousStandby {
 		standby = "with"
 	}
-	output.PrintLine(w, "The database is PostgreSQL %s at %s, %s a synchronous standby. It has completed a durable write.",
-		s.Version, s.Address, standby)
+	output.PrintLine(w, "The database is PostgreSQL %s at %s, %s a synchronous standby. It has completed a durable write.", s.Version, s.Address, standby)
 	if !s.SynchronousStandby {
 		output.PrintLine(w, noStandbyWarning)
 	}
@@ -73,16 +72,14 @@ func warnOfFailover(w io.Writer, store string) {
 
 // warnOfMove is for tying a store at level 2 to the database.
 func warnOfMove(w io.Writer, store string) {
-	output.PrintLine(w, "This moves the log of %s into it. Brokers without store.log, and older versions, can then no longer use the store.",
-		store)
+	output.PrintLine(w, "This moves the log of %s into it. Brokers without store.log, and older versions, can then no longer use the store.", store)
 	output.PrintLine(w, "The way back is `ottla cluster upgrade`, after which the database is optional.")
 }
 
 // warnOfRepair is for making the volumes agree after an earlier loss.
 func warnOfRepair(w io.Writer, store string, p clustertool.MovePlan) {
 	if len(p.Continued) > 0 {
-		output.PrintLine(w, "The rows of this former primary are kept, except for those of %s, which continued without them.",
-			volumeList(p.Continued))
+		output.PrintLine(w, "The rows of this former primary are kept, except for those of %s, which continued without them.", volumeList(p.Continued))
 	} else {
 		output.PrintLine(w, "The volumes differ, because one has lost commits earlier. No server can bring those back.")
 	}
@@ -95,15 +92,12 @@ func warnOfRepair(w io.Writer, store string, p clustertool.MovePlan) {
 func printCauseOfLoss(w io.Writer, p clustertool.MovePlan) {
 	switch {
 	case lostWithoutDatabase(p):
-		output.PrintLine(w, "The store lacks the rows of %s, and no database was given. If a server has them, give its URL instead.",
-			volumeList(p.Lost))
+		output.PrintLine(w, "The store lacks the rows of %s, and no database was given. If a server has them, give its URL instead.", volumeList(p.Lost))
 	case lossIsUnproven(p):
-		output.PrintLine(w, "This server has had a failover, so it may lack the last acknowledged commits of %s.",
-			volumeList(p.Unproven))
+		output.PrintLine(w, "This server has had a failover, so it may lack the last acknowledged commits of %s.", volumeList(p.Unproven))
 		output.PrintLine(w, "If the former primary still has its disk, run this command with that server instead, and without --accept-loss.")
 	case len(p.Lost) > 0:
-		output.PrintLine(w, "The database lacks the rows of %s. If another server has them, use that one instead.",
-			volumeList(p.Lost))
+		output.PrintLine(w, "The database lacks the rows of %s. If another server has them, use that one instead.", volumeList(p.Lost))
 		if p.Level < versions.LogSwitch.Level() {
 			output.PrintLine(w, "If each server lacks some, first start a broker with the promoted standby. It saves the rows that fit, and exits.")
 			output.PrintLine(w, "Then run this command with the former primary.")
@@ -118,8 +112,7 @@ func printCauseOfLoss(w io.Writer, p clustertool.MovePlan) {
 // warnOfLoss is for continuing without the missing rows.
 func warnOfLoss(w io.Writer, store string, p clustertool.MovePlan) {
 	printRepairs(w, p)
-	output.PrintLine(w, "This makes %s continue without the missing rows, and cannot be undone. Their commits are lost for good.",
-		store)
+	output.PrintLine(w, "This makes %s continue without the missing rows, and cannot be undone. Their commits are lost for good.", store)
 	output.PrintLine(w, "They are at most those of each volume's last minute, and there are none after a clean stop of all brokers.")
 	output.PrintLine(w, endsTransactions)
 }

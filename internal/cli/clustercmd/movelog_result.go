@@ -28,8 +28,7 @@ func printVolumeResults(w io.Writer, m clustertool.Moved) {
 		output.PrintLine(w, "volume %d: %s", t.Number, tailTexts[t.State])
 	}
 	if clustertool.AnyTailIs(m.Tails, clustertool.Saved) || clustertool.AnyTailIs(m.Tails, clustertool.Doubtful) {
-		output.PrintLine(w, "another server may have copies of these rows, so erasure waits until a broker has used this database; "+
-			"if none will, run: ottla cluster forget-database")
+		output.PrintLine(w, "another server may have copies of these rows, so erasure waits until a broker has used this database; if none will, run: ottla cluster forget-database")
 	}
 	if m.Accepted != nil {
 		printLosses(w, m.Accepted.Volumes, m.Level)
@@ -46,11 +45,9 @@ func printMoveOutcome(w io.Writer, store string, m clustertool.Moved) {
 		printEndedTransactions(w, m.Accepted)
 		printAfterLoss(w, store, m.Level)
 	case clustertool.AnyTailIs(m.Tails, clustertool.Doubtful):
-		output.PrintLine(w, "%s is complete, but may have lost its last commits; transactions are unchanged, and may be torn",
-			store)
+		output.PrintLine(w, "%s is complete, but may have lost its last commits; transactions are unchanged, and may be torn", store)
 	case m.Level >= versions.LogSwitch.Level():
-		output.PrintLine(w, "no rows are missing, and transactions are unchanged; the brokers of %s use the database that store.log names",
-			store)
+		output.PrintLine(w, "no rows are missing, and transactions are unchanged; the brokers of %s use the database that store.log names", store)
 	case m.Changed:
 		output.PrintLine(w, "the log of %s is now in the database; start all brokers with its URL as store.log", store)
 	default:
@@ -59,11 +56,9 @@ func printMoveOutcome(w io.Writer, store string, m clustertool.Moved) {
 }
 
 func printEndedTransactions(w io.Writer, a *node.AcceptedLoss) {
-	output.PrintLine(w, "open transactions, counted for each partition: %d committed, %d aborted",
-		a.Committed, a.Aborted)
+	output.PrintLine(w, "open transactions, counted for each partition: %d committed, %d aborted", a.Committed, a.Aborted)
 	if a.Corrupt > 0 {
-		output.PrintLine(w, "%d partitions are corrupt, and may have hanging transactions; run: ottla cluster check",
-			a.Corrupt)
+		output.PrintLine(w, "%d partitions are corrupt, and may have hanging transactions; run: ottla cluster check", a.Corrupt)
 	}
 }
 
@@ -77,8 +72,7 @@ func printLosses(w io.Writer, all []clustertool.Loss, level int) {
 		case l.Complete && level >= versions.LogSwitch.Level():
 			output.PrintLine(w, "volume %d: %s", l.Number, tailTexts[clustertool.Complete])
 		case l.Rows:
-			output.PrintLine(w, "volume %d: saved the rows that the database had; if it had lost later ones, %s may be lost",
-				l.Number, since)
+			output.PrintLine(w, "volume %d: saved the rows that the database had; if it had lost later ones, %s may be lost", l.Number, since)
 		default:
 			output.PrintLine(w, "volume %d: the database had no usable rows; %s may be lost", l.Number, since)
 		}
@@ -90,8 +84,7 @@ func printAfterLoss(w io.Writer, store string, level int) {
 		output.PrintLine(w, "%s now continues with this database; start all brokers with its URL as store.log.", store)
 		output.PrintLine(w, "At level 2, the store does not show whether the brokers had saved all rows when they stopped.")
 	} else {
-		output.PrintLine(w, "%s now continues without the missing rows; start the brokers with any database, or none.",
-			store)
+		output.PrintLine(w, "%s now continues without the missing rows; start the brokers with any database, or none.", store)
 		output.PrintLine(w, "Erasure does not reach the missing rows. If a server still has them, drop its table ottla_log, unless a cluster uses it.")
 	}
 	output.PrintLine(w, "The volumes may end at different moments, so transactions may be torn, and groups may read records again.")

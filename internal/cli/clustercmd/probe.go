@@ -68,16 +68,13 @@ func printProbe(w io.Writer, r *clustertool.ProbeResult) {
 	}
 	if c := r.Clients; c != nil {
 		output.PrintLine(w, "clients with default settings, estimated for a commit every %.1f ms:", c.CommitMillis)
-		output.PrintLine(w, "  an acknowledgement takes %.1f ms on an idle volume, and up to %.1f ms on a busy one",
-			c.IdleAckMillis, c.BusyAckMillis)
+		output.PrintLine(w, "  an acknowledgement takes %.1f ms on an idle volume, and up to %.1f ms on a busy one", c.IdleAckMillis, c.BusyAckMillis)
 		output.PrintLine(w, "  a Java producer writes at most %.2f MB/s to a partition", c.PartitionBytesPerSecond/1e6)
-		output.PrintLine(w, "  a client that waits for each record or offset commit gets at most %.1f a second",
-			c.WaitsPerSecond)
+		output.PrintLine(w, "  a client that waits for each record or offset commit gets at most %.1f a second", c.WaitsPerSecond)
 		output.PrintLine(w, "  a producer completes about %.1f transactions a second", c.TransactionsPerSecond)
 	}
 	if c := r.Cost; c != nil {
-		output.PrintLine(w, "a volume that is never idle costs $%.2f a day in requests, and a stored GB $%.3f a month",
-			c.Requests, c.Prices.GBMonth)
+		output.PrintLine(w, "a volume that is never idle costs $%.2f a day in requests, and a stored GB $%.3f a month", c.Requests, c.Prices.GBMonth)
 		printPrices(w, c.Prices)
 	}
 	printBucket(w, r.Bucket)

@@ -16,8 +16,7 @@ func printRacks(w io.Writer, s *clustertool.ClusterStatus) {
 	case p != nil && len(p.Racks) > 0:
 		output.PrintLine(w, "preferred racks: %s", phrase.Typed(strings.Join(p.Racks, ", ")))
 		for _, name := range p.Unknown {
-			output.PrintLine(w, "no broker is in the preferred rack %q; compare store.preferred.racks with broker.rack",
-				name)
+			output.PrintLine(w, "no broker is in the preferred rack %q; compare store.preferred.racks with broker.rack", name)
 		}
 	case !slices.ContainsFunc(s.Brokers, func(b clustertool.BrokerStatus) bool { return b.Rack != "" }):
 	case p != nil:

@@ -48,16 +48,14 @@ no broker is running. You can interrupt it and run it again.`,
 			Level:    level,
 			Logger:   logger,
 			Confirm: func(from int) error {
-				output.PrintLine(progress, "This raises %s from level %d to level %d. There is no way back: versions that support only a lower "+
-					"level can no longer use it.", store, from, level)
+				output.PrintLine(progress, "This raises %s from level %d to level %d. There is no way back: versions that support only a lower level can no longer use it.", store, from, level)
 				if yes {
 					return nil
 				}
 				return askToContinue(env.Stdin, progress)
 			},
 			Waiting: func(id int32, version, address string) {
-				output.PrintLine(progress, "waiting for broker %d (version %s, at %s), which does not support level %d: stop it, or restart it "+
-					"with this version", id, version, address, level)
+				output.PrintLine(progress, "waiting for broker %d (version %s, at %s), which does not support level %d: stop it, or restart it with this version", id, version, address, level)
 			},
 		})
 		switch {

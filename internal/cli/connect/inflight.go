@@ -161,8 +161,7 @@ func (f *inflight) start(ctx context.Context, lost func(error), out io.Writer, l
 			case <-time.After(pause):
 			}
 			if what, _ := f.longest(); what != "" {
-				output.PrintLine(out, "ottla: still waiting for %s; the total time limit is %s (--timeout)",
-					what, ShortSpan(limit))
+				output.PrintLine(out, "ottla: still waiting for %s; the total time limit is %s (--timeout)", what, ShortSpan(limit))
 			}
 		}
 	}()

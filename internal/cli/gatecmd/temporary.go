@@ -82,8 +82,7 @@ func (o temporaryOptions) config(dir string) (*config.Config, error) {
 	}
 	for _, key := range []string{"log.dirs", "listeners", "store"} {
 		if v, _ := c.Lookup(key); v.Origin != config.FromPreset && v.Origin != config.FromDefault {
-			return nil, fmt.Errorf("--set cannot change %s, because the broker is temporary and on loopback; "+
-				"use --port, or start your own broker and pass --bootstrap", key)
+			return nil, fmt.Errorf("--set cannot change %s, because the broker is temporary and on loopback; use --port, or start your own broker and pass --bootstrap", key)
 		}
 	}
 	return c, nil

@@ -14,8 +14,7 @@ import (
 // checkCatalogEnd reports a catalog that has lost its newest changes, and a hold of removal.
 func (c *check) checkCatalogEnd() error {
 	if c.view.RemovalHeld() {
-		c.note("removal is held: retention, compaction and expiry are suspended. Start the broker, review the settings, and then run `%s`",
-			node.LiftHoldCommand)
+		c.note("removal is held: retention, compaction and expiry are suspended. Start the broker, review the settings, and then run `%s`", node.LiftHoldCommand)
 	}
 	if disk.IsOrdered(c.fs) { // Inspect has rejected an invalid end, and the store verifies that no commit is missing.
 		return nil
@@ -27,19 +26,15 @@ func (c *check) checkCatalogEnd() error {
 	c.catalogShort = end.Short
 	switch {
 	case c.report.Clean && !end.Intact():
-		c.problem(catalog.LogName, "the broker will not start: after a clean stop, the file %s",
-			node.CatalogLoss(end, c.dir))
+		c.problem(catalog.LogName, "the broker will not start: after a clean stop, the file %s", node.CatalogLoss(end, c.dir))
 	case end.InvalidBytes > 0 && !end.Short:
-		c.note("the catalog ends in an incomplete write of %d bytes; the next startup will truncate it",
-			end.InvalidBytes)
+		c.note("the catalog ends in an incomplete write of %d bytes; the next startup will truncate it", end.InvalidBytes)
 	case end.InvalidBytes > 0 && end.Reached == end.Revision+1: // The file may have been copied during its last write.
-		c.note("the catalog ends in an incomplete write of %d bytes; the next startup will truncate it, and hold removal, "+
-			"because that change had been acknowledged", end.InvalidBytes)
+		c.note("the catalog ends in an incomplete write of %d bytes; the next startup will truncate it, and hold removal, because that change had been acknowledged", end.InvalidBytes)
 	case end.Short:
 		c.problem(catalog.LogName, "the next startup will hold removal: the file %s", node.CatalogLoss(end, c.dir))
 	case end.MarkInvalid && c.report.Clean:
-		c.note("%s is corrupt, so it is unknown whether the catalog has its newest changes; the next startup will replace it",
-			catalog.EndName)
+		c.note("%s is corrupt, so it is unknown whether the catalog has its newest changes; the next startup will replace it", catalog.EndName)
 	}
 	return nil
 }
@@ -64,9 +59,7 @@ func AcceptCatalog(fsys disk.FS, dir string) (note string, err error) {
 	case err != nil:
 		return "", fmt.Errorf("failed to accept the catalog: %w", node.WithCatalogAdvice(err, dir))
 	case end.Intact():
-		return fmt.Sprintf("accepted %s at revision %d. If it is an older copy, repeat the later changes",
-			catalog.LogName, end.Revision), nil
+		return fmt.Sprintf("accepted %s at revision %d. If it is an older copy, repeat the later changes", catalog.LogName, end.Revision), nil
 	}
-	return fmt.Sprintf("accepted %s, which %v. Repeat the lost changes, especially removals of users and ACLs",
-		catalog.LogName, end), nil
+	return fmt.Sprintf("accepted %s, which %v. Repeat the lost changes, especially removals of users and ACLs", catalog.LogName, end), nil
 }

@@ -426,21 +426,16 @@ func (c *check) repairLog(dir string, checked *logcheck.Checked) ([]logcheck.Pro
 // adviseCorrupt adds a note with the operator's options for corrupt records, which cannot be repaired.
 func (c *check) adviseCorrupt(t catalog.TopicView, p catalog.PartitionView, file string) {
 	if disk.IsOrdered(c.fs) {
-		c.note("records of %s are corrupt or missing: restore the object, or accept their loss with `ottla cluster export DIR --accept-loss`",
-			p.Dir)
+		c.note("records of %s are corrupt or missing: restore the object, or accept their loss with `ottla cluster export DIR --accept-loss`", p.Dir)
 		return
 	}
 	partition := strings.TrimPrefix(p.Dir, t.Name+"-")
 	if t.StateOf != "" {
-		c.note("records of %s are corrupt or missing: restore the file from a backup. They hold the progress of "+
-			"share groups in %s-%s; keep the directory %s, which has a copy of it",
+		c.note("records of %s are corrupt or missing: restore the file from a backup. They hold the progress of share groups in %s-%s; keep the directory %s, which has a copy of it",
 			p.Dir, t.StateOf, partition, node.GroupsDir)
 		return
 	}
-	c.note("records of %s are corrupt and cannot be repaired: restore the file from a backup, or move consumers past them; "+
-		"`ottla dump %s` shows the offsets of the last readable batch, and "+
-		"`ottla group reset-offsets GROUP --topic %s:%s --to-offset OFFSET --execute` moves a group",
-		p.Dir, file, t.Name, partition)
+	c.note("records of %s are corrupt and cannot be repaired: restore the file from a backup, or move consumers past them; `ottla dump %s` shows the offsets of the last readable batch, and `ottla group reset-offsets GROUP --topic %s:%s --to-offset OFFSET --execute` moves a group", p.Dir, file, t.Name, partition)
 }
 
 // missingIndexes collects the indexes that segments lack.
@@ -465,8 +460,7 @@ func (c *check) strays() {
 	}
 	for _, name := range c.names {
 		if strings.HasSuffix(name, node.StraySuffix) {
-			c.note("%s was moved aside because it belongs to no topic, so clients cannot read its records; delete it if you do not need them",
-				name)
+			c.note("%s was moved aside because it belongs to no topic, so clients cannot read its records; delete it if you do not need them", name)
 			continue
 		}
 		if c.logs[name] != nil || deleting[name] || strings.HasSuffix(name, "-delete") {

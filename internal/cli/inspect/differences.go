@@ -42,8 +42,7 @@ func ExportDifferences(ctx context.Context, fsys disk.FS, dir string) (notes []s
 		notes = append(notes, d.Text)
 	}
 	if len(found.Differences) > 0 {
-		notes = append(notes, "the volumes differ, because one has lost commits. After the import, and before you start a "+
-			"broker, run `ottla cluster move-log --accept-loss` on the new store")
+		notes = append(notes, "the volumes differ, because one has lost commits. After the import, and before you start a broker, run `ottla cluster move-log --accept-loss` on the new store")
 	}
 	return notes
 }
@@ -51,8 +50,7 @@ func ExportDifferences(ctx context.Context, fsys disk.FS, dir string) (notes []s
 // checkRepair reports the evidence of a loss that one volume of a store has.
 func (r *Report) checkRepair(v clustertool.Inspected) error {
 	if v.Doubtful {
-		r.Notes = append(r.Notes, "the database has had a failover, so it may lack the newest commits of a dead broker. "+
-			"If this volume is not served, run `ottla cluster move-log` with the former primary")
+		r.Notes = append(r.Notes, "the database has had a failover, so it may lack the newest commits of a dead broker. If this volume is not served, run `ottla cluster move-log` with the former primary")
 	}
 	err := node.RefuseUnfinishedLoss(v.FS, v.Dir)
 	if errors.Is(err, node.ErrLossUnfinished) {

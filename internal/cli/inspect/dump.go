@@ -134,8 +134,7 @@ func dumpEntries(cold *coldstate.Store, num uint64, w io.Writer) error {
 			_, err = fmt.Fprintf(w, "  producer %d: %v: %x\n", pid, err, value)
 			return err
 		}
-		fmt.Fprintf(w, "  producer %d epoch: %d last seen: %d run before: %d batches:",
-			pid, e.Epoch, e.LastSeen, e.RunLength)
+		fmt.Fprintf(w, "  producer %d epoch: %d last seen: %d run before: %d batches:", pid, e.Epoch, e.LastSeen, e.RunLength)
 		for _, s := range e.Window() {
 			fmt.Fprintf(w, " sequences [%d,%d] offsets [%d,%d]",
 				s.BaseSequence, s.LastSequence, s.BaseOffset, s.LastOffset)

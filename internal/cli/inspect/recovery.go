@@ -32,8 +32,7 @@ func (c *check) simulateRecovery(ctx context.Context) error {
 	}
 	c.note("the last run did not stop cleanly; the next startup will recover the logs from their checkpoints")
 	if n, err := logcheck.JournalRecords(c.fs, c.dir); err == nil && n > 0 {
-		c.note("the journal holds %d commits that the next startup will replay into the partitions. That is normal after a kill or a power loss",
-			n)
+		c.note("the journal holds %d commits that the next startup will replay into the partitions. That is normal after a kill or a power loss", n)
 	}
 	ids := map[string][16]byte{}
 	for p, t := range partitions(c.view.Topics) {
@@ -102,16 +101,14 @@ func (c *check) checkTruncation(p catalog.PartitionView) error {
 	}
 	name := filepath.Join(p.Dir, cut.File)
 	if cut.Readable < 0 && cut.Flipped {
-		c.problem(name, "the batch at position %d has a flipped bit; the next startup will truncate the log there and "+
-			"discard %d bytes. Back up %s before you start the broker", cut.Position, cut.Bytes, p.Dir)
+		c.problem(name, "the batch at position %d has a flipped bit; the next startup will truncate the log there and discard %d bytes. Back up %s before you start the broker", cut.Position, cut.Bytes, p.Dir)
 		return nil
 	}
 	if cut.Readable < 0 {
 		c.torn = append(c.torn, fmt.Sprintf("%s (%d bytes)", name, cut.Bytes))
 		return nil
 	}
-	c.problem(name, "corrupt at position %d; the next startup will truncate the log there and discard %d bytes, "+
-		"including intact records from offset %d on. Back up %s before you start the broker",
+	c.problem(name, "corrupt at position %d; the next startup will truncate the log there and discard %d bytes, including intact records from offset %d on. Back up %s before you start the broker",
 		cut.Position, cut.Bytes, cut.Readable, p.Dir)
 	return nil
 }

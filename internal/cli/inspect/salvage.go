@@ -46,9 +46,7 @@ func (s *salvage) all(ctx context.Context) (*Report, error) {
 	}
 	if catalogErr != nil {
 		return &Report{Directory: dir, Notes: s.notes, share: share},
-			fmt.Errorf("everything else was salvaged, but the catalog cannot be rebuilt: %w. "+
-				"Copy %s from an earlier export into %s, and run: ottla check --repair %[3]s --accept-catalog",
-				catalogErr, catalog.LogName, dir)
+			fmt.Errorf("everything else was salvaged, but the catalog cannot be rebuilt: %w. Copy %s from an earlier export into %s, and run: ottla check --repair %[3]s --accept-catalog", catalogErr, catalog.LogName, dir)
 	}
 	report, err := Check(ctx, fsys, dir, true)
 	if err != nil {
@@ -153,11 +151,9 @@ func (s *salvage) log(name string, producers *coldstate.Store) error {
 func (s *salvage) noteLosses(name string, result logcheck.Salvaged) {
 	for _, loss := range result.Losses {
 		if loss.AtEnd && s.incomplete() {
-			s.note("LOST: %s, any records from offset %d on. The partition continues at offset %d",
-				name, loss.From, loss.To)
+			s.note("LOST: %s, any records from offset %d on. The partition continues at offset %d", name, loss.From, loss.To)
 		} else if loss.AtEnd {
-			s.note("LOST: %s, all records from offset %d on. Their number is unknown, so the partition continues at offset %d",
-				name, loss.From, loss.To)
+			s.note("LOST: %s, all records from offset %d on. Their number is unknown, so the partition continues at offset %d", name, loss.From, loss.To)
 		} else {
 			s.note("LOST: %s, offsets %d to %d", name, loss.From, loss.To-1)
 		}

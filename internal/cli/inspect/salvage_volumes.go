@@ -43,8 +43,7 @@ func SalvageAll(ctx context.Context, fsys disk.FS, copied []clustertool.Copied) 
 	for i, s := range all {
 		s.noteDamage()
 		if newest < 0 && s.damage.Total {
-			return nil, fmt.Errorf("nothing can be salvaged without %s; restore it, or import a backup",
-				someOf(s.damage.Objects))
+			return nil, fmt.Errorf("nothing can be salvaged without %s; restore it, or import a backup", someOf(s.damage.Objects))
 		}
 		if newest >= 0 && (views[i] == nil || s.incomplete()) {
 			from := all[newest].dir
@@ -116,16 +115,13 @@ func (s *salvage) removeIf(unwanted func(name string) bool) error {
 
 func (s *salvage) noteDamage() {
 	if s.rowsOmitted != "" {
-		s.note("LOST: any commits that only the database had, because %s. They are at most those of the last minute in which "+
-			"the volume was served, and none after a clean stop. Transactions may be torn", s.rowsOmitted)
+		s.note("LOST: any commits that only the database had, because %s. They are at most those of the last minute in which the volume was served, and none after a clean stop. Transactions may be torn", s.rowsOmitted)
 	}
 	switch objects := someOf(s.damage.Objects); {
 	case s.damage.Total:
-		s.note("LOST: all records, groups and transactions of this volume, because of missing or corrupt objects: %s",
-			objects)
+		s.note("LOST: all records, groups and transactions of this volume, because of missing or corrupt objects: %s", objects)
 	case s.damage.Commits > 0:
-		s.note("LOST: %s, because of missing or corrupt objects: %s. Later records were kept, but deleted records may be "+
-			"visible again", phrase.Plural(float64(s.damage.Commits), "commit", "commits"), objects)
+		s.note("LOST: %s, because of missing or corrupt objects: %s. Later records were kept, but deleted records may be visible again", phrase.Plural(float64(s.damage.Commits), "commit", "commits"), objects)
 	case objects != "":
 		s.note("an earlier checkpoint and the log have replaced missing or corrupt objects: %s", objects)
 	}

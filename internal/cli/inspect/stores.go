@@ -136,15 +136,13 @@ func (c *check) openScratch() (scratch *coldstate.Store, dir string, note []stri
 	}
 	scratch, dir, fallbackErr := c.openScratchIn(c.dir)
 	if fallbackErr != nil {
-		return nil, "", nil, fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w",
-			err)
+		return nil, "", nil, fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w", err)
 	}
 	// Add a note about the fallback, except when checking a cluster. In that case c.dir is only a temporary copy of the
 	// data in the object store.
 	if !disk.IsOrdered(c.fs) {
 		note = []string{
-			fmt.Sprintf("used %s for temporary files, because the temporary directory is unusable: %v. Set TMPDIR to use another directory",
-				dir, err),
+			fmt.Sprintf("used %s for temporary files, because the temporary directory is unusable: %v. Set TMPDIR to use another directory", dir, err),
 		}
 	}
 	return scratch, dir, note, nil
@@ -175,8 +173,7 @@ func (c *check) noteAbsentPartitions() {
 		return
 	}
 	slices.Sort(names)
-	c.note("these partitions have no directory, so they were either never written or lost (the store of producer entries is needed to find out which): %s",
-		someOf(names))
+	c.note("these partitions have no directory, so they were either never written or lost (the store of producer entries is needed to find out which): %s", someOf(names))
 }
 
 // compare calls the callback "one" for each partition of topics. It then calls "unknown" for every other partition that
@@ -220,11 +217,9 @@ func (c *check) compareProducers(ctx context.Context, audit *pidstore.Audit) err
 		}
 	})
 	if leftovers > 0 && c.catalogInDoubt() {
-		c.note("%s has entries of %d partitions that the catalog does not know; they are kept while removal is held",
-			node.ProducersDir, leftovers)
+		c.note("%s has entries of %d partitions that the catalog does not know; they are kept while removal is held", node.ProducersDir, leftovers)
 	} else if leftovers > 0 {
-		c.note("%s still has entries of %d deleted partitions, which is normal after a crash; the next startup will drop them",
-			node.ProducersDir, leftovers)
+		c.note("%s still has entries of %d deleted partitions, which is normal after a crash; the next startup will drop them", node.ProducersDir, leftovers)
 	}
 	return err
 }
@@ -238,11 +233,9 @@ func (c *check) comparePartition(audit *pidstore.Audit, p catalog.PartitionView)
 	log.Checkpoint = checkpoint.Offset
 	if checkpoint.Offset > log.end && !log.corrupt {
 		if c.exists(p) {
-			c.problem(p.Dir, "the log has lost records: the producer entries reach offset %d, but the log ends at %d",
-				checkpoint.Offset, log.end)
+			c.problem(p.Dir, "the log has lost records: the producer entries reach offset %d, but the log ends at %d", checkpoint.Offset, log.end)
 		} else {
-			c.problem(p.Dir, "the partition's directory is missing, although it had records up to offset %d",
-				checkpoint.Offset)
+			c.problem(p.Dir, "the partition's directory is missing, although it had records up to offset %d", checkpoint.Offset)
 		}
 		// Mark the log as corrupt, so that a repair keeps the producer entries. They are valid, and their checkpoint
 		// prevents the reuse of the lost offsets.
@@ -327,12 +320,10 @@ func (c *check) checkGroups(ctx context.Context) error {
 			"consumer group state is stored for a partition that does not exist (internal number %d)", num)
 	})
 	if leftovers > 0 {
-		c.note("%s still has the states of share groups in %d deleted partitions; the next startup will drop them",
-			node.GroupsDir, leftovers)
+		c.note("%s still has the states of share groups in %d deleted partitions; the next startup will drop them", node.GroupsDir, leftovers)
 	}
 	if internal > 0 {
-		c.note("%s still has entries of %d partitions of deleted internal topics; the next startup will drop them",
-			node.GroupsDir, internal)
+		c.note("%s still has entries of %d partitions of deleted internal topics; the next startup will drop them", node.GroupsDir, internal)
 	}
 	if err = errors.Join(err, c.groups.close()); err != nil {
 		return c.unlessCorrupt(&c.groups, err)
@@ -357,8 +348,7 @@ func (c *check) compareGroups(p catalog.PartitionView, t catalog.TopicView) erro
 	}
 	// If the cold store is ahead of the log, the log has lost records. Report that, and keep the store's entries.
 	if log := c.logs[p.Dir]; checkpoint.Offset > log.end && !log.corrupt {
-		c.problem(p.Dir, "the log has lost records: the store of consumer groups reaches offset %d, but the log ends at %d",
-			checkpoint.Offset, log.end)
+		c.problem(p.Dir, "the log has lost records: the store of consumer groups reaches offset %d, but the log ends at %d", checkpoint.Offset, log.end)
 	}
 	var wrong problemList
 	_, _, err = c.groups.cold.ScanBytes(p.Num, nil, nil, math.MaxInt, func(key, val []byte) ([]byte, error) {
@@ -388,12 +378,10 @@ func (c *check) repairStores() error {
 		case s.aside:
 			var name string
 			name, err = coldstate.MoveAside(c.fs, dir)
-			c.note("%s was renamed to %s. The next startup will rebuild it from the logs; state that is no longer in any log is lost",
-				s.name, filepath.Base(name))
+			c.note("%s was renamed to %s. The next startup will rebuild it from the logs; state that is no longer in any log is lost", s.name, filepath.Base(name))
 		case len(s.drop) > 0:
 			err = dropPartitions(c.fs, dir, s.drop)
-			c.note("%s: all entries of %d partitions were dropped. The next startup will rebuild them from the logs; state that is no longer in any log is lost",
-				s.name, len(s.drop))
+			c.note("%s: all entries of %d partitions were dropped. The next startup will rebuild them from the logs; state that is no longer in any log is lost", s.name, len(s.drop))
 		}
 		if err != nil {
 			return fmt.Errorf("repair of %s: %w", s.name, err)

@@ -207,11 +207,9 @@ func printDescribedProducers(
 		out[i] = describedProducer{id, found[i]}
 		switch {
 		case found[i] == nil && topic != "":
-			errs = append(errs, fmt.Errorf("producer %d: not found on topic %s, or its client is no longer recorded",
-				id, phrase.Typed(topic)))
+			errs = append(errs, fmt.Errorf("producer %d: not found on topic %s, or its client is no longer recorded", id, phrase.Typed(topic)))
 		case found[i] == nil:
-			errs = append(errs, fmt.Errorf("producer %d: unknown client: the id is not among the last 2 million that this cluster issued, or was issued just before a crash",
-				id))
+			errs = append(errs, fmt.Errorf("producer %d: unknown client: the id is not among the last 2 million that this cluster issued, or was issued just before a crash", id))
 		case f.Output == output.Text:
 			output.PrintLine(cmd.OutOrStdout(), "producer %d: %s", id, found[i])
 		}

@@ -64,8 +64,7 @@ func (m *migration) addFlags(p *pflag.FlagSet) {
 		p.BoolVar(&m.noQuotas, "no-quotas", false, "do not copy or compare quotas")
 		p.BoolVar(&m.standby, "standby", false, "keep copying new topics that match, ACLs and quotas, so that the source may die at any time")
 		p.StringVar(&m.as, "as", "", "restore the one selected topic of a backup under this name")
-		p.StringSliceVar(&m.accept, "accept", nil,
-			"with the value records, restore a topic whose source is known to lack records, or keep an unverified copy of a compacted topic")
+		p.StringSliceVar(&m.accept, "accept", nil, "with the value records, restore a topic whose source is known to lack records, or keep an unverified copy of a compacted topic")
 	}
 	if m.operation == migrate.Resume {
 		p.StringSliceVar(&m.accept, "accept", nil,
@@ -97,8 +96,7 @@ func (m *migration) request(p *pflag.FlagSet) (r migrate.Request, err error) {
 		var rate int64
 		if m.rate != "0" {
 			if rate, err = phrase.ParseSize(strings.TrimSuffix(m.rate, "/s")); err != nil || rate < migrateRateMin {
-				return r, fmt.Errorf("--rate %s: want a whole number with a unit, such as 50MB or 500KB, or 0 for no limit",
-					phrase.Typed(m.rate))
+				return r, fmt.Errorf("--rate %s: want a whole number with a unit, such as 50MB or 500KB, or 0 for no limit", phrase.Typed(m.rate))
 			}
 		}
 		r.BytesPerSecond = &rate

@@ -111,8 +111,7 @@ keep a standby in another region.
 			Example: "  ottla migrate " + string(c.operation) + c.example,
 			Args: func(_ *cobra.Command, args []string) error {
 				if len(args) > 0 {
-					return exit.Usagef("unexpected argument %q: select topics with --topics 'PATTERN', in quotes",
-						args[0])
+					return exit.Usagef("unexpected argument %q: select topics with --topics 'PATTERN', in quotes", args[0])
 				}
 				return nil
 			},
@@ -138,8 +137,7 @@ func (m *migration) run(cmd *cobra.Command) error {
 		return err
 	}
 	if request.Source != nil && len(request.Source.Secrets) > 0 && m.isExposed() {
-		m.PrintWarning("the source's credentials are sent to " + strings.Join(m.Seeds(), ",") + " without TLS; " +
-			"to protect them, use a listener with TLS, or run this command on the broker's machine")
+		m.PrintWarning("the source's credentials are sent to " + strings.Join(m.Seeds(), ",") + " without TLS; to protect them, use a listener with TLS, or run this command on the broker's machine")
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.Timeout)
 	defer cancel()

@@ -32,16 +32,14 @@ func (p migrationReport) printNextStep() {
 	case p.Error != "":
 		p.afterFailure()
 	case p.operation == migrate.Check && p.all(mayBeBackup) && p.withoutAccess().switches != p.switches:
-		p.paragraph("%s Nothing was changed. The source may serve a backup, so start without its ACLs and quotas:",
-			estimateWords(p.Estimate))
+		p.paragraph("%s Nothing was changed. The source may serve a backup, so start without its ACLs and quotas:", estimateWords(p.Estimate))
 		output.PrintLine(p.w, "  %s", p.withoutAccess().command(migrate.Start))
 		output.PrintLine(p.w, "Copy them too only if the source is a live cluster.")
 	case p.operation == migrate.Check:
 		p.paragraph("%s Nothing was changed. To start the copy, run:", estimateWords(p.Estimate))
 		p.suggest(migrate.Start)
 	case (p.operation == migrate.Start || p.operation == migrate.Resume) && len(p.inState(migrate.Copying)) > 0:
-		p.paragraph("%s being copied, and read-only here until the cut-over. To follow the copy, run:",
-			topicsAre(p.inState(migrate.Copying)))
+		p.paragraph("%s being copied, and read-only here until the cut-over. To follow the copy, run:", topicsAre(p.inState(migrate.Copying)))
 		p.suggest(migrate.Status)
 	case p.dryRun && len(p.inState(migrate.Copying, migrate.Stopped)) > 0:
 		p.paragraph("No difference stops the cut-over now. Nothing was changed. Stop the producers and consumers on the source, and run:")
@@ -99,8 +97,7 @@ func (p migrationReport) afterFailure() {
 		p.paragraph("%s open for writes.", topicsAre(names))
 	}
 	if names := p.inState(migrate.Closing); len(names) > 0 {
-		p.paragraph("%s closing: the copy has ended, and the broker will allow writes without another command.",
-			topicsAre(names))
+		p.paragraph("%s closing: the copy has ended, and the broker will allow writes without another command.", topicsAre(names))
 	}
 	if names := p.inState(migrate.Copying); len(names) > 0 {
 		p.paragraph("%s still read-only here, and the copy continues.", topicsAre(names))
@@ -124,13 +121,11 @@ func (p migrationReport) explainStopped() bool {
 	only.topics = nil
 	offersResume := func(t migrate.Topic) bool { return strings.Contains(t.Problem, "ottla migrate resume") }
 	if slices.ContainsFunc(p.Topics, offersResume) {
-		p.paragraph("%s stopped and read-only. If the source has lost nothing, as after an import, run:",
-			topicsAre(names))
+		p.paragraph("%s stopped and read-only. If the source has lost nothing, as after an import, run:", topicsAre(names))
 		output.PrintLine(p.w, "  ottla migrate resume --topics '.*'%s", p.targetWords())
 		output.PrintLine(p.w, "Otherwise the copy cannot continue. To keep its records, run:")
 	} else {
-		p.paragraph("%s stopped and read-only. A stopped copy cannot continue. To keep its records, run:",
-			topicsAre(names))
+		p.paragraph("%s stopped and read-only. A stopped copy cannot continue. To keep its records, run:", topicsAre(names))
 	}
 	output.PrintLine(p.w, "  %s", only.command(migrate.Finish, names...))
 	if p.all(isStandby) { // An abort could end the standby and its alerts, and hands _schemas to the registry.
@@ -172,8 +167,7 @@ func (p migrationReport) printCompleteness(selected func(migrate.Topic) bool) {
 	}
 	last := slices.MinFunc(topics, func(a, b migrate.Topic) int { return a.CompleteUntil.Compare(b.CompleteUntil) })
 	if last.CompleteUntil.IsZero() {
-		p.paragraph("The copy of %s is not known to have caught up, so it may lack records of any age.",
-			phrase.Typed(last.Name))
+		p.paragraph("The copy of %s is not known to have caught up, so it may lack records of any age.", phrase.Typed(last.Name))
 		return
 	}
 	p.printCompleteUntil(last.CompleteUntil)
@@ -186,8 +180,7 @@ func (p migrationReport) printCompleteness(selected func(migrate.Topic) bool) {
 }
 
 func (p migrationReport) printCompleteUntil(until time.Time) {
-	p.paragraph("The copies are complete until %s. Records that the source got later may be missing, "+
-		"and those that it deleted later may remain.", phrase.ClockSeconds(until))
+	p.paragraph("The copies are complete until %s. Records that the source got later may be missing, and those that it deleted later may remain.", phrase.ClockSeconds(until))
 }
 
 func (p migrationReport) afterFinish() {
@@ -274,13 +267,11 @@ func (p migrationReport) afterStatus() {
 	case len(closing) > 0:
 		p.paragraph("%s closing. The broker will allow writes without another command.", topicsAre(closing))
 	case some(func(t migrate.Topic) bool { return t.Problem == migrate.ErrPaused.Error() }):
-		p.paragraph("Paused copies stay as they are. To follow the source again, repeat their start. " +
-			"To open them for writes, see --force in `ottla migrate finish --help`.")
+		p.paragraph("Paused copies stay as they are. To follow the source again, repeat their start. To open them for writes, see --force in `ottla migrate finish --help`.")
 	case some(isRetried):
 		p.paragraph("The broker keeps retrying. The lag may be out of date. If the source is lost, see `ottla migrate finish --help`.")
 	case some(isDeletedOnSource):
-		p.paragraph("This cluster may have the only copy of a topic that the source has deleted. " +
-			"Before you delete it here, read docs/runbooks/migration-stuck.md.")
+		p.paragraph("This cluster may have the only copy of a topic that the source has deleted. Before you delete it here, read docs/runbooks/migration-stuck.md.")
 	case slices.ContainsFunc(p.Differences, blocksApartFromReaders):
 		if p.all(isStandby) {
 			p.paragraph("Remove the differences while the source runs. If it is lost, switch to the standby as in docs/operate/standby.md.")
@@ -288,8 +279,7 @@ func (p migrationReport) afterStatus() {
 			p.paragraph("Remove the differences that finish refuses before you stop the applications.")
 		}
 	case slices.ContainsFunc(p.Standbys, func(s migrate.Standby) bool { return len(s.Omissions) > 0 }):
-		p.paragraph("Remove the omissions while the source runs. " +
-			"If it is lost, switch to the standby as in docs/operate/standby.md.")
+		p.paragraph("Remove the omissions while the source runs. If it is lost, switch to the standby as in docs/operate/standby.md.")
 	case len(copying) > 0 && p.all(isRestore):
 		p.paragraph("To wait for the rest of the records, and open the topics for writes, run:")
 		p.suggest(migrate.Finish, copying...)

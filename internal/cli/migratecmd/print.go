@@ -143,11 +143,9 @@ func (p migrationReport) printDifferences() {
 		return lines(func(d migrate.Difference) bool { return d.Severity == s })
 	}
 	if p.operation == migrate.Resume {
-		p.section("Differences that resume refuses, unless --accept names their kind:",
-			lines(migrate.Difference.Blocks))
+		p.section("Differences that resume refuses, unless --accept names their kind:", lines(migrate.Difference.Blocks))
 	} else if p.operation != migrate.Finish || p.Error == "" { // That error lists them.
-		p.section("Differences that finish refuses, unless --accept names their kind:",
-			lines(migrate.Difference.Blocks))
+		p.section("Differences that finish refuses, unless --accept names their kind:", lines(migrate.Difference.Blocks))
 	}
 	p.section("Accepted differences:", lines(func(d migrate.Difference) bool { return d.Accepted }))
 	p.section("Differences that finish waits for, or removes:", of(migrate.Pending))

@@ -66,11 +66,9 @@ func (p migrationReport) printMissingOffsets(s migrate.Standby, claimed time.Tim
 	}
 	switch verified := s.Verified[migrate.OfOffsets]; {
 	case verified.IsZero():
-		output.PrintLine(p.w, "The newest copies may still lack the groups' offsets. "+
-			"After a switch, check each group with `ottla group describe` before its consumers start.")
+		output.PrintLine(p.w, "The newest copies may still lack the groups' offsets. After a switch, check each group with `ottla group describe` before its consumers start.")
 	case claimed.Sub(verified) > offsetsLossMax:
-		output.PrintLine(p.w, "The groups' offsets may be as old as %s. "+
-			"After a switch, their consumers read the records since then again.", phrase.ClockSeconds(verified))
+		output.PrintLine(p.w, "The groups' offsets may be as old as %s. After a switch, their consumers read the records since then again.", phrase.ClockSeconds(verified))
 	}
 }
 
@@ -126,8 +124,7 @@ func (p migrationReport) printCopiedUntil() {
 	}
 	last := slices.MinFunc(topics, func(a, b migrate.Topic) int { return a.CompleteUntil.Compare(b.CompleteUntil) })
 	if last.CompleteUntil.IsZero() {
-		output.PrintLine(p.w, "The copy of %s is not known to have caught up, so it may lack records of any age.",
-			phrase.Typed(last.Name))
+		output.PrintLine(p.w, "The copy of %s is not known to have caught up, so it may lack records of any age.", phrase.Typed(last.Name))
 		return
 	}
 	output.PrintLine(p.w, "Apart from that, the copies have the records from before %s.",
@@ -141,7 +138,6 @@ func (p migrationReport) printStandbyEnds() {
 			p.paragraph("The standby has ended, and so have its alerts.")
 			continue
 		}
-		p.paragraph("The standby continues, and reports each matching topic that it does not copy. " +
-			"To end it, finish or abort it with the patterns of its start, or with --topics '.*'.")
+		p.paragraph("The standby continues, and reports each matching topic that it does not copy. To end it, finish or abort it with the patterns of its start, or with --topics '.*'.")
 	}
 }

@@ -156,8 +156,7 @@ func (s Script) check(cmd *cobra.Command, names []string) (err error) {
 	case option == "topic" && n > 1:
 		return fmt.Errorf("kafka-%s.sh takes only one --topic; run it once for each topic", s.Name)
 	case option != "" && n > 0 && len(names) > n:
-		return fmt.Errorf("kafka-%s.sh ignores the argument %s, because each option takes one value; remove it",
-			s.Name, phrase.Typed(names[n]))
+		return fmt.Errorf("kafka-%s.sh ignores the argument %s, because each option takes one value; remove it", s.Name, phrase.Typed(names[n]))
 	case s.Name == Topics && s.count("delete-config") > 0:
 		return errors.New("kafka-topics.sh ignores --delete-config; use kafka-configs.sh, or `ottla topic alter --unset`")
 	case s.IsForGroups() && cmd.Name() != "describe" && s.count("offsets")+s.count("members") > 0:

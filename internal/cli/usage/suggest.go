@@ -105,8 +105,7 @@ func SuggestBrokerKey(refused error, keys []string) error {
 		meansRetention := key == "retention.ms" || retentionWords.MatchString(key)
 		isRejected := strings.HasSuffix(strings.TrimSuffix(refused.Error(), "]"), key)
 		if meansRetention && isRejected {
-			return fmt.Errorf("%w (did you mean log.retention.ms? It takes a duration with a unit, such as 7d)",
-				refused)
+			return fmt.Errorf("%w (did you mean log.retention.ms? It takes a duration with a unit, such as 7d)", refused)
 		}
 	}
 	return refused

@@ -114,8 +114,7 @@ func (s *Settings) checkAddresses() error {
 			if strings.ContainsAny(b, "\"'") {
 				return fmt.Errorf("%sbroker %d of the list: remove the quotes", place, i+1)
 			}
-			return fmt.Errorf("%sbroker %d of the list: want HOST:PORT, with a port from 1 to 65535; separate brokers with commas",
-				place, i+1)
+			return fmt.Errorf("%sbroker %d of the list: want HOST:PORT, with a port from 1 to 65535; separate brokers with commas", place, i+1)
 		}
 	}
 	return nil
@@ -150,8 +149,7 @@ func (s *Settings) protocol() (protocolSetting, error) {
 	for _, listener := range s.listeners {
 		switch {
 		case slices.Contains(protocols, listener) && out.protocol != "" && out.protocol != listener:
-			return protocolSetting{}, fmt.Errorf("%san address starts with %s://, but %s; remove one of them",
-				place, listener, out.description)
+			return protocolSetting{}, fmt.Errorf("%san address starts with %s://, but %s; remove one of them", place, listener, out.description)
 		case slices.Contains(protocols, listener) && !isGiven:
 			out = protocolSetting{listener, "another address uses " + listener, s.listenersFrom}
 		case !isGiven && resemblesProtocol(listener):

@@ -102,8 +102,7 @@ func (m *iam) credentials(ctx context.Context) (value aws.Credentials, err error
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return value, fmt.Errorf("timed out: no AWS credentials within %s; check STS and any credential_process",
-			awsWaitMax)
+		return value, fmt.Errorf("timed out: no AWS credentials within %s; check STS and any credential_process", awsWaitMax)
 	case err == nil && !awsauth.Valid(value):
 		return value, fmt.Errorf("the AWS credentials expired at %s", value.Expires.UTC().Format(time.RFC3339))
 	}
@@ -151,8 +150,7 @@ func (m *iam) presign(ctx context.Context, address string) (*url.URL, error) {
 		region = parts[1]
 	}
 	if region == "" {
-		return nil, fmt.Errorf("%s contains no region; use the host names that AWS has assigned%s",
-			address, m.regionHint)
+		return nil, fmt.Errorf("%s contains no region; use the host names that AWS has assigned%s", address, m.regionHint)
 	}
 	if m.name == "OAUTHBEARER" {
 		host = "kafka." + region + ".amazonaws.com"

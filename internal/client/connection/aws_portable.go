@@ -129,6 +129,5 @@ func (p Policy) checkAWSHost(address string) error {
 	if err == nil && !strings.Contains(host, "/") && slices.ContainsFunc(p.AWSHosts, admits) {
 		return nil
 	}
-	return fmt.Errorf("the source's address %.300q is not in this broker's migrate.aws.hosts; list all of the source's brokers there",
-		address)
+	return fmt.Errorf("the source's address %.300q is not in this broker's migrate.aws.hosts; list all of the source's brokers there", address)
 }

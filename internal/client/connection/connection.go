@@ -175,8 +175,7 @@ func (s *Settings) check() error {
 		if alternatives[key] != "" {
 			instead += "; " + alternatives[key]
 		}
-		return fmt.Errorf("%s is not supported, and cannot be ignored because it affects the connection: %s",
-			s.origin(key), instead)
+		return fmt.Errorf("%s is not supported, and cannot be ignored because it affects the connection: %s", s.origin(key), instead)
 	}
 	return nil
 }

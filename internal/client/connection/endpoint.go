@@ -111,11 +111,9 @@ func (e *endpoint) explain(ctx context.Context, err error) error {
 	untrusted, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
 	case ctx.Err() != nil, isNetwork && op.Timeout():
-		return fmt.Errorf("timed out: no complete response within %s; to wait longer, set %s",
-			e.timeout, keyReadTimeout)
+		return fmt.Errorf("timed out: no complete response within %s; to wait longer, set %s", e.timeout, keyReadTimeout)
 	case isUntrusted:
-		return fmt.Errorf("its certificate is not trusted (%w); set its CA with %s, or with the option ssl.truststore.location in sasl.jaas.config",
-			untrusted.Err, keyEndpointCA)
+		return fmt.Errorf("its certificate is not trusted (%w); set its CA with %s, or with the option ssl.truststore.location in sasl.jaas.config", untrusted.Err, keyEndpointCA)
 	case isNetwork:
 		return op
 	case errors.As(err, new(tls.RecordHeaderError)):

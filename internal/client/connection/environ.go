@@ -21,8 +21,7 @@ type misspelt struct {
 }
 
 func (m misspelt) Error() string {
-	return fmt.Sprintf("unknown environment variable %s: did you mean %s? If it is not meant for this command, unset it",
-		m.name, m.instead)
+	return fmt.Sprintf("unknown environment variable %s: did you mean %s? If it is not meant for this command, unset it", m.name, m.instead)
 }
 
 // Environ applies environment variables, given as NAME=VALUE. It supports names such as KAFKA_BOOTSTRAP_SERVERS and

@@ -84,8 +84,7 @@ func (s *Settings) properties(text []byte, place string) error {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		p := values[key]
 		if _, ok := canonical(key); ok && isReference(p.Value, has("config.providers")) {
-			return fmt.Errorf("line %d: %s refers to a config provider, which is not supported; put the value in the file, or pass it with -X",
-				p.Line, key)
+			return fmt.Errorf("line %d: %s refers to a config provider, which is not supported; put the value in the file, or pass it with -X", p.Line, key)
 		}
 		recognized := s.set(fromFile, key, p.Value, fmt.Sprintf("%sline %d: %s", place, p.Line, key))
 		if !recognized || key == "client.dns.lookup" {

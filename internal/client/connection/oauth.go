@@ -124,8 +124,7 @@ func (s *Settings) extensions(login userfile.JAAS) (map[string]string, error) {
 		if m := extensionPair.FindStringSubmatch(strings.TrimSpace(pair)); m != nil {
 			all[m[1]] = m[2]
 		} else if strings.TrimSpace(pair) != "" {
-			return nil, fmt.Errorf("%s: want NAME=VALUE, separated by commas, with only letters in a name",
-				s.origin(keyExtensions))
+			return nil, fmt.Errorf("%s: want NAME=VALUE, separated by commas, with only letters in a name", s.origin(keyExtensions))
 		}
 	}
 	if _, reserved := all["auth"]; reserved {
@@ -136,8 +135,7 @@ func (s *Settings) extensions(login userfile.JAAS) (map[string]string, error) {
 
 // checkGrant rejects the settings that ask for another way to obtain a token than the one that is implemented.
 func (s *Settings) checkGrant() error {
-	const instead = "only the client credentials grant with a secret is; " +
-		"otherwise, keep a token in a file, and set " + TokenURLKey + " to its file: URL"
+	const instead = "only the client credentials grant with a secret is; otherwise, keep a token in a file, and set " + TokenURLKey + " to its file: URL"
 	for _, key := range slices.Sorted(maps.Keys(grantKeys)) {
 		value := s.values[key]
 		switch {
@@ -163,8 +161,7 @@ func (s *Settings) endpoint(u *url.URL, login userfile.JAAS) (*endpoint, error) 
 	e := &endpoint{url: u}
 	e.id, e.secret, e.scope = s.clientCredentials(login)
 	if e.id == "" || e.secret == "" {
-		return nil, fmt.Errorf("a token endpoint requires the client's id and secret; set clientId and clientSecret in sasl.jaas.config, or %s and %s",
-			keyClientID, keyClientSecret)
+		return nil, fmt.Errorf("a token endpoint requires the client's id and secret; set clientId and clientSecret in sasl.jaas.config, or %s and %s", keyClientID, keyClientSecret)
 	}
 	encode, err := boolean(s.origin(keyURLEncode), cmp.Or(s.values[keyURLEncode], "false"))
 	if err != nil {
@@ -191,11 +188,9 @@ func (s *Settings) checkEndpointURL(u *url.URL) error {
 	case (u.Scheme != "https" && u.Scheme != "http") || u.Hostname() == "":
 		return fmt.Errorf("%s: want https://HOST/PATH or file:///PATH", s.origin(TokenURLKey))
 	case u.User != nil:
-		return fmt.Errorf("%s must not contain a user or a password; set the client's id and secret instead",
-			s.origin(TokenURLKey))
+		return fmt.Errorf("%s must not contain a user or a password; set the client's id and secret instead", s.origin(TokenURLKey))
 	case u.Scheme == "http" && !loopback.IsHost(strings.ToLower(u.Hostname())):
-		return fmt.Errorf("%s: %s would receive the client's secret unencrypted; use https, which only a loopback address may omit",
-			s.origin(TokenURLKey), shownURL(u))
+		return fmt.Errorf("%s: %s would receive the client's secret unencrypted; use https, which only a loopback address may omit", s.origin(TokenURLKey), shownURL(u))
 	}
 	return nil
 }
@@ -238,8 +233,7 @@ func (s *Settings) endpointSettings(login userfile.JAAS) (*Settings, error) {
 		origin := s.origin("sasl.jaas.config") + ": " + printable(option)
 		recognized := secured.set(fromFile, option, login.Options[option], origin)
 		if !recognized && !unneeded.MatchString(option) {
-			return nil, fmt.Errorf("%s is unknown, and may affect the connection to the token endpoint; correct or remove it",
-				origin)
+			return nil, fmt.Errorf("%s is unknown, and may affect the connection to the token endpoint; correct or remove it", origin)
 		}
 	}
 	if text := s.values[keyEndpointCAText]; text != "" {

@@ -110,8 +110,7 @@ func (o rpkOther) rejectMisplaced() error {
 		case spelling.Distance(name, "kafkaapi") <= 2:
 			return fmt.Errorf("line %d: unknown key %q: did you mean kafka_api?", value.Line, printable(key))
 		case value.Tag != "!!null" && slices.Contains([]string{"tls", "ssl", "sasl", "scram", "brokers"}, name):
-			return fmt.Errorf("line %d: %q has no effect here; move it under kafka_api, which accepts brokers, tls and sasl",
-				value.Line, printable(key))
+			return fmt.Errorf("line %d: %q has no effect here; move it under kafka_api, which accepts brokers, tls and sasl", value.Line, printable(key))
 		}
 	}
 	return nil

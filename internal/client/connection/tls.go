@@ -68,8 +68,7 @@ func (s *Settings) applyVersions(c *tls.Config) error {
 	has13 := slices.Contains(list, "TLSV1.3")
 	switch {
 	case !has12 && !has13:
-		return fmt.Errorf("%s must include TLSv1.2 or TLSv1.3; no other version is supported",
-			s.origin("ssl.enabled.protocols"))
+		return fmt.Errorf("%s must include TLSv1.2 or TLSv1.3; no other version is supported", s.origin("ssl.enabled.protocols"))
 	case !has13:
 		c.MaxVersion = tls.VersionTLS12
 	case !has12:

@@ -41,8 +41,7 @@ func unsecuredTokens(options map[string]string) (tokenSource, error) {
 		switch {
 		case !ours, slices.Contains(notClaims, kind):
 		case name == "iat", name == "exp":
-			return nil, fmt.Errorf("%s: this claim cannot be set; use %sLifetimeSeconds",
-				printable(option), unsecuredPrefix)
+			return nil, fmt.Errorf("%s: this claim cannot be set; use %sLifetimeSeconds", printable(option), unsecuredPrefix)
 		case kind == "StringClaim":
 			claims[name] = value
 		case kind == "NumberClaim":

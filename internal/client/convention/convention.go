@@ -65,8 +65,7 @@ func Of(
 	t.Err = cmp.Or(t.Err, err)
 	mayHaveMore := at.Partial || at.Pending > 0 || partitions > samplePartitionsMax
 	if t.Err == nil && len(t.sample) == 0 && mayHaveMore {
-		t.Err = fmt.Errorf("no committed record was found at the end of the first %d partitions",
-			min(partitions, samplePartitionsMax))
+		t.Err = fmt.Errorf("no committed record was found at the end of the first %d partitions", min(partitions, samplePartitionsMax))
 	}
 	t.usual = t.findPartitioner()
 	return t

@@ -134,14 +134,12 @@ func (t *Topic) CheckEncoding(e Encoding, key bool) string {
 				usual = other.Kind
 			}
 		}
-		return fmt.Sprintf("The %s is %s, but the newest %ss of %s are mostly %s. Consumers may fail to read it.",
-			name, e.Kind, name, t.name, usual)
+		return fmt.Sprintf("The %s is %s, but the newest %ss of %s are mostly %s. Consumers may fail to read it.", name, e.Kind, name, t.name, usual)
 	}
 	own := e.Ref.TypeName()
 	isOther := func(other Encoding) bool { return other.Ref.TypeName() != "" && other.Ref.TypeName() != own }
 	if own != "" && len(all) > 0 && !slices.ContainsFunc(all, func(other Encoding) bool { return !isOther(other) }) {
-		return fmt.Sprintf("The %s has the type %.200q, which none of the newest %ss of %s has.",
-			name, own, name, t.name)
+		return fmt.Sprintf("The %s has the type %.200q, which none of the newest %ss of %s has.", name, own, name, t.name)
 	}
 	return ""
 }

@@ -72,13 +72,11 @@ func (t *Topic) CheckPartition(key []byte, partition int32) string {
 	usual, _ := t.Place(key)
 	switch isKnown := len(t.keys[string(key)]) > 0; {
 	case !isKnown && t.usual == nil:
-		return fmt.Sprintf("The keys of %s follow no known partitioner, so this key may belong in another partition.",
-			t.name) + effect
+		return fmt.Sprintf("The keys of %s follow no known partitioner, so this key may belong in another partition.", t.name) + effect
 	case usual == partition:
 		return ""
 	case isKnown:
-		return fmt.Sprintf("This key has records in partition %d of %s, but this one goes to partition %d.",
-			usual, t.name, partition) + effect
+		return fmt.Sprintf("This key has records in partition %d of %s, but this one goes to partition %d.", usual, t.name, partition) + effect
 	}
 	return fmt.Sprintf("The keys of %s are placed as in %s, so this key belongs in partition %d, not %d.",
 		t.name, t.usual.name, usual, partition) + effect

@@ -182,8 +182,7 @@ func (c *Client) replace(ctx context.Context, r Resource, changes []kadm.AlterCo
 		switch {
 		case !s.Own || changed:
 		case s.Value == nil:
-			return fmt.Errorf("%s has a secret value that this change would erase, because Apache Kafka before 2.3 replaces the whole configuration; set it again in the same command",
-				s.Name)
+			return fmt.Errorf("%s has a secret value that this change would erase, because Apache Kafka before 2.3 replaces the whole configuration; set it again in the same command", s.Name)
 		default:
 			one.Configs = append(one.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: s.Name, Value: s.Value})
 		}

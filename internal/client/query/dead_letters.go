@@ -44,8 +44,7 @@ func WaitingLetters(positions []Position) int64 {
 }
 
 // hiddenCause replaces a cause that the broker withholds.
-const hiddenCause = "the broker reports the cause only to users with DESCRIBE_CONFIGS on the group " +
-	"and DESCRIBE on its dead-letter topic"
+const hiddenCause = "the broker reports the cause only to users with DESCRIBE_CONFIGS on the group and DESCRIBE on its dead-letter topic"
 
 // BlockedLetters returns why the broker has failed to write the group's waiting dead letters. It returns "" if no
 // partition reports a failure. Only Ottla does.
@@ -129,8 +128,7 @@ func (t *DeadLetterTopic) setProblem(broker, topic []Config, err error) {
 	case invalidName:
 		t.Problem = "the name is not a valid topic name"
 	case !strings.HasPrefix(t.Name, prefix):
-		t.Problem = fmt.Sprintf("the name does not start with %q, as the broker's %s requires",
-			prefix, deadLetterPrefixKey)
+		t.Problem = fmt.Sprintf("the name does not start with %q, as the broker's %s requires", prefix, deadLetterPrefixKey)
 	case t.Missing && !isTrue(broker, deadLetterCreateKey):
 		t.Problem = "the topic does not exist; create it with the setting " + deadLetterEnableKey + "=true"
 	case err == nil && !isTrue(topic, deadLetterEnableKey):

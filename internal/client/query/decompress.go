@@ -65,8 +65,7 @@ func (u *hugeDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType
 	}
 	out, err := batch.DecompressExactly(int8(codec), src, min(u.limit, debug.SetMemoryLimit(-1)/hugeMemoryParts))
 	if decodedBytes(out) > decompressedBytesMax {
-		return nil, fmt.Errorf("the batch has so many records and headers that they exceed %d MiB",
-			decompressedBytesMax>>20)
+		return nil, fmt.Errorf("the batch has so many records and headers that they exceed %d MiB", decompressedBytesMax>>20)
 	}
 	return out, err
 }

@@ -213,8 +213,7 @@ func (r *reader) deliver(
 	} else if errors.Is(err, kerr.CorruptMessage) {
 		return fmt.Errorf("partition %d: the batch at offset %d is corrupt: %w", c.partition, c.next, err)
 	} else if errors.Is(err, kerr.KafkaStorageError) {
-		return fmt.Errorf("partition %d: the batch at offset %d is corrupt, or the broker's storage fails; see the broker's log: %w",
-			c.partition, c.next, err)
+		return fmt.Errorf("partition %d: the batch at offset %d is corrupt, or the broker's storage fails; see the broker's log: %w", c.partition, c.next, err)
 	} else if err != nil {
 		return err
 	}

@@ -59,8 +59,7 @@ func (c *Client) groupTags(ctx context.Context, d *GroupDetail) (*kmsg.Tags, err
 func (d *GroupDetail) MemoryNote() string {
 	switch {
 	case d.LacksMemory:
-		return fmt.Sprintf("Some partitions are not assigned, because the memory for groups on broker %d is exhausted. "+
-			"Stop other groups, or raise the broker's memory limit.", d.Coordinator)
+		return fmt.Sprintf("Some partitions are not assigned, because the memory for groups on broker %d is exhausted. Stop other groups, or raise the broker's memory limit.", d.Coordinator)
 	case d.memoryErr != nil:
 		return fmt.Sprintf("Failed to check whether the group waits for memory: %v.", d.memoryErr)
 	}

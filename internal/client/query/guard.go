@@ -73,8 +73,7 @@ func (g *ListGuard) obstacle(broker int32, req kmsg.Request) error {
 			broker, at.Add(listPause).UTC().Format("15:04 UTC"))
 	}
 	if n := g.groups[broker]; n > listedGroupsMax && req.Key() == kmsg.ListGroups.Int16() {
-		return fmt.Errorf("broker %d has about %s groups, and listing them could fill its heap. Run `ottla investigate` to look for a leak or, if the heap has space, `ottla group list`",
-			broker, phrase.Count(float64(n)))
+		return fmt.Errorf("broker %d has about %s groups, and listing them could fill its heap. Run `ottla investigate` to look for a leak or, if the heap has space, `ottla group list`", broker, phrase.Count(float64(n)))
 	}
 	return nil
 }

@@ -26,8 +26,7 @@ func (e *IncompleteError) Error() string {
 	for i, p := range e.Leaderless {
 		numbers[i] = strconv.Itoa(int(p))
 	}
-	return fmt.Sprintf("the list is incomplete: it lacks the entries in these partitions of %s, which have no leader: %s. "+
-		"On Ottla, `ottla cluster status` shows the volume that no broker serves", e.Topic, strings.Join(numbers, ","))
+	return fmt.Sprintf("the list is incomplete: it lacks the entries in these partitions of %s, which have no leader: %s. On Ottla, `ottla cluster status` shows the volume that no broker serves", e.Topic, strings.Join(numbers, ","))
 }
 
 // Unwrap returns the cause.

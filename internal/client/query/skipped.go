@@ -55,12 +55,10 @@ func (d *GroupDetail) Skip() *Skip {
 // Advice returns the sentences that introduce the reset.
 func (s *Skip) Advice() string {
 	if s.Passed == 0 {
-		return "A consumer that resumes with auto.offset.reset=latest also skips the records that remain. " +
-			"To read them, stop the members and run:"
+		return "A consumer that resumes with auto.offset.reset=latest also skips the records that remain. To read them, stop the members and run:"
 	}
 	return "The group may have skipped more: a consumer with auto.offset.reset=latest resumes at the end. Up to " +
-		phrase.Exact(float64(s.Passed)) + " of the records that it has passed are still in the log. " +
-		"Unless it has read them, stop the members and run this, which repeats all of them:"
+		phrase.Exact(float64(s.Passed)) + " of the records that it has passed are still in the log. Unless it has read them, stop the members and run this, which repeats all of them:"
 }
 
 // hasLost reports whether the broker remembers that retention has deleted unread records of a partition.

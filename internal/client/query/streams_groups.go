@@ -27,8 +27,7 @@ func (d *GroupDetail) NotReadyNote() string {
 	if d.State != "NotReady" {
 		return ""
 	}
-	const unreported = "The cluster does not report the cause, but the application's log has it. " +
-		"Usually a topic is missing, or has the wrong number of partitions."
+	const unreported = "The cluster does not report the cause, but the application's log has it. Usually a topic is missing, or has the wrong number of partitions."
 	return "No tasks are assigned. " + cmp.Or(d.NotReady, unreported)
 }
 

@@ -306,8 +306,7 @@ func (c *Client) CreateTopics(ctx context.Context, n NewTopics) (kadm.CreateTopi
 	if err := c.applyDefaults(ctx, &n); err != nil {
 		for _, name := range n.Names {
 			r := created[name]
-			r.Err = refusal(r.Err, fmt.Sprintf("%v (failed to read the broker's defaults: %v). Specify the partitions and the replication factor",
-				r.Err, err))
+			r.Err = refusal(r.Err, fmt.Sprintf("%v (failed to read the broker's defaults: %v). Specify the partitions and the replication factor", r.Err, err))
 			created[name] = r
 		}
 		return created, nil

@@ -67,8 +67,7 @@ type link struct {
 
 var (
 	errUnknownController = errors.New("no broker is known to be the controller")
-	errForkedCopy        = errors.New("this broker's copy of the catalog contradicts the controller's, as after a " +
-		"loss of commits; start it again, and run `ottla cluster check`")
+	errForkedCopy        = errors.New("this broker's copy of the catalog contradicts the controller's, as after a loss of commits; start it again, and run `ottla cluster check`")
 )
 
 // fatalError wraps an error after which the copy can never be current again.
@@ -297,8 +296,7 @@ func (f *Follower) apply(ctx context.Context, l *link, n *news, sent time.Time) 
 	}
 	f.joined = n.Stamp.Epoch
 	if own > n.Revision {
-		return fatalError{fmt.Errorf("%w: the controller's catalog has revision %d, but this broker has seen revision %d",
-			member.ErrRestored, n.Revision, own)}
+		return fatalError{fmt.Errorf("%w: the controller's catalog has revision %d, but this broker has seen revision %d", member.ErrRestored, n.Revision, own)}
 	}
 	for f.o.Catalog.Revision() < n.Revision {
 		if err := f.fetchChanges(ctx, l); err != nil {

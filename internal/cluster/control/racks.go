@@ -181,8 +181,7 @@ func (c *Controller) readRacksLocked(now time.Time) {
 	}
 	unknown := strings.Join(c.mu.planner.racks.Without(known), ",")
 	if unknown != "" && unknown != c.mu.unknownRacks {
-		c.o.Logger.Warn("no broker is in a preferred rack; compare store.preferred.racks with broker.rack",
-			"racks", unknown)
+		c.o.Logger.Warn("no broker is in a preferred rack; compare store.preferred.racks with broker.rack", "racks", unknown)
 	}
 	c.mu.unknownRacks = unknown
 }

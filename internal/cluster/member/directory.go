@@ -67,8 +67,7 @@ func openDirectory(fsys disk.FS, path string) (d *directory, err error) {
 	known := slices.Contains(names, identityName)
 	for _, name := range names {
 		if isVolumeDir(name) && !known && !volume.IsCopy(fsys, filepath.Join(path, name)) {
-			return nil, fmt.Errorf("%w: %s (if this was a broker's local copy, you can delete it)",
-				ErrForeign, filepath.Join(path, name))
+			return nil, fmt.Errorf("%w: %s (if this was a broker's local copy, you can delete it)", ErrForeign, filepath.Join(path, name))
 		}
 		if !isVolumeDir(name) && !strings.HasPrefix(name, identityName) && name != "lost+found" {
 			return nil, fmt.Errorf("%w: %s contains %s", ErrForeign, path, name)

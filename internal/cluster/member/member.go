@@ -325,8 +325,7 @@ func (m *member) isAlive(ctx context.Context, e *Entry) bool {
 }
 
 func duplicateIDError(id int32, other *Entry) error {
-	return fmt.Errorf("broker id %d is also used by the broker at %s; give each broker a unique node.id, or leave it unset",
-		id, other.Address)
+	return fmt.Errorf("broker id %d is also used by the broker at %s; give each broker a unique node.id, or leave it unset", id, other.Address)
 }
 
 // runCycle waits as a standby, takes over, and serves for as long as possible. It returns nil only if ctx was
@@ -510,8 +509,7 @@ func (m *member) updateIdentity(change func(*identity)) {
 	defer func() { <-m.saving }()
 	change(&m.self)
 	if err := m.dir.saveIdentity(m.self); err != nil {
-		m.o.Logger.Warn("failed to save the store position locally; a rollback of the store would go undetected",
-			"error", err)
+		m.o.Logger.Warn("failed to save the store position locally; a rollback of the store would go undetected", "error", err)
 	}
 }
 
@@ -547,8 +545,7 @@ func (m *member) handleFailure(ctx context.Context, epoch int32, err error) erro
 			limit = lostPauseMax
 		}
 		pause := m.failures.Next(time.Now(), reopenPause, limit)
-		m.o.Logger.Error("failed to serve a volume; this broker or another will reopen it from the store",
-			"error", err, "pause", pause)
+		m.o.Logger.Error("failed to serve a volume; this broker or another will reopen it from the store", "error", err, "pause", pause)
 		if epoch == 0 { // no fence was written, so there is nothing to release
 			timing.Sleep(ctx, pause)
 			return errStandBy

@@ -30,8 +30,7 @@ func (m *member) serve(
 		case message := <-resign:
 			m.o.Logger.Info(message)
 			if err := m.handOver(server, v, epoch); err != nil {
-				m.o.Logger.Warn("failed to hand over cleanly; the next broker will recover as after a crash",
-					"error", err)
+				m.o.Logger.Warn("failed to hand over cleanly; the next broker will recover as after a crash", "error", err)
 			}
 			return errStandBy
 		case <-upgrade:

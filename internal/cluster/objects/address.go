@@ -53,8 +53,7 @@ func newAddresses(s awsSettings, bucket string) (*addresses, error) {
 	at, err := url.Parse(cmp.Or(s.endpoint, "https://s3.amazonaws.com"))
 	if err != nil || !isHTTPWithoutUser(at) || at.Host == "" || strings.Trim(at.Path, "/") != "" {
 		shown := s.endpoint[strings.LastIndexByte(s.endpoint, '@')+1:] // omit the user info, which may hold a password
-		return nil, fmt.Errorf("the endpoint %q is not a URL like https://HOST:PORT; correct AWS_ENDPOINT_URL, or endpoint_url in the AWS profile",
-			shown)
+		return nil, fmt.Errorf("the endpoint %q is not a URL like https://HOST:PORT; correct AWS_ENDPOINT_URL, or endpoint_url in the AWS profile", shown)
 	}
 	// Omit a default port, because proxies drop it from the Host header, which is signed.
 	host := strings.TrimSuffix(at.Host, map[string]string{"http": ":80", "https": ":443"}[at.Scheme])
@@ -93,8 +92,7 @@ func (a *addresses) withHost(at address) (address, error) {
 		sts.EndpointParameters{Region: &at.region})
 	regional, ok := strings.CutPrefix(other.URI.Host, "sts.")
 	if err != nil || !ok || !regionName.MatchString(at.region) {
-		return at, fmt.Errorf("%q is not an AWS region; correct AWS_REGION, or set AWS_ENDPOINT_URL to use another S3 server",
-			at.region)
+		return at, fmt.Errorf("%q is not an AWS region; correct AWS_REGION, or set AWS_ENDPOINT_URL to use another S3 server", at.region)
 	}
 	at.host = "s3"
 	if a.fips {

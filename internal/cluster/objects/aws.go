@@ -70,8 +70,7 @@ func settingsOf(c aws.Config) (s awsSettings, err error) {
 		}
 	}
 	if name := profile.ServicesSectionName; name != "" && profile.Services.ServiceValues == nil {
-		return s, fmt.Errorf("the AWS configuration has no section [services %s], which profile %q refers to",
-			name, profile.Profile)
+		return s, fmt.Errorf("the AWS configuration has no section [services %s], which profile %q refers to", name, profile.Profile)
 	}
 	if ignore := cmp.Or(env.IgnoreConfiguredEndpoints, profile.IgnoreConfiguredEndpoints); ignore == nil || !*ignore {
 		s.endpoint = cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), env.BaseEndpoint,

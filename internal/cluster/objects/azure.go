@@ -47,9 +47,7 @@ func newAzure(location string, config *tls.Config) (*Azure, error) {
 	form := regexp.MustCompile(`^([a-z0-9]{3,24})/([a-z0-9](?:-?[a-z0-9])+)(/.*)?$`)
 	parts := form.FindStringSubmatch(strings.TrimPrefix(location, AzurePrefix))
 	if parts == nil || len(parts[2]) < 3 || len(parts[2]) > 63 {
-		return nil, errors.New("the location must be azblob://ACCOUNT/CONTAINER or azblob://ACCOUNT/CONTAINER/PREFIX, where ACCOUNT is 3 to 24 " +
-			"lowercase letters and digits, and CONTAINER is 3 to 63 lowercase letters, digits and single hyphens; " +
-			"set a key or another endpoint in " + azureConnectionVariable)
+		return nil, errors.New("the location must be azblob://ACCOUNT/CONTAINER or azblob://ACCOUNT/CONTAINER/PREFIX, where ACCOUNT is 3 to 24 lowercase letters and digits, and CONTAINER is 3 to 63 lowercase letters, digits and single hyphens; set a key or another endpoint in " + azureConnectionVariable)
 	}
 	s := &Azure{container: parts[2], prefix: cleanPrefix(parts[3]), transport: newTransport(config)}
 	// Azure alters or rejects such names, and a question mark suggests a pasted shared access signature.

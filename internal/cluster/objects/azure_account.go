@@ -57,12 +57,10 @@ func loadAzureAccount(name string) (*azureAccount, error) {
 			return nil, fmt.Errorf("%s: the account key is not valid base64; copy all of it", source)
 		}
 	case a.endpoint.Scheme != "https":
-		return nil, fmt.Errorf("%s: an endpoint with http:// needs an AccountKey, because a token or a shared access signature "+
-			"would be sent unencrypted; use https://", azureConnectionVariable)
+		return nil, fmt.Errorf("%s: an endpoint with http:// needs an AccountKey, because a token or a shared access signature would be sent unencrypted; use https://", azureConnectionVariable)
 	case sas != "":
 		if a.sas, err = url.ParseQuery(strings.TrimPrefix(sas, "?")); err != nil || a.sas.Get("sig") == "" {
-			return nil, fmt.Errorf("%s: the shared access signature is not a query string with the parameter sig; copy all of it",
-				source)
+			return nil, fmt.Errorf("%s: the shared access signature is not a query string with the parameter sig; copy all of it", source)
 		}
 	}
 	return a, nil
@@ -85,8 +83,7 @@ func parseConnectionString(text string) (map[string]string, error) {
 			"blobsecondaryendpoint", "queuesecondaryendpoint", "tablesecondaryendpoint", "filesecondaryendpoint":
 			continue
 		default:
-			return nil, fmt.Errorf("field %d is not understood; use AccountName, AccountKey, SharedAccessSignature, BlobEndpoint, "+
-				"DefaultEndpointsProtocol and EndpointSuffix, as NAME=VALUE with semicolons between them", i+1)
+			return nil, fmt.Errorf("field %d is not understood; use AccountName, AccountKey, SharedAccessSignature, BlobEndpoint, DefaultEndpointsProtocol and EndpointSuffix, as NAME=VALUE with semicolons between them", i+1)
 		}
 		value = strings.TrimSpace(value)
 		if value == "" || fields[name] != "" {
@@ -116,8 +113,7 @@ func (a *azureAccount) setEndpoint(fields map[string]string) error {
 	case strings.HasSuffix(account, "-secondary"):
 		return errors.New("BlobEndpoint is a secondary endpoint, whose data lags behind; use the primary endpoint")
 	case account != "" && account != a.name:
-		return fmt.Errorf("BlobEndpoint is not the endpoint of %s, the account in the store's location; correct one of them",
-			a.name)
+		return fmt.Errorf("BlobEndpoint is not the endpoint of %s, the account in the store's location; correct one of them", a.name)
 	}
 	a.endpoint = url.URL{Scheme: u.Scheme, Host: u.Host, Path: strings.TrimRight(u.Path, "/")}
 	return nil

@@ -21,8 +21,7 @@ type azureError struct {
 func (s *Azure) foreign(status int) *azureError { return &azureError{store: s, status: status} }
 
 func (s *Azure) hierarchical() error {
-	return fmt.Errorf("%w: %w: account %s has a hierarchical namespace (Data Lake Storage), which lists directories and sorts names "+
-		"differently; use an account without it", ErrRefused, ErrUnfit, s.account.name)
+	return fmt.Errorf("%w: %w: account %s has a hierarchical namespace (Data Lake Storage), which lists directories and sorts names differently; use an account without it", ErrRefused, ErrUnfit, s.account.name)
 }
 
 // readError reads a response whose status is not 2xx. It omits the details of an authentication error, which quote the
@@ -126,8 +125,7 @@ func (e *azureError) Error() string {
 	text := fmt.Sprintf("container %s at %s: %s (status %d, %s)",
 		e.store.container, e.store.at, e.message, e.status, e.code)
 	if e.code == "" {
-		text = fmt.Sprintf("%s sent a response that is not valid for Azure Blob Storage (status %d)",
-			e.store.at, e.status)
+		text = fmt.Sprintf("%s sent a response that is not valid for Azure Blob Storage (status %d)", e.store.at, e.status)
 	}
 	if step := e.nextStep(); step != "" {
 		return fmt.Sprintf("%s: %s: %s", ErrRefused, text, step)

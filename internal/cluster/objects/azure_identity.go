@@ -93,8 +93,7 @@ func chooseAzureIdentity() (azureIdentity, error) {
 			},
 		}, nil
 	}
-	return azureIdentity{}, errors.New("AZURE_TOKEN_CREDENTIALS must be prod, dev, EnvironmentCredential, WorkloadIdentityCredential, " +
-		"ManagedIdentityCredential or AzureCLICredential")
+	return azureIdentity{}, errors.New("AZURE_TOKEN_CREDENTIALS must be prod, dev, EnvironmentCredential, WorkloadIdentityCredential, ManagedIdentityCredential or AzureCLICredential")
 }
 
 // openAzureApplication, like openAzureWorkload, disables instance discovery. That would ask the public cloud about the
@@ -120,8 +119,7 @@ func openAzureApplication(o azcore.ClientOptions) (azcore.TokenCredential, error
 	}
 	certificates, key, err := azidentity.ParseCertificates(data, []byte(os.Getenv("AZURE_CLIENT_CERTIFICATE_PASSWORD")))
 	if err != nil {
-		return nil, fmt.Errorf("%s is not PEM with a certificate and its key, or PKCS #12 that the SDK can decrypt: %w",
-			path, err)
+		return nil, fmt.Errorf("%s is not PEM with a certificate and its key, or PKCS #12 that the SDK can decrypt: %w", path, err)
 	}
 	chain := os.Getenv("AZURE_CLIENT_SEND_CERTIFICATE_CHAIN")
 	options := &azidentity.ClientCertificateCredentialOptions{

@@ -64,8 +64,7 @@ func Check(ctx context.Context, s Store) error {
 	}
 	// The settings come last, because Azure reveals soft delete in its response to a deletion.
 	if rule := checkSettings(ctx, s); rule != "" {
-		return fmt.Errorf("%w: a lifecycle rule of the bucket expires its objects (%s), which would lose data; remove the rule, or use a prefix that it does not cover",
-			ErrUnfit, rule)
+		return fmt.Errorf("%w: a lifecycle rule of the bucket expires its objects (%s), which would lose data; remove the rule, or use a prefix that it does not cover", ErrUnfit, rule)
 	}
 	// Ignore most failures to delete the test objects, which are small and harmless. But report a permanent rejection,
 	// because brokers would then be unable to delete obsolete data too.

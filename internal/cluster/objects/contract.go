@@ -71,8 +71,7 @@ func (c *contract) wantBytes(ctx context.Context, name string, off, n int64, wan
 	case errors.Is(err, fs.ErrNotExist):
 		return broken("a read does not find %s, which was just written", name)
 	case err == nil && !bytes.Equal(got, want):
-		return broken("a read of %s (offset %d, length %d) returns %d bytes that are not the expected %d",
-			name, off, n, len(got), len(want))
+		return broken("a read of %s (offset %d, length %d) returns %d bytes that are not the expected %d", name, off, n, len(got), len(want))
 	}
 	return err
 }
@@ -94,8 +93,7 @@ func (c *contract) wantNames(ctx context.Context, prefix, after string, limit in
 		got = append(got, o.Name)
 	}
 	if err == nil && !slices.Equal(got, want) {
-		return broken("a listing of up to %d objects with the prefix %q after %q returns %q instead of %q",
-			limit, prefix, after, got, want)
+		return broken("a listing of up to %d objects with the prefix %q after %q returns %q instead of %q", limit, prefix, after, got, want)
 	}
 	return err
 }

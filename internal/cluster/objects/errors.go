@@ -22,13 +22,12 @@ var nextSteps = map[string]string{
 	"InvalidAccessKeyId":    "correct AWS_ACCESS_KEY_ID or the profile, or AWS_ENDPOINT_URL if the key is for another server",
 	"XAdminUserNotFound":    "correct AWS_ACCESS_KEY_ID or the profile", // versitygw's code for InvalidAccessKeyId
 	"SignatureDoesNotMatch": "the secret key does not match the access key; correct AWS_SECRET_ACCESS_KEY or the profile",
-	"AccessDenied": "grant s3:ListBucket on the bucket and s3:GetObject on its objects, plus s3:PutObject and s3:DeleteObject for writing; " +
-		"with SSE-KMS, also grant kms:Decrypt, plus kms:GenerateDataKey for writing",
-	"InvalidObjectState":   "the object is in an archive storage class; restore it, and remove the lifecycle rule that moved it",
-	"RequestTimeTooSkewed": "correct this machine's clock",
-	"NotImplemented":       fitStores,
-	"ExpiredToken":         "get new credentials",
-	"InvalidToken":         "AWS_SESSION_TOKEN does not match the access key; correct or unset it",
+	"AccessDenied":          "grant s3:ListBucket on the bucket and s3:GetObject on its objects, plus s3:PutObject and s3:DeleteObject for writing; with SSE-KMS, also grant kms:Decrypt, plus kms:GenerateDataKey for writing",
+	"InvalidObjectState":    "the object is in an archive storage class; restore it, and remove the lifecycle rule that moved it",
+	"RequestTimeTooSkewed":  "correct this machine's clock",
+	"NotImplemented":        fitStores,
+	"ExpiredToken":          "get new credentials",
+	"InvalidToken":          "AWS_SESSION_TOKEN does not match the access key; correct or unset it",
 }
 
 // serverError is an unexpected response from the server. It never matches fs.ErrExist or fs.ErrNotExist, because only

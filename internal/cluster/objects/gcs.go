@@ -64,8 +64,7 @@ func isGCSEmulator(u *url.URL) bool {
 func NewGCS(location string) (*GCS, error) {
 	bucket, prefix, _ := strings.Cut(strings.TrimPrefix(location, GCSPrefix), "/")
 	if !isGCSBucket(bucket) {
-		return nil, errors.New("the location must be gs://BUCKET or gs://BUCKET/PREFIX, where BUCKET is at least 3 lowercase letters, " +
-			"digits, dots, hyphens and underscores; set a file of credentials in " + gcsCredentialsVariable)
+		return nil, errors.New("the location must be gs://BUCKET or gs://BUCKET/PREFIX, where BUCKET is at least 3 lowercase letters, digits, dots, hyphens and underscores; set a file of credentials in " + gcsCredentialsVariable)
 	}
 	if !utf8.ValidString(prefix) || strings.ContainsFunc(prefix, unicode.IsControl) {
 		return nil, errors.New("the PREFIX of gs://BUCKET/PREFIX must be UTF-8 without control characters")

@@ -67,8 +67,7 @@ func (e *gcsError) nextStep() string {
 	case e.reason == "retentionPolicyNotMet", e.reason == "objectUnderActiveHold":
 		return "use a bucket without a retention policy or holds, since brokers replace and delete objects"
 	case denied:
-		return "grant storage.objects.get and storage.objects.list on the bucket, plus storage.objects.create and " +
-			"storage.objects.delete for writing, as roles/storage.objectUser does; a VM also needs an access scope that allows writing"
+		return "grant storage.objects.get and storage.objects.list on the bucket, plus storage.objects.create and storage.objects.delete for writing, as roles/storage.objectUser does; a VM also needs an access scope that allows writing"
 	case emulated && !e.fromService && (e.status/100 == 3 || e.status == http.StatusBadRequest):
 		return "correct " + gcsEmulatorVariable + " (https or http, host, port)"
 	case strings.Contains(e.message, "CRC32C"): // the data was damaged on its way
@@ -80,8 +79,7 @@ func (e *gcsError) nextStep() string {
 }
 
 func (e *gcsError) Error() string {
-	text := fmt.Sprintf("%s sent a response that is not valid for Google Cloud Storage (status %d)",
-		e.store.endpoint, e.status)
+	text := fmt.Sprintf("%s sent a response that is not valid for Google Cloud Storage (status %d)", e.store.endpoint, e.status)
 	if e.fromService {
 		status := strings.TrimSuffix(fmt.Sprintf("status %d, %s", e.status, excerpt(e.reason)), ", ")
 		text = fmt.Sprintf("bucket %s at %s: %s (%s)", e.store.bucket, e.store.endpoint, excerpt(e.message), status)

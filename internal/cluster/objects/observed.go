@@ -175,8 +175,7 @@ func (o *Observer) report(kind metrics.StoreRequest, name string, sent int, err 
 	starting := o.mu.patience != Patience{}
 	if rule := o.expiry(); rule != "" && rule != o.mu.warnedExpiry {
 		o.mu.warnedExpiry = rule
-		o.logger.Error("a lifecycle rule of the bucket will delete objects that the cluster needs; remove the rule",
-			"expiration", rule)
+		o.logger.Error("a lifecycle rule of the bucket will delete objects that the cluster needs; remove the rule", "expiration", rule)
 	}
 	if starting && isRefusal(err) { // no need to log, because the process will exit with this error
 		return

@@ -60,8 +60,7 @@ func CheckLocation(location string) error {
 	// As a directory, a connection string would be created, and shown in messages with its secret.
 	lower := strings.ToLower(location)
 	if strings.Contains(lower, "accountkey=") || strings.Contains(lower, "sharedaccesssignature=") {
-		return fmt.Errorf("the location must be %s or a directory; set a connection string in %s",
-			BucketForms, azureConnectionVariable)
+		return fmt.Errorf("the location must be %s or a directory; set a connection string in %s", BucketForms, azureConnectionVariable)
 	}
 	// A location with a scheme is a mistyped bucket URL, not a directory. A single letter is allowed, because it is a
 	// drive on Windows.

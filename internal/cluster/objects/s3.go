@@ -58,12 +58,10 @@ type S3 struct {
 func NewS3(location string) (*S3, error) {
 	bucket, prefix, _ := strings.Cut(strings.TrimPrefix(location, S3Prefix), "/")
 	if !bucketName.MatchString(bucket) || strings.Contains(bucket, "..") {
-		return nil, errors.New("the location must be s3://BUCKET or s3://BUCKET/PREFIX, where BUCKET is 3 to 63 letters, digits, dots and hyphens; " +
-			"set the server in AWS_ENDPOINT_URL, and the credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+		return nil, errors.New("the location must be s3://BUCKET or s3://BUCKET/PREFIX, where BUCKET is 3 to 63 letters, digits, dots and hyphens; set the server in AWS_ENDPOINT_URL, and the credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	}
 	if strings.HasSuffix(bucket, "--x-s3") {
-		return nil, fmt.Errorf("%w: S3 Express directory buckets do not list objects in order; use a general purpose bucket",
-			ErrUnfit)
+		return nil, fmt.Errorf("%w: S3 Express directory buckets do not list objects in order; use a general purpose bucket", ErrUnfit)
 	}
 	config, err := loadAWSConfig(context.Background())
 	if err != nil {

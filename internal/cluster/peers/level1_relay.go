@@ -157,8 +157,7 @@ func (r *Relay) proxy(e *Endpoint, nc net.Conn) {
 	}
 	owner, ownerCtx, err := r.dial(ctx, &client)
 	if err != nil {
-		r.o.Logger.Debug("failed to forward a client: no serving broker is reachable",
-			"from", nc.RemoteAddr(), "error", err)
+		r.o.Logger.Debug("failed to forward a client: no serving broker is reachable", "from", nc.RemoteAddr(), "error", err)
 		return
 	}
 	context.AfterFunc(ctx, func() { _ = owner.NetConn().Close() })

@@ -224,8 +224,7 @@ func (v *Volume) vacate(objects []string) error {
 	for idle := 0; len(objects) > 0; {
 		s := &eraseStep{objects: slices.DeleteFunc(slices.Clone(objects), func(name string) bool { return bad[name] })}
 		if len(s.objects) == 0 || idle == idleStepsMax {
-			return fmt.Errorf("objects that may hold deleted records are corrupt, missing or unreadable, and are kept: %s",
-				nameSome(objects))
+			return fmt.Errorf("objects that may hold deleted records are corrupt, missing or unreadable, and are kept: %s", nameSome(objects))
 		}
 		b, err := v.runStep(s)
 		if err != nil {
@@ -377,7 +376,6 @@ func (v *Volume) reportSweep(s *sweeper, err error) {
 	e.reported = max(e.reported, before)
 	e.sweepProblem = ""
 	if own-before > (v.o.EraseDeadline / 2).Milliseconds() {
-		e.sweepProblem = fmt.Sprintf("volume %d shares objects with this one, and has not erased its part of them; "+
-			"check that a broker of this version serves it, and that this broker's clock is right", slowest)
+		e.sweepProblem = fmt.Sprintf("volume %d shares objects with this one, and has not erased its part of them; check that a broker of this version serves it, and that this broker's clock is right", slowest)
 	}
 }

@@ -181,8 +181,7 @@ func (v *Volume) assembleUntil(ctx context.Context, pieces []piece, s span, trie
 		}
 	}
 	if int64(len(data)) != s.bytes() {
-		return data, fmt.Errorf("%w: the checkpoint contains only %d of the %d bytes requested from a file",
-			ErrCorrupt, len(data), s.bytes())
+		return data, fmt.Errorf("%w: the checkpoint contains only %d of the %d bytes requested from a file", ErrCorrupt, len(data), s.bytes())
 	}
 	return data, nil
 }

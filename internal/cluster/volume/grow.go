@@ -32,8 +32,7 @@ func growName(from uint32) string { return fmt.Sprint("grow/", from) }
 // checkStep returns an error unless a store can grow from the first number of volumes to the second.
 func checkStep(from, to uint32) error {
 	if from == 0 || to <= from || to%from != 0 || to > CountMax {
-		return fmt.Errorf("volume: cannot grow from %d to %d volumes: the count must be a larger multiple, and at most %d",
-			from, to, CountMax)
+		return fmt.Errorf("volume: cannot grow from %d to %d volumes: the count must be a larger multiple, and at most %d", from, to, CountMax)
 	}
 	return nil
 }

@@ -107,8 +107,7 @@ func (o *Options) checkCount(ctx context.Context) error {
 }
 
 func countError(has, imported uint32) error {
-	return fmt.Errorf("volume: the store was started with a volume count of %d, but the import has %d; use a new store",
-		has, imported)
+	return fmt.Errorf("volume: the store was started with a volume count of %d, but the import has %d; use a new store", has, imported)
 }
 
 // importVolume takes over a volume, and replaces its content. The volume is marked as unfinished until fill succeeds.

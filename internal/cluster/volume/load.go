@@ -34,8 +34,7 @@ func withRemedy(err error) error {
 	if !errors.Is(err, ErrCorrupt) {
 		return err
 	}
-	return fmt.Errorf("%w; the volume cannot open without this object. Restore it, or stop all brokers, save the intact "+
-		"data with `ottla cluster export DIR --accept-loss`, and import DIR into a new store", err)
+	return fmt.Errorf("%w; the volume cannot open without this object. Restore it, or stop all brokers, save the intact data with `ottla cluster export DIR --accept-loss`, and import DIR into a new store", err)
 }
 
 // load fills the table from the last checkpoint, and replays the log after it, and then the rows that follow the log.

@@ -49,11 +49,9 @@ const (
 
 var (
 	// ErrNoDatabase is returned if the log names a database, but none was given.
-	ErrNoDatabase = errors.New("the store keeps its newest commits in a database; give its URL to brokers as store.log, " +
-		"and to commands as --log")
+	ErrNoDatabase = errors.New("the store keeps its newest commits in a database; give its URL to brokers as store.log, and to commands as --log")
 	// ErrNotMoved is returned if a database was given for an existing store below level 3 whose log names none.
-	ErrNotMoved = errors.New("store.log is set, but the store keeps its log by itself; run `ottla cluster upgrade`, " +
-		"or stop the brokers and run `ottla cluster move-log`, or remove the setting")
+	ErrNotMoved = errors.New("store.log is set, but the store keeps its log by itself; run `ottla cluster upgrade`, or stop the brokers and run `ottla cluster move-log`, or remove the setting")
 	// ErrTailWaits is returned at level 3 if a takeover cannot read the rows of an open tail. It may work later.
 	ErrTailWaits = errors.New("the volume's last owner has left commits in a database, so the volume waits for that")
 	// ErrRowsLost is returned if the database lacks rows that it once had.
@@ -61,9 +59,7 @@ var (
 )
 
 func rowsLost(k logdb.Key, format string, args ...any) error {
-	return fmt.Errorf("%w: volume %d of log %s: %s. Check the URL of the database. After a failover, first try the "+
-		"former primary: see `ottla cluster move-log --help`. If the rows are gone for good, stop the brokers, and run "+
-		"`ottla cluster move-log --accept-loss`", ErrRowsLost, k.Volume, k.Log, fmt.Sprintf(format, args...))
+	return fmt.Errorf("%w: volume %d of log %s: %s. Check the URL of the database. After a failover, first try the former primary: see `ottla cluster move-log --help`. If the rows are gone for good, stop the brokers, and run `ottla cluster move-log --accept-loss`", ErrRowsLost, k.Volume, k.Log, fmt.Sprintf(format, args...))
 }
 
 // tail is the owner's state of a volume's rows.

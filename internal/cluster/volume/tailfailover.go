@@ -110,9 +110,7 @@ func (e doubtfulError) Error() string {
 			"`ottla cluster move-log` with the former primary as --log, or with --accept-loss if that is gone",
 			ErrDoubtful, e.key.Volume, e.key.Log)
 	}
-	return fmt.Sprintf("%v: volume %d of log %s. Stop the brokers, and run `ottla cluster move-log` with the former "+
-		"primary as --log. If that server is gone for good, run `ottla cluster move-log --accept-loss` with the new one",
-		ErrDoubtful, e.key.Volume, e.key.Log)
+	return fmt.Sprintf("%v: volume %d of log %s. Stop the brokers, and run `ottla cluster move-log` with the former primary as --log. If that server is gone for good, run `ottla cluster move-log --accept-loss` with the new one", ErrDoubtful, e.key.Volume, e.key.Log)
 }
 
 func (doubtfulError) Unwrap() []error { return []error{ErrDoubtful, ErrRowsLost} }
@@ -253,16 +251,12 @@ func (v *Volume) reportDoubt(found Finding) error {
 	switch slight := v.inherited.doubt == SlightDoubt; {
 	case slight && now.SynchronousStorage:
 		text += ", unless it was a restart or a failover on synchronously replicated storage, as the URL declares"
-		v.o.Logger.Warn("the database had a restart or a failover, and the volume's owner is gone; nothing is lost if "+
-			"synchronous_storage=true holds, which it does not for a restore, a failover between regions, or one to an "+
-			"asynchronous replica", "volume", v.o.Number)
+		v.o.Logger.Warn("the database had a restart or a failover, and the volume's owner is gone; nothing is lost if synchronous_storage=true holds, which it does not for a restore, a failover between regions, or one to an asynchronous replica", "volume", v.o.Number)
 	case slight:
 		text += ", unless the promoted server was the synchronous standby"
-		v.o.Logger.Warn("the database had a failover, and the volume's owner is gone; nothing is lost if the promoted "+
-			"server was the synchronous standby", "volume", v.o.Number)
+		v.o.Logger.Warn("the database had a failover, and the volume's owner is gone; nothing is lost if the promoted server was the synchronous standby", "volume", v.o.Number)
 	default:
-		v.o.Logger.Error("the database had a failover, and the volume's owner is gone; its last acknowledged commits "+
-			"may be lost", "volume", v.o.Number)
+		v.o.Logger.Error("the database had a failover, and the volume's owner is gone; its last acknowledged commits may be lost", "volume", v.o.Number)
 	}
 	if v.o.ListLoss != nil {
 		if err := v.o.ListLoss(v.FS(), v.o.Dir, text, v.inherited.doubt); err != nil {

@@ -134,8 +134,7 @@ func (c firstCommits) missing(h head) logdb.Mark {
 func (c firstCommits) check(k logdb.Key) error {
 	for _, e := range c {
 		if e.head.isFalseBundle() {
-			return fmt.Errorf("%w: volume %d of log %s: an earlier version has written %s without the last rows up to %s. Stop "+
-				"the brokers, and run `ottla cluster move-log --accept-loss` with the server that has the most rows",
+			return fmt.Errorf("%w: volume %d of log %s: an earlier version has written %s without the last rows up to %s. Stop the brokers, and run `ottla cluster move-log --accept-loss` with the server that has the most rows",
 				ErrRowsLost, k.Volume, k.Log, logNameOf(k.Volume, e.position), describeRow(e.head.Row))
 		}
 	}
@@ -216,8 +215,7 @@ func (v *Volume) rowsAfterFalseBundle(ctx context.Context, bundle entry) ([]logd
 		}
 	}
 	if dropped > 0 {
-		v.o.Logger.Warn("dropped commits that were made after a broker had skipped rows of the database",
-			"volume", l.number, "bytes", dropped)
+		v.o.Logger.Warn("dropped commits that were made after a broker had skipped rows of the database", "volume", l.number, "bytes", dropped)
 	}
 	return rows, nil
 }

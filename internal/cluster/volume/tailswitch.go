@@ -171,8 +171,7 @@ func (v *Volume) openTail() (owned bool) {
 	if err != nil {
 		pause := v.setbacks.Next(time.Now(), reopenPause, reopenPauseMax)
 		if v.ctx.Err() == nil {
-			v.o.Logger.Warn("failed to return to the database; the volume keeps committing to the store",
-				"error", err, "pause", pause)
+			v.o.Logger.Warn("failed to return to the database; the volume keeps committing to the store", "error", err, "pause", pause)
 		}
 		v.setTail(nil)
 		return true
@@ -249,8 +248,7 @@ func (v *Volume) reportClosing(t *tail, cause error) {
 	if errors.Is(first, errSlowDatabase) || errors.Is(first, ErrRowsLost) {
 		v.setbacks.Next(time.Now(), reopenPause, reopenPauseMax)
 	}
-	v.o.Logger.Warn("a volume commits to the store instead of the database, which is slower; nothing is lost",
-		"reason", closingReason(first, cause))
+	v.o.Logger.Warn("a volume commits to the store instead of the database, which is slower; nothing is lost", "reason", closingReason(first, cause))
 }
 
 // closingReason chooses between the error that has ended a tail and the failure of its last request.
@@ -296,8 +294,7 @@ func (v *Volume) leaveStoreComplete() {
 		_ = v.await(func() bool { return v.tail.Load() != nil || !v.headIsStaleLocked() })
 	case errors.Is(err, ErrLost): // The new owner has the rows.
 	case bytes > 0 || v.switches(): // The process still exits with 0, so nothing else shows this.
-		v.o.Logger.Warn("closed a volume whose last commits are only in the database; keep that until a broker has served it again",
-			"bytes", bytes)
+		v.o.Logger.Warn("closed a volume whose last commits are only in the database; keep that until a broker has served it again", "bytes", bytes)
 	}
 }
 

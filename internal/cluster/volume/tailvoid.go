@@ -127,6 +127,5 @@ func (v *Volume) voidProblemLocked() string {
 	if len(v.mu.void) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("a database still has rows of volume %d; give store.log its URL until they are deleted, or run "+
-		"`ottla cluster forget-database` if it is gone", v.o.Number)
+	return fmt.Sprintf("a database still has rows of volume %d; give store.log its URL until they are deleted, or run `ottla cluster forget-database` if it is gone", v.o.Number)
 }

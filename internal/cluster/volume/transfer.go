@@ -89,8 +89,7 @@ func CheckUnmarked(local disk.FS, dir string) error {
 	if _, err := local.Stat(filepath.Join(dir, cacheName)); err != nil {
 		return nil // If the directory is unreadable, a later step reports the cause.
 	}
-	return fmt.Errorf("%s is an unfinished export or a broker's local copy of a store, and may lack data: "+
-		"create a complete copy with `ottla cluster export`", dir)
+	return fmt.Errorf("%s is an unfinished export or a broker's local copy of a store, and may lack data: create a complete copy with `ottla cluster export`", dir)
 }
 
 // unmark turns a local copy into an ordinary directory.

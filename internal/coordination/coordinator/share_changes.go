@@ -110,8 +110,7 @@ func (w *changeSender) run(g changingGroup) {
 		slots = w.retries
 		delay = min(2*delay, shareRetryMax)
 		if time.Since(since) >= shareWarnAfter {
-			w.c.warn("failed to initialize, reset or delete partitions of a share group; will retry",
-				"group", g.id, "error", err)
+			w.c.warn("failed to initialize, reset or delete partitions of a share group; will retry", "group", g.id, "error", err)
 			since = time.Now()
 		}
 	}

@@ -133,25 +133,18 @@ func (c *Coordinator) awaitLetters(ctx context.Context, id string, partitions ma
 			// An earlier reading found waiting records, which is the more useful reason to report.
 			return refusal
 		case err != nil:
-			c.warn("rejected a reset or deletion of a share group, because a partition is unavailable",
-				"group", id, "error", err)
+			c.warn("rejected a reset or deletion of a share group, because a partition is unavailable", "group", id, "error", err)
 			return catalog.Refuse(kerr.CoordinatorLoadInProgress,
 				"A partition of the share group is unavailable. Try again later.")
 		}
 		topic, problem := c.o.Shares.DeadLetterTopic(id)
 		if problem != nil && waiting+locked > 0 { // A record whose lock expires can need a dead letter too.
-			return catalog.Refuse(kerr.PolicyViolation,
-				"The dead-letter topic '%s' cannot be written: %v. The group has "+
-					"%d waiting and %d locked records, so nothing was changed. Correct the topic, and try again.",
-				topic, problem, waiting, locked)
+			return catalog.Refuse(kerr.PolicyViolation, "The dead-letter topic '%s' cannot be written: %v. The group has %d waiting and %d locked records, so nothing was changed. Correct the topic, and try again.", topic, problem, waiting, locked)
 		}
 		if waiting == 0 {
 			return nil
 		}
-		refusal = catalog.Refuse(kerr.PolicyViolation,
-			"The dead-letter topic '%s' has not taken %d waiting records of the "+
-				"group yet, so nothing was changed. Try again when they are written; the broker logs why a write fails.",
-			topic, waiting)
+		refusal = catalog.Refuse(kerr.PolicyViolation, "The dead-letter topic '%s' has not taken %d waiting records of the group yet, so nothing was changed. Try again when they are written; the broker logs why a write fails.", topic, waiting)
 		if time.Since(started) >= lettersWaitMax {
 			return refusal
 		}

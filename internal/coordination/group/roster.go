@@ -111,9 +111,7 @@ func (c *roster) full(kind string, configured int, id string, adds int) *refusal
 			fmt.Sprintf("The %s group has reached its maximum of %d members.", kind, limit),
 		}
 	case adds > 0 && c.bytes+adds > groupBytesMax:
-		return &refusal{kerr.GroupMaxSizeReached.Code, fmt.Sprintf(
-			"The members of the %s group already use %d bytes; this request would exceed the limit of %d.",
-			kind, c.bytes, groupBytesMax)}
+		return &refusal{kerr.GroupMaxSizeReached.Code, fmt.Sprintf("The members of the %s group already use %d bytes; this request would exceed the limit of %d.", kind, c.bytes, groupBytesMax)}
 	}
 	return nil
 }

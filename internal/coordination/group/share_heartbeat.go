@@ -46,8 +46,7 @@ func (cfg *Config) CheckShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest) err
 	case len(req.MemberID) > stringMax || len(req.GroupID) > stringMax:
 		return invalid(fmt.Sprintf("GroupId and MemberId must not exceed %d bytes.", stringMax))
 	case cfg.MetadataBytesMax > 0 && size > cfg.MetadataBytesMax:
-		return invalid(fmt.Sprintf("The member's metadata has %d bytes, which exceeds the limit of %d.",
-			size, cfg.MetadataBytesMax))
+		return invalid(fmt.Sprintf("The member's metadata has %d bytes, which exceeds the limit of %d.", size, cfg.MetadataBytesMax))
 	}
 	return nil
 }

@@ -128,9 +128,7 @@ func (h *streamsHeartbeat) check() (r *refusal) {
 			kerr.FencedMemberEpoch.Code, "The record of the group's topology is lost. The member must rejoin.",
 		}
 	case h.topology != nil && h.topology.epoch >= h.group.epoch && !h.topology.equal(h.group):
-		return invalidRequest("The topology differs from that of streams group %s, and cannot be updated. "+
-			"Use another application.id, or stop all instances and join once with group.protocol=classic, which keeps the offsets.",
-			c.g.id)
+		return invalidRequest("The topology differs from that of streams group %s, and cannot be updated. Use another application.id, or stop all instances and join once with group.protocol=classic, which keeps the offsets.", c.g.id)
 	}
 	h.layout = c.layout
 	if h.layout == nil || h.layout.revision != h.Topics.Revision() {
@@ -150,8 +148,7 @@ func (h *streamsHeartbeat) checkTasks() *refusal {
 			return invalidRequest("The topology has no subtopology %.64s.", t.SubtopologyID)
 		}
 		if i := slices.IndexFunc(t.Partitions, func(p int32) bool { return p < 0 || p >= n }); i >= 0 {
-			return invalidRequest("Subtopology %s has %d tasks, and none for partition %d.",
-				t.SubtopologyID, n, t.Partitions[i])
+			return invalidRequest("Subtopology %s has %d tasks, and none for partition %d.", t.SubtopologyID, n, t.Partitions[i])
 		}
 	}
 	return nil
@@ -305,9 +302,7 @@ func (h *streamsHeartbeat) retarget() *streamsStatus {
 	return statusNoMemory
 }
 
-var statusNoMemory = newStatus(statusAssignmentDelayed,
-	"The group gets no further tasks, because the broker's memory for groups is exhausted. "+
-		"Stop other groups, or raise the broker's memory limit.")
+var statusNoMemory = newStatus(statusAssignmentDelayed, "The group gets no further tasks, because the broker's memory for groups is exhausted. Stop other groups, or raise the broker's memory limit.")
 
 // installTargets reports false, and changes nothing, if the targets do not fit the budget.
 func (h *streamsHeartbeat) installTargets(members []assigned, targets []assignment) bool {
@@ -330,8 +325,7 @@ func (h *streamsHeartbeat) addStatuses(delay *streamsStatus) {
 		}
 	}
 	if m.topologyEpoch < c.topology.epoch {
-		add(newStatus(statusStaleTopology, "The member has topology epoch %d, but the group has %d.",
-			m.topologyEpoch, c.topology.epoch))
+		add(newStatus(statusStaleTopology, "The member has topology epoch %d, but the group has %d.", m.topologyEpoch, c.topology.epoch))
 	}
 	add(delay)
 	add(h.layout.problem)
@@ -342,7 +336,6 @@ func (h *streamsHeartbeat) addStatuses(delay *streamsStatus) {
 		return slices.ContainsFunc(m.tags, func(t clientTag) bool { return t.Key == key })
 	})
 	if len(lacking) > 0 && h.req.Version >= 1 { // Clients of version 0 fail on this status.
-		add(newStatus(statusMissingClientTags, "The member lacks these tags of streams.rack.aware.assignment.tags: %s. "+
-			"Set client.tag.NAME in the application.", someOf(lacking)))
+		add(newStatus(statusMissingClientTags, "The member lacks these tags of streams.rack.aware.assignment.tags: %s. Set client.tag.NAME in the application.", someOf(lacking)))
 	}
 }

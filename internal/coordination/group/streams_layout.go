@@ -130,8 +130,7 @@ func (p *partitionPlan) decide() *streamsStatus {
 		}
 	}
 	if total > streamsPartitionsMax {
-		return newStatus(statusWrongPartitions, "The topology reads %d partitions, which exceeds the limit of %d.",
-			total, streamsPartitionsMax)
+		return newStatus(statusWrongPartitions, "The topology reads %d partitions, which exceeds the limit of %d.", total, streamsPartitionsMax)
 	}
 	return nil
 }
@@ -188,9 +187,7 @@ func (p *partitionPlan) commonCount(names []string) (n int32, problem *streamsSt
 	for _, name := range names {
 		n = cmp.Or(n, p.count(name))
 		if n != p.count(name) {
-			return 0, newStatus(statusWrongPartitions,
-				"Topics %s and %s must have the same number of partitions, but have %d and %d.",
-				names[0], name, n, p.count(name))
+			return 0, newStatus(statusWrongPartitions, "Topics %s and %s must have the same number of partitions, but have %d and %d.", names[0], name, n, p.count(name))
 		}
 	}
 	return n, nil
@@ -200,8 +197,7 @@ func (p *partitionPlan) commonCount(names []string) (n int32, problem *streamsSt
 func (p *partitionPlan) copartition(internal []string, n int32) *streamsStatus {
 	for _, name := range internal {
 		if p.fixed[name] > 0 && p.count(name) != n {
-			return newStatus(statusWrongPartitions, "Repartition topic %s has %d partitions, but is joined with topics that have %d.",
-				name, p.count(name), n)
+			return newStatus(statusWrongPartitions, "Repartition topic %s has %d partitions, but is joined with topics that have %d.", name, p.count(name), n)
 		}
 		p.decided[name] = n
 	}

@@ -107,8 +107,7 @@ func checkTopologyLimits(spec *topologySpec) *refusal {
 		return invalidTopology("The topology has %d subtopologies, which exceeds the limit of %d.",
 			len(spec.Subtopologies), subtopologiesMax)
 	case topics > topologyTopicsMax:
-		return invalidTopology("The topology refers to topics %d times, which exceeds the limit of %d.",
-			topics, topologyTopicsMax)
+		return invalidTopology("The topology refers to topics %d times, which exceeds the limit of %d.", topics, topologyTopicsMax)
 	case size > topologyBytesMax:
 		return invalidTopology("The topology needs %d bytes, which exceeds the limit of %d.", size, topologyBytesMax)
 	case slices.ContainsFunc(spec.Subtopologies, hasLongID):
@@ -169,8 +168,7 @@ func (s *subtopology) check() *refusal {
 		badSource := outside(g.SourceTopics, len(s.SourceTopics))
 		badRepartition := outside(g.RepartitionSourceTopics, len(s.RepartitionSourceTopics))
 		if badSource || badRepartition {
-			return invalidTopology("A copartition group of subtopology %s has an index that is out of range.",
-				s.SubtopologyID)
+			return invalidTopology("A copartition group of subtopology %s has an index that is out of range.", s.SubtopologyID)
 		}
 	}
 	return nil
@@ -216,8 +214,7 @@ func (t *topology) sortUpstreamFirst() *refusal {
 	for _, s := range t.subtopologies {
 		for _, info := range s.RepartitionSourceTopics {
 			if !isDecided(info.Topic) {
-				return invalidTopology("The partition count of repartition topic %s cannot be derived: "+
-					"no records of a source topic reach it.", info.Topic)
+				return invalidTopology("The partition count of repartition topic %s cannot be derived: no records of a source topic reach it.", info.Topic)
 			}
 		}
 	}

@@ -56,8 +56,7 @@ func (m *Manager) resumeTopic(ctx context.Context, topic [16]byte) (complete boo
 			continue
 		}
 		complete = false
-		m.o.Logger.Warn("failed to search a partition for records that wait for dead letters; will retry",
-			"partition", log.Dir(), "error", err)
+		m.o.Logger.Warn("failed to search a partition for records that wait for dead letters; will retry", "partition", log.Dir(), "error", err)
 	}
 	return complete
 }

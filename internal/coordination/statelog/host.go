@@ -202,8 +202,7 @@ func (h *Host[S]) CheckLocked(s S) (lost bool, err error) {
 // called with a lock held or from a request handler.
 func (h *Host[S]) drop(gone uint64) {
 	if err := dropViews(h.o.Store, gone); err != nil {
-		h.o.Logger.Warn("failed to remove the stored "+h.o.What+" of a deleted internal topic; "+
-			"the next startup will retry", "error", err)
+		h.o.Logger.Warn("failed to remove the stored "+h.o.What+" of a deleted internal topic; the next startup will retry", "error", err)
 	}
 }
 

@@ -236,8 +236,7 @@ func (c *Coordinator) End(ctx context.Context, id string, who txn.Producer, vers
 	}
 	if commit && c.mayIncludeAborted(l.state) {
 		l.release()
-		c.log.Warn("rejected the commit of a transaction that was open at a failover of the database; its producer "+
-			"must abort it", "id", id)
+		c.log.Warn("rejected the commit of a transaction that was open at a failover of the database; its producer must abort it", "id", id)
 		return Ended{}, kerr.TransactionAbortable
 	}
 	early := c.lookEarly(next)

@@ -35,8 +35,7 @@ func (c *Coordinator) watch() {
 		}
 		if now := time.Now(); !now.Before(measureAt) {
 			if err := c.measure(now); err != nil && c.ctx.Err() == nil {
-				c.log.Warn("failed to count open transactions; their metrics are too low until a retry succeeds",
-					"error", err)
+				c.log.Warn("failed to count open transactions; their metrics are too low until a retry succeeds", "error", err)
 			}
 			measureAt = now.Add(measurePauseFactor * time.Since(now))
 		}

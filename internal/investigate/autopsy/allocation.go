@@ -135,8 +135,7 @@ func (a *Allocation) directWords() string {
 	if size == 0 || a.site.what == "" {
 		return ""
 	}
-	s := fmt.Sprintf("The buffer takes %s of direct memory, and each network thread can keep one.",
-		phrase.Bytes(float64(size)))
+	s := fmt.Sprintf("The buffer takes %s of direct memory, and each network thread can keep one.", phrase.Bytes(float64(size)))
 	if foreign, _ := foreignBytes(size); foreign != "" {
 		s += fmt.Sprintf(" Kafka read its size, %d, from the first four bytes of %s.", size, foreign)
 	}

@@ -16,8 +16,7 @@ const (
 	unpackedBudget = 8 << 30
 )
 
-var errUnpacked = fmt.Errorf("stopped reading after unpacking %d GiB; "+
-	"unpack the archive and specify only the relevant files", unpackedBudget>>30)
+var errUnpacked = fmt.Errorf("stopped reading after unpacking %d GiB; unpack the archive and specify only the relevant files", unpackedBudget>>30)
 
 // unpacking returns a reader whose bytes count against unpackedBudget. If packed is false, it returns the given reader
 // unchanged.
@@ -121,8 +120,7 @@ func (r *reader) keep(f *file) error {
 	f.rest = nil
 	if r.kept+int64(len(f.data)) > spoolBytesMax {
 		f.data = nil
-		return fmt.Errorf("%w: at most %d MiB of binary files are read from archives",
-			userfile.ErrPacked, spoolBytesMax>>20)
+		return fmt.Errorf("%w: at most %d MiB of binary files are read from archives", userfile.ErrPacked, spoolBytesMax>>20)
 	}
 	if f.kind != KindDump {
 		r.kept += int64(len(f.data))

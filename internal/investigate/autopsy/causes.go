@@ -53,15 +53,13 @@ var causes = []cause{
 		frames:  regexp.MustCompile(`NetworkReceive\.read.* kafka\.network\.Processor\.`),
 		what:    "the buffer for a request",
 		setting: requestSizeKey,
-		remedy: "Look for a client that uses TLS, HTTP or another protocol on a plaintext port, and lower socket.request.max.bytes. " +
-			"The first bytes of a TLS handshake read as a request of 352 MiB.",
+		remedy:  "Look for a client that uses TLS, HTTP or another protocol on a plaintext port, and lower socket.request.max.bytes. The first bytes of a TLS handshake read as a request of 352 MiB.",
 	},
 	{
 		frames:  regexp.MustCompile(`NetworkReceive\.read`),
 		what:    "the buffer for a response from another node",
 		setting: "replica.fetch.response.max.bytes",
-		remedy: "Check that the broker does not connect in plaintext to a TLS listener of another node, whose reply reads as a response of 336 MiB. " +
-			"Otherwise lower replica.fetch.max.bytes and replica.fetch.response.max.bytes.",
+		remedy:  "Check that the broker does not connect in plaintext to a TLS listener of another node, whose reply reads as a response of 336 MiB. Otherwise lower replica.fetch.max.bytes and replica.fetch.response.max.bytes.",
 	},
 	{
 		reason: directMemory,

@@ -190,8 +190,7 @@ func (r *remains) partitionGap() string {
 	case e.InputsLeftOut > 0 || r.unread() != "":
 		return "Some files were not read."
 	case behind > 0:
-		return fmt.Sprintf("For %s, the records since the last snapshot are missing or were not all read.",
-			count(behind))
+		return fmt.Sprintf("For %s, the records since the last snapshot are missing or were not all read.", count(behind))
 	case logged != "": // text logs mention partitions whose directories were not given, perhaps from another disk
 		return logged
 	case r.recovered != "":

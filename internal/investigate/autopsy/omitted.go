@@ -149,8 +149,7 @@ func (e *Evidence) mixedWords() string {
 		l := &e.Logs[i]
 		switch {
 		case l.rival != "":
-			return fmt.Sprintf("%s and %s show different heaps at the same time, so neither is used. Pass only the broker's, or add --heap.",
-				l.Path, l.rival)
+			return fmt.Sprintf("%s and %s show different heaps at the same time, so neither is used. Pass only the broker's, or add --heap.", l.Path, l.rival)
 		case l.shared:
 			return l.Path + " also has the lines of a separate KRaft controller, so an error or a start in it may not be the broker's."
 		case l.brokerID() == "":

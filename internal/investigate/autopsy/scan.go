@@ -122,8 +122,7 @@ func (r *remains) cluster() {
 		case l.recovered, !at.IsZero() && at.Before(r.started):
 			r.recovered = fmt.Sprintf("The broker had run out of memory (%s), and was restarted.", how)
 			if !l.OutFirst.IsZero() {
-				r.recovered = fmt.Sprintf("The broker had run out of memory at %s (%s), and was restarted.",
-					phrase.Clock(l.OutFirst), how)
+				r.recovered = fmt.Sprintf("The broker had run out of memory at %s (%s), and was restarted.", phrase.Clock(l.OutFirst), how)
 			}
 		default:
 			b.Death = &evidence.Death{At: at, How: how}

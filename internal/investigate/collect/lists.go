@@ -172,9 +172,7 @@ func (s *session) stopLists(broker int32, req kmsg.Request, failure error) {
 	for i := range s.scan.Brokers {
 		if b := &s.scan.Brokers[i]; b.ID == broker {
 			b.ListFailure = kmsg.NameForKey(req.Key()) + ": " + plain(failure)
-			s.listFailures = append(s.listFailures, fmt.Sprintf(
-				"broker %d may be short of memory (%s), so the scan requested no more lists of producers, transactions or groups from it",
-				broker, b.ListFailure))
+			s.listFailures = append(s.listFailures, fmt.Sprintf("broker %d may be short of memory (%s), so the scan requested no more lists of producers, transactions or groups from it", broker, b.ListFailure))
 		}
 	}
 }

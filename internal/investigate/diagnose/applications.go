@@ -254,8 +254,7 @@ func (b *application) why() string {
 	}
 	s += "; found in " + shortList(b.sources())
 	if library != "" {
-		s += fmt.Sprintf(". Its client id %s is the default of the %s, so a quota on that id would also affect other applications",
-			ids, library)
+		s += fmt.Sprintf(". Its client id %s is the default of the %s, so a quota on that id would also affect other applications", ids, library)
 	}
 	return s
 }

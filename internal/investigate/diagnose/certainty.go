@@ -62,8 +62,7 @@ func (f *findings) narrowingWords(v *Verdict) string {
 	case v.ifResumed:
 		return "Unless the application was repaired, scan again on the next working day."
 	case !measured && byLeak.wide():
-		return lead + "what else is on the heap, and on the leak's course. To measure both, " +
-			"run ottla investigate watch with --metrics URL."
+		return lead + "what else is on the heap, and on the leak's course. To measure both, run ottla investigate watch with --metrics URL."
 	case !measured:
 		return lead + "what else is on the heap. To measure that, add --metrics URL."
 	case byLeak.wide():

@@ -9,8 +9,7 @@ import (
 // This file forecasts the producer ids that no samples show, if a topic has too many records for its reads to find
 // them. That topic is only a suspect, since the ids may never write.
 
-const whyHideout = "the cluster hands out producer ids that no topic explains, " +
-	"and too few of this topic's batches were read to rule it out"
+const whyHideout = "the cluster hands out producer ids that no topic explains, and too few of this topic's batches were read to rule it out"
 
 // suspectHideout gives the ids that no curve explains to the topic that can most easily hide them. It does nothing
 // beside a known leak, whose deleted or missed records are the likelier cause.

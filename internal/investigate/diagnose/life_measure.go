@@ -34,13 +34,11 @@ func lifeOfScan(s *evidence.Scan) life {
 		l.Seconds = b.most.Seconds() // The forecast must not be too low.
 		l.Assumed = false
 		l.Measured = true
-		l.Source = fmt.Sprintf("%s: measured from the oldest listed entries; the configuration was not read",
-			evidence.SourceSets)
+		l.Source = fmt.Sprintf("%s: measured from the oldest listed entries; the configuration was not read", evidence.SourceSets)
 		l.Rule += "; the listed entries show " + l.words()
 	case b.least > l.Expiration():
 		l.Seconds = l.Least
-		l.Source = fmt.Sprintf("%s: at least the age of the oldest listed entry; the configuration was not read",
-			evidence.SourceSets)
+		l.Source = fmt.Sprintf("%s: at least the age of the oldest listed entry; the configuration was not read", evidence.SourceSets)
 		l.Rule += "; the listed entries show at least " + l.words()
 	}
 	return l

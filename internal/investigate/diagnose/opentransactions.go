@@ -69,8 +69,7 @@ func openWords(open []evidence.OpenTransaction) string {
 	if len(open) == 1 {
 		return fmt.Sprintf("The transaction of %s has been open for %s%s.", longest.ID, span, on)
 	}
-	return fmt.Sprintf("%d transactions stay open. The oldest is that of %s, open for %s%s.",
-		len(open), longest.ID, span, on)
+	return fmt.Sprintf("%d transactions stay open. The oldest is that of %s, open for %s%s.", len(open), longest.ID, span, on)
 }
 
 // endTransactions returns the remedy for long-running transactions, even if the cluster is otherwise healthy.

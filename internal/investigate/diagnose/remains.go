@@ -244,8 +244,7 @@ func (f *findings) byNumbers(h *Horseman) bool {
 		r.entries >= fewEntries && once >= newbornShareFound && f.largestShare(f.loaded) >= shareAbsent:
 		h.Status = Half
 		h.Confidence = Possible
-		h.Sentence = fmt.Sprintf("at least %s of %s entries belong to producers that were used once",
-			phrase.Percent(once), entries)
+		h.Sentence = fmt.Sprintf("at least %s of %s entries belong to producers that were used once", phrase.Percent(once), entries)
 	case r.atLeast:
 		h.Sentence = "the broker holds at least " + entries + " producer entries"
 		h.Why = whyPartial

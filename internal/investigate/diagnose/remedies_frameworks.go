@@ -20,10 +20,8 @@ var frameworkRepairs = map[clients.Framework]map[evidence.Kind]frameworkRepair{
 			change: "Write through a KafkaSink, or create the producer in open(), not in map() or process().",
 		},
 		evidence.TransactionalIDs: {
-			change: "Keep the KafkaSink's transactionalIdPrefix constant, and set its TransactionNamingStrategy to " +
-				"POOLING (connector 4.0 and later; this cannot be undone). " +
-				"With an older connector, take checkpoints less often.",
-			risk: "POOLING needs Kafka 3.0 and permission to read the topics. Switch from a savepoint.",
+			change: "Keep the KafkaSink's transactionalIdPrefix constant, and set its TransactionNamingStrategy to POOLING (connector 4.0 and later; this cannot be undone). With an older connector, take checkpoints less often.",
+			risk:   "POOLING needs Kafka 3.0 and permission to read the topics. Switch from a savepoint.",
 		},
 	},
 	clients.Spark: {
@@ -38,29 +36,24 @@ var frameworkRepairs = map[clients.Framework]map[evidence.Kind]frameworkRepair{
 	},
 	clients.Streams: {
 		evidence.ProducerEntries: {
-			change: "Streams keeps one producer for each thread. Check the application's log for threads or " +
-				"instances that keep restarting, and its processors for a KafkaProducer of their own.",
+			change: "Streams keeps one producer for each thread. Check the application's log for threads or instances that keep restarting, and its processors for a KafkaProducer of their own.",
 		},
 		evidence.TransactionalIDs: {
-			change: "Streams derives its transactional ids from a process id, and ignores transactional.id. Find out " +
-				"why instances or threads restart. With persistent stores, a lasting state.dir keeps the process id.",
+			change: "Streams derives its transactional ids from a process id, and ignores transactional.id. Find out why instances or threads restart. With persistent stores, a lasting state.dir keeps the process id.",
 		},
 	},
 	clients.Connect: {
 		evidence.ProducerEntries: {
-			change: "The worker keeps one producer for each task. Check its log for tasks that keep restarting, " +
-				"and the connector's plugins for a KafkaProducer of their own.",
+			change: "The worker keeps one producer for each task. Check its log for tasks that keep restarting, and the connector's plugins for a KafkaProducer of their own.",
 		},
 		evidence.TransactionalIDs: {
-			change: "The worker derives each transactional id from the connector's name. " +
-				"Reuse connectors instead of creating them under new names.",
-			risk: "A connector resumes from the offsets that are stored under its name.",
+			change: "The worker derives each transactional id from the connector's name. Reuse connectors instead of creating them under new names.",
+			risk:   "A connector resumes from the offsets that are stored under its name.",
 		},
 	},
 	clients.Spring: {
 		evidence.ProducerEntries: {
-			change: "Use one ProducerFactory bean and one KafkaTemplate. " +
-				"Do not create a factory, or call reset(), for each send.",
+			change: "Use one ProducerFactory bean and one KafkaTemplate. Do not create a factory, or call reset(), for each send.",
 		},
 		evidence.TransactionalIDs: {
 			change: "Use one ProducerFactory bean, and give each instance a fixed transaction-id-prefix.",

@@ -30,8 +30,7 @@ func (t *treatment) prevent() []Remedy {
 		Kind:    kindPrevent,
 		Title:   "Fail an application's build if its tests leak producers.",
 		Command: "ottla gate -- sh -c " + unknown("TEST", "the command that runs the integration test"),
-		Why: "The tests run against a temporary broker, whose address is in KAFKA_BOOTSTRAP_SERVERS. " +
-			"Ottla's repository has steps for GitHub Actions and GitLab in deploy/ci-gate.",
+		Why:     "The tests run against a temporary broker, whose address is in KAFKA_BOOTSTRAP_SERVERS. Ottla's repository has steps for GitHub Actions and GitLab in deploy/ci-gate.",
 	})
 }
 

@@ -39,8 +39,7 @@ func (t *treatment) replayAtStart() startupReplay {
 
 func (r startupReplay) risk() string {
 	if r.atLeast {
-		return "The log may hold far more producers than this heap allows for, because not all of it was read. " +
-			"If the files lack the segments, add the data directory."
+		return "The log may hold far more producers than this heap allows for, because not all of it was read. If the files lack the segments, add the data directory."
 	}
 	return "The machine must have that much free memory."
 }
@@ -69,21 +68,17 @@ func (t *treatment) newSnapshots(priority Priority, replay startupReplay) Remedy
 		ID:       "R1-snapshots",
 		Kind:     kindFree,
 		Priority: priority,
-		Title: fmt.Sprintf("Wait %s for the producers to expire. Then make Kafka write new snapshots.",
-			inWords(x.least+x.check)),
-		Effect: "Until then, every start replays the log again. " +
-			"Keep the larger heap until the check of this step passes (-v shows it).",
-		Why: "Kafka discards a snapshot with more than " + phrase.Count(SnapshotEntriesMax) + " entries, " +
-			"and writes no new one for an idle partition. The command deletes nothing, and consumers see no record of it.",
-		Risk: "Compaction and retention can then remove records sooner, because their segment is closed.",
-		Undo: comments("There is nothing to undo."),
+		Title:    fmt.Sprintf("Wait %s for the producers to expire. Then make Kafka write new snapshots.", inWords(x.least+x.check)),
+		Effect:   "Until then, every start replays the log again. Keep the larger heap until the check of this step passes (-v shows it).",
+		Why:      "Kafka discards a snapshot with more than " + phrase.Count(SnapshotEntriesMax) + " entries, and writes no new one for an idle partition. The command deletes nothing, and consumers see no record of it.",
+		Risk:     "Compaction and retention can then remove records sooner, because their segment is closed.",
+		Undo:     comments("There is nothing to undo."),
 		Check: comments("On each broker's machine, this must print nothing.",
 			"If it prints a partition, slow the application, wait again, and repeat the step.") + largeSnapshots,
 	}
 	if !replay.discards {
 		r.Effect = "Until then, a start may load the expired producers again."
-		r.Why = "After a crash, Kafka replays the last segment of each partition, and it closes no segment of an idle " +
-			"one. The command deletes nothing, and consumers see no record of it."
+		r.Why = "After a crash, Kafka replays the last segment of each partition, and it closes no segment of an idle one. The command deletes nothing, and consumers see no record of it."
 		r.Check = comments("Wait two minutes, in which Kafka saves its recovery point. Then:") + t.look()
 	}
 	for _, topic := range replay.topics {

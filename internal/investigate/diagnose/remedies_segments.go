@@ -166,11 +166,10 @@ func (t *treatment) shortenSegments(risk *RestartRisk) Remedy {
 		Kind:     kindFree,
 		Priority: Next,
 		Effect:   "From a partition's next write on, a start after a crash replays only that much. " + cost,
-		Risk: "Retention and compaction work on closed segments, so they remove records sooner. " +
-			"A consumer that reads later than retention.ms allows may lose records.",
-		Why:   "A shorter expiration does not shorten the replay.",
-		Undo:  comments("Undo this once the application is repaired, and each partition has had a later write."),
-		Check: t.follow(),
+		Risk:     "Retention and compaction work on closed segments, so they remove records sooner. A consumer that reads later than retention.ms allows may lose records.",
+		Why:      "A shorter expiration does not shorten the replay.",
+		Undo:     comments("Undo this once the application is repaired, and each partition has had a later write."),
+		Check:    t.follow(),
 	}
 	for _, topic := range plan.topics {
 		names = append(names, topic.name)
@@ -195,7 +194,6 @@ func (t *treatment) shortenSegments(risk *RestartRisk) Remedy {
 		after.given.BrokerConfigs = after.given.BrokerConfigs.With(evidence.BrokerConfigs{keySegmentAge: millis})
 		r.Check = after.follow()
 	}
-	r.Title = fmt.Sprintf("Make Kafka close the segments of %s after %s. This needs no restart.",
-		namesWords(names), inWords(plan.age))
+	r.Title = fmt.Sprintf("Make Kafka close the segments of %s after %s. This needs no restart.", namesWords(names), inWords(plan.age))
 	return r
 }

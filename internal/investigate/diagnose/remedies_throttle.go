@@ -121,10 +121,8 @@ func (t *treatment) limitConnections(leaks []leaker) ([]Remedy, reach) {
 	r := Remedy{
 		ID:   "R2-connections",
 		Kind: kindThrottle,
-		Risk: "Every client at that address is delayed when it connects, including ottla. " +
-			"Behind a NAT, that can be many clients.",
-		Why: "On Kafka 4.3.1, this reduced 18 new producers a second to 0.4. " +
-			"The quota does not slow a client that keeps its connections.",
+		Risk: "Every client at that address is delayed when it connects, including ottla. Behind a NAT, that can be many clients.",
+		Why:  "On Kafka 4.3.1, this reduced 18 new producers a second to 0.4. The quota does not slow a client that keeps its connections.",
 	}
 	title := func(names []string, where string) string {
 		s := "Slow the leak of " + phrase.List(names) + " to one new connection a second for " + where + "."
@@ -273,8 +271,7 @@ func (t *treatment) limitRequests(leaks []leaker) ([]Remedy, reach) {
 		Title:  "Slow the leak of " + phrase.List(reached.leaks) + " with a request quota of 1 % of a broker thread.",
 		Effect: prose(reached.coverage(), t.spares(0.85*reached.growth)),
 		Risk:   prose("The quota slows every request of this user or client id.", t.alsoAffected(&reached)),
-		Why: "On Kafka 4.3.1, this reduced 27 new producers a second to 4, " +
-			"and 40 to 12 for a client that creates them concurrently.",
+		Why:    "On Kafka 4.3.1, this reduced 27 new producers a second to 4, and 40 to 12 for a client that creates them concurrently.",
 	}), reached
 }
 
@@ -331,13 +328,11 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 		return r
 	}
 	tried := entities
-	affected := "Every client with this user or client id may wait up to 10 seconds " +
-		"on its first write to a partition. " + t.alsoAffected(&reached)
+	affected := "Every client with this user or client id may wait up to 10 seconds on its first write to a partition. " + t.alsoAffected(&reached)
 	enforce := "To enforce it, set producer_birth_rate instead."
 	if tried == nil {
 		tried = []string{" --default client-id"}
-		enforce = "Enforce it only for a user or client id that no other application shares: " +
-			"a quota on a default id, such as rdkafka or producer-*, also delays every other application that sets none."
+		enforce = "Enforce it only for a user or client id that no other application shares: a quota on a default id, such as rdkafka or producer-*, also delays every other application that sets none."
 	}
 	trial := quota(tried, "producer_birth_rate_trial", Remedy{
 		ID:       "R2-quota-trial",

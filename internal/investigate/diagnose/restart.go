@@ -199,8 +199,7 @@ func (f *findings) discardWarning(risk *RestartRisk) string {
 		where = fmt.Sprintf("%d partitions, such as %s", risk.Partitions, where)
 	}
 	bound := cmp.Or(f.countBound(), "about ")
-	return fmt.Sprintf("%s the producer snapshot of %s, because it reads none with more than a million entries. "+
-		"Each start then replays the log, loads %s%s producers, even expired ones, and needs %s%s of heap.",
+	return fmt.Sprintf("%s the producer snapshot of %s, because it reads none with more than a million entries. Each start then replays the log, loads %s%s producers, even expired ones, and needs %s%s of heap.",
 		what, where, bound, phrase.Count(risk.replay.producers), bound, phrase.Bytes(risk.StartBytes))
 }
 

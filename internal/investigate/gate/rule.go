@@ -80,8 +80,7 @@ func (r Rule) Judge(e Evidence) Result {
 		}
 	}
 	if lost > 0 {
-		out.gaps = append(out.gaps, fmt.Sprintf("the broker keeps only the latest events of new producers, and has "+
-			"dropped the first %d of this run; check the tests in smaller parts", lost))
+		out.gaps = append(out.gaps, fmt.Sprintf("the broker keeps only the latest events of new producers, and has dropped the first %d of this run; check the tests in smaller parts", lost))
 	}
 	t := newTally(r)
 	suspects := newTally(r)

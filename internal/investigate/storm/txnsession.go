@@ -44,8 +44,7 @@ func (l *load) checkTransactions(ctx context.Context) error {
 		hasTransactions := v.addPartitions >= 0 && v.endTxn >= 0 && v.findCoordinator >= 0
 		hasOffsets := v.addOffsets >= 0 && v.commitOffsets >= 0
 		if !hasTransactions || (l.o.TxnOffsets && !hasOffsets) {
-			return fmt.Errorf("%w: broker %s does not support transactions (AddPartitionsToTxn, EndTxn), which mode txn-churn requires",
-				ErrRefused, b.addr)
+			return fmt.Errorf("%w: broker %s does not support transactions (AddPartitionsToTxn, EndTxn), which mode txn-churn requires", ErrRefused, b.addr)
 		}
 	}
 	feature, err := l.c.transactionVersion(ctx)

@@ -34,10 +34,9 @@ const (
 )
 
 const (
-	revokedButKept = "the source has revoked this access, but the rule is kept, because other topics may need it; " +
-		"replace it with `ottla acl`"
-	removedHere = "was removed on this cluster, and is not restored"
-	doubted     = "is not added, because an earlier version may have copied it, and it may have been removed here since"
+	revokedButKept = "the source has revoked this access, but the rule is kept, because other topics may need it; replace it with `ottla acl`"
+	removedHere    = "was removed on this cluster, and is not restored"
+	doubted        = "is not added, because an earlier version may have copied it, and it may have been removed here since"
 )
 
 // Report describes a plan to the user.

@@ -48,15 +48,13 @@ func (p *planner) compareResource(result ruleSet, kind kmsg.ACLResourceType, nam
 	switch {
 	case len(both) == 0 && open && p.SourceClosed:
 		p.differ(kindACL, migrate.Blocking, name,
-			"the "+acl.ResourceFlag(kind)+" has no ACL, so only super users have access on the source, "+
-				"but allow.everyone.if.no.acl.found opens it to all users here; add a rule with `ottla acl add`")
+			"the "+acl.ResourceFlag(kind)+" has no ACL, so only super users have access on the source, but allow.everyone.if.no.acl.found opens it to all users here; add a rule with `ottla acl add`")
 		return
 	case len(there) == 0 && kind == ofTopic:
 		p.skip(kindACL, migrate.Warning, name, "the source has no ACL for the topic; super.users and allow.everyone.if.no.acl.found are not copied")
 	case len(there) > 0 && len(here) == 0 && wider(func(request) bool { return true }):
 		p.differ(kindACL, migrate.Blocking, name,
-			"the "+acl.ResourceFlag(kind)+" has ACLs on the source and none here, "+
-				"so allow.everyone.if.no.acl.found opens it to all users; add its rules with `ottla acl add`")
+			"the "+acl.ResourceFlag(kind)+" has ACLs on the source and none here, so allow.everyone.if.no.acl.found opens it to all users; add its rules with `ottla acl add`")
 		return
 	}
 	for _, r := range both {

@@ -77,9 +77,7 @@ func (in Rules) Plan() RulePlan {
 		if in.SourceClosed || slices.ContainsFunc(selected, guardsCopy) {
 			severity = migrate.Blocking
 		}
-		return RulePlan{Report: NoRules(severity,
-			"the source has an authorizer, but this cluster has none, so every client has all permissions on the copies; "+
-				"set authorizer.class.name, or start with --no-acls")}
+		return RulePlan{Report: NoRules(severity, "the source has an authorizer, but this cluster has none, so every client has all permissions on the copies; set authorizer.class.name, or start with --no-acls")}
 	}
 	if len(p.OtherTopics) == 0 {
 		// They can only belong to copies.

@@ -27,8 +27,7 @@ func (p *planner) reportWithheld(result ruleSet) {
 		reason := "the rule would change the access to " + w.other + " on this cluster"
 		if allows(w.Rule) && atFinish.affected(w.Rule) != "" && p.locksOut(w.Rule, result) {
 			p.skip(kindACL, migrate.Blocking, w.String(),
-				reason+", but without it an application of the moving topics loses its access; "+
-					"add the rule, or a narrower one, with `ottla acl add`")
+				reason+", but without it an application of the moving topics loses its access; add the rule, or a narrower one, with `ottla acl add`")
 		} else {
 			p.lack(kindACL, w.String(), reason+addByHand)
 		}

@@ -109,8 +109,7 @@ func (c *check) compareTopic(t *kmsg.MetadataResponseTopic) error {
 
 func (p *part) checkEpoch(epoch int32) error {
 	if epoch >= p.epochBase {
-		return diverged("the source's leader epoch %d has reached the epochs of the copy, which start at %d",
-			epoch, p.epochBase)
+		return diverged("the source's leader epoch %d has reached the epochs of the copy, which start at %d", epoch, p.epochBase)
 	}
 	return nil
 }

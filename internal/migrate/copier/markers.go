@@ -29,8 +29,7 @@ const (
 
 var (
 	errTooManyOpen = fmt.Errorf("the copy has more than %d open transactions", openTransactionsMax)
-	errNoOffset    = errors.New("the source has compacted away a transaction that is open in the copy, and no offset is" +
-		" free for its marker")
+	errNoOffset    = errors.New("the source has compacted away a transaction that is open in the copy, and no offset is free for its marker")
 )
 
 // transactions is the knowledge about a partition's open transactions. It can be rebuilt from the two logs.
@@ -237,8 +236,7 @@ func (w *rewriter) add(b batch.Batch) error {
 		}
 		delete(w.open, h.ProducerID)
 	case exposed:
-		return fmt.Errorf("%w (producer %d); abort the copy, delete its topic, and start again",
-			errNoOffset, h.ProducerID)
+		return fmt.Errorf("%w (producer %d); abort the copy, delete its topic, and start again", errNoOffset, h.ProducerID)
 	case h.RecordCount > 0:
 		w.open[h.ProducerID] = coordinatorEpoch
 	}

@@ -105,8 +105,7 @@ func (m *Manager) adviseLimits(ctx context.Context, l *link) (out []migrate.Diff
 				Kind:     migrate.OfSettings,
 				Severity: migrate.Warning,
 				Name:     limit.key,
-				Reason: fmt.Sprintf("the source's brokers have %s, but this cluster has %s, so %s; set the source's value here",
-					loosest, ours, limit.effect),
+				Reason:   fmt.Sprintf("the source's brokers have %s, but this cluster has %s, so %s; set the source's value here", loosest, ours, limit.effect),
 			})
 		}
 	}
@@ -140,8 +139,7 @@ func adviseVersion(
 	}
 	lacksID := func(name string) bool { return topics[name].Partitions > 0 && topics[name].ID == "" }
 	if slices.ContainsFunc(names, lacksID) {
-		add(migrate.OfTopics, migrate.Note, "*", "the source has topics without ids, as all are before Kafka 2.8, "+
-			"so a recreated topic is recognized only by its records and leader epochs; do not recreate one during the copy")
+		add(migrate.OfTopics, migrate.Note, "*", "the source has topics without ids, as all are before Kafka 2.8, so a recreated topic is recognized only by its records and leader epochs; do not recreate one during the copy")
 	}
 	features, err := l.survey.Features(ctx)
 	if err != nil {
@@ -149,15 +147,11 @@ func adviseVersion(
 		return out
 	}
 	if !features.StableOffsets {
-		add(migrate.OfOffsets, migrate.Note, "*",
-			"Kafka before 2.5 does not report offsets that an open transaction is about to commit; "+
-				"let transactional applications complete their transactions before the cut-over")
+		add(migrate.OfOffsets, migrate.Note, "*", "Kafka before 2.5 does not report offsets that an open transaction is about to commit; let transactional applications complete their transactions before the cut-over")
 	}
 	for _, name := range names {
 		if features.OldFormats && oldFormat.MatchString(topics[name].Setting("message.format.version")) {
-			add(migrate.OfRecords, migrate.Warning, name,
-				"the source stores new records in a format from before Kafka 0.11, "+
-					"at which a copy stalls; raise message.format.version there")
+			add(migrate.OfRecords, migrate.Warning, name, "the source stores new records in a format from before Kafka 0.11, at which a copy stalls; raise message.format.version there")
 		}
 	}
 	return out
@@ -181,8 +175,7 @@ func adviseExpanding(f findings) (out []migrate.Difference) {
 			Kind:     migrate.OfRecords,
 			Severity: migrate.Warning,
 			Name:     name,
-			Reason: fmt.Sprintf("the batch at offset %d of partition %d decompresses to %s; it is copied, "+
-				"but producers get MESSAGE_TOO_LARGE for such a batch here; %s", b.Offset, b.Partition, size, remedy),
+			Reason:   fmt.Sprintf("the batch at offset %d of partition %d decompresses to %s; it is copied, but producers get MESSAGE_TOO_LARGE for such a batch here; %s", b.Offset, b.Partition, size, remedy),
 		})
 	}
 	return out
@@ -204,8 +197,7 @@ func (m *Manager) busyTopics(ctx context.Context, l *link, sizes map[string]surv
 			Kind:     migrate.OfRecords,
 			Severity: migrate.Warning,
 			Name:     name,
-			Reason: fmt.Sprintf("%s; a commit here takes about %.3g ms, so a Java producer with default settings writes at most %s/s to a partition; "+
-				"raise its batch.size", finding, latency.Seconds()*1000, phrase.Bytes(limit)),
+			Reason:   fmt.Sprintf("%s; a commit here takes about %.3g ms, so a Java producer with default settings writes at most %s/s to a partition; raise its batch.size", finding, latency.Seconds()*1000, phrase.Bytes(limit)),
 		})
 	}
 	for _, name := range slices.Sorted(maps.Keys(rates)) {

@@ -16,8 +16,7 @@ import (
 // This file has the steps that only a restore takes. Its rules are in policy_restore.go.
 
 // existsBesideBackup must not advise a deletion: the topic may have the only copy of the records since the mistake.
-const existsBesideBackup = migrate.Exists + ", and may have records that the source lacks; " +
-	"restore it under another name, or merge the two as in docs/operate/restore-topic.md"
+const existsBesideBackup = migrate.Exists + ", and may have records that the source lacks; restore it under another name, or merge the two as in docs/operate/restore-topic.md"
 
 // restoreReason starts a message about the rules of a restore.
 func (l *link) restoreReason() string {
@@ -31,14 +30,11 @@ func (l *link) checkNotSelf(ctx context.Context) error {
 	instances, err := l.survey.Instances(ctx)
 	switch {
 	case l.ownInstance != "" && slices.Contains(instances, l.ownInstance):
-		return fmt.Errorf("the source is this very cluster (id %s), or advertises one of its addresses; "+
-			"--from must name the cluster to copy from", l.ownID)
+		return fmt.Errorf("the source is this very cluster (id %s), or advertises one of its addresses; --from must name the cluster to copy from", l.ownID)
 	case err != nil:
-		return fmt.Errorf("the source has the id of this cluster, and may be this very cluster, because one of its addresses has failed: %w",
-			err)
+		return fmt.Errorf("the source has the id of this cluster, and may be this very cluster, because one of its addresses has failed: %w", err)
 	case slices.Contains(instances, ""):
-		return fmt.Errorf("the source has the id of this cluster (%s), and cannot show that it is not this very cluster; "+
-			"if it serves a backup, run it with the version of this cluster's controller", l.ownID)
+		return fmt.Errorf("the source has the id of this cluster (%s), and cannot show that it is not this very cluster; if it serves a backup, run it with the version of this cluster's controller", l.ownID)
 	}
 	return nil
 }
@@ -87,8 +83,7 @@ func (m *Manager) blockForReaders(ctx context.Context, j *job, p *proposal) erro
 		if row := &j.result.Topics[i]; row.State == migrate.Ready && len(readers[row.Name]) > 0 {
 			row.State = migrate.Blocked
 			row.Problem = "members of group " + some(readers[row.Name]) +
-				" are running here, and could not continue at the restored offsets; " +
-				"stop them until the restore is finished, or unsubscribe those of a consumer group from the topic"
+				" are running here, and could not continue at the restored offsets; stop them until the restore is finished, or unsubscribe those of a consumer group from the topic"
 		}
 	}
 	return nil
@@ -110,9 +105,7 @@ func (m *Manager) awaitGroups(ctx context.Context, topics []string) ([]migrate.G
 func adviseOrigin(ctx context.Context, l *link) []migrate.Difference {
 	var c comparison
 	if l.source.Restore == migrate.FromStandby {
-		c.add(migrate.OfRecords, migrate.Note, everything,
-			"a standby does not compact, so erased values return until this cluster "+
-				"has compacted them; if the status of the standby reports missed tombstones, erase those keys again")
+		c.add(migrate.OfRecords, migrate.Note, everything, "a standby does not compact, so erased values return until this cluster has compacted them; if the status of the standby reports missed tombstones, erase those keys again")
 		return c.differences
 	}
 	c.add(migrate.OfRecords, migrate.Note, everything,
@@ -122,9 +115,7 @@ func adviseOrigin(ctx context.Context, l *link) []migrate.Difference {
 		c.add(migrate.OfRecords, migrate.Warning, everything,
 			"failed to check that the broker on the backup has %s=true: %v", catalog.HoldKey, err)
 	case !slices.Contains(values[catalog.HoldKey], "true"):
-		c.add(migrate.OfRecords, migrate.Warning, everything,
-			"the broker on the backup does not hold removal, so records, offsets and producers "+
-				"may have expired there; serve a new copy of the backup with %s=true", catalog.HoldKey)
+		c.add(migrate.OfRecords, migrate.Warning, everything, "the broker on the backup does not hold removal, so records, offsets and producers may have expired there; serve a new copy of the backup with %s=true", catalog.HoldKey)
 	}
 	return c.differences
 }

@@ -206,8 +206,7 @@ func (m *Manager) admit(j *job, p *proposal, f findings, sources map[string]migr
 		case sources[c.Source].ClusterID != p.source.ClusterID || sources[c.Source].Rename != p.source.Rename:
 			return errors.New(migrate.Exists + ", as a copy from another source")
 		case c.State == migrate.Stopped || c.isRecreated(source):
-			return fmt.Errorf("an earlier copy exists and cannot continue (%s); delete the topic here to copy it again",
-				cmp.Or(c.Problem, recreated))
+			return fmt.Errorf("an earlier copy exists and cannot continue (%s); delete the topic here to copy it again", cmp.Or(c.Problem, recreated))
 		case c.State != migrate.Copying:
 			j.warnf("the copy of %s is %s, and is not started again", name, c.State)
 		case unreadable != nil:
@@ -269,8 +268,7 @@ func (m *Manager) estimate(j *job, p *proposal, f findings) {
 			tiered = append(tiered, c.topic.Name)
 		}
 	}
-	j.warnAbout("the source does not report sizes in tiered storage, and may read it more slowly; "+
-		"these sizes are extrapolated from the records on its brokers, or unknown", tiered)
+	j.warnAbout("the source does not report sizes in tiered storage, and may read it more slowly; these sizes are extrapolated from the records on its brokers, or unknown", tiered)
 	j.warnAbout("duration and free space were not checked, because the source did not report these sizes, which needs DESCRIBE on its cluster",
 		filter(unknown, func(name string) bool { return !f.sizes[name].Tiered }))
 	j.warnAbout("duration and free space were not checked, because the sizes of these tiered topics are unknown",

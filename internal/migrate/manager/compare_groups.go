@@ -162,8 +162,7 @@ func (c *comparison) addRepeatedJobs(g survey.Group, later map[string][]survey.E
 		severity = migrate.Warning
 		advice = "the group also repeats those that it has completed since these offsets were saved"
 	} else if unknown != "" {
-		advice = "the source reports no lag for " + unknown + ", so any job after the start offset may be complete; " +
-			"if all are, stop the workers, and reset the group to the latest offsets on the source"
+		advice = "the source reports no lag for " + unknown + ", so any job after the start offset may be complete; if all are, stop the workers, and reset the group to the latest offsets on the source"
 	}
 	c.add(migrate.OfOffsets, severity, g.Name, "the share group may repeat up to %s of %s here: %s",
 		phrase.Plural(float64(jobs), "completed job", "completed jobs"), some(partitions), advice)

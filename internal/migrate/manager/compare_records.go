@@ -89,11 +89,9 @@ func (c *comparison) addEnds(t topicCopy, ends []survey.Ends, copied []migrate.P
 		case !p.Loaded || p.Diverged || (behind && p.Problem != ""):
 			pending("%s", p.Problem)
 		case behind && !growing:
-			pending("the copy must catch up: partition %d has offsets %d to %d, and the source %d to %d",
-				i, p.Start, p.End, e.Start, e.End)
+			pending("the copy must catch up: partition %d has offsets %d to %d, and the source %d to %d", i, p.Start, p.End, e.Start, e.End)
 		case !behind && p.Stable != e.Stable && e.Stable == e.End && !e.Abandoned:
-			err := fmt.Errorf("partition %d: the last stable offset is %d here, but %d on the source",
-				i, p.Stable, e.Stable)
+			err := fmt.Errorf("partition %d: the last stable offset is %d here, but %d on the source", i, p.Stable, e.Stable)
 			c.fail(migrate.OfRecords, t.Name, err)
 		default:
 			continue
@@ -109,9 +107,7 @@ func (c *comparison) addSourceEnds(name string, ends []survey.Ends, growing bool
 			"a replica is out of sync, and the source does not report whether it holds back records")
 	}
 	if i := slices.IndexFunc(ends, func(e survey.Ends) bool { return e.Abandoned }); i >= 0 {
-		c.add(migrate.OfRecords, migrate.Warning, name,
-			"a transaction is open in partition %d of the source; finish aborts it here, "+
-				"although its producer may have committed it later; all other records are restored", i)
+		c.add(migrate.OfRecords, migrate.Warning, name, "a transaction is open in partition %d of the source; finish aborts it here, although its producer may have committed it later; all other records are restored", i)
 	}
 	held := slices.IndexFunc(ends, func(e survey.Ends) bool { return e.LogEnd > e.End && e.Underreplicated })
 	open := slices.IndexFunc(ends, func(e survey.Ends) bool { return e.Stable < e.End })
@@ -120,13 +116,11 @@ func (c *comparison) addSourceEnds(name string, ends []survey.Ends, growing bool
 		c.add(migrate.OfRecords, migrate.Pending, name, "the topic is still growing on the source; stop its producers")
 	case held >= 0:
 		c.fail(migrate.OfRecords, name,
-			fmt.Errorf("partition %d ends at offset %d on the source, but is readable only up to %d, because too few replicas "+
-				"are in sync; bring them back, or lower min.insync.replicas and then write a record to the partition, which releases the others",
+			fmt.Errorf("partition %d ends at offset %d on the source, but is readable only up to %d, because too few replicas are in sync; bring them back, or lower min.insync.replicas and then write a record to the partition, which releases the others",
 				held, ends[held].LogEnd, ends[held].End))
 	case open >= 0:
 		c.add(migrate.OfRecords, migrate.Pending, name,
-			"an open transaction on the source holds back partition %d at offset %d of %d; "+
-				"if it does not end, see `ottla txn hanging`", open, ends[open].Stable, ends[open].End)
+			"an open transaction on the source holds back partition %d at offset %d of %d; if it does not end, see `ottla txn hanging`", open, ends[open].Stable, ends[open].End)
 	case slices.ContainsFunc(ends, func(e survey.Ends) bool { return e.LogEnd > e.End }):
 		c.add(migrate.OfRecords, migrate.Pending, name, "the source is still replicating the last records of the topic")
 	}

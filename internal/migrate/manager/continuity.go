@@ -69,8 +69,7 @@ func (m *Manager) checkLogs(ctx context.Context, l *link, cs copies) error {
 			case strings.Contains(p.Problem, migrate.SourceEpochOld):
 				older = errOlderEpoch(c.Name)
 			case p.Problem != "" && !p.Diverged && !isNew:
-				uncompared = fmt.Errorf("failed to check whether the source was restored: topic %s, %s",
-					c.Name, p.Problem)
+				uncompared = fmt.Errorf("failed to check whether the source was restored: topic %s, %s", c.Name, p.Problem)
 			}
 		}
 	}
@@ -93,6 +92,5 @@ func (m *Manager) checkLogs(ctx context.Context, l *link, cs copies) error {
 // errOlderEpoch stops no copy, because a former leader also reports an older epoch.
 func errOlderEpoch(topic string) error {
 	return errors.New("nothing is followed, because " + migrate.SourceEpochOld + " for topic " + topic +
-		"; if that lasts, the source was restored, and this cluster may hold the only copy of some records; " +
-		"read docs/runbooks/migration-stuck.md")
+		"; if that lasts, the source was restored, and this cluster may hold the only copy of some records; read docs/runbooks/migration-stuck.md")
 }

@@ -38,8 +38,7 @@ func adviseDefaults(ctx context.Context, l *link) []migrate.Difference {
 func compareDefaults(theirs map[string][]string, ours func(key string) string) []migrate.Difference {
 	var c comparison
 	add := func(key, there, here, effect string) {
-		c.add(migrate.OfSettings, migrate.Warning, key, "the source's default is %q, but this cluster's is %q, so a "+
-			"topic that is created here after a switch %s; set the source's value here", there, here, effect)
+		c.add(migrate.OfSettings, migrate.Warning, key, "the source's default is %q, but this cluster's is %q, so a topic that is created here after a switch %s; set the source's value here", there, here, effect)
 	}
 	compareLimit := func(key, here string, there int64) {
 		if there <= limitOf(here) {

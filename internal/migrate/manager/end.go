@@ -52,12 +52,10 @@ func (m *Manager) finish(ctx context.Context, j *job) error {
 	}
 	m.standbys.reportEnded(j, standbys, m.reread(ending), o.last)
 	if aborted := cs.in(migrate.Aborted); len(aborted) > 0 {
-		return fmt.Errorf("the copy of %s was aborted; the topics accept writes, but may lack records of the source",
-			some(aborted.names()))
+		return fmt.Errorf("the copy of %s was aborted; the topics accept writes, but may lack records of the source", some(aborted.names()))
 	}
 	if o.last != nil {
-		j.warnAbout("finished without a comparison; recent records, committed offsets, ACLs and quotas may be missing",
-			o.last.lost.names())
+		j.warnAbout("finished without a comparison; recent records, committed offsets, ACLs and quotas may be missing", o.last.lost.names())
 	}
 	for _, c := range filter(cs, func(c topicCopy) bool { return c.Forced }) {
 		if lag := storedExtent(c.Record).after(c.CopiedEnd); lag > 0 {
@@ -89,8 +87,7 @@ func (o *cutover) adviseSwitch(ctx context.Context, cs copies) {
 	lostPrimary := o.last != nil && len(switched.standbys()) > 0 && len(o.last.unreachable) > 0
 	lostPrimary = lostPrimary || slices.ContainsFunc(switched.standbys(), topicCopy.isOfRestored)
 	if lostPrimary && o.o.Settings[autoCreate] == "false" {
-		o.job.warnf("%s is false here, as a standby needs it; if it was true on the primary, set it, and restart the brokers",
-			autoCreate)
+		o.job.warnf("%s is false here, as a standby needs it; if it was true on the primary, set it, and restart the brokers", autoCreate)
 	}
 	o.addCloseCommands(ctx, switched)
 }

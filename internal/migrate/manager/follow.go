@@ -178,8 +178,7 @@ func (m *Manager) followTopicLocked(c topicCopy, source survey.Topic, asOf time.
 	case source.Err != nil:
 		return source.Err
 	case int(source.Partitions) < c.PartitionCount():
-		return fmt.Errorf("the source reports %d partitions, but the copy has %d",
-			source.Partitions, c.PartitionCount())
+		return fmt.Errorf("the source reports %d partitions, but the copy has %d", source.Partitions, c.PartitionCount())
 	}
 	m.track(c.ID, func(t *tracker) {
 		if !asOf.Before(t.counted) {

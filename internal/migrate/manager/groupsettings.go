@@ -133,8 +133,7 @@ func (m *Manager) planGroupSettings(p *settingsPlan, group string, there map[str
 		case want == noSetting && last == noSetting:
 			p.add(migrate.OfSettings, migrate.Warning, group, "%s of the group is %s only here, and is kept", key, have)
 		default:
-			p.add(migrate.OfSettings, migrate.Blocking, group, "%s of the group is %s on the source, but %s here, "+
-				"which is kept; to follow the source, make them equal with `ottla group alter`", key, want, have)
+			p.add(migrate.OfSettings, migrate.Blocking, group, "%s of the group is %s on the source, but %s here, which is kept; to follow the source, make them equal with `ottla group alter`", key, want, have)
 		}
 	}
 	if len(wanted) == 0 {
@@ -148,8 +147,7 @@ func (m *Manager) planGroupSettings(p *settingsPlan, group string, there map[str
 			change.Changes = append(change.Changes, x)
 			if err := check(); err != nil {
 				change.Changes = change.Changes[:len(change.Changes)-1]
-				p.add(migrate.OfSettings, migrate.Blocking, group, "%s of the group is %s on the source, which this "+
-					"cluster rejects: %v; change it there, or the limit here", x.Name, settingOf(there, x.Name), err)
+				p.add(migrate.OfSettings, migrate.Blocking, group, "%s of the group is %s on the source, which this cluster rejects: %v; change it there, or the limit here", x.Name, settingOf(there, x.Name), err)
 			}
 		}
 	}

@@ -177,11 +177,9 @@ func (m *standbyManager) listOf(key string, cs copies) inventory {
 		}
 	}
 	if cs.awaitsNewStart() && len(cs.running()) == 0 {
-		c.omit(migrate.OfTopics, everything, "nothing is copied, because the source was restored; "+
-			"%s, and then delete the ended copies here, so that the standby starts again", saveFirst)
+		c.omit(migrate.OfTopics, everything, "nothing is copied, because the source was restored; %s, and then delete the ended copies here, so that the standby starts again", saveFirst)
 	} else if missing > 0 {
-		c.omit(migrate.OfTopics, everything, "copies were deleted or ended here since the source was last read "+
-			"(%d of them); the next contact with the source shows whether it still has these topics", missing)
+		c.omit(migrate.OfTopics, everything, "copies were deleted or ended here since the source was last read (%d of them); the next contact with the source shows whether it still has these topics", missing)
 	}
 	v.Omissions = c.differences
 	return v

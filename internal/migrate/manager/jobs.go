@@ -135,8 +135,7 @@ func (m *Manager) attach(key jobKey, r *migrate.Request) (*job, error) {
 		return j, nil
 	}
 	if !m.freeSlotLocked(key.operation) {
-		return nil, fmt.Errorf("%d requests for migrate %s are already running; try again later",
-			jobsMax, key.operation)
+		return nil, fmt.Errorf("%d requests for migrate %s are already running; try again later", jobsMax, key.operation)
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
 	j := &job{

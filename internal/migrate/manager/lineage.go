@@ -29,9 +29,7 @@ const restoreTimeMin = 10 * time.Second
 // clockEpochMax returns the highest epoch that a restore can have set so far.
 func clockEpochMax() int64 { return catalog.RunAt(time.Now().Add(clockLeadMax)) }
 
-const restoredWhileIdle = "nothing is copied, because the source was restored, and may have ACLs again that were " +
-	"revoked; compare `ottla acl list` on both clusters, correct the source, and repeat `ottla migrate start` " +
-	"once a topic matches"
+const restoredWhileIdle = "nothing is copied, because the source was restored, and may have ACLs again that were revoked; compare `ottla acl list` on both clusters, correct the source, and repeat `ottla migrate start` once a topic matches"
 
 var errRestored = errors.New(migrate.SourceRestored)
 

@@ -47,8 +47,7 @@ func (ps patterns) unmatched(names []string) patterns {
 // require fails unless each pattern matches one of the names, which subject describes.
 func (ps patterns) require(names []string, subject string) error {
 	if rest := ps.unmatched(names); len(rest) > 0 {
-		return fmt.Errorf("no %s matches '%s'; the pattern is a regular expression for the whole name",
-			subject, rest[0])
+		return fmt.Errorf("no %s matches '%s'; the pattern is a regular expression for the whole name", subject, rest[0])
 	}
 	return nil
 }

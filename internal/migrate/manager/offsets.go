@@ -25,8 +25,7 @@ const (
 	commitTimeout = 10 * time.Second
 )
 
-const groupInUse = "the group is in use on this cluster, so it cannot get the source's offsets; " +
-	"stop its consumers here, or delete it here if it is of another type"
+const groupInUse = "the group is in use on this cluster, so it cannot get the source's offsets; stop its consumers here, or delete it here if it is of another type"
 
 type groupID struct {
 	name  string
@@ -340,15 +339,12 @@ func (plan offsetsPlan) differences() []migrate.Difference {
 		case g.ahead != "" && g.onSource:
 			// Deleting the group would also delete its offsets for other topics. Without -b, the source might be reset.
 			c.add(migrate.OfOffsets, migrate.Blocking, id.name,
-				"the group would skip records, because a client has committed %s; if that was a trial, "+
-					"stop it and run `ottla group reset-offsets GROUP -b OTTLA --topic %s --to-earliest --execute`, so that it gets the source's offsets",
+				"the group would skip records, because a client has committed %s; if that was a trial, stop it and run `ottla group reset-offsets GROUP -b OTTLA --topic %s --to-earliest --execute`, so that it gets the source's offsets",
 				g.ahead, strings.Join(g.aheadIn[:min(len(g.aheadIn), namesMax)], " --topic "))
 		case inUse && len(g.changes) > 0:
 			c.add(migrate.OfOffsets, migrate.Blocking, id.name, groupInUse)
 		case g.held.lasting && !g.held.excused:
-			c.add(migrate.OfOffsets, migrate.Blocking, id.name,
-				"the group's latest offsets are held back, because %s; "+
-					"correct that, or the group reads records again after a switch", g.held.reason)
+			c.add(migrate.OfOffsets, migrate.Blocking, id.name, "the group's latest offsets are held back, because %s; correct that, or the group reads records again after a switch", g.held.reason)
 		case g.held.reason != "":
 			c.add(migrate.OfOffsets, migrate.Pending, id.name, "the group's offsets wait, because %s", g.held.reason)
 		case len(g.changes) > 0:

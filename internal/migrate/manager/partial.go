@@ -28,8 +28,7 @@ func adviseCompleteness(
 	var c comparison
 	rows, err := l.survey.Copies(ctx)
 	if err != nil {
-		c.add(migrate.OfRecords, migrate.Warning, everything, "failed to read the status of the source's own copies, "+
-			"%s; run `ottla migrate status` there: %v", unknown, err)
+		c.add(migrate.OfRecords, migrate.Warning, everything, "failed to read the status of the source's own copies, %s; run `ottla migrate status` there: %v", unknown, err)
 		return c.differences
 	}
 	byName := make(map[string]migrate.Topic, len(rows))
@@ -49,8 +48,7 @@ func adviseCompleteness(
 		case row.CompleteUntil.IsZero():
 			c.add(migrate.OfRecords, migrate.Warning, name, "the source's copy %s, %s", completeWords(row), unknown)
 		default:
-			c.add(migrate.OfRecords, migrate.Note, name, "the source's copy %s; later records may be missing",
-				completeWords(row))
+			c.add(migrate.OfRecords, migrate.Note, name, "the source's copy %s; later records may be missing", completeWords(row))
 		}
 	}
 	return c.differences
@@ -77,8 +75,7 @@ func (j *job) blockPartial() {
 	for i := range j.result.Topics {
 		if row := &j.result.Topics[i]; row.State == migrate.Ready && reasons[row.Name] != "" {
 			row.State = migrate.Blocked
-			row.Problem = fmt.Sprintf("%s; look for a backup that has more, or add --accept %s to restore this part",
-				reasons[row.Name], migrate.OfRecords)
+			row.Problem = fmt.Sprintf("%s; look for a backup that has more, or add --accept %s to restore this part", reasons[row.Name], migrate.OfRecords)
 			blocked[row.Name] = true
 		}
 	}

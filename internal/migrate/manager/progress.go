@@ -338,8 +338,7 @@ func (t *tracker) describe(c topicCopy, list []migrate.Progress) migrate.Topic {
 func (t *tracker) openTransaction(list []migrate.Progress) string {
 	for i, p := range list[:min(len(list), len(t.partitions))] {
 		if p.End >= p.SourceStable && p.End < p.SourceEnd && time.Since(t.partitions[i].advanced) >= openTooLong {
-			return fmt.Sprintf("partition %d: waiting for an open transaction on the source, at offset %d",
-				i, p.SourceStable)
+			return fmt.Sprintf("partition %d: waiting for an open transaction on the source, at offset %d", i, p.SourceStable)
 		}
 	}
 	return ""

@@ -162,8 +162,7 @@ func (m *copyState) stop(cs copies, reasons map[topicID]string) error {
 			// a record is limited
 			c.State = migrate.Stopped
 			c.Problem = fmt.Sprintf("%.1000s", reasons[c.ID])
-			m.o.Logger.Error("the copy of a topic has stopped, because the source no longer continues it",
-				"topic", c.Name, "reason", c.Problem)
+			m.o.Logger.Error("the copy of a topic has stopped, because the source no longer continues it", "topic", c.Name, "reason", c.Problem)
 		}
 	})
 }

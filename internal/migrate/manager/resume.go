@@ -20,8 +20,7 @@ import (
 // them if the source still has their records. No log shows whether its ACLs, quotas and settings went back, so the
 // operator must accept each kind in which the two sides differ.
 
-var errNothingToResume = errors.New("the source was not restored or imported, so there is nothing to resume; " +
-	"to change the connection of running copies, repeat `ottla migrate start`")
+var errNothingToResume = errors.New("the source was not restored or imported, so there is nothing to resume; to change the connection of running copies, repeat `ottla migrate start`")
 
 // resumption is the state of one resume.
 type resumption struct {
@@ -68,8 +67,7 @@ func (m *Manager) resumeSelected(ctx context.Context, j *job, r *resumption, sel
 	j.setPending("comparing the ACLs, quotas and settings with the source")
 	for key, part := range cs.bySource() {
 		if err := m.compareResumed(ctx, r, m.sources()[key], part); err != nil {
-			return fmt.Errorf("nothing was resumed, because the source could not be read; "+
-				"if its address has changed, add --from: %w", err)
+			return fmt.Errorf("nothing was resumed, because the source could not be read; if its address has changed, add --from: %w", err)
 		}
 	}
 	r.accept(j.request.Accept)
@@ -100,8 +98,7 @@ func (m *Manager) resumable(selected copies) (copies, error) {
 	for key := range cs.bySource() {
 		all := filter(m.copiesOf(m.sources()[key].ClusterID).in(migrate.Stopped), topicCopy.isOfRestored)
 		if others := all.without(cs); len(others) > 0 {
-			return nil, fmt.Errorf("the stopped copies of a source resume together; also select %s",
-				some(others.names()))
+			return nil, fmt.Errorf("the stopped copies of a source resume together; also select %s", some(others.names()))
 		}
 	}
 	return cs, nil
@@ -300,9 +297,7 @@ func (m *Manager) verifyResumed(ctx context.Context, r *resumption, cs copies) {
 // refusal returns nil if all copies may continue. No flag overrides the verdict on the records.
 func (r *resumption) refusal(cs copies) error {
 	if refused := filter(cs, func(c topicCopy) bool { return r.refused[c.ID] != "" }); len(refused) > 0 {
-		return fmt.Errorf("nothing was resumed, because the source is not shown to have the records of %s; "+
-			"if it has lost them, read docs/runbooks/migration-stuck.md; to resume only the other topics, %s, "+
-			"delete these here, and repeat the command", some(refused.names()), saveFirst)
+		return fmt.Errorf("nothing was resumed, because the source is not shown to have the records of %s; if it has lost them, read docs/runbooks/migration-stuck.md; to resume only the other topics, %s, delete these here, and repeat the command", some(refused.names()), saveFirst)
 	}
 	var kinds []string
 	for _, kind := range migrate.Kinds {
@@ -311,9 +306,7 @@ func (r *resumption) refusal(cs copies) error {
 		}
 	}
 	if len(kinds) > 0 {
-		return fmt.Errorf("nothing was resumed, because the source differs from this cluster, and may have access "+
-			"again that was revoked; correct the source, or follow it as it is with --accept %s",
-			strings.Join(kinds, ","))
+		return fmt.Errorf("nothing was resumed, because the source differs from this cluster, and may have access again that was revoked; correct the source, or follow it as it is with --accept %s", strings.Join(kinds, ","))
 	}
 	return nil
 }

@@ -55,10 +55,7 @@ func (m *Manager) retainsLess(name string, source survey.Topic) bool {
 
 // addRetention adds the warning that a limit will remove some records of a topic.
 func (c *comparison) addRetention(name, key string, limit int64, records string) {
-	c.add(migrate.OfSettings, migrate.Warning, name,
-		"with %s=%d, this cluster may delete the oldest %s within minutes of finish; "+
-			"to keep them, set %s=true here before finish, and raise the topic's setting after it",
-		key, limit, records, catalog.HoldKey)
+	c.add(migrate.OfSettings, migrate.Warning, name, "with %s=%d, this cluster may delete the oldest %s within minutes of finish; to keep them, set %s=true here before finish, and raise the topic's setting after it", key, limit, records, catalog.HoldKey)
 }
 
 // adviseRetention examines the records on the source. It sends requests for each distinct limit, not for each topic.

@@ -138,12 +138,9 @@ func (r *round) judgeFollowed(isStandby bool) {
 	for name, t := range r.followed {
 		switch {
 		case isDeleted(t.source): // Unlike a listing, a request by name tells a missing topic from a forbidden one.
-			r.addOnlyHere("topic", name, "the source has deleted it; "+
-				"bring it back as in docs/operate/restore-topic.md, or delete it here if its records are not needed")
+			r.addOnlyHere("topic", name, "the source has deleted it; bring it back as in docs/operate/restore-topic.md, or delete it here if its records are not needed")
 		case t.source.Err != nil && isStandby:
-			r.omit(migrate.OfTopics, name, "failed to describe the topic on the source, "+
-				"so its id, partitions and settings are not verified; "+
-				"check the topic and the permissions there: %v", t.source.Err)
+			r.omit(migrate.OfTopics, name, "failed to describe the topic on the source, so its id, partitions and settings are not verified; check the topic and the permissions there: %v", t.source.Err)
 		case t.source.Err == nil && t.err != nil:
 			r.omit(migrate.OfSettings, name, "%v", t.err)
 		}
@@ -279,8 +276,7 @@ func (r *round) listHidden(ctx context.Context, started patterns, s migrate.Sele
 		denied[i] = strings.Replace(name, probeName, "*", 1)
 	}
 	if len(denied) > 0 {
-		r.omit(migrate.OfTopics, everything, "the source hides any topic named %s from the standby's user; "+
-			"grant it DESCRIBE, READ and DESCRIBE_CONFIGS on those, or use patterns that exclude them", some(denied))
+		r.omit(migrate.OfTopics, everything, "the source hides any topic named %s from the standby's user; grant it DESCRIBE, READ and DESCRIBE_CONFIGS on those, or use patterns that exclude them", some(denied))
 	}
 }
 

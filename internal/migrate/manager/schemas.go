@@ -29,19 +29,15 @@ func (m *Manager) compareSchemas(ctx context.Context, l *link) []migrate.Differe
 		case isDeleted(topics[schemasTopic]):
 			return nil
 		case err != nil:
-			c.add(migrate.OfTopics, migrate.Blocking, schemasTopic, "the source may have schemas: %v; "+
-				"its user needs DESCRIBE on this topic, even if it does not exist", err)
+			c.add(migrate.OfTopics, migrate.Blocking, schemasTopic, "the source may have schemas: %v; its user needs DESCRIBE on this topic, even if it does not exist", err)
 			return c.differences
 		}
 	}
 	const start = "run `ottla migrate start --from SOURCE --standby --topics " + schemasTopic + "`"
 	if exists {
-		c.add(migrate.OfTopics, migrate.Blocking, schemasTopic, "this cluster has its own schemas, so the ids in "+
-			"copied records may name wrong ones; save them, restart without the registry, delete the topic here, "+
-			"and %s", start)
+		c.add(migrate.OfTopics, migrate.Blocking, schemasTopic, "this cluster has its own schemas, so the ids in copied records may name wrong ones; save them, restart without the registry, delete the topic here, and %s", start)
 	} else {
-		c.add(migrate.OfTopics, migrate.Blocking, schemasTopic, "the source's schemas are not copied, so records that "+
-			"name one cannot be decoded after a switch; %s", start)
+		c.add(migrate.OfTopics, migrate.Blocking, schemasTopic, "the source's schemas are not copied, so records that name one cannot be decoded after a switch; %s", start)
 	}
 	return c.differences
 }
@@ -58,9 +54,7 @@ func (m *Manager) hasOwnSchemas(l *link) bool {
 }
 
 // wrongSchemas is the effect of an id that both registries have issued, and its remedy.
-const wrongSchemas = "unless `ottla schema copy` has brought them from the source, " +
-	"consumers that use this cluster's registry decode moved records with the wrong schemas; " +
-	"keep them on the source's registry, or move to a cluster without schemas"
+const wrongSchemas = "unless `ottla schema copy` has brought them from the source, consumers that use this cluster's registry decode moved records with the wrong schemas; keep them on the source's registry, or move to a cluster without schemas"
 
 // adviseSchemas warns if the source has a registry's topic that does not move with the named topics.
 func (m *Manager) adviseSchemas(l *link, names []string) []migrate.Difference {
@@ -68,11 +62,9 @@ func (m *Manager) adviseSchemas(l *link, names []string) []migrate.Difference {
 	switch {
 	case !slices.Contains(l.topics, schemasTopic):
 	case m.hasOwnSchemas(l):
-		c.add(migrate.OfTopics, migrate.Warning, schemasTopic, "the source has a schema registry, but this cluster "+
-			"has its own schemas, which may have the same ids; %s", wrongSchemas)
+		c.add(migrate.OfTopics, migrate.Warning, schemasTopic, "the source has a schema registry, but this cluster has its own schemas, which may have the same ids; %s", wrongSchemas)
 	case !m.wasCopied(schemasTopic) && !slices.Contains(names, schemasTopic):
-		c.add(migrate.OfTopics, migrate.Warning, schemasTopic, "the topic of a schema registry is not selected, and "+
-			"records that name a schema cannot be decoded without it; move it before you shut down the source")
+		c.add(migrate.OfTopics, migrate.Warning, schemasTopic, "the topic of a schema registry is not selected, and records that name a schema cannot be decoded without it; move it before you shut down the source")
 	}
 	return c.differences
 }
@@ -91,8 +83,7 @@ func (m *Manager) adviseSchemaIDs(ctx context.Context, l *link, sampled map[stri
 	for _, id := range all[:min(len(all), schemaLookupsMax)] { // A registry issues the lowest ids first.
 		var err error
 		if taken[id], err = m.o.HasSchema(ctx, id); err != nil {
-			c.add(migrate.OfRecords, migrate.Warning, everything, "failed to check whether this cluster's registry "+
-				"already has the schema ids that the records use: %v", err)
+			c.add(migrate.OfRecords, migrate.Warning, everything, "failed to check whether this cluster's registry already has the schema ids that the records use: %v", err)
 			break
 		}
 	}
@@ -104,8 +95,7 @@ func (m *Manager) adviseSchemaIDs(ctx context.Context, l *link, sampled map[stri
 			}
 		}
 		if len(ids) > 0 {
-			c.add(migrate.OfRecords, migrate.Warning, name, "the records use schema ids that this cluster's registry "+
-				"already has (%s); %s", some(ids), wrongSchemas)
+			c.add(migrate.OfRecords, migrate.Warning, name, "the records use schema ids that this cluster's registry already has (%s); %s", some(ids), wrongSchemas)
 		}
 	}
 	return c.differences

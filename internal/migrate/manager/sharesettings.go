@@ -75,8 +75,7 @@ func (m *Manager) checkDeadLetterTopic(group string, source survey.ShareSettings
 	switch t, err := m.o.Catalog.DeadLetterTopic(name); {
 	case err != nil:
 		d.Severity = migrate.Blocking
-		d.Reason = fmt.Sprintf("the share group could not write its dead letters here: %v; move that topic too, or change the setting here",
-			err)
+		d.Reason = fmt.Sprintf("the share group could not write its dead letters here: %v; move that topic too, or change the setting here", err)
 	case t != nil && t.Import.ReadOnly && !moves:
 		d.Severity = migrate.Warning
 		d.Reason = fmt.Sprintf("the share group's dead letters wait until the copy of %s is finished too", name)
@@ -120,8 +119,7 @@ func (m *Manager) planShareSettings(
 		unsafe = migrate.Warning
 	}
 	if source.Err != nil {
-		add(unsafe, "failed to read the settings that decide which records the share group receives, and its dead-letter topic: %v",
-			source.Err)
+		add(unsafe, "failed to read the settings that decide which records the share group receives, and its dead-letter topic: %v", source.Err)
 		return out, change
 	}
 	change = catalog.ResourceChange{Type: catalog.ResourceGroup, Name: group}
@@ -133,8 +131,7 @@ func (m *Manager) planShareSettings(
 			add(migrate.Pending, "the share group has %s=%s only on the source", key, want)
 			change.Changes = append(change.Changes, catalog.ConfigChange{Name: key, Op: catalog.OpSet, Value: &want})
 		default:
-			add(unsafe, "the share group has %s=%s on the source, but %s here; change it with `ottla group alter`",
-				key, want, here[key])
+			add(unsafe, "the share group has %s=%s on the source, but %s here; change it with `ottla group alter`", key, want, here[key])
 		}
 	}
 	return out, change

@@ -20,8 +20,7 @@ func (m *Manager) keepUp(ctx context.Context, r *round, s scope, all copies) {
 	cs := all.in(migrate.Copying)
 	p := &proposal{link: r.link, selection: s.Selection, groups: r.groups[s.Selection]}
 	if started, err := compile(lines(s.Patterns)); err != nil || len(started) == 0 {
-		r.omit(migrate.OfTopics, everything, "new topics are not copied, because the patterns of start "+
-			"exceed %d bytes; repeat it with shorter ones", storedPatternsMax)
+		r.omit(migrate.OfTopics, everything, "new topics are not copied, because the patterns of start exceed %d bytes; repeat it with shorter ones", storedPatternsMax)
 	} else {
 		r.listHidden(ctx, started, s.Selection)
 		m.proposeMissing(ctx, &r.comparison, p, started, m.listTopics(r, started))

@@ -94,8 +94,7 @@ func (m *Manager) storeStart(j *job, p *proposal) error {
 		sources[key] = p.source
 	}
 	if err := m.reconnectLocked(j, p, key, sources); err != nil {
-		return fmt.Errorf("failed to change the rate or the connection of the running copies; repeat the command: %w",
-			err)
+		return fmt.Errorf("failed to change the rate or the connection of the running copies; repeat the command: %w", err)
 	}
 	if err := m.standbys.handOverLocked(j, p, key); err != nil {
 		return err
@@ -135,8 +134,7 @@ func keyFor(p *proposal, sources map[string]migrate.Source) (string, error) {
 		}
 	}
 	if len(sources) >= sourcesMax {
-		return "", fmt.Errorf("the limit of %d connections to sources is reached; remove ended copies with ottla migrate forget",
-			sourcesMax)
+		return "", fmt.Errorf("the limit of %d connections to sources is reached; remove ended copies with ottla migrate forget", sourcesMax)
 	}
 	return rand.Text(), nil
 }

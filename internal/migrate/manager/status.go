@@ -224,11 +224,9 @@ func writtenToSource(j *job, c topicCopy, source survey.Topic, ends []survey.End
 		return nil
 	case extra == 0:
 	case !c.Forced:
-		j.warnf("%s: the source has grown by %s since the comparison; a producer still writes to the source, and these records are not copied",
-			c.Name, offsets(extra))
+		j.warnf("%s: the source has grown by %s since the comparison; a producer still writes to the source, and these records are not copied", c.Name, offsets(extra))
 	case now.end <= c.SourceEnd:
-		j.warnf("%s: the forced finish left %s behind on the source; nothing was written there since",
-			c.Name, offsets(extra))
+		j.warnf("%s: the forced finish left %s behind on the source; nothing was written there since", c.Name, offsets(extra))
 	default:
 		j.warnf("%s: the forced finish left %s behind, and the source has grown by %s since the last contact at %s; check whether a producer still writes to the source",
 			c.Name, offsets(c.SourceEnd-c.CopiedEnd), offsets(now.end-c.SourceEnd), phrase.ClockSeconds(c.Contact))

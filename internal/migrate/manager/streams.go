@@ -40,8 +40,7 @@ func (m *Manager) planStreamsSettings(
 		})
 	}
 	if source.Err != nil {
-		add(migrate.Warning, "failed to read the settings of the streams group, such as its number of standby tasks: %v",
-			source.Err)
+		add(migrate.Warning, "failed to read the settings of the streams group, such as its number of standby tasks: %v", source.Err)
 		return out, change
 	}
 	change = catalog.ResourceChange{Type: catalog.ResourceGroup, Name: group}
@@ -57,12 +56,10 @@ func (m *Manager) planStreamsSettings(
 		switch have, isSet := here[key]; {
 		case !survey.IsStreamsKey(key) || (isSet && have == want):
 		case isSet:
-			add(migrate.Warning, "the streams group has %s=%s on the source, but %s here; change it with `ottla group alter`",
-				key, want, have)
+			add(migrate.Warning, "the streams group has %s=%s on the source, but %s here; change it with `ottla group alter`", key, want, have)
 		default:
 			if err := m.o.Catalog.IncrementalAlterConfigs([]catalog.ResourceChange{more}, true)[0]; err != nil {
-				add(migrate.Warning, "the streams group has %s=%s on the source, which is not copied: %v",
-					key, want, err)
+				add(migrate.Warning, "the streams group has %s=%s on the source, which is not copied: %v", key, want, err)
 				continue
 			}
 			add(migrate.Pending, "the streams group has %s=%s only on the source", key, want)

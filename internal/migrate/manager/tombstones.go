@@ -22,13 +22,10 @@ const (
 )
 
 const (
-	missedTombstones = "the copy may have missed tombstones, so keys that were erased on the source may return: " +
-		"the source has compacted the topic while the copy was further behind than delete.retention.ms"
-	uncheckedTombstones = "the copy is unverified, so keys that were erased on the source may return: " +
-		"a version before 0.8 has run it, and it may have missed tombstones without a warning"
+	missedTombstones    = "the copy may have missed tombstones, so keys that were erased on the source may return: the source has compacted the topic while the copy was further behind than delete.retention.ms"
+	uncheckedTombstones = "the copy is unverified, so keys that were erased on the source may return: a version before 0.8 has run it, and it may have missed tombstones without a warning"
 
-	copyAgain = "if the source still serves the topic, delete it here, and repeat `ottla migrate start`, " +
-		"which copies it again"
+	copyAgain       = "if the source still serves the topic, delete it here, and repeat `ottla migrate start`, which copies it again"
 	acceptUnchecked = "to keep the copy as it is, repeat `ottla migrate start` with --accept records"
 )
 

@@ -40,8 +40,7 @@ func (m *Manager) findUncopied(ctx context.Context, j *job, l *link, finished co
 func (u uncopied) warn(j *job) {
 	var empty []string
 	for _, name := range slices.Sorted(maps.Keys(u)) {
-		const text = "%s: this cluster has no copy of the topic, which has %s on the source; " +
-			"save its records before you discard the source"
+		const text = "%s: this cluster has no copy of the topic, which has %s on the source; save its records before you discard the source"
 		switch size, err := extentOf(u[name]); {
 		case err != nil:
 			j.warnf(text, name, "an unknown number of offsets")

@@ -81,8 +81,7 @@ func (s *groupScan) checkCoordinators(ctx context.Context, before *query.Topic, 
 	}
 	for _, p := range after.Partitions {
 		if !responded[p.Leader] {
-			return fmt.Errorf("a group coordinator is down: partition %d of %s has no leader that responds",
-				p.Index, offsetsTopic)
+			return fmt.Errorf("a group coordinator is down: partition %d of %s has no leader that responds", p.Index, offsetsTopic)
 		}
 	}
 	sameLeader := func(a, b query.Partition) bool { return a.Leader == b.Leader }
@@ -102,8 +101,7 @@ func (s *groupScan) checkReplicas(ctx context.Context, responded map[int32]bool)
 		for _, t := range topics {
 			for _, p := range t.Partitions {
 				if i := slices.IndexFunc(p.Replicas, func(id int32) bool { return !responded[id] }); i >= 0 {
-					return fmt.Errorf("broker %d is down; to verify that others have its groups, %s",
-						p.Replicas[i], remedy)
+					return fmt.Errorf("broker %d is down; to verify that others have its groups, %s", p.Replicas[i], remedy)
 				}
 			}
 		}

@@ -20,8 +20,7 @@ func AcceptLoss(ctx context.Context, o MoveOptions) (Moved, error) {
 	case err != nil:
 		return result, err
 	case m.plan.Level < versions.LogSwitch.Level() && !slices.ContainsFunc(m.volumes, storedVolume.inDatabase):
-		return result, fmt.Errorf("%s has never used a database, so there is no loss to accept; omit --accept-loss",
-			o.Location)
+		return result, fmt.Errorf("%s has never used a database, so there is no loss to accept; omit --accept-loss", o.Location)
 	case o.Database == nil && len(m.plan.Lost) > 0 && !o.WithoutDatabase:
 		return result, m.lostErr
 	}
@@ -45,8 +44,7 @@ func AcceptLoss(ctx context.Context, o MoveOptions) (Moved, error) {
 	all, err := node.AcceptLoss(ctx, m.volumeOptions(temp))
 	result.Accepted = &all
 	if err != nil {
-		err = fmt.Errorf("failed to accept the loss in %s: %w; run the command again before you start a broker",
-			o.Location, err)
+		err = fmt.Errorf("failed to accept the loss in %s: %w; run the command again before you start a broker", o.Location, err)
 	}
 	return result, errors.Join(err, o.FS.RemoveAll(temp))
 }

@@ -19,8 +19,7 @@ func CompareStore(ctx context.Context, o InspectOptions) (node.Comparison, error
 	}
 	temp, err := disk.MakeTemp(o.FS, o.Temp, "ottla-store")
 	if err != nil {
-		return node.Comparison{}, fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w",
-			err)
+		return node.Comparison{}, fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w", err)
 	}
 	found, err := node.CompareVolumes(ctx, volume.Options{
 		Store:      store,

@@ -29,8 +29,7 @@ func (s *ClusterStatus) usesTwoServers() bool {
 func (s *ClusterStatus) checkSameServer(own DatabaseServer) error {
 	for _, b := range s.Brokers {
 		if own.Instance.IsCopyOf(b.server()) {
-			return fmt.Errorf("broker %d uses another server than this command has reached at %s, and one is a copy of "+
-				"the other; check where the name in the URL leads", b.ID, own.Address)
+			return fmt.Errorf("broker %d uses another server than this command has reached at %s, and one is a copy of the other; check where the name in the URL leads", b.ID, own.Address)
 		}
 	}
 	return nil

@@ -83,8 +83,7 @@ func consistentCut(ctx context.Context, r logReader, t peers.Transport) ([]store
 
 func noCutError(cause error) error {
 	return fmt.Errorf("failed to read all volumes as of one moment, so nothing was exported: %w\n"+
-		"While clients write, an export of several volumes must pause the brokers' commits. For that, it needs to read the "+
-		"object \"secret\", and to reach each broker at its store.peer.port. It needs neither if the cluster is idle or stopped",
+		"While clients write, an export of several volumes must pause the brokers' commits. For that, it needs to read the object \"secret\", and to reach each broker at its store.peer.port. It needs neither if the cluster is idle or stopped",
 		cause)
 }
 

@@ -77,8 +77,7 @@ func Grow(ctx context.Context, o GrowOptions) (grown bool, err error) {
 	case err != nil:
 		return false, err
 	case all[0].last.Level == 0:
-		return false, fmt.Errorf("%s contains no Ottla data; for a new store, start the brokers with the key store.volumes",
-			o.Location)
+		return false, fmt.Errorf("%s contains no Ottla data; for a new store, start the brokers with the key store.volumes", o.Location)
 	case o.Volumes != int(wanted):
 		if err := o.request(ctx, store, all[0].last.Level, wanted); err != nil {
 			return false, err
@@ -87,8 +86,7 @@ func Grow(ctx context.Context, o GrowOptions) (grown bool, err error) {
 		return false, nil
 	}
 	if err := o.await(ctx, store); err != nil {
-		return false, fmt.Errorf("%w. The request for %d volumes remains in effect; run the command again to see its progress",
-			err, o.Volumes)
+		return false, fmt.Errorf("%w. The request for %d volumes remains in effect; run the command again to see its progress", err, o.Volumes)
 	}
 	return true, nil
 }
@@ -122,8 +120,7 @@ func checkVolumeCount(from, to int) error {
 // request checks that the cluster can grow, has the operator confirm it, and records the new count.
 func (o *GrowOptions) request(ctx context.Context, store objects.Store, level int, from uint32) error {
 	if level < versions.SeveralVolumes.Level() {
-		return fmt.Errorf("%s is at level 1, which has only one volume; first run: ottla cluster upgrade --store %[1]s",
-			o.Location)
+		return fmt.Errorf("%s is at level 1, which has only one volume; first run: ottla cluster upgrade --store %[1]s", o.Location)
 	}
 	if err := checkVolumeCount(int(from), o.Volumes); err != nil {
 		return err
@@ -151,8 +148,7 @@ func (o *GrowOptions) request(ctx context.Context, store objects.Store, level in
 		if err != nil {
 			return err
 		}
-		return fmt.Errorf("another command has requested %d volumes in the meantime; this one has changed nothing",
-			chain[len(chain)-1])
+		return fmt.Errorf("another command has requested %d volumes in the meantime; this one has changed nothing", chain[len(chain)-1])
 	}
 	return err
 }
@@ -162,8 +158,7 @@ func (s *ClusterStatus) checkSplits(ctx context.Context, store objects.Store) er
 	all, err := member.Entries(ctx, store)
 	for _, e := range all {
 		if !e.Splits && !s.isSilent(&e) && e.State != member.Left {
-			return fmt.Errorf("broker %d (version %s, at %s) supports only one volume; nothing was changed. Stop it, or restart it with this version",
-				e.ID, e.Version, e.Address)
+			return fmt.Errorf("broker %d (version %s, at %s) supports only one volume; nothing was changed. Stop it, or restart it with this version", e.ID, e.Version, e.Address)
 		}
 	}
 	return err
@@ -248,8 +243,7 @@ func (o *GrowOptions) await(ctx context.Context, store objects.Store) error {
 		case now.Sub(heard) >= growSilenceMax:
 			return errors.New("no broker is running; the growth continues when one starts")
 		case stalled >= growStallMax:
-			return fmt.Errorf("the growth has made no progress for %s; see `ottla cluster status` and the brokers' logs",
-				stalled)
+			return fmt.Errorf("the growth has made no progress for %s; see `ottla cluster status` and the brokers' logs", stalled)
 		case ready != shown || now.Sub(reported) >= growStallNotice:
 			if ready != shown {
 				stalled = 0

@@ -40,8 +40,7 @@ type manifest struct {
 	Behind bool `json:"volume_0_is_behind,omitempty"`
 }
 
-var errCatalogBehind = errors.New("the catalog of volume 0 is older; " +
-	"take the catalogs of all volumes from the same export")
+var errCatalogBehind = errors.New("the catalog of volume 0 is older; take the catalogs of all volumes from the same export")
 
 type volumeLabel struct {
 	exportHead
@@ -100,8 +99,7 @@ func ExportedVolumes(fsys disk.FS, dir string) ([]layout.Share, error) {
 	var m manifest
 	name := filepath.Join(dir, node.ManifestName)
 	if err := readExportFile(fsys, name, &m); errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s has volumes but no %s, so the export was interrupted or copied in part; export or copy it again",
-			dir, node.ManifestName)
+		return nil, fmt.Errorf("%s has volumes but no %s, so the export was interrupted or copied in part; export or copy it again", dir, node.ManifestName)
 	} else if err != nil {
 		return nil, err
 	}
@@ -116,8 +114,7 @@ func ExportedVolumes(fsys disk.FS, dir string) ([]layout.Share, error) {
 	for _, s := range m.Volumes {
 		at := slices.Index(names, node.VolumeName(s.Number))
 		if at < 0 {
-			return nil, fmt.Errorf("%s lacks the directory %s; an export is usable only with all its volumes",
-				dir, node.VolumeName(s.Number))
+			return nil, fmt.Errorf("%s lacks the directory %s; an export is usable only with all its volumes", dir, node.VolumeName(s.Number))
 		}
 		if err := checkLabel(fsys, filepath.Join(dir, names[at]), volumeLabel{m.exportHead, s}); err != nil {
 			return nil, err
@@ -127,8 +124,7 @@ func ExportedVolumes(fsys disk.FS, dir string) ([]layout.Share, error) {
 	for _, other := range names {
 		path := filepath.Join(dir, other)
 		if strings.HasPrefix(other, node.ExportDirPrefix) && node.HasLabel(fsys, path) {
-			return nil, fmt.Errorf("%s is not listed in %s; if it is a duplicate or belongs to another export, move it away",
-				path, node.ManifestName)
+			return nil, fmt.Errorf("%s is not listed in %s; if it is a duplicate or belongs to another export, move it away", path, node.ManifestName)
 		}
 	}
 	return m.Volumes, checkCatalogs(fsys, dir, m)
@@ -143,8 +139,7 @@ func checkLabel(fsys disk.FS, dir string, want volumeLabel) error {
 	case err != nil:
 		return fmt.Errorf("failed to identify volume %d: %w", want.Number, err)
 	case got.Export != want.Export:
-		return fmt.Errorf("%s belongs to another export than %s; volumes of different exports cannot be combined",
-			dir, node.ManifestName)
+		return fmt.Errorf("%s belongs to another export than %s; volumes of different exports cannot be combined", dir, node.ManifestName)
 	case got.Share != want.Share:
 		return fmt.Errorf("%s holds volume %d of %d instead of volume %d of %d; put each directory back under its own name",
 			dir, got.Number, got.Modulus, want.Number, want.Modulus)

@@ -103,20 +103,16 @@ func (o MoveOptions) start(ctx context.Context) (m move, err error) {
 		return m, err
 	}
 	if i := slices.IndexFunc(m.volumes, func(v storedVolume) bool { return v.damaged }); i >= 0 {
-		return m, fmt.Errorf("the newest log object of volume %d is corrupt; nothing was changed. For the remedy, run: ottla cluster check",
-			m.volumes[i].Number)
+		return m, fmt.Errorf("the newest log object of volume %d is corrupt; nothing was changed. For the remedy, run: ottla cluster check", m.volumes[i].Number)
 	}
 	m.plan.Level = m.volumes[0].last.Level
 	switch {
 	case m.plan.Level == 0:
-		return m, fmt.Errorf("%s contains no Ottla data; for a new store, start the brokers with the key store.log",
-			o.Location)
+		return m, fmt.Errorf("%s contains no Ottla data; for a new store, start the brokers with the key store.log", o.Location)
 	case m.plan.Level == 1:
-		return m, fmt.Errorf("%s is at level 1, which cannot use a database; first run: ottla cluster upgrade --store %[1]s",
-			o.Location)
+		return m, fmt.Errorf("%s is at level 1, which cannot use a database; first run: ottla cluster upgrade --store %[1]s", o.Location)
 	case o.Database == nil && m.plan.Level < versions.LogSwitch.Level():
-		return m, fmt.Errorf("%s is at level 2, which cannot leave its database; first run: ottla cluster upgrade --store %[1]s",
-			o.Location)
+		return m, fmt.Errorf("%s is at level 2, which cannot leave its database; first run: ottla cluster upgrade --store %[1]s", o.Location)
 	case o.Database == nil:
 		for _, v := range m.volumes {
 			if v.inDatabase() {
@@ -174,8 +170,7 @@ func (m *move) inspectWith(ctx context.Context, choose func(*volume.Options), ch
 func (m *move) makeTemp() (string, error) {
 	temp, err := disk.MakeTemp(m.FS, os.TempDir(), "ottla-move-log")
 	if err != nil {
-		return "", fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w",
-			err)
+		return "", fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w", err)
 	}
 	return temp, nil
 }
@@ -223,8 +218,7 @@ func (s *ClusterStatus) checkStopped(ctx context.Context, store objects.Store) e
 		}
 	}
 	if len(running) > 0 {
-		return fmt.Errorf("%w\nNothing was changed. Stop all brokers, and run the command again",
-			errors.Join(running...))
+		return fmt.Errorf("%w\nNothing was changed. Stop all brokers, and run the command again", errors.Join(running...))
 	}
 	return nil
 }
@@ -240,8 +234,7 @@ func MoveLog(ctx context.Context, o MoveOptions) (Moved, error) {
 	case m.plan.Level >= versions.LogSwitch.Level():
 		return m.complete(ctx)
 	case m.lostErr != nil:
-		return result, fmt.Errorf("%w\nNothing was changed. To change to another database, run `ottla cluster upgrade` first",
-			m.lostErr)
+		return result, fmt.Errorf("%w\nNothing was changed. To change to another database, run `ottla cluster upgrade` first", m.lostErr)
 	case len(notMoved(m.volumes)) == 0:
 		return result, nil
 	}
@@ -252,8 +245,7 @@ func MoveLog(ctx context.Context, o MoveOptions) (Moved, error) {
 		return result, err
 	}
 	if _, err := volume.MoveLog(ctx, m.store, o.Database); err != nil {
-		return result, fmt.Errorf("failed to move the log of %s: %w; no data is lost, and you can run the command again",
-			o.Location, err)
+		return result, fmt.Errorf("failed to move the log of %s: %w; no data is lost, and you can run the command again", o.Location, err)
 	}
 	result.Changed = true
 	return result, nil
@@ -363,9 +355,7 @@ func (m *move) refuseContinued(ctx context.Context) error {
 	if err != nil || len(continued) == 0 {
 		return err
 	}
-	return fmt.Errorf("volume %d has already continued on a promoted standby, so the rows of this former primary may "+
-		"contradict it; nothing was changed. Run the command with this server and --accept-loss, which keeps its rows, and "+
-		"repairs the volumes", continued[0])
+	return fmt.Errorf("volume %d has already continued on a promoted standby, so the rows of this former primary may contradict it; nothing was changed. Run the command with this server and --accept-loss, which keeps its rows, and repairs the volumes", continued[0])
 }
 
 // findContinued returns MovePlan.Continued.
@@ -397,11 +387,9 @@ func (m *move) refuseDifferences(ctx context.Context) error {
 	found, err := m.compare(ctx)
 	switch {
 	case len(found.Differences) > 0:
-		return fmt.Errorf("the rows are saved, but the volumes differ: %s. Before you start a broker, run the command with "+
-			"--accept-loss", found.Differences[0].Text)
+		return fmt.Errorf("the rows are saved, but the volumes differ: %s. Before you start a broker, run the command with --accept-loss", found.Differences[0].Text)
 	case err != nil:
-		return fmt.Errorf("the rows are saved, but the volumes could not be compared; run `ottla cluster check`: %w",
-			err)
+		return fmt.Errorf("the rows are saved, but the volumes could not be compared; run `ottla cluster check`: %w", err)
 	}
 	return nil
 }

@@ -21,8 +21,7 @@ func slotsOf(shares []layout.Share) ([]layout.Share, error) {
 	slots := make([]layout.Share, count)
 	for _, s := range shares {
 		if count%s.Modulus != 0 {
-			return nil, fmt.Errorf("volume %d of %d cannot belong to a cluster with %d volumes",
-				s.Number, s.Modulus, count)
+			return nil, fmt.Errorf("volume %d of %d cannot belong to a cluster with %d volumes", s.Number, s.Modulus, count)
 		}
 		for slot := s.Number; slot < count; slot += s.Modulus {
 			if slots[slot].Modulus != 0 {

@@ -75,8 +75,7 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 		return err
 	}
 	if isInside(location, dir) {
-		return fmt.Errorf("the store %s is inside %s, which the import copies; choose another place for the store",
-			location, dir)
+		return fmt.Errorf("the store %s is inside %s, which the import copies; choose another place for the store", location, dir)
 	}
 	lock := sourceLock{fs: fsys, dir: dir}
 	defer func() { err = errors.Join(err, lock.release()) }()
@@ -187,8 +186,7 @@ func (l *sourceLock) take() (err error) {
 // verify returns an error if a broker has started on the directory since take. Every broker creates the lock file.
 func (l *sourceLock) verify() error {
 	if _, err := l.fs.Stat(filepath.Join(l.dir, node.LockName)); l.held == nil && err == nil {
-		return fmt.Errorf("%w: a broker has started on %s during the import; stop it, and import again",
-			node.ErrInUse, l.dir)
+		return fmt.Errorf("%w: a broker has started on %s during the import; stop it, and import again", node.ErrInUse, l.dir)
 	}
 	return nil
 }

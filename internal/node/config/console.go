@@ -70,9 +70,7 @@ func (c *Config) checkConsole() {
 		c.problem(c.at(signOutKey, fmt.Errorf("%w: %s: %w", ErrInvalid, signOutKey, err)))
 	}
 	if c.Bool(namesKey) && !c.Authorizes() {
-		c.problem(c.at(namesKey, fmt.Errorf(
-			"%w: %s requires authorizer.class.name, because every user has all permissions without ACLs",
-			ErrInvalid, namesKey)))
+		c.problem(c.at(namesKey, fmt.Errorf("%w: %s requires authorizer.class.name, because every user has all permissions without ACLs", ErrInvalid, namesKey)))
 	}
 	if mode := c.Text("console"); mode != "" && mode != ConsoleOff && c.Text("http.listener") == "off" {
 		c.problem(c.at("console",
@@ -83,8 +81,7 @@ func (c *Config) checkConsole() {
 func (c *Config) checkHostNames(key string) {
 	for _, host := range c.List(key) {
 		if strings.ContainsAny(host, ":/*") {
-			c.problem(c.at(key, fmt.Errorf("%w: %s contains %q: want host names without scheme, port or wildcard",
-				ErrInvalid, key, host)))
+			c.problem(c.at(key, fmt.Errorf("%w: %s contains %q: want host names without scheme, port or wildcard", ErrInvalid, key, host)))
 		}
 	}
 }

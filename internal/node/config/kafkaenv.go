@@ -124,8 +124,7 @@ func (c *Config) noteUnreadVariables(variables []kafkaVariable) {
 	}
 	if len(names) > 0 {
 		c.adjusted = append(c.adjusted,
-			fmt.Sprintf("ignored variables of Kafka's images: %s; to apply them, use the -kafka image or serve --kafka-env",
-				variableNames(names)))
+			fmt.Sprintf("ignored variables of Kafka's images: %s; to apply them, use the -kafka image or serve --kafka-env", variableNames(names)))
 	}
 }
 
@@ -158,8 +157,7 @@ func (c *Config) applyKafkaEnv(in Input) {
 		case isKafkaKey(v.key):
 			c.putVariable(v)
 		case protects(v.key) || v.misspellsListeners():
-			err := fmt.Errorf("%w%s; it may be a setting for security or retention, so correct or remove it",
-				ErrUnknownKey, suggest(v.key))
+			err := fmt.Errorf("%w%s; it may be a setting for security or retention, so correct or remove it", ErrUnknownKey, suggest(v.key))
 			c.problemOf(v.place(), err)
 		default:
 			unknown = append(unknown, shorten(v.name))

@@ -124,8 +124,7 @@ func (c *Config) putSecretFile(in Input, v kafkaVariable) {
 			for errors.Unwrap(err) != nil {
 				err = errors.Unwrap(err)
 			}
-			c.reject(key, v.place(), fmt.Errorf("%w: want the name of a file in %s that holds the password: %w",
-				ErrInvalid, secretsDir, err))
+			c.reject(key, v.place(), fmt.Errorf("%w: want the name of a file in %s that holds the password: %w", ErrInvalid, secretsDir, err))
 			return
 		}
 	}
@@ -186,8 +185,7 @@ func plainUsers(modules []userfile.JAAS) (string, error) {
 		return m.Module == "PlainLoginModule" || m.Module == "ScramLoginModule" || m.Module == "OAuthBearerLoginModule"
 	}
 	if !slices.ContainsFunc(modules, supported) {
-		return "", fmt.Errorf("%w: %s has no login module for PLAIN, SCRAM or OAUTHBEARER; others are not supported",
-			ErrInvalid, jaasSection)
+		return "", fmt.Errorf("%w: %s has no login module for PLAIN, SCRAM or OAUTHBEARER; others are not supported", ErrInvalid, jaasSection)
 	}
 	var out strings.Builder
 	out.WriteString("org.apache.kafka.common.security.plain.PlainLoginModule required")
@@ -197,8 +195,7 @@ func plainUsers(modules []userfile.JAAS) (string, error) {
 				continue
 			}
 			if strings.Contains(m.Options[option], "${") { // taken literally, it would be easy to guess
-				return "", fmt.Errorf(
-					"%w: a password refers to a property of Java with ${...}; write the password itself", ErrInvalid)
+				return "", fmt.Errorf("%w: a password refers to a property of Java with ${...}; write the password itself", ErrInvalid)
 			}
 			fmt.Fprintf(&out, ` "%s"="%s"`, jaasEscapes.Replace(option), jaasEscapes.Replace(m.Options[option]))
 		}

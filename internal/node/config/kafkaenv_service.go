@@ -191,8 +191,7 @@ func (c *Config) checkImageSecurity() {
 	wanted := []Value{c.image.unapplied["security.inter.broker.protocol"], {Text: client.value, place: client.place()}}
 	for _, v := range wanted {
 		if p := protocols[strings.ToUpper(v.Text)]; p.TLS || p.Login {
-			c.problemOf(v.place, fmt.Errorf("%w: no listener uses %s; add one to KAFKA_LISTENERS, or remove the setting",
-				ErrInvalid, p.Protocol()))
+			c.problemOf(v.place, fmt.Errorf("%w: no listener uses %s; add one to KAFKA_LISTENERS, or remove the setting", ErrInvalid, p.Protocol()))
 		}
 	}
 	mapped := false
@@ -202,8 +201,7 @@ func (c *Config) checkImageSecurity() {
 	implied := c.packaged("listeners") ||
 		c.values["listeners"].place == c.image.variables["advertised.host.name"].place()
 	if implied && (mapped || (c.wantsSecurity() && len(c.secured()) == 0)) {
-		c.problem(fmt.Errorf(
-			"%w: TLS or SASL is configured, but the default listener uses neither; set KAFKA_LISTENERS", ErrInvalid))
+		c.problem(fmt.Errorf("%w: TLS or SASL is configured, but the default listener uses neither; set KAFKA_LISTENERS", ErrInvalid))
 	}
 }
 
@@ -215,8 +213,7 @@ func (c *Config) checkControllerNamed() {
 		return
 	}
 	if i := slices.IndexFunc(c.listeners, func(l Listener) bool { return !l.TLS && !l.Login }); i >= 0 {
-		c.problemOf(roles.place, fmt.Errorf("%w: the controller's listener is not named, so %s would serve clients without a login; set KAFKA_CONTROLLER_LISTENER_NAMES",
-			ErrInvalid, c.listeners[i].Name))
+		c.problemOf(roles.place, fmt.Errorf("%w: the controller's listener is not named, so %s would serve clients without a login; set KAFKA_CONTROLLER_LISTENER_NAMES", ErrInvalid, c.listeners[i].Name))
 	}
 }
 
@@ -230,11 +227,9 @@ func (c *Config) checkBitnamiSecurity() {
 		forTLS := strings.HasPrefix(key, "tls.") || key == "certificate.password"
 		switch {
 		case login && forUsers:
-			c.problemOf(v.place(), fmt.Errorf("%w: Bitnami's variables for users are not supported; "+
-				"remove it, and set OTTLA_BOOTSTRAP_USER=NAME:PASSWORD", ErrUnknownKey))
+			c.problemOf(v.place(), fmt.Errorf("%w: Bitnami's variables for users are not supported; remove it, and set OTTLA_BOOTSTRAP_USER=NAME:PASSWORD", ErrUnknownKey))
 		case tls && forTLS:
-			c.problemOf(v.place(), fmt.Errorf("%w: Bitnami's variables for TLS are not supported; "+
-				"use KAFKA_SSL_KEYSTORE_LOCATION and the other KAFKA_SSL_* variables", ErrUnknownKey))
+			c.problemOf(v.place(), fmt.Errorf("%w: Bitnami's variables for TLS are not supported; use KAFKA_SSL_KEYSTORE_LOCATION and the other KAFKA_SSL_* variables", ErrUnknownKey))
 		}
 	}
 	if !c.ofBitnami() {
@@ -242,8 +237,7 @@ func (c *Config) checkBitnamiSecurity() {
 	}
 	for _, l := range c.listeners {
 		if l.TLS && !l.Login && c.values[c.For(l.Name, "ssl.client.auth")].Origin == FromDefault {
-			c.problem(c.at("listeners", fmt.Errorf("%w: listener %s: Bitnami's image requires client certificates by default, and Ottla does not; set KAFKA_CFG_SSL_CLIENT_AUTH to required or none",
-				ErrInvalid, l.Name)))
+			c.problem(c.at("listeners", fmt.Errorf("%w: listener %s: Bitnami's image requires client certificates by default, and Ottla does not; set KAFKA_CFG_SSL_CLIENT_AUTH to required or none", ErrInvalid, l.Name)))
 		}
 	}
 }

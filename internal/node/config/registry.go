@@ -42,8 +42,7 @@ func (c *Config) checkRegistry() {
 	l, on := c.Registry()
 	if on && !l.Loopback() && c.RegistryIsAnonymous() && !c.Bool("schema.registry.allow.anonymous") {
 		c.problem(c.at(RegistryListenerKey,
-			fmt.Errorf("%w: %s=%s would let other machines change schemas without a login; "+
-				"listen on 127.0.0.1, require logins on a Kafka listener, or set schema.registry.allow.anonymous=true",
+			fmt.Errorf("%w: %s=%s would let other machines change schemas without a login; listen on 127.0.0.1, require logins on a Kafka listener, or set schema.registry.allow.anonymous=true",
 				ErrInvalid, RegistryListenerKey, l.Addr())))
 	}
 }

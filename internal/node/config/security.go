@@ -227,8 +227,7 @@ func (c *Config) Passwords(l Listener) (map[string]string, error) {
 		// error.
 		return nil, nil
 	case module.Module != "PlainLoginModule":
-		return nil, c.at(key, fmt.Errorf("%w: %s: allowed: org.apache.kafka.common.security.plain.PlainLoginModule",
-			ErrInvalid, name))
+		return nil, c.at(key, fmt.Errorf("%w: %s: allowed: org.apache.kafka.common.security.plain.PlainLoginModule", ErrInvalid, name))
 	}
 	out := map[string]string{}
 	for option, password := range module.Options {
@@ -275,8 +274,7 @@ func (c *Config) checkPolicies() {
 		switch {
 		case !given:
 		case c.Authorizes():
-			c.problemOf(place, fmt.Errorf("%w: %s: Ottla cannot run Java policy classes; remove the key, and use ACLs to restrict which users may create topics or change configurations",
-				ErrInvalid, name))
+			c.problemOf(place, fmt.Errorf("%w: %s: Ottla cannot run Java policy classes; remove the key, and use ACLs to restrict which users may create topics or change configurations", ErrInvalid, name))
 		default:
 			c.adjusted = append(c.adjusted, name+" is ignored: Ottla cannot run Java policy classes, so the policy is not enforced")
 		}

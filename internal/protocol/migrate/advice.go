@@ -7,8 +7,7 @@ import "bytes"
 // text, both in a stored record and in the report of a volume.
 func CorrectAdvice(response []byte) []byte {
 	response = bytes.ReplaceAll(response, []byte("some records; either switch to it"),
-		[]byte("some records; if the source has lost nothing, as after `ottla cluster import`, run "+
-			"`ottla migrate resume --topics PATTERN`, which verifies that; otherwise either switch to this cluster"))
+		[]byte("some records; if the source has lost nothing, as after `ottla cluster import`, run `ottla migrate resume --topics PATTERN`, which verifies that; otherwise either switch to this cluster"))
 	return bytes.ReplaceAll(response, []byte("`ottla consume TOPIC -o json"),
 		[]byte("`ottla consume TOPIC --isolation-level read_committed -o json"))
 }

@@ -93,8 +93,7 @@ type Source struct {
 }
 
 // ErrPaused is the Problem of a copy whose Source is paused.
-var ErrPaused = errors.New("copying is paused, because the data was restored, or opened with migrate.pause.at.startup; " +
-	"to follow the source again, including its deletions, repeat `ottla migrate start`")
+var ErrPaused = errors.New("copying is paused, because the data was restored, or opened with migrate.pause.at.startup; to follow the source again, including its deletions, repeat `ottla migrate start`")
 
 // Origin is the kind of source of a restore. The values are stored.
 type Origin string

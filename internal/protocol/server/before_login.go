@@ -56,8 +56,7 @@ func (c *conn) loginEnded() {
 // checkLoginFrame returns an error if a frame is too large for an unauthenticated client.
 func (c *conn) checkLoginFrame(size int) error {
 	if limit := c.server.options.LoginFrameBytesMax; c.login != nil && size > int(limit) {
-		return fmt.Errorf("%w, so a request may have at most %d bytes (sasl.server.max.receive.size), got %d",
-			errBeforeLogin, limit, size)
+		return fmt.Errorf("%w, so a request may have at most %d bytes (sasl.server.max.receive.size), got %d", errBeforeLogin, limit, size)
 	}
 	return nil
 }

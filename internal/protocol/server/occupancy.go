@@ -139,6 +139,5 @@ func (s *Server) warnOfLimit(limit string, rejected netip.Addr) {
 	if omitted > 0 {
 		args = append(args, "omitted", omitted)
 	}
-	s.options.Logger.Warn("connection rejected: too many connections; this client holds the most. "+
-		"Make it close its unused producers and consumers, or raise the limit", args...)
+	s.options.Logger.Warn("connection rejected: too many connections; this client holds the most. Make it close its unused producers and consumers, or raise the limit", args...)
 }

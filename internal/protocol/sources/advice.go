@@ -28,8 +28,7 @@ func (r *Report) Advice() (out []Advice) {
 			advice := a.advice()
 			advice.Finding += " Ottla's memory is not at risk."
 			if r.ServingBrokers > 1 {
-				advice.Affected += fmt.Sprintf(" Each broker applies the quota separately, so the cluster allows up to %d times the rate.",
-					r.ServingBrokers)
+				advice.Affected += fmt.Sprintf(" Each broker applies the quota separately, so the cluster allows up to %d times the rate.", r.ServingBrokers)
 			}
 			out = append(out, advice)
 		}
@@ -42,8 +41,7 @@ func (r *Report) Caution() string {
 	if r.Verdict != VerdictBusy {
 		return ""
 	}
-	return fmt.Sprintf("%s producers were created in the last %d minutes. That is normal while many instances start. "+
-		"If it continues, it is a leak: look for rows that share an address or a topic.",
+	return fmt.Sprintf("%s producers were created in the last %d minutes. That is normal while many instances start. If it continues, it is a leak: look for rows that share an address or a topic.",
 		phrase.Exact(float64(r.RecentIDs)), PaceMinutes)
 }
 
@@ -52,8 +50,7 @@ func (r *Report) Scope() string {
 	if r.Verdict != VerdictQuiet {
 		return ""
 	}
-	return fmt.Sprintf("This covers only the last %d minutes. An investigation also finds a leak that is slow, new or paused.",
-		PaceMinutes)
+	return fmt.Sprintf("This covers only the last %d minutes. An investigation also finds a leak that is slow, new or paused.", PaceMinutes)
 }
 
 func (a *Application) advice() Advice {
@@ -78,9 +75,7 @@ func (a *Application) advice() Advice {
 		entity = "--client-id " + phrase.ShellWord(a.ClientID)
 		affected = "The quota is shared by all clients with this client id."
 		if library := clients.DefaultOf(a.ClientID); library != "" {
-			affected = "This client id is a default (" + library + "), " +
-				"so the quota also applies to every other application that sets none. " +
-				"It is safer to give the leaking application its own client id first."
+			affected = "This client id is a default (" + library + "), so the quota also applies to every other application that sets none. It is safer to give the leaking application its own client id first."
 		}
 	} else if a.User == anonymous {
 		affected = "The application has neither a user nor a fixed client id, so the quota applies to every client that does not log in."

@@ -32,8 +32,7 @@ func (c Crowding) Finding() string {
 	if c.AddressCount > 1 {
 		holder += fmt.Sprintf(" (the busiest of its %d addresses)", c.AddressCount)
 	}
-	return fmt.Sprintf("Broker %d has %s of %s connections (%s), %s. One client holds %s of them: %s. "+
-		"If it creates producers or consumers and never closes them, repair it. Otherwise raise the limit.",
+	return fmt.Sprintf("Broker %d has %s of %s connections (%s), %s. One client holds %s of them: %s. If it creates producers or consumers and never closes them, repair it. Otherwise raise the limit.",
 		c.Broker, phrase.Exact(float64(min(c.Open, c.Max))), phrase.Exact(float64(c.Max)), c.Limit, effect,
 		phrase.Exact(float64(c.Held)), holder)
 }

@@ -90,8 +90,7 @@ func (r *Report) Incomplete() error {
 	for _, number := range r.MissingVolumes {
 		numbers = append(numbers, strconv.Itoa(int(number)))
 	}
-	return fmt.Errorf("no broker responded for %s, so the figures may be too low; run ottla cluster status",
-		which+phrase.List(numbers))
+	return fmt.Errorf("no broker responded for %s, so the figures may be too low; run ottla cluster status", which+phrase.List(numbers))
 }
 
 // Rows returns one row per application. It returns one row per source instead if bySource is set, or if the broker is

@@ -86,8 +86,7 @@ func (c *comparison) message(r, w protoreflect.MessageDescriptor) {
 		case first[oneof] == nil:
 			first[oneof] = old
 		case oneofOf(old) == nil || oneofOf(old) != oneofOf(first[oneof]):
-			c.problem(f, "FIELD_MOVED_TO_ONEOF", "{reader} has this field in a oneof with %s, but {writer} can set both",
-				first[oneof].Name())
+			c.problem(f, "FIELD_MOVED_TO_ONEOF", "{reader} has this field in a oneof with %s, but {writer} can set both", first[oneof].Name())
 		}
 	}
 	kept := keptOneofs(r, w)
@@ -97,8 +96,7 @@ func (c *comparison) message(r, w protoreflect.MessageDescriptor) {
 		case f == nil && old.Cardinality() == protoreflect.Required:
 			c.problem(old, "REQUIRED_FIELD_REMOVED", "{reader} lacks this field, which {writer} requires")
 		case f == nil && kept[oneofOf(old)]:
-			c.problem(old, "ONEOF_FIELD_REMOVED", "the oneof %s has this field in {writer}, but not in {reader}",
-				oneofOf(old).Name())
+			c.problem(old, "ONEOF_FIELD_REMOVED", "the oneof %s has this field in {writer}, but not in {reader}", oneofOf(old).Name())
 		}
 	}
 }
@@ -151,8 +149,7 @@ func (c *comparison) field(r, w protoreflect.FieldDescriptor) {
 	switch {
 	case encoding != encodings[w.Kind()],
 		r.Message() != nil && !isEntry && nameInPackage(r.Message()) != nameInPackage(w.Message()):
-		c.problem(r, "FIELD_TYPE_CHANGED", "the number %d has the type %s in {reader}, but %s in {writer}",
-			r.Number(), kindText(r), kindText(w))
+		c.problem(r, "FIELD_TYPE_CHANGED", "the number %d has the type %s in {reader}, but %s in {writer}", r.Number(), kindText(r), kindText(w))
 	case r.Message() != nil:
 		c.add(r.Message(), w.Message())
 	case encoding != protoreflect.StringKind && r.IsList() != w.IsList():

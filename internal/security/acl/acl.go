@@ -104,8 +104,7 @@ func (r *Rule) Check() error {
 	case r.Host == "":
 		return invalid("Invalid empty host; use * for all hosts")
 	case len(r.Name)+len(r.Principal)+len(r.Host) > namesBytesMax:
-		return invalid(fmt.Sprintf("The resource name, principal and host of an ACL are limited to %d bytes in total",
-			namesBytesMax))
+		return invalid(fmt.Sprintf("The resource name, principal and host of an ACL are limited to %d bytes in total", namesBytesMax))
 	}
 	return nil
 }

@@ -58,11 +58,9 @@ func (r *Rule) Lint(in Terms) (why string, never bool) {
 		host, err := netip.ParseAddr(r.Host)
 		switch {
 		case err != nil:
-			return fmt.Sprintf("%s %s: want an IP address; ACLs do not support host names or subnets",
-				in.Host, displayName(r.Host)), true
+			return fmt.Sprintf("%s %s: want an IP address; ACLs do not support host names or subnets", in.Host, displayName(r.Host)), true
 		case host.IsUnspecified():
-			return fmt.Sprintf("%s %s: no client has this address; to match any address, use %[1]s '*'",
-				in.Host, displayName(r.Host)), true
+			return fmt.Sprintf("%s %s: no client has this address; to match any address, use %[1]s '*'", in.Host, displayName(r.Host)), true
 		}
 	}
 	if r.Principal == AnyPrincipal {

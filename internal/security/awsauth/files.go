@@ -121,8 +121,7 @@ func (f *sharedFile) withPath(read func(path string) error) error {
 	// The SDK treats a file that it cannot open as empty.
 	unread, _ := io.Copy(io.Discard, r)
 	if unread > 0 && (err == nil || errors.As(err, new(config.SharedConfigProfileNotExistError))) {
-		return fmt.Errorf("failed to read %s without /dev/fd; save it as plain UTF-8, and write its headers without quotes or comments",
-			f.path)
+		return fmt.Errorf("failed to read %s without /dev/fd; save it as plain UTF-8, and write its headers without quotes or comments", f.path)
 	}
 	return err
 }

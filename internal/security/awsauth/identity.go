@@ -21,8 +21,7 @@ import (
 )
 
 // Advice lists the ways to provide credentials.
-const Advice = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE to a profile that has them " +
-	"(after \"aws sso login\" if it uses SSO), or give the machine a role"
+const Advice = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE to a profile that has them (after \"aws sso login\" if it uses SSO), or give the machine a role"
 
 // identityDialer opens the connections of an Identity. Tests replace it.
 var identityDialer Dialer
@@ -60,8 +59,7 @@ func (id Identity) load(ctx context.Context) (aws.Config, error) {
 	// For a profile without credentials, the SDK would use the role of the machine.
 	p := sharedConfig(c)
 	if !p.Credentials.HasKeys() && p.RoleARN+p.CredentialProcess+p.SSOSessionName+p.SSOStartURL+p.LoginSession == "" {
-		return c, fmt.Errorf("the AWS profile %q has no credentials; give it aws_access_key_id and aws_secret_access_key, "+
-			"role_arn, sso_session or credential_process", id.Profile)
+		return c, fmt.Errorf("the AWS profile %q has no credentials; give it aws_access_key_id and aws_secret_access_key, role_arn, sso_session or credential_process", id.Profile)
 	}
 	return c, nil
 }

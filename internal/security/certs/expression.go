@@ -129,8 +129,7 @@ func parseReplacement(text string, names []string) (out []replacementPart, note 
 			case len(names) == 1, note != "":
 				return nil, "", fmt.Errorf("the pattern has no group for %s", text[i:i+1+digits])
 			default:
-				note = fmt.Sprintf("the pattern has no group for %s, so this text appears literally in the user name",
-					text[i:i+1+digits])
+				note = fmt.Sprintf("the pattern has no group for %s, so this text appears literally in the user name", text[i:i+1+digits])
 				literal.WriteByte('$')
 			}
 		}

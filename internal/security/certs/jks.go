@@ -93,8 +93,7 @@ func keysInJKS(b []byte, password, keyPassword string) (out []tls.Certificate, e
 		case !ok && keyPassword == "":
 			return nil, fmt.Errorf("failed to decrypt the key %.64q; set its password in ssl.key.password", alias)
 		case !ok:
-			return nil, fmt.Errorf("failed to decrypt the key %.64q: ssl.key.password is wrong, or the key is corrupt",
-				alias)
+			return nil, fmt.Errorf("failed to decrypt the key %.64q: ssl.key.password is wrong, or the key is corrupt", alias)
 		}
 		pair, err := store.pair(alias, der)
 		if err != nil {
@@ -200,6 +199,5 @@ func jksError(err error, label string) error {
 // errJCEKS returns an error with the command that converts a JCEKS store. label is "PATH" or "KEY: PATH".
 func errJCEKS(label string) error {
 	path := strings.TrimSpace(label[strings.LastIndex(label, ": ")+1:])
-	return fmt.Errorf("%s is a JCEKS store, which is not supported. Convert it: `keytool -importkeystore "+
-		"-srckeystore %s -srcstoretype JCEKS -destkeystore %s.p12 -deststoretype PKCS12`", label, path, path)
+	return fmt.Errorf("%s is a JCEKS store, which is not supported. Convert it: `keytool -importkeystore -srckeystore %s -srcstoretype JCEKS -destkeystore %s.p12 -deststoretype PKCS12`", label, path, path)
 }

@@ -40,8 +40,7 @@ func decrypt(key []byte, password string, cert *x509.Certificate) (crypto.Privat
 	switch {
 	case err != nil && strings.Contains(err.Error(), "not supported"):
 		// Match the text, because the library does not wrap its errors.
-		return nil, fmt.Errorf("the private key uses unsupported encryption; convert it with `openssl pkcs8 -topk8 -in KEY -out NEW_KEY`: %w",
-			err)
+		return nil, fmt.Errorf("the private key uses unsupported encryption; convert it with `openssl pkcs8 -topk8 -in KEY -out NEW_KEY`: %w", err)
 	case err != nil:
 		return nil, fmt.Errorf("failed to decrypt the private key, probably because the password is wrong: %w", err)
 	}

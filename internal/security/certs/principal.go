@@ -79,8 +79,7 @@ func parseRules(text string) (out rules, notes []string, err error) {
 				return nil, nil, err
 			}
 		} else {
-			return nil, nil, fmt.Errorf("%q: a rule must be DEFAULT or RULE:PATTERN/REPLACEMENT/, optionally followed by L or U for lower or upper case",
-				rest)
+			return nil, nil, fmt.Errorf("%q: a rule must be DEFAULT or RULE:PATTERN/REPLACEMENT/, optionally followed by L or U for lower or upper case", rest)
 		}
 		rest = strings.TrimSpace(rest)
 		if rest != "" && rest[0] != ',' {
@@ -100,8 +99,7 @@ func parseRule(text string) (r rule, note, rest string, err error) {
 	pattern, after, ok := cutSlash(text)
 	replacement, rest, closed := cutSlash(after)
 	if !ok || !closed {
-		return r, "", "", fmt.Errorf("RULE:%s: a slash is missing; want RULE:PATTERN/REPLACEMENT/, optionally followed by L or U",
-			text)
+		return r, "", "", fmt.Errorf("RULE:%s: a slash is missing; want RULE:PATTERN/REPLACEMENT/, optionally followed by L or U", text)
 	}
 	r.first, err = regexp.Compile(pattern)
 	if err == nil {

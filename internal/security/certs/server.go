@@ -310,8 +310,7 @@ func setVersions(c *tls.Config, text string) error {
 	switch {
 	case len(list) == 0:
 	case !older && !newer:
-		return fmt.Errorf("ssl.enabled.protocols: %q: must include TLSv1.2 or TLSv1.3, because older versions are insecure",
-			text)
+		return fmt.Errorf("ssl.enabled.protocols: %q: must include TLSv1.2 or TLSv1.3, because older versions are insecure", text)
 	case !newer:
 		c.MaxVersion = tls.VersionTLS12
 	case !older:
@@ -340,8 +339,7 @@ func setCipherSuites(c *tls.Config, text string) error {
 	servesTLS13 := newer && c.MaxVersion != tls.VersionTLS12
 	switch {
 	case !servesTLS12 && !servesTLS13:
-		return fmt.Errorf("ssl.cipher.suites: %q: must include a secure, supported suite for a TLS version in ssl.enabled.protocols",
-			text)
+		return fmt.Errorf("ssl.cipher.suites: %q: must include a secure, supported suite for a TLS version in ssl.enabled.protocols", text)
 	case !newer:
 		c.MaxVersion = tls.VersionTLS12
 	case c.CipherSuites == nil:

@@ -61,8 +61,7 @@ func storeError(err error, password, label string) error {
 	wrong := errors.Is(err, pkcs12.ErrIncorrectPassword) || strings.Contains(err.Error(), pkcs12.ErrDecryption.Error())
 	switch {
 	case wrong && password == "":
-		return fmt.Errorf("%s (PKCS #12): the file requires a password; set ssl.keystore.password or ssl.truststore.password",
-			label)
+		return fmt.Errorf("%s (PKCS #12): the file requires a password; set ssl.keystore.password or ssl.truststore.password", label)
 	case wrong:
 		return fmt.Errorf("%s (PKCS #12): the password is wrong: %w", label, err)
 	}
@@ -75,8 +74,7 @@ func Pair(chain, key []byte, password, label string) ([]tls.Certificate, error) 
 	encrypted := bytes.Contains(key, []byte("ENCRYPTED PRIVATE KEY")) ||
 		bytes.Contains(key, []byte("Proc-Type: 4,ENCRYPTED"))
 	if encrypted && password == "" {
-		return nil, fmt.Errorf("%s: the private key is encrypted; set ssl.key.password, or decrypt the key with `openssl pkey -in KEY -out PLAIN_KEY`",
-			label)
+		return nil, fmt.Errorf("%s: the private key is encrypted; set ssl.key.password, or decrypt the key with `openssl pkey -in KEY -out PLAIN_KEY`", label)
 	}
 	certs, err := certificates(chain)
 	if err != nil {

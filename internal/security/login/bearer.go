@@ -130,8 +130,7 @@ func (t *tokenValidator) check(c *jwt.Claims, now time.Time) error {
 	case t.o.Issuer != "" && c.Issuer != t.o.Issuer:
 		return fmt.Errorf("the token's issuer is %q, want %q", c.Issuer, t.o.Issuer)
 	case len(t.o.Audiences) == 0 && len(c.Audience) > 0 && !t.o.AnyAudience:
-		return fmt.Errorf("the token's audience is %q, but sasl.oauthbearer.expected.audience is not set",
-			[]string(c.Audience))
+		return fmt.Errorf("the token's audience is %q, but sasl.oauthbearer.expected.audience is not set", []string(c.Audience))
 	case len(t.o.Audiences) > 0 && !slices.ContainsFunc(t.o.Audiences, c.Audience.Contains):
 		return fmt.Errorf("the token's audience is %q, want one of %q", []string(c.Audience), t.o.Audiences)
 	}

@@ -64,8 +64,7 @@ func newKeySet(from keySource, client *http.Client, log *slog.Logger) (*keySet, 
 	}
 	file := at.Scheme == "file" && at.Host == "" && at.Path != ""
 	if !file && (at.Scheme != "https" || at.Host == "") {
-		return nil, fmt.Errorf("sasl.oauthbearer.jwks.endpoint.url must be https://... or file:///..., got %q",
-			at.Redacted())
+		return nil, fmt.Errorf("sasl.oauthbearer.jwks.endpoint.url must be https://... or file:///..., got %q", at.Redacted())
 	}
 	k := &keySet{
 		from:     from,
@@ -120,8 +119,7 @@ func (k *keySet) run(ctx context.Context, err error) {
 	for {
 		wait := max(k.from.refresh, time.Second)
 		if err != nil {
-			k.log.Warn("failed to load the token signing keys (JWKS); keeping any previous keys, will retry",
-				"from", k.redacted, "err", err)
+			k.log.Warn("failed to load the token signing keys (JWKS); keeping any previous keys, will retry", "from", k.redacted, "err", err)
 			wait = min(wait, keySetRetry)
 		}
 		pause := min(wait, keySetPause)

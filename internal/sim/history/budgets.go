@@ -44,8 +44,7 @@ func init() {
 }
 
 var excuseProducerMargin = ledger.NewExcuse("the producers' memory exceeds its key by less than 15 %",
-	"In the smallest budget it shows that Pebble evicts before it adds a block, and that each table has "+
-		"metadata: docs/runbooks/producer-memory.md.")
+	"In the smallest budget it shows that Pebble evicts before it adds a block, and that each table has metadata: docs/runbooks/producer-memory.md.")
 
 func (h *simHistory) auditBudgets() {
 	volumes := uint32(1)
@@ -142,8 +141,7 @@ func (h *simHistory) auditMemberBytes() {
 	case given > limit:
 		h.Report("members", ledger.RuleBudget.Broken("their partitions and tasks take %d bytes of %d", given, limit))
 	case given > counted:
-		h.Report("members", ledger.RuleBudget.Broken("their partitions and tasks take %d bytes, but %d count", given,
-			counted))
+		h.Report("members", ledger.RuleBudget.Broken("their partitions and tasks take %d bytes, but %d count", given, counted))
 	case counted > limit+h.memberMetadataBytes(): // Partitions and tasks never keep a member out.
 		h.Report("members", ledger.RuleBudget.Broken("ottla_group_member_bytes shows %d bytes of %d", counted, limit))
 	case counted > limit:

@@ -169,13 +169,10 @@ func (h *simHistory) watchErasure() {
 }
 
 var excuseErasureOverdue = ledger.NewExcuse("erasure is overdue for one deadline after a fault",
-	"The brokers retry by themselves: docs/runbooks/erasure-overdue.md#2-remove-it. The test sets the bound, "+
-		"which also starts when a volume opens. With a generous deadline and only mildFeatures, just an outage of "+
-		"all brokers counts.")
+	"The brokers retry by themselves: docs/runbooks/erasure-overdue.md#2-remove-it. The test sets the bound, which also starts when a volume opens. With a generous deadline and only mildFeatures, just an outage of all brokers counts.")
 
 var excuseErasureUnknown = ledger.NewExcuse("the time of erasure is unknown while a volume is not served",
-	"The test requires it one deadline after the last fault, or after a volume has opened: "+
-		"docs/operate/erase.md#4-confirm-that-the-bytes-are-gone.")
+	"The test requires it one deadline after the last fault, or after a volume has opened: docs/operate/erase.md#4-confirm-that-the-bytes-are-gone.")
 
 // checkPromise fails if a record is stored although the reported time has passed its removal, or if a healthy primary
 // misses the deadline. It returns that time, or zero.
@@ -223,15 +220,13 @@ func (h *simHistory) confirmErased(before time.Time, why string) {
 }
 
 var excuseOnlyStoreSearched = ledger.NewExcuse("only a cluster's store is searched during a fault",
-	"The test cannot always tell which broker is cut off from the store. It searches the disks and the rows "+
-		"at the next rest.")
+	"The test cannot always tell which broker is cut off from the store. It searches the disks and the rows at the next rest.")
 
 var excuseDiskOutOfReach = ledger.NewExcuse("erasure omits the disk of a broker that is stopped or cut off",
 	"The operator must erase it: docs/operate/erase.md#5-erase-the-copies-that-ottla-cannot-reach.")
 
 var excuseDatabaseOutOfReach = ledger.NewExcuse("erasure omits a former database",
-	"Ottla cannot reach a former primary, or a database that the operator has given up: "+
-		"docs/reference/postgres.md#erasure.")
+	"Ottla cannot reach a former primary, or a database that the operator has given up: docs/reference/postgres.md#erasure.")
 
 // searchPrimary searches all that the reported time covers. During a fault, that is not known of the brokers' disks,
 // since a broker that is cut off looks stopped. Nor can the brokers clean a database before they have reached it.

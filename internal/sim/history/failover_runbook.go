@@ -114,8 +114,7 @@ func (h *simHistory) excuseVolume(f *failover, volume string, from time.Time) {
 }
 
 var excuseForkedCopy = ledger.NewExcuse("a broker exits because a failover has lost a change of the catalog",
-	"A restart must cure that, and the store may have no difference: "+
-		"docs/runbooks/database.md#the-volume-has-continued.")
+	"A restart must cure that, and the store may have no difference: docs/runbooks/database.md#the-volume-has-continued.")
 
 // readFailoverLog enters the losses that the brokers have logged.
 func (h *simHistory) readFailoverLog() {

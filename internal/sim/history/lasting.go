@@ -158,8 +158,7 @@ func anotherBroker(c *world.Cluster, id int32) int32 {
 }
 
 var excuseOnlyOwner = ledger.NewExcuse("the only owner is never unfit",
-	"A broker is unfit only if it lacks a listener or an authorizer that all owners have: "+
-		"docs/reference/cluster.md#unfit-brokers.")
+	"A broker is unfit only if it lacks a listener or an authorizer that all owners have: docs/reference/cluster.md#unfit-brokers.")
 
 // endure injects a fault into a balanced cluster, checks the cluster while it lasts, and brings the history to rest.
 func (h *simHistory) endure(f enduredFault, rng *rand.Rand, victim int32) {
@@ -446,8 +445,7 @@ func (h *simHistory) damageVolume(rng *rand.Rand) {
 	// By now, each broker pauses for at least world.FailoverMax.
 	fencesMax := len(h.C.IDs()) * int(1+world.SteadyTime/world.FailoverMax)
 	if added := len(log()) - objectsBefore; added > fencesMax && int(served.Load()) < len(probes) {
-		h.Report("damage", fmt.Errorf("the log of volume %d has grown by %d objects in %v", number, added,
-			world.SteadyTime))
+		h.Report("damage", fmt.Errorf("the log of volume %d has grown by %d objects in %v", number, added, world.SteadyTime))
 	}
 	h.say("the operator restores an earlier version of %s", name)
 	h.Report("repair", h.C.Store.Put(ctx, name, intact))

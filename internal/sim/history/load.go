@@ -197,8 +197,7 @@ func (h *simHistory) restartPipelines() {
 }
 
 var excuseStoppedClient = ledger.NewExcuse("a client of the load stops retrying",
-	"The test ends its retries when it stops the load, after a disruption, and when its topic is deleted. The "+
-		"last error must be retriable.")
+	"The test ends its retries when it stops the load, after a disruption, and when its topic is deleted. The last error must be retriable.")
 
 // repeat runs a client. A quarter of its operations follow the previous one without a pause. It starts again after an
 // error, and after an event that may have cost it its state.

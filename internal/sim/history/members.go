@@ -110,8 +110,7 @@ func (m *groupMember) request() kmsg.Request {
 }
 
 var excuseUnknownTasks = ledger.NewExcuse("a member's tasks are rejected after a loss",
-	"The coordinator may have lost the topology or the partitions to which they belong. The member joins "+
-		"again.")
+	"The coordinator may have lost the topology or the partitions to which they belong. The member joins again.")
 
 // heartbeat joins again if the coordinator no longer knows the member, or its tasks.
 func (m *groupMember) heartbeat(k *ledger.Client) error {
@@ -248,8 +247,7 @@ func (h *simHistory) auditMembers() {
 		for _, m := range h.members {
 			want := int(count) * max(m.subtopologies, 1)
 			if !m.stopped && m.assigned() != want && needed <= h.memberBytesMax() {
-				return fmt.Errorf("the member of group %s has %d partitions or tasks, want %d", m.group, m.assigned(),
-					want)
+				return fmt.Errorf("the member of group %s has %d partitions or tasks, want %d", m.group, m.assigned(), want)
 			} else if !m.stopped && m.assigned() != want {
 				excuseTasksDoNotFit.Use()
 			}

@@ -149,8 +149,7 @@ func (m *move) run() bool {
 		return false
 	}
 	if after := m.localAccess(); !maps.Equal(local, after) {
-		m.Report("start", ledger.RuleReturns.Broken("the access to the target's own topic was %v, and is %v", local,
-			after))
+		m.Report("start", ledger.RuleReturns.Broken("the access to the target's own topic was %v, and is %v", local, after))
 	}
 	for range 5 + m.random.IntN(20) {
 		m.step(func(moveStep) bool { return m.random.IntN(2) == 0 }, false)
@@ -342,8 +341,7 @@ func (m *move) finish() migrate.Response {
 }
 
 var excuseHarmedMove = ledger.NewExcuse("a move is refused after a harmful step",
-	"The sides may differ, and the copies must then stay read-only: "+
-		"docs/reference/migration.md#kinds-of-differences.")
+	"The sides may differ, and the copies must then stay read-only: docs/reference/migration.md#kinds-of-differences.")
 
 // checkRefusal also writes to each partition of the copies.
 func (m *move) checkRefusal(result migrate.Response) error {

@@ -329,12 +329,10 @@ func (h *simHistory) longestRest() (rest time.Duration) {
 }
 
 var excuseNoStripes = ledger.NewExcuse("neighbouring volumes share a broker after a replacement",
-	"The manual promises only equal numbers of volumes: docs/reference/cluster.md#placement-of-volumes. At "+
-		"other times the test asks for more.")
+	"The manual promises only equal numbers of volumes: docs/reference/cluster.md#placement-of-volumes. At other times the test asks for more.")
 
 var excuseRestingBroker = ledger.NewExcuse("a broker that has failed repeatedly gets volumes later",
-	"Its pause doubles with each setback, so that volumes do not keep moving: "+
-		"docs/reference/cluster.md#unfit-brokers.")
+	"Its pause doubles with each setback, so that volumes do not keep moving: docs/reference/cluster.md#unfit-brokers.")
 
 // awaitBalance waits until all volumes are split and spread, and all brokers have reported the same owners, with the
 // highest epochs, for several seconds. It takes that long until they have all noticed the end of a drain.

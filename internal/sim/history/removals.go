@@ -246,8 +246,7 @@ func (h *simHistory) checkFutureWarnings() {
 		for _, warned := h.warnedOfFuture(r.Place); !warned; _, warned = h.warnedOfFuture(r.Place) {
 			if time.Since(start) > ledger.RemovalMax {
 				h.Report("retention",
-					ledger.RuleClaim.Broken("%v is dated %s, and has stopped retention without a warning",
-						r, ledger.ClockTime(r.Timestamp)))
+					ledger.RuleClaim.Broken("%v is dated %s, and has stopped retention without a warning", r, ledger.ClockTime(r.Timestamp)))
 				return
 			}
 			world.Elapse(ledger.ErasurePoll)

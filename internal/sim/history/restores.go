@@ -439,8 +439,7 @@ func (h *simHistory) checkRetentionWarning(from *ledger.Client, t *ledger.Topic,
 		}
 		first := h.RecordNumbered(x.Records[0].Number)
 		if began.Sub(first.Timestamp).Milliseconds() > millis {
-			return ledger.RuleClaim.Broken("there is no warning for %s, although retention.ms=%d removes record %d at once",
-				t.Name, millis, first.Number)
+			return ledger.RuleClaim.Broken("there is no warning for %s, although retention.ms=%d removes record %d at once", t.Name, millis, first.Number)
 		}
 	}
 	return nil

@@ -118,8 +118,7 @@ func (h *simHistory) sharedRetentions() []string {
 }
 
 var excuseLongerPin = ledger.NewExcuse("a pin may keep the longer default of a replaced broker",
-	"That default stays in effect for an hour, and no broker of a history runs that long: "+
-		"docs/runbooks/settings-differ.md, docs/reference/protected-topics.md#pins.")
+	"That default stays in effect for an hour, and no broker of a history runs that long: docs/runbooks/settings-differ.md, docs/reference/protected-topics.md#pins.")
 
 // longerPins returns the retentions that a new pin may get instead of the default. A broker that was replaced before
 // the files were edited still counts with its former default, and a pin keeps what any broker would keep.

@@ -102,8 +102,7 @@ var standbyKinds = map[string]migrate.Kind{
 }
 
 var excuseOwnACLs = ledger.NewExcuse("a standby keeps the ACLs of an ended copy",
-	"Once the primary has deleted the original, it is the standby's own topic: "+
-		"docs/reference/migration.md#acls-settings-of-groups-and-schemas-on-a-standby.")
+	"Once the primary has deleted the original, it is the standby's own topic: docs/reference/migration.md#acls-settings-of-groups-and-schemas-on-a-standby.")
 
 var excuseKeptQuota = ledger.NewExcuse("a standby keeps a deleted quota once a copy was finished",
 	"Its status must list that under only_here: docs/reference/migration.md#acls-and-quotas.")

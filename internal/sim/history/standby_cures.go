@@ -72,8 +72,7 @@ func (h *simHistory) resumeStandby(args []string) commandResult {
 		return r
 	}
 	if len(lost) > 0 {
-		h.Report("the resume", ledger.RuleVanishes.Broken(
-			"the standby follows the primary again, and nothing says that only it has %v: %s", lost[0], r.output()))
+		h.Report("the resume", ledger.RuleVanishes.Broken("the standby follows the primary again, and nothing says that only it has %v: %s", lost[0], r.output()))
 	}
 	h.tally.add("standby: resumed", 1)
 	h.standby.began = h.Now()

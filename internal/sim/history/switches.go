@@ -94,8 +94,7 @@ func (c standbyClaims) times() string {
 }
 
 var excuseRepeatedJobs = ledger.NewExcuse("a planned switch is refused because of a share group",
-	"The group would repeat jobs, or could not write its dead letters: "+
-		"docs/reference/migration.md#kinds-of-differences.")
+	"The group would repeat jobs, or could not write its dead letters: docs/reference/migration.md#kinds-of-differences.")
 
 // switchAsPlanned follows step 4 of docs/migrate/move.md, which loses nothing. With a standby in the old region, it is
 // also the way back.

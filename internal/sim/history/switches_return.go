@@ -110,8 +110,7 @@ func (h *simHistory) checkNothingIsLeft(former *world.Cluster, t *ledger.Topic, 
 	}
 	for at := range committed {
 		if at.Offset >= ends[at.Partition] {
-			return ledger.RuleOperator.Broken("only the former primary has %+v of %s, and the status is silent: %s",
-				at, t.Name, status.output())
+			return ledger.RuleOperator.Broken("only the former primary has %+v of %s, and the status is silent: %s", at, t.Name, status.output())
 		}
 	}
 	return nil

@@ -73,8 +73,7 @@ func (h *simHistory) setTombstoneRetention(rng *rand.Rand) bool {
 }
 
 var excuseUnseenRetention = ledger.NewExcuse("delete.retention.ms is raised only once all copies have the lower value",
-	"A copy cannot know of a value that was set and reverted between two of its reads: "+
-		"docs/reference/migration.md#compacted-topics.")
+	"A copy cannot know of a value that was set and reverted between two of its reads: docs/reference/migration.md#compacted-topics.")
 
 // copiesHave reports whether each other site that has a setting is known to have the given value.
 func (h *simHistory) copiesHave(v *ledger.Value, value string) bool {

@@ -144,8 +144,7 @@ func (job workerJob) run(ctx context.Context) (*workerResult, error) {
 	case r.failed != nil && r.failed.Failure == failedCheck:
 		r.failed.Detail = string(logLine.Find(r.output))
 	case r.failed == nil && (err != nil || !r.passed):
-		return nil, errors.Join(fmt.Errorf("the worker of seed %d has failed outside its history:\n%s", job.seed,
-			r.output), err)
+		return nil, errors.Join(fmt.Errorf("the worker of seed %d has failed outside its history:\n%s", job.seed, r.output), err)
 	}
 	return r, nil
 }

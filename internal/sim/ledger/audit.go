@@ -275,8 +275,7 @@ func (l *Ledger) AuditCopy(k *Client, t *Topic, asOf time.Time) error {
 }
 
 var excuseWithheld = NewExcuse("a copy withholds the records after an open transaction",
-	"That transaction may have held back the primary's readers too, since a marker follows its commit after "+
-		"any delay.")
+	"That transaction may have held back the primary's readers too, since a marker follows its commit after any delay.")
 
 func (l *Ledger) compareCopy(p Place, x *Consumed, asOf time.Time) error {
 	l.Mu.Lock()
@@ -301,8 +300,7 @@ func (l *Ledger) compareCopy(p Place, x *Consumed, asOf time.Time) error {
 		otherRemoval := r.mayHaveExpired(now) || p.Topic.Compacts || r.mayBeTruncated()
 		keptAfterwards := r.keptUntil.After(asOf) && r.MayBeDeleted() && !otherRemoval
 		if keptAfterwards || (r.Gone.IsZero() && r.removable(now) == "") {
-			return RuleClaim.Broken("%v is missing, and was committed before %s; the copy has the offsets from %d to %d",
-				r, ClockTime(asOf), x.Start, x.End)
+			return RuleClaim.Broken("%v is missing, and was committed before %s; the copy has the offsets from %d to %d", r, ClockTime(asOf), x.Start, x.End)
 		}
 	}
 	return l.checkErasedKeys(p, x, present, asOf)

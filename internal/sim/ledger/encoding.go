@@ -72,8 +72,7 @@ func (f FoundMarks) searchCompressed(place string, data []byte) {
 }
 
 var excuseDividedBatch = NewExcuse("divided compressed batch",
-	"A search need not find a compressed record in a cluster, where a checksum of the object may divide its batch. "+
-		"docs/operate/erase.md warns that a search proves nothing for compressed records.")
+	"A search need not find a compressed record in a cluster, where a checksum of the object may divide its batch. docs/operate/erase.md warns that a search proves nothing for compressed records.")
 
 // excusesHidden reports whether a search may miss a stored record, and counts that.
 func (l *Ledger) excusesHidden() bool {

@@ -209,8 +209,7 @@ func (l *Ledger) CompareUncommitted(p Place, x *Consumed, since time.Time) error
 		mayBeAborted := r.State() != FateCommitted && r.State() != FateOpen
 		copyOmits := r.State() != FateCommitted && !r.Stored.After(since)
 		if r.removable(now) == "" && !copyOmits && (!mayBeAborted || !p.Topic.Compacts) {
-			return RuleVanishes.Broken("%v is lost as uncommitted; the log has the offsets from %d to %d",
-				r, x.Start, x.End)
+			return RuleVanishes.Broken("%v is lost as uncommitted; the log has the offsets from %d to %d", r, x.Start, x.End)
 		}
 		if r.removable(now) == "" && copyOmits {
 			excuseOmittedAbort.Use()

@@ -66,12 +66,10 @@ var excuseFault = NewExcuse("a request gets a retriable error during a fault",
 	"The application has less patience than the fault lasts. The request must succeed at the next rest.")
 
 var excuseDisruption = NewExcuse("a running client fails after a loss, a switch or a long pause",
-	"Its producer id, its sequence numbers, its transaction or its membership may be gone, so it must start again: "+
-		"docs/reference/postgres.md#after-a-loss. The error must report that, or be retriable.")
+	"Its producer id, its sequence numbers, its transaction or its membership may be gone, so it must start again: docs/reference/postgres.md#after-a-loss. The error must report that, or be retriable.")
 
 var excuseDeletedTopic = NewExcuse("a request fails because its topic was deleted",
-	"The topic is missing, or its successor lacks the producer's state. The client has used the deleted "+
-		"topic.")
+	"The topic is missing, or its successor lacks the producer's state. The client has used the deleted topic.")
 
 // JudgeError returns the error of a client that has run since the given time, or nil if it is excused. faulty means
 // that a fault has outlasted the client's patience. Nothing excuses a Violation.

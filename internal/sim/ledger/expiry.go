@@ -8,9 +8,7 @@ import (
 // expirySlack covers the time between an event and its entry in the ledger, such as the audit after a restore.
 const expirySlack = 10 * time.Minute
 
-var idleOffsetExpires = NewExcuse("an idle offset expires",
-	"As in Kafka, a group without members loses an offset offsets.retention.minutes after its commit, or after "+
-		"the last restore (docs/operate/back-up.md).")
+var idleOffsetExpires = NewExcuse("an idle offset expires", "As in Kafka, a group without members loses an offset offsets.retention.minutes after its commit, or after the last restore (docs/operate/back-up.md).")
 
 // offsetExpiry is the part of a Value by which a committed offset expires. Guarded by Ledger.Mu.
 type offsetExpiry struct {

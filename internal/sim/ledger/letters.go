@@ -86,8 +86,7 @@ func (q *Queue) checkLetters(partition int32, letters []deadLetter, copies bool)
 }
 
 var excuseLateRejection = NewExcuse("a rejection after the end of its lock has no dead letter",
-	"Another worker has finished the job, or it was removed or skipped: "+
-		"docs/reference/queues.md#dead-letters.")
+	"Another worker has finished the job, or it was removed or skipped: docs/reference/queues.md#dead-letters.")
 
 // checkRejections fails if a job needs a dead letter, and is not among those found. After a drain, a job that no worker
 // has accepted must have been rejected, even if that was late, or never confirmed.
@@ -145,8 +144,7 @@ var excuseSkippedRejection = NewExcuse("a reset or a deletion of the group skips
 	"Its rejection then needs no dead letter: docs/use/queues.md#reset-or-delete-the-group.")
 
 var excuseLaggingLetter = NewExcuse("a broker that lags writes a dead letter to a topic that was just deleted",
-	"The letter goes as if the deletion had come a moment later. Only a fault makes that moment longer than "+
-		"catalogLagMax: docs/reference/cluster.md#without-a-controller.")
+	"The letter goes as if the deletion had come a moment later. Only a fault makes that moment longer than catalogLagMax: docs/reference/cluster.md#without-a-controller.")
 
 // excuseForLetter returns why a rejection may lack its letter, or nil.
 func (q *Queue) excuseForLetter(a *JobAck) *Excuse {

@@ -52,8 +52,7 @@ func (v *Value) judgeMetadata(offset int64, got string) error {
 }
 
 var excuseAdjustedOffset = NewExcuse("a copy moves an offset into its log, without new metadata",
-	"The offset was missing, below the start, or after the end, and equals another commit's only by chance: "+
-		"docs/reference/migration.md#offsets-on-a-standby.")
+	"The offset was missing, below the start, or after the end, and equals another commit's only by chance: docs/reference/migration.md#offsets-on-a-standby.")
 
 // checkMetadata judges what the client's cluster has returned for an offset.
 func (k *Client) checkMetadata(v *Value, offset int64, got string) error {

@@ -307,8 +307,7 @@ func (q *Queue) acknowledge(partition int32, all []Delivery) *Change {
 }
 
 var excuseSkippedJob = NewExcuse("a group skips a job from before its first fetch, or one that met a reset",
-	"With share.auto.offset.reset=latest it starts at the end, also after the group or the topic was deleted: "+
-		"docs/reference/queues.md.")
+	"With share.auto.offset.reset=latest it starts at the end, also after the group or the topic was deleted: docs/reference/queues.md.")
 
 // concludeAck enters the response to acknowledgements, which a worker never repeats. The broker checks the session and
 // the locks before it changes anything. After other errors the change may be in its memory, or even durable.

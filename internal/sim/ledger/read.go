@@ -149,8 +149,7 @@ func (x *Consumed) take(p *kmsg.FetchResponseTopicPartition) error {
 			return fmt.Errorf("the batch at offset %d has no leader epoch", h.BaseOffset)
 		}
 		if h.LeaderEpoch < x.epoch {
-			return fmt.Errorf("the leader epoch goes back from %d to %d at offset %d", x.epoch, h.LeaderEpoch,
-				h.BaseOffset)
+			return fmt.Errorf("the leader epoch goes back from %d to %d at offset %d", x.epoch, h.LeaderEpoch, h.BaseOffset)
 		}
 		rest, x.next, x.epoch = rest[b.Size():], h.LastOffset()+1, h.LeaderEpoch
 		aborted := false

@@ -97,8 +97,7 @@ func (rd *Reader) judge(l *Ledger, x *Resumption) error {
 	}
 	excuse := rd.excuseFor(x, offset, l.Now())
 	if excuse == nil {
-		return RuleResume.Broken("group %s skips %v and %d more. It last committed %d, and has the offset %d; "+
-			"the log has the offsets from %d to %d",
+		return RuleResume.Broken("group %s skips %v and %d more. It last committed %d, and has the offset %d; the log has the offsets from %d to %d",
 			rd.Group, skipped[0], len(skipped)-1, state.committed, x.stored, x.log.Start, x.log.End)
 	}
 	excuse.Use()
@@ -110,11 +109,9 @@ func (rd *Reader) judge(l *Ledger, x *Resumption) error {
 
 var (
 	skipsWithoutOffset = NewExcuse("a consumer skips after its offset was removed",
-		"As in Kafka, a group starts at the end once its offset has expired, or the operator has deleted it or its "+
-			"topic (docs/reference/configuration.md).")
+		"As in Kafka, a group starts at the end once its offset has expired, or the operator has deleted it or its topic (docs/reference/configuration.md).")
 	skipsAsNewGroup = NewExcuse("a consumer skips after its first commit was lost",
-		"A copy has no offset for a group that first committed after the time that Ottla reports "+
-			"(docs/operate/back-up.md, docs/operate/standby.md).")
+		"A copy has no offset for a group that first committed after the time that Ottla reports (docs/operate/back-up.md, docs/operate/standby.md).")
 	skipsAfterRemoval = NewExcuse("a consumer skips after a removal has passed it",
 		"As in Kafka, a group continues at the end if retention or the operator removes the records at its offset.")
 	skipsAfterLoss = NewExcuse("a consumer skips after a loss of the database",

@@ -76,8 +76,7 @@ func (l *Ledger) judgeSeek(s seek, x *Consumed) error {
 				s.target, s.offset, s.timestamp, r, millis)
 		}
 		if r.Offset == s.offset && (millis != s.timestamp || millis < s.target) {
-			return RuleClaim.Broken("a seek to %d returns the timestamp %d for %v, which has %d",
-				s.target, s.timestamp, r, millis)
+			return RuleClaim.Broken("a seek to %d returns the timestamp %d for %v, which has %d", s.target, s.timestamp, r, millis)
 		}
 	}
 	return nil

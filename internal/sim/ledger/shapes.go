@@ -95,8 +95,7 @@ func (t *Topic) checkWholeRemovals() error {
 			excuseTornRemoval.Use()
 			continue
 		}
-		return RuleVanishes.Broken("%v is lost, but the deletion of unknown outcome has spared %v", taken.record,
-			taken.causes[0].spared)
+		return RuleVanishes.Broken("%v is lost, but the deletion of unknown outcome has spared %v", taken.record, taken.causes[0].spared)
 	}
 	return nil
 }

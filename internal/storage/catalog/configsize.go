@@ -17,8 +17,7 @@ const (
 
 func checkValueLength(name, value string) error {
 	if len(value) > valueBytesMax {
-		return Refuse(ErrInvalidConfig, "The value of configuration %.100s has %d bytes, more than the maximum of %d.",
-			name, len(value), valueBytesMax)
+		return Refuse(ErrInvalidConfig, "The value of configuration %.100s has %d bytes, more than the maximum of %d.", name, len(value), valueBytesMax)
 	}
 	return nil
 }
@@ -36,8 +35,7 @@ func longValueBytes(configs map[string]string) (total int) {
 // checkLongValues rejects new settings of a topic that would exceed longValuesBytesMax. Shrinking is always allowed.
 func checkLongValues(s *state, current, next map[string]string) error {
 	if more := longValueBytes(next) - longValueBytes(current); more > 0 && s.longValueBytes+more > longValuesBytesMax {
-		return Refuse(ErrPolicyViolation, "Topic configuration values longer than %d bytes are limited to %d bytes in total across all topics.",
-			shortValueBytes, longValuesBytesMax)
+		return Refuse(ErrPolicyViolation, "Topic configuration values longer than %d bytes are limited to %d bytes in total across all topics.", shortValueBytes, longValuesBytesMax)
 	}
 	return nil
 }

@@ -32,8 +32,7 @@ func (c *Catalog) DeadLetterTopic(name string) (*Topic, error) {
 	t, found := c.Topic(name)
 	switch prefix := c.BrokerValue(DeadLetterPrefixKey); {
 	case !strings.HasPrefix(name, prefix):
-		return nil, fmt.Errorf("the name of topic %s does not start with %q, as the broker's %s requires",
-			name, prefix, DeadLetterPrefixKey)
+		return nil, fmt.Errorf("the name of topic %s does not start with %q, as the broker's %s requires", name, prefix, DeadLetterPrefixKey)
 	case found:
 		return t, t.CheckTakesDeadLetters()
 	case c.BrokerValue(DeadLetterCreateKey) != "true":

@@ -57,8 +57,7 @@ func (s *state) checkPrecedes(next *state) error {
 				follows = old.name == t.name && slices.Equal(old.ranges, known)
 			}
 			if !follows || (s.deleting[id] != nil && next.topics[id] != nil) {
-				return fmt.Errorf("%w: topic %q has another history in the snapshot than in the copy",
-					ErrCorrupt, t.name)
+				return fmt.Errorf("%w: topic %q has another history in the snapshot than in the copy", ErrCorrupt, t.name)
 			}
 		}
 	}

@@ -58,8 +58,7 @@ func (c *Catalog) CheckStrays() error {
 	names, err := c.o.FS.List(c.o.Dir)
 	for _, name := range names {
 		if strings.HasSuffix(name, strayDirSuffix) {
-			return fmt.Errorf(
-				"the directory %s belongs to no topic, and may hold deleted records; move or delete it", name)
+			return fmt.Errorf("the directory %s belongs to no topic, and may hold deleted records; move or delete it", name)
 		}
 	}
 	return err

@@ -42,12 +42,10 @@ func (i Import) LeaderEpoch(run int32) int32 {
 
 func (i Import) check(topic string) error {
 	if i.EpochBase <= 0 || i.EpochBase > EpochBaseMax {
-		return Refuse(ErrPolicyViolation, "The leader epochs of topic '%s' would start at %d, which is not between 1 and %d.",
-			topic, i.EpochBase, EpochBaseMax)
+		return Refuse(ErrPolicyViolation, "The leader epochs of topic '%s' would start at %d, which is not between 1 and %d.", topic, i.EpochBase, EpochBaseMax)
 	}
 	if len(i.Record) > ImportRecordBytesMax {
-		return Refuse(ErrPolicyViolation, "The state of the copy of topic '%s' exceeds %d bytes.",
-			topic, ImportRecordBytesMax)
+		return Refuse(ErrPolicyViolation, "The state of the copy of topic '%s' exceeds %d bytes.", topic, ImportRecordBytesMax)
 	}
 	return nil
 }
@@ -119,8 +117,7 @@ func (c *Catalog) checkImport(s *state, t ImportedTopic) (change, error) {
 // checkImports is like checkImport for topics that are created together. The caller must assign the internal numbers.
 func (c *Catalog) checkImports(s *state, topics []ImportedTopic) ([]change, error) {
 	if n := s.importCount() + len(topics); n > ImportsMax {
-		return nil, Refuse(ErrPolicyViolation, "There would be %d copied topics, but the limit is %d. Copy fewer at a time,"+
-			" and remove ended copies with `ottla migrate forget`.", n, ImportsMax)
+		return nil, Refuse(ErrPolicyViolation, "There would be %d copied topics, but the limit is %d. Copy fewer at a time, and remove ended copies with `ottla migrate forget`.", n, ImportsMax)
 	}
 	trial := *s // only its totals are changed
 	names := make(map[string]string, len(topics))

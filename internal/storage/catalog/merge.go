@@ -121,8 +121,7 @@ func (m *merger) add(fork *Stored) {
 	}
 	for _, t := range sortedByNumber(next.topics) {
 		if s.topics[t.id] == nil && (fork.seen[t.id] || (common != nil && common.topics[t.id] != nil)) {
-			m.note("the deletion of topic %q is lost: it remains, but without the records that were already removed",
-				t.name)
+			m.note("the deletion of topic %q is lost: it remains, but without the records that were already removed", t.name)
 		}
 	}
 	for _, t := range sortedByNumber(s.topics) {
@@ -173,12 +172,10 @@ func (m *merger) addToTopic(own, t *topicState) {
 		m.note("the partitions of topic %q from %d on are restored", own.name, extra[0].from)
 	case m.hasRecords(extra):
 		name := m.freeName(own.name)
-		m.note("topic %q has got partitions both before and after the loss; the earlier ones, from %d on, are restored "+
-			"as topic %q", own.name, extra[0].from, name)
+		m.note("topic %q has got partitions both before and after the loss; the earlier ones, from %d on, are restored as topic %q", own.name, extra[0].from, name)
 		m.insert(topicState{name: name, id: newID(), ranges: extra, configs: own.configs, imported: own.imported})
 	default:
-		m.note("topic %q has got partitions both before and after the loss; the earlier ones have no records, and are dropped",
-			own.name)
+		m.note("topic %q has got partitions both before and after the loss; the earlier ones have no records, and are dropped", own.name)
 	}
 }
 

@@ -134,8 +134,7 @@ func (c *Catalog) guardAlteration(t *topicState, r *ResourceChange, settings []s
 			return nil, t.refuseProtected(effect)
 		}
 		if _, own := t.configs[key]; own && !r.lists(key) {
-			return nil, Refuse(ErrPolicyViolation, "Topic '%s' was not protected: this request replaces all its settings, and %s. "+
-				"Add that key to the request.", t.name, effect)
+			return nil, Refuse(ErrPolicyViolation, "Topic '%s' was not protected: this request replaces all its settings, and %s. Add that key to the request.", t.name, effect)
 		}
 	}
 	// Unsetting a pin is a change even if the default has the same value. Declaring its value is none.
@@ -169,8 +168,7 @@ func (t *topicState) refuseProtected(reason string) error {
 	if t.imported.ReadOnly { // Its settings cannot be changed.
 		first = "First end its copy with `ottla migrate abort`, and then"
 	}
-	return Refuse(ErrPolicyViolation, "Topic '%s' is protected, and %s. %s lift the protection in a separate request that only sets %s=false: "+
-		"`ottla topic alter --set %[4]s=false %s`.", t.name, reason, first, ProtectedKey, phrase.LastArgument(t.name))
+	return Refuse(ErrPolicyViolation, "Topic '%s' is protected, and %s. %s lift the protection in a separate request that only sets %s=false: `ottla topic alter --set %[4]s=false %s`.", t.name, reason, first, ProtectedKey, phrase.LastArgument(t.name))
 }
 
 // protects reports whether a change protects a topic.

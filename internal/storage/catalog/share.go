@@ -37,11 +37,9 @@ func (c *Catalog) adoptShare(j *changeLog, s *state) error {
 	case own == stored:
 		return nil
 	case own == layout.Whole:
-		return fmt.Errorf("the directory holds only volume %d of a cluster with %d volumes; restore all of them with `ottla cluster import`",
-			stored.Number, stored.Modulus)
+		return fmt.Errorf("the directory holds only volume %d of a cluster with %d volumes; restore all of them with `ottla cluster import`", stored.Number, stored.Modulus)
 	case own.Modulus%stored.Modulus != 0 || !stored.Has(uint64(own.Number)):
-		return fmt.Errorf("%w: volume %d of %d has no catalog of its own or of its parent",
-			ErrCorrupt, own.Number, own.Modulus)
+		return fmt.Errorf("%w: volume %d of %d has no catalog of its own or of its parent", ErrCorrupt, own.Number, own.Modulus)
 	}
 	if own.Number != stored.Number {
 		s.directoryID = newID()
@@ -99,8 +97,7 @@ func (c *Catalog) awaitRemoval(id [16]byte) error {
 	defer c.live.Unlock()
 	d := c.live.deletions.byID[id]
 	if d == nil {
-		return fmt.Errorf("%w: the controller has purged topic %s, which this volume has not removed; was the volume restored alone?",
-			ErrCorrupt, formatID(id))
+		return fmt.Errorf("%w: the controller has purged topic %s, which this volume has not removed; was the volume restored alone?", ErrCorrupt, formatID(id))
 	}
 	c.resumeLocked(d)
 	if done := d.done; done != nil {

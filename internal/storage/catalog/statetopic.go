@@ -67,8 +67,7 @@ func (c *Catalog) EnableShareGroups(topics [][16]byte) error {
 	return c.committer.propose(func(t *tx) error {
 		for _, id := range topics {
 			if name := stateTopicName(id); t.topics[id] != nil && t.usesName(name) {
-				return Refuse(ErrPolicyViolation, "Share groups cannot read topic '%s' until topic '%s' is deleted.",
-					t.topics[id].name, name)
+				return Refuse(ErrPolicyViolation, "Share groups cannot read topic '%s' until topic '%s' is deleted.", t.topics[id].name, name)
 			}
 		}
 		t.enableShareGroups(topics)
@@ -98,8 +97,7 @@ func (s *state) lacksStateTopic(id [16]byte) bool {
 func (s *state) addStateTopic(c *change) error {
 	t := s.topics[c.id]
 	if t == nil || !s.shareGroups {
-		return fmt.Errorf("%w: topic %s gets a state topic, but is unknown, or share groups are not enabled",
-			ErrCorrupt, formatID(c.id))
+		return fmt.Errorf("%w: topic %s gets a state topic, but is unknown, or share groups are not enabled", ErrCorrupt, formatID(c.id))
 	}
 	t.hasState = true
 	return nil

@@ -112,8 +112,7 @@ func (x *tx) checkEntries(t Table, entries []Entry) error {
 	step := 0
 	for _, e := range entries {
 		if len(e.Key) > stringBytesMax || len(e.Value) > stringBytesMax {
-			return Refuse(ErrInvalidRequest, "The key and value of a stored user, ACL, quota or source connection are each limited to %d bytes.",
-				stringBytesMax)
+			return Refuse(ErrInvalidRequest, "The key and value of a stored user, ACL, quota or source connection are each limited to %d bytes.", stringBytesMax)
 		}
 		step += len(e.Key) + len(e.Value)
 	}

@@ -102,8 +102,7 @@ func (d *damage) remember(name string, err error) {
 	d.files[name] = last
 	d.mu.Unlock()
 	if log {
-		d.logger.Error("producer or group state in the store is corrupt or missing; requests that need it fail until the object is restored",
-			"error", err)
+		d.logger.Error("producer or group state in the store is corrupt or missing; requests that need it fail until the object is restored", "error", err)
 	}
 }
 

@@ -178,8 +178,7 @@ func (w *Log) createLocked() error {
 			w.mu.broken = true
 			_ = w.closeLocked()
 			w.o.Metrics.BackgroundErrors.Inc()
-			w.o.Logger.Warn("failed to create the journal; writes remain durable but are slower; check the disk, then restart",
-				"dir", w.o.Dir, "error", err)
+			w.o.Logger.Warn("failed to create the journal; writes remain durable but are slower; check the disk, then restart", "dir", w.o.Dir, "error", err)
 			return errNoFiles
 		}
 		w.mu.size[i] = min(w.mu.size[i]/block*block, w.o.FileBytes)
@@ -260,8 +259,7 @@ func (w *Log) write(f disk.File, direct *disk.File, b []byte, at int64) error {
 	if _, err := f.WriteAt(b, at); err != nil {
 		w.o.Metrics.BackgroundErrors.Inc()
 		if !disk.NoSpaceLeft(err) { // a full disk is logged elsewhere; the logger limits repetitions
-			w.o.Logger.Warn("failed to write to the journal; writes remain durable but are slower; check the disk",
-				"dir", w.o.Dir, "error", err)
+			w.o.Logger.Warn("failed to write to the journal; writes remain durable but are slower; check the disk", "dir", w.o.Dir, "error", err)
 		}
 		return errNotWritten
 	}

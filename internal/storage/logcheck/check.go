@@ -168,9 +168,7 @@ func (c *Checked) run() error {
 	end := int64(-1)
 	for i, base := range c.bases {
 		if i == 0 && base > max(c.Start, c.jump) && !c.holeAllowed(c.Start, base) {
-			c.reportGap(c.Start, base,
-				"the first segment starts at offset %d, but the log starts at %d; a segment or %s is missing",
-				base, c.Start, logfile.StartFileName)
+			c.reportGap(c.Start, base, "the first segment starts at offset %d, but the log starts at %d; a segment or %s is missing", base, c.Start, logfile.StartFileName)
 		}
 		// In a copied log, a hole that is too large for one segment follows an empty segment.
 		jumps := i > 0 && end == c.bases[i-1] && base <= c.jump
@@ -384,8 +382,7 @@ func (c *Checked) batch(name string, h batch.Header, pos, expected, base int64) 
 			pos, h.BaseOffset, expected)
 	}
 	if h.LastOffset()-base > math.MaxInt32 {
-		c.report(name, false, "batch at byte %d ends at offset %d, too far from the segment's base offset %d",
-			pos, h.LastOffset(), base)
+		c.report(name, false, "batch at byte %d ends at offset %d, too far from the segment's base offset %d", pos, h.LastOffset(), base)
 	}
 	c.addEpoch(name, &h, pos)
 }
@@ -462,16 +459,14 @@ func (x *indexChecker) batch(pos, last, maxTimestamp int64) {
 	}
 	for len(x.offsets) > 0 && int64(x.offsets[0].Pos) <= pos {
 		if e := x.offsets[0]; int64(e.Pos) != pos || x.base+int64(e.Rel) != last {
-			x.report(logfile.IndexSuffix, "index entry (offset %d, position %d) does not match any batch",
-				x.base+int64(e.Rel), e.Pos)
+			x.report(logfile.IndexSuffix, "index entry (offset %d, position %d) does not match any batch", x.base+int64(e.Rel), e.Pos)
 		}
 		x.offsets = x.offsets[1:]
 	}
 	x.max = max(x.max, maxTimestamp)
 	for len(x.times) > 0 && x.base+int64(x.times[0].Rel) <= last {
 		if e := x.times[0]; x.base+int64(e.Rel) != last || e.Timestamp != maxTimestamp || e.Timestamp != x.max {
-			x.report(logfile.TimeIndexSuffix, "time index entry (timestamp %d, offset %d) does not match the largest timestamp at that offset",
-				e.Timestamp, x.base+int64(e.Rel))
+			x.report(logfile.TimeIndexSuffix, "time index entry (timestamp %d, offset %d) does not match the largest timestamp at that offset", e.Timestamp, x.base+int64(e.Rel))
 			x.lastBad = true
 		}
 		x.lastTS = x.times[0].Timestamp
@@ -491,8 +486,7 @@ func (x *indexChecker) finish(active bool) {
 	_, err := x.c.fsys.Stat(filepath.Join(x.c.log.Dir, logfile.SegmentName(x.base, logfile.TimeIndexSuffix)))
 	needsMax := x.any && !active && err == nil
 	if needsMax && x.lastTS != x.max && !x.lastBad {
-		x.report(logfile.TimeIndexSuffix, "time index ends with timestamp %d, but the segment's largest is %d",
-			x.lastTS, x.max)
+		x.report(logfile.TimeIndexSuffix, "time index ends with timestamp %d, but the segment's largest is %d", x.lastTS, x.max)
 	}
 }
 

@@ -23,13 +23,11 @@ func (c *Checked) addEpoch(name string, h *batch.Header, pos int64) {
 	n := len(c.runs)
 	switch {
 	case h.LeaderEpoch > c.log.EpochMax:
-		c.report(name, false, "batch at byte %d has leader epoch %d, but the broker's latest epoch is %d",
-			pos, h.LeaderEpoch, c.log.EpochMax)
+		c.report(name, false, "batch at byte %d has leader epoch %d, but the broker's latest epoch is %d", pos, h.LeaderEpoch, c.log.EpochMax)
 	case n > 0 && h.LeaderEpoch < c.runs[n-1].epoch && c.runs[n-1].epoch < c.log.EpochBase:
 		// The epoch file ignores such a batch too.
 	case n > 0 && h.LeaderEpoch < c.runs[n-1].epoch:
-		c.report(name, false, "batch at byte %d has leader epoch %d, lower than the preceding epoch %d",
-			pos, h.LeaderEpoch, c.runs[n-1].epoch)
+		c.report(name, false, "batch at byte %d has leader epoch %d, lower than the preceding epoch %d", pos, h.LeaderEpoch, c.runs[n-1].epoch)
 		c.disorder = true
 	case n > 0 && h.LeaderEpoch == c.runs[n-1].epoch:
 		if c.runs[n-1].last < c.Start { // The log may start in a hole, which has no epoch.
@@ -63,8 +61,7 @@ func (c *Checked) checkEpochs() error {
 	for _, r := range c.keptRuns(found) {
 		for _, offset := range []int64{r.first, r.last} {
 			if epoch := epochAt(found, offset); epoch != r.epoch {
-				c.report(logfile.EpochFileName, true, "offset %d has leader epoch %d in this file, but %d in its batch",
-					offset, epoch, r.epoch)
+				c.report(logfile.EpochFileName, true, "offset %d has leader epoch %d in this file, but %d in its batch", offset, epoch, r.epoch)
 				break
 			}
 		}

@@ -137,8 +137,7 @@ func checkPieces(pieces []Piece) error {
 		isChild := p.Log != "" && p.Log != "." && p.Log != ".." && filepath.Base(p.Log) == p.Log
 		inRange := p.Base >= 0 && p.Position >= 0 && p.Position <= math.MaxInt32
 		if !isChild || !inRange {
-			return fmt.Errorf("%w: invalid journal entry for log %q, segment %d, position %d",
-				ErrCorrupt, p.Log, p.Base, p.Position)
+			return fmt.Errorf("%w: invalid journal entry for log %q, segment %d, position %d", ErrCorrupt, p.Log, p.Base, p.Position)
 		}
 	}
 	return nil

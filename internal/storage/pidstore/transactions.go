@@ -251,8 +251,7 @@ func (p *Partition) reachedCold(end int64) {
 	}
 	open, next, err := p.readOpen(from, p.s.openKept)
 	if err != nil {
-		p.s.logger.Warn("failed to read open transactions; read_committed consumers wait until a retry succeeds",
-			"partition", p.name(), "error", err)
+		p.s.logger.Warn("failed to read open transactions; read_committed consumers wait until a retry succeeds", "partition", p.name(), "error", err)
 		return // the next call to Stable triggers a retry
 	}
 	p.mu.Lock()

@@ -65,8 +65,7 @@ func (l *Log) oversizedAfterCopy(segments []*segment, cfg *Config) (int, error) 
 	case b.holdsRetention():
 		return 0, nil
 	case b.uncompacted:
-		l.store.logger.Error("retention.bytes deletes copied records that were never compacted; keys may be lost",
-			"partition", l.name)
+		l.store.logger.Error("retention.bytes deletes copied records that were never compacted; keys may be lost", "partition", l.name)
 		l.store.RecordLoss(false,
 			"retention.bytes deleted copied records of %s that were never compacted; keys may be lost", l.name)
 		return l.oversized(segments, cfg, 0), nil

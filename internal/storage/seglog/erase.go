@@ -96,8 +96,7 @@ func (s *Store) RunEraser(ctx context.Context, prepare func(context.Context) err
 		failing := time.Since(failingSince)
 		wait = min(max(failing, first), period)
 		if failing >= period && ctx.Err() == nil && !errors.Is(err, ErrOffline) { // brief failures need no operator
-			s.logger.Warn("failed to erase deleted records, which may outlast log.erase.deadline.ms; will retry",
-				"dir", s.dir, "error", err)
+			s.logger.Warn("failed to erase deleted records, which may outlast log.erase.deadline.ms; will retry", "dir", s.dir, "error", err)
 		}
 	}
 }

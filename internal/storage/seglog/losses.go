@@ -36,8 +36,7 @@ func (s *Store) listLoss(certain bool, text string) {
 	s.lossesMu.Lock()
 	defer s.lossesMu.Unlock()
 	if err := logfile.AddLoss(s.fs.FS, s.dir, time.Now(), certain, text); err != nil {
-		s.logger.Warn("failed to update the list of losses; a later check will not report this one",
-			"loss", text, "error", err)
+		s.logger.Warn("failed to update the list of losses; a later check will not report this one", "loss", text, "error", err)
 	}
 }
 
@@ -56,8 +55,7 @@ func (s *Store) recallLosses() {
 	if err != nil {
 		attrs = append(attrs, "error", err)
 	}
-	s.logger.Error("an earlier run lost acknowledged records; read the list of losses, and delete it when they are dealt with",
-		attrs...)
+	s.logger.Error("an earlier run lost acknowledged records; read the list of losses, and delete it when they are dealt with", attrs...)
 }
 
 // reportUnconfirmed reports the records that were acknowledged before their commit, as with acks=1, and whose commit a
@@ -78,8 +76,7 @@ func (s *Store) reportUnconfirmed(logs []*Log) {
 	named := strings.Join(ranges[:min(len(ranges), unconfirmedNamedMax)], " ")
 	s.logger.Warn("a volume stopped before it committed records that were sent with acks=1 or acks=0; they may be lost",
 		"offsets", offsets, "partitions", len(ranges), "ranges", named)
-	s.RecordLoss(false, "a broker stopped before it committed %d offsets of %d partitions, so records that were sent "+
-		"with acks=1 or acks=0 may be lost: %s", offsets, len(ranges), named)
+	s.RecordLoss(false, "a broker stopped before it committed %d offsets of %d partitions, so records that were sent with acks=1 or acks=0 may be lost: %s", offsets, len(ranges), named)
 }
 
 // reportDiscard is called before recovery discards the bytes of segment i from pos on, and all later segments. from is
@@ -95,14 +92,12 @@ func (r *recovery) reportDiscard(i int, pos, from int64, invalid bool) error {
 		case corrupt:
 			l.store.logger.Error("a batch on disk is corrupt; truncating the log there, which may lose acknowledged records",
 				"partition", l.name, "from", from, "segment", s.base, "position", pos)
-			l.store.RecordLoss(true, "%s was truncated at offset %d in leader epoch %d, because the batch there was corrupt",
-				l.name, from, l.epoch.Load())
+			l.store.RecordLoss(true, "%s was truncated at offset %d in leader epoch %d, because the batch there was corrupt", l.name, from, l.epoch.Load())
 			return nil
 		case intact:
 			l.store.logger.Warn("discarding intact records that follow a gap; unless the power failed, acknowledged records are lost",
 				"partition", l.name, "from", from, "segment", s.base)
-			l.store.RecordLoss(false, "%s was truncated at offset %d in leader epoch %d, although intact records followed; "+
-				"unless the power had failed, acknowledged records are lost", l.name, from, l.epoch.Load())
+			l.store.RecordLoss(false, "%s was truncated at offset %d in leader epoch %d, although intact records followed; unless the power had failed, acknowledged records are lost", l.name, from, l.epoch.Load())
 			return nil
 		}
 		pos = 0

@@ -29,8 +29,7 @@ func (s *Store) replay(topicID func(log string) (id [16]byte, owned bool)) error
 	if corrupt {
 		s.logger.Error("the journal is corrupt; some acknowledged records that were not yet in the segments are lost, and their producers must resend them",
 			"dir", s.dir, "records_left", len(records))
-		s.RecordLoss(true, "the journal was corrupt after %d intact commits; any partition may have lost its newest records",
-			len(records))
+		s.RecordLoss(true, "the journal was corrupt after %d intact commits; any partition may have lost its newest records", len(records))
 	}
 	logs := map[string][]logfile.Piece{}
 	for _, r := range records {
@@ -182,8 +181,7 @@ func (s *Store) reportShortSegment(log string, base, size, position int64) {
 	name := filepath.Join(log, logfile.SegmentName(base, logfile.LogSuffix))
 	s.logger.Error("a segment is shorter than the journal expects, so its newest records cannot be recovered; the file may be from an older backup",
 		"file", filepath.Join(s.dir, name), "bytes", size, "position", position)
-	s.RecordLoss(true, "%s had %d bytes, but the journal continued it at byte %d; its newest records are lost",
-		name, size, position)
+	s.RecordLoss(true, "%s had %d bytes, but the journal continued it at byte %d; its newest records are lost", name, size, position)
 }
 
 // restoreEpochs adds the leader epochs of the replayed batches to the epoch file. It skips a missing or corrupt file,

@@ -118,8 +118,7 @@ func (f *fullness) update(free, reserve int64) (now stage, changed bool, why err
 		why = fmt.Errorf("%w: %w", ErrDiskFull, f.failure)
 	case f.low:
 		now = stageReserve
-		why = fmt.Errorf("%w: %d bytes are free, %d are needed; consumer groups, queues and transactions stop below %d",
-			ErrDiskFull, free, reserve, stateMin)
+		why = fmt.Errorf("%w: %d bytes are free, %d are needed; consumer groups, queues and transactions stop below %d", ErrDiskFull, free, reserve, stateMin)
 	}
 	changed = now != f.stage
 	f.stage = now
@@ -159,14 +158,12 @@ func (s *Store) refreshFree() {
 	case stageFree:
 		s.logger.Info("the disk has space again; appends have resumed", "dir", s.dir, "free_bytes", free)
 	case stageReserve:
-		s.logger.Error("the disk is full; records are rejected, and groups, queues and transactions will stop "+
-			"below groups_need_bytes", fields...)
+		s.logger.Error("the disk is full; records are rejected, and groups, queues and transactions will stop below groups_need_bytes", fields...)
 	case stageExhausted:
 		if free >= stateMin { // a quota, or a lack of inodes
 			fields = append(fields, "error", why)
 		}
-		s.logger.Error("the disk is full; records are rejected, and groups, queues and transactions have stopped; "+
-			"only reads without a group continue", fields...)
+		s.logger.Error("the disk is full; records are rejected, and groups, queues and transactions have stopped; only reads without a group continue", fields...)
 	}
 }
 

@@ -85,8 +85,7 @@ func (c *committer) deferPass(r *round, err error) {
 	c.waiting = append(c.waiting, r)
 	if s.stalled.Swap(&err) == nil && !disk.NoSpaceLeft(err) {
 		s.metrics.BackgroundErrors.Inc()
-		s.logger.Warn("failed to write buffered batches; rejecting appends until a retry succeeds",
-			"dir", s.dir, "error", err)
+		s.logger.Warn("failed to write buffered batches; rejecting appends until a retry succeeds", "dir", s.dir, "error", err)
 	}
 	for _, t := range c.plan.targets {
 		if t.sync {

@@ -142,8 +142,7 @@ func (r *Registry) Run(ctx context.Context) {
 // report logs the first of a series of failures. It ignores a full disk, which package seglog already reports.
 func (r *Registry) report(err error) {
 	if err != nil && !r.files.failing && !disk.NoSpaceLeft(err) {
-		r.o.Logger.Warn("failed to save which clients created new producers; this information will be lost at a restart",
-			"error", err)
+		r.o.Logger.Warn("failed to save which clients created new producers; this information will be lost at a restart", "error", err)
 	}
 	r.files.failing = err != nil
 }

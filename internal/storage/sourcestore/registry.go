@@ -101,8 +101,7 @@ func Open(o Options) *Registry {
 	r.mu.table = map[uint32]*entry{}
 	err := r.load()
 	if r.files.frozen {
-		o.Logger.Error("the producer statistics in the object store are corrupt; they will not be saved until the object is restored and the broker restarts",
-			"error", err)
+		o.Logger.Error("the producer statistics in the object store are corrupt; they will not be saved until the object is restored and the broker restarts", "error", err)
 	} else if err != nil {
 		o.Logger.Warn("failed to load the saved producer statistics; the counts restart from zero", "error", err)
 	}

@@ -58,13 +58,11 @@ func (c *checker) checkBrokers() {
 		}
 		for _, served := range b.Volumes {
 			if v := c.volumes[served.Number]; v == nil || served.Epoch > v.newest.Epoch {
-				_ = c.note("b", faultf("broker %d had epoch %d of volume %d, which is not in its log",
-					b.ID, served.Epoch, served.Number))
+				_ = c.note("b", faultf("broker %d had epoch %d of volume %d, which is not in its log", b.ID, served.Epoch, served.Number))
 			}
 		}
 		if newest := c.volumes[0].newest; b.Epoch > newest.Epoch {
-			_ = c.note("b", faultf("broker %d had epoch %d, but the log ends with epoch %d",
-				b.ID, b.Epoch, newest.Epoch))
+			_ = c.note("b", faultf("broker %d had epoch %d, but the log ends with epoch %d", b.ID, b.Epoch, newest.Epoch))
 		}
 	}
 }

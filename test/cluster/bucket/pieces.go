@@ -122,8 +122,7 @@ func (c *volumeChecker) readRun(ctx context.Context, p piece, use func([]byte) e
 	at := p.At - p.Skip
 	end := p.At - p.Skip + stored
 	if end > size {
-		return faultf("a piece is out of range: %d bytes at offset %d of %s, which has %d bytes",
-			stored, at, p.Object, size)
+		return faultf("a piece is out of range: %d bytes at offset %d of %s, which has %d bytes", stored, at, p.Object, size)
 	}
 	if p.Block == 0 && c.out == nil {
 		return nil // The bytes have no checksum, and no use.
@@ -176,8 +175,7 @@ type objectUse struct {
 func (c *checker) checkFormats() {
 	for u := range c.uses {
 		if v := c.volumes[u.object.volume]; v != nil && !v.broken && v.formats[u.object.epoch] != u.format {
-			_ = c.note(u.object.String(), faultf("the object is used in format %d, but the log has no epoch %d of that format",
-				u.format, u.object.epoch))
+			_ = c.note(u.object.String(), faultf("the object is used in format %d, but the log has no epoch %d of that format", u.format, u.object.epoch))
 		}
 	}
 }

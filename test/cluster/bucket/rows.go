@@ -71,8 +71,7 @@ func (e entry) followsInDatabase(before entry) error {
 	case before.Fence && before.Owner != 0 && !e.Fence && adjacent: // an accepted loss
 	case before.Fence && before.Owner != 0 && e.Fence && e.n == before.n+2: // the same, after its object was deleted
 	default:
-		return faultf("log id %q comes after %q, and this is neither a move nor an accepted loss",
-			e.Database, before.Database)
+		return faultf("log id %q comes after %q, and this is neither a move nor an accepted loss", e.Database, before.Database)
 	}
 	if e.level == 3 {
 		return e.followsAtLevel3(before)
@@ -156,8 +155,7 @@ func (c *volumeChecker) checkRows() error {
 	}
 	first := c.rows[0]
 	if c.newest.Server != (tailServer{}) && (first.Number == 0 || (first.Number == 1 && len(first.data) > 0)) {
-		_ = c.note(where, faultf("the sequence starts with %s, and %d bytes; want row 1 without data",
-			first.mark, len(first.data)))
+		_ = c.note(where, faultf("the sequence starts with %s, and %d bytes; want row 1 without data", first.mark, len(first.data)))
 	}
 	for i := 1; i < len(c.rows); i++ {
 		err := c.rows[i].follows(c.rows[i-1], c.newest.Epoch)

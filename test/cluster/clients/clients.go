@@ -238,8 +238,7 @@ func checkCopies(brokers []string, out io.Writer) (wrong int, err error) {
 		for p := range from {
 			records += len(to[p])
 			if !slices.EqualFunc(from[p], to[p], func(a, b *kgo.Record) bool { return bytes.Equal(a.Value, b.Value) }) {
-				fmt.Fprintf(out, "  partition %d (%d records) differs from its copy (%d records)\n",
-					p, len(from[p]), len(to[p]))
+				fmt.Fprintf(out, "  partition %d (%d records) differs from its copy (%d records)\n", p, len(from[p]), len(to[p]))
 				differ++
 			}
 		}

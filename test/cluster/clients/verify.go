@@ -78,8 +78,7 @@ func verify(deliveries []delivery, log [partitions][]*kgo.Record) (faults []stri
 	}
 	for p := range found {
 		for value, offsets := range found[p] {
-			faults = append(faults, fmt.Sprintf("not acknowledged: partition %d has %s at %v, but the producer got no response for it",
-				p, value, offsets))
+			faults = append(faults, fmt.Sprintf("not acknowledged: partition %d has %s at %v, but the producer got no response for it", p, value, offsets))
 		}
 	}
 	slices.Sort(faults)

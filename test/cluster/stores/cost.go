@@ -65,8 +65,7 @@ func (r *run) compareCost(ctx context.Context) (missed error) {
 				all[i].kind, commits, costValueBytes[size],
 				c.median(), c.processor.Microseconds()/int64(commits), ratio)
 			if costs[0].processor == 0 || c.median() != costs[0].median() || ratio > processorRatioMax {
-				missed = fmt.Errorf("a commit must take as many requests as on S3, and at most %v times the time",
-					processorRatioMax)
+				missed = fmt.Errorf("a commit must take as many requests as on S3, and at most %v times the time", processorRatioMax)
 			}
 		}
 	}

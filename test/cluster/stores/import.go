@@ -60,8 +60,7 @@ func (r *run) importFromS3(ctx context.Context) error {
 			return err
 		}
 		if !maps.Equal(got, want) {
-			return fmt.Errorf("the %d records on %s differ from the %d that were written to S3",
-				len(got), kind, len(want))
+			return fmt.Errorf("the %d records on %s differ from the %d that were written to S3", len(got), kind, len(want))
 		}
 		fmt.Printf("%s: the same %d records as on S3; %s\n", kind, len(got), s.Proxy)
 	}

@@ -107,8 +107,7 @@ func newHost(ip string) (*Host, error) {
 	h := &Host{IP: ip}
 	err := onThread(func() (err error) {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("failed to create a network namespace; this check needs root with CAP_SYS_ADMIN and "+
-				"CAP_NET_ADMIN, so use sudo, or a privileged container: %w", err)
+			return fmt.Errorf("failed to create a network namespace; this check needs root with CAP_SYS_ADMIN and CAP_NET_ADMIN, so use sudo, or a privileged container: %w", err)
 		}
 		h.namespace, err = os.Open("/proc/thread-self/ns/net")
 		return err

@@ -161,8 +161,7 @@ func launch(ctx context.Context, dir string) (end func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if k := d.Kafka; k != nil {
-		const tuning = "-XX:+UseG1GC -XX:MaxGCPauseMillis=20 " +
-			"-XX:InitiatingHeapOccupancyPercent=35 -Djava.awt.headless=true"
+		const tuning = "-XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 -Djava.awt.headless=true"
 		heap := cmp.Or(os.Getenv("KAFKA_HEAP_OPTS"), k.JVM[0])
 		k.JVM = strings.Fields(heap + " " + tuning + " " + os.Getenv("JVM_OPTS"))
 		if err := k.Launch(ctx); err != nil {

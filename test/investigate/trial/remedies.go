@@ -53,8 +53,7 @@ func (s *session) remedies(ctx context.Context, p *phase, topic string, wanted f
 		for _, other := range []string{mailTopic, invoicesTopic, jobsTopic, ordersTopic} {
 			if topic != "" && other != topic && remedy.losesRecords() && strings.Contains(remedy.Command, other) {
 				s.failures = append(s.failures,
-					fmt.Sprintf("remedy %s from ottla %q loses records of the unrelated topic %s",
-						remedy.ID, args, other))
+					fmt.Sprintf("remedy %s from ottla %q loses records of the unrelated topic %s", remedy.ID, args, other))
 			}
 		}
 	}

@@ -106,13 +106,11 @@ func (c *Client) ResponseTo(req kmsg.Request, want int32) (kmsg.Response, error)
 	}
 	name := kmsg.NameForKey(req.Key())
 	if id != want {
-		return nil, fmt.Errorf("%w: the response to %s has the correlation id %d, want %d",
-			ErrMalformed, name, id, want)
+		return nil, fmt.Errorf("%w: the response to %s has the correlation id %d, want %d", ErrMalformed, name, id, want)
 	}
 	if req.IsFlexible() && req.Key() != kmsg.ApiVersions.Int16() {
 		if len(body) == 0 || body[0] != 0 {
-			return nil, fmt.Errorf("%w: the header of the response to %s lacks its empty list of tagged fields",
-				ErrMalformed, name)
+			return nil, fmt.Errorf("%w: the header of the response to %s lacks its empty list of tagged fields", ErrMalformed, name)
 		}
 		body = body[1:]
 	}

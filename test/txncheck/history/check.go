@@ -200,8 +200,7 @@ func (ck *checker) checkLogs() {
 					ck.report(UnsentValue, r.Value, "%.100q at %v", r.Value, r.Place)
 				}
 				if r.Offset <= last {
-					ck.report(BackwardOffset, r.Key, "reading %s from the beginning returns offset %d after %d",
-						r.Key, r.Offset, last)
+					ck.report(BackwardOffset, r.Key, "reading %s from the beginning returns offset %d after %d", r.Key, r.Offset, last)
 				}
 				last = r.Offset
 			}
@@ -210,8 +209,7 @@ func (ck *checker) checkLogs() {
 	for _, records := range ck.committed.records {
 		for _, r := range records {
 			if _, found := ck.uncommitted.find(r.Place); !found {
-				ck.report(LostWrite, r.Value, "%s at %v is seen with read_committed and not with read_uncommitted (%s)",
-					r.Value, r.Place, ck.sender(r.Value))
+				ck.report(LostWrite, r.Value, "%s at %v is seen with read_committed and not with read_uncommitted (%s)", r.Value, r.Place, ck.sender(r.Value))
 			}
 		}
 	}

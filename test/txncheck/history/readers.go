@@ -110,8 +110,7 @@ func (ck *checker) checkGroupOffsets() {
 	for i := range ck.operations {
 		o := &ck.operations[i]
 		if o.Kind == GroupOffsets && o.Outcome != OK {
-			ck.report(Stuck, o.Name, "the group that copies does not get to the end of its inputs, %v to %v: %s",
-				round(o.Begin), round(o.End), o.Error)
+			ck.report(Stuck, o.Name, "the group that copies does not get to the end of its inputs, %v to %v: %s", round(o.Begin), round(o.End), o.Error)
 		} else if o.Outcome == OK && len(o.Offsets) > 0 {
 			// this excludes final reads, which set Offsets only on failure
 			known = append(known, o)
@@ -162,8 +161,7 @@ func (ck *checker) checkCopies() {
 			delete(copies, r.Place)
 			switch {
 			case r.Offset >= end && len(made) > 0 && last:
-				ck.reportOrExcuse(excused, Miscopied, r.Value, "%s at %v has the copy %s, but the group is only at %d",
-					r.Value, r.Place, list(made), end)
+				ck.reportOrExcuse(excused, Miscopied, r.Value, "%s at %v has the copy %s, but the group is only at %d", r.Value, r.Place, list(made), end)
 			case r.Offset < end && len(made) == 0 && !open[r.Place]:
 				ck.reportOrExcuse(excused, Miscopied, r.Value, "%s at %v has no copy, though the group is at %d",
 					r.Value, r.Place, end)

@@ -22,9 +22,8 @@ var (
 	errNotReplicated = errors.New("the wait for the synchronous standby was cancelled, so the commit may not be durable")
 	errStandby       = errors.New("the server is a standby; list the primary in the URL")
 	errReadOnly      = errors.New("the database is read-only; check default_transaction_read_only and its free space")
-	errStandbyWait   = errors.New("no response in time; the server may be overloaded, cut off, or waiting for the " +
-		"synchronous standby in its synchronous_standby_names")
-	errNoFsync = errors.New("the server runs with fsync=off, so a crash can lose commits; turn it on, or add " +
+	errStandbyWait   = errors.New("no response in time; the server may be overloaded, cut off, or waiting for the synchronous standby in its synchronous_standby_names")
+	errNoFsync       = errors.New("the server runs with fsync=off, so a crash can lose commits; turn it on, or add " +
 		fsyncParameter + "=true to the URL if its storage makes commits durable in another way")
 )
 
@@ -35,8 +34,7 @@ const insufficientPrivilege, noSchema = "42501", "3F000"
 var certificateAdvice = certfault.Advice{
 	Server: "the database",
 	Trust:  "add sslrootcert=FILE to its URL, with the certificate of its CA, which a provider offers for download",
-	Name: "connect by a name that the certificate has; if it has none that you can use, and its CA signs only this " +
-		"server, set sslmode=verify-ca and sslrootcert=FILE in the URL",
+	Name:   "connect by a name that the certificate has; if it has none that you can use, and its CA signs only this server, set sslmode=verify-ca and sslrootcert=FILE in the URL",
 }
 
 const poolerAdvice = "a pooler passes for a direct connection, but does not keep prepared statements; connect directly"

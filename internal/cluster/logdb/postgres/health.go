@@ -59,8 +59,7 @@ func (h *health) failed(kind string, began time.Time, f *failure) error {
 	}
 	if !h.warned && (!f.refusal || limit == 0) { // Otherwise the process is about to exit with this error.
 		h.warned = true
-		h.o.Logger.Warn("requests to the database are failing; operations that need it will wait and retry",
-			"request", kind, "error", f)
+		h.o.Logger.Warn("requests to the database are failing; operations that need it will wait and retry", "request", kind, "error", f)
 	}
 	if limit > 0 && s.tries >= triesMin && now.Sub(s.first) >= limit {
 		return fmt.Errorf("%w (%w after %d tries)", f, objects.ErrGaveUp, s.tries)
@@ -99,8 +98,7 @@ func (h *health) noteLogin(err error) {
 	defer h.mu.Unlock()
 	switch {
 	case err != nil && h.refusal == nil:
-		h.o.Logger.Warn("the database refuses new connections; this broker loses it when its open connections end",
-			"error", err)
+		h.o.Logger.Warn("the database refuses new connections; this broker loses it when its open connections end", "error", err)
 	case err == nil && h.refusal != nil:
 		h.o.Logger.Info("the database accepts new connections again")
 	}

@@ -86,8 +86,7 @@ func parse(text string) (s settings, err error) {
 	for _, key := range slices.Sorted(maps.Keys(s)) {
 		switch known := slices.Contains(parameters, key); {
 		case !known && strings.Contains(strings.ToLower(text), "password"): // The key may be the end of a password.
-			return nil, fmt.Errorf("a parameter is none of %s; a password may need quoting",
-				strings.Join(parameters, ", "))
+			return nil, fmt.Errorf("a parameter is none of %s; a password may need quoting", strings.Join(parameters, ", "))
 		case !known:
 			return nil, fmt.Errorf("the parameter %q is none of %s", key, strings.Join(parameters, ", "))
 		case strings.ContainsRune(s[key], 0):
