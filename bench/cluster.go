@@ -161,7 +161,8 @@ func (s *system) measure(ctx context.Context, o options) error {
 		o.log = logPostgres
 	}
 	return o.withCluster(ctx, clusterBrokers, 0, func(ctx context.Context, r *rig) error {
-		s.rig, s.addresses = r, r.cluster.Addresses()
+		s.rig = r
+		s.addresses = r.cluster.Addresses()
 		return s.measureRows(ctx)
 	})
 }
@@ -236,7 +237,7 @@ func (s *system) serverCPU() (u serverCPU, err error) {
 			return u, err
 		}
 		pids = append(pids, k.Pid())
-		u.compilers = u.compilers + compilers
+		u.compilers += compilers
 	}
 	if u.brokers, err = bed.ProcessCPU(pids); err == nil && s.database != nil {
 		u.database, err = bed.ProcessCPU(s.database.Pids())

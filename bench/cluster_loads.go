@@ -275,7 +275,8 @@ func (s *system) snapshotAfter(p *progress, d time.Duration) (now snapshot, err 
 	if now.units, err = p.after(d); err != nil {
 		return now, err
 	}
-	now.at, now.requests = time.Now(), s.store.Delayed.Counts()
+	now.at = time.Now()
+	now.requests = s.store.Delayed.Counts()
 	if now.cpu, err = s.serverCPU(); err != nil || !p.java {
 		return now, err
 	}

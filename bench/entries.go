@@ -65,7 +65,8 @@ func (b *bench) entries(n int64) load {
 			}
 			perSecond := float64(last.records) / last.at.Sub(first.at).Seconds()
 			each := float64((last.cpu - first.cpu).Microseconds()) / float64(last.records)
-			s.Values[fmt.Sprint("rate-", step)], s.Values[fmt.Sprint("cpu-", step)] = perSecond, each
+			s.Values[fmt.Sprint("rate-", step)] = perSecond
+			s.Values[fmt.Sprint("cpu-", step)] = each
 			s.Values["kept"] = perSecond / s.Values["rate-1"]
 			fmt.Fprintf(b.out, "step %d of %d: %.0f entries a second, %.1f µs each\n", step, entriesSteps, perSecond, each)
 		}

@@ -51,7 +51,8 @@ func (b *bench) latency(rate int) load {
 // quantiles stores the median and the 99th percentile of the durations in the map, in milliseconds. The keys are
 // name+"-p50" and name+"-p99".
 func quantiles(to map[string]float64, name string, took latencies) {
-	to[name+"-p50"], to[name+"-p99"] = took.percentile(50).Seconds()*1000, took.percentile(99).Seconds()*1000
+	to[name+"-p50"] = took.percentile(50).Seconds() * 1000
+	to[name+"-p99"] = took.percentile(99).Seconds() * 1000
 }
 
 // sendAtRate sends n records, and returns how long each took to be acknowledged and to be consumed.

@@ -84,7 +84,8 @@ func (c leanConsumer) advance(wanted *kmsg.FetchRequestTopicPartition, p kmsg.Fe
 		if h.Size() > int64(len(data)) {
 			break // Kafka may truncate the last batch at the fetch size limit.
 		}
-		wanted.FetchOffset, data = h.LastOffset()+1, data[h.Size():]
+		wanted.FetchOffset = h.LastOffset() + 1
+		data = data[h.Size():]
 	}
 	c.records.Add(wanted.FetchOffset - from)
 	if wanted.FetchOffset == p.HighWatermark && !c.follows {

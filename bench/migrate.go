@@ -186,7 +186,9 @@ func (b *bench) manyProducers(ctx context.Context, source *bed.Broker, topic str
 		return 0, err
 	}
 	o := stormOf(source, topic, time.Hour)
-	o.Mode, o.MaxProducers, o.RecordBytes = storm.Fast, b.number(10_000_000), 0
+	o.Mode = storm.Fast
+	o.MaxProducers = b.number(10_000_000)
+	o.RecordBytes = 0
 	_, err := storm.Run(ctx, o, nil)
 	return o.MaxProducers, err
 }

@@ -50,7 +50,8 @@ func (f *fetcher) leave() error {
 
 func (f *fetcher) fetch(wait time.Duration) error {
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.MaxWaitMillis = javaFetchVersion, int32(wait.Milliseconds())
+	req.Version = javaFetchVersion
+	req.MaxWaitMillis = int32(wait.Milliseconds())
 	req.MinBytes = 1
 	req.MaxBytes = javaFetchBytes
 	req.SessionID = f.sessionID
@@ -69,7 +70,7 @@ func (f *fetcher) fetch(wait time.Duration) error {
 		return err
 	}
 	f.sessionID = resp.SessionID
-	f.sessionEpoch = f.sessionEpoch + 1
+	f.sessionEpoch++
 	if f.sessionID == 0 {
 		f.sessionEpoch = 0
 	}

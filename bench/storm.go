@@ -22,7 +22,10 @@ const mib = 1 << 20
 // the given duration, with no limit on producers or bytes.
 func stormOf(k *bed.Broker, topic string, duration time.Duration) storm.Options {
 	o := storm.Defaults()
-	o.Bootstrap, o.BrokerPID, o.Topic, o.ReuseTopic = []string{k.Addr}, k.PID(), topic, true
+	o.Bootstrap = []string{k.Addr}
+	o.BrokerPID = k.PID()
+	o.Topic = topic
+	o.ReuseTopic = true
 	o.MaxProducers = math.MaxInt64
 	o.MaxBytes = math.MaxInt64
 	o.MaxDuration = duration

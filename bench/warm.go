@@ -63,8 +63,8 @@ func (b *bench) warm(ctx context.Context, s section, r row, k *bed.Broker) error
 func compiled(runs []results.Sample) bool {
 	var compiler, elapsed float64
 	for _, s := range runs[max(len(runs)-settleRuns, 0):] {
-		compiler = compiler + s.CompilerSeconds
-		elapsed = elapsed + s.Seconds
+		compiler += s.CompilerSeconds
+		elapsed += s.Seconds
 	}
 	return compiler <= settleCompilerMax*elapsed
 }

@@ -89,7 +89,7 @@ func (p *producer) verifyBatches(partition int32, offset int64, data []byte) (in
 		case int64(binary.BigEndian.Uint64(b)) != offset || int64(binary.BigEndian.Uint32(b[sequenceAt:])) != offset:
 			return offset, errors.New("the batch belongs at another offset")
 		}
-		offset = offset + int64(recordCount(b))
+		offset += int64(recordCount(b))
 		data = data[size:]
 	}
 	return offset, nil

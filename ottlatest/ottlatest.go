@@ -113,7 +113,8 @@ func Start(ctx context.Context, options ...Option) (*Broker, error) {
 		return nil, err
 	}
 	if dirs, _ := b.config.Lookup("log.dirs"); dirs.Origin != config.FromPreset {
-		b.dir, b.fs = "", disk.OS()
+		b.dir = ""
+		b.fs = disk.OS()
 	}
 	b.logger = node.NewLogger(s.log, b.config)
 	if err := b.start(ctx, s.topics); err != nil {
@@ -124,7 +125,8 @@ func Start(ctx context.Context, options ...Option) (*Broker, error) {
 			return nil, errors.Join(err, b.Close())
 		}
 	}
-	b.addr, b.schemas = b.node.Addr(), b.node.RegistryURL()
+	b.addr = b.node.Addr()
+	b.schemas = b.node.RegistryURL()
 	return b, nil
 }
 

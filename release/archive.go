@@ -52,7 +52,8 @@ func (a *archive) write(header tar.Header, content []byte) error {
 			return err
 		}
 	}
-	header.Name, header.ModTime = name, a.date
+	header.Name = name
+	header.ModTime = a.date
 	if header.Typeflag == tar.TypeDir {
 		a.has[name] = true
 	}

@@ -33,7 +33,8 @@ func debianComponents(pins, arch string) ([]component, error) {
 		}
 		name, version, sum, sources := f[1], f[2], f[3], f[5]
 		c := describe("application", name, version, arch, programLicenses[name])
-		c.Hashes, c.Properties = []hash{{"SHA-256", sum}}, []property{{"debian:sources", sources}}
+		c.Hashes = []hash{{"SHA-256", sum}}
+		c.Properties = []property{{"debian:sources", sources}}
 		programs = append(programs, c)
 		for source := range strings.SplitSeq(sources, ",") {
 			version, ok := strings.CutPrefix(source, "glibc=")

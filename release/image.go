@@ -158,7 +158,10 @@ func (r *release) image(v variant, settings v1.Config, content []byte) (v1.Image
 		return nil, err
 	}
 	config = config.DeepCopy()
-	config.OS, config.Architecture, config.Created, config.Config = r.setting("GOOS"), r.setting("GOARCH"), v1.Time{Time: r.date}, settings
+	config.OS = r.setting("GOOS")
+	config.Architecture = r.setting("GOARCH")
+	config.Created = v1.Time{Time: r.date}
+	config.Config = settings
 	return mutate.ConfigFile(image, config)
 }
 

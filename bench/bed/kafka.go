@@ -70,7 +70,7 @@ func CompilerCPU(pid int) (sum time.Duration, err error) {
 		stat, _ := os.ReadFile(tasks + thread.Name() + "/schedstat") // ignore errors: the thread may have exited
 		running, _, _ := strings.Cut(string(stat), " ")
 		if nanoseconds, err := strconv.ParseInt(running, 10, 64); err == nil {
-			sum = sum + time.Duration(nanoseconds)
+			sum += time.Duration(nanoseconds)
 			found = true
 		}
 	}

@@ -25,7 +25,8 @@ func (b *Bed) makeCertificate() error {
 func (b *Bed) Java(k *Broker, secured bool, class string, args ...string) []string {
 	addr := k.Addr
 	if secured {
-		addr, args = k.Secured, append(args, "--command-config", b.javaLogin())
+		addr = k.Secured
+		args = append(args, "--command-config", b.javaLogin())
 	}
 	return append([]string{
 		"java", "-Xmx512m", "-cp", b.libs + "/*", "org.apache.kafka.tools." + class, "--bootstrap-server", addr,

@@ -33,7 +33,8 @@ func (s *server) addToFeeds(req *kmsg.ProduceRequest, stored <-chan struct{}) {
 			batch := bytes.Clone(p.Records)
 			binary.BigEndian.PutUint64(batch, uint64(f.next[p.Partition]))
 			f.next[p.Partition] += int64(binary.BigEndian.Uint32(batch[lastOffsetDeltaAt:])) + 1
-			f.batches[p.Partition], f.stored = append(f.batches[p.Partition], batch...), stored
+			f.batches[p.Partition] = append(f.batches[p.Partition], batch...)
+			f.stored = stored
 			select {
 			case f.wake <- struct{}{}:
 			default:
@@ -65,7 +66,9 @@ func (s *server) fetch(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) (stored
 	for _, asked := range req.Topics[0].Partitions {
 		if batches := f.batches[asked.Partition]; batches != nil {
 			p := kmsg.NewFetchResponseTopicPartition()
-			p.Partition, p.HighWatermark, p.RecordBatches = asked.Partition, f.next[asked.Partition], batches
+			p.Partition = asked.Partition
+			p.HighWatermark = f.next[asked.Partition]
+			p.RecordBatches = batches
 			t.Partitions = append(t.Partitions, p)
 			delete(f.batches, asked.Partition)
 		}

@@ -48,7 +48,9 @@ type logFile struct {
 // NewLogs returns a Storage that appends to a file in dir for each partition.
 func NewLogs(dir string) Storage {
 	l := &logs{fs: disk.OS(), dir: dir, wake: make(chan struct{}, 1)}
-	l.mu.files, l.mu.dirty, l.mu.done = map[string]map[int32]*logFile{}, map[*logFile]bool{}, make(chan struct{})
+	l.mu.files = map[string]map[int32]*logFile{}
+	l.mu.dirty = map[*logFile]bool{}
+	l.mu.done = make(chan struct{})
 	return l
 }
 

@@ -52,7 +52,8 @@ func picture(t *Table) []byte {
 	ends := map[results.Broker]string{}
 	for _, s := range t.samples {
 		if len(s.Curve) > 0 {
-			curves[s.Broker], ends[s.Broker] = s.Curve, html.EscapeString(s.Texts["end"])
+			curves[s.Broker] = s.Curve
+			ends[s.Broker] = html.EscapeString(s.Texts["end"])
 		}
 	}
 	kafka := curves[results.Kafka]

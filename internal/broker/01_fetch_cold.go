@@ -98,8 +98,8 @@ func prefetchParts(ctx context.Context, parts []coldPart, limit int64) (uncovere
 			bytes = 0
 			uncovered = max(uncovered, part.rest)
 		}
-		left = left - bytes
-		running = running + 1
+		left -= bytes
+		running++
 		go func() { unused <- bytes - part.p.Prefetch(ctx, part.offset, bytes) }()
 	}
 	for range running {

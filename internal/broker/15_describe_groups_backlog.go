@@ -39,7 +39,8 @@ func (b *Broker) describeBacklogs(r *wire.Request, req *kmsg.DescribeGroupsReque
 				if err == nil {
 					addBacklog(&g, report, held)
 				} else {
-					g.ErrorCode, g.ErrorMessage = codeCoordinatorNotAvailable, new(backlogFailure(err))
+					g.ErrorCode = codeCoordinatorNotAvailable
+					g.ErrorMessage = new(backlogFailure(err))
 				}
 			}
 			resp.Groups = append(resp.Groups, g)

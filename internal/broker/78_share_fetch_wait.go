@@ -77,7 +77,9 @@ func (b *pendingSize) measure(ctx context.Context, p *partition.Partition, at sh
 			if err != nil {
 				return needed
 			}
-			b.next, b.bytes, data = h.LastOffset()+1, b.bytes+h.Size(), data[h.Size():]
+			b.next = h.LastOffset() + 1
+			b.bytes += h.Size()
+			data = data[h.Size():]
 		}
 	}
 	return b.bytes

@@ -56,7 +56,8 @@ func (f *shareRequest) acknowledge(ctx context.Context) {
 func (f *shareRequest) checkAcks(p *sharePart) bool {
 	switch err := share.Validate(p.acks, f.renews); {
 	case err != nil && p.lookupCode != codeUnknownTopicID:
-		p.ackCode, p.ackMessage = codeOf(err), new(err.Error())
+		p.ackCode = codeOf(err)
+		p.ackMessage = new(err.Error())
 	case len(p.acks) > 0 || p.lookupCode != codeNotLeaderOrFollower:
 		p.ackCode = p.lookupCode
 	}
@@ -78,9 +79,11 @@ func (f *shareRequest) setAckError(p *sharePart, err error) {
 	switch {
 	case err == nil:
 	case errors.Is(err, sharestate.ErrUninitialized):
-		p.ackCode, p.ackMessage = codeUnknownTopicOrPartition, new(err.Error())
+		p.ackCode = codeUnknownTopicOrPartition
+		p.ackMessage = new(err.Error())
 	case errors.Is(err, share.ErrInvalid), errors.Is(err, share.ErrRecordState):
-		p.ackCode, p.ackMessage = codeOf(err), new(err.Error())
+		p.ackCode = codeOf(err)
+		p.ackMessage = new(err.Error())
 	default:
 		p.ackCode = f.b.shareCode(p, err) // The text is not for clients, because it may name files.
 	}

@@ -66,7 +66,9 @@ func (b *Broker) handleDescribeShareGroupOffsets(_ context.Context, r *wire.Requ
 			before := held.bytes
 			more, code := b.listSharePartitions(r, &g, req.Groups[i].Topics, held)
 			if code != codeNone {
-				g.Topics, g.ErrorCode, g.ErrorMessage = nil, code, codeDescription(code)
+				g.Topics = nil
+				g.ErrorCode = code
+				g.ErrorMessage = codeDescription(code)
 				held.giveBackTo(before)
 			}
 			resp.Groups = append(resp.Groups, g)
@@ -138,7 +140,8 @@ func (b *Broker) listSharePartitions(r *wire.Request, g *kmsg.DescribeShareGroup
 			p.StartOffset = share.Unresolved
 			p.Lag = -1
 			if ref.code == codeTopicAuthorizationFailed {
-				p.ErrorCode, p.ErrorMessage = ref.code, codeDescription(ref.code)
+				p.ErrorCode = ref.code
+				p.ErrorMessage = codeDescription(ref.code)
 			} else if _, has := slices.BinarySearch(known[q.topic], index); has {
 				q.partitions = append(q.partitions, index)
 				q.entries = append(q.entries, p)
@@ -164,7 +167,8 @@ func (q *summaryQuery) run(ctx context.Context, take func(bytes int) bool) {
 		if !known {
 			code = codeLeaderNotAvailable // The call to the volume's owner has failed.
 		}
-		p.ErrorCode, p.ErrorMessage = code, codeDescription(code)
+		p.ErrorCode = code
+		p.ErrorMessage = codeDescription(code)
 		if code == codeNone {
 			s := summaries[i]
 			p.StartOffset = s.Start

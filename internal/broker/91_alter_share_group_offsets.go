@@ -24,7 +24,9 @@ func (b *Broker) handleAlterShareGroupOffsets(_ context.Context, r *wire.Request
 	return replyFunc(func(ctx context.Context) (wire.Response, error) {
 		resp := req.ResponseKind().(*kmsg.AlterShareGroupOffsetsResponse)
 		if err := b.alterShareOffsets(ctx, r, req, resp); err != nil {
-			resp.Topics, resp.ErrorCode, resp.ErrorMessage = nil, codeOf(err), new(err.Error())
+			resp.Topics = nil
+			resp.ErrorCode = codeOf(err)
+			resp.ErrorMessage = new(err.Error())
 		}
 		return resp, nil
 	})

@@ -22,7 +22,8 @@ func (b *Broker) handleDeleteShareGroupOffsets(_ context.Context, r *wire.Reques
 		resp := req.ResponseKind().(*kmsg.DeleteShareGroupOffsetsResponse)
 		var err error
 		if resp.Topics, err = b.deleteShareOffsets(ctx, r, req); err != nil {
-			resp.ErrorCode, resp.ErrorMessage = codeOf(err), new(err.Error())
+			resp.ErrorCode = codeOf(err)
+			resp.ErrorMessage = new(err.Error())
 		}
 		return resp, nil
 	})
@@ -40,7 +41,9 @@ func (b *Broker) deleteShareOffsets(ctx context.Context, r *wire.Request,
 	for i, t := range req.Topics {
 		ref := b.topicFor(r, opRead, false, t.Topic, [16]byte{})
 		code := b.checkStored(r, h, &ref, 0)
-		out[i].Topic, out[i].ErrorCode, out[i].ErrorMessage = t.Topic, code, codeDescription(code)
+		out[i].Topic = t.Topic
+		out[i].ErrorCode = code
+		out[i].ErrorMessage = codeDescription(code)
 		if code == codeNone {
 			ids[i] = ref.t.ID
 			topics[t.Topic] = nil

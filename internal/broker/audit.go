@@ -102,7 +102,8 @@ func (b *Broker) auditUnforwarded(r *wire.Request, err error) {
 	code := codeRequestTimedOut
 	why := "the controller did not respond"
 	if errors.Is(err, ErrNoController) {
-		code, why = codeNotController, ErrNoController.Error()
+		code = codeNotController
+		why = ErrNoController.Error()
 	}
 	describe(requestAudit{b, r}, changeError(r.Body, code, &why))
 }

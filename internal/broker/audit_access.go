@@ -214,7 +214,8 @@ func (b *Broker) migrationAudit(r *wire.Request, req *migrate.Request) func(migr
 			Details:  details,
 		}
 		if end.Err != nil {
-			e.Result, e.Reason = migrateResults[end.Stage], end.Err.Error()
+			e.Result = migrateResults[end.Stage]
+			e.Reason = end.Err.Error()
 		}
 		if end.Err != nil || action == audit.MigrateCheck || len(end.Topics) == 0 {
 			b.o.Audit.Record(e)

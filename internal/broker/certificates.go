@@ -115,7 +115,8 @@ func (b *Broker) reloadAndAlter(
 	for j, err := range alter(stored, validateOnly) {
 		i := origins[j]
 		stored[j].Changes = changes[i].Changes
-		out[i], changes[i] = err, stored[j]
+		out[i] = err
+		changes[i] = stored[j]
 	}
 	return out
 }

@@ -71,7 +71,8 @@ func (b *Broker) forwardProducerID(ctx context.Context, r *wire.Request, resp *k
 		f.SoftwareVersion = r.Session.SoftwareVersion
 		client = len(x.clients)
 		x.indexes[source] = len(x.clients)
-		x.clients, x.connections = append(x.clients, f), append(x.connections, ctx.Done())
+		x.clients = append(x.clients, f)
+		x.connections = append(x.connections, ctx.Done())
 	}
 	reply := &idReply{b: b, batch: x, client: client, position: x.clients[client].IDCount, resp: resp}
 	x.clients[client].IDCount++
@@ -214,7 +215,7 @@ func (b *Broker) decodeIDBatch(clients []*Forwarded) (requests []*wire.Request, 
 			return nil, err
 		}
 		requests = append(requests, r)
-		ids = ids + f.IDCount
+		ids += f.IDCount
 	}
 	return requests, nil
 }

@@ -44,7 +44,8 @@ func (b *Broker) catchUp(r *wire.Request) bool {
 		defer v.waitedSince(time.Now())
 		ctx, cancel := context.WithTimeout(v.ctx, limit)
 		defer cancel()
-		v.askedController, v.caughtUp = true, b.o.Cluster.CatchUp(ctx) == nil
+		v.askedController = true
+		v.caughtUp = b.o.Cluster.CatchUp(ctx) == nil
 	}
 	return v.caughtUp
 }

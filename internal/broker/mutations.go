@@ -69,7 +69,8 @@ func (b *Broker) createWithinQuota(r *wire.Request, specs []catalog.TopicSpec, v
 			out[i] = catalog.Created{Err: err}
 			continue
 		}
-		admitted, indexes = append(admitted, specs[i]), append(indexes, i)
+		admitted = append(admitted, specs[i])
+		indexes = append(indexes, i)
 	}
 	for i, created := range b.o.Catalog.CreateTopics(admitted, false) {
 		out[indexes[i]] = created

@@ -107,7 +107,8 @@ func (f *shareRequest) part(key shareKey) *sharePart {
 	p := f.byKey[key]
 	if p == nil {
 		p = &sharePart{shareEntry: shareEntry{shareKey: key}}
-		f.byKey[key], f.parts = p, append(f.parts, p)
+		f.byKey[key] = p
+		f.parts = append(f.parts, p)
 	}
 	return p
 }
@@ -187,7 +188,8 @@ func (f *shareRequest) resolve() {
 			ref = f.b.topicFor(f.r, opRead, true, "", p.topic)
 		}
 		p.p, p.home, p.lookupCode = f.b.livePartition(f.r, &ref, p.index)
-		p.t, p.existed = ref.t, p.existed || ref.t != nil
+		p.t = ref.t
+		p.existed = p.existed || ref.t != nil
 	}
 	f.lockDuration = f.b.o.ShareLockDuration(f.group)
 }

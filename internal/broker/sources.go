@@ -84,7 +84,8 @@ func (b *Broker) countBatch(
 	if !b.o.Quotas.Empty() {
 		client := quota.Client{User: quotaClient(r).User, ClientID: source.ClientID, NarrowID: source.NarrowID}
 		hold = b.countBirth(client, quota.Births, now)
-		birth.Slowed, birth.WouldSlow = hold > 0, b.countBirth(client, quota.BirthsTrial, now) > 0
+		birth.Slowed = hold > 0
+		birth.WouldSlow = b.countBirth(client, quota.BirthsTrial, now) > 0
 	}
 	h.Sources.Born(source, birth, now)
 	return hold
@@ -155,7 +156,8 @@ func (l *sourceList) encodeTags(e *encoder, s *sources.Source) {
 	index, known := l.indexes[*s]
 	if !known {
 		index = uint32(len(l.all))
-		l.all, l.indexes[*s] = append(l.all, s), index
+		l.all = append(l.all, s)
+		l.indexes[*s] = index
 	}
 	e.uvarint(1)
 	e.tag(sources.Tag, func(e *encoder) { e.uvarint(index) })

@@ -82,7 +82,9 @@ func (f *clientFlags) serveConsole(cmd *cobra.Command, o console.Options, h *hos
 	if err != nil {
 		return exit.Usage(err)
 	}
-	o.Bootstrap, o.Hosts, o.Tool = settings.Brokers, h.hosts, "ottla "+version()
+	o.Bootstrap = settings.Brokers
+	o.Hosts = h.hosts
+	o.Tool = "ottla " + version()
 	listen := f.listenForOperator
 	if h.listen != "" {
 		listen = f.listenForTeam

@@ -46,7 +46,8 @@ func (f *consumeFlags) lineFormat() (*lineFormat, error) {
 	}
 	l.timestamp = l.timestamp || f.timestamps
 	if f.keySeparator != "" {
-		l.key, l.separator = true, unescape(f.keySeparator)
+		l.key = true
+		l.separator = unescape(f.keySeparator)
 	}
 	if f.Given("null-text") {
 		l.null = f.nullText

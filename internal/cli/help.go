@@ -45,7 +45,10 @@ func wrapHelpLine(line string) string {
 	indent := strings.Repeat(" ", report.Columns(current))
 	suffix := ""
 	if strings.HasPrefix(line, "  ottla ") {
-		current, words, indent, suffix = "  ", exampleWord.FindAllString(line, -1), "      ", ` \`
+		current = "  "
+		words = exampleWord.FindAllString(line, -1)
+		indent = "      "
+		suffix = ` \`
 	}
 	var out strings.Builder
 	for i, word := range words {

@@ -64,7 +64,8 @@ func (f *produceFlags) parser(notes io.Writer) (*lineParser, error) {
 	case err != nil:
 		return nil, err
 	case f.keySeparator != "":
-		l.keyed, l.separator = true, unescape(f.keySeparator)
+		l.keyed = true
+		l.separator = unescape(f.keySeparator)
 	case hasProperty(f.properties, "key.separator") && !l.keyed:
 		l.note("key.separator has no effect without parse.key=true: each line is a value without a key")
 	}

@@ -198,7 +198,8 @@ func (f *clientFlags) abortHanging(ctx context.Context, cmd *cobra.Command, c tx
 	}
 	from := ""
 	if t.StartOffset >= 0 {
-		out.StartOffset, from = &t.StartOffset, fmt.Sprintf(", from offset %d on,", t.StartOffset)
+		out.StartOffset = &t.StartOffset
+		from = fmt.Sprintf(", from offset %d on,", t.StartOffset)
 	}
 	if f.Output == output.Text {
 		output.PrintLine(cmd.OutOrStdout(), "topic %s partition %d: the transaction of producer %d, epoch %d%s is aborted",

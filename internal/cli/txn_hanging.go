@@ -142,7 +142,8 @@ func printOpenTxns(cmd *cobra.Command, found []openTxn, all bool) error {
 		last := "-"
 		since := "-"
 		if t.LastWrite != nil {
-			last, since = t.LastWrite.Format(time.RFC3339), ago(*t.LastWrite)
+			last = t.LastWrite.Format(time.RFC3339)
+			since = ago(*t.LastWrite)
 		}
 		row := []string{
 			t.Topic, strconv.Itoa(int(t.Partition)), strconv.FormatInt(t.ProducerID, 10),

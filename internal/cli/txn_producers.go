@@ -74,7 +74,8 @@ func (f *clientFlags) printProducers(cmd *cobra.Command, found kadm.DescribedPro
 			start := "-"
 			if p.LastTimestamp >= 0 {
 				at := time.UnixMilli(p.LastTimestamp).UTC()
-				one.LastWrite, last = &at, at.Format(time.RFC3339)
+				one.LastWrite = &at
+				last = at.Format(time.RFC3339)
 			}
 			if p.CurrentTxnStartOffset >= 0 {
 				one.StartOffset = &p.CurrentTxnStartOffset

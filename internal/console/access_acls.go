@@ -123,7 +123,9 @@ func (r *request) newRules() (rules []acl.Rule, err error) {
 		kmsg.ACLResourceTypeCluster,
 	}
 	for _, kind := range kinds {
-		rule.Resource, rule.Name, rule.Pattern = kind, field(acl.ResourceFlag(kind)), kmsg.ACLResourcePatternTypeLiteral
+		rule.Resource = kind
+		rule.Name = field(acl.ResourceFlag(kind))
+		rule.Pattern = kmsg.ACLResourcePatternTypeLiteral
 		operations := role.Operations[kind]
 		switch {
 		case rule.Name == "" && slices.Contains(role.Needs, kind):

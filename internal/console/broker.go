@@ -65,11 +65,14 @@ func (r *request) broker() (err error) {
 	if !p.NotChecked {
 		blind.add("hanging transactions", err)
 	}
-	p.Hanging, p.Missing.Hanging = p.Hanging[:min(len(p.Hanging), rowsMax)], r.errorText(err)
+	p.Hanging = p.Hanging[:min(len(p.Hanging), rowsMax)]
+	p.Missing.Hanging = r.errorText(err)
 	var leaks []sources.Advice
 	var traffic *sources.Report
 	if report, err := r.cluster.Sources(r.ctx, applicationsShown); err == nil {
-		p.Counters, leaks, traffic = r.counters(&report), report.Advice(), &report
+		p.Counters = r.counters(&report)
+		leaks = report.Advice()
+		traffic = &report
 		p.Crowded = report.Crowded
 		if err := report.Incomplete(); err != nil {
 			p.Missing.Sources = err.Error()
@@ -79,7 +82,8 @@ func (r *request) broker() (err error) {
 	} else if query.IsDenied(err) {
 		blind.add("producer leaks and failed logins", err)
 	}
-	p.Steps, p.Charts = r.steps(p, leaks), r.brokerCharts(p.Cluster.Topics, p.Records, traffic)
+	p.Steps = r.steps(p, leaks)
+	p.Charts = r.brokerCharts(p.Cluster.Topics, p.Records, traffic)
 	if p.Missing.Sources != "" || (traffic != nil && len(traffic.Brokers) > 0) { // it may be a cluster of Ottla
 		p.Steps = append(p.Steps, r.clusterSteps(p.Cluster)...)
 	}

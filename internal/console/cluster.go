@@ -44,7 +44,7 @@ type total struct {
 }
 
 func (t *total) add(part Trend) {
-	t.perSecond = t.perSecond + part.PerSecond
+	t.perSecond += part.PerSecond
 	t.measuring = t.measuring || !part.Known
 }
 
@@ -94,7 +94,9 @@ func storeSizes(volumes []overview.Volume) (needed, stored int64) {
 		if v.Use == nil {
 			return query.Unknown, query.Unknown
 		}
-		needed, stored, swept = needed+v.Use.NeededBytes, stored+v.Use.StoreBytes, swept && !v.Use.Swept.IsZero()
+		needed += v.Use.NeededBytes
+		stored += v.Use.StoreBytes
+		swept = swept && !v.Use.Swept.IsZero()
 	}
 	if !swept {
 		stored = query.Unknown

@@ -69,8 +69,8 @@ func diffLines(a, b []string) (out []diffLine) {
 			switch {
 			case a[i] == b[k]:
 				add(" ", a[i])
-				i = i + 1
-				k = k + 1
+				i++
+				k++
 			case common[(i+1)*width+k] >= common[i*width+k+1]:
 				add("-", a[i])
 				i++

@@ -116,7 +116,8 @@ func (f *formatter) row(r *query.Record) recordRow {
 		Bytes:      r.ValueBytes,
 	}
 	row.Outcome = outcomeLabels[r.Outcome]
-	row.Key, row.Value = f.part(&r.Record, true, r.KeyBytes), f.part(&r.Record, false, r.ValueBytes)
+	row.Key = f.part(&r.Record, true, r.KeyBytes)
+	row.Value = f.part(&r.Record, false, r.ValueBytes)
 	count := min(len(r.Headers), headersShown*f.maxBytes/previewBytes)
 	row.MoreHeaders = count < len(r.Headers) || r.HeadersClipped
 	row.IsCut = row.MoreHeaders || row.Key.isCut || row.Value.isCut
@@ -147,7 +148,8 @@ func (f *formatter) marks(part string, text []byte) [][2]int {
 
 // headerMarks returns the hits in a header. One hit can cover both parts, because a page shows them on one line.
 func (f *formatter) headerMarks(name, value []byte) (inName, inValue [][2]int) {
-	inName, inValue = f.marks("headers", name), f.marks("headers", value)
+	inName = f.marks("headers", name)
+	inValue = f.marks("headers", value)
 	if f.search == nil || len(inName)+len(inValue) > 0 {
 		return inName, inValue
 	}
@@ -197,7 +199,8 @@ func (f *formatter) part(r *kgo.Record, key bool, size int) shown {
 	decoded, ref, err := f.decode(r, key)
 	if err == nil && len(b) == size { // truncated Protobuf may decode without an error
 		out := f.show(name, decoded, len(decoded), formatJSON)
-		out.Schema, out.Type = schemaLabel(ref), shortTypeName(ref)
+		out.Schema = schemaLabel(ref)
+		out.Type = shortTypeName(ref)
 		return out
 	}
 	out := f.show(name, b, size, format)
@@ -215,7 +218,8 @@ func (f *formatter) part(r *kgo.Record, key bool, size int) shown {
 		// Most 64-bit numbers start with a zero byte, as a schema id does, so this is no reason for a warning.
 		note = fmt.Sprintf("Probably the 64-bit number %d. %s", int64(binary.BigEndian.Uint64(b)), notDecoded(err))
 	default:
-		out.Failed, note = true, notDecoded(err)
+		out.Failed = true
+		note = notDecoded(err)
 	}
 	out.Note = strings.TrimSpace(note + " " + out.Note)
 	return out
@@ -254,16 +258,20 @@ func (f *formatter) show(part string, b []byte, size int, format string) shown {
 	isJSON := whole && triesJSON && json.Valid(b)
 	switch {
 	case isJSON && depth(b) <= indentDepthMax:
-		out.Kind, out.HTML = formatJSON, p.json()
+		out.Kind = formatJSON
+		out.HTML = p.json()
 	case isJSON:
-		out.Kind, out.HTML = formatJSON, p.plain()
+		out.Kind = formatJSON
+		out.HTML = p.plain()
 	case format == formatHex || (format != formatText && !isText(first)):
-		out.Kind, out.HTML = formatHex, p.hex(f.maxBytes/4)
+		out.Kind = formatHex
+		out.HTML = p.hex(f.maxBytes / 4)
 		if !out.isHit {
 			out.Line = oneLine(fmt.Appendf(nil, "% x", b[:min(len(b), lineBytes)]), nil)
 		}
 	default:
-		out.Kind, out.HTML = formatText, p.plain()
+		out.Kind = formatText
+		out.HTML = p.plain()
 	}
 	if format == formatJSON && out.Kind != formatJSON && whole {
 		out.Note = "This is not JSON. "

@@ -87,7 +87,8 @@ func (r *request) forward() error {
 		Last:    r.PostFormValue("last"),
 		Partial: r.PostFormValue("partial") != "",
 	}
-	p.Exact, p.LetterTopic = r.PostFormValue("exact") != "", r.PostFormValue("letters")
+	p.Exact = r.PostFormValue("exact") != ""
+	p.LetterTopic = r.PostFormValue("letters")
 	var last map[int32]int64
 	var err error
 	switch p.Count, err = r.integer("count", 0, 1, math.MaxInt64); {

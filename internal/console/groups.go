@@ -249,18 +249,21 @@ func (r *request) group() error {
 	data["Undo"] = r.undos(name)
 	data["InFlight"] = query.InFlight(positions)
 	data["WaitingLetters"] = query.WaitingLetters(positions)
-	data["Blocked"], data["NotReady"] = query.BlockedLetters(positions), d.NotReadyNote()
+	data["Blocked"] = query.BlockedLetters(positions)
+	data["NotReady"] = d.NotReadyNote()
 	r.cluster.CheckMemory(r.ctx, d)
 	data["NoMemory"] = d.MemoryNote()
 	if d.MayHaveDeadLetters() {
 		data["Letters"] = r.groupLetters(name)
 	}
 	if d.IsStreams() {
-		data["Threads"], data["MoreThreads"] = d.Members[:min(len(d.Members), rowsMax)], max(len(d.Members)-rowsMax, 0)
+		data["Threads"] = d.Members[:min(len(d.Members), rowsMax)]
+		data["MoreThreads"] = max(len(d.Members)-rowsMax, 0)
 	}
 	if r.get("to") != "" && !r.isRefresh() {
 		moves, err := r.plan(positions)
-		data["Preview"], data["PreviewMissing"] = previewOf(moves), r.errorText(err)
+		data["Preview"] = previewOf(moves)
+		data["PreviewMissing"] = r.errorText(err)
 	}
 	fallback := "-lag"
 	if len(positions) <= rowsMax { // Everything fits on one page, so use an order that is stable as lags change.
@@ -284,7 +287,8 @@ func (r *request) group() error {
 			rows[i].Outlook = "unknown: no commit"
 		}
 	}
-	data["Rows"], data["Pager"] = rows, pager
+	data["Rows"] = rows
+	data["Pager"] = pager
 	return r.show("group", "groups", name, data)
 }
 

@@ -109,7 +109,8 @@ func (r *request) lagHistory(group string, positions []query.Position) (*curve, 
 		// The assignments of a classic group also list topics that the user may not describe.
 		if !slices.ContainsFunc(partitions, func(p query.Position) bool { return query.IsDenied(p.Err) }) {
 			h.gauge(lagKey(group, topic), float64(query.CountedLag(partitions)), now)
-			lags, topics = append(lags, lagKey(group, topic)), append(topics, topicKey(topic))
+			lags = append(lags, lagKey(group, topic))
+			topics = append(topics, topicKey(topic))
 		}
 	}
 	lag := h.sum(now, lags...)

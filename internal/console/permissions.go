@@ -182,7 +182,8 @@ func (r *request) howToGet(missing ...permission) string {
 		if p.kind == kmsg.ACLResourceTypeGroup && p.name == acl.AnyName { // A client may choose that name.
 			name += " (in an ACL, that name stands for all groups)"
 		}
-		names, commands = append(names, name), append(commands, rule.AddCommand())
+		names = append(names, name)
+		commands = append(commands, rule.AddCommand())
 	}
 	return "You need " + strings.Join(names, " and ") + ". An administrator can grant that with: " + strings.Join(commands, " && ")
 }

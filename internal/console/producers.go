@@ -34,7 +34,9 @@ func (r *request) producers() error {
 	report, err := r.sourcesReport()
 	switch {
 	case err == nil:
-		p.Report, p.Leaks, p.Rows = &report, r.leaksOf(&report), slices.Clone(report.Rows(false))
+		p.Report = &report
+		p.Leaks = r.leaksOf(&report)
+		p.Rows = slices.Clone(report.Rows(false))
 		p.Charts = r.producerCharts(&report)
 	case query.IsDenied(err):
 		p.Missing = "The clients that create producers are only shown to users with DESCRIBE on the cluster. " +

@@ -54,7 +54,8 @@ func (r *request) keepingForm(err error) error {
 	get.Form = nil
 	get.PostForm = url.Values{}
 	again := &request{Request: get, w: out, c: r.c, ctx: r.ctx, session: r.session, user: r.user, cluster: r.cluster}
-	again.access.needs, again.address = to.needs, r.link(at, r.URL.Query())
+	again.access.needs = to.needs
+	again.address = r.link(at, r.URL.Query())
 	if to.handle(again) != nil || out.status != http.StatusOK {
 		return err
 	}

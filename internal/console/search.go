@@ -83,7 +83,7 @@ func (s *selection) matches(record *kgo.Record) bool {
 		return true
 	}
 	if keyErr != nil || valueErr != nil {
-		s.undecoded = s.undecoded + 1
+		s.undecoded++
 		s.reason = cmp.Or(s.reason, valueErr, keyErr)
 		for _, err := range []error{keyErr, valueErr} {
 			if errors.Is(err, schema.ErrUnavailable) {

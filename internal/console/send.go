@@ -53,7 +53,8 @@ func (r *request) edit() error {
 
 func (r *request) sendEdited() error {
 	d := r.draft()
-	d.Edits, d.Target = true, cmp.Or(strings.TrimSpace(r.PostFormValue("target")), d.Target)
+	d.Edits = true
+	d.Target = cmp.Or(strings.TrimSpace(r.PostFormValue("target")), d.Target)
 	old, err := r.record()
 	if err != nil {
 		return r.rejectDraft(d, &d.Problem, err)

@@ -105,7 +105,8 @@ func (r *request) askToSignIn(c Credentials, next string, why error) {
 		status = http.StatusForbidden
 		form.Problem = "You are not signed in: " + why.Error() + "."
 	case !errors.Is(why, ErrRejected):
-		status, form.Problem = http.StatusServiceUnavailable, why.Error()
+		status = http.StatusServiceUnavailable
+		form.Problem = why.Error()
 	case c.Token != "":
 		form.Problem = "Your token has expired, or this cluster does not accept it. The console's log has the reason."
 	case c.fromSession:

@@ -182,7 +182,8 @@ func (c *clusterFront) describe() member.Entry {
 	e.Volumes = entriesOf(homes)
 	e.Erasure = erasureOf(homes, c.process.o.Config, true)
 	e.CatalogFormat = versions.CatalogMax
-	e.Database, e.Rows = c.databaseEntry(homes), c.process.database.lastRows(homes)
+	e.Database = c.databaseEntry(homes)
+	e.Rows = c.process.database.lastRows(homes)
 	if c.control.Load() != nil {
 		e.Unfit = unfitBrokers(c.follower.Layout(), c.view.Others())
 		c.publishRacks(&e)

@@ -91,7 +91,8 @@ func (s *clusterProcess) openDatabase() (err error) {
 		if err != nil {
 			return fmt.Errorf("store.log: %w", err)
 		}
-		d.rows, d.address = d.server, postgres.Redact(url)
+		d.rows = d.server
+		d.address = postgres.Redact(url)
 	}
 	s.database = d
 	s.startup.database.Store(d)
@@ -368,7 +369,7 @@ func (d *database) refreshGauges(homes []*home) {
 	state := metrics.TailState{Usable: d.problem() == nil, Lost: d.entry().Lost}
 	for _, h := range homes {
 		bytes, age := h.volume.Unbundled()
-		state.Bytes = state.Bytes + bytes
+		state.Bytes += bytes
 		state.Age = max(state.Age, age)
 	}
 	d.tail.Set(state)

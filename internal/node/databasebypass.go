@@ -78,7 +78,8 @@ func (c *clusterFront) bypassed(homes []*home) (counts map[string]int, why strin
 	} else if other := c.advise().Close; other != nil {
 		why = other.Error()
 	} else {
-		reason, why = metrics.BypassDatabase, d.lastSetback()
+		reason = metrics.BypassDatabase
+		why = d.lastSetback()
 	}
 	counts = map[string]int{}
 	for _, h := range homes {

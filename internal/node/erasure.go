@@ -36,7 +36,8 @@ func erasureOf(homes []*home, c *config.Config, inStore bool) *member.Erasure {
 
 // erasure returns the time before which the home's removed records are gone, or zero, and why it does not advance.
 func (h *home) erasure() (before time.Time, problem string) {
-	before, problem = h.logs.ErasedBefore(), h.logs.EraseProblem()
+	before = h.logs.ErasedBefore()
+	problem = h.logs.EraseProblem()
 	if h.mode == modeSingle {
 		return before, problem
 	}
@@ -111,7 +112,8 @@ func ErasureOf(entries []member.Entry, differences []string) *overview.Erasure {
 		}
 	}
 	if !earliest.IsZero() {
-		out.Before, out.Overdue = &earliest, time.Since(earliest).Milliseconds() > out.LimitMillis
+		out.Before = &earliest
+		out.Overdue = time.Since(earliest).Milliseconds() > out.LimitMillis
 	}
 	for _, d := range differences {
 		hasPrefix := func(prefix string) bool { return strings.HasPrefix(d, prefix) }

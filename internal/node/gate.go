@@ -38,7 +38,8 @@ func (g *gate) bind() error {
 	if err != nil {
 		return err
 	}
-	g.socket, g.addr = socket, socket.Addr()
+	g.socket = socket
+	g.addr = socket.Addr()
 	if tcp, is := g.addr.(*net.TCPAddr); is {
 		g.at.Port = tcp.Port
 	}

@@ -169,7 +169,8 @@ func (h *home) splitProbes(queries []lag.Query) map[uint32]*volumeProbes {
 				v.last = i
 			}
 			part := &v.queries[len(v.queries)-1]
-			part.Probes, v.origins = append(part.Probes, q.Probes[k]), append(v.origins, &q.Probes[k])
+			part.Probes = append(part.Probes, q.Probes[k])
+			v.origins = append(v.origins, &q.Probes[k])
 		}
 	}
 	return byVolume

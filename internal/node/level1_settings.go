@@ -35,7 +35,7 @@ func publishedSettings(c *config.Config) map[string]string {
 			s.Value = ""
 		}
 		out[s.Name] = s.Value
-		left = left - len(s.Value)
+		left -= len(s.Value)
 	}
 	return out
 }

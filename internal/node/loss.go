@@ -119,14 +119,19 @@ type lossRepair struct {
 
 func (r *lossRepair) open(ctx context.Context, all []volume.Loss) error {
 	o := r.o
-	o.Interval, o.Keep, o.Budget, o.SecretPrefix = -1, volume.KeepForever, volume.NewBudget(), catalog.LogName
+	o.Interval = -1
+	o.Keep = volume.KeepForever
+	o.Budget = volume.NewBudget()
+	o.SecretPrefix = catalog.LogName
 	for _, loss := range all {
-		o.Number, o.Dir = loss.Number, member.VolumeDir(r.o.Dir, loss.Number)
+		o.Number = loss.Number
+		o.Dir = member.VolumeDir(r.o.Dir, loss.Number)
 		v, err := volume.Open(ctx, o)
 		if err != nil {
 			return fmt.Errorf("volume %d: %w", loss.Number, err)
 		}
-		r.volumes, r.dirs = append(r.volumes, v), append(r.dirs, catalog.Directory{FS: v.FS(), Path: o.Dir})
+		r.volumes = append(r.volumes, v)
+		r.dirs = append(r.dirs, catalog.Directory{FS: v.FS(), Path: o.Dir})
 		// The steps wait for commits, which ctx cannot end.
 		r.stops = append(r.stops, context.AfterFunc(ctx, func() { v.Release(0) }))
 	}

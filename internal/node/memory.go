@@ -117,7 +117,7 @@ func explicitExcess(c *config.Config, scale memory.Scale) (excess int64, keys []
 		}
 		if over := c.Int(key) - share; v.Origin != config.FromDefault && over > 0 {
 			// The minimum prevents an overflow.
-			excess = excess + min(over, 1<<50)
+			excess += min(over, 1<<50)
 			keys = append(keys, key)
 		}
 	}

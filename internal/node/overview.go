@@ -75,7 +75,8 @@ func sumOfCounts(counts map[string]int64) (sum int64) {
 // overview implements broker.Options.Overview.
 func (n *Node) overview(ctx context.Context) *overview.Report {
 	r := n.overviewOfVolumes(ctx)
-	r.Erasure, r.RemovalHeld = n.erasure(), n.catalog.RemovalHeld()
+	r.Erasure = n.erasure()
+	r.RemovalHeld = n.catalog.RemovalHeld()
 	return r
 }
 

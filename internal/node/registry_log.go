@@ -34,7 +34,8 @@ func (x *homeRegistry) open(h *home) *registry.Registry {
 	if (found && t.Partitions[0] == nil) || (!found && h.share.Number != 0) {
 		x.current = nil
 	} else if x.current == nil || x.topic != id {
-		x.topic, x.current = id, registry.New(log, h.catalog.ClusterID(), h.logger)
+		x.topic = id
+		x.current = registry.New(log, h.catalog.ClusterID(), h.logger)
 	}
 	return x.current
 }

@@ -319,7 +319,8 @@ func (s *clusterProcess) runMember(ctx context.Context, m member.Options) error 
 		if i > 1 {
 			m.Path += "-" + strconv.Itoa(i)
 		}
-		s.dir, s.settings = m.Path, publishedSettings(c.With(map[string]string{"log.dirs": m.Path}))
+		s.dir = m.Path
+		s.settings = publishedSettings(c.With(map[string]string{"log.dirs": m.Path}))
 		err := member.Run(ctx, m)
 		switch {
 		case errors.Is(err, disk.ErrLocked) && dir.Origin == config.FromDefault && i < directoriesMax:

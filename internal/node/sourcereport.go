@@ -85,7 +85,8 @@ func (c *clusterFront) reportSources(ctx context.Context, registry *sourcestore.
 			continue
 		}
 		u.addTo(&r)
-		r.Brokers, served = append(r.Brokers, brokers[i].ID), append(served, u.Volumes...)
+		r.Brokers = append(r.Brokers, brokers[i].ID)
+		served = append(served, u.Volumes...)
 		if len(u.Volumes) > 0 {
 			r.ServingBrokers++
 		}

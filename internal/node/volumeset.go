@@ -185,8 +185,11 @@ func (c *clusterFront) applyOrders() {
 func (c *clusterFront) own(ctx context.Context, x *ownership) {
 	defer x.release()
 	o := c.volumes.options
-	o.Store, o.Local, o.Logger = c.process.store, disk.NewUnsynced(c.process.o.FS), x.logger()
-	o.Number, o.Dir = x.number, member.VolumeDir(c.dir, x.number)
+	o.Store = c.process.store
+	o.Local = disk.NewUnsynced(c.process.o.FS)
+	o.Logger = x.logger()
+	o.Number = x.number
+	o.Dir = member.VolumeDir(c.dir, x.number)
 	o.Replace = func(int32) error {
 		if orders := c.follower.Orders(); !orders.Fresh() || !orders.Has(x.number) {
 			return errWithdrawn

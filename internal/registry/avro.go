@@ -30,7 +30,8 @@ func (c *call) makePortable(o *offer) error {
 	if known != nil || err != nil {
 		return err
 	}
-	o.source, o.Schema = portable, portable.Text()
+	o.source = portable
+	o.Schema = portable.Text()
 	o.prints, err = c.fingerprint(&o.content, o.source)
 	return err
 }

@@ -177,7 +177,7 @@ func (c *call) pin(ids []int32) error {
 		}
 		value := joined(pinValue{holder.supplier(), id}, s.fields)
 		records = append(records, batch.Record{Key: pinKey(id), Value: value})
-		bytes = bytes + len(value)
+		bytes += len(value)
 		if bytes < pinBatchBytes {
 			continue
 		}

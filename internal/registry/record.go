@@ -192,7 +192,8 @@ func (s *stored) withText(text string) (*stored, error) {
 		return nil, err
 	}
 	other := *s
-	other.Schema, fields["schema"] = text, encode(text)
+	other.Schema = text
+	fields["schema"] = encode(text)
 	other.fields = encode(fields)
 	return &other, nil
 }
@@ -263,7 +264,8 @@ func decodeValue(r batch.Record) (*version, error) {
 		bytes:   int32(len(r.Value)),
 	}
 	of := content{Type: value.Type, References: value.References, Schema: *value.Schema}
-	v.sketch, v.text = of.sketch(), of.textHash()
+	v.sketch = of.sketch()
+	v.text = of.textHash()
 	v.deleted.Store(value.Deleted)
 	if value.GUID != "" || len(value.References) > 0 {
 		v.rare = &rareFields{guid: value.GUID}

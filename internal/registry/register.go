@@ -120,7 +120,9 @@ func (c *call) tidy(o *offer) error {
 	} else if err != nil {
 		return err
 	}
-	o.wasDescriptor, o.source, o.Schema = source.IsDescriptor(), tidy, tidy.Text()
+	o.wasDescriptor = source.IsDescriptor()
+	o.source = tidy
+	o.Schema = tidy.Text()
 	return nil
 }
 

@@ -195,7 +195,8 @@ func (r *Registry) load(ctx context.Context, v *version) (*stored, error) {
 	c.Lock()
 	defer c.Unlock()
 	if c.byOffset[v.offset] == nil {
-		c.byOffset[v.offset], c.bytes = s, c.bytes+weight(s)
+		c.byOffset[v.offset] = s
+		c.bytes += weight(s)
 	}
 	for offset, other := range c.byOffset { // in random order
 		if c.bytes <= cacheBytesMax {

@@ -90,7 +90,9 @@ func canonicalAvro(node any, namespace string) any {
 		}
 		name = fullName(name, namespace)
 		namespace = name[:max(strings.LastIndex(name, "."), 0)]
-		object["name"], object["namespace"], aliasSpace = name, namespace, namespace
+		object["name"] = name
+		object["namespace"] = namespace
+		aliasSpace = namespace
 	}
 	if aliases := textsOf(object["aliases"]); len(aliases) > 0 {
 		object["aliases"] = fullNames(aliases, aliasSpace)

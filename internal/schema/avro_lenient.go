@@ -68,7 +68,8 @@ func relaxDecimal(n map[string]any) {
 	fits := size == nil || float64(precision) <= float64(8*integer(size)-1)*math.Log10(2)
 	if n["logicalType"] == "decimal" {
 		if precision > 0 && scale >= 0 && scale <= min(precision, digitsMax) && fits {
-			n["precision"], n["scale"] = min(precision, digitsMax), scale
+			n["precision"] = min(precision, digitsMax)
+			n["scale"] = scale
 			return
 		}
 		delete(n, "logicalType")

@@ -86,8 +86,8 @@ func (t *avroType) appendTime(dst []byte, n int64) []byte {
 	seconds := n / units
 	fraction := n % units
 	if fraction < 0 {
-		seconds = seconds - 1
-		fraction = fraction + units
+		seconds--
+		fraction += units
 	}
 	if t.logical == logicalDate {
 		seconds *= daySeconds
@@ -159,7 +159,7 @@ func (t *avroType) appendDecimal(dst, b []byte) (out []byte, digits int) {
 	var n int64
 	if negative {
 		n = -1
-		first = first + 1
+		first++
 	}
 	if len(b) <= 8 {
 		for _, c := range b {

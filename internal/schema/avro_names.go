@@ -78,7 +78,8 @@ func (d *definitions) collect(node any, namespace string) any {
 		namespace = own
 	}
 	name = fullName(name, namespace)
-	object["name"], object["namespace"] = name, name[:max(strings.LastIndex(name, "."), 0)]
+	object["name"] = name
+	object["namespace"] = name[:max(strings.LastIndex(name, "."), 0)]
 	namespace, _ = object["namespace"].(string)
 	flat, _ := mapTypes(object, func(inner any) any { return d.collect(inner, namespace) }).(map[string]any)
 	if known := d.types[name]; known != nil && !reflect.DeepEqual(known, flat) {
@@ -92,7 +93,8 @@ func (d *definitions) collect(node any, namespace string) any {
 func (d *definitions) expand(node any, depth int) any {
 	name, _ := node.(typeName)
 	if _, builtIn := avroKinds[string(name)]; !builtIn && d.types[string(name)] != nil && !d.written[string(name)] {
-		node, d.written[string(name)] = d.types[string(name)], true
+		node = d.types[string(name)]
+		d.written[string(name)] = true
 	}
 	if depth > depthMax {
 		return node

@@ -69,7 +69,8 @@ func (w *avroWriter) writeNamed(use *avroNode, outer string, depth int) any {
 		}
 		return n.name
 	}
-	w.written[n.name], w.moved = true, w.moved || use.late
+	w.written[n.name] = true
+	w.moved = w.moved || use.late
 	object := without(n.object, "namespace")
 	object["name"] = name
 	if namespace != outer {

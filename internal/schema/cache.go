@@ -140,7 +140,8 @@ func (c *cache) compile(ref Ref) (*compiled, error) {
 		s.ref.Format = Protobuf
 		s.proto, err = protobuf.Compile(ctx, mainProto, from.protoFiles())
 	case sr.TypeJSON:
-		s.ref.Format, s.json = JSONSchema, newJSONSchema(s.text, from.named)
+		s.ref.Format = JSONSchema
+		s.json = newJSONSchema(s.text, from.named)
 		var top struct{ Title string }
 		_ = json.Unmarshal([]byte(s.text), &top) // the title is optional
 		s.ref.Name = top.Title

@@ -129,7 +129,8 @@ func (v *validator) meter(value reflect.Value, seen map[*jsonschema.Schema]bool)
 			if seen[s] {
 				return
 			}
-			seen[s], s.Format = true, v.counting(s.Format)
+			seen[s] = true
+			s.Format = v.counting(s.Format)
 		}
 		v.meter(value.Elem(), seen)
 	case reflect.Interface:
@@ -170,7 +171,8 @@ func (v *validator) appendValid(dst, text []byte) ([]byte, error) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.steps, v.deadline = validationStepsMax, time.Now().Add(waitMax)
+	v.steps = validationStepsMax
+	v.deadline = time.Now().Add(waitMax)
 	err = v.schema.Validate(value)
 	if v.steps < 0 {
 		return nil, errValidationLimit

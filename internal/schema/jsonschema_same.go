@@ -109,7 +109,8 @@ func (g *schemaGraph) describe(dst []byte, n *schemaNode, value reflect.Value) [
 		switch v := value.Interface().(type) {
 		case subschema:
 			child := g.node(v)
-			n.children, child.parents = append(n.children, child), append(child.parents, n)
+			n.children = append(n.children, child)
+			child.parents = append(child.parents, n)
 			return append(dst, '$')
 		case *jsonschema.Format:
 			return fmt.Appendf(dst, "%q", v.Name)

@@ -70,18 +70,18 @@ func (size *jsonSize) add(text string) {
 			isValue = isKey
 		case c == '{':
 			s.rest = s.rest[1:]
-			depth = depth + 1
+			depth++
 			isValue = false
 			size.tokens += objectTokens
 		case c == '[':
 			s.rest = s.rest[1:]
-			depth = depth + 1
+			depth++
 			isValue = false
 			size.branches++
 			size.tokens++
 		case c == '}' || c == ']':
 			s.rest = s.rest[1:]
-			depth = depth - 1
+			depth--
 			key = ""
 		default:
 			end := 1

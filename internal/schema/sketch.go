@@ -100,7 +100,7 @@ func (s *jsonSketch) text() (text string) {
 	escaped := false
 	for ; end < len(s.rest) && s.rest[end] != '"'; end++ {
 		if s.rest[end] == '\\' {
-			end = end + 1
+			end++
 			escaped = true
 		}
 	}

@@ -183,6 +183,7 @@ func runProgram(ctx context.Context, program, input string, args ...string) (r t
 		r.Exit = code.ExitCode()
 		err = nil
 	}
-	r.Stdout, r.Stderr = stdout.String(), stderr.String()
+	r.Stdout = stdout.String()
+	r.Stderr = stderr.String()
 	return r, err
 }

@@ -128,7 +128,8 @@ func (s *suite) idle(ctx context.Context) {
 		readers := s.idleReaders(topic)
 		for _, r := range readers {
 			r.cmd = exec.CommandContext(ctx, r.args[0], r.args[1:]...)
-			r.cmd.Stdout, r.cmd.Stderr = r, stderrWriter{r}
+			r.cmd.Stdout = r
+			r.cmd.Stderr = stderrWriter{r}
 			r.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 			if err := r.cmd.Start(); err != nil {
 				return err

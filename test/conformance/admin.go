@@ -184,7 +184,9 @@ func (s *Script) updateFeatures(a *args) exchange {
 	r.Version = a.version(2)
 	r.TimeoutMillis = 30_000
 	u := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
-	u.Feature, u.MaxVersionLevel, u.UpgradeType = feature, int16(a.number(feature, 2)), int8(a.number("type", 1))
+	u.Feature = feature
+	u.MaxVersionLevel = int16(a.number(feature, 2))
+	u.UpgradeType = int8(a.number("type", 1))
 	r.FeatureUpdates = append(r.FeatureUpdates, u)
 	show := func(resp kmsg.Response) string {
 		r := resp.(*kmsg.UpdateFeaturesResponse)

@@ -59,7 +59,8 @@ func (s *Script) addPartitions(a *args) exchange {
 		r.ProducerID, r.ProducerEpoch = a.producer()
 		for _, t := range a.topics() {
 			topic := kmsg.NewAddPartitionsToTxnRequestTopic()
-			topic.Topic, topic.Partitions = t.name, t.partitions()
+			topic.Topic = t.name
+			topic.Partitions = t.partitions()
 			r.Topics = append(r.Topics, topic)
 		}
 	}
@@ -68,11 +69,13 @@ func (s *Script) addPartitions(a *args) exchange {
 
 func partitionsOfTxn(a *args) kmsg.AddPartitionsToTxnRequestTransaction {
 	txn := kmsg.NewAddPartitionsToTxnRequestTransaction()
-	txn.TransactionalID, txn.VerifyOnly = a.name("id"), a.flag("verify")
+	txn.TransactionalID = a.name("id")
+	txn.VerifyOnly = a.flag("verify")
 	txn.ProducerID, txn.ProducerEpoch = a.producer()
 	for _, t := range a.topics() {
 		topic := kmsg.NewAddPartitionsToTxnRequestTransactionTopic()
-		topic.Topic, topic.Partitions = t.name, t.partitions()
+		topic.Topic = t.name
+		topic.Partitions = t.partitions()
 		txn.Topics = append(txn.Topics, topic)
 	}
 	return txn
@@ -104,7 +107,8 @@ func (s *Script) showAddPartitions(resp kmsg.Response) string {
 func (s *Script) addOffsets(a *args) exchange {
 	r := kmsg.NewPtrAddOffsetsToTxnRequest()
 	r.Version = a.version(4)
-	r.TransactionalID, r.Group = a.name("id"), a.name("group")
+	r.TransactionalID = a.name("id")
+	r.Group = a.name("group")
 	r.ProducerID, r.ProducerEpoch = a.producer()
 	return exchange{
 		req: r,

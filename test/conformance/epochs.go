@@ -19,9 +19,11 @@ func (r *router) recordEpoch(ctx context.Context, req kmsg.Request, resp kmsg.Re
 	var producer int64
 	switch q := req.(type) {
 	case *kmsg.InitProducerIDRequest:
-		id, producer = q.TransactionalID, resp.(*kmsg.InitProducerIDResponse).ProducerID
+		id = q.TransactionalID
+		producer = resp.(*kmsg.InitProducerIDResponse).ProducerID
 	case *kmsg.EndTxnRequest:
-		id, producer = &q.TransactionalID, resp.(*kmsg.EndTxnResponse).ProducerID
+		id = &q.TransactionalID
+		producer = resp.(*kmsg.EndTxnResponse).ProducerID
 	}
 	if _, known := r.epochs[producer]; known || id == nil || producer < 0 {
 		return nil

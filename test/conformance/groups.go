@@ -11,7 +11,8 @@ import (
 func (s *Script) txnOffsetCommit(a *args) exchange {
 	r := kmsg.NewPtrTxnOffsetCommitRequest()
 	r.Version = a.version(5)
-	r.TransactionalID, r.Group = a.name("id"), a.name("group")
+	r.TransactionalID = a.name("id")
+	r.Group = a.name("group")
 	r.ProducerID, r.ProducerEpoch = a.producer()
 	r.Generation = int32(a.number("gen", -1))
 	r.MemberID = s.names.member(a.text("member", ""))
@@ -47,7 +48,8 @@ func (s *Script) offsetCommit(a *args) exchange {
 	r := kmsg.NewPtrOffsetCommitRequest()
 	r.Version = a.version(9)
 	r.Group = a.name("group")
-	r.Generation, r.MemberID = int32(a.number("gen", -1)), s.names.member(a.text("member", ""))
+	r.Generation = int32(a.number("gen", -1))
+	r.MemberID = s.names.member(a.text("member", ""))
 	for _, t := range a.topics() {
 		topic := kmsg.NewOffsetCommitRequestTopic()
 		topic.Topic = t.name
@@ -87,7 +89,9 @@ func (s *Script) offsetFetch(a *args) exchange {
 	group.MemberEpoch = -1
 	for _, t := range a.topics() {
 		topic := kmsg.NewOffsetFetchRequestGroupTopic()
-		topic.Topic, topic.TopicID, topic.Partitions = t.name, s.topics[t.name], t.partitions()
+		topic.Topic = t.name
+		topic.TopicID = s.topics[t.name]
+		topic.Partitions = t.partitions()
 		group.Topics = append(group.Topics, topic)
 	}
 	r.Groups = append(r.Groups, group)
@@ -115,7 +119,8 @@ func (s *Script) offsetFetch(a *args) exchange {
 func (s *Script) joinGroup(ctx context.Context, a *args) (string, error) {
 	r := kmsg.NewPtrJoinGroupRequest()
 	r.Version = 9
-	r.Group, r.MemberID = a.name("group"), s.names.member(a.text("member", ""))
+	r.Group = a.name("group")
+	r.MemberID = s.names.member(a.text("member", ""))
 	r.SessionTimeoutMillis = 60_000
 	r.RebalanceTimeoutMillis = 60_000
 	r.ProtocolType = "consumer"

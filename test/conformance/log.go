@@ -173,7 +173,8 @@ func lastOffset(batches []byte) int64 {
 		if err != nil || h.Size() > int64(len(batches)) {
 			break
 		}
-		last, batches = h.LastOffset(), batches[h.Size():]
+		last = h.LastOffset()
+		batches = batches[h.Size():]
 	}
 	return last
 }
@@ -216,7 +217,8 @@ func (s *Script) batchText(b batch.Batch) string {
 func (s *Script) listOffsets(a *args) exchange {
 	r := kmsg.NewPtrListOffsetsRequest()
 	r.Version = a.version(7)
-	r.ReplicaID, r.IsolationLevel = -1, isolation(a)
+	r.ReplicaID = -1
+	r.IsolationLevel = isolation(a)
 	at, found := map[string]int64{"latest": -1, "earliest": -2, "max-timestamp": -3}[a.text("at", "latest")]
 	if !found {
 		a.fail("at= must be latest, earliest or max-timestamp")
@@ -264,7 +266,8 @@ func (s *Script) writeTxnMarkers(a *args) exchange {
 	}
 	for _, t := range a.topics() {
 		topic := kmsg.NewWriteTxnMarkersRequestMarkerTopic()
-		topic.Topic, topic.Partitions = t.name, t.partitions()
+		topic.Topic = t.name
+		topic.Partitions = t.partitions()
 		m.Topics = append(m.Topics, topic)
 	}
 	r.Markers = append(r.Markers, m)
@@ -290,7 +293,8 @@ func (s *Script) describeProducers(a *args) exchange {
 	r.Version = a.version(0)
 	for _, t := range a.topics() {
 		topic := kmsg.NewDescribeProducersRequestTopic()
-		topic.Topic, topic.Partitions = t.name, t.partitions()
+		topic.Topic = t.name
+		topic.Partitions = t.partitions()
 		r.Topics = append(r.Topics, topic)
 	}
 	return exchange{

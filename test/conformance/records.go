@@ -47,7 +47,8 @@ func (s *Script) writeRecord(ctx context.Context, a *args) (string, error) {
 	v := kmsg.NewTxnMetadataValue()
 	v.Version = int16(a.number("format", 1))
 	v.ProducerID, v.ProducerEpoch = a.producer()
-	v.PreviousProducerID, v.NextProducerID = a.pid(a.text("previous", "-1")), a.pid(a.text("next", "-1"))
+	v.PreviousProducerID = a.pid(a.text("previous", "-1"))
+	v.NextProducerID = a.pid(a.text("next", "-1"))
 	v.ClientTransactionVersion = int16(a.number("version", 2))
 	state, known := txn.StateByName(a.text("state", txn.Empty.String()))
 	if !known {
@@ -66,7 +67,8 @@ func (s *Script) writeRecord(ctx context.Context, a *args) (string, error) {
 	}
 	for _, t := range a.topics() {
 		topic := kmsg.NewTxnMetadataValueTopic()
-		topic.Topic, topic.Partitions = t.name, t.partitions()
+		topic.Topic = t.name
+		topic.Partitions = t.partitions()
 		v.Topics = append(v.Topics, topic)
 	}
 	if err := a.done(); err != nil {
@@ -130,7 +132,8 @@ func (s *Script) showRecords(ctx context.Context, a *args) (string, error) {
 			if err != nil {
 				return "", err
 			}
-			records, next = records[b.Size():], b.Header().LastOffset()+1
+			records = records[b.Size():]
+			next = b.Header().LastOffset() + 1
 			collect := func(r batch.Record) error {
 				key, _, err := txn.ParseKey(r.Key)
 				if err != nil || key != id {

@@ -147,8 +147,11 @@ func (s *Script) shareFetch(a *args) exchange {
 		}
 		return int32(a.number(key, otherwise))
 	}
-	r.MaxWaitMillis, r.MinBytes, r.MaxBytes = limit("wait", 20_000), limit("min-bytes", 1), limit("max-bytes", 1<<20)
-	r.MaxRecords, r.BatchSize = limit("records", 500), limit("batch", 500)
+	r.MaxWaitMillis = limit("wait", 20_000)
+	r.MinBytes = limit("min-bytes", 1)
+	r.MaxBytes = limit("max-bytes", 1<<20)
+	r.MaxRecords = limit("records", 500)
+	r.BatchSize = limit("batch", 500)
 	acknowledged := map[string]bool{}
 	for _, t := range s.acknowledgements(a) {
 		topic := kmsg.ShareFetchRequestTopic{TopicID: t.TopicID}
@@ -240,7 +243,8 @@ func recordOffsets(batches []byte) (map[int64]bool, error) {
 		if err := b.Records(func(r batch.Record) error { offsets[r.Offset] = !h.Control(); return nil }); err != nil {
 			return nil, err
 		}
-		at, batches = h.LastOffset(), batches[b.Size():]
+		at = h.LastOffset()
+		batches = batches[b.Size():]
 	}
 	return offsets, nil
 }

@@ -104,7 +104,9 @@ func tasksText(active, standby, warmup []kmsg.TaskIDs) string {
 
 // streamsMetadata consumes the arguments that describe a member.
 func (a *args) streamsMetadata(r *kmsg.StreamsGroupHeartbeatRequest) {
-	r.InstanceID, r.RackID, r.ShutdownApplication = a.optional("instance"), a.optional("rack"), a.flag("shutdown")
+	r.InstanceID = a.optional("instance")
+	r.RackID = a.optional("rack")
+	r.ShutdownApplication = a.flag("shutdown")
 	if process, found := a.list("process"); found {
 		r.ProcessID = &process[0]
 	}

@@ -116,7 +116,8 @@ func (s *session) start(b block, dir string) (*process, error) {
 	env := s.env
 	switch {
 	case b.clone && b.serve: // the broker must not open a developer's data in the clone
-		dir, env = s.root, append(slices.Clone(env), "OTTLA_LOG_DIRS="+s.path("data"))
+		dir = s.root
+		env = append(slices.Clone(env), "OTTLA_LOG_DIRS="+s.path("data"))
 	case b.clone: // do not save the working directory, so that the next block does not run in the repository
 		dir = s.root
 		script = script + `trap '` + saveVariables + `' EXIT; `

@@ -181,7 +181,7 @@ func (c *cluster) inject(f fault) error {
 		line += " (controller)"
 	}
 	outage, err := f.do(c)
-	line = line + strings.Join(c.notes, "")
+	line += strings.Join(c.notes, "")
 	c.notes = nil
 	if err != nil {
 		return fmt.Errorf("%s: %w", line, err)

@@ -43,7 +43,8 @@ func (k *link) route(o *harness.Options, store *harness.Store) error {
 	if err := k.peers.listen(); err != nil || store.Kind == "dir" {
 		return err
 	}
-	k.store.target, o.Env = store.Address(), store.EnvThrough(k.store.address)
+	k.store.target = store.Address()
+	o.Env = store.EnvThrough(k.store.address)
 	return k.store.listen()
 }
 

@@ -141,7 +141,8 @@ func (c *cluster) operate(r *crash) (action string, err error) {
 	if (c.Seed+c.repairs[r.name])%2 == 0 {
 		action, err = c.saveRows(ctx, r)
 	} else {
-		action, err = acceptLoss, c.moveLog(ctx, c.database.PrimaryURL(), "--accept-loss", "--yes")
+		action = acceptLoss
+		err = c.moveLog(ctx, c.database.PrimaryURL(), "--accept-loss", "--yes")
 	}
 	if err != nil {
 		return "", err

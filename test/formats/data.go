@@ -108,7 +108,7 @@ func (d *data) write(ctx context.Context, client *kgo.Client) (err error) {
 			return err
 		}
 		d.values = append(d.values, value)
-		d.sequence = d.sequence + 1
+		d.sequence++
 	}
 	d.committed = d.lastOffset - 7
 	var offsets kadm.Offsets

@@ -57,8 +57,8 @@ func checkMovedLog(ctx context.Context, o harness.Options, d *data, current stri
 		return err
 	}
 	o.Binary = current
-	o.Store = o.Store + "-back"
-	o.Data = o.Data + "-back"
+	o.Store += "-back"
+	o.Data += "-back"
 	if err := clustertool.Import(ctx, disk.OS(), backup, o.Store, logger); err != nil {
 		return err
 	}

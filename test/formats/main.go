@@ -57,8 +57,11 @@ func releasedFormats() (directories, stores []format) {
 			rewinds:      since(versions.V0_5),
 		}
 		store := directory
-		directory.name, directory.merged = "data directory "+r.Directory, since(versions.V0_5)
-		store.name, store.level, store.database = "store "+r.Store, r.Version.Level(), since(versions.V0_5)
+		directory.name = "data directory " + r.Directory
+		directory.merged = since(versions.V0_5)
+		store.name = "store " + r.Store
+		store.level = r.Version.Level()
+		store.database = since(versions.V0_5)
 		directories = append(directories, directory)
 		if r.Version.Level() > 0 {
 			stores = append(stores, store)

@@ -44,7 +44,8 @@ func useQueue(ctx context.Context, b *harness.Broker, client *kgo.Client, run in
 	}
 	want := map[int64]int16{first: 1, first + 1: 1, first + 2: 1}
 	if run > 0 {
-		want[first-4], want[first-1] = 2, 1
+		want[first-4] = 2
+		want[first-1] = 1
 	}
 	for p := range int32(volumes) {
 		got, err := w.fetch(ctx, p, first+2)

@@ -93,8 +93,8 @@ func checkWayBack(ctx context.Context, o harness.Options, d *data) (err error) {
 	if o.Binary, err = oldestBinary(ctx, harness.Options{Data: export}, d, o.Binary, d.version); err != nil {
 		return err
 	}
-	o.Store = o.Store + "-imported"
-	o.Data = o.Data + "-imported"
+	o.Store += "-imported"
+	o.Data += "-imported"
 	if _, err := onStore(ctx, o, "import", export); err != nil {
 		return err
 	}

@@ -63,7 +63,8 @@ func (s *Store) startEmulator(ctx context.Context, e emulator) error {
 	if s.emulator, err = StartProcess(cmd, filepath.Join(s.Dir, "emulator.log")); err != nil {
 		return err
 	}
-	s.Service, s.Proxy = e.service, flaky.New(e.service, address.String(), s.Faults)
+	s.Service = e.service
+	s.Proxy = flaky.New(e.service, address.String(), s.Faults)
 	ctx, cancel := context.WithTimeout(ctx, emulatorStartMax)
 	defer cancel()
 	if err := s.emulator.Poll(ctx, func() error { return tryConnect(address) }); err != nil {

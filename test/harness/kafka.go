@@ -134,7 +134,7 @@ func (k *Kafka) writeProperties() error {
 	if !k.hasZooKeeper() {
 		roles := "process.roles=broker"
 		if k.ID == 1 {
-			roles = roles + ",controller"
+			roles += ",controller"
 			listeners = listeners + ",CONTROLLER://" + k.Controller
 		}
 		lines = []string{roles, fmt.Sprint("node.id=", k.ID), "controller.quorum.voters=1@" + k.Controller,

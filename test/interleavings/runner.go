@@ -93,7 +93,7 @@ func (r *runner) run(t *test, seed uint64) (output []byte, err error) {
 func (r *runner) report(t *test, seed uint64, took time.Duration, output []byte, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	t.spent = t.spent + took
+	t.spent += took
 	t.running = false
 	r.mu.runs++
 	if r.verbose {

@@ -152,7 +152,9 @@ func (l *lab) start(name string, cmd *exec.Cmd) *harness.Process {
 
 // startOttla runs a broker until the end of the check.
 func (l *lab) startOttla(name string, o harness.Options) *harness.Broker {
-	o.Binary, o.Data, o.Log = l.binary, l.file(name), l.file(name+".log")
+	o.Binary = l.binary
+	o.Data = l.file(name)
+	o.Log = l.file(name + ".log")
 	b, err := harness.Start(l.ctx, o)
 	l.must(err)
 	l.processes = append(l.processes, b.Process)

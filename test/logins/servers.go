@@ -116,8 +116,10 @@ func (l *lab) tokenRequests(id string) int {
 
 // startServer starts the cluster to which the tools log in, and creates its topic.
 func (l *lab) startServer() {
-	l.plain, l.ssl = l.address(), l.address()
-	l.sasl, l.msk = l.startFront(false), l.startFront(true)
+	l.plain = l.address()
+	l.ssl = l.address()
+	l.sasl = l.startFront(false)
+	l.msk = l.startFront(true)
 	listeners := []string{"SSL://" + l.ssl, "SASL_SSL://" + l.sasl.backend, "MSK://" + l.msk.backend}
 	keys := "file://" + l.file("keys.json")
 	const protocols = "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL,MSK:PLAINTEXT"

@@ -55,7 +55,8 @@ type contents struct {
 
 func (s *side) contents() contents {
 	c := contents{topics: map[string][]view{}, billed: s.billed(), auditor: s.committed(auditors, paymentsTopic)}
-	c.jobs, c.settings = s.queueStart(jobsQueue), s.access()+s.groupSetting(jobsQueue, "share.auto.offset.reset")
+	c.jobs = s.queueStart(jobsQueue)
+	c.settings = s.access() + s.groupSetting(jobsQueue, "share.auto.offset.reset")
 	for _, topic := range s.topicNames() {
 		c.topics[topic] = s.read(topic, committed)
 	}

@@ -62,7 +62,8 @@ func compare(source, target *side, topics ...string) {
 				err := compareViews(from[p], to[p], level, compacted)
 				t.require(err == nil, "%s-%d, %v: %v", topic, p, level, err)
 			}
-			original[level], copied[level] = sum(from), sum(to)
+			original[level] = sum(from)
+			copied[level] = sum(to)
 		}
 		all := copied[uncommitted]
 		t.logf("%s matches: %d records, %d committed; the copy has %d records, %d holes, %d producers, epochs up to %d, starts %v",

@@ -169,7 +169,7 @@ func (t *trial) sampleRounds(p *tap, standby, primary int) (samples []usage) {
 		listings := p.listings
 		p.mu.Unlock()
 		if paused && listings > seen {
-			rounds = rounds + 1
+			rounds++
 			paused = false
 		}
 		seen = listings
@@ -216,7 +216,8 @@ func (t *trial) printCost(samples []usage) {
 	for _, pause := range findPauses(samples) {
 		from := pause[len(pause)/8]
 		to := pause[len(pause)*7/8]
-		paused, quiet = paused+pause[len(pause)-1].idle(), quiet+to.at.Sub(from.at)
+		paused += pause[len(pause)-1].idle()
+		quiet += to.at.Sub(from.at)
 		for side := range background {
 			background[side] += to.processor[side] - from.processor[side]
 		}

@@ -224,7 +224,7 @@ func (m *mishaps) restorePrimary() {
 	m.output(m.binary, "cluster", "import", backup, "--store", p.cluster.Store)
 	for _, b := range p.cluster.Brokers {
 		b.Options.Store = p.cluster.Store
-		b.Options.Data = b.Options.Data + "-restored"
+		b.Options.Data += "-restored"
 	}
 	restored := time.Now()
 	p.restart()

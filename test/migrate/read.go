@@ -100,7 +100,8 @@ func countHoles(batches []byte, next int64) (holes int) {
 		if h.BaseOffset > next {
 			holes++
 		}
-		batches, next = batches[h.Size():], h.LastOffset()+1
+		batches = batches[h.Size():]
+		next = h.LastOffset() + 1
 	}
 }
 

@@ -109,7 +109,9 @@ func (t *tap) onRequest(r *kbin.Reader) error {
 		return err
 	}
 	c := &call{response: req.ResponseKind()}
-	c.Sent, c.Broker, c.Parts = t.load.now(), t.RemoteAddr().String(), map[int32]*history.Part{}
+	c.Sent = t.load.now()
+	c.Broker = t.RemoteAddr().String()
+	c.Parts = map[int32]*history.Part{}
 	switch req := req.(type) {
 	case *kmsg.ShareFetchRequest:
 		t.onFetch(c, req)

@@ -160,7 +160,8 @@ func (c *client) begin(s *session) history.Operation {
 
 // end records the end time and any error of a transaction, and appends it to the history.
 func (c *client) end(s *session, o *history.Operation, err error) {
-	o.End, o.Version1 = c.now(), s.version1.Load()
+	o.End = c.now()
+	o.Version1 = s.version1.Load()
 	if err != nil {
 		o.Error = err.Error()
 		o.Refused = !o.Fenced && o.End-o.Begin < c.timeout && isRefusal(err)

@@ -135,7 +135,9 @@ func run(ctx context.Context, args []string, out, problems io.Writer) int {
 		return verdict(operations, out, problems)
 	case len(o.brokers) == 0:
 		return faults.Run(ctx, "txncheck", o.Options, out, problems, func(s *faults.Servers) int {
-			o.servers, o.brokers, o.history = s, s.Brokers, cmp.Or(o.history, filepath.Join(s.Dir(), "history.jsonl"))
+			o.servers = s
+			o.brokers = s.Brokers
+			o.history = cmp.Or(o.history, filepath.Join(s.Dir(), "history.jsonl"))
 			return runChecks(ctx, o, out, problems)
 		})
 	}

@@ -208,7 +208,8 @@ func mayBeNanoid(s string) bool {
 		if !isAlphanumeric(s[i]) && s[i] != '-' && s[i] != '_' {
 			return false
 		}
-		upper, lower = upper || isUpper(s[i]), lower || isLower(s[i])
+		upper = upper || isUpper(s[i])
+		lower = lower || isLower(s[i])
 	}
 	return upper && lower
 }

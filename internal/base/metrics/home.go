@@ -18,11 +18,17 @@ import (
 func (m *Metrics) ForHome() (home *Metrics, release func()) {
 	h := *m
 	s := &scope{}
-	h.Log, h.Cleaner, h.Cold = split(s, m.Log), split(s, m.Cleaner), split(s, m.Cold)
-	h.Producers, h.Partitions = split(s, m.Producers), split(s, m.Partitions)
-	h.Groups, h.Transactions = split(s, m.Groups), split(s, m.Transactions)
-	h.Groups.Cold, h.Share = split(s, m.Groups.Cold), split(s, m.Share)
-	h.Sources, h.Lag = m.Sources.all.add(s), m.Lag.all.add(s)
+	h.Log = split(s, m.Log)
+	h.Cleaner = split(s, m.Cleaner)
+	h.Cold = split(s, m.Cold)
+	h.Producers = split(s, m.Producers)
+	h.Partitions = split(s, m.Partitions)
+	h.Groups = split(s, m.Groups)
+	h.Transactions = split(s, m.Transactions)
+	h.Groups.Cold = split(s, m.Groups.Cold)
+	h.Share = split(s, m.Share)
+	h.Sources = m.Sources.all.add(s)
+	h.Lag = m.Lag.all.add(s)
 	h.volume = m.volumes.onDemand(s)
 	return &h, s.release
 }

@@ -189,7 +189,7 @@ func (a *allLags) combine() (groups []*GroupLag, omitted int) {
 			continue
 		}
 		limit = s.GroupsMax
-		omitted = omitted + s.Omitted
+		omitted += s.Omitted
 		for i := range s.Groups {
 			g := &s.Groups[i]
 			if !seen[g.Name] {

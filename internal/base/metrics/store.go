@@ -75,7 +75,8 @@ func NewStore() *Store {
 	s.Bucket = newBucket()
 	s.all = append(s.all, s.Bucket.states, s.Bucket.wait)
 	for r := range storeRequests {
-		s.seconds[r], s.failures[r] = requests.WithLabelValues(r.String()), failures.WithLabelValues(r.String())
+		s.seconds[r] = requests.WithLabelValues(r.String())
+		s.failures[r] = failures.WithLabelValues(r.String())
 	}
 	return s
 }

@@ -78,7 +78,7 @@ func sumTerms(text string) (total float64, ok bool) {
 		if err != nil || len(units) == 0 {
 			return 0, false
 		}
-		total = total + n*float64(units[0].length.Milliseconds())
+		total += n * float64(units[0].length.Milliseconds())
 		units = units[1:]
 		text = text[len(m[0]):]
 	}

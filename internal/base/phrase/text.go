@@ -7,7 +7,8 @@ import (
 
 // Moment formats t as in "13:38 UTC". It adds the date and the year only if they differ from those of now.
 func Moment(t, now time.Time) string {
-	t, now = t.UTC(), now.UTC()
+	t = t.UTC()
+	now = now.UTC()
 	switch {
 	case t.Year() != now.Year():
 		return clock(t, "2 Jan 2006 15:04")

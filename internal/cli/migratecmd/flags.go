@@ -149,7 +149,8 @@ func (m *migration) addChoices(p *pflag.FlagSet, r *migrate.Request) (err error)
 		}
 		return &meaning
 	}
-	r.ACLs, r.Quotas = given("no-acls", m.noACLs, !m.noACLs), given("no-quotas", m.noQuotas, !m.noQuotas)
+	r.ACLs = given("no-acls", m.noACLs, !m.noACLs)
+	r.Quotas = given("no-quotas", m.noQuotas, !m.noQuotas)
 	r.Standby = given("standby", m.standby, m.standby)
 	r.Groups, err = m.patternsOf("--groups", m.groupNames)
 	return err

@@ -212,7 +212,8 @@ func (p migrationReport) columns() (heading []string, cells func(migrate.Topic) 
 		written := "-"
 		switch t.State {
 		case migrate.Copying:
-			rate, left = phrase.Bytes(t.BytesPerSecond)+"/s", formatKnown(t.SecondsLeft, timeLeft)
+			rate = phrase.Bytes(t.BytesPerSecond) + "/s"
+			left = formatKnown(t.SecondsLeft, timeLeft)
 		case migrate.Finished:
 			if !t.Backup {
 				written = formatKnown(t.WrittenToSource, phrase.Exact)

@@ -57,7 +57,8 @@ func (s *Settings) exportIAM(m *iam, settings, secrets map[string]string) error 
 	if err != nil {
 		return fmt.Errorf("%s: %w", IAMFailed, err)
 	}
-	secrets[ownAWSKey], secrets[ownAWSSecret] = value.AccessKeyID, value.SecretAccessKey
+	secrets[ownAWSKey] = value.AccessKeyID
+	secrets[ownAWSSecret] = value.SecretAccessKey
 	put(secrets, ownAWSToken, value.SessionToken)
 	if value.CanExpire {
 		s.expiry = value.Expires
@@ -79,7 +80,8 @@ func (s *Settings) portableIAM(mechanism string) (*iam, error) {
 	if err := s.policy.CheckAWS(s.Brokers, s.values); err != nil {
 		return nil, err
 	}
-	m.policy, m.region = &s.policy, cmp.Or(m.region, awsauth.EnvironmentRegion())
+	m.policy = &s.policy
+	m.region = cmp.Or(m.region, awsauth.EnvironmentRegion())
 	if s.values[keyAWSRole] == "" {
 		return m, nil
 	}

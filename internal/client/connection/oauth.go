@@ -65,7 +65,8 @@ func (s *Settings) bearer(pass string, login userfile.JAAS) (*bearer, error) {
 	}
 	b := &bearer{extensions: extensions}
 	if text, key := s.givenToken(pass); text != "" {
-		b.source, b.from = fixedToken(newToken(text)), s.origin(key)
+		b.source = fixedToken(newToken(text))
+		b.from = s.origin(key)
 		if s.portable {
 			b.from = "the migrate command"
 		}
@@ -96,7 +97,8 @@ func (s *Settings) bearer(pass string, login userfile.JAAS) (*bearer, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.source, b.from = newTokenCache(e.fetch), "the endpoint "+shownURL(u)
+	b.source = newTokenCache(e.fetch)
+	b.from = "the endpoint " + shownURL(u)
 	return b, nil
 }
 

@@ -60,7 +60,9 @@ func unsecuredTokens(options map[string]string) (tokenSource, error) {
 	}
 	return newTokenCache(func(context.Context) (token, error) {
 		now := time.Now().Unix()
-		claims["iat"], claims["exp"] = now, now+lifetime // The cache runs one fetch at a time.
+		// The cache runs one fetch at a time.
+		claims["iat"] = now
+		claims["exp"] = now + lifetime
 		payload, err := json.Marshal(claims)
 		encode := base64.RawURLEncoding.EncodeToString
 		return newToken(encode([]byte(`{"alg":"none"}`)) + "." + encode(payload) + "."), err

@@ -44,7 +44,9 @@ func (t *Topic) encodingOf(r *kgo.Record, key, clipped bool) Encoding {
 	part := schema.Part{Topic: t.name, Message: t.message, Headers: r.Headers}
 	data := r.Value
 	if key {
-		part.Key, part.Message, data = true, "", r.Key
+		part.Key = true
+		part.Message = ""
+		data = r.Key
 	}
 	if data == nil {
 		return Encoding{Kind: kindNull}

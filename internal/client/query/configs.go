@@ -126,7 +126,8 @@ func (c *Client) describeConfigs(
 			configs = append(configs, Config{config, own || pinned, pinned, resp.Version < 3})
 		}
 		slices.SortFunc(configs, func(a, b Config) int { return strings.Compare(a.Name, b.Name) })
-		out[r.ResourceName], errs[r.ResourceName] = configs, codeError(r.ErrorCode, r.ErrorMessage)
+		out[r.ResourceName] = configs
+		errs[r.ResourceName] = codeError(r.ErrorCode, r.ErrorMessage)
 	}
 	return out, errs, nil
 }

@@ -61,7 +61,7 @@ func (c *Client) Last(
 		switch {
 		case c.seen > n: // Too many records were found. Reread the oldest range to locate the first one needed.
 			c.next = c.from
-			c.seen = c.seen - n
+			c.seen -= n
 			r.cursors = append(r.cursors, c)
 		case c.seen < n && c.partial:
 			return nil, fmt.Errorf("partition %d: found only %d records after searching back to offset %d; stopped after skipping %d markers and aborted records",
@@ -89,7 +89,8 @@ func (c *Client) Exhausted(
 	r.reader = reader{c: c, ignoreOutcomes: uncommitted, bytesEach: 1 << 20, problem: func(err error) { problem = err }}
 	r.record = func(record *kgo.Record, outcome Outcome) bool {
 		if r.shows(outcome) {
-			hasRecord[record.Partition], cursors[record.Partition].end = true, record.Offset
+			hasRecord[record.Partition] = true
+			cursors[record.Partition].end = record.Offset
 		}
 		return true
 	}
@@ -122,7 +123,8 @@ func (c *Client) Exhausted(
 // read of the newest records starts near the end of each partition; the second argument is the distance from the end,
 // in offsets.
 func (r *reading) track(each, window int64) {
-	r.each, r.all = each, make(map[int32]*cursor, len(r.cursors))
+	r.each = each
+	r.all = make(map[int32]*cursor, len(r.cursors))
 	for _, c := range r.cursors {
 		c.start = c.next
 		c.top = c.end
@@ -130,7 +132,8 @@ func (r *reading) track(each, window int64) {
 			c.next = c.end - window
 			c.partial = true
 		}
-		c.from, r.all[c.partition] = c.next, c
+		c.from = c.next
+		r.all[c.partition] = c
 	}
 }
 

@@ -117,7 +117,8 @@ func (c *Client) readSummaries(ctx context.Context, topics []*Topic) (supported 
 			for i := 0; err == nil && i < len(resp.Topics); i++ {
 				field, found := fields.Tagged(&resp.Topics[i].UnknownTags, summary.Tag)
 				if t := named[resp.Topics[i].Topic]; found && t != nil {
-					supported, err = true, summary.Each(field, t.applySummary)
+					supported = true
+					err = summary.Each(field, t.applySummary)
 				}
 			}
 			failed[leader] = err
@@ -129,7 +130,10 @@ func (c *Client) readSummaries(ctx context.Context, topics []*Topic) (supported 
 
 func (t *Topic) applySummary(s summary.Partition) {
 	if p := t.partition(s.Index); p != nil {
-		p.Start, p.End, p.Bytes, p.blocked = s.Start, s.End, s.Bytes, s.End-s.Stable
+		p.Start = s.Start
+		p.End = s.End
+		p.Bytes = s.Bytes
+		p.blocked = s.End - s.Stable
 	}
 }
 
@@ -192,10 +196,10 @@ func (b *positionBudget) each(groups []*GroupDetail, batchMax int, examine func(
 		n := min(len(groups), b.room(), batchMax)
 		examine(groups[:n])
 		for _, d := range groups[:n] {
-			b.spent = b.spent + len(d.Positions)
+			b.spent += len(d.Positions)
 			b.largest = max(b.largest, len(d.Positions))
 		}
-		b.groups = b.groups + n
+		b.groups += n
 		groups = groups[n:]
 	}
 	for _, d := range groups {

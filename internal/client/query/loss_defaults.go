@@ -267,7 +267,7 @@ func (c *Client) findAffected(
 		configs, errs, err := c.TopicConfigs(ctx, slices.Collect(maps.Keys(byName(some)))...)
 		for _, t := range some {
 			if err := cmp.Or(err, errs[t.Name]); err != nil {
-				out.Unread = out.Unread + 1
+				out.Unread++
 				out.UnreadErr = cmp.Or(out.UnreadErr, error(&TopicError{t.Name, err}))
 				continue
 			}
@@ -334,6 +334,8 @@ func (l *Loss) addCounts(other *Loss) {
 		}
 		return add(a, b)
 	}
-	l.Records, l.OldRecords = sum(l.Records, other.Records), sum(l.OldRecords, other.OldRecords)
-	l.Bytes, l.ExcessBytes = sum(l.Bytes, other.Bytes), sum(l.ExcessBytes, other.ExcessBytes)
+	l.Records = sum(l.Records, other.Records)
+	l.OldRecords = sum(l.OldRecords, other.OldRecords)
+	l.Bytes = sum(l.Bytes, other.Bytes)
+	l.ExcessBytes = sum(l.ExcessBytes, other.ExcessBytes)
 }

@@ -108,7 +108,7 @@ func (r *reader) unstableOutcomes(
 			break
 		}
 		at = after
-		read = read + len(batches)
+		read += len(batches)
 	}
 	outcome := Uncommitted
 	if at < c.highWatermark {

@@ -272,8 +272,8 @@ func (r *reading) report() error {
 			continue
 		}
 		if behind := c.highWatermark - c.next - int64(r.Limit); r.From == FromLive && r.Match == nil && behind > 0 {
-			c.next = c.next + behind
-			r.at.Skipped = r.at.Skipped + behind
+			c.next += behind
+			r.at.Skipped += behind
 		} else if r.From != FromLive {
 			left += max(c.end-c.next, 0)
 		}

@@ -108,7 +108,8 @@ const (
 // all moves.
 func Totals(moves []Move) (again, skipped int64) {
 	for _, m := range moves {
-		again, skipped = add(again, m.Again()), add(skipped, m.Skipped())
+		again = add(again, m.Again())
+		skipped = add(skipped, m.Skipped())
 	}
 	return again, skipped
 }

@@ -132,7 +132,7 @@ func (s *shareSession) fetch(ctx context.Context, limit int32, wait time.Duratio
 	if narrow || s.narrowed {
 		s.epoch = 0 // The member holds no record, so a new session loses nothing.
 	}
-	limit = limit + s.gap.offsets
+	limit += s.gap.offsets
 	s.gap = shareGap{}
 	s.narrowed = narrow
 	req := kmsg.NewPtrShareFetchRequest()

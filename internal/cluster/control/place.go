@@ -188,7 +188,8 @@ func (r *round) homes(tier int) map[uint32]int32 {
 	owners := map[uint32]int32{}
 	for _, p := range pairs {
 		if _, taken := owners[p.stripe]; !taken && slices.Contains(ids, p.id) {
-			owners[p.stripe], ids = p.id, slices.DeleteFunc(ids, func(id int32) bool { return id == p.id })
+			owners[p.stripe] = p.id
+			ids = slices.DeleteFunc(ids, func(id int32) bool { return id == p.id })
 		}
 	}
 	homes := map[uint32]int32{}

@@ -50,7 +50,8 @@ func (r returns) delay() time.Duration {
 }
 
 func (p *peer) endFitness() {
-	p.fitSince, p.returns = time.Time{}, returns{earlier: p.returns.count()}
+	p.fitSince = time.Time{}
+	p.returns = returns{earlier: p.returns.count()}
 }
 
 // returnsTo reports whether a volume is on its way to a broker in a better rack.

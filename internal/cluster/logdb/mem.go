@@ -61,7 +61,9 @@ func (m *Mem) Server() (Server, bool) {
 func (m *Mem) SetFaults(every int, seed uint64, late time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.faults, m.late, m.random = every, late, rand.New(rand.NewPCG(seed, 0))
+	m.faults = every
+	m.late = late
+	m.random = rand.New(rand.NewPCG(seed, 0))
 }
 
 // SetError makes all requests fail with err. nil ends the outage.
@@ -83,7 +85,9 @@ func (m *Mem) Restore(from *Mem) {
 	from = from.Clone()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.rows, m.table, m.server = from.rows, from.table, from.server.After(m.server)
+	m.rows = from.rows
+	m.table = from.table
+	m.server = from.server.After(m.server)
 }
 
 // Data returns the data of all rows, in no particular order.

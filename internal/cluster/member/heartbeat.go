@@ -171,7 +171,9 @@ func (m *member) nextEntry() []byte {
 	}
 	m.beat++
 	e := m.o.Describe()
-	e.Formats, e.Level, e.Fitness = versions.LevelMax, m.view.Level(), cmp.Or(e.Fitness, &Fitness{})
+	e.Formats = versions.LevelMax
+	e.Level = m.view.Level()
+	e.Fitness = cmp.Or(e.Fitness, &Fitness{})
 	m.mu.Lock()
 	e.Format = formatVersion
 	e.ID = m.id

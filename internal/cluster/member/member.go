@@ -369,8 +369,12 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	defer cancel()
 	o := m.o.Volume
 	epoch := int32(0)
-	o.Store, o.Local, o.Dir, o.Logger = m.o.Store, disk.NewUnsynced(m.o.Local), VolumeDir(m.dir.path, 0), m.o.Logger
-	o.Level, o.Replace = m.o.Level, m.replaceOnly(owner)
+	o.Store = m.o.Store
+	o.Local = disk.NewUnsynced(m.o.Local)
+	o.Dir = VolumeDir(m.dir.path, 0)
+	o.Logger = m.o.Logger
+	o.Level = m.o.Level
+	o.Replace = m.replaceOnly(owner)
 	var raise atomic.Bool
 	o.Advise = func() (a volume.Advice) {
 		if m.o.Volume.Advise != nil {

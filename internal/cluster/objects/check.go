@@ -153,7 +153,7 @@ func (c *checker) race(ctx context.Context, name string) (winner []byte, err err
 	for i, err := range fanout.All(checkCreates, checkCreates, create) {
 		if err == nil {
 			winner = content(i)
-			winners = winners + 1
+			winners++
 		} else if !errors.Is(err, fs.ErrExist) {
 			return nil, err
 		}

@@ -92,7 +92,7 @@ func (o *Observer) StuckCreate() (s Stuck, err error) {
 	oldest := time.Now()
 	for name, f := range o.mu.creates.failed {
 		s.Bytes = max(s.Bytes, f.bytes)
-		s.Total = s.Total + f.bytes
+		s.Total += f.bytes
 		// The choice must be stable, because other brokers start their probes anew when the directory changes.
 		if f.isStuck() && cmp.Or(f.first.Compare(oldest), cmp.Compare(path.Dir(name), s.Dir)) < 0 {
 			oldest = f.first

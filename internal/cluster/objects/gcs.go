@@ -79,7 +79,8 @@ func NewGCS(location string) (*GCS, error) {
 	}
 	host := os.Getenv(gcsEmulatorVariable)
 	if host == "" {
-		s.endpoint, s.tokens = gcsEndpoint, newTokens(loadGoogleToken)
+		s.endpoint = gcsEndpoint
+		s.tokens = newTokens(loadGoogleToken)
 		return s, nil
 	}
 	if !strings.Contains(host, "://") {

@@ -99,7 +99,9 @@ func readRange(at string, resp *http.Response, off, n int64) ([]byte, error) {
 	if isPartial(resp) {
 		_, err = checkPartial(at, resp, int64(len(data)), off, n)
 	} else {
-		data, err = data[min(off, int64(len(data))):], checkWhole(at, resp) // a server may ignore a range
+		// a server may ignore a range
+		data = data[min(off, int64(len(data))):]
+		err = checkWhole(at, resp)
 	}
 	if err != nil {
 		return nil, err

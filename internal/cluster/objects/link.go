@@ -103,7 +103,9 @@ func (t *transfer) progress(n int) {
 
 func (t *transfer) progressLocked(n int) {
 	now := time.Now()
-	t.bytes, t.silence, t.moved = t.bytes+int64(n), max(t.silence, now.Sub(t.moved)), now
+	t.bytes += int64(n)
+	t.silence = max(t.silence, now.Sub(t.moved))
+	t.moved = now
 	if t.isLarge() {
 		t.link.moved = now
 	}
@@ -125,7 +127,8 @@ func (t *transfer) end(succeeded bool) {
 	c.silence = (c.silence + t.silence) / 2
 	c.limit = c.limit / 2
 	if t.isLarge() {
-		l.finished, l.speed = t.moved, float64(t.size())/max(t.moved.Sub(t.began), time.Microsecond).Seconds()
+		l.finished = t.moved
+		l.speed = float64(t.size()) / max(t.moved.Sub(t.began), time.Microsecond).Seconds()
 	}
 }
 

@@ -48,7 +48,9 @@ func NewMem() *Mem {
 func (m *Mem) SetFaults(every int, seed uint64, late time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.late, m.mu.faults, m.mu.random = late, every, rand.New(rand.NewPCG(seed, 0))
+	m.late = late
+	m.mu.faults = every
+	m.mu.random = rand.New(rand.NewPCG(seed, 0))
 }
 
 // Clone returns a copy of the store with faults disabled.

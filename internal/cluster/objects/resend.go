@@ -127,8 +127,8 @@ func (r *race) start(ctx context.Context) *requestCopy {
 	c := &requestCopy{transfer: r.link.begin(r.size)}
 	ctx, c.cancel = context.WithCancel(withProgress(ctx, c.progress))
 	r.live = append(r.live, c)
-	r.running = r.running + 1
-	r.started = r.started + 1
+	r.running++
+	r.started++
 	r.next = c.began.Add(min(resendMin<<min(max(r.started-2, 0), 8), resendMax))
 	do := r.do
 	done := r.done

@@ -422,7 +422,9 @@ func (s *S3) deleteObjects(ctx context.Context, names []string) (failed []keyErr
 	}
 	for _, e := range result.Error {
 		if e.Code != "NoSuchKey" {
-			e.status, e.bucket, e.at = http.StatusOK, s.bucket, s.addresses.current()
+			e.status = http.StatusOK
+			e.bucket = s.bucket
+			e.at = s.addresses.current()
 			failed = append(failed, e)
 		}
 	}

@@ -78,14 +78,14 @@ func (r *uploadReader) Read(p []byte) (int, error) {
 	n := 0
 	for r.part < len(r.parts) && n < len(p) {
 		if rest := r.parts[r.part][r.off:]; len(rest) == 0 {
-			r.part = r.part + 1
+			r.part++
 			r.off = 0
 		} else if r.released {
 			return 0, context.Canceled
 		} else {
 			copied := copy(p[n:], rest)
-			n = n + copied
-			r.off = r.off + copied
+			n += copied
+			r.off += copied
 		}
 	}
 	if n == 0 && r.part == len(r.parts) {

@@ -93,14 +93,14 @@ func (m *Mux) admit(name string, bytes int64) (h handler, done func(), err error
 	if err != nil {
 		return h, nil, notSent(err)
 	}
-	r.calls = r.calls + 1
-	r.bytes = r.bytes + bytes
+	r.calls++
+	r.bytes += bytes
 	m.running.Add(1)
 	return r.handler, func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		r.calls = r.calls - 1
-		r.bytes = r.bytes - bytes
+		r.calls--
+		r.bytes -= bytes
 		m.running.Done()
 	}, nil
 }

@@ -69,10 +69,13 @@ func respond(w http.ResponseWriter, timeout time.Duration, body []byte, err erro
 	status := http.StatusOK
 	contentType := "application/json"
 	if err != nil {
-		status, contentType, body = statusFailed, "text/plain", []byte(errorText(err))
+		status = statusFailed
+		contentType = "text/plain"
+		body = []byte(errorText(err))
 	}
 	if errors.Is(err, ErrNotSent) {
-		status, body = statusNotSent, []byte(strings.TrimPrefix(string(body), ErrNotSent.Error()+": "))
+		status = statusNotSent
+		body = []byte(strings.TrimPrefix(string(body), ErrNotSent.Error()+": "))
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(timeout))
 	w.Header().Set("Content-Type", contentType)

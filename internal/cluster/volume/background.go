@@ -48,7 +48,7 @@ func (b *changeSet) rowData() (data []byte) {
 			part := b.changes.parts[at/partBytes][at%partBytes:]
 			part = part[:min(int64(len(part)), s.from-at)]
 			data = append(data, part...)
-			at = at + int64(len(part))
+			at += int64(len(part))
 		}
 		at = s.to
 	}

@@ -24,7 +24,7 @@ func (v *Volume) enqueue(t *tail, b changeSet, urgent bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	t.last = b.row
-	t.bytes = t.bytes + b.changes.bytes
+	t.bytes += b.changes.bytes
 	// A quarter of the limit leaves room for rows during the upload.
 	urgent = urgent || t.bytes-t.uploading >= min(bundleBytes, v.tailLimit()/4)
 	t.queue = append(t.queue, queued{b, time.Now(), urgent})
@@ -173,7 +173,7 @@ func (v *Volume) bundle(t *tail, commits []queued) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	t.queue = slices.Delete(t.queue, 0, len(commits))
-	t.bytes = t.bytes - b.changes.bytes
+	t.bytes -= b.changes.bytes
 	t.bundled = b.row
 	t.uploading = 0
 	t.forgetScratchLocked(b.count)

@@ -82,8 +82,8 @@ func (v *Volume) evict() {
 	saved := int64(0)
 	unsaved := int64(0)
 	for _, c := range all {
-		saved = saved + c.saved
-		unsaved = unsaved + c.unsaved
+		saved += c.saved
+		unsaved += c.unsaved
 	}
 	limit := v.cacheLimit(saved + unsaved)
 	if saved <= limit {

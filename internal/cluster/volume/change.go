@@ -95,7 +95,7 @@ func (b *changeBuffer) write(p []byte) {
 func (b *changeBuffer) join(other changeBuffer) {
 	if len(other.parts) > 1 {
 		b.parts = append(b.parts, other.parts...)
-		b.bytes = b.bytes + other.bytes
+		b.bytes += other.bytes
 	} else if other.bytes > 0 {
 		b.write(other.parts[0])
 	}
@@ -138,13 +138,18 @@ func eachChange(b []byte, do func(*change) error) error {
 		r.b = r.b[1:]
 		switch c.kind {
 		case kindCreate:
-			c.id, c.name = r.number(), string(r.bytes())
+			c.id = r.number()
+			c.name = string(r.bytes())
 		case kindWrite:
-			c.id, c.at, c.data = r.number(), int64(r.number()), r.bytes()
+			c.id = r.number()
+			c.at = int64(r.number())
+			c.data = r.bytes()
 		case kindTruncate:
-			c.id, c.at = r.number(), int64(r.number())
+			c.id = r.number()
+			c.at = int64(r.number())
 		case kindRename:
-			c.name, c.to = string(r.bytes()), string(r.bytes())
+			c.name = string(r.bytes())
+			c.to = string(r.bytes())
 		case kindRemove, kindTree, kindMkdir:
 			c.name = string(r.bytes())
 		default:

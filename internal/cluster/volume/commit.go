@@ -208,7 +208,7 @@ func (v *Volume) commit() (owned bool) {
 	v.mu.confirmations = nil
 	v.mu.ready = nil
 	syncs := v.mu.gather.startCommit()
-	v.mu.bytes = v.mu.bytes + b.changes.bytes
+	v.mu.bytes += b.changes.bytes
 	v.mu.started = b.count
 	write := v.appendToLog
 	if t := v.tail.Load(); t != nil {
@@ -241,7 +241,8 @@ func (v *Volume) commit() (owned bool) {
 // appendToLog writes a commit to the log in the store, and then adopts and starts its checkpoints.
 func (v *Volume) appendToLog(b changeSet) error {
 	h := &v.log.head // After a failure, the volume writes no other header.
-	h.Format, h.Void = int(v.level.Load()), v.voidSequences()
+	h.Format = int(v.level.Load())
+	h.Void = v.voidSequences()
 	if b.closes != nil {
 		v.closeHead(&b, b.closes)
 	}

@@ -164,7 +164,8 @@ func (s *sweeper) readNeeds(number uint32, position uint64, d *descendant) error
 		names = append(names, v.ownObjects(b.Files[i].Pieces)...)
 	}
 	for i, p := range lists {
-		d.lists[p], names = listed[i], append(names, listed[i]...)
+		d.lists[p] = listed[i]
+		names = append(names, listed[i]...)
 	}
 	for _, name := range names {
 		d.needs[name] = true

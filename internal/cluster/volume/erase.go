@@ -143,7 +143,9 @@ func (v *Volume) eraseLoop(due time.Time) {
 		problem := ""
 		if err != nil {
 			v.o.Logger.Warn("failed to erase deleted records from the store; will retry", "error", err)
-			problem, due, retry = err.Error(), time.Now().Add(retry), min(2*retry, period, roundRetryMax)
+			problem = err.Error()
+			due = time.Now().Add(retry)
+			retry = min(2*retry, period, roundRetryMax)
 		} else {
 			retry = pause
 		}
@@ -278,7 +280,8 @@ func (v *Volume) uses(b *base) (map[string]*objectUse, error) {
 			u = &objectUse{checksums: p.Block > 0}
 			uses[p.Object] = u
 		}
-		u.bytes, u.end = u.bytes+p.stored().bytes(), max(u.end, p.stored().to)
+		u.bytes += p.stored().bytes()
+		u.end = max(u.end, p.stored().to)
 		u.sliced = u.sliced || p.Skip > 0 || p.Rest > 0
 	})
 	return uses, err

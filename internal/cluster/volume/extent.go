@@ -61,7 +61,8 @@ func (x *extents) run(s span, buf []extent) []extent {
 		if n == len(buf) || e.from > s.from || e.from >= s.to {
 			break
 		}
-		buf[n], s.from = e, e.to()
+		buf[n] = e
+		s.from = e.to()
 		n++
 	}
 	return buf[:n]
@@ -106,7 +107,7 @@ func (x *extents) put(from int64, data []byte) {
 	for at, rest := from, data; len(rest) > 0; {
 		n := min(int64(len(rest)), blockBytes-at%blockBytes)
 		added = append(added, newExtent(at, rest[:n]))
-		at = at + n
+		at += n
 		rest = rest[n:]
 	}
 	i := x.drop(span{from, from + int64(len(data))})

@@ -100,7 +100,8 @@ func (f *file) applyLocked(c *change) {
 		return
 	}
 	f.local.putZeros(span{f.size, c.at})
-	f.low, f.modified = min(f.low, c.at), time.Now().UnixNano()
+	f.low = min(f.low, c.at)
+	f.modified = time.Now().UnixNano()
 	if c.kind == kindTruncate {
 		f.local.drop(span{c.at, math.MaxInt64})
 		f.size = c.at

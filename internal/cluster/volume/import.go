@@ -54,7 +54,9 @@ func ImportAll(
 		}
 		for n := uint32(1); n < count && err == nil; n++ {
 			other := o
-			other.Number, other.Level, other.Dir = n, first.Level(), fmt.Sprintf("%s-%d", o.Dir, n)
+			other.Number = n
+			other.Level = first.Level()
+			other.Dir = fmt.Sprintf("%s-%d", o.Dir, n)
 			// An import that another has replaced must not clear that one's volumes.
 			other.Replace = func(int32) error { return first.ConfirmOwnership(ctx) }
 			err = importVolume(ctx, other, func(v *Volume) error { return fill(n, v.FS(), other.Dir) })

@@ -70,7 +70,8 @@ func (v *Volume) load(ctx context.Context, rows []logdb.Row) (err error) {
 // restore fills the table from a checkpoint. It creates nothing on the local disk; see local.go.
 func (v *Volume) restore(b *base) {
 	t, now := v.mu.t, time.Now().UnixNano()
-	t.files, t.names = make(map[uint64]*file, len(b.Files)), make(map[string]*file, len(b.Files))
+	t.files = make(map[uint64]*file, len(b.Files))
+	t.names = make(map[string]*file, len(b.Files))
 	for _, dir := range b.Dirs {
 		t.mkdir(dir)
 	}

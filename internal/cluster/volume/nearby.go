@@ -54,7 +54,9 @@ func (c *nearbyCache) add(object string, from int64, data []byte, bytesMax int64
 		c.byObject = map[string][]*heldRange{}
 	}
 	r := &heldRange{objectRange{object, span{from, from + int64(len(data))}}, data}
-	c.byObject[object], c.order, c.bytes = append(c.byObject[object], r), append(c.order, r), c.bytes+r.bytes()
+	c.byObject[object] = append(c.byObject[object], r)
+	c.order = append(c.order, r)
+	c.bytes += r.bytes()
 	for c.bytes > bytesMax {
 		c.dropLocked(c.order[0])
 	}
@@ -69,7 +71,8 @@ func (c *nearbyCache) dropLocked(r *heldRange) {
 	if len(c.byObject[r.object]) == 0 {
 		delete(c.byObject, r.object)
 	}
-	c.order, c.bytes = slices.DeleteFunc(c.order, isIt), c.bytes-r.bytes()
+	c.order = slices.DeleteFunc(c.order, isIt)
+	c.bytes -= r.bytes()
 }
 
 // keep drops all ranges once they have been unused for nearbyIdleMax. Until its first call, they do not expire.

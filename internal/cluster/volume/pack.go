@@ -81,10 +81,11 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 				if v.o.Level >= versions.PackChecksums.Level() {
 					added.Block = storedBlockBytes
 				}
-				last.ranges, last.stored = append(last.ranges, packRange{added, s.file, run.from}), added.stored().to
+				last.ranges = append(last.ranges, packRange{added, s.file, run.from})
+				last.stored = added.stored().to
 				pieces = append(pieces, added)
-				last.bytes = last.bytes + n
-				run.from = run.from + n
+				last.bytes += n
+				run.from += n
 			}
 		}
 		s.Pieces = pieces

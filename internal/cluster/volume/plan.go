@@ -123,7 +123,8 @@ func (v *Volume) planMerges(b *base, budget int64, mergeable func(piece) bool) {
 				break
 			}
 			bytes += p.Bytes
-			m.pieces, m.cost = m.pieces+1, m.cost+s.cost(p, s.Size-bytes)
+			m.pieces++
+			m.cost += s.cost(p, s.Size-bytes)
 		}
 		enough := mergePieces
 		tiny := int64(tinyMergeBytes)
@@ -157,7 +158,7 @@ func (v *Volume) planMoves(b *base, budget int64, sparse []string) {
 	chosen := map[string]bool{}
 	for _, object := range sparse {
 		if budget > 0 {
-			budget = budget - costs[object]
+			budget -= costs[object]
 			chosen[object] = true
 		}
 	}

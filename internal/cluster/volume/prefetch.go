@@ -104,7 +104,9 @@ func (v *Volume) startDownloads(request context.Context, f *file, s span, ahead 
 			if ds.byFile == nil {
 				ds.byFile = map[*file][]*download{}
 			}
-			ds.byFile[f], ds.queue, ds.count = append(ds.byFile[f], d), append(ds.queue, d), ds.count+1
+			ds.byFile[f] = append(ds.byFile[f], d)
+			ds.queue = append(ds.queue, d)
+			ds.count++
 			ds.admitLocked(limit)
 			go v.runDownload(life, request, d)
 			presence = disk.Requested
@@ -146,7 +148,8 @@ func (ds *downloads) startLocked(d *download) {
 		ds.queue = slices.Delete(ds.queue, i, i+1)
 		d.started = true
 		d.running = true
-		ds.running, ds.bytes = ds.running+1, ds.bytes+d.bytes()
+		ds.running++
+		ds.bytes += d.bytes()
 		close(d.start)
 	}
 }
@@ -166,7 +169,8 @@ func (v *Volume) runDownload(life, request context.Context, d *download) {
 	ds := &v.downloads
 	ds.mu.Lock()
 	if d.running {
-		d.running, ds.running = false, ds.running-1
+		d.running = false
+		ds.running--
 	}
 	ds.queue = slices.DeleteFunc(ds.queue, func(other *download) bool { return other == d })
 	ds.admitLocked(v.downloadLimit())

@@ -95,7 +95,9 @@ func (t *table) shrink() {
 	if t.peak < shrinkFilesMin || len(t.files)*shrinkFactor > t.peak {
 		return
 	}
-	t.files, t.names, t.peak = maps.Collect(maps.All(t.files)), maps.Collect(maps.All(t.names)), len(t.files)
+	t.files = maps.Collect(maps.All(t.files))
+	t.names = maps.Collect(maps.All(t.names))
+	t.peak = len(t.files)
 	for dir, entries := range t.dirs {
 		t.dirs[dir] = maps.Collect(maps.All(entries))
 	}

@@ -204,7 +204,7 @@ func (v *Volume) rowsAfterFalseBundle(ctx context.Context, bundle entry) ([]logd
 	for i, row := range rows {
 		switch {
 		case row.Epoch >= bundle.head.Epoch: // Its owner has worked on a directory that lacked the skipped rows.
-			dropped = dropped + len(row.Data)
+			dropped += len(row.Data)
 			rows[i].Data = nil
 		case len(held) == 0:
 		case bytes.HasPrefix(held, row.Data):

@@ -79,7 +79,8 @@ func parseConditions(text string) (out []condition) {
 			}
 			c.value = fold(nil, []byte(strings.TrimSpace(text[:end])), false)
 		}
-		c.clue, c.number = c.value, appendNumber(nil, c.value)
+		c.clue = c.value
+		c.number = appendNumber(nil, c.value)
 		if c.number != nil { // It has many spellings, so only the name is certain to occur.
 			c.clue = c.path[bytes.LastIndexByte(c.path, '.')+1:]
 		}

@@ -83,7 +83,8 @@ func (c *Coordinator) readStarts(ctx context.Context, id string, topic [16]byte,
 	var partitions []int32
 	for i, start := range starts {
 		if start.Offset == group.StartUnknown {
-			unknown, partitions = append(unknown, &starts[i]), append(partitions, start.Partition)
+			unknown = append(unknown, &starts[i])
+			partitions = append(partitions, start.Partition)
 		}
 	}
 	if len(unknown) == 0 {

@@ -209,7 +209,8 @@ func (c *Coordinator) addOffsets(num uint64, id string, p *Positions, topics gro
 
 // addGroup adds the members of a group, their subscriptions, and the topics of a share group.
 func (p *Positions) addGroup(g *group.Group, topics group.Topics, sizeMax int) error {
-	p.Type, p.Members = g.Listing().Type, g.MembersCount()
+	p.Type = g.Listing().Type
+	p.Members = g.MembersCount()
 	assigned, isShare := g.ShareAssigned()
 	if isShare {
 		p.Share = true

@@ -54,7 +54,8 @@ func (c *Coordinator) StreamsHeartbeat(ctx context.Context, req *kmsg.StreamsGro
 
 func streamsRefusal(req *kmsg.StreamsGroupHeartbeatRequest, err error) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.StreamsGroupHeartbeatResponse)
-	resp.ErrorCode, resp.ErrorMessage = codeOf(err), new(err.Error())
+	resp.ErrorCode = codeOf(err)
+	resp.ErrorMessage = new(err.Error())
 	resp.Status = []kmsg.StreamsGroupHeartbeatResponseStatus{}
 	return resp
 }

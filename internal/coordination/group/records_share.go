@@ -116,17 +116,22 @@ func decodeShareValue(kind int16, value []byte) (*shareValue, error) {
 	var readTag func(*valueReader)
 	switch kind {
 	case keyShareMember:
-		v.rack, v.clientID, v.clientHost = b.CompactNullableString(), b.CompactString(), b.CompactString()
+		v.rack = b.CompactNullableString()
+		v.clientID = b.CompactString()
+		v.clientHost = b.CompactString()
 		v.names = sortedNames(b.strings())
 	case keyShareMetadata:
-		v.epoch, v.hash = b.Int32(), b.Int64()
+		v.epoch = b.Int32()
+		v.hash = b.Int64()
 	case keyShareTargetMetadata:
 		v.epoch = b.Int32()
-		tag, readTag = tagAssignmentMillis, func(f *valueReader) { v.millis = f.Int64() }
+		tag = tagAssignmentMillis
+		readTag = func(f *valueReader) { v.millis = f.Int64() }
 	case keyShareTargetMember:
 		v.owned = b.assignment()
 	case keyShareAssignment:
-		v.epoch, v.previous = b.Int32(), b.Int32()
+		v.epoch = b.Int32()
+		v.previous = b.Int32()
 		b.Int8() // The state is always STABLE.
 		v.owned = b.assignment()
 	case keyShareTopics:
@@ -136,7 +141,8 @@ func decodeShareValue(kind int16, value []byte) (*shareValue, error) {
 		if !again.Ok() {
 			b.Fail()
 		}
-		tag, readTag = tagDeletingGroup, func(f *valueReader) { v.deleting = f.Bool() }
+		tag = tagDeletingGroup
+		readTag = func(f *valueReader) { v.deleting = f.Bool() }
 	}
 	if readTag != nil {
 		b.tags(tag, readTag)

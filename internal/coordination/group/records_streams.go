@@ -245,7 +245,9 @@ func decodeStreamsValue(kind int16, value []byte) (*streamsValue, error) {
 	v := &streamsValue{names: map[topicID]string{}}
 	switch kind {
 	case keyStreamsMetadata:
-		v.epoch, v.hash, v.group = b.Int32(), b.Int64(), b.streamsState()
+		v.epoch = b.Int32()
+		v.hash = b.Int64()
+		v.group = b.streamsState()
 		return v, b.done(kind)
 	case keyStreamsMember:
 		v.memberData = b.streamsMember()
@@ -256,7 +258,9 @@ func decodeStreamsValue(kind int16, value []byte) (*streamsValue, error) {
 	case keyStreamsTargetMember:
 		v.owned = b.tasks(v, false)
 	case keyStreamsAssignment:
-		v.epoch, v.previous, v.state = b.Int32(), b.Int32(), memberState(b.Int8()-1)
+		v.epoch = b.Int32()
+		v.previous = b.Int32()
+		v.state = memberState(b.Int8() - 1)
 		if v.state > stateUnreleased {
 			b.Fail()
 		}

@@ -143,7 +143,8 @@ func (c *roster) setTargets(now time.Time, members []assigned, targets []assignm
 		c.target[id] = target
 		c.record(out, as.ofMember, id, as.encode(target))
 	}
-	c.assignmentEpoch, c.assignmentMillis = c.epoch, now.UnixMilli()
+	c.assignmentEpoch = c.epoch
+	c.assignmentMillis = now.UnixMilli()
 	c.record(out, as.ofEpoch, "", encodeTargetMetadata(c.assignmentEpoch, c.assignmentMillis))
 }
 

@@ -80,7 +80,8 @@ func (g *Group) ShareHeartbeat(s *ShareStep, req *kmsg.ShareGroupHeartbeatReques
 	moved := (bumped || m.epoch != c.assignmentEpoch) && c.reconcile(s, m)
 	c.startSession(m, s.Now, g.cfg.ShareSessionTimeout)
 
-	resp.MemberEpoch, resp.HeartbeatIntervalMillis = m.epoch, int32(c.heartbeatInterval(s.Now).Milliseconds())
+	resp.MemberEpoch = m.epoch
+	resp.HeartbeatIntervalMillis = int32(c.heartbeatInterval(s.Now).Milliseconds())
 	if moved || req.SubscribedTopicNames != nil {
 		resp.Assignment = &kmsg.ShareGroupHeartbeatResponseAssignment{}
 		for _, t := range m.owned {

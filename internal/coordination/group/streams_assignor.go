@@ -70,8 +70,8 @@ func (s *evenShare) size() int {
 // record must be called when a member's tasks have grown to n.
 func (s *evenShare) record(n int) {
 	if n == s.size() {
-		s.tasks = s.tasks - n
-		s.members = s.members - 1
+		s.tasks -= n
+		s.members--
 	}
 }
 

@@ -280,7 +280,8 @@ func (h *streamsHeartbeat) retarget() *streamsStatus {
 	var members []*consumerMember
 	var ids []assigned
 	for _, id := range c.memberIDs() {
-		members, ids = append(members, c.members[id]), append(ids, assigned{id: id})
+		members = append(members, c.members[id])
+		ids = append(ids, assigned{id: id})
 	}
 	targets := assignSticky(members, c.topology, h.layout.tasks, c.standbys)
 	if h.installTargets(ids, targets) {

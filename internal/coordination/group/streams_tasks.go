@@ -101,7 +101,8 @@ func (a assignment) where(keep func(id topicID, partition int32) bool) (out assi
 		kept := topicParts{id: t.id}
 		for i, p := range t.parts {
 			if keep(t.id, p) {
-				kept.parts, kept.epochs = append(kept.parts, p), append(kept.epochs, t.epoch(i))
+				kept.parts = append(kept.parts, p)
+				kept.epochs = append(kept.epochs, t.epoch(i))
 			}
 		}
 		if len(kept.parts) > 0 {

@@ -81,12 +81,12 @@ func topologySize(spec *topologySpec) (size, topics int) {
 		s := &spec.Subtopologies[i]
 		size += topologyItemBytes + len(s.SubtopologyID)
 		for _, name := range slices.Concat(s.SourceTopics, s.RepartitionSinkTopics) {
-			size = size + len(name)
-			topics = topics + 1
+			size += len(name)
+			topics++
 		}
 		for _, info := range internalTopics(s) {
-			size = size + len(info.Topic)
-			topics = topics + 1
+			size += len(info.Topic)
+			topics++
 			for _, c := range info.Configs {
 				size += topologyItemBytes + len(c.Key) + len(c.Value)
 			}

@@ -88,7 +88,8 @@ func (t *Tracker) Deleted(deletions []*Deletion) {
 	defer t.mu.Unlock()
 	for _, d := range deletions {
 		if d != nil && t.inboxWeight < pendingWeightMax {
-			t.inbox, t.inboxWeight = append(t.inbox, d), t.inboxWeight+d.weight()
+			t.inbox = append(t.inbox, d)
+			t.inboxWeight += d.weight()
 		}
 	}
 	select {

@@ -132,7 +132,8 @@ func newMeasurement(now int64, name string, positions *coordinator.Positions, be
 		case before != nil:
 			state.subscribedAt = before.topics[t.Name].subscribedAt
 		}
-		m.state.topics[t.Name], m.queries = state, append(m.queries, q)
+		m.state.topics[t.Name] = state
+		m.queries = append(m.queries, q)
 	}
 	return m
 }

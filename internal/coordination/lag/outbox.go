@@ -47,7 +47,8 @@ func (o *Outbox) Add(ctx context.Context, to uint64, d *Deletion) {
 		o.running.Go(func() { o.drain(ctx, to) })
 	}
 	if q.weight < pendingWeightMax {
-		q.deletions, q.weight = append(q.deletions, d), q.weight+d.weight()
+		q.deletions = append(q.deletions, d)
+		q.weight += d.weight()
 	}
 }
 
@@ -80,6 +81,6 @@ func (o *Outbox) take(to uint64) []*Deletion {
 	}
 	batch := q.deletions[:n:n]
 	q.deletions = q.deletions[n:]
-	q.weight = q.weight - weight
+	q.weight -= weight
 	return batch
 }

@@ -65,7 +65,8 @@ func (t *Tracker) runPass(ctx context.Context, now time.Time) {
 		if taken.groups == 0 {
 			refused.add(c.name, p.work-workBefore)
 		}
-		used[r], total = used[r].plus(taken), total.plus(taken)
+		used[r] = used[r].plus(taken)
+		total = total.plus(taken)
 	}
 	p.flush(ctx)
 	work := t.o.Pool.update(t.claim, used, p.work)
@@ -76,7 +77,8 @@ func (t *Tracker) runPass(ctx context.Context, now time.Time) {
 		}
 	}
 	t.mu.Unlock()
-	t.counters, t.refused = p.counters, refused.carried()
+	t.counters = p.counters
+	t.refused = refused.carried()
 
 	t.nextPass = time.Now().Add(passPause(work, p.calls))
 	snapshot, expires := p.snapshot, t.nextPass.Add(snapshotGrace)

@@ -83,7 +83,8 @@ func (p *Pool) trackers() int {
 func (p *Pool) update(c *claim, used claim, work time.Duration) (total time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	*c, p.work[c] = used, work
+	*c = used
+	p.work[c] = work
 	for _, each := range p.work {
 		total += each
 	}

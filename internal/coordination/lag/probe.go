@@ -199,7 +199,8 @@ func (list *Probes) UnmarshalText(text []byte) error {
 				*numbers[i] = n
 			}
 		}
-		p.Index, p.Outcome = int32(rest[0]), Outcome(rest[1])
+		p.Index = int32(rest[0])
+		p.Outcome = Outcome(rest[1])
 		for bit, flag := range p.flags() {
 			*flag = rest[2]&(1<<bit) != 0
 		}

@@ -163,7 +163,8 @@ func (t *Tracker) Reporter(visible func(topic string) bool) func(context.Context
 		for i := range r.Topics {
 			l := t.losses.get(lossKey{name, positions.Topics[i].ID})
 			if l.records > 0 {
-				r.Topics[i].Lost, r.Topics[i].LostAt = l.records, time.UnixMilli(l.at).UTC()
+				r.Topics[i].Lost = l.records
+				r.Topics[i].LostAt = time.UnixMilli(l.at).UTC()
 			}
 			for index := range r.Topics[i].Partitions {
 				r.Topics[i].Partitions[index].HasLost = l.has(int32(index))

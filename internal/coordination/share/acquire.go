@@ -56,7 +56,7 @@ func (s *State) Horizon(cfg *Config, r *Request) int64 {
 			break
 		}
 		if x.available() {
-			left = left - 1
+			left--
 			last = i
 		}
 	}

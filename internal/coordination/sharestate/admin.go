@@ -79,7 +79,9 @@ func (m *Manager) Summary(ctx context.Context, group string, topic [16]byte, ind
 	defer q.s.Unlock()
 	summary.LeaderEpoch = q.p.LeaderEpoch()
 	if s := q.state; s != nil && s.Start() != share.Unresolved {
-		summary.Start, summary.Lag, summary.Locked = s.Start(), s.Lag(log.LogStart, log.HighWatermark), s.Locked()
+		summary.Start = s.Start()
+		summary.Lag = s.Lag(log.LogStart, log.HighWatermark)
+		summary.Locked = s.Locked()
 		summary.Finished = s.Finished()
 		if s.Waiting() > 0 {
 			summary.Letters = new(s.Waiting())

@@ -120,7 +120,9 @@ func (p *poster) next(l *lane) (q *Queue) {
 		l.workers--
 		return nil
 	}
-	q, l.due[0], l.due = l.due[0], nil, l.due[1:]
+	q = l.due[0]
+	l.due[0] = nil
+	l.due = l.due[1:]
 	return q
 }
 

@@ -184,7 +184,7 @@ func (d *draft) add(l share.Letter, original *batch.Record, reason string) error
 	r.Key = bytes.Clone(r.Key)
 	r.Value = bytes.Clone(r.Value)
 	d.records = append(d.records, r)
-	d.bytes = d.bytes + size
+	d.bytes += size
 	if reason != "" {
 		d.bare = append(d.bare, bareLetter{l.Offset, reason})
 	}

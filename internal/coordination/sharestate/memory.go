@@ -88,7 +88,9 @@ func (q *Queue) settleLocked() {
 	waiting := 0
 	blocked := 0
 	if q.state != nil {
-		bytes, locked, waiting = bytes+q.state.Bytes(), q.state.Locked(), q.state.Waiting()
+		bytes += q.state.Bytes()
+		locked = q.state.Locked()
+		waiting = q.state.Waiting()
 	}
 	if q.failure != nil {
 		blocked = waiting

@@ -120,7 +120,8 @@ func (o *orphan) note(id string, t *txn.Txn) {
 	if d.bumps {
 		epoch--
 	}
-	o.id, o.awaited = id, t.Decided() && epoch == o.Epoch && t.Holds(o.place)
+	o.id = id
+	o.awaited = t.Decided() && epoch == o.Epoch && t.Holds(o.place)
 	if o.awaited {
 		o.decisions = append(o.decisions, d)
 		o.undecided = false

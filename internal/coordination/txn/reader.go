@@ -12,8 +12,10 @@ func readValue(r *fields.Reader) (v kmsg.TxnMetadataValue, lastEpoch int16) {
 	v = kmsg.NewTxnMetadataValue()
 	v.Version = r.Int16()
 	r.Flexible = v.Version >= VersionFlexible
-	v.ProducerID, v.ProducerEpoch = r.Int64(), r.Int16()
-	v.TimeoutMillis, v.State = r.Int32(), kmsg.TransactionState(r.Int8())
+	v.ProducerID = r.Int64()
+	v.ProducerEpoch = r.Int16()
+	v.TimeoutMillis = r.Int32()
+	v.State = kmsg.TransactionState(r.Int8())
 	for n := r.ListLen(); n > 0 && r.Ok(); n-- {
 		t := kmsg.NewTxnMetadataValueTopic()
 		t.Topic = r.Text()
@@ -23,7 +25,8 @@ func readValue(r *fields.Reader) (v kmsg.TxnMetadataValue, lastEpoch int16) {
 		r.SkipTags()
 		v.Topics = append(v.Topics, t)
 	}
-	v.LastUpdateTimestamp, v.StartTimestamp = r.Int64(), r.Int64()
+	v.LastUpdateTimestamp = r.Int64()
+	v.StartTimestamp = r.Int64()
 	lastEpoch = noEpoch
 	for tag, content := range r.Tags() {
 		field := fields.NewReader(content, true)

@@ -48,7 +48,9 @@ func (t *Txn) Value(level int16) []byte {
 	v.ProducerEpoch = t.Epoch
 	v.PreviousProducerID = t.PreviousID
 	v.NextProducerID = t.NextID
-	v.TimeoutMillis, v.State, v.ClientTransactionVersion = t.TimeoutMillis, kmsg.TransactionState(t.State), t.Version
+	v.TimeoutMillis = t.TimeoutMillis
+	v.State = kmsg.TransactionState(t.State)
+	v.ClientTransactionVersion = t.Version
 	v.LastUpdateTimestamp = t.UpdateMillis
 	v.StartTimestamp = t.StartMillis
 	if t.State != Empty {

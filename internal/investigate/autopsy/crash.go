@@ -126,8 +126,8 @@ func (p *textParser) endTrace() {
 	}
 	if by := (t.signs & neighbours).first(); by != 0 {
 		p.plain.add(by)
-		l.aside = l.aside | by
-		l.asideCrashed = l.asideCrashed | by
+		l.aside |= by
+		l.asideCrashed |= by
 		return
 	}
 	p.plain.add(t.signs.first())

@@ -103,7 +103,7 @@ func (ts *timelines) add(t *timeline) {
 	}
 	i, _ := slices.BinarySearchFunc(ts.all, t, func(a, b *timeline) int { return cmp.Compare(b.count, a.count) })
 	ts.all = slices.Insert(ts.all, i, t)
-	ts.samples = ts.samples + len(t.samples)
+	ts.samples += len(t.samples)
 	for ts.samples > evidence.SamplesMax || len(ts.all) > evidence.HistoriesMax {
 		ts.remove(len(ts.all) - 1)
 	}

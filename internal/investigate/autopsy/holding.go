@@ -225,7 +225,8 @@ func (h *holding) pids(p *Producers, how string) {
 	h.PIDMin = p.PIDMin
 	h.PIDMax = p.PIDMax
 	h.PIDHow = how
-	h.First, h.Last = msTime(p.TimeMin), msTime(p.TimeMax)
+	h.First = msTime(p.TimeMin)
+	h.Last = msTime(p.TimeMax)
 }
 
 func (h *holding) fromDump(d *Dump, p *DumpPartition) {
@@ -273,11 +274,16 @@ func (d *Dump) withBatches() float64 {
 }
 
 func (h *holding) fromFiles(p *Partition, entries int64) {
-	h.Topic, h.Partition, h.segments, h.current = p.Topic, p.Partition, p.Segments, p.current()
+	h.Topic = p.Topic
+	h.Partition = p.Partition
+	h.segments = p.Segments
+	h.current = p.current()
 	if last := p.snapshot(); last != nil {
 		h.offset = last.Offset
 		if h.Entries < 0 {
-			h.Entries, h.Source, h.LowerBound = entries, "snapshot "+last.Path, !p.current()
+			h.Entries = entries
+			h.Source = "snapshot " + last.Path
+			h.LowerBound = !p.current()
 			if h.Entries != last.Entries {
 				h.Source += " and the segments after it"
 			}
@@ -286,7 +292,9 @@ func (h *holding) fromFiles(p *Partition, entries int64) {
 	}
 	if p.Segments != nil && p.Segments.Idempotent > 0 {
 		if h.Entries < 0 {
-			h.Entries, h.Source, h.LowerBound = entries, "producer ids in the segments of "+p.Dir, !p.current()
+			h.Entries = entries
+			h.Source = "producer ids in the segments of " + p.Dir
+			h.LowerBound = !p.current()
 		}
 		h.fromSegments(p.Segments)
 	}
@@ -322,9 +330,11 @@ func (h *holding) fromSegments(g *Segments) {
 		h.PIDMin = g.PIDMin
 		h.PIDMax = g.PIDMax
 		h.PIDHow = "batch headers"
-		h.First, h.Last = msTime(g.TimeMin), msTime(g.TimeMax)
+		h.First = msTime(g.TimeMin)
+		h.Last = msTime(g.TimeMax)
 	} else if g.Unsaved != [9]int64{} { // the segments contain producers that are newer than the snapshot
-		h.PIDMax, h.Last = max(h.PIDMax, g.PIDMax), msTime(max(h.Last.UnixMilli(), g.TimeMax))
+		h.PIDMax = max(h.PIDMax, g.PIDMax)
+		h.Last = msTime(max(h.Last.UnixMilli(), g.TimeMax))
 	}
 	if h.SingleUse < 0 || g.Producers >= singleLeast {
 		h.SingleUse = float64(g.began()) / float64(max(1, g.Producers))

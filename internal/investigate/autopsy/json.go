@@ -194,7 +194,9 @@ func (r *Report) document() *document {
 		},
 	}
 	if v.Onset.Known {
-		d.Births.Onset, d.Births.Before, d.Births.After = v.Onset.At, v.Onset.Before, v.Onset.After
+		d.Births.Onset = v.Onset.At
+		d.Births.Before = v.Onset.Before
+		d.Births.After = v.Onset.After
 		for _, t := range e.Metadata.topics() {
 			if slices.Contains(v.Onset.NewTopics, t.Name) {
 				d.NewTopics = append(d.NewTopics, t)

@@ -76,7 +76,7 @@ type events struct {
 func (e *events) add(ms int64) {
 	if ms > 0 {
 		e.slots.Add(ms)
-		e.count = e.count + 1
+		e.count++
 		e.first = min(cmp.Or(e.first, ms), ms)
 		e.last = max(e.last, ms)
 	}
@@ -193,7 +193,7 @@ func (l *logRange) prepend(older *logRange, finished bool) bool {
 	l.from = cmp.Or(older.from, l.from)
 	l.to = max(l.to, older.to)
 	l.cleaned = max(l.cleaned, older.cleaned)
-	l.doubtful = l.doubtful + older.doubtful
+	l.doubtful += older.doubtful
 	return true
 }
 

@@ -329,27 +329,33 @@ func (h *holding) tail() (evidence.Tail, bool) {
 		t.Bytes = g.Bytes
 		t.Future = g.Future
 		t.FutureTime = g.FutureMax
-		t.ProducersLeftOut, t.NewbornLeftOut = g.Producers, g.began()
+		t.ProducersLeftOut = g.Producers
+		t.NewbornLeftOut = g.began()
 		// The entries lack the ids that have expired.
 		n.LeastPID = g.PIDMin
 		n.MostPID = g.PIDMax
 		n.BatchesMedian = g.BatchesMedian
 		n.LifeMedian = g.LifeMedian
 		n.Transactional = g.NewTransactional
-		n.FirstTime, n.LastTime = cmp.Or(g.BornMin, g.TimeMin), leakEnd(g.BornMax, g.TimeMax)
+		n.FirstTime = cmp.Or(g.BornMin, g.TimeMin)
+		n.LastTime = leakEnd(g.BornMax, g.TimeMax)
 	case c != nil && c.Entries > 0:
 		of := func(part int64) int64 { // scales a count from the sample up to all entries
 			return int64(math.Round(float64(part) / float64(c.Entries) * float64(h.sampled)))
 		}
 		t.FirstTime = c.TimeMin
 		t.LastTime = c.TimeMax
-		t.Batches, t.Idempotent, t.Transactional = h.sampled, h.sampled, of(c.Transactional)
+		t.Batches = h.sampled
+		t.Idempotent = h.sampled
+		t.Transactional = of(c.Transactional)
 		t.Future = c.Future
 		t.FutureTime = c.FutureMax
 		t.ProducersLeftOut = h.sampled
 		t.NewbornLeftOut = int64(math.Round(h.once * float64(h.sampled)))
 		n.Transactional = min(max(of(c.OneCommit), t.NewbornLeftOut-(t.Batches-t.Transactional)), t.NewbornLeftOut)
-		n.BatchesMedian, n.FirstTime, n.LastTime = 1, c.TimeMin, leakEnd(c.onceMax, c.TimeMax)
+		n.BatchesMedian = 1
+		n.FirstTime = c.TimeMin
+		n.LastTime = leakEnd(c.onceMax, c.TimeMax)
 	default:
 		return t, false
 	}
@@ -390,7 +396,8 @@ func (r *remains) addReadings() {
 		if h.first.At.IsZero() {
 			continue
 		}
-		first.Entries, last.Entries = first.Entries+h.first.Entries, last.Entries+h.last.Entries
+		first.Entries += h.first.Entries
+		last.Entries += h.last.Entries
 		if first.At.IsZero() || h.first.At.Before(first.At) {
 			first.At = h.first.At
 		}
@@ -434,7 +441,8 @@ func (r *remains) addReadings() {
 
 // addReading adds one measurement of the broker's number of producer entries to the scan's metrics.
 func (r *remains) addReading(m evidence.BrokerMetrics, entries int64) {
-	m.Broker, m.Values = r.scan.Brokers[0].ID, map[string]float64{evidence.MetricProducerIDs: float64(entries)}
+	m.Broker = r.scan.Brokers[0].ID
+	m.Values = map[string]float64{evidence.MetricProducerIDs: float64(entries)}
 	r.scan.Metrics = append(r.scan.Metrics, m)
 	r.heap.Source = m.URL
 	r.heap.LowerBound = m.AtLeast

@@ -56,7 +56,8 @@ func (p *textParser) setAside(l logline.Line) bool {
 		sign &= neighbours // The tools call the broker's classes too.
 	}
 	if command, ok := bytes.CutPrefix(l.Text, []byte("java_command:")); ok { // in an hs_err file
-		s.signs, sign = 0, commandSign(string(command))
+		s.signs = 0
+		sign = commandSign(string(command))
 	}
 	s.add(sign)
 	indented := len(l.Text) > 0 && (l.Text[0] == ' ' || l.Text[0] == '\t')

@@ -180,7 +180,7 @@ func (r *oldReader) next(work []stretch, queue []int) (some, rest []int) {
 		default:
 			some = append(some, i)
 			taken[w.part] = true
-			bytes = bytes - w.most
+			bytes -= w.most
 		}
 	}
 	rest = queue[len(ahead)-len(later):]
@@ -194,7 +194,8 @@ func (r *oldReader) fetchOnce(
 ) (empty []int) {
 	stretches, failed := make([]stretch, len(some)), make(map[*evidence.Partition]int, len(some))
 	for n, i := range some {
-		stretches[n], failed[work[i].part] = work[i], i
+		stretches[n] = work[i]
+		failed[work[i].part] = i
 	}
 	attempt := r.aside() // An empty response is no success.
 	attempt.fetch(ctx, stretches[0].part.Leader, stretches, func(f fetched) {

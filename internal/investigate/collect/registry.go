@@ -108,7 +108,8 @@ func creatorsOf(clients []*registry.Source, topics []string) (creators []evidenc
 		}
 		at := slices.IndexFunc(usages, func(u registry.Usage) bool { return u.Source == *client })
 		if at < 0 {
-			at, usages = len(usages), append(usages, registry.Usage{Source: *client})
+			at = len(usages)
+			usages = append(usages, registry.Usage{Source: *client})
 		}
 		u := &usages[at]
 		u.IDs++
@@ -187,7 +188,8 @@ func withFirstTopic(a evidence.Attribution) evidence.Attribution {
 	a.Topic = ""
 	a.Matched = 0
 	if len(a.Topics) > 0 {
-		a.Topic, a.Matched = a.Topics[0].Topic, min(a.Topics[0].Matched, a.Inits)
+		a.Topic = a.Topics[0].Topic
+		a.Matched = min(a.Topics[0].Matched, a.Inits)
 	}
 	return a
 }
@@ -202,7 +204,7 @@ func since(before, now []evidence.Attribution) (out []evidence.Attribution) {
 		// client's counters and began counting again from zero.
 		if i >= 0 && before[i].Inits <= a.Inits {
 			old := &before[i]
-			a.Inits = a.Inits - old.Inits
+			a.Inits -= old.Inits
 			a.Seconds = max(a.Seconds-old.Seconds, 0)
 			for k := range a.Topics {
 				j := slices.IndexFunc(old.Topics, func(t evidence.TopicUse) bool {

@@ -32,8 +32,8 @@ type listedTopic struct {
 
 // add returns t with the producers of one more partition. It reorders them.
 func (t listedTopic) add(producers []listedProducer) listedTopic {
-	t.partitions = t.partitions + 1
-	t.entries = t.entries + len(producers)
+	t.partitions++
+	t.entries += len(producers)
 	slices.SortFunc(producers, func(a, b listedProducer) int { return cmp.Compare(b.ProducerID, a.ProducerID) })
 	// A producer was created before any write of a higher id in its block. That reveals old ones that rarely write.
 	block := int64(-1)

@@ -66,7 +66,7 @@ func (c *census) readHistory(ctx context.Context, s *step, maxBytes int64) {
 	for _, period := range statePeriods {
 		cursors = endAt(ctx, s, cursors, now, period.age)
 		for _, cur := range cursors {
-			cur.left = cur.left + each*period.fetches
+			cur.left += each * period.fetches
 			cur.span = bytes / max(cur.shard.recordBytes, 1)
 		}
 		c.sample(ctx, r, cursors, bytes)
@@ -137,7 +137,7 @@ func (c *census) history(shards []*shard, series int, now time.Time, life time.D
 		x.Weight += (weight/part - x.Weight) / float64(x.New+1)
 		x.From = min(x.From, ms)
 		x.To = max(x.To, ms)
-		x.New = x.New + names
+		x.New += names
 		slots[start] = x
 	}
 	for _, sh := range shards {

@@ -99,8 +99,8 @@ func (c *census) sample(ctx context.Context, r *oldReader, cursors []*cursor, by
 			}
 			w.represented = max(ends[i], w.to) - cur.next
 			cur.windows = append(cur.windows, w)
-			cur.next = cur.next + w.represented
-			cur.left = cur.left - 1
+			cur.next += w.represented
+			cur.left--
 			if cur.edges {
 				cur.span = w.to - w.from
 			}
@@ -179,7 +179,7 @@ func (c *census) decode(sh *shard, from, end int64, data []byte) window {
 				c.records++
 				if r.Offset >= from && r.Offset < end { // A batch may reach beyond the window.
 					c.addRecord(sh, r, h.MaxTimestamp, w.records < r.Offset-from)
-					w.records = w.records + 1
+					w.records++
 					w.millis = h.MaxTimestamp
 				}
 				return nil

@@ -82,7 +82,8 @@ func Of(histories ...*evidence.History) *Curve {
 		}
 		to = max(to, h.To)
 	}
-	c.From, c.To = moment(seconds(from)), moment(seconds(max(from, to)))
+	c.From = moment(seconds(from))
+	c.To = moment(seconds(max(from, to)))
 	slices.SortStableFunc(samples, func(a, b evidence.Sample) int { return cmp.Compare(a.From, b.From) })
 	c.spread(c.addSteps(samples))
 	return c.indexed()
@@ -183,7 +184,9 @@ func (c *Curve) Delayed(d time.Duration) *Curve {
 	for _, s := range c.steps {
 		s = s.delayed(d.Seconds())
 		if s.from < unix(c.To) {
-			s.to, s.first, s.last = min(s.to, unix(c.To)), min(s.first, unix(c.To)), min(s.last, unix(c.To))
+			s.to = min(s.to, unix(c.To))
+			s.first = min(s.first, unix(c.To))
+			s.last = min(s.last, unix(c.To))
 			out.steps = append(out.steps, s)
 		}
 	}
@@ -251,8 +254,8 @@ func (c *Curve) addSteps(samples []evidence.Sample) (read []float64) {
 			silent = 0
 			shares = 0
 		} else {
-			silent = silent + 1
-			shares = shares + 1/x.Weight
+			silent++
+			shares += 1 / x.Weight
 		}
 		// The differences between neighbours estimate the variance of a sample that is spread evenly. A jump in
 		// the weights only marks a change in the spacing.
@@ -281,7 +284,8 @@ func (c *Curve) spread(read []float64) {
 		a.to = a.last + gap*a.count/(a.count+b.count)
 		b.from = a.to
 		if c.isPause(i, a, b, read[i]) {
-			a.to, b.from = a.last+min(a.margin(), gap/4), b.first-min(b.margin(), gap/4)
+			a.to = a.last + min(a.margin(), gap/4)
+			b.from = b.first - min(b.margin(), gap/4)
 		}
 		a.to = max(a.to, a.from)
 		b.from = max(b.from, a.to)
@@ -319,8 +323,8 @@ func (c *Curve) isPause(i int, a, b *step, read float64) bool {
 func rateOf(steps []step) float64 {
 	var count, seen float64
 	for i := range steps {
-		count = count + steps[i].count
-		seen = seen + steps[i].seen
+		count += steps[i].count
+		seen += steps[i].seen
 	}
 	if seen < sideItemsMin {
 		return 0
@@ -353,8 +357,8 @@ func (c *Curve) indexed() *Curve {
 			c.times = append(c.times, e.at)
 			c.sums = append(c.sums, sum)
 		}
-		rate = rate + e.rate
-		open = open + e.opens
+		rate += e.rate
+		open += e.opens
 		if open == 0 {
 			rate = 0 // Rounding errors must not fill a pause.
 		}

@@ -119,7 +119,7 @@ func (c *Curve) Continued(s Shape, f *Future, last, end time.Time) (*Curve, Shap
 		if count := f.created(to, Likely) - f.created(from, Likely); count > 0 {
 			slots = append(slots, Slot{moment(start + from), moment(start + to), count})
 			s.End = moment(start + to)
-			s.Count = s.Count + count
+			s.Count += count
 		}
 	}
 	out := Total(c, OfSlots(c.To, end, slots...))

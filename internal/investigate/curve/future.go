@@ -161,7 +161,8 @@ func (p *pattern) repeatWeek(s *Shape) {
 	}
 	p.jump, p.jumped = c.newLevel(from, s.Mean)
 	p.weighJump(onset)
-	p.centre, p.ratio = (from+p.jumped)/2, c.rise(from, p.jumped, week)
+	p.centre = (from + p.jumped) / 2
+	p.ratio = c.rise(from, p.jumped, week)
 	if c.dailyRise(from, p.jumped)-1 < (p.ratio-1)/3 { // A backfill changes only a few days.
 		p.ratio = 1
 	}

@@ -45,7 +45,8 @@ type arc struct{ period, start, length float64 }
 // rhythmOf returns the period of which the leak uses the smallest share, and a phrase for it. A longer period wins a
 // close call. The last days of all steps must still follow it.
 func rhythmOf(steps, all []step) (best arc, words string) {
-	steps, all = sharp(steps), sharp(all)
+	steps = sharp(steps)
+	all = sharp(all)
 	if len(steps) == 0 {
 		return best, ""
 	}
@@ -112,8 +113,8 @@ func fold(steps []step, period float64) (r arc, fits bool) {
 		sum -= counts[i]
 	}
 	omitted := max(r.length/arcItems-r.length, 1)
-	r.start = r.start - omitted/2
-	r.length = r.length + omitted
+	r.start -= omitted / 2
+	r.length += omitted
 	return r, r.length <= arcMax*period && r.convincing(steps)
 }
 
@@ -195,7 +196,9 @@ func (r *arc) days(steps []step) string {
 	last := math.Inf(-1)
 	for at, count := range r.cycles(steps) {
 		d := moment(at).Weekday()
-		counts[d], first, last = max(counts[d], count), min(first, at), max(last, at)
+		counts[d] = max(counts[d], count)
+		first = min(first, at)
+		last = max(last, at)
 	}
 	var idle [7]bool
 	for n := 1.0; n <= 7 && first+n*day < last-hour; n++ {

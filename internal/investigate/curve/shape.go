@@ -122,8 +122,8 @@ func (c *Curve) shape(current float64, reference []step) Shape {
 		first = min(first, x.first)
 		last = max(last, x.last)
 		if !x.inferred {
-			s.Seen = s.Seen + x.seen
-			s.Samples = s.Samples + 1
+			s.Seen += x.seen
+			s.Samples++
 		}
 		if !x.inferred || x.to-x.from < nightMin {
 			watched = min(watched, x.from)
@@ -131,7 +131,9 @@ func (c *Curve) shape(current float64, reference []step) Shape {
 	}
 	first = max(first, onset)
 	earliest := max(min(onset, first-2*steps[0].reach), unix(c.From))
-	s.Earliest, s.First, s.Last = moment(earliest), moment(first), moment(last)
+	s.Earliest = moment(earliest)
+	s.First = moment(first)
+	s.Last = moment(last)
 	s.findPauses(steps, bursts, watched)
 
 	// Time that was not seen is unknown. A silence at the start must therefore be longer than any pause, and a single
@@ -189,7 +191,8 @@ func (s *Shape) findPauses(steps []step, bursts []burst, watched float64) {
 	latest, age := bursts[len(bursts)-1], s.Age().Seconds()
 	var pause, paused, longest float64
 	for i, b := range bursts[1:] {
-		paused, longest = paused+b.from-bursts[i].to, max(longest, bursts[i].to-bursts[i].from)
+		paused = paused + b.from - bursts[i].to
+		longest = max(longest, bursts[i].to-bursts[i].from)
 		// One week shows all pauses of a schedule. An older one may be an outage, or a burst that sparser samples
 		// missed.
 		if b.from > latest.to-week {
@@ -200,7 +203,7 @@ func (s *Shape) findPauses(steps []step, bursts []burst, watched float64) {
 	count := s.Count
 	if x := &steps[0]; !x.inferred { // The time starts with an item, so n items span only n-1 gaps.
 		start = unix(s.First)
-		count = count - x.count/max(x.seen, 1)
+		count -= x.count / max(x.seen, 1)
 	}
 	s.Active = count / max(unix(s.Last)-start-paused, 1)
 	r, words := rhythmOf(steps, steps)
@@ -228,7 +231,9 @@ func (s *Shape) findPauses(steps []step, bursts []burst, watched float64) {
 	if s.runs != nil {
 		s.Rhythm = rhythmOfRuns(s.runs)
 	}
-	s.Pause, s.Patience, s.Bursts = duration(pause), duration(SilenceFactor*pause), repeats || s.Rhythm.Period > 0
+	s.Pause = duration(pause)
+	s.Patience = duration(SilenceFactor * pause)
+	s.Bursts = repeats || s.Rhythm.Period > 0
 	if pause >= nightMin && pause < weekend && latest.to-watched < week {
 		s.Patience += duration(weekend)
 	}
@@ -281,7 +286,8 @@ func burstsOf(steps, reference []step) []burst {
 	var all, groups []burst
 	for i := range steps {
 		b := burst{steps[i].from, steps[i].to, steps[i].count, 1}
-		all, groups = joined(all, b, 0), joined(groups, b, restartMax)
+		all = joined(all, b, 0)
+		groups = joined(groups, b, restartMax)
 	}
 	// A restarted producer reaches its partitions one by one, and those first batches must not vouch for each other.
 	groups = withoutStrays(groups, reference)

@@ -285,7 +285,7 @@ func (f *findings) follow(faint, clear []*topicFacts) bool {
 	hits := 0.0
 	thinned := false
 	for _, t := range faint {
-		hits = hits + float64(t.shape.Samples)
+		hits += float64(t.shape.Samples)
 		thinned = thinned || t.history.Thinned
 	}
 	// Before another leak's oldest record, its ids would be taken for those of the faint curves.

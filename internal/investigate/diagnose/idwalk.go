@@ -48,14 +48,15 @@ func (w *IDWalk) Add(p evidence.CounterProbe) {
 		w.inBlocks += float64(blockSize - 1 - before%blockSize + p.PID%blockSize)
 		w.met += int64(order(block > w.base))
 	case block > w.base: // The used part of an older block may precede the walk.
-		w.inBlocks = w.inBlocks + float64(p.PID%blockSize)
-		w.met = w.met + 1
+		w.inBlocks += float64(p.PID % blockSize)
+		w.met++
 	}
 	w.probes++
 	if w.probes == 1 || p.PID < w.least {
 		w.least = p.PID
 	}
-	w.last[p.Broker], w.most = p.PID, max(w.most, p.PID)
+	w.last[p.Broker] = p.PID
+	w.most = max(w.most, p.PID)
 }
 
 // unmet returns the number of blocks that were fetched during the walk, but in which no probe fell.

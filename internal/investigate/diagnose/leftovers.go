@@ -223,7 +223,9 @@ func (f *findings) traceLeftover(l *Leftover, ofTopics pile) pile {
 	l.PerSecond = finite(part * all.rate)
 	l.growing = all.rate > 0
 	l.settled = max(l.Count-all.count, 0)
-	l.Curve, l.Onset, l.Pace = t.published(), onsetOfShape(&t.Shape), &t.pace
+	l.Curve = t.published()
+	l.Onset = onsetOfShape(&t.Shape)
+	l.Pace = &t.pace
 	if all.rate != now.rate {
 		l.RateBasis = evidence.Estimated
 	}
@@ -273,7 +275,8 @@ func (f *findings) idsOfTopics(l *Leftover) (all pile) {
 func (f *findings) addTally(l *Leftover) {
 	t := f.scan.Tally(l.Kind)
 	bounded := func(n float64) float64 { return math.Max(math.Min(finite(n), 1e15), 0) }
-	l.Prefix, l.settled = t.Prefix, bounded(t.Settled)
+	l.Prefix = t.Prefix
+	l.settled = bounded(t.Settled)
 	if t.OffsetsEach > 0 {
 		l.BytesEach = groupBytes + bounded(t.OffsetsEach)*offsetBytes
 	}

@@ -158,8 +158,8 @@ func (f *findings) onHeap() []HeapCause {
 		o := HeapCause{ID: c.id, Name: c.name, Status: Absent}
 		for _, n := range f.scan.HeapObjects {
 			if slices.Contains(c.classes, n.Class) {
-				o.Objects = o.Objects + n.Objects
-				o.Bytes = o.Bytes + float64(n.Bytes)
+				o.Objects += n.Objects
+				o.Bytes += float64(n.Bytes)
 			}
 		}
 		if o.Objects == 0 {

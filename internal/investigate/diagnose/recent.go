@@ -66,7 +66,9 @@ func (f *topicFacts) recentCurve() (c *curve.Curve, weight float64) {
 		}
 		if p.born && at >= h.From {
 			slots.Add(at)
-			ids, entries, unlisted = ids+1, entries+float64(p.bornIn), unlisted-float64(int(p.bornIn)*order(p.later))
+			ids++
+			entries += float64(p.bornIn)
+			unlisted -= float64(int(p.bornIn) * order(p.later))
 		}
 	}
 	h.Samples = slots.Samples(1)
@@ -79,7 +81,8 @@ func (f *topicFacts) recentCurve() (c *curve.Curve, weight float64) {
 		first.Count += p.unlisted / weight
 	}
 	if f.span > 0 {
-		first.From, first.To = later(from, time.UnixMilli(f.firstBirth)), earlier(time.UnixMilli(f.lastBirth), to)
+		first.From = later(from, time.UnixMilli(f.firstBirth))
+		first.To = earlier(time.UnixMilli(f.lastBirth), to)
 	}
 	second := curve.Slot{
 		From:  f.watched.from,
@@ -96,8 +99,8 @@ func (f *topicFacts) watchedShare() float64 {
 	watched := 1.0
 	all := 1.0
 	for _, p := range f.parts {
-		watched = watched + p.entries*float64(order(p.twice))
-		all = all + p.entries
+		watched += p.entries * float64(order(p.twice))
+		all += p.entries
 	}
 	return watched / all
 }
@@ -110,7 +113,8 @@ func (f *topicFacts) observe(intact bool) {
 	scale := float64(f.written) / float64(max(f.sampled, 1)) / f.watchedShare()
 	if f.newborn >= newbornFew {
 		f.recent, weight = f.recentCurve()
-		s, f.recent = f.recent.Shape(0), f.recent.Scaled(weight)
+		s = f.recent.Shape(0)
+		f.recent = f.recent.Scaled(weight)
 	}
 	watched := f.watched.length()
 	seen := f.watched.seen
@@ -158,7 +162,8 @@ func (f *topicFacts) observe(intact bool) {
 		f.entries = min(max(usual, measured-agreeSigmas*sigma), measured+agreeSigmas*sigma)
 	}
 	f.entries = finite(f.entries)
-	f.births, f.whileActive = f.entries/f.fanOut, max(finite(usual), f.entries)
+	f.births = f.entries / f.fanOut
+	f.whileActive = max(finite(usual), f.entries)
 }
 
 // quiet returns for how long the topic had had no new producer when it was last sampled.

@@ -70,7 +70,10 @@ func entryTotalsOf(s *evidence.Scan) (r entryTotals) {
 		if !counted || !(entries >= 0) {
 			continue
 		}
-		r.known, r.entries, r.atLeast, r.batches = true, finite(entries), m.AtLeast, 0
+		r.known = true
+		r.entries = finite(entries)
+		r.atLeast = m.AtLeast
+		r.batches = 0
 		if batches := m.Values[evidence.MetricBatches]; batches > 0 && entries > 0 {
 			r.batches = finite(batches / entries)
 		}
@@ -234,7 +237,9 @@ func (f *findings) byNumbers(h *Horseman) bool {
 		h.Sentence = fmt.Sprintf("%s entries belong to producers that were used once", phrase.Count(r.entries*once))
 		h.Why = fmt.Sprintf("%.2f batches per entry", r.batches)
 	case f.growing():
-		h.Status, h.Confidence, h.Sentence = Half, Possible, r.growth.words()
+		h.Status = Half
+		h.Confidence = Possible
+		h.Sentence = r.growth.words()
 		h.Why = "many applications starting together could also cause this"
 		if r.growth.span() >= restartSpan && !r.growth.Guessed {
 			h.Confidence = Likely
@@ -250,7 +255,7 @@ func (f *findings) byNumbers(h *Horseman) bool {
 		h.Why = whyPartial
 	case r.entries < fewEntries:
 		h.Status = Absent
-		h.Sentence = h.Sentence + ", too few for a leak"
+		h.Sentence += ", too few for a leak"
 		if r.entries == 0 {
 			h.Sentence = "the broker holds no producer entries"
 		}
@@ -315,7 +320,9 @@ func (f *topicFacts) addSummaries() {
 		f.most = max(f.most, n.MostPID)
 		entries += t.NewbornLeftOut
 		if t.NewbornLeftOut > most {
-			most, f.batchesMedian, f.lifeMedian = t.NewbornLeftOut, n.BatchesMedian, evidence.Duration(n.LifeMedian)
+			most = t.NewbornLeftOut
+			f.batchesMedian = n.BatchesMedian
+			f.lifeMedian = evidence.Duration(n.LifeMedian)
 		}
 	}
 	if entries <= 0 {
@@ -355,7 +362,8 @@ func (f *findings) latestRate(t *topicFacts) {
 	if slowed || from.Before(x.First) || x.curve.Sum(from, x.Last) < latestLeast {
 		return
 	}
-	x.rate, x.pace.From = rate, dated(from)
+	x.rate = rate
+	x.pace.From = dated(from)
 	if !x.future.Repeats() {
 		x.future = curve.Constant(rate)
 	}

@@ -52,12 +52,14 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker, replay star
 	heap := unknown("HEAP", "twice the heap that the broker died with, such as 12g")
 	usual := ""
 	if h := t.v.Worst; h != nil && h.HeapMax > 0 && h.HeapMax <= 1<<50 {
-		heap, usual = jvmSize(2*h.HeapMax), jvmSize(h.HeapMax)
+		heap = jvmSize(2 * h.HeapMax)
+		usual = jvmSize(h.HeapMax)
 	}
 	larger := "twice the heap"
 	if replay.producers > 0 || (usual != "" && replay.bytes > 2*t.v.Worst.HeapMax) {
 		bytes := t.replayHeap(replay)
-		heap, larger = jvmSize(bytes), "a heap of "+phrase.Bytes(bytes)
+		heap = jvmSize(bytes)
+		larger = "a heap of " + phrase.Bytes(bytes)
 		r.Risk = replay.risk()
 	}
 	var file []string // assignments for server.properties
@@ -98,7 +100,8 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker, replay star
 		// A broker may load its partitions before it applies dynamic configs, so the file always needs the value too.
 		file = append(file, x.key+"="+x.number(x.least))
 		do, undo := t.shortenDynamic(&x, dead)
-		later, laterUndo = lines(later, do), lines(laterUndo, undo)
+		later = lines(later, do)
+		laterUndo = lines(laterUndo, undo)
 		if x.kind == evidence.ProducerEntries {
 			r.Frees = t.relief(x.part.Bytes, wait)
 		}
@@ -116,7 +119,8 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker, replay star
 	r.Command = kept + comments("Begin with the broker that died last. On its machine, stop its service, and run as Kafka's user:")
 	var restore string
 	for _, assignment := range file {
-		r.Command, restore = lines(r.Command, addProperty(assignment)), lines(restore, dropProperty(assignment))
+		r.Command = lines(r.Command, addProperty(assignment))
+		restore = lines(restore, dropProperty(assignment))
 	}
 	r.Command = lines(r.Command, "KAFKA_HEAP_OPTS=-Xmx"+heap+" kafka-server-start.sh -daemon "+propertiesFile, later)
 	restart := "sh -c " + unknown("RESTART",
@@ -149,7 +153,8 @@ func (t *treatment) shortenDynamic(x *expiry, dead []evidence.Broker) (do, undo 
 		case "static", "default":
 		default: // The broker may or may not have a dynamic config.
 			s := setting{broker: dead[i].ID}
-			where, show = append(where, s), lines(show, t.configs("--describe "+s.entity()))
+			where = append(where, s)
+			show = lines(show, t.configs("--describe "+s.entity()))
 		}
 	}
 	if !x.dynamic || where == nil {

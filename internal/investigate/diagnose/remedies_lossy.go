@@ -98,7 +98,8 @@ func (t *treatment) block(l *leaker) []Remedy {
 				t.spares(part*sumParts(l.parts, evidence.ProducerEntries).BytesPerSecond))
 		}
 		r.Risk = "The application gets TOPIC_AUTHORIZATION_FAILED. Its records are lost unless it keeps them."
-		r.Command, r.Undo = t.kafka("kafka-acls.sh", "--add"+rule), t.kafka("kafka-acls.sh", "--remove --force"+rule)
+		r.Command = t.kafka("kafka-acls.sh", "--add"+rule)
+		r.Undo = t.kafka("kafka-acls.sh", "--remove --force"+rule)
 		r.Check = t.kafka("kafka-acls.sh", "--list --topic"+value(l.name)) + " | grep DENY"
 	case l.kind == evidence.TransactionalIDs:
 		return nil // Blocked transactions would abort, and each abort marker still creates a producer entry.
@@ -166,7 +167,7 @@ func (t *treatment) deleteTopic(l *leaker) []Remedy {
 	replicas := 1
 	for i := range t.s.Partitions {
 		if p := &t.s.Partitions[i]; p.Topic == l.name {
-			partitions = partitions + 1
+			partitions++
 			replicas = max(replicas, len(p.Replicas))
 		}
 	}

@@ -73,20 +73,22 @@ func (t *treatment) setBrokers(r *Remedy, x *expiry, number string) {
 			r.Undo = lines(r.Undo, comments(unreadUndo))
 		}
 	case t.place.name == placeMSK:
-		r.Command, r.Undo = updateMSK("the revision with "+assignment), updateMSK("the previous revision")
+		r.Command = updateMSK("the revision with " + assignment)
+		r.Undo = updateMSK("the previous revision")
 		r.Why += " On Amazon MSK, the key goes into a new revision of the configuration, and MSK restarts the brokers."
 	default:
 		head := comments("On the machine of each broker, one after the other:")
 		tail := lines("sh -c "+unknown("RESTART", "the command that restarts this broker"),
 			comments("Before the next broker, wait until this prints nothing:")+t.underReplicated())
-		r.Command, r.Undo = lines(head+addProperty(assignment), tail), lines(head+dropProperty(assignment), tail)
+		r.Command = lines(head+addProperty(assignment), tail)
+		r.Undo = lines(head+dropProperty(assignment), tail)
 	}
 	checked := 0
 	for i := range t.s.Brokers {
 		if id := t.s.Brokers[i].ID; len(t.s.Bootstrap) > 0 && !t.missing(id) && checked < remedyBrokersMax {
 			show := t.configs(fmt.Sprintf("--describe --all --entity-type brokers --entity-name %d", id))
 			r.Check = lines(r.Check, show+" | grep '"+assignment+" '")
-			checked = checked + 1
+			checked++
 		}
 	}
 	after := t.shell
@@ -136,7 +138,8 @@ func (sh *shell) alterBrokers(key, number string, where []setting) (do, undo str
 		if s.dead {
 			set = comments(fmt.Sprintf("When broker %d responds again:", s.broker)) + set
 		}
-		do, undo = lines(do, set), lines(undo, back)
+		do = lines(do, set)
+		undo = lines(undo, back)
 	}
 	return do, undo
 }
@@ -170,7 +173,8 @@ func (t *treatment) topicNamed(name string) evidence.Topic {
 // value is unknown, the undo command sets an empty value, which restores the default.
 func (t *treatment) setRedpanda(key string, n int64, check string, r Remedy) Remedy {
 	get, was := "rpk cluster config get "+key, t.wasSet(key)
-	r.Command, r.Check = lines(get, fmt.Sprintf("rpk cluster config set %s %d", key, n)), lines(get, check)
+	r.Command = lines(get, fmt.Sprintf("rpk cluster config set %s %d", key, n))
+	r.Check = lines(get, check)
 	r.Undo = "rpk cluster config set " + key + " " + phrase.ShellWordASCII(was)
 	if was == "" {
 		r.Undo = comments(printedBefore) + r.Undo

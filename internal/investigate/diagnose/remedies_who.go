@@ -94,7 +94,8 @@ func (t *treatment) logRequests(r *Remedy, broker int32) {
 			return "sed -i 's/^" + key + from + "/" + key + to + "/' " + file
 		}
 		r.Effect = "Restart the broker after the sed command, or set the log level with JMX (kafka:type=kafka.Log4jController)."
-		r.Command, r.Undo = lines(level("WARN", "DEBUG"), read), level("DEBUG", "WARN")
+		r.Command = lines(level("WARN", "DEBUG"), read)
+		r.Undo = level("DEBUG", "WARN")
 		return
 	}
 	entity := fmt.Sprintf("--entity-type broker-loggers --entity-name %d", broker)

@@ -48,7 +48,8 @@ func (f *findings) restOf(l *load, m brokerMetric, heapMax float64) restOfHeap {
 	}
 	if m.afterGC > entries && m.afterGC <= heapMax {
 		r.least = math.Max(m.afterGC-entries, math.Min(r.least, idleHeap))
-		r.most, r.source = r.least, f.metricsSource()+": heap in use after garbage collection, minus the entries"
+		r.most = r.least
+		r.source = f.metricsSource() + ": heap in use after garbage collection, minus the entries"
 		return r
 	}
 	// Assume that a busy broker uses at most half of the space that an idle one leaves free. Otherwise its operator
@@ -171,7 +172,7 @@ func (r restOfHeap) untilFull(p projection, heapMax float64) Range {
 func (r restOfHeap) leaving(survived, heapMax float64) restOfHeap {
 	if most := max(Fillable*heapMax-survived, r.least); most < r.most {
 		r.most = most
-		r.source = r.source + "; capped at the room that the leaks have left so far"
+		r.source += "; capped at the room that the leaks have left so far"
 	}
 	return r
 }

@@ -131,7 +131,8 @@ func (r *consumerIndex) locate(name string) string {
 	var groups, addresses []string
 	for _, known := range clients.Applications(name) {
 		for _, i := range r.byName[known] {
-			groups, addresses = appendUnique(groups, r.members[i].Group), appendUnique(addresses, r.members[i].Address)
+			groups = appendUnique(groups, r.members[i].Group)
+			addresses = appendUnique(addresses, r.members[i].Address)
 		}
 	}
 	if len(groups) == 0 || len(addresses) == 0 {

@@ -162,7 +162,8 @@ func (f *findings) settle(t *topicFacts) {
 	if !t.trend.recorded() && !t.trend.Bursts {
 		t.over = t.silence.exists()
 		if t.span > 0 && t.span < spanLeast {
-			t.trend.rate, t.trend.future = 0, curve.Constant(0)
+			t.trend.rate = 0
+			t.trend.future = curve.Constant(0)
 		}
 		return
 	}
@@ -361,14 +362,16 @@ func (f *findings) foresee(t *topicFacts) {
 	case f.life.TrimmingHelps && t.shape.Older &&
 		slices.ContainsFunc(f.partitions[t.name], (*evidence.Partition).Trimmed):
 		covered = min(covered, t.history.Period())
-		t.stay, life = min(t.stay, covered), min(t.stay, covered) // Entries go with their records.
+		// Entries go with their records.
+		t.stay = min(t.stay, covered)
+		life = min(t.stay, covered)
 	}
 	t.forecast = t.trend.forecast(life)
 	var counted, part float64
 	for _, p := range f.partitions[t.name] {
 		if set := f.sets[partitionKey{p.Topic, p.Index}]; set != nil {
-			counted = counted + float64(set.Producers)
-			part = part + t.shares[p.Index]
+			counted += float64(set.Producers)
+			part += t.shares[p.Index]
 		}
 	}
 	t.forecast = corrected(t.forecast, calibration(counted, part*t.forecast.Held(0)))
@@ -384,7 +387,8 @@ func (f *findings) sharesOf(t *topicFacts) map[int32]float64 {
 	usual := t.entriesPerOffset()
 	var records, known float64
 	for _, p := range parts {
-		records, known = records+float64(max(p.Bound(), 0)), known+float64(order(p.Bound() >= 0))
+		records += float64(max(p.Bound(), 0))
+		known += float64(order(p.Bound() >= 0))
 	}
 	for _, p := range parts {
 		shares[p.Index] = float64(p.Bound()) + 1
@@ -416,8 +420,8 @@ func (f *findings) sharesOf(t *topicFacts) map[int32]float64 {
 	for _, x := range t.history.Samples {
 		count := finite(float64(x.New) * x.Weight)
 		if x.Partition >= 0 && count >= 0 && x.To > t.trend.End.Add(-week).UnixMilli() {
-			sampled[x.Partition] = sampled[x.Partition] + count
-			all = all + count
+			sampled[x.Partition] += count
+			all += count
 		}
 	}
 	for index, count := range sampled {

@@ -140,7 +140,8 @@ func (t *trend) settle(now present) {
 		t.run(now)
 	case silent.stops(t.Patience):
 		t.pace = Pace{Activity: Stopped, From: now.pace.From, To: now.pace.To, Last: dated(t.Last)}
-		t.rate, t.future = 0, curve.Constant(0)
+		t.rate = 0
+		t.future = curve.Constant(0)
 		t.mayResume = t.recorded() && t.Age() < day && end.Sub(t.Last) < firstPauseMax
 		if t.mayResume {
 			t.future = t.curve.AfterFirstRun(&t.Shape)
@@ -160,11 +161,15 @@ func (f *findings) allowHoliday(t *trend) {
 
 // run continues a leak whose current rate was measured.
 func (t *trend) run(now present) {
-	t.pace, t.rate, t.future = now.pace, now.rate, curve.Constant(now.rate)
+	t.pace = now.pace
+	t.rate = now.rate
+	t.future = curve.Constant(now.rate)
 	switch {
 	case !t.recorded():
 		if t.Bursts && t.rate < t.Mean { // The scan fell between two bursts.
-			t.rate, t.future, t.pace.Mean = t.Mean, curve.Constant(t.Mean), true
+			t.rate = t.Mean
+			t.future = curve.Constant(t.Mean)
+			t.pace.Mean = true
 		}
 	case t.curve.To.Sub(t.End) <= max(t.Patience, longQuiet): // A short gap starts no new leak.
 		t.future = t.curve.Future(&t.Shape, now.rate)
@@ -178,7 +183,8 @@ func (t *trend) run(now present) {
 // presume continues a leak that was seen neither to run nor to stop.
 func (t *trend) presume(now present) {
 	end := t.curve.To
-	t.rate, t.future = t.Mean, curve.Constant(t.Mean)
+	t.rate = t.Mean
+	t.future = curve.Constant(t.Mean)
 	// The mean of a first run includes the silence before it. While that run lasts, its own rate fills the heap.
 	if t.Older && !t.Bursts && t.Age() < day && end.Sub(t.End) < longQuiet {
 		t.rate = t.curve.Rate(t.Onset, end)
@@ -196,7 +202,9 @@ func (t *trend) presume(now present) {
 	recheck := t.End.Add(t.Patience)
 	silent := end.Sub(t.End) > shortLife || now.pace.Activity != Unmeasured || now.silence.stops(0)
 	if silent && recheck.After(end) {
-		t.pace.Paused, t.pace.Last, t.pace.Recheck = true, t.pace.To, dated(recheck)
+		t.pace.Paused = true
+		t.pace.Last = t.pace.To
+		t.pace.Recheck = dated(recheck)
 	}
 }
 

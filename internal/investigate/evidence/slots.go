@@ -50,7 +50,7 @@ func (s *Slots) add(x Sample) {
 func (s *Slots) widen() {
 	old := s.slots
 	s.slots = make(map[int64]Sample, min(2*len(old), HistorySamplesMax+1))
-	s.shift = s.shift + 1
+	s.shift++
 	for _, slot := range old {
 		s.add(slot)
 	}
@@ -61,7 +61,9 @@ func (s *Slots) Samples(weight float64) []Sample {
 	samples := make([]Sample, 0, len(s.slots))
 	for _, key := range slices.Sorted(maps.Keys(s.slots)) {
 		x := s.slots[key]
-		x.Weight, x.Span, x.Partition = weight, slotMin.Milliseconds()<<s.shift, -1
+		x.Weight = weight
+		x.Span = slotMin.Milliseconds() << s.shift
+		x.Partition = -1
 		samples = append(samples, x)
 	}
 	return samples

@@ -49,7 +49,7 @@ func (t *Tail) FutureEntries() (batches, latest int64) {
 		latest = 0
 		for _, p := range t.Producers {
 			if Between(t.At.UnixMilli(), p.LastTime) > FutureSlack {
-				listed = listed + int64(p.Batches)
+				listed += int64(p.Batches)
 				latest = max(latest, p.LastTime)
 			}
 		}

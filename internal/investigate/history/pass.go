@@ -167,8 +167,8 @@ func allot(windows []*window, oldest int64, density float64) {
 			if w.from > 0 && w.from < oldest {
 				w.wanted = max(all*float64(w.to-oldest)/float64(w.to-w.from), windowReadsMin)
 			}
-			reads = reads + w.wanted
-			records = records + w.records
+			reads += w.wanted
+			records += w.records
 		}
 		spare += all - w.wanted
 	}
@@ -210,7 +210,8 @@ func (r *reader) schedule(subjects []*subject, spans []span, density, budget flo
 	var reads, bytes float64
 	for i, s := range subjects {
 		for _, w := range windows[i] {
-			reads, bytes = reads+math.Ceil(w.wanted), bytes+math.Ceil(w.wanted)*float64(s.readBytes())
+			reads += math.Ceil(w.wanted)
+			bytes += math.Ceil(w.wanted) * float64(s.readBytes())
 		}
 	}
 	scale := min(budget*float64(r.ReadsMax)/max(reads, 1), budget*float64(r.BytesMax)/max(bytes, 1), 1)
@@ -230,7 +231,8 @@ func (r *reader) schedule(subjects []*subject, spans []span, density, budget flo
 				}
 				wanted := int64(max(math.Ceil(w.wanted)*scale+random.Float64(), least))
 				n := min(wanted, r.ReadsMax, r.BytesMax/s.readBytes())
-				r.ReadsMax, r.BytesMax = r.ReadsMax-n, r.BytesMax-n*s.readBytes()
+				r.ReadsMax -= n
+				r.BytesMax -= n * s.readBytes()
 				plan = append(plan, w.plan(random, int(n), int32(s.readBytes()))...)
 			}
 		}

@@ -167,14 +167,14 @@ func summarize(run []item) (p piece) {
 	shares := 0.0
 	for _, x := range run {
 		p.PID = max(p.PID, x.pid)
-		p.early = p.early + x.early
+		p.early += x.early
 		if isNew(x) {
 			p.New++
 			if p.New == 1 {
 				p.From = x.time
 			}
 			p.To = x.time
-			shares = shares + x.share
+			shares += x.share
 		}
 	}
 	p.Weight = 1
@@ -277,7 +277,9 @@ func (r *reader) conclude(s *subject, windows []*window) {
 		h.From = max(h.From, expired)
 	}
 	h.From = min(h.From, h.To)
-	h.Thinned, h.Batches, h.IDs = thinned, batchesEach(windows), s.births()
+	h.Thinned = thinned
+	h.Batches = batchesEach(windows)
+	h.IDs = s.births()
 	s.keep(h, reads)
 }
 
@@ -291,8 +293,8 @@ func (s *subject) keep(h *evidence.History, reads int) {
 	s.reads = reads
 	for _, x := range h.Samples {
 		if x.New > 0 {
-			s.hits = s.hits + 1
-			items = items + float64(x.New)*x.Weight
+			s.hits++
+			items += float64(x.New) * x.Weight
 		}
 	}
 	s.items = max(s.items, items)
@@ -320,11 +322,11 @@ func compactionLoss(windows []*window, expired int64) (lost, thinned bool) {
 			compacted = compacted || (p.From < expired && p.thinned)
 			switch {
 			case p.New > 0 && p.From >= expired:
-				recent = recent + float64(p.New)*p.Weight
-				recentHits = recentHits + 1
+				recent += float64(p.New) * p.Weight
+				recentHits++
 			case p.New > 0 && p.thinned:
-				old = old + float64(p.New)*p.Weight
-				oldHits = oldHits + 1
+				old += float64(p.New) * p.Weight
+				oldHits++
 			}
 		}
 	}

@@ -84,7 +84,9 @@ func parseFreeForm(s string, year int, known Order) (d *dateLine, unclear, ok bo
 	if len(dates) == 0 {
 		return d, false, false
 	}
-	d.year, d.month, d.day = dates[0].Year(), int(dates[0].Month()), dates[0].Day()
+	d.year = dates[0].Year()
+	d.month = int(dates[0].Month())
+	d.day = dates[0].Day()
 	d.hour = d.half.hour24(d.hour)
 	unclear = len(dates) > 1 || (d.halves && d.half == 0 && d.hour <= 12)
 	return d, unclear, !unclear && d.valid()

@@ -225,7 +225,8 @@ func (r *Reader) line(b []byte, o envelope) Line {
 	}
 	switch {
 	case ok:
-		l.At, l.Date = d.time(), onlyDecoration(d.rest)
+		l.At = d.time()
+		l.Date = onlyDecoration(d.rest)
 		if !d.zoned && !o.at.IsZero() {
 			r.shift = l.At.Sub(o.at).Round(15 * time.Minute) // zone offsets are multiples of 15 minutes
 		}

@@ -189,7 +189,8 @@ func heapTable(v *diagnose.Verdict) Table {
 		return t
 	}
 	if hasCurves(v) { // Such a leak may pause, or rise without levelling off.
-		t.Head[3], t.Head[4] = "New per hour", "Reaches"
+		t.Head[3] = "New per hour"
+		t.Head[4] = "Reaches"
 	}
 	for i := range v.Heap {
 		h := &v.Heap[i]
@@ -202,7 +203,8 @@ func heapTable(v *diagnose.Verdict) Table {
 			now = "at most " + now
 		}
 		if h.HeapMax > 0 {
-			size, full = phrase.Bytes(h.HeapMax), diagnose.RangeOf(h.UntilFull, h.UntilFullMost).Words()
+			size = phrase.Bytes(h.HeapMax)
+			full = diagnose.RangeOf(h.UntilFull, h.UntilFullMost).Words()
 		}
 		if v.Partial && h.UntilFull < 0 {
 			full = unknown
@@ -223,9 +225,9 @@ func leaked(h *diagnose.Heap) (rate, bytes, plateau float64) {
 	plateau = h.Plateau
 	for _, p := range h.Parts {
 		if p.Kind != evidence.ProducerEntries {
-			rate = rate + p.BytesPerSecond
-			bytes = bytes + p.Bytes
-			plateau = plateau + p.Plateau
+			rate += p.BytesPerSecond
+			bytes += p.Bytes
+			plateau += p.Plateau
 		}
 	}
 	return rate, bytes, plateau

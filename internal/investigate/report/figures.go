@@ -109,7 +109,8 @@ func courseFigure(v *diagnose.Verdict) Figure {
 		if len(future) == 0 || future[len(future)-1][1] > y.until {
 			future = append(future, point(p.Bytes))
 		}
-		lower, upper = append(lower, point(p.Least)), append(upper, point(p.Most))
+		lower = append(lower, point(p.Least))
+		upper = append(upper, point(p.Most))
 	}
 	slices.Reverse(lower)
 	s.polyline("range", append(upper, lower...))

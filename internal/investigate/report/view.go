@@ -196,7 +196,8 @@ func fixView(f *diagnose.Fix) *View {
 		return out
 	}
 	last := f.Points[len(f.Points)-1].At
-	out.Leaks.Head[1], out.Leaks.Head[2] = phrase.Moment(f.Points[0].At, last), phrase.Moment(last, last)
+	out.Leaks.Head[1] = phrase.Moment(f.Points[0].At, last)
+	out.Leaks.Head[2] = phrase.Moment(last, last)
 	readings := Table{
 		Title: "Readings",
 		Head:  []string{"scanned", "entries", "predicted at most", "new producers", "from"},

@@ -95,7 +95,8 @@ func (h *histories) complete(scan *evidence.Scan, begun time.Time) {
 	}
 	topics := topicsOf(scan)
 	if h.due(begun) {
-		h.source, h.nextDue = *source, begun.Add(historyEvery)
+		h.source = *source
+		h.nextDue = begun.Add(historyEvery)
 		if source.State == evidence.Failed || source.State == evidence.Skipped {
 			h.nextDue = begun.Add(historyRetry)
 		}

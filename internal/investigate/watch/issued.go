@@ -32,7 +32,7 @@ func (h *issued) add(at time.Time, count float64) {
 	h.samples = h.samples[max(len(h.samples)-issuedSlotsMax, 0):]
 	last := &h.samples[len(h.samples)-1]
 	last.To = max(last.To, at.UnixMilli())
-	last.New = last.New + int64(count-h.count)
+	last.New += int64(count - h.count)
 	last.Span = last.To - last.From
 	h.count = count
 }

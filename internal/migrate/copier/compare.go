@@ -146,7 +146,8 @@ func (l *link) compareBatches(ctx context.Context, checks []*check) {
 		case !c.local.hasLast() || c.offset >= c.local.end:
 			c.done = true
 		case len(c.data) >= batch.HeaderSize || (c.first && len(c.data) > 0):
-			c.done, c.err = true, compareBatch(c.local.last, c.data)
+			c.done = true
+			c.err = compareBatch(c.local.last, c.data)
 		case c.first:
 			empty = append(empty, c)
 		}
@@ -158,7 +159,8 @@ func (l *link) compareBatches(ctx context.Context, checks []*check) {
 	if len(empty) > 0 { // Compaction has removed the batch, unless it is in tiered storage.
 		starts := l.listOffsets(ctx, earliestLocal, empty...)
 		for _, c := range empty {
-			c.done, c.err = true, checkLocal(starts, &c.read)
+			c.done = true
+			c.err = checkLocal(starts, &c.read)
 		}
 	}
 }
@@ -208,7 +210,8 @@ func compareBatch(ours batch.Header, data []byte) error {
 	}
 	// Either may be the more compacted one, because each replica of the source compacts on its own.
 	if isRewritten(ours) || isRewritten(theirs) {
-		ours, theirs = invariant(ours), invariant(theirs)
+		ours = invariant(ours)
+		theirs = invariant(theirs)
 	}
 	if ours != theirs {
 		return diverged("%s: its batch at offset %d differs from the copied one", truncated, theirs.BaseOffset)

@@ -185,7 +185,8 @@ func (p *part) advance(ctx context.Context, batches []batch.Batch) (bytes int, e
 	var last batch.Header
 	for _, b := range batches {
 		if h := b.Header(); h.LastOffset() < local.End {
-			last, bytes = h, bytes+b.Size()
+			last = h
+			bytes += b.Size()
 		}
 	}
 	if last.LastOffset() != local.End-1 {
@@ -194,7 +195,7 @@ func (p *part) advance(ctx context.Context, batches []batch.Batch) (bytes int, e
 	p.change(func(s *state) {
 		if s.end != local.End {
 			s.end = local.End
-			s.bytes = s.bytes + int64(bytes)
+			s.bytes += int64(bytes)
 			if s.oldest == 0 && bytes > 0 { // until findOldest reads it from the log
 				s.oldest = max(batches[0].Header().MaxTimestamp, 0)
 				s.oldestStart = -1

@@ -155,7 +155,8 @@ func (m *Manager) followRules(
 	ctx context.Context, clusterID string, in access.Rules, s accessScope, r *accessReport,
 ) error {
 	to, topics := m.o.Access, m.sortTopics(clusterID, s.topics)
-	in.Topics, in.Groups = slices.Sorted(slices.Values(s.topics)), s.groupNames()
+	in.Topics = slices.Sorted(slices.Values(s.topics))
+	in.Groups = s.groupNames()
 	in.Later = topics.later
 	in.OtherTopics = topics.others
 	in.Untracked = topics.untracked
@@ -183,7 +184,9 @@ func (m *Manager) followRules(
 	if err != nil {
 		return err
 	}
-	in.Here, in.Authorizer, in.Ledger = to.ACLs.Find(&acl.Filter{}), new(to.ACLs.Options()), ledger.Rules
+	in.Here = to.ACLs.Find(&acl.Filter{})
+	in.Authorizer = new(to.ACLs.Options())
+	in.Ledger = ledger.Rules
 	plan := in.Plan()
 	if err := requireCheckedDoubt(plan.Differences); err != nil {
 		return err

@@ -203,8 +203,11 @@ func (l *link) renameIn(groups []survey.Group) {
 
 // renamed returns f by the names here. It takes over the maps of f.
 func (f findings) renamed(r migrate.Rename) findings {
-	f.topics, f.ends, f.sizes = rekeyed(f.topics, r), rekeyed(f.ends, r), rekeyed(f.sizes, r)
-	f.sample.Problems, f.sample.Expanding = rekeyed(f.sample.Problems, r), rekeyed(f.sample.Expanding, r)
+	f.topics = rekeyed(f.topics, r)
+	f.ends = rekeyed(f.ends, r)
+	f.sizes = rekeyed(f.sizes, r)
+	f.sample.Problems = rekeyed(f.sample.Problems, r)
+	f.sample.Expanding = rekeyed(f.sample.Expanding, r)
 	f.sample.SchemaIDs = rekeyed(f.sample.SchemaIDs, r)
 	return f
 }

@@ -64,7 +64,8 @@ func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
 	if err := j.patterns.require(visible, "topic that is visible on the source"); err != nil {
 		return nil, err
 	}
-	l.source.ClusterID, l.source.BytesPerSecond = cluster.ID, m.rateFor(j, cluster.ID)
+	l.source.ClusterID = cluster.ID
+	l.source.BytesPerSecond = m.rateFor(j, cluster.ID)
 	p := &proposal{link: l}
 	names := slices.Sorted(slices.Values(filter(cluster.Topics, j.patterns.match)))
 	if err := m.recognize(ctx, j, l, names); err != nil {
@@ -89,7 +90,9 @@ func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.source.Rename, f, names[0] = rename, f.renamed(rename), rename.Local(names[0])
+	l.source.Rename = rename
+	f = f.renamed(rename)
+	names[0] = rename.Local(names[0])
 	if err := m.admitAll(j, p, f, names); err != nil {
 		return nil, err
 	}
@@ -118,7 +121,8 @@ func (m *Manager) admitAll(j *job, p *proposal, f findings, names []string) erro
 		}
 		m.describeSource(&row, p.source)
 		if err := m.admit(j, p, f, sources, &row); err != nil {
-			row.State, row.Problem = migrate.Blocked, err.Error()
+			row.State = migrate.Blocked
+			row.Problem = err.Error()
 		}
 		j.result.Topics = append(j.result.Topics, row)
 	}

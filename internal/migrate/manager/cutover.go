@@ -201,7 +201,9 @@ func (o *cutover) awaitRecords(ctx context.Context, cs copies, c *comparison) er
 	sameEnd := func(a, b survey.Ends) bool { return a.End == b.End && a.LogEnd == b.LogEnd }
 	for id, ends := range c.ends {
 		if !slices.EqualFunc(ends, o.ends[id], sameEnd) {
-			o.ends[id], o.changed, quiet = ends, time.Now(), false
+			o.ends[id] = ends
+			o.changed = time.Now()
+			quiet = false
 		}
 	}
 	if r := o.refuse(c); r != nil {

@@ -201,7 +201,8 @@ func (m *Manager) runJob(ctx context.Context, principal string, j *job) {
 	if r.Operation != migrate.Status {
 		j.mirrorDifferences()
 	}
-	j.result.Copied, j.result.Skipped = shorten(j.result.Copied), shorten(j.result.Skipped)
+	j.result.Copied = shorten(j.result.Copied)
+	j.result.Skipped = shorten(j.result.Skipped)
 	end := migrate.Ending{Stage: migrate.Ran, Topics: j.result.Topics}
 	if err != nil {
 		j.result.Error = err.Error()

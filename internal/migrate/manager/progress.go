@@ -293,12 +293,15 @@ func (t *tracker) describe(c topicCopy, list []migrate.Progress) migrate.Topic {
 		if c.isOfRestored() { // Its advice to delete the topic no longer applies.
 			out.Problem = "the copy had stopped, because the source was restored to an earlier state"
 		}
-		out.Contact, out.Offsets, out.Lag = source.at, new(source.after(0)), new(source.after(c.CopiedEnd))
+		out.Contact = source.at
+		out.Offsets = new(source.after(0))
+		out.Lag = new(source.after(c.CopiedEnd))
 		return out
 	}
 	s := summarize(list)
 	source = source.merge(t.source).merge(s.source)
-	out.Contact, out.Offsets = source.at, new(source.after(0))
+	out.Contact = source.at
+	out.Offsets = new(source.after(0))
 	out.Problem = cmp.Or(c.Problem, s.diverged, t.problem, s.problem)
 	stale := time.Since(source.at) > staleAfter
 	if stale && out.Problem == "" && c.State == migrate.Copying {

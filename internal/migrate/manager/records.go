@@ -26,7 +26,8 @@ func decode(t *catalog.Topic) topicCopy {
 	c := topicCopy{Topic: t}
 	if err := json.Unmarshal([]byte(t.Import.Record), &c.Record); err != nil {
 		// These states leave the operator a way out: abort and forget.
-		c.State, c.Problem = migrate.Aborted, "the stored state of the copy is invalid: "+err.Error()
+		c.State = migrate.Aborted
+		c.Problem = "the stored state of the copy is invalid: " + err.Error()
 		if t.Import.ReadOnly {
 			c.State = migrate.Stopped
 		}

@@ -192,7 +192,9 @@ func extentOf(ends []survey.Ends) (extent, error) {
 func storedExtent(r migrate.Record) extent { return extent{r.SourceStart, r.SourceEnd, r.Contact} }
 
 func (e extent) storeIn(r *migrate.Record) {
-	r.SourceStart, r.SourceEnd, r.Contact = e.start, e.end, e.at.UTC()
+	r.SourceStart = e.start
+	r.SourceEnd = e.end
+	r.Contact = e.at.UTC()
 }
 
 // merge combines two observations. The offsets of a source only increase.

@@ -26,7 +26,8 @@ func (m *Manager) start(ctx context.Context, j *job) error {
 	}
 	for i := range j.result.Topics {
 		if row := &j.result.Topics[i]; row.State == migrate.Ready {
-			row.State, row.Started = migrate.Copying, time.Now().UTC()
+			row.State = migrate.Copying
+			row.Started = time.Now().UTC()
 		}
 	}
 	if err := m.tidy(); err != nil {
@@ -112,7 +113,9 @@ func (m *Manager) storeStart(j *job, p *proposal) error {
 func (m *Manager) createLocked(fresh []candidate, key string, source migrate.Source) error {
 	var topics []catalog.ImportedTopic
 	for _, c := range fresh {
-		c.record.Source, c.record.Started, c.record.AccessTracked = key, time.Now().UTC(), true
+		c.record.Source = key
+		c.record.Started = time.Now().UTC()
+		c.record.AccessTracked = true
 		c.record.TombstonesChecked = true
 		c.topic.Import.Record = encode(c.record)
 		topics = append(topics, c.topic)

@@ -136,7 +136,8 @@ func (m *Manager) noteRetentionLocked(c topicCopy, source survey.Topic) error {
 		if c.RetentionRaised.After(c.CompleteUntil) {
 			former = min(former, c.FormerRetentionMillis)
 		}
-		c.FormerRetentionMillis, c.RetentionRaised = former, time.Now().UTC()
+		c.FormerRetentionMillis = former
+		c.RetentionRaised = time.Now().UTC()
 		c.CompleteUntil = m.completeUntil(*c)
 	})
 	if err != nil {

@@ -273,6 +273,7 @@ func (c *cursor) advance(p *kmsg.FetchResponseTopicPartition, out *Sample) error
 		out.measure(c, b)
 		out.scan(c.topic.Name, b)
 		h := b.Header()
-		c.next, rest = max(c.next, h.BaseOffset+int64(h.LastOffsetDelta)+1), rest[b.Size():]
+		c.next = max(c.next, h.BaseOffset+int64(h.LastOffsetDelta)+1)
+		rest = rest[b.Size():]
 	}
 }

@@ -177,7 +177,8 @@ func findLostRows(
 			found.unproven = append(found.unproven, all[i].Number)
 		}
 		if errors.Is(err, ErrRowsLost) {
-			found.lost, found.first = append(found.lost, all[i].Number), cmp.Or(found.first, err)
+			found.lost = append(found.lost, all[i].Number)
+			found.first = cmp.Or(found.first, err)
 		} else if err != nil {
 			return lostRows{}, err
 		}

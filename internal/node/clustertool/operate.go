@@ -163,7 +163,8 @@ func Status(
 	if err := s.pollBrokers(ctx, store, earlier); err != nil {
 		return s, err
 	}
-	s.VolumesWanted, s.Cost.Prices = wanted, pricesOf(store)
+	s.VolumesWanted = wanted
+	s.Cost.Prices = pricesOf(store)
 	for _, v := range all {
 		s.Volumes = append(s.Volumes, s.describeVolume(v))
 	}

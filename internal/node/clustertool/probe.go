@@ -104,7 +104,8 @@ func probe(ctx context.Context, store *objects.Observer) ProbeResult {
 	removing, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTime)
 	defer cancel()
 	if left, err := scratch.Remove(removing); err != nil {
-		r.Left, r.LeftProblem = append(r.Left, left...), err.Error()
+		r.Left = append(r.Left, left...)
+		r.LeftProblem = err.Error()
 	}
 
 	if ctx.Err() == nil && (len(r.Passed) > 0 || errors.Is(err, objects.ErrUnfit)) { // or it would fail in the same way
@@ -112,7 +113,8 @@ func probe(ctx context.Context, store *objects.Observer) ProbeResult {
 	}
 	switch {
 	case errors.Is(err, objects.ErrUnfit):
-		r.Verdict, r.Problem = Unfit, err.Error()
+		r.Verdict = Unfit
+		r.Problem = err.Error()
 	case r.Bucket.danger() != "":
 		r.Verdict = Unfit
 		r.Problem = r.Bucket.danger()
@@ -120,7 +122,8 @@ func probe(ctx context.Context, store *objects.Observer) ProbeResult {
 		r.Verdict = Unknown
 		r.Problem = "the probe was interrupted"
 	case err != nil:
-		r.Verdict, r.Problem = Unknown, err.Error()
+		r.Verdict = Unknown
+		r.Problem = err.Error()
 	default:
 		r.estimate(pricesOf(store))
 	}

@@ -44,7 +44,8 @@ func (s *ClusterStatus) measureCost() {
 			shortest = period
 		}
 	}
-	s.Cost.Requests, s.Cost.Seconds = total, wholeSeconds(shortest)
+	s.Cost.Requests = total
+	s.Cost.Seconds = wholeSeconds(shortest)
 }
 
 // measureVolume returns the load and the daily cost of a volume that the broker serves. Both are nil unless the broker

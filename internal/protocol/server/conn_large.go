@@ -23,7 +23,8 @@ func (c *conn) readLargeRequest(size int) error {
 	c.input.discard(wire.SizeBytes)
 	c.frame = frame{size: int64(size), pool: c.server.frames}
 	if c.login != nil {
-		c.frame.pool, until = c.server.loginFrames, time.Now().Add(loginFrameTimeMax)
+		c.frame.pool = c.server.loginFrames
+		until = time.Now().Add(loginFrameTimeMax)
 	}
 	f, err := c.receive(size, until)
 	c.releaseFrame()

@@ -22,7 +22,8 @@ const (
 func New(now time.Time) (id [16]byte) {
 	binary.BigEndian.PutUint64(id[:], uint64(max(now.UnixMilli(), 0))<<timeShift)
 	rand.Read(id[6:])
-	id[6], id[8] = id[6]&0x0f|version, id[8]&0x3f|variant
+	id[6] = id[6]&0x0f | version
+	id[8] = id[8]&0x3f | variant
 	copy(id[markAt:], mark)
 	return id
 }

@@ -16,7 +16,8 @@ func LocksOut(principal string, before, after []Rule) bool {
 			return r.Resource != kmsg.ACLResourceTypeCluster
 		})
 	}
-	before, after = ofCluster(before), ofCluster(after)
+	before = ofCluster(before)
+	after = ofCluster(after)
 	if slices.Equal(before, after) {
 		return false
 	}

@@ -141,7 +141,8 @@ func (e *Event) key(p precision) countKey {
 // kept returns a copy of common that refers to none of its strings, which may be parts of a large request.
 func kept(common Event) Event {
 	own := func(s string) string { return strings.Clone(s[:min(len(s), nameBytesMax)]) }
-	common.Principal, common.Resource.Name = own(common.Principal), own(common.Resource.Name)
+	common.Principal = own(common.Principal)
+	common.Resource.Name = own(common.Resource.Name)
 	details := make([]slog.Attr, len(common.Details))
 	for i, a := range common.Details {
 		details[i] = a
@@ -194,7 +195,8 @@ func (c *counts) findLocked(e *Event, p precision, limit int) *count {
 	n := c.byKey[key]
 	if n == nil && c.used[key.budget] < limit {
 		n = &count{countKey: key, event: kept(e.common(p))}
-		c.byKey[key], c.all = n, append(c.all, n)
+		c.byKey[key] = n
+		c.all = append(c.all, n)
 		c.used[key.budget]++
 	}
 	return n

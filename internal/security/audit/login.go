@@ -54,7 +54,8 @@ func (t *Trail) Login(action *Action, l Login) {
 func (t *Trail) Certificate(who Actor, listener string, err error) {
 	l := Login{Actor: who, Mechanism: ByCertificate, Listener: listener}
 	if err != nil {
-		l.Failed, l.Reason = true, err.Error()
+		l.Failed = true
+		l.Reason = err.Error()
 	}
 	if bad, is := errors.AsType[*tls.CertificateVerificationError](err); is && len(bad.UnverifiedCertificates) > 0 {
 		l.User = bad.UnverifiedCertificates[0].Subject.String()

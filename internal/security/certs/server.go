@@ -230,7 +230,8 @@ func (s *Server) read() (src sources, err error) {
 	if s.auth == tls.NoClientCert {
 		return src, nil
 	}
-	location, src.trusted = text("ssl.truststore.location"), text("ssl.truststore.certificates")
+	location = text("ssl.truststore.location")
+	src.trusted = text("ssl.truststore.certificates")
 	switch {
 	case location != "" && src.trusted != "":
 		return src, errors.New("ssl.truststore.location cannot be combined with ssl.truststore.certificates")

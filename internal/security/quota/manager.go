@@ -59,7 +59,8 @@ func (m *Manager) Replace(all map[Entity]Limits) {
 	changed := map[string]bool{}
 	for entity, limits := range all {
 		for key, limit := range limits {
-			keys[key], changed[key] = true, changed[key] || before[entity][key] != limit
+			keys[key] = true
+			changed[key] = changed[key] || before[entity][key] != limit
 		}
 	}
 	for entity, limits := range before {

@@ -154,7 +154,8 @@ func (h *simHistory) unpack(b *historyBackup, c *world.Cluster, id int32) {
 		c.Update(func() { c.Disks[id] = local })
 		return
 	}
-	c.Store, c.Location = objects.NewMem(), fmt.Sprint("s3://simulated/restored", storeLocations.Add(1))
+	c.Store = objects.NewMem()
+	c.Location = fmt.Sprint("s3://simulated/restored", storeLocations.Add(1))
 	h.cleanUp = append(h.cleanUp, objects.Substitute(c.Location, c.Store))
 	if r := h.tell(simCommand{site: c, args: []string{"cluster", "import", b.dir}}); r.code != 0 {
 		h.Report("import "+b.String(), fmt.Errorf("the command fails without a fault: %s", r.output()))

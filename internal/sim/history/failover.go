@@ -226,14 +226,17 @@ func (h *simHistory) promote(f *failover, rng *rand.Rand) {
 	standby, lacking := h.databases.replicas.lagging(db, rng)
 	switch {
 	case rng.IntN(10) == 0:
-		f.successor, standby = emptyDatabase, logdb.NewMem()
+		f.successor = emptyDatabase
+		standby = logdb.NewMem()
 		standby.SetServer(server)
 	case !server.SynchronousStandby:
 		f.successor = asynchronousStandby
 	case rng.IntN(4) > 0:
 		f.successor = otherStandby
 	default:
-		f.successor, standby, lacking = synchronousStandby, db.Clone(), 0
+		f.successor = synchronousStandby
+		standby = db.Clone()
+		lacking = 0
 	}
 	if f.successor != emptyDatabase && rng.IntN(2) == 0 {
 		f.former = h.serverOf(db.Clone())

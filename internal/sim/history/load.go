@@ -130,7 +130,8 @@ func (h *simHistory) startLoad() {
 	}
 	run := &loadRun{site: h.C, wide: wide}
 	run.working, run.pause = context.WithCancel(h.t.Context())
-	run.idle, l.run = time.AfterFunc(loadTime, run.pause), run
+	run.idle = time.AfterFunc(loadTime, run.pause)
+	l.run = run
 	for _, client := range loadClients {
 		rng := rand.New(rand.NewPCG(l.rng.Uint64(), 0))
 		run.clients.Go(func() { h.repeat(run, client, rng) })
@@ -387,7 +388,8 @@ func (h *simHistory) restartInTransaction(k *ledger.Client, v *ledger.Value, off
 func (h *simHistory) abandon(run *loadRun, parent *ledger.Client, rng *rand.Rand) error {
 	k := h.ClientOf(run.site)
 	defer k.Close()
-	k.ID, k.Bumps = new(fmt.Sprint("abandoned-", rng.Uint64())), rng.IntN(2) == 0
+	k.ID = new(fmt.Sprint("abandoned-", rng.Uint64()))
+	k.Bumps = rng.IntN(2) == 0
 	k.Timeout = parent.Timeout
 	k.Patience = parent.Patience
 	k.GivesUp = parent.GivesUp

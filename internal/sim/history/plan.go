@@ -214,7 +214,8 @@ func (p *historyPlan) drawSteps() {
 	mean := cmp.Or(p.setting.steps, stepsPerFeature*len(p.features))
 	for range mean/2 + rng.IntN(mean+1) {
 		s := oneOf(rng, choices...)
-		s.number, s.seed = len(p.steps)+1, rng.Uint64()
+		s.number = len(p.steps) + 1
+		s.seed = rng.Uint64()
 		switch {
 		case s.kind == byFault && rng.IntN(4) > 0:
 			s.pause = oneOf(rng, 0, 0, 3*time.Millisecond, 100*time.Millisecond)

@@ -106,7 +106,8 @@ func (h *simHistory) deleteAllTopics(*rand.Rand) bool {
 	}
 	names, changes := []string{offsetsTopic, "__transaction_state"}, map[string]*ledger.Change{}
 	for _, t := range topics {
-		names, changes[t.Name] = append(names, t.Name), h.DeleteTopic(t)
+		names = append(names, t.Name)
+		changes[t.Name] = h.DeleteTopic(t)
 	}
 	if !guarded {
 		changes[offsetsTopic] = h.deleteAllOffsets()

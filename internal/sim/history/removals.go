@@ -62,7 +62,8 @@ func (h *simHistory) updateProfiles(rng *rand.Rand) bool {
 		// The batch also has a record that must stay.
 		own := h.Add(p, k.Pid, k.Txn)
 		other := h.Add(p, k.Pid, k.Txn)
-		own.Key, other.Key = ledger.KeyMark(user), fmt.Sprint("key", rng.IntN(6))
+		own.Key = ledger.KeyMark(user)
+		other.Key = fmt.Sprint("key", rng.IntN(6))
 		return k.Send([]ledger.Batch{k.BatchWith(own, other)})
 	})
 	return true

@@ -271,7 +271,9 @@ func (h *simHistory) changeDefaultRetention(rng *rand.Rand) bool {
 	effective := value
 	args := []string{"broker", "alter", "--set", defaultRetentionKey + "=" + value}
 	if !h.MayBe(v, "") && rng.IntN(2) == 0 {
-		value, effective, args = "", staticRetention(h.C), []string{"broker", "alter", "--unset", defaultRetentionKey}
+		value = ""
+		effective = staticRetention(h.C)
+		args = []string{"broker", "alter", "--unset", defaultRetentionKey}
 	}
 	h.administer(rng, args, func() func(commandResult) {
 		var heirs, pinned []*ledger.Topic

@@ -134,7 +134,9 @@ func (h *simHistory) registerSchema(rng *rand.Rand) bool {
 	h.say("an application registers %v", s)
 	k := h.Client()
 	defer k.Close()
-	k.Timeout, k.Patience, k.Lookups = lateRequestMax, auditPatience, rng.IntN(6)
+	k.Timeout = lateRequestMax
+	k.Patience = auditPatience
+	k.Lookups = rng.IntN(6)
 	if h.faulty {
 		k.Patience = appPatience
 	}

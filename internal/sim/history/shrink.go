@@ -117,7 +117,8 @@ func (s *shrinker) try(setting historySetting) bool {
 		var outcome *historyOutcome
 		outcome, s.err = s.run(plan)
 		if outcome != nil && outcome.Failure == s.outcome.Failure {
-			s.plan, s.outcome = plan, *outcome
+			s.plan = plan
+			s.outcome = *outcome
 			return true
 		}
 	}

@@ -140,7 +140,8 @@ func (job workerJob) run(ctx context.Context) (*workerResult, error) {
 		r.failed.Detail = fmt.Sprint("a step has not ended after ", job.patience)
 	case r.running != nil:
 		r.failed = r.running
-		r.failed.Failure, r.failed.Detail = failedCrash, fmt.Sprintf("%v: %s", err, crashLine.Find(r.output))
+		r.failed.Failure = failedCrash
+		r.failed.Detail = fmt.Sprintf("%v: %s", err, crashLine.Find(r.output))
 	case r.failed != nil && r.failed.Failure == failedCheck:
 		r.failed.Detail = string(logLine.Find(r.output))
 	case r.failed == nil && (err != nil || !r.passed):

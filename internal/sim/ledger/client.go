@@ -53,7 +53,9 @@ func (l *Ledger) Client() *Client { return l.ClientOf(l.C) }
 // ClientOf is like Client for any cluster.
 func (l *Ledger) ClientOf(c *world.Cluster) *Client {
 	k := &Client{Client: c.Client(), L: l, Pid: -1, Epoch: -1, Offset: -1, TxnTimeout: 15 * time.Minute}
-	k.Timeout, k.Patience, k.Last = 12*time.Second, 10*time.Minute, map[Place]*Record{}
+	k.Timeout = 12 * time.Second
+	k.Patience = 10 * time.Minute
+	k.Last = map[Place]*Record{}
 	k.LastBatch = map[Place]Batch{}
 	k.firstUses = map[string]time.Time{}
 	return k
@@ -146,7 +148,9 @@ func (k *Client) Init() error {
 		to = world.ToTransaction(*k.ID)
 		req.TransactionalID = k.ID
 		req.TransactionTimeoutMillis = int32(k.TxnTimeout.Milliseconds())
-		req.ProducerID, req.ProducerEpoch, k.Txn = k.Pid, k.Epoch, k.L.openTransaction(*k.ID)
+		req.ProducerID = k.Pid
+		req.ProducerEpoch = k.Epoch
+		k.Txn = k.L.openTransaction(*k.ID)
 	}
 	k.Started = k.L.Now()
 	resp, err := k.Request(to, req)

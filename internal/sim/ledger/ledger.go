@@ -316,7 +316,8 @@ func (l *Ledger) Acknowledge(r *Record, offset int64) {
 		l.Report("produce", RuleVanishes.Broken("%v is acknowledged with offset %d", r, offset))
 	}
 	if r.Offset != offset {
-		r.Offset, r.Stored = offset, l.Now()
+		r.Offset = offset
+		r.Stored = l.Now()
 	}
 	r.acked = l.Now()
 }

@@ -315,7 +315,8 @@ func (q *QueueClient) Consumer(partition int32) *QueueConsumer {
 func (k *QueueConsumer) exchange(req kmsg.Request) (kmsg.Response, error) {
 	held, change := k.Held, (*Change)(nil)
 	if len(held) > 0 {
-		k.Held, change = nil, k.Jobs.acknowledge(k.Partition, held)
+		k.Held = nil
+		change = k.Jobs.acknowledge(k.Partition, held)
 	}
 	resp, err := k.Try(k.To, req)
 	if resp != nil && len(held) > 0 {

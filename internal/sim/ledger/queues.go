@@ -235,7 +235,8 @@ func (q *Queue) deliver(sent time.Time, partition int32, got ConsumedRecord, cou
 	}
 	r := l.Records[got.Number]
 	if r.Offset < 0 {
-		r.Offset, r.Stored = got.Offset, l.Now()
+		r.Offset = got.Offset
+		r.Stored = l.Now()
 	}
 	switch {
 	case !r.Gone.IsZero() && r.Gone.Before(sent):

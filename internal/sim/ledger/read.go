@@ -151,7 +151,9 @@ func (x *Consumed) take(p *kmsg.FetchResponseTopicPartition) error {
 		if h.LeaderEpoch < x.epoch {
 			return fmt.Errorf("the leader epoch goes back from %d to %d at offset %d", x.epoch, h.LeaderEpoch, h.BaseOffset)
 		}
-		rest, x.next, x.epoch = rest[b.Size():], h.LastOffset()+1, h.LeaderEpoch
+		rest = rest[b.Size():]
+		x.next = h.LastOffset() + 1
+		x.epoch = h.LeaderEpoch
 		aborted := false
 		for _, a := range p.AbortedTransactions {
 			includes := a.FirstOffset <= h.BaseOffset && a.FirstOffset >= ended[h.ProducerID]

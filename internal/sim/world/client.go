@@ -354,7 +354,9 @@ func (k *Client) Batches(topic string, partition int32) (all []batch.Batch) {
 			if err != nil {
 				k.C.T.Fatalf("%s-%d at offset %d: %v", topic, partition, offset, err)
 			}
-			all, rest, offset = append(all, b), rest[b.Size():], b.Header().LastOffset()+1
+			all = append(all, b)
+			rest = rest[b.Size():]
+			offset = b.Header().LastOffset() + 1
 		}
 		if offset >= p.HighWatermark {
 			return all

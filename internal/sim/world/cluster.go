@@ -306,7 +306,8 @@ func (c *Cluster) Start(id int32, settings ...string) {
 	}
 	serve := node.ServeShared
 	if c.O.Single {
-		serve, o.FS = p.serveSingle, disk.NewFaulty(simDisk{local, p}, p.Faults)
+		serve = p.serveSingle
+		o.FS = disk.NewFaulty(simDisk{local, p}, p.Faults)
 	}
 	if c.O.WrapDisk != nil {
 		o.FS = c.O.WrapDisk(o.FS)
@@ -405,7 +406,7 @@ func (c *Cluster) Note(format string, args ...any) {
 		return
 	}
 	c.log = append(c.log, line)
-	c.logBytes = c.logBytes + len(line)
+	c.logBytes += len(line)
 	if c.logBytes > simLogBytesMax {
 		c.T.Errorf("the log exceeds %d bytes", simLogBytesMax)
 	}

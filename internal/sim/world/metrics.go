@@ -94,7 +94,7 @@ func CutLabels(text string) (labels map[string]string, rest string) {
 func (s Scraped) Sum(name string, labels ...string) (sum float64, found bool) {
 	for _, x := range s[name] {
 		if x.has(labels...) {
-			sum = sum + x.Value
+			sum += x.Value
 			found = true
 		}
 	}

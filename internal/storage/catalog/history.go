@@ -36,7 +36,7 @@ func (h *history) advance(revision uint64, steps [][]byte) {
 		for i, changes := range steps {
 			f := appendFrame(nil, revision-uint64(len(steps)-i), flagAppend, changes)
 			h.frames = append(h.frames, f)
-			h.bytes = h.bytes + len(f)
+			h.bytes += len(f)
 		}
 	}
 	for len(h.frames) > historyFramesMax || h.bytes > historyBytesMax {

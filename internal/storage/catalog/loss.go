@@ -193,7 +193,8 @@ func (d Directory) movePartitions(own, next *state) error {
 			if err := d.move(from, to); err != nil {
 				return err
 			}
-			exists[from.dir], exists[to.dir] = false, to.dir != ""
+			exists[from.dir] = false
+			exists[to.dir] = to.dir != ""
 		}
 		before = len(left)
 		left = waiting

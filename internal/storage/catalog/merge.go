@@ -94,7 +94,8 @@ func (m *merger) use(ranges partitionRanges) {
 
 func (m *merger) advanceTo(newest *Stored) {
 	before := m.next
-	m.next, m.revision = newest.stateAt(newest.followed()), newest.followed()
+	m.next = newest.stateAt(newest.followed())
+	m.revision = newest.followed()
 	for _, t := range sortedByNumber(before.topics) {
 		if m.next.topics[t.id] == nil {
 			m.note("topic %q is deleted with its records, as was requested before the loss", t.name)

@@ -11,7 +11,8 @@ func (c *Catalog) OtherBrokerConfig(id int32, static []StaticConfig) ([]ConfigEn
 	var layers brokerConfigs
 	// Only the committer's state holds the settings of other brokers.
 	err := c.committer.read(func(s *state) {
-		layers.own, layers.general = maps.Clone(s.brokers[strconv.Itoa(int(id))]), maps.Clone(s.brokers[""])
+		layers.own = maps.Clone(s.brokers[strconv.Itoa(int(id))])
+		layers.general = maps.Clone(s.brokers[""])
 	})
 	if err != nil {
 		return nil, err

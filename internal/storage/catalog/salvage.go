@@ -20,7 +20,8 @@ func Rebuild(fsys disk.FS, dir string, share layout.Share, from string) error {
 	if s.share.Number == 0 {
 		s.followed = source.revision + 1
 	}
-	s.share, s.directoryID = share, newID()
+	s.share = share
+	s.directoryID = newID()
 	clear(s.tables)
 	clear(s.tableBytes)
 	if own, err := loadChangeLog(fsys, dir); err == nil {

@@ -42,10 +42,13 @@ var stateTopicSettings = func() *partition.Settings {
 	for _, k := range topicKeys {
 		v[k.Name] = k.Default
 	}
-	v["cleanup.policy"], v[flushMessages], v["message.timestamp.after.max.ms"] = "compact", "1", maxLong
+	v["cleanup.policy"] = "compact"
+	v[flushMessages] = "1"
+	v["message.timestamp.after.max.ms"] = maxLong
 	// The active segment is never compacted, and nearly all of it is obsolete. It ends after about 75,000
 	// acknowledgements, or after a day.
-	v["segment.bytes"], v["segment.ms"] = "8388608", "86400000"
+	v["segment.bytes"] = "8388608"
+	v["segment.ms"] = "86400000"
 	return v.settings()
 }()
 

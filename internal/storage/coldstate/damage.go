@@ -98,7 +98,8 @@ func (d *damage) remember(name string, err error) {
 	if log {
 		last.logAt = now.Add(damageLogInterval)
 	}
-	last.err, last.retryAt = err, now.Add(damageRetryWait)
+	last.err = err
+	last.retryAt = now.Add(damageRetryWait)
 	d.files[name] = last
 	d.mu.Unlock()
 	if log {

@@ -149,7 +149,7 @@ func (w *Log) placeLocked(need int64) bool {
 	if need > other && need > size {
 		return false // the record fits neither file, so switching would not help
 	}
-	w.mu.generation = w.mu.generation + 1
+	w.mu.generation++
 	w.mu.at = 0
 	w.mu.free = false
 	w.o.Full()
@@ -300,7 +300,9 @@ func (w *Log) Release() error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.size[i], w.mu.free, w.mu.small = size, true, small
+	w.mu.size[i] = size
+	w.mu.free = true
+	w.mu.small = small
 	return nil
 }
 

@@ -13,7 +13,7 @@ func (w *Log) Wipe() error {
 	w.mu.Lock()
 	if w.mu.generation > 0 {
 		// The next record starts the same file anew. Its generation differs from any that a failed wipe leaves there.
-		w.mu.generation = w.mu.generation + 2
+		w.mu.generation += 2
 		w.mu.at = 0
 	}
 	w.mu.Unlock()

@@ -261,7 +261,8 @@ func (s *salvage) intact(f disk.File, from, size, first, limit int64) (run, erro
 			h.LastOffset() >= limit:
 			return r, nil // the base offset is corrupt, which the batch's checksum cannot detect
 		}
-		r.to, r.end = sc.Pos, h.LastOffset()+1
+		r.to = sc.Pos
+		r.end = h.LastOffset() + 1
 	}
 }
 

@@ -95,7 +95,8 @@ func stableBytes(data []byte, stable int64) (size int, next int64, err error) {
 		if h.BaseOffset >= stable {
 			break
 		}
-		size, next = size+int(h.Size()), h.LastOffset()+1
+		size += int(h.Size())
+		next = h.LastOffset() + 1
 	}
 	return size, next, nil
 }

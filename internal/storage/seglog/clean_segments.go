@@ -69,7 +69,8 @@ func (c *cleaning) holdNext(from, end int64) (s *segment, next int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := l.findLocked(from)
-	s, next = l.mu.segments[i], l.segmentEndLocked(i)
+	s = l.mu.segments[i]
+	next = l.segmentEndLocked(i)
 	if s == l.activeLocked() || s.base >= end || next > c.upper {
 		return nil, 0
 	}

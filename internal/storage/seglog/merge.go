@@ -116,7 +116,7 @@ func (c *cleaning) runLen(segments []*segment, ends []int64) (n int) {
 	bytesMax := min(segmentBytesMax(c.cfg), mergedBytesMax)
 	var total, largest int64
 	for i, s := range segments[:min(len(segments), cleanGroupSegmentsMax)] {
-		total = total + s.size
+		total += s.size
 		largest = max(largest, s.size)
 		tooLarge := s.size > bytesMax/mergeRunMin || total > bytesMax
 		if s.unmergeable.Load() || tooLarge || ends[i]-1-segments[0].base > math.MaxInt32 {

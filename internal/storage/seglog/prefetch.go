@@ -30,7 +30,8 @@ func (p *pace) add(bytes int64, now time.Time) (ahead int64) {
 	if pause := max(time.Duration(now.UnixNano()-p.at), 0); pause < pacePauseMax {
 		recent = min(p.bytes, 4*aheadBytesMax) * int64(paceTime) / int64(paceTime+pause)
 	}
-	p.bytes, p.at = recent+bytes, now.UnixNano()
+	p.bytes = recent + bytes
+	p.at = now.UnixNano()
 	return min(recent/2, aheadBytesMax)
 }
 

@@ -128,7 +128,8 @@ func (p *publisher) publish() {
 		}
 		for _, t := range pass.targets {
 			if i, found := p.index[t.log]; !found {
-				p.index[t.log], p.targets = len(p.targets), append(p.targets, t)
+				p.index[t.log] = len(p.targets)
+				p.targets = append(p.targets, t)
 			} else if t.sync {
 				p.targets[i] = t
 			}

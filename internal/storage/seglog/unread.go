@@ -154,7 +154,8 @@ func (l *Log) Place(offset int64) Placement {
 		p.Newest = s.maxTimestamp.Timestamp
 	}
 	if s != l.activeLocked() {
-		p.ClosedBytes, p.Trimmed = s.size, !cfg.Compact && s.base < l.start.Load()
+		p.ClosedBytes = s.size
+		p.Trimmed = !cfg.Compact && s.base < l.start.Load()
 	} else if l.mu.tail != nil {
 		p.Newest = l.mu.tail.Max.Timestamp
 	}

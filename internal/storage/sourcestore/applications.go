@@ -140,7 +140,8 @@ func (g *group) listNames() {
 		if s.Address != "" {
 			addresses[s.Address] = true
 		}
-		g.Addresses, g.Libraries = list(g.Addresses, s.Address), list(g.Libraries, s.Software())
+		g.Addresses = list(g.Addresses, s.Address)
+		g.Libraries = list(g.Libraries, s.Software())
 		g.MoreTopics = g.MoreTopics || s.MoreTopics
 		for _, t := range s.Topics {
 			births[t.Name] += t.Births

@@ -151,7 +151,7 @@ func (o *Outbox) Flush(ctx context.Context, send func(context.Context, *Batch) e
 		o.mu.Lock()
 		o.mu.queue[0] = nil
 		o.mu.queue = o.mu.queue[1:]
-		o.mu.delivered = o.mu.delivered + 1
+		o.mu.delivered++
 		o.mu.Unlock()
 	}
 	return nil

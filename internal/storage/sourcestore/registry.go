@@ -246,7 +246,8 @@ func (e *entry) countTopic(name string, births int64) {
 		e.Topics = append(e.Topics, sources.Topic{Name: name, Births: births})
 		return
 	}
-	e.Topics[fewest], e.MoreTopics = sources.Topic{Name: name, Births: births}, true
+	e.Topics[fewest] = sources.Topic{Name: name, Births: births}
+	e.MoreTopics = true
 }
 
 // evictLocked evicts the least active sources if a new source did not fit in the table, so that a new leak is soon

@@ -384,16 +384,21 @@ func (f *fields) decodeChange() (c change, err error) {
 	f.rest = f.rest[1:]
 	switch c.kind {
 	case makeFile:
-		c.id, c.name = f.number(), string(f.data())
+		c.id = f.number()
+		c.name = string(f.data())
 	case write:
-		c.id, c.at, c.data = f.number(), f.offset(), f.data()
+		c.id = f.number()
+		c.at = f.offset()
+		c.data = f.data()
 		f.ok = f.ok && c.at+int64(len(c.data)) >= 0
 	case setSize:
-		c.id, c.at = f.number(), f.offset()
+		c.id = f.number()
+		c.at = f.offset()
 	case remove, removeTree, makeDir:
 		c.name = string(f.data())
 	case rename:
-		c.name, c.to = string(f.data()), string(f.data())
+		c.name = string(f.data())
+		c.to = string(f.data())
 	default:
 		return c, faultf("unknown kind of change %d", c.kind)
 	}

@@ -155,7 +155,7 @@ func unblock(object string, at int64, blockBytes int, blocks []byte) ([]byte, er
 		}
 		content = append(content, blocks[:n]...)
 		blocks = blocks[n+crc32.Size:]
-		at = at + int64(n+crc32.Size)
+		at += int64(n + crc32.Size)
 	}
 	return content, nil
 }

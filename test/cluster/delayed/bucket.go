@@ -58,7 +58,8 @@ func (s *Server) list(w http.ResponseWriter, query url.Values) error {
 	} else if out.EncodingType != "" {
 		return invalidArgument("The only encoding type is url.")
 	}
-	out.Prefix, out.StartAfter = encode(prefix), encode(after)
+	out.Prefix = encode(prefix)
+	out.StartAfter = encode(after)
 	if query.Has("max-keys") {
 		var err error
 		if out.MaxKeys, err = strconv.Atoi(query.Get("max-keys")); err != nil || out.MaxKeys < 0 {

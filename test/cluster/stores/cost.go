@@ -77,7 +77,8 @@ func (r *run) startContender(ctx context.Context, kind string) (c contender, err
 	if err != nil {
 		return c, err
 	}
-	c.kind, c.counter = kind, flaky.New(nil, s.Address(), nil)
+	c.kind = kind
+	c.counter = flaky.New(nil, s.Address(), nil)
 	server := httptest.NewServer(c.counter)
 	c.broker, c.client, err = r.startBroker(ctx, s, harness.Options{
 		Env:      s.EnvThrough(server.Listener.Addr().String()),
@@ -97,7 +98,8 @@ func measureCommits(ctx context.Context, all []contender, commits, valueBytes in
 	addProcessor := func(sign time.Duration) (err error) {
 		for i, c := range all {
 			p, readErr := measure.ReadProcess(c.broker.Pid())
-			costs[i].processor, err = costs[i].processor+sign*p.CPU, errors.Join(err, readErr)
+			costs[i].processor += sign * p.CPU
+			err = errors.Join(err, readErr)
 		}
 		return err
 	}

@@ -56,7 +56,9 @@ type cluster struct {
 
 // start creates the network, which lasts until it is closed, and the DNS server, which lasts as long as ctx.
 func (k *cluster) start(ctx context.Context) (err error) {
-	k.secrets, k.serviceIPs, k.pods = map[string]map[string]string{}, map[string]string{}, map[int]*pod{}
+	k.secrets = map[string]map[string]string{}
+	k.serviceIPs = map[string]string{}
+	k.pods = map[int]*pod{}
 	k.dns = &dnsServer{ttl: 30 * time.Second, lookup: k.lookup, cache: map[string]cached{}}
 	if k.application, err = k.network.NewHost(); err != nil {
 		return err

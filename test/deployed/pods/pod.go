@@ -232,7 +232,8 @@ func (k *cluster) createVolume(p *pod, name, podDir string) (dir string, readOnl
 				}
 			}
 			if group != nil {
-				mode, gid = mode|0o440, *group
+				mode |= 0o440
+				gid = *group
 			}
 			err = errors.Join(err, createDir(dir, 0o755, group))
 			for file, text := range files {
@@ -249,7 +250,8 @@ func (k *cluster) createVolume(p *pod, name, podDir string) (dir string, readOnl
 func createDir(dir string, mode fs.FileMode, group *int) error {
 	err := os.MkdirAll(dir, 0o755)
 	if group != nil {
-		mode, err = mode|0o070|fs.ModeSetgid, errors.Join(err, os.Chown(dir, 0, *group))
+		mode = mode | 0o070 | fs.ModeSetgid
+		err = errors.Join(err, os.Chown(dir, 0, *group))
 	}
 	return errors.Join(err, os.Chmod(dir, mode))
 }

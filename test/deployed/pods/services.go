@@ -122,8 +122,10 @@ func (k *cluster) serviceLinks() map[string]string {
 		if ip := k.serviceIPs[s.Metadata.Name]; ip != "" {
 			name := strings.ToUpper(strings.ReplaceAll(s.Metadata.Name, "-", "_"))
 			port := strconv.Itoa(s.Spec.Ports[0].Port)
-			links[name+"_SERVICE_HOST"], links[name+"_SERVICE_PORT"] = ip, port
-			links[name+"_PORT"], links[name+"_PORT_"+port+"_TCP"] = "tcp://"+ip+":"+port, "tcp://"+ip+":"+port
+			links[name+"_SERVICE_HOST"] = ip
+			links[name+"_SERVICE_PORT"] = port
+			links[name+"_PORT"] = "tcp://" + ip + ":" + port
+			links[name+"_PORT_"+port+"_TCP"] = "tcp://" + ip + ":" + port
 		}
 	}
 	return links

@@ -187,7 +187,8 @@ func (c *cluster) expirations(ctx context.Context) (producer, id, group float64,
 		err = errors.Join(err, resources[0].Err, fmt.Errorf("broker 2 does not report %s", key))
 		return 0
 	}
-	producer, id = read("producer.id.expiration.ms")/1000, read("transactional.id.expiration.ms")/1000
+	producer = read("producer.id.expiration.ms") / 1000
+	id = read("transactional.id.expiration.ms") / 1000
 	group = read("offsets.retention.minutes") * 60
 	return producer, id, group, err
 }

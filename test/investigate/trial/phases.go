@@ -100,8 +100,10 @@ func (s *session) scan(ctx context.Context, name string, amend ...func(*phase)) 
 	mail := s.load.mail.during(to, now, producerLife)
 	invoices := s.load.invoices.during(to, now, producerLife)
 	p.HeapExpected = mail.Count.plus(invoices.Count)
-	p.Mail, p.Invoices = s.load.mail.during(from, to, producerLife), s.load.invoices.during(from, to, producerLife)
-	p.IDs, p.Groups = s.load.ids.during(from, to, idLife), s.load.groups.during(from, to, groupLife)
+	p.Mail = s.load.mail.during(from, to, producerLife)
+	p.Invoices = s.load.invoices.during(from, to, producerLife)
+	p.IDs = s.load.ids.during(from, to, idLife)
+	p.Groups = s.load.groups.during(from, to, groupLife)
 	for _, f := range amend {
 		f(p)
 	}
@@ -147,8 +149,10 @@ func (s *session) failBroker(ctx context.Context) error {
 		// from before the freeze.
 		p.Missing = 3
 		p.Frozen = true
-		p.Mail.Rate, p.Invoices.Rate = up.Mail.Rate, up.Invoices.Rate
-		p.IDs.Rate, p.Groups.Rate = up.IDs.Rate, up.Groups.Rate
+		p.Mail.Rate = up.Mail.Rate
+		p.Invoices.Rate = up.Invoices.Rate
+		p.IDs.Rate = up.IDs.Rate
+		p.Groups.Rate = up.Groups.Rate
 	})
 	if err != nil {
 		return err

@@ -57,7 +57,8 @@ func (w worker) produce(ctx context.Context, p producer, topic string,
 	for leader, batches := range byLeader {
 		request := kmsg.NewPtrProduceRequest()
 		request.TransactionID = p.transactionalID
-		request.Acks, request.TimeoutMillis = -1, int32(taskMax.Milliseconds())
+		request.Acks = -1
+		request.TimeoutMillis = int32(taskMax.Milliseconds())
 		request.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: batches}}
 		response, err := request.RequestWith(ctx, w.Broker(int(leader)))
 		for i := range batches {

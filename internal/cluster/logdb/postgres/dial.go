@@ -100,7 +100,8 @@ func (s settings) dialHost(
 		return order(r, ips, known), err
 	}
 	config.ValidateConnect = func(ctx context.Context, pg *pgconn.PgConn) error {
-		c.pg, c.prepared = pg, map[*statement]bool{}
+		c.pg = pg
+		c.prepared = map[*statement]bool{}
 		c.direct = false
 		c.serverRun = serverRun{}
 		c.server = logdb.Server{Address: pg.Conn().RemoteAddr().String(), Version: pg.ParameterStatus("server_version")}

@@ -46,9 +46,10 @@ func (h *health) failed(kind string, began time.Time, f *failure) error {
 		s.first = began
 	}
 	s.last = now
-	s.tries = s.tries + 1
+	s.tries++
 	s.partial = f.partial
-	h.streaks[kind], h.err = s, f
+	h.streaks[kind] = s
+	h.err = f
 	if h.since.IsZero() {
 		h.since = began
 		h.o.Metrics.SetFailing(began)

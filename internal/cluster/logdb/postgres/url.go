@@ -168,7 +168,8 @@ func parseKeywords(text string) (settings, error) {
 		if match == nil {
 			return nil, errors.New("expected postgres://USER@HOST:PORT/DATABASE, or pairs such as host=HOST dbname='DATABASE'")
 		}
-		s[match[1]], text = escapedByte.ReplaceAllString(match[2]+match[3], "$1"), text[len(match[0]):]
+		s[match[1]] = escapedByte.ReplaceAllString(match[2]+match[3], "$1")
+		text = text[len(match[0]):]
 	}
 	return s, nil
 }

@@ -22,11 +22,13 @@ func brokers() []string { return []string{driver.Bootstrap()} }
 func connecting() (*sarama.Config, error) {
 	config := sarama.NewConfig()
 	encrypted, err := driver.TLS()
-	config.Net.TLS.Enable, config.Net.TLS.Config = encrypted != nil, encrypted
+	config.Net.TLS.Enable = encrypted != nil
+	config.Net.TLS.Config = encrypted
 	if l := driver.LoginWanted(); l.Mechanism != "" {
 		config.Net.SASL.Enable = true
 		config.Net.SASL.Mechanism = sarama.SASLMechanism(l.Mechanism)
-		config.Net.SASL.User, config.Net.SASL.Password = l.Username, l.Password
+		config.Net.SASL.User = l.Username
+		config.Net.SASL.Password = l.Password
 		config.Net.SASL.TokenProvider = token(l.Token)
 		config.Net.SASL.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &conversation{hash: hashes[l.Mechanism]} }
 	}
