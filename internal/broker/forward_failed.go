@@ -44,22 +44,7 @@ func changeError(request kmsg.Request, code int16, why *string) kmsg.Response {
 			resp.Topics = append(resp.Topics, out)
 		}
 	case *kmsg.DeleteTopicsResponse:
-		req := request.(*kmsg.DeleteTopicsRequest)
-		for _, name := range req.TopicNames {
-			resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{
-				Topic:        &name,
-				ErrorCode:    code,
-				ErrorMessage: why,
-			})
-		}
-		for _, t := range req.Topics {
-			resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{
-				Topic:        t.Topic,
-				TopicID:      t.TopicID,
-				ErrorCode:    code,
-				ErrorMessage: why,
-			})
-		}
+		resp.Topics = deletionErrors(request.(*kmsg.DeleteTopicsRequest), code, why)
 	case *kmsg.CreatePartitionsResponse:
 		for _, t := range request.(*kmsg.CreatePartitionsRequest).Topics {
 			resp.Topics = append(resp.Topics, kmsg.CreatePartitionsResponseTopic{
@@ -124,6 +109,23 @@ func changeError(request kmsg.Request, code int16, why *string) kmsg.Response {
 		return nil
 	}
 	return response
+}
+
+// deletionErrors returns an error for each topic of a request, which lists them in one of two fields by its version.
+func deletionErrors(req *kmsg.DeleteTopicsRequest, code int16, why *string) []kmsg.DeleteTopicsResponseTopic {
+	var topics []kmsg.DeleteTopicsResponseTopic
+	for _, name := range req.TopicNames {
+		topics = append(topics, kmsg.DeleteTopicsResponseTopic{Topic: &name, ErrorCode: code, ErrorMessage: why})
+	}
+	for _, t := range req.Topics {
+		topics = append(topics, kmsg.DeleteTopicsResponseTopic{
+			Topic:        t.Topic,
+			TopicID:      t.TopicID,
+			ErrorCode:    code,
+			ErrorMessage: why,
+		})
+	}
+	return topics
 }
 
 func alteredUsers(req *kmsg.AlterUserSCRAMCredentialsRequest) (names []string) {

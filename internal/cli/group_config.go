@@ -52,6 +52,7 @@ func (f *clientFlags) warnOfLateReset(ctx context.Context, c connect.Admin, grou
 		return
 	}
 	if slices.ContainsFunc(details[0].Positions, func(p query.Position) bool { return p.Committed != query.Unknown }) {
-		f.PrintWarning(fmt.Sprintf("group %s has already started, so %s applies only to partitions that it has not read yet. To move it, use `ottla group reset-offsets`", phrase.Typed(group), usage.ShareResetKey))
+		f.PrintWarning(fmt.Sprintf("group %s has already started, so %s applies only to partitions that it has not read yet. To move it, use `ottla group reset-offsets`",
+			phrase.Typed(group), usage.ShareResetKey))
 	}
 }

@@ -156,7 +156,8 @@ func (r *request) groupGaps(s *groupSurvey) (gaps []string) {
 		gaps = append(gaps, "Failed to check "+groupCount(s.failed)+". "+r.whyNot(s.failure))
 	}
 	if s.skipped > 0 {
-		gaps = append(gaps, fmt.Sprintf("There are too many groups or partitions for one page, so it has skipped %s of %s. To see all, run: %s", number(s.skipped), groupCount(s.listed), r.command("group list --wide")))
+		gaps = append(gaps, fmt.Sprintf("There are too many groups or partitions for one page, so it has skipped %s of %s. To see all, run: %s",
+			number(s.skipped), groupCount(s.listed), r.command("group list --wide")))
 	}
 	if s.unmeasured > 0 {
 		gaps = append(gaps, "A part of the lag of "+groupCount(s.unmeasured)+" is unknown.")

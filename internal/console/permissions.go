@@ -185,7 +185,8 @@ func (r *request) howToGet(missing ...permission) string {
 		names = append(names, name)
 		commands = append(commands, rule.AddCommand())
 	}
-	return "You need " + strings.Join(names, " and ") + ". An administrator can grant that with: " + strings.Join(commands, " && ")
+	return "You need " + strings.Join(names, " and ") + ". An administrator can grant that with: " +
+		strings.Join(commands, " && ")
 }
 
 // routeNeeds returns the permissions in route.needs, with the names that this request specifies.

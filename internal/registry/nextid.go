@@ -91,7 +91,8 @@ func (c *call) skipLostIDs() (int32, error) {
 	if err != nil {
 		return 0, err
 	}
-	c.logger.Info("the schema registry has skipped the ids that a restore, a loss or a switch may have lost; restart serializers that have cached such an id", "highest_id", highest, "skipped_to", skipped)
+	c.logger.Info("the schema registry has skipped the ids that a restore, a loss or a switch may have lost; restart serializers that have cached such an id",
+		"highest_id", highest, "skipped_to", skipped)
 	return skipped, nil
 }
 

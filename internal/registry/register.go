@@ -380,4 +380,5 @@ func (c *call) add(at place, o *offer) error {
 	return c.write(records...)
 }
 
-var errFull = fail(codeNotPermitted, "The schema registry has reached one of its limits: %d versions, %d MiB of schemas, or %d MiB of memory. Delete versions permanently to make room.", versionsMax, textBytesMax>>20, indexBytesMax>>20)
+var errFull = fail(codeNotPermitted, "The schema registry has reached one of its limits: %d versions, %d MiB of schemas, or %d MiB of memory. Delete versions permanently to make room.",
+	versionsMax, textBytesMax>>20, indexBytesMax>>20)

@@ -171,7 +171,8 @@ func (s *Script) apiVersions(a *args) exchange {
 			}
 			for _, k := range r.ApiKeys {
 				if slices.Contains(keys, fmt.Sprint(k.ApiKey)) {
-					lines = append(lines, fmt.Sprintf("%s %d-%d", kmsg.NameForKey(k.ApiKey), k.MinVersion, k.MaxVersion))
+					lines = append(lines,
+						fmt.Sprintf("%s %d-%d", kmsg.NameForKey(k.ApiKey), k.MinVersion, k.MaxVersion))
 				}
 			}
 			return strings.Join(lines, "\n")

@@ -42,7 +42,9 @@ func (c *cluster) awaitTails(database string) error {
 			return errors.Join(fmt.Errorf("not all volumes commit to the database; the tails are %q", tails), err)
 		}
 		list := "('" + strings.Join(tails, "', '") + "')"
-		query := "SELECT count(DISTINCT log) FILTER (WHERE log IN " + list + ") || ' tails, and ' || count(*) FILTER (WHERE log NOT IN " + list + " AND log <> 'table' AND data <> '') || ' former rows' FROM ottla_log"
+		query := "SELECT count(DISTINCT log) FILTER (WHERE log IN " + list +
+			") || ' tails, and ' || count(*) FILTER (WHERE log NOT IN " + list +
+			" AND log <> 'table' AND data <> '') || ' former rows' FROM ottla_log"
 		got, err := c.database.QueryIn(ctx, database, query)
 		if want := fmt.Sprint(len(tails), " tails, and 0 former rows"); err == nil && got != want {
 			err = fmt.Errorf("the database %s has %s; want %s", database, got, want)

@@ -56,7 +56,8 @@ func (l *lab) createStores() {
 		l.must(err)
 		l.write(name+".p12", string(p12))
 		keytool("-importkeystore -srckeystore " + name + ".p12 -srcstorepass " + storePassword +
-			" -srcalias 1 -destalias " + name + " -deststoretype JKS -destkeystore " + name + ".jks -deststorepass " + passwords[0] + " -destkeypass " + passwords[1])
+			" -srcalias 1 -destalias " + name + " -deststoretype JKS -destkeystore " + name +
+			".jks -deststorepass " + passwords[0] + " -destkeypass " + passwords[1])
 	}
 	// The server does not trust this key, and its alias comes first.
 	keytool("-genkeypair -keyalg EC -alias another -dname CN=another -keystore client.jks -storepass grüße-secret -keypass ключ€-secret")

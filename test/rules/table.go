@@ -272,7 +272,7 @@ var rules = []rule{
 	},
 	{
 		name: "switch 1: the closing bundle has the commit in doubt", file: "cluster/volume/tailswitch.go",
-		old:     "b.row, b.closes, b.plan.direct = t.last, t, true",
+		old:     "b.closes = t",
 		patched: "OLD; if OFF { b.changes = changeBuffer{} }",
 		pkg:     "cluster/volume", test: "TestTailCloses", damage: "rename /d/a.tmp: file does not exist",
 	},
@@ -290,7 +290,7 @@ var rules = []rule{
 	},
 	{
 		name: "switch 4: a tail is used only once its header exists", file: "cluster/volume/tailswitch.go",
-		old:     "v.log.head.Database, v.log.head.Server = t.key.Log, t.server",
+		old:     "v.log.head.Server = t.server",
 		patched: "OLD; if OFF { v.tail.Store(t) }",
 		pkg:     "cluster/volume", test: "TestOpeningOwnerIsFenced", damage: "the former owner got <nil>",
 	},

@@ -15,7 +15,8 @@ type Bucket struct {
 func newBucket() *Bucket {
 	return &Bucket{
 		states: prometheus.NewGaugeVec(gaugeOpts("store", "bucket_setting_state",
-			"1 for the state of each setting of the bucket that can destroy or retain data: fine, harmful or unchecked. Absent for a directory."), []string{"setting", "state"}),
+			"1 for the state of each setting of the bucket that can destroy or retain data: fine, harmful or unchecked. Absent for a directory."),
+			[]string{"setting", "state"}),
 		wait: prometheus.NewGauge(gaugeOpts("store", "erasure_wait_seconds",
 			"Time until the time of erasure is first known, if the bucket keeps deleted objects for a limited period.")),
 	}

@@ -121,7 +121,8 @@ func (s *salvage) noteDamage() {
 	case s.damage.Total:
 		s.note("LOST: all records, groups and transactions of this volume, because of missing or corrupt objects: %s", objects)
 	case s.damage.Commits > 0:
-		s.note("LOST: %s, because of missing or corrupt objects: %s. Later records were kept, but deleted records may be visible again", phrase.Plural(float64(s.damage.Commits), "commit", "commits"), objects)
+		s.note("LOST: %s, because of missing or corrupt objects: %s. Later records were kept, but deleted records may be visible again",
+			phrase.Plural(float64(s.damage.Commits), "commit", "commits"), objects)
 	case objects != "":
 		s.note("an earlier checkpoint and the log have replaced missing or corrupt objects: %s", objects)
 	}

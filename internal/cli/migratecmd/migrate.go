@@ -137,7 +137,8 @@ func (m *migration) run(cmd *cobra.Command) error {
 		return err
 	}
 	if request.Source != nil && len(request.Source.Secrets) > 0 && m.isExposed() {
-		m.PrintWarning("the source's credentials are sent to " + strings.Join(m.Seeds(), ",") + " without TLS; to protect them, use a listener with TLS, or run this command on the broker's machine")
+		m.PrintWarning("the source's credentials are sent to " + strings.Join(m.Seeds(), ",") +
+			" without TLS; to protect them, use a listener with TLS, or run this command on the broker's machine")
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.Timeout)
 	defer cancel()

@@ -59,7 +59,8 @@ var (
 )
 
 func rowsLost(k logdb.Key, format string, args ...any) error {
-	return fmt.Errorf("%w: volume %d of log %s: %s. Check the URL of the database. After a failover, first try the former primary: see `ottla cluster move-log --help`. If the rows are gone for good, stop the brokers, and run `ottla cluster move-log --accept-loss`", ErrRowsLost, k.Volume, k.Log, fmt.Sprintf(format, args...))
+	return fmt.Errorf("%w: volume %d of log %s: %s. Check the URL of the database. After a failover, first try the former primary: see `ottla cluster move-log --help`. If the rows are gone for good, stop the brokers, and run `ottla cluster move-log --accept-loss`",
+		ErrRowsLost, k.Volume, k.Log, fmt.Sprintf(format, args...))
 }
 
 // tail is the owner's state of a volume's rows.

@@ -110,8 +110,9 @@ func (t *treatment) searchLogs(topic *Topic) Remedy {
 		Why: "These ids are from the latest records of the leak. Other clusters issue the same numbers, so check the time and the cluster of a match. A healthy process that has just started may match too, but only a leaking one keeps logging new ids.",
 		Command: lines(
 			"grep -E "+pattern+" --recursive "+unknown("LOGS", "a directory with logs of applications"),
-			"kubectl logs -n "+unknown("NAMESPACE", "a namespace of applications")+" -l '!no-such-label' --all-containers --prefix --ignore-errors --tail=-1 --since-time="+since.Format(time.RFC3339)+
-				" | grep -E "+pattern,
+			"kubectl logs -n "+unknown("NAMESPACE", "a namespace of applications")+
+				" -l '!no-such-label' --all-containers --prefix --ignore-errors --tail=-1 --since-time="+
+				since.Format(time.RFC3339)+" | grep -E "+pattern,
 			explainCode),
 	}
 	if topic.leaked.copied {
@@ -148,7 +149,8 @@ func findPods(l *leaker, addresses []string) Remedy {
 		Title:  "Find the pod at " + addresses[0] + ".",
 		Effect: "If there is none, the pod has ended, or the address is that of a NAT gateway, a proxy or a machine outside Kubernetes. Pods with HOST_NETWORK show that it is a node's address, which any pod on that node may use.",
 		Command: lines(
-			"kubectl get pods -A --field-selector status.phase=Running --output 'custom-columns="+columns+"' | grep -E '^NAMESPACE|[ ,]("+strings.Join(patterns, "|")+")(,|$)'",
+			"kubectl get pods -A --field-selector status.phase=Running --output 'custom-columns="+columns+
+				"' | grep -E '^NAMESPACE|[ ,]("+strings.Join(patterns, "|")+")(,|$)'",
 			explainCode),
 	}
 	if len(addresses) > 1 {

@@ -70,9 +70,10 @@ func (t *treatment) newSnapshots(priority Priority, replay startupReplay) Remedy
 		Priority: priority,
 		Title:    fmt.Sprintf("Wait %s for the producers to expire. Then make Kafka write new snapshots.", inWords(x.least+x.check)),
 		Effect:   "Until then, every start replays the log again. Keep the larger heap until the check of this step passes (-v shows it).",
-		Why:      "Kafka discards a snapshot with more than " + phrase.Count(SnapshotEntriesMax) + " entries, and writes no new one for an idle partition. The command deletes nothing, and consumers see no record of it.",
-		Risk:     "Compaction and retention can then remove records sooner, because their segment is closed.",
-		Undo:     comments("There is nothing to undo."),
+		Why: "Kafka discards a snapshot with more than " + phrase.Count(SnapshotEntriesMax) +
+			" entries, and writes no new one for an idle partition. The command deletes nothing, and consumers see no record of it.",
+		Risk: "Compaction and retention can then remove records sooner, because their segment is closed.",
+		Undo: comments("There is nothing to undo."),
 		Check: comments("On each broker's machine, this must print nothing.",
 			"If it prints a partition, slow the application, wait again, and repeat the step.") + largeSnapshots,
 	}

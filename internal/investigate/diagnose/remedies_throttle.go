@@ -328,7 +328,8 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 		return r
 	}
 	tried := entities
-	affected := "Every client with this user or client id may wait up to 10 seconds on its first write to a partition. " + t.alsoAffected(&reached)
+	affected := "Every client with this user or client id may wait up to 10 seconds on its first write to a partition. " +
+		t.alsoAffected(&reached)
 	enforce := "To enforce it, set producer_birth_rate instead."
 	if tried == nil {
 		tried = []string{" --default client-id"}

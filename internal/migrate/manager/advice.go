@@ -197,7 +197,8 @@ func (m *Manager) busyTopics(ctx context.Context, l *link, sizes map[string]surv
 			Kind:     migrate.OfRecords,
 			Severity: migrate.Warning,
 			Name:     name,
-			Reason:   fmt.Sprintf("%s; a commit here takes about %.3g ms, so a Java producer with default settings writes at most %s/s to a partition; raise its batch.size", finding, latency.Seconds()*1000, phrase.Bytes(limit)),
+			Reason: fmt.Sprintf("%s; a commit here takes about %.3g ms, so a Java producer with default settings writes at most %s/s to a partition; raise its batch.size",
+				finding, latency.Seconds()*1000, phrase.Bytes(limit)),
 		})
 	}
 	for _, name := range slices.Sorted(maps.Keys(rates)) {

@@ -120,7 +120,8 @@ func (c *comparison) addSourceEnds(name string, ends []survey.Ends, growing bool
 				held, ends[held].LogEnd, ends[held].End))
 	case open >= 0:
 		c.add(migrate.OfRecords, migrate.Pending, name,
-			"an open transaction on the source holds back partition %d at offset %d of %d; if it does not end, see `ottla txn hanging`", open, ends[open].Stable, ends[open].End)
+			"an open transaction on the source holds back partition %d at offset %d of %d; if it does not end, see `ottla txn hanging`",
+			open, ends[open].Stable, ends[open].End)
 	case slices.ContainsFunc(ends, func(e survey.Ends) bool { return e.LogEnd > e.End }):
 		c.add(migrate.OfRecords, migrate.Pending, name, "the source is still replicating the last records of the topic")
 	}

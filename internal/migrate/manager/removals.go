@@ -76,7 +76,10 @@ func (m *Manager) doubtRemovals(ctx context.Context, l *link) (string, error) {
 	if len(lost) == 0 {
 		return "", nil
 	}
-	return "the source no longer has it, but it is kept, because the source may have lost its data: it has no topic left from the time of " + some(lost) + "; if so, switch to this cluster; if the removal was meant, repeat it here; to follow all removals again, run `ottla migrate forget` for those topics whose copies have ended, and for the others " + saveFirst + ", and then delete them here", nil
+	return "the source no longer has it, but it is kept, because the source may have lost its data: it has no topic left from the time of " +
+		some(lost) +
+		"; if so, switch to this cluster; if the removal was meant, repeat it here; to follow all removals again, run `ottla migrate forget` for those topics whose copies have ended, and for the others " +
+		saveFirst + ", and then delete them here", nil
 }
 
 // isKept reports whether t is the topic that c has copied. Without topic ids, only a running copy vouches for that.

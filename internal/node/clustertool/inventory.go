@@ -138,7 +138,8 @@ func checkInventories(ctx context.Context, fsys disk.FS, all []importSource) err
 			return err
 		}
 		if first != "" {
-			return fmt.Errorf("%s. Nothing was imported. `ottla check` lists all such files; copy the backup again. To import it in spite of the loss, delete %s", first, filepath.Join(from.dir, catalog.RestoredName))
+			return fmt.Errorf("%s. Nothing was imported. `ottla check` lists all such files; copy the backup again. To import it in spite of the loss, delete %s",
+				first, filepath.Join(from.dir, catalog.RestoredName))
 		}
 	}
 	return nil

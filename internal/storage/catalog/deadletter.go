@@ -47,7 +47,10 @@ func (c *Catalog) CreateDeadLetterTopic(name string) error {
 		Name:              name,
 		Partitions:        UseDefault,
 		ReplicationFactor: UseDefault,
-		Configs:           map[string]*string{deadLetterEnableKey: new("true"), "message.timestamp.type": new("CreateTime")},
+		Configs: map[string]*string{
+			deadLetterEnableKey:      new("true"),
+			"message.timestamp.type": new("CreateTime"),
+		},
 	}, false)
 	if errors.Is(err, ErrTopicExists) {
 		return nil

@@ -168,7 +168,8 @@ func (t *topicState) refuseProtected(reason string) error {
 	if t.imported.ReadOnly { // Its settings cannot be changed.
 		first = "First end its copy with `ottla migrate abort`, and then"
 	}
-	return Refuse(ErrPolicyViolation, "Topic '%s' is protected, and %s. %s lift the protection in a separate request that only sets %s=false: `ottla topic alter --set %[4]s=false %s`.", t.name, reason, first, ProtectedKey, phrase.LastArgument(t.name))
+	return Refuse(ErrPolicyViolation, "Topic '%s' is protected, and %s. %s lift the protection in a separate request that only sets %s=false: `ottla topic alter --set %[4]s=false %s`.",
+		t.name, reason, first, ProtectedKey, phrase.LastArgument(t.name))
 }
 
 // protects reports whether a change protects a topic.
