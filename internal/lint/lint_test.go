@@ -92,7 +92,9 @@ func load(t *testing.T) (*token.FileSet, []source) {
 }
 
 // parseAll parses every file of the module, once for all tests.
-var parseAll = sync.OnceValues(func() (program, error) {
+var parseAll = sync.OnceValues(parseModule)
+
+func parseModule() (program, error) {
 	root := filepath.Join("..", "..")
 	fset := token.NewFileSet()
 	var out []source
@@ -124,7 +126,7 @@ var parseAll = sync.OnceValues(func() (program, error) {
 		return nil
 	})
 	return program{fset, out}, err
-})
+}
 
 func TestPackageComments(t *testing.T) {
 	_, sources := load(t)

@@ -12,12 +12,7 @@ import (
 	"testing"
 )
 
-const (
-	codeColumnsMax = 120
-	// stringLeadColumnsMax is how much code may precede a string on a longer line, such as `return nil, fmt.Errorf(`.
-	// A message stays on one line so that a search for its text finds it.
-	stringLeadColumnsMax = 40
-)
+const codeColumnsMax = 120
 
 // errorName matches the variables and fields that hold an error.
 var errorName = regexp.MustCompile(`^err|Err$|\.err$`)
@@ -127,7 +122,7 @@ func widthFaults(fset *token.FileSet, file *ast.File, text string) []string {
 	return faults
 }
 
-// singleStringLines returns the numbers of the lines with one string, little before it and only punctuation after it.
+// singleStringLines returns the numbers of the lines with one string, and little code before and after it.
 func singleStringLines(fset *token.FileSet, file *ast.File, lines []string) map[int]bool {
 	found := map[int]bool{}
 	for node := range ast.Preorder(file) {
@@ -144,7 +139,8 @@ func singleStringLines(fset *token.FileSet, file *ast.File, lines []string) map[
 			if number == end.Line {
 				after = lines[number-1][end.Column-1:]
 			}
-			if columns(before) <= stringLeadColumnsMax && strings.Trim(after, " ,)}+") == "" {
+			isLong := start.Line != end.Line || columns(literal.Value) >= messageColumnsMin
+			if isLong && isShortLead(before) && isShortTail(after) {
 				found[number] = true
 			}
 		}
@@ -155,23 +151,25 @@ func singleStringLines(fset *token.FileSet, file *ast.File, lines []string) map[
 func TestPlainLineRules(t *testing.T) {
 	message := `"` + strings.Repeat("long ", 30) + `"`
 	for code, want := range map[string]string{
-		"if err := f(); err != nil {}":                "",
-		"if v, err = f(); err != nil {}":              "",
-		"if v, ok := m[k]; ok {}":                     "",
-		"switch v := f(); { case v > 0: }":            "",
-		"if print(); yes {}":                          "move the statement",
-		"if n++; n > 3 {}":                            "move the statement",
-		"if v = f(); v > 0 {}":                        "move the statement",
-		"if err := f(); yes {}":                       "move the statement",
-		"if a {} else if v = f(); v > 0 {}":           "move the statement",
-		"switch v := f(); kind { case 1: }":           "move the statement",
-		"_ = (a && b) || c":                           "",
-		"_ = a && (b || c)":                           "",
-		"_ = a && b || c":                             "put parentheses",
-		"_ = a || b && c":                             "put parentheses",
-		"return errors.New(" + message + ")":          "",
-		"f(" + message + ", err)":                     "break the line",
-		"f(" + strings.Repeat("a, ", 40) + `"short")`: "break the line",
+		"if err := f(); err != nil {}":                   "",
+		"if v, err = f(); err != nil {}":                 "",
+		"if v, ok := m[k]; ok {}":                        "",
+		"switch v := f(); { case v > 0: }":               "",
+		"if print(); yes {}":                             "move the statement",
+		"if n++; n > 3 {}":                               "move the statement",
+		"if v = f(); v > 0 {}":                           "move the statement",
+		"if err := f(); yes {}":                          "move the statement",
+		"if a {} else if v = f(); v > 0 {}":              "move the statement",
+		"switch v := f(); kind { case 1: }":              "move the statement",
+		"_ = (a && b) || c":                              "",
+		"_ = a && (b || c)":                              "",
+		"_ = a && b || c":                                "put parentheses",
+		"_ = a || b && c":                                "put parentheses",
+		"return errors.New(" + message + ")":             "",
+		"f(" + message + ", err)":                        "",
+		"if f(" + message + ") {}":                       "break the line",
+		"f(" + message + strings.Repeat(", a", 20) + ")": "break the line",
+		"f(" + strings.Repeat("a, ", 40) + `"short")`:    "break the line",
 	} {
 		text := "package p\nfunc _() {\n" + code + "\n}\n"
 		fset := token.NewFileSet()
