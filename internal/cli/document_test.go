@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-//go:generate go test . -run TestDocumentIsFresh -update
+//go:generate go test . -run TestDocumentIsFresh|TestRecordedReportIsFresh -update
 
-var updateDocument = flag.Bool("update", false, "write docs/reference/commands.md")
+var updateDocument = flag.Bool("update", false, "write docs/reference/commands.md, and the report in the manual")
 
 const (
 	documentPath = "../../docs/reference/commands.md"
@@ -162,18 +162,23 @@ func markdownText(text string) string {
 }
 
 func TestDocumentIsFresh(t *testing.T) {
-	want := documentCommands(t, Commands())
+	checkGenerated(t, documentPath, documentCommands(t, Commands()))
+}
+
+// checkGenerated fails if a file of the manual is stale. With -update, it rewrites the file first.
+func checkGenerated(t *testing.T, path, want string) {
+	t.Helper()
 	if *updateDocument {
-		if err := os.WriteFile(documentPath, []byte(want), 0o644); err != nil {
+		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	got, err := os.ReadFile(documentPath)
+	got, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if string(got) != want {
-		t.Errorf("%s is stale: run make docs", documentPath)
+		t.Errorf("%s is stale: run make docs", path)
 	}
 }
 

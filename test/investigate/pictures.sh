@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Makes the pictures of docs/pictures: a report as a page and in a terminal, of a recorded scan of Apache Kafka 4.3.1 under a storm.
+# Makes docs/pictures/report-*.png: the HTML report of a recorded scan of Apache Kafka 4.3.1 under a storm. The picture
+# of the same report in a terminal needs no browser, and comes from `make docs`.
 #   pictures.sh BIN            of the scan in testdata
 #   pictures.sh --record BIN   records that scan anew first: Kafka with 384 MiB of heap, ten days of an ordinary application's history, and a
 #                              storm of ten new producers a second that began 20 hours ago and goes on (some minutes)
@@ -41,5 +42,4 @@ cp "$scan" "$work/scan.json.gz" # The report shows this path.
 cd "$work"
 scan=scan.json.gz
 "$ottla" investigate --replay "$scan" --heap 384m --fail-on never --html "$work/report.html" >/dev/null
-script -qec "TERM=xterm '$ottla' investigate --replay '$scan' --heap 384m --fail-on never" /dev/null </dev/null | tr -d '\r' >"$work/terminal.txt"
-bash "$here/page/run.sh" "$work/report.html" --pictures "$root/docs/pictures" --terminal "$work/terminal.txt"
+bash "$here/page/run.sh" "$work/report.html" --pictures "$root/docs/pictures"

@@ -1,9 +1,9 @@
 // Opens an HTML report in headless Chromium and checks what a reader would see:
-//   node check.mjs REPORT.html [--pictures DIR] [--terminal ANSI.txt]
+//   node check.mjs REPORT.html [--pictures DIR]
 // One line for each check, "PASS what" or "FAIL what: why"; ends with code 1 after a failure. With --pictures it also saves
-// pictures of the page; with --terminal one of a terminal that shows the text of that file.
+// pictures of the page.
 import { chromium } from "playwright-core";
-import { mkdirSync, readFileSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { join, resolve } from "node:path";
 
 const args = process.argv.slice(2);
@@ -12,7 +12,6 @@ const option = (name) => {
   return at < 0 ? undefined : args.splice(at, 2)[1];
 };
 const pictures = option("--pictures");
-const terminal = option("--terminal");
 const report = resolve(args[0]);
 
 let failed = 0;
@@ -104,20 +103,7 @@ try {
       () => check("a command can be copied", ""), (e) => check("a command can be copied", String(e)));
   }
   await page.close();
-
-  if (terminal && pictures) await drawTerminal(readFileSync(terminal, "utf8"), join(pictures, "terminal.png"));
 } finally {
   await browser.close();
 }
 process.exit(failed ? 1 : 0);
-
-// drawTerminal makes a picture of what a terminal shows; it knows the few escapes that the report uses.
-async function drawTerminal(text, path) {
-  const styles = { 1: "font-weight:700", 2: "opacity:.65", 31: "color:#ff7b72", 32: "color:#7ee787", 33: "color:#e3b341", 36: "color:#79c0ff" };
-  const html = text.replace(/[&<>]/g, (c) => `&#${c.charCodeAt(0)};`)
-    .replace(/\x1b\[([\d;]*)m/g, (_, codes) => codes === "0" || codes === "" ? "</span>" : `<span style="${codes.split(";").map((c) => styles[c] ?? "").join(";")}">`);
-  const page = await browser.newPage({ viewport: { width: 980, height: 400 }, deviceScaleFactor: 1 });
-  await page.setContent(`<body style="margin:0;background:#0d1117"><pre style="margin:0;padding:18px;color:#e6edf3;font:14px/1.4 'Liberation Mono','DejaVu Sans Mono',monospace">${html}</pre></body>`);
-  await page.screenshot({ path, fullPage: true });
-  await page.close();
-}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks an HTML report in headless Chromium; installs Chromium and Playwright's driver where they are missing.
-#   run.sh REPORT.html [--pictures DIR] [--terminal ANSI.txt]
+#   run.sh REPORT.html [--pictures DIR]
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=$here/../../compat/.cache/page
