@@ -349,7 +349,7 @@ func render(page string, all []section, files []string) (contents map[string][]b
 	if len(files) == 0 {
 		files, _ = filepath.Glob(filepath.Join(resultsOf(page), "*.json")) // the pattern is sound
 	}
-	layout := report.Layout{Summary: summary}
+	layout := report.Layout{Summary: summary, Leak: leakLine}
 	if page == manualPage {
 		layout.Shows = inManual
 	}

@@ -193,7 +193,7 @@ func TestPublishedRowsExist(t *testing.T) {
 			t.Errorf("the section %s has the rows %q, want %q among them", section, rows[section], names)
 		}
 	}
-	for _, l := range summary {
+	for _, l := range append(slices.Clone(summary), leakLine) {
 		if !isPublished(l.Section, l.Row) || !slices.Contains(rows[l.Section], l.Row) {
 			t.Errorf("%q names no published row", l.Label)
 		}
@@ -213,7 +213,7 @@ func TestPagesAreCurrent(t *testing.T) {
 			t.Errorf("%s is not what the results give (%v); run go run ./bench --render", path, err)
 		}
 	}
-	for _, l := range summary {
+	for _, l := range append(slices.Clone(summary), leakLine) {
 		s := all[slices.IndexFunc(all, func(s section) bool { return s.Name == l.Section })]
 		measured := bytes.Contains(files["docs/reference/benchmark-tables.md"], []byte("## "+s.Title+"\n"))
 		readme := bytes.ReplaceAll(files["README.md"], []byte(" (1 round) |"), []byte(" |"))
@@ -222,7 +222,12 @@ func TestPagesAreCurrent(t *testing.T) {
 		if l.Limit.Label != "" {
 			want = "| " + l.Label + " (" + l.Limit.Label + " allows "
 		}
-		if measured && !bytes.Contains(readme, []byte(want)) {
+		page := readme
+		if l.ChartOnly {
+			page = files["docs/pictures/compared.svg"]
+			want = ">" + l.Label
+		}
+		if measured && !bytes.Contains(page, []byte(want)) {
 			t.Errorf("the summary has no result for %q", l.Label)
 		}
 	}

@@ -43,8 +43,13 @@ var (
 		Unit:   "ms",
 		Better: results.Lower,
 	}
-	p99         = results.Metric{Name: "p99", Title: "99th percentile", Unit: "ms", Better: results.Lower}
-	memory      = results.Metric{Name: "rss", Title: "resident memory", Unit: "MiB", Better: results.Lower}
+	p99    = results.Metric{Name: "p99", Title: "99th percentile", Unit: "ms", Better: results.Lower}
+	memory = results.Metric{
+		Name:   results.ResidentMemory,
+		Title:  "resident memory",
+		Unit:   "MiB",
+		Better: results.Lower,
+	}
 	cpuGigabyte = results.Metric{Name: "cpu", Unit: "s/GB", Better: results.Lower, Detail: true}
 	cpuEach     = results.Metric{Name: "cpu-each", Unit: "µs each", Better: results.Lower, Detail: true}
 )

@@ -41,28 +41,38 @@ const (
 	sendRow     = "Send and wait"
 )
 
-// summary lists the lines of the table in README.md. It includes the largest losses of a broker and of a cluster.
+// leakLine is the first row of the table in README.md.
+var leakLine = single("Producer leak, with a heap of 256 MiB for Kafka", "deadly", "Storm", "")
+
+// summary lists the lines of the chart in the manual. Those that are also in README.md include the largest losses of a
+// broker and of a cluster.
 var summary = []report.Line{
-	single("Memory after a million single-use producers", "remembered", "1,000,000 producers", memory.Name),
-	single("Restart after `kill -9`, with those producers", "remembered", "1,000,000 producers", "killed"),
+	single("Restart after `kill -9`, with a million producers", "remembered", "1,000,000 producers", "killed"),
 	single("Transactions of 10 producers", firstSection, "Transactions of 10 producers", rate.Name),
 	limited(single("Latency at 2,000 records a second, median", "latency", "2,000 a second", ackMedian.Name),
 		"one durable write", ackMedian, results.NullDisk),
-	single("Latency beside 5,000 producers/s, 99th percentile", "storm", besideStorm, p99.Name),
+	chartOnly(single("Latency beside 5,000 producers/s, 99th percentile", "storm", besideStorm, p99.Name)),
 	single("Produce 1 KiB for 2 s: librdkafka, 1 partition", bulkWrites, "librdkafka, 1 partition", throughput.Name),
-	single("Produce 1 KiB for 2 s: Java, 12 partitions", bulkWrites, "Java client, 12 partitions", throughput.Name),
-	single("Produce 1 KiB until 2 GB are on disk: librdkafka", onDiskSection, "1 KiB, librdkafka", throughput.Name),
-	single("Consume batches of 16 KiB", "lean", "Batches of 16 KiB", throughput.Name),
+	chartOnly(single("Produce 1 KiB for 2 s: Java, 12 partitions",
+		bulkWrites, "Java client, 12 partitions", throughput.Name)),
+	chartOnly(single("Produce 1 KiB until 2 GB are on disk: librdkafka",
+		onDiskSection, "1 KiB, librdkafka", throughput.Name)),
+	chartOnly(single("Consume batches of 16 KiB", "lean", "Batches of 16 KiB", throughput.Name)),
 	single("Processor time of a fetch, 5,000 idle consumers",
 		quietSection, "5,000 consumers of idle partitions", requestCPU.Name),
-	limited(clustered("Cluster on a bucket: Java, 12 partitions", results.OttlaBucket, javaRow, throughput),
-		"one PUT", throughputLimit, results.OttlaBucket),
-	clustered("Cluster on a bucket: tuned Java, 12 partitions", results.OttlaBucket, tunedRow, throughput),
+	chartOnly(clustered("Cluster on a bucket: Java, 12 partitions", results.OttlaBucket, javaRow, throughput)),
+	chartOnly(clustered("Cluster on a bucket: tuned Java, 12 partitions", results.OttlaBucket, tunedRow, throughput)),
 	limited(clustered("Cluster on a bucket: send and wait", results.OttlaBucket, sendRow, rate),
 		"one PUT", rateLimit, results.OttlaBucket),
-	clustered("Cluster with PostgreSQL: Java, 12 partitions", results.OttlaPostgres, javaRow, throughput),
+	chartOnly(clustered("Cluster with PostgreSQL: Java, 12 partitions", results.OttlaPostgres, javaRow, throughput)),
 	limited(clustered("Cluster with PostgreSQL: send and wait", results.OttlaPostgres, sendRow, rate),
 		"a bare `INSERT`", rateLimit, results.OttlaPostgres),
+}
+
+// chartOnly returns a line that README.md omits.
+func chartOnly(l report.Line) report.Line {
+	l.ChartOnly = true
+	return l
 }
 
 // limited returns a line that also shows the best result that Ottla could have.

@@ -64,6 +64,10 @@ func picture(t *Table) []byte {
 	const beyond = 2.6
 	xMax := kafka[len(kafka)-1][0] * beyond
 	last := ottla[len(ottla)-1]
+	peak := 0.0
+	for _, p := range ottla {
+		peak = max(peak, p[1])
+	}
 	ottla = slices.DeleteFunc(slices.Clone(ottla), func(p [2]float64) bool { return p[0] > xMax })
 	highest := 0.0
 	for _, p := range slices.Concat(kafka, ottla) {
@@ -103,7 +107,8 @@ func picture(t *Table) []byte {
 	if strings.HasPrefix(ends[results.Kafka], results.Silent) {
 		fmt.Fprintf(out, "<path class=\"cross kafka\" d=\"M%.0f %.0fl18 18m0 -18l-18 18\"/>\n", x(died[0])-9, y(died[1])-9)
 	}
-	text(x(died[0])+20, y(died[1])+5, "strong", "Kafka: %s", ends[results.Kafka])
-	text(right, y(ottla[len(ottla)-1][1])-12, "strong end", "Ottla: %s MiB at %s", number(last[1]), number(last[0]))
+	text(x(died[0])+20, y(died[1])+5, "strong", "Kafka: %s, at %s entries", ends[results.Kafka], number(died[0]))
+	text(right, y(ottla[len(ottla)-1][1])-12, "strong end",
+		"Ottla goes on to %s entries, in %s MiB (peak: %s MiB)", number(last[0]), number(last[1]), number(peak))
 	return out.finish()
 }

@@ -24,6 +24,8 @@ type Layout struct {
 	// Sections gives the order and the texts of the tables. Sections that only the results have come last.
 	Sections []results.Section
 	Summary  []Line
+	// Leak selects the load for the first row of the summary's table. It needs no metric, and may be zero.
+	Leak Line
 	// Shows selects the samples for the pages. Nil selects all.
 	Shows func(results.Sample) bool
 }
@@ -81,6 +83,7 @@ func Read(files []string, layout Layout) (*Report, error) {
 		}
 	}
 	r.Summary = summaryOf(layout.Summary, r.Tables)
+	r.Summary.leak = leakRow(layout.Leak, r.Tables)
 	return r, nil
 }
 

@@ -200,6 +200,49 @@ func TestSummary(t *testing.T) {
 	}
 }
 
+func TestChartOnlyLine(t *testing.T) {
+	line := Line{Label: "Produce", Section: "first", Row: "Produce", Metric: "throughput", Ottla: results.Ottla, ChartOnly: true}
+	r, files := generate(t, Layout{Summary: []Line{line}}, example())
+	chart := string(files[filepath.Join("pictures", "compared.svg")])
+	if table := r.Summary.Table(); strings.Contains(table, "Produce") || !strings.Contains(chart, ">Produce<") {
+		t.Errorf("want the line only in the chart:\n%s\n%s", table, chart)
+	}
+}
+
+func TestLeakRow(t *testing.T) {
+	const died = results.Silent + " after 21 s"
+	for name, c := range map[string]struct{ kafkaEnd, ottlaNote, want string }{
+		"Kafka dies":     {died, "", "| Leak (1 round) | holds 9,000,000 entries in 130 MiB | dies at 700,000 entries |\n"},
+		"Kafka survives": {"answers", "", "| Leak (1 round) | holds 9,000,000 entries in 130 MiB | holds 700,000 entries in 400 MiB |\n"},
+		"a failed run":   {died, "no topic", ""},
+	} {
+		run := example()
+		kafka := sample(results.Kafka, 1, 0)
+		kafka.Values = map[string]float64{"entries": 7e5, results.ResidentMemory: 400}
+		kafka.Texts = map[string]string{"end": c.kafkaEnd}
+		ottla := sample(results.Ottla, 1, 0)
+		ottla.Values = map[string]float64{"entries": 9e6, results.ResidentMemory: 130}
+		ottla.Note = c.ottlaNote
+		run.Samples = []results.Sample{kafka, ottla}
+		r, _ := generate(t, Layout{Leak: Line{Label: "Leak", Section: "first", Row: "Produce", Ottla: results.Ottla}}, run)
+		if _, got, _ := strings.Cut(r.Summary.Table(), "---: |\n"); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestFixedHeapIsNotCompared(t *testing.T) {
+	run := example()
+	run.Sections[0].Metrics = []results.Metric{{Name: results.ResidentMemory, Unit: "MiB", Better: results.Lower}}
+	run.Samples = []results.Sample{sample(results.Kafka, 1, 0), sample(results.Ottla, 1, 0)}
+	run.Samples[0].Values[results.ResidentMemory] = 1220
+	run.Samples[1].Values[results.ResidentMemory] = 104
+	const want = "| Produce (MiB) | 1,220 (fixed heap) | 104 |\n"
+	if got := tableOf(run.Sections[0], run).Main(); !strings.HasSuffix(got, want) {
+		t.Errorf("got\n%s\nwant the row\n%s", got, want)
+	}
+}
+
 // TestOldResults checks that the files of early runs can still be read.
 func TestOldResults(t *testing.T) {
 	run, err := results.Read(filepath.Join("testdata", "old-results.json"))

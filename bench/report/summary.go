@@ -16,6 +16,7 @@ type Line struct {
 	Section, Row, Metric string
 	Ottla                results.Broker // the kind of Ottla that is compared with Kafka
 	Limit                Limit          // may be zero
+	ChartOnly            bool           // omits the line from the table, which must stay short
 }
 
 // Limit selects the best result that Ottla could have in a line, from the same row.
@@ -39,6 +40,7 @@ type compared struct {
 type Summary struct {
 	lines []compared
 	kafka []string // the versions of Apache Kafka
+	leak  string   // the first row of the table; may be empty
 }
 
 func summaryOf(lines []Line, tables []*Table) (s Summary) {
@@ -80,7 +82,11 @@ func (t *Table) find(row, metric string) *line {
 func (s Summary) Table() string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "|  | Ottla | Kafka %s |\n| --- | ---: | ---: |\n", strings.Join(s.kafka, " or "))
+	out.WriteString(s.leak)
 	for _, l := range s.lines {
+		if l.ChartOnly {
+			continue
+		}
 		hasWinner := l.clear && !l.oneRound
 		label := l.label()
 		if l.limit != nil {

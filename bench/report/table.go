@@ -192,7 +192,7 @@ func (l *line) compare(kafka, ottla results.Broker) (times float64, clear, ok bo
 	k := l.cells[kafka]
 	o := l.cells[ottla]
 	measured := func(c *cell) bool { return c != nil && len(c.values) > 0 }
-	if !measured(k) || !measured(o) || l.metric.Better == results.Fact {
+	if !measured(k) || !measured(o) || l.metric.Better == results.Fact || l.isFixedHeap(kafka) {
 		return 0, false, false
 	}
 	times = o.median() / k.median()
@@ -201,6 +201,20 @@ func (l *line) compare(kafka, ottla results.Broker) (times float64, clear, ok bo
 	}
 	overlap := k.values[0] <= o.values[len(o.values)-1] && o.values[0] <= k.values[len(k.values)-1]
 	return times, !overlap, !math.IsNaN(times)
+}
+
+// isFixedHeap reports whether a cell has Kafka's memory. Its JVM gets a heap of a fixed size, and in time touches all
+// of it under any load, so the figure shows that setting and not what the load needs.
+func (l *line) isFixedHeap(broker results.Broker) bool {
+	return broker.IsKafka() && l.metric.Name == results.ResidentMemory
+}
+
+// text returns a broker's cell as Markdown.
+func (l *line) text(broker results.Broker) string {
+	if l.cells[broker] != nil && l.isFixedHeap(broker) {
+		return l.cells[broker].String() + " (fixed heap)"
+	}
+	return l.cells[broker].String()
 }
 
 // hasOneRound reports whether one of two brokers that can be compared was measured only once.
@@ -240,7 +254,7 @@ func (t *Table) markdown(lines []*line) string {
 		}
 	}
 	for _, c := range columns {
-		add(c.title, func(l *line) string { return l.cells[c.broker].String() })
+		add(c.title, func(l *line) string { return l.text(c.broker) })
 	}
 	for _, c := range comparisons {
 		add(c.title, func(l *line) string {

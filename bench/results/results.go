@@ -77,6 +77,9 @@ type Sample struct {
 	CompilerSeconds float64 `json:"compiler_seconds,omitempty"` // processor time of the JVM's compilers, in round 0
 }
 
+// ResidentMemory is the key in Sample.Values of a broker's resident memory, in MiB.
+const ResidentMemory = "rss"
+
 // BrokerCores and ClientCores are the keys in Sample.Values of the processor time divided by the elapsed time.
 const (
 	BrokerCores = "broker-cores"
