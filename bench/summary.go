@@ -61,7 +61,7 @@ var summary = []report.Line{
 	single("Processor time of a fetch, 5,000 idle consumers",
 		quietSection, "5,000 consumers of idle partitions", requestCPU.Name),
 	chartOnly(clustered("Cluster on a bucket: Java, 12 partitions", results.OttlaBucket, javaRow, throughput)),
-	chartOnly(clustered("Cluster on a bucket: tuned Java, 12 partitions", results.OttlaBucket, tunedRow, throughput)),
+	chartOnly(clustered("Cluster on a bucket: tuned Java", results.OttlaBucket, tunedRow, throughput)),
 	limited(clustered("Cluster on a bucket: send and wait", results.OttlaBucket, sendRow, rate),
 		"one PUT", rateLimit, results.OttlaBucket),
 	chartOnly(clustered("Cluster with PostgreSQL: Java, 12 partitions", results.OttlaPostgres, javaRow, throughput)),
