@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/protocol/batch"
 )
 
@@ -141,10 +142,7 @@ func backOffIfDead(ctx context.Context, leader string) {
 		_ = c.Close()
 		return
 	}
-	select {
-	case <-time.After(deadLeaderPause):
-	case <-ctx.Done():
-	}
+	timing.Sleep(ctx, deadLeaderPause)
 }
 
 // extendWindow appends a request for the next batch to p.window, the queue of unacknowledged requests. It returns false

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/phrase"
+	"ottla/internal/base/timing"
 	"ottla/internal/cli/connect"
 	"ottla/internal/cli/output"
 	"ottla/internal/cli/usage"
@@ -184,10 +185,7 @@ func (c *shareConsumption) pollShare(ctx context.Context) error {
 				noticed = true
 				output.PrintLine(f.Env.Stderr, "ottla: still waiting for group %s: %v", phrase.Typed(f.share), err)
 			}
-			select {
-			case <-time.After(connect.TakeoverPause):
-			case <-c.interrupted.Done():
-			}
+			timing.Sleep(c.interrupted, connect.TakeoverPause)
 			c.active = time.Now() // a failure is no evidence that the queue is empty
 			continue
 		}

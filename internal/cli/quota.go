@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ottla/internal/base/phrase"
+	"ottla/internal/base/timing"
 	"ottla/internal/cli/connect"
 	"ottla/internal/cli/exit"
 	"ottla/internal/cli/output"
@@ -472,10 +473,8 @@ func (f *clientFlags) despiteResets(ctx context.Context, fn func(context.Context
 		if first {
 			f.PrintWarning("the broker resets connections, as it does above a connection limit; retrying until --timeout")
 		}
-		select {
-		case <-ctx.Done():
+		if !timing.Sleep(ctx, resetPause) {
 			return err
-		case <-time.After(resetPause):
 		}
 	}
 }

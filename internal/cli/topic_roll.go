@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/phrase"
+	"ottla/internal/base/timing"
 	"ottla/internal/cli/connect"
 	"ottla/internal/cli/exit"
 	"ottla/internal/cli/output"
@@ -95,11 +96,10 @@ func (f *clientFlags) rollTopic(ctx context.Context, topic string) error {
 	// The change may take effect even if its request fails, so the old value is restored in any case.
 	err = alter(lower)
 	if err == nil {
-		select {
-		case <-ctx.Done():
-			err = fmt.Errorf("interrupted before topic %s was rolled", phrase.Typed(topic))
-		case <-time.After(rollWait):
+		if timing.Sleep(ctx, rollWait) {
 			err = f.transactions(ctx, mark)
+		} else {
+			err = fmt.Errorf("interrupted before topic %s was rolled", phrase.Typed(topic))
 		}
 	}
 	if failed := alter(restore); failed != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/phrase"
+	"ottla/internal/base/timing"
 	"ottla/internal/cli/connect"
 	"ottla/internal/cli/exit"
 	"ottla/internal/cli/output"
@@ -169,10 +170,8 @@ func (c txnClient) fence(ctx context.Context, d *txnDescription) error {
 		if !errors.Is(err, kerr.ConcurrentTransactions) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !timing.Sleep(ctx, fencePause) {
 			return fmt.Errorf("the coordinator is still aborting the transaction: %w", ctx.Err())
-		case <-time.After(fencePause):
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/client/query"
 )
 
@@ -25,10 +26,8 @@ func (r *request) awaitVisible(visible func() (bool, error)) {
 		if is, err := visible(); is || err != nil {
 			return
 		}
-		select {
-		case <-r.ctx.Done():
+		if !timing.Sleep(r.ctx, visiblePause) {
 			return
-		case <-time.After(visiblePause):
 		}
 	}
 }

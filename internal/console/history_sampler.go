@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/client/query"
 )
 
@@ -58,12 +59,10 @@ func startSampler(o Sampling, h *history, stalls *stalls, lists *query.ListGuard
 		defer close(done)
 		// The first round leaves a starting broker alone for a step. Rounds start early in a step, to end within it.
 		for wait := 2 * historyStep; ; wait = historyStep {
-			select {
-			case <-time.After(time.Until(time.Now().Truncate(historyStep).Add(wait + time.Second))):
-				s.round(ctx)
-			case <-ctx.Done():
+			if !timing.Sleep(ctx, time.Until(time.Now().Truncate(historyStep).Add(wait+time.Second))) {
 				return
 			}
+			s.round(ctx)
 		}
 	}()
 	return s

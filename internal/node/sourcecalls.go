@@ -118,9 +118,7 @@ func (s *remoteSources) sendLoop(ctx context.Context) {
 // drain delivers the last events at shutdown. It retries until ctx is done, because the controller may be changing.
 func (s *remoteSources) drain(ctx context.Context) {
 	for s.flush(ctx) != nil {
-		select {
-		case <-time.After(sourcesSendInterval):
-		case <-ctx.Done():
+		if !timing.Sleep(ctx, sourcesSendInterval) {
 			return
 		}
 	}

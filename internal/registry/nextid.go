@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/protocol/batch"
 )
 
@@ -123,12 +124,10 @@ func (c *call) awaitTick(id int32) error {
 	if lead <= 0 || lead > idLeadMax {
 		return nil
 	}
-	select {
-	case <-time.After(lead):
-		return nil
-	case <-c.ctx.Done():
+	if !timing.Sleep(c.ctx, lead) {
 		return fmt.Errorf("soon after a restore, the registry issues one new id every %v; try again", idTick)
 	}
+	return nil
 }
 
 func highestIDRecord(id int32) batch.Record {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/cli/cmdenv"
 )
 
@@ -86,10 +87,8 @@ func (p *clusterProbe) unlessUnlisted(ctx context.Context, address string) (cont
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
 		for started := time.Now(); time.Since(started) < takeoverMax; {
-			select {
-			case <-ctx.Done():
+			if !timing.Sleep(ctx, probeInterval) {
 				return
-			case <-time.After(probeInterval):
 			}
 			if listed := p.brokers(ctx, address); listed != nil && !slices.Contains(listed, address) {
 				cancel(errUnlisted)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/cli/output"
 )
 
@@ -83,10 +84,7 @@ func (f *Client) Repeat(ctx context.Context, step func() error) error {
 			noticed = true
 			output.PrintLine(f.Env.Stderr, "ottla: still waiting for a broker to take over")
 		}
-		select {
-		case <-time.After(TakeoverPause):
-		case <-ctx.Done(): // the next attempt is the last
-		}
+		timing.Sleep(ctx, TakeoverPause) // If ctx is done, the next attempt is the last.
 	}
 }
 

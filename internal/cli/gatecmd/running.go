@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/cli/connect"
 	"ottla/internal/cli/exit"
 	"ottla/internal/investigate/gate"
@@ -69,9 +70,7 @@ func (r *running) readStart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	select {
-	case <-time.After(quietTime):
-	case <-ctx.Done():
+	if !timing.Sleep(ctx, quietTime) {
 		return ctx.Err()
 	}
 	if r.before, err = r.read(ctx, noEvents); err != nil {
@@ -85,13 +84,8 @@ func (r *running) readStart(ctx context.Context) error {
 
 // follow collects events before the brokers overwrite them, until ctx is cancelled.
 func (r *running) follow(ctx context.Context) {
-	for {
-		select {
-		case <-time.After(followInterval):
-			r.collect(ctx)
-		case <-ctx.Done():
-			return
-		}
+	for timing.Sleep(ctx, followInterval) {
+		r.collect(ctx)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/timing"
 	"ottla/internal/protocol/sources"
 )
@@ -112,17 +113,22 @@ func IsUnsupported(err error) bool {
 	return err != nil && (errors.Is(err, kerr.UnsupportedVersion) || strings.HasSuffix(err.Error(), tooOld))
 }
 
-// Retry makes up to retryTries attempts. The pause between them starts at retryPause and doubles each time.
-const retryTries, retryPause = 6, 500 * time.Millisecond
+// Retry makes up to retryTries attempts. The pause between them starts at retryPause and doubles up to retryPauseMax.
+const (
+	retryTries    = 6
+	retryPause    = 500 * time.Millisecond
+	retryPauseMax = 8 * time.Second
+)
 
 // Retry repeats an idempotent request while it returns a temporary error code. kgo retries only failed connections.
 func Retry(ctx context.Context, request func() error) error {
-	for try, wait := 1, retryPause; ; try, wait = try+1, 2*wait {
+	pauses := backoff.Doubling(retryPause, retryPauseMax)
+	for try := 1; ; try++ {
 		err := request()
 		// A broker that is out of memory responds with UNKNOWN_SERVER_ERROR.
 		temporary := (kerr.IsRetriable(err) && !errors.Is(err, kerr.UnknownTopicOrPartition)) ||
 			errors.Is(err, kerr.UnknownServerError)
-		if !temporary || try >= retryTries || !timing.Sleep(ctx, wait) {
+		if !temporary || try >= retryTries || !timing.Sleep(ctx, pauses.Next()) {
 			return err
 		}
 	}

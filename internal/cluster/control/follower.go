@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/timing"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/peers"
@@ -322,7 +323,7 @@ func (f *Follower) transfer(
 	defer cancel()
 	resp, err := changesCall.Do(ctx, f.o.Transport, l.Address, r)
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		f.changesMax = min(2*f.changesMax, changesCall.Timeout)
+		f.changesMax = backoff.Doubled(f.changesMax, 1, changesCall.Timeout)
 	}
 	return resp, err
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/fanout"
 	"ottla/internal/storage/layout"
 )
@@ -46,7 +47,7 @@ func (r returns) count() int {
 
 // delay returns how much longer than stableTime the broker must be fit. A single failure costs nothing.
 func (r returns) delay() time.Duration {
-	return stableTime<<min(max(r.earlier-1, 0), stableDoublings) - stableTime
+	return backoff.Doubled(stableTime, r.earlier-1, stableTime<<stableDoublings) - stableTime
 }
 
 func (p *peer) endFitness() {

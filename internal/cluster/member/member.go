@@ -316,10 +316,7 @@ func (m *member) isAlive(ctx context.Context, e *Entry) bool {
 	if e.Process == 0 || e.State == Left || errors.Is(m.o.Listens(ctx, e.Address), syscall.ECONNREFUSED) {
 		return false
 	}
-	select {
-	case <-time.After(2 * heartbeatInterval):
-	case <-ctx.Done():
-	}
+	timing.Sleep(ctx, 2*heartbeatInterval)
 	now, err := read(ctx, m.o.Store, entryName(m.id))
 	return err == nil && now.changedSince(e)
 }
@@ -564,10 +561,7 @@ func (m *member) handleFailure(ctx context.Context, epoch int32, err error) erro
 func (m *member) stepDown(ctx context.Context, epoch int32, pause time.Duration) error {
 	if m.known == epoch {
 		m.setState(Left, epoch)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		timing.Sleep(ctx, pause)
 	}
 	return errStandBy
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
 )
@@ -34,9 +35,7 @@ func Upgrade(ctx context.Context, store objects.Store, level int, waiting func(o
 		if done, err := u.step(ctx, last.Epoch, last.Level+1); done || err != nil {
 			return err
 		}
-		select {
-		case <-time.After(upgradeInterval):
-		case <-ctx.Done():
+		if !timing.Sleep(ctx, upgradeInterval) {
 			return context.Cause(ctx)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ottla/internal/base/fanout"
+	"ottla/internal/base/timing"
 )
 
 const (
@@ -89,12 +90,10 @@ func (d *deleter) wait(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	select {
-	case <-ctx.Done():
+	if !timing.Sleep(ctx, d.reserve(time.Now())) {
 		return ctx.Err()
-	case <-time.After(d.reserve(time.Now())):
-		return nil
 	}
+	return nil
 }
 
 // reserve takes the next turn, and returns the time until it starts.

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"ottla/internal/base/backoff"
 )
 
 const (
@@ -129,7 +131,7 @@ func (r *race) start(ctx context.Context) *requestCopy {
 	r.live = append(r.live, c)
 	r.running++
 	r.started++
-	r.next = c.began.Add(min(resendMin<<min(max(r.started-2, 0), 8), resendMax))
+	r.next = c.began.Add(backoff.Doubled(resendMin, r.started-2, resendMax))
 	do := r.do
 	done := r.done
 	go func() {

@@ -10,6 +10,9 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"ottla/internal/base/backoff"
+	"ottla/internal/base/timing"
 )
 
 // ErrGaveUp reports that a request is no longer retried, because the store's Patience has run out. The state of the
@@ -41,7 +44,8 @@ type Patience struct {
 func Retry(ctx context.Context, do func() error) error {
 	var first time.Time
 	var last error
-	for tries, pause := 1, pauseMin; ; tries, pause = tries+1, min(2*pause, pauseMax) {
+	pauses := backoff.Doubling(pauseMin, pauseMax)
+	for tries := 1; ; tries++ {
 		err := do()
 		if isResult(err) || errors.Is(err, ErrGaveUp) {
 			return err
@@ -57,13 +61,11 @@ func Retry(ctx context.Context, do func() error) error {
 				return err
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if pause := pauses.Next(); !timing.Sleep(ctx, pause-rand.N(pause/4)) {
 			if errors.Is(last, context.Cause(ctx)) {
 				return last
 			}
 			return fmt.Errorf("%w: %w", context.Cause(ctx), last)
-		case <-time.After(pause - rand.N(pause/4)):
 		}
 	}
 }

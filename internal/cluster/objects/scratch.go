@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"ottla/internal/base/timing"
 )
 
 // writeGrace is how long a write to a Scratch continues after it is cancelled. An abandoned request could otherwise
@@ -62,9 +64,7 @@ func (c *Scratch) write(
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
-		select {
-		case <-longer.Done():
-		case <-time.After(writeGrace):
+		if timing.Sleep(longer, writeGrace) {
 			cancel()
 		}
 	})()

@@ -10,6 +10,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"ottla/internal/base/timing"
 )
 
 const (
@@ -102,10 +104,7 @@ func (r *Relay) owner() (address string, ownerCtx context.Context) {
 func (r *Relay) watchOwner() {
 	for r.ctx.Err() == nil {
 		r.owner()
-		select {
-		case <-time.After(dialPause):
-		case <-r.ctx.Done():
-		}
+		timing.Sleep(r.ctx, dialPause)
 	}
 }
 
@@ -128,10 +127,7 @@ func (r *Relay) accept(e *Endpoint) {
 		case r.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
 			return
 		default:
-			select {
-			case <-time.After(acceptPause):
-			case <-r.ctx.Done():
-			}
+			timing.Sleep(r.ctx, acceptPause)
 		}
 	}
 }
@@ -224,9 +220,7 @@ func (r *Relay) dial(ctx context.Context, c *Client) (owner *tls.Conn, ownerCtx 
 		if owner, err = r.dialOwner(ctx, ownerCtx, address, c); err == nil {
 			return owner, ownerCtx, nil
 		}
-		select {
-		case <-time.After(dialPause):
-		case <-ctx.Done():
+		if !timing.Sleep(ctx, dialPause) {
 			return nil, nil, err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/fanout"
 	"ottla/internal/base/timing"
 )
@@ -124,7 +125,8 @@ func (v *Volume) limitSweepWait(wait time.Duration) time.Duration {
 // it.
 func (v *Volume) eraseLoop(due time.Time) {
 	period, pause := v.o.EraseDeadline/roundsPerDeadline, v.limitSweepWait(firstSweepWait)
-	for retry := pause; timing.Sleep(v.ctx, max(time.Until(due), pause)); {
+	retries := backoff.Doubling(pause, min(period, roundRetryMax))
+	for timing.Sleep(v.ctx, max(time.Until(due), pause)) {
 		// A data directory needs a while after a takeover to know its time. If it stays unknown, for example because of
 		// one damaged partition, the round still erases the records of the others. With a short deadline, pause equals
 		// the limit, and the directory needs a little longer than that.
@@ -144,10 +146,9 @@ func (v *Volume) eraseLoop(due time.Time) {
 		if err != nil {
 			v.o.Logger.Warn("failed to erase deleted records from the store; will retry", "error", err)
 			problem = err.Error()
-			due = time.Now().Add(retry)
-			retry = min(2*retry, period, roundRetryMax)
+			due = time.Now().Add(retries.Next())
 		} else {
-			retry = pause
+			retries.Reset()
 		}
 		v.mu.Lock()
 		v.mu.erasure.roundProblem = problem

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"ottla/internal/base/timing"
 )
 
 const (
@@ -55,10 +57,8 @@ func (v *Volume) watchForFence(ctx context.Context) {
 		if errors.Is(v.checkLog(ctx), ErrLost) {
 			v.fail(ErrLost)
 		}
-		select {
-		case <-ctx.Done():
+		if !timing.Sleep(ctx, fenceCheckInterval) {
 			return
-		case <-time.After(fenceCheckInterval):
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/cluster/logdb"
 	"ottla/internal/cluster/objects"
 )
@@ -64,17 +65,17 @@ func (v *Volume) voidSequences() []Sequence {
 // voidLoop deletes the void sequences until the volume stops. taken is the position of the owner's fence.
 func (v *Volume) voidLoop(taken uint64) {
 	v.recordPredecessor(taken)
-	for pause := voidPause; ; {
+	pauses := backoff.Doubling(voidPause, voidPauseMax)
+	for {
 		var retry <-chan time.Time
 		v.deleteVoid(v.ctx)
 		if len(v.voidSequences()) > 0 {
-			retry = time.After(pause)
-			pause = min(2*pause, voidPauseMax)
+			retry = time.After(pauses.Next())
 		}
 		select {
 		case <-retry:
 		case <-v.voided:
-			pause = voidPause
+			pauses.Reset()
 			if v.tail.Load() != nil { // The tail has opened, perhaps on another server.
 				_ = v.purge(v.ctx) // The next sweep repeats it, and reports a failure.
 			}

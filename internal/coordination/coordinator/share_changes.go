@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/timing"
 	"ottla/internal/coordination/share"
 )
@@ -85,7 +86,7 @@ func (w *changeSender) watchLocked(s *shard, l *live) {
 
 func (w *changeSender) run(g changingGroup) {
 	slots := w.first
-	delay := shareRetryMin
+	pauses := backoff.Doubling(shareRetryMin, shareRetryMax)
 	since := time.Now()
 	for {
 		changes, durable := w.next(g)
@@ -100,15 +101,14 @@ func (w *changeSender) run(g changingGroup) {
 		}
 		if err == nil {
 			slots = w.first
-			delay = shareRetryMin
+			pauses.Reset()
 			since = time.Now()
 			continue
 		}
-		if !timing.Sleep(w.c.ctx, delay) {
+		if !timing.Sleep(w.c.ctx, pauses.Next()) {
 			return
 		}
 		slots = w.retries
-		delay = min(2*delay, shareRetryMax)
 		if time.Since(since) >= shareWarnAfter {
 			w.c.warn("failed to initialize, reset or delete partitions of a share group; will retry", "group", g.id, "error", err)
 			since = time.Now()

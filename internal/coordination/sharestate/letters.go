@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/coordination/share"
 	"ottla/internal/protocol/batch"
 )
@@ -81,7 +82,7 @@ type lane struct {
 
 // letterFailure describes the consecutive failed attempts of a queue.
 type letterFailure struct {
-	pause           time.Duration
+	pauses          backoff.Pauses
 	retryAt, warnAt time.Time
 	cause           string // of the last attempt; empty if the queue has been unloaded since
 }
@@ -227,12 +228,14 @@ func (q *Queue) endAttempt(written []share.Letter, err error) (stored Receipt) {
 func (q *Queue) failLocked(err error) {
 	now := time.Now()
 	if q.failure == nil {
-		q.failure = &letterFailure{pause: letterRetryMin, warnAt: now.Add(letterWarnAfter)}
+		q.failure = &letterFailure{
+			pauses: backoff.Doubling(letterRetryMin, letterRetryMax),
+			warnAt: now.Add(letterWarnAfter),
+		}
 	}
 	f := q.failure
 	f.cause = fmt.Sprintf("%.*s", causeRunesMax, err)
-	f.retryAt = now.Add(f.pause)
-	f.pause = min(2*f.pause, letterRetryMax)
+	f.retryAt = now.Add(f.pauses.Next())
 	if !now.Before(f.warnAt) {
 		f.warnAt = now.Add(letterWarnAfter)
 		q.m.o.Logger.Warn("failed to write dead letters; their records hold back the share group, and the write will be retried",

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/timing"
 	"ottla/internal/coordination/share"
 )
@@ -88,7 +89,7 @@ func (q *Queue) unloadLocked() {
 func (q *Queue) restoreFailureLocked() {
 	u := &q.s.unloaded
 	if q.state != nil && q.state.Waiting() > 0 && !u.warnAt.IsZero() {
-		q.failure = &letterFailure{pause: letterRetryMax, warnAt: u.warnAt}
+		q.failure = &letterFailure{pauses: backoff.Doubling(letterRetryMax, letterRetryMax), warnAt: u.warnAt}
 	}
 	if u.records == 0 {
 		u.warnAt = time.Time{}

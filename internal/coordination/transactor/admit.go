@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/timing"
 	"ottla/internal/coordination/txn"
 	"ottla/internal/storage/partition"
@@ -28,7 +29,8 @@ func (c *Coordinator) Admit(
 	if id == "" {
 		return nil, kerr.InvalidRequest
 	}
-	for wait := callRetryMin; ctx.Err() == nil; wait = min(2*wait, callRetryMax) {
+	pauses := backoff.Doubling(callRetryMin, callRetryMax)
+	for ctx.Err() == nil {
 		out := make([]Admission, len(partitions))
 		req := &BeginRequest{ID: []byte(id), Producer: who, Add: add}
 		var asked []*Admission
@@ -48,7 +50,7 @@ func (c *Coordinator) Admit(
 			}
 			return out, nil
 		}
-		timing.Sleep(ctx, wait)
+		timing.Sleep(ctx, pauses.Next())
 	}
 	return nil, kerr.CoordinatorLoadInProgress
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/timing"
 	"ottla/internal/coordination/txn"
 	"ottla/internal/protocol/batch"
@@ -142,7 +143,8 @@ func (l *live) appendMarkers(partitions []txn.Partition) (left []txn.Partition, 
 	ctx, cancel := context.WithTimeout(c.ctx, markersWaitMax)
 	defer cancel()
 	left = partitions
-	for wait := markerRetryMin; len(left) > 0; wait = min(2*wait, markerRetryMax) {
+	pauses := backoff.Doubling(markerRetryMin, markerRetryMax)
+	for len(left) > 0 {
 		var refused []txn.Partition
 		var lastErr error
 		for _, p := range left {
@@ -162,7 +164,7 @@ func (l *live) appendMarkers(partitions []txn.Partition) (left []txn.Partition, 
 			break
 		}
 		hurry(tickets)
-		if !timing.Sleep(ctx, wait) {
+		if !timing.Sleep(ctx, pauses.Next()) {
 			l.warnOfMarkers(len(left), left[len(left)-1], lastErr)
 			break
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/timing"
 	"ottla/internal/coordination/txn"
 	"ottla/internal/storage/partition"
@@ -199,14 +200,15 @@ func (l *live) deliver(early points) {
 // markRemote tries to deliver parcels for markersWaitMax, and returns those that remain.
 func (l *live) markRemote(parcels []*parcel, early points) []*parcel {
 	c, deadline := l.c, time.Now().Add(markersWaitMax)
-	for wait := callRetryMin; ; wait, early = min(2*wait, callRetryMax), nil {
+	pauses := backoff.Doubling(callRetryMin, callRetryMax)
+	for ; ; early = nil {
 		var calls sync.WaitGroup
 		for _, s := range c.route(parcels) {
 			calls.Go(func() { l.ship(s, early) })
 		}
 		calls.Wait()
 		parcels = slices.DeleteFunc(parcels, func(p *parcel) bool { return p.done })
-		if len(parcels) == 0 || !timing.Sleep(c.ctx, wait) {
+		if len(parcels) == 0 || !timing.Sleep(c.ctx, pauses.Next()) {
 			return parcels
 		}
 		if time.Now().After(deadline) {

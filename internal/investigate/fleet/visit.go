@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ottla/internal/base/timing"
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/evidence"
 )
@@ -258,10 +259,7 @@ func (v *visit) tryClaim(id collect.Identity) error {
 // pause lends the visit's slot to other clusters until a time. It returns how much later it got a slot again.
 func (v *visit) pause(ctx context.Context, until time.Time) time.Duration {
 	v.slots.yield()
-	select {
-	case <-time.After(time.Until(until)):
-	case <-ctx.Done():
-	}
+	timing.Sleep(ctx, time.Until(until))
 	v.hasSlot = v.slots.resume(v.grace)
 	return max(time.Since(until), 0)
 }

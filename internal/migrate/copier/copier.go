@@ -34,6 +34,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/iolock"
 	"ottla/internal/base/timing"
 	"ottla/internal/protocol/migrate"
@@ -204,7 +205,7 @@ func (c *Copier) complete(ctx context.Context, a activity, parts []*part) {
 			}
 		}
 		parts = failed
-		if len(parts) > 0 && !timing.Sleep(ctx, backoff(attempt, retryMax)) {
+		if len(parts) > 0 && !timing.Sleep(ctx, backoff.Doubled(pauseMin, attempt, retryMax)) {
 			return
 		}
 	}

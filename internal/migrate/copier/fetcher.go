@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/timing"
 	"ottla/internal/protocol/batch"
 	"ottla/internal/storage/seglog"
@@ -112,7 +113,7 @@ func (f *fetcher) due() (due []*cursor, wait time.Duration) {
 				continue
 			}
 			c.idle++
-			c.delay(backoff(c.idle-1, idleMax))
+			c.delay(backoff.Doubled(pauseMin, c.idle-1, idleMax))
 		}
 		wait = min(wait, c.due.Sub(now))
 	}
@@ -308,7 +309,7 @@ func (f *fetcher) schedule(ctx context.Context, d *delivery) {
 	case !d.first && d.local.end < d.source.stable:
 		return // The response was full. The partition keeps its place, and so moves to the front.
 	default:
-		c.delay(backoff(c.idle, idleMax))
+		c.delay(backoff.Doubled(pauseMin, c.idle, idleMax))
 		c.idle++
 	}
 	c.served = f.turn
@@ -336,7 +337,7 @@ func (f *fetcher) fail(ctx context.Context, c *cursor, err error) {
 	if isReportable(err, c.failures) {
 		c.setProblem(copying, err)
 	}
-	c.delay(backoff(c.failures, retryMax))
+	c.delay(backoff.Doubled(pauseMin, c.failures, retryMax))
 	c.failures++
 	select {
 	case f.refresh <- struct{}{}:

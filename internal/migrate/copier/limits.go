@@ -168,7 +168,3 @@ func (l *limiter) fetchBytes() int {
 func each[T any](items []T, fn func(T) error) []error {
 	return fanout.All(len(items), concurrencyMax, func(i int) error { return fn(items[i]) })
 }
-
-func backoff(attempt int, limit time.Duration) time.Duration {
-	return min(pauseMin<<min(attempt, 16), limit)
-}

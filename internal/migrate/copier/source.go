@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/timing"
 	"ottla/internal/protocol/migrate"
 )
@@ -108,7 +109,7 @@ func (s *source) followLeaders(ctx context.Context) {
 		}
 		wait := metadataIntervalMax
 		if err != nil || len(failed) > 0 {
-			wait = backoff(failures, wait)
+			wait = backoff.Doubled(pauseMin, failures, wait)
 			failures++
 		} else {
 			failures = 0

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/timing"
 	"ottla/internal/protocol/migrate"
 	"ottla/internal/storage/catalog"
@@ -43,14 +44,15 @@ func (m *Manager) awaitLogs(ctx context.Context, j *job, names []string) {
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
 	j.setPending("opening the logs; the copy continues if you interrupt")
-	for pause := time.Millisecond; ; pause = min(2*pause, attemptInterval) {
+	pauses := backoff.Doubling(time.Millisecond, attemptInterval)
+	for {
 		cs := filter(m.copies().in(migrate.Copying), func(c topicCopy) bool {
 			_, selected := slices.BinarySearch(names, c.Name)
 			return selected
 		})
 		r := m.poll(ctx, cs)
 		loading := slices.ContainsFunc(cs, func(c topicCopy) bool { return !summarize(r.of(c)).loaded })
-		if !loading || r.err != nil || !timing.Sleep(ctx, pause) {
+		if !loading || r.err != nil || !timing.Sleep(ctx, pauses.Next()) {
 			return
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/protocol/batch"
 	"ottla/internal/sim/world"
 	"ottla/internal/storage/partition"
@@ -81,13 +82,15 @@ func NameInShard(prefix string, shard, shards int32) string {
 
 // Retry is like Client.Do for any operation. It gives up once the test has failed.
 func (k *Client) Retry(attempt func() error) error {
-	for start, backoff := time.Now(), world.Backoff; ; backoff = min(2*backoff, world.BackoffMax) {
+	start := time.Now()
+	pauses := backoff.Doubling(world.Backoff, world.BackoffMax)
+	for {
 		err := attempt()
 		if !world.MayRetry(err) || time.Since(start) >= k.Patience || k.C.T.Failed() ||
 			(k.GivesUp != nil && k.GivesUp()) {
 			return err
 		}
-		world.Elapse(backoff)
+		world.Elapse(pauses.Next())
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/protocol/batch"
 	"ottla/internal/sim/fixture"
 	"ottla/test/kit/rawkafka"
@@ -239,12 +240,14 @@ func MayRetry(err error) bool {
 
 // Do repeats try until it succeeds, fails permanently, or the client's patience ends. It returns the last result.
 func (k *Client) Do(to Route, req kmsg.Request) (kmsg.Response, error) {
-	for start, backoff := time.Now(), Backoff; ; backoff = min(2*backoff, BackoffMax) {
+	start := time.Now()
+	pauses := backoff.Doubling(Backoff, BackoffMax)
+	for {
 		resp, err := k.Try(to, req)
 		if !MayRetry(err) || time.Since(start) >= k.Patience {
 			return resp, err
 		}
-		Elapse(backoff)
+		Elapse(pauses.Next())
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"ottla/internal/base/timing"
 )
 
 // The topics and client ids of the simulated applications. No name may contain another, because the checks search for
@@ -159,7 +161,7 @@ func (l *load) job(ctx context.Context) {
 		r := record(jobsTopic)
 		r.Key = key
 		err = client.ProduceSync(ctx, r).FirstErr()
-		pause(ctx, 50*time.Millisecond)
+		timing.Sleep(ctx, 50*time.Millisecond)
 	}
 }
 

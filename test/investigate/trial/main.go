@@ -25,6 +25,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"ottla/internal/base/timing"
 )
 
 const (
@@ -159,14 +161,6 @@ func (t *trial) report(ctx context.Context, args ...string) (*report, error) {
 	return r, nil
 }
 
-// pause waits for d, or until ctx is done.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}
-
 // retry calls try twice a second until it succeeds. If the time limit passes first, it returns the last error.
 func retry(ctx context.Context, limit time.Duration, try func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -176,7 +170,7 @@ func retry(ctx context.Context, limit time.Duration, try func(context.Context) e
 		if err == nil {
 			return nil
 		}
-		pause(ctx, time.Second/2)
+		timing.Sleep(ctx, time.Second/2)
 		if ctx.Err() != nil {
 			return err
 		}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"ottla/internal/base/timing"
 )
 
 const (
@@ -81,7 +83,7 @@ func (s *session) scan(ctx context.Context, name string, amend ...func(*phase)) 
 	if err != nil {
 		return err
 	}
-	pause(ctx, settle)
+	timing.Sleep(ctx, settle)
 	from := time.Now()
 	args := []string{
 		"investigate", "-q", "-b", s.cluster.brokers[0].Address, "--heap", heap,
@@ -115,7 +117,7 @@ func (s *session) last() *phase { return s.phases[len(s.phases)-1] }
 
 // begin scans the cluster while only healthy applications run. It then starts the leaks and scans again.
 func (s *session) begin(ctx context.Context) error {
-	pause(ctx, 20*time.Second)
+	timing.Sleep(ctx, 20*time.Second)
 	if err := s.scan(ctx, "no leak"); err != nil {
 		return err
 	}
@@ -161,7 +163,7 @@ func (s *session) failBroker(ctx context.Context) error {
 	if err := s.cluster.awaitBrokers(ctx, brokers-1); err != nil {
 		return err
 	}
-	pause(ctx, taskMax)
+	timing.Sleep(ctx, taskMax)
 	if err := s.scan(ctx, "broker 3 down", func(p *phase) { p.Missing = 3 }); err != nil {
 		return err
 	}
@@ -231,7 +233,7 @@ func (s *session) repair(ctx context.Context) error {
 	} {
 		s.load.set(step.mailer, step.invoicer, step.reader)
 		if step.repairsTopic { // A leak counts as stopped only after twice its longest pause, and the block was one.
-			pause(ctx, 2*s.blockedFor-settle)
+			timing.Sleep(ctx, 2*s.blockedFor-settle)
 		}
 		if err := s.scan(ctx, step.name); err != nil {
 			return err
@@ -261,7 +263,7 @@ func (s *session) lastResorts(ctx context.Context) error {
 	}
 	for _, r := range s.remedies(ctx, confirmed, mailTopic, func(r remedy) bool { return r.ID == "R1-delete-topic" }) {
 		s.apply(ctx, r)
-		pause(ctx, settle)
+		timing.Sleep(ctx, settle)
 		s.load.mail.forget(math.MaxInt)
 		if err := s.scan(ctx, mailTopic+" deleted", again); err != nil {
 			return err

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"ottla/internal/base/timing"
 )
 
 // requestLogFor is how long the request log is collected. It replaces the one-minute sleep in the printed remedy.
@@ -114,7 +116,7 @@ func (s *session) paste(ctx context.Context, text string, variables ...string) {
 			continue
 		}
 		if strings.HasPrefix(line, "sleep ") {
-			pause(ctx, requestLogFor)
+			timing.Sleep(ctx, requestLogFor)
 			continue
 		}
 		var out []byte
