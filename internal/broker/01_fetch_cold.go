@@ -30,7 +30,7 @@ type coldRound struct {
 
 // coldPart is a copy of the fields of a fetchPart that a prefetch needs.
 type coldPart struct {
-	p                *partition.Partition
+	partition        *partition.Partition
 	offset, bytesMax int64
 	rest             int // the number of partitions from this one to the end of the request
 }
@@ -43,15 +43,17 @@ func (c *coldReads) BeforeWait() {
 	c.end()
 	var parts []coldPart
 	for i := range c.rest { // The current partition is included, because its bytes count against the limit.
-		if part := &c.rest[i]; part.p != nil && part.want.bytesMax > 0 {
-			if s, _, known := part.p.Peek(); known && part.want.offset < s.HighWatermark {
-				parts = append(parts, coldPart{part.p, part.want.offset, int64(part.want.bytesMax), len(c.rest) - i})
-			}
+		part := &c.rest[i]
+		if part.p == nil || part.want.bytesMax <= 0 {
+			continue
+		}
+		if s, _, known := part.p.Peek(); known && part.want.offset < s.HighWatermark {
+			parts = append(parts, coldPart{part.p, part.want.offset, int64(part.want.bytesMax), len(c.rest) - i})
 		}
 	}
 	ctx, cancel := context.WithCancel(c.Context)
 	round := &coldRound{cancel: cancel, done: make(chan struct{})}
-	left := c.left
+	left := c.left // The goroutine gets a copy, because the request goes on changing c.
 	c.round = round
 	go func() {
 		defer close(round.done)
@@ -87,8 +89,10 @@ func prefetchParts(ctx context.Context, parts []coldPart, limit int64) (uncovere
 	running := 0
 	left := limit
 	for _, part := range parts {
-		for ; running == coldPartitionsMax || (running > 0 && left <= 0 && uncovered == 0); running-- {
+		// Wait for a free slot. Before the first partition goes without bytes, also wait for those that others return.
+		for running == coldPartitionsMax || (running > 0 && left <= 0 && uncovered == 0) {
 			left += <-unused
+			running--
 		}
 		if ctx.Err() != nil {
 			break
@@ -100,7 +104,7 @@ func prefetchParts(ctx context.Context, parts []coldPart, limit int64) (uncovere
 		}
 		left -= bytes
 		running++
-		go func() { unused <- bytes - part.p.Prefetch(ctx, part.offset, bytes) }()
+		go func() { unused <- bytes - part.partition.Prefetch(ctx, part.offset, bytes) }()
 	}
 	for range running {
 		<-unused

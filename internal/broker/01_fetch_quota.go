@@ -24,9 +24,9 @@ const fetchJitterMax = 500 * time.Millisecond
 
 // fetchQuota identifies the client whose quota a fetch is charged to.
 type fetchQuota struct {
-	quotas *quota.Manager
-	r      *wire.Request
-	client quota.Client
+	quotas  *quota.Manager
+	request *wire.Request
+	client  quota.Client
 }
 
 // fetchQuota returns the client's consumer_byte_rate quota, or nil if it has none. It lowers bytesMax to the size that
@@ -40,7 +40,8 @@ func (b *Broker) fetchQuota(r *wire.Request, bytesMax int64) (*fetchQuota, int64
 	if !found {
 		return nil, bytesMax
 	}
-	return &fetchQuota{b.o.Quotas, r, client}, int64(min(float64(bytesMax), max(rate*quota.Window.Seconds(), 1)))
+	bytesPerWindow := max(rate*quota.Window.Seconds(), 1)
+	return &fetchQuota{b.o.Quotas, r, client}, int64(min(float64(bytesMax), bytesPerWindow))
 }
 
 // admit is like count, but charges nothing and returns false if the client is already over its quota.
@@ -56,7 +57,7 @@ func (q *fetchQuota) count(bytes int64) {
 }
 
 func (q *fetchQuota) throttle(wait time.Duration) {
-	q.r.Throttle = wait + rand.N(min(wait/2, fetchJitterMax)+1)
+	q.request.Throttle = wait + rand.N(min(wait/2, fetchJitterMax)+1)
 }
 
 // charge counts the record bytes of the response against the client's quota. If the client is already over its quota,

@@ -33,19 +33,20 @@ func (b *Broker) summarize(r *wire.Request, topic string, withSizes bool) (field
 			continue
 		}
 		s, size, known := p.Peek()
+		if !known {
+			continue
+		}
 		if !withSizes {
 			size = -1
 		}
-		if known {
-			entry := summary.Partition{
-				Index:  index,
-				Start:  s.LogStart,
-				Stable: s.Stable,
-				End:    s.HighWatermark,
-				Bytes:  size,
-			}
-			field = entry.Append(field)
+		entry := summary.Partition{
+			Index:  index,
+			Start:  s.LogStart,
+			Stable: s.Stable,
+			End:    s.HighWatermark,
+			Bytes:  size,
 		}
+		field = entry.Append(field)
 	}
 	return field
 }

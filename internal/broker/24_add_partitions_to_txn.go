@@ -97,43 +97,42 @@ func (b *Broker) addPartitions(
 ) pendingAdd {
 	producer := txn.Producer{ID: x.ProducerID, Epoch: x.ProducerEpoch}
 	byBroker := r.Version >= addPartitionsBatchMin
-	h := (*openHome)(nil)
-	refusal := codeTransactionalIDAuth
-	if byBroker || b.may(r, opWrite, ofTxn, x.TransactionalID) {
-		h, refusal = b.txnHome(r, x.TransactionalID)
+	if !byBroker && !b.may(r, opWrite, ofTxn, x.TransactionalID) {
+		return unrecordedAdd(x, func(txn.Partition) int16 { return codeTransactionalIDAuth })
 	}
-	var all []txn.Partition
-	var codes map[txn.Partition]int16
-	if refusal == codeNone {
-		all, codes = b.txnPartitions(r, h, byBroker, x.Topics)
+	h, refusal := b.txnHome(r, x.TransactionalID)
+	if refusal != codeNone {
+		return unrecordedAdd(x, func(txn.Partition) int16 { return refusal })
 	}
-	code := func(p txn.Partition) int16 { return codes[p] }
-	switch {
-	case refusal != codeNone:
-		code = func(txn.Partition) int16 { return refusal }
-	case len(codes) > 0:
-		code = func(p txn.Partition) int16 {
-			if c, found := codes[p]; found {
-				return c
+	all, codes := b.txnPartitions(r, h, byBroker, x.Topics)
+	if len(codes) > 0 { // One rejected partition keeps all others out of the transaction.
+		return unrecordedAdd(x, func(p txn.Partition) int16 {
+			if code, rejected := codes[p]; rejected {
+				return code
 			}
 			return codeOperationNotAttempted
-		}
-	case x.VerifyOnly:
+		})
+	}
+	if x.VerifyOnly {
 		for i, err := range h.Transactions.VerifyAll(ctx, x.TransactionalID, producer, all) {
 			codes[all[i]] = codeOf(err)
 		}
-	default:
-		version := int16(0)
-		if r.Version >= addPartitionsBumpsMin {
-			version = txn.VersionBumps
-		}
-		wait := h.Transactions.StartAdd(ctx, x.TransactionalID, producer, version, all)
-		return func(ctx context.Context) (kmsg.AddPartitionsToTxnResponseTransaction, bool) {
-			recorded, err := wait(ctx)
-			result := fencedBefore(r.Version, addPartitionsFencedMin, codeOf(err))
-			return addResult(x, func(txn.Partition) int16 { return result }), recorded
-		}
+		return unrecordedAdd(x, func(p txn.Partition) int16 { return codes[p] })
 	}
+	version := int16(0)
+	if r.Version >= addPartitionsBumpsMin {
+		version = txn.VersionBumps
+	}
+	wait := h.Transactions.StartAdd(ctx, x.TransactionalID, producer, version, all)
+	return func(ctx context.Context) (kmsg.AddPartitionsToTxnResponseTransaction, bool) {
+		recorded, err := wait(ctx)
+		result := fencedBefore(r.Version, addPartitionsFencedMin, codeOf(err))
+		return addResult(x, func(txn.Partition) int16 { return result }), recorded
+	}
+}
+
+// unrecordedAdd returns a result that has no record to wait for. code returns the error code of each partition.
+func unrecordedAdd(x *kmsg.AddPartitionsToTxnRequestTransaction, code func(txn.Partition) int16) pendingAdd {
 	return func(context.Context) (kmsg.AddPartitionsToTxnResponseTransaction, bool) {
 		return addResult(x, code), false
 	}
@@ -161,6 +160,7 @@ func (b *Broker) txnPartitions(
 ) (all []txn.Partition, refused map[txn.Partition]int16) {
 	refused = map[txn.Partition]int16{}
 	for i := range topics {
+		// An internal topic is rejected like one that the client may not write to.
 		ref := topicRef{code: codeTopicAuthorizationFailed}
 		if name := topics[i].Topic; !catalog.IsInternal(name) && (byBroker || b.may(r, opWrite, ofTopic, name)) {
 			ref = b.findNamed(r, name)

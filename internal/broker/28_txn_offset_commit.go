@@ -42,6 +42,7 @@ func (b *Broker) handleTxnOffsetCommit(_ context.Context, r *wire.Request) wire.
 			return commit.Response, false, nil
 		}
 		future := h.Groups.CommitTxnOffsets(commit)
+		// The transaction may complete once its offsets are queued. It need not wait until they are durable.
 		written()
 		resp, err := future.Wait(ctx)
 		if err != nil {
@@ -64,7 +65,7 @@ func (b *Broker) beginOffsets(
 	}
 	producer := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
 	var err error
-	if c.HasPeers() && !c.Hosts(req.TransactionalID) {
+	if c.HasPeers() && !c.Hosts(req.TransactionalID) { // Another volume coordinates the transaction.
 		written = func() {}
 		commit.Since, err = admitOffsets(ctx, r, h, req, p.Index)
 	} else if c, err = b.transactorFor(r, h, req.TransactionalID); err != nil {
@@ -92,7 +93,7 @@ func (b *Broker) txnOffsetCommit(r *wire.Request, req *kmsg.TxnOffsetCommitReque
 	resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
 	commit := coordinator.TxnCommit{Request: req, Response: resp}
 	resp.Topics = make([]kmsg.TxnOffsetCommitResponseTopic, len(req.Topics))
-	h := (*openHome)(nil)
+	var h *openHome
 	refusal := codeTransactionalIDAuth
 	if b.may(r, opWrite, ofTxn, req.TransactionalID) {
 		h, refusal = b.groupFor(r, opRead, req.Group)
@@ -103,6 +104,7 @@ func (b *Broker) txnOffsetCommit(r *wire.Request, req *kmsg.TxnOffsetCommitReque
 		out.Default()
 		out.Topic = rt.Topic
 		out.TopicID = rt.TopicID
+		// The slice has its final size, because the coordinator gets pointers to its codes.
 		out.Partitions = make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(rt.Partitions))
 		ref := topicRef{code: refusal}
 		if refusal == codeNone {

@@ -40,9 +40,11 @@ func (b *Broker) handleShareFetch(_ context.Context, r *wire.Request) wire.Reply
 			addSharePart(f, shareKey{t.TopicID, p.Partition}, p.AcknowledgementBatches)
 		}
 	}
-	wantsRecords := req.MaxBytes|req.MinBytes|req.MaxRecords|req.MaxWaitMillis != 0
+	wantsRecords := req.MaxBytes != 0 || req.MinBytes != 0 || req.MaxRecords != 0 || req.MaxWaitMillis != 0
 	switch {
-	case f.renews && wantsRecords, f.epoch == shareEpochOpen && f.hasAcks:
+	case f.renews && wantsRecords: // A request that renews locks does not fetch.
+		f.code = codeInvalidRequest
+	case f.epoch == shareEpochOpen && f.hasAcks: // A request that opens a session may not acknowledge.
 		f.code = codeInvalidRequest
 	case f.epoch == shareEpochOpen:
 		r.Session.OnClose = b.closeShareSessions
@@ -69,7 +71,7 @@ func (f *shareRequest) fetchRecords(ctx context.Context, deadline time.Time) {
 		if p.code == codeUnknownTopicID && p.existed {
 			p.code = codeUnknownTopicOrPartition
 		}
-		served = served || p.p != nil
+		served = served || p.partition != nil
 	}
 	if mode := f.fetch.ShareAcquireMode; served && mode != acquireModeBatch && mode != acquireModeRecordLimit {
 		f.code = codeUnknownServerError // as in Kafka
@@ -78,7 +80,8 @@ func (f *shareRequest) fetchRecords(ctx context.Context, deadline time.Time) {
 	reads := served && f.fetch.MaxRecords > 0 && f.fetch.MaxBytes > 0
 	if reads {
 		s := shareFetch{shareRequest: f, deadline: deadline}
-		s.quota, s.bytesMax = f.b.fetchQuota(f.r, int64(min(f.fetch.MaxBytes, f.b.o.Limits.FetchBytesMax)))
+		bytesMax := min(f.fetch.MaxBytes, f.broker.o.Limits.FetchBytesMax)
+		s.quota, s.bytesMax = f.broker.fetchQuota(f.request, int64(bytesMax))
 		s.bytesMin = min(int64(f.fetch.MinBytes), s.bytesMax)
 		s.run(ctx)
 	}
@@ -88,7 +91,7 @@ func (f *shareRequest) fetchRecords(ctx context.Context, deadline time.Time) {
 			p.reported = p.code == codeNone
 		}
 	}
-	f.b.shareSessions.end(f)
+	f.broker.shareSessions.end(f)
 }
 
 func (f *shareFetch) run(ctx context.Context) {
@@ -114,7 +117,7 @@ func (f *shareFetch) open(ctx context.Context) {
 	load := loadBound{parent: ctx}
 	defer load.end()
 	for _, p := range f.wanted {
-		if p.p == nil {
+		if p.partition == nil {
 			continue
 		}
 		var err error
@@ -123,12 +126,13 @@ func (f *shareFetch) open(ctx context.Context) {
 			p.position, err = p.queue.Position(load.limited())
 			f.starts = f.starts || p.position.New
 		}
-		switch {
-		case errors.Is(err, sharestate.ErrBusy): // The partition has no records for this request.
-		case err != nil:
+		if errors.Is(err, sharestate.ErrBusy) {
+			continue // The partition has no records for this request.
+		}
+		if err != nil {
 			f.fail(p, err)
-		case !p.position.Available() && !f.mayWait():
-			_, _ = load.caughtUp(p.p) // see fetch.catchUp
+		} else if !p.position.Available() && !f.mayWait() {
+			_, _ = load.caughtUp(p.partition) // see fetch.catchUp
 		}
 	}
 }
@@ -144,7 +148,7 @@ func (f *shareFetch) close(p *sharePart) {
 
 func (f *shareFetch) fail(p *sharePart, err error) {
 	f.close(p)
-	p.code = f.b.shareCode(p, err)
+	p.code = f.broker.shareCode(p, err)
 	p.data = nil
 	p.acquired = nil
 	f.failed = true
@@ -170,20 +174,22 @@ func (f *shareFetch) awaitStarted(ctx context.Context) {
 // attempt acquires records if there are enough, and reports whether the response is complete. The last attempt takes
 // any records. An incomplete response holds no memory.
 func (f *shareFetch) attempt(ctx context.Context, last bool) (complete bool) {
-	if !f.mayAcquire(ctx) {
+	if !f.checkClient(ctx) {
 		return true
 	}
 	available := f.measure(ctx)
 	if available == 0 || (available < f.bytesMin && !last && !f.failed) {
 		return last || f.failed
 	}
-	if f.memory.await(ctx, min(f.bytesMax, shareReserveBytes)) != nil {
+	// Wait for memory before taking the lock, which the release of a closed session needs too.
+	if err := f.memory.await(ctx, min(f.bytesMax, shareReserveBytes)); err != nil {
 		return true
 	}
 	defer func() { f.memory.resize(f.bytes) }()
 	f.session.acquiring.Lock()
 	defer f.session.acquiring.Unlock()
-	if !f.mayAcquire(ctx) {
+	// Check again under the lock. If the session has closed since, nothing would release the records.
+	if !f.checkClient(ctx) {
 		return true
 	}
 	f.acquire(ctx)
@@ -193,16 +199,17 @@ func (f *shareFetch) attempt(ctx context.Context, last bool) (complete bool) {
 	return f.bytes > 0 || last || f.failed
 }
 
-// mayAcquire reports whether the client can still receive and acknowledge records, and is within its quota.
-func (f *shareFetch) mayAcquire(ctx context.Context) (current bool) {
+// checkClient reports whether the client can still receive and acknowledge records, and is within its quota. It sets
+// the response's error code and throttle time accordingly.
+func (f *shareFetch) checkClient(ctx context.Context) (current bool) {
 	select {
 	case <-ctx.Done():
 		return false
-	case <-f.r.Session.Draining:
+	case <-f.request.Session.Draining:
 		return false
 	default:
 	}
-	current, f.code = f.b.shareSessions.isCurrent(f.shareRequest)
+	current, f.code = f.broker.shareSessions.isCurrent(f.shareRequest)
 	return current && (f.quota == nil || f.quota.admit(0))
 }
 
@@ -246,7 +253,7 @@ func (f *shareFetch) acquire(ctx context.Context) {
 			offsets += a.Last - a.First + 1
 		}
 		want.RecordsMax -= int(offsets)
-		p.p.CountFetched(int64(len(p.data)), offsets)
+		p.partition.CountFetched(int64(len(p.data)), offsets)
 		// Kafka responds to a group's first fetch as soon as one partition is initialized. Tests of clients rely on it.
 		if f.starts && f.bytes >= f.bytesMin {
 			return

@@ -19,16 +19,19 @@ func (f *shareFetch) poll(ctx context.Context) {
 	}
 	timer := time.NewTimer(time.Until(f.deadline))
 	defer timer.Stop()
-	for last := false; !f.attempt(ctx, last); f.polled = true {
+	last := false
+	for !f.attempt(ctx, last) {
+		// Draining and cancellation need not set last, because attempt checks them itself.
 		select {
 		case <-f.waiter.C:
-		case <-f.r.Session.Draining:
+		case <-f.request.Session.Draining:
 		case <-ctx.Done():
-		case <-visitOf(f.r).homeRemoved():
+		case <-visitOf(f.request).homeRemoved():
 			last = true
 		case <-timer.C:
 			last = true
 		}
+		f.polled = true
 	}
 }
 
@@ -44,10 +47,11 @@ func (f *shareFetch) measure(ctx context.Context) (bytes int64) {
 			continue
 		}
 		var err error
-		if p.position, err = p.queue.Position(ctx); err != nil {
+		p.position, err = p.queue.Position(ctx)
+		if err != nil {
 			f.fail(p, err)
 		} else if p.position.Available() {
-			bytes += p.backlog.measure(ctx, p.p, p.position, f.bytesMin-bytes)
+			bytes += p.backlog.measure(ctx, p.partition, p.position, f.bytesMin-bytes)
 		}
 	}
 	return bytes

@@ -54,7 +54,8 @@ func (f *shareRequest) acknowledge(ctx context.Context) {
 
 // checkAcks makes Kafka's checks in its order, and reports whether the partition has acknowledgements to apply.
 func (f *shareRequest) checkAcks(p *sharePart) bool {
-	switch err := share.Validate(p.acks, f.renews); {
+	err := share.Validate(p.acks, f.renews)
+	switch {
 	case err != nil && p.lookupCode != codeUnknownTopicID:
 		p.ackCode = codeOf(err)
 		p.ackMessage = new(err.Error())
@@ -76,8 +77,10 @@ func (f *shareRequest) applyAcks(ctx context.Context, p *sharePart) error {
 
 // setAckError does nothing if err is nil.
 func (f *shareRequest) setAckError(p *sharePart, err error) {
+	if err == nil {
+		return
+	}
 	switch {
-	case err == nil:
 	case errors.Is(err, sharestate.ErrUninitialized):
 		p.ackCode = codeUnknownTopicOrPartition
 		p.ackMessage = new(err.Error())
@@ -85,6 +88,6 @@ func (f *shareRequest) setAckError(p *sharePart, err error) {
 		p.ackCode = codeOf(err)
 		p.ackMessage = new(err.Error())
 	default:
-		p.ackCode = f.b.shareCode(p, err) // The text is not for clients, because it may name files.
+		p.ackCode = f.broker.shareCode(p, err) // The text is not for clients, because it may name files.
 	}
 }

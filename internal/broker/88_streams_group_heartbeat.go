@@ -76,7 +76,8 @@ func (b *Broker) checkStreamsHeartbeat(
 	for _, name := range topics {
 		if catalog.IsInternal(name) {
 			return kerr.StreamsInvalidTopology.Code, new("A topology must not use the internal topic " + name + ".")
-		} else if catalog.ValidateTopicName(name) != nil {
+		}
+		if catalog.ValidateTopicName(name) != nil {
 			message := fmt.Sprintf("The topology has the invalid topic name %.300q.", name)
 			return kerr.StreamsInvalidTopology.Code, &message
 		}
@@ -136,6 +137,7 @@ func (b *Broker) createAs(
 		created, _ := resp.(*kmsg.CreateTopicsResponse)
 		return created, err
 	}
+	// A single broker calls the handler directly, so the audit events that Handle would record are recorded here.
 	own := &wire.Request{
 		Key:      req.Key(),
 		Version:  req.Version,

@@ -58,16 +58,18 @@ func (b *Broker) describeStreamsGroup(
 		return g
 	}
 	topics, bytes := streamsGroupContent(&g)
-	switch {
-	case slices.ContainsFunc(topics, func(topic string) bool { return !b.may(r, opDescribe, ofTopic, topic) }):
-		rejected.ErrorCode = codeTopicAuthorizationFailed
-		rejected.ErrorMessage = new("The client may not describe all topics of the group's topology.")
-	case !held.take(bytes):
-		rejected.ErrorCode = codeCoordinatorLoadInProgress
-	default:
-		return g
+	for _, topic := range topics {
+		if !b.may(r, opDescribe, ofTopic, topic) {
+			rejected.ErrorCode = codeTopicAuthorizationFailed
+			rejected.ErrorMessage = new("The client may not describe all topics of the group's topology.")
+			return rejected
+		}
 	}
-	return rejected
+	if !held.take(bytes) {
+		rejected.ErrorCode = codeCoordinatorLoadInProgress
+		return rejected
+	}
+	return g
 }
 
 // streamsGroupContent returns the topics in the description of a group, and its approximate size in bytes.
@@ -82,7 +84,8 @@ func streamsGroupContent(g *kmsg.StreamsGroupDescribeResponseGroup) (topics []st
 	g.UnknownTags.Each(func(_ uint32, value []byte) { n += len(value) })
 	for _, s := range g.Topology.Subtopologies {
 		item(s.SubtopologyID)
-		topics = append(append(topics, s.SourceTopics...), s.RepartitionSinkTopics...)
+		topics = append(topics, s.SourceTopics...)
+		topics = append(topics, s.RepartitionSinkTopics...)
 		for _, t := range slices.Concat(s.RepartitionSourceTopics, s.StateChangelogTopics) {
 			topics = append(topics, t.Topic)
 			for _, c := range t.Configs {

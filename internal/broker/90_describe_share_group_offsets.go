@@ -74,26 +74,31 @@ func (b *Broker) handleDescribeShareGroupOffsets(_ context.Context, r *wire.Requ
 			resp.Groups = append(resp.Groups, g)
 			queries = append(queries, more...)
 		}
-		ctx, cancel := context.WithTimeout(ctx, summariesWaitMax)
-		defer cancel()
-		slots := make(chan struct{}, summaryQueriesMax)
-		var running sync.WaitGroup
-		var taking sync.Mutex
-		take := func(bytes int) bool {
-			taking.Lock()
-			defer taking.Unlock()
-			return bytes == 0 || held.take(int64(bytes))
-		}
-		for i := range queries {
-			slots <- struct{}{}
-			running.Go(func() {
-				queries[i].run(ctx, take)
-				<-slots
-			})
-		}
-		running.Wait()
+		runSummaryQueries(ctx, queries, held)
 		return accounted{resp, held}, nil
 	})
+}
+
+// runSummaryQueries runs the queries concurrently, and returns when all have filled their entries.
+func runSummaryQueries(ctx context.Context, queries []summaryQuery, held *allowance) {
+	ctx, cancel := context.WithTimeout(ctx, summariesWaitMax)
+	defer cancel()
+	slots := make(chan struct{}, summaryQueriesMax)
+	var running sync.WaitGroup
+	var taking sync.Mutex // guards held
+	take := func(bytes int) bool {
+		taking.Lock()
+		defer taking.Unlock()
+		return bytes == 0 || held.take(int64(bytes))
+	}
+	for i := range queries {
+		slots <- struct{}{}
+		running.Go(func() {
+			queries[i].run(ctx, take)
+			<-slots
+		})
+	}
+	running.Wait()
 }
 
 // listSharePartitions adds the selected partitions to g as unread, and returns the queries for those that have a state.
@@ -107,7 +112,7 @@ func (b *Broker) listSharePartitions(r *wire.Request, g *kmsg.DescribeShareGroup
 	if code != codeNone {
 		return nil, code
 	}
-	if topics == nil {
+	if topics == nil { // A null list selects all partitions of the group.
 		for id, partitions := range known {
 			if t, found := h.Catalog.TopicByID(id); found && b.allowed(r, opDescribe, ofTopic, t.Name) {
 				topics = append(topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{
@@ -133,6 +138,7 @@ func (b *Broker) listSharePartitions(r *wire.Request, g *kmsg.DescribeShareGroup
 		if ref.t != nil {
 			q.topic = ref.t.ID
 		}
+		// The slice has its final size, because the query keeps pointers into it.
 		entries := make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition, len(t.Partitions))
 		for i, index := range t.Partitions {
 			p := &entries[i]
@@ -169,23 +175,24 @@ func (q *summaryQuery) run(ctx context.Context, take func(bytes int) bool) {
 		}
 		p.ErrorCode = code
 		p.ErrorMessage = codeDescription(code)
-		if code == codeNone {
-			s := summaries[i]
-			p.StartOffset = s.Start
-			p.Lag = s.Lag
-			p.LeaderEpoch = max(s.LeaderEpoch, 0)
-			p.UnknownTags.Set(share.LockedTag, binary.AppendUvarint(nil, uint64(s.Locked)))
-			if s.Letters != nil {
-				p.UnknownTags.Set(share.LettersTag, binary.AppendUvarint(nil, uint64(*s.Letters)))
-			}
-			if s.Blocked != "" && !q.showsCause {
-				p.UnknownTags.Set(share.BlockedTag, nil)
-			} else if s.Blocked != "" && take(len(s.Blocked)) {
-				p.UnknownTags.Set(share.BlockedTag, []byte(s.Blocked))
-			}
-			if s.Finished != nil && take(len(s.Finished)) {
-				p.UnknownTags.Set(share.FinishedTag, s.Finished)
-			}
+		if code != codeNone {
+			continue
+		}
+		s := summaries[i]
+		p.StartOffset = s.Start
+		p.Lag = s.Lag
+		p.LeaderEpoch = max(s.LeaderEpoch, 0)
+		p.UnknownTags.Set(share.LockedTag, binary.AppendUvarint(nil, uint64(s.Locked)))
+		if s.Letters != nil {
+			p.UnknownTags.Set(share.LettersTag, binary.AppendUvarint(nil, uint64(*s.Letters)))
+		}
+		if s.Blocked != "" && !q.showsCause {
+			p.UnknownTags.Set(share.BlockedTag, nil) // The user learns that the queue is blocked, but not why.
+		} else if s.Blocked != "" && take(len(s.Blocked)) {
+			p.UnknownTags.Set(share.BlockedTag, []byte(s.Blocked))
+		}
+		if s.Finished != nil && take(len(s.Finished)) {
+			p.UnknownTags.Set(share.FinishedTag, s.Finished)
 		}
 	}
 }

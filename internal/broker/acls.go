@@ -62,6 +62,7 @@ func (b *Broker) storeRules(add, remove []acl.Rule, ledger ...catalog.Entry) err
 	if err != nil {
 		return err
 	}
+	// The ACLs take effect only now, so no request is authorized by a change that a crash could undo.
 	b.o.Rules.Change(add, remove)
 	return nil
 }

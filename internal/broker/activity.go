@@ -62,12 +62,10 @@ func (b *Broker) maySeeName(r *wire.Request, e *sources.Event) bool {
 // recordIssued records a producer id that was issued. transactionalID may be nil.
 func (b *Broker) recordIssued(to *sourcestore.Key, transactionalID *string, resp *kmsg.InitProducerIDResponse) {
 	e := sources.Event{Kind: sources.EventProducer, Producer: resp.ProducerID}
-	switch {
-	case transactionalID == nil:
-	case resp.ProducerEpoch == 0:
+	if transactionalID != nil && resp.ProducerEpoch == 0 {
 		e.Kind = sources.EventTransactional
 		e.Name = sourcestore.Printable(*transactionalID)
-	default:
+	} else if transactionalID != nil {
 		e.Kind = sources.EventResumed
 	}
 	b.o.Events.Add(to, e)

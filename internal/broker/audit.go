@@ -21,8 +21,8 @@ type describer func(a requestAudit, resp wire.Response)
 
 // requestAudit records the events of one request.
 type requestAudit struct {
-	b *Broker
-	r *wire.Request
+	b       *Broker
+	request *wire.Request
 }
 
 // audited returns the reply, or one that also records events if the request is a change. It must be applied inside the
@@ -45,7 +45,8 @@ func (p auditedReply) Wait(ctx context.Context) (wire.Response, error) {
 	resp, err := p.Reply.Wait(ctx)
 	if err == nil && resp != nil {
 		p.describe(p.audit, resp)
-	} else if lost := unconfirmedResponse(p.audit.r.Body); lost != nil { // The change continues without its client.
+	} else if lost := unconfirmedResponse(p.audit.request.Body); lost != nil {
+		// The change continues without its client.
 		p.describe(p.audit, lost)
 	}
 	return resp, err
@@ -135,7 +136,7 @@ func resultOf(code int16) audit.Result {
 
 // event returns the event of one resource, without details. If it has no Result, it must not be recorded.
 func (a requestAudit) event(action *audit.Action, on audit.Resource, code int16) audit.Event {
-	e := audit.Event{Action: action, Actor: actorOf(a.r), Resource: on, Result: resultOf(code)}
+	e := audit.Event{Action: action, Actor: actorOf(a.request), Resource: on, Result: resultOf(code)}
 	if code != codeNone {
 		e.Error = kerr.TypedErrorForCode(code).Message
 	}
@@ -155,7 +156,7 @@ func (a requestAudit) record(
 	}
 	details := append([]slog.Attr{slog.String("which", which)}, more...)
 	if e.Result == audit.OK {
-		e.Limit = limitOf(a.r)
+		e.Limit = limitOf(a.request)
 	}
 	if action == audit.OffsetsReset && e.Result == audit.OK { // Resets repeat each other, with other offsets.
 		e.More = func() []slog.Attr { return details }

@@ -37,7 +37,7 @@ func (b *Broker) logRules(action *audit.Action, rules []acl.Rule, who audit.Acto
 
 func (a requestAudit) createACLs(resp wire.Response) {
 	for i, x := range resp.(*kmsg.CreateACLsResponse).Results {
-		c := &a.r.Body.(*kmsg.CreateACLsRequest).Creations[i]
+		c := &a.request.Body.(*kmsg.CreateACLsRequest).Creations[i]
 		if x.ErrorCode != codeNone {
 			rule := acl.Rule{
 				Resource:   c.ResourceType,
@@ -55,7 +55,7 @@ func (a requestAudit) createACLs(resp wire.Response) {
 
 func (a requestAudit) deleteACLs(resp wire.Response) {
 	for i, x := range resp.(*kmsg.DeleteACLsResponse).Results {
-		f := &a.r.Body.(*kmsg.DeleteACLsRequest).Filters[i]
+		f := &a.request.Body.(*kmsg.DeleteACLsRequest).Filters[i]
 		if x.ErrorCode != codeNone {
 			principal := quoted(clipped(*cmp.Or(f.Principal, new("any"))))
 			which := fmt.Sprintf("%s for principal %s", acl.OperationName(f.Operation), principal)
@@ -112,7 +112,7 @@ func (a requestAudit) alterQuotas(resp wire.Response) {
 		if x.ErrorCode == codeNone {
 			continue
 		}
-		e := &a.r.Body.(*kmsg.AlterClientQuotasRequest).Entries[i]
+		e := &a.request.Body.(*kmsg.AlterClientQuotasRequest).Entries[i]
 		on := audit.Resource{Kind: "quota"}
 		if _, invalid := quotaKeysOf(e.Entity); invalid == "" {
 			on = quotaResource(entityOfEntry(e))
@@ -161,7 +161,7 @@ func (b *Broker) logUser(r *wire.Request, x *userChange, existed bool) {
 
 func (a requestAudit) alterUsers(resp wire.Response) {
 	deletes := map[string]bool{}
-	for _, d := range a.r.Body.(*kmsg.AlterUserSCRAMCredentialsRequest).Deletions {
+	for _, d := range a.request.Body.(*kmsg.AlterUserSCRAMCredentialsRequest).Deletions {
 		deletes[d.Name] = true
 	}
 	for _, x := range resp.(*kmsg.AlterUserSCRAMCredentialsResponse).Results {
@@ -191,7 +191,8 @@ func (b *Broker) migrationAudit(r *wire.Request, req *migrate.Request) func(migr
 	action := migrateActions[req.Operation]
 	if action == nil || (req.Operation == migrate.Status && req.Source == nil) {
 		return nil
-	} else if req.DryRun {
+	}
+	if req.DryRun {
 		action = audit.MigrateCheck
 	}
 	patterns := strings.Join(req.Topics, ",")

@@ -70,7 +70,7 @@ func describeIf(changes bool, d describer) describer {
 }
 
 func (a requestAudit) createTopics(resp wire.Response) {
-	req := a.r.Body.(*kmsg.CreateTopicsRequest)
+	req := a.request.Body.(*kmsg.CreateTopicsRequest)
 	index := make(map[string]int, len(req.Topics))
 	for i := range req.Topics {
 		index[req.Topics[i].Topic] = i
@@ -104,7 +104,7 @@ func (a requestAudit) deleteTopics(resp wire.Response) {
 
 func (a requestAudit) createPartitions(resp wire.Response) {
 	count := map[string]int32{}
-	for _, t := range a.r.Body.(*kmsg.CreatePartitionsRequest).Topics {
+	for _, t := range a.request.Body.(*kmsg.CreatePartitionsRequest).Topics {
 		count[t.Topic] = t.Count
 	}
 	for _, t := range resp.(*kmsg.CreatePartitionsResponse).Topics {
@@ -114,7 +114,7 @@ func (a requestAudit) createPartitions(resp wire.Response) {
 }
 
 func (a requestAudit) reassign(resp wire.Response) {
-	for i, t := range a.r.Body.(*kmsg.AlterPartitionAssignmentsRequest).Topics {
+	for i, t := range a.request.Body.(*kmsg.AlterPartitionAssignmentsRequest).Topics {
 		var all parts
 		for j, p := range resp.(*kmsg.AlterPartitionAssignmentsResponse).Topics[i].Partitions {
 			all.add(p.ErrorCode, func() string {
@@ -127,7 +127,7 @@ func (a requestAudit) reassign(resp wire.Response) {
 }
 
 func (a requestAudit) deleteRecords(resp wire.Response) {
-	for i, t := range a.r.Body.(*kmsg.DeleteRecordsRequest).Topics {
+	for i, t := range a.request.Body.(*kmsg.DeleteRecordsRequest).Topics {
 		var failed parts
 		for j, p := range resp.(*kmsg.DeleteRecordsResponse).Topics[i].Partitions {
 			if p.ErrorCode != codeNone {
@@ -146,7 +146,7 @@ func (a requestAudit) alterConfigs(resp wire.Response) {
 			continue
 		}
 		change := catalog.ResourceChange{Type: catalog.ResourceType(x.ResourceType), Name: x.ResourceName}
-		for _, c := range a.r.Body.(*kmsg.AlterConfigsRequest).Resources[i].Configs {
+		for _, c := range a.request.Body.(*kmsg.AlterConfigsRequest).Resources[i].Configs {
 			change.Changes = append(change.Changes, catalog.ConfigChange{
 				Name:  c.Name,
 				Op:    catalog.OpSet,
@@ -163,7 +163,7 @@ func (a requestAudit) incrementalAlterConfigs(resp wire.Response) {
 			continue
 		}
 		change := catalog.ResourceChange{Type: catalog.ResourceType(x.ResourceType), Name: x.ResourceName}
-		for _, c := range a.r.Body.(*kmsg.IncrementalAlterConfigsRequest).Resources[i].Configs {
+		for _, c := range a.request.Body.(*kmsg.IncrementalAlterConfigsRequest).Resources[i].Configs {
 			change.Changes = append(change.Changes, catalog.ConfigChange{
 				Name:  c.Name,
 				Op:    catalog.AlterOp(c.Op),
@@ -176,7 +176,7 @@ func (a requestAudit) incrementalAlterConfigs(resp wire.Response) {
 
 func (a requestAudit) updateFeatures(response wire.Response) {
 	resp := response.(*kmsg.UpdateFeaturesResponse)
-	for _, u := range a.r.Body.(*kmsg.UpdateFeaturesRequest).FeatureUpdates {
+	for _, u := range a.request.Body.(*kmsg.UpdateFeaturesRequest).FeatureUpdates {
 		which := fmt.Sprintf("%s now %d", quoted(clipped(u.Feature)), u.MaxVersionLevel)
 		on := audit.Resource{Kind: "feature", Name: u.Feature}
 		a.record(audit.FeatureUpdate, on, resp.ErrorCode, resp.ErrorMessage, which)
@@ -184,7 +184,7 @@ func (a requestAudit) updateFeatures(response wire.Response) {
 }
 
 func (a requestAudit) writeMarkers(resp wire.Response) {
-	for i, m := range a.r.Body.(*kmsg.WriteTxnMarkersRequest).Markers {
+	for i, m := range a.request.Body.(*kmsg.WriteTxnMarkersRequest).Markers {
 		action := audit.TransactionAbort
 		if m.Committed {
 			action = audit.TransactionCommit
@@ -202,7 +202,7 @@ func (a requestAudit) writeMarkers(resp wire.Response) {
 }
 
 func (a requestAudit) fence(resp wire.Response) {
-	id := *a.r.Body.(*kmsg.InitProducerIDRequest).TransactionalID
+	id := *a.request.Body.(*kmsg.InitProducerIDRequest).TransactionalID
 	code := resp.(*kmsg.InitProducerIDResponse).ErrorCode
 	a.record(audit.TransactionFence, aclResource(ofTxn, id), code, nil, quoted(clipped(id)))
 }
@@ -225,7 +225,8 @@ func namesOthers(req *kmsg.LeaveGroupRequest) bool {
 }
 
 func (a requestAudit) removeMembers(response wire.Response) {
-	req, resp := a.r.Body.(*kmsg.LeaveGroupRequest), response.(*kmsg.LeaveGroupResponse)
+	req := a.request.Body.(*kmsg.LeaveGroupRequest)
+	resp := response.(*kmsg.LeaveGroupResponse)
 	var all parts
 	for i, m := range req.Members {
 		code := resp.ErrorCode
@@ -244,7 +245,7 @@ func (a requestAudit) removeMembers(response wire.Response) {
 // commitOffsets describes a commit of a client that is not a member of the group. Each error code gets one event.
 func (a requestAudit) commitOffsets(response wire.Response) {
 	resp := response.(*kmsg.OffsetCommitResponse)
-	on := groupResource(a.r.Body.(*kmsg.OffsetCommitRequest).Group)
+	on := groupResource(a.request.Body.(*kmsg.OffsetCommitRequest).Group)
 	codes := make([]int16, 0, 4)
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
@@ -254,7 +255,7 @@ func (a requestAudit) commitOffsets(response wire.Response) {
 		}
 	}
 	for _, code := range codes {
-		if isAdminClient(a.r.ClientID) {
+		if isAdminClient(a.request.ClientID) {
 			a.record(audit.OffsetsReset, on, code, nil, a.offsetsText(resp, code))
 			continue
 		}
@@ -269,7 +270,7 @@ func (a requestAudit) commitOffsets(response wire.Response) {
 
 // offsetsText lists the offsets of a commit that have the given error code.
 func (a requestAudit) offsetsText(resp *kmsg.OffsetCommitResponse, code int16) string {
-	req := a.r.Body.(*kmsg.OffsetCommitRequest)
+	req := a.request.Body.(*kmsg.OffsetCommitRequest)
 	var which changed
 	for i, t := range req.Topics {
 		if named, found := a.b.o.Catalog.TopicByID(t.TopicID); found {
@@ -285,7 +286,8 @@ func (a requestAudit) offsetsText(resp *kmsg.OffsetCommitResponse, code int16) s
 }
 
 func (a requestAudit) deleteOffsets(response wire.Response) {
-	req, resp := a.r.Body.(*kmsg.OffsetDeleteRequest), response.(*kmsg.OffsetDeleteResponse)
+	req := a.request.Body.(*kmsg.OffsetDeleteRequest)
+	resp := response.(*kmsg.OffsetDeleteResponse)
 	var all parts
 	add := func(code int16, topic string, partition int32) {
 		all.add(code, func() string {
@@ -308,7 +310,8 @@ func (a requestAudit) deleteOffsets(response wire.Response) {
 }
 
 func (a requestAudit) resetShareOffsets(response wire.Response) {
-	req, resp := a.r.Body.(*kmsg.AlterShareGroupOffsetsRequest), response.(*kmsg.AlterShareGroupOffsetsResponse)
+	req := a.request.Body.(*kmsg.AlterShareGroupOffsetsRequest)
+	resp := response.(*kmsg.AlterShareGroupOffsetsResponse)
 	var failed parts
 	for i, t := range req.Topics {
 		for j, p := range t.Partitions {
@@ -325,7 +328,8 @@ func (a requestAudit) resetShareOffsets(response wire.Response) {
 }
 
 func (a requestAudit) deleteShareOffsets(response wire.Response) {
-	req, resp := a.r.Body.(*kmsg.DeleteShareGroupOffsetsRequest), response.(*kmsg.DeleteShareGroupOffsetsResponse)
+	req := a.request.Body.(*kmsg.DeleteShareGroupOffsetsRequest)
+	resp := response.(*kmsg.DeleteShareGroupOffsetsResponse)
 	var all parts
 	for i, t := range req.Topics {
 		code := resp.ErrorCode

@@ -96,7 +96,7 @@ func (b *Broker) reloadAndAlter(
 				out[i] = invalidReload("Certificates are reloaded for one broker at a time. Specify the broker's id.")
 			case mentions[id] > 1:
 				out[i] = invalidReload("Each resource must appear at most once.")
-			case len(others) > 0:
+			case len(others) > 0: // Validate the other keys first, so that a rejected request reloads nothing.
 				out[i] = alter([]catalog.ResourceChange{c}, true)[0]
 			}
 			if out[i] == nil {

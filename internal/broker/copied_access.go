@@ -43,6 +43,7 @@ func (b *Broker) StoreCopiedQuotas(values map[quota.Entity]quota.Limits, ledger 
 	defer b.quotaChange.Unlock()
 	changed := map[quota.Entity]quota.Limits{}
 	for entity := range values {
+		// Work on a copy, because the limits in effect must not change before the new ones are durable.
 		limits := quota.Limits{}
 		maps.Copy(limits, b.o.Quotas.Entities()[entity])
 		for key, value := range values[entity] {

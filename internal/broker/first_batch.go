@@ -19,24 +19,27 @@ type firstBatch struct {
 }
 
 // overtakes reports whether the connection must be closed, because the batch in records might be appended before its
-// producer's first. lookup is the result of livePartition.
+// producer's first. lookup is the result of livePartition. It must see every batch of the connection, because it also
+// keeps s.missed up to date.
 func (s *frontSession) overtakes(t *catalog.Topic, index int32, lookup int16, records []byte) bool {
 	if lookup != codeNotLeaderOrFollower && (lookup != codeNone || len(s.missed) == 0) {
-		return false
+		return false // The usual case, which must not pay for decoding the header.
 	}
 	h, err := batch.DecodeHeader(records)
 	if err != nil || !h.HasProducer() {
 		return false
 	}
 	first := firstBatch{t.Number(index), h.ProducerID}
-	switch _, missed := s.missed[first]; {
-	case h.BaseSequence != 0:
+	if h.BaseSequence != 0 {
+		_, missed := s.missed[first]
 		return missed && lookup == codeNone
-	case lookup == codeNone:
+	}
+	if lookup == codeNone { // The first batch has reached its partition, so the later ones may follow.
 		delete(s.missed, first)
-	case s.missed == nil:
-		s.missed = map[firstBatch]struct{}{first: {}}
-	default:
+	} else {
+		if s.missed == nil {
+			s.missed = map[firstBatch]struct{}{}
+		}
 		s.missed[first] = struct{}{}
 	}
 	return len(s.missed) > missedBatchesMax

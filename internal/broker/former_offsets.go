@@ -42,8 +42,8 @@ var errFormerOffsetsMax = fmt.Errorf("the request changed more than %d offsets",
 
 // formerReader reads the offsets that one request is about to change.
 type formerReader struct {
-	b        *Broker
-	r        *wire.Request
+	broker   *Broker
+	request  *wire.Request
 	deadline time.Time
 	left     int // of formerOffsetsMax
 }
@@ -83,7 +83,7 @@ func (n newOffsets) selection() selection {
 }
 
 func (b *Broker) newFormerReader(r *wire.Request) *formerReader {
-	return &formerReader{b: b, r: r, deadline: time.Now().Add(formerWaitMax), left: formerOffsetsMax}
+	return &formerReader{broker: b, request: r, deadline: time.Now().Add(formerWaitMax), left: formerOffsetsMax}
 }
 
 // read runs fill unless the request has reached formerOffsetsMax.
@@ -114,13 +114,13 @@ func (f *formerReader) add(to *formerOffsets, o formerOffset) {
 func (f *formerReader) committed(ctx context.Context, h *openHome, group string, which selection) *formerOffsets {
 	return f.read(ctx, group, func(ctx context.Context, out *formerOffsets) {
 		req := kmsg.OffsetFetchRequestGroup{Group: group, MemberEpoch: -1}
-		if which != nil {
+		if which != nil { // A nil list selects all topics, and an empty one selects none.
 			req.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, 0, len(which))
 		}
 		for _, topic := range slices.Sorted(maps.Keys(which)) {
 			req.Topics = append(req.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: topic, Partitions: which[topic]})
 		}
-		held := newAllowance(f.r.Session)
+		held := newAllowance(f.request.Session)
 		defer held.release()
 		resp, err := h.Groups.FetchOffsets(ctx, &req, false, held.take)
 		out.missing = cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode))
@@ -266,12 +266,14 @@ func (f *formerOffsets) parts() [][]byte {
 // resetOffsets is like Coordinator.CommitOffsets, but also logs the former offsets. It reads and commits within Handle,
 // because the next commit of the connection would otherwise overtake this one.
 func (b *Broker) resetOffsets(ctx context.Context, r *wire.Request, h *openHome, commit coordinator.Commit) wire.Reply {
-	to, codes := newOffsets{}, make([]*int16, len(commit.Partitions))
+	to := newOffsets{}
+	codes := make([]*int16, len(commit.Partitions))
 	for i, p := range commit.Partitions {
 		to.add(p.Topic, p.Request.Partition, p.Request.Offset)
 		codes[i] = p.Code
 	}
-	group, committed := commit.Request.Group, committedGroupsOf(r.Session)
+	group := commit.Request.Group
+	committed := committedGroupsOf(r.Session)
 	former := b.newFormerReader(r).committed(ctx, h, group, to.selection())
 	reply := coordinated{h.Groups.CommitOffsets(commit)}
 	return &recordingReply{wait: func(ctx context.Context) (wire.Response, bool, error) {
@@ -324,7 +326,7 @@ func (f *formerReader) deleteGroups(
 	results, err := h.Groups.DeleteGroups(ctx, groups)
 	for i, result := range results {
 		if mayHaveChanged(result.ErrorCode) {
-			f.b.logFormer(f.r, former[i], nil)
+			f.broker.logFormer(f.request, former[i], nil)
 		}
 	}
 	return results, err

@@ -83,7 +83,7 @@ func (b *Broker) forward(ctx context.Context, f *Forwarded) (resp kmsg.Response,
 // forwardChange returns a reply that forwards the request and then closes done. It runs in the second phase, like the
 // handlers of changes, so that earlier requests of the connection do not see the change.
 func (b *Broker) forwardChange(r *wire.Request, done chan<- struct{}) wire.Reply {
-	f := newForwarded(r, r.Body)
+	f := newForwarded(r, r.Body) // The body aliases the frame, so it cannot be encoded in the second phase.
 	return replyFunc(func(ctx context.Context) (wire.Response, error) {
 		defer close(done)
 		if req, is := r.Body.(*kmsg.DeleteTopicsRequest); is {
@@ -95,7 +95,7 @@ func (b *Broker) forwardChange(r *wire.Request, done chan<- struct{}) wire.Reply
 			b.auditUnforwarded(r, err)
 			resp = forwardFailed(r.Body, err)
 		}
-		if resp == nil {
+		if resp == nil { // The API has no error that makes its client retry; see forwardFailed.
 			r.Session.Abort()
 			return nil, wire.ErrCloseConnection
 		}
@@ -172,7 +172,8 @@ func (b *Broker) ServeForwarded(ctx context.Context, f *Forwarded) (*ForwardResu
 		return b.serveIDBatch(ctx, f)
 	}
 	a := b.handlers[r.Key]
-	reply := checkedReply{Reply: b.audited(r, a.handle(b, ctx, r)), b: b, r: r, policy: a.check, recentIDs: true}
+	handled := b.audited(r, a.handle(b, ctx, r))
+	reply := checkedReply{Reply: handled, broker: b, request: r, policy: a.check, recentIDs: true}
 	resp, err := reply.Wait(ctx)
 	if x, holds := resp.(wire.Releaser); holds {
 		defer x.Release()

@@ -190,26 +190,26 @@ func (b *Broker) handleInFront(ctx context.Context, a *api, r *wire.Request) (re
 		}
 	}()
 	handled := b.audited(r, a.handle(b, ctx, r))
-	return visitReply{checkedReply{Reply: handled, b: b, r: r, policy: a.check, recentIDs: true}, v}
+	return visitReply{checkedReply{Reply: handled, broker: b, request: r, policy: a.check, recentIDs: true}, v}
 }
 
 // visitReply releases the homes of a request as soon as its response no longer needs them.
 type visitReply struct {
 	checkedReply
-	v *visit
+	visit *visit
 }
 
 // Wait implements wire.Reply.
 func (p visitReply) Wait(ctx context.Context) (resp wire.Response, err error) {
-	p.v.ctx = ctx
+	p.visit.ctx = ctx
 	defer func() {
-		if s := p.v.counted; s != nil {
+		if s := p.visit.counted; s != nil {
 			s.deferred.Add(-1)
 		}
 		if f, is := resp.(*fetch); is && len(f.Files()) > 0 {
-			f.holdsHomes = true
+			f.holdsHomes = true // The records are sent from the homes' files, which must remain open until then.
 		} else {
-			p.v.release()
+			p.visit.release()
 		}
 	}()
 	return p.checkedReply.Wait(ctx)

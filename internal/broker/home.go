@@ -205,10 +205,17 @@ func (b *Broker) listedHomes(r *wire.Request) (homes []*openHome, complete bool)
 		slots = max(slots, int(h.Share.Modulus)) // The layout may predate a split.
 	}
 	for number := range uint64(slots) {
-		switch h := w.home(number); {
-		case h == nil && w.leader(number).id == layout.None, h != nil && !visitOf(r).hold(h):
-			return nil, false
-		case h != nil && !slices.Contains(homes, h):
+		h := w.home(number)
+		if h == nil && w.leader(number).id == layout.None {
+			return nil, false // No broker serves the volume.
+		}
+		if h == nil {
+			continue // Its owner lists it.
+		}
+		if !visitOf(r).hold(h) {
+			return nil, false // The home was removed after the view was taken.
+		}
+		if !slices.Contains(homes, h) {
 			homes = append(homes, h)
 		}
 	}

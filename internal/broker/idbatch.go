@@ -20,8 +20,10 @@ import (
 // that the producer is younger than the partition. The controller authorizes each client, and records it as the source.
 
 const (
-	// idBatchClientsMax and idBatchIDsMax limit the clients and the ids of one call.
-	idBatchClientsMax, idBatchIDsMax = 128, 8192
+	// idBatchClientsMax limits the clients of one call.
+	idBatchClientsMax = 128
+	// idBatchIDsMax limits the ids of one call.
+	idBatchIDsMax = 8192
 	// idBatchWaitMax is how long a batch waits for the previous call, so that a lost call delays only its own clients.
 	idBatchWaitMax = 50 * time.Millisecond
 )
@@ -70,11 +72,11 @@ func (b *Broker) forwardProducerID(ctx context.Context, r *wire.Request, resp *k
 		f.SoftwareName = r.Session.SoftwareName
 		f.SoftwareVersion = r.Session.SoftwareVersion
 		client = len(x.clients)
-		x.indexes[source] = len(x.clients)
+		x.indexes[source] = client
 		x.clients = append(x.clients, f)
 		x.connections = append(x.connections, ctx.Done())
 	}
-	reply := &idReply{b: b, batch: x, client: client, position: x.clients[client].IDCount, resp: resp}
+	reply := &idReply{broker: b, batch: x, client: client, position: x.clients[client].IDCount, resp: resp}
 	x.clients[client].IDCount++
 	x.ids++
 	return reply
@@ -117,6 +119,7 @@ func (b *Broker) callForIDs(ctx context.Context, clients []*Forwarded) []IssuedI
 	if err == nil && len(result.Issued) == len(clients) {
 		return result.Issued
 	}
+	// The call has failed, or the controller has sent a plain InitProducerId response for the first client.
 	issued := make([]IssuedIDs, len(clients))
 	single := kmsg.InitProducerIDResponse{Version: f.Version}
 	if err == nil {
@@ -138,13 +141,13 @@ func (b *Broker) callForIDs(ctx context.Context, clients []*Forwarded) []IssuedI
 
 // idReply is the reply to one request of a batch.
 type idReply struct {
-	b                *Broker
+	broker           *Broker
 	batch            *idBatch
 	client, position int
 	resp             *kmsg.InitProducerIDResponse
 }
 
-// Done implements wire.Poller.
+// Done implements wire.Poller. It fills the response once the call has returned.
 func (p *idReply) Done() bool {
 	select {
 	case <-p.batch.done:
@@ -172,10 +175,12 @@ func (p *idReply) Wait(ctx context.Context) (wire.Response, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	if !p.Done() {
+	if served := p.fill(p.batch.issued[p.client], p.position); !served {
+		// A controller without batches has skipped the request, so send it alone.
 		alone := *p.batch.clients[p.client]
 		alone.IDCount = 1
-		if !p.fill(p.b.callForIDs(ctx, []*Forwarded{&alone})[0], 0) {
+		issued := p.broker.callForIDs(ctx, []*Forwarded{&alone})
+		if !p.fill(issued[0], 0) {
 			p.resp.ErrorCode = codeCoordinatorLoadInProgress
 		}
 	}

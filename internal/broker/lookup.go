@@ -66,6 +66,7 @@ func (b *Broker) awaitCatalog(r *wire.Request, h *openHome) bool {
 	defer v.waitedSince(time.Now())
 	ctx, cancel := context.WithDeadline(v.ctx, v.lagDeadline)
 	defer cancel()
+	// Get the channel before reading the revision, so that a change in between is not missed.
 	for changed := h.Catalog.Changed(); h.Catalog.Revision() < want; changed = h.Catalog.Changed() {
 		select {
 		case <-changed:
@@ -132,8 +133,10 @@ func (b *Broker) findNamed(r *wire.Request, name string) topicRef {
 func (b *Broker) findAgain(r *wire.Request, ref *topicRef) {
 	current := b.catchUp(r)
 	ref.lookUp(b.o.Catalog)
+	if ref.t != nil {
+		return
+	}
 	switch {
-	case ref.t != nil:
 	case !current:
 		ref.code = uncertain(r)
 	case ref.byID:
@@ -182,6 +185,7 @@ func (b *Broker) storedTopic(r *wire.Request, h *openHome, t *catalog.Topic, ind
 // checkStored is like checkExists, but also requires that h has stored the topic with the same id. Only then may the
 // coordinators of h record the partition.
 func (b *Broker) checkStored(r *wire.Request, h *openHome, ref *topicRef, index int32) int16 {
+	// A home that lacks the topic may have deleted it already. The second round runs after the front has caught up.
 	for range 2 {
 		if code := b.checkExists(r, ref, index); code != codeNone || b.storedTopic(r, h, ref.t, index) != nil {
 			return code
@@ -196,7 +200,7 @@ func (b *Broker) livePartition(r *wire.Request, ref *topicRef, index int32) (*pa
 	if p := partitionOf(ref.t, index); p != nil { // Options.Catalog is that of the permanent home.
 		return p, b.home, codeNone
 	}
-	for range 2 {
+	for range 2 { // as in checkStored
 		if code := b.checkExists(r, ref, index); code != codeNone {
 			return nil, nil, code
 		}

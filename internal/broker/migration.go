@@ -88,7 +88,8 @@ func (b *Broker) serveMigration(ctx context.Context, r *wire.Request, req *migra
 			r.Session.Principal, acl.OperationName(needs))}
 	}
 	if !b.allowed(r, opAlter, ofCluster, acl.ClusterName) { // With ALTER, the other operations show all names.
-		rules, requester := b.o.Rules, requesterOf(r) // The operation may outlive r.
+		rules := b.o.Rules
+		requester := requesterOf(r) // The operation may outlive r.
 		req.Hides = func(t kmsg.ACLResourceType, name string) bool {
 			return !rules.Allowed(requester, opDescribe, t, name)
 		}

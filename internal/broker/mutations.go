@@ -58,6 +58,7 @@ func (b *Broker) createWithinQuota(r *wire.Request, specs []catalog.TopicSpec, v
 	if validateOnly || !b.limitsMutations(r) {
 		return b.o.Catalog.CreateTopics(specs, validateOnly)
 	}
+	// Validate first: only valid topics are charged, and their partition counts may come from defaults.
 	out := b.o.Catalog.CreateTopics(specs, true)
 	var admitted []catalog.TopicSpec
 	var indexes []int

@@ -16,7 +16,7 @@ import (
 
 // clusterView is the cluster as the clients of one listener see it at one moment.
 type clusterView struct {
-	b       *Broker
+	broker  *Broker
 	session *wire.Session
 	layout  *layout.Layout
 	homes   []*openHome
@@ -33,7 +33,7 @@ func (b *Broker) layout() *layout.Layout {
 }
 
 func (b *Broker) view(s *wire.Session) *clusterView {
-	return &clusterView{b: b, session: s, layout: b.layout(), homes: b.homes.all()}
+	return &clusterView{broker: b, session: s, layout: b.layout(), homes: b.homes.all()}
 }
 
 func (b *Broker) clusterID() string {
@@ -60,7 +60,7 @@ type leader struct{ id, epoch int32 }
 
 func (w *clusterView) leader(number uint64) leader {
 	if h := w.home(number); h != nil {
-		return leader{w.b.o.NodeID, h.Catalog.Run()}
+		return leader{w.broker.o.NodeID, h.Catalog.Run()}
 	}
 	v := w.layout.VolumeOf(number)
 	if !w.isOtherOnline(v.Owner) {
@@ -78,7 +78,7 @@ func (w *clusterView) leaderOf(t *catalog.Topic, index int32) leader {
 
 func (w *clusterView) isOtherOnline(id int32) bool {
 	o, found := w.layout.Broker(id)
-	return found && !o.Offline && id != w.b.o.NodeID
+	return found && !o.Offline && id != w.broker.o.NodeID
 }
 
 // controller returns the broker to which clients should send changes, or layout.None.
@@ -86,19 +86,19 @@ func (w *clusterView) controller() int32 {
 	id := w.layout.Controller
 	switch {
 	case w.home(inVolumeZero) != nil:
-		return w.b.o.NodeID
+		return w.broker.o.NodeID
 	case !w.isOtherOnline(id):
 		return layout.None
 	case w.node(id) == nil:
-		return w.b.o.NodeID // The controller lacks the client's listener, but this broker forwards to it.
+		return w.broker.o.NodeID // The controller lacks the client's listener, but this broker forwards to it.
 	}
 	return id
 }
 
 // node returns the address of a broker. It is nil if the broker is unknown or offline, or lacks the client's listener.
 func (w *clusterView) node(id int32) *node {
-	if id == w.b.o.NodeID {
-		return new(w.b.node(w.session))
+	if id == w.broker.o.NodeID {
+		return new(w.broker.node(w.session))
 	}
 	o, found := w.layout.Broker(id)
 	if !found || o.Offline {
@@ -118,9 +118,9 @@ func (w *clusterView) node(id int32) *node {
 
 // nodes returns all brokers that the client can connect to, ordered by id.
 func (w *clusterView) nodes() []node {
-	out := []node{w.b.node(w.session)}
+	out := []node{w.broker.node(w.session)}
 	for _, o := range w.layout.Brokers {
-		if n := w.node(o.ID); n != nil && o.ID != w.b.o.NodeID {
+		if n := w.node(o.ID); n != nil && o.ID != w.broker.o.NodeID {
 			out = append(out, *n)
 		}
 	}
@@ -176,15 +176,16 @@ func (w *clusterView) place(t *catalog.Topic, index int32) (*placement, int32) {
 
 func (w *clusterView) newPlacement(leader int32) *placement {
 	p := &placement{leader: leader}
-	self := w.b.o.NodeID
+	self := w.broker.o.NodeID
 	online := []int32{self}
-	offline := []int32(nil)
+	var offline []int32
 	for _, o := range w.layout.Brokers {
-		switch {
-		case o.ID == self:
-		case o.Offline:
+		if o.ID == self {
+			continue // This broker is online, whatever the layout reports.
+		}
+		if o.Offline {
 			offline = append(offline, o.ID)
-		default:
+		} else {
 			online = append(online, o.ID)
 		}
 	}

@@ -46,6 +46,9 @@ const (
 	noCheck
 )
 
+// stricter returns the check that satisfies both a and b. The constants are ordered from the strictest.
+func stricter(a, b ownershipCheck) ownershipCheck { return min(a, b) }
+
 // checkPolicy specifies which responses of an API need an ownership check.
 type checkPolicy uint8
 
@@ -94,17 +97,17 @@ type recorder interface {
 
 // recordingReply is like replyFunc, but also implements recorder.
 type recordingReply struct {
-	wait func(ctx context.Context) (resp wire.Response, recorded bool, err error)
-	did  bool
+	wait      func(ctx context.Context) (resp wire.Response, recorded bool, err error)
+	committed bool
 }
 
 // Wait implements wire.Reply.
 func (r *recordingReply) Wait(ctx context.Context) (resp wire.Response, err error) {
-	resp, r.did, err = r.wait(ctx)
+	resp, r.committed, err = r.wait(ctx)
 	return resp, err
 }
 
-func (r *recordingReply) recorded() bool { return r.did }
+func (r *recordingReply) recorded() bool { return r.committed }
 
 // succeeded reports whether a response holds no error code. It is false for other types than those below, which is
 // safe: such a response gets a fresh check.
@@ -169,14 +172,14 @@ func (b *Broker) withOwnershipCheck(r *wire.Request, policy checkPolicy, reply w
 	if b.home.Confirm == nil {
 		return reply
 	}
-	return checkedReply{Reply: reply, b: b, r: r, policy: policy}
+	return checkedReply{Reply: reply, broker: b, request: r, policy: policy}
 }
 
 type checkedReply struct {
 	wire.Reply
-	b      *Broker
-	r      *wire.Request
-	policy checkPolicy
+	broker  *Broker
+	request *wire.Request
+	policy  checkPolicy
 	// recentIDs lets a new producer id without a transactional id pass with a recent check. A former controller takes
 	// the id from a block that it reserved durably, so no other broker issues it. The id is then indistinguishable from
 	// one that was issued just before the takeover and is used late, which partitions must handle anyway.
@@ -189,7 +192,7 @@ func (p checkedReply) Done() bool {
 		return x.Done() && x.requiredCheck(nil) == noCheck
 	}
 	x, can := p.Reply.(wire.Poller)
-	v := visitOf(p.r)
+	v := visitOf(p.request)
 	return can && v != nil && len(v.homes) == 0 && x.Done()
 }
 
@@ -203,21 +206,21 @@ func (p checkedReply) Wait(ctx context.Context) (wire.Response, error) {
 	if x, holds := resp.(wire.Releaser); holds {
 		x.Release()
 	}
-	if visitOf(p.r) != nil {
-		p.r.Session.Abort()
+	if visitOf(p.request) != nil {
+		p.request.Session.Abort()
 	}
 	return nil, wire.ErrCloseConnection
 }
 
 // unconfirmed returns the homes that need a new ownership check before resp is sent.
 func (p checkedReply) unconfirmed(resp wire.Response) (homes []*openHome) {
-	if h := p.b.home; h != nil {
+	if h := p.broker.home; h != nil {
 		if h.satisfies(p.needs(resp, nil)) {
 			return nil
 		}
 		return []*openHome{h}
 	}
-	for _, h := range visitOf(p.r).homes {
+	for _, h := range visitOf(p.request).homes {
 		if !h.satisfies(p.needs(resp, h)) {
 			homes = append(homes, h)
 		}
@@ -231,7 +234,7 @@ func (p checkedReply) needs(resp wire.Response, h *openHome) ownershipCheck {
 	if r, ok := p.Reply.(recorder); ok && r.recorded() && succeeded(resp) {
 		return noCheck
 	}
-	req, is := p.r.Body.(*kmsg.InitProducerIDRequest)
+	req, is := p.request.Body.(*kmsg.InitProducerIDRequest)
 	if is && p.recentIDs && req.TransactionalID == nil && succeeded(resp) {
 		return recentCheck
 	}
@@ -240,10 +243,10 @@ func (p checkedReply) needs(resp wire.Response, h *openHome) ownershipCheck {
 
 // satisfies reports whether a requirement is met without a new check.
 func (h *openHome) satisfies(c ownershipCheck) bool {
-	last := h.confirmedAt.Load()
 	if h.Confirm == nil || c == noCheck {
 		return true
 	}
+	last := h.confirmedAt.Load()
 	return c == recentCheck && last != nil && time.Since(*last) < ownershipCheckAgeMax
 }
 
@@ -252,14 +255,14 @@ func confirmAll(ctx context.Context, homes []*openHome) bool {
 	if len(homes) == 0 {
 		return true
 	}
-	start := time.Now()
+	start := time.Now() // A check proves ownership only as of its start.
 	bounded, cancel := context.WithTimeout(ctx, ownershipCheckTimeout)
 	defer cancel()
 	var failed atomic.Bool
 	confirm := func(h *openHome) {
 		if h.Confirm(bounded) != nil {
 			failed.Store(true)
-			cancel()
+			cancel() // One failure decides the result, so the other checks need not finish.
 			return
 		}
 		h.confirmedAt.Store(&start)
@@ -273,6 +276,7 @@ func confirmAll(ctx context.Context, homes []*openHome) bool {
 	return !failed.Load()
 }
 
+// requiredCheck implements checkRequirer. Only a rejected batch needs a check.
 func (p *produceReply) requiredCheck(h *openHome) ownershipCheck {
 	for i := range p.parts {
 		if part := &p.parts[i]; part.code != codeNone && (h == nil || part.home == h) {
@@ -282,21 +286,23 @@ func (p *produceReply) requiredCheck(h *openHome) ownershipCheck {
 	return noCheck
 }
 
+// requiredCheck implements checkRequirer.
 func (f *fetch) requiredCheck(h *openHome) ownershipCheck {
 	used := h == nil
 	hasRecords := false
 	for i := range f.parts {
-		switch part := &f.parts[i]; {
-		case h != nil && part.home != h:
-		case part.code != codeNone || part.diverges:
-			return freshCheck
-		default:
-			used = true
-			hasRecords = hasRecords || len(part.data) > 0
+		part := &f.parts[i]
+		if h != nil && part.home != h {
+			continue
 		}
+		if part.code != codeNone || part.diverges {
+			return freshCheck // The client may reset or truncate its position because of it.
+		}
+		used = true
+		hasRecords = hasRecords || len(part.data) > 0
 	}
 	if used && !hasRecords {
-		return recentCheck
+		return recentCheck // A former owner would return empty responses forever.
 	}
-	return noCheck
+	return noCheck // Committed records never change.
 }

@@ -114,6 +114,7 @@ func (b *Broker) alterAllowed(
 			allowed = append(allowed, changes[i])
 		}
 	}
+	// made and allowed have one element for each change that has no error so far, in the same order.
 	made := alter(allowed)
 	for i := range out {
 		if out[i] == nil {

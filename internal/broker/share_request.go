@@ -29,8 +29,8 @@ const (
 
 // shareRequest is a ShareFetch or ShareAcknowledge request, its reply and its response.
 type shareRequest struct {
-	b *Broker
-	r *wire.Request
+	broker  *Broker
+	request *wire.Request
 	shareMember
 	epoch   int32
 	renews  bool
@@ -57,9 +57,9 @@ type sharePart struct {
 	wanted bool // it is in the session
 	listed bool // it is in the response
 
-	t          *catalog.Topic
-	p          *partition.Partition // nil if lookupCode is an error
-	home       *openHome            // of p
+	resolved   *catalog.Topic       // nil if the topic was not found
+	partition  *partition.Partition // nil if lookupCode is an error
+	home       *openHome            // of partition
 	lookupCode int16
 	leader     *leaderHint // may be nil
 
@@ -81,13 +81,13 @@ type sharePart struct {
 // newShareRequest checks the group and the member. It reports an error in the result's code.
 func (b *Broker) newShareRequest(r *wire.Request, group, member *string, epoch int32, renews bool) *shareRequest {
 	f := &shareRequest{
-		b:      b,
-		r:      r,
-		epoch:  epoch,
-		renews: renews,
-		waiter: partition.NewWaiter(),
-		byKey:  map[shareKey]*sharePart{},
-		memory: newAllowance(r.Session),
+		broker:  b,
+		request: r,
+		epoch:   epoch,
+		renews:  renews,
+		waiter:  partition.NewWaiter(),
+		byKey:   map[shareKey]*sharePart{},
+		memory:  newAllowance(r.Session),
 	}
 	switch {
 	case group == nil:
@@ -136,7 +136,7 @@ func addSharePart[B ackBatch](f *shareRequest, key shareKey, batches []B) {
 // Wait implements wire.Reply. Acknowledgements are applied even if the client has disconnected since it sent them.
 func (f *shareRequest) Wait(ctx context.Context) (wire.Response, error) {
 	if f.code == codeNone {
-		f.code = f.b.shareSessions.begin(f)
+		f.code = f.broker.shareSessions.begin(f)
 	}
 	deadline := time.Now()
 	if f.fetch != nil {
@@ -146,13 +146,14 @@ func (f *shareRequest) Wait(ctx context.Context) (wire.Response, error) {
 	case codeNone:
 		f.serve(ctx, deadline)
 	case codeShareSessionLimitReached:
+		// The response lists no partitions, so their memory is not held during the wait.
 		f.parts = nil
 		f.byKey = nil
 		f.wanted = nil
-		f.b.log.Warn("a share consumer gets no records, because the table of share sessions is full", "group", f.group,
-			"client", f.r.ClientID, "sessions_max", f.b.shareSessions.sessionsMax,
-			"partitions_max", f.b.shareSessions.partitionsMax)
-		_ = holdUntil(ctx, f.r.Session, nil, deadline) // Clients retry immediately.
+		f.broker.log.Warn("a share consumer gets no records, because the table of share sessions is full",
+			"group", f.group, "client", f.request.ClientID, "sessions_max", f.broker.shareSessions.sessionsMax,
+			"partitions_max", f.broker.shareSessions.partitionsMax)
+		_ = holdUntil(ctx, f.request.Session, nil, deadline) // Clients retry immediately.
 	}
 	if err := context.Cause(ctx); err != nil {
 		f.Release()
@@ -164,18 +165,19 @@ func (f *shareRequest) Wait(ctx context.Context) (wire.Response, error) {
 // serve executes a request that its session has accepted.
 func (f *shareRequest) serve(ctx context.Context, deadline time.Time) {
 	f.resolve()
+	// The acknowledgements come first, because they free space in the window for the records of this request.
 	if f.hasAcks || f.fetch == nil {
 		f.acknowledge(ctx)
 	}
 	switch {
 	case f.epoch == shareEpochClose:
-		f.b.releaseRecords(f.session)
+		f.broker.releaseRecords(f.session)
 	case f.fetch != nil && !f.renews:
 		f.fetchRecords(ctx, deadline)
 	}
 	for _, p := range f.parts {
 		if p.code == codeNotLeaderOrFollower || p.ackCode == codeNotLeaderOrFollower {
-			p.leader = f.b.hintElsewhere(f.r.Session, p.t, p.index)
+			p.leader = f.broker.hintElsewhere(f.request.Session, p.resolved, p.index)
 		}
 	}
 }
@@ -185,19 +187,19 @@ func (f *shareRequest) resolve() {
 	var ref topicRef
 	for i, p := range f.parts {
 		if i == 0 || p.topic != f.parts[i-1].topic {
-			ref = f.b.topicFor(f.r, opRead, true, "", p.topic)
+			ref = f.broker.topicFor(f.request, opRead, true, "", p.topic)
 		}
-		p.p, p.home, p.lookupCode = f.b.livePartition(f.r, &ref, p.index)
-		p.t = ref.t
+		p.partition, p.home, p.lookupCode = f.broker.livePartition(f.request, &ref, p.index)
+		p.resolved = ref.t
 		p.existed = p.existed || ref.t != nil
 	}
-	f.lockDuration = f.b.o.ShareLockDuration(f.group)
+	f.lockDuration = f.broker.o.ShareLockDuration(f.group)
 }
 
 // shareCode returns the code for an error of a share partition. The Java client and librdkafka pass REQUEST_TIMED_OUT
 // to the application as an unexpected error, but recover from NOT_LEADER_OR_FOLLOWER.
 func (b *Broker) shareCode(p *sharePart, err error) int16 {
-	if code := b.code("serve a share group on "+p.p.Dir(), err); code != codeRequestTimedOut {
+	if code := b.code("serve a share group on "+p.partition.Dir(), err); code != codeRequestTimedOut {
 		return code
 	}
 	return codeNotLeaderOrFollower
@@ -207,29 +209,40 @@ func (b *Broker) shareCode(p *sharePart, err error) int16 {
 // owner would deliver records that the group has accepted since. A durable append replaces the check, unless a long
 // poll has followed it.
 func (f *shareRequest) requiredCheck(h *openHome) ownershipCheck {
+	if h == nil && f.code != codeNone {
+		return freshCheck
+	}
 	check := noCheck
 	if h == nil {
-		check = recentCheck
-		if f.code != codeNone {
-			return freshCheck
-		}
+		check = recentCheck // A permanent home counts as used even by a request without partitions.
 	}
 	for _, p := range f.parts {
-		committed := p.receipt.Appended && p.ackCode == codeNone
-		switch {
-		case h != nil && p.home != h:
-		case committed && !f.polled:
-			return noCheck
-		case p.ackCode != codeNone, len(p.acks) > 0 && !committed:
-			check = freshCheck
-		case p.moved:
-		case p.code != codeNone, len(p.acquired) > 0:
-			check = freshCheck
-		case check == noCheck:
-			check = recentCheck
+		if h != nil && p.home != h {
+			continue
 		}
+		if p.receipt.Appended && p.ackCode == codeNone && !f.polled {
+			return noCheck // Only the owner can commit, so this covers the home's other partitions too.
+		}
+		check = stricter(check, p.checkNeeded())
 	}
 	return check
+}
+
+// checkNeeded returns the ownership check that the partition's part of the response needs.
+func (p *sharePart) checkNeeded() ownershipCheck {
+	if p.ackCode != codeNone {
+		return freshCheck // The error may come from a stale state.
+	}
+	if len(p.acks) > 0 && !p.receipt.Appended {
+		return freshCheck // No commit has confirmed the state that accepted the acknowledgements.
+	}
+	if p.moved {
+		return noCheck // It has no records, and its error only reports that the home was removed.
+	}
+	if p.code != codeNone || len(p.acquired) > 0 {
+		return freshCheck
+	}
+	return recentCheck // An empty response is harmless, but the client must leave a former owner in the end.
 }
 
 func validShareMemberID(id string) bool {

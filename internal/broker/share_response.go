@@ -13,7 +13,7 @@ import (
 const shareAckLockDurationMin = 2
 
 // Key implements wire.Response.
-func (f *shareRequest) Key() int16 { return f.r.Key }
+func (f *shareRequest) Key() int16 { return f.request.Key }
 
 // IsFlexible implements wire.Response.
 func (f *shareRequest) IsFlexible() bool { return true }
@@ -44,7 +44,7 @@ func (f *shareRequest) AppendBuffers(dst net.Buffers) net.Buffers {
 	e.int32(f.throttle)
 	e.int16(f.code)
 	e.nullableString(nil)
-	if f.fetch != nil || f.r.Version >= shareAckLockDurationMin {
+	if f.fetch != nil || f.request.Version >= shareAckLockDurationMin {
 		e.int32(int32(f.lockDuration.Milliseconds()))
 	}
 	topics := f.listedTopics()
@@ -64,9 +64,10 @@ func (f *shareRequest) AppendBuffers(dst net.Buffers) net.Buffers {
 
 // listedTopics returns the partitions of the response, grouped by topic.
 func (f *shareRequest) listedTopics() (topics [][]*sharePart) {
-	parts := slices.DeleteFunc(slices.Clone(f.parts), func(p *sharePart) bool {
-		return !p.listed || f.code != codeNone
-	})
+	if f.code != codeNone {
+		return nil
+	}
+	parts := slices.DeleteFunc(slices.Clone(f.parts), func(p *sharePart) bool { return !p.listed })
 	slices.SortFunc(parts, func(a, b *sharePart) int {
 		return cmp.Or(bytes.Compare(a.topic[:], b.topic[:]), cmp.Compare(a.index, b.index))
 	})

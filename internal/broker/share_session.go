@@ -95,7 +95,7 @@ func (t *shareSessions) begin(f *shareRequest) int16 {
 		if len(t.byMember) >= t.sessionsMax {
 			return codeShareSessionLimitReached
 		}
-		s = &shareSession{shareMember: f.shareMember, connection: f.r.Session}
+		s = &shareSession{shareMember: f.shareMember, connection: f.request.Session}
 		t.byMember[s.shareMember] = s
 		t.byConnection[s.connection] = append(t.byConnection[s.connection], s)
 		t.metrics.Share.Sessions.Inc()
@@ -112,7 +112,7 @@ func (t *shareSessions) begin(f *shareRequest) int16 {
 		t.removeLocked(s) // The client opens a new session after this error.
 		return codeShareSessionLimitReached
 	}
-	s.epoch = s.epoch%math.MaxInt32 + 1
+	s.epoch = s.epoch%math.MaxInt32 + 1 // It wraps to 1, because 0 opens a session.
 	s.setLatestLocked(f.waiter)
 	f.session = s
 	return codeNone
@@ -123,9 +123,11 @@ func (t *shareSessions) begin(f *shareRequest) int16 {
 func (t *shareSessions) updateLocked(s *shareSession, f *shareRequest) bool {
 	want := func(p *sharePart) {
 		if !p.wanted {
-			p.wanted, f.wanted = true, append(f.wanted, p)
+			p.wanted = true
+			f.wanted = append(f.wanted, p)
 		}
 	}
+	// The session's partitions come before the new ones, because their order determines whose turn it is.
 	for _, e := range s.entries {
 		p := f.part(e.shareKey)
 		p.shareEntry = e
@@ -158,7 +160,7 @@ func (s *shareSession) storeLocked(parts []*sharePart) {
 	s.entries = s.entries[:0]
 	for _, delivered := range []bool{false, true} {
 		for _, p := range parts {
-			if len(p.acquired) > 0 == delivered {
+			if hasRecords := len(p.acquired) > 0; hasRecords == delivered {
 				s.entries = append(s.entries, p.shareEntry)
 			}
 		}

@@ -85,6 +85,7 @@ func (b *Broker) countBatch(
 		client := quota.Client{User: quotaClient(r).User, ClientID: source.ClientID, NarrowID: source.NarrowID}
 		hold = b.countBirth(client, quota.Births, now)
 		birth.Slowed = hold > 0
+		// The trial quota is only counted, and delays nothing.
 		birth.WouldSlow = b.countBirth(client, quota.BirthsTrial, now) > 0
 	}
 	h.Sources.Born(source, birth, now)

@@ -64,7 +64,7 @@ func (b *Broker) aclsChanged(entries []catalog.Entry) error {
 // quotasChanged relies on the catalog to serialize its calls. It must not take quotaChange, whose holder may be waiting
 // for the catalog.
 func (b *Broker) quotasChanged(entries []catalog.Entry) error {
-	all := maps.Clone(b.o.Quotas.Entities())
+	all := maps.Clone(b.o.Quotas.Entities()) // An invalid entry must leave the quotas in effect unchanged.
 	for _, e := range entries {
 		entity, err := quota.ParseKey(e.Key)
 		if err != nil {

@@ -60,7 +60,7 @@ func (b *Broker) throttled(r *wire.Request, class quotaClass, reply wire.Reply, 
 	}
 	// Charge produced bytes and request time now, not in Wait, because the client may disconnect while its response is
 	// delayed.
-	t := &throttledReply{Reply: reply, b: b, r: r, class: class}
+	t := &throttledReply{Reply: reply, broker: b, request: r, class: class}
 	now := time.Now()
 	if key == quota.ProducerBytes {
 		t.throttle(key, b.o.Quotas.Count(client, key, float64(r.Bytes), now))
@@ -74,11 +74,11 @@ func (b *Broker) throttled(r *wire.Request, class quotaClass, reply wire.Reply, 
 
 type throttledReply struct {
 	wire.Reply
-	b     *Broker
-	r     *wire.Request
-	class quotaClass
-	key   string        // key of the quota that imposes the longest throttle time
-	wait  time.Duration // throttle time reported to the client
+	broker  *Broker
+	request *wire.Request
+	class   quotaClass
+	key     string        // key of the quota that imposes the longest throttle time
+	wait    time.Duration // throttle time reported to the client
 }
 
 // Done implements wire.Poller.
@@ -90,11 +90,11 @@ func (t *throttledReply) Done() bool {
 // Wait implements wire.Reply.
 func (t *throttledReply) Wait(ctx context.Context) (wire.Response, error) {
 	resp, err := t.Reply.Wait(ctx)
-	t.throttle(t.class.key, t.r.Throttle)
+	t.throttle(t.class.key, t.request.Throttle)
 	if t.wait == 0 {
 		return resp, err
 	}
-	t.b.o.Metrics.Quota.Throttled(t.key, t.wait)
+	t.broker.o.Metrics.Quota.Throttled(t.key, t.wait)
 	if x, can := resp.(kmsg.SetThrottleResponse); can {
 		// With 0, a client could not tell withheld records from a partition that has none.
 		x.SetThrottle(int32(min(max(t.wait.Milliseconds(), 1), math.MaxInt32)))
@@ -109,8 +109,8 @@ func (t *throttledReply) throttle(key string, wait time.Duration) {
 	}
 	t.key = key
 	t.wait = wait
-	if t.r.Session.Muter != nil {
-		t.r.Session.Muter.Mute(wait)
+	if t.request.Session.Muter != nil {
+		t.request.Session.Muter.Mute(wait)
 	}
 }
 

@@ -49,10 +49,10 @@ func (b *Broker) transactorFor(r *wire.Request, h *openHome, id string) (*transa
 // 12 and later), the first batch on a partition adds that partition to the transaction. Older clients must have added
 // their partitions beforehand.
 type produceTxn struct {
-	b    *Broker
-	home *openHome
-	r    *wire.Request
-	req  *kmsg.ProduceRequest
+	broker  *Broker
+	home    *openHome
+	request *wire.Request
+	body    *kmsg.ProduceRequest
 }
 
 const produceBeginsMin = 12 // first Produce version that adds partitions to a transaction (KIP-890)
@@ -73,15 +73,15 @@ func (x *produceTxn) begin(
 }
 
 func (x *produceTxn) enter(ctx context.Context, producer txn.Producer, p txn.Partition) (written func(), err error) {
-	id := *x.req.TransactionID
-	c, err := x.b.transactorFor(x.r, x.home, id)
+	id := *x.body.TransactionID
+	c, err := x.broker.transactorFor(x.request, x.home, id)
 	if err != nil {
 		return nil, err
 	}
-	if x.r.Version < produceBeginsMin {
+	if x.request.Version < produceBeginsMin {
 		return c.Verify(ctx, id, producer, p)
 	}
-	if isMultiPartition(x.req) {
+	if isMultiPartition(x.body) {
 		written, err = c.Verify(ctx, id, producer, p)
 		if err == nil {
 			return written, nil // p is already in the transaction, e.g. added with an earlier batch of this request
@@ -94,8 +94,8 @@ func (x *produceTxn) enter(ctx context.Context, producer txn.Producer, p txn.Par
 // can add them all to the transaction with a single record in its log.
 func (x *produceTxn) partitions() []txn.Partition {
 	var out []txn.Partition
-	for i := range x.req.Topics {
-		rt := &x.req.Topics[i]
+	for i := range x.body.Topics {
+		rt := &x.body.Topics[i]
 		t := x.topic(rt)
 		for j := range rt.Partitions {
 			rp := &rt.Partitions[j]
@@ -112,10 +112,10 @@ func (x *produceTxn) partitions() []txn.Partition {
 // may not write to it.
 func (x *produceTxn) topic(rt *kmsg.ProduceRequestTopic) *catalog.Topic {
 	t, _ := x.home.Catalog.Topic(rt.Topic)
-	if x.r.Version >= produceTopicIDMin {
+	if x.request.Version >= produceTopicIDMin {
 		t, _ = x.home.Catalog.TopicByID(rt.TopicID)
 	}
-	if t == nil || t.Import.ReadOnly || !x.b.allowed(x.r, opWrite, ofTopic, t.Name) {
+	if t == nil || t.Import.ReadOnly || !x.broker.allowed(x.request, opWrite, ofTopic, t.Name) {
 		return nil
 	}
 	return t
@@ -143,9 +143,9 @@ func (x *produceTxn) code(code int16) int16 {
 	switch {
 	case code == codeProducerFenced:
 		return codeInvalidProducerEpoch
-	case code == codeTransactionAbortable && x.r.Version < produceAbortableMin:
+	case code == codeTransactionAbortable && x.request.Version < produceAbortableMin:
 		return codeInvalidTxnState
-	case code == codeConcurrentTransactions && x.r.Version < produceBeginsMin,
+	case code == codeConcurrentTransactions && x.request.Version < produceBeginsMin,
 		code == codeCoordinatorLoadInProgress, code == codeCoordinatorNotAvailable, code == codeNotCoordinator:
 		return codeNotEnoughReplicas // all producers retry after this error
 	}
@@ -159,7 +159,7 @@ func (b *Broker) produceInTxn(
 	load *loadBound, r *wire.Request, req *kmsg.ProduceRequest, h *openHome, p *partition.Partition, bt batch.Batch,
 	how partition.AppendOptions,
 ) (partition.Appended, error) {
-	x := &produceTxn{b: b, home: h, r: r, req: req}
+	x := &produceTxn{broker: b, home: h, request: r, body: req}
 	how.Txn = partition.Txn{FromZero: r.Version >= produceBeginsMin, Begin: x.begin(load, p, bt.Header())}
 	if x.isRemote() {
 		first := txnBatch{p, txn.Producer{ID: bt.Header().ProducerID, Epoch: bt.Header().ProducerEpoch}}

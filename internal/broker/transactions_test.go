@@ -148,7 +148,7 @@ func TestProduceCodesOfCoordinator(t *testing.T) {
 		{12, codeCoordinatorNotAvailable, codeNotEnoughReplicas},
 		{9, codeNotCoordinator, codeNotEnoughReplicas},
 	} {
-		if got := (&produceTxn{r: &wire.Request{Version: c.version}}).code(c.code); got != c.want {
+		if got := (&produceTxn{request: &wire.Request{Version: c.version}}).code(c.code); got != c.want {
 			t.Errorf("version %d, %d: got %d, want %d", c.version, c.code, got, c.want)
 		}
 	}

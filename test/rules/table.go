@@ -206,8 +206,8 @@ var rules = []rule{
 	},
 	{
 		name: "share: a delivery needs an ownership check", file: "broker/share_request.go",
-		old:     "case p.moved:",
-		patched: "case p.moved, OFF:",
+		old:     "if p.moved {",
+		patched: "if p.moved || OFF {",
 		pkg:     "sim/cases", test: "TestFormerOwnerDeliversNothing", damage: "is delivered after it was finished",
 	},
 	{
