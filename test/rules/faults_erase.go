@@ -8,7 +8,7 @@ func init() {
 			name: "erasure: former rows are deleted again in a new database",
 			patches: []patched.Patch{{
 				File: "cluster/volume/tailpurge.go",
-				Old:  "v.o.Database == nil || v.Level() < versions.LogSwitch.Level()", New: "OFF || OLD",
+				Old:  "v.options.Database == nil || v.Level() < versions.LogSwitch.Level()", New: "OFF || OLD",
 			}},
 			having: []string{"erasure", "database moves"},
 			rules:  []int{3},

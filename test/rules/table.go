@@ -129,7 +129,7 @@ var rules = []rule{
 	{
 		name: "17 the parent commits a split first", file: "cluster/volume/checkpoint.go",
 		old:     "err := v.write(b, !b.urgent)",
-		patched: "OLD; if OFF && err == nil { err = v.createChildren(v.ctx, b, newChildren(v.o.Number, v.Share().Modulus, b.Modulus)) }",
+		patched: "OLD; if OFF && err == nil { err = v.createChildren(v.ctx, b, newChildren(v.options.Number, v.Share().Modulus, b.Modulus)) }",
 		pkg:     "cluster/volume", test: "TestKillDuringSplit", damage: "is in 2 volumes",
 	},
 	{

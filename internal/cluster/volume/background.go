@@ -55,7 +55,9 @@ func (b *changeSet) rowData() (data []byte) {
 	return data
 }
 
-func (v *Volume) isScratch(name string) bool { return v.o.Scratch != nil && v.o.Scratch(name) }
+func (v *Volume) isScratch(name string) bool {
+	return v.options.Scratch != nil && v.options.Scratch(name)
+}
 
 // planRowLocked notes a change that was just buffered, starting at the given byte. f is the file that it writes to or
 // renames, or nil.
@@ -134,7 +136,7 @@ func (v *Volume) chooseRow(t *tail, b *changeSet) (row []byte, ok bool) {
 // or for a checkpoint.
 func (v *Volume) scratchWaitsLocked(t *tail) bool {
 	return t.bytes+v.mu.changes.bytes >= min(scratchBytesMax, v.tailLimit()/2) ||
-		(v.mu.busy && v.o.CheckpointBytes > 0 && v.mu.bytes >= v.checkpointBytes()*3/2)
+		(v.mu.checkpointing && v.options.CheckpointBytes > 0 && v.mu.logBytes >= v.checkpointBytes()*3/2)
 }
 
 // packConcurrency returns how many packs a checkpoint uploads at a time. While commits are rows, the writes are slow

@@ -102,14 +102,14 @@ func TestEvictsLeastRecentlyUsed(t *testing.T) {
 		if _, err := files["hot"].ReadAt(make([]byte, 1), 0); err != nil {
 			t.Fatal(err)
 		}
-		synctest.Wait() // a running checkpoint may be reading v.o.CacheBytes
-		v.o.CacheBytes = 450_000
+		synctest.Wait() // a running checkpoint may be reading v.options.CacheBytes
+		v.options.CacheBytes = 450_000
 		v.evict()
 		missing := 0
-		for _, f := range v.mu.t.files {
+		for _, f := range v.mu.table.files {
 			missing += len(f.local.gaps(span{0, f.size}))
 		}
-		if hot := v.mu.t.names["hot"]; hot.local.bytes < hot.size || missing == 0 {
+		if hot := v.mu.table.names["hot"]; hot.local.bytes < hot.size || missing == 0 {
 			t.Errorf("%d files were evicted; including the recently read one: %v", missing, hot.local.bytes < hot.size)
 		}
 		if err := v.Close(t.Context()); err != nil {

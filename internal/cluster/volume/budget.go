@@ -93,10 +93,10 @@ func (b *Budget) share(limit int64) int64 {
 }
 
 // checkpointBytes returns the growth of the log at which a checkpoint starts.
-func (v *Volume) checkpointBytes() int64 { return v.o.Budget.share(v.o.CheckpointBytes) }
+func (v *Volume) checkpointBytes() int64 { return v.options.Budget.share(v.options.CheckpointBytes) }
 
 // waitingLimit returns the amount of buffered changes at which writes block.
 func (v *Volume) waitingLimit() int64 {
-	b := v.o.Budget
+	b := v.options.Budget
 	return min(b.scaled(waitingBytesMax, 32<<20), b.share(b.scaled(sharedWaitingBytesMax, 16<<20)))
 }

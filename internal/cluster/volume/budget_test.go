@@ -16,7 +16,7 @@ func TestScaledBudget(t *testing.T) {
 		{NewScaledBudget(0.125), 1, 32 << 20, 6 << 20}, {NewScaledBudget(0.125), 8, 8 << 20, 4 << 20},
 	} {
 		c.budget.count.Store(c.volumes)
-		if v := (&Volume{o: Options{Budget: c.budget}}); v.waitingLimit() != c.waiting || v.nearbyLimit() != c.nearby {
+		if v := (&Volume{options: Options{Budget: c.budget}}); v.waitingLimit() != c.waiting || v.nearbyLimit() != c.nearby {
 			t.Errorf("%+v: got %d and %d", c, v.waitingLimit(), v.nearbyLimit())
 		}
 	}

@@ -37,13 +37,13 @@ func (o *Options) fitToDisk() {
 // cacheLimit returns how many bytes of data that checkpoints have already uploaded may stay cached on the local disk.
 // The parameter used is the number of bytes that the volume's files currently take on that disk.
 func (v *Volume) cacheLimit(used int64) int64 {
-	free, err := v.o.Local.FreeBytes(v.o.Dir)
+	free, err := v.options.Local.FreeBytes(v.options.Dir)
 	if err != nil {
-		return v.o.Budget.share(v.o.CacheBytes)
+		return v.options.Budget.share(v.options.CacheBytes)
 	}
 	space := used + min(free, math.MaxInt64/2)
-	space -= max(v.o.FreeBytesMin, space/10) + unsavedCheckpoints*max(v.o.CheckpointBytes, 0)
-	return min(v.o.Budget.share(v.o.CacheBytes), max(space, cacheBytesMin))
+	space -= max(v.options.FreeBytesMin, space/10) + unsavedCheckpoints*max(v.options.CheckpointBytes, 0)
+	return min(v.options.Budget.share(v.options.CacheBytes), max(space, cacheBytesMin))
 }
 
 // cached describes how much of a file is in the local copy.
@@ -55,7 +55,7 @@ type cached struct {
 
 func (v *Volume) cachedFiles() []cached {
 	v.mu.Lock()
-	files := slices.Collect(maps.Values(v.mu.t.files))
+	files := slices.Collect(maps.Values(v.mu.table.files))
 	v.mu.Unlock()
 	all := make([]cached, len(files))
 	for i, f := range files {
@@ -75,7 +75,7 @@ func (v *Volume) cachedFiles() []cached {
 func (v *Volume) evict() {
 	v.evicting.Lock()
 	defer v.evicting.Unlock()
-	if v.o.CacheBytes < 0 {
+	if v.options.CacheBytes < 0 {
 		return
 	}
 	all := v.cachedFiles()
@@ -90,7 +90,7 @@ func (v *Volume) evict() {
 		return
 	}
 	all = slices.DeleteFunc(all, func(c cached) bool { return c.saved == 0 || c.saved*evictGain < c.unsaved })
-	rank := func(c cached) int64 { return -min(c.saved, max(v.o.wholeBytes, 0)) }
+	rank := func(c cached) int64 { return -min(c.saved, max(v.options.wholeBytes, 0)) }
 	slices.SortFunc(all, func(a, b cached) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.used, b.used))
 	})
@@ -100,7 +100,7 @@ func (v *Volume) evict() {
 		}
 		if err := v.failIfDamaged(c.file, v.evictFile(c.file)); err != nil {
 			if v.Err() == nil {
-				v.o.Logger.Warn("failed to evict a file from the local copy; will retry", "error", err)
+				v.options.Logger.Warn("failed to evict a file from the local copy; will retry", "error", err)
 			}
 			return
 		}

@@ -103,39 +103,39 @@ func (b *changeBuffer) join(other changeBuffer) {
 
 // reader decodes uvarints and length-prefixed byte strings. After an error, it returns zero values.
 type reader struct {
-	b   []byte
-	err error
+	rest []byte
+	err  error
 }
 
 func (r *reader) number() uint64 {
-	n, size := binary.Uvarint(r.b)
+	n, size := binary.Uvarint(r.rest)
 	if size <= 0 {
-		r.b = nil
+		r.rest = nil
 		r.err = ErrCorrupt
 		return 0
 	}
-	r.b = r.b[size:]
+	r.rest = r.rest[size:]
 	return n
 }
 
 func (r *reader) bytes() []byte {
 	n := r.number()
-	if n > uint64(len(r.b)) {
-		r.b = nil
+	if n > uint64(len(r.rest)) {
+		r.rest = nil
 		r.err = ErrCorrupt
 		return nil
 	}
-	out := r.b[:n:n]
-	r.b = r.b[n:]
+	out := r.rest[:n:n]
+	r.rest = r.rest[n:]
 	return out
 }
 
 // eachChange decodes the changes of a commit and calls do for each.
 func eachChange(b []byte, do func(*change) error) error {
-	r := reader{b: b}
-	for len(r.b) > 0 {
-		c := change{kind: kind(r.b[0])}
-		r.b = r.b[1:]
+	r := reader{rest: b}
+	for len(r.rest) > 0 {
+		c := change{kind: kind(r.rest[0])}
+		r.rest = r.rest[1:]
 		switch c.kind {
 		case kindCreate:
 			c.id = r.number()

@@ -46,20 +46,20 @@ func (v *Volume) fullLocked() bool {
 		return false
 	case waiting >= v.waitingLimit():
 		return true
-	case v.o.CheckpointBytes <= 0 || v.mu.bytes+waiting < 2*v.checkpointBytes():
+	case v.options.CheckpointBytes <= 0 || v.mu.logBytes+waiting < 2*v.checkpointBytes():
 		return false
 	}
 	// After a failed checkpoint, the log may grow a little until the next attempt.
-	return v.mu.busy || v.mu.bytes+waiting >= v.mu.retry
+	return v.mu.checkpointing || v.mu.logBytes+waiting >= v.mu.retryBytes
 }
 
 // recordLocked applies a change to the in-memory file table, and buffers it for the next commit to the object store.
 func (v *Volume) recordLocked(c *change) {
-	f := v.mu.t.files[c.id]
+	f := v.mu.table.files[c.id]
 	if c.kind == kindRename {
-		f = v.mu.t.names[c.name]
+		f = v.mu.table.names[c.name]
 	}
-	v.mu.t.apply(c)
+	v.mu.table.apply(c)
 	if v.inspected {
 		return
 	}
@@ -132,7 +132,7 @@ func (v *Volume) untilCommit(now time.Time) (wait time.Duration, asked bool) {
 			wait = v.mu.gather.deadline.Sub(now)
 		}
 	case v.mu.ready != nil, v.mu.changes.bytes >= min(commitBytes, v.waitingLimit()),
-		!v.mu.busy && (v.needsCheckpointLocked() || v.fullLocked()):
+		!v.mu.checkpointing && (v.needsCheckpointLocked() || v.fullLocked()):
 		wait = v.mu.committed.Add(syncGrace).Sub(now)
 	case v.mu.changes.bytes > 0:
 		wait = v.mu.since.Add(lazyWait).Sub(now)
@@ -145,9 +145,9 @@ func (v *Volume) untilCommit(now time.Time) (wait time.Duration, asked bool) {
 // Interval returns the shortest time between the starts of two commits.
 func (v *Volume) Interval() time.Duration {
 	if v.tail.Load() != nil {
-		return max(v.o.RowInterval, 0)
+		return max(v.options.RowInterval, 0)
 	}
-	return max(v.o.Interval, 0)
+	return max(v.options.Interval, 0)
 }
 
 // PauseCommits keeps commits from starting for d, at most pauseMax, so that an export can find the positions that all
@@ -208,7 +208,7 @@ func (v *Volume) commit() (owned bool) {
 	v.mu.confirmations = nil
 	v.mu.ready = nil
 	syncs := v.mu.gather.startCommit()
-	v.mu.bytes += b.changes.bytes
+	v.mu.logBytes += b.changes.bytes
 	v.mu.started = b.count
 	write := v.appendToLog
 	if t := v.tail.Load(); t != nil {

@@ -23,7 +23,7 @@ var errCutOff = errors.New("the store is unreachable")
 // stopIfCutOff fails the volume after a long time without contact with the store, so that the caller removes the local
 // copy. A new owner may have deleted records, which nothing would erase from that copy.
 func (v *Volume) stopIfCutOff() {
-	wait := max(v.o.EraseDeadline/contactChecksPerDeadline, contactWaitMin)
+	wait := max(v.options.EraseDeadline/contactChecksPerDeadline, contactWaitMin)
 	for timing.Sleep(v.ctx, wait) {
 		ctx, cancel := context.WithTimeout(v.ctx, wait)
 		err := v.checkLog(ctx)

@@ -43,10 +43,10 @@ type descendant struct {
 func (s *sweeper) spare(children []uint32) (independent bool, err error) {
 	independent = true
 	for _, number := range children {
-		d := s.v.descendants[number]
+		d := s.volume.descendants[number]
 		if d == nil {
 			d = &descendant{}
-			s.v.descendants[number] = d
+			s.volume.descendants[number] = d
 		}
 		if d.independent {
 			continue
@@ -84,14 +84,14 @@ func (s *sweeper) spare(children []uint32) (independent bool, err error) {
 
 // horizonPosition returns the newest position in a descendant's log that is at least Options.Keep old, or 1.
 func (s *sweeper) horizonPosition(number uint32, d *descendant) (uint64, error) {
-	v, prefix := s.v, prefixOf(number)
-	last, err := lastPosition(v.ctx, v.o.Store, number)
+	v, prefix := s.volume, prefixOf(number)
+	last, err := lastPosition(v.ctx, v.options.Store, number)
 	if err != nil {
 		return 0, err
 	}
-	old := max(d.marks.oldPosition(last, v.o.Keep), 1)
+	old := max(d.marks.oldPosition(last, v.options.Keep), 1)
 	for after := logNameOf(number, last+1); old < last; {
-		page, err := list(v.ctx, v.o.Store, prefix+logPrefix, after, readPositions)
+		page, err := list(v.ctx, v.options.Store, prefix+logPrefix, after, readPositions)
 		if err != nil || len(page) == 0 {
 			return old, err
 		}
@@ -125,8 +125,8 @@ func (s *sweeper) readHorizon(number uint32, d *descendant) error {
 
 // readNeeds sets d.needs from the checkpoint that was current at the given position.
 func (s *sweeper) readNeeds(number uint32, position uint64, d *descendant) error {
-	v := s.v
-	h, _, err := getHead(s.reads(), v.o.Store, logNameOf(number, position))
+	v := s.volume
+	h, _, err := getHead(s.reads(), v.options.Store, logNameOf(number, position))
 	switch {
 	case err != nil:
 		return err
@@ -135,7 +135,7 @@ func (s *sweeper) readNeeds(number uint32, position uint64, d *descendant) error
 	case h.Base == d.horizon:
 		return nil
 	}
-	b, err := readBase(s.reads(), v.o.Store, number, h.Base)
+	b, err := readBase(s.reads(), v.options.Store, number, h.Base)
 	if err != nil {
 		return err
 	}
@@ -175,15 +175,15 @@ func (s *sweeper) readNeeds(number uint32, position uint64, d *descendant) error
 
 // readChildren updates d.children from the descendant's newest checkpoint.
 func (s *sweeper) readChildren(number uint32, d *descendant) error {
-	v := s.v
-	last, h, err := newest(s.reads(), v.o.Store, number)
+	v := s.volume
+	last, h, err := newest(s.reads(), v.options.Store, number)
 	if err == nil && last == 0 {
 		err = noLogError(number)
 	}
 	if err != nil || h.Modulus == d.modulus || volumeOf(h.Base) != number {
 		return err
 	}
-	b, err := readBase(s.reads(), v.o.Store, number, h.Base)
+	b, err := readBase(s.reads(), v.options.Store, number, h.Base)
 	if err == nil {
 		d.modulus = b.Modulus
 		d.children = b.Children
@@ -194,7 +194,7 @@ func (s *sweeper) readChildren(number uint32, d *descendant) error {
 // ownObjects returns the objects of this volume that the pieces refer to directly.
 func (v *Volume) ownObjects(pieces []piece) (names []string) {
 	for _, p := range pieces {
-		if volumeOf(p.Object) == v.o.Number {
+		if volumeOf(p.Object) == v.options.Number {
 			names = append(names, p.Object)
 		}
 	}
@@ -203,7 +203,7 @@ func (v *Volume) ownObjects(pieces []piece) (names []string) {
 
 func (v *Volume) ownObjectsInList(p piece) ([]string, error) {
 	pieces, err := v.readList(p, optionalTries)
-	if volumeOf(p.Object) > v.o.Number {
+	if volumeOf(p.Object) > v.options.Number {
 		v.lists.Delete(p.text()) // The lists of all descendants together may not fit in memory.
 	}
 	return v.ownObjects(pieces), err

@@ -85,14 +85,14 @@ func (v *Volume) startErasure() {
 	e := &v.mu.erasure
 	e.opened = time.Now().UnixMilli()
 	e.round = v.erasedIn(v.mu.base)
-	if v.o.EraseDeadline <= 0 {
+	if v.options.EraseDeadline <= 0 {
 		return
 	}
-	if v.mu.base == nil && v.mu.bytes == 0 { // The volume is new, so no earlier record was ever in it.
+	if v.mu.base == nil && v.mu.logBytes == 0 { // The volume is new, so no earlier record was ever in it.
 		e.round = e.opened
 		e.reported = e.opened
 	}
-	due := time.UnixMilli(e.round).Add(v.o.EraseDeadline / roundsPerDeadline)
+	due := time.UnixMilli(e.round).Add(v.options.EraseDeadline / roundsPerDeadline)
 	v.running.Go(func() { v.eraseLoop(due) })
 	v.running.Go(v.stopIfCutOff)
 }
@@ -110,21 +110,21 @@ func (v *Volume) erasedIn(b *base) int64 {
 func (v *Volume) wrote(name string) bool {
 	number, rest := splitName(name)
 	n := serialOf(rest)
-	return number == v.o.Number && n != nil && n[0] == uint64(v.epoch)
+	return number == v.options.Number && n != nil && n[0] == uint64(v.epoch)
 }
 
 // limitSweepWait shortens a pause between sweeps that would be too long for Options.EraseDeadline.
 func (v *Volume) limitSweepWait(wait time.Duration) time.Duration {
-	if v.o.EraseDeadline <= 0 {
+	if v.options.EraseDeadline <= 0 {
 		return wait
 	}
-	return min(wait, v.o.EraseDeadline/sweepsPerDeadline)
+	return min(wait, v.options.EraseDeadline/sweepsPerDeadline)
 }
 
 // eraseLoop runs rounds until the volume stops. The first is due by the stored time, so that takeovers do not postpone
 // it.
 func (v *Volume) eraseLoop(due time.Time) {
-	period, pause := v.o.EraseDeadline/roundsPerDeadline, v.limitSweepWait(firstSweepWait)
+	period, pause := v.options.EraseDeadline/roundsPerDeadline, v.limitSweepWait(firstSweepWait)
 	retries := backoff.Doubling(pause, min(period, roundRetryMax))
 	for timing.Sleep(v.ctx, max(time.Until(due), pause)) {
 		// A data directory needs a while after a takeover to know its time. If it stays unknown, for example because of
@@ -144,7 +144,7 @@ func (v *Volume) eraseLoop(due time.Time) {
 		}
 		problem := ""
 		if err != nil {
-			v.o.Logger.Warn("failed to erase deleted records from the store; will retry", "error", err)
+			v.options.Logger.Warn("failed to erase deleted records from the store; will retry", "error", err)
 			problem = err.Error()
 			due = time.Now().Add(retries.Next())
 		} else {
@@ -169,7 +169,7 @@ func (v *Volume) eraseRound() (err error) {
 	before := v.filesErased()
 	v.mu.Lock()
 	b := v.mu.base
-	changed := v.mu.busy || v.mu.bytes+v.mu.changes.bytes > 0
+	changed := v.mu.checkpointing || v.mu.logBytes+v.mu.changes.bytes > 0
 	v.mu.Unlock()
 	if b == nil || changed {
 		if b, err = v.runStep(&eraseStep{}); err != nil {
@@ -321,7 +321,7 @@ func (v *Volume) partlyUsed(b *base) ([]string, error) {
 	}
 	for _, number := range slices.Sorted(maps.Keys(authors)) {
 		for after := ""; ; {
-			page, err := list(v.ctx, v.o.Store, prefixOf(number)+dataPrefix, after, listMax)
+			page, err := list(v.ctx, v.options.Store, prefixOf(number)+dataPrefix, after, listMax)
 			if err != nil {
 				return nil, err
 			}
@@ -379,7 +379,7 @@ func (v *Volume) reportSweep(s *sweeper, err error) {
 	before, slowest := s.erasedBefore(own)
 	e.reported = max(e.reported, before)
 	e.sweepProblem = ""
-	if own-before > (v.o.EraseDeadline / 2).Milliseconds() {
+	if own-before > (v.options.EraseDeadline / 2).Milliseconds() {
 		e.sweepProblem = fmt.Sprintf("volume %d shares objects with this one, and has not erased its part of them; check that a broker of this version serves it, and that this broker's clock is right", slowest)
 	}
 }

@@ -114,6 +114,6 @@ type limitedReadsKey struct{}
 // createForCheckpoint creates an object of a checkpoint. Unlike a commit, it may be given up with an unknown outcome,
 // because nothing refers to the object yet, and the next checkpoint uses other names.
 func (v *Volume) createForCheckpoint(name string, data []byte) error {
-	l := &limited{Store: v.o.Store}
+	l := &limited{Store: v.options.Store}
 	return l.result(create(v.ctx, l, name, data))
 }

@@ -166,7 +166,7 @@ func (f *family) verify() {
 		}
 		must(f.t, err)
 		for p, want := range f.content {
-			if fsys.(directory).v.Share().Has(uint64(p)) {
+			if fsys.(directory).volume.Share().Has(uint64(p)) {
 				found[p]++
 				if got, err := disk.ReadFile(fsys, partitionFile(p), 1<<20); err != nil || !bytes.Equal(got, want) {
 					f.t.Fatalf("partition %d in volume %d differs; read %d of %d bytes: %v", p, number, len(got), len(want), err)
@@ -294,7 +294,7 @@ func (f *family) step(random *rand.Rand, chain []uint32) {
 		if random.IntN(2) == 0 {
 			kill(v)
 		}
-		f.open(v.o.Number)
+		f.open(v.options.Number)
 	default:
 		<-time.After(randomWait(random, 40, time.Second))
 	}

@@ -58,7 +58,7 @@ func (v *Volume) read(
 	if v.inspected {
 		f.noteRead(span{off, off + int64(n)})
 	}
-	if v.fetched.Load() >= v.o.Budget.share(evictBytes) {
+	if v.fetched.Load() >= v.options.Budget.share(evictBytes) {
 		v.fetched.Store(0)
 		v.evict()
 	}
@@ -147,7 +147,7 @@ func (v *Volume) fetchFailed(f *file, pieces []piece, err error) error {
 	switch {
 	case moved:
 		return nil
-	case v.mu.t.files[f.id] == nil: // The file was removed, so a missing object is not corruption.
+	case v.mu.table.files[f.id] == nil: // The file was removed, so a missing object is not corruption.
 		return fmt.Errorf("failed to read %s: the file was removed", f.name)
 	}
 	v.markDamagedLocked(damaged.object, f.name, damaged.problem)
@@ -223,8 +223,8 @@ func (v *Volume) getRange(ctx context.Context, object string, s span, tries int)
 	if before != nil && time.Since(before.at) < failedPause {
 		return nil, before.readError()
 	}
-	store := v.o.Store
-	l := &limited{Store: v.o.Store}
+	store := v.options.Store
+	l := &limited{Store: v.options.Store}
 	started := time.Now()
 	if before != nil { // Test the store after the first failure, so that each retry of a client does not wait again.
 		l.started, l.failure = before.at, v.retest(ctx, object, s.from)
@@ -304,10 +304,10 @@ func (v *Volume) noteHangLocked(object string, started time.Time) {
 func (v *Volume) retest(ctx context.Context, object string, at int64) *failingError {
 	test, cancel := context.WithTimeout(ctx, lastTryMax)
 	defer cancel()
-	if _, err := v.o.Store.Get(test, logNameOf(volumeOf(object), 0), 0, 0); !isOutcome(err) {
+	if _, err := v.options.Store.Get(test, logNameOf(volumeOf(object), 0), 0, 0); !isOutcome(err) {
 		return nil
 	}
-	l := &limited{Store: v.o.Store, last: true}
+	l := &limited{Store: v.options.Store, last: true}
 	_, _ = l.Get(ctx, object, at, 1) // l.failure has the result
 	return l.failure
 }
@@ -319,17 +319,17 @@ func (v *Volume) markDamagedLocked(object, file, problem string) {
 		return
 	}
 	v.mu.damaged[object] = true
-	v.o.Logger.Error("an object in the store is missing or corrupt; its data cannot be read until the object is restored",
+	v.options.Logger.Error("an object in the store is missing or corrupt; its data cannot be read until the object is restored",
 		"object", object, "problem", problem, "file", file)
 }
 
 // LocateDamage implements disk.DamageLocator.
 func (d directory) LocateDamage(name string, from, to int64) string {
-	v := d.v
+	v := d.volume
 	rel, err := d.rel("read", name)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	f := v.mu.t.names[rel]
+	f := v.mu.table.names[rel]
 	if err != nil || f == nil {
 		return "a file that was removed"
 	}

@@ -30,13 +30,13 @@ func (directory) Ordered() bool { return true }
 // directory implements disk.FS on a volume. Each operation is validated against the file table, and then applied to the
 // local copy.
 type directory struct {
-	v    *Volume
-	lazy bool
+	volume *Volume
+	lazy   bool
 }
 
 // rel returns the slash-separated path of a file relative to the volume's root.
 func (d directory) rel(op, name string) (string, error) {
-	rel, err := filepath.Rel(d.v.o.Dir, name)
+	rel, err := filepath.Rel(d.volume.options.Dir, name)
 	if err != nil || rel == ".." || strings.HasPrefix(rel, ".."+string(filepath.Separator)) || rel == cacheName {
 		return "", pathError(op, name, fs.ErrPermission)
 	}
@@ -49,7 +49,7 @@ func (d directory) sync() error {
 	if d.lazy {
 		return nil
 	}
-	return d.v.sync()
+	return d.volume.sync()
 }
 
 // StartSync implements disk.SyncStarter.
@@ -57,11 +57,11 @@ func (d directory) StartSync() int64 {
 	if d.lazy {
 		return 0
 	}
-	return d.v.startSync()
+	return d.volume.startSync()
 }
 
 // AwaitSync implements disk.SyncStarter.
-func (d directory) AwaitSync(mark int64) (int64, error) { return d.v.awaitSync(mark) }
+func (d directory) AwaitSync(mark int64) (int64, error) { return d.volume.awaitSync(mark) }
 
 func (d directory) Open(name string) (disk.File, error) { return d.open(name, false, true) }
 
@@ -89,14 +89,14 @@ func (d directory) open(name string, create, readOnly bool) (_ disk.File, err er
 	if err != nil {
 		return nil, err
 	}
-	v := d.v
+	v := d.volume
 	defer func() { err = v.failIfDamaged(nil, err) }()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for create && v.mu.err == nil && v.mu.splitTo != 0 {
 		v.waitLocked()
 	}
-	t := v.mu.t
+	t := v.mu.table
 	var local disk.File
 	switch {
 	case v.mu.err != nil && create:
@@ -115,7 +115,7 @@ func (d directory) open(name string, create, readOnly bool) (_ disk.File, err er
 	if err != nil {
 		return nil, localError(err)
 	}
-	return &openFile{d: d, file: t.names[rel], local: local, readOnly: readOnly}, nil
+	return &openFile{fsys: d, file: t.names[rel], local: local, readOnly: readOnly}, nil
 }
 
 // changeName performs and records a remove, rename or mkdir. The callback allowed validates it against the file table,
@@ -127,9 +127,9 @@ func (d directory) changeName(op, name string, c *change, allowed func(t *table)
 	if c.name == "." || c.to == "." {
 		return pathError(op, name, fs.ErrPermission)
 	}
-	v := d.v
+	v := d.volume
 	return v.failIfDamaged(nil, v.change(func() error {
-		if err := allowed(v.mu.t); err != nil {
+		if err := allowed(v.mu.table); err != nil {
 			return pathError(op, name, err)
 		}
 		if c.name == c.to {
@@ -149,11 +149,11 @@ func (d directory) changeName(op, name string, c *change, allowed func(t *table)
 func (d directory) holdOpen(name string) (release func()) {
 	var held []disk.File
 	if rel, err := d.rel("remove", name); err == nil {
-		d.v.mu.Lock()
-		defer d.v.mu.Unlock()
-		for _, name := range d.v.mu.t.tree(rel) {
-			if f := d.v.mu.t.names[name]; f != nil && f.hasLocalFile() && len(held) < heldFilesMax {
-				if local, err := d.v.openLocalLocked(f, false); err == nil {
+		d.volume.mu.Lock()
+		defer d.volume.mu.Unlock()
+		for _, name := range d.volume.mu.table.tree(rel) {
+			if f := d.volume.mu.table.names[name]; f != nil && f.hasLocalFile() && len(held) < heldFilesMax {
+				if local, err := d.volume.openLocalLocked(f, false); err == nil {
 					held = append(held, local)
 				}
 			}
@@ -179,16 +179,16 @@ func (d directory) Remove(name string) error {
 		return nil
 		// The next callback uses RemoveAll, not Remove, because a failed MkdirAll may have left subdirectories on the
 		// local disk that the file table does not list.
-	}, func() error { return d.v.o.Local.RemoveAll(name) })
+	}, func() error { return d.volume.options.Local.RemoveAll(name) })
 }
 
 func (d directory) RemoveAll(name string) error {
 	defer d.holdOpen(name)()
 	c := &change{kind: kindTree}
 	return d.changeName("remove", name, c, func(t *table) error { return t.checkDirs(path.Dir(c.name)) }, func() error {
-		err := d.v.o.Local.RemoveAll(name)
+		err := d.volume.options.Local.RemoveAll(name)
 		if err != nil {
-			d.v.recordMissingLocked(c.name)
+			d.volume.recordMissingLocked(c.name)
 		}
 		return err
 	})
@@ -196,8 +196,8 @@ func (d directory) RemoveAll(name string) error {
 
 // recordMissingLocked records the removal of the entries that a failed RemoveAll did delete.
 func (v *Volume) recordMissingLocked(tree string) {
-	for _, name := range slices.Backward(v.mu.t.tree(tree)) { // children before their directory
-		if _, err := v.o.Local.Stat(v.path(name)); errors.Is(err, fs.ErrNotExist) {
+	for _, name := range slices.Backward(v.mu.table.tree(tree)) { // children before their directory
+		if _, err := v.options.Local.Stat(v.path(name)); errors.Is(err, fs.ErrNotExist) {
 			v.recordLocked(&change{kind: kindRemove, name: name})
 		}
 	}
@@ -222,7 +222,7 @@ func (d directory) Rename(oldName, newName string) (err error) {
 			return syscall.ENOTDIR
 		}
 		return nil
-	}, func() error { return d.v.renameLocal(c.name, c.to) })
+	}, func() error { return d.volume.renameLocal(c.name, c.to) })
 }
 
 func (d directory) MkdirAll(dir string) error {
@@ -231,7 +231,7 @@ func (d directory) MkdirAll(dir string) error {
 	}
 	c := &change{kind: kindMkdir}
 	return d.changeName("mkdir", dir, c, func(t *table) error { return t.checkDirs(c.name) },
-		func() error { return d.v.o.Local.MkdirAll(dir) })
+		func() error { return d.volume.options.Local.MkdirAll(dir) })
 }
 
 // checkDirs returns an error if dir or one of its parents is a file.
@@ -270,9 +270,9 @@ func (d directory) withDir(dir string, read func(t *table, rel string)) error {
 	if err != nil {
 		return err
 	}
-	d.v.mu.Lock()
-	defer d.v.mu.Unlock()
-	switch t := d.v.mu.t; {
+	d.volume.mu.Lock()
+	defer d.volume.mu.Unlock()
+	switch t := d.volume.mu.table; {
 	case t.isDir(rel):
 		read(t, rel)
 		return nil
@@ -287,9 +287,9 @@ func (d directory) Stat(name string) (disk.Info, error) {
 	if err != nil {
 		return disk.Info{}, err
 	}
-	d.v.mu.Lock()
-	f, isDir := d.v.mu.t.names[rel], d.v.mu.t.isDir(rel)
-	d.v.mu.Unlock()
+	d.volume.mu.Lock()
+	f, isDir := d.volume.mu.table.names[rel], d.volume.mu.table.isDir(rel)
+	d.volume.mu.Unlock()
 	switch {
 	case f != nil:
 		return f.info(), nil
@@ -322,18 +322,20 @@ func (d directory) Lock(name string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.v.o.Local.Lock(name)
+	return d.volume.options.Local.Lock(name)
 }
 
 // FreeBytes returns the free space of the local disk. If the disk is almost full, perhaps because of another program,
 // it evicts cached data first.
 func (d directory) FreeBytes(string) (int64, error) {
-	free, err := d.v.o.Local.FreeBytes(d.v.o.Dir)
-	if err != nil || free >= d.v.o.FreeBytesMin+evictBytes {
+	free, err := d.volume.options.Local.FreeBytes(d.volume.options.Dir)
+	if err != nil || free >= d.volume.options.FreeBytesMin+evictBytes {
 		return free, err
 	}
-	d.v.evict()
-	return d.v.o.Local.FreeBytes(d.v.o.Dir)
+	d.volume.evict()
+	return d.volume.options.Local.FreeBytes(d.volume.options.Dir)
 }
 
-func (d directory) FreeFiles(string) (int64, error) { return d.v.o.Local.FreeFiles(d.v.o.Dir) }
+func (d directory) FreeFiles(string) (int64, error) {
+	return d.volume.options.Local.FreeFiles(d.volume.options.Dir)
+}

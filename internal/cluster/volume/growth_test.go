@@ -155,12 +155,12 @@ func TestUploadsAreBounded(t *testing.T) {
 				t.Errorf("%d partitions: one checkpoint uploaded %d MiB", c.partitions, got>>20)
 			}
 			if i%6 == 5 {
-				p.mu.t.apply(&change{kind: kindTree, name: fmt.Sprint("deleted", i/6)})
+				p.mu.table.apply(&change{kind: kindTree, name: fmt.Sprint("deleted", i/6)})
 			}
 		}
 		p.save()
 		u, pieces := p.Usage(), 0
-		for _, f := range p.mu.t.files {
+		for _, f := range p.mu.table.files {
 			pieces += len(f.pieces)
 		}
 		ratio := float64(p.store.data) / float64(written)

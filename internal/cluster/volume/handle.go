@@ -13,7 +13,7 @@ import (
 
 // openFile is an open file of the volume.
 type openFile struct {
-	d     directory
+	fsys  directory
 	file  *file
 	local disk.File // always writable, because reads cache fetched bytes in it
 	// readOnly forbids changes through this handle.
@@ -41,11 +41,11 @@ func (f *openFile) ReadAtContext(ctx context.Context, p []byte, off int64) (int,
 		return 0, syscall.EINVAL
 	}
 	f.file.use()
-	return f.d.v.read(ctx, f.file, f.local, p, off, true)
+	return f.fsys.volume.read(ctx, f.file, f.local, p, off, true)
 }
 
 func (f *openFile) WriteAt(p []byte, off int64) (int, error) {
-	f.d.v.pace(f.file, f.d.lazy, len(p))
+	f.fsys.volume.pace(f.file, f.fsys.lazy, len(p))
 	if err := f.change(&change{kind: kindWrite, id: f.file.id, at: off, data: p}); err != nil {
 		return 0, err
 	}
@@ -61,14 +61,15 @@ func (f *openFile) change(c *change) error {
 		return fs.ErrPermission
 	}
 	f.file.use()
-	v := f.d.v
+	v := f.fsys.volume
 	return v.failIfDamaged(f.file, v.change(func() error {
 		f.file.mu.Lock()
 		defer f.file.mu.Unlock()
 		if err := f.file.changeLocalLocked(f.local, c); err != nil {
 			return err
 		}
-		if v.mu.t.files[c.id] == nil { // A removed file disappears with its last handle, so its changes are not logged.
+		// A removed file disappears with its last handle, so its changes are not logged.
+		if v.mu.table.files[c.id] == nil {
 			f.file.applyLocked(c)
 			return nil
 		}
@@ -81,10 +82,10 @@ func (f *openFile) Sync() error {
 	if f.readOnly {
 		return nil
 	}
-	if err := f.d.sync(); err != nil || f.d.lazy {
+	if err := f.fsys.sync(); err != nil || f.fsys.lazy {
 		return err
 	}
-	return f.d.v.awaitScratch(f.file)
+	return f.fsys.volume.awaitScratch(f.file)
 }
 
 func (f *openFile) Close() error {
@@ -96,7 +97,7 @@ func (f *openFile) Close() error {
 func (v *Volume) openLocal(f *file, writable bool) (disk.File, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.mu.t.files[f.id] == nil {
+	if v.mu.table.files[f.id] == nil {
 		return nil, nil
 	}
 	return v.openLocalLocked(f, writable)
@@ -113,9 +114,9 @@ func (v *Volume) openLocalLocked(f *file, writable bool) (local disk.File, err e
 	case !f.hasLocalFile():
 		local, err = v.addLocalFile(f)
 	case writable:
-		local, err = v.o.Local.OpenReadWrite(v.path(f.name), false)
+		local, err = v.options.Local.OpenReadWrite(v.path(f.name), false)
 	default:
-		local, err = v.o.Local.Open(v.path(f.name))
+		local, err = v.options.Local.Open(v.path(f.name))
 	}
 	if err != nil {
 		return nil, localError(err)

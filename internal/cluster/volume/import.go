@@ -148,5 +148,5 @@ func importVolume(ctx context.Context, o Options, fill func(*Volume) error) (err
 func (v *Volume) isUnfinished() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.mu.t.names[unfinishedName] != nil || (v.mu.modulus > 1 && v.mu.base == nil && v.mu.bytes == 0)
+	return v.mu.table.names[unfinishedName] != nil || (v.mu.modulus > 1 && v.mu.base == nil && v.mu.logBytes == 0)
 }

@@ -109,7 +109,7 @@ func TestPermanentUploads(t *testing.T) {
 		if uploaded > 3*written || store.mixed.Load() > 0 {
 			t.Errorf("%d bytes were uploaded for %d, and %d objects mix lifetimes", uploaded, written, store.mixed.Load())
 		}
-		if got := v.Usage().ErasedBefore; !got.After(started) || time.Since(got) > v.o.EraseDeadline/2+KeepDefault {
+		if got := v.Usage().ErasedBefore; !got.After(started) || time.Since(got) > v.options.EraseDeadline/2+KeepDefault {
 			t.Errorf("at %v, records are erased before %v", time.Now(), got)
 		}
 	})

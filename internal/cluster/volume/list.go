@@ -132,19 +132,19 @@ func (v *Volume) forgetLists(horizon *base) {
 // listWriter collects the new lists of a checkpoint. They get objects of their own, because a list that outlived the
 // file data next to it would keep a large object from being deleted.
 type listWriter struct {
-	v     *Volume
-	names []string
-	data  [][]byte
+	volume *Volume
+	names  []string
+	data   [][]byte
 }
 
 // writeLists moves the pieces of the checkpoint's unchanged files to lists, and uploads those.
 func (v *Volume) writeLists(b *base) error {
-	if v.o.Level < versions.PieceLists.Level() {
+	if v.options.Level < versions.PieceLists.Level() {
 		return nil
 	}
-	w := listWriter{v: v}
+	w := listWriter{volume: v}
 	for i := range b.Files {
-		if s := &b.Files[i]; s.low == s.Size && int64(len(s.Pieces)) > v.o.listPieces {
+		if s := &b.Files[i]; s.low == s.Size && int64(len(s.Pieces)) > v.options.listPieces {
 			s.Pieces = w.fold(s.Pieces)
 		}
 	}
@@ -157,7 +157,8 @@ func (v *Volume) writeLists(b *base) error {
 // opening a partition needs no additional request.
 func (w *listWriter) fold(pieces []piece) []piece {
 	end := len(pieces) - 1
-	for tail := pieces[end].Bytes; end > 1 && tail < inlineTailFactor*w.v.o.wholeBytes; tail += pieces[end].Bytes {
+	inlineBytes := inlineTailFactor * w.volume.options.wholeBytes
+	for tail := pieces[end].Bytes; end > 1 && tail < inlineBytes; tail += pieces[end].Bytes {
 		end--
 	}
 	folded, lists := []piece{pieces[0]}, int64(0)
@@ -167,7 +168,7 @@ func (w *listWriter) fold(pieces []piece) []piece {
 			run = run[:max(i, 1)]
 		}
 		at += len(run)
-		if !run[0].isList() && int64(len(run)) >= (lists+1)*w.v.o.listPieces {
+		if !run[0].isList() && int64(len(run)) >= (lists+1)*w.volume.options.listPieces {
 			run = []piece{w.add(run)}
 		}
 		folded = append(folded, run...)
@@ -185,7 +186,7 @@ func (w *listWriter) add(pieces []piece) piece {
 		panic("BUG: " + err.Error())
 	}
 	if len(w.data) == 0 || len(w.data[len(w.data)-1])+len(text) > packBytes {
-		w.names = append(w.names, w.v.nextName(dataPrefix))
+		w.names = append(w.names, w.volume.nextName(dataPrefix))
 		w.data = append(w.data, nil)
 	}
 	data := &w.data[len(w.data)-1]
@@ -193,6 +194,6 @@ func (w *listWriter) add(pieces []piece) piece {
 	p.Bytes, _ = measure(pieces)
 	*data = append(append(*data, make([]byte, p.text().stored().bytes()-int64(len(text)))...), text...)
 	p.text().encode((*data)[p.At:])
-	w.v.lists.Store(p.text(), slices.Clone(pieces))
+	w.volume.lists.Store(p.text(), slices.Clone(pieces))
 	return p
 }

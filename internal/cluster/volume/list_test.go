@@ -285,8 +285,8 @@ func checkpointPerTB(t *testing.T, level int, partitions int64) float64 {
 	perBatch := map[*file]int64{}
 	for i := range sampled {
 		for suffix, bytes := range map[string]int64{"log": batch, "index": 8, "timeindex": 12} {
-			f := newFile(v.mu.t.next, fmt.Sprintf("orders-%d/%020d.%s", i, 0, suffix), time.Time{})
-			v.mu.t.add(f)
+			f := newFile(v.mu.table.next, fmt.Sprintf("orders-%d/%020d.%s", i, 0, suffix), time.Time{})
+			v.mu.table.add(f)
 			perBatch[f] = bytes
 		}
 	}
@@ -295,7 +295,7 @@ func checkpointPerTB(t *testing.T, level int, partitions int64) float64 {
 			f.size = min(size, segment) / batch * bytes
 			f.local.list = []extent{{bytes: int32(f.size)}}
 		}
-		v.mu.bytes = CheckpointBytesDefault
+		v.mu.logBytes = CheckpointBytesDefault
 		b := v.cutLocked()
 		for i := range b.Files {
 			b.Files[i].planChanges()

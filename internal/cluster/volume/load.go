@@ -27,7 +27,9 @@ const (
 	gapMax = 16 << 10
 )
 
-func (v *Volume) path(name string) string { return filepath.Join(v.o.Dir, filepath.FromSlash(name)) }
+func (v *Volume) path(name string) string {
+	return filepath.Join(v.options.Dir, filepath.FromSlash(name))
+}
 
 // withRemedy adds the operator's choices to an error about a damaged object without which a volume cannot open.
 func withRemedy(err error) error {
@@ -43,7 +45,7 @@ func (v *Volume) load(ctx context.Context, rows []logdb.Row) (err error) {
 		defer func() { err = withRemedy(err) }()
 	}
 	if name := v.log.head.Base; name != "" {
-		b, err := readBase(ctx, v.o.Store, v.o.Number, name)
+		b, err := readBase(ctx, v.options.Store, v.options.Number, name)
 		if err != nil {
 			return err
 		}
@@ -55,9 +57,9 @@ func (v *Volume) load(ctx context.Context, rows []logdb.Row) (err error) {
 		}
 		defer v.nearby.keep() // The replay may take long, and recovery starts only after it.
 	}
-	r := replay{v: v, pending: map[*file]*appends{}}
-	err = v.log.read(ctx, v.o.Budget.each(readAheadBytes, 2*partBytes), func(changes []byte) error {
-		v.mu.bytes += int64(len(changes))
+	r := replay{volume: v, pending: map[*file]*appends{}}
+	err = v.log.read(ctx, v.options.Budget.each(readAheadBytes, 2*partBytes), func(changes []byte) error {
+		v.mu.logBytes += int64(len(changes))
 		v.mu.positions++
 		return eachChange(changes, r.apply)
 	})
@@ -69,7 +71,7 @@ func (v *Volume) load(ctx context.Context, rows []logdb.Row) (err error) {
 
 // restore fills the table from a checkpoint. It creates nothing on the local disk; see local.go.
 func (v *Volume) restore(b *base) {
-	t, now := v.mu.t, time.Now().UnixNano()
+	t, now := v.mu.table, time.Now().UnixNano()
 	t.files = make(map[uint64]*file, len(b.Files))
 	t.names = make(map[string]*file, len(b.Files))
 	for _, dir := range b.Dirs {
@@ -139,11 +141,11 @@ func (v *Volume) prefetch(ctx context.Context, b *base) error {
 // prefetchable returns the small files of a checkpoint that recovery may read, smallest first.
 func (v *Volume) prefetchable(b *base) (files []*savedFile) {
 	dormant := func(string) bool { return false }
-	if v.o.Dormant != nil {
-		dormant = v.o.Dormant(maps.Keys(v.mu.t.names))
+	if v.options.Dormant != nil {
+		dormant = v.options.Dormant(maps.Keys(v.mu.table.names))
 	}
 	for i := range b.Files {
-		if s := &b.Files[i]; s.Size > 0 && s.Size <= v.o.wholeBytes && !dormant(s.Name) {
+		if s := &b.Files[i]; s.Size > 0 && s.Size <= v.options.wholeBytes && !dormant(s.Name) {
 			files = append(files, s)
 		}
 	}

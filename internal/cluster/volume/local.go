@@ -36,29 +36,29 @@ func (v *Volume) addLocalFile(f *file) (disk.File, error) {
 
 // createLocal creates an empty local file, and its directory if necessary.
 func (v *Volume) createLocal(name string) (disk.File, error) {
-	local, err := v.o.Local.Create(v.path(name))
+	local, err := v.options.Local.Create(v.path(name))
 	if !errors.Is(err, fs.ErrNotExist) {
 		return local, err
 	}
 	if err := v.makeLocalDir(path.Dir(name)); err != nil {
 		return nil, err
 	}
-	return v.o.Local.Create(v.path(name))
+	return v.options.Local.Create(v.path(name))
 }
 
 // makeLocalDir creates a local directory and its parents. It fails if the whole local copy has been removed, because a
 // copy without its marker file could never be cleared.
 func (v *Volume) makeLocalDir(dir string) error {
-	if _, err := v.o.Local.Stat(v.path(cacheName)); err != nil {
+	if _, err := v.options.Local.Stat(v.path(cacheName)); err != nil {
 		return err
 	}
-	return v.o.Local.MkdirAll(v.path(dir))
+	return v.options.Local.MkdirAll(v.path(dir))
 }
 
 // renameLocal applies a valid rename to the local copy. The caller must hold Volume.mu, and then update the table.
 func (v *Volume) renameLocal(from, to string) error {
-	t := v.mu.t
-	local := v.o.Local
+	t := v.mu.table
+	local := v.options.Local
 	// Remove the target first, because ext4 flushes a file that is renamed over another. The local copy need not wait
 	// for that.
 	if f := t.names[to]; f != nil && f.hasLocalFile() {
@@ -88,12 +88,12 @@ func (v *Volume) renameLocal(from, to string) error {
 func (v *Volume) createAllLocal() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for dir := range v.mu.t.dirs {
-		if err := v.o.Local.MkdirAll(v.path(dir)); err != nil {
+	for dir := range v.mu.table.dirs {
+		if err := v.options.Local.MkdirAll(v.path(dir)); err != nil {
 			return err
 		}
 	}
-	files := slices.DeleteFunc(slices.Collect(maps.Values(v.mu.t.files)), (*file).hasLocalFile)
+	files := slices.DeleteFunc(slices.Collect(maps.Values(v.mu.table.files)), (*file).hasLocalFile)
 	return fanout.UntilError(len(files), runtime.GOMAXPROCS(0), func(i int) error {
 		local, err := v.addLocalFile(files[i])
 		if err != nil {
@@ -108,7 +108,7 @@ func (v *Volume) createAllLocal() error {
 func (v *Volume) readUnopened(f *file, p []byte, off int64) (done bool, err error) {
 	v.mu.Lock()
 	f.mu.Lock()
-	unopened := v.mu.t.files[f.id] == f && !f.hasLocalFile()
+	unopened := v.mu.table.files[f.id] == f && !f.hasLocalFile()
 	pieces := f.pieces
 	f.mu.Unlock()
 	v.mu.Unlock()
@@ -126,17 +126,17 @@ func (v *Volume) readUnopened(f *file, p []byte, off int64) (done bool, err erro
 
 // Peek implements disk.Peeker for the prefetched files that have no local file.
 func (d directory) Peek(name string, bytesMax int64) ([]byte, bool) {
-	v := d.v
+	v := d.volume
 	rel, err := d.rel("read", name)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	f := v.mu.t.names[rel]
+	f := v.mu.table.names[rel]
 	if err != nil || f == nil || f.hasLocalFile() || v.mu.err != nil {
 		return nil, false
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.size > min(bytesMax, v.o.wholeBytes) {
+	if f.size > min(bytesMax, v.options.wholeBytes) {
 		return nil, false
 	}
 	data := make([]byte, 0, f.size)

@@ -17,16 +17,16 @@ const (
 func (d directory) ReadLosses(bytesMax int64) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), lossesRequestMax)
 	defer cancel()
-	name := prefixOf(d.v.o.Number) + lossesName
-	if d.v.inspected { // A check can wait for a slow store.
-		return get(d.v.ctx, d.v.o.Store, name, 0, bytesMax)
+	name := prefixOf(d.volume.options.Number) + lossesName
+	if d.volume.inspected { // A check can wait for a slow store.
+		return get(d.volume.ctx, d.volume.options.Store, name, 0, bytesMax)
 	}
-	return d.v.o.Store.Get(ctx, name, 0, bytesMax)
+	return d.volume.options.Store.Get(ctx, name, 0, bytesMax)
 }
 
 // WriteLosses implements logfile.LossKeeper. It also works after the volume has failed.
 func (d directory) WriteLosses(list []byte) error {
 	ctx, cancel := context.WithTimeout(context.Background(), lossesRequestMax)
 	defer cancel()
-	return d.v.o.Store.Put(ctx, prefixOf(d.v.o.Number)+lossesName, list)
+	return d.volume.options.Store.Put(ctx, prefixOf(d.volume.options.Number)+lossesName, list)
 }

@@ -122,12 +122,12 @@ func TestMemoryOfFiles(t *testing.T) {
 		b.Files = append(b.Files, savedFile{ID: uint64(i + 1), Name: fmt.Sprintf("t-%d/%d", i/800, i)})
 	}
 	v := &Volume{}
-	v.mu.t = newTable()
+	v.mu.table = newTable()
 	before := heap()
 	v.restore(b)
 	full := heap() - before
 	for _, s := range b.Files[10:] {
-		v.mu.t.apply(&change{kind: kindRemove, name: s.Name})
+		v.mu.table.apply(&change{kind: kindRemove, name: s.Name})
 	}
 	if empty := heap() - before; full > 250*files || empty > full/4 {
 		t.Errorf("%d bytes for each file, and %d after their removal", full/files, empty/files)

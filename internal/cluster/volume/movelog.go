@@ -212,12 +212,12 @@ func (o *Options) acceptLoss(
 func (v *Volume) loadRemains(ctx context.Context) (rows []logdb.Row, err error) {
 	first, err := v.loadLog(ctx)
 	switch {
-	case err != nil || v.first.Database == "" || v.o.Database == nil:
+	case err != nil || v.first.Database == "" || v.options.Database == nil:
 		return nil, err
 	case first.endsFalse(v.log.head):
 		rows, err = v.rowsAfterFalseBundle(ctx, first[0])
 	default:
-		rows, err = fenceRows(ctx, v.o.Database, v.log)
+		rows, err = fenceRows(ctx, v.options.Database, v.log)
 	}
 	if err != nil && !errors.Is(err, ErrRowsLost) {
 		return nil, err
@@ -243,7 +243,7 @@ func eraseRows(ctx context.Context, db logdb.Database, k logdb.Key, last logdb.M
 // or zero.
 func lastStored(ctx context.Context, store objects.Store, number uint32) (time.Time, error) {
 	page, err := list(ctx, store, prefixOf(number)+logPrefix, prefixOf(number)+logStart, headsMax)
-	l := &objectLog{o: store, number: number}
+	l := &objectLog{store: store, number: number}
 	for _, o := range page {
 		if logPosition(o.Name) == 0 {
 			continue

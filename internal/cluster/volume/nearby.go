@@ -41,7 +41,7 @@ type nearbyCache struct {
 }
 
 // nearbyLimit returns the size of the ranges that the volume may hold.
-func (v *Volume) nearbyLimit() int64 { return v.o.Budget.each(nearbyBytesMax, 4<<20) }
+func (v *Volume) nearbyLimit() int64 { return v.options.Budget.each(nearbyBytesMax, 4<<20) }
 
 // add stores the bytes of an object that start at the offset from, and drops the oldest ranges above bytesMax.
 func (c *nearbyCache) add(object string, from int64, data []byte, bytesMax int64) {
@@ -160,7 +160,7 @@ func (v *Volume) readNearby(ctx context.Context, p piece, tries int) ([]byte, er
 		return nil, nil
 	}
 	s := p.stored()
-	if content := v.nearby.read(p); content != nil || s.bytes() >= storedBlockBytes || v.o.wholeBytes < 0 {
+	if content := v.nearby.read(p); content != nil || s.bytes() >= storedBlockBytes || v.options.wholeBytes < 0 {
 		return content, nil
 	}
 	from := s.from / windowBytes * windowBytes

@@ -85,5 +85,5 @@ func (v *Volume) Stuck() error {
 		store = "the database or the object store"
 	}
 	return fmt.Errorf("volume %d has been waiting for %s for %s; writes cannot be acknowledged",
-		v.o.Number, store, time.Since(o.started).Round(time.Second))
+		v.options.Number, store, time.Since(o.started).Round(time.Second))
 }

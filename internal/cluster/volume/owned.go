@@ -63,7 +63,7 @@ func (v *Volume) checkLog(ctx context.Context) error {
 	}
 	next := v.last.Load() + 1
 	return fanout.UntilError(2, 2, func(i int) error {
-		start, err := get(ctx, v.log.o, v.log.name(next+uint64(i)), 0, fenceBytesMax)
+		start, err := get(ctx, v.log.store, v.log.name(next+uint64(i)), 0, fenceBytesMax)
 		if errors.Is(err, fs.ErrNotExist) || len(start) == fenceBytesMax {
 			return nil
 		}

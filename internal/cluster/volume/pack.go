@@ -40,11 +40,11 @@ type packRange struct {
 // nextName returns the name of a new object in data/ or base/.
 func (v *Volume) nextName(prefix string) string {
 	v.objects++
-	return fmt.Sprintf("%s%d/%d", prefixOf(v.o.Number)+prefix, v.epoch, v.objects)
+	return fmt.Sprintf("%s%d/%d", prefixOf(v.options.Number)+prefix, v.epoch, v.objects)
 }
 
 func (v *Volume) isSecret(name string) bool {
-	return v.o.Number == 0 && v.o.SecretPrefix != "" && strings.HasPrefix(name, v.o.SecretPrefix)
+	return v.options.Number == 0 && v.options.SecretPrefix != "" && strings.HasPrefix(name, v.options.SecretPrefix)
 }
 
 // layOut distributes the file ranges that a checkpoint must upload over new data objects (packs), in file order. Ranges
@@ -78,7 +78,7 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 				}
 				n := min(run.bytes(), packBytes-last.bytes)
 				added := piece{Object: last.name, At: last.stored, Bytes: n, settled: class.settled}
-				if v.o.Level >= versions.PackChecksums.Level() {
+				if v.options.Level >= versions.PackChecksums.Level() {
 					added.Block = storedBlockBytes
 				}
 				last.ranges = append(last.ranges, packRange{added, s.file, run.from})
@@ -97,7 +97,7 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 func (v *Volume) upload(packs []*pack, concurrency int) error {
 	return fanout.UntilError(len(packs), concurrency, func(i int) error {
 		p := packs[i]
-		release, err := v.o.Budget.reserveUpload(v.ctx, p.bytes)
+		release, err := v.options.Budget.reserveUpload(v.ctx, p.bytes)
 		if err != nil {
 			return err
 		}

@@ -6,7 +6,7 @@ import (
 )
 
 func TestSecretFilesShareNoObject(t *testing.T) {
-	v, b := &Volume{o: Options{SecretPrefix: "secret"}}, &base{}
+	v, b := &Volume{options: Options{SecretPrefix: "secret"}}, &base{}
 	for _, name := range []string{"a", "secret", "secret.tmp", "z"} {
 		b.Files = append(b.Files, savedFile{Name: name, Pieces: []piece{{Bytes: 10}}})
 	}

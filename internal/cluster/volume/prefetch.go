@@ -55,18 +55,18 @@ type downloads struct {
 
 // Prefetch implements disk.Prefetcher.
 func (f *openFile) Prefetch(ctx context.Context, from, to int64) disk.Presence {
-	presence, _ := f.d.v.startDownloads(ctx, f.file, span{from, to}, false)
+	presence, _ := f.fsys.volume.startDownloads(ctx, f.file, span{from, to}, false)
 	return presence
 }
 
 // ReadAhead implements disk.Prefetcher.
 func (f *openFile) ReadAhead(from, to int64) bool {
-	_, all := f.d.v.startDownloads(context.Background(), f.file, span{from, to}, true)
+	_, all := f.fsys.volume.startDownloads(context.Background(), f.file, span{from, to}, true)
 	return all
 }
 
 func (v *Volume) downloadLimit() int64 {
-	b := v.o.Budget
+	b := v.options.Budget
 	return max(b.share(b.scaled(downloadMemory, 16<<20)), b.scaled(downloadMemoryMin, 2*downloadBytes))
 }
 
@@ -265,7 +265,7 @@ func (v *Volume) getOnce(ctx context.Context, object string, s span) ([]byte, er
 	}
 	defer release()
 	started := time.Now()
-	data, err := v.o.Store.Get(ctx, object, s.from, s.bytes())
+	data, err := v.options.Store.Get(ctx, object, s.from, s.bytes())
 	if err != nil {
 		v.mu.Lock()
 		defer v.mu.Unlock()

@@ -32,7 +32,7 @@ type entry struct {
 func (l *objectLog) read(ctx context.Context, aheadBytes int64, apply func(changes []byte) error) error {
 	for first := l.head.Covered + 1; first < l.next; first += readPositions {
 		entries := make([]entry, min(readPositions, l.next-first))
-		page, err := list(ctx, l.o, prefixOf(l.number)+logPrefix, l.name(first+uint64(len(entries))), len(entries))
+		page, err := list(ctx, l.store, prefixOf(l.number)+logPrefix, l.name(first+uint64(len(entries))), len(entries))
 		if err != nil {
 			return err
 		}
@@ -58,7 +58,7 @@ func (l *objectLog) readBatch(
 	err := fanout.UntilError(len(entries), readsMax, func(i int) (err error) {
 		e := &entries[i]
 		e.changes = make([][]byte, 1)
-		e.head, e.changes[0], err = getHead(ctx, l.o, l.name(e.position))
+		e.head, e.changes[0], err = getHead(ctx, l.store, l.name(e.position))
 		return err
 	})
 	if err != nil {
@@ -100,7 +100,7 @@ func (l *objectLog) readParts(ctx context.Context, entries []entry) error {
 		}
 	}
 	return fanout.UntilError(len(names), requestsMax, func(i int) (err error) {
-		*into[i], err = getSealed(ctx, l.o, names[i])
+		*into[i], err = getSealed(ctx, l.store, names[i])
 		return err
 	})
 }

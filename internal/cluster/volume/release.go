@@ -104,9 +104,9 @@ func (v *Volume) ReleaseWhile(requests time.Duration, patient func() bool) {
 }
 
 func (v *Volume) mustStop() bool {
-	if v.o.StopBy == nil {
+	if v.options.StopBy == nil {
 		return false
 	}
-	end := v.o.StopBy()
+	end := v.options.StopBy()
 	return !end.IsZero() && !time.Now().Before(end)
 }

@@ -21,7 +21,7 @@ const smallAppendBytes, pendingBytesMax = 16 << 10, 64 << 20
 // With thousands of partitions, the log alternates between more files than can stay open. Small appends are therefore
 // buffered, so that many share one open and one write. Any other change to a file flushes its buffer first.
 type replay struct {
-	v            *Volume
+	volume       *Volume
 	pending      map[*file]*appends
 	pendingBytes int
 }
@@ -37,11 +37,11 @@ func (r *replay) apply(c *change) error {
 	if err := r.applyLocally(c); err != nil {
 		return fmt.Errorf("apply a change to the local copy: %w", localError(err))
 	}
-	r.v.mu.t.apply(c)
+	r.volume.mu.table.apply(c)
 	if c.kind == kindCreate {
-		r.v.mu.t.files[c.id].localState = noLocalFile
+		r.volume.mu.table.files[c.id].localState = noLocalFile
 	}
-	if int64(r.pendingBytes) >= r.v.o.Budget.each(pendingBytesMax, 4<<20) {
+	if int64(r.pendingBytes) >= r.volume.options.Budget.each(pendingBytesMax, 4<<20) {
 		return r.flush()
 	}
 	return nil
@@ -50,7 +50,7 @@ func (r *replay) apply(c *change) error {
 // finish applies the rows that follow the log, and writes out all buffered appends.
 func (r *replay) finish(rows []logdb.Row) error {
 	for _, row := range rows {
-		r.v.mu.bytes += int64(len(row.Data))
+		r.volume.mu.logBytes += int64(len(row.Data))
 		if err := eachChange(row.Data, r.apply); err != nil {
 			return fmt.Errorf("row %d of the database: %w", row.Number, err)
 		}
@@ -59,7 +59,7 @@ func (r *replay) finish(rows []logdb.Row) error {
 }
 
 func (r *replay) applyLocally(c *change) error {
-	t := r.v.mu.t
+	t := r.volume.mu.table
 	switch c.kind {
 	case kindCreate, kindMkdir: // created on first use
 		return nil
@@ -72,12 +72,12 @@ func (r *replay) applyLocally(c *change) error {
 		}
 	}
 	if c.kind == kindRename {
-		return r.v.renameLocal(c.name, c.to)
+		return r.volume.renameLocal(c.name, c.to)
 	}
 	if f := t.names[c.name]; f != nil && !f.hasLocalFile() {
 		return nil
 	}
-	return r.v.o.Local.RemoveAll(r.v.path(c.name))
+	return r.volume.options.Local.RemoveAll(r.volume.path(c.name))
 }
 
 // changeFile writes to or truncates f, which is nil if the file has been removed.
@@ -132,9 +132,9 @@ func (r *replay) write(f *file, a *appends) error {
 func (r *replay) withLocal(f *file, create bool, do func(disk.File) error) (err error) {
 	var local disk.File
 	if create {
-		local, err = r.v.createLocal(f.name)
+		local, err = r.volume.createLocal(f.name)
 	} else {
-		local, err = r.v.o.Local.OpenReadWrite(r.v.path(f.name), false)
+		local, err = r.volume.options.Local.OpenReadWrite(r.volume.path(f.name), false)
 	}
 	if err != nil {
 		return err

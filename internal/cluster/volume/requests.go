@@ -20,24 +20,24 @@ const (
 	missesMax = 10
 )
 
-func get(ctx context.Context, o objects.Store, name string, off, n int64) ([]byte, error) {
+func get(ctx context.Context, store objects.Store, name string, off, n int64) ([]byte, error) {
 	if ctx.Value(limitedReadsKey{}) == nil {
-		return objects.Retrying(o).Get(ctx, name, off, n)
+		return objects.Retrying(store).Get(ctx, name, off, n)
 	}
-	l := &limited{Store: o}
+	l := &limited{Store: store}
 	data, err := objects.Retrying(l).Get(ctx, name, off, n)
 	return data, l.result(err)
 }
 
 // list returns up to limit objects whose names start with prefix and sort after the given name.
-func list(ctx context.Context, o objects.Store, prefix, after string, limit int) ([]objects.Object, error) {
-	return objects.Retrying(o).List(ctx, prefix, after, limit)
+func list(ctx context.Context, store objects.Store, prefix, after string, limit int) ([]objects.Object, error) {
+	return objects.Retrying(store).List(ctx, prefix, after, limit)
 }
 
 // create creates an object, retrying until the outcome is known. It returns ErrLost if another broker has taken the
 // name.
-func create(ctx context.Context, o objects.Store, name string, data []byte) error {
-	ours, err := objects.Claim(ctx, o, name, data)
+func create(ctx context.Context, store objects.Store, name string, data []byte) error {
+	ours, err := objects.Claim(ctx, store, name, data)
 	if err == nil && !ours {
 		return ErrLost
 	}
@@ -45,10 +45,10 @@ func create(ctx context.Context, o objects.Store, name string, data []byte) erro
 }
 
 // lastPosition returns the last position of the log, or 0 if the log is empty. It skips objects of other programs.
-func lastPosition(ctx context.Context, o objects.Store, number uint32) (uint64, error) {
+func lastPosition(ctx context.Context, store objects.Store, number uint32) (uint64, error) {
 	prefix := prefixOf(number)
 	isLogObject := func(name string) bool { return logPosition(name) > 0 }
-	names, err := objects.Find(ctx, o, prefix+logPrefix, prefix+logStart, 1, isLogObject)
+	names, err := objects.Find(ctx, store, prefix+logPrefix, prefix+logStart, 1, isLogObject)
 	if err != nil || len(names) == 0 {
 		return 0, err
 	}
@@ -56,16 +56,16 @@ func lastPosition(ctx context.Context, o objects.Store, number uint32) (uint64, 
 }
 
 // newest returns the position and header of the newest log object. The position is 0 if the log is empty.
-func newest(ctx context.Context, o objects.Store, number uint32) (n uint64, h head, err error) {
+func newest(ctx context.Context, store objects.Store, number uint32) (n uint64, h head, err error) {
 	for missing, misses := uint64(0), 0; ; misses++ {
-		if n, err = lastPosition(ctx, o, number); err != nil || n == 0 {
+		if n, err = lastPosition(ctx, store, number); err != nil || n == 0 {
 			return 0, h, err
 		}
 		if n != missing {
 			missing = n
 			misses = 0
 		}
-		data, err := get(ctx, o, logNameOf(number, n), 0, -1)
+		data, err := get(ctx, store, logNameOf(number, n), 0, -1)
 		switch {
 		case err == nil:
 			h, _, err = decodeHead(data)

@@ -131,7 +131,7 @@ func (o *Options) inspectDamaged(ctx context.Context, growing func(string) Growi
 	if err != nil {
 		return nil, err
 	}
-	v := newVolume(ctx, *o, &objectLog{o: o.Store, number: o.Number, head: h, next: last + 1})
+	v := newVolume(ctx, *o, &objectLog{store: o.Store, number: o.Number, head: h, next: last + 1})
 	v.inspected = true
 	if d.Total {
 		return v, nil
@@ -140,7 +140,7 @@ func (o *Options) inspectDamaged(ctx context.Context, growing func(string) Growi
 	if b != nil {
 		v.restore(b)
 	}
-	r := lossyReplay{replay{v: v, pending: map[*file]*appends{}}, growing}
+	r := lossyReplay{replay{volume: v, pending: map[*file]*appends{}}, growing}
 	for n := h.Covered + 1; n <= last; n++ {
 		apply := r.apply
 		if d.Commits > 0 {
@@ -155,7 +155,7 @@ func (o *Options) inspectDamaged(ctx context.Context, growing func(string) Growi
 			return nil, err
 		}
 	}
-	if v.mu.t.names[unfinishedName] != nil {
+	if v.mu.table.names[unfinishedName] != nil {
 		return nil, errUnfinished
 	}
 	if o.Tail == nil || d.Commits > 0 {
@@ -172,7 +172,7 @@ type lossyReplay struct {
 
 // applyAfterLoss applies a change only if it adds to a growing file, or replaces a whole directory.
 func (r *lossyReplay) applyAfterLoss(c *change) error {
-	t := r.v.mu.t
+	t := r.volume.mu.table
 	switch c.kind {
 	case kindCreate:
 		if r.growing(c.name) == WithHoles && !t.has(c.name) {

@@ -32,20 +32,20 @@ var errNoCheckpoint = errors.New("volume: failed to write a checkpoint")
 func (v *Volume) Share() layout.Share {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return layout.Share{Number: v.o.Number, Modulus: max(v.mu.modulus, 1)}
+	return layout.Share{Number: v.options.Number, Modulus: max(v.mu.modulus, 1)}
 }
 
 // CheckSplit returns an error unless this broker can create and read objects in the logs that a split to modulus would
 // start. A split cannot be undone, and the parent accepts no change until those logs exist.
 func (v *Volume) CheckSplit(ctx context.Context, modulus uint32) error {
-	children := newChildren(v.o.Number, v.Share().Modulus, modulus)
+	children := newChildren(v.options.Number, v.Share().Modulus, modulus)
 	return fanout.UntilError(len(children), readsMax, func(i int) error {
 		ctx, cancel := context.WithTimeout(ctx, checkSplitMax)
 		defer cancel()
 		first := logNameOf(children[i], 1)
-		err := objects.Retry(ctx, func() error { return objects.Probe(ctx, v.o.Store, path.Dir(first), 0) })
+		err := objects.Retry(ctx, func() error { return objects.Probe(ctx, v.options.Store, path.Dir(first), 0) })
 		if err == nil {
-			_, err = get(ctx, v.o.Store, first, 0, 0)
+			_, err = get(ctx, v.options.Store, first, 0, 0)
 		}
 		if isOutcome(err) {
 			return nil
@@ -75,7 +75,7 @@ func (v *Volume) PrepareSplit(ctx context.Context) error {
 		if err := v.awaitCheckpointLocked(ctx); err != nil {
 			return err
 		}
-		if time.Since(started) <= preparedTime || v.mu.bytes+v.mu.changes.bytes <= preparedBytes {
+		if time.Since(started) <= preparedTime || v.mu.logBytes+v.mu.changes.bytes <= preparedBytes {
 			break
 		}
 	}
@@ -89,7 +89,7 @@ func (v *Volume) awaitCheckpointLocked(ctx context.Context) error {
 		if err := cmp.Or(v.mu.err, context.Cause(ctx)); err != nil {
 			return err
 		}
-		if !v.mu.requested && !v.mu.busy {
+		if !v.mu.requested && !v.mu.checkpointing {
 			return errNoCheckpoint
 		}
 	}
@@ -104,7 +104,7 @@ func (v *Volume) Split(ctx context.Context, modulus uint32) error {
 	if err := checkStep(from, modulus); err != nil {
 		return err
 	}
-	if v.o.Level < versions.SeveralVolumes.Level() {
+	if v.options.Level < versions.SeveralVolumes.Level() {
 		return fmt.Errorf("%w: a split needs level 2", ErrLevel)
 	}
 	defer context.AfterFunc(ctx, func() {
@@ -116,7 +116,7 @@ func (v *Volume) Split(ctx context.Context, modulus uint32) error {
 	// The parent commits first (rule 10). Otherwise its next owner would still write to the children's files.
 	b, err := v.commitSplit(modulus)
 	if err == nil {
-		err = v.createChildren(v.ctx, b, newChildren(v.o.Number, from, modulus))
+		err = v.createChildren(v.ctx, b, newChildren(v.options.Number, from, modulus))
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -171,7 +171,7 @@ func firstHead(b *base, level int, database string) head {
 func (v *Volume) createChildren(ctx context.Context, b *base, children []uint32) error {
 	return fanout.UntilError(len(children), readsMax, func(i int) error {
 		first := firstHead(b, v.Level(), v.first.Database)
-		err := objects.Retrying(v.o.Store).Create(ctx, logNameOf(children[i], 1), first.encode(nil))
+		err := objects.Retrying(v.options.Store).Create(ctx, logNameOf(children[i], 1), first.encode(nil))
 		if errors.Is(err, fs.ErrExist) {
 			return nil
 		}
@@ -182,10 +182,10 @@ func (v *Volume) createChildren(ctx context.Context, b *base, children []uint32)
 // completeSplit creates the children that an earlier owner may have left without a log (rule 11). It must precede all
 // changes, because the next checkpoint will lack the children's files.
 func (v *Volume) completeSplit(ctx context.Context) error {
-	if v.mu.bytes > 0 { // a change after the checkpoint shows that all children existed
+	if v.mu.logBytes > 0 { // a change after the checkpoint shows that all children existed
 		return nil
 	}
-	children, err := pendingChildren(ctx, v.o.Store, v.mu.base)
+	children, err := pendingChildren(ctx, v.options.Store, v.mu.base)
 	if err != nil {
 		return err
 	}

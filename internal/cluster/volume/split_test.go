@@ -234,7 +234,7 @@ func TestBudget(t *testing.T) {
 			for _, v := range f.owners {
 				local += v.Usage().LocalBytes
 				v.mu.Lock()
-				unsaved += v.mu.bytes
+				unsaved += v.mu.logBytes
 				v.mu.Unlock()
 			}
 			if unsaved > 2*f.o.CheckpointBytes || local-unsaved > f.o.CacheBytes {

@@ -21,11 +21,11 @@ type Status struct {
 }
 
 // Last is LastOf for volume 0.
-func Last(ctx context.Context, o objects.Store) (Status, error) { return LastOf(ctx, o, 0) }
+func Last(ctx context.Context, store objects.Store) (Status, error) { return LastOf(ctx, store, 0) }
 
 // LastOf returns the Status of a volume without the counts of objects and bytes. It is zero if the volume has no log.
-func LastOf(ctx context.Context, o objects.Store, number uint32) (Status, error) {
-	last, h, err := newest(ctx, o, number)
+func LastOf(ctx context.Context, store objects.Store, number uint32) (Status, error) {
+	last, h, err := newest(ctx, store, number)
 	return newStatus(last, h), err
 }
 

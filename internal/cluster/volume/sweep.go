@@ -34,7 +34,7 @@ const (
 
 // sweepLoop periodically deletes obsolete objects until the volume stops. Neither commits nor checkpoints wait for it.
 func (v *Volume) sweepLoop() {
-	interval := v.limitSweepWait(v.o.Keep / sweepsPerKeep)
+	interval := v.limitSweepWait(v.options.Keep / sweepsPerKeep)
 	// A timer that is already due can crash the race detector in a synctest bubble.
 	timer := time.NewTimer(max(min(interval, firstSweepWait), time.Nanosecond))
 	defer timer.Stop()
@@ -61,15 +61,16 @@ func (v *Volume) sweepLoop() {
 // sweep deletes the objects that have been obsolete for Options.Keep, and records the data objects that are more than
 // half garbage. b is the current checkpoint, or nil if there is none yet.
 func (v *Volume) sweep(b *base) {
-	s := &sweeper{v: v, current: b, sparse: map[string]float64{}, old: v.marks.oldPosition(v.last.Load(), v.o.Keep)}
-	s.number = v.o.Number
+	s := &sweeper{volume: v, current: b, sparse: map[string]float64{}}
+	s.old = v.marks.oldPosition(v.last.Load(), v.options.Keep)
+	s.number = v.options.Number
 	s.epoch = v.epoch
 	s.spared = map[string]bool{}
 	s.sharing = map[uint32]int64{}
 	defer func() { v.forgetLists(s.horizon) }()
 	var err error
 	s.needed, s.listErr = v.needs(b)
-	if v.o.Keep <= 0 {
+	if v.options.Keep <= 0 {
 		err = s.setHorizon(b)
 	}
 	for _, prefix := range []string{logPrefix, partPrefix, dataPrefix, basePrefix} {
@@ -87,7 +88,7 @@ func (v *Volume) sweep(b *base) {
 	if err != nil {
 		v.sweepFailures++
 		if v.ctx.Err() == nil && (!errors.Is(err, errDescendant) || v.sweepFailures > descendantFailuresMax) {
-			v.o.Logger.Warn("failed to delete objects that are no longer needed; will retry", "error", err)
+			v.options.Logger.Warn("failed to delete objects that are no longer needed; will retry", "error", err)
 		}
 		return
 	}
@@ -137,7 +138,7 @@ func (v *Volume) needs(b *base) (map[string]int64, error) {
 	}
 	needed := map[string]int64{b.name: 0}
 	for _, n := range b.Fences {
-		needed[logNameOf(v.o.Number, n)] = 0
+		needed[logNameOf(v.options.Number, n)] = 0
 	}
 	return needed, v.visitPieces(b, func(p piece) {
 		if p.isList() {
@@ -153,7 +154,7 @@ func (v *Volume) needs(b *base) (map[string]int64, error) {
 // times affect only when objects are deleted, because any committed checkpoint is a safe horizon.
 type sweeper struct {
 	retention
-	v       *Volume
+	volume  *Volume
 	current *base
 
 	// storeTime and localTime are the time of this owner's last commit, by the store's clock and by the local one.
@@ -169,7 +170,9 @@ type sweeper struct {
 
 // reads returns the context for reads of whole objects. It gives up an object that keeps failing, so that a later sweep
 // can start from a newer one.
-func (s *sweeper) reads() context.Context { return context.WithValue(s.v.ctx, limitedReadsKey{}, true) }
+func (s *sweeper) reads() context.Context {
+	return context.WithValue(s.volume.ctx, limitedReadsKey{}, true)
+}
 
 // setHorizon ends the search for the horizon, and finds the objects to keep. After an error there is no horizon, so
 // nothing is deleted.
@@ -177,12 +180,12 @@ func (s *sweeper) setHorizon(b *base) (err error) {
 	s.decided = true
 	s.kept = s.needed
 	if b != s.current {
-		s.kept, err = s.v.needs(b)
+		s.kept, err = s.volume.needs(b)
 		s.listErr = cmp.Or(s.listErr, err)
 	}
-	s.v.mu.Lock()
-	children := s.v.mu.base.children() // not those of s.current, which may be older than b
-	s.v.mu.Unlock()
+	s.volume.mu.Lock()
+	children := s.volume.mu.base.children() // not those of s.current, which may be older than b
+	s.volume.mu.Unlock()
 	if _, err := s.spare(children); err != nil {
 		return err
 	}
@@ -192,7 +195,7 @@ func (s *sweeper) setHorizon(b *base) (err error) {
 
 // walk lists the objects below a prefix, and deletes the obsolete ones of each page before it reads the next.
 func (s *sweeper) walk(prefix string) error {
-	v := s.v
+	v := s.volume
 	v.mu.Lock()
 	last := v.last.Load()
 	committed := v.mu.logged
@@ -202,7 +205,7 @@ func (s *sweeper) walk(prefix string) error {
 		after = logNameOf(s.number, last+1) // Skip later positions, which may belong to a new owner.
 	}
 	for {
-		page, err := list(v.ctx, v.o.Store, prefixOf(s.number)+prefix, after, listMax)
+		page, err := list(v.ctx, v.options.Store, prefixOf(s.number)+prefix, after, listMax)
 		if err != nil || len(page) == 0 {
 			return err
 		}
@@ -225,7 +228,7 @@ func (s *sweeper) walk(prefix string) error {
 				s.sparse[o.Name] = float64(bytes) / float64(o.Size)
 			}
 		}
-		s.deleteErr = cmp.Or(objects.DeleteAll(v.ctx, v.o.Store, obsolete, deleteWait), s.deleteErr)
+		s.deleteErr = cmp.Or(objects.DeleteAll(v.ctx, v.options.Store, obsolete, deleteWait), s.deleteErr)
 		after = page[len(page)-1].Name
 	}
 }
@@ -235,7 +238,7 @@ func (s *sweeper) walk(prefix string) error {
 // newest to oldest, starting with this owner's last commit. The parameter committed is the local time at which that
 // commit finished.
 func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
-	v := s.v
+	v := s.volume
 	if s.localTime.IsZero() {
 		s.storeTime = o.Modified
 		s.localTime = committed
@@ -243,14 +246,14 @@ func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
 	if logPosition(o.Name) > s.old && !s.isOld(o) {
 		return nil
 	}
-	h, _, err := getHead(s.reads(), v.o.Store, o.Name)
+	h, _, err := getHead(s.reads(), v.options.Store, o.Name)
 	var b *base
 	switch {
 	case err != nil || h.Base == "":
 	case s.current != nil && h.Base == s.current.name:
 		b = s.current
 	default:
-		b, err = readBase(s.reads(), v.o.Store, s.number, h.Base)
+		b, err = readBase(s.reads(), v.options.Store, s.number, h.Base)
 	}
 	if err := s.setHorizon(b); err != nil {
 		return err
@@ -265,7 +268,7 @@ func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
 
 // isOld reports whether an object is at least Options.Keep old by the store's clock.
 func (s *sweeper) isOld(o objects.Object) bool {
-	cutoff := s.storeTime.Add(time.Since(s.localTime) - s.v.o.Keep - modifiedPrecision)
+	cutoff := s.storeTime.Add(time.Since(s.localTime) - s.volume.options.Keep - modifiedPrecision)
 	return !o.Modified.IsZero() && !s.storeTime.IsZero() && !o.Modified.After(cutoff)
 }
 

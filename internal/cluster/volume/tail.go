@@ -100,7 +100,7 @@ type queued struct {
 // newTail returns a tail whose rows up to bundled are in the log.
 func (v *Volume) newTail(key logdb.Key, bundled logdb.Mark, table string, s logdb.Server) *tail {
 	t := &tail{
-		db:      v.o.Database,
+		db:      v.options.Database,
 		key:     key,
 		table:   table,
 		changes: s.Changes,

@@ -30,7 +30,7 @@ func (o *Options) serverToJudge(ctx context.Context, k logdb.Key, now logdb.Serv
 // abandonedTimeline returns the timeline whose rows a doubtful takeover does without. It is "" after a move to a copy,
 // where it would denote the current server too.
 func (v *Volume) abandonedTimeline() string {
-	now, _ := v.o.Database.Server()
+	now, _ := v.options.Database.Server()
 	if now.Timeline == v.first.Server.Timeline {
 		return ""
 	}

@@ -133,10 +133,10 @@ func (v *Volume) judgeFailover(
 	if err := refuseDoubt(t.key, v.first, now); err != nil || doubt == NoDoubt {
 		return doubt, Finding{}, err
 	}
-	if v.o.Compare == nil && several {
+	if v.options.Compare == nil && several {
 		return doubt, Finding{}, doubtfulError{key: t.key}
 	}
-	if v.o.Compare == nil {
+	if v.options.Compare == nil {
 		return doubt, Finding{}, nil
 	}
 	v.awaitLiveOwners(ctx)
@@ -148,9 +148,9 @@ func (v *Volume) judgeFailover(
 	if err != nil {
 		return doubt, Finding{}, notCompared(err)
 	}
-	o := v.o
-	o.Dir = filepath.Join(v.o.Dir, compareName)
-	found, err := v.o.Compare(ctx, o)
+	o := v.options
+	o.Dir = filepath.Join(v.options.Dir, compareName)
+	found, err := v.options.Compare(ctx, o)
 	switch {
 	case found.Difference != "" && several:
 		_, err = v.log.append(ctx, changeSet{row: t.bundled, missing: firstLostRow(t.bundled, rows)})
@@ -159,7 +159,7 @@ func (v *Volume) judgeFailover(
 		}
 	case errors.Is(err, disk.ErrDamaged) && !errors.Is(err, disk.ErrUnreadable):
 		// Waiting would not help, and the damage of one partition must not stop all others.
-		v.o.Logger.Error("failed to compare the volumes after a failover of the database", "error", err)
+		v.options.Logger.Error("failed to compare the volumes after a failover of the database", "error", err)
 		doubt = SeriousDoubt
 		err = nil
 	case err != nil:
@@ -192,11 +192,11 @@ func (v *Volume) awaitLiveOwners(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, liveOwnersMax)
 	defer cancel()
 	checkClosed := func(i int) error {
-		if uint32(i) == v.o.Number {
+		if uint32(i) == v.options.Number {
 			return nil
 		}
-		_, h, err := newest(ctx, v.o.Store, uint32(i))
-		if err == nil && !h.Fence && doubtOf(v.o.Database, h) != NoDoubt { // A fenced owner closes nothing.
+		_, h, err := newest(ctx, v.options.Store, uint32(i))
+		if err == nil && !h.Fence && doubtOf(v.options.Database, h) != NoDoubt { // A fenced owner closes nothing.
 			return ErrDoubtful
 		}
 		return err
@@ -213,10 +213,10 @@ func (v *Volume) awaitLiveOwners(ctx context.Context) {
 func (v *Volume) checkOtherTails(ctx context.Context) error {
 	return fanout.UntilError(int(v.first.Modulus), tailReadsMax, func(i int) error {
 		number := uint32(i)
-		if number == v.o.Number {
+		if number == v.options.Number {
 			return nil
 		}
-		err := v.o.verifyDoubtfulTail(ctx, number)
+		err := v.options.verifyDoubtfulTail(ctx, number)
 		if errors.Is(err, ErrCorrupt) { // The comparison reports that.
 			return nil
 		}
@@ -246,20 +246,20 @@ func (o *Options) verifyDoubtfulTail(ctx context.Context, number uint32) error {
 // reportDoubt applies rule 4. It must precede the bundle that closes the tail, because that removes the evidence.
 func (v *Volume) reportDoubt(found Finding) error {
 	text := fmt.Sprintf("the database had a failover, so commits of volume %d after %s of log %s may be lost",
-		v.o.Number, describeRow(v.first.Row), v.first.Database)
-	now, _ := v.o.Database.Server()
+		v.options.Number, describeRow(v.first.Row), v.first.Database)
+	now, _ := v.options.Database.Server()
 	switch slight := v.inherited.doubt == SlightDoubt; {
 	case slight && now.SynchronousStorage:
 		text += ", unless it was a restart or a failover on synchronously replicated storage, as the URL declares"
-		v.o.Logger.Warn("the database had a restart or a failover, and the volume's owner is gone; nothing is lost if synchronous_storage=true holds, which it does not for a restore, a failover between regions, or one to an asynchronous replica", "volume", v.o.Number)
+		v.options.Logger.Warn("the database had a restart or a failover, and the volume's owner is gone; nothing is lost if synchronous_storage=true holds, which it does not for a restore, a failover between regions, or one to an asynchronous replica", "volume", v.options.Number)
 	case slight:
 		text += ", unless the promoted server was the synchronous standby"
-		v.o.Logger.Warn("the database had a failover, and the volume's owner is gone; nothing is lost if the promoted server was the synchronous standby", "volume", v.o.Number)
+		v.options.Logger.Warn("the database had a failover, and the volume's owner is gone; nothing is lost if the promoted server was the synchronous standby", "volume", v.options.Number)
 	default:
-		v.o.Logger.Error("the database had a failover, and the volume's owner is gone; its last acknowledged commits may be lost", "volume", v.o.Number)
+		v.options.Logger.Error("the database had a failover, and the volume's owner is gone; its last acknowledged commits may be lost", "volume", v.options.Number)
 	}
-	if v.o.ListLoss != nil {
-		if err := v.o.ListLoss(v.FS(), v.o.Dir, text, v.inherited.doubt); err != nil {
+	if v.options.ListLoss != nil {
+		if err := v.options.ListLoss(v.FS(), v.options.Dir, text, v.inherited.doubt); err != nil {
 			return err
 		}
 	}
@@ -268,5 +268,5 @@ func (v *Volume) reportDoubt(found Finding) error {
 	}
 	v.loading = true
 	defer func() { v.loading = false }()
-	return found.Record(v.Background(), v.o.Dir, v.abandonedTimeline())
+	return found.Record(v.Background(), v.options.Dir, v.abandonedTimeline())
 }

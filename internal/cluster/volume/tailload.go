@@ -232,7 +232,7 @@ func changesOf(rows []logdb.Row) (b changeSet) {
 
 // loadWithTail is load for a new owner whose log names a database.
 func (v *Volume) loadWithTail(ctx context.Context) error {
-	db := v.o.Database
+	db := v.options.Database
 	table := ""
 	rows, err := fenceRows(ctx, db, v.log)
 	server, _ := db.Server()
@@ -242,20 +242,20 @@ func (v *Volume) loadWithTail(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t := v.newTail(logdb.Key{Log: v.first.Database, Volume: v.o.Number}, v.first.Row, table, server)
+	t := v.newTail(logdb.Key{Log: v.first.Database, Volume: v.options.Number}, v.first.Row, table, server)
 	t.server = v.first.Server
 	var seen []logdb.Mark
 	seenErr := make(chan error, 2)
 	go func() {
 		var err error
-		if v.o.Seen != nil {
-			seen, err = v.o.Seen(ctx, t.key)
+		if v.options.Seen != nil {
+			seen, err = v.options.Seen(ctx, t.key)
 		}
 		seenErr <- err
 	}()
 	go func() {
 		var err error
-		server, err = v.o.serverToJudge(ctx, t.key, server)
+		server, err = v.options.serverToJudge(ctx, t.key, server)
 		seenErr <- err
 	}()
 	first, err := v.loadLog(ctx)
@@ -299,7 +299,7 @@ func (v *Volume) loadLog(ctx context.Context) (firstCommits, error) {
 
 // loadRows completes loadLog.
 func (v *Volume) loadRows(rows []logdb.Row) error {
-	r := replay{v: v, pending: map[*file]*appends{}}
+	r := replay{volume: v, pending: map[*file]*appends{}}
 	return withRemedy(r.finish(rows))
 }
 

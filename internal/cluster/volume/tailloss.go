@@ -31,7 +31,7 @@ type firstCommits []entry
 
 // readHead returns the header of a log object. It verifies the checksum only if the header is long or shows a loss.
 func (l *objectLog) readHead(ctx context.Context, position uint64) (h head, err error) {
-	start, err := get(ctx, l.o, l.name(position), 0, fenceBytesMax)
+	start, err := get(ctx, l.store, l.name(position), 0, fenceBytesMax)
 	if err != nil {
 		return h, err
 	}
@@ -39,7 +39,7 @@ func (l *objectLog) readHead(ctx context.Context, position uint64) (h head, err 
 	if size > 0 && n <= uint64(len(start)-size) && json.Unmarshal(start[size:][:n], &h) == nil && !h.followsLoss() {
 		return h, nil
 	}
-	h, _, err = getHead(ctx, l.o, l.name(position))
+	h, _, err = getHead(ctx, l.store, l.name(position))
 	return h, err
 }
 
@@ -88,7 +88,7 @@ func (l *objectLog) readFirstCommits(ctx context.Context) (all firstCommits, err
 func (l *objectLog) findFences(ctx context.Context) (err error) {
 	epoch := int32(0) // at the position head.Covered
 	if l.head.Base != "" {
-		b, err := readBase(ctx, l.o, l.number, l.head.Base)
+		b, err := readBase(ctx, l.store, l.number, l.head.Base)
 		if err != nil {
 			return err
 		}
@@ -181,7 +181,7 @@ func overwritten(k logdb.Key, row logdb.Mark) error {
 // rowsAfterFalseBundle is fenceRows for a log that ends with a false bundle. The result has the changes that the bundle
 // lacks, and omits the data of all other rows.
 func (v *Volume) rowsAfterFalseBundle(ctx context.Context, bundle entry) ([]logdb.Row, error) {
-	before, _, err := getHead(ctx, v.o.Store, v.log.name(bundle.position-1))
+	before, _, err := getHead(ctx, v.options.Store, v.log.name(bundle.position-1))
 	if err != nil {
 		return nil, err
 	}
@@ -195,7 +195,7 @@ func (v *Volume) rowsAfterFalseBundle(ctx context.Context, bundle entry) ([]logd
 	if err != nil {
 		return nil, err
 	}
-	rows, err := fenceRows(ctx, v.o.Database, &l)
+	rows, err := fenceRows(ctx, v.options.Database, &l)
 	if err != nil {
 		return nil, err
 	}
@@ -215,7 +215,7 @@ func (v *Volume) rowsAfterFalseBundle(ctx context.Context, bundle entry) ([]logd
 		}
 	}
 	if dropped > 0 {
-		v.o.Logger.Warn("dropped commits that were made after a broker had skipped rows of the database", "volume", l.number, "bytes", dropped)
+		v.options.Logger.Warn("dropped commits that were made after a broker had skipped rows of the database", "volume", l.number, "bytes", dropped)
 	}
 	return rows, nil
 }
@@ -227,7 +227,7 @@ func (t *Tail) Verify(ctx context.Context, store objects.Store, seen []logdb.Mar
 	if t.head.Database == "" {
 		return true, nil
 	}
-	l := &objectLog{o: store, number: t.number, head: t.head, next: t.position + 1}
+	l := &objectLog{store: store, number: t.number, head: t.head, next: t.position + 1}
 	if err := l.findFences(ctx); err != nil {
 		return false, err
 	}

@@ -37,16 +37,17 @@ var recordedName = regexp.MustCompile(`^[0-9a-f]{16}([0-9a-f]{32})$`)
 
 // recordVoid makes one attempt to record a void sequence. It may be repeated.
 func (v *Volume) recordVoid(ctx context.Context, log string) error {
-	return v.o.Store.Put(ctx, fmt.Sprintf("%s%s%016x%s", prefixOf(v.o.Number), voidPrefix, ^v.last.Load(), log), nil)
+	name := fmt.Sprintf("%s%s%016x%s", prefixOf(v.options.Number), voidPrefix, ^v.last.Load(), log)
+	return v.options.Store.Put(ctx, name, nil)
 }
 
 // recordPredecessor records the sequences that were void shortly before the fence at the given position, because
 // version 0.6 deletes them without a record. One restart may both upgrade a broker and move it to a replica.
 func (v *Volume) recordPredecessor(taken uint64) {
-	if v.o.Database == nil || v.first.Format < versions.LogSwitch.Level() || v.first.Database != "" {
+	if v.options.Database == nil || v.first.Format < versions.LogSwitch.Level() || v.first.Database != "" {
 		return
 	}
-	l := &objectLog{o: v.o.Store, number: v.o.Number}
+	l := &objectLog{store: v.options.Store, number: v.options.Number}
 	for position := taken - 1; position > 0 && taken-position <= lookBackMax; position-- {
 		h, err := l.readHead(v.ctx, position)
 		if err != nil || h.Database != "" { // A sweep may have deleted the object.
@@ -65,13 +66,13 @@ func (v *Volume) recordPredecessor(taken uint64) {
 // listRecorded returns the log ids of the newest recorded sequences, newest first, and the objects of all others and of
 // duplicates.
 func (v *Volume) listRecorded(ctx context.Context) (logs, surplus []string, err error) {
-	prefix := prefixOf(v.o.Number) + voidPrefix
-	page, err := list(ctx, v.o.Store, prefix, "", listMax)
+	prefix := prefixOf(v.options.Number) + voidPrefix
+	page, err := list(ctx, v.options.Store, prefix, "", listMax)
 	seen := map[string]bool{}
 	for _, o := range page {
 		match := recordedName.FindStringSubmatch(o.Name[len(prefix):])
 		// A tool does not know the deadline, and some stores list no times.
-		old := v.o.EraseDeadline > 0 && !o.Modified.IsZero() && time.Since(o.Modified) > v.o.EraseDeadline
+		old := v.options.EraseDeadline > 0 && !o.Modified.IsZero() && time.Since(o.Modified) > v.options.EraseDeadline
 		switch {
 		case match == nil: // It belongs to another program.
 		case seen[match[1]] || len(logs) == recordedMax || (old && len(logs) >= recordedMin):
@@ -87,7 +88,7 @@ func (v *Volume) listRecorded(ctx context.Context) (logs, surplus []string, err 
 // purge makes one attempt to delete the recorded sequences from the owner's database, and forgets the oldest. A failure
 // of the database is no error if the operator has declared the last one gone, since store.log may still name that.
 func (v *Volume) purge(ctx context.Context) error {
-	if v.o.Database == nil || v.Level() < versions.LogSwitch.Level() {
+	if v.options.Database == nil || v.Level() < versions.LogSwitch.Level() {
 		return nil
 	}
 	logs, surplus, err := v.listRecorded(ctx)
@@ -95,13 +96,13 @@ func (v *Volume) purge(ctx context.Context) error {
 		return err
 	}
 	if len(surplus) > 0 {
-		_ = v.o.Store.Delete(ctx, surplus) // The next call finds them again.
+		_ = v.options.Store.Delete(ctx, surplus) // The next call finds them again.
 	}
 	if t := v.tail.Load(); t != nil { // If the log was restored to an older state, this sequence may be recorded.
 		logs = slices.DeleteFunc(logs, func(log string) bool { return log == t.key.Log })
 	}
 	for some := range slices.Chunk(logs, purgedMax) {
-		if err = v.o.Database.Purge(ctx, v.o.Number, some); err != nil {
+		if err = v.options.Database.Purge(ctx, v.options.Number, some); err != nil {
 			break
 		}
 	}

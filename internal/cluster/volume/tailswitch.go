@@ -92,7 +92,7 @@ func (v *Volume) Level() int {
 
 // switches reports whether the next log object has level 3, so that it may open or close the tail.
 func (v *Volume) switches() bool {
-	if v.level.Load() == 2 && v.o.advice().Raise {
+	if v.level.Load() == 2 && v.options.advice().Raise {
 		v.level.Store(int32(versions.LogSwitch.Level()))
 	}
 	return int(v.level.Load()) >= versions.LogSwitch.Level()
@@ -141,7 +141,7 @@ func (v *Volume) steer() (owned bool) {
 	if !v.switches() {
 		return true
 	}
-	advice := v.o.advice()
+	advice := v.options.advice()
 	t := v.tail.Load()
 	if t == nil {
 		return !advice.Open || !v.startOpening() || v.openTail()
@@ -160,7 +160,7 @@ func (v *Volume) startOpening() bool {
 	defer v.mu.Unlock()
 	now := time.Now()
 	leaving := v.mu.closing || v.mu.released
-	possible := v.o.Database != nil && !leaving && len(v.mu.void) < voidMax
+	possible := v.options.Database != nil && !leaving && len(v.mu.void) < voidMax
 	v.mu.opening = possible && !v.setbacks.Pausing(now) && !now.Before(v.mu.paused)
 	return v.mu.opening
 }
@@ -171,7 +171,7 @@ func (v *Volume) openTail() (owned bool) {
 	if err != nil {
 		pause := v.setbacks.Next(time.Now(), reopenPause, reopenPauseMax)
 		if v.ctx.Err() == nil {
-			v.o.Logger.Warn("failed to return to the database; the volume keeps committing to the store", "error", err, "pause", pause)
+			v.options.Logger.Warn("failed to return to the database; the volume keeps committing to the store", "error", err, "pause", pause)
 		}
 		v.setTail(nil)
 		return true
@@ -182,7 +182,7 @@ func (v *Volume) openTail() (owned bool) {
 		v.fail(err)
 		return false
 	}
-	v.o.Logger.Info("a volume commits to the database")
+	v.options.Logger.Info("a volume commits to the database")
 	v.setTail(t)
 	v.runTail(t)
 	notify(v.voided) // The database works, so it can delete earlier sequences.
@@ -193,8 +193,8 @@ func (v *Volume) openTail() (owned bool) {
 func (v *Volume) startSequence() (*tail, error) {
 	ctx, cancel := context.WithTimeoutCause(v.ctx, closeAfter, errSlowDatabase)
 	defer cancel()
-	db := v.o.Database
-	key := logdb.Key{Log: logdb.NewLog(), Volume: v.o.Number}
+	db := v.options.Database
+	key := logdb.Key{Log: logdb.NewLog(), Volume: v.options.Number}
 	first := logdb.Mark{Number: 1, Epoch: v.epoch}
 	table, err := db.TableID(ctx)
 	if err != nil {
@@ -248,7 +248,7 @@ func (v *Volume) reportClosing(t *tail, cause error) {
 	if errors.Is(first, errSlowDatabase) || errors.Is(first, ErrRowsLost) {
 		v.setbacks.Next(time.Now(), reopenPause, reopenPauseMax)
 	}
-	v.o.Logger.Warn("a volume commits to the store instead of the database, which is slower; nothing is lost", "reason", closingReason(first, cause))
+	v.options.Logger.Warn("a volume commits to the store instead of the database, which is slower; nothing is lost", "reason", closingReason(first, cause))
 }
 
 // closingReason chooses between the error that has ended a tail and the failure of its last request.
@@ -294,7 +294,7 @@ func (v *Volume) leaveStoreComplete() {
 		_ = v.await(func() bool { return v.tail.Load() != nil || !v.headIsStaleLocked() })
 	case errors.Is(err, ErrLost): // The new owner has the rows.
 	case bytes > 0 || v.switches(): // The process still exits with 0, so nothing else shows this.
-		v.o.Logger.Warn("closed a volume whose last commits are only in the database; keep that until a broker has served it again", "bytes", bytes)
+		v.options.Logger.Warn("closed a volume whose last commits are only in the database; keep that until a broker has served it again", "bytes", bytes)
 	}
 }
 

@@ -89,11 +89,15 @@ func (v *Volume) voidLoop(taken uint64) {
 func (v *Volume) deleteVoid(ctx context.Context) {
 	void := v.voidSequences()
 	table := ""
-	if len(void) > 0 && v.o.Database != nil {
-		table, _ = v.o.Database.TableID(ctx)
+	if len(void) > 0 && v.options.Database != nil {
+		table, _ = v.options.Database.TableID(ctx)
 	}
 	for _, s := range void {
-		deleted := s.Table == table && v.o.Database.Drop(ctx, logdb.Key{Log: s.Log, Volume: v.o.Number}) == nil
+		deleted := false
+		if s.Table == table { // Success in another table would leave the rows where they are.
+			err := v.options.Database.Drop(ctx, logdb.Key{Log: s.Log, Volume: v.options.Number})
+			deleted = err == nil
+		}
 		if !deleted && !v.isGone(ctx, s.Log) {
 			continue
 		}
@@ -119,7 +123,7 @@ func (v *Volume) unlistVoid(s Sequence) {
 
 // isGone reports whether a log id is known to have been passed to Forget.
 func (v *Volume) isGone(ctx context.Context, log string) bool {
-	_, err := v.o.Store.Get(ctx, goneName(log), 0, 0)
+	_, err := v.options.Store.Get(ctx, goneName(log), 0, 0)
 	return err == nil
 }
 
@@ -128,5 +132,5 @@ func (v *Volume) voidProblemLocked() string {
 	if len(v.mu.void) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("a database still has rows of volume %d; give store.log its URL until they are deleted, or run `ottla cluster forget-database` if it is gone", v.o.Number)
+	return fmt.Sprintf("a database still has rows of volume %d; give store.log its URL until they are deleted, or run `ottla cluster forget-database` if it is gone", v.options.Number)
 }

@@ -48,7 +48,7 @@ func (o *Options) export(load func() (*Volume, error), finish func(disk.FS) erro
 		err = v.complete()
 	}
 	if err == nil {
-		err = finish(exported{o.Local, directory{v: v}})
+		err = finish(exported{o.Local, directory{volume: v}})
 	}
 	if err == nil {
 		// Make the data durable before removing the marker file that flags the export as incomplete.
@@ -130,7 +130,7 @@ func (o *Options) inspect(ctx context.Context) (*Volume, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := newVolume(ctx, *o, &objectLog{o: o.Store, number: o.Number, head: h, next: last + 1})
+	v := newVolume(ctx, *o, &objectLog{store: o.Store, number: o.Number, head: h, next: last + 1})
 	v.inspected = true
 	if err := v.load(ctx, tail.rows); err != nil {
 		return nil, err
@@ -151,14 +151,14 @@ func (v *Volume) complete() error {
 	return fanout.UntilError(len(chunks), fetchesMax, func(i int) error {
 		c := chunks[i]
 		data, err := v.assemble(c.pieces, c.span, 0)
-		if errors.Is(err, disk.ErrDamaged) && v.o.ZeroMissing {
+		if errors.Is(err, disk.ErrDamaged) && v.options.ZeroMissing {
 			data = make([]byte, c.bytes())
 			err = v.salvage(data, c.name, slicePieces(c.pieces, c.span))
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
-		local, err := v.o.Local.OpenReadWrite(v.path(c.name), false)
+		local, err := v.options.Local.OpenReadWrite(v.path(c.name), false)
 		if err != nil {
 			return err
 		}

@@ -20,7 +20,7 @@ func (f *file) noteRead(s span) {
 // VerifyUnread reads the bytes that the user of Inspect has not read, so that a check covers all files without
 // downloading them twice. It calls damaged once for each file and corrupt object that it finds.
 func (d directory) VerifyUnread(damaged func(file string, err error)) error {
-	v := d.v
+	v := d.volume
 	chunks := v.missingChunks()
 	found := make([]*objectError, len(chunks))
 	err := fanout.UntilError(len(chunks), requestsMax, func(i int) error {
@@ -51,8 +51,8 @@ type chunk struct {
 func (v *Volume) missingChunks() (chunks []chunk) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(v.mu.t.names)) {
-		f := v.mu.t.names[name]
+	for _, name := range slices.Sorted(maps.Keys(v.mu.table.names)) {
+		f := v.mu.table.names[name]
 		f.mu.Lock()
 		for _, gap := range f.local.gaps(span{f.verified, f.size}) {
 			for at := gap.from; at < gap.to; at += fetchMax {
