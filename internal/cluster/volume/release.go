@@ -22,6 +22,8 @@ const (
 	releaseMax = time.Minute
 	// releaseMin is how long it waits even after Options.StopBy.
 	releaseMin = 5 * time.Second
+	// releasePoll is how often it checks Options.StopBy and the caller's patience after that.
+	releasePoll = time.Second
 )
 
 var (
@@ -48,7 +50,8 @@ func (v *Volume) StopReads() (resume func()) {
 	return func() {
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		if !timer.Stop() && !v.mu.released {
+		stopped := !timer.Stop()
+		if stopped && !v.mu.released { // After Release, reads never resume.
 			v.mu.reads, v.mu.stopReads = context.WithCancelCause(v.ctx)
 		}
 	}
@@ -63,11 +66,19 @@ func (v *Volume) Abandon(cause error) { v.fail(fmt.Errorf("%w: %w", errStuck, ca
 func (v *Volume) Limit(action string, limit time.Duration) (done func()) {
 	ctx, cancel := context.WithCancel(v.ctx)
 	go func() {
-		if timing.Sleep(ctx, limit) && v.sync() == nil && ctx.Err() == nil {
-			v.Abandon(fmt.Errorf("%s took more than %s", action, limit.Round(time.Second)))
+		if !timing.Sleep(ctx, limit) {
+			return
+		}
+		err := v.sync()
+		if err == nil && ctx.Err() == nil { // The caller may have finished during the sync.
+			v.Abandon(tookTooLong(action, limit))
 		}
 	}()
 	return cancel
+}
+
+func tookTooLong(action string, limit time.Duration) error {
+	return fmt.Errorf("%s took more than %s", action, limit.Round(time.Second))
 }
 
 // Release starts the limits of a handover, and returns immediately. The caller lets its requests finish for the given
@@ -79,30 +90,58 @@ func (v *Volume) Release(requests time.Duration) {
 }
 
 // ReleaseWhile is like Release, but keeps changes that cannot be committed for as long as patient returns true. A
-// broker that keeps running gains nothing by discarding them, and another broker can still fence it.
+// broker that keeps running gains nothing by discarding them, and another broker can still fence it. patient must not
+// block.
 func (v *Volume) ReleaseWhile(requests time.Duration, patient func() bool) {
 	v.mu.Lock()
-	before := v.mu.released
+	repeated := v.mu.released
 	v.mu.released = true
 	v.mu.Unlock()
-	if before {
+	if repeated {
 		return
 	}
 	v.StopReads()
-	go func() {
-		if !timing.Sleep(v.ctx, requests) {
-			return
-		}
-		defer v.Limit("closing the data directory", CloseMax)()
-		for started, wait := time.Now(), releaseMin; timing.Sleep(v.ctx, wait); wait = time.Second {
-			if waited := time.Since(started); v.mustStop() || (waited >= releaseMax && !patient()) {
-				v.Abandon(fmt.Errorf("the last changes were not committed within %s", waited.Round(time.Second)))
-				return
-			}
-		}
-	}()
+	go v.watchRelease(requests, patient)
 }
 
+// watchRelease abandons the volume when a limit of Release has passed. It ends with that, or when the volume is closed
+// or fails.
+func (v *Volume) watchRelease(requests time.Duration, patient func() bool) {
+	if !timing.Sleep(v.ctx, requests) {
+		return
+	}
+	started := time.Now()
+	closeLimit := time.After(CloseMax)
+	poll := time.After(releaseMin)
+	synced := make(chan error, 1)
+	var cause error
+	for cause == nil {
+		select {
+		case <-closeLimit:
+			// The pending changes may have been acknowledged, so commit them first. That blocks while the store fails,
+			// and the other limits must still apply then. The sync ends with the volume at the latest.
+			go func() { synced <- v.sync() }()
+		case err := <-synced:
+			if err != nil { // The volume has failed already.
+				return
+			}
+			cause = tookTooLong("closing the data directory", CloseMax)
+		case <-poll:
+			waited := time.Since(started)
+			if v.mustStop() || (waited >= releaseMax && !patient()) {
+				cause = fmt.Errorf("the last changes were not committed within %s", waited.Round(time.Second))
+			}
+			poll = time.After(releasePoll)
+		case <-v.ctx.Done():
+			return
+		}
+	}
+	if v.ctx.Err() == nil { // select may have preferred a limit to a Close that came in time.
+		v.Abandon(cause)
+	}
+}
+
+// mustStop reports whether Options.StopBy has passed.
 func (v *Volume) mustStop() bool {
 	if v.options.StopBy == nil {
 		return false

@@ -116,6 +116,43 @@ func TestPatientReleaseKeepsPendingChanges(t *testing.T) {
 	})
 }
 
+func TestReleaseAbandonsAtItsLimits(t *testing.T) {
+	const requests = 7 * time.Second
+	for name, c := range map[string]struct {
+		outage time.Duration // how long the store accepts no commit
+		stopBy time.Duration // 0 for none
+		from   time.Duration // the volume is abandoned between from and to
+		to     time.Duration
+		cause  string
+	}{
+		"committed":      {0, 0, requests + CloseMax, requests + CloseMax + time.Second, "took more than 15s"},
+		"committed late": {30 * time.Second, 0, 30 * time.Second, releaseMax, "took more than 15s"},
+		"not committed":  {time.Hour, 0, requests + releaseMax, requests + releaseMax, "within 1m0s"},
+		"stop has begun": {time.Hour, time.Second, requests + releaseMin, requests + releaseMin, "within 5s"},
+		"stop later":     {time.Hour, 27 * time.Second, 27 * time.Second, 27 * time.Second, "within 20s"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withColdFile(t, func(t *testing.T, s *failingStore, v *Volume, _ func(context.Context) error) {
+				started := time.Now()
+				if c.stopBy > 0 {
+					v.options.StopBy = func() time.Time { return started.Add(c.stopBy) }
+				}
+				if c.outage > 0 {
+					s.creates.Store(new(""))
+					defer time.AfterFunc(c.outage, func() { s.creates.Store(nil) }).Stop()
+				}
+				must(t, writeAt(v.Background(), dir+"/late", []byte("x"), 0))
+				v.Release(requests)
+				<-v.Lost()
+				took := time.Since(started)
+				if took < c.from || took > c.to || !strings.HasSuffix(v.Err().Error(), c.cause) {
+					t.Errorf("after %v: %v", took, v.Err())
+				}
+			})
+		})
+	}
+}
+
 func TestOwnerThatCannotCreateNoticesFence(t *testing.T) {
 	withColdFile(t, func(t *testing.T, s *failingStore, v *Volume, _ func(context.Context) error) {
 		s.creates.Store(new(""))
