@@ -25,7 +25,9 @@ const (
 	// While rows follow each other within busyWithin, scratch files grow by scratchRate bytes a second, plus
 	// scratchFactor bytes for each byte of the rows, so that compaction keeps up with the writers. At full speed it
 	// would take the processors from the commits.
-	busyWithin, scratchRate, scratchFactor = 100 * time.Millisecond, 8 << 20, 4
+	busyWithin    = 100 * time.Millisecond
+	scratchRate   = 8 << 20
+	scratchFactor = 4
 	// scratchBytesMax is the amount of changes without a bundle at which writes to scratch files wait.
 	scratchBytesMax = 2*bundleBytes + 2<<20
 )
@@ -62,12 +64,14 @@ func (v *Volume) isScratch(name string) bool {
 // planRowLocked notes a change that was just buffered, starting at the given byte. f is the file that it writes to or
 // renames, or nil.
 func (v *Volume) planRowLocked(t *tail, c *change, f *file, from int64) {
+	if f == nil {
+		return
+	}
 	switch {
-	case f == nil:
 	case c.kind == kindWrite && v.isScratch(f.name):
 		t.plan.omitted = append(t.plan.omitted, span{from, v.mu.changes.bytes})
 		t.scratch[f.id] = v.mu.count
-	case t.scratch[f.id] > 0:
+	case t.scratch[f.id] > 0: // The change builds on writes that no row has, so it must reach the bundle with them.
 		t.plan.direct = true
 	}
 }
@@ -87,7 +91,7 @@ func (v *Volume) pace(f *file, lazy bool, n int) {
 		if !scratchWaits && !lazyWaits {
 			break
 		}
-		v.mu.wanted = v.mu.count
+		v.mu.wanted = v.mu.count // Request a commit, or this wait could last for lazyWait.
 		v.waitLocked()
 	}
 	if lazy {
@@ -100,7 +104,7 @@ func (v *Volume) pace(f *file, lazy bool, n int) {
 	if t.scratchDebt > 0 {
 		wait := time.Duration(t.scratchDebt) * time.Second / scratchRate
 		t.scratchDebt = 0
-		v.mu.Unlock()
+		v.mu.Unlock() // Only this writer must wait.
 		timing.Sleep(v.ctx, wait)
 		v.mu.Lock()
 	}
@@ -123,6 +127,7 @@ func (v *Volume) chooseRow(t *tail, b *changeSet) (row []byte, ok bool) {
 	ok = !b.plan.direct && (size <= bulkRowBytesMax || !t.inBulk())
 	if ok && size > 0 {
 		t.busy = time.Now()
+		// Rows pay ahead for scratch writes, but for at most one bundle, so that no long burst can follow.
 		t.scratchDebt = max(t.scratchDebt-scratchFactor*size, -bundleBytes)
 	}
 	v.mu.Unlock()
@@ -135,8 +140,11 @@ func (v *Volume) chooseRow(t *tail, b *changeSet) (row []byte, ok bool) {
 // scratchWaitsLocked reports whether more writes to scratch files would soon make the other writers wait, for a bundle
 // or for a checkpoint.
 func (v *Volume) scratchWaitsLocked(t *tail) bool {
-	return t.bytes+v.mu.changes.bytes >= min(scratchBytesMax, v.tailLimit()/2) ||
-		(v.mu.checkpointing && v.options.CheckpointBytes > 0 && v.mu.logBytes >= v.checkpointBytes()*3/2)
+	if t.bytes+v.mu.changes.bytes >= min(scratchBytesMax, v.tailLimit()/2) {
+		return true
+	}
+	// All writers wait at twice the size; see fullLocked.
+	return v.mu.checkpointing && v.options.CheckpointBytes > 0 && v.mu.logBytes >= v.checkpointBytes()*3/2
 }
 
 // packConcurrency returns how many packs a checkpoint uploads at a time. While commits are rows, the writes are slow

@@ -66,7 +66,7 @@ func (p piece) decode(buf []byte) (content []byte, err error) {
 	}
 	content = buf
 	if p.Block > 0 {
-		content = buf[:0]
+		content = buf[:0] // in place: without the checksums, the content never overtakes the block that is being read
 		summer := newBlockSummer(p.Object)
 		step := int64(p.Block) + crc32.Size
 		for at := int64(0); at < s.bytes() && min(at+step, s.bytes()) <= int64(len(buf)); at += step {

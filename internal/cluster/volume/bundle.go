@@ -39,10 +39,14 @@ func (v *Volume) tailLimit() int64 { return min(tailBytesMax, v.waitingLimit()) 
 func (v *Volume) awaitTailRoom(t *tail) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for v.mu.err == nil && len(t.queue) > 0 && (t.bytes >= v.tailLimit() || time.Since(t.queue[0].at) >= tailAgeMax) {
+	for v.mu.err == nil && v.tailIsFullLocked(t) {
 		v.waitLocked()
 	}
 	return v.mu.err
+}
+
+func (v *Volume) tailIsFullLocked(t *tail) bool {
+	return len(t.queue) > 0 && (t.bytes >= v.tailLimit() || time.Since(t.queue[0].at) >= tailAgeMax)
 }
 
 // hurryLocked requests a bundle for the commits that are queued.
@@ -85,18 +89,22 @@ func (v *Volume) bundleLoop(t *tail) {
 			v.fail(fs.ErrClosed) // The commit loop may be waiting for a bundle.
 			return
 		}
+		commits := v.nextBundle(t, due)
+		if len(commits) == 0 && !due {
+			continue
+		}
+		timer.Reset(BundleInterval) // before the upload, so that the interval is between the starts of two bundles
 		var err error
-		if commits := v.nextBundle(t, due); len(commits) > 0 {
-			timer.Reset(BundleInterval)
-			if err = v.bundle(t, commits); err == nil && commits[len(commits)-1].closes != nil {
-				return
-			}
-		} else if due {
-			timer.Reset(BundleInterval)
+		if len(commits) > 0 {
+			err = v.bundle(t, commits)
+		} else {
 			err = v.checkIdle(t)
 		}
 		if err != nil {
 			v.fail(err)
+			return
+		}
+		if len(commits) > 0 && commits[len(commits)-1].closes != nil { // The commit loop owns the log again.
 			return
 		}
 	}
@@ -152,7 +160,7 @@ func joinCommits(commits []queued) (b changeSet) {
 		b.changes.bytes += q.changes.bytes
 	}
 	b.whole = b.changes.bytes <= bundleObjectMax && !commits[len(commits)-1].plan.direct
-	if !b.whole {
+	if !b.whole { // Each part becomes an object, so pack the small commits together.
 		b.changes = changeBuffer{}
 		for _, q := range commits {
 			b.changes.join(q.changes)
@@ -174,13 +182,13 @@ func (v *Volume) bundle(t *tail, commits []queued) error {
 	defer v.mu.Unlock()
 	t.queue = slices.Delete(t.queue, 0, len(commits))
 	t.bytes -= b.changes.bytes
-	t.bundled = b.row
+	t.bundled = b.row // only after the upload, because trimLoop deletes the rows before this one
 	t.uploading = 0
 	t.forgetScratchLocked(b.count)
 	v.mu.positions++
 	v.broadcastLocked()
-	v.signal() // Another checkpoint may be due.
-	notify(t.wake)
+	v.signal()     // Another checkpoint may be due.
+	notify(t.wake) // An urgent commit may remain in the queue.
 	notify(t.trim)
 	return nil
 }
@@ -198,8 +206,11 @@ func (v *Volume) trimLoop(t *tail) {
 		v.mu.Lock()
 		bundled := t.bundled
 		v.mu.Unlock()
+		if bundled.Number == trimmed {
+			continue
+		}
 		// The database logs a failure, and so does the next sweep.
-		if bundled.Number != trimmed && v.trim() == nil {
+		if err := v.trim(); err == nil {
 			trimmed = bundled.Number
 		}
 	}

@@ -90,12 +90,13 @@ func (v *Volume) evict() {
 		return
 	}
 	all = slices.DeleteFunc(all, func(c cached) bool { return c.saved == 0 || c.saved*evictGain < c.unsaved })
+	// All files with at least wholeBytes share the first rank, so the time of their last use orders them.
 	rank := func(c cached) int64 { return -min(c.saved, max(v.options.wholeBytes, 0)) }
 	slices.SortFunc(all, func(a, b cached) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.used, b.used))
 	})
 	for _, c := range all {
-		if saved <= limit-limit/10 {
+		if saved <= limit-limit/10 { // Leave a margin, or the next fetches would start another eviction.
 			return
 		}
 		if err := v.failIfDamaged(c.file, v.evictFile(c.file)); err != nil {
@@ -143,6 +144,7 @@ func (f *file) evictLocked(local disk.File) error {
 		rest = rest[n:]
 		kept.bytes += int64(len(data))
 	}
+	// Truncate only now that the kept bytes are in memory. No checkpoint has them, so they could not be fetched again.
 	f.local = kept
 	f.drops++
 	if err := local.Truncate(0); err != nil {

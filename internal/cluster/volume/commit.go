@@ -15,6 +15,8 @@ const (
 	commitBytes = 8 << 20
 	// lazyWait is how long changes stay buffered if no sync requests a commit.
 	lazyWait = 10 * time.Second
+	// idleWait is how long the commit loop sleeps without any work, unless it is woken.
+	idleWait = time.Hour
 	// syncGrace is how long the commit loop pauses after a commit before it starts another that no sync has requested.
 	// A caller whose sync has just returned is likely to sync again. Without the pause, that sync would just miss the
 	// next commit, and would wait for both that commit and the one after it.
@@ -55,6 +57,7 @@ func (v *Volume) fullLocked() bool {
 
 // recordLocked applies a change to the in-memory file table, and buffers it for the next commit to the object store.
 func (v *Volume) recordLocked(c *change) {
+	// Find the file first, because a rename takes its old name out of the table.
 	f := v.mu.table.files[c.id]
 	if c.kind == kindRename {
 		f = v.mu.table.names[c.name]
@@ -72,6 +75,7 @@ func (v *Volume) recordLocked(c *change) {
 	if before == 0 {
 		v.mu.since = time.Now()
 	}
+	// Wake the commit loop only if its deadline moves: the first change starts lazyWait, and commitBytes ends it.
 	if before == 0 || (before < commitBytes && v.mu.changes.bytes >= commitBytes) {
 		v.signal()
 	}
@@ -86,24 +90,26 @@ func notify(c chan<- struct{}) {
 	}
 }
 
-// run is the commit loop. It makes one commit at a time; changes that arrive during a commit share the next one.
+// run is the commit loop. It makes one commit at a time; changes that arrive during a commit share the next one. It
+// ends when a request fails for good, or when v.ctx is cancelled.
 func (v *Volume) run() {
 	defer close(v.ended)
-	for began := (time.Time{}); ; {
+	var began time.Time // the start of the last commit
+	for {
 		if v.shrunk.Swap(false) {
 			v.running.Go(v.evict)
 		}
-		if !v.steer() {
+		owned := v.steer()
+		if !owned {
 			return
 		}
-		wait, asked := v.untilCommit(time.Now())
-		owned := true
+		wait, confirming := v.untilCommit(time.Now())
 		wait = max(wait, v.Interval()-time.Since(began))
 		switch {
 		case wait <= 0:
 			began = time.Now()
 			owned = v.commit()
-		case asked:
+		case confirming: // This runs in the loop, because no commit may have an unknown outcome during it (rule 5).
 			owned = v.confirmPending()
 		default:
 			select {
@@ -121,25 +127,44 @@ func (v *Volume) run() {
 
 // untilCommit returns the time until the next commit, ignoring Options.Interval, and whether a ConfirmOwnership call is
 // waiting.
-func (v *Volume) untilCommit(now time.Time) (wait time.Duration, asked bool) {
+func (v *Volume) untilCommit(now time.Time) (wait time.Duration, confirming bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	switch t := v.tail.Load(); {
-	case t != nil && t.ctx.Err() != nil, t == nil && v.headIsStaleLocked():
-	case v.mu.wanted > v.mu.done:
+	return max(v.untilDueLocked(now), v.mu.paused.Sub(now), v.mu.rested.Sub(now), 0), len(v.mu.confirmations) > 0
+}
+
+// untilDueLocked returns the time until a commit is due, ignoring all pauses. It is negative if one is overdue.
+func (v *Volume) untilDueLocked(now time.Time) time.Duration {
+	t := v.tail.Load()
+	if t != nil && t.ctx.Err() != nil { // The next commit closes the tail.
+		return 0
+	}
+	if t == nil && v.headIsStaleLocked() { // With a tail, bundleLoop writes the header.
+		return 0
+	}
+	if v.mu.wanted > v.mu.done {
 		// A confirmation would make its own request during the wait, whereas the commit includes it.
 		if v.mu.gather.waits() && len(v.mu.confirmations) == 0 {
-			wait = v.mu.gather.deadline.Sub(now)
+			return v.mu.gather.deadline.Sub(now)
 		}
-	case v.mu.ready != nil, v.mu.changes.bytes >= min(commitBytes, v.waitingLimit()),
-		!v.mu.checkpointing && (v.needsCheckpointLocked() || v.fullLocked()):
-		wait = v.mu.committed.Add(syncGrace).Sub(now)
-	case v.mu.changes.bytes > 0:
-		wait = v.mu.since.Add(lazyWait).Sub(now)
-	default:
-		wait = time.Hour
+		return 0
 	}
-	return max(wait, v.mu.paused.Sub(now), v.mu.rested.Sub(now), 0), len(v.mu.confirmations) > 0
+	if v.needsCommitLocked() {
+		return v.mu.committed.Add(syncGrace).Sub(now)
+	}
+	if v.mu.changes.bytes > 0 {
+		return v.mu.since.Add(lazyWait).Sub(now)
+	}
+	return idleWait
+}
+
+// needsCommitLocked reports whether a commit is needed without a sync: to adopt a checkpoint, to empty a large buffer,
+// or to start a checkpoint.
+func (v *Volume) needsCommitLocked() bool {
+	if v.mu.ready != nil || v.mu.changes.bytes >= min(commitBytes, v.waitingLimit()) {
+		return true
+	}
+	return !v.mu.checkpointing && (v.needsCheckpointLocked() || v.fullLocked())
 }
 
 // Interval returns the shortest time between the starts of two commits.
@@ -166,12 +191,13 @@ func (v *Volume) confirmPending() (owned bool) {
 	confirmations := v.mu.confirmations
 	v.mu.confirmations = nil
 	v.mu.Unlock()
-	return v.settle(confirmations, v.awaitStore(0, func() error {
+	err := v.awaitStore(0, func() error {
 		if t := v.tail.Load(); t != nil {
 			return v.confirmTail(t)
 		}
 		return v.log.confirmOwnership(v.ctx)
-	}))
+	})
+	return v.settle(confirmations, err)
 }
 
 // settle sends err to the given ConfirmOwnership calls. A non-nil err also fails the volume.
@@ -180,8 +206,8 @@ func (v *Volume) settle(confirmations []chan error, err error) (owned bool) {
 		v.fail(err)
 		err = v.Err() // If an earlier failure has cancelled the request, report that one.
 	}
-	for _, p := range confirmations {
-		p <- err
+	for _, result := range confirmations {
+		result <- err
 	}
 	return err == nil
 }
@@ -203,6 +229,7 @@ type changeSet struct {
 func (v *Volume) commit() (owned bool) {
 	v.mu.Lock()
 	b := changeSet{changes: v.mu.changes, count: v.mu.count, ready: v.mu.ready}
+	// Take the confirmations now. The commit proves nothing for a call that starts after its first attempt (rule 5).
 	confirmations := v.mu.confirmations
 	v.mu.changes = changeBuffer{previous: b.changes.bytes}
 	v.mu.confirmations = nil
@@ -218,11 +245,14 @@ func (v *Volume) commit() (owned bool) {
 	} else {
 		v.mu.positions++
 	}
+	// Cut under the same lock that took the changes, so that the snapshot is exactly the state after this commit.
 	b.cut = v.cutLocked()
 	v.broadcastLocked() // The buffer is empty again, so blocked writers can fill it during this commit.
 	v.mu.Unlock()
 	started := time.Now()
-	if !v.settle(confirmations, v.awaitStore(b.changes.bytes, func() error { return write(b) })) {
+	err := v.awaitStore(b.changes.bytes, func() error { return write(b) })
+	owned = v.settle(confirmations, err)
+	if !owned {
 		return false
 	}
 	v.mu.Lock()
@@ -231,7 +261,7 @@ func (v *Volume) commit() (owned bool) {
 	v.mu.committed = time.Now()
 	v.mu.gather.endCommit(b.changes.bytes, syncs, started, v.mu.committed)
 	v.meter.committed.Add(b.changes.bytes)
-	if v.mu.preparing && b.ready == nil {
+	if v.mu.preparing && b.ready == nil { // Leave the link to the checkpoint for as long as the commit has used it.
 		v.mu.rested = time.Now().Add(min(time.Since(started), prepareRestMax))
 	}
 	v.broadcastLocked()
@@ -259,11 +289,14 @@ func (v *Volume) appendToLog(b changeSet) error {
 	if b.closes != nil {
 		v.mu.void = append(slices.Clip(v.mu.void), h.Void[len(h.Void)-1])
 	}
+	// A checkpoint takes effect only now that a log object refers to it (rule 3). Until then, the local copy had to
+	// keep its bytes, and the sweep the objects that it replaces.
 	if b.ready != nil {
 		v.adoptLocked(b.ready)
 		v.running.Go(v.evict)
 		notify(v.adopted)
 	}
+	// A checkpoint starts only now, because it must name the position that it covers.
 	if b.cut != nil {
 		b.cut.Covered = n
 		b.cut.Fences = slices.Clone(v.log.fences)

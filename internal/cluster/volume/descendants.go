@@ -37,9 +37,6 @@ type descendant struct {
 
 // spare adds the objects that the given volumes and their descendants need to s.spared (rule 12), and reports whether
 // they need none.
-//
-// The children of each volume must be read after its horizon. A split that the walk misses is then later than a horizon
-// whose objects are kept, so the new volume needs no other old object.
 func (s *sweeper) spare(children []uint32) (independent bool, err error) {
 	independent = true
 	for _, number := range children {
@@ -51,6 +48,8 @@ func (s *sweeper) spare(children []uint32) (independent bool, err error) {
 		if d.independent {
 			continue
 		}
+		// Read the children after the horizon. A split that the walk misses is then later than a horizon whose objects
+		// are kept, so the new volume needs no other old object.
 		if err = s.readHorizon(number, d); err == nil {
 			err = s.readChildren(number, d)
 		}
@@ -84,12 +83,14 @@ func (s *sweeper) spare(children []uint32) (independent bool, err error) {
 
 // horizonPosition returns the newest position in a descendant's log that is at least Options.Keep old, or 1.
 func (s *sweeper) horizonPosition(number uint32, d *descendant) (uint64, error) {
-	v, prefix := s.volume, prefixOf(number)
+	v := s.volume
+	prefix := prefixOf(number)
 	last, err := lastPosition(v.ctx, v.options.Store, number)
 	if err != nil {
 		return 0, err
 	}
 	old := max(d.marks.oldPosition(last, v.options.Keep), 1)
+	// The store's times may show a newer position to be old enough. A listing of the log starts with the newest.
 	for after := logNameOf(number, last+1); old < last; {
 		page, err := list(v.ctx, v.options.Store, prefix+logPrefix, after, readPositions)
 		if err != nil || len(page) == 0 {

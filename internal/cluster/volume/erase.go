@@ -16,15 +16,9 @@ import (
 )
 
 // A volume cannot tell which unused bytes of an object were records, so it erases all of them, in rounds. A round
-//
-//  1. asks the data directory for the time before which deleted records have left its files,
-//  2. takes a checkpoint, and finds the data objects that this checkpoint needs but does not wholly use,
-//  3. writes checkpoints that copy the live bytes out of those objects, until one needs none of them, and
-//  4. writes a checkpoint with the time of step 1 in base.Erased.
-//
-// Every other object that the last checkpoint needs was wholly in use after step 1, or was written after it, and so
-// holds none of those records. The same is true of all later checkpoints, which therefore repeat the time. The records
-// have left the store once such a checkpoint is the horizon of a sweep; see retention.erasedBefore.
+// (eraseRound) copies the live bytes out of all objects that are only partly used, and then writes a checkpoint with
+// a time in base.Erased. The records that were deleted before that time have left the store once such a checkpoint is
+// the horizon of a sweep; see retention.erasedBefore.
 //
 // Harmless garbage, such as that of merges, causes copies too, and after a split each volume copies its part of the
 // shared objects once. Recording when each range became garbage would not replace the rounds, because earlier versions
@@ -166,11 +160,13 @@ func (v *Volume) filesErased() int64 {
 
 // eraseRound runs one round. A crash loses only its result: the next owner finds fewer objects to copy from.
 func (v *Volume) eraseRound() (err error) {
+	// Read the time first. The records that were deleted before it have left the files, so no later upload has them.
 	before := v.filesErased()
 	v.mu.Lock()
 	b := v.mu.base
 	changed := v.mu.checkpointing || v.mu.logBytes+v.mu.changes.bytes > 0
 	v.mu.Unlock()
+	// Only a checkpoint that includes all changes up to that time shows the bytes of those records as unused.
 	if b == nil || changed {
 		if b, err = v.runStep(&eraseStep{}); err != nil {
 			return err
@@ -183,6 +179,8 @@ func (v *Volume) eraseRound() (err error) {
 	if err != nil {
 		return err
 	}
+	// Each object that is still needed was wholly in use after the time was read, or was written later, and so holds
+	// none of those records. The same is true for all later checkpoints, which therefore repeat the time.
 	v.mu.Lock()
 	v.mu.erasure.round = max(v.mu.erasure.round, before)
 	stored := v.mu.base.Erased == v.mu.erasure.round
@@ -241,7 +239,7 @@ func (v *Volume) vacate(objects []string) error {
 		known := len(bad)
 		objects = slices.DeleteFunc(objects, func(name string) bool { return uses[name] == nil })
 		maps.Copy(bad, s.bad)
-		if len(objects) < left || len(bad) > known {
+		if len(objects) < left || len(bad) > known { // Finding a bad object is progress too: the next step skips it.
 			idle = 0
 		} else {
 			idle++

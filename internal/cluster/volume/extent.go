@@ -104,7 +104,8 @@ func (x *extents) put(from int64, data []byte) {
 	}
 	var buf [4]extent
 	added := buf[:0]
-	for at, rest := from, data; len(rest) > 0; {
+	at := from
+	for rest := data; len(rest) > 0; {
 		n := min(int64(len(rest)), blockBytes-at%blockBytes)
 		added = append(added, newExtent(at, rest[:n]))
 		at += n
@@ -113,7 +114,7 @@ func (x *extents) put(from int64, data []byte) {
 	i := x.drop(span{from, from + int64(len(data))})
 	x.list = slices.Insert(x.list, i, added...)
 	x.bytes += int64(len(data))
-	x.join(i + len(added))
+	x.join(i + len(added)) // the end first, because a join shifts all later indexes
 	x.join(i)
 }
 
@@ -169,13 +170,14 @@ func readRun(local io.ReaderAt, run []extent, p []byte, off int64) (n int, err e
 		for run[0].from == at && whole < len(run) && run[whole].to() <= off+int64(len(p)) {
 			whole++
 		}
-		if whole > 0 {
+		if whole > 0 { // These extents fit into p, so they need no copy.
 			end := int(run[whole-1].to() - off)
 			err = readWhole(local, run[:whole], p[n:end])
 			n = end
 			run = run[whole:]
 			continue
 		}
+		// Only a part of this extent is wanted, but its checksum covers all of it.
 		buf := blockBuffers.Get().(*[blockBytes]byte)
 		err = readWhole(local, run[:1], buf[:run[0].bytes])
 		n += copy(p[n:], buf[at-run[0].from:run[0].bytes])
@@ -191,11 +193,10 @@ func readRun(local io.ReaderAt, run []extent, p []byte, off int64) (n int, err e
 // readWhole reads contiguous extents into p and verifies their checksums. len(p) must equal their total length.
 func readWhole(local io.ReaderAt, run []extent, p []byte) error {
 	from := run[0].from
-	switch n, err := local.ReadAt(p, from); {
-	case n == len(p):
-	case errors.Is(err, fs.ErrClosed):
-		return err
-	default:
+	if n, err := local.ReadAt(p, from); n != len(p) {
+		if errors.Is(err, fs.ErrClosed) { // A closed handle is no sign of damage.
+			return err
+		}
 		// Do not wrap err. If it is io.EOF, callers would mistake a truncated cache file for the real end of the data.
 		return fmt.Errorf("%w: failed to read byte %d: %s", errLocalCopy, from+int64(n), fmt.Sprint(err))
 	}

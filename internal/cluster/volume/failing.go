@@ -82,8 +82,10 @@ func (l *limited) try(ctx context.Context, name string, bytes int64, request fun
 		defer cancel()
 	}
 	err := request(attempt)
+	if isOutcome(err) || ctx.Err() != nil || errors.Is(err, objects.ErrGaveUp) { // No retry follows.
+		return err
+	}
 	switch {
-	case isOutcome(err), ctx.Err() != nil, errors.Is(err, objects.ErrGaveUp):
 	case l.last: // This attempt started after the test, so it is not just the end of an outage.
 		l.failure = &failingError{name, err.Error(), time.Now()}
 		return objects.ErrGaveUp

@@ -20,7 +20,10 @@ const (
 	// from each of thousands of files. Each later fetch is extended to fetchGrowth times the length of the previous
 	// one, up to fetchMax for sequential reads and smallFetchBytes for others. Consumers do not depend on this;
 	// see prefetch.go.
-	fetchMin, smallFetchBytes, fetchMax, fetchGrowth = 4 << 10, 256 << 10, 4 << 20, 4
+	fetchMin        = 4 << 10
+	smallFetchBytes = 256 << 10
+	fetchMax        = 4 << 20
+	fetchGrowth     = 4
 	// fetchesMax limits concurrent fetches larger than smallFetchBytes, which compete with commits for bandwidth.
 	// smallFetchesMax limits smaller fetches, which are dominated by latency.
 	fetchesMax, smallFetchesMax = 8, 192
@@ -49,8 +52,9 @@ func (v *Volume) read(
 ) (n int, err error) {
 	for n < len(p) && err == nil {
 		at := off + int64(n)
-		more := 0
-		if more, err = f.readLocal(local, p[n:], at); more == 0 && err == nil {
+		var more int
+		more, err = f.readLocal(local, p[n:], at)
+		if more == 0 && err == nil {
 			more, err = v.fetch(ctx, f, local, p[n:], at, cache)
 		}
 		n += more
@@ -58,6 +62,7 @@ func (v *Volume) read(
 	if v.inspected {
 		f.noteRead(span{off, off + int64(n)})
 	}
+	// The reader evicts by itself, so that it cannot outrun the eviction and fill the local disk.
 	if v.fetched.Load() >= v.options.Budget.share(evictBytes) {
 		v.fetched.Store(0)
 		v.evict()
@@ -97,7 +102,7 @@ func (v *Volume) fetch(ctx context.Context, f *file, local disk.File, p []byte, 
 	pieces := f.pieces
 	drops := f.drops
 	f.mu.Unlock()
-	if len(gaps) == 0 || gaps[0].from != off {
+	if len(gaps) == 0 || gaps[0].from != off { // The byte has become local, is in a download, or was truncated.
 		return 0, nil
 	}
 	tries := 0
@@ -167,7 +172,7 @@ func (v *Volume) assembleUntil(ctx context.Context, pieces []piece, s span, trie
 	errs := make([]error, len(wanted))
 	_ = fanout.UntilError(len(wanted), requestsMax, func(i int) error {
 		parts[i], errs[i] = v.getPiece(ctx, wanted[i], tries)
-		return nil
+		return nil // A failure must not stop the requests for earlier pieces, whose bytes are still returned.
 	})
 	var data []byte
 	for i, part := range parts {
@@ -227,7 +232,8 @@ func (v *Volume) getRange(ctx context.Context, object string, s span, tries int)
 	l := &limited{Store: v.options.Store}
 	started := time.Now()
 	if before != nil { // Test the store after the first failure, so that each retry of a client does not wait again.
-		l.started, l.failure = before.at, v.retest(ctx, object, s.from)
+		l.started = before.at
+		l.failure = v.retest(ctx, object, s.from)
 	}
 	if !v.inspected { // A command has its own limit, and must not take such an object for a lost one.
 		store = l

@@ -31,7 +31,7 @@ func (directory) Ordered() bool { return true }
 // local copy.
 type directory struct {
 	volume *Volume
-	lazy   bool
+	lazy   bool // syncs return immediately; see Volume.Background
 }
 
 // rel returns the slash-separated path of a file relative to the volume's root.
@@ -93,6 +93,7 @@ func (d directory) open(name string, create, readOnly bool) (_ disk.File, err er
 	defer func() { err = v.failIfDamaged(nil, err) }()
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	// A create is a change, so it must wait for a split (rule 11).
 	for create && v.mu.err == nil && v.mu.splitTo != 0 {
 		v.waitLocked()
 	}
@@ -132,9 +133,10 @@ func (d directory) changeName(op, name string, c *change, allowed func(t *table)
 		if err := allowed(v.mu.table); err != nil {
 			return pathError(op, name, err)
 		}
-		if c.name == c.to {
+		if c.name == c.to { // A rename to the same name changes nothing.
 			return nil
 		}
+		// Change the local copy first, so that an operation that fails is not recorded.
 		if err := do(); err != nil {
 			return localError(err)
 		}
@@ -149,15 +151,7 @@ func (d directory) changeName(op, name string, c *change, allowed func(t *table)
 func (d directory) holdOpen(name string) (release func()) {
 	var held []disk.File
 	if rel, err := d.rel("remove", name); err == nil {
-		d.volume.mu.Lock()
-		defer d.volume.mu.Unlock()
-		for _, name := range d.volume.mu.table.tree(rel) {
-			if f := d.volume.mu.table.names[name]; f != nil && f.hasLocalFile() && len(held) < heldFilesMax {
-				if local, err := d.volume.openLocalLocked(f, false); err == nil {
-					held = append(held, local)
-				}
-			}
-		}
+		held = d.volume.openTree(rel)
 	}
 	return func() {
 		for _, local := range held {
@@ -166,26 +160,46 @@ func (d directory) holdOpen(name string) (release func()) {
 	}
 }
 
+// openTree opens up to heldFilesMax local files at or below root for reading. It skips those that fail to open.
+func (v *Volume) openTree(root string) (held []disk.File) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, name := range v.mu.table.tree(root) {
+		f := v.mu.table.names[name]
+		if f == nil || !f.hasLocalFile() || len(held) == heldFilesMax {
+			continue
+		}
+		if local, err := v.openLocalLocked(f, false); err == nil {
+			held = append(held, local)
+		}
+	}
+	return held
+}
+
 func (d directory) Remove(name string) error {
 	defer d.holdOpen(name)()
 	c := &change{kind: kindRemove}
-	return d.changeName("remove", name, c, func(t *table) error {
-		switch {
-		case !t.has(c.name):
-			return fs.ErrNotExist
-		case len(t.dirs[c.name]) > 0:
-			return syscall.ENOTEMPTY
-		}
-		return nil
-		// The next callback uses RemoveAll, not Remove, because a failed MkdirAll may have left subdirectories on the
-		// local disk that the file table does not list.
-	}, func() error { return d.volume.options.Local.RemoveAll(name) })
+	allowed := func(t *table) error { return t.checkRemove(c.name) }
+	// Use RemoveAll, because a failed MkdirAll may have left local subdirectories that the file table does not list.
+	return d.changeName("remove", name, c, allowed, func() error { return d.volume.options.Local.RemoveAll(name) })
+}
+
+// checkRemove returns an error unless name is a file or an empty directory.
+func (t *table) checkRemove(name string) error {
+	switch {
+	case !t.has(name):
+		return fs.ErrNotExist
+	case len(t.dirs[name]) > 0:
+		return syscall.ENOTEMPTY
+	}
+	return nil
 }
 
 func (d directory) RemoveAll(name string) error {
 	defer d.holdOpen(name)()
 	c := &change{kind: kindTree}
-	return d.changeName("remove", name, c, func(t *table) error { return t.checkDirs(path.Dir(c.name)) }, func() error {
+	allowed := func(t *table) error { return t.checkDirs(path.Dir(c.name)) }
+	return d.changeName("remove", name, c, allowed, func() error {
 		err := d.volume.options.Local.RemoveAll(name)
 		if err != nil {
 			d.volume.recordMissingLocked(c.name)
@@ -209,20 +223,27 @@ func (d directory) Rename(oldName, newName string) (err error) {
 		return err
 	}
 	defer d.holdOpen(newName)()
-	return d.changeName("rename", oldName, c, func(t *table) error {
-		switch {
-		case !t.has(c.name) || !t.isDir(path.Dir(c.to)):
-			return fs.ErrNotExist
-		case c.name == c.to:
-		case strings.HasPrefix(c.to, c.name+"/"):
-			return fs.ErrInvalid
-		case t.isDir(c.to): // Like os.Rename, never replace a directory.
-			return fs.ErrExist
-		case t.isDir(c.name) && t.has(c.to):
-			return syscall.ENOTDIR
-		}
+	allowed := func(t *table) error { return t.checkRename(c.name, c.to) }
+	return d.changeName("rename", oldName, c, allowed, func() error { return d.volume.renameLocal(c.name, c.to) })
+}
+
+// checkRename returns an error unless from may be renamed to the given name.
+func (t *table) checkRename(from, to string) error {
+	if !t.has(from) || !t.isDir(path.Dir(to)) {
+		return fs.ErrNotExist
+	}
+	if from == to { // Nothing is replaced, so this is allowed for a directory too.
 		return nil
-	}, func() error { return d.volume.renameLocal(c.name, c.to) })
+	}
+	switch {
+	case strings.HasPrefix(to, from+"/"):
+		return fs.ErrInvalid
+	case t.isDir(to): // Like os.Rename, never replace a directory.
+		return fs.ErrExist
+	case t.isDir(from) && t.has(to):
+		return syscall.ENOTDIR
+	}
+	return nil
 }
 
 func (d directory) MkdirAll(dir string) error {
@@ -230,8 +251,8 @@ func (d directory) MkdirAll(dir string) error {
 		return nil
 	}
 	c := &change{kind: kindMkdir}
-	return d.changeName("mkdir", dir, c, func(t *table) error { return t.checkDirs(c.name) },
-		func() error { return d.volume.options.Local.MkdirAll(dir) })
+	allowed := func(t *table) error { return t.checkDirs(c.name) }
+	return d.changeName("mkdir", dir, c, allowed, func() error { return d.volume.options.Local.MkdirAll(dir) })
 }
 
 // checkDirs returns an error if dir or one of its parents is a file.
@@ -288,7 +309,8 @@ func (d directory) Stat(name string) (disk.Info, error) {
 		return disk.Info{}, err
 	}
 	d.volume.mu.Lock()
-	f, isDir := d.volume.mu.table.names[rel], d.volume.mu.table.isDir(rel)
+	f := d.volume.mu.table.names[rel]
+	isDir := d.volume.mu.table.isDir(rel)
 	d.volume.mu.Unlock()
 	switch {
 	case f != nil:

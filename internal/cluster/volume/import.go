@@ -123,9 +123,11 @@ func importVolume(ctx context.Context, o Options, fill func(*Volume) error) (err
 	to := v.FS()
 	mark := filepath.Join(o.Dir, unfinishedName)
 	names, err := to.List(o.Dir)
+	// Check again, because a broker may have written between checkEmpty and the takeover.
 	if o.Number == 0 && len(names) > 0 && !slices.Contains(names, unfinishedName) {
 		return ErrNotEmpty
 	}
+	// The marker comes before any other change and leaves after all, so that no broker serves a part of the data.
 	if err == nil {
 		err = disk.WriteFileSynced(to, mark, nil)
 	}

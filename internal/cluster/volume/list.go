@@ -39,7 +39,8 @@ func (p piece) text() piece {
 
 // decodeList parses a list, and reports whether it is valid.
 func decodeList(text []byte) (pieces []piece, ok bool) {
-	if json.Unmarshal(text, &pieces) != nil || slices.ContainsFunc(pieces, piece.isList) {
+	err := json.Unmarshal(text, &pieces)
+	if err != nil || slices.ContainsFunc(pieces, piece.isList) {
 		return nil, false
 	}
 	_, ok = measure(pieces)
@@ -161,9 +162,11 @@ func (w *listWriter) fold(pieces []piece) []piece {
 	for tail := pieces[end].Bytes; end > 1 && tail < inlineBytes; tail += pieces[end].Bytes {
 		end--
 	}
-	folded, lists := []piece{pieces[0]}, int64(0)
+	folded := []piece{pieces[0]}
+	lists := int64(0)
 	for at := 1; at < end; {
 		run := pieces[at:min(end, at+listPiecesMax)]
+		// Lists do not nest, so a run is either one existing list, or ends before the next.
 		if i := slices.IndexFunc(run, piece.isList); i >= 0 {
 			run = run[:max(i, 1)]
 		}
@@ -192,6 +195,7 @@ func (w *listWriter) add(pieces []piece) piece {
 	data := &w.data[len(w.data)-1]
 	p := piece{Object: w.names[len(w.names)-1], At: int64(len(*data)), Block: storedBlockBytes, List: int32(len(text))}
 	p.Bytes, _ = measure(pieces)
+	// encode works in place, and needs the room for the checksums before the text.
 	*data = append(append(*data, make([]byte, p.text().stored().bytes()-int64(len(text)))...), text...)
 	p.text().encode((*data)[p.At:])
 	w.volume.lists.Store(p.text(), slices.Clone(pieces))

@@ -71,7 +71,8 @@ func (v *Volume) load(ctx context.Context, rows []logdb.Row) (err error) {
 
 // restore fills the table from a checkpoint. It creates nothing on the local disk; see local.go.
 func (v *Volume) restore(b *base) {
-	t, now := v.mu.table, time.Now().UnixNano()
+	t := v.mu.table
+	now := time.Now().UnixNano() // A checkpoint stores no modification times.
 	t.files = make(map[uint64]*file, len(b.Files))
 	t.names = make(map[string]*file, len(b.Files))
 	for _, dir := range b.Dirs {
@@ -113,7 +114,7 @@ func (v *Volume) prefetch(ctx context.Context, b *base) error {
 	total := int64(0)
 	for _, s := range v.prefetchable(b) {
 		total += s.Size
-		if total > v.nearbyLimit()/2 {
+		if total > v.nearbyLimit()/2 { // The other half is for the gaps between the files.
 			break
 		}
 		for _, p := range s.Pieces {
@@ -122,11 +123,7 @@ func (v *Volume) prefetch(ctx context.Context, b *base) error {
 			}
 		}
 	}
-	total = 0
-	requests := slices.DeleteFunc(coalesce(small), func(r objectRange) bool {
-		total += r.bytes()
-		return total > v.nearbyLimit()
-	})
+	requests := firstRanges(coalesce(small), v.nearbyLimit())
 	return fanout.UntilError(len(requests), readsMax, func(i int) error {
 		r := requests[i]
 		data, err := v.getRange(ctx, r.object, r.span, optionalTries)
@@ -157,6 +154,17 @@ func (v *Volume) prefetchable(b *base) (files []*savedFile) {
 type objectRange struct {
 	object string
 	span
+}
+
+// firstRanges returns the longest prefix of ranges that has at most bytesMax.
+func firstRanges(ranges []objectRange, bytesMax int64) []objectRange {
+	for i, r := range ranges {
+		bytesMax -= r.bytes()
+		if bytesMax < 0 {
+			return ranges[:i]
+		}
+	}
+	return ranges
 }
 
 // coalesce sorts pieces by object and offset, and groups nearby ones into one request.

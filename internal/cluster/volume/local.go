@@ -146,5 +146,5 @@ func (d directory) Peek(name string, bytesMax int64) ([]byte, bool) {
 		}
 		data = append(data, v.nearby.read(p)...)
 	}
-	return data, int64(len(data)) == f.size
+	return data, int64(len(data)) == f.size // A piece that is not in memory has added nothing.
 }

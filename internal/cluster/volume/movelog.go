@@ -19,7 +19,8 @@ const moveTriesMax = 20
 // eachVolume calls do for the newest header of each volume that has a log, in ascending order. It includes the children
 // that do creates.
 func eachVolume(ctx context.Context, store objects.Store, do func(number uint32, h head) error) error {
-	for number, count := uint32(0), uint32(1); number < count; number++ {
+	count := uint32(1) // Only the headers show how many volumes there are.
+	for number := uint32(0); number < count; number++ {
 		last, h, err := newest(ctx, store, number)
 		switch {
 		case err != nil:
@@ -57,7 +58,8 @@ func limitTries(allow func(head) (head, error)) func(head) (head, error) {
 // anything.
 func MoveLog(ctx context.Context, store objects.Store, db logdb.Database) (moved int, err error) {
 	errMoved := errors.New("already moved")
-	for id := ""; ; {
+	id := ""
+	for { // Repeat until no volume is left, because a running broker may split one in the meantime.
 		var left []uint32
 		err := eachVolume(ctx, store, func(number uint32, h head) error {
 			if h.Format >= versions.LogSwitch.Level() {
@@ -113,17 +115,18 @@ func AcceptLoss(
 	o.setDefaults()
 	o.CheckpointBytes = -1 // There is no commit loop for which a change could wait.
 	first, err := Last(ctx, o.Store)
-	id := ""
-	o.Level = first.Level
-	switch {
-	case err != nil || o.Level >= versions.LogSwitch.Level():
-	case o.Database == nil:
-		err = ErrNoDatabase
-	default:
-		id, err = createLog(ctx, o.Database)
-	}
 	if err != nil {
 		return nil, err
+	}
+	o.Level = first.Level
+	id := ""
+	if o.Level < versions.LogSwitch.Level() { // At level 3 the tails are closed, which needs no new log id.
+		if o.Database == nil {
+			return nil, ErrNoDatabase
+		}
+		if id, err = createLog(ctx, o.Database); err != nil {
+			return nil, err
+		}
 	}
 	err = eachVolume(ctx, o.Store, func(number uint32, _ head) error {
 		o.Number = number
@@ -199,6 +202,7 @@ func (o *Options) acceptLoss(
 	if _, err := log.append(ctx, b); err != nil {
 		return loss, err
 	}
+	// Delete the rows only now that the store has their changes.
 	if err := eraseRows(ctx, o.Database, former, last); err != nil {
 		return loss, err
 	}

@@ -21,10 +21,12 @@ const (
 // although the controller is healthy.
 func (v *Volume) CheckOwnership(ctx context.Context) error {
 	t := v.tail.Load()
+	// The next owner of a closed tail adds no fence to the rows, so the database could not show it (tailswitch.go).
 	if t == nil || t.ctx.Err() != nil {
 		return v.checkLog(ctx)
 	}
-	if v.confirmByNextRow(ctx, t) {
+	confirmed := v.confirmByNextRow(ctx, t)
+	if confirmed {
 		return nil
 	}
 	err := v.checkTail(ctx, t)
@@ -35,7 +37,8 @@ func (v *Volume) CheckOwnership(ctx context.Context) error {
 	if t.ctx.Err() != nil {
 		return v.checkLog(ctx)
 	}
-	if v.endTail(t, err) {
+	ended := v.endTail(t, err)
+	if ended {
 		return v.checkLog(ctx)
 	}
 	return err
@@ -64,7 +67,7 @@ func (v *Volume) checkLog(ctx context.Context) error {
 	next := v.last.Load() + 1
 	return fanout.UntilError(2, 2, func(i int) error {
 		start, err := get(ctx, v.log.store, v.log.name(next+uint64(i)), 0, fenceBytesMax)
-		if errors.Is(err, fs.ErrNotExist) || len(start) == fenceBytesMax {
+		if errors.Is(err, fs.ErrNotExist) || len(start) == fenceBytesMax { // An object of that size is no fence.
 			return nil
 		}
 		if err != nil {

@@ -57,7 +57,9 @@ func measure(pieces []piece) (bytes int64, valid bool) {
 
 // slice returns the piece that holds the range s of p's content.
 func (p piece) slice(s span) piece {
-	switch block, skip := int64(p.Block), int64(p.Skip); {
+	block := int64(p.Block)
+	skip := int64(p.Skip)
+	switch {
 	case p.isList():
 		p.From += s.from
 	case block == 0:
@@ -84,7 +86,9 @@ func slicePieces(pieces []piece, s span) (cut []piece) {
 		if at >= s.to {
 			break
 		}
-		if from, to := max(s.from, at), min(s.to, at+p.Bytes); from < to {
+		from := max(s.from, at)
+		to := min(s.to, at+p.Bytes)
+		if from < to {
 			cut = append(cut, p.slice(span{from - at, to - at}))
 		}
 		at += p.Bytes

@@ -36,7 +36,7 @@ func (s *savedFile) planChanges() (bytes int64) {
 	plan := func(to int64) {
 		if to > at {
 			s.Pieces = append(s.Pieces, piece{Bytes: to - at})
-			bytes = bytes + to - at
+			bytes += to - at
 		}
 	}
 	// Changed bytes cannot be evicted before a checkpoint, so any range that is missing locally is unchanged.
@@ -113,6 +113,7 @@ func (v *Volume) planMerges(b *base, budget int64, mergeable func(piece) bool) {
 	var merges []merge
 	for i := range b.Files {
 		s := &b.Files[i]
+		// Only a file with new bytes at its end is a candidate.
 		if len(s.Pieces) == 0 || !s.Pieces[len(s.Pieces)-1].planned() {
 			continue
 		}
@@ -126,13 +127,7 @@ func (v *Volume) planMerges(b *base, budget int64, mergeable func(piece) bool) {
 			m.pieces++
 			m.cost += s.cost(p, s.Size-bytes)
 		}
-		enough := mergePieces
-		tiny := int64(tinyMergeBytes)
-		if m.pieces > 1 && v.isPermanent(s) {
-			enough = permanentMergePieces
-			tiny = permanentTinyBytes
-		}
-		if m.pieces > 1 && (m.pieces >= enough || bytes >= mergeBytes || bytes <= tiny) {
+		if v.isWorthMerging(s, m.pieces, bytes) {
 			merges = append(merges, m)
 		}
 	}
@@ -143,9 +138,20 @@ func (v *Volume) planMerges(b *base, budget int64, mergeable func(piece) bool) {
 		}
 		budget -= m.cost
 		for i := range m.pieces {
-			m.file.Pieces[len(m.file.Pieces)-1-i].Object = ""
+			m.file.Pieces[len(m.file.Pieces)-1-i].Object = "" // layOut uploads adjacent planned pieces as one.
 		}
 	}
+}
+
+// isWorthMerging reports whether the last pieces of a file, of the given number and total size, should be merged now.
+func (v *Volume) isWorthMerging(s *savedFile, pieces int, bytes int64) bool {
+	if pieces <= 1 {
+		return false
+	}
+	if v.isPermanent(s) {
+		return pieces >= permanentMergePieces || bytes >= mergeBytes || bytes <= permanentTinyBytes
+	}
+	return pieces >= mergePieces || bytes >= mergeBytes || bytes <= tinyMergeBytes
 }
 
 // planMoves plans to copy the live data out of the given objects, in order until the byte budget is spent. Garbage
@@ -177,7 +183,8 @@ func (v *Volume) planMoves(b *base, budget int64, sparse []string) {
 		}
 		for j, p := range pieces {
 			if moves(p) && !p.isList() {
-				pieces[j].Object, pieces[j].settled = "", !v.awaitsMerge(s, p)
+				pieces[j].Object = ""
+				pieces[j].settled = !v.awaitsMerge(s, p)
 			}
 		}
 		s.Pieces = pieces
@@ -191,7 +198,8 @@ func (v *Volume) moveCosts(b *base, sparse []string) map[string]int64 {
 		costs[object] = 0
 	}
 	for i := range b.Files {
-		s, at := &b.Files[i], int64(0)
+		s := &b.Files[i]
+		at := int64(0)
 		for _, p := range v.expandCached(s.Pieces) {
 			if _, found := costs[p.Object]; found && !p.isList() {
 				costs[p.Object] += s.cost(p, at)

@@ -93,6 +93,7 @@ func (v *Volume) startDownloads(request context.Context, f *file, s span, ahead 
 				at = d.to
 				continue
 			}
+			// Reading ahead takes at most half of the capacity, and leaves the rest to requests.
 			busy := len(ds.queue) > 0 || ds.running >= runningDownloadsMax/2 || ds.bytes+next-at > limit/2
 			if ds.count >= downloadsMax || (ahead && busy) {
 				return presence, false
@@ -122,7 +123,8 @@ func (ds *downloads) findLocked(f *file, s span) (_ *download, next int64) {
 	for _, d := range ds.byFile[f] {
 		if d.from <= s.from && s.from < d.to {
 			return d, s.from
-		} else if d.from > s.from {
+		}
+		if d.from > s.from {
 			s.to = min(s.to, d.from)
 		}
 	}
@@ -176,14 +178,14 @@ func (v *Volume) runDownload(life, request context.Context, d *download) {
 	ds.admitLocked(v.downloadLimit())
 	ds.mu.Unlock()
 	close(d.done)
-	if len(d.data) > 0 {
+	if len(d.data) > 0 { // The bytes count against the limit until dropDownload, but no longer take a request slot.
 		timing.Sleep(life, downloadKeep)
 	}
 }
 
 // dropDownload forgets a download that is done. It may be called more than once.
 func (v *Volume) dropDownload(d *download) {
-	d.cancel()
+	d.cancel() // ends the sleep in runDownload
 	ds := &v.downloads
 	ds.mu.Lock()
 	defer ds.mu.Unlock()

@@ -32,6 +32,7 @@ type entry struct {
 func (l *objectLog) read(ctx context.Context, aheadBytes int64, apply func(changes []byte) error) error {
 	for first := l.head.Covered + 1; first < l.next; first += readPositions {
 		entries := make([]entry, min(readPositions, l.next-first))
+		// The listing only supplies the sizes for the batches. An object that it lacks is still requested.
 		page, err := list(ctx, l.store, prefixOf(l.number)+logPrefix, l.name(first+uint64(len(entries))), len(entries))
 		if err != nil {
 			return err
@@ -71,7 +72,7 @@ func (l *objectLog) readBatch(
 		}
 		for i := range batch {
 			e := &batch[i]
-			if e.head.Fence && e.position != l.next-1 {
+			if e.head.Fence && e.position != l.next-1 { // fence has recorded the owner's own.
 				l.fences = append(l.fences, e.position)
 			}
 			changes := e.changes[0]

@@ -57,7 +57,8 @@ func lastPosition(ctx context.Context, store objects.Store, number uint32) (uint
 
 // newest returns the position and header of the newest log object. The position is 0 if the log is empty.
 func newest(ctx context.Context, store objects.Store, number uint32) (n uint64, h head, err error) {
-	for missing, misses := uint64(0), 0; ; misses++ {
+	missing := uint64(0) // the position that misses counts for
+	for misses := 0; ; misses++ {
 		if n, err = lastPosition(ctx, store, number); err != nil || n == 0 {
 			return 0, h, err
 		}

@@ -56,6 +56,7 @@ func Salvage(ctx context.Context, o Options, growing func(name string) Growing, 
 		if v, err := o.inspect(ctx); !errors.Is(err, ErrCorrupt) {
 			return v, err
 		}
+		// The failed attempt has left the files of a partial replay.
 		names, err := o.Local.List(o.Dir)
 		for _, name := range names {
 			if err == nil && name != cacheName {
@@ -113,7 +114,9 @@ func (o *Options) intactBase(ctx context.Context, last uint64, d *Damage) (h hea
 		if d.Total || h.Base == "" {
 			return h, nil, nil
 		}
-		if b, err = readBase(ctx, o.Store, o.Number, h.Base); !d.add(err) {
+		b, err = readBase(ctx, o.Store, o.Number, h.Base)
+		damaged := d.add(err)
+		if !damaged {
 			return h, b, err
 		}
 	}
@@ -149,7 +152,8 @@ func (o *Options) inspectDamaged(ctx context.Context, growing func(string) Growi
 		err := v.log.readBatch(ctx, []entry{{position: n}}, readAheadBytes, func(changes []byte) error {
 			return eachChange(changes, apply)
 		})
-		if d.add(err) {
+		damaged := d.add(err)
+		if damaged {
 			d.Commits++
 		} else if err != nil {
 			return nil, err
@@ -158,7 +162,7 @@ func (o *Options) inspectDamaged(ctx context.Context, growing func(string) Growi
 	if v.mu.table.names[unfinishedName] != nil {
 		return nil, errUnfinished
 	}
-	if o.Tail == nil || d.Commits > 0 {
+	if o.Tail == nil || d.Commits > 0 { // The rows may depend on a lost commit.
 		return v, r.flush()
 	}
 	return v, r.finish(o.Tail.rows)

@@ -85,13 +85,15 @@ func (v *Volume) PrepareSplit(ctx context.Context) error {
 // awaitCheckpointLocked requests a checkpoint, and waits until it is committed.
 func (v *Volume) awaitCheckpointLocked(ctx context.Context) error {
 	v.mu.requested = true
-	for before := v.last.Load(); v.mu.base == nil || v.mu.base.Covered <= before; v.waitLocked() {
+	before := v.last.Load()
+	for v.mu.base == nil || v.mu.base.Covered <= before {
 		if err := cmp.Or(v.mu.err, context.Cause(ctx)); err != nil {
 			return err
 		}
-		if !v.mu.requested && !v.mu.checkpointing {
+		if !v.mu.requested && !v.mu.checkpointing { // The checkpoint has started, and was abandoned.
 			return errNoCheckpoint
 		}
+		v.waitLocked()
 	}
 	return nil
 }
@@ -136,7 +138,8 @@ func (v *Volume) Split(ctx context.Context, modulus uint32) error {
 func (v *Volume) commitSplit(modulus uint32) (*base, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for v.mu.splitTo = modulus; v.mu.err == nil && v.mu.modulus != modulus; {
+	v.mu.splitTo = modulus
+	for v.mu.err == nil && v.mu.modulus != modulus {
 		v.waitLocked()
 	}
 	return v.mu.base, v.mu.err
@@ -216,7 +219,7 @@ func pendingHead(ctx context.Context, store objects.Store, number uint32) (head,
 	if step < 1 {
 		return head{}, cmp.Or(err, noLogError(number))
 	}
-	parent := number % chain[step-1]
+	parent := number % chain[step-1] // the volume that had its partitions at the modulus before
 	_, h, err := newest(ctx, store, parent)
 	if err != nil || h.Base == "" {
 		return head{}, cmp.Or(err, noLogError(number))

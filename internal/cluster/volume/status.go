@@ -69,6 +69,7 @@ func Look(ctx context.Context, store objects.Store) (Status, error) {
 			s.Objects++
 			s.Bytes += o.Size
 			n := logPosition(o.Name)
+			// A part beyond the last position belongs to no commit, so a takeover does not read it.
 			if part := parseName(rest, partPrefix, 3); part != nil && part[1] <= tails[number].last {
 				n = part[1]
 			}

@@ -38,7 +38,8 @@ func (v *Volume) sweepLoop() {
 	// A timer that is already due can crash the race detector in a synctest bubble.
 	timer := time.NewTimer(max(min(interval, firstSweepWait), time.Nanosecond))
 	defer timer.Stop()
-	for last := (time.Time{}); ; {
+	var last time.Time // the start of the last sweep
+	for {
 		select {
 		case <-timer.C:
 		case <-v.adopted:
@@ -73,6 +74,7 @@ func (v *Volume) sweep(b *base) {
 	if v.options.Keep <= 0 {
 		err = s.setHorizon(b)
 	}
+	// Walk the log first, because that finds the horizon, without which nothing is garbage.
 	for _, prefix := range []string{logPrefix, partPrefix, dataPrefix, basePrefix} {
 		if err == nil {
 			err = s.walk(prefix)
@@ -81,6 +83,7 @@ func (v *Volume) sweep(b *base) {
 			err = s.setHorizon(nil)
 		}
 	}
+	// Rows hold records too, so they must be deleted before reportSweep advances the time of erasure.
 	v.deleteVoid(v.ctx)
 	s.purgeErr = v.purge(v.ctx)
 	err = errors.Join(err, s.listErr, s.deleteErr, v.trim())
@@ -238,7 +241,6 @@ func (s *sweeper) walk(prefix string) error {
 // newest to oldest, starting with this owner's last commit. The parameter committed is the local time at which that
 // commit finished.
 func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
-	v := s.volume
 	if s.localTime.IsZero() {
 		s.storeTime = o.Modified
 		s.localTime = committed
@@ -246,15 +248,7 @@ func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
 	if logPosition(o.Name) > s.old && !s.isOld(o) {
 		return nil
 	}
-	h, _, err := getHead(s.reads(), v.options.Store, o.Name)
-	var b *base
-	switch {
-	case err != nil || h.Base == "":
-	case s.current != nil && h.Base == s.current.name:
-		b = s.current
-	default:
-		b, err = readBase(s.reads(), v.options.Store, s.number, h.Base)
-	}
+	b, err := s.readBaseOf(o.Name)
 	if err := s.setHorizon(b); err != nil {
 		return err
 	}
@@ -264,6 +258,19 @@ func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
 		return nil
 	}
 	return err
+}
+
+// readBaseOf returns the checkpoint that the named log object refers to, or nil if it refers to none.
+func (s *sweeper) readBaseOf(name string) (*base, error) {
+	store := s.volume.options.Store
+	h, _, err := getHead(s.reads(), store, name)
+	if err != nil || h.Base == "" {
+		return nil, err
+	}
+	if s.current != nil && h.Base == s.current.name {
+		return s.current, nil
+	}
+	return readBase(s.reads(), store, s.number, h.Base)
 }
 
 // isOld reports whether an object is at least Options.Keep old by the store's clock.

@@ -158,10 +158,11 @@ func (v *Volume) commitToTail(t *tail, b changeSet) error {
 	data, ok := v.chooseRow(t, &b)
 	b.row = t.last
 	b.plan.direct = !ok
-	if !ok {
+	if !ok { // Without a row, the commit is durable only with its bundle (rule 6).
 		v.enqueue(t, b, true)
 		return v.awaitBundles(t)
 	}
+	// Wait before adding the row, which limits the loss if the database is gone (rule 5).
 	if err := v.awaitTailRoom(t); err != nil {
 		return err
 	}
@@ -169,6 +170,7 @@ func (v *Volume) commitToTail(t *tail, b changeSet) error {
 	if err := v.addRow(t, b.row, data); err != nil {
 		return v.closeTail(t, b, err)
 	}
+	// A checkpoint starts and takes effect only with a log object, so it should not wait for BundleInterval.
 	v.enqueue(t, b, b.ready != nil || b.cut != nil)
 	return nil
 }
@@ -186,6 +188,8 @@ func (v *Volume) addRow(t *tail, row logdb.Mark, data []byte) error {
 			}
 			return err
 		})
+		// ErrStale does not prove a takeover: an earlier attempt may have added this very row. So the newest row
+		// decides (rule 2). If that is still t.last, the loop tries again.
 		newest := row
 		if err == nil && stale {
 			newest, err = v.expectNewest(t, t.last, row)
@@ -194,7 +198,7 @@ func (v *Volume) addRow(t *tail, row logdb.Mark, data []byte) error {
 			return err
 		}
 		if newest == row {
-			return v.checkServer(t)
+			return v.checkServer(t) // before the commit is acknowledged; see rule 5 of tailswitch.go
 		}
 	}
 }
@@ -219,7 +223,9 @@ func (v *Volume) expectNewest(t *tail, want ...logdb.Mark) (logdb.Mark, error) {
 	case found && newest.Epoch > v.epoch && newest.Number > t.last.Number:
 		return newest, ErrLost
 	}
-	if err := v.awaitBundles(t); err != nil { // rule 4
+	// The database has lost rows. Write them to the store before stopping, which saves their changes, and makes the
+	// next owner notice the loss too (rule 4).
+	if err := v.awaitBundles(t); err != nil {
 		return newest, err
 	}
 	if errors.Is(v.checkLog(t.ctx), ErrLost) { // A later owner may have closed the tail, and deleted its rows.
@@ -235,7 +241,7 @@ func (v *Volume) checkTail(ctx context.Context, t *tail) error {
 	defer cancel(nil)
 	defer context.AfterFunc(t.ctx, func() { cancel(context.Cause(t.ctx)) })()
 	defer v.limitRequest(t, 0)()
-	last := v.lastRow(t)
+	last := v.lastRow(t) // before the request, or a row that is committed during it would seem to be lost
 	switch newest, found, err := newestRow(ctx, t.db, t.key); {
 	case err != nil:
 		return err

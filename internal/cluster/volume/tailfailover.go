@@ -139,6 +139,7 @@ func (v *Volume) judgeFailover(
 	if v.options.Compare == nil {
 		return doubt, Finding{}, nil
 	}
+	// A synchronous standby had all rows, but another may have been promoted. Look for traces of that (rule 3).
 	v.awaitLiveOwners(ctx)
 	err := v.checkOtherTails(ctx)
 	if errors.Is(err, ErrRowsLost) {
@@ -153,6 +154,7 @@ func (v *Volume) judgeFailover(
 	found, err := v.options.Compare(ctx, o)
 	switch {
 	case found.Difference != "" && several:
+		// Record the difference in the header, because its evidence may not last until the next takeover.
 		_, err = v.log.append(ctx, changeSet{row: t.bundled, missing: firstLostRow(t.bundled, rows)})
 		if err == nil {
 			err = rowsLost(t.key, "the promoted server was not the synchronous standby: %s", found.Difference)
@@ -266,7 +268,7 @@ func (v *Volume) reportDoubt(found Finding) error {
 	if found.Record == nil {
 		return nil
 	}
-	v.loading = true
+	v.loading = true // The commit loop has not started, so these changes must not wait for it.
 	defer func() { v.loading = false }()
 	return found.Record(v.Background(), v.options.Dir, v.abandonedTimeline())
 }

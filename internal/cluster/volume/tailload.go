@@ -201,6 +201,7 @@ func fenceRows(ctx context.Context, db logdb.Database, l *objectLog) (rows []log
 		}
 		return err
 	}
+	// Read before the fence, to change nothing in rows that do not continue this log.
 	if err := readMore(); err != nil {
 		return nil, err
 	}
@@ -208,7 +209,7 @@ func fenceRows(ctx context.Context, db logdb.Database, l *objectLog) (rows []log
 		_, _, err := db.Fence(ctx, k, l.head.Epoch)
 		return err
 	})
-	if err == nil {
+	if err == nil { // Read again, because the former owner could add rows until the fence.
 		err = readMore()
 	}
 	if err != nil {
@@ -244,22 +245,23 @@ func (v *Volume) loadWithTail(ctx context.Context) error {
 	}
 	t := v.newTail(logdb.Key{Log: v.first.Database, Volume: v.options.Number}, v.first.Row, table, server)
 	t.server = v.first.Server
+	// Read the heartbeats while the log loads. Both goroutines are awaited below, also after an error.
 	var seen []logdb.Mark
-	seenErr := make(chan error, 2)
+	queried := make(chan error, 2)
 	go func() {
 		var err error
 		if v.options.Seen != nil {
 			seen, err = v.options.Seen(ctx, t.key)
 		}
-		seenErr <- err
+		queried <- err
 	}()
 	go func() {
 		var err error
 		server, err = v.options.serverToJudge(ctx, t.key, server)
-		seenErr <- err
+		queried <- err
 	}()
 	first, err := v.loadLog(ctx)
-	if err := errors.Join(err, <-seenErr, <-seenErr, first.check(t.key)); err != nil {
+	if err := errors.Join(err, <-queried, <-queried, first.check(t.key)); err != nil {
 		return err
 	}
 	for _, row := range append([]logdb.Mark{first.missing(v.log.head)}, seen...) {
@@ -282,7 +284,7 @@ func (v *Volume) loadWithTail(ctx context.Context) error {
 	b := changesOf(rows)
 	v.inherited = inherited{key: t.key, starts: append(first.rows(), b.row), doubt: doubt}
 	v.tail.Store(t)
-	v.enqueue(t, b, true)
+	v.enqueue(t, b, true) // The first bundle saves the former owner's rows.
 	if doubt != NoDoubt {
 		return v.reportDoubt(found)
 	}

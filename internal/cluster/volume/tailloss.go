@@ -36,8 +36,11 @@ func (l *objectLog) readHead(ctx context.Context, position uint64) (h head, err 
 		return h, err
 	}
 	n, size := binary.Uvarint(start)
-	if size > 0 && n <= uint64(len(start)-size) && json.Unmarshal(start[size:][:n], &h) == nil && !h.followsLoss() {
-		return h, nil
+	if size > 0 && n <= uint64(len(start)-size) {
+		err := json.Unmarshal(start[size:][:n], &h)
+		if err == nil && !h.followsLoss() {
+			return h, nil
+		}
 	}
 	h, _, err = getHead(ctx, l.store, l.name(position))
 	return h, err
@@ -70,15 +73,20 @@ func (l *objectLog) readFirstCommits(ctx context.Context) (all firstCommits, err
 			return err
 		})
 		for i, e := range round {
-			switch err := errs[i]; {
-			case errors.Is(err, ErrCorrupt): // A replay reports that if the volume needs the object.
-			case errors.Is(err, fs.ErrNotExist), err == nil && e.head.Database != l.head.Database:
-				return all, nil // Sweeps delete the oldest objects.
-			case err != nil:
-				return nil, err
-			default:
-				all = append(all, e)
+			err := errs[i]
+			if errors.Is(err, ErrCorrupt) { // A replay reports that if the volume needs the object.
+				continue
 			}
+			if errors.Is(err, fs.ErrNotExist) { // Sweeps delete the oldest objects, so no earlier one exists.
+				return all, nil
+			}
+			if err != nil {
+				return nil, err
+			}
+			if e.head.Database != l.head.Database {
+				return all, nil
+			}
+			all = append(all, e)
 		}
 	}
 	return all, nil
@@ -95,6 +103,7 @@ func (l *objectLog) findFences(ctx context.Context) (err error) {
 		l.fences = b.Fences
 		epoch = int32(len(b.Fences))
 	}
+	// Each fence raises the epoch by one, so a bisection finds them: a range has as many as its ends differ in epochs.
 	var search func(from, to uint64, fromEpoch, toEpoch int32) error
 	search = func(from, to uint64, fromEpoch, toEpoch int32) error {
 		if fromEpoch >= toEpoch || from >= to {
@@ -186,7 +195,7 @@ func (v *Volume) rowsAfterFalseBundle(ctx context.Context, bundle entry) ([]logd
 		return nil, err
 	}
 	l := *v.log
-	held := []byte(nil)
+	var held []byte // the changes of the bundle that no row has matched yet
 	l.head.Row = before.Row
 	err = l.readBatch(ctx, []entry{bundle}, readAheadBytes, func(changes []byte) error {
 		held = changes
@@ -202,17 +211,19 @@ func (v *Volume) rowsAfterFalseBundle(ctx context.Context, bundle entry) ([]logd
 	k := logdb.Key{Log: l.head.Database, Volume: l.number}
 	dropped := 0
 	for i, row := range rows {
-		switch {
-		case row.Epoch >= bundle.head.Epoch: // Its owner has worked on a directory that lacked the skipped rows.
+		if row.Epoch >= bundle.head.Epoch { // Its owner has worked on a directory that lacked the skipped rows.
 			dropped += len(row.Data)
 			rows[i].Data = nil
-		case len(held) == 0:
-		case bytes.HasPrefix(held, row.Data):
-			held = held[len(row.Data):]
-			rows[i].Data = nil
-		default:
+			continue
+		}
+		if len(held) == 0 { // The bundle has skipped this row, so it keeps its data.
+			continue
+		}
+		if !bytes.HasPrefix(held, row.Data) {
 			return nil, rowsLost(k, "%s differs from the store", describeRow(row.Mark))
 		}
+		held = held[len(row.Data):]
+		rows[i].Data = nil
 	}
 	if dropped > 0 {
 		v.options.Logger.Warn("dropped commits that were made after a broker had skipped rows of the database", "volume", l.number, "bytes", dropped)
@@ -237,7 +248,7 @@ func (t *Tail) Verify(ctx context.Context, store objects.Store, seen []logdb.Mar
 	}
 	k := logdb.Key{Log: t.head.Database, Volume: t.number}
 	if err := first.check(k); err != nil {
-		return !first.endsFalse(t.head), err
+		return !first.endsFalse(t.head), err // The rows that follow a false bundle do not continue its changes.
 	}
 	for _, row := range append(slices.Clip(seen), first.missing(t.head)) {
 		if lacks(t.head, t.rows, row) {

@@ -71,16 +71,18 @@ func (v *Volume) listRecorded(ctx context.Context) (logs, surplus []string, err 
 	seen := map[string]bool{}
 	for _, o := range page {
 		match := recordedName.FindStringSubmatch(o.Name[len(prefix):])
+		if match == nil { // It belongs to another program.
+			continue
+		}
+		log := match[1]
 		// A tool does not know the deadline, and some stores list no times.
 		old := v.options.EraseDeadline > 0 && !o.Modified.IsZero() && time.Since(o.Modified) > v.options.EraseDeadline
-		switch {
-		case match == nil: // It belongs to another program.
-		case seen[match[1]] || len(logs) == recordedMax || (old && len(logs) >= recordedMin):
+		if seen[log] || len(logs) == recordedMax || (old && len(logs) >= recordedMin) {
 			surplus = append(surplus, o.Name)
-		default:
-			seen[match[1]] = true
-			logs = append(logs, match[1])
+			continue
 		}
+		seen[log] = true
+		logs = append(logs, log)
 	}
 	return logs, surplus, err
 }

@@ -90,7 +90,8 @@ func (v *Volume) Level() int {
 	return v.mu.listed.level
 }
 
-// switches reports whether the next log object has level 3, so that it may open or close the tail.
+// switches reports whether the next log object has level 3, so that it may open or close the tail. It latches
+// Advice.Raise, so that the level cannot fall again after a caller has acted on the result.
 func (v *Volume) switches() bool {
 	if v.level.Load() == 2 && v.options.advice().Raise {
 		v.level.Store(int32(versions.LogSwitch.Level()))
@@ -124,15 +125,26 @@ func (v *Volume) storeLags(t *tail) bool {
 func (v *Volume) limitRequest(t *tail, bytes int) (stop func()) {
 	ctx, cancel := context.WithCancel(t.ctx)
 	timer := time.AfterFunc(closeAfter+time.Duration(bytes)*time.Second>>20, func() {
-		for v.storeLags(t) || !v.endTail(t, errSlowDatabase) {
-			if !timing.Sleep(ctx, time.Second) {
-				return
-			}
-		}
+		v.endSlowTail(ctx, t)
 	})
 	return func() {
 		timer.Stop()
 		cancel()
+	}
+}
+
+// endSlowTail ends t as soon as that is possible, unless ctx is cancelled first.
+func (v *Volume) endSlowTail(ctx context.Context, t *tail) {
+	for {
+		if !v.storeLags(t) { // Otherwise closing would stop all commits (rule 6).
+			ended := v.endTail(t, errSlowDatabase) // false at level 2, which may rise during the wait
+			if ended {
+				return
+			}
+		}
+		if !timing.Sleep(ctx, time.Second) {
+			return
+		}
 	}
 }
 
@@ -144,8 +156,12 @@ func (v *Volume) steer() (owned bool) {
 	advice := v.options.advice()
 	t := v.tail.Load()
 	if t == nil {
-		return !advice.Open || !v.startOpening() || v.openTail()
+		if !advice.Open {
+			return true
+		}
+		return v.openTail()
 	}
+	// A changed server makes the tail unsafe, so it closes even while the store lags (rules 5 and 6).
 	if err := v.checkServer(t); err != nil {
 		t.cancel(err)
 	} else if advice.Close != nil && !v.storeLags(t) {
@@ -154,8 +170,8 @@ func (v *Volume) steer() (owned bool) {
 	return true
 }
 
-// startOpening reports whether a tail may open now. If so, Close waits until it has.
-func (v *Volume) startOpening() bool {
+// startOpening marks the volume as opening a tail, if one may open now. Close then waits for the result.
+func (v *Volume) startOpening() (started bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	now := time.Now()
@@ -165,8 +181,13 @@ func (v *Volume) startOpening() bool {
 	return v.mu.opening
 }
 
-// openTail makes one attempt to open a tail. Only a failure of the store ends the ownership.
+// openTail makes one attempt to open a tail, if one may open now. Only a failure of the store ends the ownership.
 func (v *Volume) openTail() (owned bool) {
+	started := v.startOpening()
+	if !started {
+		return true
+	}
+	// The first row must be durable before a header names it, or a takeover would take it for lost (rule 4).
 	t, err := v.startSequence()
 	if err != nil {
 		pause := v.setbacks.Next(time.Now(), reopenPause, reopenPauseMax)
@@ -183,6 +204,7 @@ func (v *Volume) openTail() (owned bool) {
 		return false
 	}
 	v.options.Logger.Info("a volume commits to the database")
+	// Use the tail only now that the header exists. A takeover of the header before would not read the rows (rule 4).
 	v.setTail(t)
 	v.runTail(t)
 	notify(v.voided) // The database works, so it can delete earlier sequences.
@@ -204,6 +226,7 @@ func (v *Volume) startSequence() (*tail, error) {
 	if err := db.Start(ctx, key, first); err != nil {
 		return nil, err
 	}
+	// The header must describe the server that has acknowledged the first row (rule 5).
 	if after, _ := db.Server(); after.Changes != before.Changes {
 		return nil, errServerChanged
 	}
@@ -223,9 +246,14 @@ func (v *Volume) setTail(t *tail) {
 // closeTail commits b with the bundle that closes t. cause is the failure of a request, or the reason that has ended t.
 // At level 2, and if the volume is lost, it returns cause instead. It is called by the commit loop.
 func (v *Volume) closeTail(t *tail, b changeSet, cause error) error {
-	if v.ctx.Err() != nil || errors.Is(cause, ErrLost) || !v.endTail(t, cause) {
+	if v.ctx.Err() != nil || errors.Is(cause, ErrLost) {
 		return cause
 	}
+	ended := v.endTail(t, cause)
+	if !ended {
+		return cause
+	}
+	// The bundle includes b even if its row may exist, because all rows are void after it (rule 1).
 	b.row = t.last
 	b.closes = t
 	b.plan.direct = true
@@ -273,29 +301,45 @@ func (v *Volume) closeHead(b *changeSet, t *tail) {
 
 // leaveStoreComplete is the last step of Close. It tries to leave no changes in the database, and at level 3 no rows.
 func (v *Volume) leaveStoreComplete() {
-	defer time.AfterFunc(closeBundleMax, v.cancel).Stop()
-	err := v.await(func() bool { return !v.mu.opening })
-	switch t := v.tail.Load(); {
-	case err != nil || t == nil:
-	case v.endTail(t, errOwnerLeaves):
-		err = v.await(func() bool { return v.tail.Load() == nil })
-	default:
-		if err = v.awaitBundles(t); err == nil {
-			_ = v.trim() // The next owner does it otherwise.
+	limit := time.AfterFunc(closeBundleMax, v.cancel)
+	defer limit.Stop()
+	err := v.emptyTail()
+	if errors.Is(err, ErrLost) { // The new owner has the rows.
+		return
+	}
+	if err != nil {
+		// The process still exits with 0, so nothing else shows this.
+		if bytes, _ := v.Unbundled(); bytes > 0 || v.switches() {
+			v.options.Logger.Warn("closed a volume whose last commits are only in the database; keep that until a broker has served it again", "bytes", bytes)
 		}
+		return
 	}
-	bytes, _ := v.Unbundled()
-	switch {
-	case err == nil:
-		ctx, cancel := context.WithTimeout(v.ctx, closeDropMax)
-		defer cancel()
-		v.deleteVoid(ctx)
-		// After a failure, the next owner writes that header.
-		_ = v.await(func() bool { return v.tail.Load() != nil || !v.headIsStaleLocked() })
-	case errors.Is(err, ErrLost): // The new owner has the rows.
-	case bytes > 0 || v.switches(): // The process still exits with 0, so nothing else shows this.
-		v.options.Logger.Warn("closed a volume whose last commits are only in the database; keep that until a broker has served it again", "bytes", bytes)
+	ctx, cancel := context.WithTimeout(v.ctx, closeDropMax)
+	defer cancel()
+	v.deleteVoid(ctx)
+	// Wait for the header without the deleted sequences. After a failure, the next owner writes it.
+	_ = v.await(func() bool { return v.tail.Load() != nil || !v.headIsStaleLocked() })
+}
+
+// emptyTail returns nil once the store has all commits. At level 3, it closes the tail.
+func (v *Volume) emptyTail() error {
+	// A tail that is opening would be missed, and stay open.
+	if err := v.await(func() bool { return !v.mu.opening }); err != nil {
+		return err
 	}
+	t := v.tail.Load()
+	if t == nil {
+		return nil
+	}
+	ended := v.endTail(t, errOwnerLeaves)
+	if ended {
+		return v.await(func() bool { return v.tail.Load() == nil })
+	}
+	if err := v.awaitBundles(t); err != nil {
+		return err
+	}
+	_ = v.trim() // After a failure, the next owner deletes the rows.
+	return nil
 }
 
 // await blocks until done, which is called with v.mu held, returns true.

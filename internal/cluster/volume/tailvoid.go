@@ -101,7 +101,8 @@ func (v *Volume) deleteVoid(ctx context.Context) {
 		if !deleted && !v.isGone(ctx, s.Log) {
 			continue
 		}
-		if v.recordVoid(ctx, s.Log) != nil { // The store logs its failures too.
+		// Record the sequence before it leaves the headers, because a restored backup may bring its rows back.
+		if err := v.recordVoid(ctx, s.Log); err != nil { // The store logs its failures too.
 			continue
 		}
 		v.unlistVoid(s)

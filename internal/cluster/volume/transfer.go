@@ -106,21 +106,23 @@ func (o *Options) findSnapshot(ctx context.Context) (position uint64, h head, er
 		h, _, err = getHead(ctx, o.Store, logNameOf(o.Number, o.Position))
 		return o.Position, h, err
 	}
-	switch position, h, err = newest(ctx, o.Store, o.Number); {
-	case err != nil || position > 0:
-	case o.Number > 0:
-		h, err = pendingHead(ctx, o.Store, o.Number)
-	default:
-		err = fmt.Errorf("volume: %w: no broker has served from this store", fs.ErrNotExist)
+	position, h, err = newest(ctx, o.Store, o.Number)
+	if err != nil || position > 0 {
+		return position, h, err
 	}
-	return position, h, err
+	if o.Number == 0 {
+		return 0, h, fmt.Errorf("volume: %w: no broker has served from this store", fs.ErrNotExist)
+	}
+	// The parent may have committed its split, but not yet created this child.
+	h, err = pendingHead(ctx, o.Store, o.Number)
+	return 0, h, err
 }
 
 func (o *Options) inspect(ctx context.Context) (*Volume, error) {
 	last, h, err := o.findSnapshot(ctx)
 	tail := cmp.Or(o.Tail, &Tail{})
 	if err == nil && h.Database != "" && last > 0 && o.Tail == nil {
-		if o.Position > 0 {
+		if o.Position > 0 { // The database has only the rows that follow the newest position.
 			return nil, ErrNoDatabase
 		}
 		if last, h, tail, err = readTail(ctx, o.Store, o.Database, o.Number); err == nil {
@@ -152,6 +154,7 @@ func (v *Volume) complete() error {
 		c := chunks[i]
 		data, err := v.assemble(c.pieces, c.span, 0)
 		if errors.Is(err, disk.ErrDamaged) && v.options.ZeroMissing {
+			// assemble stops at the first damage, so read again for the intact blocks after it.
 			data = make([]byte, c.bytes())
 			err = v.salvage(data, c.name, slicePieces(c.pieces, c.span))
 		}

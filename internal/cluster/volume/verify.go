@@ -30,11 +30,16 @@ func (d directory) VerifyUnread(damaged func(file string, err error)) error {
 		}
 		return err
 	})
-	reported := map[[2]string]bool{}
+	type place struct{ file, object string }
+	reported := map[place]bool{}
 	for i, e := range found {
-		if e != nil && !reported[[2]string{chunks[i].name, e.object}] {
-			reported[[2]string{chunks[i].name, e.object}] = true
-			damaged(chunks[i].name, e)
+		if e == nil {
+			continue
+		}
+		at := place{chunks[i].name, e.object}
+		if !reported[at] { // A file may have many chunks in one object.
+			reported[at] = true
+			damaged(at.file, e)
 		}
 	}
 	return err
