@@ -118,17 +118,20 @@ func (v *Volume) limitSweepWait(wait time.Duration) time.Duration {
 // eraseLoop runs rounds until the volume stops. The first is due by the stored time, so that takeovers do not postpone
 // it.
 func (v *Volume) eraseLoop(due time.Time) {
-	period, pause := v.options.EraseDeadline/roundsPerDeadline, v.limitSweepWait(firstSweepWait)
+	period := v.options.EraseDeadline / roundsPerDeadline
+	pause := v.limitSweepWait(firstSweepWait)
 	retries := backoff.Doubling(pause, min(period, roundRetryMax))
 	for timing.Sleep(v.ctx, max(time.Until(due), pause)) {
 		// A data directory needs a while after a takeover to know its time. If it stays unknown, for example because of
 		// one damaged partition, the round still erases the records of the others. With a short deadline, pause equals
 		// the limit, and the directory needs a little longer than that.
-		for wait := pause; v.filesErased() == 0 && wait <= period/4 && timing.Sleep(v.ctx, wait); {
-			wait *= 2
+		for wait := pause; v.filesErased() == 0 && wait <= period/4; wait *= 2 {
+			if !timing.Sleep(v.ctx, wait) {
+				break
+			}
 		}
 		due = time.Now().Add(period)
-		if v.content.Load() == nil {
+		if v.content.Load() == nil { // The data directory is not open yet, so try again after the pause.
 			due = time.Now()
 			continue
 		}

@@ -90,7 +90,7 @@ func (d directory) open(name string, create, readOnly bool) (_ disk.File, err er
 		return nil, err
 	}
 	v := d.volume
-	defer func() { err = v.failIfDamaged(nil, err) }()
+	defer func() { err = v.failIfDamaged(nil, err) }() // runs after the unlock, because it takes v.mu
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	// A create is a change, so it must wait for a split (rule 11).

@@ -20,7 +20,9 @@ const (
 	// A permanent file is merged only when it has permanentMergePieces small pieces or mergeBytes, or if the result
 	// fits in permanentTinyBytes. A result of at least settledBytes is settled. Unless the file grows very slowly, each
 	// of its bytes is thus uploaded at most three times: in a commit, in a checkpoint, and in one merge.
-	permanentMergePieces, permanentTinyBytes, settledBytes = 32, 2 << 10, 32 << 10
+	permanentMergePieces = 32
+	permanentTinyBytes   = 2 << 10
+	settledBytes         = 32 << 10
 	// growingFor is how long after its last change a file is expected to grow further.
 	growingFor = 12 * time.Hour
 )

@@ -26,6 +26,11 @@ type outstanding struct {
 	done    chan struct{} // closed when the request has succeeded
 }
 
+// slowLinkTime returns the longest time for the request that a slow link explains.
+func (o *outstanding) slowLinkTime() time.Duration {
+	return stuckAfter + time.Duration(o.bytes/slowBytesPerSecond)*time.Second
+}
+
 // awaitStore runs a request of the commit loop, and publishes it for Overdue and Stuck. After a failure it remains
 // published, because nothing will be committed again.
 func (v *Volume) awaitStore(bytes int64, request func() error) error {
@@ -77,7 +82,7 @@ func (v *Volume) Overdue() <-chan struct{} {
 // Stuck returns an error if the commit loop has been waiting for the store for longer than a slow link explains.
 func (v *Volume) Stuck() error {
 	o := v.outstanding.Load()
-	if o == nil || time.Since(o.started) < stuckAfter+time.Duration(o.bytes/slowBytesPerSecond)*time.Second {
+	if o == nil || time.Since(o.started) < o.slowLinkTime() {
 		return nil
 	}
 	store := "the object store"

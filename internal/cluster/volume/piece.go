@@ -7,7 +7,11 @@ import (
 	"strings"
 )
 
-const dataPrefix, basePrefix, partPrefix = "data/", "base/", "part/"
+const (
+	dataPrefix = "data/"
+	basePrefix = "base/"
+	partPrefix = "part/"
+)
 
 // piece is a byte range of an object that holds consecutive bytes of a file. While a checkpoint is being planned, an
 // empty Object marks bytes that still have to be uploaded.

@@ -16,7 +16,9 @@ const (
 	pieceGrowth, pieceBytes = 2, 2 << 20
 	// A checkpoint merges the small pieces at the end of a file only once there are mergePieces of them, or their total
 	// size reaches mergeBytes. As an exception, a merge of at most tinyMergeBytes is cheap enough to do at once.
-	mergePieces, mergeBytes, tinyMergeBytes = 8, 4 << 20, 16 << 10
+	mergePieces    = 8
+	mergeBytes     = 4 << 20
+	tinyMergeBytes = 16 << 10
 	// sparseShare sets a checkpoint's minimum budget for copying live data out of objects that are mostly garbage.
 	// However much new data the checkpoint has to upload, it may copy Options.CheckpointBytes/sparseShare bytes.
 	sparseShare = 6

@@ -19,7 +19,9 @@ import (
 const (
 	// PrepareSplit writes checkpoints until one takes at most preparedTime, or leaves at most preparedBytes of log. It
 	// stops after prepareRoundsMax in any case.
-	preparedTime, preparedBytes, prepareRoundsMax = time.Second, 1 << 20, 8
+	preparedTime     = time.Second
+	preparedBytes    = 1 << 20
+	prepareRoundsMax = 8
 	// prepareRestMax limits the pause after each commit during PrepareSplit.
 	prepareRestMax = time.Second
 	// checkSplitMax is how long CheckSplit retries the requests for one child.
@@ -183,7 +185,7 @@ func (v *Volume) createChildren(ctx context.Context, b *base, children []uint32)
 }
 
 // completeSplit creates the children that an earlier owner may have left without a log (rule 11). It must precede all
-// changes, because the next checkpoint will lack the children's files.
+// changes.
 func (v *Volume) completeSplit(ctx context.Context) error {
 	if v.mu.logBytes > 0 { // a change after the checkpoint shows that all children existed
 		return nil

@@ -43,7 +43,7 @@ func (o *Options) takeoverCheck(ctx context.Context) func(head) (head, error) {
 
 // checkRows is checkDatabase for a takeover. It returns ErrLost if the owner has closed the tail in the meantime.
 func (o *Options) checkRows(ctx context.Context, h head) error {
-	limited := o.limitRetries(ctx, h)
+	limited := o.limitRetries(ctx, h) // ctx itself unless the tail can close
 	err := checkDatabase(limited, o.Database, o.Number, h)
 	switch {
 	case err == nil || limited == ctx:
@@ -185,8 +185,7 @@ func rowsAfter(k logdb.Key, rows []logdb.Row, after logdb.Mark) ([]logdb.Row, er
 }
 
 // fenceRows ends the former owner's rows with a fence of the given epoch, and returns all rows after the log (rule 1 of
-// tail.go). The last is the fence. It changes nothing unless the rows continue the log, because they may be those of
-// another store, of which this one is a copy.
+// tail.go). The last is the fence. It changes nothing unless the rows continue the log.
 func fenceRows(ctx context.Context, db logdb.Database, l *objectLog) (rows []logdb.Row, err error) {
 	k := logdb.Key{Log: l.head.Database, Volume: l.number}
 	last := l.head.Row
@@ -201,7 +200,7 @@ func fenceRows(ctx context.Context, db logdb.Database, l *objectLog) (rows []log
 		}
 		return err
 	}
-	// Read before the fence, to change nothing in rows that do not continue this log.
+	// Check the rows before the fence, because they may be those of another store, of which this one is a copy.
 	if err := readMore(); err != nil {
 		return nil, err
 	}

@@ -121,12 +121,15 @@ func (v *Volume) storeLags(t *tail) bool {
 	return len(t.queue) > 0 && time.Since(t.queue[0].at) >= BundleInterval+overdueAfter
 }
 
+// requestTimeMax returns closeAfter, plus a second for each MiB of the request.
+func requestTimeMax(bytes int) time.Duration {
+	return closeAfter + time.Duration(bytes)*time.Second>>20
+}
+
 // limitRequest ends t unless stop is called in time for a request with the given bytes.
 func (v *Volume) limitRequest(t *tail, bytes int) (stop func()) {
 	ctx, cancel := context.WithCancel(t.ctx)
-	timer := time.AfterFunc(closeAfter+time.Duration(bytes)*time.Second>>20, func() {
-		v.endSlowTail(ctx, t)
-	})
+	timer := time.AfterFunc(requestTimeMax(bytes), func() { v.endSlowTail(ctx, t) })
 	return func() {
 		timer.Stop()
 		cancel()
