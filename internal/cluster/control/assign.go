@@ -111,13 +111,13 @@ func (p *planner) plan(brokers map[int32]candidate) (unserved int) {
 		p.successor = nil
 	}
 	changing := false
-	for _, number := range r.all[1:] {
+	for _, number := range r.numbers[1:] {
 		if a, taken := p.assigned[number]; taken && r.mustLeave(number, a.owner) {
 			delete(p.assigned, number)
 			p.spreading = false
 		}
 	}
-	for _, number := range r.all {
+	for _, number := range r.numbers {
 		a, taken := p.assigned[number]
 		if !taken {
 			a.owner, taken = r.choose(number)
@@ -151,7 +151,7 @@ func (r *round) startOneChange() {
 	if r.drainOne() {
 		return
 	}
-	if r.splitOne(r.all) {
+	if r.splitOne(r.numbers) {
 		return
 	}
 	if !r.settling && !r.recovering {
@@ -171,7 +171,9 @@ func (r *round) mustLeave(number uint32, owner int32) bool {
 	b, works := r.brokers[owner]
 	_, held := b.held(number)
 	switch flaw := r.verdicts[owner].flaw; {
-	case !works || slices.Contains(b.Failed, number) || (!held && !b.takesVolumes()):
+	case !works || slices.Contains(b.Failed, number):
+		return true
+	case !held && !b.takesVolumes(): // If it holds the volume, drainOne paces the move.
 		return true
 	case !flaw.Unfit() || r.recovering:
 		return false
@@ -185,7 +187,7 @@ func (r *round) mustLeave(number uint32, owner int32) bool {
 
 // drainOne takes a volume from a broker that should have none, and reports whether there was one.
 func (r *round) drainOne() bool {
-	for _, number := range r.all[1:] {
+	for _, number := range r.numbers[1:] {
 		a, taken := r.assigned[number]
 		if b := r.brokers[a.owner]; taken && (b.Drained || (b.Offline && !r.recovering)) {
 			delete(r.assigned, number)

@@ -193,7 +193,7 @@ func TestMissingGrowthIsReported(t *testing.T) {
 	f.stored[0] = 3
 	f.step(f.brokers[1])
 	f.step(f.brokers[1])
-	c := &Controller{o: ControllerOptions{Growth: func(_ context.Context, known []uint32) ([]uint32, error) { return known, nil }}}
+	c := &Controller{options: ControllerOptions{Growth: func(_ context.Context, known []uint32) ([]uint32, error) { return known, nil }}}
 	c.mu.planner = f.planner
 	_, err := c.readGrowth(t.Context(), f.growth)
 	if unserved := f.plan(f.brokers); unserved != 2 || err == nil {

@@ -70,7 +70,8 @@ func expectedPeer(b layout.Broker) *peer {
 	}
 }
 
-// candidate returns the planner's input for a broker that has reported.
+// candidate returns the planner's input for a broker that has reported. It forgets the failures that are older than the
+// broker's rest.
 func (p *peer) candidate(now time.Time) candidate {
 	maps.DeleteFunc(p.failed, func(_ uint32, at time.Time) bool { return now.Sub(at) >= p.rest })
 	return candidate{
@@ -98,13 +99,15 @@ func (p *peer) noteSetback(now time.Time) {
 func (p *peer) setVerdict(v verdict, now time.Time) {
 	blamedBefore := p.blamed
 	p.blamed = v.flaw.Unfit() && (blamedBefore || v.flaw != layout.Stuck || !p.outlasted.IsZero())
-	switch {
-	case !p.blamed:
-	case !blamedBefore && len(p.Volumes) > 0:
-		p.noteSetback(now)
-		fallthrough
-	case now.Before(p.restUntil):
-		p.restUntil = now.Add(p.rest)
+	if p.blamed {
+		unfitAsOwner := !blamedBefore && len(p.Volumes) > 0
+		if unfitAsOwner {
+			p.noteSetback(now)
+		}
+		// Each plan postpones the end of the rest, so that all of it is left when the broker is fit again.
+		if unfitAsOwner || now.Before(p.restUntil) {
+			p.restUntil = now.Add(p.rest)
+		}
 	}
 	p.fitSince = cmp.Or(p.fitSince, now)
 	if v.flaw > layout.New || p.Offline || p.Drained {
@@ -133,7 +136,7 @@ func (p *peer) broker() layout.Broker {
 	b.Unfit = p.verdict.reason
 	b.StuckIn = ""
 	switch {
-	case p.isDown():
+	case p.isDown(): // Its last verdict is outdated.
 		b.Unfit = ""
 	case p.storeless:
 		b.Flaw = layout.Stuck
@@ -173,22 +176,15 @@ func (c *Controller) acceptLocked(r *report) *peer {
 	if p.Sequence == 0 || p.isDown() {
 		c.mu.planner.adopt(&r.Status)
 	}
-	if r.Process != p.Process && (p.Sequence > 0 || p.isDown()) { // a restart may have mended or caused a fault
-		p.reached = false
-		p.called = time.Time{}
-		p.failing = time.Time{}
-		p.unreachable = nil
-		p.derived = nil
-		p.restUntil = time.Time{}
-		p.storeless = false
-		p.restarted = true
-		clear(p.failed)
+	if r.Process != p.Process && (p.Sequence > 0 || p.isDown()) {
+		p.noteRestart()
 	}
-	if r.ID == c.o.ID && p.Sequence == 0 && len(c.o.Previous.Brokers) == 0 { // no controller has judged this process
+	// The first controller has no verdict of a predecessor on its own process.
+	if r.ID == c.options.ID && p.Sequence == 0 && len(c.options.Previous.Brokers) == 0 {
 		p.restarted = true
 	}
-	p.reached = p.reached || r.ID == c.o.ID
-	if own := c.mu.peers[c.o.ID]; own != nil && own != p {
+	p.reached = p.reached || r.ID == c.options.ID
+	if own := c.mu.peers[c.options.ID]; own != nil && own != p {
 		own.noteCall(time.Time{}, nil) // this report has reached the controller
 	}
 	for _, number := range r.Failed {
@@ -197,6 +193,7 @@ func (c *Controller) acceptLocked(r *report) *peer {
 		}
 		p.failed[number] = time.Now()
 	}
+	// The steps above compare the report with the previous one, so it is stored last.
 	p.report = *r
 	p.heard = time.Now()
 	p.dead = false
@@ -208,12 +205,30 @@ func (c *Controller) acceptLocked(r *report) *peer {
 	return p
 }
 
+// noteRestart forgets the findings about the broker's former process, because a restart may mend or cause a fault.
+func (p *peer) noteRestart() {
+	p.reached = false
+	p.called = time.Time{}
+	p.failing = time.Time{}
+	p.unreachable = nil
+	p.derived = nil
+	p.restUntil = time.Time{}
+	p.storeless = false
+	p.restarted = true
+	clear(p.failed)
+}
+
 // publishLocked updates the assignments and the layout, and creates a new version if either has changed.
 func (c *Controller) publishLocked() {
 	changed := c.planLocked()
-	next := &layout.Layout{Controller: c.o.ID, Slots: c.slotsLocked(), Differences: c.o.Differences(), MarksPins: true}
-	next.Racks = c.mu.planner.racks
-	next.Successor = c.mu.planner.successor
+	next := &layout.Layout{
+		Controller:  c.options.ID,
+		Slots:       c.slotsLocked(),
+		Differences: c.options.Differences(),
+		MarksPins:   true,
+		Racks:       c.mu.planner.racks,
+		Successor:   c.mu.planner.successor,
+	}
 	for _, id := range slices.Sorted(maps.Keys(c.mu.peers)) {
 		// A broker that has stopped remains, so that topics keep their replication factor while it restarts.
 		next.Brokers = append(next.Brokers, c.mu.peers[id].broker())
@@ -229,8 +244,8 @@ func (c *Controller) publishLocked() {
 func (c *Controller) supervise() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	isMember := map[int32]bool{c.o.ID: true}
-	for _, m := range c.o.Members() {
+	isMember := map[int32]bool{c.options.ID: true}
+	for _, m := range c.options.Members() {
 		if m.Format != 0 {
 			isMember[m.ID] = true
 			c.noteHeartbeatLocked(&m)
@@ -238,7 +253,7 @@ func (c *Controller) supervise() {
 	}
 	for id, p := range c.mu.peers {
 		missing := p.polls == 0 && time.Since(p.responded) >= superviseInterval
-		needsCall := missing || (id != c.o.ID && time.Since(p.called) >= reachInterval)
+		needsCall := missing || (id != c.options.ID && time.Since(p.called) >= reachInterval)
 		switch {
 		case !isMember[id] && time.Since(p.heard) >= silenceMax: // by now, all its reports have expired
 			delete(c.mu.peers, id)
@@ -250,7 +265,7 @@ func (c *Controller) supervise() {
 		}
 	}
 	now := c.now().Clock
-	maps.DeleteFunc(c.mu.started, func(_ uint64, expires time.Duration) bool { return expires <= now })
+	maps.DeleteFunc(c.mu.forwarded, func(_ uint64, expires time.Duration) bool { return expires <= now })
 	c.publishLocked()
 }
 
@@ -276,7 +291,7 @@ func (c *Controller) noteHeartbeatLocked(m *member.Other) {
 	}
 	p.storeless = m.Offline && m.Process == p.Process
 	if p.Profile == nil && m.Process == p.Process {
-		p.derived = c.o.ProfileOf(&m.Entry)
+		p.derived = c.options.ProfileOf(&m.Entry)
 	}
 }
 
@@ -284,25 +299,28 @@ func (c *Controller) noteHeartbeatLocked(m *member.Other) {
 // it may find that its process has exited. A broker that restarts without its local directory has a new id, but may
 // have the old address. before is a copy of the broker's record.
 func (c *Controller) announce(p, before *peer, missing bool) {
-	responder, err := announceCall.Do(c.ctx, c.o.Transport, before.Address, &c.o.Location)
+	responder, err := announceCall.Do(c.ctx, c.options.Transport, before.Address, &c.options.Location)
 	exited := err == nil && *responder != before.ID
 	if exited {
 		err = fmt.Errorf("broker %d responds there", *responder)
 	} else if err != nil && missing {
-		exited = errors.Is(c.o.Probe(c.ctx, before.Address), syscall.ECONNREFUSED)
+		exited = errors.Is(c.options.Probe(c.ctx, before.Address), syscall.ECONNREFUSED)
 	}
 	c.mu.Lock()
+	// The lock was not held during the call. A report or a restart in that time outdates the result.
 	if exited && missing && p.heard.Equal(before.heard) {
 		p.dead = true
 	}
-	if before.ID != c.o.ID && p.Address == before.Address && (p.Process == before.Process || before.Sequence == 0) {
+	sameProcess := p.Address == before.Address && (p.Process == before.Process || before.Sequence == 0)
+	if before.ID != c.options.ID && sameProcess {
 		p.noteCall(before.called, err)
 	}
 	c.publishLocked()
 	c.mu.Unlock()
-	if err == nil && missing && before.ID != c.o.ID {
+	if err == nil && missing && before.ID != c.options.ID {
 		c.checkOwnPort(before)
 	}
+	// While p.calling is set, supervise starts no further announcement.
 	timing.Sleep(c.ctx, pollMax)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -313,7 +331,7 @@ func (c *Controller) announce(p, before *peer, missing bool) {
 // broker can call is unreachable like any other broker.
 func (c *Controller) checkOwnPort(witness *peer) {
 	started := time.Now()
-	problem, err := callBackCall.Do(c.ctx, c.o.Transport, witness.Address, &c.o.Location)
+	problem, err := callBackCall.Do(c.ctx, c.options.Transport, witness.Address, &c.options.Location)
 	if err != nil { // for example from an earlier version
 		return
 	}
@@ -322,7 +340,7 @@ func (c *Controller) checkOwnPort(witness *peer) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if own := c.mu.peers[c.o.ID]; own != nil {
+	if own := c.mu.peers[c.options.ID]; own != nil {
 		own.noteCall(started, err)
 	}
 }

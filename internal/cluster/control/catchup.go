@@ -40,30 +40,32 @@ func (f *Follower) CatchUp(ctx context.Context) error {
 }
 
 func (f *Follower) awaitRevision(ctx context.Context, revision uint64) error {
-	return f.Await(ctx, func() bool { return f.o.Catalog.Revision() >= revision })
+	return f.Await(ctx, func() bool { return f.options.Catalog.Revision() >= revision })
 }
 
 func (f *Follower) joinCatchUp() *catchUp {
-	x := &f.catchUps
-	x.Lock()
-	defer x.Unlock()
-	if x.next == nil {
-		x.next = &catchUp{done: make(chan struct{})}
+	calls := &f.catchUps
+	calls.Lock()
+	defer calls.Unlock()
+	if calls.next == nil {
+		calls.next = &catchUp{done: make(chan struct{})}
 	}
-	if !x.running {
-		x.running = true
+	if !calls.running {
+		calls.running = true
 		go f.runCatchUps()
 	}
-	return x.next
+	return calls.next
 }
 
+// runCatchUps makes one call after the other, and returns when no caller waits for the next.
 func (f *Follower) runCatchUps() {
-	for x := &f.catchUps; ; {
-		x.Lock()
-		c := x.next
-		x.next = nil
-		x.running = c != nil
-		x.Unlock()
+	calls := &f.catchUps
+	for {
+		calls.Lock()
+		c := calls.next
+		calls.next = nil
+		calls.running = c != nil
+		calls.Unlock()
 		if c == nil {
 			return
 		}
@@ -77,7 +79,7 @@ func (f *Follower) askRevision() (uint64, error) {
 	if l.Address == "" {
 		return 0, errUnknownController
 	}
-	revision, err := revisionCall.Do(l.ctx, f.o.Transport, l.Address, &struct{}{})
+	revision, err := revisionCall.Do(l.ctx, f.options.Transport, l.Address, &struct{}{})
 	if err != nil {
 		return 0, err
 	}

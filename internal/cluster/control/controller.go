@@ -46,7 +46,7 @@ type ControllerOptions struct {
 
 // Controller serves the followers of one epoch of volume 0. It is safe for concurrent use.
 type Controller struct {
-	o       ControllerOptions
+	options ControllerOptions
 	started time.Time
 	layout  atomic.Pointer[layout.Layout]
 
@@ -56,18 +56,18 @@ type Controller struct {
 
 	mu struct {
 		sync.Mutex
-		owned    time.Time // the start of the last successful ownership check
-		paused   time.Time // when planning was last impossible, because that check was too old
-		peers    map[int32]*peer
-		slots    []layout.Volume
-		home     *openHome
-		planner  planner
-		unserved int
-		removed  map[layout.Share]uint64  // the highest Held.Removed of each share
-		version  uint64                   // of the layout and the assignments
-		started  map[uint64]time.Duration // the expiry of each forwarded change that was started
-		changed  signal                   // raised with each version
-		reported signal
+		owned     time.Time // the start of the last successful ownership check
+		paused    time.Time // when planning was last impossible, because that check was too old
+		peers     map[int32]*peer
+		slots     []layout.Volume
+		home      *openHome
+		planner   planner
+		unserved  int
+		removed   map[layout.Share]uint64  // the highest Held.Removed of each share
+		version   uint64                   // of the layout and the assignments
+		forwarded map[uint64]time.Duration // the expiry of each forwarded change that was started
+		changed   signal                   // raised with each version
+		reported  signal
 
 		unknownRacks string // the preferred racks without a broker, as last logged
 	}
@@ -77,7 +77,7 @@ var errClosed = errors.New("this broker is no longer the controller")
 
 // StartController starts to serve followers. The caller must suspend it before it closes the home, and close it later.
 func StartController(o ControllerOptions) *Controller {
-	c := &Controller{o: o, started: time.Now()}
+	c := &Controller{options: o, started: time.Now()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.Resume(o.Home)
 	c.mu.planner = newPlanner(o.ID)
@@ -88,13 +88,14 @@ func StartController(o ControllerOptions) *Controller {
 	c.mu.owned = o.Owned
 	c.mu.slots = slices.Clone(o.Previous.Slots)
 	c.mu.peers = map[int32]*peer{}
-	c.mu.started = map[uint64]time.Duration{}
+	c.mu.forwarded = map[uint64]time.Duration{}
 	for _, b := range o.Previous.Brokers {
-		c.mu.peers[b.ID] = expectedPeer(b)
+		p := expectedPeer(b)
 		// An offline broker keeps no volumes, and may never report. Its entry remains in the store for an hour, and
 		// must not delay the assignments of each controller in that time.
-		c.mu.peers[b.ID].dead = b.Offline && b.ID != o.ID
-		c.mu.peers[b.ID].reached = !b.Offline && b.Flaw != layout.Unchecked && b.Flaw != layout.Unreachable
+		p.dead = b.Offline && b.ID != o.ID
+		p.reached = !b.Offline && b.Flaw != layout.Unchecked && b.Flaw != layout.Unreachable
+		c.mu.peers[b.ID] = p
 	}
 	c.supervise()
 	followCall.Handle(o.Mux, c.follow)
@@ -113,7 +114,7 @@ func StartController(o ControllerOptions) *Controller {
 
 // handle registers a handler that runs only while the controller is open.
 func handle[Req, Resp any](c *Controller, call peers.Call[Req, Resp], f func(context.Context, *Req) (*Resp, error)) {
-	call.Handle(c.o.Mux, func(ctx context.Context, req *Req) (*Resp, error) {
+	call.Handle(c.options.Mux, func(ctx context.Context, req *Req) (*Resp, error) {
 		if !c.enter() {
 			return nil, errClosed
 		}
@@ -142,7 +143,7 @@ func (c *Controller) Close() {
 	c.mu.Unlock()
 	c.calls.Wait()
 	// The handlers would keep the closed home in memory.
-	mux := c.o.Mux
+	mux := c.options.Mux
 	followCall.Handle(mux, func(context.Context, *report) (*news, error) { return &news{Closed: true}, nil })
 	forwardCall.Handle(mux, func(context.Context, *forwardRequest) (*forwardResponse, error) {
 		return &forwardResponse{}, nil
@@ -151,7 +152,7 @@ func (c *Controller) Close() {
 	revisionCall.Handle(mux, func(context.Context, *struct{}) (*uint64, error) { return nil, errClosed })
 }
 
-func (c *Controller) now() stamp { return stamp{c.o.Epoch, time.Since(c.started)} }
+func (c *Controller) now() stamp { return stamp{c.options.Epoch, time.Since(c.started)} }
 
 func (c *Controller) extendLeases() {
 	for {
@@ -168,7 +169,7 @@ func (c *Controller) extendLeases() {
 
 func (c *Controller) checkOwnership(ctx context.Context) error {
 	started := time.Now()
-	if err := c.o.CheckOwnership(ctx); err != nil {
+	if err := c.options.CheckOwnership(ctx); err != nil {
 		return err
 	}
 	c.mu.Lock()
@@ -190,10 +191,11 @@ func (c *Controller) follow(ctx context.Context, r *report) (*news, error) {
 	if p == nil || r.Leaves {
 		return &news{Stamp: c.now()}, nil
 	}
+	// Get the channel before the revision, or a commit between the two would be missed.
 	committed := c.mu.home.Catalog.Changed()
 	if c.mu.home.Catalog.Revision() == r.Revision && c.mu.version == r.Version {
 		changed := c.mu.changed.next()
-		p.polls++
+		p.polls++ // While the call waits without the lock, supervise must not take the broker for missing.
 		c.mu.Unlock()
 		select {
 		case <-committed:
@@ -223,7 +225,7 @@ func (c *Controller) follow(ctx context.Context, r *report) (*news, error) {
 
 // changes handles changesCall.
 func (c *Controller) changes(_ context.Context, r *changesRequest) (*changesResponse, error) {
-	if r.Epoch != c.o.Epoch {
+	if r.Epoch != c.options.Epoch {
 		return nil, errClosed
 	}
 	update, err := c.catalog().Since(r.After)

@@ -68,7 +68,7 @@ func judge(brokers map[int32]candidate, owns map[int32]bool) map[int32]verdict {
 	verdicts := make(map[int32]verdict, len(brokers))
 	for id, b := range brokers {
 		others := all
-		if owns[id] {
+		if owns[id] { // A newcomer must not make an owner unfit.
 			others = owners
 		}
 		verdicts[id] = b.judge(owners, b.disagreement(others, owns[id]))
@@ -84,6 +84,7 @@ func (b candidate) judge(owners []*Profile, disagreement string) verdict {
 	}
 	lacksAuthorizer := b.profile != nil && !b.profile.Authorizes && len(owners) > 0 &&
 		!slices.ContainsFunc(owners, func(p *Profile) bool { return !p.Authorizes })
+		// The cases are in the order of severity.
 	switch listener := b.missingListener(owners); {
 	case h.StuckIn() != "":
 		return verdict{layout.Stuck, h.Problem}

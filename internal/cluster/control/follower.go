@@ -34,7 +34,7 @@ type FollowerOptions struct {
 
 // Follower is a broker's connection to the controller. It implements broker.Cluster, and is safe for concurrent use.
 type Follower struct {
-	o        FollowerOptions
+	options  FollowerOptions
 	layout   atomic.Pointer[layout.Layout]
 	complete atomic.Pointer[time.Time] // the copy has all changes that were acknowledged before this time
 	orders   atomic.Pointer[Orders]
@@ -76,7 +76,7 @@ type fatalError struct{ error }
 
 // NewFollower returns a Follower with an empty layout. It does nothing before Run.
 func NewFollower(o FollowerOptions) *Follower {
-	f := &Follower{o: o, changesMax: callMax}
+	f := &Follower{options: o, changesMax: callMax}
 	f.layout.Store(&layout.Layout{Controller: layout.None})
 	f.complete.Store(&time.Time{})
 	f.orders.Store(&Orders{})
@@ -93,11 +93,11 @@ func NewFollower(o FollowerOptions) *Follower {
 
 // callBack handles callBackCall. A broker that could not replace the controller does not give it a reason to resign.
 func (f *Follower) callBack(ctx context.Context, at *Location) (*string, error) {
-	if s := f.o.Status(); s.Drained || (s.Health != nil && s.Health.Problem != "") {
+	if s := f.options.Status(); s.Drained || (s.Health != nil && s.Health.Problem != "") {
 		return nil, errors.New("this broker cannot become the controller")
 	}
 	problem := ""
-	if _, err := announceCall.Do(ctx, f.o.Transport, at.Address, at); err != nil {
+	if _, err := announceCall.Do(ctx, f.options.Transport, at.Address, at); err != nil {
 		problem = err.Error()
 	}
 	return &problem, nil
@@ -202,7 +202,7 @@ func (f *Follower) link() link {
 func (f *Follower) Run(ctx context.Context) error {
 	defer f.leave(context.WithoutCancel(ctx))
 	for ctx.Err() == nil {
-		if at := f.o.Published(); at != f.published {
+		if at := f.options.Published(); at != f.published {
 			f.published = at
 			f.Follow(at)
 		}
@@ -233,16 +233,17 @@ func (f *Follower) attempt(ctx context.Context) error {
 		return fatal.error
 	}
 	f.mu.Lock()
-	if polling.Err() == nil {
+	if polling.Err() == nil { // An interrupted call shows nothing about the controller.
 		f.mu.failure = err
 	}
 	f.mu.Unlock()
-	f.o.Followed()
+	// Call Followed before the waiters of Await wake up, so that they see its effects.
+	f.options.Followed()
 	f.mu.Lock()
 	f.mu.changed.raise()
 	f.mu.Unlock()
 	if err != nil {
-		timing.Sleep(polling, retryPause)
+		timing.Sleep(polling, retryPause) // Report and Follow end the pause.
 	}
 	return nil
 }
@@ -250,11 +251,11 @@ func (f *Follower) attempt(ctx context.Context) error {
 func (f *Follower) nextReport(l *link) *report {
 	f.sequence++
 	return &report{
-		Status:   f.o.Status(),
-		Process:  f.o.Process,
+		Status:   f.options.Status(),
+		Process:  f.options.Process,
 		Sequence: f.sequence,
 		Stamp:    l.stamp,
-		Revision: f.o.Catalog.Revision(),
+		Revision: f.options.Catalog.Revision(),
 		Version:  f.version,
 	}
 }
@@ -264,7 +265,7 @@ func (f *Follower) poll(ctx context.Context, l *link) (*news, error) {
 	if l.Address == "" {
 		return nil, errUnknownController
 	}
-	n, err := followCall.Do(ctx, f.o.Transport, l.Address, f.nextReport(l))
+	n, err := followCall.Do(ctx, f.options.Transport, l.Address, f.nextReport(l))
 	if err != nil {
 		return nil, err
 	}
@@ -289,7 +290,7 @@ func (f *Follower) poll(ctx context.Context, l *link) (*news, error) {
 
 // apply updates the copy and the layout, and extends the lease. sent is the time at which the call started.
 func (f *Follower) apply(ctx context.Context, l *link, n *news, sent time.Time) error {
-	own := f.o.Catalog.Revision()
+	own := f.options.Catalog.Revision()
 	// A copy below FirstRevision gets a snapshot, which Apply compares with it. Nothing would check any other.
 	if f.joined != n.Stamp.Epoch && n.FirstRevision > 0 && own >= n.FirstRevision {
 		return fatalError{fmt.Errorf("%w: %w: the copy has revision %d, but the controller has started with %d",
@@ -299,7 +300,7 @@ func (f *Follower) apply(ctx context.Context, l *link, n *news, sent time.Time) 
 	if own > n.Revision {
 		return fatalError{fmt.Errorf("%w: the controller's catalog has revision %d, but this broker has seen revision %d", member.ErrRestored, n.Revision, own)}
 	}
-	for f.o.Catalog.Revision() < n.Revision {
+	for f.options.Catalog.Revision() < n.Revision {
 		if err := f.fetchChanges(ctx, l); err != nil {
 			return err
 		}
@@ -321,7 +322,7 @@ func (f *Follower) transfer(
 ) (*changesResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, min(f.changesMax, limit))
 	defer cancel()
-	resp, err := changesCall.Do(ctx, f.o.Transport, l.Address, r)
+	resp, err := changesCall.Do(ctx, f.options.Transport, l.Address, r)
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		f.changesMax = backoff.Doubled(f.changesMax, 1, changesCall.Timeout)
 	}
@@ -330,7 +331,7 @@ func (f *Follower) transfer(
 
 // fetchChanges applies one update to the copy. It waits long only for an update that is known to be large.
 func (f *Follower) fetchChanges(ctx context.Context, l *link) error {
-	before := f.o.Catalog.Revision()
+	before := f.options.Catalog.Revision()
 	r := &changesRequest{Epoch: f.Epoch(), After: before}
 	resp, err := f.transfer(ctx, l, r, quickUpdateMax)
 	if err == nil && resp.Large {
@@ -344,7 +345,8 @@ func (f *Follower) fetchChanges(ctx context.Context, l *link) error {
 	if len(resp.Update) == 0 {
 		return fmt.Errorf("the controller at %s has no changes after revision %d", l.Address, before)
 	}
-	err = f.o.Catalog.Apply(resp.Update)
+	err = f.options.Catalog.Apply(resp.Update)
+	// Unlike a failed transfer, an update that does not apply is not retried.
 	if errors.Is(err, catalog.ErrCorrupt) {
 		return fatalError{fmt.Errorf("%w: %w", errForkedCopy, err)}
 	}
@@ -365,5 +367,5 @@ func (f *Follower) leave(ctx context.Context) {
 	defer cancel()
 	r := f.nextReport(&l)
 	r.Leaves = true
-	_, _ = followCall.Do(ctx, f.o.Transport, l.Address, r)
+	_, _ = followCall.Do(ctx, f.options.Transport, l.Address, r)
 }

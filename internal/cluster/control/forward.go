@@ -28,20 +28,27 @@ const (
 func (f *Follower) Forward(ctx context.Context, request *broker.Forwarded) (*broker.ForwardResult, error) {
 	waiting, cancel := context.WithTimeout(ctx, controllerWaitMax)
 	defer cancel()
-	var l link
-	responds := func() bool {
-		l = f.link()
-		return time.Since(l.received) < callMax
-	}
 	err := notExecuted(errUnknownController)
-	for f.Await(waiting, responds) == nil {
+	for {
+		l, found := f.awaitController(waiting)
+		if !found {
+			return nil, err
+		}
 		var result *broker.ForwardResult
 		result, err = f.forwardTo(ctx, &l, request)
 		if !errors.Is(err, broker.ErrNoController) || !timing.Sleep(waiting, retryPause) {
 			return result, err
 		}
 	}
-	return nil, err
+}
+
+// awaitController returns the link once its controller has responded within callMax. found is false if ctx ends first.
+func (f *Follower) awaitController(ctx context.Context) (l link, found bool) {
+	err := f.Await(ctx, func() bool {
+		l = f.link() // The result must be the link that was checked, not a later one.
+		return time.Since(l.received) < callMax
+	})
+	return l, err == nil
 }
 
 func notExecuted(cause error) error { return fmt.Errorf("%w: %w", broker.ErrNoController, cause) }
@@ -64,7 +71,7 @@ func (f *Follower) forwardTo(ctx context.Context, l *link, request *broker.Forwa
 	// The controller's clock has advanced at least as far as ours since its response, so the stamp never expires later
 	// than our own deadline.
 	expires := time.Now().Add(arrivalMax)
-	resp, err := forwardCall.Do(calling, f.o.Transport, l.Address, &forwardRequest{
+	resp, err := forwardCall.Do(calling, f.options.Transport, l.Address, &forwardRequest{
 		ID:      rand.Uint64(),
 		Expires: stamp{l.stamp.Epoch, l.stamp.Clock + expires.Sub(l.received)},
 		Request: request,
@@ -101,7 +108,7 @@ func (c *Controller) forward(ctx context.Context, r *forwardRequest) (*forwardRe
 	if r.Request == nil {
 		return nil, errors.New("the call has no request")
 	}
-	if r.Expires.Epoch != c.o.Epoch {
+	if r.Expires.Epoch != c.options.Epoch {
 		return &forwardResponse{}, nil
 	}
 	// Record the change even if there is no home. The broker then repeats it under a new id, and a late copy of this
@@ -137,26 +144,30 @@ func (c *Controller) forward(ctx context.Context, r *forwardRequest) (*forwardRe
 func (c *Controller) start(r *forwardRequest) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch _, repeated := c.mu.started[r.ID]; {
+	switch _, repeated := c.mu.forwarded[r.ID]; {
 	case c.now().Clock >= r.Expires.Clock:
 		return errors.New("the forwarded request arrived too late")
 	case repeated:
 		return errors.New("the forwarded request arrived twice")
-	case len(c.mu.started) >= startedMax:
+	case len(c.mu.forwarded) >= startedMax:
 		return errors.New("the controller receives too many changes")
 	}
-	c.mu.started[r.ID] = r.Expires.Clock
+	c.mu.forwarded[r.ID] = r.Expires.Clock
 	return nil
 }
 
 // awaitSpread waits until all brokers that are in contact have a revision, but at most for spreadMax.
 func (c *Controller) awaitSpread(ctx context.Context, revision uint64) {
-	for timeout := time.After(spreadMax); ; {
+	timeout := time.After(spreadMax)
+	for {
 		c.mu.Lock()
-		reported := c.mu.reported.next()
+		reported := c.mu.reported.next() // taken with the revisions, so that no report is missed
 		lagging := false
 		for _, p := range c.mu.peers {
-			lagging = lagging || (p.Revision < revision && !p.isOffline() && time.Since(p.heard) < callMax)
+			inContact := !p.isOffline() && time.Since(p.heard) < callMax
+			if inContact && p.Revision < revision {
+				lagging = true
+			}
 		}
 		c.mu.Unlock()
 		if !lagging {

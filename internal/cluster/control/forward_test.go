@@ -18,7 +18,7 @@ import (
 // failingController returns a controller whose home counts forwarded requests, and fails them with err.
 func failingController(served *int, err error) *Controller {
 	c := &Controller{started: time.Now()}
-	c.mu.started = map[uint64]time.Duration{}
+	c.mu.forwarded = map[uint64]time.Duration{}
 	c.Resume(Home{Serve: func(context.Context, *broker.Forwarded) (*broker.ForwardResult, error) {
 		*served++
 		return nil, err

@@ -18,7 +18,7 @@ type round struct {
 	*planner
 	brokers map[int32]candidate
 	ids     []int32  // of the brokers, ascending
-	all     []uint32 // the volumes, ascending
+	numbers []uint32 // the volumes, ascending
 	// A volume is suspect from a failure until it is served again. It may be damaged, and must not hold up the others.
 	suspect map[uint32]bool
 }
@@ -28,7 +28,7 @@ func (p *planner) newRound(brokers map[int32]candidate) *round {
 		planner: p,
 		brokers: brokers,
 		ids:     slices.Sorted(maps.Keys(brokers)),
-		all:     p.volumes(),
+		numbers: p.volumes(),
 		suspect: map[uint32]bool{},
 	}
 	for _, b := range brokers {
@@ -128,12 +128,7 @@ func (r *round) choose(number uint32) (best int32, found bool) {
 		return 0, false
 	}
 	counts := r.counts()
-	count := r.all[len(r.all)-1] + 1
-	nearness := map[int32]uint32{}
-	for other, a := range r.assigned {
-		apart := max(other, number) - min(other, number)
-		nearness[a.owner] = max(nearness[a.owner], apart, count-min(apart, count))
-	}
+	nearness := r.nearness(number)
 	resting := func(id int32) int {
 		if r.brokers[id].resting {
 			return 1
@@ -145,15 +140,32 @@ func (r *round) choose(number uint32) (best int32, found bool) {
 		if turn != 0 && r.isFit(a) && r.isFit(b) {
 			return turn
 		}
-		return cmp.Or(cmp.Compare(r.verdicts[a].flaw, r.verdicts[b].flaw), cmp.Compare(resting(a), resting(b)),
-			cmp.Compare(r.tier(a), r.tier(b)), cmp.Compare(counts[a], counts[b]), cmp.Compare(nearness[a], nearness[b]))
+		return cmp.Or(
+			cmp.Compare(r.verdicts[a].flaw, r.verdicts[b].flaw),
+			cmp.Compare(resting(a), resting(b)),
+			cmp.Compare(r.tier(a), r.tier(b)),
+			cmp.Compare(counts[a], counts[b]),
+			cmp.Compare(nearness[a], nearness[b]),
+		)
 	})
-	if r.spreading {
+	if r.spreading { // Any broker other than its home would mean a second move.
 		if id, has := r.homes(r.tier(best))[number]; has && r.receives(id) && r.canTake(id, number) {
 			return id, true
 		}
 	}
 	return best, true
+}
+
+// nearness rates how near each broker's nearest volume is to the given one. The numbers form a ring, and the rating is
+// the longer way around it.
+func (r *round) nearness(number uint32) map[int32]uint32 {
+	count := r.numbers[len(r.numbers)-1] + 1
+	nearness := map[int32]uint32{}
+	for other, a := range r.assigned {
+		apart := max(other, number) - min(other, number)
+		nearness[a.owner] = max(nearness[a.owner], apart, count-min(apart, count))
+	}
+	return nearness
 }
 
 // homes returns the broker of a tier on which each volume belongs.
@@ -176,7 +188,7 @@ func (r *round) homes(tier int) map[uint32]int32 {
 		id     int32
 	}
 	k := uint32(len(ids))
-	has := map[pair]int{{0, controller}: len(r.all)}
+	has := map[pair]int{{0, controller}: len(r.numbers)} // No other pair can have more, so this one is served first.
 	for number, a := range r.assigned {
 		if slices.Contains(ids, a.owner) && !r.suspect[number] {
 			has[pair{number % k, a.owner}]++
@@ -193,7 +205,7 @@ func (r *round) homes(tier int) map[uint32]int32 {
 		}
 	}
 	homes := map[uint32]int32{}
-	for _, number := range r.all {
+	for _, number := range r.numbers {
 		if _, taken := owners[number%k]; !taken {
 			owners[number%k] = ids[0]
 			ids = ids[1:]
@@ -234,10 +246,10 @@ func (r *round) moveOne() {
 	// While a broker cannot receive its stripe, other moves could make the imbalance worse.
 	gainMin := 2
 	if !slices.ContainsFunc(slices.Collect(maps.Values(homes)), func(id int32) bool { return !r.receives(id) }) {
-		gainMin = -len(r.all)
+		gainMin = -len(r.numbers)
 	}
 	var chosen uint32
-	for _, number := range r.all[1:] {
+	for _, number := range r.numbers[1:] {
 		a, taken := r.assigned[number]
 		home, has := homes[number]
 		misplaced := taken && has && home != a.owner

@@ -14,8 +14,7 @@ import (
 )
 
 // The preferred racks are a setting in the catalog, so all controllers use the same list. A free volume goes to the
-// best rack at once; see round.choose. A served volume moves to a better rack only when that is stable. Volume 0 moves
-// last, because the next controller does not know how long the brokers have been fit.
+// best rack at once; see round.choose. A served volume moves to a better rack only when that is stable.
 
 const (
 	// stableTime is how long the brokers of a rack must have been fit before volumes return to it.
@@ -88,8 +87,10 @@ func (r *round) stableTier() (tier int, found bool) {
 	for tier := range r.racks {
 		var longest time.Duration
 		for id, b := range r.brokers {
+			if r.tier(id) != tier {
+				continue
+			}
 			switch {
-			case r.tier(id) != tier:
 			case r.receives(id) && b.fitFor >= stableTime:
 				longest = max(longest, b.fitFor)
 			case b.takesVolumes() && r.verdicts[id].flaw <= layout.Unchecked && !b.resting:
@@ -119,13 +120,17 @@ func (r *round) returnOne() bool {
 		return false
 	}
 	homes := r.homes(tier)
-	for _, number := range slices.Concat(r.all[1:], r.all[:1]) {
+	// Volume 0 moves last, because the next controller does not know how long the brokers have been fit.
+	for _, number := range slices.Concat(r.numbers[1:], r.numbers[:1]) {
 		a, taken := r.assigned[number]
 		if !taken || r.suspect[number] || r.tier(a.owner) <= tier {
 			continue
 		}
-		switch to, found := r.destination(number, tier, homes); {
-		case !found:
+		to, found := r.destination(number, tier, homes)
+		if !found {
+			continue
+		}
+		switch {
 		case number > 0:
 			delete(r.assigned, number)
 			r.returning[number] = to
@@ -183,7 +188,7 @@ func (c *Controller) readRacksLocked(now time.Time) {
 	}
 	unknown := strings.Join(c.mu.planner.racks.Without(known), ",")
 	if unknown != "" && unknown != c.mu.unknownRacks {
-		c.o.Logger.Warn("no broker is in a preferred rack; compare store.preferred.racks with broker.rack", "racks", unknown)
+		c.options.Logger.Warn("no broker is in a preferred rack; compare store.preferred.racks with broker.rack", "racks", unknown)
 	}
 	c.mu.unknownRacks = unknown
 }
@@ -199,7 +204,7 @@ func (f *Follower) RackTurns(ctx context.Context) int {
 		}
 		return l.Racks.Tier(b.Rack)
 	}
-	own, _ := l.Broker(f.o.ID)
+	own, _ := l.Broker(f.options.ID)
 	better := slices.DeleteFunc(slices.Clone(l.Brokers), func(b layout.Broker) bool {
 		return b.Offline || b.ID == l.Controller || b.Flaw != own.Flaw || tier(b) >= tier(own)
 	})
@@ -207,7 +212,8 @@ func (f *Follower) RackTurns(ctx context.Context) int {
 	defer cancel()
 	ids := make([]*int32, len(better))
 	errs := fanout.All(len(better), max(len(better), 1), func(i int) (err error) {
-		ids[i], err = announceCall.Do(ctx, f.o.Transport, better[i].Address, &Location{}) // an empty one is ignored
+		// The broker ignores an empty Location, but responds with its id.
+		ids[i], err = announceCall.Do(ctx, f.options.Transport, better[i].Address, &Location{})
 		return err
 	})
 	tiers := map[int]bool{}

@@ -5,20 +5,20 @@ import (
 )
 
 // signal wakes the goroutines that wait for a change of some state. It is guarded by the lock of that state.
-type signal struct{ c chan struct{} }
+type signal struct{ raised chan struct{} }
 
 // next returns a channel that is closed by the next call of raise.
 func (s *signal) next() <-chan struct{} {
-	if s.c == nil {
-		s.c = make(chan struct{})
+	if s.raised == nil {
+		s.raised = make(chan struct{})
 	}
-	return s.c
+	return s.raised
 }
 
 func (s *signal) raise() {
-	if s.c != nil {
-		close(s.c)
-		s.c = nil
+	if s.raised != nil {
+		close(s.raised)
+		s.raised = nil
 	}
 }
 

@@ -30,7 +30,8 @@ func (c *Controller) Unserved() int {
 
 // watchGrowth polls the store for the number of volumes that the operator wants.
 func (c *Controller) watchGrowth() {
-	for known := []uint32{1}; ; {
+	known := []uint32{1}
+	for {
 		ctx, cancel := context.WithTimeout(c.ctx, LeaseMax/3)
 		chain, err := c.readGrowth(ctx, known)
 		switch {
@@ -41,7 +42,7 @@ func (c *Controller) watchGrowth() {
 			c.publishLocked()
 			c.mu.Unlock()
 		case ctx.Err() == nil: // an outage of the store is logged elsewhere
-			c.o.Logger.Error("failed to read the number of volumes; some volumes may get no owner", "error", err)
+			c.options.Logger.Error("failed to read the number of volumes; some volumes may get no owner", "error", err)
 		}
 		cancel()
 		if !timing.Sleep(c.ctx, checkInterval) {
@@ -55,7 +56,7 @@ func (c *Controller) readGrowth(ctx context.Context, known []uint32) ([]uint32, 
 	c.mu.Lock()
 	reached := c.mu.planner.highestModulus() // before the read, because a split follows its request
 	c.mu.Unlock()
-	chain, err := c.o.Growth(ctx, known)
+	chain, err := c.options.Growth(ctx, known)
 	if err == nil && slices.Max(chain) < reached {
 		err = fmt.Errorf("the object grow/%d is missing, but the cluster has %d volumes", slices.Max(chain), reached)
 	}
@@ -112,24 +113,26 @@ func (c *Controller) planLocked() (changed bool) {
 	}
 	brokers := map[int32]candidate{}
 	for id, p := range c.mu.peers {
-		switch {
-		case p.isDown() || p.storeless:
-		case p.Sequence == 0:
-			return false
-		default:
-			brokers[id] = p.candidate(now)
+		if p.isDown() || p.storeless {
+			continue // It can keep no volume, so the plan does not wait for it.
 		}
+		if p.Sequence == 0 {
+			return false
+		}
+		brokers[id] = p.candidate(now)
 	}
 	planner := &c.mu.planner
-	planner.settling = len(c.o.Previous.Brokers) > 0 && now.Sub(c.started) < settleTime
+	planner.settling = len(c.options.Previous.Brokers) > 0 && now.Sub(c.started) < settleTime
 	planner.recovering = now.Sub(c.mu.paused) < recoveryTime
 	planner.complete = len(brokers) == len(c.mu.peers)
 	before := maps.Clone(planner.assigned)
 	c.mu.unserved = planner.plan(brokers)
 	for id, v := range planner.verdicts {
-		c.mu.peers[id].setOutlasted(v.flaw == layout.Stuck && isOutlasted(id, brokers), now)
-		c.mu.peers[id].setVerdict(v, now)
-		c.mu.peers[id].returns.current = c.mu.peers[id].returns.current || planner.returnsTo(id)
+		p := c.mu.peers[id]
+		// This comes before the verdict, which blames a stuck broker only if it is outlasted.
+		p.setOutlasted(v.flaw == layout.Stuck && isOutlasted(id, brokers), now)
+		p.setVerdict(v, now)
+		p.returns.current = p.returns.current || planner.returnsTo(id)
 	}
 	return !maps.Equal(before, planner.assigned)
 }

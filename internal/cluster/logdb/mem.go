@@ -115,9 +115,9 @@ func (m *Mem) request(ctx context.Context, change bool, do func() error) error {
 	switch fault := m.random.IntN(m.faults); {
 	case fault > 2:
 		return do()
-	case fault == 0 && change:
+	case fault == 0 && change: // the response is lost
 		_ = do()
-	case fault == 1 && change:
+	case fault == 1 && change: // the request takes effect late
 		time.AfterFunc(time.Duration(m.random.Int64N(int64(m.late)+1)), func() {
 			m.mu.Lock()
 			defer m.mu.Unlock()

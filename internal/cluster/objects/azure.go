@@ -27,7 +27,7 @@ const azureVersion = "2026-02-06"
 type Azure struct {
 	container, prefix string
 	account           *azureAccount
-	at                string  // the endpoint, for messages
+	endpoint          string  // the endpoint, for messages
 	tokens            *tokens // nil if the account has a key or a shared access signature
 	transport         http.RoundTripper
 	deleter           deleter
@@ -59,7 +59,7 @@ func newAzure(location string, config *tls.Config) (*Azure, error) {
 	if s.account, err = loadAzureAccount(parts[1]); err != nil {
 		return nil, err
 	}
-	s.at = s.account.endpoint.String()
+	s.endpoint = s.account.endpoint.String()
 	if s.account.key == nil && s.account.sas == nil {
 		s.tokens, err = newAzureTokens(config)
 	}
@@ -88,7 +88,7 @@ func (s *Azure) send(ctx context.Context, r azureRequest) (*http.Response, error
 	}
 	resp, err := roundTrip(s.transport, req, r.method == http.MethodGet && r.query == nil, r.body)
 	if err != nil {
-		return nil, connectionError(s.at, err, "BlobEndpoint in "+azureConnectionVariable, "SSL_CERT_FILE")
+		return nil, connectionError(s.endpoint, err, "BlobEndpoint in "+azureConnectionVariable, "SSL_CERT_FILE")
 	}
 	if resp.StatusCode/100 == 2 {
 		return resp, nil
@@ -143,7 +143,7 @@ func (s *Azure) exchange(ctx context.Context, r azureRequest, status int) (http.
 		return nil, err
 	}
 	defer resp.Body.Close()
-	text, err := readDocument(s.at, resp)
+	text, err := readDocument(s.endpoint, resp)
 	if err == nil && (resp.StatusCode != status || len(text) > 0) {
 		err = s.foreign(resp.StatusCode)
 	}
@@ -157,7 +157,7 @@ func (s *Azure) document(ctx context.Context, path string, query url.Values, res
 		return err
 	}
 	defer resp.Body.Close()
-	text, err := readDocument(s.at, resp)
+	text, err := readDocument(s.endpoint, resp)
 	if err == nil && xml.Unmarshal(text, result) != nil {
 		err = s.foreign(resp.StatusCode)
 	}
@@ -174,10 +174,12 @@ func (s *Azure) checkAccount(ctx context.Context) error {
 	query := url.Values{"restype": {"account"}, "comp": {"properties"}}
 	r := azureRequest{method: http.MethodGet, path: "/" + s.container, query: query}
 	header, err := s.exchange(ctx, r, http.StatusOK)
-	e, _ := errors.AsType[*azureError](err)
-	switch {
-	case e != nil && e.code != "" && e.status == http.StatusForbidden:
+	if e, ok := errors.AsType[*azureError](err); ok && e.code != "" && e.status == http.StatusForbidden {
 		// If the credentials are wrong altogether, the caller's own request reports that.
+		s.accountChecked.Store(true)
+		return nil
+	}
+	switch {
 	case err != nil:
 		return err
 	case strings.EqualFold(header.Get("X-Ms-Is-Hns-Enabled"), "true"):
@@ -248,9 +250,9 @@ func (s *Azure) Get(ctx context.Context, name string, off, n int64) ([]byte, err
 	if err := s.checkBlob(resp.StatusCode, resp.Header); err != nil {
 		return nil, err
 	}
-	data, err := readRange(s.at, resp, off, n)
+	data, err := readRange(s.endpoint, resp, off, n)
 	if sum := resp.Header.Get("Content-Md5"); err == nil && r.header == nil && sum != "" && sum != contentMD5(data) {
-		return nil, fmt.Errorf("the content of %s from %s does not match its checksum", name, s.at)
+		return nil, fmt.Errorf("the content of %s from %s does not match its checksum", name, s.endpoint)
 	}
 	return data, err
 }

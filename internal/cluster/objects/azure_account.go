@@ -40,7 +40,7 @@ func loadAzureAccount(name string) (*azureAccount, error) {
 	}
 	key := fields["accountkey"]
 	sas := fields["sharedaccesssignature"]
-	if key == "" && sas == "" {
+	if key == "" && sas == "" { // A secret in the connection string takes precedence over the separate variables.
 		key = strings.TrimSpace(os.Getenv("AZURE_STORAGE_KEY"))
 		sas = strings.TrimSpace(os.Getenv("AZURE_STORAGE_SAS_TOKEN"))
 		source = "AZURE_STORAGE_SAS_TOKEN"
@@ -79,9 +79,10 @@ func parseConnectionString(text string) (map[string]string, error) {
 		switch name {
 		case "accountname", "accountkey", "sharedaccesssignature", "blobendpoint", "defaultendpointsprotocol",
 			"endpointsuffix":
+		// These fields are stored below.
 		case "queueendpoint", "tableendpoint", "fileendpoint",
 			"blobsecondaryendpoint", "queuesecondaryendpoint", "tablesecondaryendpoint", "filesecondaryendpoint":
-			continue
+			continue // Ottla uses neither the other services nor a secondary endpoint.
 		default:
 			return nil, fmt.Errorf("field %d is not understood; use AccountName, AccountKey, SharedAccessSignature, BlobEndpoint, DefaultEndpointsProtocol and EndpointSuffix, as NAME=VALUE with semicolons between them", i+1)
 		}

@@ -123,9 +123,9 @@ func (s *Azure) credentialAdvice() string {
 
 func (e *azureError) Error() string {
 	text := fmt.Sprintf("container %s at %s: %s (status %d, %s)",
-		e.store.container, e.store.at, e.message, e.status, e.code)
+		e.store.container, e.store.endpoint, e.message, e.status, e.code)
 	if e.code == "" {
-		text = fmt.Sprintf("%s sent a response that is not valid for Azure Blob Storage (status %d)", e.store.at, e.status)
+		text = fmt.Sprintf("%s sent a response that is not valid for Azure Blob Storage (status %d)", e.store.endpoint, e.status)
 	}
 	if step := e.nextStep(); step != "" {
 		return fmt.Sprintf("%s: %s: %s", ErrRefused, text, step)

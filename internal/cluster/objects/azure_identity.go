@@ -211,14 +211,7 @@ func (id azureIdentity) failure(err error) error {
 			_ = json.Unmarshal(text, &body)
 			description := cmp.Or(body.Description, body.Code, http.StatusText(resp.StatusCode))
 			cause = fmt.Sprintf("%s (status %d)", firstLine(description), resp.StatusCode)
-			// A machine's endpoint responds with 404 or 410 while it is being updated.
-			permanent = resp.StatusCode == http.StatusBadRequest || resp.StatusCode == http.StatusUnauthorized ||
-				resp.StatusCode == http.StatusForbidden
-			// OAuth reports an overloaded or failing server by these codes, also with status 400.
-			permanent = permanent && body.Code != "temporarily_unavailable" && body.Code != "server_error"
-			if id.federated && azureTokenRejected.MatchString(body.Description) {
-				permanent = false
-			}
+			permanent = id.isPermanent(resp.StatusCode, body.Code, body.Description)
 		}
 	}
 	text := fmt.Sprintf("failed to sign in to Azure with %s: %s; %s",
@@ -227,6 +220,19 @@ func (id azureIdentity) failure(err error) error {
 		return fmt.Errorf("%w: %s", ErrRefused, text)
 	}
 	return errors.New(text)
+}
+
+// isPermanent reports whether an error response to a request for a token lasts until an operator acts.
+func (id azureIdentity) isPermanent(status int, code, description string) bool {
+	// OAuth reports an overloaded or failing server by these codes, also with status 400.
+	if code == "temporarily_unavailable" || code == "server_error" {
+		return false
+	}
+	if id.federated && azureTokenRejected.MatchString(description) {
+		return false
+	}
+	// A machine's endpoint responds with 404 or 410 while it is being updated.
+	return status == http.StatusBadRequest || status == http.StatusUnauthorized || status == http.StatusForbidden
 }
 
 // azureTokenClient sends the SDK's requests. It follows no redirect, and limits the size of a response.

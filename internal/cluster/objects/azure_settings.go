@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/xml"
 	"errors"
-	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"slices"
@@ -37,10 +35,14 @@ func (s *Azure) Settings(ctx context.Context) (settings Settings) {
 	var err, versioningErr error
 	settings.SoftDelete, err = s.softDelete(ctx)
 	settings.Versioning, versioningErr = s.versioning(ctx)
-	if err != nil && !s.inferSoftDelete(ctx, &settings) {
-		settings.Unchecked = append(settings.Unchecked, "soft delete: "+err.Error())
-	} else if settings.SoftDeleteAtLeast {
-		settings.Unchecked = append(settings.Unchecked, "the retention of soft delete: "+err.Error())
+	if err != nil {
+		// The inference comes after the reading of versioning, which changes what a deletion shows.
+		inferred := s.inferSoftDelete(ctx, &settings)
+		if !inferred {
+			settings.Unchecked = append(settings.Unchecked, "soft delete: "+err.Error())
+		} else if settings.SoftDeleteAtLeast {
+			settings.Unchecked = append(settings.Unchecked, "the retention of soft delete: "+err.Error())
+		}
 	}
 	if versioningErr == nil && !settings.Versioning {
 		settings.Versioning, versioningErr = s.hasOldVersions(ctx)
@@ -128,7 +130,7 @@ func (s *Azure) inferSoftDelete(ctx context.Context, settings *Settings) bool {
 	last := s.recentDeletion(ctx)
 	if last == nil || settings.Versioning {
 		// Each broker deletes objects below check/ at startup. Later it deletes others all the time.
-		settings.SoftDelete = s.keptFor(ctx, "check/")
+		settings.SoftDelete = s.keptFor(ctx, checkPrefix)
 		if settings.SoftDelete == 0 {
 			settings.SoftDelete = s.keptFor(ctx, "")
 		}
@@ -151,7 +153,7 @@ func (s *Azure) recentDeletion(ctx context.Context) *azureDeletion {
 	if last == nil || time.Since(last.at) <= azureRecent {
 		return last
 	}
-	name := fmt.Sprintf("check/%016x", rand.Uint64())
+	name := newCheckName()
 	if err := s.Put(ctx, name, nil); err != nil {
 		return nil
 	}
@@ -173,7 +175,7 @@ func (s *Azure) keptFor(ctx context.Context, prefix string) (retention time.Dura
 	}
 	for range keptPagesMax {
 		var page azurePage
-		if s.document(ctx, "/"+s.container, query, &page) != nil || page.Blobs == nil {
+		if err := s.document(ctx, "/"+s.container, query, &page); err != nil || page.Blobs == nil {
 			return 0
 		}
 		for _, b := range page.Blobs.Blob {
@@ -218,7 +220,7 @@ func (s *Azure) versioning(ctx context.Context) (bool, error) {
 		return false, err
 	case header.Get("X-Ms-Version-Id") != "":
 		return true, nil
-	case time.Since(newest.Modified) > azureRecent:
+	case time.Since(newest.Modified) > azureRecent: // Versioning may have been turned on since.
 		return false, unknown
 	}
 	return false, nil

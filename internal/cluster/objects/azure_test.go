@@ -324,7 +324,7 @@ func TestAzureConfiguration(t *testing.T) {
 		s, _, err := Open(c.location)
 		got := fmt.Sprint(err)
 		if err == nil {
-			got = s.(*Azure).at
+			got = s.(*Azure).endpoint
 		}
 		if (err == nil) != strings.HasPrefix(c.want, "http") || !strings.Contains(got, c.want) || strings.Contains(strings.ToLower(got), strings.ToLower(azureKey[:20])) {
 			t.Errorf("%s with %q: %s, want %s", c.location, c.connection, got, c.want)

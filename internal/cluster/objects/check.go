@@ -30,6 +30,12 @@ const (
 	cleanUpMax = 5 * time.Second
 )
 
+// checkPrefix starts the names of all test objects. Readers of a store ignore them.
+const checkPrefix = "check/"
+
+// newCheckName returns a random name for a test object: checkPrefix and 16 hexadecimal digits.
+func newCheckName() string { return fmt.Sprintf("%s%016x", checkPrefix, rand.Uint64()) }
+
 // expiring is implemented by stores whose lifecycle rules can delete objects.
 type expiring interface {
 	// expiry describes the lifecycle rule that will delete objects written by this process. It returns "" if no such
@@ -48,7 +54,9 @@ func expiryOf(s Store) string {
 // be read and listed immediately, listings are sorted, Put replaces an object, and no lifecycle rule expires objects.
 // It takes five round trips. Requests are retried, because the store may be starting at the same time as the brokers.
 func Check(ctx context.Context, s Store) error {
-	c := checker{s: Retrying(s), prefix: fmt.Sprintf("check/%014x", rand.Uint64()>>8)}
+	// The names differ only in their last two digits, so that one prefix lists them all.
+	name := newCheckName()
+	c := checker{store: Retrying(s), prefix: name[:len(name)-2]}
 	for i := range checkRounds + 1 {
 		c.names = append(c.names, fmt.Sprintf("%s%02x", c.prefix, i))
 	}
@@ -58,7 +66,7 @@ func Check(ctx context.Context, s Store) error {
 	}
 	limited, cancel := context.WithTimeout(ctx, cleanUpMax)
 	defer cancel()
-	deleteErr := c.s.Delete(limited, c.names)
+	deleteErr := c.store.Delete(limited, c.names)
 	if err != nil {
 		return err
 	}
@@ -87,11 +95,12 @@ func CheckReads(ctx context.Context, s Store) error {
 	return err
 }
 
+// checker is the state of one call of Check.
 type checker struct {
-	s       Store
+	store   Store
 	prefix  string
 	names   []string // the names of the test objects, sorted
-	created bool
+	created bool     // the store has accepted a create, so there are objects to delete
 }
 
 func unfit(format string, args ...any) error {
@@ -114,7 +123,7 @@ func (c *checker) run(ctx context.Context) error {
 	}
 	put := []byte("put")
 	steps := []func() error{
-		func() error { return c.s.Put(ctx, late, put) },
+		func() error { return c.store.Put(ctx, late, put) },
 		func() error { return c.createTaken(ctx, raced[1]) },
 		func() error { return c.readMissing(ctx, c.prefix+"ff") },
 	}
@@ -131,7 +140,7 @@ func (c *checker) run(ctx context.Context) error {
 		func() error { return c.read(ctx, late, put) },
 		func() error {
 			// A store that allows one write per second to an object rejects this at first, but accepts a retry.
-			if err := c.s.Put(ctx, raced[0], put); err != nil {
+			if err := c.store.Put(ctx, raced[0], put); err != nil {
 				return err
 			}
 			return c.read(ctx, raced[0], put)
@@ -149,7 +158,7 @@ const (
 func (c *checker) race(ctx context.Context, name string) (winner []byte, err error) {
 	content := func(i int) []byte { return fmt.Appendf(nil, "request %d", i) }
 	winners := 0
-	create := func(i int) error { return c.s.Create(ctx, name, content(i)) }
+	create := func(i int) error { return c.store.Create(ctx, name, content(i)) }
 	for i, err := range fanout.All(checkCreates, checkCreates, create) {
 		if err == nil {
 			winner = content(i)
@@ -166,7 +175,7 @@ func (c *checker) race(ctx context.Context, name string) (winner []byte, err err
 }
 
 func (c *checker) createTaken(ctx context.Context, name string) error {
-	switch err := c.s.Create(ctx, name, []byte("too late")); {
+	switch err := c.store.Create(ctx, name, []byte("too late")); {
 	case err == nil:
 		return unfit("a request to create an existing object succeeded: %s", ignoresCondition)
 	case !errors.Is(err, fs.ErrExist):
@@ -177,7 +186,7 @@ func (c *checker) createTaken(ctx context.Context, name string) error {
 
 // read checks that an object exists, and has the wanted content unless that is nil.
 func (c *checker) read(ctx context.Context, name string, want []byte) error {
-	got, err := c.s.Get(ctx, name, 0, -1)
+	got, err := c.store.Get(ctx, name, 0, -1)
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && want != nil && !bytes.Equal(got, want)) {
 		return unfit("a read does not return the object that was just written")
 	}
@@ -187,7 +196,7 @@ func (c *checker) read(ctx context.Context, name string, want []byte) error {
 // readMissing checks that reading a missing object returns fs.ErrNotExist. The serving broker relies on this: it
 // confirms that it has not been replaced by checking that the next object of its log does not exist.
 func (c *checker) readMissing(ctx context.Context, name string) error {
-	switch _, err := c.s.Get(ctx, name, 0, 0); {
+	switch _, err := c.store.Get(ctx, name, 0, 0); {
 	case err == nil:
 		return unfit("a read returns an object that does not exist")
 	case !errors.Is(err, fs.ErrNotExist):
@@ -197,7 +206,7 @@ func (c *checker) readMissing(ctx context.Context, name string) error {
 }
 
 func (c *checker) list(ctx context.Context, after string, limit int, want []string) error {
-	got, err := c.s.List(ctx, c.prefix, after, limit)
+	got, err := c.store.List(ctx, c.prefix, after, limit)
 	switch {
 	case err != nil:
 		return err

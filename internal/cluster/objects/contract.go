@@ -19,7 +19,7 @@ const contractRacers = 16
 // Contract tests each promise of the Store interface on an empty store, and leaves its objects there. It returns
 // ErrUnfit for a broken promise, and any other error for a failed request. It does not retry, but s may.
 func Contract(ctx context.Context, s Store) error {
-	c := &contract{s: s}
+	c := &contract{store: s}
 	for _, step := range []func(context.Context) error{c.empty, c.race, c.ranges, c.replace, c.listing, c.deletion} {
 		if err := step(ctx); err != nil {
 			return err
@@ -32,7 +32,7 @@ func Contract(ctx context.Context, s Store) error {
 }
 
 type contract struct {
-	s         Store
+	store     Store
 	confirmed atomic.Bool // a create has returned nil
 }
 
@@ -43,14 +43,14 @@ func broken(format string, args ...any) error {
 // create reports whether this request created the object. A repeated request may find its own object, so the content
 // decides.
 func (c *contract) create(ctx context.Context, name string, data []byte) (bool, error) {
-	err := c.s.Create(ctx, name, data)
+	err := c.store.Create(ctx, name, data)
 	if err == nil {
 		c.confirmed.Store(true)
 	}
 	if !errors.Is(err, fs.ErrExist) {
 		return err == nil, err
 	}
-	there, err := c.s.Get(ctx, name, 0, -1)
+	there, err := c.store.Get(ctx, name, 0, -1)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, broken("the name %s is reported as taken, but a read finds no object", name)
 	}
@@ -66,7 +66,7 @@ func (c *contract) createNew(ctx context.Context, name string, data []byte) erro
 }
 
 func (c *contract) wantBytes(ctx context.Context, name string, off, n int64, want []byte) error {
-	got, err := c.s.Get(ctx, name, off, n)
+	got, err := c.store.Get(ctx, name, off, n)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return broken("a read does not find %s, which was just written", name)
@@ -77,7 +77,7 @@ func (c *contract) wantBytes(ctx context.Context, name string, off, n int64, wan
 }
 
 func (c *contract) wantMissing(ctx context.Context, name string) error {
-	switch _, err := c.s.Get(ctx, name, 0, -1); {
+	switch _, err := c.store.Get(ctx, name, 0, -1); {
 	case err == nil:
 		return broken("a read returns %s, which does not exist", name)
 	case !errors.Is(err, fs.ErrNotExist):
@@ -87,7 +87,7 @@ func (c *contract) wantMissing(ctx context.Context, name string) error {
 }
 
 func (c *contract) wantNames(ctx context.Context, prefix, after string, limit int, want ...string) error {
-	list, err := c.s.List(ctx, prefix, after, limit)
+	list, err := c.store.List(ctx, prefix, after, limit)
 	var got []string
 	for _, o := range list {
 		got = append(got, o.Name)
@@ -105,15 +105,15 @@ func (c *contract) empty(ctx context.Context) error {
 func (c *contract) race(ctx context.Context) error {
 	content := func(i int) []byte { return fmt.Appendf(nil, "by %2d", i) }
 	var winners, winner atomic.Int32
-	err := cmp.Or(fanout.All(contractRacers, contractRacers, func(i int) error {
+	errs := fanout.All(contractRacers, contractRacers, func(i int) error {
 		ours, err := c.create(ctx, "log/1", content(i))
 		if ours {
 			winners.Add(1)
 			winner.Store(int32(i))
 		}
 		return err
-	})...)
-	if err != nil {
+	})
+	if err := cmp.Or(errs...); err != nil {
 		return err
 	}
 	if n := winners.Load(); n != 1 {
@@ -132,12 +132,13 @@ func (c *contract) ranges(ctx context.Context) error {
 	if err := cmp.Or(c.createNew(ctx, "data/1/1", data), c.createNew(ctx, "log/3", nil)); err != nil {
 		return err
 	}
-	all := [][2]int64{
+	// The last spans reach past the end of the object, or start there.
+	spans := []struct{ off, n int64 }{
 		{0, -1}, {0, 0}, {0, 1}, {1, 3}, {7, 1}, {7, -1}, {size - 1, 100}, {size, 1}, {size, -1}, {size + 7, 1},
 	}
-	return fanout.UntilError(len(all), len(all), func(i int) error {
-		off := all[i][0]
-		n := all[i][1]
+	return fanout.UntilError(len(spans), len(spans), func(i int) error {
+		off := spans[i].off
+		n := spans[i].n
 		want := data[min(off, size):]
 		if n >= 0 {
 			want = want[:min(n, int64(len(want)))]
@@ -148,14 +149,14 @@ func (c *contract) ranges(ctx context.Context) error {
 
 func (c *contract) replace(ctx context.Context) error {
 	for _, data := range [][]byte{[]byte("old"), []byte("newer")} {
-		if err := c.s.Put(ctx, "b/7", data); err != nil {
+		if err := c.store.Put(ctx, "b/7", data); err != nil {
 			return err
 		}
 		if err := c.wantBytes(ctx, "b/7", 0, -1, data); err != nil {
 			return err
 		}
 	}
-	list, err := c.s.List(ctx, "b/", "", 10)
+	list, err := c.store.List(ctx, "b/", "", 10)
 	if err == nil && (len(list) != 1 || list[0].Size != int64(len("newer")) || list[0].Modified.IsZero()) {
 		return broken("a listing does not show a replaced object once, with its new size and its time")
 	}
@@ -179,7 +180,7 @@ func (c *contract) listing(ctx context.Context) error {
 }
 
 func (c *contract) deletion(ctx context.Context) error {
-	if err := c.s.Delete(ctx, []string{"log/1", "log/1", "nothing", "data/1/1"}); err != nil {
+	if err := c.store.Delete(ctx, []string{"log/1", "log/1", "nothing", "data/1/1"}); err != nil {
 		return err
 	}
 	err := cmp.Or(c.wantMissing(ctx, "log/1"), c.wantNames(ctx, "", "", 10, "b/7", "log/2", "log/20", "log/3", "logs"))

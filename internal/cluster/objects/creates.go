@@ -94,7 +94,8 @@ func (o *Observer) StuckCreate() (s Stuck, err error) {
 		s.Bytes = max(s.Bytes, f.bytes)
 		s.Total += f.bytes
 		// The choice must be stable, because other brokers start their probes anew when the directory changes.
-		if f.isStuck() && cmp.Or(f.first.Compare(oldest), cmp.Compare(path.Dir(name), s.Dir)) < 0 {
+		isFirst := cmp.Or(f.first.Compare(oldest), cmp.Compare(path.Dir(name), s.Dir)) < 0
+		if f.isStuck() && isFirst {
 			oldest = f.first
 			s.Dir = path.Dir(name)
 			err = f.err
@@ -118,11 +119,15 @@ func (o *Observer) RecheckCreates(ctx context.Context) {
 	mayProbe := !time.Now().Before(o.mu.creates.recheck)
 	o.mu.Unlock()
 	for name, f := range failed {
-		if time.Since(f.last) < abandonedAfter || (f.isStuck() && !mayProbe) {
+		if time.Since(f.last) < abandonedAfter {
+			continue // Its caller may still retry it, and that result decides.
+		}
+		if f.isStuck() && !mayProbe {
 			continue
 		}
 		started := time.Now()
 		if f.isStuck() {
+			// One failed probe ends the probing for this call.
 			mayProbe = Probe(ctx, o, path.Dir(name), f.bytes) == nil
 		}
 		o.mu.Lock()
@@ -130,7 +135,7 @@ func (o *Observer) RecheckCreates(ctx context.Context) {
 		case f.isStuck() && !mayProbe:
 			c.recheck = started.Add(ProbePause(f.bytes))
 			c.probed[path.Dir(name)] = time.Now()
-		case c.failed[name].last.Equal(f.last):
+		case c.failed[name].last.Equal(f.last): // It has not failed again while the lock was released.
 			delete(c.failed, name)
 		}
 		o.mu.Unlock()
@@ -169,8 +174,12 @@ func (o *Observer) tidyProbes(ctx context.Context) {
 		}
 	}
 	o.mu.Unlock()
-	if len(names) == 0 || deleteProbes(ctx, o, names...) != nil {
+	if len(names) == 0 {
 		return
+	}
+	// The lock must be released here, because the Observer takes it to record the request.
+	if err := deleteProbes(ctx, o, names...); err != nil {
+		return // The directories remain listed for the next attempt.
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -102,11 +102,16 @@ func (d *deleter) reserve(now time.Time) time.Duration {
 	defer d.mu.Unlock()
 	pace := cmp.Or(d.pace, paceStart)
 	pause := max(d.next.Sub(now), 0)
-	drift := paceGrowth * max(now.Sub(d.next), 0).Seconds()
-	pace += min(max(paceStart-pace, -drift), drift)
+	idle := max(now.Sub(d.next), 0)
+	pace = approach(pace, paceStart, paceGrowth*idle.Seconds())
 	d.next = now.Add(pause + time.Duration(float64(time.Second)/pace))
-	d.pace = min(pace+paceGrowth/pace, paceMax)
+	d.pace = min(pace+paceGrowth/pace, paceMax) // A turn takes 1/pace seconds.
 	return pause
+}
+
+// approach moves value towards goal, by at most step.
+func approach(value, goal, step float64) float64 {
+	return value + min(max(goal-value, -step), step)
 }
 
 // noteWrite lowers the pace if the result of a deletion or a creation suggests that the store is overloaded. A denial

@@ -55,7 +55,10 @@ func NewDir(fsys disk.FS, path string) (*Dir, error) {
 // removeLeftovers removes the temporary files of crashed processes, which may hold records that were deleted since.
 func (d *Dir) removeLeftovers() error {
 	names, err := d.fs.List(d.path)
-	for _, name := range slices.DeleteFunc(names, func(name string) bool { return !isTemp(name) }) {
+	for _, name := range names {
+		if !isTemp(name) {
+			continue
+		}
 		info, failed := d.fs.Stat(d.file(name))
 		if failed == nil && !info.Dir && time.Since(info.ModTime) > tempMax {
 			failed = d.fs.Remove(d.file(name))
@@ -129,7 +132,7 @@ func (d *Dir) write(name string, data []byte, place func(temp, path string) erro
 func (d *Dir) Get(_ context.Context, name string, off, n int64) ([]byte, error) {
 	f, err := d.fs.Open(d.file(name))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, cmp.Or(d.checkRoot(), err)
+		return nil, cmp.Or(d.checkRoot(), err) // The object is missing only if the store is not.
 	}
 	if err != nil {
 		return nil, err
@@ -173,12 +176,14 @@ func (d *Dir) list(ctx context.Context, out []Object, dir, prefix, after string,
 		if dir != "" {
 			name = dir + "/" + name
 		}
-		if !strings.HasPrefix(name, prefix) || (name+"/" <= after && !strings.HasPrefix(after, name+"/")) {
-			continue // neither this name nor any name below it can match
+		if !mayBeListed(name, prefix, after) {
+			continue
 		}
 		info, statErr := d.fs.Stat(d.file(name))
+		if errors.Is(statErr, fs.ErrNotExist) || errors.Is(statErr, syscall.ELOOP) {
+			continue // just deleted, or a broken link
+		}
 		switch {
-		case errors.Is(statErr, fs.ErrNotExist), errors.Is(statErr, syscall.ELOOP): // just deleted, or a broken link
 		case statErr != nil:
 			err = statErr
 		case info.Dir:
@@ -192,6 +197,12 @@ func (d *Dir) list(ctx context.Context, out []Object, dir, prefix, after string,
 		}
 	}
 	return out, err
+}
+
+// mayBeListed reports whether name, or any name below it, can have the prefix and sort after the given name.
+func mayBeListed(name, prefix, after string) bool {
+	below := name + "/"
+	return strings.HasPrefix(name, prefix) && (below > after || strings.HasPrefix(after, below))
 }
 
 // inObjectOrder reorders the sorted entries of a directory to match the order of object names, in which "log/1" comes

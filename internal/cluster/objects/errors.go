@@ -35,14 +35,14 @@ var nextSteps = map[string]string{
 type serverError struct {
 	Code, Message, Region string // empty unless the body is an S3 error document
 
-	status int
-	isHTML bool
-	bucket string
-	at     address
+	status   int
+	isHTML   bool
+	bucket   string
+	endpoint address
 }
 
 func (s *S3) serverError(status int, body []byte) *serverError {
-	e := &serverError{status: status, bucket: s.bucket, at: s.addresses.current()}
+	e := &serverError{status: status, bucket: s.bucket, endpoint: s.addresses.current()}
 	if isErrorDocument(body) {
 		_ = xml.Unmarshal(body, e) // a truncated document may still yield useful fields
 	}
@@ -71,7 +71,7 @@ func isHTML(resp *http.Response, body []byte) bool {
 // nextStep returns advice for the operator if the error is permanent, or "" if a retry may succeed.
 func (e *serverError) nextStep() string {
 	switch {
-	case e.Region != "" && e.Region != e.at.region && (e.status/100 == 3 || e.status == http.StatusBadRequest):
+	case e.Region != "" && e.Region != e.endpoint.region && (e.status/100 == 3 || e.status == http.StatusBadRequest):
 		return "set AWS_REGION=" + e.Region
 	case e.Code == "" && (e.status/100 == 3 || e.status == http.StatusBadRequest):
 		// A redirect or a 400 without an S3 error code indicates a wrong endpoint. Other statuses without a code are
@@ -88,9 +88,9 @@ func (e *serverError) nextStep() string {
 }
 
 func (e *serverError) Error() string {
-	text := fmt.Sprintf("bucket %s at %s: %s (status %d, %s)", e.bucket, e.at, e.Message, e.status, e.Code)
+	text := fmt.Sprintf("bucket %s at %s: %s (status %d, %s)", e.bucket, e.endpoint, e.Message, e.status, e.Code)
 	if e.Code == "" {
-		text = fmt.Sprintf("%s sent a response that is not valid for S3 (status %d)", e.at, e.status)
+		text = fmt.Sprintf("%s sent a response that is not valid for S3 (status %d)", e.endpoint, e.status)
 	}
 	if step := e.nextStep(); step != "" {
 		return fmt.Sprintf("%s: %s: %s", ErrRefused, text, step)

@@ -132,6 +132,7 @@ func (s *S3) recheckExpiration(ctx context.Context) {
 		}
 		s.noteExpiration(o.Name, o.Size == 0, header)
 	}
+	// If the neighbour expires too, its announcement has replaced last, and remains.
 	s.expiration.CompareAndSwap(last, nil)
 }
 

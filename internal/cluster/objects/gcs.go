@@ -5,12 +5,9 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
-	"encoding/base64"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"net/http"
@@ -183,12 +180,6 @@ type gcsObject struct {
 	Updated string
 }
 
-// contentCRC returns the CRC-32C of data as Google and S3 encode it.
-func contentCRC(data []byte) string {
-	sum := crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)) // MakeTable computes this table only once
-	return base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, sum))
-}
-
 // Create implements Store.
 func (s *GCS) Create(ctx context.Context, name string, data []byte) error {
 	err := s.upload(ctx, name, data, url.Values{"ifGenerationMatch": {"0"}})
@@ -207,7 +198,8 @@ func (s *GCS) Put(ctx context.Context, name string, data []byte) error {
 }
 
 func (s *GCS) upload(ctx context.Context, name string, data []byte, query url.Values) error {
-	key, sum := s.prefix+name, contentCRC(data)
+	key := s.prefix + name
+	sum := contentCRC(data)
 	// Without cacheControl, caches may serve an object of a public bucket for an hour.
 	metadata, err := json.Marshal(map[string]string{"name": key, "crc32c": sum, "cacheControl": "no-store"})
 	if err != nil {
@@ -295,20 +287,30 @@ func (s *GCS) aboutObject(ctx context.Context, name string, err error) error {
 	if !ok || e.status != http.StatusNotFound || !e.fromService {
 		return err
 	}
-	switch seen := s.bucketSeen.Load(); {
-	case e.message == "No such object: "+s.bucket+"/"+s.prefix+name:
-	case e.message == "Not Found" && e.reason == "notFound" && seen != nil && time.Since(*seen) < gcsBucketTrust:
-	default:
-		// Listings are strongly consistent, and fail if the bucket is missing.
-		listed, err := s.List(ctx, name, "", 1)
-		if err != nil {
-			return err
-		}
-		if len(listed) > 0 && listed[0].Name == name {
-			return fmt.Errorf("%w: %s is listed, but a request for it had status 404", errBusy, name)
-		}
+	missing := fmt.Errorf("%s: %w", name, fs.ErrNotExist)
+	// A message that names the object is not about the bucket.
+	if e.message == "No such object: "+s.bucket+"/"+s.prefix+name {
+		return missing
 	}
-	return fmt.Errorf("%s: %w", name, fs.ErrNotExist)
+	// This one does not tell what is missing, but the bucket has just been seen.
+	if e.message == "Not Found" && e.reason == "notFound" && s.sawBucketRecently() {
+		return missing
+	}
+	// Listings are strongly consistent, and fail if the bucket is missing.
+	listed, err := s.List(ctx, name, "", 1)
+	if err != nil {
+		return err
+	}
+	if len(listed) > 0 && listed[0].Name == name {
+		return fmt.Errorf("%w: %s is listed, but a request for it had status 404", errBusy, name)
+	}
+	return missing
+}
+
+// sawBucketRecently reports whether a response within gcsBucketTrust has shown that the bucket exists.
+func (s *GCS) sawBucketRecently() bool {
+	seen := s.bucketSeen.Load()
+	return seen != nil && time.Since(*seen) < gcsBucketTrust
 }
 
 // aboutBucket marks a 404 for a request that needs no object as a missing bucket.

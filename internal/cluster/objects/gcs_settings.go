@@ -88,7 +88,8 @@ func (s *GCS) Settings(ctx context.Context) Settings {
 		path:   s.bucketPath(),
 		query:  url.Values{"fields": {"kind,versioning,lifecycle,softDeletePolicy,retentionPolicy,defaultEventBasedHold"}},
 	}
-	if err := s.aboutBucket(s.document(ctx, r, &b, func() bool { return b.Kind == "storage#bucket" })); err != nil {
+	isBucket := func() bool { return b.Kind == "storage#bucket" }
+	if err := s.aboutBucket(s.document(ctx, r, &b, isBucket)); err != nil {
 		reason := err.Error()
 		if e, ok := errors.AsType[*gcsError](err); ok && e.status == http.StatusForbidden && !e.isBusy() {
 			reason = "grant storage.buckets.get on the bucket"
@@ -106,7 +107,7 @@ func (s *GCS) Settings(ctx context.Context) Settings {
 	if i := slices.IndexFunc(b.Lifecycle.Rule, func(r gcsRule) bool { return r.deletesBelow(s.prefix) }); i >= 0 {
 		out.Expiry = fmt.Sprintf("rule %d of %d, with the action Delete", i+1, len(b.Lifecycle.Rule))
 	}
-	if !out.Versioning {
+	if !out.Versioning { // Old versions remain after versioning has been turned off.
 		var err error
 		if out.Versioning, err = s.hasOldVersions(ctx); err != nil {
 			out.Unchecked = append(out.Unchecked, "versioning: "+err.Error())

@@ -79,8 +79,12 @@ func (t *transfer) size() int64 { return max(t.declared, t.bytes) }
 
 func (t *transfer) isLarge() bool { return t.size() >= largeBytes }
 
-func (t *transfer) class() *sizeClass {
-	return &t.link.classes[min((bits.Len64(uint64(t.size()/largeBytes))+1)/2, sizeClasses-1)]
+func (t *transfer) class() *sizeClass { return &t.link.classes[classOfSize(t.size())] }
+
+// classOfSize returns 0 for a small request, 1 from largeBytes on, and one more for each further factor of 4.
+func classOfSize(bytes int64) int {
+	doublings := bits.Len64(uint64(bytes / largeBytes))
+	return min((doublings+1)/2, sizeClasses-1)
 }
 
 func (l *link) begin(size int64) *transfer {
@@ -125,7 +129,7 @@ func (t *transfer) end(succeeded bool) {
 	t.progressLocked(0)
 	c := t.class()
 	c.silence = (c.silence + t.silence) / 2
-	c.limit = c.limit / 2
+	c.limit /= 2
 	if t.isLarge() {
 		l.finished = t.moved
 		l.speed = float64(t.size()) / max(t.moved.Sub(t.began), time.Microsecond).Seconds()
@@ -141,7 +145,9 @@ func (t *transfer) expired() (silent time.Duration, expired bool) {
 		t.queued = max(t.queued, t.link.queued)
 	}
 	silent = time.Since(t.moved)
-	limit := max(silenceMax+time.Duration(t.queued/slowBytesPerSecond)*time.Second, 4*c.silence, c.limit)
+	// The bytes of all large transfers may be waiting in buffers ahead of this one.
+	draining := time.Duration(t.queued/slowBytesPerSecond) * time.Second
+	limit := max(silenceMax+draining, 4*c.silence, c.limit)
 	return silent, silent >= limit
 }
 
@@ -172,17 +178,24 @@ func (t *transfer) claimCopy() (claimed, overtaken bool) {
 	}
 	fastLink := now.Sub(t.began).Seconds()*l.speed >= overtakeFactor*float64(t.size())
 	overtaken = fastLink && l.finished.After(t.began)
-	if idle := now.Sub(t.moved) >= usual && now.Sub(l.moved) >= resendMin; !idle && !overtaken {
+	idle := now.Sub(t.moved) >= usual && now.Sub(l.moved) >= resendMin
+	if !idle && !overtaken {
 		return false, false
 	}
-	secondsPerCopy := min(float64(t.size())/slowBytesPerSecond, resendMax.Seconds())
-	c.debt = max(c.debt-now.Sub(c.repaid).Seconds()/secondsPerCopy, 0)
-	c.repaid = now
+	c.repay(now, t.size())
 	if c.debt > creditMax-1 {
 		return false, false
 	}
 	c.debt++
 	return true, overtaken
+}
+
+// repay returns the credits that time has earned for requests of the given size; see creditMax.
+func (c *sizeClass) repay(now time.Time, bytes int64) {
+	secondsPerCopy := min(float64(bytes)/slowBytesPerSecond, resendMax.Seconds())
+	earned := now.Sub(c.repaid).Seconds() / secondsPerCopy
+	c.debt = max(c.debt-earned, 0)
+	c.repaid = now
 }
 
 // refund returns n resends to the budget (see creditMax) after their request has completed.

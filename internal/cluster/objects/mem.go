@@ -165,7 +165,7 @@ func (m *Mem) List(ctx context.Context, prefix, after string, limit int) (out []
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	first := max(prefix, after+"\x00")
+	first := max(prefix, after+"\x00") // the lowest name that can be listed
 	for _, names := range m.mu.names {
 		start, _ := slices.BinarySearch(names, first)
 		for i, name := range names[start:] {
@@ -176,6 +176,7 @@ func (m *Mem) List(ctx context.Context, prefix, after string, limit int) (out []
 			out = append(out, Object{name, int64(len(o.data)), o.modified})
 		}
 	}
+	// Each directory has contributed up to limit objects, in no order among the directories.
 	slices.SortFunc(out, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
 	return out[:min(len(out), limit)], nil
 }

@@ -37,17 +37,18 @@ type Observer struct {
 	metrics *metrics.Store
 	logger  *slog.Logger
 	// Lists and deletes are tracked separately, because their duration depends on the server and not on the bandwidth.
-	up, down, lists, deletes link
-	mu                       struct {
+	uploads, downloads, lists, deletes link
+	mu                                 struct {
 		sync.Mutex
-		reads, writes bool      // whether reads and writes are currently failing
-		createFailed  time.Time // when the last create failed; zero if it succeeded
-		since         time.Time
-		warned        bool   // whether the current outage has been logged
-		warnedExpiry  string // the last expiration logged; it includes a date, so a rule that remains is logged daily
-		patience      Patience
-		gaveUp        map[metrics.StoreRequest]error
-		creates       creates
+		readsFail    bool
+		writesFail   bool
+		createFailed time.Time // when the last create failed; zero if it succeeded
+		outageStart  time.Time // the start of the current outage
+		warned       bool      // whether the current outage has been logged
+		warnedExpiry string    // the last expiration logged; it includes a date, so a rule that remains is logged daily
+		patience     Patience
+		gaveUp       map[metrics.StoreRequest]error
+		creates      creates
 		// suspects are the requests whose failure was logged as the start of an outage, and that have not succeeded
 		// since. The value reports whether one was also logged as failing by itself.
 		suspects map[target]bool
@@ -122,13 +123,10 @@ func (o *Observer) request(
 		o.metrics.Count(kind, time.Since(began), sent, len(r.data), isResult(r.err) || ctx.Err() != nil)
 		return r
 	}
-	// Call a Dir without a timeout or resends. A system call cannot be cancelled, and a second one would wait for the
-	// same disk. A deleter limits each of its requests itself. Its wait for a turn would look like a stall, and a
-	// resend would repeat all of its requests.
-	if _, paced := innermost(o.store).(pacedStore); isDir(o.store) || (paced && kind == metrics.StoreDelete) {
-		r = counted(ctx)
-	} else {
+	if o.watchesProgress(kind) {
 		r = o.link(kind).send(ctx, size, counted)
+	} else {
+		r = counted(ctx)
 	}
 	switch {
 	case hasAdvanced(r.err): // The store works. If the other objects keep failing, their retry reports that.
@@ -140,6 +138,18 @@ func (o *Observer) request(
 		r.err = &failure{r.err, o, kind}
 	}
 	return r
+}
+
+// watchesProgress reports whether requests of a kind get a timeout and resends.
+func (o *Observer) watchesProgress(kind metrics.StoreRequest) bool {
+	// A system call cannot be cancelled, and a second one would wait for the same disk.
+	if isDir(o.store) {
+		return false
+	}
+	// A deleter limits each of its requests itself. Its wait for a turn would look like a stall, and a resend would
+	// repeat all of its requests.
+	_, paced := innermost(o.store).(pacedStore)
+	return !paced || kind != metrics.StoreDelete
 }
 
 // isDir reports whether s is a Dir, or an Observer of one.
@@ -157,13 +167,13 @@ func isDir(s Store) bool {
 func (o *Observer) link(kind metrics.StoreRequest) *link {
 	switch kind {
 	case metrics.StoreGet:
-		return &o.down
+		return &o.downloads
 	case metrics.StoreList:
 		return &o.lists
 	case metrics.StoreDelete:
 		return &o.deletes
 	}
-	return &o.up
+	return &o.uploads
 }
 
 // report logs the start and the end of an outage. An outage ends only when both reads and writes work again, because a
@@ -180,60 +190,75 @@ func (o *Observer) report(kind metrics.StoreRequest, name string, sent int, err 
 	if starting && isRefusal(err) { // no need to log, because the process will exit with this error
 		return
 	}
-	before, began := o.mu.reads || o.mu.writes, failingSince(err)
+	wasFailing := o.isFailingLocked()
+	began := failingSince(err)
 	if _, ok := errors.AsType[*stallError](err); ok {
 		o.metrics.CountFailure(kind)
 	}
 	if kind == metrics.StoreGet || kind == metrics.StoreList {
-		o.mu.reads = !isResult(err)
+		o.mu.readsFail = !isResult(err)
 	} else {
-		if kind == metrics.StoreCreate {
-			o.mu.creates.note(name, sent, err)
-			// A failed probe prolongs an outage, but starts none, because no data waits for it.
-			o.mu.createFailed = time.Time{}
-			if !isResult(err) && len(o.mu.creates.failed) > 0 {
-				o.mu.createFailed = time.Now()
-			}
-		}
-		o.mu.writes = !isResult(err) || time.Since(o.mu.createFailed) < silenceMax
+		o.noteWriteLocked(kind, name, sent, err)
 	}
-	switch now := o.mu.reads || o.mu.writes; {
-	case now && !before:
-		o.mu.since = began
+	switch failing := o.isFailingLocked(); {
+	case failing && !wasFailing:
+		o.mu.outageStart = began
 		o.metrics.SetFailing(began)
-	case before && !now:
+	case wasFailing && !failing:
 		o.metrics.SetFailing(time.Time{})
 		if o.mu.warned {
-			o.logger.Info("the store works again", "after", time.Since(o.mu.since).Round(time.Millisecond))
+			o.logger.Info("the store works again", "after", time.Since(o.mu.outageStart).Round(time.Millisecond))
 		}
 		o.mu.warned = false
 	}
 	o.logResultLocked(target{kind, name}, err)
 }
 
+func (o *Observer) isFailingLocked() bool { return o.mu.readsFail || o.mu.writesFail }
+
+// noteWriteLocked records the result of a Create, a Put or a Delete.
+func (o *Observer) noteWriteLocked(kind metrics.StoreRequest, name string, sent int, err error) {
+	if kind == metrics.StoreCreate {
+		o.mu.creates.note(name, sent, err)
+		// A failed probe prolongs an outage, but starts none, because no data waits for it.
+		o.mu.createFailed = time.Time{}
+		if !isResult(err) && len(o.mu.creates.failed) > 0 {
+			o.mu.createFailed = time.Now()
+		}
+	}
+	o.mu.writesFail = !isResult(err) || time.Since(o.mu.createFailed) < silenceMax
+}
+
 // logResultLocked logs a failure as the start of an outage, unless the same request has started one before and has not
 // succeeded since. Otherwise each retry for one refused object would log an outage, and the next heartbeat its end.
 func (o *Observer) logResultLocked(t target, err error) {
-	switch logged, suspect := o.mu.suspects[t]; {
-	case isResult(err):
+	logged, suspect := o.mu.suspects[t]
+	if isResult(err) {
 		delete(o.mu.suspects, t)
 		if logged {
 			o.logger.Info("requests for an object work again", "request", t.kind.String(), "object", t.name)
 		}
-	case o.mu.warned, logged, errors.Is(err, errBusy) && time.Since(o.mu.since) < busyMax:
-	case suspect:
+		return
+	}
+	if o.mu.warned || logged {
+		return // The log already has the outage, or the failures of this request.
+	}
+	if errors.Is(err, errBusy) && time.Since(o.mu.outageStart) < busyMax {
+		return // Healthy stores are busy for a moment too.
+	}
+	if suspect {
 		o.mu.suspects[t] = true
 		o.logger.Warn("requests for one object keep failing while others succeed; operations that need it wait or fail",
 			"request", t.kind.String(), "object", t.name, "error", err)
-	default:
-		if len(o.mu.suspects) == suspectsMax {
-			clear(o.mu.suspects)
-		}
-		o.mu.warned = true
-		o.mu.suspects[t] = false
-		o.logger.Warn("requests to the store are failing; operations that need it will wait and retry",
-			"request", t.kind.String(), "object", t.name, "error", err)
+		return
 	}
+	if len(o.mu.suspects) == suspectsMax {
+		clear(o.mu.suspects)
+	}
+	o.mu.warned = true
+	o.mu.suspects[t] = false
+	o.logger.Warn("requests to the store are failing; operations that need it will wait and retry",
+		"request", t.kind.String(), "object", t.name, "error", err)
 }
 
 // expiry implements expiring.

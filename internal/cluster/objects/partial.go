@@ -39,7 +39,7 @@ func hasAdvanced(err error) bool {
 // an undeletable object does not keep the others, and returns the first such error at the end.
 func DeleteAll(ctx context.Context, s Store, names []string, idle time.Duration) (err error) {
 	if r, ok := s.(retrying); ok {
-		s = r.s
+		s = r.store
 	}
 	for page := range slices.Chunk(names, pageMax) {
 		err = cmp.Or(err, deletePage(ctx, s, page, idle))

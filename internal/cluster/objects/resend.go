@@ -84,7 +84,7 @@ func (l *link) send(ctx context.Context, size int64, do func(context.Context) re
 			r.running--
 			r.drop(c)
 			if !isResult(c.err) && len(r.live) > 0 {
-				continue
+				continue // Another attempt may still succeed.
 			}
 			if isResult(c.err) {
 				first.refund(r.started - 1)
@@ -96,7 +96,7 @@ func (l *link) send(ctx context.Context, size int64, do func(context.Context) re
 				oldest := r.live[0]
 				oldest.backOff(silent)
 				r.stop()
-				if isResult(oldest.err) {
+				if isResult(oldest.err) { // It has completed while it was being cancelled.
 					return oldest.response
 				}
 				return response{err: &stallError{silent, oldest.err}}
@@ -121,17 +121,25 @@ func (r *race) adjust(ctx context.Context) {
 		if len(r.live) == copiesMax {
 			r.drop(r.live[1]) // keep the oldest attempt, which is furthest along if the link is merely slow
 		}
-		r.start(ctx).spare = !overtaken && r.size >= largeBytes
+		resent := r.start(ctx)
+		resent.spare = !overtaken && r.size >= largeBytes
 	}
 }
 
+// resendPause returns the least time between the latest of the attempts that have started and the next one. The first
+// two resends wait for resendMin, and then the pause doubles up to resendMax.
+func resendPause(started int) time.Duration {
+	return backoff.Doubled(resendMin, started-2, resendMax)
+}
+
+// start sends another copy of the request. Its goroutine ends by sending the copy to r.done.
 func (r *race) start(ctx context.Context) *requestCopy {
 	c := &requestCopy{transfer: r.link.begin(r.size)}
 	ctx, c.cancel = context.WithCancel(withProgress(ctx, c.progress))
 	r.live = append(r.live, c)
 	r.running++
 	r.started++
-	r.next = c.began.Add(backoff.Doubled(resendMin, r.started-2, resendMax))
+	r.next = c.began.Add(resendPause(r.started))
 	do := r.do
 	done := r.done
 	go func() {

@@ -20,8 +20,7 @@ import (
 var ErrGaveUp = errors.New("gave up")
 
 const (
-	// The pause before a retry starts at pauseMin and doubles up to pauseMax. Random jitter shortens it by up to a
-	// quarter, so that requests that failed together are not retried together.
+	// The pause before a retry starts at pauseMin and doubles up to pauseMax.
 	pauseMin, pauseMax = 10 * time.Millisecond, time.Second
 	// triesMin is the minimum number of attempts for a request, regardless of Patience.
 	triesMin = 3
@@ -61,7 +60,7 @@ func Retry(ctx context.Context, do func() error) error {
 				return err
 			}
 		}
-		if pause := pauses.Next(); !timing.Sleep(ctx, pause-rand.N(pause/4)) {
+		if !timing.Sleep(ctx, withJitter(pauses.Next())) {
 			if errors.Is(last, context.Cause(ctx)) {
 				return last
 			}
@@ -69,6 +68,9 @@ func Retry(ctx context.Context, do func() error) error {
 		}
 	}
 }
+
+// withJitter shortens a pause by up to a quarter, so that requests that failed together are not retried together.
+func withJitter(pause time.Duration) time.Duration { return pause - rand.N(pause/4) }
 
 // isResult reports whether err is a definite outcome of a request (nil, fs.ErrExist or fs.ErrNotExist) rather than a
 // failure.
@@ -91,19 +93,19 @@ func Retrying(s Store) Store {
 	return retrying{s}
 }
 
-type retrying struct{ s Store }
+type retrying struct{ store Store }
 
 func (r retrying) Create(ctx context.Context, name string, data []byte) error {
-	return Retry(ctx, func() error { return r.s.Create(ctx, name, data) })
+	return Retry(ctx, func() error { return r.store.Create(ctx, name, data) })
 }
 
 func (r retrying) Put(ctx context.Context, name string, data []byte) error {
-	return Retry(ctx, func() error { return r.s.Put(ctx, name, data) })
+	return Retry(ctx, func() error { return r.store.Put(ctx, name, data) })
 }
 
 func (r retrying) Get(ctx context.Context, name string, off, n int64) (data []byte, err error) {
 	err = Retry(ctx, func() error {
-		data, err = r.s.Get(ctx, name, off, n)
+		data, err = r.store.Get(ctx, name, off, n)
 		return err
 	})
 	return data, err
@@ -113,11 +115,11 @@ func (r retrying) List(ctx context.Context, prefix, after string, limit int) (al
 	for len(all) < limit {
 		var page []Object
 		want := limit - len(all)
-		if !isDir(r.s) { // A Dir reads the whole directory for each page, so paging would take quadratic time.
+		if !isDir(r.store) { // A Dir reads the whole directory for each page, so paging would take quadratic time.
 			want = min(want, pageMax)
 		}
 		err := Retry(ctx, func() (err error) {
-			page, err = r.s.List(ctx, prefix, after, want)
+			page, err = r.store.List(ctx, prefix, after, want)
 			return err
 		})
 		if err != nil {
@@ -137,7 +139,7 @@ func (r retrying) List(ctx context.Context, prefix, after string, limit int) (al
 
 func (r retrying) Delete(ctx context.Context, names []string) error {
 	for page := range slices.Chunk(names, pageMax) {
-		if err := deletePage(ctx, r.s, page, 0); err != nil {
+		if err := deletePage(ctx, r.store, page, 0); err != nil {
 			return err
 		}
 	}
@@ -150,6 +152,7 @@ func Find(
 	ctx context.Context, s Store, prefix, after string, limit int, match func(name string) bool,
 ) ([]string, error) {
 	var names []string
+	// The first page usually suffices. If other objects are in the way, there may be many.
 	for want := limit; ; want = pageMax {
 		page, err := Retrying(s).List(ctx, prefix, after, want)
 		if err != nil {

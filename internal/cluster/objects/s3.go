@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -167,13 +168,11 @@ func (s *S3) signed(ctx context.Context, at address, r s3Request) (*http.Request
 		Header:        http.Header{},
 		ContentLength: int64(len(r.body)),
 	}
-	for name, values := range r.header {
-		req.Header[name] = values
-	}
+	maps.Copy(req.Header, r.header)
 	if r.method != http.MethodGet && req.Header.Get(crcHeader) == "" {
 		setMD5(req.Header, r.body)
 	}
-	hash := "UNSIGNED-PAYLOAD"
+	hash := "UNSIGNED-PAYLOAD" // An upload has one of the checksums above instead.
 	if r.method != http.MethodPut {
 		sum := sha256.Sum256(r.body)
 		hash = hex.EncodeToString(sum[:])
@@ -383,7 +382,8 @@ func (s *S3) Delete(ctx context.Context, names []string) error {
 				partial.left = append(partial.left, i)
 			}
 		}
-		if len(partial.left) != len(failed)+len(names)-end { // An error for an unknown key may be about any object.
+		unsent := len(names) - end
+		if len(partial.left) != len(failed)+unsent { // An error for an unknown key may be about any object.
 			return partial.error
 		}
 		partial.advanced = len(partial.left) < len(names)
@@ -424,7 +424,7 @@ func (s *S3) deleteObjects(ctx context.Context, names []string) (failed []keyErr
 		if e.Code != "NoSuchKey" {
 			e.status = http.StatusOK
 			e.bucket = s.bucket
-			e.at = s.addresses.current()
+			e.endpoint = s.addresses.current()
 			failed = append(failed, e)
 		}
 	}

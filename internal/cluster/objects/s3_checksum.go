@@ -2,11 +2,7 @@ package objects
 
 import (
 	"context"
-	"crypto/md5"
-	"encoding/base64"
 	"errors"
-	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"strings"
 	"time"
@@ -34,8 +30,9 @@ func TryCRC(ctx context.Context, s Store) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, crcTrialMax)
 	defer cancel()
-	name := fmt.Sprintf("check/%016x", rand.Uint64())
-	bucket.usesCRC.Store(bucket.verifiesCRC(ctx, name))
+	name := newCheckName()
+	verified := bucket.verifiesCRC(ctx, name)
+	bucket.usesCRC.Store(verified)
 	_ = bucket.Delete(ctx, []string{name}) // A leftover is small, and all readers ignore it.
 }
 
@@ -57,11 +54,6 @@ func (s *S3) verifiesCRC(ctx context.Context, name string) bool {
 
 func setMD5(header http.Header, data []byte) {
 	header.Set(md5Header, contentMD5(data))
-}
-
-func contentMD5(data []byte) string {
-	sum := md5.Sum(data)
-	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
 func setCRC(header http.Header, data []byte) {

@@ -93,6 +93,7 @@ func (s *S3) readArchiveTiers(ctx context.Context, out *Settings) {
 		} `xml:"IntelligentTieringConfiguration"`
 	}
 	err := s.setting(ctx, "intelligent-tiering", &list)
+	// One configuration that applies settles the matter, even if the list is incomplete.
 	for _, c := range list.Configurations {
 		if c.selectsAny(s.prefix) {
 			out.Archive = fmt.Sprintf("the configuration %q of Intelligent-Tiering archives idle objects", c.ID)

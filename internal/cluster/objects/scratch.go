@@ -3,10 +3,8 @@ package objects
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -34,7 +32,7 @@ type Scratch struct {
 
 // NewScratch returns a Scratch in s. Call Remove afterwards.
 func NewScratch(s Store) *Scratch {
-	c := &Scratch{Prefix: fmt.Sprintf("check/%016x/", rand.Uint64()), store: s}
+	c := &Scratch{Prefix: newCheckName() + "/", store: s}
 	c.mu.written = map[string]bool{}
 	return c
 }
@@ -55,6 +53,7 @@ func (c *Scratch) Put(ctx context.Context, name string, data []byte) error {
 	return c.write(ctx, name, data, c.store.Put)
 }
 
+// write calls do, for up to writeGrace after ctx is done, and records the name for Remove.
 func (c *Scratch) write(
 	ctx context.Context, name string, data []byte, do func(context.Context, string, []byte) error,
 ) error {
@@ -63,13 +62,14 @@ func (c *Scratch) write(
 	}
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	defer context.AfterFunc(ctx, func() {
+	stopGrace := context.AfterFunc(ctx, func() {
 		if timing.Sleep(longer, writeGrace) {
 			cancel()
 		}
-	})()
+	})
+	defer stopGrace()
 	err := do(longer, c.Prefix+name, data)
-	if !isRefusal(err) {
+	if !isRefusal(err) { // After any other failure, the object may exist.
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.mu.written[name] = true
@@ -118,7 +118,8 @@ func (c *Scratch) Remove(ctx context.Context) (left []string, err error) {
 	}
 	err = Retrying(c).Delete(ctx, names)
 	// The listing narrows a failure down, and exposes a store that only pretends to delete.
-	if list, listErr := c.List(ctx, "", "", pageMax); listErr == nil && (err == nil || len(list) > 0) {
+	list, listErr := c.List(ctx, "", "", pageMax)
+	if listErr == nil && (err == nil || len(list) > 0) {
 		names = names[:0]
 		for _, o := range list {
 			names = append(names, o.Name)

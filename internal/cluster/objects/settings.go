@@ -72,7 +72,7 @@ func innermost(s Store) Store {
 		case *Observer:
 			s = wrapper.store
 		case retrying:
-			s = wrapper.s
+			s = wrapper.store
 		case interface{ Unwrap() Store }:
 			s = wrapper.Unwrap()
 		default:

@@ -77,16 +77,19 @@ func (r *uploadReader) Read(p []byte) (int, error) {
 	defer r.mu.Unlock()
 	n := 0
 	for r.part < len(r.parts) && n < len(p) {
-		if rest := r.parts[r.part][r.off:]; len(rest) == 0 {
+		rest := r.parts[r.part][r.off:]
+		if len(rest) == 0 {
 			r.part++
 			r.off = 0
-		} else if r.released {
-			return 0, context.Canceled
-		} else {
-			copied := copy(p[n:], rest)
-			n += copied
-			r.off += copied
+			continue
 		}
+		// Only unread bytes are affected by a release. A body that has been read in full still ends with io.EOF.
+		if r.released {
+			return 0, context.Canceled
+		}
+		copied := copy(p[n:], rest)
+		n += copied
+		r.off += copied
 	}
 	if n == 0 && r.part == len(r.parts) {
 		return 0, io.EOF

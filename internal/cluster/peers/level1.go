@@ -48,7 +48,7 @@ func (p *Port) receiveRelayed(secure *tls.Conn, hello []byte) error {
 	l := p.relayed.listeners[client.Listener]
 	hasServed := len(p.relayed.listeners) > 0
 	p.relayed.Unlock()
-	if l == nil && hasServed {
+	if l == nil && hasServed { // Before this broker first serves, a missing listener is no mistake in the settings.
 		p.logger.Warn("connection closed: a standby broker forwarded a client for a listener that this broker does not have",
 			"listener", client.Listener, "from", client.Address, "standby", nc.RemoteAddr())
 	}
@@ -61,7 +61,8 @@ func (p *Port) receiveRelayed(secure *tls.Conn, hello []byte) error {
 // Listeners returns a net.Listener for each name, which accepts the connections that standbys forward from their
 // listener of that name. It closes the listeners of the previous call.
 func (p *Port) Listeners(names []string) map[string]net.Listener {
-	out, listeners := map[string]net.Listener{}, map[string]*chanListener{}
+	out := map[string]net.Listener{}
+	listeners := map[string]*chanListener{}
 	for _, name := range names {
 		l := newChanListener(p.Addr())
 		out[name] = l

@@ -47,11 +47,11 @@ type RelayOptions struct {
 
 // Relay forwards client connections to the serving broker.
 type Relay struct {
-	o       RelayOptions
+	options RelayOptions
 	tls     *tls.Config
 	ctx     context.Context
 	cancel  context.CancelFunc
-	slots   chan struct{}
+	slots   slots
 	running sync.WaitGroup
 	mu      struct {
 		sync.Mutex
@@ -67,7 +67,7 @@ func StartRelay(o RelayOptions) (*Relay, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Relay{o: o, tls: config, slots: make(chan struct{}, o.ConnectionsMax)}
+	r := &Relay{options: o, tls: config, slots: make(slots, o.ConnectionsMax)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.mu.ownerCtx, r.mu.cancelOwner = context.WithCancel(r.ctx)
 	r.running.Go(r.watchOwner)
@@ -80,8 +80,8 @@ func StartRelay(o RelayOptions) (*Relay, error) {
 // Stop closes the listeners and all connections.
 func (r *Relay) Stop() {
 	r.cancel()
-	for i := range r.o.Endpoints {
-		_ = r.o.Endpoints[i].Listener.Close()
+	for i := range r.options.Endpoints {
+		_ = r.options.Endpoints[i].Listener.Close()
 	}
 	r.running.Wait()
 }
@@ -91,7 +91,7 @@ func (r *Relay) Stop() {
 func (r *Relay) owner() (address string, ownerCtx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	address = r.o.Owner()
+	address = r.options.Owner()
 	if address != "" && address != r.mu.owner {
 		r.mu.cancelOwner()
 		r.mu.owner = address
@@ -108,28 +108,33 @@ func (r *Relay) watchOwner() {
 	}
 }
 
+// accept forwards the clients of an endpoint until the relay stops or the listener is closed.
 func (r *Relay) accept(e *Endpoint) {
 	for {
 		nc, err := e.Listener.Accept()
 		switch {
 		case err == nil:
-			select {
-			case r.slots <- struct{}{}:
-				r.running.Go(func() {
-					r.proxy(e, nc)
-					<-r.slots
-				})
-			default:
-				r.o.Logger.Warn("connection closed: this standby broker has reached max.connections",
-					"listener", e.Name, "from", nc.RemoteAddr())
-				_ = nc.Close()
-			}
+			r.admit(e, nc)
 		case r.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
 			return
 		default:
 			timing.Sleep(r.ctx, acceptPause)
 		}
 	}
+}
+
+// admit starts to forward a connection, or closes it if there are too many.
+func (r *Relay) admit(e *Endpoint, nc net.Conn) {
+	if !r.slots.take() {
+		r.options.Logger.Warn("connection closed: this standby broker has reached max.connections",
+			"listener", e.Name, "from", nc.RemoteAddr())
+		_ = nc.Close()
+		return
+	}
+	r.running.Go(func() {
+		r.proxy(e, nc)
+		r.slots.free()
+	})
 }
 
 // proxy copies data between a client and the serving broker until either disconnects or the owner changes.
@@ -139,27 +144,27 @@ func (r *Relay) proxy(e *Endpoint, nc net.Conn) {
 	context.AfterFunc(ctx, func() { _ = nc.Close() })
 	client, inner, err := r.identify(ctx, e, nc)
 	if err != nil && !isDisconnect(err) {
-		if r.o.Rejected != nil {
-			r.o.Rejected(e.Name, nc.RemoteAddr(), err)
+		if r.options.Rejected != nil {
+			r.options.Rejected(e.Name, nc.RemoteAddr(), err)
 		}
-		r.o.Logger.Warn("connection closed: the TLS handshake with this standby broker failed",
+		r.options.Logger.Warn("connection closed: the TLS handshake with this standby broker failed",
 			"listener", e.Name, "from", nc.RemoteAddr(), "error", err)
 		return
 	}
 	if err != nil {
-		r.o.Logger.Debug("client disconnected or timed out during the TLS handshake",
+		r.options.Logger.Debug("client disconnected or timed out during the TLS handshake",
 			"from", nc.RemoteAddr(), "listener", e.Name, "error", err)
 		return
 	}
 	owner, ownerCtx, err := r.dial(ctx, &client)
 	if err != nil {
-		r.o.Logger.Debug("failed to forward a client: no serving broker is reachable", "from", nc.RemoteAddr(), "error", err)
+		r.options.Logger.Debug("failed to forward a client: no serving broker is reachable", "from", nc.RemoteAddr(), "error", err)
 		return
 	}
 	context.AfterFunc(ctx, func() { _ = owner.NetConn().Close() })
 	// Only log here. The serving broker closes the connection, and logs the reason too.
-	if r.o.OwnerLacks != nil && r.o.OwnerLacks(e.Name) {
-		r.o.Logger.Warn("connection closed: the serving broker does not have this listener",
+	if r.options.OwnerLacks != nil && r.options.OwnerLacks(e.Name) {
+		r.options.Logger.Warn("connection closed: the serving broker does not have this listener",
 			"listener", e.Name, "from", nc.RemoteAddr())
 	}
 	defer context.AfterFunc(ownerCtx, cancel)()
@@ -193,7 +198,7 @@ func forward(to io.Writer, from io.Reader) {
 // identify performs the TLS handshake, if any, and collects the client's address and principal, which the serving
 // broker cannot see. It also returns the decrypted connection.
 func (r *Relay) identify(ctx context.Context, e *Endpoint, nc net.Conn) (Client, net.Conn, error) {
-	c := Client{Listener: e.Name, Address: nc.RemoteAddr().String(), Dir: r.o.Dir}
+	c := Client{Listener: e.Name, Address: nc.RemoteAddr().String(), Dir: r.options.Dir}
 	if e.TLS == nil {
 		return c, nc, nil
 	}

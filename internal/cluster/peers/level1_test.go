@@ -39,7 +39,7 @@ func TestRelay(t *testing.T) {
 	defer relay.Stop()
 	for _, name := range []string{"first", "second"} {
 		// The relay holds the connection until an owner is reachable.
-		client, err := net.Dial("tcp", relay.o.Endpoints[0].Listener.Addr().String())
+		client, err := net.Dial("tcp", relay.options.Endpoints[0].Listener.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -97,7 +97,7 @@ func TestSilentOwner(t *testing.T) {
 	}
 	defer relay.Stop()
 	connect := func() net.Conn {
-		client, err := net.Dial("tcp", relay.o.Endpoints[0].Listener.Addr().String())
+		client, err := net.Dial("tcp", relay.options.Endpoints[0].Listener.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -160,7 +160,10 @@ func (p *memPort) Call(
 		if f.Twice && r.err != nil {
 			r.err = errors.New(r.err.Error()) // not ErrNotSent, because the copy may reach the handler
 		}
-		if !f.LoseResponse && timing.Sleep(ctx, f.ResponseDelay) && !p.isCut(to) {
+		if f.LoseResponse || !timing.Sleep(ctx, f.ResponseDelay) {
+			return
+		}
+		if !p.isCut(to) { // The link may have been cut during the delay.
 			finished <- r
 		}
 	}()

@@ -49,6 +49,11 @@ type route struct {
 	calls, bytes int64
 }
 
+// hasCapacity reports whether a request of the given size fits. A single call may exceed handlerBytesMax.
+func (r *route) hasCapacity(bytes int64) bool {
+	return r.calls < handlersMax && (r.calls == 0 || r.bytes+bytes <= handlerBytesMax)
+}
+
 func (m *Mux) handle(h handler) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -85,7 +90,7 @@ func (m *Mux) admit(name string, bytes int64) (h handler, done func(), err error
 		err = net.ErrClosed
 	case r == nil:
 		err = errors.New(noHandler)
-	case r.calls >= handlersMax || (r.calls > 0 && r.bytes+bytes > handlerBytesMax):
+	case !r.hasCapacity(bytes):
 		err = errors.New("the broker is handling too many calls of this kind")
 	default:
 		err = checkSize("request", bytes, r.handler.requestBytesMax)
@@ -95,7 +100,7 @@ func (m *Mux) admit(name string, bytes int64) (h handler, done func(), err error
 	}
 	r.calls++
 	r.bytes += bytes
-	m.running.Add(1)
+	m.running.Add(1) // under the lock, so that drain either waits for this call or prevents it
 	return r.handler, func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()

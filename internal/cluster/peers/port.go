@@ -151,7 +151,7 @@ func (p *Port) receive(nc net.Conn) error {
 	err := exchange(p.ctx, nc, helloMax, func() error {
 		err := secure.Handshake()
 		protocol = secure.ConnectionState().NegotiatedProtocol
-		if err == nil && protocol != callProtocol {
+		if err == nil && protocol != callProtocol { // Streams and forwarded clients start with a hello.
 			hello, err = readFrame(secure)
 		}
 		return err

@@ -100,7 +100,10 @@ func (c *conn) notice(_ *pgconn.PgConn, n *pgconn.Notice) {
 
 // checkServer receives the row of configureSQL.
 func (c *conn) checkServer(values [][]byte) error {
-	switch standby, readOnly, fsync := isTrue(values, 0), isTrue(values, 1), isTrue(values, 2) || c.noFsync; {
+	standby := isTrue(values, 0)
+	readOnly := isTrue(values, 1)
+	fsync := isTrue(values, 2) || c.noFsync
+	switch {
 	case standby:
 		return errStandby
 	case readOnly:

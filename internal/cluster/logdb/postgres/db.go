@@ -91,7 +91,7 @@ func Open(url string, o Options) (*DB, error) {
 		metrics: o.Metrics,
 		cancel:  cancel,
 		pool:    pool{ctx: ctx},
-		health:  health{o: o, streaks: map[string]streak{}},
+		health:  health{options: o, streaks: map[string]streak{}},
 		reads:   make(chan struct{}, laneConnectionsMax),
 		deletes: make(chan struct{}, laneConnectionsMax),
 	}
@@ -132,7 +132,9 @@ func (db *DB) Server() (s logdb.Server, ok bool) {
 // watch keeps Server and Failing current while there are no requests.
 func (db *DB) watch(ctx context.Context, now time.Time) {
 	db.pool.shrink(now)
-	if _, err := db.Failing(); db.doubt.Swap(false) || err != nil {
+	_, err := db.Failing()
+	doubt := db.doubt.Swap(false)
+	if doubt || err != nil {
 		_ = db.probe(ctx) // Failing reports the result.
 	} else if db.server.Load() != nil {
 		_ = db.do(ctx, request{kind: "check"}, func(a *attempt) error {
@@ -192,11 +194,11 @@ func (db *DB) do(ctx context.Context, r request, run func(*attempt) error) error
 	})
 	switch {
 	case err == nil:
-		if durable {
+		if durable { // Only a commit shows that an outage has ended.
 			db.health.succeeded(r.kind)
 		}
 		return nil
-	case ctx.Err() != nil:
+	case ctx.Err() != nil: // The caller has given up, which is no failure of the database.
 		return context.Cause(ctx)
 	case db.pool.ctx.Err() != nil:
 		return errors.Join(errClosed, objects.ErrGaveUp)
@@ -263,8 +265,9 @@ func (db *DB) try(ctx context.Context, r request, run func(*attempt) error) (fre
 	return db.pool.distrust(c, f.hung), f
 }
 
+// setServer publishes the server of a request that has succeeded.
 func (db *DB) setServer(s logdb.Server) {
-	for done := false; !done; {
+	for {
 		last := db.server.Load()
 		if last != nil {
 			s = s.After(*last)
@@ -272,10 +275,13 @@ func (db *DB) setServer(s logdb.Server) {
 		if last != nil && s == *last {
 			return
 		}
-		done = db.server.CompareAndSwap(last, new(s))
-		if done && last != nil && s.Instance.IsCopyOf(last.Instance) {
+		if !db.server.CompareAndSwap(last, new(s)) {
+			continue // Another request has published its server, so count the changes from that one.
+		}
+		if last != nil && s.Instance.IsCopyOf(last.Instance) {
 			db.warnOfMove(*last, s)
 		}
+		db.metrics.SetSynchronousStandby(s.SynchronousStandby)
+		return
 	}
-	db.metrics.SetSynchronousStandby(s.SynchronousStandby)
 }

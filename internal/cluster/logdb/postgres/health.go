@@ -20,7 +20,7 @@ const (
 // health tracks outages. A full database, or a missing privilege, fails some kinds of requests while others succeed, so
 // each kind is tracked separately.
 type health struct {
-	o Options // Patience is guarded by mu
+	options Options // Patience is guarded by mu
 
 	mu      sync.Mutex
 	streaks map[string]streak // by kind of request
@@ -41,7 +41,8 @@ type streak struct {
 func (h *health) failed(kind string, began time.Time, f *failure) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s, now := h.streaks[kind], time.Now()
+	s := h.streaks[kind]
+	now := time.Now()
 	if s.tries == 0 {
 		s.first = began
 	}
@@ -52,15 +53,15 @@ func (h *health) failed(kind string, began time.Time, f *failure) error {
 	h.err = f
 	if h.since.IsZero() {
 		h.since = began
-		h.o.Metrics.SetFailing(began)
+		h.options.Metrics.SetFailing(began)
 	}
-	limit := h.o.Patience.Failure
+	limit := h.options.Patience.Failure
 	if f.refusal {
-		limit = h.o.Patience.Refusal
+		limit = h.options.Patience.Refusal
 	}
 	if !h.warned && (!f.refusal || limit == 0) { // Otherwise the process is about to exit with this error.
 		h.warned = true
-		h.o.Logger.Warn("requests to the database are failing; operations that need it will wait and retry", "request", kind, "error", f)
+		h.options.Logger.Warn("requests to the database are failing; operations that need it will wait and retry", "request", kind, "error", f)
 	}
 	if limit > 0 && s.tries >= triesMin && now.Sub(s.first) >= limit {
 		return fmt.Errorf("%w (%w after %d tries)", f, objects.ErrGaveUp, s.tries)
@@ -75,6 +76,7 @@ func (h *health) succeeded(kind string) {
 	if h.since.IsZero() {
 		return
 	}
+	// The commit ends all streaks, except those of another kind whose statement was rejected and is still retried.
 	maps.DeleteFunc(h.streaks, func(other string, s streak) bool {
 		return other == kind || !s.partial || time.Since(s.last) >= retriedWithin
 	})
@@ -82,12 +84,12 @@ func (h *health) succeeded(kind string) {
 		return
 	}
 	if h.warned {
-		h.o.Logger.Info("the database works again", "after", time.Since(h.since).Round(time.Millisecond))
+		h.options.Logger.Info("the database works again", "after", time.Since(h.since).Round(time.Millisecond))
 	}
 	h.since = time.Time{}
 	h.err = nil
 	h.warned = false
-	h.o.Metrics.SetFailing(h.since)
+	h.options.Metrics.SetFailing(h.since)
 }
 
 // noteLogin records the result of an attempt to connect. Only a refusal matters, because it lasts.
@@ -99,15 +101,15 @@ func (h *health) noteLogin(err error) {
 	defer h.mu.Unlock()
 	switch {
 	case err != nil && h.refusal == nil:
-		h.o.Logger.Warn("the database refuses new connections; this broker loses it when its open connections end", "error", err)
+		h.options.Logger.Warn("the database refuses new connections; this broker loses it when its open connections end", "error", err)
 	case err == nil && h.refusal != nil:
-		h.o.Logger.Info("the database accepts new connections again")
+		h.options.Logger.Info("the database accepts new connections again")
 	}
 	h.refusal = err
 	if err != nil {
-		h.o.Metrics.Failures.Inc()
+		h.options.Metrics.Failures.Inc()
 	}
-	h.o.Metrics.SetLoginRefused(err != nil)
+	h.options.Metrics.SetLoginRefused(err != nil)
 }
 
 // LoginRefused returns the reason why the server refuses new connections, or nil. Requests may still succeed.
@@ -121,7 +123,7 @@ func (db *DB) LoginRefused() error {
 func (db *DB) SetPatience(p objects.Patience) {
 	db.health.mu.Lock()
 	defer db.health.mu.Unlock()
-	db.health.o.Patience = p
+	db.health.options.Patience = p
 }
 
 // Failing returns the start of the current outage and its latest error, or zero and nil. The end of an outage is

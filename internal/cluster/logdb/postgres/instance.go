@@ -47,7 +47,7 @@ func (db *DB) warnOfMove(from, to logdb.Server) {
 		return
 	}
 	db.moveLogged.Store(new(time.Now()))
-	db.health.o.Logger.Warn("the address of the database leads to another server, and this broker follows it; the former server may still be running",
+	db.health.options.Logger.Warn("the address of the database leads to another server, and this broker follows it; the former server may still be running",
 		"former", describeInstance(from), "now", describeInstance(to))
 }
 

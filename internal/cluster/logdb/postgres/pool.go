@@ -63,6 +63,7 @@ func (p *pool) get(ctx context.Context) (*conn, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// A waiter that is no longer listed has received a grant in the meantime, whose connection must not be lost.
 	if i := slices.Index(p.waiters, waiter); i >= 0 {
 		p.waiters = slices.Delete(p.waiters, i, i+1)
 	} else if g := <-waiter; g.conn != nil {

@@ -164,6 +164,11 @@ func (db *DB) Start(ctx context.Context, k logdb.Key, first logdb.Mark) error {
 	})
 }
 
+// appendLimit returns the time that an append may take: requestMax, and another second for each MiB.
+func appendLimit(bytes int) time.Duration {
+	return requestMax + time.Duration(bytes)*time.Second/(1<<20)
+}
+
 // Append implements logdb.Database.
 func (db *DB) Append(ctx context.Context, k logdb.Key, after logdb.Mark, epoch int32, data []byte) error {
 	if data == nil {
@@ -171,7 +176,7 @@ func (db *DB) Append(ctx context.Context, k logdb.Key, after logdb.Mark, epoch i
 	}
 	began := time.Now()
 	added := false
-	r := request{kind: "append", limit: requestMax + time.Duration(len(data))*time.Second>>20}
+	r := request{kind: "append", limit: appendLimit(len(data))}
 	err := db.do(ctx, r, func(a *attempt) (err error) {
 		insert := appendSQL.of(k, bigint(after.Number), integer(after.Epoch), integer(epoch), data, queueKey(k))
 		insert.row = a.noteStandby
@@ -225,10 +230,11 @@ func (db *DB) newest(
 // Read implements logdb.Database.
 func (db *DB) Read(ctx context.Context, k logdb.Key, from uint64) (rows []logdb.Row, err error) {
 	err = db.do(ctx, request{kind: "read", limit: rowMax, lane: db.reads}, func(a *attempt) error {
-		return a.commit(readSQL.of(k, bigint(from)).scanning(func(m logdb.Mark, rest [][]byte) {
+		read := readSQL.of(k, bigint(from)).scanning(func(m logdb.Mark, rest [][]byte) {
 			rows = append(rows, logdb.Row{Mark: m, Data: slices.Concat(rest...)})
 			a.timeout.Reset(rowMax)
-		}), lockSQL.of(k))
+		})
+		return a.commit(read, lockSQL.of(k))
 	})
 	if err != nil {
 		return nil, err

@@ -61,7 +61,7 @@ func (c *conn) checkRun(values [][]byte) error {
 // so hiding remembers the last run that has caused one.
 func (c *conn) readTimeline(ctx context.Context, hiding *atomic.Pointer[serverRun]) error {
 	run := c.serverRun
-	c.server.Timeline = logdb.HiddenTimeline(run.started)
+	c.server.Timeline = logdb.HiddenTimeline(run.started) // remains unless the server reveals its timeline
 	if known := hiding.Load(); !run.permitted || (known != nil && *known == run) {
 		return nil
 	}

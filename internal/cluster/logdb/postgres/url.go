@@ -175,13 +175,14 @@ func parseKeywords(text string) (settings, error) {
 }
 
 func (s settings) redacted() string {
-	hosts, ports := strings.Split(s["host"], ","), strings.Split(s["port"], ",")
+	hosts := strings.Split(s["host"], ",")
+	ports := strings.Split(s["port"], ",")
 	for i, host := range hosts {
 		hosts[i] = url.PathEscape(host)
 		if strings.Contains(host, ":") {
 			hosts[i] = "[" + hosts[i] + "]"
 		}
-		if port := ports[min(i, len(ports)-1)]; port != "" {
+		if port := ports[min(i, len(ports)-1)]; port != "" { // A single port applies to all hosts.
 			hosts[i] += ":" + port
 		}
 	}
@@ -216,7 +217,7 @@ func (s settings) config() (*pgconn.Config, error) {
 	}
 	config, err := pgconn.ParseConfig(text.String())
 	if e, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
-		e.ConnString = ""
+		e.ConnString = "" // It may have the password.
 		return nil, errors.New(strings.TrimPrefix(e.Error(), "cannot parse ``: "))
 	}
 	return config, err

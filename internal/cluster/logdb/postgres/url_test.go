@@ -85,7 +85,7 @@ func TestOutageIsLoggedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		patience := objects.Patience{Refusal: time.Second, Failure: time.Minute}
-		h := &health{o: Options{slog.New(slog.NewTextHandler(&log, nil)), metrics.NewDatabase(), patience}, streaks: map[string]streak{}}
+		h := &health{options: Options{slog.New(slog.NewTextHandler(&log, nil)), metrics.NewDatabase(), patience}, streaks: map[string]streak{}}
 		for i := range 61 { // Reads succeed while the database is full.
 			if err := h.failed("append", time.Now(), &failure{partial: true}); errors.Is(err, objects.ErrGaveUp) != (i == 60) {
 				t.Fatalf("after %d s: %v", i, err)
