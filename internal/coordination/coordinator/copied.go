@@ -235,7 +235,7 @@ func (s *shard) committedLocked(key []byte, topic [16]byte) (offsetValue, error)
 // group's members are on the source until the copy of their topic ends, so the retention starts no earlier. Committing
 // the copied offsets repeatedly would prevent their expiry only while the source is alive.
 func (r *expiryRule) retentionStart(committed int64) (from time.Time, mayExpire bool) {
-	from, mayExpire = r.g.OffsetsExpireFrom(r.topic, time.UnixMilli(committed))
+	from, mayExpire = r.group.OffsetsExpireFrom(r.topic, time.UnixMilli(committed))
 	// Kafka ignores the commits to a classic group after its last member has left. There, only a deletion of the group
 	// renews its offsets, and a consumer that starts before they are committed again skips its backlog.
 	if last := time.UnixMilli(committed); last.After(from) {
@@ -244,7 +244,7 @@ func (r *expiryRule) retentionStart(committed int64) (from time.Time, mayExpire 
 	if r.copied.Ended.After(from) {
 		from = r.copied.Ended
 	}
-	c := r.c
+	c := r.coordinator
 	if c.o.Offsets.Rewound.After(from) {
 		from = c.o.Offsets.Rewound
 	}

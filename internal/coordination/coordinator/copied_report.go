@@ -18,7 +18,7 @@ const reportGroupBytes, reportOffsetBytes = 128, 64
 
 // groupReport is the state of one call of Groups.
 type groupReport struct {
-	c               *Coordinator
+	coordinator     *Coordinator
 	names           map[string]bool // of the requested topics, which need not exist
 	topics          map[string]group.TopicInfo
 	filter          topicFilter
@@ -32,11 +32,11 @@ type groupReport struct {
 // bytesMax in memory. In a cluster, the caller must confirm afterwards that the broker still owns the volume.
 func (c *Coordinator) Groups(ctx context.Context, topics []string, bytesMax int) ([]migrate.Group, error) {
 	r := &groupReport{
-		c:        c,
-		names:    map[string]bool{},
-		topics:   map[string]group.TopicInfo{},
-		inUse:    map[string]bool{},
-		bytesMax: bytesMax,
+		coordinator: c,
+		names:       map[string]bool{},
+		topics:      map[string]group.TopicInfo{},
+		inUse:       map[string]bool{},
+		bytesMax:    bytesMax,
 	}
 	known := c.o.Topics()
 	for _, name := range topics {
@@ -67,7 +67,7 @@ func (c *Coordinator) Groups(ctx context.Context, topics []string, bytesMax int)
 }
 
 func (r *groupReport) addShard(ctx context.Context, s *shard) error {
-	if _, err := r.c.host.Enter(ctx, s); err != nil {
+	if _, err := r.coordinator.host.Enter(ctx, s); err != nil {
 		return err
 	}
 	// In the order in which a transactional commit moves, so that it is either reported as in use, or as committed.
@@ -77,7 +77,7 @@ func (r *groupReport) addShard(ctx context.Context, s *shard) error {
 	}
 	notePending := func(key, _ []byte) ([]byte, error) { return nil, r.notePending(key, inUse) }
 	for from, more := []byte(nil), true; more; {
-		from, more, err = r.c.o.Store.ScanBytes(num, []byte{spacePending}, from, scanChunk, notePending)
+		from, more, err = r.coordinator.o.Store.ScanBytes(num, []byte{spacePending}, from, scanChunk, notePending)
 		if err != nil {
 			return err
 		}
@@ -93,7 +93,7 @@ func (r *groupReport) addShard(ctx context.Context, s *shard) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		from, more, err = r.c.o.Store.ScanBytes(num, []byte{spaceOffset}, from, scanChunk, addOffset)
+		from, more, err = r.coordinator.o.Store.ScanBytes(num, []byte{spaceOffset}, from, scanChunk, addOffset)
 		if err != nil {
 			return err
 		}

@@ -155,7 +155,7 @@ func (c *Coordinator) copiedStarts(offsets []migrate.Offset) (starts map[[16]byt
 }
 
 func (r *groupReport) addShareGroups(ctx context.Context) error {
-	if r.c.o.Shares == nil || !r.c.o.Shares.Enabled() {
+	if r.coordinator.o.Shares == nil || !r.coordinator.o.Shares.Enabled() {
 		return nil
 	}
 	names := map[[16]byte]string{}
@@ -163,7 +163,7 @@ func (r *groupReport) addShareGroups(ctx context.Context) error {
 		names[t.ID] = t.Name
 	}
 	var views []*shareView
-	for _, s := range r.c.host.All() {
+	for _, s := range r.coordinator.host.All() {
 		ids, err := s.shareGroups(ctx)
 		if err != nil {
 			return err
@@ -183,7 +183,7 @@ func (r *groupReport) addShareGroups(ctx context.Context) error {
 			}
 		}
 	}
-	if err := r.c.completeViews(ctx, views...); err != nil {
+	if err := r.coordinator.completeViews(ctx, views...); err != nil {
 		return err
 	}
 	for _, v := range views {

@@ -23,15 +23,15 @@ func (e Expiry) Applies() bool { return e != Expiry{} }
 
 // expiryRule holds the inputs that the offsets of a group in one topic share.
 type expiryRule struct {
-	c          *Coordinator
-	g          *group.Group
-	topic      string
-	copied     TopicCopy
-	keepMillis int64 // see OffsetsConfig.KeepMillis
+	coordinator *Coordinator
+	group       *group.Group
+	topic       string
+	copied      TopicCopy
+	keepMillis  int64 // see OffsetsConfig.KeepMillis
 }
 
 func (c *Coordinator) expiryRule(g *group.Group, topic string) expiryRule {
-	r := expiryRule{c: c, g: g, topic: topic, copied: c.o.CopyOf(topic)}
+	r := expiryRule{coordinator: c, group: g, topic: topic, copied: c.o.CopyOf(topic)}
 	if c.o.Offsets.KeepMillis != nil {
 		r.keepMillis = c.o.Offsets.KeepMillis()
 	}
@@ -45,9 +45,9 @@ func (r *expiryRule) of(committed, expires int64) Expiry {
 		return Expiry{}
 	}
 	if expires != -1 {
-		return Expiry{At: r.c.ownExpiry(committed, expires), PeriodMillis: max(expires-committed, 1)}
+		return Expiry{At: r.coordinator.ownExpiry(committed, expires), PeriodMillis: max(expires-committed, 1)}
 	}
-	period := max(r.c.o.Offsets.RetentionMillis, r.keepMillis)
+	period := max(r.coordinator.o.Offsets.RetentionMillis, r.keepMillis)
 	return Expiry{At: min(from.UnixMilli(), math.MaxInt64-period) + period, PeriodMillis: period}
 }
 

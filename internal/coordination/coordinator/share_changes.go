@@ -26,7 +26,7 @@ const (
 
 // changeSender applies the pending changes of share groups. Such a group remains in memory, and has one goroutine here.
 type changeSender struct {
-	c              *Coordinator
+	coordinator    *Coordinator
 	first, retries chan struct{} // semaphores for shareCallsMax
 	running        sync.WaitGroup
 	mu             struct {
@@ -40,12 +40,16 @@ type changeSender struct {
 
 // changingGroup identifies a group by name, because a failed append replaces its live.
 type changingGroup struct {
-	s  *shard
-	id string
+	shard *shard
+	id    string
 }
 
 func newChangeSender(c *Coordinator) *changeSender {
-	w := &changeSender{c: c, first: make(chan struct{}, shareCallsMax), retries: make(chan struct{}, shareCallsMax)}
+	w := &changeSender{
+		coordinator: c,
+		first:       make(chan struct{}, shareCallsMax),
+		retries:     make(chan struct{}, shareCallsMax),
+	}
 	w.mu.groups = map[changingGroup]bool{}
 	return w
 }
@@ -63,16 +67,16 @@ func (w *changeSender) isFull() bool {
 	w.mu.Lock()
 	n := len(w.mu.groups)
 	w.mu.Unlock()
-	if n < w.c.o.Limits.ChangingGroupsMax {
+	if n < w.coordinator.o.Limits.ChangingGroupsMax {
 		return false
 	}
-	w.c.usage.refused(limitChanging, int64(n))
+	w.coordinator.usage.refused(limitChanging, int64(n))
 	return true
 }
 
 // watchLocked starts a goroutine for the group if it needs one. The caller must hold the shard's lock.
 func (w *changeSender) watchLocked(s *shard, l *live) {
-	if !l.g.HasPendingChanges() || w.c.o.Shares == nil {
+	if !l.g.HasPendingChanges() || w.coordinator.o.Shares == nil {
 		return
 	}
 	g := changingGroup{s, l.g.ID()}
@@ -94,7 +98,7 @@ func (w *changeSender) run(g changingGroup) {
 			return
 		}
 		err := ErrOffline
-		if durable == nil || awaitChange(w.c.ctx, durable) == 0 {
+		if durable == nil || awaitChange(w.coordinator.ctx, durable) == 0 {
 			var applied []share.Change
 			applied, err = w.apply(changes, slots)
 			err = cmp.Or(err, g.record(applied))
@@ -105,12 +109,12 @@ func (w *changeSender) run(g changingGroup) {
 			since = time.Now()
 			continue
 		}
-		if !timing.Sleep(w.c.ctx, pauses.Next()) {
+		if !timing.Sleep(w.coordinator.ctx, pauses.Next()) {
 			return
 		}
 		slots = w.retries
 		if time.Since(since) >= shareWarnAfter {
-			w.c.warn("failed to initialize, reset or delete partitions of a share group; will retry", "group", g.id, "error", err)
+			w.coordinator.warn("failed to initialize, reset or delete partitions of a share group; will retry", "group", g.id, "error", err)
 			since = time.Now()
 		}
 	}
@@ -118,10 +122,10 @@ func (w *changeSender) run(g changingGroup) {
 
 // liveLocked returns nil if the group is not in memory or not usable. Loading it calls watchLocked again.
 func (g changingGroup) liveLocked() *live {
-	if g.s.enterLocked() != 0 {
+	if g.shard.enterLocked() != 0 {
 		return nil
 	}
-	if l := g.s.mu.groups[g.id]; l != nil && !l.broken {
+	if l := g.shard.mu.groups[g.id]; l != nil && !l.broken {
 		return l
 	}
 	return nil
@@ -130,8 +134,8 @@ func (g changingGroup) liveLocked() *live {
 // next returns the group's pending changes, and a future unless their records are already durable. If there are no
 // changes, the goroutine must exit.
 func (w *changeSender) next(g changingGroup) ([]share.Change, *Future) {
-	g.s.mu.Lock()
-	defer g.s.mu.Unlock()
+	g.shard.mu.Lock()
+	defer g.shard.mu.Unlock()
 	if l := g.liveLocked(); l != nil && l.g.HasPendingChanges() {
 		return l.g.PendingChanges(), l.appliedLocked()
 	}
@@ -148,14 +152,14 @@ func (w *changeSender) apply(changes []share.Change, slots chan struct{}) (appli
 	for i := range changes {
 		select {
 		case slots <- struct{}{}:
-		case <-w.c.ctx.Done():
+		case <-w.coordinator.ctx.Done():
 			errs[i] = ErrOffline
 			continue
 		}
 		calls.Go(func() {
-			ctx, cancel := context.WithTimeout(w.c.ctx, shareCallTimeout)
+			ctx, cancel := context.WithTimeout(w.coordinator.ctx, shareCallTimeout)
 			defer cancel()
-			errs[i] = w.c.o.Shares.Apply(ctx, &changes[i])
+			errs[i] = w.coordinator.o.Shares.Apply(ctx, &changes[i])
 			<-slots
 		})
 	}
@@ -170,14 +174,14 @@ func (w *changeSender) apply(changes []share.Change, slots chan struct{}) (appli
 
 // record reports applied changes to the group, and appends its records.
 func (g changingGroup) record(applied []share.Change) error {
-	g.s.mu.Lock()
-	defer g.s.mu.Unlock()
+	g.shard.mu.Lock()
+	defer g.shard.mu.Unlock()
 	l := g.liveLocked()
 	if l == nil {
 		return ErrOffline
 	}
-	l.g.ChangesApplied(applied, &g.s.mu.out)
-	g.s.settleLocked(l, time.Now())
+	l.g.ChangesApplied(applied, &g.shard.mu.out)
+	g.shard.settleLocked(l, time.Now())
 	if l.broken {
 		return ErrOffline
 	}

@@ -95,18 +95,20 @@ func (g *Group) rejectClassic(now time.Time, call Call, req kmsg.Request, client
 }
 
 // absentGroup is the kind of a group that does not exist.
-type absentGroup struct{ g *Group }
+type absentGroup struct{ group *Group }
 
 // stepClassic lets an empty classic group respond. That becomes the group's kind only if it accepts a member.
 func (a absentGroup) stepClassic(
 	now time.Time, call Call, req kmsg.Request, client Client, topics Topics, out *Output,
 ) {
-	c := newClassicGroup(a.g)
+	c := newClassicGroup(a.group)
 	c.changed = now.UnixMilli()
 	c.stepClassic(now, call, req, client, topics, out)
 }
 
-func (a absentGroup) toConsumer(Topics) (*consumerGroup, *refusal) { return newConsumerGroup(a.g), nil }
+func (a absentGroup) toConsumer(Topics) (*consumerGroup, *refusal) {
+	return newConsumerGroup(a.group), nil
+}
 
 func (absentGroup) commitAllowed(q CommitCheck, _ time.Time) int16 {
 	switch {
@@ -119,7 +121,7 @@ func (absentGroup) commitAllowed(q CommitCheck, _ time.Time) int16 {
 }
 
 func (a absentGroup) listing() Listing {
-	return Listing{ID: a.g.id, State: stateDead.String(), Type: "classic"}
+	return Listing{ID: a.group.id, State: stateDead.String(), Type: "classic"}
 }
 
 func (absentGroup) growth(req kmsg.Request, client Client) int { return newcomerGrowth(req, client) }

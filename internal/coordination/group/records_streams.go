@@ -264,7 +264,8 @@ func decodeStreamsValue(kind int16, value []byte) (*streamsValue, error) {
 		if v.state > stateUnreleased {
 			b.Fail()
 		}
-		v.owned, v.revoking = b.tasks(v, true), b.tasks(v, true)
+		v.owned = b.tasks(v, true)
+		v.revoking = b.tasks(v, true)
 	case keyStreamsTopology:
 		v.topology = topologySpec{Epoch: b.Int32(), Subtopologies: readList(b, b.subtopology)}
 	}

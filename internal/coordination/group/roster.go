@@ -172,11 +172,13 @@ func (c *roster) emptySince() (time.Time, bool) { return time.Time{}, false }
 
 // countStatic adds a member to statics (by 1), or removes it (by -1).
 func (c *roster) countStatic(m *consumerMember, by int) {
+	if m.instance == nil {
+		return // a dynamic member
+	}
 	switch {
-	case m.instance == nil:
 	case by > 0:
 		c.statics[*m.instance] = m.id
-	case c.statics[*m.instance] == m.id:
+	case c.statics[*m.instance] == m.id: // Otherwise the entry belongs to another member with the same instance id.
 		delete(c.statics, *m.instance)
 	}
 }

@@ -150,6 +150,7 @@ func makeRoomFor(p int, held [][]int, quota int) int {
 	// The members with spare capacity have p and nothing else. One of them takes a partition from a member without p.
 	to := slices.IndexFunc(held, func(h []int) bool { return len(h) == quota })
 	from := slices.IndexFunc(held, func(h []int) bool { return !slices.Contains(h, p) })
-	held[to], held[from] = append(held[to], held[from][quota]), held[from][:quota]
+	held[to] = append(held[to], held[from][quota])
+	held[from] = held[from][:quota]
 	return from
 }

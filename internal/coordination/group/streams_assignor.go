@@ -138,11 +138,13 @@ func (h *taskHolder) recordState(m *consumerMember, planned map[partitionKey]*pl
 		copies[planned[partitionKey{tasksID(o.SubtopologyID), o.Partition}]] = stateCopy{h, 1, o.Offset}
 	}
 	m.owned.each(func(id topicID, partition int32) {
-		switch task := planned[partitionKey{withRole(id, roleActive), partition}]; {
-		case task == nil: // Its topic has shrunk, or is missing.
-		case roleOf(id) == roleActive:
+		task := planned[partitionKey{withRole(id, roleActive), partition}]
+		if task == nil {
+			return // Its topic has shrunk, or is missing.
+		}
+		if roleOf(id) == roleActive {
 			task.active = h
-		default:
+		} else {
 			copies[task] = stateCopy{h, 0, copies[task].offset}
 		}
 	})

@@ -29,15 +29,15 @@ type StreamsStep struct {
 type streamsHeartbeat struct {
 	*StreamsStep
 	*StreamsRequest
-	c    *streamsGroup
-	resp *kmsg.StreamsGroupHeartbeatResponse
+	group *streamsGroup
+	resp  *kmsg.StreamsGroupHeartbeatResponse
 
 	// check sets the remaining fields.
-	member   *consumerMember // a new one is not in the group yet
-	replaces *consumerMember // the static member whose place it takes, or nil
-	next     memberData      // the member's data with the request's metadata
-	group    *topology       // the group's topology after the request
-	layout   *taskLayout
+	member        *consumerMember // a new one is not in the group yet
+	replaces      *consumerMember // the static member whose place it takes, or nil
+	next          memberData      // the member's data with the request's metadata
+	groupTopology *topology       // the group's topology after the request
+	layout        *taskLayout
 }
 
 // StreamsHeartbeat handles a heartbeat, and replies in the same step. It returns the internal topics that the caller
@@ -50,28 +50,32 @@ func (g *Group) StreamsHeartbeat(s *StreamsStep, req *StreamsRequest) []kmsg.Cre
 	}
 	h.resp.Status = []streamsStatus{} // For clients, null would mean that the status is unchanged.
 	s.Out.Replies = append(s.Out.Replies, Reply{s.Call, h.resp})
-	var r *refusal
-	h.c, r = g.streamsFor(h.req.MemberEpoch == epochJoin)
-	switch {
-	case r != nil:
-	case h.req.MemberEpoch < epochJoin:
-		r = h.leave()
-	default:
-		r = h.check()
-		if r == nil {
-			h.run()
-			return h.layout.missing
-		}
-	}
+	missing, r := h.handle(g)
 	if r != nil {
 		h.resp.ErrorCode = r.code
 		h.resp.ErrorMessage = &r.message
 	}
-	return nil
+	return missing
+}
+
+// handle applies the heartbeat to g. It returns the missing internal topics, or the reason for rejecting the heartbeat.
+func (h *streamsHeartbeat) handle(g *Group) (missing []kmsg.CreateTopicsRequestTopic, r *refusal) {
+	h.group, r = g.streamsFor(h.req.MemberEpoch == epochJoin)
+	if r != nil {
+		return nil, r
+	}
+	if h.req.MemberEpoch < epochJoin {
+		return nil, h.leave()
+	}
+	if r := h.check(); r != nil {
+		return nil, r
+	}
+	h.run()
+	return h.layout.missing, nil
 }
 
 func (h *streamsHeartbeat) leave() *refusal {
-	c := h.c
+	c := h.group
 	h.recordShutdown() // It also counts if the sender has just been fenced.
 	m, r := c.findMember(h.req.MemberID, h.req.InstanceID)
 	switch {
@@ -90,7 +94,7 @@ func (h *streamsHeartbeat) leave() *refusal {
 
 // recordShutdown stores a request for a shutdown, so that it also reaches the members after a takeover.
 func (h *streamsHeartbeat) recordShutdown() {
-	if c := h.c; h.req.ShutdownApplication && c.shutdownBy == "" && len(c.members) > 0 {
+	if c := h.group; h.req.ShutdownApplication && c.shutdownBy == "" && len(c.members) > 0 {
 		c.shutdownBy = strings.Clone(h.req.MemberID)
 		c.recordState(h.Out)
 	}
@@ -98,7 +102,7 @@ func (h *streamsHeartbeat) recordShutdown() {
 
 // check returns the reason to reject the request. It changes nothing.
 func (h *streamsHeartbeat) check() (r *refusal) {
-	c := h.c
+	c := h.group
 	h.member, h.replaces, r = c.findSender(h.req.MemberID, h.req.InstanceID, h.req.MemberEpoch, h.owned)
 	if r != nil {
 		return r
@@ -121,18 +125,18 @@ func (h *streamsHeartbeat) check() (r *refusal) {
 	if r := c.full(streamsType, c.g.cfg.Streams.MembersMax, counted, adds); r != nil {
 		return r
 	}
-	h.group = cmp.Or(c.topology, h.topology)
+	h.groupTopology = cmp.Or(c.topology, h.topology)
 	switch {
-	case h.group == nil:
+	case h.groupTopology == nil:
 		return &refusal{
 			kerr.FencedMemberEpoch.Code, "The record of the group's topology is lost. The member must rejoin.",
 		}
-	case h.topology != nil && h.topology.epoch >= h.group.epoch && !h.topology.equal(h.group):
+	case h.topology != nil && h.topology.epoch >= h.groupTopology.epoch && !h.topology.equal(h.groupTopology):
 		return invalidRequest("The topology differs from that of streams group %s, and cannot be updated. Use another application.id, or stop all instances and join once with group.protocol=classic, which keeps the offsets.", c.g.id)
 	}
 	h.layout = c.layout
 	if h.layout == nil || h.layout.revision != h.Topics.Revision() {
-		h.layout = h.group.layout(h.Topics)
+		h.layout = h.groupTopology.layout(h.Topics)
 	}
 	return h.checkTasks()
 }
@@ -155,9 +159,9 @@ func (h *streamsHeartbeat) checkTasks() *refusal {
 }
 
 func (h *streamsHeartbeat) run() {
-	c := h.c
+	c := h.group
 	m := h.member
-	cfg := &h.c.g.cfg.Streams
+	cfg := &h.group.g.cfg.Streams
 	h.install()
 	if len(c.members) == 0 && !c.delayedUntil.After(h.Now) {
 		c.delayedUntil = h.Now.Add(cfg.InitialRebalanceDelay)
@@ -195,7 +199,7 @@ func (h *streamsHeartbeat) run() {
 
 // install stores a new group. Clients that wait in the empty classic group that it replaces must join again.
 func (h *streamsHeartbeat) install() {
-	c := h.c
+	c := h.group
 	if old := c.g.classic(); old != nil {
 		old.abandon(kerr.RebalanceInProgress.Code, h.Out)
 		old.tombstones(h.Out)
@@ -203,7 +207,7 @@ func (h *streamsHeartbeat) install() {
 	c.g.kind = c
 	c.layout = h.layout
 	if c.topology == nil {
-		c.topology = h.group
+		c.topology = h.groupTopology
 		c.record(h.Out, keyStreamsTopology, "", h.topologyValue)
 	}
 }
@@ -211,7 +215,7 @@ func (h *streamsHeartbeat) install() {
 // admit stores the member with its new metadata, and reports whether that needs a new target. A static member that
 // restarts with another client id, host or endpoint keeps its target.
 func (h *streamsHeartbeat) admit() (outdated bool) {
-	c := h.c
+	c := h.group
 	m := h.member
 	next := &h.next
 	isNew := c.members[m.id] != m
@@ -244,9 +248,9 @@ func (h *streamsHeartbeat) admit() (outdated bool) {
 
 // refresh increases the group epoch if the members, the topics or the configuration have changed.
 func (h *streamsHeartbeat) refresh(membersChanged bool) {
-	c := h.c
-	cfg := &h.c.g.cfg.Streams
-	validated := h.group.epoch
+	c := h.group
+	cfg := &h.group.g.cfg.Streams
+	validated := h.groupTopology.epoch
 	if h.layout.problem != nil {
 		validated = notValidated
 	}
@@ -264,7 +268,7 @@ func (h *streamsHeartbeat) refresh(membersChanged bool) {
 
 // retarget computes the target for the group epoch if it is missing, or returns the reason for a delay.
 func (h *streamsHeartbeat) retarget() *streamsStatus {
-	c := h.c
+	c := h.group
 	switch {
 	case c.delayedUntil.After(h.Now):
 		return newStatus(statusAssignmentDelayed,
@@ -307,7 +311,7 @@ var statusNoMemory = newStatus(statusAssignmentDelayed, "The group gets no furth
 
 // installTargets reports false, and changes nothing, if the targets do not fit the budget.
 func (h *streamsHeartbeat) installTargets(members []assigned, targets []assignment) bool {
-	c := h.c
+	c := h.group
 	if !c.reserve(sizeOf(targets), taskBytes) {
 		return false
 	}
@@ -318,7 +322,7 @@ func (h *streamsHeartbeat) installTargets(members []assigned, targets []assignme
 }
 
 func (h *streamsHeartbeat) addStatuses(delay *streamsStatus) {
-	c := h.c
+	c := h.group
 	m := h.member.streams
 	add := func(s *streamsStatus) {
 		if s != nil {

@@ -148,12 +148,12 @@ func (p *partitionPlan) copartitionAll() *streamsStatus {
 		for _, g := range s.CopartitionGroups {
 			sources, internal := s.copartitioned(g, repartitions)
 			n, problem := p.commonCount(sources)
+			onlyInternal := len(sources) == 0 && len(internal) > 0 // No source topic determines the count.
 			switch {
-			case len(sources) > 0 || len(internal) == 0:
-			case len(fixed) > 0: // As in Kafka, this includes the topics of other copartition groups.
+			case onlyInternal && len(fixed) > 0: // As in Kafka, this includes the topics of other copartition groups.
 				n = fixedCount
 				problem = fixedProblem
-			default:
+			case onlyInternal:
 				for _, name := range internal {
 					n = max(n, p.count(name))
 				}

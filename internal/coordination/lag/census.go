@@ -81,17 +81,17 @@ type census struct {
 
 // isCensusDue reports whether a census has work to do, and is allowed to.
 func (t *Tracker) isCensusDue(now time.Time) bool {
-	outdated := t.o.Groups.Changes() != t.census.changes || now.Sub(t.census.at) >= censusAgeMax
+	outdated := t.opts.Groups.Changes() != t.census.changes || now.Sub(t.census.at) >= censusAgeMax
 	wanted := outdated || t.pending.weight > 0
 	return t.pending.weight >= pendingWeightMax || (wanted && !now.Before(t.nextCensus))
 }
 
 // takeCensus finds candidates, and compares the pending deletions with the offsets of all groups.
 func (t *Tracker) takeCensus(ctx context.Context, now time.Time) {
-	next := census{at: now, changes: t.o.Groups.Changes()}
+	next := census{at: now, changes: t.opts.Groups.Changes()}
 	millis := now.UnixMilli()
-	limit := t.o.Pool.limits.groups * candidatesPerGroup
-	withMembers := t.o.Groups.WithMembers()
+	limit := t.opts.Pool.limits.groups * candidatesPerGroup
+	withMembers := t.opts.Groups.WithMembers()
 	vanished := t.losses.groups()
 	earlier := make(map[string]candidate, len(t.census.candidates))
 	for _, c := range t.census.candidates {
@@ -124,7 +124,7 @@ func (t *Tracker) takeCensus(ctx context.Context, now time.Time) {
 		}
 	}
 	var open *candidate // the group whose offsets are being visited
-	steps, err := t.o.Groups.EachStored(ctx, func(o *coordinator.StoredOffset) {
+	steps, err := t.opts.Groups.EachStored(ctx, func(o *coordinator.StoredOffset) {
 		if open == nil || open.name != string(o.Group) {
 			if open != nil {
 				visit(open.name, open.used)
@@ -139,7 +139,7 @@ func (t *Tracker) takeCensus(ctx context.Context, now time.Time) {
 	}
 	t.pending = pendingDeletions{} // also after an error, so that nothing is counted twice
 	work := time.Duration(steps)*entryCost + time.Duration(groups)*censusGroupCost
-	work *= time.Duration(t.o.Pool.trackers()) // The groups are spread evenly over the homes.
+	work *= time.Duration(t.opts.Pool.trackers()) // The groups are spread evenly over the homes.
 	t.nextCensus = time.Now().Add(work * censusShare)
 	if err != nil { // The cold store reports its own errors.
 		return
@@ -147,7 +147,7 @@ func (t *Tracker) takeCensus(ctx context.Context, now time.Time) {
 	next.candidates = slices.Clone(best(millis, next.candidates, limit))
 	t.census = next
 	maps.DeleteFunc(vanished, func(name string, _ bool) bool { // The scan has skipped the shards that are not loaded.
-		_, err := t.o.Groups.Positions(name, 0)
+		_, err := t.opts.Groups.Positions(name, 0)
 		return err != nil
 	})
 	t.losses.forget(millis, vanished)

@@ -37,9 +37,9 @@ type ExpiryLog func(group string, offsets []coordinator.ExpiredOffset, isComplet
 
 // expirySweep counts and logs the expired offsets of one sweep.
 type expirySweep struct {
-	t     *Tracker
-	probe Prober
-	log   ExpiryLog
+	tracker *Tracker
+	probe   Prober
+	log     ExpiryLog
 	// logged counts offsets, by whether their group is watched.
 	logged map[bool]int
 	warned bool
@@ -47,16 +47,16 @@ type expirySweep struct {
 
 // NewExpiryObserver returns the observer for one sweep of the coordinator. It is not safe for concurrent use.
 func (t *Tracker) NewExpiryObserver(log ExpiryLog) coordinator.ExpiryObserver {
-	s := &expirySweep{t: t, probe: t.o.NewProber(), log: log, logged: map[bool]int{}}
+	s := &expirySweep{tracker: t, probe: t.opts.NewProber(), log: log, logged: map[bool]int{}}
 	return s.observe
 }
 
 // observe logs all offsets if any has unread records. Without the others, a restored group would skip the records that
 // reach their partitions after the expiry.
 func (s *expirySweep) observe(ctx context.Context, group string, offsets []coordinator.ExpiredOffset) func() {
-	s.t.mu.Lock()
-	isWatched := s.t.watched[group] != nil
-	s.t.mu.Unlock()
+	s.tracker.mu.Lock()
+	isWatched := s.tracker.watched[group] != nil
+	s.tracker.mu.Unlock()
 	left := expiredLoggedMax - s.logged[isWatched]
 	unread := s.countUnread(ctx, offsets, left > 0)
 	if unread == 0 {
@@ -69,10 +69,10 @@ func (s *expirySweep) observe(ctx context.Context, group string, offsets []coord
 	}
 	if n < len(offsets) && !s.warned {
 		s.warned = true
-		s.t.o.Logger.Warn("too many offsets with unread records have expired; the rest are counted, but not logged",
+		s.tracker.opts.Logger.Warn("too many offsets with unread records have expired; the rest are counted, but not logged",
 			"first_group", group, "limit", expiredLoggedMax)
 	}
-	return func() { s.t.o.Metrics.ExpiredUnread.Add(float64(unread)) }
+	return func() { s.tracker.opts.Metrics.ExpiredUnread.Add(float64(unread)) }
 }
 
 // countUnread returns the number of offsets whose lag is not known to be 0. Unless mayRead is set, it reads no log, and

@@ -48,21 +48,32 @@ func (h *history) add(now int64, key lossKey, records int64, isWatched bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	before, known := h.losses[key]
-	switch {
-	case known:
-	case len(key.group) > nameBytesMax, !isWatched && len(h.losses) >= historyMax/2:
+	if !known && !h.makeSpaceLocked(key, isWatched) {
 		return
-	case len(h.losses) >= historyMax:
+	}
+	h.losses[key] = loss{before.records + records, now, before.partitions}
+}
+
+// makeSpaceLocked prepares the map for a new key. It returns false if the key's loss must be dropped instead.
+func (h *history) makeSpaceLocked(key lossKey, isWatched bool) bool {
+	if len(key.group) > nameBytesMax {
+		return false
+	}
+	if !isWatched && len(h.losses) >= historyMax/2 {
+		return false // The other half is reserved for watched groups.
+	}
+	if len(h.losses) >= historyMax {
 		keys := slices.SortedFunc(maps.Keys(h.losses), func(a, b lossKey) int {
 			return cmp.Compare(h.losses[a].at, h.losses[b].at)
 		})
 		for _, old := range keys[:historyMax/4] {
 			delete(h.losses, old)
 		}
-	case h.losses == nil:
+	}
+	if h.losses == nil {
 		h.losses = map[lossKey]loss{}
 	}
-	h.losses[key] = loss{before.records + records, now, before.partitions}
+	return true
 }
 
 // addPartition adds a partition to a remembered loss, and reports whether that has changed the loss.

@@ -38,13 +38,13 @@ type ShareLoss struct {
 // for, which the caller must count.
 func (d *Deletion) AddShare(group []byte, s *share.State) (unlisted int64) {
 	lost := s.Lag(d.From, d.To)
-	switch {
-	case s.Start() == share.Unresolved, lost == 0:
-	case len(d.Shares) == sharesMax, len(group) > nameBytesMax:
-		return lost
-	default:
-		d.Shares = append(d.Shares, ShareLoss{slices.Clone(group), lost})
+	if s.Start() == share.Unresolved || lost == 0 {
+		return 0 // The group has not started to read the partition, or has finished the deleted records.
 	}
+	if len(d.Shares) == sharesMax || len(group) > nameBytesMax {
+		return lost
+	}
+	d.Shares = append(d.Shares, ShareLoss{slices.Clone(group), lost})
 	return 0
 }
 
@@ -115,7 +115,7 @@ func (t *Tracker) receive(now time.Time) {
 		t.pending.add(pending)
 		byTopic[d.Topic] = append(byTopic[d.Topic], pending)
 		for _, s := range d.Shares {
-			if t.o.Groups.Coordinates(string(s.Group)) {
+			if t.opts.Groups.Coordinates(string(s.Group)) {
 				t.count(now.UnixMilli(), lossKey{string(s.Group), d.TopicID}, s.Records)
 			}
 		}
@@ -141,7 +141,7 @@ func (g *groupState) wasBehind(byTopic map[string][]*pendingDeletion) bool {
 }
 
 func (t *Tracker) countWatched(now int64, name string, byTopic map[string][]*pendingDeletion) {
-	positions, err := t.o.Groups.Positions(name, groupPartitionsMax)
+	positions, err := t.opts.Groups.Positions(name, groupPartitionsMax)
 	if err != nil { // The census counts the group.
 		return
 	}
@@ -183,7 +183,7 @@ func (t *Tracker) countPosition(now int64, name string, d *Deletion, position in
 	t.count(now, key, lost)
 	isFirst := t.losses.addPartition(key, d.Partition)
 	if isFirst || position >= d.From {
-		t.o.Logger.Warn("retention has deleted records that a group had not read; its consumers may also skip those that remain",
+		t.opts.Logger.Warn("retention has deleted records that a group had not read; its consumers may also skip those that remain",
 			"topic", d.Topic, "partition", d.Partition, "first_lost", position, "log_start", d.To, "group", name)
 	}
 }
@@ -192,7 +192,7 @@ func (t *Tracker) count(now int64, key lossKey, records int64) {
 	if records <= 0 {
 		return
 	}
-	t.o.Metrics.Lost.Add(float64(records))
+	t.opts.Metrics.Lost.Add(float64(records))
 	isWatched := t.watched[key.group] != nil
 	if isWatched {
 		t.counters[key] += records

@@ -125,11 +125,9 @@ func newMeasurement(now int64, name string, positions *coordinator.Positions, be
 			p.KeepClosed = now < s.rereadAt && (positions.Share || p.Position == s.position || p.Since > 0)
 		}
 		state := topicState{id: t.ID, partitions: states}
-		switch {
-		case !t.Uncommitted:
-		case positions.SubscriptionKnown:
+		if t.Uncommitted && positions.SubscriptionKnown {
 			state.subscribedAt = now
-		case before != nil:
+		} else if t.Uncommitted && before != nil {
 			state.subscribedAt = before.topics[t.Name].subscribedAt
 		}
 		m.state.topics[t.Name] = state
@@ -152,8 +150,10 @@ func (m *measurement) finish(now, started int64) *backlog.Report {
 		sum := m.measureTopic(now, i)
 		r.Topics[i] = sum.topic(g.Topics[i].Name, g.Topics[i].Unsubscribed)
 		addExpiry(&r.Topics[i], now, g.Topics[i].Partitions)
+		if !g.Share {
+			continue // The time of its last commit shows when such a group was used.
+		}
 		switch {
-		case !g.Share:
 		case sum.moved:
 			state.used = now
 		case sum.first && sum.deleted == 0 && sum.age > 0: // A queue that works has no old jobs.
@@ -279,12 +279,11 @@ func (s *partitionState) measure(now int64, p *Probe, committed int64, isShare b
 	if hasTime {
 		f.age = max(now-p.Next.Timestamp, 0)
 	}
-	switch {
-	case s.stalledSince != 0:
-	case f.first && hasTime && committed > 0: // as after a restart
-		s.stalledSince = min(max(committed, p.Next.Timestamp), now)
-	default:
+	if s.stalledSince == 0 {
 		s.stalledSince = now
+		if f.first && hasTime && committed > 0 { // as after a restart
+			s.stalledSince = min(max(committed, p.Next.Timestamp), now)
+		}
 	}
 	f.stalled = max(now-s.stalledSince, 0)
 	switch {
@@ -345,9 +344,11 @@ func (p *Probe) deadline(now int64, rate float64, hasRate bool) (d deadline, isU
 		retention := float64(p.RetentionMillis)
 		d = deadline{applies: !isUnknown, left: max(retention-age, 0), retention: retention}
 	}
+	if p.RetentionBytes < 0 {
+		return d, isUnknown // The size of the log is unlimited.
+	}
 	bytesPerMilli := rate * float64(p.BytesPerOffset)
 	switch {
-	case p.RetentionBytes < 0:
 	case p.BytesAfter >= p.RetentionBytes:
 		d = worse(d, deadline{applies: true, retention: max(age, 1)})
 	case !hasRate:

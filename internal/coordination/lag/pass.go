@@ -27,9 +27,9 @@ const (
 
 // pass is a running measurement of all watched groups.
 type pass struct {
-	t     *Tracker
-	probe Prober
-	chunk []*measurement
+	tracker *Tracker
+	probe   Prober
+	chunk   []*measurement
 	// probes counts those in chunk.
 	probes int
 	work   time.Duration
@@ -44,10 +44,10 @@ type pass struct {
 
 // runPass selects the groups to watch, measures them, and publishes the result.
 func (t *Tracker) runPass(ctx context.Context, now time.Time) {
-	withMembers := t.o.Groups.WithMembers()
-	p := &pass{t: t, probe: t.o.NewProber(), kept: map[string]bool{}, counters: map[lossKey]int64{}}
+	withMembers := t.opts.Groups.WithMembers()
+	p := &pass{tracker: t, probe: t.opts.NewProber(), kept: map[string]bool{}, counters: map[lossKey]int64{}}
 	p.work = time.Duration(len(withMembers)) * entryCost
-	allowed := t.o.Pool.allowances(t.claim)
+	allowed := t.opts.Pool.allowances(t.claim)
 	var used claim
 	var total size
 	refused := refusals{earlier: t.refused, names: map[string]bool{}}
@@ -69,7 +69,7 @@ func (t *Tracker) runPass(ctx context.Context, now time.Time) {
 		total = total.plus(taken)
 	}
 	p.flush(ctx)
-	work := t.o.Pool.update(t.claim, used, p.work)
+	work := t.opts.Pool.update(t.claim, used, p.work)
 	t.mu.Lock()
 	for name := range t.watched {
 		if !p.kept[name] {
@@ -84,9 +84,9 @@ func (t *Tracker) runPass(ctx context.Context, now time.Time) {
 	snapshot, expires := p.snapshot, t.nextPass.Add(snapshotGrace)
 	idleWatched := total.groups - used[hasMembers].groups - p.unstored
 	snapshot.Omitted = len(withMembers) - used[hasMembers].groups + max(t.census.idle-idleWatched, 0)
-	snapshot.GroupsMax = t.o.Pool.limits.groups
-	snapshot.Current = func() bool { return time.Now().Before(expires) && t.o.IsOwner() }
-	t.o.Metrics.Set(&snapshot)
+	snapshot.GroupsMax = t.opts.Pool.limits.groups
+	snapshot.Current = func() bool { return time.Now().Before(expires) && t.opts.IsOwner() }
+	t.opts.Metrics.Set(&snapshot)
 }
 
 // passPause returns the time until the next pass, from the work of one pass of each of the broker's trackers, and
@@ -98,7 +98,7 @@ func passPause(work time.Duration, calls int) time.Duration {
 
 // candidates returns the groups that a pass tries, each once, in order.
 func (t *Tracker) candidates(now int64, withMembers map[string]bool) []candidate {
-	limit := t.o.Pool.limits.groups * candidatesPerGroup
+	limit := t.opts.Pool.limits.groups * candidatesPerGroup
 	var list []candidate
 	for name, g := range t.watched {
 		c := candidate{name, g.used, g.advanced, withMembers[name], true}
@@ -123,9 +123,9 @@ func (t *Tracker) candidates(now int64, withMembers map[string]bool) []candidate
 // admit measures a group if it still exists and fits into left, and returns its size.
 func (p *pass) admit(ctx context.Context, c candidate, left size) size {
 	partitionsMax := max(min(left.partitions, groupPartitionsMax), 0)
-	positions, err := p.t.o.Groups.Positions(c.name, partitionsMax)
+	positions, err := p.tracker.opts.Groups.Positions(c.name, partitionsMax)
 	unstored := positions.Members == 0 && len(positions.Topics) == 0 && (positions.Share || positions.Committed == 0)
-	before, topicsMax := p.t.watched[c.name], min(left.topics, groupTopicsMax)
+	before, topicsMax := p.tracker.watched[c.name], min(left.topics, groupTopicsMax)
 	if !positions.SubscriptionKnown && !positions.Share {
 		positions.AddUncommitted(before.lingering(time.Now().UnixMilli()), partitionsMax)
 	}
@@ -163,11 +163,11 @@ func (p *pass) flush(ctx context.Context) {
 	now := time.Now().UnixMilli()
 	for _, m := range p.chunk {
 		p.chargeProbes(m)
-		p.export(m, m.finish(now, p.t.started))
-		p.t.mu.Lock()
-		p.t.watched[m.name] = m.state
+		p.export(m, m.finish(now, p.tracker.started))
+		p.tracker.mu.Lock()
+		p.tracker.watched[m.name] = m.state
 		p.kept[m.name] = true
-		p.t.mu.Unlock()
+		p.tracker.mu.Unlock()
 	}
 	p.chunk = nil
 	p.probes = 0
@@ -184,10 +184,10 @@ func (p *pass) chargeProbes(m *measurement) {
 			if !q.Probes[index].Searched {
 				continue
 			}
-			if states[index].measured || p.t.searches >= freeSearches {
+			if states[index].measured || p.tracker.searches >= freeSearches {
 				p.work += searchCost
 			} else {
-				p.t.searches++
+				p.tracker.searches++
 			}
 		}
 	}
@@ -205,7 +205,7 @@ func (p *pass) export(m *measurement, r *backlog.Report) {
 	g.Topics = make([]metrics.TopicLag, len(r.Topics))
 	for i, t := range r.Topics {
 		key := lossKey{m.name, m.positions.Topics[i].ID}
-		lost := max(p.t.counters[key], p.t.losses.get(key).records) // The counter must outlast the history.
+		lost := max(p.tracker.counters[key], p.tracker.losses.get(key).records) // The counter must outlast the history.
 		if lost > 0 {
 			p.counters[key] = lost
 		}

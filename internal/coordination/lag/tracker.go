@@ -68,7 +68,7 @@ type Options struct {
 
 // Tracker tracks the groups of one coordinator. Its methods are safe for concurrent use.
 type Tracker struct {
-	o       Options
+	opts    Options
 	started int64 // in milliseconds
 	wake    chan struct{}
 	reports chan struct{} // a semaphore
@@ -95,7 +95,7 @@ func New(o Options) *Tracker {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	return &Tracker{
-		o:        o,
+		opts:     o,
 		started:  time.Now().UnixMilli(),
 		wake:     make(chan struct{}, 1),
 		reports:  make(chan struct{}, reportsMax),
@@ -107,13 +107,13 @@ func New(o Options) *Tracker {
 // Run tracks the groups until ctx is cancelled, and then removes their series.
 func (t *Tracker) Run(ctx context.Context) {
 	select {
-	case <-t.o.Groups.Loaded():
+	case <-t.opts.Groups.Loaded():
 	case <-ctx.Done():
 		return
 	}
-	t.claim = t.o.Pool.join()
-	defer t.o.Pool.leave(t.claim)
-	defer t.o.Metrics.Set(nil)
+	t.claim = t.opts.Pool.join()
+	defer t.opts.Pool.leave(t.claim)
+	defer t.opts.Metrics.Set(nil)
 	for timing.Sleep(ctx, wakePause) {
 		t.receive(time.Now())
 		if t.isCensusDue(time.Now()) {
@@ -137,7 +137,7 @@ func (t *Tracker) Run(ctx context.Context) {
 // Reporter returns a function that measures a group now, whether it is watched or not. Its report has only the topics
 // that visible accepts. The function serves one request, and is not safe for concurrent use.
 func (t *Tracker) Reporter(visible func(topic string) bool) func(context.Context, string) (*backlog.Report, error) {
-	probe := t.o.NewProber()
+	probe := t.opts.NewProber()
 	return func(ctx context.Context, name string) (*backlog.Report, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, err
@@ -148,7 +148,7 @@ func (t *Tracker) Reporter(visible func(topic string) bool) func(context.Context
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		positions, err := t.o.Groups.Positions(name, groupPartitionsMax)
+		positions, err := t.opts.Groups.Positions(name, groupPartitionsMax)
 		if err != nil {
 			return nil, err
 		}

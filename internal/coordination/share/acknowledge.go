@@ -92,7 +92,7 @@ func (s *State) Acknowledge(now time.Time, cfg *Config, member string, acks []Ac
 
 func (s *State) check(cfg *Config, member string, acks []Ack) error {
 	unlocked := int64(-1) // Validate lets a range start at the last offset of the one before it.
-	var own uint16
+	var own uint16        // the lock of the previous offset, whose member need not be compared again
 	for _, a := range acks {
 		switch {
 		case a.Last < s.start:
@@ -103,9 +103,13 @@ func (s *State) check(cfg *Config, member string, acks []Ack) error {
 			return fmt.Errorf("%w: offset %d is after the acquired records", ErrInvalid, a.Last)
 		}
 		for offset := max(a.First, s.start); offset <= a.Last; offset++ {
-			l := s.window[offset-s.start].lock
+			x := &s.window[offset-s.start]
+			l := x.lock
+			if x.flags&hole != 0 { // It has no record, so a range may span it.
+				own = l
+				continue
+			}
 			switch {
-			case s.window[offset-s.start].flags&hole != 0:
 			case l == 0 || offset == unlocked:
 				return fmt.Errorf("%w: offset %d is not acquired; its lock may have expired", ErrRecordState, offset)
 			case l != own && s.locks[l-1].member != member:

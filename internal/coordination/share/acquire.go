@@ -71,15 +71,17 @@ func (s *State) Horizon(cfg *Config, r *Request) int64 {
 func (s *State) Missing(cfg *Config, from, to int64, out *Outcome) {
 	s.discard(from, to, out)
 	s.advance()
-	switch {
-	case from > s.End() || to <= s.End():
-	case len(s.window) == 0:
+	if from > s.End() || to <= s.End() {
+		return // The gap does not include the first offset after the window.
+	}
+	if len(s.window) == 0 {
 		s.SkipTo(to, out)
-	default: // The rest of a long gap is skipped when the window has moved on.
-		for s.End() < to && len(s.window) < cfg.LocksMax {
-			s.window = append(s.window, slot{flags: finished | startsLot | hole})
-			out.Changed = true
-		}
+		return
+	}
+	// The rest of a long gap is skipped when the window has moved on.
+	for s.End() < to && len(s.window) < cfg.LocksMax {
+		s.window = append(s.window, slot{flags: finished | startsLot | hole})
+		out.Changed = true
 	}
 }
 

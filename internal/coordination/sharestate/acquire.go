@@ -30,7 +30,7 @@ func (p Position) Available() bool { return p.From < p.To }
 // Position returns the offsets that a member would read next, without reading records. Its first call resolves the
 // start offset.
 func (q *Queue) Position(ctx context.Context) (Position, error) {
-	cfg := q.m.o.Config(q.group)
+	cfg := q.manager.opts.Config(q.group)
 	p, err := q.plan(ctx, &cfg, nil)
 	return p.Position, err
 }
@@ -45,12 +45,12 @@ type plan struct {
 
 // plan sets the horizon only if r is not nil.
 func (q *Queue) plan(ctx context.Context, cfg *share.Config, r *share.Request) (p plan, err error) {
-	log, err := q.p.State(ctx)
+	log, err := q.partition.State(ctx)
 	if err != nil {
 		return p, err
 	}
-	q.s.Lock()
-	defer q.s.Unlock()
+	q.shard.Lock()
+	defer q.shard.Unlock()
 	isNew := q.checkLocked() == nil && q.state.Start() == share.Unresolved
 	if err := q.resolveLocked(ctx, cfg); err != nil {
 		return p, err
@@ -71,11 +71,11 @@ func (q *Queue) plan(ctx context.Context, cfg *share.Config, r *share.Request) (
 	if cfg.ReadCommitted {
 		p.To = log.Stable
 	}
-	if ok && p.To > q.state.End() && q.m.exceeds(growPercentMax) {
+	if ok && p.To > q.state.End() && q.manager.exceeds(growPercentMax) {
 		// Redeliveries need no memory, and let the window shrink.
 		p.To = q.state.End()
 		cfg.LocksMax = 0
-		_ = q.m.busy()
+		_ = q.manager.busy()
 	}
 	if !ok {
 		p.To = from
@@ -94,13 +94,14 @@ func (q *Queue) resolveLocked(ctx context.Context, cfg *share.Config) error {
 	}
 	var out share.Outcome
 	if q.state.Start() == share.Unresolved {
-		q.s.Unlock()
-		start, err := startOffset(ctx, q.p, cfg)
-		q.s.Lock()
+		// The search may read the log, and must not block the shard's other queues.
+		q.shard.Unlock()
+		start, err := startOffset(ctx, q.partition, cfg)
+		q.shard.Lock()
 		if err := errors.Join(err, q.checkLocked()); err != nil {
 			return err
 		}
-		if q.state.Start() == share.Unresolved {
+		if q.state.Start() == share.Unresolved { // Another request may have resolved it while the lock was released.
 			q.state.SkipTo(start, &out)
 			q.state.LeaderEpoch = q.epoch
 			q.started = nil
@@ -147,7 +148,7 @@ type Fetched struct {
 
 // Acquire reads records into buffer, which may be nil, and locks them for a member. It does not wait for records.
 func (q *Queue) Acquire(ctx context.Context, f *Fetch, buffer []byte) (Fetched, error) {
-	cfg := q.m.o.Config(q.group)
+	cfg := q.manager.opts.Config(q.group)
 	q.reading.Lock()
 	defer q.reading.Unlock()
 	result := Fetched{Data: buffer[:0]}
@@ -175,16 +176,16 @@ func (q *Queue) Acquire(ctx context.Context, f *Fetch, buffer []byte) (Fetched, 
 		}
 		result.Acquired = nil
 	}
-	q.s.Lock()
-	defer q.s.Unlock()
+	q.shard.Lock()
+	defer q.shard.Unlock()
 	q.wakeLocked() // A waiting fetch continues here.
 	return result, nil
 }
 
 // lock acquires records of the batches that were read for a plan.
 func (q *Queue) lock(cfg *share.Config, f *Fetch, p plan, batches []share.Batch) ([]share.Acquired, error) {
-	q.s.Lock()
-	defer q.s.Unlock()
+	q.shard.Lock()
+	defer q.shard.Unlock()
 	if err := q.checkLocked(); err != nil || q.state != p.state {
 		return nil, err
 	}
@@ -197,7 +198,7 @@ func (q *Queue) lock(cfg *share.Config, f *Fetch, p plan, batches []share.Batch)
 	q.state.Missing(cfg, p.From, first, &out)
 	acquired := q.state.Acquire(time.Now(), cfg, &f.Request, batches, &out)
 	for _, a := range acquired {
-		q.m.o.Metrics.Delivered.Add(float64(a.Last - a.First + 1))
+		q.manager.opts.Metrics.Delivered.Add(float64(a.Last - a.First + 1))
 	}
 	_, _ = q.applyLocked(&out) // The log implies these changes, so they need not be durable.
 	return acquired, nil

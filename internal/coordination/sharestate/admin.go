@@ -24,6 +24,7 @@ func (m *Manager) Apply(ctx context.Context, c *share.Change) error {
 			return err
 		}
 	}
+	// Wait only after all appends, so that they can share a commit.
 	for _, r := range receipts {
 		if err := r.Wait(ctx); err != nil {
 			return err
@@ -33,12 +34,12 @@ func (m *Manager) Apply(ctx context.Context, c *share.Change) error {
 }
 
 func (q *Queue) replace(c *share.Change, start int64) (Receipt, error) {
-	log, err := q.p.State(q.m.ctx)
+	log, err := q.partition.State(q.manager.ctx)
 	if err != nil {
 		return Receipt{}, err
 	}
-	q.s.Lock()
-	defer q.s.Unlock()
+	q.shard.Lock()
+	defer q.shard.Unlock()
 	if err := q.checkLocked(); err != nil && !errors.Is(err, ErrUninitialized) {
 		return Receipt{}, err
 	}
@@ -60,7 +61,7 @@ func (q *Queue) replace(c *share.Change, start int64) (Receipt, error) {
 // still owns the volume.
 func (m *Manager) Summary(ctx context.Context, group string, topic [16]byte, index int32) (share.Summary, error) {
 	summary := share.Summary{Start: share.Unresolved, Lag: -1, LeaderEpoch: -1}
-	if m.o.Config(group).DeadLetters {
+	if m.opts.Config(group).DeadLetters {
 		summary.Letters = new(0)
 	}
 	q, err := m.OpenBriefly(ctx, group, topic, index)
@@ -71,13 +72,13 @@ func (m *Manager) Summary(ctx context.Context, group string, topic [16]byte, ind
 		return summary, err
 	}
 	defer q.Close()
-	log, err := q.p.State(ctx)
+	log, err := q.partition.State(ctx) // This may wait for the partition to load, so it precedes the lock.
 	if err != nil {
 		return summary, err
 	}
-	q.s.Lock()
-	defer q.s.Unlock()
-	summary.LeaderEpoch = q.p.LeaderEpoch()
+	q.shard.Lock()
+	defer q.shard.Unlock()
+	summary.LeaderEpoch = q.partition.LeaderEpoch()
 	if s := q.state; s != nil && s.Start() != share.Unresolved {
 		summary.Start = s.Start()
 		summary.Lag = s.Lag(log.LogStart, log.HighWatermark)

@@ -23,11 +23,14 @@ func (r *records) findGaps(index int, next, windowEnd int64) (count int64) {
 		}
 	}
 	data := r.data[start:r.ends[index]]
-	switch h, err := batch.DecodeHeader(data); {
-	case err != nil:
+	h, err := batch.DecodeHeader(data)
+	if err != nil {
+		return 0 // An unreadable header is not evidence of a gap.
+	}
+	switch {
 	case b.Aborted || h.Control():
 		gapUntil(b.Last + 1)
-	case int64(h.RecordCount) > b.Last-b.First:
+	case int64(h.RecordCount) > b.Last-b.First: // Each offset of the batch has a record.
 		gapUntil(b.First)
 	default:
 		filter := batch.Filter{Keep: func(offset int64, _ []byte, _ bool) bool {

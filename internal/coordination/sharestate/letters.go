@@ -105,7 +105,7 @@ func (p *poster) add(q *Queue, isRetry bool) (added bool) {
 		l.workers++
 		p.running.Go(func() {
 			for q := p.next(l); q != nil; q = p.next(l) {
-				q.m.awaitUnloadable(q.endAttempt(q.writeLetters()))
+				q.manager.awaitUnloadable(q.endAttempt(q.writeLetters()))
 			}
 		})
 	}
@@ -138,30 +138,32 @@ func (p *poster) close(cancel func()) {
 
 // postLocked starts or schedules an attempt for a queue that has waiting records.
 func (q *Queue) postLocked() {
-	l := &q.m.poster.first
+	if q.posting || q.manager.ctx.Err() != nil {
+		return // An attempt is in progress, or the manager is closing.
+	}
+	l := &q.manager.poster.first
 	if q.failure != nil {
-		l = &q.m.poster.retries
+		l = &q.manager.poster.retries
 	}
 	switch {
-	case q.posting || q.m.ctx.Err() != nil:
 	case q.failure != nil && time.Now().Before(q.failure.retryAt):
 		q.scheduleLocked(q.failure.retryAt)
-	case q.m.isCrowded(l):
+	case q.manager.isCrowded(l):
 		q.scheduleLocked(time.Now().Add(letterRetryMin))
 	default:
-		q.posting = q.m.poster.add(q, q.failure != nil)
+		q.posting = q.manager.poster.add(q, q.failure != nil)
 	}
 }
 
 // writeLetters makes one attempt. It returns the records that can be finished.
 func (q *Queue) writeLetters() ([]share.Letter, error) {
-	ctx, cancel := context.WithTimeout(q.m.ctx, letterStepTimeout)
+	ctx, cancel := context.WithTimeout(q.manager.ctx, letterStepTimeout)
 	defer cancel()
 	letters, err := q.durableLetters(ctx)
 	if err != nil {
 		return nil, err
 	}
-	target, found, err := q.m.o.DeadLetters.Target(ctx, q.group, q.p.Index())
+	target, found, err := q.manager.opts.DeadLetters.Target(ctx, q.group, q.partition.Index())
 	if err != nil {
 		return nil, err
 	}
@@ -170,7 +172,7 @@ func (q *Queue) writeLetters() ([]share.Letter, error) {
 		return letters, nil
 	}
 	for omits := false; ; {
-		d := &draft{q: q, copies: target.Copies && !omits, bytesMax: min(target.BytesMax, LetterBytesMax)}
+		d := &draft{queue: q, copies: target.Copies && !omits, bytesMax: min(target.BytesMax, LetterBytesMax)}
 		if omits {
 			d.bare = []bareLetter{{letters[0].Offset, reasonTooLarge}}
 		}
@@ -192,14 +194,14 @@ func (q *Queue) writeLetters() ([]share.Letter, error) {
 
 // durableLetters returns waiting records when a crash can no longer make them available again.
 func (q *Queue) durableLetters(ctx context.Context) ([]share.Letter, error) {
-	q.s.Lock()
+	q.shard.Lock()
 	if err := q.checkLocked(); err != nil {
-		q.s.Unlock()
+		q.shard.Unlock()
 		return nil, err
 	}
 	letters := q.state.Letters(lettersMax)
 	stored, err := q.saveLocked()
-	q.s.Unlock()
+	q.shard.Unlock()
 	if err != nil {
 		return nil, err
 	}
@@ -208,8 +210,8 @@ func (q *Queue) durableLetters(ctx context.Context) ([]share.Letter, error) {
 
 // endAttempt applies the result of writeLetters. The state is still the same one, because it has waiting records.
 func (q *Queue) endAttempt(written []share.Letter, err error) (stored Receipt) {
-	q.s.Lock()
-	defer q.s.Unlock()
+	q.shard.Lock()
+	defer q.shard.Unlock()
 	q.posting = false
 	if q.checkLocked() != nil {
 		return Receipt{}
@@ -238,8 +240,8 @@ func (q *Queue) failLocked(err error) {
 	f.retryAt = now.Add(f.pauses.Next())
 	if !now.Before(f.warnAt) {
 		f.warnAt = now.Add(letterWarnAfter)
-		q.m.o.Logger.Warn("failed to write dead letters; their records hold back the share group, and the write will be retried",
-			"group", q.group, "topic", q.p.Topic(), "partition", q.p.Index(),
+		q.manager.opts.Logger.Warn("failed to write dead letters; their records hold back the share group, and the write will be retried",
+			"group", q.group, "topic", q.partition.Topic(), "partition", q.partition.Index(),
 			"records", q.state.Waiting(), "error", err)
 	}
 }
@@ -251,8 +253,9 @@ func (q *Queue) reportDropped(letters []share.Letter) {
 		for n < len(letters) && letters[n].Offset == letters[0].Offset+int64(n) {
 			n++
 		}
-		q.m.o.Logger.Warn("a waiting record gets no dead letter, because its share group no longer has a dead-letter topic",
-			"group", q.group, "topic", q.p.Topic(), "partition", q.p.Index(), "offset", letters[0].Offset, "records", n)
+		q.manager.opts.Logger.Warn("a waiting record gets no dead letter, because its share group no longer has a dead-letter topic",
+			"group", q.group, "topic", q.partition.Topic(), "partition", q.partition.Index(),
+			"offset", letters[0].Offset, "records", n)
 		letters = letters[n:]
 	}
 }

@@ -35,7 +35,7 @@ var errBatchFull = errors.New("the batch is full")
 
 // draft is a batch of dead letters under construction. Record i belongs to the i-th waiting record.
 type draft struct {
-	q        *Queue
+	queue    *Queue
 	copies   bool
 	bytesMax int
 
@@ -53,7 +53,7 @@ type bareLetter struct {
 
 // send writes the dead letters of one or more records from the start of letters.
 func (d *draft) send(t *Target, letters []share.Letter) error {
-	m := d.q.m
+	m := d.queue.manager
 	err := d.compose(letters)
 	if err == nil && len(d.records) == 0 { // The first record is large. It is read again, so the wait holds no memory.
 		select {
@@ -81,14 +81,14 @@ func (d *draft) send(t *Target, letters []share.Letter) error {
 	timeout := letterStepTimeout + time.Duration(len(data)/letterBytesPerSecond)*time.Second
 	ctx, cancel := context.WithTimeout(m.ctx, timeout)
 	defer cancel()
-	if err := m.o.DeadLetters.Append(ctx, t, data); err != nil {
+	if err := m.opts.DeadLetters.Append(ctx, t, data); err != nil {
 		return err
 	}
-	m.o.Metrics.DeadLetters.Add(float64(len(d.records)))
-	m.o.Metrics.GroupLetters.Add(time.Now(), d.q.group, len(d.records))
+	m.opts.Metrics.DeadLetters.Add(float64(len(d.records)))
+	m.opts.Metrics.GroupLetters.Add(time.Now(), d.queue.group, len(d.records))
 	for _, b := range d.bare {
-		m.o.Logger.Warn("a dead letter has only headers, because its record could not be copied",
-			"group", d.q.group, "topic", d.q.p.Topic(), "partition", d.q.p.Index(),
+		m.opts.Logger.Warn("a dead letter has only headers, because its record could not be copied",
+			"group", d.queue.group, "topic", d.queue.partition.Topic(), "partition", d.queue.partition.Index(),
 			"offset", b.offset, "reason", b.reason)
 	}
 	return nil
@@ -96,7 +96,7 @@ func (d *draft) send(t *Target, letters []share.Letter) error {
 
 // compose adds dead letters until the batch is full. It adds none if the first needs a slot of poster.large.
 func (d *draft) compose(letters []share.Letter) (err error) {
-	ctx, cancel := context.WithTimeout(d.q.m.ctx, letterStepTimeout)
+	ctx, cancel := context.WithTimeout(d.queue.manager.ctx, letterStepTimeout)
 	defer cancel()
 	for started := time.Now(); err == nil && len(d.records) < len(letters); {
 		rest := letters[len(d.records):]
@@ -117,7 +117,7 @@ func (d *draft) compose(letters []share.Letter) (err error) {
 
 // copyBatch reads the batch of the first waiting record, and adds the dead letters of its records.
 func (d *draft) copyBatch(ctx context.Context, letters []share.Letter) error {
-	read, err := d.q.p.Read(ctx, nil, letters[0].Offset, 1, true)
+	read, err := d.queue.partition.Read(ctx, nil, letters[0].Offset, 1, true)
 	switch {
 	case errors.Is(err, seglog.ErrOffsetOutOfRange), err == nil && len(read.Data) == 0:
 		return d.add(letters[0], nil, reasonRemoved)
@@ -133,8 +133,8 @@ func (d *draft) copyBatch(ctx context.Context, letters []share.Letter) error {
 	case b.Header().Control(): // A member can acquire the offset of a marker, whose content is not for applications.
 		return d.add(letters[0], nil, "")
 	case b.Header().Codec() != batch.CodecNone:
-		d.q.m.poster.unpacking.Lock()
-		defer d.q.m.poster.unpacking.Unlock()
+		d.queue.manager.poster.unpacking.Lock()
+		defer d.queue.manager.poster.unpacking.Unlock()
 	}
 	addMissing := func(before int64, reason string) (err error) {
 		for ; err == nil && len(letters) > 0 && letters[0].Offset < before; letters = letters[1:] {
@@ -198,10 +198,10 @@ func (d *draft) headers(l share.Letter) []batch.RecordHeader {
 		message = "Offset rejected by client."
 	}
 	return []batch.RecordHeader{
-		{Key: "__dlq.errors.topic", Value: []byte(d.q.p.Topic())},
-		{Key: "__dlq.errors.partition", Value: strconv.AppendInt(nil, int64(d.q.p.Index()), 10)},
+		{Key: "__dlq.errors.topic", Value: []byte(d.queue.partition.Topic())},
+		{Key: "__dlq.errors.partition", Value: strconv.AppendInt(nil, int64(d.queue.partition.Index()), 10)},
 		{Key: "__dlq.errors.offset", Value: strconv.AppendInt(nil, l.Offset, 10)},
-		{Key: "__dlq.errors.group", Value: []byte(d.q.group)},
+		{Key: "__dlq.errors.group", Value: []byte(d.queue.group)},
 		{Key: "__dlq.errors.delivery.count", Value: strconv.AppendInt(nil, int64(l.Deliveries), 10)},
 		{Key: "__dlq.errors.message", Value: []byte(message)},
 	}

@@ -43,7 +43,7 @@ func (m *Manager) ResumeLetters(ctx context.Context, topics [][16]byte) {
 
 // resumeTopic calls resumePartition for the partitions of a topic. It returns false if one of them needs a retry.
 func (m *Manager) resumeTopic(ctx context.Context, topic [16]byte) (complete bool) {
-	_, stateLogs := m.o.Partitions(topic)
+	_, stateLogs := m.opts.Partitions(topic)
 	complete = true
 	for i, log := range stateLogs {
 		onOtherVolume := log == nil
@@ -56,7 +56,7 @@ func (m *Manager) resumeTopic(ctx context.Context, topic [16]byte) (complete boo
 			continue
 		}
 		complete = false
-		m.o.Logger.Warn("failed to search a partition for records that wait for dead letters; will retry", "partition", log.Dir(), "error", err)
+		m.opts.Logger.Warn("failed to search a partition for records that wait for dead letters; will retry", "partition", log.Dir(), "error", err)
 	}
 	return complete
 }
@@ -80,7 +80,7 @@ func (m *Manager) resumePartition(ctx context.Context, topic [16]byte, index int
 			return nil, nil
 		}
 		var err error
-		from, more, err = m.o.Store.ScanBytes(num, statePrefix, from, resumeScanMax, collect)
+		from, more, err = m.opts.Store.ScanBytes(num, statePrefix, from, resumeScanMax, collect)
 		if err != nil {
 			return err
 		}

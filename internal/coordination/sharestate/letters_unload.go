@@ -54,7 +54,7 @@ func (m *Manager) awaitLanes(ctx context.Context) bool {
 func (m *Manager) countUnloadedLocked(s *shard, change int) {
 	change = max(change, -s.unloaded.records) // A stored state can have more than its truncated copy in memory had.
 	s.unloaded.records += change
-	m.o.Metrics.Blocked.Add(float64(change))
+	m.opts.Metrics.Blocked.Add(float64(change))
 }
 
 // storedLetters counts the waiting records in the states of a partition of a state topic.
@@ -70,24 +70,24 @@ func (m *Manager) storedLetters(num uint64) (records int, err error) {
 	}
 	var from []byte
 	for more := true; more && err == nil; {
-		from, more, err = m.o.Store.ScanBytes(num, coldKey(nil), from, resumeScanMax, count)
+		from, more, err = m.opts.Store.ScanBytes(num, coldKey(nil), from, resumeScanMax, count)
 	}
 	return records, err
 }
 
 // unloadLocked removes a queue that has waiting records, and leaves them to the sweep.
 func (q *Queue) unloadLocked() {
-	if u := &q.s.unloaded; q.failure != nil && q.failure.warnAt.After(u.warnAt) {
+	if u := &q.shard.unloaded; q.failure != nil && q.failure.warnAt.After(u.warnAt) {
 		u.warnAt = q.failure.warnAt
 	}
-	q.m.countUnloadedLocked(q.s, q.state.Waiting())
+	q.manager.countUnloadedLocked(q.shard, q.state.Waiting())
 	q.removeLocked()
-	q.m.sweepLater(q.s.topic)
+	q.manager.sweepLater(q.shard.topic)
 }
 
 // restoreFailureLocked lets a queue that was just loaded continue the failures of those that were unloaded.
 func (q *Queue) restoreFailureLocked() {
-	u := &q.s.unloaded
+	u := &q.shard.unloaded
 	if q.state != nil && q.state.Waiting() > 0 && !u.warnAt.IsZero() {
 		q.failure = &letterFailure{pauses: backoff.Doubling(letterRetryMax, letterRetryMax), warnAt: u.warnAt}
 	}

@@ -65,7 +65,7 @@ type Options struct {
 
 // Manager hosts share partitions. It is safe for concurrent use.
 type Manager struct {
-	o       Options
+	opts    Options
 	ctx     context.Context // cancelled when the manager is closed or offline
 	cancel  context.CancelFunc
 	writes  *statelog.Queue[*write] // applies the appended states to the cold store
@@ -79,14 +79,14 @@ type Manager struct {
 
 // New returns a running Manager. The caller must close it.
 func New(o Options) *Manager {
-	m := &Manager{o: o, topics: map[[16]byte]*statelog.Host[*shard]{}}
+	m := &Manager{opts: o, topics: map[[16]byte]*statelog.Host[*shard]{}}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.poster.large = make(chan struct{}, largeLettersMax)
 	m.writes = statelog.NewQueue(statelog.QueueOptions[*write]{
 		Store: o.Store,
 		Done:  (*write).applied,
 		Put: func(b *coldstate.Batch, w *write) error {
-			put(b, w.P.Num(), []byte(w.q.group), w.value)
+			put(b, w.P.Num(), []byte(w.queue.group), w.value)
 			return nil
 		},
 		Fail: func(err error) {

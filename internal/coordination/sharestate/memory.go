@@ -37,26 +37,26 @@ type usage struct {
 	due     time.Time // when the timer fires; zero if it is not running
 }
 
-func (m *Manager) exceeds(percent int64) bool { return m.bytes.Load() > m.o.MemoryBytes/100*percent }
+func (m *Manager) exceeds(percent int64) bool { return m.bytes.Load() > m.opts.MemoryBytes/100*percent }
 
 // busy reports that a member has to wait for memory, and returns ErrBusy.
 func (m *Manager) busy() error {
-	m.o.Logger.Warn("share groups are waiting for memory; raise share.state.memory.bytes", "bytes", m.o.MemoryBytes)
+	m.opts.Logger.Warn("share groups are waiting for memory; raise share.state.memory.bytes", "bytes", m.opts.MemoryBytes)
 	return ErrBusy
 }
 
 // addLocked registers a new queue with one user.
 func (q *Queue) addLocked() {
-	q.s.queues[q.group] = q
-	q.m.o.Metrics.Partitions.Inc()
+	q.shard.queues[q.group] = q
+	q.manager.opts.Metrics.Partitions.Inc()
 	q.users = 1
 	q.restoreFailureLocked()
 	q.settleLocked()
 }
 
 func (q *Queue) removeLocked() {
-	delete(q.s.queues, q.group)
-	q.m.o.Metrics.Partitions.Dec()
+	delete(q.shard.queues, q.group)
+	q.manager.opts.Metrics.Partitions.Dec()
 	q.countLocked(0, 0, 0)
 	q.removed = true
 	if q.timer != nil {
@@ -69,10 +69,10 @@ func (q *Queue) countLocked(bytes int64, locked, blocked int) {
 	if bytes == q.bytes && locked == q.locked && blocked == q.blocked {
 		return
 	}
-	q.m.bytes.Add(bytes - q.bytes)
-	q.m.o.Metrics.MemoryBytes.Add(float64(bytes - q.bytes))
-	q.m.o.Metrics.Locked.Add(float64(locked - q.locked))
-	q.m.o.Metrics.Blocked.Add(float64(blocked - q.blocked))
+	q.manager.bytes.Add(bytes - q.bytes)
+	q.manager.opts.Metrics.MemoryBytes.Add(float64(bytes - q.bytes))
+	q.manager.opts.Metrics.Locked.Add(float64(locked - q.locked))
+	q.manager.opts.Metrics.Blocked.Add(float64(blocked - q.blocked))
 	q.bytes = bytes
 	q.locked = locked
 	q.blocked = blocked
@@ -99,18 +99,25 @@ func (q *Queue) settleLocked() {
 	if waiting > 0 {
 		q.postLocked()
 	}
-	switch {
-	case q.dirty:
+	// An unsaved change or a lock needs the timer, whether or not the queue is in use.
+	if q.dirty {
 		q.scheduleLocked(time.Now().Add(retryInterval))
-	case locked > 0:
+		return
+	}
+	if locked > 0 {
 		deadline, _ := q.state.Deadline()
 		q.scheduleLocked(deadline)
-	case q.users > 0 || q.posting:
+		return
+	}
+	if q.users > 0 || q.posting {
+		return // A queue in use must remain in memory.
+	}
+	switch {
 	case waiting > 0:
-		if q.m.exceeds(keepPercentMax) {
+		if q.manager.exceeds(keepPercentMax) {
 			q.unloadLocked()
 		}
-	case q.state == nil || q.m.exceeds(keepPercentMax) || time.Since(q.usedAt) >= idleTimeMax:
+	case q.state == nil || q.manager.exceeds(keepPercentMax) || time.Since(q.usedAt) >= idleTimeMax:
 		q.removeLocked()
 	default:
 		q.scheduleLocked(q.usedAt.Add(idleTimeMax))
@@ -131,11 +138,11 @@ func (q *Queue) scheduleLocked(at time.Time) {
 }
 
 func (q *Queue) tick() {
-	cfg := q.m.o.Config(q.group)
-	q.s.Lock()
-	defer q.s.Unlock()
+	cfg := q.manager.opts.Config(q.group)
+	q.shard.Lock()
+	defer q.shard.Unlock()
 	q.due = time.Time{}
-	if q.removed || q.m.ctx.Err() != nil {
+	if q.removed || q.manager.ctx.Err() != nil {
 		return
 	}
 	var out share.Outcome

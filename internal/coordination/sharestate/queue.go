@@ -16,11 +16,11 @@ import (
 
 // Queue is a share partition in memory. It is safe for concurrent use.
 type Queue struct {
-	m     *Manager
-	s     *shard
-	p     *partition.Partition // the partition with the records
-	group string
-	epoch int32 // for share.State.LeaderEpoch
+	manager   *Manager
+	shard     *shard
+	partition *partition.Partition // the partition with the records
+	group     string
+	epoch     int32 // for share.State.LeaderEpoch
 
 	// reading is held during Acquire, because concurrent members would all read the same records.
 	reading iolock.Mutex
@@ -86,19 +86,19 @@ func (m *Manager) open(ctx context.Context, group string, topic [16]byte, index 
 	case errors.Is(err, partition.ErrDeleted):
 		return nil, ErrGone
 	case err != nil && !replace:
-		m.o.Logger.Warn("failed to read the state of a share partition; its records are not delivered",
+		m.opts.Logger.Warn("failed to read the state of a share partition; its records are not delivered",
 			"group", group, "topic", p.Topic(), "partition", index, "error", err)
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	q := &Queue{
-		m:       m,
-		s:       s,
-		p:       p,
-		group:   strings.Clone(group),
-		epoch:   max(p.LeaderEpoch(), logEpoch),
-		state:   state,
-		dirty:   replace,
-		started: &Receipt{},
+		manager:   m,
+		shard:     s,
+		partition: p,
+		group:     strings.Clone(group),
+		epoch:     max(p.LeaderEpoch(), logEpoch),
+		state:     state,
+		dirty:     replace,
+		started:   &Receipt{},
 	}
 	q.addLocked()
 	return q, nil
@@ -106,8 +106,8 @@ func (m *Manager) open(ctx context.Context, group string, topic [16]byte, index 
 
 // Close ends a use that Open has started.
 func (q *Queue) Close() {
-	q.s.Lock()
-	defer q.s.Unlock()
+	q.shard.Lock()
+	defer q.shard.Unlock()
 	q.usedAt = time.Now()
 	q.users--
 	q.settleLocked()
@@ -116,7 +116,7 @@ func (q *Queue) Close() {
 // checkLocked returns an error if the queue's state cannot be used.
 func (q *Queue) checkLocked() error {
 	switch {
-	case q.m.ctx.Err() != nil:
+	case q.manager.ctx.Err() != nil:
 		return ErrUnavailable
 	case q.removed:
 		return ErrGone
@@ -143,9 +143,9 @@ func (q *Queue) Abandon(member string) (Receipt, error) {
 }
 
 func (q *Queue) step(do func(*share.Config, *share.Outcome) error) (Receipt, error) {
-	cfg := q.m.o.Config(q.group)
-	q.s.Lock()
-	defer q.s.Unlock()
+	cfg := q.manager.opts.Config(q.group)
+	q.shard.Lock()
+	defer q.shard.Unlock()
 	if err := q.checkLocked(); err != nil {
 		return Receipt{}, err
 	}
@@ -168,15 +168,15 @@ func (q *Queue) applyLocked(out *share.Outcome) (Receipt, error) {
 }
 
 func (q *Queue) report(out *share.Outcome) {
-	m := q.m.o.Metrics
+	m := q.manager.opts.Metrics
 	m.Accepted.Add(float64(out.Accepted))
 	m.Released.Add(float64(out.Released))
 	m.Rejected.Add(float64(out.Rejected))
 	m.Abandoned.Add(float64(out.Abandoned))
 	for _, r := range out.Exhausted {
 		m.Exhausted.Add(float64(r.Last - r.First + 1))
-		q.m.o.Logger.Warn("a record has used up its deliveries; its share group will not receive it again",
-			"group", q.group, "topic", q.p.Topic(), "partition", q.p.Index(),
+		q.manager.opts.Logger.Warn("a record has used up its deliveries; its share group will not receive it again",
+			"group", q.group, "topic", q.partition.Topic(), "partition", q.partition.Index(),
 			"offset", r.First, "records", r.Last-r.First+1)
 	}
 }
@@ -187,17 +187,17 @@ func (q *Queue) report(out *share.Outcome) {
 // New records in the log signal all waiters. Any other change signals only the one that has waited longest, which
 // passes the signal on when it leaves. So members take turns while the window is full.
 func (q *Queue) Watch(w *partition.Waiter) {
-	q.p.Watch(w)
-	q.s.Lock()
-	defer q.s.Unlock()
+	q.partition.Watch(w)
+	q.shard.Lock()
+	defer q.shard.Unlock()
 	q.waiters = append(q.waiters, w)
 }
 
 // Unwatch ends Watch.
 func (q *Queue) Unwatch(w *partition.Waiter) {
-	q.p.Unwatch(w)
-	q.s.Lock()
-	defer q.s.Unlock()
+	q.partition.Unwatch(w)
+	q.shard.Lock()
+	defer q.shard.Unlock()
 	if i := slices.Index(q.waiters, w); i >= 0 {
 		q.waiters = slices.Delete(q.waiters, i, i+1)
 		if i == 0 {

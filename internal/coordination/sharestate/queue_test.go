@@ -228,7 +228,7 @@ func TestSlowColdStoreDelaysMembers(t *testing.T) {
 		w.must(err)
 		var slow statelog.Shard // The writer of the cold store waits for its lock.
 		slow.Lock()
-		w.writes.Push(&write{Record: statelog.Record{Shard: &slow, P: w.state}, q: q}) // This write closes q.
+		w.writes.Push(&write{Record: statelog.Record{Shard: &slow, P: w.state}, queue: q}) // This write closes q.
 		for i := range memoryBytes / queueBytes {
 			w.set(fmt.Sprint("once-", i), 1, 0)
 		}
@@ -267,7 +267,7 @@ func TestDeletedTopicLeavesNothing(t *testing.T) {
 		w.TopicDeleted(topicID)
 		w.wait(0)
 		w.expectEmpty()
-		w.must(w.o.Store.Partitions(func(num uint64) error { return fmt.Errorf("the cold store still has partition %d", num) }))
+		w.must(w.opts.Store.Partitions(func(num uint64) error { return fmt.Errorf("the cold store still has partition %d", num) }))
 		if _, err := w.fetch("g", upTo(10)); !errors.Is(err, ErrGone) {
 			w.t.Errorf("after the deletion: %v", err)
 		}

@@ -49,9 +49,9 @@ func (q *Queue) read(ctx context.Context, cfg *share.Config, f *Fetch, p plan, b
 		var aborted []pidstore.Aborted
 		var err error
 		if cfg.ReadCommitted {
-			result, aborted, err = q.p.ReadCommitted(ctx, r.data, next, size, atLeastOne || size < left)
+			result, aborted, err = q.partition.ReadCommitted(ctx, r.data, next, size, atLeastOne || size < left)
 		} else {
-			result, err = q.p.Read(ctx, r.data, next, size, atLeastOne || size < left)
+			result, err = q.partition.Read(ctx, r.data, next, size, atLeastOne || size < left)
 		}
 		if err != nil && before == 0 {
 			return r, err

@@ -50,26 +50,26 @@ func AwaitDurable(ctx context.Context, t seglog.Ticket) error {
 // write is a state that is in the log and not yet in the cold store.
 type write struct {
 	statelog.Record
-	q     *Queue
+	queue *Queue
 	value []byte // nil deletes the state
 }
 
 func (w *write) applied(bool) {
-	w.q.users--
-	w.q.settleLocked()
+	w.queue.users--
+	w.queue.settleLocked()
 }
 
 // saveLocked appends the state if it has changed. Otherwise it returns the receipt of the last append, because a
 // repeated request must not succeed before the original one is durable.
 func (q *Queue) saveLocked() (Receipt, error) {
-	m := q.m
+	m := q.manager
 	if !q.dirty {
 		return q.last, nil
 	}
 	if m.writes.Bytes() >= pendingBytesMax {
 		return Receipt{}, fmt.Errorf("%w: too many changes are waiting for the disk", ErrUnavailable)
 	}
-	w := &write{q: q}
+	w := &write{queue: q}
 	now := time.Now()
 	if q.state != nil {
 		w.value = q.state.Encode()
@@ -77,13 +77,13 @@ func (q *Queue) saveLocked() (Receipt, error) {
 	h := batch.Header{ProducerID: batch.NoProducerID, ProducerEpoch: -1, BaseSequence: batch.NoSequence}
 	records := []batch.Record{{Timestamp: now.UnixMilli(), Key: []byte(q.group), Value: w.value}}
 	o := partition.AppendOptions{AcksAll: true, Now: now, AnySize: true}
-	switch err := m.writes.AppendLocked(m.ctx, &q.s.Shard, h, records, o, w); {
+	switch err := m.writes.AppendLocked(m.ctx, &q.shard.Shard, h, records, o, w); {
 	case errors.Is(err, partition.ErrDeleted):
 		return Receipt{}, ErrGone
 	case err != nil:
 		if !errors.Is(err, seglog.ErrDiskFull) && m.ctx.Err() == nil { // seglog already reports a full disk
-			m.o.Logger.Warn("failed to append the state of a share partition; will retry",
-				"group", q.group, "topic", q.p.Topic(), "partition", q.p.Index(), "error", err)
+			m.opts.Logger.Warn("failed to append the state of a share partition; will retry",
+				"group", q.group, "topic", q.partition.Topic(), "partition", q.partition.Index(), "error", err)
 		}
 		return Receipt{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}

@@ -66,7 +66,7 @@ func (m *Manager) enter(ctx context.Context, topic [16]byte, index int32) (*shar
 func (m *Manager) host(topic [16]byte, index int32) (*statelog.Host[*shard], *partition.Partition, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	data, state := m.o.Partitions(topic) // Under the lock, so that no host is added after TopicDeleted.
+	data, state := m.opts.Partitions(topic) // Under the lock, so that no host is added after TopicDeleted.
 	switch {
 	case m.ctx.Err() != nil:
 		return nil, nil, ErrUnavailable
@@ -83,12 +83,12 @@ func (m *Manager) host(topic [16]byte, index int32) (*statelog.Host[*shard], *pa
 // newHost returns a host, and starts to load all its shards, because a group reads all partitions of a topic.
 func (m *Manager) newHost(topic [16]byte) (h *statelog.Host[*shard]) {
 	logs := func() []*partition.Partition {
-		_, state := m.o.Partitions(topic)
+		_, state := m.opts.Partitions(topic)
 		return state
 	}
 	h = statelog.NewHost(statelog.HostOptions[*shard]{
 		Topic: statelog.Topic{
-			Store:      m.o.Store,
+			Store:      m.opts.Store,
 			Partitions: func() int32 { return int32(len(logs())) },
 			Local:      func(index int32) bool { return at(logs(), index) != nil },
 			Partition: func(index int32) (*partition.Partition, error) {
@@ -100,8 +100,8 @@ func (m *Manager) newHost(topic [16]byte) (h *statelog.Host[*shard]) {
 		},
 		What:       "share partitions",
 		LoadsMax:   loadsMax,
-		LoadErrors: m.o.Metrics.LoadErrors,
-		Logger:     m.o.Logger,
+		LoadErrors: m.opts.Metrics.LoadErrors,
+		Logger:     m.opts.Logger,
 		New:        func() *shard { return &shard{topic: topic, queues: map[string]*Queue{}} },
 		Lost:       m.closeShardLocked,
 		Load: func(ctx context.Context, s *shard, p *partition.Partition) (func(), error) {
@@ -117,7 +117,7 @@ func (m *Manager) newHost(topic [16]byte) (h *statelog.Host[*shard]) {
 }
 
 func (m *Manager) replay(ctx context.Context, h *statelog.Host[*shard], p *partition.Partition) error {
-	b := m.o.Store.NewBatch()
+	b := m.opts.Store.NewBatch()
 	defer b.Close()
 	fold := func(records batch.Batch) error {
 		return records.Records(func(r batch.Record) error {
@@ -142,7 +142,7 @@ func put(b *coldstate.Batch, num uint64, group, value []byte) {
 // readLocked returns a group's state from the cold store, or nil if it has none. p must be loaded. The caller
 // must keep the state in a queue.
 func (m *Manager) readLocked(s *shard, p *partition.Partition, group string) (*share.State, error) {
-	value, found, err := m.o.Store.GetBytes(s.P.Num(), coldKey([]byte(group)), nil)
+	value, found, err := m.opts.Store.GetBytes(s.P.Num(), coldKey([]byte(group)), nil)
 	if err != nil || !found {
 		return nil, err
 	}

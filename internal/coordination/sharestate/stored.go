@@ -22,7 +22,7 @@ func (m *Manager) Stored(ctx context.Context, group string, topic [16]byte, inde
 	if err != nil {
 		return nil, err
 	}
-	value, found, err := m.o.Store.GetBytes(num, coldKey([]byte(group)), nil)
+	value, found, err := m.opts.Store.GetBytes(num, coldKey([]byte(group)), nil)
 	if err != nil || !found {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (m *Manager) EachStored(
 	}
 	var from []byte
 	for more := true; more && err == nil; {
-		from, more, err = m.o.Store.ScanBytes(num, []byte{spaceState}, from, storedChunk, each)
+		from, more, err = m.opts.Store.ScanBytes(num, []byte{spaceState}, from, storedChunk, each)
 	}
 	return err
 }

@@ -59,7 +59,7 @@ func (f *follower[T]) Run() {
 	for {
 		clear(taken)
 		f.mu.Lock()
-		taken, f.mu.items = f.mu.items, taken[:0]
+		taken, f.mu.items = f.mu.items, taken[:0] // The two buffers take turns, so that neither is allocated again.
 		closed := f.mu.closed
 		f.mu.Unlock()
 		for left := taken; len(left) > 0; {
@@ -68,7 +68,7 @@ func (f *follower[T]) Run() {
 			left = left[n:]
 		}
 		if len(taken) > 0 {
-			continue
+			continue // Run returns only after a round that has found no items.
 		}
 		if closed {
 			return

@@ -76,7 +76,7 @@ type HostOptions[S Hosted] struct {
 
 // Host manages the shards of an internal topic, and loads them on demand.
 type Host[S Hosted] struct {
-	o       HostOptions[S]
+	opts    HostOptions[S]
 	ctx     context.Context // cancelled by Close
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -90,7 +90,7 @@ type Host[S Hosted] struct {
 
 // NewHost returns a new Host. The caller must close it.
 func NewHost[S Hosted](o HostOptions[S]) *Host[S] {
-	h := &Host[S]{o: o, slot: make(chan struct{}, max(o.LoadsMax, 1))}
+	h := &Host[S]{opts: o, slot: make(chan struct{}, max(o.LoadsMax, 1))}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	return h
 }
@@ -110,15 +110,15 @@ func (h *Host[S]) All() []S {
 	return slices.DeleteFunc(slices.Clone(h.byIndex()), func(s S) bool { return !h.isLocal(s.Base().Index) })
 }
 
-func (h *Host[S]) isLocal(index int32) bool { return h.o.Local == nil || h.o.Local(index) }
+func (h *Host[S]) isLocal(index int32) bool { return h.opts.Local == nil || h.opts.Local(index) }
 
 // byIndex returns a shard for each partition of the topic. Those of other volumes are never loaded.
 func (h *Host[S]) byIndex() []S {
-	n := int(h.o.Partitions())
+	n := int(h.opts.Partitions())
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for i := len(h.mu.shards); i < n; i++ {
-		s := h.o.New()
+		s := h.opts.New()
 		s.Base().Index = int32(i)
 		h.mu.shards = append(h.mu.shards, s)
 	}
@@ -185,12 +185,12 @@ func (h *Host[S]) start(do func()) (started bool) {
 // partition does not currently exist. The caller must hold the shard's lock.
 func (h *Host[S]) CheckLocked(s S) (lost bool, err error) {
 	b := s.Base()
-	p, err := h.o.Partition(b.Index)
+	p, err := h.opts.Partition(b.Index)
 	if b.P == nil || (err == nil && p == b.P) {
 		return false, err
 	}
-	if h.o.Lost != nil {
-		h.o.Lost(s)
+	if h.opts.Lost != nil {
+		h.opts.Lost(s)
 	}
 	gone := b.P.Num()
 	b.P = nil
@@ -201,8 +201,10 @@ func (h *Host[S]) CheckLocked(s S) (lost bool, err error) {
 // drop removes a deleted partition's entries from the cold store. It blocks while the disk is full, so it must not be
 // called with a lock held or from a request handler.
 func (h *Host[S]) drop(gone uint64) {
-	if err := dropViews(h.o.Store, gone); err != nil {
-		h.o.Logger.Warn("failed to remove the stored "+h.o.What+" of a deleted internal topic; the next startup will retry", "error", err)
+	if err := dropViews(h.opts.Store, gone); err != nil {
+		h.opts.Logger.Warn(
+			"failed to remove the stored "+h.opts.What+" of a deleted internal topic; the next startup will retry",
+			"error", err)
 	}
 }
 
@@ -248,13 +250,14 @@ func (h *Host[S]) EnterAll(ctx context.Context) {
 
 // load loads a shard and marks it ready.
 func (h *Host[S]) load(s S) {
+	// The log is read without the shard's lock, which is needed only to publish the result.
 	h.slot <- struct{}{}
 	defer func() { <-h.slot }()
 	b := s.Base()
 	var use func()
-	p, err := h.o.Partition(b.Index)
+	p, err := h.opts.Partition(b.Index)
 	if err == nil {
-		use, err = h.o.Load(h.ctx, s, p)
+		use, err = h.opts.Load(h.ctx, s, p)
 	}
 	b.Lock()
 	defer b.Unlock()
@@ -265,8 +268,9 @@ func (h *Host[S]) load(s S) {
 		b.P = p
 		use()
 	case p != nil && !errors.Is(err, partition.ErrDeleted) && h.ctx.Err() == nil:
-		h.o.LoadErrors.Inc()
-		h.o.Logger.Warn("failed to load "+h.o.What+"; the next request will retry", "partition", p.Dir(), "error", err)
+		h.opts.LoadErrors.Inc()
+		h.opts.Logger.Warn("failed to load "+h.opts.What+"; the next request will retry",
+			"partition", p.Dir(), "error", err)
 	}
 }
 

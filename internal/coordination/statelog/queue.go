@@ -48,7 +48,7 @@ type QueueOptions[T Item] struct {
 // nothing more, because that would leave a gap. The next startup replays the log from the checkpoint.
 type Queue[T Item] struct {
 	*follower[T]
-	o      QueueOptions[T]
+	opts   QueueOptions[T]
 	batch  *coldstate.Batch
 	failed bool
 	bytes  atomic.Int64
@@ -56,7 +56,7 @@ type Queue[T Item] struct {
 
 // NewQueue returns a new Queue. The caller must call Run, which applies items until Close.
 func NewQueue[T Item](o QueueOptions[T]) *Queue[T] {
-	q := &Queue[T]{o: o, batch: o.Store.NewBatch()}
+	q := &Queue[T]{opts: o, batch: o.Store.NewBatch()}
 	q.follower = newFollower(applyCountMax, func(item T) <-chan struct{} { return item.InLog().Ticket.Done() }, q.take)
 	return q
 }
@@ -117,7 +117,7 @@ func (q *Queue[T]) take(items []T) {
 		if err := q.apply(items); err != nil {
 			q.failed = true
 			q.batch.Reset()
-			q.o.Fail(err)
+			q.opts.Fail(err)
 		}
 	}
 	for len(items) > 0 {
@@ -125,7 +125,7 @@ func (q *Queue[T]) take(items []T) {
 		s.Lock()
 		for len(items) > 0 && items[0].InLog().Shard == s {
 			q.bytes.Add(-items[0].InLog().bytes)
-			q.o.Done(items[0], q.failed)
+			q.opts.Done(items[0], q.failed)
 			items = items[1:]
 		}
 		s.Unlock()
@@ -141,12 +141,12 @@ func (q *Queue[T]) apply(items []T) error {
 		if !r.isCurrent() {
 			continue
 		}
-		if err := q.o.Put(q.batch, item); err != nil {
+		if err := q.opts.Put(q.batch, item); err != nil {
 			return err
 		}
 		// The checkpoint must be written after the changes that it covers.
 		q.batch.SetCheckpoint(r.P.Num(), coldstate.Checkpoint{Offset: r.End})
-		if q.batch.Bytes() >= q.o.Store.BatchBytesMax() {
+		if q.batch.Bytes() >= q.opts.Store.BatchBytesMax() {
 			if err := q.batch.Commit(); err != nil {
 				return err
 			}

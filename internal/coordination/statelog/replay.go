@@ -21,15 +21,15 @@ func (h *Host[S]) Replay(
 	fold func(batch.Batch) error, forget func(end int64) error,
 ) error {
 	num := p.Num()
-	check, known, err := h.o.Store.Checkpoint(num)
+	check, known, err := h.opts.Store.Checkpoint(num)
 	if err != nil {
 		return err
 	}
-	flushed, _, err := h.o.Store.FlushedCheckpoint(num)
+	flushed, _, err := h.opts.Store.FlushedCheckpoint(num)
 	if err != nil {
 		return err
 	}
-	p.SetTombstoneBound(func() int64 { return h.o.Store.FlushedUpTo(num) })
+	p.SetTombstoneBound(func() int64 { return h.opts.Store.FlushedUpTo(num) })
 	state, err := p.State(ctx)
 	if err != nil {
 		return err
@@ -38,9 +38,9 @@ func (h *Host[S]) Replay(
 	from := max(check.Offset, state.LogStart)
 	ahead := max(check.Offset, flushed.Offset) > end
 	if from > end {
-		h.o.Logger.Warn("the log of "+h.o.What+" has lost its newest records; replaying the whole log",
+		h.opts.Logger.Warn("the log of "+h.opts.What+" has lost its newest records; replaying the whole log",
 			"partition", p.Dir(), "end", end, "known", check.Offset)
-		p.RecordLoss(fmt.Sprintf("the log of %s ended at offset %d, although it had reached %d", h.o.What, end, from))
+		p.RecordLoss(fmt.Sprintf("the log of %s ended at offset %d, although it had reached %d", h.opts.What, end, from))
 		if err := forget(end); err != nil {
 			return err
 		}
@@ -52,7 +52,7 @@ func (h *Host[S]) Replay(
 		return b.Commit()
 	}
 	next, err := p.Walk(ctx, from, end, func(records batch.Batch) error {
-		if err := fold(records); err != nil || b.Bytes() < h.o.Store.BatchBytesMax() {
+		if err := fold(records); err != nil || b.Bytes() < h.opts.Store.BatchBytesMax() {
 			return err
 		}
 		return commit(records.Header().LastOffset() + 1)
@@ -68,7 +68,7 @@ func (h *Host[S]) Replay(
 	if ahead {
 		// Persist the lowered checkpoint now. Otherwise a power loss could restore the old, higher one, and the next
 		// replay would skip new records below it.
-		return h.o.Store.Flush()
+		return h.opts.Store.Flush()
 	}
 	return nil
 }

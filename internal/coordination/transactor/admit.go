@@ -56,19 +56,20 @@ func (c *Coordinator) Admit(
 }
 
 func (c *Coordinator) callBegin(ctx context.Context, req *BeginRequest) (_ *BeginResponse, err error) {
-	shards := c.o.Partitions()
+	shards := c.opts.Partitions()
 	if shards == 0 {
 		return nil, kerr.CoordinatorNotAvailable
 	}
-	req.Shard, _, err = c.o.Peers.Locate(txn.Partition{Topic: Topic, Index: partition.ForName(string(req.ID), shards)})
+	index := partition.ForName(string(req.ID), shards)
+	req.Shard, _, err = c.opts.Peers.Locate(txn.Partition{Topic: Topic, Index: index})
 	if err != nil {
 		return nil, err
 	}
-	address, err := c.o.Peers.Owner(req.Shard)
+	address, err := c.opts.Peers.Owner(req.Shard)
 	if err != nil {
 		return nil, err
 	}
-	return c.o.Peers.Begin(ctx, address, req)
+	return c.opts.Peers.Begin(ctx, address, req)
 }
 
 // Begin handles a BeginRequest.
@@ -87,7 +88,7 @@ func (s Service) Begin(ctx context.Context, req *BeginRequest) (*BeginResponse, 
 // revisions instead would make transactions wait for unrelated changes.
 func (c *Coordinator) hasStored(places []Place) bool {
 	for _, p := range places {
-		if number, _, err := c.o.Peers.Locate(p.partition()); err != nil || number != p.Number {
+		if number, _, err := c.opts.Peers.Locate(p.partition()); err != nil || number != p.Number {
 			return false
 		}
 	}
@@ -125,10 +126,10 @@ func (l *live) admit(req *BeginRequest) (codes []int16, recorded bool) {
 	}
 	var err error
 	switch {
-	case req.Add && l.c.o.Level() == 0:
+	case req.Add && l.coordinator.opts.Level() == 0:
 		err = kerr.UnsupportedVersion
 	case req.Add:
-		recorded, err = l.add(req.Producer, txn.VersionBumps, partitions, l.c.gatherWait())
+		recorded, err = l.add(req.Producer, txn.VersionBumps, partitions, l.coordinator.gatherWait())
 	}
 	codes = make([]int16, len(partitions))
 	for i, p := range partitions {

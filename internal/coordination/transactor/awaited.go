@@ -67,7 +67,7 @@ func appendAwaitedTo(ctx context.Context, p *partition.Partition, markers []Awai
 			return o.ProducerID == m.ProducerID && o.First == m.First
 		})
 		if i < 0 {
-			continue
+			continue // The transaction is no longer open here, so it needs no marker.
 		}
 		ticket, err := endOpen(ctx, p, open[i], m.Commit, m.DecidedMillis)
 		if err != nil {

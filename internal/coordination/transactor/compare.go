@@ -65,6 +65,7 @@ func ReadActive(ctx context.Context, p *partition.Partition) (all []*Active, err
 	if err != nil || !slices.ContainsFunc(all, keepsEpoch) {
 		return all, err
 	}
+	// Without epoch bumps, a producer's transactions share an epoch. A second pass finds the earlier ones.
 	return all, eachState(ctx, p, state.LogStart, state.HighWatermark, func(id string, t *txn.Txn) {
 		if a := byID[id]; a != nil && t != nil && keepsEpoch(a) {
 			a.noteEarlier(t)

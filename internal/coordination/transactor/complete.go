@@ -37,13 +37,13 @@ const (
 
 // fence aborts the ongoing transaction and fences its producer.
 func (l *live) fence() error {
-	next, err := l.state.Fence(l.c.o.Level(), time.Now().UnixMilli(), l.c.o.NewID)
+	next, err := l.state.Fence(l.coordinator.opts.Level(), time.Now().UnixMilli(), l.coordinator.opts.NewID)
 	if err != nil {
 		return err
 	}
 	ticket, err := l.write(next)
 	if err == nil {
-		err = awaitDurable(l.c.ctx, ticket)
+		err = awaitDurable(l.coordinator.ctx, ticket)
 	}
 	if err != nil {
 		return kerr.CoordinatorNotAvailable
@@ -56,10 +56,10 @@ func (l *live) fence() error {
 // Coordinator.watch retries the missing markers later. The caller must unlock with finish, which handles
 // errSpansVolumes.
 func (l *live) complete() error {
-	if slices.ContainsFunc(l.state.Partitions, l.c.isRemote) {
+	if slices.ContainsFunc(l.state.Partitions, l.coordinator.isRemote) {
 		return errSpansVolumes
 	}
-	if l.c.o.InOrder {
+	if l.coordinator.opts.InOrder {
 		// The completion record cannot become durable before the markers. So it is appended before the wait, and one
 		// commit of the volume covers both.
 		left, tickets := l.appendMarkers(l.state.Partitions)
@@ -94,8 +94,8 @@ type timedMarker struct {
 func (l *live) marker() timedMarker {
 	var m timedMarker
 	m.Commit = l.state.State == txn.PrepareCommit
-	m.CoordinatorEpoch = l.p.LeaderEpoch()
-	if l.c.HasPeers() {
+	m.CoordinatorEpoch = l.partition.LeaderEpoch()
+	if l.coordinator.HasPeers() {
 		m.millis = l.state.UpdateMillis
 	}
 	return m
@@ -104,7 +104,7 @@ func (l *live) marker() timedMarker {
 // saveProgress completes the transaction if left, the partitions that still lack their marker, is empty. Otherwise it
 // records them for the retry, and returns CONCURRENT_TRANSACTIONS.
 func (l *live) saveProgress(left []txn.Partition) error {
-	c := l.c
+	c := l.coordinator
 	t := l.state
 	if len(left) > 0 {
 		madeProgress := len(left) != len(t.Partitions)
@@ -115,7 +115,7 @@ func (l *live) saveProgress(left []txn.Partition) error {
 		}
 		return kerr.ConcurrentTransactions
 	}
-	c.o.Metrics.Ended(t.State == txn.PrepareCommit)
+	c.opts.Metrics.Ended(t.State == txn.PrepareCommit)
 	// Do not wait until the completion record is durable. Later records of this transactional id follow it in the log,
 	// so they cannot become durable without it. If a crash loses the record, the markers are simply written again. Init
 	// does wait for the record if it aborts a transaction and then rejects the producer.
@@ -139,7 +139,7 @@ func (l *live) mark(partitions []txn.Partition) (left []txn.Partition, err error
 // It requests a commit of the log only before it sleeps. A commit that started right after the first marker would miss
 // the other markers, which would then have to wait for a second commit.
 func (l *live) appendMarkers(partitions []txn.Partition) (left []txn.Partition, tickets []seglog.Ticket) {
-	c := l.c
+	c := l.coordinator
 	ctx, cancel := context.WithTimeout(c.ctx, markersWaitMax)
 	defer cancel()
 	left = partitions
@@ -177,7 +177,7 @@ func (l *live) awaitMarkers(tickets []seglog.Ticket) error {
 	tickets = append(tickets, l.last)
 	hurry(tickets)
 	for _, ticket := range tickets {
-		if err := awaitDurable(l.c.ctx, ticket); err != nil {
+		if err := awaitDurable(l.coordinator.ctx, ticket); err != nil {
 			return kerr.CoordinatorNotAvailable
 		}
 	}
@@ -193,8 +193,8 @@ func hurry(tickets []seglog.Ticket) {
 // warnOfMarkers logs that count partitions lack their marker. It is silent during shutdown and on a full disk, because
 // these failures are not specific to the transaction.
 func (l *live) warnOfMarkers(count int, example txn.Partition, why error) {
-	if l.c.ctx.Err() == nil && !errors.Is(why, seglog.ErrDiskFull) {
-		l.c.log.Warn("failed to write transaction markers to some partitions; will retry",
+	if l.coordinator.ctx.Err() == nil && !errors.Is(why, seglog.ErrDiskFull) {
+		l.coordinator.log.Warn("failed to write transaction markers to some partitions; will retry",
 			"id", l.id, "partitions", count, "topic", example.Topic, "partition", example.Index, "error", why)
 	}
 }
@@ -232,7 +232,7 @@ func (c *Coordinator) markPartition(
 func (c *Coordinator) appendMarker(
 	ctx context.Context, to txn.Partition, who txn.Producer, m timedMarker, version int16, since *partition.Point,
 ) (seglog.Ticket, error) {
-	p := c.o.Target(to)
+	p := c.opts.Target(to)
 	if p == nil {
 		return seglog.Ticket{}, partition.ErrDeleted
 	}
@@ -246,7 +246,7 @@ func (c *Coordinator) appendMarker(
 		return seglog.Ticket{}, err
 	}
 	if to.Topic == offsetsTopic {
-		return c.o.EndOffsets(ctx, to.Index, marker, since)
+		return c.opts.EndOffsets(ctx, to.Index, marker, since)
 	}
 	a, err := p.Append(ctx, marker, partition.AppendOptions{
 		AcksAll:     true,

@@ -36,11 +36,11 @@ func TestCorruptStateIsReported(t *testing.T) {
 		listed := ""
 		err := w.c.List(t.Context(), func(id string, _ *txn.Txn) error { listed += id; return nil })
 		var m dto.Metric
-		err = errors.Join(err, w.c.o.Metrics.BadRecords.Write(&m))
+		err = errors.Join(err, w.c.opts.Metrics.BadRecords.Write(&m))
 		if bad := m.GetCounter().GetValue(); err != nil || listed != "good" || bad != 1 {
 			t.Errorf("listed %q, %v bad records, %v", listed, bad, err)
 		}
-		err = errors.Join(w.c.measure(time.Now()), w.c.o.Metrics.Open.Write(&m))
+		err = errors.Join(w.c.measure(time.Now()), w.c.opts.Metrics.Open.Write(&m))
 		if open := m.GetGauge().GetValue(); !errors.Is(err, txn.ErrRecord) || open != 1 {
 			t.Errorf("%v open transactions, %v", open, err)
 		}

@@ -50,7 +50,7 @@ func (c *Coordinator) isRemote(p txn.Partition) bool {
 	if !c.HasPeers() {
 		return false
 	}
-	_, local, err := c.o.Peers.Locate(p)
+	_, local, err := c.opts.Peers.Locate(p)
 	return !local && !errors.Is(err, ErrGone)
 }
 
@@ -78,7 +78,7 @@ func (c *Coordinator) route(parcels []*parcel) (out []shipment) {
 	byAddress := map[string][]*parcel{}
 	for _, p := range parcels {
 		var address string
-		p.Number, _, p.err = c.o.Peers.Locate(p.partition())
+		p.Number, _, p.err = c.opts.Peers.Locate(p.partition())
 		if p.deleted && p.err == nil {
 			// This topic is younger than the decision. After a marker, it would reject the producer's next sequence.
 			p.err = ErrGone
@@ -86,7 +86,7 @@ func (c *Coordinator) route(parcels []*parcel) (out []shipment) {
 		p.deleted = p.deleted || errors.Is(p.err, ErrDeleting)
 		p.done = errors.Is(p.err, ErrGone)
 		if p.err == nil {
-			address, p.err = c.o.Peers.Owner(p.Number)
+			address, p.err = c.opts.Peers.Owner(p.Number)
 		}
 		if p.err == nil {
 			byAddress[address] = append(byAddress[address], p)
@@ -105,7 +105,7 @@ func (c *Coordinator) look(s shipment) *Progress {
 	for _, p := range s.parcels {
 		req.Places = append(req.Places, p.Place)
 	}
-	return orFailure(c.o.Peers.Look(c.ctx, s.address, req))
+	return orFailure(c.opts.Peers.Look(c.ctx, s.address, req))
 }
 
 func orFailure(p *Progress, err error) *Progress {
@@ -123,7 +123,7 @@ func (c *Coordinator) lookEarly(t *txn.Txn) points {
 	}
 	remote, _ := c.parcels(t.Partitions)
 	shipments := c.route(remote)
-	results := make(chan *Progress, len(shipments))
+	results := make(chan *Progress, len(shipments)) // A late response must not block its goroutine.
 	looks := points{}
 	for _, s := range shipments {
 		c.inBackground(func() { results <- c.look(s) })
@@ -143,7 +143,7 @@ func (c *Coordinator) lookEarly(t *txn.Txn) points {
 // finish is like release, for callers that may leave a transaction decided. With several volumes, the lock then passes
 // to a goroutine that delivers the markers. early is the result of lookEarly, or nil.
 func (l *live) finish(early points) {
-	c := l.c
+	c := l.coordinator
 	if !c.HasPeers() || l.state == nil || !l.state.Decided() {
 		l.release()
 		return
@@ -170,7 +170,7 @@ func (s *shard) isDelivering(id string) bool {
 
 // deliver writes the local and remote markers of a decided transaction, and completes it.
 func (l *live) deliver(early points) {
-	c := l.c
+	c := l.coordinator
 	decision := l.last
 	if l.awaitOrder(c.ctx) != nil {
 		return
@@ -199,7 +199,7 @@ func (l *live) deliver(early points) {
 
 // markRemote tries to deliver parcels for markersWaitMax, and returns those that remain.
 func (l *live) markRemote(parcels []*parcel, early points) []*parcel {
-	c, deadline := l.c, time.Now().Add(markersWaitMax)
+	c, deadline := l.coordinator, time.Now().Add(markersWaitMax)
 	pauses := backoff.Doubling(callRetryMin, callRetryMax)
 	for ; ; early = nil {
 		var calls sync.WaitGroup
@@ -220,9 +220,9 @@ func (l *live) markRemote(parcels []*parcel, early points) []*parcel {
 
 // ship makes one attempt to deliver a shipment.
 func (l *live) ship(s shipment, early points) {
-	c := l.c
+	c := l.coordinator
 	targets := s.targets(&Progress{Committed: early})
-	if len(targets) < len(s.parcels) {
+	if len(targets) < len(s.parcels) { // The early look does not cover all parcels.
 		targets = c.lookAndProve(s)
 	}
 	if len(targets) == 0 {
@@ -230,7 +230,7 @@ func (l *live) ship(s shipment, early points) {
 	}
 	m := l.marker()
 	req := &MarkRequest{ID: l.id, Producer: l.producer(), Marker: m.Marker, DecidedMillis: m.millis, Targets: targets}
-	marked := orFailure(c.o.Peers.Mark(c.ctx, s.address, req))
+	marked := orFailure(c.opts.Peers.Mark(c.ctx, s.address, req))
 	for _, p := range s.parcels {
 		if _, committed := marked.Committed[p.Number]; committed {
 			p.done = true

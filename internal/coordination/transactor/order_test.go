@@ -19,7 +19,7 @@ func TestCheckpointsFollowTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.c.Close()
-	w.c = New(w.c.o)
+	w.c = New(w.c.opts)
 	last := map[uint64]int64{}
 	o := w.c.queueOptions()
 	put := o.Put

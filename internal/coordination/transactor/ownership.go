@@ -28,6 +28,7 @@ func (c *Coordinator) checkOwnership(ctx context.Context) error {
 		c.mu.Unlock()
 		return kerr.CoordinatorNotAvailable
 	}
+	// Callers share only a check that has not started yet. A running one may predate the call.
 	next := c.mu.nextCheck
 	if next == nil {
 		next = &check{done: make(chan struct{})}
@@ -51,6 +52,6 @@ func (c *Coordinator) runCheck(x *check) {
 	c.mu.Unlock()
 	ctx, cancel := context.WithTimeout(c.ctx, checkWaitMax)
 	defer cancel()
-	x.err = c.o.Peers.CheckOwnership(ctx)
+	x.err = c.opts.Peers.CheckOwnership(ctx)
 	close(x.done)
 }

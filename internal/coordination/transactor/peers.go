@@ -116,7 +116,7 @@ type Progress struct {
 }
 
 // HasPeers reports whether the cluster has other volumes.
-func (c *Coordinator) HasPeers() bool { return c.o.Peers != nil }
+func (c *Coordinator) HasPeers() bool { return c.opts.Peers != nil }
 
 // Hosts reports whether this is the coordinator of a transactional id.
 func (c *Coordinator) Hosts(id string) bool {

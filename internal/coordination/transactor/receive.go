@@ -17,7 +17,7 @@ func (s Service) withPartition(
 	ctx context.Context, at Place, out *Progress, use func(context.Context, *Coordinator, *partition.Partition) error,
 ) {
 	err := s.With(ctx, at.Number, func(ctx context.Context, c *Coordinator) error {
-		p := c.o.Target(at.partition())
+		p := c.opts.Target(at.partition())
 		if p == nil || p.Num() != at.Number {
 			return errNotInVolume
 		}

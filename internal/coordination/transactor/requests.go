@@ -22,7 +22,7 @@ func (c *Coordinator) Init(
 	switch {
 	case id == "":
 		return txn.Producer{}, kerr.InvalidRequest
-	case timeoutMillis <= 0 || timeoutMillis > c.o.Config.TimeoutMillisMax:
+	case timeoutMillis <= 0 || timeoutMillis > c.opts.Config.TimeoutMillisMax:
 		return txn.Producer{}, kerr.InvalidTransactionTimeout
 	}
 	next, err := c.initOnce(ctx, id, who, timeoutMillis)
@@ -62,10 +62,10 @@ func (c *Coordinator) initOnce(
 // A running instance needs none: if its epoch is accepted although a later one was lost, another has replaced it.
 func (c *Coordinator) afterInit(t *txn.Txn, who txn.Producer, timeoutMillis int32) (*txn.Txn, error) {
 	betweenTransactions := t != nil && t.State != txn.Ongoing && !t.Decided()
-	if who.ID < 0 && betweenTransactions && (t.ProducerID < c.o.RestoredIDs || c.mayLackEpochs(t)) {
+	if who.ID < 0 && betweenTransactions && (t.ProducerID < c.opts.RestoredIDs || c.mayLackEpochs(t)) {
 		t = nil
 	}
-	return txn.Init(t, who, timeoutMillis, time.Now().UnixMilli(), c.o.NewID)
+	return txn.Init(t, who, timeoutMillis, time.Now().UnixMilli(), c.opts.NewID)
 }
 
 // mayLackEpochs reports whether no producer has confirmed the epoch of t since the volume may have lost commits. The
@@ -75,7 +75,7 @@ func (c *Coordinator) mayLackEpochs(t *txn.Txn) bool {
 	if t.State == txn.Empty {
 		confirmed = t.UpdateMillis
 	}
-	return time.UnixMilli(confirmed).Before(c.o.PossibleLoss)
+	return time.UnixMilli(confirmed).Before(c.opts.PossibleLoss)
 }
 
 // Add handles AddPartitionsToTxn and AddOffsetsToTxn. recorded reports whether the call appended a record, which is
@@ -131,7 +131,7 @@ func (c *Coordinator) add(
 	switch {
 	case id == "":
 		return nil, false, kerr.InvalidRequest
-	case version >= txn.VersionBumps && c.o.Level() == 0:
+	case version >= txn.VersionBumps && c.opts.Level() == 0:
 		return nil, false, kerr.UnsupportedVersion
 	}
 	if l, err = c.acquire(ctx, id); err != nil {
@@ -215,17 +215,18 @@ func (c *Coordinator) End(ctx context.Context, id string, who txn.Producer, vers
 	switch {
 	case id == "":
 		return Ended{}, kerr.InvalidRequest
-	case version >= txn.VersionBumps && c.o.Level() == 0:
+	case version >= txn.VersionBumps && c.opts.Level() == 0:
 		return Ended{}, kerr.UnsupportedVersion
 	}
 	l, err := c.acquire(ctx, id)
 	if err != nil {
 		return Ended{}, err
 	}
-	next, err := l.state.End(who, version, commit, time.Now().UnixMilli(), c.o.NewID)
+	next, err := l.state.End(who, version, commit, time.Now().UnixMilli(), c.opts.NewID)
 	if err != nil || next == l.state {
 		defer l.release()
-		if err == nil && c.o.InOrder { // The state is complete before its commit, whose wait a shutdown may have ended.
+		if err == nil && c.opts.InOrder {
+			// The state is complete before its commit, whose wait a shutdown may have ended.
 			l.last.Hurry()
 			err = awaitDurable(ctx, l.last)
 		}
@@ -265,5 +266,5 @@ func (c *Coordinator) End(ctx context.Context, id string, who txn.Producer, vers
 // mayIncludeAborted reports whether the producer may have aborted the ongoing transaction t in a commit that was lost.
 // Before transaction version 2, its next transaction has the same epoch, so it would continue t and commit both.
 func (c *Coordinator) mayIncludeAborted(t *txn.Txn) bool {
-	return t.Version < txn.VersionBumps && time.UnixMilli(t.StartMillis).Before(c.o.PossibleLoss)
+	return t.Version < txn.VersionBumps && time.UnixMilli(t.StartMillis).Before(c.opts.PossibleLoss)
 }

@@ -201,6 +201,7 @@ func endOrphans(
 		logger.Warn("ended a transaction that was open at a loss; it may be incomplete", "partition", p.Dir(),
 			"first_offset", o.First, "id", o.id, "producer", o.ProducerID, "epoch", o.Epoch, "committed", commit)
 	}
+	// Wait only after all appends, so that the markers can become durable together.
 	for _, ticket := range tickets {
 		if err := awaitDurable(ctx, ticket); err != nil {
 			return s, fmt.Errorf("failed to store the transaction markers of %s: %w", p.Dir(), err)

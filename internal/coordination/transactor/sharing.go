@@ -26,15 +26,15 @@ const (
 // producer adds each broker's partitions separately, at nearly the same time. Without the delay, the first record would
 // start a commit, and the others would wait for a second one. That is worth a delay only if commits are far apart.
 func (c *Coordinator) gatherWait() time.Duration {
-	if !c.HasPeers() || c.o.CommitInterval == nil {
+	if !c.HasPeers() || c.opts.CommitInterval == nil {
 		return 0
 	}
-	return min(c.o.CommitInterval()/10, gatherWaitMax)
+	return min(c.opts.CommitInterval()/10, gatherWaitMax)
 }
 
 // followWait returns the delay for a record whose caller continues with awaitOrder, and then appends.
 func (c *Coordinator) followWait() time.Duration {
-	if c.o.InOrder {
+	if c.opts.InOrder {
 		return followWaitMax
 	}
 	return c.gatherWait()
@@ -51,7 +51,7 @@ func (c *Coordinator) commitDelay(t *txn.Txn) time.Duration {
 
 // awaitOrder waits until a new append to this volume cannot become durable before the id's last record.
 func (l *live) awaitOrder(ctx context.Context) error {
-	if l.c.o.InOrder {
+	if l.coordinator.opts.InOrder {
 		return nil
 	}
 	return awaitDurable(ctx, l.last)

@@ -17,7 +17,7 @@ import (
 // cold store.
 func TestListOfNewID(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		c := New(w.c.o) // never started, so nothing reaches the cold store
+		c := New(w.c.opts) // never started, so nothing reaches the cold store
 		defer c.cancel()
 		list := func() (ids []string) {
 			err := c.List(t.Context(), func(id string, _ *txn.Txn) error { ids = append(ids, id); return nil })
@@ -69,7 +69,7 @@ func TestFencedAfterAbort(t *testing.T) {
 // TestWhileIdleWithUnreadableState checks that __transaction_state can be deleted even if it cannot be loaded.
 func TestWhileIdleWithUnreadableState(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		o := w.c.o
+		o := w.c.opts
 		var err error
 		if o.Store, err = openCold(w.fs, "/d/closed", coldstate.MemoryBytesMin, w.m.Groups.Cold); err != nil {
 			t.Fatal(err)
@@ -94,7 +94,7 @@ func TestDescribeAfterFailedWrite(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := New(w.c.o) // never started, so its records remain pending
+		c := New(w.c.opts) // never started, so its records remain pending
 		defer c.cancel()
 		who, err := c.Init(t.Context(), "x", txn.Producer{ID: -1, Epoch: -1}, timeoutMillis)
 		if err != nil {

@@ -109,7 +109,7 @@ type Options struct {
 
 // Coordinator manages all transactions. It is safe for concurrent use.
 type Coordinator struct {
-	o     Options
+	opts  Options
 	log   *slog.Logger
 	host  *statelog.Host[*shard]
 	queue *statelog.Queue[*pending]
@@ -162,17 +162,17 @@ func (l idLock) release() { l <- struct{}{} }
 
 // live is the in-memory state of a transactional id.
 type live struct {
-	c    *Coordinator
-	s    *shard
-	id   string
-	refs int // refs counts the goroutines that hold or wait for lock. It is guarded by the shard's lock.
-	lock idLock
+	coordinator *Coordinator
+	shard       *shard
+	id          string
+	refs        int // refs counts the goroutines that hold or wait for lock. It is guarded by the shard's lock.
+	lock        idLock
 	// delivering is set while lock is held for live.deliver.
 	delivering atomic.Bool
 	// The next three fields are guarded by lock.
-	p     *partition.Partition // the partition from which state was loaded; nil if not loaded yet
-	state *txn.Txn             // nil if the id does not exist
-	last  seglog.Ticket        // completes when the id's latest log record is durable
+	partition *partition.Partition // the partition from which state was loaded; nil if not loaded yet
+	state     *txn.Txn             // nil if the id does not exist
+	last      seglog.Ticket        // completes when the id's latest log record is durable
 	// pending holds the records that are not yet applied to the cold store, oldest first. It is guarded by the shard's
 	// lock.
 	pending []*pending
@@ -184,7 +184,7 @@ func New(o Options) *Coordinator {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	c := &Coordinator{
-		o:          o,
+		opts:       o,
 		log:        o.Logger,
 		checks:     make(chan struct{}, checksMax),
 		deliveries: make(chan struct{}, deliveriesMax),
@@ -235,14 +235,14 @@ func (c *Coordinator) inBackground(do func()) bool {
 }
 
 // Ready reports whether __transaction_state exists.
-func (c *Coordinator) Ready() bool { return c.o.Partitions() > 0 }
+func (c *Coordinator) Ready() bool { return c.opts.Partitions() > 0 }
 
 // EnsureTopic creates __transaction_state if it does not exist. It blocks on disk I/O.
 func (c *Coordinator) EnsureTopic() error {
 	if c.Ready() {
 		return nil
 	}
-	return c.o.EnsureTopic()
+	return c.opts.EnsureTopic()
 }
 
 // shard returns the shard responsible for id and its partition, after waiting for the shard to load.
@@ -273,7 +273,7 @@ func (c *Coordinator) acquire(ctx context.Context, id string) (*live, error) {
 	if c.ctx.Err() != nil {
 		return nil, kerr.CoordinatorNotAvailable
 	}
-	if c.queue.Bytes() >= cmp.Or(c.o.PendingBytesMax, PendingBytesMaxDefault) {
+	if c.queue.Bytes() >= cmp.Or(c.opts.PendingBytesMax, PendingBytesMaxDefault) {
 		return nil, kerr.CoordinatorLoadInProgress
 	}
 	c.activity.RLock()
@@ -294,7 +294,7 @@ func (c *Coordinator) lockAndLoad(ctx context.Context, id string) (*live, error)
 	s.Lock()
 	l := s.live[id]
 	if l == nil {
-		l = &live{c: c, s: s, id: id, lock: newIDLock()}
+		l = &live{coordinator: c, shard: s, id: id, lock: newIDLock()}
 		s.live[id] = l
 	}
 	l.refs++
@@ -313,14 +313,14 @@ func (c *Coordinator) lockAndLoad(ctx context.Context, id string) (*live, error)
 		l.unref()
 		return nil, kerr.NotCoordinator
 	}
-	if l.p != p {
+	if l.partition != p {
 		if l.state, err = c.read(p, id); err != nil {
 			l.lock.release()
 			l.unref()
 			c.log.Warn("failed to read the state of a transaction; the client must retry", "id", id, "error", err)
 			return nil, kerr.CoordinatorNotAvailable
 		}
-		l.p = p
+		l.partition = p
 	}
 	return l, nil
 }
@@ -328,20 +328,20 @@ func (c *Coordinator) lockAndLoad(ctx context.Context, id string) (*live, error)
 func (l *live) release() {
 	l.lock.release()
 	l.unref()
-	l.c.activity.RUnlock()
+	l.coordinator.activity.RUnlock()
 }
 
 // unref drops a reference, and removes the id from memory if it is no longer in use.
 func (l *live) unref() {
-	l.s.Lock()
-	defer l.s.Unlock()
+	l.shard.Lock()
+	defer l.shard.Unlock()
 	l.refs--
 	l.forgetLocked()
 }
 
 func (l *live) forgetLocked() {
 	if l.refs == 0 && len(l.pending) == 0 {
-		delete(l.s.live, l.id)
+		delete(l.shard.live, l.id)
 	}
 }
 
@@ -349,29 +349,29 @@ func (l *live) forgetLocked() {
 // lock sees the new state immediately. Other readers see it once the record is durable, which the returned ticket
 // signals.
 func (l *live) write(next *txn.Txn) (seglog.Ticket, error) {
-	return l.writeWithin(l.c.commitDelay(next), next)
+	return l.writeWithin(l.coordinator.commitDelay(next), next)
 }
 
 // writeWithin is like write, but requests the commit only after delay, unless another append does so earlier.
 func (l *live) writeWithin(delay time.Duration, next *txn.Txn) (seglog.Ticket, error) {
-	c := l.c
+	c := l.coordinator
 	now := time.Now()
 	r := batch.Record{Timestamp: now.UnixMilli(), Key: txn.Key(l.id)}
 	if next != nil {
-		r.Value = next.Value(c.o.Level())
+		r.Value = next.Value(c.opts.Level())
 	}
 	h := batch.Header{ProducerID: batch.NoProducerID, ProducerEpoch: -1, BaseSequence: batch.NoSequence}
-	p := &pending{l: l, state: next, value: coldValue(next), before: c.due(l.state), due: c.due(next)}
+	p := &pending{live: l, state: next, value: coldValue(next), before: c.due(l.state), due: c.due(next)}
 	// Apply the batch size limit only to records with the state Ongoing. A transaction can then always commit or abort,
 	// however many partitions it has.
 	ends := next == nil || next.State != txn.Ongoing
-	l.s.Lock()
-	defer l.s.Unlock()
-	if l.s.P != l.p { // the topic was deleted after the per-id lock was acquired
+	l.shard.Lock()
+	defer l.shard.Unlock()
+	if l.shard.P != l.partition { // the topic was deleted after the per-id lock was acquired
 		return seglog.Ticket{}, kerr.CoordinatorNotAvailable
 	}
 	how := partition.AppendOptions{AcksAll: true, Hurry: delay <= 0, Now: now, AnySize: ends}
-	err := c.queue.AppendLocked(c.ctx, &l.s.Shard, h, []batch.Record{r}, how, p)
+	err := c.queue.AppendLocked(c.ctx, &l.shard.Shard, h, []batch.Record{r}, how, p)
 	if errors.Is(err, batch.ErrTooLarge) { // the transaction has too many partitions
 		return seglog.Ticket{}, kerr.UnknownServerError
 	}

@@ -64,7 +64,7 @@ func (c *Coordinator) due(t *txn.Txn) int64 {
 	if t == nil {
 		return never
 	}
-	expiration := c.o.Config.Expiration.Milliseconds()
+	expiration := c.opts.Config.Expiration.Milliseconds()
 	due := t.DueMillis(expiration)
 	if t.State == txn.Ongoing || t.Decided() {
 		return max(due, 0)
@@ -75,7 +75,7 @@ func (c *Coordinator) due(t *txn.Txn) int64 {
 
 // read returns the state of id from the cold store, or nil if there is none.
 func (c *Coordinator) read(p *partition.Partition, id string) (*txn.Txn, error) {
-	value, found, err := c.o.Store.GetBytes(p.Num(), stateKey(id), nil)
+	value, found, err := c.opts.Store.GetBytes(p.Num(), stateKey(id), nil)
 	if err != nil || !found {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func put(b *coldstate.Batch, num uint64, id string, value []byte, before, due in
 
 // replay brings the cold store up to date with a partition's log. It loads no state into memory.
 func (c *Coordinator) replay(ctx context.Context, _ *shard, p *partition.Partition) (use func(), err error) {
-	b := c.o.Store.NewBatch()
+	b := c.opts.Store.NewBatch()
 	defer b.Close()
 	skipped := 0
 	fold := func(records batch.Batch) error { return c.fold(b, p.Num(), records, &skipped) }
@@ -128,7 +128,7 @@ func (c *Coordinator) fold(b *coldstate.Batch, num uint64, records batch.Batch, 
 		}
 		if err != nil || !known {
 			*skipped++
-			c.o.Metrics.BadRecords.Inc()
+			c.opts.Metrics.BadRecords.Inc()
 			c.log.Warn("skipped an unreadable record of a transactional id",
 				"id", id, "offset", r.Offset, "error", cmp.Or(err, txn.ErrRecord))
 			return nil
@@ -143,7 +143,7 @@ func (c *Coordinator) each(p *partition.Partition, fn func(id string, t *txn.Txn
 	visit := func(key, value []byte) ([]byte, error) {
 		t, err := parseCold(value)
 		if errors.Is(err, txn.ErrRecord) {
-			c.o.Metrics.BadRecords.Inc()
+			c.opts.Metrics.BadRecords.Inc()
 			c.log.Error("the stored state of a transactional id is corrupt; lists of transactions omit it",
 				"id", string(key[1:]), "partition", p.Dir(), "error", err)
 			return nil, nil
@@ -156,7 +156,7 @@ func (c *Coordinator) each(p *partition.Partition, fn func(id string, t *txn.Txn
 	var from []byte
 	for more := true; more; {
 		var err error
-		from, more, err = c.o.Store.ScanBytes(p.Num(), []byte{spaceState}, from, scanChunk, visit)
+		from, more, err = c.opts.Store.ScanBytes(p.Num(), []byte{spaceState}, from, scanChunk, visit)
 		if err != nil {
 			return err
 		}

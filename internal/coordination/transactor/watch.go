@@ -21,7 +21,7 @@ const measurePauseFactor = 20
 // watch periodically aborts transactions that have timed out, writes outstanding markers, and expires unused
 // transactional ids.
 func (c *Coordinator) watch() {
-	ticker := time.NewTicker(c.o.Config.CheckInterval)
+	ticker := time.NewTicker(c.opts.Config.CheckInterval)
 	defer ticker.Stop()
 	var measureAt time.Time
 	for {
@@ -37,6 +37,7 @@ func (c *Coordinator) watch() {
 			if err := c.measure(now); err != nil && c.ctx.Err() == nil {
 				c.log.Warn("failed to count open transactions; their metrics are too low until a retry succeeds", "error", err)
 			}
+			// The pause grows with the duration of the count, which limits its share of the time.
 			measureAt = now.Add(measurePauseFactor * time.Since(now))
 		}
 		select {
@@ -50,7 +51,7 @@ func (c *Coordinator) watch() {
 func (c *Coordinator) handleDeadlines(s *shard, p *partition.Partition, now time.Time) {
 	var from []byte
 	for more := true; more && c.ctx.Err() == nil; more = from != nil {
-		ids, next, err := statelog.DueUntil(c.o.Store, p.Num(), spaceDue, from, now.UnixMilli())
+		ids, next, err := statelog.DueUntil(c.opts.Store, p.Num(), spaceDue, from, now.UnixMilli())
 		if err != nil {
 			c.log.Warn("failed to read transaction deadlines; will retry", "partition", p.Dir(), "error", err)
 			return
@@ -80,9 +81,11 @@ func (c *Coordinator) handleDeadline(p *partition.Partition, d statelog.Due) {
 		return
 	}
 	defer l.finish(nil)
+	if l.partition != p {
+		return // The deadline is from the index of a partition that no longer holds the id.
+	}
 	t := l.state
 	switch {
-	case l.p != p:
 	case c.due(t) != d.At:
 		c.correctDue(p, d, c.due(t)) // the index entry is stale: the id's deadline has changed
 	case t.Decided():
@@ -92,11 +95,11 @@ func (c *Coordinator) handleDeadline(p *partition.Partition, d statelog.Due) {
 			"id", d.ID, "producer", t.ProducerID, "timeout_ms", t.TimeoutMillis, "source", c.sourceOf(t.ProducerID))
 		_ = l.fence()
 		if l.state != t { // if the state is unchanged, the next check retries
-			c.o.Metrics.TimedOut.Inc()
+			c.opts.Metrics.TimedOut.Inc()
 		}
-	case c.o.Config.KeepMillis == nil || time.Now().UnixMilli()-t.UpdateMillis >= c.o.Config.KeepMillis():
+	case c.opts.Config.KeepMillis == nil || time.Now().UnixMilli()-t.UpdateMillis >= c.opts.Config.KeepMillis():
 		if _, err := l.write(nil); err == nil {
-			c.o.Metrics.Expired.Inc()
+			c.opts.Metrics.Expired.Inc()
 		}
 	}
 }
@@ -104,7 +107,7 @@ func (c *Coordinator) handleDeadline(p *partition.Partition, d statelog.Due) {
 // correctDue deletes the stale entry d from the deadline index, and writes an entry for the id's current deadline, due,
 // if it has one. That entry usually exists already, but may not if the expiration setting has changed.
 func (c *Coordinator) correctDue(p *partition.Partition, d statelog.Due, due int64) {
-	b := c.o.Store.NewBatch()
+	b := c.opts.Store.NewBatch()
 	defer b.Close()
 	b.DeleteBytes(p.Num(), d.Key(spaceDue))
 	if due != never {
@@ -120,7 +123,7 @@ func (c *Coordinator) correctDue(p *partition.Partition, d statelog.Due, due int
 func (c *Coordinator) measure(now time.Time) (failed error) {
 	open := 0
 	oldest := now
-	until := now.Add(time.Duration(c.o.Config.TimeoutMillisMax) * time.Millisecond)
+	until := now.Add(time.Duration(c.opts.Config.TimeoutMillisMax) * time.Millisecond)
 	for _, s := range c.host.All() {
 		p, err := c.enter(c.ctx, s)
 		if err != nil {
@@ -128,7 +131,7 @@ func (c *Coordinator) measure(now time.Time) (failed error) {
 		}
 		var from []byte
 		for more := true; more; more = from != nil {
-			ids, next, err := statelog.DueUntil(c.o.Store, p.Num(), spaceDue, from, until.UnixMilli())
+			ids, next, err := statelog.DueUntil(c.opts.Store, p.Num(), spaceDue, from, until.UnixMilli())
 			if err != nil {
 				failed = cmp.Or(failed, err)
 				break
@@ -146,15 +149,15 @@ func (c *Coordinator) measure(now time.Time) (failed error) {
 			}
 		}
 	}
-	c.o.Metrics.Open.Set(float64(open))
-	c.o.Metrics.OldestSeconds.Set(now.Sub(oldest).Seconds())
+	c.opts.Metrics.Open.Set(float64(open))
+	c.opts.Metrics.OldestSeconds.Set(now.Sub(oldest).Seconds())
 	return failed
 }
 
 // sourceOf describes the client that created a producer.
 func (c *Coordinator) sourceOf(producerID int64) string {
-	if c.o.Sources == nil {
+	if c.opts.Sources == nil {
 		return sources.Unknown
 	}
-	return c.o.Sources.Describe(producerID)
+	return c.opts.Sources.Describe(producerID)
 }

@@ -103,10 +103,9 @@ func ParseValue(value []byte) (*Txn, error) {
 		t.PreviousID = t.ProducerID // older Ottla versions stored a stale PreviousID in this state
 	case t.State == Empty:
 		t.LastEpoch = lastEpoch
-	case t.Version < VersionBumps:
-	case t.Epoch == 0: // the previous producer id ran out of epochs
+	case t.Version >= VersionBumps && t.Epoch == 0: // the previous producer id ran out of epochs
 		t.LastEpoch = epochExhausted
-	default:
+	case t.Version >= VersionBumps: // the decision has bumped the epoch
 		t.LastEpoch = t.Epoch - 1
 	}
 	return t, nil

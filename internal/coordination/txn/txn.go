@@ -174,7 +174,8 @@ func Init(t *Txn, producer Producer, timeoutMillis int32, now int64, newID NewID
 		next.Epoch = t.Epoch + 1
 		next.LastEpoch = noEpoch
 	case t.Epoch == noEpoch || producer.Epoch == t.Epoch:
-		next.Epoch, next.LastEpoch = t.Epoch+1, t.Epoch
+		next.Epoch = t.Epoch + 1
+		next.LastEpoch = t.Epoch
 	case producer.Epoch == t.LastEpoch: // This is a retry after a lost response. Keep PreviousID for further retries.
 		next.PreviousID = t.PreviousID
 	default:
@@ -296,7 +297,9 @@ func (t *Txn) decide(commit bool, now int64) *Txn {
 // allocates the next producer id.
 func (t *Txn) decideAndBump(version int16, commit bool, now int64, newID NewID) (*Txn, error) {
 	next := t.decide(commit, now)
-	next.Epoch, next.LastEpoch, next.Version = t.epochAfter(), t.Epoch, version
+	next.Epoch = t.epochAfter()
+	next.LastEpoch = t.Epoch
+	next.Version = version
 	if t.exhausted() {
 		id, err := newID()
 		if err != nil {

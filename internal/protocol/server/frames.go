@@ -69,6 +69,7 @@ func (m *frameMemory) take(f *frame, n int64) (granted <-chan struct{}) {
 	f.granted = make(chan struct{})
 	granted = f.granted
 	at := len(m.mu.waiting)
+	// A frame that already holds memory goes before those that hold none, because it frees that memory when it ends.
 	if f.held > 0 {
 		if i := slices.IndexFunc(m.mu.waiting, func(o *frame) bool { return o.held == 0 }); i >= 0 {
 			at = i

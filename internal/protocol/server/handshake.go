@@ -235,6 +235,7 @@ func faultOfAlert(alert error, shown *x509.Certificate, name string, now time.Ti
 	case !is(alertBadCertificate) && !is(alertUnsupported) && !is(alertRevoked) && !is(alertCertificateUnknown):
 		return faultOther
 	case shown == nil:
+		return faultRefused // Without the certificate, the cause cannot be narrowed down.
 	case now.Before(shown.NotBefore) || now.After(shown.NotAfter):
 		return faultRefusedExpired
 	case name != "" && shown.VerifyHostname(name) != nil &&

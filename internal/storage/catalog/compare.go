@@ -126,8 +126,10 @@ func (s *Stored) Compare(other *Stored) Difference {
 	}
 	var d Difference
 	for _, t := range sortedByNumber(other.state.topics) {
+		if s.state.unpurged(t.id) != nil {
+			continue // Both catalogs have the topic.
+		}
 		switch {
-		case s.state.unpurged(t.id) != nil:
 		case !s.seen[t.id]:
 			return forked
 		case d.Text == "": // The controller has purged it only after this volume had removed it.

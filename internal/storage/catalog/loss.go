@@ -116,6 +116,7 @@ func finishAlign(all []Directory) error {
 			return fmt.Errorf("failed to update the catalog in %s: %w", d.Path, err)
 		}
 	}
+	// Remove the file last, so that the next call can finish after a crash.
 	if err := first.FS.Remove(name); err != nil {
 		return err
 	}
@@ -132,6 +133,7 @@ func (d Directory) advance(next state, revision uint64) error {
 	if err := d.movePartitions(own, &next); err != nil {
 		return err
 	}
+	// These fields belong to the volume, and are not replaced.
 	next.share = own.share
 	next.directoryID = own.directoryID
 	next.run = own.run

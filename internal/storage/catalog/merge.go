@@ -166,8 +166,10 @@ func (m *merger) addToTopic(own, t *topicState) {
 	}
 	extra := slices.DeleteFunc(slices.Clone(t.ranges), func(r numRange) bool { return m.numbers[r.first] })
 	m.use(extra)
+	if len(extra) == 0 {
+		return // The merged catalog has all partitions of the fork.
+	}
 	switch n := len(own.ranges); {
-	case len(extra) == 0:
 	case n+len(extra) == len(t.ranges) && slices.Equal(own.ranges, t.ranges[:n]):
 		own.ranges = t.ranges
 		m.note("the partitions of topic %q from %d on are restored", own.name, extra[0].from)
@@ -188,12 +190,14 @@ func (m *merger) hasRecords(ranges partitionRanges) bool {
 
 // freeName returns a variant of name that no volume uses.
 func (m *merger) freeName(name string) string {
-	for suffix, n := recoveredSuffix, 2; ; suffix, n = fmt.Sprint(recoveredSuffix, n), n+1 {
+	suffix := recoveredSuffix
+	for n := 2; ; n++ {
 		free := name[:min(len(name), topicNameBytesMax-len(suffix))] + suffix
 		usesIt := func(s *Stored) bool { return s.state.usesName(free) }
 		if !m.next.usesName(free) && !slices.ContainsFunc(m.all, usesIt) {
 			return free
 		}
+		suffix = fmt.Sprint(recoveredSuffix, n)
 	}
 }
 
@@ -204,11 +208,12 @@ func (m *merger) noteSettings(common, fork *state) {
 	compare := func(of string, before, lost, now map[string]string) {
 		changed := difference(before, lost)
 		for _, x := range difference(now, lost) {
-			switch {
-			case !slices.Contains(changed, x):
-			case x.removed:
+			if !slices.Contains(changed, x) {
+				continue // The fork has not changed this setting, so no change is lost.
+			}
+			if x.removed {
 				m.note("the removal of the setting %q of %s is lost", x.key, of)
-			default:
+			} else {
 				m.note("the setting %q of %s is lost", x.key+"="+x.value, of)
 			}
 		}

@@ -105,7 +105,7 @@ func (c *Catalog) resumeLocked(d *deletion) {
 	if d.topic.Partitions == nil {
 		c.attachLocked(d.topic)
 	}
-	d.left = d.failed
+	d.left = d.failed // A retry covers only the partitions that have failed.
 	if d.left == nil {
 		for t := range d.topic.withState {
 			d.left = append(d.left, t.Partitions...)
@@ -134,7 +134,7 @@ func (c *Catalog) runPurges() {
 	x := &c.live.deletions
 	for d, p := x.next(); d != nil; d, p = x.next() {
 		c.startWorkerLocked()
-		c.live.Unlock()
+		c.live.Unlock() // The removal waits for the disk.
 		err := c.purgePartition(p)
 		c.live.Lock()
 		if err != nil {

@@ -77,7 +77,7 @@ func (c *Catalog) storeLocked(changes []change, revision uint64) error {
 	} else {
 		err = w.log.commit(t)
 	}
-	w.reload = err != nil
+	w.reload = err != nil // The staged state has the changes, but the log may not.
 	if err != nil {
 		return err
 	}
@@ -139,14 +139,16 @@ func (c *Catalog) RemovedElsewhere(revision uint64) {
 		return
 	}
 	x.elsewhere = revision
-	x.parked = slices.DeleteFunc(x.parked, func(d *deletion) bool {
+	var stillParked []*deletion
+	for _, d := range x.parked {
 		if c.awaitsOthersLocked(d) {
-			return false
+			stillParked = append(stillParked, d)
+			continue
 		}
 		d.left = []*partition.Partition{nil} // the worker that takes this placeholder completes the deletion
 		x.queue = append(x.queue, d)
-		return true
-	})
+	}
+	x.parked = stillParked
 	c.startWorkerLocked()
 }
 

@@ -80,7 +80,8 @@ func (u *update) add(base uint64, f frame, c *change) error {
 		u.steps = append(u.steps, updateStep{})
 	}
 	last := &u.steps[len(u.steps)-1]
-	last.changes, last.encoded = append(last.changes, *c), f.changes
+	last.changes = append(last.changes, *c)
+	last.encoded = f.changes
 	return nil
 }
 

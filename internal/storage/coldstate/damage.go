@@ -242,8 +242,10 @@ func verifyManifest(f *verifiedFile) error {
 		if err == nil {
 			_, err = io.Copy(io.Discard, r)
 		}
+		if err == nil {
+			continue
+		}
 		switch {
-		case err == nil:
 		case errors.Is(err, io.EOF), f.size%manifestBlockBytes == 0:
 			// Ignore the error if the file ends at a block boundary. Pebble writes a long record block by block, and
 			// the volume's last commit may have happened between two blocks.

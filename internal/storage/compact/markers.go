@@ -43,13 +43,13 @@ func (m *openTxns) marker(pid int64) bool {
 // copyMarker implements Copy for a control batch.
 func (p *Pass) copyMarker(b batch.Batch, w Writer) (same bool, err error) {
 	h := b.Header()
-	if p.open.marker(h.ProducerID) || !h.Transactional() || p.o.Emptied == nil || h.BaseOffset > p.o.Map.latest {
+	if p.open.marker(h.ProducerID) || !h.Transactional() || p.opts.Emptied == nil || h.BaseOffset > p.opts.Map.latest {
 		return true, p.keep(b, w)
 	}
 	if h.RecordCount == 0 {
 		return p.addEmpty(b, w)
 	}
-	if err := p.o.Emptied(h); err != nil {
+	if err := p.opts.Emptied(h); err != nil {
 		return false, err
 	}
 	if horizon, set := h.DeleteHorizon(); set && p.selector.now >= horizon {
@@ -58,7 +58,7 @@ func (p *Pass) copyMarker(b batch.Batch, w Writer) (same bool, err error) {
 	}
 	filter := batch.Filter{
 		Keep:    func(int64, []byte, bool) bool { return true },
-		Horizon: deleteHorizon(p.selector.now, p.o.RetentionMillis),
+		Horizon: deleteHorizon(p.selector.now, p.opts.RetentionMillis),
 	}
 	out, result, err := filter.Apply(p.selector.buf[:0], b)
 	if err != nil {

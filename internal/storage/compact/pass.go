@@ -66,7 +66,7 @@ var ErrMapFull = errors.New("compact: offset map is full")
 // Pass compacts a log once, in two phases. First, the caller passes the dirty batches to Index, which builds the offset
 // map. Then it passes all batches up to IndexedEnd to Copy.
 type Pass struct {
-	o        Options
+	opts     Options
 	stats    *Stats
 	indexer  batch.Filter
 	selector selector
@@ -77,7 +77,7 @@ type Pass struct {
 // NewPass clears the offset map, and returns a pass that adds its counts to stats.
 func NewPass(o Options, stats *Stats) *Pass {
 	o.Map.clear()
-	p := &Pass{o: o, stats: stats, selector: newSelector(o.Rules)}
+	p := &Pass{opts: o, stats: stats, selector: newSelector(o.Rules)}
 	p.indexer.Keep = p.indexRecord
 	return p
 }
@@ -85,9 +85,9 @@ func NewPass(o Options, stats *Stats) *Pass {
 // Index records the last offset of each key of b in the offset map. If it returns ErrMapFull, only a part of b was
 // indexed.
 func (p *Pass) Index(b batch.Batch) error {
-	m, h := p.o.Map, b.Header()
-	skip := h.LastOffset() < p.o.FirstDirty || h.Control()
-	err := error(nil)
+	m, h := p.opts.Map, b.Header()
+	skip := h.LastOffset() < p.opts.FirstDirty || h.Control()
+	var err error
 	if !skip {
 		skip, err = p.aborted(h)
 	}
@@ -99,18 +99,18 @@ func (p *Pass) Index(b batch.Batch) error {
 		return fmt.Errorf("%w: batch at offset %d: %w", logfile.ErrCorrupt, h.BaseOffset, err)
 	}
 	if m.overflow {
-		return ErrMapFull
+		return ErrMapFull // m.latest must not cover the keys that did not fit.
 	}
 	m.latest = max(m.latest, h.LastOffset())
 	return nil
 }
 
 func (p *Pass) indexRecord(offset int64, key []byte, _ bool) bool {
-	m := p.o.Map
+	m := p.opts.Map
 	if m.overflow {
 		return true
 	}
-	if key != nil && offset >= p.o.FirstDirty && !m.put(key, offset) {
+	if key != nil && offset >= p.opts.FirstDirty && !m.put(key, offset) {
 		return true
 	}
 	if len(p.hashes) < min(m.used, dirtyHashesMax) { // the key is new
@@ -121,17 +121,17 @@ func (p *Pass) indexRecord(offset int64, key []byte, _ bool) bool {
 }
 
 // MarkIndexed records that all offsets before end are indexed, including any gap after the last batch.
-func (p *Pass) MarkIndexed(end int64) { p.o.Map.latest = max(p.o.Map.latest, end-1) }
+func (p *Pass) MarkIndexed(end int64) { p.opts.Map.latest = max(p.opts.Map.latest, end-1) }
 
 // IndexedEnd returns the first offset that the offset map does not cover.
-func (p *Pass) IndexedEnd() int64 { return p.o.Map.latest + 1 }
+func (p *Pass) IndexedEnd() int64 { return p.opts.Map.latest + 1 }
 
 // aborted reports whether a batch holds records of an aborted transaction.
 func (p *Pass) aborted(h batch.Header) (bool, error) {
-	if !h.Transactional() || h.Control() || p.o.Aborted == nil {
+	if !h.Transactional() || h.Control() || p.opts.Aborted == nil {
 		return false, nil
 	}
-	return p.o.Aborted(h)
+	return p.opts.Aborted(h)
 }
 
 // Copy writes the retained records of b to w, and reports whether the batch is unchanged.
@@ -143,7 +143,7 @@ func (p *Pass) Copy(b batch.Batch, w Writer) (same bool, err error) {
 	if h.Transactional() {
 		p.open.batch(h.ProducerID)
 	}
-	if h.BaseOffset > p.o.Map.latest {
+	if h.BaseOffset > p.opts.Map.latest { // The offset map does not cover the batch.
 		return true, p.keep(b, w)
 	}
 	aborted, err := p.aborted(h)
@@ -154,7 +154,7 @@ func (p *Pass) Copy(b batch.Batch, w Writer) (same bool, err error) {
 		p.stats.Aborted += int64(h.RecordCount)
 		return p.addEmpty(b, w)
 	}
-	p.selector.begin(h, p.o.RetentionMillis)
+	p.selector.begin(h, p.opts.RetentionMillis)
 	p.selector.counts = p.stats
 	out, result, err := p.selector.filter.Apply(p.selector.buf[:0], b)
 	p.selector.counts = nil
@@ -203,20 +203,20 @@ func (p *Pass) addEmpty(b batch.Batch, w Writer) (same bool, err error) {
 // and the headers of a producer's most recent batches preserve its sequence numbers.
 func (p *Pass) keepEmpty(h batch.Header) (bool, error) {
 	switch {
-	case h.LastOffset()+1 == p.o.End:
+	case h.LastOffset()+1 == p.opts.End:
 		return true, nil
-	case !h.HasProducer() || p.o.KeepEmpty == nil:
+	case !h.HasProducer() || p.opts.KeepEmpty == nil:
 		return false, nil
 	}
-	return p.o.KeepEmpty(h, p.live)
+	return p.opts.KeepEmpty(h, p.live)
 }
 
 // live reports whether this pass keeps any record of the batch at baseOffset.
 func (p *Pass) live(baseOffset int64) (bool, error) {
-	if baseOffset > p.o.Map.latest {
+	if baseOffset > p.opts.Map.latest {
 		return true, nil
 	}
-	b, err := p.o.Read(baseOffset)
+	b, err := p.opts.Read(baseOffset)
 	if err != nil || len(b) == 0 {
 		return false, err
 	}
@@ -231,8 +231,8 @@ func (p *Pass) live(baseOffset int64) (bool, error) {
 	if aborted, err := p.aborted(h); aborted || err != nil {
 		return false, err
 	}
-	s := newSelector(p.o.Rules)
-	s.begin(h, p.o.RetentionMillis)
+	s := newSelector(p.opts.Rules)
+	s.begin(h, p.opts.RetentionMillis)
 	found := false
 	keep := s.filter.Keep
 	s.filter.Keep = func(offset int64, key []byte, hasValue bool) bool {

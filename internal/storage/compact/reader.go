@@ -14,7 +14,7 @@ const bufferBytes = 1 << 20
 // Reader reads the batches of a segment sequentially.
 type Reader struct {
 	Pos   int64 // position of the next batch; callers must not modify it
-	f     io.ReaderAt
+	file  io.ReaderAt
 	end   int64
 	read  func(bytes int) error
 	buf   []byte // buffered bytes, starting at Pos
@@ -24,7 +24,7 @@ type Reader struct {
 // NewReader returns a Reader for the first size bytes of f. The callback is invoked before each read from f, with the
 // number of bytes to be read.
 func NewReader(f io.ReaderAt, size int64, read func(bytes int) error) *Reader {
-	return &Reader{f: f, end: size, read: read}
+	return &Reader{file: f, end: size, read: read}
 }
 
 // Next returns the next batch, which is valid until the following call. It returns io.EOF after the last batch, and
@@ -48,7 +48,7 @@ func (r *Reader) Next() (batch.Batch, error) {
 	}
 	if h.Size() > bufferBytes {
 		// Verify the checksum first, so that a corrupt length cannot cause a huge allocation.
-		sc := logfile.NewScanner(r.f, r.Pos, r.end)
+		sc := logfile.NewScanner(r.file, r.Pos, r.end)
 		defer sc.Close()
 		h, err = sc.Next()
 		if err != nil {
@@ -89,7 +89,7 @@ func (r *Reader) fill(n int64) error {
 	if err := r.read(int(want) - rest); err != nil {
 		return err
 	}
-	if err := logfile.ReadFull(r.f, space[rest:], r.Pos+int64(rest)); err != nil {
+	if err := logfile.ReadFull(r.file, space[rest:], r.Pos+int64(rest)); err != nil {
 		return err
 	}
 	r.space = space

@@ -4,7 +4,7 @@ import "ottla/internal/protocol/batch"
 
 // selector decides which records to keep, as Kafka's Cleaner.shouldRetainRecord does.
 type selector struct {
-	m               *OffsetMap
+	offsets         *OffsetMap
 	now             int64
 	tombstonesBelow int64
 	filter          batch.Filter
@@ -14,7 +14,7 @@ type selector struct {
 }
 
 func newSelector(o Rules) selector {
-	return selector{m: o.Map, now: o.Now.UnixMilli(), tombstonesBelow: o.TombstonesBelow}
+	return selector{offsets: o.Map, now: o.Now.UnixMilli(), tombstonesBelow: o.TombstonesBelow}
 }
 
 // begin prepares the filter for the records of a batch. The batch can get a delete horizon (the time after which its
@@ -26,7 +26,7 @@ func (s *selector) begin(h batch.Header, retentionMillis int64) {
 	horizon, set := h.DeleteHorizon()
 	s.horizonPassed = set && s.now >= horizon
 	s.filter.Horizon = batch.NoTimestamp
-	if h.LastOffset() <= s.m.latest {
+	if h.LastOffset() <= s.offsets.latest {
 		s.filter.Horizon = deleteHorizon(s.now, retentionMillis)
 	}
 }
@@ -41,14 +41,14 @@ func deleteHorizon(now, retentionMillis int64) int64 {
 const maxHorizonMillis = 1 << 61
 
 func (s *selector) keep(offset int64, key []byte, hasValue bool) bool {
-	if offset > s.m.latest {
+	if offset > s.offsets.latest {
 		return true
 	}
 	if key == nil {
 		s.count(func(c *Stats) *int64 { return &c.KeyLess })
 		return false
 	}
-	if last, found := s.m.get(key); found && offset < last {
+	if last, found := s.offsets.get(key); found && offset < last {
 		s.count(func(c *Stats) *int64 { return &c.Superseded })
 		return false
 	}

@@ -19,7 +19,7 @@ func (p *Pass) DirtyHashes() (hashes []uint64, ok bool) {
 	if !slices.IsSorted(p.hashes) {
 		slices.Sort(p.hashes)
 	}
-	return p.hashes, len(p.hashes) == p.o.Map.used
+	return p.hashes, len(p.hashes) == p.opts.Map.used
 }
 
 // MustVisit reports whether the pass may change the next segment even if that holds no dirty key.
@@ -48,7 +48,7 @@ func (p *Pass) Enter() Entered { return maps.Clone(p.open.pids) }
 
 // Summarizer builds the key file of a segment from the batches that a pass retains.
 type Summarizer struct {
-	s       logfile.Summary
+	summary logfile.Summary
 	filter  *logfile.KeyFilter
 	walker  batch.Filter
 	entered Entered
@@ -60,13 +60,13 @@ type Summarizer struct {
 // NewSummarizer returns a Summarizer for a segment of about bytesMax or less. It does not modify entered.
 func NewSummarizer(base, bytesMax int64, entered Entered) *Summarizer {
 	z := &Summarizer{filter: logfile.NewKeyFilter(base, bytesMax), entered: maps.Clone(entered)}
-	z.s.Base = base
-	z.s.TombstoneAt = logfile.Never
-	z.s.VisitAt = logfile.Never
+	z.summary.Base = base
+	z.summary.TombstoneAt = logfile.Never
+	z.summary.VisitAt = logfile.Never
 	z.walker.Keep = func(_ int64, key []byte, hasValue bool) bool {
 		z.filter.Add(key)
 		if !hasValue {
-			z.s.TombstoneAt = min(z.s.TombstoneAt, z.horizon)
+			z.summary.TombstoneAt = min(z.summary.TombstoneAt, z.horizon)
 		}
 		return true
 	}
@@ -75,9 +75,9 @@ func NewSummarizer(base, bytesMax int64, entered Entered) *Summarizer {
 
 // Add implements Writer.
 func (z *Summarizer) Add(h batch.Header, b []byte) error {
-	z.s.LastPos = z.s.Size
-	z.s.LastCRC = h.CRC
-	z.s.Size += int64(len(b))
+	z.summary.LastPos = z.summary.Size
+	z.summary.LastCRC = h.CRC
+	z.summary.Size += int64(len(b))
 	z.empty = z.empty || h.RecordCount == 0
 	z.horizon, _ = h.DeleteHorizon() // without one, the next pass must set it
 	if h.Control() {
@@ -101,16 +101,16 @@ func (z *Summarizer) addMarker(h batch.Header) {
 	hasBatch := z.open.marker(h.ProducerID)
 	if _, earlier := z.entered[h.ProducerID]; earlier {
 		delete(z.entered, h.ProducerID)
-		z.s.Closed = append(z.s.Closed, h.ProducerID)
+		z.summary.Closed = append(z.summary.Closed, h.ProducerID)
 	} else if !hasBatch && h.Transactional() && h.RecordCount > 0 {
-		z.s.VisitAt = min(z.s.VisitAt, z.horizon)
+		z.summary.VisitAt = min(z.summary.VisitAt, z.horizon)
 	}
 }
 
 // Finish returns the summary and the key file of the segment, which ends before the offset end. emptyAt is when to
 // check again whether its empty batches are still needed, if it has any.
 func (z *Summarizer) Finish(end, emptyAt int64) (*logfile.Summary, []byte) {
-	s := z.s
+	s := z.summary
 	s.End = end
 	s.Open = slices.Sorted(maps.Keys(z.open.pids))
 	if z.empty {

@@ -57,7 +57,7 @@ type Options struct {
 
 // Log writes journal records. Only one goroutine may append. Another may call Release concurrently.
 type Log struct {
-	o     Options
+	opts  Options
 	run   uint64
 	spare *Builder // the previous record's builder, for reuse
 	wiped bool     // see Wiped
@@ -89,11 +89,11 @@ func New(o Options) *Log {
 	}
 	var run [8]byte
 	_, _ = rand.Read(run[:]) // never fails
-	return &Log{o: o, run: binary.BigEndian.Uint64(run[:])}
+	return &Log{opts: o, run: binary.BigEndian.Uint64(run[:])}
 }
 
 // Enabled reports whether the journal is configured to accept records.
-func (w *Log) Enabled() bool { return w.o.FileBytes > 0 }
+func (w *Log) Enabled() bool { return w.opts.FileBytes > 0 }
 
 // Filling reports whether a quarter of the active file is used. A pending call to Release should then wait no longer.
 func (w *Log) Filling() bool {
@@ -106,7 +106,7 @@ func (w *Log) Filling() bool {
 // fatal.
 func (w *Log) Begin(bytes int64) (*Builder, error) {
 	need := padded(headBytes + bytes)
-	if need > w.o.FileBytes {
+	if need > w.opts.FileBytes {
 		return nil, errTooLarge
 	}
 	w.mu.Lock()
@@ -136,14 +136,14 @@ func (w *Log) placeLocked(need int64) bool {
 		return true
 	}
 	if need > size || need > other {
-		w.mu.wanted = max(w.mu.wanted, min(recordsMin*need, w.o.FileBytes))
+		w.mu.wanted = max(w.mu.wanted, min(recordsMin*need, w.opts.FileBytes))
 	}
 	if !w.mu.free {
 		return false
 	}
-	if need > other && !w.mu.small && w.o.SpaceFor(w.mu.wanted-other) {
+	if need > other && !w.mu.small && w.opts.SpaceFor(w.mu.wanted-other) {
 		w.mu.free = false // Release must grow the other file first
-		w.o.Full()
+		w.opts.Full()
 		return false
 	}
 	if need > other && need > size {
@@ -152,7 +152,7 @@ func (w *Log) placeLocked(need int64) bool {
 	w.mu.generation++
 	w.mu.at = 0
 	w.mu.free = false
-	w.o.Full()
+	w.opts.Full()
 	// Reject the record if it does not fit the file that just became active. The previous file is large enough for
 	// records of this size, and Release will soon make it available again.
 	return need <= other
@@ -160,13 +160,13 @@ func (w *Log) placeLocked(need int64) bool {
 
 // createLocked creates the files, or opens those of an earlier process.
 func (w *Log) createLocked() error {
-	first := min(firstBytes, w.o.FileBytes)
-	if w.mu.broken || !w.o.SpaceFor(2*first) {
+	first := min(firstBytes, w.opts.FileBytes)
+	if w.mu.broken || !w.opts.SpaceFor(2*first) {
 		return errNoFiles
 	}
 	for i, name := range Names {
-		name = filepath.Join(w.o.Dir, name)
-		f, err := w.o.FS.OpenReadWrite(name, true)
+		name = filepath.Join(w.opts.Dir, name)
+		f, err := w.opts.FS.OpenReadWrite(name, true)
 		if err == nil {
 			w.mu.files[i] = f
 			w.mu.size[i], err = f.Size()
@@ -177,19 +177,21 @@ func (w *Log) createLocked() error {
 		if err != nil {
 			w.mu.broken = true
 			_ = w.closeLocked()
-			w.o.Metrics.BackgroundErrors.Inc()
-			w.o.Logger.Warn("failed to create the journal; writes remain durable but are slower; check the disk, then restart", "dir", w.o.Dir, "error", err)
+			w.opts.Metrics.BackgroundErrors.Inc()
+			w.opts.Logger.Warn("failed to create the journal; writes remain durable but are slower; check the disk, then restart", "dir", w.opts.Dir, "error", err)
 			return errNoFiles
 		}
-		w.mu.size[i] = min(w.mu.size[i]/block*block, w.o.FileBytes)
-		if opener, ok := w.o.FS.(disk.DirectOpener); ok {
-			if w.direct[i], err = opener.OpenDirect(name); err != nil {
-				w.direct[i] = nil
+		w.mu.size[i] = min(w.mu.size[i]/block*block, w.opts.FileBytes)
+		if opener, ok := w.opts.FS.(disk.DirectOpener); ok {
+			w.direct[i], err = opener.OpenDirect(name)
+			if err != nil {
+				w.direct[i] = nil // Direct I/O is optional, and not all file systems have it.
 			}
 		}
 	}
-	if err := w.o.FS.SyncDir(w.o.Dir); err != nil {
-		return fmt.Errorf("fsync directory %s: %w", w.o.Dir, err)
+	// The first record is durable only if the name of its file is.
+	if err := w.opts.FS.SyncDir(w.opts.Dir); err != nil {
+		return fmt.Errorf("fsync directory %s: %w", w.opts.Dir, err)
 	}
 	w.mu.generation = 1
 	w.mu.free = true
@@ -221,7 +223,7 @@ func (w *Log) Append(r *Builder) error {
 	f := w.mu.files[i]
 	at := w.mu.at
 	b := r.seal(w.run, w.mu.generation, w.mu.sequence)
-	w.mu.Unlock()
+	w.mu.Unlock() // The lock is not held while the write waits for the disk.
 	w.wiped = false
 	err := w.write(f, &w.direct[i], b, at)
 	if err == nil {
@@ -229,9 +231,9 @@ func (w *Log) Append(r *Builder) error {
 		w.mu.at += int64(len(b))
 		w.mu.sequence++
 		w.mu.Unlock()
-		w.o.Metrics.Fsyncs.Inc()
-		w.o.Metrics.JournalRecords.Inc()
-		w.o.Metrics.JournalBytes.Add(float64(len(b)))
+		w.opts.Metrics.Fsyncs.Inc()
+		w.opts.Metrics.JournalRecords.Inc()
+		w.opts.Metrics.JournalBytes.Add(float64(len(b)))
 	}
 	w.spare = r
 	return err
@@ -257,9 +259,9 @@ func (w *Log) write(f disk.File, direct *disk.File, b []byte, at int64) error {
 		*direct = nil
 	}
 	if _, err := f.WriteAt(b, at); err != nil {
-		w.o.Metrics.BackgroundErrors.Inc()
+		w.opts.Metrics.BackgroundErrors.Inc()
 		if !disk.NoSpaceLeft(err) { // a full disk is logged elsewhere; the logger limits repetitions
-			w.o.Logger.Warn("failed to write to the journal; writes remain durable but are slower; check the disk", "dir", w.o.Dir, "error", err)
+			w.opts.Logger.Warn("failed to write to the journal; writes remain durable but are slower; check the disk", "dir", w.opts.Dir, "error", err)
 		}
 		return errNotWritten
 	}
@@ -287,11 +289,11 @@ func (w *Log) Release() error {
 	if err := erase(f); err != nil {
 		return fmt.Errorf("erase the journal: %w", err)
 	}
-	w.o.Metrics.JournalCheckpoints.Inc()
+	w.opts.Metrics.JournalCheckpoints.Inc()
 	small := false
 	for _, to := range []int64{max(doubled, wanted), min(doubled, wanted)} { // try the larger size first
-		to = min(to, w.o.FileBytes)
-		if to > size && w.o.SpaceFor(to-size) {
+		to = min(to, w.opts.FileBytes)
+		if to > size && w.opts.SpaceFor(to-size) {
 			var err error
 			size, err = grow(f, size, to)
 			small = err != nil

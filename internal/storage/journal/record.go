@@ -118,7 +118,7 @@ func decode(b []byte) (r Record, size int64, err error) {
 
 // Builder assembles a record directly in the write buffer, so that its data is copied only once.
 type Builder struct {
-	b       []byte // the address is a multiple of disk.DirectAlignment
+	buf     []byte // the address is a multiple of disk.DirectAlignment
 	entries uint32
 }
 
@@ -128,13 +128,13 @@ func EntryBytes(keyBytes, dataBytes int64) int64 { return entryBytes + keyBytes 
 // Add adds an entry, and returns the slice into which the caller must copy its data. The buffer does not grow here, so
 // the entry must fit in the size that the record was started with.
 func (r *Builder) Add(key []byte, dataBytes int) []byte {
-	r.b = binary.BigEndian.AppendUint16(r.b, uint16(len(key)))
-	r.b = binary.BigEndian.AppendUint32(r.b, uint32(dataBytes))
-	r.b = append(r.b, key...)
-	dataAt := len(r.b)
-	r.b = r.b[:dataAt+dataBytes]
+	r.buf = binary.BigEndian.AppendUint16(r.buf, uint16(len(key)))
+	r.buf = binary.BigEndian.AppendUint32(r.buf, uint32(dataBytes))
+	r.buf = append(r.buf, key...)
+	dataAt := len(r.buf)
+	r.buf = r.buf[:dataAt+dataBytes]
 	r.entries++
-	return r.b[dataAt:]
+	return r.buf[dataAt:]
 }
 
 // bufferDoubledMax is the size in bytes up to which the buffer grows by doubling.
@@ -142,18 +142,18 @@ const bufferDoubledMax = 1 << 20
 
 // reset starts a new record of the given size, including padding.
 func (r *Builder) reset(bytes int64) {
-	if int64(cap(r.b)) < bytes {
-		doubled := min(2*int64(cap(r.b)), bufferDoubledMax)
-		r.b = aligned(max(bytes, doubled))
+	if int64(cap(r.buf)) < bytes {
+		doubled := min(2*int64(cap(r.buf)), bufferDoubledMax)
+		r.buf = aligned(max(bytes, doubled))
 	}
-	r.b = r.b[:headBytes]
+	r.buf = r.buf[:headBytes]
 	r.entries = 0
 }
 
 // seal completes the record and returns its bytes, padded.
 func (r *Builder) seal(run, generation, sequence uint64) []byte {
-	size := len(r.b)
-	b := r.b[:padded(int64(size))]
+	size := len(r.buf)
+	b := r.buf[:padded(int64(size))]
 	clear(b[size:])
 	binary.BigEndian.PutUint32(b, magic)
 	binary.BigEndian.PutUint16(b[versionAt:], Version)

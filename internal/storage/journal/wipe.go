@@ -18,10 +18,10 @@ func (w *Log) Wipe() error {
 	}
 	w.mu.Unlock()
 	// Invalidate the records first. Otherwise a crash could leave some of them, which would look like corruption.
-	if err := Erase(w.o.FS, w.o.Dir); err != nil {
+	if err := Erase(w.opts.FS, w.opts.Dir); err != nil {
 		return err
 	}
-	err := each(w.o.FS, w.o.Dir, zero)
+	err := each(w.opts.FS, w.opts.Dir, zero)
 	w.wiped = err == nil
 	return err
 }

@@ -193,16 +193,23 @@ func (c *Checked) run() error {
 	return c.unlessUnreadable(logfile.EpochFileName, c.checkEpochs())
 }
 
+// belongsInLog reports whether name is that of a permanent file in a log's directory.
+func belongsInLog(name string) bool {
+	_, isSegment := logfile.AnySegmentBase(name)
+	return isSegment || name == logfile.EpochFileName || name == logfile.MetadataFileName ||
+		name == logfile.StartFileName
+}
+
+func isTemporary(name string) bool {
+	return strings.HasSuffix(name, logfile.TempSuffix) || strings.HasSuffix(name, logfile.CleanedSuffix)
+}
+
 // names collects the segments and reports files that do not belong in a log's directory. It ignores temporary files
 // left by a crash, which recovery.segments in internal/storage/seglog removes.
 func (c *Checked) names(names []string) {
 	c.bases = segmentBases(names)
 	for _, name := range names {
-		_, isSegment := logfile.AnySegmentBase(name)
-		switch {
-		case isSegment, name == logfile.EpochFileName, name == logfile.MetadataFileName, name == logfile.StartFileName:
-		case strings.HasSuffix(name, logfile.TempSuffix), strings.HasSuffix(name, logfile.CleanedSuffix):
-		default:
+		if !belongsInLog(name) && !isTemporary(name) {
 			c.report(name, false, "unexpected file in a partition directory")
 		}
 	}
@@ -274,7 +281,7 @@ func (c *Checked) segment(base, next int64) (end int64, err error) {
 		}
 		return base, nil // skip the indexes: a power loss may leave stale ones, which the first append replaces
 	}
-	ix := indexChecker{c: c, base: base}
+	ix := indexChecker{checked: c, base: base}
 	if err := ix.read(size); err != nil {
 		return 0, err
 	}
@@ -389,7 +396,7 @@ func (c *Checked) batch(name string, h batch.Header, pos, expected, base int64) 
 
 // indexChecker compares a segment's index entries with its batches during the scan.
 type indexChecker struct {
-	c       *Checked
+	checked *Checked
 	base    int64
 	offsets []logfile.OffsetEntry
 	times   []logfile.TimeEntry
@@ -420,23 +427,23 @@ func readIndex[E any](
 	x *indexChecker, suffix string, entryBytes int, valid func([]byte) []E, wrong string,
 ) ([]E, error) {
 	name := logfile.SegmentName(x.base, suffix)
-	b, err := disk.ReadFile(x.c.fsys, filepath.Join(x.c.log.Dir, name), math.MaxInt32)
+	b, err := disk.ReadFile(x.checked.fsys, filepath.Join(x.checked.log.Dir, name), math.MaxInt32)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil // the broker rebuilds a missing index on demand
 	case errors.Is(err, disk.ErrTooLarge):
-		x.c.report(name, true, "%v", err)
+		x.checked.report(name, true, "%v", err)
 		return nil, nil
 	case err != nil:
 		x.unreadable = true
-		return nil, x.c.unlessUnreadable(name, err)
+		return nil, x.checked.unlessUnreadable(name, err)
 	}
 	if len(b)%entryBytes != 0 {
-		x.c.report(name, true, "index size is %d bytes, not a multiple of %d", len(b), entryBytes)
+		x.checked.report(name, true, "index size is %d bytes, not a multiple of %d", len(b), entryBytes)
 	}
 	entries := valid(b)
 	if n := len(b) / entryBytes; len(entries) < n {
-		x.c.report(name, true, "entry %d of %d %s", len(entries), n, wrong)
+		x.checked.report(name, true, "entry %d of %d %s", len(entries), n, wrong)
 	}
 	return entries, nil
 }
@@ -483,7 +490,8 @@ func (x *indexChecker) finish(active bool) {
 	if len(x.times) > 0 {
 		x.report(logfile.TimeIndexSuffix, "%d index entries point past the last batch", len(x.times))
 	}
-	_, err := x.c.fsys.Stat(filepath.Join(x.c.log.Dir, logfile.SegmentName(x.base, logfile.TimeIndexSuffix)))
+	timeIndex := filepath.Join(x.checked.log.Dir, logfile.SegmentName(x.base, logfile.TimeIndexSuffix))
+	_, err := x.checked.fsys.Stat(timeIndex)
 	needsMax := x.any && !active && err == nil
 	if needsMax && x.lastTS != x.max && !x.lastBad {
 		x.report(logfile.TimeIndexSuffix, "time index ends with timestamp %d, but the segment's largest is %d", x.lastTS, x.max)

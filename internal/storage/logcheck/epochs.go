@@ -24,9 +24,10 @@ func (c *Checked) addEpoch(name string, h *batch.Header, pos int64) {
 	switch {
 	case h.LeaderEpoch > c.log.EpochMax:
 		c.report(name, false, "batch at byte %d has leader epoch %d, but the broker's latest epoch is %d", pos, h.LeaderEpoch, c.log.EpochMax)
-	case n > 0 && h.LeaderEpoch < c.runs[n-1].epoch && c.runs[n-1].epoch < c.log.EpochBase:
-		// The epoch file ignores such a batch too.
 	case n > 0 && h.LeaderEpoch < c.runs[n-1].epoch:
+		if c.runs[n-1].epoch < c.log.EpochBase {
+			return // The epoch file ignores such a batch too.
+		}
 		c.report(name, false, "batch at byte %d has leader epoch %d, lower than the preceding epoch %d", pos, h.LeaderEpoch, c.runs[n-1].epoch)
 		c.disorder = true
 	case n > 0 && h.LeaderEpoch == c.runs[n-1].epoch:

@@ -75,7 +75,7 @@ func AddLoss(fsys disk.FS, dir string, now time.Time, certain bool, text string)
 		lines.WriteString(l.Text + "\n")
 	}
 	list := lines.String()
-	for len(list) > LossesBytesMax {
+	for len(list) > LossesBytesMax { // Drop the oldest lines, because ReadLosses reads no larger file.
 		_, list, _ = strings.Cut(list, "\n")
 	}
 	if keeper, ok := fsys.(LossKeeper); ok {

@@ -57,6 +57,7 @@ func FinishSwaps(fsys disk.FS, dir string, names []string) (changed bool, err er
 		if !ok {
 			continue
 		}
+		// Rename last: while the swap file exists, the next start repeats the removal.
 		err := RemoveReplaced(fsys, dir, names, base, end)
 		if err == nil {
 			err = fsys.Rename(filepath.Join(dir, name), filepath.Join(dir, SegmentName(base, LogSuffix)))

@@ -47,7 +47,7 @@ func WriteTxnIndex(fsys disk.FS, name string, each func(add func(AbortedTxn) err
 type txnIndexWriter struct {
 	fs   disk.FS
 	name string
-	f    disk.File // nil until the first write
+	file disk.File // nil until the first write
 	size int64
 	buf  []byte
 }
@@ -61,12 +61,12 @@ func (w *txnIndexWriter) add(t AbortedTxn) error {
 }
 
 func (w *txnIndexWriter) flush() (err error) {
-	if w.f == nil {
-		if w.f, err = w.fs.Create(w.name + TempSuffix); err != nil {
+	if w.file == nil {
+		if w.file, err = w.fs.Create(w.name + TempSuffix); err != nil {
 			return err
 		}
 	}
-	if _, err := w.f.WriteAt(w.buf, w.size); err != nil {
+	if _, err := w.file.WriteAt(w.buf, w.size); err != nil {
 		return err
 	}
 	w.size += int64(len(w.buf))
@@ -78,13 +78,13 @@ func (w *txnIndexWriter) finish(err error) error {
 	if err == nil && len(w.buf) > 0 {
 		err = w.flush()
 	}
-	if w.f == nil {
+	if w.file == nil {
 		return err
 	}
 	if err == nil {
-		err = w.f.Sync()
+		err = w.file.Sync()
 	}
-	err = errors.Join(err, w.f.Close())
+	err = errors.Join(err, w.file.Close())
 	if err == nil {
 		err = w.fs.Rename(w.name+TempSuffix, w.name)
 	}

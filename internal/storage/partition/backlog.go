@@ -78,7 +78,7 @@ func (p *Partition) Backlog(ctx context.Context, position int64, previous Search
 	b.BytesPerOffset = at.BytesPerOffset
 	b.RetentionMillis = settings.Log.RetentionMillis
 	b.RetentionBytes = settings.Log.RetentionBytes
-	if settings.ReadOnly || settings.HoldRemoval {
+	if settings.ReadOnly || settings.HoldRemoval { // Retention deletes nothing; see RetainObserved.
 		b.RetentionMillis = -1
 		b.RetentionBytes = -1
 	}

@@ -13,8 +13,8 @@ const abortedProducersMax = 1 << 16
 // abortedBatches determines for compaction whether a batch belongs to an aborted transaction, in bounded memory.
 // Compaction only reads batches below the last stable offset, so cached results never become stale.
 type abortedBatches struct {
-	p    *Partition
-	next map[int64]abortedSpan // by producer id
+	partition *Partition
+	next      map[int64]abortedSpan // by producer id
 }
 
 // abortedSpan is a cached lookup for one producer. Its batches in [from, first) are not aborted, and those in [first,
@@ -22,7 +22,7 @@ type abortedBatches struct {
 type abortedSpan struct{ from, first, last int64 }
 
 func newAbortedBatches(p *Partition) *abortedBatches {
-	return &abortedBatches{p: p, next: map[int64]abortedSpan{}}
+	return &abortedBatches{partition: p, next: map[int64]abortedSpan{}}
 }
 
 func (a *abortedBatches) has(h batch.Header) (bool, error) {
@@ -37,7 +37,7 @@ func (a *abortedBatches) has(h batch.Header) (bool, error) {
 }
 
 func (a *abortedBatches) lookUp(pid, offset int64) (abortedSpan, error) {
-	t, found, err := a.p.prod.NextAborted(pid, offset)
+	t, found, err := a.partition.prod.NextAborted(pid, offset)
 	if err != nil {
 		return abortedSpan{}, err
 	}

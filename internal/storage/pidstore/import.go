@@ -42,6 +42,7 @@ func (p *Partition) AwaitApplied(ctx context.Context, end int64) error {
 	deadline := time.NewTimer(trimWaitMax)
 	defer deadline.Stop()
 	for {
+		// Get the channel before reading the position, so that progress in between is not missed.
 		progress := p.s.applier.progress.wait()
 		written, ready := p.urge(end)
 		switch {
@@ -103,6 +104,7 @@ func (p *Partition) EachOpen(ctx context.Context, fn func(pid int64, e *producer
 		if err != nil {
 			return fmt.Errorf("%s: %w: %w", p.name(), ErrColdRead, err)
 		}
+		// fn runs outside the scan, because it may change the cold store.
 		for i := range open {
 			if err := fn(open[i].pid, &open[i].entry); err != nil {
 				return err

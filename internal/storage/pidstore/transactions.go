@@ -168,11 +168,13 @@ func (t *transactions) reachedCold(end int64, kept int) {
 	}
 	spans := make([]span, 0, kept)
 	for _, s := range t.spans {
-		switch {
-		case s.end > 0 && s.end <= end: // the transaction is decided, so drop it
-		case s.end == 0 && s.first < end && (len(spans) >= kept || s.first >= t.evictedFrom):
+		if s.end > 0 && s.end <= end {
+			continue // the transaction is decided, so drop it
+		}
+		isOpenInCold := s.end == 0 && s.first < end
+		if isOpenInCold && (len(spans) >= kept || s.first >= t.evictedFrom) {
 			t.evictedFrom = min(t.evictedFrom, s.first)
-		default:
+		} else {
 			spans = append(spans, s)
 		}
 	}

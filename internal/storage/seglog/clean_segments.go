@@ -14,30 +14,30 @@ import (
 
 // cleanedGroup is a new segment that is being written, with the old ones that it will replace.
 type cleanedGroup struct {
-	old []*segment
-	end int64 // the offset after the last of them
-	w   *cleanWriter
-	z   *compact.Summarizer
+	old        []*segment
+	end        int64 // the offset after the last of them
+	writer     *cleanWriter
+	summarizer *compact.Summarizer
 }
 
 // Add implements compact.Writer.
 func (g *cleanedGroup) Add(h batch.Header, b []byte) error {
-	if err := g.z.Add(h, b); err != nil {
+	if err := g.summarizer.Add(h, b); err != nil {
 		return err
 	}
-	return g.w.Add(h, b)
+	return g.writer.Add(h, b)
 }
 
 // retained holds what the pass has retained of one batch.
 type retained struct {
-	h batch.Header
-	b []byte // nil if the batch was dropped; valid until the pass gets the next one
+	header batch.Header
+	data   []byte // nil if the batch was dropped; valid until the pass gets the next one
 }
 
 // Add implements compact.Writer.
 func (r *retained) Add(h batch.Header, b []byte) error {
-	r.h = h
-	r.b = b
+	r.header = h
+	r.data = b
 	return nil
 }
 
@@ -93,14 +93,16 @@ func (c *cleaning) cleanSegment(s *segment, end int64) error {
 		var out retained
 		same, err := c.pass.Copy(b, &out)
 		if err == nil && !same && !changed {
-			changed, err = true, c.join(s, end, unchangedBytes, entered)
+			// Nothing is written until a batch changes. From then on, the segment's batches go to the group.
+			changed = true
+			err = c.join(s, end, unchangedBytes, entered)
 			to = c.group
 		}
 		unchangedBytes += int64(b.Size())
-		if err != nil || out.b == nil {
+		if err != nil || out.data == nil {
 			return err
 		}
-		return to.Add(out.h, out.b)
+		return to.Add(out.header, out.data)
 	})
 	if err != nil || changed {
 		return err
@@ -135,7 +137,7 @@ func (c *cleaning) join(s *segment, end, unchangedBytes int64, entered compact.E
 			return err
 		}
 		bytesMax := max(s.size, min(c.bytesLeft, segmentBytesMax(c.cfg)))
-		c.group = &cleanedGroup{w: w, z: compact.NewSummarizer(s.base, bytesMax, entered)}
+		c.group = &cleanedGroup{writer: w, summarizer: compact.NewSummarizer(s.base, bytesMax, entered)}
 	}
 	g := c.group
 	s.refs.Add(1) // the caller holds one too
@@ -162,14 +164,14 @@ func (c *cleaning) fits(s *segment, end int64) bool {
 	if len(g.old) >= cleanGroupSegmentsMax || end-1-g.old[0].base > math.MaxInt32 {
 		return false
 	}
-	if g.w.size+int64(len(g.w.buf))+s.size > segmentBytesMax(c.cfg) {
+	if g.writer.size+int64(len(g.writer.buf))+s.size > segmentBytesMax(c.cfg) {
 		return false
 	}
-	offsetBytes := int64(len(g.w.index.Offsets))*logfile.OffsetEntryBytes + c.indexBytes(s, logfile.IndexSuffix)
+	offsetBytes := int64(len(g.writer.index.Offsets))*logfile.OffsetEntryBytes + c.indexBytes(s, logfile.IndexSuffix)
 	if offsetBytes > indexMax {
 		return false
 	}
-	timeBytes := int64(len(g.w.index.Times))*logfile.TimeEntryBytes + c.indexBytes(s, logfile.TimeIndexSuffix)
+	timeBytes := int64(len(g.writer.index.Times))*logfile.TimeEntryBytes + c.indexBytes(s, logfile.TimeIndexSuffix)
 	return timeBytes <= indexMax
 }
 
@@ -179,7 +181,7 @@ func (c *cleaning) finishGroup() error {
 	if g == nil {
 		return nil
 	}
-	if err := g.w.finish(); err != nil {
+	if err := g.writer.finish(); err != nil {
 		return err
 	}
 	if err := c.beforeSwap(); err != nil {
@@ -187,17 +189,17 @@ func (c *cleaning) finishGroup() error {
 	}
 	c.group = nil
 	defer releaseAll(g.old)
-	if err := c.replace(g.old, g.w); err != nil {
+	if err := c.replace(g.old, g.writer); err != nil {
 		return err
 	}
-	c.saveSummary(g.z, g.old[0].base, g.end)
+	c.saveSummary(g.summarizer, g.old[0].base, g.end)
 	return nil
 }
 
 // abandonGroup removes the new segment after an error.
 func (c *cleaning) abandonGroup() {
 	if g := c.group; g != nil {
-		c.l.removeCleaned(g.w.f, g.old[0].base)
+		c.l.removeCleaned(g.writer.f, g.old[0].base)
 		releaseAll(g.old)
 		c.group = nil
 	}

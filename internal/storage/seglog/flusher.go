@@ -23,11 +23,11 @@ import (
 // One flush runs at a time, so a large pass may wait for a background flush. A failed write-back of journaled data is
 // noticed only by the flush. The data directory then goes offline, and the journal still has the records.
 type flusher struct {
-	s    *Store
-	mu   channelMutex // mu is held for the duration of a flush. See Log for the lock order.
-	work flushWork    // work is the state of the current flush. It is guarded by mu.
-	wake chan struct{}
-	done chan struct{}
+	store *Store
+	mu    channelMutex // mu is held for the duration of a flush. See Log for the lock order.
+	work  flushWork    // work is the state of the current flush. It is guarded by mu.
+	wake  chan struct{}
+	done  chan struct{}
 	// stuck is set while a failed background flush awaits its retry. During that time, appends bypass the memory
 	// buffer, so that their callers get the write error directly.
 	stuck atomic.Bool
@@ -78,7 +78,7 @@ func (m channelMutex) Lock()   { m <- struct{}{} }
 func (m channelMutex) Unlock() { <-m }
 
 func newFlusher(s *Store) *flusher {
-	return &flusher{s: s, mu: make(channelMutex, 1), wake: make(chan struct{}, 1), done: make(chan struct{})}
+	return &flusher{store: s, mu: make(channelMutex, 1), wake: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
 // run flushes in the background until the store stops.
@@ -137,12 +137,12 @@ func (y *flusher) flushPending() {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	logs, full := y.takePending()
-	if y.s.isOffline.Load() {
+	if y.store.isOffline.Load() {
 		return
 	}
 	err := y.flushLocked(logs, syncMode{filesMax: backgroundFilesMax})
 	if err == nil && full {
-		err = y.s.journal.Release()
+		err = y.store.journal.Release()
 		if disk.NoSpaceLeft(err) { // possible on a copy-on-write file system
 			err = retriableWriteError{err}
 		}
@@ -152,14 +152,14 @@ func (y *flusher) flushPending() {
 		return
 	}
 	if !isRetriable(err) {
-		y.s.SetOffline(err) // needed if Release failed; a failed flush has already done this
+		y.store.SetOffline(err) // needed if Release failed; a failed flush has already done this
 		return
 	}
 	y.restorePending(logs, full)
-	y.s.metrics.BackgroundErrors.Inc()
+	y.store.metrics.BackgroundErrors.Inc()
 	wasStuck := y.stuck.Swap(true)
 	if !wasStuck && !disk.NoSpaceLeft(err) { // a full disk is logged in reserve.go
-		y.s.logger.Warn("failed to flush the journal to the segments; will retry", "dir", y.s.dir, "error", err)
+		y.store.logger.Warn("failed to flush the journal to the segments; will retry", "dir", y.store.dir, "error", err)
 	}
 }
 
@@ -195,7 +195,7 @@ func (y *flusher) restorePending(logs []*Log, full bool) {
 // again. After any other error, the store is offline.
 func (y *flusher) flush(logs []*Log) error {
 	err := y.start(logs)
-	if p := y.s.publisher; p != nil && err == nil {
+	if p := y.store.publisher; p != nil && err == nil {
 		_, err = p.await(y.mark.Load())
 	}
 	return err
@@ -206,7 +206,7 @@ func (y *flusher) flush(logs []*Log) error {
 func (y *flusher) start(logs []*Log) error {
 	y.mu.Lock()
 	defer y.mu.Unlock()
-	return y.flushLocked(logs, syncMode{filesMax: y.s.passFilesMax, concurrent: true})
+	return y.flushLocked(logs, syncMode{filesMax: y.store.passFilesMax, concurrent: true})
 }
 
 // flushJournaled is like flush, for all logs that have data in the journal.
@@ -220,7 +220,7 @@ func (y *flusher) flushJournaled() error {
 }
 
 func (y *flusher) flushLocked(logs []*Log, mode syncMode) error {
-	if err := y.s.Offline(); err != nil {
+	if err := y.store.Offline(); err != nil {
 		return err
 	}
 	w := &y.work
@@ -243,7 +243,7 @@ func (y *flusher) flushLocked(logs []*Log, mode syncMode) error {
 		return err
 	}
 	if err != nil {
-		return y.s.fail(err)
+		return y.store.fail(err)
 	}
 	for _, s := range w.segments {
 		s.synced.Store(s.to)
@@ -316,7 +316,7 @@ func (y *flusher) write() error {
 	}
 	for i := range w.logs {
 		l := &w.logs[i]
-		if y.s.ordered {
+		if y.store.ordered {
 			l.flushNewIndex()
 		}
 		err := l.writeTexts()
@@ -330,7 +330,7 @@ func (y *flusher) write() error {
 	for i := range w.logs {
 		w.logs[i].names = w.logs[i].newNames.Swap(false)
 	}
-	w.dirs = y.s.naming.created.Load()
+	w.dirs = y.store.naming.created.Load()
 	return nil
 }
 
@@ -402,11 +402,11 @@ func writeText(fsys disk.FS, name string, data []byte) error {
 
 // sync makes the written data durable: first the contents of the files, then their directory entries.
 func (y *flusher) sync() error {
-	if y.s.ordered { // no sync is needed before the rename, because changes become durable in order
+	if y.store.ordered { // no sync is needed before the rename, because changes become durable in order
 		if err := y.renameTexts(); err != nil {
 			return err
 		}
-		if p := y.s.publisher; p != nil {
+		if p := y.store.publisher; p != nil {
 			y.mark.Store(p.fs.StartSync())
 			return nil
 		}
@@ -432,10 +432,10 @@ func (y *flusher) syncAll() error {
 	for _, s := range y.work.segments {
 		s.closedDirty.Store(false)
 	}
-	if err := y.s.syncFS(); err != nil {
+	if err := y.store.syncFS(); err != nil {
 		return err
 	}
-	y.s.naming.markDurable(y.work.dirs)
+	y.store.naming.markDurable(y.work.dirs)
 	return nil
 }
 
@@ -444,7 +444,7 @@ func (y *flusher) renameTexts() error {
 	for i := range y.work.logs {
 		l := &y.work.logs[i]
 		for _, name := range l.texts() {
-			err := markRetriable(y.s.fs.Rename(name+logfile.TempSuffix, name))
+			err := markRetriable(y.store.fs.Rename(name+logfile.TempSuffix, name))
 			if isRetriable(err) {
 				return err
 			}
@@ -468,12 +468,12 @@ func (y *flusher) syncNames(afterSyncFS bool) error {
 		}
 	}
 	if len(dirs) > y.work.mode.filesMax {
-		return y.s.syncFS()
+		return y.store.syncFS()
 	}
 	if err := y.syncDirs(dirs); err != nil {
 		return err
 	}
-	return y.s.syncNewDirs()
+	return y.store.syncNewDirs()
 }
 
 // flushed updates the log's state after a successful flush.

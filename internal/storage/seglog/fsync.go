@@ -83,7 +83,7 @@ func (y *flusher) syncDirs(logs []*Log) error {
 		return nil
 	}
 	return errors.Join(y.work.each(len(logs), func(i int) error {
-		if err := y.s.fs.SyncDir(logs[i].dir); err != nil {
+		if err := y.store.fs.SyncDir(logs[i].dir); err != nil {
 			return fmt.Errorf("fsync directory %s: %w", logs[i].dir, err)
 		}
 		return nil
@@ -106,7 +106,7 @@ func (y *flusher) syncSegment(s *segment) error {
 
 // syncFile opens, fsyncs and closes a file. It ignores a missing file, because a missing index is rebuilt.
 func (y *flusher) syncFile(name string) error {
-	f, err := y.s.fs.OpenReadWrite(name, false)
+	f, err := y.store.fs.OpenReadWrite(name, false)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -118,7 +118,7 @@ func (y *flusher) syncFile(name string) error {
 
 // fsync syncs f. It calls name only after a failure, because building a segment's path allocates.
 func (y *flusher) fsync(f disk.File, name func() string) error {
-	y.s.metrics.Fsyncs.Inc()
+	y.store.metrics.Fsyncs.Inc()
 	if err := f.Sync(); err != nil {
 		return fmt.Errorf("fsync %s: %w", name(), err)
 	}

@@ -100,6 +100,7 @@ func (r *recovery) reportDiscard(i int, pos, from int64, invalid bool) error {
 			l.store.RecordLoss(false, "%s was truncated at offset %d in leader epoch %d, although intact records followed; unless the power had failed, acknowledged records are lost", l.name, from, l.epoch.Load())
 			return nil
 		}
+		// The later segments are discarded whole, and none of their batches has failed a check.
 		pos = 0
 		invalid = false
 	}

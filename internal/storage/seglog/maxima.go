@@ -27,11 +27,10 @@ func (l *Log) extendMaximaLocked(ts int64) (unknown *segment) {
 		largest = l.mu.maxima[n-1]
 	}
 	for i := len(l.mu.maxima) + 1; i < len(l.mu.segments)-1 && largest < ts; i++ {
-		switch s := l.mu.segments[i]; {
-		case s.size == 0:
-		case !s.timestampKnown:
-			return s
-		default:
+		if s := l.mu.segments[i]; s.size != 0 { // An empty segment has no timestamp to load.
+			if !s.timestampKnown {
+				return s
+			}
 			largest = max(largest, s.maxTimestamp.Timestamp)
 		}
 		l.mu.maxima = append(l.mu.maxima, largest)

@@ -222,7 +222,7 @@ func (c *cleaning) copySegment(s *segment, end, holes int64, content []byte, w *
 	for next := s.base; ; {
 		at := r.Pos
 		b, err := r.Next()
-		h := batch.Header{BaseOffset: end}
+		h := batch.Header{BaseOffset: end} // At the end of the file, this checks that no offsets are missing there.
 		if err == nil {
 			h = b.Header()
 		} else if !errors.Is(err, io.EOF) {

@@ -71,7 +71,8 @@ func (v *view) readAhead(pos, bytes int64) {
 		}
 		f := s.prefetcher(pos)
 		more := f == nil || f.ReadAhead(pos, end)
-		pos, bytes = 0, bytes-max(end-pos, 0)
+		bytes -= max(end-pos, 0)
+		pos = 0 // The following segments are read from their start.
 		return more && bytes > 0
 	}
 	s := v.s

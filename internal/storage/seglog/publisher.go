@@ -19,7 +19,7 @@ const startedPassesMax = 8192
 // So the committer only starts the sync, and is free for the next pass. The publisher waits for the syncs in order, and
 // ends all passes that a commit has covered together.
 type publisher struct {
-	s      *Store
+	store  *Store
 	fs     disk.SyncStarter
 	passes chan *startedPass
 	done   chan struct{}
@@ -40,7 +40,7 @@ type startedPass struct {
 
 func newPublisher(s *Store, fs disk.SyncStarter) *publisher {
 	return &publisher{
-		s:      s,
+		store:  s,
 		fs:     fs,
 		passes: make(chan *startedPass, startedPassesMax),
 		done:   make(chan struct{}),
@@ -85,9 +85,9 @@ func (p *publisher) run() {
 // await waits until a mark is durable, and returns the highest one that is. After an error the store is offline.
 func (p *publisher) await(mark int64) (durable int64, err error) {
 	if durable, err = p.fs.AwaitSync(mark); err != nil {
-		return 0, p.s.fail(fmt.Errorf("syncfs %s: %w", p.s.dir, err))
+		return 0, p.store.fail(fmt.Errorf("syncfs %s: %w", p.store.dir, err))
 	}
-	return durable, p.s.Offline()
+	return durable, p.store.Offline()
 }
 
 // takeCovered moves the queued passes up to a mark to p.covered. It returns the first later one, or nil.
@@ -121,10 +121,10 @@ func (p *publisher) end(err error) {
 func (p *publisher) publish() {
 	synced := false
 	for _, pass := range p.covered {
-		if !synced && !pass.started.IsZero() {
+		if !synced && !pass.started.IsZero() { // The commit counts as one fsync, however many passes it covers.
 			synced = true
-			p.s.metrics.Fsyncs.Inc()
-			p.s.metrics.FsyncSeconds.Observe(time.Since(pass.started).Seconds())
+			p.store.metrics.Fsyncs.Inc()
+			p.store.metrics.FsyncSeconds.Observe(time.Since(pass.started).Seconds())
 		}
 		for _, t := range pass.targets {
 			if i, found := p.index[t.log]; !found {
@@ -135,7 +135,7 @@ func (p *publisher) publish() {
 			}
 		}
 	}
-	p.s.countPass(len(p.targets))
+	p.store.countPass(len(p.targets))
 	for _, t := range p.targets {
 		t.log.publish(t)
 		delete(p.index, t.log)

@@ -40,7 +40,7 @@ var indexWindows = sync.Pool{New: func() any { return new([indexWindowBytes]byte
 type Span struct {
 	Next int64 // the offset after the last batch
 
-	s         *segment
+	segment   *segment
 	file      disk.Sender
 	pos, size int64
 }
@@ -55,15 +55,15 @@ func (p *Span) SendTo(conn syscall.RawConn, from, length int64) (int64, error) {
 	// close the connection. The client's retry then goes through Read, which reports the error for this partition
 	// alone.
 	if _, ofFile := errors.AsType[*fs.PathError](err); ofFile {
-		p.s.sendFailed.Store(true)
+		p.segment.sendFailed.Store(true)
 	}
 	return n, err
 }
 
 // Release releases the span's file. It must be called exactly once.
 func (p *Span) Release() {
-	p.s.log.store.spans.Add(-1)
-	p.s.release()
+	p.segment.log.store.spans.Add(-1)
+	p.segment.release()
 }
 
 // Locate is like Read, but returns the batches' location in the file instead of their bytes. It includes only batches
@@ -119,7 +119,7 @@ func (l *Log) locate(v *view, offset, end, bytesMax int64) *Span {
 	if err := v.s.load(file, pos, limit); err != nil {
 		return nil
 	}
-	p := &Span{Next: h.LastOffset() + 1, s: v.s, file: file, pos: pos, size: h.Size()}
+	p := &Span{Next: h.LastOffset() + 1, segment: v.s, file: file, pos: pos, size: h.Size()}
 	sc := logfile.NewScanner(f, pos+p.size, inFile)
 	defer sc.Close()
 	// take adds the scanner's next batch to the span if it is valid and within the size and offset limits. It reports

@@ -60,7 +60,7 @@ func (l *Log) readSummary(ctx context.Context) {
 	data := l.summaryFile(ctx)
 	entries, err := logfile.DecodeSegmentTimes(data)
 	if err != nil && ctx.Err() != nil {
-		return
+		return // The read was cancelled, so the next call tries again.
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -68,6 +68,7 @@ func (l *Log) readSummary(ctx context.Context) {
 	l.mu.summarySum = crc32.ChecksumIEEE(data)
 	for _, e := range entries {
 		s := l.mu.segments[l.findLocked(e.Base)]
+		// An entry applies only to the closed segment that it describes, which may have been replaced since.
 		if s.base == e.Base && s.size == e.Size && s != l.activeLocked() && !s.timestampKnown {
 			s.maxTimestamp = e.Max
 			s.timestampKnown = true

@@ -132,6 +132,7 @@ func (s *segment) writeOutLocked() error {
 	if err != nil {
 		return s.log.ioError("append", err)
 	}
+	// Advance only after a complete write. After an error the buffer is kept, and a retry writes at the same position.
 	s.inFile.Add(int64(len(u.data)))
 	u.data = u.data[:0]
 	return nil

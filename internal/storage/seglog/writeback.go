@@ -35,7 +35,7 @@ func (y *flusher) spreadWriteback() {
 		s := l.activeLocked()
 		l.mu.Unlock()
 		for at, end := s.synced.Load()+writebackStepBytes, s.inFile.Load(); at <= end; at += writebackStepBytes {
-			if y.s.journal.Filling() || time.Since(began) > writebackTimeMax {
+			if y.store.journal.Filling() || time.Since(began) > writebackTimeMax {
 				return
 			}
 			if !s.startWriteback(at) {
@@ -43,7 +43,7 @@ func (y *flusher) spreadWriteback() {
 			}
 			select {
 			case <-time.After(writebackPause):
-			case <-y.s.stop:
+			case <-y.store.stop:
 				return
 			}
 		}

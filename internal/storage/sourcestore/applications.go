@@ -57,7 +57,8 @@ func summarize(r *sources.Report, rows []row, count int) {
 	}
 	var leaking, others []*group
 	for _, g := range groups {
-		g.RecentIDs, g.Leaks = g.recent, g.leaks()
+		g.Leaks = g.leaks()
+		g.RecentIDs = g.recent
 		if g.Leaks {
 			leaking = append(leaking, g)
 			r.Verdict = sources.VerdictLeak

@@ -22,7 +22,7 @@ func (r *Registry) Apply(b *Batch, now time.Time) {
 	for i := range keys {
 		keys[i] = keyOf(b.Events[i].Source)
 	}
-	age := r.o.Age()
+	age := r.opts.Age()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.acceptLocked(b) {

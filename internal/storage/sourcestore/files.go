@@ -57,14 +57,14 @@ type stored struct {
 }
 
 func (r *Registry) load() error {
-	data, err := disk.ReadFile(r.o.FS, filepath.Join(r.o.Dir, TableName), tableBytesMax)
+	data, err := disk.ReadFile(r.opts.FS, filepath.Join(r.opts.Dir, TableName), tableBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	var s stored
 	if err == nil {
-		if err = json.Unmarshal(data, &s); err != nil && len(data) > 0 && disk.IsOrdered(r.o.FS) {
-			err = disk.Damaged(r.o.FS, filepath.Join(r.o.Dir, TableName), 0, int64(len(data)), err)
+		if err = json.Unmarshal(data, &s); err != nil && len(data) > 0 && disk.IsOrdered(r.opts.FS) {
+			err = disk.Damaged(r.opts.FS, filepath.Join(r.opts.Dir, TableName), 0, int64(len(data)), err)
 		}
 	}
 	r.files.frozen = errors.Is(err, disk.ErrDamaged)
@@ -93,7 +93,7 @@ func (r *Registry) load() error {
 			r.mu.table[keyOf(e.Source).number] = &e
 		}
 	}
-	if s.Rates != nil && r.o.KeepRates {
+	if s.Rates != nil && r.opts.KeepRates {
 		r.restoreRates(s.Rates)
 	}
 	return nil
@@ -142,7 +142,7 @@ func (r *Registry) Run(ctx context.Context) {
 // report logs the first of a series of failures. It ignores a full disk, which package seglog already reports.
 func (r *Registry) report(err error) {
 	if err != nil && !r.files.failing && !disk.NoSpaceLeft(err) {
-		r.o.Logger.Warn("failed to save which clients created new producers; this information will be lost at a restart", "error", err)
+		r.opts.Logger.Warn("failed to save which clients created new producers; this information will be lost at a restart", "error", err)
 	}
 	r.files.failing = err != nil
 }
@@ -170,7 +170,7 @@ func (r *Registry) save() error {
 		s.Sources[i].Topics = slices.Clone(s.Sources[i].Topics)
 	}
 	s.Receipts = slices.Clone(r.mu.receipts)
-	if r.o.KeepRates {
+	if r.opts.KeepRates {
 		s.Rates = r.ratesLocked(time.Now())
 	}
 	r.mu.Unlock()
@@ -188,8 +188,8 @@ func (r *Registry) writeTable(s *stored) error {
 	if err != nil {
 		return err
 	}
-	name := filepath.Join(r.o.Dir, TableName)
-	f, err := r.o.FS.Create(name + ".tmp")
+	name := filepath.Join(r.opts.Dir, TableName)
+	f, err := r.opts.FS.Create(name + ".tmp")
 	if err != nil {
 		return err
 	}
@@ -197,7 +197,7 @@ func (r *Registry) writeTable(s *stored) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	return r.o.FS.Rename(name+".tmp", name)
+	return r.opts.FS.Rename(name+".tmp", name)
 }
 
 // withRing writes the pending producer ids to the ring file, and then calls read unless it is nil. Ids that cannot be
@@ -212,7 +212,7 @@ func (r *Registry) withRing(read func(disk.File) error) error {
 	if (len(pending) == 0 && read == nil) || r.files.frozen {
 		return nil
 	}
-	f, err := r.o.FS.OpenReadWrite(filepath.Join(r.o.Dir, RingName), len(pending) > 0)
+	f, err := r.opts.FS.OpenReadWrite(filepath.Join(r.opts.Dir, RingName), len(pending) > 0)
 	if errors.Is(err, fs.ErrNotExist) && len(pending) == 0 {
 		return nil
 	} else if err != nil {

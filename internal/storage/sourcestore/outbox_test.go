@@ -32,9 +32,9 @@ func (b *bench) flush(o *Outbox) {
 
 // move reopens the registry as a new controller does.
 func (b *bench) move(nextID int64) {
-	b.o.KeepRates, b.o.NextID = true, nextID
+	b.opts.KeepRates, b.opts.NextID = true, nextID
 	b.mustSave()
-	b.Registry = Open(b.o)
+	b.Registry = Open(b.opts)
 }
 
 // TestOutboxesAddUp compares a registry that records everything itself with one that gets the events from three

@@ -68,8 +68,10 @@ func (p *pace) add(at time.Duration, oneInstance bool) {
 	}
 	p.last = max(p.last, at) // the events of other brokers arrive late
 	p.sinceStart++
+	if !oneInstance {
+		return // The ids of many clients have no common startup.
+	}
 	switch {
-	case !oneInstance:
 	case p.sinceStart == startIDsMax+1 && at-p.started < startTime:
 		// The client has just exceeded startIDsMax, so this is not a normal startup. Count the producers that were
 		// exempt until now as signs of a leak.

@@ -54,7 +54,7 @@ type Tracker interface {
 // Kafka, each birth adds a producer state entry to the JVM heap. The producer then counts as living on that partition
 // until it has been idle for Options.Expiration. The Living count can lag behind by up to 1/24 of that time.
 type Registry struct {
-	o           Options
+	opts        Options
 	stepSeconds uint32 // length of one time step in the sliding window entry.Living
 	started     time.Time
 	files       files
@@ -93,7 +93,7 @@ func Open(o Options) *Registry {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	r := &Registry{
-		o:       o,
+		opts:    o,
 		started: time.Now(),
 		files:   files{ioLock: make(chan struct{}, 1), wake: make(chan struct{}, 1)},
 	}
@@ -266,7 +266,7 @@ func (r *Registry) evictLocked(now time.Time) {
 		weight int64
 	}
 	second := r.second(now)
-	step := r.step(r.o.Age())
+	step := r.step(r.opts.Age())
 	sizes := make([]size, 0, len(r.mu.table))
 	entries := map[sources.Source]int{}
 	for number, e := range r.mu.table {
@@ -341,10 +341,10 @@ func compareUsage(a, b *sources.Usage) int {
 // producers.
 func (r *Registry) snapshot(now time.Time) (sources.Report, []row) {
 	second := r.second(now)
-	step := r.step(r.o.Age())
+	step := r.step(r.opts.Age())
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out := sources.Report{Sources: len(r.mu.table), ExpirationMillis: r.o.Expiration.Milliseconds()}
+	out := sources.Report{Sources: len(r.mu.table), ExpirationMillis: r.opts.Expiration.Milliseconds()}
 	rows := make([]row, 0, len(r.mu.table)+1)
 	recent := int64(0)
 	for _, e := range append(slices.Collect(maps.Values(r.mu.table)), &r.mu.others) {
