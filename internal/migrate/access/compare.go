@@ -21,8 +21,10 @@ func (p *planner) compare(result ruleSet) {
 		p.compareResource(result, ofGroup, name, widens)
 	}
 	for _, r := range slices.SortedFunc(maps.Keys(widens), func(a, b acl.Rule) int { return a.Compare(&b) }) {
+		if p.spared[r] { // It is listed already.
+			continue
+		}
 		switch {
-		case p.spared[r]: // It is listed already.
 		case widens[r] && denies(r):
 			p.differ(kindACL, migrate.Blocking, r.String(),
 				"this cluster lacks the rule, and allows what it denies on the source")

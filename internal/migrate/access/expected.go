@@ -50,13 +50,19 @@ func (in Rules) selected() []acl.Rule {
 
 // reportKept lists a revoked rule that a standby keeps for its other topics. compare sees only resources with a name.
 func (p *planner) reportKept(r acl.Rule) {
-	switch {
-	case p.Expects == nil || denies(r) || p.moves(r):
-	case r.Resource == ofTopic && (isExact(r) || !p.Expects(r)):
-	case r.Resource == ofGroup && isExact(r) && contains(p.OtherGroups, r.Name):
-	default:
-		p.differ(kindACL, migrate.Blocking, r.String(), revokedButKept)
+	if p.Expects == nil || denies(r) { // Only a standby reports it, and only if it grants access.
+		return
 	}
+	if p.moves(r) { // compare sees it.
+		return
+	}
+	if r.Resource == ofTopic && (isExact(r) || !p.Expects(r)) { // It is no pattern for the expected topics.
+		return
+	}
+	if r.Resource == ofGroup && isExact(r) && contains(p.OtherGroups, r.Name) { // It names one of the other groups.
+		return
+	}
+	p.differ(kindACL, migrate.Blocking, r.String(), revokedButKept)
 }
 
 // display returns a name for a message. The example of a prefix ends with a zero byte.

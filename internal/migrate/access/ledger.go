@@ -21,22 +21,30 @@ type Ledger struct {
 
 // ReadLedger decodes the entries of a source from the table of all ledgers. It ignores kinds that it does not know.
 func ReadLedger(clusterID string, table map[string]string) (Ledger, error) {
-	l := Ledger{map[acl.Rule]Origin{}, map[Quota]Origin{}, map[string]map[string]string{}, ""}
-	l.prefix = fmt.Sprintf("%+q ", clusterID)
+	l := Ledger{
+		Rules:    map[acl.Rule]Origin{},
+		Quotas:   map[Quota]Origin{},
+		Settings: map[string]map[string]string{},
+		prefix:   fmt.Sprintf("%+q ", clusterID),
+	}
 	for key, origin := range table {
 		rest, own := strings.CutPrefix(key, l.prefix)
+		if !own { // The entry belongs to another source.
+			continue
+		}
 		var err error
-		switch kind, rest, _ := strings.Cut(rest, " "); {
-		case own && kind == kindACL:
+		kind, rest, _ := strings.Cut(rest, " ")
+		switch kind {
+		case kindACL:
 			var r acl.Rule
 			r, err = acl.ParseKey(rest)
 			l.Rules[r] = Origin(origin)
-		case own && kind == kindQuota:
+		case kindQuota:
 			var q Quota
 			q.Key, rest, _ = strings.Cut(rest, " ")
 			q.Entity, err = quota.ParseKey(rest)
 			l.Quotas[q] = Origin(origin)
-		case own && kind == kindSetting:
+		case kindSetting:
 			name, quoted, _ := strings.Cut(rest, " ")
 			var group string
 			group, err = strconv.Unquote(quoted)

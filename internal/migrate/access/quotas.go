@@ -78,6 +78,7 @@ func (in Quotas) Plan() (p QuotaPlan) {
 func (in Quotas) plan(p *QuotaPlan, q Quota, there float64) {
 	here := in.Here[q.Entity][q.Key]
 	origin := in.Ledger[q]
+	// The origin of a copied quota is its value. If that is still the value here, no operator has changed it.
 	untouched := origin == Origin(number(here))
 	name := q.describe(cmp.Or(there, here))
 	reason := ""
@@ -107,7 +108,7 @@ func (in Quotas) plan(p *QuotaPlan, q Quota, there float64) {
 	case in.InUse && q.isDefault():
 		reason = "a default would also limit the clients of this cluster's other topics; if you need it, use `ottla quota set`"
 	default:
-		p.Changes = append(p.Changes, QuotaChange{q, Origin(number(there)), true, there})
+		p.Changes = append(p.Changes, QuotaChange{Quota: q, Origin: Origin(number(there)), Set: true, Value: there})
 	}
 	if reason != "" {
 		p.lack(kindQuota, name, reason)

@@ -159,7 +159,8 @@ func (p *planner) planAdditions(selected []acl.Rule) {
 			p.Changes = append(p.Changes, RuleChange{r, Doubted})
 			p.lack(kindACL, r.String(), doubted+addByHand)
 		default:
-			if !p.add(r, missing) && denies(r) {
+			added := p.add(r, missing)
+			if !added && denies(r) {
 				missing = append(missing, r)
 			}
 		}
@@ -245,10 +246,12 @@ func (p *planner) affected(r acl.Rule) string {
 			return acl.ResourceFlag(r.Resource) + " " + name
 		}
 	}
+	if len(p.OtherTopics) == 0 || isExact(r) { // The rest is for patterns, which may match names that are not listed.
+		return ""
+	}
 	// There may be too many transactional ids to list. An id alone gives no access to records, so only a loss counts.
 	otherLoses := func(q request, was bool) bool { return was && p.usesOtherTopics(q.who.Principal) }
 	switch {
-	case len(p.OtherTopics) == 0 || isExact(r):
 	case r.Resource == ofGroup && p.GroupsUnknown && changes(r.Example(), always):
 		return "the groups, which could not be listed,"
 	case r.Resource == ofTransaction && changes(r.Example(), otherLoses):
@@ -273,9 +276,13 @@ func (p *planner) usesOtherTopics(principal string) bool {
 func (p *planner) planRemovals() {
 	var removals []RuleChange
 	for _, r := range p.Here {
-		later := !p.moves(r) && len(r.Covered(ofTopic, p.Later)) > 0
+		if p.Ledger[r] != Copied || p.source.has[r] { // Only a copied rule that the source has lost is removed.
+			continue
+		}
+		if !p.moves(r) && len(r.Covered(ofTopic, p.Later)) > 0 { // It is for the topics that move later.
+			continue
+		}
 		switch {
-		case p.Ledger[r] != Copied || p.source.has[r] || later:
 		case p.inUse(r):
 			p.reportKept(r)
 		case p.Doubt != "":
@@ -289,6 +296,7 @@ func (p *planner) planRemovals() {
 		return
 	}
 	const removed = "the source no longer has the rule, and removing it here widens access"
+	// Whether a removal leaves a resource without rules depends on the other changes, so all are applied first.
 	after := p.result(slices.Concat(p.Changes, removals))
 	for _, c := range removals {
 		switch r := c.Rule; {

@@ -62,7 +62,7 @@ func (l *link) compare(ctx context.Context, routes []route) []error {
 	}
 	run(l.compareTopics)
 	run(l.compareEpochs)
-	for len(open) > 0 {
+	for len(open) > 0 { // A response may have space for only some of the batches.
 		run(l.compareBatches)
 	}
 	errs := make([]error, len(checks))
@@ -135,21 +135,14 @@ func (l *link) compareBatches(ctx context.Context, checks []*check) {
 	l.fetch(ctx, readCommitted, reads...)
 	var outside, empty []*check
 	for _, c := range checks {
-		switch {
-		case errors.Is(c.err, kerr.OffsetOutOfRange):
+		if errors.Is(c.err, kerr.OffsetOutOfRange) {
 			outside = append(outside, c)
-		case errors.Is(c.err, errOmitted):
+		} else if errors.Is(c.err, errOmitted) {
 			c.refetch()
-		case c.err != nil:
-		case c.source.stable < c.local.end:
-			c.err = errLagging
-		case !c.local.hasLast() || c.offset >= c.local.end:
-			c.done = true
-		case len(c.data) >= batch.HeaderSize || (c.first && len(c.data) > 0):
-			c.done = true
-			c.err = compareBatch(c.local.last, c.data)
-		case c.first:
-			empty = append(empty, c)
+		} else if c.err == nil {
+			if isEmpty := c.compareData(); isEmpty {
+				empty = append(empty, c)
+			}
 		}
 		c.data = nil
 	}
@@ -163,6 +156,23 @@ func (l *link) compareBatches(ctx context.Context, checks []*check) {
 			c.err = checkLocal(starts, &c.read)
 		}
 	}
+}
+
+// compareData evaluates a fetch that has succeeded. It reports whether the source has returned no batch although no
+// size limit applied. The check remains open if the response had no space for the batch.
+func (c *check) compareData() (isEmpty bool) {
+	switch {
+	case c.source.stable < c.local.end:
+		c.err = errLagging
+	case !c.local.hasLast() || c.offset >= c.local.end:
+		c.done = true
+	case len(c.data) >= batch.HeaderSize || (c.first && len(c.data) > 0):
+		c.done = true
+		c.err = compareBatch(c.local.last, c.data)
+	default:
+		return c.first
+	}
+	return false
 }
 
 // refetch clears the error, so that the next fetch includes the partition, unless that has happened too often.

@@ -26,7 +26,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"reflect"
 	"slices"
 	"sync"
@@ -60,7 +59,7 @@ type Options struct {
 
 // Copier copies into the partitions of one volume. Its methods are safe for concurrent use.
 type Copier struct {
-	o         Options
+	opts      Options
 	window    window
 	largeRead iolock.Mutex // held while a large batch of a local log is in memory
 
@@ -72,7 +71,7 @@ type Copier struct {
 func New(o Options) *Copier {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.Memory = cmp.Or(o.Memory, NewMemory())
-	return &Copier{o: o, plan: new(plan)}
+	return &Copier{opts: o, plan: new(plan)}
 }
 
 // plan is the work that one state of the catalog asks for. It is immutable.
@@ -88,10 +87,11 @@ type plan struct {
 func (c *Copier) currentPlan() *plan {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	topics := c.o.Catalog.Imports()
-	if slices.Equal(topics, c.plan.topics) {
+	topics := c.opts.Catalog.Imports()
+	if slices.Equal(topics, c.plan.topics) { // The catalog replaces a topic to change it.
 		return c.plan
 	}
+	// A part outlives the plan, because it has the position and the problems of its partition.
 	known := make(map[*partition.Partition]*part, len(c.plan.all))
 	for _, p := range c.plan.all {
 		known[p.log] = p
@@ -132,12 +132,13 @@ func (pl *plan) add(t *catalog.Topic, known map[*partition.Partition]*part) {
 
 // Run copies until ctx is cancelled, and returns when all its goroutines have.
 func (c *Copier) Run(ctx context.Context) {
-	sources, local := jobs[string, *source]{}, jobs[activity, []*part]{}
+	sources := jobs[string, *source]{}
+	local := jobs[activity, []*part]{}
 	defer sources.stop()
 	defer local.stop()
 	var logged map[string]bool
 	for ctx.Err() == nil {
-		changed := c.o.Catalog.Changed()
+		changed := c.opts.Catalog.Changed()
 		pl := c.currentPlan()
 		// In this order, a partition's fetcher has returned before the partition is closed.
 		sources.update(ctx, c.sources(pl), (*source).equal, func(ctx context.Context, _ string, s *source) {
@@ -161,7 +162,7 @@ func (c *Copier) Run(ctx context.Context) {
 func (c *Copier) sources(pl *plan) map[string]*source {
 	out := map[string]*source{}
 	for key, parts := range pl.copying {
-		settings, found := c.o.Source(key)
+		settings, found := c.opts.Source(key)
 		if !found {
 			setProblems(parts, errNoSource)
 			continue
@@ -171,7 +172,7 @@ func (c *Copier) sources(pl *plan) map[string]*source {
 			continue
 		}
 		out[key] = &source{
-			c:        c,
+			copier:   c,
 			key:      key,
 			settings: settings,
 			parts:    parts,
@@ -223,13 +224,12 @@ type job[V any] struct {
 // update makes the set match want. All outdated jobs have returned before the first new one starts.
 func (js jobs[K, V]) update(ctx context.Context, want map[K]V, equal func(V, V) bool, run func(context.Context, K, V)) {
 	outdated := jobs[K, V]{}
-	maps.DeleteFunc(js, func(key K, j job[V]) bool {
-		if input, found := want[key]; found && equal(input, j.input) {
-			return false
+	for key, j := range js {
+		if input, found := want[key]; !found || !equal(input, j.input) {
+			outdated[key] = j
+			delete(js, key)
 		}
-		outdated[key] = j
-		return true
-	})
+	}
 	outdated.stop()
 	for key, input := range want {
 		if _, running := js[key]; running {

@@ -133,7 +133,7 @@ func (c *cursor) delay(d time.Duration) {
 // round fetches once, and imports the result. It does not wait until that is durable.
 func (f *fetcher) round(ctx context.Context, due []*cursor) {
 	f.turn++
-	if err := f.c.window.wait(ctx); err != nil {
+	if err := f.copier.window.wait(ctx); err != nil {
 		for _, c := range due {
 			f.fail(ctx, c, err)
 		}
@@ -153,6 +153,7 @@ func (f *fetcher) round(ctx context.Context, due []*cursor) {
 			d.cursor.compared = false
 		}
 	}
+	// The fetched data is used only after the partitions that have become suspect are compared again.
 	f.ensureCompared(ctx, due)
 	var filled []*delivery
 	for _, d := range deliveries {
@@ -169,7 +170,7 @@ func (f *fetcher) round(ctx context.Context, due []*cursor) {
 			f.schedule(ctx, d)
 		}
 	}
-	for i, err := range each(filled, func(d *delivery) error { return f.c.store(ctx, d) }) {
+	for i, err := range each(filled, func(d *delivery) error { return f.copier.store(ctx, d) }) {
 		filled[i].err = cmp.Or(wrap("failed to store the copied batches", err), filled[i].err)
 		f.schedule(ctx, filled[i])
 	}
@@ -194,7 +195,9 @@ func (f *fetcher) ensureCompared(ctx context.Context, cursors []*cursor) {
 
 // fetchNext divides one fetch among the partitions that have a backlog.
 func (f *fetcher) fetchNext(ctx context.Context, due []*cursor) []*delivery {
-	deliveries, reads, behind := make([]*delivery, len(due)), make([]*read, len(due)), 0
+	deliveries := make([]*delivery, len(due))
+	reads := make([]*read, len(due))
+	behind := 0
 	for i, c := range due {
 		s := c.get()
 		deliveries[i] = &delivery{read: read{route: c.route, offset: s.next()}, cursor: c, local: s}
@@ -244,6 +247,7 @@ func (f *fetcher) prepare(ctx context.Context, d *delivery) (err error) {
 	if !d.advances() {
 		return err
 	}
+	// After a fatal error nothing is imported, unlike after a fault that follows some valid batches.
 	var fatal error
 	if first := d.firstOffset(); first < d.local.end {
 		fatal = diverged("%s: its batch at offset %d overlaps the end of the copy", truncated, first)

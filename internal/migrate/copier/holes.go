@@ -47,7 +47,8 @@ func (r *read) parse(limit int64) (batches []batch.Batch, err error) {
 		}
 		batches = append(batches, b)
 		data = data[b.Size():]
-		next, afterHole = h.LastOffset()+1, h.BaseOffset > next
+		afterHole = h.BaseOffset > next
+		next = h.LastOffset() + 1
 	}
 	// Only the batch after it tells a hole from a corrupt base offset, so leave such a batch to the next read.
 	if afterHole && len(batches) > 1 && next < limit {

@@ -95,7 +95,7 @@ func TestLargeBatch(t *testing.T) {
 		r.src.add(plain(0, 1), sized(1, 1, longtest.Or(responseBytesMax, 100<<20)), plain(2, 1))
 		r.start()
 		r.expect("0 [0 1 2] 3", "")
-		if m := r.copier.o.Memory; len(m.fast)+len(m.slow)+len(m.large) != 0 {
+		if m := r.copier.opts.Memory; len(m.fast)+len(m.slow)+len(m.large) != 0 {
 			r.t.Error("memory is still reserved")
 		}
 	})
@@ -223,7 +223,7 @@ func TestBacklogOfSeveralPartitions(t *testing.T) {
 			}
 		}
 		r.stop()
-		if m := r.copier.o.Memory; len(m.fast)+len(m.slow)+len(m.large) != 0 {
+		if m := r.copier.opts.Memory; len(m.fast)+len(m.slow)+len(m.large) != 0 {
 			r.t.Error("memory is still reserved")
 		}
 	})

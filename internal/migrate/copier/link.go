@@ -117,7 +117,9 @@ func (l *link) fetch(ctx context.Context, isolation int8, reads ...*read) {
 		r.data = nil
 		r.sent = sent
 		if err == nil {
-			r.err, byKey[r.key()], names[r.id] = errOmitted, r, r.log.Topic()
+			r.err = errOmitted // until the response has the partition
+			byKey[r.key()] = r
+			names[r.id] = r.log.Topic()
 		}
 	}
 	if err != nil {
@@ -192,7 +194,7 @@ func (l *link) fetchRequest(isolation int8, reads []*read) kmsg.Request {
 }
 
 func (l *link) send(ctx context.Context, req kmsg.Request) (_ *kmsg.FetchResponse, err error) {
-	memory := l.c.o.Memory
+	memory := l.copier.opts.Memory
 	if l.release == nil {
 		if l.release, err = memory.reserve(ctx); err != nil {
 			return nil, err
@@ -225,7 +227,7 @@ func (l *link) send(ctx context.Context, req kmsg.Request) (_ *kmsg.FetchRespons
 func (l *link) free() {
 	if l.large != nil {
 		l.large.Close()
-		l.c.o.Memory.large.release()
+		l.copier.opts.Memory.large.release()
 	}
 	if l.release != nil {
 		l.release()

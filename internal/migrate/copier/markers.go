@@ -64,7 +64,8 @@ func (d *delivery) hasHole() bool {
 
 // restoreMarkers adds abort markers to the batches of a delivery. After any failure, cursor.txns must be reset.
 func (l *link) restoreMarkers(ctx context.Context, d *delivery) (err error) {
-	txns, config := &d.cursor.txns, d.log.Settings().Log
+	txns := &d.cursor.txns
+	config := d.log.Settings().Log
 	fresh := d.local.end == 0 || min(d.source.start, d.firstOffset()) > d.local.end // No copied record remains.
 	if fresh {
 		*txns = transactions{checked: d.sent}
@@ -113,7 +114,7 @@ func (l *link) findOrphans(ctx context.Context, d *delivery, open []partition.Op
 		})
 		if err == nil && !found {
 			o := orphan{OpenTransaction: t}
-			o.exposed, err = d.isExposed(ctx, t)
+			o.exposed, err = d.scanExposed(ctx, t)
 			txns.orphans = append(txns.orphans, o)
 		}
 		if err != nil {
@@ -128,15 +129,16 @@ func (t *transactions) index(pid int64) int {
 	return slices.IndexFunc(t.orphans, func(o orphan) bool { return o.ProducerID == pid })
 }
 
-// isExposed reports whether the copy has a substitute marker after the transaction's last batch. Only a hole that was
+// scanExposed reports whether the copy has a substitute marker after the transaction's last batch. Only a hole that was
 // filled with those can have left an orphan open.
-func (d *delivery) isExposed(ctx context.Context, t partition.OpenTransaction) (exposed bool, err error) {
+func (d *delivery) scanExposed(ctx context.Context, t partition.OpenTransaction) (exposed bool, err error) {
 	local, err := d.log.State(ctx)
 	if err != nil {
 		return false, err
 	}
 	_, err = d.log.Walk(ctx, max(t.First, local.LogStart), local.End, func(b batch.Batch) error {
 		h := b.Header()
+		// Each batch of the transaction's producer resets the result.
 		exposed = h.ProducerID != t.ProducerID && (exposed || (h.Control() && isSynthetic(h)))
 		return nil
 	})
@@ -146,10 +148,13 @@ func (d *delivery) isExposed(ctx context.Context, t partition.OpenTransaction) (
 // sortOrphans reads ahead, and sorts the orphans by how soon they need a free offset.
 func (l *link) sortOrphans(ctx context.Context, d *delivery) error {
 	const unseen, never = math.MaxInt64 - 1, math.MaxInt64
-	orphans, missing, bytes := d.cursor.txns.orphans, map[int64]*orphan{}, int64(0)
+	orphans := d.cursor.txns.orphans
+	missing := map[int64]*orphan{}
+	var bytes int64
 	for i := range orphans {
 		if o := &orphans[i]; o.deadline == 0 {
-			o.deadline, missing[o.ProducerID] = unseen, o
+			o.deadline = unseen
+			missing[o.ProducerID] = o
 		}
 	}
 	if len(missing) == 0 {
@@ -159,7 +164,7 @@ func (l *link) sortOrphans(ctx context.Context, d *delivery) error {
 		if o := missing[h.ProducerID]; o != nil {
 			o.deadline = h.BaseOffset
 			if h.Control() {
-				o.deadline = never
+				o.deadline = never // This marker can be replaced, so the orphan needs no offset of a hole.
 			}
 			delete(missing, h.ProducerID)
 		}
@@ -216,15 +221,30 @@ func (w *rewriter) fill(end int64) {
 func (w *rewriter) add(b batch.Batch) error {
 	h := b.Header()
 	w.fill(h.BaseOffset)
+	if h.Transactional() {
+		var err error
+		if b, err = w.track(b); err != nil {
+			return err
+		}
+	}
+	w.out = append(w.out, b)
+	w.next = h.LastOffset() + 1
+	w.epoch = h.LeaderEpoch
+	return nil
+}
+
+// track applies a transactional batch to the open transactions and the orphans. It returns the batch to import, which
+// is an abort marker in place of an emptied marker, or of the next marker of an exposed orphan's producer.
+func (w *rewriter) track(b batch.Batch) (batch.Batch, error) {
+	h := b.Header()
 	coordinatorEpoch, open := w.open[h.ProducerID]
 	exposed := false
-	if i := w.index(h.ProducerID); i >= 0 && h.Transactional() {
+	if i := w.index(h.ProducerID); i >= 0 {
 		exposed = w.orphans[i].exposed
 		coordinatorEpoch = w.orphans[i].CoordinatorEpoch
 		w.orphans = slices.Delete(w.orphans, i, i+1)
 	}
 	switch {
-	case !h.Transactional():
 	case h.Control():
 		if exposed || (open && h.RecordCount == 0) {
 			t := partition.OpenTransaction{
@@ -236,14 +256,11 @@ func (w *rewriter) add(b batch.Batch) error {
 		}
 		delete(w.open, h.ProducerID)
 	case exposed:
-		return fmt.Errorf("%w (producer %d); abort the copy, delete its topic, and start again", errNoOffset, h.ProducerID)
+		return b, fmt.Errorf("%w (producer %d); abort the copy, delete its topic, and start again", errNoOffset, h.ProducerID)
 	case h.RecordCount > 0:
 		w.open[h.ProducerID] = coordinatorEpoch
 	}
-	w.out = append(w.out, b)
-	w.next = h.LastOffset() + 1
-	w.epoch = h.LeaderEpoch
-	return nil
+	return b, nil
 }
 
 // abortMarker returns a substitute marker. It has no timestamp, which distinguishes it from the source's markers.

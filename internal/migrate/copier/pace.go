@@ -52,12 +52,12 @@ func (l *link) charge(bytes int) {
 func (l *link) pace(ctx context.Context) time.Duration {
 	bytes := l.unpaced
 	l.unpaced = 0
-	if bytes == 0 || l.settings.BytesPerSecond <= 0 || l.c.o.Pace == nil {
+	if bytes == 0 || l.settings.BytesPerSecond <= 0 || l.copier.opts.Pace == nil {
 		return l.limiter.delay()
 	}
 	ctx, cancel := context.WithTimeout(ctx, paceTimeout)
 	defer cancel()
-	wait, err := l.c.o.Pace(ctx, Charge{l.key, l.settings.BytesPerSecond, bytes})
+	wait, err := l.copier.opts.Pace(ctx, Charge{l.key, l.settings.BytesPerSecond, bytes})
 	if err != nil {
 		l.limiter.charge(int(float64(bytes)/l.share) - bytes) // fetch has charged the bytes once
 	}

@@ -84,7 +84,8 @@ func (c *Copier) Verify(ctx context.Context, topics [][16]byte) []migrate.Progre
 	selected := func(parts []*part) []*part {
 		return slices.DeleteFunc(slices.Clone(parts), func(p *part) bool { return !wanted[p.topicID] })
 	}
-	pl, results := c.currentPlan(), map[*part]error{}
+	pl := c.currentPlan()
+	results := map[*part]error{}
 	for key, parts := range pl.copying {
 		parts = selected(parts)
 		if len(parts) == 0 {
@@ -121,14 +122,14 @@ func (c *Copier) Verify(ctx context.Context, topics [][16]byte) []migrate.Progre
 
 // verify uses separate connections, so that it does not wait behind the fetchers.
 func (c *Copier) verify(ctx context.Context, key string, parts []*part) (map[*part]error, error) {
-	settings, found := c.o.Source(key)
+	settings, found := c.opts.Source(key)
 	if !found {
 		return nil, errNoSource
 	}
 	if err := cmp.Or(each(parts, func(p *part) error { return c.load(ctx, p) })...); err != nil {
 		return nil, err
 	}
-	s := &source{c: c, settings: settings, parts: parts}
+	s := &source{copier: c, settings: settings, parts: parts}
 	var err error
 	if s.client, err = s.connect(responseBytesMax, requestTimeout); err != nil {
 		return nil, err
@@ -165,18 +166,18 @@ func (c *Copier) logProblems(pl *plan, previous map[string]bool) map[string]bool
 			continue
 		}
 		cause := rootCause(err).Error()
-		if s.diverged != nil {
+		if s.diverged != nil { // It is permanent, so each topic gets its own line.
 			cause = p.log.Topic()
 		}
 		if !previous[cause] && !current[cause] {
-			c.o.Logger.Warn("failed to copy a partition from the source",
+			c.opts.Logger.Warn("failed to copy a partition from the source",
 				"topic", p.log.Topic(), "partition", p.log.Index(), "offset", s.next(),
 				"permanent", s.diverged != nil, "err", survey.Explain(err))
 		}
 		current[cause] = true
 	}
 	if len(previous) > 0 && len(current) == 0 && len(pl.copying) > 0 {
-		c.o.Logger.Info("copying from the source has resumed")
+		c.opts.Logger.Info("copying from the source has resumed")
 	}
 	return current
 }

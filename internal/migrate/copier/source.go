@@ -30,7 +30,7 @@ var errOtherCluster = errors.New("another cluster is at the source's address, so
 
 // source is the set of local partitions that are copied from one cluster.
 type source struct {
-	c        *Copier
+	copier   *Copier
 	key      string // of the settings
 	settings migrate.Source
 	parts    []*part
@@ -58,8 +58,12 @@ type key struct {
 func (p *part) key() key { return key{p.log.Topic(), p.log.Index()} }
 
 func (s *source) connect(responseBytes int32, timeout time.Duration) (*kgo.Client, error) {
-	return s.c.o.Connect(s.settings.Connection, kgo.FetchMaxBytes(fetchBytesMax), kgo.BrokerMaxReadBytes(responseBytes),
-		kgo.RequestTimeoutOverhead(timeout), kgo.RequestRetries(2), kgo.ConnIdleTimeout(connectionIdleMax))
+	return s.copier.opts.Connect(s.settings.Connection,
+		kgo.FetchMaxBytes(fetchBytesMax),
+		kgo.BrokerMaxReadBytes(responseBytes),
+		kgo.RequestTimeoutOverhead(timeout),
+		kgo.RequestRetries(2),
+		kgo.ConnIdleTimeout(connectionIdleMax))
 }
 
 func (s *source) run(ctx context.Context) {
@@ -130,7 +134,8 @@ func (s *source) locate(ctx context.Context) (map[int32][]route, map[*part]error
 	if err != nil {
 		return nil, nil, err
 	}
-	routes, failed := map[int32][]route{}, map[*part]error{}
+	routes := map[int32][]route{}
+	failed := map[*part]error{}
 	for _, p := range s.parts {
 		if r, err := routeOf(p, topics[p.log.Topic()]); err != nil {
 			failed[p] = err
@@ -147,9 +152,11 @@ func (s *source) metadata(
 ) (map[string]*kmsg.MetadataResponseTopic, error) {
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
-	req, topics := kmsg.NewPtrMetadataRequest(), map[string]*kmsg.MetadataResponseTopic{}
+	req := kmsg.NewPtrMetadataRequest()
+	topics := map[string]*kmsg.MetadataResponseTopic{}
 	for _, p := range parts {
 		if name := p.log.Topic(); topics[name] == nil {
+			// A topic that the response omits counts as unknown.
 			topics[name] = &kmsg.MetadataResponseTopic{ErrorCode: kerr.UnknownTopicOrPartition.Code}
 			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: new(s.settings.Rename.Remote(name))})
 		}

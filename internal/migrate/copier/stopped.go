@@ -22,7 +22,9 @@ var (
 
 // verifyStopped returns a result for each of the parts whose copy has stopped. nil means that the source continues it.
 func (c *Copier) verifyStopped(ctx context.Context, parts []*part) map[*part]error {
-	results, probes, originals := map[*part]error{}, map[string][]*part{}, map[*part]*part{}
+	results := map[*part]error{}
+	probes := map[string][]*part{} // by source
+	originals := map[*part]*part{} // by probe
 	for _, p := range parts {
 		record := p.get().record
 		if record.State != migrate.Stopped {

@@ -86,7 +86,7 @@ func (l *link) checkTombstones(ctx context.Context, d *delivery) error {
 	}
 	millis := d.log.Settings().Log.DeleteRetentionMillis
 	// The controller stores a former value before it changes the setting, so read the two in the opposite order.
-	l.c.currentPlan()
+	l.copier.currentPlan()
 	if r := d.get().record; r.RetentionRaised.After(safe) {
 		millis = min(millis, r.FormerRetentionMillis)
 	}

@@ -104,7 +104,7 @@ func (m *Manager) compareAccess(ctx context.Context, l *link, s accessScope) (r 
 	if copyRulesOf(s.selection).followsGroupSettings { // None of them is left to report.
 		s.groups = nil
 	}
-	skipped, notes := l.survey.Uncopied(limited, s.groupNames(), m.o.Access.HasUser, streams.groupNames()...)
+	skipped, notes := l.survey.Uncopied(limited, s.groupNames(), m.opts.Access.HasUser, streams.groupNames()...)
 	r.add(access.Report{Skipped: skipped, Differences: notes})
 	return r, ctx.Err()
 }
@@ -116,18 +116,19 @@ func (m *Manager) compareRules(ctx context.Context, l *link, s accessScope, r *a
 	}
 	source, err := l.survey.Rules(ctx)
 	switch disabled := errors.Is(err, kerr.SecurityDisabled); {
-	case disabled && m.o.Access.ACLs == nil:
+	case disabled && m.opts.Access.ACLs == nil:
 		r.add(access.NoRules(migrate.Note, "neither cluster has an authorizer"))
 	case disabled:
 		r.add(access.NoRules(migrate.Note, "the source has no authorizer, but this cluster has; grant access with `ottla acl add`"))
 	case err != nil:
 		r.add(access.NoRules(migrate.Blocking, survey.Unread("read the ACLs", "DESCRIBE on the cluster", err)))
 	default:
+		// The rules of a restored source may include revoked ones, so this lies between reading and following them.
 		if err := m.recheckLineage(ctx, l); err != nil {
 			return err
 		}
 		in := access.Rules{Source: source}
-		if here := m.o.Access.ACLs; here == nil || here.Options().AllowIfNoRule {
+		if here := m.opts.Access.ACLs; here == nil || here.Options().AllowIfNoRule {
 			in.SourceClosed, err = l.deniesByDefault(ctx)
 		}
 		return errors.Join(err, m.withDoubt(ctx, l, func(doubt string) error {
@@ -154,7 +155,7 @@ func (l *link) deniesByDefault(ctx context.Context) (bool, error) {
 func (m *Manager) followRules(
 	ctx context.Context, clusterID string, in access.Rules, s accessScope, r *accessReport,
 ) error {
-	to, topics := m.o.Access, m.sortTopics(clusterID, s.topics)
+	to, topics := m.opts.Access, m.sortTopics(clusterID, s.topics)
 	in.Topics = slices.Sorted(slices.Values(s.topics))
 	in.Groups = s.groupNames()
 	in.Later = topics.later
@@ -224,7 +225,8 @@ func (m *Manager) storeRules(ledger access.Ledger, changes []access.RuleChange) 
 				remove = append(remove, c.Rule)
 			}
 		}
-		if err := m.o.Access.StoreACLs(add, remove, entries); err != nil {
+		// The rules and their entries in the ledger are stored together, so a crash leaves no copied rule unmarked.
+		if err := m.opts.Access.StoreACLs(add, remove, entries); err != nil {
 			return fmt.Errorf("failed to store the ACLs: %w", err)
 		}
 	}
@@ -243,7 +245,7 @@ func (m *Manager) compareQuotas(ctx context.Context, l *link, s accessScope, r *
 	case err != nil:
 		reason := survey.Unread("read the quotas", "DESCRIBE_CONFIGS on the cluster", err)
 		r.add(access.NoQuotas(migrate.Warning, reason))
-	case m.o.Access.Quotas != nil:
+	case m.opts.Access.Quotas != nil:
 		if err := m.recheckLineage(ctx, l); err != nil {
 			return err
 		}
@@ -259,7 +261,8 @@ func (m *Manager) compareQuotas(ctx context.Context, l *link, s accessScope, r *
 func (m *Manager) followQuotas(
 	clusterID string, source []kmsg.AlterClientQuotasRequestEntry, doubt string, s accessScope, r *accessReport,
 ) error {
-	to, topics := m.o.Access, m.sortTopics(clusterID, s.topics)
+	to, topics := m.opts.Access, m.sortTopics(clusterID, s.topics)
+	// With the lock, the ledger and the quotas are those of one moment.
 	m.write.Lock()
 	defer m.write.Unlock()
 	ledger, err := m.readLedger(clusterID)
@@ -318,7 +321,7 @@ type topicRoles struct {
 func (m *Manager) sortTopics(clusterID string, moving []string) (roles topicRoles) {
 	sources := m.sources()
 	moving = slices.Sorted(slices.Values(moving))
-	for _, t := range m.o.Catalog.Topics() {
+	for _, t := range m.opts.Catalog.Topics() {
 		var c topicCopy
 		if t.Import.Record != "" {
 			c = decode(t)
@@ -327,11 +330,12 @@ func (m *Manager) sortTopics(clusterID string, moving []string) (roles topicRole
 		if same && !c.AccessTracked {
 			roles.untracked = append(roles.untracked, t.Name)
 		}
-		switch _, moves := slices.BinarySearch(moving, t.Name); {
-		case moves || catalog.IsInternal(t.Name):
-		case same && (c.State == migrate.Copying || c.State == migrate.Stopped):
+		if _, moves := slices.BinarySearch(moving, t.Name); moves || catalog.IsInternal(t.Name) {
+			continue
+		}
+		if same && (c.State == migrate.Copying || c.State == migrate.Stopped) {
 			roles.later = append(roles.later, t.Name)
-		default:
+		} else {
 			roles.others = append(roles.others, t.Name)
 			roles.moved = roles.moved || t.Import.EpochBase > 0 // Unlike the record, this outlives forget.
 		}

@@ -27,7 +27,7 @@ type secured struct {
 
 func secure(f *fixture, there ...acl.Rule) *secured {
 	s := &secured{fixture: f, here: acl.NewAuthorizer(acl.Options{}, nil), there: there}
-	f.manager.o.Access = AccessTarget{
+	f.manager.opts.Access = AccessTarget{
 		ACLs: s.here, Groups: func(context.Context) ([]string, error) { return nil, nil },
 		StoreACLs: func(add, remove []acl.Rule, ledger []catalog.Entry) error {
 			s.here.Change(add, remove)
@@ -126,7 +126,7 @@ func TestLaterWaveNeedsItsGroupRule(t *testing.T) {
 		anyGroup := read
 		anyGroup.Resource, anyGroup.Pattern, anyGroup.Name = kmsg.ACLResourceTypeGroup, kmsg.ACLResourcePatternTypeLiteral, acl.AnyName
 		s := secure(f, read, anyGroup)
-		f.manager.o.Access.Groups = func(context.Context) ([]string, error) { return []string{"registry"}, nil }
+		f.manager.opts.Access.Groups = func(context.Context) ([]string, error) { return []string{"registry"}, nil }
 		f.commit("g", "mail", 1)
 		f.do(migrate.Start, "other")
 		f.do(migrate.Finish, "other")
@@ -169,7 +169,7 @@ func TestTopicWithoutRulesIsNotOpened(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(f *fixture) {
 				secure(f)
-				f.manager.o.Access.ACLs = acl.NewAuthorizer(acl.Options{AllowIfNoRule: true}, nil)
+				f.manager.opts.Access.ACLs = acl.NewAuthorizer(acl.Options{AllowIfNoRule: true}, nil)
 				f.source.ControlKey(kmsg.DescribeConfigs.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
 					f.source.KeepControl()
 					resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)

@@ -79,7 +79,7 @@ func (m *Manager) advise(
 func (m *Manager) adviseLimits(ctx context.Context, l *link) (out []migrate.Difference) {
 	var keys []string
 	for _, limit := range brokerLimits {
-		if m.o.Settings[limit.key] != "" {
+		if m.opts.Settings[limit.key] != "" {
 			keys = append(keys, limit.key)
 		}
 	}
@@ -93,7 +93,8 @@ func (m *Manager) adviseLimits(ctx context.Context, l *link) (out []migrate.Diff
 		return []migrate.Difference{{Kind: migrate.OfSettings, Severity: migrate.Warning, Name: "*", Reason: reason}}
 	}
 	for _, limit := range brokerLimits {
-		ours := m.o.Settings[limit.key]
+		ours := m.opts.Settings[limit.key]
+		// The brokers of a source may differ, and an application may rely on the one that allows the most.
 		loosest := ours
 		for _, value := range theirs[limit.key] {
 			if limit.isStricter(loosest, value) {
@@ -184,7 +185,7 @@ func adviseExpanding(f findings) (out []migrate.Difference) {
 // busyTopics returns a difference for each topic that one producer with default settings could not keep up with here.
 // It is of use only before a copy, whose large commits raise the latency.
 func (m *Manager) busyTopics(ctx context.Context, l *link, sizes map[string]survey.Size) (out []migrate.Difference) {
-	latency := m.o.CommitLatency()
+	latency := m.opts.CommitLatency()
 	if latency <= 0 {
 		return nil
 	}

@@ -16,7 +16,7 @@ import (
 // of copied ACLs and quotas.
 
 func (m *Manager) recordCopied(action *audit.Action, on audit.Resource, source migrate.Source, which string) {
-	m.o.Audit.Record(audit.Event{
+	m.opts.Audit.Record(audit.Event{
 		Action:   action,
 		Actor:    audit.Copier,
 		Resource: on,
@@ -40,7 +40,7 @@ func (m *Manager) auditAdded(p *proposal) {
 // auditFollowed records how a copy differs from its earlier state. It reads the catalog, which does not store every
 // setting of a source.
 func (m *Manager) auditFollowed(before topicCopy) {
-	now, found := m.o.Catalog.TopicByID(before.ID)
+	now, found := m.opts.Catalog.TopicByID(before.ID)
 	if !found {
 		return
 	}

@@ -44,7 +44,7 @@ func (l *link) checkNotSelf(ctx context.Context) error {
 // primary stops all copies, so ending the last of those is a switch.
 func (m *Manager) switched(cs copies) copies {
 	sources := m.sources()
-	own := m.o.Catalog.ClusterID()
+	own := m.opts.Catalog.ClusterID()
 	followed := map[string]bool{}
 	for _, c := range m.copies().in(migrate.Copying, migrate.Stopped).standbys() {
 		if c.State == migrate.Copying || c.isOfRestored() {
@@ -94,7 +94,7 @@ func (m *Manager) awaitGroups(ctx context.Context, topics []string) ([]migrate.G
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
 	for {
-		groups, err := m.o.Volumes.Groups(ctx, topics)
+		groups, err := m.opts.Volumes.Groups(ctx, topics)
 		if err == nil || !timing.Sleep(ctx, attemptInterval) {
 			return groups, err
 		}

@@ -71,6 +71,7 @@ func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
 	if err := m.recognize(ctx, j, l, names); err != nil {
 		return nil, err
 	}
+	// This follows recognize, because a restore allows fewer selections than a move.
 	if p.selection, err = m.selectionFor(j, l); err != nil {
 		return nil, err
 	}
@@ -90,6 +91,8 @@ func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Up to here, the topics have the source's names. From here on, they have those of this cluster. renameFor allows a
+	// new name only for a single topic.
 	l.source.Rename = rename
 	f = f.renamed(rename)
 	names[0] = rename.Local(names[0])
@@ -103,7 +106,7 @@ func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
 	if len(p.fresh) > 0 && l.rules().hasClients {
 		j.result.Differences = append(j.result.Differences, m.busyTopics(ctx, l, f.sizes)...)
 	}
-	j.blockPartial()
+	j.blockPartial() // It goes by the differences that advise has added.
 	m.reportSource(ctx, j, p, f)
 	m.omitCopied(j.result.Together, cluster.ID)
 	return p, m.blockForReaders(ctx, j, p)
@@ -200,7 +203,7 @@ func (m *Manager) admit(j *job, p *proposal, f findings, sources map[string]migr
 	unreadable := cmp.Or(source.Err, f.sample.Problems[name], endsErr, source.ConfigErr)
 	configs, skipped := m.settings(name, source)
 	j.result.Skipped = append(j.result.Skipped, skipped...)
-	if t, exists := m.o.Catalog.Topic(name); exists {
+	if t, exists := m.opts.Catalog.Topic(name); exists {
 		c := decode(t)
 		switch {
 		case p.rules().protectsOpenTopics && !t.Import.ReadOnly:
@@ -243,7 +246,7 @@ func (m *Manager) admit(j *job, p *proposal, f findings, sources map[string]migr
 			Record:    encode(record),
 		},
 	}
-	if err := m.o.Catalog.CheckImport(topic); err != nil {
+	if err := m.opts.Catalog.CheckImport(topic); err != nil {
 		return err
 	}
 	for key, value := range configs {
@@ -277,10 +280,11 @@ func (m *Manager) estimate(j *job, p *proposal, f findings) {
 		filter(unknown, func(name string) bool { return !f.sizes[name].Tiered }))
 	j.warnAbout("duration and free space were not checked, because the sizes of these tiered topics are unknown",
 		filter(unknown, func(name string) bool { return f.sizes[name].Tiered }))
-	if free, ok := m.o.FreeBytes(); ok && e.Bytes > free {
+	if free, ok := m.opts.FreeBytes(); ok && e.Bytes > free {
 		j.warnf("the topics take %s, but only %s is free here; add space, or the copy will fill the disk",
 			phrase.Bytes(float64(e.Bytes)), phrase.Bytes(float64(free)))
 	}
+	// The copy runs at the lower of the limit and the measured rate.
 	if limit := float64(p.source.BytesPerSecond); limit > 0 && (f.sample.Rate <= 0 || limit <= f.sample.Rate) {
 		e.BytesPerSecond = limit
 		e.Measured = false
@@ -318,7 +322,8 @@ func (m *Manager) reportSource(ctx context.Context, j *job, p *proposal, f findi
 			c.result.Copied = append(c.result.Copied, migrate.Item{Kind: "group", Name: g.Name})
 		}
 	}
-	p.groups, c.result.Together = source.groups, p.together(source.groups, p.names)
+	p.groups = source.groups
+	c.result.Together = p.together(source.groups, p.names)
 	j.addComparison(c)
 }
 

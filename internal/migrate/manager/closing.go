@@ -58,7 +58,7 @@ func (m *Manager) complete(ctx context.Context, cs copies, r reports) error {
 		}
 	}
 	if highest >= 0 {
-		if err := m.o.Volumes.SkipProducerIDs(highest); err != nil {
+		if err := m.opts.Volumes.SkipProducerIDs(highest); err != nil {
 			return fmt.Errorf("failed to reserve the copied producer ids: %w", err)
 		}
 	}
@@ -80,7 +80,7 @@ func (m *Manager) complete(ctx context.Context, cs copies, r reports) error {
 	for _, c := range cs {
 		m.track(c.ID, func(t *tracker) { *t = tracker{skipped: t.skipped, skippedGroups: t.skippedGroups} })
 	}
-	m.o.Logger.Info("a copy has ended, and its topics accept writes",
+	m.opts.Logger.Info("a copy has ended, and its topics accept writes",
 		"topics", some(cs.names()), "state", string(cs[0].Outcome), "force", cs[0].Forced)
 	signal(m.wake) // to remove the metrics
 	return nil
@@ -125,8 +125,10 @@ func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([
 		skipped = append(skipped, migrate.Item{Kind: "group", Name: everything, Reason: err.Error()})
 	}
 	for id, g := range plan {
+		if g.err != nil { // plan.failed has listed it.
+			continue
+		}
 		switch {
-		case g.err != nil:
 		case g.held.reason != "":
 			reason := "the group continues at earlier offsets, and reads records again, because " + g.held.reason
 			skipped = append(skipped, migrate.Item{Kind: "group", Name: id.name, Reason: reason})

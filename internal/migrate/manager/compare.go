@@ -176,7 +176,8 @@ func (o *comparer) eachSource(ctx context.Context, cs copies, f func(*comparison
 	var calls sync.WaitGroup
 	for i, key := range slices.Sorted(maps.Keys(running)) {
 		results[i].ends = map[topicID][]survey.Ends{}
-		l, err := o.links[key], error(nil)
+		var err error
+		l := o.links[key]
 		if l == nil {
 			l, err = o.connect(ctx, sources[key])
 		}
@@ -225,10 +226,14 @@ func (o *comparer) compareTopics(c *comparison, l *link, cs copies) {
 		atStart := known && started.match(name)
 		now := !finishesAll && o.job.patterns.match(name)
 		stillSelected := atStart && (now || finishesAll)
-		switch earlier, found := o.copyNamed(name); {
-		case isStandby && found && stillSelected && earlier.hidesSource():
+		if earlier, found := o.copyNamed(name); isStandby && found && stillSelected && earlier.hidesSource() {
 			c.add(migrate.OfTopics, migrate.Blocking, name, "%s", nameInUse(earlier))
-		case o.wasCopied(name):
+			continue
+		}
+		if o.wasCopied(name) {
+			continue
+		}
+		switch {
 		case stillSelected, now && !known:
 			c.add(migrate.OfTopics, migrate.Blocking, name,
 				"the topic matches, but is not being copied; run `ottla migrate start` again to add it")
@@ -245,7 +250,7 @@ func (c topicCopy) hidesSource() bool {
 
 // wasCopied reports whether this cluster has a topic of this name that is or was a copy.
 func (m *copyState) wasCopied(name string) bool {
-	t, exists := m.o.Catalog.Topic(name)
+	t, exists := m.opts.Catalog.Topic(name)
 	return exists && t.Import.EpochBase > 0 // which remains after forget
 }
 
@@ -260,8 +265,11 @@ func (o *comparer) compareSettings(ctx context.Context, c *comparison, l *link, 
 	p := l.policy(migrate.Selection{Standby: waiting})
 	c.differences = append(c.differences, o.advise(ctx, l, cs.names(), topics, p)...)
 	for _, t := range cs {
-		switch source := topics[t.Name]; {
-		case isDeleted(source): // compareRecords reports it
+		source := topics[t.Name]
+		if isDeleted(source) { // compareRecords reports it.
+			continue
+		}
+		switch {
 		case t.isRecreated(source):
 			c.add(migrate.OfRecords, migrate.Blocking, t.Name, recreated)
 			c.lost = append(c.lost, t)

@@ -21,6 +21,7 @@ func (o *comparer) compareRecords(ctx context.Context, c *comparison, l *link, c
 		c.setUnreachable(cs, err)
 		return
 	}
+	// The volumes are polled after the source, so that their reports are not older than its ends.
 	r := o.poll(ctx, cs)
 	lost := c.lost.nameSet()
 	for _, t := range cs {

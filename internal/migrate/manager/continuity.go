@@ -57,7 +57,7 @@ func (m *Manager) checkLogs(ctx context.Context, l *link, cs copies) error {
 	if l.follows == "" {
 		r = m.poll(ctx, cs)
 	} else {
-		r = newReports(m.o.Volumes.Verify(ctx, cs.ids()))
+		r = newReports(m.opts.Volumes.Verify(ctx, cs.ids()))
 	}
 	var older, uncompared error
 	for _, c := range cs {

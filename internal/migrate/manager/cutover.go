@@ -248,7 +248,7 @@ func (o *cutover) verify(ctx context.Context, cs copies) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
-	r := newReports(o.o.Volumes.Verify(ctx, cs.ids()))
+	r := newReports(o.opts.Volumes.Verify(ctx, cs.ids()))
 	if err := o.stopDiverged(cs, r); err != nil {
 		return err
 	}

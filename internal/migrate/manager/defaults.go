@@ -49,6 +49,7 @@ func compareDefaults(theirs map[string][]string, ours func(key string) string) [
 		}
 		add(key, strconv.FormatInt(there, 10), here, "deletes records sooner")
 	}
+	// As in Kafka, milliseconds take precedence over minutes, and minutes over hours.
 	millis := highestLimit(theirs[defaultHours], time.Hour.Milliseconds())
 	if values := theirs[defaultMillis]; len(values) > 0 {
 		millis = highestLimit(values, 1)

@@ -86,7 +86,7 @@ func (o *cutover) adviseSwitch(ctx context.Context, cs copies) {
 	o.job.result.SourceInUse = len(switched) == 0 && len(cs.standbys()) > 0
 	lostPrimary := o.last != nil && len(switched.standbys()) > 0 && len(o.last.unreachable) > 0
 	lostPrimary = lostPrimary || slices.ContainsFunc(switched.standbys(), topicCopy.isOfRestored)
-	if lostPrimary && o.o.Settings[autoCreate] == "false" {
+	if lostPrimary && o.opts.Settings[autoCreate] == "false" {
 		o.job.warnf("%s is false here, as a standby needs it; if it was true on the primary, set it, and restart the brokers", autoCreate)
 	}
 	o.addCloseCommands(ctx, switched)
@@ -138,6 +138,7 @@ func (m *Manager) abort(ctx context.Context, j *job) error {
 		return err
 	}
 	j.warnAbout("already aborted, and not changed", cs.in(migrate.Aborted).names())
+	// These are read before the decision, after which the standbys may be gone, and the copies no longer active.
 	standbys := m.standbys.selectedStandbys(j)
 	ending := cs.active()
 	err = j.whileClientPolls(ctx, func() error {
@@ -185,12 +186,16 @@ func (m *Manager) decide(ctx context.Context, j *job, cs copies, prepare func(*t
 		if err := cmp.Or(ctx.Err(), prepare(&c)); err != nil {
 			return err
 		}
-		c.State, c.Decided, c.CompleteUntil = migrate.Closing, now, m.completeUntil(c)
+		c.State = migrate.Closing
+		c.Decided = now
+		c.CompleteUntil = m.completeUntil(c)
 		records[c.ID] = c.Record
 	}
+	// This is the last check before the first durable change, because the wait for the lock may have been long.
 	if j.isLate() {
 		return errLate
 	}
+	// The standbys come first, so that a crash between the two writes ends none of them.
 	if err := m.standbys.noteEndLocked(j.patterns, cs, now); err != nil {
 		return err
 	}
@@ -208,7 +213,7 @@ func (m *Manager) awaitEnd(ctx context.Context, j *job, cs copies) (copies, erro
 		return nil, err
 	}
 	for {
-		changed := m.o.Catalog.Changed()
+		changed := m.opts.Catalog.Changed()
 		closing := m.reread(cs).active()
 		if len(closing) == 0 {
 			break

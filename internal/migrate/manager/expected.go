@@ -55,6 +55,7 @@ func mayStartWith(p *syntax.Prog, prefix string) bool {
 	for _, char := range prefix {
 		var next []uint32
 		seen := map[uint32]bool{}
+		// The list grows during the loop, by the states that can be reached without consuming the character.
 		for i := 0; i < len(states); i++ {
 			if seen[states[i]] {
 				continue
@@ -69,7 +70,7 @@ func mayStartWith(p *syntax.Prog, prefix string) bool {
 				if inst.MatchRune(char) {
 					next = append(next, inst.Out)
 				}
-			case syntax.InstMatch, syntax.InstFail:
+			case syntax.InstMatch, syntax.InstFail: // No character can follow these.
 			}
 		}
 		states = next

@@ -30,6 +30,7 @@ const recreated = "the topic was deleted and created again on the source"
 // is any.
 func (m *Manager) adjustFollowers(ctx context.Context, bySource map[string]copies) bool {
 	wanted := map[string]bool{}
+	// A standby needs its follower even without a copy, because a matching topic may still be created.
 	for key := range m.standbys.storedStandbys() {
 		wanted[key] = len(m.standbys.scopesOf(key, bySource[key])) > 0
 	}
@@ -68,7 +69,8 @@ func (m *Manager) follow(ctx context.Context, key string) {
 	l.follows = key
 	var roundDue, listDue time.Time
 	for pause := time.Duration(0); timing.Sleep(ctx, pause); {
-		r, all := &round{link: l, key: key, began: time.Now()}, m.copies().bySource()[key]
+		r := &round{link: l, key: key, began: time.Now()}
+		all := m.copies().bySource()[key]
 		cs := all.in(migrate.Copying)
 		isStandby := len(m.standbys.scopesOf(key, all)) > 0
 		isDue := !r.began.Before(roundDue)
@@ -152,6 +154,7 @@ func (m *Manager) followTopics(ctx context.Context, l *link, cs copies) (map[str
 	if err := m.stop(cs, reasons); err != nil {
 		return nil, err
 	}
+	// The lock is taken only now, because recheckLineage and stop take it themselves.
 	m.write.Lock()
 	defer m.write.Unlock()
 	followed := make(map[string]followedTopic, len(cs))
@@ -200,10 +203,11 @@ func (m *Manager) followTopicLocked(c topicCopy, source survey.Topic, asOf time.
 	if int(source.Partitions) == c.PartitionCount() && c.Follows(configs) {
 		return source.ConfigErr
 	}
+	// The former delete.retention.ms is stored first, because the next step replaces it.
 	if err := m.noteRetentionLocked(c, source); err != nil {
 		return err
 	}
-	if err := m.o.Catalog.FollowSource(c.ID, source.Partitions, configs); err != nil {
+	if err := m.opts.Catalog.FollowSource(c.ID, source.Partitions, configs); err != nil {
 		return fmt.Errorf("failed to apply the source's partition count and settings: %w", err)
 	}
 	m.auditFollowed(c)
@@ -212,7 +216,7 @@ func (m *Manager) followTopicLocked(c topicCopy, source survey.Topic, asOf time.
 
 // settings returns the overrides for the copy of a topic, and the settings that are not copied.
 func (m *Manager) settings(name string, source survey.Topic) (configs map[string]string, skipped []migrate.Item) {
-	configs, rejected := m.o.Catalog.ImportableConfigs(source.Own, source.Inherited)
+	configs, rejected := m.opts.Catalog.ImportableConfigs(source.Own, source.Inherited)
 	catalog.MarkPins(configs, source.Pinned...)
 	for key, reason := range rejected {
 		skipped = append(skipped, migrate.Item{Kind: "setting", Name: name + ": " + key, Reason: reason})

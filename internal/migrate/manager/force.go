@@ -71,8 +71,10 @@ func (o *cutover) catchUp(ctx context.Context, cs copies) (waited bool, err erro
 				if i < len(list) {
 					p = list[i]
 				}
+				if i < len(ends) && p.End >= ends[i].Stable { // It has the records of the comparison.
+					continue
+				}
 				switch {
-				case i < len(ends) && p.End >= ends[i].Stable:
 				case isCatchingUp(p):
 					behind = c.Name
 					healthy = time.Now()

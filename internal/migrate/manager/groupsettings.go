@@ -42,7 +42,7 @@ func (m *Manager) followGroupSettings(
 	} else if !supported {
 		return nil, nil
 	}
-	for _, r := range m.o.Catalog.ConfigResources(catalog.ResourceGroup) {
+	for _, r := range m.opts.Catalog.ConfigResources(catalog.ResourceGroup) {
 		names = append(names, r.Name)
 	}
 	if p.ledger, err = m.readLedger(l.source.ClusterID); err != nil {
@@ -73,7 +73,7 @@ func (m *Manager) followGroupSettings(
 }
 
 func (m *Manager) readLedger(clusterID string) (access.Ledger, error) {
-	return access.ReadLedger(clusterID, m.o.Catalog.Entries(catalog.TableCopiedAccess))
+	return access.ReadLedger(clusterID, m.opts.Catalog.Entries(catalog.TableCopiedAccess))
 }
 
 // settleGroupSettings completes the plan, and carries it out if apply is set.
@@ -97,14 +97,14 @@ func (m *Manager) settleGroupSettings(
 	}
 	// The ledger follows the settings. After a crash in between, both sides agree, which restores the entry.
 	for step := range slices.Chunk(p.changes, accessChangesMax) {
-		errs := m.o.Catalog.IncrementalAlterConfigs(step, false)
+		errs := m.opts.Catalog.IncrementalAlterConfigs(step, false)
 		m.auditGroupSettings(from, step, errs)
 		if err := cmp.Or(errs...); err != nil {
 			return fmt.Errorf("failed to copy the settings of groups: %w", err)
 		}
 	}
 	for step := range slices.Chunk(p.entries, accessChangesMax) {
-		if err := m.o.Catalog.SetEntries(catalog.TableCopiedAccess, step); err != nil {
+		if err := m.opts.Catalog.SetEntries(catalog.TableCopiedAccess, step); err != nil {
 			return fmt.Errorf("failed to store the list of copied settings of groups: %w", err)
 		}
 	}
@@ -113,15 +113,20 @@ func (m *Manager) settleGroupSettings(
 }
 
 func (m *Manager) planGroupSettings(p *settingsPlan, group string, there map[string]string) {
-	here := m.o.Catalog.GroupOverrides(group)
+	here := m.opts.Catalog.GroupOverrides(group)
 	agreed := p.ledger.Settings[group]
 	keys := slices.Concat(slices.Collect(maps.Keys(there)), slices.Collect(maps.Keys(here)))
 	keys = slices.AppendSeq(keys, maps.Keys(agreed))
 	slices.Sort(keys)
 	var wanted []catalog.ConfigChange
 	for _, key := range slices.Compact(keys) {
-		switch want, have, last := settingOf(there, key), settingOf(here, key), settingOf(agreed, key); {
-		case have == want && last == want:
+		want := settingOf(there, key)
+		have := settingOf(here, key)
+		last := settingOf(agreed, key)
+		if have == want && last == want { // Both sides agree, and the ledger has recorded that.
+			continue
+		}
+		switch {
 		case have == want:
 			p.note(group, key, there)
 		case have == last && want == noSetting && p.doubt != "":
@@ -140,7 +145,7 @@ func (m *Manager) planGroupSettings(p *settingsPlan, group string, there map[str
 		return
 	}
 	change := catalog.ResourceChange{Type: catalog.ResourceGroup, Name: group, Changes: wanted}
-	check := func() error { return m.o.Catalog.IncrementalAlterConfigs([]catalog.ResourceChange{change}, true)[0] }
+	check := func() error { return m.opts.Catalog.IncrementalAlterConfigs([]catalog.ResourceChange{change}, true)[0] }
 	if check() != nil { // Some values are valid only together, so they are tried singly only now.
 		change.Changes = nil
 		for _, x := range wanted {

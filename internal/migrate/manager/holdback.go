@@ -68,6 +68,7 @@ func (m *standbyManager) holdOffsets(ctx context.Context, l *link, key string) {
 	}
 	s.taken = time.Now()
 	m.mu.Unlock()
+	// The goals are read after the offsets, so that they cover the output for all input that the offsets have passed.
 	s.goals, s.err = m.readGoals(ctx, l, cs)
 	for _, c := range cs {
 		offsets := s.offsets[c.ID]
@@ -133,7 +134,7 @@ func (m *standbyManager) readGoals(ctx context.Context, l *link, cs copies) (map
 
 // hasEnded reports whether the operator has ended the copy of a source's topic. Its records are no longer expected.
 func (m *standbyManager) hasEnded(name, sourceID string) bool {
-	t, exists := m.o.Catalog.Topic(name)
+	t, exists := m.opts.Catalog.Topic(name)
 	switch {
 	case !exists || t.Import.EpochBase == 0 || t.Import.ReadOnly:
 		return false
@@ -144,11 +145,15 @@ func (m *standbyManager) hasEnded(name, sourceID string) bool {
 }
 
 func (h *holdback) add(s *snapshot) {
-	switch {
-	case h.oldest == nil:
+	if h.oldest == nil {
 		h.oldest = s
 		h.newest = s
-	case s.taken.Before(h.newest.taken): // A faster reader has overtaken this one.
+		return
+	}
+	if s.taken.Before(h.newest.taken) { // A faster reader has overtaken this one.
+		return
+	}
+	switch {
 	case h.oldest.err != nil, h.oldest.isAheadOf(s):
 		s.taken = h.oldest.taken // The offsets have waited since then.
 		h.oldest = s
@@ -236,9 +241,10 @@ func (s *snapshot) obstacle(byName map[string]topicCopy, r reports) (worst obsta
 	var first string
 	for name, g := range s.goals {
 		problem, lasting := g.problem(byName[name], r)
-		switch {
-		case problem == "" || (worst.lasting && !lasting):
-		case first == "" || name < first || lasting != worst.lasting:
+		if problem == "" || (worst.lasting && !lasting) {
+			continue
+		}
+		if first == "" || name < first || lasting != worst.lasting {
 			first = name
 			worst = obstacle{reason: "topic " + name + " " + problem, lasting: lasting}
 		}
@@ -319,11 +325,20 @@ func (plan offsetsPlan) addHeld(c topicCopy, t topicOffsets, why obstacle) {
 		// The source has deleted the stored offset, and the group has started again at an earlier one.
 		wouldSkip := t.released.complete && here.Copied && here.Offset > max(s.offset, start)
 		asOf := t.released.verified
-		switch {
-		case isReleased && released.offset == s.offset, !isReleased && isStored && here.Offset == s.offset:
+		hasLatest := isStored && here.Offset == s.offset
+		if isReleased {
+			hasLatest = released.offset == s.offset
+		}
+		if hasLatest {
 			g.verify(t.latest.verified)
 			continue
-		case isReleased:
+		}
+		g.held = why
+		if isReleased { // addTopic has planned the released offset.
+			g.verify(asOf)
+			continue
+		}
+		switch {
 		case hasStart && !isStored && (why.lasting || c.State == migrate.Closing),
 			hasStart && isStored && (here.Offset < start || wouldSkip):
 			// Without a valid offset, a consumer would by default start at the end, and skip all its input.
@@ -331,7 +346,6 @@ func (plan offsetsPlan) addHeld(c topicCopy, t topicOffsets, why obstacle) {
 		case isStored && here.Copied && here.Offset > start:
 			asOf = time.Time{} // It keeps an offset that neither read has.
 		}
-		g.held = why
 		g.verify(asOf)
 	}
 	if !t.latest.complete {

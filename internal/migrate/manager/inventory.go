@@ -51,7 +51,7 @@ type storedStandby struct {
 
 // loadStandbys reads the stored standbys. An invalid one is rebuilt from its copies, and counts as not listed.
 func (m *standbyManager) loadStandbys() {
-	for key, value := range m.o.Catalog.Entries(catalog.TableStandbys) {
+	for key, value := range m.opts.Catalog.Entries(catalog.TableStandbys) {
 		var s storedStandby
 		if json.Unmarshal([]byte(value), &s) != nil {
 			s = storedStandby{}
@@ -68,7 +68,7 @@ func (m *standbyManager) storeStandbyLocked(key string, s standby) error {
 	m.mu.Unlock()
 	stored := storedStandby{s, list.bounded()}
 	entry := catalog.Entry{Key: key, Value: encode(stored)}
-	if err := m.o.Catalog.SetEntries(catalog.TableStandbys, []catalog.Entry{entry}); err != nil {
+	if err := m.opts.Catalog.SetEntries(catalog.TableStandbys, []catalog.Entry{entry}); err != nil {
 		return fmt.Errorf("failed to store the state of a standby: %w", err)
 	}
 	m.mu.Lock()
@@ -89,6 +89,7 @@ func (v inventory) bounded() inventory {
 	size := 0
 	for _, d := range v.Omissions {
 		d.Reason = fmt.Sprintf("%.*s", storedReasonMax, d.Reason)
+		// Once the limit is exceeded, size stays above it, so the stored omissions are the first ones of the list.
 		if size <= storedListBytesMax {
 			size += len(encode(d))
 		}
@@ -146,7 +147,7 @@ func (m *standbyManager) storeList(key string, lost bool) {
 		return
 	}
 	if err := m.storeStandbyLocked(key, stored.standby); err != nil {
-		m.o.Logger.Warn("failed to update the state of a copy; will retry", "err", err)
+		m.opts.Logger.Warn("failed to update the state of a copy; will retry", "err", err)
 	}
 }
 
@@ -203,7 +204,7 @@ func (m *standbyManager) publishLists(bySource map[string]copies) {
 			idle = v.Listed
 		}
 	}
-	m.o.Metrics.SetOmissions(counts, idle)
+	m.opts.Metrics.SetOmissions(counts, idle)
 }
 
 // describeStandby returns the report of a standby, and false if the source has none.
@@ -240,7 +241,8 @@ func (m *standbyManager) describeStandby(key string, source migrate.Source, cs c
 
 // setCompleteUntil sets the times of a report that depend on the records of its copies.
 func (m *standbyManager) setCompleteUntil(s *migrate.Standby, cs copies) {
-	until, deleted := s.Listed, m.deletedOnPurpose(s, cs)
+	until := s.Listed
+	deleted := m.deletedOnPurpose(s, cs)
 	for _, c := range cs {
 		if !deleted[c.Name] {
 			until = earlier(until, m.completeUntil(c))
@@ -272,11 +274,10 @@ func (m *standbyManager) deletedOnPurpose(s *migrate.Standby, cs copies) map[str
 	if len(onlyHere) == 0 {
 		return nil
 	}
-	spans := make([]lifespan, len(cs))
-	for i, c := range cs {
+	for _, c := range cs {
 		deleted[c.Name] = onlyHere[c.Name] && c.Started.Before(s.Listed) // A later copy is of another topic.
-		spans[i] = lifespan{name: c.Name, first: c.Started, last: m.lastSeen(c), isKept: !deleted[c.Name]}
 	}
+	spans := m.lifespans(cs, func(c topicCopy) bool { return !deleted[c.Name] })
 	for _, name := range beforeGap(spans) {
 		delete(deleted, name)
 	}

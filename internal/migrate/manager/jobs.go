@@ -130,13 +130,14 @@ func (m *Manager) attach(key jobKey, r *migrate.Request) (*job, error) {
 	if m.stopped {
 		return nil, errStopped
 	}
-	if j := m.jobs[key]; j != nil {
+	if j := m.jobs[key]; j != nil { // The client polls by repeating its request.
 		j.notePollLocked()
 		return j, nil
 	}
 	if !m.freeSlotLocked(key.operation) {
 		return nil, fmt.Errorf("%d requests for migrate %s are already running; try again later", jobsMax, key.operation)
 	}
+	// The job outlives the request that starts it. Only dropLocked and stopJobs cancel it.
 	ctx, cancel := context.WithCancelCause(context.Background())
 	j := &job{
 		request: *r,
@@ -179,7 +180,7 @@ func (m *Manager) freeSlotLocked(operation migrate.Operation) bool {
 func (m *Manager) runJob(ctx context.Context, principal string, j *job) {
 	defer close(j.done)
 	r := &j.request
-	log := m.o.Logger.With(
+	log := m.opts.Logger.With(
 		"operation", string(r.Operation), "principal", principal, "topics", some(r.Topics), "force", r.Force)
 	if len(r.Accept) > 0 || r.DryRun {
 		log = log.With("accept", fmt.Sprint(r.Accept), "dry_run", r.DryRun)
@@ -271,7 +272,7 @@ func (j *job) awaitPoll(ctx context.Context, hurry bool) error {
 		respond = nil
 	}
 	select {
-	case <-j.arrived:
+	case <-j.arrived: // An earlier request does not count.
 	default:
 	}
 	for {

@@ -95,15 +95,17 @@ func (l *link) readLineage(ctx context.Context, running copies) (restored bool, 
 	}
 	var unserved error
 	for _, c := range running {
-		switch t := topics[c.Name]; {
-		case errors.Is(t.Err, kerr.LeaderNotAvailable):
+		t := topics[c.Name]
+		if errors.Is(t.Err, kerr.LeaderNotAvailable) {
 			unserved = fmt.Errorf("topic %s: %w", c.Name, t.Err)
-		case t.Err != nil, c.isRecreated(t):
-		case t.HighestEpoch >= c.RestoredEpoch(c.Import.EpochBase):
-			return true, nil, nil
-		default:
-			intact = append(intact, c)
 		}
+		if t.Err != nil || c.isRecreated(t) { // It has no epoch to compare with that of the copy.
+			continue
+		}
+		if t.HighestEpoch >= c.RestoredEpoch(c.Import.EpochBase) {
+			return true, nil, nil
+		}
+		intact = append(intact, c)
 	}
 	switch {
 	case len(intact) > 0:
@@ -111,13 +113,13 @@ func (l *link) readLineage(ctx context.Context, running copies) (restored bool, 
 	case unserved != nil:
 		return false, nil, fmt.Errorf("failed to check whether the source was restored: %w", unserved)
 	}
-	restored, err = l.hasRestoredTopic(ctx, running)
+	restored, err = l.findRestoredTopic(ctx, running)
 	return restored, nil, err
 }
 
-// hasRestoredTopic is the check for a source that has none of the copied topics, as after the restore of a backup that
+// findRestoredTopic is the check for a source that has none of the copied topics, as after the restore of a backup that
 // is older than all of them. It reports whether the source has an epoch from the clock of the copies' lifetime.
-func (l *link) hasRestoredTopic(ctx context.Context, running copies) (bool, error) {
+func (l *link) findRestoredTopic(ctx context.Context, running copies) (bool, error) {
 	var lowest int64
 	for _, c := range running {
 		lowest = max(lowest, catalog.RunAt(c.EpochsSet().Add(restoreTimeMin)))
@@ -126,11 +128,11 @@ func (l *link) hasRestoredTopic(ctx context.Context, running copies) (bool, erro
 			lowest = max(lowest, epoch)
 		}
 	}
-	return l.hasClockEpoch(ctx, lowest)
+	return l.findClockEpoch(ctx, lowest)
 }
 
-// hasClockEpoch reports whether the source has an epoch from the clock that is at least lowest.
-func (l *link) hasClockEpoch(ctx context.Context, lowest int64) (bool, error) {
+// findClockEpoch reports whether the source has an epoch from the clock that is at least lowest.
+func (l *link) findClockEpoch(ctx context.Context, lowest int64) (bool, error) {
 	probe := *l // The caller may be using l.topics.
 	cluster, err := probe.cluster(ctx)
 	if err != nil {
@@ -166,7 +168,7 @@ func (m *standbyManager) checkIdle(ctx context.Context, l *link, all copies) err
 	if l.follows == "" || list.Listed.IsZero() || deleted || len(all.in(migrate.Copying)) > 0 {
 		return nil
 	}
-	restored, err := l.hasClockEpoch(ctx, catalog.RunAt(list.Listed)+1)
+	restored, err := l.findClockEpoch(ctx, catalog.RunAt(list.Listed)+1)
 	if !restored {
 		return err
 	}
@@ -183,18 +185,18 @@ func (m *standbyManager) checkIdle(ctx context.Context, l *link, all copies) err
 // offsets of their groups may have been on a volume that went back.
 func (m *Manager) stopRestored(clusterID string) error {
 	stopped := 0
-	err := m.update(m.copiesOf(clusterID).in(migrate.Copying), func(c *topicCopy) {
-		if c.State == migrate.Copying {
-			m.lastKnown(*c).storeIn(&c.Record)
-			c.State, c.Problem, c.CompleteUntil = migrate.Stopped, migrate.SourceRestored, m.completeUntil(*c)
-			stopped++
-		}
+	err := m.updateCopying(m.copiesOf(clusterID).in(migrate.Copying), func(c *topicCopy) {
+		m.lastKnown(*c).storeIn(&c.Record)
+		c.State = migrate.Stopped
+		c.Problem = migrate.SourceRestored
+		c.CompleteUntil = m.completeUntil(*c)
+		stopped++
 	})
 	if err != nil {
 		return fmt.Errorf("failed to stop the copies of a source that was restored: %w", err)
 	}
 	if stopped > 0 {
-		m.o.Logger.Error("all copies of a source have stopped, because it was restored to an earlier state",
+		m.opts.Logger.Error("all copies of a source have stopped, because it was restored to an earlier state",
 			"cluster", clusterID, "topics", stopped)
 	}
 	return nil

@@ -83,7 +83,7 @@ type Manager struct {
 
 // copyState has the records and the progress of the copies of all kinds, and the locks that order their changes.
 type copyState struct {
-	o Options
+	opts Options
 
 	// write is held from reading a record or a source until its change is durable. It is taken before mu.
 	write iolock.Mutex
@@ -99,7 +99,7 @@ type copyState struct {
 // New returns a manager. The caller must call Run.
 func New(o Options) *Manager {
 	m := &Manager{
-		copyState: &copyState{o: o, trackers: map[topicID]*tracker{}},
+		copyState: &copyState{opts: o, trackers: map[topicID]*tracker{}},
 		wake:      make(chan struct{}, 1),
 		storing:   make(chan struct{}, 1),
 		jobs:      map[jobKey]*job{},
@@ -112,14 +112,15 @@ func New(o Options) *Manager {
 
 // Run returns when ctx is cancelled and all jobs have ended. Without a copy, it has no timer.
 func (m *Manager) Run(ctx context.Context) {
-	defer m.o.Metrics.Set(nil)
-	defer m.o.Metrics.SetOmissions(nil, time.Time{})
+	// These run from the last to the first: the jobs are cancelled before Run waits for them.
+	defer m.opts.Metrics.Set(nil)
+	defer m.opts.Metrics.SetOmissions(nil, time.Time{})
 	defer m.running.Wait()
 	defer m.stopJobs()
 	for ctx.Err() == nil {
 		pause, err := m.step(ctx)
 		if err != nil && ctx.Err() == nil {
-			m.o.Logger.Warn("failed to update the state of a copy; will retry", "err", err)
+			m.opts.Logger.Warn("failed to update the state of a copy; will retry", "err", err)
 			pause = copyingInterval
 		}
 		var due <-chan time.Time

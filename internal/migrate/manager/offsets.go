@@ -136,12 +136,13 @@ func indexRuns[V any](runs []offsetRun, value func(migrate.Offset) V) map[groupP
 }
 
 func (s *sourceOffsets) update(next map[groupPartition]sourceOffset, began time.Time, complete bool) {
-	if began.Before(s.read) {
+	if began.Before(s.read) { // A read that started later has overtaken this one.
 		return
 	}
 	for key, o := range next {
 		old, known := s.values[key]
 		o.changed = old.changed
+		// An offset that appears is a change only if an earlier read has shown that it was absent.
 		if (known && o.offset != old.offset) || (!known && s.complete) {
 			o.changed = time.Now()
 		}
@@ -149,7 +150,7 @@ func (s *sourceOffsets) update(next map[groupPartition]sourceOffset, began time.
 			next[key] = o
 		}
 	}
-	if !complete {
+	if !complete { // An offset that this read lacks may belong to a group that it could not see.
 		for key, old := range s.values {
 			if _, seen := next[key]; !seen {
 				next[key] = old
@@ -226,7 +227,7 @@ type topicOffsets struct {
 func (m *Manager) groupsHere(ctx context.Context, cs copies) ([]migrate.Group, error) {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	groups, err := m.o.Volumes.Groups(ctx, cs.names())
+	groups, err := m.opts.Volumes.Groups(ctx, cs.names())
 	if err != nil {
 		return nil, fmt.Errorf("failed to read the offsets of this cluster: %w", err)
 	}
@@ -315,17 +316,21 @@ func (plan offsetsPlan) addTopic(
 			g.changes = append(g.changes, want)
 		}
 	}
+	if !source.complete { // Only a complete read shows that the source lacks an offset.
+		return
+	}
 	for key, here := range stored {
-		switch _, has := source.values[key]; {
-		case has || !source.complete:
-		case here.Copied:
+		if _, has := source.values[key]; has {
+			continue
+		}
+		if here.Copied {
 			g := plan.of(key.group.Value())
 			g.changes = append(g.changes, migrate.Offset{
 				Topic:     topic,
 				Partition: int32(key.index),
 				Offset:    migrate.NoOffset,
 			})
-		default:
+		} else {
 			plan.of(key.group.Value()).keep(here, logs, "none")
 		}
 	}
@@ -408,7 +413,7 @@ func (m *Manager) storePlan(ctx context.Context, create func() (offsetsPlan, err
 			defer cancel()
 			g.err = ctx.Err()
 			if g.err == nil {
-				g.err = m.o.Volumes.FollowOffsets(ctx, migrate.Group{
+				g.err = m.opts.Volumes.FollowOffsets(ctx, migrate.Group{
 					Name:    []byte(id.name),
 					Share:   id.share,
 					Offsets: g.changes,

@@ -37,14 +37,19 @@ func adviseCompleteness(
 	}
 	for _, name := range names {
 		row, found := byName[l.source.Rename.Remote(name)]
+		if !isStandby && (!found || row.State.Ended()) { // The backup has the original.
+			continue
+		}
+		lags := row.Lag != nil && *row.Lag > 0
+		if !lags && row.State == migrate.Finished && !row.Forced { // The cut-over has compared both sides.
+			continue
+		}
 		switch {
-		case !isStandby && (!found || row.State.Ended()): // The backup has the original.
 		case !found:
 			c.add(migrate.OfRecords, migrate.Warning, name, "the standby reports no copy of the topic, %s", unknown)
-		case row.Lag != nil && *row.Lag > 0:
+		case lags:
 			c.add(migrate.OfRecords, migrate.Warning, name, "%s: it lacks at least %s of the original, and %s",
 				migrate.PartialSource, offsets(*row.Lag), completeWords(row))
-		case row.State == migrate.Finished && !row.Forced: // The cut-over has compared both sides.
 		case row.CompleteUntil.IsZero():
 			c.add(migrate.OfRecords, migrate.Warning, name, "the source's copy %s, %s", completeWords(row), unknown)
 		default:

@@ -33,7 +33,7 @@ func (m *Manager) awaitResume(ctx context.Context, key string) bool {
 	if !s.Paused {
 		return true
 	}
-	m.o.Logger.Warn("the copies of a source are paused, because the data was restored or opened as a backup; to follow it again, run `ottla migrate start`", "source", some(s.Connection.Brokers))
+	m.opts.Logger.Warn("the copies of a source are paused, because the data was restored or opened as a backup; to follow it again, run `ottla migrate start`", "source", some(s.Connection.Brokers))
 	cs := m.copies().bySource()[key].in(migrate.Copying)
 	m.setProblem(cs, migrate.ErrPaused)
 	defer func() { m.setProblem(m.reread(cs).in(migrate.Copying), nil) }()

@@ -47,7 +47,7 @@ func (m *Manager) poll(ctx context.Context, cs copies) reports {
 	}
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	return newReports(m.o.Volumes.Progress(ctx))
+	return newReports(m.opts.Volumes.Progress(ctx))
 }
 
 // of returns a report for each partition of a topic. One that is not Loaded always has a Problem.
@@ -147,9 +147,11 @@ func (tp *trackedPartition) pursue(p migrate.Progress) {
 		tp.complete = later(tp.complete, tp.goal.at)
 		tp.goal = extent{}
 	}
+	if p.Diverged { // Its offsets no longer refer to the source's records.
+		return
+	}
 	source := extent{p.SourceStart, p.SourceEnd, p.Contact}
 	switch {
-	case p.Diverged:
 	case hasPassed(p, source):
 		tp.complete = later(tp.complete, source.at)
 	case tp.goal.at.IsZero():
@@ -211,7 +213,7 @@ func (m *Manager) observe(active copies, r reports) {
 			series = append(series, one)
 		})
 	}
-	m.o.Metrics.Set(series)
+	m.opts.Metrics.Set(series)
 }
 
 // advance applies the reports, and returns when the slowest partition last advanced or was seen caught up.
@@ -262,11 +264,14 @@ func (t *tracker) sample(s summary) {
 		t.grew = time.Now()
 	}
 	t.source = t.source.merge(s.source)
-	switch n := len(t.samples); {
-	case !s.loaded:
+	if !s.loaded { // The sum of the ends is too low, and would distort the rate.
 		t.samples = nil
-	case s.source.at.IsZero() && s.end == 0: // nothing has been fetched yet
-	case n == 0 || time.Since(t.samples[n-1].at) >= copyingInterval:
+		return
+	}
+	if s.source.at.IsZero() && s.end == 0 { // Nothing has been fetched yet.
+		return
+	}
+	if n := len(t.samples); n == 0 || time.Since(t.samples[n-1].at) >= copyingInterval {
 		recent := t.samples[max(0, n+1-rateSamples):]
 		t.samples = append(recent, sample{time.Now(), t.bytes, s.end, t.source.after(s.end)})
 	}
@@ -327,8 +332,10 @@ func (t *tracker) describe(c topicCopy, list []migrate.Progress) migrate.Topic {
 			shrinks = float64(copied) / seconds
 		}
 	}
+	if out.Lag == nil || out.Problem != "" { // The time left is unknown.
+		return out
+	}
 	switch {
-	case out.Lag == nil || out.Problem != "":
 	case lag == 0:
 		out.SecondsLeft = new(0.0)
 	case shrinks > 0:
@@ -369,11 +376,9 @@ func (m *Manager) recordProgress(active copies, r reports) error {
 		newer := known.at.Sub(c.Contact)
 		lost := time.Since(known.at) > staleAfter
 		if (lost && newer > 0) || (known.end != c.SourceEnd && newer > storeInterval) {
-			return errors.Join(err, m.update(copying, func(c *topicCopy) {
-				if c.State == migrate.Copying {
-					m.lastKnown(*c).storeIn(&c.Record)
-					c.CompleteUntil = m.completeUntil(*c)
-				}
+			return errors.Join(err, m.updateCopying(copying, func(c *topicCopy) {
+				m.lastKnown(*c).storeIn(&c.Record)
+				c.CompleteUntil = m.completeUntil(*c)
 			}))
 		}
 	}
@@ -384,9 +389,5 @@ func (m *Manager) recordProgress(active copies, r reports) error {
 	if len(caughtUp) == 0 {
 		return err
 	}
-	return errors.Join(err, m.update(caughtUp, func(c *topicCopy) {
-		if c.State == migrate.Copying {
-			c.CompleteUntil = m.completeUntil(*c)
-		}
-	}))
+	return errors.Join(err, m.updateCopying(caughtUp, func(c *topicCopy) { c.CompleteUntil = m.completeUntil(*c) }))
 }

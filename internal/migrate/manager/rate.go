@@ -24,6 +24,7 @@ func (m *Manager) changeOnlyRate(ctx context.Context, j *job, cause error) error
 	names := running.names()
 	isRunning := running.nameSet()
 	isNew := func(row migrate.Topic) bool { return row.State == migrate.Blocked && !isRunning[row.Name] }
+	// If the request also selects a topic that is not running, it asks for more than a new rate.
 	if len(j.patterns.unmatched(names)) > 0 || slices.ContainsFunc(j.result.Topics, isNew) {
 		return cause
 	}
@@ -51,7 +52,7 @@ func (m *Manager) changeOnlyRate(ctx context.Context, j *job, cause error) error
 func (m *Manager) setRate(clusterID string, bytesPerSecond int64) error {
 	m.write.Lock()
 	defer m.write.Unlock()
-	return m.o.Catalog.SetEntries(catalog.TableSources, rateEntries(m.sources(), clusterID, bytesPerSecond))
+	return m.opts.Catalog.SetEntries(catalog.TableSources, rateEntries(m.sources(), clusterID, bytesPerSecond))
 }
 
 // rateEntries returns the changes that give all connections to a cluster the rate.

@@ -43,7 +43,7 @@ func (m *Manager) recognize(ctx context.Context, j *job, l *link, names []string
 	if err != nil {
 		return err
 	}
-	switch standby, err := l.isOwnStandby(ctx, names, topics); {
+	switch standby, err := l.detectOwnStandby(ctx, names, topics); {
 	case err != nil:
 		return fmt.Errorf("failed to check whether the source is a standby of this cluster: %w", err)
 	case standby:
@@ -63,9 +63,10 @@ func (m *Manager) recognize(ctx context.Context, j *job, l *link, names []string
 	return err
 }
 
-// isOwnStandby reports whether the source is still copying topics from this cluster. If the source does not name the
-// cluster that it copies from, it is enough that a selected topic is read-only there.
-func (l *link) isOwnStandby(ctx context.Context, names []string, topics map[string]survey.Topic) (bool, error) {
+// detectOwnStandby reports whether the source is still copying topics from this cluster. If the source does not name
+// the cluster that it copies from, it is enough that a selected topic is read-only there.
+func (l *link) detectOwnStandby(ctx context.Context, names []string, topics map[string]survey.Topic) (bool, error) {
+	// The epochs of a copy start at EpochMargin or above, so the other topics need no request.
 	copied := filter(names, func(name string) bool { return topics[name].HighestEpoch >= migrate.EpochMargin })
 	if len(copied) == 0 {
 		return false, nil
@@ -96,7 +97,7 @@ func (m *Manager) hadAll(topics map[string]survey.Topic) (bool, error) {
 		}
 		ids = append(ids, topicID(id))
 	}
-	free, err := m.o.Catalog.FreeIDs(ids)
+	free, err := m.opts.Catalog.FreeIDs(ids)
 	if err != nil {
 		return false, fmt.Errorf("failed to check the ids of the topics: %w", err)
 	}

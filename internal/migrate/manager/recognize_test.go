@@ -84,7 +84,7 @@ func TestStandbyIsRecognized(t *testing.T) {
 					return resp, err, true
 				})
 				l := &link{survey: survey.New(f.client), ownID: f.catalog.ClusterID()}
-				standby, err := l.isOwnStandby(f.Context(), []string{"mail"}, map[string]survey.Topic{"mail": {HighestEpoch: migrate.EpochMargin}})
+				standby, err := l.detectOwnStandby(f.Context(), []string{"mail"}, map[string]survey.Topic{"mail": {HighestEpoch: migrate.EpochMargin}})
 				f.equal(fmt.Sprint(own, " <nil>"), standby, err)
 			})
 		})

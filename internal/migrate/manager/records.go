@@ -45,7 +45,7 @@ func encode(v any) string {
 
 // copies returns all copies. The loop calls it several times a second, so it decodes only changed records.
 func (m *copyState) copies() copies {
-	topics := m.o.Catalog.Imports()
+	topics := m.opts.Catalog.Imports()
 	m.decodedMu.Lock()
 	defer m.decodedMu.Unlock()
 	if len(m.decoded) != len(topics) {
@@ -71,7 +71,7 @@ func (m *Manager) selected(j *job) (copies, error) {
 // reread returns the current state of the copies, without those that were deleted or forgotten.
 func (m *copyState) reread(cs copies) (current copies) {
 	for _, c := range cs {
-		if t, ok := m.o.Catalog.TopicByID(c.ID); ok && t.Import.Record != "" {
+		if t, ok := m.opts.Catalog.TopicByID(c.ID); ok && t.Import.Record != "" {
 			current = append(current, decode(t))
 		}
 	}
@@ -85,17 +85,27 @@ func (m *copyState) update(cs copies, change func(*topicCopy)) error {
 	return m.updateLocked(cs, change)
 }
 
+// updateCopying is like update, but skips the copies that have stopped or ended before it has the lock.
+func (m *copyState) updateCopying(cs copies, change func(*topicCopy)) error {
+	return m.update(cs, func(c *topicCopy) {
+		if c.State == migrate.Copying {
+			change(c)
+		}
+	})
+}
+
 // updateLocked is like update, for a caller that holds write. A record that is set to zero is removed.
 func (m *copyState) updateLocked(cs copies, change func(*topicCopy)) error {
 	changes := map[topicID]catalog.Import{}
 	for _, c := range m.reread(cs) {
 		before := c.Record
 		change(&c)
-		switch c.Record {
-		case before:
-		case migrate.Record{}:
+		if c.Record == before {
+			continue
+		}
+		if c.Record == (migrate.Record{}) { // EpochBase outlives the record, and shows that the topic was a copy.
 			changes[c.ID] = catalog.Import{EpochBase: c.Import.EpochBase}
-		default:
+		} else {
 			changes[c.ID] = catalog.Import{
 				EpochBase: c.Import.EpochBase,
 				ReadOnly:  !c.State.Ended(),
@@ -106,7 +116,7 @@ func (m *copyState) updateLocked(cs copies, change func(*topicCopy)) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	return m.o.Catalog.SetImports(changes)
+	return m.opts.Catalog.SetImports(changes)
 }
 
 func (cs copies) in(states ...migrate.State) copies {
@@ -158,12 +168,10 @@ func (cs copies) bySource() map[string]copies {
 
 // stop records that the source no longer continues the copies that have a reason.
 func (m *copyState) stop(cs copies, reasons map[topicID]string) error {
-	return m.update(filter(cs, func(c topicCopy) bool { return reasons[c.ID] != "" }), func(c *topicCopy) {
-		if c.State == migrate.Copying {
-			// a record is limited
-			c.State = migrate.Stopped
-			c.Problem = fmt.Sprintf("%.1000s", reasons[c.ID])
-			m.o.Logger.Error("the copy of a topic has stopped, because the source no longer continues it", "topic", c.Name, "reason", c.Problem)
-		}
+	diverged := filter(cs, func(c topicCopy) bool { return reasons[c.ID] != "" })
+	return m.updateCopying(diverged, func(c *topicCopy) {
+		c.State = migrate.Stopped
+		c.Problem = fmt.Sprintf("%.1000s", reasons[c.ID]) // The size of a record is limited.
+		m.opts.Logger.Error("the copy of a topic has stopped, because the source no longer continues it", "topic", c.Name, "reason", c.Problem)
 	})
 }

@@ -59,7 +59,8 @@ func (r *refusal) Error() string {
 // refuse marks the accepted differences of c. It returns nil unless others block. Only force goes on without a source,
 // because the user who accepts one kind expects the others to be compared.
 func (o *comparer) refuse(c *comparison) *refusal {
-	r, unreachable := o.job.request, c.unreachable.nameSet()
+	r := o.job.request
+	unreachable := c.unreachable.nameSet()
 	for i, d := range c.differences {
 		accepted := r.Force || (slices.Contains(r.Accept, d.Kind) && !unreachable[d.Name])
 		c.differences[i].Accepted = d.Severity == migrate.Blocking && accepted

@@ -57,7 +57,7 @@ func (m *Manager) doubtRemovals(ctx context.Context, l *link) (string, error) {
 		return isFollowed && sourceRulesOf(sources[c.Source], l.ownID).copiesAccess
 	})
 	// Deleting the copies is the operator's consent to begin again. Without a ledger, nothing can be removed.
-	if len(cs) == 0 || len(m.o.Catalog.Entries(catalog.TableCopiedAccess)) == 0 {
+	if len(cs) == 0 || len(m.opts.Catalog.Entries(catalog.TableCopiedAccess)) == 0 {
 		return "", nil
 	}
 	names := make([]string, len(cs))
@@ -68,11 +68,9 @@ func (m *Manager) doubtRemovals(ctx context.Context, l *link) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("failed to check whether the source still has the copied topics: %w", err)
 	}
-	spans := make([]lifespan, len(cs))
-	for i, c := range cs {
-		spans[i] = lifespan{name: c.Name, first: c.Started, last: m.lastSeen(c), isKept: c.isKept(topics[names[i]])}
-	}
-	lost := beforeGap(spans)
+	lost := beforeGap(m.lifespans(cs, func(c topicCopy) bool {
+		return c.isKept(topics[sources[c.Source].Rename.Remote(c.Name)])
+	}))
 	if len(lost) == 0 {
 		return "", nil
 	}
@@ -99,6 +97,15 @@ type lifespan struct {
 	name        string
 	first, last time.Time
 	isKept      bool // the source still has the topic
+}
+
+// lifespans returns the lifespan of each copy's topic. isKept reports whether the source still has that topic.
+func (m *copyState) lifespans(cs copies, isKept func(topicCopy) bool) []lifespan {
+	spans := make([]lifespan, len(cs))
+	for i, c := range cs {
+		spans[i] = lifespan{name: c.Name, first: c.Started, last: m.lastSeen(c), isKept: isKept(c)}
+	}
+	return spans
 }
 
 // beforeGap returns the sorted names of the topics that no chain of overlapping lifespans connects to a kept one.

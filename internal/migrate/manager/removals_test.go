@@ -50,10 +50,10 @@ func TestEmptySourceRemovesNoAccess(t *testing.T) {
 
 // reopenSecured restarts the manager with the same authorizer.
 func (f *fixture) reopenSecured() {
-	target := f.manager.o.Access
+	target := f.manager.opts.Access
 	f.crash()
 	f.pass(0)
-	f.manager.o.Access = target
+	f.manager.opts.Access = target
 }
 
 func TestRemovalsAreFollowedBesideADeletedTopic(t *testing.T) {

@@ -74,6 +74,8 @@ func (m *Manager) resumeSelected(ctx context.Context, j *job, r *resumption, sel
 	if err := j.confirmClient(ctx); err != nil {
 		return err
 	}
+	// The records are compared after the wait for the client, and again after each further one, so that the verdict
+	// is fresh when it is stored.
 	return j.whileClientPolls(ctx, func() error {
 		j.setPending("comparing the copy with the source")
 		m.verifyResumed(ctx, r, cs)
@@ -112,7 +114,7 @@ func (m *Manager) replaceConnections(ctx context.Context, j *job, cs copies) err
 	}
 	for key, part := range cs.bySource() {
 		source := m.sources()[key]
-		if len(part.in(migrate.Copying)) > 0 && m.isIntact(ctx, source) {
+		if len(part.in(migrate.Copying)) > 0 && m.probeIntact(ctx, source) {
 			return errNothingToResume // The new address may be that of a backup, which must not stop the copies.
 		}
 		source.Connection = *j.request.Source
@@ -137,8 +139,9 @@ func (m *Manager) replaceConnections(ctx context.Context, j *job, cs copies) err
 	return nil
 }
 
-// isIntact reports whether a stored connection reaches a source that was not restored.
-func (m *Manager) isIntact(ctx context.Context, source migrate.Source) bool {
+// probeIntact reports whether a stored connection reaches a source that was not restored. If it reaches one that was,
+// checkLineage stops its copies.
+func (m *Manager) probeIntact(ctx context.Context, source migrate.Source) bool {
 	l, err := m.connect(ctx, source)
 	if err == nil {
 		_, err = l.cluster(ctx)
@@ -171,7 +174,7 @@ func (m *Manager) replaceConnection(oldKey string, source migrate.Source, cs cop
 		return err
 	}
 	entry := catalog.Entry{Key: key, Value: encode(source)}
-	if err := m.o.Catalog.SetEntries(catalog.TableSources, []catalog.Entry{entry}); err != nil {
+	if err := m.opts.Catalog.SetEntries(catalog.TableSources, []catalog.Entry{entry}); err != nil {
 		return err
 	}
 	err = m.updateLocked(cs, func(c *topicCopy) {
@@ -201,7 +204,7 @@ func (m *Manager) compareResumed(ctx context.Context, r *resumption, source migr
 	if err != nil {
 		return err
 	}
-	l.resuming = true
+	l.resuming = true // Otherwise checkLineage would fail each comparison, because the copies are still stopped.
 	if _, err := l.cluster(ctx); err != nil {
 		return err
 	}
@@ -284,7 +287,7 @@ func (r *resumption) accept(kinds []migrate.Kind) {
 func (m *Manager) verifyResumed(ctx context.Context, r *resumption, cs copies) {
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
-	verified := newReports(m.o.Volumes.Verify(ctx, cs.ids()))
+	verified := newReports(m.opts.Volumes.Verify(ctx, cs.ids()))
 	for _, c := range cs {
 		for _, p := range verified.of(c) {
 			if !p.Continued {
@@ -331,7 +334,7 @@ func (m *Manager) storeResumed(j *job, r *resumption, cs copies) error {
 	if len(changes) < len(cs) {
 		return errors.New("nothing was resumed, because another command has changed the copies; repeat the command")
 	}
-	if err := m.o.Catalog.SetImports(changes); err != nil {
+	if err := m.opts.Catalog.SetImports(changes); err != nil {
 		return fmt.Errorf("failed to resume the copies: %w", err)
 	}
 	return nil

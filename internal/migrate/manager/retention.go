@@ -37,7 +37,7 @@ func limitOf(value string) int64 {
 
 // retentionOf returns the limits that apply here to a topic with the given overrides.
 func (m *Manager) retentionOf(overrides map[string]string) (millis, bytes int64) {
-	value := func(key string) string { return m.o.Catalog.TopicValue(key, overrides) }
+	value := func(key string) string { return m.opts.Catalog.TopicValue(key, overrides) }
 	if !strings.Contains(value("cleanup.policy"), "delete") {
 		return unlimited, unlimited
 	}
@@ -70,7 +70,7 @@ func (m *Manager) adviseRetention(
 	for _, name := range filter(names, func(name string) bool { return topics[name].Own != nil }) {
 		overrides, _ := m.settings(name, topics[name])
 		millis, bytes := m.retentionOf(overrides)
-		if millis < now && !m.isEmptyCopy(name) {
+		if millis < now && !m.isEmptyCopy(name) { // A longer retention reaches back before 1970, and removes nothing.
 			byMillis[millis] = append(byMillis[millis], name)
 		}
 		if bytes != unlimited {
@@ -87,7 +87,7 @@ func (m *Manager) adviseRetention(
 
 // isEmptyCopy reports whether a topic is being copied from one that had no records a moment ago.
 func (m *Manager) isEmptyCopy(name string) bool {
-	t, exists := m.o.Catalog.Topic(name)
+	t, exists := m.opts.Catalog.Topic(name)
 	if !exists || !t.Import.ReadOnly {
 		return false
 	}

@@ -125,11 +125,10 @@ func (m *standbyManager) publish(ctx context.Context, r *round, running copies) 
 // it verifies nothing. A topic that a client has created there since does not vouch for it; see removals.go.
 func (m *standbyManager) mayHaveLostAll(r *round, running copies) bool {
 	onlyHere := topicsOf(r.onlyHere) // also those of stopped copies, which the round has not followed
-	spans := make([]lifespan, len(running))
-	for i, c := range running {
+	spans := m.lifespans(running, func(c topicCopy) bool {
 		isGone := onlyHere[c.Name] || strings.Contains(c.Problem, recreated)
-		spans[i] = lifespan{name: c.Name, first: c.Started, last: m.lastSeen(c), isKept: !isGone}
-	}
+		return !isGone
+	})
 	return len(beforeGap(spans)) > 0
 }
 
@@ -186,23 +185,24 @@ func (m *Manager) listTopics(r *round, started patterns) (missing []string) {
 	sources := m.sources()
 	for _, name := range filter(r.link.topics, started.match) {
 		c, found := m.copyNamed(name)
-		switch {
-		case !found:
+		if !found {
 			missing = append(missing, name)
-		case c.State == migrate.Copying && sources[c.Source].ClusterID == r.link.source.ClusterID:
+			continue
+		}
+		if c.State == migrate.Copying && sources[c.Source].ClusterID == r.link.source.ClusterID {
 			// judgeFollowed has the verdict, or the list of another connection. A copy that has just started has none,
 			// but it has no time until which it is complete either.
-		default:
-			r.omit(migrate.OfTopics, name, "%s", nameInUse(c))
-			r.hasOwnTopic = r.hasOwnTopic || !c.Import.ReadOnly
+			continue
 		}
+		r.omit(migrate.OfTopics, name, "%s", nameInUse(c))
+		r.hasOwnTopic = r.hasOwnTopic || !c.Import.ReadOnly
 	}
 	return missing
 }
 
 // copyNamed returns a topic of this cluster. Its record is zero unless it is a copy.
 func (m *Manager) copyNamed(name string) (topicCopy, bool) {
-	t, found := m.o.Catalog.Topic(name)
+	t, found := m.opts.Catalog.Topic(name)
 	if !found || t.Import.Record == "" {
 		return topicCopy{Topic: t}, found
 	}
@@ -283,9 +283,11 @@ func (r *round) listHidden(ctx context.Context, started patterns, s migrate.Sele
 // probesFor returns a name for each rule that may apply to a selected topic.
 func probesFor(rules []acl.Rule, started patterns, prefixes []string) (names []string) {
 	for _, rule := range rules {
+		if rule.Resource != kmsg.ACLResourceTypeTopic || rule.Name == acl.AnyName {
+			continue
+		}
 		extends := func(prefix string) bool { return strings.HasPrefix(rule.Name, prefix) }
 		switch {
-		case rule.Resource != kmsg.ACLResourceTypeTopic || rule.Name == acl.AnyName:
 		case rule.Pattern != kmsg.ACLResourcePatternTypePrefixed:
 			if started.match(rule.Name) && !strings.HasPrefix(rule.Name, "__") { // Internal topics are not copied.
 				names = append(names, rule.Name)

@@ -15,7 +15,7 @@ const schemaLookupsMax = 200
 // compareSchemas returns the reason why a standby lacks the schemas of its source. Without one, the source has none, or
 // they are as complete as the copy of their topic. The link must have listed the source's topics.
 func (m *Manager) compareSchemas(ctx context.Context, l *link) []migrate.Difference {
-	t, exists := m.o.Catalog.Topic(schemasTopic)
+	t, exists := m.opts.Catalog.Topic(schemasTopic)
 	if exists && t.Import.ReadOnly && m.sources()[decode(t).Source].ClusterID == l.source.ClusterID {
 		return nil
 	}
@@ -45,7 +45,7 @@ func (m *Manager) compareSchemas(ctx context.Context, l *link) []migrate.Differe
 // hasOwnSchemas reports whether this cluster has a registry's topic that does not stem from the source. A copy that was
 // forgotten is taken to be the source's.
 func (m *Manager) hasOwnSchemas(l *link) bool {
-	t, exists := m.o.Catalog.Topic(schemasTopic)
+	t, exists := m.opts.Catalog.Topic(schemasTopic)
 	if !exists || !l.rules().hasOtherSchemas {
 		return false
 	}
@@ -58,9 +58,11 @@ const wrongSchemas = "unless `ottla schema copy` has brought them from the sourc
 
 // adviseSchemas warns if the source has a registry's topic that does not move with the named topics.
 func (m *Manager) adviseSchemas(l *link, names []string) []migrate.Difference {
+	if !slices.Contains(l.topics, schemasTopic) {
+		return nil
+	}
 	var c comparison
 	switch {
-	case !slices.Contains(l.topics, schemasTopic):
 	case m.hasOwnSchemas(l):
 		c.add(migrate.OfTopics, migrate.Warning, schemasTopic, "the source has a schema registry, but this cluster has its own schemas, which may have the same ids; %s", wrongSchemas)
 	case !m.wasCopied(schemasTopic) && !slices.Contains(names, schemasTopic):
@@ -82,7 +84,7 @@ func (m *Manager) adviseSchemaIDs(ctx context.Context, l *link, sampled map[stri
 	taken := map[int32]bool{}
 	for _, id := range all[:min(len(all), schemaLookupsMax)] { // A registry issues the lowest ids first.
 		var err error
-		if taken[id], err = m.o.HasSchema(ctx, id); err != nil {
+		if taken[id], err = m.opts.HasSchema(ctx, id); err != nil {
 			c.add(migrate.OfRecords, migrate.Warning, everything, "failed to check whether this cluster's registry already has the schema ids that the records use: %v", err)
 			break
 		}

@@ -165,13 +165,17 @@ func (m *standbyManager) handOverLocked(j *job, p *proposal, key string) error {
 	before := p.running.standbys().bySource()
 	now := m.copies().in(migrate.Copying).standbys().bySource()
 	return m.changeStandbysLocked(func(other string, s standby) standby {
-		switch {
-		case other == key && p.selection.Standby:
+		if other == key && p.selection.Standby { // The start revives the patterns that a command had ended.
 			s.Released = strings.Join(slices.DeleteFunc(lines(s.Released), j.patterns.covers), "\n")
-		case len(now[other]) > 0 || sources[other].ClusterID != p.source.ClusterID:
-		case len(before[other]) > 0:
+			return s
+		}
+		if len(now[other]) > 0 || sources[other].ClusterID != p.source.ClusterID {
+			return s // It still has copies, or follows another cluster.
+		}
+		if len(before[other]) > 0 { // The start has taken its last copies.
 			return s.release(patterns{regexp.MustCompile(".*")})
-		case p.selection.Standby || j.request.Standby != nil:
+		}
+		if p.selection.Standby || j.request.Standby != nil {
 			return s.release(j.patterns)
 		}
 		return s
@@ -213,7 +217,7 @@ func (m *standbyManager) tidyStandbysLocked(
 			removed = append(removed, catalog.Entry{Key: key, Removed: true})
 		}
 	}
-	if err := m.o.Catalog.SetEntries(catalog.TableStandbys, removed); err != nil {
+	if err := m.opts.Catalog.SetEntries(catalog.TableStandbys, removed); err != nil {
 		return nil, fmt.Errorf("failed to remove the state of a standby: %w", err)
 	}
 	m.mu.Lock()

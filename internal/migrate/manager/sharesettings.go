@@ -49,10 +49,11 @@ func (m *Manager) compareShareSettings(
 	if !apply || len(changes) == 0 {
 		return differences, nil
 	}
+	// The settings of a restored source are outdated, so this lies between reading and storing them.
 	if err := m.recheckLineage(ctx, l); err != nil {
 		return differences, err
 	}
-	errs := m.o.Catalog.IncrementalAlterConfigs(changes, false)
+	errs := m.opts.Catalog.IncrementalAlterConfigs(changes, false)
 	m.auditGroupSettings(l.source, changes, errs)
 	for i, err := range errs {
 		if err != nil {
@@ -65,14 +66,14 @@ func (m *Manager) compareShareSettings(
 // checkDeadLetterTopic returns a difference if a share group could not write its dead letters after the cut-over of cs.
 // It would then stop at its first failed records. The brokers' rules for such topics are not copied.
 func (m *Manager) checkDeadLetterTopic(group string, source survey.ShareSettings, cs copies) []migrate.Difference {
-	name := cmp.Or(m.o.Catalog.GroupOverrides(group)[catalog.DeadLetterTopicKey],
+	name := cmp.Or(m.opts.Catalog.GroupOverrides(group)[catalog.DeadLetterTopicKey],
 		strings.TrimSpace(source.Own[catalog.DeadLetterTopicKey]))
 	if name == "" {
 		return nil
 	}
 	d := migrate.Difference{Kind: migrate.OfSettings, Name: group}
 	_, moves := slices.BinarySearchFunc(cs, name, func(c topicCopy, s string) int { return cmp.Compare(c.Name, s) })
-	switch t, err := m.o.Catalog.DeadLetterTopic(name); {
+	switch t, err := m.opts.Catalog.DeadLetterTopic(name); {
 	case err != nil:
 		d.Severity = migrate.Blocking
 		d.Reason = fmt.Sprintf("the share group could not write its dead letters here: %v; move that topic too, or change the setting here", err)
@@ -123,14 +124,16 @@ func (m *Manager) planShareSettings(
 		return out, change
 	}
 	change = catalog.ResourceChange{Type: catalog.ResourceGroup, Name: group}
-	here := m.o.Catalog.GroupOverrides(group)
+	here := m.opts.Catalog.GroupOverrides(group)
 	for _, key := range survey.ShareKeys {
-		switch want := source.Own[key]; {
-		case want == "" || want == here[key]:
-		case here[key] == "":
+		want := source.Own[key]
+		if want == "" || want == here[key] {
+			continue
+		}
+		if here[key] == "" {
 			add(migrate.Pending, "the share group has %s=%s only on the source", key, want)
 			change.Changes = append(change.Changes, catalog.ConfigChange{Name: key, Op: catalog.OpSet, Value: &want})
-		default:
+		} else {
 			add(unsafe, "the share group has %s=%s on the source, but %s here; change it with `ottla group alter`", key, want, here[key])
 		}
 	}

@@ -107,7 +107,7 @@ func TestStreamsGroups(t *testing.T) {
 			f.must(f.catalog.IncrementalAlterConfigs([]catalog.ResourceChange{change}, false)[0])
 		}
 		c := &comparison{}
-		f.manager.o.CheckStreams = func() error { return kerr.UnsupportedVersion }
+		f.manager.opts.CheckStreams = func() error { return kerr.UnsupportedVersion }
 		f.manager.addStreamsGroups(c, []survey.Group{{Name: "classic"}, {Name: "app", Streams: true}})
 		if blocking := c.with(migrate.Blocking); len(blocking) != 1 || blocking[0].Name != "app" {
 			f.Errorf("got %v, want the streams group to block", c.differences)

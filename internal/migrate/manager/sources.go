@@ -30,7 +30,7 @@ type retained struct {
 }
 
 // sources returns the stored sources by key. An invalid one has no address, which connect reports.
-func (m *copyState) sources() map[string]migrate.Source { return storedSources(m.o.Catalog) }
+func (m *copyState) sources() map[string]migrate.Source { return storedSources(m.opts.Catalog) }
 
 func storedSources(c *catalog.Catalog) map[string]migrate.Source {
 	all := map[string]migrate.Source{}
@@ -58,8 +58,10 @@ func (m *Manager) tidy() error {
 	var changes []catalog.Entry
 	m.mu.Lock()
 	for key, s := range sources {
+		if living[key] { // A standby needs its connection even without a copy.
+			continue
+		}
 		switch {
-		case living[key]:
 		case len(users[key]) == 0:
 			changes = append(changes, catalog.Entry{Key: key, Removed: true})
 		case len(users[key].active()) == 0 && len(s.Connection.Secrets) > 0:
@@ -73,14 +75,14 @@ func (m *Manager) tidy() error {
 		return time.Now().After(r.until) || len(users[key].in(migrate.Finished)) == 0
 	})
 	maps.DeleteFunc(m.trackers, func(id topicID, _ *tracker) bool {
-		t, ok := m.o.Catalog.TopicByID(id)
+		t, ok := m.opts.Catalog.TopicByID(id)
 		return !ok || t.Import.Record == ""
 	})
 	m.mu.Unlock()
 	if len(changes) == 0 {
 		return nil
 	}
-	if err := m.o.Catalog.ReplaceSecrets(catalog.TableSources, changes); err != nil {
+	if err := m.opts.Catalog.ReplaceSecrets(catalog.TableSources, changes); err != nil {
 		return fmt.Errorf("failed to remove the secrets of a source: %w", err)
 	}
 	return nil
@@ -112,14 +114,14 @@ type link struct {
 
 // connect returns a link that is closed when ctx is cancelled. Only jobs and followers may call it.
 func (m *Manager) connect(ctx context.Context, s migrate.Source) (*link, error) {
-	if len(s.Connection.Brokers) == 0 {
+	if len(s.Connection.Brokers) == 0 { // See sources.
 		return nil, errors.New("the stored connection to the source is missing or invalid")
 	}
 	if s.Paused {
 		return nil, migrate.ErrPaused
 	}
 	state := &continuity{}
-	client, err := m.o.Connect(s.Connection, kgo.WithHooks(state), kgo.ConnIdleTimeout(linkIdleMax))
+	client, err := m.opts.Connect(s.Connection, kgo.WithHooks(state), kgo.ConnIdleTimeout(linkIdleMax))
 	if err != nil {
 		return nil, fmt.Errorf("invalid settings for the source: %w", err)
 	}
@@ -130,9 +132,9 @@ func (m *Manager) connect(ctx context.Context, s migrate.Source) (*link, error) 
 	return &link{
 		survey:      survey.New(client),
 		source:      s,
-		ownID:       m.o.Catalog.ClusterID(),
-		ownInstance: m.o.Instance,
-		ownDefault:  func(key string) string { return m.o.Catalog.TopicValue(key, nil) },
+		ownID:       m.opts.Catalog.ClusterID(),
+		ownInstance: m.opts.Instance,
+		ownDefault:  func(key string) string { return m.opts.Catalog.TopicValue(key, nil) },
 		expired:     map[int64]expiredOffsets{},
 		continuity:  state,
 	}, nil

@@ -166,7 +166,7 @@ func TestStandbyListsRulesThatOnlyOneSideHas(t *testing.T) {
 		s := secure(f, removed)
 		f.startStandby("mail")
 		f.equal("[]", f.omissions())
-		f.must(f.manager.o.Access.StoreACLs([]acl.Rule{own}, []acl.Rule{removed}, nil))
+		f.must(f.manager.opts.Access.StoreACLs([]acl.Rule{own}, []acl.Rule{removed}, nil))
 		f.equal(`[{kind="access"} 1] false`, f.omissions(), s.here.Has(removed))
 		onlyHere := f.incomplete("was removed on this cluster", "make both clusters equal").OnlyHere
 		f.equal(fmt.Sprint([]migrate.Item{{Kind: "acl", Name: own.String(), Reason: "the source does not have it"}}), onlyHere)

@@ -82,7 +82,7 @@ func (m *Manager) storeStart(j *job, p *proposal) error {
 	defer signal(m.wake)
 	m.write.Lock()
 	defer m.write.Unlock()
-	if j.isLate() {
+	if j.isLate() { // The wait for the lock may have been long.
 		return errLate
 	}
 	sources := m.sources()
@@ -99,6 +99,7 @@ func (m *Manager) storeStart(j *job, p *proposal) error {
 	if err := m.reconnectLocked(j, p, key, sources); err != nil {
 		return fmt.Errorf("failed to change the rate or the connection of the running copies; repeat the command: %w", err)
 	}
+	// This follows the change of the copies, because it goes by those that each standby has left.
 	if err := m.standbys.handOverLocked(j, p, key); err != nil {
 		return err
 	}
@@ -122,7 +123,7 @@ func (m *Manager) createLocked(fresh []candidate, key string, source migrate.Sou
 		c.topic.Import.Record = encode(c.record)
 		topics = append(topics, c.topic)
 	}
-	if err := m.o.Catalog.BeginImport(topics, catalog.Entry{Key: key, Value: encode(source)}); err != nil {
+	if err := m.opts.Catalog.BeginImport(topics, catalog.Entry{Key: key, Value: encode(source)}); err != nil {
 		return fmt.Errorf("failed to create the topics: %w", err)
 	}
 	return nil
@@ -151,7 +152,7 @@ func (m *Manager) reconnectLocked(j *job, p *proposal, key string, sources map[s
 		entries = append(entries, catalog.Entry{Key: key, Value: encode(p.source)})
 	}
 	entries = append(entries, rateEntries(sources, p.source.ClusterID, p.source.BytesPerSecond)...)
-	if err := m.o.Catalog.SetEntries(catalog.TableSources, entries); err != nil {
+	if err := m.opts.Catalog.SetEntries(catalog.TableSources, entries); err != nil {
 		return err
 	}
 	return m.updateLocked(p.running, func(c *topicCopy) {

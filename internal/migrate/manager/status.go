@@ -104,7 +104,8 @@ func (m *Manager) report(ctx context.Context, j *job, cs copies) copies {
 	defer m.mu.Unlock()
 	for _, c := range cs {
 		t := m.trackerLocked(c.ID)
-		j.result.Skipped = append(append(j.result.Skipped, t.skipped...), t.skippedGroups...)
+		j.result.Skipped = append(j.result.Skipped, t.skipped...)
+		j.result.Skipped = append(j.result.Skipped, t.skippedGroups...)
 	}
 	return cs
 }
@@ -127,7 +128,7 @@ func (m *Manager) describeSource(row *migrate.Topic, s migrate.Source) {
 	row.Source = s.Connection.Brokers
 	row.SourceCluster = s.ClusterID
 	row.SourceName = s.Rename.From
-	row.Backup = sourceRulesOf(s, m.o.Catalog.ClusterID()).isRestore()
+	row.Backup = sourceRulesOf(s, m.opts.Catalog.ClusterID()).isRestore()
 	row.FromStandby = s.Restore == migrate.FromStandby
 	row.MaybeBackup = s.MaybeBackup
 }
@@ -139,14 +140,13 @@ func (m *Manager) reconnect(
 	m.mu.Lock()
 	kept := m.retained[key]
 	m.mu.Unlock()
-	switch {
-	case given != nil:
+	if given != nil {
 		s.Connection = *given
-	case !s.SecretsRemoved:
-	case time.Now().Before(kept.until):
+	} else if s.SecretsRemoved {
+		if !time.Now().Before(kept.until) {
+			return nil, errors.New("its secrets were removed when the copy ended; to check it, run ottla migrate status with --from and --from-config")
+		}
 		s.Connection = kept.connection
-	default:
-		return nil, errors.New("its secrets were removed when the copy ended; to check it, run ottla migrate status with --from and --from-config")
 	}
 	s.Paused = false // Nothing is copied from it.
 	return m.connect(ctx, s)
@@ -222,7 +222,11 @@ func writtenToSource(j *job, c topicCopy, source survey.Topic, ends []survey.End
 	case extra < 0 || c.Problem != "":
 		j.warnf("the source of %s was not checked for later writes: its log no longer continues the copy", c.Name)
 		return nil
-	case extra == 0:
+	}
+	if extra == 0 {
+		return &extra
+	}
+	switch {
 	case !c.Forced:
 		j.warnf("%s: the source has grown by %s since the comparison; a producer still writes to the source, and these records are not copied", c.Name, offsets(extra))
 	case now.end <= c.SourceEnd:

@@ -15,10 +15,10 @@ import (
 // addStreamsGroups adds the streams groups among groups, if their applications could not join on this cluster.
 func (m *Manager) addStreamsGroups(c *comparison, groups []survey.Group) {
 	groups = filter(groups, func(g survey.Group) bool { return g.Streams })
-	if len(groups) == 0 || m.o.CheckStreams == nil {
+	if len(groups) == 0 || m.opts.CheckStreams == nil {
 		return
 	}
-	if err := m.o.CheckStreams(); err != nil {
+	if err := m.opts.CheckStreams(); err != nil {
 		for _, g := range groups {
 			c.add(migrate.OfGroups, migrate.Blocking, g.Name,
 				"the application of this streams group cannot run here: %v", err)
@@ -44,27 +44,30 @@ func (m *Manager) planStreamsSettings(
 		return out, change
 	}
 	change = catalog.ResourceChange{Type: catalog.ResourceGroup, Name: group}
-	here := m.o.Catalog.GroupOverrides(group)
+	here := m.opts.Catalog.GroupOverrides(group)
 	for _, key := range slices.Sorted(maps.Keys(source.Own)) {
 		want := source.Own[key]
+		have, isSet := here[key]
+		if !survey.IsStreamsKey(key) || (isSet && have == want) {
+			continue
+		}
+		if isSet {
+			add(migrate.Warning, "the streams group has %s=%s on the source, but %s here; change it with `ottla group alter`", key, want, have)
+			continue
+		}
+		// Each value is validated together with those before it, so that the change as a whole is valid.
 		more := change
 		more.Changes = append(slices.Clone(change.Changes), catalog.ConfigChange{
 			Name:  key,
 			Op:    catalog.OpSet,
 			Value: &want,
 		})
-		switch have, isSet := here[key]; {
-		case !survey.IsStreamsKey(key) || (isSet && have == want):
-		case isSet:
-			add(migrate.Warning, "the streams group has %s=%s on the source, but %s here; change it with `ottla group alter`", key, want, have)
-		default:
-			if err := m.o.Catalog.IncrementalAlterConfigs([]catalog.ResourceChange{more}, true)[0]; err != nil {
-				add(migrate.Warning, "the streams group has %s=%s on the source, which is not copied: %v", key, want, err)
-				continue
-			}
-			add(migrate.Pending, "the streams group has %s=%s only on the source", key, want)
-			change = more
+		if err := m.opts.Catalog.IncrementalAlterConfigs([]catalog.ResourceChange{more}, true)[0]; err != nil {
+			add(migrate.Warning, "the streams group has %s=%s on the source, which is not copied: %v", key, want, err)
+			continue
 		}
+		add(migrate.Pending, "the streams group has %s=%s only on the source", key, want)
+		change = more
 	}
 	return out, change
 }

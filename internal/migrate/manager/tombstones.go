@@ -67,7 +67,7 @@ func (m *Manager) recordTombstones(active copies, r reports) error {
 	})
 	err := m.update(missed, func(c *topicCopy) {
 		c.MissedTombstones = true
-		m.o.Logger.Error("the copy of a topic may have missed tombstones, and keep erased keys", "topic", c.Name)
+		m.opts.Logger.Error("the copy of a topic may have missed tombstones, and keep erased keys", "topic", c.Name)
 	})
 	return errors.Join(err, m.storeSafeTimes(active.in(migrate.Copying), r))
 }
@@ -99,11 +99,9 @@ func (m *Manager) storeSafeTimes(copying copies, r reports) error {
 	if !due {
 		return nil
 	}
-	return m.update(soon, func(c *topicCopy) {
-		if c.State == migrate.Copying {
-			c.TombstonesSafe = later(c.TombstonesSafe, m.safeTime(*c, r))
-			c.CompleteUntil = m.completeUntil(*c) // Version 0.7 counts from this one.
-		}
+	return m.updateCopying(soon, func(c *topicCopy) {
+		c.TombstonesSafe = later(c.TombstonesSafe, m.safeTime(*c, r))
+		c.CompleteUntil = m.completeUntil(*c) // Version 0.7 counts from this one.
 	})
 }
 

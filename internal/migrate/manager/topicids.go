@@ -18,7 +18,7 @@ func (m *Manager) keepIDs(j *job, p *proposal) error {
 			ids[i] = topicID(id)
 		}
 	}
-	free, err := m.o.Catalog.FreeIDs(ids)
+	free, err := m.opts.Catalog.FreeIDs(ids)
 	if err != nil {
 		return fmt.Errorf("failed to check the ids of the topics: %w", err)
 	}

@@ -92,6 +92,7 @@ func (w *transactionWait) observe(s *snapshot, byName map[string]topicCopy, r re
 				others++
 				continue
 			}
+			// A higher last stable offset belongs to another transaction, whose time starts now.
 			if t, found := w.open[id]; !found || t.offset < p.SourceStable {
 				w.open[id] = openTransaction{p.SourceStable, time.Now()}
 			}
@@ -102,6 +103,7 @@ func (w *transactionWait) observe(s *snapshot, byName map[string]topicCopy, r re
 			}
 		}
 	}
+	// One obstacle of another kind is enough to make the wait an omission.
 	if transactions > 0 && others == 0 {
 		w.excused = time.Now()
 	}

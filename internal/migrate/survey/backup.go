@@ -50,6 +50,7 @@ func (s *Source) OffsetsBefore(ctx context.Context, names []string, millis int64
 		topics = slices.DeleteFunc(topics, func(t *query.Topic) bool {
 			return !slices.ContainsFunc(t.Partitions, func(p query.Partition) bool { return p.Records() != 0 })
 		})
+		// A partition contributes its offset at that time, less its start.
 		offsets, err := s.query.OffsetsAt(ctx, millis, true, topics...)
 		for _, o := range offsets {
 			counts[o.Topic] += o.At

@@ -80,6 +80,7 @@ func (s *Source) Groups(ctx context.Context, names []string) (groups []Group, sk
 			}
 		}
 		scan.findStates(ctx, others)
+		// With lastCommitted, the groups that have unstable offsets are read again, for their last committed ones.
 		unstable := scan.fetchOffsets(ctx, others, true)
 		scan.fetchOffsets(ctx, unstable, false)
 		scan.fetchStarts(ctx, shares)
@@ -100,11 +101,12 @@ func (s *Source) Groups(ctx context.Context, names []string) (groups []Group, sk
 func (s *groupScan) fail(action string, err error) { s.err = cmp.Or(s.err, failed(action, err)) }
 
 func (s *groupScan) failGroup(name string, err error) {
-	switch {
-	case err == nil, errors.Is(err, kerr.GroupIDNotFound): // deleted since it was listed
-	case query.IsDenied(err):
+	if err == nil || errors.Is(err, kerr.GroupIDNotFound) { // The group may have been deleted since it was listed.
+		return
+	}
+	if query.IsDenied(err) {
 		s.denied = append(s.denied, name)
-	default:
+	} else {
 		s.fail("read the offsets of group "+phrase.Typed(name), err)
 	}
 }
@@ -160,8 +162,10 @@ func (s *groupScan) addGroup(listed query.Group, topics []kmsg.OffsetFetchRespon
 			err := kerr.ErrorForCode(p.ErrorCode)
 			unstable := errors.Is(err, kerr.UnstableOffsetCommit)
 			reads = reads || unstable || (err == nil && p.Offset >= 0)
+			if other { // For such a topic, it matters only whether the group reads it.
+				continue
+			}
 			switch {
-			case other:
 			case unstable:
 				cause := "group " + phrase.Typed(g.Name) + " has offsets in an open transaction on the source"
 				s.unstable = &explained{cause, err}

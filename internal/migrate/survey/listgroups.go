@@ -38,6 +38,7 @@ func (s *Source) Selecting(keep func(name string) bool, names []string) *Source 
 // moves may be in no response. And without DESCRIBE on the cluster, forbidden groups are silently omitted.
 func (s *groupScan) list(ctx context.Context) map[string]query.Group {
 	const action = "list the groups of the source"
+	// The leaders are read before and after the listing, so that a coordinator that has moved in between shows.
 	before, err := s.query.Topics(ctx, offsetsTopic)
 	if err != nil {
 		s.fail(action, err)
@@ -60,6 +61,7 @@ func (s *groupScan) list(ctx context.Context) map[string]query.Group {
 		s.fail(action, s.checkCoordinators(ctx, before[0], responded))
 	}
 	selection := s.selection
+	// If all selected groups are listed, it does not matter whether others are hidden.
 	isUnlisted := func(name string) bool { return listed[name].Name == "" }
 	if selection.names == nil || slices.ContainsFunc(selection.names, isUnlisted) {
 		s.fail(action, s.checkHidden(ctx))

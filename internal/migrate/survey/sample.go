@@ -88,7 +88,9 @@ func (s *Source) Sample(ctx context.Context, names []string, bytesPerSecond int6
 			continue
 		}
 		total += n
-		queue = append(slices.DeleteFunc(queue, func(c *cursor) bool { return slices.Contains(served, c) }), served...)
+		// The partitions that were served go to the end, so that the others get their turn.
+		queue = slices.DeleteFunc(queue, func(c *cursor) bool { return slices.Contains(served, c) })
+		queue = append(queue, served...)
 	}
 	out.Rate = float64(total) / max(elapsed(), time.Microsecond).Seconds()
 	return out, nil

@@ -163,8 +163,11 @@ func (s *groupScan) checkShareCoordinators(ctx context.Context) {
 		return
 	}
 	const action = "read the start offsets of share groups"
-	switch t, err := s.query.Topic(ctx, shareStateTopic); {
-	case errors.Is(err, kerr.UnknownTopicOrPartition):
+	t, err := s.query.Topic(ctx, shareStateTopic)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) { // Without the topic, no coordinator can be down.
+		return
+	}
+	switch {
 	case query.IsDenied(err):
 		s.skipped.add(kindGroup, some(sorted(s.unstarted)), StartsUnverified)
 	case err != nil:

@@ -72,13 +72,17 @@ func (s *Source) addTiered(ctx context.Context, topics []*query.Topic) error {
 	for _, t := range topics {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			switch start, found := local[query.TopicPartition{Topic: t.Name, Partition: p.Index}]; {
-			case !found || min(start, p.Records(), p.Bytes) < 0:
+			start, found := local[query.TopicPartition{Topic: t.Name, Partition: p.Index}]
+			if !found || min(start, p.Records(), p.Bytes) < 0 {
 				p.Bytes = query.Unknown
-			case start <= p.Start:
-			case start >= p.End || p.Bytes == 0:
+				continue
+			}
+			if start <= p.Start { // All its records are on the broker's disk.
+				continue
+			}
+			if start >= p.End || p.Bytes == 0 { // There is nothing to extrapolate from.
 				p.Bytes = query.Unknown
-			default:
+			} else {
 				p.Bytes = int64(float64(p.Bytes) * float64(p.Records()) / float64(p.End-start))
 			}
 		}

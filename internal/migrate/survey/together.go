@@ -29,7 +29,7 @@ func Together(groups []Group, names []string) (out []migrate.Together) {
 	names = sorted(names)
 	readers := map[string][]Group{}
 	for _, g := range groups {
-		if len(g.Topics) > 1 {
+		if len(g.Topics) > 1 { // A group with one topic connects none.
 			for _, topic := range g.Topics {
 				readers[topic] = append(readers[topic], g)
 			}
@@ -39,6 +39,7 @@ func Together(groups []Group, names []string) (out []migrate.Together) {
 	seenGroups := map[string]bool{}
 	for _, first := range names {
 		var set migrate.Together
+		// This is a breadth-first search, in which a group leads from one of its topics to the others.
 		for queue := []string{first}; len(queue) > 0; queue = queue[1:] {
 			topic := queue[0]
 			if seenTopics[topic] {

@@ -109,14 +109,15 @@ func newTopic(t *query.Topic, configs []query.Config, configErr error) Topic {
 	out.Own = map[string]string{}
 	out.Inherited = map[string]string{}
 	for _, c := range configs {
-		switch {
-		case c.Value == nil:
-		case c.Own:
+		if c.Value == nil {
+			continue
+		}
+		if c.Own {
 			out.Own[c.Name] = *c.Value
 			if c.Pinned {
 				out.Pinned = append(out.Pinned, c.Name)
 			}
-		default:
+		} else {
 			out.Inherited[c.Name] = *c.Value
 			if c.Source == kmsg.ConfigSourceDefaultConfig {
 				out.BuiltIn = append(out.BuiltIn, c.Name)
@@ -152,6 +153,7 @@ func (s *Source) EndsWithIDs(ctx context.Context, names []string) (map[string][]
 	out := make(map[string][]Ends, len(names))
 	ids := make(map[string]string, len(names))
 	err := s.eachBatch(ctx, names, func(topics []*query.Topic) error {
+		// The order of these three keeps ordinary writes from making the offsets differ; see Ends.
 		logEnds := s.logEnds(ctx, topics)
 		err := s.query.FindOffsets(ctx, topics...)
 		stable := s.query.StableOffsets(ctx, topics...)
