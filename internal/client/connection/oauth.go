@@ -140,8 +140,10 @@ func (s *Settings) checkGrant() error {
 	const instead = "only the client credentials grant with a secret is; otherwise, keep a token in a file, and set " + TokenURLKey + " to its file: URL"
 	for _, key := range slices.Sorted(maps.Keys(grantKeys)) {
 		value := s.values[key]
+		if value == "" || containsFold(grantKeys[key], value) { // It is unset, or selects the implemented way.
+			continue
+		}
 		switch {
-		case value == "", containsFold(grantKeys[key], value):
 		case grantKeys[key] == nil:
 			return fmt.Errorf("%s: client assertions are not supported, %s", s.origin(key), instead)
 		case grantName.MatchString(value):

@@ -62,17 +62,16 @@ func (s *Settings) security() (tls, sasl bool, err error) {
 	from := s.sources[ownTLS]
 	outranked := p.from > from || s.enabledBy(impliesTLS, from) || s.enabledBy(impliesSASL, from)
 	on, err := boolean(s.origin(ownTLS), value)
-	switch {
-	case err != nil:
+	if err != nil {
 		return false, false, err
-	case !on && tls && outranked:
-		// Ignore a tls.enabled=false that settings of higher precedence override.
-	case on != tls && p.protocol != "":
-		return false, false, fmt.Errorf("%s, but %s is %t; remove one of them", p.description, s.origin(ownTLS), on)
-	default:
-		tls = on
 	}
-	return tls, sasl, nil
+	if !on && tls && outranked { // Settings of higher precedence override this tls.enabled=false.
+		return tls, sasl, nil
+	}
+	if on != tls && p.protocol != "" {
+		return false, false, fmt.Errorf("%s, but %s is %t; remove one of them", p.description, s.origin(ownTLS), on)
+	}
+	return on, sasl, nil
 }
 
 // enabledBy reports whether any of the given keys is set to a value that turns on TLS or SASL. It ignores a setting

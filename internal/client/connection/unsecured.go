@@ -38,8 +38,10 @@ func unsecuredTokens(options map[string]string) (tokenSource, error) {
 		rest, ours := strings.CutPrefix(option, unsecuredPrefix)
 		kind, name, _ := strings.Cut(rest, "_")
 		notClaims := []string{"LifetimeSeconds", "PrincipalClaimName", "ScopeClaimName", "Extension"}
+		if !ours || slices.Contains(notClaims, kind) {
+			continue
+		}
 		switch {
-		case !ours, slices.Contains(notClaims, kind):
 		case name == "iat", name == "exp":
 			return nil, fmt.Errorf("%s: this claim cannot be set; use %sLifetimeSeconds", printable(option), unsecuredPrefix)
 		case kind == "StringClaim":

@@ -52,12 +52,14 @@ func (t *Topic) encodingOf(r *kgo.Record, key, clipped bool) Encoding {
 		return Encoding{Kind: kindNull}
 	}
 	_, ref, err := t.session.Decode(nil, part, data)
-	switch hasID := part.HasID(data); {
+	hasID := part.HasID(data)
+	switch {
 	case err == nil && hasID:
 		return Encoding{kindsWithID[ref.Format], ref, true}
 	case err == nil, clipped && !hasID && errors.Is(err, schema.ErrMismatch):
 		return Encoding{Kind: kindBare, Ref: ref}
 	case key && len(data) == 8: // Most 64-bit numbers start with a zero byte too.
+		return Encoding{Kind: plainKind(data, clipped)}
 	case hasID && !clipped && (errors.Is(err, schema.ErrMismatch) || errors.Is(err, schema.ErrNotFound)):
 		return Encoding{Kind: kindWrongID, HasID: true}
 	case hasID:

@@ -43,7 +43,8 @@ func (c *Client) ACLs(ctx context.Context) (out []acl.Rule, err error) {
 func (c *Client) CreateACLs(ctx context.Context, rules ...acl.Rule) (results []error, err error) {
 	req := kmsg.NewPtrCreateACLsRequest()
 	for i := range rules {
-		r, x := &rules[i], kmsg.NewCreateACLsRequestCreation()
+		r := &rules[i]
+		x := kmsg.NewCreateACLsRequestCreation()
 		x.ResourceType = r.Resource
 		x.ResourceName = r.Name
 		x.ResourcePatternType = r.Pattern
@@ -67,7 +68,8 @@ func (c *Client) CreateACLs(ctx context.Context, rules ...acl.Rule) (results []e
 func (c *Client) DeleteACLs(ctx context.Context, rules ...acl.Rule) (results []error, err error) {
 	req := kmsg.NewPtrDeleteACLsRequest()
 	for i := range rules {
-		r, x := &rules[i], kmsg.NewDeleteACLsRequestFilter()
+		r := &rules[i]
+		x := kmsg.NewDeleteACLsRequestFilter()
 		x.ResourceType = r.Resource
 		x.ResourceName = &r.Name
 		x.ResourcePatternType = r.Pattern

@@ -180,13 +180,13 @@ func (c *Client) replace(ctx context.Context, r Resource, changes []kadm.AlterCo
 	one := kmsg.AlterConfigsRequestResource{ResourceType: r.Kind, ResourceName: r.Name}
 	for _, s := range current {
 		changed := slices.ContainsFunc(changes, func(change kadm.AlterConfig) bool { return change.Name == s.Name })
-		switch {
-		case !s.Own || changed:
-		case s.Value == nil:
-			return fmt.Errorf("%s has a secret value that this change would erase, because Apache Kafka before 2.3 replaces the whole configuration; set it again in the same command", s.Name)
-		default:
-			one.Configs = append(one.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: s.Name, Value: s.Value})
+		if !s.Own || changed { // A default must not become an override, and the changed values follow below.
+			continue
 		}
+		if s.Value == nil {
+			return fmt.Errorf("%s has a secret value that this change would erase, because Apache Kafka before 2.3 replaces the whole configuration; set it again in the same command", s.Name)
+		}
+		one.Configs = append(one.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: s.Name, Value: s.Value})
 	}
 	for _, change := range changes {
 		if change.Op == kadm.SetConfig {

@@ -61,7 +61,7 @@ type route struct {
 // reader reads a topic with plain Fetch requests. A kgo consumer is unsuitable because it stops at a batch that it
 // cannot decode, and reports no progress across offsets without records.
 type reader struct {
-	c              *Client
+	client         *Client
 	topic          *Topic
 	ignoreOutcomes bool // report every record as Committed, without checking its transaction
 	live           bool
@@ -119,7 +119,7 @@ func (r *reader) findLeaders(ctx context.Context, why error) error {
 	if r.misses > leaderTries || !timing.Sleep(ctx, leaderPause) {
 		return why
 	}
-	t, err := r.c.Topic(ctx, r.topic.Name)
+	t, err := r.client.Topic(ctx, r.topic.Name)
 	if errors.Is(err, io.EOF) { // An idle connection may have been closed for the same reason. A new one reports it.
 		return nil
 	} else if err != nil {
@@ -155,7 +155,7 @@ func (r *reader) request(
 		p.PartitionMaxBytes = bytesEach
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
 	}
-	return req.RequestWith(ctx, r.c.raw.Broker(int(to.leader)))
+	return req.RequestWith(ctx, r.client.raw.Broker(int(to.leader)))
 }
 
 func (r *reader) fetch(ctx context.Context, to route, cursors []*cursor) (moved bool, err error) {
@@ -180,7 +180,7 @@ func (r *reader) fetch(ctx context.Context, to route, cursors []*cursor) (moved 
 	}
 	silent := err == nil && !moved && hasNoBatches(resp)
 	// Kafka may also return nothing while it waits for remote storage, so only Ottla's silence proves a gap.
-	if silent && !r.live && r.c.KnowsSources(ctx) {
+	if silent && !r.live && r.client.KnowsSources(ctx) {
 		return skipGaps(cursors, to.isolation), nil
 	}
 	for _, c := range cursors {
@@ -195,8 +195,9 @@ func (c *cursor) unstable() bool { return c.fetched && c.next >= c.lastStable }
 // held reports whether a live read is waiting at an open transaction.
 func (c *cursor) held() bool { return c.next == c.heldAt && !c.heldSince.IsZero() }
 
-// holds reports whether a live read should keep waiting for the open transaction at offset.
-func (c *cursor) holds(offset int64) bool {
+// hold starts or continues the wait of a live read for the open transaction at offset. It reports whether the read
+// should keep waiting.
+func (c *cursor) hold(offset int64) bool {
 	if c.heldAt != offset || c.heldSince.IsZero() {
 		c.heldAt = offset
 		c.heldSince = time.Now()
@@ -236,7 +237,7 @@ func (r *reader) deliver(
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		read, next = kgo.ProcessFetchPartition(o, p, &hugeDecompressor{limit: r.c.limits.BatchBytes}, nil)
+		read, next = kgo.ProcessFetchPartition(o, p, &hugeDecompressor{limit: r.client.limits.BatchBytes}, nil)
 	}
 	var outcomes []Outcome
 	if r.ignoreOutcomes {
@@ -247,17 +248,22 @@ func (r *reader) deliver(
 		return err
 	}
 	// Most transactions complete within moments, so a live read waits at the first open one.
-	if i := slices.Index(outcomes, Uncommitted); r.live && i >= 0 && c.holds(read.Records[i].Offset) {
-		read.Records = read.Records[:i]
-		read.Err = nil
-		next = c.heldAt
+	if i := slices.Index(outcomes, Uncommitted); r.live && i >= 0 {
+		if waits := c.hold(read.Records[i].Offset); waits {
+			read.Records = read.Records[:i]
+			read.Err = nil
+			next = c.heldAt
+		}
 	}
 	for i, record := range read.Records {
-		switch {
-		case record.Offset >= c.end:
-		case record.Attrs.IsControl():
+		if record.Offset >= c.end { // A response may reach beyond the requested range.
+			continue
+		}
+		if record.Attrs.IsControl() {
 			r.skipped++
-		case !r.record(record, outcomes[i]):
+			continue
+		}
+		if wantsMore := r.record(record, outcomes[i]); !wantsMore {
 			c.next = record.Offset + 1
 			r.stopped = true
 			return nil
@@ -277,7 +283,7 @@ func (r *reader) deliver(
 // skipDeleted moves the cursor to the partition's new start offset after records were deleted during the read.
 func (r *reader) skipDeleted(ctx context.Context, c *cursor) error {
 	at := TopicPartition{r.topic.Name, c.partition}
-	starts, _, err := r.c.offsets(ctx, []TopicPartition{at}, atStart, readUncommitted)
+	starts, _, err := r.client.offsets(ctx, []TopicPartition{at}, atStart, readUncommitted)
 	if err == nil && starts[at] <= c.next {
 		err = kerr.OffsetOutOfRange // the end of the log was truncated
 	}
@@ -293,7 +299,8 @@ func offsetAfter(batches []byte, offset int64) int64 {
 		if last >= offset {
 			return max(last+1, offset+1)
 		}
-		batches = batches[min(int64(len(batches)), lengthAt+4+int64(binary.BigEndian.Uint32(batches[lengthAt:]))):]
+		size := lengthAt + 4 + int64(binary.BigEndian.Uint32(batches[lengthAt:]))
+		batches = batches[min(size, int64(len(batches))):]
 	}
 	return offset + 1
 }

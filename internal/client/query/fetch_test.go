@@ -22,7 +22,7 @@ func TestLookupOfLeadersSurvivesClosedConnection(t *testing.T) {
 		return nil, io.EOF, true
 	})
 	failed := errors.New("the fetch has failed")
-	r := reader{c: f.Client, topic: topic, misses: leaderTries - 1}
+	r := reader{client: f.Client, topic: topic, misses: leaderTries - 1}
 	if err := r.findLeaders(t.Context(), failed); err != nil {
 		t.Errorf("the read has ended before its last try: %v", err)
 	}

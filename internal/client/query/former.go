@@ -67,8 +67,10 @@ func (c *Client) removeOffsets(ctx context.Context, group string, moves []Move) 
 	}
 	results, err := c.admin.DeleteOffsets(ctx, group, partitions)
 	for i, m := range moves {
+		if !removes(m) {
+			continue
+		}
 		switch result, found := results[m.Topic][m.Partition]; {
-		case !removes(m):
 		case errors.Is(err, kerr.GroupIDNotFound): // An earlier attempt has removed the group's last offset.
 			moves[i].Err = nil
 		case err != nil:

@@ -51,7 +51,7 @@ func (r *reader) gapBefore(ctx context.Context, c *cursor, end int64) int64 {
 	low := c.start
 	high := end
 	for at := end - 1; low < high; at = low + (high-low)/2 {
-		empty, known := r.isEmpty(ctx, c, at, end)
+		empty, known := r.probeEmpty(ctx, c, at, end)
 		switch {
 		case !known: // The next read reports the error.
 			return end - high
@@ -64,8 +64,8 @@ func (r *reader) gapBefore(ctx context.Context, c *cursor, end int64) int64 {
 	return end - high
 }
 
-// isEmpty reports whether no batch has an offset in [from, to).
-func (r *reader) isEmpty(ctx context.Context, c *cursor, from, to int64) (empty, known bool) {
+// probeEmpty reports whether no batch has an offset in [from, to).
+func (r *reader) probeEmpty(ctx context.Context, c *cursor, from, to int64) (empty, known bool) {
 	const baseOffsetBytes = 8
 	resp, err := r.request(ctx, route{c.leader, readUncommitted}, 1, &cursor{partition: c.partition, next: from})
 	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {

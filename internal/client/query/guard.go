@@ -113,16 +113,17 @@ func (c *Client) countGroups(ctx context.Context) {
 	if !ottla {
 		counts, err = g.Count(ctx, c.opts)
 	}
-	switch {
-	case ctx.Err() != nil: // the count may be partial
-	case err != nil: // the user may lack the permission; the lengths of earlier lists still apply
-		g.nextCount = time.Now().Add(countRetry)
-	default:
-		g.nextCount = time.Now().Add(countTTL)
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.groups = counts
+	if ctx.Err() != nil { // the count may be partial
+		return
 	}
+	if err != nil { // the user may lack the permission; the lengths of earlier lists still apply
+		g.nextCount = time.Now().Add(countRetry)
+		return
+	}
+	g.nextCount = time.Now().Add(countTTL)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.groups = counts
 }
 
 // requestOnce sends a request for a list to one broker if the guard allows it. Unlike kgo, it does not retry.

@@ -193,12 +193,14 @@ func parseObject(text []byte, targets map[string]any) (has map[string]bool, err 
 	for has = map[string]bool{}; d.More(); {
 		token, _ := d.Token() // The JSON is valid, so this token is a field name.
 		name, _ := token.(string)
-		switch target := targets[name]; {
+		target := targets[name]
+		switch {
 		case target == nil:
 			return nil, fmt.Errorf("unknown field %.50q; the fields are those of `ottla consume -o json`", name)
 		case has[name]:
 			return nil, fmt.Errorf("the field %q occurs twice", name)
-		case d.Decode(target) != nil:
+		}
+		if err := d.Decode(target); err != nil {
 			return nil, fmt.Errorf("the field %q must be %s", name, kindOf(target))
 		}
 		has[name] = true

@@ -255,7 +255,8 @@ func TopicsOf(positions []Position) (topics []string) {
 func (c *Client) findLags(ctx context.Context, groups []*GroupDetail) error {
 	var names []string
 	for _, d := range groups {
-		names = append(append(names, TopicsOf(d.Positions)...), d.subscribed...)
+		names = append(names, TopicsOf(d.Positions)...)
+		names = append(names, d.subscribed...)
 	}
 	topics, err := c.withOffsets(ctx, names, nil)
 	if err != nil {
@@ -408,7 +409,7 @@ func (c *Client) refreshEnds(ctx context.Context, groups []*GroupDetail) {
 	})
 }
 
-// CompareLags orders lags by urgency: Unknown first, then the largest.
+// CompareLags orders lags by urgency: Unknown first, then the largest. As an unsigned number, Unknown is the largest.
 func CompareLags(a, b int64) int { return cmp.Compare(uint64(b), uint64(a)) }
 
 // withAssignments returns a GroupDetail for each group. It requests the members only of groups that may have assigned

@@ -29,7 +29,7 @@ func (c *Client) Last(
 	var problem error
 	r := &reading{Read: Read{Topic: topic, From: FromNewest, Uncommitted: uncommitted}, counting: true}
 	r.reader = reader{
-		c:              c,
+		client:         c,
 		ignoreOutcomes: uncommitted,
 		bytesEach:      1 << 20,
 		record:         r.visit,
@@ -84,9 +84,15 @@ func (c *Client) Exhausted(
 	ctx context.Context, topic string, next, ends map[int32]int64, uncommitted bool,
 ) (map[int32]Gap, error) {
 	var problem error
-	hasRecord, cursors := map[int32]bool{}, map[int32]*cursor{}
+	hasRecord := map[int32]bool{}
+	cursors := map[int32]*cursor{}
 	r := &reading{Read: Read{Topic: topic, Uncommitted: uncommitted}, counting: true}
-	r.reader = reader{c: c, ignoreOutcomes: uncommitted, bytesEach: 1 << 20, problem: func(err error) { problem = err }}
+	r.reader = reader{
+		client:         c,
+		ignoreOutcomes: uncommitted,
+		bytesEach:      1 << 20,
+		problem:        func(err error) { problem = err },
+	}
 	r.record = func(record *kgo.Record, outcome Outcome) bool {
 		if r.shows(outcome) {
 			hasRecord[record.Partition] = true
@@ -151,7 +157,7 @@ func (r *reading) sweep(ctx context.Context) error {
 func (r *reading) widen(ctx context.Context) bool {
 	r.cursors = nil
 	for _, c := range r.all {
-		if !r.Backward() || !c.partial || c.seen >= r.each || (r.skipped-skippedMax)/int64(len(r.all)) >= r.each {
+		if !r.Backward() || !c.partial || c.seen >= r.each || r.hasSkippedTooMany() {
 			continue
 		}
 		read := c.end - c.from - c.empty
@@ -170,7 +176,8 @@ func (r *reading) widen(ctx context.Context) bool {
 			width = missing
 		}
 		last := c.from - c.empty
-		c.from, c.end = last-min(last-c.start, max(width, missing)), c.from
+		c.end = c.from
+		c.from = last - min(last-c.start, max(width, missing))
 		c.next = c.from
 		c.partial = c.from > c.start
 		c.seenBefore = c.seen
@@ -180,6 +187,11 @@ func (r *reading) widen(ctx context.Context) bool {
 		r.at.Total += c.end - c.from
 	}
 	return len(r.cursors) > 0
+}
+
+// hasSkippedTooMany reports whether a backward search has reached the limit that skippedMax describes.
+func (r *reading) hasSkippedTooMany() bool {
+	return (r.skipped-skippedMax)/int64(len(r.all)) >= r.each
 }
 
 // rewind first scans each partition backwards, without reporting records, to find an offset that has enough records

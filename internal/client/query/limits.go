@@ -76,11 +76,13 @@ func (c *Client) survey(ctx context.Context, topics []*Topic) (rest []TopicParti
 	bySize := func(a, b *Topic) int { return cmp.Compare(len(a.Partitions), len(b.Partitions)) }
 	for _, t := range slices.SortedStableFunc(slices.Values(topics), bySize) {
 		for i := range t.Partitions {
-			switch p := &t.Partitions[i]; {
-			case p.End != Unknown:
-			case failed[p.Leader] == nil && !exceeds(len(rest)+1, limit):
+			p := &t.Partitions[i]
+			if p.End != Unknown { // A summary has covered it.
+				continue
+			}
+			if failed[p.Leader] == nil && !exceeds(len(rest)+1, limit) {
 				rest = append(rest, TopicPartition{t.Name, p.Index})
-			default:
+			} else {
 				p.Err = cmp.Or(failed[p.Leader], p.Err, ErrNotChecked)
 				err = cmp.Or(err, p.Err)
 			}

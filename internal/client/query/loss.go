@@ -99,7 +99,8 @@ func (c *Client) PreviewLosses(
 		}
 	}
 	t, _ := c.Topic(ctx, topic) // nil for a user who may configure the topic, but not describe it
-	after, losses := maps.Clone(before), map[string]*Loss{}
+	after := maps.Clone(before)
+	losses := map[string]*Loss{}
 	var keys []string
 	for _, change := range changes {
 		key := change.Name
@@ -121,6 +122,7 @@ func (c *Client) PreviewLosses(
 		}
 		keys = append(keys, key)
 	}
+	// The keys are evaluated only after all changes are applied, because the effect of one depends on the others.
 	for _, key := range keys {
 		if loss := evaluateLoss(before, after, key, now); loss != nil {
 			losses[key] = loss

@@ -81,6 +81,7 @@ func (l layers) with(source kmsg.ConfigSource, changes []kadm.AlterConfig) layer
 func (l layers) defaults() cleanup {
 	out := cleanup{}
 	for key, names := range brokerDefaults {
+		// Both loops go backwards, so that the value with the highest precedence is written last.
 		for _, source := range slices.Backward(brokerSources) {
 			for _, name := range slices.Backward(names) {
 				if value, found := l[layerKey{source, name}]; found {
@@ -192,7 +193,8 @@ func (c *Client) PreviewDefaultLosses(
 	if err != nil {
 		return nil, err
 	}
-	out, source := &DefaultLosses{}, Resource{kmsg.ConfigResourceTypeBroker, broker}.source()
+	out := &DefaultLosses{}
+	source := Resource{kmsg.ConfigResourceTypeBroker, broker}.source()
 	var risky []DefaultChange
 	for _, id := range brokers {
 		configs, err := c.Configs(ctx, Resource{kmsg.ConfigResourceTypeBroker, id})

@@ -90,6 +90,7 @@ func (c *Client) eachOffset(
 				}
 			}
 		}
+		// report skips the partitions that it has seen, so this reaches only those that no response has.
 		for _, p := range batch {
 			report(p.Topic, p.Partition, Unknown, Unknown, errNotInResponse)
 		}

@@ -103,7 +103,7 @@ func (s *Sender) Original(ctx context.Context, l *DeadLetter) (*Record, error) {
 	if dated && created.After(l.written) {
 		return nil, ErrRecreated
 	}
-	r, err := s.c.recordOf(ctx, s.topic, l.Partition, l.Offset)
+	r, err := s.client.recordOf(ctx, s.topic, l.Partition, l.Offset)
 	switch {
 	case err != nil:
 		return nil, err

@@ -97,6 +97,7 @@ func (r *reader) unstableOutcomes(
 			decide(producerID, u.outcome)
 		}
 	}
+	// The markers that the response lacks are searched for in the batches after it.
 	at := next
 	for read := 0; len(waiting) > 0 && at < c.highWatermark && read < lookAheadBytesMax; {
 		batches, err := r.lookAhead(ctx, c, at)
@@ -111,7 +112,7 @@ func (r *reader) unstableOutcomes(
 		read += len(batches)
 	}
 	outcome := Uncommitted
-	if at < c.highWatermark {
+	if at < c.highWatermark { // Only a search up to the end of the log shows that a transaction is open.
 		outcome = OutcomeUnknown
 	}
 	for producerID := range waiting {

@@ -41,7 +41,7 @@ func (q *Read) inRange(r *kgo.Record) bool {
 
 // open creates a cursor for each wanted partition that has something to read.
 func (r *reading) open(ctx context.Context, wanted func(partition int32) bool) (err error) {
-	if r.topic, err = r.c.Topic(ctx, r.Topic); err != nil {
+	if r.topic, err = r.client.Topic(ctx, r.Topic); err != nil {
 		return err
 	}
 	r.at.Partitions = len(r.topic.Partitions)
@@ -60,7 +60,7 @@ func (r *reading) open(ctx context.Context, wanted func(partition int32) bool) (
 	var offsets [3]map[TopicPartition]int64
 	for i, at := range times {
 		var errs []error
-		if offsets[i], errs, err = r.c.offsets(ctx, partitions, at, readUncommitted); err != nil {
+		if offsets[i], errs, err = r.client.offsets(ctx, partitions, at, readUncommitted); err != nil {
 			return err
 		}
 		for _, err := range errs {
@@ -214,6 +214,7 @@ func (r *reading) findNeighbors() {
 		} else if c != nil {
 			newer[i] = c.end
 		}
+		// Both are shared with r.at, and are complete only after the last partition.
 		if older[i] > e.start {
 			r.at.Older = older
 		}

@@ -161,13 +161,14 @@ func (c *Client) groupPermissions(ctx context.Context, name string) Permissions 
 		} else if err != nil {
 			break
 		}
-		switch code, operations := groupOperations(resp); code {
-		case kerr.GroupIDNotFound.Code:
-		case kerr.TopicAuthorizationFailed.Code: // concerns a topic of the group, and not the group
-			return Permissions{}
-		default:
-			return permissionsOf(code, operations)
+		code, operations := groupOperations(resp)
+		if code == kerr.GroupIDNotFound.Code { // It may be of the next type.
+			continue
 		}
+		if code == kerr.TopicAuthorizationFailed.Code { // concerns a topic of the group, and not the group
+			return Permissions{}
+		}
+		return permissionsOf(code, operations)
 	}
 	return Permissions{}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -147,7 +148,7 @@ type reading struct {
 // continues until ctx is cancelled.
 func (c *Client) Read(ctx context.Context, q Read, sink Sink) (Progress, error) {
 	r := &reading{Read: q, sink: sink}
-	r.reader = reader{c: c, live: q.From == FromLive, bytesEach: 1 << 20, record: r.visit, problem: sink.Problem}
+	r.reader = reader{client: c, live: q.From == FromLive, bytesEach: 1 << 20, record: r.visit, problem: sink.Problem}
 	if sink.Problem == nil {
 		r.problem = func(error) {}
 	}
@@ -177,7 +178,7 @@ func (r *reading) flush(ctx context.Context, n int) {
 	for ; r.sent < n && r.err == nil; r.sent++ {
 		record := r.kept[r.sent]
 		if record.Clipped && r.Whole != nil && r.Whole(record) {
-			record, r.err = r.c.recordOf(ctx, r.topic, record.Partition, record.Offset)
+			record, r.err = r.client.recordOf(ctx, r.topic, record.Partition, record.Offset)
 		}
 		if r.err == nil {
 			r.err = r.sink.Record(record)
@@ -312,7 +313,8 @@ func (r *reading) visit(record *kgo.Record, outcome Outcome) bool {
 	if c != nil {
 		c.seen++
 		if c.seen == r.each && !r.Backward() {
-			c.end, c.partial = record.Offset+1, record.Offset+1 < c.end
+			c.partial = record.Offset+1 < c.end
+			c.end = record.Offset + 1
 		}
 	} else if r.From != FromLive && r.reachedLimit() {
 		return false
@@ -372,7 +374,7 @@ func clip(r *kgo.Record) *Record {
 			out.HeadersClipped = true
 			break
 		}
-		out.Headers = append(out.Headers, kgo.RecordHeader{Key: string([]byte(h.Key)), Value: bytes.Clone(h.Value)})
+		out.Headers = append(out.Headers, kgo.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
 	}
 	return out
 }
@@ -395,7 +397,7 @@ func (c *Client) recordOf(ctx context.Context, t *Topic, partition int32, offset
 	}
 	problem := ErrNoRecord
 	r := reader{
-		c:         c,
+		client:    c,
 		topic:     t,
 		bytesEach: 1,
 		cursors: []*cursor{

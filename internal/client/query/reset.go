@@ -208,7 +208,7 @@ func (r *Reset) newOffset(m Move) int64 {
 			return m.Committed
 		}
 	case ToTime, ToOffsets:
-		if offset := r.Offsets[m.TopicPartition]; offset >= 0 {
+		if offset := r.Offsets[m.TopicPartition]; offset >= 0 { // For ToTime, PlanReset has looked these up.
 			return m.within(offset)
 		} else if r.To == ToOffsets {
 			return Unknown

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -26,7 +27,7 @@ type Sender struct {
 	Sent    int64 // records that the brokers acknowledged
 	Unknown int64 // records of a failed request that may have been stored nevertheless
 
-	c       *Client
+	client  *Client
 	topic   *Topic
 	pending map[int32]batches // by leader
 	bytes   int
@@ -43,7 +44,7 @@ func (c *Client) Sender(ctx context.Context, topic string) (*Sender, error) {
 	} else if len(t.Partitions) == 0 {
 		return nil, kerr.UnknownTopicOrPartition
 	}
-	return &Sender{c: c, topic: t, pending: map[int32]batches{}}, nil
+	return &Sender{client: c, topic: t, pending: map[int32]batches{}}, nil
 }
 
 // Partitions returns the number of partitions of the topic.
@@ -56,7 +57,7 @@ func (s *Sender) Add(ctx context.Context, r *kgo.Record) error {
 	size := senderRecordBytes + len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
 		record.Headers = append(record.Headers, batch.RecordHeader{
-			Key:   string([]byte(h.Key)),
+			Key:   strings.Clone(h.Key),
 			Value: bytes.Clone(h.Value),
 		})
 		size += headerBytes + len(h.Key) + len(h.Value)
@@ -108,29 +109,34 @@ func (s *Sender) produce(ctx context.Context, leader int32, all batches) error {
 	req.Acks = -1
 	req.Topics = []kmsg.ProduceRequestTopic{topic}
 	s.Unknown += int64(count) // until the response settles them
-	resp, err := req.RequestWith(ctx, s.c.raw.Broker(int(leader)))
+	resp, err := req.RequestWith(ctx, s.client.raw.Broker(int(leader)))
 	if err != nil {
 		return err
 	} else if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != len(all) {
 		return errors.New("the Produce response does not match the request")
 	}
 	for _, p := range resp.Topics[0].Partitions {
-		records, failure := all[p.Partition], kerr.ErrorForCode(p.ErrorCode)
+		records := all[p.Partition]
+		failure := kerr.ErrorForCode(p.ErrorCode)
 		// A timeout or a change of leader can come after the append.
 		if !kerr.IsRetriable(failure) && !errors.Is(failure, kerr.UnknownServerError) {
 			s.Unknown -= int64(len(records))
 		}
-		switch half := len(records) / 2; {
-		case failure == nil:
+		if failure == nil {
 			s.Sent += int64(len(records))
-		case err != nil: // After a failure, only count.
-		case half > 0 && (errors.Is(failure, kerr.MessageTooLarge) || errors.Is(failure, kerr.RecordListTooLarge)):
+			continue
+		}
+		if err != nil { // After a failure, only count.
+			continue
+		}
+		tooLarge := errors.Is(failure, kerr.MessageTooLarge) || errors.Is(failure, kerr.RecordListTooLarge)
+		if half := len(records) / 2; half > 0 && tooLarge {
 			// The topic's limit applies to the batch, and the user may lack the permission to read that limit.
 			err = s.produce(ctx, leader, batches{p.Partition: records[:half]})
 			if err == nil {
 				err = s.produce(ctx, leader, batches{p.Partition: records[half:]})
 			}
-		default:
+		} else {
 			err = refusal(failure, *cmp.Or(p.ErrorMessage, new("")))
 		}
 	}

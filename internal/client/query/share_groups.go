@@ -185,14 +185,14 @@ func (c *Client) alterStarts(ctx context.Context, group string, moves []Move) er
 // coordinator is a kmsg.Requestor that looks up a group's coordinator for each request. For AlterShareGroupOffsets and
 // ShareGroupHeartbeat, kgo would keep using a cached coordinator after NOT_COORDINATOR.
 type coordinator struct {
-	c     *Client
-	group string
+	client *Client
+	group  string
 }
 
 func (to coordinator) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	found := to.c.admin.FindGroupCoordinators(ctx, to.group)[to.group]
+	found := to.client.admin.FindGroupCoordinators(ctx, to.group)[to.group]
 	if found.Err != nil {
 		return nil, found.Err
 	}
-	return to.c.raw.Broker(int(found.NodeID)).Request(ctx, req)
+	return to.client.raw.Broker(int(found.NodeID)).Request(ctx, req)
 }

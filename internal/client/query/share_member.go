@@ -33,7 +33,7 @@ var errUnassigned = errors.New("the coordinator has not assigned a partition")
 // Each acquisition uses up one of a record's deliveries. kgo's share consumer fetches ahead, from all leaders, and with
 // a fixed limit. A ShareMember acquires records only on request, and from one leader at a time.
 type ShareMember struct {
-	c                *Client
+	client           *Client
 	group, topic, id string
 	topicID          [16]byte
 	epoch            int32
@@ -47,7 +47,7 @@ type ShareMember struct {
 func (c *Client) ShareMember(group, topic string) *ShareMember {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // never fails
-	return &ShareMember{c: c, group: group, topic: topic, id: base64.RawURLEncoding.EncodeToString(id[:])}
+	return &ShareMember{client: c, group: group, topic: topic, id: base64.RawURLEncoding.EncodeToString(id[:])}
 }
 
 // Acquire locks up to limit records. Kafka may exceed the limit before 4.2, or if another member passes a gap first.
@@ -90,7 +90,7 @@ func (m *ShareMember) Heartbeat(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, shareRequestMax)
 	defer cancel()
 	resp, err := m.sendHeartbeat(ctx, m.epoch)
-	if m.epoch > 0 && isEvicted(err) {
+	if m.epoch > 0 && isEvicted(err) { // The epoch 0 joins the group again.
 		m.epoch = 0
 		m.assignment = nil
 		resp, err = m.sendHeartbeat(ctx, 0)
@@ -121,7 +121,7 @@ func (m *ShareMember) sendHeartbeat(ctx context.Context, epoch int32) (*kmsg.Sha
 	req.MemberID = m.id
 	req.MemberEpoch = epoch
 	req.SubscribedTopicNames = []string{m.topic}
-	resp, err := req.RequestWith(ctx, coordinator{m.c, m.group})
+	resp, err := req.RequestWith(ctx, coordinator{m.client, m.group})
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ var ErrTopicReplaced = fmt.Errorf("the topic has another id: %w", kerr.UnknownTo
 
 // findLeaders distributes the assigned partitions over the sessions. If it succeeds, there is at least one session.
 func (m *ShareMember) findLeaders(ctx context.Context) error {
-	t, err := m.c.Topic(ctx, m.topic)
+	t, err := m.client.Topic(ctx, m.topic)
 	if err == nil && m.topicID != [16]byte{} && m.topicID != t.ID {
 		err = ErrTopicReplaced
 	}
@@ -160,7 +160,7 @@ func (m *ShareMember) findLeaders(ctx context.Context) error {
 	}
 	for leader, partitions := range byLeader { // a new session replaces the member's old one on that broker
 		m.sessions = append(m.sessions, &shareSession{
-			m:            m,
+			member:       m,
 			leader:       leader,
 			partitions:   partitions,
 			decompressor: kgo.DefaultDecompressor(),

@@ -22,7 +22,7 @@ const (
 
 // shareSession is the session of a ShareMember with one leader.
 type shareSession struct {
-	m            *ShareMember
+	member       *ShareMember
 	leader       int32
 	partitions   []int32
 	epoch        int32 // of the next request; 0 opens a new session
@@ -63,11 +63,12 @@ type acks map[int32][]kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementB
 
 // add adds a range of offsets, which may be empty. It must follow the partition's earlier ranges.
 func (a acks) add(partition int32, first, last int64, typ int8) {
-	switch ranges := a[partition]; {
-	case first > last:
-	case len(ranges) > 0 && ranges[len(ranges)-1].LastOffset == first-1:
+	if first > last {
+		return
+	}
+	if ranges := a[partition]; len(ranges) > 0 && ranges[len(ranges)-1].LastOffset == first-1 {
 		ranges[len(ranges)-1].LastOffset = last
-	default:
+	} else {
 		a[partition] = append(ranges, kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{
 			FirstOffset:      first,
 			LastOffset:       last,
@@ -96,7 +97,7 @@ func (s *shareSession) acquire(ctx context.Context, limit int32, wait time.Durat
 	var ahead shareGap
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			at := TopicPartition{s.m.topic, p.Partition}
+			at := TopicPartition{s.member.topic, p.Partition}
 			if p.ErrorCode != 0 {
 				err = &PartitionError{at, codeError(p.ErrorCode, p.ErrorMessage)}
 			} else if following, err := d.addAcquired(&p, gaps); err != nil {
@@ -119,7 +120,7 @@ func (s *shareSession) acquire(ctx context.Context, limit int32, wait time.Durat
 
 func (s *shareSession) fetch(ctx context.Context, limit int32, wait time.Duration) (*kmsg.ShareFetchResponse, error) {
 	if s.leader < 0 {
-		return nil, &PartitionError{TopicPartition{s.m.topic, s.partitions[0]}, kerr.LeaderNotAvailable}
+		return nil, &PartitionError{TopicPartition{s.member.topic, s.partitions[0]}, kerr.LeaderNotAvailable}
 	}
 	ctx, cancel := context.WithTimeout(ctx, shareRequestMax)
 	defer cancel()
@@ -136,8 +137,8 @@ func (s *shareSession) fetch(ctx context.Context, limit int32, wait time.Duratio
 	s.gap = shareGap{}
 	s.narrowed = narrow
 	req := kmsg.NewPtrShareFetchRequest()
-	req.GroupID = &s.m.group
-	req.MemberID = &s.m.id
+	req.GroupID = &s.member.group
+	req.MemberID = &s.member.id
 	req.ShareSessionEpoch = s.epoch
 	req.MaxWaitMillis = int32(wait.Milliseconds())
 	req.MinBytes = 1
@@ -146,13 +147,13 @@ func (s *shareSession) fetch(ctx context.Context, limit int32, wait time.Duratio
 	req.BatchSize = limit
 	req.ShareAcquireMode = modeRecordLimit
 	if s.epoch == 0 {
-		t := kmsg.ShareFetchRequestTopic{TopicID: s.m.topicID}
+		t := kmsg.ShareFetchRequestTopic{TopicID: s.member.topicID}
 		for _, p := range partitions {
 			t.Partitions = append(t.Partitions, kmsg.ShareFetchRequestTopicPartition{Partition: p})
 		}
 		req.Topics = append(req.Topics, t)
 	}
-	resp, err := req.RequestWith(ctx, s.m.c.raw.Broker(int(s.leader)))
+	resp, err := req.RequestWith(ctx, s.member.client.raw.Broker(int(s.leader)))
 	if err != nil {
 		return nil, err
 	}
@@ -163,7 +164,7 @@ func (s *shareSession) fetch(ctx context.Context, limit int32, wait time.Duratio
 // batches may also contain records that belong to other members. following is the number of offsets without a record
 // that the batches have directly after the acquired ones.
 func (d *Delivery) addAcquired(p *kmsg.ShareFetchResponseTopicPartition, gaps acks) (following int64, err error) {
-	opts := kgo.ProcessFetchPartitionOpts{Topic: d.session.m.topic, Partition: p.Partition}
+	opts := kgo.ProcessFetchPartitionOpts{Topic: d.session.member.topic, Partition: p.Partition}
 	fetched := &kmsg.FetchResponseTopicPartition{Partition: p.Partition, RecordBatches: p.Records}
 	decoded, end := kgo.ProcessFetchPartition(opts, fetched, d.session.decompressor, nil)
 	if decoded.Err != nil {
@@ -192,10 +193,10 @@ func (s *shareSession) acknowledge(ctx context.Context, all acks) error {
 	ctx, cancel := context.WithTimeout(ctx, shareRequestMax)
 	defer cancel()
 	req := kmsg.NewPtrShareAcknowledgeRequest()
-	req.GroupID = &s.m.group
-	req.MemberID = &s.m.id
+	req.GroupID = &s.member.group
+	req.MemberID = &s.member.id
 	req.ShareSessionEpoch = s.epoch
-	t := kmsg.ShareAcknowledgeRequestTopic{TopicID: s.m.topicID}
+	t := kmsg.ShareAcknowledgeRequestTopic{TopicID: s.member.topicID}
 	errs := map[int32]error{}
 	for p, ranges := range all {
 		t.Partitions = append(t.Partitions, kmsg.ShareAcknowledgeRequestTopicPartition{
@@ -203,12 +204,13 @@ func (s *shareSession) acknowledge(ctx context.Context, all acks) error {
 			AcknowledgementBatches: ranges,
 		})
 		req.IsRenewAck = ranges[0].AcknowledgeTypes[0] == share.Renew
+		// A partition counts as failed unless the response has it.
 		errs[p] = errNotInResponse
 	}
 	if len(all) > 0 {
 		req.Topics = append(req.Topics, t)
 	}
-	resp, err := req.RequestWith(ctx, s.m.c.raw.Broker(int(s.leader)))
+	resp, err := req.RequestWith(ctx, s.member.client.raw.Broker(int(s.leader)))
 	if err == nil {
 		err = codeError(resp.ErrorCode, resp.ErrorMessage)
 	}
@@ -223,7 +225,7 @@ func (s *shareSession) acknowledge(ctx context.Context, all acks) error {
 	}
 	for p, err := range errs {
 		if err != nil {
-			return &PartitionError{TopicPartition{s.m.topic, p}, err}
+			return &PartitionError{TopicPartition{s.member.topic, p}, err}
 		}
 	}
 	return nil

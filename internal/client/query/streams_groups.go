@@ -102,7 +102,9 @@ func (c *Client) describeStreamsMembers(ctx context.Context, groups []*GroupDeta
 				continue
 			}
 			for _, d := range missing[g.Group] {
-				d.Coordinator, d.noShareGroups, d.Err = broker, false, c.setStreams(ctx, d, g)
+				d.Err = c.setStreams(ctx, d, g)
+				d.Coordinator = broker
+				d.noShareGroups = false
 			}
 		}
 	}

@@ -144,7 +144,8 @@ func (c *Client) topics(ctx context.Context, names []string, cached bool) ([]*To
 	} else if len(names) == 0 {
 		return cluster.Topics, nil
 	}
-	found, out := byName(cluster.Topics), make([]*Topic, len(names))
+	found := byName(cluster.Topics)
+	out := make([]*Topic, len(names))
 	for i, name := range names {
 		out[i] = cmp.Or(found[name], &Topic{Name: name, Err: kerr.UnknownTopicOrPartition})
 	}
@@ -178,7 +179,7 @@ func (c *Client) metadata(
 			continue
 		}
 		if err := kerr.ErrorForCode(rt.ErrorCode); err != nil {
-			if topics != nil {
+			if topics != nil { // Only a topic that was requested by name is returned with an error.
 				out.Topics = append(out.Topics, &Topic{Name: *rt.Topic, Internal: rt.IsInternal, Err: err})
 			}
 			continue
@@ -269,11 +270,21 @@ func (c *Client) Settings(ctx context.Context, topic string) ([]Setting, error) 
 		}
 		out = append(out, s)
 	}
-	rank := func(s Setting) int { return slices.Index([]bool{s.Own, s.OfBroker, true}, true) }
 	slices.SortFunc(out, func(a, b Setting) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Key, b.Key))
+		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(a.Key, b.Key))
 	})
 	return out, nil
+}
+
+// rank returns the position of a setting's kind in the result of Settings.
+func (s Setting) rank() int {
+	switch {
+	case s.Own:
+		return 0
+	case s.OfBroker:
+		return 1
+	}
+	return 2
 }
 
 // NewTopics specifies topics to create. -1 partitions or replicas mean the broker's default.

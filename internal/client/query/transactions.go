@@ -110,6 +110,7 @@ func (c *Client) OpenTransactions(
 func (c *Client) unstablePartitions(
 	ctx context.Context, partitions []TopicPartition,
 ) (map[TopicPartition]int64, []error, error) {
+	// The stable offsets are read first, so a write in between can only add a partition to the result.
 	stable, errs, err := c.offsets(ctx, partitions, atEnd, readCommitted)
 	if err != nil {
 		return nil, nil, err
