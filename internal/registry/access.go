@@ -17,7 +17,7 @@ func (c *call) mayRead(name reference) bool {
 		return allowed
 	}
 	c.readable[name] = false // Another registry may have stored a cycle.
-	c.readable[name] = c.sees(name.subject) || slices.ContainsFunc(c.x.referrersOf(name), c.mayReadVersion)
+	c.readable[name] = c.sees(name.subject) || slices.ContainsFunc(c.index.referrersOf(name), c.mayReadVersion)
 	return c.readable[name]
 }
 
@@ -26,7 +26,7 @@ func (c *call) mayReadVersion(v *version) bool {
 		return true
 	}
 	// Another registry may have stored a reference to the latest version.
-	return c.x.version(v.subject, latest) == v && c.mayRead(reference{v.subject, latest})
+	return c.index.version(v.subject, latest) == v && c.mayRead(reference{v.subject, latest})
 }
 
 // requireRead returns an error unless the sender may read a version. The error does not reveal whether that exists.
@@ -34,7 +34,7 @@ func (c *call) requireRead(name reference) error {
 	if c.mayRead(name) {
 		return nil
 	}
-	if v := c.x.version(name.subject, name.number); name.number != latest && v != nil && c.mayReadVersion(v) {
+	if v := c.index.version(name.subject, name.number); name.number != latest && v != nil && c.mayReadVersion(v) {
 		return nil
 	}
 	return c.require(opDescribe, name.subject)
@@ -57,7 +57,7 @@ func (c *call) readableVersion() (*version, error) {
 func (c *call) readableVersions() ([]*version, error) {
 	if !c.sees(c.subject) {
 		isHidden := func(v *version) bool { return !c.mayReadVersion(v) }
-		if versions := slices.DeleteFunc(c.x.versions(c.subject, c.scope()), isHidden); len(versions) > 0 {
+		if versions := slices.DeleteFunc(c.index.versions(c.subject, c.scope()), isHidden); len(versions) > 0 {
 			return versions, nil
 		}
 		if err := c.require(opDescribe, c.subject); err != nil {
@@ -72,24 +72,26 @@ func (c *call) readableVersions() ([]*version, error) {
 func (c *call) requireID(holder *version) error {
 	id := holder.id
 	isPlainlyReadable := func(v *version) bool { return v.text == holder.text && c.sees(v.subject) }
-	if c.x.firstUse(id, isPlainlyReadable) != nil {
+	if c.index.firstUse(id, isPlainlyReadable) != nil {
 		return nil
 	}
 	var hidden *version
-	for _, v := range c.x.uses(id) {
+	for _, v := range c.index.uses(id) {
 		readable := c.mayReadVersion(v)
-		if !readable && hidden != nil {
+		if !readable && hidden != nil { // One is enough for the denial, and the next check may have to parse.
 			continue
 		}
-		switch displaced, err := c.isDisplaced(v); {
-		case err != nil:
+		displaced, err := c.detectDisplaced(v)
+		if err != nil {
 			return err
-		case displaced:
-		case readable:
-			return nil
-		default:
-			hidden = v
 		}
+		if displaced { // It has the id, but not its schema.
+			continue
+		}
+		if readable {
+			return nil
+		}
+		hidden = v
 	}
 	if c.require(opDescribe, cmp.Or(hidden, holder).subject) != nil {
 		return fail(codeForbidden, "Schema %d needs the permission DESCRIBE on the topic of one of its subjects.", id)

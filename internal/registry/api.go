@@ -40,7 +40,7 @@ type Result struct {
 type call struct {
 	*Registry
 	ctx      context.Context
-	x        *index
+	index    *index // the result of the last call of follow
 	readOnly string // see LogState
 	copying  bool   // likewise
 	rewind   Rewind // likewise; set by lock
@@ -141,12 +141,14 @@ func (c *call) route(req *schemacall.Request) (*route, error) {
 	segments := strings.Split(strings.Trim(req.Path, "/"), "/")
 	err := fail(codeNoRoute, "HTTP 404 Not Found: the schema registry has no such path.")
 	for i := range routes {
-		if to := &routes[i]; !c.match(to.path, segments) {
+		to := &routes[i]
+		if !c.match(to.path, segments) {
 			continue
-		} else if to.method == req.Method || (to.method == http.MethodGet && req.Method == http.MethodHead) {
+		}
+		if to.method == req.Method || (to.method == http.MethodGet && req.Method == http.MethodHead) {
 			return to, c.decodeArguments(strings.Contains(to.path, "S"), req.Query)
 		}
-		err = fail(codeWrongMethod, "HTTP 405 Method Not Allowed")
+		err = fail(codeWrongMethod, "HTTP 405 Method Not Allowed") // A later route may have the path with this method.
 	}
 	feature := otherFeatures[segments[0]]
 	if segments[0] == "subjects" && len(segments) > 2 {
@@ -224,31 +226,41 @@ func (r *Registry) Serve(ctx context.Context, req *schemacall.Request, may Permi
 
 func (c *call) serve(req *schemacall.Request) (any, error) {
 	to, err := c.route(req)
-	switch {
-	case err != nil:
-	case len(req.Body) > BodyBytesMax:
-		err = errBodyTooLarge
-	case to.needs == 0:
-	case to.needs == opDescribeConfigs && c.sees(c.subject):
-	case c.subject != "":
-		err = c.require(to.needs, c.subject)
-	default:
-		err = c.requireCluster("Global settings need")
-	}
 	if err != nil {
 		return nil, err
 	}
+	if len(req.Body) > BodyBytesMax {
+		return nil, errBodyTooLarge
+	}
+	// This precedes the load of the topic, so that a denied request causes no work.
+	if err := c.authorize(to); err != nil {
+		return nil, err
+	}
 	var state LogState
-	c.x, state, err = c.follow(c.ctx, false)
+	c.index, state, err = c.follow(c.ctx, false)
 	if err != nil {
 		return nil, err
 	}
 	c.copying = state.Copying
-	c.settleIDs(state.ReadOnly == "" && c.x.isWhole())
+	c.settleIDs(state.ReadOnly == "" && c.index.isWhole())
 	if err := c.admit(len(c.body)); err != nil {
 		return nil, err
 	}
 	return to.handle(c)
+}
+
+// authorize returns an error unless the sender has the permission that a route needs.
+func (c *call) authorize(to *route) error {
+	if to.needs == 0 { // The handler checks the permissions.
+		return nil
+	}
+	if to.needs == opDescribeConfigs && c.sees(c.subject) { // DESCRIBE is enough to read the settings of a subject.
+		return nil
+	}
+	if c.subject != "" {
+		return c.require(to.needs, c.subject)
+	}
+	return c.requireCluster("Global settings need")
 }
 
 // topicOf returns the topic whose ACLs apply to a subject.
@@ -284,11 +296,11 @@ func (c *call) lock() (unlock func(), err error) {
 		return nil, err
 	}
 	var state LogState
-	if c.x, state, err = c.follow(c.ctx, true); err != nil {
+	if c.index, state, err = c.follow(c.ctx, true); err != nil {
 		unlock()
 		return nil, err
 	}
-	c.readOnly = cmp.Or(state.ReadOnly, c.x.unreadReason())
+	c.readOnly = cmp.Or(state.ReadOnly, c.index.unreadReason())
 	c.rewind = state.Rewind
 	return unlock, nil
 }

@@ -26,7 +26,7 @@ func (c *call) makePortable(o *offer) error {
 	if portable == nil || err != nil {
 		return err
 	}
-	known, err := c.findIn(c.x.versions(c.subject, everything), o)
+	known, err := c.findIn(c.index.versions(c.subject, everything), o)
 	if known != nil || err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (c *call) makePortable(o *offer) error {
 
 // latestAvro returns the text of the subject's latest version, or "" unless both it and the offer are Avro.
 func (c *call) latestAvro(o *offer) (string, error) {
-	v := find(c.x.versions(c.subject, onlyLive), latest)
+	v := find(c.index.versions(c.subject, onlyLive), latest)
 	if v == nil || !o.isAvro() {
 		return "", nil
 	}

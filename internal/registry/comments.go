@@ -21,7 +21,7 @@ func (c *call) shown(v *version) (*stored, error) {
 		return s, nil
 	}
 	suppliedToo := func(other *version) bool { return other.text == v.text && c.sees(other.supplier()) }
-	if c.x.firstUse(v.id, suppliedToo) != nil {
+	if c.index.firstUse(v.id, suppliedToo) != nil {
 		return s, nil
 	}
 	return s.withText(bare)

@@ -82,7 +82,7 @@ func (c *call) compare(d *schema.Definition, direction string, v *version) ([]st
 }
 
 func (c *call) checkCompatibility() (any, error) {
-	versions := c.x.versions(c.subject, onlyLive)
+	versions := c.index.versions(c.subject, onlyLive)
 	if c.argument != "" {
 		number, err := c.versionNumber()
 		if err != nil {

@@ -76,7 +76,7 @@ func (c *call) warnOfTypeAfterMap(number int32, name string) {
 	if name == "" {
 		return
 	}
-	if v := c.x.version(c.subject, number); v != nil && v.warned.atRegistration.Swap(true) {
+	if v := c.index.version(c.subject, number); v != nil && v.warned.atRegistration.Swap(true) {
 		return
 	}
 	c.logger.Warn("a Protobuf schema has a nested message after a map field, so serializers that look it up write shifted message indexes; declare nested messages before maps",

@@ -32,6 +32,7 @@ func (c *call) deleteVersion() (any, error) {
 	if err := c.checkDeletion([]*version{v}, permanent); err != nil {
 		return nil, err
 	}
+	// The pin comes first, because a deletion changes which record of the id is the first; see ids.go.
 	if err := c.pin([]int32{v.id}); err != nil {
 		return nil, err
 	}
@@ -54,7 +55,7 @@ func (c *call) deleteSubject() (any, error) {
 	defer unlock()
 	all, err := c.subjectVersions(everything)
 	permanent := c.flag("permanent")
-	live := c.x.versions(c.subject, onlyLive)
+	live := c.index.versions(c.subject, onlyLive)
 	switch {
 	case err != nil:
 		return nil, err
@@ -72,7 +73,7 @@ func (c *call) deleteSubject() (any, error) {
 		value := encode(subjectVersion{c.subject, find(all, latest).number})
 		return numbersOf(live), c.write(batch.Record{Key: keyOf(typeDeleteSubject, c.subject, 0), Value: value})
 	}
-	if err := c.pin(idsOf(all)); err != nil {
+	if err := c.pin(idsOf(all)); err != nil { // As in deleteVersion, this precedes the tombstones.
 		return nil, err
 	}
 	records := slices.Concat(c.removal(all), c.settingRemoval(typeConfig), c.settingRemoval(typeMode))
@@ -85,21 +86,21 @@ func (c *call) checkDeletion(versions []*version, permanent bool) error {
 	if err := c.checkWritable(); err != nil {
 		return err
 	}
-	for _, v := range c.x.referrers(versions) {
-		switch {
-		case !permanent && v.deleted.Load():
-		case c.sees(v.subject):
-			return fail(codeReferenced, "One or more references exist to the schema, such as in version %d of the subject '%s'. Delete that first.", v.number, v.subject)
-		default:
-			return fail(codeReferenced, "One or more references exist to the schema, in a subject that you may not see.")
+	for _, v := range c.index.referrers(versions) {
+		if !permanent && v.deleted.Load() { // A soft-deleted referrer blocks only a permanent deletion.
+			continue
 		}
+		if c.sees(v.subject) {
+			return fail(codeReferenced, "One or more references exist to the schema, such as in version %d of the subject '%s'. Delete that first.", v.number, v.subject)
+		}
+		return fail(codeReferenced, "One or more references exist to the schema, in a subject that you may not see.")
 	}
 	return nil
 }
 
 // removal returns the records that delete versions permanently.
 func (c *call) removal(versions []*version) []batch.Record {
-	_, highest := c.x.totals()
+	_, highest := c.index.totals()
 	records := []batch.Record{highestIDRecord(highest)}
 	for _, v := range versions {
 		records = append(records, tombstones(keyOf(typeSchema, v.subject, v.number), v.extra().keys)...)

@@ -27,7 +27,7 @@ func (c *call) checkGUID(o *offer) error {
 	} else if !guidPattern.MatchString(o.GUID) {
 		return fail(codeInvalidSchema, "The GUID %.50q is invalid.", o.GUID)
 	}
-	id, taken := c.x.idOfGUID(o.GUID)
+	id, taken := c.index.idOfGUID(o.GUID)
 	if !taken || id == *o.ID {
 		return nil
 	}

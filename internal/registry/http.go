@@ -90,7 +90,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) (*schemacall.Res
 	if size > BodyBytesMax {
 		return nil, errBodyTooLarge
 	} else if size < 0 {
-		size = BodyBytesMax
+		size = BodyBytesMax // The length is unknown, so the most that it can be is reserved.
 	}
 	if size > smallBytesMax {
 		waiting, cancel := context.WithTimeout(r.Context(), serveTimeMax)

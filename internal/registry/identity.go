@@ -62,9 +62,10 @@ func (c *call) resolve(of *content) (*schema.Source, error) {
 	if err := c.admit(bytes); err != nil {
 		return nil, err
 	}
+	// Resolve reports all errors alike. This keeps those that are the registry's, and do not make the schema invalid.
 	var unreadable error
 	get := func(subject string, number int) (sr.Schema, error) {
-		v := c.x.version(subject, int32(number))
+		v := c.index.version(subject, int32(number))
 		if v == nil {
 			return sr.Schema{}, errors.New("a version that it references does not exist")
 		}
@@ -143,8 +144,10 @@ func (c *call) findIn(versions []*version, o *offer) (similar *version, err erro
 			return nil, err
 		}
 		for _, p := range served {
+			if !p.admits(o.prints) {
+				continue
+			}
 			switch {
-			case !p.admits(o.prints):
 			case p.Exact == o.prints.Exact:
 				return v, nil
 			case o.normalize && p.Sorted == o.prints.Sorted, o.wasDescriptor && p.Bare == o.prints.Bare:
@@ -157,7 +160,7 @@ func (c *call) findIn(versions []*version, o *offer) (similar *version, err erro
 
 // findAnywhere returns a version of any subject that has the offered content, or nil. It prefers the lowest id.
 func (c *call) findAnywhere(o *offer) (*version, error) {
-	for _, id := range c.x.idsWithSketch(o.sketch()) {
+	for _, id := range c.index.idsWithSketch(o.sketch()) {
 		if v, same, err := c.holder(id, o.prints); same || err != nil {
 			return v, err
 		}

@@ -27,20 +27,20 @@ const (
 
 // holderOf returns the version or the pin whose text an id stands for, or nil if no version has the id.
 func (c *call) holderOf(id int32) (*version, error) {
-	holder := c.x.holder(id)
-	if holder == nil || !c.x.isOverwritten(holder) {
+	holder := c.index.holder(id)
+	if holder == nil || !c.index.isOverwritten(holder) {
 		return holder, nil
 	}
 	_, err := c.load(c.ctx, holder)
 	if errors.Is(err, ErrGone) {
-		c.x.forgetOverwritten(holder)
-		return c.x.holder(id), nil
+		c.index.forgetOverwritten(holder)
+		return c.index.holder(id), nil
 	}
 	return holder, err
 }
 
-// isDisplaced reports whether the id of a version stands for another schema. It logs each such version once.
-func (c *call) isDisplaced(v *version) (bool, error) {
+// detectDisplaced reports whether the id of a version stands for another schema. It logs each such version once.
+func (c *call) detectDisplaced(v *version) (bool, error) {
 	holder, err := c.holderOf(v.id)
 	if err != nil || holder == nil || holder.text == v.text {
 		return false, err
@@ -88,7 +88,7 @@ func (c *call) areEquivalent(a, b *version) (bool, error) {
 // servedPrints returns the prints of the texts that clients get for a version: its own, and that of its id if it
 // differs. Both have the same message indexes. A displaced version has none, so that nothing matches it.
 func (c *call) servedPrints(v *version) ([]*prints, error) {
-	displaced, err := c.isDisplaced(v)
+	displaced, err := c.detectDisplaced(v)
 	if err != nil || displaced {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func (c *call) servedPrints(v *version) ([]*prints, error) {
 	if err != nil {
 		return nil, err
 	}
-	holder := c.x.holder(v.id)
+	holder := c.index.holder(v.id)
 	if holder == nil || holder.text == v.text {
 		return []*prints{own}, nil
 	}
@@ -109,7 +109,7 @@ func (c *call) servedPrints(v *version) ([]*prints, error) {
 
 // refuseDisplaced returns an error if a version is displaced.
 func (c *call) refuseDisplaced(v *version) error {
-	displaced, err := c.isDisplaced(v)
+	displaced, err := c.detectDisplaced(v)
 	if !displaced {
 		return err
 	}
@@ -119,7 +119,7 @@ func (c *call) refuseDisplaced(v *version) error {
 // settleIDs pins and checks the ids that have several texts. A failure must not fail the request, which may be a read.
 // A later one tries again, and a deletion writes the pins that it depends on.
 func (c *call) settleIDs(writable bool) {
-	mustCheck, mustPin := c.x.hasOpenIDs()
+	mustCheck, mustPin := c.index.hasOpenIDs()
 	mustPin = mustPin && writable
 	if !mustCheck && !mustPin {
 		return
@@ -140,7 +140,7 @@ func (c *call) settleIDs(writable bool) {
 		c.ctx = whole
 		c.proven = false
 	}()
-	unchecked, unpinned := c.x.openIDs()
+	unchecked, unpinned := c.index.openIDs()
 	var err error
 	if mustPin {
 		err = c.locked(func() error { return c.pin(unpinned) })
@@ -153,12 +153,12 @@ func (c *call) settleIDs(writable bool) {
 
 func (c *call) reportDisplaced(ids []int32) error {
 	for _, id := range ids {
-		for _, v := range c.x.uses(id) {
-			if _, err := c.isDisplaced(v); err != nil {
+		for _, v := range c.index.uses(id) {
+			if _, err := c.detectDisplaced(v); err != nil {
 				return err
 			}
 		}
-		c.x.markChecked(id)
+		c.index.markChecked(id)
 	}
 	return nil
 }
@@ -168,7 +168,7 @@ func (c *call) pin(ids []int32) error {
 	var records []batch.Record
 	bytes := 0
 	for _, id := range ids {
-		if !c.x.needsPin(id) {
+		if !c.index.needsPin(id) {
 			continue
 		}
 		holder, s, err := c.textOf(id)
@@ -219,7 +219,7 @@ func idsOf(versions []*version) (ids []int32) {
 func (c *call) versionRecords(at place, offered content, guid string) (records []batch.Record, _ error) {
 	name := reference{at.Subject, at.Version}
 	supplier := at.Subject
-	if c.x.holder(at.ID) != nil {
+	if c.index.holder(at.ID) != nil {
 		holder, s, err := c.textOf(at.ID)
 		if err != nil {
 			return nil, err
@@ -229,12 +229,12 @@ func (c *call) versionRecords(at place, offered content, guid string) (records [
 		}
 		offered.Schema = s.Schema
 		offered.References = s.References
-	} else if c.x.isPinned(at.ID) { // Another registry has deleted the versions, and left the pin.
+	} else if c.index.isPinned(at.ID) { // Another registry has deleted the versions, and left the pin.
 		records = append(records, batch.Record{Key: pinKey(at.ID)})
 	}
 	if supplier != at.Subject {
 		records = append(records, batch.Record{Key: supplierKey(name), Value: encode(supplierValue{supplier})})
-	} else if c.x.hasSupplier(name) { // Likewise.
+	} else if c.index.hasSupplier(name) { // Likewise.
 		records = append(records, batch.Record{Key: supplierKey(name)})
 	}
 	value := joined(at, withGUID(encode(offered), guid))
@@ -244,13 +244,13 @@ func (c *call) versionRecords(at place, offered content, guid string) (records [
 // textRemoval returns the tombstones of the pins and the suppliers that only the given versions of a subject need.
 func (c *call) textRemoval(versions []*version) (records []batch.Record) {
 	for _, v := range versions {
-		if c.x.hasSupplier(v.name()) {
+		if c.index.hasSupplier(v.name()) {
 			records = append(records, batch.Record{Key: supplierKey(v.name())})
 		}
 	}
 	remains := func(v *version) bool { return find(versions, v.number) != v }
 	for _, id := range idsOf(versions) {
-		if c.x.isPinned(id) && c.x.firstUse(id, remains) == nil {
+		if c.index.isPinned(id) && c.index.firstUse(id, remains) == nil {
 			records = append(records, batch.Record{Key: pinKey(id)})
 		}
 	}

@@ -266,7 +266,7 @@ func (x *index) applySchemaLocked(k key, r batch.Record) error {
 	if extra.keys != nil || extra.supplier != "" {
 		v.rare = new(extra)
 	}
-	if old != nil && old.id != v.id {
+	if old != nil && old.id != v.id { // v can take the place of old only among the versions of the same id.
 		x.removeLocked(old)
 		old = nil
 	}
@@ -282,6 +282,7 @@ func (x *index) addLocked(v, old *version) {
 	}
 	x.byID.add(v.id, v, old)
 	x.bySketch.add(v.sketch, v, nil)
+	// This follows the addition of v, and precedes the removal of old, which may still hold the text of the id.
 	x.trackTextLocked(v, old)
 	at, _ := search(all, v.number)
 	if old != nil {

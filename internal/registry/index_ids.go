@@ -79,6 +79,7 @@ func (x *index) applyPinLocked(k key, r batch.Record) error {
 			return errors.New("its key and its value do not specify the same id")
 		}
 	}
+	// Nothing is changed before the record is known to be valid.
 	if old := x.pins[id]; old != nil {
 		x.used.weights -= old.weight()
 		delete(x.pins, id)

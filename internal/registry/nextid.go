@@ -82,8 +82,8 @@ func (r *Registry) SkipLostIDs(ctx context.Context) error {
 
 // skipLostIDs returns the highest id that may have been issued. The caller must hold the lock.
 func (c *call) skipLostIDs() (int32, error) {
-	_, highest := c.x.totals()
-	if c.x.hasSkipped(c.rewind) {
+	_, highest := c.index.totals()
+	if c.index.hasSkipped(c.rewind) {
 		return highest, nil
 	}
 	skipped := highestLostID(highest, c.rewind.Time, time.Now())

@@ -23,7 +23,7 @@ func (c *call) byID() (*version, error) {
 	}
 	if holder == nil {
 		// The records that have an id may be copied before its schema.
-		if _, highest := c.x.totals(); c.copying && err == nil && id > int64(highest) {
+		if _, highest := c.index.totals(); c.copying && err == nil && id > int64(highest) {
 			return nil, fmt.Errorf("the topic %s is being copied from another cluster, and does not have the id %d yet", Topic, id)
 		}
 		return nil, fail(codeNoSchema, "Schema %.50s not found.", c.argument)
@@ -72,7 +72,7 @@ func (c *call) schemaByID() (any, error) {
 		return nil, err
 	}
 	if c.flag("fetchMaxId") {
-		_, highest := c.x.totals()
+		_, highest := c.index.totals()
 		return joined(map[string]int32{"maxId": highest}, s.fields), nil
 	}
 	c.proven = true
@@ -81,13 +81,13 @@ func (c *call) schemaByID() (any, error) {
 
 func (c *call) schemaByGUID() (any, error) {
 	guid := strings.ToLower(c.argument)
-	id, found := c.x.idOfGUID(guid)
+	id, found := c.index.idOfGUID(guid)
 	if !found {
 		return nil, fail(codeNoSchema,
 			"Schema %.50s not found. Ottla keeps the GUIDs of another registry, but assigns none.", c.argument)
 	}
-	if v := c.x.firstUse(id, func(v *version) bool { return v.extra().guid == guid }); v != nil {
-		switch displaced, err := c.isDisplaced(v); {
+	if v := c.index.firstUse(id, func(v *version) bool { return v.extra().guid == guid }); v != nil {
+		switch displaced, err := c.detectDisplaced(v); {
 		case err != nil:
 			return nil, err
 		case displaced:
@@ -124,11 +124,11 @@ func (c *call) uses() (uses []subjectVersion, err error) {
 		return nil, err
 	}
 	wanted := c.scope()
-	for _, v := range c.x.uses(one.id) {
+	for _, v := range c.index.uses(one.id) {
 		if !wanted.has(v) || !c.sees(v.subject) {
 			continue
 		}
-		displaced, err := c.isDisplaced(v)
+		displaced, err := c.detectDisplaced(v)
 		if err != nil {
 			return nil, err
 		}
@@ -188,7 +188,7 @@ func (c *call) subjectsByID() (any, error) {
 // visibleSubjects returns the subjects with the requested prefix that the sender may see.
 func (c *call) visibleSubjects(s scope) ([]string, error) {
 	prefix, err := unqualified(strings.TrimPrefix(c.query.Get("subjectPrefix"), ":*:"))
-	return slices.DeleteFunc(c.x.names(prefix, s), func(name string) bool { return !c.sees(name) }), err
+	return slices.DeleteFunc(c.index.names(prefix, s), func(name string) bool { return !c.sees(name) }), err
 }
 
 func (c *call) listSubjects() (any, error) {
@@ -199,7 +199,7 @@ func (c *call) listSchemas() (any, error) {
 	return list(c, func() (found []*version, _ error) {
 		names, err := c.visibleSubjects(everything)
 		for _, name := range names {
-			versions := c.x.versions(name, c.scope())
+			versions := c.index.versions(name, c.scope())
 			if c.flag("latestOnly") {
 				versions = versions[max(len(versions)-1, 0):]
 			}
@@ -217,7 +217,7 @@ func (c *call) listSchemas() (any, error) {
 
 // subjectVersions returns versions of the subject in the path. There is at least one.
 func (c *call) subjectVersions(s scope) ([]*version, error) {
-	versions := c.x.versions(c.subject, s)
+	versions := c.index.versions(c.subject, s)
 	if len(versions) == 0 {
 		return nil, noSubject(c.subject)
 	}
@@ -235,7 +235,7 @@ func (c *call) listVersions() (any, error) {
 	if _, err := c.subjectVersions(scope{live: true, deleted: c.scope().deleted}); err != nil {
 		return nil, err
 	}
-	return page(c, numbersOf(c.x.versions(c.subject, c.scope())))
+	return page(c, numbersOf(c.index.versions(c.subject, c.scope())))
 }
 
 func noVersion(number int32) error { return fail(codeNoVersion, "Version %d not found.", number) }
@@ -273,7 +273,7 @@ func (c *call) schemaByVersion() (any, error) {
 	}
 	// A serializer writes the id of the version that it requests, unless it only resolves a reference.
 	number, _ := c.versionNumber()
-	wantsOnlyText := number != latest && (c.scope().deleted || len(c.x.referrersOf(v.name())) > 0)
+	wantsOnlyText := number != latest && (c.scope().deleted || len(c.index.referrersOf(v.name())) > 0)
 	if !wantsOnlyText {
 		err = c.refuseDisplaced(v)
 	}
@@ -286,7 +286,7 @@ func (c *call) referencedBy() (any, error) {
 		return nil, err
 	}
 	return list(c, func() (ids []int32, _ error) {
-		for _, referrer := range c.x.referrers([]*version{v}) {
+		for _, referrer := range c.index.referrers([]*version{v}) {
 			if c.scope().has(referrer) && c.sees(referrer.subject) {
 				ids = append(ids, referrer.id)
 			}

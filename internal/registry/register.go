@@ -56,6 +56,7 @@ func (c *call) readOffer() (*offer, error) {
 	if o.Type == "AVRO" {
 		o.Type = ""
 	}
+	// pinReferences comes first, because it checks that the sender may read the references that resolve loads.
 	err := c.pinReferences(o)
 	if err == nil {
 		o.source, err = c.resolve(&o.content)
@@ -85,17 +86,18 @@ func (c *call) pinReferences(o *offer) (err error) {
 		if to.Subject, err = unqualified(to.Subject); err != nil {
 			return err
 		}
+		// This is checked before the lookup, so that the error does not reveal whether the version exists.
 		if err := c.requireRead(reference{to.Subject, int32(to.Version)}); err != nil {
 			return err
 		}
-		v := c.x.version(to.Subject, int32(to.Version))
+		v := c.index.version(to.Subject, int32(to.Version))
 		if to.Version == latest {
-			v = find(c.x.versions(to.Subject, onlyLive), latest)
+			v = find(c.index.versions(to.Subject, onlyLive), latest)
 		}
 		if v == nil || to.Name == "" || to.Version != int(int32(to.Version)) {
 			return fail(codeInvalidSchema, "Invalid schema: the reference %.200q has no name, or version %d of its subject %.200q does not exist.", to.Name, to.Version, to.Subject)
 		}
-		if err := c.requireRead(v.name()); err != nil {
+		if err := c.requireRead(v.name()); err != nil { // For the version -1, v may be one that was not checked above.
 			return err
 		}
 		to.Version = int(v.number)
@@ -175,7 +177,7 @@ func (c *call) existing(o *offer) (*version, error) {
 	if o.isImport() {
 		return nil, nil
 	}
-	return c.findIn(c.x.versions(c.subject, onlyLive), o)
+	return c.findIn(c.index.versions(c.subject, onlyLive), o)
 }
 
 func (c *call) register() (any, error) {
@@ -213,7 +215,7 @@ func (c *call) register() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if v := c.x.version(c.subject, at.Version); v != nil { // An import may be repeated.
+	if v := c.index.version(c.subject, at.Version); v != nil { // An import may be repeated.
 		guid, err := c.addGUID(v, o.GUID)
 		return registered{at.ID, guid}, err
 	}
@@ -240,7 +242,7 @@ func (c *call) placeFor(o *offer) (at place, err error) {
 		return at, err
 	}
 	at = place{Subject: c.subject, Version: 1}
-	if last := c.x.version(c.subject, latest); last != nil {
+	if last := c.index.version(c.subject, latest); last != nil {
 		at.Version = last.number + 1
 	}
 	switch importing := c.mode(c.subject) == modeImport; {
@@ -254,10 +256,14 @@ func (c *call) placeFor(o *offer) (at place, err error) {
 	case o.Version > 0 && o.Version != at.Version:
 		return at, fail(codeInvalidSchema, "The version %d is invalid: the next one of the subject is %d.", o.Version, at.Version)
 	}
-	for _, step := range []func(*offer) error{c.checkRoom, c.inherit, c.checkNew} {
-		if err := step(o); err != nil {
-			return at, err
-		}
+	if err := c.checkRoom(o); err != nil {
+		return at, err
+	}
+	if err := c.inherit(o); err != nil { // It may change the prints, by which findAnywhere goes.
+		return at, err
+	}
+	if err := c.checkNew(o); err != nil {
+		return at, err
 	}
 	same, err := c.findAnywhere(o)
 	if err != nil {
@@ -288,10 +294,10 @@ func (c *call) placeForImport(o *offer, at place) (place, error) {
 	isLiveHere := func(v *version) bool { return v.subject == c.subject && onlyLive.has(v) }
 	if o.Version > 0 {
 		at.Version = o.Version
-	} else if v := c.x.firstUse(at.ID, isLiveHere); v != nil {
+	} else if v := c.index.firstUse(at.ID, isLiveHere); v != nil {
 		at.Version = v.number
 	}
-	v := c.x.version(c.subject, at.Version)
+	v := c.index.version(c.subject, at.Version)
 	if v == nil {
 		return at, c.checkRoom(o)
 	} else if v.id != at.ID {
@@ -304,7 +310,7 @@ func (c *call) placeForImport(o *offer, at place) (place, error) {
 // version would silently lack them, and producers would stop encrypting fields.
 func (c *call) inherit(o *offer) (err error) {
 	last := &stored{}
-	if v := find(c.x.versions(c.subject, onlyLive), latest); v != nil {
+	if v := find(c.index.versions(c.subject, onlyLive), latest); v != nil {
 		if last, err = c.load(c.ctx, v); err != nil {
 			return err
 		}
@@ -330,7 +336,7 @@ func (c *call) inherit(o *offer) (err error) {
 // checkNew checks that a schema is valid, and may follow the versions of the subject.
 func (c *call) checkNew(o *offer) error {
 	for _, to := range o.References {
-		if v := c.x.version(to.Subject, int32(to.Version)); v == nil || v.deleted.Load() {
+		if v := c.index.version(to.Subject, int32(to.Version)); v == nil || v.deleted.Load() {
 			return fail(codeInvalidSchema, "Invalid schema: it references version %d of the subject '%s', which is deleted.", to.Version, to.Subject)
 		}
 	}
@@ -344,7 +350,7 @@ func (c *call) checkNew(o *offer) error {
 		return err
 	}
 	level := c.config(c.subject).Level
-	reasons, err := c.incompatibilities(d, level, c.x.versions(c.subject, onlyLive))
+	reasons, err := c.incompatibilities(d, level, c.index.versions(c.subject, onlyLive))
 	if len(reasons) > 0 {
 		return fail(codeIncompatible, "The schema is incompatible with the subject '%s', whose compatibility level is %s: %s",
 			c.subject, level, strings.Join(reasons, "; "))
@@ -354,8 +360,8 @@ func (c *call) checkNew(o *offer) error {
 
 // checkRoom checks the limits on the number of versions. It precedes the check of compatibility, which takes longer.
 func (c *call) checkRoom(o *offer) error {
-	switch used, _ := c.x.totals(); {
-	case len(c.x.versions(c.subject, everything)) >= subjectVersionsMax:
+	switch used, _ := c.index.totals(); {
+	case len(c.index.versions(c.subject, everything)) >= subjectVersionsMax:
 		return fail(codeNotPermitted, "The subject '%s' has reached the limit of %d versions. Check whether an application registers a schema for each record, and delete versions permanently.", c.subject, subjectVersionsMax)
 	case used.versions >= versionsMax || used.textBytes+int64(len(o.Schema)) > textBytesMax ||
 		used.weights >= indexBytesMax:

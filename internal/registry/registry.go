@@ -74,7 +74,7 @@ type Registry struct {
 	log       Log
 	clusterID string
 	logger    *slog.Logger
-	index     atomic.Pointer[index]
+	current   atomic.Pointer[index]
 
 	large, writing, checking, workers chan struct{} // semaphores; see work.go
 
@@ -103,14 +103,14 @@ func New(log Log, clusterID string, logger *slog.Logger) *Registry {
 		large:     make(chan struct{}, largeMax),
 		checking:  make(chan struct{}, checksMax),
 	}
-	r.index.Store(newIndex())
+	r.current.Store(newIndex())
 	r.cache.byOffset = map[int64]*stored{}
 	return r
 }
 
 // Versions returns the number of versions that have been loaded, including soft-deleted ones.
 func (r *Registry) Versions() int {
-	used, _ := r.index.Load().totals()
+	used, _ := r.current.Load().totals()
 	return used.versions
 }
 
@@ -131,7 +131,7 @@ var errLoading = errors.New("the broker is still " + loading + "; try again")
 // follow returns the index after it has reached the end of the log. An interrupted load continues with the next call.
 func (r *Registry) follow(ctx context.Context, settle bool) (*index, LogState, error) {
 	state, err := r.log.State(ctx, settle)
-	if x := r.index.Load(); err != nil || x.next.Load() >= state.End {
+	if x := r.current.Load(); err != nil || x.next.Load() >= state.End {
 		return x, state, err
 	}
 	release, err := acquire(ctx, r.following, loading)
@@ -140,10 +140,10 @@ func (r *Registry) follow(ctx context.Context, settle bool) (*index, LogState, e
 	}
 	defer release()
 	if !r.paused.IsZero() && time.Since(r.paused) > pauseMax {
-		r.index.Store(newIndex())
+		r.current.Store(newIndex())
 	}
-	x := r.index.Load()
-	if x.next.Load() < state.End {
+	x := r.current.Load()
+	if x.next.Load() < state.End { // Another request may have read the log during the wait.
 		err = r.log.Scan(ctx, x.next.Load(), state.End, func(record batch.Record) error { return r.apply(x, record) })
 	}
 	r.paused = time.Time{}
@@ -154,6 +154,7 @@ func (r *Registry) follow(ctx context.Context, settle bool) (*index, LogState, e
 		}
 		return nil, state, err
 	}
+	// The records before the end may have been compacted away, or be markers, so apply need not have reached it.
 	x.next.Store(max(x.next.Load(), state.End))
 	return x, state, nil
 }

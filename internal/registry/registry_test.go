@@ -282,7 +282,7 @@ func TestARegistrationParsesOnlyWhatCanMatch(t *testing.T) {
 			}
 			f.want(post("new", fmt.Sprintf(format, 101), typed), `{"id":101}`, post("old", " "+fmt.Sprintf(format, 1), typed), `{"id":1}`,
 				post("other", " "+fmt.Sprintf(format, 2), typed), `{"id":2}`)
-			unparsed := slices.DeleteFunc(f.r.index.Load().versions("old", everything), func(v *version) bool { return v.prints.Load() != nil })
+			unparsed := slices.DeleteFunc(f.r.current.Load().versions("old", everything), func(v *version) bool { return v.prints.Load() != nil })
 			if len(unparsed) != 98 || f.log.reads != 2 {
 				t.Errorf("%d versions were parsed and %d read, want the 2 that match", 100-len(unparsed), f.log.reads)
 			}
@@ -413,7 +413,7 @@ func TestLimits(t *testing.T) {
 	f.want(post("busy", `"long"`), "42205 limit of 10000 versions", post("busy", `"int"`), `{"id":1}`,
 		post("a", `{"type":"int","doc":"`+strings.Repeat("x", valueBytesMax-50)+`"}`), "42209",
 		post("a", strings.Repeat("[", 300)+strings.Repeat("]", 300)), "42201 nesting", post(strings.Repeat("s", subjectBytesMax+1), `"int"`), "42208")
-	f.r.index.Load().used.versions = versionsMax
+	f.r.current.Load().used.versions = versionsMax
 	f.want(post("a", `"long"`), "42205 200000 versions")
 	newFixture(t, schemaRecord("a", 1, 1<<31-1, `"int"`)...).want(post("b", `"long"`), "42205 have reached")
 }

@@ -20,7 +20,8 @@ func newRings[K comparable](linksOf func(*version) *links) rings[K] {
 func (r rings[K]) add(key K, v, after *version) {
 	oldest := r.oldest[key]
 	if oldest == nil {
-		r.oldest[key], *r.linksOf(v) = v, links{v, v}
+		r.oldest[key] = v
+		*r.linksOf(v) = links{v, v}
 		return
 	}
 	if after == nil {
@@ -28,12 +29,14 @@ func (r rings[K]) add(key K, v, after *version) {
 	}
 	before := r.linksOf(after).newer
 	*r.linksOf(v) = links{after, before}
-	r.linksOf(after).newer, r.linksOf(before).older = v, v
+	r.linksOf(after).newer = v
+	r.linksOf(before).older = v
 }
 
 func (r rings[K]) remove(key K, v *version) {
 	own := *r.linksOf(v)
-	r.linksOf(own.older).newer, r.linksOf(own.newer).older = own.newer, own.older
+	r.linksOf(own.older).newer = own.newer
+	r.linksOf(own.newer).older = own.older
 	*r.linksOf(v) = links{}
 	if own.newer == v {
 		delete(r.oldest, key)

@@ -42,7 +42,7 @@ func decodeSetting(value string) (fields map[string]json.RawMessage, err error) 
 func (c *call) fields(kind string, subjects ...string) map[string]json.RawMessage {
 	all := map[string]json.RawMessage{}
 	for _, subject := range subjects {
-		if s := c.x.setting(kind, subject); s != nil {
+		if s := c.index.setting(kind, subject); s != nil {
 			own, _ := decodeSetting(s.value) // the index has checked it
 			maps.Copy(all, own)
 		}
@@ -78,7 +78,9 @@ func (c *call) checkWritable() error {
 }
 
 // lacks reports whether the request is about a subject without its own setting.
-func (c *call) lacks(kind string) bool { return c.subject != "" && c.x.setting(kind, c.subject) == nil }
+func (c *call) lacks(kind string) bool {
+	return c.subject != "" && c.index.setting(kind, c.subject) == nil
+}
 
 func (c *call) getConfig() (any, error) {
 	from := []string{c.subject}
@@ -114,6 +116,7 @@ func (c *call) putConfig() (any, error) {
 		return map[string]string{"compatibility": c.config(c.subject).Level}, nil
 	}
 	return change, c.locked(func() error {
+		// The fields are read under the lock, because the new record replaces all of them.
 		fields := c.fields(typeConfig, c.subject)
 		if change.Level != "" {
 			fields["compatibilityLevel"] = encode(change.Level)
@@ -138,7 +141,7 @@ func (c *call) locked(change func() error) error {
 }
 
 func (c *call) putSetting(kind string, value any) error {
-	if used, _ := c.x.totals(); c.lacks(kind) && used.weights >= indexBytesMax {
+	if used, _ := c.index.totals(); c.lacks(kind) && used.weights >= indexBytesMax {
 		return errFull
 	}
 	if err := checkSubjectName(c.subject); err != nil {
@@ -149,7 +152,7 @@ func (c *call) putSetting(kind string, value any) error {
 
 // settingRemoval returns the tombstones of the subject's setting, if it has one.
 func (c *call) settingRemoval(kind string) []batch.Record {
-	if s := c.x.setting(kind, c.subject); s != nil {
+	if s := c.index.setting(kind, c.subject); s != nil {
 		return tombstones(keyOf(kind, c.subject, 0), s.keys)
 	}
 	return nil
@@ -207,7 +210,7 @@ func (c *call) checkImportMode() error {
 	if err != nil || c.flag("force") || c.mode(c.subject) == modeImport {
 		return err
 	}
-	if len(c.x.versions(c.subject, onlyLive)) > 0 || (c.subject == "" && len(c.x.names("", onlyLive)) > 0) {
+	if len(c.index.versions(c.subject, onlyLive)) > 0 || (c.subject == "" && len(c.index.names("", onlyLive)) > 0) {
 		return fail(codeNotPermitted, "Cannot import, since there are existing subjects. Set force=true to import beside them.")
 	}
 	return nil

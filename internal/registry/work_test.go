@@ -282,10 +282,10 @@ func TestSlowCheckCanBeRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.want(post("s", `"int"`), `{"id":1}`)
-		c := &call{Registry: f.r, ctx: t.Context(), x: f.r.index.Load()}
+		c := &call{Registry: f.r, ctx: t.Context(), index: f.r.current.Load()}
 		release, start := occupy(f.r.workers), time.Now()
 		defer release()
-		_, err := c.incompatibilities(nil, "BACKWARD", c.x.versions("s", onlyLive))
+		_, err := c.incompatibilities(nil, "BACKWARD", c.index.versions("s", onlyLive))
 		if got := Failure(err); got.Status != http.StatusServiceUnavailable || time.Since(start) != checkTimeMax {
 			t.Errorf("got %d %s after %v", got.Status, got.Body, time.Since(start))
 		}
