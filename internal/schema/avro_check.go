@@ -266,6 +266,7 @@ func (c *avroChecker) define(n *avroNode, namespace string) error {
 	if err := c.checkBody(n, namespace); err != nil {
 		return err
 	}
+	// The name is added only after the body, so a recursive use of it is a late name.
 	known := c.types[n.name]
 	switch {
 	case known == nil:

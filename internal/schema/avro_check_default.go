@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
 )
 
@@ -82,7 +81,7 @@ func (d *defaultChecker) suits(n *avroNode, value any, depth int) bool {
 		n = n.target
 	}
 	if n.kind == avroUnion {
-		return slices.ContainsFunc(n.inner, func(branch *avroNode) bool { return d.suits(branch, value, depth+1) })
+		return d.suitsUnion(n, value, depth)
 	}
 	switch v := value.(type) {
 	case bool:
@@ -92,8 +91,7 @@ func (d *defaultChecker) suits(n *avroNode, value any, depth int) bool {
 	case json.Number:
 		return suitsNumber(n.kind, v)
 	case []any:
-		isUnsuited := func(item any) bool { return !d.suits(n.inner[0], item, depth+1) }
-		return n.kind == avroArray && !slices.ContainsFunc(v, isUnsuited)
+		return n.kind == avroArray && d.suitsArray(n, v, depth)
 	case map[string]any:
 		return (n.kind == avroMap && d.suitsMap(n, v, depth)) || (n.kind == avroRecord && d.suitsRecord(n, v, depth))
 	}
@@ -117,6 +115,24 @@ func integerOf(value any, bits int) (n int64, ok bool) {
 	number, _ := value.(json.Number)
 	n, err := strconv.ParseInt(string(number), 10, bits)
 	return n, err == nil
+}
+
+func (d *defaultChecker) suitsUnion(n *avroNode, value any, depth int) bool {
+	for _, branch := range n.inner {
+		if d.suits(branch, value, depth+1) {
+			return true
+		}
+	}
+	return false
+}
+
+func (d *defaultChecker) suitsArray(n *avroNode, items []any, depth int) bool {
+	for _, item := range items {
+		if !d.suits(n.inner[0], item, depth+1) {
+			return false
+		}
+	}
+	return true
 }
 
 func (d *defaultChecker) suitsMap(n *avroNode, entries map[string]any, depth int) bool {

@@ -177,22 +177,33 @@ func (d *avroDecoder) decimal(dst []byte, t *avroType, b []byte) []byte {
 
 func (d *avroDecoder) bytes(dst []byte, t *avroType, size int64) []byte {
 	b := d.take(size)
+	if d.err != nil {
+		return dst
+	}
 	switch {
-	case d.err != nil:
 	case t.logical == logicalDecimal:
 		dst = d.decimal(dst, t, b)
 	case t.logical == logicalUUID:
 		dst = append(appendUUID(append(dst, '"'), b), '"')
 	case t.logical == logicalDuration:
-		for i, name := range durationFields {
-			dst = append(append(dst, "{,,"[i], '"'), name...)
-			dst = strconv.AppendUint(append(dst, '"', ':'), uint64(binary.LittleEndian.Uint32(b[4*i:])), 10)
-		}
-		dst = append(dst, '}')
+		dst = appendDuration(dst, b)
 	default:
 		dst, _ = appendQuoted(dst, b, false)
 	}
 	return dst
+}
+
+// appendDuration appends an object with the three unsigned 32-bit numbers of b.
+func appendDuration(dst, b []byte) []byte {
+	separator := byte('{')
+	for i, name := range durationFields {
+		dst = append(dst, separator, '"')
+		dst = append(dst, name...)
+		dst = append(dst, '"', ':')
+		dst = strconv.AppendUint(dst, uint64(binary.LittleEndian.Uint32(b[4*i:])), 10)
+		separator = ','
+	}
+	return append(dst, '}')
 }
 
 // blocks appends the items of an array or map. Each item adds output, so the output limit also limits the time.
@@ -209,7 +220,7 @@ func (d *avroDecoder) blocks(dst []byte, t *avroType, depth int) []byte {
 		if count == 0 || d.err != nil {
 			return dst
 		}
-		for ; count > 0; count, i = count-1, i+1 {
+		for range count {
 			if i > 0 {
 				dst = append(dst, ',')
 			}
@@ -221,6 +232,7 @@ func (d *avroDecoder) blocks(dst []byte, t *avroType, depth int) []byte {
 				d.err = inItem(i, d.err)
 				return dst
 			}
+			i++
 		}
 	}
 }
@@ -244,6 +256,7 @@ func (d *avroDecoder) choice(dst []byte, t *avroType, depth int) []byte {
 	if d.err != nil {
 		return dst
 	}
+	// Only the output shows whether this value has the usual shape of its type, so the tag is inserted afterwards.
 	if m.tag == tagUnusual && (dst[first] == '"') != (m.of.shape() == shapeString) {
 		dst = append(slices.Insert(dst, first, []byte(m.label)...), '}')
 	}

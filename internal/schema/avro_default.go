@@ -62,6 +62,7 @@ func (e *defaultEncoder) encode(t *avroType, value any) bool {
 	switch {
 	case t.kind == avroUnion:
 		for i := 0; i < len(t.members) && e.values <= defaultValuesMax; i++ {
+			// Each attempt starts again at before, which drops the output of a branch that did not fit.
 			e.out = binary.AppendVarint(before, int64(i))
 			if e.encode(t.members[i].of, value) {
 				return true

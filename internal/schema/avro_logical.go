@@ -135,7 +135,8 @@ func (t *avroType) parseTime(text string) (int64, error) {
 	case logicalTime:
 		at = at.AddDate(1970, 0, 0)
 	}
-	units, nanos := unitsPerSecond[t.scale], int64(at.Nanosecond())
+	units := unitsPerSecond[t.scale]
+	nanos := int64(at.Nanosecond())
 	if nanos%(1e9/units) != 0 {
 		return 0, fmt.Errorf("want at most %d digits after the point", t.scale)
 	}
@@ -192,7 +193,9 @@ func (t *avroType) parseDecimal(text string) ([]byte, error) {
 	if !ok {
 		return nil, t.want(text)
 	}
-	if !r.Mul(r, new(big.Rat).SetInt(new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(t.scale)), nil))).IsInt() {
+	factor := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(t.scale)), nil)
+	r.Mul(r, new(big.Rat).SetInt(factor))
+	if !r.IsInt() {
 		return nil, fmt.Errorf("want at most %d digits after the point, got %.50s", t.scale, text)
 	}
 	n := r.Num()
@@ -205,7 +208,9 @@ func (t *avroType) parseDecimal(text string) ([]byte, error) {
 		return nil, fmt.Errorf("want at most %d digits before the point, got %.50s", t.precision-t.scale, text)
 	}
 	size = max(size, t.size)
-	return n.Mod(n, new(big.Int).Lsh(big.NewInt(1), uint(8*size))).FillBytes(make([]byte, size)), nil
+	// For a negative number, the remainder is its two's complement.
+	modulus := new(big.Int).Lsh(big.NewInt(1), uint(8*size))
+	return n.Mod(n, modulus).FillBytes(make([]byte, size)), nil
 }
 
 // parseUUID returns the 16 bytes of a UUID, or nil if it is invalid.

@@ -82,6 +82,7 @@ func (d *definitions) collect(node any, namespace string) any {
 	object["namespace"] = name[:max(strings.LastIndex(name, "."), 0)]
 	namespace, _ = object["namespace"].(string)
 	flat, _ := mapTypes(object, func(inner any) any { return d.collect(inner, namespace) }).(map[string]any)
+	// A repeated definition is compared in its flat form, so it may use by name a type that the first one contains.
 	if known := d.types[name]; known != nil && !reflect.DeepEqual(known, flat) {
 		d.conflict = true
 	}

@@ -103,11 +103,12 @@ func newComparison[K comparable](ctx context.Context) *comparison[K] {
 // step reports whether the comparison may continue.
 func (c *comparison[K]) step() bool {
 	c.steps++
-	switch {
-	case c.err != nil:
-	case c.steps > compareStepsMax || c.depth > compareDepthMax || c.bytes > compareBytesMax:
+	if c.err != nil {
+		return false
+	}
+	if c.steps > compareStepsMax || c.depth > compareDepthMax || c.bytes > compareBytesMax {
 		c.err = errCompareLimit
-	default:
+	} else {
 		c.err = c.ctx.Err()
 	}
 	return c.err == nil
@@ -129,6 +130,7 @@ func (c *comparison[K]) once(pair K, compare func() []problem) []problem {
 	}
 	result := &outcome{}
 	before := len(c.passed)
+	// Until compare returns, the entry has no problems. That is the assumption which ends a recursion.
 	c.results[pair] = result
 	c.depth++
 	result.problems = compare()

@@ -69,7 +69,9 @@ type validator struct {
 func newValidator(text string, named references) (*validator, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), loadTimeout)
 	defer cancel()
-	v, limits, c := &validator{}, newJSONLimits(named), jsonschema.NewCompiler()
+	v := &validator{}
+	limits := newJSONLimits(named)
+	c := jsonschema.NewCompiler()
 	c.DefaultDraft(jsonschema.Draft7) // as in Confluent's registry
 	c.UseLoader(limits)
 	c.UseRegexpEngine(func(pattern string) (jsonschema.Regexp, error) {
@@ -174,7 +176,7 @@ func (v *validator) appendValid(dst, text []byte) ([]byte, error) {
 	v.steps = validationStepsMax
 	v.deadline = time.Now().Add(waitMax)
 	err = v.schema.Validate(value)
-	if v.steps < 0 {
+	if v.steps < 0 { // The result means nothing, because "not" can turn the failure of a step into a success.
 		return nil, errValidationLimit
 	}
 	if failure, ok := errors.AsType[*jsonschema.ValidationError](err); ok {

@@ -104,7 +104,9 @@ func (c *jsonComparison) expand(branches bool, from ...subschema) (out written) 
 			out = append(out, s)
 			queue = append(queue, targets(s)...)
 			if branches {
-				queue = append(append(append(queue, s.AnyOf...), s.OneOf...), s.Then, s.Else)
+				queue = append(queue, s.AnyOf...)
+				queue = append(queue, s.OneOf...)
+				queue = append(queue, s.Then, s.Else)
 			}
 		}
 	}
@@ -132,7 +134,10 @@ func (c *jsonComparison) readsBranches(r subschema, all written, choice int) (fo
 	c.depth++
 	defer func() { c.depth-- }()
 	for ; choice < 2*len(all); choice++ {
-		branches := [2][]subschema{all[choice/2].AnyOf, all[choice/2].OneOf}[choice%2]
+		branches := all[choice/2].AnyOf
+		if choice%2 == 1 {
+			branches = all[choice/2].OneOf
+		}
 		if len(branches) == 0 {
 			continue
 		}
@@ -173,6 +178,7 @@ func (c *jsonComparison) cases(all written) (cases []jsonCase) {
 		}
 	}
 	for _, s := range all {
+		// One enumeration lists all values that can occur, because the others can only narrow it.
 		if values := c.enumerated(s); values != nil {
 			for _, value := range slices.Sorted(maps.Keys(values)) {
 				add(values[value], value)
@@ -183,7 +189,7 @@ func (c *jsonComparison) cases(all written) (cases []jsonCase) {
 	add("null", "null")
 	add("boolean", "false")
 	add("boolean", "true")
-	for _, kind := range jsonKinds[2:] {
+	for _, kind := range jsonKinds[2:] { // The first two have so few values that each is a case.
 		add(kind, "")
 	}
 	return cases
@@ -204,7 +210,7 @@ func (c *jsonComparison) enumerated(s subschema) map[string]string {
 	if s.Enum != nil {
 		values = s.Enum.Values
 	}
-	if s.Const != nil {
+	if s.Const != nil { // With both keywords, only a value that satisfies both is allowed.
 		isConst := func(v any) bool { return valueText(v) == valueText(*s.Const) }
 		if s.Enum == nil || slices.ContainsFunc(values, isConst) {
 			c.enums[s][valueText(*s.Const)] = kindOf(*s.Const)
@@ -309,14 +315,25 @@ func (c *jsonComparison) covers(w, r subschema) bool {
 	return len(c.reads(w, r)) == 0
 }
 
+// anyExcludes reports whether the keyword not of one of all excludes every value of the subschema excluded. Each
+// attempt counts steps.
+func (c *jsonComparison) anyExcludes(all written, excluded subschema) bool {
+	for _, s := range all {
+		if s.Not != nil && c.covers(s.Not, excluded) {
+			return true
+		}
+	}
+	return false
+}
+
 func (c *jsonComparison) acceptsConditions(r subschema, w jsonCase) []problem {
-	excluded := func(s subschema) bool { return s.Not != nil && c.covers(s.Not, r.Not) }
-	if r.Not != nil && allowsKind(r.Not, w.kind) && !slices.ContainsFunc(w.all, excluded) {
+	if r.Not != nil && allowsKind(r.Not, w.kind) && !c.anyExcludes(w.all, r.Not) {
 		return broken("NOT_EXTENDED", `"not" in {reader} excludes values that {writer} may allow`)
 	}
 	if r.If == nil || (r.Then == nil && r.Else == nil) {
 		return nil
 	}
+	// If both sides have the same condition, each branch needs to accept only the data of the writer's own branch.
 	for _, s := range w.all {
 		if s.If != nil && len(c.reads(r.If, s.If)) == 0 && c.covers(s.If, r.If) {
 			then := append(slices.Clone(w.all), s.If, s.Then)

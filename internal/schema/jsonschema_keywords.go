@@ -77,16 +77,20 @@ func acceptsNumbers(r subschema, w jsonCase) (found []problem) {
 			found = more(found, narrowed(keyword)...)
 		}
 	}
-	for i, limit := range []*big.Rat{r.Minimum, r.ExclusiveMinimum} {
-		check([]string{"minimum", "exclusiveMinimum"}[i], limit, func(s subschema) bool {
-			return inside(s.Minimum, limit, -1, i == 0) || inside(s.ExclusiveMinimum, limit, -1, true)
+	checkLower := func(keyword string, limit *big.Rat, inclusive bool) {
+		check(keyword, limit, func(s subschema) bool {
+			return inside(s.Minimum, limit, -1, inclusive) || inside(s.ExclusiveMinimum, limit, -1, true)
 		})
 	}
-	for i, limit := range []*big.Rat{r.Maximum, r.ExclusiveMaximum} {
-		check([]string{"maximum", "exclusiveMaximum"}[i], limit, func(s subschema) bool {
-			return inside(s.Maximum, limit, 1, i == 0) || inside(s.ExclusiveMaximum, limit, 1, true)
+	checkUpper := func(keyword string, limit *big.Rat, inclusive bool) {
+		check(keyword, limit, func(s subschema) bool {
+			return inside(s.Maximum, limit, 1, inclusive) || inside(s.ExclusiveMaximum, limit, 1, true)
 		})
 	}
+	checkLower("minimum", r.Minimum, true)
+	checkLower("exclusiveMinimum", r.ExclusiveMinimum, false)
+	checkUpper("maximum", r.Maximum, true)
+	checkUpper("exclusiveMaximum", r.ExclusiveMaximum, false)
 	check("multipleOf", r.MultipleOf, func(s subschema) bool {
 		return s.MultipleOf != nil && r.MultipleOf.Sign() != 0 && new(big.Rat).Quo(s.MultipleOf, r.MultipleOf).IsInt()
 	})
@@ -96,7 +100,10 @@ func acceptsNumbers(r subschema, w jsonCase) (found []problem) {
 // asSubschema converts a keyword that is absent, a boolean or a schema. It returns nil if it is absent.
 func asSubschema(keyword any) subschema {
 	if allowed, is := keyword.(bool); is {
-		return map[bool]subschema{true: anything, false: nothing}[allowed]
+		if allowed {
+			return anything
+		}
+		return nothing
 	}
 	s, _ := keyword.(subschema)
 	return s
@@ -143,7 +150,7 @@ func (c *jsonComparison) acceptsArrays(r subschema, all written) []problem {
 	if r.UniqueItems && !slices.ContainsFunc(all, func(s subschema) bool { return s.UniqueItems }) {
 		found = more(found, narrowed("uniqueItems")...)
 	}
-	if r.Contains != nil && !slices.ContainsFunc(all, func(s subschema) bool { return c.impliesContains(r, s) }) {
+	if r.Contains != nil && !c.anyImpliesContains(r, all) {
 		found = more(found, narrowed("contains")...)
 	}
 	length := 0
@@ -151,6 +158,7 @@ func (c *jsonComparison) acceptsArrays(r subschema, all written) []problem {
 		first, _ := tuple(s)
 		length = max(length, len(first))
 	}
+	// Each position of the longest tuple is compared singly. The last turn stands for all items after those.
 	for i := 0; i <= length && c.step(); i++ {
 		step := fmt.Sprintf("[%d]", i)
 		if i == length {
@@ -169,6 +177,16 @@ func (c *jsonComparison) acceptsArrays(r subschema, all written) []problem {
 		found = more(found, below(step, problems)...)
 	}
 	return found
+}
+
+// anyImpliesContains reports whether one of all implies the keyword contains of r. Each attempt counts steps.
+func (c *jsonComparison) anyImpliesContains(r subschema, all written) bool {
+	for _, s := range all {
+		if c.impliesContains(r, s) {
+			return true
+		}
+	}
+	return false
 }
 
 func (c *jsonComparison) impliesContains(r, w subschema) bool {
@@ -201,6 +219,7 @@ func (c *jsonComparison) acceptsObjects(r subschema, w jsonCase) []problem {
 	}
 	defer c.hold(len(required))()
 	for _, name := range r.Required {
+		// A property with a default may become required; see jsonschema_compare.go.
 		if own := r.Properties[name]; !required[name] && (own == nil || own.Default == nil) {
 			added := broken("REQUIRED_PROPERTY_ADDED",
 				"{reader} requires this property without a default, but {writer} does not")
@@ -231,6 +250,7 @@ func dependency(s subschema, name string) (names []string, schema subschema) {
 }
 
 func (c *jsonComparison) acceptsDependencies(r subschema, all written, required map[string]bool) (found []problem) {
+	// The drafts have three keywords for this: dependencies was later split into the other two.
 	keys := slices.Collect(maps.Keys(r.Dependencies))
 	keys = slices.AppendSeq(keys, maps.Keys(r.DependentRequired))
 	keys = slices.AppendSeq(keys, maps.Keys(r.DependentSchemas))
@@ -307,11 +327,13 @@ func (c *jsonComparison) acceptsProperties(r subschema, all written) (found []pr
 		found = more(found, below("."+name, problems)...)
 	}
 	for _, text := range slices.Sorted(maps.Keys(patterns)) {
-		found = more(found, below("./"+text+"/", compare(func(s subschema) []subschema {
+		problems := compare(func(s subschema) []subschema {
 			return property(s, nil, func(pattern jsonschema.Regexp) bool { return pattern.String() == text })
-		}))...)
+		})
+		found = more(found, below("./"+text+"/", problems)...)
 	}
-	return more(found, below(".*", compare(func(s subschema) []subschema {
+	problems := compare(func(s subschema) []subschema {
 		return property(s, nil, func(jsonschema.Regexp) bool { return false })
-	}))...)
+	})
+	return more(found, below(".*", problems)...)
 }

@@ -115,7 +115,7 @@ func (l *jsonLimits) count(node any, at position) {
 		for key, item := range n {
 			l.count(item, position{at.depth + 1, at.pointerBytes + 1 + len(url.PathEscape(key)), key, at.key})
 		}
-	case bool:
+	case bool: // It counts as a subschema below, and has no members.
 	case []any:
 		for _, item := range n {
 			l.count(item, position{at.depth + 1, at.pointerBytes + len("/100"), at.key, ""})

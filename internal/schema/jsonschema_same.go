@@ -81,7 +81,7 @@ func (g *schemaGraph) split(queue []*schemaNode) (next []*schemaNode) {
 	}
 	for _, group := range groups {
 		old := group[0].class
-		if len(group) == g.sizes[old] {
+		if len(group) == g.sizes[old] { // All members of the class still agree.
 			continue
 		}
 		g.sizes[old] -= len(group)
@@ -124,7 +124,7 @@ func (g *schemaGraph) describe(dst []byte, n *schemaNode, value reflect.Value) [
 	}
 	dst = append(dst, '(')
 	switch value.Kind() {
-	case reflect.Invalid:
+	case reflect.Invalid: // A nil pointer or interface has only the parentheses.
 	case reflect.Pointer, reflect.Interface:
 		dst = g.describe(dst, n, value.Elem())
 	case reflect.Struct:
@@ -143,6 +143,7 @@ func (g *schemaGraph) describe(dst []byte, n *schemaNode, value reflect.Value) [
 			dst = g.describe(dst, n, value.Index(i))
 		}
 	case reflect.Map:
+		// The entries are sorted, so that equal maps have the same form, and their children the same order.
 		type entry struct {
 			key   string
 			value reflect.Value

@@ -50,8 +50,8 @@ func (s *jsonSketch) next() byte {
 	return ']'
 }
 
-// closes consumes a closing bracket, and reports whether there was one.
-func (s *jsonSketch) closes() bool {
+// consumeClosing consumes a closing bracket, and reports whether there was one.
+func (s *jsonSketch) consumeClosing() bool {
 	if c := s.next(); c != ']' && c != '}' {
 		return false
 	}
@@ -73,7 +73,9 @@ func (s *jsonSketch) value(depth int, isName bool) (sum uint64) {
 			sum = maphash.String(sketchSeed, text)
 		}
 	case c == '[':
-		for s.rest, sum = s.rest[1:], '['; !s.closes(); {
+		s.rest = s.rest[1:]
+		sum = '['
+		for !s.consumeClosing() {
 			sum = mix(sum, s.value(depth+1, isName))
 		}
 	case c == '{':
@@ -117,7 +119,7 @@ func (s *jsonSketch) text() (text string) {
 func (s *jsonSketch) object(depth int) (sum uint64) {
 	var name, namespace string
 	first := len(s.members)
-	for s.rest = s.rest[1:]; !s.closes(); {
+	for s.rest = s.rest[1:]; !s.consumeClosing(); {
 		keySum := s.value(depth+1, false)
 		key := s.last
 		holdsNames := key == "name" || key == "type" || key == "fields" || key == "items" || key == "values"

@@ -67,6 +67,7 @@ func (r Resolver) add(s *Source, parent sr.Schema, subject string) error {
 			if err != nil {
 				return err
 			}
+			// The version is recorded before its own references, which ends cycles, and is ordered after them.
 			s.versions[v] = child.Schema
 			if err := r.add(s, child, v.subject); err != nil {
 				return err

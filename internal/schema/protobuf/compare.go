@@ -45,12 +45,14 @@ func (c *comparison) add(r, w protoreflect.MessageDescriptor) {
 // addTypes pairs the declared types. Any of them may be the type of a record.
 func (c *comparison) addTypes(r, w protoreflect.MessageDescriptors) {
 	for i := range w.Len() {
-		switch old, same := w.Get(i), r.ByName(w.Get(i).Name()); {
-		case old.IsMapEntry():
-		case same == nil:
+		old := w.Get(i)
+		if old.IsMapEntry() { // It belongs to a map field, and is not a declared type.
+			continue
+		}
+		if same := r.ByName(old.Name()); same == nil {
 			c.report("", "MESSAGE_REMOVED",
 				fmt.Sprintf("{reader} lacks the message type %s of {writer}", old.FullName()))
-		default:
+		} else {
 			c.add(same, old)
 			c.addTypes(same.Messages(), old.Messages())
 		}
@@ -81,8 +83,11 @@ func (c *comparison) message(r, w protoreflect.MessageDescriptor) {
 			continue
 		}
 		c.field(f, old)
-		switch oneof := oneofOf(f); {
-		case oneof == nil:
+		oneof := oneofOf(f)
+		if oneof == nil {
+			continue
+		}
+		switch {
 		case first[oneof] == nil:
 			first[oneof] = old
 		case oneofOf(old) == nil || oneofOf(old) != oneofOf(first[oneof]):

@@ -109,6 +109,7 @@ func compile(ctx context.Context, src source, paths []string) (_ *Files, err err
 	}
 	slices.Sort(files.names)
 	files.names = slices.Compact(files.names)
+	// The resolver needs this type for the content of an Any that the schema lacks.
 	if err := c.add(ctx, builtin{}, opaquePath); err != nil {
 		return nil, err
 	}
@@ -177,9 +178,11 @@ func (c *compiler) add(ctx context.Context, src source, path string) error {
 	if err := cmp.Or(ctx.Err(), c.meter.add(len(visible))); err != nil {
 		return err
 	}
-	if err := c.link(file, visible); err != nil && c.missing != nil && strings.Contains(err.Error(), "cannot resolve") {
+	err = c.link(file, visible)
+	if err != nil && c.missing != nil && strings.Contains(err.Error(), "cannot resolve") {
 		return fmt.Errorf("%s: %s; %w", path, reason(err), c.missing)
-	} else if err != nil {
+	}
+	if err != nil {
 		return fmt.Errorf("%s: %s", path, reason(err))
 	}
 	c.exports[path] = exports

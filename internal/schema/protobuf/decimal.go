@@ -34,7 +34,7 @@ type decimal struct {
 // is returned unchanged.
 func readableDecimal(standard []byte) ([]byte, error) {
 	var d decimal
-	if usable := json.Unmarshal(standard, &d) == nil && len(d.Value) > 0 && len(d.Value) <= decimalDigitsMax; !usable {
+	if err := json.Unmarshal(standard, &d); err != nil || len(d.Value) == 0 || len(d.Value) > decimalDigitsMax {
 		return standard, nil
 	}
 	var text []byte
@@ -115,9 +115,12 @@ func parseDecimal(number string) (decimal, error) {
 	n, _ := new(big.Int).SetString(digits, 10)
 	size := n.BitLen()/8 + 1
 	if whole[0] == '-' {
-		size = new(big.Int).Not(n.Neg(n)).BitLen()/8 + 1
+		n.Neg(n)
+		size = new(big.Int).Not(n).BitLen()/8 + 1
 	}
-	return decimal{n.Mod(n, modulus(size)).FillBytes(make([]byte, size)), uint32(len(digits)), int32(scale)}, nil
+	// For a negative number, the remainder is its two's complement.
+	value := n.Mod(n, modulus(size)).FillBytes(make([]byte, size))
+	return decimal{Value: value, Precision: uint32(len(digits)), Scale: int32(scale)}, nil
 }
 
 // modulus returns the number of values that size bytes can hold.

@@ -88,11 +88,13 @@ func takeFieldOptions(f *descriptorpb.FieldDescriptorProto) {
 		return
 	}
 	for _, option := range f.Options.UninterpretedOption {
-		switch {
-		case optionName(option) != "default":
-		case f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_STRING:
+		if optionName(option) != "default" {
+			continue
+		}
+		switch f.GetType() {
+		case descriptorpb.FieldDescriptorProto_TYPE_STRING:
 			f.DefaultValue = new(string(option.StringValue))
-		case f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_BYTES:
+		case descriptorpb.FieldDescriptorProto_TYPE_BYTES:
 			f.DefaultValue = new(escape(string(option.StringValue)))
 		default:
 			f.DefaultValue = new(optionValue(option))
@@ -119,15 +121,18 @@ func (d *Definition) Descriptor() (string, error) {
 
 func dropUninterpreted(m protoreflect.Message) {
 	m.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
-		switch {
-		case field.Name() == "uninterpreted_option":
+		if field.Name() == "uninterpreted_option" {
 			m.Clear(field)
-		case field.Message() == nil:
-		case field.IsList():
+			return true
+		}
+		if field.Message() == nil { // A scalar contains no options.
+			return true
+		}
+		if field.IsList() {
 			for i := range value.List().Len() {
 				dropUninterpreted(value.List().Get(i).Message())
 			}
-		default:
+		} else {
 			dropUninterpreted(value.Message())
 		}
 		return true

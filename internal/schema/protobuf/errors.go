@@ -38,6 +38,7 @@ func fieldError(text []byte, err error) error {
 	for range line - 1 {
 		_, rest, _ = bytes.Cut(rest, []byte("\n"))
 	}
+	// protojson counts columns in characters, not in bytes.
 	for range column - 1 {
 		_, size := utf8.DecodeRune(rest)
 		rest = rest[size:]

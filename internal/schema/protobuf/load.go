@@ -42,17 +42,23 @@ func expand(name string) (paths []string, err error) {
 		return nil, err
 	}
 	err = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-		switch hidden := path != root && strings.HasPrefix(filepath.Base(path), "."); {
-		case err != nil:
-		case hidden && entry.IsDir():
-			return filepath.SkipDir
-		case hidden, entry.IsDir(), path != root && !strings.EqualFold(filepath.Ext(path), ".proto"):
-		case len(paths) == filesMax:
-			return fmt.Errorf("%s has more than %d .proto files", name, filesMax)
-		default:
-			path, err = realPath(path)
-			paths = append(paths, path)
+		if err != nil {
+			return err
 		}
+		// The root is exempt from both filters, because the user has named it.
+		hidden := path != root && strings.HasPrefix(filepath.Base(path), ".")
+		otherType := path != root && !strings.EqualFold(filepath.Ext(path), ".proto")
+		if hidden && entry.IsDir() {
+			return filepath.SkipDir
+		}
+		if hidden || otherType || entry.IsDir() {
+			return nil
+		}
+		if len(paths) == filesMax {
+			return fmt.Errorf("%s has more than %d .proto files", name, filesMax)
+		}
+		path, err = realPath(path)
+		paths = append(paths, path)
 		return err
 	})
 	if err == nil && len(paths) == 0 {

@@ -135,7 +135,9 @@ func mapEntries(types []*messageProto, name string) map[string]*messageProto {
 func (p *printer) message(m *messageProto, scope string) {
 	name := strings.TrimPrefix(scope+"."+m.GetName(), ".")
 	types := p.nestedTypes(m)
-	entries, oneofs, fields := mapEntries(types, name), map[int32][]*fieldProto{}, ordered(p, m.Field, byNumber)
+	entries := mapEntries(types, name)
+	oneofs := map[int32][]*fieldProto{}
+	fields := ordered(p, m.Field, byNumber)
 	if p.Bare {
 		entries = nil // Karapace stores the map of a descriptor as a repeated message, which has the same encoding.
 	} else if m.Options.GetMapEntry() {

@@ -57,11 +57,14 @@ func appendOptions(out []string, prefix string, m protoreflect.Message) []string
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
 		field := fields.Get(i)
+		if !m.Has(field) || (field.IsList() && field.Message() != nil) {
+			continue
+		}
 		name := prefix + string(field.Name())
 		switch {
-		case !m.Has(field), field.IsList() && field.Message() != nil:
 		case field.IsList():
-			for k, list := 0, m.Get(field).List(); k < list.Len(); k++ {
+			list := m.Get(field).List()
+			for k := range list.Len() {
 				out = append(out, name+" = "+scalarText(field, list.Get(k)))
 			}
 		case field.Message() != nil:
@@ -130,19 +133,24 @@ func bracketed(options []string) string {
 	return " [" + strings.Join(options, ", ") + "]"
 }
 
-func (p *printer) fieldOptions(f *fieldProto) string {
-	var out []string
+// defaultText returns the default of a field that has one, as a file declares it.
+func (p *printer) defaultText(f *fieldProto) string {
 	value := f.GetDefaultValue()
 	switch {
-	case f.DefaultValue == nil:
 	case f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_STRING:
-		out = append(out, `default = "`+escape(value)+`"`)
+		return `"` + escape(value) + `"`
 	case f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_BYTES: // a descriptor has it escaped
-		out = append(out, `default = "`+value+`"`)
+		return `"` + value + `"`
 	case p.Canonical || p.Bare:
-		out = append(out, "default = "+canonicalDefault(f))
-	default:
-		out = append(out, "default = "+value)
+		return canonicalDefault(f)
+	}
+	return value
+}
+
+func (p *printer) fieldOptions(f *fieldProto) string {
+	var out []string
+	if f.DefaultValue != nil {
+		out = append(out, "default = "+p.defaultText(f))
 	}
 	if f.JsonName != nil && f.Extendee == nil && !p.Bare && f.GetJsonName() != defaultJSONName(f.GetName()) {
 		out = append(out, `json_name = "`+escape(f.GetJsonName())+`"`)

@@ -82,9 +82,13 @@ func (f *Files) isImplicit(desc protoreflect.MessageDescriptor) bool {
 func typeAt(
 	types protoreflect.MessageDescriptors, path []int, skip func(protoreflect.MessageDescriptor) bool,
 ) protoreflect.MessageDescriptor {
-	for i, counted := 0, 0; i < types.Len(); i++ {
-		switch desc := types.Get(i); {
-		case skip(desc):
+	counted := 0
+	for i := range types.Len() {
+		desc := types.Get(i)
+		if skip(desc) {
+			continue
+		}
+		switch {
 		case counted != path[0]:
 			counted++
 		case len(path) == 1:

@@ -95,7 +95,8 @@ func isOdd(name protoreflect.FullName, data []byte, fields []wireField) bool {
 // standIn returns a random valid value of the type of tag, encoded and as compact JSON.
 func standIn(tag string) (data []byte, text string) {
 	word := fmt.Sprintf("raw%016x", rand.Uint64())
-	seconds, nanos := rand.Int64N(1<<37)+1, rand.Int32N(1e9-1)+1
+	seconds := rand.Int64N(1<<37) + 1
+	nanos := rand.Int32N(1e9-1) + 1
 	var m proto.Message
 	switch strings.TrimPrefix(tag, rawPrefix) {
 	case "timestamp":

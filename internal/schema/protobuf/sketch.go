@@ -17,8 +17,10 @@ func Sketch(seed maphash.Seed, text string) (sum uint64) {
 	for nesting := 0; text != ""; {
 		var word string
 		word, text = nextWord(text)
+		if word == "" {
+			continue
+		}
 		switch {
-		case word == "":
 		case word == "[", word == "{" && (nesting > 0 || (len(words) > 0 && words[0] == "option")):
 			nesting++
 		case nesting > 0:
@@ -57,8 +59,10 @@ type declaration struct {
 
 // declared returns what a statement declares, or zero. It omits all in which a map differs from a list of entries.
 func declared(words []string) (d declaration) {
+	if len(words) < 2 || words[0] == "option" {
+		return d
+	}
 	switch at := slices.Index(words, "="); {
-	case len(words) < 2 || words[0] == "option":
 	case at < 0 && words[0] == "package":
 		d.name = strings.Join(words, "")
 	case at < 0 && isDefinition(words[0]) && !strings.HasSuffix(words[1], "Entry"):

@@ -52,6 +52,7 @@ func addUnknownField(message *descriptorpb.DescriptorProto, editions bool) {
 			Features: &descriptorpb.FeatureSet{MessageEncoding: descriptorpb.FeatureSet_LENGTH_PREFIXED.Enum()},
 		}
 	}
+	// A range that contains the number is split around it.
 	var ranges []*descriptorpb.DescriptorProto_ExtensionRange
 	for _, r := range message.ExtensionRange {
 		if r.GetStart() < number {

@@ -105,14 +105,13 @@ func (w *rewriter) message(dst []byte, desc protoreflect.MessageDescriptor, data
 	if w.merging {
 		fields = w.combine(desc, fields)
 	}
-	switch {
-	case desc.FullName() == "google.protobuf.Any" && len(fields) > 0:
+	if desc.FullName() == "google.protobuf.Any" && len(fields) > 0 {
 		return w.anyMessage(dst, fields, depth)
-	case w.encoding:
-	case isOdd(desc.FullName(), data, fields):
+	}
+	if !w.encoding && isOdd(desc.FullName(), data, fields) {
 		return nil, errOdd
-	case desc.IsMapEntry() && desc.Fields().ByNumber(2).Kind() == protoreflect.MessageKind &&
-		!slices.ContainsFunc(fields, func(f wireField) bool { return f.number == 2 }):
+	}
+	if !w.encoding && omitsMessageValue(desc, fields) {
 		fields = append(fields, wireField{number: 2, kind: protowire.BytesType}) // The empty value may be odd.
 	}
 	known := false
@@ -138,7 +137,7 @@ func (w *rewriter) message(dst []byte, desc protoreflect.MessageDescriptor, data
 				cut[f.number] = true
 			}
 			w.shown = w.shown[:shown]
-			w.cost = w.cost + messageCost + 2*len(f.raw)
+			w.cost += messageCost + 2*len(f.raw)
 			out, err = wrapUnknown(dst, f.raw)
 		}
 		dst = out
@@ -163,6 +162,14 @@ func acceptsWireType(field protoreflect.FieldDescriptor, kind protowire.Type) bo
 	return kind == protowire.BytesType && field.IsList() && field.Message() == nil
 }
 
+// omitsMessageValue reports whether fields are those of a map entry whose value is a message, and is absent.
+func omitsMessageValue(desc protoreflect.MessageDescriptor, fields []wireField) bool {
+	if !desc.IsMapEntry() || desc.Fields().ByNumber(2).Kind() != protoreflect.MessageKind {
+		return false
+	}
+	return !slices.ContainsFunc(fields, func(f wireField) bool { return f.number == 2 })
+}
+
 // field appends a declared field that has the right wire type.
 func (w *rewriter) field(dst []byte, field protoreflect.FieldDescriptor, f wireField, depth int) ([]byte, error) {
 	if field.Message() != nil {
@@ -176,17 +183,18 @@ func (w *rewriter) field(dst []byte, field protoreflect.FieldDescriptor, f wireF
 		return append(dst, f.raw...), nil
 	}
 	text, replaced := w.restore(rawString, f.value)
-	isKey := field.ContainingMessage().IsMapEntry() && f.number == 1
-	switch valid := utf8.Valid(f.value); {
-	case w.encoding:
-	case !valid && (isKey || w.inRaw), isKey && bytes.HasPrefix(f.value, []byte(rawPrefix)):
-		return nil, errOdd
-	case !valid:
-		var err error
-		if text, err = w.hide(nil, rawString, f.value); err != nil {
-			return nil, err
+	if !w.encoding {
+		isKey := field.ContainingMessage().IsMapEntry() && f.number == 1
+		switch valid := utf8.Valid(f.value); {
+		case !valid && (isKey || w.inRaw), isKey && bytes.HasPrefix(f.value, []byte(rawPrefix)):
+			return nil, errOdd
+		case !valid:
+			var err error
+			if text, err = w.hide(nil, rawString, f.value); err != nil {
+				return nil, err
+			}
+			replaced = true
 		}
-		replaced = true
 	}
 	if replaced {
 		return protowire.AppendBytes(protowire.AppendTag(dst, f.number, f.kind), text), nil
