@@ -14,7 +14,7 @@ import (
 	"ottla/internal/base/timing"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/node"
+	"ottla/internal/node/membership"
 	"ottla/internal/storage/layout"
 )
 
@@ -139,11 +139,11 @@ func TestStatusShowsFitness(t *testing.T) {
 		check(`"fitness": { "unfit": {}, "differences": [] }`, "has found no unfit broker")
 		controller.Fitness.Problem = "no space" // at level 1, no controller judges the brokers
 		check(`"unfit": { "7": "no space" }`, "broker 7 is unfit: no space")
-		controller.Fitness.Problem, controller.Unfit = "", map[int32]string{7: node.CutOff, 9: node.CutOff}
+		controller.Fitness.Problem, controller.Unfit = "", map[int32]string{7: membership.CutOff, 9: membership.CutOff}
 		kill := s.beatEvery(3*time.Second, 9, func(int64) member.Entry { return member.Entry{State: member.StandsBy} })
 		timing.Sleep(t.Context(), 4*time.Second)
 		kill()
-		check(`"unfit": { "7": "`+node.CutOff+`" },`, "broker 7 is unfit: "+node.CutOff)
+		check(`"unfit": { "7": "`+membership.CutOff+`" },`, "broker 7 is unfit: "+membership.CutOff)
 		controller.Unfit, controller.Differences = map[int32]string{8: "its disk is full"}, []string{"a is 1 or 2", "b is \x1b[2J"}
 		check(`"fitness": { "unfit": { "8": "its disk is full" }, "differences": [ "a is 1 or 2",`,
 			"broker 8 is unfit: its disk is full", "settings differ: a is 1 or 2", `b is \x1b[2J`)

@@ -130,14 +130,19 @@ func TestRequestPathsNameFunctions(t *testing.T) {
 	}
 }
 
-// TestNodeFilesAreMapped compares the map in the package comment of internal/node with the files of that package.
+// TestNodeFilesAreMapped compares the maps in two package comments with the files of their packages.
 func TestNodeFilesAreMapped(t *testing.T) {
-	dir := filepath.Join(root, "internal", "node")
+	checkFileMap(t, "internal/node")
+	checkFileMap(t, "internal/node/membership")
+}
+
+func checkFileMap(t *testing.T, pkg string) {
+	dir := filepath.Join(root, pkg)
 	mapped := map[string]bool{filepath.Join(dir, "doc.go"): true}
 	for _, pattern := range mappedFile.FindAllString(document(t, filepath.Join(dir, "doc.go")), -1) {
 		files := productFiles(t, filepath.Join(dir, pattern))
 		if len(files) == 0 {
-			t.Errorf("internal/node/doc.go names %s, which does not exist", pattern)
+			t.Errorf("%s/doc.go names %s, which does not exist", pkg, pattern)
 		}
 		for _, file := range files {
 			mapped[file] = true
@@ -145,7 +150,7 @@ func TestNodeFilesAreMapped(t *testing.T) {
 	}
 	for _, file := range productFiles(t, filepath.Join(dir, "*.go")) {
 		if !mapped[file] {
-			t.Errorf("the map in internal/node/doc.go lacks %s", filepath.Base(file))
+			t.Errorf("the map in %s/doc.go lacks %s", pkg, filepath.Base(file))
 		}
 	}
 }

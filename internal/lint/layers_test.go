@@ -88,6 +88,10 @@ var importRules = []importRule{{
 	forbidden: []string{"client", "schema", "broker", "coordination", "storage", "protocol"},
 	except:    []string{"storage/layout"},
 	reason:    "it handles files and calls without interpreting them",
+}, {
+	packages:  []string{"node/membership"},
+	forbidden: []string{"console", "registry", "investigate", "migrate", "client", "broker", "coordination", "security"},
+	reason:    "it reaches the parts that serve clients only through its Host",
 }}
 
 // within reports whether name is one of dirs, or lies below one.

@@ -125,7 +125,7 @@ var AuditCall = peers.Call[CommandEvent, struct{}]{
 }
 
 func (c *clusterFront) handleAuditCalls() {
-	AuditCall.Handle(c.process.port.Mux(), func(_ context.Context, e *CommandEvent) (*struct{}, error) {
+	AuditCall.Handle(c.cluster.Mux(), func(_ context.Context, e *CommandEvent) (*struct{}, error) {
 		return &struct{}{}, e.Record(c.trail)
 	})
 }

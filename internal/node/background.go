@@ -11,6 +11,7 @@ import (
 	"ottla/internal/base/timing"
 	"ottla/internal/coordination/lag"
 	"ottla/internal/coordination/statelog"
+	"ottla/internal/node/membership"
 	"ottla/internal/storage/partition"
 	"ottla/internal/storage/pidstore"
 	"ottla/internal/storage/seglog"
@@ -144,7 +145,7 @@ func (h *home) retainLoop(ctx context.Context) {
 		if h.orphansHeld.Swap(false) {
 			h.dropOrphans()
 		}
-		if !h.restrictRemoval() {
+		if !h.others.RestrictRemoval(h.catalog) {
 			return
 		}
 		var full sync.Once // A full disk affects all partitions, so one line per check is enough.
@@ -180,9 +181,6 @@ func (h *home) sweepLoop(ctx context.Context) {
 // fullMax is how long a broker that shares its data waits for space on its disk. Its copy is made anew then, here or elsewhere, and takes less.
 const fullMax = 5 * time.Second
 
-// errDiskLow takes a home offline because its disk has little space. The controller knows that from the broker's fitness.
-var errDiskLow = errors.New("the local disk has too little free space")
-
 // watchOffline takes the home offline when its log has gone offline, or, in a cluster, when its disk remains full.
 func (h *home) watchOffline(ctx context.Context) {
 	var full time.Time // since when
@@ -194,7 +192,7 @@ func (h *home) watchOffline(ctx context.Context) {
 		if h.mode == modeSingle {
 			return
 		}
-		err, reported := h.refusing(), h.mode == modeCluster && h.front.process.fitness().Problem != ""
+		err, reported := h.refusing(), h.mode == modeCluster && h.front.cluster.IsUnfit()
 		switch {
 		case err == nil:
 			full, fullFromStart = time.Time{}, false
@@ -204,7 +202,7 @@ func (h *home) watchOffline(ctx context.Context) {
 		case now.Sub(full) >= fullMax:
 			h.logger.Error("the local disk is still full; this broker is stepping down so that another one can take over", "error", err)
 			if reported {
-				err = errors.Join(errDiskLow, err)
+				err = errors.Join(membership.ErrDiskLow, err)
 			}
 			h.goOffline(err)
 		}

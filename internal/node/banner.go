@@ -74,8 +74,10 @@ func (n *Node) banner() string {
 	} else {
 		line("data", "%s, with a copy in %s", n.config.Text("store"), absolute(n.dir))
 	}
-	if n.cluster != nil && n.cluster.process.database != nil {
-		line("log", "%s", n.cluster.process.database.address)
+	if n.cluster != nil {
+		if address, has := n.cluster.DatabaseAddress(); has {
+			line("log", "%s", address)
+		}
 	}
 	if l, on := n.config.HTTP(); on {
 		scheme := "http"

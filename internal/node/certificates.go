@@ -48,11 +48,11 @@ func (n *Node) sendReload(ctx context.Context, id int32, req *broker.Certificate
 	var transport peers.Transport
 	switch {
 	case n.cluster != nil:
-		brokers = n.cluster.follower.Layout()
+		brokers = n.cluster.Follower.Layout()
 		transport = n.cluster
 	case n.shared != nil:
-		brokers = n.shared.layout()
-		transport = n.shared.transport
+		brokers = n.shared.Layout()
+		transport = n.shared.Port
 	}
 	to, found := brokers.Broker(id)
 	if !found {

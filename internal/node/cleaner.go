@@ -87,7 +87,7 @@ func (c *cleaner) run(ctx context.Context, bufferBytes int64) {
 
 // pick finds the log that is to be cleaned next and takes it.
 func (c *cleaner) pick(ctx context.Context) *partition.Partition {
-	if !c.h.restrictRemoval() {
+	if !c.h.others.RestrictRemoval(c.h.catalog) {
 		return nil
 	}
 	c.mu.Lock()

@@ -26,10 +26,10 @@ type consoleHello struct {
 // in-process for this broker, and uses the peer port for another.
 func (n *Node) connect(ctx context.Context, address string, from netip.AddrPort, logIn server.Login) (net.Conn, error) {
 	listener := n.config.Listeners()[0].Name
-	if n.cluster == nil || address == n.Addr() || address == addressesOf(n.advertised)[listener] {
+	if n.cluster == nil || address == n.Addr() || address == n.advertised[listener].Addr() {
 		return n.server.Connect(ctx, listener, from, logIn)
 	}
-	brokers := n.cluster.follower.Layout().Brokers
+	brokers := n.cluster.Follower.Layout().Brokers
 	at := slices.IndexFunc(brokers, func(b layout.Broker) bool {
 		return b.Listeners[listener] == address && !b.Offline
 	})
@@ -48,7 +48,7 @@ func (n *Node) connect(ctx context.Context, address string, from netip.AddrPort,
 	if err != nil {
 		return nil, err
 	}
-	return n.cluster.process.port.Stream(ctx, brokers[at].Address, text)
+	return n.cluster.Stream(ctx, brokers[at].Address, text)
 }
 
 // acceptConsole serves a connection that connect has opened on another broker.

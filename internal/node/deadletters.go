@@ -49,7 +49,7 @@ func (d deadLetters) Target(
 	h := d.h
 	current := true
 	if h.mode == modeCluster {
-		current = h.front.follower.Current(time.Now())
+		current = h.front.cluster.Follower.Current(time.Now())
 		if err := h.awaitRevision(ctx, h.front.catalog.Revision()); err != nil {
 			return target, false, err
 		}

@@ -16,6 +16,7 @@ import (
 	"ottla/internal/base/disk"
 	"ottla/internal/client/query"
 	"ottla/internal/cluster/member"
+	"ottla/internal/node/membership"
 	"ottla/internal/storage/catalog"
 )
 
@@ -66,7 +67,7 @@ func (w *defaultsWatch) check(ctx context.Context) {
 		w.home.compareStoredDefaults(ctx)
 	}
 	if h := w.home; h.share.Number == 0 {
-		self := catalog.Peer{ID: int32(h.config.Int("node.id")), Settings: publishedSettings(h.config)}
+		self := catalog.Peer{ID: int32(h.config.Int("node.id")), Settings: membership.PublishedSettings(h.config)}
 		values := h.catalog.DefaultsOf(self)
 		if w.values != nil && !maps.Equal(w.values, values) {
 			h.warnOfPins(w.values, values)
@@ -91,7 +92,7 @@ func (h *home) absentBrokers() (ids []int32, known bool) {
 
 // compareDefaults warns if this run's settings delete records that those of the last run kept, and then saves them.
 func (h *home) compareDefaults() error {
-	current := publishedSettings(h.config)
+	current := membership.PublishedSettings(h.config)
 	maps.DeleteFunc(current, func(key, _ string) bool {
 		return !strings.HasPrefix(key, "log.") || strings.HasPrefix(key, "log.dir")
 	})

@@ -5,7 +5,7 @@
 // A broker consists of a front and its homes. The front (Node) has the listeners, the handlers, authentication, ACLs,
 // quotas and the console. A home is an open data directory. A single broker has one home, and uses that home's catalog.
 // A broker of a cluster has a home for each volume that it owns, and a copy of the catalog (clusterfront.go). A home's
-// mode (homemode.go) tells these cases apart.
+// mode (homemode.go) tells these cases apart. Package membership decides when such a broker opens and closes a home.
 //
 // A single broker starts in this order: certificates, the lock of an existing data directory, the listeners' addresses,
 // the home, users, ACLs, quotas, and then accepting clients. Work that grows with the data runs in the background
@@ -20,15 +20,16 @@
 //   - Settings: settings.go, defaults.go, groupconfig.go, memory.go.
 //   - Listeners and their limits: listen.go, machine.go, http.go, httpslots.go, connections.go, filebudget.go.
 //   - Certificates, users, ACLs and quotas: security.go, certificates.go, access.go, quotas.go.
-//   - Logs and metrics: logger.go, audit.go, gauges.go, topicgauges.go, metricsaccess.go.
+//   - Logs and metrics: logger.go, audit.go, gauges.go, topicgauges.go, metricsaccess.go, status.go.
 //   - The console: console*.go, schemas.go.
 //
 // A home:
 //
 //   - Opening a data directory: home.go, homemode.go, homeset.go, directory.go.
 //   - Recovery, retention, compaction and merging: background.go, cleaner.go, merge.go, future.go.
-//   - Erasure, and the settings of the bucket: erase_files.go, erasure.go, bucketwatch.go.
+//   - Erasure: erase_files.go.
 //   - A catalog that has lost changes: catalogend.go, removalhold.go, strays.go.
+//   - A directory that was imported or restored: recoverimport.go, restore.go, pause.go, exportdir.go.
 //
 // Subsystems of a home, with their calls to other volumes:
 //
@@ -42,16 +43,10 @@
 //
 // A cluster:
 //
-//   - Joining: shared.go, startup.go, startupaddress.go, copiedstore.go.
-//   - The front: clusterfront.go, clusterlisteners.go, gate.go.
-//   - Serving, splitting and handing over volumes: ownership.go, volumeset.go, handover.go, lifetimes.go.
-//   - The controller, and the homes that depend on it: controller.go, storedcopy.go, racks.go.
-//   - Calls between homes: homecall.go, route.go.
-//   - Brokers with other settings or versions: agreement.go, catalogformat.go, protection.go.
-//   - Fitness and status: fitness.go, overview.go.
-//   - The log in a database, and its failover or loss: database*.go, failover.go, compare.go, loss.go.
-//   - Export, import and restore: exportdir.go, exportpause.go, pause.go, recoverimport.go, restore.go.
-//   - A store at level 1: level1*.go.
+//   - The interfaces of package membership: clusterhost.go, clusterfront.go, clusterhome.go, and level1.go for a store
+//     at level 1.
+//   - A home in a volume: homecall.go, storedcopy.go, lifetimes.go.
+//   - The volumes after a failover or the loss of the database: failover.go, compare.go, loss.go.
 //
 // Commands that read a data directory without a broker use tools.go.
 //

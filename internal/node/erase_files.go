@@ -35,7 +35,7 @@ func (h *home) learnDeletions(ctx context.Context) error {
 	if h.share.Number == 0 {
 		return nil
 	}
-	if err := h.front.follower.CatchUp(ctx); err != nil {
+	if err := h.front.cluster.Follower.CatchUp(ctx); err != nil {
 		return fmt.Errorf("ask the controller for deleted topics: %w", err)
 	}
 	return h.awaitRevision(ctx, h.front.catalog.Revision())

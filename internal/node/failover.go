@@ -115,14 +115,3 @@ func (h *home) finishFailover(ctx context.Context) error {
 	last.SkipIDs = false
 	return last.write(h.fs, h.dir)
 }
-
-// countDoubt adds a takeover that may lack commits to the metrics. The volume has logged and listed it.
-func (c *clusterFront) countDoubt(v *volume.Volume) {
-	if v.Doubt() == volume.NoDoubt {
-		return
-	}
-	c.process.database.tail.PossibleLosses.Inc()
-	if v.Doubt() == volume.SeriousDoubt {
-		c.metrics.Log.Losses.Inc()
-	}
-}

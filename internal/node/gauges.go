@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/base/metrics"
+	"ottla/internal/node/membership"
 	"ottla/internal/storage/coldstate"
 	"ottla/internal/storage/partition"
 )
@@ -19,9 +19,9 @@ func (n *Node) scraped(page http.Handler) http.Handler {
 		n.refreshCertificates(now)
 		n.refreshConnections()
 		if n.cluster != nil {
-			n.cluster.refreshGauges(now)
+			n.cluster.RefreshGauges(now)
 		} else if n.shared != nil {
-			n.requests.SetAssessment(&metrics.Assessment{Differences: keysOfDifferences(n.shared.agreement.list())})
+			n.shared.RefreshGauges()
 		}
 		for h := range n.homes.all {
 			h.refreshGauges(r.Context(), now)
@@ -39,7 +39,7 @@ func (h *home) refreshGauges(ctx context.Context, now time.Time) {
 	h.refreshSources(now)
 	if m := h.volumeMetrics; m != nil {
 		u := h.volume.Usage()
-		m.DeleteDelay.Set(max(deleteDelay(h.config), 0).Seconds())
+		m.DeleteDelay.Set(max(membership.DeleteDelay(h.config), 0).Seconds())
 		m.Needed.Set(float64(u.NeededBytes))
 		m.Local.Set(float64(u.LocalBytes))
 		m.SetSweep(u.Swept, u.StoreBytes)

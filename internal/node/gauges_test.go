@@ -14,6 +14,7 @@ import (
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/node/membership"
 )
 
 // unlistable is an object store that fails to list "base/" while denied is set. This makes the garbage collection of
@@ -42,7 +43,7 @@ func TestVolumeGauges(t *testing.T) {
 	defer v.Close(context.Background())
 	n, err := Start(t.Context(), Options{
 		Config: testConfig(t, "store=store", "store.delete.delay.ms=90000"),
-		Shared: &Shared{Volume: v, View: &member.View{}, Requests: metrics.NewStore()},
+		Shared: &membership.Shared{Volume: v, View: &member.View{}, Requests: metrics.NewStore()},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -15,8 +15,8 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/metrics"
+	"ottla/internal/base/versions"
 	"ottla/internal/broker"
-	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/volume"
 	"ottla/internal/coordination/coordinator"
 	"ottla/internal/coordination/lag"
@@ -25,6 +25,7 @@ import (
 	"ottla/internal/migrate/copier"
 	"ottla/internal/migrate/manager"
 	"ottla/internal/node/config"
+	"ottla/internal/node/membership"
 	"ottla/internal/security/audit"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/coldstate"
@@ -52,7 +53,7 @@ type homeOptions struct {
 	front    *clusterFront // also nil in modeLevel1
 	volume   *volume.Volume
 	isBroker func(id int32) bool
-	others   func() ([]member.Other, bool) // see member.View.Roster
+	others   membership.Roster
 }
 
 // home is an open data directory: that of a single broker, or one volume of a cluster. It has the catalog, the logs,
@@ -126,7 +127,7 @@ func newHome(o homeOptions, m *metrics.Metrics) *home {
 // open opens all parts, from the bottom up. Work that grows with the data is left to startBackground.
 func (h *home) open(ctx context.Context) error {
 	if h.mode != modeSingle { // The steps wait for the store, which ctx cannot end.
-		defer context.AfterFunc(ctx, func() { h.volume.Release(moveWaitMax) })()
+		defer context.AfterFunc(ctx, func() { h.volume.Release(membership.MoveWaitMax) })()
 	}
 	err := runSteps(ctx, h.lockDirectory, h.refuseUnfinishedLoss, h.finishImport, h.openState, h.compareLocalDefaults,
 		h.loadRewind, h.openProducers, h.openSources, h.attach, func() error { return h.finishFailover(ctx) },
@@ -196,7 +197,7 @@ func (h *home) openState() (err error) {
 		FS:             h.fs,
 		Dir:            h.dir,
 		NodeID:         int32(h.config.Int("node.id")),
-		Static:         staticConfigs(h.config),
+		Static:         h.config.Static(),
 		Registered:     h.isBroker,
 		Metrics:        h.metrics.Partitions,
 		Logger:         h.logger,
@@ -204,16 +205,9 @@ func (h *home) openState() (err error) {
 		ClusterID:      h.config.NewClusterID(),
 		OnTopicDeleted: func(name string, id [16]byte) { h.parts.TopicDeleted(name, id) },
 		TrackEnd:       !disk.IsOrdered(h.fs),
-		CheckFormat:    h.checkCatalogFormat,
-		CheckHold:      h.checkHold,
-		RefreshPeers:   h.refreshPeers,
+		RefreshPeers:   func() error { return h.others.RefreshPeers(h.listed, h.catalog) },
 	}
-	if h.mode != modeSingle {
-		o.Static = append(o.Static, racksConfig(h.mode == modeLevel1))
-	}
-	if h.mode == modeCluster {
-		o.OnRemoved = h.front.follower.Report
-	}
+	addClusterOptions(&o, h)
 	if h.catalog, err = catalog.Open(o); err != nil {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)
 	}
@@ -228,6 +222,21 @@ func (h *home) openState() (err error) {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)
 	}
 	return h.openCold()
+}
+
+// addClusterOptions adds what the catalog of a volume needs beyond that of a single broker.
+func addClusterOptions(o *catalog.Options, h *home) {
+	switch h.mode {
+	case modeLevel1:
+		o.Static = append(o.Static, membership.RacksConfig(true))
+		o.CheckFormat = membership.CheckFormatAtLevel1
+	case modeCluster:
+		cluster := h.front.cluster
+		o.Static = append(o.Static, membership.RacksConfig(false))
+		o.CheckFormat = func(f versions.Feature) error { return cluster.CheckFormat(h.listed, f) }
+		o.CheckHold = func() error { return cluster.CheckHold(h.listed) }
+		o.OnRemoved = cluster.Follower.Report
+	}
 }
 
 func (h *home) lockDirectory() (err error) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ottla/internal/cluster/peers"
+	"ottla/internal/node/membership"
 )
 
 // homeCall is a call from one home to the home of a partition, which may be the same. It must be safe if it arrives
@@ -46,15 +47,15 @@ func (s homeCall[Req, Resp]) do(ctx context.Context, from *home, number uint64, 
 	if from.share.Has(number) {
 		return s.serve(ctx, from, req)
 	}
-	address, err := from.front.ownerOf(number)
+	address, err := from.front.cluster.OwnerOf(number)
 	if err != nil {
 		return nil, err
 	}
-	return s.remote.Do(ctx, from.front, address, &addressed[Req]{number, from.catalog.Revision(), *req})
+	return s.remote.Do(ctx, from.front.cluster, address, &addressed[Req]{number, from.catalog.Revision(), *req})
 }
 
 func (s homeCall[Req, Resp]) handle(c *clusterFront) {
-	s.remote.Handle(c.process.port.Mux(), func(ctx context.Context, a *addressed[Req]) (resp *Resp, err error) {
+	s.remote.Handle(c.cluster.Mux(), func(ctx context.Context, a *addressed[Req]) (resp *Resp, err error) {
 		err = c.withHome(ctx, a.Number, func(ctx context.Context, h *home) (err error) {
 			if err := h.awaitRevision(ctx, a.Revision); err != nil {
 				return err
@@ -64,6 +65,25 @@ func (s homeCall[Req, Resp]) handle(c *clusterFront) {
 		})
 		return resp, err
 	})
+}
+
+// withHome calls use with the home of a partition. The home remains open until use returns, so use must return soon
+// after its context is cancelled.
+func (c *clusterFront) withHome(ctx context.Context, partition uint64, use func(context.Context, *home) error) error {
+	for h := range c.homes.all {
+		if h.share.Has(partition) {
+			return useHome(ctx, h, use)
+		}
+	}
+	return membership.ErrNotHere
+}
+
+// useHome calls use with a context that is also cancelled when the home starts to close.
+func useHome(ctx context.Context, h *home, use func(context.Context, *home) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(h.listed, cancel)()
+	return use(ctx, h)
 }
 
 // checkOwnership returns nil if this broker still owned the home when the call started.

@@ -188,7 +188,7 @@ func (n *Node) whileCurrent(next http.Handler) http.Handler {
 
 // outdated returns an error if the broker must not use its copy of the catalog.
 func (n *Node) outdated() error {
-	if n.cluster != nil && !n.cluster.follower.Current(time.Now()) {
+	if n.cluster != nil && !n.cluster.Follower.Current(time.Now()) {
 		return errors.New("this broker has no contact with a controller, and serves no clients; see its log")
 	}
 	return nil
@@ -219,7 +219,7 @@ var (
 // if there is no other reason.
 func (n *Node) readiness() (text string, err error) {
 	text, err = "ready: stands by", n.outdated()
-	if err == nil && n.cluster != nil && n.cluster.listeners.isLockedOut() {
+	if err == nil && n.cluster != nil && n.cluster.IsLockedOut() {
 		err = errors.New("this broker cannot bind its listeners; see its log")
 	}
 	var refusing, exhausted error
@@ -228,9 +228,7 @@ func (n *Node) readiness() (text string, err error) {
 		exhausted = cmp.Or(exhausted, h.logs.Exhausted())
 	}
 	if n.cluster != nil {
-		for _, x := range n.cluster.volumes.sorted() {
-			err = cmp.Or(err, x.stuck())
-		}
+		err = cmp.Or(err, n.cluster.StuckVolume())
 	}
 	if err == nil && exhausted != nil {
 		err = fmt.Errorf("%w: %w", errGroupsStopped, exhausted)

@@ -13,6 +13,7 @@ import (
 	"ottla/internal/coordination/lag"
 	"ottla/internal/coordination/share"
 	"ottla/internal/node/config"
+	"ottla/internal/node/membership"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/partition"
 )
@@ -82,12 +83,12 @@ func (h *home) isOwner() bool {
 	if h.mode != modeCluster {
 		return true
 	}
-	for _, v := range h.front.follower.Layout().Slots {
+	for _, v := range h.front.cluster.Follower.Layout().Slots {
 		if v.Number == h.share.Number && v.Run > h.catalog.Run() {
 			return false
 		}
 	}
-	return h.front.follower.Current(time.Now())
+	return h.front.cluster.Follower.Current(time.Now())
 }
 
 // localPartitions implements lag.Partitions.
@@ -117,7 +118,7 @@ func (h *home) volumeOf(number uint64) uint32 {
 	if h.share.Has(number) {
 		return h.share.Number
 	}
-	return h.front.follower.Layout().VolumeOf(number).Number
+	return h.front.cluster.Follower.Layout().VolumeOf(number).Number
 }
 
 // volumeProbes holds the probes for one volume.
@@ -200,8 +201,8 @@ func (h *home) sendDeletions(ctx context.Context, number uint64, deletions []*la
 		return false
 	}
 	// Of a handler's error, only the text arrives.
-	return errors.Is(err, peers.ErrNotSent) || errors.Is(err, errNoOwner) ||
-		strings.Contains(err.Error(), errNotHere.Error())
+	return errors.Is(err, peers.ErrNotSent) || errors.Is(err, membership.ErrNoOwner) ||
+		strings.Contains(err.Error(), membership.ErrNotHere.Error())
 }
 
 // retain applies retention to a partition, and announces the deleted records to the coordinators of all groups.

@@ -1,36 +1,37 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"net"
-	"slices"
-	"strconv"
-	"sync/atomic"
+	"fmt"
+	"net/http"
+	"syscall"
 
-	"ottla/internal/base/metrics"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/peers"
-	"ottla/internal/cluster/volume"
-	"ottla/internal/storage/layout"
+	"ottla/internal/node/config"
+	"ottla/internal/node/membership"
+	"ottla/internal/storage/catalog"
 )
 
 // At level 1, the broker that owns the volume runs like a single broker, and the others relay connections to it.
 
-// Shared holds the additional state of the serving broker at level 1.
-type Shared struct {
-	Volume    *volume.Volume
-	View      *member.View
-	Forwarded map[string]net.Listener // connections forwarded by standby brokers, keyed by listener name
-	Requests  *metrics.Store
-	agreement *agreement      // may be nil
-	bucket    *bucketWatch    // nil for a directory
-	transport peers.Transport // reaches the standby brokers
+func (c *clusterHost) ServeAlone(
+	ctx context.Context, settings *config.Config, s *membership.Shared,
+) (member.Server, membership.FrontParts, error) {
+	o := c.options
+	o.Config = settings
+	o.Shared = s
+	n, err := Start(ctx, o)
+	if err != nil {
+		return nil, membership.FrontParts{}, err
+	}
+	reloadCall.Handle(s.Port.Mux(), n.serveReload) // replaces the handler from its time as a standby
+	return n, n.frontParts(), nil
 }
 
-// applyTo makes a front and its home use the volume.
-func (s *Shared) applyTo(n *Node, where *homeOptions) {
+// useShared makes a front and its home use the volume of s.
+func (n *Node) useShared(s *membership.Shared, where *homeOptions) {
 	n.shared = s
 	n.requests = s.Requests
 	s.Requests.AddTo(n.metrics)
@@ -38,72 +39,76 @@ func (s *Shared) applyTo(n *Node, where *homeOptions) {
 	where.fs = s.Volume.FS()
 	where.volume = s.Volume
 	where.others = s.View.Roster
-	where.isBroker = func(id int32) bool {
-		_, found := s.layout().Broker(id)
-		return found
-	}
+	where.isBroker = s.IsBroker
 }
 
-// layout returns the other brokers. It lists no volume, because this broker serves the only one.
-func (s *Shared) layout() *layout.Layout {
-	l := &layout.Layout{Controller: layout.None}
-	for _, o := range s.View.Members() {
-		offline := o.Offline || o.State == member.Left
-		if o.Format != 0 {
-			l.Brokers = append(l.Brokers, layout.Broker{
-				ID:        o.ID,
-				Rack:      o.Rack,
-				Address:   o.Address,
-				Listeners: o.Listeners,
-				Offline:   offline,
-			})
-		}
-	}
-	slices.SortFunc(l.Brokers, func(a, b layout.Broker) int { return cmp.Compare(a.ID, b.ID) })
-	return l
+// otherSettings implements broker.Options.OtherSettings.
+func (n *Node) otherSettings(id int32) ([]catalog.StaticConfig, bool) {
+	return n.shared.OtherSettings(id, n.config)
 }
 
-// runLevel1 stands by and serves in turn, until ctx is cancelled or the store is upgraded.
-func (s *clusterProcess) runLevel1(ctx context.Context) error {
-	port, relays := s.port.(*peers.Port)
-	if !relays {
-		return errors.New("a store at level 1 cannot be served on a simulated network")
+// StandBy also serves this broker's metrics and health checks, unless the HTTP address is in use, for example by
+// another broker on this machine.
+func (c *clusterHost) StandBy(s membership.Standby) (end func(), err error) {
+	n := newFront(c.options)
+	n.logger = c.limitedLogger
+	s.Requests.AddTo(n.metrics)
+	if err := n.readCertificates(); err != nil {
+		return nil, err
 	}
-	defer port.Listeners(nil)
-	var names []string
-	for _, l := range s.o.Config.Listeners() {
-		names = append(names, l.Name)
+	reloadCall.Handle(s.Mux, n.serveReload)
+	relay, err := n.startRelay(s)
+	if errors.Is(err, syscall.EADDRINUSE) && s.SharesAddress() {
+		n.logger.Info("this broker's address is in use by another process; it will accept clients only after it takes over", "reason", err)
+	} else if err != nil {
+		return nil, err
 	}
-	m := s.memberOptions(1)
-	m.StandBy = s.standBy
-	var serving atomic.Pointer[Node]
-	m.Describe = func() member.Entry {
-		e := s.describe()
-		e.Erasure = erasureOf(nil, s.o.Config, true)
-		if serving.Load() != nil {
-			e.Erasure = erasureOf(slices.Collect(serving.Load().homes.all), s.o.Config, true)
+	s.EndStartup()
+	if err := n.bindHTTP(); err != nil {
+		n.logger.Info("cannot serve metrics while this broker stands by", "reason", err)
+	} else if n.httpBound != nil {
+		n.servePages(n.metrics.Handler(), func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintln(w, "ready: stands by")
+		})
+	}
+	return func() {
+		if relay != nil {
+			relay.Stop()
 		}
-		return e
+		n.stopHTTP()
+		n.trail.Close()
+	}, nil
+}
+
+func (n *Node) startRelay(s membership.Standby) (*peers.Relay, error) {
+	o := peers.RelayOptions{
+		Secret:         s.Secret,
+		ConnectionsMax: n.files.relayed,
+		Logger:         n.logger,
+		Rejected:       n.auditHandshake,
+		Owner:          func() string { return s.View.Owner().Address },
+		Dir:            absolute(s.Dir),
+		OwnerLacks: func(listener string) bool {
+			owner := s.View.Owner()
+			return owner.Address != "" && owner.Listeners[listener] == ""
+		},
 	}
-	m.Rank = func() (fitter int, unfit bool) { // An owner whose disk is full steps down; see watchOffline.
-		if s.fitness().Problem != "" {
-			fitter = 1
+	var err error
+	for _, l := range n.config.Listeners() {
+		e := peers.Endpoint{Name: l.Name}
+		if l.TLS {
+			e.TLS = n.certificates[l.Name].TLS()
 		}
-		return fitter, false
-	}
-	m.Serve = func(ctx context.Context, p member.Assignment) (member.Server, error) {
-		o := s.o
-		o.Shared = &Shared{p.Volume, p.View, port.Listeners(names), s.requests, s.agreement.Load(), s.bucket, port}
-		o.Config = o.Config.With(map[string]string{"node.id": strconv.Itoa(int(p.ID)), "log.dirs": p.Dir})
-		n, err := Start(ctx, o)
+		if e.Principal, _, err = principals(n.config, l); err == nil {
+			e.Listener, err = n.listenOn(l)
+		}
 		if err != nil {
-			return nil, err // returning n would give a non-nil interface that holds a nil pointer
+			for _, bound := range o.Endpoints {
+				_ = bound.Listener.Close()
+			}
+			return nil, l.BindError(err)
 		}
-		serving.Store(n)
-		reloadCall.Handle(port.Mux(), n.serveReload) // replaces the handler from its time as a standby
-		s.requests.SetServes(true)
-		s.agreement.Load().catalog.Store(n.catalog)
-		return n, nil
+		o.Endpoints = append(o.Endpoints, e)
 	}
-	return s.runMember(ctx, m)
+	return peers.StartRelay(o)
 }

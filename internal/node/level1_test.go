@@ -2,11 +2,11 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,10 +17,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/disk"
+	"ottla/internal/base/metrics"
 	"ottla/internal/base/versions"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/node/membership"
 	"ottla/test/harness"
 )
 
@@ -207,25 +209,30 @@ func TestProtectionNeedsLevel2(t *testing.T) {
 	})
 }
 
-func TestPublishedSettingsAreSmallAndWithoutSecrets(t *testing.T) {
-	published := publishedSettings(testConfig(t, "bootstrap.user=admin:hidden", "broker.rack=a", "console.hosts="+strings.Repeat("h", 100_000),
-		`listener.name.plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_a="hidden";`))
-	text, err := json.Marshal(published)
-	if err != nil || len(text) > publishedBytesMax || strings.Contains(string(text), "hidden") || published["broker.rack"] != "a" {
-		t.Errorf("%.2000s, %v", text, err)
+func TestDifferencesAtLevel1(t *testing.T) {
+	v, err := volume.Open(t.Context(), volume.Options{Store: objects.NewMem(), Local: disk.NewMem(), Dir: "data", Interval: -1})
+	if err != nil {
+		t.Fatal(err)
 	}
-}
-
-// During a rolling upgrade, a standby that runs an earlier version publishes no settings.
-func TestSettingsOfAnEarlierVersion(t *testing.T) {
-	e := member.Entry{ID: 7, Listeners: map[string]string{"PLAINTEXT": "b:9092"}}
-	var got []string
-	for _, s := range settingsOf(&e, staticConfigs(testConfig(t, "broker.rack=a", "log.retention.hours=5"))) {
-		got = append(got, fmt.Sprintf("<%s=%s>", s.Name, s.Value))
+	defer v.Close(context.Background())
+	differences := []string{"super.users is unset on broker 1, but User:boss on broker 2"}
+	n, err := Start(t.Context(), Options{
+		Config: testConfig(t, "store=store"),
+		Shared: &membership.Shared{
+			Volume:      v,
+			View:        &member.View{},
+			Requests:    metrics.NewStore(),
+			Differences: func() []string { return differences },
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, want := range []string{"<node.id=7>", "<broker.rack=>", "<listeners=>", "<advertised.listeners=PLAINTEXT://b:9092>", "<log.retention.hours=5>"} {
-		if !strings.Contains(strings.Join(got, ""), want) {
-			t.Errorf("%s is missing", want)
-		}
+	defer stop(t, n)
+	if _, page := get(t, n, "/metrics"); !strings.Contains(page, `_difference_info{difference="super.users"} 1`) || strings.Contains(page, "boss") {
+		t.Errorf("the metrics must have the key, but no value:\n%s", page)
+	}
+	if got := n.overview(t.Context()).Differences; !slices.Equal(got, differences) {
+		t.Errorf("the overview has %q", got)
 	}
 }

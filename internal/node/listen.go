@@ -2,7 +2,6 @@ package node
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"syscall"
@@ -32,7 +31,3 @@ func (n *Node) listenOn(l config.Listener) (net.Listener, error) {
 }
 
 func isAnyIPv4(l config.Listener) bool { return net.IPv4zero.Equal(net.ParseIP(l.Host)) }
-
-func listenError(l config.Listener, err error) error {
-	return fmt.Errorf("cannot listen on %s: %w (choose another address with --listen HOST:PORT)", l.Addr(), err)
-}

@@ -90,6 +90,9 @@ func FitMemory(
 	return c.With(values).WithMemoryScale(scale), runtimeBytes
 }
 
+// defaultConfig has the sizes that the scale reduces.
+var defaultConfig = config.Default()
+
 func runtimePart(limit int64) int64 { return int64(float64(limit) * runtimeShare) }
 
 // scaleFor returns the scale of the buffers if the runtime may use the given number of bytes.

@@ -13,7 +13,7 @@ import (
 // mergeLoop merges small segments until ctx ends, in one partition at a time.
 func (c *cleaner) mergeLoop(ctx context.Context) {
 	timing.Every(ctx, c.h.config.Millis("log.retention.check.interval.ms"), func(time.Time) {
-		if !c.h.restrictRemoval() {
+		if !c.h.others.RestrictRemoval(c.h.catalog) {
 			return
 		}
 		c.h.eachPartition(ctx, func(p *partition.Partition) {

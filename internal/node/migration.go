@@ -122,7 +122,7 @@ func (h *home) checkCanCopy(op migrate.Operation) error {
 	case h.mode == modeLevel1:
 		return errors.New("the cluster's store is at level 1, which cannot hold copied topics; first run `ottla cluster upgrade`")
 	}
-	for _, other := range h.front.view.Others() {
+	for _, other := range h.front.cluster.View.Others() {
 		supports := other.Copies && (other.Resumes || op != migrate.Resume)
 		if !supports && !other.Offline {
 			return fmt.Errorf("broker %d runs an older version, which would stop when a copy starts; upgrade all brokers first", other.ID)

@@ -24,6 +24,7 @@ import (
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/node/membership"
 	"ottla/internal/protocol/migrate"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/layout"
@@ -328,7 +329,7 @@ func TestReportsMustCoverAllPartitions(t *testing.T) {
 	}{{[]uint32{1}, 1, true}, {[]uint32{2}, 1, false}, {[]uint32{2, 0}, 1, false}, {[]uint32{2, 4}, 2, false}, {[]uint32{4, 2, 4}, 3, true}} {
 		all, err := gatherReports([]uint64{0, 1, 2}[:len(c.moduli)], func(n uint64) (*volumeReport, error) {
 			if c.moduli[n] == 0 {
-				return nil, errNotHere
+				return nil, membership.ErrNotHere
 			}
 			return &volumeReport{layout.Share{Number: uint32(n), Modulus: c.moduli[n]}, make([]migrate.Progress, 1)}, nil
 		})

@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"ottla/internal/cluster/volume"
+	"ottla/internal/node/membership"
 )
 
 // plainSettings implements manager.Options.Settings. It hides the secrets.
@@ -22,7 +22,7 @@ func (h *home) commitLatency() (latency time.Duration) {
 		latency = took / time.Duration(n)
 	}
 	if h.mode != modeSingle {
-		latency = max(latency, storeTime(h.config, "store.commit.interval.ms", volume.IntervalDefault, 0))
+		latency = max(latency, membership.CommitInterval(h.config))
 	}
 	return latency
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/node/membership"
 	"ottla/internal/protocol/migrate"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/layout"
@@ -84,7 +85,7 @@ func (v migrationVolumes) Verify(ctx context.Context, topics [][16]byte) ([]migr
 func (v migrationVolumes) numbers() []uint64 {
 	numbers := []uint64{0}
 	if v.h.mode == modeCluster {
-		for _, slot := range v.h.front.follower.Layout().Slots {
+		for _, slot := range v.h.front.cluster.Follower.Layout().Slots {
 			numbers = append(numbers, uint64(slot.Number))
 		}
 	}
@@ -112,7 +113,7 @@ func gatherReports[T any](volumes []uint64, call func(number uint64) (*reportOf[
 	}
 	for slot := uint64(0); err == nil && slot < uint64(slots); slot++ {
 		if !slices.ContainsFunc(reports, func(r *reportOf[T]) bool { return r.Share.Has(slot) }) {
-			err = fmt.Errorf("volume %d: %w", slot, errNoOwner)
+			err = fmt.Errorf("volume %d: %w", slot, membership.ErrNoOwner)
 		}
 	}
 	return all, err

@@ -20,6 +20,7 @@ import (
 	"ottla/internal/cluster/peers"
 	"ottla/internal/console"
 	"ottla/internal/node/config"
+	"ottla/internal/node/membership"
 	"ottla/internal/protocol/server"
 	"ottla/internal/security/audit"
 	"ottla/internal/security/certs"
@@ -32,7 +33,7 @@ type Options struct {
 	Config *config.Config
 	FS     disk.FS
 	// Shared is set for the serving broker of a store at level 1. FS is then ignored.
-	Shared *Shared
+	Shared *membership.Shared
 	Logger *slog.Logger // nil: nothing is logged
 	Banner io.Writer    // where to say what is served, once it is; nil: nowhere
 	// Version is shown in the banner.
@@ -76,10 +77,10 @@ type Node struct {
 	connections connectionWatch
 
 	homes    homeSet
-	home     *home          // the home that is open as long as the front; nil at level 2
-	shared   *Shared        // set at level 1
-	cluster  *clusterFront  // set at level 2
-	requests *metrics.Store // nil on a single broker
+	home     *home               // the home that is open as long as the front; nil at level 2
+	shared   *membership.Shared  // set at level 1
+	cluster  *membership.Cluster // set at level 2
+	requests *metrics.Store      // nil on a single broker
 
 	certificates map[string]*certs.Server   // keyed by the names of the TLS listeners
 	advertised   map[string]config.Listener // keyed by listener name, with host and port filled in
@@ -127,7 +128,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	where.connections = &n.connections
 	where.trail = n.trail
 	if o.Shared != nil {
-		o.Shared.applyTo(n, &where)
+		n.useShared(o.Shared, &where)
 	}
 	if o.Stepped != nil {
 		where.passFilesMax, where.others = o.Stepped.PassFilesMax, nil
@@ -181,7 +182,7 @@ func (n *Node) bind() error {
 	for _, l := range n.config.Listeners() {
 		bound, err := n.listenOn(l)
 		if err != nil {
-			return listenError(l, err)
+			return l.BindError(err)
 		}
 		n.bound = append(n.bound, bound)
 	}
@@ -220,9 +221,9 @@ func (n *Node) brokerOptions(a *access) broker.Options {
 	o.ShareLockDuration = func(group string) time.Duration { return lock.millis(a.catalog.GroupOverrides(group)) }
 	switch {
 	case n.cluster != nil:
-		o.Layout, o.IsFormerID = n.cluster.follower.Layout, n.cluster.view.IsFormerID
+		o.Layout, o.IsFormerID = n.cluster.Follower.Layout, n.cluster.View.IsFormerID
 	case n.shared != nil:
-		o.Layout, o.IsFormerID, o.OtherSettings = n.shared.layout, n.shared.View.IsFormerID, n.otherSettings
+		o.Layout, o.IsFormerID, o.OtherSettings = n.shared.Layout, n.shared.View.IsFormerID, n.otherSettings
 	}
 	return o
 }
@@ -232,7 +233,7 @@ func (n *Node) serve() (err error) {
 	n.advertised = resolveAdvertised(n.config, n.bound)
 	handlers := n.brokerOptions(&n.access)
 	if n.cluster != nil {
-		handlers.Cluster = n.cluster.follower
+		handlers.Cluster = n.cluster.Follower
 	} else {
 		handlers.Home = n.home.parts
 	}

@@ -531,7 +531,7 @@ func TestConfigurationIsInForce(t *testing.T) {
 // TestEveryKeyHasAnEffect: a key of the table is the default of a topic configuration, or somebody reads it.
 func TestEveryKeyHasAnEffect(t *testing.T) {
 	var source strings.Builder
-	for _, pattern := range []string{"*.go", "../cli/serve.go", "config/config.go", "config/listener.go", "config/security.go", "../security/certs/server.go", "../storage/catalog/*.go", "../base/configkey/group.go"} {
+	for _, pattern := range []string{"*.go", "membership/*.go", "../cli/serve.go", "config/config.go", "config/listener.go", "config/security.go", "../security/certs/server.go", "../storage/catalog/*.go", "../base/configkey/group.go"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: %v", pattern, err)

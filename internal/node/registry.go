@@ -12,6 +12,7 @@ import (
 	"ottla/internal/base/metrics"
 	"ottla/internal/cluster/member"
 	"ottla/internal/node/config"
+	"ottla/internal/node/gate"
 	"ottla/internal/protocol/schemacall"
 	"ottla/internal/protocol/wire"
 	"ottla/internal/registry"
@@ -31,8 +32,8 @@ const (
 // has no listener. It implements broker.SchemaRegistry.
 type schemaRegistry struct {
 	*Node
-	bound    net.Listener // nil without a listener
-	gate     *gate        // the same, in a cluster
+	bound    net.Listener   // nil without a listener
+	gate     *gate.Listener // the same, in a cluster
 	web      *http.Server
 	counters *metrics.Schemas // nil without a listener
 	slots    chan struct{}
@@ -43,7 +44,7 @@ func (s *schemaRegistry) On() bool {
 	if _, on := s.config.Registry(); on || s.cluster == nil {
 		return on
 	}
-	others, _ := s.cluster.view.Roster() // An outdated list is still the best evidence.
+	others, _ := s.cluster.View.Roster() // An outdated list is still the best evidence.
 	return slices.ContainsFunc(others, func(o member.Other) bool {
 		return !o.Offline && o.State != member.Left && isRegistryListener(o.Settings[config.RegistryListenerKey])
 	})
@@ -62,11 +63,11 @@ func (n *Node) bindRegistry() (err error) {
 	if on && n.cluster == nil {
 		s.bound, err = n.listenOn(l)
 	} else if on {
-		s.gate = newGate(l, n.listenOn)
-		s.gate.admit()
+		s.gate = gate.New(l, n.listenOn)
+		s.gate.Admit()
 		s.bound = s.gate
-		if !n.cluster.listeners.yields {
-			err = s.gate.bind()
+		if !n.cluster.YieldsAddress() {
+			err = s.gate.Bind()
 		}
 	}
 	if err != nil {
@@ -81,7 +82,7 @@ func (s *schemaRegistry) rebind() {
 	if s.gate == nil {
 		return
 	}
-	if err := s.gate.bind(); err != nil {
+	if err := s.gate.Bind(); err != nil {
 		s.logger.Warn("cannot serve the schema registry; choose another address with schema.registry.listener", "error", err)
 	}
 }
@@ -129,7 +130,7 @@ func (s *schemaRegistry) authenticate(r *http.Request) (schemacall.Caller, error
 	if s.outdated() != nil { // A broker that has just started is about to get the users.
 		waiting, cancel := context.WithTimeout(r.Context(), catalogWaitMax)
 		defer cancel()
-		if s.cluster.follower.Await(waiting, func() bool { return s.outdated() == nil }) != nil {
+		if s.cluster.Follower.Await(waiting, func() bool { return s.outdated() == nil }) != nil {
 			return schemacall.Caller{}, errors.New("this broker has no contact with a controller; see its log")
 		}
 	}

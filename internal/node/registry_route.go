@@ -11,6 +11,7 @@ import (
 
 	"ottla/internal/base/timing"
 	"ottla/internal/cluster/peers"
+	"ottla/internal/node/membership"
 	"ottla/internal/protocol/schemacall"
 	"ottla/internal/registry"
 	"ottla/internal/security/audit"
@@ -110,7 +111,7 @@ func (s *schemaRegistry) retry(ctx context.Context, req *registryRequest) (*sche
 		}
 		if s.cluster != nil {
 			catchingUp, cancel := context.WithTimeout(ctx, time.Second)
-			_ = s.cluster.follower.CatchUp(catchingUp) // After a failure, the next attempt is skipped again.
+			_ = s.cluster.Follower.CatchUp(catchingUp) // After a failure, the next attempt is skipped again.
 			cancel()
 		}
 	}
@@ -125,10 +126,10 @@ func (s *schemaRegistry) attempt(ctx context.Context, req *registryRequest) (*re
 		return s.lead(ctx, req)
 	}
 	req.Revision = s.catalog.Revision()
-	address, err := s.cluster.ownerOf(req.Number)
+	address, err := s.cluster.OwnerOf(req.Number)
 	if err != nil {
 		return &registryResponse{Skipped: err.Error()}, nil
-	} else if address == s.cluster.process.address() {
+	} else if address == s.cluster.Address() {
 		return s.lead(ctx, req)
 	}
 	return registryCall.Do(ctx, s.cluster, address, req)
@@ -149,14 +150,14 @@ func (s *schemaRegistry) lead(ctx context.Context, req *registryRequest) (resp *
 	}
 	for h := range s.homes.all {
 		if h.share.Has(req.Number) {
-			err = h.use(ctx, func(ctx context.Context, h *home) (err error) {
+			err = useHome(ctx, h, func(ctx context.Context, h *home) (err error) {
 				resp, err = h.serveRegistry(ctx, req, may, s.trail)
 				return err
 			})
 			return resp, err
 		}
 	}
-	return &registryResponse{Skipped: errNotHere.Error()}, nil
+	return &registryResponse{Skipped: membership.ErrNotHere.Error()}, nil
 }
 
 func (h *home) serveRegistry(
@@ -169,7 +170,7 @@ func (h *home) serveRegistry(
 	}
 	r := h.schemas.open(h)
 	if r == nil {
-		return &registryResponse{Skipped: errNotHere.Error()}, nil
+		return &registryResponse{Skipped: membership.ErrNotHere.Error()}, nil
 	}
 	result := r.Serve(ctx, req.Request, may)
 	if result.Repeat != nil {

@@ -1,8 +1,10 @@
 package node
 
 import (
+	"math"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"ottla/internal/cluster/member"
 	"ottla/internal/storage/catalog"
@@ -13,6 +15,14 @@ import (
 // While removal is held, nothing is removed unless a client asks for it. The catalog holds retention and compaction
 // through the settings of the partitions. The home holds the rest: the expiry of offsets, producers and transactional
 // ids (see keepMillis), and the cleanup after topics that the catalog does not know.
+
+// The keys of the hold, and of the expirations that it suspends.
+const (
+	removalHold        = catalog.HoldKey
+	offsetsRetention   = "offsets.retention.minutes"
+	producerExpiration = "producer.id.expiration.ms"
+	txnExpiration      = "transactional.id.expiration.ms"
+)
 
 // LiftHoldCommand lifts a hold that is stored in the catalog.
 const LiftHoldCommand = "ottla broker alter --unset " + removalHold
@@ -71,5 +81,16 @@ func (h *home) journalOwners() func(log string) (id [16]byte, owned bool) {
 			}
 		}
 		return id, true
+	}
+}
+
+// keepMillis returns a function that returns the highest value of a key on the other brokers, in milliseconds. That
+// is 0 on a single broker, and unlimited while removal is held.
+func (h *home) keepMillis(key string, unit time.Duration) func() int64 {
+	return func() int64 {
+		if h.removalHeld() {
+			return math.MaxInt64
+		}
+		return h.others.KeepMillis(key, unit)
 	}
 }

@@ -3,29 +3,8 @@ package node
 import (
 	"strconv"
 
-	"ottla/internal/base/configkey"
 	"ottla/internal/node/config"
-	"ottla/internal/storage/catalog"
 )
-
-// staticConfigs hands the configuration to the catalog, which shows it to clients and derives the defaults of topics from it.
-func staticConfigs(c *config.Config) []catalog.StaticConfig {
-	var out []catalog.StaticConfig
-	for _, v := range c.Values() {
-		if v.Key.Type == configkey.Password {
-			v.Text = "" // nobody is shown it, so it need not be there
-		}
-		out = append(out, catalog.StaticConfig{
-			Name: v.Key.Name, Value: v.Text, Sensitive: v.Key.Type == configkey.Password, Default: v.Key.Default,
-			Explicit: v.Origin != config.FromDefault, Null: v.Text == "" && v.Key.Default == "", NoValue: v.Key.Default == "",
-			Type: v.Key.Type, Doc: v.Key.Doc, Dynamic: v.Key.Dynamic, ClusterWide: v.Key.ClusterWide,
-		})
-	}
-	return out
-}
-
-// StaticConfigs returns the configuration in the form that a catalog takes, for tools that open none.
-func StaticConfigs(c *config.Config) []catalog.StaticConfig { return staticConfigs(c) }
 
 // The keys that can be changed while the node runs, beside the defaults of topics. (Kafka's others of the cleaner are its memory and
 // threads.)

@@ -61,13 +61,15 @@ type remoteSources struct {
 	findFailed atomic.Pointer[time.Time]
 }
 
-// openRemoteSources creates the broker's outbox, and registers the calls about sources.
-func (c *clusterFront) openRemoteSources(process uint64) {
-	c.sources = &remoteSources{
-		Outbox: sourcestore.NewOutbox(process, c.config.Millis("producer.id.expiration.ms")),
+func newRemoteSources(c *clusterFront, processID uint64) *remoteSources {
+	return &remoteSources{
+		Outbox: sourcestore.NewOutbox(processID, c.config.Millis("producer.id.expiration.ms")),
 		front:  c,
 	}
-	mux := c.process.port.Mux()
+}
+
+func (c *clusterFront) handleSourceCalls() {
+	mux := c.cluster.Mux()
 	sourceEventsCall.Handle(mux, c.serveSourceEvents)
 	findSourcesCall.Handle(mux, c.serveFindSources)
 	usageCall.Handle(mux, c.serveUsage)
@@ -98,9 +100,9 @@ func (c *clusterFront) serveFindSources(ctx context.Context, ids *[]int64) (*fou
 
 func (s *remoteSources) flush(ctx context.Context) error {
 	return s.Flush(ctx, func(ctx context.Context, b *sourcestore.Batch) error {
-		address, err := s.front.ownerOf(0)
+		address, err := s.front.cluster.OwnerOf(0)
 		if err == nil {
-			_, err = sourceEventsCall.Do(ctx, s.front, address, b)
+			_, err = sourceEventsCall.Do(ctx, s.front.cluster, address, b)
 		}
 		return err
 	})
@@ -140,12 +142,12 @@ func (s *remoteSources) Describe(id int64) string {
 }
 
 func (s *remoteSources) find(ctx context.Context, ids []int64) (found []*sources.Source, err error) {
-	address, err := s.front.ownerOf(0)
+	address, err := s.front.cluster.OwnerOf(0)
 	if failed := s.findFailed.Load(); err != nil || (failed != nil && time.Since(*failed) < findRetryPause) {
 		return nil, kerr.RequestTimedOut
 	}
 	for part := range slices.Chunk(ids, findIDsMax) {
-		resp, err := findSourcesCall.Do(ctx, s.front, address, &part)
+		resp, err := findSourcesCall.Do(ctx, s.front.cluster, address, &part)
 		if err != nil || len(resp.Indexes) != len(part) || int(slices.Max(resp.Indexes)) >= len(resp.Distinct) {
 			s.findFailed.Store(new(time.Now()))
 			return nil, kerr.RequestTimedOut

@@ -67,15 +67,16 @@ func (h *home) reportSources(ctx context.Context, top int) sources.Report {
 
 // reportSources returns a report that covers every broker that responds.
 func (c *clusterFront) reportSources(ctx context.Context, registry *sourcestore.Registry, top int) sources.Report {
-	l := c.follower.Layout()
+	l := c.cluster.Follower.Layout()
 	brokers := slices.DeleteFunc(slices.Clone(l.Brokers), func(b layout.Broker) bool {
-		return b.Offline || b.ID == c.id
+		return b.Offline || b.ID == c.cluster.ID
 	})
-	brokers = append(brokers, layout.Broker{ID: c.id, Address: c.process.address()}) // the layout may be outdated
+	self := layout.Broker{ID: c.cluster.ID, Address: c.cluster.Address()} // the layout may be outdated
+	brokers = append(brokers, self)
 	usages := make([]*brokerUsage, len(brokers))
 	var calls sync.WaitGroup
 	for i, b := range brokers {
-		calls.Go(func() { usages[i], _ = usageCall.Do(ctx, c, b.Address, &struct{}{}) }) // nil after a failure
+		calls.Go(func() { usages[i], _ = usageCall.Do(ctx, c.cluster, b.Address, &struct{}{}) }) // nil after a failure
 	}
 	calls.Wait()
 	r := registry.Top(top, time.Now())

@@ -2,11 +2,9 @@ package node
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net"
 	"net/http"
-	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -67,26 +65,4 @@ func TestBrokerJoinsOnlyOnceItsAddressWorks(t *testing.T) {
 	}
 	b.target.Store(&outside)
 	awaitResponse(t, pages, "/readyz", http.StatusOK, "ready")
-}
-
-func TestAwaitTokenFails(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct{ address, cause string }{
-		"no process listens":      {freeAddress(t), "dial tcp"},
-		"another process accepts": {startBalancer(t).Addr().String(), "not by this broker"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			bound, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			err = awaitToken(t.Context(), bound, c.address, func(cause error) error { return cause })
-			if err == nil || !strings.Contains(err.Error(), c.cause) {
-				t.Errorf("got %v, want an error with %q", err, c.cause)
-			}
-			if err := bound.Close(); !errors.Is(err, net.ErrClosed) {
-				t.Error("the listener is still open, so the broker could not bind its address")
-			}
-		})
-	}
 }

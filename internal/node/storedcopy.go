@@ -91,11 +91,11 @@ func (r *remoteIssuer) RecentlyIssued(ctx context.Context, pid, createdPID int64
 }
 
 func (h *home) callIssuer(ctx context.Context, r *idsRequest) (*idsResponse, error) {
-	address, err := h.front.ownerOf(0)
+	address, err := h.front.cluster.OwnerOf(0)
 	if err != nil {
 		return nil, err
 	}
-	return idsCall.Do(ctx, h.front, address, r)
+	return idsCall.Do(ctx, h.front.cluster, address, r)
 }
 
 // newProducerID returns an id for a transactional producer. It implements txn.NewID.

@@ -9,6 +9,7 @@ import (
 	"ottla/internal/base/disk"
 	"ottla/internal/base/versions"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/storage/catalog"
 )
 
 func TestConfigOfStreamsGroups(t *testing.T) {
@@ -33,7 +34,9 @@ func TestConfigOfStreamsGroups(t *testing.T) {
 
 func TestStoreAtLevel1HasNoStreamsGroups(t *testing.T) {
 	h := &home{homeOptions: homeOptions{mode: modeLevel1, volume: &volume.Volume{}}}
-	if err := h.checkCatalogFormat(versions.Kafka44); err == nil || h.streamsFormat() != nil {
+	var o catalog.Options
+	addClusterOptions(&o, h)
+	if err := o.CheckFormat(versions.Kafka44); err == nil || h.streamsFormat() != nil {
 		t.Errorf("got %v and %v, want an error and no streams groups", err, h.streamsFormat())
 	}
 }

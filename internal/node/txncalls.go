@@ -6,6 +6,7 @@ import (
 	"ottla/internal/cluster/peers"
 	"ottla/internal/coordination/transactor"
 	"ottla/internal/coordination/txn"
+	"ottla/internal/node/membership"
 )
 
 // txnCallBytesMax limits the requests and responses of transactions. A partition takes at most 450 bytes, which leaves
@@ -67,9 +68,9 @@ func (x txnPeers) Locate(p txn.Partition) (number uint64, local bool, err error)
 // Owner implements transactor.Peers. A home that was opened without a front reaches no other volume.
 func (x txnPeers) Owner(number uint64) (string, error) {
 	if x.h.mode != modeCluster {
-		return "", errNoOwner
+		return "", membership.ErrNoOwner
 	}
-	return x.h.front.ownerOf(number)
+	return x.h.front.cluster.OwnerOf(number)
 }
 
 // CheckOwnership implements transactor.Peers.
@@ -79,15 +80,15 @@ func (x txnPeers) CheckOwnership(ctx context.Context) error { return x.h.volume.
 func (x txnPeers) Begin(
 	ctx context.Context, address string, req *transactor.BeginRequest,
 ) (*transactor.BeginResponse, error) {
-	return beginCall.Do(ctx, x.h.front, address, req)
+	return beginCall.Do(ctx, x.h.front.cluster, address, req)
 }
 
 // Look implements transactor.Peers.
 func (x txnPeers) Look(ctx context.Context, address string, req *transactor.LookRequest) (*transactor.Progress, error) {
-	return lookCall.Do(ctx, x.h.front, address, req)
+	return lookCall.Do(ctx, x.h.front.cluster, address, req)
 }
 
 // Mark implements transactor.Peers.
 func (x txnPeers) Mark(ctx context.Context, address string, req *transactor.MarkRequest) (*transactor.Progress, error) {
-	return markCall.Do(ctx, x.h.front, address, req)
+	return markCall.Do(ctx, x.h.front.cluster, address, req)
 }

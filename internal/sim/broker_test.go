@@ -16,6 +16,7 @@ import (
 	"ottla/internal/cluster/member"
 	"ottla/internal/node"
 	"ottla/internal/node/config"
+	"ottla/internal/node/membership"
 	"ottla/internal/protocol/wire"
 	"ottla/internal/sim/fixture"
 	"ottla/internal/storage/catalog"
@@ -66,7 +67,7 @@ func startBroker(fsys disk.FS, settings map[string]string) (*testBroker, error) 
 	shared, onVolume := fsys.(sharedFS)
 	if onVolume {
 		passedOn := map[string]net.Listener{"PLAINTEXT": fixture.NewPipeListener()}
-		o.Shared = &node.Shared{Volume: shared.v, View: &member.View{}, Forwarded: passedOn, Requests: metrics.NewStore()}
+		o.Shared = &membership.Shared{Volume: shared.v, View: &member.View{}, Forwarded: passedOn, Requests: metrics.NewStore()}
 	}
 	var err error
 	if b.node, err = node.Start(context.Background(), o); err != nil {

@@ -343,7 +343,7 @@ var rules = []rule{
 		pkg:     "cluster/volume", test: "TestVoidRows", damage: "want a recent time: false",
 	},
 	{
-		name: "switch 8: a tail is open only if all brokers can read it", file: "node/databasebypass.go",
+		name: "switch 8: a tail is open only if all brokers can read it", file: "node/membership/databasebypass.go",
 		old:     "b.Database != own",
 		patched: "OLD && !OFF",
 		pkg:     "sim/cases", test: "TestSwitchWhileOneBrokerIsCutOff", damage: "open tails: false",

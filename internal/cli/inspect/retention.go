@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"ottla/internal/node"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/seglog"
 )
@@ -27,7 +26,7 @@ func (c *check) previewRetention(ctx context.Context) error {
 	if c.broker == nil {
 		return nil
 	}
-	configOf, err := c.view.LogConfigs(int32(c.broker.Int("node.id")), node.StaticConfigs(c.broker))
+	configOf, err := c.view.LogConfigs(int32(c.broker.Int("node.id")), c.broker.Static())
 	if err != nil {
 		return err
 	}

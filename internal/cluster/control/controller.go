@@ -24,7 +24,7 @@ type ControllerOptions struct {
 	ID        int32
 	Transport peers.Transport
 	Mux       *peers.Mux
-	// Probe is like member.Options.Listens.
+	// Probe is like member.Host.Listens.
 	Probe func(ctx context.Context, address string) error
 	Home  Home
 	// Growth is like volume.Growth.

@@ -44,7 +44,7 @@ func (m *member) awaitTakeover(ctx context.Context) (Entry, error) {
 			return v.owner, err
 		}
 		reason, dead := m.takeoverReason(ctx, &v, silent)
-		if m.hasWaitedForFitter(ctx, &v, reason != "") && !m.isBlocked() && !m.isDrained(ctx) {
+		if m.hasWaitedForFitter(ctx, &v, reason != "") && !m.o.Host.Blocked() && !m.isDrained(ctx) {
 			m.reason = reason
 			if dead {
 				m.markOffline(v.owner)
@@ -57,7 +57,7 @@ func (m *member) awaitTakeover(ctx context.Context) (Entry, error) {
 		if reason != "" || v.owner.Process != 0 {
 			m.started()
 		}
-		if reason != "" && m.isBlocked() {
+		if reason != "" && m.o.Host.Blocked() {
 			m.awaitUnblocked(ctx)
 		} else {
 			m.watch(ctx, &v)
@@ -91,7 +91,7 @@ func (m *member) readOwner(ctx context.Context, v *vigil) (silent time.Duration,
 		v.seen = now
 	default:
 		v.seen = v.seen.Add(now.Sub(asked))
-		if m.o.OwnerResponds != nil && m.o.OwnerResponds() {
+		if m.o.Host.OwnerResponds() {
 			m.writing.match(&v.owner)
 		}
 	}
@@ -110,10 +110,8 @@ func (m *member) hasWaitedForFitter(ctx context.Context, v *vigil, due bool) boo
 		return false
 	}
 	v.due = cmp.Or(v.due, time.Now())
-	fitter, _ := m.rank()
-	if m.o.RackTurns != nil {
-		fitter += m.o.RackTurns(ctx)
-	}
+	fitter, _ := m.o.Host.Rank()
+	fitter += m.o.Host.RackTurns(ctx)
 	return time.Since(v.due) >= time.Duration(min(fitter, turnsMax))*turnTime
 }
 
@@ -188,7 +186,7 @@ func (m *member) hasOutlasted(ctx context.Context, v *vigil) bool {
 }
 
 func (m *member) refuses(ctx context.Context, address string) bool {
-	return errors.Is(m.o.Listens(ctx, address), syscall.ECONNREFUSED)
+	return errors.Is(m.o.Host.Listens(ctx, address), syscall.ECONNREFUSED)
 }
 
 // watch probes the owner's port until it is time to reread the owner's status entry. That the owner's process has
@@ -202,7 +200,7 @@ func (m *member) watch(ctx context.Context, v *vigil) {
 	}
 	for {
 		if (state == Serves || state == TakesOver || state == Stops) && v.owner.Address != "" {
-			switch err := m.o.Listens(ctx, v.owner.Address); {
+			switch err := m.o.Host.Listens(ctx, v.owner.Address); {
 			case err == nil:
 				v.listened = true
 				v.exited = false
@@ -218,7 +216,7 @@ func (m *member) watch(ctx context.Context, v *vigil) {
 		case <-ctx.Done():
 			return
 		case <-time.After(probeInterval):
-			if (m.o.OwnerLeaves != nil && m.o.OwnerLeaves()) || (v.stuckUntil == 0 && v.trial.isPassing()) {
+			if m.o.Host.OwnerLeaves() || (v.stuckUntil == 0 && v.trial.isPassing()) {
 				return
 			}
 		}

@@ -71,12 +71,10 @@ func LastRows(ctx context.Context, s objects.Store, k logdb.Key) (rows []logdb.M
 
 var errBlocked = errors.New("member: this broker cannot open a volume")
 
-func (m *member) isBlocked() bool { return m.o.Blocked != nil && m.o.Blocked() }
-
 // awaitUnblocked waits for at most heartbeatInterval. It keeps a standby that cannot take over from polling the store.
 func (m *member) awaitUnblocked(ctx context.Context) {
 	end := time.Now().Add(heartbeatInterval)
-	for m.isBlocked() && time.Now().Before(end) {
+	for m.o.Host.Blocked() && time.Now().Before(end) {
 		if !timing.Sleep(ctx, probeInterval) {
 			return
 		}
@@ -87,7 +85,7 @@ func (m *member) awaitUnblocked(ctx context.Context) {
 func (m *member) untilBlocked(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go timing.Every(ctx, probeInterval, func(time.Time) {
-		if m.isBlocked() {
+		if m.o.Host.Blocked() {
 			cancel(errBlocked)
 		}
 	})

@@ -170,7 +170,7 @@ func (m *member) nextEntry() []byte {
 	default:
 	}
 	m.beat++
-	e := m.o.Describe()
+	e := m.o.Host.Describe()
 	e.Formats = versions.LevelMax
 	e.Level = m.view.Level()
 	e.Fitness = cmp.Or(e.Fitness, &Fitness{})

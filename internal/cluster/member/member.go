@@ -38,73 +38,20 @@ const (
 	saveInterval = time.Minute
 )
 
-// Assignment holds the id and the resources that a broker needs in order to serve.
-type Assignment struct {
-	ID     int32
-	Dir    string // the path of the data directory within Volume
-	Volume *volume.Volume
-	View   *View
-	Epoch  int32 // the epoch in which this broker owns Volume
-}
-
-// Server is a running broker, as started by Options.Serve.
-type Server interface {
-	// Stop shuts the broker down. Requests in flight may finish until ctx is done.
-	Stop(ctx context.Context) error
-	// Offline returns a channel that is closed when the broker can no longer write.
-	Offline() <-chan struct{}
-}
-
-// Options configure Run. All fields except Level, ID, HasID, StopMax, Joined, StandBy, OwnerLeaves, OwnerResponds,
-// Rank, RackTurns, HasSuccessor, Blocked, Probe, Failed and Started are required.
+// Options configure Run. All fields except Level, ID, HasID, Volume and StopMax are required.
 type Options struct {
+	Host  Host
 	Store objects.Store
 	// Level is the level of a new store. One call of Run serves either level 1 or all later ones; see ErrLevel. 0
 	// selects the level that the store has at the start, or versions.LevelMax for a new store.
 	Level int
 	// Local is the local disk. The identity file is synced to it, but the cached files of the volume are not.
-	Local disk.FS
-	Path  string // the broker's local directory
-	ID    int32
-	HasID bool // if false, ID is ignored and an id is allocated
-	// Describe returns the descriptive fields of this broker's entry, such as its addresses. Standbys probe
-	// Entry.Address to detect that the process has exited.
-	Describe func() Entry
-	Volume   volume.Options // tuning of the volume; Run fills in the locations and callbacks
-	StopMax  time.Duration  // how long requests in flight may take during a handover
-	// Joined is called once, when the broker's id is settled, and before StandBy or Serve. The returned function is
-	// called after the volume was handed over, before the heartbeats end and the local directory is unlocked.
-	Joined func(id int32, process uint64, view *View) (leave func(), err error)
-	// Serve starts the server that handles Kafka clients. It is called each time this broker takes over.
-	Serve func(context.Context, Assignment) (Server, error)
-	// StandBy is called whenever this broker becomes a standby. The returned function is called before the broker
-	// starts to serve or exits.
-	StandBy func(*View) (end func(), err error)
-	// Listens probes an address. It returns nil if a process listens there, and ECONNREFUSED if none does. Any other
-	// error is inconclusive.
-	Listens func(ctx context.Context, address string) error
-	// OwnerLeaves, if set, reports whether the owner is known to be handing over. A standby then reads its status entry
-	// without waiting for the next heartbeat.
-	OwnerLeaves func() bool
-	// OwnerResponds, if set, reports whether the owner is known to be alive and to read the store, whatever its
-	// heartbeats show.
-	OwnerResponds func() bool
-	// Rank, if set, returns how many brokers are fitter than this one. A standby gives them time to take over first. An
-	// owner hands the volume over if it is unfit, which means that a fitter broker should have the volume.
-	Rank func() (fitter int, unfit bool)
-	// RackTurns, if set, returns how many more turns a standby leaves to brokers in better racks.
-	RackTurns func(context.Context) int
-	// HasSuccessor, if set, reports whether the owner should hand the volume over to a broker in a better rack.
-	HasSuccessor func() bool
-	// Blocked, if set, reports whether this broker cannot open a volume. It then starts no takeover, and gives up one
-	// that is in progress.
-	Blocked func() bool
-	// Probe, if set, replaces objects.Probe for the Fitness.Stuck of the owner.
-	Probe ProbeFunc
-	// Failed, if set, is called with the reason why the volume has stopped, or could not be opened.
-	Failed func(error)
-	// Started is called once, when this broker serves or has found that it must stand by.
-	Started func()
+	Local   disk.FS
+	Path    string // the broker's local directory
+	ID      int32
+	HasID   bool           // if false, ID is ignored and an id is allocated
+	Volume  volume.Options // tuning of the volume; Run fills in the locations and callbacks
+	StopMax time.Duration  // how long requests in flight may take during a handover
 	Logger  *slog.Logger
 }
 
@@ -171,21 +118,9 @@ func Run(ctx context.Context, o Options) error {
 		rows:    Rows{},
 		servers: Servers{},
 	}
-	m.trials.Probe = o.Probe
-	if o.Probe == nil {
-		m.trials.Probe = func(ctx context.Context, dir string, bytes int64) error {
-			return objects.Probe(ctx, o.Store, dir, bytes)
-		}
-	}
+	m.trials.Probe = o.Host.Probe
 	defer m.trials.Wait()
-	if o.Failed == nil {
-		m.o.Failed = func(error) {}
-	}
-	m.started = sync.OnceFunc(func() {
-		if o.Started != nil {
-			o.Started()
-		}
-	})
+	m.started = sync.OnceFunc(o.Host.Started)
 	m.seen.byID = map[int32]lastSeen{}
 	m.mu.volumes = map[uint32]progress{}
 	m.saving = make(chan struct{}, 1)
@@ -234,7 +169,7 @@ func (m *member) run(ctx context.Context) (err error) {
 		m.id = given
 		m.view.former.allocated = given
 	}
-	m.view.former.own = m.o.Describe().Listeners
+	m.view.former.own = m.o.Host.Describe().Listeners
 	before, err := read(ctx, m.o.Store, entryName(m.id))
 	if err != nil {
 		return err
@@ -244,7 +179,7 @@ func (m *member) run(ctx context.Context) (err error) {
 		m.owned = before.Epoch
 	case m.isAlive(ctx, &before):
 		return duplicateIDError(m.id, &before)
-	case before.Address == m.o.Describe().Address:
+	case before.Address == m.o.Host.Describe().Address:
 		// our first heartbeat replaces the record of who owns that epoch
 		m.predecessor = before
 		m.owned = before.Epoch
@@ -293,13 +228,11 @@ func (m *member) startPolling(ctx context.Context) (stop func()) {
 
 // runCycles alternates between standing by and serving, until ctx is cancelled or an error ends Run.
 func (m *member) runCycles(ctx context.Context) (err error) {
-	if m.o.Joined != nil {
-		leave, err := m.o.Joined(m.id, m.process, &m.view)
-		if err != nil {
-			return err
-		}
-		defer leave()
+	leave, err := m.o.Host.Joined(m.id, m.process, &m.view)
+	if err != nil {
+		return err
 	}
+	defer leave()
 	for err = errStandBy; errors.Is(err, errStandBy); {
 		select {
 		case err = <-m.failed:
@@ -313,7 +246,7 @@ func (m *member) runCycles(ctx context.Context) (err error) {
 // isAlive reports whether the process that wrote e, a status entry with this broker's id, is still running. The process
 // counts as running if its port does not refuse connections and its heartbeats continue.
 func (m *member) isAlive(ctx context.Context, e *Entry) bool {
-	if e.Process == 0 || e.State == Left || errors.Is(m.o.Listens(ctx, e.Address), syscall.ECONNREFUSED) {
+	if e.Process == 0 || e.State == Left || errors.Is(m.o.Host.Listens(ctx, e.Address), syscall.ECONNREFUSED) {
 		return false
 	}
 	timing.Sleep(ctx, 2*heartbeatInterval)
@@ -328,14 +261,11 @@ func duplicateIDError(id int32, other *Entry) error {
 // runCycle waits as a standby, takes over, and serves for as long as possible. It returns nil only if ctx was
 // cancelled.
 func (m *member) runCycle(ctx context.Context) error {
-	ended := func() {}
-	if m.o.StandBy != nil {
-		end, err := m.o.StandBy(&m.view)
-		if err != nil {
-			return err
-		}
-		ended = sync.OnceFunc(end)
+	end, err := m.o.Host.StandBy(&m.view)
+	if err != nil {
+		return err
 	}
+	ended := sync.OnceFunc(end)
 	defer ended()
 	m.setState(StandsBy, m.owned)
 	// Nothing erases deleted records from an unused copy, which a failed takeover leaves too, and the broker's other
@@ -394,7 +324,7 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	}
 	m.view.raiseLevel(v.Level())
 	before()
-	server, err := m.o.Serve(ctx, Assignment{m.id, o.Dir, v, &m.view, epoch})
+	server, err := m.o.Host.Serve(ctx, Assignment{m.id, o.Dir, v, &m.view, epoch})
 	if err != nil {
 		failure := v.Err()
 		_ = v.Close(expired()) // Do not wait for pending changes to reach the store, because no client depends on them.
@@ -416,7 +346,7 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	return m.serve(ctx, server, v, epoch, resign, upgrade)
 }
 
-// open is like volume.Open. It returns errBlocked if Options.Blocked has ended the takeover.
+// open is like volume.Open. It returns errBlocked if Host.Blocked has ended the takeover.
 func (m *member) open(ctx context.Context, o volume.Options) (*volume.Volume, error) {
 	ctx, cancel := m.untilBlocked(ctx)
 	defer cancel()
@@ -440,12 +370,12 @@ func (m *member) watchForResignation(ctx context.Context, resign chan<- string) 
 			resign <- "this broker was drained; handing over to another broker"
 			return
 		}
-		_, unfit := m.rank()
+		_, unfit := m.o.Host.Rank()
 		if unfit && was { // a brief flaw is not worth a handover
 			resign <- "this broker is unfit; handing over to another broker"
 			return
 		}
-		has := m.o.HasSuccessor != nil && m.o.HasSuccessor()
+		has := m.o.Host.HasSuccessor()
 		if has && had { // by now, the standbys know the successor too
 			resign <- "handing over to a broker in a preferred rack"
 			return
@@ -453,13 +383,6 @@ func (m *member) watchForResignation(ctx context.Context, resign chan<- string) 
 		was = unfit
 		had = has
 	}
-}
-
-func (m *member) rank() (fitter int, unfit bool) {
-	if m.o.Rank == nil {
-		return 0, false
-	}
-	return m.o.Rank()
 }
 
 // replaceOnly returns a volume.Options.Replace function that permits one takeover attempt, and only if the volume's log
@@ -494,7 +417,7 @@ func (m *member) reopen(ctx context.Context, epoch int32, failure error) error {
 	if errors.Is(failure, volume.ErrLost) || errors.Is(failure, objects.ErrGaveUp) {
 		return m.handleFailure(ctx, epoch, failure)
 	}
-	m.o.Failed(failure)
+	m.o.Host.Failed(failure)
 	m.o.Logger.Error("this broker stopped serving after a failure; it or another broker will reopen the data from the store")
 	return m.stepDown(ctx, epoch, m.failures.Next(time.Now(), reopenPause, reopenPauseMax))
 }
@@ -536,11 +459,11 @@ func (m *member) handleFailure(ctx context.Context, epoch int32, err error) erro
 	case errors.Is(err, errBlocked):
 		return errStandBy
 	case errors.Is(err, volume.ErrTailWaits) && epoch == 0: // It has added no fence, so retry soon.
-		m.o.Failed(err)
+		m.o.Host.Failed(err)
 		timing.Sleep(ctx, heartbeatInterval)
 		return errStandBy
 	case volume.IsFailingObject(err), errors.Is(err, volume.ErrRowsLost), errors.Is(err, volume.ErrTailWaits):
-		m.o.Failed(err)
+		m.o.Host.Failed(err)
 		limit := reopenPauseMax
 		if epoch > 0 && errors.Is(err, volume.ErrRowsLost) {
 			limit = lostPauseMax

@@ -178,23 +178,19 @@ func (c *cluster) start(address string, id int32, local *disk.Mem) *broker {
 	ctx, b.cancel = context.WithCancel(context.Background())
 	o := Options{
 		Store: remoteStore{c.store, b}, Local: local, Path: "/data", ID: id, HasID: id != 0, StopMax: time.Second,
-		Describe: func() Entry { return Entry{Address: address, Listeners: c.listeners[address]} },
-		Volume:   volume.Options{Interval: -1}, Serve: c.serve(address), Logger: slog.New(slog.DiscardHandler),
-		Listens: c.listens, Level: c.level, Joined: b.joined,
-	}
-	if c.level != 2 {
-		o.StandBy = func(*View) (func(), error) { return func() {}, nil }
+		Volume: volume.Options{Interval: -1}, Logger: slog.New(slog.DiscardHandler), Level: c.level,
 	}
 	if c.wrap != nil {
 		o.Store = c.wrap(o.Store)
 	}
-	if observer, ok := o.Store.(*objects.Observer); ok {
-		o.Started = func() { observer.SetPatience(objects.Patience{}) }
+	o.Host = testHost{
+		cluster: c, address: address, store: o.Store, broker: b,
+		describe: func() Entry { return Entry{Address: address, Listeners: c.listeners[address]} },
 	}
 	go func() {
 		err := Run(ctx, o)
 		if errors.Is(err, ErrLevel) {
-			o.Level, o.StandBy = 2, nil
+			o.Level = 2
 			err = Run(ctx, o)
 		}
 		if b.member {
@@ -206,7 +202,7 @@ func (c *cluster) start(address string, id int32, local *disk.Mem) *broker {
 	return b
 }
 
-// joined implements Options.Joined. The broker must not be serving when it joins or leaves.
+// joined serves Host.Joined. The broker must not be serving when it joins or leaves.
 func (b *broker) joined(id int32, process uint64, view *View) (leave func(), err error) {
 	set := func(member bool) {
 		if b.member == member || b.c.assignment(b.address).View == view || id == 0 || process == 0 {

@@ -27,8 +27,8 @@ func TestOtherVolume(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), silenceMax)
 			defer cancel()
 			return Run(ctx, Options{
-				Store: c.store, Local: local, Path: "/data", Describe: func() Entry { return Entry{Volumes: served} },
-				Serve: c.serve("a:1"), Listens: c.listens, Logger: slog.New(slog.DiscardHandler),
+				Store: c.store, Local: local, Path: "/data", Logger: slog.New(slog.DiscardHandler),
+				Host: testHost{cluster: c, address: "a:1", store: c.store, describe: func() Entry { return Entry{Volumes: served} }},
 			})
 		}
 		parent, err := volume.Open(t.Context(), volume.Options{Store: c.store, Local: local, Dir: VolumeDir("/data", 0)})

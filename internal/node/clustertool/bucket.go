@@ -8,7 +8,7 @@ import (
 	"ottla/internal/base/phrase"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/node"
+	"ottla/internal/node/membership"
 )
 
 // Bucket holds the settings of a bucket that keep or delete objects. A nil field is unknown.
@@ -162,9 +162,9 @@ func (b *Bucket) danger() string {
 
 // describeErasure sets s.Erasure, and keeps the brokers' own times within what the bucket allows.
 func (s *ClusterStatus) describeErasure(entries []member.Entry) {
-	s.Erasure = node.ErasureOf(entries, cmp.Or(s.Fitness, &Assessment{}).Differences)
+	s.Erasure = membership.ErasureOf(entries, cmp.Or(s.Fitness, &Assessment{}).Differences)
 	state := s.Bucket.addBrokers(s.Brokers)
-	node.LimitErasure(s.Erasure, state)
+	membership.LimitErasure(s.Erasure, state)
 	if state == nil || (state.Unknown == "" && state.KeptMillis == 0) {
 		return
 	}

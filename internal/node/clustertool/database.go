@@ -16,7 +16,7 @@ import (
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/node"
+	"ottla/internal/node/membership"
 )
 
 // databaseCheckMax is how long CheckDatabase waits. An operator who asks for the status needs the error, not retries.
@@ -54,7 +54,7 @@ type Database interface {
 
 // OpenDatabase checks a URL, and does not connect. The error never contains the password.
 func OpenDatabase(url string, logger *slog.Logger) (Database, error) {
-	db, err := postgres.Open(url, postgres.Options{Logger: logger, Patience: node.StorePatience})
+	db, err := postgres.Open(url, postgres.Options{Logger: logger, Patience: membership.StorePatience})
 	if err != nil {
 		return nil, err
 	}

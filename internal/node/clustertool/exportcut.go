@@ -12,7 +12,7 @@ import (
 	"ottla/internal/base/timing"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/peers"
-	"ottla/internal/node"
+	"ottla/internal/node/membership"
 )
 
 // An export must show all volumes at one moment, or it could have a transaction's marker in one volume, and lack its
@@ -66,7 +66,7 @@ func consistentCut(ctx context.Context, r logReader, t peers.Transport) ([]store
 		}
 		// Read without waiting for the responses: the pause would be over before a call to a dead broker has failed.
 		wait := startPauses(ctx, t, brokers)
-		if err := c.search(ctx, node.PauseTime); c.found || err != nil {
+		if err := c.search(ctx, membership.PauseTime); c.found || err != nil {
 			cancel()
 			_ = wait()
 			return c.volumes, err
@@ -75,7 +75,7 @@ func consistentCut(ctx context.Context, r logReader, t peers.Transport) ([]store
 		if pauses == pausesMax {
 			return nil, noCutError(cmp.Or(callErr, errKeptChanging))
 		}
-		if !timing.Sleep(ctx, node.PauseGap) {
+		if !timing.Sleep(ctx, membership.PauseGap) {
 			return nil, ctx.Err()
 		}
 	}
@@ -116,7 +116,7 @@ func startPauses(ctx context.Context, t peers.Transport, brokers []member.Entry)
 	for i, b := range brokers {
 		if b.State != member.Left || len(b.Volumes) > 0 {
 			calls.Go(func() {
-				if _, err := node.PauseCall.Do(ctx, t, b.Address, &struct{}{}); err != nil {
+				if _, err := membership.PauseCall.Do(ctx, t, b.Address, &struct{}{}); err != nil {
 					errs[i] = fmt.Errorf("broker %d: %w", b.ID, err)
 				}
 			})

@@ -14,7 +14,7 @@ import (
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/node"
+	"ottla/internal/node/membership"
 )
 
 // busyStore calls change before it lists the log of volume 1.
@@ -45,7 +45,7 @@ func TestConsistentCut(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if v, err = volume.Open(ctx, volume.Options{Store: store, Local: disk.NewMem(), Dir: "/copy", Interval: node.PauseTime, Number: 1}); err != nil {
+		if v, err = volume.Open(ctx, volume.Options{Store: store, Local: disk.NewMem(), Dir: "/copy", Interval: membership.PauseTime, Number: 1}); err != nil {
 			t.Fatal(err)
 		}
 		defer v.Close(ctx)

@@ -18,7 +18,7 @@ import (
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/node"
+	"ottla/internal/node/membership"
 	"ottla/internal/protocol/overview"
 	"ottla/internal/storage/layout"
 )
@@ -112,7 +112,7 @@ func openStore(location string, logger *slog.Logger) (*objects.Observer, error) 
 	if err != nil { // omit the location, which may contain a secret
 		return nil, fmt.Errorf("store: %w", err)
 	}
-	return node.Observed(opened, metrics.NewStore(), logger), nil
+	return membership.Observed(opened, metrics.NewStore(), logger), nil
 }
 
 // openCluster opens the object store for a command. It needs only read permission.
@@ -217,7 +217,7 @@ func (s *ClusterStatus) assessment() *Assessment {
 func (a *Assessment) addHeartbeats(brokers []BrokerStatus) {
 	for _, b := range brokers {
 		switch {
-		case !b.Lives && a.Unfit[b.ID] == node.CutOff:
+		case !b.Lives && a.Unfit[b.ID] == membership.CutOff:
 			delete(a.Unfit, b.ID)
 		case b.Lives && a.Unfit[b.ID] == "" && b.Fitness != nil && b.Fitness.Problem != "":
 			a.Unfit[b.ID] = b.Fitness.Problem

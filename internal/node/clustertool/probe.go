@@ -13,7 +13,7 @@ import (
 
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
-	"ottla/internal/node"
+	"ottla/internal/node/membership"
 )
 
 const (
@@ -100,7 +100,7 @@ func probe(ctx context.Context, store *objects.Observer) ProbeResult {
 	defer cancel()
 	err := r.test(limited, scratch)
 
-	store.SetPatience(node.StorePatience) // forgets the requests that ran out of retries
+	store.SetPatience(membership.StorePatience) // forgets the requests that ran out of retries
 	removing, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTime)
 	defer cancel()
 	if left, err := scratch.Remove(removing); err != nil {

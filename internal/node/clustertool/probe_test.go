@@ -14,7 +14,7 @@ import (
 	"ottla/internal/base/timing"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
-	"ottla/internal/node"
+	"ottla/internal/node/membership"
 	"ottla/internal/protocol/overview"
 )
 
@@ -75,7 +75,7 @@ func runProbe(t *testing.T, b *slowBucket) (r ProbeResult) {
 			t.Fatal(err)
 		}
 		began := time.Now()
-		r = probe(ctx, node.Observed(b, metrics.NewStore(), slog.New(slog.DiscardHandler)))
+		r = probe(ctx, membership.Observed(b, metrics.NewStore(), slog.New(slog.DiscardHandler)))
 		if took := time.Since(began); took >= time.Minute {
 			t.Errorf("the probe took %s", took)
 		}
@@ -121,7 +121,7 @@ func TestProbeOfFlawedStores(t *testing.T) {
 func TestUnknownRetentionIsNotExact(t *testing.T) {
 	e := &overview.Erasure{}
 	b := inspectBucket(t.Context(), &slowBucket{settings: objects.Settings{SoftDelete: time.Hour, SoftDeleteAtLeast: true}})
-	node.LimitErasure(e, b.addBrokers(nil))
+	membership.LimitErasure(e, b.addBrokers(nil))
 	if want := "keeps deleted objects for at least"; !strings.Contains(strings.Join(e.Problems, ""), want) {
 		t.Errorf("got %q, want %q", e.Problems, want)
 	}
@@ -141,7 +141,7 @@ func TestBucketLimitsErasure(t *testing.T) {
 		{objects.Settings{SoftDelete: time.Hour}, "not known yet"},
 	} {
 		e := &overview.Erasure{Before: new(time.Now())}
-		node.LimitErasure(e, inspectBucket(t.Context(), &slowBucket{settings: c.settings}).addBrokers(nil))
+		membership.LimitErasure(e, inspectBucket(t.Context(), &slowBucket{settings: c.settings}).addBrokers(nil))
 		if !strings.HasSuffix(e.Summary(), c.ending) || (e.Before == nil) != (len(e.Problems) == 1) {
 			t.Errorf("%+v: %s; %q", c.settings, e.Summary(), e.Problems)
 		}

@@ -21,6 +21,7 @@ import (
 	"ottla/internal/cluster/peers"
 	"ottla/internal/cluster/volume"
 	"ottla/internal/node"
+	"ottla/internal/node/membership"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/layout"
 	"ottla/internal/storage/logfile"
@@ -89,7 +90,7 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 	if err != nil {
 		return err
 	}
-	store := node.Observed(opened, metrics.NewStore(), logger)
+	store := membership.Observed(opened, metrics.NewStore(), logger)
 	if err := objects.Check(ctx, store); err != nil {
 		return fmt.Errorf("store=%s: %w", location, err)
 	}
@@ -257,7 +258,7 @@ func Export(ctx context.Context, o ExportOptions) (err error) {
 	}
 	var store *objects.Observer
 	if o.Store != nil {
-		store = node.Observed(o.Store, metrics.NewStore(), o.Logger)
+		store = membership.Observed(o.Store, metrics.NewStore(), o.Logger)
 	} else if store, err = openCluster(ctx, o.Location, o.Logger); err != nil {
 		return err
 	}

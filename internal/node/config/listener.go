@@ -29,6 +29,11 @@ type Listener struct {
 // Addr is the address in the form that net.Listen takes.
 func (l Listener) Addr() string { return net.JoinHostPort(l.Host, strconv.Itoa(l.Port)) }
 
+// BindError adds the address and advice to the error of binding a Kafka listener.
+func (l Listener) BindError(err error) error {
+	return fmt.Errorf("cannot listen on %s: %w (choose another address with --listen HOST:PORT)", l.Addr(), err)
+}
+
 // Loopback reports whether only this machine can reach the address.
 func (l Listener) Loopback() bool { return loopback.IsHost(strings.ToLower(l.Host)) }
 

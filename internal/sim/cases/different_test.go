@@ -14,7 +14,7 @@ import (
 
 	"ottla/internal/base/longtest"
 	"ottla/internal/cluster/member"
-	"ottla/internal/node"
+	"ottla/internal/node/membership"
 	"ottla/internal/protocol/batch"
 	"ottla/internal/sim/fixture"
 	"ottla/internal/sim/world"
@@ -206,7 +206,7 @@ func TestCutOffBrokerIsReported(t *testing.T) {
 			}
 		}
 		c.CutPeers(2)
-		check(node.CutOff)
+		check(membership.CutOff)
 		c.Heal(2)
 		check("")
 		c.Kill(2)

@@ -17,6 +17,7 @@ import (
 	"ottla/internal/cluster/volume"
 	"ottla/internal/node"
 	"ottla/internal/node/config"
+	"ottla/internal/node/membership"
 	"ottla/internal/sim/fixture"
 	"ottla/internal/sim/world"
 	"ottla/test/kit/rawkafka"
@@ -54,7 +55,7 @@ func takeOverStore(t *testing.T, store objects.Store) (*wholeNode, error) {
 		return n, err
 	}
 	passedOn := map[string]net.Listener{"PLAINTEXT": fixture.NewPipeListener()}
-	return n, n.start(&node.Shared{Volume: n.v, View: &member.View{}, Forwarded: passedOn, Requests: metrics.NewStore()})
+	return n, n.start(&membership.Shared{Volume: n.v, View: &member.View{}, Forwarded: passedOn, Requests: metrics.NewStore()})
 }
 
 func mustTakeOverStore(t *testing.T, store objects.Store) *wholeNode {
@@ -76,7 +77,7 @@ func startSingleNode(t *testing.T, local *disk.Mem) *wholeNode {
 	return n
 }
 
-func (n *wholeNode) start(shared *node.Shared) error {
+func (n *wholeNode) start(shared *membership.Shared) error {
 	c, err := config.Load(config.Input{Set: []string{
 		"listeners=PLAINTEXT://127.0.0.1:9092", "http.listener=off", "log.dirs=" + wholeNodeDir, "log.free.disk.min.bytes=0",
 		"producer.state.memory.bytes=2097152", "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1",

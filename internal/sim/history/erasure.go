@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/cluster/member"
-	"ottla/internal/node"
+	"ottla/internal/node/membership"
 	"ottla/internal/protocol/overview"
 	"ottla/internal/sim/ledger"
 	"ottla/internal/sim/world"
@@ -142,7 +142,7 @@ func (h *simHistory) noteOutage() {
 func (h *simHistory) reportedErasure() (*overview.Erasure, error) {
 	if !h.C.O.Single {
 		entries, err := member.Entries(h.t.Context(), h.C.Store.Clone())
-		return node.ErasureOf(entries, nil), err
+		return membership.ErasureOf(entries, nil), err
 	}
 	k := h.Client()
 	defer k.Close()

@@ -205,12 +205,7 @@ func TestBrokers(t *testing.T) {
 		defer stop()
 		err := member.Run(ctx, member.Options{
 			Store: store, Local: disk.NewMem(), Path: dir, Level: 2, Logger: slog.New(slog.DiscardHandler),
-			Describe: func() member.Entry {
-				return member.Entry{Version: "1", Address: "a:1", Listeners: map[string]string{"A": "a:2"}, Rack: "r", Settings: map[string]string{"broker.rack": "r"}, Requests: map[string]int64{"get": 1}, Seconds: 1}
-			},
-			Serve:   func(context.Context, member.Assignment) (member.Server, error) { return server{}, nil },
-			StandBy: func(*member.View) (func(), error) { return func() {}, nil },
-			Listens: func(context.Context, string) error { return nil },
+			Host: host{},
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -258,3 +253,18 @@ func TestUpgradedStore(t *testing.T) {
 		}
 	})
 }
+
+// host is a broker that only writes heartbeats.
+type host struct{ member.NoController }
+
+func (host) Describe() member.Entry {
+	return member.Entry{Version: "1", Address: "a:1", Listeners: map[string]string{"A": "a:2"}, Rack: "r", Settings: map[string]string{"broker.rack": "r"}, Requests: map[string]int64{"get": 1}, Seconds: 1}
+}
+
+func (host) Joined(int32, uint64, *member.View) (func(), error)              { return func() {}, nil }
+func (host) StandBy(*member.View) (func(), error)                            { return func() {}, nil }
+func (host) Serve(context.Context, member.Assignment) (member.Server, error) { return server{}, nil }
+func (host) Started()                                                        {}
+func (host) Blocked() bool                                                   { return false }
+func (host) Probe(context.Context, string, int64) error                      { return nil }
+func (host) Listens(context.Context, string) error                           { return nil }
