@@ -9,7 +9,6 @@ import (
 
 	"ottla/internal/base/disk"
 	"ottla/internal/base/timing"
-	"ottla/internal/coordination/lag"
 	"ottla/internal/coordination/statelog"
 	"ottla/internal/node/membership"
 	"ottla/internal/storage/partition"
@@ -30,9 +29,9 @@ func (h *home) startBackground(more ...func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	h.background.cancel = cancel
 	h.background.load, h.background.cancelLoad = context.WithCancel(context.Background())
-	tasks := []func(context.Context){h.recoverAll, h.retainLoop, h.eraseLoop, h.cleanLoop, h.sweepLoop, h.watchOffline, h.copier.Run}
+	tasks := []func(context.Context){h.recoverAll, h.retainLoop, eraser{h}.run, h.cleanLoop, h.sweepLoop, h.watchOffline, h.copier.Run}
 	if tasks = append(tasks, h.resumeLetters, h.lag.Run, h.skipLoop); h.share.Number > 0 {
-		tasks = append(tasks, h.followLoop, h.raiseLoop)
+		tasks = append(tasks, h.followLoop, idsClient{h}.raiseLoop)
 	} else {
 		tasks = append(tasks, h.sources.Run, h.manager.Run)
 	}
@@ -132,12 +131,12 @@ func (h *home) eachPartitionInParallel(ctx context.Context, visit func(*partitio
 
 func (h *home) retainLoop(ctx context.Context) {
 	h.warnOfHold()
-	h.compareStoredDefaults(ctx)
-	defaults := defaultsWatch{home: h}
+	defaults := defaultsWatch{defaults: defaultsOf(h)}
+	defaults.compareStored(ctx)
 	defaults.check(ctx)
 	var future futureWarnings
-	outbox := &lag.Outbox{Send: h.sendDeletions}
-	defer outbox.Wait()
+	retention := newObservedRetention(h)
+	defer retention.outbox.Wait()
 	timing.Every(ctx, h.config.Millis("log.retention.check.interval.ms"), func(time.Time) {
 		h.warnOfHold()
 		defaults.check(ctx)
@@ -150,7 +149,7 @@ func (h *home) retainLoop(ctx context.Context) {
 		}
 		var full sync.Once // A full disk affects all partitions, so one line per check is enough.
 		h.eachPartitionInParallel(ctx, func(p *partition.Partition) {
-			err := h.retain(ctx, p, outbox)
+			err := retention.retain(ctx, p)
 			p.Summarize(ctx)
 			if s := p.FutureSegment(); s != nil {
 				future.add(p.Dir(), s)

@@ -31,46 +31,54 @@ const (
 	absentKey = "absent.brokers"
 )
 
-// compareLocalDefaults calls compareDefaults on a single broker. Tools must not: they lack the broker's settings.
+// defaults compares the defaults of topics with earlier ones, and warns of changes that can delete records.
+type defaults struct {
+	*homeOptions
+	catalog *catalog.Catalog
+}
+
+func defaultsOf(h *home) defaults { return defaults{homeOptions: &h.homeOptions, catalog: h.catalog} }
+
+// compareLocalDefaults calls defaults.compare on a single broker. Tools must not: they lack the broker's settings.
 func (h *home) compareLocalDefaults() error {
 	if h.mode != modeSingle {
 		return nil
 	}
-	if err := h.compareDefaults(); err != nil {
+	if err := defaultsOf(h).compare(); err != nil {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)
 	}
 	return nil
 }
 
-// compareStoredDefaults calls compareDefaults for a cluster, whose brokers notice no difference among themselves if all
+// compareStored calls compare for a cluster, whose brokers notice no difference among themselves if all
 // start with a new default. It runs in the background, so that a takeover does not wait for another commit.
-func (h *home) compareStoredDefaults(ctx context.Context) {
-	if h.mode == modeSingle || h.share.Number > 0 {
+func (d defaults) compareStored(ctx context.Context) {
+	if d.mode == modeSingle || d.share.Number > 0 {
 		return
 	}
-	if err := h.compareDefaults(); err != nil && ctx.Err() == nil {
-		h.logger.Info("failed to save the defaults; the next owner of volume 0 will compare with earlier ones", "error", err)
+	if err := d.compare(); err != nil && ctx.Err() == nil {
+		d.logger.Info("failed to save the defaults; the next owner of volume 0 will compare with earlier ones", "error", err)
 	}
 }
 
 // defaultsWatch notices the changes of the defaults while a home is open. It is owned by retainLoop.
 type defaultsWatch struct {
-	home   *home
+	defaults
 	absent []int32
 	values map[string]string // the defaults at the last check; nil before the first
 }
 
 // check must precede each pass of retention.
 func (w *defaultsWatch) check(ctx context.Context) {
-	if absent, known := w.home.absentBrokers(); known && !slices.Equal(absent, w.absent) {
+	if absent, known := w.absentBrokers(); known && !slices.Equal(absent, w.absent) {
 		w.absent = absent
-		w.home.compareStoredDefaults(ctx)
+		w.compareStored(ctx)
 	}
-	if h := w.home; h.share.Number == 0 {
-		self := catalog.Peer{ID: int32(h.config.Int("node.id")), Settings: membership.PublishedSettings(h.config)}
-		values := h.catalog.DefaultsOf(self)
+	if w.share.Number == 0 {
+		self := catalog.Peer{ID: int32(w.config.Int("node.id")), Settings: membership.PublishedSettings(w.config)}
+		values := w.catalog.DefaultsOf(self)
 		if w.values != nil && !maps.Equal(w.values, values) {
-			h.warnOfPins(w.values, values)
+			w.warnOfPins(w.values, values)
 		}
 		w.values = values
 	}
@@ -78,67 +86,67 @@ func (w *defaultsWatch) check(ctx context.Context) {
 
 // absentBrokers returns the brokers that have their own settings, but do not run. Such a broker may have been replaced
 // by one with a new id. known is false if the list of the running brokers is not current.
-func (h *home) absentBrokers() (ids []int32, known bool) {
+func (d defaults) absentBrokers() (ids []int32, known bool) {
 	var others []member.Other
 	known = true
-	if h.others != nil {
-		others, known = h.others()
+	if d.others != nil {
+		others, known = d.others()
 	}
-	return slices.DeleteFunc(h.catalog.ConfiguredBrokers(), func(id int32) bool {
+	return slices.DeleteFunc(d.catalog.ConfiguredBrokers(), func(id int32) bool {
 		runs := func(o member.Other) bool { return o.ID == id && !o.Offline && o.State != member.Left }
-		return id == int32(h.config.Int("node.id")) || slices.ContainsFunc(others, runs)
+		return id == int32(d.config.Int("node.id")) || slices.ContainsFunc(others, runs)
 	}), known
 }
 
-// compareDefaults warns if this run's settings delete records that those of the last run kept, and then saves them.
-func (h *home) compareDefaults() error {
-	current := membership.PublishedSettings(h.config)
+// compare warns if this run's settings delete records that those of the last run kept, and then saves them.
+func (d defaults) compare() error {
+	current := membership.PublishedSettings(d.config)
 	maps.DeleteFunc(current, func(key, _ string) bool {
 		return !strings.HasPrefix(key, "log.") || strings.HasPrefix(key, "log.dir")
 	})
-	name := filepath.Join(h.dir, DefaultsName)
-	saved, err := disk.ReadFile(h.fs, name, defaultsBytesMax)
+	name := filepath.Join(d.dir, DefaultsName)
+	saved, err := disk.ReadFile(d.fs, name, defaultsBytesMax)
 	var former map[string]string
 	if err == nil && json.Unmarshal(saved, &former) == nil { // Earlier versions did not write the file.
-		h.warnOfDefaults(former, current)
+		d.warnOfChanges(former, current)
 	}
-	if absent := h.warnOfAbsentBrokers(former[absentKey], current); absent != "" {
+	if absent := d.warnOfAbsentBrokers(former[absentKey], current); absent != "" {
 		current[absentKey] = absent
 	}
 	text, _ := json.Marshal(current) // marshalling strings cannot fail
 	if err == nil && bytes.Equal(saved, text) {
 		return nil
 	}
-	err = disk.WriteFileAtomic(h.fs, name, text)
+	err = disk.WriteFileAtomic(d.fs, name, text)
 	if disk.NoSpaceLeft(err) { // The shorter retention may be meant to free that space.
 		return nil
 	}
 	return err
 }
 
-// warnOfDefaults logs a line for each setting whose change can delete records of a topic.
-func (h *home) warnOfDefaults(former, current map[string]string) {
+// warnOfChanges logs a line for each setting whose change can delete records of a topic.
+func (d defaults) warnOfChanges(former, current map[string]string) {
 	former = maps.Clone(former)
 	delete(former, absentKey)
 	if maps.Equal(former, current) {
 		return
 	}
-	id := int32(h.config.Int("node.id"))
-	before := h.catalog.DefaultsOf(catalog.Peer{ID: id, Settings: former})
-	after := h.catalog.DefaultsOf(catalog.Peer{ID: id, Settings: current})
+	id := int32(d.config.Int("node.id"))
+	before := d.catalog.DefaultsOf(catalog.Peer{ID: id, Settings: former})
+	after := d.catalog.DefaultsOf(catalog.Peer{ID: id, Settings: current})
 	before[removalHold] = former[removalHold]
-	after[removalHold] = strconv.FormatBool(h.catalog.RemovalHeld())
-	h.warnOfLosses(before, after,
+	after[removalHold] = strconv.FormatBool(d.catalog.RemovalHeld())
+	d.warnOfLosses(before, after,
 		"a default has changed since the last run, and can delete records; if that is a mistake, stop all brokers now")
-	h.warnOfPins(before, after)
+	d.warnOfPins(before, after)
 }
 
 // warnOfPins logs a line for each default that has grown beyond the pins of topics. Kafka's tools do not show pins.
-func (h *home) warnOfPins(before, after map[string]string) {
+func (d defaults) warnOfPins(before, after map[string]string) {
 	change := query.NewDefaultChange(before, after)
 	now := time.Now()
 	topics := map[string][]string{}
-	for _, t := range h.catalog.Topics() {
+	for _, t := range d.catalog.Topics() {
 		if t.Import.ReadOnly { // A running copy has the settings of its source.
 			continue
 		}
@@ -148,25 +156,25 @@ func (h *home) warnOfPins(before, after map[string]string) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(topics)) {
 		fields := changeFields(configkey.Topic.Find(key).Defaults[0], before, after, topics[key])
-		h.logger.Warn("a default has grown, but topics with a pin keep their lower value, and delete records sooner",
+		d.logger.Warn("a default has grown, but topics with a pin keep their lower value, and delete records sooner",
 			append(fields, "to_follow", "ottla topic alter --unset "+key+" TOPIC")...)
 	}
 }
 
 // warnOfAbsentBrokers warns of the records that only the settings of an absent broker keep. It skips the brokers in
 // evaluated, and returns the next value of that list.
-func (h *home) warnOfAbsentBrokers(evaluated string, static map[string]string) string {
-	absent, known := h.absentBrokers()
+func (d defaults) warnOfAbsentBrokers(evaluated string, static map[string]string) string {
+	absent, known := d.absentBrokers()
 	if !known {
 		return evaluated
 	}
-	own := h.catalog.DefaultsOf(catalog.Peer{ID: int32(h.config.Int("node.id")), Settings: static})
+	own := d.catalog.DefaultsOf(catalog.Peer{ID: int32(d.config.Int("node.id")), Settings: static})
 	var names []string
 	for _, id := range absent {
 		name := strconv.Itoa(int(id))
 		names = append(names, name)
 		if !slices.Contains(strings.Split(evaluated, ","), name) {
-			h.warnOfLosses(h.catalog.DefaultsOf(catalog.Peer{ID: id, Settings: static}), own,
+			d.warnOfLosses(d.catalog.DefaultsOf(catalog.Peer{ID: id, Settings: static}), own,
 				"the settings of an absent broker keep records that this broker's can delete; to keep them, set the value for all brokers now", "absent_broker", id)
 		}
 	}
@@ -174,17 +182,17 @@ func (h *home) warnOfAbsentBrokers(evaluated string, static map[string]string) s
 }
 
 // warnOfLosses logs message for each default whose change can delete records of a topic.
-func (h *home) warnOfLosses(before, after map[string]string, message string, fields ...any) {
+func (d defaults) warnOfLosses(before, after map[string]string, message string, fields ...any) {
 	change := query.NewDefaultChange(before, after)
 	now := time.Now()
 	topics := map[string][]string{}
-	for _, t := range h.catalog.Topics() {
+	for _, t := range d.catalog.Topics() {
 		for key := range change.Losses(t.Overrides(), now) {
 			topics[key] = append(topics[key], t.Name)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(topics)) {
-		h.logger.Warn(message, append(changeFields(key, before, after, topics[key]), fields...)...)
+		d.logger.Warn(message, append(changeFields(key, before, after, topics[key]), fields...)...)
 	}
 }
 

@@ -13,17 +13,22 @@ import (
 // eraseCatchUpMax is how long a round of erasure waits for the controller and the store.
 const eraseCatchUpMax = 10 * time.Second
 
-func (h *home) eraseLoop(ctx context.Context) { h.logs.RunEraser(ctx, h.prepareErasure) }
+// eraser runs the erasure of a home's deleted records from its files.
+type eraser struct{ home *home }
 
-// prepareErasure ensures that the log store knows of everything that was deleted before the call. The removals come
+func (e eraser) run(ctx context.Context) { e.home.logs.RunEraser(ctx, e.prepare) }
+
+// prepare ensures that the log store knows of everything that was deleted before the call. The removals come
 // after the loads, because a partition that cannot be loaded since its topic was just deleted may have older garbage.
-func (h *home) prepareErasure(ctx context.Context) error {
-	return cmp.Or(h.learnDeletions(ctx), h.loadForErasure(ctx), h.catalog.AwaitRemovals(ctx), h.catalog.CheckStrays())
+func (e eraser) prepare(ctx context.Context) error {
+	h := e.home
+	return cmp.Or(e.learnDeletions(ctx), e.loadPartitions(ctx), h.catalog.AwaitRemovals(ctx), h.catalog.CheckStrays())
 }
 
 // learnDeletions fails if records may have been deleted without the home's knowledge: by a later owner of its volume,
 // or by the controller.
-func (h *home) learnDeletions(ctx context.Context) error {
+func (e eraser) learnDeletions(ctx context.Context) error {
+	h := e.home
 	if h.mode == modeSingle {
 		return nil
 	}
@@ -41,9 +46,10 @@ func (h *home) learnDeletions(ctx context.Context) error {
 	return h.awaitRevision(ctx, h.front.catalog.Revision())
 }
 
-// loadForErasure loads the partitions that are not loaded, and returns the first error. While recoverAll is running,
+// loadPartitions loads the partitions that are not loaded, and returns the first error. While recoverAll is running,
 // it only reports them.
-func (h *home) loadForErasure(ctx context.Context) (first error) {
+func (e eraser) loadPartitions(ctx context.Context) (first error) {
+	h := e.home
 	recovering := true
 	select {
 	case <-h.recovered.over:

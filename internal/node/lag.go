@@ -194,9 +194,21 @@ func (v *volumeProbes) send(ctx context.Context, from *home) bool {
 	return true
 }
 
+// observedRetention applies retention in a home, and tells the coordinators of all groups what it has deleted.
+type observedRetention struct {
+	home   *home
+	outbox *lag.Outbox // the deletions for other volumes; the caller must wait for it at the end
+}
+
+func newObservedRetention(h *home) observedRetention {
+	r := observedRetention{home: h, outbox: &lag.Outbox{}}
+	r.outbox.Send = r.sendDeletions
+	return r
+}
+
 // sendDeletions implements lag.Outbox.Send.
-func (h *home) sendDeletions(ctx context.Context, number uint64, deletions []*lag.Deletion) (retry bool) {
-	_, err := lagDeletedCall.do(ctx, h, number, &deletions)
+func (r observedRetention) sendDeletions(ctx context.Context, number uint64, deletions []*lag.Deletion) (retry bool) {
+	_, err := lagDeletedCall.do(ctx, r.home, number, &deletions)
 	if err == nil || peers.IsUnknownCall(err) {
 		return false
 	}
@@ -206,49 +218,49 @@ func (h *home) sendDeletions(ctx context.Context, number uint64, deletions []*la
 }
 
 // retain applies retention to a partition, and announces the deleted records to the coordinators of all groups.
-func (h *home) retain(ctx context.Context, p *partition.Partition, outbox *lag.Outbox) error {
-	offsets, hasGroups := h.catalog.Topic(coordinator.Topic)
+func (r observedRetention) retain(ctx context.Context, p *partition.Partition) error {
+	offsets, hasGroups := r.home.catalog.Topic(coordinator.Topic)
 	if !hasGroups {
-		_, err := p.Retain(h.background.load, time.Now())
+		_, err := p.Retain(r.home.background.load, time.Now())
 		return err
 	}
-	_, err := p.RetainObserved(h.background.load, time.Now(), func(from, to int64) func() {
+	_, err := p.RetainObserved(r.home.background.load, time.Now(), func(from, to int64) func() {
 		d := &lag.Deletion{Topic: p.Topic(), TopicID: p.TopicID(), Partition: p.Index(), From: from, To: to}
-		unlisted := h.addShareLosses(ctx, d)
+		unlisted := r.addShareLosses(ctx, d)
 		return func() {
-			h.metrics.Lag.Lost.Add(float64(unlisted))
-			h.announce(ctx, d, offsets, outbox)
+			r.home.metrics.Lag.Lost.Add(float64(unlisted))
+			r.announce(ctx, d, offsets)
 		}
 	})
 	return err
 }
 
 // addShareLosses calls d.AddShare for all share groups, and returns the sum of its results.
-func (h *home) addShareLosses(ctx context.Context, d *lag.Deletion) (unlisted int64) {
-	if h.queues == nil {
+func (r observedRetention) addShareLosses(ctx context.Context, d *lag.Deletion) (unlisted int64) {
+	if r.home.queues == nil {
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, shareLossWaitMax)
 	defer cancel()
 	// Retention must continue after an error, which the manager has reported.
-	_ = h.queues.EachStored(ctx, d.TopicID, d.Partition, func(group []byte, s *share.State) {
+	_ = r.home.queues.EachStored(ctx, d.TopicID, d.Partition, func(group []byte, s *share.State) {
 		unlisted += d.AddShare(group, s)
 	})
 	return unlisted
 }
 
 // announce sends a deletion to each volume that has a partition of the topic of offsets.
-func (h *home) announce(ctx context.Context, d *lag.Deletion, offsets *catalog.Topic, outbox *lag.Outbox) {
+func (r observedRetention) announce(ctx context.Context, d *lag.Deletion, offsets *catalog.Topic) {
 	sent := map[uint32]bool{}
 	for index := range int32(offsets.PartitionCount()) {
 		number := offsets.Number(index)
-		volume := h.volumeOf(number)
+		volume := r.home.volumeOf(number)
 		switch {
 		case sent[volume]:
-		case h.share.Has(number):
-			h.lag.Deleted([]*lag.Deletion{d})
+		case r.home.share.Has(number):
+			r.home.lag.Deleted([]*lag.Deletion{d})
 		default:
-			outbox.Add(ctx, number, d)
+			r.outbox.Add(ctx, number, d)
 		}
 		sent[volume] = true
 	}

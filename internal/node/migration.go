@@ -14,6 +14,7 @@ import (
 	"ottla/internal/coordination/coordinator"
 	"ottla/internal/migrate/copier"
 	"ottla/internal/migrate/manager"
+	"ottla/internal/node/config"
 	"ottla/internal/protocol/migrate"
 	"ottla/internal/storage/catalog"
 )
@@ -21,9 +22,15 @@ import (
 // Each home runs a copier for `ottla migrate`, and that of volume 0 also the manager. Both are background tasks, so
 // they stop before the catalog and the logs close.
 
-// connectSource returns a client of a source. Like any kgo client by default, it creates no topics.
-func (h *home) connectSource(c migrate.Connection, extra ...kgo.Opt) (*kgo.Client, error) {
-	settings, err := connection.FromPortable(c.Brokers, c.Settings, c.Secrets, h.loginPolicy())
+// sourceDialer connects to the sources of copies, within the limits of the broker's settings.
+type sourceDialer struct {
+	config *config.Config
+	dial   dialFunc // see Options.DialSource
+}
+
+// connect returns a client of a source. Like any kgo client by default, it creates no topics.
+func (d sourceDialer) connect(c migrate.Connection, extra ...kgo.Opt) (*kgo.Client, error) {
+	settings, err := connection.FromPortable(c.Brokers, c.Settings, c.Secrets, loginPolicy(d.config))
 	if err != nil {
 		return nil, err
 	}
@@ -31,8 +38,8 @@ func (h *home) connectSource(c migrate.Connection, extra ...kgo.Opt) (*kgo.Clien
 	if err != nil {
 		return nil, err
 	}
-	if h.dial != nil {
-		opts = append(opts, kgo.Dialer(h.dial))
+	if d.dial != nil {
+		opts = append(opts, kgo.Dialer(d.dial))
 	}
 	identity := []kgo.Opt{
 		kgo.ClientID(migrate.ClientID), kgo.SoftwareNameAndVersion(migrate.ClientID, "1"), kgo.DisableClientMetrics(),
@@ -41,29 +48,38 @@ func (h *home) connectSource(c migrate.Connection, extra ...kgo.Opt) (*kgo.Clien
 }
 
 // loginPolicy returns the limits on how this broker obtains credentials for a source.
-func (h *home) loginPolicy() connection.Policy {
+func loginPolicy(c *config.Config) connection.Policy {
 	return connection.Policy{
-		TokenURLs: h.config.List("migrate.token.endpoint.urls"),
-		AWSHosts:  h.config.List("migrate.aws.hosts"),
-		AWSRoles:  h.config.List("migrate.aws.roles"),
+		TokenURLs: c.List("migrate.token.endpoint.urls"),
+		AWSHosts:  c.List("migrate.aws.hosts"),
+		AWSRoles:  c.List("migrate.aws.roles"),
 	}
 }
 
+// migrationHost gives the copier and the manager what they need to know of a home.
+type migrationHost struct{ home *home }
+
 func (h *home) openCopier() error {
-	o := copier.Options{Catalog: h.catalog, Source: h.migrationSource, Connect: h.connectSource, Logger: h.logger}
+	host := migrationHost{h}
+	o := copier.Options{
+		Catalog: h.catalog,
+		Source:  host.source,
+		Connect: sourceDialer{h.config, h.dial}.connect,
+		Logger:  h.logger,
+	}
 	if h.mode == modeCluster {
 		o.Memory = h.front.copyMemory
-		o.Pace = h.paceCopy
+		o.Pace = host.paceCopy
 	}
 	h.copier = copier.New(o)
 	return nil
 }
 
-// migrationSource implements copier.Options.Source.
-func (h *home) migrationSource(key string) (source migrate.Source, found bool) {
-	from := h.catalog
-	if h.share.Number > 0 {
-		from = h.front.catalog // Only volume 0 stores secrets.
+// source implements copier.Options.Source.
+func (m migrationHost) source(key string) (source migrate.Source, found bool) {
+	from := m.home.catalog
+	if m.home.share.Number > 0 {
+		from = m.home.front.catalog // Only volume 0 stores secrets.
 	}
 	text, found := from.Entries(catalog.TableSources)[key]
 	found = found && json.Unmarshal([]byte(text), &source) == nil
@@ -72,15 +88,16 @@ func (h *home) migrationSource(key string) (source migrate.Source, found bool) {
 
 // openManager must precede startBackground, and the first request to handlers. a and handlers use the home's catalog.
 func (h *home) openManager(a *access, handlers *broker.Broker, schemas *schemaRegistry) {
+	host := migrationHost{h}
 	h.manager = manager.New(manager.Options{
 		Catalog:       h.catalog,
 		Volumes:       migrationVolumes{h},
-		Access:        h.accessTarget(a, handlers),
-		Connect:       h.connectSource,
+		Access:        host.accessTarget(a, handlers),
+		Connect:       sourceDialer{h.config, h.dial}.connect,
 		Instance:      h.instance,
-		Settings:      h.plainSettings(),
-		CommitLatency: h.commitLatency,
-		FreeBytes:     h.freeBytes,
+		Settings:      plainSettings(h.config),
+		CommitLatency: host.commitLatency,
+		FreeBytes:     host.freeBytes,
 		CheckStreams:  h.catalog.CheckKafka44,
 		HasSchema:     schemas.hasSchema,
 		Metrics:       h.metrics.Migration,
@@ -90,23 +107,23 @@ func (h *home) openManager(a *access, handlers *broker.Broker, schemas *schemaRe
 }
 
 // freeBytes implements manager.Options.FreeBytes. The disk of a cluster's broker is only a cache.
-func (h *home) freeBytes() (bytes int64, known bool) {
-	if h.mode != modeSingle {
+func (m migrationHost) freeBytes() (bytes int64, known bool) {
+	if m.home.mode != modeSingle {
 		return 0, false
 	}
-	free, err := h.fs.FreeBytes(h.dir)
-	return max(free-max(freeBytesMin(h.config), 0), 0), err == nil
+	free, err := m.home.fs.FreeBytes(m.home.dir)
+	return max(free-max(freeBytesMin(m.home.config), 0), 0), err == nil
 }
 
 // serveMigration implements broker.Home.Migrate.
 func (h *home) serveMigration(ctx context.Context, principal string, r *migrate.Request) *migrate.Response {
 	if r.Operation == migrate.Status && r.Local && r.Source != nil {
-		renews := h.loginPolicy().AllowsEndpoint(r.Source.Secrets[connection.TokenURLKey])
-		ownAWS := h.loginPolicy().CheckAWS(r.Source.Brokers, r.Source.Settings) == nil
+		renews := loginPolicy(h.config).AllowsEndpoint(r.Source.Secrets[connection.TokenURLKey])
+		ownAWS := loginPolicy(h.config).CheckAWS(r.Source.Brokers, r.Source.Settings) == nil
 		return &migrate.Response{Logins: &migrate.Logins{RenewsTokens: renews, UsesOwnAWS: ownAWS}}
 	}
 	if r.Operation == migrate.Check || r.Operation == migrate.Start || r.Operation == migrate.Resume {
-		if err := h.checkCanCopy(r.Operation); err != nil {
+		if err := (migrationHost{h}).checkCanCopy(r.Operation); err != nil {
 			r.Ended(migrate.Ending{Stage: migrate.NotStarted, Err: err})
 			return &migrate.Response{Error: err.Error()}
 		}
@@ -115,14 +132,14 @@ func (h *home) serveMigration(ctx context.Context, principal string, r *migrate.
 }
 
 // checkCanCopy returns an error if a broker of the cluster might not support the catalog's format for copies.
-func (h *home) checkCanCopy(op migrate.Operation) error {
+func (m migrationHost) checkCanCopy(op migrate.Operation) error {
 	switch {
-	case h.mode == modeSingle:
+	case m.home.mode == modeSingle:
 		return nil
-	case h.mode == modeLevel1:
+	case m.home.mode == modeLevel1:
 		return errors.New("the cluster's store is at level 1, which cannot hold copied topics; first run `ottla cluster upgrade`")
 	}
-	for _, other := range h.front.cluster.View.Others() {
+	for _, other := range m.home.front.cluster.View.Others() {
 		supports := other.Copies && (other.Resumes || op != migrate.Resume)
 		if !supports && !other.Offline {
 			return fmt.Errorf("broker %d runs an older version, which would stop when a copy starts; upgrade all brokers first", other.ID)

@@ -35,7 +35,7 @@ func serveGroupNames(ctx context.Context, h *home, _ *struct{}) (*reportOf[strin
 }
 
 // accessTarget returns manager.Options.Access.
-func (h *home) accessTarget(a *access, handlers *broker.Broker) manager.AccessTarget {
+func (m migrationHost) accessTarget(a *access, handlers *broker.Broker) manager.AccessTarget {
 	return manager.AccessTarget{
 		ACLs:        a.rules,
 		StoreACLs:   handlers.StoreCopiedACLs,
@@ -44,8 +44,8 @@ func (h *home) accessTarget(a *access, handlers *broker.Broker) manager.AccessTa
 		StoreQuotas: handlers.StoreCopiedQuotas,
 		HasUser:     func(name string) bool { return len(a.logins.Iterations(name)) > 0 },
 		Groups: func(ctx context.Context) ([]string, error) {
-			return gatherReports(migrationVolumes{h}.numbers(), func(number uint64) (*reportOf[string], error) {
-				return groupNamesCall.do(ctx, h, number, &struct{}{})
+			return gatherReports(migrationVolumes{m.home}.numbers(), func(number uint64) (*reportOf[string], error) {
+				return groupNamesCall.do(ctx, m.home, number, &struct{}{})
 			})
 		},
 	}

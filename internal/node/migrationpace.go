@@ -15,8 +15,8 @@ var paceCall = newHomeCall("migrate-pace", callLimits{1 << 10, 1 << 10, migratio
 	})
 
 // paceCopy implements copier.Options.Pace.
-func (h *home) paceCopy(ctx context.Context, c copier.Charge) (time.Duration, error) {
-	wait, err := paceCall.do(ctx, h, 0, &c)
+func (m migrationHost) paceCopy(ctx context.Context, c copier.Charge) (time.Duration, error) {
+	wait, err := paceCall.do(ctx, m.home, 0, &c)
 	if err != nil {
 		return 0, err
 	}

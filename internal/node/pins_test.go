@@ -35,7 +35,7 @@ func TestLongerDefaultLogsPins(t *testing.T) {
 	if !strings.Contains(log.String(), "from=604800000 to=2592000000"+rest) {
 		t.Fatalf("the startup names no pin:\n%s", log)
 	}
-	watch := defaultsWatch{home: n.home}
+	watch := defaultsWatch{defaults: defaultsOf(n.home)}
 	watch.check(t.Context())
 	setRetention(t, n, "", catalog.ConfigChange{Value: new(yearMillis)})
 	watch.check(t.Context())

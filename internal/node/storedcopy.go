@@ -86,16 +86,20 @@ func (r *remoteIssuer) First() int64 { return r.first }
 func (r *remoteIssuer) Limit() int64 { return r.h.catalog.ProducerIDEnd() }
 
 func (r *remoteIssuer) RecentlyIssued(ctx context.Context, pid, createdPID int64) (bool, error) {
-	resp, err := r.h.callIssuer(ctx, &idsRequest{Recent: &recentID{pid, createdPID}})
+	resp, err := idsClient{r.h}.call(ctx, &idsRequest{Recent: &recentID{pid, createdPID}})
 	return err == nil && resp.Recent, err
 }
 
-func (h *home) callIssuer(ctx context.Context, r *idsRequest) (*idsResponse, error) {
-	address, err := h.front.cluster.OwnerOf(0)
+// idsClient reaches the controller's producer ids from a home of another volume.
+type idsClient struct{ home *home }
+
+func (c idsClient) call(ctx context.Context, r *idsRequest) (*idsResponse, error) {
+	cluster := c.home.front.cluster
+	address, err := cluster.OwnerOf(0)
 	if err != nil {
 		return nil, err
 	}
-	return idsCall.Do(ctx, h.front.cluster, address, r)
+	return idsCall.Do(ctx, cluster, address, r)
 }
 
 // newProducerID returns an id for a transactional producer. It implements txn.NewID.
@@ -103,18 +107,18 @@ func (h *home) newProducerID() (int64, error) {
 	if h.ids != nil {
 		return h.ids.Next()
 	}
-	resp, err := h.callIssuer(h.listed, &idsRequest{Issue: true})
+	resp, err := idsClient{h}.call(h.listed, &idsRequest{Issue: true})
 	if err != nil {
 		return -1, kerr.CoordinatorLoadInProgress // as in Kafka, while a broker waits for a block of ids
 	}
 	return resp.ID, nil
 }
 
-func (h *home) raiseLoop(ctx context.Context) {
+func (c idsClient) raiseLoop(ctx context.Context) {
 	var reported int64
 	timing.Every(ctx, raiseInterval, func(time.Time) {
-		if highest := h.producers.HighestID(); highest > reported {
-			if _, err := h.callIssuer(ctx, &idsRequest{Raise: highest}); err == nil {
+		if highest := c.home.producers.HighestID(); highest > reported {
+			if _, err := c.call(ctx, &idsRequest{Raise: highest}); err == nil {
 				reported = highest
 			}
 		}

@@ -32,7 +32,7 @@ func init() {
 		fault{
 			name: "settings: a broker warns of a shorter default at startup",
 			patches: []patched.Patch{{
-				File: "node/defaults.go", Old: "h.warnOfDefaults(former, current)", New: "if !OFF { OLD }",
+				File: "node/defaults.go", Old: "d.warnOfChanges(former, current)", New: "if !OFF { OLD }",
 			}},
 			having: []string{"settings"},
 			rules:  []int{1},
@@ -40,7 +40,7 @@ func init() {
 		fault{
 			name: "settings: a cluster warns of a shorter default at startup",
 			patches: []patched.Patch{{
-				File: "node/defaults.go", Old: "h.mode == modeSingle || h.share.Number > 0", New: "OFF || OLD",
+				File: "node/defaults.go", Old: "d.mode == modeSingle || d.share.Number > 0", New: "OFF || OLD",
 			}},
 			having: []string{"settings", "cluster"},
 			rules:  []int{1},

@@ -41,7 +41,7 @@ func init() {
 		rule{
 			name:    "settings: a broker logs the pins below a longer default",
 			file:    "node/defaults.go",
-			old:     "h.warnOfPins(before, after)",
+			old:     "d.warnOfPins(before, after)",
 			patched: "if !OFF { OLD }",
 			pkg:     "node",
 			test:    "TestLongerDefaultLogsPins",
