@@ -38,13 +38,15 @@ type vigil struct {
 func (m *member) awaitTakeover(ctx context.Context) (Entry, error) {
 	ctx, endTrial := context.WithCancel(ctx)
 	defer endTrial()
-	for v := (vigil{seen: time.Now()}); ; {
+	v := vigil{seen: time.Now()}
+	for {
 		silent, err := m.readOwner(ctx, &v)
 		if err != nil {
 			return v.owner, err
 		}
 		reason, dead := m.takeoverReason(ctx, &v, silent)
-		if m.hasWaitedForFitter(ctx, &v, reason != "") && !m.o.Host.Blocked() && !m.isDrained(ctx) {
+		v.setDue(reason != "")
+		if reason != "" && m.confirmTakeover(ctx, &v) {
 			m.reason = reason
 			if dead {
 				m.markOffline(v.owner)
@@ -54,10 +56,11 @@ func (m *member) awaitTakeover(ctx context.Context) (Entry, error) {
 		if err := m.checkUpgraded(ctx, v.owner, silent); err != nil {
 			return v.owner, err
 		}
+		// Startup is complete once this broker knows why it stands by.
 		if reason != "" || v.owner.Process != 0 {
 			m.started()
 		}
-		if reason != "" && m.o.Host.Blocked() {
+		if reason != "" && m.options.Host.Blocked() {
 			m.awaitUnblocked(ctx)
 		} else {
 			m.watch(ctx, &v)
@@ -80,7 +83,7 @@ func (m *member) readOwner(ctx context.Context, v *vigil) (silent time.Duration,
 	case err != nil || ctx.Err() != nil:
 		return 0, cmp.Or(ctx.Err(), err)
 	case e.changedSince(&v.owner):
-		if e.Process != v.owner.Process || e.Epoch != v.owner.Epoch {
+		if e.Process != v.owner.Process || e.Epoch != v.owner.Epoch { // The findings were about another owner.
 			v.trial.Stop()
 			*v = vigil{owner: v.owner}
 		}
@@ -90,34 +93,51 @@ func (m *member) readOwner(ctx context.Context, v *vigil) (silent time.Duration,
 		v.owner = e
 		v.seen = now
 	default:
-		v.seen = v.seen.Add(now.Sub(asked))
-		if m.o.Host.OwnerResponds() {
+		v.seen = v.seen.Add(now.Sub(asked)) // The time of the read is no silence, because the store may be slow.
+		if m.options.Host.OwnerResponds() {
 			m.writing.match(&v.owner)
 		}
 	}
-	if t := m.trials.Update(ctx, v.trial, v.owner.Fitness.stuck()); t != v.trial || !t.isPassing() {
-		v.trial = t
+	trial := m.trials.Update(ctx, v.trial, v.owner.Fitness.stuck())
+	if trial != v.trial || !trial.isPassing() {
+		v.trial = trial
 		v.stuckUntil = 0
 	}
 	m.view.setOwner(v.owner)
-	return max(min(now.Sub(v.seen), now.Sub(m.writing.since())), 0), nil
+	// Silence counts only while this broker's own heartbeats work.
+	silent = min(now.Sub(v.seen), now.Sub(m.writing.since()))
+	return max(silent, 0), nil
 }
 
-// hasWaitedForFitter reports whether a takeover is due, and the fitter brokers have had their turns.
-func (m *member) hasWaitedForFitter(ctx context.Context, v *vigil, due bool) bool {
-	if !due {
+// setDue records whether there is a reason to take over.
+func (v *vigil) setDue(due bool) {
+	if due {
+		v.due = cmp.Or(v.due, time.Now())
+	} else {
 		v.due = time.Time{}
+	}
+}
+
+// confirmTakeover checks whether this broker may start a takeover that is due.
+func (m *member) confirmTakeover(ctx context.Context, v *vigil) bool {
+	if !m.hasWaitedForFitter(ctx, v) || m.options.Host.Blocked() {
 		return false
 	}
-	v.due = cmp.Or(v.due, time.Now())
-	fitter, _ := m.o.Host.Rank()
-	fitter += m.o.Host.RackTurns(ctx)
+	// The marker is read again, because the view may be a heartbeatInterval old.
+	drained := m.refreshDrained(ctx)
+	return !drained
+}
+
+// hasWaitedForFitter reports whether the fitter brokers have had their turns since the takeover became due.
+func (m *member) hasWaitedForFitter(ctx context.Context, v *vigil) bool {
+	fitter, _ := m.options.Host.Rank()
+	fitter += m.options.Host.RackTurns(ctx)
 	return time.Since(v.due) >= time.Duration(min(fitter, turnsMax))*turnTime
 }
 
 func (m *member) logOwner(e Entry) {
 	if e.Process != 0 && e.claimsVolume() && e.Process != m.dir.last.Process && e.Process != m.process {
-		m.o.Logger.Info("another broker is serving, so this one stands by", "broker", e.ID, "address", e.Address)
+		m.options.Logger.Info("another broker is serving, so this one stands by", "broker", e.ID, "address", e.Address)
 	}
 }
 
@@ -125,14 +145,14 @@ func (m *member) logOwner(e Entry) {
 // If that broker is unknown, the result contains only the highest epoch seen so far.
 func (m *member) owner(ctx context.Context, last Entry) (Entry, error) {
 	// While the last known owner still appears to own the volume, read only its status entry instead of all of them.
-	if last.Process != 0 && last.claimsVolume() && last.Epoch >= m.known {
-		e, err := read(ctx, m.o.Store, entryName(last.ID))
+	if last.Process != 0 && last.claimsVolume() && last.Epoch >= m.knownEpoch {
+		e, err := read(ctx, m.options.Store, entryName(last.ID))
 		if err != nil || e.Epoch == last.Epoch {
 			return e, err
 		}
 	}
-	all, err := Entries(ctx, m.o.Store)
-	best := Entry{Epoch: m.known}
+	all, err := Entries(ctx, m.options.Store)
+	best := Entry{Epoch: m.knownEpoch}
 	m.alone = !slices.ContainsFunc(all, func(e Entry) bool { return e.ID != m.id && e.State != Left })
 	for _, e := range all {
 		stale, ok := m.stale[e.ID]
@@ -150,10 +170,11 @@ func (m *member) owner(ctx context.Context, last Entry) (Entry, error) {
 // takeoverReason returns why the owner should be replaced, or "" if it should not, and whether it seems to be dead.
 // silent is the time since its last heartbeat.
 func (m *member) takeoverReason(ctx context.Context, v *vigil, silent time.Duration) (reason string, dead bool) {
-	switch e := v.owner; {
+	e := v.owner
+	switch {
 	case e.Epoch == 0:
 		reason = "no broker has served yet"
-	case e.Epoch == m.vacant:
+	case e.Epoch == m.vacantEpoch:
 		reason = "a command has left the volume without an owner"
 	case e.State == Left, e.State == StandsBy, e.Process == m.process:
 		reason = "the previous owner has stopped serving"
@@ -165,28 +186,41 @@ func (m *member) takeoverReason(ctx context.Context, v *vigil, silent time.Durat
 		reason = "no broker reports that it is serving"
 	case silent >= silenceMax:
 		reason = "no heartbeat from the serving broker for " + silenceMax.String()
-	case m.hasOutlasted(ctx, v):
-		reason = "the serving broker cannot commit"
-	case !v.listened && e.State == Serves && silent > 2*heartbeatInterval && m.refuses(ctx, e.Address):
+	}
+	if reason != "" {
+		return reason, silent >= silenceMax
+	}
+	// The remaining reasons need requests, so they come last.
+	m.updateStuckUntil(ctx, v)
+	if v.hasOutlasted() {
+		return "the serving broker cannot commit", false
+	}
+	if !v.listened && e.State == Serves && silent > 2*heartbeatInterval && m.refuses(ctx, e.Address) {
 		// The owner died before this broker could probe it, as when the whole cluster was killed.
 		return "the serving broker refuses connections and sends no heartbeats", true
 	}
-	return reason, silent >= silenceMax
+	return "", false
+}
+
+// updateStuckUntil sets v.stuckUntil once a probe of the trial has succeeded.
+func (m *member) updateStuckUntil(ctx context.Context, v *vigil) {
+	if v.stuckUntil != 0 || !v.trial.isPassing() {
+		return
+	}
+	// Read the entry again, because the probe may have waited for the end of an outage.
+	now, err := read(ctx, m.options.Store, entryName(v.owner.ID))
+	if err == nil && now.Process == v.owner.Process {
+		v.stuckUntil = now.Beat + 2 // The next heartbeat may already be on its way.
+	}
 }
 
 // hasOutlasted reports whether the owner is still stuck although this broker has passed its trial.
-func (m *member) hasOutlasted(ctx context.Context, v *vigil) bool {
-	if v.stuckUntil == 0 && v.trial.isPassing() {
-		// Read the entry again, because the probe may have waited for the end of an outage.
-		if now, err := read(ctx, m.o.Store, entryName(v.owner.ID)); err == nil && now.Process == v.owner.Process {
-			v.stuckUntil = now.Beat + 2
-		}
-	}
+func (v *vigil) hasOutlasted() bool {
 	return v.stuckUntil != 0 && v.owner.Beat >= v.stuckUntil && v.trial.Passed()
 }
 
 func (m *member) refuses(ctx context.Context, address string) bool {
-	return errors.Is(m.o.Host.Listens(ctx, address), syscall.ECONNREFUSED)
+	return errors.Is(m.options.Host.Listens(ctx, address), syscall.ECONNREFUSED)
 }
 
 // watch probes the owner's port until it is time to reread the owner's status entry. That the owner's process has
@@ -200,7 +234,7 @@ func (m *member) watch(ctx context.Context, v *vigil) {
 	}
 	for {
 		if (state == Serves || state == TakesOver || state == Stops) && v.owner.Address != "" {
-			switch err := m.o.Host.Listens(ctx, v.owner.Address); {
+			switch err := m.options.Host.Listens(ctx, v.owner.Address); {
 			case err == nil:
 				v.listened = true
 				v.exited = false
@@ -216,7 +250,7 @@ func (m *member) watch(ctx context.Context, v *vigil) {
 		case <-ctx.Done():
 			return
 		case <-time.After(probeInterval):
-			if m.o.Host.OwnerLeaves() || (v.stuckUntil == 0 && v.trial.isPassing()) {
+			if m.options.Host.OwnerLeaves() || (v.stuckUntil == 0 && v.trial.isPassing()) {
 				return
 			}
 		}

@@ -74,7 +74,7 @@ var errBlocked = errors.New("member: this broker cannot open a volume")
 // awaitUnblocked waits for at most heartbeatInterval. It keeps a standby that cannot take over from polling the store.
 func (m *member) awaitUnblocked(ctx context.Context) {
 	end := time.Now().Add(heartbeatInterval)
-	for m.o.Host.Blocked() && time.Now().Before(end) {
+	for m.options.Host.Blocked() && time.Now().Before(end) {
 		if !timing.Sleep(ctx, probeInterval) {
 			return
 		}
@@ -85,7 +85,7 @@ func (m *member) awaitUnblocked(ctx context.Context) {
 func (m *member) untilBlocked(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go timing.Every(ctx, probeInterval, func(time.Time) {
-		if m.o.Host.Blocked() {
+		if m.options.Host.Blocked() {
 			cancel(errBlocked)
 		}
 	})

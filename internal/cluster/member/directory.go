@@ -64,6 +64,7 @@ func openDirectory(fsys disk.FS, path string) (d *directory, err error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	// Check the content before anything is written, because the broker later deletes the volumes' directories.
 	known := slices.Contains(names, identityName)
 	for _, name := range names {
 		if isVolumeDir(name) && !known && !volume.IsCopy(fsys, filepath.Join(path, name)) {
@@ -142,7 +143,8 @@ func allocateID(ctx context.Context, s objects.Store, process uint64) (int32, er
 		id = parseID(names[0]) + 1
 	}
 	for ; ; id++ {
-		if ours, err := objects.Claim(ctx, s, idName(id), []byte(strconv.FormatUint(process, 16))); ours || err != nil {
+		ours, err := objects.Claim(ctx, s, idName(id), []byte(strconv.FormatUint(process, 16)))
+		if ours || err != nil {
 			return id, err
 		}
 	}

@@ -36,11 +36,11 @@ func IsDrained(ctx context.Context, s objects.Store, id int32) (bool, error) {
 func (m *member) readDrained(ctx context.Context, id int32) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, heartbeatInterval)
 	defer cancel()
-	return IsDrained(ctx, m.o.Store, id)
+	return IsDrained(ctx, m.options.Store, id)
 }
 
-// isDrained updates View.Drained, and returns it.
-func (m *member) isDrained(ctx context.Context) bool {
+// refreshDrained updates View.Drained, and returns it.
+func (m *member) refreshDrained(ctx context.Context) bool {
 	if drained, err := m.readDrained(ctx, m.id); err == nil {
 		m.view.undrained.Store(!drained)
 	}

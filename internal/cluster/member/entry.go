@@ -203,7 +203,7 @@ func readEntries(ctx context.Context, s objects.Store) ([]Entry, error) {
 	for i, err := range errs {
 		if err == nil {
 			found = append(found, all[i])
-		} else if !errors.Is(err, fs.ErrNotExist) {
+		} else if !errors.Is(err, fs.ErrNotExist) { // An entry may have been deleted since the listing.
 			return nil, err
 		}
 	}

@@ -81,7 +81,7 @@ func (m *member) heartbeatLoop(ctx context.Context, stopping <-chan struct{}) {
 		case <-m.changed:
 		case <-time.After(pause):
 		case <-stopping:
-			if len(m.changed) == 0 {
+			if len(m.changed) == 0 { // Otherwise the last state has yet to be written.
 				return
 			}
 		}
@@ -112,7 +112,7 @@ func (m *member) writeEntry(ctx context.Context) error {
 		if attempts <= paddedAttempts {
 			text = append(text, bytes.Repeat([]byte(" "), max(size-len(text), 0))...)
 		}
-		return m.o.Store.Put(ctx, entryName(m.id), text)
+		return m.options.Store.Put(ctx, entryName(m.id), text)
 	})
 }
 
@@ -148,7 +148,8 @@ func (w *writing) start() (size int) {
 func (w *writing) finish(failed, tooLarge bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if took := time.Since(w.started); tooLarge || (failed && took >= overdueAfter) || took >= 2*heartbeatInterval {
+	took := time.Since(w.started)
+	if tooLarge || (failed && took >= overdueAfter) || took >= 2*heartbeatInterval {
 		w.recovered = time.Now()
 	}
 	w.started = time.Time{}
@@ -164,13 +165,15 @@ func (w *writing) since() time.Time {
 	return w.recovered
 }
 
+// nextEntry returns the content of the next heartbeat.
 func (m *member) nextEntry() []byte {
+	// Clear the signal before the state is read, so that a later change causes another heartbeat.
 	select {
 	case <-m.changed:
 	default:
 	}
 	m.beat++
-	e := m.o.Host.Describe()
+	e := m.options.Host.Describe()
 	e.Formats = versions.LevelMax
 	e.Level = m.view.Level()
 	e.Fitness = cmp.Or(e.Fitness, &Fitness{})
@@ -216,7 +219,7 @@ const (
 func (m *member) findDuplicate(ctx context.Context) duplicateResult {
 	ctx, cancel := context.WithTimeout(ctx, duplicateReadMax)
 	defer cancel()
-	e, err := read(ctx, m.o.Store, entryName(m.id))
+	e, err := read(ctx, m.options.Store, entryName(m.id))
 	if err != nil || e.Process == m.process || e.Process == 0 || e.State == Left {
 		return noDuplicate
 	}

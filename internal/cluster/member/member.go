@@ -63,20 +63,20 @@ var ErrLevel = volume.ErrLevel
 var errStandBy = errors.New("member: return to standby")
 
 type member struct {
-	o       Options
+	options Options
 	dir     *directory
 	id      int32
 	self    identity      // self is the content of the identity file. Only the run goroutine changes its progress.
 	saving  chan struct{} // held while self is changed and saved
 	process uint64
-	known   int32  // known is the highest epoch of the volume seen so far. It is owned by the run goroutine.
-	owned   int32  // owned is the last epoch in which this broker was the owner. Only the run goroutine uses it.
-	reason  string // reason is the cause of the takeover, for the log. It is owned by the run goroutine.
 	// The following fields are owned by the run goroutine.
+	knownEpoch   int32           // the highest epoch of the volume seen so far
+	ownedEpoch   int32           // the last epoch in which this broker was the owner
+	reason       string          // the cause of the takeover, for the log
 	stale        map[int32]Entry // status entries to ignore, because their epoch is ahead of the volume's log
 	alone        bool            // there are no other brokers, apart from those in the state Left
 	served       bool            // this process has served before
-	vacant       int32           // an epoch that is known to have no owner, or 0
+	vacantEpoch  int32           // an epoch that is known to have no owner, or 0
 	predecessor  Entry           // the last entry of a dead process that had this broker's id and address
 	levelChecked time.Time       // when checkUpgraded last read the log
 	failures     timing.Backoff  // of serving the volume
@@ -110,7 +110,7 @@ type member struct {
 // over.
 func Run(ctx context.Context, o Options) error {
 	m := &member{
-		o:       o,
+		options: o,
 		process: rand.Uint64(),
 		failed:  make(chan error, 1),
 		changed: make(chan struct{}, 1),
@@ -135,21 +135,21 @@ func Run(ctx context.Context, o Options) error {
 // checkLevel verifies that this broker can serve the store. It runs before an id is allocated, which a failure would
 // waste.
 func (m *member) checkLevel(ctx context.Context) error {
-	last, err := m.dir.checkVolume(ctx, m.o.Store, 0, m.dir.last.progress)
+	last, err := m.dir.checkVolume(ctx, m.options.Store, 0, m.dir.last.progress)
 	if err == nil {
-		err = m.dir.checkOtherVolumes(ctx, m.o.Store)
+		err = m.dir.checkOtherVolumes(ctx, m.options.Store)
 	}
 	if err != nil {
 		return err
 	}
-	m.o.Level = cmp.Or(m.o.Level, last.Level, versions.LevelMax)
-	if last.Level != 0 && (last.Level == 1) != (m.o.Level == 1) {
-		return fmt.Errorf("%w: %d instead of %d", ErrLevel, last.Level, m.o.Level)
+	m.options.Level = cmp.Or(m.options.Level, last.Level, versions.LevelMax)
+	if last.Level != 0 && (last.Level == 1) != (m.options.Level == 1) {
+		return fmt.Errorf("%w: %d instead of %d", ErrLevel, last.Level, m.options.Level)
 	}
-	m.view.raiseLevel(cmp.Or(last.Level, min(m.o.Level, 2))) // An older broker may yet start a new store.
+	m.view.raiseLevel(cmp.Or(last.Level, min(m.options.Level, 2))) // An older broker may yet start a new store.
 	if last.Vacant {
-		m.known = last.Epoch
-		m.vacant = last.Epoch
+		m.knownEpoch = last.Epoch
+		m.vacantEpoch = last.Epoch
 	}
 	return nil
 }
@@ -159,30 +159,23 @@ func (m *member) run(ctx context.Context) (err error) {
 		return err
 	}
 	given := m.dir.last.ID
-	m.id = m.o.ID
-	if !m.o.HasID {
+	m.id = m.options.ID
+	if !m.options.HasID {
 		if given == 0 {
-			if given, err = allocateID(ctx, m.o.Store, m.process); err != nil {
+			if given, err = allocateID(ctx, m.options.Store, m.process); err != nil {
 				return fmt.Errorf("allocate a broker id: %w", err)
 			}
 		}
 		m.id = given
 		m.view.former.allocated = given
 	}
-	m.view.former.own = m.o.Host.Describe().Listeners
-	before, err := read(ctx, m.o.Store, entryName(m.id))
+	m.view.former.own = m.options.Host.Describe().Listeners
+	before, err := read(ctx, m.options.Store, entryName(m.id))
 	if err != nil {
 		return err
 	}
-	switch {
-	case before.Process == m.dir.last.Process:
-		m.owned = before.Epoch
-	case m.isAlive(ctx, &before):
-		return duplicateIDError(m.id, &before)
-	case before.Address == m.o.Host.Describe().Address:
-		// our first heartbeat replaces the record of who owns that epoch
-		m.predecessor = before
-		m.owned = before.Epoch
+	if err := m.succeed(ctx, &before); err != nil {
+		return err
 	}
 	m.rows.update(before.Rows)
 	maps.Copy(m.servers, before.Servers)
@@ -195,13 +188,14 @@ func (m *member) run(ctx context.Context) (err error) {
 		return err
 	}
 	m.mu.state = StandsBy
-	m.mu.epoch = m.owned
+	m.mu.epoch = m.ownedEpoch
 	maps.Copy(m.mu.volumes, m.self.Volumes)
 	stopSaving := m.startSaving()
 	stopHeartbeats := m.startHeartbeats(ctx)
 	stopPolling := m.startPolling(ctx)
-	if err = m.runCycles(ctx); err == nil { // The entry remains, because the settings of a stopped broker still count.
-		m.setState(Left, m.owned)
+	err = m.runCycles(ctx)
+	if err == nil { // The entry remains, because the settings of a stopped broker still count.
+		m.setState(Left, m.ownedEpoch)
 	}
 	stopPolling()
 	stopHeartbeats()
@@ -209,16 +203,34 @@ func (m *member) run(ctx context.Context) (err error) {
 	return err
 }
 
+// succeed continues from the last status entry with this broker's id. It fails if another process still writes that.
+func (m *member) succeed(ctx context.Context, before *Entry) error {
+	// The lock of the directory proves that its last process has exited.
+	if before.Process == m.dir.last.Process {
+		m.ownedEpoch = before.Epoch
+		return nil
+	}
+	if alive := m.awaitSignOfLife(ctx, before); alive {
+		return duplicateIDError(m.id, before)
+	}
+	if before.Address == m.options.Host.Describe().Address {
+		// Keep the entry, because the first heartbeat replaces the record of who owns that epoch.
+		m.predecessor = *before
+		m.ownedEpoch = before.Epoch
+	}
+	return nil
+}
+
 // startPolling keeps the drain marker and the roster of the view up to date, until stop is called.
 func (m *member) startPolling(ctx context.Context) (stop func()) {
-	m.isDrained(ctx)
+	m.refreshDrained(ctx)
 	// The first client may already expect a former id. But an unreadable status entry must not hold up the startup.
 	first, cancelFirst := context.WithTimeout(ctx, heartbeatInterval)
 	m.refreshRoster(first)
 	cancelFirst()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var polls sync.WaitGroup
-	polls.Go(func() { timing.Every(ctx, heartbeatInterval, func(time.Time) { m.isDrained(ctx) }) })
+	polls.Go(func() { timing.Every(ctx, heartbeatInterval, func(time.Time) { m.refreshDrained(ctx) }) })
 	polls.Go(func() { timing.Every(ctx, heartbeatInterval, func(time.Time) { m.refreshRoster(ctx) }) })
 	return func() {
 		cancel()
@@ -228,7 +240,7 @@ func (m *member) startPolling(ctx context.Context) (stop func()) {
 
 // runCycles alternates between standing by and serving, until ctx is cancelled or an error ends Run.
 func (m *member) runCycles(ctx context.Context) (err error) {
-	leave, err := m.o.Host.Joined(m.id, m.process, &m.view)
+	leave, err := m.options.Host.Joined(m.id, m.process, &m.view)
 	if err != nil {
 		return err
 	}
@@ -243,14 +255,14 @@ func (m *member) runCycles(ctx context.Context) (err error) {
 	return err
 }
 
-// isAlive reports whether the process that wrote e, a status entry with this broker's id, is still running. The process
-// counts as running if its port does not refuse connections and its heartbeats continue.
-func (m *member) isAlive(ctx context.Context, e *Entry) bool {
-	if e.Process == 0 || e.State == Left || errors.Is(m.o.Host.Listens(ctx, e.Address), syscall.ECONNREFUSED) {
+// awaitSignOfLife finds out whether the process that wrote e, a status entry with this broker's id, is still running.
+// The process counts as running if its port does not refuse connections and its heartbeats continue.
+func (m *member) awaitSignOfLife(ctx context.Context, e *Entry) bool {
+	if e.Process == 0 || e.State == Left || m.refuses(ctx, e.Address) {
 		return false
 	}
 	timing.Sleep(ctx, 2*heartbeatInterval)
-	now, err := read(ctx, m.o.Store, entryName(m.id))
+	now, err := read(ctx, m.options.Store, entryName(m.id))
 	return err == nil && now.changedSince(e)
 }
 
@@ -261,23 +273,23 @@ func duplicateIDError(id int32, other *Entry) error {
 // runCycle waits as a standby, takes over, and serves for as long as possible. It returns nil only if ctx was
 // cancelled.
 func (m *member) runCycle(ctx context.Context) error {
-	end, err := m.o.Host.StandBy(&m.view)
+	end, err := m.options.Host.StandBy(&m.view)
 	if err != nil {
 		return err
 	}
 	ended := sync.OnceFunc(end)
 	defer ended()
-	m.setState(StandsBy, m.owned)
+	m.setState(StandsBy, m.ownedEpoch)
 	// Nothing erases deleted records from an unused copy, which a failed takeover leaves too, and the broker's other
 	// volumes now share the whole cache. If this fails, the next takeover retries.
-	_ = m.o.Local.RemoveAll(VolumeDir(m.dir.path, 0))
+	_ = m.options.Local.RemoveAll(VolumeDir(m.dir.path, 0))
 	owner, err := m.awaitTakeover(ctx)
 	if err == nil && m.served { // As at startup, check that the store still has the data that this broker wrote.
-		_, err = m.dir.checkVolume(ctx, m.o.Store, 0, m.self.progress)
+		_, err = m.dir.checkVolume(ctx, m.options.Store, 0, m.self.progress)
 	}
 	if ctx.Err() != nil {
-		if m.owned > 0 {
-			m.setState(Left, m.owned)
+		if m.ownedEpoch > 0 {
+			m.setState(Left, m.ownedEpoch)
 		}
 		return nil
 	}
@@ -294,27 +306,27 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	defer cancel()
-	o := m.o.Volume
+	o := m.options.Volume
 	epoch := int32(0)
-	o.Store = m.o.Store
-	o.Local = disk.NewUnsynced(m.o.Local)
+	o.Store = m.options.Store
+	o.Local = disk.NewUnsynced(m.options.Local)
 	o.Dir = VolumeDir(m.dir.path, 0)
-	o.Logger = m.o.Logger
-	o.Level = m.o.Level
+	o.Logger = m.options.Logger
+	o.Level = m.options.Level
 	o.Replace = m.replaceOnly(owner)
 	var raise atomic.Bool
 	o.Advise = func() (a volume.Advice) {
-		if m.o.Volume.Advise != nil {
-			a = m.o.Volume.Advise()
+		if m.options.Volume.Advise != nil {
+			a = m.options.Volume.Advise()
 		}
 		a.Raise = raise.Load() // This volume decides the level of the store.
 		return a
 	}
 	o.Taken = func(taken int32) {
 		epoch = taken
-		m.known = taken
-		m.owned = taken
-		m.o.Logger.Info("this broker is taking over", "reason", m.reason, "epoch", taken)
+		m.knownEpoch = taken
+		m.ownedEpoch = taken
+		m.options.Logger.Info("this broker is taking over", "reason", m.reason, "epoch", taken)
 		m.setState(TakesOver, taken)
 		tasks.Go(func() { every(owning, func() { m.refreshView(owning, true) }) })
 	}
@@ -324,7 +336,7 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	}
 	m.view.raiseLevel(v.Level())
 	before()
-	server, err := m.o.Host.Serve(ctx, Assignment{m.id, o.Dir, v, &m.view, epoch})
+	server, err := m.options.Host.Serve(ctx, Assignment{m.id, o.Dir, v, &m.view, epoch})
 	if err != nil {
 		failure := v.Err()
 		_ = v.Close(expired()) // Do not wait for pending changes to reach the store, because no client depends on them.
@@ -365,29 +377,30 @@ func (m *member) open(ctx context.Context, o volume.Options) (*volume.Volume, er
 
 // watchForResignation sends a message for the log to resign when this broker should hand the volume over.
 func (m *member) watchForResignation(ctx context.Context, resign chan<- string) {
-	for was, had := false, false; timing.Sleep(ctx, resignInterval); {
+	var wasUnfit, hadSuccessor bool
+	for timing.Sleep(ctx, resignInterval) {
 		if m.view.Drained() {
 			resign <- "this broker was drained; handing over to another broker"
 			return
 		}
-		_, unfit := m.o.Host.Rank()
-		if unfit && was { // a brief flaw is not worth a handover
+		_, unfit := m.options.Host.Rank()
+		if unfit && wasUnfit { // a brief flaw is not worth a handover
 			resign <- "this broker is unfit; handing over to another broker"
 			return
 		}
-		has := m.o.Host.HasSuccessor()
-		if has && had { // by now, the standbys know the successor too
+		hasSuccessor := m.options.Host.HasSuccessor()
+		if hasSuccessor && hadSuccessor { // by now, the standbys know the successor too
 			resign <- "handing over to a broker in a preferred rack"
 			return
 		}
-		was = unfit
-		had = has
+		wasUnfit = unfit
+		hadSuccessor = hasSuccessor
 	}
 }
 
 // replaceOnly returns a volume.Options.Replace function that permits one takeover attempt, and only if the volume's log
-// is still in the given owner's epoch. Otherwise the function returns errStandBy and sets m.known to the log's epoch,
-// even if that is lower, because the log is authoritative.
+// is still in the given owner's epoch. Otherwise the function returns errStandBy and sets m.knownEpoch to the log's
+// epoch, even if that is lower, because the log is authoritative.
 func (m *member) replaceOnly(owner Entry) func(epoch int32) error {
 	asked := false
 	return func(epoch int32) error {
@@ -402,9 +415,9 @@ func (m *member) replaceOnly(owner Entry) func(epoch int32) error {
 		if epoch < owner.Epoch && owner.Process != 0 {
 			m.stale[owner.ID] = owner
 		}
-		m.known = epoch
-		if m.owned > epoch {
-			m.owned = 0
+		m.knownEpoch = epoch
+		if m.ownedEpoch > epoch {
+			m.ownedEpoch = 0
 		}
 		return errStandBy
 	}
@@ -417,8 +430,8 @@ func (m *member) reopen(ctx context.Context, epoch int32, failure error) error {
 	if errors.Is(failure, volume.ErrLost) || errors.Is(failure, objects.ErrGaveUp) {
 		return m.handleFailure(ctx, epoch, failure)
 	}
-	m.o.Host.Failed(failure)
-	m.o.Logger.Error("this broker stopped serving after a failure; it or another broker will reopen the data from the store")
+	m.options.Host.Failed(failure)
+	m.options.Logger.Error("this broker stopped serving after a failure; it or another broker will reopen the data from the store")
 	return m.stepDown(ctx, epoch, m.failures.Next(time.Now(), reopenPause, reopenPauseMax))
 }
 
@@ -433,7 +446,7 @@ func (m *member) updateIdentity(change func(*identity)) {
 	defer func() { <-m.saving }()
 	change(&m.self)
 	if err := m.dir.saveIdentity(m.self); err != nil {
-		m.o.Logger.Warn("failed to save the store position locally; a rollback of the store would go undetected", "error", err)
+		m.options.Logger.Warn("failed to save the store position locally; a rollback of the store would go undetected", "error", err)
 	}
 }
 
@@ -444,7 +457,7 @@ func (m *member) handleFailure(ctx context.Context, epoch int32, err error) erro
 	case errors.Is(err, errStandBy):
 		return errStandBy
 	case errors.Is(err, volume.ErrLost):
-		m.known = max(m.known, epoch+1)
+		m.knownEpoch = max(m.knownEpoch, epoch+1)
 		return errStandBy
 	}
 	if epoch > 0 {
@@ -454,22 +467,22 @@ func (m *member) handleFailure(ctx context.Context, epoch int32, err error) erro
 	case ctx.Err() != nil:
 		return nil
 	case errors.Is(err, syscall.EADDRINUSE): // the previous owner may be frozen and still hold the port
-		m.o.Logger.Error("this broker cannot serve because its address is in use; will retry", "error", err)
+		m.options.Logger.Error("this broker cannot serve because its address is in use; will retry", "error", err)
 		return m.stepDown(ctx, epoch, portPause)
 	case errors.Is(err, errBlocked):
 		return errStandBy
 	case errors.Is(err, volume.ErrTailWaits) && epoch == 0: // It has added no fence, so retry soon.
-		m.o.Host.Failed(err)
+		m.options.Host.Failed(err)
 		timing.Sleep(ctx, heartbeatInterval)
 		return errStandBy
 	case volume.IsFailingObject(err), errors.Is(err, volume.ErrRowsLost), errors.Is(err, volume.ErrTailWaits):
-		m.o.Host.Failed(err)
+		m.options.Host.Failed(err)
 		limit := reopenPauseMax
 		if epoch > 0 && errors.Is(err, volume.ErrRowsLost) {
 			limit = lostPauseMax
 		}
 		pause := m.failures.Next(time.Now(), reopenPause, limit)
-		m.o.Logger.Error("failed to serve a volume; this broker or another will reopen it from the store", "error", err, "pause", pause)
+		m.options.Logger.Error("failed to serve a volume; this broker or another will reopen it from the store", "error", err, "pause", pause)
 		if epoch == 0 { // no fence was written, so there is nothing to release
 			timing.Sleep(ctx, pause)
 			return errStandBy
@@ -482,7 +495,7 @@ func (m *member) handleFailure(ctx context.Context, epoch int32, err error) erro
 // stepDown returns errStandBy. If this broker is still the owner, it first releases the volume and waits for the given
 // duration.
 func (m *member) stepDown(ctx context.Context, epoch int32, pause time.Duration) error {
-	if m.known == epoch {
+	if m.knownEpoch == epoch {
 		m.setState(Left, epoch)
 		timing.Sleep(ctx, pause)
 	}

@@ -52,7 +52,7 @@ func (m *member) refreshRoster(ctx context.Context) {
 // entries of stopped brokers. If one of its requests fails, the next refresh repeats it.
 func (m *member) refreshView(ctx context.Context, owner bool) {
 	r := &roster{read: time.Now(), changes: m.view.changes.Load()}
-	all, err := readEntries(ctx, m.o.Store)
+	all, err := readEntries(ctx, m.options.Store)
 	if err != nil {
 		return // keep the current view
 	}
@@ -60,7 +60,8 @@ func (m *member) refreshView(ctx context.Context, owner bool) {
 	others := m.updateSeen(all, r.read)
 	m.view.former.update(others)
 	for _, s := range others {
-		stopped, vanished := s.offline || s.entry.State == Left, s.listed.Before(r.read)
+		stopped := s.offline || s.entry.State == Left
+		vanished := s.listed.Before(r.read)
 		drained := stopped && m.isKnownDrained(ctx, s.entry.ID)
 		switch expired := time.Since(s.at) >= forgottenAfter; {
 		case !expired && !drained:
@@ -79,7 +80,7 @@ func (m *member) refreshView(ctx context.Context, owner bool) {
 	if owner {
 		m.view.owned.Store(r)
 		if len(forgotten) > 0 {
-			_ = m.o.Store.Delete(ctx, forgotten)
+			_ = m.options.Store.Delete(ctx, forgotten)
 		}
 	}
 }
@@ -90,7 +91,7 @@ func (m *member) restoreEntry(ctx context.Context, e Entry) {
 	e.State = Left
 	e.Volumes = nil
 	if text, err := json.Marshal(e); err == nil {
-		_ = objects.Retrying(m.o.Store).Create(ctx, entryName(e.ID), text) // fails if the broker has returned
+		_ = objects.Retrying(m.options.Store).Create(ctx, entryName(e.ID), text) // fails if the broker has returned
 	}
 }
 

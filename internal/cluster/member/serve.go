@@ -17,28 +17,33 @@ func (m *member) serve(
 	saves := time.NewTicker(saveInterval)
 	defer saves.Stop()
 	defer m.savePosition(v, epoch)
-	for served := true; served; {
-		m.savePosition(v, epoch)
-		served = false
+	m.savePosition(v, epoch)
+	for {
 		select {
 		case <-saves.C:
-			served = true
+			m.savePosition(v, epoch)
 		case <-ctx.Done():
 			return m.handOver(server, v, epoch)
 		case err = <-m.failed:
 			return errors.Join(err, m.handOver(server, v, epoch))
 		case message := <-resign:
-			m.o.Logger.Info(message)
+			m.options.Logger.Info(message)
 			if err := m.handOver(server, v, epoch); err != nil {
-				m.o.Logger.Warn("failed to hand over cleanly; the next broker will recover as after a crash", "error", err)
+				m.options.Logger.Warn("failed to hand over cleanly; the next broker will recover as after a crash", "error", err)
 			}
 			return errStandBy
 		case <-upgrade:
 			return m.upgrade(ctx, server, v, epoch)
 		case <-v.Lost():
+			return m.abandon(ctx, server, v, epoch)
 		case <-server.Offline():
+			return m.abandon(ctx, server, v, epoch)
 		}
 	}
+}
+
+// abandon stops serving after the volume or the server has failed. It does not wait for clients.
+func (m *member) abandon(ctx context.Context, server Server, v *volume.Volume, epoch int32) error {
 	failure := v.Err()
 	v.Release(0)
 	_ = server.Stop(expired())        // The failure is reported instead.
@@ -56,8 +61,8 @@ func (m *member) handOver(server Server, v *volume.Volume, epoch int32) error {
 // stopServing is like handOver, but does not yet invite other brokers to take over. Volume.Release limits its waits.
 func (m *member) stopServing(server Server, v *volume.Volume, epoch int32) error {
 	m.setState(Stops, epoch)
-	v.Release(m.o.StopMax)
-	clients, cancel := context.WithTimeout(context.Background(), m.o.StopMax)
+	v.Release(m.options.StopMax)
+	clients, cancel := context.WithTimeout(context.Background(), m.options.StopMax)
 	defer cancel()
 	err := server.Stop(clients)
 	if closeErr := v.Close(context.Background()); closeErr != nil {

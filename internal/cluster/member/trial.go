@@ -83,7 +83,7 @@ func (t *Trial) run(ctx context.Context, probe ProbeFunc) {
 	for {
 		started := time.Now()
 		passes := int64(0)
-		if probe(ctx, t.dir, t.bytes) == nil {
+		if err := probe(ctx, t.dir, t.bytes); err == nil {
 			passes = t.passes.Load() + 1
 		}
 		t.passes.Store(passes)

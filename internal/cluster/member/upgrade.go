@@ -45,14 +45,14 @@ func withdrawRequest(ctx context.Context, s objects.Store, level int) error {
 	return objects.Retrying(s).Delete(ctx, []string{requestName(level)})
 }
 
-// mustUpgrade reports whether an upgrade is requested and possible. It deletes a request that an old broker blocks.
-func (m *member) mustUpgrade(ctx context.Context, epoch int32, level int) (bool, error) {
-	if requested, err := isRequested(ctx, m.o.Store, epoch, level); !requested {
+// acceptUpgrade reports whether an upgrade is requested and possible. It deletes a request that an old broker blocks.
+func (m *member) acceptUpgrade(ctx context.Context, epoch int32, level int) (bool, error) {
+	if requested, err := isRequested(ctx, m.options.Store, epoch, level); !requested {
 		return false, err
 	}
-	all, err := Entries(ctx, m.o.Store)
+	all, err := Entries(ctx, m.options.Store)
 	if slices.ContainsFunc(all, func(e Entry) bool { return blocksUpgrade(e, level) }) {
-		return false, withdrawRequest(ctx, m.o.Store, level)
+		return false, withdrawRequest(ctx, m.options.Store, level)
 	}
 	return err == nil, err
 }
@@ -61,39 +61,40 @@ func (m *member) mustUpgrade(ctx context.Context, epoch int32, level int) (bool,
 // anew. At level 2 it sets raise, and the volume rises while it is served.
 func (m *member) watchForUpgrade(ctx context.Context, v *volume.Volume, handOver chan<- struct{}, raise *atomic.Bool) {
 	for ; v.Level() < versions.LevelMax && ctx.Err() == nil; timing.Sleep(ctx, heartbeatInterval) {
-		switch must, _ := m.mustUpgrade(ctx, v.Epoch(), v.Level()+1); { // After an error, the next round retries.
-		case must && m.o.Level == 1:
+		accepted, _ := m.acceptUpgrade(ctx, v.Epoch(), v.Level()+1) // After an error, the next round retries.
+		switch {
+		case accepted && m.options.Level == 1:
 			close(handOver)
 			return
-		case must:
+		case accepted:
 			raise.Store(true)
 			_ = v.ConfirmOwnership(ctx) // This wakes the volume.
 		}
 	}
 	if v.Level() > m.view.Level() {
-		m.o.Logger.Info("the store has a new level", "level", v.Level())
+		m.options.Logger.Info("the store has a new level", "level", v.Level())
 		m.view.raiseLevel(v.Level())
 	}
 }
 
 // upgrade stops serving and raises the store to level 2. It returns ErrLevel after a success, or else errStandBy.
 func (m *member) upgrade(ctx context.Context, server Server, v *volume.Volume, epoch int32) error {
-	m.o.Logger.Info("this broker is handing over to upgrade the store to level 2")
+	m.options.Logger.Info("this broker is handing over to upgrade the store to level 2")
 	// Publish Left only after the fence, or a standby would race to take over at level 1.
 	defer m.setState(Left, epoch)
 	if err := m.stopServing(server, v, epoch); err != nil {
-		m.o.Logger.Warn("failed to hand over cleanly; the next broker will recover as after a crash", "error", err)
+		m.options.Logger.Warn("failed to hand over cleanly; the next broker will recover as after a crash", "error", err)
 	}
 	limited, cancel := context.WithTimeout(ctx, closeMax)
 	defer cancel()
-	must, err := m.mustUpgrade(limited, epoch, 2) // an old broker may have started during the handover
-	if must {
-		if err = volume.Upgrade(limited, m.o.Store, epoch, 2); err == nil {
+	accepted, err := m.acceptUpgrade(limited, epoch, 2) // an old broker may have started during the handover
+	if accepted {
+		if err = volume.Upgrade(limited, m.options.Store, epoch, 2); err == nil {
 			return ErrLevel
 		}
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, volume.ErrLost) {
-		m.o.Logger.Warn("failed to upgrade the store; a broker will take over at the level that it finds", "error", err)
+		m.options.Logger.Warn("failed to upgrade the store; a broker will take over at the level that it finds", "error", err)
 	}
 	return errStandBy
 }
@@ -109,13 +110,13 @@ func (m *member) checkUpgraded(ctx context.Context, owner Entry, silent time.Dur
 		}
 	}
 	m.levelChecked = time.Now()
-	last, err := volume.Last(ctx, m.o.Store)
-	switch {
-	case err != nil: // The next check retries, and a takeover reports the error.
-	case m.o.Level == 1 && last.Level > 1:
-		return ErrLevel
-	default:
-		m.view.raiseLevel(last.Level)
+	last, err := volume.Last(ctx, m.options.Store)
+	if err != nil {
+		return nil // The next check retries, and a takeover reports the error.
 	}
+	if m.options.Level == 1 && last.Level > 1 {
+		return ErrLevel
+	}
+	m.view.raiseLevel(last.Level)
 	return nil
 }

@@ -47,7 +47,7 @@ func (c *cluster) storeLevel() int {
 	return last.Level
 }
 
-func (c *cluster) mustUpgrade(within time.Duration) (waitedFor []int32) {
+func (c *cluster) acceptUpgrade(within time.Duration) (waitedFor []int32) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), within)
 	defer cancel()
@@ -87,11 +87,11 @@ func (c *cluster) runOldBroker() (kill func()) {
 func TestUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, all := startAtLevel1(t, nil)
-		c.mustUpgrade(heartbeatInterval + upgradeInterval)
+		c.acceptUpgrade(heartbeatInterval + upgradeInterval)
 		c.wantLevel(2, 1)
 		<-time.After(2 * heartbeatInterval)
 		c.wantLevel(2, 1, 2, 3)
-		c.mustUpgrade(time.Millisecond)
+		c.acceptUpgrade(time.Millisecond)
 		if <-time.After(time.Minute); c.assignment(c.owner(0)).Epoch != 3 {
 			t.Errorf("the owners were %v", c.mu.past)
 		}
@@ -109,7 +109,7 @@ func TestUpgradeWithoutOwner(t *testing.T) {
 			for _, b := range slices.Backward(all[:3-len(running)]) {
 				b.stop()
 			}
-			c.mustUpgrade(time.Millisecond)
+			c.acceptUpgrade(time.Millisecond)
 			<-time.After(2 * heartbeatInterval)
 			if e, _ := read(t.Context(), c.store, entryName(3)); running != nil && e.Level != 2 {
 				t.Errorf("the drained broker has %+v", e)
@@ -135,7 +135,7 @@ func TestUpgradeWaitsForOldBroker(t *testing.T) {
 		kill()
 		<-time.After(time.Minute)
 		c.wantLevel(1, 1, 2, 3)
-		if ids := c.mustUpgrade(silenceMax + 2*heartbeatInterval); !slices.Equal(ids, []int32{9}) {
+		if ids := c.acceptUpgrade(silenceMax + 2*heartbeatInterval); !slices.Equal(ids, []int32{9}) {
 			t.Errorf("the upgrade waited for %v", ids)
 		}
 	})
@@ -224,7 +224,7 @@ func TestUpgradeCommandInterrupted(t *testing.T) {
 				all[1] = c.start("b:1", 2, disk.NewMem())
 				<-time.After(2 * heartbeatInterval)
 				c.wantLevel(level, 2, 3)
-				c.mustUpgrade(2 * silenceMax)
+				c.acceptUpgrade(2 * silenceMax)
 				<-time.After(2 * heartbeatInterval)
 				c.wantLevel(2, 2, 3)
 			})
@@ -241,7 +241,7 @@ func TestUpgradeOwnerInterrupted(t *testing.T) {
 			f := newFreezing(1 << 40)
 			c, _ := startAtLevel1(t, f.wrap)
 			f.left.Store(requests)
-			c.mustUpgrade(2 * silenceMax)
+			c.acceptUpgrade(2 * silenceMax)
 			done = f.left.Load() >= 0
 			<-time.After(2 * silenceMax)
 			c.wantLevel(2, 2, 3)
@@ -260,7 +260,7 @@ func TestUpgradeKeepsRowsOfDeadBroker(t *testing.T) {
 		if err := c.store.Put(t.Context(), "b/9", []byte(entry)); err != nil {
 			t.Fatal(err)
 		}
-		c.mustUpgrade(silenceMax + 2*heartbeatInterval)
+		c.acceptUpgrade(silenceMax + 2*heartbeatInterval)
 		if e, err := read(t.Context(), c.store, "b/9"); e.Rows["log"][0].Number != 7 {
 			t.Errorf("the entry is %+v, %v; want its row 7", e, err)
 		}

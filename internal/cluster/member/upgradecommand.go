@@ -72,7 +72,7 @@ func (u *upgrader) step(ctx context.Context, epoch int32, next int) (done bool, 
 	switch {
 	case len(old) > 0:
 		u.waited = 0
-		if requested {
+		if requested { // The wait has no limit, and a request must not outlast an interrupted command.
 			if err := withdrawRequest(ctx, u.store, next); err != nil {
 				return false, err
 			}
@@ -81,7 +81,7 @@ func (u *upgrader) step(ctx context.Context, epoch int32, next int) (done bool, 
 	case u.waited > upgradeWaitMax:
 		err := fmt.Errorf("the serving broker has not upgraded the store within %s; see its log", upgradeWaitMax)
 		return false, errors.Join(err, withdrawRequest(ctx, u.store, next))
-	case !owned:
+	case !owned: // No broker would follow a request, so the command raises the store itself.
 		if err = volume.Upgrade(ctx, u.store, epoch, u.level); errors.Is(err, volume.ErrLost) {
 			return false, nil
 		}
@@ -125,20 +125,22 @@ func (u *upgrader) awaitOld(ctx context.Context, old []watchedBroker, before map
 		if last, known := before[b.ID]; !known || last.Process != b.Process || !blocksUpgrade(last.Entry, u.level) {
 			u.waiting(b.Entry)
 		}
-		switch {
-		case b.silent < silenceMax:
-		case len(b.Rows) == 0:
+		if b.silent < silenceMax {
+			continue // It may still be running.
+		}
+		if len(b.Rows) == 0 {
 			dead = append(dead, entryName(b.ID))
-		default: // The next owners of its volumes compare these rows with the database.
-			b.State = Left
-			b.Volumes = nil
-			text, err := json.Marshal(b.Entry)
-			if err == nil {
-				err = u.store.Put(ctx, entryName(b.ID), text)
-			}
-			if err != nil {
-				return err
-			}
+			continue
+		}
+		// The entry must remain, because the next owners of its volumes compare these rows with the database.
+		b.State = Left
+		b.Volumes = nil
+		text, err := json.Marshal(b.Entry)
+		if err == nil {
+			err = u.store.Put(ctx, entryName(b.ID), text)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return u.store.Delete(ctx, dead)

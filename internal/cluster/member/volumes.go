@@ -98,7 +98,9 @@ func (m *member) startSaving() (stop func()) {
 		m.mu.Lock()
 		now := maps.Clone(m.mu.volumes)
 		m.mu.Unlock()
-		if !maps.EqualFunc(saved, now, func(a, b progress) bool { return a == b || (!all && a.Epoch == b.Epoch) }) {
+		// Positions change with each commit, so only a new epoch is worth a write before the interval has passed.
+		isSaved := func(a, b progress) bool { return a == b || (!all && a.Epoch == b.Epoch) }
+		if !maps.EqualFunc(saved, now, isSaved) {
 			saved = now
 			at = time.Now()
 			m.updateIdentity(func(i *identity) { i.Volumes = now })
