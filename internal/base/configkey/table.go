@@ -24,7 +24,7 @@ var (
 	other = newScope([]Key{
 		{Name: "transaction.version", Since: versions.V0_2},
 		{Name: "replication.factor", Since: versions.V0_3},
-		{Name: "store.preferred.racks", Since: versions.V0_5}, // Only a cluster has it; see node/racks.go.
+		{Name: "store.preferred.racks", Since: versions.V0_5}, // Only a cluster has it; see membership/racks.go.
 		{Name: "protection.version", Since: versions.V0_6},
 		{Name: "share.version", Since: versions.V0_6},
 		{Name: "streams.version", Since: versions.V0_6},
