@@ -229,9 +229,13 @@ func oddPairs(s string) (count int) {
 	follows := func(a, b byte) bool { return strings.IndexByte(followers[(a|0x20)-'a'], b|0x20) >= 0 }
 	mixed := 0
 	for i := 1; i < len(s); i++ {
-		odd := false
-		switch a, b := s[i-1], s[i]; {
-		case !isAlphanumeric(a) || !isAlphanumeric(b):
+		a := s[i-1]
+		b := s[i]
+		if !isAlphanumeric(a) || !isAlphanumeric(b) {
+			continue
+		}
+		var odd bool
+		switch {
 		case isDigit(a) || isDigit(b):
 			odd = isDigit(a) != isDigit(b)
 			if odd {

@@ -223,17 +223,16 @@ func (o *overlay) Rename(oldName, newName string) error {
 	to, old, err := o.findLocked(newName)
 	switch {
 	case err != nil:
+		return pathError("rename", newName, err)
 	case from.dir == nil || to.dir == nil:
-		err = fs.ErrInvalid
+		return pathError("rename", newName, fs.ErrInvalid)
 	case old == n:
 		return nil
 	case old != nil && (old.isDir || n.isDir):
-		err = fs.ErrExist
-	case old != nil:
-		o.forgetLocked(old)
+		return pathError("rename", newName, fs.ErrExist)
 	}
-	if err != nil {
-		return pathError("rename", newName, err)
+	if old != nil {
+		o.forgetLocked(old)
 	}
 	from.put(nil)
 	to.put(n)

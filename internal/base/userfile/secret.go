@@ -16,7 +16,8 @@ func Secret(text []byte) (string, error) {
 	line := string(text)
 	rest := ""
 	if end := strings.IndexAny(line, "\r\n"); end >= 0 {
-		line, rest = line[:end], line[end:]
+		rest = line[end:]
+		line = line[:end]
 	}
 	switch {
 	case strings.TrimSpace(rest) != "":

@@ -159,8 +159,10 @@ func decoder(head []byte) transform.Transformer {
 	case bytes.HasPrefix(head, []byte{0xef, 0xbb, 0xbf}):
 		return &bomStripper{}
 	}
+	if len(head) < 4 {
+		return transform.Nop
+	}
 	switch even, odd := zeros(head); {
-	case len(head) < 4:
 	case odd > len(head)/4 && even <= odd/4 && printable(head, binary.LittleEndian):
 		return unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewDecoder()
 	case even > len(head)/4 && odd <= even/4 && printable(head, binary.BigEndian):
@@ -172,11 +174,12 @@ func decoder(head []byte) transform.Transformer {
 // zeros counts the zero bytes at even and at odd indexes.
 func zeros(head []byte) (even, odd int) {
 	for i, c := range head {
-		switch {
-		case c != 0:
-		case i%2 == 0:
+		if c != 0 {
+			continue
+		}
+		if i%2 == 0 {
 			even++
-		default:
+		} else {
 			odd++
 		}
 	}

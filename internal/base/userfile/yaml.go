@@ -15,10 +15,13 @@ func YAMLFault(text []byte) error {
 		number++
 		content := bytes.TrimLeft(line, " \t\u00a0")
 		indentation := line[:len(line)-len(content)]
-		switch {
-		case !utf8.Valid(line):
+		if !utf8.Valid(line) {
 			return fmt.Errorf("line %d is not in UTF-8: save the file in UTF-8", number)
-		case len(bytes.TrimSpace(content)) == 0, content[0] == '#':
+		}
+		if len(bytes.TrimSpace(content)) == 0 || content[0] == '#' {
+			continue // Blank lines and comments are not part of the structure.
+		}
+		switch {
 		case bytes.ContainsRune(indentation, '\t'):
 			return fmt.Errorf("line %d is indented with a tab; YAML requires spaces", number)
 		case bytes.ContainsRune(indentation, '\u00a0'), bytes.Contains(line, []byte(":\u00a0")):

@@ -306,10 +306,12 @@ func (s *Server) buildConfig(src sources) (*tls.Config, error) {
 // setVersions applies ssl.enabled.protocols to c, ignoring insecure versions.
 func setVersions(c *tls.Config, text string) error {
 	list := words(text)
+	if len(list) == 0 {
+		return nil
+	}
 	older := slices.Contains(list, "TLSV1.2")
 	newer := slices.Contains(list, "TLSV1.3")
 	switch {
-	case len(list) == 0:
 	case !older && !newer:
 		return fmt.Errorf("ssl.enabled.protocols: %q: must include TLSv1.2 or TLSv1.3, because older versions are insecure", text)
 	case !newer:
@@ -328,11 +330,12 @@ func setCipherSuites(c *tls.Config, text string) error {
 	}
 	newer := false
 	for _, suite := range tls.CipherSuites() {
-		switch {
-		case !slices.Contains(list, suite.Name):
-		case slices.Contains(suite.SupportedVersions, tls.VersionTLS12):
+		if !slices.Contains(list, suite.Name) {
+			continue
+		}
+		if slices.Contains(suite.SupportedVersions, tls.VersionTLS12) {
 			c.CipherSuites = append(c.CipherSuites, suite.ID)
-		default:
+		} else {
 			newer = true
 		}
 	}
