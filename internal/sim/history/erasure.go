@@ -125,13 +125,12 @@ func (h *simHistory) noteOutage() {
 		e.openings = n
 		e.opened = now
 	}
+	// A generous deadline must hold in spite of mild faults.
+	ignoresFaults := e.mild && e.deadline >= ledger.GenerousDeadline
 	switch {
-	case allDown:
+	case allDown, h.faulty && !ignoresFaults:
 		e.upSince = ledger.Latest(e.upSince, now)
-	case e.mild && e.deadline >= ledger.GenerousDeadline:
-	case h.faulty:
-		e.upSince = ledger.Latest(e.upSince, now)
-	default:
+	case !ignoresFaults:
 		e.upSince = ledger.Latest(e.upSince, ledger.Latest(h.rested, e.opened))
 	}
 	e.watched = now

@@ -374,14 +374,16 @@ func (h *simHistory) restartInTransaction(k *ledger.Client, v *ledger.Value, off
 	}
 	k.Using = v.Topic
 	got, err := h.AuditValue(k, v, false)
+	if err != nil || !commits {
+		return err
+	}
 	switch {
-	case err != nil || !commits:
 	case got == offset:
 		h.Decide(txn, ledger.FateCommitted)
 	case !k.GivesUp() && k.C.O.Database == nil: // A failover may lose the offset alone, which Ottla reports later.
 		h.Decide(txn, ledger.FateAborted)
 	}
-	return err
+	return nil
 }
 
 // abandon leaves a transaction to its timeout, which may race with its last batch.

@@ -173,12 +173,11 @@ func (h *simHistory) deleteTopics(changes map[string]*ledger.Change, names ...st
 	}
 	for name, change := range changes {
 		fate, found := fates[name]
-		switch {
-		case found:
-		case len(outcomes) == 0:
-			fate = r.fate()
-		default:
+		if !found {
 			fate = ledger.FateRefused
+			if len(outcomes) == 0 {
+				fate = r.fate()
+			}
 		}
 		h.Decide(change, fate)
 		h.admin.doubtful = h.admin.doubtful || fate == ledger.FateUnknown

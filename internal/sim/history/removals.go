@@ -167,10 +167,15 @@ func (h *simHistory) tallyRemovals() {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
 	for _, r := range h.Records {
-		switch t := r.Place.Topic; {
-		case r.Gone.IsZero() || r.Excused || slices.ContainsFunc(t.Removals, func(x *ledger.Removal) bool {
-			return x.MayCover(r) && x.Sent.Before(r.Gone)
-		}):
+		if r.Gone.IsZero() || r.Excused {
+			continue
+		}
+		t := r.Place.Topic
+		mayHaveRemoved := func(x *ledger.Removal) bool { return x.MayCover(r) && x.Sent.Before(r.Gone) }
+		if slices.ContainsFunc(t.Removals, mayHaveRemoved) {
+			continue // A request may have removed it.
+		}
+		switch {
 		case !t.Compacts, t.AlsoDeletes && !slices.ContainsFunc(t.Records, r.MayPrecede):
 			h.tally.add("removed by "+ledger.ByRetention, 1)
 		case r.Tombstone && !slices.ContainsFunc(t.Records, r.MayPrecede):

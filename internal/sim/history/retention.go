@@ -250,11 +250,12 @@ func (h *simHistory) inherit(t *ledger.Topic, millis string, change *ledger.Chan
 		change = h.Send(world.ToController()) // The topic may have a retention of its own.
 	}
 	h.Set(retentionOf(h.Ledger, t), millis, change)
-	switch {
-	case !t.Deletes():
-	case warned:
+	if !t.Deletes() {
+		return
+	}
+	if warned {
 		h.ChooseRetention(t, retentionIn(millis), change)
-	default:
+	} else {
 		h.ChooseRetentionSince(t, retentionIn(millis), change, sent)
 	}
 }

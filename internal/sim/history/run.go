@@ -70,8 +70,10 @@ func (h *simHistory) outcome(failed bool) historyOutcome {
 	h.storyMu.Lock()
 	defer h.storyMu.Unlock()
 	o := historyOutcome{Seed: h.plan.seed, Taken: h.taken, story: h.story}
+	if !failed {
+		return o
+	}
 	switch {
-	case !failed:
 	case h.Ledger == nil || h.Violated.Load() == nil:
 		o.Failure = failedCheck
 		o.Detail = "see the test's output"

@@ -301,12 +301,12 @@ func (h *simHistory) finishOneTopic(rng *rand.Rand) bool {
 	}
 	var names []string
 	for _, row := range status.Topics {
-		switch t := h.topicNamed(row.Name); {
-		case t == nil || t.Reserved || row.State.Ended():
-		case row.Problem != "":
-			names = append(names, row.Name, row.Name, row.Name)
-		default:
-			names = append(names, row.Name)
+		if t := h.topicNamed(row.Name); t == nil || t.Reserved || row.State.Ended() {
+			continue
+		}
+		names = append(names, row.Name)
+		if row.Problem != "" { // Such a copy is three times as likely to be chosen.
+			names = append(names, row.Name, row.Name)
 		}
 	}
 	if len(names) == 0 {
@@ -336,11 +336,12 @@ func (h *simHistory) reviewStandby() {
 	status, ok := h.standbyStatus()
 	isBusy := h.plan.has("exactly-once") && !s.neglected
 	s.curesBusy = ok && turn%4 != 0 && isBusy && slices.ContainsFunc(status.Topics, isStopped)
-	switch {
-	case !ok:
-	case turn%2 == 0 && !s.curesBusy && !s.neglected:
+	if !ok {
+		return
+	}
+	if turn%2 == 0 && !s.curesBusy && !s.neglected {
 		h.awaitStandby()
-	default:
+	} else {
 		h.auditStandby(status)
 	}
 }

@@ -221,11 +221,12 @@ func (h *simHistory) auditClaims(k *ledger.Client, claims standbyClaims) {
 	}
 	for _, v := range h.AllValues() {
 		until := claims.valueUntil(v)
-		switch {
-		case until.IsZero():
-		case v.Kind == "offset":
+		if until.IsZero() {
+			continue
+		}
+		if v.Kind == "offset" {
 			h.reportClaim("offsets", until, h.auditOffsetOfCopy(k, v, until, claims))
-		default:
+		} else {
 			h.reportClaim(v.Name, until, h.AuditValueOfCopy(k, v, until))
 		}
 	}

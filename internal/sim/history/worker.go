@@ -170,16 +170,8 @@ func (r *workerResult) read(output io.Reader, started func()) {
 			started()
 		case m.Step > 0:
 			started()
-		case r.running == nil: // a sentence after the end
-		case m.Ended == nil:
-			r.running.story = append(r.running.story, m.Sentence)
-		case m.Ended.Failure == "":
-			r.passed = true
-			r.running = nil
-		default:
-			m.Ended.story = r.running.story
-			r.failed = m.Ended
-			r.running = nil
+		case r.running != nil: // A sentence may also arrive after the end.
+			r.follow(&m)
 		}
 		if m.Excuses != nil {
 			r.excuses = m.Excuses
@@ -188,5 +180,20 @@ func (r *workerResult) read(output io.Reader, started func()) {
 		if err != nil {
 			return
 		}
+	}
+}
+
+// follow enters a sentence of the running history, or its end.
+func (r *workerResult) follow(m *workerMessage) {
+	switch {
+	case m.Ended == nil:
+		r.running.story = append(r.running.story, m.Sentence)
+	case m.Ended.Failure == "":
+		r.passed = true
+		r.running = nil
+	default:
+		m.Ended.story = r.running.story
+		r.failed = m.Ended
+		r.running = nil
 	}
 }

@@ -209,8 +209,10 @@ func (l *Ledger) observePresent(r *Record, offset int64, now time.Time) {
 	r.returnedBy = nil
 	r.excuse = nil
 	r.cut = time.Time{}
+	if r.Txn == nil {
+		return
+	}
 	switch {
-	case r.Txn == nil:
 	case r.Txn.Excused: // The loss may have torn the transaction, so the record no longer depends on it.
 		r.Txn = nil
 		r.Stored = now
@@ -255,6 +257,7 @@ func (l *Ledger) observeAbsent(r *Record, x *Consumed, atRest bool, now time.Tim
 			l.Compacted++
 		}
 	case !atRest || r.State() == FateOpen || r.State() == FateAborted:
+		return nil // Its absence proves nothing.
 	case r.State() == FateUnknown && r.Offset >= 0 && !r.Excused && !r.Txn.Excused && reason == "":
 		l.decideLocked(r.Txn, FateAborted)
 	default: // It was never acknowledged, or a reported loss covers it.

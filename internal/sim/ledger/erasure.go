@@ -192,11 +192,14 @@ func (l *Ledger) CompareUncommitted(p Place, x *Consumed, since time.Time) error
 			return changed
 		case r.Refused:
 			return RuleRefusal.Broken("%v is visible as uncommitted", r)
-		case r.Gone.IsZero() || r.Gone.After(x.began):
-		case r.Gone.After(since) && !r.Excused:
-			return RuleReturns.Broken("%v is back as uncommitted; it was gone at %s", r, ClockTime(r.Gone))
-		case r.State() != FateCommitted:
-			r.Gone = time.Time{}
+		}
+		if wasGone := !r.Gone.IsZero() && !r.Gone.After(x.began); wasGone {
+			if r.Gone.After(since) && !r.Excused {
+				return RuleReturns.Broken("%v is back as uncommitted; it was gone at %s", r, ClockTime(r.Gone))
+			}
+			if r.State() != FateCommitted {
+				r.Gone = time.Time{}
+			}
 		}
 		present[r] = true
 	}

@@ -64,8 +64,10 @@ func (l *Ledger) Set(v *Value, value string, change *Change) {
 func (v *Value) possible(asOf time.Time) (all []string) {
 	var held *Change
 	for _, w := range slices.Backward(v.Writes) {
+		if !w.MayTakeEffect() {
+			continue
+		}
 		switch {
-		case !w.MayTakeEffect():
 		case held == nil:
 			all = append(all, w.Value)
 			if w.heldAt(asOf) {
@@ -106,8 +108,10 @@ func (v *Value) Judge(got string, asOf time.Time) error {
 	}
 	rule := RuleVanishes
 	for _, w := range v.Writes {
+		if w.Value != got {
+			continue
+		}
 		switch {
-		case w.Value != got:
 		case w.Fate == FateRefused:
 			rule = RuleRefusal
 		case w.Fate == FateAborted, possible[0] == "":

@@ -80,13 +80,14 @@ func (w *clockWatch) tick(ctx context.Context) {
 func mutexWaiters() string {
 	var waiters []string
 	for stack := range strings.SplitSeq(allStacks(), "\n\n") {
-		switch state, _, _ := strings.Cut(stack, "\n"); {
-		case !strings.Contains(state, "synctest bubble") || strings.Contains(state, "(durable)"):
-		case strings.Contains(state, "Mutex"):
-			waiters = append(waiters, stack)
-		default:
+		state, _, _ := strings.Cut(stack, "\n")
+		if !strings.Contains(state, "synctest bubble") || strings.Contains(state, "(durable)") {
+			continue
+		}
+		if !strings.Contains(state, "Mutex") {
 			return ""
 		}
+		waiters = append(waiters, stack)
 	}
 	return strings.Join(waiters, "\n\n")
 }
