@@ -63,18 +63,22 @@ reached.`
 var scriptOffset = regexp.MustCompile(`^(?i:earliest|latest|\d+)$`)
 
 func (s *consumerScript) apply(f *consumeFlags) error {
-	switch hasOffset := f.Given("offset"); {
+	hasOffset := f.Given("offset")
+	switch {
 	case hasOffset && len(f.partitions) == 0:
 		return errors.New("--offset needs --partition")
 	case hasOffset && s.fromBeginning:
 		return errors.New("specify only one of --offset and --from-beginning")
 	case !scriptOffset.MatchString(s.offset):
 		return fmt.Errorf("--offset %q: allowed: earliest, latest, 0 and above", s.offset)
-	case f.Given("from"):
-	case hasOffset:
-		f.from = strings.ToLower(s.offset)
-	case s.fromBeginning:
-		f.from = "start"
+	}
+	// Ottla's own flag takes precedence over those of the script.
+	if !f.Given("from") {
+		if hasOffset {
+			f.from = strings.ToLower(s.offset)
+		} else if s.fromBeginning {
+			f.from = "start"
+		}
 	}
 	f.fromBeginning = s.fromBeginning
 	if !f.Given("count") {

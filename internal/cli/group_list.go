@@ -97,6 +97,7 @@ func (l *groupList) run(ctx context.Context, cmd *cobra.Command, c *query.Client
 		}
 		rows = readers
 	}
+	l.wide.noteTooLong(l.clientFlags, cmd, len(rows))
 	isWide := l.wide.applies(l.clientFlags, cmd, len(rows))
 	if isWide && l.topic == "" {
 		limited, cancel := l.wide.limit(ctx, c)

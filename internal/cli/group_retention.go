@@ -40,17 +40,25 @@ func (r *groupRetention) printRetention(w io.Writer) {
 	if r.expiry.IsFirst {
 		r.printExpiry(w)
 	}
-	switch {
-	case r.Failure != "":
-		output.PrintLine(w, "past losses and the time until retention are unknown: %s", r.Failure)
-	case r.LeftSeconds == nil:
-	case *r.LeftSeconds == 0:
-		output.PrintLine(w, "retention can delete unread records of %s at any moment", phrase.Typed(r.LeftTopic))
-	default:
-		output.PrintLine(w, "retention reaches the unread records of %s in %s",
-			phrase.Typed(r.LeftTopic), phrase.SpanInWords(float64(*r.LeftSeconds)))
-	}
+	r.printTimeLeft(w)
 	if r.expiry.IsShort && !r.expiry.IsFirst {
 		r.printExpiry(w)
 	}
+}
+
+// printTimeLeft prints when retention reaches the group's unread records, if there is an estimate.
+func (r *groupRetention) printTimeLeft(w io.Writer) {
+	if r.Failure != "" {
+		output.PrintLine(w, "past losses and the time until retention are unknown: %s", r.Failure)
+		return
+	}
+	if r.LeftSeconds == nil {
+		return
+	}
+	if *r.LeftSeconds == 0 {
+		output.PrintLine(w, "retention can delete unread records of %s at any moment", phrase.Typed(r.LeftTopic))
+		return
+	}
+	output.PrintLine(w, "retention reaches the unread records of %s in %s",
+		phrase.Typed(r.LeftTopic), phrase.SpanInWords(float64(*r.LeftSeconds)))
 }

@@ -140,22 +140,25 @@ func (l *lineParser) parseText(number int, line []byte) (*kgo.Record, error) {
 		l.note("the input looks like saved records, but each line is written as a value: --input json restores them")
 	}
 	record := &kgo.Record{Headers: l.headers, Partition: f.partition}
-	if l.keyed {
-		switch key, rest, ok := strings.Cut(value, l.separator); {
-		case !ok && l.optionalKey:
-		case !ok && !f.script && strings.TrimSpace(key) == "":
-			l.blank = cmp.Or(l.blank, number) // a blank line is an error only if a record follows it
-			return nil, nil
-		case l.blank > 0:
-			return nil, fmt.Errorf("line %d is blank: it has no %q between key and value", l.blank, l.separator)
-		case !ok:
-			return nil, fmt.Errorf("line %d has no %q between key and value", number, l.separator)
-		default:
-			record.Key = bytesOrNull(key, l.nullKeys)
-			value = rest
-		}
+	if !l.keyed {
+		record.Value = bytesOrNull(value, l.nullValues)
+		return record, nil
 	}
-	record.Value = bytesOrNull(value, l.nullValues)
+	key, rest, ok := strings.Cut(value, l.separator)
+	switch {
+	case !ok && l.optionalKey:
+		record.Value = bytesOrNull(value, l.nullValues)
+	case !ok && !f.script && strings.TrimSpace(key) == "":
+		l.blank = cmp.Or(l.blank, number) // a blank line is an error only if a record follows it
+		return nil, nil
+	case l.blank > 0:
+		return nil, fmt.Errorf("line %d is blank: it has no %q between key and value", l.blank, l.separator)
+	case !ok:
+		return nil, fmt.Errorf("line %d has no %q between key and value", number, l.separator)
+	default:
+		record.Key = bytesOrNull(key, l.nullKeys)
+		record.Value = bytesOrNull(rest, l.nullValues)
+	}
 	return record, nil
 }
 
@@ -215,13 +218,14 @@ func (l *lineParser) parseJSON(line []byte) (*kgo.Record, error) {
 // checkDeadLetter rejects a dead letter without a key and a value on its way to its own queue, where it would be an
 // empty job. In another topic it may be part of a backup.
 func (l *lineParser) checkDeadLetter(saved *kgo.Record) error {
-	switch letter := query.AsDeadLetter(saved); {
-	case !letter.IsBare(), saved.Topic == l.target:
-	case letter.Topic == l.target:
-		return fmt.Errorf("this dead letter has no key and no value, so it would be an empty job; its original is at offset %d of partition %d; to repeat the originals, use \"Send all matches to a topic\" in the console", letter.Offset, letter.Partition)
-	default:
-		l.note("the input has dead letters without the keys and values of their records: they are written as empty records")
+	letter := query.AsDeadLetter(saved)
+	if !letter.IsBare() || saved.Topic == l.target {
+		return nil
 	}
+	if letter.Topic == l.target {
+		return fmt.Errorf("this dead letter has no key and no value, so it would be an empty job; its original is at offset %d of partition %d; to repeat the originals, use \"Send all matches to a topic\" in the console", letter.Offset, letter.Partition)
+	}
+	l.note("the input has dead letters without the keys and values of their records: they are written as empty records")
 	return nil
 }
 

@@ -293,8 +293,11 @@ func (c *registryCopy) copyConfig(ctx context.Context, subject ...string) error 
 	}
 	copied := map[string]json.RawMessage{}
 	for _, name := range slices.Sorted(maps.Keys(config)) {
-		switch value := config[name]; {
-		case slices.Contains([]string{"null", "false", `""`, "{}"}, string(value)):
+		value := config[name]
+		if isUnsetSetting(value) {
+			continue
+		}
+		switch {
 		case name == "compatibilityLevel" || name == "normalize":
 			copied[strings.TrimSuffix(name, "Level")] = value
 		case strings.HasSuffix(name, "RuleSet"):
@@ -308,4 +311,9 @@ func (c *registryCopy) copyConfig(ctx context.Context, subject ...string) error 
 		return nil
 	}
 	return c.target.setting(ctx, http.MethodPut, copied, new(any), "config", subject...)
+}
+
+// isUnsetSetting reports whether a value in a registry's configuration is the zero value of its type.
+func isUnsetSetting(value json.RawMessage) bool {
+	return slices.Contains([]string{"null", "false", `""`, "{}"}, string(value))
 }

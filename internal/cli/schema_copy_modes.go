@@ -43,8 +43,11 @@ func (c *registryCopy) readModes(ctx context.Context) (map[string]string, error)
 	writable := 0
 	for _, name := range slices.Sorted(maps.Keys(c.subjects)) {
 		var own registrySettings
-		switch err := c.source.setting(ctx, http.MethodGet, nil, &own, "mode", name); {
-		case hasCode(err, sr.ErrSubjectNotFound.Code, noOwnMode):
+		err := c.source.setting(ctx, http.MethodGet, nil, &own, "mode", name)
+		if hasCode(err, sr.ErrSubjectNotFound.Code, noOwnMode) {
+			continue
+		}
+		switch {
 		case isRefusal(err):
 			c.note("the mode of %s is not copied, because the source does not return it: %v", phrase.Typed(name), err)
 		case err != nil:

@@ -99,8 +99,10 @@ func decodeSchemaFile(raw []byte, specified, extension string) (*schemaVersion, 
 		return nil, errors.New("the file is empty")
 	}
 	v, err := unwrapSchema([]byte(schema.WithoutAvroComments(string(text))))
+	if err != nil {
+		return v, err
+	}
 	switch {
-	case err != nil:
 	case v == nil:
 		v = &schemaVersion{Type: specified, Schema: string(text)}
 		if specified == "" {

@@ -80,6 +80,7 @@ func newTopicList(f *clientFlags) *cobra.Command {
 				if f.printsAs(scripts.Topics) {
 					return f.printTopicNames(cmd.OutOrStdout(), topics)
 				}
+				wide.noteTooLong(f, cmd, len(topics))
 				if wide.applies(f, cmd, len(topics)) {
 					limited, cancel := wide.limit(ctx, c)
 					defer cancel()

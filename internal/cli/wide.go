@@ -34,12 +34,19 @@ func (w *wideFlag) applies(f *clientFlags, cmd *cobra.Command, rows int) bool {
 	if cmd.Flags().Changed("wide") {
 		return w.requested
 	}
-	isForPerson := f.Env.Terminal && !f.Env.Linked && f.Output == output.Text
-	if isForPerson && rows > unrequestedRowsMax {
+	return isReadByPerson(f) && rows <= unrequestedRowsMax
+}
+
+// noteTooLong explains why a list lacks its figures, if the only reason is its length.
+func (w *wideFlag) noteTooLong(f *clientFlags, cmd *cobra.Command, rows int) {
+	if !cmd.Flags().Changed("wide") && isReadByPerson(f) && rows > unrequestedRowsMax {
 		output.PrintLine(cmd.ErrOrStderr(), "ottla: a list of more than %d rows shows its figures only with --wide", unrequestedRowsMax)
-		return false
 	}
-	return isForPerson
+}
+
+// isReadByPerson reports whether the output is Ottla's own text, on a terminal.
+func isReadByPerson(f *clientFlags) bool {
+	return f.Env.Terminal && !f.Env.Linked && f.Output == output.Text
 }
 
 // limit prepares c for the requests for figures, and returns their context.

@@ -204,9 +204,14 @@ func (f *formatter) part(r *kgo.Record, key bool, size int) shown {
 		return out
 	}
 	out := f.show(name, b, size, format)
+	plain := errors.Is(err, schema.ErrPlain)
+	if plain && (key || f.format != formatAvro) {
+		// The user has not asked for a schema, so there is nothing to explain.
+		out.Note = strings.TrimSpace(out.Note)
+		return out
+	}
 	note := ""
-	switch plain := errors.Is(err, schema.ErrPlain); {
-	case plain && (key || f.format != formatAvro):
+	switch {
 	case plain && !f.hasRegistry:
 		note = "Not shown as Avro: this console has no schema registry. Set schema.registry.listener or console.schema.registry.url, or pass --schema-registry."
 	case plain:
@@ -293,11 +298,10 @@ func depth(b []byte) (deepest int) {
 			i++
 		case c == '"':
 			quoted = !quoted
-		case quoted:
-		case c == '{' || c == '[':
+		case !quoted && (c == '{' || c == '['):
 			level++
 			deepest = max(deepest, level)
-		case c == '}' || c == ']':
+		case !quoted && (c == '}' || c == ']'):
 			level--
 		}
 	}

@@ -184,9 +184,11 @@ func (r *request) checkCopies(s *brokerSurvey) *check {
 		c.skip(r.whyNot(s.copiesErr))
 	}
 	for _, standby := range s.standbys {
+		if standby.Ended {
+			continue
+		}
 		note := newStandbyNote(standby)
 		switch behind := time.Since(standby.CompleteUntil); {
-		case standby.Ended:
 		case note.Incomplete:
 			c.find(harmful, c.Link, note.Verdict+" "+note.Lines[0])
 		case standby.CompleteUntil.IsZero():

@@ -99,7 +99,8 @@ func (r *request) makePlan(d *draft, old *kgo.Record) (place *string, err error)
 	if query.AsDeadLetter(record).IsBare() {
 		p.warn(bareLetterWarning)
 	}
-	p.Key, p.Value = p.describe(usual, true, key, old.Key), p.describe(usual, false, value, old.Value)
+	p.Key = p.describe(usual, true, key, old.Key)
+	p.Value = p.describe(usual, false, value, old.Value)
 	d.Plan = p
 	return nil, nil
 }
@@ -133,10 +134,11 @@ func unreadWarning(topic string, err error) string {
 // place chooses the partition, unless the user did.
 func (p *plan) place(usual *convention.Topic, old *kgo.Record) {
 	r := p.record
-	reason := "as you chose"
+	var reason string
 	stays := r.Topic == old.Topic && isSame(r.Key, old.Key)
 	switch {
 	case r.Partition != query.AllPartitions:
+		reason = "as you chose"
 	case stays:
 		r.Partition = old.Partition
 		reason = "the same as the original"

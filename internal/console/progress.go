@@ -24,7 +24,8 @@ func (r *request) withProgress(name string, p *page, report func() string, work 
 	defer reporting.Wait()
 	defer close(done)
 	reporting.Go(func() {
-		for pause := silenceMax; ; pause, top = progressInterval, nil {
+		pause := silenceMax
+		for {
 			select {
 			case <-done:
 				return
@@ -38,6 +39,8 @@ func (r *request) withProgress(name string, p *page, report func() string, work 
 			if err != nil {
 				return // The browser has disconnected, which also cancels the work.
 			}
+			top = nil // Only the first report starts the page.
+			pause = progressInterval
 		}
 	})
 	return work()

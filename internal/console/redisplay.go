@@ -155,30 +155,41 @@ func reveal(form *html.Node) bool {
 func fillForm(form *html.Node, fields url.Values) {
 	focused := false
 	for _, e := range elements(form, atom.Input, atom.Textarea, atom.Select, atom.Button) {
-		values, kind := fields[attribute(e, "name")], attribute(e, "type")
-		switch {
-		case kind == "hidden":
+		if attribute(e, "type") == "hidden" {
 			continue
-		case kind == "checkbox", kind == "radio":
-			setFlag(e, "checked", slices.Contains(values, attribute(e, "value")))
-		case kind == "password", e.DataAtom == atom.Button, len(values) == 0:
-		case e.DataAtom == atom.Select:
-			for _, option := range elements(e, atom.Option) {
-				setFlag(option, "selected", slices.Contains(values, optionValue(option)))
-			}
-		case e.DataAtom == atom.Textarea:
-			for e.FirstChild != nil {
-				e.RemoveChild(e.FirstChild)
-			}
-			e.AppendChild(&html.Node{Type: html.TextNode, Data: lineFeeds.Replace(values[0])})
-		default:
-			setAttribute(e, "value", values[0])
 		}
+		fillField(e, fields[attribute(e, "name")])
 		if !focused {
 			focused = true
 			setFlag(e, "autofocus", true)
 			setAttribute(e, "aria-describedby", strings.TrimSpace("problem "+attribute(e, "aria-describedby")))
 		}
+	}
+}
+
+// fillField enters the submitted values of one element of a form.
+func fillField(e *html.Node, values []string) {
+	kind := attribute(e, "type")
+	// A browser submits nothing for an unchecked box, so the lack of a value also has to be entered.
+	if kind == "checkbox" || kind == "radio" {
+		setFlag(e, "checked", slices.Contains(values, attribute(e, "value")))
+		return
+	}
+	if kind == "password" || e.DataAtom == atom.Button || len(values) == 0 {
+		return
+	}
+	switch e.DataAtom {
+	case atom.Select:
+		for _, option := range elements(e, atom.Option) {
+			setFlag(option, "selected", slices.Contains(values, optionValue(option)))
+		}
+	case atom.Textarea:
+		for e.FirstChild != nil {
+			e.RemoveChild(e.FirstChild)
+		}
+		e.AppendChild(&html.Node{Type: html.TextNode, Data: lineFeeds.Replace(values[0])})
+	default:
+		setAttribute(e, "value", values[0])
 	}
 }
 

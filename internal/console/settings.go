@@ -84,19 +84,21 @@ func (r *request) newTopicSettings() (map[string]*string, error) {
 		}
 		settings[line[0]] = &value
 	}
-	switch text := strings.TrimSpace(r.PostFormValue("retention")); {
-	case text == "":
+	text := strings.TrimSpace(r.PostFormValue("retention"))
+	if text == "" {
+		return settings, nil
+	}
+	switch {
 	case settings["retention.ms"] != nil:
 		return nil, invalid("The retention is set twice. Clear its field, or remove retention.ms from the configuration.")
 	case strings.Trim(text, "0123456789") == "": // The label does not suggest milliseconds.
 		return nil, invalid("The retention %.20s has no unit. Enter a duration such as %.20[1]sd or %.20[1]sh, or forever.", text)
-	default:
-		value, err := phrase.ParseSetting("retention.ms", text)
-		if err != nil {
-			return nil, invalid("The retention %.50q is invalid. Enter a duration such as 12h or 30d, or forever.", text)
-		}
-		settings["retention.ms"] = &value
 	}
+	value, err := phrase.ParseSetting("retention.ms", text)
+	if err != nil {
+		return nil, invalid("The retention %.50q is invalid. Enter a duration such as 12h or 30d, or forever.", text)
+	}
+	settings["retention.ms"] = &value
 	return settings, nil
 }
 

@@ -18,10 +18,12 @@ func by[T any, V cmp.Ordered](value func(T) V) func(a, b T) int {
 // column, after a minus sign for descending order. Equal rows keep their order.
 func sortRows[T any](r *request, rows []T, fallback string, table columns[T]) error {
 	r.order = cmp.Or(r.get("sort"), fallback)
+	if r.order == "" {
+		return nil
+	}
 	key, descending := strings.CutPrefix(r.order, "-")
 	compare := table[key]
 	switch {
-	case r.order == "":
 	case compare == nil:
 		return invalid("This table cannot be sorted by %.50q.", key)
 	case descending:

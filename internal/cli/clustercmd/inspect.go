@@ -125,13 +125,7 @@ func printClusterStatus(w io.Writer, s *clustertool.ClusterStatus) {
 	}
 	output.PrintLine(w, "store: %d objects, %.1f MiB; %sepoch %d, position %d; %s reads %.1f MiB of the log",
 		s.Objects, float64(s.Bytes)/(1<<20), first, s.Epoch, s.Position, takeover, float64(s.LogBytes)/(1<<20))
-	switch {
-	case s.Level == 0:
-	case s.Level < versions.LevelMax:
-		output.PrintLine(w, "level %d; see: ottla cluster upgrade --help", s.Level)
-	default:
-		output.PrintLine(w, "level %d", s.Level)
-	}
+	printLevel(w, s)
 	printLog(w, s)
 	printBucket(w, s.Bucket)
 	output.PrintLine(w, "erasure: %s", s.Erasure.Summary())
@@ -149,19 +143,30 @@ func printClusterStatus(w io.Writer, s *clustertool.ClusterStatus) {
 	printPrices(w, s.Cost.Prices)
 }
 
+// printLevel prints the level of the store, if the status has one.
+func printLevel(w io.Writer, s *clustertool.ClusterStatus) {
+	if s.Level == 0 {
+		return
+	}
+	if s.Level < versions.LevelMax {
+		output.PrintLine(w, "level %d; see: ottla cluster upgrade --help", s.Level)
+		return
+	}
+	output.PrintLine(w, "level %d", s.Level)
+}
+
 // printFitness prints the controller's judgement of the brokers.
 func printFitness(w io.Writer, s *clustertool.ClusterStatus) {
 	const unknown = "unfit brokers and differences of settings are unknown: "
-	switch {
-	case s.Fitness != nil:
-	case s.Level == 1:
-		output.PrintLine(w, unknown+"they are not checked at level 1")
-		return
-	case len(s.Volumes) == 0 || s.Volumes[0].Owner == nil:
-		output.PrintLine(w, unknown+"there is no live controller")
-		return
-	default:
-		output.PrintLine(w, unknown+"the controller, broker %d, does not report them", *s.Volumes[0].Owner)
+	if s.Fitness == nil {
+		switch {
+		case s.Level == 1:
+			output.PrintLine(w, unknown+"they are not checked at level 1")
+		case len(s.Volumes) == 0 || s.Volumes[0].Owner == nil:
+			output.PrintLine(w, unknown+"there is no live controller")
+		default:
+			output.PrintLine(w, unknown+"the controller, broker %d, does not report them", *s.Volumes[0].Owner)
+		}
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Fitness.Unfit)) {

@@ -186,15 +186,24 @@ func printLog(w io.Writer, s *clustertool.ClusterStatus) {
 	if l.TwoServers {
 		output.PrintLine(w, "  warning: the brokers use different servers; check that store.log leads to the same one on each")
 	}
-	switch c := l.Check; {
-	case c == nil:
-	case c.Problem != "":
-		output.PrintLine(w, "  this command: %s", strings.Join(strings.Fields(c.Problem), " "))
-	default:
-		output.PrintLine(w, "  this command: PostgreSQL %s at %s accepts writes, and fits the log in the store", c.Version, c.Address)
+	if c := l.Check; c != nil {
+		if c.Problem != "" {
+			output.PrintLine(w, "  this command: %s", strings.Join(strings.Fields(c.Problem), " "))
+		} else {
+			output.PrintLine(w, "  this command: PostgreSQL %s at %s accepts writes, and fits the log in the store", c.Version, c.Address)
+		}
 	}
-	switch {
-	case !wanted:
+	if wanted {
+		printSynchronousStandby(w, s)
+	}
+	if l.HiddenTimeline && l.SynchronousStandby != nil {
+		output.PrintLine(w, "  %s", restartEffect(*l.SynchronousStandby))
+	}
+}
+
+// printSynchronousStandby prints whether the database of the log has a synchronous standby.
+func printSynchronousStandby(w io.Writer, s *clustertool.ClusterStatus) {
+	switch l := s.Log; {
 	case l.SynchronousStandby == nil && l.Check == nil:
 		output.PrintLine(w, "  synchronous standby: unknown; to test the database, add --log")
 	case l.SynchronousStandby == nil:
@@ -203,8 +212,5 @@ func printLog(w io.Writer, s *clustertool.ClusterStatus) {
 		output.PrintLine(w, "  synchronous standby: yes")
 	default:
 		output.PrintLine(w, "  "+noStandbyWarning)
-	}
-	if l.HiddenTimeline && l.SynchronousStandby != nil {
-		output.PrintLine(w, "  %s", restartEffect(*l.SynchronousStandby))
 	}
 }

@@ -12,13 +12,19 @@ import (
 
 // printRacks prints the preferred racks. It prints nothing for a cluster that does not use racks.
 func printRacks(w io.Writer, s *clustertool.ClusterStatus) {
-	switch p := s.Preference; {
-	case p != nil && len(p.Racks) > 0:
+	p := s.Preference
+	if p != nil && len(p.Racks) > 0 {
 		output.PrintLine(w, "preferred racks: %s", phrase.Typed(strings.Join(p.Racks, ", ")))
 		for _, name := range p.Unknown {
 			output.PrintLine(w, "no broker is in the preferred rack %q; compare store.preferred.racks with broker.rack", name)
 		}
-	case !slices.ContainsFunc(s.Brokers, func(b clustertool.BrokerStatus) bool { return b.Rack != "" }):
+		return
+	}
+	hasRack := func(b clustertool.BrokerStatus) bool { return b.Rack != "" }
+	if !slices.ContainsFunc(s.Brokers, hasRack) {
+		return
+	}
+	switch {
 	case p != nil:
 		output.PrintLine(w, "preferred racks: none")
 	case s.Level == 1:

@@ -58,14 +58,15 @@ no broker is running. You can interrupt it and run it again.`,
 				output.PrintLine(progress, "waiting for broker %d (version %s, at %s), which does not support level %d: stop it, or restart it with this version", id, version, address, level)
 			},
 		})
-		switch {
-		case err != nil:
-		case before < level:
+		if err != nil {
+			return err
+		}
+		if before < level {
 			output.PrintLine(out, "%s is now at level %d", store, level)
-		default:
+		} else {
 			output.PrintLine(out, "%s is already at level %d", store, before)
 		}
-		return err
+		return nil
 	})
 }
 

@@ -48,15 +48,15 @@ func (f *Flags) Settings(environ []string) (*connection.Settings, error) {
 	if err := f.Apply(s); err != nil {
 		return nil, err
 	}
-	switch {
-	case len(s.Brokers) > 0:
-	case f.Config != "":
+	if len(s.Brokers) > 0 {
+		return s, nil
+	}
+	if f.Config != "" {
 		return nil, errors.New(f.configName() + ": " + f.Config +
 			" specifies no broker: set bootstrap.servers in it, or pass --bootstrap HOST:PORT")
-	default:
-		if err := s.BootstrapDefault(defaultBootstrap); err != nil {
-			return nil, err
-		}
+	}
+	if err := s.BootstrapDefault(defaultBootstrap); err != nil {
+		return nil, err
 	}
 	return s, nil
 }

@@ -69,15 +69,24 @@ func (p *clusterProbe) brokersAt(ctx context.Context, seed string) (listed []str
 // reachesBroker reports whether a broker accepts connections at its advertised address.
 func (p *clusterProbe) reachesBroker(ctx context.Context) bool {
 	listed := p.brokers(ctx, "")
-	return slices.ContainsFunc(listed[:min(len(listed), probedMax)], func(address string) bool {
-		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-		defer cancel()
-		conn, err := p.dial(ctx, "tcp", address)
-		if err == nil {
-			_ = conn.Close()
+	for _, address := range listed[:min(len(listed), probedMax)] {
+		if err := p.tryDial(ctx, address); err == nil {
+			return true
 		}
-		return err == nil
-	})
+	}
+	return false
+}
+
+// tryDial opens a connection to an address, and closes it again.
+func (p *clusterProbe) tryDial(ctx context.Context, address string) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	conn, err := p.dial(ctx, "tcp", address)
+	if err != nil {
+		return err
+	}
+	_ = conn.Close()
+	return nil
 }
 
 var errUnlisted = errors.New("the broker does not respond, and the cluster does not list it")

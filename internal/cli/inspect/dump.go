@@ -164,9 +164,11 @@ func dumpGroupEntries(cold *coldstate.Store, num uint64, w io.Writer) error {
 // recordTextOf returns the function that describes the records of a file, or nil if it is not a segment with the
 // records of groups.
 func recordTextOf(name string) func(key, value []byte) string {
+	if !strings.HasSuffix(name, ".log") {
+		return nil
+	}
 	dir := filepath.Base(filepath.Dir(filepath.Clean(name)))
 	switch topic, _, _ := strings.Cut(dir, "-"); {
-	case !strings.HasSuffix(name, ".log"):
 	case topic == node.OffsetsTopic:
 		return node.GroupRecordText
 	case catalog.IsStateTopic(topic):

@@ -19,11 +19,12 @@ func (c *check) earlierLosses() {
 			c.note("%s: found at %s: %s", logfile.LossesName, l.Time, l.Text)
 		}
 	}
-	switch {
-	case len(losses) == 0:
-	case disk.IsOrdered(c.fs):
+	if len(losses) == 0 {
+		return
+	}
+	if disk.IsOrdered(c.fs) {
 		c.note("when these losses are dealt with, delete the volume's object %s from the store", logfile.LossesName)
-	default:
+	} else {
 		c.note("when these losses are dealt with, delete %s from the data directory", logfile.LossesName)
 	}
 }

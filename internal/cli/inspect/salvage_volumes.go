@@ -129,12 +129,13 @@ func (s *salvage) noteDamage() {
 }
 
 func (s *salvage) rebuildCatalog(readable bool, from string) error {
-	switch {
-	case s.share.Number > 0:
-	case readable:
-		s.note("LOST: any changes to topics, settings, users, ACLs and quotas since the first lost commit may be undone; review them")
-	default:
-		s.note("LOST: all users, ACLs, quotas and sources of migrations. Create them again before clients connect")
+	// The other volumes have only copies of the cluster's metadata.
+	if s.share.Number == 0 {
+		if readable {
+			s.note("LOST: any changes to topics, settings, users, ACLs and quotas since the first lost commit may be undone; review them")
+		} else {
+			s.note("LOST: all users, ACLs, quotas and sources of migrations. Create them again before clients connect")
+		}
 	}
 	if err := catalog.Rebuild(s.fs, s.dir, s.share, from); err != nil {
 		return fmt.Errorf("failed to rebuild the catalog of %s: %w", s.dir, err)

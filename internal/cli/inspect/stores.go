@@ -366,15 +366,17 @@ func (c *check) compareGroups(p catalog.PartitionView, t catalog.TopicView) erro
 
 // repairStores applies the reported repairs to the cold stores on disk. It does not touch intact stores.
 func (c *check) repairStores() error {
+	if !c.repair {
+		return nil
+	}
 	stores := []*store{&c.producers, &c.groups}
 	if c.producers.aside && !c.groups.aside {
 		slices.Reverse(stores) // so that the note on dropped entries precedes the note on the renamed store
 	}
 	for _, s := range stores {
 		dir := filepath.Join(c.dir, s.name)
-		err := error(nil)
+		var err error
 		switch {
-		case !c.repair:
 		case s.aside:
 			var name string
 			name, err = coldstate.MoveAside(c.fs, dir)

@@ -280,20 +280,26 @@ func (m *migration) command(operation migrate.Operation, names ...string) string
 	if sameMeaning && len(m.accept) > 0 {
 		line += " --accept " + phrase.ShellWord(strings.Join(m.accept, ","))
 	}
-	switch {
-	case operation == migrate.Status:
-	case len(m.topics) > 0:
-		line += " --topics " + phrase.ShellWord(strings.Join(m.topics, ","))
-	case len(names) > 0 && len(names) <= namesShown:
-		line += " --topics " + phrase.ShellWord(regexp.QuoteMeta(strings.Join(names, ",")))
-	default:
-		line += " --topics PATTERN"
+	if operation != migrate.Status {
+		line += " --topics " + m.topicsWord(names)
 	}
 	line += m.targetWords()
 	if operation == migrate.Finish && m.force {
 		line += " --force"
 	}
 	return line
+}
+
+// topicsWord returns the value of --topics in a suggested command: the user's patterns, or else names if they are few.
+func (m *migration) topicsWord(names []string) string {
+	switch {
+	case len(m.topics) > 0:
+		return phrase.ShellWord(strings.Join(m.topics, ","))
+	case len(names) > 0 && len(names) <= namesShown:
+		return phrase.ShellWord(regexp.QuoteMeta(strings.Join(names, ",")))
+	default:
+		return "PATTERN"
+	}
 }
 
 // withoutAccess returns the same command with --no-acls and --no-quotas, except for one that the user has set.

@@ -117,12 +117,14 @@ func (m *migration) addExpiry(r *migrate.Response, now time.Time) {
 	}
 	var expired, early []string
 	for _, t := range r.Topics {
+		if t.CredentialsExpire.IsZero() {
+			continue
+		}
 		needed := t.SecondsLeft
 		if r.Estimate != nil {
 			needed = &r.Estimate.Seconds
 		}
 		switch left := t.CredentialsExpire.Sub(now).Seconds(); {
-		case t.CredentialsExpire.IsZero():
 		case left <= 0:
 			expired = append(expired, t.Name)
 		case needed != nil && left < *needed:

@@ -104,17 +104,15 @@ func (p migrationReport) afterFailure() {
 	}
 	// After a refusal, a repeat would fail too, and the error has the remedy.
 	refused := slices.ContainsFunc(p.Differences, migrate.Difference.Blocks)
-	if !p.explainStopped() && !refused && len(p.inState(migrate.Copying, migrate.Closing)) > 0 {
+	if stopped := p.inState(migrate.Stopped); len(stopped) > 0 {
+		p.explainStopped(stopped)
+	} else if !refused && len(p.inState(migrate.Copying, migrate.Closing)) > 0 {
 		output.PrintLine(p.w, "You can safely run the command again.")
 	}
 }
 
-// explainStopped prints the choices for stopped copies, and reports whether there are any.
-func (p migrationReport) explainStopped() bool {
-	names := p.inState(migrate.Stopped)
-	if len(names) == 0 {
-		return false
-	}
+// explainStopped prints the choices for stopped copies.
+func (p migrationReport) explainStopped(names []string) {
 	only := *p.migration
 	// The user's patterns may also match healthy copies.
 	only.force = true
@@ -130,11 +128,10 @@ func (p migrationReport) explainStopped() bool {
 	output.PrintLine(p.w, "  %s", only.command(migrate.Finish, names...))
 	if p.all(isStandby) { // An abort could end the standby and its alerts, and hands _schemas to the registry.
 		output.PrintLine(p.w, "To copy again, save the records that only it has, delete the topics here, and repeat the start.")
-		return true
+		return
 	}
 	output.PrintLine(p.w, "To copy again, save the records that only it has, run this, delete the topics here, and start anew:")
 	output.PrintLine(p.w, "  %s", only.command(migrate.Abort, names...))
-	return true
 }
 
 // all reports whether there are topics, and all have a property.
@@ -248,9 +245,11 @@ func (p migrationReport) afterStatus() {
 	some := func(is func(migrate.Topic) bool) bool { return slices.ContainsFunc(p.Topics, is) }
 	copying := p.inState(migrate.Copying)
 	closing := p.inState(migrate.Closing)
+	stopped := p.inState(migrate.Stopped)
 	p.printCompleteness(func(t migrate.Topic) bool { return t.Standby && !t.State.Ended() })
+	// Only the first case that applies is printed, so problems come before the advice to finish.
 	switch {
-	case len(p.Standbys) > 0 && len(copying)+len(closing)+len(p.inState(migrate.Stopped)) == 0:
+	case len(p.Standbys) > 0 && len(copying)+len(closing)+len(stopped) == 0:
 		state := "still follows its source"
 		isPause := func(d migrate.Difference) bool { return d.Reason == migrate.ErrPaused.Error() }
 		if slices.ContainsFunc(p.Standbys[0].Omissions, isPause) {
@@ -261,7 +260,8 @@ func (p migrationReport) afterStatus() {
 	case len(p.Topics) == 0:
 		p.paragraph("No topic is being copied. To prepare a copy, run:")
 		output.PrintLine(p.w, "  ottla migrate check --from HOST:PORT --topics PATTERN%s", p.targetWords())
-	case p.explainStopped():
+	case len(stopped) > 0:
+		p.explainStopped(stopped)
 	case some(func(t migrate.Topic) bool { return t.WrittenToSource != nil && *t.WrittenToSource > 0 }):
 		p.paragraph("The source has records that are missing here, and they will not be copied. Point their producers at Ottla.")
 	case len(closing) > 0:

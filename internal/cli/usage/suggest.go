@@ -136,17 +136,25 @@ func CheckCommand(root *cobra.Command, args []string) (*cobra.Command, error) {
 // withoutFlags returns the positional arguments. Like cobra, it assumes that an unknown flag takes a value.
 func withoutFlags(cmd *cobra.Command, args []string) (out []string) {
 	for i := 0; i < len(args) && args[i] != "--"; i++ {
-		name, long := strings.CutPrefix(args[i], "--")
-		switch {
-		case !strings.HasPrefix(args[i], "-"):
+		if !strings.HasPrefix(args[i], "-") {
 			out = append(out, args[i])
-		case strings.Contains(args[i], "="), !long && len(args[i]) != 2:
-		case long && noValue(cmd.Flags().Lookup(name)), !long && noValue(cmd.Flags().ShorthandLookup(args[i][1:])):
-		default:
+		} else if takesNextArg(cmd, args[i]) {
 			i++
 		}
 	}
 	return out
+}
+
+// takesNextArg reports whether the argument after a flag is its value.
+func takesNextArg(cmd *cobra.Command, flag string) bool {
+	if strings.Contains(flag, "=") {
+		return false
+	}
+	if name, long := strings.CutPrefix(flag, "--"); long {
+		return !noValue(cmd.Flags().Lookup(name))
+	}
+	// A longer word, such as -n5, includes its value.
+	return len(flag) == 2 && !noValue(cmd.Flags().ShorthandLookup(flag[1:]))
 }
 
 func noValue(f *pflag.Flag) bool { return f != nil && f.NoOptDefVal != "" }

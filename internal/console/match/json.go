@@ -64,8 +64,10 @@ func scalarOf(p Part) (start, end int, quoted bool) {
 		start = skipSpace(b, colon+1)
 		end = len(bytes.TrimRight(b[:end-1], " \t\r\n"))
 	}
+	if start >= end {
+		return -1, -1, false
+	}
 	switch {
-	case start >= end:
 	case b[start] == '"' && closingQuote(b, start+1) == end-1:
 		return start + 1, end - 1, true
 	case p.Decoded && !bytes.ContainsAny(b[start:end], `"{[,`):

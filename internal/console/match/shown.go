@@ -25,8 +25,11 @@ const punctuation = "{}[],:"
 // AppendEscape appends the escape with which a page shows the first character of b, and returns the size of that
 // character. If the character is shown as it is, AppendEscape appends nothing and returns 0.
 func AppendEscape(dst, b []byte) (_ []byte, size int) {
-	switch r, size := utf8.DecodeRune(b); {
-	case r == '\n' || r == '\t':
+	r, size := utf8.DecodeRune(b)
+	if r == '\n' || r == '\t' {
+		return dst, 0
+	}
+	switch {
 	case size == 1 && (r == utf8.RuneError || unicode.IsControl(r)):
 		return fmt.Appendf(dst, `\x%02x`, b[0]), 1
 	case size > 1 && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)):
@@ -82,15 +85,17 @@ func (s *spaced) set(b []byte, as reading, isJSON, withSources bool) {
 			continue
 		}
 		after := gapNone
-		switch {
-		case i == escapedAt:
-		case c == '\\' && size == 1:
-			escapedAt = i + 1
-		case c == '"':
-			quoted = !quoted
-		case isJSON && !quoted && strings.IndexByte(punctuation, c) >= 0:
-			next = gapOptional
-			after = gapOptional
+		// An escaped character neither starts an escape nor ends a string.
+		if i != escapedAt {
+			switch {
+			case c == '\\' && size == 1:
+				escapedAt = i + 1
+			case c == '"':
+				quoted = !quoted
+			case isJSON && !quoted && strings.IndexByte(punctuation, c) >= 0:
+				next = gapOptional
+				after = gapOptional
+			}
 		}
 		for ; len(s.gaps) < len(s.text); next = gapNone {
 			s.gaps = append(s.gaps, next)

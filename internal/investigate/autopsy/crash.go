@@ -81,12 +81,11 @@ func isFrame(b []byte) bool {
 // crashLine reads OutOfMemoryErrors with their stack traces. It reports whether the line continues a trace.
 func (p *textParser) crashLine(b []byte) bool {
 	t := p.trace
-	switch {
-	case t == nil:
-	case isFrame(b):
+	if t != nil && isFrame(b) {
 		t.addFrame(b)
 		return true
-	case t.fatal && (len(t.frames) == 0 || len(b) > 0):
+	}
+	if t != nil && t.fatal && (len(t.frames) == 0 || len(b) > 0) {
 		if m := fatalTime.FindSubmatch(b); m != nil {
 			t.at, _, _, _ = logline.Time(m[1])
 		}
@@ -143,8 +142,10 @@ func (p *textParser) endTrace() {
 	if l.OutKind == "" {
 		l.OutKind = t.reason
 	}
+	if len(t.frames) == 0 && !isForeign(reservedSize(t.reason)) {
+		return // Neither frames nor the size identify the allocation.
+	}
 	switch {
-	case len(t.frames) == 0 && !isForeign(reservedSize(t.reason)):
 	case l.failed == nil:
 		l.failed = allocationOf(t)
 	case l.failed.Method == allocationOf(t).Method:

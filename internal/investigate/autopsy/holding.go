@@ -341,12 +341,14 @@ func (h *holding) fromSegments(g *Segments) {
 		h.SingleOf = g.Producers
 		h.SingleHow = "producers whose first batch is in the segments"
 	}
-	switch span := evidence.Between(g.TimeMin, g.TimeMax); {
-	case span < time.Second || g.began() == 0:
-	case g.leakRate > 0:
+	span := evidence.Between(g.TimeMin, g.TimeMax)
+	if span < time.Second || g.began() == 0 {
+		return // The segments show no rate.
+	}
+	if g.leakRate > 0 {
 		h.PerSecond = g.leakRate
 		h.PerSecondHow = "mean rate of new producers in the segments, within the leak's last week"
-	default:
+	} else {
 		h.PerSecond = float64(g.began()) / span.Seconds()
 		h.PerSecondHow = "new producers in the segments divided by the segments' time span"
 	}

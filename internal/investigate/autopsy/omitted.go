@@ -152,7 +152,11 @@ func (e *Evidence) mixedWords() string {
 			return fmt.Sprintf("%s and %s show different heaps at the same time, so neither is used. Pass only the broker's, or add --heap.", l.Path, l.rival)
 		case l.shared:
 			return l.Path + " also has the lines of a separate KRaft controller, so an error or a start in it may not be the broker's."
-		case l.brokerID() == "":
+		}
+		if l.brokerID() == "" {
+			continue
+		}
+		switch {
 		case first == nil:
 			first = l
 		case first.brokerID() != l.brokerID():

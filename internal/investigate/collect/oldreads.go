@@ -129,7 +129,10 @@ func (r *oldReader) read(ctx context.Context, work []stretch, use func(i int, re
 	perBroker(ctx, r.step, oneEach(brokers), func(ctx context.Context, broker int32, _ struct{}) {
 		queue := queues[broker]
 		var some, empty []int
-		for len(queue)+len(empty) > 0 && r.mayContinue(ctx, broker) {
+		for len(queue)+len(empty) > 0 {
+			if stopped := r.stopAtLimit(ctx, broker); stopped {
+				return
+			}
 			// Only the first partition of a fetch gets a batch that exceeds the requested size, or records from tiered
 			// storage. The others are therefore repeated alone.
 			if len(empty) > 0 {
@@ -146,8 +149,8 @@ func (r *oldReader) read(ctx context.Context, work []stretch, use func(i int, re
 	})
 }
 
-// mayContinue reports whether another fetch may go to a broker. If not, it adds the reason to the ledger.
-func (r *oldReader) mayContinue(ctx context.Context, broker int32) bool {
+// stopAtLimit ends the reads from a broker if no further fetch may go to it, and adds the reason to the ledger.
+func (r *oldReader) stopAtLimit(ctx context.Context, broker int32) (stopped bool) {
 	switch used := r.budget.used(); {
 	case ctx.Err() != nil:
 		r.trouble(context.Cause(ctx), "")
@@ -158,9 +161,9 @@ func (r *oldReader) mayContinue(ctx context.Context, broker int32) bool {
 	case used.Requests >= r.requestsEnd:
 		r.leftOut("some old records were not read, to stay within --max-requests")
 	default:
-		return true
+		return false
 	}
-	return false
+	return true
 }
 
 // next removes the reads of one fetch from a queue, and drops those of failing partitions. A fetch can have each
@@ -173,15 +176,19 @@ func (r *oldReader) next(work []stretch, queue []int) (some, rest []int) {
 	bytes := r.fetchRequestBytes()
 	var later []int
 	for _, i := range ahead {
-		switch w := work[i]; {
-		case r.failures[w.part] >= oldFailuresMax:
-		case taken[w.part] || len(some) == fetchPartitionsMax || (len(some) > 0 && w.most > bytes):
-			later = append(later, i)
-		default:
-			some = append(some, i)
-			taken[w.part] = true
-			bytes -= w.most
+		w := work[i]
+		if r.failures[w.part] >= oldFailuresMax {
+			continue
 		}
+		// The first read always fits, or one that is larger than a fetch would never leave the queue.
+		isFull := len(some) == fetchPartitionsMax || (len(some) > 0 && w.most > bytes)
+		if taken[w.part] || isFull {
+			later = append(later, i)
+			continue
+		}
+		some = append(some, i)
+		taken[w.part] = true
+		bytes -= w.most
 	}
 	rest = queue[len(ahead)-len(later):]
 	copy(rest, later)

@@ -70,8 +70,8 @@ func (c *Curve) Future(s *Shape, current float64) *Future {
 		return returning(s, end, current)
 	case age < day && current > 0 && !s.Bursts:
 		return c.firstHours(unix(s.Onset), current)
-	// All that was seen may be a weekly run.
 	case s.Older && s.Age().Seconds() < day && c.To.Sub(s.End).Seconds() > day:
+		// All that was seen may be a weekly run, so the pattern repeats the week unchanged.
 	case c.isDailyJob(s, current):
 		p.model = c.sampled()
 		p.period = day

@@ -402,7 +402,8 @@ func (f *findings) extend(topics []*topicFacts) {
 	if explained < explainedEnough || (explained > 1/explainedEnough && len(open) == 1) {
 		return
 	} else if explained < 1-startShare {
-		explained, background = 1, (1-explained)*ids.Rate(from, ids.To)
+		background = (1 - explained) * ids.Rate(from, ids.To)
+		explained = 1
 	}
 	for i := range slots { // The count becomes a multiple of the present rates.
 		x := &slots[i]

@@ -103,13 +103,18 @@ func (f *findings) judgeTopic(t *topicFacts) {
 
 	expiresAtOnce := t.backdated() > f.life.Expiration() && !f.life.keptWithRecords && !t.transactional
 	tooFew := rate < birthsPerSecondMin || (producers < youngBirths && !t.churns())
+	likeRestart := f.whyLikeRestart(t, large)
 	switch {
 	case t.hideout:
 		t.leak = maybeLeak
 		t.why = whyHideout
 	case expiresAtOnce && peak < harmlessShare:
 		t.why = "its records are dated so far in the past that their entries expire at once"
-	case !proven && f.mayBeRestart(t, large):
+	case !proven && likeRestart != "":
+		t.why = likeRestart
+		if likeRestart == whyReused {
+			t.leak = maybeLeak
+		}
 	case t.over && !large && live.count/t.fanOut < youngBirths:
 		t.why = "the topic no longer gets new producers, and few of their entries remain"
 		mayContinue := t.pace.Activity != Stopped && !f.scan.Remains
@@ -130,6 +135,11 @@ func (f *findings) judgeTopic(t *topicFacts) {
 		t.leak = maybeLeak
 		t.why = whyReused
 	case !proven && f.tooYoung(t, &live, large):
+		t.why = "too few new producers have appeared so far to distinguish a leak from a rolling restart"
+		// The producers of a restart would write again, so a few that do not are reason enough for another scan.
+		if !t.hasFewProducers(&live) || t.newborn >= newbornEnough || (t.survival.known() && t.watched.seen >= newbornFew) {
+			t.leak = maybeLeak
+		}
 	default:
 		t.leak = realLeak
 	}
@@ -158,24 +168,22 @@ func (f *findings) canReturn(t *topicFacts) bool {
 	return filledHeap && x.curve.To.Sub(x.End) < patience
 }
 
-// mayBeRestart reports whether the new producers of a topic behave like those of a restarted application. If so, it
-// sets the topic's result. fills is set if its counted entries take much of a heap.
-func (f *findings) mayBeRestart(t *topicFacts, fills bool) bool {
+// whyLikeRestart returns how the new producers of a topic behave like those of a restarted application, or "" if they
+// do not. fills is set if its counted entries take much of a heap.
+func (f *findings) whyLikeRestart(t *topicFacts, fills bool) string {
 	few := t.newborn < newbornEnough || (t.newborn < youngBirths && t.span < restartSpan)
 	switch {
 	case t.span > 0 && few && !fills:
-		t.why = "its few new producers appeared within an hour, as in a rolling restart"
+		return "its few new producers appeared within an hour, as in a rolling restart"
 	case t.livesOn() && f.hasGoneOn(t) && t.newborn >= newbornEnough:
-		t.leak = maybeLeak
-		t.why = whyReused
+		return whyReused
 	case t.livesOn():
-		t.why = "its new producers are reused"
+		return "its new producers are reused"
 	case float64(t.rose) >= survivalHealthy*float64(t.newborn):
-		t.why = "its producers come back with a higher epoch"
+		return "its producers come back with a higher epoch"
 	default:
-		return false
+		return ""
 	}
-	return true
 }
 
 // hasGoneOn reports whether a topic has kept getting new producers for longer, and more of them, than a restart
@@ -184,22 +192,19 @@ func (f *findings) hasGoneOn(t *topicFacts) bool {
 	return t.trend.Count > 0 && t.births*(f.scan.Ended.Sub(t.trend.First)-youngAge).Seconds() >= youngBirths
 }
 
-// tooYoung is like mayBeRestart, for producers that are still too few to tell.
+// tooYoung reports whether the new producers of a topic are still too few to tell a leak from a restart.
 func (f *findings) tooYoung(t *topicFacts, live *liveEntries, fills bool) bool {
-	few := max(live.count/t.fanOut, float64(t.newborn)) < youngBirths
+	few := t.hasFewProducers(live)
 	// A restart also leaves a handful of new producers in a short sample. The topic's age and the cluster's ids may
 	// have other causes, so it takes many entries to prove a leak then, and a count of them if others write to the
 	// topic.
 	unproven := t.newborn < newbornEnough && (few || (t.share < newbornShareFound && !live.exact))
 	old := !t.trend.curve.Complete || f.scan.Ended.Sub(t.trend.Onset) >= youngAge
 	exceedsRestart := old || !few || f.hasGoneOn(t) || fills
-	if !unproven && exceedsRestart {
-		return false
-	}
-	t.why = "too few new producers have appeared so far to distinguish a leak from a rolling restart"
-	// The producers of a restart would write again, so a few that do not are reason enough for another scan.
-	if !few || t.newborn >= newbornEnough || (t.survival.known() && t.watched.seen >= newbornFew) {
-		t.leak = maybeLeak
-	}
-	return true
+	return unproven || !exceedsRestart
+}
+
+// hasFewProducers reports whether a restart could explain the number of producers in the entries and in the sample.
+func (t *topicFacts) hasFewProducers(live *liveEntries) bool {
+	return max(live.count/t.fanOut, float64(t.newborn)) < youngBirths
 }

@@ -209,11 +209,13 @@ func (f *findings) traceLeftover(l *Leftover, ofTopics pile) pile {
 		l.Basis != evidence.Counted && t.Older && t.curve.To.Sub(t.curve.From) < l.life/2:
 		l.trend = f.tallied(l.Count, l.PerSecond*float64(order(l.growing)), l.life)
 		return l.trend.pileAt(l.Count, l.life, l.BytesEach)
-	case l.Basis == evidence.Counted && now.rate > 0 && all.rate == now.rate: // A measured rate needs no correction.
 	case l.Basis == evidence.Counted:
-		// The count corrects only the error of the samples. It is also low after an operator has deleted old groups.
-		least := 1 - changeSigmas*t.curve.Uncertainty(t.curve.From, t.curve.To)
-		part = max(calibration(min(l.Count, all.count), all.count), least)
+		// The count corrects only the error of the samples, so a measured rate needs no correction. The count is also
+		// low after an operator has deleted old groups.
+		if isMeasured := now.rate > 0 && all.rate == now.rate; !isMeasured {
+			least := 1 - changeSigmas*t.curve.Uncertainty(t.curve.From, t.curve.To)
+			part = max(calibration(min(l.Count, all.count), all.count), least)
+		}
 	case all.count > l.Count || t.Bursts:
 		l.Count = finite(all.count)
 		l.Basis = evidence.Estimated

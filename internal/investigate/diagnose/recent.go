@@ -142,6 +142,8 @@ func (f *topicFacts) observe(intact bool) {
 	change := (measured - usual) / sigma
 	// A drop gives no rate if a missing broker may have caused it, or if no new producer was seen at all.
 	doubtfulDrop := change < -changeSigmas && (!intact || seen == 0)
+	// Between waves, the scan may have seen a part of a pause. Then only a clear rise changes the usual rate.
+	mayBePause := waves && change <= changeSigmas
 
 	f.pace = Pace{Activity: Running, From: f.watched.from, To: f.watched.to}
 	f.entries = usual
@@ -154,11 +156,10 @@ func (f *topicFacts) observe(intact bool) {
 	case silent || watched == 0 || doubtfulDrop:
 		f.pace = Pace{Activity: Unmeasured, From: momentOf(float64(f.firstBirth)), To: momentOf(float64(f.lastBirth))}
 		f.how = "new producers in the sampled records; the current rate was not measured"
-	case waves && change <= changeSigmas: // The scan may have seen a part of a pause.
-	case math.Abs(change) > changeSigmas || usual == 0:
+	case !mayBePause && (math.Abs(change) > changeSigmas || usual == 0):
 		f.entries = measured
 		f.how = "new producers between the scan's two samples"
-	case intact && seen >= birthsConfirm:
+	case !mayBePause && intact && seen >= birthsConfirm:
 		f.entries = min(max(usual, measured-agreeSigmas*sigma), measured+agreeSigmas*sigma)
 	}
 	f.entries = finite(f.entries)

@@ -18,7 +18,8 @@ func (f *findings) describeRemains(v *Verdict) {
 	if v.hasLeak() {
 		cause = []string{prose(f.causeWords(v), lifeWords(v))}
 	}
-	v.Sentence, v.Holding = prefixes[v.Level]+f.remainsHeadline(v), f.takenWords(v)
+	v.Sentence = prefixes[v.Level] + f.remainsHeadline(v)
+	v.Holding = f.takenWords(v)
 	v.Details = slices.Concat(f.remainsDetails(v), f.pauseWords(), cause)
 }
 
@@ -235,18 +236,32 @@ func (f *findings) remainsDetails(v *Verdict) (out []string) {
 			add("The heap " + full + ".")
 		}
 	}
-	switch b, g := &v.Births, f.remembered.growth; {
-	case len(v.Suspects) > 0: // The report's table of leaks already shows the rates and start times.
-	case v.Onset.Known:
-		add(fmt.Sprintf("New producers went from %s to %s at %s.",
-			phrase.RateInWords(v.Onset.Before, ""), phrase.RateInWords(v.Onset.After, ""), phrase.Clock(v.Onset.At)))
-	case !b.Known || b.PerSecond < birthsPerSecondMin || v.Level == Healthy:
-	case g != nil && b.Source == g.Source:
-		add(fmt.Sprintf("At least %s.", phrase.RateInWords(b.PerSecond, "new entries")))
-	case b.Source == evidence.SourceClock:
-		add(fmt.Sprintf("The cluster created %s.", phrase.RateInWords(b.PerSecond, "new producers")))
+	// With suspects, the report's table of leaks already shows the rates and start times.
+	if len(v.Suspects) == 0 {
+		if rate := f.remainsRateWords(v); rate != "" {
+			add(rate)
+		}
 	}
 	return append(out, f.shortGrowthWords(v)...)
+}
+
+// remainsRateWords returns a sentence on the rate of new producers, or "" if that is unknown or does not matter.
+func (f *findings) remainsRateWords(v *Verdict) string {
+	if v.Onset.Known {
+		return fmt.Sprintf("New producers went from %s to %s at %s.",
+			phrase.RateInWords(v.Onset.Before, ""), phrase.RateInWords(v.Onset.After, ""), phrase.Clock(v.Onset.At))
+	}
+	b := &v.Births
+	if !b.Known || b.PerSecond < birthsPerSecondMin || v.Level == Healthy {
+		return ""
+	}
+	if g := f.remembered.growth; g != nil && b.Source == g.Source {
+		return fmt.Sprintf("At least %s.", phrase.RateInWords(b.PerSecond, "new entries"))
+	}
+	if b.Source == evidence.SourceClock {
+		return fmt.Sprintf("The cluster created %s.", phrase.RateInWords(b.PerSecond, "new producers"))
+	}
+	return ""
 }
 
 // numbersWords returns a sentence on the evidence for a leak whose topic is unknown. It returns "" if there is nothing

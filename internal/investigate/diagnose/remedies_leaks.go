@@ -155,11 +155,11 @@ func suspectAppOf(who []Suspect) (c suspectApp) {
 			c.principal = cmp.Or(c.principal, w.Name)
 		case w.What == "address":
 			c.address = w.Name
-		case w.app != nil: // Its name may stand for several principals or addresses.
-		default:
+		case w.app == nil:
 			continue
 		}
 		done = w.Source != evidence.SourceACLs
+		// An application's name may stand for several principals or addresses, so its writers supply them.
 		if w.app != nil {
 			c.principal = cmp.Or(c.principal, only(distinct(w.app.writers, principalOf)))
 			c.address = cmp.Or(c.address, only(distinct(w.app.writers, addressOf)))

@@ -51,8 +51,10 @@ func (t *treatment) throttle() (out []Remedy) {
 	}
 	connections, byAddress := t.limitConnections(fasterThan(leaks, leftByConnections))
 	requests, byName := t.limitRequests(fasterThan(leaks, leftByRequests))
+	if len(byAddress.entities) == 0 {
+		return slices.Concat(connections, requests) // There is no reach to compare.
+	}
 	switch {
-	case len(byAddress.entities) == 0: // There is no reach to compare.
 	case byAddress.narrowerThan(&byName):
 		return connections // The request quota would slow every request of healthy clients.
 	case byName.narrowerThan(&byAddress), byName.covered > byAddress.covered && len(byName.others) == 0:

@@ -88,9 +88,11 @@ func (f *findings) ignoredHeapsWords() (out []string) {
 	for i := range f.heap {
 		h := &f.heap[i]
 		measured := f.metrics[h.Broker].measured
+		if measured == 0 || f.life.Bounded != "" {
+			continue
+		}
 		ignored := fmt.Sprintf("--heap-used is ignored for %s: %s is ", brokerName(h.Broker), phrase.Bytes(measured))
 		switch {
-		case measured == 0 || f.life.Bounded != "":
 		case h.HeapMax > 0 && measured > h.HeapMax:
 			out = append(out, ignored+"more than its heap of "+phrase.Bytes(h.HeapMax)+".")
 		case measured < f.leastMeasurable(h.load):

@@ -46,7 +46,8 @@ func (f *findings) trace() {
 
 // sampleCurve sets what the histories and the scan's two readings show of a topic, each by itself.
 func (f *findings) sampleCurve(t *topicFacts) {
-	t.current, t.stay = t.births, f.stay(t)
+	t.current = t.births
+	t.stay = f.stay(t)
 	t.now.witnessed = len(f.missing) == 0 && !f.scan.Remains && !f.scan.Interrupted
 	if t.churns() && !t.livesOn() {
 		t.now = t.present(t.now.witnessed)
@@ -266,11 +267,16 @@ func (f *findings) withUnread(t *topicFacts, c *curve.Curve, source string) (*cu
 func (f *findings) pool() {
 	var continuing, others []*trend
 	for _, t := range f.topics {
-		switch x := t.trend; {
-		case !x.recorded() || (x.Older && x.curve.To.Sub(x.curve.From) < 2*week): // Its start would look like growth.
-		case x.future.Repeats() && x.future.Period <= week:
+		x := t.trend
+		if !x.recorded() {
+			continue
+		}
+		if x.Older && x.curve.To.Sub(x.curve.From) < 2*week {
+			continue // The start of its curve would look like growth.
+		}
+		if x.future.Repeats() && x.future.Period <= week {
 			continuing = append(continuing, x)
-		default:
+		} else {
 			others = append(others, x)
 		}
 	}
@@ -355,16 +361,17 @@ func (f *findings) foresee(t *topicFacts) {
 	c := t.trend.curve
 	life := t.stay
 	covered := t.curve.To.Sub(t.curve.From)
-	switch {
-	case !t.trend.recorded():
-	case f.life.keptWithRecords:
-		life = max(life, c.To.Sub(c.From))
-	case f.life.TrimmingHelps && t.shape.Older &&
-		slices.ContainsFunc(f.partitions[t.name], (*evidence.Partition).Trimmed):
-		covered = min(covered, t.history.Period())
-		// Entries go with their records.
-		t.stay = min(t.stay, covered)
-		life = min(t.stay, covered)
+	if t.trend.recorded() {
+		switch {
+		case f.life.keptWithRecords:
+			life = max(life, c.To.Sub(c.From))
+		case f.life.TrimmingHelps && t.shape.Older &&
+			slices.ContainsFunc(f.partitions[t.name], (*evidence.Partition).Trimmed):
+			covered = min(covered, t.history.Period())
+			// Entries go with their records.
+			t.stay = min(t.stay, covered)
+			life = min(t.stay, covered)
+		}
 	}
 	t.forecast = t.trend.forecast(life)
 	var counted, part float64

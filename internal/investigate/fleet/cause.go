@@ -68,11 +68,8 @@ func (r *Row) failed(err error) {
 	}
 }
 
-// lacksVariables reports whether the cluster needs an unset variable, and fills the row if so.
-func (r *Row) lacksVariables(c *Cluster) bool {
-	if len(c.Unset) == 0 {
-		return false
-	}
+// failedByUnset fills the row of a cluster that needs variables which are unset.
+func (r *Row) failedByUnset(c *Cluster) {
 	var names []string
 	for _, v := range c.Unset {
 		names = append(names, "${"+v.Name+"}")
@@ -80,7 +77,6 @@ func (r *Row) lacksVariables(c *Cluster) bool {
 	slices.Sort(names)
 	r.inconclusive("x: " + strings.Join(slices.Compact(names), ", ") + ": no such variable in the environment")
 	r.Cause = CauseUnsetVariable
-	return true
 }
 
 // ofDenials sets the cause of an inconclusive row if the account may not read what a verdict needs. Most accounts lack

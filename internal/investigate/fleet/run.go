@@ -94,7 +94,9 @@ func Run(ctx context.Context, c *Config, o Options) *Report {
 		}
 		if !v.start(ctx) {
 			rows[i] = newRow(v.cluster.Name, v.cluster.Labels)
-			if !rows[i].lacksVariables(v.cluster) {
+			if len(v.cluster.Unset) > 0 {
+				rows[i].failedByUnset(v.cluster)
+			} else {
 				rows[i].failed(errStopped)
 			}
 			continue

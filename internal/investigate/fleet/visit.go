@@ -76,7 +76,8 @@ func (v *visit) row(ctx context.Context) Row {
 	row.At = v.o.Now().UTC()
 	record := &Record{Cluster: c.Name, IDs: evidence.IDsUnknown}
 	switch {
-	case row.lacksVariables(c):
+	case len(c.Unset) > 0:
+		row.failedByUnset(c)
 	case v.resumes(known.last, level):
 		row = known.last.Row
 		row.Name = c.Name

@@ -31,8 +31,10 @@ type writer struct {
 type progress struct{ first, last Batch }
 
 func (s *subject) follow(w writer, b Batch) {
+	if b.Sequence <= 0 || b.Early {
+		return
+	}
 	switch p := s.writers[w]; {
-	case b.Sequence <= 0 || b.Early:
 	case p == nil && len(s.writers) < followedMax:
 		s.writers[w] = &progress{b, b}
 	case p != nil && b.Offset < p.first.Offset:

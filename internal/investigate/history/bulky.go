@@ -129,11 +129,12 @@ func fitBulky(windows []*window, bytes float64) {
 	spare := max(max(bytes-others, bytes/2)-needed, 0)
 	factor := min(spare/max(further, 1), 1)
 	for _, w := range windows {
-		switch {
-		case !w.subject.bulky():
-		case w.coarse:
+		if !w.subject.bulky() {
+			continue
+		}
+		if w.coarse {
 			w.wanted = least(w)
-		default:
+		} else {
 			w.wanted = least(w) + math.Floor((math.Ceil(w.wanted)-least(w))*factor)
 		}
 	}

@@ -285,7 +285,9 @@ func (r *reader) conclude(s *subject, windows []*window) {
 
 func (s *subject) keep(h *evidence.History, reads int) {
 	if extra := len(h.Samples) - evidence.HistorySamplesMax; extra > 0 {
-		h.Samples, h.From, h.Complete = h.Samples[extra:], max(h.From, h.Samples[extra].From), false
+		h.Samples = h.Samples[extra:]
+		h.From = max(h.From, h.Samples[0].From)
+		h.Complete = false
 	}
 	earlier := s.hits
 	items := 0.0

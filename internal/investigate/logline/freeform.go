@@ -128,15 +128,16 @@ func (d *dateLine) take(first bool) bool {
 	}
 	m := meaningOf(word)
 	known := m != 0 || utf8.RuneCountInString(word) == 1 || strings.Contains(fillers, " "+strings.ToLower(word)+" ")
-	switch {
-	case d.complete() && (!known || len(word) == 1 || !onlyDecoration(rest)): // the message starts here
+	if d.complete() && (!known || len(word) == 1 || !onlyDecoration(rest)) {
+		return false // The message starts here.
+	}
+	mayBeWeekday := first && n <= 40
+	mayBeZone := d.clock && n <= 5 && strings.ToUpper(word) == word // before the year
+	if !known && !mayBeWeekday && !mayBeZone {
 		return false
-	case m != 0 && len(d.names) < 4:
+	}
+	if m != 0 && len(d.names) < 4 {
 		d.names = append(d.names, m)
-	case known, first && n <= 40: // an unknown first word may be a weekday
-	case d.clock && n <= 5 && strings.ToUpper(word) == word: // an unknown zone before the year
-	default:
-		return false
 	}
 	d.rest = rest
 	d.joint = 0

@@ -93,8 +93,7 @@ func (r *Reader) Next() (Line, error) {
 		switch {
 		case r.rest:
 			r.restOfLine(line)
-		case len(line) == 0:
-		default:
+		case len(line) > 0:
 			r.unwrap(bytes.TrimRight(line, "\r\n"), envelope{long: long}, 0)
 		}
 		r.rest = long
@@ -121,8 +120,11 @@ func (r *Reader) innermost(b []byte, o envelope, depth int) {
 	if !o.long {
 		text = append(b[:len(b):len(b)], '\n')
 	}
-	switch state := r.addJSON(text, o, depth); {
-	case state == unfinished:
+	state := r.addJSON(text, o, depth)
+	if state == unfinished {
+		return
+	}
+	switch {
 	case state == finished && r.json.found:
 		r.json = nil
 	case first:

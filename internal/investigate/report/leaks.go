@@ -74,8 +74,10 @@ func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
 }
 
 func sinceCell(o *diagnose.Onset, now time.Time) string {
+	if o == nil {
+		return unknown
+	}
 	switch {
-	case o == nil:
 	case o.Known:
 		return phrase.Moment(o.At, now)
 	case !o.Earliest.IsZero():
