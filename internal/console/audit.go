@@ -214,7 +214,7 @@ func (r *request) recordLocked(result audit.Result) {
 	if result != audit.OK {
 		e.Error = a.code
 	}
-	r.c.o.Audit.Record(e)
+	r.console.options.Audit.Record(e)
 }
 
 // auditValueBytesMax limits the value of a parameter or a form field in an event.
@@ -261,7 +261,7 @@ func (r *request) auditLogin(user User, c Credentials) {
 	} else if !c.Given {
 		l.Mechanism = audit.ByCertificate
 	}
-	r.c.o.Audit.Login(audit.LoginConsole, l)
+	r.console.options.Audit.Login(audit.LoginConsole, l)
 }
 
 func (r *request) auditLogout() {
@@ -273,7 +273,7 @@ func (r *request) auditLogout() {
 func (r *request) recordLogout(principal string) {
 	who := actorOf(r.Request)
 	who.Principal = principal
-	r.c.o.Audit.Record(audit.Event{
+	r.console.options.Audit.Record(audit.Event{
 		Action:   audit.ConsoleLogout,
 		Actor:    who,
 		Resource: audit.Resource{Kind: "listener", Name: auditListener},

@@ -36,10 +36,10 @@ func BearerToken(r *http.Request, behindTLSProxy bool) (string, error) {
 // because a proxy may send it for another purpose.
 func (r *request) headerCredentials() (c Credentials, err error) {
 	c.Name, c.Password, c.Given = r.BasicAuth()
-	if r.c.o.TakesTokens {
-		c.Token, err = BearerToken(r.Request, r.c.o.BehindTLSProxy)
+	if r.console.options.TakesTokens {
+		c.Token, err = BearerToken(r.Request, r.console.options.BehindTLSProxy)
 	}
-	if c.Token != "" && r.c.o.IsStrayToken != nil && r.c.o.IsStrayToken(r.Request, c.Token) {
+	if c.Token != "" && r.console.options.IsStrayToken != nil && r.console.options.IsStrayToken(r.Request, c.Token) {
 		c.Token = ""
 	}
 	return c, err
@@ -47,7 +47,7 @@ func (r *request) headerCredentials() (c Credentials, err error) {
 
 // identify returns the user who has the credentials.
 func (r *request) identify(c Credentials) (User, error) {
-	user, err := r.c.o.User(r.Request, c)
+	user, err := r.console.options.User(r.Request, c)
 	user.token = c.Token
 	return user, err
 }
@@ -126,13 +126,13 @@ func (r *request) signOutAtProxy(c Credentials) {
 	// If the token is no longer valid, it has no work left, and the browser must still reach the proxy.
 	if user, err := r.identify(c); err == nil {
 		r.user = user
-		r.c.tokenRequests.cancel(user.owner())
-		r.c.investigations.discard(user.owner())
+		r.console.tokenRequests.cancel(user.owner())
+		r.console.investigations.discard(user.owner())
 		r.recordLogout(r.principal())
 	}
 	// The policy form-action would block a redirect as soon as it leads to the identity provider.
-	r.w.Header().Set("Refresh", "0; url="+r.c.o.SignOutURL)
+	r.writer.Header().Set("Refresh", "0; url="+r.console.options.SignOutURL)
 	if err := r.render(http.StatusOK, "signout", r.page("signin", "Signing out", nil)); err != nil {
-		http.Error(r.w, err.Error(), http.StatusInternalServerError)
+		http.Error(r.writer, err.Error(), http.StatusInternalServerError)
 	}
 }

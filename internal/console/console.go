@@ -97,7 +97,7 @@ type Options struct {
 
 // Console is the http.Handler that serves the web UI.
 type Console struct {
-	o              Options
+	options        Options
 	mux            *http.ServeMux
 	sessions       sessions
 	tokenRequests  tokenRequests
@@ -117,8 +117,8 @@ type Console struct {
 // request is an HTTP request together with its user and its connection to the cluster.
 type request struct {
 	*http.Request
-	w       http.ResponseWriter
-	c       *Console
+	writer  http.ResponseWriter
+	console *Console
 	ctx     context.Context
 	session *session // nil unless the user has signed in with the form
 	user    User
@@ -216,7 +216,7 @@ func routes() []route {
 
 // New returns a console. Only Options.Sampling starts a goroutine, and the templates are parsed on first use.
 func New(o Options) *Console {
-	c := &Console{o: o, mux: http.NewServeMux()}
+	c := &Console{options: o, mux: http.NewServeMux()}
 	c.lists.Count = countGroups
 	c.stalls.keep = stallKeep
 	c.pages = newSlots("page loads", true, pagesMax, userPagesMax)
@@ -267,7 +267,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
 	switch {
-	case !origin.IsOwnHost(r.Host, c.o.Hosts):
+	case !origin.IsOwnHost(r.Host, c.options.Hosts):
 		text := "The console does not accept this host name. Use its IP address, or add the name to console.hosts on a broker or to --hosts of ottla console."
 		http.Error(w, text, http.StatusMisdirectedRequest)
 	case !hasValidPrefix(r):
@@ -280,7 +280,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *Console) newRequest(w http.ResponseWriter, req *http.Request) *request {
-	return &request{Request: req, w: w, c: c, ctx: req.Context()}
+	return &request{Request: req, writer: w, console: c, ctx: req.Context()}
 }
 
 func (c *Console) serve(w http.ResponseWriter, req *http.Request, to route) {
@@ -320,10 +320,10 @@ func (r *request) admit() error {
 	if r.Method != http.MethodPost {
 		return nil
 	}
-	if !r.c.o.Writable && r.URL.Path != r.c.o.Root+investigatePath {
-		return &problem{http.StatusForbidden, "This console is read-only. " + r.c.o.Otherwise}
+	if !r.console.options.Writable && r.URL.Path != r.console.options.Root+investigatePath {
+		return &problem{http.StatusForbidden, "This console is read-only. " + r.console.options.Otherwise}
 	}
-	r.Body = http.MaxBytesReader(r.w, r.Body, formBytesMax)
+	r.Body = http.MaxBytesReader(r.writer, r.Body, formBytesMax)
 	if err := r.ParseForm(); errors.As(err, new(*http.MaxBytesError)) {
 		return &problem{
 			http.StatusRequestEntityTooLarge, "The form exceeds the limit of 4 MiB. Send larger records with ottla produce.",
@@ -340,7 +340,7 @@ func (r *request) connected(handle func(*request) error) (err error) {
 		return err
 	}
 	defer r.cluster.Close()
-	r.cluster.SetListGuard(&r.c.lists)
+	r.cluster.SetListGuard(&r.console.lists)
 	return r.keepingForm(r.needing(handle(r), r.routeNeeds()...)) // both need the connection
 }
 
@@ -348,9 +348,9 @@ func (r *request) connected(handle func(*request) error) (err error) {
 // keep its request slot.
 func (r *request) Write(b []byte) (int, error) {
 	r.auditRead()
-	control := http.NewResponseController(r.w)
+	control := http.NewResponseController(r.writer)
 	_ = control.SetWriteDeadline(time.Now().Add(writeTimeout)) // not every ResponseWriter supports deadlines
-	n, err := r.w.Write(b)
+	n, err := r.writer.Write(b)
 	if err == nil {
 		err = control.Flush()
 	}

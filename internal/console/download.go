@@ -22,8 +22,8 @@ import (
 const downloadMax = 1_000_000
 
 func (r *request) attachment(name, contentType string) {
-	r.w.Header().Set("Content-Type", contentType)
-	r.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
+	r.writer.Header().Set("Content-Type", contentType)
+	r.writer.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 }
 
 // download sends, as a file, the records that the messages page shows for the same URL query. The records are not
@@ -39,7 +39,7 @@ func (r *request) download() error {
 	if err != nil {
 		return err
 	}
-	file := &fileWriter{r: r}
+	file := &fileWriter{request: r}
 	out := bufio.NewWriterSize(file, 64<<10)
 	write, err := r.encoder(out, f, q)
 	if err != nil {

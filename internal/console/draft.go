@@ -68,7 +68,7 @@ func (f *draftField) offer(text string) {
 }
 
 // Draft returns the empty form for a new record.
-func (p *page) Draft() *draft { return p.r.draft() }
+func (p *page) Draft() *draft { return p.request.draft() }
 
 // draft returns the submitted form, which is empty for a GET request.
 func (r *request) draft() *draft {

@@ -73,7 +73,7 @@ func (t *pastResets) of(user, group string) (out []pastReset) {
 func (r *request) commitReset(g query.Group, moves []query.Move) error {
 	err := r.cluster.Commit(r.ctx, g, moves)
 	if file := query.FormerOffsets(nil, moves); file != "" && !query.IsRejected(err) {
-		r.c.resets.add(r.user.owner(), g.Name, file)
+		r.console.resets.add(r.user.owner(), g.Name, file)
 	}
 	return err
 }
@@ -86,7 +86,7 @@ type undo struct {
 
 // undos returns the user's latest resets of a group, newest first.
 func (r *request) undos(group string) (out []undo) {
-	resets := r.c.resets.of(r.user.owner(), group)
+	resets := r.console.resets.of(r.user.owner(), group)
 	for _, p := range resets[:min(len(resets), pastResetsShown)] {
 		command := r.command("group reset-offsets --from-file %s --execute", p.FileName())
 		out = append(out, undo{p, command + " " + phrase.LastArgument(group)})
@@ -96,7 +96,7 @@ func (r *request) undos(group string) (out []undo) {
 
 // downloadFormer sends the offsets from before the reset that the URL specifies.
 func (r *request) downloadFormer() error {
-	for _, p := range r.c.resets.of(r.user.owner(), r.groupName()) {
+	for _, p := range r.console.resets.of(r.user.owner(), r.groupName()) {
 		if p.ID == r.get("former") {
 			r.attachment(p.FileName(), "text/csv; charset=utf-8")
 			_, _ = io.WriteString(r, p.File) // An error only means that the browser has disconnected.

@@ -44,12 +44,12 @@ func (r *request) findGoneOf(groups ...*query.GroupDetail) {
 }
 
 // IsGone reports whether a topic is known to have no page.
-func (p *page) IsGone(topic string) bool { return p.r.gone[topic] != nil }
+func (p *page) IsGone(topic string) bool { return p.request.gone[topic] != nil }
 
 // TopicLink returns the name of a topic, which links to the topic's page unless that is gone.
 func (p *page) TopicLink(topic string) template.HTML {
 	name := template.HTMLEscapeString(phrase.Typed(topic))
-	switch err := p.r.gone[topic]; {
+	switch err := p.request.gone[topic]; {
 	case err == nil:
 		link := template.HTMLEscapeString(p.Link("/topic", "name", topic))
 		return template.HTML(`<a href="` + link + `">` + name + `</a>`)

@@ -78,7 +78,7 @@ func (r *request) rememberDeleted(group, file string) {
 	if file == "" {
 		return
 	}
-	r.c.resets.add(r.user.owner(), group, file)
+	r.console.resets.add(r.user.owner(), group, file)
 	offsets := strings.ReplaceAll(file, "\n", ";")
 	if len(offsets) > phrase.LogValueBytesMax {
 		offsets = offsets[:strings.LastIndex(offsets[:phrase.LogValueBytesMax], ";")+1]

@@ -56,14 +56,14 @@ func (r *request) groupLetters(group string) *groupLetters {
 	key := seriesKey{r.user.owner(), "letters", group}
 	var last *groupLetters
 	if r.isRefresh() {
-		r.c.letters.update(key, time.Now(), func(kept **groupLetters) { last = *kept })
+		r.console.letters.update(key, time.Now(), func(kept **groupLetters) { last = *kept })
 	}
 	if last == nil {
 		last = &groupLetters{}
 		last.Topic, last.TopicMissing = r.deadLetterTopic(group)
 	}
 	l := r.findLetters(group, last)
-	r.c.letters.update(key, time.Now(), func(kept **groupLetters) { *kept = l })
+	r.console.letters.update(key, time.Now(), func(kept **groupLetters) { *kept = l })
 	return l
 }
 

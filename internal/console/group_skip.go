@@ -13,5 +13,5 @@ func (p *page) SkipNote(g groupRow) *skipNote {
 	if s == nil {
 		return nil
 	}
-	return &skipNote{s.Advice(), p.r.command("%s", s.Reset) + " " + phrase.LastArgument(g.Name)}
+	return &skipNote{s.Advice(), p.request.command("%s", s.Reset) + " " + phrase.LastArgument(g.Name)}
 }

@@ -277,7 +277,7 @@ func (r *request) group() error {
 	for i, p := range shown {
 		own := shown[i : i+1]
 		trend := r.trend(fmt.Sprint(p.TopicPartition), name, own)
-		w := r.c.stalls.waitOf(d, own, d.WaitingAt(p.TopicPartition), time.Now())
+		w := r.console.stalls.waitOf(d, own, d.WaitingAt(p.TopicPartition), time.Now())
 		rows[i] = positionRow{Position: p, Outlook: groupOutlook(d.Group, p.Lag(), trend, w), Held: query.InFlight(own)}
 		if p.Err != nil {
 			rows[i].Outlook = "unknown: " + p.Err.Error()

@@ -42,28 +42,28 @@ type charts struct {
 
 func (r *request) charts(list ...*chart) charts {
 	switch {
-	case r.c.sampler == nil:
+	case r.console.sampler == nil:
 		return charts{list, "This console has no credentials of its own, so it records a chart only while a visitor has the page open."}
-	case r.c.sampler.partial.Load():
+	case r.console.sampler.partial.Load():
 		return charts{list, "On a cluster of this size, some topics and groups are recorded only while their page is open."}
 	}
 	return charts{List: list}
 }
 
 func (r *request) producerCharts(report *sources.Report) charts {
-	h := &r.c.history
+	h := &r.console.history
 	now := time.Now()
 	h.recordReport(report, now)
 	return r.charts(newChart("New producers", h.sum(now, seriesKey{"producers"}), perSecond))
 }
 
 func (r *request) topicCharts(t *query.Topic) charts {
-	return r.charts(newChart("Throughput in records", r.c.history.sum(time.Now(), topicKey(t.Name)), perSecond))
+	return r.charts(newChart("Throughput in records", r.console.history.sum(time.Now(), topicKey(t.Name)), perSecond))
 }
 
 // brokerCharts returns the throughput of topics, whose current rate is records. report may be nil.
 func (r *request) brokerCharts(topics []*query.Topic, records Trend, report *sources.Report) charts {
-	h := &r.c.history
+	h := &r.console.history
 	now := time.Now()
 	keys := make([]seriesKey, len(topics))
 	set := uint64(0)
@@ -95,7 +95,7 @@ func (r *request) brokerCharts(topics []*query.Topic, records Trend, report *sou
 
 // lagHistory records the lag of a group. It returns its last hour, and the trend that this proves, if any.
 func (r *request) lagHistory(group string, positions []query.Position) (*curve, Trend) {
-	h := &r.c.history
+	h := &r.console.history
 	now := time.Now()
 	byTopic := map[string][]query.Position{}
 	for _, p := range positions {
@@ -126,4 +126,4 @@ func (g groupRow) Chart() *chart {
 }
 
 // Charts returns the data of the template "charts".
-func (p *page) Charts(list ...*chart) charts { return p.r.charts(list...) }
+func (p *page) Charts(list ...*chart) charts { return p.request.charts(list...) }

@@ -76,7 +76,7 @@ func TestHistoryLimits(t *testing.T) {
 
 func TestLagHistoryOmitsHiddenTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &request{c: &Console{}}
+		r := &request{console: &Console{}}
 		positions := []query.Position{
 			{TopicPartition: query.TopicPartition{Topic: "open"}, End: 1}, {TopicPartition: query.TopicPartition{Topic: "secret"}, End: 10},
 		}

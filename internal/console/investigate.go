@@ -95,13 +95,16 @@ func (all *investigations) discard(user string) {
 
 func (r *request) investigate() error {
 	o := collect.Options{
-		Bootstrap: r.c.o.Bootstrap,
+		Bootstrap: r.console.options.Bootstrap,
 		Client:    r.user.Connect,
-		Tool:      r.c.o.Tool,
-		Interval:  r.c.o.interval,
-		Given:     evidence.Given{ClientConfig: r.c.o.ClientConfig, BrokerConfigs: r.c.o.BrokerConfigs},
+		Tool:      r.console.options.Tool,
+		Interval:  r.console.options.interval,
+		Given: evidence.Given{
+			ClientConfig:  r.console.options.ClientConfig,
+			BrokerConfigs: r.console.options.BrokerConfigs,
+		},
 	}
-	if !r.c.investigations.start(r.user, o, &r.c.lists) {
+	if !r.console.investigations.start(r.user, o, &r.console.lists) {
 		return &problem{
 			http.StatusServiceUnavailable, "Other users are investigating this cluster. Try again in a minute.",
 		}

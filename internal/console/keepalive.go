@@ -15,7 +15,7 @@ const silenceMax = 15 * time.Second
 // fileWriter writes the body of a download, and keeps it alive while a search finds nothing. A file has no place for
 // filler bytes, but gzip has empty blocks, so the body is framed as gzip if the client accepts that.
 type fileWriter struct {
-	r *request
+	request *request
 
 	mu      sync.Mutex
 	started bool         // whether the headers were sent
@@ -25,13 +25,14 @@ type fileWriter struct {
 
 // keepAlive starts sending empty blocks. Call it before the first Write, and do not use the response until finish.
 func (w *fileWriter) keepAlive() {
-	if !slices.Contains(strings.Split(strings.ReplaceAll(w.r.Header.Get("Accept-Encoding"), " ", ""), ","), "gzip") {
+	accepted := strings.ReplaceAll(w.request.Header.Get("Accept-Encoding"), " ", "")
+	if !slices.Contains(strings.Split(accepted, ","), "gzip") {
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.r.w.Header().Set("Content-Encoding", "gzip")
-	w.zip, _ = gzip.NewWriterLevel(w.r, gzip.NoCompression) // fails only for an invalid level
+	w.request.writer.Header().Set("Content-Encoding", "gzip")
+	w.zip, _ = gzip.NewWriterLevel(w.request, gzip.NoCompression) // fails only for an invalid level
 	w.timer = time.AfterFunc(silenceMax, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -49,7 +50,7 @@ func (w *fileWriter) Write(b []byte) (int, error) {
 	defer w.mu.Unlock()
 	w.started = true
 	if w.zip == nil {
-		return w.r.Write(b)
+		return w.request.Write(b)
 	}
 	if n, err := w.zip.Write(b); err != nil {
 		return n, err
@@ -73,13 +74,13 @@ func (w *fileWriter) stop() (started bool) {
 func (w *fileWriter) finish(err error) error {
 	switch started := w.stop(); {
 	case err != nil && !started:
-		w.r.w.Header().Del("Content-Disposition")
-		w.r.w.Header().Del("Content-Encoding")
+		w.request.writer.Header().Del("Content-Disposition")
+		w.request.writer.Header().Del("Content-Encoding")
 		return err
 	case err != nil:
 		// A deadline in the past makes all writes fail, including the final chunk that marks the response as complete.
 		// The error is ignored, because net/http servers support deadlines.
-		_ = http.NewResponseController(w.r.w).SetWriteDeadline(time.Unix(1, 0))
+		_ = http.NewResponseController(w.request.writer).SetWriteDeadline(time.Unix(1, 0))
 	case w.zip != nil:
 		_ = w.zip.Close() // the browser may have disconnected
 	}

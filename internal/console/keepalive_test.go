@@ -15,7 +15,7 @@ func TestSilentDownloadIsKeptAlive(t *testing.T) {
 		for _, result := range []error{nil, io.ErrClosedPipe} {
 			response, req := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil)
 			req.Header.Set("Accept-Encoding", "deflate, gzip")
-			file := &fileWriter{r: &request{Request: req, w: response}}
+			file := &fileWriter{request: &request{Request: req, writer: response}}
 			sent := func() int {
 				file.mu.Lock()
 				defer file.mu.Unlock()

@@ -264,7 +264,7 @@ func (r *request) streamMessages() error {
 	if err != nil {
 		return err
 	}
-	r.w.Header().Set("Content-Type", "application/x-ndjson")
+	r.writer.Header().Set("Content-Type", "application/x-ndjson")
 	out := json.NewEncoder(r)
 	reported := time.Time{}
 	problems := 0

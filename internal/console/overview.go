@@ -111,7 +111,7 @@ func (r *request) firstPage() error {
 		return r.producers()
 	}
 	if r.get("sort") != "" {
-		http.Redirect(r.w, r.Request, r.link("/producers", r.URL.Query()), http.StatusSeeOther)
+		http.Redirect(r.writer, r.Request, r.link("/producers", r.URL.Query()), http.StatusSeeOther)
 		return nil
 	}
 	p, isNew, err := r.checkAll()
@@ -161,7 +161,7 @@ func (r *request) checkAll() (p *overviewPage, isNew bool, err error) {
 		r.checkLeaks(brokers), r.checkCopies(brokers),
 	})
 	isNew = len(p.Findings) == 0 && brokers.sourcesErr == nil && brokers.sources.Living == 0 &&
-		brokers.sources.Incomplete() == nil && r.c.investigations.get(r.user) == nil
+		brokers.sources.Incomplete() == nil && r.console.investigations.get(r.user) == nil
 	return p, isNew, nil
 }
 

@@ -150,7 +150,7 @@ func (r *request) checkDisks(s *brokerSurvey) *check {
 
 func (r *request) checkLeaks(s *brokerSurvey) *check {
 	c := &check{Subject: "Leaks", Link: r.link("/producers", nil)}
-	i := r.c.investigations.get(r.user)
+	i := r.console.investigations.get(r.user)
 	hasVerdict := i != nil && i.Verdict != nil
 	if i.FoundLeak() {
 		c.find(warning, c.Link, "Your investigation has found a leak. "+i.View().Sentence)

@@ -87,7 +87,7 @@ func clock(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05.000"
 // page is the data passed to every template.
 type page struct {
 	*Options
-	r       *request
+	request *request
 	Section string
 	Title   string
 	User    string
@@ -97,19 +97,21 @@ type page struct {
 
 // Link returns the URL of a page with the given key-value pairs as its query, omitting empty values. Topic and group
 // names go in the query rather than the path, because any bytes are safe there.
-func (p *page) Link(to string, pairs ...any) string { return p.r.link(to, nil, pairs...) }
+func (p *page) Link(to string, pairs ...any) string { return p.request.link(to, nil, pairs...) }
 
 // Here is like Link, but starts from the query of the current page and overrides it with pairs.
-func (p *page) Here(to string, pairs ...any) string { return p.r.link(to, p.r.URL.Query(), pairs...) }
+func (p *page) Here(to string, pairs ...any) string {
+	return p.request.link(to, p.request.URL.Query(), pairs...)
+}
 
 // Get returns a query parameter of the current page.
-func (p *page) Get(key string) string { return p.r.get(key) }
+func (p *page) Get(key string) string { return p.request.get(key) }
 
 // Path returns the URL path of the current page, without Root.
-func (p *page) Path() string { return strings.TrimPrefix(p.r.URL.Path, p.Root) }
+func (p *page) Path() string { return strings.TrimPrefix(p.request.URL.Path, p.Root) }
 
 // Address returns the URL that the script puts in the address bar, or "" to keep the requested one.
-func (p *page) Address() string { return p.r.address }
+func (p *page) Address() string { return p.request.address }
 
 // With returns a copy of the page with different Data, for use in a nested template.
 func (p *page) With(data any) *page {
@@ -174,14 +176,14 @@ var notices = map[string]string{
 // done redirects the browser to a page that shows the given notice.
 func (r *request) done(notice, to string, pairs ...any) error {
 	r.auditDone()
-	http.Redirect(r.w, r.Request, r.link(to, nil, append(pairs, "done", notice)...), http.StatusSeeOther)
+	http.Redirect(r.writer, r.Request, r.link(to, nil, append(pairs, "done", notice)...), http.StatusSeeOther)
 	return nil
 }
 
 func (r *request) page(section, title string, data any) *page {
 	return &page{
-		Options: &r.c.o,
-		r:       r,
+		Options: &r.console.options,
+		request: r,
 		Section: section,
 		Title:   title,
 		User:    r.user.Name,
@@ -212,8 +214,8 @@ func (r *request) render(status int, name string, p *page) error {
 }
 
 func (r *request) startPage(status int) {
-	r.w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	r.w.WriteHeader(status)
+	r.writer.Header().Set("Content-Type", "text/html; charset=utf-8")
+	r.writer.WriteHeader(status)
 }
 
 // execute returns a part of the layout. It replaces invalid UTF-8, which form fields may have copied from the URL.
@@ -314,17 +316,17 @@ func (r *request) fail(err error) {
 		return
 	}
 	if r.render(p.status, "problem", r.page("", problemTitle(p.status), p.text)) != nil {
-		http.Error(r.w, p.text, p.status)
+		http.Error(r.writer, p.text, p.status)
 	}
 }
 
-func (r *request) bootstrap() string { return strings.Join(r.c.o.Bootstrap, ",") }
+func (r *request) bootstrap() string { return strings.Join(r.console.options.Bootstrap, ",") }
 
 // command returns an ottla command line that connects to this cluster.
 func (r *request) command(format string, args ...any) string {
 	line := "ottla " + fmt.Sprintf(format, args...) + " -b " + phrase.ShellWord(r.bootstrap())
-	if r.c.o.ClientConfig != "" {
-		line += " --config " + phrase.ShellWord(r.c.o.ClientConfig)
+	if r.console.options.ClientConfig != "" {
+		line += " --config " + phrase.ShellWord(r.console.options.ClientConfig)
 	}
 	return line
 }

@@ -106,7 +106,7 @@ func (r *request) loadTopicPermissions(names []string) {
 
 // WithPermissions returns topics, after loading the permissions on all of them for May.
 func (p *page) WithPermissions(topics []string) []string {
-	p.r.loadTopicPermissions(topics)
+	p.request.loadTopicPermissions(topics)
 	return topics
 }
 
@@ -135,17 +135,17 @@ func (p *page) WhyNot(op, kind, name string) string {
 	switch wanted := need(op, kind, name); {
 	case wanted.changes() && !p.Writable:
 		return "This console is read-only. " + p.Otherwise
-	case p.r.lacks(wanted):
-		return p.r.howToGet(wanted)
+	case p.request.lacks(wanted):
+		return p.request.howToGet(wanted)
 	}
 	return ""
 }
 
 // Visible returns the words that qualify an empty list of topics or groups if ACLs may hide some, and otherwise "".
 func (p *page) Visible(kind string) string {
-	hides := p.r.lacks(need("DESCRIBE", "cluster", "")) // That permission lists all groups.
+	hides := p.request.lacks(need("DESCRIBE", "cluster", "")) // That permission lists all groups.
 	if kind == "topic" {
-		hides = p.r.mayHideTopics()
+		hides = p.request.mayHideTopics()
 	}
 	if hides {
 		return " that you are allowed to see"

@@ -30,7 +30,7 @@ var applicationColumns = columns[sources.Application]{
 }
 
 func (r *request) producers() error {
-	p := producersPage{Investigation: r.c.investigations.get(r.user)}
+	p := producersPage{Investigation: r.console.investigations.get(r.user)}
 	report, err := r.sourcesReport()
 	switch {
 	case err == nil:

@@ -25,10 +25,10 @@ func hasValidPrefix(r *http.Request) bool {
 }
 
 // base returns the path of the console as the browser sees it, without a trailing slash.
-func (r *request) base() string { return forwardedPrefix(r.Request) + r.c.o.Root }
+func (r *request) base() string { return forwardedPrefix(r.Request) + r.console.options.Root }
 
 // overTLS reports whether the browser uses HTTPS, to the console or to a proxy.
 func (r *request) overTLS() bool {
-	return r.TLS != nil || r.c.o.BehindTLSProxy || r.Header.Get("X-Forwarded-Proto") == "https" ||
+	return r.TLS != nil || r.console.options.BehindTLSProxy || r.Header.Get("X-Forwarded-Proto") == "https" ||
 		strings.HasPrefix(r.Header.Get("Origin"), "https://")
 }

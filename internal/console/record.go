@@ -40,7 +40,7 @@ func (r *request) message() error {
 			text = string(decoded)
 			isBase64 = false
 		}
-		r.w.Header().Set("Content-Type", "application/json")
+		r.writer.Header().Set("Content-Type", "application/json")
 		// The browser may have disconnected.
 		_ = json.NewEncoder(r).Encode(map[string]any{"text": text, "base64": isBase64})
 		return nil

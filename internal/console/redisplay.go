@@ -41,7 +41,7 @@ func (r *request) keepingForm(err error) error {
 	if err == nil || r.Method != http.MethodPost || r.topSent || r.ctx.Err() != nil {
 		return err
 	}
-	to, at, found := formPage(strings.TrimPrefix(r.URL.Path, r.c.o.Root))
+	to, at, found := formPage(strings.TrimPrefix(r.URL.Path, r.console.options.Root))
 	if !found {
 		return err
 	}
@@ -49,17 +49,25 @@ func (r *request) keepingForm(err error) error {
 	out := &pageBuffer{header: http.Header{}}
 	get := r.Clone(r.ctx)
 	get.Method = http.MethodGet
-	get.URL.Path = r.c.o.Root + at
+	get.URL.Path = r.console.options.Root + at
 	get.Body = http.NoBody
 	get.Form = nil
 	get.PostForm = url.Values{}
-	again := &request{Request: get, w: out, c: r.c, ctx: r.ctx, session: r.session, user: r.user, cluster: r.cluster}
+	again := &request{
+		Request: get,
+		writer:  out,
+		console: r.console,
+		ctx:     r.ctx,
+		session: r.session,
+		user:    r.user,
+		cluster: r.cluster,
+	}
 	again.access.needs = to.needs
 	again.address = r.link(at, r.URL.Query())
 	if to.handle(again) != nil || out.status != http.StatusOK {
 		return err
 	}
-	action := r.link(strings.TrimPrefix(r.URL.Path, r.c.o.Root), r.URL.Query())
+	action := r.link(strings.TrimPrefix(r.URL.Path, r.console.options.Root), r.URL.Query())
 	r.formAgain = restoreForm(out.Bytes(), action, r.PostForm, reason)
 	return err
 }

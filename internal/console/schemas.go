@@ -16,8 +16,8 @@ func (r *request) schemaSources() *schema.Schemas {
 		return r.sources
 	}
 	r.hasSought = true
-	r.sources = r.c.o.Schemas
-	if r.c.o.seeksBuiltIn() {
+	r.sources = r.console.options.Schemas
+	if r.console.options.seeksBuiltIn() {
 		// After an error the registry may exist, and a record must not be sent without its encoding.
 		if offered, err := schemacall.Offered(r.ctx, r.cluster.Requestor()); offered || err != nil {
 			r.sources = r.sources.WithBuiltIn(schemacall.Transport{To: r.cluster.Requestor()})
@@ -28,7 +28,7 @@ func (r *request) schemaSources() *schema.Schemas {
 
 // Encodes reports whether text may be encoded with a schema when it is sent.
 func (p *page) Encodes() bool {
-	return p.Schemas != nil || (p.seeksBuiltIn() && p.r.schemaSources() != nil)
+	return p.Schemas != nil || (p.seeksBuiltIn() && p.request.schemaSources() != nil)
 }
 
 // schemas returns the request's only schema session, so that all its records share one limit on registry requests.

@@ -50,12 +50,12 @@ func (r *request) setCookie(token string) {
 	if token == "" {
 		c.MaxAge = -1
 	}
-	http.SetCookie(r.w, c)
+	http.SetCookie(r.writer, c)
 }
 
 func (r *request) findSession() *session {
 	for _, cookie := range r.CookiesNamed(r.cookieName()) { // several if the prefixes of consoles are nested
-		if s := r.c.sessions.find(cookie.Value); s != nil {
+		if s := r.console.sessions.find(cookie.Value); s != nil {
 			return s
 		}
 	}
@@ -90,7 +90,7 @@ func (r *request) authenticate() bool {
 	}
 	next := ""
 	if r.Method == http.MethodGet {
-		next = strings.TrimPrefix(r.URL.RequestURI(), r.c.o.Root)
+		next = strings.TrimPrefix(r.URL.RequestURI(), r.console.options.Root)
 	}
 	r.askToSignIn(c, next, err)
 	return false
@@ -124,30 +124,30 @@ func (r *request) askToSignIn(c Credentials, next string, why error) {
 	}
 	if c.Token != "" {
 		challenge = `Bearer realm="ottla", error="invalid_token"`
-	} else if r.c.o.OnlyTokens {
+	} else if r.console.options.OnlyTokens {
 		challenge = `Bearer realm="ottla"`
 	}
 	if status == http.StatusUnauthorized {
-		r.w.Header().Set("WWW-Authenticate", challenge)
+		r.writer.Header().Set("WWW-Authenticate", challenge)
 	}
 	if err := r.render(status, "signin", r.page("signin", "Sign in", form)); err != nil {
-		http.Error(r.w, err.Error(), http.StatusInternalServerError)
+		http.Error(r.writer, err.Error(), http.StatusInternalServerError)
 	}
 }
 
 // signIn checks the submitted credentials, and starts a session.
 func (r *request) signIn() {
-	r.Body = http.MaxBytesReader(r.w, r.Body, signInBytesMax)
+	r.Body = http.MaxBytesReader(r.writer, r.Body, signInBytesMax)
 	if err := r.ParseForm(); err != nil {
-		http.Error(r.w, "Failed to parse the form: "+err.Error(), http.StatusBadRequest)
+		http.Error(r.writer, "Failed to parse the form: "+err.Error(), http.StatusBadRequest)
 		return
 	}
 	c := Credentials{Name: r.PostForm.Get("name"), Password: r.PostForm.Get("password"), Given: true}
-	user, err := r.c.o.User(r.Request, c)
+	user, err := r.console.options.User(r.Request, c)
 	token := ""
 	if err == nil && user.Name != "" { // A console that admits everyone needs no sessions.
 		r.endSession()
-		token, err = r.c.sessions.start(user.Name, c)
+		token, err = r.console.sessions.start(user.Name, c)
 	}
 	if err != nil {
 		r.askToSignIn(c, r.get("next"), err)
@@ -166,13 +166,13 @@ func (r *request) goToNext() {
 	if err == nil && slices.ContainsFunc(routes(), servesNext) {
 		to = r.link(next.Path, next.Query())
 	}
-	http.Redirect(r.w, r.Request, to, http.StatusSeeOther)
+	http.Redirect(r.writer, r.Request, to, http.StatusSeeOther)
 }
 
 // signOut ends the session and its requests. It needs neither valid credentials nor the cluster.
 func (r *request) signOut() {
 	c, _ := r.headerCredentials() // An exposed token is not returned.
-	if c.Token != "" && r.c.o.SignOutURL != "" && r.findSession() == nil {
+	if c.Token != "" && r.console.options.SignOutURL != "" && r.findSession() == nil {
 		r.signOutAtProxy(c)
 		return
 	}
@@ -190,7 +190,7 @@ func (r *request) endSession() {
 
 // SignedIn reports whether the user can sign out: of a session, or at the proxy.
 func (p *page) SignedIn() bool {
-	return p.r.session != nil || (p.r.user.token != "" && p.SignOutURL != "")
+	return p.request.session != nil || (p.request.user.token != "" && p.SignOutURL != "")
 }
 
 // orSignedOut returns the reason if the session or the token has ended, which cancels the request, and err otherwise.

@@ -100,11 +100,11 @@ func (s *slots) take(ctx context.Context, semaphore chan struct{}) bool {
 func (r *request) slotsFor(to route) *slots {
 	switch {
 	case !to.streams:
-		return r.c.pages
+		return r.console.pages
 	case r.get("from") == string(query.FromLive):
-		return r.c.liveViews
+		return r.console.liveViews
 	}
-	return r.c.searches
+	return r.console.searches
 }
 
 // limitKey returns the key for the per-user limits. Unauthenticated users are identified by their IP address.

@@ -74,7 +74,7 @@ type heading struct {
 func (p *page) Column(order, title string) heading {
 	key, numeric := strings.CutPrefix(order, "-")
 	h := heading{Title: title, Numeric: numeric}
-	switch p.r.order {
+	switch p.request.order {
 	case key:
 		h.Sorted = "ascending"
 		order = "-" + key

@@ -96,7 +96,7 @@ func (s *stalls) waitOf(d *query.GroupDetail, positions []query.Position, report
 }
 
 func (r *request) groupWait(d *query.GroupDetail) wait {
-	return r.c.stalls.waitOf(d, d.Positions, d.Waiting(), time.Now())
+	return r.console.stalls.waitOf(d, d.Positions, d.Waiting(), time.Now())
 }
 
 // Stall returns a phrase for a stall, or "" if there is none.

@@ -37,7 +37,7 @@ func (r *request) start() error {
 	return r.show("start", "start", "Get started", firstSteps{
 		Topics:       topics[:min(len(topics), readersShown)],
 		Address:      r.bootstrap(),
-		MayNeedLogin: r.user.Name != "" && r.c.o.ClientConfig == "",
+		MayNeedLogin: r.user.Name != "" && r.console.options.ClientConfig == "",
 		Create:       r.command("topic create greetings"),
 		Produce:      "echo hello | " + r.command("produce greetings"),
 		Consume:      r.command("consume greetings"),

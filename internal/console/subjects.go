@@ -18,7 +18,7 @@ import (
 // login for all users, so it is shown only if the console does not tell its users apart.
 func (p *page) ShowsSubjects() bool {
 	if p.Schemas.HasRegistry() {
-		return p.r.user.Name == ""
+		return p.request.user.Name == ""
 	}
 	return p.seeksBuiltIn()
 }

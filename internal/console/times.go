@@ -15,7 +15,7 @@ func moment(t time.Time) template.HTML {
 
 // TimeValue returns a parameter as the value of a datetime-local field, in UTC, or "" if it is not a time.
 func (p *page) TimeValue(key string) string {
-	t, err := p.r.timeField(key)
+	t, err := p.request.timeField(key)
 	if err != nil {
 		return ""
 	}

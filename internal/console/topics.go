@@ -41,7 +41,7 @@ func (r *request) rows(topics []*query.Topic, maxReaders int) (rows []topicRow, 
 		return nil, state, err
 	}
 	for _, t := range topics {
-		r.c.history.recordTopic(t, time.Now())
+		r.console.history.recordTopic(t, time.Now())
 		rows = append(rows, topicRow{Topic: t, Rate: r.growth("topic", t.Name, t.Written())})
 	}
 	var readers map[string][]query.Reader

@@ -118,7 +118,7 @@ func (r *request) trend(kind, name string, positions []query.Position) Trend {
 		end += float64(p.End)
 	}
 	var trend Trend
-	r.c.lags.update(seriesKey{r.user.owner(), kind, name}, time.Now(), func(l *lagTrend) {
+	r.console.lags.update(seriesKey{r.user.owner(), kind, name}, time.Now(), func(l *lagTrend) {
 		trend = l.observe(lag, end, time.Now())
 	})
 	return trend
@@ -130,7 +130,7 @@ func (r *request) growth(kind, name string, value int64) Trend {
 	if value < 0 {
 		return Trend{}
 	}
-	t := r.c.trends.observe(seriesKey{r.user.owner(), kind, name}, float64(value), time.Now())
+	t := r.console.trends.observe(seriesKey{r.user.owner(), kind, name}, float64(value), time.Now())
 	t.Known = t.Known && t.PerSecond >= 0
 	return t
 }

@@ -24,7 +24,7 @@ func (r *request) notChecked(kind, name string) {
 }
 
 // Unchecked returns the commands that check what the page has skipped, one on each line.
-func (p *page) Unchecked() string { return strings.Join(p.r.unchecked, "\n") }
+func (p *page) Unchecked() string { return strings.Join(p.request.unchecked, "\n") }
 
 // measure sets the offsets and sizes of topics, as far as the limits allow.
 func (r *request) measure(topics ...*query.Topic) error {

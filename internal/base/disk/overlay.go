@@ -153,7 +153,7 @@ func (o *overlay) open(op, name string, create, empty bool) (File, error) {
 	if empty {
 		o.truncateLocked(n, 0)
 	}
-	f := &overlayFile{o: o, n: n, name: name}
+	f := &overlayFile{overlay: o, node: n, name: name}
 	if n.belowSize > 0 {
 		if f.below, err = o.below.Open(n.below); err != nil {
 			return nil, err
@@ -325,8 +325,8 @@ func (o *overlay) SyncFS(dir string) error { return o.exists("sync", dir) }
 
 // overlayLock is a file lock that excludes only other users of the same overlay.
 type overlayLock struct {
-	o *overlay
-	n *overlayNode
+	overlay *overlay
+	node    *overlayNode
 }
 
 func (o *overlay) Lock(name string) (io.Closer, error) {
@@ -337,7 +337,7 @@ func (o *overlay) Lock(name string) (io.Closer, error) {
 	defer f.Close()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	n := f.(*overlayFile).n
+	n := f.(*overlayFile).node
 	if _, held := o.locks[n]; held {
 		return nil, pathError("lock", name, ErrLocked)
 	}
@@ -346,9 +346,9 @@ func (o *overlay) Lock(name string) (io.Closer, error) {
 }
 
 func (l overlayLock) Close() error {
-	l.o.mu.Lock()
-	defer l.o.mu.Unlock()
-	delete(l.o.locks, l.n)
+	l.overlay.mu.Lock()
+	defer l.overlay.mu.Unlock()
+	delete(l.overlay.locks, l.node)
 	return nil
 }
 
@@ -358,10 +358,10 @@ func (o *overlay) FreeFiles(string) (int64, error) { return o.below.FreeFiles(o.
 
 // overlayFile is an open file of an overlay.
 type overlayFile struct {
-	o     *overlay
-	n     *overlayNode
-	name  string
-	below File // nil if no bytes come from the underlying file
+	overlay *overlay
+	node    *overlayNode
+	name    string
+	below   File // nil if no bytes come from the underlying file
 }
 
 func (f *overlayFile) Close() error {
@@ -374,15 +374,15 @@ func (f *overlayFile) Close() error {
 func (f *overlayFile) Sync() error { return nil }
 
 func (f *overlayFile) Size() (int64, error) {
-	f.o.mu.Lock()
-	defer f.o.mu.Unlock()
-	return f.n.size, nil
+	f.overlay.mu.Lock()
+	defer f.overlay.mu.Unlock()
+	return f.node.size, nil
 }
 
 func (f *overlayFile) ReadAt(p []byte, off int64) (int, error) {
-	f.o.mu.Lock()
-	defer f.o.mu.Unlock()
-	want := min(int64(len(p)), max(f.n.size-off, 0))
+	f.overlay.mu.Lock()
+	defer f.overlay.mu.Unlock()
+	want := min(int64(len(p)), max(f.node.size-off, 0))
 	if err := f.readLocked(p[:want], off); err != nil {
 		return 0, err
 	}
@@ -394,18 +394,18 @@ func (f *overlayFile) ReadAt(p []byte, off int64) (int, error) {
 
 // readLocked fills p from the offset off. The range must lie within the file.
 func (f *overlayFile) readLocked(p []byte, off int64) error {
-	fromBelow := min(int64(len(p)), max(f.n.belowSize-off, 0))
+	fromBelow := min(int64(len(p)), max(f.node.belowSize-off, 0))
 	if fromBelow > 0 {
 		if n, err := f.below.ReadAt(p[:fromBelow], off); int64(n) < fromBelow {
 			return pathError("read", f.name, err)
 		}
 	}
 	clear(p[fromBelow:])
-	if len(f.n.pages) == 0 {
+	if len(f.node.pages) == 0 {
 		return nil
 	}
 	for at := off / overlayPage * overlayPage; at < off+int64(len(p)); at += overlayPage {
-		page, changed := f.n.pages[at/overlayPage]
+		page, changed := f.node.pages[at/overlayPage]
 		if !changed {
 			continue
 		}
@@ -417,9 +417,9 @@ func (f *overlayFile) readLocked(p []byte, off int64) error {
 }
 
 func (f *overlayFile) WriteAt(p []byte, off int64) (int, error) {
-	f.o.mu.Lock()
-	defer f.o.mu.Unlock()
-	if off+int64(len(p)) <= f.n.size {
+	f.overlay.mu.Lock()
+	defer f.overlay.mu.Unlock()
+	if off+int64(len(p)) <= f.node.size {
 		now := make([]byte, len(p))
 		if err := f.readLocked(now, off); err != nil {
 			return 0, err
@@ -428,7 +428,7 @@ func (f *overlayFile) WriteAt(p []byte, off int64) (int, error) {
 			return len(p), nil
 		}
 	}
-	f.n.modTime = time.Now()
+	f.node.modTime = time.Now()
 	done := 0
 	for done < len(p) {
 		at := off + int64(done)
@@ -444,10 +444,10 @@ func (f *overlayFile) WriteAt(p []byte, off int64) (int, error) {
 // writePageLocked writes within one page.
 func (f *overlayFile) writePageLocked(p []byte, off int64) (int, error) {
 	start := off / overlayPage * overlayPage
-	page, changed := f.n.pages[start/overlayPage]
+	page, changed := f.node.pages[start/overlayPage]
 	before := len(page)
 	if !changed {
-		page = make([]byte, min(overlayPage, max(f.n.size-start, 0)))
+		page = make([]byte, min(overlayPage, max(f.node.size-start, 0)))
 		if err := f.readLocked(page, start); err != nil {
 			return 0, err
 		}
@@ -455,24 +455,24 @@ func (f *overlayFile) writePageLocked(p []byte, off int64) (int, error) {
 	if grow := off - start + int64(len(p)) - int64(len(page)); grow > 0 {
 		page = append(page, make([]byte, grow)...)
 	}
-	f.o.bytes += int64(len(page) - before)
-	if f.o.bytes > f.o.bytesMax {
-		f.o.bytes -= int64(len(page) - before)
+	f.overlay.bytes += int64(len(page) - before)
+	if f.overlay.bytes > f.overlay.bytesMax {
+		f.overlay.bytes -= int64(len(page) - before)
 		return 0, pathError("write", f.name, syscall.ENOSPC)
 	}
 	copy(page[off-start:], p)
-	if f.n.pages == nil {
-		f.n.pages = map[int64][]byte{}
+	if f.node.pages == nil {
+		f.node.pages = map[int64][]byte{}
 	}
-	f.n.pages[start/overlayPage] = page
-	f.n.size = max(f.n.size, off+int64(len(p)))
+	f.node.pages[start/overlayPage] = page
+	f.node.size = max(f.node.size, off+int64(len(p)))
 	return len(p), nil
 }
 
 func (f *overlayFile) Truncate(size int64) error {
-	f.o.mu.Lock()
-	defer f.o.mu.Unlock()
-	f.o.truncateLocked(f.n, size)
+	f.overlay.mu.Lock()
+	defer f.overlay.mu.Unlock()
+	f.overlay.truncateLocked(f.node, size)
 	return nil
 }
 

@@ -19,8 +19,8 @@ var lastTrace atomic.Pointer[trace]
 type trace struct {
 	mu struct {
 		sync.Mutex
-		ring [tracedMax]tracedOp
-		n    int // total number of operations ever added
+		ring  [tracedMax]tracedOp
+		total int // total number of operations ever added
 	}
 	// These fields are set in a clone of a Mem. They hold the operations of the original, and a description of the
 	// simulated crash.
@@ -71,8 +71,8 @@ func (t *trace) add(o tracedOp) {
 	lastTrace.Store(t)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.mu.ring[t.mu.n%tracedMax] = o
-	t.mu.n++
+	t.mu.ring[t.mu.total%tracedMax] = o
+	t.mu.total++
 }
 
 // done records an operation that has no byte range.
@@ -84,8 +84,8 @@ func (t *trace) done(op, name string, err error) {
 func (t *trace) list() []tracedOp {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	out := make([]tracedOp, 0, min(t.mu.n, tracedMax))
-	for i := max(0, t.mu.n-tracedMax); i < t.mu.n; i++ {
+	out := make([]tracedOp, 0, min(t.mu.total, tracedMax))
+	for i := max(0, t.mu.total-tracedMax); i < t.mu.total; i++ {
 		out = append(out, t.mu.ring[i%tracedMax])
 	}
 	return out

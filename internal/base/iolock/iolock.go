@@ -110,16 +110,16 @@ type queue struct {
 }
 
 // lazyQueue allocates a queue at first use, so that a mutex in a broker grows by only one word.
-type lazyQueue struct{ p atomic.Pointer[queue] }
+type lazyQueue struct{ queue atomic.Pointer[queue] }
 
 // locked returns the queue with its mu locked.
 func (l *lazyQueue) locked() *queue {
-	if l.p.Load() == nil {
+	if l.queue.Load() == nil {
 		q := &queue{}
 		q.changed.L = &q.mu
-		l.p.CompareAndSwap(nil, q)
+		l.queue.CompareAndSwap(nil, q)
 	}
-	q := l.p.Load()
+	q := l.queue.Load()
 	q.mu.Lock()
 	return q
 }

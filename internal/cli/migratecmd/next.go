@@ -20,12 +20,12 @@ func (p migrationReport) printNextStep() {
 		other := *p.migration
 		other.as = p.Topics[0].Name + "-restored"
 		p.paragraph("Nothing was changed. To restore the topic under another name, and keep the existing one, run:")
-		output.PrintLine(p.w, "  %s", other.command(p.operation))
+		output.PrintLine(p.out, "  %s", other.command(p.operation))
 	case len(blocked) > 0 && !slices.ContainsFunc(p.Topics, isBlockedOtherwise):
 		accepting := *p.migration
 		accepting.accept = []string{string(migrate.OfRecords)}
 		p.paragraph("Nothing was changed. If no backup has more records, restore the part that the source has:")
-		output.PrintLine(p.w, "  %s", accepting.command(migrate.Start))
+		output.PrintLine(p.out, "  %s", accepting.command(migrate.Start))
 	case len(blocked) > 0:
 		p.paragraph("%s blocked. Remove the cause, or select other topics. Then run:", topicsAre(blocked))
 		p.suggest(migrate.Check)
@@ -33,8 +33,8 @@ func (p migrationReport) printNextStep() {
 		p.afterFailure()
 	case p.operation == migrate.Check && p.all(mayBeBackup) && p.withoutAccess().switches != p.switches:
 		p.paragraph("%s Nothing was changed. The source may serve a backup, so start without its ACLs and quotas:", estimateWords(p.Estimate))
-		output.PrintLine(p.w, "  %s", p.withoutAccess().command(migrate.Start))
-		output.PrintLine(p.w, "Copy them too only if the source is a live cluster.")
+		output.PrintLine(p.out, "  %s", p.withoutAccess().command(migrate.Start))
+		output.PrintLine(p.out, "Copy them too only if the source is a live cluster.")
 	case p.operation == migrate.Check:
 		p.paragraph("%s Nothing was changed. To start the copy, run:", estimateWords(p.Estimate))
 		p.suggest(migrate.Start)
@@ -67,7 +67,7 @@ func isBlockedOtherwise(t migrate.Topic) bool {
 }
 
 func (p migrationReport) suggest(operation migrate.Operation, names ...string) {
-	output.PrintLine(p.w, "  %s", p.command(operation, names...))
+	output.PrintLine(p.out, "  %s", p.command(operation, names...))
 }
 
 func topicsAre(names []string) string {
@@ -107,7 +107,7 @@ func (p migrationReport) afterFailure() {
 	if stopped := p.inState(migrate.Stopped); len(stopped) > 0 {
 		p.explainStopped(stopped)
 	} else if !refused && len(p.inState(migrate.Copying, migrate.Closing)) > 0 {
-		output.PrintLine(p.w, "You can safely run the command again.")
+		output.PrintLine(p.out, "You can safely run the command again.")
 	}
 }
 
@@ -120,18 +120,18 @@ func (p migrationReport) explainStopped(names []string) {
 	offersResume := func(t migrate.Topic) bool { return strings.Contains(t.Problem, "ottla migrate resume") }
 	if slices.ContainsFunc(p.Topics, offersResume) {
 		p.paragraph("%s stopped and read-only. If the source has lost nothing, as after an import, run:", topicsAre(names))
-		output.PrintLine(p.w, "  ottla migrate resume --topics '.*'%s", p.targetWords())
-		output.PrintLine(p.w, "Otherwise the copy cannot continue. To keep its records, run:")
+		output.PrintLine(p.out, "  ottla migrate resume --topics '.*'%s", p.targetWords())
+		output.PrintLine(p.out, "Otherwise the copy cannot continue. To keep its records, run:")
 	} else {
 		p.paragraph("%s stopped and read-only. A stopped copy cannot continue. To keep its records, run:", topicsAre(names))
 	}
-	output.PrintLine(p.w, "  %s", only.command(migrate.Finish, names...))
+	output.PrintLine(p.out, "  %s", only.command(migrate.Finish, names...))
 	if p.all(isStandby) { // An abort could end the standby and its alerts, and hands _schemas to the registry.
-		output.PrintLine(p.w, "To copy again, save the records that only it has, delete the topics here, and repeat the start.")
+		output.PrintLine(p.out, "To copy again, save the records that only it has, delete the topics here, and repeat the start.")
 		return
 	}
-	output.PrintLine(p.w, "To copy again, save the records that only it has, run this, delete the topics here, and start anew:")
-	output.PrintLine(p.w, "  %s", only.command(migrate.Abort, names...))
+	output.PrintLine(p.out, "To copy again, save the records that only it has, run this, delete the topics here, and start anew:")
+	output.PrintLine(p.out, "  %s", only.command(migrate.Abort, names...))
 }
 
 // all reports whether there are topics, and all have a property.
@@ -189,19 +189,19 @@ func (p migrationReport) afterFinish() {
 	if p.all(func(t migrate.Topic) bool { return t.FromStandby }) {
 		p.paragraph("%s %s, and open for writes. The standby is unchanged, and does not follow the restored topics yet.",
 			topicsAre(p.inState(migrate.Finished, migrate.Aborted)), restored)
-		output.PrintLine(p.w, "Verify them, and restart their clients. Only then renew the standby's copies, as in docs/operate/restore-topic.md.")
+		output.PrintLine(p.out, "Verify them, and restart their clients. Only then renew the standby's copies, as in docs/operate/restore-topic.md.")
 		return
 	}
 	if p.SourceInUse {
 		p.paragraph("%s open for writes here, and no longer copied. This was no switch: leave the primary and its clients as they are.",
 			topicsAre(p.inState(migrate.Finished, migrate.Aborted)))
-		output.PrintLine(p.w, "To bring a topic back to the primary, or to copy it again, see docs/operate/restore-topic.md.")
+		output.PrintLine(p.out, "To bring a topic back to the primary, or to copy it again, see docs/operate/restore-topic.md.")
 		return
 	}
 	if p.all(isRestore) {
 		p.paragraph("%s %s, and open for writes. Stop the broker that serves the backup, and repeat any later erasure.",
 			topicsAre(p.inState(migrate.Finished, migrate.Aborted)), restored)
-		output.PrintLine(p.w, "Restart the clients of the restored topics. When all consumers have started, run:")
+		output.PrintLine(p.out, "Restart the clients of the restored topics. When all consumers have started, run:")
 		p.suggest(migrate.Forget)
 		return
 	}
@@ -216,7 +216,7 @@ func (p migrationReport) printCloseCommands() {
 		p.paragraph("To close the source for writes, run these commands, with --command-config FILE if it needs a login:")
 	}
 	for _, line := range p.CloseSource {
-		output.PrintLine(p.w, "  %s", line)
+		output.PrintLine(p.out, "  %s", line)
 	}
 }
 
@@ -227,7 +227,7 @@ func (p migrationReport) afterAbort() {
 		return
 	}
 	p.paragraph("%s no longer copied. The records copied so far remain, and writes are allowed.", topicsAre(names))
-	output.PrintLine(p.w, "The source is unchanged. To delete the topics here, which a new copy requires, run:")
+	output.PrintLine(p.out, "The source is unchanged. To delete the topics here, which a new copy requires, run:")
 	words := []string{"TOPIC..."}
 	if len(names) <= topicRowsShown {
 		words = nil
@@ -238,7 +238,7 @@ func (p migrationReport) afterAbort() {
 			words = append(words, phrase.ShellWord(name))
 		}
 	}
-	output.PrintLine(p.w, "  ottla topic delete%s %s", p.targetWords(), strings.Join(words, " "))
+	output.PrintLine(p.out, "  ottla topic delete%s %s", p.targetWords(), strings.Join(words, " "))
 }
 
 func (p migrationReport) afterStatus() {
@@ -256,10 +256,10 @@ func (p migrationReport) afterStatus() {
 			state = "has not ended"
 		}
 		p.paragraph("The standby copies none of these topics, but %s. To end it, run:", state)
-		output.PrintLine(p.w, "  ottla migrate abort --topics %s%s", standbyPatterns(p.Standbys[0]), p.targetWords())
+		output.PrintLine(p.out, "  ottla migrate abort --topics %s%s", standbyPatterns(p.Standbys[0]), p.targetWords())
 	case len(p.Topics) == 0:
 		p.paragraph("No topic is being copied. To prepare a copy, run:")
-		output.PrintLine(p.w, "  ottla migrate check --from HOST:PORT --topics PATTERN%s", p.targetWords())
+		output.PrintLine(p.out, "  ottla migrate check --from HOST:PORT --topics PATTERN%s", p.targetWords())
 	case len(stopped) > 0:
 		p.explainStopped(stopped)
 	case some(func(t migrate.Topic) bool { return t.WrittenToSource != nil && *t.WrittenToSource > 0 }):
@@ -284,7 +284,7 @@ func (p migrationReport) afterStatus() {
 		p.paragraph("To wait for the rest of the records, and open the topics for writes, run:")
 		p.suggest(migrate.Finish, copying...)
 	case len(copying) > 0 && p.all(isStandby):
-		output.PrintLine(p.w, "The standby follows its source. To switch to it, see docs/operate/standby.md.")
+		output.PrintLine(p.out, "The standby follows its source. To switch to it, see docs/operate/standby.md.")
 	case len(copying) > 0:
 		p.paragraph("When the lag is small, stop the producers and consumers on the source, and run:")
 		p.suggest(migrate.Finish, copying...)

@@ -35,7 +35,7 @@ func (m *migration) report(cmd *cobra.Command, r *migrate.Response) error {
 	p := migrationReport{m, r, cmd.OutOrStdout()}
 	var err error
 	if m.Output == output.JSON {
-		err = output.PrintJSON(p.w, r)
+		err = output.PrintJSON(p.out, r)
 	} else {
 		err = p.printDetails()
 	}
@@ -76,7 +76,7 @@ func withSourceAdvice(text string) string {
 type migrationReport struct {
 	*migration
 	*migrate.Response
-	w io.Writer
+	out io.Writer
 }
 
 func (p migrationReport) inState(states ...migrate.State) (names []string) {
@@ -177,9 +177,9 @@ func (p migrationReport) printTable(topics []migrate.Topic) error {
 		}
 		rows = append(rows, append([]string{t.Name, state, partitions}, cells(t)...))
 	}
-	err := output.PrintTable(p.w, append([]string{"TOPIC", "STATE", "PARTITIONS"}, heading...), rows)
+	err := output.PrintTable(p.out, append([]string{"TOPIC", "STATE", "PARTITIONS"}, heading...), rows)
 	if n := len(topics) - len(rows); n > 0 {
-		output.PrintLine(p.w, "%s", omitted(n))
+		output.PrintLine(p.out, "%s", omitted(n))
 	}
 	return err
 }
@@ -244,16 +244,16 @@ func (p migrationReport) section(title string, lines []string) {
 	}
 	p.paragraph("%s", title)
 	for _, line := range bounded(lines) {
-		output.PrintLine(p.w, "  %s", line)
+		output.PrintLine(p.out, "  %s", line)
 	}
 }
 
 // paragraph prints a line, after an empty one unless it is the first.
 func (p migrationReport) paragraph(format string, args ...any) {
 	if p.Env.Out.Writes.Load() > 0 {
-		fmt.Fprintln(p.w)
+		fmt.Fprintln(p.out)
 	}
-	output.PrintLine(p.w, format, args...)
+	output.PrintLine(p.out, format, args...)
 }
 
 func omitted(n int) string { return fmt.Sprintf("... and %d more; -o json lists all", n) }

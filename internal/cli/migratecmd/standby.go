@@ -66,9 +66,9 @@ func (p migrationReport) printMissingOffsets(s migrate.Standby, claimed time.Tim
 	}
 	switch verified := s.Verified[migrate.OfOffsets]; {
 	case verified.IsZero():
-		output.PrintLine(p.w, "The newest copies may still lack the groups' offsets. After a switch, check each group with `ottla group describe` before its consumers start.")
+		output.PrintLine(p.out, "The newest copies may still lack the groups' offsets. After a switch, check each group with `ottla group describe` before its consumers start.")
 	case claimed.Sub(verified) > offsetsLossMax:
-		output.PrintLine(p.w, "The groups' offsets may be as old as %s. After a switch, their consumers read the records since then again.", phrase.ClockSeconds(verified))
+		output.PrintLine(p.out, "The groups' offsets may be as old as %s. After a switch, their consumers read the records since then again.", phrase.ClockSeconds(verified))
 	}
 }
 
@@ -87,7 +87,7 @@ func (p migrationReport) printDeleted(s migrate.Standby) {
 		lines = append(lines, "The source has deleted "+phrase.Typed(t.Name)+", whose copy "+state+".")
 	}
 	for _, line := range bounded(lines) {
-		output.PrintLine(p.w, "%s", line)
+		output.PrintLine(p.out, "%s", line)
 	}
 }
 
@@ -124,10 +124,10 @@ func (p migrationReport) printCopiedUntil() {
 	}
 	last := slices.MinFunc(topics, func(a, b migrate.Topic) int { return a.CompleteUntil.Compare(b.CompleteUntil) })
 	if last.CompleteUntil.IsZero() {
-		output.PrintLine(p.w, "The copy of %s is not known to have caught up, so it may lack records of any age.", phrase.Typed(last.Name))
+		output.PrintLine(p.out, "The copy of %s is not known to have caught up, so it may lack records of any age.", phrase.Typed(last.Name))
 		return
 	}
-	output.PrintLine(p.w, "Apart from that, the copies have the records from before %s.",
+	output.PrintLine(p.out, "Apart from that, the copies have the records from before %s.",
 		phrase.ClockSeconds(last.CompleteUntil))
 }
 

@@ -44,7 +44,7 @@ var errListsStopped = errors.New("skipped, because the broker failed to send an 
 // listLimits decides how many items each broker may list in one response. It estimates the heaps and reads the loggers
 // only if a list is not short, and then once. It serves one round of one source, on one goroutine.
 type listLimits struct {
-	s         *step
+	step      *step
 	itemBytes float64
 	// early is set if the scan has not yet measured all that may fill a heap.
 	early   bool
@@ -54,7 +54,7 @@ type listLimits struct {
 
 func (s *step) listLimits(itemBytes float64) *listLimits {
 	return &listLimits{
-		s:         s,
+		step:      s,
 		itemBytes: itemBytes,
 		loggers:   map[int32]string{},
 	}
@@ -62,15 +62,15 @@ func (s *step) listLimits(itemBytes float64) *listLimits {
 
 // obstacle returns the reason why a broker must not list so many items in one response, or "" if it may.
 func (l *listLimits) obstacle(ctx context.Context, broker int32, items int64) string {
-	if items <= shortList || !diagnose.LikeKafka(l.s.scan.Cluster.Vendor) {
+	if items <= shortList || !diagnose.LikeKafka(l.step.scan.Cluster.Vendor) {
 		return ""
 	}
 	// The brokers are alike and hold the same replicas, so the estimate that was wrong for one is unsafe for all.
-	if l.s.anyListsStopped() {
+	if l.step.anyListsStopped() {
 		return "a broker has failed to send a list, and the others may be as short of memory"
 	}
 	if l.free == nil {
-		l.free = l.s.freeHeaps(ctx)
+		l.free = l.step.freeHeaps(ctx)
 	}
 	free, known := l.free[broker]
 	needed := float64(items) * l.itemBytes
@@ -79,13 +79,13 @@ func (l *listLimits) obstacle(ctx context.Context, broker int32, items int64) st
 		return "the heap size is unknown (pass --heap)"
 	case known && needed > freeHeapShare*free:
 		return "the list could take more than half of the broker's free heap"
-	case l.s.o.Given.SomeTopics && needed > unknownHeapBytes:
+	case l.step.o.Given.SomeTopics && needed > unknownHeapBytes:
 		return "the free heap is unknown, since the topics that --topic excludes may fill it"
 	case l.early && needed > unknownHeapBytes:
 		return "the free heap was not yet known"
 	}
 	if _, read := l.loggers[broker]; !read {
-		l.loggers[broker] = l.s.loggerObstacle(ctx, broker)
+		l.loggers[broker] = l.step.loggerObstacle(ctx, broker)
 	}
 	return l.loggers[broker]
 }

@@ -20,16 +20,16 @@ type Options struct {
 
 // Authorizer checks requests against the current rules. It is safe for concurrent use, and changes never block checks.
 type Authorizer struct {
-	o      Options
-	supers atomic.Pointer[map[string]bool]
-	index  atomic.Pointer[index]
-	change iolock.Mutex
-	rules  map[Rule]struct{} // guarded by the mutex above
+	options Options
+	supers  atomic.Pointer[map[string]bool]
+	index   atomic.Pointer[index]
+	change  iolock.Mutex
+	rules   map[Rule]struct{} // guarded by the mutex above
 }
 
 // NewAuthorizer returns an Authorizer with the given rules.
 func NewAuthorizer(o Options, rules []Rule) *Authorizer {
-	a := &Authorizer{o: o, rules: map[Rule]struct{}{}}
+	a := &Authorizer{options: o, rules: map[Rule]struct{}{}}
 	supers := map[string]bool{}
 	for _, s := range o.SuperUsers {
 		supers[s] = true
@@ -43,7 +43,7 @@ func NewAuthorizer(o Options, rules []Rule) *Authorizer {
 func (a *Authorizer) SetSuperUser(principal string, super bool) {
 	a.change.Lock()
 	defer a.change.Unlock()
-	super = super || slices.Contains(a.o.SuperUsers, principal)
+	super = super || slices.Contains(a.options.SuperUsers, principal)
 	if (*a.supers.Load())[principal] == super {
 		return
 	}
@@ -156,7 +156,7 @@ func (a *Authorizer) allowed(by *index, who Requester, op kmsg.ACLOperation, t k
 			allowed = true
 		}
 	}
-	return allowed || (!found && a.o.AllowIfNoRule)
+	return allowed || (!found && a.options.AllowIfNoRule)
 }
 
 // AllowedSome reports whether the requester may perform op on at least one resource of type t, like Kafka's

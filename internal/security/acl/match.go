@@ -49,7 +49,7 @@ func (r *Rule) coversOperation(op kmsg.ACLOperation) bool {
 
 // Options returns the current options. SuperUsers includes those of SetSuperUser.
 func (a *Authorizer) Options() Options {
-	o := Options{AllowIfNoRule: a.o.AllowIfNoRule}
+	o := Options{AllowIfNoRule: a.options.AllowIfNoRule}
 	for principal := range *a.supers.Load() {
 		o.SuperUsers = append(o.SuperUsers, principal)
 	}

@@ -27,7 +27,7 @@ type Options struct {
 // Server provides the TLS configuration of a listener, and reloads it when its files change. It is safe for concurrent
 // use.
 type Server struct {
-	o       Options
+	options Options
 	auth    tls.ClientAuthType
 	current atomic.Pointer[tls.Config]
 
@@ -45,7 +45,7 @@ type sources struct{ keys, trusted string }
 
 // NewServer loads the configured certificates and keys. An error starts with the configuration key that caused it.
 func NewServer(o Options) (*Server, error) {
-	s := &Server{o: o}
+	s := &Server{options: o}
 	switch auth := o.Text("ssl.client.auth"); strings.ToLower(auth) {
 	case "required":
 		s.auth = tls.RequireAndVerifyClientCert
@@ -131,7 +131,7 @@ func (s *Server) maybeReload(now time.Time) {
 	if err != nil {
 		if s.reload.failed != err.Error() {
 			s.reload.failed = err.Error()
-			s.o.Logger.Warn("failed to read the certificate files; keeping the current certificate", "error", err)
+			s.options.Logger.Warn("failed to read the certificate files; keeping the current certificate", "error", err)
 		}
 		return
 	}
@@ -140,7 +140,7 @@ func (s *Server) maybeReload(now time.Time) {
 		return
 	}
 	if err := s.replaceLocked(src); err != nil {
-		s.o.Logger.Warn("failed to reload the certificate; keeping the current one", "error", err)
+		s.options.Logger.Warn("failed to reload the certificate; keeping the current one", "error", err)
 	}
 }
 
@@ -175,7 +175,7 @@ func (s *Server) replaceLocked(src sources) error {
 	}
 	s.current.Store(c)
 	leaf := c.Certificates[0].Leaf
-	s.o.Logger.Info("reloaded the certificate files", "certificate", leaf.Subject.String(), "expires", leaf.NotAfter)
+	s.options.Logger.Info("reloaded the certificate files", "certificate", leaf.Subject.String(), "expires", leaf.NotAfter)
 	return nil
 }
 
@@ -186,7 +186,7 @@ func (s *Server) warnIfInvalid(now time.Time) {
 		return
 	}
 	s.reload.expired = leaf
-	s.o.Logger.Warn("the certificate has expired or is not valid yet; clients will reject it",
+	s.options.Logger.Warn("the certificate has expired or is not valid yet; clients will reject it",
 		"key", s.keySource(), "certificate", leaf.Subject.String(), "from", leaf.NotBefore, "until", leaf.NotAfter)
 }
 
@@ -202,14 +202,14 @@ func (s *Server) invalidAt(now time.Time) *x509.Certificate {
 
 // keySource returns the configuration key that supplies the server's private key.
 func (s *Server) keySource() string {
-	if s.o.Text("ssl.keystore.key") != "" {
+	if s.options.Text("ssl.keystore.key") != "" {
 		return "ssl.keystore.key"
 	}
 	return "ssl.keystore.location"
 }
 
 func (s *Server) read() (src sources, err error) {
-	text := s.o.Text
+	text := s.options.Text
 	location := text("ssl.keystore.location")
 	key := text("ssl.keystore.key")
 	chain := text("ssl.keystore.certificate.chain")
@@ -268,7 +268,7 @@ func readAll(location string) (string, error) {
 
 // buildConfig validates the certificates, keys and settings, and builds the TLS configuration.
 func (s *Server) buildConfig(src sources) (*tls.Config, error) {
-	text := s.o.Text
+	text := s.options.Text
 	label := s.keySource()
 	if location := text("ssl.keystore.location"); location != "" {
 		label += ": " + location

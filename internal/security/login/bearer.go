@@ -84,8 +84,8 @@ var algorithms = []jose.SignatureAlgorithm{
 
 // tokenValidator validates signed tokens, like Kafka's BrokerJwtValidator.
 type tokenValidator struct {
-	o    OAuth
-	keys *keySet
+	options OAuth
+	keys    *keySet
 }
 
 func (t *tokenValidator) validate(token string, now time.Time) (*subject, error) {
@@ -105,7 +105,7 @@ func (t *tokenValidator) validate(token string, now time.Time) (*subject, error)
 	if err := t.check(&claims, now); err != nil {
 		return nil, err
 	}
-	claim := t.o.UserClaim
+	claim := t.options.UserClaim
 	if claim == "" {
 		claim = "sub"
 	}
@@ -121,18 +121,18 @@ func (t *tokenValidator) check(c *jwt.Claims, now time.Time) error {
 	switch {
 	case c.Expiry == nil || c.IssuedAt == nil:
 		return errors.New("the token lacks an issue time (iat) or an expiry time (exp)")
-	case !now.Add(-t.o.Skew).Before(c.Expiry.Time()):
+	case !now.Add(-t.options.Skew).Before(c.Expiry.Time()):
 		return fmt.Errorf("the token expired at %s", text(c.Expiry))
-	case c.NotBefore != nil && now.Add(t.o.Skew).Before(c.NotBefore.Time()):
+	case c.NotBefore != nil && now.Add(t.options.Skew).Before(c.NotBefore.Time()):
 		return fmt.Errorf("the token is not valid before %s", text(c.NotBefore))
 	case *c.Expiry < *c.IssuedAt || (c.NotBefore != nil && *c.Expiry < *c.NotBefore):
 		return errors.New("the token expires before it becomes valid")
-	case t.o.Issuer != "" && c.Issuer != t.o.Issuer:
-		return fmt.Errorf("the token's issuer is %q, want %q", c.Issuer, t.o.Issuer)
-	case len(t.o.Audiences) == 0 && len(c.Audience) > 0 && !t.o.AnyAudience:
+	case t.options.Issuer != "" && c.Issuer != t.options.Issuer:
+		return fmt.Errorf("the token's issuer is %q, want %q", c.Issuer, t.options.Issuer)
+	case len(t.options.Audiences) == 0 && len(c.Audience) > 0 && !t.options.AnyAudience:
 		return fmt.Errorf("the token's audience is %q, but sasl.oauthbearer.expected.audience is not set", []string(c.Audience))
-	case len(t.o.Audiences) > 0 && !slices.ContainsFunc(t.o.Audiences, c.Audience.Contains):
-		return fmt.Errorf("the token's audience is %q, want one of %q", []string(c.Audience), t.o.Audiences)
+	case len(t.options.Audiences) > 0 && !slices.ContainsFunc(t.options.Audiences, c.Audience.Contains):
+		return fmt.Errorf("the token's audience is %q, want one of %q", []string(c.Audience), t.options.Audiences)
 	}
 	return nil
 }

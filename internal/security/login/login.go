@@ -64,7 +64,7 @@ type Options struct {
 
 // Service authenticates clients and manages users. It is safe for concurrent use.
 type Service struct {
-	o       Options
+	options Options
 	users   *users
 	tokens  map[string]*tokenValidator // by listener
 	keySets map[keySource]*keySet
@@ -105,7 +105,7 @@ func New(o Options) (*Service, error) {
 		return nil, err
 	}
 	s := &Service{
-		o:       o,
+		options: o,
 		users:   u,
 		tokens:  map[string]*tokenValidator{},
 		keySets: map[keySource]*keySet{},
@@ -135,13 +135,13 @@ func (s *Service) add(name string, l Listener) error {
 	}
 	from := keySource{l.OAuth.JWKS, l.OAuth.Refresh}
 	if s.keySets[from] == nil {
-		k, err := newKeySet(from, keyClient(), s.o.Logger)
+		k, err := newKeySet(from, keyClient(), s.options.Logger)
 		if err != nil {
 			return err
 		}
 		s.keySets[from] = k
 	}
-	s.tokens[name] = &tokenValidator{o: l.OAuth, keys: s.keySets[from]}
+	s.tokens[name] = &tokenValidator{options: l.OAuth, keys: s.keySets[from]}
 	return nil
 }
 
@@ -153,10 +153,12 @@ func (s *Service) Close() {
 }
 
 // FailedDelay returns how long the response to a failed authentication is delayed.
-func (s *Service) FailedDelay() time.Duration { return s.o.FailedDelay }
+func (s *Service) FailedDelay() time.Duration { return s.options.FailedDelay }
 
 // Mechanisms returns the SASL mechanisms of a listener, or nil if it does not use SASL.
-func (s *Service) Mechanisms(listener string) []string { return s.o.Listeners[listener].Mechanisms }
+func (s *Service) Mechanisms(listener string) []string {
+	return s.options.Listeners[listener].Mechanisms
+}
 
 // Exchange is a SASL exchange in progress. It is not safe for concurrent use.
 type Exchange struct {
@@ -180,7 +182,7 @@ type subject struct {
 // Begin starts a SASL exchange with the client at the given address. It returns nil if the mechanism is not enabled on
 // the listener.
 func (s *Service) Begin(listener, mechanism string, from netip.Addr) *Exchange {
-	l := s.o.Listeners[listener]
+	l := s.options.Listeners[listener]
 	if !slices.Contains(l.Mechanisms, mechanism) {
 		return nil
 	}

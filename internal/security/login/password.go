@@ -25,7 +25,7 @@ func (s *Service) LogIn(
 	var mechanisms []string
 	var x Exchange
 	for _, listener := range listeners {
-		l := s.o.Listeners[listener]
+		l := s.options.Listeners[listener]
 		for _, m := range l.Mechanisms {
 			switch m {
 			case OAuthBearer:

@@ -47,7 +47,8 @@ func publicRefusal(user, why string) *Refusal {
 // match a static user of the listener or a stored SCRAM credential. CheckPassword may wait for other password checks,
 // until ctx is cancelled.
 func (s *Service) CheckPassword(ctx context.Context, listener string, from netip.Addr, name, password string) *Refusal {
-	return s.check(ctx, []map[string]string{s.o.Listeners[listener].Passwords}, scramMechanisms, from, name, password)
+	static := []map[string]string{s.options.Listeners[listener].Passwords}
+	return s.check(ctx, static, scramMechanisms, from, name, password)
 }
 
 // check compares a password with the static passwords in settings, and with the user's stored credentials for the given

@@ -20,7 +20,7 @@ func (s *Service) LogInWithToken(listeners []string, token string) (*Identity, *
 	for _, listener := range listeners {
 		who, err := s.tokens[listener].validate(token, now)
 		if err == nil {
-			x := Exchange{loginMax: s.o.Listeners[listener].LoginMax[OAuthBearer]}
+			x := Exchange{loginMax: s.options.Listeners[listener].LoginMax[OAuthBearer]}
 			identity := x.identity(who, now)
 			identity.TokenExpires = who.until
 			return identity, nil
@@ -46,7 +46,7 @@ func (s *Service) IsForeign(token string) bool {
 		return true
 	}
 	for _, v := range s.tokens {
-		if v.o.Issuer == "" || v.o.Issuer == claims.Issuer {
+		if v.options.Issuer == "" || v.options.Issuer == claims.Issuer {
 			return false
 		}
 	}
