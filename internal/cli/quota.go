@@ -180,6 +180,7 @@ func alterQuotas(
 	if refusal, is := errors.AsType[*query.Refusal](err); is {
 		message = refusal.Message
 	}
+	// The cluster decides which keys exist, so a key gets a suggestion only if its error names that key.
 	for _, op := range ops {
 		if !slices.Contains(quotaKeys, op.Key) && strings.Contains(message, op.Key) {
 			hint = usage.DidYouMean(op.Key, quotaKeys)
@@ -395,6 +396,7 @@ func newQuotaSet(f *clientFlags) *cobra.Command {
 				if err := alterQuotas(ctx, c, entity, ops, validateOnly); err != nil {
 					return err
 				}
+				// The change is confirmed even if the table cannot be printed.
 				defer f.confirmQuotas(entity, ops, validateOnly)
 				return f.printAlteredQuotas(cmd, entity, ops)
 			})

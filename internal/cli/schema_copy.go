@@ -86,7 +86,9 @@ func (c *registryCopy) note(format string, args ...any) {
 }
 
 func (c *registryCopy) run(ctx context.Context, force bool) (err error) {
-	if c.subjects, err = c.read(ctx); err == nil {
+	// The whole source is read first, so that a failure to read it leaves the target unchanged.
+	c.subjects, err = c.read(ctx)
+	if err == nil {
 		c.modes, err = c.readModes(ctx)
 	}
 	if err != nil {
@@ -212,6 +214,7 @@ func (c *registryCopy) write(ctx context.Context) error {
 	if err := c.importVersions(ctx); err != nil {
 		return err
 	}
+	// A registry does not delete a version that another references, so the referencing versions go first.
 	for _, v := range slices.Backward(c.ordered) {
 		if !v.Deleted {
 			continue
@@ -275,6 +278,7 @@ func (c *registryCopy) reserveIDs(ctx context.Context) error {
 		}
 		return err
 	}
+	// The API deletes permanently only what has been soft-deleted.
 	err = c.target.do(ctx, http.MethodDelete, nil, new(any), "/subjects/%s", subject)
 	if err != nil && !hasCode(err, sr.ErrSubjectSoftDeleted.Code) {
 		return err
@@ -291,6 +295,10 @@ func (c *registryCopy) copyConfig(ctx context.Context, subject ...string) error 
 	} else if err != nil {
 		return err
 	}
+	owner := "the registry"
+	if len(subject) > 0 {
+		owner = subject[0]
+	}
 	copied := map[string]json.RawMessage{}
 	for _, name := range slices.Sorted(maps.Keys(config)) {
 		value := config[name]
@@ -303,8 +311,7 @@ func (c *registryCopy) copyConfig(ctx context.Context, subject ...string) error 
 		case strings.HasSuffix(name, "RuleSet"):
 			return fmt.Errorf("the rules in %s cannot be copied", name)
 		default:
-			c.note("the setting %s of %s is not copied",
-				phrase.Typed(name), phrase.Typed(append(subject, "the registry")[0]))
+			c.note("the setting %s of %s is not copied", phrase.Typed(name), phrase.Typed(owner))
 		}
 	}
 	if len(copied) == 0 {

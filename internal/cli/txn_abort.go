@@ -207,6 +207,9 @@ func (f *clientFlags) abortHanging(ctx context.Context, cmd *cobra.Command, c tx
 	return f.Finish(cmd, out, nil)
 }
 
+// othersShownMax limits the open transactions that an error of findHanging lists.
+const othersShownMax = 10
+
 // findHanging returns the transaction that the flags select. It fails if the transaction is not open. It also fails if
 // a coordinator still tracks the transaction, because the coordinator might commit it on its other partitions after it
 // was aborted on this one.
@@ -232,18 +235,8 @@ func (c txnClient) findHanging(ctx context.Context, a *abortFlags) (*openTxn, er
 			return nil, fmt.Errorf("%s: the transaction of producer %d has epoch %d, not %d",
 				what, t.ProducerID, t.ProducerEpoch, a.producerEpoch)
 		}
-		one := open[i : i+1]
-		if err := queryError(c.Query().FindOwners(ctx, one)); err != nil {
+		if err := c.checkHanging(ctx, what, open[i:i+1]); err != nil {
 			return nil, err
-		}
-		if !t.Hanging {
-			return nil, fmt.Errorf("%s: this transaction is not hanging: it belongs to transactional id %s (%s), and its coordinator will complete it. To abort it: ottla txn abort %s",
-				what, phrase.Typed(t.ID), phrase.Typed(t.State), phrase.LastArgument(t.ID))
-		}
-		if still, err := c.Query().Confirm(ctx, slices.Clone(one)); err != nil {
-			return nil, err
-		} else if len(still) == 0 {
-			return nil, fmt.Errorf("%s: the transaction of producer %d has just completed", what, t.ProducerID)
 		}
 		return t, nil
 	}
@@ -255,7 +248,29 @@ func (c txnClient) findHanging(ctx context.Context, a *abortFlags) (*openTxn, er
 		return nil, fmt.Errorf("%s: no open transaction %s; the partition has no open transactions", what, wanted)
 	}
 	return nil, fmt.Errorf("%s: no open transaction %s; open transactions: %s",
-		what, wanted, strings.Join(others[:min(len(others), 10)], ", "))
+		what, wanted, strings.Join(others[:min(len(others), othersShownMax)], ", "))
+}
+
+// checkHanging fails unless the only transaction in one is hanging. It fills in the transaction's owner.
+func (c txnClient) checkHanging(ctx context.Context, what string, one []openTxn) error {
+	t := &one[0]
+	if err := queryError(c.Query().FindOwners(ctx, one)); err != nil {
+		return err
+	}
+	if !t.Hanging {
+		return fmt.Errorf("%s: this transaction is not hanging: it belongs to transactional id %s (%s), and its coordinator will complete it. To abort it: ottla txn abort %s",
+			what, phrase.Typed(t.ID), phrase.Typed(t.State), phrase.LastArgument(t.ID))
+	}
+	// A transaction that has completed in the meantime has no owner either, so the partition is queried again. Confirm
+	// gets a copy because it deletes from its argument.
+	still, err := c.Query().Confirm(ctx, slices.Clone(one))
+	if err != nil {
+		return err
+	}
+	if len(still) == 0 {
+		return fmt.Errorf("%s: the transaction of producer %d has just completed", what, t.ProducerID)
+	}
+	return nil
 }
 
 // txnFromFlags builds the transaction from the flags alone, for brokers that do not support DescribeProducers.
@@ -288,6 +303,7 @@ func (c txnClient) writeAbort(ctx context.Context, t *openTxn) error {
 	if err != nil {
 		return err
 	}
+	// The request has one partition, so the first result is the only one.
 	for _, m := range resp.Markers {
 		for _, topic := range m.Topics {
 			for _, p := range topic.Partitions {

@@ -117,7 +117,11 @@ func newUserList(f *clientFlags) *cobra.Command {
 					if available {
 						super := slices.Contains(supers, "User:"+user.User)
 						one.SuperUser = &super
-						row = append(row, map[bool]string{true: "yes", false: "no"}[super])
+						cell := "no"
+						if super {
+							cell = "yes"
+						}
+						row = append(row, cell)
 					}
 					out = append(out, one)
 					rows = append(rows, row)
@@ -253,7 +257,7 @@ func (f *clientFlags) setPassword(
 	if err != nil {
 		return err
 	}
-	password, err := newPassword(f.Env, c.file, name) // outside f.query, so that the prompt has no deadline
+	password, err := newPassword(f.Env, c.file, name) // outside f.Query, so that the prompt has no deadline
 	if err != nil {
 		return err
 	}

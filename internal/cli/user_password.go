@@ -82,7 +82,8 @@ func promptPassword(env *Env, user string) (string, error) {
 	if !ok || !term.IsTerminal(int(in.Fd())) {
 		return readPassword(env.Stdin)
 	}
-	defer restoreOnSignal(env, int(in.Fd()))()
+	done := restoreOnSignal(env, int(in.Fd()))
+	defer done()
 	var typedIn [2]string
 	for i, prompt := range []string{"Password for " + phrase.Typed(user) + ": ", "Again: "} {
 		fmt.Fprint(env.Stderr, prompt)

@@ -301,7 +301,9 @@ func (c *Console) serve(w http.ResponseWriter, req *http.Request, to route) {
 	defer done()
 	r.ctx = ctx
 	if r.session != nil {
-		defer context.AfterFunc(r.session.ctx, cancel)()
+		// Signing out also cancels the requests that are still running.
+		stop := context.AfterFunc(r.session.ctx, cancel)
+		defer stop()
 	}
 	r.access.needs = to.needs
 	r.startAudit(to.pattern)

@@ -53,6 +53,7 @@ type selection struct {
 }
 
 // matches reports whether a record matches the search. Parts that cannot be decoded are searched as they are.
+// It counts a record in undecoded if such a part may have hidden a match.
 func (s *selection) matches(record *kgo.Record) bool {
 	if s.Group != "" && !query.IsLetterOf(record, s.Group) {
 		return false

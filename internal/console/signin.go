@@ -89,6 +89,7 @@ func (r *request) authenticate() bool {
 		s.end()
 	}
 	next := ""
+	// A redirect can repeat only a GET.
 	if r.Method == http.MethodGet {
 		next = strings.TrimPrefix(r.URL.RequestURI(), r.console.options.Root)
 	}

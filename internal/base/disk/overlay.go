@@ -382,7 +382,7 @@ func (f *overlayFile) Size() (int64, error) {
 func (f *overlayFile) ReadAt(p []byte, off int64) (int, error) {
 	f.overlay.mu.Lock()
 	defer f.overlay.mu.Unlock()
-	want := min(int64(len(p)), max(f.node.size-off, 0))
+	want := bytesBefore(f.node.size, off, len(p))
 	if err := f.readLocked(p[:want], off); err != nil {
 		return 0, err
 	}
@@ -392,9 +392,14 @@ func (f *overlayFile) ReadAt(p []byte, off int64) (int, error) {
 	return int(want), nil
 }
 
+// bytesBefore returns how many of the n bytes at the offset off lie before the offset end.
+func bytesBefore(end, off int64, n int) int64 {
+	return min(int64(n), max(end-off, 0))
+}
+
 // readLocked fills p from the offset off. The range must lie within the file.
 func (f *overlayFile) readLocked(p []byte, off int64) error {
-	fromBelow := min(int64(len(p)), max(f.node.belowSize-off, 0))
+	fromBelow := bytesBefore(f.node.belowSize, off, len(p))
 	if fromBelow > 0 {
 		if n, err := f.below.ReadAt(p[:fromBelow], off); int64(n) < fromBelow {
 			return pathError("read", f.name, err)
@@ -409,9 +414,9 @@ func (f *overlayFile) readLocked(p []byte, off int64) error {
 		if !changed {
 			continue
 		}
-		part := p[max(at-off, 0):min(at-off+overlayPage, int64(len(p)))]
-		n := copy(part, page[min(max(off-at, 0), int64(len(page))):])
-		clear(part[n:])
+		part := p[bytesBefore(at, off, len(p)):bytesBefore(at+overlayPage, off, len(p))]
+		n := copy(part, page[bytesBefore(off, at, len(page)):])
+		clear(part[n:]) // The file has grown past the end of a short page.
 	}
 	return nil
 }
@@ -419,6 +424,7 @@ func (f *overlayFile) readLocked(p []byte, off int64) error {
 func (f *overlayFile) WriteAt(p []byte, off int64) (int, error) {
 	f.overlay.mu.Lock()
 	defer f.overlay.mu.Unlock()
+	// A write that changes nothing must not copy pages, which would count against bytesMax.
 	if off+int64(len(p)) <= f.node.size {
 		now := make([]byte, len(p))
 		if err := f.readLocked(now, off); err != nil {
@@ -432,7 +438,8 @@ func (f *overlayFile) WriteAt(p []byte, off int64) (int, error) {
 	done := 0
 	for done < len(p) {
 		at := off + int64(done)
-		n, err := f.writePageLocked(p[done:min(len(p), done+int(overlayPage-at%overlayPage))], at)
+		restOfPage := int(overlayPage - at%overlayPage)
+		n, err := f.writePageLocked(p[done:min(len(p), done+restOfPage)], at)
 		if err != nil {
 			return done, err
 		}
@@ -447,7 +454,7 @@ func (f *overlayFile) writePageLocked(p []byte, off int64) (int, error) {
 	page, changed := f.node.pages[start/overlayPage]
 	before := len(page)
 	if !changed {
-		page = make([]byte, min(overlayPage, max(f.node.size-start, 0)))
+		page = make([]byte, bytesBefore(f.node.size, start, overlayPage))
 		if err := f.readLocked(page, start); err != nil {
 			return 0, err
 		}
@@ -455,11 +462,11 @@ func (f *overlayFile) writePageLocked(p []byte, off int64) (int, error) {
 	if grow := off - start + int64(len(p)) - int64(len(page)); grow > 0 {
 		page = append(page, make([]byte, grow)...)
 	}
-	f.overlay.bytes += int64(len(page) - before)
-	if f.overlay.bytes > f.overlay.bytesMax {
-		f.overlay.bytes -= int64(len(page) - before)
+	added := int64(len(page) - before)
+	if f.overlay.bytes+added > f.overlay.bytesMax {
 		return 0, pathError("write", f.name, syscall.ENOSPC)
 	}
+	f.overlay.bytes += added
 	copy(page[off-start:], p)
 	if f.node.pages == nil {
 		f.node.pages = map[int64][]byte{}
@@ -481,9 +488,10 @@ func (o *overlay) truncateLocked(n *overlayNode, size int64) {
 		n.modTime = time.Now()
 	}
 	n.size = size
+	// If the file grows again, the truncated bytes must read as zeros, and not as those of the underlying file.
 	n.belowSize = min(n.belowSize, size)
 	for i, page := range n.pages {
-		keep := min(int64(len(page)), max(size-i*overlayPage, 0))
+		keep := bytesBefore(size, i*overlayPage, len(page))
 		o.bytes -= int64(len(page)) - keep
 		if keep == 0 {
 			delete(n.pages, i)

@@ -109,6 +109,11 @@ type queue struct {
 	holders           int
 }
 
+// isFreeFor reports whether the holders admit one more of a kind. Only readers share the lock.
+func (q *queue) isFreeFor(kind int) bool {
+	return q.holders == 0 || (kind == reader && q.holders != writer)
+}
+
 // lazyQueue allocates a queue at first use, so that a mutex in a broker grows by only one word.
 type lazyQueue struct{ queue atomic.Pointer[queue] }
 
@@ -129,7 +134,7 @@ func (l *lazyQueue) acquire(kind int) {
 	defer q.mu.Unlock()
 	ticket := q.arrived
 	q.arrived++
-	for q.admitted != ticket || q.holders == writer || (kind == writer && q.holders != 0) {
+	for q.admitted != ticket || !q.isFreeFor(kind) {
 		q.changed.Wait()
 	}
 	q.admitted++

@@ -38,7 +38,8 @@ func (f *Client) attempt(ctx context.Context, fn func(context.Context, Admin) er
 		return err
 	}
 	defer raw.Close()
-	defer f.reach.inflight.start(ctx, end, f.Env.Stderr, f.Timeout)()
+	stopTracking := f.reach.inflight.start(ctx, end, f.Env.Stderr, f.Timeout)
+	defer stopTracking()
 	admin := kadm.NewClient(raw)
 	admin.SetTimeoutMillis(int32(tryTimeout(f.Timeout).Milliseconds()))
 	before := f.effects()

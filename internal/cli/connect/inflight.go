@@ -33,7 +33,12 @@ const (
 
 // tryTimeout returns the timeout of one attempt, clamped to the range that kgo accepts.
 func tryTimeout(limit time.Duration) time.Duration {
-	return min(max(limit/Tries, min(limit, tryTimeoutMin), 100*time.Millisecond), 15*time.Minute)
+	const (
+		kgoMin = 100 * time.Millisecond
+		kgoMax = 15 * time.Minute
+	)
+	timeout := max(limit/Tries, min(limit, tryTimeoutMin))
+	return min(max(timeout, kgoMin), kgoMax)
 }
 
 // unknownOutcomeError is the failure of a change that was not rejected.

@@ -145,7 +145,9 @@ func (o *options) run(ctx context.Context, env *cmdenv.Env, args []string) error
 		return err
 	}
 	status, err := runTests(o.command(ctx, env, args, b.address()), signals)
-	evidence, late := finish(ctx, b, signals, err != nil || status.signal != 0)
+	// The broker is released before any error is returned, so that a temporary one never outlives the command.
+	abandoned := err != nil || status.signal != 0
+	evidence, late := finish(ctx, b, signals, abandoned)
 	status.signal = cmp.Or(status.signal, late)
 	switch {
 	case err != nil:
@@ -193,7 +195,7 @@ func (o *options) open(ctx context.Context, env *cmdenv.Env, signals *signalWatc
 	switch {
 	case signal != 0:
 		if err == nil {
-			b.finish(ctx)
+			b.finish(ctx) // The broker has opened in spite of the signal.
 		}
 		return nil, codeSignalBase + exit.Code(signal)
 	case err == nil:

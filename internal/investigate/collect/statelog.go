@@ -156,7 +156,8 @@ func (c *census) readLog(ctx context.Context, s *step) {
 }
 
 func windowBytes(budget int64, windows int) int64 {
-	return min(max(budget/int64(max(windows, 1)), stateWindowBytesMin), stateWindowBytesMax)
+	share := budget / int64(max(windows, 1))
+	return min(max(share, stateWindowBytesMin), stateWindowBytesMax)
 }
 
 // decode counts the records of a response from one offset to another, and returns the window of its complete batches.

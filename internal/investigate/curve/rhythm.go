@@ -45,6 +45,7 @@ type arc struct{ period, start, length float64 }
 // rhythmOf returns the period of which the leak uses the smallest share, and a phrase for it. A longer period wins a
 // close call. The last days of all steps must still follow it.
 func rhythmOf(steps, all []step) (best arc, words string) {
+	const closeCall = 1.1
 	steps = sharp(steps)
 	all = sharp(all)
 	if len(steps) == 0 {
@@ -52,7 +53,10 @@ func rhythmOf(steps, all []step) (best arc, words string) {
 	}
 	for _, period := range periods {
 		r, fits := fold(steps, period)
-		if fits && r.lasts(all) && (best.period == 0 || r.length/period < 1.1*best.length/best.period) {
+		if !fits || !r.lasts(all) {
+			continue
+		}
+		if best.period == 0 || r.length/period < closeCall*best.length/best.period {
 			best = r
 		}
 	}

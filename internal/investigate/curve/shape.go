@@ -315,7 +315,9 @@ func withoutStrays(all []burst, reference []step) (bursts []burst) {
 			nearest = min(nearest, all[i+1].from-b.to)
 		}
 		lone := nearest == day && b.steps <= straySteps && b.count < StrayShare*largest
-		if !lone && (b.count >= StrayShare*mean*max(nearest, b.to-b.from) || b.count >= trimmed*count) {
+		fillsItsTime := b.count >= StrayShare*mean*max(nearest, b.to-b.from)
+		isLargePart := b.count >= trimmed*count
+		if !lone && (fillsItsTime || isLargePart) {
 			bursts = append(bursts, b)
 		}
 	}

@@ -47,7 +47,8 @@ func (f *findings) suspectHideout() {
 func (f *findings) likeliestHideout() (best *topicFacts) {
 	for _, t := range f.topics {
 		_, listed := f.listedEntries(t)
-		if !listed && !sustained(&t.shape) && t.canHide() > 0 && (best == nil || t.canHide() > best.canHide()) {
+		isCandidate := !listed && !sustained(&t.shape) && t.canHide() > 0
+		if isCandidate && (best == nil || t.canHide() > best.canHide()) {
 			best = t
 		}
 	}

@@ -137,7 +137,8 @@ func (f *findings) judgeTopic(t *topicFacts) {
 	case !proven && f.tooYoung(t, &live, large):
 		t.why = "too few new producers have appeared so far to distinguish a leak from a rolling restart"
 		// The producers of a restart would write again, so a few that do not are reason enough for another scan.
-		if !t.hasFewProducers(&live) || t.newborn >= newbornEnough || (t.survival.known() && t.watched.seen >= newbornFew) {
+		wereWatched := t.survival.known() && t.watched.seen >= newbornFew
+		if !t.hasFewProducers(&live) || t.newborn >= newbornEnough || wereWatched {
 			t.leak = maybeLeak
 		}
 	default:

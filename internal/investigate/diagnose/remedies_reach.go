@@ -23,8 +23,8 @@ func (e entity) selects(w *writer) bool {
 	if e.folded {
 		id = w.folded
 	}
-	return (e.address == "" || e.address == w.address) && (e.principal == "" || e.principal == w.principal) &&
-		(e.id == "" || e.id == id)
+	matches := func(field, value string) bool { return field == "" || field == value }
+	return matches(e.address, w.address) && matches(e.principal, w.principal) && matches(e.id, id)
 }
 
 // A reach describes one kind of quota for one or more leaks.

@@ -260,5 +260,7 @@ func (s *subject) readBytes() int64 {
 	if s.bulky() {
 		return s.bulkyReadBytes()
 	}
-	return min(int64(float64(max(batchesPerRead*s.BatchBytes, readBytesMin))*max(s.longer, 1)), readBytesMax)
+	usual := max(batchesPerRead*s.BatchBytes, readBytesMin)
+	lengthened := int64(float64(usual) * max(s.longer, 1))
+	return min(lengthened, readBytesMax)
 }

@@ -186,6 +186,7 @@ func (r *reader) pass(ctx context.Context, subjects []*subject, spans []span, de
 	}
 	windows, plan := r.schedule(subjects, spans, density, budget)
 	if spans[0].coarse {
+		// A few reads measure the batches first. If the other reads are too short for those, they are planned again.
 		var first []read
 		first, plan = pilot(plan)
 		r.fetch(ctx, first)
@@ -214,7 +215,10 @@ func (r *reader) schedule(subjects []*subject, spans []span, density, budget flo
 			bytes += math.Ceil(w.wanted) * float64(s.readBytes())
 		}
 	}
-	scale := min(budget*float64(r.ReadsMax)/max(reads, 1), budget*float64(r.BytesMax)/max(bytes, 1), 1)
+	// The tighter of the two limits scales all windows down alike.
+	readsScale := budget * float64(r.ReadsMax) / max(reads, 1)
+	bytesScale := budget * float64(r.BytesMax) / max(bytes, 1)
+	scale := min(readsScale, bytesScale, 1)
 	if density == 1 && !spans[0].coarse {
 		r.lengthen(subjects, budget*float64(r.BytesMax)-bytes)
 	}
@@ -229,6 +233,7 @@ func (r *reader) schedule(subjects []*subject, spans []span, density, budget flo
 				} else if w.optional {
 					least = 0
 				}
+				// Rounding at random keeps the expected number of reads, also where a window gets less than one.
 				wanted := int64(max(math.Ceil(w.wanted)*scale+random.Float64(), least))
 				n := min(wanted, r.ReadsMax, r.BytesMax/s.readBytes())
 				r.ReadsMax -= n
@@ -296,7 +301,12 @@ func (w *window) plan(random *rand.Rand, n int, bytes int32) (reads []read) {
 		x := &w.ranges[sort.Search(len(w.ranges)-1, func(j int) bool { return w.ranges[j].through > turn*w.records })]
 		position := (float64(i) + random.Float64()) / float64(n)
 		offset := x.from + int64(position*float64(x.to-x.from))
-		reads = append(reads, read{Request{x.part, offset, bytes}, w, x, w.from + int64(position*float64(w.to-w.from))})
+		reads = append(reads, read{
+			Request: Request{x.part, offset, bytes},
+			window:  w,
+			within:  x,
+			at:      w.from + int64(position*float64(w.to-w.from)),
+		})
 	}
 	return reads
 }

@@ -52,6 +52,7 @@ func NewServer(o Options) (*Server, error) {
 	case "requested":
 		s.auth = tls.VerifyClientCertIfGiven
 	case "none", "":
+		s.auth = tls.NoClientCert
 	default:
 		return nil, fmt.Errorf("ssl.client.auth: %q: allowed: required, requested, none", auth)
 	}
@@ -126,6 +127,7 @@ func (s *Server) maybeReload(now time.Time) {
 		return
 	}
 	s.reload.last = now
+	// Deferred, so that it checks the certificate that is in use afterwards, whether or not the reload succeeds.
 	defer s.warnIfInvalid(now)
 	src, err := s.read()
 	if err != nil {
@@ -168,6 +170,7 @@ func (s *Server) Reload() error {
 
 // replaceLocked makes src the current configuration, unless it is unusable.
 func (s *Server) replaceLocked(src sources) error {
+	// Unusable files also count as seen, so that maybeReload reports them only once.
 	s.reload.seen = src
 	c, err := s.buildConfig(src)
 	if err != nil {
@@ -175,7 +178,8 @@ func (s *Server) replaceLocked(src sources) error {
 	}
 	s.current.Store(c)
 	leaf := c.Certificates[0].Leaf
-	s.options.Logger.Info("reloaded the certificate files", "certificate", leaf.Subject.String(), "expires", leaf.NotAfter)
+	s.options.Logger.Info("reloaded the certificate files",
+		"certificate", leaf.Subject.String(), "expires", leaf.NotAfter)
 	return nil
 }
 
@@ -297,6 +301,7 @@ func (s *Server) buildConfig(src sources) (*tls.Config, error) {
 			c.ClientCAs.AddCert(t)
 		}
 	}
+	// The versions come first, because setCipherSuites checks the suites against them.
 	if err := setVersions(c, text("ssl.enabled.protocols")); err != nil {
 		return nil, err
 	}
@@ -341,6 +346,8 @@ func setCipherSuites(c *tls.Config, text string) error {
 	}
 	servesTLS12 := c.CipherSuites != nil && c.MinVersion != tls.VersionTLS13
 	servesTLS13 := newer && c.MaxVersion != tls.VersionTLS12
+	// crypto/tls cannot restrict the suites of TLS 1.3, and uses its defaults for a nil list. So a version without a
+	// listed suite has to be disabled.
 	switch {
 	case !servesTLS12 && !servesTLS13:
 		return fmt.Errorf("ssl.cipher.suites: %q: must include a secure, supported suite for a TLS version in ssl.enabled.protocols", text)

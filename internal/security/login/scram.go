@@ -109,11 +109,13 @@ func (s *scram) last(token string) (response, why string) {
 	if len(proof) != len(key) {
 		return "", "the SCRAM proof has the wrong length"
 	}
+	// The proof is ClientKey XOR ClientSignature, so this recovers ClientKey, whose hash must be StoredKey.
 	for i := range key {
 		key[i] ^= proof[i]
 	}
 	right := hmac.Equal(digest(newHash, key), s.credential.StoredKey)
 	response = "v=" + base64.StdEncoding.EncodeToString(sign(newHash, s.credential.ServerKey, signed))
+	// An unknown user is rejected only now, after the same work as for a known one.
 	switch {
 	case !s.known:
 		return "", "the user does not exist or has no password for this mechanism"

@@ -169,6 +169,7 @@ func (u *users) commonParams(mechanism string) (f scramParams, iterationsMax int
 // find returns a user's credential. For an unknown user it returns a deterministic fake credential that matches no
 // password.
 func (u *users) find(name, mechanism string) (c Credential, known bool) {
+	// The fake is also derived for a known user, so that the time taken does not reveal which users exist.
 	c = u.fakeCredential(name, mechanism)
 	if found, known := u.get(name).Credentials[mechanism]; known {
 		return found, true
@@ -206,6 +207,7 @@ func (u *users) editLocked(name string, to func(*user)) error {
 		return errors.New("login: users cannot be changed without a store")
 	}
 	x := u.get(name)
+	// Readers use the old map without a lock, so the change is made in a copy.
 	x.Credentials = maps.Clone(x.Credentials)
 	if x.Credentials == nil {
 		x.Credentials = map[string]Credential{}
@@ -224,6 +226,7 @@ func (u *users) editLocked(name string, to func(*user)) error {
 			return err
 		}
 	}
+	// Only a change that is durable takes effect.
 	u.put(name, x)
 	return nil
 }
@@ -261,6 +264,7 @@ func (s *Service) Bootstrap(name, password string) (created bool, err error) {
 	if name == "" || password == "" {
 		return false, errors.New("login: the first user needs a name and a password")
 	}
+	// The lock covers the check too, so that no user can be created between the check and the write.
 	s.users.change.Lock()
 	defer s.users.change.Unlock()
 	if len(s.Users()) > 0 {

@@ -63,6 +63,7 @@ func (m *Manager) Replace(all map[Entity]Limits) {
 			changed[key] = changed[key] || before[entity][key] != limit
 		}
 	}
+	// The first loop cannot see the limits that were removed.
 	for entity, limits := range before {
 		for key, limit := range limits {
 			changed[key] = changed[key] || all[entity][key] != limit
@@ -163,14 +164,15 @@ func (m *Manager) charge(c Client, key string, amount float64, mayReject bool, n
 	if !found {
 		return 0, true
 	}
-	id, r := meter{key, maphash.Comparable(m.seed, who)}, ruleOf(key, limit)
+	id := meter{key, maphash.Comparable(m.seed, who)}
+	r := ruleOf(key, limit)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	u, known := m.mu.meters[id]
 	if !known && len(m.mu.meters) >= metersMax {
 		m.sweepLocked(now)
 		if len(m.mu.meters) >= metersMax {
-			id.who = 0
+			id.who = 0 // the shared overflow meter
 			u = m.mu.meters[id]
 		}
 	}
