@@ -23,7 +23,8 @@ const downloadMax = 1_000_000
 
 func (r *request) attachment(name, contentType string) {
 	r.writer.Header().Set("Content-Type", contentType)
-	r.writer.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
+	disposition := mime.FormatMediaType("attachment", map[string]string{"filename": name})
+	r.writer.Header().Set("Content-Disposition", disposition)
 }
 
 // download sends, as a file, the records that the messages page shows for the same URL query. The records are not
