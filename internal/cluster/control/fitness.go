@@ -84,7 +84,8 @@ func (b candidate) judge(owners []*Profile, disagreement string) verdict {
 	}
 	lacksAuthorizer := b.profile != nil && !b.profile.Authorizes && len(owners) > 0 &&
 		!slices.ContainsFunc(owners, func(p *Profile) bool { return !p.Authorizes })
-		// The cases are in the order of severity.
+
+	// The cases are in the order of severity.
 	switch listener := b.missingListener(owners); {
 	case h.StuckIn() != "":
 		return verdict{layout.Stuck, h.Problem}

@@ -188,7 +188,7 @@ func (r *round) homes(tier int) map[uint32]int32 {
 		id     int32
 	}
 	k := uint32(len(ids))
-	has := map[pair]int{{0, controller}: len(r.numbers)} // No other pair can have more, so this one is served first.
+	has := map[pair]int{{0, controller}: len(r.numbers)} // No other pair can have as many, so this one sorts first.
 	for number, a := range r.assigned {
 		if slices.Contains(ids, a.owner) && !r.suspect[number] {
 			has[pair{number % k, a.owner}]++

@@ -30,7 +30,7 @@ const (
 	cleanUpMax = 5 * time.Second
 )
 
-// checkPrefix starts the names of all test objects. Readers of a store ignore them.
+// checkPrefix starts the names of the test objects, except those of Probe. Readers of a store ignore them.
 const checkPrefix = "check/"
 
 // newCheckName returns a random name for a test object: checkPrefix and 16 hexadecimal digits.

@@ -190,7 +190,7 @@ func (t *transfer) claimCopy() (claimed, overtaken bool) {
 	return true, overtaken
 }
 
-// repay returns the credits that time has earned for requests of the given size; see creditMax.
+// repay lowers the debt by the credits that time has earned for requests of the given size; see creditMax.
 func (c *sizeClass) repay(now time.Time, bytes int64) {
 	secondsPerCopy := min(float64(bytes)/slowBytesPerSecond, resendMax.Seconds())
 	earned := now.Sub(c.repaid).Seconds() / secondsPerCopy
