@@ -5,6 +5,7 @@ import (
 	"go/token"
 	"go/types"
 	"path"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,9 +13,13 @@ import (
 )
 
 // TestOneEffectInAnAssignment rejects a, b = x, y, unless the order of its parts could matter, as in a swap.
-func TestOneEffectInAnAssignment(t *testing.T) { checkLayout(t, parallelAssignments) }
+func TestOneEffectInAnAssignment(t *testing.T) {
+	_, sources := load(t)
+	checkLayout(t, func(p parsed) []finding { return parallelAssignments(p, sources) })
+}
 
-func parallelAssignments(p parsed) []finding {
+// parallelAssignments finds the other files of p's package among sources.
+func parallelAssignments(p parsed, sources []source) []finding {
 	var findings []finding
 	var names *fileNames
 	for node := range ast.Preorder(p.file) {
@@ -24,7 +29,7 @@ func parallelAssignments(p parsed) []finding {
 				continue
 			}
 			if names == nil {
-				names = resolve(p)
+				names = resolve(p, sources)
 			}
 			if !names.orderMatters(assignment) {
 				edits := []edit{names.split(p, assignment)}
@@ -48,15 +53,29 @@ func statementsOf(node ast.Node) []ast.Stmt {
 	return nil
 }
 
-// fileNames describes the names of one file. The rule needs no types, so it runs without compiling the module.
+// fileNames describes the names of one file. The rule needs no types, so it runs without compiling the module. It
+// cannot see an alias that another file has made, or the embedded fields of another package: read the output of -fix.
 type fileNames struct {
 	declared map[*ast.Ident]types.Object
 	// standard has the names of all imported packages, and is true for those of the standard library.
 	standard map[string]bool
+	// local has the names that the file declares as values. Each may shadow a package or a built-in function.
+	local map[string]bool
+	// addressed has the variables and fields of which the file takes the address.
+	addressed map[string]bool
+	// overlapping has the embedded fields of the package, and its methods with a value receiver. Selecting one of them
+	// can read or write a field that has another name.
+	overlapping map[string]bool
 }
 
-func resolve(p parsed) *fileNames {
-	names := &fileNames{declared: map[*ast.Ident]types.Object{}, standard: map[string]bool{}}
+func resolve(p parsed, sources []source) *fileNames {
+	names := &fileNames{
+		declared:    map[*ast.Ident]types.Object{},
+		standard:    map[string]bool{},
+		local:       map[string]bool{},
+		addressed:   map[string]bool{},
+		overlapping: map[string]bool{},
+	}
 	// The names of other files are undefined here, so errors are expected. They do not affect the scopes.
 	config := types.Config{Error: func(error) {}}
 	_, _ = config.Check("p", p.fset, []*ast.File{p.file}, &types.Info{Defs: names.declared})
@@ -65,7 +84,84 @@ func resolve(p parsed) *fileNames {
 		first, _, _ := strings.Cut(imported, "/")
 		names.standard[path.Base(imported)] = first != "ottla" && !strings.Contains(first, ".")
 	}
+	for name, object := range names.declared {
+		if variable, ok := object.(*types.Var); ok && !variable.IsField() {
+			names.local[name.Name] = true
+		}
+	}
+	for node := range ast.Preorder(p.file) {
+		if unary, ok := node.(*ast.UnaryExpr); ok && unary.Op == token.AND {
+			names.addressed[baseName(unary.X)] = true
+		}
+	}
+	names.addOverlapping(p.file)
+	dir := filepath.Dir(p.fset.Position(p.file.Pos()).Filename)
+	for _, s := range sources {
+		if filepath.Join("..", "..", filepath.Dir(s.path)) == dir {
+			names.addOverlapping(s.file)
+		}
+	}
 	return names
+}
+
+func (n *fileNames) addOverlapping(file *ast.File) {
+	for node := range ast.Preorder(file) {
+		switch node := node.(type) {
+		case *ast.StructType:
+			for _, field := range node.Fields.List {
+				if len(field.Names) == 0 {
+					n.overlapping[baseName(field.Type)] = true
+				}
+			}
+		case *ast.FuncDecl:
+			if node.Recv != nil && !contains[*ast.StarExpr](node.Recv) {
+				n.overlapping[node.Name.Name] = true
+			}
+		}
+	}
+}
+
+// baseName returns the name of the variable, field or type that e denotes, or of which it is an element.
+func baseName(e ast.Expr) string {
+	switch e := ast.Unparen(e).(type) {
+	case *ast.Ident:
+		return e.Name
+	case *ast.SelectorExpr:
+		return e.Sel.Name
+	case *ast.StarExpr:
+		return baseName(e.X)
+	case *ast.IndexExpr:
+		return baseName(e.X)
+	case *ast.IndexListExpr:
+		return baseName(e.X)
+	}
+	return ""
+}
+
+// mayAlias reports whether e could reach target under another name: through a pointer to it, a promoted field, an
+// embedded struct, or a method value that copies its receiver.
+func (n *fileNames) mayAlias(e, target ast.Expr) bool {
+	if n.isNew(target) {
+		return false
+	}
+	_, isVariable := target.(*ast.Ident)
+	name := baseName(target)
+	for node := range ast.Preorder(e) {
+		selector, ok := node.(*ast.SelectorExpr)
+		if !ok || n.isPackage(selector.X) {
+			continue
+		}
+		if n.addressed[name] || (!isVariable && (n.overlapping[name] || n.overlapping[selector.Sel.Name])) {
+			return true
+		}
+	}
+	return false
+}
+
+func (n *fileNames) isPackage(e ast.Expr) bool {
+	name := types.ExprString(e)
+	_, imported := n.standard[name]
+	return imported && !n.local[name]
 }
 
 func (n *fileNames) isNew(target ast.Expr) bool {
@@ -100,7 +196,7 @@ func (n *fileNames) orderMatters(assignment *ast.AssignStmt) bool {
 				return true
 			}
 			for _, e := range []ast.Expr{assignment.Lhs[later], assignment.Rhs[later]} {
-				if n.callsInterfere(e, target, assignment.Rhs[i]) {
+				if n.mayAlias(e, target) || n.callsInterfere(e, target, assignment.Rhs[i]) {
 					return true
 				}
 			}
@@ -175,7 +271,7 @@ func isLength(node ast.Node) bool {
 }
 
 // usesOnlyArguments reports whether node is a conversion to a predeclared type, or a call of a built-in function or of
-// the standard library that gets no function literal.
+// the standard library that gets no function. The names of those that take one end in Func.
 func (n *fileNames) usesOnlyArguments(node ast.Node) bool {
 	call, ok := node.(*ast.CallExpr)
 	if !ok || contains[*ast.FuncLit](call) {
@@ -185,9 +281,10 @@ func (n *fileNames) usesOnlyArguments(node ast.Node) bool {
 	case *ast.ArrayType:
 		return true
 	case *ast.Ident:
-		return types.Universe.Lookup(function.Name) != nil
+		return types.Universe.Lookup(function.Name) != nil && !n.local[function.Name]
 	case *ast.SelectorExpr:
-		return n.standard[types.ExprString(function.X)]
+		isStandard := n.isPackage(function.X) && n.standard[types.ExprString(function.X)]
+		return isStandard && !strings.HasSuffix(function.Sel.Name, "Func")
 	}
 	return false
 }
@@ -203,8 +300,7 @@ func (n *fileNames) isSettled(value, later ast.Expr) bool {
 	case *ast.CompositeLit:
 		return len(value.Elts) == 0
 	case *ast.SelectorExpr:
-		_, isPackage := n.standard[types.ExprString(value.X)]
-		return isPackage
+		return n.isPackage(value.X)
 	case *ast.CallExpr:
 		if _, isBuiltIn := value.Fun.(*ast.Ident); !isBuiltIn || !n.usesOnlyArguments(value) {
 			return true
@@ -269,7 +365,8 @@ func usesWhole(e, owner ast.Expr) bool {
 }
 
 func TestAssignmentRule(t *testing.T) {
-	checkRewrites(t, parallelAssignments, map[string]string{
+	rule := func(p parsed) []finding { return parallelAssignments(p, nil) }
+	checkRewrites(t, rule, map[string]string{
 		"a, b = 1, 2":                         "a = 1\nb = 2",
 		"a, b = 1, 2 // why":                  "// why\na = 1\nb = 2",
 		"a, c := 1, 2":                        "a = 1\nc := 2",
@@ -295,5 +392,18 @@ func TestAssignmentRule(t *testing.T) {
 		"a, q = q[0], slices.Delete(q, 0, 1)": "",
 		"{\na, c := 1, func() { b = a }\n}":   "",
 		"for a, b = 0, 1; a < b; {\n}":        "",
+	})
+	// In these, a later part reaches an earlier target without naming it.
+	checkRewrites(t, rule, map[string]string{
+		"type outer struct{ *inner }\ns.inner, s.a = t, 1":  "",
+		"type outer struct{ inner }\ns.inner, old = t, s.a": "",
+		"type outer struct{ inner }\ns.a, old = 1, s.inner": "",
+		"s.a, f = 1, s.get\n}\n\nfunc (s outer) get() {":    "",
+		"p := &s.in\ns.in, old = t, p.a":                    "",
+		"p := &s\ns, old = t, p.a":                          "",
+		"time := s\ns.a, s.b = 1, time.Now()":               "",
+		"time := s\nc, d := time.n, s.step()":               "",
+		"min := func() int { return a }\na, b = 1, min()":   "",
+		"a, b = 1, slices.IndexFunc(q, readsA)":             "",
 	})
 }
