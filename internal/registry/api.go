@@ -251,7 +251,7 @@ func (c *call) serve(req *schemacall.Request) (any, error) {
 
 // authorize returns an error unless the sender has the permission that a route needs.
 func (c *call) authorize(to *route) error {
-	if to.needs == 0 { // The handler checks the permissions.
+	if to.needs == 0 { // The route is open to all, or its handler checks the permissions.
 		return nil
 	}
 	if to.needs == opDescribeConfigs && c.sees(c.subject) { // DESCRIBE is enough to read the settings of a subject.

@@ -169,7 +169,7 @@ func decodeStored(value []byte) (*stored, error) {
 		fields["schemaType"] = []byte(`"AVRO"`)
 	}
 	s.fields = encode(fields)
-	// Such a text is served without its comments, which only Java's parser accepts.
+	// An Avro text is served without its comments, which only Java's parser accepts.
 	served := s.content
 	if !served.dropAvroComments() {
 		return s, nil

@@ -181,7 +181,7 @@ func (t *avroType) encodeMap(dst []byte, v map[string]any) (_ []byte, err error)
 }
 
 func (t *avroType) encodeRecord(dst []byte, v map[string]any) (_ []byte, err error) {
-	// Unknown names come first. Otherwise a misspelt field would be reported as missing, or silently get its default.
+	// Unknown names come first. Otherwise a misspelt field would be reported as missing.
 	for _, name := range slices.Sorted(maps.Keys(v)) {
 		if _, known := t.byName[name]; !known {
 			return nil, inField(name, fmt.Errorf("%.200s has no such field", t.name))

@@ -178,7 +178,7 @@ func (m *Manager) followRules(
 		slices.Sort(in.OtherGroups)
 		in.GroupsUnknown = err != nil
 	}
-	// With the lock, the ledger and the rules are those of one moment.
+	// The lock keeps other jobs and followers from changing the ledger or the rules until the plan is stored.
 	m.write.Lock()
 	defer m.write.Unlock()
 	ledger, err := m.readLedger(clusterID)
@@ -262,7 +262,7 @@ func (m *Manager) followQuotas(
 	clusterID string, source []kmsg.AlterClientQuotasRequestEntry, doubt string, s accessScope, r *accessReport,
 ) error {
 	to, topics := m.opts.Access, m.sortTopics(clusterID, s.topics)
-	// With the lock, the ledger and the quotas are those of one moment.
+	// The lock keeps other jobs and followers from changing the ledger or the quotas until the plan is stored.
 	m.write.Lock()
 	defer m.write.Unlock()
 	ledger, err := m.readLedger(clusterID)
