@@ -32,15 +32,22 @@ func BearerToken(r *http.Request, behindTLSProxy bool) (string, error) {
 	return strings.TrimSpace(token), nil
 }
 
+// LoginToken is like BearerToken, but returns "" for a token that is meant for another service. isStray may be nil; see
+// Options.IsStrayToken.
+func LoginToken(r *http.Request, behindTLSProxy bool, isStray func(*http.Request, string) bool) (string, error) {
+	token, err := BearerToken(r, behindTLSProxy)
+	if token != "" && isStray != nil && isStray(r, token) {
+		return "", nil
+	}
+	return token, err
+}
+
 // headerCredentials returns the credentials in the Authorization header. A console that takes no tokens ignores one,
 // because a proxy may send it for another purpose.
 func (r *request) headerCredentials() (c Credentials, err error) {
 	c.Name, c.Password, c.Given = r.BasicAuth()
 	if r.console.options.TakesTokens {
-		c.Token, err = BearerToken(r.Request, r.console.options.BehindTLSProxy)
-	}
-	if c.Token != "" && r.console.options.IsStrayToken != nil && r.console.options.IsStrayToken(r.Request, c.Token) {
-		c.Token = ""
+		c.Token, err = LoginToken(r.Request, r.console.options.BehindTLSProxy, r.console.options.IsStrayToken)
 	}
 	return c, err
 }

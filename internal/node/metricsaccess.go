@@ -45,13 +45,11 @@ func (n *Node) metricsReader(w http.ResponseWriter, r *http.Request) (who acl.Re
 	}
 	if n.takesTokens() {
 		var err error
-		if c.token, err = console.BearerToken(r, n.config.Bool("console.behind.tls.proxy")); err != nil {
+		c.token, err = console.LoginToken(r, n.config.Bool("console.behind.tls.proxy"), n.isStrayToken)
+		if err != nil {
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return who, false
 		}
-	}
-	if c.token != "" && n.isStrayToken(r, c.token) {
-		c.token = ""
 	}
 	identity, refused := n.consoleIdentity(r.Context(), &c)
 	switch {
