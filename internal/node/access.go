@@ -92,7 +92,7 @@ func (a *access) openLogins() (err error) {
 		}
 		o.Listeners[name] = login.Listener{Mechanisms: []string{login.Plain}, Passwords: passwords}
 	}
-	asking := o.Listeners
+	authenticating := o.Listeners // The warning below is about the fronts' listeners, even with noListeners.
 	if a.noListeners {
 		o.Listeners = nil
 		o.Copied = true
@@ -100,19 +100,26 @@ func (a *access) openLogins() (err error) {
 	if a.isCopy {
 		o.Store = nil
 	}
-	if a.logins, err = login.New(o); err != nil || a.isCopy {
+	a.logins, err = login.New(o)
+	if err != nil {
 		return err
+	}
+	if a.isCopy { // The users arrive later, from the controller.
+		return nil
 	}
 	if err := a.createFirstUser(); err != nil {
 		return err
 	}
-	a.warnOfNoUsers(asking)
+	a.warnOfNoUsers(authenticating)
 	return nil
 }
 
 func loginListener(c *config.Config, l config.Listener) (login.Listener, error) {
 	key := func(key string) string { return c.For(l.Name, key) }
 	passwords, err := c.Passwords(l)
+	if err != nil {
+		return login.Listener{}, err
+	}
 	loginMax := map[string]time.Duration{}
 	for _, mechanism := range c.Mechanisms(l.Name) {
 		loginMax[mechanism] = c.LoginMax(l.Name, mechanism)
@@ -130,7 +137,7 @@ func loginListener(c *config.Config, l config.Listener) (login.Listener, error) 
 			UserClaim:   c.Text(key("sasl.oauthbearer.sub.claim.name")),
 			AnyAudience: c.Bool(key("sasl.oauthbearer.allow.unverified.audience")),
 		},
-	}, err
+	}, nil
 }
 
 // firstUserBytesMax is the maximum size of bootstrap.user.file, in bytes.
@@ -157,12 +164,12 @@ func (a *access) createFirstUser() error {
 		return nil
 	}
 	name, password, err := config.ParseUser(text)
-	made := false
+	created := false
 	if err == nil {
-		made, err = a.logins.Bootstrap(name, password)
+		created, err = a.logins.Bootstrap(name, password)
 	}
 	switch {
-	case made:
+	case created:
 		a.trail.Record(audit.Event{
 			Action:   audit.UserBootstrap,
 			Actor:    audit.Actor{Principal: "Broker:startup"},
@@ -179,12 +186,12 @@ func (a *access) createFirstUser() error {
 }
 
 // warnOfNoUsers logs how to create the first user if a listener requires authentication but no credentials exist.
-func (a *access) warnOfNoUsers(asking map[string]login.Listener) {
+func (a *access) warnOfNoUsers(authenticating map[string]login.Listener) {
 	if len(a.logins.Users()) > 0 {
 		return
 	}
-	for _, name := range slices.Sorted(maps.Keys(asking)) {
-		if l := asking[name]; len(l.Passwords) == 0 && !slices.Contains(l.Mechanisms, login.OAuthBearer) {
+	for _, name := range slices.Sorted(maps.Keys(authenticating)) {
+		if l := authenticating[name]; len(l.Passwords) == 0 && !slices.Contains(l.Mechanisms, login.OAuthBearer) {
 			a.logger.Error("clients cannot authenticate because no user exists; to create a super user, restart with OTTLA_BOOTSTRAP_USER=NAME:PASSWORD in the environment", "listener", name)
 		}
 	}
@@ -207,21 +214,31 @@ func (a *access) openACLs() error {
 	supers := a.config.SuperUsers()
 	anyIfNone := a.config.Bool("allow.everyone.if.no.acl.found")
 	a.rules = acl.NewAuthorizer(acl.Options{SuperUsers: supers, AllowIfNoRule: anyIfNone}, rules)
-	// unlike those in super.users, they lose the privilege when deleted
+	// Unlike those in super.users, these users lose the privilege when they are deleted.
 	for _, principal := range a.logins.SuperUsers() {
 		a.rules.SetSuperUser(principal, true)
 		supers = append(supers, principal)
 	}
-	changes := func(r acl.Rule) bool {
-		return r.Permission == kmsg.ACLPermissionTypeAllow && r.Resource == kmsg.ACLResourceTypeCluster &&
-			(r.Operation == kmsg.ACLOperationAlter || r.Operation == kmsg.ACLOperationAll)
+	if a.isCopy { // Its tables are still empty, so a warning would be false.
+		return nil
 	}
-	switch {
-	case len(supers) > 0 || anyIfNone || a.isCopy:
-	case len(rules) == 0:
-		a.logger.Error("all access is denied because authorization is enabled without ACLs or super users; set super.users=User:NAME and restart")
-	case !slices.ContainsFunc(rules, changes):
-		a.logger.Warn("users and ACLs cannot be changed because there is no super user and no ACL allows it; set super.users=User:NAME and restart")
+	if len(supers) == 0 && !anyIfNone {
+		a.warnOfLockout(rules)
 	}
 	return nil
+}
+
+// warnOfLockout logs if rules, the only source of permissions, let no user change the ACLs.
+func (a *access) warnOfLockout(rules []acl.Rule) {
+	switch {
+	case len(rules) == 0:
+		a.logger.Error("all access is denied because authorization is enabled without ACLs or super users; set super.users=User:NAME and restart")
+	case !slices.ContainsFunc(rules, allowsAlterCluster):
+		a.logger.Warn("users and ACLs cannot be changed because there is no super user and no ACL allows it; set super.users=User:NAME and restart")
+	}
+}
+
+func allowsAlterCluster(r acl.Rule) bool {
+	return r.Permission == kmsg.ACLPermissionTypeAllow && r.Resource == kmsg.ACLResourceTypeCluster &&
+		(r.Operation == kmsg.ACLOperationAlter || r.Operation == kmsg.ACLOperationAll)
 }

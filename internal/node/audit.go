@@ -33,7 +33,10 @@ type trailHandler struct {
 
 // Handle implements slog.Handler.
 func (h trailHandler) Handle(ctx context.Context, r slog.Record) error {
-	if _, always := h.Handler.(processHandler); h.limit.silent.Load() || (!always && !h.Enabled(ctx, r.Level)) {
+	if h.limit.silent.Load() {
+		return nil
+	}
+	if _, ignoresLevel := h.Handler.(processHandler); !ignoresLevel && !h.Enabled(ctx, r.Level) {
 		return nil
 	}
 	return h.Handler.Handle(ctx, r)

@@ -41,10 +41,13 @@ func verifyCatalogEnd(fsys disk.FS, dir string, logger *slog.Logger) error {
 		return err
 	}
 	end, err := catalog.ReadEnd(fsys, dir)
-	switch {
-	case errors.Is(err, fs.ErrNotExist): // catalog.Open tells a new directory from one that has lost the file
-	case err != nil:
+	if errors.Is(err, fs.ErrNotExist) { // catalog.Open tells a new directory from one that has lost the file.
+		return nil
+	}
+	if err != nil {
 		return WithCatalogAdvice(err, dir)
+	}
+	switch {
 	case clean && !end.Intact():
 		return fmt.Errorf("after a clean stop, %s %s", filepath.Join(dir, catalog.LogName), CatalogLoss(end, dir))
 	case clean && end.MarkInvalid:

@@ -44,7 +44,7 @@ func (n *Node) sendReload(ctx context.Context, id int32, req *broker.Certificate
 	if id == int32(n.config.Int("node.id")) {
 		return n.serveReload(ctx, req)
 	}
-	brokers := &layout.Layout{}
+	brokers := &layout.Layout{} // A single broker has no others, so it never uses the transport.
 	var transport peers.Transport
 	switch {
 	case n.cluster != nil:

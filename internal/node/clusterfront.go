@@ -48,6 +48,7 @@ func (c *clusterFront) Open() error {
 	if err != nil {
 		return errors.Join(err, c.Stop(ctx))
 	}
+	// These handlers use what the steps have built, so other brokers must not reach them earlier.
 	mux := c.cluster.Mux()
 	idsCall.Handle(mux, c.serveIDs)
 	reloadCall.Handle(mux, c.serveReload)

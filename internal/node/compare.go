@@ -11,10 +11,8 @@ import (
 	"slices"
 
 	"ottla/internal/base/disk"
-	"ottla/internal/base/metrics"
 	"ottla/internal/cluster/volume"
 	"ottla/internal/coordination/transactor"
-	"ottla/internal/node/config"
 	"ottla/internal/storage/catalog"
 	"ottla/internal/storage/layout"
 	"ottla/internal/storage/partition"
@@ -75,6 +73,7 @@ func compareVolumes(ctx context.Context, o volume.Options, minVolumes int) (Comp
 	if len(first.Differences) == 0 {
 		return first, err
 	}
+	// With running brokers, a difference may come from the order of the readings. A true one is found again.
 	before := map[string]bool{}
 	for _, d := range first.Differences {
 		before[d.Text] = true
@@ -96,7 +95,8 @@ func CompareExport(ctx context.Context, fsys disk.FS, dir string, shares []layou
 
 // takeSnapshots returns the current end of each volume. Each partition belongs to exactly one of them.
 func takeSnapshots(ctx context.Context, o volume.Options) (all []snapshot, err error) {
-	for number, count := uint32(0), uint32(1); number < count; number++ {
+	count := uint32(1) // grows with the moduli of the volumes that are read
+	for number := uint32(0); number < count; number++ {
 		if slices.ContainsFunc(all, func(s snapshot) bool { return s.Has(uint64(number)) }) {
 			continue // its parent has not been split yet
 		}
@@ -117,7 +117,7 @@ func takeSnapshots(ctx context.Context, o volume.Options) (all []snapshot, err e
 func takeSnapshot(ctx context.Context, o volume.Options, number uint32) (snapshot, error) {
 	last, tail, err := volume.ReadTail(ctx, o.Store, o.Database, number)
 	if errors.Is(err, volume.ErrRowsLost) || errors.Is(err, volume.ErrNoDatabase) {
-		tail = &volume.Tail{}
+		tail = &volume.Tail{} // Without the rows, the volume ends where its log in the store does.
 		err = nil
 	}
 	if err != nil || last.Position == 0 {
@@ -134,13 +134,14 @@ func takeSnapshot(ctx context.Context, o volume.Options, number uint32) (snapsho
 		Position:     last.Position,
 		Tail:         tail,
 	}
-	return snapshot{layout.Share{Number: number, Modulus: last.Modulus}, func(use func(catalog.Directory) error) error {
+	read := func(use func(catalog.Directory) error) error {
 		fsys, end, err := volume.Inspect(ctx, from)
 		if err != nil {
 			return err
 		}
 		return errors.Join(use(catalog.Directory{FS: fsys, Path: from.Dir}), end())
-	}}, nil
+	}
+	return snapshot{Share: layout.Share{Number: number, Modulus: last.Modulus}, read: read}, nil
 }
 
 // snapshotOfParent stands in for a child that a split has yet to create. Its parent does not change until then.
@@ -210,7 +211,7 @@ func compareSnapshots(ctx context.Context, earlier, later []snapshot) (Compariso
 }
 
 func (c *comparer) compareCatalog(number uint32, d catalog.Directory) error {
-	if number == 0 {
+	if number == 0 { // Its catalog is the one that the others are compared with.
 		return nil
 	}
 	stored, err := catalog.ReadStored(d)
@@ -221,7 +222,7 @@ func (c *comparer) compareCatalog(number uint32, d catalog.Directory) error {
 	behind := number
 	if found.Forked {
 		c.catalogs = append(c.catalogs, stored)
-		behind = 0
+		behind = 0 // The copy has steps that volume 0 lacks.
 	}
 	if found.Text != "" {
 		text := fmt.Sprintf("the catalog of volume %d %s", number, found.Text)
@@ -271,11 +272,8 @@ func eachCoordinator(ctx context.Context, all []snapshot, use func(*partition.Pa
 // eachPartitionOf calls use for each partition of a volume that transactions can write to, and returns the first error.
 // It opens the logs as recoverTornWrites does, and keeps their changes in memory.
 func eachPartitionOf(d catalog.Directory, share layout.Share, use func(*partition.Partition) error) (err error) {
-	local := keptJournal{disk.NewOverlay(d.FS, d.Path, importRecoveryBytesMax)}
-	c := config.Default().With(map[string]string{"log.journal.bytes": "0", "log.free.disk.min.bytes": "0"})
-	o := homeOptions{config: c, fs: local, dir: d.Path, logger: slog.New(slog.DiscardHandler), share: share}
-	h := newHome(o, metrics.New())
-	h.directory = &directory{fs: local, dir: d.Path}
+	overlay := disk.NewOverlay(d.FS, d.Path, importRecoveryBytesMax)
+	h := newRecoveryHome(overlay, d.Path, share, slog.New(slog.DiscardHandler))
 	defer func() { err = errors.Join(err, h.closeState()) }()
 	err = runSteps(context.Background(), h.openState, h.openProducers, h.attach)
 	h.endWaits()

@@ -93,6 +93,7 @@ func (n *Node) consoleUser(r *http.Request, given console.Credentials) (u consol
 	} else if n.consoleRequiresLogin() {
 		u.Name = c.name
 	}
+	// logIn runs for each connection and session. It ends the login if the credentials now give another principal.
 	logIn := func(ctx context.Context) (string, time.Time, error) {
 		if err := n.outdated(); err != nil {
 			return "", time.Time{}, err

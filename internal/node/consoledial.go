@@ -42,7 +42,7 @@ func (n *Node) connect(ctx context.Context, address string, from netip.AddrPort,
 	}
 	hello := consoleHello{Listener: listener, From: from, Principal: principal}
 	if !expires.IsZero() {
-		hello.Lifetime = max(time.Until(expires), 1)
+		hello.Lifetime = max(time.Until(expires), 1) // An expired session must not get 0, which means unlimited.
 	}
 	text, err := json.Marshal(hello)
 	if err != nil {

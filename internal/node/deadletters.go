@@ -40,13 +40,14 @@ type lettersResponse struct {
 }
 
 // deadLetters implements sharestate.DeadLetters.
-type deadLetters struct{ h *home }
+type deadLetters struct{ home *home }
 
 // Target implements sharestate.DeadLetters.
 func (d deadLetters) Target(
 	ctx context.Context, group string, index int32,
 ) (target sharestate.Target, found bool, err error) {
-	h := d.h
+	h := d.home
+	// A group without a dead-letter topic drops its records, so that conclusion needs the current settings.
 	current := true
 	if h.mode == modeCluster {
 		current = h.front.cluster.Follower.Current(time.Now())
@@ -76,13 +77,13 @@ func (d deadLetters) Target(
 
 // topic returns a topic that takes dead letters now. It creates the topic if the broker's settings allow that.
 func (d deadLetters) topic(ctx context.Context, name string) (*catalog.Topic, error) {
-	t, err := d.h.catalog.DeadLetterTopic(name)
+	t, err := d.home.catalog.DeadLetterTopic(name)
 	if t == nil && err == nil {
-		if _, err := letterTopicCall.do(ctx, d.h, 0, &name); err != nil {
+		if _, err := letterTopicCall.do(ctx, d.home, 0, &name); err != nil {
 			return nil, fmt.Errorf("failed to create topic %s: %w", name, err)
 		}
-		awaitErr := d.h.awaitCatalog(ctx, func() bool {
-			t, err = d.h.catalog.DeadLetterTopic(name)
+		awaitErr := d.home.awaitCatalog(ctx, func() bool {
+			t, err = d.home.catalog.DeadLetterTopic(name)
 			return t != nil || err != nil
 		})
 		err = errors.Join(err, awaitErr)
@@ -95,12 +96,12 @@ func (d deadLetters) topic(ctx context.Context, name string) (*catalog.Topic, er
 
 // Append implements sharestate.DeadLetters.
 func (d deadLetters) Append(ctx context.Context, target *sharestate.Target, data []byte) error {
-	t, found := d.h.catalog.TopicByID(target.Topic)
+	t, found := d.home.catalog.TopicByID(target.Topic)
 	if !found {
 		return catalog.ErrUnknownTopic
 	}
 	req := &lettersRequest{t.ID, target.Partition, data}
-	resp, err := letterAppendCall.do(ctx, d.h, t.Number(target.Partition), req)
+	resp, err := letterAppendCall.do(ctx, d.home, t.Number(target.Partition), req)
 	if err == nil && resp.TooLarge {
 		err = fmt.Errorf("%w: %d bytes, and max.message.bytes is %d", batch.ErrTooLarge, len(data), t.BatchBytesMax())
 	}
@@ -140,7 +141,7 @@ func serveLetters(ctx context.Context, h *home, r *lettersRequest) (*lettersResp
 // can be older than their states, so it waits until that has dead letters enabled.
 func (h *home) resumeLetters(ctx context.Context) {
 	for {
-		changed := h.catalog.Changed()
+		changed := h.catalog.Changed() // before the check, so that no change is missed
 		if h.mode != modeLevel1 && h.catalog.DeadLettersEnabled() {
 			break
 		}

@@ -92,11 +92,16 @@ func (d defaults) absentBrokers() (ids []int32, known bool) {
 	if d.others != nil {
 		others, known = d.others()
 	}
-	return slices.DeleteFunc(d.catalog.ConfiguredBrokers(), func(id int32) bool {
-		runs := func(o member.Other) bool { return o.ID == id && !o.Offline && o.State != member.Left }
-		return id == int32(d.config.Int("node.id")) || slices.ContainsFunc(others, runs)
-	}), known
+	running := map[int32]bool{int32(d.config.Int("node.id")): true}
+	for _, o := range others {
+		if isRunningBroker(o) {
+			running[o.ID] = true
+		}
+	}
+	return slices.DeleteFunc(d.catalog.ConfiguredBrokers(), func(id int32) bool { return running[id] }), known
 }
+
+func isRunningBroker(o member.Other) bool { return !o.Offline && o.State != member.Left }
 
 // compare warns if this run's settings delete records that those of the last run kept, and then saves them.
 func (d defaults) compare() error {

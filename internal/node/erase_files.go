@@ -22,6 +22,7 @@ func (e eraser) run(ctx context.Context) { e.home.logs.RunEraser(ctx, e.prepare)
 // after the loads, because a partition that cannot be loaded since its topic was just deleted may have older garbage.
 func (e eraser) prepare(ctx context.Context) error {
 	h := e.home
+	// All steps run, also after one has failed.
 	return cmp.Or(e.learnDeletions(ctx), e.loadPartitions(ctx), h.catalog.AwaitRemovals(ctx), h.catalog.CheckStrays())
 }
 
@@ -64,7 +65,7 @@ func (e eraser) loadPartitions(ctx context.Context) (first error) {
 		if !recovering {
 			err = p.Load(h.background.load)
 		}
-		if first == nil && !errors.Is(err, partition.ErrDeleted) {
+		if first == nil && !errors.Is(err, partition.ErrDeleted) { // prepare waits for its removal instead.
 			first = err
 		}
 	})

@@ -75,6 +75,7 @@ func ListPossibleLoss(fsys disk.FS, dir, text string, _ volume.Doubt) error {
 // CompareAfterFailover implements volume.Options.Compare. If another volume is the one that lacks commits, its own
 // takeover stops it.
 func CompareAfterFailover(ctx context.Context, o volume.Options) (volume.Finding, error) {
+	// Even a single volume is read, because Record needs its markers in flight.
 	compared, err := compareVolumes(ctx, volume.Options{
 		Store:        o.Store,
 		Database:     o.Database,
@@ -85,7 +86,13 @@ func CompareAfterFailover(ctx context.Context, o volume.Options) (volume.Finding
 		FreeBytesMin: o.FreeBytesMin,
 	}, 1)
 	found := volume.Finding{Record: func(fsys disk.FS, dir, timeline string) error {
-		return failover{time.Now(), timeline, compared.awaited[o.Number], o.Number == 0}.write(fsys, dir)
+		f := failover{
+			Time:     time.Now(),
+			Timeline: timeline,
+			Markers:  compared.awaited[o.Number],
+			SkipIDs:  o.Number == 0,
+		}
+		return f.write(fsys, dir)
 	}}
 	for _, d := range compared.Differences {
 		if d.Behind == o.Number || d.Behind == AnyVolume {
@@ -111,6 +118,7 @@ func (h *home) finishFailover(ctx context.Context) error {
 	if err := transactor.AppendAwaited(ctx, last.Markers, h.transactionTarget); err != nil {
 		return fmt.Errorf("failed to end the transactions that a failover of the database has interrupted: %w", err)
 	}
+	// The work is crossed out only now, so that the next owner repeats it after a crash.
 	last.Markers = nil
 	last.SkipIDs = false
 	return last.write(h.fs, h.dir)

@@ -52,6 +52,7 @@ func (w *futureWarnings) log(logger *slog.Logger, now time.Time) {
 	slices.SortFunc(w.found, func(a, b blockedPartition) int {
 		return cmp.Or(a.loggedAt.Compare(b.loggedAt), cmp.Compare(a.name, b.name))
 	})
+	// A new map forgets the partitions that are no longer blocked.
 	w.loggedAt = map[string]time.Time{}
 	for _, p := range w.found {
 		if w.lines < futureLinesMax && now.Sub(p.loggedAt) >= futureRepeat {

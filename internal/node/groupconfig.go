@@ -20,13 +20,19 @@ const groupMetadataBytesMax = 1 << 20
 
 // groupSetting is a numeric group configuration, with this broker's default and bounds.
 type groupSetting struct {
-	name           string
-	def, low, high int64
+	name         string
+	defaultValue int64
+	low, high    int64
 }
 
 // newGroupSetting returns the setting whose default and bounds are the given broker keys.
-func newGroupSetting(c *config.Config, def, low, high string) groupSetting {
-	return groupSetting{strings.TrimPrefix(def, "group."), c.Int(def), c.Int(low), c.Int(high)}
+func newGroupSetting(c *config.Config, defaultKey, lowKey, highKey string) groupSetting {
+	return groupSetting{
+		name:         strings.TrimPrefix(defaultKey, "group."),
+		defaultValue: c.Int(defaultKey),
+		low:          c.Int(lowKey),
+		high:         c.Int(highKey),
+	}
 }
 
 func lockDurationSetting(c *config.Config) groupSetting {
@@ -42,7 +48,7 @@ func (s groupSetting) parse(text string) int64 {
 			return min(max(n, s.low), s.high)
 		}
 	}
-	return s.def
+	return s.defaultValue
 }
 
 func (s groupSetting) count(overrides map[string]string) int { return int(s.parse(overrides[s.name])) }
@@ -94,10 +100,10 @@ func (h *home) configOfGroups() func(groupID string) *group.Config {
 		latest := h.latestCatalog()
 		overrides := latest.GroupOverrides(groupID)
 		dynamic := shareAssignment
-		dynamic.def = dynamic.parse(latest.BrokerValue(shareAssignmentInterval))
+		dynamic.defaultValue = dynamic.parse(latest.BrokerValue(shareAssignmentInterval))
 		streamsInterval := latest.BrokerValue(streamsAssignmentInterval)
 		if overrides == nil && dynamic == shareAssignment && streamsInterval == staticStreamsInterval {
-			return general
+			return general // Groups without settings of their own share one value, which saves an allocation.
 		}
 		own := *general
 		own.Streams = streamsConfig(overrides, streamsInterval)
@@ -121,20 +127,20 @@ func configOfStreams(c *config.Config) func(overrides map[string]string, interva
 	assignment := newGroupSetting(c, "group.streams.assignment.interval.ms",
 		"group.streams.min.assignment.interval.ms", "group.streams.max.assignment.interval.ms")
 	delay := groupSetting{
-		name: "streams.initial.rebalance.delay.ms",
-		def:  c.Int("group.streams.initial.rebalance.delay.ms"),
-		high: math.MaxInt32,
+		name:         "streams.initial.rebalance.delay.ms",
+		defaultValue: c.Int("group.streams.initial.rebalance.delay.ms"),
+		high:         math.MaxInt32,
 	}
 	standbys := groupSetting{
-		name: "streams.num.standby.replicas",
-		def:  c.Int("group.streams.num.standby.replicas"),
-		high: c.Int("group.streams.max.standby.replicas"),
+		name:         "streams.num.standby.replicas",
+		defaultValue: c.Int("group.streams.num.standby.replicas"),
+		high:         c.Int("group.streams.max.standby.replicas"),
 	}
 	members := int(c.Int("group.streams.max.size"))
 	tags := c.List("group.streams.rack.aware.assignment.tags")
 	return func(overrides map[string]string, interval string) group.StreamsConfig {
 		dynamic := assignment
-		dynamic.def = dynamic.parse(interval)
+		dynamic.defaultValue = dynamic.parse(interval)
 		s := group.StreamsConfig{
 			SessionTimeout:        session.millis(overrides),
 			HeartbeatInterval:     heartbeat.millis(overrides),

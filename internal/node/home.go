@@ -129,9 +129,23 @@ func (h *home) open(ctx context.Context) error {
 	if h.mode != modeSingle { // The steps wait for the store, which ctx cannot end.
 		defer context.AfterFunc(ctx, func() { h.volume.Release(membership.MoveWaitMax) })()
 	}
-	err := runSteps(ctx, h.lockDirectory, h.refuseUnfinishedLoss, h.finishImport, h.openState, h.compareLocalDefaults,
-		h.loadRewind, h.openProducers, h.openSources, h.attach, func() error { return h.finishFailover(ctx) },
-		h.openGroupsStore, h.openQueues, h.openGroups, h.openTransactions, h.openCopier)
+	err := runSteps(ctx,
+		h.lockDirectory,
+		h.refuseUnfinishedLoss,
+		h.finishImport,
+		h.openState,
+		h.compareLocalDefaults,
+		h.loadRewind, // reads the end of the producer ids, before any are reserved
+		h.openProducers,
+		h.openSources,
+		h.attach,
+		func() error { return h.finishFailover(ctx) }, // appends markers that the coordinators must find in the logs
+		h.openGroupsStore,
+		h.openQueues,
+		h.openGroups,
+		h.openTransactions, // ends the transactions of groups, so it needs their coordinator
+		h.openCopier,
+	)
 	if h.mode != modeSingle && errors.Is(err, disk.ErrUnreadable) {
 		h.volume.Abandon(err) // Unlike corruption, this may pass, so the volume is reopened.
 	}
@@ -183,7 +197,9 @@ func (h *home) lockUsedDirectory() error {
 	return h.lockDirectory()
 }
 
+// openState opens the catalog and the store of producer entries, and starts a new run.
 func (h *home) openState() (err error) {
+	// These two steps read the marker of a clean stop, which begin removes.
 	if err := verifyCatalogEnd(h.fs, h.dir, h.logger); err != nil {
 		return err
 	}
@@ -212,6 +228,7 @@ func (h *home) openState() (err error) {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)
 	}
 	h.directory.clean = h.directory.clean || h.catalog.IsNew()
+	// These two steps read the mark of a restore, which BeginRun removes.
 	if err := recordRestore(h.fs, h.dir, h.catalog.ProducerIDEnd()); err != nil {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)
 	}
@@ -299,6 +316,7 @@ func (h *home) shares() pidstore.Shares {
 	return pidstore.Split(h.memoryShare("producer.state.memory.bytes"))
 }
 
+// openProducers opens the store of logs, and the producer state that depends on it.
 func (h *home) openProducers() error {
 	var err error
 	h.logs, err = seglog.OpenStore(seglog.Options{
@@ -318,6 +336,7 @@ func (h *home) openProducers() error {
 	}
 	h.metrics.Log.FreeBytesMin.Set(float64(max(freeBytesMin(h.config), 0)))
 	h.tellOffline(h.logs.SetOffline)
+	// Only volume 0 issues producer ids. The other homes request them from it.
 	var issuer pidstore.Issuer
 	if h.share.Number > 0 {
 		issuer, err = newRemoteIssuer(h)
@@ -332,6 +351,7 @@ func (h *home) openProducers() error {
 		h.catalog.SetIssued(h.ids.Issued)
 	}
 	shares := h.shares()
+	// The gauge is the budget of the whole broker, including the minimum that memoryShare gives to each volume.
 	budget := max(h.config.Int("producer.state.memory.bytes"), int64(h.share.Modulus)*MemoryShareMin)
 	h.metrics.Producers.MemoryBudgetBytes.Set(float64(budget))
 	h.producers, err = pidstore.Open(pidstore.Options{

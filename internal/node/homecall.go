@@ -24,8 +24,9 @@ type addressed[Req any] struct {
 
 // callLimits apply to a homeCall between different homes.
 type callLimits struct {
-	requestBytes, responseBytes int64
-	timeout                     time.Duration
+	requestBytes  int64
+	responseBytes int64
+	timeout       time.Duration
 }
 
 func newHomeCall[Req, Resp any](
@@ -51,7 +52,8 @@ func (s homeCall[Req, Resp]) do(ctx context.Context, from *home, number uint64, 
 	if err != nil {
 		return nil, err
 	}
-	return s.remote.Do(ctx, from.front.cluster, address, &addressed[Req]{number, from.catalog.Revision(), *req})
+	a := &addressed[Req]{Number: number, Revision: from.catalog.Revision(), Request: *req}
+	return s.remote.Do(ctx, from.front.cluster, address, a)
 }
 
 func (s homeCall[Req, Resp]) handle(c *clusterFront) {

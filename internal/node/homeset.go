@@ -44,7 +44,7 @@ func (s *homeSet) visit(h *home, yield func(*home) bool) (more bool) {
 	s.mu.Lock()
 	open := slices.Contains(s.open, h)
 	if open {
-		h.users.Add(1)
+		h.users.Add(1) // under the lock, so that remove cannot start to wait between the check and this step
 		defer h.users.Done()
 	}
 	s.mu.Unlock()

@@ -92,11 +92,11 @@ func (h *home) isOwner() bool {
 }
 
 // localPartitions implements lag.Partitions.
-type localPartitions struct{ h *home }
+type localPartitions struct{ home *home }
 
 // Partition implements lag.Partitions.
 func (l localPartitions) Partition(topic [16]byte, index int32) *partition.Partition {
-	t, found := l.h.catalog.TopicByID(topic)
+	t, found := l.home.catalog.TopicByID(topic)
 	if !found || index < 0 || int(index) >= len(t.Partitions) {
 		return nil
 	}
@@ -107,10 +107,10 @@ func (l localPartitions) Partition(topic [16]byte, index int32) *partition.Parti
 func (l localPartitions) ShareState(
 	ctx context.Context, group string, topic [16]byte, index int32,
 ) (*share.State, error) {
-	if l.h.queues == nil {
+	if l.home.queues == nil {
 		return nil, nil
 	}
-	return l.h.queues.Stored(ctx, group, topic, index)
+	return l.home.queues.Stored(ctx, group, topic, index)
 }
 
 // volumeOf returns the number of the volume that has the partition with the given internal number.
@@ -123,10 +123,10 @@ func (h *home) volumeOf(number uint64) uint32 {
 
 // volumeProbes holds the probes for one volume.
 type volumeProbes struct {
-	number  uint64 // of one of its partitions
-	queries []lag.Query
-	origins []*lag.Probe // of the probes in queries, in order
-	last    int          // the index of the query from which the last of queries was taken
+	number    uint64 // of one of its partitions
+	queries   []lag.Query
+	origins   []*lag.Probe // of the probes in queries, in order
+	lastQuery int          // the index of the query from which the last of queries was taken
 }
 
 func (h *home) newProber() lag.Prober {
@@ -153,21 +153,25 @@ func (h *home) newProber() lag.Prober {
 	}
 }
 
+// splitProbes groups the probes by the volume that has their partition. It omits those of unknown topics.
 func (h *home) splitProbes(queries []lag.Query) map[uint32]*volumeProbes {
 	byVolume := map[uint32]*volumeProbes{}
 	for i, q := range queries {
 		t, found := h.catalog.TopicByID(q.Topic)
-		for k := 0; found && k < min(len(q.Probes), t.PartitionCount()); k++ {
+		if !found {
+			continue
+		}
+		for k := range min(len(q.Probes), t.PartitionCount()) {
 			number := t.Number(q.Probes[k].Index)
 			volume := h.volumeOf(number)
 			v := byVolume[volume]
 			if v == nil {
-				v = &volumeProbes{number: number, last: -1}
+				v = &volumeProbes{number: number, lastQuery: -1}
 				byVolume[volume] = v
 			}
-			if v.last != i {
+			if v.lastQuery != i { // the query's first probe for this volume
 				v.queries = append(v.queries, lag.Query{Topic: q.Topic, Share: q.Share})
-				v.last = i
+				v.lastQuery = i
 			}
 			part := &v.queries[len(v.queries)-1]
 			part.Probes = append(part.Probes, q.Probes[k])
@@ -255,13 +259,14 @@ func (r observedRetention) announce(ctx context.Context, d *lag.Deletion, offset
 	for index := range int32(offsets.PartitionCount()) {
 		number := offsets.Number(index)
 		volume := r.home.volumeOf(number)
-		switch {
-		case sent[volume]:
-		case r.home.share.Has(number):
-			r.home.lag.Deleted([]*lag.Deletion{d})
-		default:
-			r.outbox.Add(ctx, number, d)
+		if sent[volume] {
+			continue
 		}
 		sent[volume] = true
+		if r.home.share.Has(number) {
+			r.home.lag.Deleted([]*lag.Deletion{d})
+		} else {
+			r.outbox.Add(ctx, number, d)
+		}
 	}
 }

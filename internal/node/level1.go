@@ -63,7 +63,7 @@ func (c *clusterHost) StandBy(s membership.Standby) (end func(), err error) {
 	} else if err != nil {
 		return nil, err
 	}
-	s.EndStartup()
+	s.EndStartup() // frees the HTTP address
 	if err := n.bindHTTP(); err != nil {
 		n.logger.Info("cannot serve metrics while this broker stands by", "reason", err)
 	} else if n.httpBound != nil {
@@ -93,15 +93,8 @@ func (n *Node) startRelay(s membership.Standby) (*peers.Relay, error) {
 			return owner.Address != "" && owner.Listeners[listener] == ""
 		},
 	}
-	var err error
 	for _, l := range n.config.Listeners() {
-		e := peers.Endpoint{Name: l.Name}
-		if l.TLS {
-			e.TLS = n.certificates[l.Name].TLS()
-		}
-		if e.Principal, _, err = principals(n.config, l); err == nil {
-			e.Listener, err = n.listenOn(l)
-		}
+		e, err := n.bindRelayEndpoint(l)
 		if err != nil {
 			for _, bound := range o.Endpoints {
 				_ = bound.Listener.Close()
@@ -111,4 +104,17 @@ func (n *Node) startRelay(s membership.Standby) (*peers.Relay, error) {
 		o.Endpoints = append(o.Endpoints, e)
 	}
 	return peers.StartRelay(o)
+}
+
+func (n *Node) bindRelayEndpoint(l config.Listener) (e peers.Endpoint, err error) {
+	e.Name = l.Name
+	if l.TLS {
+		e.TLS = n.certificates[l.Name].TLS()
+	}
+	e.Principal, _, err = principals(n.config, l)
+	if err != nil {
+		return e, err
+	}
+	e.Listener, err = n.listenOn(l)
+	return e, err
 }

@@ -44,10 +44,15 @@ func segmentLifetime(c *seglog.Config) volume.Lifetime {
 	case c.Compact:
 		return compactedLifetime
 	case c.RetentionMillis >= 0:
-		hours := uint64(c.RetentionMillis / time.Hour.Milliseconds())
-		return expiringLifetime + volume.Lifetime((bits.Len64(hours)+1)/2)
+		return expiringLifetime + retentionClass(c.RetentionMillis)
 	case c.RetentionBytes >= 0:
 		return sizeLimitedLifetime
 	}
 	return volume.Permanent
+}
+
+// retentionClass returns 0 for a retention below one hour, 1 below four hours, 2 below sixteen, and so on.
+func retentionClass(millis int64) volume.Lifetime {
+	hours := uint64(millis / time.Hour.Milliseconds())
+	return volume.Lifetime((bits.Len64(hours) + 1) / 2)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -59,8 +60,13 @@ func newLogHandler(to slog.Handler) logHandler {
 
 // Handle implements slog.Handler.
 func (h logHandler) Handle(ctx context.Context, r slog.Record) error {
-	if h.limit.silent.Load() || (r.Level >= slog.LevelInfo && !h.limit.admit(r.Level, r.Message)) {
+	if h.limit.silent.Load() {
 		return nil
+	}
+	if r.Level >= slog.LevelInfo {
+		if admitted := h.limit.admit(r.Level, r.Message); !admitted {
+			return nil
+		}
 	}
 	out := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
 	r.Attrs(func(a slog.Attr) bool {
@@ -111,6 +117,7 @@ type logCount struct {
 	end               *time.Timer
 }
 
+// admit counts a line, and reports whether it may be logged.
 func (l *logLimit) admit(level slog.Level, message string) bool {
 	l.Lock()
 	defer l.Unlock()
@@ -158,10 +165,7 @@ func (l *logLimit) flush(message string, c *logCount) {
 // flushAll calls flush for every message. It is used at shutdown.
 func (l *logLimit) flushAll() {
 	l.Lock()
-	left := make(map[string]*logCount, len(l.messages))
-	for message, c := range l.messages {
-		left[message] = c
-	}
+	left := maps.Clone(l.messages)
 	l.Unlock()
 	for message, c := range left {
 		l.flush(message, c)

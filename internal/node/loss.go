@@ -58,7 +58,7 @@ func AcceptLoss(ctx context.Context, o volume.Options) (a AcceptedLoss, err erro
 	if a.Volumes, err = volume.AcceptLoss(ctx, o, markLoss); err != nil {
 		return a, err
 	}
-	r := &lossRepair{o: o}
+	r := &lossRepair{options: o}
 	defer func() { err = errors.Join(err, r.close(ctx)) }()
 	err = runSteps(ctx,
 		func() error { return r.open(ctx, a.Volumes) },
@@ -111,21 +111,21 @@ func (h *home) refuseUnfinishedLoss() error {
 
 // lossRepair owns all volumes of a store.
 type lossRepair struct {
-	o       volume.Options
-	volumes []*volume.Volume // in ascending order
-	dirs    []catalog.Directory
-	stops   []func() bool
+	options      volume.Options
+	volumes      []*volume.Volume // in ascending order
+	dirs         []catalog.Directory
+	stopReleases []func() bool // each keeps a cancelled context from releasing its volume
 }
 
 func (r *lossRepair) open(ctx context.Context, all []volume.Loss) error {
-	o := r.o
+	o := r.options
 	o.Interval = -1
 	o.Keep = volume.KeepForever
 	o.Budget = volume.NewBudget()
 	o.SecretPrefix = catalog.LogName
 	for _, loss := range all {
 		o.Number = loss.Number
-		o.Dir = member.VolumeDir(r.o.Dir, loss.Number)
+		o.Dir = member.VolumeDir(r.options.Dir, loss.Number)
 		v, err := volume.Open(ctx, o)
 		if err != nil {
 			return fmt.Errorf("volume %d: %w", loss.Number, err)
@@ -133,7 +133,7 @@ func (r *lossRepair) open(ctx context.Context, all []volume.Loss) error {
 		r.volumes = append(r.volumes, v)
 		r.dirs = append(r.dirs, catalog.Directory{FS: v.FS(), Path: o.Dir})
 		// The steps wait for commits, which ctx cannot end.
-		r.stops = append(r.stops, context.AfterFunc(ctx, func() { v.Release(0) }))
+		r.stopReleases = append(r.stopReleases, context.AfterFunc(ctx, func() { v.Release(0) }))
 	}
 	return nil
 }
@@ -142,13 +142,14 @@ func (r *lossRepair) open(ctx context.Context, all []volume.Loss) error {
 // configuration. The caller must close the result, also after an error.
 func (r *lossRepair) openHome(ctx context.Context, i int) (*home, error) {
 	c := config.Default().With(map[string]string{"log.free.disk.min.bytes": "0"})
-	v, share := r.volumes[i], r.volumes[i].Share()
+	v := r.volumes[i]
+	share := v.Share()
 	h := newHome(homeOptions{
 		mode:   modeLevel1,
 		config: c,
 		fs:     v.FS(),
 		dir:    r.dirs[i].Path,
-		logger: r.o.Logger.With("volume", share.Number),
+		logger: r.options.Logger.With("volume", share.Number),
 		share:  share,
 		volume: v,
 	}, metrics.New())
@@ -176,7 +177,7 @@ func (r *lossRepair) settle(ctx context.Context) (s transactor.Settled, err erro
 			}
 		}
 	}
-	return transactor.Settle(ctx, all, r.o.Logger)
+	return transactor.Settle(ctx, all, r.options.Logger)
 }
 
 // dropOrphans removes the state of the partitions that the repair has removed, which a check would report as a problem.
@@ -210,7 +211,7 @@ func (h *home) dropRenamedState() error {
 }
 
 func (r *lossRepair) unmark() error {
-	for _, d := range slices.Backward(r.dirs) {
+	for _, d := range slices.Backward(r.dirs) { // Volume 0 is last, because no broker starts without it.
 		if err := d.FS.Remove(filepath.Join(d.Path, LossName)); err != nil {
 			return err
 		}
@@ -223,7 +224,7 @@ func (r *lossRepair) unmark() error {
 
 func (r *lossRepair) close(ctx context.Context) (first error) {
 	for i, v := range slices.Backward(r.volumes) {
-		r.stops[i]()
+		r.stopReleases[i]()
 		err := v.Close(ctx)
 		if err == nil {
 			err = v.Vacate(ctx)
@@ -232,5 +233,5 @@ func (r *lossRepair) close(ctx context.Context) (first error) {
 			first = fmt.Errorf("volume %d: %w", v.Share().Number, err)
 		}
 	}
-	return errors.Join(first, r.o.Local.RemoveAll(r.o.Dir))
+	return errors.Join(first, r.options.Local.RemoveAll(r.options.Dir))
 }

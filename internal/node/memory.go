@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	// memoryLimitMin is the smallest supported limit of the process. From memoryLimitFull on, buffers have their full
-	// size.
-	memoryLimitMin, memoryLimitFull = 512 << 20, 4 << 30
+	// memoryLimitMin is the smallest supported limit of the process, in bytes.
+	memoryLimitMin = 512 << 20
+	// memoryLimitFull is the limit from which buffers have their full size, in bytes.
+	memoryLimitFull = 4 << 30
 	// runtimeShare is the part of the limit that Go's runtime gets. The rest is for the program's code and the kernel.
 	runtimeShare = 0.8
 	// runtimeBytesMin keeps a limit in the wrong unit from making the garbage collector run all the time.
@@ -66,7 +67,7 @@ func FitMemory(
 		logger.Warn("GOMEMLIMIT exceeds the memory limit, so the broker may be killed; remove or lower it",
 			"gomemlimit", size(goLimit), "limit", size(limit))
 	}
-	if available < runtimePart(memoryLimitMin)&^(1<<20-1) { // GOMEMLIMIT is usually a whole number of MiB.
+	if available < roundDownToMiB(runtimePart(memoryLimitMin)) { // GOMEMLIMIT is usually a whole number of MiB.
 		logger.Warn("the memory limit is too small, so the broker may be killed under load; raise it",
 			"limit", size(limit), "source", source, "minimum", "512 MiB, or GOMEMLIMIT=410MiB")
 	}
@@ -95,6 +96,8 @@ var defaultConfig = config.Default()
 
 func runtimePart(limit int64) int64 { return int64(float64(limit) * runtimeShare) }
 
+func roundDownToMiB(bytes int64) int64 { return bytes &^ (1<<20 - 1) }
+
 // scaleFor returns the scale of the buffers if the runtime may use the given number of bytes.
 func scaleFor(available int64) memory.Scale {
 	const steps = 1024 // for round sizes
@@ -106,7 +109,8 @@ func scaleFor(available int64) memory.Scale {
 // scale, and the keys that do.
 func explicitExcess(c *config.Config, scale memory.Scale) (excess int64, keys []string) {
 	for _, k := range scaledKeys {
-		key, share := k.name, scale.Of(defaultConfig.Int(k.name), k.floor)
+		key := k.name
+		share := scale.Of(defaultConfig.Int(k.name), k.floor)
 		v, _ := c.Lookup(key)
 		switch key {
 		case "queued.max.request.bytes":

@@ -16,13 +16,22 @@ func (c *cleaner) mergeLoop(ctx context.Context) {
 		if !c.h.others.RestrictRemoval(c.h.catalog) {
 			return
 		}
-		c.h.eachPartition(ctx, func(p *partition.Partition) {
-			// Nothing waits for a merge, so it rests for as long as it has worked.
-			for start := time.Now(); c.merge(ctx, p) && timing.Sleep(ctx, max(time.Since(start), time.Millisecond)); {
-				start = time.Now()
-			}
-		})
+		c.h.eachPartition(ctx, func(p *partition.Partition) { c.mergeAll(ctx, p) })
 	})
+}
+
+// mergeAll merges the small segments of a partition until none are left, a merge fails, or ctx is cancelled.
+func (c *cleaner) mergeAll(ctx context.Context, p *partition.Partition) {
+	for {
+		start := time.Now()
+		if merged := c.merge(ctx, p); !merged {
+			return
+		}
+		// Nothing waits for a merge, so it rests for as long as it has worked.
+		if !timing.Sleep(ctx, max(time.Since(start), time.Millisecond)) {
+			return
+		}
+	}
 }
 
 // merge merges one run of small segments of a partition, and reports whether it found one.

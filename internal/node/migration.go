@@ -82,8 +82,11 @@ func (m migrationHost) source(key string) (source migrate.Source, found bool) {
 		from = m.home.front.catalog // Only volume 0 stores secrets.
 	}
 	text, found := from.Entries(catalog.TableSources)[key]
-	found = found && json.Unmarshal([]byte(text), &source) == nil
-	return source, found
+	if !found {
+		return source, false
+	}
+	err := json.Unmarshal([]byte(text), &source)
+	return source, err == nil
 }
 
 // openManager must precede startBackground, and the first request to handlers. a and handlers use the home's catalog.

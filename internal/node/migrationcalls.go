@@ -21,8 +21,10 @@ const (
 	reportBytesMax = 256 << 20
 	// topicIDsBytesMax allows for all topics that can be copied. An id takes at most 66 bytes as JSON.
 	topicIDsBytesMax = 70 * catalog.ImportsMax
-	// migrationCallTimeout allows for catalogWaitMax and a few commits. verifyTimeout also covers reads of the source.
-	migrationCallTimeout, verifyTimeout = 15 * time.Second, 10 * time.Minute
+	// migrationCallTimeout allows for catalogWaitMax and a few commits.
+	migrationCallTimeout = 15 * time.Second
+	// verifyTimeout also covers reads of the source.
+	verifyTimeout = 10 * time.Minute
 )
 
 var (
@@ -65,27 +67,27 @@ func (h *home) report(ctx context.Context, partitions []migrate.Progress) (*volu
 }
 
 // migrationVolumes implements manager.Volumes in the home of volume 0.
-type migrationVolumes struct{ h *home }
+type migrationVolumes struct{ home *home }
 
 // Progress implements manager.Volumes.
 func (v migrationVolumes) Progress(ctx context.Context) ([]migrate.Progress, error) {
 	return gatherReports(v.numbers(), func(number uint64) (*volumeReport, error) {
-		return progressCall.do(ctx, v.h, number, &struct{}{})
+		return progressCall.do(ctx, v.home, number, &struct{}{})
 	})
 }
 
 // Verify implements manager.Volumes.
 func (v migrationVolumes) Verify(ctx context.Context, topics [][16]byte) ([]migrate.Progress, error) {
 	return gatherReports(v.numbers(), func(number uint64) (*volumeReport, error) {
-		return verifyCall.do(ctx, v.h, number, &topics)
+		return verifyCall.do(ctx, v.home, number, &topics)
 	})
 }
 
 // numbers returns the known volumes. With any modulus, a volume has the partition whose number equals its own.
 func (v migrationVolumes) numbers() []uint64 {
 	numbers := []uint64{0}
-	if v.h.mode == modeCluster {
-		for _, slot := range v.h.front.cluster.Follower.Layout().Slots {
+	if v.home.mode == modeCluster {
+		for _, slot := range v.home.front.cluster.Follower.Layout().Slots {
 			numbers = append(numbers, uint64(slot.Number))
 		}
 	}
@@ -96,7 +98,8 @@ func (v migrationVolumes) numbers() []uint64 {
 // gatherReports calls the volumes in parallel. It returns the reports that it has received, and an error unless their
 // shares cover all partitions: the caller does not know the children of a recent split.
 func gatherReports[T any](volumes []uint64, call func(number uint64) (*reportOf[T], error)) (all []T, err error) {
-	reports, errs := make([]*reportOf[T], len(volumes)), make([]error, len(volumes))
+	reports := make([]*reportOf[T], len(volumes))
+	errs := make([]error, len(volumes))
 	var calls sync.WaitGroup
 	for i, number := range volumes {
 		calls.Go(func() { reports[i], errs[i] = call(number) })
@@ -111,13 +114,17 @@ func gatherReports[T any](volumes []uint64, call func(number uint64) (*reportOf[
 		all = append(all, r.Items...)
 		slots = max(slots, r.Share.Modulus)
 	}
-	for slot := uint64(0); err == nil && slot < uint64(slots); slot++ {
+	if err != nil {
+		return all, err
+	}
+	// A volume that has just been split reports a larger modulus, and so reveals the children that were not called.
+	for slot := range uint64(slots) {
 		if !slices.ContainsFunc(reports, func(r *reportOf[T]) bool { return r.Share.Has(slot) }) {
-			err = fmt.Errorf("volume %d: %w", slot, membership.ErrNoOwner)
+			return all, fmt.Errorf("volume %d: %w", slot, membership.ErrNoOwner)
 		}
 	}
-	return all, err
+	return all, nil
 }
 
 // SkipProducerIDs implements manager.Volumes.
-func (v migrationVolumes) SkipProducerIDs(highest int64) error { return v.h.ids.SkipPast(highest) }
+func (v migrationVolumes) SkipProducerIDs(highest int64) error { return v.home.ids.SkipPast(highest) }

@@ -27,7 +27,8 @@ const (
 	groupsBytesMax = 180 << 20
 	// followOffsetsMax is the maximum number of offsets in one call. Even with the longest metadata, they fit into
 	// followBytesMax.
-	followOffsetsMax, followBytesMax = 1000, 48 << 20
+	followOffsetsMax = 1000
+	followBytesMax   = 48 << 20
 )
 
 var (
@@ -52,7 +53,7 @@ func adviseUpgrade(err error) error {
 // Groups implements manager.Volumes. The result is sorted by name.
 func (v migrationVolumes) Groups(ctx context.Context, topics []string) ([]migrate.Group, error) {
 	packed, err := gatherReports(v.numbers(), func(number uint64) (*reportOf[packedGroup], error) {
-		return groupsCall.do(ctx, v.h, number, &topics)
+		return groupsCall.do(ctx, v.home, number, &topics)
 	})
 	if err != nil {
 		return nil, adviseUpgrade(err)
@@ -96,21 +97,25 @@ func packGroups(groups []migrate.Group, topics []string) []packedGroup {
 	for i, g := range groups {
 		var b []byte
 		for _, o := range g.Offsets {
-			b = kbin.AppendVarint(kbin.AppendVarint(b, indexes[o.Topic]), o.Partition)
-			b = kbin.AppendVarintBytes(kbin.AppendBool(kbin.AppendVarlong(b, o.Offset), o.Copied), o.Metadata)
+			b = kbin.AppendVarint(b, indexes[o.Topic])
+			b = kbin.AppendVarint(b, o.Partition)
+			b = kbin.AppendVarlong(b, o.Offset)
+			b = kbin.AppendBool(b, o.Copied)
+			b = kbin.AppendVarintBytes(b, o.Metadata)
 		}
-		packed[i] = packedGroup{g.Name, g.Share, g.InUse, len(g.Offsets), b}
+		packed[i] = packedGroup{Name: g.Name, Share: g.Share, InUse: g.InUse, Count: len(g.Offsets), Offsets: b}
 	}
 	return packed
 }
 
 // unpackGroups is the inverse of packGroups. It fails if the offsets would take more than bytesMax in memory.
 func unpackGroups(packed []packedGroup, topics []string, bytesMax int) ([]migrate.Group, error) {
-	const offsetBytes = 64
+	const offsetBytes = 64 // of a migrate.Offset in memory, without its metadata
 	groups := make([]migrate.Group, len(packed))
 	size := 0
 	for i, p := range packed {
 		malformed := func() error { return fmt.Errorf("received malformed offsets of group %q", p.Name) }
+		// The count is from another broker, and sizes an allocation. Each offset takes at least one byte.
 		if p.Count < 0 || p.Count > len(p.Offsets) {
 			return nil, malformed()
 		}
@@ -153,16 +158,17 @@ type followResponse struct {
 
 // FollowOffsets implements manager.Volumes.
 func (v migrationVolumes) FollowOffsets(ctx context.Context, g migrate.Group) error {
-	if err := v.h.groups.EnsureTopic(); err != nil {
+	if err := v.home.groups.EnsureTopic(); err != nil {
 		return fmt.Errorf("failed to create %s: %w", coordinator.Topic, err)
 	}
-	t, found := v.h.catalog.Topic(coordinator.Topic)
+	t, found := v.home.catalog.Topic(coordinator.Topic)
 	if !found {
 		return fmt.Errorf("%s was deleted", coordinator.Topic)
 	}
 	number := t.Number(partition.ForName(string(g.Name), int32(t.PartitionCount())))
 	for chunk := range slices.Chunk(g.Offsets, followOffsetsMax) {
-		switch resp, err := followCall.do(ctx, v.h, number, &followRequest{g.Name, g.Share, chunk}); {
+		resp, err := followCall.do(ctx, v.home, number, &followRequest{Group: g.Name, Share: g.Share, Offsets: chunk})
+		switch {
 		case err != nil:
 			return adviseUpgrade(err)
 		case resp.InUse:

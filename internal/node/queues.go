@@ -47,7 +47,7 @@ func (h *home) openQueues() error {
 }
 
 // shareStates connects the group coordinator of a home to the share partitions of all volumes.
-type shareStates struct{ h *home }
+type shareStates struct{ home *home }
 
 // shareStates returns nil if the home offers no share groups.
 func (h *home) shareStates() coordinator.ShareStates {
@@ -58,7 +58,7 @@ func (h *home) shareStates() coordinator.ShareStates {
 }
 
 // Enabled implements coordinator.ShareStates.
-func (s shareStates) Enabled() bool { return s.h.catalog.ShareGroupsEnabled() }
+func (s shareStates) Enabled() bool { return s.home.catalog.ShareGroupsEnabled() }
 
 // Enable implements coordinator.ShareStates.
 func (s shareStates) Enable(ctx context.Context) error { return s.enable(ctx, nil, s.Enabled) }
@@ -68,21 +68,21 @@ func (s shareStates) enable(ctx context.Context, topics [][16]byte, done func() 
 	if done() {
 		return nil
 	}
-	if _, err := shareEnableCall.do(ctx, s.h, 0, &topics); err != nil {
+	if _, err := shareEnableCall.do(ctx, s.home, 0, &topics); err != nil {
 		return err
 	}
-	return s.h.awaitCatalog(ctx, done)
+	return s.home.awaitCatalog(ctx, done)
 }
 
 // topic returns a topic of the home's catalog, or catalog.ErrUnknownTopic if it was deleted. The caller may have found
 // the topic in the front's catalog, which can be ahead.
 func (s shareStates) topic(ctx context.Context, id [16]byte) (*catalog.Topic, error) {
-	if s.h.mode == modeCluster {
-		if err := s.h.awaitRevision(ctx, s.h.front.catalog.Revision()); err != nil {
+	if s.home.mode == modeCluster {
+		if err := s.home.awaitRevision(ctx, s.home.front.catalog.Revision()); err != nil {
 			return nil, err
 		}
 	}
-	if t, found := s.h.catalog.TopicByID(id); found {
+	if t, found := s.home.catalog.TopicByID(id); found {
 		return t, nil
 	}
 	return nil, catalog.ErrUnknownTopic
@@ -94,11 +94,11 @@ func (s shareStates) topic(ctx context.Context, id [16]byte) (*catalog.Topic, er
 // therefore have no state to delete, and a deletion succeeds even if the topic cannot be created.
 func (s shareStates) Apply(ctx context.Context, c *share.Change) error {
 	hasStates := func() bool {
-		_, found := s.h.catalog.StateTopic(c.Topic)
+		_, found := s.home.catalog.StateTopic(c.Topic)
 		return found
 	}
 	isDeleted := func() bool {
-		_, found := s.h.catalog.TopicByID(c.Topic)
+		_, found := s.home.catalog.TopicByID(c.Topic)
 		return !found
 	}
 	t, err := s.topic(ctx, c.Topic)
@@ -123,10 +123,10 @@ func (s shareStates) Apply(ctx context.Context, c *share.Change) error {
 	s.eachChunk(t, indexes, errs, func(number uint64, chunk []int) error {
 		part := *c
 		part.Partitions = pick(c.Partitions, chunk)
-		_, err := shareApplyCall.do(ctx, s.h, number, &part)
+		_, err := shareApplyCall.do(ctx, s.home, number, &part)
 		return err
 	})
-	if isDeleted() {
+	if isDeleted() { // The states are deleted with the topic, so a failure no longer matters.
 		return nil
 	}
 	return cmp.Or(errs...)
@@ -144,7 +144,7 @@ func (s shareStates) Summaries(
 	}
 	s.eachChunk(t, partitions, errs, func(number uint64, chunk []int) error {
 		req := &summariesRequest{[]byte(group), topic, pick(partitions, chunk)}
-		results, err := shareSummariesCall.do(ctx, s.h, number, req)
+		results, err := shareSummariesCall.do(ctx, s.home, number, req)
 		if err != nil {
 			return err
 		}
@@ -172,11 +172,11 @@ func summaryError(text string) error {
 
 // DeadLetterTopic implements coordinator.ShareStates.
 func (s shareStates) DeadLetterTopic(group string) (name string, problem error) {
-	name = s.h.catalog.GroupOverrides(group)[catalog.DeadLetterTopicKey]
+	name = s.home.catalog.GroupOverrides(group)[catalog.DeadLetterTopicKey]
 	if name == "" {
 		return "", nil
 	}
-	t, problem := s.h.catalog.DeadLetterTopic(name)
+	t, problem := s.home.catalog.DeadLetterTopic(name)
 	if problem == nil && t != nil && t.Import.ReadOnly {
 		problem = catalog.ReadOnlyError(name)
 	}
@@ -195,9 +195,10 @@ func (s shareStates) eachChunk(
 			errs[at] = catalog.ErrUnknownTopic
 			continue
 		}
-		volume := s.h.volumeOf(t.Number(index))
+		volume := s.home.volumeOf(t.Number(index))
 		byVolume[volume] = append(byVolume[volume], at)
 	}
+	// Each position belongs to one volume, so the goroutines write to different elements of errs.
 	var calls sync.WaitGroup
 	for _, positions := range byVolume {
 		calls.Go(func() {
@@ -207,7 +208,7 @@ func (s shareStates) eachChunk(
 					err = do(t.Number(indexes[chunk[0]]), chunk)
 				}
 				for _, at := range chunk {
-					errs[at] = cmp.Or(err, errs[at])
+					errs[at] = cmp.Or(err, errs[at]) // do may have stored the error of a single partition
 				}
 			}
 		})

@@ -30,9 +30,11 @@ const importRecoveryBytesMax = 1 << 30
 func RecoveredView(
 	ctx context.Context, fsys disk.FS, dir string, share layout.Share, logger *slog.Logger,
 ) (disk.FS, error) {
-	if clean, err := StoppedCleanly(fsys, dir); err != nil {
+	clean, err := StoppedCleanly(fsys, dir)
+	if err != nil {
 		return fsys, err
-	} else if clean && share == layout.Whole {
+	}
+	if clean && share == layout.Whole {
 		return fsys, verifyCatalogEnd(fsys, dir, logger)
 	}
 	view := disk.NewOverlay(fsys, dir, importRecoveryBytesMax)
@@ -86,15 +88,8 @@ func (h *home) finishImport() error {
 func recoverTornWrites(
 	ctx context.Context, fsys disk.FS, dir string, share layout.Share, logger *slog.Logger,
 ) (logs []string, err error) {
-	local := keptJournal{fsys}
-	c := config.Default().With(map[string]string{"log.journal.bytes": "0", "log.free.disk.min.bytes": "0"})
-	h := newHome(homeOptions{config: c, fs: local, dir: dir, logger: logger, share: share}, metrics.New())
-	h.directory = &directory{fs: local, dir: dir}
-	for _, step := range []func() error{h.openState, h.openProducers, h.attach, h.openGroupsStore} {
-		if err == nil {
-			err = step()
-		}
-	}
+	h := newRecoveryHome(fsys, dir, share, logger)
+	err = runSteps(context.Background(), h.openState, h.openProducers, h.attach, h.openGroupsStore)
 	h.endWaits()
 	if err == nil {
 		logs, err = h.recoverPartitions(ctx)
@@ -105,7 +100,18 @@ func recoverTornWrites(
 	if err := errors.Join(err, h.closeState()); err != nil {
 		return nil, err
 	}
+	// The journal is removed last: until then, IsUnrecoveredImport has an interrupted recovery repeated.
 	return logs, errors.Join(sourcestore.RemoveTorn(fsys, dir), removeJournal(fsys, dir))
+}
+
+// newRecoveryHome returns a home for the crash recovery of dir. It takes no lock, writes no journal, and needs no free
+// space in reserve. The caller must call closeState.
+func newRecoveryHome(fsys disk.FS, dir string, share layout.Share, logger *slog.Logger) *home {
+	local := keptJournal{fsys}
+	c := config.Default().With(map[string]string{"log.journal.bytes": "0", "log.free.disk.min.bytes": "0"})
+	h := newHome(homeOptions{config: c, fs: local, dir: dir, logger: logger, share: share}, metrics.New())
+	h.directory = &directory{fs: local, dir: dir}
+	return h
 }
 
 // recoverPartitions loads all partitions. As at startup, a partition that fails to load is logged and skipped.

@@ -22,8 +22,10 @@ import (
 
 const (
 	registryConnectionsMax = 2048
-	// registryReadTimeout limits the arrival of a request, and registryWriteTimeout also its handling and its response.
-	registryReadTimeout, registryWriteTimeout = time.Minute, 90 * time.Second
+	// registryReadTimeout limits the arrival of a request.
+	registryReadTimeout = time.Minute
+	// registryWriteTimeout also limits its handling and its response.
+	registryWriteTimeout = 90 * time.Second
 	// registryRequestsMax limits the requests that a broker handles or forwards at the same time.
 	registryRequestsMax = 256
 )
@@ -36,7 +38,7 @@ type schemaRegistry struct {
 	gate     *gate.Listener // the same, in a cluster
 	web      *http.Server
 	counters *metrics.Schemas // nil without a listener
-	slots    chan struct{}
+	slots    chan struct{}    // holds one element for each request in progress
 }
 
 // On implements broker.SchemaRegistry. A broker that was started without the key still protects the topic.
@@ -46,7 +48,7 @@ func (s *schemaRegistry) On() bool {
 	}
 	others, _ := s.cluster.View.Roster() // An outdated list is still the best evidence.
 	return slices.ContainsFunc(others, func(o member.Other) bool {
-		return !o.Offline && o.State != member.Left && isRegistryListener(o.Settings[config.RegistryListenerKey])
+		return isRunningBroker(o) && isRegistryListener(o.Settings[config.RegistryListenerKey])
 	})
 }
 
@@ -59,10 +61,13 @@ func isRegistryListener(value string) bool {
 // machine binds it when it takes over.
 func (n *Node) bindRegistry() (err error) {
 	l, on := n.config.Registry()
+	if !on {
+		return nil
+	}
 	s := &n.schemas
-	if on && n.cluster == nil {
+	if n.cluster == nil {
 		s.bound, err = n.listenOn(l)
-	} else if on {
+	} else {
 		s.gate = gate.New(l, n.listenOn)
 		s.gate.Admit()
 		s.bound = s.gate
@@ -130,7 +135,7 @@ func (s *schemaRegistry) authenticate(r *http.Request) (schemacall.Caller, error
 	if s.outdated() != nil { // A broker that has just started is about to get the users.
 		waiting, cancel := context.WithTimeout(r.Context(), catalogWaitMax)
 		defer cancel()
-		if s.cluster.Follower.Await(waiting, func() bool { return s.outdated() == nil }) != nil {
+		if err := s.cluster.Follower.Await(waiting, func() bool { return s.outdated() == nil }); err != nil {
 			return schemacall.Caller{}, errors.New("this broker has no contact with a controller; see its log")
 		}
 	}

@@ -21,32 +21,36 @@ type homeRegistry struct {
 }
 
 // open returns the registry, or nil if another home is responsible for it.
-func (x *homeRegistry) open(h *home) *registry.Registry {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+func (r *homeRegistry) open(h *home) *registry.Registry {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	t, found := h.catalog.Topic(registry.Topic)
+	leads := h.share.Number == 0 // Without a topic, the home that can create it is responsible.
 	var id [16]byte
 	var log registry.Log = missingLog{h}
-	t, found := h.catalog.Topic(registry.Topic)
 	if found {
+		leads = t.Partitions[0] != nil
 		id = t.ID
-		log = registryLog{h.catalog, t.ID, t.Partitions[0], h.rewind}
+		log = registryLog{catalog: h.catalog, topicID: t.ID, partition: t.Partitions[0], rewind: h.rewind}
 	}
-	if (found && t.Partitions[0] == nil) || (!found && h.share.Number != 0) {
-		x.current = nil
-	} else if x.current == nil || x.topic != id {
-		x.topic = id
-		x.current = registry.New(log, h.catalog.ClusterID(), h.logger)
+	if !leads {
+		r.current = nil
+		return nil
 	}
-	return x.current
+	if r.current == nil || r.topic != id { // A topic that was created again has other schemas.
+		r.topic = id
+		r.current = registry.New(log, h.catalog.ClusterID(), h.logger)
+	}
+	return r.current
 }
 
-func (x *homeRegistry) versions() int {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.current == nil {
+func (r *homeRegistry) versions() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.current == nil {
 		return 0
 	}
-	return x.current.Versions()
+	return r.current.Versions()
 }
 
 // missingLog stands for a topic that does not exist. Only the first write creates it, because an existing topic could
@@ -82,15 +86,15 @@ func (l missingLog) Append(context.Context, []batch.Record) error {
 
 // registryLog is the partition of the registry's topic.
 type registryLog struct {
-	catalog *catalog.Catalog
-	id      [16]byte
-	p       *partition.Partition
-	rewind  rewind
+	catalog   *catalog.Catalog
+	topicID   [16]byte
+	partition *partition.Partition
+	rewind    rewind
 }
 
 // State implements registry.Log.
 func (l registryLog) State(ctx context.Context, settle bool) (out registry.LogState, _ error) {
-	switch t, found := l.catalog.TopicByID(l.id); {
+	switch t, found := l.catalog.TopicByID(l.topicID); {
 	case !found:
 		return out, partition.ErrDeleted
 	case t.PartitionCount() > 1:
@@ -103,9 +107,9 @@ func (l registryLog) State(ctx context.Context, settle bool) (out registry.LogSt
 	case settle:
 		out.Rewind = schemaRewind(l.rewind, l.catalog.Topics())
 	}
-	state, err := l.p.State(ctx)
+	state, err := l.partition.State(ctx)
 	if err == nil && settle && out.ReadOnly == "" {
-		if state, err = l.p.CaughtUp(ctx); err == nil && state.HighWatermark < state.End {
+		if state, err = l.partition.CaughtUp(ctx); err == nil && state.HighWatermark < state.End {
 			err = partition.ErrUncommitted
 		}
 	}
@@ -115,11 +119,11 @@ func (l registryLog) State(ctx context.Context, settle bool) (out registry.LogSt
 
 // Scan implements registry.Log.
 func (l registryLog) Scan(ctx context.Context, from, end int64, use func(batch.Record) error) error {
-	state, err := l.p.State(ctx)
+	state, err := l.partition.State(ctx)
 	if err != nil {
 		return err
 	}
-	_, err = l.p.Walk(ctx, max(from, state.LogStart), end, func(b batch.Batch) error {
+	_, err = l.partition.Walk(ctx, max(from, state.LogStart), end, func(b batch.Batch) error {
 		return b.Records(func(r batch.Record) error {
 			if r.Offset < from || b.Header().Control() {
 				return nil
@@ -132,7 +136,7 @@ func (l registryLog) Scan(ctx context.Context, from, end int64, use func(batch.R
 
 // Value implements registry.Log.
 func (l registryLog) Value(ctx context.Context, offset int64) (value []byte, _ error) {
-	read, err := l.p.Read(ctx, nil, offset, 1, true)
+	read, err := l.partition.Read(ctx, nil, offset, 1, true)
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +171,8 @@ func (l registryLog) Append(ctx context.Context, records []batch.Record) error {
 	if err != nil {
 		return err
 	}
-	appended, err := l.p.Append(ctx, b, partition.AppendOptions{AcksAll: true, Hurry: true, AnySize: true, Now: now})
+	how := partition.AppendOptions{AcksAll: true, Hurry: true, AnySize: true, Now: now}
+	appended, err := l.partition.Append(ctx, b, how)
 	if err != nil {
 		return fmt.Errorf("failed to append to %s: %w", registry.Topic, err)
 	}

@@ -73,7 +73,8 @@ func (h *home) skipLoop(ctx context.Context) {
 	if _, on := h.config.Registry(); !on { // An outside registry may own the topic.
 		return
 	}
-	for warned := false; ; {
+	warned := false // of the current run of failures
+	for {
 		changed := h.catalog.Changed()
 		err := h.skipLostSchemaIDs(ctx)
 		if err != nil && ctx.Err() == nil && !warned {

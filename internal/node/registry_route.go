@@ -21,9 +21,10 @@ import (
 // the home of volume 0, which can create it.
 
 const (
-	// registryWaitMax is how long a request is retried while the partition changes leaders, and registryRetryPause the
-	// pause between two attempts.
-	registryWaitMax, registryRetryPause = 25 * time.Second, 100 * time.Millisecond
+	// registryWaitMax is how long a request is retried while the partition changes leaders.
+	registryWaitMax = 25 * time.Second
+	// registryRetryPause is the pause between two attempts.
+	registryRetryPause = 100 * time.Millisecond
 )
 
 type registryRequest struct {
@@ -75,7 +76,8 @@ func (s *schemaRegistry) hasSchema(ctx context.Context, id int32) (bool, error) 
 	resp, err := s.retry(ctx, &registryRequest{Request: get, ByBroker: true})
 	if err != nil {
 		return false, err
-	} else if resp.Status != http.StatusOK && resp.Status != http.StatusNotFound {
+	}
+	if resp.Status != http.StatusOK && resp.Status != http.StatusNotFound {
 		return false, fmt.Errorf("the registry responded with %.300s", resp.Body)
 	}
 	return resp.Status == http.StatusOK, nil
@@ -88,6 +90,7 @@ func (s *schemaRegistry) reject(caller schemacall.Caller, req *schemacall.Reques
 	return resp
 }
 
+// retry routes a request until the leader has handled it, or ctx is done.
 func (s *schemaRegistry) retry(ctx context.Context, req *registryRequest) (*schemacall.Response, error) {
 	select {
 	case s.slots <- struct{}{}:
@@ -106,7 +109,13 @@ func (s *schemaRegistry) retry(ctx context.Context, req *registryRequest) (*sche
 			// All other requests can be repeated. A second deletion of the latest version would delete another.
 			return nil, fmt.Errorf("the deletion may or may not have taken effect: %w", err)
 		}
-		if attempt > 0 && (s.cluster == nil || !timing.Sleep(ctx, registryRetryPause)) {
+		// The first retry is immediate, because the request may only have created the topic. A single broker has no
+		// other leader to wait for.
+		again := attempt == 0
+		if !again && s.cluster != nil {
+			again = timing.Sleep(ctx, registryRetryPause)
+		}
+		if !again {
 			return nil, fmt.Errorf("the leader of the topic %s has not handled the request: %w", registry.Topic, err)
 		}
 		if s.cluster != nil {
@@ -129,7 +138,8 @@ func (s *schemaRegistry) attempt(ctx context.Context, req *registryRequest) (*re
 	address, err := s.cluster.OwnerOf(req.Number)
 	if err != nil {
 		return &registryResponse{Skipped: err.Error()}, nil
-	} else if address == s.cluster.Address() {
+	}
+	if address == s.cluster.Address() {
 		return s.lead(ctx, req)
 	}
 	return registryCall.Do(ctx, s.cluster, address, req)
@@ -139,7 +149,8 @@ func (s *schemaRegistry) attempt(ctx context.Context, req *registryRequest) (*re
 func (s *schemaRegistry) lead(ctx context.Context, req *registryRequest) (resp *registryResponse, err error) {
 	if err := s.outdated(); err != nil {
 		return &registryResponse{Skipped: err.Error()}, nil
-	} else if req.Request == nil || (req.Authorizes && s.rules == nil) {
+	}
+	if req.Request == nil || (req.Authorizes && s.rules == nil) {
 		return &registryResponse{
 			Skipped: "the leader does not enforce ACLs; set authorizer.class.name on all brokers",
 		}, nil
@@ -176,6 +187,7 @@ func (h *home) serveRegistry(
 	if result.Repeat != nil {
 		return &registryResponse{Skipped: result.Repeat.Error()}, nil
 	}
+	// A result that is not proven may lack the changes of a later leader.
 	if !result.Proven && h.mode != modeSingle {
 		if err := errors.Join(h.listed.Err(), h.volume.ConfirmOwnership(ctx)); err != nil {
 			return nil, fmt.Errorf("failed to confirm that the broker still leads the topic %s: %w", registry.Topic, err)

@@ -74,7 +74,7 @@ func (h *home) journalOwners() func(log string) (id [16]byte, owned bool) {
 		if !owned {
 			return newest[log], true
 		}
-		if id != newest[log] {
+		if id != newest[log] { // The directory may belong to a later topic of the same name, which the catalog lacks.
 			missing, err := logfile.CheckTopicID(h.fs, filepath.Join(h.dir, log), newest[log])
 			if err == nil && !missing {
 				return newest[log], true

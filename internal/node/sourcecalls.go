@@ -39,6 +39,11 @@ type foundSources struct {
 	Indexes  []uint32          `json:"indexes"`  // into Distinct, for each id
 }
 
+// isValidFor reports whether f has an index within Distinct for each of ids, which must not be empty.
+func (f *foundSources) isValidFor(ids []int64) bool {
+	return len(f.Indexes) == len(ids) && int(slices.Max(f.Indexes)) < len(f.Distinct)
+}
+
 var (
 	sourceEventsCall = peers.Call[sourcestore.Batch, struct{}]{
 		Name:             "source-events",
@@ -119,7 +124,10 @@ func (s *remoteSources) sendLoop(ctx context.Context) {
 
 // drain delivers the last events at shutdown. It retries until ctx is done, because the controller may be changing.
 func (s *remoteSources) drain(ctx context.Context) {
-	for s.flush(ctx) != nil {
+	for {
+		if err := s.flush(ctx); err == nil {
+			return
+		}
 		if !timing.Sleep(ctx, sourcesSendInterval) {
 			return
 		}
@@ -143,12 +151,12 @@ func (s *remoteSources) Describe(id int64) string {
 
 func (s *remoteSources) find(ctx context.Context, ids []int64) (found []*sources.Source, err error) {
 	address, err := s.front.cluster.OwnerOf(0)
-	if failed := s.findFailed.Load(); err != nil || (failed != nil && time.Since(*failed) < findRetryPause) {
+	if err != nil || s.hasFailedRecently() {
 		return nil, kerr.RequestTimedOut
 	}
 	for part := range slices.Chunk(ids, findIDsMax) {
 		resp, err := findSourcesCall.Do(ctx, s.front.cluster, address, &part)
-		if err != nil || len(resp.Indexes) != len(part) || int(slices.Max(resp.Indexes)) >= len(resp.Distinct) {
+		if err != nil || !resp.isValidFor(part) {
 			s.findFailed.Store(new(time.Now()))
 			return nil, kerr.RequestTimedOut
 		}
@@ -157,4 +165,9 @@ func (s *remoteSources) find(ctx context.Context, ids []int64) (found []*sources
 		}
 	}
 	return found, nil
+}
+
+func (s *remoteSources) hasFailedRecently() bool {
+	failed := s.findFailed.Load()
+	return failed != nil && time.Since(*failed) < findRetryPause
 }

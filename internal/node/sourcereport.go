@@ -58,7 +58,8 @@ func (h *home) reportSources(ctx context.Context, top int) sources.Report {
 	if h.mode == modeCluster {
 		return h.front.reportSources(ctx, h.sources, top)
 	}
-	u, r := brokerUsage{Counters: sources.Broker(h.metrics.Totals())}, h.sources.Top(top, time.Now())
+	u := brokerUsage{Counters: sources.Broker(h.metrics.Totals())}
+	r := h.sources.Top(top, time.Now())
 	u.Crowding = h.connections.crowding()
 	u.addHome(h)
 	u.addTo(&r)
@@ -79,6 +80,7 @@ func (c *clusterFront) reportSources(ctx context.Context, registry *sourcestore.
 		calls.Go(func() { usages[i], _ = usageCall.Do(ctx, c.cluster, b.Address, &struct{}{}) }) // nil after a failure
 	}
 	calls.Wait()
+	// The registry is read after the calls, because each has delivered its broker's waiting events.
 	r := registry.Top(top, time.Now())
 	var served []layout.Share
 	for i, u := range usages {

@@ -37,7 +37,7 @@ func (h *home) sourceTracker() sourcestore.Tracker {
 // refreshSources updates the producer metrics of each application. Addresses are not used as labels, because they
 // change with every rollout. Volume 0 exports them for the whole cluster.
 func (h *home) refreshSources(now time.Time) {
-	if h.sources == nil {
+	if h.sources == nil { // Only volume 0 has the registry.
 		return
 	}
 	report := h.sources.Top(metrics.SourceSeriesMax, now)

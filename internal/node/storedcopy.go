@@ -69,7 +69,7 @@ func (c *clusterFront) serveIDs(ctx context.Context, r *idsRequest) (*idsRespons
 
 // remoteIssuer implements pidstore.Issuer.
 type remoteIssuer struct {
-	h     *home
+	home  *home
 	first int64
 }
 
@@ -78,15 +78,15 @@ func newRemoteIssuer(h *home) (*remoteIssuer, error) {
 	if len(marks) == 0 {
 		return nil, fmt.Errorf("%w: the catalog of volume %d has no producer ids", catalog.ErrCorrupt, h.share.Number)
 	}
-	return &remoteIssuer{h, marks[0].PID}, nil
+	return &remoteIssuer{home: h, first: marks[0].PID}, nil
 }
 
 func (r *remoteIssuer) First() int64 { return r.first }
 
-func (r *remoteIssuer) Limit() int64 { return r.h.catalog.ProducerIDEnd() }
+func (r *remoteIssuer) Limit() int64 { return r.home.catalog.ProducerIDEnd() }
 
 func (r *remoteIssuer) RecentlyIssued(ctx context.Context, pid, createdPID int64) (bool, error) {
-	resp, err := idsClient{r.h}.call(ctx, &idsRequest{Recent: &recentID{pid, createdPID}})
+	resp, err := idsClient{r.home}.call(ctx, &idsRequest{Recent: &recentID{pid, createdPID}})
 	return err == nil && resp.Recent, err
 }
 
@@ -127,8 +127,9 @@ func (c idsClient) raiseLoop(ctx context.Context) {
 
 // followLoop stores the changes of the front's catalog in the home's.
 func (h *home) followLoop(ctx context.Context) {
-	for from := h.front.catalog; ; {
-		changed := from.Changed()
+	from := h.front.catalog
+	for {
+		changed := from.Changed() // before Since, so that no change is missed
 		hadGroups := h.partitionsOf(coordinator.Topic) > 0
 		update, err := from.Since(h.catalog.Revision())
 		if err == nil {
@@ -141,6 +142,7 @@ func (h *home) followLoop(ctx context.Context) {
 			h.goOffline(err)
 			return
 		}
+		// The controller has created the topic of offsets, so this home's coordinator has yet to learn of it.
 		if !hadGroups && h.partitionsOf(coordinator.Topic) > 0 {
 			h.background.Go(h.groups.TopicCreated)
 		}

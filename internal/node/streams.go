@@ -16,7 +16,7 @@ var streamsEnableCall = newHomeCall("streams-enable", callLimits{1 << 10, 1 << 1
 	})
 
 // streamsFormat implements coordinator.StreamsFormat.
-type streamsFormat struct{ h *home }
+type streamsFormat struct{ home *home }
 
 // streamsFormat returns nil if the home offers no streams groups.
 func (h *home) streamsFormat() coordinator.StreamsFormat {
@@ -27,14 +27,16 @@ func (h *home) streamsFormat() coordinator.StreamsFormat {
 }
 
 // Enabled implements coordinator.StreamsFormat. It uses the home's own catalog, which is stored with the records.
-func (s streamsFormat) Enabled() bool { return s.h.catalog.StreamsGroupsEnabled() }
+func (s streamsFormat) Enabled() bool { return s.home.catalog.StreamsGroupsEnabled() }
 
 // Enable implements coordinator.StreamsFormat.
 func (s streamsFormat) Enable(ctx context.Context) error {
-	if _, err := streamsEnableCall.do(ctx, s.h, 0, &struct{}{}); peers.IsUnknownCall(err) {
+	_, err := streamsEnableCall.do(ctx, s.home, 0, &struct{}{})
+	if peers.IsUnknownCall(err) {
 		return fmt.Errorf("the controller runs an older version; upgrade all brokers first: %w", err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
-	return s.h.awaitCatalog(ctx, s.Enabled)
+	return s.home.awaitCatalog(ctx, s.Enabled)
 }

@@ -41,7 +41,7 @@ func (c *clusterFront) handleTxnCalls(m *peers.Mux) {
 }
 
 // txnPeers connects the transaction coordinator of a home to the other volumes.
-type txnPeers struct{ h *home }
+type txnPeers struct{ home *home }
 
 // txnPeers returns nil if the home has all partitions.
 func (h *home) txnPeers() transactor.Peers {
@@ -54,41 +54,41 @@ func (h *home) txnPeers() transactor.Peers {
 // Locate implements transactor.Peers. A deleted topic is gone only after the purge. Until then, a volume that lags
 // could add the producer's next batches to a transaction whose marker was skipped.
 func (x txnPeers) Locate(p txn.Partition) (number uint64, local bool, err error) {
-	switch t, found := x.h.catalog.Topic(p.Topic); {
-	case !found && x.h.catalog.IsDeleting(p.Topic):
+	switch t, found := x.home.catalog.Topic(p.Topic); {
+	case !found && x.home.catalog.IsDeleting(p.Topic):
 		return 0, false, transactor.ErrDeleting
 	case !found || p.Index < 0 || int(p.Index) >= t.PartitionCount():
 		return 0, false, transactor.ErrGone
 	default:
 		number = t.Number(p.Index)
-		return number, x.h.share.Has(number), nil
+		return number, x.home.share.Has(number), nil
 	}
 }
 
 // Owner implements transactor.Peers. A home that was opened without a front reaches no other volume.
 func (x txnPeers) Owner(number uint64) (string, error) {
-	if x.h.mode != modeCluster {
+	if x.home.mode != modeCluster {
 		return "", membership.ErrNoOwner
 	}
-	return x.h.front.cluster.OwnerOf(number)
+	return x.home.front.cluster.OwnerOf(number)
 }
 
 // CheckOwnership implements transactor.Peers.
-func (x txnPeers) CheckOwnership(ctx context.Context) error { return x.h.volume.CheckOwnership(ctx) }
+func (x txnPeers) CheckOwnership(ctx context.Context) error { return x.home.volume.CheckOwnership(ctx) }
 
 // Begin implements transactor.Peers.
 func (x txnPeers) Begin(
 	ctx context.Context, address string, req *transactor.BeginRequest,
 ) (*transactor.BeginResponse, error) {
-	return beginCall.Do(ctx, x.h.front.cluster, address, req)
+	return beginCall.Do(ctx, x.home.front.cluster, address, req)
 }
 
 // Look implements transactor.Peers.
 func (x txnPeers) Look(ctx context.Context, address string, req *transactor.LookRequest) (*transactor.Progress, error) {
-	return lookCall.Do(ctx, x.h.front.cluster, address, req)
+	return lookCall.Do(ctx, x.home.front.cluster, address, req)
 }
 
 // Mark implements transactor.Peers.
 func (x txnPeers) Mark(ctx context.Context, address string, req *transactor.MarkRequest) (*transactor.Progress, error) {
-	return markCall.Do(ctx, x.h.front.cluster, address, req)
+	return markCall.Do(ctx, x.home.front.cluster, address, req)
 }
