@@ -24,7 +24,8 @@ import (
 
 const (
 	// differencesMax and differenceBytesMax limit the list of differences, which is part of a heartbeat.
-	differencesMax, differenceBytesMax = 40, 400
+	differencesMax     = 40
+	differenceBytesMax = 400
 
 	// unreadPrefix starts each difference that is about unknown settings. All others start with their key.
 	unreadPrefix = "the settings of "
@@ -121,6 +122,7 @@ func profileOf(c *catalog.Catalog, e *member.Entry) *control.Profile {
 	for _, key := range limitKeys {
 		p.Keeps[key] = parseLimit(values[key])
 	}
+	// A switch is compared like a limit: the higher value removes less.
 	switches := map[string]bool{
 		"log.cleanup.policy (delete)":  strings.Contains(values["log.cleanup.policy"], "delete"),
 		"log.cleanup.policy (compact)": strings.Contains(values["log.cleanup.policy"], "compact"),

@@ -11,8 +11,11 @@ import (
 	"ottla/internal/cluster/member"
 )
 
-// rosterWaitMax is how long a change of the catalog's format waits for the versions of the other brokers.
-const rosterWaitMax, rosterPollInterval = 10 * time.Second, 100 * time.Millisecond
+const (
+	// rosterWaitMax is how long a change of the catalog waits for the versions or the settings of the other brokers.
+	rosterWaitMax      = 10 * time.Second
+	rosterPollInterval = 100 * time.Millisecond
+)
 
 // CheckFormat serves catalog.Options.CheckFormat. An older broker that starts or returns after the check stops when it
 // reads the new format, before it serves a group.
@@ -50,8 +53,10 @@ func (c *Cluster) checkVersions(ctx context.Context, f versions.Feature, effect 
 // effect says what an older broker would do, and how to avoid that.
 func checkAllRead(others []member.Other, version uint32, effect string) error {
 	for _, o := range others {
+		if o.Offline || o.State == member.Left {
+			continue // It does not run; see CheckFormat for its return.
+		}
 		switch {
-		case o.Offline || o.State == member.Left:
 		case o.Format == 0:
 			return fmt.Errorf("the version of broker %d is unknown, because its status entry is invalid; try again", o.ID)
 		case o.CatalogFormat < version:

@@ -78,6 +78,7 @@ func (c *Cluster) start(id int32, processID uint64, view *member.View) (stop fun
 		}
 	})
 	return func() {
+		// The front closes last, so that clients can learn the new leaders from it.
 		c.leave(ctx)
 		c.linger(ctx)
 		clients, done := context.WithTimeout(ctx, frontStopMax)
@@ -155,10 +156,10 @@ func (c *Cluster) status() control.Status {
 			Database:  c.process.database.identity(),
 		},
 		KnowsRacks: true,
+		Drained:    c.View.Drained(),
+		Health:     c.health(),
+		Profile:    profileOf(c.parts.Catalog, c.process.agreement.Load().self()),
 	}
-	s.Drained = c.View.Drained()
-	s.Health = c.health()
-	s.Profile = profileOf(c.parts.Catalog, c.process.agreement.Load().self())
 	c.volumes.report(&s)
 	return s
 }
@@ -168,7 +169,7 @@ func (c *Cluster) RefreshGauges(now time.Time) {
 	contact := c.Follower.Complete()
 	m := c.process.requests.Peers
 	if contact.IsZero() {
-		contact = c.parts.Started
+		contact = c.parts.Started // There has been no contact yet.
 	}
 	m.ContactAge.Set(now.Sub(contact).Seconds())
 	m.Revision.Set(float64(c.parts.Catalog.Revision()))

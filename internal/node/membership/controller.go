@@ -25,6 +25,7 @@ func (c *Cluster) becomeController(ctx context.Context, assigned member.Assignme
 	if seen := c.Follower.Epoch(); seen >= assigned.Epoch {
 		restored := fmt.Errorf("%w: its log is in epoch %d, but this broker has seen epoch %d",
 			member.ErrRestored, assigned.Epoch-1, seen)
+		// A later owner explains the epoch too, so the store counts as restored only if this broker still owns it.
 		return nil, cmp.Or(assigned.Volume.ConfirmOwnership(ctx), restored)
 	}
 	if err := c.bindKafka(); err != nil {
@@ -47,7 +48,7 @@ func (x *controller) serve(ctx context.Context, h *servedHome) {
 	c := x.cluster
 	home := h.ForController()
 	if running := c.control.Load(); running != nil {
-		running.Resume(home)
+		running.Resume(home) // A split has replaced the home.
 		c.Follower.Report()
 		return
 	}

@@ -44,17 +44,17 @@ func (p *process) refuseCopiedStore(ctx context.Context) error {
 	if others, err = p.responding(ctx, others); err != nil || len(others) == 0 {
 		return err
 	}
-	isNew := func(e member.Entry) bool {
-		return !slices.ContainsFunc(before, func(old member.Entry) bool {
-			return old.Process == e.Process && old.Beat == e.Beat
-		})
-	}
+	// The two values may be spellings of one store. A new heartbeat then arrives here.
 	for began := time.Now(); time.Since(began) < heartbeatWaitMax; {
 		if !timing.Sleep(ctx, heartbeatPollInterval) {
 			return ctx.Err()
 		}
-		if now, err := member.Entries(ctx, p.store); err != nil || slices.ContainsFunc(now, isNew) {
+		now, err := member.Entries(ctx, p.store)
+		if err != nil {
 			return err
+		}
+		if hasNewHeartbeat(before, now) {
+			return nil
 		}
 	}
 	if others, err = p.responding(ctx, others); err != nil || len(others) == 0 { // They may have been stopping.
@@ -62,6 +62,17 @@ func (p *process) refuseCopiedStore(ctx context.Context) error {
 	}
 	return fmt.Errorf("this store seems to be a copy of %s, whose broker at %s is running and does not write here; a broker on the copy would disrupt that cluster. Stop its brokers, or serve the result of `ottla cluster export` and `ottla cluster import` instead",
 		others[0].Settings["store"], others[0].Address)
+}
+
+// hasNewHeartbeat reports whether a broker has written between two readings of the heartbeats.
+func hasNewHeartbeat(before, now []member.Entry) bool {
+	for _, e := range now {
+		same := func(old member.Entry) bool { return old.Process == e.Process && old.Beat == e.Beat }
+		if !slices.ContainsFunc(before, same) {
+			return true
+		}
+	}
+	return false
 }
 
 // responding returns the entries at whose address a broker with the secret of this store runs.
@@ -82,7 +93,7 @@ func (p *process) responding(ctx context.Context, entries []member.Entry) (found
 	}
 	calls.Wait()
 	for i, e := range entries {
-		if peers.IsUnknownCall(errs[i]) {
+		if peers.IsUnknownCall(errs[i]) { // see presenceCall
 			found = append(found, e)
 		}
 	}

@@ -66,7 +66,7 @@ type lostVolume struct {
 	run int32 // the volume's last run in the layout; a later one shows that a broker has served it since
 }
 
-// openDatabase sets s.database if the broker has one. It does not connect.
+// openDatabase sets p.database if the broker has one. It does not connect.
 func (p *process) openDatabase() (err error) {
 	url := p.options.Config.Text("store.log")
 	if url == "" && p.options.Database == nil {
@@ -207,7 +207,7 @@ func (d *database) noteCheck(started time.Time, err error) {
 	switch {
 	case isMismatch(err) && !isMismatch(d.err):
 		d.logger.Error("the database does not fit the store; this broker opens no volumes until it does", "error", err)
-	case err == nil && d.err != nil && (isMismatch(d.err) || time.Since(d.failing) >= databaseStuckAfter):
+	case err == nil && d.isUnusableLocked():
 		d.recovered = time.Now()
 	}
 	if d.err == nil {
@@ -260,10 +260,19 @@ func (d *database) problem() error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.err != nil && (isMismatch(d.err) || time.Since(d.failing) >= databaseStuckAfter) {
+	if d.isUnusableLocked() {
 		return d.err
 	}
 	return nil
+}
+
+// isUnusableLocked reports whether the last check has failed in a way that is not brief. A mismatch does not pass by
+// itself, so it applies immediately.
+func (d *database) isUnusableLocked() bool {
+	if d.err == nil {
+		return false
+	}
+	return isMismatch(d.err) || time.Since(d.failing) >= databaseStuckAfter
 }
 
 // blocker is like problem, but returns nil if the broker can serve volumes without the database.
@@ -321,7 +330,8 @@ func (d *database) entry() *member.Database {
 	if d == nil {
 		return nil
 	}
-	e, err := &member.Database{Address: heartbeatText(d.address)}, d.problem()
+	e := &member.Database{Address: heartbeatText(d.address)}
+	err := d.problem()
 	unusable := err != nil
 	if d.server != nil {
 		if server, known := d.server.Server(); known {
@@ -342,7 +352,8 @@ func (d *database) entry() *member.Database {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if len(d.lost) > 0 && !unusable {
-		err = d.lost[slices.Min(slices.Collect(maps.Keys(d.lost)))].err
+		lowest := slices.Min(slices.Collect(maps.Keys(d.lost)))
+		err = d.lost[lowest].err
 	}
 	if err != nil {
 		e.Problem = heartbeatText(err.Error())
@@ -351,6 +362,7 @@ func (d *database) entry() *member.Database {
 	return e
 }
 
+// heartbeatText truncates s to databaseTextBytesMax, without leaving a part of a character.
 func heartbeatText(s string) string {
 	return strings.ToValidUTF8(s[:min(len(s), databaseTextBytesMax)], "")
 }

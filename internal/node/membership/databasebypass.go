@@ -31,16 +31,17 @@ func (e otherDatabaseError) Error() string {
 // advise implements volume.Options.Advise. If this broker's own database fails, the volumes find that out themselves.
 func (c *Cluster) advise() volume.Advice {
 	d := c.process.database
-	a, own := volume.Advice{Raise: c.View.Level() >= versions.LogSwitch.Level()}, d.identity()
+	a := volume.Advice{Raise: c.View.Level() >= versions.LogSwitch.Level()}
+	own := d.identity()
 	if own == "" {
 		return a
 	}
 	for _, b := range c.Follower.Layout().Brokers {
-		if c.couldSucceed(b) && b.Database != own {
-			a.Close = otherDatabaseError{b}
-			return a
+		if !c.couldSucceed(b) {
+			continue
 		}
-		if c.couldSucceed(b) && c.usesRivalServer(b) {
+		// A tail may be open only if every possible successor could read its rows.
+		if b.Database != own || c.usesRivalServer(b) {
 			a.Close = otherDatabaseError{b}
 			return a
 		}

@@ -32,11 +32,12 @@ func (c *Cluster) noteFailure(number uint32, err error) {
 // noteLostRows remembers the failure of a volume if the database lacks its rows. The broker remains fit, because no
 // other could serve that volume either.
 func (d *database) noteLostRows(number uint32, err error, l *layout.Layout) {
-	if d != nil && errors.Is(err, volume.ErrRowsLost) {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.lost[number] = lostVolume{err, l.VolumeOf(uint64(number)).Run}
+	if d == nil || !errors.Is(err, volume.ErrRowsLost) {
+		return
 	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.lost[number] = lostVolume{err: err, run: l.VolumeOf(uint64(number)).Run}
 }
 
 // checkFormerOwners reports the served volumes that lack a row which a former owner has committed. They keep running,
@@ -47,6 +48,7 @@ func (c *Cluster) checkFormerOwners() {
 		return
 	}
 	others, _ := c.View.Roster()
+	// This broker may itself be a former owner of a volume that it serves again.
 	all := append(slices.Clip(others), member.Other{Entry: member.Entry{ID: c.ID, Rows: d.lastRows(nil)}})
 	for _, h := range c.volumes.homes() {
 		number := h.Share.Number
@@ -69,13 +71,12 @@ func (c *Cluster) checkFormerOwners() {
 
 // noteLayout forgets the failures of the volumes that are served again.
 func (d *database) noteLayout(l *layout.Layout) {
-	if d != nil {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		maps.DeleteFunc(d.lost, func(number uint32, v lostVolume) bool {
-			return l.VolumeOf(uint64(number)).Run > v.run
-		})
+	if d == nil {
+		return
 	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.lost, func(number uint32, v lostVolume) bool { return l.VolumeOf(uint64(number)).Run > v.run })
 }
 
 // noteClosed remembers the last row of a volume that is no longer served. No heartbeat may have had it, if this broker

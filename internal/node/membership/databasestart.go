@@ -15,9 +15,10 @@ import (
 )
 
 const (
-	// volumeChecksMax is how many volumes a starting broker checks concurrently, and volumeChecksTimeMax how long it
-	// takes for all of them.
-	volumeChecksMax, volumeChecksTimeMax = 32, 5 * time.Second
+	// volumeChecksMax is how many volumes a starting broker checks concurrently.
+	volumeChecksMax = 32
+	// volumeChecksTimeMax is how long it takes for all of them.
+	volumeChecksTimeMax = 5 * time.Second
 	// saveCacheBytes limits the cache of saveRows, which is in memory.
 	saveCacheBytes = 16 << 20
 )
@@ -27,25 +28,27 @@ const (
 // volume 0.
 func (p *process) startDatabase(ctx context.Context, first volume.Status) (err error) {
 	d := p.database
+	isNewStore := first.Level == 0
+	optional := first.Level >= versions.LogSwitch.Level()
 	switch {
-	case first.Level < versions.LogSwitch.Level():
+	case !optional:
 		err = p.checkDatabase(ctx, first)
 	case d != nil:
 		d.started()
 	}
-	if d != nil && err == nil && (first.Level == 0 || first.Level >= versions.LogSwitch.Level()) {
+	if d != nil && err == nil && (isNewStore || optional) {
 		// Without this check, the other brokers would close their tails until the next one.
 		brief, cancel := context.WithTimeout(ctx, volumeChecksTimeMax)
 		defer cancel()
 		d.noteCheck(time.Now(), d.identify(brief))
 	}
-	if d != nil && first.Level >= versions.LogSwitch.Level() && d.identity() != "" {
+	if d != nil && optional && d.identity() != "" {
 		err = p.checkVolumes(ctx, 0, first.Modulus)
 	}
 	if errors.Is(err, volume.ErrRowsLost) {
 		p.saveRows(ctx, first)
 	}
-	if first.Level >= versions.LogSwitch.Level() {
+	if optional {
 		return nil // The owners may close their tails. A takeover reports the error otherwise.
 	}
 	return err
@@ -61,7 +64,11 @@ func (p *process) checkDatabase(ctx context.Context, first volume.Status) error 
 	case d != nil:
 		d.logID = cmp.Or(first.Database, noLogID)
 		// A new store has nothing to compare, but a broker that cannot connect must not start either.
-		if err := objects.Retry(ctx, func() error { _, err := d.ping(ctx); return err }); err != nil {
+		ping := func() error {
+			_, err := d.ping(ctx)
+			return err
+		}
+		if err := objects.Retry(ctx, ping); err != nil {
 			return fmt.Errorf("store.log: %w", err)
 		}
 		if err := volume.CheckDatabase(ctx, p.store, d.rows, 0); err != nil {
@@ -113,10 +120,12 @@ func (p *process) saveRows(ctx context.Context, first volume.Status) {
 // during move-log, and would otherwise pass for a standby until it is needed.
 func (c *Cluster) stopIfMoved(ctx context.Context) {
 	owner := c.View.Owner()
-	if c.process.database == nil && owner.Database != nil && owner.Level < versions.LogSwitch.Level() {
-		last, err := volume.Last(ctx, c.process.store)
-		if err == nil && last.Level < versions.LogSwitch.Level() && last.Database != "" {
-			c.fail(volume.ErrNoDatabase)
-		}
+	if c.process.database != nil || owner.Database == nil || owner.Level >= versions.LogSwitch.Level() {
+		return
+	}
+	// The heartbeat is only a hint. The log of volume 0 decides, and after an error the next call reads it again.
+	last, err := volume.Last(ctx, c.process.store)
+	if err == nil && last.Level < versions.LogSwitch.Level() && last.Database != "" {
+		c.fail(volume.ErrNoDatabase)
 	}
 }

@@ -84,18 +84,14 @@ func ErasureOf(entries []member.Entry, differences []string) *overview.Erasure {
 		for _, s := range e.Shares() {
 			slots = max(slots, s.Modulus)
 		}
-		switch {
-		case len(e.Shares()) == 0:
-		case e.Erasure == nil:
-			out.Problems = append(out.Problems,
-				fmt.Sprintf("broker %d runs an earlier version, which does not erase; upgrade it", e.ID))
-		case e.Erasure.Problem != "":
-			out.Problems = append(out.Problems, e.Erasure.Problem)
+		if problem := erasureProblem(&e); problem != "" {
+			out.Problems = append(out.Problems, problem)
 		}
 		if e.Erasure != nil && e.State != member.Left {
 			out.LimitMillis = max(out.LimitMillis, e.Erasure.LimitMillis)
 		}
 	}
+	// The cluster can promise only the earliest time of any slot. That of a slot without a promise is zero.
 	var earliest time.Time
 	for slot := range slots {
 		before, served := promiseFor(entries, slot)
@@ -111,12 +107,28 @@ func ErasureOf(entries []member.Entry, differences []string) *overview.Erasure {
 		out.Overdue = time.Since(earliest).Milliseconds() > out.LimitMillis
 	}
 	for _, d := range differences {
-		hasPrefix := func(prefix string) bool { return strings.HasPrefix(d, prefix) }
-		if hasPrefix("log.retention.") || hasPrefix("log.clean") || hasPrefix(unreadPrefix) {
+		if delaysRemoval(d) {
 			out.Delays = append(out.Delays, d)
 		}
 	}
 	return out
+}
+
+// erasureProblem returns why the promise of a broker does not advance, or "".
+func erasureProblem(e *member.Entry) string {
+	if len(e.Shares()) == 0 {
+		return "" // It has no volume to erase.
+	}
+	if e.Erasure == nil {
+		return fmt.Sprintf("broker %d runs an earlier version, which does not erase; upgrade it", e.ID)
+	}
+	return e.Erasure.Problem
+}
+
+// delaysRemoval reports whether a difference between the brokers' settings can keep records from being removed.
+func delaysRemoval(difference string) bool {
+	hasPrefix := func(prefix string) bool { return strings.HasPrefix(difference, prefix) }
+	return hasPrefix("log.retention.") || hasPrefix("log.clean") || hasPrefix(unreadPrefix)
 }
 
 const volumeUnreported = "no broker reports on some of the volumes"

@@ -106,7 +106,8 @@ type standing struct {
 
 // noteLayout updates the standing, and logs changes of this broker's fitness.
 func (c *Cluster) noteLayout() {
-	s, l := &c.standing, c.Follower.Layout()
+	s := &c.standing
+	l := c.Follower.Layout()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.last == l {
@@ -131,13 +132,12 @@ func (c *Cluster) noteLayout() {
 	}
 	s.last = l
 	c.process.database.noteLayout(l)
-	maps.DeleteFunc(s.trials, func(id int32, t *member.Trial) bool {
-		b, _ := l.Broker(id)
-		if b.StuckIn == "" {
+	for id, t := range s.trials {
+		if b, _ := l.Broker(id); b.StuckIn == "" {
 			t.Stop()
+			delete(s.trials, id)
 		}
-		return b.StuckIn == ""
-	})
+	}
 }
 
 // probeBesideStuck keeps a trial running for each stuck owner, until ctx is cancelled.
@@ -165,8 +165,8 @@ func (c *Cluster) health() *control.Health {
 	h := &control.Health{
 		Fitness: c.process.fitness(),
 		New:     s.delay > 0 && (s.known.IsZero() || time.Now().Before(s.known)),
+		Passed:  map[int32]int64{},
 	}
-	h.Passed = map[int32]int64{}
 	for id, t := range s.trials {
 		if t.Passed() {
 			h.Passed[id] = t.Bytes()
@@ -189,8 +189,11 @@ func (c *Cluster) rank() (fitter int, unfit bool) {
 			flaws[b.Flaw] = true
 		}
 	}
-	// A stuck broker cannot hand over. It keeps its pending changes until a standby fences it.
-	return len(flaws), own.Flaw.Unfit() && own.Flaw != layout.Stuck && (flaws[layout.Flawless] || flaws[layout.New])
+	if own.Flaw == layout.Stuck {
+		return len(flaws), false // It cannot hand over, and keeps its pending changes until a standby fences it.
+	}
+	hasFitSuccessor := flaws[layout.Flawless] || flaws[layout.New]
+	return len(flaws), own.Flaw.Unfit() && hasFitSuccessor
 }
 
 // CutOff is the reason in member.Entry.Unfit for a broker that is offline for the controller, but not by its

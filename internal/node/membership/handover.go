@@ -13,24 +13,27 @@ import (
 
 const (
 	// leaveMax is how long a broker that shuts down lets the controller move its volumes one at a time. It closes the
-	// rest together. It does so sooner if it has had no contact with a controller for leaveSilenceMax.
-	leaveMax, leaveSilenceMax = 10 * time.Second, 4 * time.Second
+	// rest together.
+	leaveMax = 10 * time.Second
+	// leaveSilenceMax ends that wait sooner, if the broker has had no contact with a controller for so long.
+	leaveSilenceMax = 4 * time.Second
 )
 
 // serve serves a volume until ctx is cancelled or it fails, and closes the volume. Volume.Release limits the waits
 // after that.
 func (x *ownership) serve(ctx context.Context, v *volume.Volume) error {
-	now, cancel := context.WithCancel(ctx)
+	// After a failure, the cancelled context keeps the steps from waiting.
+	cancelled, cancel := context.WithCancel(ctx)
 	cancel()
 	if err := x.start(ctx, v); err != nil {
 		err = cmp.Or(v.Err(), err)
-		_ = v.Close(now) // No client depends on the pending changes.
+		_ = v.Close(cancelled) // No client depends on the pending changes.
 		return err
 	}
 	x.logger().Info("this broker serves a volume", "epoch", v.Epoch())
 	if err := x.watch(ctx, v); err != nil {
 		v.Release(0)
-		_ = x.Stop(now)                   // The failure is reported instead.
+		_ = x.Stop(cancelled)             // The failure is reported instead.
 		_ = v.Close(context.Background()) // If only the home has failed, this commits what it has acknowledged.
 		return err
 	}
@@ -40,7 +43,8 @@ func (x *ownership) serve(ctx context.Context, v *volume.Volume) error {
 	err := errors.Join(x.Stop(clients), v.Close(context.Background()))
 	if errors.Is(v.Err(), volume.ErrLost) {
 		return v.Err()
-	} else if err != nil {
+	}
+	if err != nil {
 		x.logger().Warn("failed to hand over cleanly; the next broker will recover as after a crash", "error", err)
 	}
 	x.logger().Info("this broker has handed over a volume")
@@ -76,7 +80,7 @@ func (c *Cluster) leave(ctx context.Context) {
 	s.mu.Lock()
 	s.leaving = true
 	s.mu.Unlock()
-	c.Follower.Report()
+	c.Follower.Report() // It shows this broker as drained, so the controller starts to move the volumes.
 	ctx, cancel := context.WithTimeout(ctx, min(leaveMax, c.parts.Config.Millis("shutdown.deadline.ms")/2))
 	defer cancel()
 	_ = c.Follower.Await(ctx, func() bool {

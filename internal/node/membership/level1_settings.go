@@ -95,6 +95,7 @@ func settingsOf(e *member.Entry, own []catalog.StaticConfig) []catalog.StaticCon
 		s.Explicit = explicit
 		out = append(out, s)
 	}
+	// The remaining keys are those that this broker does not have, such as keys of other listeners.
 	for name, value := range given {
 		out = append(out, catalog.StaticConfig{
 			Name:     name,

@@ -123,7 +123,9 @@ func (c *Cluster) controllerIsElsewhere() bool {
 	l := c.Follower.Layout()
 	controller, found := l.Broker(l.Controller)
 	for name, address := range addressesOf(c.front.Advertised()) {
-		found = found && controller.Listeners[name] != address
+		if controller.Listeners[name] == address {
+			return false
+		}
 	}
 	return found
 }
@@ -149,18 +151,24 @@ func (c *Cluster) applyLease() {
 	now := time.Now()
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	switch current := c.Follower.Current(now); {
-	case x.yields && !c.controllerIsElsewhere():
+	current := c.Follower.Current(now)
+	if x.yields {
+		if !c.controllerIsElsewhere() {
+			return
+		}
+		if err := c.bindKafkaLocked(); err != nil {
+			return // A third broker with this address was faster.
+		}
+	}
+	if !current {
+		// Listeners that were just bound get the time of one lease for a contact with the controller.
+		if x.bound && now.Sub(x.since) >= control.LeaseMax {
+			c.parts.Logger.Error("this broker has no contact with a controller; it serves no clients until it has", "error", c.Follower.Obstacle())
+			x.unbindLocked()
+		}
 		return
-	case x.yields && c.bindKafkaLocked() != nil: // a third broker with this address was faster
-		return
-	case !current && x.bound && now.Sub(x.since) >= control.LeaseMax:
-		c.parts.Logger.Error("this broker has no contact with a controller; it serves no clients until it has", "error", c.Follower.Obstacle())
-		x.unbindLocked()
-		return
-	case !current:
-		return
-	case !x.bound:
+	}
+	if !x.bound {
 		if err := c.bindKafkaLocked(); err != nil {
 			c.parts.Logger.Error("this broker cannot serve because its address is in use; will retry", "error", err)
 			return

@@ -115,9 +115,9 @@ func newOverview(level int, l *layout.Layout, activity map[int32]*brokerActivity
 			Controller: b.ID == l.Controller,
 			Offline:    b.Offline,
 			Unfit:      b.Unfit,
+			Unchecked:  b.Flaw == layout.Unchecked,
+			Drained:    b.Flaw == layout.Absent && !b.Offline,
 		}
-		out.Unchecked = b.Flaw == layout.Unchecked
-		out.Drained = b.Flaw == layout.Absent && !b.Offline
 		if a := activity[b.ID]; a != nil {
 			out.Activity = &a.Activity
 		}
@@ -154,8 +154,12 @@ func (c *Cluster) refreshAssessment() {
 
 // flawLabels are the values of the label "reason". They are published, so do not change them.
 var flawLabels = map[layout.Flaw]string{
-	layout.Unreachable: "unreachable", layout.LacksListener: "listener", layout.Full: "disk",
-	layout.LacksAuthorizer: "authorizer", layout.Disagrees: "settings", layout.Stuck: "store",
+	layout.Unreachable:     "unreachable",
+	layout.LacksListener:   "listener",
+	layout.Full:            "disk",
+	layout.LacksAuthorizer: "authorizer",
+	layout.Disagrees:       "settings",
+	layout.Stuck:           "store",
 }
 
 // assessmentOf returns the labels for a layout. It omits the brokers that are not known to be either fit or unfit.

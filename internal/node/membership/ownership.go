@@ -63,7 +63,9 @@ func (x *ownership) start(ctx context.Context, v *volume.Volume) error {
 	started := time.Now()
 	x.volume.Store(v)
 	x.cluster.countDoubt(v)
-	defer context.AfterFunc(ctx, func() { v.Release(MoveWaitMax) })() // opening waits for commits, which ctx cannot end
+	// Opening waits for commits, which ctx cannot end.
+	keepVolume := context.AfterFunc(ctx, func() { v.Release(MoveWaitMax) })
+	defer keepVolume()
 	only, err := x.openHome(ctx)
 	if err != nil {
 		return err
@@ -130,7 +132,7 @@ func (x *ownership) closeHome(ctx context.Context) error {
 	c.process.database.noteClosed(h.Volume)
 	x.home.Store(nil)
 	c.Follower.Report()
-	h.EndWaits()
+	h.EndWaits() // Suspend and Close wait for requests, which must not wait for disk space.
 	if x.controller != nil {
 		c.control.Load().Suspend(ctx) // returns when no forwarded request uses the home
 	}
@@ -179,7 +181,7 @@ func (x *ownership) run(ctx context.Context) error {
 				failed = time.Now()
 				x.logger().Warn("failed to split a volume; will retry", "error", err)
 			}
-			if x.home.Load() == nil {
+			if x.home.Load() == nil { // The split has closed the home, and has not opened another.
 				return err
 			}
 		}
@@ -206,8 +208,10 @@ func (h *servedHome) prepareSplit(ctx context.Context, modulus uint32) error {
 // closeAndSplit closes the home and splits the volume. The volume is abandoned if that takes longer than limit.
 func (x *ownership) closeAndSplit(ctx context.Context, modulus uint32, limit time.Duration) error {
 	v := x.volume.Load()
-	defer v.Limit("a split", limit)()
-	defer v.StopReads()()
+	endLimit := v.Limit("a split", limit)
+	defer endLimit()
+	resumeReads := v.StopReads()
+	defer resumeReads()
 	clients, cancel := context.WithTimeout(ctx, MoveWaitMax)
 	defer cancel()
 	if err := x.closeHome(clients); err != nil {

@@ -1,14 +1,12 @@
 package membership
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
 	"net"
-	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -138,6 +136,7 @@ func (p *process) run(ctx context.Context) error {
 		if !errors.Is(err, member.ErrLevel) {
 			return err
 		}
+		// The store has another level now, so read it again.
 	}
 }
 
@@ -216,7 +215,7 @@ func (p *process) memberOptions(level int) member.Options {
 			Interval:      CommitInterval(c),
 			Dormant:       logfile.OldSegments,
 			RowInterval:   storeTime(c, "store.commit.interval.ms", 0, 0), // A row costs no request to the bucket.
-			StopBy:        func() time.Time { return *cmp.Or(p.stopBy.Load(), &time.Time{}) },
+			StopBy:        p.stopDeadline,
 			Keep:          DeleteDelay(c),
 			EraseDeadline: c.Millis("log.erase.deadline.ms"),
 			CacheBytes:    c.Int("store.cache.bytes"),
@@ -232,6 +231,14 @@ func (p *process) memberOptions(level int) member.Options {
 		m.HasID = true
 	}
 	return m
+}
+
+// stopDeadline implements volume.Options.StopBy. It is zero until the shutdown starts.
+func (p *process) stopDeadline() time.Time {
+	if deadline := p.stopBy.Load(); deadline != nil {
+		return *deadline
+	}
+	return time.Time{}
 }
 
 // address returns the host and port at which other brokers reach this one.
@@ -260,33 +267,35 @@ func (p *process) sharesAddress() bool {
 	defer cancel()
 	all, err := member.Entries(ctx, p.store)
 	own := p.describe()
-	return err == nil && slices.ContainsFunc(all, func(e member.Entry) bool {
+	if err != nil {
+		return false
+	}
+	for _, e := range all {
 		for name, address := range own.Listeners {
 			if e.Listeners[name] == address && e.Address != own.Address {
 				return true
 			}
 		}
-		return false
-	})
+	}
+	return false
 }
 
 // describe returns the information that this broker publishes in its heartbeat, such as its addresses and settings.
 func (p *process) describe() member.Entry {
-	e := member.Entry{
-		Version:   p.options.Version,
-		Rack:      p.options.Config.Text("broker.rack"),
-		Address:   p.address(),
-		Listeners: addressesOf(p.clients),
-		Settings:  p.settings,
-		Requests:  p.requests.Requests(),
-		Seconds:   int64(time.Since(p.started).Seconds()),
-		Millis:    time.Since(p.started).Milliseconds(),
-		Fitness:   new(p.fitness()),
-		Database:  p.database.entry(),
-		Bucket:    p.bucket.current(),
+	return member.Entry{
+		Version:     p.options.Version,
+		Rack:        p.options.Config.Text("broker.rack"),
+		Address:     p.address(),
+		Listeners:   addressesOf(p.clients),
+		Settings:    p.settings,
+		Requests:    p.requests.Requests(),
+		Seconds:     int64(time.Since(p.started).Seconds()),
+		Millis:      time.Since(p.started).Milliseconds(),
+		Fitness:     new(p.fitness()),
+		Database:    p.database.entry(),
+		Bucket:      p.bucket.current(),
+		Differences: p.agreement.Load().list(),
 	}
-	e.Differences = p.agreement.Load().list()
-	return e
 }
 
 // join starts the background work that both levels share, once the broker has an id.
@@ -338,8 +347,10 @@ func (p *process) runMember(ctx context.Context, m member.Options) error {
 		p.dir = m.Path
 		p.settings = PublishedSettings(c.With(map[string]string{"log.dirs": m.Path}))
 		err := member.Run(ctx, m)
+		if errors.Is(err, disk.ErrLocked) && dir.Origin == config.FromDefault && i < directoriesMax {
+			continue // Another broker on this machine has the directory.
+		}
 		switch {
-		case errors.Is(err, disk.ErrLocked) && dir.Origin == config.FromDefault && i < directoriesMax:
 		case errors.Is(err, disk.ErrLocked):
 			return &LockedError{Dir: m.Path}
 		case errors.Is(err, member.ErrForeign):

@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	// addressInterval is the pause between two attempts to reach the advertised address, and addressAttemptMax the
-	// duration of one.
-	addressInterval, addressAttemptMax = time.Second, 5 * time.Second
+	// addressInterval is the pause between two attempts to reach the advertised address.
+	addressInterval = time.Second
+	// addressAttemptMax limits one attempt.
+	addressAttemptMax = 5 * time.Second
 	// addressTokenWait is how long a connection may take to send the token. Others wait for it in the backlog.
 	addressTokenWait = time.Second
 	// addressWarnInterval is how often a broker that still waits logs the cause.
@@ -63,7 +64,7 @@ func awaitToken(ctx context.Context, bound net.Listener, address string, failed 
 	arrived := make(chan struct{})
 	var accepting sync.WaitGroup
 	defer accepting.Wait()
-	defer bound.Close()
+	defer bound.Close() // This ends receiveToken, so it must run before the wait.
 	accepting.Go(func() { receiveToken(bound, token, arrived) })
 	for {
 		cause := sendToken(ctx, address, token)
@@ -86,7 +87,8 @@ func awaitToken(ctx context.Context, bound net.Listener, address string, failed 
 // receiveToken closes arrived when a connection has sent the token. It never writes, because a Kafka client would read
 // the bytes as the size of a response.
 func receiveToken(bound net.Listener, token string, arrived chan<- struct{}) {
-	for got := make([]byte, len(token)); ; {
+	got := make([]byte, len(token))
+	for {
 		c, err := bound.Accept()
 		if err != nil {
 			return
@@ -111,7 +113,8 @@ func sendToken(ctx context.Context, address, token string) error {
 		return err
 	}
 	defer c.Close()
-	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+	stopWatching := context.AfterFunc(ctx, func() { _ = c.Close() })
+	defer stopWatching()
 	if _, err := io.WriteString(c, token); err == nil {
 		_, _ = c.Read(make([]byte, 1)) // Any result means that the other side is done with the token.
 	}

@@ -20,9 +20,11 @@ const (
 	// storePollInterval is how often a broker checks whether it still owns an idle volume.
 	storePollInterval = 3 * time.Second
 	// failurePause is how long a broker declines a volume that it has failed to serve. It doubles with each further
-	// failure, because each attempt adds a fence to the volume's log for ever. The limit is failurePauseMax, or
-	// damagePauseMax if the store is damaged or rows are lost, which only an operator can repair.
-	failurePause, failurePauseMax, damagePauseMax = 3 * time.Second, 20 * time.Second, 5 * time.Minute
+	// failure up to failurePauseMax, because each attempt adds a fence to the volume's log for ever.
+	failurePause    = 3 * time.Second
+	failurePauseMax = 20 * time.Second
+	// damagePauseMax is the limit if the store is damaged or rows are lost, which only an operator can repair.
+	damagePauseMax = 5 * time.Minute
 	// fenceMax is how long a broker tries to fence a volume before it lets another try. It exceeds the lease of the
 	// catalog, so in an outage of the store the volume is released first, and no failure is counted.
 	fenceMax = 35 * time.Second
@@ -73,17 +75,22 @@ func (s *volumeSet) markClosed(x *ownership, failure error) (pause time.Duration
 	s.ended[x.number] = time.Now()
 	if failure != nil {
 		backoff := s.failed[x.number]
-		limit := failurePauseMax
-		if errors.Is(failure, disk.ErrDamaged) || (x.fenced && errors.Is(failure, volume.ErrRowsLost)) {
-			limit = damagePauseMax
-		} else if errors.Is(failure, volume.ErrTailWaits) && !x.fenced {
-			limit = failurePause
-		}
-		pause = backoff.Next(time.Now(), failurePause, limit)
+		pause = backoff.Next(time.Now(), failurePause, pauseLimit(failure, x.fenced))
 		s.failed[x.number] = backoff
 	}
 	x.closed.Store(true)
 	return pause
+}
+
+// pauseLimit returns the longest pause after a failure. fenced reports whether the attempt has written its fence.
+func pauseLimit(failure error, fenced bool) time.Duration {
+	switch {
+	case errors.Is(failure, disk.ErrDamaged), fenced && errors.Is(failure, volume.ErrRowsLost):
+		return damagePauseMax
+	case !fenced && errors.Is(failure, volume.ErrTailWaits):
+		return failurePause // The attempt has added nothing to the log, so the pause need not grow.
+	}
+	return failurePauseMax
 }
 
 func (s *volumeSet) remove(number uint32) {
@@ -170,7 +177,7 @@ func (c *Cluster) applyOrders() {
 	for number, x := range s.byNumber {
 		mayKeep := keepsServed && x.home.Load() != nil
 		ordered := current && orders.Has(number)
-		if number > 0 && !ordered && !mayKeep {
+		if number > 0 && !ordered && !mayKeep { // Package member takes and releases volume 0.
 			x.release()
 		}
 	}
