@@ -65,7 +65,8 @@ func (m *move) planRepair(ctx context.Context) (needed bool, err error) {
 	}
 	m.plan.Comparison, err = m.compare(ctx)
 	needed = needed || len(m.plan.Differences) > 0
-	if err != nil && needed && ctx.Err() == nil && m.store.ReadErr() == nil { // Damage must not prevent the repair.
+	readsWork := ctx.Err() == nil && m.store.ReadErr() == nil
+	if err != nil && needed && readsWork { // Damage must not prevent the repair.
 		m.plan.Repairs = append(m.plan.Repairs, fmt.Sprintf("this list may be incomplete: %v", err))
 		err = nil
 	}

@@ -41,6 +41,7 @@ func inspectBucket(ctx context.Context, store objects.Store) *Bucket {
 		Findings:          s.Findings(),
 		settings:          s,
 	}
+	// A setting is known if it was found to be on, or if it could be read.
 	if s.SoftDelete > 0 || s.WhyUnread("soft delete") == "" {
 		b.SoftDeleteSeconds = new(wholeSeconds(s.SoftDelete))
 	}

@@ -112,7 +112,7 @@ func (v storedVolume) inDatabase() bool { return v.last.Database != "" }
 func notMoved(all []storedVolume) []uint32 {
 	numbers := []uint32{}
 	for _, v := range all {
-		if v.last.Position > 0 && !v.inDatabase() {
+		if v.hasLog() && !v.inDatabase() {
 			numbers = append(numbers, v.Number)
 		}
 	}
@@ -150,7 +150,10 @@ func (v storedVolume) checkRows(
 	if err == nil && v.tail.Doubtful() {
 		err = volume.CheckDatabase(ctx, store, db, v.Number)
 	}
-	return errors.Is(err, volume.ErrDoubtful) || (err == nil && v.tail.Doubtful()), err
+	if err != nil {
+		return errors.Is(err, volume.ErrDoubtful), err
+	}
+	return v.tail.Doubtful(), nil
 }
 
 // lostRows is the result of findLostRows. See MovePlan for the lists.

@@ -90,7 +90,11 @@ func noCutError(cause error) error {
 // search reads the logs until two readings are equal. It gives up after cutReadsMin readings, or after d if that is
 // later.
 func (c *cutter) search(ctx context.Context, d time.Duration) error {
-	for started, reads := time.Now(), 0; !c.found && (reads < cutReadsMin || time.Since(started) < d); reads++ {
+	started := time.Now()
+	for reads := 0; !c.found; reads++ {
+		if reads >= cutReadsMin && time.Since(started) >= d {
+			break
+		}
 		if !timing.Sleep(ctx, cutReadDelay) {
 			return ctx.Err()
 		}

@@ -1,7 +1,6 @@
 package clustertool
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +23,8 @@ const (
 	// growSilenceMax is how long after its last heartbeat Grow treats a broker as running.
 	growSilenceMax = 15 * time.Second
 	// Without progress, Grow reports after each growStallNotice, and gives up after growStallMax.
-	growStallNotice, growStallMax = 30 * time.Second, 5 * time.Minute
+	growStallNotice = 30 * time.Second
+	growStallMax    = 5 * time.Minute
 	// uploadTime is the assumed duration of a small upload to S3, which limits the rate of commits.
 	uploadTime = 50 * time.Millisecond
 )
@@ -93,18 +93,7 @@ func Grow(ctx context.Context, o GrowOptions) (grown bool, err error) {
 
 // checkVolumeCount returns an error unless a store can grow from one count to another.
 func checkVolumeCount(from, to int) error {
-	highest := volume.CountMax / from * from
-	below := min(to/from*from, highest)
-	above := max(min(to, highest)/from+1, 2) * from
-	choice := fmt.Sprintf("choose %d or %d", below, above)
-	switch {
-	case highest == from:
-		choice = "this store cannot grow any further"
-	case above > highest:
-		choice = fmt.Sprintf("the highest possible count is %d", highest)
-	case below <= from:
-		choice = fmt.Sprintf("the next possible count is %d", above)
-	}
+	choice := suggestVolumeCount(from, to)
 	switch {
 	case to < from:
 		return fmt.Errorf("%w: the store has %d, and the count cannot shrink; %s", ErrVolumeCount, from, choice)
@@ -115,6 +104,23 @@ func checkVolumeCount(from, to int) error {
 		return fmt.Errorf("%w: %d is not a multiple of the current %d; %s", ErrVolumeCount, to, from, choice)
 	}
 	return nil
+}
+
+// suggestVolumeCount describes the multiples of from that are nearest to the count to.
+func suggestVolumeCount(from, to int) string {
+	highest := volume.CountMax / from * from
+	below := min(to/from*from, highest)
+	nextFactor := min(to, highest)/from + 1
+	above := max(nextFactor, 2) * from // A growth at least doubles the count.
+	switch {
+	case highest == from:
+		return "this store cannot grow any further"
+	case above > highest:
+		return fmt.Sprintf("the highest possible count is %d", highest)
+	case below <= from:
+		return fmt.Sprintf("the next possible count is %d", above)
+	}
+	return fmt.Sprintf("choose %d or %d", below, above)
 }
 
 // request checks that the cluster can grow, has the operator confirm it, and records the new count.
@@ -193,7 +199,9 @@ func (s *ClusterStatus) planGrowth(from, to int) GrowPlan {
 		if b.Database != nil {
 			interval = volume.BundleInterval
 		}
-		p.Interval = min(cmp.Or(p.Interval, interval), interval)
+		if p.Interval == 0 || interval < p.Interval {
+			p.Interval = interval
+		}
 		p.Cost = p.Prices.commits(p.Interval)
 		for _, key := range sharedBudgets {
 			if setting(key, defaults.Int(key)) < p.MemoryBytes && !slices.Contains(p.Exceeded, key) {
@@ -214,7 +222,9 @@ func (o *GrowOptions) await(ctx context.Context, store objects.Store) error {
 	heard := time.Now()
 	advanced := time.Now()
 	reported := time.Now()
-	for ready, shown := 0, -1; ready < o.Volumes; {
+	ready := 0
+	shown := -1 // The first poll reports in any case.
+	for ready < o.Volumes {
 		if !timing.Sleep(ctx, pollInterval) {
 			return ctx.Err()
 		}
@@ -227,17 +237,10 @@ func (o *GrowOptions) await(ctx context.Context, store objects.Store) error {
 			heard = now
 			before = all
 		}
-		for _, e := range all {
-			for _, v := range e.Volumes {
-				if modulus := min(v.Modulus, uint32(o.Volumes)); v.Number < modulus && modulus > moduli[v.Number] {
-					moduli[v.Number] = modulus
-					advanced = now
-					reported = now
-					if int(modulus) == o.Volumes {
-						ready++
-					}
-				}
-			}
+		if raiseModuli(moduli, all) {
+			advanced = now
+			reported = now
+			ready = countSplit(moduli)
 		}
 		switch stalled := now.Sub(advanced).Truncate(time.Second); {
 		case now.Sub(heard) >= growSilenceMax:
@@ -254,4 +257,29 @@ func (o *GrowOptions) await(ctx context.Context, store objects.Store) error {
 		}
 	}
 	return nil
+}
+
+// raiseModuli records the highest modulus with which each volume is served, and reports whether one has risen. moduli
+// has an element for each requested volume. A modulus from a later growth counts as the requested one.
+func raiseModuli(moduli []uint32, brokers []member.Entry) (raised bool) {
+	for _, e := range brokers {
+		for _, v := range e.Volumes {
+			modulus := min(v.Modulus, uint32(len(moduli)))
+			if v.Number < modulus && modulus > moduli[v.Number] {
+				moduli[v.Number] = modulus
+				raised = true
+			}
+		}
+	}
+	return raised
+}
+
+// countSplit returns the number of volumes that have reached the requested modulus; see raiseModuli.
+func countSplit(moduli []uint32) (n int) {
+	for _, modulus := range moduli {
+		if int(modulus) == len(moduli) {
+			n++
+		}
+	}
+	return n
 }

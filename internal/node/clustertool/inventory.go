@@ -92,11 +92,15 @@ func CompareInventory(ctx context.Context, fsys disk.FS, dir string, changed fun
 	text, err := disk.ReadFile(fsys, filepath.Join(dir, catalog.RestoredName), inventoryBytesMax)
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(text) == 0) {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	var all inventory
-	if text, err = userfile.Text(text); err != nil || json.Unmarshal(text, &all) != nil || all.Files == nil {
+	if text, err = userfile.Text(text); err == nil {
+		err = json.Unmarshal(text, &all)
+	}
+	if err != nil || all.Files == nil {
 		changed(catalog.RestoredName, "the export's list of files is invalid")
 		return nil
 	}
@@ -124,6 +128,7 @@ func CompareInventory(ctx context.Context, fsys disk.FS, dir string, changed fun
 func checkInventories(ctx context.Context, fsys disk.FS, all []importSource) error {
 	checked := map[string]bool{}
 	for _, from := range all {
+		// One directory can be the source of several volumes; see importSources.
 		if checked[from.dir] {
 			continue
 		}

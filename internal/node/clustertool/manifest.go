@@ -60,21 +60,25 @@ func readExportFile(fsys disk.FS, name string, content any) error {
 	if err != nil {
 		return err
 	}
+	invalid := func(cause error) error {
+		return fmt.Errorf("%s is invalid; restore the file as the export wrote it: %w", name, cause)
+	}
+	if text, err = userfile.Text(text); err != nil {
+		return invalid(err)
+	}
+	// Decode the head first, because the other fields of a newer format may not fit content.
 	var head exportHead
-	if text, err = userfile.Text(text); err == nil {
-		err = userfile.JSON(text, &head)
+	if err := userfile.JSON(text, &head); err != nil {
+		return invalid(err)
 	}
-	switch {
-	case err != nil:
-	case head.Format > exportFormat:
+	if head.Format > exportFormat {
 		return fmt.Errorf("%s has format %d, which needs a newer version of Ottla", name, head.Format)
-	case head.Format < exportFormat || head.Export == "":
-		err = errors.New(`the field "format" or "export" is missing`)
-	default:
-		err = userfile.JSON(text, content)
 	}
-	if err != nil {
-		return fmt.Errorf("%s is invalid; restore the file as the export wrote it: %w", name, err)
+	if head.Format < exportFormat || head.Export == "" {
+		return invalid(errors.New(`the field "format" or "export" is missing`))
+	}
+	if err := userfile.JSON(text, content); err != nil {
+		return invalid(err)
 	}
 	return nil
 }
@@ -106,6 +110,7 @@ func ExportedVolumes(fsys disk.FS, dir string) ([]layout.Share, error) {
 	if _, err := slotsOf(m.Volumes); err != nil {
 		return nil, fmt.Errorf("%s is invalid; restore the file as the export wrote it: %w", name, err)
 	}
+	// checkCatalogs needs volume 0 first.
 	slices.SortFunc(m.Volumes, func(a, b layout.Share) int { return int(a.Number) - int(b.Number) })
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -157,18 +162,23 @@ func checkCatalogs(fsys disk.FS, dir string, m manifest) error {
 		if controller == nil {
 			controller = view
 		}
-		switch {
-		case err != nil:
-		case view.ClusterID != controller.ClusterID:
-			err = errors.New("the cluster id differs from that of volume 0")
-		case view.Followed > controller.Followed && !m.Behind:
-			err = errCatalogBehind
-		default:
-			err = CheckShare(view.Share, s)
+		if err == nil {
+			err = m.checkCatalog(view, controller, s)
 		}
 		if err != nil {
 			return fmt.Errorf("the catalog of %s cannot be used: %w", path, err)
 		}
 	}
 	return nil
+}
+
+// checkCatalog returns an error unless view fits the volume with the share s, and the catalog of volume 0.
+func (m manifest) checkCatalog(view, controller *catalog.View, s layout.Share) error {
+	if view.ClusterID != controller.ClusterID {
+		return errors.New("the cluster id differs from that of volume 0")
+	}
+	if view.Followed > controller.Followed && !m.Behind {
+		return errCatalogBehind
+	}
+	return CheckShare(view.Share, s)
 }

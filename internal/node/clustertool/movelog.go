@@ -238,6 +238,7 @@ func MoveLog(ctx context.Context, o MoveOptions) (Moved, error) {
 	case len(notMoved(m.volumes)) == 0:
 		return result, nil
 	}
+	// Only the opening of volume 0 is tested; see inspect.
 	if err := m.inspect(ctx, func(disk.FS, string) error { return nil }); err != nil {
 		return result, fmt.Errorf("%w; nothing was changed", err)
 	}
@@ -364,7 +365,7 @@ func (m *move) findContinued(ctx context.Context) (numbers []uint32, err error) 
 		return nil, nil
 	}
 	for _, v := range m.volumes {
-		if v.last.Position == 0 {
+		if !v.hasLog() {
 			continue
 		}
 		err := m.inspectLog(ctx, v, func(fsys disk.FS, dir string) error {
@@ -427,13 +428,12 @@ func (m *move) save(ctx context.Context, t *Tail) error {
 	switch {
 	case declined != nil:
 		err = declined
-	case errors.Is(err, ErrRowsLost):
-	case err != nil:
-		err = fmt.Errorf("failed to save the rows of volume %d: %w; you can run the command again", t.Number, err)
-	case doubt:
+	case err == nil && doubt:
 		t.State = Doubtful
-	default:
+	case err == nil:
 		t.State = Saved
+	case !errors.Is(err, ErrRowsLost): // Another run would not bring lost rows back.
+		err = fmt.Errorf("failed to save the rows of volume %d: %w; you can run the command again", t.Number, err)
 	}
 	return errors.Join(err, m.FS.RemoveAll(temp))
 }

@@ -173,10 +173,12 @@ func Status(
 	if err := s.describeLog(ctx, store, all); err != nil {
 		return s, err
 	}
-	s.Fitness, s.Preference = s.assessment(), s.preference()
+	// These need the owner of volume 0, and the settings that are removed below.
+	s.Fitness = s.assessment()
+	s.Preference = s.preference()
 	var entries []member.Entry
 	for i := range s.Brokers {
-		// they are not part of the status
+		// Settings and rows are not part of the status.
 		s.Brokers[i].Settings = nil
 		s.Brokers[i].Rows = nil
 		entries = append(entries, s.Brokers[i].Entry)
@@ -201,8 +203,7 @@ func readAndWait(ctx context.Context, store objects.Store, d time.Duration) ([]m
 // assessment returns the judgement of the live owner of volume 0, or nil. That of a former controller is outdated.
 func (s *ClusterStatus) assessment() *Assessment {
 	for _, b := range s.Brokers {
-		controls := len(s.Volumes) > 0 && s.Volumes[0].Owner != nil && *s.Volumes[0].Owner == b.ID
-		if controls && b.Serves() && b.Fitness != nil {
+		if s.isController(b.ID) && b.Serves() && b.Fitness != nil {
 			a := &Assessment{Unfit: map[int32]string{}, Differences: append([]string{}, b.Differences...)}
 			maps.Copy(a.Unfit, b.Unfit)
 			a.addHeartbeats(s.Brokers)
@@ -210,6 +211,15 @@ func (s *ClusterStatus) assessment() *Assessment {
 		}
 	}
 	return nil
+}
+
+// isController reports whether the broker with the given id is the live owner of volume 0.
+func (s *ClusterStatus) isController(id int32) bool {
+	if len(s.Volumes) == 0 {
+		return false
+	}
+	owner := s.Volumes[0].Owner
+	return owner != nil && *owner == id
 }
 
 // addHeartbeats corrects the judgement with the brokers' own heartbeats. They are newer, and at level 1 they are the
@@ -227,11 +237,16 @@ func (a *Assessment) addHeartbeats(brokers []BrokerStatus) {
 
 // describeVolume finds the owner of a volume. A broker that reports an earlier epoch than the log has was replaced.
 func (s *ClusterStatus) describeVolume(v storedVolume) VolumeStatus {
-	out := VolumeStatus{Share: v.Share, Epoch: v.last.Epoch, Position: v.last.Position, Damaged: v.damaged}
-	out.Complete = !v.inDatabase() && !v.damaged
+	out := VolumeStatus{
+		Share:    v.Share,
+		Epoch:    v.last.Epoch,
+		Position: v.last.Position,
+		Damaged:  v.damaged,
+		Complete: !v.inDatabase() && !v.damaged,
+	}
 	for _, b := range s.Brokers {
 		served := b.Volumes
-		if !b.Splits && b.Serves() {
+		if !b.Splits && b.Serves() { // A broker that supports only one volume lists none.
 			served = []member.VolumeEntry{{Share: layout.Whole, Epoch: b.Epoch}}
 		}
 		for _, e := range served {
@@ -264,6 +279,7 @@ func (s *ClusterStatus) pollBrokers(ctx context.Context, store objects.Store, ea
 			if _, known := before[e.ID]; !known {
 				before[e.ID] = e.Beat
 			}
+			// The counters of a restarted broker start again, and so does its measurement.
 			if f, known := first[e.ID]; !known || f.Process != e.Process {
 				first[e.ID] = e
 			}
@@ -376,11 +392,18 @@ func InspectStore(ctx context.Context, o InspectOptions, do func(Inspected) erro
 				return err
 			}
 			source := v.source(all)
-			inspected := Inspected{copied, dir, v.Share, source.last.Level, source.inDatabase(), source.tail.Doubtful()}
+			inspected := Inspected{
+				FS:         copied,
+				Dir:        dir,
+				Share:      v.Share,
+				Level:      source.last.Level,
+				InDatabase: source.inDatabase(),
+				Doubtful:   source.tail.Doubtful(),
+			}
 			return errors.Join(do(inspected), end())
 		}))
 		if (err != nil && ctx.Err() != nil) || store.ReadErr() != nil {
-			break
+			break // The other volumes would fail in the same way.
 		}
 	}
 	return readFailure(store, o.Location, err)

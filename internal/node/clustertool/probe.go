@@ -108,7 +108,9 @@ func probe(ctx context.Context, store *objects.Observer) ProbeResult {
 		r.LeftProblem = err.Error()
 	}
 
-	if ctx.Err() == nil && (len(r.Passed) > 0 || errors.Is(err, objects.ErrUnfit)) { // or it would fail in the same way
+	// If the tests have not reached the store, the requests for its settings would fail in the same way.
+	reached := len(r.Passed) > 0 || errors.Is(err, objects.ErrUnfit)
+	if ctx.Err() == nil && reached {
 		r.Bucket = inspectBucket(ctx, store)
 	}
 	switch {
@@ -170,22 +172,39 @@ func (r *ProbeResult) measure(ctx context.Context, s objects.Store) error {
 		}},
 		{"delete", 0, func(i int) error { return s.Delete(ctx, []string{name(inFlightBytes, i)}) }},
 	} {
-		var took []float64
-		for first := time.Now(); len(took) == 0 || (len(took) < samplesMax && time.Since(first) < sampleTime); {
-			began := time.Now()
-			if err := kind.do(len(took)); err != nil {
-				return err
-			}
-			took = append(took, float64(time.Since(began).Microseconds())/1000)
+		took, err := sampleMillis(kind.do)
+		if err != nil {
+			return err
 		}
-		slices.Sort(took)
-		median := took[len(took)/2]
-		slowest := took[len(took)-1]
-		r.Latencies = append(r.Latencies, Latency{kind.request, kind.bytes, len(took), median, slowest})
+		r.Latencies = append(r.Latencies, Latency{
+			Request:      kind.request,
+			Bytes:        kind.bytes,
+			Samples:      len(took),
+			MedianMillis: took[len(took)/2],
+			MaxMillis:    took[len(took)-1],
+		})
 	}
 	return nil
 }
 
+// sampleMillis times do at least once, and returns the sorted durations. It passes the number of each sample.
+func sampleMillis(do func(i int) error) (took []float64, err error) {
+	first := time.Now()
+	for i := range samplesMax {
+		began := time.Now()
+		if err := do(i); err != nil {
+			return nil, err
+		}
+		took = append(took, float64(time.Since(began).Microseconds())/1000)
+		if time.Since(first) >= sampleTime {
+			break
+		}
+	}
+	slices.Sort(took)
+	return took, nil
+}
+
+// except returns err, or nil if that is the expected error.
 func except(err, expected error) error {
 	if errors.Is(err, expected) {
 		return nil

@@ -16,8 +16,10 @@ func (s *ClusterStatus) preference() *Preference {
 	}
 	for _, b := range s.Brokers {
 		text, reported := b.Settings[layout.RacksKey]
-		controls := len(s.Volumes) > 0 && s.Volumes[0].Owner != nil && *s.Volumes[0].Owner == b.ID
-		if racks, err := layout.ParseRacks(text); controls && reported && err == nil {
+		if !reported || !s.isController(b.ID) {
+			continue
+		}
+		if racks, err := layout.ParseRacks(text); err == nil {
 			return &Preference{Racks: append([]string{}, racks...), Unknown: racks.Without(known)}
 		}
 	}

@@ -99,10 +99,15 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 		return err
 	}
 	defer func() { err = errors.Join(err, fsys.RemoveAll(temp)) }()
-	o := volume.Options{Store: store, Interval: -1, SecretPrefix: catalog.LogName, Logger: logger}
-	o.Local = disk.NewUnsynced(fsys)
-	o.Dir = filepath.Join(temp, "volume")
-	o.CacheBytes = importCacheBytes
+	o := volume.Options{
+		Store:        store,
+		Local:        disk.NewUnsynced(fsys),
+		Dir:          filepath.Join(temp, "volume"),
+		CacheBytes:   importCacheBytes,
+		Interval:     -1,
+		SecretPrefix: catalog.LogName,
+		Logger:       logger,
+	}
 	recovered, err := node.RecoveredView(ctx, fsys, all[0].dir, all[0].share, logger) // before the store is changed
 	if err != nil {
 		return err
@@ -124,6 +129,7 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 			}
 			return slices.Contains(local, path)
 		})
+		// A broker that has started would explain a failed copy, so its error takes priority.
 		if err := cmp.Or(lock.verify(), err); err != nil {
 			return err
 		}
@@ -175,7 +181,8 @@ type sourceLock struct {
 }
 
 func (l *sourceLock) take() (err error) {
-	switch l.held, err = disk.LockToRead(l.fs, filepath.Join(l.dir, node.LockName)); {
+	l.held, err = disk.LockToRead(l.fs, filepath.Join(l.dir, node.LockName))
+	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case errors.Is(err, disk.ErrLocked):
@@ -325,6 +332,7 @@ func (o *ExportOptions) copyVolume(
 func (o *ExportOptions) checkEmpty(allowed ...string) error {
 	switch names, err := o.FS.List(o.Dir); {
 	case errors.Is(err, fs.ErrNotExist):
+		return nil // The export creates it.
 	case err != nil: // It may hold files, which the cleanup after a failure would remove.
 		return fmt.Errorf("failed to check that %s is empty: %w", o.Dir, err)
 	case !slices.Equal(names, allowed):
