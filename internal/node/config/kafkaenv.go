@@ -164,6 +164,7 @@ func (c *Config) applyKafkaEnv(in Input) {
 		}
 	}
 	c.image.variables = seen
+	// The files come last, because putSecretFile depends on the keys that the other variables set.
 	for _, v := range files {
 		c.putSecretFile(in, v)
 	}

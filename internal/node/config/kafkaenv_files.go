@@ -109,7 +109,8 @@ var secretFiles = map[string]string{
 
 // putSecretFile sets a location to the file that v names, or a password to its content.
 func (c *Config) putSecretFile(in Input, v kafkaVariable) {
-	key, value := secretFiles[v.key], path.Join(secretsDir, v.value)
+	key := secretFiles[v.key]
+	value := path.Join(secretsDir, v.value)
 	// The images replace the key only if a listener's name ends in SSL. Files with other names set the key themselves.
 	if c.values[key].Origin == FromKafkaEnv && !strings.Contains(c.Text("advertised.listeners"), "SSL://") {
 		return

@@ -64,8 +64,7 @@ func (c *Config) completeImage(in Input) {
 	}
 	if c.ofBitnami() && c.packaged("sasl.enabled.mechanisms") {
 		v := c.values["sasl.enabled.mechanisms"]
-		// the default of that image
-		v.Text = "PLAIN," + v.Text
+		v.Text = "PLAIN," + v.Text // That image enables PLAIN by default.
 		v.Origin = FromPackage
 		c.values[v.Key.Name] = v
 	}
@@ -194,15 +193,28 @@ func (c *Config) checkImageSecurity() {
 			c.problemOf(v.place, fmt.Errorf("%w: no listener uses %s; add one to KAFKA_LISTENERS, or remove the setting", ErrInvalid, p.Protocol()))
 		}
 	}
-	mapped := false
-	for name, protocol := range c.protocolMap() {
-		mapped = mapped || (name != protocol && protocol != defaultListenerName)
+	if !c.hasImpliedListeners() {
+		return
 	}
-	implied := c.packaged("listeners") ||
-		c.values["listeners"].place == c.image.variables["advertised.host.name"].place()
-	if implied && (mapped || (c.wantsSecurity() && len(c.secured()) == 0)) {
+	unusedSettings := c.wantsSecurity() && len(c.secured()) == 0
+	if c.mapsSecuredName() || unusedSettings {
 		c.problem(fmt.Errorf("%w: TLS or SASL is configured, but the default listener uses neither; set KAFKA_LISTENERS", ErrInvalid))
 	}
+}
+
+// hasImpliedListeners reports whether the listeners are a default, or derived from KAFKA_ADVERTISED_HOST_NAME.
+func (c *Config) hasImpliedListeners() bool {
+	return c.packaged("listeners") || c.values["listeners"].place == c.image.variables["advertised.host.name"].place()
+}
+
+// mapsSecuredName reports whether the protocol map gives TLS or SASL to a name other than the protocol's own.
+func (c *Config) mapsSecuredName() bool {
+	for name, protocol := range c.protocolMap() {
+		if name != protocol && protocol != defaultListenerName {
+			return true
+		}
+	}
+	return false
 }
 
 // checkControllerNamed rejects a secured service if one of its open listeners may be meant for the controller. Served

@@ -42,7 +42,8 @@ func withinBounds(prefix string, names ...string) (all []order) {
 }
 
 func (c *Config) checkOrder() {
-	for c.resetLenientConflict() { // Each round resets a key, and the defaults have no conflict.
+	for again := true; again; { // Each round resets a key, and the defaults have no conflict.
+		again = c.resetLenientConflict()
 	}
 	for _, o := range ordered {
 		c.problem(c.conflict(o))

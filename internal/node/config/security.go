@@ -144,7 +144,8 @@ func (c *Config) listenerNames() []string {
 			}
 		}
 	}
-	known = append(append(known, c.List("controller.listener.names")...), httpName, registryName, defaultListenerName)
+	known = append(known, c.List("controller.listener.names")...)
+	known = append(known, httpName, registryName, defaultListenerName)
 	for i, name := range known {
 		known[i] = EnvName(name) + "_"
 	}
@@ -271,11 +272,12 @@ var policyKeys = []string{"create.topic.policy.class.name", "alter.config.policy
 func (c *Config) checkPolicies() {
 	for _, name := range policyKeys {
 		place, given := c.policies[name]
-		switch {
-		case !given:
-		case c.Authorizes():
+		if !given {
+			continue
+		}
+		if c.Authorizes() {
 			c.problemOf(place, fmt.Errorf("%w: %s: Ottla cannot run Java policy classes; remove the key, and use ACLs to restrict which users may create topics or change configurations", ErrInvalid, name))
-		default:
+		} else {
 			c.adjusted = append(c.adjusted, name+" is ignored: Ottla cannot run Java policy classes, so the policy is not enforced")
 		}
 	}
@@ -359,23 +361,35 @@ const passwordsInClear = "PASSWORDS IN PLAIN TEXT: clients' passwords or tokens 
 
 // Warnings returns the security warnings for a listener. A loopback listener has none.
 func (c *Config) Warnings(l Listener) (out []string) {
-	known := l.Login || (l.TLS && c.ListenerText(l.Name, "ssl.client.auth") == "required")
 	switch {
 	case l.Loopback():
 		return nil
 	case l == c.registry:
 		return c.registryWarnings()
-	case l.Name == httpName:
-	case !known && (!c.Authorizes() || slices.Contains(c.SuperUsers(), "User:ANONYMOUS")):
-		out = append(out, NoAuthentication)
-	case !known:
-		out = append(out, "NO AUTHENTICATION: any client that can reach this listener has the permissions of User:ANONYMOUS")
-	case !c.Authorizes():
-		out = append(out, "NO ACCESS RULES: any user who can log in on this listener can read, write and delete everything; set authorizer.class.name to enable ACLs")
+	}
+	if warning := c.accessWarning(l); warning != "" {
+		out = append(out, warning)
 	}
 	inClear := func(mechanism string) bool { return mechanism == "PLAIN" || mechanism == "OAUTHBEARER" }
 	if l.Login && !l.TLS && (l.Name == httpName || slices.ContainsFunc(c.Mechanisms(l.Name), inClear)) {
 		out = append(out, passwordsInClear)
 	}
 	return out
+}
+
+// accessWarning describes what any client may do on a Kafka listener, or returns "" if logins and ACLs restrict that.
+func (c *Config) accessWarning(l Listener) string {
+	if l.Name == httpName {
+		return "" // It is no Kafka listener.
+	}
+	known := l.Login || (l.TLS && c.ListenerText(l.Name, "ssl.client.auth") == "required")
+	switch {
+	case !known && (!c.Authorizes() || slices.Contains(c.SuperUsers(), "User:ANONYMOUS")):
+		return NoAuthentication
+	case !known:
+		return "NO AUTHENTICATION: any client that can reach this listener has the permissions of User:ANONYMOUS"
+	case !c.Authorizes():
+		return "NO ACCESS RULES: any user who can log in on this listener can read, write and delete everything; set authorizer.class.name to enable ACLs"
+	}
+	return ""
 }

@@ -80,12 +80,13 @@ func (g *Listener) Accept() (net.Conn, error) {
 			g.changed.Wait()
 			continue
 		}
-		g.mu.Unlock()
+		g.mu.Unlock() // Unbind needs the lock to close the socket, which ends the wait.
 		c, err := socket.Accept()
 		g.mu.Lock()
 		if err == nil || g.socket == socket {
 			return c, err
 		}
+		// The error is the result of Unbind, so wait for the next socket.
 	}
 	return nil, net.ErrClosed
 }

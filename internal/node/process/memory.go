@@ -29,9 +29,11 @@ func GoMemoryLimit() int64 {
 // MemoryLimit keeps the runtime's memory and the memory that the program maps itself within one limit. It is safe for
 // concurrent use.
 type MemoryLimit struct {
-	bytes, before int64
-	mu            sync.Mutex
-	mapped        int64 // guarded by mu
+	bytes  int64 // the limit
+	before int64 // the former limit of the runtime
+
+	mu     sync.Mutex
+	mapped int64 // guarded by mu
 }
 
 // LimitMemory sets the runtime's memory limit. It returns nil, and has no effect, if bytes is 0 or GOMEMLIMIT is "off".
