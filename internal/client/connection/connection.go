@@ -102,16 +102,17 @@ func (s *Settings) origin(key string) string {
 // Flag applies one KEY=VALUE argument of -X. It accepts the keys of rpk and of the Java client.
 func (s *Settings) Flag(keyValue string) error {
 	key, value, found := strings.Cut(keyValue, "=")
-	name, _ := canonical(key)
-	switch {
-	case !found:
+	if !found {
 		return errors.New("want KEY=VALUE, for example brokers=HOST:PORT or user=NAME")
-	case !s.set(fromFlag, key, value, "-X "+printable(key)):
+	}
+	isKnown := s.set(fromFlag, key, value, "-X "+printable(key))
+	if !isKnown {
 		if near := suggestKey(key); near != "" {
 			return fmt.Errorf("unknown key %q: did you mean %s?", printable(key), near)
 		}
 		return fmt.Errorf("unknown key %q; valid keys: %s", printable(key), strings.Join(Keys(), ", "))
-	case len(s.Brokers) == 0 && name == "bootstrap.servers":
+	}
+	if name, _ := canonical(key); name == "bootstrap.servers" && len(s.Brokers) == 0 {
 		return fmt.Errorf("%s is empty; check for an unset shell variable", key)
 	}
 	return nil

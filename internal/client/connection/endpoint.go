@@ -89,13 +89,13 @@ func (e *endpoint) post(ctx context.Context) (t token, temporary bool, err error
 	sent := time.Now()
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return t, errors.As(err, new(*net.OpError)) || errors.Is(err, io.EOF), e.explain(ctx, err)
+		return t, isConnectionFailure(err), e.explain(ctx, err)
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, endpointBytesMax+1))
 	switch code := resp.StatusCode; {
 	case code != http.StatusOK && code != http.StatusCreated:
-		return t, code >= http.StatusInternalServerError || code == http.StatusTooManyRequests, statusError(code, body)
+		return t, isTemporaryStatus(code), statusError(code, body)
 	case err != nil:
 		return t, true, e.explain(ctx, err)
 	case len(body) > endpointBytesMax:
@@ -103,6 +103,17 @@ func (e *endpoint) post(ctx context.Context) (t token, temporary bool, err error
 	}
 	t, err = parseTokenResponse(body, sent)
 	return t, false, err
+}
+
+// isConnectionFailure reports whether the network has failed, or the server has closed the connection.
+func isConnectionFailure(err error) bool {
+	_, isNetwork := errors.AsType[*net.OpError](err)
+	return isNetwork || errors.Is(err, io.EOF)
+}
+
+// isTemporaryStatus reports whether an HTTP status means that the server has failed or is overloaded.
+func isTemporaryStatus(code int) bool {
+	return code >= http.StatusInternalServerError || code == http.StatusTooManyRequests
 }
 
 // explain describes a failed exchange. It omits the errors of package http, which quote the response.

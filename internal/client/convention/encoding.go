@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"unicode"
 	"unicode/utf8"
 
@@ -142,7 +141,7 @@ func (t *Topic) CheckEncoding(e Encoding, key bool) string {
 	}
 	own := e.Ref.TypeName()
 	isOther := func(other Encoding) bool { return other.Ref.TypeName() != "" && other.Ref.TypeName() != own }
-	if own != "" && len(all) > 0 && !slices.ContainsFunc(all, func(other Encoding) bool { return !isOther(other) }) {
+	if own != "" && len(all) > 0 && count(all, isOther) == len(all) {
 		return fmt.Sprintf("The %s has the type %.200q, which none of the newest %ss of %s has.", name, own, name, t.name)
 	}
 	return ""
