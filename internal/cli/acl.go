@@ -98,6 +98,7 @@ func showRules(rules []acl.Rule) []shownRule {
 func printRules(w io.Writer, rules []shownRule) error {
 	rows := make([][]string, 0, len(rules))
 	for _, r := range rules {
+		// The table is a confirmation, so it omits the ACLs whose change has failed.
 		if r.Error == "" {
 			rows = append(rows, []string{r.Principal, r.Host, r.Permission, r.Operation, r.Resource, r.Pattern, r.Name})
 		}
@@ -228,7 +229,7 @@ func newACLRemove(f *clientFlags) *cobra.Command {
 			if err != nil {
 				return exit.Usage(err)
 			}
-			exact := !slices.ContainsFunc(filters, func(f acl.Filter) bool { _, only := f.Rule(); return !only })
+			exact := !slices.ContainsFunc(filters, mayMatchSeveral)
 			return f.acls(cmd.Context(), func(ctx context.Context, c aclClient) error {
 				found, err := c.find(ctx, filters)
 				switch {
@@ -255,6 +256,13 @@ func newACLRemove(f *clientFlags) *cobra.Command {
 	return cmd
 }
 
+// mayMatchSeveral reports whether a filter leaves a field open, so that it is not the same as one ACL.
+func mayMatchSeveral(f acl.Filter) bool {
+	_, isOneRule := f.Rule()
+	return !isOneRule
+}
+
+// removeRules prints the rules, and removes them if execute is set.
 func (f *clientFlags) removeRules(
 	ctx context.Context, cmd *cobra.Command, c aclClient, rules []acl.Rule, execute bool,
 ) error {

@@ -138,10 +138,22 @@ func (f *ruleFlags) add(cmd *cobra.Command, client *clientFlags) {
 // complete reports whether the flags specify a principal, a resource and an operation. If so, omitted fields take the
 // defaults of a new ACL instead of matching any value.
 func (f *ruleFlags) complete() bool {
-	hasPrincipal := len(f.users)+len(f.principals)+len(f.allowPrincipals)+len(f.denyPrincipals) > 0
-	hasResource := f.cluster || f.presets[presetIdempotent] ||
-		slices.ContainsFunc(f.names[:], func(names []string) bool { return len(names) > 0 })
-	return f.command != "list" && hasPrincipal && hasResource && f.hasOperation()
+	hasResource := f.cluster || f.presets[presetIdempotent] || f.hasNamedResource()
+	return f.command != "list" && f.hasPrincipal() && hasResource && f.hasOperation()
+}
+
+func (f *ruleFlags) hasPrincipal() bool {
+	return len(f.users)+len(f.principals) > 0 || f.hasScriptPrincipal()
+}
+
+// hasScriptPrincipal reports whether a principal is given with one of the flags of kafka-acls.sh.
+func (f *ruleFlags) hasScriptPrincipal() bool {
+	return len(f.allowPrincipals)+len(f.denyPrincipals) > 0
+}
+
+// hasNamedResource reports whether the flags select a resource other than the cluster.
+func (f *ruleFlags) hasNamedResource() bool {
+	return slices.ContainsFunc(f.names[:], func(names []string) bool { return len(names) > 0 })
 }
 
 // hasOperation reports whether the flags select an operation, directly or by a preset.
@@ -152,7 +164,7 @@ func (f *ruleFlags) hasOperation() bool {
 // defaultToAll sets the operation to ALL, as kafka-acls.sh does, if --allow-principal or --deny-principal is given
 // without an operation.
 func (f *ruleFlags) defaultToAll() {
-	if len(f.allowPrincipals)+len(f.denyPrincipals) > 0 && !f.hasOperation() {
+	if f.hasScriptPrincipal() && !f.hasOperation() {
 		f.operations = []string{acl.OperationName(kmsg.ACLOperationAll)}
 	}
 }
@@ -170,8 +182,7 @@ func (f *ruleFlags) followScript() error {
 			names[i] = strings.TrimSpace(names[i])
 		}
 	}
-	named := slices.ContainsFunc(f.names[:], func(names []string) bool { return len(names) > 0 })
-	noPrincipal := len(f.users)+len(f.principals)+len(f.allowPrincipals)+len(f.denyPrincipals) == 0
+	named := f.hasNamedResource()
 	literal := f.patternType == "" || strings.EqualFold(f.patternType, "literal")
 	switch {
 	case f.command == "list" && len(f.operations) > 0:
@@ -186,7 +197,7 @@ func (f *ruleFlags) followScript() error {
 		return errors.New("kafka-acls.sh ignores --cluster unless --resource-pattern-type is literal; use a separate command for the cluster")
 	case f.command == "remove" && !named && !f.cluster:
 		return errors.New("specify a resource: --topic, --group, --cluster, --transactional-id, --delegation-token or --user-principal")
-	case f.command == "remove" && noPrincipal && (len(f.operations) > 0 || slices.Contains(f.presets[:], true)):
+	case f.command == "remove" && !f.hasPrincipal() && f.hasOperation():
 		return errors.New("without --allow-principal or --deny-principal, kafka-acls.sh ignores the operations and removes every ACL of the resource; specify a principal, or omit the operations")
 	case f.command == "list" && !named && !f.cluster:
 		f.patternType = "" // without a resource, the script lists all ACLs
@@ -215,6 +226,7 @@ func (f *ruleFlags) rules() ([]acl.Rule, error) {
 		}
 		out[i] = rule
 	}
+	// Presets and --operation can overlap. Sorting lets Compact drop the duplicates.
 	slices.SortFunc(out, func(a, b acl.Rule) int { return a.Compare(&b) })
 	return slices.Compact(out), nil
 }
@@ -222,13 +234,12 @@ func (f *ruleFlags) rules() ([]acl.Rule, error) {
 // checkHosts rejects a host flag without its corresponding principal flag. The host would be ignored, and the ACLs
 // would apply to all addresses.
 func (f *ruleFlags) checkHosts() error {
-	scriptStyle := len(f.allowPrincipals)+len(f.denyPrincipals) > 0
 	switch {
 	case len(f.allowHost) > 0 && len(f.allowPrincipals) == 0:
 		return errors.New("--allow-host requires --allow-principal; with --user, use --host")
 	case len(f.denyHosts) > 0 && len(f.denyPrincipals) == 0:
 		return errors.New("--deny-host requires --deny-principal; for all users, use --deny-principal 'User:*'")
-	case scriptStyle && len(f.users)+len(f.principals) == 0 && (len(f.hosts) > 0 || f.deny):
+	case f.hasScriptPrincipal() && len(f.users)+len(f.principals) == 0 && (len(f.hosts) > 0 || f.deny):
 		return errors.New("--host and --deny require --user; with --allow-principal, use --allow-host; to deny access, use --deny-principal and --deny-host")
 	}
 	return nil
@@ -309,6 +320,7 @@ func (f *ruleFlags) subjects() (out []subject) {
 	}
 	permission := kmsg.ACLPermissionTypeAny
 	hosts := f.hosts
+	// Complete flags stand for the ACLs that add would create, so that remove with the same flags removes only those.
 	if f.complete() {
 		permission = kmsg.ACLPermissionTypeAllow
 		hosts = orAnyHost(hosts)
@@ -316,8 +328,8 @@ func (f *ruleFlags) subjects() (out []subject) {
 	if f.deny {
 		permission = kmsg.ACLPermissionTypeDeny
 	}
-	scriptStyle := len(f.allowPrincipals)+len(f.denyPrincipals) > 0
-	if len(principals) > 0 || !scriptStyle {
+	// An empty list matches every principal, which must not widen a selection by the flags of the script.
+	if len(principals) > 0 || !f.hasScriptPrincipal() {
 		add(principals, hosts, permission)
 	}
 	if len(f.allowPrincipals) > 0 {
@@ -373,6 +385,7 @@ func (f *ruleFlags) targets() (out []ruleTarget, err error) {
 		for _, name := range pointers(given[kind]) {
 			for _, op := range operations {
 				t := ruleTarget{kind, pattern, name, op}
+				// The cluster has one fixed name, so a prefix applies only to the other resources of the command.
 				if kind == kmsg.ACLResourceTypeCluster && pattern == kmsg.ACLResourcePatternTypePrefixed {
 					t.pattern = kmsg.ACLResourcePatternTypeLiteral
 				} else if kind == kmsg.ACLResourceTypeAny && f.patternType == "" && !f.prefix {
@@ -433,5 +446,6 @@ func (f *ruleFlags) operationsOn(
 		return nil, fmt.Errorf("%s cannot be applied to --%s: use a separate command with --operation for that resource",
 			strings.Join(wanted, " and "), acl.ResourceFlag(kind))
 	}
+	// Only a filter gets here: rules has required an operation or a preset.
 	return []kmsg.ACLOperation{kmsg.ACLOperationAny}, nil
 }

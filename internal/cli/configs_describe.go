@@ -34,9 +34,9 @@ func (f *scriptFlags) runDescribe(cmd *cobra.Command, entities []scriptEntity) e
 			return f.describeResources(ctx, cmd, c, resources)
 		})
 	}
-	entity, any := quotaEntity(entities)
+	entity, more := quotaEntity(entities)
 	return f.Do(cmd.Context(), func(ctx context.Context, c connect.Admin) error {
-		found, err := describeQuotas(ctx, c, true, entity, any...)
+		found, err := describeQuotas(ctx, c, true, entity, more...)
 		if err != nil {
 			return err
 		}
@@ -77,6 +77,7 @@ type scriptUser struct {
 
 func scriptUsers(quotas kadm.DescribedClientQuotas, users kadm.DescribedUserSCRAMs) []*scriptUser {
 	out := []*scriptUser{}
+	// A user may have a password, quotas or both, and gets one entry in any case.
 	one := func(name string, isDefault bool) *scriptUser {
 		for _, user := range out {
 			if user.Name == name && user.Default == isDefault {
@@ -172,6 +173,7 @@ func findResources(
 		for _, id := range brokers.NodeIDs() {
 			out = append(out, resource{kind, strconv.Itoa(int(id))})
 		}
+		// The resource without a name holds the cluster-wide defaults.
 		return append(out, resource{kind: kind}), err
 	}
 	listed, err := c.ListConfigResources(ctx, kind)

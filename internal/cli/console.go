@@ -94,6 +94,7 @@ func (f *clientFlags) serveConsole(cmd *cobra.Command, o console.Options, h *hos
 		return err
 	}
 	o.Otherwise = "Start ottla console with --allow-changes to allow changes."
+	// The deferred calls close the console first, so that the audit trail outlives its use.
 	defer o.Audit.Close()
 	pages := console.New(o)
 	defer pages.Close()
@@ -103,6 +104,7 @@ func (f *clientFlags) serveConsole(cmd *cobra.Command, o console.Options, h *hos
 		IdleTimeout: consoleIdleMax,
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
+	// Close does not wait for requests, because a live view can last an hour.
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	mode := "read-only"
 	if o.Writable {

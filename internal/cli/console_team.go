@@ -203,6 +203,7 @@ func chooseMechanism(ctx context.Context, anonymous []kgo.Opt, wanted []string) 
 	resp, err := connect.SaslHandshake(ctx, anonymous, wanted[0])
 	const instead = "Connect to a SASL listener that takes passwords or tokens, or let each user run ottla console without --listen"
 	switch {
+	// Package tls does not export the type of an alert that it received.
 	case err != nil && strings.Contains(err.Error(), "tls: certificate required"):
 		return "", nil, errors.New(
 			"the listener requires a client certificate, and yours is never used for visitors\n" + instead)
@@ -213,6 +214,7 @@ func chooseMechanism(ctx context.Context, anonymous []kgo.Opt, wanted []string) 
 	case resp.ErrorCode != kerr.UnsupportedSaslMechanism.Code || len(resp.SupportedMechanisms) == 0:
 		return "", nil, errors.New("the listener does not use SASL, so it cannot verify any user\n" + instead)
 	}
+	// The rejection lists the enabled mechanisms, so no second handshake is needed.
 	for _, mechanism := range wanted {
 		if slices.Contains(resp.SupportedMechanisms, mechanism) {
 			return mechanism, resp.SupportedMechanisms, nil

@@ -120,7 +120,10 @@ func (f *consumeFlags) runShare(cmd *cobra.Command, topic string) error {
 func outlive(parent context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
 	stop := context.AfterFunc(parent, func() { time.AfterFunc(d, cancel) })
-	return ctx, func() { stop(); cancel() }
+	return ctx, func() {
+		stop()
+		cancel()
+	}
 }
 
 // inspectShare fails if a member could never receive a record. It warns if the group is about to skip the topic's

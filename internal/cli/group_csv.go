@@ -26,7 +26,8 @@ type offsetsByGroup map[string]map[query.TopicPartition]int64
 // of returns the offsets of a group. A name that looks like a formula has apostrophes in a file of --export, but not in
 // one of Kafka's script, where the name with apostrophes would be that of another group.
 func (o offsetsByGroup) of(group string) map[query.TopicPartition]int64 {
-	exact, exported := o[group], o[phrase.Cell(group)]
+	exact := o[group]
+	exported := o[phrase.Cell(group)]
 	if exported == nil || (exact != nil && !strings.Contains(group, "'")) {
 		return exact
 	}

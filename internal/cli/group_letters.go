@@ -36,6 +36,7 @@ func addDeadLetters(ctx context.Context, c *query.Client, groups []groupDescript
 		switch t, waiting := topics[g.Name], ifKnown(query.WaitingLetters(g.Positions)); {
 		case t.Name != "":
 			groups[i].DeadLetters = &deadLetters{Topic: &t, Waiting: waiting, Blocked: blocked}
+		// An unreadable setting is reported only if the broker has a count of waiting records for the group.
 		case t.Err != nil && waiting != nil:
 			groups[i].DeadLetters = &deadLetters{Waiting: waiting, Error: t.Err.Error(), Blocked: blocked}
 		case blocked != "":

@@ -72,6 +72,7 @@ func (l *groupList) run(ctx context.Context, cmd *cobra.Command, c *query.Client
 			return connect.TopicError(l.topic, err)
 		}
 	}
+	// An incomplete list is still printed. missing then makes the command fail afterwards.
 	groups, missing := c.FindGroups(ctx, l.states, l.types)
 	if l.AwaitsTakeover(ctx, missing) {
 		return connect.ErrRepeat
@@ -141,6 +142,7 @@ func (l *groupList) withFigures(
 }
 
 func (l *groupList) print(cmd *cobra.Command, groups []listedGroup, isWide bool, missing error) error {
+	// --topic has loaded the figures for its selection. JSON must show them only for a wide list.
 	if !isWide {
 		for i := range groups {
 			groups[i].GroupFigures = nil

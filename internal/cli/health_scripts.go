@@ -104,7 +104,8 @@ func newBrokerAPIVersions(env *Env) *cobra.Command {
 }
 
 // printBrokerAPIs queries each broker at its advertised address. Kafka's script succeeds even if that fails, and health
-// checks depend on it: the address that a container advertises is often unreachable from inside. So does a link.
+// checks depend on it: the address that a container advertises is often unreachable from inside. Through a link,
+// the text form of this command therefore succeeds too.
 func (f *clientFlags) printBrokerAPIs(
 	ctx context.Context, cmd *cobra.Command, c connect.Admin, brokers []kmsg.MetadataResponseBroker,
 ) error {

@@ -53,6 +53,7 @@ func wrapHelpLine(line string) string {
 	var out strings.Builder
 	for i, word := range words {
 		switch {
+		// The first word stays on the first line, however long it is.
 		case i == 0:
 			current += word
 		case report.Columns(current+" "+word+suffix) > helpColumns:

@@ -200,6 +200,7 @@ func (l *lineParser) parseJSON(line []byte) (*kgo.Record, error) {
 	} else if l.topic.appendTime && !record.Timestamp.IsZero() {
 		l.note("the topic has message.timestamp.type=LogAppendTime: the broker replaces the saved timestamps")
 	}
+	// The zero time, which stands for no saved timestamp, is negative here.
 	if record.Timestamp.UnixMilli() >= 0 && (l.oldest.IsZero() || record.Timestamp.Before(l.oldest)) {
 		l.oldest = record.Timestamp
 	}

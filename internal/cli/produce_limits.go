@@ -47,6 +47,7 @@ func (l *recordLimits) setFromConfigs(configs []kadm.Config) {
 			deletes = strings.Contains(c.MaybeValue(), "delete")
 		}
 	}
+	// retention.ms has no effect unless the policy includes delete. The keys may come in any order.
 	if !deletes {
 		l.retentionMillis = 0
 	}

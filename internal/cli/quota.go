@@ -145,6 +145,7 @@ func quotaError(entity kadm.ClientQuotaEntity, err error, message string) error 
 		return fmt.Errorf("%s: managing quotas needs Kafka 2.6 or later. On this cluster, use Kafka's kafka-configs.sh --zookeeper", what)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return fmt.Errorf("%s: permission denied: this user needs DESCRIBE_CONFIGS on the cluster, and ALTER_CONFIGS to change quotas", what)
+	// A cluster without IP quotas has no error code for that, so only its message shows it.
 	case ofIP && strings.Contains(message, "entity type"):
 		return fmt.Errorf("%s: this cluster does not support IP quotas, which need Kafka 2.8 or later", what)
 	}

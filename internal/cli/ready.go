@@ -45,6 +45,7 @@ that a Kafka listener responds. It needs no credentials, and does not verify the
 	timeout := cmd.Flags().Duration("timeout", readyTimeoutDefault, "How long to wait for the response")
 	running := cmd.Flags().Bool("running", false,
 		"Use the flags and variables of the broker that runs from this binary (Linux)")
+	// The flags are those of serve, so that the same arguments give the same configuration.
 	newServe(env).Flags().VisitAll(func(f *pflag.Flag) {
 		if f.Name != "check-config" && f.Name != "all" {
 			cmd.Flags().AddFlag(f)
@@ -54,16 +55,17 @@ that a Kafka listener responds. It needs no credentials, and does not verify the
 		if *timeout <= 0 {
 			return exit.Usagef("--timeout %s: want a positive duration", *timeout)
 		}
-		flags, of := cmd.Flags(), *env
+		flags := cmd.Flags()
+		brokerEnv := *env
 		if *running {
 			broker, err := brokerToCheck("/proc", runningBroker{flags, env.Environ})
 			if err != nil {
 				return err
 			}
 			flags = broker.flags
-			of.Environ = broker.environ
+			brokerEnv.Environ = broker.environ
 		}
-		c, err := loadConfig(flags, &of)
+		c, err := loadConfig(flags, &brokerEnv)
 		if err != nil {
 			return err
 		}
@@ -184,7 +186,8 @@ func requestAPIVersions(ctx context.Context, l config.Listener) error {
 			return errors.New("the response is not that of a Kafka broker")
 		}
 		// Unread bytes would reset the connection.
-		_, err := io.CopyN(io.Discard, r, int64(head.Size)-6)
+		const readBytes = 6 // of Size: the correlation id and the error code
+		_, err := io.CopyN(io.Discard, r, int64(head.Size)-readBytes)
 		return err
 	})
 }

@@ -168,6 +168,8 @@ func (f *produceFlags) prepare(
 	ctx context.Context, topic string, limits *recordLimits, parser *lineParser,
 ) (missing bool, err error) {
 	f.seeksRegistry = f.schemas.wantsBuiltIn() && !f.kcat
+	// The encoder must wait until look has found out whether the cluster has a registry. Until then, only the flags can
+	// be checked.
 	if f.seeksRegistry {
 		_, err = f.schemas.registry.options()
 	} else {

@@ -99,6 +99,7 @@ func alterConfigs(
 // checkUnset returns an error if changes remove a key that is not set on the resource, which would have no effect.
 func checkUnset(r resource, current []query.Config, changes []kadm.AlterConfig) error {
 	for _, change := range changes {
+		// A logger always has a level, so any logger that exists may be unset.
 		has := func(s query.Config) bool {
 			return s.Name == change.Name && (s.Own || r.kind == kmsg.ConfigResourceTypeBrokerLogger)
 		}
@@ -160,6 +161,7 @@ func (f *clientFlags) alterResource(
 			return err
 		}
 	}
+	// The warnings compare the changes with the current settings, so they are computed first, and printed later.
 	var loss, pins string
 	switch r.kind {
 	case kmsg.ConfigResourceTypeTopic:

@@ -185,6 +185,7 @@ func (c registryClient) versions(ctx context.Context, subject string, withDelete
 	versions, err := c.numbers(ctx, subject, withDeleted)
 	for i := 0; i < len(versions) && err == nil; i++ {
 		v := &versions[i]
+		// The response overwrites v, but the lists have already shown whether the version is deleted.
 		deleted := versions[i].Deleted
 		err = c.get(sr.WithParams(ctx, sr.ShowDeleted), v, "/subjects/%v/versions/%v", subject, v.Version)
 		v.Deleted = deleted
@@ -212,7 +213,7 @@ func (f *registryCommand) list() *cobra.Command {
 				if err != nil {
 					return err
 				} else if f.Output == output.JSON {
-					return output.PrintJSON(cmd.OutOrStdout(), append([]string{}, names...))
+					return output.PrintJSON(cmd.OutOrStdout(), append([]string{}, names...)) // [] rather than null
 				}
 				var rows [][]string
 				for _, name := range names {
@@ -339,6 +340,7 @@ func (f *registryCommand) config() *cobra.Command {
 					err = c.setting(ctx, http.MethodPut, body, new(any), "config", args...)
 					confirm("compatibility level", level, err)
 				}
+				// The two responses fill different fields of s.
 				var s registrySettings
 				for _, kind := range []string{"config", "mode"} {
 					if err == nil {
@@ -395,7 +397,10 @@ be read. Repeat the command with --permanent to remove them. Such records then b
 						"subject": args[0], "versions": deleted, "permanent": permanent,
 					})
 				}
-				how := map[bool]string{false: "soft-deleted", true: "permanently deleted"}[permanent]
+				how := "soft-deleted"
+				if permanent {
+					how = "permanently deleted"
+				}
 				output.PrintLine(cmd.OutOrStdout(), "%s %s of %s",
 					how, phrase.Plural(float64(len(deleted)), "version", "versions"), phrase.Typed(args[0]))
 				return nil

@@ -152,6 +152,7 @@ func (c *registryCopy) order() {
 				add(&versions[at])
 			}
 		}
+		// Appended last, because the target needs the referenced versions first.
 		c.ordered = append(c.ordered, v)
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.subjects)) {

@@ -59,6 +59,7 @@ func (s *schemaFile) read(path string, stdin io.Reader) (*schemaVersion, error) 
 	} else if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	// --reference replaces a reference of the same name in the file.
 	for _, to := range references {
 		v.References = slices.DeleteFunc(v.References, func(old sr.SchemaReference) bool { return old.Name == to.Name })
 	}

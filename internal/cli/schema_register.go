@@ -35,6 +35,7 @@ func (f *registryCommand) register() *cobra.Command {
 					return offered.inFile(args[1], err)
 				}
 				offered.warnOfTypeAfterMap(cmd.ErrOrStderr())
+				// The response to a registration need not have the version, so the schema is looked up.
 				if err := c.do(ctx, http.MethodPost, offered, &v, "/subjects/%v", args[0]); err != nil {
 					return fmt.Errorf("the schema has the id %s, but its version is unknown: %w", v.id(), err)
 				}

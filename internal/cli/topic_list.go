@@ -29,6 +29,7 @@ func (f *clientFlags) printWideTopics(
 	for i, t := range topics {
 		names[i] = t.Name
 	}
+	// A figure that cannot be read gets a note, and does not fail the list.
 	keepings, err := c.Keepings(ctx, names)
 	noteUnknown(cmd, "retentions", err)
 	sizeErr := c.Measure(ctx, topics...)

@@ -39,6 +39,7 @@ func (f *clientFlags) lossWarning(
 	for _, key := range slices.Sorted(maps.Keys(losses)) {
 		former = append(former, phrase.ShellWord(key+"="+losses[key].From))
 		for _, effect := range lossEffects(losses[key], "its") {
+			// Several keys can have the same effect.
 			if !slices.Contains(lines, effect) {
 				lines = append(lines, effect)
 			}
@@ -69,6 +70,7 @@ func (f *clientFlags) defaultLossWarning(
 		if was := phrase.ShellWord(loss.Key + "=" + loss.From); !slices.Contains(former, was) {
 			former = append(former, was)
 		}
+		// Only the effects are truncated. All former values are listed, because the user needs them to undo the change.
 		if i < lossesShown {
 			lines = append(lines, sharedLossLines(loss)...)
 		}

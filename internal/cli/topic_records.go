@@ -109,6 +109,7 @@ func addOffsetsOf(to kadm.Offsets, path string) error {
 	if err != nil {
 		return err
 	}
+	// Pointers distinguish a missing field from 0, which is a valid partition and offset.
 	var file struct {
 		Version    *int
 		Partitions []struct {

@@ -78,6 +78,7 @@ func (f *clientFlags) rollTopic(ctx context.Context, topic string) error {
 		return err
 	}
 	mark := func(ctx context.Context, c txnClient) error { return c.markPartitions(ctx, topic) }
+	// If the first marker fails, as for a missing permission, there is no setting to restore yet.
 	if err := f.transactions(ctx, mark); err != nil {
 		return err
 	}

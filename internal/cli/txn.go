@@ -80,6 +80,8 @@ func (c txnClient) describeTxns(
 	for _, shard := range c.Raw.RequestSharded(ctx, req) {
 		if shard.Err != nil {
 			asked, ok := shard.Req.(*kmsg.DescribeTransactionsRequest)
+			// Only a broker's error code is attributed to the ids of a shard. Any other failure fails the whole
+			// request.
 			if !ok || connect.IsTooOld(shard.Err) || !errors.As(shard.Err, new(*kerr.Error)) {
 				return nil, nil, txnError("describing transactions", shard.Err, "DescribeTransactions", "3.0")
 			}

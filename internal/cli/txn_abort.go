@@ -179,6 +179,7 @@ func (c txnClient) fence(ctx context.Context, d *txnDescription) error {
 // abortHanging writes the abort marker for a hanging transaction, which no coordinator will complete.
 func (f *clientFlags) abortHanging(ctx context.Context, cmd *cobra.Command, c txnClient, a *abortFlags) error {
 	t, err := c.findHanging(ctx, a)
+	// Such a broker cannot show whether the transaction hangs, so the flags are trusted.
 	if connect.IsTooOld(err) {
 		t, err = a.txnFromFlags()
 	}
@@ -227,6 +228,7 @@ func (c txnClient) findHanging(ctx context.Context, a *abortFlags) (*openTxn, er
 	var others []string
 	for i := range open {
 		t := &open[i]
+		// Exactly one of the two flags is set. The other is -1, which no open transaction has.
 		if t.StartOffset != a.startOffset && t.ProducerID != a.producerID {
 			others = append(others, fmt.Sprintf("at offset %d by producer %d", t.StartOffset, t.ProducerID))
 			continue

@@ -104,9 +104,10 @@ func joinByTopic(errs []error) error {
 			joined = append(joined, err)
 		}
 	}
-	for _, key := range slices.SortedFunc(maps.Keys(causes), func(a, b failure) int {
+	byTopicAndCause := func(a, b failure) int {
 		return cmp.Or(strings.Compare(a.topic, b.topic), strings.Compare(a.cause, b.cause))
-	}) {
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(causes), byTopicAndCause) {
 		var numbers []string
 		for _, p := range slices.Sorted(slices.Values(partitions[key])) {
 			numbers = append(numbers, strconv.Itoa(int(p)))

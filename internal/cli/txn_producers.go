@@ -68,7 +68,12 @@ func (f *clientFlags) printProducers(cmd *cobra.Command, found kadm.DescribedPro
 		}
 		for _, p := range partition.ActiveProducers.Sorted() {
 			one := activeProducer{
-				p.Topic, p.Partition, p.ProducerID, p.ProducerEpoch, p.CoordinatorEpoch, p.LastSequence, nil, nil,
+				Topic:            p.Topic,
+				Partition:        p.Partition,
+				ProducerID:       p.ProducerID,
+				ProducerEpoch:    p.ProducerEpoch,
+				CoordinatorEpoch: p.CoordinatorEpoch,
+				LastSequence:     p.LastSequence,
 			}
 			last := "-"
 			start := "-"

@@ -217,6 +217,7 @@ func newUserPassword(f *clientFlags) *cobra.Command {
 		Long:              "Changes a user's password. Existing connections remain open. " + passwordHelp,
 		ValidArgsFunction: f.completeUsers,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			// Invalid flags fail before the command connects. The default mechanisms are known only afterwards.
 			if _, err := c.chosen(nil); err != nil {
 				return err
 			}

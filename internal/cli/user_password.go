@@ -27,7 +27,7 @@ const passwordBytesMax = 4 << 10
 // Errors never contain any part of the password.
 func newPassword(env *Env, file, user string) (string, error) {
 	password := ""
-	err := error(nil)
+	var err error
 	variable, given := lookupVariable(env, passwordVariable)
 	switch {
 	case file == "-":
@@ -115,6 +115,7 @@ func restoreOnSignal(env *Env, terminal int) (done func()) {
 		case got := <-signals:
 			_ = term.Restore(terminal, before)
 			fmt.Fprintln(env.Stderr)
+			// The signal is sent again without a handler, so that it ends the process as usual.
 			signal.Reset(got)
 			if self, err := os.FindProcess(os.Getpid()); err == nil {
 				_ = self.Signal(got)

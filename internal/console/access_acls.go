@@ -71,6 +71,7 @@ func (r *request) acls() error {
 	}
 	excluded := r.filter()
 	user := r.aclUser()
+	// Without a topic, the zero filter matches every ACL.
 	var applies acl.Filter
 	if topic := strings.TrimSpace(r.get("topic")); topic != "" {
 		applies = acl.Filter{
@@ -137,6 +138,7 @@ func (r *request) newRules() (rules []acl.Rule, err error) {
 		case len(operations) == 0:
 			return nil, invalid("The permission to %s does not apply to a %s. Add that ACL separately.", field("operation"), kindName(kind))
 		}
+		// The cluster has one fixed name, so the checkbox applies only to the other resources.
 		if field("prefix") != "" && kind != kmsg.ACLResourceTypeCluster {
 			rule.Pattern = kmsg.ACLResourcePatternTypePrefixed
 		}
@@ -167,6 +169,7 @@ func (r *request) addACLs() error {
 	}
 	results, err := r.cluster.CreateACLs(r.ctx, rules...)
 	if err = cmp.Or(err, cmp.Or(results...)); err != nil {
+		// The broker handles each ACL separately, so the others remain.
 		if slices.Contains(results, nil) {
 			return invalid("Only some of the ACLs were added. %s", r.errorText(err))
 		}

@@ -34,6 +34,7 @@ func quotaRows(found kadm.DescribedClientQuotas) (rows []quotaRow) {
 		fields := url.Values{}
 		for _, e := range q.Entity {
 			kind := strings.ReplaceAll(e.Type, "-", " ")
+			// Only nil is the default. An empty name is a name, and is shown in quotes.
 			if e.Name == nil {
 				words = append(words, "default "+kind)
 				fields.Add("default", e.Type)

@@ -85,7 +85,8 @@ type auditState struct {
 
 // startAudit selects the event of a request.
 func (r *request) startAudit(pattern string) {
-	a, live := auditedRoutes[pattern], r.get("from") == string(query.FromLive)
+	a := auditedRoutes[pattern]
+	live := r.get("from") == string(query.FromLive)
 	searches := r.get("search") != "" || r.lettersGroup() != ""
 	switch {
 	case pattern == "GET /messages" && (r.get("topic") == "" || searches || live):
@@ -174,7 +175,8 @@ func (r *request) finishAudit(err error) {
 }
 
 func (r *request) recordLocked(result audit.Result) {
-	a, values := &r.audit, r.URL.Query()
+	a := &r.audit
+	values := r.URL.Query()
 	e := audit.Event{
 		Action:   a.action,
 		Actor:    r.actor(),

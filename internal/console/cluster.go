@@ -113,6 +113,7 @@ func (r *request) describeBrokers(p *clusterPage) {
 	for _, b := range p.Report.Brokers {
 		row := clusterBroker{Broker: b, Volumes: owned[b.ID]}
 		if a := b.Activity; a != nil {
+			// The counters restart with the broker, so each run has its own series.
 			counters := fmt.Sprint(b.ID, "/", a.Started)
 			row.Requests = r.growth("store requests", counters, a.Requests)
 			row.Failures = r.growth("store failures", counters, a.Failures)
@@ -127,6 +128,7 @@ func (r *request) describeBrokers(p *clusterPage) {
 					fmt.Sprintf("Some requests of broker %d to the store failed in the last half minute.", b.ID))
 			}
 		} else if !b.Offline {
+			// A sum without this broker would be too low.
 			p.Requests.missing = true
 			p.Failures.missing = true
 		}
@@ -166,6 +168,7 @@ func clusterProblems(r *overview.Report) (out []string) {
 		if b.Unfit != "" {
 			add("Broker %d is unfit for volumes: %s", b.ID, phrase.Typed(b.Unfit))
 		}
+		// A broker gets only the first of these sentences that applies.
 		switch a := b.Activity; {
 		case a != nil && a.Database != nil && a.Database.Problem != "" && b.Unfit == "":
 			add("Broker %d has a problem with the database: %s", b.ID, phrase.Typed(a.Database.Problem))

@@ -67,6 +67,7 @@ func (r *request) copies(excluded func(name string) bool) copiesPanel {
 		if t.Lag != nil {
 			row.Behind = number(*t.Lag)
 			if t.Offsets != nil {
+				// At least the lag, so that Done is not negative, and at least 1, because 0 means unknown.
 				row.Total = max(*t.Offsets, *t.Lag, 1)
 				row.Done = row.Total - *t.Lag
 			}

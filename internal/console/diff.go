@@ -50,7 +50,9 @@ func diffLines(a, b []string) (out []diffLine) {
 	for same < min(len(a), len(b)) && a[len(a)-1-same] == b[len(b)-1-same] {
 		same++
 	}
-	a, b, tail := a[:len(a)-same], b[:len(b)-same], a[len(a)-same:]
+	tail := a[len(a)-same:]
+	a = a[:len(a)-same]
+	b = b[:len(b)-same]
 	i := 0
 	k := 0
 	width := len(b) + 1

@@ -28,6 +28,7 @@ type encoded struct {
 func (r *request) encodeField(d *draft, f *draftField, old *kgo.Record) (out encoded, err error) {
 	part, was := partOf(old, f == &d.Key, r.get("message"))
 	switch {
+	// This comes first, because the text of a field that was too large to edit is empty.
 	case f.isUnchanged():
 		return r.encodeUnchanged(d.Target, f, part, was)
 	case f.Null && f.Text != "":

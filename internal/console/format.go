@@ -30,6 +30,8 @@ const (
 	// headersShown limits the record headers that are displayed. The limit grows with the space allowed for a value:
 	// this many headers are shown for each KiB.
 	headersShown = 10
+	// headerBytesMin is the least that is displayed of the name and of the value of a header.
+	headerBytesMin = 100
 	// indentDepthMax is the deepest nesting at which JSON is still indented. Indenting deeper JSON could inflate the
 	// page, because each level lengthens all lines inside it.
 	indentDepthMax = 20
@@ -122,7 +124,7 @@ func (f *formatter) row(r *query.Record) recordRow {
 	row.MoreHeaders = count < len(r.Headers) || r.HeadersClipped
 	row.IsCut = row.MoreHeaders || row.Key.isCut || row.Value.isCut
 	for _, h := range r.Headers[:count] {
-		maxBytes := max(f.maxBytes/count, 100)
+		maxBytes := max(f.maxBytes/count, headerBytesMin) // The headers share the space of one value.
 		name := []byte(h.Key)
 		nameMarks, valueMarks := f.headerMarks(name, h.Value)
 		value := template.HTML("null")
@@ -281,6 +283,7 @@ func (f *formatter) show(part string, b []byte, size int, format string) shown {
 	if format == formatJSON && out.Kind != formatJSON && whole {
 		out.Note = "This is not JSON. "
 	}
+	// The painter may stop before maxBytes, so only its position shows how much is displayed.
 	out.isCut = p.at < size
 	if out.isCut {
 		out.Note += fmt.Sprintf("The first %s of %s bytes.", number(p.at), number(size))

@@ -127,7 +127,9 @@ func (r *request) forward() error {
 
 // sendHits sends the matches up to the offsets in last, and counts those that the brokers have confirmed.
 func (r *request) sendHits(p *forwardPage, last map[int32]int64, confirmed *atomic.Int64) error {
-	left, key, value := p.Count, r.forwardedPart(p.Target, true), r.forwardedPart(p.Target, false)
+	left := p.Count
+	key := r.forwardedPart(p.Target, true)
+	value := r.forwardedPart(p.Target, false)
 	usual := convention.Of(r.ctx, r.cluster, p.Target, p.Result.Partitions(), r.schemas(), "")
 	checks := r.PostFormValue("anyway") != p.Target
 	add := func(record *kgo.Record) error {
@@ -203,7 +205,9 @@ func differences(usual *convention.Topic, topic string, r *kgo.Record) []string 
 // forwardedPart returns a function that gives the key or the value to send for a record. It encodes plain text if the
 // target has a schema, whose consumers could not read it otherwise.
 func (r *request) forwardedPart(target string, key bool) func(*kgo.Record) ([]byte, error) {
-	wanted, message, exact := schema.Part{Topic: target, Key: key}, r.get("message"), r.PostFormValue("exact") != ""
+	wanted := schema.Part{Topic: target, Key: key}
+	message := r.get("message")
+	exact := r.PostFormValue("exact") != ""
 	lookup := sync.OnceValues(func() (schema.Ref, error) {
 		ref, _, err := r.schemas().Lookup(wanted)
 		return ref, err

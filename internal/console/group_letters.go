@@ -104,6 +104,7 @@ func (r *request) findLetters(group string, last *groupLetters) *groupLetters {
 	if err == nil {
 		l.version = topicVersion{t.ID, t.Written(), t.Records()}
 		isUnchanged := l.version == last.version && l.version.written > 0
+		// A search that has failed is repeated even if the topic is unchanged.
 		if isUnchanged && last.Missing == "" {
 			return last
 		}
@@ -137,6 +138,7 @@ func (l *groupLetters) search(ctx context.Context, cluster *query.Client, group 
 	})
 	err = cmp.Or(err, unreadable)
 	l.Partial = err != nil || at.Partial || at.Partitions > readPartitionsMax
+	// Finding none in a part of the topic proves nothing, so the count then remains unknown.
 	if at.Found > 0 || !l.Partial {
 		l.Count = at.Found
 	}
@@ -155,6 +157,7 @@ func letterRowOf(record *query.Record) letterRow {
 	if !letter.HasPlace() {
 		return row
 	}
+	// Only the position is copied, because the page must show no content of a record.
 	row.Original = &query.DeadLetter{TopicPartition: letter.TopicPartition, Offset: letter.Offset}
 	row.Deliveries = letter.Deliveries
 	if letter.Rejected {

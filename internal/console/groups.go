@@ -123,6 +123,7 @@ func (r *request) groups() error {
 		data["ReadersMissing"] = r.errorText(r.needing(err, need("DESCRIBE", "topic", topic)))
 		rows = readers
 	}
+	// Sorting by lag needs the offsets of all groups. Any other order needs only those of the visible page.
 	byLag := r.sortsBy("", "lag")
 	if byLag && len(rows) > lagSortedMax {
 		byLag = false
@@ -345,6 +346,7 @@ func (r *request) plan(positions []query.Position) (_ []query.Move, err error) {
 		return nil, invalid("This reset covers too many partitions for one page. Select a topic or a partition, or use ottla group reset-offsets.")
 	}
 	if err == nil && r.get("to") == "past" {
+		// resetScope has limited this target to one partition.
 		if err := r.passRecord(&moves[0]); err != nil {
 			return nil, err
 		}

@@ -95,6 +95,7 @@ func (h *history) counter(key seriesKey, origin string, count int64, now time.Ti
 	}
 	current := sample{float64(count), now}
 	from := maphash.String(keySeed, origin)
+	// The base is the last sample of the previous step. If that is not comparable, the measurement starts anew.
 	switch steps := s.last - stepOf(s.latest.at); {
 	case s.latest.at.IsZero(), steps > 1, current.value < s.latest.value, from != s.origin:
 		s.base = current

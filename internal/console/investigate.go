@@ -122,18 +122,22 @@ func (all *investigations) start(u User, o collect.Options, lists *query.ListGua
 	if before != nil && before.Running {
 		return true
 	}
-	if all.closed || all.running == investigationsMax || (before == nil && len(all.byUser) == verdictsMax) {
+	// A user's new result replaces their former one, so it needs no further slot.
+	lacksSlot := before == nil && len(all.byUser) == verdictsMax
+	if all.closed || all.running == investigationsMax || lacksSlot {
 		return false
 	}
 	if all.byUser == nil {
 		all.byUser = map[string]*investigation{}
 	}
+	// The investigation outlives the request that starts it, but not the token of its user.
 	ctx, cancel := u.untilExpiry(context.Background())
 	i := &investigation{Running: true, Steps: len(collect.SourceNames()) + 1, cancel: cancel}
 	i.expiry = time.AfterFunc(investigationTTL, func() {
 		all.Lock()
 		defer all.Unlock()
 		cancel()
+		// The user may have started another investigation since.
 		if all.byUser[user] == i {
 			delete(all.byUser, user)
 		}

@@ -34,6 +34,7 @@ func (r *request) originalOf(p *forwardPage, record *kgo.Record) (*kgo.Record, e
 		return &original.Record, nil
 	case !isUnavailableOriginal(err):
 		return nil, err
+	// The letter has a copy of the key and the value, so it can be sent without its original.
 	case !letter.IsBare():
 		return nil, nil
 	case query.IsDenied(err):

@@ -37,6 +37,7 @@ func (r *request) selection(maxLimit int64) (*selection, error) {
 		inValue:   in == "" || in == "value",
 		inHeaders: in == "" || in == "headers",
 	}
+	// Errors are collected until the end, so that the form of a rejected selection keeps its valid fields.
 	partition, partitionErr := r.integer("partition", query.AllPartitions, 0, math.MaxInt32)
 	first, firstErr := r.integer("partitions", 0, 0, math.MaxInt32-readPartitionsMax)
 	limit, limitErr := r.integer("limit", rowsMax, 1, maxLimit)

@@ -77,6 +77,7 @@ func newOverviewPage(checks []*check) *overviewPage {
 	p := &overviewPage{}
 	byUrgency := func(a, b finding) int { return int(b.Urgency - a.Urgency) }
 	for _, c := range checks {
+		// Sorted before the truncation, so that only the least urgent findings are omitted.
 		slices.SortStableFunc(c.findings, byUrgency)
 		p.Findings = append(p.Findings, c.findings[:min(len(c.findings), findingsShown)]...)
 		if more := len(c.findings) - findingsShown; more > 0 {

@@ -102,6 +102,7 @@ func (r *request) checkBrokers(cluster *query.Cluster, s *brokerSurvey) *check {
 		for _, problem := range clusterProblems(s.report) {
 			c.find(warning, r.link("/cluster", nil), problem)
 		}
+	// A cluster that has no such report leaves no gap.
 	case !errors.Is(s.reportErr, overview.ErrUnsupported):
 		c.skip(r.whyNot(s.reportErr))
 	}
@@ -174,6 +175,7 @@ func (r *request) checkLeaks(s *brokerSurvey) *check {
 	} else if s.sources.Verdict == "" {
 		c.skip("This broker is too old to report leaks. Run an investigation on the page Producers.")
 	}
+	// Shown only if there is neither a finding nor a gap.
 	c.Passed = "No client creates producers continuously. " + s.sources.Scope()
 	return c
 }

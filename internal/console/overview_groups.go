@@ -120,6 +120,7 @@ func (s *groupSurvey) describe(ctx context.Context, c *query.Client, suspects []
 	for i, d := range details {
 		failure := cmp.Or(err, d.Err)
 		switch {
+		// Unlike a failed group, a skipped one remains a suspect, because its backlog may still show a finding.
 		case d.NotChecked():
 			s.skipped++
 		case failure != nil:
@@ -215,6 +216,7 @@ func (r *request) checkLosses(d *query.GroupDetail, lost, deadlines *check) {
 	name := phrase.Typed(d.Name)
 	link := r.link("/group", nil, "name", d.Name)
 	all := d.Retention()
+	// A loss is harmful only in a topic that the group still reads.
 	read := withoutLeftTopics(d).Retention()
 	switch {
 	case read.Lost > 0 && isDisused(d):

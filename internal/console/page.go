@@ -249,6 +249,7 @@ func (r *request) explain(err error) (p *problem) {
 	}
 	code, hasCode := errors.AsType[*kerr.Error](err)
 	switch {
+	// This precedes the cases for error codes, which would present the change as rejected.
 	case hasCode && r.isOutcomeUnknown(err):
 		return &problem{http.StatusGatewayTimeout, "The outcome is unknown: the change may have taken effect, or may still do so. Check before you retry. The last response was: " + err.Error()}
 	case query.IsDenied(err):

@@ -110,6 +110,7 @@ func (p *painter) json() template.HTML {
 		if closes {
 			level--
 		}
+		// If both are true, the object or array is empty, and stays on one line.
 		if opened != closes || previous == ',' {
 			p.out.WriteString("\n" + strings.Repeat("  ", level))
 		} else if previous == ':' {
@@ -131,6 +132,7 @@ func (p *painter) json() template.HTML {
 // values, and none for punctuation.
 func jsonToken(b []byte) (size int, class string) {
 	if b[0] == '"' {
+		// b is the rest of valid JSON, so the closing quote exists.
 		for size = 1; b[size] != '"'; size++ {
 			if b[size] == '\\' {
 				size++

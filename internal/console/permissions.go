@@ -79,6 +79,7 @@ func (r *request) loadPermissions(resources ...resource) {
 	start := time.Now()
 	ctx, cancel := context.WithTimeout(r.ctx, permissionsTimeout-r.access.waited)
 	defer cancel()
+	// Each goroutine writes its own element. The map is filled afterwards, because it has no lock.
 	found := make([]query.Permissions, len(resources))
 	var requests sync.WaitGroup
 	for i, on := range resources {

@@ -139,6 +139,7 @@ func (p *plan) place(usual *convention.Topic, old *kgo.Record) {
 	switch {
 	case r.Partition != query.AllPartitions:
 		reason = "as you chose"
+	// An unchanged key keeps its partition, even if the topic's partitioner would now choose another.
 	case stays:
 		r.Partition = old.Partition
 		reason = "the same as the original"

@@ -46,6 +46,7 @@ func (r *request) keepingForm(err error) error {
 		return err
 	}
 	reason := r.explain(err).text
+	// The form's page is rendered into a buffer by its own GET handler, with the same user and connection.
 	out := &pageBuffer{header: http.Header{}}
 	get := r.Clone(r.ctx)
 	get.Method = http.MethodGet

@@ -86,6 +86,7 @@ func (s *selection) matches(record *kgo.Record) bool {
 	if keyErr != nil || valueErr != nil {
 		s.undecoded++
 		s.reason = cmp.Or(s.reason, valueErr, keyErr)
+		// A failure of the registry replaces any earlier reason, because readHits must not let the user skip it.
 		for _, err := range []error{keyErr, valueErr} {
 			if errors.Is(err, schema.ErrUnavailable) {
 				s.reason = err
@@ -198,6 +199,7 @@ func (r *request) readHits(s *selection, f func(*query.Record) error) (query.Pro
 	switch {
 	case err != nil || incomplete != nil:
 		err = cmp.Or(err, incomplete)
+	// Unlike an undecodable record, an outage of the registry cannot be accepted with undecoded=skip.
 	case errors.Is(s.reason, schema.ErrUnavailable):
 		err = &problem{http.StatusBadGateway, s.warning()}
 	case s.undecoded > 0 && at.Found == 0:

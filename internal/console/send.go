@@ -44,6 +44,7 @@ func (r *request) edit() error {
 		}
 		f.offer(text)
 	}
+	// offer also records the digest of each field, by which an unedited one later keeps its bytes.
 	d.Headers.offer(headerLines(old.Headers))
 	if _, err := r.makePlan(d, &old.Record); err != nil {
 		return err

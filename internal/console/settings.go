@@ -34,8 +34,10 @@ func retentionOf(settings []query.Setting) *retention {
 	for _, s := range settings {
 		values[s.Key] = s.Value
 	}
-	if slices.ContainsFunc(retentionKeys, func(key string) bool { _, found := values[key]; return !found }) {
-		return nil
+	for _, key := range retentionKeys {
+		if _, found := values[key]; !found {
+			return nil
+		}
 	}
 	var limits, details []string
 	if strings.Contains(values["cleanup.policy"], "delete") {
@@ -50,6 +52,7 @@ func retentionOf(settings []query.Setting) *retention {
 			}
 		}
 	}
+	// Only the first limit is the headline, so this one applies if there is no other.
 	limits = append(limits, "no limit")
 	if strings.Contains(values["cleanup.policy"], "compact") {
 		details = append(details, "compacted to the latest record of each key")

@@ -78,6 +78,7 @@ func (s *stalls) waitOf(d *query.GroupDetail, positions []query.Position, report
 			continue
 		}
 		w.unread = true
+		// The members no longer subscribe to the topic, so a position that does not move is no stall.
 		if d.HasLeft(p.Topic) {
 			w.doubtful = true
 			continue

@@ -107,6 +107,7 @@ func (r *request) schemasOf(topic string) (found topicSchemas) {
 			return subject
 		}
 		response, responded := errors.AsType[*sr.ResponseError](err)
+		// Only a 404 shows that there is no such subject.
 		if !responded || response.StatusCode != http.StatusNotFound {
 			found.Missing = registryProblem(err).Error()
 		}

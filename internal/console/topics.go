@@ -44,6 +44,7 @@ func (r *request) rows(topics []*query.Topic, maxReaders int) (rows []topicRow, 
 		r.console.history.recordTopic(t, time.Now())
 		rows = append(rows, topicRow{Topic: t, Rate: r.growth("topic", t.Name, t.Written())})
 	}
+	// A failure to read the groups affects only their column, so it goes into state instead of err.
 	var readers map[string][]query.Reader
 	groups, err := r.cluster.Groups(r.ctx)
 	state.Later = err == nil && len(groups) > eagerGroupsMax && !r.isRefresh()
@@ -64,6 +65,7 @@ func (r *request) rows(topics []*query.Topic, maxReaders int) (rows []topicRow, 
 
 func (r *request) sortTopics(topics []*query.Topic) error {
 	rates := map[*query.Topic]float64{}
+	// Only these orders need the figures of all topics. Otherwise rows measures just the visible page.
 	if r.sortsBy("size", "records", "rate") {
 		if err := r.measure(topics...); err != nil {
 			return err
@@ -136,6 +138,7 @@ func (r *request) topic() error {
 		return err
 	}
 	settings, err := r.cluster.Settings(r.ctx, t.Name)
+	// err does not fail the page. It is shown in place of the settings.
 	changed, defaults := splitSettings(settings)
 	partitions := slices.Clone(t.Partitions)
 	if err := sortRows(r, partitions, "partition", partitionColumns); err != nil {

@@ -43,6 +43,7 @@ type lagTrend struct {
 
 // observe adds a sample. end is the sum of the end offsets from which lag was computed.
 func (l *lagTrend) observe(lag, end float64, now time.Time) Trend {
+	// A longer gap could hide a whole commit interval, so the observation starts anew.
 	if l.buckets == nil || now.Sub(l.last.at) > commitIntervalMax {
 		*l = lagTrend{first: sample{lag, now}, last: sample{lag, now}, end: end}
 	} else if now.Sub(l.last.at) <= lagFallMin {
@@ -55,7 +56,8 @@ func (l *lagTrend) observe(lag, end float64, now time.Time) Trend {
 		l.buckets = slices.DeleteFunc(l.buckets, func(b lagRange) bool { return b.number <= number-lagBucketsMax })
 		l.buckets = append(l.buckets, lagRange{number: number, low: value, high: value})
 	}
-	b, rise := &l.buckets[len(l.buckets)-1], float32(lag-l.last.value)
+	b := &l.buckets[len(l.buckets)-1]
+	rise := float32(lag - l.last.value)
 	b.low = min(b.low, value)
 	b.high = max(b.high, value)
 	b.written = max(b.written, float32(end-l.end))

@@ -161,6 +161,7 @@ func exportVerified(ctx context.Context, o clustertool.ExportOptions, w io.Write
 // exportSalvaged exports the intact data of a cluster's object store to a directory, and prints what was lost.
 func exportSalvaged(ctx context.Context, o clustertool.ExportOptions, w io.Writer) error {
 	var report *inspect.Report
+	// A salvage can fail and still have a report, which is then printed with the error.
 	var salvageErr error
 	o.Salvage = func(all []clustertool.Copied) error {
 		report, salvageErr = inspect.SalvageAll(ctx, o.FS, all)

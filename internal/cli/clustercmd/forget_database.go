@@ -26,6 +26,7 @@ notice it within a minute.`,
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return onStore(env, cmd, func(cmd *cobra.Command, store string, _ []string, logger *slog.Logger) error {
 		confirm := func(numbers []uint32) error {
+			// --yes skips only the question. The warning is always printed.
 			output.PrintLine(cmd.ErrOrStderr(), "A database may still have former rows of %s. Erasure will no longer wait for them.", volumeList(numbers))
 			output.PrintLine(cmd.ErrOrStderr(), "Their records will be reported as erased, so do not continue if that database is only down.")
 			if yes {

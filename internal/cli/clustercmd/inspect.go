@@ -162,6 +162,7 @@ func printFitness(w io.Writer, s *clustertool.ClusterStatus) {
 		switch {
 		case s.Level == 1:
 			output.PrintLine(w, unknown+"they are not checked at level 1")
+		// The controller is the owner of volume 0.
 		case len(s.Volumes) == 0 || s.Volumes[0].Owner == nil:
 			output.PrintLine(w, unknown+"there is no live controller")
 		default:

@@ -66,6 +66,7 @@ func onStoreAndLog(env *cmdenv.Env, cmd *cobra.Command,
 
 // brokerSetting returns the value of a broker's key, and where it is from. The order of precedence is that of a broker.
 func brokerSetting(cmd *cobra.Command, env *cmdenv.Env, flag, variable, key string) (value, origin string, err error) {
+	// An empty flag or variable counts as set, so that --log '' overrides the file.
 	if f := cmd.Flag(flag); f.Changed {
 		return f.Value.String(), "--" + flag, nil
 	}
@@ -92,6 +93,7 @@ func fileSetting(cmd *cobra.Command, key string) (value, origin string, err erro
 	if err != nil {
 		return "", "", fmt.Errorf("%s: %w", file, err)
 	}
+	// If a key is repeated, its last line applies.
 	for _, p := range properties {
 		if p.Name == key {
 			value = strings.TrimSpace(p.Value)
@@ -141,6 +143,7 @@ func databaseState(b *clustertool.BrokerStatus, level int, twoServers bool) stri
 func printTails(w io.Writer, s *clustertool.ClusterStatus, wanted bool) {
 	var open, waiting []uint32
 	for _, v := range s.Volumes {
+		// For a corrupt volume, it is unknown whether the store is complete.
 		if !v.Complete && !v.Damaged {
 			open = append(open, v.Number)
 			if v.Owner == nil {

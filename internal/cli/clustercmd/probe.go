@@ -35,6 +35,7 @@ if the tests could not finish, or if objects remain.`,
 		if format != output.Text && format != output.JSON {
 			return exit.Usagef("--output %q: allowed: %s, %s", format, output.Text, output.JSON)
 		}
+		// A signal cancels the probe instead of killing the process, so that it still deletes its objects.
 		ctx, cancel := env.Interruptible(cmd.Context())
 		defer cancel()
 		r, err := clustertool.Probe(ctx, store, logger)

@@ -42,6 +42,7 @@ func (f *Client) attempt(ctx context.Context, fn func(context.Context, Admin) er
 	defer stopTracking()
 	admin := kadm.NewClient(raw)
 	admin.SetTimeoutMillis(int32(tryTimeout(f.Timeout).Milliseconds()))
+	// Running fn again is safe only if it has neither printed nor changed anything, or if it requests that itself.
 	before := f.effects()
 	err = fn(ctx, Admin{admin, raw})
 	if errors.Is(err, ErrRepeat) || (f.effects() == before && f.AwaitsTakeover(ctx, err)) {

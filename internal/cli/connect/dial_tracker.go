@@ -27,6 +27,9 @@ type DialTracker struct {
 	advertised map[string]error // last dial error per advertised address; nil once any dial has succeeded
 }
 
+// addressesShownMax limits the unreachable addresses that an error lists.
+const addressesShownMax = 5
+
 var errNoResponse = errors.New("no response")
 
 // Watch returns a function that calls dial, and records the result.
@@ -83,6 +86,7 @@ func (r *DialTracker) record(address string, err error) {
 func (r *DialTracker) Explain(err error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	// An error code is the response of a broker, so an unreachable address is not its cause.
 	var brokerErr *kerr.Error
 	if err == nil || errors.As(err, &brokerErr) {
 		return nil
@@ -99,7 +103,7 @@ func (r *DialTracker) Explain(err error) error {
 	slices.Sort(failed)
 	return fmt.Errorf("%s responds, but the cluster advertises %s, which cannot be reached from here: %w\n"+
 		"If the broker is running, set its advertised.listeners to an address that clients can reach",
-		r.lastSeed, strings.Join(failed[:min(len(failed), 5)], ", "), r.advertised[failed[0]])
+		r.lastSeed, strings.Join(failed[:min(len(failed), addressesShownMax)], ", "), r.advertised[failed[0]])
 }
 
 // Seeds returns the addresses of the bootstrap brokers. It needs an earlier call of Dial.

@@ -107,6 +107,7 @@ func newRequestKey(broker kgo.BrokerMetadata, key int16) requestKey {
 }
 
 func (f *inflight) OnBrokerWrite(broker kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
+	// A change counts even if the write has failed, because that does not prove that the broker got nothing.
 	if !query.IsReadOnly(key) {
 		f.changes.Add(1)
 	}
@@ -170,7 +171,11 @@ func (f *inflight) start(ctx context.Context, lost func(error), out io.Writer, l
 			}
 		}
 	}()
-	return func() { close(end); <-ended }
+	// stop waits for the goroutine, so that no notice follows the command's result.
+	return func() {
+		close(end)
+		<-ended
+	}
 }
 
 // ShortSpan formats a duration in flag syntax without trailing zero units: 4m, not 4m0s.

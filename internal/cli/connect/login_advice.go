@@ -109,6 +109,7 @@ func probeListener(ctx context.Context, env *cmdenv.Env, given *connection.Setti
 		return needs, false
 	}
 	needs.tls = encrypted != nil
+	// Each attempt removes one obstacle: first the user's settings, then TLS, then TLS without verification.
 	err = try(given)
 	if err != nil && !needs.tls && ctx.Err() == nil {
 		needs.tls = true

@@ -95,6 +95,7 @@ var errUnlisted = errors.New("the broker does not respond, and the cluster does 
 func (p *clusterProbe) unlessUnlisted(ctx context.Context, address string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
+		// The goroutine ends when ctx is cancelled, or after takeoverMax.
 		for started := time.Now(); time.Since(started) < takeoverMax; {
 			if !timing.Sleep(ctx, probeInterval) {
 				return
@@ -138,6 +139,7 @@ func (c *probedConn) Read(b []byte) (int, error) {
 	c.read = true
 	ctx, cancel := c.probe.unlessUnlisted(context.Background(), c.address)
 	defer cancel()
+	// Closing the connection ends the blocked read.
 	keep := context.AfterFunc(ctx, func() { _ = c.Close() })
 	n, err := c.Conn.Read(b)
 	if !keep() {

@@ -91,6 +91,7 @@ func New(env *cmdenv.Env) *cobra.Command {
 		},
 	}
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		// The usual exit code of a usage error is 2, which here means a leak.
 		return exit.Usage64(cmd.Root().FlagErrorFunc()(cmd, err))
 	})
 	f := cmd.Flags()
@@ -117,6 +118,7 @@ func New(env *cmdenv.Env) *cobra.Command {
 
 func (o *options) validate(cmd *cobra.Command, args []string) error {
 	given := cmd.Flags().Changed
+	// A connection flag implies --running.
 	o.running = o.running || slices.ContainsFunc([]string{"bootstrap", "config", "x"}, given)
 	o.rule.RecordsChosen = given("records")
 	switch {

@@ -50,6 +50,7 @@ func openRunning(ctx context.Context, client *connect.Client) (broker, error) {
 	if err := r.readStart(ctx); err != nil {
 		return nil, err
 	}
+	// ctx covers only the opening. The goroutine runs during the tests, until finish stops it.
 	following, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	done := make(chan struct{})
 	go func() {
@@ -151,7 +152,7 @@ func (r *running) finish(ctx context.Context) (e gate.Evidence) {
 func (r *running) read(ctx context.Context, position func(id int32) int64) (map[int32]sources.Activity, error) {
 	all := map[int32]sources.Activity{}
 	err := r.client.Do(ctx, func(ctx context.Context, c connect.Admin) error {
-		clear(all)
+		clear(all) // Do runs this function again after a takeover.
 		cluster, err := c.BrokerMetadata(ctx)
 		if err != nil {
 			return err

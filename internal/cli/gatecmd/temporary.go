@@ -46,6 +46,7 @@ type levelledHandler struct{ slog.Handler }
 
 func startTemporary(ctx context.Context, env *cmdenv.Env, o temporaryOptions) (broker, error) {
 	t := &temporary{
+		// The data is removed afterwards, so it need not survive a crash.
 		fs:     disk.NewUnsynced(env.FS),
 		dir:    filepath.Join(os.TempDir(), "ottla-gate-"+rand.Text()),
 		stderr: env.Stderr,
@@ -109,6 +110,7 @@ func (t *temporary) finish(ctx context.Context) (e gate.Evidence) {
 	if err := t.node.Stop(ctx); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		e.Gaps = append(e.Gaps, "the temporary broker failed, and may have rejected records: "+err.Error())
 	}
+	// Read after Stop, so that it includes the requests that were still running.
 	e.Activities = []sources.Activity{t.node.Activity()}
 	return e
 }

@@ -292,6 +292,7 @@ func (c *check) all(ctx context.Context) error {
 		return err
 	}
 	c.earlierLosses()
+	// Recovery starts at the checkpoints in the store of producers, and the logs are checked as recovery leaves them.
 	if err := c.open(&c.producers); err != nil {
 		return err
 	}
@@ -301,6 +302,7 @@ func (c *check) all(ctx context.Context) error {
 	if err := c.checkLogs(ctx); err != nil {
 		return err
 	}
+	// The last two steps need the offsets that checkLogs has put into c.logs.
 	if err := c.previewRetention(ctx); err != nil {
 		return err
 	}

@@ -56,6 +56,7 @@ func Dump(fsys disk.FS, name string, w io.Writer) (running bool, err error) {
 			err = dumpRecords(fsys, name, w, text)
 		}
 	}
+	// Nothing was printed, so the caller has no output to qualify.
 	if running && errors.Is(err, disk.ErrLocked) {
 		return false, inUse(name)
 	}

@@ -38,7 +38,11 @@ func (c *check) simulateRecovery(ctx context.Context) error {
 	for p, t := range partitions(c.view.Topics) {
 		ids[p.Dir] = t.ID
 	}
-	topicID := func(log string) (id [16]byte, owned bool) { id, owned = ids[log]; return id, owned }
+	topicID := func(log string) (id [16]byte, owned bool) {
+		id, owned = ids[log]
+		return id, owned
+	}
+	// Each error that the store logs while it opens becomes a problem.
 	var lost bytes.Buffer
 	logs, err := seglog.OpenStore(seglog.Options{
 		FS:           c.recovered,
@@ -100,6 +104,7 @@ func (c *check) checkTruncation(p catalog.PartitionView) error {
 		return err
 	}
 	name := filepath.Join(p.Dir, cut.File)
+	// A negative Readable means that no intact batch follows. That is a torn write, unless a flipped bit explains it.
 	if cut.Readable < 0 && cut.Flipped {
 		c.problem(name, "the batch at position %d has a flipped bit; the next startup will truncate the log there and discard %d bytes. Back up %s before you start the broker", cut.Position, cut.Bytes, p.Dir)
 		return nil

@@ -101,8 +101,14 @@ func (c *check) retain(logs *seglog.Store, t catalog.TopicView, p catalog.Partit
 		return err
 	}
 	if l.Start() > start {
-		c.report.Retention = append(c.report.Retention,
-			Removal{p.Dir, start, l.Start() - 1, l.Start() == l.End(), config.RetentionMillis, config.RetentionBytes})
+		c.report.Retention = append(c.report.Retention, Removal{
+			Partition:      p.Dir,
+			FirstOffset:    start,
+			LastOffset:     l.Start() - 1,
+			All:            l.Start() == l.End(),
+			RetentionMs:    config.RetentionMillis,
+			RetentionBytes: config.RetentionBytes,
+		})
 	}
 	return nil
 }

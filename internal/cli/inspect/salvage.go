@@ -31,6 +31,7 @@ func (s *salvage) all(ctx context.Context) (*Report, error) {
 	dir := s.dir
 	share := s.share
 	s.known = map[string]knownPartition{}
+	// A corrupt catalog does not stop the salvage of the logs. It is reported afterwards, with their losses.
 	view, catalogErr := catalog.Inspect(ordered{fsys, fsys}, dir)
 	if catalogErr == nil {
 		for p, t := range partitions(view.Topics) {

@@ -21,7 +21,9 @@ import (
 // SalvageAll is like Salvage, for all volumes of an export, which may have lost commits. Every volume has a copy of the
 // list of topics, so the newest one replaces those that are damaged.
 func SalvageAll(ctx context.Context, fsys disk.FS, copied []clustertool.Copied) (*Report, error) {
-	all, views, newest := make([]*salvage, len(copied)), make([]*catalog.View, len(copied)), -1
+	all := make([]*salvage, len(copied))
+	views := make([]*catalog.View, len(copied))
+	newest := -1
 	for i, c := range copied {
 		s := &salvage{fs: fsys, dir: c.Dir, share: c.Share, damage: c.Damage, rowsOmitted: c.RowsOmitted}
 		view, err := s.readCatalog()

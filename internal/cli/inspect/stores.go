@@ -106,6 +106,7 @@ func (c *check) unlessCorrupt(s *store, err error) error {
 // checkLogs checks the partition logs, and compares them with the producer state in the cold store. It reads each log
 // only once.
 func (c *check) checkLogs(ctx context.Context) error {
+	// The store is missing or corrupt, so there is nothing to compare the logs with.
 	if c.producers.cold == nil {
 		err := c.allLogs(ctx, nil)
 		c.noteMissing(&c.producers)
@@ -183,6 +184,7 @@ func (c *check) compare(
 	one func(catalog.PartitionView, catalog.TopicView) error, unknown func(num uint64),
 ) error {
 	known := map[uint64]bool{}
+	// The entries of a partition that is being deleted are expected, and not compared.
 	for p := range partitions(c.view.Deleting) {
 		known[p.Num] = true
 	}

@@ -35,11 +35,13 @@ func checkExport(ctx context.Context, fsys disk.FS, dir string, repair bool) (*R
 
 // Add adds the report of one volume to that of a cluster. Volume 0 must be added first.
 func (r *Report) Add(part *Report) {
+	// The report of the only volume is that of the cluster.
 	if part.share.Modulus <= 1 {
 		*r = *part
 		return
 	}
 	r.Volumes++
+	// Every volume lists all topics, so they are counted once.
 	if r.Volumes == 1 {
 		r.ClusterID = part.ClusterID
 		r.Topics = part.Topics

@@ -97,10 +97,11 @@ func printSources(w io.Writer, r *sources.Report, bySource bool) error {
 		return nil
 	}
 	heading := []string{"BIRTHS/S", "LIVING", "BIRTHS", "USER", "CLIENT ID", "ADDRESS", "LIBRARY", "TOPICS"}
+	const userColumn = 3 // The columns of quotas are inserted before it, if any row has a figure for them.
 	applications := r.Rows(bySource)
 	limited := slices.ContainsFunc(applications, func(u sources.Application) bool { return u.Slowed+u.WouldSlow > 0 })
 	if limited {
-		heading = slices.Insert(heading, 3, "SLOWED", "TRIAL")
+		heading = slices.Insert(heading, userColumn, "SLOWED", "TRIAL")
 	}
 	var rows [][]string
 	for _, u := range applications {
@@ -112,10 +113,10 @@ func printSources(w io.Writer, r *sources.Report, bySource bool) error {
 			output.Dash(topicNames(&u.Usage)),
 		}
 		if u.Source == (sources.Source{}) {
-			row[3] = sources.Others
+			row[userColumn] = sources.Others
 		}
 		if limited {
-			row = slices.Insert(row, 3, strconv.FormatInt(u.Slowed, 10), strconv.FormatInt(u.WouldSlow, 10))
+			row = slices.Insert(row, userColumn, strconv.FormatInt(u.Slowed, 10), strconv.FormatInt(u.WouldSlow, 10))
 		}
 		rows = append(rows, row)
 	}

@@ -92,6 +92,7 @@ func (m *migration) request(p *pflag.FlagSet) (r migrate.Request, err error) {
 	if err := m.addChoices(p, &r); err != nil {
 		return r, err
 	}
+	// Without --rate the field remains nil, which differs from 0, the removal of the limit.
 	if m.rate != "" {
 		var rate int64
 		if m.rate != "0" {
@@ -139,6 +140,7 @@ func (m *migration) addChoices(p *pflag.FlagSet, r *migrate.Request) (err error)
 		}
 		r.Accept = append(r.Accept, migrate.Kind(name))
 	}
+	// A switch is also recorded in m.switches, for the commands that the report suggests.
 	given := func(flag string, value, meaning bool) *bool {
 		if !p.Changed(flag) {
 			return nil
@@ -220,6 +222,8 @@ func (m *migration) patternsOf(flag string, lists []string) (all []string, err e
 	}
 	for _, pattern := range all {
 		_, err := regexp.Compile(pattern)
+		// A shell's pattern such as mail* is often a valid expression too, with another meaning. It then gets only a
+		// warning.
 		if meant := globStar.ReplaceAllString(pattern, "$1.*"); meant != pattern {
 			hint := fmt.Sprintf("%s takes regular expressions: did you mean %s instead of %s?",
 				flag, phrase.ShellWord(meant), phrase.ShellWord(pattern))
@@ -242,7 +246,7 @@ func splitPatterns(list string) (patterns []string) {
 	for i := 0; i < len(list); i++ {
 		switch list[i] {
 		case '\\':
-			i++
+			i++ // An escaped character is neither a bracket nor a separator.
 		case '{', '[', '(':
 			depth++
 		case '}', ']', ')':
@@ -261,7 +265,8 @@ func splitPatterns(list string) (patterns []string) {
 // topics, it selects those in names.
 func (m *migration) command(operation migrate.Operation, names ...string) string {
 	line := "ottla migrate " + string(operation)
-	if operation == migrate.Start || operation == migrate.Check {
+	starts := operation == migrate.Start || operation == migrate.Check
+	if starts {
 		line += connectionWords(&m.from, "--from", "--from-config", "--from-set")
 		if m.rate != "" {
 			line += " --rate " + phrase.ShellWord(m.rate)
@@ -275,7 +280,6 @@ func (m *migration) command(operation migrate.Operation, names ...string) string
 		}
 	}
 	// The flag has one meaning for check and start, and another for finish.
-	starts := operation == migrate.Start || operation == migrate.Check
 	sameMeaning := operation == m.operation || (starts && m.needsSource())
 	if sameMeaning && len(m.accept) > 0 {
 		line += " --accept " + phrase.ShellWord(strings.Join(m.accept, ","))

@@ -89,9 +89,11 @@ func (m *migration) askLogins(
 	source := &migrate.Connection{
 		Brokers:  c.Brokers,
 		Settings: c.Settings,
-		Secrets:  migrate.Secrets{connection.TokenURLKey: endpoint},
+		// The secrets are withheld until the broker is known to be allowed to use them.
+		Secrets: migrate.Secrets{connection.TokenURLKey: endpoint},
 	}
 	err = m.Do(ctx, func(ctx context.Context, c connect.Admin) error {
+		// The pattern matches no topic. Only the field Logins of the response is needed.
 		request := migrate.Request{Operation: migrate.Status, Local: true, Topics: []string{"^$"}, Source: source}
 		r, err := migrate.Do(ctx, c.Raw, request, nil)
 		if err == nil {

@@ -170,7 +170,7 @@ func (m *migration) checkTarget(ctx context.Context) error {
 	return fmt.Errorf("%w\n--bootstrap is the Ottla that receives the topics; the source goes in --from", err)
 }
 
-// send runs a request, and prints what the broker waits for. It does not use groups, whose notices would mistake the
+// send runs a request, and prints what the broker waits for. It does not use m.Do, whose notices would mistake the
 // repeated requests for a slow broker.
 func (m *migration) send(ctx context.Context, request migrate.Request) (*migrate.Response, error) {
 	client, err := m.Dial(kgo.WithContext(ctx))
@@ -179,6 +179,7 @@ func (m *migration) send(ctx context.Context, request migrate.Request) (*migrate
 	}
 	defer client.Close()
 	var printed string
+	// Backdated, so that the first report is printed after pendingDelay.
 	printedAt := time.Now().Add(pendingDelay - connect.NoticeDelay)
 	return migrate.Do(ctx, client, request, func(r *migrate.Response) {
 		m.pending = r.Pending
@@ -236,6 +237,7 @@ func matchingTopics(topics []migrate.Topic, patterns []string) []migrate.Topic {
 	compiled := make([]*regexp.Regexp, len(patterns))
 	for i, text := range patterns {
 		compiled[i] = regexp.MustCompile(text)
+		// With a|ab, the first match in "ab" would be "a", and not the whole name.
 		compiled[i].Longest()
 	}
 	return slices.DeleteFunc(topics, func(t migrate.Topic) bool {

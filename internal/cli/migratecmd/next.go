@@ -15,6 +15,7 @@ import (
 func (p migrationReport) printNextStep() {
 	blocked := p.inState(migrate.Blocked)
 	restoresOne := len(p.Topics) == 1 && p.Topics[0].Backup
+	// Only the first case that applies is printed, so a blocked topic or an error hides the usual next step.
 	switch {
 	case len(blocked) > 0 && restoresOne && strings.HasPrefix(p.Topics[0].Problem, migrate.Exists):
 		other := *p.migration
@@ -231,6 +232,7 @@ func (p migrationReport) afterAbort() {
 	words := []string{"TOPIC..."}
 	if len(names) <= topicRowsShown {
 		words = nil
+		// Such a name would be read as a flag.
 		if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "-") }) {
 			words = []string{"--"}
 		}

@@ -110,6 +110,7 @@ func (p migrationReport) printDetails() error {
 		skipped = "Would not be copied:"
 	}
 	p.section(copied, itemLines(p.Copied))
+	// printDifferences lists these items, so they are not repeated here.
 	isDifference := func(item migrate.Item) bool {
 		return slices.ContainsFunc(p.Differences, func(d migrate.Difference) bool {
 			return d.Name == item.Name && d.Reason == item.Reason
@@ -125,6 +126,7 @@ func (p migrationReport) printDetails() error {
 			complete = append(complete, line)
 		}
 	}
+	// Incomplete sets come first, because a section is truncated.
 	p.section("Topics that must move together:", append(incomplete, complete...))
 	p.section("Credentials for the source:", expiryLines(p.Topics, time.Now()))
 	p.printDifferences()
@@ -220,6 +222,7 @@ func (p migrationReport) columns() (heading []string, cells func(migrate.Topic) 
 			}
 		}
 		source := strings.Join(t.Source[:min(len(t.Source), 1)], "")
+		// The last cell is dropped if the table lacks its column.
 		return []string{formatKnown(t.Lag, phrase.Exact), rate, left, source, written}[:len(heading)]
 	}
 }

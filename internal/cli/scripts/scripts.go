@@ -25,7 +25,7 @@ const (
 	Transactions = "transactions"
 )
 
-// Script identifies the Kafka admin script that a command line starts with. The name field is empty if the line
+// Script identifies the Kafka admin script that a command line starts with. Name is empty if the line
 // starts with an Ottla command. Such a command keeps Ottla's defaults, even if it is given a script's flags.
 type Script struct {
 	Name  string   // script name without "kafka-" and ".sh"
@@ -41,6 +41,7 @@ func Of(args []string) (s Script) {
 	s.args = args[1:]
 	name, prefixed := strings.CutPrefix(strings.TrimSuffix(args[0], ".sh"), "kafka-")
 	known := []string{Topics, Offsets, Groups, Streams, ACLs, Transactions}
+	// Without "kafka-", only get-offsets selects the defaults of a script.
 	if !slices.Contains(known, name) || (!prefixed && name != Offsets) {
 		return s
 	}

@@ -26,7 +26,7 @@ func (w *walker) walk(b []byte, visit func(path []byte, start, end int, quoted b
 		switch {
 		case b[start] == '{' || b[start] == '[':
 			w.levels = append(w.levels, len(w.path))
-		case last < 0:
+		case last < 0: // b is neither an object nor an array, or that has ended.
 			return
 		case b[start] == '}' || b[start] == ']':
 			w.path = w.path[:w.levels[last]]
@@ -34,6 +34,7 @@ func (w *walker) walk(b []byte, visit func(path []byte, start, end int, quoted b
 		case b[start] == '"':
 			end := closingQuote(b, i)
 			i = skipSpace(b, end+1)
+			// A string before a colon is a name. A value without its closing quote is truncated, and is skipped.
 			if i < len(b) && b[i] == ':' {
 				w.path = fold(append(w.path[:w.levels[last]], '.'), b[start+1:end], true)
 				i++
@@ -60,6 +61,7 @@ func scalarOf(p Part) (start, end int, quoted bool) {
 	start = skipSpace(b, 0)
 	end = len(bytes.TrimRight(b, " \t\r\n"))
 	if p.Decoded && start < end && b[start] == '{' {
+		// Skip the name of the first field. If more fields follow, the range has a comma, and is rejected below.
 		colon := skipSpace(b, closingQuote(b, skipSpace(b, start+1)+1)+1)
 		start = skipSpace(b, colon+1)
 		end = len(bytes.TrimRight(b[:end-1], " \t\r\n"))
@@ -100,6 +102,7 @@ func appendNumber(dst, b []byte) []byte {
 	b, negative := bytes.CutPrefix(b, []byte("-"))
 	b, power, hasPower := bytes.Cut(b, []byte("e"))
 	whole, fraction, _ := bytes.Cut(b, []byte("."))
+	// The form is the digits without leading and trailing zeros, the sign, and a power of ten: -1.50 is 15-e-1.
 	exponent := -int64(len(fraction))
 	start := len(dst)
 	for _, digits := range [][]byte{whole, fraction} {

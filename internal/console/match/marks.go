@@ -30,6 +30,7 @@ func (q *Query) Marks(text []byte) (out [][2]int) {
 	if start >= 0 && slices.ContainsFunc(q.conditions, metByWholePart) {
 		marks = append(marks, [2]int{start, end})
 	}
+	// The readings of a query can mark the same text, so ranges that overlap or touch are merged.
 	slices.SortFunc(marks, func(a, b [2]int) int { return cmp.Compare(a[0], b[0]) })
 	for _, m := range marks {
 		if last := len(out) - 1; last >= 0 && m[0] <= out[last][1] {

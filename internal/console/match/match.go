@@ -98,6 +98,7 @@ type Part struct {
 
 // Matches reports whether a record matches. Different parts may meet different conditions.
 func (q *Query) Matches(key, value Part, headers []kgo.RecordHeader) bool {
+	// A Query is reused for each record.
 	for i := range q.conditions {
 		q.conditions[i].met = false
 	}
@@ -111,6 +112,7 @@ func (q *Query) Matches(key, value Part, headers []kgo.RecordHeader) bool {
 		if q.contains(name) || q.search(h.Value) {
 			return true
 		}
+		// A page shows a null value as this word. h is a copy, so the record is unchanged.
 		if h.Value == nil {
 			h.Value = []byte("null")
 		}

@@ -122,6 +122,7 @@ func parseExcerpt(text string) *excerpt {
 	if !strings.ContainsAny(text, punctuation+`\…`) && !strings.ContainsFunc(text, unicode.IsSpace) {
 		return nil
 	}
+	// A page marks shortened text with an ellipsis, which the record does not contain.
 	if trimmed := strings.TrimSpace(text); strings.HasPrefix(trimmed, "…") || strings.HasSuffix(trimmed, "…") {
 		text = strings.Trim(trimmed, "…")
 	}
@@ -136,6 +137,7 @@ func parseExcerpt(text string) *excerpt {
 	}
 	separates := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(punctuation+`"`, r) }
 	for word := range bytes.FieldsFuncSeq(folded, separates) {
+		// A word with an escape may have other bytes in the record, so it is no clue.
 		if bytes.IndexByte(word, '\\') < 0 {
 			e.clues = append(e.clues, word)
 		}
@@ -170,6 +172,7 @@ func (e *excerpt) marks(text []byte) (out [][2]int) {
 func (e *excerpt) find(b []byte, withSources bool, yield func(start, end int) bool) {
 	first := skipSpace(b, 0)
 	isJSON := first < len(b) && (b[first] == '{' || b[first] == '[')
+	// Each reading costs a pass over b, so only those that can differ from the plain one are tried.
 	readings := append(make([]reading, 0, 3), reading{})
 	if bytes.IndexByte(b, '\\') >= 0 {
 		readings = append(readings, reading{unescape: true})
@@ -283,6 +286,7 @@ func (q *Query) MatchesBinary(b []byte) bool {
 	case d.dotted == nil:
 		return false
 	}
+	// The text column of a dump shows a dot for each byte that is not printable ASCII.
 	q.folded = append(q.folded[:0], b...)
 	for i, c := range b {
 		if c < ' ' || c > '~' {
