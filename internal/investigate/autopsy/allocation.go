@@ -91,6 +91,7 @@ func (r *remains) allocation() *Allocation {
 		if l.failed == nil {
 			continue
 		}
+		// Without a crash, the last log that has a failed allocation applies.
 		if !r.heap.Died {
 			log = l
 			continue
@@ -108,6 +109,7 @@ func (r *remains) allocation() *Allocation {
 	if log == nil || log.failed.site == nil {
 		return nil
 	}
+	// usedAt and the cases below change the allocation, so they get a copy.
 	a := *log.failed
 	used, source := r.usedAt(&a, log)
 	size := r.allocationSize(&a)
@@ -121,6 +123,7 @@ func (r *remains) allocation() *Allocation {
 		a.Why = fmt.Sprintf("The buffer takes %s (%s), and the whole heap has %s.",
 			phrase.Bytes(float64(size)), a.Setting, phrase.Bytes(float64(limit)))
 	case limit > 0 && float64(r.fullest()) >= roomyShare*float64(limit):
+		// The heap was full, so any allocation could have failed.
 		return nil
 	case used > 0 && float64(used) < max(roomyShare*float64(limit), float64(size)):
 		a.Why = fmt.Sprintf("Only %s of the heap was in use at the time (%s).", phrase.Bytes(float64(used)), source)
@@ -145,6 +148,7 @@ func (a *Allocation) directWords() string {
 // usedAt returns the bytes in use on the heap when the allocation failed, and their source. It returns 0 if they are
 // unknown. If the process went on logging, it extends a.last, because a heap that is full does not empty by itself.
 func (r *remains) usedAt(a *Allocation, log *TextLog) (used int64, source string) {
+	// This precedes the extension of a.last, because followsCollection needs the time of the error itself.
 	for i := range r.e.Logs {
 		if l := &r.e.Logs[i]; l.LiveBytes > 0 && l.rival == "" && a.followsCollection(l.liveAt) {
 			used = l.LiveBytes
@@ -154,6 +158,7 @@ func (r *remains) usedAt(a *Allocation, log *TextLog) (used int64, source string
 	if alive := log.Last.Sub(a.last); r.heap.Died && !a.last.IsZero() && alive > 0 {
 		a.last = a.last.Add(min(alive, staleAfter))
 	}
+	// A histogram takes precedence, then the collection directly before the error, and then any that is near it.
 	if h := r.hist; h != nil && !h.Cut && a.near(h.At) && !r.restartedBetween(a.first, h.At) {
 		return h.Total.Bytes, h.Source
 	}

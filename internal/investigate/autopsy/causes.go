@@ -161,6 +161,7 @@ func foreignBytes(size int64) (what string, reply bool) {
 	if size <= 0 || size > math.MaxInt32 {
 		return "", false
 	}
+	// Kafka reads the size as a big-endian int32, so this restores the four bytes that the peer has sent.
 	first := string(binary.BigEndian.AppendUint32(nil, uint32(size)))
 	switch {
 	case strings.HasPrefix(first, "\x16\x03"):

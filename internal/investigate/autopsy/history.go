@@ -61,6 +61,7 @@ func (t *topicEvents) timeline(topic, source string, weight float64) *timeline {
 		samples:    t.slots.Samples(weight),
 		partitions: len(t.parts),
 	}
+	// A time without events counts as a silence, so the timeline has only the time that all major partitions cover.
 	for _, p := range t.parts {
 		if p.count >= minorShare*largest.count || p.rate >= minorShare*largest.rate {
 			out.bounds = out.intersect(p.bounds)
@@ -164,7 +165,8 @@ func (t *timeline) history(end int64, life time.Duration) evidence.History {
 	case t.cleaned > 0:
 		// Compaction keeps the last record of whatever has not expired. It may have removed any earlier one.
 		kept := min(t.cleaned, expired)
-		before, after := kept-week.Milliseconds(), kept+week.Milliseconds()
+		before := kept - week.Milliseconds()
+		after := kept + week.Milliseconds()
 		h.Complete = false
 		if t.sum(before, min(h.To-week.Milliseconds(), kept)) < sparedShare*t.sum(kept, after) {
 			h.From = max(h.From, kept)

@@ -280,6 +280,7 @@ func (h *holding) fromFiles(p *Partition, entries int64) {
 	h.current = p.current()
 	if last := p.snapshot(); last != nil {
 		h.offset = last.Offset
+		// A count from a heap dump is already set, and takes precedence.
 		if h.Entries < 0 {
 			h.Entries = entries
 			h.Source = "snapshot " + last.Path
@@ -319,6 +320,7 @@ func (h *holding) fromSnapshot(last *Snapshot) {
 	h.SingleOf = c.Entries
 	h.SingleHow = "entries of the snapshot with one batch or one transaction"
 	span := evidence.Between(c.TimeMin, c.TimeMax)
+	// The last write of a single-use producer is about its start, so such entries show the rate of new producers.
 	if span >= time.Second && c.Entries >= singleLeast && h.SingleUse >= 0.5 {
 		h.PerSecond = float64(c.Entries-c.Future) / span.Seconds()
 		h.PerSecondHow = "number of producer entries divided by the time between the oldest and the newest"

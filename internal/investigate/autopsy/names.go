@@ -101,6 +101,7 @@ func prefixOf(name string) string {
 // addKeys counts the transactional ids or group ids in the record keys of the batch at the start of w. In both
 // __transaction_state and __consumer_offsets, a key starts with a 16-bit type followed by the id.
 func (n *names) addKeys(w *window, h batch.Header, size int64) error {
+	// A batch that is large or compressed is skipped, which makes the count a lower bound.
 	if size > headerWindow || h.Codec() != batch.CodecNone {
 		n.partial = true
 		n.skipped = max(n.skipped, h.MaxTimestamp)
@@ -121,6 +122,7 @@ func (n *names) addKeys(w *window, h batch.Header, size int64) error {
 			return nil
 		})
 	}
+	// A corrupt batch only lowers the count, so it is not returned as an error.
 	n.partial = n.partial || err != nil
 	return nil
 }
@@ -133,7 +135,9 @@ func (n *names) tally(kind evidence.Kind) evidence.Tally {
 	each := float64(n.seen.weight())
 	brief := 0.0
 	for _, u := range n.seen.kept {
-		if !u.deleted && (u.last <= 0 || evidence.Between(u.last, n.last) <= nameLife) {
+		// A name without a time cannot be shown to have expired, so it counts.
+		expired := u.last > 0 && evidence.Between(u.last, n.last) > nameLife
+		if !u.deleted && !expired {
 			t.Count += each
 			if evidence.Between(u.first, n.last) < window && u.brief(n.last) {
 				brief += each
@@ -145,6 +149,7 @@ func (n *names) tally(kind evidence.Kind) evidence.Tally {
 		t.RateBasis = evidence.Estimated
 		t.PerSecond = brief / t.Seconds
 	}
+	// The prefixes are sorted, so that a tie does not depend on the order of the map.
 	for _, p := range slices.Sorted(maps.Keys(n.prefixes)) {
 		if n.prefixes[p] > n.prefixes[t.Prefix] {
 			t.Prefix = p

@@ -103,6 +103,7 @@ func (r *reader) compareHeaps() {
 			if !overlap || sameSize || a.writer.foreign() || b.writer.foreign() {
 				continue
 			}
+			// Each pair is visited in both orders, so a surer b needs no case here.
 			if sure(a) > sure(b) {
 				b.writer = byOther
 			} else if sure(a) == sure(b) && a.HeapMax > 0 && b.HeapMax > 0 {

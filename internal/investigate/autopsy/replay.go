@@ -238,6 +238,7 @@ func (r *remains) addRecoveries() {
 			discarded[name] = max(discarded[name], entries)
 		}
 	}
+	// Without the partition's segments, a discarded snapshot is only a lower bound on what a start replays.
 	names := slices.Sorted(maps.Keys(discarded))
 	for _, name := range names[:min(len(names), evidence.PartitionsMax)] {
 		topic, index := partitionFromDir(name)

@@ -139,6 +139,7 @@ func (o *object) read(kind objectKind, i instance) {
 	case kindAPIKey:
 		o.api = i.short("id")
 	case kindString:
+		// Java 8 has no coder, because its strings are arrays of char.
 		coder := i.bytes(1, "coder")
 		o.wide = coder != nil && coder[0] != 0
 	}
@@ -193,7 +194,8 @@ func (p *clientResolver) attributions(from string) []evidence.Attribution {
 	tally := clientlog.NewTally()
 	for _, o := range p.requests.kept {
 		header := p.follow(o, 0)
-		data, api := header, p.follow(header, 1).api
+		data := header
+		api := p.follow(header, 1).api
 		name := 2
 		if header.refs[0] != 0 {
 			data = p.follow(header, 0)

@@ -55,6 +55,7 @@ func remainsOf(e *Evidence) *remains {
 	r.partitions, r.expired = holdings(e, r.life)
 	r.lastHistogram()
 	r.heapSize()
+	// The allocation is judged by the size of the heap, and addReadings needs the result.
 	r.failed = r.allocation()
 	r.addTopics()
 	r.addPartitions()
@@ -178,6 +179,7 @@ func (r *remains) heapSize() {
 		if l.rival != "" {
 			continue
 		}
+		// A logged limit is exact. The capacity after a collection is only a lower bound on it.
 		if l.HeapMax > 0 {
 			h.Max = l.HeapMax
 			h.MaxSource = l.Path
@@ -194,6 +196,7 @@ func (r *remains) heapSize() {
 		h.Max = r.e.Given.HeapBytes
 		h.MaxSource = "given"
 	}
+	// The objects prove that the heap was larger, whatever was given or logged.
 	if h.Max > 0 && h.Used > h.Max {
 		r.tooSmall = fmt.Sprintf("The heap size of %s (%s) is too small for its objects, which take %s (%s). The report uses the larger value.",
 			phrase.Bytes(float64(h.Max)), h.MaxSource, phrase.Bytes(float64(h.Used)), h.UsedSource)
@@ -256,7 +259,8 @@ const stoppedAfter = time.Hour
 // addPartitions adds each partition to the scan, with summaries of its recent batches and of its producer entries. A
 // live scan gets these from Fetch and DescribeProducers.
 func (r *remains) addPartitions() {
-	id, newest := r.scan.Brokers[0].ID, msTime(newestWrite(r.e))
+	id := r.scan.Brokers[0].ID
+	newest := msTime(newestWrite(r.e))
 	for _, h := range r.partitions[:min(len(r.partitions), evidence.PartitionsMax)] {
 		p := evidence.Partition{
 			Topic:    h.topic(),
@@ -506,6 +510,7 @@ func (r *remains) addHeap() {
 	if r.hist == nil {
 		return
 	}
+	// The batches are divided by the count of entries, so both must be from the same histogram.
 	if r.fromHeap {
 		batches := float64(r.hist.Batches().Objects)
 		add(evidence.MetricBatches, batches)
@@ -563,6 +568,7 @@ func (r *remains) addClock() {
 // end returns the latest time in the broker's files, which the diagnosis treats as the present.
 func (r *remains) end() time.Time {
 	var end time.Time
+	// A time after the autopsy itself is false, and would shift the present.
 	add := func(t time.Time) {
 		if t.After(end) && !t.After(r.e.At) {
 			end = t

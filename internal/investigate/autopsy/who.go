@@ -29,6 +29,7 @@ func (r *Report) who() (out []diagnose.Suspect) {
 			}
 		}
 	}
+	// No topic has a suspect, so the clients of all topics are considered.
 	if len(out) == 0 {
 		return diagnose.Applications(r.files.scan.Attributions, "")
 	}

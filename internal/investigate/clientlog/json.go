@@ -52,6 +52,7 @@ func valueEnd(b []byte) int {
 			continue
 		case '}', ']':
 			depth--
+			// A number or a literal has no closing character. It ends at the bracket or the comma after it.
 			if depth < 0 {
 				return i
 			}

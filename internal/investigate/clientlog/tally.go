@@ -90,6 +90,7 @@ func (t *Tally) Of(c Client) *Count {
 	if id == "" {
 		return n
 	}
+	// Once the set is full, no further id is counted, so n.ids is a lower bound.
 	key := maphash.Comparable(t.seed, [2]any{c, id})
 	if _, seen := t.ids[key]; !seen && len(t.ids) < idsMax {
 		t.ids[key] = struct{}{}
@@ -136,6 +137,7 @@ func ranked(counts map[Client]*Count) []Client {
 			cmp.Compare(y.Produces, x.Produces),
 			cmp.Compare(y.Connections, x.Connections),
 			cmp.Compare(y.ids, x.ids),
+			// The names break ties, so that the order does not depend on that of the map.
 			cmp.Compare(a.From, b.From),
 			cmp.Compare(a.ClientID, b.ClientID),
 			cmp.Compare(a.Principal, b.Principal),
@@ -163,6 +165,7 @@ func (r rests) add(c Client, n *Count) {
 		sum = &Count{id: n.id, ids: n.ids}
 		r[c] = sum
 	}
+	// The clients may share ids, so their counts cannot be added. Different ids prove only that there are two.
 	if n.id != sum.id || n.ids > 1 {
 		sum.ids = max(sum.ids, n.ids, 2)
 	}

@@ -63,6 +63,7 @@ func burstStart(h *evidence.History) (start evidence.Sample, ok bool) {
 func (s *step) readBurst(ctx context.Context, topic string, start evidence.Sample, maxBytes int64) {
 	parts := partitionsOf(s.scan, func(p *evidence.Partition) bool { return p.Topic == topic && p.End > p.Start })
 	sortByBound(parts)
+	// The partition of the sample comes first, so that the limit never drops it.
 	slices.SortStableFunc(parts, func(a, b *evidence.Partition) int {
 		return order(a.Index == start.Partition, b.Index == start.Partition)
 	})

@@ -201,6 +201,7 @@ func (c *census) addRecord(sh *shard, r batch.Record, ms int64, compacted bool) 
 }
 
 func (n *name) seenAt(offset, ms int64, run int32) {
+	// The class is noted before the record applies, so that the family counts only a change to lasting.
 	was := n.class()
 	if n.first < 0 {
 		n.family.logged++

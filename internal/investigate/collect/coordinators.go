@@ -196,6 +196,7 @@ func (c *census) withoutLog(s *step) (evidence.Tally, bool) {
 		Source: evidence.SourceCoordinators,
 		How:    c.topic + " does not exist",
 	}
+	// A topic that is absent in both rounds proves a rate of 0 in between.
 	if s.round == 0 {
 		c.absent = t.At
 	} else if !c.absent.IsZero() {

@@ -52,6 +52,7 @@ type groupsRun struct {
 // runGroups collects the members of the groups that each broker coordinates. It ignores empty groups, which reveal no
 // address.
 func runGroups(ctx context.Context, s *step) error {
+	// The members serve only to identify a suspect's application.
 	if len(diagnose.SuspectTopics(s.scan, 1)) == 0 {
 		return nil
 	}
@@ -74,6 +75,7 @@ func runGroups(ctx context.Context, s *step) error {
 	if r.answered == 0 {
 		return nil
 	}
+	// ListGroups omits denied groups, so an empty list counts only if the account may describe groups.
 	if r.listed == 0 {
 		if err := s.mayDescribeGroups(ctx); err != nil {
 			s.trouble(err, permissionGroups)
@@ -160,19 +162,15 @@ func (r *groupsRun) broker(ctx context.Context, broker int32, known map[string]b
 		return slices.ContainsFunc(clients.Applications(g.Group), func(name string) bool { return known[name] })
 	}
 	if left := len(groups) - groupsMax; left > 0 {
+		// The groups of the applications that record headers name come first, so that the limit keeps them.
 		slices.SortStableFunc(groups, func(a, b kmsg.ListGroupsResponseGroup) int {
-			switch x, y := isKnown(&a), isKnown(&b); {
-			case x == y:
-				return 0
-			case x:
-				return -1
-			}
-			return 1
+			return order(isKnown(&a), isKnown(&b))
 		})
 		groups = groups[:groupsMax]
 		r.count(0, left)
 	}
 	r.count(len(resp.Groups), 0)
+	// Each type of group is described by a different request.
 	byType := map[string][]string{}
 	for i := range groups {
 		kind := strings.ToLower(groups[i].GroupType)

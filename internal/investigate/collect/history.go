@@ -61,7 +61,8 @@ func runHistory(ctx context.Context, s *step) error {
 		return nil
 	}
 	bytes := min(s.budget.left()/2, s.o.BytesMax/100*historyShare)
-	side, censuses := bytes/100*historySideShare, s.crowdedCensuses()
+	side := bytes / 100 * historySideShare
+	censuses := s.crowdedCensuses()
 	topics := s.historyTopics()
 	o := history.Options{Now: s.endsAt, Life: s.entryStay(), BytesMax: bytes - side*int64(1+len(censuses))}
 	o.NextID, o.Matters = diagnose.Stakes(s.scan)

@@ -36,6 +36,7 @@ func (m *metricClients) line(line, series string, value float64) {
 	for _, l := range metricLabel.FindAllStringSubmatch(text, 20) {
 		key := strings.ToLower(strings.ReplaceAll(l[1], "_", ""))
 		labels[key] = metricEscapes.Replace(l[2])
+		// A client or a user may itself be called Produce, so those two labels do not show the type.
 		writes = writes || (l[2] == "Produce" && key != "clientid" && key != "user")
 	}
 	software := clients.Software(labels["clientsoftwarename"], labels["clientsoftwareversion"])

@@ -199,7 +199,8 @@ func (r *oldReader) next(work []stretch, queue []int) (some, rest []int) {
 func (r *oldReader) fetchOnce(
 	ctx context.Context, work []stretch, some []int, use func(int, []byte) bool,
 ) (empty []int) {
-	stretches, failed := make([]stretch, len(some)), make(map[*evidence.Partition]int, len(some))
+	stretches := make([]stretch, len(some))
+	failed := make(map[*evidence.Partition]int, len(some))
 	for n, i := range some {
 		stretches[n] = work[i]
 		failed[work[i].part] = i

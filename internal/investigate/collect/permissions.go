@@ -58,6 +58,7 @@ func (s *step) findDenials(ctx context.Context, topics []string) {
 			}
 		}
 	}
+	// The leaked groups share only a prefix, so an invented name with that prefix stands for them.
 	if prefix := s.scan.Tally(evidence.ConsumerGroups).Prefix; prefix != "" {
 		add(s.groupOperations(ctx, brokers, prefix+ClientID), kmsg.ACLOperationDelete, evidence.DeleteGroup, "")
 	}
@@ -87,6 +88,7 @@ func (s *step) authorizedOperations(
 			byTopic[*t.Topic] = operations(t.AuthorizedOperations)
 		}
 	}
+	// Later versions of Metadata lack the cluster's operations, which DescribeCluster has instead.
 	if resp.Version <= clusterOperationsVersionMax {
 		return operations(resp.AuthorizedOperations), byTopic
 	}
@@ -124,6 +126,7 @@ func (s *step) groupOperations(ctx context.Context, brokers []int32, group strin
 		if err != nil || !ok || len(resp.Groups) == 0 {
 			return -1
 		}
+		// Only NOT_COORDINATOR leads to the next broker.
 		switch err := coded(resp.Groups[0].ErrorCode); {
 		case err == nil:
 			return operations(resp.Groups[0].AuthorizedOperations)

@@ -47,7 +47,8 @@ func runRegistry(ctx context.Context, s *step) error {
 	if errors.Is(err, registry.ErrUnsupported) {
 		s.skip("this version of Ottla does not track which clients create producers")
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		s.trouble(err, permissionRegistry)
 		return nil
 	}
@@ -69,6 +70,7 @@ func runRegistry(ctx context.Context, s *step) error {
 		} else {
 			recent = since(s.registryTotals, found)
 		}
+		// The second round replaces the clients of the first.
 		scan.Attributions = slices.DeleteFunc(scan.Attributions, func(a evidence.Attribution) bool {
 			return a.From == registryFrom
 		})
@@ -83,12 +85,16 @@ func suspectProducers(scan *evidence.Scan) (ids []int64, topics []string) {
 	for _, topic := range diagnose.SuspectTopics(scan, burstTopicsMax) {
 		var born []int64
 		for _, t := range tails {
-			for i := 0; t.Topic == topic && i < len(t.Producers); i++ {
+			if t.Topic != topic {
+				continue
+			}
+			for i := range t.Producers {
 				if p := &t.Producers[i]; p.Began() {
 					born = append(born, p.PID)
 				}
 			}
 		}
+		// The highest ids are the latest. A producer can appear in the tails of several partitions.
 		slices.Sort(born)
 		born = slices.Compact(born)
 		for _, id := range born[max(len(born)-registry.QuestionIDsMax/burstTopicsMax, 0):] {
@@ -113,6 +119,7 @@ func creatorsOf(clients []*registry.Source, topics []string) (creators []evidenc
 		}
 		u := &usages[at]
 		u.IDs++
+		// The producers of one topic are adjacent, so only the last topic can match.
 		if len(u.Topics) == 0 || u.Topics[len(u.Topics)-1].Name != topics[i] {
 			u.Topics = append(u.Topics, registry.Topic{Name: topics[i]})
 		}

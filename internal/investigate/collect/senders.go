@@ -139,6 +139,7 @@ func sendersOf(records []byte) (senders []evidence.Sender, read int64) {
 		if h := b.Header(); !newborn(h) || h.RecordCount <= 0 || seen[h.ProducerID] {
 			continue
 		}
+		// ParseTrusted skips the checksum, which is verified only for the few batches that are inspected.
 		if _, err := batch.Parse(b.Bytes()); err != nil {
 			continue
 		}

@@ -70,6 +70,7 @@ func (s *step) addListedHistories(listed map[string]listedTopic, at time.Time) {
 	for _, topic := range slices.SortedFunc(maps.Keys(listed), func(a, b string) int {
 		return cmp.Or(cmp.Compare(len(listed[b].times), len(listed[a].times)), cmp.Compare(a, b))
 	}) {
+		// The listed partitions stand for all that may have producers.
 		weight := max(float64(written[topic])/float64(listed[topic].partitions), 1)
 		h := evidence.History{
 			Kind:   evidence.ProducerEntries,

@@ -148,6 +148,7 @@ func (c *census) readLog(ctx context.Context, s *step) {
 	c.sample(ctx, s.newOldReader(2*share), cursors, windowBytes(share, len(cursors)*stateLogWindows))
 	for _, cur := range cursors {
 		if n := len(cur.windows); n > 0 {
+			// If a cursor has stayed behind, its last window also represents the rest of the range.
 			cur.windows[n-1].represented += cur.end - cur.next
 			cur.shard.windows = append(cur.shard.windows, cur.windows...)
 			cur.shard.rounds[s.round].read = true

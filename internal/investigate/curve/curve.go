@@ -72,7 +72,8 @@ func Of(histories ...*evidence.History) *Curve {
 	var from, to int64
 	for i, h := range histories {
 		for _, x := range usable(h) {
-			if i == 0 || (x.To < from && !c.Complete) || x.From > to {
+			precedes := x.To < from && !c.Complete // Nothing precedes a complete history.
+			if i == 0 || precedes || x.From > to {
 				samples = append(samples, x)
 			}
 		}
@@ -135,6 +136,7 @@ func (c *Curve) After(older *Curve) *Curve {
 		if s.from >= start {
 			break
 		}
+		// A step that reaches into c keeps only its part before the start.
 		part := (start - s.from) / (s.to - s.from)
 		if s.to > start {
 			s.count = part * s.count
@@ -270,7 +272,9 @@ func (c *Curve) addSteps(samples []evidence.Sample) (read []float64) {
 // spread sets the intervals of the steps. Neighbours share the gap between them, unless it is a pause.
 func (c *Curve) spread(read []float64) {
 	for i := range read {
-		a, b := &step{last: unix(c.From), from: unix(c.From)}, &step{first: unix(c.To)}
+		// The two ends of the curve act as steps without items.
+		a := &step{last: unix(c.From), from: unix(c.From)}
+		b := &step{first: unix(c.To)}
 		if i > 0 {
 			a = &c.steps[i-1]
 		}

@@ -120,7 +120,10 @@ func (c *Curve) sampled() *Curve {
 // changedRate returns the mean rate of a leak whose current rate is far from the usual one at this time. One that has
 // slowed down keeps its daily wave. A sudden rise may be another application.
 func changedRate(current, usual, mean float64) float64 {
-	return current * max(mean/max(usual, current), float64(order(current > usual)))
+	if current > usual {
+		return current * max(mean/current, 1)
+	}
+	return current * (mean / usual)
 }
 
 func order(b bool) int {
@@ -253,6 +256,8 @@ func (p *pattern) steadyGrowth(weeks float64) {
 	margin := trendSigmas * math.Hypot(noise, dayNoise/math.Sqrt(7))
 	ratio := 1.0
 	if last > earlier*(1+margin) {
+		// The middle of the earlier weeks is (weeks+1)/2 weeks before that of the last one. This is the ratio of the
+		// last two weeks if the growth is linear.
 		ratio = 1 / (1 - (1-earlier/last)/((weeks+1)/2))
 	}
 	if blurred {
@@ -278,6 +283,8 @@ func (c *Curve) withoutHolidays(onset, mean float64) *Curve {
 					copies = append(copies, s.delayed(idle-busy))
 				}
 			}
+			// A shift is filled only if the leak clearly ran in that of the other week, and had almost nothing in this
+			// one.
 			if n := total(copies); n >= trickleShare*mean*shift && c.sum(idle-shift, idle) < idleDayShare*n {
 				out.steps = append(out.steps, copies...)
 			}
@@ -323,8 +330,12 @@ func (c *Curve) newLevel(from, mean float64) (jump, at float64) {
 func (c *Curve) standsOut(from, to float64, above bool) bool {
 	votes := 0
 	for ago := math.Ceil((to-from)/day) * day; ago < week; ago += day {
-		if ratio, _ := c.compare(from, to, ago); ratio > 0 {
-			votes += 2*order((above && ratio > convexMin) || (!above && ratio < 1/convexMin)) - 1
+		ratio, _ := c.compare(from, to, ago)
+		switch {
+		case above && ratio > convexMin, !above && ratio > 0 && ratio < 1/convexMin:
+			votes++
+		case ratio > 0: // A day without items has no vote.
+			votes--
 		}
 	}
 	return votes >= 0
@@ -425,7 +436,9 @@ func (p *pattern) created(from, to float64, s Scenario) float64 {
 
 // returning returns the future of a job whose runs are weeks apart. A run in progress lasts as long as the one before.
 func returning(s *Shape, end, current float64) *Future {
-	previous, latest, period := s.runs[len(s.runs)-2], s.runs[len(s.runs)-1], s.Rhythm.Period.Seconds()
+	previous := s.runs[len(s.runs)-2]
+	latest := s.runs[len(s.runs)-1]
+	period := s.Rhythm.Period.Seconds()
 	length := max(latest.to-latest.from, 1)
 	rate := latest.count / length
 	if latest.to >= end {
@@ -442,7 +455,8 @@ func returning(s *Shape, end, current float64) *Future {
 	}
 	for due := max(latest.from+period, end); due < end+trendMax; due += period { // An overdue run may start at once.
 		for scenario, side := range [scenarios]float64{Low: -1, High: 1} {
-			start, count := max(due-side*runSpread*period, end), rate*length*p.level(due, Scenario(scenario))
+			start := max(due-side*runSpread*period, end)
+			count := rate * length * p.level(due, Scenario(scenario))
 			slots[scenario] = append(slots[scenario], Slot{
 				moment(start), moment(start + length), count * (1 + side*trendSpread),
 			})

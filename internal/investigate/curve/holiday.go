@@ -62,7 +62,9 @@ func (c *Curve) workday() float64 {
 
 // lastWorkday returns the night after the last working day, if at least one day off has followed it.
 func (c *Curve) lastWorkday() (start float64, found bool) {
-	end, earliest, workday := unix(c.To), unix(c.To)-holidayMax, c.workday()
+	end := unix(c.To)
+	earliest := unix(c.To) - holidayMax
+	workday := c.workday()
 	noon := end - day
 	for noon > earliest && c.sum(noon, noon+day) < workdayShare*workday {
 		noon -= hour

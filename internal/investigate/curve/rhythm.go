@@ -72,6 +72,7 @@ func rhythmOf(steps, all []step) (best arc, words string) {
 	default:
 		words = "every " + phrase.SpanInWords(best.period)
 	}
+	// A job that runs hourly or more often may still be limited to some hours of the day.
 	if daily, fits := fold(steps, day); fits && best.period <= hour {
 		words += "; " + daily.days(steps) + ", " + daily.hours("15:04")
 	}
@@ -98,7 +99,8 @@ func fold(steps []step, period float64) (r arc, fits bool) {
 		return r, false
 	}
 	var counts [phases]float64
-	width, needed := period/phases, arcItems*total(steps)
+	width := period / phases
+	needed := arcItems * total(steps)
 	for i := range steps {
 		if s := &steps[i]; s.last-s.first < period*(1-arcMax) { // A longer step has no phase.
 			counts[uint64(s.first/width)%phases] += s.count / 2
@@ -143,7 +145,9 @@ func mayPause(steps []step, period float64) bool {
 // convincing reports whether neither few samples nor few bursts can fit r by chance. A day or a week needs only one
 // repetition, since so many applications follow them.
 func (r *arc) convincing(steps []step) bool {
-	share, cycles, squares := r.length/r.period, float64(len(r.cycles(steps))), 0.0
+	share := r.length / r.period
+	cycles := float64(len(r.cycles(steps)))
+	squares := 0.0
 	for i := range steps {
 		squares += steps[i].count * steps[i].count
 	}
@@ -205,6 +209,7 @@ func (r *arc) days(steps []step) string {
 		last = max(last, at)
 	}
 	var idle [7]bool
+	// Only a weekday between the first and the last active cycle can be known to be idle.
 	for n := 1.0; n <= 7 && first+n*day < last-hour; n++ {
 		d := moment(first + n*day).Weekday()
 		idle[d] = counts[d] < idleDayShare*slices.Max(counts[:])

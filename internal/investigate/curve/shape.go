@@ -138,7 +138,8 @@ func (c *Curve) shape(current float64, reference []step) Shape {
 
 	// Time that was not seen is unknown. A silence at the start must therefore be longer than any pause, and a single
 	// run must have been missing a week before.
-	age, from := latest.to-onset, unix(c.From)
+	age := latest.to - onset
+	from := unix(c.From)
 	mayBePause := onset-from <= max(s.Patience.Seconds(), weekend+day) && runs == nil
 	mayBeWeeklyRun := age < workdayMax && latest.to-from < week
 	s.Older = !c.Complete && (mayBePause || mayBeWeeklyRun)
@@ -188,7 +189,8 @@ func (c *Curve) cycleRate(bursts []burst, watched float64, cut bool) float64 {
 
 // findPauses sets Pause, Bursts, Rhythm and Patience. The steps are short enough to show pauses from watched on.
 func (s *Shape) findPauses(steps []step, bursts []burst, watched float64) {
-	latest, age := bursts[len(bursts)-1], s.Age().Seconds()
+	latest := bursts[len(bursts)-1]
+	age := s.Age().Seconds()
 	var pause, paused, longest float64
 	for i, b := range bursts[1:] {
 		paused = paused + b.from - bursts[i].to
@@ -302,6 +304,7 @@ func withoutStrays(all []burst, reference []step) (bursts []burst) {
 	const trimmed, straySteps = 0.1, 2
 	count := total(reference)
 	largest := 0.0
+	// The mean rate omits the first and the last items, so that strays at the ends do not stretch its period.
 	mean := (1 - 2*trimmed) * count / max(quantile(reference, 1-trimmed).to-quantile(reference, trimmed).from, 1)
 	for _, b := range all {
 		largest = max(largest, min(b.count, count))

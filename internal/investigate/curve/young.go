@@ -34,9 +34,11 @@ func (c *Curve) firstHours(onset, current float64) *Future {
 		least = min(least, rate)
 		most = max(most, rate)
 	}
+	// The parts may differ only by the error of the samples.
 	if most-least < trendSigmas*math.Sqrt(parts)*c.uncertainty(onset, end)*most+trendMin*most {
 		return Constant(current)
 	}
+	// The exponent is half of the share of the day that was not seen, so the swing shrinks as the leak ages.
 	swing := math.Pow(min(most/max(least, 1e-9), changeFactor), (1-(end-onset)/day)/2)
 	return &Future{rates: [scenarios]float64{Likely: current, Low: least / swing, High: most * swing}}
 }

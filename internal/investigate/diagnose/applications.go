@@ -47,6 +47,7 @@ var nameKinds = []string{clientID, "principal", addressSet, "address", "client l
 
 // applicationsOf groups the writers that keep creating producers into applications, by their most reliable name.
 func applicationsOf(writers []*writer) (out []*application) {
+	// keys keeps the order of the writers, which the map would lose.
 	var keys []nameKey
 	peers := map[nameKey][]*writer{}
 	for _, w := range writers {
@@ -131,6 +132,7 @@ func newApplication(what string, writers []*writer, total float64) *application 
 	b.part = b.births / total
 	first := writers[0]
 	family := only(distinct(writers, func(w *writer) string { return clients.Family(w.id) }))
+	// The name is exact if all writers share it, and otherwise their common pattern.
 	switch what {
 	case clientID:
 		b.name = cmp.Or(only(distinct(writers, (*writer).ownID)), family, first.folded)

@@ -242,6 +242,8 @@ func (f *findings) assumedForStart(v *Verdict) (out []Assumption) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(replicas)) {
 		_, assumed := f.recoverySettings(id)
+		// More threads make a start harder only if there are replicas for them. Fewer threads make it easier if there
+		// are several replicas, which matters only to a warning.
 		matters := replicas[id] > f.recoveryThreads(id) || (warns && replicas[id] > 1)
 		if assumed != nil && matters {
 			out = append(out, *assumed)

@@ -81,6 +81,7 @@ func (f *findings) diskWords() string {
 		if t.topic == nil {
 			continue
 		}
+		// Without a time limit, or with compaction, the records may stay forever, so there is no total.
 		if retention := numberOf(t.topic.Configs["retention.ms"].Value); retention < 0 || compacted(t.topic) {
 			longest = curve.Forever
 		} else {
@@ -104,6 +105,7 @@ func (f *findings) diskWords() string {
 func (f *findings) certainty() (out []Certainty) {
 	things := map[evidence.Basis][]string{}
 	add := func(basis evidence.Basis, what string) {
+		// The report has only three lines, so a bound is shown as an estimate.
 		if basis != evidence.Counted && basis != evidence.Unchecked {
 			basis = evidence.Estimated
 		}

@@ -93,7 +93,9 @@ func (f *findings) course() (points []HeapPoint) {
 	for _, t := range f.trends() {
 		past = max(past, t.shown())
 	}
-	l, future := f.heap[0].load, max(past/2, min(f.life.Expiration(), outlook)*5/4)
+	l := f.heap[0].load
+	future := max(past/2, min(f.life.Expiration(), outlook)*5/4)
+	// If the heap fills, the forecast ends a little after that.
 	if left := f.heap[0].judgedUntilFull(); left.Soonest <= forecastMax {
 		future = min(max(scaled(left.end(), 1.25), past/5), forecastMax)
 	}

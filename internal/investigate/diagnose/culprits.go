@@ -53,6 +53,7 @@ func culpritsOf(who []Suspect) (c culprits) {
 		if b == first || (first.direct && !b.direct) || b.restarted() || !whole.creates(first.births) {
 			continue
 		}
+		// Another source may show the same producers under another name, and they must not count twice.
 		if b.repeats(first.ranking) || first.repeats([]*application{b}) {
 			continue
 		}

@@ -32,6 +32,8 @@ func (f *findings) suspectHideout() {
 	from := later(ids.From, t.curve.To.Add(-week))
 	rate := curve.OfSlots(ids.From, t.curve.To, slots...).Rate(from, t.curve.To)
 	rest := rate * t.curve.To.Sub(from).Seconds()
+	// The remaining ids must clearly exceed the error of the counter, fit into what the samples can have missed, and
+	// matter to a heap.
 	unexplained := rest >= max(explainedEnough*ids.Sum(from, ids.To), 10*f.ids.off)
 	if !unexplained || rest > t.canHide() || !f.couldMatter(rate*t.stay.Seconds()) {
 		return

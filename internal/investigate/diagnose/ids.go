@@ -103,12 +103,14 @@ func (f *findings) sightings() (all []evidence.ClockPoint) {
 		t := f.byName[p.Topic]
 		ofThisCluster := p.PID >= 0 && (most == 0 || p.PID <= most)
 		plausibleTime := p.Time > 0 && p.Time <= until
+		// A backdated topic would date its ids too early.
 		if ofThisCluster && plausibleTime && (t == nil || t.backdated() == 0) {
 			all = append(all, p)
 		}
 	}
 	for i := range f.scan.Histories {
-		h, highest := &f.scan.Histories[i], int64(0)
+		h := &f.scan.Histories[i]
+		highest := int64(0)
 		for _, p := range h.IDs {
 			add(p)
 		}
@@ -117,6 +119,8 @@ func (f *findings) sightings() (all []evidence.ClockPoint) {
 			if x.New > 0 && x.PID > 0 {
 				add(evidence.ClockPoint{Time: x.To, PID: x.PID, Topic: h.Topic, Partition: x.Partition})
 			} else if len(h.IDs) == 0 && highest > 0 && x.PID > highest && evidence.Between(h.From, x.From) > margin {
+				// The sample has no first batch, but an id above all earlier ones has probably started within the
+				// margin. That does not hold at the start of a history, where old producers also appear first.
 				off := margin.Milliseconds() / 2
 				add(evidence.ClockPoint{
 					Time:      x.From - off,
@@ -305,7 +309,8 @@ func (f *findings) follow(faint, clear []*topicFacts) bool {
 		from = later(from, known)
 		hits = max(hits*own.Sum(from, ids.To)/max(own.Count(), 1), faintHitsMin)
 	}
-	rest, sampled := ids.Sum(from, ids.To)-others.Sum(from, ids.To), own.Sum(from, ids.To)
+	rest := ids.Sum(from, ids.To) - others.Sum(from, ids.To)
+	sampled := own.Sum(from, ids.To)
 	least := sampled * math.Pow(1-1.3/math.Sqrt(hits), 2)
 	most := sampled * math.Pow(1+1.5/math.Sqrt(hits), 2)
 	if rest < max(least, 10*f.ids.off, ownShareMin*ids.Sum(from, ids.To)) || (rest > most && !thinned) {
@@ -369,7 +374,8 @@ func slotsUntil(slots []curve.Slot, end time.Time) []curve.Slot {
 // extend continues the curves of leaks into the time before their oldest records. They share the ids of that time that
 // no other curve explains, if they explain the counter now. A leak whose records show its start gets none.
 func (f *findings) extend(topics []*topicFacts) {
-	ids, all := f.ids.curve, idsOf(topics)
+	ids := f.ids.curve
+	all := idsOf(topics)
 	rates := map[*topicFacts]float64{}
 	total := 0.0
 	var open []*topicFacts
@@ -383,7 +389,9 @@ func (f *findings) extend(topics []*topicFacts) {
 	// lacking returns the rate of the topics that have no records from a time on.
 	lacking := func(at time.Time) (rate float64) {
 		for _, t := range open {
-			rate += rates[t] * float64(order(t.curve.From.After(at)))
+			if t.curve.From.After(at) {
+				rate += rates[t]
+			}
 		}
 		return rate
 	}
@@ -452,7 +460,8 @@ type issued struct {
 
 // accountedIDs returns the producer ids since a time that topics and transactional ids explain.
 func (f *findings) accountedIDs(since time.Time) float64 {
-	ids, span := f.leftover(evidence.TransactionalIDs).Count, f.scan.Ended.Sub(since)
+	ids := f.leftover(evidence.TransactionalIDs).Count
+	span := f.scan.Ended.Sub(since)
 	for _, t := range f.topics {
 		entries := t.curve.Rate(later(since, t.curve.From), t.curve.To) * span.Seconds()
 		if t.forecast != nil {
@@ -472,7 +481,8 @@ func (f *findings) unaccountedIDs() issued {
 		return issued{}
 	}
 	since := slots[0].From
-	ids, accounted := c.Sum(since, c.To)-f.ids.off, f.accountedIDs(since)
+	ids := c.Sum(since, c.To) - f.ids.off
+	accounted := f.accountedIDs(since)
 	if accounted >= explainedEnough*ids || !f.couldMatter(c.Busiest(f.life.Expiration(), since)*(1-accounted/ids)) {
 		return issued{}
 	}

@@ -22,7 +22,8 @@ const (
 // judge decides which topics leak. A heap belongs to a broker, so the topics whose producers write only a few batches
 // are judged together if each is too small by itself.
 func (f *findings) judge() {
-	small, together := []*topicFacts(nil), map[int32]*load{}
+	var small []*topicFacts
+	together := map[int32]*load{}
 	for _, t := range f.topics {
 		if t.trend == nil {
 			continue
@@ -42,6 +43,7 @@ func (f *findings) judge() {
 			mean += t.trend.Mean / float64(len(small))
 		}
 		for _, t := range small {
+			// A topic that is far below their mean is not blamed for the sum.
 			if t.trend.Mean >= curve.StrayShare*mean {
 				t.leak = realLeak
 				t.minor = false
@@ -150,11 +152,13 @@ func (f *findings) judgeTopic(t *topicFacts) {
 // a monthly job does, or an application over the holidays.
 func (f *findings) canReturn(t *topicFacts) bool {
 	x := t.trend
+	mayBeJob := (x.Age() <= jobMax && !x.Bursts) || x.Rhythm.Period >= week
+	if !mayBeJob && !x.Bursts {
+		return false // A steady leak has no schedule that would bring it back.
+	}
 	patience := outlook
-	if (x.Age() <= jobMax && !x.Bursts) || x.Rhythm.Period >= week {
+	if mayBeJob {
 		patience = curve.Month
-	} else if !x.Bursts {
-		return false
 	}
 	shares := map[int32]float64{}
 	fullest := 0.0

@@ -81,6 +81,7 @@ func boundsOfLife(s *evidence.Scan, check time.Duration) (all lifeBounds) {
 		if !agesSteadily(oldest, age) {
 			continue
 		}
+		// An expired entry stays until the next check, so its age can exceed the expiration by that interval.
 		all.least = max(all.least, age-check)
 		for _, h := range histories[historyKey{evidence.ProducerEntries, topic}] {
 			most := youngestExpired(h, sets, oldest.OldestTime, len(sets) == len(partitions[topic]))

@@ -73,7 +73,8 @@ func (p *pile) project(s curve.Scenario) curve.Series {
 		remaining = remaining.Plus(x.Remaining(), x.bytes)
 	}
 	// If a broker has counted fewer items than the curves have, the oldest ones do not exist, and so do not expire.
-	expiring, doubt := min(remaining.At(0), p.bytes), p.doubt*float64(order(s == curve.High)-order(s == curve.Low))
+	expiring := min(remaining.At(0), p.bytes)
+	doubt := p.doubt * float64(order(s == curve.High)-order(s == curve.Low))
 	bytes := p.fresh(curve.Forever, s).Plus(nil, 0)
 	for i := range bytes {
 		bytes[i] += p.bytes + doubt

@@ -20,6 +20,7 @@ func missingBrokers(s *evidence.Scan) (out []MissingBroker) {
 	}
 	for i := range s.Partitions {
 		for _, id := range s.Partitions[i].Replicas {
+			// If no broker at all is listed, the absence of one proves nothing.
 			if !known[id] && id >= 0 && len(s.Brokers) > 0 && len(out) < evidence.BrokersMax {
 				known[id] = true
 				out = append(out, MissingBroker{ID: id, Down: true})

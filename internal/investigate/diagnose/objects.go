@@ -165,6 +165,7 @@ func (f *findings) onHeap() []HeapCause {
 		if o.Objects == 0 {
 			continue
 		}
+		// A histogram has only shallow sizes. The weight includes what each object retains.
 		o.Bytes = max(float64(o.Objects)*c.weight, o.Bytes)
 		o.Share = min(1, o.Bytes/used)
 		switch {

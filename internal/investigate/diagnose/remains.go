@@ -67,9 +67,11 @@ func entryTotalsOf(s *evidence.Scan) (r entryTotals) {
 		r.used = math.Max(r.used, finite(m.Values[evidence.MetricHeapAfterGC]))
 		r.entry = math.Max(r.entry, finite(m.Values[evidence.MetricEntryBytes]))
 		entries, counted := m.Values[evidence.MetricProducerIDs]
+		// The negated comparison also rejects NaN.
 		if !counted || !(entries >= 0) {
 			continue
 		}
+		// The last count applies, because an autopsy lists the most reliable one last.
 		r.known = true
 		r.entries = finite(entries)
 		r.atLeast = m.AtLeast
@@ -77,6 +79,7 @@ func entryTotalsOf(s *evidence.Scan) (r entryTotals) {
 		if batches := m.Values[evidence.MetricBatches]; batches > 0 && entries > 0 {
 			r.batches = finite(batches / entries)
 		}
+		// Sources differ in what they cover, so only two counts from the same one show a growth.
 		if before := first[m.URL]; before == nil {
 			first[m.URL] = m
 		} else if span := m.At.Sub(before.At); span >= time.Second {
@@ -230,6 +233,7 @@ func (f *findings) byNumbers(h *Horseman) bool {
 		})
 	}
 	h.Sentence = "the broker holds " + entries + " producer entries"
+	// The signs of a leak come first, because even a lower bound can show one. Only a complete count rules it out.
 	switch {
 	case f.manyUsedOnce():
 		h.Status = Found

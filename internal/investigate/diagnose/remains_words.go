@@ -26,7 +26,8 @@ func (f *findings) describeRemains(v *Verdict) {
 // remainsHeadline returns the first sentence of a diagnosis made from a dead broker's files. The caller adds the
 // prefix, such as "STORM: ".
 func (f *findings) remainsHeadline(v *Verdict) string {
-	died, leak := f.death() != nil, f.leakName(v)
+	died := f.death() != nil
+	leak := f.leakName(v)
 	_, share := f.taken(v)
 	switch {
 	case f.life.Bounded != "":

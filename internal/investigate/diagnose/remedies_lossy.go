@@ -32,6 +32,7 @@ func AddRemediesFor(s *evidence.Scan, v *Verdict, topic string) {
 	var out []Remedy
 	why := t.whyWithheld(topic)
 	if why == "" {
+		// whyWithheld has found that the topic is a confirmed leak, so the index is valid.
 		l := &t.leaks[slices.IndexFunc(t.leaks, func(l leaker) bool { return l.topic != nil && l.name == topic })]
 		out = slices.Concat(t.block(l), t.trim(l), t.deleteTopic(l))
 		for i := range out {
@@ -191,6 +192,7 @@ func (t *treatment) deleteTopic(l *leaker) []Remedy {
 	}
 	configs := t.topicNamed(l.name).Configs
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
+		// Only the topic's own settings are lost with it. The others come from the brokers again.
 		if configs[key].Source == "dynamic-topic" {
 			create += option + phrase.ShellWordASCII(key+"="+configs[key].Value)
 		}

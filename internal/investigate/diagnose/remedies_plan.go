@@ -167,6 +167,7 @@ func (t *treatment) longestStep(of []evidence.Kind, least, limit, check time.Dur
 		if step <= least || step >= limit || len(heaps) == 0 || slices.ContainsFunc(heaps, exceeds) {
 			continue
 		}
+		// Producer entries must also fit into snapshots that a start can read.
 		if !slices.Contains(of, evidence.ProducerEntries) || t.v.Restart.fitsSnapshots(step+check) {
 			longest = step
 		}

@@ -142,6 +142,7 @@ func findPods(l *leaker, addresses []string) Remedy {
 	for _, address := range addresses {
 		patterns = append(patterns, regexp.QuoteMeta(address))
 	}
+	// The pattern keeps the header, and matches whole addresses, so that 10.0.0.1 does not match 10.0.0.12.
 	r := Remedy{
 		ID:     "R0-pod",
 		Kind:   KindWho,

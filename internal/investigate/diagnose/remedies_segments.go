@@ -58,6 +58,7 @@ func (f *findings) planSegments(hardest *start, heap float64) *segmentPlan {
 		return !running || !slices.Contains(hardest.topics, l.topic.name) ||
 			!slices.Contains(l.now.replicas, hardest.broker)
 	})
+	// The ages are tried from the longest on, and each shorter one costs more.
 	var affordable, plan *segmentPlan
 	for _, age := range segmentAges {
 		next := f.segmentCost(logs, age)
@@ -96,7 +97,8 @@ func (f *findings) replayWith(broker int32, logs []partitionLog, age time.Durati
 }
 
 func (f *findings) segmentCost(logs []partitionLog, age time.Duration) *segmentPlan {
-	plan, sizes := &segmentPlan{age: age}, f.bytesPerProducer()
+	plan := &segmentPlan{age: age}
+	sizes := f.bytesPerProducer()
 	for i := range logs {
 		l := &logs[i]
 		t := logs[i].topic
@@ -190,6 +192,7 @@ func (t *treatment) shortenSegments(risk *RestartRisk) Remedy {
 	}
 	if t.given.BrokerConfigs[keySegmentAge] != "" && unread {
 		r.Effect = prose(r.Effect, "After this step, pass --broker-config "+keySegmentAge+"="+millis+" to each scan.")
+		// A scan that cannot read the setting would keep assuming the given value, so the check passes the new one.
 		after := t.shell
 		after.given.BrokerConfigs = after.given.BrokerConfigs.With(evidence.BrokerConfigs{keySegmentAge: millis})
 		r.Check = after.follow()

@@ -91,6 +91,7 @@ func (t *treatment) setBrokers(r *Remedy, x *expiry, number string) {
 			checked++
 		}
 	}
+	// A scan that cannot read the setting would keep assuming the given value, so the check passes the new one.
 	after := t.shell
 	if after.given.BrokerConfigs[x.key] != "" {
 		after.given.BrokerConfigs = after.given.BrokerConfigs.With(evidence.BrokerConfigs{x.key: number})
@@ -172,7 +173,8 @@ func (t *treatment) topicNamed(name string) evidence.Topic {
 // setRedpanda returns r with the rpk commands that set, verify and restore a Redpanda cluster property. If the old
 // value is unknown, the undo command sets an empty value, which restores the default.
 func (t *treatment) setRedpanda(key string, n int64, check string, r Remedy) Remedy {
-	get, was := "rpk cluster config get "+key, t.wasSet(key)
+	get := "rpk cluster config get " + key
+	was := t.wasSet(key)
 	r.Command = lines(get, fmt.Sprintf("rpk cluster config set %s %d", key, n))
 	r.Check = lines(get, check)
 	r.Undo = "rpk cluster config set " + key + " " + phrase.ShellWordASCII(was)

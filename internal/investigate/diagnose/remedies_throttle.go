@@ -290,6 +290,7 @@ func (t *treatment) birthEntities(l *leaker) []entity {
 		if e.principal != "" {
 			wide = withEntity(wide, e)
 		}
+		// Other applications share a default client id, so that is used only together with a user.
 		if w.ownID() != "" || e.principal != "" {
 			e.id = w.folded
 		}
@@ -333,6 +334,7 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 	affected := "Every client with this user or client id may wait up to 10 seconds on its first write to a partition. " +
 		t.alsoAffected(&reached)
 	enforce := "To enforce it, set producer_birth_rate instead."
+	// Without a name for the application, the trial covers all client ids, and shows which to limit.
 	if tried == nil {
 		tried = []string{" --default client-id"}
 		enforce = "Enforce it only for a user or client id that no other application shares: a quota on a default id, such as rdkafka or producer-*, also delays every other application that sets none."

@@ -37,7 +37,9 @@ type restOfHeap struct {
 // restOf estimates the heap that a broker uses for everything except the client state in l. It uses the metric of heap
 // usage after garbage collection. Without that metric, it returns the range between an idle and a busy broker.
 func (f *findings) restOf(l *load, m brokerMetric, heapMax float64) restOfHeap {
-	cleaner, entries, idleHeap := f.cleaner, l.bytes(), f.idleHeap()
+	cleaner := f.cleaner
+	entries := l.bytes()
+	idleHeap := f.idleHeap()
 	r := restOfHeap{least: math.Min(cleaner+idleHeap+float64(l.partitions)*partitionHeap, runnable*heapMax)}
 	// A measurement may be stale, so it lowers neither a metric nor the heap of an idle broker.
 	if m.measured > m.afterGC && m.measured <= heapMax && m.measured >= f.leastMeasurable(l) {

@@ -167,8 +167,10 @@ func (k partitionKey) String() string { return fmt.Sprintf("%s-%d", k.topic, k.i
 
 // describeDiscard completes a risk that has large snapshots.
 func (f *findings) describeDiscard(risk *RestartRisk, stored func(time.Duration) []storedPartition) {
-	kind, until := startKind{crashed: true, limited: true}, timeOf(risk.Seconds)
+	kind := startKind{crashed: true, limited: true}
+	until := timeOf(risk.Seconds)
 	s, _ := f.hardestStart(stored(until), kind)
+	// The leak grows until the broker starts, so the replay allows for another day.
 	soon, _ := f.hardestStart(stored(until+day), kind)
 	risk.Affected = f.limitsSnapshots()
 	risk.Broker = s.broker
@@ -378,6 +380,7 @@ func (r *reading) restartRiskSince(first *reading, done time.Time) *RestartRisk 
 		key := partitionKey{p.Topic, p.Index}
 		fallen := !pending || r.sets[key] != nil
 		empty := p.End >= 0 && p.End == p.Start
+		// Kafka writes a new snapshot only if the log has grown, so it takes a write after the entries have expired.
 		renewed := fallen && written[key].After(expired)
 		if large[key] > 0 && !empty && !renewed {
 			logs = logs.withSnapshot(storedPartition{

@@ -113,6 +113,7 @@ func (f *findings) unseenRecords() (deleted, unknown float64) {
 			if !f.lacksPast(p) {
 				continue
 			}
+			// Offsets start at 0, so the start of a log is the number of its deleted records.
 			start := max(p.Start, 0)
 			if empty && silence < firstPauseMax {
 				unknown += float64(start)
@@ -167,7 +168,9 @@ func (f *findings) covers() string {
 		}
 	}
 	for name, parts := range f.partitions {
-		topics += float64(order(!internal[name]))
+		if !internal[name] {
+			topics++
+		}
 		switch {
 		case f.hasHistory(name) && f.historySpan(name) == curve.Forever: // The topic may be minutes old.
 			whole = true

@@ -32,6 +32,7 @@ func (f *findings) senders(topic string) []*sender {
 			continue
 		}
 		for _, s := range p.Senders {
+			// Class names must be equal. Other names of one kind may be spelled differently.
 			same := slices.IndexFunc(out, func(o *sender) bool {
 				return o.Name == s.Name ||
 					(o.Kind == s.Kind && s.Kind != evidence.SenderClass && clients.SameApplication(o.Name, s.Name))
@@ -68,6 +69,7 @@ func (f *findings) bySender(t *topicFacts, r *consumerIndex, rules []Suspect) []
 				w.Confidence = Likely
 			}
 		}
+		// An upstream or a rare name remains only possible, even if other evidence agrees.
 		if also := f.alsoWrites(t, s.Name, rules); also != "" {
 			w.Why += also
 			if w.Confidence == Likely {

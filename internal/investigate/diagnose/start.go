@@ -293,6 +293,7 @@ func (f *findings) mayReplayUnread() bool {
 		if p.End < 0 {
 			return true
 		}
+		// Each record can be from another producer, so the records are an upper bound on the entries.
 		unread += float64(p.End - max(p.Start, 0))
 	}
 	return f.couldMatter(unread) || f.unreadLeaks() != nil

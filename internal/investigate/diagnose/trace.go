@@ -129,7 +129,8 @@ func (f *topicFacts) backdated() time.Duration {
 // addRetainedPause extends the curve of a paused job to a whole day, if its topic would have kept any earlier record of
 // that day. A leak that has shown no pause is not extended, because an operator may have deleted its records.
 func (f *findings) addRetainedPause(t *topicFacts) {
-	c, source := t.curve, f.scan.Source(evidence.SourceHistory)
+	c := t.curve
+	source := f.scan.Source(evidence.SourceHistory)
 	paused := t.shape.Older && t.now.rate == 0 && c.To.Sub(t.shape.Last) >= longQuiet
 	allRead := source != nil && source.State == evidence.Seen && t.history.Unread == 0
 	short := c.To.Sub(c.From) < day && t.backdated() == 0
@@ -243,6 +244,7 @@ func (f *findings) withUnread(t *topicFacts, c *curve.Curve, source string) (*cu
 	}
 	rate := t.whileActive
 	how := byRate
+	// A count of the entries, or else of the records, is better evidence than the rate in the tails.
 	if listed, all := f.listedEntries(t); all {
 		rate = (listed - c.Count()) / unread
 		how = byOffsets
@@ -251,6 +253,7 @@ func (f *findings) withUnread(t *topicFacts, c *curve.Curve, source string) (*cu
 		how = byOffsets
 	}
 	count := rate * c.From.Sub(start).Seconds()
+	// A topic cannot have more producers than the cluster has handed out ids, unless its records are copied.
 	if ids := f.counter.counterMost(len(f.scan.Brokers)); ids > 0 && t.foreign == 0 {
 		count = min(count, float64(ids)*t.fanOut-c.Count())
 	}
@@ -395,7 +398,9 @@ func (f *findings) sharesOf(t *topicFacts) map[int32]float64 {
 	var records, known float64
 	for _, p := range parts {
 		records += float64(max(p.Bound(), 0))
-		known += float64(order(p.Bound() >= 0))
+		if p.Bound() >= 0 {
+			known++
+		}
 	}
 	for _, p := range parts {
 		shares[p.Index] = float64(p.Bound()) + 1

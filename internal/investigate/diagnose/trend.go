@@ -130,9 +130,11 @@ func (p *present) silenceOf(s *curve.Shape, end time.Time) silence {
 // settle sets the pace of the leak, and what it will do.
 func (t *trend) settle(now present) {
 	end := t.curve.To
+	// The samples cannot rule out items until End, but the newest records can.
 	if now.isSilent(t.Mean) {
 		t.End = later(earlier(t.End, now.newest.from), t.Last)
 	}
+	// This precedes the update of Last, which it compares with now.last.
 	silent := now.silenceOf(&t.Shape, end)
 	t.Last = later(t.Last, now.last)
 	switch {

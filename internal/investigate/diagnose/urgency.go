@@ -125,7 +125,8 @@ func forecastWords(v *Verdict) string {
 	case v.Worst == nil:
 		return "The brokers' heaps are unknown."
 	}
-	worst, left := v.Worst, v.TimeLeft()
+	worst := v.Worst
+	left := v.TimeLeft()
 	if left.Soonest > forecastMax && left.Latest < curve.Forever {
 		return "The leaked state keeps growing, but the heaps will last more than " + inWords(forecastMax) + "."
 	}
@@ -134,6 +135,7 @@ func forecastWords(v *Verdict) string {
 			phrase.Bytes(worst.Peak()), brokerName(worst.Broker),
 			phrase.Percent(shareOf(worst.Peak(), worst.JudgedMax)))
 	}
+	// The sentence also names the other running brokers that fill within the same range of time.
 	ids := []int32{worst.Broker}
 	for i := range v.Heap {
 		h := &v.Heap[i]

@@ -35,6 +35,7 @@ func (f *findings) weigh() {
 			l.HeapShare = weight(f.unattributed[l.Kind])
 		}
 	}
+	// total is complete only now, so the bytes become shares in a second pass.
 	for i := range f.leftovers {
 		f.leftovers[i].HeapShare = share{f.leftovers[i].HeapShare, finite(total)}.of()
 	}

@@ -120,6 +120,7 @@ func (c *claims) of(id collect.Identity) chan struct{} {
 		if same {
 			return known.lock
 		}
+		// If the topics prove neither, the first such cluster applies, unless a later one is certainly the same.
 		if !different && lock == nil {
 			lock = known.lock
 		}

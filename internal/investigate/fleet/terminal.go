@@ -150,6 +150,7 @@ func layOut(rows []*Row, verbose bool) (columns, below []column) {
 		}
 		columns = slices.Delete(columns, i, i+1)
 	}
+	// If that is not enough, long cluster names are truncated, and repeated in full below their rows.
 	if excess := widthOf(columns) - columnsMax; excess > 0 {
 		names := columns[0]
 		room := names.width() - excess

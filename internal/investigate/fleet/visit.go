@@ -135,6 +135,7 @@ func (v *visit) ask(ctx context.Context, level int, before earlier, row *Row) (
 	before.readings = append(before.readings, probes)
 	scan, err = v.scan(ctx, LevelFull, before)
 	if err != nil {
+		// The row keeps the result of the sweep.
 		row.Why = "the follow-up full scan failed: " + err.Error()
 		return probes, ids
 	}
@@ -153,6 +154,7 @@ func (v *visit) scan(ctx context.Context, level int, before earlier) (*evidence.
 	for {
 		scan, err := v.attempt(ctx, o)
 		claimed, isClaimed := errors.AsType[claimedError](err)
+		// A stop takes precedence, because it may have caused any other error.
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return nil, errStopped

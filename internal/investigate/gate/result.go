@@ -75,6 +75,7 @@ func (r *Result) Text(syntax Syntax) string {
 	repaired := map[string]bool{}
 	for _, f := range r.Findings[:min(len(r.Findings), findingsShown)] {
 		paragraphs = append(paragraphs, r.describe(f, syntax))
+		// Each repair is printed once, and none for a mere suspicion.
 		if repair := f.repair(); !repaired[repair] && !r.isSuspicion(f) {
 			repaired[repair] = true
 			paragraphs = append(paragraphs, repair)
@@ -92,6 +93,7 @@ func (r *Result) Text(syntax Syntax) string {
 	case Passed:
 		paragraphs = append(paragraphs, r.summary())
 	case Leak, Unchecked:
+		// The findings or the gaps above are the result.
 	}
 	return strings.Join(paragraphs, "\n\n") + "\n"
 }
@@ -193,9 +195,11 @@ func (f Finding) repair() string {
 	case Groups:
 		return "Repair: outside tests, use a fixed group.id, or assign the partitions without a group."
 	case Producers:
+		// The advice depends on the library, and follows below.
 	}
 	const advice = "Repair: create one producer when the application starts, and use it for every record"
 	software := f.Source.Library
+	// A library that is unknown or not reported may still show in its default client id.
 	if explain.Library(software) == "" {
 		software = clients.DefaultOf(f.Source.ClientID)
 	}

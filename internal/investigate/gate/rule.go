@@ -100,6 +100,7 @@ func (r Rule) Judge(e Evidence) Result {
 			t.add(Groups, g.source, name, nil, 0)
 		}
 	}
+	// A source that is already reported needs no warning in addition.
 	maps.DeleteFunc(suspects.bySource, func(key tallyKey, _ *Finding) bool { return t.reports(key) })
 	out.Findings = append(t.findings(), suspects.findings()...)
 	out.allowed = t.allowed

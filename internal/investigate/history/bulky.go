@@ -67,7 +67,8 @@ func (s *subject) bulkyReadBytes() int64 {
 // A read that starts within a large batch represents all of that batch, and the small ones after it. Those are at the
 // end of the read, where usedShare would drop them. A large batch at the end is dropped, since its small ones are cut.
 func (r *read) evaluated(batches []Batch) (from int64, length float64) {
-	last, limit := batches[len(batches)-1], r.window.records/float64(r.window.planned)
+	last := batches[len(batches)-1]
+	limit := r.window.records / float64(r.window.planned)
 	if isLarge(batches[0]) {
 		from = min(batches[0].Offset, r.Offset)
 		length = float64(last.Next - from)

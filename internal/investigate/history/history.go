@@ -231,6 +231,8 @@ func (r *reader) findHideouts(all []*subject) {
 			}
 		}
 	}
+	// The ids of the last week are those after the highest one that was in use before it. Without the counter, the
+	// highest sampled id stands for its value.
 	issued := float64(cmp.Or(r.NextID, highest) - earlier)
 	if r.Matters == 0 || explained >= issued/2 || issued-explained < r.Matters {
 		return

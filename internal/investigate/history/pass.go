@@ -57,10 +57,12 @@ func (r *reader) findOldest(ctx context.Context, subjects []*subject) {
 		for _, p := range s.Partitions {
 			records += p.End - p.Start
 			if p.Start > 0 {
+				// Records were deleted, but their time is not known yet.
 				s.oldest = 1
 			}
 		}
 		for _, p := range s.Partitions {
+			// A partition with less than half of the mean number of records does not limit the history.
 			if p.Start > 0 && holdsRecords(p) && p.End-p.Start >= records/int64(2*len(s.Partitions)) {
 				trimmed = append(trimmed, p)
 				asked[p] = true
@@ -105,10 +107,12 @@ func (r *reader) locate(ctx context.Context, subjects []*subject, age time.Durat
 		for _, p := range s.Partitions {
 			switch position, found := positions[p]; {
 			case found && position.Offset < 0:
+				// No record is that new.
 				s.starts[age][p] = p.End
 			case found:
 				s.starts[age][p] = min(position.Offset, p.End)
 			case p.Leader >= 0 && p.End >= 0 && (age == 0 || !holdsRecords(p)):
+				// These needed no lookup. A partition whose lookup has failed gets no start.
 				s.starts[age][p] = max(p.Start, 0)
 			}
 		}
@@ -133,6 +137,7 @@ func (r *reader) windows(s *subject, spans []span, density float64) (out []*wind
 				w.to = r.Now.Add(-spans[i+1].age).UnixMilli()
 				to, hasTo = s.starts[spans[i+1].age][p]
 			}
+			// A partition with an unknown offset is omitted. conclude scales the others up by located.
 			if !hasFrom || !hasTo {
 				continue
 			}

@@ -145,9 +145,11 @@ func splitAtPauses(items []item) (runs [][]item) {
 	}
 	if len(items) == 0 {
 		return nil
-	} else if len(gaps) < splitItemsMin {
+	}
+	if len(gaps) < splitItemsMin {
 		return [][]item{items}
 	}
+	// The first element is the time since 1970, and no gap.
 	slices.Sort(gaps[1:])
 	limit := max(evidence.Duration(splitFactor*gaps[len(gaps)/2].Seconds()), splitGapMin)
 	start := 0
@@ -163,6 +165,7 @@ func splitAtPauses(items []item) (runs [][]item) {
 func summarize(run []item) (p piece) {
 	p.From = run[0].time
 	p.To = run[len(run)-1].time
+	// n items have only n-1 gaps, so the span is extended by one mean gap.
 	p.span = float64(p.To-p.From) * float64(len(run)) / float64(max(len(run)-1, 1))
 	shares := 0.0
 	for _, x := range run {
@@ -300,9 +303,11 @@ func (s *subject) keep(h *evidence.History, reads int) {
 		}
 	}
 	s.items = max(s.items, items)
+	// Of a pass without new items, only the samples that raise the highest id are kept, and the coarsest one.
 	if s.hits == earlier {
 		var rising []evidence.Sample
-		highest, coarsest := int64(-1), h.Coarsest()
+		highest := int64(-1)
+		coarsest := h.Coarsest()
 		for i, x := range h.Samples {
 			if x.PID > highest || i == coarsest {
 				rising = append(rising, x)
@@ -335,7 +340,9 @@ func compactionLoss(windows []*window, expired int64) (lost, thinned bool) {
 	if recentHits < splitItemsMin && oldHits > recentHits {
 		return false, true
 	}
-	return compacted && recentHits > 0 && old/max(oldHits, 1) < sparedShare*recent/recentHits, false
+	// The old and the recent reads differ in number, so the items of one hit are compared.
+	fewerInOld := recentHits > 0 && old/max(oldHits, 1) < sparedShare*recent/recentHits
+	return compacted && fewerInOld, false
 }
 
 // batchesEach returns History.Batches. Each entry has one first batch, so it is the ratio of the early ones to those.

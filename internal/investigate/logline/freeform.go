@@ -74,6 +74,7 @@ func parseFreeForm(s string, year int, known Order) (d *dateLine, unclear, ok bo
 	d = &dateLine{moment: moment{rest: s}}
 	for first := true; d.take(first); first = false {
 	}
+	// A single number is the day, as in "Dec 14 08:00:00".
 	if year > 0 && len(d.numbers) == 1 {
 		d.numbers = append(d.numbers, strconv.Itoa(year))
 	}
@@ -88,6 +89,7 @@ func parseFreeForm(s string, year int, known Order) (d *dateLine, unclear, ok bo
 	d.month = int(dates[0].Month())
 	d.day = dates[0].Day()
 	d.hour = d.half.hour24(d.hour)
+	// On a 12-hour clock without a marker, the hour is ambiguous too.
 	unclear = len(dates) > 1 || (d.halves && d.half == 0 && d.hour <= 12)
 	return d, unclear, !unclear && d.valid()
 }
@@ -306,6 +308,7 @@ func (d *dateLine) numeric(known Order) (out []time.Time) {
 		}
 		return out
 	}
+	// A date such as 01.02.2026 always has the day first.
 	if !d.slashes {
 		known = dayFirst
 	}

@@ -87,6 +87,7 @@ func (r *Reader) Next() (Line, error) {
 		}
 		line, err := r.in.ReadSlice('\n')
 		long := errors.Is(err, bufio.ErrBufferFull)
+		// A full buffer is no error: the next read continues the line.
 		if !long {
 			r.err = err
 		}
@@ -97,6 +98,7 @@ func (r *Reader) Next() (Line, error) {
 			r.unwrap(bytes.TrimRight(line, "\r\n"), envelope{long: long}, 0)
 		}
 		r.rest = long
+		// The input has ended. The error is returned only after all queued lines.
 		if r.err != nil {
 			r.flushDocument()
 		}

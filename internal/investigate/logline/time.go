@@ -237,6 +237,7 @@ func (m *moment) zone() {
 		hours, _ := strconv.Atoi(s[1:min(len(s), 3)])
 		minutes := 0
 		end := 1 + n
+		// The offset is +hhmm, +hh:mm or +hh.
 		switch {
 		case n == 4:
 			minutes, _ = strconv.Atoi(s[3:5])

@@ -86,6 +86,7 @@ func (c *leakCurve) resampled(n int) []float64 {
 	for i := range rates {
 		to := float64(len(c.PerSecond)) - float64(len(rates)-1-i)*steps
 		from := max(to-steps, 0)
+		// Each step counts by its overlap with the interval.
 		for step := math.Floor(from); step < to; step++ {
 			rates[i] += c.PerSecond[int(step)] * (min(step+1, to) - max(step, from)) / (to - from)
 		}

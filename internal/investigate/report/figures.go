@@ -36,6 +36,7 @@ func (c *leakCurve) figure() Figure {
 	highest := slices.Max(c.PerSecond)
 	unit := "/s"
 	per := 1.0
+	// A rate below 1 is shown in a longer unit.
 	for _, longer := range []string{"/min", "/h"} {
 		if highest*per < 1 {
 			unit = longer
@@ -50,7 +51,8 @@ func (c *leakCurve) figure() Figure {
 	x, y := s.axes(from, from+c.seconds(), max(math.Ceil(highest*per/step), 1)*step, label, step)
 	outline := [][2]float64{{x.at, y.at}}
 	for i, rate := range c.PerSecond {
-		start, height := from+float64(i)*c.StepSeconds, y.of(rate*per)
+		start := from + float64(i)*c.StepSeconds
+		height := y.of(rate * per)
 		outline = append(outline, [2]float64{x.of(start), height}, [2]float64{x.of(start + c.StepSeconds), height})
 	}
 	s.polyline("bar", append(outline, [2]float64{x.until, y.at}))

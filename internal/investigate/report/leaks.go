@@ -48,7 +48,9 @@ func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
 		if !l.Unattributed {
 			continue
 		}
-		application, rate, pace := "", string(l.Kind)+", rate unknown", *cmp.Or(l.Pace, &diagnose.Pace{})
+		application := ""
+		rate := string(l.Kind) + ", rate unknown"
+		pace := *cmp.Or(l.Pace, &diagnose.Pace{})
 		if l.Prefix != "" {
 			application = string(l.Kind) + " " + l.Prefix
 		}

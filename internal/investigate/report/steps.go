@@ -42,6 +42,7 @@ func (out *View) addSteps(v *diagnose.Verdict) map[string]int {
 		case r.Priority == "":
 			out.Further = append(out.Further, stepOf(r))
 		case r.Kind == diagnose.KindRepair && r.Leak != "":
+			// All repairs share one step, at the place of the first.
 			if repairs < 0 {
 				repairs = len(out.Steps)
 				out.Steps = append(out.Steps, Step{})
@@ -54,6 +55,7 @@ func (out *View) addSteps(v *diagnose.Verdict) map[string]int {
 			}
 		}
 	}
+	// The further steps continue the numbers of the others, which are known only now.
 	for i := range out.Steps {
 		out.Steps[i].Number = i + 1
 	}
@@ -84,6 +86,7 @@ func stepOf(r *diagnose.Remedy) Step {
 	if r.Risk != "" {
 		s.Text = append(s.Text, "Risk: "+uncapital(r.Risk))
 	}
+	// A step without a command shows its check instead.
 	if s.Command == "" {
 		s.Command = check
 		check = ""

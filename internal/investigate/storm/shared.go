@@ -111,6 +111,7 @@ func (s *sharedLane) read() {
 			s.fail(fmt.Errorf("%w: no request is pending", errAnswer))
 			return
 		}
+		// A broker responds in the order of the requests.
 		p := s.mu.waiting[0]
 		s.mu.waiting = s.mu.waiting[1:]
 		s.mu.Unlock()

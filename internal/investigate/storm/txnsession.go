@@ -153,6 +153,7 @@ func (x *txnSession) lane(ctx context.Context, id int32) (*sharedLane, error) {
 	if broker == nil {
 		return nil, fmt.Errorf("%w: broker %d is not in the metadata", errAnswer, id)
 	}
+	// The lock is held during the dial, so that each broker gets only one connection.
 	l, err := x.load.c.lane(ctx, broker, longReadBytes)
 	if err != nil {
 		return nil, err
@@ -180,6 +181,7 @@ func (l *load) txnSession(ctx context.Context) error {
 			t := newTally()
 			defer l.add(t)
 			err := l.work(ctx, x.pusher(), t)
+			// Closing the connections stops the other workers, which may be waiting for responses.
 			if err != nil {
 				x.close()
 			}

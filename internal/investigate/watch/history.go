@@ -100,10 +100,12 @@ func (h *histories) complete(scan *evidence.Scan, begun time.Time) {
 		if source.State == evidence.Failed || source.State == evidence.Skipped {
 			h.nextDue = begun.Add(historyRetry)
 		}
+		// After a complete read, a history that the scan lacks is outdated.
 		if source.State == evidence.Seen || h.kept == nil {
 			h.kept = map[subject]*keptHistory{}
 		}
 	}
+	// A scan that has skipped the source reports the outcome of the last read.
 	*source = h.source
 	h.keep(scan, topics)
 
