@@ -67,6 +67,7 @@ func (a *Authorizer) Change(add, remove []Rule) {
 	small := x != nil && len(add)+len(remove) <= smallChange
 	for i, r := range slices.Concat(add, remove) {
 		adds := i < len(add)
+		// A change without an effect is skipped, because index.changed can remove only a rule that is present.
 		if _, exists := a.rules[r]; exists == adds {
 			continue
 		}
@@ -82,6 +83,7 @@ func (a *Authorizer) Change(add, remove []Rule) {
 	if !small {
 		x = newIndex(a.rules)
 	}
+	// The index is published once, so a check sees all of the change or none.
 	a.index.Store(x)
 }
 

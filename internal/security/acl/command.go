@@ -47,6 +47,7 @@ func ParseOperation(name string) (kmsg.ACLOperation, error) {
 // String formats the rule as arguments for `ottla acl`. The result is always a single line. See AddCommand for how
 // names are escaped.
 func (r *Rule) String() string {
+	// One flag marks all names as encoded, so one unsafe name encodes them all.
 	encoded := !isPasteSafe(r.Name) || !isPasteSafe(r.Principal) || !isPasteSafe(r.Host)
 	name := func(s string) string {
 		if encoded {

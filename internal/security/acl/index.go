@@ -94,6 +94,7 @@ func newIndex(rules map[Rule]struct{}) *index {
 			of = &resourceRules{by: map[string][]entry{}}
 			to[key] = of
 		}
+		// A rule with an invalid host matches no client, but still counts as a rule for Options.AllowIfNoRule.
 		of.count++
 		if e, ok := entryOf(&r); ok {
 			of.by[r.Principal] = append(of.by[r.Principal], e)
@@ -126,6 +127,7 @@ func link(all []prefixRules) {
 
 // changed returns a copy of the index with r added or removed. A rule to remove must be present.
 func (x *index) changed(r *Rule, add bool) *index {
+	// Checks may still read x, so each map that changes is cloned first.
 	out := *x
 	if r.Pattern == kmsg.ACLResourcePatternTypePrefixed {
 		out.prefixed = maps.Clone(x.prefixed)

@@ -82,7 +82,8 @@ func (r *Rule) CheckNew(in Terms) error {
 
 // lintResource is the part of Lint that checks the resource name.
 func (r *Rule) lintResource(in Terms) (why string, never bool) {
-	prefixed, field := r.Pattern == kmsg.ACLResourcePatternTypePrefixed, in.Resource(r.Resource)
+	prefixed := r.Pattern == kmsg.ACLResourcePatternTypePrefixed
+	field := in.Resource(r.Resource)
 	begin := strings.TrimRight(r.Name, AnyName)
 	isTopic := r.Resource == kmsg.ACLResourceTypeTopic
 	switch {

@@ -125,7 +125,8 @@ func (e *Event) common(p precision) Event {
 }
 
 func (e *Event) key(p precision) countKey {
-	key, common := countKey{budget: budget{e.Action, e.Result, e.Limit.pool, p}}, e.common(p)
+	key := countKey{budget: budget{e.Action, e.Result, e.Limit.pool, p}}
+	common := e.common(p)
 	if p != sameAction {
 		key.host = e.Address.Addr()
 	}
@@ -166,6 +167,7 @@ func (t *Trail) admit(e *Event) bool {
 	c := &t.counts
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// After Close, no count would be written, so each event is listed.
 	if c.closed {
 		return true
 	}
@@ -179,6 +181,8 @@ func (t *Trail) admit(e *Event) bool {
 		n.listed++
 		return true
 	}
+	// If there are too many kinds, the event is counted by its sender, or else by its action. That has only one key in
+	// its budget, so it always succeeds.
 	if n == nil {
 		n = c.findLocked(e, sameSender, sendersMax)
 	}

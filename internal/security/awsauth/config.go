@@ -269,6 +269,7 @@ func loadForKeys(client *awshttp.BuildableClient, env config.EnvConfig, name str
 	}
 	bundle, err := userfile.Read(path, settingsBytesMax)
 	pool := cmp.Or(client.GetTransport().TLSClientConfig.RootCAs, x509.NewCertPool())
+	// A failed read yields no bytes, so this check also covers err.
 	if !pool.AppendCertsFromPEM(bundle) {
 		return c, fmt.Errorf("%w: %w", ErrBundle, cmp.Or(err, errors.New(path)))
 	}

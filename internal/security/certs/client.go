@@ -67,7 +67,7 @@ func (c *Client) verify(presented []*x509.Certificate, host string) error {
 		intermediates.AddCert(other)
 	}
 	byCommonName := false
-	err := error(nil)
+	var err error
 	if !c.AnyName {
 		byCommonName, err = verifyHost(presented[0], host)
 	}
@@ -75,10 +75,12 @@ func (c *Client) verify(presented []*x509.Certificate, host string) error {
 	if err == nil {
 		chains, err = presented[0].Verify(x509.VerifyOptions{Roots: c.TLS.RootCAs, Intermediates: intermediates})
 	}
+	// crypto/x509 does not apply name constraints to the common name, so a constrained CA could vouch for any host.
 	if err == nil && byCommonName && !slices.ContainsFunc(chains, isUnconstrained) {
 		err = errors.New("x509: the common name is ignored, because a CA in the chain has name constraints")
 	}
 	if err != nil {
+		// The standard verification returns the same type, so callers can classify both alike.
 		return &tls.CertificateVerificationError{UnverifiedCertificates: presented, Err: err}
 	}
 	return nil

@@ -88,6 +88,7 @@ func keysInJKS(b []byte, password, keyPassword string) (out []tls.Certificate, e
 	}
 	unusable := errors.New("no private key found")
 	for _, alias := range aliases {
+		// Without ssl.key.password, the keys have the password of the store.
 		der, ok := store.decryptKey(alias, cmp.Or(keyPassword, password))
 		switch {
 		case !ok && keyPassword == "":

@@ -23,6 +23,7 @@ type block struct {
 func blocks(text []byte) iter.Seq[block] {
 	return func(yield func(block) bool) {
 		const begin, end, dashes = "-----BEGIN ", "-----END ", "-----"
+		// This removes the escapes and line continuations of a text that was pasted into a setting.
 		all := strings.NewReplacer(`\r`, "", `\n`, "\n", `\`, "").Replace(string(text))
 		for rest := all; ; {
 			_, after, found := strings.Cut(rest, begin)
@@ -34,6 +35,7 @@ func blocks(text []byte) iter.Seq[block] {
 				kind: strings.Join(strings.Fields(kind), " "),
 				line: 1 + strings.Count(all[:len(all)-len(after)], "\n"),
 			}
+			// The body ends at a marker of any kind, so that a truncated block cannot swallow the next one.
 			b.body, _, _ = strings.Cut(after, dashes)
 			rest = after[len(b.body):]
 			b.ended = strings.HasPrefix(rest, end)

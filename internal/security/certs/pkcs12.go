@@ -60,6 +60,7 @@ func keysIn(b []byte, password string) (out []tls.Certificate, err error) {
 		}
 		return err
 	}
+	// The library reads most stores as they are. Repackaging cannot help with a wrong password.
 	if err := one(b); err == nil || errors.Is(err, pkcs12.ErrIncorrectPassword) {
 		return out, err
 	}
@@ -78,6 +79,7 @@ func keysIn(b []byte, password string) (out []tls.Certificate, err error) {
 	if len(keys) == 0 {
 		return nil, errors.New("no private key found")
 	}
+	// The library accepts only one key in a store, so each key gets a separate one, with all certificates.
 	for _, key := range keys {
 		store, err := storeOf(password, s.encrypted, append(slices.Clone(others), key))
 		if err == nil {
@@ -97,6 +99,7 @@ func trustedIn(b []byte, password string) (out []*x509.Certificate, err error) {
 	if err == nil || errors.Is(err, pkcs12.ErrIncorrectPassword) {
 		return out, err
 	}
+	// The library has rejected the store, for example because it has a key, so its parts are read here.
 	s, err := open(b)
 	if err != nil {
 		return nil, err
@@ -265,7 +268,8 @@ func (p part) decrypt(password string) ([]part, error) {
 	lengths := map[string]int{
 		"2.16.840.1.101.3.4.1.2": 16, "2.16.840.1.101.3.4.1.22": 24, "2.16.840.1.101.3.4.1.42": 32,
 	}
-	sum, length := hashes[d.Hash.Algorithm.String()], lengths[how.Cipher.Algorithm.String()]
+	sum := hashes[d.Hash.Algorithm.String()]
+	length := lengths[how.Cipher.Algorithm.String()]
 	data := slices.Clone(outer.Content.Data.Bytes)
 	iv := how.Cipher.Parameters.Bytes
 	if sum == nil || length == 0 {

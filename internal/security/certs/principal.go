@@ -160,6 +160,7 @@ func (r *rule) apply(name string) (string, bool) {
 		out.WriteString(name[end:match[0]])
 		for _, p := range r.replacement {
 			out.WriteString(p.text)
+			// A group that took no part in the match adds nothing.
 			if g := 2 * p.group; g >= 0 && match[g] >= 0 {
 				out.WriteString(name[match[g]:match[g+1]])
 			}

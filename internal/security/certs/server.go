@@ -231,6 +231,7 @@ func (s *Server) read() (src sources, err error) {
 			return src, fmt.Errorf("ssl.keystore.location: %w", err)
 		}
 	}
+	// Without client certificates the trust store is unused, so its settings cause no error.
 	if s.auth == tls.NoClientCert {
 		return src, nil
 	}

@@ -139,10 +139,13 @@ func assemble(key crypto.PrivateKey, certs []*x509.Certificate) (*tls.Certificat
 	for left := slices.Clone(certs); at >= 0; {
 		c := left[at]
 		out.Certificate = append(out.Certificate, c.Raw)
+		// Each certificate is used once, so even a cycle of issuers ends.
 		left = slices.Delete(left, at, at+1)
-		at = slices.IndexFunc(left, func(other *x509.Certificate) bool {
-			return bytes.Equal(other.RawSubject, c.RawIssuer) && !bytes.Equal(c.RawSubject, c.RawIssuer)
-		})
+		if bytes.Equal(c.RawSubject, c.RawIssuer) {
+			break // c is a root.
+		}
+		isIssuer := func(other *x509.Certificate) bool { return bytes.Equal(other.RawSubject, c.RawIssuer) }
+		at = slices.IndexFunc(left, isIssuer)
 	}
 	return out, nil
 }

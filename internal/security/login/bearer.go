@@ -97,6 +97,7 @@ func (t *tokenValidator) validate(token string, now time.Time) (*subject, error)
 	if err != nil {
 		return nil, err
 	}
+	// The claims are decoded twice, because the user's name can be in one that jwt.Claims lacks.
 	var claims jwt.Claims
 	var all map[string]any
 	if err := errors.Join(json.Unmarshal(payload, &claims), json.Unmarshal(payload, &all)); err != nil {

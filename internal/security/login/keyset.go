@@ -155,6 +155,7 @@ func (k *keySet) read(ctx context.Context) error {
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s responded with %s", k.redacted, resp.Status)
 	}
+	// One more byte distinguishes a key set at the limit from a truncated one.
 	b, err := io.ReadAll(io.LimitReader(resp.Body, keySetBytesMax+1))
 	if err != nil {
 		return err
@@ -190,6 +191,7 @@ func (k *keySet) verify(signed *jose.JSONWebSignature) ([]byte, error) {
 			return payload, nil
 		}
 	}
+	// Only an unknown key requests a reload. A wrong signature does not.
 	if tried > 0 {
 		return nil, errors.New("the token's signature is invalid")
 	}

@@ -114,6 +114,7 @@ func New(o Options) (*Service, error) {
 	}
 	for name, l := range o.Listeners {
 		if err := s.add(name, l); err != nil {
+			// Earlier listeners may have started to refresh their keys.
 			s.Close()
 			return nil, fmt.Errorf("login: listener %s: %w", name, err)
 		}
@@ -134,6 +135,7 @@ func (s *Service) add(name string, l Listener) error {
 		return nil
 	}
 	from := keySource{l.OAuth.JWKS, l.OAuth.Refresh}
+	// Listeners with the same source share one key set, and its reloads.
 	if s.keySets[from] == nil {
 		k, err := newKeySet(from, keyClient(), s.options.Logger)
 		if err != nil {

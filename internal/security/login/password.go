@@ -31,6 +31,7 @@ func (s *Service) LogIn(
 			case OAuthBearer:
 				continue
 			case Plain:
+				// PLAIN also accepts the password of any stored SCRAM credential.
 				configured = append(configured, l.Passwords)
 				mechanisms = append(mechanisms, scramMechanisms...)
 			default:

@@ -78,6 +78,7 @@ func (s *scram) first(token string) (string, *Refusal) {
 			return "", &Refusal{User: user, Reason: "delegation tokens are not supported"}
 		}
 	}
+	// An unknown user gets a fake credential, and is rejected only at the final message.
 	s.credential, s.known = s.users.find(user, s.mechanism)
 	if other, good := authorizationID(as); !good || (other != "" && other != user) {
 		return "", otherIdentity(user)

@@ -35,6 +35,7 @@ func networkOf(a netip.Addr) netip.Prefix {
 func (t *fairSemaphore) acquire(ctx context.Context, from netip.Addr) error {
 	network := networkOf(from)
 	t.mu.Lock()
+	// A slot is free only while there is no waiter, so this overtakes none.
 	if t.free > 0 {
 		t.free--
 		t.mu.Unlock()

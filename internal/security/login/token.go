@@ -26,6 +26,7 @@ func (s *Service) LogInWithToken(listeners []string, token string) (*Identity, *
 			return identity, nil
 		}
 		reasons = append(reasons, listener+": "+err.Error())
+		// A listener without keys might have accepted the token, so the refusal is then temporary.
 		unchecked = unchecked || errors.Is(err, errNoKeys)
 	}
 	if len(listeners) == 0 {

@@ -12,6 +12,7 @@ import (
 // setSuper receives the super user status of each changed user. The status is revoked before the credentials change and
 // granted afterwards, so that an ordinary user's password never authenticates a super user of the same name.
 func (s *Service) Update(set map[string]string, removed []string, setSuper func(name string, super bool)) error {
+	// All entries are parsed first, so that an error changes nothing.
 	changed, err := parseUsers(set)
 	if err != nil {
 		return err

@@ -131,6 +131,7 @@ func (u *users) put(name string, x user) {
 	if len(x.Credentials) == 0 {
 		return
 	}
+	// The cache starts empty, because the last password may not match the new credentials.
 	x.cache = &passwordCache{}
 	u.mu.by[name] = x
 	for mechanism, c := range x.Credentials {

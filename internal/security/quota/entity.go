@@ -102,7 +102,10 @@ func ParseKey(text string) (e Entity, err error) {
 type Limits map[string]float64
 
 // ParseLimits is the inverse of Limits.Text.
-func ParseLimits(text string) (l Limits, err error) { return l, json.Unmarshal([]byte(text), &l) }
+func ParseLimits(text string) (l Limits, err error) {
+	err = json.Unmarshal([]byte(text), &l)
+	return l, err
+}
 
 // Text encodes the limits as JSON.
 func (l Limits) Text() string {

@@ -118,6 +118,7 @@ func (m *Manager) find(c Client, key string) (limit float64, who Client, found b
 		if !found {
 			continue
 		}
+		// Usage is tracked by the parts that the entity has, so all users share a quota on a client id alone.
 		if e.User.Given() {
 			who.User = c.User
 		}

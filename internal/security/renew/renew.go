@@ -58,6 +58,7 @@ func (c *Cache[T]) Get(ctx context.Context) (T, error) {
 		case <-loading:
 			loading = nil
 		case <-impatient:
+			// If the credentials have expired during the wait, Get keeps waiting.
 			if c.Valid(old) {
 				return old, nil
 			}
@@ -85,10 +86,12 @@ func (c *Cache[T]) startIfDue() (T, <-chan struct{}) {
 }
 
 func (c *Cache[T]) reload() {
+	// The lock is not held yet, so that Get can return the cached credentials during the load.
 	value, err := c.Load(context.Background())
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.err = err
+	// Invalid credentials never replace valid ones.
 	if err == nil && (c.Valid(value) || !c.Valid(c.mu.value)) {
 		c.mu.value = value
 	}
