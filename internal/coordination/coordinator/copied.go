@@ -54,6 +54,7 @@ func (c *Coordinator) FollowOffsets(ctx context.Context, g migrate.Group) (wrote
 		}
 		step, err := s.follow(id, offsets)
 		if err == nil {
+			// The next step reads the cold store, so this one must be applied first.
 			err = awaitApplied(ctx, step.applied)
 		}
 		if err != nil {
@@ -143,6 +144,7 @@ func (l *live) uses(topics map[string]bool) bool {
 			}
 		}
 	}
+	// A record that cannot be parsed counts as a use.
 	isOfTopics := func(r group.Record) bool {
 		key, _, _, err := coldKey(r.Key)
 		if err != nil {
@@ -191,6 +193,7 @@ func (s *shard) planFollowLocked(l *live, offsets []migrate.Offset, now time.Tim
 			continue
 		}
 		r := group.Record{Key: offsetRecordKey(l.g.ID(), o.Topic, o.Partition)}
+		// Without a value, the record is a tombstone.
 		if o.Offset != migrate.NoOffset {
 			r.Value = (&offsetValue{
 				offset:    o.Offset,

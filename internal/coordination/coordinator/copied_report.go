@@ -54,6 +54,7 @@ func (c *Coordinator) Groups(ctx context.Context, topics []string, bytesMax int)
 	if err := r.addShareGroups(ctx); err != nil {
 		return nil, fmt.Errorf("failed to read the share groups: %w", err)
 	}
+	// A group with offsets already has its InUse, so only the others need an entry.
 	for _, g := range r.groups {
 		delete(r.inUse, string(g.Name))
 	}

@@ -74,6 +74,7 @@ func (c *Coordinator) completeViews(ctx context.Context, views ...*shareView) er
 			})
 		}
 	}
+	// The calls write into the views, so they must have ended even after an error.
 	calls.Wait()
 	return context.Cause(ctx)
 }
@@ -144,7 +145,8 @@ func (s *shard) followShare(ctx context.Context, id string, offsets []migrate.Of
 
 // copiedStarts returns the offsets whose partition is being copied, by topic id, and whether any is not a removal.
 func (c *Coordinator) copiedStarts(offsets []migrate.Offset) (starts map[[16]byte][]share.Start, sets bool) {
-	starts, topics := map[[16]byte][]share.Start{}, c.o.Topics()
+	starts = map[[16]byte][]share.Start{}
+	topics := c.o.Topics()
 	for _, o := range offsets {
 		if id, copying := c.copying(topics, o); copying {
 			starts[id] = append(starts[id], share.Start{Partition: o.Partition, Offset: o.Offset})
@@ -173,6 +175,7 @@ func (r *groupReport) addShareGroups(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
+			// The memory is reserved before completeViews, so that a report that is too large reads no other volume.
 			for _, starts := range v.starts {
 				if err := r.reserve(reportGroupBytes + len(id) + reportOffsetBytes*len(starts)); err != nil {
 					return err

@@ -93,6 +93,7 @@ func (c *Coordinator) deleteLoop() {
 		gone := c.deleted.take()
 		began := time.Now()
 		for _, s := range c.host.All() {
+			// The scan reads the cold store, and would miss the commits that are still queued.
 			s.awaitApplied()
 			for s.removeGone(gone) != sweepWhole {
 				_, hosted := c.host.At(s.Base().Index)
@@ -173,6 +174,7 @@ func (s *shard) removeGoneChunk(space byte, gone *goneTopics, from []byte) (chun
 		return sweptChunk{end: sweepCut}
 	}
 	chunk.next = next
+	// The offsets of a group are adjacent, and are removed together.
 	for len(offsets) > 0 {
 		n := 1
 		for n < len(offsets) && offsets[n].group == offsets[0].group {

@@ -86,6 +86,7 @@ func (c *Coordinator) OffsetsPage(ctx context.Context, index int32, from []byte)
 			err = c.addStarts(ctx, &g)
 		}
 		if err != nil {
+			// One unreadable group must not hide the others, so the error goes into its entry.
 			g.Incomplete = err.Error()
 		}
 		size += pageEntryBytes + len(id) + len(g.Incomplete)
@@ -129,6 +130,7 @@ func (c *Coordinator) addCommitted(num uint64, g *GroupOffsets) error {
 		topic, partition, keyErr := splitOffsetKey(key[len(prefix):])
 		v, valueErr := decodeOffset(val)
 		if err := errors.Join(keyErr, valueErr); err != nil {
+			// The scan continues, so that the group's other offsets are still listed.
 			unreadable = err
 			return nil, nil
 		}

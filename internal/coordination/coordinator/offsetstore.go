@@ -75,6 +75,7 @@ func (o *offsetStore) put(num uint64, key, value []byte, at recordPosition) erro
 	if err != nil {
 		return err
 	}
+	// The position is needed only to order this offset against pending ones that are older.
 	if some {
 		value = withEnd(value, at.end)
 	}
@@ -272,6 +273,7 @@ func (o *offsetStore) spill() error {
 // the log.
 func (o *offsetStore) rollBackTo(num uint64, logEnd int64) error {
 	err := o.each(num, []byte{spacePending}, func(e coldEntry) error {
+		// A position is the offset after its record, so a record at logEnd has a higher one.
 		if endOf(e.value) <= logEnd {
 			return nil
 		}

@@ -152,7 +152,8 @@ func (c *Coordinator) WithMembers() map[string]bool {
 // Positions returns the positions of a group, which may be empty. It reads the disk. It fails if the group's topics
 // have more than sizeMax partitions. With an error, it returns the part that it has read.
 func (c *Coordinator) Positions(id string, sizeMax int) (*Positions, error) {
-	p, topics := &Positions{}, c.o.Topics()
+	p := &Positions{}
+	topics := c.o.Topics()
 	s, found := c.host.For(id)
 	if !found || len(id) > groupIDBytesMax {
 		return p, ErrOffline
@@ -173,6 +174,7 @@ func (c *Coordinator) Positions(id string, sizeMax int) (*Positions, error) {
 		err = p.addGroup(l.g, topics, sizeMax)
 	}
 	s.mu.Unlock()
+	// This reads the disk, so it runs without the shard's lock.
 	if !inMemory {
 		err = c.addColdGroup(num, id, p, topics, sizeMax)
 	}

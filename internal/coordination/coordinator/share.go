@@ -65,6 +65,7 @@ func (c *Coordinator) stepShare(ctx context.Context, id string, r *shareRequest)
 	if !errors.Is(err, errNotEnabled) {
 		return f, err
 	}
+	// Raising the format blocks, so it happens outside the shard's lock. The request is then repeated.
 	bounded, cancel := context.WithTimeout(ctx, shareEnableWaitMax)
 	defer cancel()
 	if err := c.o.Shares.Enable(bounded); err != nil && ctx.Err() == nil {
@@ -96,8 +97,13 @@ func (s *shard) stepShareLocked(l *live, now time.Time, r *shareRequest) (*Futur
 		return nil, kerr.UnsupportedVersion
 	case r.creates && !l.g.Exists() && !c.o.Shares.Enabled():
 		return nil, errNotEnabled
-	case c.overloaded() != 0, l.g.Idle() && c.changes.isFull():
+	case c.overloaded() != 0:
 		return nil, kerr.CoordinatorLoadInProgress
+	}
+	if l.g.Idle() {
+		if err := c.changes.admit(); err != nil {
+			return nil, err
+		}
 	}
 	// A step that decides a change appends a record, so the next step finds a later end. If a crash loses the record,
 	// its stamp may be reused, but the change was never sent.

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"ottla/internal/base/backoff"
 	"ottla/internal/base/timing"
 	"ottla/internal/coordination/share"
@@ -62,16 +64,16 @@ func (w *changeSender) close() {
 	w.running.Wait()
 }
 
-// isFull reports whether Limits.ChangingGroupsMax is reached, and counts that as a rejected request.
-func (w *changeSender) isFull() bool {
+// admit returns an error if Limits.ChangingGroupsMax is reached, and counts that as a rejected request.
+func (w *changeSender) admit() error {
 	w.mu.Lock()
 	n := len(w.mu.groups)
 	w.mu.Unlock()
 	if n < w.coordinator.o.Limits.ChangingGroupsMax {
-		return false
+		return nil
 	}
 	w.coordinator.usage.refused(limitChanging, int64(n))
-	return true
+	return kerr.CoordinatorLoadInProgress
 }
 
 // watchLocked starts a goroutine for the group if it needs one. The caller must hold the shard's lock.
@@ -98,9 +100,11 @@ func (w *changeSender) run(g changingGroup) {
 			return
 		}
 		err := ErrOffline
+		// A change is sent only when its record is durable, because a crash could otherwise reuse its stamp.
 		if durable == nil || awaitChange(w.coordinator.ctx, durable) == 0 {
 			var applied []share.Change
 			applied, err = w.apply(changes, slots)
+			// The changes that have succeeded are recorded even if others have failed.
 			err = cmp.Or(err, g.record(applied))
 		}
 		if err == nil {

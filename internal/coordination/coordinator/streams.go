@@ -38,6 +38,7 @@ func (c *Coordinator) StreamsHeartbeat(ctx context.Context, req *kmsg.StreamsGro
 	}
 	f, missing, err := c.stepStreams(req, parsed, client)
 	if errors.Is(err, errStreamsNotEnabled) {
+		// Raising the format blocks, so it happens outside the shard's lock. The request is then repeated.
 		bounded, cancel := context.WithTimeout(ctx, streamsEnableWaitMax)
 		defer cancel()
 		if cause := c.o.Streams.Enable(bounded); cause == nil {

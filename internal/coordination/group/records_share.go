@@ -154,7 +154,8 @@ func decodeShareValue(kind int16, value []byte) (*shareValue, error) {
 
 func (v *shareValue) readCopied(f *valueReader) {
 	for v.copiedEpoch = f.Int32(); len(f.Src) > 0 && f.Ok(); {
-		t, starts := v.topics[f.Uuid()], f.starts()
+		t := v.topics[f.Uuid()]
+		starts := f.starts()
 		if t != nil {
 			t.copied = starts
 		}
@@ -220,6 +221,7 @@ func (g *Group) replayShare(kind int16, r Record) error {
 	m := cmp.Or(c.members[member], &consumerMember{id: member})
 	switch kind {
 	case keyShareMember:
+		// These fields are in the record of the assignment, which may have been replayed first.
 		v.epoch = m.epoch
 		v.previous = m.previous
 		v.owned = m.owned

@@ -269,6 +269,7 @@ func decodeStreamsValue(kind int16, value []byte) (*streamsValue, error) {
 	case keyStreamsTopology:
 		v.topology = topologySpec{Epoch: b.Int32(), Subtopologies: readList(b, b.subtopology)}
 	}
+	// The two types that have tagged fields of interest have read them, and returned.
 	b.SkipTags()
 	return v, b.done(kind)
 }
@@ -300,6 +301,7 @@ func (g *Group) replayStreams(kind int16, r Record) error {
 		c.hash = v.hash
 		c.streamsState = v.group
 	case keyStreamsMember:
+		// These fields are in the record of the assignment, which may have been replayed first.
 		v.epoch = m.epoch
 		v.previous = m.previous
 		v.state = m.state
@@ -327,6 +329,7 @@ func (g *Group) replayStreams(kind int16, r Record) error {
 		c.topology = t
 		c.layout = nil
 	}
+	// The group is installed last, so that an invalid topology leaves its kind unchanged.
 	g.kind = c
 	return nil
 }

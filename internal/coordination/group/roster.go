@@ -102,6 +102,7 @@ func (c *roster) full(kind string, configured int, id string, adds int) *refusal
 	case m == nil:
 		adds += len(id)
 	case adds > 0:
+		// The request's metadata replaces the member's, so only the growth counts.
 		adds -= m.size()
 	}
 	switch {
@@ -219,6 +220,7 @@ func (c *roster) findSender(
 	if instance != nil {
 		replaces = c.static(*instance)
 	}
+	// A static member's place can be taken only after it has left, or if it uses the classic protocol.
 	switch {
 	case replaces == nil:
 		return c.members[id], nil, nil

@@ -62,6 +62,7 @@ func poolsOf(members []assigned, ready assignment) (pools []*pool) {
 			key = binary.AppendUvarint(key, uint64(m))
 		}
 		if key == nil {
+			// No member subscribes to the topic.
 			continue
 		}
 		p := bySubscribers[string(key)]

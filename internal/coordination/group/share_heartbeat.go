@@ -65,10 +65,12 @@ func (g *Group) ShareHeartbeat(s *ShareStep, req *kmsg.ShareGroupHeartbeatReques
 	if r != nil {
 		return r
 	}
+	// All checks have passed, so a new group can be installed.
 	g.kind = c
 	resp := req.ResponseKind().(*kmsg.ShareGroupHeartbeatResponse)
 	resp.MemberID = &m.id
 	resp.MemberEpoch = epochLeave
+	// The reply holds a pointer, so the steps below still complete it.
 	s.Out.Replies = append(s.Out.Replies, Reply{s.Call, resp})
 	if req.MemberEpoch == epochLeave {
 		c.evict(m, s.Out)

@@ -259,6 +259,7 @@ func (g *Group) ResetShareOffsets(s *ShareStep, starts map[[16]byte][]share.Star
 			ids = append(ids, id)
 		}
 	}
+	// If there is nothing to reset, no group is created.
 	if len(ids) == 0 {
 		s.Out.Replies = append(s.Out.Replies, Reply{Call: s.Call})
 		return nil

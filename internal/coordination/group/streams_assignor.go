@@ -85,7 +85,8 @@ type stickyAssignor struct {
 
 // assignSticky returns a target for each member. tasks has the number of tasks of each subtopology.
 func assignSticky(members []*consumerMember, t *topology, tasks map[topicID]int32, standbys int) []assignment {
-	a, planned := &stickyAssignor{}, map[partitionKey]*plannedTask{}
+	a := &stickyAssignor{}
+	planned := map[partitionKey]*plannedTask{}
 	var stateful []*plannedTask
 	for _, s := range t.subtopologies {
 		for p := range tasks[s.id] {
@@ -100,6 +101,7 @@ func assignSticky(members []*consumerMember, t *topology, tasks map[topicID]int3
 	a.addMembers(members, planned)
 	a.active = evenShare{len(a.tasks), len(members)}
 	a.total = evenShare{len(a.tasks) + standbys*len(stateful), len(members)}
+	// Active tasks are placed first, because the first member to get a task runs it.
 	a.placeActive()
 	a.placeStandbys(stateful, standbys)
 	targets := make([]assignment, len(members))
@@ -125,6 +127,7 @@ func (a *stickyAssignor) addMembers(members []*consumerMember, planned map[parti
 	}
 	slices.SortFunc(a.processes, func(p, q *taskProcess) int { return cmp.Compare(p.id, q.id) })
 	for _, task := range a.tasks {
+		// Standby tasks come before state that is left on a disk, and among each the most recent comes first.
 		slices.SortStableFunc(task.copies, func(x, y stateCopy) int {
 			return cmp.Or(x.onDisk-y.onDisk, cmp.Compare(y.offset, x.offset))
 		})

@@ -89,6 +89,7 @@ func (g *Group) DescribeStreams(topics Topics) kmsg.StreamsGroupDescribeResponse
 		Subtopologies: []kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{},
 	}
 	if c.topology != nil {
+		// The layout is a cache, and the topics may have changed since the last heartbeat.
 		if c.layout == nil || c.layout.revision != topics.Revision() {
 			c.layout = c.topology.layout(topics)
 		}

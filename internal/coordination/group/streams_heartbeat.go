@@ -111,6 +111,7 @@ func (h *streamsHeartbeat) check() (r *refusal) {
 		h.member = newStreamsMember(strings.Clone(h.req.MemberID))
 	}
 	if old := h.replaces; old != nil {
+		// The new member gets a copy of the static member's data, without its epochs and its reported offsets.
 		stored := *old.streams
 		stored.offsets = nil
 		stored.endOffsets = nil
@@ -120,6 +121,7 @@ func (h *streamsHeartbeat) check() (r *refusal) {
 		h.member.streams = &stored
 	}
 	h.next = h.update(h.member.memberData, h.Client)
+	// A replacement adds no member, so the limits count it under the id that it replaces.
 	counted := cmp.Or(h.replaces, h.member).id
 	adds := h.next.size() + len(h.member.id) - len(counted)
 	if r := c.full(streamsType, c.g.cfg.Streams.MembersMax, counted, adds); r != nil {
@@ -225,6 +227,7 @@ func (h *streamsHeartbeat) admit() (outdated bool) {
 		outdated = !keepsPlace
 	}
 	if h.replaces != nil {
+		// The target is read first, because evict removes it.
 		target := c.target[h.replaces.id]
 		c.evict(h.replaces, h.Out)
 		if namesake := c.members[m.id]; namesake != nil {
@@ -237,6 +240,7 @@ func (h *streamsHeartbeat) admit() (outdated bool) {
 	} else if isNew {
 		outdated = true
 	}
+	// The reported offsets are kept in memory, but are no part of the record.
 	if changed || h.sent.offsets != nil || h.sent.endOffsets != nil {
 		c.put(m, *next)
 	}
@@ -291,12 +295,15 @@ func (h *streamsHeartbeat) retarget() *streamsStatus {
 	if h.installTargets(ids, targets) {
 		return nil
 	}
+	// The target does not fit the budget. The group keeps the tasks that it already covers, with as many standbys as
+	// fit.
 	covered := map[topicID]int32{}
 	for id, n := range h.layout.tasks {
 		covered[id] = min(n, c.covered[id])
 	}
 	for standbys := min(c.standbys, len(members)-1); standbys >= 0; standbys-- {
 		if h.installTargets(ids, assignSticky(members, c.topology, covered, standbys)) {
+			// This leaves the target outdated, so that a later heartbeat tries the full one again.
 			c.epoch++
 			c.recordState(h.Out)
 			break

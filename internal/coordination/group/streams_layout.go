@@ -119,6 +119,7 @@ func (p *partitionPlan) decide() *streamsStatus {
 	if problem := p.copartitionAll(); problem != nil {
 		return problem
 	}
+	// A changelog has one partition for each task, so it is decided after copartitioning has settled the inputs.
 	var total int64
 	for _, s := range p.subtopologies {
 		tasks := p.tasksOf(s)

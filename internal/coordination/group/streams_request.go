@@ -102,6 +102,7 @@ func (s *StreamsRequest) copyMetadata(bytesMax int) *refusal {
 	if size := sent.size(); bytesMax > 0 && size > bytesMax {
 		return invalidRequest("The member's metadata has %d bytes, which exceeds the limit of %d.", size, bytesMax)
 	}
+	// The member keeps this metadata, so it must not refer to the memory of the request.
 	s.sent = *sent.streams
 	s.sent.process = strings.Clone(s.sent.process)
 	if s.sent.endpoint != nil {
@@ -160,7 +161,8 @@ func (s *StreamsRequest) copyTopology() *refusal {
 
 // update returns a member's data after the request. Fields that it omits are unchanged.
 func (s *StreamsRequest) update(m memberData, client Client) memberData {
-	req, next := s.req, *m.streams
+	req := s.req
+	next := *m.streams
 	m.clientID = keptID(client.ID)
 	m.clientHost = client.Host
 	m.streams = &next
@@ -175,6 +177,7 @@ func (s *StreamsRequest) update(m memberData, client Client) memberData {
 	if req.ProcessID != nil {
 		next.process = s.sent.process
 	}
+	// Only a join has a topology. A join without an endpoint removes the earlier one.
 	if s.topology != nil || s.sent.endpoint != nil {
 		next.endpoint = s.sent.endpoint
 	}

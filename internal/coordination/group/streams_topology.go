@@ -143,7 +143,9 @@ func newTopology(spec *topologySpec) (*topology, *refusal) {
 			t.required = append(t.required, info.Topic)
 		}
 	}
-	t.required = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(t.required, maps.Keys(t.readers)))))
+	t.required = slices.AppendSeq(t.required, maps.Keys(t.readers))
+	slices.Sort(t.required)
+	t.required = slices.Compact(t.required)
 	return t, t.sortUpstreamFirst()
 }
 
@@ -202,11 +204,13 @@ func (t *topology) sortUpstreamFirst() *refusal {
 				continue
 			}
 			for _, name := range s.RepartitionSinkTopics {
+				// The true count depends on the topics. Here it matters only that there is one.
 				decided[name] = 1
 			}
 			t.upstreamFirst = append(t.upstreamFirst, s)
 		}
 		if len(later) == len(waiting) {
+			// The remaining subtopologies read only undecided topics, which is reported below.
 			break
 		}
 		waiting = later

@@ -84,6 +84,7 @@ func (c *consumerGroup) mayMatch(topic string) bool {
 			r.compiled = compiled
 		}
 		work += r.compiled.work(topic)
+		// A pattern that is too costly to try may match, like one that does not compile.
 		if work > dropWorkMax || r.compiled.match(topic) {
 			return true
 		}

@@ -114,6 +114,7 @@ func (t *Tracker) receive(now time.Time) {
 		pending := &pendingDeletion{Deletion: d}
 		t.pending.add(pending)
 		byTopic[d.Topic] = append(byTopic[d.Topic], pending)
+		// The losses of share groups are already computed. Only a group's own coordinator counts them.
 		for _, s := range d.Shares {
 			if t.opts.Groups.Coordinates(string(s.Group)) {
 				t.count(now.UnixMilli(), lossKey{string(s.Group), d.TopicID}, s.Records)
@@ -176,7 +177,8 @@ func (t *Tracker) countStored(now int64, name string, o *coordinator.StoredOffse
 // countPosition counts the loss of a group with committed offsets. It also logs where the loss starts, because the
 // group's next commit overwrites the only evidence. Deletions that extend the same loss are not logged.
 func (t *Tracker) countPosition(now int64, name string, d *Deletion, position int64) {
-	key, lost := lossKey{name, d.TopicID}, d.unread(position)
+	key := lossKey{name, d.TopicID}
+	lost := d.unread(position)
 	if lost == 0 {
 		return
 	}

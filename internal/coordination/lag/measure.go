@@ -122,6 +122,7 @@ func newMeasurement(now int64, name string, positions *coordinator.Positions, be
 			default:
 				p.Since = began
 			}
+			// After a failed read, the log is not read again before rereadAt, unless the committed offset has changed.
 			p.KeepClosed = now < s.rereadAt && (positions.Share || p.Position == s.position || p.Since > 0)
 		}
 		state := topicState{id: t.ID, partitions: states}
@@ -375,7 +376,7 @@ func (s *topicSum) add(index int, f figures) {
 	s.partitions[index] = backlog.Partition{Index: int32(index), Deleted: f.deleted, CountedFrom: f.origin}
 	if f.isLagKnown() {
 		s.partitions[index].Lag = new(f.lag)
-		s.lag += min(f.lag, math.MaxInt64-s.lag)
+		s.lag = saturatingSum(s.lag, f.lag)
 	}
 	if f.lag > 0 {
 		s.partitions[index].StalledSeconds = new(f.stalled / 1000)
@@ -383,17 +384,22 @@ func (s *topicSum) add(index int, f figures) {
 	if f.lag > 0 && f.age != unknown {
 		s.partitions[index].AgeSeconds = new(f.age / 1000)
 	}
-	s.uncounted += min(f.uncounted, math.MaxInt64-s.uncounted)
+	s.uncounted = saturatingSum(s.uncounted, f.uncounted)
 	s.behind = s.behind || !f.keepsUp
 	s.lagUnknown = s.lagUnknown || f.lag == unknown
 	s.ageUnknown = s.ageUnknown || f.age == unknown
 	s.age = max(s.age, f.age)
 	s.stalled = max(s.stalled, f.stalled)
-	s.deleted += min(f.deleted, math.MaxInt64-s.deleted)
+	s.deleted = saturatingSum(s.deleted, f.deleted)
 	s.deadline = worse(s.deadline, f.deadline)
 	s.deadlineUnknown = s.deadlineUnknown || f.deadlineUnknown
 	s.first = s.first || f.first
 	s.moved = s.moved || f.moved
+}
+
+// saturatingSum adds n to a sum that is not negative, and stops at the largest int64.
+func saturatingSum(sum, n int64) int64 {
+	return sum + min(n, math.MaxInt64-sum)
 }
 
 // topic omits the figures that an unknown partition could change, except those that are alarming already.

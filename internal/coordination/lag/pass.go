@@ -71,6 +71,7 @@ func (t *Tracker) runPass(ctx context.Context, now time.Time) {
 	p.flush(ctx)
 	work := t.opts.Pool.update(t.claim, used, p.work)
 	t.mu.Lock()
+	// flush has marked all groups that this pass has admitted, so the others are no longer watched.
 	for name := range t.watched {
 		if !p.kept[name] {
 			delete(t.watched, name)
@@ -81,7 +82,8 @@ func (t *Tracker) runPass(ctx context.Context, now time.Time) {
 	t.refused = refused.carried()
 
 	t.nextPass = time.Now().Add(passPause(work, p.calls))
-	snapshot, expires := p.snapshot, t.nextPass.Add(snapshotGrace)
+	snapshot := p.snapshot
+	expires := t.nextPass.Add(snapshotGrace)
 	idleWatched := total.groups - used[hasMembers].groups - p.unstored
 	snapshot.Omitted = len(withMembers) - used[hasMembers].groups + max(t.census.idle-idleWatched, 0)
 	snapshot.GroupsMax = t.opts.Pool.limits.groups
@@ -125,7 +127,8 @@ func (p *pass) admit(ctx context.Context, c candidate, left size) size {
 	partitionsMax := max(min(left.partitions, groupPartitionsMax), 0)
 	positions, err := p.tracker.opts.Groups.Positions(c.name, partitionsMax)
 	unstored := positions.Members == 0 && len(positions.Topics) == 0 && (positions.Share || positions.Committed == 0)
-	before, topicsMax := p.tracker.watched[c.name], min(left.topics, groupTopicsMax)
+	before := p.tracker.watched[c.name]
+	topicsMax := min(left.topics, groupTopicsMax)
 	if !positions.SubscriptionKnown && !positions.Share {
 		positions.AddUncommitted(before.lingering(time.Now().UnixMilli()), partitionsMax)
 	}

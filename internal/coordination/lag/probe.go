@@ -107,6 +107,7 @@ func (p *Probe) respond(ctx context.Context, home Partitions, q *Query) Outcome 
 		}
 	}
 	began := time.Now()
+	// The search overwrites p.Next, so its progress so far is noted first.
 	reached := max(p.Position, p.Next.Offset)
 	p.Backlog, err = log.Backlog(ctx, p.Position, p.Next, !p.KeepClosed)
 	if state != nil {
@@ -195,6 +196,7 @@ func (list *Probes) UnmarshalText(text []byte) error {
 				return errMalformed
 			}
 			b = b[size:]
+			// Numbers that a later version has added are skipped. Those that an earlier one lacks remain 0.
 			if i < len(numbers) {
 				*numbers[i] = n
 			}

@@ -106,6 +106,7 @@ func New(o Options) *Tracker {
 
 // Run tracks the groups until ctx is cancelled, and then removes their series.
 func (t *Tracker) Run(ctx context.Context) {
+	// Until the shards have loaded, their groups would seem to be absent.
 	select {
 	case <-t.opts.Groups.Loaded():
 	case <-ctx.Done():
@@ -123,6 +124,7 @@ func (t *Tracker) Run(ctx context.Context) {
 			t.runPass(ctx, time.Now())
 		}
 		next := t.nextPass
+		// Only pending deletions are worth waking up for a census. Otherwise it waits for the next pass.
 		if t.pending.weight > 0 && t.nextCensus.Before(next) {
 			next = t.nextCensus
 		}
@@ -157,6 +159,7 @@ func (t *Tracker) Reporter(visible func(topic string) bool) func(context.Context
 		t.mu.Lock()
 		before := t.watched[name]
 		t.mu.Unlock()
+		// The new state is discarded, and before is not modified, so a report does not disturb the passes.
 		m := newMeasurement(time.Now().UnixMilli(), name, positions, before)
 		probe(ctx, m.queries)
 		r := m.finish(time.Now().UnixMilli(), t.started)

@@ -79,6 +79,7 @@ func (s *State) Acknowledge(now time.Time, cfg *Config, member string, acks []Ac
 				out.Released++
 				s.release(cfg, offset, out)
 			case Renew:
+				// All renewed records of a request share one new lock.
 				if renewed == 0 {
 					renewed = s.newLock(member, now.Add(cfg.LockDuration))
 				}

@@ -197,6 +197,7 @@ func (a *acquisition) takeLot(from, to, size int) {
 	limit := a.cfg.DeliveriesMax
 	half := max(2, (limit+1)/2)
 	if slices.ContainsFunc(a.window[from:to], func(x slot) bool { return x.available() && int(x.deliveries) >= half }) {
+		// The lot is sent alone. It waits if records are already acquired, and no others follow it.
 		defer func() { a.left = 0 }()
 		if len(a.result) > 0 {
 			return
@@ -226,7 +227,8 @@ func (a *acquisition) takeLot(from, to, size int) {
 
 // take acquires one record. If merge is set, it may extend the last range of the result.
 func (a *acquisition) take(at int, merge bool) {
-	x, offset := &a.window[at], a.start+int64(at)
+	x := &a.window[at]
+	offset := a.start + int64(at)
 	a.hold(x, a.lock)
 	x.deliveries++
 	a.left--

@@ -120,6 +120,7 @@ func Decode(b []byte) (*State, error) {
 	}
 	for len(b) > 0 {
 		length, n := binary.Uvarint(b)
+		// A mark must follow the length. The length is bounded before the window grows by it.
 		if n <= 0 || n == len(b) || length == 0 || length > uint64(WindowMax-len(s.window)) {
 			return nil, fmt.Errorf("%w: invalid run at offset %d", ErrCorrupt, s.End())
 		}

@@ -109,6 +109,7 @@ func (m *Manager) newHost(topic [16]byte) (h *statelog.Host[*shard]) {
 				return nil, err
 			}
 			waiting, err := m.storedLetters(p.Num())
+			// The host calls this with the shard's lock held, and only if the load has succeeded.
 			return func() { m.countUnloadedLocked(s, waiting) }, err
 		},
 	})

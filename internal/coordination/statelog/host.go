@@ -220,6 +220,7 @@ func (h *Host[S]) Enter(ctx context.Context, s S) (*partition.Partition, error) 
 	if !errors.Is(err, ErrLoading) {
 		return p, err
 	}
+	// The load needs the lock to publish its result, so this waits without it.
 	select {
 	case <-loading:
 	case <-ctx.Done():

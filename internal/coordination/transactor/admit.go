@@ -136,6 +136,7 @@ func (l *live) admit(req *BeginRequest) (codes []int16, recorded bool) {
 		if !req.Add {
 			err = l.state.Verify(req.Producer, p)
 		}
+		// One temporary failure fails the whole call, which Admit then repeats.
 		if final, is := errors.AsType[*kerr.Error](err); is && !IsTemporary(err) {
 			codes[i] = final.Code
 		} else if err != nil {

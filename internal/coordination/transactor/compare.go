@@ -130,7 +130,9 @@ func Blame(ctx context.Context, p *partition.Partition, all []Difference) error 
 		}
 		for _, d := range byProducer[t.ProducerID] {
 			decided := t.Decided() && t.Holds(d.Place) && t.UpdateMillis > d.MarkedMillis
-			if t.Epoch > d.Epoch || (t.Epoch == d.Epoch && t.Version < txn.VersionBumps && decided) {
+			// Without epoch bumps, only the decision itself shows that the transaction has ended.
+			movedPast := t.Epoch > d.Epoch || (t.Epoch == d.Epoch && t.Version < txn.VersionBumps && decided)
+			if movedPast {
 				d.Behind = d.number
 			} else if d.Behind == 0 {
 				d.Behind = p.Num()
@@ -214,6 +216,7 @@ func (a *Active) appendIfDifferent(all []Difference, d Difference) []Difference 
 	case txn.DecisionLost:
 		d.Behind = a.shard
 	case txn.NotInProgress:
+		// Blame finds the partition that is behind.
 	}
 	return append(all, d)
 }

@@ -199,7 +199,8 @@ func (l *live) deliver(early points) {
 
 // markRemote tries to deliver parcels for markersWaitMax, and returns those that remain.
 func (l *live) markRemote(parcels []*parcel, early points) []*parcel {
-	c, deadline := l.coordinator, time.Now().Add(markersWaitMax)
+	c := l.coordinator
+	deadline := time.Now().Add(markersWaitMax)
 	pauses := backoff.Doubling(callRetryMin, callRetryMax)
 	for ; ; early = nil {
 		var calls sync.WaitGroup

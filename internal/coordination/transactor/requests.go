@@ -169,6 +169,7 @@ func (c *Coordinator) Verify(
 	}
 	err = l.state.Verify(who, p)
 	if err == nil {
+		// The batch must not become durable before the record that has added its partition (invariant 3).
 		err = l.awaitOrder(ctx)
 	}
 	if err != nil {

@@ -142,6 +142,7 @@ func (c *Coordinator) fold(b *coldstate.Batch, num uint64, records batch.Batch, 
 func (c *Coordinator) each(p *partition.Partition, fn func(id string, t *txn.Txn) error) error {
 	visit := func(key, value []byte) ([]byte, error) {
 		t, err := parseCold(value)
+		// One corrupt state must not hide the other ids.
 		if errors.Is(err, txn.ErrRecord) {
 			c.opts.Metrics.BadRecords.Inc()
 			c.log.Error("the stored state of a transactional id is corrupt; lists of transactions omit it",

@@ -207,6 +207,7 @@ func (t *Txn) Add(producer Producer, version int16, partitions []Partition, now 
 	next := t.step(Ongoing, now)
 	next.Partitions = all
 	next.Version = version
+	// The timeout runs from the first partition, so later ones do not extend it.
 	if t.State != Ongoing {
 		next.StartMillis = now
 	}
