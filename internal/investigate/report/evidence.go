@@ -84,10 +84,15 @@ func lifeText(l *diagnose.StateLife) string {
 	if l.TrimmingHelps {
 		s += " Deleting its records also removes it."
 	}
-	if !strings.HasPrefix(l.Source, evidence.SourceConfigs) {
-		s += " That is the default, as the setting was not read."
+	switch {
+	case strings.HasPrefix(l.Source, evidence.SourceConfigs):
+		return s
+	case strings.HasPrefix(l.Source, "given"):
+		return s + " That value was given, as the setting was not read."
+	case strings.HasPrefix(l.Source, evidence.SourceSets):
+		return s + " That follows from the age of the listed entries, as the setting was not read."
 	}
-	return s
+	return s + " That is the default, as the setting was not read."
 }
 
 func restText(v *diagnose.Verdict) string {
