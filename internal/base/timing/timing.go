@@ -1,4 +1,4 @@
-// Package timing provides a sleep and a ticker loop that a context can cancel, a backoff, and a limiter of events.
+// Package timing provides a sleep and a ticker loop that a context can cancel, and a limiter of events.
 package timing
 
 import (

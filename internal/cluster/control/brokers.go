@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/timing"
 	"ottla/internal/cluster/member"
 	"ottla/internal/storage/layout"
@@ -52,7 +53,7 @@ type peer struct {
 	restarted bool      // see candidate.restarted
 	outlasted time.Time // see candidate.outlasted; zero while no broker outlasts it
 	returns   returns
-	setbacks  timing.Backoff
+	setbacks  backoff.Failures
 	rest      time.Duration        // the last result of setbacks
 	restUntil time.Time            // see candidate.resting
 	failed    map[uint32]time.Time // when it last reported a failure of each volume

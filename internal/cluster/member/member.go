@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/disk"
 	"ottla/internal/base/timing"
 	"ottla/internal/base/versions"
@@ -70,16 +71,16 @@ type member struct {
 	saving  chan struct{} // held while self is changed and saved
 	process uint64
 	// The following fields are owned by the run goroutine.
-	knownEpoch   int32           // the highest epoch of the volume seen so far
-	ownedEpoch   int32           // the last epoch in which this broker was the owner
-	reason       string          // the cause of the takeover, for the log
-	stale        map[int32]Entry // status entries to ignore, because their epoch is ahead of the volume's log
-	alone        bool            // there are no other brokers, apart from those in the state Left
-	served       bool            // this process has served before
-	vacantEpoch  int32           // an epoch that is known to have no owner, or 0
-	predecessor  Entry           // the last entry of a dead process that had this broker's id and address
-	levelChecked time.Time       // when checkUpgraded last read the log
-	failures     timing.Backoff  // of serving the volume
+	knownEpoch   int32            // the highest epoch of the volume seen so far
+	ownedEpoch   int32            // the last epoch in which this broker was the owner
+	reason       string           // the cause of the takeover, for the log
+	stale        map[int32]Entry  // status entries to ignore, because their epoch is ahead of the volume's log
+	alone        bool             // there are no other brokers, apart from those in the state Left
+	served       bool             // this process has served before
+	vacantEpoch  int32            // an epoch that is known to have no owner, or 0
+	predecessor  Entry            // the last entry of a dead process that had this broker's id and address
+	levelChecked time.Time        // when checkUpgraded last read the log
+	failures     backoff.Failures // of serving the volume
 	// The following fields are owned by the heartbeatLoop goroutine.
 	beat      uint64
 	rows      Rows

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"ottla/internal/base/backoff"
 	"ottla/internal/base/disk"
-	"ottla/internal/base/timing"
 	"ottla/internal/cluster/control"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/volume"
@@ -47,8 +47,8 @@ type volumeSet struct {
 
 	mu       sync.Mutex
 	byNumber map[uint32]*ownership
-	ended    map[uint32]time.Time      // when the last ownership of a volume ended
-	failed   map[uint32]timing.Backoff // the failures to serve a volume
+	ended    map[uint32]time.Time        // when the last ownership of a volume ended
+	failed   map[uint32]backoff.Failures // the failures to serve a volume
 	leaving  bool
 }
 
@@ -57,7 +57,7 @@ func newVolumeSet(o volume.Options) *volumeSet {
 		options:  o,
 		byNumber: map[uint32]*ownership{},
 		ended:    map[uint32]time.Time{},
-		failed:   map[uint32]timing.Backoff{},
+		failed:   map[uint32]backoff.Failures{},
 	}
 }
 

@@ -1,11 +1,11 @@
-package timing
+package backoff
 
 import (
 	"testing"
 	"time"
 )
 
-func TestBackoff(t *testing.T) {
+func TestFailures(t *testing.T) {
 	const s = time.Second
 	type step struct{ quiet, want time.Duration } // quiet is the time since the end of the last pause
 	for limit, steps := range map[time.Duration][]step{
@@ -13,7 +13,7 @@ func TestBackoff(t *testing.T) {
 		300 * s: {{0, 3 * s}, {299 * s, 6 * s}, {300 * s, 3 * s}},
 		s:       {{0, s}, {0, s}},
 	} {
-		var b Backoff
+		var b Failures
 		now := time.Unix(1e9, 0)
 		if b.Pausing(now) {
 			t.Error("the zero value pauses")
