@@ -122,6 +122,11 @@ func (b *bench) deadly(ctx context.Context, k *bed.Broker) (s results.Sample, er
 	if err != nil {
 		lastResponse := time.Duration(done.Seconds*float64(time.Second)) - deadlySilence
 		s.Texts["end"] = fmt.Sprintf(results.Silent+" after %.0f s", lastResponse.Seconds())
+		// A broker can also fall silent for other reasons, so only its log shows that the leak has filled the heap.
+		s.Texts["cause"] = "not logged"
+		if k.RanOutOfMemory() {
+			s.Texts["cause"] = "OutOfMemoryError"
+		}
 	}
 	for _, p := range done.Processes {
 		s.Values["rss"] = float64(p.RSSAfter) / mib

@@ -175,6 +175,12 @@ func (k *Broker) Await(ctx context.Context, most time.Duration, done func() bool
 // Alive tells whether the process runs.
 func (k *Broker) Alive() bool { return k.process != nil && k.process.Alive() }
 
+// RanOutOfMemory reports whether Kafka has logged that its heap is full.
+func (k *Broker) RanOutOfMemory() bool {
+	_, found := k.process.Find("java.lang.OutOfMemoryError")
+	return found
+}
+
 // Stop ends the process as an operator does.
 func (k *Broker) Stop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stopMax)
