@@ -208,7 +208,7 @@ func (p *planner) splitOne(all []uint32) bool {
 	for _, modulus := range p.growth {
 		for _, number := range all {
 			if a, taken := p.assigned[number]; taken && p.moduli[number] < modulus {
-				p.assigned[number] = assignment{a.owner, modulus}
+				p.assigned[number] = assignment{owner: a.owner, modulus: modulus}
 				return true
 			}
 		}

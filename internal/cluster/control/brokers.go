@@ -23,12 +23,14 @@ const (
 	silenceMax = 9 * time.Second
 	// reachInterval is how often the controller checks that it can call a broker. unreachableAfter is how long such
 	// calls must fail before the broker is unfit.
-	reachInterval, unreachableAfter = 3 * time.Second, 5 * time.Second
+	reachInterval    = 3 * time.Second
+	unreachableAfter = 5 * time.Second
 	// recoveryTime is how long the brokers have to report their state after an outage of the store.
 	recoveryTime = 4 * time.Second
 	// restFirst is how long a broker receives no volume for the sake of balance after it has failed to serve one, or
 	// was unfit as an owner. The time doubles up to restMax while that keeps happening.
-	restFirst, restMax = 30 * time.Second, 32 * time.Minute
+	restFirst = 30 * time.Second
+	restMax   = 32 * time.Minute
 )
 
 // peer is the controller's record of a broker, which may be the controller itself. It is guarded by Controller.mu.
@@ -65,7 +67,7 @@ func expectedPeer(b layout.Broker) *peer {
 		report:  report{Status: Status{Broker: b}},
 		heard:   time.Now(),
 		failed:  map[uint32]time.Time{},
-		verdict: verdict{b.Flaw, b.Unfit},
+		verdict: verdict{flaw: b.Flaw, reason: b.Unfit},
 		blamed:  b.Flaw.Unfit(),
 		returns: returns{earlier: b.Returns},
 	}
@@ -99,7 +101,8 @@ func (p *peer) noteSetback(now time.Time) {
 // owner that is stuck needs no rest unless another broker has outlasted it, because the store may have failed for all.
 func (p *peer) setVerdict(v verdict, now time.Time) {
 	blamedBefore := p.blamed
-	p.blamed = v.flaw.Unfit() && (blamedBefore || v.flaw != layout.Stuck || !p.outlasted.IsZero())
+	mayBeOutage := v.flaw == layout.Stuck && p.outlasted.IsZero()
+	p.blamed = v.flaw.Unfit() && (blamedBefore || !mayBeOutage)
 	if p.blamed {
 		unfitAsOwner := !blamedBefore && len(p.Volumes) > 0
 		if unfitAsOwner {
@@ -122,9 +125,10 @@ func (p *peer) setVerdict(v verdict, now time.Time) {
 
 // setOutlasted records whether another broker outlasts this one.
 func (p *peer) setOutlasted(outlasted bool, now time.Time) {
-	p.outlasted = cmp.Or(p.outlasted, now)
 	if !outlasted {
 		p.outlasted = time.Time{}
+	} else if p.outlasted.IsZero() {
+		p.outlasted = now
 	}
 }
 

@@ -18,7 +18,8 @@ const (
 	callMax = 3 * time.Second
 	// quickUpdateMax is the longest timeout for an update of the catalog of up to quickUpdateBytesMax. It bounds how
 	// long a lost call delays the return of a broker.
-	quickUpdateMax, quickUpdateBytesMax = 12 * time.Second, 1 << 20
+	quickUpdateMax      = 12 * time.Second
+	quickUpdateBytesMax = 1 << 20
 	// retryPause is the delay before a failed call is repeated.
 	retryPause = 100 * time.Millisecond
 

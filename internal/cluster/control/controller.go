@@ -152,8 +152,11 @@ func (c *Controller) Close() {
 	revisionCall.Handle(mux, func(context.Context, *struct{}) (*uint64, error) { return nil, errClosed })
 }
 
-func (c *Controller) now() stamp { return stamp{c.options.Epoch, time.Since(c.started)} }
+func (c *Controller) now() stamp {
+	return stamp{Epoch: c.options.Epoch, Clock: time.Since(c.started)}
+}
 
+// extendLeases checks the ownership of volume 0 after each checkInterval, until the controller is closed.
 func (c *Controller) extendLeases() {
 	for {
 		// The timeout restarts the backoff of the store's retries, so that the end of an outage is noticed soon.

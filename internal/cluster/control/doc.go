@@ -2,6 +2,11 @@
 // Follower, which keeps a copy of the catalog and the layout, and forwards changes. The controller also runs a
 // Controller, which its own Follower calls like any other.
 //
+// The layout lists the brokers, and the one that serves each volume. The controller's planner assigns the volumes
+// (assign.go), by the verdict on each broker (fitness.go), by balance (place.go) and by rack (racks.go). The word
+// "home" has two meanings: Home is the open data directory of volume 0, and in the planner the home of a volume is the
+// broker on which it belongs.
+//
 // Any call may be lost, arrive late or twice, or reach a former controller. These rules make that safe:
 //
 //  1. The controller sends only committed changes, and copies only move forward. A former controller can therefore

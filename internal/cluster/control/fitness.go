@@ -88,20 +88,21 @@ func (b candidate) judge(owners []*Profile, disagreement string) verdict {
 	// The cases are in the order of severity.
 	switch listener := b.missingListener(owners); {
 	case h.StuckIn() != "":
-		return verdict{layout.Stuck, h.Problem}
+		return verdict{flaw: layout.Stuck, reason: h.Problem}
 	case disagreement != "":
 		const effect = ", and its version removes data by its own settings"
-		return verdict{layout.Disagrees, "the broker differs in " + disagreement + effect}
+		return verdict{flaw: layout.Disagrees, reason: "the broker differs in " + disagreement + effect}
 	case lacksAuthorizer:
-		return verdict{layout.LacksAuthorizer, "the broker has no authorizer, but all owners of volumes have one"}
+		const reason = "the broker has no authorizer, but all owners of volumes have one"
+		return verdict{flaw: layout.LacksAuthorizer, reason: reason}
 	case h.Problem != "":
-		return verdict{layout.Full, h.Problem}
+		return verdict{flaw: layout.Full, reason: h.Problem}
 	case listener != "":
 		reason := "the broker lacks the listener " + listener + ", which all owners of volumes have"
-		return verdict{layout.LacksListener, reason}
+		return verdict{flaw: layout.LacksListener, reason: reason}
 	case b.unreachable != nil:
 		reason := fmt.Sprintf("other brokers cannot reach it at %s: %v", b.Address, b.unreachable)
-		return verdict{layout.Unreachable, reason}
+		return verdict{flaw: layout.Unreachable, reason: reason}
 	case !b.reached || b.profile == nil:
 		return verdict{flaw: layout.Unchecked}
 	case h.New:

@@ -309,7 +309,7 @@ func (f *Follower) apply(ctx context.Context, l *link, n *news, sent time.Time) 
 		f.version = n.Version
 		f.layout.Store(n.Layout)
 	}
-	f.orders.Store(&Orders{n.Orders, sent})
+	f.orders.Store(&Orders{Volumes: n.Orders, Asked: sent})
 	if at := sent.Add(-n.CheckAge); at.After(f.Complete()) {
 		f.complete.Store(&at)
 	}

@@ -73,7 +73,7 @@ func (f *Follower) forwardTo(ctx context.Context, l *link, request *broker.Forwa
 	expires := time.Now().Add(arrivalMax)
 	resp, err := forwardCall.Do(calling, f.options.Transport, l.Address, &forwardRequest{
 		ID:      rand.Uint64(),
-		Expires: stamp{l.stamp.Epoch, l.stamp.Clock + expires.Sub(l.received)},
+		Expires: stamp{Epoch: l.stamp.Epoch, Clock: l.stamp.Clock + expires.Sub(l.received)},
 		Request: request,
 	})
 	switch {

@@ -178,9 +178,12 @@ func (r *round) homes(tier int) map[uint32]int32 {
 	counts := r.counts()
 	controller := r.assigned[0].owner
 	ids := slices.DeleteFunc(slices.Clone(r.ids), func(id int32) bool {
-		return r.tier(id) != tier || (!r.receives(id) && (counts[id] == 0 || !r.isFit(id)))
+		keepsVolumes := counts[id] > 0 && r.isFit(id)
+		getsStripe := r.tier(id) == tier && (r.receives(id) || keepsVolumes)
+		return !getsStripe
 	})
-	if len(ids) == 0 || (r.tier(controller) == tier && !slices.Contains(ids, controller)) { // it is about to resign
+	controllerResigns := r.tier(controller) == tier && !slices.Contains(ids, controller)
+	if len(ids) == 0 || controllerResigns {
 		return nil
 	}
 	type pair struct {

@@ -59,6 +59,8 @@ func (p *planner) returnsTo(id int32) bool {
 	return (p.successor != nil && *p.successor == id) || slices.Contains(slices.Collect(maps.Values(p.returning)), id)
 }
 
+// tier returns the position of a broker's rack among the preferred ones; lower is better. A broker that is not running
+// is in the worst tier.
 func (r *round) tier(id int32) int {
 	if b, running := r.brokers[id]; running {
 		return r.racks.Tier(b.Rack)

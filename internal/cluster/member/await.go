@@ -12,14 +12,17 @@ import (
 const (
 	// probeInterval is how often a standby probes the owner's port. stopInterval is how often it rereads the status
 	// entry of an owner that is not serving, for example one that is shutting down.
-	probeInterval, stopInterval = 200 * time.Millisecond, 300 * time.Millisecond
+	probeInterval = 200 * time.Millisecond
+	stopInterval  = 300 * time.Millisecond
 	// unnamedMax is how long a standby waits for a new owner to announce itself in its status entry. It allows for one
 	// retry, and for stores that accept only one write per second to an object. aloneMax is the shorter wait that
 	// applies if no other broker is known.
-	unnamedMax, aloneMax = 3 * time.Second, time.Second
+	unnamedMax = 3 * time.Second
+	aloneMax   = time.Second
 	// turnTime is how long a standby waits for each fitter broker to take over, for at most turnsMax of them. It covers
 	// the differences between the times at which standbys notice that the owner is gone.
-	turnTime, turnsMax = 5 * time.Second, 2
+	turnTime = 5 * time.Second
+	turnsMax = 2
 )
 
 // vigil is a standby's knowledge of the owner of the volume.
@@ -111,10 +114,10 @@ func (m *member) readOwner(ctx context.Context, v *vigil) (silent time.Duration,
 
 // setDue records whether there is a reason to take over.
 func (v *vigil) setDue(due bool) {
-	if due {
-		v.due = cmp.Or(v.due, time.Now())
-	} else {
+	if !due {
 		v.due = time.Time{}
+	} else if v.due.IsZero() {
+		v.due = time.Now()
 	}
 }
 
@@ -229,7 +232,8 @@ func (m *member) watch(ctx context.Context, v *vigil) {
 	state := v.owner.State
 	until := time.After(heartbeatInterval)
 	// Poll more often while clients are waiting.
-	if state != Serves || ((!v.due.IsZero() || v.stuckUntil != 0) && !m.view.Drained()) {
+	takeoverIsNear := !v.due.IsZero() || v.stuckUntil != 0
+	if state != Serves || (takeoverIsNear && !m.view.Drained()) {
 		until = time.After(stopInterval)
 	}
 	for {

@@ -19,8 +19,9 @@ import (
 
 const (
 	// A broker's local directory contains the identity file identityName, and the copies of volumes; see VolumeDir.
-	identityName, volumeDir = "ottla-broker.json", "volume"
-	identityBytesMax        = 32 << 10
+	identityName     = "ottla-broker.json"
+	volumeDir        = "volume"
+	identityBytesMax = 32 << 10
 	// firstID is the first automatically allocated broker id. Lower ids are reserved for brokers that set node.id.
 	firstID = 1001
 	// idLimit is the upper bound of allocated broker ids. An object in id/ with a higher number belongs to another
@@ -143,8 +144,8 @@ func allocateID(ctx context.Context, s objects.Store, process uint64) (int32, er
 		id = parseID(names[0]) + 1
 	}
 	for ; ; id++ {
-		ours, err := objects.Claim(ctx, s, idName(id), []byte(strconv.FormatUint(process, 16)))
-		if ours || err != nil {
+		claimed, err := objects.Claim(ctx, s, idName(id), []byte(strconv.FormatUint(process, 16)))
+		if claimed || err != nil {
 			return id, err
 		}
 	}

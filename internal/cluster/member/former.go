@@ -53,9 +53,9 @@ func (f *formerIDs) update(others []lastSeen) {
 
 // sharedWith returns this broker's listeners whose addresses are also in e.
 func (f *formerIDs) sharedWith(e *Entry) (listeners []string) {
-	theirs := slices.Collect(maps.Values(e.Listeners))
+	peerAddresses := slices.Collect(maps.Values(e.Listeners))
 	for name, address := range f.own {
-		if slices.Contains(theirs, address) {
+		if slices.Contains(peerAddresses, address) {
 			listeners = append(listeners, name)
 		}
 	}

@@ -104,8 +104,12 @@ func (m *member) heartbeatLoop(ctx context.Context, stopping <-chan struct{}) {
 func (m *member) writeEntry(ctx context.Context) error {
 	size := m.writing.start()
 	attempts := 0
-	// Success comes with the first attempt at the ordinary size if the store refuses only the padded ones.
-	defer func() { m.writing.finish(attempts > 1, size > 0 && attempts == paddedAttempts+1) }()
+	defer func() {
+		failed := attempts > 1
+		// Success comes with the first attempt at the ordinary size if the store refuses only the padded ones.
+		tooLarge := size > 0 && attempts == paddedAttempts+1
+		m.writing.finish(failed, tooLarge)
+	}()
 	return objects.Retry(ctx, func() error {
 		text := m.nextEntry()
 		attempts++

@@ -30,7 +30,9 @@ const (
 	closeMax = time.Minute
 	// reopenPause is how long a broker waits after a failure before it tries to take over again. It doubles up to
 	// reopenPauseMax while failures follow each other. portPause applies instead if the broker's address was in use.
-	reopenPause, reopenPauseMax, portPause = time.Second, 16 * time.Second, 10 * time.Second
+	reopenPause    = time.Second
+	reopenPauseMax = 16 * time.Second
+	portPause      = 10 * time.Second
 	// lostPauseMax replaces reopenPauseMax if a takeover finds rows missing, because each adds a fence for ever.
 	lostPauseMax = 5 * time.Minute
 	// resignInterval is how often the serving broker checks whether it should hand over.
@@ -63,6 +65,7 @@ var ErrLevel = volume.ErrLevel
 // errStandBy sends this broker back to standby, because another broker owns the volume or serving has failed.
 var errStandBy = errors.New("member: return to standby")
 
+// member is the state of one call of Run.
 type member struct {
 	options Options
 	dir     *directory
@@ -155,6 +158,7 @@ func (m *member) checkLevel(ctx context.Context) error {
 	return nil
 }
 
+// run settles the broker's id, starts the heartbeats, and calls runCycles.
 func (m *member) run(ctx context.Context) (err error) {
 	if err := m.checkLevel(ctx); err != nil {
 		return err
@@ -301,8 +305,8 @@ func (m *member) runCycle(ctx context.Context) error {
 }
 
 // takeOver takes the volume from the given owner, and then serves clients until this broker must stop. It calls
-// before() when it is about to start the server.
-func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error {
+// endStandBy when it is about to start the server.
+func (m *member) takeOver(ctx context.Context, owner Entry, endStandBy func()) error {
 	owning, cancel := context.WithCancel(ctx)
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
@@ -336,8 +340,8 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 		return m.handleFailure(ctx, epoch, err)
 	}
 	m.view.raiseLevel(v.Level())
-	before()
-	server, err := m.options.Host.Serve(ctx, Assignment{m.id, o.Dir, v, &m.view, epoch})
+	endStandBy()
+	server, err := m.options.Host.Serve(ctx, Assignment{ID: m.id, Dir: o.Dir, Volume: v, View: &m.view, Epoch: epoch})
 	if err != nil {
 		failure := v.Err()
 		_ = v.Close(expired()) // Do not wait for pending changes to reach the store, because no client depends on them.

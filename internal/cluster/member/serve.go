@@ -71,6 +71,7 @@ func (m *member) stopServing(server Server, v *volume.Volume, epoch int32) error
 	return err
 }
 
+// expired returns a context that is already cancelled, for calls that must not wait.
 func expired() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()

@@ -16,7 +16,8 @@ const (
 	outlastTime = 4 * time.Second
 	// resendTime is added to outlastTime for objects of at least resendBytes. If such an upload hangs, package objects
 	// sends it again only that often.
-	resendTime, resendBytes = 8 * time.Second, 256 << 10
+	resendTime  = 8 * time.Second
+	resendBytes = 256 << 10
 	// passesMin is how many probes must succeed in a row. While brokers compete for the space that deletions free in a
 	// full bucket, a few may succeed by luck.
 	passesMin = 4

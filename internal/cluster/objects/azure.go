@@ -86,7 +86,8 @@ func (s *Azure) send(ctx context.Context, r azureRequest) (*http.Response, error
 	if err != nil {
 		return nil, err
 	}
-	resp, err := roundTrip(s.transport, req, r.method == http.MethodGet && r.query == nil, r.body)
+	isObject := r.method == http.MethodGet && r.query == nil
+	resp, err := roundTrip(s.transport, req, isObject, r.body)
 	if err != nil {
 		return nil, connectionError(s.endpoint, err, "BlobEndpoint in "+azureConnectionVariable, "SSL_CERT_FILE")
 	}
@@ -221,7 +222,9 @@ func (s *Azure) put(ctx context.Context, name string, data []byte, header http.H
 	if err != nil {
 		return err
 	}
-	if stored := got.Get("Content-Md5"); got.Get("Etag") == "" || (stored != "" && stored != sum) {
+	storedSum := got.Get("Content-Md5")
+	wrongSum := storedSum != "" && storedSum != sum
+	if got.Get("Etag") == "" || wrongSum {
 		return s.foreign(http.StatusCreated)
 	}
 	s.versioned.Store(new(got.Get("X-Ms-Version-Id") != ""))
@@ -333,7 +336,7 @@ func (s *Azure) listPage(ctx context.Context, query url.Values) (out []Object, n
 			modified = time.Now() // an object of unknown age must not look old enough to delete
 		}
 		s.archived.note(strings.TrimPrefix(b.Name.Text, s.prefix), b.Tier == "Archive")
-		out = append(out, Object{b.Name.Text, b.Size, modified})
+		out = append(out, Object{Name: b.Name.Text, Size: b.Size, Modified: modified})
 	}
 	return out, page.NextMarker, nil
 }

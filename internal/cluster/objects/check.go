@@ -23,7 +23,8 @@ const fitStores = "use a supported store: AWS S3, Google Cloud Storage (gs://), 
 
 const (
 	// Check creates checkRounds objects concurrently, each with checkCreates racing requests.
-	checkRounds, checkCreates = 6, 8
+	checkRounds  = 6
+	checkCreates = 8
 	// orderSample is how many objects CheckReads lists.
 	orderSample = 100
 	// cleanUpMax is how long Check tries to delete its objects.
@@ -107,6 +108,7 @@ func unfit(format string, args ...any) error {
 	return fmt.Errorf("%w: %s; %s", ErrUnfit, fmt.Sprintf(format, args...), fitStores)
 }
 
+// run tests in three stages: racing creates, reads of their results, and listings along with a replacement.
 func (c *checker) run(ctx context.Context) error {
 	// Write the object in the middle of the name order last. This exposes a store that sorts its listings by creation
 	// time, in either direction.
@@ -220,5 +222,6 @@ func (c *checker) list(ctx context.Context, after string, limit int, want []stri
 
 // runAll runs the steps concurrently, and returns the error of the first one that failed.
 func runAll(steps ...func() error) error {
-	return cmp.Or(fanout.All(len(steps), len(steps), func(i int) error { return steps[i]() })...)
+	errs := fanout.All(len(steps), len(steps), func(i int) error { return steps[i]() })
+	return cmp.Or(errs...)
 }

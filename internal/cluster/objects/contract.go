@@ -31,6 +31,7 @@ func Contract(ctx context.Context, s Store) error {
 	return nil
 }
 
+// contract is the state of one call of Contract. Each step relies on the objects that the earlier ones have left.
 type contract struct {
 	store     Store
 	confirmed atomic.Bool // a create has returned nil
@@ -50,16 +51,16 @@ func (c *contract) create(ctx context.Context, name string, data []byte) (bool, 
 	if !errors.Is(err, fs.ErrExist) {
 		return err == nil, err
 	}
-	there, err := c.store.Get(ctx, name, 0, -1)
+	stored, err := c.store.Get(ctx, name, 0, -1)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, broken("the name %s is reported as taken, but a read finds no object", name)
 	}
-	return bytes.Equal(there, data), err
+	return bytes.Equal(stored, data), err
 }
 
 func (c *contract) createNew(ctx context.Context, name string, data []byte) error {
-	ours, err := c.create(ctx, name, data)
-	if err == nil && !ours {
+	created, err := c.create(ctx, name, data)
+	if err == nil && !created {
 		return broken("the free name %s is reported as taken", name)
 	}
 	return err
@@ -99,15 +100,17 @@ func (c *contract) wantNames(ctx context.Context, prefix, after string, limit in
 }
 
 func (c *contract) empty(ctx context.Context) error {
-	return cmp.Or(c.wantMissing(ctx, "log/1"), c.wantNames(ctx, "log/", "", 10))
+	readErr := c.wantMissing(ctx, "log/1")
+	listErr := c.wantNames(ctx, "log/", "", 10)
+	return cmp.Or(readErr, listErr)
 }
 
 func (c *contract) race(ctx context.Context) error {
 	content := func(i int) []byte { return fmt.Appendf(nil, "by %2d", i) }
 	var winners, winner atomic.Int32
 	errs := fanout.All(contractRacers, contractRacers, func(i int) error {
-		ours, err := c.create(ctx, "log/1", content(i))
-		if ours {
+		created, err := c.create(ctx, "log/1", content(i))
+		if created {
 			winners.Add(1)
 			winner.Store(int32(i))
 		}
@@ -129,7 +132,9 @@ func (c *contract) ranges(ctx context.Context) error {
 	for i := range data {
 		data[i] = byte(i + i>>8)
 	}
-	if err := cmp.Or(c.createNew(ctx, "data/1/1", data), c.createNew(ctx, "log/3", nil)); err != nil {
+	filledErr := c.createNew(ctx, "data/1/1", data)
+	emptyErr := c.createNew(ctx, "log/3", nil)
+	if err := cmp.Or(filledErr, emptyErr); err != nil {
 		return err
 	}
 	// The last spans reach past the end of the object, or start there.
@@ -143,7 +148,9 @@ func (c *contract) ranges(ctx context.Context) error {
 		if n >= 0 {
 			want = want[:min(n, int64(len(want)))]
 		}
-		return cmp.Or(c.wantBytes(ctx, "data/1/1", off, n, want), c.wantBytes(ctx, "log/3", off, n, nil))
+		filledErr := c.wantBytes(ctx, "data/1/1", off, n, want)
+		emptyErr := c.wantBytes(ctx, "log/3", off, n, nil)
+		return cmp.Or(filledErr, emptyErr)
 	})
 }
 
@@ -183,8 +190,9 @@ func (c *contract) deletion(ctx context.Context) error {
 	if err := c.store.Delete(ctx, []string{"log/1", "log/1", "nothing", "data/1/1"}); err != nil {
 		return err
 	}
-	err := cmp.Or(c.wantMissing(ctx, "log/1"), c.wantNames(ctx, "", "", 10, "b/7", "log/2", "log/20", "log/3", "logs"))
-	if err != nil {
+	readErr := c.wantMissing(ctx, "log/1")
+	listErr := c.wantNames(ctx, "", "", 10, "b/7", "log/2", "log/20", "log/3", "logs")
+	if err := cmp.Or(readErr, listErr); err != nil {
 		return err
 	}
 	return c.createNew(ctx, "log/1", nil)

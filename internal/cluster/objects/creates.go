@@ -29,12 +29,14 @@ const (
 	probeBytesPerSecond = 1 << 20
 	// probeDeleteMax is the timeout for the deletion of a probe. probeTakenPause is the pause before another attempt if
 	// its name was taken.
-	probeDeleteMax, probeTakenPause = 3 * time.Second, 100 * time.Millisecond
+	probeDeleteMax  = 3 * time.Second
+	probeTakenPause = 100 * time.Millisecond
 	// emptyProbeMax is the timeout of tryEmpty, which delays the other work of RecheckCreates.
 	emptyProbeMax = 3 * time.Second
 	// tidyInterval is how often a process deletes the probes that others may have left where it is stuck. It continues
 	// for tidyTime afterwards, because they learn of its recovery with a delay.
-	tidyInterval, tidyTime = 10 * time.Second, 30 * time.Second
+	tidyInterval = 10 * time.Second
+	tidyTime     = 30 * time.Second
 )
 
 // Stuck describes the creates that keep failing for a process.
@@ -132,7 +134,7 @@ func (o *Observer) RecheckCreates(ctx context.Context) {
 		}
 		o.mu.Lock()
 		switch c := &o.mu.creates; {
-		case f.isStuck() && !mayProbe:
+		case f.isStuck() && !mayProbe: // The probe has failed.
 			c.recheck = started.Add(ProbePause(f.bytes))
 			c.probed[path.Dir(name)] = time.Now()
 		case c.failed[name].last.Equal(f.last): // It has not failed again while the lock was released.

@@ -20,7 +20,9 @@ const (
 
 	// The pace of a process, in deletions per second. They count as writes, of which a new Google bucket takes about
 	// 1,000 per second, so they start slowly and leave the capacity to commits.
-	paceMin, paceStart, paceMax = 20, 200, 5000
+	paceMin   = 20
+	paceStart = 200
+	paceMax   = 5000
 	// paceGrowth is added to the pace for each second in which objects wait, so no backlog outgrows it. Without a
 	// backlog, the pace returns to paceStart as fast.
 	paceGrowth = 20

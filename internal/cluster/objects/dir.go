@@ -41,7 +41,7 @@ func NewDir(fsys disk.FS, path string) (*Dir, error) {
 	if !can {
 		return nil, fmt.Errorf("%s: %w: the file system does not support hard links", path, errors.ErrUnsupported)
 	}
-	d := &Dir{fsys, link, filepath.Clean(path)}
+	d := &Dir{fs: fsys, link: link, path: filepath.Clean(path)}
 	if err := disk.MakeDir(fsys, path); err != nil {
 		return nil, err
 	}
@@ -99,6 +99,7 @@ func (d *Dir) Put(_ context.Context, name string, data []byte) error {
 	return d.write(name, data, d.fs.Rename)
 }
 
+// write syncs data to a temporary file, and calls place to give that the name of the object.
 func (d *Dir) write(name string, data []byte, place func(temp, path string) error) error {
 	path := d.file(name)
 	temp := filepath.Join(d.path, fmt.Sprintf("%s%016x", tempPrefix, rand.Uint64()))
@@ -132,7 +133,8 @@ func (d *Dir) write(name string, data []byte, place func(temp, path string) erro
 func (d *Dir) Get(_ context.Context, name string, off, n int64) ([]byte, error) {
 	f, err := d.fs.Open(d.file(name))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, cmp.Or(d.checkRoot(), err) // The object is missing only if the store is not.
+		rootErr := d.checkRoot() // The object is missing only if the store is not.
+		return nil, cmp.Or(rootErr, err)
 	}
 	if err != nil {
 		return nil, err
@@ -193,7 +195,7 @@ func (d *Dir) list(ctx context.Context, out []Object, dir, prefix, after string,
 				err = nil
 			}
 		case name > after:
-			out = append(out, Object{name, info.Size, info.ModTime})
+			out = append(out, Object{Name: name, Size: info.Size, Modified: info.ModTime})
 		}
 	}
 	return out, err

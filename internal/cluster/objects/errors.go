@@ -70,10 +70,11 @@ func isHTML(resp *http.Response, body []byte) bool {
 
 // nextStep returns advice for the operator if the error is permanent, or "" if a retry may succeed.
 func (e *serverError) nextStep() string {
+	misdirected := e.status/100 == 3 || e.status == http.StatusBadRequest
 	switch {
-	case e.Region != "" && e.Region != e.endpoint.region && (e.status/100 == 3 || e.status == http.StatusBadRequest):
+	case misdirected && e.Region != "" && e.Region != e.endpoint.region:
 		return "set AWS_REGION=" + e.Region
-	case e.Code == "" && (e.status/100 == 3 || e.status == http.StatusBadRequest):
+	case misdirected && e.Code == "":
 		// A redirect or a 400 without an S3 error code indicates a wrong endpoint. Other statuses without a code are
 		// retried, because they may come from a proxy that is starting.
 		return "correct AWS_ENDPOINT_URL (https or http, host, port)"

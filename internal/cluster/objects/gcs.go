@@ -348,7 +348,7 @@ func (s *GCS) List(ctx context.Context, prefix, after string, limit int) ([]Obje
 			if err != nil {
 				modified = time.Now() // an object of unknown age must not look old enough to delete
 			}
-			out[i] = Object{o.Name, o.Size, modified}
+			out[i] = Object{Name: o.Name, Size: o.Size, Modified: modified}
 		}
 		return out, page.NextPageToken, nil
 	})

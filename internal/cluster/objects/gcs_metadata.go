@@ -16,7 +16,8 @@ import (
 
 const (
 	// gcsMetadataHost is the address of the metadata server, unless gcsMetadataVariable has another.
-	gcsMetadataHost, gcsMetadataVariable = "169.254.169.254", "GCE_METADATA_HOST"
+	gcsMetadataHost     = "169.254.169.254"
+	gcsMetadataVariable = "GCE_METADATA_HOST"
 	// gcsMetadataWait is the timeout of a request to the metadata server. It is below silenceMax, so that the error
 	// shows the real cause instead of a stall.
 	gcsMetadataWait = 5 * time.Second

@@ -130,8 +130,11 @@ func checkPartial(at string, resp *http.Response, got, off, n int64) (size int64
 	var first, last int64
 	contentRange := resp.Header.Get("Content-Range")
 	parsed, _ := fmt.Sscanf(contentRange, "bytes %d-%d/%d", &first, &last, &size) // the size may be "*"
-	complete := (parsed == 3 && last == size-1) || (n >= 0 && got >= n)
-	if parsed < 2 || first != off || last-first+1 != got || !complete {
+	describesBody := parsed >= 2 && first == off && last-first+1 == got
+	reachesEnd := parsed == 3 && last == size-1
+	hasAllRequested := n >= 0 && got >= n
+	complete := reachesEnd || hasAllRequested
+	if !describesBody || !complete {
 		return 0, fmt.Errorf("%s sent %d bytes with Content-Range %q in response to a request for %d bytes at offset %d", at, got, contentRange, n, off)
 	}
 	return size, nil

@@ -72,13 +72,22 @@ func (m *Mem) Creates() int {
 	return m.mu.creates
 }
 
+// The faults that drawFault picks. Get and List simulate only the first.
+const (
+	noFault = iota - 1
+	lostResponse
+	lateRequest
+	lostRequest
+	repeatedRequest // as by a proxy
+)
+
 // drawFault picks a random fault number and delay for a request. A number that the caller does not handle means no
 // fault.
 func (m *Mem) drawFault() (fault int, wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.mu.faults <= 0 {
-		return -1, 0
+		return noFault, 0
 	}
 	return m.mu.random.IntN(m.mu.faults), time.Duration(m.mu.random.Int64N(int64(m.late) + 1))
 }
@@ -90,15 +99,15 @@ func (m *Mem) Create(ctx context.Context, name string, data []byte) error {
 	}
 	data = slices.Clone(data)
 	switch fault, wait := m.drawFault(); fault {
-	case 0: // the response is lost
+	case lostResponse:
 		_ = m.create(name, data)
 		return ErrNoResponse
-	case 1: // the request takes effect late
+	case lateRequest:
 		time.AfterFunc(wait, func() { _ = m.create(name, data) })
 		return ErrNoResponse
-	case 2: // the request is lost
+	case lostRequest:
 		return ErrNoResponse
-	case 3: // a proxy sends the request twice
+	case repeatedRequest:
 		_ = m.create(name, data)
 	}
 	return m.create(name, data)
@@ -116,7 +125,7 @@ func (m *Mem) create(name string, data []byte) error {
 }
 
 func (m *Mem) putLocked(name string, data []byte) {
-	m.mu.objects[name] = memObject{data, time.Now()}
+	m.mu.objects[name] = memObject{data: data, modified: time.Now()}
 	dir, _ := path.Split(name)
 	if i, found := slices.BinarySearch(m.mu.names[dir], name); !found {
 		m.mu.names[dir] = slices.Insert(m.mu.names[dir], i, name)
@@ -139,13 +148,13 @@ func (m *Mem) Get(ctx context.Context, name string, off, n int64) ([]byte, error
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if fault, _ := m.drawFault(); fault == 0 {
+	if fault, _ := m.drawFault(); fault == lostResponse {
 		return nil, ErrNoResponse
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	o, there := m.mu.objects[name]
-	if !there {
+	o, found := m.mu.objects[name]
+	if !found {
 		return nil, fs.ErrNotExist
 	}
 	data := o.data[min(off, int64(len(o.data))):]
@@ -160,7 +169,7 @@ func (m *Mem) List(ctx context.Context, prefix, after string, limit int) (out []
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if fault, _ := m.drawFault(); fault == 0 {
+	if fault, _ := m.drawFault(); fault == lostResponse {
 		return nil, ErrNoResponse
 	}
 	m.mu.Lock()
@@ -173,7 +182,7 @@ func (m *Mem) List(ctx context.Context, prefix, after string, limit int) (out []
 				break
 			}
 			o := m.mu.objects[name]
-			out = append(out, Object{name, int64(len(o.data)), o.modified})
+			out = append(out, Object{Name: name, Size: int64(len(o.data)), Modified: o.modified})
 		}
 	}
 	// Each directory has contributed up to limit objects, in no order among the directories.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"time"
 
@@ -135,7 +134,7 @@ func (o *Observer) request(
 		o.report(kind, name, sent, r.err)
 	}
 	if !isResult(r.err) {
-		r.err = &failure{r.err, o, kind}
+		r.err = &failure{error: r.err, observer: o, kind: kind}
 	}
 	return r
 }
@@ -211,7 +210,7 @@ func (o *Observer) report(kind metrics.StoreRequest, name string, sent int, err 
 		}
 		o.mu.warned = false
 	}
-	o.logResultLocked(target{kind, name}, err)
+	o.logResultLocked(target{kind: kind, name: name}, err)
 }
 
 func (o *Observer) isFailingLocked() bool { return o.mu.readsFail || o.mu.writesFail }
@@ -299,7 +298,10 @@ func (o *Observer) List(ctx context.Context, prefix, after string, limit int) ([
 
 // Delete implements Store.
 func (o *Observer) Delete(ctx context.Context, names []string) error {
-	first := strings.Join(names[:min(len(names), 1)], "")
+	first := "" // stands for the request in the log
+	if len(names) > 0 {
+		first = names[0]
+	}
 	do := func(ctx context.Context) response { return response{err: o.store.Delete(ctx, names)} }
 	return o.request(ctx, metrics.StoreDelete, first, 0, int64(len(names))*deleteWeight, do).err
 }

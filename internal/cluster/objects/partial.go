@@ -42,7 +42,8 @@ func DeleteAll(ctx context.Context, s Store, names []string, idle time.Duration)
 		s = r.store
 	}
 	for page := range slices.Chunk(names, pageMax) {
-		err = cmp.Or(err, deletePage(ctx, s, page, idle))
+		pageErr := deletePage(ctx, s, page, idle)
+		err = cmp.Or(err, pageErr)
 	}
 	return err
 }

@@ -99,7 +99,7 @@ func (l *link) send(ctx context.Context, size int64, do func(context.Context) re
 				if isResult(oldest.err) { // It has completed while it was being cancelled.
 					return oldest.response
 				}
-				return response{err: &stallError{silent, oldest.err}}
+				return response{err: &stallError{silent: silent, detail: oldest.err}}
 			}
 			r.adjust(ctx)
 			timer.Reset(watchInterval)

@@ -21,7 +21,8 @@ var ErrGaveUp = errors.New("gave up")
 
 const (
 	// The pause before a retry starts at pauseMin and doubles up to pauseMax.
-	pauseMin, pauseMax = 10 * time.Millisecond, time.Second
+	pauseMin = 10 * time.Millisecond
+	pauseMax = time.Second
 	// triesMin is the minimum number of attempts for a request, regardless of Patience.
 	triesMin = 3
 	// pageMax is how many objects one request lists or deletes. It is the limit of S3.
@@ -173,20 +174,20 @@ func Find(
 // Claim creates an object, and reports whether the object with that name now contains data. It retries until the
 // outcome is known. If the name is taken, it compares the content, because an earlier attempt may have created the
 // object.
-func Claim(ctx context.Context, s Store, name string, data []byte) (ours bool, err error) {
+func Claim(ctx context.Context, s Store, name string, data []byte) (claimed bool, err error) {
 	err = Retry(ctx, func() error {
 		err := s.Create(ctx, name, data)
-		ours = err == nil
+		claimed = err == nil
 		if !errors.Is(err, fs.ErrExist) {
 			return asFailure(err)
 		}
-		there, err := s.Get(ctx, name, 0, -1)
+		stored, err := s.Get(ctx, name, 0, -1)
 		if errors.Is(err, fs.ErrNotExist) {
 			// The outcome is still unknown, so retry.
 			return fmt.Errorf("%s already existed, but was deleted before it could be read", name)
 		}
-		ours = err == nil && bytes.Equal(there, data)
+		claimed = err == nil && bytes.Equal(stored, data)
 		return err
 	})
-	return ours, err
+	return claimed, err
 }

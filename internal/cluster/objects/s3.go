@@ -215,8 +215,8 @@ func (s *S3) put(ctx context.Context, name string, data []byte, header http.Head
 	if response.Get("Etag") != "" && !unverified {
 		return nil
 	}
-	there, err := s.Get(ctx, name, 0, -1)
-	if errors.Is(err, fs.ErrNotExist) || (err == nil && !bytes.Equal(there, data)) {
+	stored, err := s.Get(ctx, name, 0, -1)
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && !bytes.Equal(stored, data)) {
 		return s.serverError(http.StatusOK, nil)
 	}
 	return err

@@ -16,7 +16,8 @@ import (
 // An object is always uploaded with one request. The parts of a large commit are separate objects.
 
 const (
-	md5Header, crcHeader = "Content-Md5", "X-Amz-Checksum-Crc32c"
+	md5Header = "Content-Md5"
+	crcHeader = "X-Amz-Checksum-Crc32c"
 	// crcTrialMax limits the requests of TryCRC.
 	crcTrialMax = 2 * time.Second
 )

@@ -15,7 +15,8 @@ import (
 
 const (
 	// poolsMax is the number of addresses to which idle connections are kept, and idleConnsMax the number for each.
-	poolsMax, idleConnsMax = 1024, 512
+	poolsMax     = 1024
+	idleConnsMax = 512
 	// idleMax is how long an idle connection is kept.
 	idleMax = time.Minute
 )
@@ -58,7 +59,7 @@ func (p *Port) pool(address string) *http.Transport {
 // Each concurrent call has its own connection, because with HTTP/2 one large response or one lost packet would delay
 // all calls to a broker. An abandoned call closes its connection, so a later one pays for a handshake.
 func (p *Port) Call(ctx context.Context, address, name string, request []byte, responseBytesMax int64) ([]byte, error) {
-	ctx, cancel := within(ctx, p.ctx)
+	ctx, cancel := withLifetime(ctx, p.ctx)
 	defer cancel()
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}

@@ -17,7 +17,8 @@ import (
 const (
 	// ownerMax is how long a connection waits for a serving broker, for example during a takeover, before it is closed.
 	// dialPause is the delay between attempts to reach that broker.
-	ownerMax, dialPause = 10 * time.Second, 200 * time.Millisecond
+	ownerMax  = 10 * time.Second
+	dialPause = 200 * time.Millisecond
 	// relayBytes is the size of the copy buffer for each direction of a connection.
 	relayBytes = 8 << 10
 )

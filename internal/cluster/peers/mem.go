@@ -142,7 +142,7 @@ func (p *memPort) Probe(ctx context.Context, address string) error {
 func (p *memPort) Call(
 	ctx context.Context, address, name string, request []byte, responseBytesMax int64,
 ) ([]byte, error) {
-	ctx, cancel := within(ctx, p.mux.life)
+	ctx, cancel := withLifetime(ctx, p.mux.life)
 	defer cancel()
 	to, f, err := p.connect(ctx, address, name, dialMax)
 	if err != nil {
@@ -188,7 +188,7 @@ func (p *memPort) deliver(
 }
 
 func (p *memPort) Stream(ctx context.Context, address string, hello []byte) (net.Conn, error) {
-	ctx, cancel := within(ctx, p.mux.life)
+	ctx, cancel := withLifetime(ctx, p.mux.life)
 	defer cancel()
 	to, _, err := p.connect(ctx, address, Link, dialMax)
 	if err != nil {

@@ -12,9 +12,13 @@ import (
 	"time"
 )
 
-// handlersMax and handlerBytesMax limit the running calls of one name, and the total size of their requests. Each name
-// has its own limits, so that one kind of call cannot starve another.
-const handlersMax, handlerBytesMax = 2048, 256 << 20
+// Each name of a call has its own limits, so that one kind of call cannot starve another.
+const (
+	// handlersMax limits the running calls of one name.
+	handlersMax = 2048
+	// handlerBytesMax limits the total size of their requests.
+	handlerBytesMax = 256 << 20
+)
 
 // noHandler must not change, because brokers of different versions exchange only the text of an error.
 const noHandler = "the broker has no handler for this call"
@@ -27,7 +31,7 @@ func IsUnknownCall(err error) bool {
 // Mux holds a broker's handlers. The zero value is ready to use. It is safe for concurrent use.
 type Mux struct {
 	life    context.Context // ends when the Network is closed; nil without a Network
-	logger  *slog.Logger    // reports panics; if nil, they are not recovered
+	logger  *slog.Logger    // reports panics; nil unless the Network is a Port, and panics are then not recovered
 	running sync.WaitGroup
 	mu      struct {
 		sync.Mutex
@@ -115,7 +119,8 @@ func (m *Mux) run(ctx context.Context, h handler, request []byte) (response []by
 	ctx, cancel := context.WithTimeout(ctx, h.timeout)
 	defer cancel()
 	if m.life != nil {
-		defer context.AfterFunc(m.life, cancel)()
+		stop := context.AfterFunc(m.life, cancel) // Closing the Network cancels the call.
+		defer stop()
 	}
 	if m.logger != nil {
 		defer func() {
@@ -160,7 +165,7 @@ func (m *Mux) Call(ctx context.Context, _, name string, request []byte, response
 		if err == nil {
 			err = checkSize("response", int64(len(response)), responseBytesMax)
 		}
-		finished <- result{response, err}
+		finished <- result{response: response, err: err}
 	}()
 	return await(ctx, finished)
 }
@@ -177,8 +182,8 @@ func await(ctx context.Context, finished <-chan result) ([]byte, error) {
 	}
 }
 
-// within returns a context that ends with ctx or with life.
-func within(ctx, life context.Context) (context.Context, context.CancelFunc) {
+// withLifetime returns a context that ends with ctx or with life.
+func withLifetime(ctx, life context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	if life.Err() != nil {
 		cancel() // AfterFunc would do this too late to prevent a call

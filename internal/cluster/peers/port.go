@@ -18,15 +18,20 @@ const (
 	helloMax = 10 * time.Second
 	// callConnsMax and streamsMax limit the authenticated incoming connections. The former leaves room for many kinds
 	// of calls that are all at handlersMax.
-	callConnsMax, streamsMax = 16 * handlersMax, 1024
+	callConnsMax = 16 * handlersMax
+	streamsMax   = 1024
 	// dialMax is the timeout for connecting, including the TLS handshake. probeMax is that of a probe.
-	dialMax, probeMax = 3 * time.Second, 500 * time.Millisecond
+	dialMax  = 3 * time.Second
+	probeMax = 500 * time.Millisecond
 	// acceptPause is the delay after a failed accept, for example when the process is out of file descriptors.
 	acceptPause = 100 * time.Millisecond
 )
 
 // The ALPN names. Brokers of different versions exchange them, so they must not change.
-const callProtocol, streamProtocol = "ottla-call/1", "ottla-stream/1"
+const (
+	callProtocol   = "ottla-call/1"
+	streamProtocol = "ottla-stream/1"
+)
 
 // keepAlive ends idle connections and long polls soon after the other host has vanished.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second, Count: 4}
@@ -181,7 +186,7 @@ func exchange(ctx context.Context, nc net.Conn, timeout time.Duration, f func() 
 
 // dial opens an authenticated connection.
 func (p *Port) dial(ctx context.Context, address, protocol string) (net.Conn, error) {
-	ctx, cancel := within(ctx, p.ctx)
+	ctx, cancel := withLifetime(ctx, p.ctx)
 	defer cancel()
 	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialMax}, Config: p.tls.Clone()}
 	d.Config.NextProtos = []string{protocol}

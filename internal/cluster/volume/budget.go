@@ -10,8 +10,13 @@ import (
 	"ottla/internal/base/memory"
 )
 
-// sharedWaitingBytesMax is the amount of buffered changes that the volumes of a Budget may have together.
-const sharedWaitingBytesMax = 512 << 20
+const (
+	// sharedWaitingBytesMax is the amount of buffered changes that the volumes of a Budget may have together.
+	sharedWaitingBytesMax = 512 << 20
+	// A scaled Budget lowers sharedWaitingBytesMax and waitingBytesMax no further than these floors.
+	sharedWaitingBytesFloor = 16 << 20
+	waitingBytesFloor       = 32 << 20
+)
 
 // Budget divides Options.CacheBytes, Options.CheckpointBytes and the memory for buffered changes evenly among the open
 // volumes of a broker. It is safe for concurrent use. A nil Budget gives each volume the whole.
@@ -98,5 +103,7 @@ func (v *Volume) checkpointBytes() int64 { return v.options.Budget.share(v.optio
 // waitingLimit returns the amount of buffered changes at which writes block.
 func (v *Volume) waitingLimit() int64 {
 	b := v.options.Budget
-	return min(b.scaled(waitingBytesMax, 32<<20), b.share(b.scaled(sharedWaitingBytesMax, 16<<20)))
+	own := b.scaled(waitingBytesMax, waitingBytesFloor)
+	shared := b.scaled(sharedWaitingBytesMax, sharedWaitingBytesFloor)
+	return min(own, b.share(shared))
 }

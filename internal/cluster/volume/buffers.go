@@ -5,7 +5,10 @@ import "sync"
 // The bundles and packs of a bulk load have almost the same size, so they share buffers. pooledBytes leaves space for a
 // header or the checksums. An object below pooledBytesMin gets a buffer of its size, or it would hold twice the memory
 // that the Budget counts.
-const pooledBytes, pooledBytesMin = packBytes + 64<<10, packBytes / 2
+const (
+	pooledBytes    = packBytes + 64<<10
+	pooledBytesMin = packBytes / 2
+)
 
 var objectBuffers = sync.Pool{New: func() any { return new([pooledBytes]byte) }}
 

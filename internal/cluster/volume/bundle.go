@@ -14,7 +14,8 @@ const (
 	BundleInterval = 2 * time.Second
 	// A bundle starts early once it has bundleBytes. Up to bundleObjectMax it is one object, which saves requests,
 	// unless a commit waits for it.
-	bundleBytes, bundleObjectMax = 12 << 20, 16 << 20
+	bundleBytes     = 12 << 20
+	bundleObjectMax = 16 << 20
 	// closeBundleMax is how long Close waits for the last bundle. The next owner can write it too.
 	closeBundleMax = 5 * time.Second
 )
@@ -27,7 +28,7 @@ func (v *Volume) enqueue(t *tail, b changeSet, urgent bool) {
 	t.bytes += b.changes.bytes
 	// A quarter of the limit leaves room for rows during the upload.
 	urgent = urgent || t.bytes-t.uploading >= min(bundleBytes, v.tailLimit()/4)
-	t.queue = append(t.queue, queued{b, time.Now(), urgent})
+	t.queue = append(t.queue, queued{changeSet: b, at: time.Now(), urgent: urgent})
 	if urgent {
 		notify(t.wake)
 	}

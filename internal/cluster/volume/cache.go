@@ -41,8 +41,10 @@ func (v *Volume) cacheLimit(used int64) int64 {
 	if err != nil {
 		return v.options.Budget.share(v.options.CacheBytes)
 	}
-	space := used + min(free, math.MaxInt64/2)
-	space -= max(v.options.FreeBytesMin, space/10) + unsavedCheckpoints*max(v.options.CheckpointBytes, 0)
+	space := used + min(free, math.MaxInt64/2) // limited, so that the sum cannot overflow
+	keptFree := max(v.options.FreeBytesMin, space/10)
+	forNewWrites := unsavedCheckpoints * max(v.options.CheckpointBytes, 0)
+	space -= keptFree + forNewWrites
 	return min(v.options.Budget.share(v.options.CacheBytes), max(space, cacheBytesMin))
 }
 

@@ -96,7 +96,8 @@ func (v *Volume) run() {
 	defer close(v.ended)
 	var began time.Time // the start of the last commit
 	for {
-		if v.shrunk.Swap(false) {
+		shrunk := v.shrunk.Swap(false)
+		if shrunk {
 			v.running.Go(v.evict)
 		}
 		owned := v.steer()

@@ -27,7 +27,8 @@ import (
 const (
 	// The store has half of Options.EraseDeadline. That must cover the time between two rounds, a round, and two
 	// intervals between sweeps: one to note the position of the round's last checkpoint, and one to act on it.
-	roundsPerDeadline, sweepsPerDeadline = 5, 20
+	roundsPerDeadline = 5
+	sweepsPerDeadline = 20
 	// eraseShare limits a step of a round to Options.CheckpointBytes/eraseShare of old data. Steps follow each other
 	// without a pause, so a step that has few changes to upload is no sign that the writers are idle.
 	eraseShare = 3
@@ -122,14 +123,8 @@ func (v *Volume) eraseLoop(due time.Time) {
 	pause := v.limitSweepWait(firstSweepWait)
 	retries := backoff.Doubling(pause, min(period, roundRetryMax))
 	for timing.Sleep(v.ctx, max(time.Until(due), pause)) {
-		// A data directory needs a while after a takeover to know its time. If it stays unknown, for example because of
-		// one damaged partition, the round still erases the records of the others. With a short deadline, pause equals
-		// the limit, and the directory needs a little longer than that.
-		for wait := pause; v.filesErased() == 0 && wait <= period/4; wait *= 2 {
-			if !timing.Sleep(v.ctx, wait) {
-				break
-			}
-		}
+		// With a short deadline, pause equals this limit, and the directory needs a little longer than that.
+		v.awaitFilesErased(pause, period/4)
 		due = time.Now().Add(period)
 		if v.content.Load() == nil { // The data directory is not open yet, so try again after the pause.
 			due = time.Now()
@@ -150,6 +145,17 @@ func (v *Volume) eraseLoop(due time.Time) {
 		v.mu.Lock()
 		v.mu.erasure.roundProblem = problem
 		v.mu.Unlock()
+	}
+}
+
+// awaitFilesErased waits for the data directory to know its time of erasure, which takes a while after a takeover. The
+// pauses double from first, and it gives up once they exceed limit. If the time stays unknown, for example because of
+// one damaged partition, a round still erases the records of the others.
+func (v *Volume) awaitFilesErased(first, limit time.Duration) {
+	for wait := first; v.filesErased() == 0 && wait <= limit; wait *= 2 {
+		if !timing.Sleep(v.ctx, wait) {
+			return
+		}
 	}
 }
 
@@ -251,6 +257,7 @@ func (v *Volume) vacate(objects []string) error {
 	return nil
 }
 
+// nameSome lists at most placesMax objects for a message, and counts the others.
 func nameSome(objects []string) string {
 	if len(objects) > placesMax {
 		return fmt.Sprintf("%s and %d more", strings.Join(objects[:placesMax], ", "), len(objects)-placesMax)

@@ -37,7 +37,7 @@ type extent struct {
 }
 
 func newExtent(from int64, data []byte) extent {
-	return extent{from, int32(len(data)), crc32.Checksum(data, castagnoli)}
+	return extent{from: from, bytes: int32(len(data)), sum: crc32.Checksum(data, castagnoli)}
 }
 
 func (e extent) to() int64 { return e.from + int64(e.bytes) }

@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +18,8 @@ const (
 	// failingMax is how long a request may fail before the store is tested with a read of another name.
 	failingMax = 5 * time.Second
 	// lastTryMax limits that test, and the attempt after it. The attempt gets another second for each lastTryBytes.
-	lastTryMax, lastTryBytes = 3 * time.Second, 1 << 20
+	lastTryMax   = 3 * time.Second
+	lastTryBytes = 1 << 20
 	// failedPause is how long reads of an object that was given up fail without a request.
 	failedPause = 5 * time.Second
 )
@@ -73,8 +73,12 @@ func (l *limited) Create(ctx context.Context, name string, data []byte) error {
 	})
 }
 
+// try makes one attempt. Once the attempts have failed for failingMax, it tests the store after each. If the store
+// responds, the next failure gives the request up.
 func (l *limited) try(ctx context.Context, name string, bytes int64, request func(context.Context) error) error {
-	l.started = cmp.Or(l.started, time.Now())
+	if l.started.IsZero() {
+		l.started = time.Now()
+	}
 	attempt := ctx
 	if l.last {
 		var cancel context.CancelFunc
@@ -87,7 +91,7 @@ func (l *limited) try(ctx context.Context, name string, bytes int64, request fun
 	}
 	switch {
 	case l.last: // This attempt started after the test, so it is not just the end of an outage.
-		l.failure = &failingError{name, err.Error(), time.Now()}
+		l.failure = &failingError{object: name, problem: err.Error(), at: time.Now()}
 		return objects.ErrGaveUp
 	case time.Since(l.started) >= failingMax:
 		test, cancel := context.WithTimeout(ctx, lastTryMax)
@@ -106,6 +110,7 @@ func (l *limited) result(err error) error {
 	return err
 }
 
+// isOutcome reports whether err is a definite response of the store, rather than a failure.
 func isOutcome(err error) bool {
 	return err == nil || errors.Is(err, fs.ErrExist) || errors.Is(err, fs.ErrNotExist)
 }

@@ -26,7 +26,8 @@ const (
 	fetchGrowth     = 4
 	// fetchesMax limits concurrent fetches larger than smallFetchBytes, which compete with commits for bandwidth.
 	// smallFetchesMax limits smaller fetches, which are dominated by latency.
-	fetchesMax, smallFetchesMax = 8, 192
+	fetchesMax      = 8
+	smallFetchesMax = 192
 	// slotTimeMax is how long a small fetch or a download counts against its limit. One client request reads many
 	// partitions in parallel, and could otherwise fill all slots with requests for an object that hangs.
 	slotTimeMax = 2 * time.Second
@@ -353,11 +354,16 @@ func (d directory) LocateDamage(name string, from, to int64) string {
 	if len(places) == 0 {
 		return "bytes that were written since the last checkpoint"
 	}
-	if !f.hasLocalFile() {
-		return "the object " + strings.Join(places, " or ")
+	if f.hasLocalFile() { // The corruption may extend beyond the range that the caller checked.
+		v.dropCachedLocked(f, pieces, places)
 	}
-	// Drop all cached bytes of the file that belong to these objects, because the corruption may extend beyond the
-	// range that the caller checked.
+	return "the object " + strings.Join(places, " or ")
+}
+
+// dropCachedLocked drops all checkpointed bytes of f that came from the given objects. pieces are those of f. The
+// caller must hold v.mu and f.mu.
+func (v *Volume) dropCachedLocked(f *file, pieces []piece, places []string) {
+	saved := f.savedLocked()
 	v.splitUnsavedLocked(f, saved)
 	if i := f.local.find(saved); i < len(f.local.list) {
 		// If the split failed, one cached range holds both checkpointed and newer bytes. Stop before that range,
@@ -372,7 +378,6 @@ func (d directory) LocateDamage(name string, from, to int64) string {
 		at += p.Bytes
 	}
 	f.drops++
-	return "the object " + strings.Join(places, " or ")
 }
 
 // splitUnsavedLocked splits the cached range of f at the offset where its checkpointed bytes end, so that they can be

@@ -18,11 +18,11 @@ const heldFilesMax = 256
 
 // FS returns the volume as a file system. A sync blocks until all earlier changes are committed. A crash can lose only
 // the most recent changes, and never reorders them.
-func (v *Volume) FS() disk.FS { return directory{v, false} }
+func (v *Volume) FS() disk.FS { return directory{volume: v} }
 
 // Background is like FS, but syncs return immediately. It is for changes whose durability no caller waits for. They are
 // still committed in order with all others.
-func (v *Volume) Background() disk.FS { return directory{v, true} }
+func (v *Volume) Background() disk.FS { return directory{volume: v, lazy: true} }
 
 // Ordered implements disk.Ordered.
 func (directory) Ordered() bool { return true }
@@ -84,6 +84,7 @@ func (d directory) Create(name string) (disk.File, error) {
 	return f, nil
 }
 
+// open opens a file of the table. If create is set, it records a new one if the name is free.
 func (d directory) open(name string, create, readOnly bool) (_ disk.File, err error) {
 	rel, err := d.rel("open", name)
 	if err != nil {

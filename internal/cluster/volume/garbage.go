@@ -39,8 +39,8 @@ func (r *retention) isGarbage(name string) bool {
 	if n := logPosition(name); n > 0 {
 		return n <= r.horizon.Covered
 	}
-	if n := parseName(rest, partPrefix, 3); n != nil {
-		return n[0] <= uint64(r.epoch) && n[1] <= r.horizon.Covered
+	if epoch, position, ok := parsePartName(rest); ok {
+		return epoch <= uint64(r.epoch) && position <= r.horizon.Covered
 	}
 	n := serialOf(rest)
 	return r.listErr == nil && n != nil && slices.Compare(n, serialOf(horizon)) < 0
@@ -74,8 +74,18 @@ func serialOf(name string) []uint64 {
 	return parseName(name, basePrefix, 2)
 }
 
+// parsePartName returns the epoch and the log position in a name of the form part/{epoch}/{position}/{i}.
+func parsePartName(name string) (epoch, position uint64, ok bool) {
+	numbers := parseName(name, partPrefix, 3)
+	if numbers == nil {
+		return 0, 0, false
+	}
+	return numbers[0], numbers[1], true
+}
+
 // isVolumeObject reports whether this package could have written an object with the given name for a volume.
 func isVolumeObject(name string) bool {
 	_, rest := splitName(name)
-	return logPosition(name) > 0 || parseName(rest, partPrefix, 3) != nil || serialOf(rest) != nil
+	_, _, isPart := parsePartName(rest)
+	return logPosition(name) > 0 || isPart || serialOf(rest) != nil
 }

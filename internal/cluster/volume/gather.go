@@ -5,9 +5,11 @@ import "time"
 const (
 	// A commit waits only for a window between gatherBytesMin and gatherBytesMax. A smaller one is no bulk load. A
 	// larger one gains little, and might outgrow a row.
-	gatherBytesMin, gatherBytesMax = 48 << 10, rowBytesMax / 2
+	gatherBytesMin = 48 << 10
+	gatherBytesMax = rowBytesMax / 2
 	// The wait ends half of a commit's duration after that commit, but within these bounds.
-	gatherWaitMin, gatherWaitMax = 5 * time.Millisecond, 20 * time.Millisecond
+	gatherWaitMin = 5 * time.Millisecond
+	gatherWaitMax = 20 * time.Millisecond
 	// smallSyncBytes is the size below which the changes of a sync are not part of a bulk load.
 	smallSyncBytes = 8 << 10
 )
@@ -51,7 +53,8 @@ func (g *gatherer) noteSync(buffered int64) {
 // waits reports whether a commit should wait for more syncs, if the deadline allows.
 func (g *gatherer) waits() bool {
 	bulk := g.window >= gatherBytesMin && g.window <= gatherBytesMax
-	return bulk && g.syncs > 0 && !g.urgent && g.synced < g.window*7/8
+	mostIsBack := g.synced >= g.window*7/8
+	return bulk && g.syncs > 0 && !g.urgent && !mostIsBack
 }
 
 // startCommit records that a commit has taken the buffered changes. It returns the number of their syncs.
@@ -68,6 +71,6 @@ func (g *gatherer) endCommit(bytes int64, syncs int, started, now time.Time) {
 		g.window = 0
 		return
 	}
-	g.window = max(bytes+g.synced, g.window*15/16)
+	g.window = max(bytes+g.synced, g.window*15/16) // grows at once, but shrinks by at most a sixteenth per commit
 	g.deadline = now.Add(min(max(now.Sub(started)/2, gatherWaitMin), gatherWaitMax))
 }

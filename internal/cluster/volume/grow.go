@@ -93,11 +93,11 @@ func Grow(ctx context.Context, store objects.Store, from, to uint32) error {
 	if err != nil {
 		return err
 	}
-	ours, err := objects.Claim(ctx, store, growName(from), seal(text))
+	claimed, err := objects.Claim(ctx, store, growName(from), seal(text))
 	if err != nil {
 		return err
 	}
-	if ours {
+	if claimed {
 		return nil
 	}
 	// The object exists with other bytes. That is a conflict only if it specifies another modulus.

@@ -70,10 +70,15 @@ func ImportAll(
 
 // checkEmpty returns ErrNotEmpty if the store contains data, unless that data is from an unfinished import.
 func (o *Options) checkEmpty(ctx context.Context) error {
-	if last, damaged, err := LastIntact(ctx, o.Store, 0); damaged {
+	last, damaged, err := LastIntact(ctx, o.Store, 0)
+	if damaged {
 		return ErrNotEmpty
-	} else if err != nil || last.Epoch == 0 {
+	}
+	if err != nil {
 		return err
+	}
+	if last.Epoch == 0 { // The store has no log.
+		return nil
 	}
 	fsys, end, err := Inspect(ctx, *o)
 	if errors.Is(err, errUnfinished) {
@@ -150,5 +155,7 @@ func importVolume(ctx context.Context, o Options, fill func(*Volume) error) (err
 func (v *Volume) isUnfinished() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.mu.table.names[unfinishedName] != nil || (v.mu.modulus > 1 && v.mu.base == nil && v.mu.logBytes == 0)
+	marked := v.mu.table.names[unfinishedName] != nil
+	noHistory := v.mu.base == nil && v.mu.logBytes == 0
+	return marked || (v.mu.modulus > 1 && noHistory)
 }

@@ -56,7 +56,8 @@ func (v *Volume) classOf(s *savedFile, from, to int, bytes int64) packClass {
 	if !separate {
 		return packClass{}
 	}
-	settled := bytes >= pieceBytes || (lifetime == Permanent && to-from > 1 && bytes >= settledBytes)
+	isMerge := to-from > 1
+	settled := bytes >= pieceBytes || (lifetime == Permanent && isMerge && bytes >= settledBytes)
 	for _, p := range s.Pieces[from:min(to+1, len(s.Pieces))] { // No merge reaches the bytes before a settled piece.
 		settled = settled || p.settled
 	}

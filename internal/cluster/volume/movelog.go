@@ -147,6 +147,7 @@ func AcceptLoss(
 	return all, err
 }
 
+// acceptLoss is AcceptLoss for the volume o.Number. id is its new log id, or "" at level 3.
 func (o *Options) acceptLoss(
 	ctx context.Context, id string, mark func(disk.FS, string, *Loss) error,
 ) (loss Loss, err error) {
@@ -194,7 +195,7 @@ func (o *Options) acceptLoss(
 		if err != nil {
 			return loss, err
 		}
-		log.head.Void = append(slices.Clip(log.head.Void), Sequence{former.Log, table})
+		log.head.Void = append(slices.Clip(log.head.Void), Sequence{Log: former.Log, Table: table})
 	}
 	log.head.Format = max(log.head.Format, o.Level)
 	log.head.Database = id

@@ -13,10 +13,13 @@ import (
 const (
 	// nearbyBytesMax limits the ranges in memory. The oldest are dropped first.
 	nearbyBytesMax = 2 * prefetchBytes
+	// nearbyBytesFloor is the least to which a Budget lowers that limit.
+	nearbyBytesFloor = 4 << 20
 	// nearbyIdleMax is how long the ranges are kept after the last use of any of them.
 	nearbyIdleMax = time.Minute
 	// After windowMisses requests for tiny pieces in one aligned window of an object, the whole window is read.
-	windowBytes, windowMisses = smallFetchBytes, 8
+	windowBytes  = smallFetchBytes
+	windowMisses = 8
 	// windowWaitMax is how long other readers wait for that, before they send their own requests.
 	windowWaitMax = time.Second
 	// windowsMax limits the windows whose requests are counted. At the limit, all counts start again.
@@ -41,7 +44,7 @@ type nearbyCache struct {
 }
 
 // nearbyLimit returns the size of the ranges that the volume may hold.
-func (v *Volume) nearbyLimit() int64 { return v.options.Budget.each(nearbyBytesMax, 4<<20) }
+func (v *Volume) nearbyLimit() int64 { return v.options.Budget.each(nearbyBytesMax, nearbyBytesFloor) }
 
 // add stores the bytes of an object that start at the offset from, and drops the oldest ranges above bytesMax.
 func (c *nearbyCache) add(object string, from int64, data []byte, bytesMax int64) {
@@ -53,7 +56,8 @@ func (c *nearbyCache) add(object string, from int64, data []byte, bytesMax int64
 	if c.byObject == nil {
 		c.byObject = map[string][]*heldRange{}
 	}
-	r := &heldRange{objectRange{object, span{from, from + int64(len(data))}}, data}
+	place := objectRange{object: object, span: span{from, from + int64(len(data))}}
+	r := &heldRange{objectRange: place, data: data}
 	c.byObject[object] = append(c.byObject[object], r)
 	c.order = append(c.order, r)
 	c.bytes += r.bytes()
@@ -160,15 +164,21 @@ func (v *Volume) readNearby(ctx context.Context, p piece, tries int) ([]byte, er
 		return nil, nil
 	}
 	s := p.stored()
-	if content := v.nearby.read(p); content != nil || s.bytes() >= storedBlockBytes || v.options.wholeBytes < 0 {
+	if content := v.nearby.read(p); content != nil {
 		return content, nil
+	}
+	tiny := s.bytes() < storedBlockBytes
+	prefetchDisabled := v.options.wholeBytes < 0
+	if !tiny || prefetchDisabled {
+		return nil, nil
 	}
 	from := s.from / windowBytes * windowBytes
 	window := objectRange{p.Object, span{from, from + windowBytes + storedBlockBytes}} // includes a piece on the border
-	switch done, first := v.nearby.miss(window); {
-	case done == nil:
+	done, first := v.nearby.miss(window)
+	if done == nil { // The window has had too few misses.
 		return nil, nil
-	case !first:
+	}
+	if !first { // Another reader is requesting the window.
 		select {
 		case <-done:
 		case <-ctx.Done():

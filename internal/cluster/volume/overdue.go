@@ -13,7 +13,8 @@ const (
 	// overdueAfter is how long the commit loop may wait for the store before Overdue reports it.
 	overdueAfter = 3 * time.Second
 	// stuckAfter is the same for Stuck. A large commit also gets the time that it takes at slowBytesPerSecond.
-	stuckAfter, slowBytesPerSecond = 10 * time.Second, 256 << 10
+	stuckAfter         = 10 * time.Second
+	slowBytesPerSecond = 256 << 10
 	// fenceCheckInterval is how often a volume with an overdue commit checks whether it has a new owner.
 	fenceCheckInterval = time.Second
 )

@@ -64,7 +64,8 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 				run.from = run.to
 				first = j + 1
 			}
-			if run.bytes() == 0 || (j+1 < len(s.Pieces) && s.Pieces[j+1].planned()) {
+			runContinues := j+1 < len(s.Pieces) && s.Pieces[j+1].planned()
+			if run.bytes() == 0 || runContinues {
 				continue
 			}
 			for class := v.classOf(s, first, j+1, run.bytes()); run.bytes() > 0; {
@@ -81,7 +82,7 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 				if v.options.Level >= versions.PackChecksums.Level() {
 					added.Block = storedBlockBytes
 				}
-				last.ranges = append(last.ranges, packRange{added, s.file, run.from})
+				last.ranges = append(last.ranges, packRange{piece: added, file: s.file, from: run.from})
 				last.stored = added.stored().to
 				pieces = append(pieces, added)
 				last.bytes += n

@@ -81,6 +81,7 @@ func (p piece) slice(s span) piece {
 	return p
 }
 
+// planned reports whether the checkpoint that is being written still has to upload the bytes of p.
 func (p piece) planned() bool { return p.Object == "" }
 
 // slicePieces returns the object ranges that hold the range s of a file, trimmed to that range.
@@ -122,7 +123,9 @@ func parseName(name, prefix string, n int) []uint64 {
 	numbers := make([]uint64, n)
 	for i, field := range fields {
 		number, err := strconv.ParseUint(field, 10, 64)
-		if err != nil || strconv.FormatUint(number, 10) != field || (number == 0 && i < 2) {
+		canonical := err == nil && strconv.FormatUint(number, 10) == field
+		startsAtOne := i < 2 // Only the index of a part, the third number, can be 0.
+		if !canonical || (startsAtOne && number == 0) {
 			return nil
 		}
 		numbers[i] = number

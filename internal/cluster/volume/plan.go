@@ -13,7 +13,8 @@ const (
 	// A file is stored as a list of byte ranges of objects, called pieces. A piece can be merged with the rest of the
 	// file after it if the piece is smaller than pieceBytes, and also smaller than pieceGrowth times the size of that
 	// rest. A slowly growing file thus has few pieces, and each byte is uploaded only a few times.
-	pieceGrowth, pieceBytes = 2, 2 << 20
+	pieceGrowth = 2
+	pieceBytes  = 2 << 20
 	// A checkpoint merges the small pieces at the end of a file only once there are mergePieces of them, or their total
 	// size reaches mergeBytes. As an exception, a merge of at most tinyMergeBytes is cheap enough to do at once.
 	mergePieces    = 8

@@ -24,11 +24,16 @@ const (
 	downloadBytes = 2 << 20
 	// downloadMemory limits the bytes of the downloads that have started and are not read yet. The volumes of a Budget
 	// share it, but each gets downloadMemoryMin. Reading ahead may take half.
-	downloadMemory, downloadMemoryMin = 64 << 20, 8 << 20
+	downloadMemory    = 64 << 20
+	downloadMemoryMin = 8 << 20
+	// downloadMemoryFloor is the least to which a scaled Budget lowers downloadMemory.
+	downloadMemoryFloor = 16 << 20
 	// downloadsMax limits a volume's downloads in any state, and runningDownloadsMax those that wait for the store.
-	downloadsMax, runningDownloadsMax = 1024, 128
+	downloadsMax        = 1024
+	runningDownloadsMax = 128
 	// downloadTimeMax limits the wait for memory and for the store. downloadKeep is how long the bytes are then kept.
-	downloadTimeMax, downloadKeep = 30 * time.Second, 5 * time.Second
+	downloadTimeMax = 30 * time.Second
+	downloadKeep    = 5 * time.Second
 )
 
 // download is a range of a file that is read from the store before it is needed.
@@ -67,7 +72,7 @@ func (f *openFile) ReadAhead(from, to int64) bool {
 
 func (v *Volume) downloadLimit() int64 {
 	b := v.options.Budget
-	return max(b.share(b.scaled(downloadMemory, 16<<20)), b.scaled(downloadMemoryMin, 2*downloadBytes))
+	return max(b.share(b.scaled(downloadMemory, downloadMemoryFloor)), b.scaled(downloadMemoryMin, 2*downloadBytes))
 }
 
 // startDownloads adds downloads for the parts of s that are neither local nor in a download. It reports whether there
@@ -102,12 +107,7 @@ func (v *Volume) startDownloads(request context.Context, f *file, s span, ahead 
 			d.pieces = slicePieces(pieces, d.span)
 			var life context.Context
 			life, d.cancel = context.WithCancel(reads)
-			if ds.byFile == nil {
-				ds.byFile = map[*file][]*download{}
-			}
-			ds.byFile[f] = append(ds.byFile[f], d)
-			ds.queue = append(ds.queue, d)
-			ds.count++
+			ds.enqueueLocked(d)
 			ds.admitLocked(limit)
 			go v.runDownload(life, request, d)
 			presence = disk.Requested
@@ -115,6 +115,15 @@ func (v *Volume) startDownloads(request context.Context, f *file, s span, ahead 
 		}
 	}
 	return presence, true
+}
+
+func (ds *downloads) enqueueLocked(d *download) {
+	if ds.byFile == nil {
+		ds.byFile = map[*file][]*download{}
+	}
+	ds.byFile[d.file] = append(ds.byFile[d.file], d)
+	ds.queue = append(ds.queue, d)
+	ds.count++
 }
 
 // findLocked returns the download that holds the first byte of s. If there is none, it returns where the next one
@@ -163,6 +172,7 @@ func (v *Volume) runDownload(life, request context.Context, d *download) {
 	stop := context.AfterFunc(request, cancel)
 	select {
 	case <-d.start:
+		// After a failure, the reader fetches the missing bytes itself, and reports the error.
 		d.data, _ = v.assembleUntil(ctx, d.pieces, span{0, d.bytes()}, 1)
 	case <-ctx.Done():
 	}

@@ -20,6 +20,7 @@ const (
 	missesMax = 10
 )
 
+// get is Store.Get with retries. If ctx has limitedReadsKey, it gives up an object that keeps failing (failing.go).
 func get(ctx context.Context, store objects.Store, name string, off, n int64) ([]byte, error) {
 	if ctx.Value(limitedReadsKey{}) == nil {
 		return objects.Retrying(store).Get(ctx, name, off, n)
@@ -37,8 +38,8 @@ func list(ctx context.Context, store objects.Store, prefix, after string, limit 
 // create creates an object, retrying until the outcome is known. It returns ErrLost if another broker has taken the
 // name.
 func create(ctx context.Context, store objects.Store, name string, data []byte) error {
-	ours, err := objects.Claim(ctx, store, name, data)
-	if err == nil && !ours {
+	claimed, err := objects.Claim(ctx, store, name, data)
+	if err == nil && !claimed {
 		return ErrLost
 	}
 	return err

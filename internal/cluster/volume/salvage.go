@@ -143,7 +143,7 @@ func (o *Options) inspectDamaged(ctx context.Context, growing func(string) Growi
 	if b != nil {
 		v.restore(b)
 	}
-	r := lossyReplay{replay{volume: v, pending: map[*file]*appends{}}, growing}
+	r := lossyReplay{replay: replay{volume: v, pending: map[*file]*appends{}}, growing: growing}
 	for n := h.Covered + 1; n <= last; n++ {
 		apply := r.apply
 		if d.Commits > 0 {
@@ -184,7 +184,9 @@ func (r *lossyReplay) applyAfterLoss(c *change) error {
 		}
 	case kindWrite, kindTruncate:
 		if f := t.files[c.id]; f != nil {
-			if g := r.growing(f.name); g == WithHoles || (g == WithoutHoles && c.kind == kindWrite && c.at == f.size) {
+			growing := r.growing(f.name)
+			isAppend := c.kind == kindWrite && c.at == f.size
+			if growing == WithHoles || (growing == WithoutHoles && isAppend) {
 				return r.apply(c)
 			}
 		}

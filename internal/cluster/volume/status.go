@@ -51,8 +51,8 @@ func Look(ctx context.Context, store objects.Store) (Status, error) {
 	if err != nil {
 		return s, err
 	}
-	type tail struct{ covered, last uint64 }
-	tails := map[uint32]tail{0: {h.Covered, last}}
+	type logRange struct{ covered, last uint64 } // A takeover reads the positions after covered, up to last.
+	logs := map[uint32]logRange{0: {covered: h.Covered, last: last}}
 	for after := ""; ; {
 		page, err := list(ctx, store, "", after, listMax)
 		if err != nil || len(page) == 0 {
@@ -60,20 +60,20 @@ func Look(ctx context.Context, store objects.Store) (Status, error) {
 		}
 		for _, o := range page {
 			number, rest := splitName(o.Name)
-			if _, known := tails[number]; !known {
+			if _, known := logs[number]; !known {
 				if last, h, _, err = newestIntact(ctx, store, number); err != nil {
 					return s, err
 				}
-				tails[number] = tail{h.Covered, last}
+				logs[number] = logRange{covered: h.Covered, last: last}
 			}
 			s.Objects++
 			s.Bytes += o.Size
 			n := logPosition(o.Name)
 			// A part beyond the last position belongs to no commit, so a takeover does not read it.
-			if part := parseName(rest, partPrefix, 3); part != nil && part[1] <= tails[number].last {
-				n = part[1]
+			if _, position, isPart := parsePartName(rest); isPart && position <= logs[number].last {
+				n = position
 			}
-			if n > tails[number].covered {
+			if n > logs[number].covered {
 				s.LogBytes += o.Size
 			}
 		}

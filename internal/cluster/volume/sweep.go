@@ -90,7 +90,8 @@ func (v *Volume) sweep(b *base) {
 	v.reportSweep(s, err)
 	if err != nil {
 		v.sweepFailures++
-		if v.ctx.Err() == nil && (!errors.Is(err, errDescendant) || v.sweepFailures > descendantFailuresMax) {
+		tolerated := errors.Is(err, errDescendant) && v.sweepFailures <= descendantFailuresMax
+		if v.ctx.Err() == nil && !tolerated {
 			v.options.Logger.Warn("failed to delete objects that are no longer needed; will retry", "error", err)
 		}
 		return
@@ -121,7 +122,7 @@ type sweepMarks []sweepMark
 // oldPosition records the last position of the log, and returns one that was recorded at least keep ago, or 0. It lets
 // garbage collection work on stores that list no usable modification times.
 func (m *sweepMarks) oldPosition(last uint64, keep time.Duration) uint64 {
-	marks := append(*m, sweepMark{last, time.Now()})
+	marks := append(*m, sweepMark{position: last, at: time.Now()})
 	for len(marks) > 1 && time.Since(marks[1].at) >= keep {
 		marks = marks[1:]
 	}
@@ -225,14 +226,24 @@ func (s *sweeper) walk(prefix string) error {
 			} else if own {
 				s.bytes += o.Size
 			}
-			// Copying from an object that a descendant needs would free nothing.
-			bytes := s.needed[o.Name]
-			if bytes > 0 && !s.spared[o.Name] && 2*bytes < o.Size && o.Size-bytes >= garbageBytesMin {
-				s.sparse[o.Name] = float64(bytes) / float64(o.Size)
-			}
+			s.noteIfSparse(o)
 		}
-		s.deleteErr = cmp.Or(objects.DeleteAll(v.ctx, v.options.Store, obsolete, deleteWait), s.deleteErr)
+		if err := objects.DeleteAll(v.ctx, v.options.Store, obsolete, deleteWait); err != nil {
+			s.deleteErr = err // The sweep continues with the other objects.
+		}
 		after = page[len(page)-1].Name
+	}
+}
+
+// noteIfSparse adds an object to s.sparse if moving its live data would free enough space.
+func (s *sweeper) noteIfSparse(o objects.Object) {
+	if s.spared[o.Name] { // Copying from an object that a descendant needs would free nothing.
+		return
+	}
+	live := s.needed[o.Name]
+	garbage := o.Size - live
+	if live > 0 && garbage > live && garbage >= garbageBytesMin {
+		s.sparse[o.Name] = float64(live) / float64(o.Size)
 	}
 }
 

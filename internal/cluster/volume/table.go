@@ -20,7 +20,10 @@ type table struct {
 }
 
 // The maps of a table are rebuilt when it has lost all but 1/shrinkFactor of at least shrinkFilesMin files.
-const shrinkFactor, shrinkFilesMin = 3, 4096
+const (
+	shrinkFactor   = 3
+	shrinkFilesMin = 4096
+)
 
 func newTable() *table {
 	return &table{

@@ -39,7 +39,8 @@ const (
 	rowBytesMax = partBytes
 	// For bulkTime after a larger commit, the limit is bulkRowBytesMax. Another one is likely to be filling up, and the
 	// database would only delay it.
-	bulkTime, bulkRowBytesMax = 2 * time.Second, 256 << 10
+	bulkTime        = 2 * time.Second
+	bulkRowBytesMax = 256 << 10
 	// tailAgeMax limits the loss if the database is gone. With lazyWait and overdueAfter, for records that are
 	// acknowledged before their commit, it stays below a minute.
 	tailAgeMax = 45 * time.Second

@@ -27,7 +27,9 @@ func (o *Options) takeoverCheck(ctx context.Context) func(head) (head, error) {
 			return before, err
 		}
 		h, err := o.allowTakeover(before)
-		if err != nil || before.Epoch > 0 || o.Database == nil || h.Format >= versions.LogSwitch.Level() {
+		// Only a new store below level 3 gets its log id here. From that level on, the owner opens the tail.
+		needsLogID := before.Epoch == 0 && o.Database != nil && h.Format < versions.LogSwitch.Level()
+		if err != nil || !needsLogID {
 			return h, err
 		}
 		if h.Format < 2 {
@@ -132,10 +134,14 @@ func checkDatabase(ctx context.Context, db logdb.Database, number uint32, h head
 	// The newest row proves nothing, because fences use the numbers of lost rows. If the rows start after the missing
 	// one, an owner has found it since h was read.
 	rows, err := readRows(ctx, db, k, h.Missing.Number)
-	if err == nil && (len(rows) == 0 || (rows[0].Number == h.Missing.Number && rows[0].Mark != h.Missing)) {
+	if err != nil {
+		return err
+	}
+	numberReused := len(rows) > 0 && rows[0].Number == h.Missing.Number && rows[0].Mark != h.Missing
+	if len(rows) == 0 || numberReused {
 		return rowMissing(k, h.Missing)
 	}
-	return err
+	return nil
 }
 
 func rowMissing(k logdb.Key, row logdb.Mark) error {
@@ -215,7 +221,8 @@ func fenceRows(ctx context.Context, db logdb.Database, l *objectLog) (rows []log
 		return nil, err
 	}
 	// If the cause is a later owner, the caller finds its fence in the store.
-	if len(rows) == 0 || last.Epoch != l.head.Epoch || len(rows[len(rows)-1].Data) > 0 {
+	endsWithOwnFence := len(rows) > 0 && last.Epoch == l.head.Epoch && len(rows[len(rows)-1].Data) == 0
+	if !endsWithOwnFence {
 		return nil, rowsLost(k, "the store is in epoch %d, but %s", l.head.Epoch, describeNewest(last, true))
 	}
 	return rows, nil

@@ -77,7 +77,9 @@ func (v *Volume) listRecorded(ctx context.Context) (logs, surplus []string, err 
 		log := match[1]
 		// A tool does not know the deadline, and some stores list no times.
 		old := v.options.EraseDeadline > 0 && !o.Modified.IsZero() && time.Since(o.Modified) > v.options.EraseDeadline
-		if seen[log] || len(logs) == recordedMax || (old && len(logs) >= recordedMin) {
+		full := len(logs) == recordedMax
+		expired := old && len(logs) >= recordedMin
+		if seen[log] || full || expired {
 			surplus = append(surplus, o.Name)
 			continue
 		}

@@ -78,6 +78,7 @@ func Save(ctx context.Context, o Options) (doubt bool, err error) {
 		return false, err
 	}
 	err = v.Close(ctx)
+	// Close only logs a failure to write the last bundle or, at level 3, to close the tail.
 	if bytes, _ := v.Unbundled(); err == nil && (bytes > 0 || (v.switches() && v.tail.Load() != nil)) {
 		err = errors.New("the bundle was not written")
 	}

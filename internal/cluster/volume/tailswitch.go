@@ -37,7 +37,8 @@ const (
 	closeAfter = 3 * time.Second
 	// After the database has failed a tail, the next one opens no sooner than reopenPause. That doubles up to
 	// reopenPauseMax while failures follow each other.
-	reopenPause, reopenPauseMax = 2 * time.Second, 30 * time.Second
+	reopenPause    = 2 * time.Second
+	reopenPauseMax = 30 * time.Second
 )
 
 // The reasons to close a tail, apart from lost rows and Advice.Close.
@@ -71,7 +72,7 @@ type tailServer struct {
 }
 
 func serverOf(table string, s logdb.Server) tailServer {
-	return tailServer{table, s.Timeline, s.SynchronousStandby}
+	return tailServer{Table: table, Timeline: s.Timeline, Synchronous: s.SynchronousStandby}
 }
 
 // checkServer returns errServerChanged at level 3, unless each request so far has gone to the server in the header.
@@ -296,7 +297,7 @@ func closingReason(ended, failed error) error {
 // closeHead changes the header for the bundle that closes t.
 func (v *Volume) closeHead(b *changeSet, t *tail) {
 	h := &v.log.head
-	h.Void = append(slices.Clip(h.Void), Sequence{t.key.Log, t.table})
+	h.Void = append(slices.Clip(h.Void), Sequence{Log: t.key.Log, Table: t.table})
 	h.Database = ""
 	h.Server = tailServer{}
 	b.row = logdb.Mark{}

@@ -19,7 +19,8 @@ const (
 	// voidMax limits the void sequences of a volume, and thus the size of a header. At the limit, no tail opens.
 	voidMax = 16
 	// The pause between two attempts to delete them doubles from voidPause to voidPauseMax.
-	voidPause, voidPauseMax = 2 * time.Second, time.Minute
+	voidPause    = 2 * time.Second
+	voidPauseMax = time.Minute
 	// closeDropMax is how long Close tries to delete them.
 	closeDropMax = time.Second
 )
@@ -47,9 +48,12 @@ func Forget(ctx context.Context, store objects.Store, void []Sequence) error {
 func VoidOf(ctx context.Context, store objects.Store, number uint32) (void []Sequence, err error) {
 	_, h, _, err := newestIntact(ctx, store, number)
 	for _, s := range h.Void {
-		if _, getErr := get(ctx, store, goneName(s.Log), 0, 0); !isOutcome(getErr) {
+		_, getErr := get(ctx, store, goneName(s.Log), 0, 0)
+		if !isOutcome(getErr) {
 			return nil, getErr
-		} else if getErr != nil {
+		}
+		forgotten := getErr == nil
+		if !forgotten {
 			void = append(void, s)
 		}
 	}

@@ -118,6 +118,7 @@ func (o *Options) findSnapshot(ctx context.Context) (position uint64, h head, er
 	return 0, h, err
 }
 
+// inspect loads the snapshot that Inspect and Export read, with the rows that follow it. It writes no fence.
 func (o *Options) inspect(ctx context.Context) (*Volume, error) {
 	last, h, err := o.findSnapshot(ctx)
 	tail := cmp.Or(o.Tail, &Tail{})

@@ -36,7 +36,7 @@ func (d directory) VerifyUnread(damaged func(file string, err error)) error {
 		if e == nil {
 			continue
 		}
-		at := place{chunks[i].name, e.object}
+		at := place{file: chunks[i].name, object: e.object}
 		if !reported[at] { // A file may have many chunks in one object.
 			reported[at] = true
 			damaged(at.file, e)
@@ -61,7 +61,8 @@ func (v *Volume) missingChunks() (chunks []chunk) {
 		f.mu.Lock()
 		for _, gap := range f.local.gaps(span{f.verified, f.size}) {
 			for at := gap.from; at < gap.to; at += fetchMax {
-				chunks = append(chunks, chunk{name, f.pieces, span{at, min(at+fetchMax, gap.to)}})
+				part := span{at, min(at+fetchMax, gap.to)}
+				chunks = append(chunks, chunk{name: name, pieces: f.pieces, span: part})
 			}
 		}
 		f.mu.Unlock()

@@ -275,7 +275,8 @@ func (db *DB) setServer(s logdb.Server) {
 		if last != nil && s == *last {
 			return
 		}
-		if !db.server.CompareAndSwap(last, new(s)) {
+		published := db.server.CompareAndSwap(last, new(s))
+		if !published {
 			continue // Another request has published its server, so count the changes from that one.
 		}
 		if last != nil && s.Instance.IsCopyOf(last.Instance) {

@@ -27,9 +27,15 @@ var (
 		fsyncParameter + "=true to the URL if its storage makes commits durable in another way")
 )
 
-const undefinedTable, uniqueViolation = "42P01", "23505"
+const (
+	undefinedTable  = "42P01"
+	uniqueViolation = "23505"
+)
 
-const insufficientPrivilege, noSchema = "42501", "3F000"
+const (
+	insufficientPrivilege = "42501"
+	noSchema              = "3F000"
+)
 
 var certificateAdvice = certfault.Advice{
 	Server: "the database",

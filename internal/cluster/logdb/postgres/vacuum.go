@@ -10,7 +10,8 @@ import (
 const (
 	// A process vacuums the table once it has committed between vacuumBytesMin and vacuumBytesMax. Autovacuum comes
 	// only once a minute by default, in which time the table can grow by gigabytes.
-	vacuumBytesMin, vacuumBytesMax = 8 << 20, 128 << 20
+	vacuumBytesMin = 8 << 20
+	vacuumBytesMax = 128 << 20
 	// bloatedBytes is the size of the table from which a vacuum may well free nothing.
 	bloatedBytes = 2 << 30
 )
