@@ -65,7 +65,12 @@ func (c *conn) checkLoginFrame(size int) error {
 func (c *conn) checkLogin(r *wire.Request, decoded int64) error {
 	if c.login == nil {
 		until := c.session.Expires
-		if !until.IsZero() && r.Received.After(until) && !r.ForLogin() && !c.reauthenticate() {
+		expired := !until.IsZero() && r.Received.After(until)
+		if !expired || r.ForLogin() {
+			return nil
+		}
+		renewed := c.reauthenticate()
+		if !renewed {
 			return errLoginExpired
 		}
 		return nil

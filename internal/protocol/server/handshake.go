@@ -147,12 +147,18 @@ const (
 // plaintextAlert parses record as an unencrypted fatal alert. OpenSSL sends one when it rejects a certificate in TLS
 // 1.3. crypto/tls expects encrypted records at that point, and would report a corrupt record.
 func plaintextAlert(record []byte) (alert tls.AlertError, ok bool) {
-	const typeAlert, fatal = 21, 2
+	const ( // RFC 8446, sections 5.1 and 6
+		typeAlert  = 21
+		alertBytes = 2 // the level and the description
+		fatal      = 2
+	)
 	if len(record) != alertRecordBytes {
 		return 0, false
 	}
-	kind, length, level := record[0], int(record[3])<<8|int(record[4]), record[5]
-	if kind != typeAlert || length != 2 || level != fatal {
+	kind := record[0]
+	length := int(record[3])<<8 | int(record[4])
+	level := record[5]
+	if kind != typeAlert || length != alertBytes || level != fatal {
 		return 0, false
 	}
 	return tls.AlertError(record[6]), true
@@ -238,11 +244,16 @@ func faultOfAlert(alert error, shown *x509.Certificate, name string, now time.Ti
 		return faultRefused // Without the certificate, the cause cannot be narrowed down.
 	case now.Before(shown.NotBefore) || now.After(shown.NotAfter):
 		return faultRefusedExpired
-	case name != "" && shown.VerifyHostname(name) != nil &&
-		(len(shown.DNSNames) > 0 || !strings.EqualFold(shown.Subject.CommonName, name)):
+	case name != "" && !coversName(shown, name):
 		return faultRefusedName
 	}
 	return faultRefused
+}
+
+// coversName reports whether a certificate is for a host name. Without DNS names, its common name counts too.
+func coversName(shown *x509.Certificate, name string) bool {
+	byCommonName := len(shown.DNSNames) == 0 && strings.EqualFold(shown.Subject.CommonName, name)
+	return shown.VerifyHostname(name) == nil || byCommonName
 }
 
 // serverCertificate returns the certificate that is presented to clients, or nil if it is unknown.

@@ -66,14 +66,22 @@ func (s *Server) Connect(ctx context.Context, listener string, from netip.AddrPo
 		return nil, err
 	}
 	client, own := net.Pipe()
-	s.admit(inProcessConn{own, principal, expires, logIn, net.TCPAddrFromAddrPort(from)}, &Listener{Name: listener})
+	in := inProcessConn{
+		Conn:      own,
+		principal: principal,
+		expires:   expires,
+		logIn:     logIn,
+		from:      net.TCPAddrFromAddrPort(from),
+	}
+	s.admit(in, &Listener{Name: listener})
 	return client, nil
 }
 
 // Adopt is like Connect, for a connection whose client another broker has authenticated. The server closes it when the
 // session has expired.
 func (s *Server) Adopt(nc net.Conn, listener string, from netip.AddrPort, principal string, expires time.Time) {
-	s.admit(inProcessConn{nc, principal, expires, nil, net.TCPAddrFromAddrPort(from)}, &Listener{Name: listener})
+	in := inProcessConn{Conn: nc, principal: principal, expires: expires, from: net.TCPAddrFromAddrPort(from)}
+	s.admit(in, &Listener{Name: listener})
 }
 
 // reauthenticate renews the session of an in-process client, and reports whether it succeeded. Network clients must

@@ -47,6 +47,8 @@ func (s *Server) wakeWatchdog() {
 	}
 }
 
+// checkConnections closes the connections that are blocked although their client has gone, and those whose stalled
+// client holds memory that others need.
 func (s *Server) checkConnections() {
 	s.mu.Lock()
 	open := make([]*conn, 0, len(s.mu.connections))
@@ -54,15 +56,15 @@ func (s *Server) checkConnections() {
 		open = append(open, c)
 	}
 	s.mu.Unlock()
-	frames := s.frames.hasWaiters()
-	responses := s.responses.Short() || s.decoded.Short()
+	requestsWait := s.frames.hasWaiters()
+	responsesWait := s.responses.Short() || s.decoded.Short()
 	for _, c := range open {
 		switch {
 		case c.apart.Load() && c.input.peerClosed():
 			c.end(metrics.CloseByClient)
-		case frames && c.stuck(c.reading.Load()):
+		case requestsWait && c.stuck(c.reading.Load()):
 			c.endStuck(metrics.CloseSlowRequest, "the client stalled while sending a request, and request memory is exhausted")
-		case (responses || (frames && c.apart.Load())) && c.stuck(c.writing.Load()):
+		case (responsesWait || (requestsWait && c.apart.Load())) && c.stuck(c.writing.Load()):
 			// A client that does not read its responses can also tie up request memory, because its next request is
 			// blocked until they are sent. In that case c.apart is set, which marks the connection's reader as blocked.
 			c.endStuck(metrics.CloseSlowReader, "the client stalled while reading a response, and other connections need its memory")

@@ -48,6 +48,7 @@ func ReadStored(d Directory) (s *Stored, err error) {
 	return s, s.findRecords(d)
 }
 
+// indexHistory fills points, lastRun and seen from the change log.
 func (s *Stored) indexHistory() error {
 	var followed uint64 // 0 until the catalog is a stored copy
 	_, err := walk(s.log, func(offset int64, f frame, c *change) error {
@@ -59,7 +60,7 @@ func (s *Stored) indexHistory() error {
 		case c.kind == kindTopicCreated:
 			s.seen[c.id] = true
 		}
-		at := point{cmp.Or(followed, f.revision+1), offset + int64(f.size)}
+		at := point{revision: cmp.Or(followed, f.revision+1), size: offset + int64(f.size)}
 		if n := len(s.points); n > 0 && (f.flag == flagSnapshot || s.points[n-1].size == at.size) {
 			s.points = s.points[:n-1]
 		}
@@ -69,6 +70,7 @@ func (s *Stored) indexHistory() error {
 	return err
 }
 
+// findRecords fills s.filled from the sizes of the segments in d.
 func (s *Stored) findRecords(d Directory) error {
 	for _, p := range placesOf(s.state) {
 		dir := filepath.Join(d.Path, p.dir)
@@ -117,11 +119,15 @@ type Difference struct {
 // before s. If brokers are running, a difference counts only if a second reading shows it too.
 func (s *Stored) Compare(other *Stored) Difference {
 	if other.followed() > s.followed() {
-		return Difference{"has changes that volume 0 has lost" + other.state.unknownTo(s.state), true}
+		return Difference{Text: "has changes that volume 0 has lost" + other.state.unknownTo(s.state), Forked: true}
 	}
 	then := s.stateAt(other.followed())
-	forked := Difference{"has another history than that of volume 0" + other.state.unknownTo(s.state), true}
-	if (then != nil && !then.sameContent(other.state)) || other.state.checkPrecedes(s.state) != nil {
+	forked := Difference{
+		Text:   "has another history than that of volume 0" + other.state.unknownTo(s.state),
+		Forked: true,
+	}
+	differedThen := then != nil && !then.sameContent(other.state)
+	if differedThen || other.state.checkPrecedes(s.state) != nil {
 		return forked
 	}
 	var d Difference
@@ -170,6 +176,7 @@ func (s *Stored) lastCommon(other *Stored) (common *state, revision uint64) {
 	for _, p := range s.points {
 		own[p.revision] = true
 	}
+	// Search by bisection for the last shared revision at which the contents are equal.
 	both := slices.DeleteFunc(slices.Clone(other.points), func(p point) bool { return !own[p.revision] })
 	for len(both) > 0 {
 		middle := len(both) / 2

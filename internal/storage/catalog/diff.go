@@ -56,7 +56,8 @@ func (s *state) checkPrecedes(next *state) error {
 			if old := s.unpurged(id); old != nil {
 				follows = old.name == t.name && slices.Equal(old.ranges, known)
 			}
-			if !follows || (s.deleting[id] != nil && next.topics[id] != nil) {
+			undeleted := s.deleting[id] != nil && next.topics[id] != nil
+			if !follows || undeleted {
 				return fmt.Errorf("%w: topic %q has another history in the snapshot than in the copy", ErrCorrupt, t.name)
 			}
 		}

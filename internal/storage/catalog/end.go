@@ -108,9 +108,11 @@ func ReadEnd(fsys disk.FS, dir string) (End, error) {
 	if err != nil {
 		return End{}, fmt.Errorf("%s: %w", name, err)
 	}
-	return compareEnd(fsys, dir, endMark{formatID(directory), l.base, l.revision, l.size}, l.torn)
+	found := endMark{directory: formatID(directory), base: l.base, revision: l.revision, size: l.size}
+	return compareEnd(fsys, dir, found, l.torn)
 }
 
+// compareEnd compares the end that was found in a change log with the mark in dir.
 func compareEnd(fsys disk.FS, dir string, found endMark, invalidBytes int64) (End, error) {
 	e := End{Revision: found.revision, InvalidBytes: invalidBytes}
 	b, err := disk.ReadFile(fsys, filepath.Join(dir, EndName), endBytesMax)
@@ -131,7 +133,7 @@ func compareEnd(fsys disk.FS, dir string, found endMark, invalidBytes int64) (En
 }
 
 func (j *changeLog) end(directory [16]byte) endMark {
-	return endMark{formatID(directory), j.base, j.revision, j.size}
+	return endMark{directory: formatID(directory), base: j.base, revision: j.revision, size: j.size}
 }
 
 // trackEnd starts to mark the end of the change log. If the log is short of its mark, it first holds all removal,
@@ -193,7 +195,7 @@ func Accept(fsys disk.FS, dir string) (End, error) {
 	if l.state.share.Modulus > 1 {
 		return End{}, fmt.Errorf("%s holds only one of the volumes of a cluster, whose catalogs must agree", dir)
 	}
-	at := endMark{formatID(l.state.directoryID), l.base, l.revision, l.size}
+	at := endMark{directory: formatID(l.state.directoryID), base: l.base, revision: l.revision, size: l.size}
 	e, err := compareEnd(fsys, dir, at, l.torn)
 	if err != nil {
 		return e, err

@@ -161,7 +161,7 @@ type place struct {
 func placesOf(s *state) (all []place) {
 	for _, t := range slices.Concat(viewTopics(s.topics), viewTopics(s.deleting)) {
 		for _, p := range t.Partitions {
-			all = append(all, place{p.Num, p.Dir, t.ID})
+			all = append(all, place{num: p.Num, dir: p.Dir, topic: t.ID})
 		}
 	}
 	return all

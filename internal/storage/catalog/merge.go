@@ -28,6 +28,7 @@ type merger struct {
 // catalog of volume 0, and then at least those that have forked from it.
 func DescribeAlign(all []*Stored) []string { return merge(all).notes }
 
+// merge builds the catalog that all volumes get, and the notes on it. all[0] is the catalog of volume 0.
 func merge(all []*Stored) *merger {
 	first := all[0]
 	m := &merger{
@@ -121,7 +122,8 @@ func (m *merger) add(fork *Stored) {
 		next.marks = s.marks
 	}
 	for _, t := range sortedByNumber(next.topics) {
-		if s.topics[t.id] == nil && (fork.seen[t.id] || (common != nil && common.topics[t.id] != nil)) {
+		forkHadIt := fork.seen[t.id] || (common != nil && common.topics[t.id] != nil)
+		if forkHadIt && s.topics[t.id] == nil {
 			m.note("the deletion of topic %q is lost: it remains, but without the records that were already removed", t.name)
 		}
 	}

@@ -95,11 +95,11 @@ func (r removal) restrict(s *partition.Settings, overrides map[string]string) {
 	}
 	// higher returns -1, which means no limit, if either value is negative or cannot be read.
 	higher := func(own int64, name string) int64 {
-		theirs, err := strconv.ParseInt(value(name), 10, 64)
-		if err != nil || theirs < 0 || own < 0 {
+		peerLimit, err := strconv.ParseInt(value(name), 10, 64)
+		if err != nil || peerLimit < 0 || own < 0 {
 			return -1
 		}
-		return max(own, theirs)
+		return max(own, peerLimit)
 	}
 	s.HoldRemoval = s.HoldRemoval || r.held
 	policy := configkey.SplitList(value("cleanup.policy"))

@@ -64,12 +64,12 @@ func (c *Catalog) safestDefault(key string) string {
 	peers := c.live.removals
 	c.live.RUnlock()
 	k := configkey.Topic.Find(key)
-	value, _ := c.inherited(k)
+	value, _ := c.inherited(k) // The source of the value does not matter.
 	for _, p := range peers {
 		text, compared := p.values[key]
-		theirs, err := parseTopicValue(k, key, text)
+		peerValue, err := parseTopicValue(k, key, text)
 		if compared && err == nil {
-			value = guardOf(key).safer(theirs, value)
+			value = guardOf(key).safer(peerValue, value)
 		}
 	}
 	value, _ = k.Type.Parse(strings.TrimSpace(value))

@@ -39,12 +39,12 @@ type guard struct {
 }
 
 var guards = map[configkey.Removal]guard{
-	configkey.ByPolicy:    {commonPolicy, nil},
-	configkey.ByLimit:     {higherLimit, nil},
-	configkey.ByCleaning:  {higherLimit, compacts},
-	configkey.ByRolling:   {higherLimit, removes},
-	configkey.ByJitter:    {lowerLimit, removes},
-	configkey.ByTimestamp: {brokersClock, removes},
+	configkey.ByPolicy:    {safer: commonPolicy},
+	configkey.ByLimit:     {safer: higherLimit},
+	configkey.ByCleaning:  {safer: higherLimit, affects: compacts},
+	configkey.ByRolling:   {safer: higherLimit, affects: removes},
+	configkey.ByJitter:    {safer: lowerLimit, affects: removes},
+	configkey.ByTimestamp: {safer: brokersClock, affects: removes},
 }
 
 // guardedKeys are the keys that can remove records, and that a topic can inherit. Of the others, internal.segment.bytes

@@ -29,7 +29,7 @@ func (f *formerTopics) add(t *Topic) {
 	if len(f.list) == formerTopicsMax {
 		f.list = f.list[1:]
 	}
-	f.list = append(f.list, formerTopic{t.Name, t.Number(0)})
+	f.list = append(f.list, formerTopic{name: t.Name, first: t.Number(0)})
 }
 
 // firstNumber returns the internal number for partition 0 of a new topic. It is at least free.
@@ -42,7 +42,8 @@ func (f *formerTopics) firstNumber(name string, free uint64, modulus uint32) uin
 	m := uint64(modulus)
 	for _, t := range slices.Backward(f.list) {
 		if t.name == name {
-			return free + (t.first+m-free%m)%m
+			skipped := (t.first + m - free%m) % m // up to the next number in the same volume as t.first
+			return free + skipped
 		}
 	}
 	return free

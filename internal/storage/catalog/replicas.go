@@ -56,9 +56,9 @@ func (c *Catalog) SetReplicas(topic string, n int) error {
 // withReplicas returns next with the replication factor from current, so that replacing a topic's whole configuration
 // preserves it.
 func withReplicas(next, current map[string]string) map[string]string {
-	n, there := current[replicasKey]
+	n, stored := current[replicasKey]
 	// If the request sets replicasKey itself, leave its value in place. Validation rejects the request later.
-	if _, set := next[replicasKey]; there && !set {
+	if _, set := next[replicasKey]; stored && !set {
 		next = maps.Clone(next)
 		next[replicasKey] = n
 	}

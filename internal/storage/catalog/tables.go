@@ -108,6 +108,7 @@ func (x *tx) setEntries(t Table, entries []Entry) error {
 	return nil
 }
 
+// checkEntries rejects entries that exceed a limit of one entry, of one step, or of the table.
 func (x *tx) checkEntries(t Table, entries []Entry) error {
 	step := 0
 	for _, e := range entries {
@@ -122,15 +123,15 @@ func (x *tx) checkEntries(t Table, entries []Entry) error {
 	added := 0
 	bytes := 0
 	for _, e := range entries {
-		old, there := x.tables[t][e.Key]
-		if there {
+		old, found := x.tables[t][e.Key]
+		if found {
 			bytes -= len(e.Key) + len(old)
 		}
 		if e.Removed {
 			continue
 		}
 		bytes += len(e.Key) + len(e.Value)
-		if !there {
+		if !found {
 			added++
 		}
 	}
@@ -158,7 +159,7 @@ func (x *tx) addEntries(t Table, entries []Entry) {
 func (s *state) setTable(c *change) {
 	t := Table(c.count)
 	for _, x := range c.settings {
-		if old, there := s.tables[t][x.key]; there {
+		if old, found := s.tables[t][x.key]; found {
 			s.tableBytes[t] -= len(x.key) + len(old)
 		}
 		if !x.removed {

@@ -18,7 +18,8 @@ const (
 	// FileBytesDefault is the default of Options.FileBytes.
 	FileBytesDefault = 16 << 20
 	// fileBytesMin and fileBytesMax bound Options.FileBytes. Crash recovery reads both files into memory.
-	fileBytesMin, fileBytesMax = 8 << 10, 128 << 20
+	fileBytesMin = 8 << 10
+	fileBytesMax = 128 << 20
 	// firstBytes is the initial size of a journal file. Files start small, so that an idle broker uses little disk
 	// space. The size doubles with each switch between the files, up to Options.FileBytes.
 	firstBytes = 512 << 10
@@ -176,7 +177,7 @@ func (w *Log) createLocked() error {
 		}
 		if err != nil {
 			w.mu.broken = true
-			_ = w.closeLocked()
+			_ = w.closeLocked() // The files have no new records, and err is the cause to report.
 			w.opts.Metrics.BackgroundErrors.Inc()
 			w.opts.Logger.Warn("failed to create the journal; writes remain durable but are slower; check the disk, then restart", "dir", w.opts.Dir, "error", err)
 			return errNoFiles
@@ -255,6 +256,7 @@ func (w *Log) write(f disk.File, direct *disk.File, b []byte, at int64) error {
 		case !errors.Is(err, syscall.EINVAL):
 			return fmt.Errorf("write journal: %w", err)
 		}
+		// EINVAL means that the file system rejects direct writes, so use ordinary ones from now on.
 		_ = (*direct).Close()
 		*direct = nil
 	}

@@ -100,7 +100,8 @@ func decodeFile(b []byte) (records []Record, corrupt bool, err error) {
 		if n > 0 && r.Version > records[0].Version {
 			return nil, true, nil
 		}
-		if ended || (n > 0 && (r.Sequence != records[n-1].Sequence+1 || r.Version != records[0].Version)) {
+		continues := n == 0 || (r.Sequence == records[n-1].Sequence+1 && r.Version == records[0].Version)
+		if ended || !continues {
 			return records, true, nil
 		}
 		records = append(records, r)
@@ -137,7 +138,7 @@ func partlyErased(b []byte) bool {
 	if len(b) < block {
 		return false
 	}
-	for at := uint32(0); at < min(binary.BigEndian.Uint32(b[12:]), block); at += disk.SectorBytes {
+	for at := uint32(0); at < min(binary.BigEndian.Uint32(b[sizeAt:]), block); at += disk.SectorBytes {
 		if disk.IsZero(b[at : at+disk.SectorBytes]) {
 			return true
 		}
@@ -158,11 +159,11 @@ func firstHasSuccessor(b []byte) bool {
 			continue
 		}
 		id := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, next.Run), next.Generation)
-		if bytes.Equal(b[16:32], id) {
+		if bytes.Equal(b[runAt:sequenceAt], id) {
 			return true
 		}
 		// If the corruption is in the id itself, the record is valid with the id of its successor.
-		_, _, err = decode(slices.Concat(b[:16], id, b[32:at]))
+		_, _, err = decode(slices.Concat(b[:runAt], id, b[sequenceAt:at]))
 		return err == nil
 	}
 	return false

@@ -156,6 +156,7 @@ func (c *Checked) unlessUnreadable(file string, err error) error {
 	return nil
 }
 
+// run checks the file names, the log start, the segments with the gaps between them, and the leader epochs.
 func (c *Checked) run() error {
 	names, err := c.fsys.List(c.log.Dir)
 	if err != nil {
@@ -382,6 +383,7 @@ func openSized(fsys disk.FS, name string) (f disk.File, size int64, err error) {
 	return f, size, err
 }
 
+// batch checks the offsets and the leader epoch of the batch at byte pos, which should start at the offset expected.
 func (c *Checked) batch(name string, h batch.Header, pos, expected, base int64) {
 	copiedHole := h.BaseOffset > expected && h.BaseOffset <= c.sparse
 	if h.BaseOffset != expected && !copiedHole && !c.holeAllowed(expected, h.BaseOffset) {
@@ -458,6 +460,7 @@ func (x *indexChecker) report(suffix, format string, args ...any) {
 	}
 }
 
+// batch checks and consumes the index entries up to the batch at byte pos, whose last offset is last.
 func (x *indexChecker) batch(pos, last, maxTimestamp int64) {
 	if !x.any {
 		x.any = true

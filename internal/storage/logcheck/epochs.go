@@ -36,7 +36,7 @@ func (c *Checked) addEpoch(name string, h *batch.Header, pos int64) {
 		}
 		c.runs[n-1].last = h.LastOffset()
 	case h.LeaderEpoch >= 0 && n < logfile.EpochBytesMax/4:
-		c.runs = append(c.runs, epochRun{h.LeaderEpoch, h.BaseOffset, h.LastOffset()})
+		c.runs = append(c.runs, epochRun{epoch: h.LeaderEpoch, first: h.BaseOffset, last: h.LastOffset()})
 	}
 }
 
@@ -114,7 +114,9 @@ func reconcileEpochs(found []logfile.EpochStart, runs []epochRun) []logfile.Epoc
 	byEpoch := func(r epochRun, epoch int32) int { return cmp.Compare(r.epoch, epoch) }
 	out := slices.DeleteFunc(slices.Clone(found), func(e logfile.EpochStart) bool {
 		i, _ := slices.BinarySearchFunc(runs, e.Epoch, byEpoch)
-		return (i > 0 && runs[i-1].last >= e.Offset) || (i < len(runs) && runs[i].first < e.Offset)
+		startsTooEarly := i > 0 && runs[i-1].last >= e.Offset
+		startsTooLate := i < len(runs) && runs[i].first < e.Offset
+		return startsTooEarly || startsTooLate
 	})
 	for _, r := range runs {
 		i, ok := slices.BinarySearchFunc(out, r.epoch, func(e logfile.EpochStart, epoch int32) int {

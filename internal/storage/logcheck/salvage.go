@@ -68,6 +68,7 @@ func (s *salvage) all(checkpoint int64) (Salvaged, error) {
 	return s.Salvaged, err
 }
 
+// salvage is the state of one call of Salvage or SalvageIncomplete.
 type salvage struct {
 	Log
 	Salvaged
@@ -115,6 +116,7 @@ func (s *salvage) texts() (err error) {
 	return err
 }
 
+// segments salvages each live segment. After a loss, it starts a new one above all offsets that may have been used.
 func (s *salvage) segments(checkpoint int64) error {
 	names, err := s.FS.List(s.Dir)
 	if err != nil {
@@ -226,7 +228,7 @@ func (s *salvage) segment(base, limit int64, last bool) (end int64, err error) {
 			return 0, err
 		}
 		if at < 0 {
-			s.Losses = append(s.Losses, Loss{lost, limit, last})
+			s.Losses = append(s.Losses, Loss{From: lost, To: limit, AtEnd: last})
 			r.end = limit
 			break
 		}
@@ -247,7 +249,7 @@ func (s *salvage) segment(base, limit int64, last bool) (end int64, err error) {
 func (s *salvage) intact(f disk.File, from, size, first, limit int64) (run, error) {
 	sc := logfile.NewScanner(f, from, size)
 	defer sc.Close()
-	for r := (run{from, from, first, first}); ; {
+	for r := (run{from: from, to: from, first: first, end: first}); ; {
 		h, err := sc.Next()
 		if err == nil {
 			err = sc.Verify(h)

@@ -28,7 +28,9 @@ type Point struct {
 // SameLog reports whether the offsets of two points are comparable.
 func (a Point) SameLog(b Point) bool { return a.Number == b.Number && a.LeaderEpoch == b.LeaderEpoch }
 
-func (p *Partition) point(offset int64) Point { return Point{p.o.Num, p.LeaderEpoch(), offset} }
+func (p *Partition) point(offset int64) Point {
+	return Point{Number: p.o.Num, LeaderEpoch: p.LeaderEpoch(), Offset: offset}
+}
 
 // EndPoint returns the end of the log. It loads the partition if necessary.
 func (p *Partition) EndPoint(ctx context.Context) (Point, error) {

@@ -78,8 +78,10 @@ func (p *Partition) importBatches(ctx context.Context, l *seglog.Log, batches []
 		// A holder of pins must not wait for more. After any error here, the next round starts with that batch.
 		n := 1
 		limit := min(len(batches), len(pins))
-		for n < limit && p.pin(ended, batches[n], &pins[n]) == nil {
-			n++
+		for ; n < limit; n++ {
+			if err := p.pin(ended, batches[n], &pins[n]); err != nil {
+				break
+			}
 		}
 		err := p.importPinned(l, batches[:n], pins, sourceEnd)
 		for i := range n {

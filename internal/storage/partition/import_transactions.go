@@ -48,7 +48,12 @@ func (p *Partition) openTransactions(ctx context.Context, l *seglog.Log, limit i
 	found := 0
 	add := func(pid int64, e *producer.Entry) error {
 		if i, listed := slices.BinarySearch(offsets, e.Txn.First); listed && e.Txn.Open {
-			open[i] = OpenTransaction{pid, e.Epoch, e.Txn.CoordinatorEpoch, e.Txn.First}
+			open[i] = OpenTransaction{
+				ProducerID:       pid,
+				Epoch:            e.Epoch,
+				CoordinatorEpoch: e.Txn.CoordinatorEpoch,
+				First:            e.Txn.First,
+			}
 			found++
 		}
 		return nil

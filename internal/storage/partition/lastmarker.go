@@ -100,7 +100,10 @@ func (p *Partition) SpansLeaders(ctx context.Context, t OpenTransaction) (bool, 
 
 // headerAt returns the header of the batch that contains offset.
 func headerAt(l *seglog.Log, offset int64) (batch.Header, error) {
-	const bytesMax, atLeastOne = 0, true // Together, they select exactly one batch.
+	const ( // Together, they select exactly one batch.
+		bytesMax   = 0
+		atLeastOne = true
+	)
 	data, err := l.Read(nil, offset, bytesMax, atLeastOne)
 	if err != nil {
 		return batch.Header{}, err

@@ -43,7 +43,11 @@ func (l *Log) copyBacklog(cfg *Config) copyBacklog {
 	if end <= l.start.Load() || copied+later <= cfg.RetentionBytes {
 		return copyBacklog{}
 	}
-	return copyBacklog{end, l.CleanedUpTo() < end, later > max(copied, cfg.RetentionBytes)}
+	return copyBacklog{
+		end:         end,
+		uncompacted: l.CleanedUpTo() < end,
+		overrun:     later > max(copied, cfg.RetentionBytes),
+	}
 }
 
 // AwaitsCompaction reports whether retention by size is waiting for the cleaner to pass a copy.

@@ -26,7 +26,8 @@ const (
 	// After an operation fails with ErrDamaged, its next attempt is delayed by damageRetryWait, or by damageRetryFactor
 	// times the duration of the failed attempt if that is longer. The delay is needed because clients retry many times
 	// a second, and each attempt reads from the object store.
-	damageRetryWait, damageRetryFactor = 5 * time.Second, 10
+	damageRetryWait   = 5 * time.Second
+	damageRetryFactor = 10
 	// damageLogInterval is the minimum interval between two ErrDamaged log lines for one partition.
 	damageLogInterval = time.Minute
 	// damagesMax limits the failed operations that a Store remembers. Further ones are retried without a delay.
@@ -106,7 +107,7 @@ func (l *Log) guard(name string, argument int64, run func() error) error {
 		return run()
 	}
 	d := &l.store.damages
-	op := operation{l.name, l.topicID, name, argument}
+	op := operation{log: l.name, topicID: l.topicID, name: name, argument: argument}
 	began := time.Now()
 	if err := d.recent(op, began); err != nil {
 		return err
@@ -163,7 +164,8 @@ func (d *damages) add(op operation, err error, began, now time.Time) bool {
 		began = now
 	}
 	if len(d.failed) < damagesMax {
-		d.failed[op] = damage{err, now.Add(max(damageRetryWait, damageRetryFactor*now.Sub(began)))}
+		wait := max(damageRetryWait, damageRetryFactor*now.Sub(began))
+		d.failed[op] = damage{err: err, retryAt: now.Add(wait)}
 		d.any.Store(true)
 	}
 	if now.Before(d.logAt[op.log]) {

@@ -110,7 +110,10 @@ func (s *Store) eraseRound(ctx context.Context, prepare func(context.Context) er
 		return ctx.Err()
 	}
 	// These come last, because they cover the logs that were deleted during the round.
-	err = cmp.Or(s.Offline(), prepared, err, s.eraseDeletedDirs(ctx), s.wipeJournal())
+	offline := s.Offline()
+	dirsErr := s.eraseDeletedDirs(ctx)
+	journalErr := s.wipeJournal()
+	err = cmp.Or(offline, prepared, err, dirsErr, journalErr)
 	if err == nil {
 		err = s.syncFS() // a power loss must not bring a file back
 	}
@@ -124,7 +127,7 @@ func (s *Store) eraseRound(ctx context.Context, prepare func(context.Context) er
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.mu.problem = ""
-	before = before.Round(0)
+	before = before.Round(0) // Compare by the wall clock.
 	if before.After(e.mu.before) {
 		e.mu.before = before
 	}
@@ -138,6 +141,7 @@ func (s *Store) eraseLogs(ctx context.Context, began time.Time) (before time.Tim
 	failed := 0
 	firstName := ""
 	before = began
+	// The only error of the fan-out is that of ctx, which the caller checks.
 	_ = fanout.UntilError(len(logs), eraseLogsMax, func(i int) error {
 		l := logs[i]
 		at, logErr := l.erase(ctx, began)

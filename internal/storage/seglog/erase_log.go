@@ -34,7 +34,10 @@ func (l *Log) erase(ctx context.Context, began time.Time) (time.Time, error) {
 	before := began
 	period := l.store.eraser.period
 	// An application may call DeleteRecords all the time. Restarts and retries then must not cause extra rewrites.
-	if age := began.Sub(todo.mark.Time); todo.head != nil && !todo.emptied && age >= 0 && age < period/2 {
+	age := began.Sub(todo.mark.Time)
+	erasedRecently := age >= 0 && age < period/2
+	needsRewrite := todo.head != nil && !todo.emptied
+	if needsRewrite && erasedRecently {
 		before = todo.mark.Time
 		todo.head = nil
 	}
@@ -51,7 +54,8 @@ func (l *Log) erase(ctx context.Context, began time.Time) (time.Time, error) {
 	if todo.head != nil {
 		err = l.eraseHead(ctx, began)
 	}
-	return before, cmp.Or(err, l.removeGarbage())
+	garbageErr := l.removeGarbage() // also if the rewrite has failed
+	return before, cmp.Or(err, garbageErr)
 }
 
 func (l *Log) findErasure() (erasure, error) {
@@ -88,7 +92,9 @@ func (l *Log) findErasureLocked() (todo erasure, err error) {
 	}
 	todo.start = l.start.Load()
 	todo.emptied = end <= todo.start
-	if first.base < todo.start && size > 0 && (todo.emptied || todo.mark.Offset < todo.start) {
+	startsBelow := first.base < todo.start && size > 0
+	rewritten := todo.mark.Offset >= todo.start
+	if startsBelow && (todo.emptied || !rewritten) {
 		todo.head = first
 	}
 	return todo, nil

@@ -219,6 +219,8 @@ func (y *flusher) flushJournaled() error {
 	return y.flushLocked(logs, syncMode{filesMax: backgroundFilesMax})
 }
 
+// flushLocked runs one flush: it collects the unsynced files of the logs, writes and syncs them, and only then records
+// them as synced. An error that is not retriable takes the store offline.
 func (y *flusher) flushLocked(logs []*Log, mode syncMode) error {
 	if err := y.store.Offline(); err != nil {
 		return err

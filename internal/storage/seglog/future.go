@@ -4,7 +4,10 @@ import "time"
 
 // A timestamp counts as future if it is ahead by more than retention.ms, within these bounds. Less is the usual error
 // of a producer's clock, and delays retention only a little. The upper bound is what a topic accepts by default.
-const futureMarginMin, futureMarginMax = time.Minute, time.Hour
+const (
+	futureMarginMin = time.Minute
+	futureMarginMax = time.Hour
+)
 
 // FutureSegment describes a segment with a timestamp in the future. Retention by time deletes neither that segment nor
 // any later one.
@@ -22,7 +25,7 @@ func (l *Log) noteFuture(i int, largest int64, cfg *Config, now time.Time) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.future.Store(&FutureSegment{time.UnixMilli(largest), l.segmentEndLocked(i)})
+	l.future.Store(&FutureSegment{Largest: time.UnixMilli(largest), End: l.segmentEndLocked(i)})
 }
 
 // FutureSegment returns the segment whose timestamp has stopped the last Retain. It returns nil if there was none, or

@@ -24,7 +24,8 @@ const (
 	// A run has at least mergeRunMin segments, and is at least mergeGrowth times as large as the largest of them. So a
 	// byte is copied at most once each time that its segment grows by that factor, and not at all once that is no
 	// longer small.
-	mergeRunMin, mergeGrowth = 8, 4
+	mergeRunMin = 8
+	mergeGrowth = 4
 	// mergedBytesMax limits a merged segment, which is held in memory. A segment is small if mergeRunMin of them fit.
 	mergedBytesMax = 32 << 20
 	// mergedPerRetention limits the time that a merged segment spans to this part of retention.ms. While it expires,
@@ -43,7 +44,10 @@ var errNoTimestamp = errors.New("seglog: a batch has no timestamp")
 func (l *Log) Merge(ctx context.Context, throttle func(bytes int) time.Duration) (CleanStats, error) {
 	cfg := l.config()
 	short := cfg.RetentionMillis >= 0 && cfg.RetentionMillis/(mergedPerRetention*mergeRunMin) < cfg.SegmentMillis
-	if short || cfg.RetentionBytes >= 0 || !l.cleanMu.TryLock() {
+	if short || cfg.RetentionBytes >= 0 {
+		return CleanStats{}, nil
+	}
+	if !l.cleanMu.TryLock() {
 		return CleanStats{}, nil
 	}
 	defer l.cleanMu.Unlock()
@@ -54,6 +58,7 @@ func (l *Log) Merge(ctx context.Context, throttle func(bytes int) time.Duration)
 	return c.stats, nil
 }
 
+// merge finds the first run that can be merged, and merges it.
 func (c *cleaning) merge() error {
 	if err := c.stopped(); err != nil {
 		return err

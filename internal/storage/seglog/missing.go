@@ -8,8 +8,11 @@ import (
 // noticeGap reports the offsets [from, to), which a read did not find before the segment that starts at to, unless
 // compaction or a copy may have left them out. Opening a log cannot find such a gap without reading every segment.
 func (l *Log) noticeGap(from, to int64) {
-	if l.store.ordered || from >= to || from < max(l.cleaned.Load(), l.sparse.Load()) {
+	if l.store.ordered {
 		return // A cluster's volume reports its missing objects itself.
+	}
+	if from >= to || from < max(l.cleaned.Load(), l.sparse.Load()) {
+		return
 	}
 	if !l.trimMu.TryLock() {
 		return // A read must not wait for a trim. The next one that gets here reports the gap.
@@ -57,7 +60,11 @@ func (l *Log) recordGap(from, to int64) {
 
 // ReportCorrupt counts and logs a corrupt batch on a local disk. It does so once for each log, because clients retry.
 func (l *Log) ReportCorrupt(err error, where ...any) {
-	if l.store.ordered || l.deleted.Load() || l.corrupt.Swap(true) {
+	if l.store.ordered || l.deleted.Load() {
+		return
+	}
+	reported := l.corrupt.Swap(true)
+	if reported {
 		return
 	}
 	l.store.metrics.Losses.Inc()

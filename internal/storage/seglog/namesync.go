@@ -39,6 +39,7 @@ func (s *Store) syncNames() error {
 	r = &nameSyncRound{done: make(chan struct{})}
 	n.next = r
 	n.mu.Unlock()
+	// The running fsync may have started before the caller's changes. Later callers join r until it has ended.
 	if last != nil {
 		<-last.done
 	}
@@ -66,7 +67,13 @@ func (s *Store) syncNewDirs() error {
 
 // markDurable raises the number of log directories known to be durable. It is safe for concurrent use.
 func (n *nameSync) markDurable(created int64) {
-	for durable := n.durable.Load(); durable < created && !n.durable.CompareAndSwap(durable, created); {
-		durable = n.durable.Load()
+	for {
+		durable := n.durable.Load()
+		if durable >= created {
+			return
+		}
+		if n.durable.CompareAndSwap(durable, created) {
+			return
+		}
 	}
 }

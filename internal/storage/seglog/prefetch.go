@@ -13,9 +13,11 @@ import (
 // fast reader soon has enough in transfer to hide the store's latency, and a slow one takes little memory.
 const (
 	// aheadBytesMax and aheadSegmentsMax limit how far the log reads ahead of one reader.
-	aheadBytesMax, aheadSegmentsMax = 24 << 20, 16
+	aheadBytesMax    = 24 << 20
+	aheadSegmentsMax = 16
 	// paceTime is the time after which the bytes of a read count half. After pacePauseMax, they no longer count.
-	paceTime, pacePauseMax = time.Second, 4 * time.Second
+	paceTime     = time.Second
+	pacePauseMax = 4 * time.Second
 )
 
 // pace measures how fast a sequential reader reads bytes that are not local.
@@ -102,8 +104,12 @@ func (l *Log) acquireAfter(offset int64) *segment {
 // until it has found their position, and returns about how many bytes that Read will return. It repairs and reports
 // nothing, which is left to Read. The download ends with ctx. With a bytesMax of 0, it loads only the first header.
 func (l *Log) Prefetch(ctx context.Context, offset, bytesMax int64) int64 {
-	if !l.store.ordered || l.store.damages.recent(operation{l.name, l.topicID, "read", offset}, time.Now()) != nil {
+	if !l.store.ordered {
 		return 0
+	}
+	read := operation{log: l.name, topicID: l.topicID, name: "read", argument: offset}
+	if l.store.damages.recent(read, time.Now()) != nil {
+		return 0 // Read will return that error without a download.
 	}
 	v, _, err := l.viewAt(offset)
 	if err != nil || v.s == nil {

@@ -38,7 +38,8 @@ func (c Claim) FreeBytesMin(reserve int64) int64 {
 const (
 	// The free space is checked after as many bytes as were left until the next limit, within these bounds. Otherwise
 	// fast producers would use up a small reserve between two checks.
-	freeCheckBytesMin, freeCheckBytes = 256 << 10, 64 << 20
+	freeCheckBytesMin = 256 << 10
+	freeCheckBytes    = 64 << 20
 	// fullChecksMax is the number of checks for which a failed write counts. A quota, or a lack of inodes, rejects
 	// writes although there is free space.
 	fullChecksMax = 3

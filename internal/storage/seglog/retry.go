@@ -83,7 +83,8 @@ func (s *Store) waitToRetry() bool {
 func (c *committer) deferPass(r *round, err error) {
 	s := c.s
 	c.waiting = append(c.waiting, r)
-	if s.stalled.Swap(&err) == nil && !disk.NoSpaceLeft(err) {
+	earlier := s.stalled.Swap(&err)
+	if earlier == nil && !disk.NoSpaceLeft(err) { // a full disk is logged in reserve.go
 		s.metrics.BackgroundErrors.Inc()
 		s.logger.Warn("failed to write buffered batches; rejecting appends until a retry succeeds", "dir", s.dir, "error", err)
 	}
@@ -176,7 +177,9 @@ func (s *Store) refreshFiles() {
 	if err != nil {
 		return
 	}
-	if few := free < freeInodesMin; s.filesFew.Swap(few) != few {
+	few := free < freeInodesMin
+	wasFew := s.filesFew.Swap(few)
+	if few != wasFew {
 		// This is not a warning, because no append is rejected yet. If inodes run out, the failing operation reports
 		// it.
 		s.logger.Debug("free inodes of the data directory", "dir", s.dir, "files", free, "files_made_at_once", few)

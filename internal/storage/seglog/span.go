@@ -106,7 +106,7 @@ func (l *Log) locate(v *view, offset, end, bytesMax int64) *Span {
 	if inFile-max(v.hint, 0) < SpanBytesMin || v.s.sendFailed.Load() {
 		return nil
 	}
-	f, _ := v.s.handle(false)
+	f, _ := v.s.handle(false) // After an error, f is no Sender, and Read reports the error.
 	file, ok := f.(disk.Sender)
 	if !ok {
 		return nil
@@ -135,7 +135,9 @@ func (l *Log) locate(v *view, offset, end, bytesMax int64) *Span {
 		return true
 	}
 	checked := v.s.checkedBytes.Load()
-	if trusted := pos >= v.s.foundBytes.Load() || limit <= checked; trusted && limit-pos > spanHeadersMax*h.Size() {
+	trusted := pos >= v.s.foundBytes.Load() || limit <= checked // this process has appended or checked the batches
+	manyBatches := limit-pos > spanHeadersMax*h.Size()
+	if trusted && manyBatches { // Skip to an indexed batch near the limit.
 		e, ok := v.stopNear(limit-h.Size(), max(spanHeadersMax/2*h.Size(), stopSlackBytes), bytesMax, end)
 		if ok && int64(e.Pos) > sc.Pos {
 			sc.Pos = int64(e.Pos)

@@ -114,7 +114,12 @@ func (w *runWalk) visitBatch(v view, at int64, h batch.Header) error {
 		}
 	}
 	visit := func(first, last, timestamp int64) error {
-		r := Run{max(first, w.next), min(last, w.To-1), timestamp, h.Transactional()}
+		r := Run{
+			First:         max(first, w.next),
+			Last:          min(last, w.To-1),
+			Timestamp:     timestamp,
+			Transactional: h.Transactional(),
+		}
 		if r.First <= r.Last && !w.Visit(r) {
 			return errFound
 		}

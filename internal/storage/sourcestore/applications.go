@@ -91,7 +91,9 @@ func poolOneOffIDs(rows []row) {
 		ids[rows[i].application] += rows[i].IDs
 	}
 	for i := range rows {
-		if s := &rows[i]; ids[s.application] <= startIDsMax && s.repeats == 0 && s.recent+s.earlier > 0 {
+		s := &rows[i]
+		onlyStartup := ids[s.application] <= startIDsMax && s.repeats == 0
+		if onlyStartup && s.hasNewIDs() {
 			byUser[s.User] = append(byUser[s.User], s)
 		}
 	}
@@ -164,7 +166,11 @@ func (g *group) listNames() {
 func (g *group) findBystanders(all []row) {
 	for i := range all {
 		s := &all[i]
-		if s.Living == 0 || !g.QuotaSelects(s.application) || (s.application == g.Source && g.includes(s)) {
+		affected := s.Living != 0 && g.QuotaSelects(s.application)
+		if !affected {
+			continue
+		}
+		if s.application == g.Source && g.includes(s) {
 			continue
 		}
 		g.BystanderCount++
@@ -188,7 +194,9 @@ func (g *group) includes(s *row) bool {
 	sameTopic := len(first.Topics) == 0 || slices.ContainsFunc(s.Topics, func(t sources.Topic) bool {
 		return t.Name == first.Topics[0].Name
 	})
-	return sameTopic && (s.repeats > 0 || (g.repeats < leakRepeats && s.recent+s.earlier > 0))
+	leaksByChurn := g.repeats < leakRepeats // its instances create producers at startup, and exit
+	inPattern := s.repeats > 0 || (leaksByChurn && s.hasNewIDs())
+	return sameTopic && inPattern
 }
 
 // sharesClientID reports whether unrelated programs are likely to have the application's client id.

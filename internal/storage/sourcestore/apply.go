@@ -56,7 +56,8 @@ func (r *Registry) acceptLocked(b *Batch) bool {
 		}
 		all = slices.Delete(all, at, at+1)
 	}
-	r.mu.receipts = append(all[max(len(all)+1-sendersMax, 0):], receipt{b.Sender, b.Sequence})
+	excess := max(len(all)+1-sendersMax, 0) // The senders that have been silent the longest are forgotten.
+	r.mu.receipts = append(all[excess:], receipt{Sender: b.Sender, Sequence: b.Sequence})
 	return true
 }
 

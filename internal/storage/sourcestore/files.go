@@ -56,6 +56,7 @@ type stored struct {
 	Rates       *storedRates `json:"rates,omitempty"`
 }
 
+// load reads the table file, if there is one. After an error, the registry is still empty.
 func (r *Registry) load() error {
 	data, err := disk.ReadFile(r.opts.FS, filepath.Join(r.opts.Dir, TableName), tableBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -264,7 +265,8 @@ func (r *Registry) sourceOf(number uint32) *sources.Source {
 
 // Describe returns the source of a producer id as text for a log line.
 func (r *Registry) Describe(id int64) string {
-	if found, _ := r.Find([]int64{id}); found[0] != nil {
+	found, _ := r.Find([]int64{id}) // After a failed read, the log line does without the source.
+	if found[0] != nil {
 		return found[0].String()
 	}
 	return sources.Unknown

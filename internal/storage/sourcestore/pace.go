@@ -121,8 +121,14 @@ func (a *activity) add(b *activity) {
 	}
 }
 
+// hasNewIDs reports whether any id was issued in the last two periods of PaceMinutes.
+func (a *activity) hasNewIDs() bool { return a.recent+a.earlier > 0 }
+
+// ongoing reports whether producers are still being created; see ongoingIDs.
 func (a *activity) ongoing() bool {
-	return max(a.latest, slices.Min(a.steps[1:1+ongoingSteps])) >= ongoingIDs || a.betweenWaves()
+	justNow := a.latest >= ongoingIDs
+	steadily := slices.Min(a.steps[1:1+ongoingSteps]) >= ongoingIDs // Step 0 is incomplete.
+	return justNow || steadily || a.betweenWaves()
 }
 
 // betweenWaves reports whether producers are being created in periodic bursts, and the next burst is not overdue yet.
@@ -149,5 +155,8 @@ func (a *activity) betweenWaves() bool {
 // distinguish a leak from a rollout, or from one producer with many partitions. Applications that have the same user
 // and a library's default client id count as one.
 func (a *activity) leaks() bool {
-	return a.ongoing() && (a.repeats >= leakRepeats || min(a.recent, a.earlier) >= churnIDs || a.recent >= floodIDs)
+	repeating := a.repeats >= leakRepeats
+	churning := min(a.recent, a.earlier) >= churnIDs
+	flooding := a.recent >= floodIDs
+	return a.ongoing() && (repeating || churning || flooding)
 }

@@ -28,6 +28,7 @@ type storedPace struct {
 	SinceStart int64         `json:"since_start"`
 }
 
+// ratesLocked returns the activity of the sources that have been active recently.
 func (r *Registry) ratesLocked(now time.Time) *storedRates {
 	s := &storedRates{Saved: now.UTC(), Uptime: now.Sub(r.started), Sources: map[uint32]storedPace{}}
 	second := r.second(now)
@@ -35,8 +36,13 @@ func (r *Registry) ratesLocked(now time.Time) *storedRates {
 	add := func(number uint32, e *entry) {
 		p := &e.pace
 		x := storedPace{
-			e.recent.ifUsedSince(second - sources.RateSeconds), p.bySecond.ifUsedSince(second - sources.RateSeconds),
-			p.ids.ifUsedSince(oldest), p.repeats.ifUsedSince(oldest), p.started, p.last, p.sinceStart,
+			Births:     e.recent.ifUsedSince(second - sources.RateSeconds),
+			BySecond:   p.bySecond.ifUsedSince(second - sources.RateSeconds),
+			IDs:        p.ids.ifUsedSince(oldest),
+			Repeats:    p.repeats.ifUsedSince(oldest),
+			Started:    p.started,
+			Last:       p.last,
+			SinceStart: p.sinceStart,
 		}
 		if x.Births != (window{}) || x.IDs != (window{}) {
 			s.Sources[number] = x
@@ -63,7 +69,14 @@ func (r *Registry) restoreRates(s *storedRates) {
 		}
 		if e != nil && min(x.Births.Step, x.BySecond.Step, x.IDs.Step, x.Repeats.Step) >= 0 {
 			e.recent = x.Births
-			e.pace = pace{x.BySecond, x.IDs, x.Repeats, x.Started, x.Last, x.SinceStart}
+			e.pace = pace{
+				bySecond:   x.BySecond,
+				ids:        x.IDs,
+				repeats:    x.Repeats,
+				started:    x.Started,
+				last:       x.Last,
+				sinceStart: x.SinceStart,
+			}
 		}
 	}
 }

@@ -160,7 +160,8 @@ func (r *Registry) issuedLocked(k *Key, id int64, epoch int16, now time.Time) {
 		e.IDs++
 		e.pace.add(max(now.Sub(r.started), 0), !e.isRemainder())
 	}
-	if r.mu.ring.enqueue(id, number) {
+	flushNow := r.mu.ring.enqueue(id, number)
+	if flushNow {
 		r.files.signal()
 	}
 }
@@ -218,6 +219,7 @@ func (r *Registry) wroteLocked(k *Key, fromStep, toStep int64, count uint32, now
 	e.Living.add(toStep, count)
 }
 
+// stepSecondsOf returns the length of a time step such that windowSteps of them cover the expiration.
 func stepSecondsOf(expiration time.Duration) uint32 {
 	return uint32(min(max((expiration/time.Second+windowSteps-1)/windowSteps, 1), 1<<31))
 }
@@ -255,11 +257,11 @@ func (e *entry) countTopic(name string, births int64) {
 // if it spans more addresses than the table holds. If the application has no other entry in the table, the counts move
 // to the catch-all entry instead.
 func (r *Registry) evictLocked(now time.Time) {
-	if missed := r.mu.missed; !missed || len(r.mu.table) < TableMax {
-		r.mu.missed = false
+	missed := r.mu.missed
+	r.mu.missed = false
+	if !missed || len(r.mu.table) < TableMax {
 		return
 	}
-	r.mu.missed = false
 	r.mu.changed = true
 	type size struct {
 		number uint32
@@ -271,7 +273,7 @@ func (r *Registry) evictLocked(now time.Time) {
 	entries := map[sources.Source]int{}
 	for number, e := range r.mu.table {
 		born := e.recent.sum(second-sources.RateSeconds, second)
-		sizes = append(sizes, size{number, recentWeight*born + e.living(step)})
+		sizes = append(sizes, size{number: number, weight: recentWeight*born + e.living(step)})
 		entries[e.app]++
 	}
 	slices.SortFunc(sizes, func(a, b size) int { return cmp.Compare(a.weight, b.weight) })
@@ -289,7 +291,10 @@ func (r *Registry) evictLocked(now time.Time) {
 		}
 		delete(r.mu.table, s.number)
 		if entries[e.app] > 1 {
-			into = cmp.Or(r.findOrAddLocked(new(keyOf(e.app)), now), into)
+			key := keyOf(e.app)
+			if aggregate := r.findOrAddLocked(&key, now); aggregate != nil {
+				into = aggregate
+			}
 		}
 		into.absorb(e)
 	}
@@ -367,7 +372,7 @@ func (r *Registry) snapshot(now time.Time) (sources.Report, []row) {
 		out.Births += u.Births
 		out.Living += u.Living
 		recent += born
-		rows = append(rows, row{u, e.pace.at(second), e.app})
+		rows = append(rows, row{Usage: u, activity: e.pace.at(second), application: e.app})
 	}
 	out.BirthsPerSecond = float64(recent) / sources.RateSeconds
 	return out, rows

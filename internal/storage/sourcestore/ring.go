@@ -20,9 +20,10 @@ const (
 	ringPageBytes = 4 << 10
 	// runsMax is the maximum number of broker restarts that the ring covers.
 	runsMax = 1024
-	// flushThreshold is the number of pending ids that triggers an early write. If the disk stalls, ids beyond
-	// pendingMax are dropped.
-	flushThreshold, pendingMax = 1 << 15, 1 << 18
+	// flushThreshold is the number of pending ids that triggers an early write.
+	flushThreshold = 1 << 15
+	// pendingMax limits the pending ids while the disk stalls. Further ones are dropped.
+	pendingMax = 1 << 18
 )
 
 // run describes the producer ids issued by one broker process. Runs are contiguous in the ring, although each restart
@@ -41,19 +42,34 @@ type ringState struct {
 	pending []slot
 }
 
+// slot is a pending entry of the ring file.
 type slot struct {
-	position   int64
-	id, number uint32
+	position int64
+	id       uint32 // the low bits of the producer id
+	number   uint32 // identifies its source; see Key.number
 }
 
 // startRun records that a new broker process issues producer ids starting at the given one. It forgets the earlier
 // processes that have no ids left in the ring file.
 func (s *ringState) startRun(first int64) {
-	s.Runs = slices.DeleteFunc(s.Runs, func(r run) bool { return r.Position >= s.End || r.First >= first })
-	for len(s.Runs) >= runsMax || (len(s.Runs) > 1 && s.Runs[1].Position <= s.End-RingIDs) {
+	s.Runs = slices.DeleteFunc(s.Runs, func(r run) bool {
+		empty := r.Position >= s.End   // the process has recorded no id
+		superseded := r.First >= first // its ids will be issued again, for example after a restore
+		return empty || superseded
+	})
+	for s.oldestRunOverwritten() {
 		s.Runs = s.Runs[1:]
 	}
-	s.Runs = append(s.Runs, run{first, s.End})
+	for len(s.Runs) >= runsMax { // Leave space for the new run.
+		s.Runs = s.Runs[1:]
+	}
+	s.Runs = append(s.Runs, run{First: first, Position: s.End})
+}
+
+// oldestRunOverwritten reports whether later ids have taken all slots of the oldest run, which ends where the second
+// one starts.
+func (s *ringState) oldestRunOverwritten() bool {
+	return len(s.Runs) > 1 && s.Runs[1].Position <= s.End-RingIDs
 }
 
 // position returns the ring position of an id, which may be past End. It returns false if the id was overwritten or was
@@ -71,14 +87,14 @@ func (s *ringState) position(id int64) (int64, bool) {
 }
 
 // enqueue queues the source of an id for writing, and reports whether the queue should be flushed now.
-func (s *ringState) enqueue(id int64, number uint32) (soon bool) {
+func (s *ringState) enqueue(id int64, number uint32) (flushNow bool) {
 	position, kept := s.position(id)
 	if !kept {
 		return false
 	}
 	s.End = max(s.End, position+1)
 	if len(s.pending) < pendingMax {
-		s.pending = append(s.pending, slot{position, uint32(id), number})
+		s.pending = append(s.pending, slot{position: position, id: uint32(id), number: number})
 	}
 	return len(s.pending) == flushThreshold
 }
@@ -86,19 +102,36 @@ func (s *ringState) enqueue(id int64, number uint32) (soon bool) {
 // writeSlots writes slots to the ring file, combining adjacent slots into one write.
 func writeSlots(f disk.File, slots []slot) error {
 	slices.SortStableFunc(slots, func(a, b slot) int { return cmp.Compare(a.position, b.position) })
-	var row []byte
-	for i, p := range slots {
-		row = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(row, p.id), p.number)
-		if next := p.position + 1; i+1 < len(slots) && slots[i+1].position == next && next%RingIDs != 0 {
-			continue
+	var buf []byte
+	for len(slots) > 0 {
+		n := adjacentSlots(slots)
+		buf = buf[:0]
+		for _, s := range slots[:n] {
+			buf = binary.BigEndian.AppendUint32(buf, s.id)
+			buf = binary.BigEndian.AppendUint32(buf, s.number)
 		}
-		if _, err := f.WriteAt(row, (p.position%RingIDs+1)*slotBytes-int64(len(row))); err != nil {
+		if _, err := f.WriteAt(buf, slotOffset(slots[0].position)); err != nil {
 			return err
 		}
-		row = row[:0]
+		slots = slots[n:]
 	}
 	return nil
 }
+
+// adjacentSlots returns how many of the leading slots follow each other in the file. There must be at least one slot.
+func adjacentSlots(slots []slot) int {
+	for i := 1; i < len(slots); i++ {
+		consecutive := slots[i].position == slots[i-1].position+1
+		wraps := slotOffset(slots[i].position) == 0
+		if !consecutive || wraps {
+			return i
+		}
+	}
+	return len(slots)
+}
+
+// slotOffset returns the byte offset of a ring position in the file.
+func slotOffset(position int64) int64 { return position % RingIDs * slotBytes }
 
 // slotReader reads slots of the ring file. It keeps the last page, because nearby ids are usually requested together.
 type slotReader struct {
@@ -109,7 +142,7 @@ type slotReader struct {
 
 // read returns the source number stored for id, or 0 if the slot does not hold that id.
 func (r *slotReader) read(position, id int64) (uint32, error) {
-	at := position % RingIDs * slotBytes
+	at := slotOffset(position)
 	if from := at - at%ringPageBytes; r.page == nil || from != r.from {
 		page := slices.Grow(r.page[:0], ringPageBytes)[:ringPageBytes]
 		n, err := r.file.ReadAt(page, from)
