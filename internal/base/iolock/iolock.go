@@ -99,7 +99,10 @@ func (m *RWMutex) RUnlock() {
 }
 
 // The amounts that a holder adds to queue.holders.
-const writer, reader = -1, 1
+const (
+	writer = -1
+	reader = 1
+)
 
 // queue is a lock that admits its waiters in order. As with sync.RWMutex, a waiting writer blocks later readers.
 type queue struct {

@@ -44,7 +44,8 @@ func Members(kind string, in io.Reader, visit func(Member) error) error {
 		if h.Typeflag != tar.TypeReg {
 			continue
 		}
-		if err := visit(Member{cleanMemberName(h.Name), h.Size, h.ModTime, t}); err != nil {
+		m := Member{Name: cleanMemberName(h.Name), Size: h.Size, ModTime: h.ModTime, Reader: t}
+		if err := visit(m); err != nil {
 			return err
 		}
 	}

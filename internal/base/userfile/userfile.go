@@ -119,7 +119,10 @@ func LogReader(r io.Reader) io.Reader {
 	for n := 2 * headBytes; err == nil && n <= bufferBytes && !bytes.ContainsAny(head[:len(head)-1], "\r\n"); n *= 2 {
 		head, err = in.Peek(n) // no line ending yet, so peek further
 	}
-	if bytes.IndexByte(bytes.TrimSuffix(head, []byte{'\r'}), '\r') >= 0 && bytes.IndexByte(head, '\n') < 0 {
+	// A carriage return at the end of head proves nothing, because a line feed may follow it.
+	hasReturn := bytes.IndexByte(bytes.TrimSuffix(head, []byte{'\r'}), '\r') >= 0
+	hasLineFeed := bytes.IndexByte(head, '\n') >= 0
+	if hasReturn && !hasLineFeed {
 		return crToLFReader{in}
 	}
 	return in

@@ -46,7 +46,7 @@ func Each(field []byte, do func(Partition)) error {
 			}
 			field = field[size:]
 		}
-		do(Partition{int32(n[0]), n[1], n[2], n[3], n[4]})
+		do(Partition{Index: int32(n[0]), Start: n[1], Stable: n[2], End: n[3], Bytes: n[4]})
 	}
 	return nil
 }

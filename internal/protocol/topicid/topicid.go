@@ -11,10 +11,13 @@ import (
 )
 
 const (
-	version, variant = 0x70, 0x80 // a UUID of version 7, as in RFC 9562
-	timeShift        = 16         // The first 48 bits are the Unix time in milliseconds.
+	// version and variant make the id a UUID of version 7, as in RFC 9562.
+	version   = 0x70
+	variant   = 0x80
+	timeShift = 16 // The first 48 bits are the Unix time in milliseconds.
 	// mark follows the variant. Some brokers fill all bits at random, so one of their ids in 64 has the same version.
-	mark, markAt = "ot", 9
+	mark   = "ot"
+	markAt = 9
 )
 
 // New returns a unique id for a topic that is created at the given time. Its text does not start with a dash, which

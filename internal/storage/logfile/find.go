@@ -22,7 +22,10 @@ const (
 func FindBatch(
 	f disk.File, from, size int64, triesMax int, fits func(batch.Header) bool,
 ) (at int64, h batch.Header, err error) {
-	const magicAt = 16
+	const (
+		lengthAt = 8
+		magicAt  = 16
+	)
 	buf := make([]byte, findBufferBytes)
 	for tries := 0; size-from >= batch.HeaderSize && tries < triesMax; {
 		b := buf[:min(int64(len(buf)), size-from)]
@@ -32,8 +35,10 @@ func FindBatch(
 		n := len(b) - batch.HeaderSize + 1
 		for i := range n {
 			// This cheap test rules out nearly all positions.
-			length := int64(binary.BigEndian.Uint32(b[i+8:]))
-			if b[i+magicAt] != 2 || b[i] != 0 || length > math.MaxInt32 || length > size-from-int64(i) {
+			length := int64(binary.BigEndian.Uint32(b[i+lengthAt:]))
+			plausible := b[i+magicAt] == 2 && b[i] == 0 // format v2, and a base offset below 2^56
+			lengthFits := length <= math.MaxInt32 && length <= size-from-int64(i)
+			if !plausible || !lengthFits {
 				continue
 			}
 			tries++

@@ -29,7 +29,8 @@ const (
 	keyProbes       = 11
 	// A filter takes at most keyFilterBytesMax, and 1/keyFilterShare of its segment. Further keys make it less
 	// selective.
-	keyFilterBytesMax, keyFilterShare = 32 << 20, 8
+	keyFilterBytesMax = 32 << 20
+	keyFilterShare    = 8
 )
 
 // Summary is the header of a key file.
