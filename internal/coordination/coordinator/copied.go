@@ -19,7 +19,10 @@ import (
 var ErrGroupInUse = errors.New("coordinator: the group is in use")
 
 // FollowOffsets starts another batch at either limit. The size is far below max.message.bytes.
-const followOffsetsMax, followBytesMax = 1000, 128 << 10
+const (
+	followOffsetsMax = 1000
+	followBytesMax   = 128 << 10
+)
 
 // TopicCopy is the state of a topic's copy. It is zero for a topic that was not copied.
 type TopicCopy struct {
@@ -84,6 +87,7 @@ type followStep struct {
 	applied *Future // may be nil
 }
 
+// follow appends one batch for the leading offsets, and does not wait for it.
 func (s *shard) follow(id string, offsets []migrate.Offset) (step followStep, err error) {
 	now := time.Now()
 	s.mu.Lock()

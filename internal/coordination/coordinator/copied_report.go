@@ -14,7 +14,10 @@ import (
 )
 
 // The sizes in memory of the parts of a report, without names and metadata.
-const reportGroupBytes, reportOffsetBytes = 128, 64
+const (
+	reportGroupBytes  = 128
+	reportOffsetBytes = 64
+)
 
 // groupReport is the state of one call of Groups.
 type groupReport struct {
@@ -71,7 +74,8 @@ func (r *groupReport) addShard(ctx context.Context, s *shard) error {
 	if _, err := r.coordinator.host.Enter(ctx, s); err != nil {
 		return err
 	}
-	// In the order in which a transactional commit moves, so that it is either reported as in use, or as committed.
+	// A transactional commit moves from memory to the pending offsets, and then to the committed ones. These are read
+	// in the same order, so that a concurrent commit is found in at least one of them.
 	inUse, num, err := s.usedGroups(r.names)
 	if err != nil {
 		return err

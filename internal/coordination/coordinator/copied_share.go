@@ -48,7 +48,13 @@ func (s *shard) viewShare(id string, wanted func([16]byte) bool) (*shareView, er
 		return nil, err
 	}
 	inUse := l.inUse() || l.g.StoresOffsets()
-	return &shareView{id, inUse, l.g.ShareStarts(wanted), s.mu.shareUses, l.appliedLocked()}, nil
+	return &shareView{
+		id:      id,
+		inUse:   inUse,
+		starts:  l.g.ShareStarts(wanted),
+		uses:    s.mu.shareUses,
+		applied: l.appliedLocked(),
+	}, nil
 }
 
 // completeViews replaces each group.StartUnknown, and waits until the other start offsets are durable.
@@ -117,7 +123,8 @@ func (s *shard) followShare(ctx context.Context, id string, offsets []migrate.Of
 		if err = c.completeViews(ctx, view); err != nil {
 			return false, err
 		}
-		if topic, _ := c.o.Shares.DeadLetterTopic(id); topic != "" { // The view has shown the availability.
+		// completeViews has just read the partitions that the check would read. So only dead letters could fail it.
+		if topic, _ := c.o.Shares.DeadLetterTopic(id); topic != "" {
 			if _, err = c.checkShareChange(ctx, id, partitionsOf(source)); err != nil {
 				return false, err
 			}

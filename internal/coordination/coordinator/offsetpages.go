@@ -15,10 +15,12 @@ const (
 	pageGroupOffsetsMax = 10_000
 	// pageBytes is the size after which a page takes no further group. pageEntryBytes is the size of a group or an
 	// offset without its name.
-	pageBytes, pageEntryBytes = 512 << 10, 64
+	pageBytes      = 512 << 10
+	pageEntryBytes = 64
 	// pageGroupsMax limits the groups that are read for one page, and pageShareGroupsMax the share groups among them,
 	// each of which may need calls to other volumes.
-	pageGroupsMax, pageShareGroupsMax = 2048, 8
+	pageGroupsMax      = 2048
+	pageShareGroupsMax = 8
 	// OffsetsPageBytesMax limits the JSON of an OffsetsPage, with the longest names.
 	OffsetsPageBytesMax = 8 << 20
 )

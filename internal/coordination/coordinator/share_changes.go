@@ -90,6 +90,7 @@ func (w *changeSender) watchLocked(s *shard, l *live) {
 	}
 }
 
+// run applies a group's pending changes, and retries failures. It ends when none remain, or the coordinator closes.
 func (w *changeSender) run(g changingGroup) {
 	slots := w.first
 	pauses := backoff.Doubling(shareRetryMin, shareRetryMax)
@@ -105,7 +106,8 @@ func (w *changeSender) run(g changingGroup) {
 			var applied []share.Change
 			applied, err = w.apply(changes, slots)
 			// The changes that have succeeded are recorded even if others have failed.
-			err = cmp.Or(err, g.record(applied))
+			recordErr := g.record(applied)
+			err = cmp.Or(err, recordErr)
 		}
 		if err == nil {
 			slots = w.first

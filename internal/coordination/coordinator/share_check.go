@@ -27,7 +27,8 @@ const (
 	// lettersPause is the time between two readings of the partitions during that wait.
 	lettersPause = 100 * time.Millisecond
 	// checkedGroupsMax limits the groups of a request that are read concurrently, and checkedTopicsMax their topics.
-	checkedGroupsMax, checkedTopicsMax = 16, 8
+	checkedGroupsMax = 16
+	checkedTopicsMax = 8
 )
 
 var errMembersChanged = catalog.Refuse(kerr.CoordinatorLoadInProgress,

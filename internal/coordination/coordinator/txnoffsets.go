@@ -61,7 +61,7 @@ func (m *TxnCommit) plain() *offsetCommit {
 	out := &offsetCommit{
 		Commit:   Commit{Request: r, Partitions: make([]CommitPartition, len(m.Partitions))},
 		response: m.Response,
-		by:       writer{m.Request.ProducerID, m.Request.ProducerEpoch, m.Since},
+		by:       writer{producer: m.Request.ProducerID, epoch: m.Request.ProducerEpoch, since: m.Since},
 	}
 	requests := make([]kmsg.OffsetCommitRequestTopicPartition, len(m.Partitions))
 	for i, p := range m.Partitions {
@@ -84,7 +84,7 @@ type writer struct {
 	since    *partition.Point // see partition.AppendOptions
 }
 
-var noProducer = writer{batch.NoProducerID, -1, nil}
+var noProducer = writer{producer: batch.NoProducerID, epoch: -1}
 
 // header returns the batch header for the writer's records.
 func (w writer) header() batch.Header {
@@ -139,7 +139,7 @@ func (s *shard) endTransaction(
 	case code != 0:
 		return seglog.Ticket{}, ErrLoading
 	}
-	by := writer{marker.Header().ProducerID, marker.Header().ProducerEpoch, since}
+	by := writer{producer: marker.Header().ProducerID, epoch: marker.Header().ProducerEpoch, since: since}
 	p := &pending{s: s, producer: by.producer, committed: commit}
 	o := by.options(time.Now())
 	o.Hurry = false

@@ -64,7 +64,8 @@ func (c *streamsGroup) encodeState() []byte {
 	field := func(b []byte, tag uint32, value []byte) []byte {
 		return append(kbin.AppendUvarint(kbin.AppendUvarint(b, tag), uint32(len(value))), value...)
 	}
-	b := kbin.AppendUvarint(kbin.AppendInt64(kbin.AppendInt32(valueStart(), c.epoch), c.hash), 3)
+	const taggedFields = 3
+	b := kbin.AppendUvarint(kbin.AppendInt64(kbin.AppendInt32(valueStart(), c.epoch), c.hash), taggedFields)
 	b = field(b, tagValidatedEpoch, kbin.AppendInt32(nil, c.validatedEpoch))
 	b = field(b, tagAssignmentConfigs, appendList(nil, configs, appendPair))
 	return field(b, tagShutdownBy, kbin.AppendCompactString(nil, c.shutdownBy))

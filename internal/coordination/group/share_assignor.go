@@ -101,9 +101,9 @@ func (p *pool) previous(members []assigned) [][]int {
 // distribute assigns the partitions 0 to count-1 of a pool. It consumes previous, which has an entry for each member.
 func distribute(count int, previous [][]int) [][]int {
 	members := len(previous)
-	sharing := (members + count - 1) / count
-	quota := count * sharing / members
-	extra := count * sharing % members
+	sharing := (members + count - 1) / count // the number of members that each partition gets
+	quota := count * sharing / members       // the number of partitions that each member gets at least
+	extra := count * sharing % members       // the number of members that get one more
 	held := make([][]int, members)
 	free := slices.Repeat([]int{sharing}, count)
 	give := func(m, p int) {

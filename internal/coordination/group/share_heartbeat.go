@@ -77,9 +77,13 @@ func (g *Group) ShareHeartbeat(s *ShareStep, req *kmsg.ShareGroupHeartbeatReques
 		c.bump(s.Now, c.metadataHash(s.Topics), s.Out)
 		return nil
 	}
-	bumped := c.refresh(s, c.subscribe(m, req, client, s.Out))
+	resubscribed := c.subscribe(m, req, client, s.Out)
+	bumped := c.refresh(s, resubscribed)
 	c.retarget(s)
-	moved := (bumped || m.epoch != c.assignmentEpoch) && c.reconcile(s, m)
+	moved := false
+	if bumped || m.epoch != c.assignmentEpoch {
+		moved = c.reconcile(s, m)
+	}
 	c.startSession(m, s.Now, g.cfg.ShareSessionTimeout)
 
 	resp.MemberEpoch = m.epoch
@@ -184,7 +188,10 @@ func (c *shareGroup) hasUnassigned() bool {
 // retarget computes the target for the group epoch, if it is missing and due. An empty target is replaced without
 // delay, so that a new group starts as soon as its partitions are initialized.
 func (c *shareGroup) retarget(s *ShareStep) {
-	if c.assignmentEpoch >= c.epoch || (c.targetSize > 0 && !c.retargetDue(s.Now, c.g.cfg.ShareAssignmentInterval)) {
+	if c.assignmentEpoch >= c.epoch {
+		return
+	}
+	if c.targetSize > 0 && !c.retargetDue(s.Now, c.g.cfg.ShareAssignmentInterval) {
 		return
 	}
 	resolver := subscriptionResolver{topics: s.Topics}

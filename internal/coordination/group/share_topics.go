@@ -65,7 +65,7 @@ func (c *shareGroup) decide(stamp share.Stamp, info TopicInfo, starts []share.St
 	})
 	old := cmp.Or(t.pending, &share.Change{})
 	all := slices.Concat(old.Partitions, starts)
-	slices.Reverse(all)
+	slices.Reverse(all) // CompactFunc keeps the first start of each partition, which must be the newest.
 	slices.SortStableFunc(all, compareStarts)
 	all = slices.CompactFunc(all, func(a, b share.Start) bool { return a.Partition == b.Partition })
 	if old.Delete == deletes && slices.Equal(old.Partitions, all) {

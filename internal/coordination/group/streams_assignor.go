@@ -99,8 +99,8 @@ func assignSticky(members []*consumerMember, t *topology, tasks map[topicID]int3
 		}
 	}
 	a.addMembers(members, planned)
-	a.active = evenShare{len(a.tasks), len(members)}
-	a.total = evenShare{len(a.tasks) + standbys*len(stateful), len(members)}
+	a.active = evenShare{tasks: len(a.tasks), members: len(members)}
+	a.total = evenShare{tasks: len(a.tasks) + standbys*len(stateful), members: len(members)}
 	// Active tasks are placed first, because the first member to get a task runs it.
 	a.placeActive()
 	a.placeStandbys(stateful, standbys)
@@ -138,7 +138,11 @@ func (a *stickyAssignor) addMembers(members []*consumerMember, planned map[parti
 func (h *taskHolder) recordState(m *consumerMember, planned map[partitionKey]*plannedTask) {
 	copies := map[*plannedTask]stateCopy{}
 	for _, o := range m.streams.offsets {
-		copies[planned[partitionKey{tasksID(o.SubtopologyID), o.Partition}]] = stateCopy{h, 1, o.Offset}
+		copies[planned[partitionKey{tasksID(o.SubtopologyID), o.Partition}]] = stateCopy{
+			holder: h,
+			onDisk: 1,
+			offset: o.Offset,
+		}
 	}
 	m.owned.each(func(id topicID, partition int32) {
 		task := planned[partitionKey{withRole(id, roleActive), partition}]
@@ -148,7 +152,7 @@ func (h *taskHolder) recordState(m *consumerMember, planned map[partitionKey]*pl
 		if roleOf(id) == roleActive {
 			task.active = h
 		} else {
-			copies[task] = stateCopy{h, 0, copies[task].offset}
+			copies[task] = stateCopy{holder: h, offset: copies[task].offset}
 		}
 	})
 	for task, c := range copies {
@@ -158,6 +162,7 @@ func (h *taskHolder) recordState(m *consumerMember, planned map[partitionKey]*pl
 	}
 }
 
+// placeActive gives each task to the member that runs it, or else to one with its state, or else to the least loaded.
 func (a *stickyAssignor) placeActive() {
 	slices.SortFunc(a.tasks, byPartition)
 	for _, task := range a.tasks {
@@ -197,7 +202,10 @@ func (a *stickyAssignor) placeStandbys(stateful []*plannedTask, standbys int) {
 func (t *plannedTask) bestCopy() (best *taskHolder) {
 	for _, c := range t.copies {
 		h := c.holder
-		if !h.process.tasks[t] && (best == nil || (h.process.isLighterThan(best.process) && h.isLighterThan(best))) {
+		if h.process.tasks[t] {
+			continue
+		}
+		if best == nil || (h.process.isLighterThan(best.process) && h.isLighterThan(best)) {
 			best = h
 		}
 	}

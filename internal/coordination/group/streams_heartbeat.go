@@ -160,6 +160,7 @@ func (h *streamsHeartbeat) checkTasks() *refusal {
 	return nil
 }
 
+// run applies a heartbeat that has passed check, and completes the response.
 func (h *streamsHeartbeat) run() {
 	c := h.group
 	m := h.member
@@ -169,7 +170,8 @@ func (h *streamsHeartbeat) run() {
 		c.delayedUntil = h.Now.Add(cfg.InitialRebalanceDelay)
 	}
 	before := m.memberData
-	h.refresh(h.admit())
+	membersChanged := h.admit()
+	h.refresh(membersChanged)
 	h.recordShutdown()
 	delay := h.retarget()
 	c.reconcile(m, h.Now, h.owned, h.Out)
@@ -183,7 +185,8 @@ func (h *streamsHeartbeat) run() {
 	resp.AcceptableRecoveryLag = acceptableRecoveryLag
 	moved := !before.owned.equal(m.owned)
 	// A member reports its tasks after a failed heartbeat. If they differ, it may have missed a response.
-	if h.req.MemberEpoch == epochJoin || moved || (h.owned != nil && !h.owned.is(m.owned)) {
+	reportsOtherTasks := h.owned != nil && !h.owned.is(m.owned)
+	if h.req.MemberEpoch == epochJoin || moved || reportsOtherTasks {
 		tasks := c.topology.lists(m.owned)
 		resp.ActiveTasks = tasks[roleActive]
 		resp.StandbyTasks = tasks[roleStandby]

@@ -72,6 +72,7 @@ func (p *partitionPlan) tasksOf(s *subtopology) (n int32) {
 	return n
 }
 
+// layout decides the tasks and the internal topics that the topology needs with the current topics.
 func (t *topology) layout(topics Topics) *taskLayout {
 	l := &taskLayout{revision: topics.Revision(), hash: hashTopics(slices.Clone(t.required), topics)}
 	p := &partitionPlan{topology: t, existing: map[string]int32{}, fixed: t.fixedCounts(), decided: t.fixedCounts()}
@@ -136,6 +137,7 @@ func (p *partitionPlan) decide() *streamsStatus {
 	return nil
 }
 
+// copartitionAll gives the repartition topics of each copartition group, whose topics are joined, one partition count.
 func (p *partitionPlan) copartitionAll() *streamsStatus {
 	repartitions := map[string]bool{}
 	for _, s := range p.subtopologies {
@@ -159,7 +161,8 @@ func (p *partitionPlan) copartitionAll() *streamsStatus {
 					n = max(n, p.count(name))
 				}
 			}
-			problem = cmp.Or(problem, p.copartition(internal, n))
+			mismatch := p.copartition(internal, n)
+			problem = cmp.Or(problem, mismatch)
 			if problem != nil {
 				return problem
 			}

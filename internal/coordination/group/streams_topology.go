@@ -179,6 +179,7 @@ func (s *subtopology) check() *refusal {
 // sortLikeKafka puts subtopologies into the order of a Java HashMap of their names. The first one that can decide the
 // partition count of a topic does so. With another order, topics that were copied from Kafka could have wrong counts.
 func sortLikeKafka(all []*subtopology) {
+	// The numbers are Java's: the initial capacity and load factor of HashMap, String.hashCode, and HashMap.hash.
 	buckets := uint32(16)
 	for len(all) > int(buckets)*3/4 {
 		buckets *= 2

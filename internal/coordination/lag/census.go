@@ -3,7 +3,6 @@ package lag
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -86,69 +85,97 @@ func (t *Tracker) isCensusDue(now time.Time) bool {
 	return t.pending.weight >= pendingWeightMax || (wanted && !now.Before(t.nextCensus))
 }
 
+// censusScan is a census in progress.
+type censusScan struct {
+	tracker     *Tracker
+	now         int64 // in milliseconds
+	limit       int   // the number of candidates to keep
+	withMembers map[string]bool
+	earlier     map[string]candidate // those of the last census
+
+	next     census
+	groups   int             // the number of visited groups
+	vanished map[string]bool // the groups with losses that have not been visited
+	open     *candidate      // the group whose offsets are being visited
+	worst    *candidate      // the last of a full list, which spares sorting the many that are worse
+}
+
+// visitOffset is called for each committed offset, with those of a group in sequence.
+func (s *censusScan) visitOffset(o *coordinator.StoredOffset) {
+	if s.open == nil || s.open.name != string(o.Group) {
+		s.finishOpen()
+		s.open = &candidate{name: string(o.Group)}
+	}
+	s.open.used = max(s.open.used, o.Committed)
+	s.tracker.countStored(s.now, s.open.name, o)
+}
+
+func (s *censusScan) finishOpen() {
+	if s.open != nil {
+		s.visitGroup(s.open.name, s.open.used)
+	}
+}
+
+func (s *censusScan) visitShareGroup(name string, assigned int64) {
+	s.visitGroup(name, cmp.Or(assigned, s.tracker.started))
+}
+
+// visitGroup counts a group, and keeps it if it is among the best candidates so far.
+func (s *censusScan) visitGroup(name string, used int64) {
+	s.groups++
+	delete(s.vanished, name)
+	if s.withMembers[name] {
+		return // A pass finds these by itself.
+	}
+	s.next.idle++
+	if s.limit == 0 || s.tracker.watched[name] != nil || !isExportable(name) {
+		return
+	}
+	before, known := s.earlier[name]
+	c := candidate{name: name, used: used, advanced: before.advanced}
+	if known && used > before.used {
+		c.advanced = s.now
+	}
+	if s.worst != nil && c.compare(s.now, s.worst) > 0 {
+		return
+	}
+	s.next.candidates = append(s.next.candidates, c)
+	if len(s.next.candidates) >= 2*s.limit { // The slack lets many candidates share one sort.
+		s.next.candidates = best(s.now, s.next.candidates, s.limit)
+		s.worst = new(s.next.candidates[s.limit-1])
+	}
+}
+
 // takeCensus finds candidates, and compares the pending deletions with the offsets of all groups.
 func (t *Tracker) takeCensus(ctx context.Context, now time.Time) {
-	next := census{at: now, changes: t.opts.Groups.Changes()}
-	millis := now.UnixMilli()
-	limit := t.opts.Pool.limits.groups * candidatesPerGroup
-	withMembers := t.opts.Groups.WithMembers()
-	vanished := t.losses.groups()
-	earlier := make(map[string]candidate, len(t.census.candidates))
+	s := &censusScan{
+		tracker:     t,
+		now:         now.UnixMilli(),
+		limit:       t.opts.Pool.limits.groups * candidatesPerGroup,
+		next:        census{at: now, changes: t.opts.Groups.Changes()},
+		withMembers: t.opts.Groups.WithMembers(),
+		vanished:    t.losses.groups(),
+		earlier:     make(map[string]candidate, len(t.census.candidates)),
+	}
 	for _, c := range t.census.candidates {
-		earlier[c.name] = c
+		s.earlier[c.name] = c
 	}
-	groups := 0
-	var worst *candidate // the last of a full list, which spares sorting the many that are worse
-	visit := func(name string, used int64) {
-		groups++
-		delete(vanished, name)
-		if withMembers[name] {
-			return
-		}
-		next.idle++
-		if limit == 0 || t.watched[name] != nil || !isExportable(name) {
-			return
-		}
-		before, known := earlier[name]
-		c := candidate{name: name, used: used, advanced: before.advanced}
-		if known && used > before.used {
-			c.advanced = millis
-		}
-		if worst != nil && c.compare(millis, worst) > 0 {
-			return
-		}
-		next.candidates = append(next.candidates, c)
-		if len(next.candidates) >= 2*limit {
-			next.candidates = best(millis, next.candidates, limit)
-			worst = new(next.candidates[limit-1])
-		}
-	}
-	var open *candidate // the group whose offsets are being visited
-	steps, err := t.opts.Groups.EachStored(ctx, func(o *coordinator.StoredOffset) {
-		if open == nil || open.name != string(o.Group) {
-			if open != nil {
-				visit(open.name, open.used)
-			}
-			open = &candidate{name: string(o.Group)}
-		}
-		open.used = max(open.used, o.Committed)
-		t.countStored(millis, open.name, o)
-	}, func(name string, assigned int64) { visit(name, cmp.Or(assigned, t.started)) })
-	if open != nil {
-		visit(open.name, open.used)
-	}
+	steps, err := t.opts.Groups.EachStored(ctx, s.visitOffset, s.visitShareGroup)
+	s.finishOpen()
 	t.pending = pendingDeletions{} // also after an error, so that nothing is counted twice
-	work := time.Duration(steps)*entryCost + time.Duration(groups)*censusGroupCost
+	work := time.Duration(steps)*entryCost + time.Duration(s.groups)*censusGroupCost
 	work *= time.Duration(t.opts.Pool.trackers()) // The groups are spread evenly over the homes.
 	t.nextCensus = time.Now().Add(work * censusShare)
 	if err != nil { // The cold store reports its own errors.
 		return
 	}
-	next.candidates = slices.Clone(best(millis, next.candidates, limit))
-	t.census = next
-	maps.DeleteFunc(vanished, func(name string, _ bool) bool { // The scan has skipped the shards that are not loaded.
-		_, err := t.opts.Groups.Positions(name, 0)
-		return err != nil
-	})
-	t.losses.forget(millis, vanished)
+	s.next.candidates = slices.Clone(best(s.now, s.next.candidates, s.limit))
+	t.census = s.next
+	// The scan has skipped the shards that are not loaded, so their groups may still exist.
+	for name := range s.vanished {
+		if _, err := t.opts.Groups.Positions(name, 0); err != nil {
+			delete(s.vanished, name)
+		}
+	}
+	t.losses.forget(s.now, s.vanished)
 }

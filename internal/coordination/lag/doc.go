@@ -1,6 +1,9 @@
 // Package lag measures how far groups are behind, when retention will reach them, and which records they have lost.
 // Each home has a Tracker for the groups that it coordinates. It works in the background, and adds no work to requests.
 //
+// A home is the part of a broker that serves one volume, or its data directory. A group's position in a partition is
+// its committed offset, or the start offset of a share group. A watched group is one that has metric series.
+//
 // A tracker has three tasks:
 //
 //   - The census (census.go) scans the offsets of all groups in the cold store. It finds the groups that deserve

@@ -51,7 +51,7 @@ func (h *history) add(now int64, key lossKey, records int64, isWatched bool) {
 	if !known && !h.makeSpaceLocked(key, isWatched) {
 		return
 	}
-	h.losses[key] = loss{before.records + records, now, before.partitions}
+	h.losses[key] = loss{records: before.records + records, at: now, partitions: before.partitions}
 }
 
 // makeSpaceLocked prepares the map for a new key. It returns false if the key's loss must be dropped instead.

@@ -15,19 +15,23 @@ const (
 	// abandonedMillis is the time without members and commits after which a group is abandoned.
 	abandonedMillis = 7 * 24 * 3_600_000
 	// The time after which an unreadable record is tried again doubles between these bounds. The first is short,
-	// because the store may have failed only once, and the alerts bridge three minutes.
-	rereadMillisMin, rereadMillisMax = 2 * 60_000, 3_600_000
+	// because the store may have failed only once. OttlaGroupStalled and OttlaGroupNearRetention tolerate a gap of
+	// three minutes in their series, so one failure does not reset these alerts.
+	rereadMillisMin = 2 * 60_000
+	rereadMillisMax = 3_600_000
 	// lingerMillis is how long a topic without offsets is measured after its subscribers have left. It covers the
 	// pauses of a consumer that crashes at its first record, which Kubernetes extends to five minutes.
 	lingerMillis = 10 * 60_000
 	// A partition's growth is measured over one to two windows. A window is a part of the age of the unread records,
 	// so that a slow topic has a steady rate, and one that was filled at once is soon idle.
-	growthWindowMin, growthWindowsPerAge = 5 * 60_000, 16
+	growthWindowMin     = 5 * 60_000
+	growthWindowsPerAge = 16
 	// urgentShare is the part of the retention below which the time left raises an alert.
 	urgentShare = 0.25
 	// secondsMax keeps absurd settings and timestamps from overflowing.
 	secondsMax = 1 << 50
-	unknown    = -1
+	// unknown is the value of a lag or an age that could not be measured.
+	unknown = -1
 )
 
 // partitionState is the part of a measurement that the next one needs.
@@ -47,6 +51,12 @@ type partitionState struct {
 
 // endSample is the end of a log at a time.
 type endSample struct{ at, end int64 }
+
+// continues reports whether s can be compared with an earlier sample: that exists, and neither the clock nor the log
+// has gone back since.
+func (s endSample) continues(earlier endSample) bool {
+	return earlier.at != 0 && s.at >= earlier.at && s.end >= earlier.end
+}
 
 // topicState is like partitionState, for a topic.
 type topicState struct {
@@ -97,6 +107,7 @@ type measurement struct {
 	queries   []Query // for each topic
 }
 
+// newMeasurement prepares a probe for each partition of a group. It copies the states of before, which may be nil.
 func newMeasurement(now int64, name string, positions *coordinator.Positions, before *groupState) *measurement {
 	m := &measurement{name: name, positions: positions, before: before}
 	m.state = &groupState{topics: make(map[string]topicState, len(positions.Topics))}
@@ -109,21 +120,10 @@ func newMeasurement(now int64, name string, positions *coordinator.Positions, be
 		}
 		began := positions.Began(t)
 		for index := range states {
-			s := &states[index]
 			p := &q.Probes[index]
 			p.Index = int32(index)
 			p.Position = t.Partitions[index].Offset
-			p.Next = s.next
-			switch {
-			case positions.Share, p.Position >= 0:
-				s.isOrigin = false
-			case s.isOrigin:
-				p.Position = s.position
-			default:
-				p.Since = began
-			}
-			// After a failed read, the log is not read again before rereadAt, unless the committed offset has changed.
-			p.KeepClosed = now < s.rereadAt && (positions.Share || p.Position == s.position || p.Since > 0)
+			states[index].prepare(now, p, began, positions.Share)
 		}
 		state := topicState{id: t.ID, partitions: states}
 		if t.Uncommitted && positions.SubscriptionKnown {
@@ -137,33 +137,39 @@ func newMeasurement(now int64, name string, positions *coordinator.Positions, be
 	return m
 }
 
+// prepare completes a probe that has the committed offset as its Position. began is the result of
+// coordinator.Positions.Began. See origin.go for partitions without a commit.
+func (s *partitionState) prepare(now int64, p *Probe, began int64, isShare bool) {
+	p.Next = s.next
+	hasCommit := p.Position >= 0
+	switch {
+	case isShare || hasCommit:
+		s.isOrigin = false
+	case s.isOrigin:
+		p.Position = s.position
+	default:
+		p.Since = began
+	}
+	// After a failed read, the log is not read again before rereadAt, unless the position is known to have changed.
+	// The start offset of a share group, and an origin that is still sought, arrive only with the response.
+	positionKnown := !isShare && p.Since <= 0
+	hasMoved := positionKnown && p.Position != s.position
+	p.KeepClosed = now < s.rereadAt && !hasMoved
+}
+
 // finish computes the figures, except for lost records. started is when the tracker started.
 func (m *measurement) finish(now, started int64) *backlog.Report {
 	g := m.positions
 	state := m.state
 	r := &backlog.Report{Topics: make([]backlog.Topic, len(g.Topics))}
-	state.used = g.Committed
-	state.hadMembers = g.Members > 0
-	if g.Share && g.Committed == 0 {
-		state.used = started
-	}
+	sums := make([]*topicSum, len(g.Topics))
 	for i := range g.Topics {
-		sum := m.measureTopic(now, i)
-		r.Topics[i] = sum.topic(g.Topics[i].Name, g.Topics[i].Unsubscribed)
+		sums[i] = m.measureTopic(now, i)
+		r.Topics[i] = sums[i].topic(g.Topics[i].Name, g.Topics[i].Unsubscribed)
 		addExpiry(&r.Topics[i], now, g.Topics[i].Partitions)
-		if !g.Share {
-			continue // The time of its last commit shows when such a group was used.
-		}
-		switch {
-		case sum.moved:
-			state.used = now
-		case sum.first && sum.deleted == 0 && sum.age > 0: // A queue that works has no old jobs.
-			state.used = max(state.used, now-sum.age)
-		}
 	}
-	if g.Share && g.Members > 0 {
-		state.used = now
-	}
+	state.used = lastUsed(now, started, g, sums)
+	state.hadMembers = g.Members > 0
 	if m.before != nil {
 		state.used = max(state.used, m.before.used)
 		state.advanced = m.before.advanced
@@ -175,6 +181,33 @@ func (m *measurement) finish(now, started int64) *backlog.Report {
 	return r
 }
 
+// lastUsed returns the latest time at which one measurement shows a group to have been in use. That is its last commit.
+// A share group stores no such time, so its members and its progress are the evidence.
+func lastUsed(now, started int64, g *coordinator.Positions, sums []*topicSum) int64 {
+	if !g.Share {
+		return g.Committed
+	}
+	if g.Members > 0 {
+		return now
+	}
+	used := g.Committed // when its partitions were last assigned
+	if used == 0 {
+		used = started
+	}
+	for _, sum := range sums {
+		// A first measurement cannot show progress. But the group has finished all records before its oldest unfinished
+		// one, so it counts as used until that arrived. This does not hold if retention has deleted them instead.
+		ageShowsUse := sum.first && sum.deleted == 0 && sum.age > 0
+		if sum.moved {
+			used = now
+		} else if ageShowsUse {
+			used = max(used, now-sum.age)
+		}
+	}
+	return used
+}
+
+// measureTopic applies the responses for the i-th topic to its partitions' states, and combines their figures.
 func (m *measurement) measureTopic(now int64, i int) *topicSum {
 	t := &m.positions.Topics[i]
 	probes := m.queries[i].Probes
@@ -188,7 +221,10 @@ func (m *measurement) measureTopic(now int64, i int) *topicSum {
 		} else {
 			f = states[index].measureUncommitted(now, &probes[index], began)
 		}
-		if t.Uncommitted && (f.lag != 0 || f.uncounted > 0) { // The members may never commit, by design.
+		// Members that have committed nothing in a topic may store their offsets elsewhere. They may then have read
+		// its records, so no lag is reported unless the partition is empty.
+		mayHaveRecords := f.lag != 0 || f.uncounted > 0
+		if t.Uncommitted && mayHaveRecords {
 			f = figures{lag: unknown, age: unknown, stalled: f.stalled, origin: f.origin}
 		}
 		sum.add(index, f)
@@ -223,10 +259,19 @@ func (d deadline) isUrgent() bool { return d.applies && d.left < d.retention*urg
 
 // worse returns the deadline that needs attention first. A short retention must not hide an urgent deadline.
 func worse(a, b deadline) deadline {
-	switch {
-	case !b.applies, a.isUrgent() && !b.isUrgent():
+	if !b.applies {
 		return a
-	case !a.applies, b.isUrgent() && !a.isUrgent(), b.left < a.left:
+	}
+	if !a.applies {
+		return b
+	}
+	if a.isUrgent() != b.isUrgent() {
+		if a.isUrgent() {
+			return a
+		}
+		return b
+	}
+	if b.left < a.left {
 		return b
 	}
 	return a
@@ -244,30 +289,13 @@ func (s *partitionState) measure(now int64, p *Probe, committed int64, isShare b
 	if p.Outcome == Unavailable {
 		return f
 	}
-	if p.Position != s.position {
-		s.rereadAt = 0
-		s.rereadPause = 0
-	}
-	if p.Outcome == Unreadable {
-		s.postponeRead(now)
-	}
-	s.position = p.Position
-	s.next = p.Next
-	if p.Position >= 0 && p.Position < p.Next.From { // Otherwise the deleted offsets are known to have had no record.
-		f.deleted = max(p.Start-p.Position, 0)
-	}
+	s.noteRead(now, p)
+	f.deleted = p.deletedUnread()
 	f.lag = p.lag(isShare, now < s.rereadAt)
 	if f.lag == unknown {
 		return f
 	}
-	progress := p.Position + p.Finished
-	f.first = !s.measured
-	f.moved = s.measured && progress != s.progress
-	if f.first || f.moved {
-		s.measured = true
-		s.progress = progress
-		s.stalledSince = 0
-	}
+	f.first, f.moved = s.noteProgress(p)
 	rate, hasRate := s.growth(now, p)
 	if f.lag == 0 {
 		s.stalledSince = 0
@@ -276,51 +304,97 @@ func (s *partitionState) measure(now int64, p *Probe, committed int64, isShare b
 		f.keepsUp = s.pace.update(now, p, f)
 		return f
 	}
-	hasTime := p.Next.Found && p.Next.Timestamp >= 0
-	if hasTime {
+	if p.hasNextTime() {
 		f.age = max(now-p.Next.Timestamp, 0)
 	}
-	if s.stalledSince == 0 {
-		s.stalledSince = now
-		if f.first && hasTime && committed > 0 { // as after a restart
-			s.stalledSince = min(max(committed, p.Next.Timestamp), now)
-		}
-	}
-	f.stalled = max(now-s.stalledSince, 0)
-	switch {
-	case s.isOrigin: // There is no position that retention could reach.
+	f.stalled = s.noteStall(now, p, committed, f.first)
+	if s.isOrigin { // There is no position that retention could reach.
 		f.deadlineUnknown = false
-	case p.Next.Found:
+	} else if p.Next.Found {
 		f.deadline, f.deadlineUnknown = p.deadline(now, rate, hasRate)
 	}
 	f.keepsUp = s.pace.update(now, p, f)
 	return f
 }
 
-// lag returns the offsets that the group can still read.
+// noteRead keeps the result of the search for the next record, and postpones the next read if this one has failed.
+func (s *partitionState) noteRead(now int64, p *Probe) {
+	if p.Position != s.position { // Earlier failures were at another record.
+		s.rereadAt = 0
+		s.rereadPause = 0
+	}
+	if p.Outcome == Unreadable {
+		s.postponeRead(now)
+	}
+	s.position = p.Position
+	s.next = p.Next
+}
+
+// noteProgress reports whether this is the first known lag, and whether the group has finished a record since the last.
+func (s *partitionState) noteProgress(p *Probe) (first, moved bool) {
+	progress := p.Position + p.Finished
+	first = !s.measured
+	moved = s.measured && progress != s.progress
+	if first || moved {
+		s.measured = true
+		s.progress = progress
+		s.stalledSince = 0
+	}
+	return first, moved
+}
+
+// noteStall returns how long a group with unread records has made no progress.
+func (s *partitionState) noteStall(now int64, p *Probe, committed int64, isFirst bool) (stalled int64) {
+	if s.stalledSince == 0 {
+		s.stalledSince = now
+		// A stall may predate the first measurement, as after a restart. It then started with the last commit or with
+		// the arrival of the next record, whichever was later.
+		if isFirst && p.hasNextTime() && committed > 0 {
+			s.stalledSince = min(max(committed, p.Next.Timestamp), now)
+		}
+	}
+	return max(now-s.stalledSince, 0)
+}
+
+// hasNextTime reports whether the next unread record was found, and has a timestamp.
+func (p *Probe) hasNextTime() bool { return p.Next.Found && p.Next.Timestamp >= 0 }
+
+// deletedUnread returns the number of offsets between the position and the start of the log, if they may have had
+// records.
+func (p *Probe) deletedUnread() int64 {
+	// A search has found no record in [Next.From, Next.Offset), which reaches at least to the start of the log.
+	knownEmpty := p.Position >= p.Next.From
+	if p.Position < 0 || knownEmpty {
+		return 0
+	}
+	return max(p.Start-p.Position, 0)
+}
+
+// lag returns the offsets that the group can still read, or unknown. unreadable is set if the search for the next
+// record has failed; all offsets up to the end then count.
 func (p *Probe) lag(isShare, unreadable bool) int64 {
 	switch {
-	case p.Position > p.End:
+	case p.Position > p.End: // The position is not in this log.
 		return unknown
-	case !p.Next.Found && p.Next.Offset >= p.End:
+	case !p.Next.Found && p.Next.Offset >= p.End: // The remaining offsets have no record.
 		return 0
 	case isShare && p.Position < 0: // Its first fetch decides where it starts.
 		return unknown
 	case p.Next.Found, unreadable:
 		return max(p.End-max(p.Position, p.Start)-p.Finished, 0)
 	}
-	return unknown
+	return unknown // The search is incomplete, and the next probe continues it.
 }
 
 // growth records the end of the log, and returns the recent offsets per millisecond.
 func (s *partitionState) growth(now int64, p *Probe) (rate float64, known bool) {
 	window := int64(growthWindowMin)
-	sample := endSample{now, p.End}
+	sample := endSample{at: now, end: p.End}
 	if p.Next.Found && p.Next.Newest > 0 {
 		window = max(window, (now-p.Next.Newest)/growthWindowsPerAge)
 	}
 	switch {
-	case s.newer.at == 0, now < s.newer.at, p.End < s.newer.end:
+	case !sample.continues(s.newer):
 		s.older = sample
 		s.newer = sample
 	case now-s.newer.at >= window:
@@ -333,7 +407,8 @@ func (s *partitionState) growth(now int64, p *Probe) (rate float64, known bool) 
 	return float64(p.End-s.older.end) / float64(now-s.older.at), true
 }
 
-// deadline returns when retention deletes the next record.
+// deadline returns when retention by time or by size deletes the next record. rate and hasRate are the results of
+// partitionState.growth. isUnknown is set if that may happen earlier.
 func (p *Probe) deadline(now int64, rate float64, hasRate bool) (d deadline, isUnknown bool) {
 	newest := p.Next.Newest
 	if p.Next.ByBatch {
@@ -356,9 +431,9 @@ func (p *Probe) deadline(now int64, rate float64, hasRate bool) (d deadline, isU
 		isUnknown = true
 	case bytesPerMilli > 0:
 		left := float64(p.RetentionBytes-p.BytesAfter) / bytesPerMilli
-		stay := float64(p.RetentionBytes) / bytesPerMilli
+		lifetime := float64(p.RetentionBytes) / bytesPerMilli
 		if !d.applies || left < d.left { // Only the limit that comes first deletes the record.
-			d = deadline{applies: true, left: left, retention: stay}
+			d = deadline{applies: true, left: left, retention: lifetime}
 		}
 	}
 	return d, isUnknown

@@ -17,7 +17,7 @@ import (
 // findOrigin sets Position to the first offset with a timestamp from Since on, or to the end. It reports whether it has
 // succeeded, and otherwise the outcome of the probe.
 func (p *Probe) findOrigin(ctx context.Context, log *partition.Partition) (failure Outcome, found bool) {
-	b, err := log.Backlog(ctx, 0, partition.Search{}, false)
+	b, err := log.Backlog(ctx, 0, partition.Search{}, false) // only for Start and End; it reads no log
 	if err != nil || p.KeepClosed || ctx.Err() != nil {
 		return Unavailable, false
 	}

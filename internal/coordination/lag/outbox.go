@@ -15,7 +15,8 @@ const (
 	sendPause = 50 * time.Millisecond
 	// A call that has certainly not arrived is retried every resendPause, up to resendsMax times, which covers
 	// a takeover.
-	resendPause, resendsMax = time.Second, 120
+	resendPause = time.Second
+	resendsMax  = 120
 )
 
 // Outbox sends deletions to the trackers of other homes, each at most once. An unavailable home delays no other.
@@ -55,10 +56,12 @@ func (o *Outbox) Add(ctx context.Context, to uint64, d *Deletion) {
 // Wait returns when all sending has ended. It must not be called concurrently with Add.
 func (o *Outbox) Wait() { o.running.Wait() }
 
+// drain sends the deletions for one home, until its queue is empty.
 func (o *Outbox) drain(ctx context.Context, to uint64) {
 	for batch := o.take(to); len(batch) > 0; batch = o.take(to) {
 		for range resendsMax {
-			if !o.Send(ctx, to, batch) || !timing.Sleep(ctx, resendPause) {
+			retry := o.Send(ctx, to, batch)
+			if !retry || !timing.Sleep(ctx, resendPause) {
 				break
 			}
 		}

@@ -21,15 +21,21 @@ type pace struct {
 
 // update records a response and its figures, and reports whether the group keeps up.
 func (c *pace) update(now int64, p *Probe, f figures) (keepsUp bool) {
-	current := endSample{now, p.End}
+	current := endSample{at: now, end: p.End}
+	reachedTarget := p.Position >= p.Start && p.Next.Offset >= c.target.end // by reading, not through retention
 	switch {
 	case f.lag == 0:
 		*c = pace{target: current, known: true}
-	case c.target.at == 0, now < c.target.at, p.End < c.target.end:
+	case !current.continues(c.target):
 		*c = pace{target: current}
-	case p.Position >= p.Start && p.Next.Offset >= c.target.end:
+	case reachedTarget:
 		*c = pace{target: current, took: now - c.target.at, known: true}
 	}
+	return c.known && float64(max(c.took, now-c.target.at)) <= waitLimit(f)
+}
+
+// waitLimit returns how long records may wait for a group that keeps up.
+func waitLimit(f figures) float64 {
 	limit := float64(promptMillis)
 	if f.deadline.applies {
 		limit = min(limit, f.deadline.retention*urgentShare)
@@ -37,5 +43,5 @@ func (c *pace) update(now int64, p *Probe, f figures) (keepsUp bool) {
 	if f.deadline.applies && f.stalled < promptMillis {
 		limit = max(limit, f.deadline.left*patienceShare)
 	}
-	return c.known && float64(max(c.took, now-c.target.at)) <= limit
+	return limit
 }

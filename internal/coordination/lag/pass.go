@@ -57,8 +57,11 @@ func (t *Tracker) runPass(ctx context.Context, now time.Time) {
 		if left.groups <= 0 || ctx.Err() != nil {
 			break
 		}
-		if !c.watched && refused.skip(c.name) {
-			continue
+		if !c.watched {
+			postponed := refused.postpone(c.name)
+			if postponed {
+				continue
+			}
 		}
 		workBefore := p.work
 		taken := p.admit(ctx, c, left)
@@ -103,7 +106,7 @@ func (t *Tracker) candidates(now int64, withMembers map[string]bool) []candidate
 	limit := t.opts.Pool.limits.groups * candidatesPerGroup
 	var list []candidate
 	for name, g := range t.watched {
-		c := candidate{name, g.used, g.advanced, withMembers[name], true}
+		c := candidate{name: name, used: g.used, advanced: g.advanced, members: withMembers[name], watched: true}
 		if g.hadMembers && !c.members { // They may have committed since.
 			c.used = now
 		}
@@ -137,14 +140,16 @@ func (p *pass) admit(ctx context.Context, c candidate, left size) size {
 		isUncommitted := func(t coordinator.TopicPositions) bool { return t.Uncommitted }
 		positions.Topics = slices.DeleteFunc(positions.Topics, isUncommitted)
 	}
-	s := size{1, len(positions.Topics), positions.Size()}
-	if err != nil || (unstored && s.topics == 0) || s.topics > topicsMax {
+	s := size{groups: 1, topics: len(positions.Topics), partitions: positions.Size()}
+	isGone := unstored && s.topics == 0
+	// Positions fails for a group with too many partitions, and for one whose shard is not loaded.
+	if err != nil || isGone || s.topics > topicsMax {
 		return size{}
 	}
 	if unstored && !c.members {
 		p.unstored++
 	}
-	if before == nil && c.advanced != 0 {
+	if before == nil && c.advanced != 0 { // A group that is new to the passes keeps the times from the census.
 		before = &groupState{used: c.used, advanced: c.advanced}
 	}
 	p.chunk = append(p.chunk, newMeasurement(time.Now().UnixMilli(), c.name, positions, before))

@@ -9,11 +9,14 @@ import (
 const (
 	// For each group of metrics.groups.max, the watched groups may read this many topics and partitions. The topics
 	// bound the series, and the partitions the memory and the work.
-	topicsPerGroup, partitionsPerGroup = 4, 50
+	topicsPerGroup     = 4
+	partitionsPerGroup = 50
 	// The limits do not shrink below these, so that a low setting still admits large groups.
-	topicsMin, partitionsMin = 4000, 50_000
+	topicsMin     = 4000
+	partitionsMin = 50_000
 	// groupTopicsMax and groupPartitionsMax limit a single group, so that it leaves space for others.
-	groupTopicsMax, groupPartitionsMax = 1000, 25_000
+	groupTopicsMax     = 1000
+	groupPartitionsMax = 25_000
 )
 
 // rank orders groups by their claim to series. Lower is better.
@@ -30,10 +33,12 @@ const (
 type size struct{ groups, topics, partitions int }
 
 func (s size) plus(o size) size {
-	return size{s.groups + o.groups, s.topics + o.topics, s.partitions + o.partitions}
+	return size{groups: s.groups + o.groups, topics: s.topics + o.topics, partitions: s.partitions + o.partitions}
 }
 
-func (s size) minus(o size) size { return s.plus(size{-o.groups, -o.topics, -o.partitions}) }
+func (s size) minus(o size) size {
+	return size{groups: s.groups - o.groups, topics: s.topics - o.topics, partitions: s.partitions - o.partitions}
+}
 
 // Pool divides a broker's limits among the trackers of its homes. A tracker yields to the groups of a better rank in
 // all others, and to those of the same rank in older ones. So the division settles after one pass of each.
@@ -53,7 +58,9 @@ func NewPool(groupsMax int) *Pool {
 	return &Pool{
 		work: map[*claim]time.Duration{},
 		limits: size{
-			groupsMax, max(groupsMax*topicsPerGroup, topicsMin), max(groupsMax*partitionsPerGroup, partitionsMin),
+			groups:     groupsMax,
+			topics:     max(groupsMax*topicsPerGroup, topicsMin),
+			partitions: max(groupsMax*partitionsPerGroup, partitionsMin),
 		},
 	}
 }

@@ -15,17 +15,17 @@ type refusals struct {
 	deferred bool // whether a candidate was left for the next pass
 }
 
-// skip reports whether this pass must not try a group that is not watched.
-func (r *refusals) skip(name string) bool {
-	switch {
-	case r.earlier[name]:
+// postpone reports whether this pass must not try a group that is not watched, and if so records that for the next.
+func (r *refusals) postpone(name string) bool {
+	if r.earlier[name] {
 		r.names[name] = true
-	case r.work >= refusedWorkMax:
-		r.deferred = true
-	default:
-		return false
+		return true
 	}
-	return true
+	if r.work >= refusedWorkMax {
+		r.deferred = true
+		return true
+	}
+	return false
 }
 
 func (r *refusals) add(name string, work time.Duration) {

@@ -27,7 +27,8 @@ const (
 	freeSearches = partitionsMin
 
 	// The passes and the censuses of a broker each use at most one part in this many of a core.
-	passShare, censusShare = 150, 200
+	passShare   = 150
+	censusShare = 200
 	// busyPassShare replaces passShare where that would keep the passes more than slowPassInterval apart. It suffices
 	// for a search at each of partitionsMin positions.
 	busyPassShare = 25
@@ -164,15 +165,19 @@ func (t *Tracker) Reporter(visible func(topic string) bool) func(context.Context
 		probe(ctx, m.queries)
 		r := m.finish(time.Now().UnixMilli(), t.started)
 		for i := range r.Topics {
-			l := t.losses.get(lossKey{name, positions.Topics[i].ID})
-			if l.records > 0 {
-				r.Topics[i].Lost = l.records
-				r.Topics[i].LostAt = time.UnixMilli(l.at).UTC()
-			}
-			for index := range r.Topics[i].Partitions {
-				r.Topics[i].Partitions[index].HasLost = l.has(int32(index))
-			}
+			addLoss(&r.Topics[i], t.losses.get(lossKey{name, positions.Topics[i].ID}))
 		}
 		return r, nil
+	}
+}
+
+// addLoss adds the remembered loss of a group to its report on a topic.
+func addLoss(t *backlog.Topic, l loss) {
+	if l.records > 0 {
+		t.Lost = l.records
+		t.LostAt = time.UnixMilli(l.at).UTC()
+	}
+	for index := range t.Partitions {
+		t.Partitions[index].HasLost = l.has(int32(index))
 	}
 }

@@ -91,6 +91,7 @@ func (s *State) Acknowledge(now time.Time, cfg *Config, member string, acks []Ac
 	return nil
 }
 
+// check returns an error unless the member holds the lock of each acknowledged record in the window.
 func (s *State) check(cfg *Config, member string, acks []Ack) error {
 	unlocked := int64(-1) // Validate lets a range start at the last offset of the one before it.
 	var own uint16        // the lock of the previous offset, whose member need not be compared again

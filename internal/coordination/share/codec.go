@@ -21,7 +21,9 @@ const (
 
 	markFinished = 255 // in versionPlain, any other mark is the number of deliveries of an available record
 	// In versionLetters, a mark with the bit markDead stands for a waiting record. Its low bits count the deliveries.
-	markDead, markRejected, markDeliveries = 0x80, 0x40, 0x3f
+	markDead       = 0x80
+	markRejected   = 0x40
+	markDeliveries = 0x3f
 )
 
 // ErrCorrupt is returned for a stored state that cannot be decoded.
@@ -110,12 +112,14 @@ func Decode(b []byte) (*State, error) {
 	}
 	version := b[0]
 	s := &State{
-		Stamp:       Stamp{binary.BigEndian.Uint64(b[1:]), int64(binary.BigEndian.Uint64(b[9:]))},
+		Stamp:       Stamp{Log: binary.BigEndian.Uint64(b[1:]), Offset: int64(binary.BigEndian.Uint64(b[9:]))},
 		LeaderEpoch: int32(binary.BigEndian.Uint32(b[17:])),
 		start:       int64(binary.BigEndian.Uint64(b[21:])),
 	}
 	b = b[headBytes:]
-	if s.start < Unresolved || (len(b) > 0 && (s.start < 0 || s.start > math.MaxInt64-WindowMax)) {
+	hasWindow := len(b) > 0
+	windowFits := s.start >= 0 && s.start <= math.MaxInt64-WindowMax
+	if s.start < Unresolved || (hasWindow && !windowFits) {
 		return nil, fmt.Errorf("%w: invalid start offset %d", ErrCorrupt, s.start)
 	}
 	for len(b) > 0 {

@@ -19,7 +19,11 @@ func (s *State) Letters(limit int) []Letter {
 	letters := make([]Letter, 0, min(limit, s.waiting))
 	for i := 0; len(letters) < cap(letters); i++ {
 		if x := s.window[i]; x.flags&dead != 0 {
-			letters = append(letters, Letter{s.start + int64(i), int(x.deliveries), x.flags&rejected != 0})
+			letters = append(letters, Letter{
+				Offset:     s.start + int64(i),
+				Deliveries: int(x.deliveries),
+				Rejected:   x.flags&rejected != 0,
+			})
 		}
 	}
 	return letters

@@ -43,7 +43,8 @@ type plan struct {
 	state   *share.State // the plan is void if a Change replaces it
 }
 
-// plan sets the horizon only if r is not nil.
+// plan returns the offsets to read next. It resolves the start offset, and moves it past deleted records. It sets the
+// horizon only if r is not nil. While memory is exhausted, it sets cfg.LocksMax to 0, so that the window cannot grow.
 func (q *Queue) plan(ctx context.Context, cfg *share.Config, r *share.Request) (p plan, err error) {
 	log, err := q.partition.State(ctx)
 	if err != nil {
@@ -75,7 +76,7 @@ func (q *Queue) plan(ctx context.Context, cfg *share.Config, r *share.Request) (
 		// Redeliveries need no memory, and let the window shrink.
 		p.To = q.state.End()
 		cfg.LocksMax = 0
-		_ = q.manager.busy()
+		_ = q.manager.busy() // only for its warning; the fetch continues
 	}
 	if !ok {
 		p.To = from
@@ -172,7 +173,8 @@ func (q *Queue) Acquire(ctx context.Context, f *Fetch, buffer []byte) (Fetched, 
 		}
 		// Any acquired offsets are between batches. A response without data would leave them locked.
 		for _, a := range result.Acquired {
-			_, _ = q.Acknowledge(f.Member, []share.Ack{{Range: a.Range, Types: []int8{share.Gap}}}) // see lock
+			// As in Queue.lock, the log implies this change, so it need not be durable.
+			_, _ = q.Acknowledge(f.Member, []share.Ack{{Range: a.Range, Types: []int8{share.Gap}}})
 		}
 		result.Acquired = nil
 	}

@@ -41,15 +41,18 @@ type Target struct {
 
 const (
 	// Share partitions whose last attempt has failed have separate workers, so they do not delay the others.
-	letterWorkersMax, retryWorkersMax = 32, 8
+	letterWorkersMax = 32
+	retryWorkersMax  = 8
 	// lettersMax limits the number of dead letters in one attempt.
 	lettersMax = 4096
 	// largeLettersMax limits the concurrent attempts that exceed letterBatchBytes.
 	largeLettersMax = 2
 	// letterStepTimeout limits each wait of an attempt. An append gets another second for each letterBytesPerSecond.
-	letterStepTimeout, letterBytesPerSecond = 15 * time.Second, 1 << 20
+	letterStepTimeout    = 15 * time.Second
+	letterBytesPerSecond = 1 << 20
 	// The pause after a failed attempt doubles from letterRetryMin to letterRetryMax.
-	letterRetryMin, letterRetryMax = 100 * time.Millisecond, 2 * time.Second
+	letterRetryMin = 100 * time.Millisecond
+	letterRetryMax = 2 * time.Second
 	// letterWarnAfter is how long attempts must have failed before each warning. It exceeds the time of a takeover.
 	letterWarnAfter = time.Minute
 	// letterStopMax is how long Close waits for running attempts, whose dead letters would otherwise repeat.
@@ -103,13 +106,18 @@ func (p *poster) add(q *Queue, isRetry bool) (added bool) {
 	l.due = append(l.due, q)
 	if l.workers < limit {
 		l.workers++
-		p.running.Go(func() {
-			for q := p.next(l); q != nil; q = p.next(l) {
-				q.manager.awaitUnloadable(q.endAttempt(q.writeLetters()))
-			}
-		})
+		p.running.Go(func() { p.work(l) })
 	}
 	return true
+}
+
+// work makes the attempts of a lane, until that is empty or the poster is closed.
+func (p *poster) work(l *lane) {
+	for q := p.next(l); q != nil; q = p.next(l) {
+		written, err := q.writeLetters()
+		stored := q.endAttempt(written, err)
+		q.manager.awaitUnloadable(stored)
+	}
 }
 
 // next returns nil if the worker must exit.
@@ -171,10 +179,16 @@ func (q *Queue) writeLetters() ([]share.Letter, error) {
 		q.reportDropped(letters)
 		return letters, nil
 	}
+	return q.sendLetters(target, letters)
+}
+
+// sendLetters appends one batch, and returns the leading letters that are in it. If the topic rejects the batch for its
+// size, it tries half as many letters, and finally one without a copy of its record.
+func (q *Queue) sendLetters(target Target, letters []share.Letter) ([]share.Letter, error) {
 	for omits := false; ; {
 		d := &draft{queue: q, copies: target.Copies && !omits, bytesMax: min(target.BytesMax, LetterBytesMax)}
 		if omits {
-			d.bare = []bareLetter{{letters[0].Offset, reasonTooLarge}}
+			d.bare = []bareLetter{{offset: letters[0].Offset, reason: reasonTooLarge}}
 		}
 		err := d.send(&target, letters)
 		// The topic can reject a batch that is within max.message.bytes, for example after it has compressed it.

@@ -136,6 +136,12 @@ func (d *draft) copyBatch(ctx context.Context, letters []share.Letter) error {
 		d.queue.manager.poster.unpacking.Lock()
 		defer d.queue.manager.poster.unpacking.Unlock()
 	}
+	return d.addRecords(b, letters)
+}
+
+// addRecords adds the dead letters of the waiting records in a batch. letters must not be empty.
+func (d *draft) addRecords(b batch.Batch, letters []share.Letter) error {
+	// addMissing adds letters without a copy for the waiting records before an offset.
 	addMissing := func(before int64, reason string) (err error) {
 		for ; err == nil && len(letters) > 0 && letters[0].Offset < before; letters = letters[1:] {
 			err = d.add(letters[0], nil, reason)
@@ -143,7 +149,7 @@ func (d *draft) copyBatch(ctx context.Context, letters []share.Letter) error {
 		return err
 	}
 	end := max(b.Header().LastOffset(), letters[0].Offset) + 1
-	err = b.Records(func(r batch.Record) error {
+	err := b.Records(func(r batch.Record) error {
 		err := addMissing(r.Offset, reasonRemoved)
 		if err != nil || len(letters) == 0 || letters[0].Offset != r.Offset {
 			return err
@@ -177,10 +183,12 @@ func (d *draft) add(l share.Letter, original *batch.Record, reason string) error
 	r.Offset = int64(len(d.records))
 	size := recordBytes(&r)
 	total := batch.HeaderSize + d.bytes + size
-	if (total > letterBatchBytes && !d.large) || (total > d.bytesMax && len(d.records) > 0) {
+	needsLargeSlot := total > letterBatchBytes && !d.large
+	exceedsTopicLimit := total > d.bytesMax && len(d.records) > 0 // A first letter is always tried.
+	if needsLargeSlot || exceedsTopicLimit {
 		return errBatchFull
 	}
-	// They would keep their whole batch in memory.
+	// Without a copy, the key and the value would keep their whole batch in memory.
 	r.Key = bytes.Clone(r.Key)
 	r.Value = bytes.Clone(r.Value)
 	d.records = append(d.records, r)

@@ -66,21 +66,15 @@ func (m *Manager) resumeTopic(ctx context.Context, topic [16]byte) (complete boo
 func (m *Manager) resumePartition(ctx context.Context, topic [16]byte, index int32, num uint64) error {
 	loading, cancel := context.WithTimeout(ctx, resumeLoadWaitMax)
 	defer cancel()
+	// The cold store has the current states only after the shard has loaded.
 	if _, _, err := m.enter(loading, topic, index); err != nil {
 		return err
 	}
-	statePrefix := coldKey(nil) // The key of a state is this prefix and the group's id.
 	var from []byte
 	for more := true; more; {
 		var groups []string
-		collect := func(key, value []byte) (seek []byte, err error) {
-			if share.HasLetters(value) {
-				groups = append(groups, string(key[len(statePrefix):]))
-			}
-			return nil, nil
-		}
 		var err error
-		from, more, err = m.opts.Store.ScanBytes(num, statePrefix, from, resumeScanMax, collect)
+		groups, from, more, err = m.groupsWithLetters(num, from)
 		if err != nil {
 			return err
 		}
@@ -91,6 +85,20 @@ func (m *Manager) resumePartition(ctx context.Context, topic [16]byte, index int
 		}
 	}
 	return nil
+}
+
+// groupsWithLetters reads one chunk of a partition's stored states, and returns the groups that have waiting records.
+// from is nil, or the next of the previous chunk.
+func (m *Manager) groupsWithLetters(num uint64, from []byte) (groups []string, next []byte, more bool, err error) {
+	statePrefix := coldKey(nil) // The key of a state is this prefix and the group's id.
+	collect := func(key, value []byte) (seek []byte, err error) {
+		if share.HasLetters(value) {
+			groups = append(groups, string(key[len(statePrefix):]))
+		}
+		return nil, nil
+	}
+	next, more, err = m.opts.Store.ScanBytes(num, statePrefix, from, resumeScanMax, collect)
+	return groups, next, more, err
 }
 
 // resumeQueue loads a group's queue, as soon as the backlog of dead letters has space for it.

@@ -5,6 +5,9 @@
 // and has the latest state of each group under the group's id. So an acknowledgement needs no other broker. Package
 // statelog keeps a view of these logs in the cold store, and only share partitions in use are in memory.
 //
+// A Queue is a share partition in memory, and a shard is a partition of a state topic with its queues. Package share
+// defines the window, and the records that wait for dead letters.
+//
 // Kafka has a single state topic, __share_group_state. With its fixed number of partitions, a state could not remain
 // in the volume of its records each time that volumes are split, so acknowledgements would cross brokers.
 //

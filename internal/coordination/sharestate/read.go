@@ -48,22 +48,29 @@ func (q *Queue) read(ctx context.Context, cfg *share.Config, f *Fetch, p plan, b
 		var result partition.ReadResult
 		var aborted []pidstore.Aborted
 		var err error
+		// If the size is below the request's limit, a larger first batch may still fit. That is checked below.
+		wholeFirstBatch := atLeastOne || size < left
 		if cfg.ReadCommitted {
-			result, aborted, err = q.partition.ReadCommitted(ctx, r.data, next, size, atLeastOne || size < left)
+			result, aborted, err = q.partition.ReadCommitted(ctx, r.data, next, size, wholeFirstBatch)
 		} else {
-			result, err = q.partition.Read(ctx, r.data, next, size, atLeastOne || size < left)
+			result, err = q.partition.Read(ctx, r.data, next, size, wholeFirstBatch)
 		}
 		if err != nil && before == 0 {
 			return r, err
 		}
-		// An error after the first batches is left to the fetch that starts there.
-		if err != nil || len(result.Data) == before || (len(result.Data) > f.BytesMax && !atLeastOne) {
+		if err != nil {
+			break // An error after the first batches is left to the fetch that starts there.
+		}
+		foundNothing := len(result.Data) == before
+		tooLarge := len(result.Data) > f.BytesMax && !atLeastOne
+		if foundNothing || tooLarge {
 			break
 		}
 		r.data = result.Data
 		if err := r.parse(before, aborted); err != nil {
 			return r, err
 		}
+		// Gaps do not count against an exact limit, so each one moves the horizon; see gaps.go.
 		for i := known; f.Exact && i < len(r.batches) && next <= p.horizon; i++ {
 			p.horizon = min(p.horizon+r.findGaps(i, next, p.end), horizonMax)
 			next = r.batches[i].Last + 1
@@ -72,7 +79,7 @@ func (q *Queue) read(ctx context.Context, cfg *share.Config, f *Fetch, p plan, b
 			r.dropFrom(next)
 		}
 		next = r.batches[len(r.batches)-1].Last + 1
-		q.sizes = sizes{int64(len(r.data)), next - r.batches[0].First, int64(len(r.batches))}
+		q.sizes = sizes{bytes: int64(len(r.data)), offsets: next - r.batches[0].First, batches: int64(len(r.batches))}
 	}
 	return r, nil
 }

@@ -164,7 +164,8 @@ func (h *Host[S]) EnterLocked(s S) error {
 		return nil
 	case b.loading == nil:
 		b.loading = make(chan struct{})
-		if !h.start(func() { h.load(s) }) {
+		started := h.start(func() { h.load(s) })
+		if !started {
 			close(b.loading)
 		}
 	}

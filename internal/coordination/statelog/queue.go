@@ -112,6 +112,7 @@ func (q *Queue[T]) Close() {
 	q.batch.Close()
 }
 
+// take applies items whose appends have completed, unless the queue has failed. It calls Done for each in either case.
 func (q *Queue[T]) take(items []T) {
 	if !q.failed {
 		if err := q.apply(items); err != nil {

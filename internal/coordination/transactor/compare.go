@@ -149,7 +149,7 @@ type Actives struct {
 
 // IndexActive returns the index of the results of ReadActive.
 func IndexActive(all []*Active) Actives {
-	x := Actives{map[int64]*Active{}, map[txn.Partition][]*Active{}}
+	x := Actives{byProducer: map[int64]*Active{}, byPlace: map[txn.Partition][]*Active{}}
 	for _, a := range all {
 		x.byProducer[a.txn.ProducerID] = a
 		for _, p := range a.txn.Partitions {

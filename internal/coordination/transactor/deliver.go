@@ -155,7 +155,11 @@ func (l *live) finish(early points) {
 		l.delivering.Store(false)
 		l.release()
 	}
-	if !c.inBackground(func() { defer end(); l.deliver(early) }) {
+	started := c.inBackground(func() {
+		defer end()
+		l.deliver(early)
+	})
+	if !started {
 		end()
 	}
 }
@@ -193,7 +197,9 @@ func (l *live) deliver(early points) {
 			left = append(left, p.partition())
 		}
 		slices.SortFunc(left, txn.ComparePartitions)
-		more = errors.Is(l.saveProgress(left), kerr.ConcurrentTransactions) && len(c.deliveries) <= deliveriesMax/2
+		incomplete := errors.Is(l.saveProgress(left), kerr.ConcurrentTransactions)
+		crowded := len(c.deliveries) > deliveriesMax/2 // The delivery then makes way, and watch resumes it.
+		more = incomplete && !crowded
 	}
 }
 

@@ -29,7 +29,8 @@ const (
 	// serveWaitMax is how long the handler of a call waits for a lock, a partition that is loading, or a commit.
 	serveWaitMax = time.Second
 	// The bounds of the exponential backoff between calls.
-	callRetryMin, callRetryMax = 10 * time.Millisecond, 500 * time.Millisecond
+	callRetryMin = 10 * time.Millisecond
+	callRetryMax = 500 * time.Millisecond
 )
 
 // Errors of Peers.Locate.

@@ -41,7 +41,7 @@ func (c *Coordinator) initOnce(
 	}
 	defer l.finish(nil)
 	next, err := c.afterInit(l.state, who, timeoutMillis)
-	if next == nil && err == nil {
+	if next == nil && err == nil { // A transaction is ongoing; see txn.Init.
 		if err := l.fence(); err != nil {
 			return txn.Producer{}, err
 		}
@@ -62,7 +62,8 @@ func (c *Coordinator) initOnce(
 // A running instance needs none: if its epoch is accepted although a later one was lost, another has replaced it.
 func (c *Coordinator) afterInit(t *txn.Txn, who txn.Producer, timeoutMillis int32) (*txn.Txn, error) {
 	betweenTransactions := t != nil && t.State != txn.Ongoing && !t.Decided()
-	if who.ID < 0 && betweenTransactions && (t.ProducerID < c.opts.RestoredIDs || c.mayLackEpochs(t)) {
+	isNewInstance := who.ID < 0
+	if isNewInstance && betweenTransactions && (t.ProducerID < c.opts.RestoredIDs || c.mayLackEpochs(t)) {
 		t = nil
 	}
 	return txn.Init(t, who, timeoutMillis, time.Now().UnixMilli(), c.opts.NewID)

@@ -37,9 +37,11 @@ type orphan struct {
 	awaited   bool       // the coordinator's last state is the newest of those decisions
 }
 
+// decision is a coordinator's record that commits or aborts a transaction.
 type decision struct {
-	millis        int64
-	commit, bumps bool
+	millis int64
+	commit bool
+	bumps  bool // it has raised the producer's epoch, as from transaction version 2 on
 }
 
 // Settle durably ends all transactions that are open on the given partitions, which must be those of the whole cluster.
@@ -115,7 +117,7 @@ func findDecisions(ctx context.Context, p *partition.Partition, byProducer map[i
 
 // note records a state of the orphan's producer.
 func (o *orphan) note(id string, t *txn.Txn) {
-	d := decision{t.UpdateMillis, t.State == txn.PrepareCommit, t.Version >= txn.VersionBumps}
+	d := decision{millis: t.UpdateMillis, commit: t.State == txn.PrepareCommit, bumps: t.Version >= txn.VersionBumps}
 	epoch := t.Epoch
 	if d.bumps {
 		epoch--
@@ -147,8 +149,12 @@ func (o *orphan) commits(ctx context.Context, p *partition.Partition) (bool, err
 	if !found {
 		marked = createdMillis(p) // Earlier decisions concern a former topic of that name.
 		// Without its marker, a completed transaction looks like one whose start the coordinator has lost.
-		if gone, err := o.followsRemovedMarker(ctx, p); err != nil || (gone && !o.awaited) {
+		markerGone, err := o.followsRemovedMarker(ctx, p)
+		if err != nil {
 			return false, err
+		}
+		if markerGone && !o.awaited {
+			return false, nil
 		}
 	}
 	i := slices.IndexFunc(o.decisions, func(d decision) bool { return d.millis > marked })

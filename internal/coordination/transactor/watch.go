@@ -48,6 +48,7 @@ func (c *Coordinator) watch() {
 	}
 }
 
+// handleDeadlines handles the deadlines of a shard that have passed, up to watchersMax at a time.
 func (c *Coordinator) handleDeadlines(s *shard, p *partition.Partition, now time.Time) {
 	var from []byte
 	for more := true; more && c.ctx.Err() == nil; more = from != nil {
@@ -89,7 +90,7 @@ func (c *Coordinator) handleDeadline(p *partition.Partition, d statelog.Due) {
 	case c.due(t) != d.At:
 		c.correctDue(p, d, c.due(t)) // the index entry is stale: the id's deadline has changed
 	case t.Decided():
-		_ = l.complete()
+		_ = l.complete() // After a failure, the deadline remains, and the next check retries.
 	case t.State == txn.Ongoing:
 		c.log.Info("aborting a transaction that exceeded its timeout",
 			"id", d.ID, "producer", t.ProducerID, "timeout_ms", t.TimeoutMillis, "source", c.sourceOf(t.ProducerID))
@@ -97,11 +98,17 @@ func (c *Coordinator) handleDeadline(p *partition.Partition, d statelog.Due) {
 		if l.state != t { // if the state is unchanged, the next check retries
 			c.opts.Metrics.TimedOut.Inc()
 		}
-	case c.opts.Config.KeepMillis == nil || time.Now().UnixMilli()-t.UpdateMillis >= c.opts.Config.KeepMillis():
+	case !c.mustKeep(t):
 		if _, err := l.write(nil); err == nil {
 			c.opts.Metrics.Expired.Inc()
 		}
 	}
+}
+
+// mustKeep reports whether the other brokers of a cluster still require an id that has expired on this one.
+func (c *Coordinator) mustKeep(t *txn.Txn) bool {
+	keepMillis := c.opts.Config.KeepMillis
+	return keepMillis != nil && time.Now().UnixMilli()-t.UpdateMillis < keepMillis()
 }
 
 // correctDue deletes the stale entry d from the deadline index, and writes an entry for the id's current deadline, due,

@@ -53,11 +53,11 @@ func (t *Txn) Disagrees(p Partition, trace Trace, endedMillis int64) Disagreemen
 		return NotInProgress
 	case t.Version < VersionBumps && trace.MarkedMillis > t.StartMillis: // the open transaction is a later one
 		return DecisionLost
-	case endedMillis == 0 || trace.MarkedMillis == MarkUnknown:
+	case endedMillis == 0 || trace.MarkedMillis == MarkUnknown: // There is nothing to compare.
 		return ""
-	case trace.MarkedMillis == NeverMarked && t.StartMillis-endedMillis > rememberedMillis:
+	case trace.MarkedMillis == NeverMarked && t.StartMillis-endedMillis > rememberedMillis: // It may be forgotten.
 		return ""
-	case endedMillis > trace.MarkedMillis:
+	case endedMillis > trace.MarkedMillis: // The partition lacks the marker of the earlier decision.
 		return MarkerLost
 	}
 	return ""

@@ -6,6 +6,13 @@ import (
 	"ottla/internal/protocol/fields"
 )
 
+// Kafka's tagged fields of a record's value.
+const (
+	previousIDTag    = 0
+	nextIDTag        = 1
+	clientVersionTag = 2
+)
+
 // readValue decodes the value of a record. lastEpoch is the content of lastEpochTag, or noEpoch. The caller must check
 // r.Ok.
 func readValue(r *fields.Reader) (v kmsg.TxnMetadataValue, lastEpoch int16) {
@@ -31,11 +38,11 @@ func readValue(r *fields.Reader) (v kmsg.TxnMetadataValue, lastEpoch int16) {
 	for tag, content := range r.Tags() {
 		field := fields.NewReader(content, true)
 		switch tag {
-		case 0:
+		case previousIDTag:
 			v.PreviousProducerID = field.Int64()
-		case 1:
+		case nextIDTag:
 			v.NextProducerID = field.Int64()
-		case 2:
+		case clientVersionTag:
 			v.ClientTransactionVersion = field.Int16()
 		case lastEpochTag:
 			lastEpoch = field.Int16()
