@@ -1,22 +1,26 @@
 package registry
 
 import (
-	"cmp"
 	"slices"
 	"sync/atomic"
 
 	"ottla/internal/schema/protobuf"
 )
 
-// This file serves applications that look up a .proto file which a build has registered. They have only its compiled
-// form, in which a nested message that follows a map field has another message index.
+// A Protobuf record identifies its type by message indexes: the position of the message in its file, and of a nested
+// message in its parent. The compiler adds a hidden nested message for each map field. So a nested message that follows
+// a map field has another index in the compiled file than in the .proto text: its index is shifted.
+//
+// This file serves applications that have only the compiled form, and look up a text that a build has registered. It
+// also warns of shifted indexes. identity.go explains prints and sketches.
 
-// shiftWarnings records which warnings about a version were logged. Clients repeat their requests at each startup.
+// shiftWarnings records which warnings about a version were logged, so that each is logged once, although clients
+// repeat their requests at each startup.
 type shiftWarnings struct{ atRegistration, atLookup atomic.Bool }
 
-// findCompiled returns the newest of the versions of which the offer is a compiled form, or nil. It prefers one with
-// the sender's message indexes. Another still serves the records of top-level messages, so it is returned with a
-// warning.
+// findCompiled returns the newest of the versions of which the offer is a compiled form, or nil. It prefers a version
+// with the sender's message indexes. One with shifted indexes still serves the records of top-level messages, so it is
+// the fallback, with a warning.
 func (c *call) findCompiled(versions []*version, o *offer) (*version, error) {
 	if o.Type != "PROTOBUF" {
 		return nil, nil
@@ -24,30 +28,43 @@ func (c *call) findCompiled(versions []*version, o *offer) (*version, error) {
 	var shifted *version
 	sketch := o.sketch()
 	for _, v := range slices.Backward(versions) {
-		if v.sketch != sketch {
+		if v.sketch != sketch { // The cheap hash rules out a match without parsing the version.
 			continue
 		}
-		served, err := c.servedPrints(v)
+		served, err := c.servedPrints(v) // those of its own text, and of its id's text if that differs
 		if err != nil {
 			return nil, err
 		}
 		for _, p := range served {
-			if !p.admits(o.prints) || !o.isCompiledFrom(p) {
+			sameReferencesAndMetadata := p.admits(o.prints)
+			if !sameReferencesAndMetadata || !o.isCompiledFrom(p) {
 				continue
 			}
 			if p.Compiled.Indexes == o.prints.Compiled.Indexes {
 				return v, nil
 			}
-			shifted = cmp.Or(shifted, v)
+			if shifted == nil { // The first match is the newest.
+				shifted = v
+			}
 		}
 	}
-	if shifted != nil && !shifted.warned.atLookup.Swap(true) {
-		c.logger.Warn("a lookup matches a Protobuf schema only with shifted message indexes, so the client's records of nested messages are read as other types; declare nested messages before maps",
-			"subject", c.subject, "version", shifted.number, "id", shifted.id)
+	if shifted != nil {
+		c.warnOfShiftedLookup(shifted)
 	}
 	return shifted, nil
 }
 
+func (c *call) warnOfShiftedLookup(v *version) {
+	alreadyWarned := v.warned.atLookup.Swap(true)
+	if alreadyWarned {
+		return
+	}
+	c.logger.Warn("a lookup matches a Protobuf schema only with shifted message indexes, so the client's records of nested messages are read as other types; declare nested messages before maps",
+		"subject", c.subject, "version", v.number, "id", v.id)
+}
+
+// isCompiledFrom reports whether the offer is a compiled form of the schema with the prints p. It compares the print of
+// the form in which the offer was sent.
 func (o *offer) isCompiledFrom(p *prints) bool {
 	offered := &o.prints.Compiled
 	switch {
@@ -67,6 +84,7 @@ func (c *call) typeAfterMap(o *offer) (string, error) {
 		return "", nil
 	}
 	text := o.sent
+	// The dropped result could only be a panic of the parser. It costs the warning, and must not fail the registration.
 	name, _, err := compute(c.ctx, c.Registry, func() (string, error) { return protobuf.TypeAfterMap(text), nil })
 	return name, err
 }
@@ -76,8 +94,12 @@ func (c *call) warnOfTypeAfterMap(number int32, name string) {
 	if name == "" {
 		return
 	}
-	if v := c.index.version(c.subject, number); v != nil && v.warned.atRegistration.Swap(true) {
-		return
+	// The index may lack a version that was just written; see call.write. The warning is then logged regardless.
+	if v := c.index.version(c.subject, number); v != nil {
+		alreadyWarned := v.warned.atRegistration.Swap(true)
+		if alreadyWarned {
+			return
+		}
 	}
 	c.logger.Warn("a Protobuf schema has a nested message after a map field, so serializers that look it up write shifted message indexes; declare nested messages before maps",
 		"subject", c.subject, "version", number, "type", name)

@@ -17,7 +17,7 @@ func (c *call) deleteVersion() (any, error) {
 	defer unlock()
 	permanent := c.flag("permanent")
 	among := everything
-	if number, _ := c.versionNumber(); number == latest && !permanent {
+	if number, _ := c.versionNumber(); number == latest && !permanent { // byVersion reports an invalid number.
 		among = onlyLive
 	}
 	v, err := c.byVersion(among)
@@ -43,7 +43,8 @@ func (c *call) deleteVersion() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	value := joined(place{v.subject, v.number, v.id, true}, s.verbatim().fields)
+	deleted := place{Subject: v.subject, Version: v.number, ID: v.id, Deleted: true}
+	value := joined(deleted, s.verbatim().fields)
 	return v.number, c.write(batch.Record{Key: keyOf(typeSchema, v.subject, v.number), Value: value})
 }
 

@@ -2,6 +2,10 @@
 // format that other registries use too. It must not know how requests find the leader of that topic's partition, or how
 // users are authenticated.
 //
+// A subject is a named list of versions, and each version has the id of its schema. A call is one request, and an offer
+// is the schema in its body. Prints and sketches are hashes by which schemas are compared; see identity.go. ids.go
+// defines the holder and the pin of an id, and displaced versions.
+//
 // A Registry runs on that leader. It keeps these invariants:
 //
 //  1. Memory changes only by reading the log, so it never holds anything that is not durable. Each request first reads

@@ -66,7 +66,7 @@ func Failure(err error) *schemacall.Response {
 		e = &apiError{codeUnavailable, fmt.Sprintf("The schema registry is unavailable: %v.", err)}
 	}
 	status := e.Code
-	if status > http.StatusNetworkAuthenticationRequired {
+	if status > http.StatusNetworkAuthenticationRequired { // That is the highest status, so the code has five digits.
 		status /= 100
 	}
 	return &schemacall.Response{Status: status, Body: encode(e)}

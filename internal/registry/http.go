@@ -21,7 +21,8 @@ const (
 	ResponseBytesMax = listBytesMax + 1<<20
 	// transitBytesMax limits the bodies above smallBytesMax that are being received or sent. The number of connections
 	// limits the smaller ones.
-	transitBytesMax, smallBytesMax = 32 << 20, 8 << 10
+	transitBytesMax = 32 << 20
+	smallBytesMax   = 8 << 10
 )
 
 var errBodyTooLarge = fail(codeTooLarge, "The request exceeds the limit of %d MiB.", BodyBytesMax>>20)

@@ -20,7 +20,8 @@ import (
 const (
 	// settleTimeMax limits the time that a request spends on ids that it does not need, and settlePause is the wait
 	// after an attempt that did not finish.
-	settleTimeMax, settlePause = 2 * time.Second, 10 * time.Second
+	settleTimeMax = 2 * time.Second
+	settlePause   = 10 * time.Second
 	// pinBatchBytes is the size from which a batch of pins takes no more.
 	pinBatchBytes = 32 << 10
 )
@@ -51,7 +52,8 @@ func (c *call) detectDisplaced(v *version) (bool, error) {
 			return false, err
 		}
 	}
-	if !v.reported.Swap(true) {
+	alreadyReported := v.reported.Swap(true)
+	if !alreadyReported {
 		c.logger.Warn("two different schemas have the same id; the id keeps the first, so register the other again",
 			"id", v.id, "subject", v.subject, "version", v.number, "first_subject", holder.subject)
 	}
@@ -145,7 +147,8 @@ func (c *call) settleIDs(writable bool) {
 	if mustPin {
 		err = c.locked(func() error { return c.pin(unpinned) })
 	}
-	if err := errors.Join(err, c.reportDisplaced(unchecked)); err != nil {
+	checkErr := c.reportDisplaced(unchecked)
+	if err := errors.Join(err, checkErr); err != nil {
 		c.logger.Info("the schema registry has not finished with the ids that have several texts; will retry", "error", err)
 		c.settleAfter = time.Now().Add(settlePause)
 	}

@@ -55,10 +55,15 @@ func (v *version) name() reference { return reference{v.subject, v.number} }
 // supplier returns the subject that has supplied the text.
 func (v *version) supplier() string { return cmp.Or(v.extra().supplier, v.subject) }
 
-func (v *version) place() place { return place{v.subject, v.number, v.id, v.deleted.Load()} }
+func (v *version) place() place {
+	return place{Subject: v.subject, Version: v.number, ID: v.id, Deleted: v.deleted.Load()}
+}
 
 // itemBytes is the estimated memory of a version or a setting without its texts, and nameBytes that of each of those.
-const itemBytes, nameBytes = 256, 32
+const (
+	itemBytes = 256
+	nameBytes = 32
+)
 
 func weightOf(names ...string) (bytes int64) {
 	for _, name := range names {
@@ -158,6 +163,7 @@ func (x *index) apply(r batch.Record) error {
 	return err
 }
 
+// applyLocked applies a record by its type. record.go describes the NOOP records in which Ottla keeps its own state.
 func (x *index) applyLocked(r batch.Record) error {
 	var k key
 	if err := json.Unmarshal(r.Key, &k); err != nil {
@@ -199,7 +205,7 @@ func (x *index) applyLocked(r batch.Record) error {
 		for _, v := range x.subjects[k.subject()] {
 			v.deleted.Store(v.deleted.Load() || v.number <= value.Version)
 		}
-	default:
+	case typeClearSubject:
 		x.clearLocked(k.subject())
 	}
 	return nil
@@ -363,7 +369,10 @@ func find(versions []*version, number int32) *version {
 // scope selects versions by whether they are soft-deleted.
 type scope struct{ live, deleted bool }
 
-var onlyLive, everything = scope{live: true}, scope{live: true, deleted: true}
+var (
+	onlyLive   = scope{live: true}
+	everything = scope{live: true, deleted: true}
+)
 
 func (s scope) has(v *version) bool {
 	if v.deleted.Load() {

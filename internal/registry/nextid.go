@@ -24,7 +24,8 @@ const (
 	// idLeadMax is the longest wait for the tick of an id. An id that is further ahead does not follow the clock.
 	idLeadMax = 2 * time.Second
 	// If the clock cannot be used, a rewind skips at least idJumpMin ids, and fewer than idJumpSpread more at random.
-	idJumpMin, idJumpSpread = 100_000, 1_000_000
+	idJumpMin    = 100_000
+	idJumpSpread = 1_000_000
 
 	// rewindSubject is the subject of the NOOP record that names the last rewind for which ids were skipped.
 	rewindSubject = "ottla.rewind"

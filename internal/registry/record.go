@@ -32,7 +32,10 @@ const highestIDSubject = "ottla.highest.id"
 
 // pinPrefix starts the subject of a NOOP record that holds the text of an id, and supplierPrefix that of one that names
 // the subject from which a version has its text. The latter precedes the version.
-const pinPrefix, supplierPrefix = "ottla.text.of.", "ottla.supplier.of."
+const (
+	pinPrefix      = "ottla.text.of."
+	supplierPrefix = "ottla.supplier.of."
+)
 
 func pinKey(id int32) []byte { return keyOf(typeNoop, fmt.Sprint(pinPrefix, id), 0) }
 

@@ -32,9 +32,13 @@ func (o *offer) isImport() bool { return o.ID != nil && *o.ID >= 0 }
 func (c *call) readOffer() (*offer, error) {
 	o := &offer{normalize: c.flag("normalize") || c.config(c.subject).Normalize}
 	var tags struct{ SchemaTagsToAdd, SchemaTagsToRemove json.RawMessage }
-	switch err := cmp.Or(c.decodeBody(o), c.decodeBody(&tags)); {
-	case err != nil:
+	if err := c.decodeBody(o); err != nil {
 		return nil, err
+	}
+	if err := c.decodeBody(&tags); err != nil {
+		return nil, err
+	}
+	switch {
 	case !isBlank(o.RuleSet):
 		return nil, fail(codeInvalidRules, "Ottla's schema registry does not support rules. Remove the field ruleSet.")
 	case !isBlank(tags.SchemaTagsToAdd) || !isBlank(tags.SchemaTagsToRemove):
@@ -105,6 +109,7 @@ func (c *call) pinReferences(o *offer) (err error) {
 	return nil
 }
 
+// tidy replaces the text of an offer with the form in which it is stored, and keeps the original in o.sent.
 func (c *call) tidy(o *offer) error {
 	o.sent = o.Schema
 	source := o.source
@@ -147,6 +152,7 @@ func (c *call) parseNew(o *offer) (*schema.Definition, error) {
 	return d, err
 }
 
+// lookUp responds with the version of the subject that has the offered schema.
 func (c *call) lookUp() (any, error) {
 	versions, err := c.readableVersions()
 	if err != nil {
@@ -180,6 +186,7 @@ func (c *call) existing(o *offer) (*version, error) {
 	return c.findIn(c.index.versions(c.subject, onlyLive), o)
 }
 
+// register responds with the id of the offered schema. It adds a version, unless the subject has that schema already.
 func (c *call) register() (any, error) {
 	o, err := c.readOffer()
 	if err != nil {
@@ -277,6 +284,7 @@ func (c *call) placeFor(o *offer) (at place, err error) {
 	return at, err
 }
 
+// placeForImport is the part of placeFor for a schema with a given id. at has the subject's next version.
 func (c *call) placeForImport(o *offer, at place) (place, error) {
 	if err := c.requireCluster("An import needs"); err != nil { // It can use up the ids of all subjects.
 		return at, err
@@ -360,11 +368,12 @@ func (c *call) checkNew(o *offer) error {
 
 // checkRoom checks the limits on the number of versions. It precedes the check of compatibility, which takes longer.
 func (c *call) checkRoom(o *offer) error {
-	switch used, _ := c.index.totals(); {
+	used, _ := c.index.totals()
+	tooMuchText := used.textBytes+int64(len(o.Schema)) > textBytesMax
+	switch {
 	case len(c.index.versions(c.subject, everything)) >= subjectVersionsMax:
 		return fail(codeNotPermitted, "The subject '%s' has reached the limit of %d versions. Check whether an application registers a schema for each record, and delete versions permanently.", c.subject, subjectVersionsMax)
-	case used.versions >= versionsMax || used.textBytes+int64(len(o.Schema)) > textBytesMax ||
-		used.weights >= indexBytesMax:
+	case used.versions >= versionsMax || tooMuchText || used.weights >= indexBytesMax:
 		return errFull
 	}
 	return nil

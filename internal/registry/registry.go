@@ -17,24 +17,28 @@ const Topic = "_schemas"
 
 // The limits of a registry. docs/reference/limits.md explains them.
 const (
-	versionsMax, subjectVersionsMax = 200_000, 10_000
-	textBytesMax                    = 1 << 30
+	versionsMax        = 200_000
+	subjectVersionsMax = 10_000
+	textBytesMax       = 1 << 30
 	// indexBytesMax limits the estimated memory up to which a registry accepts more, and loadedBytesMax that up to
 	// which it loads what another has written.
-	indexBytesMax, loadedBytesMax = 96 << 20, 256 << 20
+	indexBytesMax  = 96 << 20
+	loadedBytesMax = 256 << 20
 	// valueBytesMax limits the value of a record, so that it fits Kafka's default of max.message.bytes.
 	valueBytesMax   = 1_000_000
 	subjectBytesMax = 1024
 	// referencesMax limits the direct and indirect references of a schema, and sourceBytesMax their text.
-	referencesMax, sourceBytesMax = 1000, 8 << 20
-	cacheBytesMax                 = 8 << 20
-	listBytesMax                  = 16 << 20
+	referencesMax  = 1000
+	sourceBytesMax = 8 << 20
+	cacheBytesMax  = 8 << 20
+	listBytesMax   = 16 << 20
 	// workersMax limits the schemas that are parsed or compared, and the lists that are built, at the same time.
 	workersMax = 2
 	// checksMax limits the requests that keep parsed schemas for a check of compatibility.
 	checksMax = 2
 	// largeMax limits the requests whose body, or whose schema with its references, exceeds usualBytesMax.
-	largeMax, usualBytesMax = 4, 64 << 10
+	largeMax      = 4
+	usualBytesMax = 64 << 10
 	// checkTimeMax limits the compatibility check of a schema against all versions.
 	checkTimeMax = 5 * time.Second
 	// serveTimeMax limits a request, including its wait for the load and for other requests.

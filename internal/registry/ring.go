@@ -27,10 +27,10 @@ func (r rings[K]) add(key K, v, after *version) {
 	if after == nil {
 		after = r.linksOf(oldest).older
 	}
-	before := r.linksOf(after).newer
-	*r.linksOf(v) = links{after, before}
+	next := r.linksOf(after).newer
+	*r.linksOf(v) = links{older: after, newer: next}
 	r.linksOf(after).newer = v
-	r.linksOf(before).older = v
+	r.linksOf(next).older = v
 }
 
 func (r rings[K]) remove(key K, v *version) {

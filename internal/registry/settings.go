@@ -11,7 +11,12 @@ import (
 )
 
 // The modes. modeOverride is a global READONLY that the mode of a subject cannot lift.
-const modeReadWrite, modeReadOnly, modeOverride, modeImport = "READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"
+const (
+	modeReadWrite = "READWRITE"
+	modeReadOnly  = "READONLY"
+	modeOverride  = "READONLY_OVERRIDE"
+	modeImport    = "IMPORT"
+)
 
 var modes = []string{modeReadWrite, modeReadOnly, modeOverride, modeImport}
 
@@ -100,7 +105,10 @@ func (c *call) putConfig() (any, error) {
 		Level     string `json:"compatibility,omitempty"`
 		Normalize *bool  `json:"normalize,omitempty"`
 	}
-	if err := cmp.Or(c.decodeBody(&given), c.decodeBody(&change)); err != nil {
+	if err := c.decodeBody(&given); err != nil {
+		return nil, err
+	}
+	if err := c.decodeBody(&change); err != nil {
 		return nil, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(given)) {

@@ -22,8 +22,8 @@ func LocksOut(principal string, before, after []Rule) bool {
 		return false
 	}
 	// Assume the worse value of allow.everyone.if.no.acl.found on each side.
-	was := NewAuthorizer(Options{AllowIfNoRule: true}, before)
-	is := NewAuthorizer(Options{}, after)
+	oldRules := NewAuthorizer(Options{AllowIfNoRule: true}, before)
+	newRules := NewAuthorizer(Options{}, after)
 	manages := func(a *Authorizer, who Requester) bool {
 		return a.Allowed(who, kmsg.ACLOperationAlter, kmsg.ACLResourceTypeCluster, ClusterName) &&
 			a.Allowed(who, kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeCluster, ClusterName)
@@ -40,7 +40,8 @@ func LocksOut(principal string, before, after []Rule) bool {
 	}
 	for name := range principals {
 		for host := range hosts {
-			if who := (Requester{Principal: name, Host: host}); manages(was, who) && !manages(is, who) {
+			who := Requester{Principal: name, Host: host}
+			if manages(oldRules, who) && !manages(newRules, who) {
 				return true
 			}
 		}

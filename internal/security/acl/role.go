@@ -10,17 +10,20 @@ type Role struct {
 
 // Producer returns the role of a client that produces to a topic, optionally with a transactional id.
 func Producer() Role {
-	return Role{[]kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic}, map[kmsg.ACLResourceType][]kmsg.ACLOperation{
-		kmsg.ACLResourceTypeTopic:           {kmsg.ACLOperationWrite},
-		kmsg.ACLResourceTypeTransactionalId: {kmsg.ACLOperationWrite},
-	}}
+	return Role{
+		Needs: []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic},
+		Operations: map[kmsg.ACLResourceType][]kmsg.ACLOperation{
+			kmsg.ACLResourceTypeTopic:           {kmsg.ACLOperationWrite},
+			kmsg.ACLResourceTypeTransactionalId: {kmsg.ACLOperationWrite},
+		},
+	}
 }
 
 // Consumer returns the role of a client that consumes from a topic as a member of a group.
 func Consumer() Role {
 	return Role{
-		[]kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup},
-		map[kmsg.ACLResourceType][]kmsg.ACLOperation{
+		Needs: []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup},
+		Operations: map[kmsg.ACLResourceType][]kmsg.ACLOperation{
 			kmsg.ACLResourceTypeTopic: {kmsg.ACLOperationRead}, kmsg.ACLResourceTypeGroup: {kmsg.ACLOperationRead},
 		},
 	}

@@ -19,7 +19,8 @@ const (
 	window = time.Minute
 	// attemptKindsMax limits the kinds of unsuccessful changes and reads, and attemptsListedMax the listed events of
 	// each kind. That is more than 1, so that each attempt of a person has a line.
-	attemptKindsMax, attemptsListedMax = 100, 10
+	attemptKindsMax   = 100
+	attemptsListedMax = 10
 	// routineKindsMax limits the kinds of denials, of successful logins and of other routine events.
 	routineKindsMax = 1000
 	// failedLoginKindsMax limits the kinds of failed logins, which are warnings.
@@ -95,6 +96,7 @@ var seed = maphash.MakeSeed()
 
 func (e *Event) isFailedLogin() bool { return e.Action.class == login && e.Result != OK }
 
+// limits returns how many kinds of events like e a window tells apart, and how many events of each kind it lists.
 func (e *Event) limits() (kinds, listed int) {
 	switch {
 	case e.Limit.pool != unlimited:

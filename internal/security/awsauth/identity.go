@@ -58,7 +58,8 @@ func (id Identity) load(ctx context.Context) (aws.Config, error) {
 	}
 	// For a profile without credentials, the SDK would use the role of the machine.
 	p := sharedConfig(c)
-	if !p.Credentials.HasKeys() && p.RoleARN+p.CredentialProcess+p.SSOSessionName+p.SSOStartURL+p.LoginSession == "" {
+	hasProvider := cmp.Or(p.RoleARN, p.CredentialProcess, p.SSOSessionName, p.SSOStartURL, p.LoginSession) != ""
+	if !p.Credentials.HasKeys() && !hasProvider {
 		return c, fmt.Errorf("the AWS profile %q has no credentials; give it aws_access_key_id and aws_secret_access_key, role_arn, sso_session or credential_process", id.Profile)
 	}
 	return c, nil

@@ -22,7 +22,11 @@ type block struct {
 // it into a setting. Line breaks may then be missing, or replaced by spaces or by a literal \n.
 func blocks(text []byte) iter.Seq[block] {
 	return func(yield func(block) bool) {
-		const begin, end, dashes = "-----BEGIN ", "-----END ", "-----"
+		const (
+			begin  = "-----BEGIN "
+			end    = "-----END "
+			dashes = "-----"
+		)
 		// This removes the escapes and line continuations of a text that was pasted into a setting.
 		all := strings.NewReplacer(`\r`, "", `\n`, "\n", `\`, "").Replace(string(text))
 		for rest := all; ; {

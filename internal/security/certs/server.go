@@ -315,14 +315,14 @@ func setVersions(c *tls.Config, text string) error {
 	if len(list) == 0 {
 		return nil
 	}
-	older := slices.Contains(list, "TLSV1.2")
-	newer := slices.Contains(list, "TLSV1.3")
+	hasTLS12 := slices.Contains(list, "TLSV1.2")
+	hasTLS13 := slices.Contains(list, "TLSV1.3")
 	switch {
-	case !older && !newer:
+	case !hasTLS12 && !hasTLS13:
 		return fmt.Errorf("ssl.enabled.protocols: %q: must include TLSv1.2 or TLSv1.3, because older versions are insecure", text)
-	case !newer:
+	case !hasTLS13:
 		c.MaxVersion = tls.VersionTLS12
-	case !older:
+	case !hasTLS12:
 		c.MinVersion = tls.VersionTLS13
 	}
 	return nil

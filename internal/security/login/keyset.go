@@ -76,7 +76,8 @@ func newKeySet(from keySource, client *http.Client, log *slog.Logger) (*keySet, 
 	}
 	ctx, end := context.WithCancel(context.Background())
 	k.end = end
-	if err = k.read(ctx); err != nil && file {
+	err = k.read(ctx)
+	if err != nil && file {
 		end()
 		return nil, err
 	}
@@ -123,7 +124,11 @@ func (k *keySet) run(ctx context.Context, err error) {
 			wait = min(wait, keySetRetry)
 		}
 		pause := min(wait, keySetPause)
-		if !sleep(ctx, pause, nil) || !sleep(ctx, wait-pause, k.missed) {
+		// An unknown key id shortens only the part of the wait after the pause.
+		if !sleep(ctx, pause, nil) {
+			return
+		}
+		if !sleep(ctx, wait-pause, k.missed) {
 			return
 		}
 		err = k.read(ctx)

@@ -77,6 +77,8 @@ func (s *Service) check(
 	return nil
 }
 
+// configured reports whether a static user has the password. It compares hashes, because a comparison takes constant
+// time only for values of equal length.
 func configured(passwords map[string]string, name, password string) bool {
 	want, found := passwords[name]
 	a := sha256.Sum256([]byte(want))
@@ -115,6 +117,7 @@ func (s *Service) checkStored(
 			cache.remember(mechanism, password)
 			return true, nil
 		}
+		// The remaining iterations make each rejection take as long as one for the most expensive credential.
 		if _, iterationsMax := s.users.commonParams(mechanism); iterationsMax > c.Iterations {
 			if _, err := s.derive(mechanism, password, c.Salt, iterationsMax-c.Iterations); err != nil {
 				return false, err

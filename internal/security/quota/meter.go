@@ -79,6 +79,7 @@ func (u *usage) debt(r rule, now time.Time) time.Duration {
 	if !r.forgets {
 		return debt
 	}
+	// The samples of the seconds since the last call are from an earlier turn of the ring, so they are cleared.
 	for s := max(u.second, now.Unix()-samples) + 1; s <= now.Unix(); s++ {
 		u.recent[s%samples] = 0
 	}
