@@ -37,8 +37,11 @@ type coldPart struct {
 
 // BeforeWait implements disk.WaitObserver.
 func (c *coldReads) BeforeWait() {
-	if len(c.rest) < 2 || (c.round != nil && !c.round.isBehind(len(c.rest))) {
-		return
+	if len(c.rest) < 2 {
+		return // No partition follows the one that is being read.
+	}
+	if c.round != nil && !c.round.isBehind(len(c.rest)) {
+		return // The current round is still running, or has covered this partition.
 	}
 	c.end()
 	var parts []coldPart
@@ -48,7 +51,12 @@ func (c *coldReads) BeforeWait() {
 			continue
 		}
 		if s, _, known := part.p.Peek(); known && part.want.offset < s.HighWatermark {
-			parts = append(parts, coldPart{part.p, part.want.offset, int64(part.want.bytesMax), len(c.rest) - i})
+			parts = append(parts, coldPart{
+				partition: part.p,
+				offset:    part.want.offset,
+				bytesMax:  int64(part.want.bytesMax),
+				rest:      len(c.rest) - i,
+			})
 		}
 	}
 	ctx, cancel := context.WithCancel(c.Context)

@@ -41,7 +41,8 @@ func (b *Broker) fetchQuota(r *wire.Request, bytesMax int64) (*fetchQuota, int64
 		return nil, bytesMax
 	}
 	bytesPerWindow := max(rate*quota.Window.Seconds(), 1)
-	return &fetchQuota{b.o.Quotas, r, client}, int64(min(float64(bytesMax), bytesPerWindow))
+	q := &fetchQuota{quotas: b.o.Quotas, request: r, client: client}
+	return q, int64(min(float64(bytesMax), bytesPerWindow))
 }
 
 // admit is like count, but charges nothing and returns false if the client is already over its quota.

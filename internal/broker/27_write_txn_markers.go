@@ -64,7 +64,7 @@ func (b *Broker) writeTxnMarkers(
 				ticket, err := h.Transactions.WriteMarker(ctx, to, producer, marker, int16(m.TransactionVersion))
 				p.ErrorCode = b.code(writeMarker, err)
 				if err == nil {
-					all = append(all, written{h, ticket, &p.ErrorCode})
+					all = append(all, written{home: h, ticket: ticket, code: &p.ErrorCode})
 				}
 			}
 			out.Topics = append(out.Topics, t)

@@ -86,7 +86,9 @@ func (f *shareRequest) fetchRecords(ctx context.Context, deadline time.Time) {
 		s.run(ctx)
 	}
 	for _, p := range f.wanted {
-		if p.code != codeNone || len(p.acquired) > 0 || (reads && !p.reported) {
+		hasNews := p.code != codeNone || len(p.acquired) > 0
+		needsFirstReport := reads && !p.reported // It is new in the session, or its last response was an error.
+		if hasNews || needsFirstReport {
 			p.listed = true
 			p.reported = p.code == codeNone
 		}
@@ -94,6 +96,7 @@ func (f *shareRequest) fetchRecords(ctx context.Context, deadline time.Time) {
 	f.broker.shareSessions.end(f)
 }
 
+// run opens the share partitions, waits for records until the deadline, and acquires them.
 func (f *shareFetch) run(ctx context.Context) {
 	defer func() {
 		for _, p := range f.wanted {
@@ -104,7 +107,9 @@ func (f *shareFetch) run(ctx context.Context) {
 	f.awaitStarted(ctx)
 	// As in Kafka, the errors so far do not end the wait. They tend to last, and the Java client retries immediately.
 	f.failed = false
-	if !f.attempt(ctx, !f.mayWait()) {
+	last := !f.mayWait()
+	complete := f.attempt(ctx, last)
+	if !complete {
 		f.poll(ctx)
 	}
 	f.awaitStarted(ctx) // The group's offsets may have been reset in the meantime.
@@ -178,8 +183,12 @@ func (f *shareFetch) attempt(ctx context.Context, last bool) (complete bool) {
 		return true
 	}
 	available := f.measure(ctx)
-	if available == 0 || (available < f.bytesMin && !last && !f.failed) {
-		return last || f.failed
+	mustRespond := last || f.failed
+	if available == 0 {
+		return mustRespond
+	}
+	if available < f.bytesMin && !mustRespond {
+		return false
 	}
 	// Wait for memory before taking the lock, which the release of a closed session needs too.
 	if err := f.memory.await(ctx, min(f.bytesMax, shareReserveBytes)); err != nil {

@@ -38,7 +38,10 @@ func (f *shareRequest) acknowledge(ctx context.Context) {
 	defer load.end()
 	applied := false
 	for _, p := range f.parts {
-		if p.named && f.checkAcks(p) {
+		if !p.named {
+			continue
+		}
+		if applies := f.checkAcks(p); applies {
 			f.setAckError(p, f.applyAcks(load.limited(), p))
 			applied = true
 		}
@@ -52,7 +55,8 @@ func (f *shareRequest) acknowledge(ctx context.Context) {
 	}
 }
 
-// checkAcks makes Kafka's checks in its order, and reports whether the partition has acknowledgements to apply.
+// checkAcks makes Kafka's checks in its order, and stores their error in p. It reports whether the partition has
+// acknowledgements to apply.
 func (f *shareRequest) checkAcks(p *sharePart) bool {
 	err := share.Validate(p.acks, f.renews)
 	switch {

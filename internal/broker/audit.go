@@ -29,7 +29,7 @@ type requestAudit struct {
 // ownership check, because a change that was made needs its event even if the response is never sent.
 func (b *Broker) audited(r *wire.Request, reply wire.Reply) wire.Reply {
 	if describe := describerOf(r); describe != nil {
-		return auditedReply{reply, requestAudit{b, r}, describe}
+		return auditedReply{Reply: reply, audit: requestAudit{b, r}, describe: describe}
 	}
 	return reply
 }

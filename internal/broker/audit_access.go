@@ -57,12 +57,20 @@ func (a requestAudit) deleteACLs(resp wire.Response) {
 	for i, x := range resp.(*kmsg.DeleteACLsResponse).Results {
 		f := &a.request.Body.(*kmsg.DeleteACLsRequest).Filters[i]
 		if x.ErrorCode != codeNone {
-			principal := quoted(clipped(*cmp.Or(f.Principal, new("any"))))
+			principal := quoted(clipped(textOr(f.Principal, "any")))
 			which := fmt.Sprintf("%s for principal %s", acl.OperationName(f.Operation), principal)
-			on := aclResource(f.ResourceType, *cmp.Or(f.ResourceName, new("")))
+			on := aclResource(f.ResourceType, textOr(f.ResourceName, ""))
 			a.record(audit.ACLDelete, on, x.ErrorCode, x.ErrorMessage, which)
 		}
 	}
+}
+
+// textOr returns the text of a nullable field, or ifNull.
+func textOr(field *string, ifNull string) string {
+	if field == nil {
+		return ifNull
+	}
+	return *field
 }
 
 // quotaResource returns a resource such as "quota user/ann/client-id/<default>".
@@ -151,8 +159,11 @@ func (b *Broker) logUser(r *wire.Request, x *userChange, existed bool) {
 	case !existed:
 		action = audit.UserCreate
 	}
-	isNew := x.credential == nil ||
-		b.userLog.next(r.Session.RemoteAddr.String()+" "+r.Session.Principal+" "+x.name, 1<<x.mechanism)
+	isNew := true
+	if x.credential != nil {
+		key := r.Session.RemoteAddr.String() + " " + r.Session.Principal + " " + x.name
+		isNew = b.userLog.next(key, 1<<x.mechanism)
+	}
 	if isNew || action != audit.PasswordSet {
 		on := audit.Resource{Kind: "user", Name: x.name}
 		requestAudit{b, r}.record(action, on, codeNone, nil, quoted(clipped(x.name)))

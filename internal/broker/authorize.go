@@ -36,7 +36,8 @@ func (b *Broker) may(r *wire.Request, op kmsg.ACLOperation, t kmsg.ACLResourceTy
 	if b.allowed(r, op, t, name) {
 		return true
 	}
-	b.logDenial(r, denial{r.Session.Principal, op, t, name}, acl.Rule{Resource: t, Name: name, Operation: op})
+	d := denial{principal: r.Session.Principal, operation: op, resource: t, name: name}
+	b.logDenial(r, d, acl.Rule{Resource: t, Name: name, Operation: op})
 	return false
 }
 
@@ -61,7 +62,7 @@ func (b *Broker) maySomeTopic(r *wire.Request, op kmsg.ACLOperation) bool {
 		return true
 	}
 	missing := acl.Rule{Resource: ofCluster, Name: acl.ClusterName, Operation: opIdempotentWrite}
-	b.logDenial(r, denial{r.Session.Principal, op, ofTopic, ""}, missing)
+	b.logDenial(r, denial{principal: r.Session.Principal, operation: op, resource: ofTopic}, missing)
 	return false
 }
 

@@ -76,13 +76,7 @@ func (b *Broker) reloadAndAlter(
 	ctx context.Context, r *wire.Request, changes []catalog.ResourceChange, validateOnly bool,
 	alter func(changes []catalog.ResourceChange, validateOnly bool) []error,
 ) []error {
-	mentions := map[int32]int{}
-	for _, c := range changes {
-		id, valid := brokerID(c.Name)
-		if valid && c.Type == catalog.ResourceBroker {
-			mentions[id]++
-		}
-	}
+	mentions := countBrokers(changes)
 	out := make([]error, len(changes))
 	var stored []catalog.ResourceChange
 	var origins []int // the index in changes of each element of stored
@@ -119,6 +113,18 @@ func (b *Broker) reloadAndAlter(
 		changes[i] = stored[j]
 	}
 	return out
+}
+
+// countBrokers returns how often each broker appears among the resources of changes.
+func countBrokers(changes []catalog.ResourceChange) map[int32]int {
+	mentions := map[int32]int{}
+	for _, c := range changes {
+		id, valid := brokerID(c.Name)
+		if valid && c.Type == catalog.ResourceBroker {
+			mentions[id]++
+		}
+	}
+	return mentions
 }
 
 func brokerID(name string) (id int32, valid bool) {

@@ -22,14 +22,16 @@ type firstBatch struct {
 // producer's first. lookup is the result of livePartition. It must see every batch of the connection, because it also
 // keeps s.missed up to date.
 func (s *frontSession) overtakes(t *catalog.Topic, index int32, lookup int16, records []byte) bool {
-	if lookup != codeNotLeaderOrFollower && (lookup != codeNone || len(s.missed) == 0) {
+	rejected := lookup == codeNotLeaderOrFollower
+	mayFollowMissed := lookup == codeNone && len(s.missed) > 0
+	if !rejected && !mayFollowMissed {
 		return false // The usual case, which must not pay for decoding the header.
 	}
 	h, err := batch.DecodeHeader(records)
 	if err != nil || !h.HasProducer() {
 		return false
 	}
-	first := firstBatch{t.Number(index), h.ProducerID}
+	first := firstBatch{partition: t.Number(index), producer: h.ProducerID}
 	if h.BaseSequence != 0 {
 		_, missed := s.missed[first]
 		return missed && lookup == codeNone

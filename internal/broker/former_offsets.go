@@ -126,7 +126,7 @@ func (f *formerReader) committed(ctx context.Context, h *openHome, group string,
 		out.missing = cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode))
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				f.add(out, formerOffset{t.Topic, p.Partition, max(p.Offset, noOffset)})
+				f.add(out, formerOffset{topic: t.Topic, partition: p.Partition, offset: max(p.Offset, noOffset)})
 			}
 		}
 	})
@@ -172,7 +172,7 @@ func (f *formerReader) topicStarts(
 		if _, has := slices.BinarySearch(known, p); has {
 			stored = append(stored, p)
 		} else {
-			f.add(out, formerOffset{t.Name, p, noOffset})
+			f.add(out, formerOffset{topic: t.Name, partition: p, offset: noOffset})
 		}
 	}
 	if len(stored) == 0 {
@@ -183,7 +183,7 @@ func (f *formerReader) topicStarts(
 		if errs[i] != nil {
 			out.missing = fmt.Errorf("%s-%d: %w", t.Name, p, errs[i])
 		} else {
-			f.add(out, formerOffset{t.Name, p, summaries[i].Start})
+			f.add(out, formerOffset{topic: t.Name, partition: p, offset: summaries[i].Start})
 		}
 	}
 }
@@ -230,7 +230,7 @@ func (b *Broker) logFormerOf(r *wire.Request, on audit.Resource, f *formerOffset
 
 // lines returns the fields of each line of the event.
 func (f *formerOffsets) lines() [][]slog.Attr {
-	change := strings.ToLower(rand.Text()[:8])
+	change := strings.ToLower(rand.Text()[:8]) // a random id that the lines of one event share
 	parts := f.parts()
 	lines := make([][]slog.Attr, len(parts))
 	for i, part := range parts {

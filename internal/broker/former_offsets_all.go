@@ -50,7 +50,8 @@ func (b *Broker) logFormerOfPartition(ctx context.Context, r *wire.Request, t *c
 				former.missing = errors.New(g.Incomplete)
 			}
 			for _, o := range g.Offsets {
-				former.offsets = append(former.offsets, formerOffset{o.Topic, o.Partition, max(o.Offset, noOffset)})
+				offset := formerOffset{topic: o.Topic, partition: o.Partition, offset: max(o.Offset, noOffset)}
+				former.offsets = append(former.offsets, offset)
 			}
 			b.logFormer(r, former, nil)
 		}

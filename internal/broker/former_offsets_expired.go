@@ -13,7 +13,7 @@ var errExpiredOffsetsMax = errors.New("too many offsets have expired at the same
 func LogExpiredOffsets(trail *audit.Trail, group string, offsets []coordinator.ExpiredOffset, isComplete bool) {
 	f := &formerOffsets{group: group}
 	for _, o := range offsets {
-		f.offsets = append(f.offsets, formerOffset{o.Topic, o.Partition, o.Offset})
+		f.offsets = append(f.offsets, formerOffset{topic: o.Topic, partition: o.Partition, offset: o.Offset})
 	}
 	if !isComplete {
 		f.missing = errExpiredOffsetsMax

@@ -164,7 +164,10 @@ func (b *Broker) ServeForwarded(ctx context.Context, f *Forwarded) (*ForwardResu
 	r.Session.OnAbort = cancel
 	// The visit only keeps the home open. The handlers do not see it, because this broker's catalog is the original.
 	v := newVisit(ctx, r.Session)
-	if b.home == nil || !b.home.Share.Has(inVolumeZero) || !v.hold(b.home) {
+	if b.home == nil || !b.home.Share.Has(inVolumeZero) {
+		return nil, ErrNoController
+	}
+	if held := v.hold(b.home); !held {
 		return nil, ErrNoController
 	}
 	defer v.release()

@@ -159,7 +159,11 @@ func (v *visit) waitedSince(start time.Time) { v.waitTime += time.Since(start) }
 // actEarly reports whether the request can take effect within Handle without overtaking an earlier one of its
 // connection. If so, its second phase must only wait, because later requests may then act early too.
 func (v *visit) actEarly() bool {
-	if v == nil || !v.counted.deferred.CompareAndSwap(1, 0) {
+	if v == nil {
+		return false
+	}
+	wasAlone := v.counted.deferred.CompareAndSwap(1, 0) // The one deferred request is this one.
+	if !wasAlone {
 		return false
 	}
 	v.counted = nil
@@ -173,9 +177,16 @@ func (b *Broker) handleInFront(ctx context.Context, a *api, r *wire.Request) (re
 	s := frontSessionOf(r.Session)
 	v := newVisit(ctx, r.Session)
 	r.State = v
-	// A change need not wait for earlier ones here, because it is forwarded in the second phase.
 	forwards := a.route == forwarded && !onlyReloads(r.Body)
-	if s.closing || (!forwards && !s.awaitChanges(v)) || !b.o.Cluster.Current(time.Now()) {
+	if s.closing {
+		return disconnect(r)
+	}
+	if !forwards { // A change need not wait for earlier ones here, because it is forwarded in the second phase.
+		if complete := s.awaitChanges(v); !complete {
+			return disconnect(r)
+		}
+	}
+	if !b.o.Cluster.Current(time.Now()) {
 		return disconnect(r)
 	}
 	if forwards {
@@ -190,7 +201,8 @@ func (b *Broker) handleInFront(ctx context.Context, a *api, r *wire.Request) (re
 		}
 	}()
 	handled := b.audited(r, a.handle(b, ctx, r))
-	return visitReply{checkedReply{Reply: handled, broker: b, request: r, policy: a.check, recentIDs: true}, v}
+	checked := checkedReply{Reply: handled, broker: b, request: r, policy: a.check, recentIDs: true}
+	return visitReply{checkedReply: checked, visit: v}
 }
 
 // visitReply releases the homes of a request as soon as its response no longer needs them.

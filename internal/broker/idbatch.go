@@ -53,6 +53,8 @@ type idBatch struct {
 	issued []IssuedIDs // for each client; set before done is closed
 }
 
+func (x *idBatch) isFull() bool { return x.ids == idBatchIDsMax || len(x.clients) == idBatchClientsMax }
+
 // forwardProducerID gets an id from the controller. An id that is lost on the way does no harm, so after any failure
 // the client retries.
 func (b *Broker) forwardProducerID(ctx context.Context, r *wire.Request, resp *kmsg.InitProducerIDResponse) wire.Reply {
@@ -60,7 +62,7 @@ func (b *Broker) forwardProducerID(ctx context.Context, r *wire.Request, resp *k
 	b.idBatches.mu.Lock()
 	defer b.idBatches.mu.Unlock()
 	x := b.idBatches.last
-	if x == nil || x.sent || x.ids == idBatchIDsMax || len(x.clients) == idBatchClientsMax {
+	if x == nil || x.sent || x.isFull() {
 		x = &idBatch{indexes: map[*sourcestore.Key]int{}, done: make(chan struct{})}
 		go b.sendIDBatch(x, b.idBatches.last)
 		b.idBatches.last = x
@@ -180,7 +182,7 @@ func (p *idReply) Wait(ctx context.Context) (wire.Response, error) {
 		alone := *p.batch.clients[p.client]
 		alone.IDCount = 1
 		issued := p.broker.callForIDs(ctx, []*Forwarded{&alone})
-		if !p.fill(issued[0], 0) {
+		if served := p.fill(issued[0], 0); !served {
 			p.resp.ErrorCode = codeCoordinatorLoadInProgress
 		}
 	}
@@ -203,7 +205,10 @@ func (b *Broker) serveIDBatch(ctx context.Context, f *Forwarded) (*ForwardResult
 			check = freshCheck
 		}
 	}
-	if !b.home.satisfies(check) && !confirmAll(ctx, []*openHome{b.home}) {
+	if b.home.satisfies(check) {
+		return result, nil
+	}
+	if confirmed := confirmAll(ctx, []*openHome{b.home}); !confirmed {
 		return nil, errors.New("failed to confirm that this broker is still the controller")
 	}
 	return result, nil

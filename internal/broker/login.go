@@ -69,7 +69,8 @@ func (b *Broker) mayLogIn(r *wire.Request) bool {
 	}
 	l := loginOf(r.Session)
 	now := time.Now()
-	if r.Session.Expires.IsZero() || (!l.lastReauth.IsZero() && now.Sub(l.lastReauth) < reauthIntervalMin) {
+	tooSoon := !l.lastReauth.IsZero() && now.Sub(l.lastReauth) < reauthIntervalMin
+	if r.Session.Expires.IsZero() || tooSoon {
 		return false
 	}
 	l.lastReauth = now
@@ -143,7 +144,7 @@ func (b *Broker) failLogin(r *wire.Request, response wire.Response) wire.Reply {
 	l := loginOf(r.Session)
 	l.failed = true
 	l.exchange = nil
-	return loginFailure{response, b.o.Logins.FailedDelay()}
+	return loginFailure{response: response, delay: b.o.Logins.FailedDelay()}
 }
 
 // Wait implements wire.Reply. It returns the response after the delay.

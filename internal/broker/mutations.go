@@ -15,6 +15,13 @@ import (
 // accepted and charged unless the client is already over its quota. In that case it is rejected without charge, and the
 // response contains a throttle time.
 
+// The first version of each API that supports the error THROTTLING_QUOTA_EXCEEDED.
+const (
+	createTopicsThrottledMin     = 6
+	deleteTopicsThrottledMin     = 5
+	createPartitionsThrottledMin = 3
+)
+
 // limitsMutations reports whether the client has a controller_mutation_rate.
 func (b *Broker) limitsMutations(r *wire.Request) bool {
 	return b.o.Quotas.Limited(quotaClient(r), quota.Mutations)
@@ -24,11 +31,11 @@ func (b *Broker) limitsMutations(r *wire.Request) bool {
 func supportsMutationError(r *wire.Request) bool {
 	switch kmsg.Key(r.Key) {
 	case kmsg.CreateTopics:
-		return r.Version >= 6
+		return r.Version >= createTopicsThrottledMin
 	case kmsg.DeleteTopics:
-		return r.Version >= 5
+		return r.Version >= deleteTopicsThrottledMin
 	case kmsg.CreatePartitions:
-		return r.Version >= 3
+		return r.Version >= createPartitionsThrottledMin
 	}
 	return true
 }

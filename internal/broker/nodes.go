@@ -60,13 +60,13 @@ type leader struct{ id, epoch int32 }
 
 func (w *clusterView) leader(number uint64) leader {
 	if h := w.home(number); h != nil {
-		return leader{w.broker.o.NodeID, h.Catalog.Run()}
+		return leader{id: w.broker.o.NodeID, epoch: h.Catalog.Run()}
 	}
 	v := w.layout.VolumeOf(number)
 	if !w.isOtherOnline(v.Owner) {
-		return leader{layout.None, v.Run}
+		return leader{id: layout.None, epoch: v.Run}
 	}
-	return leader{v.Owner, v.Run}
+	return leader{id: v.Owner, epoch: v.Run}
 }
 
 // leaderOf is like leader, but returns the partition's leader epoch instead of the volume's run number.
@@ -136,7 +136,7 @@ type leaderHint struct {
 
 // hintHere returns a hint that names this broker.
 func (b *Broker) hintHere(s *wire.Session, epoch int32) *leaderHint {
-	return &leaderHint{b.node(s), epoch}
+	return &leaderHint{node: b.node(s), epoch: epoch}
 }
 
 // hintElsewhere returns a hint for a partition that is not served here, or nil if no other leader is known.
@@ -147,7 +147,7 @@ func (b *Broker) hintElsewhere(s *wire.Session, t *catalog.Topic, index int32) *
 	w := b.view(s)
 	l := w.leaderOf(t, index)
 	if n := w.node(l.id); n != nil && l.id != b.o.NodeID {
-		return &leaderHint{*n, l.epoch}
+		return &leaderHint{node: *n, epoch: l.epoch}
 	}
 	return nil
 }

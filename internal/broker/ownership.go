@@ -193,14 +193,18 @@ func (p checkedReply) Done() bool {
 	}
 	x, can := p.Reply.(wire.Poller)
 	v := visitOf(p.request)
-	return can && v != nil && len(v.homes) == 0 && x.Done()
+	usedNoHome := v != nil && len(v.homes) == 0 // Such a response needs no check.
+	return can && usedNoHome && x.Done()
 }
 
 // Wait implements wire.Reply.
 func (p checkedReply) Wait(ctx context.Context) (wire.Response, error) {
 	resp, err := p.Reply.Wait(ctx)
+	if resp == nil {
+		return nil, err
+	}
 	// Check ownership even if err is set, because the server sends resp before it closes the connection.
-	if resp == nil || confirmAll(ctx, p.unconfirmed(resp)) {
+	if confirmed := confirmAll(ctx, p.unconfirmed(resp)); confirmed {
 		return resp, err
 	}
 	if x, holds := resp.(wire.Releaser); holds {

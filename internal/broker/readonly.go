@@ -16,16 +16,18 @@ import (
 // checkWritable returns POLICY_VIOLATION if t is read-only in h. Clients do not retry after that code, so h decides
 // only when it has caught up with the front.
 func (b *Broker) checkWritable(r *wire.Request, h *openHome, t *catalog.Topic) int16 {
-	readOnly := func() bool {
-		stored, found := h.Catalog.TopicByID(t.ID)
-		return found && stored.Import.ReadOnly
+	if t.Import.EpochBase == 0 {
+		return codeNone // The topic is not a copy.
 	}
-	switch {
-	case t.Import.EpochBase == 0 || !readOnly():
+	stored, found := h.Catalog.TopicByID(t.ID)
+	if !found || !stored.Import.ReadOnly {
 		return codeNone
-	case t.Import.ReadOnly:
+	}
+	if t.Import.ReadOnly {
 		return codePolicyViolation
-	case !b.awaitCatalog(r, h):
+	}
+	// The front has seen the end of the copy, and the home has yet to store it.
+	if caughtUp := b.awaitCatalog(r, h); !caughtUp {
 		return uncertain(r)
 	}
 	return codeNone

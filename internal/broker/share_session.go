@@ -108,9 +108,11 @@ func (t *shareSessions) begin(f *shareRequest) int16 {
 	case f.epoch != s.epoch:
 		return codeInvalidShareSessionEpoch
 	}
-	if f.fetch != nil && !t.updateLocked(s, f) {
-		t.removeLocked(s) // The client opens a new session after this error.
-		return codeShareSessionLimitReached
+	if f.fetch != nil {
+		if fits := t.updateLocked(s, f); !fits {
+			t.removeLocked(s) // The client opens a new session after this error.
+			return codeShareSessionLimitReached
+		}
 	}
 	s.epoch = s.epoch%math.MaxInt32 + 1 // It wraps to 1, because 0 opens a session.
 	s.setLatestLocked(f.waiter)
@@ -181,7 +183,8 @@ func (t *shareSessions) isCurrent(f *shareRequest) (current bool, code int16) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	latest := f.session.latest
-	if latest != f.waiter && latest != nil && f.epoch != shareEpochOpen {
+	overtaken := latest != nil && latest != f.waiter // The session is open, and has a later request.
+	if overtaken && f.epoch != shareEpochOpen {
 		return false, codeInvalidShareSessionEpoch
 	}
 	return latest == f.waiter, codeNone
