@@ -61,38 +61,25 @@ func (u users) Remove(key string) error {
 
 // These are the listener names under which http.listener, the console and the schema registry authenticate users. They
 // cannot collide with the name of a Kafka listener.
-const httpLogins, consoleLogins, registryLogins = "http.listener", "http.console", config.RegistryListenerKey
+const (
+	httpLogins     = "http.listener"
+	consoleLogins  = "http.console"
+	registryLogins = config.RegistryListenerKey
+)
 
 // openLogins sets up authentication and user management. It does so even if no listener uses SASL, so that users can be
 // created in advance.
 func (a *access) openLogins() (err error) {
+	authenticating, err := loginListeners(a.config)
+	if err != nil {
+		return err
+	}
 	o := login.Options{
 		Store:       users{a.catalog},
-		Listeners:   map[string]login.Listener{},
+		Listeners:   authenticating,
 		Logger:      a.logger,
 		FailedDelay: a.config.Millis("connection.failed.authentication.delay.ms"),
 	}
-	for _, l := range a.config.Listeners() {
-		if !l.Login {
-			continue
-		}
-		if o.Listeners[l.Name], err = loginListener(a.config, l); err != nil {
-			return err
-		}
-	}
-	pages, _ := a.config.HTTP()
-	schemas, _ := a.config.Registry()
-	for name, l := range map[string]config.Listener{httpLogins: pages, registryLogins: schemas} {
-		if !l.Login {
-			continue
-		}
-		passwords, err := a.config.Passwords(l)
-		if err != nil {
-			return err
-		}
-		o.Listeners[name] = login.Listener{Mechanisms: []string{login.Plain}, Passwords: passwords}
-	}
-	authenticating := o.Listeners // The warning below is about the fronts' listeners, even with noListeners.
 	if a.noListeners {
 		o.Listeners = nil
 		o.Copied = true
@@ -110,8 +97,36 @@ func (a *access) openLogins() (err error) {
 	if err := a.createFirstUser(); err != nil {
 		return err
 	}
-	a.warnOfNoUsers(authenticating)
+	a.warnOfNoUsers(authenticating) // The warning is about the fronts' listeners, even with noListeners.
 	return nil
+}
+
+// loginListeners returns the Kafka and HTTP listeners that require authentication, by name.
+func loginListeners(c *config.Config) (map[string]login.Listener, error) {
+	out := map[string]login.Listener{}
+	for _, l := range c.Listeners() {
+		if !l.Login {
+			continue
+		}
+		listener, err := loginListener(c, l)
+		if err != nil {
+			return nil, err
+		}
+		out[l.Name] = listener
+	}
+	pages, _ := c.HTTP()
+	schemas, _ := c.Registry()
+	for name, l := range map[string]config.Listener{httpLogins: pages, registryLogins: schemas} {
+		if !l.Login {
+			continue
+		}
+		passwords, err := c.Passwords(l)
+		if err != nil {
+			return nil, err
+		}
+		out[name] = login.Listener{Mechanisms: []string{login.Plain}, Passwords: passwords}
+	}
+	return out, nil
 }
 
 func loginListener(c *config.Config, l config.Listener) (login.Listener, error) {
@@ -150,7 +165,8 @@ func (a *access) createFirstUser() error {
 	text := a.config.Text("bootstrap.user")
 	key := "bootstrap.user"
 	path := a.config.Text("bootstrap.user.file")
-	if text == "" && path != "" && (len(users) == 0 || path != "-") { // reading stdin could block a restart forever
+	couldBlockRestart := path == "-" && len(users) > 0 // Reading stdin may never end.
+	if text == "" && path != "" && !couldBlockRestart {
 		key = "bootstrap.user.file"
 		b, err := userfile.Read(path, firstUserBytesMax)
 		if err == nil {

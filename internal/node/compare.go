@@ -53,7 +53,8 @@ type snapshot struct {
 // CompareVolumes compares the volumes in o.Store, which it does not change. It reads one at a time into o.Dir, and uses
 // the rows of o.Database that continue their logs. After an error, the result covers the readable parts.
 func CompareVolumes(ctx context.Context, o volume.Options) (Comparison, error) {
-	return compareVolumes(ctx, o, 2)
+	const minVolumes = 2 // A single volume cannot differ from another.
+	return compareVolumes(ctx, o, minVolumes)
 }
 
 // compareVolumes is CompareVolumes. It reads nothing if the store has fewer than minVolumes.
@@ -88,7 +89,8 @@ func CompareExport(ctx context.Context, fsys disk.FS, dir string, shares []layou
 	var all []snapshot
 	for _, share := range shares {
 		d := catalog.Directory{FS: fsys, Path: filepath.Join(dir, VolumeName(share.Number))}
-		all = append(all, snapshot{share, func(use func(catalog.Directory) error) error { return use(d) }})
+		read := func(use func(catalog.Directory) error) error { return use(d) }
+		all = append(all, snapshot{Share: share, read: read})
 	}
 	return compareSnapshots(ctx, all, all)
 }
@@ -150,7 +152,7 @@ func snapshotOfParent(ctx context.Context, o volume.Options, all []snapshot, num
 	step := slices.IndexFunc(chain, func(modulus uint32) bool { return number < modulus })
 	for _, parent := range all {
 		if step > 0 && parent.Number == number%chain[step-1] {
-			return snapshot{layout.Share{Number: number, Modulus: chain[step]}, parent.read}, nil
+			return snapshot{Share: layout.Share{Number: number, Modulus: chain[step]}, read: parent.read}, nil
 		}
 	}
 	return snapshot{}, cmp.Or(err, errors.New("the store has no log of this volume"))
@@ -177,18 +179,17 @@ func compareSnapshots(ctx context.Context, earlier, later []snapshot) (Compariso
 	if err != nil {
 		return c.Comparison, fmt.Errorf("volume 0: %w", err)
 	}
-	transacts := c.catalogs[0].HasTopic(transactor.Topic)
-	if transacts {
-		err = eachCoordinator(ctx, later, func(p *partition.Partition) error {
-			active, err := transactor.ReadActive(ctx, p)
-			c.active = append(c.active, active...)
-			return err
-		})
-		transacts = err == nil // The transactions of an unread coordinator would look unknown.
+	// An error of one step does not stop the next, so that the result covers all readable parts.
+	var coordinatorErr, blameErr error
+	hasTransactions := c.catalogs[0].HasTopic(transactor.Topic)
+	if hasTransactions {
+		coordinatorErr = c.readActive(ctx, later)
 	}
+	// The transactions of an unread coordinator would look unknown.
+	comparesTransactions := hasTransactions && coordinatorErr == nil
 	active := transactor.IndexActive(c.active)
-	err = cmp.Or(err, eachSnapshot(ctx, earlier, func(s snapshot, d catalog.Directory) error {
-		if err := c.compareCatalog(s.Number, d); err != nil || !transacts {
+	volumeErr := eachSnapshot(ctx, earlier, func(s snapshot, d catalog.Directory) error {
+		if err := c.compareCatalog(s.Number, d); err != nil || !comparesTransactions {
 			return err
 		}
 		return eachPartitionOf(d, s.Share, func(p *partition.Partition) error {
@@ -197,17 +198,26 @@ func compareSnapshots(ctx context.Context, earlier, later []snapshot) (Compariso
 			c.awaited[s.Number] = append(c.awaited[s.Number], awaited...)
 			return err
 		})
-	}))
+	})
 	if len(c.transactions) > 0 {
-		err = cmp.Or(err, eachCoordinator(ctx, later, func(p *partition.Partition) error {
+		blameErr = eachCoordinator(ctx, later, func(p *partition.Partition) error {
 			return transactor.Blame(ctx, p, c.transactions)
-		}))
+		})
 	}
 	for _, t := range c.transactions {
 		c.Differences = append(c.Differences, describeTransaction(t, later))
 	}
 	c.Repairs = catalog.DescribeAlign(c.catalogs)
-	return c.Comparison, err
+	return c.Comparison, cmp.Or(coordinatorErr, volumeErr, blameErr)
+}
+
+// readActive adds the active transactions of all coordinators to c.active.
+func (c *comparer) readActive(ctx context.Context, all []snapshot) error {
+	return eachCoordinator(ctx, all, func(p *partition.Partition) error {
+		active, err := transactor.ReadActive(ctx, p)
+		c.active = append(c.active, active...)
+		return err
+	})
 }
 
 func (c *comparer) compareCatalog(number uint32, d catalog.Directory) error {
@@ -226,7 +236,7 @@ func (c *comparer) compareCatalog(number uint32, d catalog.Directory) error {
 	}
 	if found.Text != "" {
 		text := fmt.Sprintf("the catalog of volume %d %s", number, found.Text)
-		c.Differences = append(c.Differences, Difference{behind, text})
+		c.Differences = append(c.Differences, Difference{Behind: behind, Text: text})
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"ottla/internal/console"
 	"ottla/internal/node/config"
+	"ottla/internal/protocol/server"
 	"ottla/internal/protocol/wire"
 	"ottla/internal/security/login"
 )
@@ -93,27 +94,34 @@ func (n *Node) consoleUser(r *http.Request, given console.Credentials) (u consol
 	} else if n.consoleRequiresLogin() {
 		u.Name = c.name
 	}
-	// logIn runs for each connection and session. It ends the login if the credentials now give another principal.
-	logIn := func(ctx context.Context) (string, time.Time, error) {
-		if err := n.outdated(); err != nil {
-			return "", time.Time{}, err
-		}
-		now, refused := n.consoleIdentity(ctx, &c)
-		switch {
-		case refused == nil && now.Principal == who.Principal:
-			return now.Principal, now.Expires, nil
-		case refused != nil && refused.Temporary:
-			return "", time.Time{}, errors.New(refused.Reason)
-		case refused != nil:
-			n.loginFailed(&c, consoleLogins, refused)
-		}
-		return "", time.Time{}, console.ErrLoginEnded
-	}
+	logIn := n.repeatedLogin(&c, who.Principal)
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
 		return n.connect(ctx, address, c.from, logIn)
 	}
 	u.Connect = []kgo.Opt{kgo.SeedBrokers(n.Addr()), kgo.Dialer(dial)}
 	return u, nil
+}
+
+// repeatedLogin returns the check of c that runs for each connection and session. It ends the login if c no longer
+// gives the same principal.
+func (n *Node) repeatedLogin(c *credentials, principal string) server.Login {
+	return func(ctx context.Context) (string, time.Time, error) {
+		if err := n.outdated(); err != nil {
+			return "", time.Time{}, err
+		}
+		who, refused := n.consoleIdentity(ctx, c)
+		if refused != nil && refused.Temporary {
+			return "", time.Time{}, errors.New(refused.Reason)
+		}
+		if refused != nil {
+			n.loginFailed(c, consoleLogins, refused)
+			return "", time.Time{}, console.ErrLoginEnded
+		}
+		if who.Principal != principal {
+			return "", time.Time{}, console.ErrLoginEnded
+		}
+		return who.Principal, who.Expires, nil
+	}
 }
 
 func (n *Node) consoleIdentity(ctx context.Context, c *credentials) (*login.Identity, *login.Refusal) {

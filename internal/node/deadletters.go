@@ -20,7 +20,11 @@ import (
 const letterCallTimeout = 3 * time.Minute
 
 var (
-	letterLimits = callLimits{sharestate.LetterBytesMax/3*4 + 1<<10, 1 << 10, letterCallTimeout}
+	letterLimits = callLimits{
+		requestBytes:  sharestate.LetterBytesMax/3*4 + smallBodyBytes, // JSON has the batch in Base64.
+		responseBytes: smallBodyBytes,
+		timeout:       letterCallTimeout,
+	}
 
 	letterAppendCall = newHomeCall("dead-letter-append", letterLimits, serveLetters)
 	letterTopicCall  = newHomeCall("dead-letter-topic", shareCallLimits,
@@ -100,7 +104,7 @@ func (d deadLetters) Append(ctx context.Context, target *sharestate.Target, data
 	if !found {
 		return catalog.ErrUnknownTopic
 	}
-	req := &lettersRequest{t.ID, target.Partition, data}
+	req := &lettersRequest{Topic: t.ID, Partition: target.Partition, Batch: data}
 	resp, err := letterAppendCall.do(ctx, d.home, t.Number(target.Partition), req)
 	if err == nil && resp.TooLarge {
 		err = fmt.Errorf("%w: %d bytes, and max.message.bytes is %d", batch.ErrTooLarge, len(data), t.BatchBytesMax())
@@ -118,7 +122,8 @@ func serveLetters(ctx context.Context, h *home, r *lettersRequest) (*lettersResp
 		return nil, catalog.ErrUnknownTopic
 	}
 	b, err := batch.ParseOne(r.Batch)
-	if err = errors.Join(err, t.CheckTakesDeadLetters()); err != nil {
+	err = errors.Join(err, t.CheckTakesDeadLetters())
+	if err != nil {
 		return nil, err
 	}
 	p := t.Partitions[r.Partition]

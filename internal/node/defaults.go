@@ -16,6 +16,7 @@ import (
 	"ottla/internal/base/disk"
 	"ottla/internal/client/query"
 	"ottla/internal/cluster/member"
+	"ottla/internal/node/config"
 	"ottla/internal/node/membership"
 	"ottla/internal/storage/catalog"
 )
@@ -105,14 +106,14 @@ func isRunningBroker(o member.Other) bool { return !o.Offline && o.State != memb
 
 // compare warns if this run's settings delete records that those of the last run kept, and then saves them.
 func (d defaults) compare() error {
-	current := membership.PublishedSettings(d.config)
-	maps.DeleteFunc(current, func(key, _ string) bool {
-		return !strings.HasPrefix(key, "log.") || strings.HasPrefix(key, "log.dir")
-	})
+	current := topicDefaults(d.config)
 	name := filepath.Join(d.dir, DefaultsName)
 	saved, err := disk.ReadFile(d.fs, name, defaultsBytesMax)
 	var former map[string]string
-	if err == nil && json.Unmarshal(saved, &former) == nil { // Earlier versions did not write the file.
+	if err == nil {
+		err = json.Unmarshal(saved, &former)
+	}
+	if err == nil { // A missing or invalid file is only replaced: earlier versions did not write it.
 		d.warnOfChanges(former, current)
 	}
 	if absent := d.warnOfAbsentBrokers(former[absentKey], current); absent != "" {
@@ -127,6 +128,15 @@ func (d defaults) compare() error {
 		return nil
 	}
 	return err
+}
+
+// topicDefaults returns the published keys log.* of a broker, except for its directories.
+func topicDefaults(c *config.Config) map[string]string {
+	settings := membership.PublishedSettings(c)
+	maps.DeleteFunc(settings, func(key, _ string) bool {
+		return !strings.HasPrefix(key, "log.") || strings.HasPrefix(key, "log.dir")
+	})
+	return settings
 }
 
 // warnOfChanges logs a line for each setting whose change can delete records of a topic.

@@ -23,7 +23,11 @@ func (e eraser) run(ctx context.Context) { e.home.logs.RunEraser(ctx, e.prepare)
 func (e eraser) prepare(ctx context.Context) error {
 	h := e.home
 	// All steps run, also after one has failed.
-	return cmp.Or(e.learnDeletions(ctx), e.loadPartitions(ctx), h.catalog.AwaitRemovals(ctx), h.catalog.CheckStrays())
+	learnErr := e.learnDeletions(ctx)
+	loadErr := e.loadPartitions(ctx)
+	removeErr := h.catalog.AwaitRemovals(ctx)
+	strayErr := h.catalog.CheckStrays()
+	return cmp.Or(learnErr, loadErr, removeErr, strayErr)
 }
 
 // learnDeletions fails if records may have been deleted without the home's knowledge: by a later owner of its volume,

@@ -50,6 +50,7 @@ func fileBudgetOf(c *config.Config) fileBudget {
 // divideFiles returns the budget for a limit. Every part is positive, even if the parts then exceed a tiny limit,
 // because the broker must still start.
 func divideFiles(limit int, d fileDemand) fileBudget {
+	// part returns the fraction 1/divisor of the limit, but at least low and at most high.
 	part := func(divisor, low, high int) int { return min(max(limit/divisor, low), high) }
 	b := fileBudget{
 		limit:      limit,
@@ -67,17 +68,17 @@ func divideFiles(limit int, d fileDemand) fileBudget {
 	if d.hasStore {
 		reserved += part(8, 16, 2048) + b.peerHellos // requests to the store, the database and other brokers
 	}
-	fewest := part(16, 8, 512)
-	b.relayed = min(d.connections, max((limit-reserved)/2, fewest))
+	connectionsMin := part(16, 8, 512)
+	b.relayed = min(d.connections, max((limit-reserved)/2, connectionsMin))
 
 	// Segments and connections share the rest. An append to a closed segment only takes a little longer, so
 	// connections come first, unless the operator has set the number of segments.
 	rest := limit - reserved - b.delayed - 2*b.tables
-	wanted := part(4, 1, 512)
+	keptForSegments := part(4, 1, 512)
 	if d.segments > 0 {
-		wanted = min(d.segments, rest/2)
+		keptForSegments = min(d.segments, rest/2)
 	}
-	b.connections = min(d.connections, max(rest-wanted, fewest))
+	b.connections = min(d.connections, max(rest-keptForSegments, connectionsMin))
 	if d.segments > 0 {
 		b.segments = max(min(d.segments, rest-b.connections), 1)
 	} else {

@@ -38,7 +38,7 @@ type blockedPartition struct {
 func (w *futureWarnings) add(name string, s *seglog.FutureSegment) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.found = append(w.found, blockedPartition{s, name, w.loggedAt[name]})
+	w.found = append(w.found, blockedPartition{FutureSegment: s, name: name, loggedAt: w.loggedAt[name]})
 }
 
 // log ends a check, and logs the partitions that have waited longest.

@@ -6,9 +6,14 @@ import (
 	"ottla/internal/coordination/coordinator"
 )
 
+var offsetsPageLimits = callLimits{
+	requestBytes:  shareCallBytesMax,
+	responseBytes: coordinator.OffsetsPageBytesMax,
+	timeout:       shareCallTimeout,
+}
+
 // offsetsPageCall lets the controller read the offsets of groups in any volume. It only reads.
-var offsetsPageCall = newHomeCall("offsets-page",
-	callLimits{shareCallBytesMax, coordinator.OffsetsPageBytesMax, shareCallTimeout}, serveOffsetsPage)
+var offsetsPageCall = newHomeCall("offsets-page", offsetsPageLimits, serveOffsetsPage)
 
 func serveOffsetsPage(ctx context.Context, h *home, r *offsetsPageRequest) (*coordinator.OffsetsPage, error) {
 	page, err := h.groups.OffsetsPage(ctx, r.Partition, r.From)
@@ -27,5 +32,5 @@ type offsetsPageRequest struct {
 func (h *home) offsetsPage(
 	ctx context.Context, number uint64, index int32, from []byte,
 ) (*coordinator.OffsetsPage, error) {
-	return offsetsPageCall.do(ctx, h, number, &offsetsPageRequest{index, from})
+	return offsetsPageCall.do(ctx, h, number, &offsetsPageRequest{Partition: index, From: from})
 }

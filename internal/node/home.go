@@ -180,7 +180,7 @@ func (h *home) startFailure(err, stopErr error) error {
 	if !disk.NoSpaceLeft(err) {
 		return errors.Join(err, stopErr)
 	}
-	free, _ := h.fs.FreeBytes(h.dir)
+	free, _ := h.fs.FreeBytes(h.dir) // The number only illustrates the message.
 	return fmt.Errorf("the disk is full (%d bytes free in %s); free some space so that startup can recover the data: %w", free, h.dir, err)
 }
 

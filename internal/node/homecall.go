@@ -22,6 +22,9 @@ type addressed[Req any] struct {
 	Request  Req    `json:"request"`
 }
 
+// smallBodyBytes limits a request or a response that has only a few short fields.
+const smallBodyBytes = 1 << 10
+
 // callLimits apply to a homeCall between different homes.
 type callLimits struct {
 	requestBytes  int64

@@ -28,7 +28,11 @@ const (
 )
 
 var (
-	lagCallLimits = callLimits{lagCallBytesMax, lagCallBytesMax, lag.RespondTimeMax + time.Second}
+	lagCallLimits = callLimits{
+		requestBytes:  lagCallBytesMax,
+		responseBytes: lagCallBytesMax,
+		timeout:       lag.RespondTimeMax + time.Second,
+	}
 
 	// lagProbeCall only reads. It does not confirm the ownership, which would cost a request to the store in each pass.
 	lagProbeCall = newHomeCall("lag-probe", lagCallLimits,
@@ -84,7 +88,8 @@ func (h *home) isOwner() bool {
 		return true
 	}
 	for _, v := range h.front.cluster.Follower.Layout().Slots {
-		if v.Number == h.share.Number && v.Run > h.catalog.Run() {
+		hasLaterOwner := v.Number == h.share.Number && v.Run > h.catalog.Run()
+		if hasLaterOwner {
 			return false
 		}
 	}
@@ -129,6 +134,8 @@ type volumeProbes struct {
 	lastQuery int          // the index of the query from which the last of queries was taken
 }
 
+// newProber implements lag.Options.NewProber. The prober calls the volumes in parallel, and skips those that have
+// failed in one of its earlier calls.
 func (h *home) newProber() lag.Prober {
 	var failed sync.Map // the volumes that have not responded
 	return func(ctx context.Context, queries []lag.Query) (calls int) {

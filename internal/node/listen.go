@@ -22,7 +22,8 @@ func (n *Node) listenOn(l config.Listener) (net.Listener, error) {
 	}
 	bound, err := n.listen("tcp", l.Addr())
 	if errors.Is(err, syscall.EADDRINUSE) {
-		if bound, err = n.listen("tcp4", l.Addr()); err == nil {
+		bound, err = n.listen("tcp4", l.Addr())
+		if err == nil {
 			n.logger.Warn("another process uses the port for IPv6; the listener accepts only IPv4",
 				"listener", l.Name, "address", l.Addr())
 		}

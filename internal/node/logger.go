@@ -55,7 +55,7 @@ type logHandler struct {
 }
 
 func newLogHandler(to slog.Handler) logHandler {
-	return logHandler{to, &logLimit{to: to, messages: map[string]*logCount{}}}
+	return logHandler{Handler: to, limit: &logLimit{to: to, messages: map[string]*logCount{}}}
 }
 
 // Handle implements slog.Handler.
@@ -78,14 +78,15 @@ func (h logHandler) Handle(ctx context.Context, r slog.Record) error {
 
 // WithAttrs implements slog.Handler.
 func (h logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return logHandler{h.Handler.WithAttrs(attrs), h.limit}
+	return logHandler{Handler: h.Handler.WithAttrs(attrs), limit: h.limit}
 }
 
 // WithGroup implements slog.Handler.
 func (h logHandler) WithGroup(name string) slog.Handler {
-	return logHandler{h.Handler.WithGroup(name), h.limit}
+	return logHandler{Handler: h.Handler.WithGroup(name), limit: h.limit}
 }
 
+// readable turns an error into one line of text, and truncates a long text. Other values are unchanged.
 func readable(v slog.Value) slog.Value {
 	text := ""
 	switch err, isError := v.Any().(error); {

@@ -21,7 +21,12 @@ const (
 	runtimeShare = 0.8
 	// runtimeBytesMin keeps a limit in the wrong unit from making the garbage collector run all the time.
 	runtimeBytesMin = 64 << 20
-	scaleMin        = 1.0 / 32
+	// scaleMin is the smallest part of their full size that buffers get.
+	scaleMin = 1.0 / 32
+	// excessBytesMax caps the excess of one setting, so that the sum of all cannot overflow.
+	excessBytesMax = 1 << 50
+	// responseBytesMin is the least memory for the responses of all connections.
+	responseBytesMin = 16 << 20
 )
 
 // scaledKeys are the settings that shrink with the limit, each with its lowest value. The stores of producers and
@@ -44,51 +49,84 @@ var scaledKeys = []struct {
 func FitMemory(
 	c *config.Config, goLimit int64, root fs.FS, logger *slog.Logger,
 ) (_ *config.Config, runtimeBytes int64) {
-	limit := c.Int("memory.limit.bytes")
-	source := "memory.limit.bytes"
-	if limit == 0 {
-		var err error
-		source = "cgroup"
-		if limit, err = memory.CgroupLimit(root); err != nil {
-			logger.Warn("failed to read the memory limit of the cgroup; set memory.limit.bytes", "error", err)
-		}
-	}
-	if limit == 0 && goLimit == 0 {
+	limit := readMemoryLimit(c, root, logger)
+	if limit.bytes == 0 && goLimit == 0 {
 		return c, 0
 	}
-	runtimeBytes = cmp.Or(goLimit, max(runtimePart(limit), runtimeBytesMin))
-	available := runtimePart(limit)
-	switch {
-	case goLimit > 0 && (limit == 0 || goLimit < available):
-		limit = goLimit
-		available = goLimit
-		source = "GOMEMLIMIT"
-	case goLimit > limit:
+	runtimeBytes = cmp.Or(goLimit, max(limit.available, runtimeBytesMin))
+
+	goLimitIsTighter := goLimit > 0 && (limit.bytes == 0 || goLimit < limit.available)
+	if goLimitIsTighter {
+		limit = memoryLimit{bytes: goLimit, available: goLimit, source: "GOMEMLIMIT"}
+	} else if goLimit > limit.bytes {
 		logger.Warn("GOMEMLIMIT exceeds the memory limit, so the broker may be killed; remove or lower it",
-			"gomemlimit", size(goLimit), "limit", size(limit))
+			"gomemlimit", size(goLimit), "limit", size(limit.bytes))
 	}
-	if available < roundDownToMiB(runtimePart(memoryLimitMin)) { // GOMEMLIMIT is usually a whole number of MiB.
+	availableMin := roundDownToMiB(runtimePart(memoryLimitMin)) // GOMEMLIMIT is usually a whole number of MiB.
+	if limit.available < availableMin {
 		logger.Warn("the memory limit is too small, so the broker may be killed under load; raise it",
-			"limit", size(limit), "source", source, "minimum", "512 MiB, or GOMEMLIMIT=410MiB")
+			"limit", size(limit.bytes), "source", limit.source, "minimum", "512 MiB, or GOMEMLIMIT=410MiB")
 	}
-	// The other buffers pay for settings that are larger than their share.
-	excess, keys := explicitExcess(c, scaleFor(available))
-	if available-excess < min(available/2, runtimePart(memoryLimitFull)) {
-		logger.Warn("the configured buffers do not fit the memory limit, so the broker may be killed under load; lower or remove these settings", "keys", keys, "limit", size(limit))
-	}
-	scale := scaleFor(available - excess)
-	values := map[string]string{}
+
+	scale := chooseScale(c, limit, logger)
+	values, valueAttrs := reducedDefaults(c, scale)
 	percent := strconv.Itoa(int(100*scale)) + "%"
-	attrs := []any{"limit", size(limit), "source", source, "runtime", size(runtimeBytes), "buffers", percent}
+	attrs := []any{
+		"limit", size(limit.bytes), "source", limit.source, "runtime", size(runtimeBytes), "buffers", percent,
+	}
+	logger.Info("memory limit", append(attrs, valueAttrs...)...)
+	return c.With(values).WithMemoryScale(scale), runtimeBytes
+}
+
+// memoryLimit is a limit on the memory of the process.
+type memoryLimit struct {
+	bytes     int64  // 0 if there is none
+	available int64  // the part of bytes that Go's runtime may use
+	source    string // for the log
+}
+
+// readMemoryLimit returns the limit of memory.limit.bytes, or else that of the cgroup.
+func readMemoryLimit(c *config.Config, root fs.FS, logger *slog.Logger) memoryLimit {
+	if bytes := c.Int("memory.limit.bytes"); bytes != 0 {
+		return memoryLimit{bytes: bytes, available: runtimePart(bytes), source: "memory.limit.bytes"}
+	}
+	bytes, err := memory.CgroupLimit(root)
+	if err != nil {
+		logger.Warn("failed to read the memory limit of the cgroup; set memory.limit.bytes", "error", err)
+	}
+	return memoryLimit{bytes: bytes, available: runtimePart(bytes), source: "cgroup"}
+}
+
+// chooseScale returns the scale of the buffers that the user has not set. They pay for the settings that are larger
+// than their share. It warns if that leaves less than half of the memory, and too little for their full size.
+func chooseScale(c *config.Config, limit memoryLimit, logger *slog.Logger) memory.Scale {
+	excess, keys := explicitExcess(c, scaleFor(limit.available))
+	left := limit.available - excess
+	if left < min(limit.available/2, runtimePart(memoryLimitFull)) {
+		logger.Warn("the configured buffers do not fit the memory limit, so the broker may be killed under load; lower or remove these settings",
+			"keys", keys, "limit", size(limit.bytes))
+	}
+	return scaleFor(left)
+}
+
+// reducedDefaults returns the values at scale of the scaledKeys that the user has not set, and the same as fields for
+// the log.
+func reducedDefaults(c *config.Config, scale memory.Scale) (values map[string]string, attrs []any) {
+	values = map[string]string{}
 	for _, k := range scaledKeys {
-		n := scale.Of(defaultConfig.Int(k.name), k.floor)
-		if v, _ := c.Lookup(k.name); v.Origin == config.FromDefault && scale.Reduced() {
-			values[k.name] = strconv.FormatInt(n, 10)
-			attrs = append(attrs, k.name, n)
+		if scale.Reduced() && hasDefault(c, k.name) {
+			bytes := scale.Of(defaultConfig.Int(k.name), k.floor)
+			values[k.name] = strconv.FormatInt(bytes, 10)
+			attrs = append(attrs, k.name, bytes)
 		}
 	}
-	logger.Info("memory limit", attrs...)
-	return c.With(values).WithMemoryScale(scale), runtimeBytes
+	return values, attrs
+}
+
+// hasDefault reports whether a key of the broker is still at its default.
+func hasDefault(c *config.Config, key string) bool {
+	v, _ := c.Lookup(key)
+	return v.Origin == config.FromDefault
 }
 
 // defaultConfig has the sizes that the scale reduces.
@@ -111,20 +149,16 @@ func explicitExcess(c *config.Config, scale memory.Scale) (excess int64, keys []
 	for _, k := range scaledKeys {
 		key := k.name
 		share := scale.Of(defaultConfig.Int(k.name), k.floor)
-		v, _ := c.Lookup(key)
-		switch key {
-		case "queued.max.request.bytes":
-			if v.Origin == config.FromDefault { // The scale allows for the default size of the largest request.
-				key = "socket.request.max.bytes"
-				share = max(share, defaultConfig.Int(key))
-				v, _ = c.Lookup(key)
-			}
-		case "fetch.max.bytes": // Only a response that is larger than the memory for all of them adds to that.
+		switch {
+		case key == "queued.max.request.bytes" && hasDefault(c, key):
+			// The largest request can still exceed it; see inFlightBytes. The scale allows for its default size.
+			key = "socket.request.max.bytes"
+			share = max(share, defaultConfig.Int(key))
+		case key == "fetch.max.bytes": // Only a response that is larger than the memory for all of them adds to that.
 			share = responseBytes(scale)
 		}
-		if over := c.Int(key) - share; v.Origin != config.FromDefault && over > 0 {
-			// The minimum prevents an overflow.
-			excess += min(over, 1<<50)
+		if over := c.Int(key) - share; over > 0 && !hasDefault(c, key) {
+			excess += min(over, excessBytesMax)
 			keys = append(keys, key)
 		}
 	}
@@ -138,7 +172,9 @@ func inFlightBytes(c *config.Config) int64 {
 }
 
 // responseBytes returns the memory for the responses of all connections.
-func responseBytes(scale memory.Scale) int64 { return scale.Of(server.ResponseBytesMaxDefault, 16<<20) }
+func responseBytes(scale memory.Scale) int64 {
+	return scale.Of(server.ResponseBytesMaxDefault, responseBytesMin)
+}
 
 // scaled returns the size of a buffer of which each volume has one.
 func (h *home) scaled(full, floor int64) int64 {

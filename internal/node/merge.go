@@ -45,11 +45,11 @@ func (c *cleaner) merge(ctx context.Context, p *partition.Partition) bool {
 		}
 	}
 	stats, err := p.Merge(ctx, c.throttle)
-	switch {
-	case stats.Segments > 0:
+	interrupted := ctx.Err() != nil || errors.Is(err, seglog.ErrClosed) || errors.Is(err, seglog.ErrOffline)
+	if stats.Segments > 0 {
 		c.h.logger.Info("merged small segments",
 			"partition", p.Dir(), "segments", stats.Segments, "bytes", stats.BytesWritten)
-	case err != nil && ctx.Err() == nil && !errors.Is(err, seglog.ErrClosed) && !errors.Is(err, seglog.ErrOffline):
+	} else if err != nil && !interrupted {
 		c.h.logger.Warn("failed to merge small segments; they remain separate for now", "partition", p.Dir(), "error", err)
 	}
 	return stats.Segments > 0

@@ -64,7 +64,7 @@ func (h *home) openCopier() error {
 	o := copier.Options{
 		Catalog: h.catalog,
 		Source:  host.source,
-		Connect: sourceDialer{h.config, h.dial}.connect,
+		Connect: sourceDialer{config: h.config, dial: h.dial}.connect,
 		Logger:  h.logger,
 	}
 	if h.mode == modeCluster {
@@ -96,7 +96,7 @@ func (h *home) openManager(a *access, handlers *broker.Broker, schemas *schemaRe
 		Catalog:       h.catalog,
 		Volumes:       migrationVolumes{h},
 		Access:        host.accessTarget(a, handlers),
-		Connect:       sourceDialer{h.config, h.dial}.connect,
+		Connect:       sourceDialer{config: h.config, dial: h.dial}.connect,
 		Instance:      h.instance,
 		Settings:      plainSettings(h.config),
 		CommitLatency: host.commitLatency,
@@ -120,7 +120,8 @@ func (m migrationHost) freeBytes() (bytes int64, known bool) {
 
 // serveMigration implements broker.Home.Migrate.
 func (h *home) serveMigration(ctx context.Context, principal string, r *migrate.Request) *migrate.Response {
-	if r.Operation == migrate.Status && r.Local && r.Source != nil {
+	asksForLogins := r.Operation == migrate.Status && r.Local && r.Source != nil
+	if asksForLogins {
 		renews := loginPolicy(h.config).AllowsEndpoint(r.Source.Secrets[connection.TokenURLKey])
 		ownAWS := loginPolicy(h.config).CheckAWS(r.Source.Brokers, r.Source.Settings) == nil
 		return &migrate.Response{Logins: &migrate.Logins{RenewsTokens: renews, UsesOwnAWS: ownAWS}}

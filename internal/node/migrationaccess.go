@@ -14,8 +14,13 @@ const groupNamesBytesMax = 4 << 20
 
 var errTooManyGroups = errors.New("the volume has too many groups to list")
 
-var groupNamesCall = newHomeCall("migrate-group-names",
-	callLimits{1 << 10, 8 * groupNamesBytesMax, migrationCallTimeout}, serveGroupNames)
+var groupNamesLimits = callLimits{
+	requestBytes:  smallBodyBytes,
+	responseBytes: 8 * groupNamesBytesMax,
+	timeout:       migrationCallTimeout,
+}
+
+var groupNamesCall = newHomeCall("migrate-group-names", groupNamesLimits, serveGroupNames)
 
 func serveGroupNames(ctx context.Context, h *home, _ *struct{}) (*reportOf[string], error) {
 	report := &reportOf[string]{Share: h.share}

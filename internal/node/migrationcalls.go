@@ -27,12 +27,24 @@ const (
 	verifyTimeout = 10 * time.Minute
 )
 
+var progressLimits = callLimits{
+	requestBytes:  smallBodyBytes,
+	responseBytes: reportBytesMax,
+	timeout:       migrationCallTimeout,
+}
+
+var verifyLimits = callLimits{
+	requestBytes:  topicIDsBytesMax,
+	responseBytes: reportBytesMax,
+	timeout:       verifyTimeout,
+}
+
 var (
-	progressCall = newHomeCall("migrate-progress", callLimits{1 << 10, reportBytesMax, migrationCallTimeout},
+	progressCall = newHomeCall("migrate-progress", progressLimits,
 		func(ctx context.Context, h *home, _ *struct{}) (*volumeReport, error) {
 			return h.report(ctx, h.copier.Progress())
 		})
-	verifyCall = newHomeCall("migrate-verify", callLimits{topicIDsBytesMax, reportBytesMax, verifyTimeout},
+	verifyCall = newHomeCall("migrate-verify", verifyLimits,
 		func(ctx context.Context, h *home, topics *[][16]byte) (*volumeReport, error) {
 			return h.report(ctx, h.copier.Verify(ctx, *topics))
 		})
@@ -63,7 +75,7 @@ func (h *home) report(ctx context.Context, partitions []migrate.Progress) (*volu
 	if err := h.checkOwnership(ctx); err != nil {
 		return nil, err
 	}
-	return &volumeReport{h.share, partitions}, nil
+	return &volumeReport{Share: h.share, Items: partitions}, nil
 }
 
 // migrationVolumes implements manager.Volumes in the home of volume 0.

@@ -32,11 +32,19 @@ const (
 )
 
 var (
-	groupsLimits = callLimits{topicNamesBytesMax, reportBytesMax, migrationCallTimeout}
-	groupsCall   = newHomeCall("migrate-groups", groupsLimits, serveGroups)
+	groupsLimits = callLimits{
+		requestBytes:  topicNamesBytesMax,
+		responseBytes: reportBytesMax,
+		timeout:       migrationCallTimeout,
+	}
+	groupsCall = newHomeCall("migrate-groups", groupsLimits, serveGroups)
 
-	followLimits = callLimits{followBytesMax, 1 << 10, migrationCallTimeout}
-	followCall   = newHomeCall("migrate-follow", followLimits, serveFollow)
+	followLimits = callLimits{
+		requestBytes:  followBytesMax,
+		responseBytes: smallBodyBytes,
+		timeout:       migrationCallTimeout,
+	}
+	followCall = newHomeCall("migrate-follow", followLimits, serveFollow)
 	// advanceCall is served for a manager of an earlier version. It is never sent, because such a broker would not
 	// mark the offsets.
 	advanceCall = newHomeCall("migrate-offsets", followLimits, serveFollow)
@@ -75,7 +83,7 @@ func serveGroups(ctx context.Context, h *home, topics *[]string) (*reportOf[pack
 	if err != nil {
 		return nil, err
 	}
-	return &reportOf[packedGroup]{h.share, packGroups(groups, *topics)}, h.checkOwnership(ctx)
+	return &reportOf[packedGroup]{Share: h.share, Items: packGroups(groups, *topics)}, h.checkOwnership(ctx)
 }
 
 // packedGroup is a migrate.Group whose offsets are binary. As JSON, a million of them would take seconds to decode.
@@ -183,8 +191,9 @@ func serveFollow(ctx context.Context, h *home, r *followRequest) (*followRespons
 	defer cancel()
 	wrote, err := h.groups.FollowOffsets(ctx, migrate.Group{Name: r.Group, Share: r.Share, Offsets: r.Offsets})
 	inUse := errors.Is(err, coordinator.ErrGroupInUse)
-	if inUse || (err == nil && !wrote) {
+	unchanged := err == nil && !wrote
+	if inUse || unchanged { // No commit has confirmed the ownership.
 		err = h.checkOwnership(ctx) // A later owner may have other members and offsets.
 	}
-	return &followResponse{inUse}, err
+	return &followResponse{InUse: inUse}, err
 }

@@ -20,7 +20,11 @@ const (
 )
 
 var (
-	shareCallLimits = callLimits{shareCallBytesMax, shareCallBytesMax, shareCallTimeout}
+	shareCallLimits = callLimits{
+		requestBytes:  shareCallBytesMax,
+		responseBytes: shareCallBytesMax,
+		timeout:       shareCallTimeout,
+	}
 
 	shareEnableCall = newHomeCall("share-enable", shareCallLimits,
 		func(_ context.Context, h *home, topics *[][16]byte) (*struct{}, error) {

@@ -102,7 +102,10 @@ func (s shareStates) Apply(ctx context.Context, c *share.Change) error {
 		return !found
 	}
 	t, err := s.topic(ctx, c.Topic)
-	if errors.Is(err, catalog.ErrUnknownTopic) || (c.Delete && !hasStates()) {
+	if errors.Is(err, catalog.ErrUnknownTopic) {
+		return nil // The states were deleted with the topic.
+	}
+	if c.Delete && !hasStates() {
 		return nil
 	}
 	if err == nil {
@@ -143,7 +146,7 @@ func (s shareStates) Summaries(
 		return summaries, slices.Repeat([]error{err}, len(partitions))
 	}
 	s.eachChunk(t, partitions, errs, func(number uint64, chunk []int) error {
-		req := &summariesRequest{[]byte(group), topic, pick(partitions, chunk)}
+		req := &summariesRequest{Group: []byte(group), Topic: topic, Partitions: pick(partitions, chunk)}
 		results, err := shareSummariesCall.do(ctx, s.home, number, req)
 		if err != nil {
 			return err

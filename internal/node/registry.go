@@ -160,14 +160,20 @@ func (s *schemaRegistry) authenticate(r *http.Request) (schemacall.Caller, error
 func (s *schemaRegistry) Serve(
 	ctx context.Context, caller schemacall.Caller, req *schemacall.Request,
 ) *schemacall.Response {
-	if string(caller.Principal) == wire.Anonymous && registry.Changes(req) {
-		switch _, on := s.config.Registry(); {
-		case s.rules == nil && (!on || !s.config.RegistryIsAnonymous()):
-			return s.reject(caller, req, registry.Forbidden("Changes to the schema registry need a login."))
-		case !caller.From.Addr().Unmap().IsLoopback() && !s.config.Bool("schema.registry.allow.anonymous"):
-			return s.reject(caller, req,
-				registry.Forbidden("Changes from other machines need a login, or schema.registry.allow.anonymous=true."))
-		}
+	isAnonymousChange := string(caller.Principal) == wire.Anonymous && registry.Changes(req)
+	if !isAnonymousChange {
+		return s.serve(ctx, caller, req)
+	}
+	_, hasListener := s.config.Registry()
+	hasAnonymousListener := hasListener && s.config.RegistryIsAnonymous()
+	hasACLs := s.rules != nil
+	if !hasACLs && !hasAnonymousListener {
+		return s.reject(caller, req, registry.Forbidden("Changes to the schema registry need a login."))
+	}
+	isRemote := !caller.From.Addr().Unmap().IsLoopback()
+	if isRemote && !s.config.Bool("schema.registry.allow.anonymous") {
+		return s.reject(caller, req,
+			registry.Forbidden("Changes from other machines need a login, or schema.registry.allow.anonymous=true."))
 	}
 	return s.serve(ctx, caller, req)
 }

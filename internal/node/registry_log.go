@@ -109,7 +109,8 @@ func (l registryLog) State(ctx context.Context, settle bool) (out registry.LogSt
 	}
 	state, err := l.partition.State(ctx)
 	if err == nil && settle && out.ReadOnly == "" {
-		if state, err = l.partition.CaughtUp(ctx); err == nil && state.HighWatermark < state.End {
+		state, err = l.partition.CaughtUp(ctx)
+		if err == nil && state.HighWatermark < state.End {
 			err = partition.ErrUncommitted
 		}
 	}

@@ -13,7 +13,9 @@ import (
 	"ottla/internal/storage/catalog"
 )
 
-// This file has the events after which the schema registry skips ids.
+// Clients may know schema ids that the registry's topic lacks: after a rewind of the directory (see restore.go), or
+// after a copy from another cluster has ended without a comparison with its source. The registry then skips ahead, so
+// that it does not issue these ids again. This file finds such events.
 
 const (
 	// skipPause is the shortest time between two checks for such an event, each of which reads all topics.
@@ -22,49 +24,90 @@ const (
 	skipRetryPause = 10 * time.Second
 )
 
-// schemaRewind combines the rewinds of a directory with the copies that have ended without a comparison: that of the
-// registry's topic, and those of a standby, which may never have copied that topic.
+// schemaRewind returns the last event after which the registry must skip ids. own has the rewinds of the directory.
 func schemaRewind(own rewind, topics []*catalog.Topic) (out registry.Rewind) {
-	if !own.last.IsZero() {
-		out.Name = own.last.UTC().Format(time.RFC3339Nano)
-	}
-	var schemasEnded, switched, lastEnded time.Time
-	timeUnknown := false
-	someEndUnknown := false
+	var copies endedCopies
 	for _, t := range topics {
-		if t.Import.EpochBase == 0 || t.Import.ReadOnly {
-			continue
-		}
-		out.Inherited = true
-		var record migrate.Record
-		err := json.Unmarshal([]byte(t.Import.Record), &record) // It fails for a copy that was forgotten.
-		someEndUnknown = someEndUnknown || record.Ended.IsZero()
-		if record.Ended.After(lastEnded) {
-			lastEnded = record.Ended
-		}
-		if err == nil && record.State == migrate.Finished && !record.Forced {
-			continue
-		}
-		if t.Name == registry.Topic {
-			out.Name += fmt.Sprint("+copy-", t.Import.EpochBase) // Forgetting the copy does not change this name.
-			schemasEnded = record.Ended
-			timeUnknown = record.Ended.IsZero()
-		} else if record.Standby && record.Ended.After(switched) {
-			switched = record.Ended
+		if isEndedCopy(t) {
+			out.Inherited = true
+			copies.add(t)
 		}
 	}
-	if switched.After(schemasEnded) {
-		out.Name += "+switch-" + switched.UTC().Format(time.RFC3339Nano)
-	}
+	out.Name = rewindName(own, copies)
 	if out.Name == "" {
 		// Only the ids in the copied records count. A skip to the present would ration the ids of a healthy move.
-		if !someEndUnknown {
-			out.Time = lastEnded
-		}
-	} else if !timeUnknown {
-		out.Time = slices.MaxFunc([]time.Time{own.last, schemasEnded, switched}, time.Time.Compare)
+		out.Time = copies.endOfAll()
+		return out
 	}
+	out.Time = rewindTime(own, copies)
 	return out
+}
+
+// isEndedCopy reports whether t was copied from another cluster, and has since become writable.
+func isEndedCopy(t *catalog.Topic) bool { return t.Import.EpochBase != 0 && !t.Import.ReadOnly }
+
+// endedCopies summarizes the topics for which isEndedCopy is true.
+type endedCopies struct {
+	lastEnd       time.Time // the latest end that is known
+	hasUnknownEnd bool
+
+	// The remaining fields cover only the copies that have ended without a comparison.
+
+	schemasEpochBase int32     // of the registry's topic; 0 if that is not such a copy
+	schemasEnd       time.Time // of the registry's topic; zero if it is unknown
+	// switched is the latest end among the other topics of a standby, which may never have copied the registry's.
+	switched time.Time
+}
+
+func (c *endedCopies) add(t *catalog.Topic) {
+	var record migrate.Record
+	err := json.Unmarshal([]byte(t.Import.Record), &record) // It fails for a copy that was forgotten.
+	if record.Ended.IsZero() {
+		c.hasUnknownEnd = true
+	}
+	if record.Ended.After(c.lastEnd) {
+		c.lastEnd = record.Ended
+	}
+	wasCompared := err == nil && record.State == migrate.Finished && !record.Forced
+	if wasCompared {
+		return
+	}
+	if t.Name == registry.Topic {
+		c.schemasEpochBase = t.Import.EpochBase
+		c.schemasEnd = record.Ended
+	} else if record.Standby && record.Ended.After(c.switched) {
+		c.switched = record.Ended
+	}
+}
+
+// endOfAll returns when the last copy ended, or zero if the end of any is unknown.
+func (c *endedCopies) endOfAll() time.Time {
+	if c.hasUnknownEnd {
+		return time.Time{}
+	}
+	return c.lastEnd
+}
+
+// rewindName returns registry.Rewind.Name. It has a part for each kind of event, so any new event changes it.
+func rewindName(own rewind, copies endedCopies) (name string) {
+	if !own.last.IsZero() {
+		name = own.last.UTC().Format(time.RFC3339Nano)
+	}
+	if copies.schemasEpochBase != 0 {
+		name += fmt.Sprint("+copy-", copies.schemasEpochBase) // Forgetting the copy does not change this name.
+	}
+	if copies.switched.After(copies.schemasEnd) {
+		name += "+switch-" + copies.switched.UTC().Format(time.RFC3339Nano)
+	}
+	return name
+}
+
+// rewindTime returns the time of the latest event in rewindName, or zero if that is unknown.
+func rewindTime(own rewind, copies endedCopies) time.Time {
+	if copies.schemasEpochBase != 0 && copies.schemasEnd.IsZero() {
+		return time.Time{}
+	}
+	return slices.MaxFunc([]time.Time{own.last, copies.schemasEnd, copies.switched}, time.Time.Compare)
 }
 
 // skipLoop has the registry store each skip as soon as it is due. Only this directory knows of its rewinds, so a
@@ -97,8 +140,9 @@ func (h *home) skipLoop(ctx context.Context) {
 	}
 }
 
-// skipLostSchemaIDs creates no topic, because an existing one could not be copied from another cluster. A cluster that
-// takes over from one without that topic skips ids by itself; see registry.Rewind.Inherited.
+// skipLostSchemaIDs stores a due skip if this home leads the registry's topic. It does not create that topic, because
+// an existing one could not be copied from another cluster. A cluster that takes over from one without the topic skips
+// ids by itself; see registry.Rewind.Inherited.
 func (h *home) skipLostSchemaIDs(ctx context.Context) error {
 	t, found := h.catalog.Topic(registry.Topic)
 	if !found || t.Import.ReadOnly || schemaRewind(h.rewind, h.catalog.Topics()).Name == "" {

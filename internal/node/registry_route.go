@@ -25,6 +25,8 @@ const (
 	registryWaitMax = 25 * time.Second
 	// registryRetryPause is the pause between two attempts.
 	registryRetryPause = 100 * time.Millisecond
+	// registryCatchUpMax limits the wait for the controller's changes before a retry.
+	registryCatchUpMax = time.Second
 )
 
 type registryRequest struct {
@@ -45,7 +47,7 @@ type registryResponse struct {
 	Skipped string `json:"skipped,omitempty"`
 }
 
-// Base64 adds a third to the bodies.
+// registryCall takes a request to the leader. Its sizes allow for Base64, which adds a third to the bodies.
 var registryCall = peers.Call[registryRequest, registryResponse]{
 	Name:             "schema-registry",
 	RequestBytesMax:  4 * registry.BodyBytesMax,
@@ -109,23 +111,30 @@ func (s *schemaRegistry) retry(ctx context.Context, req *registryRequest) (*sche
 			// All other requests can be repeated. A second deletion of the latest version would delete another.
 			return nil, fmt.Errorf("the deletion may or may not have taken effect: %w", err)
 		}
-		// The first retry is immediate, because the request may only have created the topic. A single broker has no
-		// other leader to wait for.
-		again := attempt == 0
-		if !again && s.cluster != nil {
-			again = timing.Sleep(ctx, registryRetryPause)
-		}
-		if !again {
+		if retries := s.awaitRetry(ctx, attempt); !retries {
 			return nil, fmt.Errorf("the leader of the topic %s has not handled the request: %w", registry.Topic, err)
-		}
-		if s.cluster != nil {
-			catchingUp, cancel := context.WithTimeout(ctx, time.Second)
-			_ = s.cluster.Follower.CatchUp(catchingUp) // After a failure, the next attempt is skipped again.
-			cancel()
 		}
 	}
 }
 
+// awaitRetry waits until a request should be routed again, and reports whether it should. attempt counts from 0. The
+// first retry has no pause, because the request may only have created the topic.
+func (s *schemaRegistry) awaitRetry(ctx context.Context, attempt int) (retries bool) {
+	if s.cluster == nil {
+		return attempt == 0 // A single broker has no other leader to wait for.
+	}
+	if attempt > 0 {
+		if slept := timing.Sleep(ctx, registryRetryPause); !slept {
+			return false
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, registryCatchUpMax)
+	defer cancel()
+	_ = s.cluster.Follower.CatchUp(ctx) // After a failure, the next attempt is skipped again.
+	return true
+}
+
+// attempt routes a request once, to the leader that this broker knows.
 func (s *schemaRegistry) attempt(ctx context.Context, req *registryRequest) (*registryResponse, error) {
 	req.Number = 0
 	if t, found := s.catalog.Topic(registry.Topic); found {

@@ -112,7 +112,9 @@ func readRewind(fsys disk.FS, dir string, idEnd int64, now time.Time) (rewind, e
 	}
 	var record rewindRecord
 	err = json.Unmarshal(text, &record)
-	if err != nil || record.Time.IsZero() || record.RestoredIDs != ids {
+	isPending := record.Time.IsZero() // see MarkRewind
+	predatesRestore := record.RestoredIDs != ids
+	if err != nil || isPending || predatesRestore {
 		record = rewindRecord{Time: now.UTC(), RestoredIDs: ids}
 		text, err = json.Marshal(record)
 		if err != nil {

@@ -55,13 +55,13 @@ func (c *clusterFront) serveIDs(ctx context.Context, r *idsRequest) (*idsRespons
 			if resp.ID, err = h.ids.Next(); err == nil {
 				h.sources.Reserve(resp.ID)
 			}
-		case r.Recent == nil:
-			err = h.ids.Raise(r.Raise)
-		default:
+		case r.Recent != nil:
 			resp.Recent = h.producers.RecentlyIssued(r.Recent.ID, r.Recent.CreatedPID)
 			if !resp.Recent {
 				err = h.volume.CheckOwnership(ctx) // a later controller may have issued the id
 			}
+		default: // Raise is set.
+			err = h.ids.Raise(r.Raise)
 		}
 		return err
 	})
@@ -86,7 +86,7 @@ func (r *remoteIssuer) First() int64 { return r.first }
 func (r *remoteIssuer) Limit() int64 { return r.home.catalog.ProducerIDEnd() }
 
 func (r *remoteIssuer) RecentlyIssued(ctx context.Context, pid, createdPID int64) (bool, error) {
-	resp, err := idsClient{r.home}.call(ctx, &idsRequest{Recent: &recentID{pid, createdPID}})
+	resp, err := idsClient{r.home}.call(ctx, &idsRequest{Recent: &recentID{ID: pid, CreatedPID: createdPID}})
 	return err == nil && resp.Recent, err
 }
 
@@ -114,6 +114,8 @@ func (h *home) newProducerID() (int64, error) {
 	return resp.ID, nil
 }
 
+// raiseLoop reports the home's highest producer id to the controller whenever it has grown. After a failure, the next
+// interval reports it again.
 func (c idsClient) raiseLoop(ctx context.Context) {
 	var reported int64
 	timing.Every(ctx, raiseInterval, func(time.Time) {

@@ -9,8 +9,14 @@ import (
 	"ottla/internal/coordination/coordinator"
 )
 
+var streamsEnableLimits = callLimits{
+	requestBytes:  smallBodyBytes,
+	responseBytes: smallBodyBytes,
+	timeout:       5 * time.Second,
+}
+
 // streamsEnableCall asks the controller to raise the format of the catalog for streams groups.
-var streamsEnableCall = newHomeCall("streams-enable", callLimits{1 << 10, 1 << 10, 5 * time.Second},
+var streamsEnableCall = newHomeCall("streams-enable", streamsEnableLimits,
 	func(_ context.Context, h *home, _ *struct{}) (*struct{}, error) {
 		return &struct{}{}, h.catalog.EnableStreamsGroups()
 	})

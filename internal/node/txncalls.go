@@ -9,6 +9,9 @@ import (
 	"ottla/internal/node/membership"
 )
 
+// This file has the calls with which a transaction spans volumes. Package transactor defines their meaning. A "number"
+// is the internal number of a partition, which determines its volume; see layout.Share.
+
 // txnCallBytesMax limits the requests and responses of transactions. A partition takes at most 450 bytes, which leaves
 // space for the transactional id.
 const txnCallBytesMax = 512 * transactor.CallPartitionsMax
@@ -45,27 +48,29 @@ type txnPeers struct{ home *home }
 
 // txnPeers returns nil if the home has all partitions.
 func (h *home) txnPeers() transactor.Peers {
-	if h.share.Modulus <= 1 {
+	if h.share.Modulus <= 1 { // The modulus is the number of volumes.
 		return nil
 	}
 	return txnPeers{h}
 }
 
-// Locate implements transactor.Peers. A deleted topic is gone only after the purge. Until then, a volume that lags
-// could add the producer's next batches to a transaction whose marker was skipped.
+// Locate implements transactor.Peers.
 func (x txnPeers) Locate(p txn.Partition) (number uint64, local bool, err error) {
-	switch t, found := x.home.catalog.Topic(p.Topic); {
-	case !found && x.home.catalog.IsDeleting(p.Topic):
+	t, found := x.home.catalog.Topic(p.Topic)
+	if !found && x.home.catalog.IsDeleting(p.Topic) {
+		// The topic counts as gone only after its purge. Until then, a volume that lags could add the producer's next
+		// batches to a transaction whose marker was skipped.
 		return 0, false, transactor.ErrDeleting
-	case !found || p.Index < 0 || int(p.Index) >= t.PartitionCount():
-		return 0, false, transactor.ErrGone
-	default:
-		number = t.Number(p.Index)
-		return number, x.home.share.Has(number), nil
 	}
+	if !found || p.Index < 0 || int(p.Index) >= t.PartitionCount() {
+		return 0, false, transactor.ErrGone
+	}
+	number = t.Number(p.Index)
+	return number, x.home.share.Has(number), nil
 }
 
-// Owner implements transactor.Peers. A home that was opened without a front reaches no other volume.
+// Owner implements transactor.Peers. Only in modeCluster can a home reach other volumes. The calls below need an
+// address from Owner, so they run only in that mode, in which the home has a front.
 func (x txnPeers) Owner(number uint64) (string, error) {
 	if x.home.mode != modeCluster {
 		return "", membership.ErrNoOwner

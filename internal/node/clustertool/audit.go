@@ -28,13 +28,15 @@ func Audit(ctx context.Context, e *node.CommandEvent, t Transport, logger *slog.
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditWaitMax)
 	defer cancel()
-	if !sendToBroker(ctx, e, t) {
+	if recorded := sendToBroker(ctx, e, t); !recorded {
 		trail := audit.New(logger.Handler())
 		defer trail.Close()
 		_ = e.Record(trail) // This version has the actions of its own commands.
 	}
 }
 
+// sendToBroker offers e to one broker after another, and reports whether one has recorded it. It drops the errors,
+// because the caller then records the event itself.
 func sendToBroker(ctx context.Context, e *node.CommandEvent, t Transport) bool {
 	store, err := openStore(e.Store, slog.New(slog.DiscardHandler))
 	if err != nil {

@@ -163,7 +163,11 @@ func (b *Bucket) danger() string {
 
 // describeErasure sets s.Erasure, and keeps the brokers' own times within what the bucket allows.
 func (s *ClusterStatus) describeErasure(entries []member.Entry) {
-	s.Erasure = membership.ErasureOf(entries, cmp.Or(s.Fitness, &Assessment{}).Differences)
+	var differences []string
+	if s.Fitness != nil {
+		differences = s.Fitness.Differences
+	}
+	s.Erasure = membership.ErasureOf(entries, differences)
 	state := s.Bucket.addBrokers(s.Brokers)
 	membership.LimitErasure(s.Erasure, state)
 	if state == nil || (state.Unknown == "" && state.KeptMillis == 0) {
@@ -171,7 +175,11 @@ func (s *ClusterStatus) describeErasure(entries []member.Entry) {
 	}
 	for _, broker := range s.Brokers {
 		if broker.Erasure != nil {
-			broker.Erasure.Before = *cmp.Or(s.Erasure.Before, &time.Time{})
+			var before time.Time
+			if s.Erasure.Before != nil {
+				before = *s.Erasure.Before
+			}
+			broker.Erasure.Before = before
 		}
 	}
 }

@@ -219,7 +219,7 @@ func (o *GrowOptions) await(ctx context.Context, store objects.Store) error {
 		return err
 	}
 	moduli := make([]uint32, o.Volumes) // the highest with which each volume was served
-	heard := time.Now()
+	lastHeartbeat := time.Now()
 	advanced := time.Now()
 	reported := time.Now()
 	ready := 0
@@ -234,16 +234,16 @@ func (o *GrowOptions) await(ctx context.Context, store objects.Store) error {
 		}
 		now := time.Now()
 		if !slices.EqualFunc(all, before, func(a, b member.Entry) bool { return sameHeartbeat(&a, &b) }) {
-			heard = now
+			lastHeartbeat = now
 			before = all
 		}
-		if raiseModuli(moduli, all) {
+		if raised := raiseModuli(moduli, all); raised {
 			advanced = now
 			reported = now
 			ready = countSplit(moduli)
 		}
 		switch stalled := now.Sub(advanced).Truncate(time.Second); {
-		case now.Sub(heard) >= growSilenceMax:
+		case now.Sub(lastHeartbeat) >= growSilenceMax:
 			return errors.New("no broker is running; the growth continues when one starts")
 		case stalled >= growStallMax:
 			return fmt.Errorf("the growth has made no progress for %s; see `ottla cluster status` and the brokers' logs", stalled)

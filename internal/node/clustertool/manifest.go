@@ -121,7 +121,8 @@ func ExportedVolumes(fsys disk.FS, dir string) ([]layout.Share, error) {
 		if at < 0 {
 			return nil, fmt.Errorf("%s lacks the directory %s; an export is usable only with all its volumes", dir, node.VolumeName(s.Number))
 		}
-		if err := checkLabel(fsys, filepath.Join(dir, names[at]), volumeLabel{m.exportHead, s}); err != nil {
+		want := volumeLabel{exportHead: m.exportHead, Share: s}
+		if err := checkLabel(fsys, filepath.Join(dir, names[at]), want); err != nil {
 			return nil, err
 		}
 		names = slices.Delete(names, at, at+1)

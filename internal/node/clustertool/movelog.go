@@ -307,7 +307,7 @@ func (m *move) awaitOwners(ctx context.Context) (s ClusterStatus, tails []Tail, 
 			if err != nil {
 				return s, nil, err
 			}
-			tails = append(tails, Tail{v.Number, state})
+			tails = append(tails, Tail{Number: v.Number, State: state})
 		}
 		brokersRun := slices.ContainsFunc(s.Brokers, func(b BrokerStatus) bool { return b.Lives })
 		if !brokersRun || !AnyTailIs(tails, Unsaved) {
@@ -376,7 +376,8 @@ func (m *move) findContinued(ctx context.Context) (numbers []uint32, err error) 
 			return err
 		})
 		// The damage of one volume must not keep the others from being saved.
-		if err = readFailure(m.store, m.Location, err); err != nil && !errors.Is(err, disk.ErrDamaged) {
+		err = readFailure(m.store, m.Location, err)
+		if err != nil && !errors.Is(err, disk.ErrDamaged) {
 			return nil, fmt.Errorf("volume %d: %w", v.Number, err)
 		}
 	}

@@ -24,15 +24,36 @@ func pricesOf(store objects.Store) Prices {
 	}
 	switch provider {
 	case "google":
-		return Prices{"Google Cloud Storage", "Standard in us-east1", 0.020, 0.005 / 1000, 0.0004 / 1000}
+		return Prices{
+			Service: "Google Cloud Storage",
+			Class:   "Standard in us-east1",
+			GBMonth: 0.020,
+			Write:   0.005 / 1000,
+			Read:    0.0004 / 1000,
+		}
 	case "azure":
-		return Prices{"Azure Blob Storage", "Hot with ZRS in East US", 0.026, 0.0625 / 10_000, 0.004 / 10_000}
+		return Prices{
+			Service: "Azure Blob Storage",
+			Class:   "Hot with ZRS in East US",
+			GBMonth: 0.026,
+			Write:   0.0625 / 10_000,
+			Read:    0.004 / 10_000,
+		}
 	}
-	return Prices{"S3", "Standard in us-east-1", 0.023, 0.005 / 1000, 0.0004 / 1000}
+	return Prices{
+		Service: "S3",
+		Class:   "Standard in us-east-1",
+		GBMonth: 0.023,
+		Write:   0.005 / 1000,
+		Read:    0.0004 / 1000,
+	}
 }
 
 // storage returns the daily cost of stored bytes.
-func (p Prices) storage(bytes int64) float64 { return float64(bytes) / bytesPerGB * p.GBMonth / 30 }
+func (p Prices) storage(bytes int64) float64 {
+	const daysPerMonth = 30
+	return float64(bytes) / bytesPerGB * p.GBMonth / daysPerMonth
+}
 
 // commits returns the daily cost of one upload in each period.
 func (p Prices) commits(period time.Duration) float64 {

@@ -216,10 +216,11 @@ func except(err, expected error) error {
 // interval, or when the previous one has finished if that is later. A directory has no interval.
 func (r *ProbeResult) estimate(prices Prices) {
 	upload := r.Latencies[0].MedianMillis
-	period := max(upload, 0.001)
+	period := max(upload, 0.001) // in milliseconds; the minimum prevents a division by zero
 	if r.Bucket != nil {
 		period = max(period, float64(volume.IntervalDefault.Milliseconds()))
-		r.Cost = &VolumeCost{prices.commits(time.Duration(period * float64(time.Millisecond))), prices}
+		interval := time.Duration(period * float64(time.Millisecond))
+		r.Cost = &VolumeCost{Requests: prices.commits(interval), Prices: prices}
 	}
 	commits := 1000 / period
 	r.Clients = &ClientEstimate{

@@ -52,7 +52,7 @@ func importSources(fsys disk.FS, dir string) (all []importSource, err error) {
 		if view, err := catalog.Inspect(fsys, dir); err == nil && view.Share != layout.Whole { // its label is lost
 			return nil, fmt.Errorf("%s is only one of several volumes; import the whole export", dir)
 		}
-		return []importSource{{dir, layout.Whole}}, nil
+		return []importSource{{dir: dir, share: layout.Whole}}, nil
 	}
 	shares, err := ExportedVolumes(fsys, dir)
 	if err != nil {
@@ -61,7 +61,7 @@ func importSources(fsys disk.FS, dir string) (all []importSource, err error) {
 	slots, err := slotsOf(shares)
 	for number, from := range slots {
 		share := layout.Share{Number: uint32(number), Modulus: uint32(len(slots))}
-		all = append(all, importSource{filepath.Join(dir, node.VolumeName(from.Number)), share})
+		all = append(all, importSource{dir: filepath.Join(dir, node.VolumeName(from.Number)), share: share})
 	}
 	return all, err
 }
@@ -242,7 +242,7 @@ func (v storedVolume) copied(all []storedVolume, dir string, d Damage) Copied {
 	if source.omitted == "" && source.inDatabase() && d.Commits > 0 {
 		source.omitted = omittedAfterDamage
 	}
-	return Copied{dir, v.Share, d, source.omitted}
+	return Copied{Dir: dir, Share: v.Share, Damage: d, RowsOmitted: source.omitted}
 }
 
 // growing classifies the files of a data directory for volume.Salvage.
@@ -356,7 +356,7 @@ func (o *ExportOptions) exportVolumes(ctx context.Context, all []storedVolume, f
 		return err
 	}
 	m := manifest{
-		exportHead: exportHead{exportFormat, rand.Text()},
+		exportHead: exportHead{Format: exportFormat, Export: rand.Text()},
 		Time:       time.Now().UTC().Format(time.RFC3339),
 		Volumes:    sharesOf(all),
 	}

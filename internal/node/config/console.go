@@ -65,7 +65,10 @@ func (c *Config) checkConsole() {
 		c.problem(c.at(registryKey, fmt.Errorf("%w: %s: %w", ErrInvalid, registryKey, err)))
 	}
 	c.checkHostNames("console.hosts")
-	const signOutKey, namesKey = "console.sign.out.url", "metrics.names.authorize"
+	const (
+		signOutKey = "console.sign.out.url"
+		namesKey   = "metrics.names.authorize"
+	)
 	if err := CheckSignOutURL(c.Text(signOutKey)); err != nil {
 		c.problem(c.at(signOutKey, fmt.Errorf("%w: %s: %w", ErrInvalid, signOutKey, err)))
 	}

@@ -240,21 +240,22 @@ func (a *agreement) compare() {
 	if c == nil {
 		return
 	}
-	now, current := a.find(c)
+	found, current := a.find(c)
 	if current {
 		a.lastRead = time.Now()
 	} else if time.Since(a.lastRead) < unreadAfter {
 		return
 	}
 	var before []string
-	if last := a.differences.Swap(&now); last != nil {
+	last := a.differences.Swap(&found)
+	if last != nil {
 		before = *last
 	}
-	added := slices.DeleteFunc(slices.Clone(now), func(d string) bool { return slices.Contains(before, d) })
+	added := slices.DeleteFunc(slices.Clone(found), func(d string) bool { return slices.Contains(before, d) })
 	if len(added) > 0 {
 		a.process.options.Logger.Warn("the brokers' settings differ; only data that all of them would remove is removed",
 			"differences", strings.Join(added, "; "))
-	} else if len(now) == 0 && len(before) > 0 {
+	} else if len(found) == 0 && len(before) > 0 {
 		a.process.options.Logger.Info("the brokers' settings agree again")
 	}
 }

@@ -180,8 +180,8 @@ func (c *Cluster) health() *control.Health {
 func (c *Cluster) rank() (fitter int, unfit bool) {
 	l := c.Follower.Layout()
 	own, _ := l.Broker(c.ID)
-	if own.Flaw == layout.Unreachable && l.Controller == c.ID { // the others cannot report, so they seem to be offline
-		return 1, true
+	if own.Flaw == layout.Unreachable && l.Controller == c.ID {
+		return 1, true // The others cannot report, so they seem to be offline. Assume that one of them is fitter.
 	}
 	flaws := map[layout.Flaw]bool{} // equally fit brokers share a turn
 	for _, b := range l.Brokers {
