@@ -58,8 +58,11 @@ type awsCache struct {
 func (c *awsCache) get(ctx context.Context) (aws.Credentials, error) {
 	at := c.unconfirmed.Load()
 	overdue := at != nil && time.Since(*at) >= awsAnswerMax
-	if overdue && c.unconfirmed.CompareAndSwap(at, nil) {
-		c.Rejected()
+	if overdue {
+		isFirst := c.unconfirmed.CompareAndSwap(at, nil) // Of concurrent logins, only one reports the rejection.
+		if isFirst {
+			c.Rejected()
+		}
 	}
 	return c.Get(ctx)
 }

@@ -100,7 +100,10 @@ func (s *Settings) Dialer(
 // trusted returns the CAs trusted to sign broker certificates, or nil to use the system's CAs. Of the settings that
 // specify them, only the first that is set applies.
 func (s *Settings) trusted() ([]*x509.Certificate, error) {
-	const location, inline = "ssl.truststore.location", "ssl.truststore.certificates"
+	const (
+		location = "ssl.truststore.location"
+		inline   = "ssl.truststore.certificates"
+	)
 	switch {
 	case s.values[ownCA] == "probe": // librdkafka's value for the system's CAs
 		return nil, nil

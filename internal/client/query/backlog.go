@@ -98,9 +98,7 @@ func (d *GroupDetail) SetBacklog(r *backlog.Report) {
 	d.Backlog = r
 	for i := range d.Positions {
 		p := &d.Positions[i]
-		t := r.Topic(p.Topic)
-		if t != nil && p.Partition >= 0 && int(p.Partition) < len(t.Partitions) {
-			measured := t.Partitions[p.Partition]
+		if measured := d.measured(p.TopicPartition); measured != nil {
 			p.recordless = measured.Lag != nil && measured.Deleted == 0
 			p.countedFrom = measured.CountedFrom
 		}

@@ -293,7 +293,12 @@ func (r *reader) skipDeleted(ctx context.Context, c *cursor) error {
 
 // offsetAfter returns the offset after the batch that contains offset, or offset+1 if there is no such batch.
 func offsetAfter(batches []byte, offset int64) int64 {
-	const lengthAt, magicAt, lastDeltaAt = 8, 16, 23
+	// The positions of fields in the header of a batch, in bytes. The length and the last offset delta take 4 each.
+	const (
+		lengthAt    = 8
+		magicAt     = 16
+		lastDeltaAt = 23
+	)
 	for len(batches) >= lastDeltaAt+4 && batches[magicAt] == 2 {
 		last := int64(binary.BigEndian.Uint64(batches)) + int64(binary.BigEndian.Uint32(batches[lastDeltaAt:]))
 		if last >= offset {

@@ -372,12 +372,7 @@ func (c *Client) Readers(ctx context.Context, groups []Group, topics ...*Topic) 
 			if d.Err != nil && !isHidden(d.Err) {
 				err = d.Err
 			}
-			for rest := d.Positions; len(rest) > 0; {
-				topic := rest[0].Topic
-				n := sort.Search(len(rest), func(i int) bool { return rest[i].Topic != topic })
-				out[topic] = append(out[topic], Reader{d.Name, Lag(rest[:n]), Gone(rest[:n]), rest[:n]})
-				rest = rest[n:]
-			}
+			d.addAsReader(out)
 		}
 	}
 	for _, readers := range out {
@@ -386,6 +381,22 @@ func (c *Client) Readers(ctx context.Context, groups []Group, topics ...*Topic) 
 		})
 	}
 	return out, err
+}
+
+// addAsReader adds the group to the readers of each topic in which it has a position.
+func (d *GroupDetail) addAsReader(readers map[string][]Reader) {
+	for rest := d.Positions; len(rest) > 0; {
+		topic := rest[0].Topic
+		n := sort.Search(len(rest), func(i int) bool { return rest[i].Topic != topic }) // They are sorted by topic.
+		ofTopic := rest[:n]
+		readers[topic] = append(readers[topic], Reader{
+			Group:     d.Name,
+			Lag:       Lag(ofTopic),
+			Gone:      Gone(ofTopic),
+			Positions: ofTopic,
+		})
+		rest = rest[n:]
+	}
 }
 
 // refreshEnds rereads each end offset that is lower than a committed offset, because the group may have committed after

@@ -150,7 +150,10 @@ func (r *reader) lookAhead(ctx context.Context, c *cursor, offset int64) ([]byte
 // eachMarker calls found for each transaction marker, and returns the offset after the last complete batch.
 // It decompresses nothing.
 func eachMarker(batches []byte, found func(producerID int64, outcome Outcome)) (next int64) {
-	const prefixBytes, controlFlag = 12, 0x20 // The length of a batch excludes its base offset and the length itself.
+	const (
+		prefixBytes = 12   // The length of a batch excludes its base offset and the length itself.
+		controlFlag = 0x20 // in the attributes of a batch
+	)
 	for {
 		var b kmsg.RecordBatch
 		if b.ReadFrom(batches) != nil || b.Magic != 2 || b.Length <= 0 || int(b.Length) > len(batches)-prefixBytes {

@@ -2,7 +2,6 @@ package query
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,9 +15,12 @@ import (
 	"ottla/internal/protocol/batch"
 )
 
-// senderBytesMax limits the memory of the records that a Sender buffers. A larger record is sent alone. Each record
-// counts for senderRecordBytes in addition to its contents.
-const senderBytesMax, senderRecordBytes = 512 << 10, 100
+const (
+	// senderBytesMax limits the memory of the records that a Sender buffers. A larger record is sent alone.
+	senderBytesMax = 512 << 10
+	// senderRecordBytes is what each record counts for in addition to its contents.
+	senderRecordBytes = 100
+)
 
 // Sender copies records to an existing topic. Like Send, it uses no producer id, and never repeats a request that may
 // have taken effect. It builds its own batches and has one request in flight, so that no record can overtake one that
@@ -137,7 +139,7 @@ func (s *Sender) produce(ctx context.Context, leader int32, all batches) error {
 				err = s.produce(ctx, leader, batches{p.Partition: records[half:]})
 			}
 		} else {
-			err = refusal(failure, *cmp.Or(p.ErrorMessage, new("")))
+			err = codeError(p.ErrorCode, p.ErrorMessage)
 		}
 	}
 	return err

@@ -111,7 +111,8 @@ func (s *shareSession) acquire(ctx context.Context, limit int32, wait time.Durat
 		s.gap = ahead
 	}
 	if len(gaps) > 0 {
-		err = cmp.Or(err, s.acknowledge(ctx, gaps))
+		ackErr := s.acknowledge(ctx, gaps)
+		err = cmp.Or(err, ackErr)
 	} else if len(d.Records) == 0 {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package query
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +22,8 @@ func Mechanisms() []kadm.ScramMechanism {
 
 // Users describes the SCRAM credentials of the given users, or of all users if names is empty.
 func (c *Client) Users(ctx context.Context, names ...string) (kadm.DescribedUserSCRAMs, error) {
-	// kadm sends a null list. If Kafka 4.3.1 denies such a request, it never responds.
+	// Without names, this list is empty, but not null. That is why the request is not left to kadm, which sends null:
+	// if Kafka 4.3.1 denies a request with a null list, it never responds.
 	list := make([]kmsg.DescribeUserSCRAMCredentialsRequestUser, len(names))
 	for i, name := range names {
 		list[i].Name = name
@@ -31,14 +31,14 @@ func (c *Client) Users(ctx context.Context, names ...string) (kadm.DescribedUser
 	users, err := c.describeUsers(ctx, list)
 	if err == nil && len(names) == 0 && len(users) == 0 {
 		// Some implementations list all users only for null, which is safe now that the request was allowed.
-		return c.UsersAgain(ctx)
+		return c.RelistUsers(ctx)
 	}
 	return users, err
 }
 
-// UsersAgain is like Users without names, but always needs only one round trip. Call it only after Users has succeeded,
-// because Kafka 4.3.1 does not respond if it denies the request.
-func (c *Client) UsersAgain(ctx context.Context) (kadm.DescribedUserSCRAMs, error) {
+// RelistUsers is like Users without names, but always needs only one round trip. Call it only after Users has
+// succeeded, because Kafka 4.3.1 does not respond if it denies the request.
+func (c *Client) RelistUsers(ctx context.Context) (kadm.DescribedUserSCRAMs, error) {
 	return c.describeUsers(ctx, nil)
 }
 
@@ -51,12 +51,14 @@ func (c *Client) describeUsers(
 	if err != nil {
 		return nil, err
 	}
+	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+		return nil, err
+	}
 	out := kadm.DescribedUserSCRAMs{}
 	for _, x := range resp.Results {
-		user := kadm.DescribedUserSCRAM{
-			User:       x.User,
-			Err:        kerr.ErrorForCode(x.ErrorCode),
-			ErrMessage: *cmp.Or(x.ErrorMessage, new(string)),
+		user := kadm.DescribedUserSCRAM{User: x.User, Err: kerr.ErrorForCode(x.ErrorCode)}
+		if x.ErrorMessage != nil {
+			user.ErrMessage = *x.ErrorMessage
 		}
 		for _, info := range x.CredentialInfos {
 			user.CredInfos = append(user.CredInfos, kadm.CredInfo{
@@ -66,16 +68,16 @@ func (c *Client) describeUsers(
 		}
 		out[x.User] = user
 	}
-	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-		return nil, err
-	}
 	return out, nil
 }
 
 // MechanismsOf returns the mechanisms for which a user has a credential, or nil if the user does not exist.
 func (c *Client) MechanismsOf(ctx context.Context, name string) (out []kadm.ScramMechanism, err error) {
 	found, err := c.Users(ctx, name)
-	if err = cmp.Or(err, refusal(found[name].Err, found[name].ErrMessage)); errors.Is(err, kerr.ResourceNotFound) {
+	if err == nil {
+		err = refusal(found[name].Err, found[name].ErrMessage)
+	}
+	if errors.Is(err, kerr.ResourceNotFound) {
 		return nil, nil
 	}
 	for _, info := range found[name].CredInfos {
@@ -89,29 +91,39 @@ func (c *Client) MechanismsOf(ctx context.Context, name string) (out []kadm.Scra
 func (c *Client) AlterUser(
 	ctx context.Context, name string, deletions []kadm.DeleteSCRAM, upserts []kadm.UpsertSCRAM,
 ) error {
-	made := 0
-	change := func(d []kadm.DeleteSCRAM, u []kadm.UpsertSCRAM) error {
-		done, err := c.admin.AlterUserSCRAMs(ctx, d, u)
-		err = cmp.Or(err, refusal(done[name].Err, done[name].ErrMessage))
-		if err != nil && made > 0 {
-			return &PartialError{
-				fmt.Sprintf("%d of the user's %d credentials were changed", made, len(deletions)+len(upserts)), err,
-			}
-		}
-		made++
-		return err
+	var changes []credentialChange
+	for _, d := range deletions {
+		changes = append(changes, credentialChange{deletions: []kadm.DeleteSCRAM{d}})
 	}
-	for i := range deletions {
-		if err := change(deletions[i:i+1], nil); err != nil {
+	for _, u := range upserts {
+		changes = append(changes, credentialChange{upserts: []kadm.UpsertSCRAM{u}})
+	}
+	for applied, change := range changes {
+		err := c.changeCredential(ctx, name, change)
+		if err == nil {
+			continue
+		}
+		if applied == 0 {
 			return err
 		}
-	}
-	for i := range upserts {
-		if err := change(nil, upserts[i:i+1]); err != nil {
-			return err
-		}
+		done := fmt.Sprintf("%d of the user's %d credentials were changed", applied, len(changes))
+		return &PartialError{Done: done, Cause: err}
 	}
 	return nil
+}
+
+// credentialChange is the content of one request: either one deletion or one upsert.
+type credentialChange struct {
+	deletions []kadm.DeleteSCRAM
+	upserts   []kadm.UpsertSCRAM
+}
+
+func (c *Client) changeCredential(ctx context.Context, name string, change credentialChange) error {
+	results, err := c.admin.AlterUserSCRAMs(ctx, change.deletions, change.upserts)
+	if err != nil {
+		return err
+	}
+	return refusal(results[name].Err, results[name].ErrMessage)
 }
 
 // SetPassword creates or replaces a user's credentials. The brokers receive only salted hashes.
@@ -133,8 +145,11 @@ func (c *Client) SetPassword(
 // DeleteUser deletes all credentials of a user. It returns kerr.ResourceNotFound if there are none.
 func (c *Client) DeleteUser(ctx context.Context, name string) error {
 	current, err := c.MechanismsOf(ctx, name)
+	if err != nil {
+		return err
+	}
 	if len(current) == 0 {
-		return cmp.Or(err, error(kerr.ResourceNotFound))
+		return kerr.ResourceNotFound
 	}
 	var deletions []kadm.DeleteSCRAM
 	for _, m := range current {

@@ -210,21 +210,21 @@ func (l *link) compareEnd(ctx context.Context, c *check) {
 }
 
 // compareBatch compares the last copied batch with the first one in data, which the source returned for its offset.
-func compareBatch(ours batch.Header, data []byte) error {
-	theirs, err := batch.DecodeHeader(data)
+func compareBatch(copied batch.Header, data []byte) error {
+	original, err := batch.DecodeHeader(data)
 	if err != nil {
 		return fmt.Errorf("failed to compare the last copied batch with the source's: %w", err)
 	}
-	if theirs.BaseOffset > ours.LastOffset() {
+	if original.BaseOffset > copied.LastOffset() {
 		return nil // removed by compaction
 	}
 	// Either may be the more compacted one, because each replica of the source compacts on its own.
-	if isRewritten(ours) || isRewritten(theirs) {
-		ours = invariant(ours)
-		theirs = invariant(theirs)
+	if isRewritten(copied) || isRewritten(original) {
+		copied = invariant(copied)
+		original = invariant(original)
 	}
-	if ours != theirs {
-		return diverged("%s: its batch at offset %d differs from the copied one", truncated, theirs.BaseOffset)
+	if copied != original {
+		return diverged("%s: its batch at offset %d differs from the copied one", truncated, original.BaseOffset)
 	}
 	return nil
 }

@@ -24,6 +24,8 @@ const (
 	drainMax = time.Second
 	// recreateMin is less than the time that it takes to delete a topic, create it, and refill it.
 	recreateMin = 500 * time.Millisecond
+	// batchesPerFetchMin is the number of batches of a recent size for which a partition requests space.
+	batchesPerFetchMin = 8
 )
 
 // fetcher copies the partitions of one leader.
@@ -55,6 +57,7 @@ type delivery struct {
 	holeEnd int64 // if positive, the source has no other batch below it
 }
 
+// runFetcher copies the partitions of one leader until ctx is cancelled.
 func (s *source) runFetcher(ctx context.Context, leader int32, routes []route) {
 	f := &fetcher{link: link{source: s, broker: leader}}
 	for _, r := range routes {
@@ -147,9 +150,7 @@ func (f *fetcher) round(ctx context.Context, due []*cursor) {
 	}
 	deliveries := f.fetchNext(ctx, due)
 	for _, d := range deliveries {
-		// Without topic ids, a fetch also succeeds on a topic that was recreated since the previous one.
-		suspect := f.byName && d.source != d.local.source && time.Since(d.local.contact) > recreateMin
-		if d.err == nil && (suspect || d.source.end < d.local.source.end) {
+		if d.err == nil && f.isSuspect(d) {
 			d.cursor.compared = false
 		}
 	}
@@ -176,6 +177,15 @@ func (f *fetcher) round(ctx context.Context, due []*cursor) {
 	}
 }
 
+// isSuspect reports whether the log that a fetch has read may no longer be the one that was compared with the copy.
+func (f *fetcher) isSuspect(d *delivery) bool {
+	// Without topic ids, a fetch also succeeds on a topic that was recreated since the previous one.
+	mayBeRecreated := f.byName && d.source != d.local.source && time.Since(d.local.contact) > recreateMin
+	hasShrunk := d.source.end < d.local.source.end
+	return mayBeRecreated || hasShrunk
+}
+
+// ensureCompared compares those partitions with the source that are not compared yet, and records the failures.
 func (f *fetcher) ensureCompared(ctx context.Context, cursors []*cursor) {
 	var routes []route
 	var pending []*cursor
@@ -207,7 +217,7 @@ func (f *fetcher) fetchNext(ctx context.Context, due []*cursor) []*delivery {
 	}
 	for i, d := range deliveries {
 		// Kafka fills a partition's limit with the start of a batch. Space for several keeps that waste small.
-		d.bytes = max(f.limiter.fetchBytes()/max(behind, 1), 8*d.cursor.batchBytes, partitionBytesMin)
+		d.bytes = max(f.limiter.fetchBytes()/max(behind, 1), batchesPerFetchMin*d.cursor.batchBytes, partitionBytesMin)
 		reads[i] = &d.read
 	}
 	f.fetch(ctx, readCommitted, reads...)
@@ -322,6 +332,7 @@ func (f *fetcher) schedule(ctx context.Context, d *delivery) {
 	c.setProblem(copying, nil)
 }
 
+// fail records the error of a partition, delays its next fetch, and requests a refresh of the source's metadata.
 func (f *fetcher) fail(ctx context.Context, c *cursor, err error) {
 	c.txns = transactions{}
 	if !errors.Is(err, errOmitted) { // A comparison would use up the quota again.

@@ -138,7 +138,7 @@ func (l *link) fetch(ctx context.Context, isolation int8, reads ...*read) {
 			if r := byKey[key{t.Topic, p.Partition}]; r != nil {
 				r.err = sourceError(p.ErrorCode)
 				r.data = p.RecordBatches
-				r.source = offsets{p.LogStartOffset, p.LastStableOffset, p.HighWatermark}
+				r.source = offsets{start: p.LogStartOffset, stable: p.LastStableOffset, end: p.HighWatermark}
 				if wholeLog {
 					r.source.stable = r.source.end
 				}

@@ -147,7 +147,11 @@ func (d *delivery) scanExposed(ctx context.Context, t partition.OpenTransaction)
 
 // sortOrphans reads ahead, and sorts the orphans by how soon they need a free offset.
 func (l *link) sortOrphans(ctx context.Context, d *delivery) error {
-	const unseen, never = math.MaxInt64 - 1, math.MaxInt64
+	// These deadlines sort after all real offsets.
+	const (
+		unseen = math.MaxInt64 - 1 // the scan has found no batch of the orphan's producer
+		never  = math.MaxInt64
+	)
 	orphans := d.cursor.txns.orphans
 	missing := map[int64]*orphan{}
 	var bytes int64

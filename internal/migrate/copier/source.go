@@ -165,7 +165,11 @@ func (s *source) metadata(
 	if err != nil {
 		return nil, err
 	}
-	if id := *cmp.Or(resp.ClusterID, new(string)); id != s.settings.ClusterID {
+	var id string
+	if resp.ClusterID != nil {
+		id = *resp.ClusterID
+	}
+	if id != s.settings.ClusterID {
 		return nil, fmt.Errorf("%w: its id is %q, not %q", errOtherCluster, id, s.settings.ClusterID)
 	}
 	byIndex := func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) }

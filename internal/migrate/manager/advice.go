@@ -86,27 +86,27 @@ func (m *Manager) adviseLimits(ctx context.Context, l *link) (out []migrate.Diff
 	if len(keys) == 0 {
 		return nil
 	}
-	theirs, err := l.survey.BrokerSettings(ctx, keys)
+	sourceValues, err := l.survey.BrokerSettings(ctx, keys)
 	if err != nil {
 		const failure = "failed to read the limits of the source's brokers, which may be higher than those here: "
 		reason := failure + err.Error()
 		return []migrate.Difference{{Kind: migrate.OfSettings, Severity: migrate.Warning, Name: "*", Reason: reason}}
 	}
 	for _, limit := range brokerLimits {
-		ours := m.opts.Settings[limit.key]
+		own := m.opts.Settings[limit.key]
 		// The brokers of a source may differ, and an application may rely on the one that allows the most.
-		loosest := ours
-		for _, value := range theirs[limit.key] {
+		loosest := own
+		for _, value := range sourceValues[limit.key] {
 			if limit.isStricter(loosest, value) {
 				loosest = value
 			}
 		}
-		if loosest != ours {
+		if loosest != own {
 			out = append(out, migrate.Difference{
 				Kind:     migrate.OfSettings,
 				Severity: migrate.Warning,
 				Name:     limit.key,
-				Reason:   fmt.Sprintf("the source's brokers have %s, but this cluster has %s, so %s; set the source's value here", loosest, ours, limit.effect),
+				Reason:   fmt.Sprintf("the source's brokers have %s, but this cluster has %s, so %s; set the source's value here", loosest, own, limit.effect),
 			})
 		}
 	}

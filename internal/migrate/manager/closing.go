@@ -124,6 +124,12 @@ func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([
 	if err != nil && len(skipped) == 0 {
 		skipped = append(skipped, migrate.Item{Kind: "group", Name: everything, Reason: err.Error()})
 	}
+	return append(skipped, plan.displaced(raised)...), ctx.Err()
+}
+
+// displaced lists the groups that continue at other offsets than they have on the source. raised is the plan of
+// raiseOffsets.
+func (plan offsetsPlan) displaced(raised offsetsPlan) (skipped []migrate.Item) {
 	for id, g := range plan {
 		if g.err != nil { // plan.failed has listed it.
 			continue
@@ -143,5 +149,5 @@ func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([
 			skipped = append(skipped, migrate.Item{Kind: "group", Name: id.name, Reason: reason})
 		}
 	}
-	return skipped, ctx.Err()
+	return skipped
 }

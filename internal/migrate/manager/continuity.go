@@ -1,7 +1,6 @@
 package manager
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,67 +25,83 @@ const (
 	uncomparedMax = 30 * time.Second
 )
 
-// continuity is what a link knows about the logs behind its connections.
+// continuity tracks whether a link has opened a connection since the logs were last compared. The client's goroutines
+// count the connections. The other fields belong to the job or follower that uses the link.
 type continuity struct {
-	opened   atomic.Int64 // counts the connections
-	compared int64        // the value of opened before the last comparison that passed
-	waiting  time.Time    // since when some partition could not be compared
+	connections     atomic.Int64
+	comparedAt      int64     // the value of connections before the last comparison that passed
+	uncomparedSince time.Time // since when some partition could not be compared; zero if the last comparison passed
 }
 
 // OnBrokerConnect implements kgo.HookBrokerConnect.
 func (c *continuity) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	if err == nil {
-		c.opened.Add(1)
+		c.connections.Add(1)
 	}
 }
 
-// checkLogs returns nil if the source's logs continue the copies of a standby. A job goes by what the volumes have
-// noticed, because a status must be quick, and a finish compares the logs itself.
+// checkLogs returns nil if the source's logs continue the copies of a standby. If they show a restore, it stops all
+// copies of the source. Jobs and followers, which both call it, are described in the package comment.
 func (m *Manager) checkLogs(ctx context.Context, l *link, cs copies) error {
-	if len(cs) == 0 {
-		return nil
-	}
 	state := l.continuity
-	opened := state.opened.Load()
-	if opened == state.compared {
+	// This is read first, so that a connection that is opened during the comparison causes another one.
+	connections := state.connections.Load()
+	if len(cs) == 0 || connections == state.comparedAt {
 		return nil
 	}
+	found := findDiscontinuities(cs, m.logReports(ctx, l, cs))
+	if found.restored {
+		return m.stopAsRestored(l)
+	}
+	if found.olderEpoch != nil {
+		return found.olderEpoch
+	}
+	if found.uncompared != nil && l.isFollower() {
+		if state.uncomparedSince.IsZero() {
+			state.uncomparedSince = time.Now()
+		}
+		if time.Since(state.uncomparedSince) < uncomparedMax {
+			return found.uncompared
+		}
+	}
+	state.comparedAt = connections
+	state.uncomparedSince = time.Time{}
+	return nil
+}
+
+// logReports returns the volumes' reports on the copies. For a follower, the volumes first compare their logs with the
+// source. A job takes what they have already noticed: a status must be quick, and a finish compares the logs itself.
+func (m *Manager) logReports(ctx context.Context, l *link, cs copies) reports {
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
-	var r reports
-	if l.follows == "" {
-		r = m.poll(ctx, cs)
-	} else {
-		r = newReports(m.opts.Volumes.Verify(ctx, cs.ids()))
+	if l.isFollower() {
+		return newReports(m.opts.Volumes.Verify(ctx, cs.ids()))
 	}
-	var older, uncompared error
+	return m.poll(ctx, cs)
+}
+
+// discontinuities are the signs that a source's logs may not continue the copies, from the strongest to the weakest.
+type discontinuities struct {
+	restored   bool  // a log has gone back
+	olderEpoch error // the source reports an outdated leader epoch for a partition
+	uncompared error // a partition could not be compared
+}
+
+func findDiscontinuities(cs copies, r reports) (found discontinuities) {
 	for _, c := range cs {
 		for _, p := range r.of(c) {
 			isNew := p.End == 0 && time.Since(c.Started) <= pollTimeout // Its volume may not know it yet.
 			switch {
 			case p.Diverged && c.showsRestore(p.Problem):
-				return cmp.Or(m.stopRestored(l.source.ClusterID), errRestored)
+				return discontinuities{restored: true}
 			case strings.Contains(p.Problem, migrate.SourceEpochOld):
-				older = errOlderEpoch(c.Name)
+				found.olderEpoch = errOlderEpoch(c.Name)
 			case p.Problem != "" && !p.Diverged && !isNew:
-				uncompared = fmt.Errorf("failed to check whether the source was restored: topic %s, %s", c.Name, p.Problem)
+				found.uncompared = fmt.Errorf("failed to check whether the source was restored: topic %s, %s", c.Name, p.Problem)
 			}
 		}
 	}
-	if older != nil {
-		return older
-	}
-	if uncompared != nil && l.follows != "" {
-		if state.waiting.IsZero() {
-			state.waiting = time.Now()
-		}
-		if time.Since(state.waiting) < uncomparedMax {
-			return uncompared
-		}
-	}
-	state.compared = opened
-	state.waiting = time.Time{}
-	return nil
+	return found
 }
 
 // errOlderEpoch stops no copy, because a former leader also reports an older epoch.

@@ -213,8 +213,11 @@ func (o *cutover) awaitRecords(ctx context.Context, cs copies, c *comparison) er
 		return d.Kind == migrate.OfRecords && d.Severity == migrate.Pending
 	})
 	if i >= 0 {
-		if slices.ContainsFunc(cs, func(t topicCopy) bool { return len(c.ends[t.ID]) > t.PartitionCount() }) {
-			return cmp.Or(o.followSources(ctx, cs), waitFor(c.differences[i]))
+		lacksPartitions := func(t topicCopy) bool { return len(c.ends[t.ID]) > t.PartitionCount() }
+		if slices.ContainsFunc(cs, lacksPartitions) {
+			if err := o.followSources(ctx, cs); err != nil {
+				return err
+			}
 		}
 		return waitFor(c.differences[i])
 	}
@@ -276,7 +279,8 @@ func (o *cutover) apply(ctx context.Context, c *comparison) (applied *comparison
 		cs := part.copies.without(c.lost)
 		if c.isPending(migrate.OfSettings) {
 			_, shareErr := o.compareShareSettings(ctx, part.link, cs, part.groups, true)
-			err = cmp.Or(err, shareErr, o.followSources(ctx, cs))
+			followErr := o.followSources(ctx, cs)
+			err = cmp.Or(err, shareErr, followErr)
 		}
 		if slices.ContainsFunc(c.differences, needsOffsets) {
 			plan, storeErr := o.storeOffsets(ctx, cs, o.poll(ctx, cs))

@@ -2,7 +2,6 @@ package manager
 
 import (
 	"context"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,67 +12,94 @@ import (
 // A copy keeps the values that its topic has inherited on the source. A topic that is created after a switch gets this
 // cluster's defaults instead.
 
+// The keys of the broker settings that hold the defaults for topics.
 const (
-	defaultMillis  = "log.retention.ms"
-	defaultMinutes = "log.retention.minutes"
-	defaultHours   = "log.retention.hours"
-	defaultBytes   = "log.retention.bytes"
-	defaultPolicy  = "log.cleanup.policy"
+	logRetentionMillis  = "log.retention.ms"
+	logRetentionMinutes = "log.retention.minutes"
+	logRetentionHours   = "log.retention.hours"
+	logRetentionBytes   = "log.retention.bytes"
+	logCleanupPolicy    = "log.cleanup.policy"
 )
 
 // adviseDefaults warns of the defaults with which a new topic would lose records here that the source would keep.
 func adviseDefaults(ctx context.Context, l *link) []migrate.Difference {
-	var c comparison
-	theirs, err := l.survey.BrokerSettings(ctx,
-		[]string{defaultMillis, defaultMinutes, defaultHours, defaultBytes, defaultPolicy})
+	source, err := l.survey.BrokerSettings(ctx,
+		[]string{logRetentionMillis, logRetentionMinutes, logRetentionHours, logRetentionBytes, logCleanupPolicy})
 	if err != nil {
+		var c comparison
 		c.add(migrate.OfSettings, migrate.Warning, everything,
 			"failed to read the default retention and cleanup policy of the source's brokers: %v", err)
 		return c.differences
 	}
-	return compareDefaults(theirs, l.ownDefault)
+	return compareDefaults(source, l.ownDefault)
 }
 
-// compareDefaults takes the values of the source's brokers by broker key, and this cluster's by topic key.
-func compareDefaults(theirs map[string][]string, ours func(key string) string) []migrate.Difference {
+// compareDefaults returns the warnings of adviseDefaults. source has the distinct values of the source's brokers for a
+// key such as log.retention.ms. ownDefault returns this cluster's value for a key of topics, such as retention.ms.
+func compareDefaults(source map[string][]string, ownDefault func(key string) string) []migrate.Difference {
 	var c comparison
-	add := func(key, there, here, effect string) {
-		c.add(migrate.OfSettings, migrate.Warning, key, "the source's default is %q, but this cluster's is %q, so a topic that is created here after a switch %s; set the source's value here", there, here, effect)
-	}
-	compareLimit := func(key, here string, there int64) {
-		if there <= limitOf(here) {
-			return
-		}
-		if there == unlimited {
-			there = -1
-		}
-		add(key, strconv.FormatInt(there, 10), here, "deletes records sooner")
-	}
-	// As in Kafka, milliseconds take precedence over minutes, and minutes over hours.
-	millis := highestLimit(theirs[defaultHours], time.Hour.Milliseconds())
-	if values := theirs[defaultMillis]; len(values) > 0 {
-		millis = highestLimit(values, 1)
-	} else if values := theirs[defaultMinutes]; len(values) > 0 {
-		millis = highestLimit(values, time.Minute.Milliseconds())
-	}
-	compareLimit(defaultMillis, ours(retentionMillis), millis)
-	compareLimit(defaultBytes, ours(retentionBytes), highestLimit(theirs[defaultBytes], 1))
-	here := ours("cleanup.policy")
-	differs := func(there string) bool {
-		return strings.Contains(there, "delete") != strings.Contains(here, "delete") ||
-			strings.Contains(there, "compact") != strings.Contains(here, "compact")
-	}
-	if i := slices.IndexFunc(theirs[defaultPolicy], differs); i >= 0 {
-		add(defaultPolicy, theirs[defaultPolicy][i], here, "keeps other records")
-	}
+	times, unitMillis := retentionTimes(source)
+	c.compareDefaultLimit(logRetentionMillis, times, unitMillis, ownDefault(retentionMillis))
+	c.compareDefaultLimit(logRetentionBytes, source[logRetentionBytes], 1, ownDefault(retentionBytes))
+	c.compareDefaultPolicy(source[logCleanupPolicy], ownDefault("cleanup.policy"))
 	return c.differences
+}
+
+// retentionTimes returns the values of the key that decides the retention time, and their unit. As in Kafka,
+// milliseconds take precedence over minutes, and minutes over hours.
+func retentionTimes(source map[string][]string) (values []string, unitMillis int64) {
+	if values := source[logRetentionMillis]; len(values) > 0 {
+		return values, 1
+	}
+	if values := source[logRetentionMinutes]; len(values) > 0 {
+		return values, time.Minute.Milliseconds()
+	}
+	return source[logRetentionHours], time.Hour.Milliseconds()
+}
+
+// compareDefaultLimit warns if a broker of the source has a higher limit than own. unit converts the source's values to
+// the unit of own.
+func (c *comparison) compareDefaultLimit(key string, source []string, unit int64, own string) {
+	highest := highestLimit(source, unit)
+	if highest > limitOf(own) {
+		c.addOtherDefault(key, formatLimit(highest), own, "deletes records sooner")
+	}
+}
+
+// compareDefaultPolicy warns if a broker of the source has another cleanup policy than own.
+func (c *comparison) compareDefaultPolicy(source []string, own string) {
+	for _, policy := range source {
+		if isSamePolicy(policy, own) {
+			continue
+		}
+		c.addOtherDefault(logCleanupPolicy, policy, own, "keeps other records")
+		return
+	}
+}
+
+func (c *comparison) addOtherDefault(key, source, own, effect string) {
+	c.add(migrate.OfSettings, migrate.Warning, key, "the source's default is %q, but this cluster's is %q, so a topic that is created here after a switch %s; set the source's value here", source, own, effect)
+}
+
+// isSamePolicy compares two values of cleanup.policy, whatever the order and the spacing of their words.
+func isSamePolicy(a, b string) bool {
+	return strings.Contains(a, "delete") == strings.Contains(b, "delete") &&
+		strings.Contains(a, "compact") == strings.Contains(b, "compact")
+}
+
+// formatLimit is the inverse of limitOf.
+func formatLimit(limit int64) string {
+	if limit == unlimited {
+		return "-1"
+	}
+	return strconv.FormatInt(limit, 10)
 }
 
 // highestLimit returns the highest of some limits, multiplied by unit, or 0 if there is none.
 func highestLimit(values []string, unit int64) (highest int64) {
 	for _, value := range values {
 		n := limitOf(value)
-		if n > unlimited/unit {
+		if n > unlimited/unit { // The product would overflow.
 			return unlimited
 		}
 		highest = max(highest, n*unit)

@@ -9,17 +9,18 @@ import (
 )
 
 func TestCompareDefaults(t *testing.T) {
+	type settings = map[string][]string
 	ours := map[string]string{retentionMillis: "7200000", retentionBytes: "100", "cleanup.policy": "compact,delete"}
 	for _, c := range []struct {
-		theirs map[string][]string
+		theirs settings
 		want   string
 	}{
-		{map[string][]string{defaultHours: {"2"}, defaultBytes: {"99"}, defaultPolicy: {"delete, compact"}}, "[]"},
-		{map[string][]string{defaultHours: {"1", "3"}}, "[log.retention.ms]"},
-		{map[string][]string{defaultHours: {"-1"}}, "[log.retention.ms]"},
-		{map[string][]string{defaultHours: {"168"}, defaultMinutes: {"120"}}, "[]"},
-		{map[string][]string{defaultMinutes: {"1"}, defaultMillis: {"-1"}}, "[log.retention.ms]"},
-		{map[string][]string{defaultBytes: {"-1"}, defaultPolicy: {"compact"}}, "[log.retention.bytes log.cleanup.policy]"},
+		{settings{logRetentionHours: {"2"}, logRetentionBytes: {"99"}, logCleanupPolicy: {"delete, compact"}}, "[]"},
+		{settings{logRetentionHours: {"1", "3"}}, "[log.retention.ms]"},
+		{settings{logRetentionHours: {"-1"}}, "[log.retention.ms]"},
+		{settings{logRetentionHours: {"168"}, logRetentionMinutes: {"120"}}, "[]"},
+		{settings{logRetentionMinutes: {"1"}, logRetentionMillis: {"-1"}}, "[log.retention.ms]"},
+		{settings{logRetentionBytes: {"-1"}, logCleanupPolicy: {"compact"}}, "[log.retention.bytes log.cleanup.policy]"},
 	} {
 		var names []string
 		for _, d := range compareDefaults(c.theirs, func(key string) string { return ours[key] }) {
@@ -36,12 +37,13 @@ func TestStandbyWarnsOfShorterDefault(t *testing.T) {
 		f.startStandby("mail")
 		warned := func() []migrate.Difference {
 			return filter(f.do(migrate.Status).Differences, func(d migrate.Difference) bool {
-				return d.Name == defaultMillis
+				return d.Name == logRetentionMillis
 			})
 		}
 		f.equal("[]", warned())
 		f.must(f.catalog.IncrementalAlterConfigs([]catalog.ResourceChange{{
-			Type: catalog.ResourceBroker, Changes: []catalog.ConfigChange{{Name: defaultMillis, Value: new("1000")}},
+			Type:    catalog.ResourceBroker,
+			Changes: []catalog.ConfigChange{{Name: logRetentionMillis, Value: new("1000")}},
 		}}, false)[0])
 		f.has(warned(), "deletes records sooner")
 	})

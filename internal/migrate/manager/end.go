@@ -16,6 +16,8 @@ import (
 // spreadTimeout limits the wait until all volumes have applied the start or the end of a copy.
 const spreadTimeout = 15 * time.Second
 
+// finish ends the selected copies with a cut-over, waits until their topics accept writes, and reports what they may
+// lack.
 func (m *Manager) finish(ctx context.Context, j *job) error {
 	cs, err := m.selected(j)
 	if err != nil {
@@ -84,8 +86,9 @@ func (o *cutover) adviseSwitch(ctx context.Context, cs copies) {
 	}
 	switched = filter(switched, func(c topicCopy) bool { return !replaced[c.ID] })
 	o.job.result.SourceInUse = len(switched) == 0 && len(cs.standbys()) > 0
-	lostPrimary := o.last != nil && len(switched.standbys()) > 0 && len(o.last.unreachable) > 0
-	lostPrimary = lostPrimary || slices.ContainsFunc(switched.standbys(), topicCopy.isOfRestored)
+	isUnreachable := o.last != nil && len(switched.standbys()) > 0 && len(o.last.unreachable) > 0
+	wasRestored := slices.ContainsFunc(switched.standbys(), topicCopy.isOfRestored)
+	lostPrimary := isUnreachable || wasRestored
 	if lostPrimary && o.opts.Settings[autoCreate] == "false" {
 		o.job.warnf("%s is false here, as a standby needs it; if it was true on the primary, set it, and restart the brokers", autoCreate)
 	}
@@ -132,6 +135,7 @@ func (o *cutover) addCloseCommands(ctx context.Context, cs copies) {
 	}
 }
 
+// abort ends the selected copies without a comparison, and waits until their topics accept writes.
 func (m *Manager) abort(ctx context.Context, j *job) error {
 	cs, err := m.selected(j)
 	if err != nil {
@@ -157,6 +161,7 @@ func (m *Manager) abort(ctx context.Context, j *job) error {
 	return err
 }
 
+// forget removes the records of the selected copies, which must have ended. Their topics remain.
 func (m *Manager) forget(_ context.Context, j *job) error {
 	cs, err := m.selected(j)
 	if err != nil {
@@ -183,7 +188,9 @@ func (m *Manager) decide(ctx context.Context, j *job, cs copies, prepare func(*t
 	now := time.Now().UTC()
 	records := map[topicID]migrate.Record{}
 	for _, c := range cs {
-		if err := cmp.Or(ctx.Err(), prepare(&c)); err != nil {
+		cancelled := ctx.Err()
+		rejected := prepare(&c)
+		if err := cmp.Or(cancelled, rejected); err != nil {
 			return err
 		}
 		c.State = migrate.Closing

@@ -161,7 +161,7 @@ func (m *Manager) followTopics(ctx context.Context, l *link, cs copies) (map[str
 	for _, c := range m.reread(cs).in(migrate.Copying) {
 		err := m.followTopicLocked(c, topics[c.Name], began)
 		m.setProblem(copies{c}, err)
-		followed[c.Name] = followedTopic{topics[c.Name], err}
+		followed[c.Name] = followedTopic{source: topics[c.Name], err: err}
 	}
 	return followed, nil
 }

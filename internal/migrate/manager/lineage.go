@@ -1,7 +1,6 @@
 package manager
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,11 +43,11 @@ func (m *Manager) checkLineage(ctx context.Context, l *link, cs copies) error {
 	all := m.copiesOf(l.source.ClusterID)
 	// Nothing is copied again until the operator has dealt with each copy that a restore has stopped.
 	if slices.ContainsFunc(all.in(migrate.Stopped), topicCopy.isOfRestored) {
-		return cmp.Or(m.stopRestored(l.source.ClusterID), errRestored)
+		return m.stopAsRestored(l)
 	}
 	restored, intact, err := l.readLineage(ctx, all.in(migrate.Copying))
 	if restored {
-		return cmp.Or(m.stopRestored(l.source.ClusterID), errRestored)
+		return m.stopAsRestored(l)
 	}
 	// A volume may have noticed it first, and a command may have ended the stopped copies since.
 	if slices.ContainsFunc(m.reread(cs), topicCopy.isOfRestored) {
@@ -165,7 +164,9 @@ func (m *standbyManager) checkIdle(ctx context.Context, l *link, all copies) err
 	// Deleting the copies that a restore has stopped is the operator's consent to begin again. Ending one is not.
 	endedSince := filter(all, func(c topicCopy) bool { return !c.Decided.Before(list.Listed) })
 	deleted := list.Copies > len(all.running())+len(endedSince)
-	if l.follows == "" || list.Listed.IsZero() || deleted || len(all.in(migrate.Copying)) > 0 {
+	isIdle := len(all.in(migrate.Copying)) == 0
+	wasListed := !list.Listed.IsZero()
+	if !l.isFollower() || !isIdle || !wasListed || deleted {
 		return nil
 	}
 	restored, err := l.findClockEpoch(ctx, catalog.RunAt(list.Listed)+1)
@@ -178,6 +179,14 @@ func (m *standbyManager) checkIdle(ctx context.Context, l *link, all copies) err
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.lists[l.follows] = list
+	return errRestored
+}
+
+// stopAsRestored stops all copies of the source of l. It returns errRestored, or the reason why it could not stop them.
+func (m *Manager) stopAsRestored(l *link) error {
+	if err := m.stopRestored(l.source.ClusterID); err != nil {
+		return err
+	}
 	return errRestored
 }
 

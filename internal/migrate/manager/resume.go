@@ -251,13 +251,13 @@ func (m *Manager) compareResumedTopic(r *resumption, c topicCopy, source survey.
 }
 
 // describeChanges lists the settings that differ, with both values.
-func describeChanges(here, there map[string]string) string {
+func describeChanges(before, after map[string]string) string {
 	var changes []string
-	keys := slices.AppendSeq(slices.Collect(maps.Keys(here)), maps.Keys(there))
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
 	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) {
-		if here[key] != there[key] {
+		if before[key] != after[key] {
 			changes = append(changes, fmt.Sprintf("%s from %s to %s",
-				key, cmp.Or(here[key], "the default"), cmp.Or(there[key], "the default")))
+				key, cmp.Or(before[key], "the default"), cmp.Or(after[key], "the default")))
 		}
 	}
 	return strings.Join(changes, ", ")

@@ -26,7 +26,7 @@ const (
 	expiredAgeMax = 10 * time.Second // of an observation of the source that is used again
 )
 
-// limitOf parses the value of a key of retention.
+// limitOf parses the value of a key of retention. It returns unlimited for a negative value, and for no number.
 func limitOf(value string) int64 {
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n < 0 {
@@ -126,7 +126,7 @@ func (l *link) offsetsOlderThan(ctx context.Context, names []string, millis int6
 	now := time.Now()
 	counts, err := l.survey.OffsetsBefore(ctx, l.remoteNames(names), now.UnixMilli()-millis)
 	if err == nil {
-		l.expired[millis] = expiredOffsets{names, counts, now}
+		l.expired[millis] = expiredOffsets{names: names, counts: counts, at: now}
 	}
 	return counts, err
 }

@@ -98,15 +98,7 @@ func (m *standbyManager) publish(ctx context.Context, r *round, running copies) 
 		v.Newest = later(v.Newest, c.Started)
 	}
 	for _, d := range v.Omissions {
-		delete(r.verified, d.Kind)
-		switch d.Kind {
-		case migrate.OfGroups:
-			delete(r.verified, migrate.OfOffsets)
-		case migrate.OfTopics: // The round reads these only for the topics that are being copied.
-			delete(r.verified, migrate.OfAccess)
-			delete(r.verified, migrate.OfOffsets)
-			delete(r.verified, migrate.OfSettings)
-		}
+		r.unverify(d.Kind)
 	}
 	m.mu.Lock()
 	maps.Copy(v.Verified, m.lists[r.key].Verified)
@@ -119,6 +111,19 @@ func (m *standbyManager) publish(ctx context.Context, r *round, running copies) 
 	}
 	m.mu.Unlock()
 	m.storeList(r.key, false)
+}
+
+// unverify withdraws the verdict on a kind that has an omission, and on the kinds that depend on it.
+func (r *round) unverify(kind migrate.Kind) {
+	delete(r.verified, kind)
+	switch kind {
+	case migrate.OfGroups:
+		delete(r.verified, migrate.OfOffsets)
+	case migrate.OfTopics: // The round reads these only for the topics that are being copied.
+		delete(r.verified, migrate.OfAccess)
+		delete(r.verified, migrate.OfOffsets)
+		delete(r.verified, migrate.OfSettings)
+	}
 }
 
 // mayHaveLostAll reports whether the source has no topic left from the time of some copy. It may have lost its data, so

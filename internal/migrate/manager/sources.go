@@ -65,7 +65,7 @@ func (m *Manager) tidy() error {
 		case len(users[key]) == 0:
 			changes = append(changes, catalog.Entry{Key: key, Removed: true})
 		case len(users[key].active()) == 0 && len(s.Connection.Secrets) > 0:
-			m.retained[key] = retained{s.Connection, time.Now().Add(retainSecrets)}
+			m.retained[key] = retained{connection: s.Connection, until: time.Now().Add(retainSecrets)}
 			s.Connection.Secrets = nil
 			s.SecretsRemoved = true
 			changes = append(changes, catalog.Entry{Key: key, Value: encode(s)})
@@ -111,6 +111,9 @@ type link struct {
 
 	expired map[int64]expiredOffsets // by retention.ms; see offsetsOlderThan
 }
+
+// isFollower reports whether the link belongs to the follower of its source, and not to a job.
+func (l *link) isFollower() bool { return l.follows != "" }
 
 // connect returns a link that is closed when ctx is cancelled. Only jobs and followers may call it.
 func (m *Manager) connect(ctx context.Context, s migrate.Source) (*link, error) {
@@ -191,7 +194,9 @@ func extentOf(ends []survey.Ends) (extent, error) {
 	return sum, nil
 }
 
-func storedExtent(r migrate.Record) extent { return extent{r.SourceStart, r.SourceEnd, r.Contact} }
+func storedExtent(r migrate.Record) extent {
+	return extent{start: r.SourceStart, end: r.SourceEnd, at: r.Contact}
+}
 
 func (e extent) storeIn(r *migrate.Record) {
 	r.SourceStart = e.start
@@ -204,7 +209,7 @@ func (e extent) merge(other extent) extent {
 	if other.at.After(e.at) {
 		e.at = other.at
 	}
-	return extent{max(e.start, other.start), max(e.end, other.end), e.at}
+	return extent{start: max(e.start, other.start), end: max(e.end, other.end), at: e.at}
 }
 
 // after returns the number of offsets that a copy lacks, given the sum of its ends.

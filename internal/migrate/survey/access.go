@@ -77,7 +77,7 @@ func Unread(action, permission string, err error) string {
 // question several times, and needs only one for each repetition.
 func (s *Source) users(ctx context.Context) (users kadm.DescribedUserSCRAMs, err error) {
 	if s.hadNoUsers.Load() {
-		users, err = s.query.UsersAgain(ctx)
+		users, err = s.query.RelistUsers(ctx)
 	} else {
 		users, err = s.query.Users(ctx)
 	}
