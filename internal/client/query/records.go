@@ -248,7 +248,9 @@ func (r *reading) run(ctx context.Context) error {
 	for last := time.Now(); ; {
 		moved, err := r.round(ctx)
 		r.flush(ctx, r.settled())
-		if err = cmp.Or(r.err, err, r.report()); err != nil || r.stopped || len(r.cursors) == 0 {
+		reportErr := r.report()
+		err = cmp.Or(r.err, err, reportErr)
+		if err != nil || r.stopped || len(r.cursors) == 0 {
 			return err
 		}
 		switch {
