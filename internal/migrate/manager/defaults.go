@@ -2,6 +2,7 @@ package manager
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,6 +21,9 @@ const (
 	logRetentionBytes   = "log.retention.bytes"
 	logCleanupPolicy    = "log.cleanup.policy"
 )
+
+// hiddenValue is what survey.Source.BrokerSettings returns for a value that the source hides.
+const hiddenValue = ""
 
 // adviseDefaults warns of the defaults with which a new topic would lose records here that the source would keep.
 func adviseDefaults(ctx context.Context, l *link) []migrate.Difference {
@@ -57,12 +61,18 @@ func retentionTimes(source map[string][]string) (values []string, unitMillis int
 	return source[logRetentionHours], time.Hour.Milliseconds()
 }
 
-// compareDefaultLimit warns if a broker of the source has a higher limit than own. unit converts the source's values to
-// the unit of own.
+// compareDefaultLimit warns if a broker of the source has a higher limit than own, or hides its limit. unit converts
+// the source's values to the unit of own.
 func (c *comparison) compareDefaultLimit(key string, source []string, unit int64, own string) {
-	highest := highestLimit(source, unit)
+	if limitOf(own) == unlimited { // No limit of the source can be higher, not even a hidden one.
+		return
+	}
+	visible := filter(source, func(value string) bool { return value != hiddenValue })
+	highest := highestLimit(visible, unit)
 	if highest > limitOf(own) {
 		c.addOtherDefault(key, formatLimit(highest), own, "deletes records sooner")
+	} else if slices.Contains(source, hiddenValue) {
+		c.addUnknownDefault(key, own)
 	}
 }
 
@@ -72,13 +82,21 @@ func (c *comparison) compareDefaultPolicy(source []string, own string) {
 		if isSamePolicy(policy, own) {
 			continue
 		}
-		c.addOtherDefault(logCleanupPolicy, policy, own, "keeps other records")
+		if policy == hiddenValue { // An empty policy looks the same.
+			c.addUnknownDefault(logCleanupPolicy, own)
+		} else {
+			c.addOtherDefault(logCleanupPolicy, policy, own, "keeps other records")
+		}
 		return
 	}
 }
 
 func (c *comparison) addOtherDefault(key, source, own, effect string) {
 	c.add(migrate.OfSettings, migrate.Warning, key, "the source's default is %q, but this cluster's is %q, so a topic that is created here after a switch %s; set the source's value here", source, own, effect)
+}
+
+func (c *comparison) addUnknownDefault(key, own string) {
+	c.add(migrate.OfSettings, migrate.Warning, key, "the source reports no value for its default, so a topic that is created here after a switch may lose records that the source would keep; compare the source's configuration with this cluster's %q", own)
 }
 
 // isSamePolicy compares two values of cleanup.policy, whatever the order and the spacing of their words.

@@ -2,6 +2,7 @@ package manager
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"ottla/internal/protocol/migrate"
@@ -29,6 +30,31 @@ func TestCompareDefaults(t *testing.T) {
 		if fmt.Sprint(names) != c.want {
 			t.Errorf("%v: got %v, want %s", c.theirs, names, c.want)
 		}
+	}
+}
+
+func TestHiddenDefaultIsNotReportedAsValue(t *testing.T) {
+	const unknown = "the source reports no value"
+	limited := map[string]string{retentionMillis: "7200000", retentionBytes: "100", "cleanup.policy": "delete"}
+	for _, c := range []struct {
+		key    string
+		values []string
+		want   string
+	}{
+		{logRetentionMillis, []string{""}, unknown},
+		{logRetentionHours, []string{"", "1"}, unknown},
+		{logRetentionHours, []string{"", "3"}, `the source's default is "10800000"`},
+		{logRetentionBytes, []string{""}, unknown},
+		{logCleanupPolicy, []string{""}, unknown},
+	} {
+		got := compareDefaults(map[string][]string{c.key: c.values}, func(key string) string { return limited[key] })
+		if len(got) != 1 || !strings.HasPrefix(got[0].Reason, c.want) {
+			t.Errorf("%s=%q: got %v, want %s", c.key, c.values, got, c.want)
+		}
+	}
+	hidden := map[string][]string{logRetentionMillis: {""}, logRetentionBytes: {""}}
+	if got := compareDefaults(hidden, func(string) string { return "-1" }); len(got) > 0 {
+		t.Errorf("a cluster without limits got %v", got)
 	}
 }
 
