@@ -65,7 +65,8 @@ func allocationOf(t *trace) *Allocation {
 	a.site = causeOf(t.reason, frames)
 	a.What = cmp.Or(a.site.what, "a buffer in "+a.Method)
 	a.Setting = a.site.setting
-	if a.site.what == "" && !bufferFrame.MatchString(frames) && !strings.HasPrefix(t.reason, "Requested array") {
+	isBuffer := a.site.what != "" || bufferFrame.MatchString(frames) || strings.HasPrefix(t.reason, "Requested array")
+	if !isBuffer {
 		a.site = nil
 	}
 	return a
@@ -82,10 +83,9 @@ func (a *Allocation) followsCollection(at time.Time) bool {
 	return d.Abs() <= zoneMax && (d-d.Round(zoneStep)).Abs() <= collectedSlack
 }
 
-// allocation returns the buffer that the broker failed to allocate, or nil if the logs show none or the heap was full.
-// Of several logs, the earliest error since the last start applies, because later ones may follow from it.
-func (r *remains) allocation() *Allocation {
-	var log *TextLog
+// logOfFailure returns the log with the failed allocation that applies, or nil. After a crash, that is the earliest one
+// since the last start, because later errors may follow from it.
+func (r *remains) logOfFailure() (log *TextLog) {
 	for i := range r.e.Logs {
 		l := &r.e.Logs[i]
 		if l.failed == nil {
@@ -106,6 +106,12 @@ func (r *remains) allocation() *Allocation {
 			log = l
 		}
 	}
+	return log
+}
+
+// allocation returns the buffer that the broker failed to allocate, or nil if the logs show none or the heap was full.
+func (r *remains) allocation() *Allocation {
+	log := r.logOfFailure()
 	if log == nil || log.failed.site == nil {
 		return nil
 	}

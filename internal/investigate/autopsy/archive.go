@@ -91,13 +91,15 @@ func (r *reader) packed(f *file, kind string) error {
 	return nil
 }
 
+// member reads one file of an archive, and counts it in the archive by its kind.
 func (r *reader) member(archive *file, m userfile.Member) error {
 	f := &file{path: archive.path + "/" + m.Name, size: m.Size, mod: m.ModTime.UTC(), rest: m, depth: archive.depth + 1}
 	if m.ModTime.IsZero() {
 		f.mod = archive.mod
 	}
 	var err error
-	if f.data, err = io.ReadAll(io.LimitReader(m, memberHeadBytes)); err != nil {
+	f.data, err = io.ReadAll(io.LimitReader(m, memberHeadBytes))
+	if err != nil {
 		r.unread(f.path, err)
 		archive.files[KindUnreadable]++
 		return nil

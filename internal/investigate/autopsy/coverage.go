@@ -92,7 +92,9 @@ func (r *reader) checkDataDirs() {
 		files := r.dataDirs[path]
 		dir := DataDir{Path: path}
 		// A directory with only the metadata log may be a controller's, and proves nothing about the partitions.
-		if !files.checkpoint && (!files.properties || (files.metadata && !withTopics[path])) {
+		onlyMetadata := files.metadata && !withTopics[path]
+		isBrokerDir := files.checkpoint || (files.properties && !onlyMetadata)
+		if !isBrokerDir {
 			continue
 		}
 		for _, name := range files.listed {

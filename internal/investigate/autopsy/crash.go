@@ -74,8 +74,10 @@ var (
 	fatalTime  = regexp.MustCompile(`^[Tt]ime: (.*?)(?: elapsed time.*)?$`)
 )
 
+// isFrame reports whether a line starts like one that javaFrame or fatalFrame matches.
 func isFrame(b []byte) bool {
-	return bytes.HasPrefix(bytes.TrimLeft(b, " \t"), []byte("at ")) || (len(b) > 2 && b[0]|0x20 == 'j' && b[1] == ' ')
+	likeFatalFrame := len(b) > 2 && (b[0] == 'j' || b[0] == 'J') && b[1] == ' '
+	return likeFatalFrame || bytes.HasPrefix(bytes.TrimLeft(b, " \t"), []byte("at "))
 }
 
 // crashLine reads OutOfMemoryErrors with their stack traces. It reports whether the line continues a trace.

@@ -43,7 +43,7 @@ func (t *topicEvents) addPeriod(p *period) {
 	if p != nil && p.count > 0 {
 		t.merge(&p.events)
 		perSecond := float64(p.count) / max(p.length(), time.Hour).Seconds()
-		t.parts = append(t.parts, partBounds{p.bounds, float64(p.count), perSecond})
+		t.parts = append(t.parts, partBounds{bounds: p.bounds, count: float64(p.count), rate: perSecond})
 	}
 }
 

@@ -213,7 +213,9 @@ func stayOf(life diagnose.StateLife) time.Duration {
 	return max(life.Stay(), life.LongestExpiration())
 }
 
-func (h *holding) pids(p *Producers, how string) {
+// addIDRange sets the range of producer ids and of their last writes. If a range is known, it only widens that of the
+// ids. how names the source of p, which may be nil.
+func (h *holding) addIDRange(p *Producers, how string) {
 	if p == nil || p.Entries == 0 {
 		return
 	}
@@ -244,7 +246,7 @@ func (h *holding) fromDump(d *Dump, p *DumpPartition) {
 	if p.Sample != nil && p.Sample.Entries < p.Entries {
 		how = fmt.Sprintf("a uniform sample of %d entries of the heap dump", p.Sample.Entries)
 	}
-	h.pids(p.Sample, how)
+	h.addIDRange(p.Sample, how)
 	if p.Sample != nil && p.Sample.OneBatch >= 0 && p.Sample.Entries > 0 {
 		h.once = d.usedOnce(p.Sample)
 		h.SingleUse = h.once
@@ -315,7 +317,7 @@ func (h *holding) fromSnapshot(last *Snapshot) {
 		h.sampled = c.Entries
 		h.once = once
 	}
-	h.pids(c, "snapshot "+last.Path)
+	h.addIDRange(c, "snapshot "+last.Path)
 	h.SingleUse = once
 	h.SingleOf = c.Entries
 	h.SingleHow = "entries of the snapshot with one batch or one transaction"

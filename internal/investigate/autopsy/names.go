@@ -61,6 +61,7 @@ type use struct {
 // compaction removes its early records.
 func (u use) brief(now int64) bool { return u.last-u.first <= (now-u.first)/2 }
 
+// add records a mention of a name at a time in Unix ms. deleted is set for a tombstone.
 func (n *names) add(name []byte, ms int64, deleted bool) {
 	if n.prefixes == nil {
 		n.prefixes = map[string]int64{}
@@ -98,8 +99,21 @@ func prefixOf(name string) string {
 	return strings.ToValidUTF8(name[:min(end, prefixBytesMax)], "")
 }
 
-// addKeys counts the transactional ids or group ids in the record keys of the batch at the start of w. In both
-// __transaction_state and __consumer_offsets, a key starts with a 16-bit type followed by the id.
+// nameInKey returns the id in a key of __transaction_state or __consumer_offsets. In both, a key starts with a 16-bit
+// type, the 16-bit length of the id, and the id.
+func nameInKey(key []byte) (name []byte, ok bool) {
+	if len(key) < 4 {
+		return nil, false
+	}
+	length := int(binary.BigEndian.Uint16(key[2:]))
+	name = key[4:]
+	if length > len(name) {
+		return nil, false
+	}
+	return name[:length], true
+}
+
+// addKeys counts the transactional ids or group ids in the record keys of the batch at the start of w.
 func (n *names) addKeys(w *window, h batch.Header, size int64) error {
 	// A batch that is large or compressed is skipped, which makes the count a lower bound.
 	if size > headerWindow || h.Codec() != batch.CodecNone {
@@ -114,10 +128,8 @@ func (n *names) addKeys(w *window, h batch.Header, size int64) error {
 	b, err := batch.Parse(raw)
 	if err == nil {
 		err = b.Records(func(rec batch.Record) error {
-			if len(rec.Key) >= 4 {
-				if name, length := rec.Key[4:], int(binary.BigEndian.Uint16(rec.Key[2:])); length <= len(name) {
-					n.add(name[:length], h.MaxTimestamp, rec.Value == nil)
-				}
+			if name, ok := nameInKey(rec.Key); ok {
+				n.add(name, h.MaxTimestamp, rec.Value == nil)
 			}
 			return nil
 		})
@@ -170,7 +182,9 @@ func (n *names) limitTo(b bounds) {
 func (n *names) timeline(kind evidence.Kind, source string) *timeline {
 	var e events
 	for _, u := range n.seen.kept {
-		if (!u.deleted && u.brief(n.last)) || (u.deleted && evidence.Between(u.first, u.last) >= nameLife) {
+		abandoned := !u.deleted && u.brief(n.last)
+		expired := u.deleted && evidence.Between(u.first, u.last) >= nameLife
+		if abandoned || expired {
 			e.add(u.first)
 		}
 	}

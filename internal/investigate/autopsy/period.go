@@ -226,7 +226,7 @@ func periodOfEntries(c *Producers, g *Segments) *period {
 	if e.count == 0 {
 		return nil
 	}
-	return &period{bounds{from: e.first, to: c.TimeMax, expiring: true}, e}
+	return &period{bounds: bounds{from: e.first, to: c.TimeMax, expiring: true}, events: e}
 }
 
 // fillIn uses the entries of a snapshot for the time before l, and for the part of l that was compacted.

@@ -40,6 +40,7 @@ var processNames = map[process]string{
 	byClient:      "a Kafka client",
 }
 
+// first returns the kind that applies, which is the lowest bit of p.
 func (p process) first() process { return p & -p }
 
 // foreign reports whether p is known not to be a broker.

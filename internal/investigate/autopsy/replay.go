@@ -210,7 +210,8 @@ func (p *Partition) recoveryAfter(expiration time.Duration) evidence.Recovery {
 // expirationAtStart returns the longest expiration with which the broker may load its partitions. It can do so before
 // it applies a dynamic value, and then uses that of server.properties.
 func (r *remains) expirationAtStart() time.Duration {
-	const key, byDefault = "producer.id.expiration.ms", 24 * time.Hour
+	const key = "producer.id.expiration.ms"
+	const byDefault = 24 * time.Hour
 	longest := r.life.LongestExpiration()
 	if !strings.HasPrefix(r.scan.Brokers[0].Configs[key].Source, "dynamic") {
 		return longest

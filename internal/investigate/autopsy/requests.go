@@ -193,6 +193,7 @@ func (p *clientResolver) software(o *object) string {
 func (p *clientResolver) attributions(from string) []evidence.Attribution {
 	tally := clientlog.NewTally()
 	for _, o := range p.requests.kept {
+		// The numbers are indexes into leadingFields. Before Kafka 2.4, the header itself has the fields of data.
 		header := p.follow(o, 0)
 		data := header
 		api := p.follow(header, 1).api

@@ -26,7 +26,8 @@ func (s *sampled[V]) put(key int64, value V, limit int) {
 	if s.kept == nil {
 		s.kept = map[int64]V{}
 	}
-	for s.kept[key] = value; len(s.kept) > limit; {
+	s.kept[key] = value
+	for len(s.kept) > limit {
 		s.thin(s.mask<<1 | 1)
 	}
 }

@@ -119,8 +119,9 @@ func (r *remains) cluster() {
 		if at.IsZero() {
 			at = l.OutFirst
 		}
+		beforeLastStart := !at.IsZero() && at.Before(r.started)
 		switch {
-		case l.recovered, !at.IsZero() && at.Before(r.started):
+		case l.recovered, beforeLastStart:
 			r.recovered = fmt.Sprintf("The broker had run out of memory (%s), and was restarted.", how)
 			if !l.OutFirst.IsZero() {
 				r.recovered = fmt.Sprintf("The broker had run out of memory at %s (%s), and was restarted.", phrase.Clock(l.OutFirst), how)
@@ -168,6 +169,7 @@ func (r *remains) prefers(h, other *Histogram) bool {
 	return h.At.After(other.At)
 }
 
+// heapSize fills in the limit and the use of the heap, and whether the broker died. A given limit overrides the logs.
 func (r *remains) heapSize() {
 	h := &r.heap
 	if r.hist != nil {

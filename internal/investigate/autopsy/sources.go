@@ -61,7 +61,8 @@ func (p *textParser) setAside(l logline.Line) bool {
 	}
 	s.add(sign)
 	indented := len(l.Text) > 0 && (l.Text[0] == ' ' || l.Text[0] == '\t')
-	if continues := s.record != 0 && sign == 0 && (indented || exceptionLine.Match(l.Text)); !continues {
+	continuesRecord := s.record != 0 && sign == 0 && (indented || exceptionLine.Match(l.Text))
+	if !continuesRecord {
 		s.record = sign & neighbours
 	}
 	by := s.record

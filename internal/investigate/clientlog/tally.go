@@ -78,7 +78,13 @@ func NewTally() *Tally {
 // evict it.
 func (t *Tally) Of(c Client) *Count {
 	id := short(c.ClientID)
-	c = Client{c.From, short(clients.Family(c.ClientID)), short(c.Principal), short(c.Address), short(c.Software)}
+	c = Client{
+		From:      c.From,
+		ClientID:  short(clients.Family(c.ClientID)),
+		Principal: short(c.Principal),
+		Address:   short(c.Address),
+		Software:  short(c.Software),
+	}
 	n := t.counts[c]
 	if n == nil {
 		if len(t.counts) >= ClientsMax {
@@ -152,8 +158,10 @@ func ranked(counts map[Client]*Count) []Client {
 // listed instances of a large application would seem to cause all of its leak.
 type rests map[Client]*Count
 
+// add adds a dropped client, or an earlier sum, to the sum of the clients that differ from it only in their address.
 func (r rests) add(c Client, n *Count) {
-	if n.Inits == 0 || (c.Address == "" && n.omitted == 0) {
+	isSum := n.omitted != 0 // A sum has no address, unlike the clients in it.
+	if n.Inits == 0 || (c.Address == "" && !isSum) {
 		return
 	}
 	c.Address = ""

@@ -73,7 +73,8 @@ func (s *step) readBurst(ctx context.Context, topic string, start evidence.Sampl
 	var work []stretch
 	for _, p := range parts {
 		if at, ok := positions[p]; ok && at.Offset >= 0 {
-			work = append(work, stretch{p, at.Offset, int32(min(maxBytes/int64(len(parts)), tailBytesMax))})
+			bytes := min(maxBytes/int64(len(parts)), tailBytesMax)
+			work = append(work, stretch{part: p, from: at.Offset, most: int32(bytes)})
 		}
 	}
 	tails := make([]evidence.Tail, len(work))

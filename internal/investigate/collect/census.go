@@ -186,10 +186,14 @@ func (c *census) addRecord(sh *shard, r batch.Record, ms int64, compacted bool) 
 	n.compacted = n.compacted || compacted
 	n.seenAt(r.Offset, ms, sh.run)
 	// A share group counts as a group with one offset, because it also remains after its members have left.
-	if uint16(keyType) >= c.offsetKeyTypes && !isShare {
-		return
+	if uint16(keyType) < c.offsetKeyTypes || isShare {
+		c.addOffset(n, r.Key)
 	}
-	hash := maphash.Bytes(c.seed, r.Key)
+}
+
+// addOffset counts a committed offset of a group, once for each key.
+func (c *census) addOffset(n *name, key []byte) {
+	hash := maphash.Bytes(c.seed, key)
 	if _, seen := c.offsets[hash]; !seen {
 		c.offsets[hash] = struct{}{}
 		n.family.offsets++
@@ -200,6 +204,7 @@ func (c *census) addRecord(sh *shard, r batch.Record, ms int64, compacted bool) 
 	}
 }
 
+// seenAt applies a record of the name, at an offset and a time in Unix ms. run is the current shard.run.
 func (n *name) seenAt(offset, ms int64, run int32) {
 	// The class is noted before the record applies, so that the family counts only a change to lasting.
 	was := n.class()

@@ -226,7 +226,8 @@ func (c *census) locate(ctx context.Context, s *step) error {
 	if err := coded(t.ErrorCode); err != nil {
 		return err
 	}
-	if len(t.Partitions) == 0 || (len(c.shards) > 0 && len(c.shards) != len(t.Partitions)) {
+	resized := len(c.shards) > 0 && len(c.shards) != len(t.Partitions) // Names would hash to other shards.
+	if len(t.Partitions) == 0 || resized {
 		return errNothing
 	}
 	for i := len(c.shards); i < len(t.Partitions); i++ {
@@ -263,10 +264,10 @@ func (s *step) topicExists(ctx context.Context, topic string) error {
 	return err
 }
 
-// listNames requests the list of transactional ids or groups from each coordinator that has few enough to list them
-// safely.
-func (c *census) listNames(ctx context.Context, s *step) {
-	most := map[int32]float64{}
+// safeToList returns the coordinators that have few enough transactional ids or groups to list them safely, and a high
+// estimate of each coordinator's number. After the first round, it adds the obstacles of listLimits to the ledger.
+func (c *census) safeToList(ctx context.Context, s *step) (brokers []int32, most map[int32]float64) {
+	most = map[int32]float64{}
 	unbounded := map[int32]bool{}
 	for _, sh := range c.shards {
 		n, ok := sh.maxNames(s.round)
@@ -274,7 +275,6 @@ func (c *census) listNames(ctx context.Context, s *step) {
 		unbounded[sh.part.Leader] = unbounded[sh.part.Leader] || !ok
 	}
 	limit := float64(min(listOfBrokerMax, listOfClusterMax/len(most)))
-	var brokers []int32
 	limits := s.listLimits(nameHeapBytes)
 	limits.early = s.round == 0 // the histories and the counts of ids and groups are still missing
 	for _, broker := range slices.Sorted(maps.Keys(most)) {
@@ -288,6 +288,12 @@ func (c *census) listNames(ctx context.Context, s *step) {
 			s.leftOut(fmt.Sprintf("the %s of broker %d were not listed, because %s", c.kind, broker, why))
 		}
 	}
+	return brokers, most
+}
+
+// listNames requests the list of transactional ids or groups from each coordinator for which that is safe.
+func (c *census) listNames(ctx context.Context, s *step) {
+	brokers, most := c.safeToList(ctx, s)
 	c.few = brokers
 	if len(brokers) > 0 && !c.hidden {
 		if err := c.mayDescribe(s, ctx); err != nil {
@@ -298,15 +304,17 @@ func (c *census) listNames(ctx context.Context, s *step) {
 	var mu sync.Mutex
 	perBroker(ctx, s, oneEach(brokers), func(ctx context.Context, broker int32, _ struct{}) {
 		ids, err := c.list(ctx, s.at(broker, int64(most[broker]+1)*listedNameBytes))
-		if err == nil {
-			s.ok()
-			mu.Lock()
-			defer mu.Unlock()
-			c.keepList(broker, s.round, s.now(), ids)
-		} else if classify(err) != evidence.Unsupported {
-			// Kafka before 3.0 cannot list transactions, so only the log is used
-			s.trouble(err, c.permission)
+		if err != nil && classify(err) == evidence.Unsupported {
+			return // Kafka before 3.0 cannot list transactions, so only the log is used.
 		}
+		if err != nil {
+			s.trouble(err, c.permission)
+			return
+		}
+		s.ok()
+		mu.Lock()
+		defer mu.Unlock()
+		c.keepList(broker, s.round, s.now(), ids)
 	})
 	for _, sh := range c.shards {
 		if r := &sh.rounds[s.round]; !r.read && r.listed.IsZero() {

@@ -64,7 +64,7 @@ func runGroups(ctx context.Context, s *step) error {
 			s.leftOut(why)
 			return
 		}
-		if err := r.broker(ctx, broker, known); err != nil {
+		if err := r.readBroker(ctx, broker, known); err != nil {
 			s.trouble(err, permissionGroups)
 			return
 		}
@@ -147,7 +147,8 @@ var withMembers = []string{
 	"PreparingRebalance", "CompletingRebalance", "Stable", "Assigning", "Reconciling", "NotReady",
 }
 
-func (r *groupsRun) broker(ctx context.Context, broker int32, known map[string]bool) error {
+// readBroker lists the groups of one coordinator, and records their members. known is the result of applicationsSeen.
+func (r *groupsRun) readBroker(ctx context.Context, broker int32, known map[string]bool) error {
 	req := kmsg.NewPtrListGroupsRequest()
 	req.StatesFilter = withMembers
 	resp, err := req.RequestWith(ctx, r.at(broker, groupListBytes))
@@ -207,7 +208,7 @@ func (r *groupsRun) describe(ctx context.Context, broker int32, kind string, nam
 		}
 		for i := range resp.Groups {
 			g := &resp.Groups[i]
-			r.group(g.Group, g.ErrorCode, len(g.Members), func(n int) (string, string) {
+			r.addGroup(g.Group, g.ErrorCode, len(g.Members), func(n int) (string, string) {
 				return g.Members[n].ClientID, g.Members[n].ClientHost
 			})
 		}
@@ -220,7 +221,7 @@ func (r *groupsRun) describe(ctx context.Context, broker int32, kind string, nam
 		}
 		for i := range resp.Groups {
 			g := &resp.Groups[i]
-			r.group(g.GroupID, g.ErrorCode, len(g.Members), func(n int) (string, string) {
+			r.addGroup(g.GroupID, g.ErrorCode, len(g.Members), func(n int) (string, string) {
 				return g.Members[n].ClientID, g.Members[n].ClientHost
 			})
 		}
@@ -233,7 +234,7 @@ func (r *groupsRun) describe(ctx context.Context, broker int32, kind string, nam
 		}
 		for i := range resp.Groups {
 			g := &resp.Groups[i]
-			r.group(g.Group, g.ErrorCode, len(g.Members), func(n int) (string, string) {
+			r.addGroup(g.Group, g.ErrorCode, len(g.Members), func(n int) (string, string) {
 				return g.Members[n].ClientID, g.Members[n].ClientHost
 			})
 		}
@@ -246,7 +247,7 @@ func (r *groupsRun) describe(ctx context.Context, broker int32, kind string, nam
 		}
 		for i := range resp.Groups {
 			g := &resp.Groups[i]
-			r.group(g.Group, g.ErrorCode, len(g.Members), func(n int) (string, string) {
+			r.addGroup(g.Group, g.ErrorCode, len(g.Members), func(n int) (string, string) {
 				return g.Members[n].ClientID, g.Members[n].ClientHost
 			})
 		}
@@ -256,19 +257,19 @@ func (r *groupsRun) describe(ctx context.Context, broker int32, kind string, nam
 	return nil
 }
 
-// group records the client id and host of each member of a group. A group that was deleted since it was listed is not
-// an error.
-func (r *groupsRun) group(name string, code int16, members int, member func(n int) (clientID, host string)) {
+// addGroup records the client id and host of each member of a group. A group that was deleted since it was listed is
+// not an error.
+func (r *groupsRun) addGroup(name string, code int16, members int, member func(n int) (clientID, host string)) {
 	if err := coded(code); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		r.trouble(err, permissionGroups)
 	}
 	for n := range members {
 		clientID, host := member(n)
-		r.member(name, clientID, host)
+		r.addMember(name, clientID, host)
 	}
 }
 
-func (r *groupsRun) member(group, clientID, host string) {
+func (r *groupsRun) addMember(group, clientID, host string) {
 	short := func(s string) string { return clients.Text([]byte(s), groupNameBytes) }
 	m := evidence.GroupMember{
 		Group:    short(group),

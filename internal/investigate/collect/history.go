@@ -55,6 +55,8 @@ var sourceClock = source{
 	},
 }
 
+// runHistory samples the old records of the topics. It then reads the bursts, the last segments and the coordinators'
+// logs, each only where the evidence so far suggests a leak.
 func runHistory(ctx context.Context, s *step) error {
 	if s.endsAt.IsZero() {
 		s.skip("the offsets of the partitions are unknown")
@@ -215,7 +217,7 @@ func (r *oldReader) Offsets(
 func (l historyLog) Fetch(ctx context.Context, reads []history.Request, done func(int, []history.Batch)) {
 	work := make([]stretch, len(reads))
 	for i, r := range reads {
-		work[i] = stretch{r.Partition, r.Offset, r.Bytes}
+		work[i] = stretch{part: r.Partition, from: r.Offset, most: r.Bytes}
 	}
 	var batches []history.Batch
 	l.read(ctx, work, func(i int, records []byte) bool {

@@ -26,6 +26,7 @@ var metricLabel = regexp.MustCompile(`([A-Za-z_][A-Za-z0-9_]*)="((?:[^"\\]|\\.)*
 
 var metricEscapes = strings.NewReplacer(`\\`, `\`, `\"`, `"`, `\n`, "\n")
 
+// line counts the client that one line of metrics describes, if any. It does nothing if m is nil.
 func (m *metricClients) line(line, series string, value float64) {
 	if m == nil || !strings.HasPrefix(series, "kafkaserver") || !strings.Contains(series, "client") {
 		return

@@ -200,6 +200,7 @@ func (r *oldReader) fetchOnce(
 	ctx context.Context, work []stretch, some []int, use func(int, []byte) bool,
 ) (empty []int) {
 	stretches := make([]stretch, len(some))
+	// Each partition counts as failed until the callback removes it. The value is the index of its read.
 	failed := make(map[*evidence.Partition]int, len(some))
 	for n, i := range some {
 		stretches[n] = work[i]
@@ -209,8 +210,10 @@ func (r *oldReader) fetchOnce(
 	attempt.fetch(ctx, stretches[0].part.Leader, stretches, func(f fetched) {
 		r.results.Lock()
 		defer r.results.Unlock()
-		switch i := failed[f.part]; {
-		case use(i, f.records):
+		i := failed[f.part]
+		foundBatch := use(i, f.records)
+		switch {
+		case foundBatch:
 			r.ok()
 			delete(r.failures, f.part)
 		case len(some) > 1:

@@ -28,6 +28,8 @@ const (
 // operations is a set of authorized operations. It is negative if the broker did not report them.
 type operations int32
 
+const operationsUnknown operations = -1
+
 func (o operations) denies(op kmsg.ACLOperation) bool {
 	if o == 0 { // Kafka reports none to an account without DESCRIBE. ALTER_CONFIGS does not imply that permission.
 		return op != kmsg.ACLOperationAlterConfigs
@@ -70,7 +72,7 @@ func (s *step) authorizedOperations(
 	ctx context.Context, broker int32, topics []string,
 ) (cluster operations, byTopic map[string]operations) {
 	if s.version(broker, kmsg.Metadata) < operationsVersionMin {
-		return -1, nil
+		return operationsUnknown, nil
 	}
 	req := kmsg.NewPtrMetadataRequest()
 	req.IncludeClusterAuthorizedOperations = true
@@ -80,7 +82,7 @@ func (s *step) authorizedOperations(
 	}
 	resp, err := req.RequestWith(ctx, s.at(broker, aclAnswerBytes))
 	if err != nil || resp.Version < operationsVersionMin {
-		return -1, nil
+		return operationsUnknown, nil
 	}
 	byTopic = map[string]operations{}
 	for i := range resp.Topics {
@@ -97,13 +99,13 @@ func (s *step) authorizedOperations(
 
 func (s *step) clusterOperations(ctx context.Context, broker int32) operations {
 	if s.version(broker, kmsg.DescribeCluster) < 0 {
-		return -1
+		return operationsUnknown
 	}
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeClusterAuthorizedOperations = true
 	resp, err := req.RequestWith(ctx, s.at(broker, aclAnswerBytes))
 	if err != nil || resp.ErrorCode != 0 {
-		return -1
+		return operationsUnknown
 	}
 	return operations(resp.ClusterAuthorizedOperations)
 }
@@ -124,7 +126,7 @@ func (s *step) groupOperations(ctx context.Context, brokers []int32, group strin
 		raw, err := s.at(broker, groupsPlanBytes).Request(ctx, absentGroupRequest{req})
 		resp, ok := raw.(*kmsg.DescribeGroupsResponse)
 		if err != nil || !ok || len(resp.Groups) == 0 {
-			return -1
+			return operationsUnknown
 		}
 		// Only NOT_COORDINATOR leads to the next broker.
 		switch err := coded(resp.Groups[0].ErrorCode); {
@@ -133,8 +135,8 @@ func (s *step) groupOperations(ctx context.Context, brokers []int32, group strin
 		case errors.Is(err, kerr.GroupAuthorizationFailed):
 			return 0
 		case !errors.Is(err, kerr.NotCoordinator):
-			return -1
+			return operationsUnknown
 		}
 	}
-	return -1
+	return operationsUnknown
 }

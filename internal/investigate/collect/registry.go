@@ -156,7 +156,9 @@ func relevantClients(totals, recent, creators []evidence.Attribution) (out []evi
 	}
 	for _, a := range others {
 		related := func(b evidence.Attribution) bool { return b.ClientID == a.ClientID && b.Principal == a.Principal }
-		if indexOfClient(out, &a) < 0 && (traced[a.Topic] < burstBirths || slices.ContainsFunc(creators, related)) {
+		// Once enough of a topic's producers are traced to their creators, unrelated clients of that topic are omitted.
+		mayBeCause := traced[a.Topic] < burstBirths || slices.ContainsFunc(creators, related)
+		if mayBeCause && indexOfClient(out, &a) < 0 {
 			out = append(out, a)
 		}
 	}

@@ -27,7 +27,13 @@ const (
 var statePeriods = []struct {
 	age     time.Duration
 	fetches int
-}{{14 * 24 * time.Hour, 2}, {7 * 24 * time.Hour, 3}, {24 * time.Hour, 7}, {time.Hour, 3}, {0, 2}}
+}{
+	{age: 14 * 24 * time.Hour, fetches: 2},
+	{age: 7 * 24 * time.Hour, fetches: 3},
+	{age: 24 * time.Hour, fetches: 7},
+	{age: time.Hour, fetches: 3},
+	{age: 0, fetches: 2},
+}
 
 // crowdedCensuses returns the censuses that have found enough names for a leak, and could read their log.
 func (s *step) crowdedCensuses() (crowded []*census) {
@@ -134,6 +140,7 @@ func (c *census) history(shards []*shard, series int, now time.Time, life time.D
 		if x.New == 0 {
 			x = evidence.Sample{From: ms, To: ms, Span: length.Milliseconds(), Partition: -1}
 		}
+		// The weight of a slot is the running mean of those of its names.
 		x.Weight += (weight/part - x.Weight) / float64(x.New+1)
 		x.From = min(x.From, ms)
 		x.To = max(x.To, ms)

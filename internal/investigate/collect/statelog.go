@@ -180,7 +180,8 @@ func (c *census) decode(sh *shard, from, end int64, data []byte) window {
 			err = b.Records(func(r batch.Record) error {
 				c.records++
 				if r.Offset >= from && r.Offset < end { // A batch may reach beyond the window.
-					c.addRecord(sh, r, h.MaxTimestamp, w.records < r.Offset-from)
+					afterGap := w.records < r.Offset-from
+					c.addRecord(sh, r, h.MaxTimestamp, afterGap)
 					w.records++
 					w.millis = h.MaxTimestamp
 				}

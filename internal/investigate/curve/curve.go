@@ -1,6 +1,10 @@
 // Package curve models the creation of producer entries, transactional ids or consumer groups over time. A Curve is
 // built from samples. Its Shape gives the start, the pauses and the rhythm of a leak, and its Forecast the future.
 //
+// An item is one such entry, id or group. A step is a sample that has new items, and a burst is the steps between two
+// pauses. A step is inferred if it comes from a count, such as that of the id counter, and not from records. Long
+// inferred steps blur a curve, because they do not show when their items were created.
+//
 // The package is pure. Rates are per second. Unexported code computes in Unix seconds.
 package curve
 
@@ -207,7 +211,7 @@ func (s *step) delayed(by float64) step {
 // Slots returns the intervals that have items.
 func (c *Curve) Slots() (slots []Slot) {
 	for i := range c.steps {
-		slots = append(slots, Slot{moment(c.steps[i].from), moment(c.steps[i].to), c.steps[i].count})
+		slots = append(slots, Slot{From: moment(c.steps[i].from), To: moment(c.steps[i].to), Count: c.steps[i].count})
 	}
 	return slots
 }
@@ -305,6 +309,7 @@ func (s *step) margin() float64 {
 }
 
 // isPause reports whether the gap between a and b, which is step i, is too long for chance and for the sampling.
+// read is the gap's element in the result of addSteps.
 func (c *Curve) isPause(i int, a, b *step, read float64) bool {
 	gap := b.first - a.last
 	if read == 0 {
@@ -340,6 +345,7 @@ func rateOf(steps []step) float64 {
 
 // indexed sorts the steps of c, builds the table of their sums, and returns c.
 func (c *Curve) indexed() *Curve {
+	// An edge is the start or the end of a step. It changes the rate, and the number of steps that are open.
 	type edge struct {
 		at, rate float64
 		opens    int
@@ -349,7 +355,8 @@ func (c *Curve) indexed() *Curve {
 	for i := range c.steps {
 		s := &c.steps[i]
 		from := min(s.from, s.to-stepMin)
-		edges = append(edges, edge{from, s.count / (s.to - from), 1}, edge{s.to, -s.count / (s.to - from), -1})
+		rate := s.count / (s.to - from)
+		edges = append(edges, edge{at: from, rate: rate, opens: 1}, edge{at: s.to, rate: -rate, opens: -1})
 	}
 	slices.SortStableFunc(edges, func(a, b edge) int { return cmp.Compare(a.at, b.at) })
 	sum := 0.0

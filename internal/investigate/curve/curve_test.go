@@ -205,3 +205,11 @@ func TestDistantFutureHasNoNewPeaks(t *testing.T) {
 	alive := c.Future(&s, 0).Alive(duration(day), Likely)
 	near(t, "the highest peak", alive.Peak(0, Forever), alive.Peak(0, duration(2*week)), 0.01*0.5*day)
 }
+
+// order returns 1 for true, and 0 for false.
+func order(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}

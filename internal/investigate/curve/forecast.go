@@ -110,14 +110,15 @@ func (f *Future) between(from, to float64, s Scenario) float64 {
 // Continued returns c up to a later end, with its shape s. Nothing was seen after c.To, so f fills in that time, up to
 // the moment last. The pauses and the rhythm remain those that were seen.
 func (c *Curve) Continued(s Shape, f *Future, last, end time.Time) (*Curve, Shape) {
-	const slotMin, slotsMax = 5 * minute, 2000
+	const slotMin = 5 * minute
+	const slotsMax = 2000
 	var slots []Slot
 	start := unix(c.To)
 	length := unix(last) - unix(c.To)
 	for from, step := 0.0, max(length/slotsMax, slotMin); from < length; from += step {
 		to := min(from+step, length)
 		if count := f.created(to, Likely) - f.created(from, Likely); count > 0 {
-			slots = append(slots, Slot{moment(start + from), moment(start + to), count})
+			slots = append(slots, Slot{From: moment(start + from), To: moment(start + to), Count: count})
 			s.End = moment(start + to)
 			s.Count += count
 		}
@@ -137,7 +138,7 @@ func (f *Future) Alive(life time.Duration, s Scenario) Series {
 	if f.create == nil && f.rates[s] == f.rates[Likely] {
 		s = Likely
 	}
-	key := aliveKey{life, s}
+	key := aliveKey{life: life, scenario: s}
 	if f.alive == nil {
 		f.alive = map[aliveKey]Series{}
 	}
@@ -170,6 +171,7 @@ func (f *Forecast) Created(from, to time.Time) float64 {
 	return f.past(unix(from), unix(to)) + f.Share*max(future(to)-future(from), 0)
 }
 
+// past returns the items that were created between two past times, including those assumed before the curve's start.
 func (f *Forecast) past(from, to float64) float64 {
 	c := f.Curve
 	unseenTo := max(min(unix(c.From), to), from)

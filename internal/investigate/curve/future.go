@@ -65,18 +65,20 @@ func (c *Curve) Future(s *Shape, current float64) *Future {
 	end := unix(c.To)
 	age := c.To.Sub(s.Onset).Seconds()
 	p := pattern{model: c, end: end, period: week, ratio: 1, jump: 1}
+	mayBeWeeklyRun := s.Older && s.Age().Seconds() < day && c.To.Sub(s.End).Seconds() > day
+	irregular := s.Bursts && s.Rhythm.Period == 0
 	switch {
 	case s.runs != nil:
 		return returning(s, end, current)
 	case age < day && current > 0 && !s.Bursts:
 		return c.firstHours(unix(s.Onset), current)
-	case s.Older && s.Age().Seconds() < day && c.To.Sub(s.End).Seconds() > day:
-		// All that was seen may be a weekly run, so the pattern repeats the week unchanged.
+	case mayBeWeeklyRun:
+		p.period = week // It repeats unchanged, since one run shows no trend.
 	case c.isDailyJob(s, current):
 		p.model = c.sampled()
 		p.period = day
 		p.hidden = unseenGrowth
-	case age < day || (age < week && s.Bursts && s.Rhythm.Period == 0):
+	case age < day || (age < week && irregular):
 		return Constant(s.Mean)
 	case age < week:
 		return c.firstDays(s, current)
@@ -126,13 +128,6 @@ func changedRate(current, usual, mean float64) float64 {
 	return current * (mean / usual)
 }
 
-func order(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
-}
-
 // A pattern is the period of a model before end. Its items repeat, scaled by a trend that is 1 at centre.
 type pattern struct {
 	model               *Curve
@@ -146,10 +141,13 @@ type pattern struct {
 	unconfirmed         bool    // only a few days show the trend, so the scenario Low does not follow it
 }
 
+// repeatWeek fits the pattern to a leak that is at least a week old: it fills the holidays of the model, and finds a
+// change of level and the trend.
 func (p *pattern) repeatWeek(s *Shape) {
 	onset := unix(s.Onset)
 	// A blurred curve has items at the wrong times, so a silence in it is no holiday.
-	if !s.Blurred && (!s.Bursts || (s.Rhythm.Period > 0 && s.Rhythm.Period.Seconds() <= day)) {
+	runsEachDay := !s.Bursts || (s.Rhythm.Period > 0 && s.Rhythm.Period.Seconds() <= day)
+	if !s.Blurred && runsEachDay {
 		p.model = p.model.withoutHolidays(onset, s.Mean)
 	}
 	c := p.model
@@ -173,8 +171,7 @@ func (p *pattern) repeatWeek(s *Shape) {
 		p.discountRollout(from, settled)
 	}
 	if p.jump == 1 && !s.Blurred && p.end-onset >= 3*week && c.rise(p.end-2*week, p.end-week, week) > 1 {
-		sum := func(ago float64) float64 { return c.sum(p.end-(ago+1)*week, p.end-ago*week) }
-		p.exponential = sum(0)-sum(1) > convexMin*(sum(1)-sum(2))
+		p.exponential = c.accelerates(p.end)
 	}
 	if weeks := (p.end-onset)/week - 1; weeks >= 2 && p.jump == 1 && !p.exponential {
 		p.steadyGrowth(weeks)
@@ -182,6 +179,12 @@ func (p *pattern) repeatWeek(s *Shape) {
 	if p.jump == 1 {
 		p.weighGrowth(onset)
 	}
+}
+
+// accelerates reports whether the increase in the week before end exceeds that of the previous week by convexMin.
+func (c *Curve) accelerates(end float64) bool {
+	sum := func(ago float64) float64 { return c.sum(end-(ago+1)*week, end-ago*week) }
+	return sum(0)-sum(1) > convexMin*(sum(1)-sum(2))
 }
 
 // weighJump measures a sudden rise against the way in which the leak's own days differed in the two weeks before.
@@ -407,12 +410,14 @@ func (p *pattern) changed(current, now, age float64) (usual float64, changed boo
 // level returns the trend at time t, relative to its centre.
 func (p *pattern) level(t float64, s Scenario) float64 {
 	periods := (t - p.centre) / p.period * [scenarios]float64{Likely: 1, Low: 1 - trendSpread, High: 1 + trendSpread}[s]
+	ignoresTrend := (p.tentative && s != High) || (p.unconfirmed && s == Low)
+	compounds := (p.exponential && s != Low) || (s == High && periods > 0)
 	switch {
 	case p.ratio == 1 && s == High:
 		return 1 + p.hidden*max(t-p.end, 0)/week
-	case p.ratio == 1, p.tentative && s != High, p.unconfirmed && s == Low:
+	case p.ratio == 1, ignoresTrend:
 		return 1
-	case p.exponential && s != Low, s == High && periods > 0:
+	case compounds:
 		return math.Pow(min(p.ratio, compoundMax), periods)
 	}
 	return max(1+(1-1/p.ratio)*periods, 1/p.ratio)
@@ -451,14 +456,16 @@ func returning(s *Shape, end, current float64) *Future {
 	}
 	var slots [scenarios][]Slot
 	for scenario := range scenarios {
-		slots[scenario] = []Slot{{moment(latest.from), moment(latest.from + length), rate * length}}
+		slots[scenario] = []Slot{{From: moment(latest.from), To: moment(latest.from + length), Count: rate * length}}
 	}
 	for due := max(latest.from+period, end); due < end+trendMax; due += period { // An overdue run may start at once.
 		for scenario, side := range [scenarios]float64{Low: -1, High: 1} {
 			start := max(due-side*runSpread*period, end)
 			count := rate * length * p.level(due, Scenario(scenario))
 			slots[scenario] = append(slots[scenario], Slot{
-				moment(start), moment(start + length), count * (1 + side*trendSpread),
+				From:  moment(start),
+				To:    moment(start + length),
+				Count: count * (1 + side*trendSpread),
 			})
 		}
 	}

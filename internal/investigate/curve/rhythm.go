@@ -88,9 +88,9 @@ func sharp(steps []step) []step {
 func rhythmOfRuns(runs []burst) Rhythm {
 	period := (runs[len(runs)-1].from - runs[0].from) / float64(len(runs)-1)
 	if period >= monthMin {
-		return Rhythm{duration(period), "monthly"}
+		return Rhythm{Period: duration(period), Words: "monthly"}
 	}
-	return Rhythm{duration(period), "every " + phrase.SpanInWords(period)}
+	return Rhythm{Period: duration(period), Words: "every " + phrase.SpanInWords(period)}
 }
 
 // fold lays all cycles of a period over each other, and finds the shortest part that has nearly all items.
@@ -108,7 +108,10 @@ func fold(steps []step, period float64) (r arc, fits bool) {
 		}
 	}
 	r = arc{period: period, length: period}
-	for i, end, sum := 0, 0, 0.0; i < phases; i++ {
+	// A window slides once around the period. It covers the phases from i to end, which have sum items.
+	end := 0
+	sum := 0.0
+	for i := range phases {
 		for ; sum < needed && end < i+phases; end++ {
 			sum += counts[end%phases]
 		}

@@ -104,7 +104,8 @@ func (c *Curve) shape(current float64, reference []step) Shape {
 	// An inferred step may spread a short burst over days, so the mean rate is its measure.
 	mean := c.rate(unix(c.To)-week, unix(c.To))
 	steps := slices.DeleteFunc(slices.Clone(c.steps), func(s step) bool {
-		return s.rate() < least && !(s.inferred && s.to-s.from > day && s.rate() > trickleShare*mean)
+		mayHideBurst := s.inferred && s.to-s.from > day && s.rate() > trickleShare*mean
+		return s.rate() < least && !mayHideBurst
 	})
 	bursts, runs := latestLeak(burstsOf(steps, above(reference, least)), unix(c.To))
 	if len(bursts) == 0 {
@@ -116,7 +117,7 @@ func (c *Curve) shape(current float64, reference []step) Shape {
 	s := Shape{Onset: moment(onset), End: moment(latest.to), Count: total(steps), runs: runs}
 	first := latest.to
 	last := onset
-	watched := latest.to
+	watched := latest.to // the start of the first step that is short enough to show a pause
 	for i := range steps {
 		x := &steps[i]
 		first = min(first, x.first)
@@ -151,19 +152,27 @@ func (c *Curve) shape(current float64, reference []step) Shape {
 	if (s.Older || watched > onset) && latest.to-watched < workdayMax { // It may be one working day, or one weekly run.
 		s.Patience = max(s.Patience, duration(pauseMax))
 	}
-	switch {
-	case runs != nil:
-		s.Mean = max(runs[len(runs)-1].count, runs[len(runs)-2].count) / s.Rhythm.Period.Seconds()
-	case age >= week:
-		s.Mean = c.rate(latest.to-week, latest.to)
-	case s.Bursts && len(bursts) > 1:
-		s.Mean = c.cycleRate(bursts, watched, !c.Complete && onset-from < restartMax)
-	case s.Older && age < day:
-		s.Mean = c.Rate(c.From, c.To)
-	default:
-		s.Mean = c.rate(onset-1, latest.to)
-	}
+	s.Mean = c.meanRate(&s, bursts, watched)
 	return s
+}
+
+// meanRate returns Shape.Mean. It needs the other fields of s.
+func (c *Curve) meanRate(s *Shape, bursts []burst, watched float64) float64 {
+	onset := bursts[0].from
+	end := bursts[len(bursts)-1].to
+	age := end - onset
+	switch {
+	case s.runs != nil:
+		return max(s.runs[len(s.runs)-1].count, s.runs[len(s.runs)-2].count) / s.Rhythm.Period.Seconds()
+	case age >= week:
+		return c.rate(end-week, end)
+	case s.Bursts && len(bursts) > 1:
+		startMayBeDeleted := !c.Complete && onset-unix(c.From) < restartMax
+		return c.cycleRate(bursts, watched, startMayBeDeleted)
+	case s.Older && age < day:
+		return c.Rate(c.From, c.To)
+	}
+	return c.rate(onset-1, end)
 }
 
 // cycleRate returns the mean rate of the whole cycles of two or more bursts, if possible from watched on: a long
@@ -171,7 +180,11 @@ func (c *Curve) shape(current float64, reference []step) Shape {
 func (c *Curve) cycleRate(bursts []burst, watched float64, cut bool) float64 {
 	latest := bursts[len(bursts)-1]
 	mean := c.rate(bursts[0].from-1, latest.from-1)
-	for _, b := range bursts[order(cut) : len(bursts)-1] {
+	starts := bursts[:len(bursts)-1] // the bursts at which whole cycles can start
+	if cut {
+		starts = starts[1:]
+	}
+	for _, b := range starts {
 		if b.from < watched {
 			continue
 		}
@@ -221,7 +234,9 @@ func (s *Shape) findPauses(steps []step, bursts []burst, watched float64) {
 	pause = max(pause, r.period-r.length)
 	longest = max(longest, r.length)
 	// One pause may be an outage. A leak that has outlasted all its bursts has become steady.
-	repeats := len(bursts) > 2 && paused >= pausedShareMin*age && latest.to-latest.from <= SilenceFactor*longest+pause
+	pausesOften := len(bursts) > 2 && paused >= pausedShareMin*age
+	mayPauseAgain := latest.to-latest.from <= SilenceFactor*longest+pause
+	repeats := pausesOften && mayPauseAgain
 	if r.period == 0 && !s.Blurred { // The leak may have a rhythm, and only slow down between its bursts.
 		most, how := rhythmOf(above(steps, trickleShare*usualRate(steps)), steps)
 		if most.period > 0 && most.period < week {
@@ -229,7 +244,7 @@ func (s *Shape) findPauses(steps []step, bursts []burst, watched float64) {
 			words = "mostly " + how
 		}
 	}
-	s.Rhythm = Rhythm{duration(r.period), words}
+	s.Rhythm = Rhythm{Period: duration(r.period), Words: words}
 	if s.runs != nil {
 		s.Rhythm = rhythmOfRuns(s.runs)
 	}
@@ -287,7 +302,7 @@ func total(steps []step) (count float64) {
 func burstsOf(steps, reference []step) []burst {
 	var all, groups []burst
 	for i := range steps {
-		b := burst{steps[i].from, steps[i].to, steps[i].count, 1}
+		b := burst{from: steps[i].from, to: steps[i].to, count: steps[i].count, steps: 1}
 		all = joined(all, b, 0)
 		groups = joined(groups, b, restartMax)
 	}
@@ -301,7 +316,8 @@ func burstsOf(steps, reference []step) []burst {
 
 // withoutStrays returns the bursts that are large enough for the silence around them.
 func withoutStrays(all []burst, reference []step) (bursts []burst) {
-	const trimmed, straySteps = 0.1, 2
+	const trimmed = 0.1  // a share of all items
+	const straySteps = 2 // the most steps of a burst that counts as lone
 	count := total(reference)
 	largest := 0.0
 	// The mean rate omits the first and the last items, so that strays at the ends do not stretch its period.
@@ -330,7 +346,9 @@ func withoutStrays(all []burst, reference []step) (bursts []burst) {
 // joined appends b, or adds it to the last burst if they are at most gap apart.
 func joined(bursts []burst, b burst, gap float64) []burst {
 	if n := len(bursts) - 1; n >= 0 && b.from <= bursts[n].to+gap {
-		bursts[n] = burst{bursts[n].from, max(bursts[n].to, b.to), bursts[n].count + b.count, bursts[n].steps + b.steps}
+		bursts[n].to = max(bursts[n].to, b.to)
+		bursts[n].count += b.count
+		bursts[n].steps += b.steps
 		return bursts
 	}
 	return append(bursts, b)

@@ -80,7 +80,9 @@ func (c *Curve) firstDays(s *Shape, current float64) *Future {
 	if current > 0 && !s.Bursts {
 		usual := c.rate(max(workday-hour, unix(s.Onset)), max(workday, unix(s.Onset))+hour)
 		// On its first weekend, a leak may stay at its rate of the night.
-		if current > usual*changeFactor || current < min(usual, night*days[latest]/day)/changeFactor {
+		fell := current < min(usual, night*days[latest]/day)/changeFactor
+		rose := current > usual*changeFactor
+		if rose || fell {
 			return Constant(changedRate(current, usual, s.Mean))
 		}
 	}

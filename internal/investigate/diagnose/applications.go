@@ -83,12 +83,13 @@ type nameKey struct{ what, name, library string }
 // else the address, else the library. An address identifies only one instance, so clients without a better name are
 // grouped by their library.
 func keyOf(w *writer) nameKey {
+	isSumOfAddresses := w.omitted > 0 && w.id+w.principal+w.software != ""
 	switch {
 	case w.ownID() != "":
 		return nameKey{what: clientID, name: w.folded}
 	case principalOf(w) != "":
 		return nameKey{what: "principal", name: clients.Fold(w.principal)}
-	case w.address != "", w.omitted > 0 && w.id+w.principal+w.software != "":
+	case w.address != "", isSumOfAddresses:
 		return nameKey{what: "address", name: clients.DefaultOf(w.id), library: w.library()}
 	case w.software != "":
 		return nameKey{what: "client library", name: w.software}
@@ -106,8 +107,9 @@ func splitByTopic(creators []*writer) (sets [][]*writer) {
 	topics := distinct(creators, topicOf)
 	switch {
 	case slices.ContainsFunc(creators, func(w *writer) bool { return w.direct }):
-		here := slices.DeleteFunc(slices.Clone(creators), elsewhere)
-		return [][]*writer{here, slices.DeleteFunc(creators, func(w *writer) bool { return !elsewhere(w) })}
+		local := slices.DeleteFunc(slices.Clone(creators), elsewhere)
+		remote := slices.DeleteFunc(creators, func(w *writer) bool { return !elsewhere(w) })
+		return [][]*writer{local, remote}
 	case len(topics) < 2:
 		return [][]*writer{creators}
 	}

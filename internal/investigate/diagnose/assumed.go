@@ -81,9 +81,15 @@ type nameCheck struct {
 
 var nameChecks = map[evidence.Kind]nameCheck{
 	evidence.TransactionalIDs: {
-		"transaction.remove.expired.transaction.cleanup.interval.ms", time.Hour, keyTransactionalExpiration,
+		key:       "transaction.remove.expired.transaction.cleanup.interval.ms",
+		byDefault: time.Hour,
+		life:      keyTransactionalExpiration,
 	},
-	evidence.ConsumerGroups: {"offsets.retention.check.interval.ms", 10 * time.Minute, keyOffsetsRetention},
+	evidence.ConsumerGroups: {
+		key:       "offsets.retention.check.interval.ms",
+		byDefault: 10 * time.Minute,
+		life:      keyOffsetsRetention,
+	},
 }
 
 // checkOfNames returns the interval of a nameCheck, and whether it is an assumed default.
@@ -110,9 +116,9 @@ func (f *findings) recoverySettings(broker int32) (configs map[string]evidence.V
 	switch {
 	case threads == "":
 		threads = strconv.Itoa(recoveryThreadsAssumed)
-		assumed = &Assumption{keyRecoveryThreads, threads}
+		assumed = &Assumption{Key: keyRecoveryThreads, Value: threads}
 	case given[keyLogDirs] == "":
-		assumed = &Assumption{keyLogDirs, "1 directory"}
+		assumed = &Assumption{Key: keyLogDirs, Value: "1 directory"}
 	}
 	return map[string]evidence.Value{
 		keyRecoveryThreads: {Value: threads},
@@ -132,7 +138,7 @@ func (f *findings) assumptions(v *Verdict) (out []Assumption) {
 	}
 	estimatesRest := v.Worst != nil && v.Worst.RestLeast < v.Worst.RestMost
 	if v.hasLeak() && estimatesRest && f.assumesCleaner() && LikeKafka(v.Cluster.Vendor) {
-		out = append(out, Assumption{keyCleanerBuffer, phrase.Bytes(f.cleaner)})
+		out = append(out, Assumption{Key: keyCleanerBuffer, Value: phrase.Bytes(f.cleaner)})
 	}
 	return out
 }
@@ -143,16 +149,16 @@ func (f *findings) assumedForEntries(v *Verdict) (out []Assumption) {
 		return nil
 	}
 	if f.life.Assumed {
-		out = append(out, Assumption{f.life.Key, f.life.words()})
+		out = append(out, Assumption{Key: f.life.Key, Value: f.life.words()})
 	}
 	if id, found := f.brokerWithoutSettings(); found && len(f.ranked) > 0 {
-		out = append(out, Assumption{f.life.Key, f.life.words() + " on " + brokerName(id)})
+		out = append(out, Assumption{Key: f.life.Key, Value: f.life.words() + " on " + brokerName(id)})
 	}
 	if f.life.assumesCheck() && len(f.ranked) > 0 {
-		out = append(out, Assumption{keyProducerCheck, inWords(f.life.check())})
+		out = append(out, Assumption{Key: keyProducerCheck, Value: inWords(f.life.check())})
 	}
 	if v.Cluster.Vendor == evidence.VendorRedpanda && !f.knowsRedpandaLimit() {
-		out = append(out, Assumption{keyRedpandaProducers, "no limit"})
+		out = append(out, Assumption{Key: keyRedpandaProducers, Value: "no limit"})
 	}
 	for _, t := range f.ranked {
 		if f.life.TrimmingHelps {
@@ -198,11 +204,11 @@ func assumedRetention(t *evidence.Topic, period string) []Assumption {
 func (f *findings) assumedForNames() (out []Assumption) {
 	for _, l := range f.leftovers {
 		if l.LifeAssumed && (l.Leaks || l.suspect) {
-			out = append(out, Assumption{l.Key, inWords(LifeOfNames(f.scan, l.Kind))})
+			out = append(out, Assumption{Key: l.Key, Value: inWords(LifeOfNames(f.scan, l.Kind))})
 		}
 		check, assumed := checkOfNames(f.scan, l.Kind)
 		if assumed && l.Leaks && LikeKafka(f.scan.Cluster.Vendor) {
-			out = append(out, Assumption{nameChecks[l.Kind].key, inWords(check)})
+			out = append(out, Assumption{Key: nameChecks[l.Kind].key, Value: inWords(check)})
 		}
 	}
 	return out
@@ -229,10 +235,10 @@ func (f *findings) assumedForStart(v *Verdict) (out []Assumption) {
 			}
 		}
 		if assumesSetting(t.topic, keySegmentAge) {
-			out = append(out, Assumption{keySegmentAge, inWords(segmentAgeDefault)})
+			out = append(out, Assumption{Key: keySegmentAge, Value: inWords(segmentAgeDefault)})
 		}
 		if warns && assumesSetting(t.topic, keySegmentBytes) {
-			out = append(out, Assumption{keySegmentBytes, "no limit"})
+			out = append(out, Assumption{Key: keySegmentBytes, Value: "no limit"})
 		}
 	}
 	if warns && v.Restart.segments != nil {

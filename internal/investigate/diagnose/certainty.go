@@ -56,7 +56,7 @@ func (f *findings) narrowingWords(v *Verdict) string {
 	// byLeak is the range that would remain if the load at which the broker fails were known.
 	future := projectionOf(h.load)
 	limit := Fillable*h.HeapMax - h.RestLeast
-	byLeak := Range{future.high.Until(limit), future.low.Until(limit)}
+	byLeak := Range{Soonest: future.high.Until(limit), Latest: future.low.Until(limit)}
 	measured := h.RestLeast >= h.RestMost
 	switch {
 	case v.ifResumed:

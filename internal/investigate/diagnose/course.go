@@ -102,13 +102,17 @@ func (f *findings) course() (points []HeapPoint) {
 	ahead := projectionOf(l)
 	for i := time.Duration(courseSteps); i > 0; i-- {
 		bytes := l.held(past / courseSteps * i)
-		points = append(points, HeapPoint{dated(f.scan.Ended.Add(-past / courseSteps * i)), bytes, bytes, bytes})
+		at := dated(f.scan.Ended.Add(-past / courseSteps * i))
+		points = append(points, HeapPoint{At: at, Bytes: bytes, Least: bytes, Most: bytes})
 	}
 	for i := range time.Duration(courseSteps + 1) {
 		t := future / courseSteps * i
 		bytes := ahead.likely.At(t)
 		points = append(points, HeapPoint{
-			dated(f.scan.Ended.Add(t)), bytes, min(ahead.low.At(t), bytes), max(ahead.high.At(t), bytes),
+			At:    dated(f.scan.Ended.Add(t)),
+			Bytes: bytes,
+			Least: min(ahead.low.At(t), bytes),
+			Most:  max(ahead.high.At(t), bytes),
 		})
 	}
 	return points

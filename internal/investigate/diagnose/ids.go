@@ -187,7 +187,8 @@ func spaced(points []evidence.ClockPoint) (out []evidence.ClockPoint) {
 	}
 	exact := slices.DeleteFunc(slices.Clone(points), func(p evidence.ClockPoint) bool { return p.Error > 0 })
 	for i, p := range exact {
-		if i == 0 || i == len(exact)-1 || apart(out[len(out)-1].Time, p.Time, p) || apart(p.Time, exact[i+1].Time, p) {
+		isEnd := i == 0 || i == len(exact)-1
+		if isEnd || apart(out[len(out)-1].Time, p.Time, p) || apart(p.Time, exact[i+1].Time, p) {
 			out = append(out, p)
 		}
 	}
@@ -236,7 +237,7 @@ func (f *findings) completeByIDs() {
 			clear = append(clear, t)
 		}
 	}
-	if !f.follow(faint, clear) {
+	if replaced := f.follow(faint, clear); !replaced {
 		clear = append(clear, faint...)
 	}
 	f.extend(clear)
@@ -409,7 +410,8 @@ func (f *findings) extend(topics []*topicFacts) {
 	background := 0.0
 	if explained < explainedEnough || (explained > 1/explainedEnough && len(open) == 1) {
 		return
-	} else if explained < 1-startShare {
+	}
+	if explained < 1-startShare {
 		background = (1 - explained) * ids.Rate(from, ids.To)
 		explained = 1
 	}
@@ -486,7 +488,7 @@ func (f *findings) unaccountedIDs() issued {
 	if accounted >= explainedEnough*ids || !f.couldMatter(c.Busiest(f.life.Expiration(), since)*(1-accounted/ids)) {
 		return issued{}
 	}
-	return issued{since, ids - accounted}
+	return issued{since: since, ids: ids - accounted}
 }
 
 func (f *findings) unaccountedWords() string {

@@ -202,11 +202,10 @@ func (f *findings) traceLeftover(l *Leftover, ofTopics pile) pile {
 	}
 	t := l.trend
 	part := 1.0
+	deletedAfterUse := l.Basis == evidence.Counted && all.count > 2*l.Count+youngBirths
+	tooShortForCount := t != nil && l.Basis != evidence.Counted && t.Older && t.curve.To.Sub(t.curve.From) < l.life/2
 	switch {
-	// The trend does not apply if the ids or groups are deleted after use, or if the history is too short for a count.
-	case t == nil,
-		l.Basis == evidence.Counted && all.count > 2*l.Count+youngBirths,
-		l.Basis != evidence.Counted && t.Older && t.curve.To.Sub(t.curve.From) < l.life/2:
+	case t == nil, deletedAfterUse, tooShortForCount:
 		l.trend = f.tallied(l.Count, l.PerSecond*float64(order(l.growing)), l.life)
 		return l.trend.pileAt(l.Count, l.life, l.BytesEach)
 	case l.Basis == evidence.Counted:

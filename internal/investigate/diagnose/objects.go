@@ -168,10 +168,11 @@ func (f *findings) onHeap() []HeapCause {
 		// A histogram has only shallow sizes. The weight includes what each object retains.
 		o.Bytes = max(float64(o.Objects)*c.weight, o.Bytes)
 		o.Share = min(1, o.Bytes/used)
+		numerous := o.Objects > c.many/100
 		switch {
-		case o.Share > causeFound && o.Objects > c.many/100:
+		case o.Share > causeFound && numerous:
 			o.Status = Found
-		case (o.Share > causeHalf && o.Objects > c.many/100) || o.Objects >= c.many:
+		case o.Share > causeHalf && numerous, o.Objects >= c.many:
 			o.Status = Half
 		}
 		if o.Status != Absent {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"ottla/internal/investigate/evidence"
@@ -60,10 +59,8 @@ func openWords(open []evidence.OpenTransaction) string {
 	longest := &open[0]
 	on := ""
 	if len(longest.Topics) > 0 {
-		on = " on " + strings.Join(longest.Topics[:min(len(longest.Topics), 3)], ", ")
-		if more := len(longest.Topics) - 3; more > 0 {
-			on += fmt.Sprintf(" and %d more", more)
-		}
+		const topicsNamed = 3
+		on = " on " + namedList(longest.Topics, topicsNamed)
 	}
 	span := inWords(longest.Age())
 	if len(open) == 1 {

@@ -129,13 +129,13 @@ func (f *topicFacts) observe(intact bool) {
 		}
 	}
 	waves := s.Bursts && s.Pause >= watched/2
-	quiet := window{time.UnixMilli(f.lastBirth), time.UnixMilli(f.at), 0}
+	quiet := window{from: time.UnixMilli(f.lastBirth), to: time.UnixMilli(f.at), seen: 0}
 	silent := quiet.length() > patience && quiet.rulesOut(usual/weight)
 	if seen > 0 {
 		silent = !waves && seen < strayBirths && f.watched.rulesOut(usual/scale/f.fanOut)
 	}
 	if silent {
-		f.silence = silence{quiet.from, quiet.to, watched > 0 && intact}
+		f.silence = silence{from: quiet.from, to: quiet.to, witnessed: watched > 0 && intact}
 	}
 	measured := finite(seen * scale / watched.Seconds())
 	sigma := math.Sqrt(f.fanOut*usual/scale*watched.Seconds()+1) * scale / watched.Seconds()
@@ -187,5 +187,5 @@ func (f *topicFacts) newest() window {
 		return window{}
 	}
 	seen := float64(f.newborn) * float64(f.written) / float64(f.sampled)
-	return window{time.UnixMilli(f.common), time.UnixMilli(f.at), seen}
+	return window{from: time.UnixMilli(f.common), to: time.UnixMilli(f.at), seen: seen}
 }

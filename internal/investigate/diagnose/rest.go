@@ -127,7 +127,9 @@ func cleanerBufferOf(brokers []evidence.Broker) float64 {
 type Range struct{ Soonest, Latest time.Duration }
 
 // RangeOf returns the range whose ends have the given form in JSON.
-func RangeOf(soonest, latest float64) Range { return Range{timeOf(soonest), timeOf(latest)} }
+func RangeOf(soonest, latest float64) Range {
+	return Range{Soonest: timeOf(soonest), Latest: timeOf(latest)}
+}
 
 // Seconds returns the ends in their form in JSON.
 func (r Range) Seconds() (soonest, latest float64) { return secondsOf(r.Soonest), secondsOf(r.Latest) }
@@ -160,7 +162,7 @@ func secondsOf(d time.Duration) float64 {
 type projection struct{ low, likely, high curve.Series }
 
 func projectionOf(l *load) projection {
-	return projection{l.project(curve.Low), l.project(curve.Likely), l.project(curve.High)}
+	return projection{low: l.project(curve.Low), likely: l.project(curve.Likely), high: l.project(curve.High)}
 }
 
 // untilFull returns the time until a heap is full.
@@ -169,7 +171,7 @@ func projectionOf(l *load) projection {
 // collection dominates. The late end assumes the low scenario, r.least bytes, and that the whole heap is usable. An old
 // leak approaches the limit slowly, since its entries expire, so these ends can be "now" and "never".
 func (r restOfHeap) untilFull(p projection, heapMax float64) Range {
-	return Range{p.high.Until(Fillable*heapMax - r.most), p.low.Until(heapMax - r.least)}
+	return Range{Soonest: p.high.Until(Fillable*heapMax - r.most), Latest: p.low.Until(heapMax - r.least)}
 }
 
 // leaving returns r for a broker that has worked with a load of so many bytes. The rest of its heap left room for them.

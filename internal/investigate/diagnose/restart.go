@@ -149,6 +149,7 @@ func (f *findings) firstDiscard(logs partitionLogs) *RestartRisk {
 		}
 		risk.snapshots[l.now.partitionKey] = l.future
 		entries := l.now.read(kind)
+		// The partition that is at risk first is named. Among equals, it is the one with the most entries.
 		if cmp.Or(cmp.Compare(until, first), cmp.Compare(most, entries)) < 0 {
 			first = until
 			most = entries

@@ -38,7 +38,7 @@ func (f *findings) senders(topic string) []*sender {
 					(o.Kind == s.Kind && s.Kind != evidence.SenderClass && clients.SameApplication(o.Name, s.Name))
 			})
 			if same < 0 {
-				out = append(out, &sender{s, []string{s.Header}, p.Newborn})
+				out = append(out, &sender{Sender: s, headers: []string{s.Header}, newborn: p.Newborn})
 			} else if o := out[same]; !slices.Contains(o.headers, s.Header) {
 				o.headers = append(o.headers, s.Header)
 			}

@@ -106,8 +106,10 @@ func (f *findings) upToNow(c *curve.Curve, now present) (*curve.Curve, curve.Sha
 	if f.scan.Remains || !c.To.Before(f.scan.Started) || !sustained(&shape) {
 		return c, shape
 	}
-	switch silent := now.isSilent(shape.Mean); {
-	case c.To.After(shape.End) && (silence{shape.End, c.To, true}).stops(shape.Patience):
+	silent := now.isSilent(shape.Mean)
+	withinHistory := silence{from: shape.End, to: c.To, witnessed: true}
+	switch {
+	case c.To.After(shape.End) && withinHistory.stops(shape.Patience):
 		last = c.To
 	case now.silence.stops(0), silent && shape.Patience == 0:
 		last = now.last
@@ -302,9 +304,14 @@ func (f *findings) pool() {
 	}
 	continuing, spread := established(continuing, members)
 	members = append(members, continuing...)
-	if len(members) < 2 {
-		return
+	if len(members) >= 2 {
+		shareFuture(members, continuing, spread)
 	}
+}
+
+// shareFuture gives the continuing leaks their shares of the future of the sum of all members. The sum's past counts
+// only from the time spread on, when the last of them had joined.
+func shareFuture(members, continuing []*trend, spread time.Time) {
 	var curves []*curve.Curve
 	for _, t := range members {
 		curves = append(curves, t.curve)

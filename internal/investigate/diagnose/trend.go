@@ -120,11 +120,11 @@ func (t *trend) recorded() bool { return t != nil && t.basis != evidence.Uncheck
 func (p *present) silenceOf(s *curve.Shape, end time.Time) silence {
 	switch {
 	case p.silence.exists() && !p.last.Before(s.Last): // The newest records show the end more precisely than samples.
-		return silence{p.silence.from, earlier(p.silence.to, end), p.silence.witnessed}
+		return silence{from: p.silence.from, to: earlier(p.silence.to, end), witnessed: p.silence.witnessed}
 	case p.last.After(s.End) || !s.End.Before(end):
 		return silence{}
 	}
-	return silence{s.End, end, p.witnessed}
+	return silence{from: s.End, to: end, witnessed: p.witnessed}
 }
 
 // settle sets the pace of the leak, and what it will do.

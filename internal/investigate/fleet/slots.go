@@ -61,10 +61,11 @@ func (s *slots) await(ctx context.Context, queue *[]chan struct{}) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i := slices.Index(*queue, granted)
-	if i >= 0 {
-		*queue = slices.Delete(*queue, i, i+1)
+	if i < 0 {
+		return true // The slot was granted while ctx ended, so the caller has to give it back.
 	}
-	return i < 0
+	*queue = slices.Delete(*queue, i, i+1)
+	return false
 }
 
 // yield gives a slot back.
@@ -132,6 +133,6 @@ func (c *claims) of(id collect.Identity) chan struct{} {
 		c.byKey = map[string][]claim{}
 	}
 	lock = make(chan struct{}, 1)
-	c.byKey[id.Key] = append(c.byKey[id.Key], claim{id, lock})
+	c.byKey[id.Key] = append(c.byKey[id.Key], claim{identity: id, lock: lock})
 	return lock
 }

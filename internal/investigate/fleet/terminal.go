@@ -30,7 +30,7 @@ func (r *Row) uneventful() bool {
 // verbose, it omits the healthy clusters if they could scroll the others off the screen.
 func Terminal(w io.Writer, r *Report, style report.Style) error {
 	var shown []Row
-	brief := 0.0
+	brief := 0.0 // the uneventful rows whose sweeps cover only a short time
 	for i := range r.Rows {
 		if row := &r.Rows[i]; !row.uneventful() {
 			shown = append(shown, *row)
@@ -113,10 +113,11 @@ func (c column) width() int {
 }
 
 func widthOf(columns []column) (width int) {
+	const gap = 2 // the spaces between two columns
 	for _, c := range columns {
-		width += c.width() + 2
+		width += c.width() + gap
 	}
-	return width - 2
+	return width - gap
 }
 
 // movable has the columns that move below their rows if the table is too wide, in the order in which they do.

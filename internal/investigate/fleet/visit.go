@@ -201,6 +201,7 @@ func (v *visit) attempt(ctx context.Context, o collect.Options) (*evidence.Scan,
 	calls := make(chan func())
 	abandoned := make(chan struct{})
 	defer close(abandoned)
+	// call runs f on the visit's goroutine, in the loop below.
 	call := func(f func() error) error {
 		result := make(chan error, 1)
 		select {
@@ -228,6 +229,7 @@ func (v *visit) attempt(ctx context.Context, o collect.Options) (*evidence.Scan,
 		scan, err = v.o.Ask(limited, o)
 		done <- err
 	}()
+	// The visit loses its slot only if the grace period ends during a pause.
 	for v.hasSlot {
 		select {
 		case f := <-calls:

@@ -198,15 +198,17 @@ func matcher(patterns []string) func(string) bool {
 	}
 }
 
+// add counts one single-use producer, transactional id or group, unless the rule exempts it.
 func (t *tally) add(kind Kind, from sources.Source, name string, topics []string, records int64) {
 	forbidden := slices.DeleteFunc(slices.Clone(topics), t.allowsTopic)
-	if t.allowsClientID(from.ClientID) || (len(topics) > 0 && len(forbidden) == 0) {
+	onlyAllowedTopics := len(topics) > 0 && len(forbidden) == 0
+	if t.allowsClientID(from.ClientID) || onlyAllowedTopics {
 		if kind == Producers {
 			t.allowed++
 		}
 		return
 	}
-	key := tallyKey{kind, from.ClientID, from.Library, from.Address}
+	key := tallyKey{kind: kind, clientID: from.ClientID, library: from.Library, address: from.Address}
 	f := cmp.Or(t.bySource[key], &Finding{Kind: kind, Source: from})
 	t.bySource[key] = f
 	if from.String() < f.Source.String() { // keeps the output stable if users or versions differ

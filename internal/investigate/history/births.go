@@ -17,8 +17,10 @@ const (
 	followedMax = 4096
 	// followedSpanMin is the shortest time between two batches that shows the pace of a producer.
 	followedSpanMin = 10 * time.Minute
-	// A producer's age is off by the share paceError if its pace was seen for a day, and by more otherwise.
-	paceError = 0.15
+	// A producer's age is off by the share paceError if its pace was seen for a day, and by up to paceErrorFactorMax
+	// times as much if it was seen for less.
+	paceError          = 0.15
+	paceErrorFactorMax = 4
 )
 
 // A writer is a producer in one partition. Each has its own sequence.
@@ -30,13 +32,14 @@ type writer struct {
 // progress has the earliest and the latest batch that was seen of a writer.
 type progress struct{ first, last Batch }
 
+// follow extends the progress of a writer by a batch. It ignores early batches, and those without a sequence.
 func (s *subject) follow(w writer, b Batch) {
 	if b.Sequence <= 0 || b.Early {
 		return
 	}
 	switch p := s.writers[w]; {
 	case p == nil && len(s.writers) < followedMax:
-		s.writers[w] = &progress{b, b}
+		s.writers[w] = &progress{first: b, last: b}
 	case p != nil && b.Offset < p.first.Offset:
 		p.first = b
 	case p != nil && b.Offset > p.last.Offset:
@@ -55,7 +58,8 @@ func (s *subject) births() []evidence.ClockPoint {
 		}
 		age := evidence.Duration(float64(p.first.Sequence) / records * span.Seconds())
 		age = min(age, evidence.Between(0, p.first.Time))
-		off := evidence.Duration(paceError * age.Seconds() * min(max(day.Seconds()/span.Seconds(), 1), 4))
+		factor := min(max(day.Seconds()/span.Seconds(), 1), paceErrorFactorMax)
+		off := evidence.Duration(paceError * age.Seconds() * factor)
 		point := evidence.ClockPoint{
 			Time:      p.first.Time - age.Milliseconds(),
 			PID:       w.pid,

@@ -86,6 +86,8 @@ const (
 	day = 24 * time.Hour
 	// coarsePeriod includes every day of a week.
 	coarsePeriod = 8 * day
+	// coarseBudget is the share of the budget for the coarse pass.
+	coarseBudget = 0.7
 	// coarseRecent has a window of its own, because a young leak has few of the records of a week.
 	coarseRecent = 12 * time.Hour
 	// The coarse pass reads once for each coarseRecords records of a window, at least coarseReadsMin times. A smaller
@@ -143,7 +145,10 @@ var refinements = []struct {
 	hitsMin   int     // the samples with new items that select a topic
 	density   float64 // the share of the reads of fineSpans
 	budget    float64 // the share of the remaining budget
-}{{20, 1, 1.0 / 6, 0.25}, {5, 3, 1, 0.95}}
+}{
+	{topicsMax: 20, hitsMin: 1, density: 1.0 / 6, budget: 0.25},
+	{topicsMax: 5, hitsMin: 3, density: 1, budget: 0.95},
+}
 
 // Read returns the histories of the topics that could be read, in the same order. It returns early if ctx is done.
 func Read(ctx context.Context, log Log, topics []Topic, o Options) []evidence.History {
@@ -157,7 +162,7 @@ func Read(ctx context.Context, log Log, topics []Topic, o Options) []evidence.Hi
 		}
 	}
 	r.findOldest(ctx, all)
-	r.pass(ctx, all, coarseSpans(o.Life), 1, 0.7)
+	r.pass(ctx, all, coarseSpans(o.Life), 1, coarseBudget)
 	for _, p := range refinements {
 		r.findHideouts(all)
 		chosen := slices.DeleteFunc(slices.Clone(all), func(s *subject) bool {
@@ -183,7 +188,8 @@ func (r *reader) needsPass(s *subject, hitsMin int, density float64) bool {
 	}
 	// Without the counter, nothing else can clear a topic that has had so few reads.
 	uncleared := r.NextID == 0 && r.Matters > 0 && s.history != nil && s.history.Unseen() >= r.Matters
-	return density == 1 && (selected || s.hits > 0 || uncleared)
+	isLastPass := density == 1
+	return isLastPass && (selected || s.hits > 0 || uncleared)
 }
 
 // A subject is a topic, and what has been read of it.
@@ -234,7 +240,9 @@ func (r *reader) findHideouts(all []*subject) {
 	// The ids of the last week are those after the highest one that was in use before it. Without the counter, the
 	// highest sampled id stands for its value.
 	issued := float64(cmp.Or(r.NextID, highest) - earlier)
-	if r.Matters == 0 || explained >= issued/2 || issued-explained < r.Matters {
+	mostlyExplained := explained >= issued/2
+	restIsHarmless := issued-explained < r.Matters
+	if r.Matters == 0 || mostlyExplained || restIsHarmless {
 		return
 	}
 	for _, s := range all {

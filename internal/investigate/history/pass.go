@@ -144,7 +144,7 @@ func (r *reader) windows(s *subject, spans []span, density float64) (out []*wind
 			w.located++
 			if to > from {
 				w.records += float64(to - from)
-				w.ranges = append(w.ranges, offsetRange{p, from, to, w.records})
+				w.ranges = append(w.ranges, offsetRange{part: p, from: from, to: to, through: w.records})
 			}
 		}
 		w.located /= float64(max(len(s.Partitions), 1))
@@ -224,7 +224,7 @@ func (r *reader) schedule(subjects []*subject, spans []span, density, budget flo
 	readsScale := budget * float64(r.ReadsMax) / max(reads, 1)
 	bytesScale := budget * float64(r.BytesMax) / max(bytes, 1)
 	scale := min(readsScale, bytesScale, 1)
-	if density == 1 && !spans[0].coarse {
+	if isLastPass := density == 1 && !spans[0].coarse; isLastPass {
 		r.lengthen(subjects, budget*float64(r.BytesMax)-bytes)
 	}
 	var plan []read
@@ -232,14 +232,8 @@ func (r *reader) schedule(subjects []*subject, spans []span, density, budget flo
 	for i, s := range subjects {
 		for _, w := range slices.Backward(windows[i]) {
 			if w.wanted > 0 {
-				least := 1.0
-				if !w.coarse {
-					least = min(math.Ceil(w.wanted), windowReadsMin)
-				} else if w.optional {
-					least = 0
-				}
 				// Rounding at random keeps the expected number of reads, also where a window gets less than one.
-				wanted := int64(max(math.Ceil(w.wanted)*scale+random.Float64(), least))
+				wanted := int64(max(math.Ceil(w.wanted)*scale+random.Float64(), w.readsMin()))
 				n := min(wanted, r.ReadsMax, r.BytesMax/s.readBytes())
 				r.ReadsMax -= n
 				r.BytesMax -= n * s.readBytes()
@@ -251,6 +245,17 @@ func (r *reader) schedule(subjects []*subject, spans []span, density, budget flo
 	random.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
 	slices.SortStableFunc(plan, func(a, b read) int { return cmp.Compare(a.window.turn(), b.window.turn()) })
 	return windows, plan
+}
+
+// readsMin returns the number of reads below which a tight budget does not scale a window down.
+func (w *window) readsMin() float64 {
+	if !w.coarse {
+		return min(math.Ceil(w.wanted), windowReadsMin)
+	}
+	if w.optional {
+		return 0
+	}
+	return 1
 }
 
 // refund returns the budget of reads that will not be done.
@@ -271,6 +276,7 @@ func (r *reader) fetch(ctx context.Context, plan []read) {
 		r.log.Fetch(ctx, requests, func(i int, batches []Batch) {
 			if len(batches) > 0 && batches[0].Bytes > 0 {
 				plan[i].window.subject.measure(batches)
+				// A broker sends the first batch whole, even if it exceeds the bytes that were planned.
 				excess := max(batches[0].Bytes-int64(plan[i].Bytes), 0)
 				r.BytesMax = max(r.BytesMax-excess, 0)
 			}
@@ -307,7 +313,7 @@ func (w *window) plan(random *rand.Rand, n int, bytes int32) (reads []read) {
 		position := (float64(i) + random.Float64()) / float64(n)
 		offset := x.from + int64(position*float64(x.to-x.from))
 		reads = append(reads, read{
-			Request: Request{x.part, offset, bytes},
+			Request: Request{Partition: x.part, Offset: offset, Bytes: bytes},
 			window:  w,
 			within:  x,
 			at:      w.from + int64(position*float64(w.to-w.from)),
@@ -316,6 +322,7 @@ func (w *window) plan(random *rand.Rand, n int, bytes int32) (reads []read) {
 	return reads
 }
 
+// turn orders the reads of a pass: those of optional windows come last.
 func (w *window) turn() int {
 	if w.optional {
 		return 1

@@ -74,15 +74,42 @@ func (r *read) evaluate(batches []Batch, now int64, life time.Duration) {
 	w.done++
 	w.skipped = min(w.skipped, float64(r.Offset-r.within.from)/float64(r.within.to-r.within.from))
 	from, length := r.evaluated(batches)
-	thinned := batches[0].Offset > r.Offset
-	for i, b := range batches[1:] {
-		thinned = thinned || b.Offset > batches[i].Next
-	}
+	thinned := hasGaps(batches, r.Offset)
 	i := slices.IndexFunc(batches, func(b Batch) bool { return b.New })
 	if i > 0 && float64(batches[i].Offset-from) >= length {
-		w.subject.beyond = append(w.subject.beyond, glimpse{batches[i].Time, batches[len(batches)-1].Time})
+		w.subject.beyond = append(w.subject.beyond, glimpse{from: batches[i].Time, to: batches[len(batches)-1].Time})
 	}
-	var items []item
+	items := r.takeItems(batches, from, length, thinned, now, life)
+	part := float64(r.within.to-r.within.from) / w.records
+	for _, run := range splitAtPauses(items) {
+		p := summarize(run)
+		p.Partition = r.Partition.Index
+		p.Weight /= length
+		p.span = p.span * part / length
+		p.thinned = thinned
+		p.early /= length
+		w.pieces = append(w.pieces, p)
+	}
+}
+
+// hasGaps reports whether offsets are missing between the start of a read and its batches, or among those.
+func hasGaps(batches []Batch, start int64) bool {
+	next := start
+	for _, b := range batches {
+		if b.Offset > next {
+			return true
+		}
+		next = b.Next
+	}
+	return false
+}
+
+// takeItems returns an item for each batch that overlaps the evaluated offsets, which start at from and have the given
+// length. It also lets the subject follow their writers.
+func (r *read) takeItems(
+	batches []Batch, from int64, length float64, thinned bool, now int64, life time.Duration,
+) (items []item) {
+	w := r.window
 	seen := map[int64]bool{}
 	newest := int64(0)
 	// The records of a window were written after its start, so older timestamps among newer ones are backdated.
@@ -102,7 +129,8 @@ func (r *read) evaluate(batches []Batch, now int64, life time.Duration) {
 		if newest == 0 {
 			x.time = r.at
 		}
-		if b.New || (thinned && b.Early && !seen[b.PID]) {
+		standsForFirst := thinned && b.Early && !seen[b.PID] // see Batch.Early
+		if b.New || standsForFirst {
 			// Brokers believe the timestamp, so a backdated entry lives for only a part of its lifetime.
 			lived := 1 - float64(max(evidence.Between(b.Time, x.time), 0))/float64(max(life, time.Millisecond))
 			x.share = max(lived, 0) * overlap / float64(b.Next-b.Offset)
@@ -111,23 +139,14 @@ func (r *read) evaluate(batches []Batch, now int64, life time.Duration) {
 			x.early = overlap / float64(b.Next-b.Offset)
 		}
 		if b.Time == x.time {
-			w.subject.follow(writer{b.PID, r.Partition.Index}, b)
+			w.subject.follow(writer{pid: b.PID, partition: r.Partition.Index}, b)
 		}
 		items = append(items, x)
 		if thinned {
 			seen[b.PID] = true
 		}
 	}
-	part := float64(r.within.to-r.within.from) / w.records
-	for _, run := range splitAtPauses(items) {
-		p := summarize(run)
-		p.Partition = r.Partition.Index
-		p.Weight /= length
-		p.span = p.span * part / length
-		p.thinned = thinned
-		p.early /= length
-		w.pieces = append(w.pieces, p)
-	}
+	return items
 }
 
 func isNew(x item) bool { return x.share > 0 }
@@ -162,6 +181,7 @@ func splitAtPauses(items []item) (runs [][]item) {
 	return slices.DeleteFunc(runs, func(run []item) bool { return !slices.ContainsFunc(run, isNew) })
 }
 
+// summarize turns a run into a piece. From and To are the times of its new items, or of all if none is new.
 func summarize(run []item) (p piece) {
 	p.From = run[0].time
 	p.To = run[len(run)-1].time
@@ -252,16 +272,8 @@ func (r *reader) conclude(s *subject, windows []*window) {
 		}
 	}
 	readNothing := h.From == h.To || (reads == 0 && h.Unread == 1)
-	if readNothing {
+	if readNothing || s.hasBetterThan(h, reads, r.Now) {
 		return
-	}
-	if old := s.history; old != nil {
-		weekAgo := r.Now.Add(-7 * day).UnixMilli()
-		shorter := h.From > max(old.From, weekAgo)
-		sparser := h.Unread > old.Unread+unreadSlack || reads < s.reads/2
-		if shorter || sparser {
-			return
-		}
 	}
 	slices.SortFunc(h.Samples, func(a, b evidence.Sample) int {
 		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Partition, b.Partition),
@@ -286,6 +298,20 @@ func (r *reader) conclude(s *subject, windows []*window) {
 	s.keep(h, reads)
 }
 
+// hasBetterThan reports whether the history of an earlier pass is clearly more complete than h, which rests on the
+// given number of reads.
+func (s *subject) hasBetterThan(h *evidence.History, reads int, now time.Time) bool {
+	old := s.history
+	if old == nil {
+		return false
+	}
+	weekAgo := now.Add(-7 * day).UnixMilli()
+	shorter := h.From > max(old.From, weekAgo)
+	sparser := h.Unread > old.Unread+unreadSlack || reads < s.reads/2
+	return shorter || sparser
+}
+
+// keep makes h the subject's history, and updates the hits and items by which later passes select topics.
 func (s *subject) keep(h *evidence.History, reads int) {
 	if extra := len(h.Samples) - evidence.HistorySamplesMax; extra > 0 {
 		h.Samples = h.Samples[extra:]

@@ -15,12 +15,15 @@ type document struct {
 	last    byte   // the last non-space byte outside strings
 	quoted  bool   // inside a string
 	escaped bool   // after a backslash
-	found   bool
+	found   bool   // a record has been completed
 }
 
 // nestedMax limits the nesting depth of objects and arrays. Each is parsed in full when it closes, so without a limit a
 // line of brackets would take minutes.
 const nestedMax = 64
+
+// unquotedBytes has the separators of JSON, and the characters of numbers and of true, false and null.
+const unquotedBytes = "0123456789+-.eE:,truefalsn"
 
 // documentBegins reports whether a line may start a JSON document. It runs on every line, so it avoids a regular
 // expression.
@@ -45,11 +48,11 @@ const (
 
 // add appends text to the document, and returns the records that it completes. It discards the text after a syntax
 // error.
-func (d *document) add(b []byte, max int) (records []object, s state) {
+func (d *document) add(b []byte, bytesMax int) (records []object, s state) {
 	for _, c := range b {
 		d.text = append(d.text, c)
 		switch {
-		case len(d.text) > max, d.quoted && c == '\n':
+		case len(d.text) > bytesMax, d.quoted && c == '\n':
 			return records, broken
 		case d.quoted:
 			d.quoted = d.escaped || c != '"'
@@ -64,7 +67,7 @@ func (d *document) add(b []byte, max int) (records []object, s state) {
 		case c == '"':
 			d.quoted = true
 		case c == '{', c == '[':
-			// the previous object was truncated
+			// Within an object, a bracket can only follow a colon. Otherwise that object was truncated.
 			if n := len(d.open); n > 0 && d.text[d.open[n-1]] == '{' && d.last != ':' {
 				return records, broken
 			}
@@ -81,7 +84,7 @@ func (d *document) add(b []byte, max int) (records []object, s state) {
 				records = append(records, o)
 				continue
 			}
-		case bytes.IndexByte([]byte("0123456789+-.eE:,truefalsn"), c) < 0:
+		case bytes.IndexByte([]byte(unquotedBytes), c) < 0:
 			return records, broken
 		}
 		d.last = c
@@ -130,9 +133,12 @@ func parseRow(b []byte) (object, bool) {
 			s = n.String()
 			ok = true
 		}
-		if _, _, _, dated := Time([]byte(s)); ok && at == "" && dated {
+		if !ok {
+			continue
+		}
+		if _, _, _, dated := Time([]byte(s)); at == "" && dated {
 			at = s
-		} else if ok && len(s) > len(message) {
+		} else if len(s) > len(message) {
 			message = s
 		}
 	}

@@ -125,16 +125,27 @@ func (d *dateLine) take(first bool) bool {
 	}
 	word := s[:n]
 	rest := s[n:]
-	if word == "" || d.takeZone(s, n) {
-		return word != ""
+	if word == "" {
+		return false
 	}
+	if isZone := d.takeZone(s, n); isZone {
+		return true
+	}
+	return d.takeWord(word, rest, first)
+}
+
+// takeWord consumes a word if it can be part of a date, and reports whether it has. rest is the text after the word,
+// and first is set at the start of the text.
+func (d *dateLine) takeWord(word, rest string, first bool) bool {
+	const weekdayBytesMax = 40
+	const zoneBytesMax = 5
 	m := meaningOf(word)
 	known := m != 0 || utf8.RuneCountInString(word) == 1 || strings.Contains(fillers, " "+strings.ToLower(word)+" ")
 	if d.complete() && (!known || len(word) == 1 || !onlyDecoration(rest)) {
 		return false // The message starts here.
 	}
-	mayBeWeekday := first && n <= 40
-	mayBeZone := d.clock && n <= 5 && strings.ToUpper(word) == word // before the year
+	mayBeWeekday := first && len(word) <= weekdayBytesMax
+	mayBeZone := d.clock && len(word) <= zoneBytesMax && strings.ToUpper(word) == word // before the year
 	if !known && !mayBeWeekday && !mayBeZone {
 		return false
 	}
@@ -209,9 +220,16 @@ func (d *dateLine) takeClock(s string) (m moment, ok bool) {
 		return m, false
 	}
 	f := clocks.FindStringSubmatch(s)
-	if f == nil || (f[2] == "" && (len(d.numbers) < 2 || f[5] == "")) {
+	if f == nil {
 		return m, false
 	}
+	// With dots, the text could also be a date such as 14.12.26.
+	dotted := f[2] == ""
+	hasSeconds := f[5] != ""
+	if dotted && (len(d.numbers) < 2 || !hasSeconds) {
+		return m, false
+	}
+	// The groups hold only digits. An empty one fails to parse, which gives the intended 0.
 	m.hour, _ = strconv.Atoi(f[1])
 	m.minute, _ = strconv.Atoi(f[3] + f[4])
 	m.second, _ = strconv.Atoi(f[5])

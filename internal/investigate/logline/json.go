@@ -11,6 +11,7 @@ import (
 // object is a JSON log record, as written by a logging driver, journald or a JSON layout.
 type object map[string]any
 
+// parseObject parses a JSON object, and reports whether it is a log record: one with a message or an exception.
 func parseObject(b []byte) (object, bool) {
 	b = bytes.Trim(b, ", \t\n") // an array element may be followed by a comma
 	if len(b) < 2 || b[0] != '{' || b[len(b)-1] != '}' {
@@ -22,8 +23,8 @@ func parseObject(b []byte) (object, bool) {
 	if d.Decode(&o) != nil {
 		return nil, false
 	}
-	_, said := o.message()
-	return o, said || o.thrown(0) != ""
+	_, hasMessage := o.message()
+	return o, hasMessage || o.thrown(0) != ""
 }
 
 // The keys under which log layouts and collectors store each field, in order of preference.

@@ -119,7 +119,8 @@ func digits(s string) int {
 // epoch parses a Unix time in seconds, with an optional fraction, or in milli-, micro- or nanoseconds.
 func epoch(s string) (moment, bool) {
 	n := digits(s)
-	unit := int64(0)
+	// The number of digits shows the unit: a time between 2001 and 2286 has ten in seconds.
+	unit := int64(0) // in nanoseconds
 	switch n {
 	case 10:
 		unit = 1e9
@@ -163,6 +164,7 @@ func fraction(s string) int {
 	return 0
 }
 
+// nanos converts the digits after a decimal point to nanoseconds.
 func nanos(digits string) int {
 	n, _ := strconv.Atoi((digits + "000000000")[:9])
 	return n
@@ -172,58 +174,66 @@ func nanos(digits string) int {
 // 20261214 080000.
 func iso(s string) (m moment, ok bool) {
 	m.rest = s
-	take := func(width int, separators string) (int, bool) {
-		rest := m.rest
-		if rest != "" && strings.IndexByte(separators, rest[0]) >= 0 {
-			rest = rest[1:]
-		}
-		if digits(rest) < width {
-			return 0, false
-		}
-		n, _ := strconv.Atoi(rest[:width])
-		m.rest = rest[width:]
-		return n, true
-	}
-	var ok1, ok2, ok3 bool
-	m.year, ok1 = take(4, "")
-	m.month, ok2 = take(2, "-/.")
-	m.day, ok3 = take(2, "-/.")
-	if !ok1 || !ok2 || !ok3 || !m.valid() {
+	var hasYear, hasMonth, hasDay, hasHour, hasMinute bool
+	m.year, hasYear = m.takeDigits(4, "")
+	m.month, hasMonth = m.takeDigits(2, "-/.")
+	m.day, hasDay = m.takeDigits(2, "-/.")
+	if !hasYear || !hasMonth || !hasDay || !m.valid() {
 		return m, false
 	}
 	if strings.HasPrefix(m.rest, "  ") {
 		m.rest = m.rest[1:]
 	}
-	m.hour, ok1 = take(2, "T _-")
-	if !ok1 {
+	m.hour, hasHour = m.takeDigits(2, "T _-")
+	if !hasHour {
 		return m, onlyDecoration(m.rest) // a date alone, as printed by date -I
 	}
 	separator := ""
 	if m.rest != "" && strings.IndexByte(":.-", m.rest[0]) >= 0 {
 		separator = m.rest[:1]
 	}
-	ok2 = false
-	if len(m.rest) < 4 || separator != "-" || m.rest[3] != ':' { // in "03-05:00", a zone follows the hour
-		m.minute, ok2 = take(2, separator)
+	zoneFollowsHour := separator == "-" && len(m.rest) >= 4 && m.rest[3] == ':' // as in "03-05:00"
+	if !zoneFollowsHour {
+		m.minute, hasMinute = m.takeDigits(2, separator)
 	}
-	if ok2 {
-		if strings.HasPrefix(m.rest, separator) {
-			m.second, _ = take(2, separator)
-		}
-		if n := fraction(m.rest); n > 0 {
-			m.nano = nanos(m.rest[1:n])
-			m.rest = m.rest[n:]
-		} else if n := digits(m.rest); n == 3 { // milliseconds without a separator, as in 20261214080000123
-			m.nano = nanos(m.rest[:n])
-			m.rest = m.rest[n:]
-		}
+	if hasMinute {
+		m.takeSeconds(separator)
 	}
 	if h, rest := halfOf(strings.TrimLeft(m.rest, " ")); h != 0 {
 		m.hour = h.hour24(m.hour)
 		m.rest = rest
 	}
 	m.zone()
-	return m, m.valid() && (ok2 || m.zoned)
+	return m, m.valid() && (hasMinute || m.zoned)
+}
+
+// takeDigits consumes a number of exactly width digits, which may follow one of the separators. If there is no such
+// number, it consumes nothing.
+func (m *moment) takeDigits(width int, separators string) (n int, ok bool) {
+	rest := m.rest
+	if rest != "" && strings.IndexByte(separators, rest[0]) >= 0 {
+		rest = rest[1:]
+	}
+	if digits(rest) < width {
+		return 0, false
+	}
+	n, _ = strconv.Atoi(rest[:width]) // A few digits always parse.
+	m.rest = rest[width:]
+	return n, true
+}
+
+// takeSeconds consumes the seconds and their fraction. Both are optional.
+func (m *moment) takeSeconds(separator string) {
+	if strings.HasPrefix(m.rest, separator) {
+		m.second, _ = m.takeDigits(2, separator)
+	}
+	if n := fraction(m.rest); n > 0 {
+		m.nano = nanos(m.rest[1:n])
+		m.rest = m.rest[n:]
+	} else if n := digits(m.rest); n == 3 { // milliseconds without a separator, as in 20261214080000123
+		m.nano = nanos(m.rest[:n])
+		m.rest = m.rest[n:]
+	}
 }
 
 // zone parses the time zone after the time of day, if there is one.

@@ -30,6 +30,14 @@ type wrapping struct {
 	has   string
 }
 
+// mayMatch is the quick test by the fields first and has. first is the result of firstOf for the line.
+func (w *wrapping) mayMatch(first byte, line []byte) bool {
+	if w.first != 0 && w.first != first {
+		return false
+	}
+	return w.has == "" || bytes.ContainsAny(line, w.has)
+}
+
 var wrappings = []wrapping{
 	// container runtimes
 	{regexp.MustCompile(`^(` + stamp + `) (?:stdout|stderr) [FP](?: |$)`), nil, '0', "T"},
@@ -149,7 +157,7 @@ func (r *Reader) peel(b []byte, o *envelope) (text []byte, ok bool) {
 	head := b[:min(len(b), wrappingMax)]
 	for i := range wrappings {
 		w := &wrappings[i]
-		if (w.first != 0 && w.first != first) || (w.has != "" && !bytes.ContainsAny(head, w.has)) {
+		if !w.mayMatch(first, head) {
 			continue
 		}
 		m := w.FindSubmatchIndex(head)
@@ -160,7 +168,8 @@ func (r *Reader) peel(b []byte, o *envelope) (text []byte, ok bool) {
 		if from > 0 {
 			o.from = b[m[2*from]:m[2*from+1]]
 		}
-		if len(m) > 2 && from != 1 {
+		hasTimestamp := len(m) > 2 && from != 1
+		if hasTimestamp {
 			r.clock(string(b[m[2]:m[3]]), o)
 		}
 		return b[m[1]:], true
@@ -209,9 +218,15 @@ func (r *Reader) clock(s string, o *envelope) {
 	if s[len(s)-1] != 's' {
 		s += "s"
 	}
-	if d, err := time.ParseDuration(s); err == nil && d > 20*365*24*time.Hour {
+	d, err := time.ParseDuration(s)
+	if err != nil {
+		return // The line keeps the time that it has.
+	}
+	// A duration that no process can have run for is the time since 1970.
+	const uptimeMax = 20 * 365 * 24 * time.Hour
+	if d > uptimeMax {
 		o.at = time.Unix(0, int64(d)).UTC()
-	} else if err == nil {
+	} else {
 		o.uptime = d
 	}
 }

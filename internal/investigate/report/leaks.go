@@ -50,7 +50,10 @@ func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
 		}
 		application := ""
 		rate := string(l.Kind) + ", rate unknown"
-		pace := *cmp.Or(l.Pace, &diagnose.Pace{})
+		var pace diagnose.Pace
+		if l.Pace != nil {
+			pace = *l.Pace
+		}
 		if l.Prefix != "" {
 			application = string(l.Kind) + " " + l.Prefix
 		}

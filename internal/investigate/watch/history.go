@@ -51,7 +51,8 @@ func (k *keptHistory) obsolete(scan *evidence.Scan, t topicReading) bool {
 	}
 	metadata := scan.Source(evidence.SourceMetadata)
 	deleted := k.Topic != "" && t.ends == nil && metadata != nil && metadata.State == evidence.Seen
-	return deleted || appended < 0 || scan.Ended.Sub(k.read) > historyAgeMax
+	recreated := appended < 0
+	return deleted || recreated || scan.Ended.Sub(k.read) > historyAgeMax
 }
 
 // update keeps the ends of a scan, and its tails if they describe the leak better than the burst.
@@ -108,7 +109,12 @@ func (h *histories) complete(scan *evidence.Scan, begun time.Time) {
 	// A scan that has skipped the source reports the outcome of the last read.
 	*source = h.source
 	h.keep(scan, topics)
+	h.fill(scan, topics)
+}
 
+// fill replaces the histories and bursts of a scan by the kept ones. It discards those that are obsolete, or that
+// exceed the limits of a scan.
+func (h *histories) fill(scan *evidence.Scan, topics map[string]topicReading) {
 	scan.Histories = nil
 	scan.Bursts = nil
 	samples := 0
