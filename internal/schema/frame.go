@@ -54,16 +54,18 @@ type frame struct {
 	index []byte // the rest of the header, or nil if a Protobuf message index is at the start of body
 }
 
+// readFrame finds the schema id of a key or value: in the last record header that has one, or else in a prefix.
 func readFrame(p Part, data []byte) (f frame, found bool) {
 	for _, h := range slices.Backward(p.Headers) {
 		if h.Key == p.IDHeader() && len(h.Value) >= guidHeaderBytes && h.Value[0] == 1 {
-			return frame{schemaID{guid: [16]byte(h.Value[1:])}, data, h.Value[guidHeaderBytes:]}, true
+			id := schemaID{guid: [16]byte(h.Value[1:])}
+			return frame{id: id, body: data, index: h.Value[guidHeaderBytes:]}, true
 		}
 	}
 	if !hasPrefix(data) {
 		return f, false
 	}
-	id := schemaID{number: binary.BigEndian.Uint32(data[1:]), subject: subject{p.Topic, p.Key}}
+	id := schemaID{number: binary.BigEndian.Uint32(data[1:]), subject: subject{topic: p.Topic, key: p.Key}}
 	return frame{id: id, body: data[prefixBytes:]}, true
 }
 
@@ -118,6 +120,7 @@ func plainVarint(data []byte) (value int64, size int) {
 	return int64(n), size
 }
 
+// readPath is like readIndex for one encoding of varints.
 func readPath(dst []int, data []byte, varint func([]byte) (int64, int)) (index []int, rest []byte, err error) {
 	count, n := varint(data)
 	if n <= 0 || count < 0 || count > depthMax {

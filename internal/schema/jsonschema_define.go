@@ -78,7 +78,10 @@ const mainJSONSchema = "registry:///registry-schema.json"
 
 // compileJSONSchema compiles a document, and stops when ctx is done.
 func compileJSONSchema(ctx context.Context, c *jsonschema.Compiler, document any) (*jsonschema.Schema, error) {
-	if err := cmp.Or(ctx.Err(), c.AddResource(mainJSONSchema, document)); err != nil {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if err := c.AddResource(mainJSONSchema, document); err != nil {
 		return nil, err
 	}
 	// The library has no context, but calls a vocabulary for each subschema. A vocabulary also weakens the metaschema,

@@ -20,19 +20,23 @@ func ParseProtoTypes(entries []string) (map[string]string, error) {
 	return types, nil
 }
 
+// loadLocal compiles the configured .proto files, and records the message type of each topic's keys and values. If
+// there are files, they must define all those types.
 func (s *Schemas) loadLocal(o Options) (err error) {
 	if len(o.ProtoFiles) > 0 {
-		if s.local, err = protobuf.Load(o.ProtoFiles, o.ProtoPaths); err != nil {
+		s.local, err = protobuf.Load(o.ProtoFiles, o.ProtoPaths)
+		if err != nil {
 			return err
 		}
 	}
 	for part, message := range o.ProtoTypes {
-		topic, key := strings.CutSuffix(part, ":key")
-		s.types[subject{topic, key}] = message
-		if s.local != nil {
-			if _, err := s.local.ByName(message); err != nil {
-				return err
-			}
+		topic, isKey := strings.CutSuffix(part, ":key")
+		s.types[subject{topic: topic, key: isKey}] = message
+		if s.local == nil {
+			continue
+		}
+		if _, err := s.local.ByName(message); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -51,9 +55,10 @@ func (s *Schemas) messageType(p Part) string {
 	if p.Message != "" {
 		return p.Message
 	}
-	return s.types[subject{p.Topic, p.Key}]
+	return s.types[subject{topic: p.Topic, key: p.Key}]
 }
 
+// localMessage returns a message type of the local files. s may be nil.
 func (s *Schemas) localMessage(name string) (*protobuf.Message, Ref, error) {
 	if s == nil || s.local == nil {
 		return nil, Ref{}, fmt.Errorf("message type %.200q is unknown, because no .proto files are configured", name)
@@ -65,8 +70,12 @@ func (s *Schemas) localMessage(name string) (*protobuf.Message, Ref, error) {
 	return m, Ref{Format: Protobuf, Message: m.Name()}, nil
 }
 
-// decodeLocal decodes data with a local message type. If data has a registry's prefix, its index selects the type
-// within the file of the chosen one. The prefix is unambiguous, because no Protobuf message starts with a zero byte.
+// decodeLocal decodes data with the local message type that the user chose for p. It returns ErrPlain if there is no
+// such choice, or no local file.
+//
+// If a registry's serializer has framed the data, with a prefix or a record header, the schema id is ignored, and the
+// message index selects the type within the file of the chosen one. A prefix is unambiguous, because no Protobuf
+// message starts with a zero byte.
 func (s *Schemas) decodeLocal(dst []byte, p Part, data []byte) ([]byte, Ref, error) {
 	name := s.messageType(p)
 	if name == "" || s.local == nil {
@@ -79,7 +88,7 @@ func (s *Schemas) decodeLocal(dst []byte, p Part, data []byte) ([]byte, Ref, err
 	if f, found := readFrame(p, data); found {
 		var index []int
 		index, data, err = f.message(nil)
-		if err == nil && len(index) > 0 {
+		if err == nil && len(index) > 0 { // A header may lack the index.
 			m, err = m.InSameFile(index)
 		}
 		if err != nil {

@@ -38,7 +38,11 @@ func (h *simHistory) administer(rng *rand.Rand, args []string, enter func() func
 		conclude(r)
 		unknown := r.fate() == ledger.FateUnknown
 		h.admin.doubtful = h.admin.doubtful || unknown
-		if repeats := rng.IntN(8) == 0 || (unknown && rng.IntN(2) == 0); !repeats {
+		repeats := rng.IntN(8) == 0
+		if !repeats && unknown {
+			repeats = rng.IntN(2) == 0
+		}
+		if !repeats {
 			return
 		}
 		command.abandonAfter = 0
@@ -84,7 +88,8 @@ func describeSetting(k *ledger.Client, kind kmsg.ConfigResourceType, name, key s
 	}
 	for _, found := range resp.(*kmsg.DescribeConfigsResponse).Resources[0].Configs {
 		if found.Name == key && found.Value != nil {
-			return describedSetting{*found.Value, found.Source == ownSources[kind] || isPin(&found)}, nil
+			own := found.Source == ownSources[kind] || isPin(&found)
+			return describedSetting{value: *found.Value, own: own}, nil
 		}
 	}
 	return describedSetting{}, nil

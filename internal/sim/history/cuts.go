@@ -59,7 +59,7 @@ func (h *simHistory) cuttableRecords() (all, aborted []storedRecord) {
 			if r.Offset < 0 || !r.Gone.IsZero() || r.MayHaveMoved() {
 				continue
 			}
-			x := storedRecord{r.Place, r.Offset, r.State() == ledger.FateAborted}
+			x := storedRecord{place: r.Place, offset: r.Offset, aborted: r.State() == ledger.FateAborted}
 			all = append(all, x)
 			if x.aborted {
 				aborted = append(aborted, x)

@@ -68,5 +68,5 @@ func (h *simHistory) interruptDatabase(rng *rand.Rand, _ int32) {
 
 func (h *simHistory) loseDatabaseRequests(rng *rand.Rand, _ int32) {
 	h.say("requests to the database get lost, or arrive late")
-	h.C.O.Database.SetFaults(12, rng.Uint64(), 3*time.Second)
+	h.C.O.Database.SetFaults(faultyRequestOdds, rng.Uint64(), faultyRequestDelay)
 }

@@ -28,7 +28,8 @@ func (h *simHistory) moveDatabase(rng *rand.Rand) bool {
 	if h.faulty {
 		h.rest()
 	}
-	former, next := h.C.O.Database, h.nextDatabase(rng)
+	former := h.C.O.Database
+	next := h.nextDatabase(rng)
 	if next != nil {
 		if r := h.ottla("cluster", "move-log", "--log", h.serverOf(next).url); r.code != 0 {
 			h.Report("test the new database", fmt.Errorf("move-log fails: %s", r.stderr))
@@ -66,7 +67,8 @@ func (h *simHistory) moveDatabase(rng *rand.Rand) bool {
 
 // nextDatabase returns a promoted replica of the site's database, an empty one, or nil for none.
 func (h *simHistory) nextDatabase(rng *rand.Rand) *logdb.Mem {
-	former, kind := h.C.O.Database, rng.IntN(6)
+	former := h.C.O.Database
+	kind := rng.IntN(6)
 	switch {
 	case former == nil || kind == 0:
 		h.say("the operator creates a database")

@@ -4,6 +4,17 @@
 // and a list of their steps. Now and then the history comes to rest: the faults end, the operator follows the runbooks,
 // and everything is compared with the ledger.
 //
+// Terms that all files use:
+//
+//	feature   a part of Ottla, an application or a family of faults, which a history has or lacks: historyFeature
+//	step      one event of a feature. Its function returns false if it does not apply, and has done nothing
+//	rest      the end of all faults, followed by the audit: simHistory.rest
+//	site      one cluster or single broker. h.C is the primary, which the applications use
+//	story     the sentences that a failure prints: simHistory.say
+//	tally     the counts of events, which show what the histories have reached
+//
+// Package ledger defines change, fate, place, audit and excuse.
+//
 // These files run one history. Read them first:
 //
 //	plan.go         features and steps, and how a seed draws them
@@ -29,5 +40,6 @@
 //	faults          faults.go, lasting.go, full_disks.go, database*.go, failover*.go
 //	Ottla's claims  alerts.go, budgets.go, erasure.go
 //
-// A seed fixes the choices, but not the order of goroutines.
+// A seed fixes the choices, but not the order of goroutines. Some tests rely on fixed seeds, so another order or number
+// of random draws, or of a feature's steps, changes what they test.
 package history

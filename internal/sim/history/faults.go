@@ -12,6 +12,13 @@ import (
 
 // The faults of this file last over the following steps, until the history comes to rest.
 
+// While the store or the database is unreliable, one in faultyRequestOdds requests has a fault. faultyRequestDelay
+// sets how late such a request may arrive.
+const (
+	faultyRequestOdds  = 12
+	faultyRequestDelay = 3 * time.Second
+)
+
 // briefFault starts a fault of a cluster, which healBrokers and awaitBrokers end.
 type briefFault struct {
 	name   string
@@ -59,7 +66,7 @@ var storeFaults = []briefFault{
 	{"unreadable drain marker", (*simHistory).hideDrainMarkers},
 	{"bad store", func(h *simHistory, rng *rand.Rand, _ int32) {
 		h.say("the store loses, delays and repeats requests")
-		h.C.Store.SetFaults(12, rng.Uint64(), 3*time.Second)
+		h.C.Store.SetFaults(faultyRequestOdds, rng.Uint64(), faultyRequestDelay)
 	}},
 }
 
@@ -154,12 +161,13 @@ func (h *simHistory) spoilCalls(seeds *rand.Rand, _ int32) {
 	h.say("the network loses, delays and repeats calls between brokers")
 	var mu sync.Mutex
 	rng := rand.New(rand.NewPCG(seeds.Uint64(), 0))
-	kinds := 8 + seeds.IntN(16)
+	// Seven of the outcomes are faults, and with the others the call passes. So 30 to 88 % of the calls have a fault.
+	outcomes := 8 + seeds.IntN(16)
 	h.C.OnCall(func(world.PeerCall) (f peers.Fault) {
 		mu.Lock()
 		defer mu.Unlock()
 		late := world.UpTo(rng, 30*time.Second>>rng.IntN(8))
-		switch rng.IntN(kinds) {
+		switch rng.IntN(outcomes) {
 		case 0:
 			f.LoseRequest = true
 		case 1:

@@ -62,10 +62,9 @@ func (h *simHistory) grow(rng *rand.Rand) bool {
 		return false
 	}
 	target := oneOf(rng, targets...)
-	switch rng.IntN(4) {
-	case 0:
+	if rng.IntN(4) == 0 {
 		h.growTo(target, oneOf(rng, time.Second, 30*time.Second))
-	default:
+	} else {
 		h.startGrowth(target)
 	}
 	if faults := h.briefFaults(); len(faults) > 0 && h.isSplitting() && rng.IntN(3) > 0 {

@@ -19,7 +19,7 @@ type simHistory struct {
 	*ledger.Ledger
 	t       *testing.T
 	plan    *historyPlan
-	sites   []*world.Cluster // all clusters that were started; ledger.c is the primary
+	sites   []*world.Cluster // all clusters that were started; Ledger.C is the primary
 	topics  []*ledger.Topic  // of the primary, including deleted ones
 	laptop  *disk.Mem        // the disk of the operator's machine
 	tally   *eventTally
@@ -107,6 +107,7 @@ func (h *simHistory) play(t *testing.T) {
 	returned = true
 }
 
+// run starts the features, takes the planned steps, and ends with a rest.
 func (h *simHistory) run() {
 	for _, f := range h.plan.features {
 		if f.start != nil && !h.t.Failed() {
@@ -125,6 +126,7 @@ func (h *simHistory) run() {
 	h.each(func(f *historyFeature) func(*simHistory) { return f.finish })
 }
 
+// take runs one step, between the hooks before and watch of all features.
 func (h *simHistory) take(s plannedStep) {
 	for _, f := range h.plan.features {
 		if f.before != nil {
@@ -132,9 +134,11 @@ func (h *simHistory) take(s plannedStep) {
 		}
 	}
 	wasFaulty := h.faulty
+	// The step is entered first, so that it is part of the outcome also if it ends the test.
 	h.taken = append(h.taken, s.number)
 	h.faulty = h.faulty || s.kind == byFault
-	if !s.do(h, rand.New(rand.NewPCG(s.seed, 0))) {
+	applied := s.do(h, rand.New(rand.NewPCG(s.seed, 0)))
+	if !applied {
 		h.faulty = wasFaulty
 		h.taken = h.taken[:len(h.taken)-1]
 		return
@@ -150,6 +154,7 @@ func (h *simHistory) rest() {
 	h.each(func(f *historyFeature) func(*simHistory) { return f.resume })
 }
 
+// restWithoutResuming is like rest, but omits the hook resume, so the background clients remain stopped.
 func (h *simHistory) restWithoutResuming() {
 	if h.faulty {
 		h.say("all faults end")
@@ -192,7 +197,7 @@ func (h *simHistory) close() {
 			f.close(h)
 		}
 	}
-	for _, site := range h.sites[1:] { // simulate closes the first
+	for _, site := range h.sites[1:] { // world.Simulate closes the first
 		site.Close()
 	}
 	for _, undo := range h.cleanUp {

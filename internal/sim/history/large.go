@@ -11,8 +11,10 @@ import (
 
 const (
 	uploadsTopic = "uploads"
-	// rowBytesMax and letterBatchBytes are those limits. After a commit above the first, it is 256 KiB for a while.
-	rowBytesMax, letterBatchBytes = 4 << 20, 512 << 10
+	// rowBytesMax limits a database row. After a larger commit, the limit is 256 KiB for a while.
+	rowBytesMax = 4 << 20
+	// letterBatchBytes limits a batch of dead letters.
+	letterBatchBytes = 512 << 10
 	// uploadsMax and largeJobsMax limit the steps of a history, because each audit reads all records again.
 	uploadsMax, largeJobsMax = 2, 3
 )

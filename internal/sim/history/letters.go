@@ -94,7 +94,8 @@ func (h *simHistory) unblockLetters() bool {
 
 // repairLetterTopic creates the topic, or lets it take dead letters. It reports whether it had to.
 func (h *simHistory) repairLetterTopic() bool {
-	t, k := h.queue.letters, h.Client()
+	t := h.queue.letters
+	k := h.Client()
 	defer k.Close()
 	k.Patience = appPatience
 	count, err := k.PartitionsOf(t)
@@ -102,12 +103,7 @@ func (h *simHistory) repairLetterTopic() bool {
 		return false
 	}
 	if count == 0 {
-		args := []string{"topic", "create", t.Name, "--partitions", strconv.Itoa(int(t.Partitions))}
-		for _, setting := range t.CreationSettings() {
-			args = append(args, "--set", setting)
-		}
-		change := h.CreateTopic(t)
-		h.Decide(change, h.ottla(args...).fate())
+		h.createTopicByCommand(t)
 		return true
 	}
 	settings, _, err := settingsOf(k, t)

@@ -67,18 +67,18 @@ type loadRun struct {
 // loadClient is a kind of client.
 type loadClient struct {
 	name     string
-	version  int // of its transactions, or 0
-	pauseMax time.Duration
+	version  int           // of the transaction protocol, or 0 if it has no transactional id of its own
+	pauseMax time.Duration // between two operations
 	operate  func(h *simHistory, run *loadRun, k *ledger.Client, rng *rand.Rand) error
 }
 
 var loadClients = []loadClient{
-	{"tracker-1", 0, 4 * time.Second, (*simHistory).writeSome},
-	{"tracker-2", 0, 4 * time.Second, (*simHistory).writeSome},
-	{"pipeline-1", 1, 4 * time.Second, (*simHistory).transact},
-	{"pipeline-2", 2, 4 * time.Second, (*simHistory).transact},
-	{"short jobs", 0, time.Minute, (*simHistory).abandon},
-	{"monitor", 0, 4 * time.Second, (*simHistory).watchLeaders},
+	{name: "tracker-1", pauseMax: 4 * time.Second, operate: (*simHistory).writeSome},
+	{name: "tracker-2", pauseMax: 4 * time.Second, operate: (*simHistory).writeSome},
+	{name: "pipeline-1", version: 1, pauseMax: 4 * time.Second, operate: (*simHistory).transact},
+	{name: "pipeline-2", version: 2, pauseMax: 4 * time.Second, operate: (*simHistory).transact},
+	{name: "short jobs", pauseMax: time.Minute, operate: (*simHistory).abandon},
+	{name: "monitor", pauseMax: 4 * time.Second, operate: (*simHistory).watchLeaders},
 }
 
 func init() {
@@ -98,7 +98,10 @@ func init() {
 			}
 			h.startLoad()
 		},
-		watch:     func(h *simHistory) { h.load.held = false; h.startLoad() },
+		watch: func(h *simHistory) {
+			h.load.held = false
+			h.startLoad()
+		},
 		endFaults: (*simHistory).pauseLoad,
 		quiet:     (*simHistory).quietLoad,
 		resume:    (*simHistory).startLoad,
@@ -203,10 +206,11 @@ var excuseStoppedClient = ledger.NewExcuse("a client of the load stops retrying"
 // repeat runs a client. A quarter of its operations follow the previous one without a pause. It starts again after an
 // error, and after an event that may have cost it its state.
 func (h *simHistory) repeat(run *loadRun, client loadClient, rng *rand.Rand) {
-	proceed := func() bool {
+	// pause waits before an operation, and reports whether the client may continue.
+	pause := func() bool {
 		return timing.Sleep(run.working, world.UpTo(rng, client.pauseMax*4/3)-client.pauseMax/3) && !h.t.Failed()
 	}
-	for proceed() {
+	for pause() {
 		k := h.ClientOf(run.site)
 		if client.version > 0 {
 			k.ID = &client.name
@@ -218,15 +222,21 @@ func (h *simHistory) repeat(run *loadRun, client loadClient, rng *rand.Rand) {
 		k.Patience = world.Day
 		k.GivesUp = func() bool { return run.aborted.Load() || h.IsTopicDisruptedSince(k.Using, since) }
 		var err error
-		for more := true; more; more = err == nil && proceed() && !k.GivesUp() {
+		for {
 			k.Using = nil
 			err = client.operate(h, run, k, rng)
+			if err != nil {
+				break
+			}
+			if proceeds := pause(); !proceeds || k.GivesUp() {
+				break
+			}
 		}
 		stopped := k.GivesUp() && world.MayRetry(err) && !errors.As(err, new(ledger.Violation))
 		if stopped {
 			excuseStoppedClient.Use()
 		} else if err != nil {
-			h.failLoad(loadFailure{client.name, err, since})
+			h.failLoad(loadFailure{client: client.name, err: err, since: since})
 		}
 		if k.Txn != nil {
 			h.DecideIfOpen(k.Txn, ledger.FateAborted)
@@ -306,6 +316,8 @@ func (h *simHistory) transact(run *loadRun, k *ledger.Client, rng *rand.Rand) er
 	return err
 }
 
+// fillTransaction writes to up to three partitions, adds an offset, and ends the transaction. Of ten transactions, five
+// commit, three abort, and two end with a restart of their producer.
 func (h *simHistory) fillTransaction(run *loadRun, k *ledger.Client, rng *rand.Rand) (err error) {
 	input := ledger.Place{Topic: run.wide, Index: 0}
 	if !h.Exists(input.Topic) {
@@ -364,7 +376,7 @@ func (h *simHistory) restartInTransaction(k *ledger.Client, v *ledger.Value, off
 	if commits {
 		h.Decide(txn, ledger.FateUnknown)
 		k.Timeout = 20 * time.Millisecond
-		_, _ = k.Try(world.ToTransaction(*k.ID), k.EndRequest(true))
+		_, _ = k.Try(world.ToTransaction(*k.ID), k.EndRequest(true)) // The audit below finds the outcome.
 		k.Timeout = timeout
 		h.tally.add("commits without a response", 1)
 	}

@@ -152,7 +152,10 @@ func (s *moveSide) read(
 	if level == kgo.ReadCommitted() {
 		req.IsolationLevel = 1
 	}
-	for p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, start, 1<<20; ; {
+	p.Partition = partition
+	p.FetchOffset = start
+	p.PartitionMaxBytes = 1 << 20
+	for {
 		req.Topics = []kmsg.FetchRequestTopic{
 			{Topic: *t.Topic, TopicID: t.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{p}},
 		}

@@ -57,7 +57,8 @@ func (h *simHistory) addPartition(rng *rand.Rand) bool {
 	if !found || p.Topic.Partitions >= partitionsMax {
 		return false
 	}
-	t, v := p.Topic, partitionCountOf(h.Ledger, p.Topic)
+	t := p.Topic
+	v := partitionCountOf(h.Ledger, t)
 	count := countText(t.Partitions + 1)
 	h.setByCommand(rng, v, count, "topic", "alter", t.Name, "--partitions", count)
 	if !h.MayBe(v, countText(t.Partitions)) && h.MayBe(v, count) {

@@ -13,7 +13,7 @@ import (
 // historyFeature is a feature of Ottla, a kind of application, or a family of faults. All functions may be nil.
 type historyFeature struct {
 	name string
-	// share is the part of the histories that draw the feature. 0 stands for a third.
+	// share is the part of the histories that draw the feature. 0 selects shareDefault.
 	share float64
 	// needs are switched on with it. conflicts switch it off; a comment gives the reason for each.
 	needs, conflicts []string
@@ -49,7 +49,10 @@ type historyFeature struct {
 	close  func(h *simHistory)
 }
 
-// stepKind says who takes a step.
+// shareDefault is the part of the histories that draw a feature which sets no share.
+const shareDefault = 1.0 / 3
+
+// stepKind is the cause of a step.
 type stepKind int
 
 const (
@@ -61,8 +64,9 @@ const (
 
 // historyStep is one event. It must work, or skip itself, after any other steps, because shrinking drops steps.
 type historyStep struct {
-	name   string
-	kind   stepKind
+	name string
+	kind stepKind
+	// weight is how often the step is drawn, relative to the others and before the emphasis of its feature.
 	weight int
 	// do takes all its random choices from rng. It reports false if the step does not apply now, and did nothing.
 	do func(h *simHistory, rng *rand.Rand) bool
@@ -148,18 +152,11 @@ func (p *historyPlan) lacksStep(name string) bool {
 // drawFeatures leaves most features off. With all at once, deletions and crashes keep the world empty.
 func (p *historyPlan) drawFeatures() {
 	wanted := slices.Clone(p.setting.always)
-	var drawn []string
-	for _, f := range historyFeatures {
-		if !p.setting.only && randomFor(p.seed, "draw "+f.name).Float64() < cmp.Or(f.share, 1.0/3) {
-			drawn = append(drawn, f.name)
-		}
-	}
-	// Of two features in conflict, each must sometimes win.
-	rank := func(name string) uint64 { return randomFor(p.seed, "rank "+name).Uint64() }
-	slices.SortFunc(drawn, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
+	drawn := p.drawCandidates()
 	on := map[string]bool{}
 	isDependent := func(name string) bool { return featureNamed(name).given != "" }
 	independent := slices.DeleteFunc(slices.Clone(drawn), isDependent)
+	// The earlier of two features in conflict wins. Dependent features come last, after those that they may be given.
 	for _, name := range slices.Concat([]string{baseFeature}, wanted, independent, drawn) {
 		if isDependent(name) && !on[featureNamed(name).given] && !slices.Contains(wanted, name) {
 			continue
@@ -176,6 +173,19 @@ func (p *historyPlan) drawFeatures() {
 			p.features = append(p.features, f)
 		}
 	}
+}
+
+// drawCandidates returns the features that the seed draws, regardless of their needs and conflicts. Their order is
+// random, because each of two features in conflict must sometimes win.
+func (p *historyPlan) drawCandidates() (drawn []string) {
+	for _, f := range historyFeatures {
+		if !p.setting.only && randomFor(p.seed, "draw "+f.name).Float64() < cmp.Or(f.share, shareDefault) {
+			drawn = append(drawn, f.name)
+		}
+	}
+	rank := func(name string) uint64 { return randomFor(p.seed, "rank "+name).Uint64() }
+	slices.SortFunc(drawn, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
+	return drawn
 }
 
 // withNeeds returns a feature and all that it needs, also indirectly.
@@ -226,4 +236,5 @@ func (p *historyPlan) drawSteps() {
 	}
 }
 
+// oneOf draws one of the values. Repeating a value makes it more likely.
 func oneOf[T any](rng *rand.Rand, all ...T) T { return all[rng.IntN(len(all))] }

@@ -310,7 +310,8 @@ func (h *simHistory) worker(q *ledger.QueueClient, name [2]int32) *ledger.QueueC
 		k.Close()
 	}
 	k = q.Consumer(name[0])
-	k.Mixed, h.queue.workers[name] = true, k
+	k.Mixed = true
+	h.queue.workers[name] = k
 	k.BeforeJudging = func() { h.readFailoverLog() }
 	k.RecordLimit = h.recordLimit(name[1])
 	return k

@@ -51,13 +51,17 @@ func limitFault(name string, start func(*simHistory)) enduredFault {
 // probe always gets it.
 func (h *simHistory) admitOneProbe() {
 	h.say("the bucket has room for one large object every 15 s")
-	var admitted atomic.Int64
+	var admitted atomic.Int64 // the last period of 15 s in which a probe was admitted
 	h.C.Refuse(world.ErrForbidden, func(r world.StoreRequest) bool {
 		if !isUpload(r) || r.Bytes <= sizeLimit {
 			return false
 		}
+		if path.Base(r.Name) != "probe" {
+			return true
+		}
 		period := time.Now().Unix() / 15
-		return path.Base(r.Name) != "probe" || admitted.Swap(period) == period
+		previous := admitted.Swap(period)
+		return previous == period
 	})
 }
 

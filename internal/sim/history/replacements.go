@@ -20,7 +20,7 @@ import (
 type knownBroker struct {
 	site     *world.Cluster
 	cluster  string
-	restored time.Time // ledger.restored at that time
+	restored time.Time // Ledger.Restored at that time
 	node     int32
 	host     int32
 }
@@ -110,7 +110,13 @@ func (h *simHistory) learnBrokers() {
 		return b.site != h.C || b.cluster != *m.ClusterID || !b.restored.Equal(h.Restored)
 	})
 	for _, b := range m.Brokers {
-		now := knownBroker{h.C, *m.ClusterID, h.Restored, b.NodeID, world.IDOf(b.Host)}
+		now := knownBroker{
+			site:     h.C,
+			cluster:  *m.ClusterID,
+			restored: h.Restored,
+			node:     b.NodeID,
+			host:     world.IDOf(b.Host),
+		}
 		if !slices.Contains(known, now) {
 			known = append(known, now)
 		}

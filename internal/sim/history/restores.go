@@ -309,7 +309,8 @@ func (h *simHistory) copyTopicBack(rng *rand.Rand, x *topicRestore, audit func()
 	}
 	h.Decide(h.CreateTopic(t), ledger.FateCommitted)
 	h.adoptSettings(to, t)
-	if err := h.checkOpenedRetention(from, to, t, x.began, unwrapped(x.started)+unwrapped(x.finished)); err != nil {
+	printed := unwrapped(x.started) + unwrapped(x.finished)
+	if err := h.checkOpenedRetention(from, to, t, x.finishBegan, printed); err != nil {
 		return err
 	}
 	if !x.isMove() {

@@ -73,15 +73,14 @@ func (h *simHistory) outcome(failed bool) historyOutcome {
 	if !failed {
 		return o
 	}
-	switch {
-	case h.Ledger == nil || h.Violated.Load() == nil:
+	if h.Ledger == nil || h.Violated.Load() == nil {
 		o.Failure = failedCheck
 		o.Detail = "see the test's output"
-	default:
-		v := h.Violated.Load()
-		o.Failure = fmt.Sprintf("breaks rule %d, %s", v.Rule, ledger.Rules[v.Rule])
-		o.Detail = v.Text
+		return o
 	}
+	v := h.Violated.Load()
+	o.Failure = fmt.Sprintf("breaks rule %d, %s", v.Rule, ledger.Rules[v.Rule])
+	o.Detail = v.Text
 	return o
 }
 

@@ -18,6 +18,7 @@ func (x *eventTally) add(name string, n int) {
 	x.counts[name] += n
 }
 
+// raise keeps the largest n that it is given for a name.
 func (x *eventTally) raise(name string, n int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

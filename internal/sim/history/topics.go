@@ -10,12 +10,19 @@ import (
 	"ottla/internal/sim/world"
 )
 
+// This file has the features that add a topic with a cleanup policy, and the one that deletes topics by mistake.
+
 const (
 	// usersTopic is compacted.
 	usersTopic = "users"
 	// sensorsTopic is limited only by retention.bytes.
-	sensorsTopic  = "sensors"
+	sensorsTopic = "sensors"
+	// removedBySize is the name of a tally.
 	removedBySize = "limits: records removed by retention.bytes"
+	// compactionLagMax is max.compaction.lag.ms of usersTopic.
+	compactionLagMax = 15 * time.Second
+	// burstWrites is how often the producer writes in one burst.
+	burstWrites = 4
 )
 
 func init() {
@@ -54,12 +61,12 @@ func init() {
 	})
 }
 
-// anySizeLimit is about one segment, or a few.
+// anySizeLimit draws a retention.bytes of about one segment, or of a few.
 func anySizeLimit(rng *rand.Rand) ledger.Cleanup {
 	return ledger.Cleanup{RetentionBytes: oneOf[int64](rng, 500, 1500, 3000)}
 }
 
-// anyCompactedTopic draws the policy and the lag. Half of the topics also delete, by size or by time.
+// anyCompactedTopic draws cleanup.policy and min.compaction.lag.ms. Half of the topics also delete, by size or by time.
 func anyCompactedTopic(rng *rand.Rand) *ledger.Topic {
 	t := &ledger.Topic{Name: usersTopic, Partitions: 1, Compacts: true, Tombstones: 15 * time.Second}
 	switch rng.IntN(4) {
@@ -71,12 +78,13 @@ func anyCompactedTopic(rng *rand.Rand) *ledger.Topic {
 		t.AlsoDeletes = true
 	}
 	t.CompactionLag = oneOf(rng, 0, 0, 0, 12*time.Second, 12*time.Second, 2*world.Day)
-	if t.CompactionLag < world.Day { // The longest lag must not be below the shortest.
-		t.Settings = map[string]string{ledger.CompactionLagKey: "15000"}
+	if t.CompactionLag <= compactionLagMax { // max.compaction.lag.ms must not be below min.compaction.lag.ms.
+		t.Settings = map[string]string{ledger.CompactionLagKey: millisOf(compactionLagMax)}
 	}
 	return t
 }
 
+// writeReadings fills sensorsTopic, so that it exceeds its retention.bytes.
 func (h *simHistory) writeReadings(rng *rand.Rand) bool {
 	p := ledger.Place{Topic: h.topicNamed(sensorsTopic)}
 	if !h.Exists(p.Topic) {
@@ -89,7 +97,7 @@ func (h *simHistory) writeReadings(rng *rand.Rand) bool {
 
 // writeBurst fills a few segments.
 func (h *simHistory) writeBurst(p ledger.Place, rng *rand.Rand) {
-	for range 4 {
+	for range burstWrites {
 		h.runApp("the producer", 0, func(k *ledger.Client) error { return h.writeRecords(k, p, rng) })
 	}
 }
@@ -111,6 +119,7 @@ func sometimes(rng *rand.Rand, flags ...string) []string {
 	return flags
 }
 
+// deleteAnyTopic deletes a topic, and a third of the time immediately creates a missing one.
 func (h *simHistory) deleteAnyTopic(rng *rand.Rand) bool {
 	p, found := h.anyPlace(rng)
 	if !found {
@@ -125,6 +134,7 @@ func (h *simHistory) deleteAnyTopic(rng *rand.Rand) bool {
 	return true
 }
 
+// createTopicAgain creates one of the missing topics. Reserved topics are left to their features.
 func (h *simHistory) createTopicAgain(rng *rand.Rand) bool {
 	missing := slices.DeleteFunc(slices.Clone(h.topics), func(t *ledger.Topic) bool {
 		return t.Reserved || h.Exists(t)
@@ -132,12 +142,16 @@ func (h *simHistory) createTopicAgain(rng *rand.Rand) bool {
 	if len(missing) == 0 {
 		return false
 	}
-	t := oneOf(rng, missing...)
+	h.createTopicByCommand(oneOf(rng, missing...))
+	return true
+}
+
+// createTopicByCommand runs `ottla topic create`, and enters its outcome in the ledger.
+func (h *simHistory) createTopicByCommand(t *ledger.Topic) {
 	args := []string{"topic", "create", t.Name, "--partitions", strconv.Itoa(int(t.Partitions))}
 	for _, setting := range t.CreationSettings() {
 		args = append(args, "--set", setting)
 	}
 	change := h.CreateTopic(t)
 	h.Decide(change, h.ottla(args...).fate())
-	return true
 }

@@ -43,7 +43,8 @@ func (k *Client) checkPartitions(
 		return err
 	}
 	for index := range t.Partitions {
-		p, x := Place{t, index}, &Consumed{began: k.L.Now()}
+		p := Place{t, index}
+		x := &Consumed{began: k.L.Now()}
 		if index < count {
 			x, err = read(p)
 		}
@@ -119,7 +120,8 @@ var excuseMovedRecord = NewExcuse("a retry stores a record at another offset",
 
 // checkPresent checks what holds for the records of any copy of a partition at any time. It returns their set.
 func (l *Ledger) checkPresent(p Place, x *Consumed) (map[*Record]bool, error) {
-	present, lastOf := map[*Record]bool{}, map[int64]*Record{}
+	present := map[*Record]bool{}
+	lastOf := map[int64]*Record{} // by producer id
 	for _, got := range x.Records {
 		if got.Number >= len(l.Records) {
 			return nil, RuleReturns.Broken("no client has sent the record at offset %d", got.Offset)

@@ -11,11 +11,14 @@ import (
 // so for a missing offset, and for a lower one.
 func (v *Value) MayBeRaisedTo(start string, asOf time.Time) bool {
 	limit, err := strconv.ParseInt(start, 10, 64)
+	if err != nil {
+		return false
+	}
 	former := v.possible(asOf)
 	if v.mayHaveExpiredBeforeCommit(asOf) {
 		former = append(former, "")
 	}
-	return err == nil && slices.ContainsFunc(former, func(value string) bool {
+	return slices.ContainsFunc(former, func(value string) bool {
 		offset, err := strconv.ParseInt(value, 10, 64)
 		return value == "" || (err == nil && offset < limit)
 	})

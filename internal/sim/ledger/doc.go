@@ -3,6 +3,20 @@
 // The ledger is the one model of the simulated clusters. It records what was requested and acknowledged, what the
 // operator asked to remove, and which losses Ottla reported. It knows nothing of Ottla's mechanisms.
 //
+// Terms that all files use:
+//
+//	place     a partition of a topic
+//	change    a transaction, or a request that changes anything but the end of a log. Its fate is its outcome
+//	value     something that can be read back and overwritten, such as an offset or a setting
+//	held      acknowledged and committed by a given time, and not covered by a reported loss
+//	gone      removed on request, or found absent. Such a record must not return
+//	audit     reading from a cluster, and comparing the result with the ledger
+//	at rest   all faults have ended, and no request is in flight
+//	copy      a standby or a backup
+//	excuse    a named exception from a rule
+//
+// The files:
+//
 //	ledger.go    the rules, changes and records
 //	topics.go    topics, and what may remove their records
 //	values.go    offsets, settings, ACLs and schemas

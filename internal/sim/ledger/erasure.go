@@ -65,7 +65,8 @@ func (f FoundMarks) SearchFiles(broker int32, fsys *disk.Mem, name string) error
 	if info.Dir {
 		children, err := fsys.List(name)
 		for _, child := range children {
-			err = cmp.Or(err, f.SearchFiles(broker, fsys, path.Join(name, child)))
+			childErr := f.SearchFiles(broker, fsys, path.Join(name, child))
+			err = cmp.Or(err, childErr)
 		}
 		return err
 	}
@@ -79,7 +80,8 @@ func (f FoundMarks) SearchFiles(broker int32, fsys *disk.Mem, name string) error
 	data := make([]byte, info.Size)
 	_, err = file.ReadAt(data, 0)
 	f.Search(fmt.Sprintf("the file %s of broker %d", name, broker), data)
-	return cmp.Or(err, file.Close())
+	closeErr := file.Close()
+	return cmp.Or(err, closeErr)
 }
 
 // RemovedMark is a mark that no consumer can read any longer.

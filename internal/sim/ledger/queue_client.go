@@ -284,7 +284,9 @@ func (q *QueueClient) DeleteGroup() error {
 
 // Recreate replaces the topic with an empty one.
 func (q *QueueClient) Recreate() error {
-	return cmp.Or(q.Remove(q.Topic, q.TopicID), q.EnsureTopic())
+	removeErr := q.Remove(q.Topic, q.TopicID)
+	createErr := q.EnsureTopic()
+	return cmp.Or(removeErr, createErr)
 }
 
 // acquireModeRecordLimit is the protocol's number for share.acquire.mode=record_limit.

@@ -161,7 +161,8 @@ func (q *Queue) states(r *Record, offset int64, asOf time.Time) jobStates {
 	})
 	for _, m := range moves {
 		if m.heldAt(asOf) {
-			held, states = m.Change, q.stateAfter(m, r, offset)
+			held = m.Change
+			states = q.stateAfter(m, r, offset)
 		}
 	}
 	for _, a := range acks {

@@ -34,7 +34,13 @@ type ConsumedRecord struct {
 }
 
 func consumedAs(r batch.Record, number int) ConsumedRecord {
-	return ConsumedRecord{r.Offset, number, time.UnixMilli(r.Timestamp), string(r.Key), string(r.Value)}
+	return ConsumedRecord{
+		Offset:    r.Offset,
+		Number:    number,
+		Timestamp: time.UnixMilli(r.Timestamp),
+		key:       string(r.Key),
+		value:     string(r.Value),
+	}
 }
 
 // checkContent fails unless the key, the value and the timestamp are those that were sent.
@@ -83,8 +89,12 @@ func (k *Client) Consume(p Place) (*Consumed, error) {
 // in such a response can be stale. If the ledger has reason for doubt, ListOffsets leads the client to the real owner.
 func (k *Client) ConsumeAt(p Place, isolation int8) (*Consumed, error) {
 	x, err := k.fetchAll(p, isolation)
-	if err != nil || k.C.O.Single || k.C != k.L.C || !k.L.mayReach(p, x) {
+	if err != nil {
 		return x, err
+	}
+	isPrimaryCluster := !k.C.O.Single && k.C == k.L.C
+	if !isPrimaryCluster || !k.L.mayReach(p, x) {
+		return x, nil
 	}
 	if _, err := k.Request(p.Route(), EarliestRequest(p)); err != nil {
 		return nil, err
@@ -102,8 +112,10 @@ func (l *Ledger) mayReach(p Place, x *Consumed) bool {
 	})
 }
 
+// fetchAll reads a partition from offset 0, and skips to the start of the log whenever that has passed its position.
 func (k *Client) fetchAll(p Place, isolation int8) (*Consumed, error) {
-	for x := (&Consumed{began: k.L.Now(), epoch: -1}); ; {
+	x := &Consumed{began: k.L.Now(), epoch: -1}
+	for {
 		req := world.ReadRequest(p.Topic.Name, p.Index, x.next)
 		req.IsolationLevel = isolation
 		resp, err := k.Request(p.Route(), req)
@@ -154,11 +166,7 @@ func (x *Consumed) take(p *kmsg.FetchResponseTopicPartition) error {
 		rest = rest[b.Size():]
 		x.next = h.LastOffset() + 1
 		x.epoch = h.LeaderEpoch
-		aborted := false
-		for _, a := range p.AbortedTransactions {
-			includes := a.FirstOffset <= h.BaseOffset && a.FirstOffset >= ended[h.ProducerID]
-			aborted = aborted || (a.ProducerID == h.ProducerID && includes)
-		}
+		aborted := isAborted(p.AbortedTransactions, h, ended[h.ProducerID])
 		if h.Control() {
 			if m, found, err := b.Marker(); err != nil {
 				return err
@@ -185,4 +193,12 @@ func (x *Consumed) take(p *kmsg.FetchResponseTopicPartition) error {
 		}
 	}
 	return nil
+}
+
+// isAborted reports whether a batch belongs to one of the aborted transactions of a response. Those of its producer
+// that start before the offset ended have had their markers already.
+func isAborted(all []kmsg.FetchResponseTopicPartitionAbortedTransaction, h batch.Header, ended int64) bool {
+	return slices.ContainsFunc(all, func(a kmsg.FetchResponseTopicPartitionAbortedTransaction) bool {
+		return a.ProducerID == h.ProducerID && a.FirstOffset <= h.BaseOffset && a.FirstOffset >= ended
+	})
 }

@@ -47,7 +47,7 @@ func (l *Ledger) keepBatch(k *Client, b Batch) {
 	if l.last.index == nil || k.Pid < 0 {
 		return
 	}
-	sender := batchSender{k, k.Pid, b.Record.Place}
+	sender := batchSender{client: k, producer: k.Pid, place: b.Record.Place}
 	if i, known := l.last.index[sender]; known {
 		l.last.all[i] = b
 		return

@@ -49,24 +49,29 @@ type clockWatch struct {
 	close  context.CancelFunc
 }
 
-// watchClock must be called outside the bubble.
+// watchClock must be called outside the bubble of testing/synctest, so that it runs on the real clock.
 func watchClock() *clockWatch {
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &clockWatch{close: cancel}
-	go func() {
-		for last := ""; timing.Sleep(ctx, clockCheckInterval); {
-			stuck := ""
-			if !w.ticked.Swap(false) {
-				stuck = mutexWaiters()
-			}
-			if stuck != "" && stuck == last {
-				panic("BUG: the fake clock has stopped; a mutex that is held across I/O must be from package iolock:\n\n" +
-					stuck)
-			}
-			last = stuck
-		}
-	}()
+	go w.watch(ctx)
 	return w
+}
+
+// watch panics if two checks in a row find no tick, and the same goroutines waiting for a mutex. It ends with ctx.
+func (w *clockWatch) watch(ctx context.Context) {
+	last := ""
+	for timing.Sleep(ctx, clockCheckInterval) {
+		ticked := w.ticked.Swap(false)
+		stuck := ""
+		if !ticked {
+			stuck = mutexWaiters()
+		}
+		if stuck != "" && stuck == last {
+			panic("BUG: the fake clock has stopped; a mutex that is held across I/O must be from package iolock:\n\n" +
+				stuck)
+		}
+		last = stuck
+	}
 }
 
 // tick must be called inside the bubble.

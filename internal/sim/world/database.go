@@ -118,7 +118,8 @@ func (d simDatabase) do(ctx context.Context, execute func(context.Context, *logd
 	Elapse(simDatabaseLatency / 2)
 	err := execute(context.Background(), db)
 	timing.Sleep(ctx, simDatabaseLatency/2)
-	return cmp.Or(d.pass(ctx), err)
+	responseErr := d.pass(ctx) // If the response is lost, the broker never sees the result.
+	return cmp.Or(responseErr, err)
 }
 
 // add is do for a request that FillDatabase rejects.

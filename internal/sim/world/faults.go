@@ -16,20 +16,20 @@ import (
 	"ottla/internal/cluster/peers"
 )
 
-// Freeze cuts a broker off from the store, the other brokers and its clients, until heal. Unlike after SIGSTOP, its
+// Freeze cuts a broker off from the store, the other brokers and its clients, until Heal. Unlike after SIGSTOP, its
 // timers still fire.
 func (c *Cluster) Freeze(id int32) {
 	c.Note("freeze broker %d", id)
 	c.Update(func() { c.frozen[id] = true })
 }
 
-// CutStore holds back a broker's requests to the store and their responses, until heal or until the broker gives up.
+// CutStore holds back a broker's requests to the store and their responses, until Heal or until the broker gives up.
 func (c *Cluster) CutStore(id int32) {
 	c.Note("cut broker %d off from the store", id)
 	c.Update(func() { c.storeCuts[id] = true })
 }
 
-// EveryBroker matches any id in CutLink and heal.
+// EveryBroker matches any id in CutLink and Heal.
 const EveryBroker = int32(-1)
 
 // CutLink makes the peer port of one broker unreachable for another. Calls in the other direction still work.
@@ -44,7 +44,7 @@ func (c *Cluster) CutPeers(id int32) {
 	c.CutLink(EveryBroker, id)
 }
 
-// FillDisk makes a broker's disk report that it has no free space, until heal. Writes still succeed.
+// FillDisk makes a broker's disk report that it has no free space, until Heal. Writes still succeed.
 func (c *Cluster) FillDisk(id int32) { c.LeaveFree(id, 0) }
 
 // LeaveFree is like FillDisk, but the disk reports the given number of free bytes.
@@ -117,7 +117,7 @@ func (p *Process) awaitPassage(ctx context.Context, toStore bool) error {
 
 // Counts count the traffic that brokers have sent.
 type Counts struct {
-	Requests map[string]int // to the store, by StoreRequest.op
+	Requests map[string]int // to the store, by StoreRequest.Op
 	Calls    map[string]int // by name, and probes as "probe"; a broker's calls to itself do not use the network
 }
 
@@ -125,7 +125,7 @@ type Counts struct {
 func (c *Cluster) TakeCounts() (counts Counts) {
 	c.Update(func() {
 		counts = c.counted
-		c.counted = Counts{map[string]int{}, map[string]int{}}
+		c.counted = Counts{Requests: map[string]int{}, Calls: map[string]int{}}
 	})
 	return counts
 }
@@ -162,13 +162,13 @@ func (c *Cluster) peerFault(fromAddress, toAddress, name string) (f peers.Fault)
 	hook := c.callHook
 	c.mu.Unlock()
 	if hook != nil && name != peers.Link {
-		f = hook(PeerCall{from, to, name})
+		f = hook(PeerCall{From: from, To: to, Name: name})
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	f.Cut = f.Cut || c.frozen[from] || c.frozen[to] ||
-		c.linkCuts[[2]int32{from, to}] || c.linkCuts[[2]int32{from, EveryBroker}] ||
-		c.linkCuts[[2]int32{EveryBroker, to}]
+	frozen := c.frozen[from] || c.frozen[to]
+	isolated := c.linkCuts[[2]int32{from, EveryBroker}] || c.linkCuts[[2]int32{EveryBroker, to}]
+	f.Cut = f.Cut || frozen || isolated || c.linkCuts[[2]int32{from, to}]
 	return f
 }
 
@@ -297,7 +297,8 @@ func (s simStore) pass(ctx context.Context, r StoreRequest) (err error) {
 		case <-s.p.Life.Done():
 		}
 	}
-	return cmp.Or(s.p.awaitPassage(ctx, true), err)
+	passageErr := s.p.awaitPassage(ctx, true)
+	return cmp.Or(passageErr, err)
 }
 
 // do executes a request after half of its latency. Once sent, it is executed even if the caller has gone.
@@ -318,7 +319,8 @@ func (s simStore) do(
 	err := execute(always, c.Store)
 	timing.Sleep(ctx, half)
 	r.Done = true
-	return cmp.Or(s.pass(ctx, r), err)
+	responseErr := s.pass(ctx, r) // If the response is lost, the broker never sees the result.
+	return cmp.Or(responseErr, err)
 }
 
 func (s simStore) Create(ctx context.Context, name string, data []byte) error {

@@ -27,8 +27,10 @@ const (
 	RecoveryMax = 15 * time.Second
 	// FailoverMax is how soon the volumes of a broker that remains out of service must be served by others.
 	FailoverMax = 30 * time.Second
-	// BystanderMax is how long a probe may take while another broker fails. BystanderPause is the time between two.
-	BystanderMax, BystanderPause = time.Second, 3 * time.Second
+	// BystanderMax is how long a probe may take while another broker fails.
+	BystanderMax = time.Second
+	// BystanderPause is the time between two such probes.
+	BystanderPause = 3 * time.Second
 	// BalanceMax is how long splits and handovers may take after the last fault.
 	BalanceMax = 90 * time.Second
 )

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// MetricsSetting lets scrape reach a broker.
+	// MetricsSetting lets Scrape reach a broker.
 	MetricsSetting = "http.listener=HOST:9464"
-	// ScrapeMax is how long scrape waits for a broker.
+	// ScrapeMax is how long Scrape waits for a broker.
 	ScrapeMax = 2 * time.Second
 )
 
@@ -68,7 +68,7 @@ func (s Scraped) Add(broker int32, page string) {
 		if err != nil {
 			panic("BUG: /metrics has the line " + line)
 		}
-		s[name] = append(s[name], metricSample{broker, labels, value})
+		s[name] = append(s[name], metricSample{Broker: broker, Labels: labels, Value: value})
 	}
 }
 

@@ -39,7 +39,8 @@ func GrownTo(store objects.Store, volumes uint32) error {
 // ErrNoStripes is an error of CheckBalance.
 var ErrNoStripes = errors.New("the volumes are not in stripes")
 
-// CheckBalance takes the owner of each volume.
+// CheckBalance takes the owner of each volume. It fails unless the brokers' numbers of volumes differ by at most one,
+// and the volumes are in stripes: the owners repeat in a fixed order.
 func CheckBalance(brokers, owners []int32) error {
 	counts := map[int32]int{}
 	for _, id := range slices.Concat(brokers, owners) {
