@@ -12,7 +12,11 @@ import (
 
 // Avro values can occupy no bytes, so a tiny record can stand for gigabytes of JSON. The JSON is limited to
 // expansionMax times the record, plus the size of the schema and outputBytesMin, and to outputBytesMax in any case.
-const expansionMax, outputBytesMin, outputBytesMax = 256, 16 << 10, 16 << 20
+const (
+	expansionMax   = 256
+	outputBytesMin = 16 << 10
+	outputBytesMax = 16 << 20
+)
 
 var (
 	errShort  = errors.New("the data ends too early")

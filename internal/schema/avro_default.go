@@ -10,7 +10,8 @@ import (
 
 const (
 	// defaultValuesMax and defaultBytesMax limit the default of a field, including the defaults that it implies.
-	defaultValuesMax, defaultBytesMax = 1000, 16 << 10
+	defaultValuesMax = 1000
+	defaultBytesMax  = 16 << 10
 	// hiddenDefault is the property of a field in which hideDefaults stores the JSON text of its default.
 	hiddenDefault = "ottla.default"
 )

@@ -73,7 +73,8 @@ var (
 	// untypable matches characters that no mistyped number has. The byte 0xff starts many negative decimals.
 	untypable = regexp.MustCompile(`[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\xff]`)
 	// accented and wordy separate bytes such as "aÒ" from "£12" and "fünf".
-	accented, wordy = regexp.MustCompile(`[\xc0-\xfe]`), regexp.MustCompile(`\d|[A-Za-z]{2}`)
+	accented = regexp.MustCompile(`[\xc0-\xfe]`)
+	wordy    = regexp.MustCompile(`\d|[A-Za-z]{2}`)
 )
 
 // isAvroBytes reports whether text holds the bytes of a logical type, as in Avro's own JSON. Text that a person could

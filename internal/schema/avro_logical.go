@@ -29,7 +29,8 @@ const (
 const (
 	daySeconds = 24 * 60 * 60
 	// firstSecond and lastSecond are the Unix times that enclose the years 1 to 9999.
-	firstSecond, lastSecond = -62135596800, 253402300799
+	firstSecond = -62135596800
+	lastSecond  = 253402300799
 )
 
 var (

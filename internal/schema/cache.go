@@ -14,11 +14,13 @@ import (
 
 const (
 	// cachedMax and cachedBytesMax limit the number and the text of the schemas in the cache, and in each session.
-	cachedMax, cachedBytesMax = 1000, 8 << 20
+	cachedMax      = 1000
+	cachedBytesMax = 8 << 20
 	// cachedAgeMax is the age at which a new session fetches a schema again. A registry that is reset reuses its ids.
 	cachedAgeMax = time.Minute
 	// loadsMax limits the schemas that are being loaded at once, and loadTimeout the time for each.
-	loadsMax, loadTimeout = 16, 30 * time.Second
+	loadsMax    = 16
+	loadTimeout = 30 * time.Second
 )
 
 // compiled is a schema that is ready for use. One of avro, json and proto is set.

@@ -11,12 +11,15 @@ import (
 const (
 	// compareStepsMax limits the pairs of types that one comparison visits, and compareDepthMax their nesting. Named
 	// types and references can nest far deeper than the text does.
-	compareStepsMax, compareDepthMax = 500_000, 5000
+	compareStepsMax = 500_000
+	compareDepthMax = 5000
 	// compareBytesMax limits the memory of a comparison. Each result, problem and item of a list that is held during a
 	// nested comparison counts as compareItemBytes, in addition to its text.
-	compareBytesMax, compareItemBytes = 16 << 20, 96
+	compareBytesMax  = 16 << 20
+	compareItemBytes = 96
 	// problemsMax limits the problems that a comparison reports, and pathBytesMax the place of each.
-	problemsMax, pathBytesMax = 10, 300
+	problemsMax  = 10
+	pathBytesMax = 300
 )
 
 var errCompareLimit = fmt.Errorf("the comparison exceeds the limit of %d steps, %d levels or %d MiB",

@@ -47,7 +47,8 @@ type jsonComparison struct {
 var (
 	jsonKinds = []string{"null", "boolean", "integer", "number", "string", "array", "object"}
 	// anything and nothing are the schemas true and false.
-	anything, nothing = &jsonschema.Schema{Bool: new(true)}, &jsonschema.Schema{Bool: new(false)}
+	anything = &jsonschema.Schema{Bool: new(true)}
+	nothing  = &jsonschema.Schema{Bool: new(false)}
 )
 
 func compareJSONSchemas(ctx context.Context, reader, writer *jsonDefinition) ([]problem, error) {

@@ -19,7 +19,8 @@ const (
 	subschemasMax = 16_000
 	// patternBytesMax limits the text of a pattern, and patternSizeMax the compiled size of all. A repetition such as
 	// {1000} multiplies that size.
-	patternBytesMax, patternSizeMax = 16 << 10, 200_000
+	patternBytesMax = 16 << 10
+	patternSizeMax  = 200_000
 	// compileBytesMax limits the memory of a compilation, as estimated from the constants below.
 	compileBytesMax = 40 << 20
 )
@@ -28,9 +29,11 @@ const (
 const (
 	subschemaBytes = 1800
 	// locationCopies is how often the JSON pointer of a subschema is kept, and textCopies how often a text is.
-	locationCopies, textCopies = 4, 4
+	locationCopies = 4
+	textCopies     = 4
 	// Any value may violate the metaschema. The error has errorBytes, and stepBytes for each level of its place.
-	errorBytes, stepBytes = 160, 24
+	errorBytes = 160
+	stepBytes  = 24
 	// misplacedErrors is the number of errors for a value that stands where a subschema should.
 	misplacedErrors = 40
 	// instructionBytes is the memory of an instruction of a compiled pattern.

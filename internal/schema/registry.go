@@ -21,11 +21,13 @@ const (
 	// requestTimeout limits one request to the registry.
 	requestTimeout = 8 * time.Second
 	// schemaBytesMax limits a response of the registry, and sourcesBytesMax a schema together with its references.
-	schemaBytesMax, sourcesBytesMax = 1 << 20, 2 << 20
+	schemaBytesMax  = 1 << 20
+	sourcesBytesMax = 2 << 20
 	// referencesMax limits the direct and indirect references of a schema.
 	referencesMax = 100
 	// listBytesMax and changeTimeout are the limits of NewClient, which also lists subjects and waits for changes.
-	listBytesMax, changeTimeout = 64 << 20, time.Minute
+	listBytesMax  = 64 << 20
+	changeTimeout = time.Minute
 )
 
 // registry fetches the text of schemas.

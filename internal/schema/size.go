@@ -15,10 +15,12 @@ import (
 const (
 	// jsonTokensMax limits the keys and values of a JSON Schema with its references, and avroTokensMax those of an Avro
 	// schema, of which the library keeps several copies.
-	jsonTokensMax, avroTokensMax = 400_000, 180_000
+	jsonTokensMax = 400_000
+	avroTokensMax = 180_000
 	// objectTokens is what an object counts, because even a small map is large. Each tokenBytes of a text count as
 	// one more token.
-	objectTokens, tokenBytes = 8, 64
+	objectTokens = 8
+	tokenBytes   = 64
 	// branchTokens is what a union in Avro, and each name in it, counts in addition.
 	branchTokens = 4
 	// usualNameBytes is the longest name or namespace in Avro that does not lower the limit. A namespace is repeated in

@@ -17,13 +17,15 @@ import (
 const (
 	// tokensMax limits a schema with its imports. A token is a word, number, string or sign of a text, or a value of a
 	// descriptor. Each tokenBytes of it, and of the full name of an element, count as one more.
-	tokensMax, tokenBytes = 200_000, 24
+	tokensMax  = 200_000
+	tokenBytes = 24
 	// longNameBytes is the part of a full name that counts as yet another token, because names are copied many times.
 	longNameBytes = 64
 	// textBytes is the part of a text that counts as a token, even if it is a comment.
 	textBytes = 64
 	// blockTokens is what a type, a oneof or a map counts in addition, and elementTokens any named element.
-	blockTokens, elementTokens = 16, 2
+	blockTokens   = 16
+	elementTokens = 2
 	// optionTokens is what each token of an option counts, because options are copied several times.
 	optionTokens = 2
 	// literalTokensMax limits one value in braces. The parser keeps all its entries on a stack of large frames.

@@ -22,7 +22,10 @@ const (
 )
 
 // The type without fields that stands for the content of an Any whose type is not in the schema.
-const opaquePath, opaqueName = "ottla/internal/opaque.proto", "ottla.internal.Opaque"
+const (
+	opaquePath = "ottla/internal/opaque.proto"
+	opaqueName = "ottla.internal.Opaque"
+)
 
 // resolver finds the types of extensions and of Any values.
 type resolver struct{ *dynamicpb.Types }

@@ -18,7 +18,8 @@ const (
 	// decodedBytesMax limits the JSON of a record, and the estimated memory for producing it.
 	decodedBytesMax = 32 << 20
 	// The estimated bytes for a message and for a value, without names and contents.
-	messageCost, valueCost = 256, 32
+	messageCost = 256
+	valueCost   = 32
 )
 
 var (

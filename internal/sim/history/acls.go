@@ -27,9 +27,9 @@ func init() {
 			}
 		},
 		steps: []historyStep{
-			{"grant", byOperator, 2, (*simHistory).grant},
-			{"revoke", byOperator, 2, (*simHistory).revoke},
-			{"change a quota", byOperator, 1, (*simHistory).changeQuota},
+			{name: "grant", kind: byOperator, weight: 2, do: (*simHistory).grant},
+			{name: "revoke", kind: byOperator, weight: 2, do: (*simHistory).revoke},
+			{name: "change a quota", kind: byOperator, weight: 1, do: (*simHistory).changeQuota},
 		},
 		quiet: (*simHistory).awaitLateRequests,
 	})

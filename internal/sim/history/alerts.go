@@ -50,7 +50,9 @@ func init() {
 		share: 1,
 		order: 1000,
 		start: func(h *simHistory, _ *rand.Rand) { h.checkNoAlertRemains() },
-		steps: []historyStep{{"a consumer waits", byApplication, 1, (*simHistory).awaitPartitionOrAlert}},
+		steps: []historyStep{
+			{name: "a consumer waits", kind: byApplication, weight: 1, do: (*simHistory).awaitPartitionOrAlert},
+		},
 		check: (*simHistory).checkNoAlertRemains,
 	})
 }

@@ -30,8 +30,8 @@ func init() {
 		share: 1,
 		order: -50,
 		steps: []historyStep{
-			{"produce", byApplication, 6, (*simHistory).produce},
-			{"produce once", byApplication, 2, (*simHistory).produceOnce},
+			{name: "produce", kind: byApplication, weight: 6, do: (*simHistory).produce},
+			{name: "produce once", kind: byApplication, weight: 2, do: (*simHistory).produceOnce},
 		},
 		quiet: (*simHistory).restartFailedApps,
 		close: (*simHistory).closeApps,
@@ -41,16 +41,16 @@ func init() {
 		share: 0.5,
 		needs: []string{"producers"},
 		steps: []historyStep{
-			{"write in a transaction", byApplication, 5, (*simHistory).writeInTransaction},
-			{"end a transaction", byApplication, 5, (*simHistory).endTransaction},
-			{"leave a transaction", byApplication, 1, (*simHistory).leaveTransaction},
+			{name: "write in a transaction", kind: byApplication, weight: 5, do: (*simHistory).writeInTransaction},
+			{name: "end a transaction", kind: byApplication, weight: 5, do: (*simHistory).endTransaction},
+			{name: "leave a transaction", kind: byApplication, weight: 1, do: (*simHistory).leaveTransaction},
 		},
 	})
 	addFeature(historyFeature{
 		name:  "exactly-once",
 		needs: []string{"producers"},
 		start: func(h *simHistory, _ *rand.Rand) { h.addTopic(&ledger.Topic{Name: "invoices", Partitions: 2}) },
-		steps: []historyStep{{"process", byApplication, 6, (*simHistory).processOnce}},
+		steps: []historyStep{{name: "process", kind: byApplication, weight: 6, do: (*simHistory).processOnce}},
 	})
 	addFeature(historyFeature{
 		name:   "groups",
@@ -58,8 +58,8 @@ func init() {
 		start:  func(h *simHistory, rng *rand.Rand) { h.consume(rng) },
 		before: (*simHistory).workBefore,
 		steps: []historyStep{
-			{"commit", byApplication, 4, (*simHistory).commitOffset},
-			{"consume", byApplication, 4, (*simHistory).consume},
+			{name: "commit", kind: byApplication, weight: 4, do: (*simHistory).commitOffset},
+			{name: "consume", kind: byApplication, weight: 4, do: (*simHistory).consume},
 		},
 	})
 }
@@ -252,7 +252,10 @@ func (h *simHistory) leaveTransaction(rng *rand.Rand) bool {
 }
 
 // The exactly-once loop reads orders and writes invoices.
-const billingApp, billingGroup = "billing", "billing-group"
+const (
+	billingApp   = "billing"
+	billingGroup = "billing-group"
+)
 
 // processOnce commits the pending transaction and prepares the next, so that offsets are nearly always pending.
 func (h *simHistory) processOnce(rng *rand.Rand) bool {

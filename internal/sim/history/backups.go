@@ -55,7 +55,7 @@ func init() {
 			}
 			h.takeBackup(rng) // The applications of later features have not started yet.
 		},
-		steps: []historyStep{{"back up", byOperator, 3, (*simHistory).backUp}},
+		steps: []historyStep{{name: "back up", kind: byOperator, weight: 3, do: (*simHistory).backUp}},
 	})
 }
 

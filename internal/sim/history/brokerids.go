@@ -23,8 +23,13 @@ func init() {
 		needs: []string{"settings"},
 		order: -70,
 		steps: []historyStep{
-			{"change the broker's own retention", byOperator, 2, (*simHistory).changeOwnRetention},
-			{"change the broker's id", byOperator, 1, (*simHistory).changeBrokerID},
+			{
+				name:   "change the broker's own retention",
+				kind:   byOperator,
+				weight: 2,
+				do:     (*simHistory).changeOwnRetention,
+			},
+			{name: "change the broker's id", kind: byOperator, weight: 1, do: (*simHistory).changeBrokerID},
 		},
 		quiet: (*simHistory).shareOwnRetention,
 		check: (*simHistory).auditOwnRetention,

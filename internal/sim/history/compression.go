@@ -21,8 +21,10 @@ func init() {
 		order:     90, // after the features that create topics
 		configure: func(*simHistory, *rand.Rand, *world.Options) { prepareZstd() },
 		start:     (*simHistory).startCompression,
-		steps:     []historyStep{{"change a topic's codec", byOperator, 1, (*simHistory).changeAnyCodec}},
-		quiet:     (*simHistory).awaitLateRequests,
+		steps: []historyStep{
+			{name: "change a topic's codec", kind: byOperator, weight: 1, do: (*simHistory).changeAnyCodec},
+		},
+		quiet: (*simHistory).awaitLateRequests,
 	})
 }
 

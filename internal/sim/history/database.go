@@ -52,8 +52,8 @@ func init() {
 		configure: func(h *simHistory, rng *rand.Rand, o *world.Options) { o.Database = h.newDatabase(rng).Mem },
 		start:     func(h *simHistory, _ *rand.Rand) { h.awaitRows() },
 		steps: []historyStep{
-			{"check the store", byOperator, 2, (*simHistory).checkStoreNow},
-			{"change the topics", byOperator, 3, (*simHistory).changeTopicsAndCheck},
+			{name: "check the store", kind: byOperator, weight: 2, do: (*simHistory).checkStoreNow},
+			{name: "change the topics", kind: byOperator, weight: 3, do: (*simHistory).changeTopicsAndCheck},
 		},
 		endFaults: func(h *simHistory) { h.C.HealDatabase() },
 	})

@@ -14,9 +14,14 @@ func init() {
 		share: 0.4,
 		needs: []string{"database"},
 		steps: []historyStep{
-			{"cut", byFault, 1, brieflyOrUntilRest((*simHistory).cutOffDatabase)},
-			{"outage", byFault, 1, brieflyOrUntilRest((*simHistory).interruptDatabase)},
-			{"lost requests", byFault, 2, brieflyOrUntilRest((*simHistory).loseDatabaseRequests)},
+			{name: "cut", kind: byFault, weight: 1, do: brieflyOrUntilRest((*simHistory).cutOffDatabase)},
+			{name: "outage", kind: byFault, weight: 1, do: brieflyOrUntilRest((*simHistory).interruptDatabase)},
+			{
+				name:   "lost requests",
+				kind:   byFault,
+				weight: 2,
+				do:     brieflyOrUntilRest((*simHistory).loseDatabaseRequests),
+			},
 		},
 	})
 	enduredFaults = append(enduredFaults, lastingDatabaseFaults...)

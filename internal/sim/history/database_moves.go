@@ -16,7 +16,9 @@ func init() {
 		given: "database",
 		share: 0.6,
 		needs: []string{"database"},
-		steps: []historyStep{{"move the database", byOperator, 2, (*simHistory).moveDatabase}},
+		steps: []historyStep{
+			{name: "move the database", kind: byOperator, weight: 2, do: (*simHistory).moveDatabase},
+		},
 	})
 }
 

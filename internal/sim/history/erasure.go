@@ -56,9 +56,9 @@ func init() {
 		configure: (*simHistory).configureErasure,
 		start:     (*simHistory).startErasure,
 		steps: []historyStep{
-			{"update profiles", byApplication, 3, (*simHistory).updateProfiles},
-			{"erase a user", byOperator, 1, (*simHistory).eraseUser},
-			{"await erasure", byOperator, 1, (*simHistory).restUntilErased},
+			{name: "update profiles", kind: byApplication, weight: 3, do: (*simHistory).updateProfiles},
+			{name: "erase a user", kind: byOperator, weight: 1, do: (*simHistory).eraseUser},
+			{name: "await erasure", kind: byOperator, weight: 1, do: (*simHistory).restUntilErased},
 		},
 		watch:     (*simHistory).watchErasure,
 		endFaults: (*simHistory).noteOutage,

@@ -17,7 +17,8 @@ import (
 
 const (
 	// lagMax and lagRowsMax limit how far a standby is behind.
-	lagMax, lagRowsMax = 30 * time.Second, 64
+	lagMax     = 30 * time.Second
+	lagRowsMax = 64
 	// newTopicsMax limits the topics that createNewTopic adds.
 	newTopicsMax = 6
 	// newTopicPrefix starts their names.
@@ -72,7 +73,7 @@ func init() {
 		configure: func(_ *simHistory, _ *rand.Rand, o *world.Options) { o.MayExitWith = catalog.ErrCorrupt },
 		start:     func(h *simHistory, _ *rand.Rand) { h.replicate() },
 		steps: []historyStep{
-			{"the primary dies", byFault, 6, (*simHistory).failOver},
+			{name: "the primary dies", kind: byFault, weight: 6, do: (*simHistory).failOver},
 		},
 		watch: func(h *simHistory) {
 			h.replicate()

@@ -12,8 +12,8 @@ import (
 
 // The faults of this file last over the following steps, until the history comes to rest.
 
-// While the store or the database is unreliable, one in faultyRequestOdds requests has a fault. faultyRequestDelay
-// sets how late such a request may arrive.
+// While the store or the database is unreliable, each kind of fault affects one in faultyRequestOdds requests.
+// faultyRequestDelay is the longest delay of a request.
 const (
 	faultyRequestOdds  = 12
 	faultyRequestDelay = 3 * time.Second
@@ -81,8 +81,8 @@ func init() {
 			share: 0.25,
 			needs: []string{probesFeature},
 			steps: []historyStep{
-				{"one fault", byFault, 2, several(1)},
-				{"two faults", byFault, 1, several(2)},
+				{name: "one fault", kind: byFault, weight: 2, do: several(1)},
+				{name: "two faults", kind: byFault, weight: 1, do: several(2)},
 			},
 		})
 	}

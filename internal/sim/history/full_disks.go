@@ -9,7 +9,10 @@ import (
 )
 
 // The simulated disks are unlimited, so the reserve only needs room for the stage in which groups still write.
-const reserveSetting, freeInReserve = "log.free.disk.min.bytes=4", 3
+const (
+	reserveSetting = "log.free.disk.min.bytes=4"
+	freeInReserve  = 3
+)
 
 func init() {
 	addFeature(historyFeature{
@@ -17,8 +20,8 @@ func init() {
 		share: 0.25,
 		needs: []string{"producers"},
 		steps: []historyStep{
-			{"the disk runs full", byFault, 2, (*simHistory).runOutOfSpace},
-			{"records reach the reserve", byFault, 1, (*simHistory).reachReserve},
+			{name: "the disk runs full", kind: byFault, weight: 2, do: (*simHistory).runOutOfSpace},
+			{name: "records reach the reserve", kind: byFault, weight: 1, do: (*simHistory).reachReserve},
 		},
 	})
 }

@@ -30,7 +30,7 @@ func init() {
 		share:   0.3,
 		needs:   []string{probesFeature},
 		order:   50,
-		steps:   []historyStep{{"grow", byOperator, 2, (*simHistory).grow}},
+		steps:   []historyStep{{name: "grow", kind: byOperator, weight: 2, do: (*simHistory).grow}},
 		recover: (*simHistory).completeGrowth,
 	})
 	addFeature(historyFeature{
@@ -41,8 +41,8 @@ func init() {
 		needs: []string{probesFeature},
 		order: -110,
 		steps: []historyStep{
-			{"drain", byOperator, 2, (*simHistory).drainAny},
-			{"undo a drain", byOperator, 1, (*simHistory).undrainAny},
+			{name: "drain", kind: byOperator, weight: 2, do: (*simHistory).drainAny},
+			{name: "undo a drain", kind: byOperator, weight: 1, do: (*simHistory).undrainAny},
 		},
 		recover: (*simHistory).undrainAll,
 	})

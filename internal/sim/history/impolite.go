@@ -16,7 +16,8 @@ import (
 const (
 	impoliteApp = "an impolite application"
 	// impoliteGroup commits in partition 0 of the topic that impoliteInput names.
-	impoliteGroup, impoliteInput = "impolite", "orders"
+	impoliteGroup = "impolite"
+	impoliteInput = "orders"
 )
 
 // impoliteClients belongs to the feature "impolite clients".
@@ -31,11 +32,11 @@ func init() {
 		share: 0.3,
 		needs: []string{"producers"},
 		steps: []historyStep{
-			{"commit after the timeout", byApplication, 2, (*simHistory).commitLate},
-			{"replace a producer", byApplication, 2, (*simHistory).replaceProducer},
-			{"a fenced producer continues", byApplication, 3, (*simHistory).wakeZombie},
-			{"an evicted member continues", byApplication, 1, (*simHistory).outliveSession},
-			{"mix commits", byApplication, 2, (*simHistory).mixCommits},
+			{name: "commit after the timeout", kind: byApplication, weight: 2, do: (*simHistory).commitLate},
+			{name: "replace a producer", kind: byApplication, weight: 2, do: (*simHistory).replaceProducer},
+			{name: "a fenced producer continues", kind: byApplication, weight: 3, do: (*simHistory).wakeZombie},
+			{name: "an evicted member continues", kind: byApplication, weight: 1, do: (*simHistory).outliveSession},
+			{name: "mix commits", kind: byApplication, weight: 2, do: (*simHistory).mixCommits},
 		},
 		leave: (*simHistory).endZombie,
 		close: (*simHistory).endZombie,

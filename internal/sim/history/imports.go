@@ -20,7 +20,9 @@ func init() {
 		share: 0.25,
 		given: "settings",
 		needs: []string{"settings"},
-		steps: []historyStep{{"try a new cluster", byOperator, 1, (*simHistory).tryNewCluster}},
+		steps: []historyStep{
+			{name: "try a new cluster", kind: byOperator, weight: 1, do: (*simHistory).tryNewCluster},
+		},
 	})
 }
 

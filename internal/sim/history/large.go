@@ -16,7 +16,8 @@ const (
 	// letterBatchBytes limits a batch of dead letters.
 	letterBatchBytes = 512 << 10
 	// uploadsMax and largeJobsMax limit the steps of a history, because each audit reads all records again.
-	uploadsMax, largeJobsMax = 2, 3
+	uploadsMax   = 2
+	largeJobsMax = 3
 )
 
 // The tallies of the limits that were crossed.
@@ -42,14 +43,14 @@ func init() {
 				Settings:   map[string]string{"max.message.bytes": strconv.Itoa(2 * rowBytesMax)},
 			})
 		},
-		steps: []historyStep{{"upload", byApplication, 2, (*simHistory).upload}},
+		steps: []historyStep{{name: "upload", kind: byApplication, weight: 2, do: (*simHistory).upload}},
 	})
 	addFeature(historyFeature{
 		name:   "large jobs",
 		given:  "queues",
 		share:  0.4,
 		needs:  []string{"queues"},
-		steps:  []historyStep{{"enqueue", byApplication, 2, (*simHistory).enqueueLargeJobs}},
+		steps:  []historyStep{{name: "enqueue", kind: byApplication, weight: 2, do: (*simHistory).enqueueLargeJobs}},
 		finish: (*simHistory).tallyLargeLetters,
 	})
 }

@@ -25,7 +25,8 @@ import (
 
 const (
 	// overdueMax is how long into an outage of the store a record may be acknowledged. It allows for a writer's pause.
-	overdueMax, hastyPause = 4 * time.Second, 300 * time.Millisecond
+	overdueMax = 4 * time.Second
+	hastyPause = 300 * time.Millisecond
 	// archiveReadMin is the length from which a read of the store can only be that of the archive's consumer.
 	archiveReadMin = 200_000
 	// repairMax is how long after the damage a repaired volume must serve. It allows for the pause between attempts.
@@ -93,8 +94,8 @@ func init() {
 			}
 		},
 		steps: []historyStep{
-			{"a fault lasts", byFault, 1, (*simHistory).endureAny},
-			{"a broker is away", byFault, 1, (*simHistory).isolate},
+			{name: "a fault lasts", kind: byFault, weight: 1, do: (*simHistory).endureAny},
+			{name: "a broker is away", kind: byFault, weight: 1, do: (*simHistory).isolate},
 		},
 	})
 }

@@ -22,8 +22,13 @@ func init() {
 		order: -19,
 		start: (*simHistory).startLetters,
 		steps: []historyStep{
-			{"break their topic", byMistake, 3, (*simHistory).breakLetterTopic},
-			{"follow the runbook", byOperator, 1, func(h *simHistory, _ *rand.Rand) bool { return h.unblockLetters() }},
+			{name: "break their topic", kind: byMistake, weight: 3, do: (*simHistory).breakLetterTopic},
+			{
+				name:   "follow the runbook",
+				kind:   byOperator,
+				weight: 1,
+				do:     func(h *simHistory, _ *rand.Rand) bool { return h.unblockLetters() },
+			},
 		},
 		before:    func(h *simHistory, _ string) { h.noteFaults() },
 		watch:     (*simHistory).noteFaults,

@@ -16,7 +16,11 @@ import (
 )
 
 // The members read one topic, which grows by viewsStep partitions up to viewsMax.
-const viewsTopic, viewsStep, viewsMax = "views", 24, 48
+const (
+	viewsTopic = "views"
+	viewsStep  = 24
+	viewsMax   = 48
+)
 
 // membersMax limits the applications of a history, because a large one costs processor time.
 const membersMax = 6
@@ -52,9 +56,9 @@ func init() {
 			h.addTopic(&ledger.Topic{Name: viewsTopic, Partitions: viewsStep, Reserved: true})
 		},
 		steps: []historyStep{
-			{"start an application", byApplication, 4, (*simHistory).startMember},
-			{"stop an application", byApplication, 1, (*simHistory).stopMember},
-			{"their topic grows", byOperator, 2, (*simHistory).growViews},
+			{name: "start an application", kind: byApplication, weight: 4, do: (*simHistory).startMember},
+			{name: "stop an application", kind: byApplication, weight: 1, do: (*simHistory).stopMember},
+			{name: "their topic grows", kind: byOperator, weight: 2, do: (*simHistory).growViews},
 		},
 		check: (*simHistory).auditMembers,
 	})

@@ -27,14 +27,16 @@ import (
 //	migration_compare.go the comparison of the sides
 
 const (
-	movePrefix          = "moved-"
-	copyUser, localUser = "copy", "local"
-	shareGroup          = "movers"
-	trialNote           = "committed on the target"
+	movePrefix = "moved-"
+	copyUser   = "copy"
+	localUser  = "local"
+	shareGroup = "movers"
+	trialNote  = "committed on the target"
 	// movesMax limits the moves of a history, each of which costs as much as all its other steps.
 	movesMax = 2
 	// localTopic exists only on the target, and stayingTopic only on the source.
-	localTopic, stayingTopic = "local", "stays"
+	localTopic   = "local"
+	stayingTopic = "stays"
 )
 
 // The outcomes of a move.
@@ -45,7 +47,8 @@ const (
 )
 
 var (
-	moveGroups, moveUsers = []string{"a", "b", "c"}, []string{"alice", "bob"}
+	moveGroups = []string{"a", "b", "c"}
+	moveUsers  = []string{"alice", "bob"}
 
 	moveSecurity = []string{
 		"listeners=PLAINTEXT://HOST:9092,SASL_PLAINTEXT://HOST:9094", "sasl.enabled.mechanisms=PLAIN",
@@ -66,7 +69,7 @@ func init() {
 				o.Settings = append(o.Settings, fmt.Sprint("allow.everyone.if.no.acl.found=", rng.IntN(5) == 0))
 			}
 		},
-		steps: []historyStep{{"move", byOperator, 1, (*simHistory).moveToNewSite}},
+		steps: []historyStep{{name: "move", kind: byOperator, weight: 1, do: (*simHistory).moveToNewSite}},
 	})
 }
 

@@ -17,7 +17,7 @@ func init() {
 		needs: []string{"producers"},
 		order: -80,
 		start: (*simHistory).followPartitions,
-		steps: []historyStep{{"add a partition", byOperator, 2, (*simHistory).addPartition}},
+		steps: []historyStep{{name: "add a partition", kind: byOperator, weight: 2, do: (*simHistory).addPartition}},
 		quiet: (*simHistory).completePartitions,
 	})
 }

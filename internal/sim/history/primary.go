@@ -39,8 +39,13 @@ func init() {
 			h.addTopic(&ledger.Topic{Name: "orders", Partitions: 3})
 		},
 		steps: []historyStep{
-			{"wait", byOperator, 3, (*simHistory).wait},
-			{"rest", byOperator, 3, func(h *simHistory, _ *rand.Rand) bool { h.rest(); return true }},
+			{name: "wait", kind: byOperator, weight: 3, do: (*simHistory).wait},
+			{
+				name:   "rest",
+				kind:   byOperator,
+				weight: 3,
+				do:     func(h *simHistory, _ *rand.Rand) bool { h.rest(); return true },
+			},
 		},
 		endFaults: (*simHistory).healBrokers,
 		recover:   (*simHistory).awaitBrokers,
@@ -57,12 +62,14 @@ func init() {
 			o.Settings = append(o.Settings, fmt.Sprint("store.volumes=", oneOf(rng, 1, 2, 3, 3)))
 		},
 	})
-	addFeature(historyFeature{name: "days", steps: []historyStep{{"days pass", byOperator, 1, (*simHistory).passDays}}})
+	addFeature(historyFeature{name: "days", steps: []historyStep{
+		{name: "days pass", kind: byOperator, weight: 1, do: (*simHistory).passDays},
+	}})
 	addFeature(historyFeature{
 		name: "crashes",
 		steps: []historyStep{
-			{"crash", byFault, 2, (*simHistory).crash},
-			{"restart", byOperator, 2, (*simHistory).restartBrokers},
+			{name: "crash", kind: byFault, weight: 2, do: (*simHistory).crash},
+			{name: "restart", kind: byOperator, weight: 2, do: (*simHistory).restartBrokers},
 		},
 	})
 }

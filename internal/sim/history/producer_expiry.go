@@ -28,7 +28,9 @@ func init() {
 			o.Settings = append(o.Settings, fmt.Sprint("producer.id.expiration.ms=", producerExpiration.Milliseconds()))
 		},
 		start: func(h *simHistory, _ *rand.Rand) { h.ExpireProducersAfter(producerExpiration) },
-		steps: []historyStep{{"run a periodic job", byApplication, 2, (*simHistory).runPeriodicJob}},
+		steps: []historyStep{
+			{name: "run a periodic job", kind: byApplication, weight: 2, do: (*simHistory).runPeriodicJob},
+		},
 		finish: func(h *simHistory) {
 			count, _ := h.C.Scrape().Sum("ottla_producer_forgotten_total")
 			h.tally.add(forgottenProducers, int(count))

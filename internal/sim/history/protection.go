@@ -21,18 +21,21 @@ func init() {
 			h.protect(rng)
 		},
 		steps: []historyStep{
-			{"protect", byOperator, 2, (*simHistory).protect},
-			{"lift a protection", byOperator, 1, (*simHistory).liftProtection},
-			{"delete all topics", byMistake, 1, (*simHistory).deleteAllTopics},
-			{"delete the offsets' topic", byMistake, 1, (*simHistory).deleteOffsetsTopic},
-			{"create a topic again", byOperator, 2, (*simHistory).createTopicAgain},
+			{name: "protect", kind: byOperator, weight: 2, do: (*simHistory).protect},
+			{name: "lift a protection", kind: byOperator, weight: 1, do: (*simHistory).liftProtection},
+			{name: "delete all topics", kind: byMistake, weight: 1, do: (*simHistory).deleteAllTopics},
+			{name: "delete the offsets' topic", kind: byMistake, weight: 1, do: (*simHistory).deleteOffsetsTopic},
+			{name: "create a topic again", kind: byOperator, weight: 2, do: (*simHistory).createTopicAgain},
 		},
 		watch: (*simHistory).assessDamage,
 		quiet: (*simHistory).awaitLateRequests,
 	})
 }
 
-const protectedKey, offsetsTopic = "protected", "__consumer_offsets"
+const (
+	protectedKey = "protected"
+	offsetsTopic = "__consumer_offsets"
+)
 
 // assessDamage checks a snapshot of a single broker after a mistake. No request may leave the data inconsistent.
 func (h *simHistory) assessDamage() {

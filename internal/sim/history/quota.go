@@ -19,7 +19,8 @@ import (
 
 const (
 	// A commit with a record of largeRecordBytes exceeds sizeLimit. Heartbeats, fences and most other commits do not.
-	largeRecordBytes, sizeLimit = 40_000, 30_000
+	largeRecordBytes = 40_000
+	sizeLimit        = 30_000
 	// limitTime is how long the store limits sizes. It covers the lazy commit of a large record, and two takeovers.
 	limitTime = 45 * time.Second
 )

@@ -22,15 +22,22 @@ func init() {
 	addFeature(historyFeature{
 		name:  "record deletions",
 		needs: []string{"producers"},
-		steps: []historyStep{{"delete records", byOperator, 2, (*simHistory).deleteAnyRecords}},
+		steps: []historyStep{
+			{name: "delete records", kind: byOperator, weight: 2, do: (*simHistory).deleteAnyRecords},
+		},
 	})
 	addFeature(historyFeature{
 		name:  "future dates",
 		share: 0.25,
 		needs: []string{"retention"},
 		steps: []historyStep{
-			{"produce with a wrong clock", byApplication, 2, (*simHistory).produceWithWrongClock},
-			{"free the disk", byOperator, 1, (*simHistory).unblockRetention},
+			{
+				name:   "produce with a wrong clock",
+				kind:   byApplication,
+				weight: 2,
+				do:     (*simHistory).produceWithWrongClock,
+			},
+			{name: "free the disk", kind: byOperator, weight: 1, do: (*simHistory).unblockRetention},
 		},
 		check: (*simHistory).checkFutureWarnings,
 	})

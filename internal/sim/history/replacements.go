@@ -34,8 +34,8 @@ func init() {
 		configure: func(_ *simHistory, rng *rand.Rand, o *world.Options) { o.AutomaticIDs = rng.IntN(2) == 0 },
 		start:     func(h *simHistory, _ *rand.Rand) { h.learnBrokers() },
 		steps: []historyStep{
-			{"replace a broker", byOperator, 2, (*simHistory).replaceBroker},
-			{"replace all brokers", byFault, 1, (*simHistory).replaceAllBrokers},
+			{name: "replace a broker", kind: byOperator, weight: 2, do: (*simHistory).replaceBroker},
+			{name: "replace all brokers", kind: byFault, weight: 1, do: (*simHistory).replaceAllBrokers},
 		},
 		check:  (*simHistory).reconnectToKnownBrokers,
 		finish: (*simHistory).auditOnEmptyDisks,

@@ -31,9 +31,9 @@ func init() {
 		share: 0.5,
 		needs: []string{"groups"},
 		steps: []historyStep{
-			{"reset a group", byOperator, 2, (*simHistory).resetGroup},
-			{"delete a group", byMistake, 2, (*simHistory).deleteGroup},
-			{"undo", byOperator, 1, (*simHistory).undoReset},
+			{name: "reset a group", kind: byOperator, weight: 2, do: (*simHistory).resetGroup},
+			{name: "delete a group", kind: byMistake, weight: 2, do: (*simHistory).deleteGroup},
+			{name: "undo", kind: byOperator, weight: 1, do: (*simHistory).undoReset},
 		},
 	})
 }

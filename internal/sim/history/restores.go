@@ -22,12 +22,32 @@ func init() {
 		name:  "restores",
 		needs: []string{"backups"},
 		steps: []historyStep{
-			{"restore everything", byOperator, 1, (*simHistory).restoreEverything},
-			{"restore a topic from a backup", byOperator, 2, (*simHistory).restoreTopicFromBackup},
-			{"restore a topic from the standby", byOperator, 2, (*simHistory).restoreTopicFromStandby},
-			{"restore from a backup of the standby", byOperator, 1, (*simHistory).restoreTopicFromStandbyBackup},
-			{"restore a topic under another name", byOperator, 1, (*simHistory).restoreUnderAnotherName},
-			{"practise a restore", byOperator, 1, (*simHistory).practiseRestore},
+			{name: "restore everything", kind: byOperator, weight: 1, do: (*simHistory).restoreEverything},
+			{
+				name:   "restore a topic from a backup",
+				kind:   byOperator,
+				weight: 2,
+				do:     (*simHistory).restoreTopicFromBackup,
+			},
+			{
+				name:   "restore a topic from the standby",
+				kind:   byOperator,
+				weight: 2,
+				do:     (*simHistory).restoreTopicFromStandby,
+			},
+			{
+				name:   "restore from a backup of the standby",
+				kind:   byOperator,
+				weight: 1,
+				do:     (*simHistory).restoreTopicFromStandbyBackup,
+			},
+			{
+				name:   "restore a topic under another name",
+				kind:   byOperator,
+				weight: 1,
+				do:     (*simHistory).restoreUnderAnotherName,
+			},
+			{name: "practise a restore", kind: byOperator, weight: 1, do: (*simHistory).practiseRestore},
 		},
 	})
 }

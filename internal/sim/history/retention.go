@@ -18,9 +18,10 @@ import (
 // topic already has only if the operator has named the topic, or was warned of it.
 
 const (
-	retentionKey, defaultRetentionKey = "retention.ms", "log.retention.ms"
-	unlimited                         = "-1"
-	changedDefaultWarning             = "a default has changed since the last run, and can delete records"
+	retentionKey          = "retention.ms"
+	defaultRetentionKey   = "log.retention.ms"
+	unlimited             = "-1"
+	changedDefaultWarning = "a default has changed since the last run, and can delete records"
 )
 
 // anyRetention returns milliseconds. The shortest is a mistake: a number of minutes.

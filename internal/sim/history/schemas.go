@@ -21,8 +21,8 @@ func init() {
 		},
 		start: (*simHistory).startSerializers,
 		steps: []historyStep{
-			{"register", byApplication, 3, (*simHistory).registerSchema},
-			{"register many schemas", byOperator, 1, (*simHistory).registerManySchemas},
+			{name: "register", kind: byApplication, weight: 3, do: (*simHistory).registerSchema},
+			{name: "register many schemas", kind: byOperator, weight: 1, do: (*simHistory).registerManySchemas},
 		},
 		before: (*simHistory).deployBefore,
 		quiet:  (*simHistory).awaitLateRequests,

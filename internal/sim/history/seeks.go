@@ -10,7 +10,7 @@ func init() {
 	addFeature(historyFeature{
 		name:  "seeks",
 		needs: []string{"producers"},
-		steps: []historyStep{{"seek by time", byApplication, 3, (*simHistory).seekByTime}},
+		steps: []historyStep{{name: "seek by time", kind: byApplication, weight: 3, do: (*simHistory).seekByTime}},
 	})
 }
 

@@ -15,7 +15,8 @@ import (
 
 const (
 	// firstSchemas may be registered at first, and laterSchemas after each switch or restore. Audits read them all.
-	firstSchemas, laterSchemas = 6, 2
+	firstSchemas = 6
+	laterSchemas = 2
 	// manySchemas is the size of a deployment that registers the schemas of all applications at once.
 	manySchemas = 120
 	// cachedReadsMax is how many cached ids are looked up at one rest.

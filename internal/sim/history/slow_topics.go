@@ -24,7 +24,7 @@ func init() {
 		share: 0.25,
 		needs: []string{"producers"},
 		start: (*simHistory).addSlowTopic,
-		steps: []historyStep{{"a trickle", byApplication, 2, (*simHistory).trickle}},
+		steps: []historyStep{{name: "a trickle", kind: byApplication, weight: 2, do: (*simHistory).trickle}},
 		finish: func(h *simHistory) {
 			h.tally.add("slow topics: merges", len(h.C.Logged("merged small segments")))
 		},

@@ -19,7 +19,8 @@ const (
 	// noticing new partitions.
 	claimAgeMax = time.Minute + scrapeInterval
 	// The slow application keeps each transaction open for one of these times.
-	healthyTransaction, longTransaction = time.Minute, 90 * time.Second
+	healthyTransaction = time.Minute
+	longTransaction    = 90 * time.Second
 	// shortRestart is how long a broker is down for an update.
 	shortRestart = 5 * time.Second
 	// storedTimeAgeMax is how old the time is that a standby has stored.

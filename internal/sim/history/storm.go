@@ -30,7 +30,9 @@ func init() {
 		start: func(h *simHistory, _ *rand.Rand) {
 			h.addTopic(&ledger.Topic{Name: stormTopic, Partitions: 1, Reserved: true})
 		},
-		steps: []historyStep{{"leak producers", byApplication, 2, (*simHistory).leakProducers}},
+		steps: []historyStep{
+			{name: "leak producers", kind: byApplication, weight: 2, do: (*simHistory).leakProducers},
+		},
 	})
 }
 

@@ -20,10 +20,10 @@ func init() {
 		share: 0.2,
 		needs: []string{"standby"},
 		steps: []historyStep{
-			{"the primary dies", byFault, 2, (*simHistory).forceSwitch},
-			{"the region fails slowly", byOperator, 2, (*simHistory).loseRegionSlowly},
-			{"import the primary", byOperator, 1, (*simHistory).importPrimary},
-			{"switch as planned", byOperator, 1, (*simHistory).switchAsPlanned},
+			{name: "the primary dies", kind: byFault, weight: 2, do: (*simHistory).forceSwitch},
+			{name: "the region fails slowly", kind: byOperator, weight: 2, do: (*simHistory).loseRegionSlowly},
+			{name: "import the primary", kind: byOperator, weight: 1, do: (*simHistory).importPrimary},
+			{name: "switch as planned", kind: byOperator, weight: 1, do: (*simHistory).switchAsPlanned},
 		},
 	})
 }

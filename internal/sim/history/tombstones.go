@@ -12,7 +12,10 @@ import (
 
 // In this file the operator changes how long the compacted topic keeps its tombstones.
 
-const tombstonesFeature, tombstonesKey = "tombstone retention", "delete.retention.ms"
+const (
+	tombstonesFeature = "tombstone retention"
+	tombstonesKey     = "delete.retention.ms"
+)
 
 // slowConsumerTime is the least time for which the operator keeps a raised value.
 const slowConsumerTime = 10 * time.Second
@@ -24,7 +27,12 @@ func init() {
 		needs: []string{"compaction"},
 		order: 10,
 		start: (*simHistory).followTombstoneRetention,
-		steps: []historyStep{{"keep tombstones for another time", byOperator, 3, (*simHistory).setTombstoneRetention}},
+		steps: []historyStep{{
+			name:   "keep tombstones for another time",
+			kind:   byOperator,
+			weight: 3,
+			do:     (*simHistory).setTombstoneRetention,
+		}},
 		quiet: (*simHistory).awaitLateRequests,
 	})
 }

@@ -38,7 +38,9 @@ func init() {
 		start: func(h *simHistory, rng *rand.Rand) {
 			h.addTopic(&ledger.Topic{Name: sensorsTopic, Partitions: 1, Cleanup: anySizeLimit(rng)})
 		},
-		steps:  []historyStep{{"a burst of readings", byApplication, 2, (*simHistory).writeReadings}},
+		steps: []historyStep{
+			{name: "a burst of readings", kind: byApplication, weight: 2, do: (*simHistory).writeReadings},
+		},
 		finish: func(h *simHistory) { h.tally.add(removedBySize, h.RemovedBySize(h.topicNamed(sensorsTopic))) },
 	})
 	addFeature(historyFeature{
@@ -55,8 +57,8 @@ func init() {
 	addFeature(historyFeature{
 		name: "topic deletions",
 		steps: []historyStep{
-			{"delete a topic", byMistake, 1, (*simHistory).deleteAnyTopic},
-			{"create a topic again", byMistake, 3, (*simHistory).createTopicAgain},
+			{name: "delete a topic", kind: byMistake, weight: 1, do: (*simHistory).deleteAnyTopic},
+			{name: "create a topic again", kind: byMistake, weight: 3, do: (*simHistory).createTopicAgain},
 		},
 	})
 }

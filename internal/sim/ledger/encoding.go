@@ -45,7 +45,11 @@ func mustBuild(h batch.Header, codec int8, content []batch.Record) []byte {
 }
 
 // The positions in a batch of its version and of the lower byte of its attributes, and that version.
-const magicAt, codecAt, magic = 16, 22, 2
+const (
+	magicAt = 16
+	codecAt = 22
+	magic   = 2
+)
 
 // searchCompressed finds the marks in the compressed batches that data has in one piece.
 func (f FoundMarks) searchCompressed(place string, data []byte) {

@@ -200,8 +200,9 @@ func (c *Change) heldAt(t time.Time) bool {
 // A mark is markPrefix, six digits and markSuffix. In an object, a checksum may interrupt a mark. The suffix is as long
 // as a checksum, so that one which starts with a digit cannot turn the mark into another.
 const (
-	markPrefix, markSuffix = "~marked~", "~end"
-	markBytes              = len(markPrefix) + 6 + len(markSuffix)
+	markPrefix = "~marked~"
+	markSuffix = "~end"
+	markBytes  = len(markPrefix) + 6 + len(markSuffix)
 )
 
 // NumberHeader has the number of a record, by which a consumer also recognises a tombstone.

@@ -78,7 +78,10 @@ func numberOf(r batch.Record) (int, error) {
 }
 
 // The isolation levels of a fetch.
-const ReadUncommitted, readCommitted = 0, 1
+const (
+	ReadUncommitted = 0
+	readCommitted   = 1
+)
 
 // Consume reads the committed records of a partition.
 func (k *Client) Consume(p Place) (*Consumed, error) {

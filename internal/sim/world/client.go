@@ -20,7 +20,8 @@ import (
 
 const (
 	// Backoff is the first pause before a retry. It doubles up to BackoffMax, as in the Java client.
-	Backoff, BackoffMax = 100 * time.Millisecond, time.Second
+	Backoff    = 100 * time.Millisecond
+	BackoffMax = time.Second
 	// simLookupMax is how long a client waits for a route before it asks another broker.
 	simLookupMax = 2 * time.Second
 )

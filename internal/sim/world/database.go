@@ -13,7 +13,10 @@ import (
 )
 
 // simDatabaseLatency is the time of a request to the database, and simDatabaseMax its timeout.
-const simDatabaseLatency, simDatabaseMax = 2 * time.Millisecond, 5 * time.Second
+const (
+	simDatabaseLatency = 2 * time.Millisecond
+	simDatabaseMax     = 5 * time.Second
+)
 
 // createStore starts the store at Options.level, as an earlier version would.
 func (c *Cluster) createStore() {
