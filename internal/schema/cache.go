@@ -129,6 +129,7 @@ func keep(table map[schemaID]*compiled, id schemaID, s *compiled) {
 	table[id] = s
 }
 
+// compile fetches a schema and compiles it. It has its own timeout, because it may outlive the caller of load.
 func (c *cache) compile(ref Ref) (*compiled, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), loadTimeout)
 	defer cancel()

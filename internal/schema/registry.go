@@ -56,20 +56,9 @@ func newRegistry(o Options, bytesMax int64, timeout time.Duration) (*registry, e
 	if err != nil || address.Host == "" {
 		return nil, errors.New("the schema registry URL is invalid") // err would show the password
 	}
-	transport := certs.Transport()
-	if o.RegistryCA != "" {
-		var trusted []*x509.Certificate
-		file, err := certs.Read(o.RegistryCA)
-		if err == nil {
-			trusted, err = certs.Trusted(file, "", o.RegistryCA)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("failed to read the CA of the schema registry: %w", err)
-		}
-		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
-		for _, ca := range trusted {
-			transport.TLSClientConfig.RootCAs.AddCert(ca)
-		}
+	transport, err := transportTrusting(o.RegistryCA)
+	if err != nil {
+		return nil, fmt.Errorf("failed to read the CA of the schema registry: %w", err)
 	}
 	r := &registry{transport: transport, bytesMax: bytesMax, inContext: strings.Contains(address.Path, "/contexts/")}
 	// The client gets the login apart from the URL, which it quotes in errors.
@@ -88,6 +77,27 @@ func newRegistry(o Options, bytesMax int64, timeout time.Duration) (*registry, e
 		options = append(options, sr.BasicAuth(login.Username(), password))
 	}
 	return r, r.connect(address.String(), timeout, options...)
+}
+
+// transportTrusting returns a transport that trusts only the certificates of a PEM file, or the default ones for "".
+func transportTrusting(caPath string) (*http.Transport, error) {
+	transport := certs.Transport()
+	if caPath == "" {
+		return transport, nil
+	}
+	file, err := certs.Read(caPath)
+	if err != nil {
+		return nil, err
+	}
+	trusted, err := certs.Trusted(file, "", caPath)
+	if err != nil {
+		return nil, err
+	}
+	transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+	for _, ca := range trusted {
+		transport.TLSClientConfig.RootCAs.AddCert(ca)
+	}
+	return transport, nil
 }
 
 func (r *registry) connect(address string, timeout time.Duration, options ...sr.ClientOpt) (err error) {
@@ -161,6 +171,7 @@ func classifySubject(err error) error {
 	return classify(err)
 }
 
+// fetch returns the text of a schema, with that of its direct and indirect references.
 func (r *registry) fetch(ctx context.Context, ref Ref) (*Source, error) {
 	response, err := r.fetchMain(ctx, ref)
 	if err != nil {

@@ -29,21 +29,36 @@ func (s *Schemas) Session(ctx context.Context) *Session {
 	return &Session{ctx: ctx, schemas: s, known: map[schemaID]*compiled{}}
 }
 
+// schema returns a schema from the session, from the shared cache, or from the registry. A session keeps using the copy
+// that it has, whatever its age.
 func (s *Session) schema(id schemaID, class idClass) (*compiled, error) {
 	if c := s.known[id]; c != nil {
 		return c, nil
 	}
-	c := s.schemas.cache.get(id)
-	if c == nil || time.Since(c.fetched) >= cachedAgeMax {
-		// The old copy remains in use if the registry cannot be asked.
-		if fresh, err := s.budget.load(s.ctx, s.schemas.cache, id, class); err == nil {
-			c = fresh
-		} else if c == nil || (!errors.Is(err, ErrUnavailable) && !errors.Is(err, errSkipped)) {
-			return nil, err
-		}
+	c, err := s.cachedOrLoaded(id, class)
+	if err != nil {
+		return nil, err
 	}
 	keep(s.known, id, c)
 	return c, nil
+}
+
+// cachedOrLoaded loads a schema unless the cache has a recent copy. An old copy remains in use if the registry cannot
+// be asked.
+func (s *Session) cachedOrLoaded(id schemaID, class idClass) (*compiled, error) {
+	cached := s.schemas.cache.get(id)
+	if cached != nil && time.Since(cached.fetched) < cachedAgeMax {
+		return cached, nil
+	}
+	fresh, err := s.budget.load(s.ctx, s.schemas.cache, id, class)
+	if err == nil {
+		return fresh, nil
+	}
+	cannotAsk := errors.Is(err, ErrUnavailable) || errors.Is(err, errSkipped)
+	if cached != nil && cannotAsk {
+		return cached, nil
+	}
+	return nil, err
 }
 
 // Decode appends data to dst as compact JSON, with fields in the order of the schema. It returns ErrPlain, without
@@ -102,10 +117,12 @@ func (s *Session) Lookup(p Part) (ref Ref, found bool, err error) {
 		return Ref{}, false, nil
 	}
 	name := s.schemas.messageType(p)
-	c, err := s.latest(subject{p.Topic, p.Key})
+	c, err := s.latest(subject{topic: p.Topic, key: p.Key})
 	switch {
-	case err != nil, c == nil && name == "":
+	case err != nil:
 		return Ref{}, false, err
+	case c == nil && name == "":
+		return Ref{}, false, nil
 	case c == nil:
 		_, ref, err = s.schemas.localMessage(name)
 		return ref, err == nil, err

@@ -67,7 +67,7 @@ func init() {
 // app returns the client of an application, which it starts if necessary. version is that of its transactions, or 0.
 func (h *simHistory) app(name string, version int) (*ledger.Client, error) {
 	a := &h.apps
-	if a.site != h.C {
+	if a.site != h.C { // This is the first application, or another cluster has become the primary.
 		h.closeApps()
 		a.clients = map[string]*ledger.Client{}
 		a.versions = map[string]int{}
@@ -101,11 +101,16 @@ func (h *simHistory) stopApp(name string) {
 	if k == nil {
 		return
 	}
-	if k.Txn != nil && h.FateOf(k.Txn) == ledger.FateOpen {
+	if h.isInTransaction(k) {
 		h.Decide(k.Txn, ledger.FateAborted)
 	}
 	k.Close()
 	delete(h.apps.clients, name)
+}
+
+// isInTransaction reports whether a client, which may be nil, has an open transaction.
+func (h *simHistory) isInTransaction(k *ledger.Client) bool {
+	return k != nil && k.Txn != nil && h.FateOf(k.Txn) == ledger.FateOpen
 }
 
 func (h *simHistory) closeApps() {
@@ -203,12 +208,14 @@ func (h *simHistory) endTransaction(rng *rand.Rand) bool {
 	return h.endTransactionAnd(rng, rng.IntN(2) == 0)
 }
 
+// endTransactionAnd commits or aborts one of the open transactions that have records. With startNext, the application
+// then writes in its next one.
 func (h *simHistory) endTransactionAnd(rng *rand.Rand, startNext bool) bool {
 	var open []string
 	for _, name := range h.apps.names {
 		k := h.apps.clients[name]
-		if name != billingApp && h.apps.site == h.C && k != nil && k.Txn != nil && h.FateOf(k.Txn) == ledger.FateOpen &&
-			h.HasRecords(k.Txn) {
+		// processOnce ends the transactions of billingApp.
+		if name != billingApp && h.apps.site == h.C && h.isInTransaction(k) && h.HasRecords(k.Txn) {
 			open = append(open, name)
 		}
 	}
@@ -259,8 +266,8 @@ const (
 
 // processOnce commits the pending transaction and prepares the next, so that offsets are nearly always pending.
 func (h *simHistory) processOnce(rng *rand.Rand) bool {
-	input, output := ledger.Place{Topic: h.topicNamed("orders"), Index: 0}, ledger.AnyPlace(rng,
-		[]*ledger.Topic{h.topicNamed("invoices")})
+	input := ledger.Place{Topic: h.topicNamed("orders"), Index: 0}
+	output := ledger.AnyPlace(rng, []*ledger.Topic{h.topicNamed("invoices")})
 	if !h.Exists(input.Topic) || !h.Exists(output.Topic) {
 		return false
 	}

@@ -44,7 +44,10 @@ func init() {
 				name:   "rest",
 				kind:   byOperator,
 				weight: 3,
-				do:     func(h *simHistory, _ *rand.Rand) bool { h.rest(); return true },
+				do: func(h *simHistory, _ *rand.Rand) bool {
+					h.rest()
+					return true
+				},
 			},
 		},
 		endFaults: (*simHistory).healBrokers,
@@ -62,9 +65,10 @@ func init() {
 			o.Settings = append(o.Settings, fmt.Sprint("store.volumes=", oneOf(rng, 1, 2, 3, 3)))
 		},
 	})
-	addFeature(historyFeature{name: "days", steps: []historyStep{
-		{name: "days pass", kind: byOperator, weight: 1, do: (*simHistory).passDays},
-	}})
+	addFeature(historyFeature{
+		name:  "days",
+		steps: []historyStep{{name: "days pass", kind: byOperator, weight: 1, do: (*simHistory).passDays}},
+	})
 	addFeature(historyFeature{
 		name: "crashes",
 		steps: []historyStep{

@@ -43,7 +43,7 @@ func (k *Client) use(topic string) func(error) error {
 	if k.firstUses[topic].IsZero() {
 		k.firstUses[topic] = k.L.Now()
 	}
-	return func(err error) error { return topicError{err, topic, k.firstUses[topic]} }
+	return func(err error) error { return topicError{error: err, topic: topic, firstUse: k.firstUses[topic]} }
 }
 
 // successorErrors are the final errors of a producer whose state has gone with a topic, and that writes to its

@@ -15,7 +15,11 @@ func (l *Ledger) checkSuffix(p Place, x *Consumed, present map[*Record]bool) err
 	now := l.Now()
 	for _, r := range p.Topic.Records {
 		lost := r.Place == p && !present[r] && r.Offset >= 0 && !r.cut.IsZero() && r.State() == FateCommitted
-		if !lost || !r.Gone.IsZero() || r.mayHaveExpired(now) || r.mayBeTruncated() || r.cleanable(now) != "" {
+		if !lost || !r.Gone.IsZero() {
+			continue
+		}
+		hasOtherReason := r.mayHaveExpired(now) || r.mayBeTruncated() || r.cleanable(now) != ""
+		if hasOtherReason {
 			continue
 		}
 		for _, got := range x.Records {

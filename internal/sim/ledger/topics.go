@@ -143,11 +143,13 @@ func (l *Ledger) DeleteRecords(p Place, below int64) *Change {
 	return l.remove(p.Topic, p.Index, below, p.Route())
 }
 
+// remove enters a removal. Once it is acknowledged, the stored records that it covers are gone.
 func (l *Ledger) remove(t *Topic, partition int32, below int64, to world.Route) *Change {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	x := &Removal{Change: l.sendLocked(to), partition: partition, below: below}
-	var covered, kept []*Record
+	var covered []*Record
+	var kept []*Record // the covered records that nothing else may have removed before
 	for _, r := range t.Records {
 		if r.Gone.IsZero() && r.Offset >= 0 && x.MayCover(r) {
 			covered = append(covered, r)

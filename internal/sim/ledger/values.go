@@ -62,7 +62,7 @@ func (l *Ledger) Set(v *Value, value string, change *Change) {
 
 // possible returns what the value can be in a cluster that has all changes that were acknowledged by the given time.
 func (v *Value) possible(asOf time.Time) (all []string) {
-	var held *Change
+	var held *Change // the latest write that is binding at that time
 	for _, w := range slices.Backward(v.Writes) {
 		if !w.MayTakeEffect() {
 			continue
@@ -106,6 +106,11 @@ func (v *Value) Judge(got string, asOf time.Time) error {
 		idleOffsetExpires.Use()
 		return nil
 	}
+	return v.ruleBrokenBy(got, possible).Broken("%s is %q, want one of %q", v.Name, got, possible)
+}
+
+// ruleBrokenBy selects the rule for an impossible result by the last write of that result.
+func (v *Value) ruleBrokenBy(got string, possible []string) Rule {
 	rule := RuleVanishes
 	for _, w := range v.Writes {
 		if w.Value != got {
@@ -120,7 +125,7 @@ func (v *Value) Judge(got string, asOf time.Time) error {
 			rule = RuleVanishes
 		}
 	}
-	return rule.Broken("%s is %q, want one of %q", v.Name, got, possible)
+	return rule
 }
 
 // excuseFor returns the excuse without which the value could not be got, or nil if it needs none.
@@ -147,7 +152,7 @@ func (l *Ledger) AuditValue(k *Client, v *Value, atRest bool) (string, error) {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	if err := v.Judge(got, began); err != nil {
-		return got, wrongValue{err, v, got, began, l.Now()}
+		return got, wrongValue{error: err, value: v, got: got, began: began, ended: l.Now()}
 	}
 	if atRest {
 		v.observe(got, l.Now())
@@ -158,7 +163,7 @@ func (l *Ledger) AuditValue(k *Client, v *Value, atRest bool) (string, error) {
 // wrongValue is a violation with the read that has shown it.
 type wrongValue struct {
 	error
-	v            *Value
+	value        *Value
 	got          string
 	began, ended time.Time
 }
@@ -171,7 +176,7 @@ func (l *Ledger) JudgeAgain(err error) error {
 	if !is {
 		return err
 	}
-	then := l.RequestedUntil(read.v, read.ended)
+	then := l.RequestedUntil(read.value, read.ended)
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	return then.Judge(read.got, read.began)
