@@ -22,15 +22,15 @@ import (
 type ruleFlags struct {
 	command string // the subcommand of `ottla acl`
 
-	users, principals, hosts   []string
-	names                      [len(ruleResources)][]string // indexed like ruleResources
-	cluster                    bool
-	operations                 []string
-	presets                    [len(rolePresets)]bool // indexed like rolePresets
-	prefix, deny, encoded      bool
-	patternType                string
-	allowPrincipals, allowHost []string
-	denyPrincipals, denyHosts  []string
+	users, principals, hosts    []string
+	names                       [len(ruleResources)][]string // indexed like ruleResources
+	cluster                     bool
+	operations                  []string
+	presets                     [len(rolePresets)]bool // indexed like rolePresets
+	prefix, deny, encoded       bool
+	patternType                 string
+	allowPrincipals, allowHosts []string
+	denyPrincipals, denyHosts   []string
 }
 
 // ruleResources lists the resource types that are selected by name.
@@ -56,33 +56,44 @@ type rolePreset struct {
 
 var rolePresets = [...]rolePreset{
 	{
-		"produce", "the permissions to produce to --topic, and to use --transactional-id if given",
-		acl.Producer().Needs, acl.Producer().Operations,
+		flag:       "produce",
+		help:       "the permissions to produce to --topic, and to use --transactional-id if given",
+		needs:      acl.Producer().Needs,
+		operations: acl.Producer().Operations,
 	},
 	{
-		"consume", "the permissions to consume from --topic as a member of --group",
-		acl.Consumer().Needs, acl.Consumer().Operations,
+		flag:       "consume",
+		help:       "the permissions to consume from --topic as a member of --group",
+		needs:      acl.Consumer().Needs,
+		operations: acl.Consumer().Operations,
 	},
-	{"producer", "", []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic}, map[kmsg.ACLResourceType][]kmsg.ACLOperation{
-		kmsg.ACLResourceTypeTopic: {
-			kmsg.ACLOperationWrite, kmsg.ACLOperationDescribe, kmsg.ACLOperationCreate,
+	{
+		flag:  "producer",
+		needs: []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic},
+		operations: map[kmsg.ACLResourceType][]kmsg.ACLOperation{
+			kmsg.ACLResourceTypeTopic: {
+				kmsg.ACLOperationWrite, kmsg.ACLOperationDescribe, kmsg.ACLOperationCreate,
+			},
+			kmsg.ACLResourceTypeTransactionalId: {kmsg.ACLOperationWrite, kmsg.ACLOperationDescribe},
 		},
-		kmsg.ACLResourceTypeTransactionalId: {kmsg.ACLOperationWrite, kmsg.ACLOperationDescribe},
-	}},
+	},
 	{
-		"consumer", "", []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup},
-		map[kmsg.ACLResourceType][]kmsg.ACLOperation{
+		flag:  "consumer",
+		needs: []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup},
+		operations: map[kmsg.ACLResourceType][]kmsg.ACLOperation{
 			kmsg.ACLResourceTypeTopic: {kmsg.ACLOperationRead, kmsg.ACLOperationDescribe},
 			kmsg.ACLResourceTypeGroup: {kmsg.ACLOperationRead},
 		},
 	},
 	{
-		"idempotent", "", nil, map[kmsg.ACLResourceType][]kmsg.ACLOperation{
+		flag: "idempotent",
+		operations: map[kmsg.ACLResourceType][]kmsg.ACLOperation{
 			kmsg.ACLResourceTypeCluster: {kmsg.ACLOperationIdempotentWrite},
 		},
 	},
 }
 
+// presetIdempotent is the index of --idempotent, which must remain the last of rolePresets.
 const presetIdempotent = len(rolePresets) - 1
 
 func (f *ruleFlags) add(cmd *cobra.Command, client *clientFlags) {
@@ -125,7 +136,7 @@ func (f *ruleFlags) add(cmd *cobra.Command, client *clientFlags) {
 	}
 	ofScript := map[string]*[]string{
 		"allow-principal": &f.allowPrincipals,
-		"allow-host":      &f.allowHost,
+		"allow-host":      &f.allowHosts,
 		"deny-principal":  &f.denyPrincipals,
 		"deny-host":       &f.denyHosts,
 	}
@@ -176,7 +187,7 @@ func (f *ruleFlags) hasPreset(flag string) bool {
 // followScript interprets the flags as kafka-acls.sh does. It returns an error for a flag that the script would
 // silently ignore, because either applying or ignoring it could grant or remove more access than intended.
 func (f *ruleFlags) followScript() error {
-	lists := append(f.names[:], f.principals, f.allowPrincipals, f.allowHost, f.denyPrincipals, f.denyHosts)
+	lists := append(f.names[:], f.principals, f.allowPrincipals, f.allowHosts, f.denyPrincipals, f.denyHosts)
 	for _, names := range lists {
 		for i := range names {
 			names[i] = strings.TrimSpace(names[i])
@@ -199,9 +210,10 @@ func (f *ruleFlags) followScript() error {
 		return errors.New("specify a resource: --topic, --group, --cluster, --transactional-id, --delegation-token or --user-principal")
 	case f.command == "remove" && !f.hasPrincipal() && f.hasOperation():
 		return errors.New("without --allow-principal or --deny-principal, kafka-acls.sh ignores the operations and removes every ACL of the resource; specify a principal, or omit the operations")
-	case f.command == "list" && !named && !f.cluster:
+	}
+	if f.command == "list" && !named && !f.cluster {
 		f.patternType = "" // without a resource, the script lists all ACLs
-	case f.patternType == "" && !f.prefix:
+	} else if f.patternType == "" && !f.prefix {
 		f.patternType = "literal"
 	}
 	f.defaultToAll()
@@ -235,7 +247,7 @@ func (f *ruleFlags) rules() ([]acl.Rule, error) {
 // would apply to all addresses.
 func (f *ruleFlags) checkHosts() error {
 	switch {
-	case len(f.allowHost) > 0 && len(f.allowPrincipals) == 0:
+	case len(f.allowHosts) > 0 && len(f.allowPrincipals) == 0:
 		return errors.New("--allow-host requires --allow-principal; with --user, use --host")
 	case len(f.denyHosts) > 0 && len(f.denyPrincipals) == 0:
 		return errors.New("--deny-host requires --deny-principal; for all users, use --deny-principal 'User:*'")
@@ -262,7 +274,9 @@ type ruleTarget struct {
 // filters returns the ACL filters that the flags select: one for each combination of principal, host, resource and
 // operation.
 func (f *ruleFlags) filters() ([]acl.Filter, error) {
-	if err := errors.Join(f.checkHosts(), f.decode()); err != nil {
+	hostsErr := f.checkHosts()
+	decodeErr := f.decode()
+	if err := errors.Join(hostsErr, decodeErr); err != nil {
 		return nil, err
 	}
 	targets, err := f.targets()
@@ -293,7 +307,7 @@ func (f *ruleFlags) decode() error {
 	}
 	f.encoded = false // prevents decoding twice
 	lists := append(f.names[:],
-		f.users, f.principals, f.hosts, f.allowPrincipals, f.allowHost, f.denyPrincipals, f.denyHosts)
+		f.users, f.principals, f.hosts, f.allowPrincipals, f.allowHosts, f.denyPrincipals, f.denyHosts)
 	for _, names := range lists {
 		for i, name := range names {
 			decoded, err := url.QueryUnescape(name)
@@ -310,7 +324,7 @@ func (f *ruleFlags) subjects() (out []subject) {
 	add := func(principals, hosts []string, permission kmsg.ACLPermissionType) {
 		for _, p := range pointers(principals) {
 			for _, h := range pointers(hosts) {
-				out = append(out, subject{p, h, permission})
+				out = append(out, subject{principal: p, host: h, permission: permission})
 			}
 		}
 	}
@@ -333,7 +347,7 @@ func (f *ruleFlags) subjects() (out []subject) {
 		add(principals, hosts, permission)
 	}
 	if len(f.allowPrincipals) > 0 {
-		add(f.allowPrincipals, orAnyHost(f.allowHost), kmsg.ACLPermissionTypeAllow)
+		add(f.allowPrincipals, orAnyHost(f.allowHosts), kmsg.ACLPermissionTypeAllow)
 	}
 	if len(f.denyPrincipals) > 0 {
 		add(f.denyPrincipals, orAnyHost(f.denyHosts), kmsg.ACLPermissionTypeDeny)
@@ -384,7 +398,7 @@ func (f *ruleFlags) targets() (out []ruleTarget, err error) {
 		}
 		for _, name := range pointers(given[kind]) {
 			for _, op := range operations {
-				t := ruleTarget{kind, pattern, name, op}
+				t := ruleTarget{kind: kind, pattern: pattern, name: name, operation: op}
 				// The cluster has one fixed name, so a prefix applies only to the other resources of the command.
 				if kind == kmsg.ACLResourceTypeCluster && pattern == kmsg.ACLResourcePatternTypePrefixed {
 					t.pattern = kmsg.ACLResourcePatternTypeLiteral

@@ -56,7 +56,13 @@ For the standbys and volumes of an Ottla cluster, see "ottla cluster status".`,
 				out := []listedBroker{}
 				var rows [][]string
 				for _, b := range cluster.Brokers {
-					one := listedBroker{b.NodeID, b.Host, b.Port, deref(b.Rack), b.NodeID == cluster.Controller}
+					one := listedBroker{
+						ID:         b.NodeID,
+						Host:       b.Host,
+						Port:       b.Port,
+						Rack:       deref(b.Rack),
+						Controller: b.NodeID == cluster.Controller,
+					}
 					out = append(out, one)
 					address := net.JoinHostPort(one.Host, strconv.Itoa(int(one.Port)))
 					controller := "no"

@@ -18,10 +18,11 @@ import (
 	"ottla/internal/security/acl"
 )
 
+// entityType is a value of --entity-type.
 type entityType struct {
-	name, flag string
+	name, flag string                  // the value, and the shorthand flag
 	kind       kmsg.ConfigResourceType // 0 for entities that have quotas instead of configs
-	quota      string
+	quota      string                  // the entity type in quota requests; empty for entities that have configs
 }
 
 // entityTypes lists the entity types of kafka-configs.sh. An entity is selected by --entity-type with --entity-name or
@@ -51,7 +52,7 @@ type scriptFlags struct {
 	clientFlags
 	alter, describe, all bool
 	set, unset           []string
-	types                []int
+	types                []int          // indexes into entityTypes
 	names                []scriptEntity // names[i] is the entity name given for types[i]
 }
 
@@ -149,7 +150,7 @@ func (f *scriptFlags) entities() ([]scriptEntity, error) {
 		return nil, errors.New("specify either --describe or --alter")
 	}
 	if len(f.types) == 0 && len(f.names) > 0 {
-		f.types = []int{0}
+		f.types = []int{0} // topics
 	}
 	if len(f.types) == 0 || len(f.names) > len(f.types) {
 		return nil, errors.New("specify --entity-type, with at most one --entity-name or --entity-default per type")
@@ -170,17 +171,19 @@ func (f *scriptFlags) entities() ([]scriptEntity, error) {
 	first := entityTypes[out[0].typeIndex]
 	isUserAndClient := len(out) == 2 && first.quota == quotaUser &&
 		entityTypes[out[1].typeIndex].quota == quotaClientID
+	hasDefault := first.quota != "" || first.kind == kmsg.ConfigResourceTypeBroker
+	altersUnnamed := f.alter && slices.ContainsFunc(out, func(e scriptEntity) bool { return !e.named && !e.all })
+	isUnnamedLogger := !out[0].named && first.kind == kmsg.ConfigResourceTypeBrokerLogger
 	switch {
 	case len(out) > 1 && !isUserAndClient:
 		return nil, errors.New("only the entity types users and clients can be combined")
-	case out[0].all && first.quota == "" && first.kind != kmsg.ConfigResourceTypeBroker:
+	case out[0].all && !hasDefault:
 		return nil, fmt.Errorf("%s do not support --entity-default", first.name)
 	case f.alter && len(f.set)+len(f.unset) == 0:
 		return nil, errors.New("--alter requires --add-config or --delete-config")
 	case f.describe && len(f.set)+len(f.unset) > 0:
 		return nil, errors.New("--add-config and --delete-config require --alter")
-	case f.alter && slices.ContainsFunc(out, func(e scriptEntity) bool { return !e.named && !e.all }),
-		!out[0].named && first.kind == kmsg.ConfigResourceTypeBrokerLogger:
+	case altersUnnamed, isUnnamedLogger:
 		return nil, fmt.Errorf("--entity-type %s requires --entity-name", first.name)
 	}
 	return out, nil
@@ -204,34 +207,43 @@ func quotaEntity(entities []scriptEntity) (entity kadm.ClientQuotaEntity, any []
 	return entity, any
 }
 
+// runAlter changes configs, passwords or quotas, depending on the entity type and the keys.
 func (f *scriptFlags) runAlter(cmd *cobra.Command, entities []scriptEntity) error {
 	set, err := scriptSettings(f.set)
 	if err != nil {
 		return exit.Usage(err)
 	}
 	if typ := entityTypes[entities[0].typeIndex]; typ.kind != 0 {
-		var changes []kadm.AlterConfig
-		for i := range set {
-			// The broker rejects a value that cannot be converted, in the words that the script's callers expect.
-			if plain, err := usage.PlainSetting(set[i].key, set[i].value); err == nil {
-				set[i].value = plain
-			}
-			changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: set[i].key, Value: &set[i].value})
-		}
-		for _, key := range f.unset {
-			changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: strings.TrimSpace(key)})
-		}
-		return f.Do(cmd.Context(), func(ctx context.Context, c connect.Admin) error {
-			return f.alterResource(ctx, cmd, c, resource{typ.kind, entities[0].name}, changes, false)
-		})
+		return f.alterConfigs(cmd, resource{kind: typ.kind, name: entities[0].name}, set)
 	}
-	entity, _ := quotaEntity(entities)
+	entity, _ := quotaEntity(entities) // With --alter, no entity is a filter.
 	if f.changesPasswords(set) {
 		if len(entity) != 1 || entity[0].Type != quotaUser || entity[0].Name == nil {
 			return exit.Usage(errors.New("a password belongs to a single user: specify only --entity-type users --entity-name NAME"))
 		}
 		return f.alterPasswords(cmd, *entity[0].Name, set)
 	}
+	return f.alterEntityQuotas(cmd, entity, set)
+}
+
+func (f *scriptFlags) alterConfigs(cmd *cobra.Command, r resource, set []scriptSetting) error {
+	var changes []kadm.AlterConfig
+	for i := range set {
+		// The broker rejects a value that cannot be converted, in the words that the script's callers expect.
+		if plain, err := usage.PlainSetting(set[i].key, set[i].value); err == nil {
+			set[i].value = plain
+		}
+		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: set[i].key, Value: &set[i].value})
+	}
+	for _, key := range f.unset {
+		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: strings.TrimSpace(key)})
+	}
+	return f.Do(cmd.Context(), func(ctx context.Context, c connect.Admin) error {
+		return f.alterResource(ctx, cmd, c, r, changes, false)
+	})
+}
+
+func (f *scriptFlags) alterEntityQuotas(cmd *cobra.Command, entity kadm.ClientQuotaEntity, set []scriptSetting) error {
 	var quotas []string
 	for _, s := range set {
 		quotas = append(quotas, s.key+"="+s.value)

@@ -19,6 +19,7 @@ import (
 	"ottla/internal/client/query"
 )
 
+// runDescribe prints the configs or the quotas of entities. For users alone, it also prints their SCRAM mechanisms.
 func (f *scriptFlags) runDescribe(cmd *cobra.Command, entities []scriptEntity) error {
 	e := entities[0]
 	typ := entityTypes[entities[0].typeIndex]
@@ -78,7 +79,7 @@ type scriptUser struct {
 func scriptUsers(quotas kadm.DescribedClientQuotas, users kadm.DescribedUserSCRAMs) []*scriptUser {
 	out := []*scriptUser{}
 	// A user may have a password, quotas or both, and gets one entry in any case.
-	one := func(name string, isDefault bool) *scriptUser {
+	findOrAdd := func(name string, isDefault bool) *scriptUser {
 		for _, user := range out {
 			if user.Name == name && user.Default == isDefault {
 				return user
@@ -92,15 +93,15 @@ func scriptUsers(quotas kadm.DescribedClientQuotas, users kadm.DescribedUserSCRA
 	}
 	for _, user := range users.Sorted() {
 		for _, c := range user.CredInfos {
-			u := one(user.User, false)
+			u := findOrAdd(user.User, false)
 			u.Mechanisms = append(u.Mechanisms, userMechanism{c.Mechanism.String(), c.Iterations})
 		}
 	}
 	for _, q := range showQuotas(quotas) {
 		if q.User == nil {
-			one("", true).Quotas = q.Quotas
+			findOrAdd("", true).Quotas = q.Quotas
 		} else {
-			one(*q.User, false).Quotas = q.Quotas
+			findOrAdd(*q.User, false).Quotas = q.Quotas
 		}
 	}
 	return out

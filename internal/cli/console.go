@@ -25,7 +25,10 @@ import (
 )
 
 // consoleReadMax and consoleIdleMax are the read and idle timeouts of the console's HTTP server.
-const consoleReadMax, consoleIdleMax = 30 * time.Second, time.Minute
+const (
+	consoleReadMax = 30 * time.Second
+	consoleIdleMax = time.Minute
+)
 
 func newConsole(env *Env) *cobra.Command {
 	f := &clientFlags{}

@@ -55,7 +55,12 @@ func (f *consumeFlags) lineFormat() (*lineFormat, error) {
 	return l, err
 }
 
+// line returns the text of a record with its line end, or nil if no column is selected.
 func (l *lineFormat) line(r *kgo.Record) (out []byte) {
+	hasColumn := l.timestamp || l.partition || l.offset || l.headers || l.key || l.value
+	if !hasColumn {
+		return nil
+	}
 	next := "" // separator before the next column
 	column := func(wanted bool, text func() string) {
 		if wanted {
@@ -72,9 +77,6 @@ func (l *lineFormat) line(r *kgo.Record) (out []byte) {
 	column(l.headers, func() string { return l.headersText(r.Headers) })
 	column(l.key, func() string { return l.text(r.Key) })
 	column(l.value, func() string { return l.text(r.Value) })
-	if !l.timestamp && !l.partition && !l.offset && !l.headers && !l.key && !l.value {
-		return nil
-	}
 	return append(out, l.end...)
 }
 

@@ -160,7 +160,9 @@ func (f *consumeFlags) inspectShare(ctx context.Context, c *query.Client, topic 
 func (c *shareConsumption) pollShare(ctx context.Context) error {
 	f := c.flags
 	c.active = time.Now()
-	for succeeded, noticed := c.active, false; c.interrupted.Err() == nil; {
+	succeeded := c.active
+	noticed := false // the user was notified of the current outage
+	for c.interrupted.Err() == nil {
 		limit := int64(shareRecordsMax)
 		if f.count > 0 {
 			limit = min(limit, f.count-c.printed)
@@ -168,7 +170,8 @@ func (c *shareConsumption) pollShare(ctx context.Context) error {
 		if limit == 0 {
 			return nil
 		}
-		switch d, err := c.member.Acquire(ctx, int32(limit)); {
+		d, err := c.member.Acquire(ctx, int32(limit))
+		switch {
 		case d != nil:
 			if err := c.deliver(ctx, d); err != nil {
 				return err

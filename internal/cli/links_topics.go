@@ -125,7 +125,9 @@ func (f *clientFlags) selectTopics(cmd *cobra.Command, names []string, changes b
 	if err != nil {
 		return nil, err
 	}
-	if _, literal := pattern.LiteralPrefix(); literal && len(names) == 1 && pattern.MatchString(names[0]) {
+	_, isLiteral := pattern.LiteralPrefix()
+	namesOneTopic := isLiteral && len(names) == 1 && pattern.MatchString(names[0])
+	if namesOneTopic {
 		return names, nil
 	}
 	var matches []string
@@ -144,7 +146,7 @@ func (f *clientFlags) selectTopics(cmd *cobra.Command, names []string, changes b
 	case err != nil:
 		return nil, err
 	case len(matches) == 0 && exists:
-		// Do not fall back to names, from which translate has removed the backslashes. The pattern log\d would select
+		// Do not fall back to names, from which Translate has removed the backslashes. The pattern log\d would select
 		// the unrelated topic logd.
 		return nil, fmt.Errorf("--topic %s is a regular expression that matches no topic", phrase.Typed(text))
 	case len(matches) == 0:

@@ -35,7 +35,7 @@ type lineParser struct {
 	blank    int           // line number of the first blank line since the last record, or 0
 	previous *query.Record // topic, partition and offset of the previous JSON line
 	oldest   time.Time     // the earliest record timestamp kept from the JSON input; zero if none
-	noted    []string
+	noted    []string      // the messages that note has printed
 }
 
 // parser combines the properties of Kafka's line reader with the command's own flags, which take precedence.
@@ -207,13 +207,18 @@ func (l *lineParser) parseJSON(line []byte) (*kgo.Record, error) {
 	if saved.Outcome != query.Committed {
 		l.note("the input has records of transactions that were not committed: they are written as ordinary records")
 	}
+	l.trackOrder(&saved.Record)
+	return record, nil
+}
+
+// trackOrder prints a note if a saved record has a lower offset than the previous line, in the same partition.
+func (l *lineParser) trackOrder(saved *kgo.Record) {
 	p := l.previous
 	samePartition := p != nil && p.Topic == saved.Topic && p.Partition == saved.Partition
 	if samePartition && saved.Offset >= 0 && saved.Offset < p.Offset {
 		l.note("the input is not sorted by offset; records are written in input order")
 	}
 	l.previous = &query.Record{Record: kgo.Record{Topic: saved.Topic, Partition: saved.Partition, Offset: saved.Offset}}
-	return record, nil
 }
 
 // checkDeadLetter rejects a dead letter without a key and a value on its way to its own queue, where it would be an

@@ -82,8 +82,11 @@ func (l *recordLimits) tooLargeError(r *largeRecord) error {
 	if r.bytes > int64(l.client) {
 		over = append(over, fmt.Sprintf("--batch-bytes-max=%d", l.client))
 	}
+	// The topic's limit applies after compression. So a compressed record is known to exceed it only if the client's
+	// limit was not the cause.
+	overTopic := l.topic > 0 && r.bytes > int64(l.topic) && (!l.compressed || len(over) == 0)
 	switch {
-	case l.topic > 0 && r.bytes > int64(l.topic) && (!l.compressed || len(over) == 0):
+	case overTopic:
 		over = append(over, fmt.Sprintf("the topic's max.message.bytes=%d", l.topic))
 	case len(over) == 0:
 		over = append(over, "the topic's max.message.bytes")
@@ -92,7 +95,7 @@ func (l *recordLimits) tooLargeError(r *largeRecord) error {
 		r.line, r.bytes, strings.Join(over, " and "))
 }
 
-// batchBytes returns the size of an uncompressed batch containing only r.
+// batchBytes returns the size of an uncompressed batch containing only r, or 0 if no such batch can be built.
 func batchBytes(r *kgo.Record) int64 {
 	one := batch.Record{Key: r.Key, Value: r.Value}
 	for _, h := range r.Headers {

@@ -25,35 +25,53 @@ func findBrokers(proc string) (brokers []runningBroker, sawAll bool) {
 	dirs, _ := filepath.Glob(filepath.Join(proc, "[0-9]*")) // the pattern is valid
 	sawAll = len(dirs) > 0
 	for _, dir := range dirs {
-		same := func(link string) bool {
-			own, ownErr := os.Stat(filepath.Join(proc, "self", link))
-			other, err := os.Stat(filepath.Join(dir, link))
-			// A process that has exited has no such link.
-			sawAll = sawAll && ownErr == nil && (err == nil || errors.Is(err, fs.ErrNotExist))
-			return ownErr == nil && err == nil && os.SameFile(own, other)
-		}
-		if !same("exe") || !same("root") {
+		same, known := sharesBinaryAndRoot(filepath.Join(proc, "self"), dir)
+		sawAll = sawAll && known
+		if !same {
 			continue
 		}
-		// A process that has exited in the meantime has no arguments.
-		args := readStrings(filepath.Join(dir, "cmdline"))
-		environ := readStrings(filepath.Join(dir, "environ"))
-		if len(args) == 0 {
-			continue
-		}
-		root := newRoot(&Env{})
-		cmd, rest, err := root.Find(scripts.Translate(root, Env{Program: args[0], Args: args[1:]}.FollowLink().Args))
-		if err != nil || (cmd != root && cmd.Name() != "serve") {
-			continue
-		}
-		if err := cmd.ParseFlags(rest); err != nil {
-			continue
-		}
-		if !cmd.Flags().Changed("check-config") {
-			brokers = append(brokers, runningBroker{cmd.Flags(), environ})
+		if broker, found := readBroker(dir); found {
+			brokers = append(brokers, broker)
 		}
 	}
 	return brokers, sawAll
+}
+
+// sharesBinaryAndRoot compares two processes by their directories in the process file system. known is false if one of
+// them could not be inspected.
+func sharesBinaryAndRoot(selfDir, dir string) (same, known bool) {
+	for _, link := range []string{"exe", "root"} {
+		own, err := os.Stat(filepath.Join(selfDir, link))
+		if err != nil {
+			return false, false
+		}
+		other, err := os.Stat(filepath.Join(dir, link))
+		if err != nil {
+			return false, errors.Is(err, fs.ErrNotExist) // A process that has exited has no such link.
+		}
+		if !os.SameFile(own, other) {
+			return false, true
+		}
+	}
+	return true, true
+}
+
+// readBroker parses the command line of the process at dir. found is false unless that command runs a broker.
+func readBroker(dir string) (_ runningBroker, found bool) {
+	args := readStrings(filepath.Join(dir, "cmdline"))
+	environ := readStrings(filepath.Join(dir, "environ"))
+	if len(args) == 0 { // The process has exited in the meantime.
+		return runningBroker{}, false
+	}
+	root := newRoot(&Env{})
+	cmd, rest, err := root.Find(scripts.Translate(root, Env{Program: args[0], Args: args[1:]}.FollowLink().Args))
+	if err != nil || (cmd != root && cmd.Name() != "serve") {
+		return runningBroker{}, false
+	}
+	if err := cmd.ParseFlags(rest); err != nil || cmd.Flags().Changed("check-config") {
+		return runningBroker{}, false
+	}
+	return runningBroker{flags: cmd.Flags(), environ: environ}, true
 }
 
 // brokerToCheck returns the one running broker, or fallback if a process that could not be inspected may be the broker.

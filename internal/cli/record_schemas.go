@@ -203,7 +203,9 @@ func (e *recordEncoder) isBlankLine(r *kgo.Record) bool {
 
 // encode replaces the JSON in the key and the value of a record.
 func (e *recordEncoder) encode(r *kgo.Record) error {
-	return cmp.Or(e.encodePart(r, true), e.encodePart(r, false))
+	keyErr := e.encodePart(r, true)
+	valueErr := e.encodePart(r, false)
+	return cmp.Or(keyErr, valueErr)
 }
 
 func (e *recordEncoder) encodePart(r *kgo.Record, key bool) (err error) {

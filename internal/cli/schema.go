@@ -254,7 +254,8 @@ func (f *registryCommand) show() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			byID := cmd.Flags().Changed("id")
 			byVersion := cmd.Flags().Changed("version")
-			if byID == (len(args) > 0) || (byID && byVersion) {
+			bySubject := len(args) > 0
+			if byID == bySubject || (byID && byVersion) {
 				return exit.Usage(errors.New("specify either a subject and optionally --version, or --id"))
 			}
 			return f.with(cmd.Context(), func(c registryClient) (err error) {
@@ -318,35 +319,11 @@ func (f *registryCommand) config() *cobra.Command {
 		Example: "  ottla schema config orders-value --compatibility FULL_TRANSITIVE",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			owner := "the registry"
-			if len(args) > 0 {
-				owner = "subject " + phrase.Typed(args[0])
-			}
-			confirm := func(name, value string, err error) {
-				if err == nil {
-					f.Confirm("Set the %s of %s to %s.", name, owner, strings.ToUpper(value))
+			return f.with(ctx, func(c registryClient) error {
+				if err := f.changeSettings(cmd, c, level, mode, args...); err != nil {
+					return err
 				}
-			}
-			return f.with(ctx, func(c registryClient) (err error) {
-				if len(args) > 0 {
-					err = c.warnIfMistaken(ctx, cmd.ErrOrStderr(), args[0])
-				}
-				if cmd.Flags().Changed("mode") && err == nil {
-					err = c.setMode(ctx, strings.ToUpper(mode), args...)
-					confirm("mode", mode, err)
-				}
-				if cmd.Flags().Changed("compatibility") && err == nil {
-					body := map[string]string{"compatibility": strings.ToUpper(level)}
-					err = c.setting(ctx, http.MethodPut, body, new(any), "config", args...)
-					confirm("compatibility level", level, err)
-				}
-				// The two responses fill different fields of s.
-				var s registrySettings
-				for _, kind := range []string{"config", "mode"} {
-					if err == nil {
-						err = c.setting(sr.WithParams(ctx, sr.DefaultToGlobal), http.MethodGet, nil, &s, kind, args...)
-					}
-				}
+				s, err := c.effectiveSettings(ctx, args...)
 				if err != nil {
 					return err
 				} else if f.Output == output.JSON {
@@ -361,6 +338,46 @@ func (f *registryCommand) config() *cobra.Command {
 		"set the `level`: BACKWARD, FORWARD or FULL, each optionally with _TRANSITIVE, or NONE")
 	cmd.Flags().StringVar(&mode, "mode", "", "set the `mode`: READWRITE, READONLY or IMPORT")
 	return cmd
+}
+
+// changeSettings applies the flags of "ottla schema config" to a subject, or without one to the registry.
+func (f *registryCommand) changeSettings(
+	cmd *cobra.Command, c registryClient, level, mode string, subject ...string,
+) error {
+	ctx := cmd.Context()
+	owner := "the registry"
+	if len(subject) > 0 {
+		owner = "subject " + phrase.Typed(subject[0])
+		if err := c.warnIfMistaken(ctx, cmd.ErrOrStderr(), subject[0]); err != nil {
+			return err
+		}
+	}
+	if cmd.Flags().Changed("mode") {
+		if err := c.setMode(ctx, strings.ToUpper(mode), subject...); err != nil {
+			return err
+		}
+		f.Confirm("Set the mode of %s to %s.", owner, strings.ToUpper(mode))
+	}
+	if cmd.Flags().Changed("compatibility") {
+		body := map[string]string{"compatibility": strings.ToUpper(level)}
+		if err := c.setting(ctx, http.MethodPut, body, new(any), "config", subject...); err != nil {
+			return err
+		}
+		f.Confirm("Set the compatibility level of %s to %s.", owner, strings.ToUpper(level))
+	}
+	return nil
+}
+
+// effectiveSettings returns the settings that apply to a subject, or without one the global settings.
+func (c registryClient) effectiveSettings(ctx context.Context, subject ...string) (s registrySettings, err error) {
+	ctx = sr.WithParams(ctx, sr.DefaultToGlobal)
+	// The two responses fill different fields of s.
+	for _, kind := range []string{"config", "mode"} {
+		if err := c.setting(ctx, http.MethodGet, nil, &s, kind, subject...); err != nil {
+			return s, err
+		}
+	}
+	return s, nil
 }
 
 var permanently = sr.RawParams(url.Values{"permanent": {"true"}})

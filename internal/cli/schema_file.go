@@ -144,7 +144,10 @@ func unwrapSchema(text []byte) (*schemaVersion, error) {
 	default:
 		return nil, nil
 	}
-	return v, cmp.Or(err, userfile.CheckSurrogates(text))
+	if err != nil {
+		return v, err
+	}
+	return v, userfile.CheckSurrogates(text)
 }
 
 // envelope omits the subject, the version and the ids, which the registry assigns.

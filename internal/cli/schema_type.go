@@ -16,7 +16,11 @@ import (
 // therefore needs evidence.
 
 // The types of schemas, as the API names them.
-const typeAvro, typeProtobuf, typeJSON = "AVRO", "PROTOBUF", "JSON"
+const (
+	typeAvro     = "AVRO"
+	typeProtobuf = "PROTOBUF"
+	typeJSON     = "JSON"
+)
 
 func isSchemaType(name string) bool {
 	return name == typeAvro || name == typeProtobuf || name == typeJSON

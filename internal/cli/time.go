@@ -12,6 +12,7 @@ import (
 
 var (
 	isoTime = regexp.MustCompile(`(\d)T(\d)`)
+	// unix matches a Unix time in seconds or in milliseconds.
 	unix    = regexp.MustCompile(`^@?(?:(\d{10})|(\d{13}))$`)
 	weekday = regexp.MustCompile(`^(?:MON|TUE|WED|THU|FRI|SAT|SUN)[A-Z]* `)
 	// beforeSuffix matches the space before AM, PM or a time zone.
@@ -20,6 +21,8 @@ var (
 	yearLast = regexp.MustCompile(`^(\d\d?)([/-])(\d\d?)[/-](\d{4})\b`)
 	// yearAfterTime matches the normalized output of date(1), such as JAN 31 12:00:00 Z 2026.
 	yearAfterTime = regexp.MustCompile(`^([A-Z]{3} \d\d?) ([\d:]+)(?: Z)? (\d{4})$`)
+	// numberAndUnit matches text that is meant as a duration, even if its unit is unknown.
+	numberAndUnit = regexp.MustCompile(`^\d+ ?[A-Za-z]+$`)
 )
 
 var (
@@ -42,26 +45,22 @@ func parseDatetime(s string) (time.Time, error) {
 		}
 		return time.UnixMilli(n).UTC(), nil
 	}
-	text := strings.Join(strings.Fields(strings.ToUpper(s)), " ") // normalizes all Unicode white space
-	text = isoTime.ReplaceAllString(text, "$1 $2")
-	text = strings.NewReplacer(", ", " ", "UTC", "Z", "GMT", "Z", "A.M.", "AM", "P.M.", "PM").Replace(text)
-	text = weekday.ReplaceAllString(text, "")
-	text = yearAfterTime.ReplaceAllString(text, "$1 $3 $2")
-	text = beforeSuffix.ReplaceAllString(text, "$1")
+	text := normalizeDatetime(s)
 	if m := yearLast.FindStringSubmatch(text); m != nil {
-		first, _ := strconv.Atoi(m[1])
+		first, _ := strconv.Atoi(m[1]) // Both numbers have one or two digits.
 		second, _ := strconv.Atoi(m[3])
+		year := m[4]
 		day := first
 		month := second
 		switch {
 		case first <= 12 && second <= 12 && first != second:
 			return time.Time{}, fmt.Errorf("%q is ambiguous: write %s-%02d-%02d or %s-%02d-%02d",
-				s, m[4], first, second, m[4], second, first)
+				s, year, first, second, year, second, first)
 		case second > 12:
 			day = second
 			month = first
 		}
-		text = fmt.Sprintf("%s-%d-%d", m[4], month, day) + text[len(m[0]):]
+		text = fmt.Sprintf("%s-%d-%d", year, month, day) + text[len(m[0]):]
 	}
 	for _, date := range dateForms {
 		for _, clock := range timeForms {
@@ -75,24 +74,34 @@ func parseDatetime(s string) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("%q is not a time such as 2026-01-31 or 2026-01-31T12:00:00Z", s)
 }
 
+// normalizeDatetime removes the differences in spelling that the layouts do not cover.
+func normalizeDatetime(s string) string {
+	text := strings.Join(strings.Fields(strings.ToUpper(s)), " ") // normalizes all Unicode white space
+	text = isoTime.ReplaceAllString(text, "$1 $2")
+	text = strings.NewReplacer(", ", " ", "UTC", "Z", "GMT", "Z", "A.M.", "AM", "P.M.", "PM").Replace(text)
+	text = weekday.ReplaceAllString(text, "")
+	text = yearAfterTime.ReplaceAllString(text, "$1 $3 $2")
+	return beforeSuffix.ReplaceAllString(text, "$1")
+}
+
 // parseMoment parses a time as parseDatetime does, "now", or a duration before now: 1h, -1h or "1h ago".
 func parseMoment(s string, now time.Time) (time.Time, error) {
 	if s == "now" {
 		return now, nil
 	}
-	at, err := parseDatetime(s)
-	if err == nil {
+	at, datetimeErr := parseDatetime(s)
+	if datetimeErr == nil {
 		return at, nil
 	}
 	length := strings.TrimSuffix(strings.TrimPrefix(s, "-"), " ago")
-	ago, notDuration := phrase.ParseDuration(length)
-	switch {
-	case notDuration == nil && length != "0": // A number without a unit could be meant as a timestamp.
+	ago, durationErr := phrase.ParseDuration(length)
+	// "0" is a valid duration, but without a unit it could be meant as a timestamp.
+	if durationErr == nil && length != "0" {
 		return now.Add(-ago), nil
-	case numberAndUnit.MatchString(length):
-		return time.Time{}, notDuration
 	}
-	return time.Time{}, err
+	// Return the error for the form that the user probably meant.
+	if numberAndUnit.MatchString(length) {
+		return time.Time{}, durationErr
+	}
+	return time.Time{}, datetimeErr
 }
-
-var numberAndUnit = regexp.MustCompile(`^\d+ ?[A-Za-z]+$`)

@@ -102,6 +102,9 @@ func (f *clientFlags) noteWords(configs []configDescription) {
 	}
 }
 
+// plausibleRetentionMin is the least retention, in milliseconds or bytes, that is accepted without a warning.
+const plausibleRetentionMin = 1000
+
 // warnOfMissingUnit warns of a retention whose number is so small that it was probably meant in days or gigabytes. set
 // holds KEY=VALUE as typed.
 func (f *clientFlags) warnOfMissingUnit(set []string) {
@@ -109,7 +112,7 @@ func (f *clientFlags) warnOfMissingUnit(set []string) {
 		key, value, _ := usage.KeyAndValue("", text) // The caller has reported the error.
 		unit := map[string]string{"retention.ms": "d", "retention.bytes": "GiB"}[strings.TrimPrefix(key, "log.")]
 		n, err := strconv.Atoi(value)
-		isSmall := err == nil && n > 0 && n < 1000
+		isSmall := err == nil && n > 0 && n < plausibleRetentionMin
 		if unit != "" && isSmall && !f.Env.Linked {
 			f.PrintWarning(fmt.Sprintf("%s=%d means %s; for another unit, write it as in %[1]s=%[2]d%[4]s",
 				key, n, phrase.Setting(key, value), unit))

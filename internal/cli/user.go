@@ -108,12 +108,13 @@ func newUserList(f *clientFlags) *cobra.Command {
 				var rows [][]string
 				for _, user := range found.Sorted() {
 					one := userSummary{Name: user.User, Mechanisms: []userMechanism{}}
-					var can []string
+					var mechanisms []string
 					for _, c := range user.CredInfos {
 						one.Mechanisms = append(one.Mechanisms, userMechanism{c.Mechanism.String(), c.Iterations})
-						can = append(can, fmt.Sprintf("%s (%d iterations)", c.Mechanism, c.Iterations))
+						mechanisms = append(mechanisms,
+							fmt.Sprintf("%s (%d iterations)", c.Mechanism, c.Iterations))
 					}
-					row := []string{user.User, strings.Join(can, ", ")}
+					row := []string{user.User, strings.Join(mechanisms, ", ")}
 					if available {
 						super := slices.Contains(supers, "User:"+user.User)
 						one.SuperUser = &super

@@ -17,7 +17,10 @@ import (
 // URL of a form, because browsers alter line breaks and invalid UTF-8 in fields.
 
 // awaitVisible checks up to visibleTries times, with visiblePause between the checks.
-const visibleTries, visiblePause = 20, 100 * time.Millisecond
+const (
+	visibleTries = 20
+	visiblePause = 100 * time.Millisecond
+)
 
 // awaitVisible waits briefly until a successful change can be read back, so that the next page shows it. Kafka's
 // brokers learn of a change after the controller has confirmed it. The next page reports any error.

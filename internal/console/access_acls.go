@@ -64,6 +64,7 @@ func (r *request) aclUser() string {
 	return r.get("of")
 }
 
+// acls shows the ACLs that match the filters in the URL.
 func (r *request) acls() error {
 	rules, err := r.cluster.ACLs(r.ctx)
 	if err != nil {
@@ -213,7 +214,11 @@ func (r *request) awaitACL(rule acl.Rule, exists bool) {
 // risksLockout reports whether an unconfirmed change of the ACLs may take away the user's permission to undo it.
 func (r *request) risksLockout(before, after []acl.Rule) bool {
 	who := r.principal()
-	return !r.confirmed() && acl.LocksOut(who, before, after) && (who == "" || !slices.Contains(r.superUsers(), who))
+	if r.confirmed() || !acl.LocksOut(who, before, after) {
+		return false
+	}
+	isSuperUser := who != "" && slices.Contains(r.superUsers(), who)
+	return !isSuperUser
 }
 
 func (r *request) confirmLockout(button string, rules []acl.Rule) error {

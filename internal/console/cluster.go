@@ -168,24 +168,8 @@ func clusterProblems(r *overview.Report) (out []string) {
 		if b.Unfit != "" {
 			add("Broker %d is unfit for volumes: %s", b.ID, phrase.Typed(b.Unfit))
 		}
-		// A broker gets only the first of these sentences that applies.
-		switch a := b.Activity; {
-		case a != nil && a.Database != nil && a.Database.Problem != "" && b.Unfit == "":
-			add("Broker %d has a problem with the database: %s", b.ID, phrase.Typed(a.Database.Problem))
-		case a != nil && a.FailingSeconds > 0:
-			add("Requests of broker %d to the store have been failing for %s. Its log has the error.",
-				b.ID, time.Duration(a.FailingSeconds)*time.Second)
-		case b.Offline:
-			add("Broker %d is offline.", b.ID)
-		case b.Unchecked:
-			add("The controller has not checked broker %d yet, so it gets no volumes from fit brokers.", b.ID)
-		case a == nil && r.Level > 1:
-			add("Broker %d did not report its figures. It cannot be reached, or runs an earlier version.", b.ID)
-		case a != nil && a.Database == nil && !b.Drained && usesDatabase:
-			add("Broker %d has no store.log, so all volumes commit to the store, which is slower.", b.ID)
-		case hasDatabase(b) && a.Database.Bypassed != "":
-			add("Volumes of broker %d commit to the store, which is slower: %s",
-				b.ID, phrase.Typed(a.Database.Bypassed))
+		if sentence := brokerProblem(b, r, usesDatabase); sentence != "" {
+			out = append(out, sentence)
 		}
 	}
 	for _, difference := range r.Differences {
@@ -201,6 +185,29 @@ func clusterProblems(r *overview.Report) (out []string) {
 		add("Unfit brokers and differences of settings are unknown, because the controller did not report them.")
 	}
 	return out
+}
+
+// brokerProblem returns the most urgent problem of a broker other than being unfit, or "" if it has none.
+func brokerProblem(b overview.Broker, r *overview.Report, usesDatabase bool) string {
+	switch a := b.Activity; {
+	case hasDatabase(b) && a.Database.Problem != "" && b.Unfit == "":
+		return fmt.Sprintf("Broker %d has a problem with the database: %s", b.ID, phrase.Typed(a.Database.Problem))
+	case a != nil && a.FailingSeconds > 0:
+		return fmt.Sprintf("Requests of broker %d to the store have been failing for %s. Its log has the error.",
+			b.ID, time.Duration(a.FailingSeconds)*time.Second)
+	case b.Offline:
+		return fmt.Sprintf("Broker %d is offline.", b.ID)
+	case b.Unchecked:
+		return fmt.Sprintf("The controller has not checked broker %d yet, so it gets no volumes from fit brokers.", b.ID)
+	case a == nil && r.Level > 1:
+		return fmt.Sprintf("Broker %d did not report its figures. It cannot be reached, or runs an earlier version.", b.ID)
+	case a != nil && a.Database == nil && !b.Drained && usesDatabase:
+		return fmt.Sprintf("Broker %d has no store.log, so all volumes commit to the store, which is slower.", b.ID)
+	case hasDatabase(b) && a.Database.Bypassed != "":
+		return fmt.Sprintf("Volumes of broker %d commit to the store, which is slower: %s",
+			b.ID, phrase.Typed(a.Database.Bypassed))
+	}
+	return ""
 }
 
 // clusterSteps returns the first problem of an Ottla cluster, for the page of the broker.

@@ -34,56 +34,59 @@ func diff(from, to string) (shown []diffLine) {
 	return shown
 }
 
-// diffLines keeps a longest common subsequence of the lines.
-func diffLines(a, b []string) (out []diffLine) {
-	add := func(mark string, lines ...string) {
-		for _, text := range lines {
-			out = append(out, diffLine{mark, text})
+// diffLines returns all lines of a and b, with their marks. It keeps a longest common subsequence of the lines.
+func diffLines(a, b []string) []diffLine {
+	// The comparison is quadratic, so it omits the equal lines at both ends.
+	head := 0
+	for head < min(len(a), len(b)) && a[head] == b[head] {
+		head++
+	}
+	tail := 0
+	for head+tail < min(len(a), len(b)) && a[len(a)-1-tail] == b[len(b)-1-tail] {
+		tail++
+	}
+	middle := diffMiddle(a[head:len(a)-tail], b[head:len(b)-tail])
+	return slices.Concat(markLines(" ", a[:head]), middle, markLines(" ", a[len(a)-tail:]))
+}
+
+// diffMiddle is like diffLines, but compares each line of a with each of b, unless that exceeds diffCellsMax.
+func diffMiddle(a, b []string) (out []diffLine) {
+	if len(a)*len(b) > diffCellsMax {
+		return slices.Concat(markLines("-", a), markLines("+", b))
+	}
+	width := len(b) + 1
+	common := make([]int32, (len(a)+1)*width) // the length of the subsequence of a[i:] and b[k:], at i*width+k
+	for i := range slices.Backward(a) {
+		for k := range slices.Backward(b) {
+			if a[i] == b[k] {
+				common[i*width+k] = common[(i+1)*width+k+1] + 1
+			} else {
+				common[i*width+k] = max(common[(i+1)*width+k], common[i*width+k+1])
+			}
 		}
 	}
-	for len(a) > 0 && len(b) > 0 && a[0] == b[0] {
-		add(" ", a[0])
-		a = a[1:]
-		b = b[1:]
-	}
-	same := 0
-	for same < min(len(a), len(b)) && a[len(a)-1-same] == b[len(b)-1-same] {
-		same++
-	}
-	tail := a[len(a)-same:]
-	a = a[:len(a)-same]
-	b = b[:len(b)-same]
 	i := 0
 	k := 0
-	width := len(b) + 1
-	if len(a)*len(b) <= diffCellsMax {
-		common := make([]int32, (len(a)+1)*width) // the length of the subsequence of a[i:] and b[k:], at i*width+k
-		for i := range slices.Backward(a) {
-			for k := range slices.Backward(b) {
-				if a[i] == b[k] {
-					common[i*width+k] = common[(i+1)*width+k+1] + 1
-				} else {
-					common[i*width+k] = max(common[(i+1)*width+k], common[i*width+k+1])
-				}
-			}
-		}
-		for i < len(a) && k < len(b) {
-			switch {
-			case a[i] == b[k]:
-				add(" ", a[i])
-				i++
-				k++
-			case common[(i+1)*width+k] >= common[i*width+k+1]:
-				add("-", a[i])
-				i++
-			default:
-				add("+", b[k])
-				k++
-			}
+	for i < len(a) && k < len(b) {
+		switch {
+		case a[i] == b[k]:
+			out = append(out, diffLine{Mark: " ", Text: a[i]})
+			i++
+			k++
+		case common[(i+1)*width+k] >= common[i*width+k+1]:
+			out = append(out, diffLine{Mark: "-", Text: a[i]})
+			i++
+		default:
+			out = append(out, diffLine{Mark: "+", Text: b[k]})
+			k++
 		}
 	}
-	add("-", a[i:]...)
-	add("+", b[k:]...)
-	add(" ", tail...)
+	return slices.Concat(out, markLines("-", a[i:]), markLines("+", b[k:]))
+}
+
+func markLines(mark string, lines []string) (out []diffLine) {
+	for _, text := range lines {
+		out = append(out, diffLine{Mark: mark, Text: text})
+	}
 	return out
 }

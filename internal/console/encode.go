@@ -24,7 +24,8 @@ type encoded struct {
 	keepsSchema bool // data has the schema and the id of the original
 }
 
-// encodeField converts the key or the value of d to bytes.
+// encodeField converts f, which is the key or the value of d, to bytes. old is the record that the user has edited.
+// Throughout this file, "was" holds the bytes of the field in that record, and "own" is their schema.
 func (r *request) encodeField(d *draft, f *draftField, old *kgo.Record) (out encoded, err error) {
 	part, was := partOf(old, f == &d.Key, r.get("message"))
 	switch {
@@ -126,10 +127,12 @@ func withLineEnds(text string, was []byte) []byte {
 	}
 	out := []byte{}
 	for i, line := range lines[:len(lines)-1] {
+		// From the first changed line on, the two texts are aligned at their ends.
+		oldLine := i
 		if i >= same {
-			i = max(i+len(olds)-len(lines), same)
+			oldLine = max(i+len(olds)-len(lines), same)
 		}
-		end := ends[min(i, len(ends)-1)]
+		end := ends[min(oldLine, len(ends)-1)]
 		if line == "" && end[0] == '\n' && bytes.HasSuffix(out, []byte("\r")) { // The two would form one line break.
 			end = []byte("\r")
 		}

@@ -133,7 +133,8 @@ func (f *formatter) row(r *query.Record) recordRow {
 		}
 		row.Headers = append(row.Headers, [2]template.HTML{newPainter(name, nameMarks, 0, maxBytes).plain(), value})
 		row.IsCut = row.IsCut || max(len(name), len(h.Value)) > maxBytes
-		if row.HeaderHit == "" && !row.Key.isHit && !row.Value.isHit && len(nameMarks)+len(valueMarks) > 0 {
+		showsHit := row.HeaderHit != "" || row.Key.isHit || row.Value.isHit
+		if !showsHit && len(nameMarks)+len(valueMarks) > 0 {
 			row.HeaderHit = oneLine(name, nameMarks) + "=" + oneLine(h.Value, valueMarks)
 		}
 	}
@@ -207,8 +208,8 @@ func (f *formatter) part(r *kgo.Record, key bool, size int) shown {
 	}
 	out := f.show(name, b, size, format)
 	plain := errors.Is(err, schema.ErrPlain)
-	if plain && (key || f.format != formatAvro) {
-		// The user has not asked for a schema, so there is nothing to explain.
+	expectsSchema := !key && f.format == formatAvro
+	if plain && !expectsSchema {
 		out.Note = strings.TrimSpace(out.Note)
 		return out
 	}

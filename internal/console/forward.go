@@ -81,6 +81,7 @@ func (r *request) confirmForward() error {
 	return r.showForward(&p, nil)
 }
 
+// forward sends the matches that the user has confirmed on the page of confirmForward.
 func (r *request) forward() error {
 	p := forwardPage{
 		Target:  strings.TrimSpace(r.PostFormValue("target")),
@@ -91,8 +92,10 @@ func (r *request) forward() error {
 	p.LetterTopic = r.PostFormValue("letters")
 	var last map[int32]int64
 	var err error
-	switch p.Count, err = r.integer("count", 0, 1, math.MaxInt64); {
-	case err != nil, p.Count == 0, json.Unmarshal([]byte(p.Last), &last) != nil:
+	p.Count, err = r.integer("count", 0, 1, math.MaxInt64)
+	lastErr := json.Unmarshal([]byte(p.Last), &last)
+	switch {
+	case err != nil, p.Count == 0, lastErr != nil:
 		return invalid("The confirmation is missing. Start again from the search.")
 	case r.get("from") == string(query.FromLive):
 		return errForwardLive
@@ -128,10 +131,10 @@ func (r *request) forward() error {
 // sendHits sends the matches up to the offsets in last, and counts those that the brokers have confirmed.
 func (r *request) sendHits(p *forwardPage, last map[int32]int64, confirmed *atomic.Int64) error {
 	left := p.Count
-	key := r.forwardedPart(p.Target, true)
-	value := r.forwardedPart(p.Target, false)
+	keyOf := r.forwardedPart(p.Target, true)
+	valueOf := r.forwardedPart(p.Target, false)
 	usual := convention.Of(r.ctx, r.cluster, p.Target, p.Result.Partitions(), r.schemas(), "")
-	checks := r.PostFormValue("anyway") != p.Target
+	stopsAtWarning := r.PostFormValue("anyway") != p.Target
 	add := func(record *kgo.Record) error {
 		err := p.Result.Add(r.ctx, record)
 		confirmed.Store(p.Result.Sent)
@@ -158,15 +161,15 @@ func (r *request) sendHits(p *forwardPage, last map[int32]int64, confirmed *atom
 		}
 		sent := *record
 		var keyErr, valueErr error
-		sent.Key, keyErr = key(record)
-		sent.Value, valueErr = value(record)
+		sent.Key, keyErr = keyOf(record)
+		sent.Value, valueErr = valueOf(record)
 		if err := cmp.Or(keyErr, valueErr); err != nil {
 			return invalid("Failed to encode the record at offset %d of partition %d: %v.", record.Offset, record.Partition, err)
 		}
 		if sent.Key != nil { // Records without a key follow their partition, so that they stay in order too.
 			sent.Partition, _ = usual.Place(sent.Key)
 		}
-		if checks {
+		if stopsAtWarning {
 			p.Warnings = differences(usual, p.Target, &sent)
 			if len(p.Warnings) > 0 {
 				return errUnusual

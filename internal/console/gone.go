@@ -35,7 +35,8 @@ func (r *request) findGoneOf(groups ...*query.GroupDetail) {
 	var names []string
 	for _, d := range groups {
 		for _, p := range d.Positions {
-			if errors.Is(p.Err, query.ErrNoPartition) && (len(names) == 0 || names[len(names)-1] != p.Topic) {
+			justAdded := len(names) > 0 && names[len(names)-1] == p.Topic
+			if errors.Is(p.Err, query.ErrNoPartition) && !justAdded {
 				names = append(names, p.Topic)
 			}
 		}

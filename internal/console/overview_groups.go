@@ -41,6 +41,8 @@ type groupSurvey struct {
 	listErr    error
 }
 
+// surveyGroups lists the groups, requests their backlogs, and describes the suspects: the groups that look troubled, or
+// for which the cluster reports no backlog.
 func surveyGroups(ctx context.Context, c *query.Client) (s groupSurvey) {
 	var all []*query.GroupDetail
 	for _, part := range c.GroupsByBroker(ctx, nil, nil) {
@@ -137,13 +139,15 @@ func (s *groupSurvey) describe(ctx context.Context, c *query.Client, suspects []
 }
 
 func (s *groupSurvey) fail(err error) {
-	switch {
-	case query.IsDenied(err):
+	if query.IsDenied(err) {
 		s.denied++
-	case !errors.Is(err, kerr.GroupIDNotFound): // That group was deleted after it was listed.
-		s.failed++
-		s.failure = cmp.Or(s.failure, err)
+		return
 	}
+	if errors.Is(err, kerr.GroupIDNotFound) { // The group was deleted after it was listed.
+		return
+	}
+	s.failed++
+	s.failure = cmp.Or(s.failure, err)
 }
 
 func groupCount(n int) string { return phrase.Plural(float64(n), "group", "groups") }
@@ -198,10 +202,10 @@ func (r *request) checkStall(d *query.GroupDetail, c *check) {
 	if !isOverdue(w.Waiting) || isDisused(d) {
 		return
 	}
-	u := warning
+	level := warning
 	state := "has members, but"
 	if !w.hasMembers {
-		u = harmless
+		level = harmless
 		state = "has no members, and"
 	}
 	text := fmt.Sprintf("%s %s has not advanced in %s for %s.", phrase.Typed(d.Name), state, w.Topic,
@@ -209,7 +213,7 @@ func (r *request) checkStall(d *query.GroupDetail, c *check) {
 	if w.AgeSeconds > 0 {
 		text += " Its oldest unread record was written " + phrase.SpanInWords(float64(w.AgeSeconds)) + " ago."
 	}
-	c.find(u, r.link("/group", nil, "name", d.Name), text)
+	c.find(level, r.link("/group", nil, "name", d.Name), text)
 }
 
 func (r *request) checkLosses(d *query.GroupDetail, lost, deadlines *check) {

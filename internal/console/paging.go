@@ -29,16 +29,24 @@ func encodeBoundary(b query.Boundary) string {
 // boundary parses a parameter written by encodeBoundary. It returns nil if the parameter is empty.
 func (r *request) boundary(key string) (out query.Boundary, _ error) {
 	b, err := base64.RawURLEncoding.DecodeString(r.get(key))
-	for offset := int64(0); err != nil || len(b) > 0; {
+	if err != nil {
+		return nil, invalidBoundary(key)
+	}
+	offset := int64(0)
+	for len(b) > 0 {
 		difference, size := binary.Varint(b)
 		offset += difference
-		if err != nil || size <= 0 || offset < query.Unknown || len(out) == readPartitionsMax {
-			return nil, invalid("The parameter %s is not a position in a topic. Remove it from the URL to get the first page.", key)
+		if size <= 0 || offset < query.Unknown || len(out) == readPartitionsMax {
+			return nil, invalidBoundary(key)
 		}
 		out = append(out, offset)
 		b = b[size:]
 	}
 	return out, nil
+}
+
+func invalidBoundary(key string) error {
+	return invalid("The parameter %s is not a position in a topic. Remove it from the URL to get the first page.", key)
 }
 
 // neighbors holds the links to the older and the newer page of records. A link is empty if there is no such page.
@@ -71,5 +79,11 @@ func rangeOf(q *query.Read, total int) *partitionRange {
 		return nil
 	}
 	next := min(first+readPartitionsMax, total)
-	return &partitionRange{first, next - 1, total, max(first-readPartitionsMax, 0), next}
+	return &partitionRange{
+		First:    first,
+		Last:     next - 1,
+		Total:    total,
+		Previous: max(first-readPartitionsMax, 0),
+		Next:     next,
+	}
 }

@@ -83,7 +83,8 @@ func (r *request) loadPermissions(resources ...resource) {
 	found := make([]query.Permissions, len(resources))
 	var requests sync.WaitGroup
 	for i, on := range resources {
-		if r.cluster != nil && (on.name != "" || on.kind != kmsg.ACLResourceTypeGroup) {
+		isUnnamedGroup := on.kind == kmsg.ACLResourceTypeGroup && on.name == ""
+		if r.cluster != nil && !isUnnamedGroup {
 			requests.Go(func() { found[i] = r.cluster.Permissions(ctx, on.kind, on.name) })
 		}
 	}

@@ -84,16 +84,21 @@ func (s *selection) matches(record *kgo.Record) bool {
 		return true
 	}
 	if keyErr != nil || valueErr != nil {
-		s.undecoded++
-		s.reason = cmp.Or(s.reason, valueErr, keyErr)
-		// A failure of the registry replaces any earlier reason, because readHits must not let the user skip it.
-		for _, err := range []error{keyErr, valueErr} {
-			if errors.Is(err, schema.ErrUnavailable) {
-				s.reason = err
-			}
-		}
+		s.noteUndecoded(keyErr, valueErr)
 	}
 	return false
+}
+
+// noteUndecoded counts a record whose key or value could not be decoded.
+func (s *selection) noteUndecoded(keyErr, valueErr error) {
+	s.undecoded++
+	s.reason = cmp.Or(s.reason, valueErr, keyErr)
+	// A failure of the registry replaces any earlier reason, because readHits must not let the user skip it.
+	for _, err := range []error{keyErr, valueErr} {
+		if errors.Is(err, schema.ErrUnavailable) {
+			s.reason = err
+		}
+	}
 }
 
 // matchesStored reports whether the search matches the stored bytes of a part, if the page shows those in a form that
@@ -117,7 +122,7 @@ func (s *selection) part(record *kgo.Record, key bool) schema.Part {
 	return p
 }
 
-// text decodes data into buffer. It returns data itself if there is no schema, or an error.
+// text decodes data into buffer. It returns data itself if there is no schema, and also along with an error.
 func (s *selection) text(buffer *[]byte, p schema.Part, data []byte) (match.Part, error) {
 	decoded, _, err := s.schemas.Decode((*buffer)[:0], p, data)
 	if err == nil {

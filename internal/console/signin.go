@@ -117,23 +117,28 @@ func (r *request) askToSignIn(c Credentials, next string, why error) {
 	case r.Method == http.MethodPost:
 		form.Problem = "You are not signed in, so nothing was changed. Sign in, and try again."
 	}
-	// For a Basic challenge a browser shows its own dialog, and then keeps the password with no way to sign out. It is
-	// recognized by the Accept header of a navigation, or by the Referer header that the requests of a page have.
-	challenge := `Basic realm="ottla", charset="UTF-8"`
-	if strings.Contains(r.Header.Get("Accept"), "application/xhtml+xml") || r.Referer() != "" {
-		challenge = `Cookie realm="ottla"`
-	}
-	if c.Token != "" {
-		challenge = `Bearer realm="ottla", error="invalid_token"`
-	} else if r.console.options.OnlyTokens {
-		challenge = `Bearer realm="ottla"`
-	}
 	if status == http.StatusUnauthorized {
-		r.writer.Header().Set("WWW-Authenticate", challenge)
+		r.writer.Header().Set("WWW-Authenticate", r.challenge(c))
 	}
 	if err := r.render(status, "signin", r.page("signin", "Sign in", form)); err != nil {
 		http.Error(r.writer, err.Error(), http.StatusInternalServerError)
 	}
+}
+
+// challenge returns the WWW-Authenticate header for a request whose credentials are missing or were rejected.
+func (r *request) challenge(c Credentials) string {
+	// For a Basic challenge a browser shows its own dialog, and then keeps the password with no way to sign out. It is
+	// recognized by the Accept header of a navigation, or by the Referer header that the requests of a page have.
+	isBrowser := strings.Contains(r.Header.Get("Accept"), "application/xhtml+xml") || r.Referer() != ""
+	switch {
+	case c.Token != "":
+		return `Bearer realm="ottla", error="invalid_token"`
+	case r.console.options.OnlyTokens:
+		return `Bearer realm="ottla"`
+	case isBrowser:
+		return `Cookie realm="ottla"`
+	}
+	return `Basic realm="ottla", charset="UTF-8"`
 }
 
 // signIn checks the submitted credentials, and starts a session.

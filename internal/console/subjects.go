@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"slices"
 	"time"
@@ -13,6 +14,9 @@ import (
 
 	"ottla/internal/schema"
 )
+
+// latestVersion selects the newest version of a subject in a request to the registry.
+const latestVersion = -1
 
 // ShowsSubjects reports whether the pages of the schema registry are offered. An outside registry is used with one
 // login for all users, so it is shown only if the console does not tell its users apart.
@@ -54,31 +58,39 @@ func (r *request) subjects() error {
 	if client == nil {
 		return r.show("subjects", "schemas", "Schemas", map[string]any{"Off": true})
 	}
-	var names []string
-	for { // A response of the registry is limited in size, and one that ignores the limit returns everything at once.
-		const partMax = 1000
-		part, err := client.Subjects(sr.WithParams(r.ctx, sr.Offset(len(names)), sr.Limit(partMax)))
-		if err != nil {
-			return registryProblem(err)
-		}
-		if len(part) > 0 && len(names) > 0 && part[0] == names[0] {
-			break
-		}
-		names = append(names, part...)
-		if len(part) != partMax {
-			break
-		}
+	names, err := listSubjects(r.ctx, client)
+	if err != nil {
+		return registryProblem(err)
 	}
 	slices.Sort(names)
 	names, pager := paged(r, slices.DeleteFunc(names, r.filter()))
 	rows := make([]sr.SubjectSchema, len(names))
 	for i, name := range names {
-		var err error
-		if rows[i], err = client.SchemaByVersion(r.ctx, name, -1); err != nil {
+		if rows[i], err = client.SchemaByVersion(r.ctx, name, latestVersion); err != nil {
 			rows[i] = sr.SubjectSchema{Subject: name} // Its own page has the reason.
 		}
 	}
 	return r.show("subjects", "schemas", "Schemas", map[string]any{"Rows": rows, "Pager": pager})
+}
+
+// listSubjects requests the subjects in parts, because a response of the registry is limited in size.
+func listSubjects(ctx context.Context, client *sr.Client) (names []string, _ error) {
+	const partMax = 1000 // subjects
+	for {
+		part, err := client.Subjects(sr.WithParams(ctx, sr.Offset(len(names)), sr.Limit(partMax)))
+		if err != nil {
+			return nil, err
+		}
+		// A registry that ignores the offset and the limit returns the whole list each time.
+		isRepeat := len(part) > 0 && len(names) > 0 && part[0] == names[0]
+		if isRepeat {
+			return names, nil
+		}
+		names = append(names, part...)
+		if len(part) != partMax {
+			return names, nil
+		}
+	}
 }
 
 // topicSchemasTimeout limits how long the page of a topic waits for the registry.
@@ -128,14 +140,15 @@ type subjectPage struct {
 	Changes  []diffLine
 }
 
+// subject shows one version of a subject, and by default its difference from the previous one.
 func (r *request) subject() error {
 	client := r.registry()
 	name := r.get("name")
 	if client == nil {
 		return r.subjects()
 	}
-	number, badNumber := r.integer("version", -1, 1, 1<<31-1)
-	from, badFrom := r.integer("from", 0, 1, 1<<31-1)
+	number, badNumber := r.integer("version", latestVersion, 1, math.MaxInt32)
+	from, badFrom := r.integer("from", 0, 1, math.MaxInt32)
 	if err := cmp.Or(badNumber, badFrom); err != nil {
 		return err
 	}

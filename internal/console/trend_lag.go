@@ -15,7 +15,9 @@ import (
 const (
 	lagBucket = 5 * time.Second
 	// The lengths of a window, of the shortest observation that is compared, and of the longest, in buckets.
-	lagWindow, lagBucketsMin, lagBucketsMax = 13, 16, 28
+	lagWindow     = 13
+	lagBucketsMin = 16
+	lagBucketsMax = 28
 	// commitIntervalMax is the longest commit interval that a window covers.
 	commitIntervalMax = lagWindow * lagBucket
 	// lagFallMin is how long a lag must be observed before a fall counts. That takes a page two refreshes, of which
@@ -91,14 +93,18 @@ func (l *lagTrend) trend(value float32, number int32, age time.Duration) Trend {
 	highs := high.high - oldHigh.high
 	// A few samples that are far apart can miss every rise of a saw-tooth.
 	riseKnown := enough || (age >= lagFallMin && l.refreshes >= 2)
-	// If no sample has seen a whole rise, commits are less than two samples apart.
+	// tooth is the most that the lag can rise between two commits. If no sample has seen a whole rise, commits are less
+	// than two samples apart.
 	tooth := max(riseRate*float32(commitIntervalMax.Seconds()), 2*largest)
+	windowFell := enough && max(lows, highs) < -noise && value < high.high
+	windowRose := enough && min(lows, highs) > noise && value > low.low
+	fellByMoreThanTooth := riseKnown && high.high-value > lagMargin*tooth+lagNoise
 	switch {
-	case enough && max(lows, highs) < -noise && value < high.high:
+	case windowFell:
 		return slope(lows, low.number-oldLow.number)
-	case riseKnown && high.high-value > lagMargin*tooth+lagNoise:
-		return slope(value-high.high, number-high.number) // it fell by more than it can rise between two commits
-	case enough && min(lows, highs) > noise && value > low.low:
+	case fellByMoreThanTooth:
+		return slope(value-high.high, number-high.number)
+	case windowRose:
 		return slope(highs, high.number-oldHigh.number)
 	}
 	// Even a constant lag needs enough samples: until then, a stuck consumer looks like one between two commits.
@@ -126,7 +132,10 @@ func (l *lagTrend) extremes(from, to int32) (low, high lagRange) {
 // pastTrend returns the trend of a lag for a page that was just opened. The samples of a history are too far apart to
 // show a saw-tooth, so the trend is known only if the lag has changed by more than is written between two commits.
 func pastTrend(lag, written *curve) Trend {
-	const steps, last = 4, historySteps - 2 // the current step may not have been sampled yet
+	const (
+		steps = 4                // the distance between the two samples that are compared
+		last  = historySteps - 2 // the current step may not have been sampled yet
+	)
 	change := lag[last] - lag[last-steps]
 	tooth := slices.Max(written[last-steps-1:last+1]) * commitIntervalMax.Seconds()
 	if math.Abs(change) > tooth+lagNoise { // false if a value is missing

@@ -47,7 +47,8 @@ func auditClusterCommand(
 		action = audit.ClusterAcceptLoss
 	}
 	which := append([]string{cmd.Name()}, args...)
-	for _, name := range []string{"volumes", "level", "undo", "accept-loss"} { // The flag --log can have a password.
+	// Only these flags are recorded, because others, such as --log, can have a password.
+	for _, name := range []string{"volumes", "level", "undo", "accept-loss"} {
 		if f := cmd.Flag(name); f != nil && f.Value.String() != "false" {
 			which = append(which, fmt.Sprintf("--%s=%s", name, f.Value))
 		}

@@ -186,7 +186,10 @@ func exportSalvaged(ctx context.Context, o clustertool.ExportOptions, w io.Write
 }
 
 // The broker's key for the store, and its environment variable.
-const storeKey, storeVariable = "store", "OTTLA_STORE"
+const (
+	storeKey      = "store"
+	storeVariable = "OTTLA_STORE"
+)
 
 const bucketLocations = "s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, azblob://ACCOUNT/CONTAINER/PREFIX"
 

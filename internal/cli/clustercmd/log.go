@@ -20,7 +20,10 @@ import (
 )
 
 // The broker's key for the URL of the database, and its environment variable.
-const logKey, logVariable = "store.log", "OTTLA_STORE_LOG"
+const (
+	logKey      = "store.log"
+	logVariable = "OTTLA_STORE_LOG"
+)
 
 const noStandbyWarning = "warning: the database has no synchronous standby, so its failover or loss can lose up to a minute of acknowledged records, unless your provider replicates its storage synchronously; if so, add synchronous_storage=true to the URL of each broker"
 

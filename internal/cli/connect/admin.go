@@ -29,6 +29,7 @@ func (f *Client) Do(ctx context.Context, fn func(context.Context, Admin) error) 
 	return f.Repeat(ctx, func() error { return f.attempt(ctx, fn) })
 }
 
+// attempt runs fn once, with a new client. It returns ErrRepeat if fn is to run again.
 func (f *Client) attempt(ctx context.Context, fn func(context.Context, Admin) error) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
@@ -44,7 +45,7 @@ func (f *Client) attempt(ctx context.Context, fn func(context.Context, Admin) er
 	admin.SetTimeoutMillis(int32(tryTimeout(f.Timeout).Milliseconds()))
 	// Running fn again is safe only if it has neither printed nor changed anything, or if it requests that itself.
 	before := f.effects()
-	err = fn(ctx, Admin{admin, raw})
+	err = fn(ctx, Admin{Client: admin, Raw: raw})
 	if errors.Is(err, ErrRepeat) || (f.effects() == before && f.AwaitsTakeover(ctx, err)) {
 		f.reach.forgetFailures()
 		return ErrRepeat

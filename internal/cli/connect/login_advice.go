@@ -76,50 +76,59 @@ func LoginAdvice(ctx context.Context, env *cmdenv.Env, cmd *cobra.Command, err e
 // probeListener finds out what the bootstrap listener requires. It sends no credentials, so it may skip the
 // verification of a certificate.
 func probeListener(ctx context.Context, env *cmdenv.Env, given *connection.Settings) (needs listenerNeeds, found bool) {
-	try := func(s *connection.Settings, settings ...string) error {
-		if s == nil {
-			s = &connection.Settings{}
-			s.Bootstrap(strings.Join(given.Brokers, ","))
-		}
-		for _, setting := range settings {
-			if err := s.Flag(setting); err != nil {
-				return err
-			}
-		}
-		opts, err := s.AnonymousOptions()
-		if err != nil {
-			return err
-		}
-		if env.Dial != nil {
-			opts = append(opts, kgo.Dialer(env.Dial))
-		}
-		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-		defer cancel()
-		resp, err := SaslHandshake(ctx, opts, preferredMechanisms[0])
-		if err == nil && resp.ErrorCode != kerr.IllegalSaslState.Code {
-			needs.mechanisms = resp.SupportedMechanisms
-			if resp.ErrorCode == 0 && len(needs.mechanisms) == 0 { // Some brokers list them only after an error.
-				needs.mechanisms = preferredMechanisms[:1]
-			}
-		}
-		return err
-	}
 	encrypted, err := given.TLS()
 	if err != nil {
 		return needs, false
 	}
 	needs.tls = encrypted != nil
 	// Each attempt removes one obstacle: first the user's settings, then TLS, then TLS without verification.
-	err = try(given)
+	needs.mechanisms, err = probeMechanisms(ctx, env, given)
 	if err != nil && !needs.tls && ctx.Err() == nil {
 		needs.tls = true
-		err = try(nil, "tls.enabled=true")
+		needs.mechanisms, err = probeWithOnly(ctx, env, given.Brokers, "tls.enabled=true")
 	}
 	if failure, is := errors.AsType[*tls.CertificateVerificationError](err); is {
 		needs.ca, needs.names = certificateFaults(failure, encrypted)
-		err = try(nil, "tls.enabled=true", "tls.insecure_skip_verify=true")
+		needs.mechanisms, err = probeWithOnly(ctx, env, given.Brokers,
+			"tls.enabled=true", "tls.insecure_skip_verify=true")
 	}
 	return needs, err == nil
+}
+
+// probeWithOnly is like probeMechanisms, with the given -X settings instead of the user's.
+func probeWithOnly(ctx context.Context, env *cmdenv.Env, brokers []string, settings ...string) ([]string, error) {
+	s := &connection.Settings{}
+	s.Bootstrap(strings.Join(brokers, ","))
+	for _, setting := range settings {
+		if err := s.Flag(setting); err != nil {
+			return nil, err
+		}
+	}
+	return probeMechanisms(ctx, env, s)
+}
+
+// probeMechanisms returns the SASL mechanisms of the bootstrap listener, or nil if it requires no login.
+func probeMechanisms(ctx context.Context, env *cmdenv.Env, s *connection.Settings) ([]string, error) {
+	opts, err := s.AnonymousOptions()
+	if err != nil {
+		return nil, err
+	}
+	if env.Dial != nil {
+		opts = append(opts, kgo.Dialer(env.Dial))
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	resp, err := SaslHandshake(ctx, opts, preferredMechanisms[0])
+	if err != nil {
+		return nil, err
+	}
+	if resp.ErrorCode == kerr.IllegalSaslState.Code { // the response of a listener without SASL
+		return nil, nil
+	}
+	if resp.ErrorCode == 0 && len(resp.SupportedMechanisms) == 0 { // Some brokers list them only after an error.
+		return preferredMechanisms[:1], nil
+	}
+	return resp.SupportedMechanisms, nil
 }
 
 // certificateNamesMax is the number of a certificate's names that the advice shows.

@@ -54,7 +54,8 @@ func IsTakeoverError(err error) bool {
 var ErrRepeat = errors.New("a leader or coordinator is changing")
 
 // AwaitsTakeover reports whether one of errs may be due to a takeover for which the command still waits. A step that
-// would print partial results calls it first, and returns ErrRepeat if it reports true.
+// would print partial results calls it first, and returns ErrRepeat if it reports true. The first such error starts
+// the wait, and may make it probe the brokers.
 func (f *Client) AwaitsTakeover(ctx context.Context, errs ...error) bool {
 	i := slices.IndexFunc(errs, IsTakeoverError)
 	if i < 0 || ctx.Err() != nil {
@@ -63,7 +64,8 @@ func (f *Client) AwaitsTakeover(ctx context.Context, errs ...error) bool {
 	if f.takeover.IsZero() {
 		// kgo starts with a random seed, and for some requests tries no other.
 		hasSeed := len(f.reach.Seeds) > 1 || f.reach.reachedSeed()
-		if !errors.As(errs[i], new(*kerr.Error)) && (!hasSeed || !f.probe.reachesBroker(ctx)) {
+		brokerResponded := errors.As(errs[i], new(*kerr.Error))
+		if !brokerResponded && (!hasSeed || !f.probe.reachesBroker(ctx)) {
 			return false // the addresses are wrong, or no broker is left to take over
 		}
 		f.takeover = time.Now()

@@ -41,7 +41,7 @@ func SalvageAll(ctx context.Context, fsys disk.FS, copied []clustertool.Copied) 
 		return nil, err
 	}
 	sum := &Report{}
-	left := error(nil)
+	var failures error // of the volumes that still have a report
 	for i, s := range all {
 		s.noteDamage()
 		if newest < 0 && s.damage.Total {
@@ -61,9 +61,9 @@ func SalvageAll(ctx context.Context, fsys disk.FS, copied []clustertool.Copied) 
 			return nil, err
 		}
 		sum.Add(part)
-		left = errors.Join(left, err)
+		failures = errors.Join(failures, err)
 	}
-	return sum, left
+	return sum, failures
 }
 
 // haveForked reports whether the readable catalogs have several histories, so that none can replace the others.

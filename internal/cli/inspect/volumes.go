@@ -66,7 +66,7 @@ func (r *Report) Add(part *Report) {
 	}
 }
 
-// narrow restricts a view to the partitions of a share, or to those of its own if share is zero. The others count as
+// narrow restricts a view to the partitions of a share, or of view.Share if share is zero. The others count as
 // deleted: a split leaves their files and keys behind, and the next owner removes them.
 func narrow(view *catalog.View, share layout.Share) error {
 	share = cmp.Or(share, view.Share)

@@ -15,9 +15,12 @@ import (
 func (p migrationReport) printNextStep() {
 	blocked := p.inState(migrate.Blocked)
 	restoresOne := len(p.Topics) == 1 && p.Topics[0].Backup
+	restoresOverExisting := restoresOne && strings.HasPrefix(p.Topics[0].Problem, migrate.Exists)
+	startsCopy := p.operation == migrate.Start || p.operation == migrate.Resume
+	changedOnlyStandbys := len(p.Topics) == 0 && len(p.Standbys) > 0 && p.operation != migrate.Status && !p.dryRun
 	// Only the first case that applies is printed, so a blocked topic or an error hides the usual next step.
 	switch {
-	case len(blocked) > 0 && restoresOne && strings.HasPrefix(p.Topics[0].Problem, migrate.Exists):
+	case len(blocked) > 0 && restoresOverExisting:
 		other := *p.migration
 		other.as = p.Topics[0].Name + "-restored"
 		p.paragraph("Nothing was changed. To restore the topic under another name, and keep the existing one, run:")
@@ -39,13 +42,13 @@ func (p migrationReport) printNextStep() {
 	case p.operation == migrate.Check:
 		p.paragraph("%s Nothing was changed. To start the copy, run:", estimateWords(p.Estimate))
 		p.suggest(migrate.Start)
-	case (p.operation == migrate.Start || p.operation == migrate.Resume) && len(p.inState(migrate.Copying)) > 0:
+	case startsCopy && len(p.inState(migrate.Copying)) > 0:
 		p.paragraph("%s being copied, and read-only here until the cut-over. To follow the copy, run:", topicsAre(p.inState(migrate.Copying)))
 		p.suggest(migrate.Status)
 	case p.dryRun && len(p.inState(migrate.Copying, migrate.Stopped)) > 0:
 		p.paragraph("No difference stops the cut-over now. Nothing was changed. Stop the producers and consumers on the source, and run:")
 		p.suggest(migrate.Finish)
-	case len(p.Topics) == 0 && len(p.Standbys) > 0 && p.operation != migrate.Status && !p.dryRun:
+	case changedOnlyStandbys:
 		p.printVerdicts()
 		p.printStandbyEnds()
 	case p.operation == migrate.Finish && !p.dryRun:
@@ -163,16 +166,16 @@ func (p migrationReport) printCompleteness(selected func(migrate.Topic) bool) {
 	if len(topics) == 0 {
 		return
 	}
-	last := slices.MinFunc(topics, func(a, b migrate.Topic) int { return a.CompleteUntil.Compare(b.CompleteUntil) })
-	if last.CompleteUntil.IsZero() {
-		p.paragraph("The copy of %s is not known to have caught up, so it may lack records of any age.", phrase.Typed(last.Name))
+	oldest := slices.MinFunc(topics, func(a, b migrate.Topic) int { return a.CompleteUntil.Compare(b.CompleteUntil) })
+	if oldest.CompleteUntil.IsZero() {
+		p.paragraph("The copy of %s is not known to have caught up, so it may lack records of any age.", phrase.Typed(oldest.Name))
 		return
 	}
-	p.printCompleteUntil(last.CompleteUntil)
+	p.printCompleteUntil(oldest.CompleteUntil)
 	// A standby has no time as a whole while offsets of unknown age wait for a transaction, but its topics have one.
 	if slices.ContainsFunc(topics, isStandby) {
 		for _, s := range p.Standbys {
-			p.printMissingOffsets(s, last.CompleteUntil)
+			p.printMissingOffsets(s, oldest.CompleteUntil)
 		}
 	}
 }

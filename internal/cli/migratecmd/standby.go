@@ -42,13 +42,14 @@ func (p migrationReport) printVerdicts() (covered bool) {
 		if !s.Listed.IsZero() {
 			asOf = " Its source was last compared at " + phrase.ClockSeconds(s.Listed) + "."
 		}
+		showsTime := p.operation == migrate.Status || (s.Ended && p.force)
 		switch {
 		case len(s.Omissions) > 0:
 			covered = true
 			p.paragraph("The standby is incomplete: see the %s above.%s", omissionKinds(s), asOf)
 			p.printCopiedUntil()
 			p.printMissingOffsets(s, s.Listed)
-		case !s.CompleteUntil.IsZero() && (p.operation == migrate.Status || (s.Ended && p.force)):
+		case !s.CompleteUntil.IsZero() && showsTime:
 			covered = true
 			p.printCompleteUntil(s.CompleteUntil)
 			p.printDeleted(s)
@@ -122,13 +123,13 @@ func (p migrationReport) printCopiedUntil() {
 	if len(topics) == 0 {
 		return
 	}
-	last := slices.MinFunc(topics, func(a, b migrate.Topic) int { return a.CompleteUntil.Compare(b.CompleteUntil) })
-	if last.CompleteUntil.IsZero() {
-		output.PrintLine(p.out, "The copy of %s is not known to have caught up, so it may lack records of any age.", phrase.Typed(last.Name))
+	oldest := slices.MinFunc(topics, func(a, b migrate.Topic) int { return a.CompleteUntil.Compare(b.CompleteUntil) })
+	if oldest.CompleteUntil.IsZero() {
+		output.PrintLine(p.out, "The copy of %s is not known to have caught up, so it may lack records of any age.", phrase.Typed(oldest.Name))
 		return
 	}
 	output.PrintLine(p.out, "Apart from that, the copies have the records from before %s.",
-		phrase.ClockSeconds(last.CompleteUntil))
+		phrase.ClockSeconds(oldest.CompleteUntil))
 }
 
 // printStandbyEnds prints, after a finish or an abort, whether each standby has ended with its topics.

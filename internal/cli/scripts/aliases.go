@@ -118,58 +118,93 @@ func Translate(root *cobra.Command, args []string) []string {
 		return slices.Concat(args[:1], Translate(root, args[1:last]), args[last:])
 	}
 	args = translateCommand(root, args)
-	cmd := root
-	rest := args
+	line := commandLine{cmd: root, rest: args}
+	line.descendPastRootFlags()
+	line.descendByNames()
+	if line.needsSubcommand() {
+		line.descendByActionFlag()
+	}
+	if line.needsSubcommand() && line.isAtFlag() {
+		line.descendPastAliases()
+	}
+	return append(line.path, translateFlags(line.cmd, line.rest)...)
+}
+
+// commandLine is a command line that is being split into the names of its command and the other words.
+type commandLine struct {
+	cmd *cobra.Command // the deepest command found so far
 	// path holds the command names as the user typed them. Aliases are kept, because some commands behave differently
 	// depending on the alias.
-	var path []string
-	if len(args) > 0 && strings.HasPrefix(args[0], "-") {
-		if found, others, err := root.Find(args); err == nil {
-			cmd = found
-			rest = others
-			for _, arg := range args {
-				if len(others) > 0 && arg == others[0] {
-					others = others[1:]
-				} else {
-					path = append(path, arg)
-				}
-			}
+	path []string
+	rest []string
+}
+
+func (l *commandLine) needsSubcommand() bool { return l.cmd.HasSubCommands() && l.cmd.HasParent() }
+
+func (l *commandLine) isAtFlag() bool { return len(l.rest) > 0 && strings.HasPrefix(l.rest[0], "-") }
+
+// descendPastRootFlags finds the command of a line that starts with a flag.
+func (l *commandLine) descendPastRootFlags() {
+	if !l.isAtFlag() {
+		return
+	}
+	args := l.rest
+	found, others, err := l.cmd.Find(args)
+	if err != nil {
+		return // An unknown command is reported when the line is executed.
+	}
+	l.cmd = found
+	l.rest = others
+	// The names of the command are the words that Find removed.
+	for _, arg := range args {
+		if len(others) > 0 && arg == others[0] {
+			others = others[1:]
+		} else {
+			l.path = append(l.path, arg)
 		}
 	}
-	for len(rest) > 0 {
-		next := Subcommand(cmd, rest[0])
+}
+
+// descendByNames consumes the leading words that are subcommands.
+func (l *commandLine) descendByNames() {
+	for len(l.rest) > 0 {
+		next := Subcommand(l.cmd, l.rest[0])
 		if next == nil {
-			break
+			return
 		}
-		cmd = next
-		path = append(path, rest[0])
-		rest = rest[1:]
+		l.cmd = next
+		l.path = append(l.path, l.rest[0])
+		l.rest = l.rest[1:]
 	}
-	if cmd.HasSubCommands() && cmd != root { // rewrite "topic --list" to "topic list"
-		for i, arg := range rest {
-			name := strings.TrimLeft(arg, "-")
-			if next := Subcommand(cmd, name); next != nil && name != arg && OwnFlag(cmd, "--"+name) == nil {
-				cmd = next
-				path = append(path, name)
-				rest = slices.Concat(rest[:i], rest[i+1:])
-				break
-			}
-		}
-	}
-	// Flags may precede the subcommand, as in "kafka-transactions.sh --bootstrap-server HOST list".
-	if cmd.HasSubCommands() && cmd != root && len(rest) > 0 && strings.HasPrefix(rest[0], "-") {
-		rest = translateFlags(cmd, rest)
-		if next, others, err := cmd.Find(rest); err == nil && next != cmd {
-			name := 0 // index of the subcommand in rest, which is the word that Find removed
-			for name < len(others) && rest[name] == others[name] {
-				name++
-			}
-			cmd = next
-			path = append(path, rest[name])
-			rest = others
+}
+
+// descendByActionFlag rewrites "topic --list" to "topic list".
+func (l *commandLine) descendByActionFlag() {
+	for i, arg := range l.rest {
+		name := strings.TrimLeft(arg, "-")
+		if next := Subcommand(l.cmd, name); next != nil && name != arg && OwnFlag(l.cmd, "--"+name) == nil {
+			l.cmd = next
+			l.path = append(l.path, name)
+			l.rest = slices.Concat(l.rest[:i], l.rest[i+1:])
+			return
 		}
 	}
-	return append(path, translateFlags(cmd, rest)...)
+}
+
+// descendPastAliases finds a subcommand after flags, as in "kafka-transactions.sh --bootstrap-server HOST list".
+func (l *commandLine) descendPastAliases() {
+	l.rest = translateFlags(l.cmd, l.rest)
+	next, others, err := l.cmd.Find(l.rest)
+	if err != nil || next == l.cmd {
+		return
+	}
+	name := 0 // index of the subcommand in rest, which is the word that Find removed
+	for name < len(others) && l.rest[name] == others[name] {
+		name++
+	}
+	l.cmd = next
+	l.path = append(l.path, l.rest[name])
+	l.rest = others
 }
 
 // Subcommand returns the subcommand of cmd that has this name or alias, or nil.

@@ -30,7 +30,7 @@ const (
 type Script struct {
 	Name  string   // script name without "kafka-" and ".sh"
 	args  []string // arguments before translation
-	Topic *string  // the value of --topic, before translate removes its backslashes
+	Topic *string  // the value of --topic, before Translate removes its backslashes
 }
 
 // Of returns the script that a command line starts with, before its translation.
@@ -95,14 +95,17 @@ func (r rewrittenValue) Set(text string) error {
 	return r.Value.Set(r.pattern.ReplaceAllString(text, r.replacement))
 }
 
-var leadingZeros, bareNumber = regexp.MustCompile(`^([+-]?)0+(\d)`), regexp.MustCompile(`^\d+$`)
+var (
+	leadingZeros = regexp.MustCompile(`^([+-]?)0+(\d)`)
+	bareNumber   = regexp.MustCompile(`^\d+$`)
+)
 
 // Apply makes the command that args selects use the script's default flag values, and parse numbers as the script does.
-// args must be the result of translate.
+// args must be the result of Translate.
 func (s Script) Apply(root *cobra.Command, args []string) error {
 	cmd, _, _ := root.Find(args) // an unknown command is reported when it is executed
-	// Reject --state for these commands. The translate function drops the flag but not its value, which would be
-	// mistaken for another group to delete or reset.
+	// Reject --state for these commands. Translate drops the flag but not its value, which would be mistaken for
+	// another group to delete or reset.
 	if slices.Contains([]string{"delete", "delete-offsets", "reset-offsets"}, cmd.Name()) && s.count("state") > 0 {
 		return exit.Usage(errors.New("--state requires --list or --describe"))
 	}
@@ -149,7 +152,7 @@ func (s Script) count(option string) (n int) {
 // check returns an error if cmd would act on a flag or argument that Kafka's script ignores or rejects. names holds the
 // positional arguments of cmd after translation.
 func (s Script) check(cmd *cobra.Command, names []string) (err error) {
-	// option is the script's flag whose values translate has turned into the first elements of names.
+	// option is the script's flag whose values Translate has turned into the first elements of names.
 	option := map[string]string{
 		Topics: "topic", Offsets: "topic", Groups: "group", Streams: "group",
 	}[s.Name]

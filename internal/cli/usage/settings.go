@@ -25,7 +25,8 @@ func KeyAndValue(flag, set string) (key, value string, err error) {
 // PlainSetting converts a duration or a size in the value of a configuration key to the form that brokers take.
 func PlainSetting(key, value string) (string, error) {
 	age, found := strings.CutPrefix(value, "by_duration:")
-	if found && key == ShareResetKey && !strings.ContainsAny(age, "Pp") {
+	isISO := strings.ContainsAny(age, "Pp") // as in PT1H, which brokers take as it is
+	if found && key == ShareResetKey && !isISO {
 		d, err := phrase.ParseDuration(age)
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", key, err)

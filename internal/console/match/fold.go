@@ -22,7 +22,10 @@ func fold(dst, b []byte, unescape bool) []byte {
 		dst, size = foldFirst(fold(dst, b[:i], false), b[i:], true)
 		b = b[i+size:]
 	}
-	const ones, highBits = 0x0101010101010101, 0x8080808080808080
+	const (
+		ones     = 0x0101010101010101
+		highBits = 0x8080808080808080
+	)
 	for len(b) > 0 {
 		for ; len(b) >= 8; b = b[8:] {
 			word := binary.LittleEndian.Uint64(b)

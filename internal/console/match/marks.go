@@ -11,7 +11,7 @@ const marksMax = 1000
 
 // Marks returns the byte ranges to highlight in the displayed text of a key, value or header. They are sorted, not
 // empty, and do not overlap. JSON may be compact, indented or truncated. A nil Query marks nothing.
-func (q *Query) Marks(text []byte) (out [][2]int) {
+func (q *Query) Marks(text []byte) [][2]int {
 	if q == nil {
 		return nil
 	}
@@ -30,7 +30,11 @@ func (q *Query) Marks(text []byte) (out [][2]int) {
 	if start >= 0 && slices.ContainsFunc(q.conditions, metByWholePart) {
 		marks = append(marks, [2]int{start, end})
 	}
-	// The readings of a query can mark the same text, so ranges that overlap or touch are merged.
+	return mergeRanges(marks) // The readings of a query can mark the same text.
+}
+
+// mergeRanges sorts marks, and merges those that overlap or touch. It returns at most marksMax ranges, none empty.
+func mergeRanges(marks [][2]int) (out [][2]int) {
 	slices.SortFunc(marks, func(a, b [2]int) int { return cmp.Compare(a[0], b[0]) })
 	for _, m := range marks {
 		if last := len(out) - 1; last >= 0 && m[0] <= out[last][1] {

@@ -4,6 +4,9 @@
 // A record matches if it contains the text, ignoring case. If the text has the form "name=value name=value", a record
 // also matches if it meets all these conditions. It also matches if a page shows it with that text. Trying all readings
 // means that no text needs escaping.
+//
+// A "folded" text is one that fold has made independent of case. A "clue" is a text that must occur in the folded form
+// of a match, so that most records are rejected without parsing them.
 package match
 
 import (
@@ -25,7 +28,7 @@ type Query struct {
 	excerpt    *excerpt // nil if it would find nothing more than text
 	dump       dump
 
-	folded, scalar []byte
+	folded, scalar []byte // buffers of contains and of equal
 	fields         walker
 }
 
@@ -169,6 +172,7 @@ func (q *Query) compareWhole(name, value []byte) {
 	}
 }
 
+// equal reports whether folding b yields the given folded text. It leaves the folded b in q.scalar.
 func (q *Query) equal(b, folded []byte, unescape bool) bool {
 	q.scalar = fold(q.scalar[:0], b, unescape)
 	return bytes.Equal(q.scalar, folded)
@@ -188,7 +192,13 @@ func (q *Query) eachMet(b []byte, f func(c *condition, start, end int)) {
 
 // meets reports whether a JSON scalar, without its quotes, has the value of a condition.
 func (q *Query) meets(c *condition, scalar []byte, quoted bool) bool {
-	var number [40]byte
-	return q.equal(scalar, c.value, true) ||
-		(!quoted && c.number != nil && bytes.Equal(appendNumber(number[:0], q.scalar), c.number))
+	if q.equal(scalar, c.value, true) {
+		return true
+	}
+	if quoted || c.number == nil {
+		return false
+	}
+	// A number has many spellings, so the canonical forms are compared.
+	var buffer [40]byte
+	return bytes.Equal(appendNumber(buffer[:0], q.scalar), c.number)
 }

@@ -97,8 +97,10 @@ func (s *spaced) set(b []byte, as reading, isJSON, withSources bool) {
 				after = gapOptional
 			}
 		}
-		for ; len(s.gaps) < len(s.text); next = gapNone {
+		// Only the first byte of a character has a gap before it.
+		for len(s.gaps) < len(s.text) {
 			s.gaps = append(s.gaps, next)
+			next = gapNone
 			if withSources {
 				s.sources = append(s.sources, [2]int{i, i + size})
 			}
@@ -211,7 +213,9 @@ func (e *excerpt) fitsAt(at int) bool {
 		after, _ := utf8.DecodeRune(text[i:])
 		return gaps[i] == gapNone && isWordPart(before) && isWordPart(after)
 	}
-	return (e.gaps[0] == gapNone || !withinWord(at)) && (e.gaps[len(e.text)] == gapNone || !withinWord(end))
+	startFits := e.gaps[0] == gapNone || !withinWord(at)
+	endFits := e.gaps[len(e.text)] == gapNone || !withinWord(end)
+	return startFits && endFits
 }
 
 func isWordPart(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
@@ -237,9 +241,13 @@ type dump struct {
 	dotted []byte   // the text column of a hexadecimal dump
 }
 
+// dumpLineBytes is the number of bytes on one line of a hexadecimal dump.
+const dumpLineBytes = 16
+
 // dumpFrame matches the parts of a hexadecimal dump that are not its bytes: the offsets and the text column.
 var dumpFrame = regexp.MustCompile(`(\|.{1,16}\|\s*)?\b[0-9a-f]{8}\b|\|.{0,17}$|…$`)
 
+// parseDump tries each form. The fields of the forms that text does not have remain nil.
 func parseDump(text string) (d dump) {
 	text = strings.TrimSpace(text)
 	pairs := strings.Fields(dumpFrame.ReplaceAllString(text, " "))
@@ -260,7 +268,7 @@ func parseDump(text string) (d dump) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		d.wholes = append(d.wholes, binary.BigEndian.AppendUint64(nil, uint64(n)))
 	}
-	if column := strings.Trim(text, "|"); strings.Contains(column, ".") && len(column) <= 16 {
+	if column := strings.Trim(text, "|"); strings.Contains(column, ".") && len(column) <= dumpLineBytes {
 		d.dotted = []byte(column)
 	}
 	return d
