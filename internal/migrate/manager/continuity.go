@@ -43,10 +43,13 @@ func (c *continuity) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ ne
 // checkLogs returns nil if the source's logs continue the copies of a standby. If they show a restore, it stops all
 // copies of the source. Jobs and followers, which both call it, are described in the package comment.
 func (m *Manager) checkLogs(ctx context.Context, l *link, cs copies) error {
+	if len(cs) == 0 {
+		return nil
+	}
 	state := l.continuity
 	// This is read first, so that a connection that is opened during the comparison causes another one.
 	connections := state.connections.Load()
-	if len(cs) == 0 || connections == state.comparedAt {
+	if connections == state.comparedAt {
 		return nil
 	}
 	found := findDiscontinuities(cs, m.logReports(ctx, l, cs))
