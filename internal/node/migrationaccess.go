@@ -49,7 +49,7 @@ func (m migrationHost) accessTarget(a *access, handlers *broker.Broker) manager.
 		StoreQuotas: handlers.StoreCopiedQuotas,
 		HasUser:     func(name string) bool { return len(a.logins.Iterations(name)) > 0 },
 		Groups: func(ctx context.Context) ([]string, error) {
-			return gatherReports(migrationVolumes{m.home}.numbers(), func(number uint64) (*reportOf[string], error) {
+			return gatherReports(migrationVolumes(m).numbers(), func(number uint64) (*reportOf[string], error) {
 				return groupNamesCall.do(ctx, m.home, number, &struct{}{})
 			})
 		},
