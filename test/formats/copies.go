@@ -39,6 +39,11 @@ func (d *data) useCopies(ctx context.Context, b *harness.Broker, client *kgo.Cli
 			return err
 		}
 	}
+	if d.imported {
+		if err := resumeCopy(ctx, b, from); err != nil {
+			return err
+		}
+	}
 	if err := (move{b, from, source, client, d.rewinds}).use(ctx, run); err != nil {
 		return err
 	}
@@ -54,6 +59,14 @@ func (d *data) useCopies(ctx context.Context, b *harness.Broker, client *kgo.Cli
 		return errors.Join(errors.New("a write to the running copy did not fail with POLICY_VIOLATION"), err)
 	}
 	return errors.Join(verifySpread(ctx, b.Address, finished, end), verifySpread(ctx, b.Address, copying, end))
+}
+
+// resumeCopy checks that an import has paused the running copy, and repeats its start, as the broker advises.
+func resumeCopy(ctx context.Context, b *harness.Broker, from string) error {
+	if _, err := b.Await(ctx, "copying is paused", "topic="+copying); err != nil {
+		return err
+	}
+	return command(ctx, b, "migrate", "start", "--from", from, "--topics", copying)
 }
 
 // command runs a command of the broker's own version against it.

@@ -39,6 +39,7 @@ type data struct {
 	source     string            // the address of the broker from which topics are copied
 	postgres   *harness.Postgres // nil unless the store has its log there
 	newestEnd  int64             // the end offset of each partition of newest
+	imported   bool              // whether this run serves a store that this version has imported
 }
 
 func (d *data) use(ctx context.Context, b *harness.Broker) error {

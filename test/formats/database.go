@@ -63,6 +63,7 @@ func checkMovedLog(ctx context.Context, o harness.Options, d *data, current stri
 		return err
 	}
 	d.run++
+	d.imported = true
 	return serve(ctx, o, d, false)
 }
 
