@@ -14,7 +14,9 @@ func init() {
 				},
 			},
 			having: []string{"restores", "standby"},
-			rules:  []int{6},
+			// The start takes the standby for a live source, and so omits how complete its copy is. The operator stops
+			// there, before the finish that could not succeed.
+			rules: []int{9},
 		},
 		fault{
 			name: "restore: a backup from before a switch keeps its retention",
