@@ -3,7 +3,6 @@ package lint
 import (
 	"fmt"
 	"go/ast"
-	"go/parser"
 	"go/token"
 	"go/types"
 	"regexp"
@@ -172,12 +171,8 @@ func TestPlainLineRules(t *testing.T) {
 		"f(" + strings.Repeat("a, ", 40) + `"short")`:    "break the line",
 	} {
 		text := "package p\nfunc _() {\n" + code + "\n}\n"
-		fset := token.NewFileSet()
-		file, err := parser.ParseFile(fset, "p.go", text, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		got := strings.Join(lineFaults(fset, file, text), "\n")
+		p := parse(t, "p.go", text)
+		got := strings.Join(lineFaults(p.fset, p.file, text), "\n")
 		if (got == "") != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("%.60s: got %q, want %q", code, got, want)
 		}
