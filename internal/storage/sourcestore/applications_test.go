@@ -48,6 +48,8 @@ func TestVerdict(t *testing.T) {
 		"40 pods that leak":            {func(b *bench) { b.load(240, 40, 1, 50*ms) }, sources.VerdictLeak},
 		"500 pods that leak slowly":    {func(b *bench) { b.load(700, 500, 1, 200*ms) }, sources.VerdictLeak},
 		"one process that leaks fast":  {func(b *bench) { b.load(110, 1, 1, ms) }, sources.VerdictLeak},
+		"a burst at the threshold":     {func(b *bench) { b.load(leakRepeats, 1, 1, ms) }, sources.VerdictLeak},
+		"a burst below the threshold":  {func(b *bench) { b.load(leakRepeats-1, 1, 1, ms) }, sources.VerdictQuiet},
 		"one producer every 2 seconds": {func(b *bench) { b.load(120, 1, 1, 2000*ms); <-time.After(4 * time.Second) }, sources.VerdictLeak},
 		"endless short-lived pods":     {func(b *bench) { b.load(1200, 1200, 1, 500*ms) }, sources.VerdictLeak},
 		"a rollout of 40 pods":         {func(b *bench) { b.load(40, 40, 12, 50*ms) }, sources.VerdictQuiet},

@@ -73,9 +73,9 @@ func (p *pace) add(at time.Duration, oneInstance bool) {
 	}
 	switch {
 	case p.sinceStart == startIDsMax+1 && at-p.started < startTime:
-		// The client has just exceeded startIDsMax, so this is not a normal startup. Count the producers that were
-		// exempt until now as signs of a leak.
-		p.repeats.add(second/paceStepSeconds, startIDsMax)
+		// The client has just exceeded startIDsMax, so this is not a normal startup. Count this producer, and those
+		// that were exempt until now, as signs of a leak.
+		p.repeats.add(second/paceStepSeconds, startIDsMax+1)
 	case p.sinceStart > startIDsMax || at-p.started >= startTime:
 		p.repeats.add(second/paceStepSeconds, 1)
 	}
