@@ -13,6 +13,10 @@ import (
 	"ottla/internal/storage/seglog"
 )
 
+// This file has the part of a measurement that runs where a partition is served. A group's coordinator sends a probe,
+// and the partition fills in its offsets and searches for the group's next record (see partition.Search). That search
+// can outlast a pass, so each probe carries the result of the previous one.
+
 const (
 	// RespondTimeMax is how long Respond waits for reads. The next pass continues with the remaining ones.
 	RespondTimeMax = 2 * time.Second
@@ -45,7 +49,7 @@ type Probe struct {
 	// KeepClosed forbids reading the log.
 	KeepClosed bool
 	Outcome    Outcome
-	// In the request, Next is the previous result.
+	// Backlog is the response. In the request, its field Next is the previous result of the search.
 	partition.Backlog
 }
 
@@ -107,24 +111,36 @@ func (p *Probe) respond(ctx context.Context, home Partitions, q *Query) Outcome 
 		}
 	}
 	began := time.Now()
-	// The search overwrites p.Next, so its progress so far is noted first.
-	reached := max(p.Position, p.Next.Offset)
-	p.Backlog, err = log.Backlog(ctx, p.Position, p.Next, !p.KeepClosed)
+	previous := p.Next
+	p.Backlog, err = log.Backlog(ctx, p.Position, previous, !p.KeepClosed)
 	if state != nil {
-		p.Finished = max(p.End-max(p.Position, p.Start), 0) - state.Lag(p.Start, p.End)
+		// A share group finishes records out of order. Each offset from its start on is finished, or part of its lag.
+		offsets := max(p.End-max(p.Position, p.Start), 0)
+		p.Finished = offsets - state.Lag(p.Start, p.End)
 	}
-	stuck := time.Since(began) >= slowRead && p.Next.Offset <= max(reached, p.Start)
+	stuck := time.Since(began) >= slowRead && !hasAdvanced(previous, p.Next)
 	return outcomeOf(ctx, err, stuck)
+}
+
+// hasAdvanced reports whether a search has moved on since its previous result.
+func hasAdvanced(previous, next partition.Search) bool {
+	if next.From != previous.From { // It has started again, for example because the group has rewound its offset.
+		return next.Offset > next.From
+	}
+	return next.Offset > previous.Offset
 }
 
 // outcomeOf classifies the error of a search. stuck is whether it has taken slowRead without progress.
 func outcomeOf(ctx context.Context, err error, stuck bool) Outcome {
 	switch {
+	case err == nil:
+		return Measured
 	case errors.Is(err, partition.ErrLoading), errors.Is(err, seglog.ErrClosed):
 		return Unavailable
-	case err != nil && ctx.Err() != nil && stuck:
+	case ctx.Err() != nil && stuck:
 		return Unreadable
-	case err == nil, ctx.Err() != nil, errors.Is(err, seglog.ErrOffsetOutOfRange): // The next probe continues.
+	case ctx.Err() != nil, errors.Is(err, seglog.ErrOffsetOutOfRange):
+		// The time has run out, or retention has overtaken the search. The next probe continues it.
 		return Measured
 	}
 	return Unreadable
