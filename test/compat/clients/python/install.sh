@@ -8,7 +8,8 @@ dir=$cache/$client
 mkdir -p "$cache"
 exec 9>"$cache/$client.lock" && flock 9
 
-if [ ! -x "$dir/bin/python" ]; then
+# An interrupted installation can leave an interpreter without pip, so only the stamp shows a usable environment.
+if [ ! -e "$dir/stamp" ] || [ ! -x "$dir/bin/python" ]; then
   if ! python3 -c 'import venv, ensurepip' 2>/dev/null; then
     { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends python3-venv; } >&2
   fi
