@@ -221,8 +221,8 @@ func (d *Dir) inObjectOrder(dir string, names []string) []string {
 	return names
 }
 
-// Delete implements Store. It also removes the temporary files of crashed processes, because no start may follow once
-// they are old enough.
+// Delete implements Store. It also removes the temporary files of crashed processes. The start of a broker spares those
+// that are recent, and it may be the last start for a long time.
 func (d *Dir) Delete(_ context.Context, names []string) error {
 	failed := d.removeLeftovers()
 	for _, name := range names {

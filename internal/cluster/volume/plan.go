@@ -7,8 +7,8 @@ import (
 )
 
 // A checkpoint uploads the bytes that have changed. It also rewrites some old data, to limit the fragmentation of files
-// and to free objects that are mostly garbage. Writers may be waiting for the checkpoint, so rewriting has a budget,
-// and the remaining work is left to later checkpoints.
+// (merges), and to empty objects that are mostly garbage or hold erased records (moves). Writers may be waiting for the
+// checkpoint, so merges and moves each have a budget, and the remaining work is left to later checkpoints.
 const (
 	// A file is stored as a list of byte ranges of objects, called pieces. A piece can be merged with the rest of the
 	// file after it if the piece is smaller than pieceBytes, and also smaller than pieceGrowth times the size of that
@@ -72,9 +72,9 @@ func (v *Volume) planRewrites(b *base, changedBytes int64) {
 	v.mu.Lock()
 	sparse := v.mu.sparse
 	v.mu.Unlock()
-	budget := v.checkpointBytes()
 	damaged := v.badObjects()
-	if budget < 0 {
+	budget := v.checkpointBytes()
+	if budget < 0 { // The log's size triggers no checkpoints, but the others need a budget too.
 		budget = CheckpointBytesDefault
 	}
 	// Merge only data that this broker has uploaded since its takeover, because it verified that data during the
@@ -83,9 +83,11 @@ func (v *Volume) planRewrites(b *base, changedBytes int64) {
 		return !p.settled && !p.isList() && !damaged[p.Object] && v.wrote(p.Object)
 	})
 	if b.step != nil && len(b.step.objects) > 0 {
+		// This checkpoint is a step of a round of erasure (erase.go). Its objects have a deadline, so they go first.
 		sparse = slices.Clone(b.step.objects)
 		budget = max(budget/eraseShare, 1)
 	} else if len(sparse) > 0 {
+		// Garbage has no deadline. It gets what the changed bytes leave of the budget, and at least a fixed share.
 		waiting := v.awaitingMerges(b)
 		sparse = slices.DeleteFunc(slices.Clone(sparse), func(object string) bool { return waiting[object] })
 		budget = max(budget/sparseShare, budget-changedBytes)
@@ -176,8 +178,9 @@ func (v *Volume) planMoves(b *base, budget int64, sparse []string) {
 		s := &b.Files[i]
 		pieces := make([]piece, 0, len(s.Pieces))
 		for _, p := range s.Pieces {
-			// A list is dissolved if it or one of its pieces moves; writeLists then writes a new one. The garbage
-			// collection or the round that chose the objects has read the lists.
+			// A piece may stand for a stored list of pieces (list.go). If the list or one of its pieces moves, its
+			// pieces replace it here, and writeLists writes a new one. The lists are cached, because the garbage
+			// collection or the round of erasure has read them to choose the objects.
 			if listed, ok := v.cachedList(p); ok && (moves(p) || slices.ContainsFunc(listed, moves)) {
 				pieces = append(pieces, listed...)
 			} else {
@@ -186,7 +189,8 @@ func (v *Volume) planMoves(b *base, budget int64, sparse []string) {
 		}
 		for j, p := range pieces {
 			if moves(p) && !p.isList() {
-				pieces[j].Object = ""
+				pieces[j].Object = "" // This marks the piece for upload.
+				// Pieces that no merge will take are packed together, so that their object stays full (lifetime.go).
 				pieces[j].settled = !v.awaitsMerge(s, p)
 			}
 		}

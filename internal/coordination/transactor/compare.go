@@ -12,13 +12,18 @@ import (
 	"ottla/internal/storage/partition"
 )
 
-// This file reads the two sides of txn.Txn.Disagrees from their logs. It needs no running coordinator.
+// After a volume has lost its newest commits, its partitions can contradict the coordinators in other volumes, or the
+// other way round. This file finds such transactions in the logs, so it needs no running coordinator. ReadActive reads
+// the coordinators' side, Actives.Compare holds a partition against it, and Blame finds the log that is behind. The
+// rule for a contradiction is txn.Txn.Disagrees.
 
 // Active is a transaction that is ongoing, or whose markers are being written.
 type Active struct {
 	txn   *txn.Txn
-	shard uint64  // the internal number of its partition of __transaction_state
-	ended []int64 // the argument endedMillis of txn.Txn.Disagrees for each of txn.Partitions
+	shard uint64 // the internal number of its partition of __transaction_state
+	// ended has a time for each of txn.Partitions: that of the newest earlier decision in the same epoch that included
+	// the partition, or 0. The partition must have the marker of that decision.
+	ended []int64
 }
 
 // eachState calls visit for a range of a partition of __transaction_state. t is nil if the id has expired.
@@ -174,13 +179,15 @@ func (x Actives) Compare(
 		d.ID = o.ProducerID
 		d.Epoch = o.Epoch
 		d.Open = true
+		// An open transaction that no coordinator knows always differs, so a.txn is not nil where the two agree.
 		a := cmp.Or(x.byProducer[d.ID], &Active{})
 		before := len(all)
 		if d.MarkedMillis, err = markedBefore(ctx, p, o, a.endedOn(place)); err != nil {
 			return nil, nil, err
 		}
 		all = a.appendIfDifferent(all, d)
-		if len(all) == before && a.txn.Decided() {
+		agrees := len(all) == before
+		if agrees && a.txn.Decided() {
 			awaited = append(awaited, awaitedMarker(p, o, a.txn))
 		}
 	}
@@ -221,7 +228,8 @@ func (a *Active) appendIfDifferent(all []Difference, d Difference) []Difference 
 	return append(all, d)
 }
 
-// markedBefore returns txn.Trace.MarkedMillis for an open transaction. end is the result of Active.endedOn.
+// markedBefore returns the time of the producer's last marker before an open transaction, as in txn.Trace.MarkedMillis.
+// end is the time of the decision whose marker that should be, or 0.
 func markedBefore(ctx context.Context, p *partition.Partition, o partition.OpenTransaction, end int64) (int64, error) {
 	e, err := p.ProducerEntry(ctx, o.ProducerID)
 	if err != nil {
@@ -240,7 +248,8 @@ func markedBefore(ctx context.Context, p *partition.Partition, o partition.OpenT
 	return millis, err
 }
 
-// forgotMarker reports whether a partition without a marker of a producer need not have that of the decision at end.
+// forgotMarker is for a partition that knows no marker of a producer, although there was a decision at the time end. It
+// reports whether that has a harmless explanation.
 func forgotMarker(ctx context.Context, p *partition.Partition, o partition.OpenTransaction, end int64) (bool, error) {
 	if end <= createdMillis(p) { // The marker was deleted with a former topic of that name.
 		return true, nil

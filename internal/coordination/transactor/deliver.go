@@ -80,7 +80,8 @@ func (c *Coordinator) route(parcels []*parcel) (out []shipment) {
 		var address string
 		p.Number, _, p.err = c.opts.Peers.Locate(p.partition())
 		if p.deleted && p.err == nil {
-			// This topic is younger than the decision. After a marker, it would reject the producer's next sequence.
+			// The topic was deleted, and another one was created under its name. That one has no records of the
+			// transaction, and after a marker it would reject the producer's next sequence.
 			p.err = ErrGone
 		}
 		p.deleted = p.deleted || errors.Is(p.err, ErrDeleting)
@@ -180,7 +181,10 @@ func (l *live) deliver(early points) {
 		return
 	}
 	remote, local := c.parcels(l.state.Partitions)
+	// Each pass marks for a limited time, and then stores which partitions remain. Only the first can use the early
+	// look.
 	for more := true; more; early = nil {
+		// Local markers are ordered after the decision in this volume's log, so they need not wait for its commit.
 		var err error
 		var marking sync.WaitGroup
 		marking.Go(func() { local, err = l.mark(local) })
@@ -197,6 +201,8 @@ func (l *live) deliver(early points) {
 			left = append(left, p.partition())
 		}
 		slices.SortFunc(left, txn.ComparePartitions)
+		// saveProgress completes the transaction if nothing is left. Otherwise it returns the error that makes a client
+		// retry.
 		incomplete := errors.Is(l.saveProgress(left), kerr.ConcurrentTransactions)
 		crowded := len(c.deliveries) > deliveriesMax/2 // The delivery then makes way, and watch resumes it.
 		more = incomplete && !crowded
@@ -228,7 +234,7 @@ func (l *live) markRemote(parcels []*parcel, early points) []*parcel {
 // ship makes one attempt to deliver a shipment.
 func (l *live) ship(s shipment, early points) {
 	c := l.coordinator
-	targets := s.targets(&Progress{Committed: early})
+	targets := s.applyLook(&Progress{Committed: early})
 	if len(targets) < len(s.parcels) { // The early look does not cover all parcels.
 		targets = c.lookAndProve(s)
 	}
@@ -252,7 +258,7 @@ func (l *live) ship(s shipment, early points) {
 
 // lookAndProve returns the partitions to mark. The proof must follow the look.
 func (c *Coordinator) lookAndProve(s shipment) []Target {
-	targets := s.targets(c.look(s))
+	targets := s.applyLook(c.look(s))
 	if len(targets) == 0 {
 		return nil
 	}
@@ -265,9 +271,9 @@ func (c *Coordinator) lookAndProve(s shipment) []Target {
 	return targets
 }
 
-// targets applies the result of a look, and returns the partitions to mark. A marker that only awaits its commit is not
-// sent again, or a volume whose commits take longer than serveWaitMax would never confirm one.
-func (s shipment) targets(looked *Progress) (out []Target) {
+// applyLook updates the parcels with the result of a look, and returns the partitions to mark. A marker that only
+// awaits its commit is not sent again, or a volume whose commits take longer than serveWaitMax would never confirm one.
+func (s shipment) applyLook(looked *Progress) (out []Target) {
 	for _, p := range s.parcels {
 		switch at, found := looked.Committed[p.Number]; {
 		case !found:

@@ -13,7 +13,8 @@ import (
 	"ottla/internal/storage/catalog"
 )
 
-// This file has the steps that only a restore takes. Its rules are in policy_restore.go.
+// A restore copies topics from a backup or a standby of this cluster. This file has the checks that it adds to a move,
+// and the calls to a source that hide its differences, such as a renamed topic. Its rules are in policy_restore.go.
 
 // existsBesideBackup must not advise a deletion: the topic may have the only copy of the records since the mistake.
 const existsBesideBackup = migrate.Exists + ", and may have records that the source lacks; restore it under another name, or merge the two as in docs/operate/restore-topic.md"
@@ -24,8 +25,9 @@ func (l *link) restoreReason() string {
 }
 
 // checkNotSelf returns nil only if every address of the source is known to lead to another controller than this one.
-// That may be a successor of this one, but then the catalog rejects all changes. It compares instances because a backup
-// has everything that is stored, and an address can have many names.
+// It compares instances, which identify a running controller, because a backup has all stored ids, and an address can
+// have many names. The other controller may have replaced this one in the same cluster. That is harmless, because this
+// one can then no longer change the catalog.
 func (l *link) checkNotSelf(ctx context.Context) error {
 	instances, err := l.survey.Instances(ctx)
 	switch {
@@ -37,26 +39,6 @@ func (l *link) checkNotSelf(ctx context.Context) error {
 		return fmt.Errorf("the source has the id of this cluster (%s), and cannot show that it is not this very cluster; if it serves a backup, run it with the version of this cluster's controller", l.ownID)
 	}
 	return nil
-}
-
-// switched returns the ended copies whose clients leave the source. That excludes restores, and single topics of a
-// standby: those that it has opened while it keeps others, or after the primary had replaced them. A restore of the
-// primary stops all copies, so ending the last of those is a switch.
-func (m *Manager) switched(cs copies) copies {
-	sources := m.sources()
-	own := m.opts.Catalog.ClusterID()
-	followed := map[string]bool{}
-	for _, c := range m.copies().in(migrate.Copying, migrate.Stopped).standbys() {
-		if c.State == migrate.Copying || c.isOfRestored() {
-			followed[sources[c.Source].ClusterID] = true
-		}
-	}
-	return filter(cs, func(c topicCopy) bool {
-		s := sources[c.Source]
-		replaced := c.Problem != "" && !c.isOfRestored()
-		single := c.rules().isStandby && (followed[s.ClusterID] || replaced)
-		return sourceRulesOf(s, own).hasClients && !single
-	})
 }
 
 // blockForReaders blocks the new topics of a restore whose groups are waiting for them here. Their members would start

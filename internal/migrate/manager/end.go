@@ -72,6 +72,28 @@ func (m *Manager) finish(ctx context.Context, j *job) error {
 	return nil
 }
 
+// switched returns those of the ended copies cs whose clients now leave the source for this cluster. It leaves out
+// copies from a backup, which has no clients, and single topics of a standby, whose primary stays in use.
+func (m *Manager) switched(cs copies) copies {
+	sources := m.sources()
+	own := m.opts.Catalog.ClusterID()
+	// A primary is still followed while another copy from it runs. A primary that went back to an earlier state has
+	// stopped all its copies. Those count as well, so that only the end of the last one is a switch.
+	followed := map[string]bool{}
+	for _, c := range m.copies().in(migrate.Copying, migrate.Stopped).standbys() {
+		if c.State == migrate.Copying || c.isOfRestored() {
+			followed[sources[c.Source].ClusterID] = true
+		}
+	}
+	return filter(cs, func(c topicCopy) bool {
+		s := sources[c.Source]
+		// Any other reason for a stop concerns this topic alone, such as another topic of its name on the primary.
+		replaced := c.Problem != "" && !c.isOfRestored()
+		single := c.rules().isStandby && (followed[s.ClusterID] || replaced)
+		return sourceRulesOf(s, own).hasClients && !single
+	})
+}
+
 // adviseSwitch adds the next steps for the clients and the sources of the finished copies.
 func (o *cutover) adviseSwitch(ctx context.Context, cs copies) {
 	switched := o.switched(cs)
