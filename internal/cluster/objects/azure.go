@@ -23,6 +23,9 @@ import (
 // azureVersion is the first version of the API in which a listing can start at a name.
 const azureVersion = "2026-02-06"
 
+// azureCRCHeader has the checksum of an upload, in the request and in the response.
+const azureCRCHeader = "X-Ms-Content-Crc64"
+
 // Azure keeps objects as block blobs in a container of Azure Blob Storage, below a prefix.
 type Azure struct {
 	container, prefix string
@@ -213,8 +216,9 @@ func (s *Azure) put(ctx context.Context, name string, data []byte, header http.H
 	if err := s.checkAccount(ctx); err != nil {
 		return err
 	}
-	sum := contentMD5(data)
-	header.Set("Content-Md5", sum)
+	// CRC-64 takes less processor time than MD5. The service still computes the MD5 that Get verifies.
+	sum := contentCRC64(data)
+	header.Set(azureCRCHeader, sum)
 	header.Set("Content-Type", "application/octet-stream")
 	header.Set("X-Ms-Blob-Type", "BlockBlob")
 	r := azureRequest{method: http.MethodPut, path: s.blobPath(name), header: header, body: data}
@@ -222,7 +226,7 @@ func (s *Azure) put(ctx context.Context, name string, data []byte, header http.H
 	if err != nil {
 		return err
 	}
-	storedSum := got.Get("Content-Md5")
+	storedSum := got.Get(azureCRCHeader)
 	wrongSum := storedSum != "" && storedSum != sum
 	if got.Get("Etag") == "" || wrongSum {
 		return s.foreign(http.StatusCreated)

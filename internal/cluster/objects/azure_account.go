@@ -132,7 +132,7 @@ func isAzureBlobDomain(domain string) bool {
 }
 
 // sharedKey returns the Authorization header of a request that is otherwise complete. It follows "Authorize with Shared
-// Key" in the reference of the storage services. The signature covers an object's content through Content-MD5.
+// Key" in the reference of the storage services. The signature covers an object's content through its checksum.
 func (a *azureAccount) sharedKey(req *http.Request) string {
 	length := ""
 	if req.ContentLength > 0 {

@@ -103,6 +103,10 @@ func TestAzureBadResponses(t *testing.T) {
 }
 
 func TestAzureChecksums(t *testing.T) {
+	// The published check value of CRC-64/NVME is 0xae8b14860a799888.
+	if got, want := contentCRC64([]byte("123456789")), "iJh5CoYUi64="; got != want {
+		t.Errorf("the checksum is %s, want %s", got, want)
+	}
 	f, s := openFakeAzure(t)
 	if err := s.Put(t.Context(), "a", []byte("right")); err != nil {
 		t.Fatal(err)

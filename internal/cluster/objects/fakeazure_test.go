@@ -134,6 +134,7 @@ func (f *fakeAzure) serve(w http.ResponseWriter, r *http.Request) {
 func (f *fakeAzure) describe(w http.ResponseWriter, data []byte) {
 	w.Header().Set("Etag", `"0x1"`)
 	w.Header().Set("Content-Md5", contentMD5(data))
+	w.Header().Set(azureCRCHeader, contentCRC64(data))
 	if f.versioning {
 		w.Header().Set("X-Ms-Version-Id", "2026-01-01T00:00:00.0000000Z")
 	}
@@ -148,8 +149,8 @@ func (f *fakeAzure) put(w http.ResponseWriter, r *http.Request, name string) {
 	switch {
 	case r.Header.Get("Content-Length") == "" || r.Header.Get("X-Ms-Blob-Type") != "BlockBlob":
 		refuseAzure(w, http.StatusBadRequest, "MissingRequiredHeader")
-	case r.Header.Get("Content-Md5") != contentMD5(body):
-		refuseAzure(w, http.StatusBadRequest, "Md5Mismatch")
+	case r.Header.Get(azureCRCHeader) != contentCRC64(body):
+		refuseAzure(w, http.StatusBadRequest, "Crc64Mismatch")
 	case errors.Is(write(r.Context(), name, body), fs.ErrExist):
 		refuseAzure(w, http.StatusConflict, "BlobAlreadyExists")
 	default:
