@@ -85,6 +85,7 @@ func (m *move) overtake(target *single) {
 		return err
 	})
 	target.start()
+	m.overtaken = true
 	m.awaitCopy()
 	substitutes := 0
 	for _, v := range target.read(briefTopic, uncommitted) {

@@ -20,6 +20,7 @@ type move struct {
 	load           *load
 	consumers      []*consumer
 	closeSource    []string // the commands that finish has printed
+	overtaken      bool     // the copy of briefTopic has fallen behind its tombstones
 }
 
 // newMove creates the usual topics on the source, and starts the load and a consumer. The load also writes to the
@@ -120,11 +121,12 @@ func (m *move) cutOver() {
 	last := m.newBatch(m.source.newProducerID())
 	offset := m.source.produce(leakTopic, 0, last)
 
-	printed := m.target.migrate("finish", "--topics", allTopics, "--timeout", waitMax.String())
+	printed := m.finish()
 	again, err := m.target.query("finish", "--topics", allTopics)
 	m.must(err)
 	for _, topic := range again.Topics {
-		m.require(topic.State == migrate.Finished && !topic.Forced, "the result of a second finish is %+v", topic)
+		accepted := m.overtaken && topic.Name == briefTopic
+		m.require(topic.State == migrate.Finished && topic.Forced == accepted, "the result of a second finish is %+v", topic)
 	}
 	for line := range strings.Lines(printed) {
 		line = strings.TrimSpace(line)
@@ -138,6 +140,20 @@ func (m *move) cutOver() {
 	m.logf("a batch that is retried on the target is a duplicate of offset %d", offset)
 	compare(m.source, m.target, m.topics()...)
 	m.checkCoverage()
+}
+
+// finish runs the command of that name, and returns its output. A copy that was overtaken must be refused at first, and
+// must then be the only difference that is accepted.
+func (m *move) finish() string {
+	args := []string{"finish", "--topics", allTopics, "--timeout", waitMax.String()}
+	if !m.overtaken {
+		return m.target.migrate(args...)
+	}
+	const difference = `\[records\] ` + briefTopic + ": the copy may have missed tombstones"
+	m.target.refuses("ottla: "+difference, args...)
+	printed := m.target.migrate(append(args, "--accept", "records")...)
+	m.require(matches(`Accepted differences:\n +`+difference+`.*\n\n`, printed), "finish has accepted other differences")
+	return printed
 }
 
 // topics returns the topics of the source that must have moved.
