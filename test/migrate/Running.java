@@ -50,6 +50,10 @@ class Running {
                     if (r.offset() != next++) {
                         throw new IllegalStateException(kind + " has skipped or repeated records, and is at " + r.offset());
                     }
+                    // A client that bootstraps again also rejoins its group, and continues at the committed offset.
+                    if (!kind.equals("assign")) {
+                        consumer.commitSync();
+                    }
                     System.out.println(kind + " has " + r.value() + " at " + r.offset() + ".");
                 }
             }
