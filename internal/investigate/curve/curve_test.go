@@ -213,3 +213,20 @@ func order(b bool) int {
 	}
 	return 0
 }
+
+// A read has a few dozen records, which a fast leak writes in a small part of a second.
+func TestSmallSamplesOfFastLeakAreNoStrays(t *testing.T) {
+	const (
+		perSecond  = 1000
+		sampleSize = 25
+		seconds    = 30
+	)
+	h := &evidence.History{From: 1000 * monday, To: 1000 * (monday + seconds), Complete: true}
+	for from := h.From; from < h.To; from += sampleSize {
+		to := from + sampleSize - 1
+		h.Samples = append(h.Samples, evidence.Sample{From: from, To: to, New: sampleSize, Weight: 1, Span: sampleSize})
+	}
+	s := Of(h).Shape(perSecond)
+	near(t, "the count", s.Count, perSecond*seconds, perSecond)
+	near(t, "the onset", unix(s.Onset)-monday, 0, 1)
+}

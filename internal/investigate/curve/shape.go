@@ -103,11 +103,13 @@ func (c *Curve) shape(current float64, reference []step) Shape {
 	least := StrayShare * max(current, usualRate(reference))
 	// An inferred step may spread a short burst over days, so the mean rate is its measure.
 	mean := c.rate(unix(c.To)-week, unix(c.To))
+	isStray := func(s step) bool { return c.rateDuring(&s) < least }
 	steps := slices.DeleteFunc(slices.Clone(c.steps), func(s step) bool {
 		mayHideBurst := s.inferred && s.to-s.from > day && s.rate() > trickleShare*mean
-		return s.rate() < least && !mayHideBurst
+		return isStray(s) && !mayHideBurst
 	})
-	bursts, runs := latestLeak(burstsOf(steps, above(reference, least)), unix(c.To))
+	reference = slices.DeleteFunc(slices.Clone(reference), isStray)
+	bursts, runs := latestLeak(burstsOf(steps, reference), unix(c.To))
 	if len(bursts) == 0 {
 		return Shape{}
 	}
@@ -265,6 +267,16 @@ func (s *step) rate() float64 {
 		return s.count / max(s.last-s.first+2*s.margin(), 1)
 	}
 	return s.count / max(s.to-s.from, 1)
+}
+
+// rateDuring is like step.rate, which takes no step for shorter than a second. The steps of a fast leak share their
+// second with many others, and those count too.
+func (c *Curve) rateDuring(s *step) float64 {
+	if s.to-s.from >= 1 {
+		return s.rate()
+	}
+	middle := (s.from + s.to) / 2
+	return max(s.rate(), c.rate(middle-0.5, middle+0.5))
 }
 
 // usualRate returns the median of the rates at which the items were created.
