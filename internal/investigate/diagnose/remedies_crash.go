@@ -126,11 +126,14 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker, replay star
 	restart := "sh -c " + unknown("RESTART",
 		"the command that stops this broker, waits for it to exit, and starts its service again")
 	when := "After " + inWords(wait)
-	if replay.producers > 0 && !replay.discards {
-		when = "After the step for new snapshots"
-	} else if replay.producers > 0 {
+	switch {
+	case replay.producers > 0:
 		when = "After the step for new snapshots, and only if its check passes"
-		restart = largeSnapshots + " && " + restart
+		if replay.discards { // That check is a command on the same machine, so it can guard the restart.
+			restart = largeSnapshots + " && " + restart
+		}
+	case t.v.RestartUnsafe():
+		when += ", and only if a scan no longer warns against a restart"
 	}
 	if notYet == "" {
 		r.Undo = lines(comments(when+", return to the usual heap and settings:"), restore, laterUndo, restart)

@@ -90,7 +90,11 @@ func (c *treated) peaks(at float64) (bytes, entries float64) {
 
 // Eight consecutive seeds cover every mix of leaked producers, transactional ids and groups.
 func TestShortStepsSaveTheBrokers(t *testing.T) {
-	for seed := range longtest.Or[uint64](8, 240) {
+	const replaysWithoutDiscard = 178
+	for seed := range uint64(240) {
+		if seed >= 8 && seed != replaysWithoutDiscard && !longtest.Enabled() {
+			continue
+		}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			c := generate(seed)
