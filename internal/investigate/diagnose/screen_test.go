@@ -15,8 +15,8 @@ import (
 )
 
 var (
-	timeLeftWords = regexp.MustCompile(`run out of memory|heap is full|stalls`)
-	daysAtLeast   = regexp.MustCompile(`run out of memory (in [0-9.,]+( to [0-9.,]+)?|within [0-9.,]+) (days|years)`)
+	timeLeftWords = regexp.MustCompile(`runs? out of memory|heap is full|stalls`)
+	daysAtLeast   = regexp.MustCompile(`runs? out of memory (in [0-9.,]+( to [0-9.,]+)?|within [0-9.,]+) (days|years)`)
 	distantTime   = regexp.MustCompile(`(out of memory|is full)[^.]* ((6[1-9]|[7-9][0-9]|[0-9,]{3,}) days|[0-9.]+ years?)`)
 	namelessDoubt = regexp.MustCompile(`Older records are|Some entries were|some partitions were`)
 )
