@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -107,6 +108,29 @@ func (c *comparison) autopsy(t *testing.T, origin time.Time) *diagnose.Verdict {
 	return autopsy.Judge(e).Verdict
 }
 
+// scanWithLists returns a scan that can be compared with the autopsy. Only a broker's list shows the entries of deleted
+// records, and a scan requests none if the heap may be too full. It must then not take its count for the whole, and is
+// repeated as if the heap were larger.
+func (c *comparison) scanWithLists(t *testing.T) (*evidence.Scan, time.Time) {
+	scan, origin := c.scan(t, c.now)
+	retention := c.leak.topic.retention
+	hasDeleted := retention > 0 && c.leak.time(0) < c.now-retention
+	if !hasDeleted || !strings.Contains(scan.Source(evidence.SourceSets).Why, "free heap") {
+		return scan, origin
+	}
+	truth, _ := c.held(c.now)
+	v := diagnose.Diagnose(scan)
+	admitsMore := strings.Contains(strings.Join(v.Details, " "), "were not counted")
+	if got := float64(v.Worst.Entries); got < (1-estimateTolerance)*truth && !admitsMore {
+		t.Errorf("without lists, the scan counts %.0f of %.0f entries, and says: %s %s", got, truth, v.Sentence, v.Details)
+	}
+	roomy := *c.story
+	roomy.heap *= 4
+	scan, origin = roomy.scan(t, c.now)
+	scan.Given.HeapBytes = int64(c.heap)
+	return scan, origin
+}
+
 // agree checks that two results are within margin of the truth, and of each other.
 func agree(t *testing.T, what string, truth, scanned, autopsied, margin float64) {
 	t.Helper()
@@ -120,15 +144,16 @@ func TestAutopsyAgreesWithScan(t *testing.T) {
 	longtest.Slow(t)
 	for seed := range 120 * uint64(longtest.Soak()) {
 		// In 48, the leak is half a day older than its records. In 49, it has stopped, and its records are deleted.
-		// In 92, its first night is deleted. In 116, a healthy producer starts days before the leak.
-		if !slices.Contains([]uint64{48, 49, 92, 116}, seed) && !longtest.Enabled() {
+		// In 92, its first night is deleted. In 109, only a list shows it, for which the heap is too small. In 116, a
+		// healthy producer starts days before the leak.
+		if !slices.Contains([]uint64{48, 49, 92, 109, 116}, seed) && !longtest.Enabled() {
 			continue
 		}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			c := newComparison(seed)
 			t.Log(c)
-			scan, origin := c.scan(t, c.now)
+			scan, origin := c.scanWithLists(t)
 			live, dead := diagnose.Diagnose(scan), c.autopsy(t, origin)
 			peak := c.peak(c.now, c.now+2*week) / c.heap
 			for _, v := range []*diagnose.Verdict{live, dead} {
