@@ -75,6 +75,9 @@ func (m *standbyManager) holdOffsets(ctx context.Context, l *link, key string) {
 		offsets.ends = s.goals[c.Name].sourceEnds
 		s.offsets[c.ID] = offsets
 	}
+	if s.err == nil {
+		s.dropOffsetsOfLostSource(cs)
+	}
 	timeout := l.transactionTimeout(ctx, s.goals)
 
 	m.mu.Lock()
@@ -84,6 +87,27 @@ func (m *standbyManager) holdOffsets(ctx context.Context, l *link, key string) {
 	}
 	m.held[key].transactions.timeout = timeout
 	m.held[key].add(s)
+}
+
+// dropOffsetsOfLostSource keeps s from releasing offsets that were read before the source lost all its topics, as when
+// it starts on an empty disk. Nothing waits for a deleted topic, but this output was lost, not deleted on purpose.
+func (s *snapshot) dropOffsetsOfLostSource(cs copies) {
+	var gone copies
+	var intactSince time.Time // the earliest start of a copy whose topic the source still has
+	for _, c := range cs {
+		g, found := s.goals[c.Name]
+		if !found || c.isRecreated(survey.Topic{ID: g.id}) {
+			gone = append(gone, c)
+		} else if intactSince.IsZero() || c.Started.Before(intactSince) {
+			intactSince = c.Started
+		}
+	}
+	for _, c := range gone {
+		// A topic that was first copied after the read may have been created after the loss.
+		if intactSince.IsZero() || s.offsets[c.ID].read.Before(intactSince) {
+			delete(s.offsets, c.ID)
+		}
+	}
 }
 
 // readGoals returns the ends of all topics that the standby copies, or should copy.
@@ -159,7 +183,12 @@ func (h *holdback) add(s *snapshot) {
 		h.oldest = s
 		h.newest = s
 	case s.err == nil:
-		// The records of a topic that was deleted, or whose copy was ended, will never arrive.
+		// The records of a topic that was deleted, or whose copy was ended, will never arrive. The offsets that s has
+		// dropped must not be released for that reason.
+		maps.DeleteFunc(h.oldest.offsets, func(id topicID, _ sourceOffsets) bool {
+			_, found := s.offsets[id]
+			return !found
+		})
 		maps.DeleteFunc(h.oldest.goals, func(name string, _ goal) bool { return s.goals[name].ends == nil })
 		for name, g := range h.oldest.goals {
 			if g.id != s.goals[name].id {

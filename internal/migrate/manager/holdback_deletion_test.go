@@ -75,3 +75,28 @@ func TestStandbyDoesNotDeleteGroupThatHasReturned(t *testing.T) {
 		f.equal("map[g mail:4]", f.committed())
 	})
 }
+
+// A primary that starts on an empty disk lacks all topics, and may then get new ones.
+func TestStandbyReleasesNoOffsetsOfEmptySource(t *testing.T) {
+	for _, newTopic := range []bool{false, true} {
+		run(t, func(f *fixture) {
+			f.commit("g", "mail", 1)
+			f.startStandby("mail.*")
+			f.pass(twoRounds)
+			f.withoutMarker()
+			f.output("mail2")
+			f.commit("g", "mail", 5)
+			f.commit("new", "mail", 7)
+			f.pass(twoRounds)
+			f.must(f.source.DeleteTopic("mail"))
+			f.must(f.source.DeleteTopic("mail2"))
+			f.pass(twoRounds)
+			if newTopic {
+				f.must(f.source.CreateTopic("mail3", 1, nil))
+			}
+			f.pass(holdMax + twoRounds)
+			f.has(f.succeed(f.force("mail.*"), time.Minute).Skipped, "continues at earlier offsets")
+			f.equal("map[g mail:1 new mail:0]", f.committed())
+		})
+	}
+}
