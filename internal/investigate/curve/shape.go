@@ -100,16 +100,20 @@ func substantial(steps []step) bool {
 
 // shape is like Shape, for the leak that has the rates of the reference steps.
 func (c *Curve) shape(current float64, reference []step) Shape {
-	least := StrayShare * max(current, usualRate(reference))
+	usual := usualRate(reference)
+	least := StrayShare * max(current, usual)
+	// No step counts as shorter than a second, so the small samples of a fast leak understate its rate. They are no
+	// strays if together they keep up that rate for the whole curve.
+	if usual < least && c.Rate(c.From, c.To) >= least {
+		least = StrayShare * usual
+	}
 	// An inferred step may spread a short burst over days, so the mean rate is its measure.
 	mean := c.rate(unix(c.To)-week, unix(c.To))
-	isStray := func(s step) bool { return c.rateDuring(&s) < least }
 	steps := slices.DeleteFunc(slices.Clone(c.steps), func(s step) bool {
 		mayHideBurst := s.inferred && s.to-s.from > day && s.rate() > trickleShare*mean
-		return isStray(s) && !mayHideBurst
+		return s.rate() < least && !mayHideBurst
 	})
-	reference = slices.DeleteFunc(slices.Clone(reference), isStray)
-	bursts, runs := latestLeak(burstsOf(steps, reference), unix(c.To))
+	bursts, runs := latestLeak(burstsOf(steps, above(reference, least)), unix(c.To))
 	if len(bursts) == 0 {
 		return Shape{}
 	}
@@ -267,16 +271,6 @@ func (s *step) rate() float64 {
 		return s.count / max(s.last-s.first+2*s.margin(), 1)
 	}
 	return s.count / max(s.to-s.from, 1)
-}
-
-// rateDuring is like step.rate, which takes no step for shorter than a second. The steps of a fast leak share their
-// second with many others, and those count too.
-func (c *Curve) rateDuring(s *step) float64 {
-	if s.to-s.from >= 1 {
-		return s.rate()
-	}
-	middle := (s.from + s.to) / 2
-	return max(s.rate(), c.rate(middle-0.5, middle+0.5))
 }
 
 // usualRate returns the median of the rates at which the items were created.
