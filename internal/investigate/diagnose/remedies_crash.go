@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/evidence"
@@ -123,9 +124,20 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker, replay star
 		restore = lines(restore, dropProperty(assignment))
 	}
 	r.Command = lines(r.Command, "KAFKA_HEAP_OPTS=-Xmx"+heap+" kafka-server-start.sh -daemon "+propertiesFile, later)
-	restart := "sh -c " + unknown("RESTART",
+	when, restart := t.usualStart(replay, wait)
+	if notYet == "" {
+		r.Undo = lines(comments(when+", return to the usual heap and settings:"), restore, laterUndo, restart)
+		return
+	}
+	r.Undo = lines(comments(when+", return to the usual heap:"), restart, notYet, restore, laterUndo)
+}
+
+// usualStart returns when a broker may return to its usual heap after a recovery, and the command that restarts it.
+// wait is the time until its entries have expired.
+func (t *treatment) usualStart(replay startupReplay, wait time.Duration) (when, restart string) {
+	when = "After " + inWords(wait)
+	restart = "sh -c " + unknown("RESTART",
 		"the command that stops this broker, waits for it to exit, and starts its service again")
-	when := "After " + inWords(wait)
 	switch {
 	case replay.producers > 0:
 		when = "After the step for new snapshots, and only if its check passes"
@@ -135,11 +147,7 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker, replay star
 	case t.v.RestartUnsafe():
 		when += ", and only if a scan no longer warns against a restart"
 	}
-	if notYet == "" {
-		r.Undo = lines(comments(when+", return to the usual heap and settings:"), restore, laterUndo, restart)
-		return
-	}
-	r.Undo = lines(comments(when+", return to the usual heap:"), restart, notYet, restore, laterUndo)
+	return when, restart
 }
 
 // shortenDynamic returns the commands that shorten and restore the dynamic config of the expiration x, once a dead
