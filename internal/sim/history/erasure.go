@@ -116,7 +116,7 @@ func (h *simHistory) noteOutage() {
 		e.upSince = now
 		e.erasedUsers = 0 // The operator repeats the erasures, which the copy may lack.
 	}
-	allDown := !slices.ContainsFunc(h.C.IDs(), h.C.IsRunning) || now.Sub(e.watched) > world.Day/2
+	allDown := !slices.ContainsFunc(h.C.IDs(), h.C.IsRunning) || now.Sub(e.watched) > shortestPause/2
 	opening := "this broker serves a volume"
 	if h.C.O.Single { // It opens its data at each start, also at one that is no fault.
 		opening = "msg=ready"

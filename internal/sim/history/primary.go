@@ -114,11 +114,14 @@ func (h *simHistory) wait(rng *rand.Rand) bool {
 	return true
 }
 
+// shortestPause is the least time that passDays skips. No other step takes half as long.
+const shortestPause = 2 * time.Hour
+
 // passDays has all brokers of all sites down meanwhile, because their heartbeats cost processor time. Records,
 // segments, producers and stored times really become old, but no process does.
 func (h *simHistory) passDays(rng *rand.Rand) bool {
 	h.restWithoutResuming()
-	pause := oneOf(rng, 2*time.Hour, world.Day, 3*world.Day, 3*world.Day, 10*world.Day, 10*world.Day, 91*world.Day)
+	pause := oneOf(rng, shortestPause, world.Day, 3*world.Day, 3*world.Day, 10*world.Day, 10*world.Day, 91*world.Day)
 	h.say("%.2g days pass", pause.Hours()/24)
 	running := map[*world.Cluster][]int32{}
 	for _, c := range h.sites {

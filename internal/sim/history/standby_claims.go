@@ -212,6 +212,10 @@ func (h *simHistory) auditPrinted(p printedReport) {
 func (h *simHistory) auditClaims(k *ledger.Client, claims standbyClaims) {
 	for _, t := range h.topics {
 		if until := claims.recordsUntil(t.Name); !until.IsZero() {
+			// A printed time is rounded down, so it can precede the standby, and the deletion of a topic before that.
+			if claims.row(t.Name).Name == "" && h.standby.began.Sub(until) <= time.Second {
+				until = laterOf(until, h.standby.began)
+			}
 			h.reportClaim("the topic "+t.Name, until, h.AuditCopy(k, t, until))
 		}
 		if claims.isReadOnly(t.Name) {
