@@ -126,7 +126,8 @@ func (m *move) cutOver() {
 	m.must(err)
 	for _, topic := range again.Topics {
 		accepted := m.overtaken && topic.Name == briefTopic
-		m.require(topic.State == migrate.Finished && topic.Forced == accepted, "the result of a second finish is %+v", topic)
+		m.require(topic.State == migrate.Finished && topic.Forced == accepted,
+			"the result of a second finish is %+v", topic)
 	}
 	for line := range strings.Lines(printed) {
 		line = strings.TrimSpace(line)
@@ -152,7 +153,8 @@ func (m *move) finish() string {
 	const difference = `\[records\] ` + briefTopic + ": the copy may have missed tombstones"
 	m.target.refuses("ottla: "+difference, args...)
 	printed := m.target.migrate(append(args, "--accept", "records")...)
-	m.require(matches(`Accepted differences:\n +`+difference+`.*\n\n`, printed), "finish has accepted other differences")
+	m.require(matches(`Accepted differences:\n +`+difference+`.*\n\n`, printed),
+		"finish has accepted other differences")
 	return printed
 }
 
