@@ -14,7 +14,9 @@ import (
 // TestGroupWithoutMemoryNamesTheCause adds groups until the smallest budget, which holds ten of them, is used up.
 func TestGroupWithoutMemoryNamesTheCause(t *testing.T) {
 	t.Parallel()
-	config := testConfig(t, "offsets.topic.num.partitions=1").WithMemoryScale(0.001)
+	// The members send no heartbeats, and the description of 10,000 partitions is slow under the race detector.
+	config := testConfig(t, "offsets.topic.num.partitions=1", "group.consumer.session.timeout.ms=3600000",
+		"group.consumer.max.session.timeout.ms=3600000").WithMemoryScale(0.001)
 	n, err := Start(t.Context(), Options{Config: config, FS: disk.NewMem()})
 	if err != nil {
 		t.Fatal(err)
