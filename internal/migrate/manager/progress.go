@@ -21,6 +21,10 @@ const (
 	storeInterval = 5 * time.Minute  // between writes of a growing source's ends to the catalog
 )
 
+// completeInterval is the time between writes of a standby's complete times. After a restart, their age counts as lag.
+// So it leaves minutes for the restart and for an open transaction, before the alert for five minutes of lag fires.
+const completeInterval = 2 * time.Minute
+
 type partitionID struct {
 	topic topicID
 	index int32
@@ -382,12 +386,24 @@ func (m *Manager) recordProgress(active copies, r reports) error {
 			}))
 		}
 	}
-	// Otherwise a restart would forget that the copy of an idle topic has ever caught up.
-	caughtUp := filter(copying.standbys(), func(c topicCopy) bool {
-		return c.CompleteUntil.IsZero() && !m.completeUntil(c).IsZero()
-	})
-	if len(caughtUp) == 0 {
-		return err
+	return errors.Join(err, m.storeCompleteTimes(copying.standbys()))
+}
+
+// storeCompleteTimes keeps the stored times of standbys within completeInterval of the true ones, also if a topic is
+// idle, or has just caught up after an outage. A restarted standby reports the stored time until it has caught up
+// again, and an open transaction on the source delays that.
+func (m *Manager) storeCompleteTimes(standbys copies) error {
+	var soon copies // They share the write.
+	due := false
+	for _, c := range standbys {
+		unstored := m.completeUntil(c).Sub(c.CompleteUntil)
+		due = due || unstored > completeInterval
+		if unstored > completeInterval/2 {
+			soon = append(soon, c)
+		}
 	}
-	return errors.Join(err, m.updateCopying(caughtUp, func(c *topicCopy) { c.CompleteUntil = m.completeUntil(*c) }))
+	if !due {
+		return nil
+	}
+	return m.updateCopying(soon, func(c *topicCopy) { c.CompleteUntil = m.completeUntil(*c) })
 }

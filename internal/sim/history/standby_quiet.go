@@ -24,14 +24,14 @@ const (
 	// shortRestart is how long a broker is down for an update.
 	shortRestart = 5 * time.Second
 	// storedTimeAgeMax is how old the time is that a standby has stored.
-	storedTimeAgeMax = 5 * time.Minute
+	storedTimeAgeMax = 2 * time.Minute
 	slowApp          = "the slow application"
 	// otherSlowApp runs in some histories. Its transactions overlap with those of slowApp, so one is always open.
 	otherSlowApp = "the other slow application"
 )
 
 var excuseStoredTime = ledger.NewExcuse("a restarted standby claims its stored time",
-	"Until an open transaction ends, that time may be five minutes too early: docs/reference/migration.md#standby.")
+	"Until an open transaction ends, that time may be two minutes too early: docs/reference/migration.md#standby.")
 
 // passQuietTime starts with a complete standby. Applications and the operator then do only ordinary things.
 func (h *simHistory) passQuietTime(rng *rand.Rand) bool {
