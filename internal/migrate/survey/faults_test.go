@@ -100,6 +100,26 @@ func TestDeadCoordinatorIsAnError(t *testing.T) {
 	}
 }
 
+func TestGroupsAreListedAgainAfterMoveOfCoordinator(t *testing.T) {
+	for moves, want := range map[int32]string{1: "<nil>", 2: "<nil>", 3: "a group coordinator is moving"} {
+		c, source := fake(t)
+		host, port, _ := net.SplitHostPort(c.ListenAddrs()[0])
+		number, _ := strconv.Atoi(port)
+		var requests atomic.Int32 // A listing has one for each of the two brokers.
+		respond(c, func(*kmsg.ListGroupsRequest, *kmsg.ListGroupsResponse) { requests.Add(1) })
+		respond(c, func(_ *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
+			for id := range int32(2) {
+				broker := kmsg.MetadataResponseBroker{NodeID: id, Host: host, Port: int32(number)}
+				resp.Brokers = append(resp.Brokers, broker)
+			}
+			partitions := []kmsg.MetadataResponseTopicPartition{{Leader: min(requests.Load()/2, moves) % 2}}
+			resp.Topics = []kmsg.MetadataResponseTopic{{Topic: new("__consumer_offsets"), Partitions: partitions}}
+		})
+		_, _, err := source.Groups(t.Context(), selected)
+		wantText(t, err, want)
+	}
+}
+
 func TestLoadingCoordinatorIsAnError(t *testing.T) {
 	for _, listCode := range []int16{0, kerr.CoordinatorLoadInProgress.Code} {
 		c, source := fake(t)

@@ -13,7 +13,13 @@ import (
 	"ottla/internal/client/query"
 )
 
-const offsetsTopic = "__consumer_offsets"
+const (
+	offsetsTopic = "__consumer_offsets"
+	// listingsMax is how often the groups are listed if coordinators move meanwhile.
+	listingsMax = 3
+)
+
+var errCoordinatorMoved = errors.New("a group coordinator is moving to another broker")
 
 // GroupsHidden is the reason of the skipped item for the groups that the source may have omitted from its list.
 const GroupsHidden = "the source hides the groups that the user may not describe; to list all, " + lacking +
@@ -32,11 +38,24 @@ func (s *Source) Selecting(keep func(name string) bool, names []string) *Source 
 	return &selecting
 }
 
-// list returns the groups of the brokers that respond, and records every reason why there may be more.
+// list returns the groups of the brokers that respond, and records every reason why there may be more. It must be the
+// first step of a scan.
+func (s *groupScan) list(ctx context.Context) map[string]query.Group {
+	listed := s.listOnce(ctx)
+	// A healthy cluster moves coordinators for the sake of balance. That spoils only the listing in which it happens.
+	for n := 1; n < listingsMax && errors.Is(s.err, errCoordinatorMoved); n++ {
+		s.err = nil
+		s.skipped = nil
+		listed = s.listOnce(ctx)
+	}
+	return listed
+}
+
+// listOnce is one attempt of list.
 //
 // ListGroups alone proves nothing. A dead broker leaves the metadata, so it gets no request. A group whose coordinator
 // moves may be in no response. And without DESCRIBE on the cluster, forbidden groups are silently omitted.
-func (s *groupScan) list(ctx context.Context) map[string]query.Group {
+func (s *groupScan) listOnce(ctx context.Context) map[string]query.Group {
 	const action = "list the groups of the source"
 	// The leaders are read before and after the listing, so that a coordinator that has moved in between shows.
 	before, err := s.query.Topics(ctx, offsetsTopic)
@@ -88,7 +107,7 @@ func (s *groupScan) checkCoordinators(ctx context.Context, before *query.Topic, 
 	}
 	sameLeader := func(a, b query.Partition) bool { return a.Leader == b.Leader }
 	if !slices.EqualFunc(before.Partitions, after.Partitions, sameLeader) {
-		return errors.New("a group coordinator is moving to another broker")
+		return errCoordinatorMoved
 	}
 	return nil
 }
