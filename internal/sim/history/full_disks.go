@@ -23,6 +23,7 @@ func init() {
 			{name: "the disk runs full", kind: byFault, weight: 2, do: (*simHistory).runOutOfSpace},
 			{name: "records reach the reserve", kind: byFault, weight: 1, do: (*simHistory).reachReserve},
 		},
+		quiet: (*simHistory).awaitLateRequests,
 	})
 }
 
@@ -56,6 +57,7 @@ func (h *simHistory) runOutOfSpace(rng *rand.Rand) bool {
 	}
 	h.say("the operator enlarges the disk")
 	faults.Clear()
+	h.admin.doubtful = true // The broker still stores a batch whose producer has stopped waiting for the space.
 	return true
 }
 

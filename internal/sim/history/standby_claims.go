@@ -275,32 +275,41 @@ func (h *simHistory) auditOffsetOfCopy(k *ledger.Client, v *ledger.Value, asOf t
 		return nil
 	}
 	err = v.Judge(got, asOf)
-	var commit ledger.Change // the first that can have stored the offset
-	var output []*ledger.Record
-	i := slices.IndexFunc(v.Writes, func(w ledger.Write) bool { return w.Value == got && w.MayTakeEffect() })
-	if i >= 0 {
-		commit = *v.Writes[i].Change
-		output = slices.DeleteFunc(slices.Clone(h.Records), func(r *ledger.Record) bool {
-			inCommit := r.Txn == v.Writes[i].Change && r.Offset >= 0 && !r.Excused && !commit.Excused
-			// What the operator has since deleted on the standby is no longer there.
-			expected := r.Created.After(h.standby.began) && !claims.row(r.Place.Topic.Name).State.Ended()
-			// An offset does not wait for a topic that the primary has deleted, even if it is restored later.
-			wasDeleted := commit.Sent.Before(h.backups.copiedBack[r.Place.Topic])
-			precedes := inCommit || r.HeldAt(commit.Sent)
-			if expected && wasDeleted && precedes {
-				excuseDeletedOutput.Use()
-			}
-			return !expected || wasDeleted || !precedes
-		})
+	var outputs [][]*ledger.Record // for each commit that can have stored the offset
+	for _, w := range v.Writes {
+		if w.Value == got && w.MayTakeEffect() {
+			outputs = append(outputs, h.outputBeforeLocked(w.Change, claims))
+		}
 	}
 	h.Mu.Unlock()
 	if err != nil || got == "" || atStart {
 		return err
 	}
-	if err := h.AuditOutput(k, output); err != nil {
-		return fmt.Errorf("%s is %s, which is ahead of the output: %w", v.Name, got, err)
+	// One commit must explain the offset. An earlier one of unknown outcome may have been aborted with its output.
+	for _, output := range outputs {
+		err = h.AuditOutput(k, output)
+		if err == nil {
+			return nil
+		}
+		err = fmt.Errorf("%s is %s, which is ahead of the output: %w", v.Name, got, err)
 	}
-	return nil
+	return err
+}
+
+// outputBeforeLocked returns the records that the standby must have before it stores the offset of a commit.
+func (h *simHistory) outputBeforeLocked(commit *ledger.Change, claims standbyClaims) []*ledger.Record {
+	return slices.DeleteFunc(slices.Clone(h.Records), func(r *ledger.Record) bool {
+		inCommit := r.Txn == commit && r.Offset >= 0 && !r.Excused && !commit.Excused
+		// What the operator has since deleted on the standby is no longer there.
+		expected := r.Created.After(h.standby.began) && !claims.row(r.Place.Topic.Name).State.Ended()
+		// An offset does not wait for a topic that the primary has deleted, even if it is restored later.
+		wasDeleted := commit.Sent.Before(h.backups.copiedBack[r.Place.Topic])
+		precedes := inCommit || r.HeldAt(commit.Sent)
+		if expected && wasDeleted && precedes {
+			excuseDeletedOutput.Use()
+		}
+		return !expected || wasDeleted || !precedes
+	})
 }
 
 // auditStandbyOfRestored checks that the standby has not followed the primary back to its older values.
