@@ -390,7 +390,7 @@ func (b *bench) memorySections() []section {
 				About: "This is the run of [the chart](../benchmarks.md#memory-during-a-leak). With `ottla storm --mode wide -p 1000`, each producer writes one batch to each of 1,000 partitions, for two minutes. Kafka has a heap of 256 MiB, and 8 MiB instead of 128 for its log cleaner, which leaves more for producers.",
 				Metrics: []results.Metric{
 					{Name: "end", Title: "the end"},
-					{Name: "cause", Title: "the cause in its log"},
+					{Name: "cause", Title: "the error of its JVM"},
 					{Name: "entries", Title: "producer entries"},
 					memory,
 				},

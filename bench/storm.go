@@ -122,8 +122,8 @@ func (b *bench) deadly(ctx context.Context, k *bed.Broker) (s results.Sample, er
 	if err != nil {
 		lastResponse := time.Duration(done.Seconds*float64(time.Second)) - deadlySilence
 		s.Texts["end"] = fmt.Sprintf(results.Silent+" after %.0f s", lastResponse.Seconds())
-		// A broker can also fall silent for other reasons, so only its log shows that the leak has filled the heap.
-		s.Texts["cause"] = "not logged"
+		// A broker can also fall silent for other reasons, so only its JVM can confirm that the heap is full.
+		s.Texts["cause"] = "none"
 		if k.RanOutOfMemory() {
 			s.Texts["cause"] = "OutOfMemoryError"
 		}

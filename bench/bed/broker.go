@@ -42,6 +42,10 @@ const kafkaOnly = "listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=" +
 
 const kafkaHeap = "1g"
 
+// printFullHeap makes the JVM print its first OutOfMemoryError, which it does before it runs the given command. Kafka
+// only logs that error, and the benchmark's jars discard its log.
+const printFullHeap = "-XX:OnOutOfMemoryError=true"
+
 // jvm are the options of kafka-server-start.sh.
 func jvm(heap string) []string {
 	return strings.Fields("-Xmx" + heap + " -Xms" + heap + " -server -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent -Djava.awt.headless=true")
@@ -122,7 +126,8 @@ func (k *Broker) asNull() error {
 func (k *Broker) asKafka(ctx context.Context, libs, heap string, settings []string) (err error) {
 	k.kafka, err = harness.NewKafka(ctx, harness.KafkaOptions{
 		Dir: k.Data + ".kafka", Data: k.Data, Address: k.Addr, Listeners: []string{"SASL_SSL://" + k.Secured},
-		Settings: append(settings, kafkaOnly), Users: []string{user + ":" + password}, JVM: jvm(heap), ClassPath: libs + "/*",
+		Settings: append(settings, kafkaOnly), Users: []string{user + ":" + password}, ClassPath: libs + "/*",
+		JVM: append(jvm(heap), printFullHeap),
 	})
 	k.launch = func(ctx context.Context) (*harness.Process, error) {
 		err := k.kafka.Launch(ctx)
@@ -175,7 +180,7 @@ func (k *Broker) Await(ctx context.Context, most time.Duration, done func() bool
 // Alive tells whether the process runs.
 func (k *Broker) Alive() bool { return k.process != nil && k.process.Alive() }
 
-// RanOutOfMemory reports whether Kafka has logged that its heap is full.
+// RanOutOfMemory reports whether Kafka's JVM has printed that its heap is full.
 func (k *Broker) RanOutOfMemory() bool {
 	_, found := k.process.Find("java.lang.OutOfMemoryError")
 	return found
