@@ -130,10 +130,13 @@ func TestFormerPrimary(t *testing.T) {
 			must(t, p.SetReadOnly(ctx, true))
 		}
 		must(t, p.Promote(ctx))
-		if err := db.Append(ctx, k, mark(i+1, 1), 1, []byte("lost")); err == nil {
-			t.Fatalf("%s has acknowledged a commit", Redact(former))
+		// The periodic check may have left a read-only server already. This request then reaches the new primary.
+		if err := db.Append(ctx, k, mark(i+1, 1), 1, []byte("kept")); err != nil {
+			must(t, db.Append(ctx, k, mark(i+1, 1), 1, []byte("kept"))) // One failure suffices to leave it.
 		}
-		must(t, db.Append(ctx, k, mark(i+1, 1), 1, []byte("kept"))) // One failure suffices to leave it.
+		if query(t, p, "SELECT max(number) FROM ottla_log") != fmt.Sprint(i+2) {
+			t.Fatalf("%s has acknowledged a commit that the new primary lacks", Redact(former))
+		}
 		if s, _ := db.Server(); s.SynchronousStandby || !strings.Contains(p.PrimaryURL(), s.Address) {
 			t.Fatalf("%+v", s)
 		}
