@@ -46,9 +46,9 @@ const kafkaHeap = "1g"
 // only logs that error, and the benchmark's jars discard its log.
 const printFullHeap = "-XX:OnOutOfMemoryError=true"
 
-// jvm are the options of kafka-server-start.sh.
+// jvm returns the options of kafka-server-start.sh, and printFullHeap.
 func jvm(heap string) []string {
-	return strings.Fields("-Xmx" + heap + " -Xms" + heap + " -server -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent -Djava.awt.headless=true")
+	return strings.Fields("-Xmx" + heap + " -Xms" + heap + " -server -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent -Djava.awt.headless=true " + printFullHeap)
 }
 
 // Setup says what the brokers are told.
@@ -127,7 +127,7 @@ func (k *Broker) asKafka(ctx context.Context, libs, heap string, settings []stri
 	k.kafka, err = harness.NewKafka(ctx, harness.KafkaOptions{
 		Dir: k.Data + ".kafka", Data: k.Data, Address: k.Addr, Listeners: []string{"SASL_SSL://" + k.Secured},
 		Settings: append(settings, kafkaOnly), Users: []string{user + ":" + password}, ClassPath: libs + "/*",
-		JVM: append(jvm(heap), printFullHeap),
+		JVM: jvm(heap),
 	})
 	k.launch = func(ctx context.Context) (*harness.Process, error) {
 		err := k.kafka.Launch(ctx)

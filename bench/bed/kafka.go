@@ -53,7 +53,7 @@ func (k *Broker) Become(ctx context.Context, kind results.Broker) error {
 // CompilerCPU returns the processor time that the JVM's just-in-time compilers have used.
 func (k *Broker) CompilerCPU() (time.Duration, error) { return CompilerCPU(k.PID()) }
 
-// KafkaJVM returns the options of kafka-server-start.sh.
+// KafkaJVM returns the options of Kafka's JVM, which Setup reports.
 func KafkaJVM() []string { return jvm(kafkaHeap) }
 
 // CompilerCPU is like Broker.CompilerCPU for any JVM.
