@@ -22,12 +22,13 @@ unpacked() {
   touch "$to/stamp"
 }
 listens() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
-# send PORT FROM TO sends lines as RFC 3164 messages over TCP, some at a time.
+# send PORT FROM TO sends lines as RFC 3164 messages over TCP, some at a time. They carry the current time, because
+# rsyslog makes it the timestamp of the record, and a broker rejects one that is more than an hour ahead.
 send() {
   local i step=$((($3 - $2 + 1) / 10))
   exec 4<>"/dev/tcp/127.0.0.1/$1"
   for ((i = $2; i <= $3; i += step)); do
-    lines "$i" $((i + step - 1)) | sed 's/^/<13>Nov 23 04:00:00 host ecosystem: /' >&4
+    lines "$i" $((i + step - 1)) | sed "s/^/<13>$(LC_ALL=C date '+%b %e %T') host ecosystem: /" >&4
     sleep 0.2
   done
   exec 4>&-
