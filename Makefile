@@ -66,19 +66,21 @@ CONCURRENT := $(addprefix ./internal/, $(addprefix cluster/, volume member contr
 	$(addprefix coordination/, statelog coordinator transactor sharestate) protocol/server)
 
 # Many tests wait for timers, so a third package keeps two cores busy. make lint runs vet. With cgo, Pebble compiles a C
-# library for zstd unless it gets the tag pebblegozstd. Ottla does not use zstd in Pebble.
+# library for zstd unless it gets the tag pebblegozstd. Ottla does not use zstd in Pebble. The tag is in GOFLAGS, so
+# that a go command that a test starts needs no other modules than the test itself.
 # By default, the race detector maps new shadow memory for each allocation above 64 KiB, and then faults it in.
 RACE_OPTIONS := atexit_sleep_ms=0 clear_shadow_mmap_threshold=100000000
-RACE = CGO_ENABLED=1 GORACE="$(RACE_OPTIONS)" $(GO) test -race -vet=off -p $$(($$(nproc) + 1)) -timeout 1h
+RACE = CGO_ENABLED=1 GOFLAGS="$$GOFLAGS -tags=pebblegozstd" GORACE="$(RACE_OPTIONS)" \
+	$(GO) test -race -vet=off -p $$(($$(nproc) + 1)) -timeout 1h
 
 race: ## The unit tests of the concurrent packages, under the race detector
-	$(RACE) -tags pebblegozstd $(CONCURRENT)
+	$(RACE) $(CONCURRENT)
 
 # go list fails if a package of SEQUENTIAL does not exist.
 race-rest: ## The other unit tests, under the race detector
 	omitted=$$($(GO) list $(addprefix ./,$(SEQUENTIAL)) $(CONCURRENT)) && \
 		packages=$$($(GO) list -tags pebblegozstd -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...) && \
-		$(RACE) -tags pebblegozstd $$(echo "$$packages" | grep -vxF "$$omitted")
+		$(RACE) $$(echo "$$packages" | grep -vxF "$$omitted")
 
 # make race and race-rest leave out the tests that call longtest.Slow, and those of make checks.
 SLOW_FILES = $(shell grep -rlF longtest.Slow --include='*_test.go' --exclude-dir='.?*' .)
@@ -87,7 +89,7 @@ SLOW_NAMES = $(shell awk -F '[^[:alnum:]_]' '/^func /{name = $$2} /longtest.Slow
 # Beside the other long steps, one package may get only a fifth of a core.
 race-long: RACE += -timeout 4h
 race-long: ## The slow tests that race and race-rest leave out, under the race detector
-	SLOW_TESTS=1 $(RACE) -tags pebblegozstd -run '^($(SLOW_NAMES))$$' $(filter-out $(CHECKS),$(sort $(dir $(SLOW_FILES))))
+	SLOW_TESTS=1 $(RACE) -run '^($(SLOW_NAMES))$$' $(filter-out $(CHECKS),$(sort $(dir $(SLOW_FILES))))
 	SLOW_TESTS=1 $(RACE) -tags pebblegozstd,checks $(filter-out $(SEQUENTIAL:%=./%/),$(CHECKS))
 
 # STRESS="-base COMMIT" passes flags: see test/stress.
