@@ -47,7 +47,8 @@ rows marked "least rights", the application has only the ACLs that the security 
 	},
 	{"investigation", "Leak investigation", `These rows test Ottla's diagnostic commands, mostly against Apache Kafka. The tests cause a producer leak with the storm
 command, and find it with the investigate and autopsy commands. The rows marked "remedies" also run the commands that
-the report suggests. Those marked "a crash loop" restart a broker that ran out of memory.`, plainTable("Subject")},
+the report suggests. Those marked "a crash loop" restart a broker that ran out of memory. A row that names a client
+library tests the gate command with it, or that the explain command's steps find the line of code that leaks.`, plainTable("Subject")},
 	{"broker", "The broker itself", `The row "suite" counts the checks of the test harness, such as restarts and a clean shutdown. The row "txncheck"
 verifies transactions while the broker is killed repeatedly.`, plainTable("Test")},
 }
