@@ -10,7 +10,6 @@ import (
 	"io"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -113,7 +112,7 @@ func notRecorded(err error) error {
 
 // WriteScan records a scan, compressed if the name ends in .gz.
 func WriteScan(path string, scan *evidence.Scan) error {
-	return writeFile(path, func(w io.Writer) error {
+	return output.WriteFile(path, func(w io.Writer) error {
 		if !strings.HasSuffix(path, ".gz") {
 			return json.NewEncoder(w).Encode(scan)
 		}
@@ -158,7 +157,7 @@ func writable(paths ...string) error {
 		case err == nil && !info.Mode().IsRegular():
 			continue
 		}
-		file, err := createBeside(path)
+		file, err := output.CreateBeside(path)
 		if err != nil {
 			return err
 		}
@@ -174,38 +173,10 @@ func writeOutputs(outputs map[string]func(io.Writer) error) error {
 	var errs []error
 	for _, path := range slices.Sorted(maps.Keys(outputs)) {
 		if path != "" && path != "-" {
-			errs = append(errs, writeFile(path, outputs[path]))
+			errs = append(errs, output.WriteFile(path, outputs[path]))
 		}
 	}
 	return errors.Join(errs...)
-}
-
-func createBeside(path string) (*os.File, error) {
-	return os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
-}
-
-// writeFile writes a file that is whole or not there.
-func writeFile(path string, write func(io.Writer) error) error {
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // /dev/stdout, a pipe
-		file, err := os.OpenFile(path, os.O_WRONLY, 0)
-		if err != nil {
-			return err
-		}
-		return errors.Join(write(file), file.Close())
-	}
-	file, err := createBeside(path)
-	if err != nil {
-		return err
-	}
-	w := bufio.NewWriter(file)
-	err = errors.Join(write(w), w.Flush(), file.Chmod(0o644), file.Close())
-	if err == nil {
-		err = os.Rename(file.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(file.Name())
-	}
-	return err
 }
 
 // scanProgress is one line on a terminal that is written over and over.
