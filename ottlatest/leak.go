@@ -10,22 +10,37 @@ import (
 )
 
 // LeakOption changes the rule of [Broker.AssertNoLeak]. The zero LeakOption changes nothing.
-type LeakOption struct{ apply func(*gate.Rule) }
+type LeakOption struct {
+	apply func(*gate.Rule)
+	err   error // set instead of apply for an invalid argument
+}
 
-// AllowTopic allows single-use producers on the topics that match a pattern, in which * matches any text.
+// MaxProducers sets a budget: the test fails if more than n producers have written to one topic, whatever they wrote.
+// That catches a producer for each batch. n must be at least 1. Without this option, ten producers are only logged.
+func MaxProducers(n int) LeakOption {
+	if n < 1 {
+		return LeakOption{err: fmt.Errorf("MaxProducers(%d): want at least 1", n)}
+	}
+	return LeakOption{apply: func(r *gate.Rule) { r.MaxProducers = n }}
+}
+
+// AllowTopic allows any producers on the topics that match a pattern, in which * matches any text.
 func AllowTopic(pattern string) LeakOption {
-	return LeakOption{func(r *gate.Rule) { r.AllowTopics = append(r.AllowTopics, pattern) }}
+	return LeakOption{apply: func(r *gate.Rule) { r.AllowTopics = append(r.AllowTopics, pattern) }}
 }
 
 // AllowClientID exempts the clients whose id matches a pattern, in which * matches any text.
 func AllowClientID(pattern string) LeakOption {
-	return LeakOption{func(r *gate.Rule) { r.AllowClientIDs = append(r.AllowClientIDs, pattern) }}
+	return LeakOption{apply: func(r *gate.Rule) { r.AllowClientIDs = append(r.AllowClientIDs, pattern) }}
 }
 
 // SingleUseRecords counts a producer as single-use if it writes at most n records. n must be from 1, the default, to 5.
 // Without this option, producers that write two to five records are only logged.
 func SingleUseRecords(n int) LeakOption {
-	return LeakOption{func(r *gate.Rule) {
+	if n < 1 || n > sources.RecordsMax {
+		return LeakOption{err: fmt.Errorf("SingleUseRecords(%d): want 1 to %d", n, sources.RecordsMax)}
+	}
+	return LeakOption{apply: func(r *gate.Rule) {
 		r.Records = n
 		r.RecordsChosen = true
 	}}
@@ -33,11 +48,12 @@ func SingleUseRecords(n int) LeakOption {
 
 // Strict also fails the test for single-use groups and transactional ids, which are otherwise only logged.
 func Strict() LeakOption {
-	return LeakOption{func(r *gate.Rule) { r.Strict = true }}
+	return LeakOption{apply: func(r *gate.Rule) { r.Strict = true }}
 }
 
-// AssertNoLeak fails the test if one client has created five idempotent producers that each wrote only one record. This
-// is the check of `ottla gate`. A client is a client id without its counter, with its library and address.
+// AssertNoLeak fails the test if a topic has more producers than [MaxProducers] allows, or if one client has created
+// five idempotent producers that each wrote only one record to the same topic. This is the check of `ottla gate`. A
+// client is a client id without its counter, with its library and address. It logs the busiest topic and any warning.
 //
 // It covers everything since the broker was first started, also across Kill and Restart, and may be called after Close.
 // It also fails the test if it cannot check: if no client has produced or consumed, or if the broker has dropped events
@@ -46,26 +62,26 @@ func (b *Broker) AssertNoLeak(t testing.TB, options ...LeakOption) {
 	t.Helper()
 	rule := gate.Rule{Records: 1}
 	for _, o := range options {
+		if o.err != nil {
+			t.Errorf("ottlatest: %v", o.err)
+			return
+		}
 		if o.apply != nil {
 			o.apply(&rule)
 		}
-	}
-	if rule.Records < 1 || rule.Records > sources.RecordsMax {
-		t.Errorf("ottlatest: SingleUseRecords(%d): want 1 to %d", rule.Records, sources.RecordsMax)
-		return
 	}
 	result := rule.Judge(gate.Evidence{Activities: b.activities()})
 	text := result.Text(gate.Syntax{
 		AllowTopic:    func(topic string) string { return fmt.Sprintf("ottlatest.AllowTopic(%q)", topic) },
 		AllowClientID: func(id string) string { return fmt.Sprintf("ottlatest.AllowClientID(%q)", id) },
 		Records:       func(n int) string { return fmt.Sprintf("ottlatest.SingleUseRecords(%d)", n) },
+		MaxProducers:  func(n int) string { return fmt.Sprintf("ottlatest.MaxProducers(%d)", n) },
 	})
-	switch {
-	case result.Verdict() != gate.Passed:
+	if result.Verdict() != gate.Passed {
 		t.Errorf("%s", text)
-	case len(result.Findings) > 0:
-		t.Logf("%s", text)
+		return
 	}
+	t.Logf("%s", text)
 }
 
 func (b *Broker) activities() []sources.Activity {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/ottlatest"
 )
@@ -49,7 +50,10 @@ func TestAssertNoLeak(t *testing.T) {
 	for range 4 {
 		withClient(t, b, send)
 	}
-	expectVerdict(t, b, "", "")
+	expectVerdict(t, b, "", `Busiest topic: "mails", with 4 producers`)
+	expectVerdict(t, b, "", "No producer leak", ottlatest.MaxProducers(4))
+	expectVerdict(t, b, "the budget is 3", "", ottlatest.MaxProducers(3))
+	expectVerdict(t, b, "want at least 1", "", ottlatest.MaxProducers(0))
 	b.Kill()
 	if err := b.Restart(t.Context()); err != nil {
 		t.Fatal(err)
@@ -68,19 +72,39 @@ func TestAssertNoLeak(t *testing.T) {
 func TestAssertNoLeakWarnsOfGroupsAndTransactionalIDs(t *testing.T) {
 	b := ottlatest.Run(t, ottlatest.Topic("mails", 1))
 	for i := range 5 {
-		withClient(t, b, func(c *kgo.Client) error {
-			if err := c.BeginTransaction(); err != nil {
-				return err
-			}
-			if err := c.ProduceSync(t.Context(), kgo.StringRecord("hello")).FirstErr(); err != nil {
-				return err
-			}
-			return c.EndTransaction(t.Context(), kgo.TryCommit)
-		}, kgo.TransactionalID(fmt.Sprint("tx-", i)))
+		withClient(t, b, func(c *kgo.Client) error { return commitRecord(t, c) }, kgo.TransactionalID(fmt.Sprint("tx-", i)))
 		withClient(t, b, func(c *kgo.Client) error { return c.PollFetches(t.Context()).Err() },
 			kgo.ConsumerGroup(fmt.Sprint("test-", i)), kgo.ConsumeTopics("mails"), kgo.FetchMaxWait(10*time.Millisecond))
 	}
 	expectVerdict(t, b, "", "5 transactional ids")
 	expectVerdict(t, b, "", "5 groups")
 	expectVerdict(t, b, "5 groups", "", ottlatest.Strict())
+}
+
+func TestBudgetCountsProducersWithHighEpochs(t *testing.T) {
+	b := ottlatest.Run(t, ottlatest.Topic("mails", 1))
+	for _, id := range []string{"first", "second"} {
+		withClient(t, b, func(c *kgo.Client) error {
+			raiseEpoch := kmsg.NewPtrInitProducerIDRequest()
+			raiseEpoch.TransactionalID = &id
+			raiseEpoch.TransactionTimeoutMillis = 60_000
+			for range 40 {
+				if _, err := c.Request(t.Context(), raiseEpoch); err != nil {
+					return err
+				}
+			}
+			return commitRecord(t, c)
+		}, kgo.TransactionalID(id))
+	}
+	expectVerdict(t, b, "2 producers wrote to one topic", "", ottlatest.MaxProducers(1))
+}
+
+func commitRecord(t *testing.T, c *kgo.Client) error {
+	if err := c.BeginTransaction(); err != nil {
+		return err
+	}
+	if err := c.ProduceSync(t.Context(), kgo.StringRecord("hello")).FirstErr(); err != nil {
+		return err
+	}
+	return c.EndTransaction(t.Context(), kgo.TryCommit)
 }

@@ -14,7 +14,8 @@
 // [Broker.Kill] simulates kill -9, and [Broker.Restart] recovers the broker on the same address. Use them to test how a
 // program handles a broker crash: which records survive, and where its consumer groups resume.
 //
-// [Broker.AssertNoLeak] fails a test whose code creates a producer for each record.
+// [Broker.AssertNoLeak] fails a test whose code creates a producer for each record, or with [MaxProducers], for each
+// batch.
 //
 // # Defaults
 //

@@ -6,7 +6,7 @@
 #   - the test may create at most GATE_PRODUCERS (default 20) producers, by the cluster's producer id counter
 #   - ottla investigate --fail-on armed, with a report in GATE_OUT (default .): investigate.html, and investigate.json.gz to replay
 # OTTLA is the binary (default ottla). GATE_CONFIG is a client.properties, if the cluster requires authentication.
-# Unless the tests need Apache Kafka, prefer "ottla gate -- COMMAND...", which finds smaller leaks and names the client.
+# Unless the tests need Apache Kafka, prefer "ottla gate --max-producers 5 -- COMMAND...", which names the client.
 set -euo pipefail
 [ $# -ge 2 ] || { sed -n '2,9s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" >&2; exit 64; }
 bootstrap=$1 out=${GATE_OUT:-.} ottla=${OTTLA:-ottla} most=${GATE_PRODUCERS:-20}

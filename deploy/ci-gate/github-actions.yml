@@ -14,4 +14,5 @@ jobs:
         # Put the program where your runners find it: a release, an artifact, or your own image.
         run: install -D -m 755 tools/ottla "$HOME/.local/bin/ottla" && echo "$HOME/.local/bin" >> "$GITHUB_PATH"
       - name: integration tests, through the gate
-        run: ottla gate -- ./gradlew integrationTest --rerun-tasks
+        # At most five producers may write to one topic. A test must send more requests than that, such as twelve.
+        run: ottla gate --max-producers 5 -- ./gradlew integrationTest --rerun-tasks

@@ -4,4 +4,9 @@ producer-leak:
   stage: test
   image: registry.example.com/build:latest # has what your test needs, and ottla
   script:
-    - ottla gate -- ./gradlew integrationTest --rerun-tasks
+    # At most five producers may write to one topic. A test must send more requests than that, such as twelve.
+    - ottla gate --max-producers 5 --junit ottla-gate.xml -- ./gradlew integrationTest --rerun-tasks
+  artifacts:
+    when: always
+    reports:
+      junit: ottla-gate.xml

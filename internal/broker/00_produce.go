@@ -201,7 +201,9 @@ func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceR
 	if b.o.Cluster != nil {
 		frontSessionOf(r.Session).pipeline.last = a.Ticket
 	}
-	if sourcestore.IsEarly(h.ProducerEpoch, h.BaseSequence) && h.HasProducer() && !a.Duplicate && home.Sources != nil {
+	// A transactional producer may write to a partition for the first time at any epoch.
+	early := a.Seen.Born || sourcestore.IsEarly(h.ProducerEpoch, h.BaseSequence)
+	if early && h.HasProducer() && !a.Duplicate && home.Sources != nil {
 		b.recordBatch(r, ref.t.Name, &h)
 	}
 	return a.Seen

@@ -41,7 +41,7 @@ func (b *Broker) activityFor(r *wire.Request, position int64) *sources.Activity 
 			if hidden[e.Name] == 0 {
 				hidden[e.Name] = len(hidden) + 1
 			}
-			e.Name = fmt.Sprintf("(hidden name %d)", hidden[e.Name])
+			e.Name = fmt.Sprintf("%s%d)", sources.HiddenPrefix, hidden[e.Name])
 		}
 	}
 	return &a

@@ -20,14 +20,22 @@ both_suites() { # CLIENT CLIENT-ID LIBRARY COMMAND...
   check "gate fails 12 requests that each create a producer" \
     gate_printed 2 "created 12 producers" "client id  $2" "library    $3" 'topic      "orders"' "Repair: "
   gated "${@:4}" healthy
-  check "gate passes 25 classes that each have a producer" gate_printed 0 "25 producers"
+  check "gate passes 25 classes that each have a producer" gate_printed 0 "25 producers" "--max-producers 25"
+  budget=25 gated "${@:4}" healthy
+  check "gate passes these classes within their budget" gate_printed 0 '"orders", with 25 producers'
+  budget=5 gated "${@:4}" batches
+  check "gate fails 12 batches that each have a producer" \
+    gate_printed 2 "LEAK: 12 producers wrote" "client id  $2" "library    $3" 'topic      "orders"' "Repair: "
+  budget=5 gated "${@:4}" repaired
+  check "gate passes the same records from one producer" gate_printed 0 "No producer leak"
 }
 
-# gated COMMAND... prints the command line and the output of the gate, and sets gate_code.
+# gated COMMAND... prints the command line and the output of the gate, and sets gate_code. It uses $budget, if set.
 gated() {
+  local flags=(${budget:+--max-producers "$budget"} --topic orders:3)
   gate_code=0
-  echo "\$ ottla gate --topic orders:3 -- $(sed 's/-cp [^ ]*/-cp JARS/' <<<"$*")"
-  timeout -k 40 300 "$ottla" gate --topic orders:3 -- "$@" >"$work/gate.out" 2>&1 </dev/null || gate_code=$?
+  echo "\$ ottla gate ${flags[*]} -- $(sed 's/-cp [^ ]*/-cp JARS/' <<<"$*")"
+  timeout -k 40 300 "$ottla" gate "${flags[@]}" -- "$@" >"$work/gate.out" 2>&1 </dev/null || gate_code=$?
   cat "$work/gate.out"
   echo "exit code $gate_code"
 }

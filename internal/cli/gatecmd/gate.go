@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -14,7 +15,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ottla/internal/base/phrase"
 	"ottla/internal/cli/cmdenv"
 	"ottla/internal/cli/connect"
 	"ottla/internal/cli/exit"
@@ -45,12 +45,15 @@ in KAFKA_BOOTSTRAP_SERVERS and SPRING_KAFKA_BOOTSTRAP_SERVERS, and in place of {
 arguments. With --running or a connection flag, it only reads an Ottla that is already running,
 and judges what happens there from the start of the command. That needs DESCRIBE on the cluster.
 
-It is a leak if one client creates five idempotent producers that each write only one record. A
-client is a client id without its counter, with its library and address. Five single-use groups
-or transactional ids are only a warning. The result goes to standard error.
+It is a leak if more producers write to one topic than --max-producers allows. Without that
+budget, ten are a warning. It is also a leak if one client creates five idempotent producers that
+each write only one record to the same topic. A client is a client id without its counter, with
+its library and address. Five single-use groups or transactional ids are only a warning.
+
+The result goes to standard error, with annotations under GitHub Actions.
 
 Exit codes:
-  0      no leak
+  0      passed, possibly with warnings
   1      the test command failed
   2      a leak
   3      could not check: the broker is unreachable or too old, has restarted, or lost events
@@ -63,6 +66,8 @@ type options struct {
 	variables []string
 	temporary temporaryOptions
 	running   bool
+	jsonPath  string
+	junitPath string
 	client    connect.Client
 }
 
@@ -80,7 +85,7 @@ func New(env *cmdenv.Env) *cobra.Command {
 		Use:   "gate [flags] -- COMMAND [ARGUMENT...]",
 		Short: "Run an application's tests, and fail if they leak producers",
 		Long:  help,
-		Example: `  ottla gate -- ./gradlew integrationTest
+		Example: `  ottla gate --max-producers 5 -- ./gradlew integrationTest
   ottla gate --topic orders:3 -- go test -count=1 ./... -args -brokers={bootstrap}
   ottla gate --bootstrap localhost:9092 --allow-topic 'fixtures-*' -- pytest`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -96,13 +101,17 @@ func New(env *cmdenv.Env) *cobra.Command {
 	})
 	f := cmd.Flags()
 	f.SortFlags = false
+	f.IntVar(&o.rule.MaxProducers, "max-producers", 0,
+		"fail if more than `N` producers write to one topic (default: only warn, from 10 on)")
 	f.StringArrayVar(&o.rule.AllowTopics, "allow-topic", nil,
-		"allow single-use producers on the topics that match `PATTERN`, in which * is any text; repeatable")
+		"allow any producers on the topics that match `PATTERN`, in which * is any text; repeatable")
 	f.StringArrayVar(&o.rule.AllowClientIDs, "allow-client-id", nil,
 		"allow everything for the client ids that match `PATTERN`; repeatable")
 	f.IntVar(&o.rule.Records, "records", 1,
 		fmt.Sprintf("count a producer as single-use if it writes at most `N` records, up to %d", sources.RecordsMax))
 	f.BoolVar(&o.rule.Strict, "strict", false, "also fail for single-use groups and transactional ids")
+	f.StringVar(&o.jsonPath, "json", "", "also write the result to `FILE`, as JSON")
+	f.StringVar(&o.junitPath, "junit", "", "also write the result to `FILE`, as JUnit XML")
 	f.StringArrayVar(&o.variables, "env", nil, "also put the address in the environment variable `NAME`; repeatable")
 	f.Uint16Var(&o.temporary.port, "port", 0, "the `PORT` of the temporary broker (default: a free one)")
 	f.StringArrayVar(&o.temporary.topics, "topic", nil,
@@ -126,6 +135,12 @@ func (o *options) validate(cmd *cobra.Command, args []string) error {
 		return errors.New("put the test command after --, as in: ottla gate -- ./gradlew test")
 	case o.rule.Records < 1 || o.rule.Records > sources.RecordsMax:
 		return fmt.Errorf("--records %d: want 1 to %d", o.rule.Records, sources.RecordsMax)
+	case given("max-producers") && o.rule.MaxProducers < 1:
+		return fmt.Errorf("--max-producers %d: want at least 1", o.rule.MaxProducers)
+	case given("json") && o.jsonPath == "", given("junit") && o.junitPath == "":
+		return errors.New("--json and --junit need the name of a file")
+	case o.jsonPath != "" && filepath.Clean(o.jsonPath) == filepath.Clean(o.junitPath):
+		return errors.New("--json and --junit need different files")
 	case o.client.Timeout <= 0:
 		return fmt.Errorf("--timeout %s: want a positive duration", o.client.Timeout)
 	case o.running && slices.ContainsFunc([]string{"port", "topic", "set"}, given):
@@ -142,72 +157,66 @@ func (o *options) validate(cmd *cobra.Command, args []string) error {
 func (o *options) run(ctx context.Context, env *cmdenv.Env, args []string) error {
 	signals, release := watchSignals(env.Signals)
 	defer release()
-	b, err := o.open(ctx, env, signals)
+	if err := o.resetFiles(); err != nil {
+		return exit.Usage64(err)
+	}
+	end, err := o.check(ctx, env, signals, args)
 	if err != nil {
-		return err
+		return exit.Usage64(errors.Join(err, o.writeFiles(unchecked(err.Error()))))
 	}
-	status, err := runTests(o.command(ctx, env, args, b.address()), signals)
-	// The broker is released before any error is returned, so that a temporary one never outlives the command.
-	abandoned := err != nil || status.signal != 0
-	evidence, late := finish(ctx, b, signals, abandoned)
-	status.signal = cmp.Or(status.signal, late)
-	switch {
-	case err != nil:
-		return exit.Usage64f("failed to start the test command: %w", err)
-	case status.signal != 0:
-		fmt.Fprintf(env.Stderr, "\nNOT CHECKED: stopped by a signal (%s).\n", status.signal)
-		return codeSignalBase + exit.Code(status.signal)
+	end.print(env)
+	code := end.code()
+	if err := o.writeFiles(end); err != nil {
+		fmt.Fprintf(env.Stderr, "ottla: %v\n", err)
+		code = cmp.Or(code, codeUnchecked) // The file may be the only place where a warning is read.
 	}
-	result := o.rule.Judge(evidence)
-	fmt.Fprint(env.Stderr, "\n", output.CleanLines(result.Text(gate.Syntax{
-		AllowTopic:    func(topic string) string { return "--allow-topic " + phrase.ShellWord(topic) },
-		AllowClientID: func(id string) string { return "--allow-client-id " + phrase.ShellWord(id) },
-		Records:       func(n int) string { return fmt.Sprintf("--records %d", n) },
-	})))
-	verdict := result.Verdict()
-	if verdict == gate.NoClient {
-		fmt.Fprintf(env.Stderr, "The tests must use %s, which was in %s.\n"+
-			"To pass the address in another way, see --env, --port and %s in `ottla gate --help`.\n"+
-			"A build tool that reuses cached results runs no tests: use go test -count=1, or gradle --rerun-tasks.\n",
-			b.address(), addressVariables[0], placeholder)
-	}
-	switch {
-	case status.failure != nil:
-		fmt.Fprintf(env.Stderr, "\nFAILED: the test command ended with %v.\n", status.failure)
-		return codeTestsFailed
-	case verdict == gate.Passed:
+	if code == 0 {
 		return nil
-	case verdict == gate.Leak:
-		return codeLeak
-	case verdict == gate.NoClient:
-		return codeNoClient
 	}
-	return codeUnchecked
+	return code
 }
 
-// open starts or contacts the broker. A signal ends the attempt.
-func (o *options) open(ctx context.Context, env *cmdenv.Env, signals *signalWatch) (b broker, err error) {
+// check runs the tests, and applies the rule. It returns an error only for a wrong command line.
+func (o *options) check(ctx context.Context, env *cmdenv.Env, signals *signalWatch, args []string) (outcome, error) {
+	b, signal, err := o.open(ctx, env, signals)
+	switch {
+	case signal != 0:
+		return stopped(signal), nil
+	case errors.As(err, new(exit.UsageError)):
+		return outcome{}, err
+	case err != nil:
+		return unchecked(connect.Advised(err) + "\nThe test command was not started."), nil
+	}
+	tests, err := runTests(o.command(ctx, env, args, b.address()), signals)
+	// The broker is released before any error is returned, so that a temporary one never outlives the command.
+	abandoned := err != nil || tests.signal != 0
+	evidence, late := finish(ctx, b, signals, abandoned)
+	signal = cmp.Or(tests.signal, late)
+	switch {
+	case err != nil:
+		return outcome{}, fmt.Errorf("failed to start the test command: %w", err)
+	case signal != 0:
+		return stopped(signal), nil
+	}
+	return outcome{result: o.rule.Judge(evidence), tests: tests, address: b.address()}, nil
+}
+
+// open starts or contacts the broker. A signal ends the attempt, and is returned instead of a broker.
+func (o *options) open(
+	ctx context.Context, env *cmdenv.Env, signals *signalWatch,
+) (b broker, signal syscall.Signal, err error) {
 	ctx, end := signals.interruptible(ctx)
 	if o.running {
 		b, err = openRunning(ctx, &o.client)
 	} else {
 		b, err = startTemporary(ctx, env, o.temporary)
 	}
-	signal := end()
-	switch {
-	case signal != 0:
-		if err == nil {
-			b.finish(ctx) // The broker has opened in spite of the signal.
-		}
-		return nil, codeSignalBase + exit.Code(signal)
-	case err == nil:
-		return b, nil
-	case errors.As(err, new(exit.UsageError)):
-		return nil, exit.Usage64(err)
+	signal = end()
+	if signal != 0 && err == nil {
+		b.finish(ctx) // The broker has opened in spite of the signal.
+		return nil, signal, nil
 	}
-	fmt.Fprintf(env.Stderr, "NOT CHECKED: %s\nThe test command was not started.\n",
-		output.CleanLines(connect.Advised(err)))
-	return nil, codeUnchecked
+	return b, signal, err
 }
 
 // finish releases the broker. It does not wait for a running one if there is nothing to judge, or after a signal, which

@@ -116,6 +116,12 @@ func TestTemporaryBroker(t *testing.T) {
 	}{
 		{2, `"mailer-*"`, suite("5", "1")},
 		{0, "25 producers wrote", append([]string{"--records", "1"}, suite("25", "2")...)},
+		{0, "such as --max-producers 5", suite("12", "10")},
+		{2, "the budget is 5", append([]string{"--max-producers", "5"}, suite("12", "10")...)},
+		{0, "No producer leak", append([]string{"--max-producers", "5"}, suite("1", "120")...)},
+		{64, "at least 1", []string{"--max-producers", "0", "--", "true"}},
+		{64, "different files", []string{"--json", "a", "--junit", "./a", "--", "true"}},
+		{64, "the file of --json", []string{"--json", t.TempDir(), "--", "true"}},
 		{0, "single-use with --records 3", suite("5", "3")},
 		{2, "at most 2 records", append([]string{"--records", "2"}, suite("5", "2")...)},
 		{0, "not counted: 5", append([]string{"--allow-topic", "mails"}, suite("5", "1")...)},

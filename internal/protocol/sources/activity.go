@@ -11,6 +11,10 @@ import (
 // that wrote more, they add up to more than RecordsMax.
 const RecordsMax = 5
 
+// HiddenPrefix starts the substitute for a name that the client may not describe. A number follows, which holds only
+// within one response.
+const HiddenPrefix = "(hidden name "
+
 // ErrNoActivity is returned if the broker reports sources, but no Activity.
 var ErrNoActivity = errors.New("this version of Ottla does not count the records of each producer")
 

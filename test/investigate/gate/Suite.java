@@ -3,22 +3,24 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Stands in for a test suite. Run it from source with the client's jars: Suite leaking|healthy. */
+/** Stands in for a test suite. Run it from source with the client's jars: Suite leaking|healthy|batches|repaired. */
 public class Suite {
   public static void main(String[] args) throws Exception {
-    if (args[0].equals("leaking")) {
-      for (int request = 0; request < 12; request++) {
-        try (var producer = newProducer()) {
-          producer.send(new ProducerRecord<>("orders", "key-" + request, "2 apples")).get();
-        }
-      }
-      return;
+    switch (args[0]) {
+      case "leaking" -> write(12, 1);
+      case "healthy" -> write(25, 3);
+      case "batches" -> write(12, 10);
+      case "repaired" -> write(1, 120);
+      default -> throw new IllegalArgumentException(args[0]);
     }
-    for (int testClass = 0; testClass < 25; testClass++) {
+  }
+
+  static void write(int producers, int records) throws Exception {
+    for (int number = 0; number < producers; number++) {
       try (var producer = newProducer()) {
-        for (int i = 0; i < 3; i++) {
+        for (int i = 0; i < records; i++) {
           var sent = producer.send(new ProducerRecord<>("orders", "key-" + i, "2 apples"));
-          if (testClass % 2 == 0) { // The other classes send all their records in one request.
+          if (number % 2 == 0) { // The other producers send all their records in one request.
             sent.get();
           }
         }

@@ -1,4 +1,4 @@
-// Command gate stands in for a test suite that uses franz-go: gate ADDRESS leaking|healthy.
+// Command gate stands in for a test suite that uses franz-go: gate ADDRESS leaking|healthy|batches|repaired.
 package main
 
 import (
@@ -13,16 +13,16 @@ import (
 
 func main() {
 	if len(os.Args) != 3 {
-		log.Fatal("usage: gate ADDRESS leaking|healthy")
+		log.Fatal("usage: gate ADDRESS leaking|healthy|batches|repaired")
 	}
-	producers := 25
-	records := 3
-	if os.Args[2] == "leaking" {
-		producers = 12
-		records = 1
-	}
-	for range producers {
-		if err := useProducer(os.Args[1], records); err != nil {
+	suite := map[string]struct{ producers, records int }{
+		"leaking":  {12, 1},
+		"healthy":  {25, 3},
+		"batches":  {12, 10},
+		"repaired": {1, 120},
+	}[os.Args[2]]
+	for range suite.producers {
+		if err := useProducer(os.Args[1], suite.records); err != nil {
 			log.Fatal(err)
 		}
 	}

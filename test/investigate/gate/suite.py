@@ -1,4 +1,4 @@
-"""Stands in for a test suite: suite.py kafka-python|confluent-kafka leaking|healthy."""
+"""Stands in for a test suite: suite.py kafka-python|confluent-kafka leaking|healthy|batches|repaired."""
 
 import os
 import sys
@@ -27,7 +27,7 @@ def with_confluent_kafka(records: int) -> None:
 
 def main() -> None:
     use_producer = {"kafka-python": with_kafka_python, "confluent-kafka": with_confluent_kafka}[sys.argv[1]]
-    producers, records = {"leaking": (12, 1), "healthy": (25, 3)}[sys.argv[2]]
+    producers, records = {"leaking": (12, 1), "healthy": (25, 3), "batches": (12, 10), "repaired": (1, 120)}[sys.argv[2]]
     for _ in range(producers):
         use_producer(records)
 
