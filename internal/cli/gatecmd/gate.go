@@ -137,7 +137,7 @@ func (o *options) validate(cmd *cobra.Command, args []string) error {
 		return fmt.Errorf("--records %d: want 1 to %d", o.rule.Records, sources.RecordsMax)
 	case given("max-producers") && o.rule.MaxProducers < 1:
 		return fmt.Errorf("--max-producers %d: want at least 1", o.rule.MaxProducers)
-	case given("json") && o.jsonPath == "", given("junit") && o.junitPath == "":
+	case given("json") && o.jsonPath == "", given("junit") && o.junitPath == "", o.jsonPath == "-", o.junitPath == "-":
 		return errors.New("--json and --junit need the name of a file")
 	case o.jsonPath != "" && filepath.Clean(o.jsonPath) == filepath.Clean(o.junitPath):
 		return errors.New("--json and --junit need different files")

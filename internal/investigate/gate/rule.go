@@ -75,7 +75,8 @@ func (r Rule) Judge(e Evidence) Result {
 		}
 	}
 	out.Topics = countTopics(seen)
-	out.Findings = append(r.crowdedTopics(out.Topics), r.singleUse(seen)...)
+	singleUse := r.singleUse(seen)
+	out.Findings = append(r.crowdedTopics(out.Topics, singleUse), singleUse...)
 	// Only the first findings are printed, so a warning must not displace a leak.
 	slices.SortStableFunc(out.Findings, func(a, b Finding) int { return cmp.Compare(b.Severity(), a.Severity()) })
 	return out
@@ -85,7 +86,7 @@ func (r Rule) Judge(e Evidence) Result {
 func clientIDMatcher(patterns []string) func(string) bool {
 	var folded []string
 	for _, pattern := range patterns {
-		folded = append(folded, clients.Fold(pattern))
+		folded = append(folded, foldSeparateNumbers(clients.Fold(pattern)))
 	}
 	return matcher(folded)
 }

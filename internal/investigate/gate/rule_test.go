@@ -53,20 +53,24 @@ func numbered(count int64, clientID, topic string, records int32) Evidence {
 	return of(a)
 }
 
+func five(events ...sources.Event) Evidence { return of(repeat(mailer, 0, 5, events...)) }
+
+var (
+	once = wrote("mails", 1)
+	leak = five(idempotent, once)
+)
+
+type judged struct {
+	rule     Rule
+	evidence Evidence
+	want     Verdict
+	findings int
+}
+
 func TestJudge(t *testing.T) {
-	once := wrote("mails", 1)
-	five := func(events ...sources.Event) Evidence { return of(repeat(mailer, 0, 5, events...)) }
-	leak := five(idempotent, once)
-	batch := wrote("mails", 10)
-	twelve := numbered(12, "app", "mails", 10)
 	elsewhere := mailer
 	elsewhere.Address = "10.0.0.2"
-	for name, c := range map[string]struct {
-		rule     Rule
-		evidence Evidence
-		want     Verdict
-		findings int
-	}{
+	expectVerdicts(t, map[string]judged{
 		"five":            {Rule{}, leak, Leak, 1},
 		"four":            {Rule{}, of(repeat(mailer, 0, 4, idempotent, once)), Passed, 0},
 		"two batches":     {Rule{}, five(idempotent, once, once), Passed, 1},
@@ -83,7 +87,7 @@ func TestJudge(t *testing.T) {
 		},
 		"two brokers": {Rule{}, of(repeat(mailer, 0, 5, once), repeat(mailer, 0, 5, idempotent)), Leak, 1},
 		"among healthy ones": {
-			Rule{}, of(repeat(mailer, 0, 5, idempotent, once), repeat(mailer, 5, 99, idempotent, once, once)), Leak, 2,
+			Rule{}, of(repeat(mailer, 0, 5, idempotent, once), repeat(mailer, 5, 99, idempotent, once, once)), Leak, 1,
 		},
 		"allowed topic":       {Rule{AllowTopics: []string{"ma*"}}, leak, Passed, 0},
 		"another topic":       {Rule{AllowTopics: []string{"mail", "ma.ls", "("}}, leak, Leak, 1},
@@ -101,34 +105,50 @@ func TestJudge(t *testing.T) {
 		"lost events":         {Rule{}, of(sources.Activity{Requests: 1, Lost: 1}), Unchecked, 0},
 		"gap":                 {Rule{}, Evidence{Gaps: []string{"restarted"}}, Unchecked, 0},
 		"leak despite a gap":  {Rule{}, Evidence{leak.Activities, []string{"restarted"}}, Leak, 1},
+	})
+}
 
-		"nine batches":             {Rule{}, numbered(9, "app", "mails", 10), Passed, 0},
-		"ten batches":              {Rule{}, numbered(10, "app", "mails", 10), Passed, 1},
-		"batches with other flags": {Rule{Strict: true, RecordsChosen: true}, twelve, Passed, 1},
-		"batches on allowed topic": {Rule{AllowTopics: []string{"mails"}}, twelve, Passed, 0},
-		"at the budget":            {Rule{MaxProducers: 12}, twelve, Passed, 0},
-		"above the budget":         {Rule{MaxProducers: 11}, twelve, Leak, 1},
-		"budget, allowed topic":    {Rule{MaxProducers: 1, AllowTopics: []string{"mails"}}, twelve, Passed, 0},
-		"budget, allowed client":   {Rule{MaxProducers: 1, AllowClientIDs: []string{"app"}}, twelve, Passed, 0},
-		"budget, several clients":  {Rule{MaxProducers: 2}, numbered(3, "db#", "mails", 10), Leak, 1},
-		"budget, several topics":   {Rule{MaxProducers: 1}, numbered(12, "app", "test-#", 10), Passed, 0},
-		"budget, two partitions":   {Rule{MaxProducers: 5}, five(idempotent, batch, batch), Passed, 0},
-		"budget, transactional":    {Rule{MaxProducers: 4}, five(transactional, batch), Leak, 1},
-		"budget, ids of last run":  {Rule{MaxProducers: 4}, five(resumed, batch), Leak, 1},
-		"budget, fixed ids":        {Rule{MaxProducers: 5}, five(transactional, batch, resumed, batch), Passed, 0},
-		"single use in the budget": {Rule{MaxProducers: 20}, leak, Leak, 1},
-		"a topic for each test":    {Rule{Strict: true}, numbered(8, "app", "test-#", 1), Passed, 1},
-		"nine attached counters":   {Rule{}, numbered(9, "app#", "mails", 1), Passed, 0},
-		"ten attached counters":    {Rule{}, numbered(10, "app#", "mails", 1), Leak, 2},
-		"one of them allowed":      {Rule{AllowClientIDs: []string{"app1"}}, numbered(10, "app#", "mails", 1), Leak, 1},
-		"all of them allowed":      {Rule{AllowClientIDs: []string{"app*"}}, numbered(10, "app#", "mails", 1), Passed, 0},
-		"separator beyond ASCII":   {Rule{}, numbered(5, "app–#", "mails", 1), Leak, 1},
-		"hidden topics":            {Rule{MaxProducers: 1}, numbered(5, "app", "(hidden name #)", 10), Passed, 0},
+func TestJudgeEachTopic(t *testing.T) {
+	batch := wrote("mails", 10)
+	twelve := numbered(12, "app", "mails", 10)
+	expectVerdicts(t, map[string]judged{
+		"nine batches":                {Rule{}, numbered(9, "app", "mails", 10), Passed, 0},
+		"ten batches":                 {Rule{}, numbered(10, "app", "mails", 10), Passed, 1},
+		"batches with other flags":    {Rule{Strict: true, RecordsChosen: true}, twelve, Passed, 1},
+		"batches on allowed topic":    {Rule{AllowTopics: []string{"mails"}}, twelve, Passed, 0},
+		"at the budget":               {Rule{MaxProducers: 12}, twelve, Passed, 0},
+		"above the budget":            {Rule{MaxProducers: 11}, twelve, Leak, 1},
+		"budget, allowed topic":       {Rule{MaxProducers: 1, AllowTopics: []string{"mails"}}, twelve, Passed, 0},
+		"budget, allowed client":      {Rule{MaxProducers: 1, AllowClientIDs: []string{"app"}}, twelve, Passed, 0},
+		"budget, several clients":     {Rule{MaxProducers: 2}, numbered(3, "db#", "mails", 10), Leak, 1},
+		"budget, several topics":      {Rule{MaxProducers: 1}, numbered(12, "app", "test-#", 10), Passed, 0},
+		"budget, two partitions":      {Rule{MaxProducers: 5}, five(idempotent, batch, batch), Passed, 0},
+		"budget, transactional":       {Rule{MaxProducers: 4}, five(transactional, batch), Leak, 1},
+		"budget, ids of last run":     {Rule{MaxProducers: 4}, five(resumed, batch), Leak, 1},
+		"budget, fixed ids":           {Rule{MaxProducers: 5}, five(transactional, batch, resumed, batch), Passed, 0},
+		"single use in the budget":    {Rule{MaxProducers: 20}, leak, Leak, 1},
+		"a topic for each test":       {Rule{Strict: true}, numbered(8, "app", "test-#", 1), Passed, 1},
+		"nine attached counters":      {Rule{}, numbered(9, "app#", "mails", 1), Passed, 0},
+		"ten attached counters":       {Rule{}, numbered(10, "app#", "mails", 1), Leak, 1},
+		"one of them allowed":         {Rule{AllowClientIDs: []string{"app1"}}, numbered(10, "app#", "mails", 1), Leak, 1},
+		"all of them allowed":         {Rule{AllowClientIDs: []string{"app*"}}, numbered(10, "app#", "mails", 1), Passed, 0},
+		"separator beyond ASCII":      {Rule{}, numbered(5, "app–#", "mails", 1), Leak, 1},
+		"hidden topics":               {Rule{MaxProducers: 1}, numbered(5, "app", "(hidden name #)", 10), Passed, 0},
+		"small classes in the budget": {Rule{MaxProducers: 25}, numbered(25, "app", "mails", 3), Passed, 0},
+		"own topics beside small ones": {Rule{}, of(
+			numbered(5, "app", "test-#", 1).Activities[0],
+			repeat(sources.Source{ClientID: "app"}, 5, 8, idempotent, once, once),
+		), Passed, 2},
 		"hidden on two brokers": {Rule{}, of(
 			repeat(mailer, 0, 3, idempotent, wrote("(hidden name 1)", 1)),
 			repeat(mailer, 3, 3, idempotent, wrote("(hidden name 2)", 1)),
 		), Leak, 1},
-	} {
+	})
+}
+
+func expectVerdicts(t *testing.T, cases map[string]judged) {
+	t.Helper()
+	for name, c := range cases {
 		got := c.rule.Judge(c.evidence)
 		text := got.Text(syntax)
 		if got.Verdict() != c.want || len(got.Findings) != c.findings {
@@ -183,6 +203,13 @@ func TestWarningsDoNotDisplaceLeak(t *testing.T) {
 	}
 	got := Rule{}.Judge(e)
 	if text := got.Text(syntax); !strings.HasPrefix(text, "LEAK") {
+		t.Error(text)
+	}
+}
+
+func TestAdviceKeepsBudget(t *testing.T) {
+	got := Rule{MaxProducers: 5}.Judge(numbered(12, "app", "mails", 1))
+	if text := got.Text(syntax); strings.Count(text, "allow it with "+setupID) != 2 {
 		t.Error(text)
 	}
 }

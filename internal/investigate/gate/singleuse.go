@@ -35,7 +35,7 @@ func (r Rule) singleUse(seen history) []Finding {
 	return out
 }
 
-// singleUseProducers returns at most one finding for the idempotent producers of one client.
+// singleUseProducers returns the findings for the idempotent producers of one client.
 func (r Rule) singleUseProducers(producers []*producer) []Finding {
 	single := wroteAtMost(producers, r.Records)
 	if len(single) < Threshold {
@@ -55,7 +55,10 @@ func (r Rule) singleUseProducers(producers []*producer) []Finding {
 		}
 	}
 	if len(leaked) == 0 {
-		return []Finding{findingOf(SpreadProducers, single)}
+		// Tests with their own topics must not hide the client's other small producers.
+		isSingle := func(p *producer) bool { return p.records <= int64(r.Records) }
+		others := slices.DeleteFunc(slices.Clone(producers), isSingle)
+		return append(r.suspect(others), findingOf(SpreadProducers, single))
 	}
 	f := findingOf(Producers, leaked)
 	f.Topics = slices.DeleteFunc(f.Topics, func(topic string) bool { return !leaks(topic) })
@@ -75,10 +78,11 @@ func (r Rule) singleUseTransactionalIDs(producers []*producer) []Finding {
 	return []Finding{f}
 }
 
-// suspect returns a warning if one client's producers would be single-use with a higher Rule.Records.
+// suspect returns a warning if one client's producers would be single-use with a higher Rule.Records. A user who has
+// set that or a budget has already decided how to tell such producers from test classes.
 func (r Rule) suspect(producers []*producer) []Finding {
 	small := wroteAtMost(producers, sources.RecordsMax)
-	if r.RecordsChosen || len(small) < Threshold {
+	if r.RecordsChosen || r.MaxProducers > 0 || len(small) < Threshold {
 		return nil
 	}
 	return []Finding{findingOf(FewRecords, small)}

@@ -133,9 +133,12 @@ func (f Finding) title() string {
 		return fmt.Sprintf("Producers of the topic %q", f.Topics[0])
 	}
 	things := "Producers"
-	if f.Kind == Groups {
+	switch {
+	case f.Kind == Groups:
 		things = "Groups"
-	} else if f.transactional {
+	case f.Kind == SpreadProducers:
+		things = "Single-use producers"
+	case f.transactional:
 		things = "Transactional ids"
 	}
 	c := f.Clients[0]
@@ -195,18 +198,16 @@ func (r *Result) advice(f Finding, syntax Syntax) string {
 	case slices.Contains(f.Topics, hiddenTopics) && f.Fails:
 		return "\nTo count each topic separately, give the gate's user DESCRIBE on the topics."
 	case f.Kind == CrowdedTopic && f.Fails:
-		// To allow the topic, or a client id that the tests share with the application, would hide the next leak.
-		return fmt.Sprintf("\nIf the tests themselves create these producers, raise the budget, or give them the client id %s\n"+
-			"and allow it with %s", setupID, syntax.AllowClientID(setupID))
+		return "\nIf the tests' own setup creates them, raise the budget.\nOr " + r.exemption(f, syntax)
 	case f.Fails:
-		return "\nIf only the tests' own setup does this, " + f.exemption(syntax)
+		return "\nIf only the tests' own setup does this, " + r.exemption(f, syntax)
 	case f.Kind == CrowdedTopic:
 		return fmt.Sprintf("\nThat is a leak if the application creates one for each batch: make it fail with a budget, such as %s."+
 			"\nIt is harmless if the tests create one for each class: accept that many with %s.",
 			syntax.MaxProducers(suggestedBudget), syntax.MaxProducers(f.Count))
 	case f.Kind == SpreadProducers:
 		return fmt.Sprintf("\nThat is a leak if the application creates one for each request: to find out, send %d to one topic."+
-			"\nIt is harmless if each test has its own topic and producer: %s", Threshold, f.exemption(syntax))
+			"\nIt is harmless if each test has its own topic and producer: %s", Threshold, r.exemption(f, syntax))
 	case f.Kind == FewRecords:
 		return fmt.Sprintf("\nThat is a leak if the application creates one for each request: count them as single-use with %s."+
 			"\nIt is harmless if the tests create one for each class: turn this warning off with %s.",
@@ -219,17 +220,18 @@ func (c Client) hasDefaultID() bool {
 	return c.ClientID == "" || clients.DefaultOf(c.ClientID) != ""
 }
 
-// exemption never suggests a default client id, or one that was folded to a bare star, because that would also exempt
-// the application.
-func (f Finding) exemption(syntax Syntax) string {
+// exemption returns the advice to allow a finding. It avoids the names that the tests are likely to share with the
+// application: a default client id, and with a budget any name, because allowing it would turn the budget off.
+func (r *Result) exemption(f Finding, syntax Syntax) string {
 	c := f.Clients[0]
+	mayKeepName := r.rule.MaxProducers == 0 && f.Kind != SpreadProducers
 	switch {
-	case len(f.Topics) == 1:
+	case mayKeepName && len(f.Topics) == 1:
 		return "allow it with " + syntax.AllowTopic(f.Topics[0])
-	case c.hasDefaultID() || !strings.ContainsFunc(c.ClientID, unicode.IsLetter):
-		return "give it the client id " + setupID + ", and allow it with " + syntax.AllowClientID(setupID)
+	case mayKeepName && !c.hasDefaultID() && strings.ContainsFunc(c.ClientID, unicode.IsLetter):
+		return "allow it with " + syntax.AllowClientID(c.ClientID)
 	}
-	return "allow it with " + syntax.AllowClientID(c.ClientID)
+	return "give it the client id " + setupID + ", and allow it with " + syntax.AllowClientID(setupID)
 }
 
 func quoteSome(names []string) string {

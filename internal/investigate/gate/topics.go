@@ -39,11 +39,13 @@ func countTopics(seen history) []Topic {
 	})
 }
 
-// crowdedTopics returns a finding for each topic above the budget. Without a budget, it returns only warnings.
-func (r Rule) crowdedTopics(topics []Topic) (out []Finding) {
+// crowdedTopics returns a finding for each topic above the budget. Without a budget, it returns only warnings. It
+// omits those for the topics that fail for single use, which no budget would accept.
+func (r Rule) crowdedTopics(topics []Topic, singleUse []Finding) (out []Finding) {
 	limit := cmp.Or(r.MaxProducers, warnProducers-1)
 	for _, t := range topics {
-		if t.Producers > limit {
+		leaksHere := func(f Finding) bool { return f.Fails && slices.Contains(f.Topics, t.Name) }
+		if t.Producers > limit && (r.MaxProducers > 0 || !slices.ContainsFunc(singleUse, leaksHere)) {
 			f := findingOf(CrowdedTopic, t.counted)
 			f.Topics = []string{t.Name}
 			f.Fails = r.MaxProducers > 0
