@@ -46,8 +46,11 @@ func (r *Result) Messages(syntax Syntax) (out []Message) {
 	repaired := map[string]bool{}
 	for _, f := range r.Findings[:min(len(r.Findings), findingsShown)] {
 		text := r.headline(f) + f.rows() + r.advice(f, syntax)
-		if repair := f.repair(); repair != "" && !repaired[repair] { // Each repair is printed once.
+		if repair := f.repair(); repair != "" && !repaired[repair] { // Each repair is printed once, for any topic.
 			repaired[repair] = true
+			if len(f.Topics) == 1 && plainTopic.MatchString(f.Topics[0]) {
+				repair = strings.ReplaceAll(repair, "TOPIC", f.Topics[0])
+			}
 			text += "\n\n" + repair
 		}
 		out = append(out, Message{f.Severity(), f.title(), text})
@@ -264,9 +267,6 @@ func (f Finding) repair() string {
 	snippet, found := explain.ClientSnippet("H1", software)
 	if !found {
 		return advice + ".\nFor examples, run: ottla investigate explain H1"
-	}
-	if len(f.Topics) == 1 && plainTopic.MatchString(f.Topics[0]) {
-		snippet = strings.ReplaceAll(snippet, "TOPIC", f.Topics[0])
 	}
 	lines := strings.Split(strings.ReplaceAll(snippet, "\t", "    "), "\n")
 	for i, line := range lines {
