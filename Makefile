@@ -56,6 +56,7 @@ test-long: ## The tests of test and checks, with all faults and more random hist
 # Packages without any concurrency are left out: it makes their tests ten times as slow, and could find nothing.
 SEQUENTIAL := test/docs test/model $(addprefix internal/, lint node/config console/match base/phrase base/clients \
 	$(addprefix investigate/, autopsy clientlog curve diagnose evidence explain logline report) \
+	$(addprefix investigate/diagnose/, advice forecast judge past setup suspect) \
 	$(addprefix coordination/, group share txn) $(addprefix storage/, compact logcheck logfile producer)) \
 	bench/report test/compat/report
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 )
 
 // During a pause the broker sees no new producers, which must not contradict the investigation on the same page.
@@ -16,7 +17,7 @@ func TestPausedLeakIsCharted(t *testing.T) {
 	s.get("/producers", quiet)
 	s.console.SetVerdict(&diagnose.Verdict{Covers: "This covers 1 topic.", Suspects: []diagnose.Topic{{
 		Name: "mails", BirthsPerSecond: 2, Pace: diagnose.Pace{Paused: true},
-		Curve: &diagnose.Curve{StepSeconds: 1800, PerSecond: []float64{4, 0, 4, 0}, Rhythm: "hourly"},
+		Curve: &past.Curve{StepSeconds: 1800, PerSecond: []float64{4, 0, 4, 0}, Rhythm: "hourly"},
 	}}})
 	s.get("/producers", "2 a second (mean, paused)", "Over 2 hours: hourly.", "This covers 1 topic.")
 	if page := s.body(http.StatusOK, "/producers", nil); strings.Contains(page, quiet) || !strings.Contains(page, `<polyline class="bar"`) {

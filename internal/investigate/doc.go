@@ -1,20 +1,19 @@
 // Package investigate groups the packages that find the application that leaks producers on any Kafka cluster, running
 // or dead, and that reproduce such a leak.
 //
-// One model describes a leak, whatever the source of its evidence. These files lead from the samples to the verdict, in
-// the order in which diagnose/findings.go calls them:
+// One model describes a leak, whatever the source of its evidence. A scan, a watch, a sweep and an autopsy supply
+// samples, and the periods that those cover. So do the recordings of earlier versions (evidence/convert.go). Four
+// packages below diagnose lead from there to the verdict. Each returns a value that the later ones only read:
 //
-//  1. diagnose/recent.go turns the newest records of a topic into a curve of new entries, and measures their rate.
-//  2. diagnose/trace.go joins that curve with the older samples, and diagnose/ids.go completes it by the id counter.
-//  3. curve/shape.go finds the leak in a curve: its onset, its pauses and its rhythm.
-//  4. diagnose/trend.go decides whether the leak runs or pauses. Only diagnose/silence.go decides that it has stopped.
-//  5. curve/future.go continues it, in a low, a likely and a high scenario.
-//  6. diagnose/judge.go decides which topics leak, and which are restarts, jobs or too small to matter.
-//  7. diagnose/load.go adds up all leaks on each broker, and diagnose/rest.go finds the time until its heap is full.
-//  8. diagnose/horsemen.go states the findings, and diagnose/level.go decides between healthy, armed and storm.
+//  1. past: what has happened. facts.go lists the rules in their order. They give each topic a curve (recent.go,
+//     trace.go, ids.go), each leak a trend and a state, and each topic a class (class.go).
+//  2. forecast: what will happen. It adds up the leaks on each broker (heap.go), and finds the time until its heap is
+//     full (rest.go) and the heap that it needs to start (start.go).
+//  3. judge: the causes (horsemen.go), the gaps in the evidence, and the level (level.go).
+//  4. advice: the remedies, and whether they can wait (urgency.go).
 //
-// diagnose/sentence.go only puts the result into words. A scan, a watch, a sweep and an autopsy supply samples, and the
-// periods that those cover. So do the recordings of earlier versions (evidence/convert.go).
+// Package curve has their mathematics. Package diagnose itself puts the four values into words. A new rule belongs in
+// the stage that owns its question, so that all outputs follow from it.
 //
 // Lengths of time are durations, with curve.Forever for "never", and a value that may be unknown comes with a boolean.
 // Seconds and -1 remain in the fields of JSON, and where Kafka's protocol uses -1 for an offset or an id.

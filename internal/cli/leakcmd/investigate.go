@@ -225,7 +225,7 @@ func (f *investigateFlags) run(cmd *cobra.Command, env *cmdenv.Env) error {
 		return exitWith(cmd.ErrOrStderr(), lost, f.printFix(cmd.OutOrStdout(), env, fix))
 	}
 	if f.remediesFor != "" {
-		diagnose.AddRemediesFor(scan, v, string(f.remediesFor))
+		v.AddRemediesFor(string(f.remediesFor))
 	}
 	if words := interruptedWords(scan); words != "" {
 		v.Details = slices.Insert(v.Details, 0, words)

@@ -17,6 +17,7 @@ import (
 	"ottla/internal/cli/output"
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -100,7 +101,7 @@ type versionValue string
 
 // Set implements pflag.Value.
 func (v *versionValue) Set(text string) error {
-	known, err := diagnose.ParseVersion(text)
+	known, err := setup.ParseVersion(text)
 	*v = versionValue(known)
 	return err
 }

@@ -11,6 +11,7 @@ import (
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/advice"
 )
 
 // This file decides whether one large allocation killed the broker. A stack trace alone does not show that, because on
@@ -214,7 +215,7 @@ func (r *Report) blameCause() {
 	short := r.files.shortage
 	byLeak := r.heap.Share > leakBlamedShare && short == ""
 	r.blamed = a != nil && a.Cause && r.heap.Died && !byLeak
-	step := diagnose.Remedy{ID: diagnose.IDCrashLoop, Kind: "free memory", Priority: diagnose.Now}
+	step := diagnose.Remedy{ID: advice.IDCrashLoop, Kind: "free memory", Priority: advice.Now}
 	c := firstCause(short, "")
 	switch {
 	case r.blamed:
@@ -227,7 +228,7 @@ func (r *Report) blameCause() {
 	case c.reason == "":
 		return
 	default:
-		step.Priority = diagnose.Next
+		step.Priority = advice.Next
 		step.Why = "A larger heap would not help (" + r.heap.DiedHow + ")."
 		// If the error names no size, a buffer of the network may or may not have been too large.
 		if c.reason == directMemory && a != nil && a.site.what != "" && !onHeap(a.reason) {

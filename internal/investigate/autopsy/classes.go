@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/judge"
 )
 
 // bulkClasses take part in producers' entries or are worth naming by themselves. They belong to everybody, so that no cause
@@ -30,7 +30,7 @@ func knownClass(name string) bool {
 	if bulkClasses[name] {
 		return true
 	}
-	return ofKafka(name) && (producerClasses[simpleName(name)] || slices.Contains(groupClasses, simpleName(name)) || diagnose.HeapClass(simpleName(name)))
+	return ofKafka(name) && (producerClasses[simpleName(name)] || slices.Contains(groupClasses, simpleName(name)) || judge.HeapClass(simpleName(name)))
 }
 
 func ofKafka(class string) bool {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/forecast"
+	"ottla/internal/investigate/diagnose/suspect"
 	"ottla/internal/investigate/report"
 )
 
@@ -35,7 +37,7 @@ type document struct {
 	Leaks      []diagnose.Topic    `json:"leaks,omitempty"`
 	Suspects   []Suspect           `json:"suspects,omitempty"` // the largest first, at most SuspectsMax
 	SuspectsOf int                 `json:"suspects_of"`        // total number of partitions with entries
-	Who        []diagnose.Suspect  `json:"who,omitempty"`      // the suspected applications, the most certain first
+	Who        []suspect.Suspect   `json:"who,omitempty"`      // the suspected applications, the most certain first
 	Horsemen   []diagnose.Horseman `json:"horsemen"`
 	Life       diagnose.StateLife  `json:"state_life"`
 	// Others lists the other possible causes of a full heap with their sizes, the largest first.
@@ -100,9 +102,9 @@ type Heap struct {
 	// is the time at which it is full.
 	UntilFull float64             `json:"seconds_until_full"`
 	FullAt    time.Time           `json:"full_at"`
-	Sizes     []diagnose.HeapSize `json:"sizes,omitempty"` // forecasts for common heap sizes, if Max is unknown
+	Sizes     []forecast.HeapSize `json:"sizes,omitempty"` // forecasts for common heap sizes, if Max is unknown
 	// Start is the heap that the broker needs to start.
-	Start *diagnose.StartHeap `json:"start,omitempty"`
+	Start *forecast.StartHeap `json:"start,omitempty"`
 	// Died is set if a log contains an OutOfMemoryError.
 	Died    bool      `json:"died,omitempty"`
 	DiedAt  time.Time `json:"died_at"`

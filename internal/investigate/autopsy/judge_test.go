@@ -13,6 +13,7 @@ import (
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/advice"
 	"ottla/internal/investigate/report"
 )
 
@@ -70,7 +71,7 @@ func script(t *testing.T, d *datadriven.TestData) string {
 	r := Judge(e)
 	r.Life.Rule = r.Life.Key // the wording is diagnose's
 	for i := range r.Remedies {
-		r.Remedies[i] = diagnose.Remedy{Kind: r.Remedies[i].Kind, Title: r.Remedies[i].ID, Priority: min(r.Remedies[i].Priority, diagnose.Next)}
+		r.Remedies[i] = diagnose.Remedy{Kind: r.Remedies[i].Kind, Title: r.Remedies[i].ID, Priority: min(r.Remedies[i].Priority, advice.Next)}
 	}
 	var out bytes.Buffer
 	if d.HasArg("markdown") {

@@ -9,6 +9,7 @@ import (
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/forecast"
 	"ottla/internal/investigate/report"
 )
 
@@ -101,7 +102,7 @@ func (r *Report) facts() (out [][2]string) {
 		for _, s := range h.Sizes {
 			part := fmt.Sprintf("%.0f GiB: %s", s.HeapMax/(1<<30), phrase.Percent(s.Share))
 			if s.UntilFull >= 0 {
-				part += ", time left: " + diagnose.RangeOf(s.UntilFull, s.UntilFullMost).Words()
+				part += ", time left: " + forecast.RangeOf(s.UntilFull, s.UntilFullMost).Words()
 			}
 			parts = append(parts, part)
 		}
@@ -145,7 +146,7 @@ func (r *Report) otherTable() report.Table {
 	var rows [][]string
 	for i := range r.OnHeap {
 		o := &r.OnHeap[i]
-		if o.CoveredBy(r.Verdict) || len(rows) == shown {
+		if o.CoveredBy(r.Leftovers) || len(rows) == shown {
 			continue
 		}
 		rows = append(rows, []string{o.Name, phrase.Count(float64(o.Objects)), phrase.Bytes(o.Bytes), phrase.Percent(o.Share), string(o.Status), o.Means})

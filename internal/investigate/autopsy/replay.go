@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -165,10 +165,10 @@ func (r *reader) countRecovery(segments []*file, p *Partition) {
 		Saved:     p.newestWithin(math.MaxInt64, math.MaxInt64).Entries,
 		Base:      base.Entries,
 		Producers: c.from(base),
-		Logged:    c.from(p.newestWithin(active, diagnose.SnapshotEntriesMax)),
+		Logged:    c.from(p.newestWithin(active, setup.SnapshotEntriesMax)),
 	}
 	p.Recovery.AtLeast = c.partial
-	if n := c.from(p.newestWithin(math.MaxInt64, diagnose.SnapshotEntriesMax)); n > diagnose.SnapshotEntriesMax {
+	if n := c.from(p.newestWithin(math.MaxInt64, setup.SnapshotEntriesMax)); n > setup.SnapshotEntriesMax {
 		p.Replayed = n
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/advice"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/protocol/batch"
 )
@@ -56,7 +57,7 @@ func TestReplayAtStartup(t *testing.T) {
 				e.Partitions = []Partition{{Dir: "pay-0", Topic: "pay", Segments: &Segments{}, Recovery: found}}
 			}
 			r := checkReport(t, e)
-			start, roll := r.remedy(diagnose.IDCrashLoop), r.remedy("R1-snapshots")
+			start, roll := r.remedy(advice.IDCrashLoop), r.remedy("R1-snapshots")
 			if c.says == "" {
 				if roll.ID != "" || strings.Contains(r.text(), "replays") {
 					t.Fatalf("want no replay: %s", r.text())
@@ -143,7 +144,7 @@ func TestAllBrokersForgetProducersBeforeTheRoll(t *testing.T) {
 	for _, r := range checkReport(t, e).Remedies {
 		ids = append(ids, r.ID)
 	}
-	if !strings.Contains(strings.Join(ids, " "), diagnose.IDCrashLoop+" R1-expiration R1-snapshots") {
+	if !strings.Contains(strings.Join(ids, " "), advice.IDCrashLoop+" R1-expiration R1-snapshots") {
 		t.Errorf("steps: %v", ids)
 	}
 }
@@ -196,7 +197,7 @@ func TestKilledBrokerWithASmallSnapshot(t *testing.T) {
 		if !warns {
 			continue
 		}
-		m := regexp.MustCompile(`-Xmx(\d+)m`).FindStringSubmatch(r.remedy(diagnose.IDCrashLoop).Command)
+		m := regexp.MustCompile(`-Xmx(\d+)m`).FindStringSubmatch(r.remedy(advice.IDCrashLoop).Command)
 		if m == nil {
 			t.Fatalf("no step has a heap: %+v", r.Remedies)
 		}

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"unicode/utf16"
 
-	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -166,7 +165,7 @@ func TestADumpNamesTheApplication(t *testing.T) {
 			t.Errorf("%+v", d.Partitions[0])
 		}
 		r := checkReport(t, &Evidence{At: testNow, Dumps: []Dump{*d}, Histograms: []Histogram{*h}})
-		if len(r.Who) != 1 || r.Who[0].Name != "invoice-mailer" || r.Who[0].Confidence != diagnose.Likely {
+		if len(r.Who) != 1 || r.Who[0].Name != "invoice-mailer" || r.Who[0].Confidence != evidence.Likely {
 			t.Errorf("old %v: %s: %+v", old, r.Level, r.Who)
 		}
 		for _, m := range r.Remedies {

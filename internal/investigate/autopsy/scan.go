@@ -12,6 +12,8 @@ import (
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/judge"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -51,7 +53,7 @@ func remainsOf(e *Evidence) *remains {
 		r.scan.UsedOnce = e.OneBatchIDs
 	}
 	r.cluster()
-	r.life = diagnose.LifeOf(&r.scan.Cluster, r.scan.Brokers, r.scan.Given)
+	r.life = setup.LifeOf(&r.scan.Cluster, r.scan.Brokers, r.scan.Given).StateLife
 	r.partitions, r.expired = holdings(e, r.life)
 	r.lastHistogram()
 	r.heapSize()
@@ -520,7 +522,7 @@ func (r *remains) addHeap() {
 	}
 	for class, n := range r.hist.Classes {
 		name := simpleName(class)
-		isEvidence := diagnose.HeapClass(name) && (ofKafka(class) || name == class)
+		isEvidence := judge.HeapClass(name) && (ofKafka(class) || name == class)
 		if isEvidence && len(r.scan.HeapObjects) < evidence.HeapObjectsMax {
 			r.scan.HeapObjects = append(r.scan.HeapObjects, evidence.HeapObjects{
 				Class:   name,
@@ -619,7 +621,7 @@ func (r *remains) entryBytes(batches float64) float64 {
 		return 0
 	}
 	heapMax, compact := layoutOf(n.Bytes/n.Objects, r.heap.Max)
-	return diagnose.EntryBytes(cmp.Or(r.version.Most, r.version.Least), batches, heapMax, compact)
+	return setup.EntryBytes(cmp.Or(r.version.Most, r.version.Least), batches, heapMax, compact)
 }
 
 // The size in bytes of a producer entry, and of each of its batches, in Kafka before 3.5 built with Scala 2.13, whose

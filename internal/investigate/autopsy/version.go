@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/setup"
 )
 
 // metadataLevels says which Kafka a finalized metadata.version needs at least (MetadataVersion): the first level of each.
@@ -60,7 +60,7 @@ func ownVersion(s string) string { return majorMinor.FindString(exactVersion(s))
 
 // exactVersion is like ownVersion, but keeps the patch level.
 func exactVersion(s string) string {
-	v, err := diagnose.ParseVersion(s)
+	v, err := setup.ParseVersion(s)
 	if err != nil {
 		return ""
 	}

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/suspect"
+	"ottla/internal/investigate/evidence"
 )
 
 // addClients adds the clients found in heap dumps and request logs to the scan.
@@ -17,13 +19,13 @@ func (r *remains) addClients() {
 }
 
 // who returns the suspected applications, the most certain first.
-func (r *Report) who() (out []diagnose.Suspect) {
+func (r *Report) who() (out []suspect.Suspect) {
 	if r.Level != diagnose.Armed && r.Level != diagnose.Storm {
 		return nil
 	}
 	for i := range r.Suspects {
 		for _, w := range r.Suspects[i].Who {
-			same := func(o diagnose.Suspect) bool { return o.What == w.What && o.Name == w.Name }
+			same := func(o suspect.Suspect) bool { return o.What == w.What && o.Name == w.Name }
 			if !slices.ContainsFunc(out, same) {
 				out = append(out, w)
 			}
@@ -31,10 +33,10 @@ func (r *Report) who() (out []diagnose.Suspect) {
 	}
 	// No topic has a suspect, so the clients of all topics are considered.
 	if len(out) == 0 {
-		return diagnose.Applications(r.files.scan.Attributions, "")
+		return suspect.Applications(r.files.scan.Attributions, "")
 	}
-	order := []diagnose.Confidence{diagnose.Confirmed, diagnose.Likely, diagnose.Possible}
-	slices.SortStableFunc(out, func(a, b diagnose.Suspect) int {
+	order := []evidence.Confidence{evidence.Confirmed, evidence.Likely, evidence.Possible}
+	slices.SortStableFunc(out, func(a, b suspect.Suspect) int {
 		return slices.Index(order, a.Confidence) - slices.Index(order, b.Confidence)
 	})
 	return out

@@ -11,12 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/judge"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 )
 
 const (
-	aclTopicsMax   = diagnose.SuspectsMax
+	aclTopicsMax   = judge.SuspectsMax
 	aclBrokersMax  = 3       // brokers that are tried, one after the other
 	aclAnswerBytes = 1 << 20 // what is reserved for an answer
 )
@@ -34,7 +35,7 @@ var sourceACLs = source{
 }
 
 func runACLs(ctx context.Context, s *step) error {
-	topics := diagnose.SuspectTopics(s.scan, aclTopicsMax)
+	topics := past.SuspectTopics(s.scan, aclTopicsMax)
 	s.findDenials(ctx, topics)
 	brokers := s.answering()
 	out := &evidence.ACLsSeen{}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"ottla/internal/investigate/curve"
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -31,7 +31,7 @@ func (s *step) readBursts(ctx context.Context, maxBytes int64) {
 	for i := range s.scan.Tails {
 		births[s.scan.Tails[i].Topic] += s.scan.Tails[i].Births()
 	}
-	silent := slices.DeleteFunc(diagnose.SuspectTopics(s.scan, burstTopicsMax), func(topic string) bool {
+	silent := slices.DeleteFunc(past.SuspectTopics(s.scan, burstTopicsMax), func(topic string) bool {
 		return births[topic] >= burstBirths || s.scan.History(evidence.ProducerEntries, topic) == nil
 	})
 	for _, topic := range silent {

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"ottla/internal/base/clients"
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/protocol/batch"
 )
@@ -38,7 +38,7 @@ var sourceFingerprint = source{
 }
 
 func runFingerprint(ctx context.Context, s *step) error {
-	for _, topic := range diagnose.SuspectTopics(s.scan, fingerprintTopics) {
+	for _, topic := range past.SuspectTopics(s.scan, fingerprintTopics) {
 		found := false
 		tries := 0
 		for _, w := range s.fingerprintPlaces(topic) {

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/base/clients"
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -53,7 +53,7 @@ type groupsRun struct {
 // address.
 func runGroups(ctx context.Context, s *step) error {
 	// The members serve only to identify a suspect's application.
-	if len(diagnose.SuspectTopics(s.scan, 1)) == 0 {
+	if len(past.SuspectTopics(s.scan, 1)) == 0 {
 		return nil
 	}
 	r := &groupsRun{step: s, members: map[evidence.GroupMember]int64{}}

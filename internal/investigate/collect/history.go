@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ottla/internal/base/phrase"
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/history"
 	"ottla/internal/protocol/batch"
@@ -67,7 +67,7 @@ func runHistory(ctx context.Context, s *step) error {
 	censuses := s.crowdedCensuses()
 	topics := s.historyTopics()
 	o := history.Options{Now: s.endsAt, Life: s.entryStay(), BytesMax: bytes - side*int64(1+len(censuses))}
-	o.NextID, o.Matters = diagnose.Stakes(s.scan)
+	o.NextID, o.Matters = past.Stakes(s.scan)
 	reads := map[string]int{}
 	decode := func(dst []history.Batch, w stretch, records []byte) []history.Batch {
 		dst = producerBatches(dst, w, records)
@@ -105,7 +105,7 @@ func (s *step) historyTopics() (topics []history.Topic) {
 		bytes[t.Topic] += t.Bytes
 		batches[t.Topic] += t.Batches + t.Control + t.OldFormat
 	}
-	suspects := diagnose.SuspectTopics(s.scan, tailSuspectsMax)
+	suspects := past.SuspectTopics(s.scan, tailSuspectsMax)
 	mayHaveRecords := func(p *evidence.Partition) bool { return p.End < 0 || p.End > p.Start }
 	for i := range s.scan.Topics {
 		if t := &s.scan.Topics[i]; !t.Internal && slices.ContainsFunc(parts[t.Name], mayHaveRecords) {

@@ -1,8 +1,5 @@
 package collect
 
-// This file decides how long a list may be, and stops requesting lists from a broker that has failed to send one.
-// Package lists defines a list.
-
 import (
 	"context"
 	"errors"
@@ -15,9 +12,13 @@ import (
 
 	"ottla/internal/client/lists"
 	"ottla/internal/investigate/clientlog"
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/forecast"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
+
+// This file decides how long a list may be, and stops requesting lists from a broker that has failed to send one.
+// Package lists defines a list.
 
 const (
 	// producerHeapBytes is what Kafka 4.4 allocates for each producer that it lists. With the request logger at DEBUG
@@ -62,7 +63,7 @@ func (s *step) listLimits(itemBytes float64) *listLimits {
 
 // obstacle returns the reason why a broker must not list so many items in one response, or "" if it may.
 func (l *listLimits) obstacle(ctx context.Context, broker int32, items int64) string {
-	if items <= shortList || !diagnose.LikeKafka(l.step.scan.Cluster.Vendor) {
+	if items <= shortList || !setup.LikeKafka(l.step.scan.Cluster.Vendor) {
 		return ""
 	}
 	// The brokers are alike and hold the same replicas, so the estimate that was wrong for one is unsafe for all.
@@ -107,7 +108,7 @@ func (s *step) freeHeaps(ctx context.Context) map[int32]float64 {
 			}
 		}
 	}
-	return diagnose.FreeHeaps(&sofar)
+	return forecast.FreeHeaps(&sofar)
 }
 
 // loggerObstacle returns "" if a broker's request logger is known to be quiet, and otherwise the reason for caution.

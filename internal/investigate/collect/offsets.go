@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -35,7 +35,7 @@ var sourceOffsets = source{
 // entryStay returns the longest time for which a broker keeps an idle producer's entry. An assumed expiration
 // may be too short, and the offsets would then not bound the number of entries.
 func (s *step) entryStay() time.Duration {
-	life := diagnose.LifeOf(&s.scan.Cluster, s.scan.Brokers, s.o.Given)
+	life := setup.LifeOf(&s.scan.Cluster, s.scan.Brokers, s.o.Given)
 	if life.Assumed || life.Expiration() <= 0 {
 		life.Seconds = max(life.Seconds, lifeUnknown.Seconds())
 	}

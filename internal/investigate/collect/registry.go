@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 	registry "ottla/internal/protocol/sources"
 )
@@ -82,7 +82,7 @@ func runRegistry(ctx context.Context, s *step) error {
 // suspectProducers returns the ids of some of the latest new producers of each suspect, and the topic of each id.
 func suspectProducers(scan *evidence.Scan) (ids []int64, topics []string) {
 	tails := burstsAndTails(scan)
-	for _, topic := range diagnose.SuspectTopics(scan, burstTopicsMax) {
+	for _, topic := range past.SuspectTopics(scan, burstTopicsMax) {
 		var born []int64
 		for _, t := range tails {
 			if t.Topic != topic {

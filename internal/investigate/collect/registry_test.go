@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/suspect"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/protocol/fields"
 	registry "ottla/internal/protocol/sources"
@@ -49,7 +49,7 @@ func TestRegistryNamesAPausedLeak(t *testing.T) {
 		for round := range 2 {
 			s.step(&sourceRegistry).runRound(t.Context(), round)
 			for topic, want := range map[string]string{"payments": "exporter", "audit": "busy"} {
-				if got := diagnose.Applications(s.scan.Attributions, topic); len(got) != 1 || got[0].Name != want {
+				if got := suspect.Applications(s.scan.Attributions, topic); len(got) != 1 || got[0].Name != want {
 					t.Errorf("%+v, round %d: got %+v, want %s", test, round, got, want)
 				}
 			}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/protocol/batch"
 )
@@ -40,7 +40,7 @@ func (s *step) findLastSegments(ctx context.Context) {
 	if s.scan.Cluster.Vendor != evidence.VendorKafka {
 		return
 	}
-	suspects := diagnose.SuspectTopics(s.scan, tailSuspectsMax)
+	suspects := past.SuspectTopics(s.scan, tailSuspectsMax)
 	parts := partitionsOf(s.scan, func(p *evidence.Partition) bool {
 		return p.Start >= 0 && p.End-p.Start >= probeRecordsMin && slices.Contains(suspects, p.Topic)
 	})

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -65,7 +65,7 @@ func (s *step) addListedHistories(listed map[string]listedTopic, at time.Time) {
 			written[p.Topic]++
 		}
 	}
-	life := diagnose.LifeOfScan(s.scan)
+	life := past.LifeOfScan(s.scan)
 	maps.DeleteFunc(listed, func(_ string, t listedTopic) bool { return t.entries < listedEntriesMin })
 	for _, topic := range slices.SortedFunc(maps.Keys(listed), func(a, b string) int {
 		return cmp.Or(cmp.Compare(len(listed[b].times), len(listed[a].times)), cmp.Compare(a, b))

@@ -10,7 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/judge"
+	"ottla/internal/investigate/diagnose/past"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -82,12 +84,12 @@ func runSets(ctx context.Context, s *step) error {
 // Entries outlive deleted records. They also outlive a shortened expiration until the brokers' next check, and the time
 // of such a change is unknown.
 func (s *step) findOldestEntries(ctx context.Context) {
-	life := diagnose.LifeOf(&s.scan.Cluster, s.scan.Brokers, s.o.Given)
+	life := setup.LifeOf(&s.scan.Cluster, s.scan.Brokers, s.o.Given)
 	if life.TrimmingHelps || life.Bounded != "" {
 		return
 	}
 	former := life
-	former.Seconds = diagnose.ReplacedExpirations(s.scan.Brokers, life).Longest.Seconds()
+	former.Seconds = setup.ReplacedExpirations(s.scan.Brokers, life.StateLife).Longest.Seconds()
 	shortened := former.Expiration() > life.Expiration()
 	s.oldestEntry = map[*evidence.Partition]int64{}
 	var lookUp []*evidence.Partition
@@ -119,7 +121,7 @@ func (s *step) mostProducers(p *evidence.Partition) int64 {
 
 // setsWanted are the partitions to ask: those of topics under suspicion first, the largest first, none above the cap.
 func (s *step) setsWanted(ctx context.Context, limits *listLimits) []*evidence.Partition {
-	suspects := diagnose.SuspectTopics(s.scan, diagnose.SuspectsMax)
+	suspects := past.SuspectTopics(s.scan, judge.SuspectsMax)
 	tooLarge, unknown := 0, 0
 	parts := partitionsOf(s.scan, func(p *evidence.Partition) bool {
 		switch b := s.mostProducers(p); {

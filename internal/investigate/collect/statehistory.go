@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -85,7 +85,7 @@ func (c *census) readHistory(ctx context.Context, s *step, maxBytes int64) {
 	}
 	added := 0
 	if len(done) > 0 && c.oldest != 0 {
-		life := diagnose.LifeOfNames(s.scan, c.kind)
+		life := setup.LifeOfNames(s.scan, c.kind)
 		added = s.addHistories(c.history(done, min(each*len(done), seriesMax), now, life))
 	}
 	if added == 0 {

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -205,7 +205,7 @@ func (r *tailsRun) firstTails() map[*evidence.Partition]*evidence.Tail {
 // secondChoice returns the partitions of the suspects, and then those of the other topics that grew, in which a leak
 // may have started since. It also updates the partitions' ends in the scan.
 func (r *tailsRun) secondChoice(ends map[*evidence.Partition]mark) []*evidence.Partition {
-	suspects := diagnose.SuspectTopics(r.scan, tailSuspectsMax)
+	suspects := past.SuspectTopics(r.scan, tailSuspectsMax)
 	grew := map[string]bool{}
 	r.write(func(*evidence.Scan) {
 		for p, end := range ends {

@@ -7,6 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/investigate/diagnose/advice"
+	"ottla/internal/investigate/diagnose/calc"
+	"ottla/internal/investigate/diagnose/past"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -15,7 +19,7 @@ func slowLeak(mayRead bool) *evidence.Scan {
 	s := storm(1, 3, 20, time.Hour, 6, 1).scan()
 	s.Given.HeapBytes = 2 << 30
 	if !mayRead {
-		deny(s, evidence.SourceConfigs).Source(evidence.SourceConfigs).Permission = describeCluster
+		deny(s, evidence.SourceConfigs).Source(evidence.SourceConfigs).Permission = "DESCRIBE_CONFIGS on Cluster"
 	}
 	return withTallies(s, evidence.Tally{Kind: evidence.ConsumerGroups, Basis: evidence.Counted})
 }
@@ -35,17 +39,19 @@ func TestAssumedSettingsCannotWait(t *testing.T) {
 		t.Errorf("without them: %s\n%q\n%s", v.Sentence, v.Details, v.Holding)
 	}
 	s.Given.BrokerConfigs = evidence.BrokerConfigs{
-		keyProducerExpiration: "43200000",
-		keyProducerCheck:      "600000",
-		keyCleanerBuffer:      "16777216",
-		keySegmentAge:         "3600000",
+		setup.KeyProducerExpiration: "43200000",
+		setup.KeyProducerCheck:      "600000",
+		setup.KeyCleanerBuffer:      "16777216",
+		setup.KeySegmentAge:         "3600000",
 	}
 	v = Diagnose(s)
 	if v.Life.Expiration() != 12*time.Hour || v.Assumed != nil || !strings.HasSuffix(v.Sentence, "working hours.") {
 		t.Errorf("with given ones: %s %v %v", v.Sentence, v.Life, v.Assumed)
 	}
-	wantRemedy(t, v.Remedies, "R4-alerts", " --broker-config producer.id.expiration.ms=43200000 --broker-config producer.id")
-	if got := find(v.Remedies, "R5-verify").Check; !strings.Contains(got, "--broker-config producer.id.expiration.ms=43200000") {
+	if got := remedyOf(v, "R4-alerts").Command; !strings.Contains(got, " --broker-config producer.id.expiration.ms=43200000 --broker-config producer.id") {
+		t.Error(got)
+	}
+	if got := remedyOf(v, "R5-verify").Check; !strings.Contains(got, "--broker-config producer.id.expiration.ms=43200000") {
 		t.Errorf("the next scan lacks the setting: %s", got)
 	}
 }
@@ -53,22 +59,22 @@ func TestAssumedSettingsCannotWait(t *testing.T) {
 func TestGivenSettingsYieldToRead(t *testing.T) {
 	s := slowLeak(true)
 	for i := range s.Brokers {
-		delete(s.Brokers[i].Configs, keyTransactionalExpiration)
+		delete(s.Brokers[i].Configs, setup.KeyTransactionalExpiration)
 	}
-	s.Given.BrokerConfigs = evidence.BrokerConfigs{keyProducerExpiration: "1000", keyOffsetsRetention: "60"}
-	if got := lifeOfScan(s); got.Expiration() != day || got.given {
+	s.Given.BrokerConfigs = evidence.BrokerConfigs{setup.KeyProducerExpiration: "1000", setup.KeyOffsetsRetention: "60"}
+	if got := past.LifeOfScan(s); got.Expiration() != calc.Day || got.Given {
 		t.Errorf("the given expiration replaced the one that was read: %+v", got)
 	}
-	if life, assumed := lifeOfNames(s, evidence.ConsumerGroups); life != time.Hour || assumed {
+	if life, assumed := setup.ReadLifeOfNames(s, evidence.ConsumerGroups); life != time.Hour || assumed {
 		t.Errorf("groups stay for %s, assumed: %t", life, assumed)
 	}
-	if life, assumed := lifeOfNames(s, evidence.TransactionalIDs); life != week || !assumed {
+	if life, assumed := setup.ReadLifeOfNames(s, evidence.TransactionalIDs); life != calc.Week || !assumed {
 		t.Errorf("transactional ids stay for %s, assumed: %t", life, assumed)
 	}
 }
 
 func TestUnreadExpirationIsNotLengthened(t *testing.T) {
-	read, unread := find(Diagnose(slowLeak(true)).Remedies, idExpiration), find(Diagnose(slowLeak(false)).Remedies, idExpiration)
+	read, unread := remedyOf(Diagnose(slowLeak(true)), "R1-expiration"), remedyOf(Diagnose(slowLeak(false)), "R1-expiration")
 	if strings.Contains(read.Command, "ms=600000") || strings.Contains(read.Effect, "Skip") || read.Needs != "" {
 		t.Errorf("with the settings: %+v", read)
 	}
@@ -95,15 +101,15 @@ func setOnBrokers(s *evidence.Scan, key, value string) *evidence.Scan {
 
 func TestGivenValuesEndEachAssumption(t *testing.T) {
 	values := map[string]string{
-		keyProducerExpiration: "86400000",
-		keyProducerCheck:      "600000",
-		keyCleanerBuffer:      "134217728",
-		keyRecoveryThreads:    "8",
-		keyLogDirs:            "/data",
-		keySegmentAge:         "604800000",
-		keySegmentBytes:       "1073741824",
-		keyRetention:          "-1",
-		keyCleanupPolicy:      "delete",
+		setup.KeyProducerExpiration:         "86400000",
+		setup.KeyProducerCheck:              "600000",
+		setup.KeyCleanerBuffer:              "134217728",
+		"num.recovery.threads.per.data.dir": "8",
+		"log.dirs":                          "/data",
+		setup.KeySegmentAge:                 "604800000",
+		setup.KeySegmentBytes:               "1073741824",
+		setup.KeyRetention:                  "-1",
+		setup.KeyCleanupPolicy:              "delete",
 	}
 	s := slowLeak(false)
 	for range 2 { // A value can reveal that another one matters.
@@ -128,7 +134,7 @@ func TestPartlyUnreadSettingsCannotWait(t *testing.T) {
 		topics.Topics[i].Configs = nil
 	}
 	broker.Brokers[1].Configs = nil
-	for key, s := range map[string]*evidence.Scan{keySegmentAge: topics, keyProducerExpiration: broker} {
+	for key, s := range map[string]*evidence.Scan{setup.KeySegmentAge: topics, setup.KeyProducerExpiration: broker} {
 		if v := Diagnose(s); !slices.Contains(assumedKeys(v), key) || strings.Contains(v.Sentence, "working hours") {
 			t.Errorf("without %s: %s %v", key, v.Sentence, v.Assumed)
 		}
@@ -140,69 +146,51 @@ func TestAutopsyNamesAssumedThreads(t *testing.T) {
 	s.Remains = true
 	s.Recoveries = []evidence.Recovery{{Topic: "t", Producers: 700_000}, {Topic: "t", Partition: 1, Producers: 700_000}}
 	assumed := Diagnose(s)
-	if !strings.Contains(strings.Join(assumed.Details, " "), "assumed: 8 for "+keyRecoveryThreads) {
+	if !strings.Contains(strings.Join(assumed.Details, " "), "assumed: 8 for "+"num.recovery.threads.per.data.dir") {
 		t.Errorf("the assumption is missing: %q", assumed.Details)
 	}
-	s.Given.BrokerConfigs = evidence.BrokerConfigs{keyRecoveryThreads: "1", keyLogDirs: "/data"}
+	s.Given.BrokerConfigs = evidence.BrokerConfigs{"num.recovery.threads.per.data.dir": "1", "log.dirs": "/data"}
 	given := Diagnose(s)
-	if strings.Contains(strings.Join(given.Details, " "), keyRecoveryThreads) ||
+	if strings.Contains(strings.Join(given.Details, " "), "num.recovery.threads.per.data.dir") ||
 		given.Worst.Start.CrashBytes >= assumed.Worst.Start.CrashBytes {
 		t.Errorf("with one thread: %+v instead of %+v, %q", given.Worst.Start, assumed.Worst.Start, given.Details)
 	}
 }
 
 func TestCheckIntervalLengthensTheStay(t *testing.T) {
-	usual, rare := Diagnose(slowLeak(true)), Diagnose(setOnBrokers(slowLeak(true), keyProducerCheck, "86400000"))
+	usual, rare := Diagnose(slowLeak(true)), Diagnose(setOnBrokers(slowLeak(true), setup.KeyProducerCheck, "86400000"))
 	if rare.Worst.Peak() < 1.9*usual.Worst.Peak() || !strings.Contains(rare.Life.Rule, "checked every 1 day;") {
 		t.Errorf("the peak is %.0f instead of %.0f: %s", rare.Worst.Peak(), usual.Worst.Peak(), rare.Life.Rule)
 	}
 	s := slowLeak(false)
-	if check, assumed := checkOfNames(s, evidence.TransactionalIDs); check != time.Hour || !assumed {
+	if check, assumed := setup.CheckOfNames(s, evidence.TransactionalIDs); check != time.Hour || !assumed {
 		t.Errorf("ids are checked every %s, assumed: %t", check, assumed)
 	}
-	s.Given.BrokerConfigs = evidence.BrokerConfigs{nameChecks[evidence.TransactionalIDs].key: "60000"}
-	if check, assumed := checkOfNames(s, evidence.TransactionalIDs); check != time.Minute || assumed {
+	s.Given.BrokerConfigs = evidence.BrokerConfigs{setup.NameChecks[evidence.TransactionalIDs].Key: "60000"}
+	if check, assumed := setup.CheckOfNames(s, evidence.TransactionalIDs); check != time.Minute || assumed {
 		t.Errorf("with a given value, ids are checked every %s, assumed: %t", check, assumed)
 	}
 }
 
 func TestNoStepLengthensAValue(t *testing.T) {
-	s := setOnBrokers(slowLeak(true), keyProducerExpiration, "86400000")
-	s.Brokers[1].Configs[keyProducerExpiration] = evidence.Value{Value: "60000", Source: sourceOwn}
-	r := find(Diagnose(s).Remedies, idExpiration)
+	s := setOnBrokers(slowLeak(true), setup.KeyProducerExpiration, "86400000")
+	s.Brokers[1].Configs[setup.KeyProducerExpiration] = evidence.Value{Value: "60000", Source: setup.SourceOwn}
+	r := remedyOf(Diagnose(s), "R1-expiration")
 	if !strings.HasSuffix(r.Command, "ms=600000") || !strings.Contains(r.Effect, "use 60000 instead of 600000") {
 		t.Errorf("with a broker that has 1 minute: %+v", r)
 	}
-	r = find(Diagnose(slowLeak(false)).Remedies, IDCrashLoop)
-	if !strings.Contains(r.Risk, keyProducerExpiration+" was not read. If it is 600000 or less") {
+	r = remedyOf(Diagnose(slowLeak(false)), advice.IDCrashLoop)
+	if !strings.Contains(r.Risk, setup.KeyProducerExpiration+" was not read. If it is 600000 or less") {
 		t.Errorf("a start with an unread expiration: %+v", r)
 	}
 	s = slowLeak(false)
 	s.Cluster.Vendor = evidence.VendorRedpanda
-	if r = find(Diagnose(s).Remedies, "R1-redpanda"); !strings.Contains(r.Effect, "Skip this step if it is 10000 or less") {
+	if r = remedyOf(Diagnose(s), "R1-redpanda"); !strings.Contains(r.Effect, "Skip this step if it is 10000 or less") {
 		t.Errorf("with an unread limit: %+v", r)
 	}
-	s.Given.BrokerConfigs = evidence.BrokerConfigs{keyRedpandaProducers: "1000"}
+	s.Given.BrokerConfigs = evidence.BrokerConfigs{setup.KeyRedpandaProducers: "1000"}
 	if slices.ContainsFunc(Diagnose(s).Remedies, func(r Remedy) bool { return r.ID == "R1-redpanda" }) {
 		t.Error("a limit of 1000 producers is raised")
-	}
-}
-
-func TestReplacedExpirations(t *testing.T) {
-	for name, c := range map[string]struct {
-		value evidence.Value
-		want  Replaced
-	}{
-		"static":             {evidence.Value{Value: "600000", Source: "static"}, Replaced{}},
-		"dynamic":            {evidence.Value{Value: "600000", Source: sourceCluster}, Replaced{day, day}},
-		"also in the file":   {evidence.Value{Value: "600000", Source: sourceOwn, File: "3600000"}, Replaced{time.Hour, day}},
-		"over the cluster's": {evidence.Value{Value: "600000", Source: sourceOwn, Cluster: "604800000"}, Replaced{day, week}},
-		"given":              {evidence.Value{}, Replaced{day, day}},
-	} {
-		brokers := []evidence.Broker{{Configs: map[string]evidence.Value{keyProducerExpiration: c.value}}}
-		if got := ReplacedExpirations(brokers, StateLife{Key: keyProducerExpiration, Seconds: 600}); got != c.want {
-			t.Errorf("%s: got %v, want %v", name, got, c.want)
-		}
 	}
 }
 
@@ -230,7 +218,7 @@ func listedFor(age, logged time.Duration) *evidence.Scan {
 
 func TestLifeIsMeasuredFromEntries(t *testing.T) {
 	const age = 4*time.Hour + 5*time.Minute
-	backdated, longLived := listedFor(3*day, 4*day), listedFor(age, 2*day)
+	backdated, longLived := listedFor(3*calc.Day, 4*calc.Day), listedFor(age, 2*calc.Day)
 	backdated.Sets[0].Ages = [9]int64{0: 5, 6: 100}
 	longLived.Sets[0].SequenceZero, longLived.Sets[0].Producers = 0, 1000
 	for name, c := range map[string]struct {
@@ -238,14 +226,14 @@ func TestLifeIsMeasuredFromEntries(t *testing.T) {
 		least, life time.Duration
 		measured    bool
 	}{
-		"4 hours":                   {listedFor(age, 2*day), age - checkInterval, 4*time.Hour + 10*time.Minute, true},
-		"7 days":                    {listedFor(week, 8*day), week - checkInterval, week + 10*time.Minute, true},
-		"nothing has expired":       {listedFor(4*time.Hour, 4*time.Hour), 4*time.Hour - checkInterval, day, false},
-		"older than the default":    {listedFor(4*day, 4*day), 4*day - checkInterval, 4*day - checkInterval, false},
-		"backdated records":         {backdated, 0, day, false},
-		"producers that write more": {longLived, age - checkInterval, day, false},
+		"4 hours":                   {listedFor(age, 2*calc.Day), age - setup.CheckInterval, 4*time.Hour + 10*time.Minute, true},
+		"7 days":                    {listedFor(calc.Week, 8*calc.Day), calc.Week - setup.CheckInterval, calc.Week + 10*time.Minute, true},
+		"nothing has expired":       {listedFor(4*time.Hour, 4*time.Hour), 4*time.Hour - setup.CheckInterval, calc.Day, false},
+		"older than the default":    {listedFor(4*calc.Day, 4*calc.Day), 4*calc.Day - setup.CheckInterval, 4*calc.Day - setup.CheckInterval, false},
+		"backdated records":         {backdated, 0, calc.Day, false},
+		"producers that write more": {longLived, age - setup.CheckInterval, calc.Day, false},
 	} {
-		l := lifeOfScan(c.scan)
+		l := past.LifeOfScan(c.scan)
 		if l.Least != c.least.Seconds() || l.Expiration() != c.life || l.Measured != c.measured || l.Assumed == c.measured {
 			t.Errorf("%s: got %+v, want %s to %s", name, l.StateLife, c.least, c.life)
 		}

@@ -3,6 +3,8 @@ package diagnose
 import (
 	"testing"
 	"time"
+
+	"ottla/internal/investigate/diagnose/calc"
 )
 
 func ago(d time.Duration) time.Time { return simulatedNow.Add(-d) }
@@ -12,7 +14,7 @@ func storm(seed uint64, brokers int, perSecond float64, since time.Duration, par
 	h := newHistory(seed, brokers)
 	h.topic("orders", 3)
 	h.topic("payments.audit", partitions)
-	ev := h.singletons("orders", 12, ago(3*since), time.Hour, 10*365*day)
+	ev := h.singletons("orders", 12, ago(3*since), time.Hour, 10*365*calc.Day)
 	ev = append(ev, h.leak("payments.audit", perSecond, ago(since), 1, spread)...)
 	h.run(ev)
 	return h

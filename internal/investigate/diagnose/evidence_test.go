@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"ottla/internal/investigate/curve"
+	"ottla/internal/investigate/diagnose/past"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -24,7 +26,7 @@ func (h *history) smallHeaps() *evidence.Scan {
 	s := h.scan()
 	s.Given.HeapBytes = 200 << 20
 	for i := range s.Brokers {
-		s.Brokers[i].Configs[keyCleanerBuffer] = evidence.Value{Value: "16777216"}
+		s.Brokers[i].Configs[setup.KeyCleanerBuffer] = evidence.Value{Value: "16777216"}
 	}
 	return s
 }
@@ -46,7 +48,7 @@ func TestJobsAreNoLeak(t *testing.T) {
 		t.Errorf("%s %+v", v.Sentence, v.Suspects)
 	}
 	v := Diagnose(leakUntil(simulatedNow.Add(time.Hour), "exports"))
-	if v.Level != Storm || len(v.Suspects) != 2 || v.Suspects[0].Confidence != Confirmed || !v.Suspects[1].Minor || v.Suspects[1].Confidence != Possible {
+	if v.Level != Storm || len(v.Suspects) != 2 || v.Suspects[0].Confidence != evidence.Confirmed || !v.Suspects[1].Minor || v.Suspects[1].Confidence != evidence.Possible {
 		t.Errorf("%s %+v", v.Sentence, v.Suspects)
 	}
 }
@@ -97,7 +99,7 @@ func TestAFrozenBrokerStopsNoLeak(t *testing.T) {
 	s := leakUntil(ago(5*time.Second), "exports")
 	s.Brokers[2].Answered, s.Brokers[2].Configs = false, nil
 	v := Diagnose(s)
-	if mail := v.Suspects[0]; v.Level != Storm || mail.Pace.Activity != Unmeasured || math.Abs(mail.BirthsPerSecond/70-1) > 0.1 || mail.Confidence == Confirmed {
+	if mail := v.Suspects[0]; v.Level != Storm || mail.Pace.Activity != Unmeasured || math.Abs(mail.BirthsPerSecond/70-1) > 0.1 || mail.Confidence == evidence.Confirmed {
 		t.Errorf("%s %+v", v.Sentence, mail)
 	}
 	if !strings.HasPrefix(v.Details[0], "Broker 2 did not respond") {
@@ -138,10 +140,10 @@ func TestTransactionalIDsFillTheHeap(t *testing.T) {
 		h.run(events)
 		s := h.smallHeaps()
 		for i := range s.Brokers {
-			s.Brokers[i].Configs[keyProducerExpiration] = evidence.Value{Value: "600000"}
+			s.Brokers[i].Configs[setup.KeyProducerExpiration] = evidence.Value{Value: "600000"}
 		}
 		v := Diagnose(s)
-		ids, want := v.Leftovers[0], (200<<20-v.Worst.RestLeast)/(13.0/3*transactionalIDBytes)
+		ids, want := v.Leftovers[0], (200<<20-v.Worst.RestLeast)/(13.0/3*past.TransactionalIDBytes)
 		if v.Level != Storm || !v.Suspects[0].Transactional || math.Abs(ids.Count/(13*1220)-1) > 0.1 || ids.Unattributed ||
 			math.Abs(v.Worst.UntilFullMost/want-1) > 0.15 {
 			t.Errorf("%d transactions each: %s %+v %+v", transactions, v.Sentence, ids, v.Worst)
@@ -150,7 +152,7 @@ func TestTransactionalIDsFillTheHeap(t *testing.T) {
 }
 
 func TestLeftoversWithoutATopic(t *testing.T) {
-	for _, kind := range kinds[1:] {
+	for _, kind := range curve.Kinds[1:] {
 		for _, c := range []struct {
 			count, perSecond float64
 			basis            evidence.Basis
@@ -165,7 +167,7 @@ func TestLeftoversWithoutATopic(t *testing.T) {
 			{300, 0.1, evidence.Counted, Healthy},
 			{5_000, 0, evidence.Counted, Healthy},
 			{5e8, 0, evidence.AtMost, Healthy},
-			{map[evidence.Kind]float64{evidence.TransactionalIDs: 90e6 / transactionalIDBytes, evidence.ConsumerGroups: 90e6 / groupBytes}[kind], 0, evidence.Estimated, Armed},
+			{map[evidence.Kind]float64{evidence.TransactionalIDs: 90e6 / past.TransactionalIDBytes, evidence.ConsumerGroups: 90e6 / 1250}[kind], 0, evidence.Estimated, Armed},
 		} {
 			h, events := healthyBase(1)
 			h.run(events)
@@ -247,10 +249,10 @@ func TestAFrozenBrokerHidesNoYoungLeak(t *testing.T) {
 
 // The heap forecast adds a leak's entries to the entries of healthy producers, which do not expire.
 func TestPilesAddUp(t *testing.T) {
-	var l load
-	l.entries.add(pileOf(50, 0, 0, 1), 1)
-	l.entries.add(pileOf(0, 1, 50*time.Second, 1), 1)
-	bytes := l.project(curve.Likely)
+	var l curve.Load
+	l.Entries.Add(pileOf(50, 0, 0, 1), 1)
+	l.Entries.Add(pileOf(0, 1, 50*time.Second, 1), 1)
+	bytes := l.Project(curve.Likely)
 	if got := bytes.Until(90).Seconds(); math.Abs(got-40) > 0.1 || bytes.Until(101) != curve.Forever {
 		t.Errorf("90 bytes are reached after %v s", got)
 	}
@@ -262,7 +264,7 @@ func TestVerifyFixOfGroupsNeedsTheirRateToFall(t *testing.T) {
 		h.run(events)
 		s := h.smallHeaps()
 		s.Ended = s.Ended.Add(later)
-		for _, kind := range kinds[1:] {
+		for _, kind := range curve.Kinds[1:] {
 			s.Tallies = append(s.Tallies, evidence.Tally{Kind: kind, Basis: evidence.Counted, Seconds: 8, RateBasis: evidence.Counted})
 		}
 		s.Tallies[1].Count, s.Tallies[1].PerSecond = count, perSecond
@@ -292,7 +294,7 @@ func TestALeakAfterAnOutage(t *testing.T) {
 }
 
 // pileOf returns the pile of a leak that has count items of per bytes, and a constant rate.
-func pileOf(count, rate float64, life time.Duration, per float64) pile {
-	f := findings{scan: &evidence.Scan{Ended: simulatedNow}}
-	return f.tallied(count, rate, life).pileAt(count, life, per)
+func pileOf(count, rate float64, life time.Duration, per float64) curve.Pile {
+	f := past.Input{Scan: &evidence.Scan{Ended: simulatedNow}}
+	return f.Tallied(count, rate, life).PileAt(count, life, per)
 }

@@ -7,7 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/curve"
+	"ottla/internal/investigate/diagnose/calc"
+	"ottla/internal/investigate/diagnose/forecast"
+	"ottla/internal/investigate/diagnose/past"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -68,30 +73,30 @@ func VerifyFix(scans []*evidence.Scan) *Fix {
 	if why := mismatch(scans); why != "" {
 		return fix.say(3, why)
 	}
-	first := &reading{findings: examine(scans[0])}
+	first := &reading{diagnosis: examine(scans[0])}
 	if first.read(first, first); len(first.changes) == 0 {
 		return fix.say(3, "the first scan shows no leak to compare with")
 	}
 	last, highest, stopped := first, first.entries, time.Time{}
 	fix.Points = []FixPoint{first.point(first.entries)}
 	for _, s := range scans[1:] {
-		r := &reading{findings: examine(s)}
+		r := &reading{diagnosis: examine(s)}
 		r.read(first, last)
 		fix.Stopped = !slices.ContainsFunc(r.changes, func(c change) bool { return !c.added && c.activity != Stopped })
 		if !fix.Stopped {
 			stopped = time.Time{}
-		} else if at := later(r.lastNew, first.scan.Ended); stopped.IsZero() || at.Before(stopped) {
+		} else if at := calc.Later(r.lastNew, first.Scan.Ended); stopped.IsZero() || at.Before(stopped) {
 			stopped = at
 		}
 		predicted := r.predicted(first, stopped)
-		fix.Falling = r.basis != evidence.Unchecked && r.entries < highest*(1-fixNoise) && r.entries <= predicted*(1+fixTolerance)+newbornEnough
+		fix.Falling = r.basis != evidence.Unchecked && r.entries < highest*(1-fixNoise) && r.entries <= predicted*(1+fixTolerance)+past.NewbornEnough
 		fix.Points = append(fix.Points, r.point(predicted))
 		last, highest = r, max(highest, r.entries)
 	}
 	if fix.Stopped && !last.forever && len(first.suspectsToFix()) > 0 {
 		fix.Done = last.gone(stopped)
 	}
-	fix.Recheck = dated(last.recheck)
+	fix.Recheck = calc.Dated(last.recheck)
 	return fix.judge(first, last)
 }
 
@@ -112,7 +117,7 @@ func mismatch(scans []*evidence.Scan) string {
 
 // reading is what one scan shows of the leaks of the first.
 type reading struct {
-	*findings
+	*diagnosis
 	changes []change
 	// The other fields cover the topics that leaked in the first scan.
 	entries   float64
@@ -136,7 +141,7 @@ type change struct {
 	name          string
 	before, after float64 // new clients a second
 	usual         float64 // what the first scan has forecast for the time of the later one
-	activity      Activity
+	activity      past.Activity
 	added         bool // the first scan did not show it
 	maybe         bool // it is added, and may be healthy
 	ids           bool // it leaves transactional ids
@@ -147,141 +152,138 @@ func (c change) slowed() bool { return c.activity == Running && c.after < c.usua
 
 // improved reports whether c has slowed, and no other leak has clearly grown to more than c's former rate.
 func (r *reading) improved(c change) bool {
-	outgrew := func(o change) bool { return o.after > max(nearlySame*o.usual, c.before) }
+	outgrew := func(o change) bool { return o.after > max(forecast.NearlySame*o.usual, c.before) }
 	return c.slowed() && !slices.ContainsFunc(r.changes, outgrew)
 }
 
-func (r *reading) since(earlier *reading) time.Duration { return r.scan.Ended.Sub(earlier.scan.Ended) }
+func (r *reading) since(earlier *reading) time.Duration { return r.Scan.Ended.Sub(earlier.Scan.Ended) }
 
 // suspectsToFix returns the topics that leak or may still do so, without the harmless leaks if another leak matters.
-func (f *findings) suspectsToFix() []*topicFacts {
-	serious := slices.DeleteFunc(f.leakTopics(), func(t *topicFacts) bool { return t.harmless })
+func (d *diagnosis) suspectsToFix() []*past.Topic {
+	serious := slices.DeleteFunc(d.LeakTopics(), func(t *past.Topic) bool { return t.Harmless })
 	switch {
-	case len(serious) > 0 || len(f.unattributed) > 0:
-		return append(serious, f.openSuspects()...)
-	case f.leaks():
-		return append(f.leakTopics(), f.openSuspects()...)
+	case len(serious) > 0 || slices.ContainsFunc(d.Leftovers, func(l Leftover) bool { return l.Unattributed }):
+		return append(serious, d.OpenSuspects()...)
+	case d.Leaks():
+		return append(d.LeakTopics(), d.OpenSuspects()...)
 	}
-	return f.ranked
+	return d.Ranked
 }
 
 // read fills the reading in. prev is the reading before it; for the first one, all three are the same.
 func (r *reading) read(first, prev *reading) {
-	r.expiration, r.changed, r.forever = r.life.Expiration(), prev.changed, prev.forever || r.life.keptWithRecords
-	if r != first && !r.life.read && !r.life.given {
+	r.expiration, r.changed, r.forever = r.Life.Expiration(), prev.changed, prev.forever || r.Life.KeptWithRecords
+	if r != first && !r.Life.Read && !r.Life.Given {
 		r.expiration = prev.expiration
 	}
 	// The time of a change is unknown. Between scans that are hours apart, it was hardly in the last minutes.
 	if r.expiration != prev.expiration {
-		if r.changed = r.scan.Ended; r.since(prev) > longQuiet {
-			r.changed = r.scan.Ended.Add(-r.life.check())
+		if r.changed = r.Scan.Ended; r.since(prev) > past.LongQuiet {
+			r.changed = r.Scan.Ended.Add(-r.Life.Check())
 		}
 	}
-	if r.stay = r.expiration + r.life.check(); r.scan.Ended.Before(r.changed.Add(r.life.check())) {
+	if r.stay = r.expiration + r.Life.Check(); r.Scan.Ended.Before(r.changed.Add(r.Life.Check())) {
 		r.stay = max(r.stay, prev.stay)
 	}
 	r.silent, r.basis, r.source = map[string]time.Time{}, evidence.Counted, evidence.SourceSets
 	for _, was := range first.suspectsToFix() {
-		c := change{name: was.name, before: was.births, usual: r.usualRate(was), activity: r.activity(was, prev), ids: was.transactional}
-		if t := r.factsFor(was.name); c.activity == Running {
-			c.after, r.perSecond = t.births, r.perSecond+t.entries
+		c := change{name: was.Name, before: was.Births, usual: r.usualRate(was), activity: r.activity(was, prev), ids: was.Transactional}
+		if t := r.FactsFor(was.Name); c.activity == Running {
+			c.after, r.perSecond = t.Births, r.perSecond+t.Entries
 		}
-		r.changes, r.lastNew = append(r.changes, c), later(r.lastNew, cmp.Or(r.silent[was.name], r.scan.Ended))
+		r.changes, r.lastNew = append(r.changes, c), calc.Later(r.lastNew, cmp.Or(r.silent[was.Name], r.Scan.Ended))
 		r.addEntries(was, first, c.activity)
 	}
-	if total, metered := r.metered(); metered && total == 0 {
+	if total, metered := r.Metered(); metered && total == 0 {
 		r.entries, r.basis, r.source = 0, evidence.Counted, evidence.SourceMetrics
 	} else if metered && r.basis == evidence.Estimated {
 		r.entries = min(r.entries, total)
 	}
-	for _, t := range r.ranked {
-		maybe, listed := t.leak == maybeLeak, slices.ContainsFunc(r.changes, func(c change) bool { return c.name == t.name })
-		if t.pace.Activity != Stopped && (maybe || !t.harmless) && !listed {
+	for _, t := range r.Ranked {
+		maybe, listed := t.Leak == past.MaybeLeak, slices.ContainsFunc(r.changes, func(c change) bool { return c.name == t.Name })
+		if t.Pace.Activity != Stopped && (maybe || !t.Harmless) && !listed {
 			r.changes = append(r.changes, change{
-				name: t.name, after: t.births, activity: t.pace.Activity, added: true, maybe: maybe, ids: t.transactional,
+				name: t.Name, after: t.Births, activity: t.Pace.Activity, added: true, maybe: maybe, ids: t.Transactional,
 			})
 		}
 	}
-	for _, l := range r.leftovers {
+	for _, l := range r.Leftovers {
 		// Transactional ids that no topic accounts for any longer are the same leak, with its topic blocked or deleted.
-		if was := first.leftover(l.Kind); was.Unattributed && was.growing || l.Unattributed && l.growing || l.suspect && !l.Leaks && !was.Leaks {
+		if was := first.Leftover(l.Kind); was.Unattributed && was.Growing || l.Unattributed && l.Growing || l.Suspect && !l.Leaks && !was.Leaks {
 			r.changes = append(r.changes, r.leftoverChange(&was, &l, first))
 		}
 	}
 }
 
 // usualRate returns the rate of new producers that a leak of the first scan would have at the time of this one.
-func (r *reading) usualRate(was *topicFacts) float64 {
-	if was.pace.Mean || !was.trend.future.Repeats() {
-		return was.births
+func (r *reading) usualRate(was *past.Topic) float64 {
+	if was.Pace.Mean || !was.Trend.Future.Repeats() {
+		return was.Births
 	}
-	return was.forecast.Created(r.scan.Ended.Add(-time.Hour/2), r.scan.Ended.Add(time.Hour/2)) / time.Hour.Seconds() / was.fanOut
+	return was.Forecast.Created(r.Scan.Ended.Add(-time.Hour/2), r.Scan.Ended.Add(time.Hour/2)) / time.Hour.Seconds() / was.FanOut
 }
 
-// complete reports whether a figure with this basis could have shown a leak.
-func complete(b evidence.Basis) bool { return b != evidence.Unchecked && b != evidence.AtLeast }
-
 // activity returns whether a topic of the first scan still leaks.
-func (r *reading) activity(was *topicFacts, prev *reading) Activity {
-	t, rate := r.factsFor(was.name), was.whileActive/was.fanOut
+func (r *reading) activity(was *past.Topic, prev *reading) past.Activity {
+	t, rate := r.FactsFor(was.Name), was.WhileActive/was.FanOut
 	// What leaked before needs no more proof than new producers that are not reused.
-	if t.pace.Activity == Running && t.births >= min(fixNoise*rate, harmlessRate) &&
-		(t.leak != noLeak || t.watched.seen >= newbornFew && !t.livesOn()) {
+	if t.Pace.Activity == Running && t.Births >= min(fixNoise*rate, past.HarmlessRate) &&
+		(t.Leak != past.NoLeak || t.Watched.Seen >= past.NewbornFew && !t.LivesOn()) {
 		return Running
 	}
-	if was.transactional && !complete(r.leftover(evidence.TransactionalIDs).RateBasis) && (!r.counter.Known || r.unexplained()) {
+	if was.Transactional && !past.Conclusive(r.Leftover(evidence.TransactionalIDs).RateBasis) && (!r.Counter.Known || r.Unexplained()) {
 		return Unmeasured // New transactional ids need no record in the topic.
 	}
 	newest, older := r.windows(t, prev)
-	gone := t.leak == noLeak && t.livesOn() || len(r.partitions[t.name]) == 0 && r.listsAllTopics()
-	since, silent := r.silentSince(t.trend, rate, gone, newest, older)
+	gone := t.Leak == past.NoLeak && t.LivesOn() || len(r.Partitions[t.Name]) == 0 && r.listsAllTopics()
+	since, silent := r.silentSince(t.Trend, rate, gone, newest, older)
 	if !silent {
 		return Unmeasured
 	}
-	if before, known := prev.silent[t.name]; known && !since.After(prev.scan.Ended) {
-		since = earlier(since, before)
+	if before, known := prev.silent[t.Name]; known && !since.After(prev.Scan.Ended) {
+		since = calc.Earlier(since, before)
 	}
 	// Without any history, a leak may pause for as long as a new application does.
-	if r.silent[t.name] = since; !was.trend.recorded() && r.missesHistory() && r.since(prev) > longQuiet &&
-		since.After(later(prev.scan.Ended, r.scan.Ended.Add(-firstPauseMax))) {
+	if r.silent[t.Name] = since; !was.Trend.Recorded() && r.MissesHistory() && r.since(prev) > past.LongQuiet &&
+		since.After(calc.Later(prev.Scan.Ended, r.Scan.Ended.Add(-past.FirstPauseMax))) {
 		return Unmeasured
 	}
-	return r.outcome(since, was.trend, t.trend)
+	return r.outcome(since, was.Trend, t.Trend)
 }
 
 // windows returns what this scan shows of a topic's new producers: in its last moments, and over longer times.
-func (r *reading) windows(t *topicFacts, prev *reading) (newest, older []window) {
-	now, c := r.scan.Ended, &r.counter
-	newest = []window{t.newest()}
-	if records, known := r.recentRecords(t); known && records == 0 {
-		newest = append(newest, window{now.Add(-r.life.stay(t.topic)), now, 0})
+func (r *reading) windows(t *past.Topic, prev *reading) (newest, older []past.Window) {
+	now, c := r.Scan.Ended, &r.Counter
+	newest = []past.Window{t.Newest()}
+	if records, known := r.RecentRecords(t); known && records == 0 {
+		newest = append(newest, past.Window{From: now.Add(-r.Life.StayOf(t.Topic)), To: now, Seen: 0})
 	}
-	if r.idle(prev, t.name) {
-		newest = append(newest, window{prev.scan.Ended, now, 0})
+	if r.idle(prev, t.Name) {
+		newest = append(newest, past.Window{From: prev.Scan.Ended, To: now, Seen: 0})
 	}
-	if spare := math.Abs(c.PerSecond-r.birthsSeen()+t.localBirths()) + c.Error; c.Known && len(r.partitions[t.name]) > 0 {
-		newest = append(newest, window{now.Add(-c.Span), now, spare * c.Span.Seconds()})
+	if spare := math.Abs(c.PerSecond-r.BirthsSeen()+t.LocalBirths()) + c.Error; c.Known && len(r.Partitions[t.Name]) > 0 {
+		newest = append(newest, past.Window{From: now.Add(-c.Span), To: now, Seen: spare * c.Span.Seconds()})
 	}
-	before, knownBefore := prev.counter.Ever()
+	before, knownBefore := prev.Counter.Ever()
 	if after, known := c.Ever(); known && knownBefore && after >= before {
-		older = append(older, window{prev.scan.Ended, now, float64(after - before)})
+		older = append(older, past.Window{From: prev.Scan.Ended, To: now, Seen: float64(after - before)})
 	}
-	if r.hasHistory(t.name) && !t.trend.recorded() {
-		older = append(older, window{later(now.Add(-min(r.historySpan(t.name), lifeMax)), t.shape.Last), now, 0})
+	if r.HasHistory(t.Name) && !t.Trend.Recorded() {
+		older = append(older, past.Window{From: calc.Later(now.Add(-min(r.HistorySpan(t.Name), setup.LifeMax)), t.Shape.Last), To: now, Seen: 0})
 	}
 	return newest, older
 }
 
 // silentSince returns since when a leak with the given rate has been silent. is is its trend in this scan, or nil, and
 // gone is set if it cannot run now. The older windows may miss the last moments, so they only extend a silence.
-func (r *reading) silentSince(is *trend, rate float64, gone bool, newest, older []window) (time.Time, bool) {
-	if is != nil && (is.pace.Activity == Stopped || is.pace.Paused) {
-		return is.lastActive(), true
+func (r *reading) silentSince(is *past.Trend, rate float64, gone bool, newest, older []past.Window) (time.Time, bool) {
+	if is != nil && (is.Pace.Activity == Stopped || is.Pace.Paused) {
+		return is.LastActive(), true
 	}
-	since, silent := r.scan.Ended, gone && len(r.missing) == 0
+	since, silent := r.Scan.Ended, gone && len(r.Missing) == 0
 	for i, w := range slices.Concat(newest, older) {
-		if len(r.missing) == 0 && w.rulesOut(rate) && (silent || i < len(newest)) {
-			since, silent = earlier(since, w.from), true
+		if len(r.Missing) == 0 && w.RulesOut(rate) && (silent || i < len(newest)) {
+			since, silent = calc.Earlier(since, w.From), true
 		}
 	}
 	return since, silent
@@ -289,135 +291,192 @@ func (r *reading) silentSince(is *trend, rate float64, gone bool, newest, older 
 
 // outcome returns what has become of a leak that is silent since a time, given its trends in the first scan and in this
 // one. The silence must outlast the patience of both.
-func (r *reading) outcome(since time.Time, was, is *trend) Activity {
+func (r *reading) outcome(since time.Time, was, is *past.Trend) past.Activity {
 	patience := time.Duration(0)
-	for _, t := range []*trend{was, is} {
-		if t != nil && (t.recorded() || !is.recorded()) {
+	for _, t := range []*past.Trend{was, is} {
+		if t != nil && (t.Recorded() || !is.Recorded()) {
 			patience = max(patience, t.Patience)
 		}
 	}
-	if (silence{since, r.scan.Ended, true}).stops(patience) {
+	if (past.Silence{From: since, To: r.Scan.Ended, Witnessed: true}).Stops(patience) {
 		return Stopped
 	}
-	r.recheck = later(r.recheck, since.Add(patience))
+	r.recheck = calc.Later(r.recheck, since.Add(patience))
 	return Unmeasured
 }
 
 // idle reports whether a topic has got no record since an earlier reading.
 func (r *reading) idle(earlier *reading, topic string) bool {
 	ends := map[int32]int64{}
-	for _, p := range earlier.partitions[topic] {
+	for _, p := range earlier.Partitions[topic] {
 		ends[p.Index] = max(p.End, 0)
 	}
-	parts := r.partitions[topic]
+	parts := r.Partitions[topic]
 	return len(parts) > 0 && !slices.ContainsFunc(parts, func(p *evidence.Partition) bool { return p.End != ends[p.Index] })
 }
 
 // listsAllTopics reports whether a topic that the scan lacks has been deleted.
-func (f *findings) listsAllTopics() bool {
-	if f.unaccounted.ids > 0 {
+func (d *diagnosis) listsAllTopics() bool {
+	if d.Unaccounted.IDs > 0 {
 		return false
 	}
-	s := f.scan.Source(evidence.SourceMetadata)
-	return len(f.partitions) > 0 && !f.scan.Given.SomeTopics && (s == nil || s.State == evidence.Seen) || f.counterClears()
+	s := d.Scan.Source(evidence.SourceMetadata)
+	return len(d.Partitions) > 0 && !d.Scan.Given.SomeTopics && (s == nil || s.State == evidence.Seen) || d.CounterClears()
 }
 
 func (r *reading) leftoverChange(was, l *Leftover, first *reading) change {
 	c := change{name: string(l.Kind), activity: Unmeasured, added: !was.Leaks, ids: l.Kind == evidence.TransactionalIDs}
-	if was.growing {
+	if was.Growing {
 		c.before, c.usual = was.PerSecond, was.PerSecond
 	}
-	if (l.Pace == nil || l.Pace.Activity == Running) && l.growing && l.PerSecond >= min(fixNoise*c.before, harmlessRate) {
+	if (l.Pace == nil || l.Pace.Activity == Running) && l.Growing && l.PerSecond >= min(fixNoise*c.before, past.HarmlessRate) {
 		c.activity, c.after = Running, l.PerSecond
 		return c
 	}
-	var newest, older []window
-	now := r.scan.Ended
-	if complete(l.RateBasis) {
-		newest = append(newest, window{now.Add(-l.measured), now, r.talliedRate(l.Kind) * l.measured.Seconds()})
+	var newest, older []past.Window
+	now := r.Scan.Ended
+	if past.Conclusive(l.RateBasis) {
+		newest = append(newest, past.Window{From: now.Add(-l.Measured), To: now, Seen: r.TalliedRate(l.Kind) * l.Measured.Seconds()})
 	}
 	if was.Basis == evidence.Counted && l.Basis == evidence.Counted {
-		newest = append(newest, window{first.scan.Ended, now, math.Abs(l.Count - was.Count)})
+		newest = append(newest, past.Window{From: first.Scan.Ended, To: now, Seen: math.Abs(l.Count - was.Count)})
 	}
-	if h := r.histories[historyKey{l.Kind, ""}]; h != nil && !l.trend.recorded() {
-		older = append(older, window{later(time.UnixMilli(h[0].From), curve.Of(h...).Shape(0).Last), now, 0})
+	if h := r.Histories[past.HistoryKey{Kind: l.Kind, Topic: ""}]; h != nil && !l.Trend.Recorded() {
+		older = append(older, past.Window{From: calc.Later(time.UnixMilli(h[0].From), curve.Of(h...).Shape(0).Last), To: now, Seen: 0})
 	}
-	if since, silent := r.silentSince(l.trend, c.before, false, newest, older); silent && len(r.missing) == 0 {
-		c.activity = r.outcome(since, was.trend, l.trend)
+	if since, silent := r.silentSince(l.Trend, c.before, false, newest, older); silent && len(r.Missing) == 0 {
+		c.activity = r.outcome(since, was.Trend, l.Trend)
 	}
 	return c
 }
 
-// factsFor returns the facts of a topic. They are empty if it was not sampled.
-func (f *findings) factsFor(topic string) *topicFacts {
-	if t := f.byName[topic]; t != nil {
-		return t
-	}
-	return factsOf(&topicSample{name: topic}, 0, true)
-}
-
 // addEntries adds the entries of a topic of the first scan. The forecast of that scan stands in if this one has no
 // curve of the topic, or if the brokers may not have applied a shorter expiration yet.
-func (r *reading) addEntries(was *topicFacts, first *reading, activity Activity) {
-	t, pending := *r.factsFor(was.name), r.stay > r.expiration+r.life.check()
-	live := r.live(&t)
-	if t.trend == nil || pending {
-		t.trend, t.shares = was.trend, was.shares
-		live = r.distribute(&t, r.foreseen(was, first, cmp.Or(r.silent[was.name], r.scan.Ended)), !pending)
+func (r *reading) addEntries(was *past.Topic, first *reading, activity past.Activity) {
+	t, pending := *r.FactsFor(was.Name), r.stay > r.expiration+r.Life.Check()
+	live := r.Live(&t)
+	if t.Trend == nil || pending {
+		t.Trend, t.Shares = was.Trend, was.Shares
+		live = r.Distribute(&t, r.foreseen(was, first, cmp.Or(r.silent[was.Name], r.Scan.Ended)), !pending)
 	}
-	_, bounded := r.recentRecords(&t)
-	own := r.factsFor(was.name).trend
-	switch r.entries += live.count; {
-	case live.exact || len(r.partitions[t.name]) == 0 && activity == Stopped:
-	case !bounded && !pending && (!own.recorded() || own.Older):
+	_, bounded := r.RecentRecords(&t)
+	own := r.FactsFor(was.Name).Trend
+	switch r.entries += live.Count; {
+	case live.Exact || len(r.Partitions[t.Name]) == 0 && activity == Stopped:
+	case !bounded && !pending && (!own.Recorded() || own.Older):
 		r.basis = evidence.Unchecked
 	case r.basis != evidence.Unchecked:
-		r.basis, r.source = evidence.Estimated, cmp.Or(live.source, evidence.SourceOffsets)
+		r.basis, r.source = evidence.Estimated, cmp.Or(live.Source, evidence.SourceOffsets)
 	}
 }
 
 // foreseen returns the entries that a leak of the first scan has left by that scan's forecast, if it ran until a time.
-func (r *reading) foreseen(was *topicFacts, first *reading, until time.Time) float64 {
-	return was.forecast.Created(later(r.scan.Ended.Add(-r.stay), first.scan.Ended.Add(-was.stay)), until)
-}
-
-// metered returns the entries of all brokers according to their metrics, if each broker has some.
-func (f *findings) metered() (total float64, known bool) {
-	if len(f.metrics) == 0 {
-		return 0, false
-	}
-	for _, id := range f.brokerIDs() {
-		if total += f.metrics[id].entries; !f.metrics[id].counted {
-			return 0, false
-		}
-	}
-	return total, true
+func (r *reading) foreseen(was *past.Topic, first *reading, until time.Time) float64 {
+	return was.Forecast.Created(calc.Later(r.Scan.Ended.Add(-r.stay), first.Scan.Ended.Add(-was.Stay)), until)
 }
 
 // predicted returns the entries that should be left by the first scan's forecast, with the lifetime of this one.
 // stopped is the end of the leaks, or zero. Once they have stopped, this scan's curves show their last days better.
 func (r *reading) predicted(first *reading, stopped time.Time) (entries float64) {
 	for _, was := range first.suspectsToFix() {
-		if t := r.factsFor(was.name); t.trend.recorded() && !stopped.IsZero() {
-			entries += t.trend.curve.Sum(r.scan.Ended.Add(-r.stay), r.scan.Ended)
+		if t := r.FactsFor(was.Name); t.Trend.Recorded() && !stopped.IsZero() {
+			entries += t.Trend.Curve.Sum(r.Scan.Ended.Add(-r.stay), r.Scan.Ended)
 		} else {
-			entries += r.foreseen(was, first, cmp.Or(stopped, r.scan.Ended))
+			entries += r.foreseen(was, first, cmp.Or(stopped, r.Scan.Ended))
 		}
 	}
-	return finite(entries)
+	return calc.Finite(entries)
 }
 
 // gone returns when the last entry is removed at the latest.
 func (r *reading) gone(stopped time.Time) time.Time {
-	due := later(stopped.Add(r.expiration), r.changed).Add(r.life.check())
+	due := calc.Later(stopped.Add(r.expiration), r.changed).Add(r.Life.Check())
 	if r.basis == evidence.Counted && r.entries < 1 {
-		due = earlier(due, r.scan.Ended)
+		due = calc.Earlier(due, r.Scan.Ended)
 	}
-	return dated(due)
+	return calc.Dated(due)
 }
 
 func (r *reading) point(predicted float64) FixPoint {
 	return FixPoint{
-		At: r.scan.Ended, Entries: int64(min(r.entries, 1e18)), Predicted: int64(min(predicted, 1e18)), Births: finite(r.perSecond), Source: r.source,
+		At: r.Scan.Ended, Entries: int64(min(r.entries, 1e18)), Predicted: int64(min(predicted, 1e18)), Births: calc.Finite(r.perSecond), Source: r.source,
 	}
+}
+
+// say sets the exit code and the words for it.
+func (fix *Fix) say(exit int, clause string) *Fix {
+	fix.Exit, fix.Word = exit, [...]string{"FIXED", "PARTLY FIXED", "NOT FIXED", "CANNOT TELL"}[exit]
+	fix.Sentence = [...]string{"The fix works", "Not yet", "It does not work", "Cannot tell"}[exit] + ": " + clause + "."
+	return fix
+}
+
+// judge compares the last reading with the first.
+func (fix *Fix) judge(first, last *reading) *Fix {
+	fix.Rows = fixRows(first, last)
+	fix.Restart = last.withWarning(last.RestartRiskSince(first.Forecast, fix.Done, last.stay > last.expiration+last.Life.Check()))
+	if fix.Restart != nil {
+		fix.Details = []string{fix.Restart.Warning}
+	}
+	fix.Details = append(fix.Details, last.doubts(false)...)
+	fix.Details = append(fix.Details, last.overruled(first), last.safety(first, fix.Restart), last.undoWords(first, fix))
+	fix.Details = slices.DeleteFunc(fix.Details, func(s string) bool { return s == "" })
+	running := last.named("still leaks", "still leak", func(c change) bool { return c.activity == Running && !c.added })
+	added := last.named("leaks", "leak", func(c change) bool { return c.activity == Running && c.added && !c.maybe })
+	maybe := last.named("may be leaking", "may be leaking", func(c change) bool { return c.maybe })
+	unknown := last.named("still leaks", "still leak", func(c change) bool { return c.activity == Unmeasured })
+	stopped := "the leak has stopped"
+	if len(first.changes) > 1 {
+		stopped = "the leaks have stopped"
+	}
+	shortened := slices.IndexFunc(last.Leftovers, func(l Leftover) bool {
+		return l.Leaks && setup.LifeOfNames(last.Scan, l.Kind) < setup.LifeOfNames(first.Scan, l.Kind)
+	})
+	expired := !fix.Done.IsZero() && !fix.Done.After(last.Scan.Ended)
+	switch {
+	case added != "" && fix.Stopped:
+		return fix.say(2, stopped+", but now "+added)
+	case added != "":
+		return fix.say(2, "now "+added+" too")
+	case running != "" && last.expiration < first.expiration && len(first.suspectsToFix()) > 0 && !last.forever:
+		return fix.say(1, "entries now expire after "+phrase.Duration(last.expiration)+", but "+running)
+	case running != "" && shortened >= 0 && !last.forever:
+		kind := last.Leftovers[shortened].Kind
+		return fix.say(1, fmt.Sprintf("%s now expire after %s, but %s", kind, phrase.Duration(setup.LifeOfNames(last.Scan, kind)), running))
+	case slices.ContainsFunc(last.changes, last.improved):
+		return fix.say(1, "the rate has fallen, but "+running)
+	case running != "" && fix.Falling:
+		return fix.say(1, "there are fewer entries, but "+running)
+	case running != "":
+		return fix.say(2, running)
+	case maybe != "":
+		return fix.say(3, "now "+maybe+"; scan again in 15 minutes")
+	case unknown != "" && !fix.Recheck.IsZero():
+		return fix.say(3, "the leak is silent, but may only be paused; scan again after "+phrase.Moment(fix.Recheck, last.Scan.Ended))
+	case unknown != "" && fix.Falling:
+		return fix.say(1, "there are fewer entries, but the last scan does not show whether "+unknown)
+	case unknown != "":
+		return fix.say(3, "the last scan does not show whether "+unknown)
+	case last.Unexplained() && last.Covered < 1, last.Unaccounted.IDs > 0 && last.Unaccounted.Since.After(first.Scan.Ended):
+		return fix.say(3, stopped+", but topics that were not read may leak")
+	case last.Unexplained():
+		return fix.say(1, stopped+", but the cluster still hands out "+phrase.RateInWords(last.Counter.PerSecond, "new producer ids"))
+	case last.forever || first.Life.Bounded != "":
+		return fix.say(0, stopped)
+	case expired && last.basis == evidence.Counted && last.entries > past.NewbornEnough+fixNoise*first.entries && !fix.Falling:
+		return fix.say(2, stopped+", but the entries do not expire as they should")
+	case last.full():
+		return fix.say(1, stopped+", but a heap is still nearly full")
+	case fix.Falling && last.entries < 1 && last.basis == evidence.Counted:
+		return fix.say(0, stopped+", and no entry is left")
+	case fix.Falling:
+		return fix.say(0, stopped+", and the entries expire as predicted")
+	case expired || fix.Done.IsZero():
+		return fix.say(0, stopped)
+	}
+	return fix.say(1, stopped+", but the entries have not expired yet")
+}
+
+// full reports whether the forecast still has a broker run out of memory.
+func (r *reading) full() bool {
+	return r.Worst != nil && r.Worst.Deadline() < forecast.DangerSoon && !r.FillsIfResumed()
 }

@@ -8,13 +8,16 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/investigate/curve"
+	"ottla/internal/investigate/diagnose/calc"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
 // TestVerifyFixTopicMadeAnew: a topic that leaked before the remedy and gets new producers again leaks, however few there are yet.
 func TestVerifyFixTopicMadeAnew(t *testing.T) {
 	t0 := simulatedNow
-	sick := patient{perSecond: 0.5, onset: t0.Add(-20 * time.Hour), fixed: t0.Add(365 * day), life: 6 * time.Hour, sets: true}
+	sick := patient{perSecond: 0.5, onset: t0.Add(-20 * time.Hour), fixed: t0.Add(365 * calc.Day), life: 6 * time.Hour, sets: true}
 	again := sick
 	again.onset = t0.Add(time.Hour)
 	fix := VerifyFix([]*evidence.Scan{sick.scan(t0), again.scan(t0.Add(time.Hour + time.Minute))})
@@ -74,7 +77,7 @@ func (p patient) scan(at time.Time) *evidence.Scan {
 			continue
 		}
 		h.write("t", 0, stored{at: born, pid: pid, records: 1})
-		if at.Sub(born) < p.life+checkInterval/2 {
+		if at.Sub(born) < p.life+setup.CheckInterval/2 {
 			live++
 		}
 	}
@@ -86,8 +89,8 @@ func (p patient) scan(at time.Time) *evidence.Scan {
 	s := h.scan()
 	s.Cluster.ID = p.cluster
 	s.Given.HeapBytes = 1 << 30
-	s.Brokers[0].Configs[keyProducerExpiration] = evidence.Value{Value: itoa(p.life.Milliseconds())}
-	s.Partitions[0].Since = int64(cut(h.logs["t"][0], at.Add(-p.life-checkInterval)))
+	s.Brokers[0].Configs[setup.KeyProducerExpiration] = evidence.Value{Value: itoa(p.life.Milliseconds())}
+	s.Partitions[0].Since = int64(cut(h.logs["t"][0], at.Add(-p.life-setup.CheckInterval)))
 	if p.sets {
 		s.Sets = []evidence.ProducerSet{{Topic: "t", At: at, Producers: live}}
 	}
@@ -101,7 +104,7 @@ func itoa(n int64) string { return strconv.FormatInt(n, 10) }
 func TestVerifyFix(t *testing.T) {
 	t0 := simulatedNow
 	life := 6 * time.Hour
-	sick := patient{perSecond: 0.5, onset: t0.Add(-20 * time.Hour), fixed: t0.Add(365 * day), life: life, sets: true}
+	sick := patient{perSecond: 0.5, onset: t0.Add(-20 * time.Hour), fixed: t0.Add(365 * calc.Day), life: life, sets: true}
 	cured := sick
 	cured.fixed = t0.Add(5 * time.Minute)
 	shorter := sick
@@ -110,7 +113,7 @@ func TestVerifyFix(t *testing.T) {
 	other.cluster = "another"
 	sick.cluster, cured.cluster, shorter.cluster = "one", "one", "one"
 	stuck := cured
-	stuck.life = 365 * day
+	stuck.life = 365 * calc.Day
 	blind := func(s *evidence.Scan) *evidence.Scan { return deny(s, evidence.SourceTails, evidence.SourceCounter) }
 	uncounted := blind(cured.scan(t0.Add(3 * time.Hour)))
 	uncounted = deny(uncounted, evidence.SourceOffsets)
@@ -157,7 +160,7 @@ func TestVerifyFix(t *testing.T) {
 		if c.exit != 0 {
 			continue
 		}
-		if gone := cured.fixed.Add(life + checkInterval); fix.Done.Sub(gone).Abs() > 10*time.Minute {
+		if gone := cured.fixed.Add(life + setup.CheckInterval); fix.Done.Sub(gone).Abs() > 10*time.Minute {
 			t.Errorf("%s: done %s, truly %s", c.name, fix.Done, gone)
 		}
 		for _, p := range fix.Points {
@@ -177,7 +180,7 @@ func young(p patient, now time.Time) patient {
 // TestVerifyFixByOffsets: without DescribeProducers, records of single-use producers count them.
 func TestVerifyFixByOffsets(t *testing.T) {
 	t0 := simulatedNow
-	sick := patient{perSecond: 0.5, onset: t0.Add(-20 * time.Hour), fixed: t0.Add(365 * day), life: 6 * time.Hour}
+	sick := patient{perSecond: 0.5, onset: t0.Add(-20 * time.Hour), fixed: t0.Add(365 * calc.Day), life: 6 * time.Hour}
 	cured := sick
 	cured.fixed = t0.Add(5 * time.Minute)
 	before, after := sick.scan(t0), cured.scan(t0.Add(3*time.Hour))
@@ -192,7 +195,7 @@ func TestVerifyFixByOffsets(t *testing.T) {
 // TestVerifyFixShortenedLife: brokers look for idle producers every ten minutes, so that a life that was just shortened has freed nothing yet.
 func TestVerifyFixShortenedLife(t *testing.T) {
 	t0 := simulatedNow
-	sick := patient{perSecond: 100, onset: t0.Add(-36 * time.Second), fixed: t0.Add(365 * day), life: day}
+	sick := patient{perSecond: 100, onset: t0.Add(-36 * time.Second), fixed: t0.Add(365 * calc.Day), life: calc.Day}
 	after := sick
 	after.fixed, after.life = t0.Add(4*time.Minute), 10*time.Minute
 	before, changed := sick.scan(t0), t0.Add(30*time.Minute)
@@ -237,7 +240,7 @@ func TestVerifyFixShortenedLife(t *testing.T) {
 // TestVerifyFixOtherTopic: a leak into another topic is not that of the repaired one.
 func TestVerifyFixOtherTopic(t *testing.T) {
 	t0 := simulatedNow
-	sick := patient{perSecond: 100, onset: t0.Add(-36 * time.Second), fixed: t0.Add(365 * day), life: 10 * time.Minute}
+	sick := patient{perSecond: 100, onset: t0.Add(-36 * time.Second), fixed: t0.Add(365 * calc.Day), life: 10 * time.Minute}
 	next := sick
 	next.onset = t0.Add(25 * time.Minute)
 	for _, since := range []int64{27_000, 0} { // its records are too old for entries, or not
@@ -267,7 +270,7 @@ func TestVerifyFixNamesWhoLeaks(t *testing.T) {
 		s.Counter = nil // each patient has its own
 		return s
 	}
-	small := patient{perSecond: 20, onset: t0.Add(-20 * time.Minute), fixed: t0.Add(365 * day), life: day}
+	small := patient{perSecond: 20, onset: t0.Add(-20 * time.Minute), fixed: t0.Add(365 * calc.Day), life: calc.Day}
 	big := small
 	big.perSecond = 50
 	cured := big
@@ -285,7 +288,7 @@ func TestVerifyFixNamesWhoLeaks(t *testing.T) {
 
 // TestVerifyFixNamesWhatOverrules: a shorter life was set at a place that does not count.
 func TestVerifyFixNamesWhatOverrules(t *testing.T) {
-	sick := patient{perSecond: 0.5, onset: simulatedNow.Add(-20 * time.Hour), fixed: simulatedNow.Add(365 * day), life: 6 * time.Hour, sets: true}
+	sick := patient{perSecond: 0.5, onset: simulatedNow.Add(-20 * time.Hour), fixed: simulatedNow.Add(365 * calc.Day), life: 6 * time.Hour, sets: true}
 	before, after := sick.scan(simulatedNow), sick.scan(simulatedNow.Add(time.Hour))
 	for _, c := range []struct {
 		now  evidence.Value
@@ -295,7 +298,7 @@ func TestVerifyFixNamesWhatOverrules(t *testing.T) {
 		{evidence.Value{Value: "21600000", Source: "dynamic-default-broker", File: "600000"}, "set in server.properties has no effect, because broker 0 uses the cluster-wide dynamic config"},
 		{evidence.Value{Value: "21600000", Source: "dynamic-broker", Cluster: "86400000"}, ""},
 	} {
-		after.Brokers[0].Configs[keyProducerExpiration] = c.now
+		after.Brokers[0].Configs[setup.KeyProducerExpiration] = c.now
 		got := VerifyFix([]*evidence.Scan{before, after})
 		if got.Exit != 2 || !strings.Contains(wordsOf(got), c.want) || (c.want == "") == strings.Contains(wordsOf(got), "has no effect") {
 			t.Errorf("%+v: %d %s", c.now, got.Exit, wordsOf(got))
@@ -320,7 +323,7 @@ func TestVerifyFixNeedsEvidence(t *testing.T) {
 		{"a frozen broker", func(s *evidence.Scan) { s.Brokers = append(s.Brokers, evidence.Broker{ID: 1}) }, 1, "Broker 1 did not respond"},
 	} {
 		after := cured.scan(t0.Add(30 * time.Minute))
-		for _, kind := range kinds[1:] {
+		for _, kind := range curve.Kinds[1:] {
 			after.Tallies = append(after.Tallies, evidence.Tally{Kind: kind, Basis: evidence.Counted, Seconds: 20, RateBasis: evidence.Counted})
 		}
 		c.change(after)

@@ -4,6 +4,7 @@ import (
 	"math"
 	"testing"
 
+	"ottla/internal/investigate/diagnose/forecast"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -15,7 +16,7 @@ func TestFreeHeapsFromMetrics(t *testing.T) {
 			evidence.MetricHeapAfterGC: afterGC,
 		}}
 	}
-	free := FreeHeaps(&evidence.Scan{
+	free := forecast.FreeHeaps(&evidence.Scan{
 		Brokers: []evidence.Broker{{ID: 1}, {ID: 2}, {ID: 3}},
 		Metrics: []evidence.BrokerMetrics{used(1, 400*mib), used(2, 950*mib)},
 	})
@@ -27,9 +28,9 @@ func TestFreeHeapsFromMetrics(t *testing.T) {
 func TestFreeHeapsAllowForHiddenTopics(t *testing.T) {
 	s := calm(0)
 	s.Given.HeapBytes = 256 << 20
-	visible := FreeHeaps(s)
+	visible := forecast.FreeHeaps(s)
 	s.Histories = []evidence.History{nightly(evidence.ProducerIDs, 5)}
-	hidden := FreeHeaps(s)
+	hidden := forecast.FreeHeaps(s)
 	if len(visible) == 0 {
 		t.Fatal("no broker has a figure")
 	}

@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"ottla/internal/base/longtest"
+	"ottla/internal/investigate/curve"
+	"ottla/internal/investigate/diagnose/past"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -80,7 +83,7 @@ func smallStorm() *evidence.Scan {
 	s.Fingerprints = []evidence.Fingerprint{{Topic: "payments.audit", PID: 4, HeaderKeys: map[string]int64{"trace": 3}, SchemaID: 7}}
 	s.Attributions = []evidence.Attribution{{From: "log", ClientID: "c", Principal: "User:a", Inits: 30, Produces: 31, Seconds: 60}}
 	s.Metrics = []evidence.BrokerMetrics{{Broker: 1, At: s.Ended, Values: map[string]float64{evidence.MetricHeapMax: 1 << 30, evidence.MetricHeapUsed: 1 << 29, evidence.MetricHeapAfterGC: 1 << 28, evidence.MetricProducerIDs: 1200, evidence.MetricInits: 900, evidence.MetricProduces: 1800}}}
-	for _, kind := range append(slices.Clone(kinds), evidence.ProducerIDs) {
+	for _, kind := range append(slices.Clone(curve.Kinds), evidence.ProducerIDs) {
 		s.Histories = append(s.Histories, nightly(kind, 8))
 	}
 	s.Histories[1].Topic, s.Bursts = "payments.audit", slices.Clone(s.Tails[:2])
@@ -104,10 +107,10 @@ func FuzzDiagnose(f *testing.F) {
 		scramble(rng, reflect.ValueOf(&s).Elem(), int(rarely)+2)
 		v := Diagnose(&s)
 		checkSane(t, v)
-		LifeOf(&s.Cluster, s.Brokers, s.Given)
-		SuspectTopics(&s, 5)
-		Stakes(&s)
-		if b := EntryBytes(s.Given.Version, rng.NormFloat64()*100, s.Given.HeapBytes, s.Given.CompactHeaders); !(b > 100 && b < 1000) {
+		setup.LifeOf(&s.Cluster, s.Brokers, s.Given)
+		past.SuspectTopics(&s, 5)
+		past.Stakes(&s)
+		if b := setup.EntryBytes(s.Given.Version, rng.NormFloat64()*100, s.Given.HeapBytes, s.Given.CompactHeaders); !(b > 100 && b < 1000) {
 			t.Errorf("entry of %v bytes", b)
 		}
 		fix := VerifyFix([]*evidence.Scan{&s, &later, nil})

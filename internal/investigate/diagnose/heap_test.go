@@ -7,6 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/investigate/diagnose/calc"
+	"ottla/internal/investigate/diagnose/forecast"
+	"ottla/internal/investigate/diagnose/past"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -23,7 +27,7 @@ func TestMetricsAreTakenOverEstimates(t *testing.T) {
 	if v.Level != Storm || v.Worst == nil || v.Worst.HeapMax != 512<<20 || v.Worst.Entries != 200_000 || len(v.Worst.Sizes) != 0 {
 		t.Fatalf("%s: %+v", v.Sentence, v.Worst)
 	}
-	left := Fillable*512*(1<<20) - 300*(1<<20)
+	left := forecast.Fillable*512*(1<<20) - 300*(1<<20)
 	if want := left / (v.Worst.EntryBytes * v.Worst.PerSecond); math.Abs(v.Worst.UntilFull/want-1) > 0.01 {
 		t.Errorf("full in %.0f s, want %.0f s", v.Worst.UntilFull, want)
 	}
@@ -34,7 +38,7 @@ func TestBomb(t *testing.T) {
 	s := storm(2, 3, 2, 60*time.Hour, 1, 1).scan()
 	v := Diagnose(s)
 	records := float64(s.Partitions[len(s.Partitions)-1].End)
-	if want := records * EntryBytes("3.6", 1, 0, false); v.Worst == nil || v.Worst.BombTopic != "payments.audit-0" || math.Abs(v.Worst.BombBytes/want-1) > 0.02 {
+	if want := records * setup.EntryBytes("3.6", 1, 0, false); v.Worst == nil || v.Worst.BombTopic != "payments.audit-0" || math.Abs(v.Worst.BombBytes/want-1) > 0.02 {
 		t.Errorf("bomb %+v, want %.0f bytes", v.Worst, want)
 	}
 }
@@ -51,7 +55,7 @@ func TestSetsCountLiveEntries(t *testing.T) {
 	if got := float64(v.Suspects[0].Live); v.Suspects[0].LiveSource != evidence.SourceSets || math.Abs(got-180_000-passed) > 2 {
 		t.Errorf("%v live by %s, want %.0f", got, v.Suspects[0].LiveSource, 180_000+passed)
 	}
-	if v.Horsemen[0].Confidence != Confirmed {
+	if v.Horsemen[0].Confidence != evidence.Confirmed {
 		t.Errorf("%+v", v.Horsemen[0])
 	}
 }
@@ -75,24 +79,13 @@ func TestRecordsCountLiveEntries(t *testing.T) {
 	}
 }
 
-// TestRateByTheEndsOfPartitions: a fetch of the second round may stop early, at the end of a segment; the rate is that of the partition.
-func TestRateByTheEndsOfPartitions(t *testing.T) {
-	at := time.Date(2026, 11, 3, 14, 10, 0, 0, time.UTC)
-	tails := []*evidence.Tail{{From: 1900, To: 2200, End: 2200, At: at}, {From: 2600, To: 2610, End: 3000, At: at.Add(10 * time.Second)}}
-	var sample topicSample
-	sample.addPart(tails[0], tails[1], 300, 10, false)
-	if got := sample.watched; got.seen/got.length().Seconds() != 80 {
-		t.Errorf("%+v, want 80 a second by offsets", got)
-	}
-}
-
 // burstThatIsOver is a scan without sets after a burst of newborn producers in four partitions, and how many records it has left.
 func burstThatIsOver() (s *evidence.Scan, records int64) {
 	h := newHistory(7, 1)
 	h.tail = 100
 	h.topic("orders", 3)
 	h.topic("payments.audit", 4)
-	ev := h.singletons("orders", 12, ago(30*time.Minute), time.Minute, day)
+	ev := h.singletons("orders", 12, ago(30*time.Minute), time.Minute, calc.Day)
 	for _, e := range h.leak("payments.audit", 50, ago(10*time.Minute), 1, 1) {
 		if e.at.Before(ago(3 * time.Minute)) {
 			ev = append(ev, e)
@@ -211,7 +204,7 @@ func TestRestOfTheHeap(t *testing.T) {
 			}
 		})
 	}
-	large, off := configured(keyCleanerBuffer, "268435456"), configured(keyCleanerEnabled, "false")
+	large, off := configured(setup.KeyCleanerBuffer, "268435456"), configured(setup.KeyCleanerEnabled, "false")
 	if large.RestLeast != byDefault.RestLeast+128<<20 || off.RestLeast != byDefault.RestLeast-128<<20 {
 		t.Errorf("besides entries at least %.0f bytes, with a larger buffer %.0f, without one %.0f", byDefault.RestLeast, large.RestLeast, off.RestLeast)
 	}
@@ -248,12 +241,12 @@ func TestStartsOfOttlaAreNoBirths(t *testing.T) {
 	for i, pid := range []int64{5_000, 5_011, 3_400_000_000, 3_400_000_021} {
 		s.Counter = append(s.Counter, evidence.CounterProbe{At: at.Add(time.Duration(i) * 10 * time.Second), PID: pid})
 	}
-	if b := BirthsByCounter(s); !b.Known || b.Count != 20 || b.Span != 10*time.Second {
+	if b := past.BirthsByCounter(s); !b.Known || b.Count != 20 || b.Span != 10*time.Second {
 		t.Errorf("%+v, want the 20 producers of the 10 seconds after the start", b)
 	}
 	s.Ended = at.Add(time.Minute)
 	s.AddIDs([]evidence.ClockPoint{{Time: at.Add(-time.Hour).UnixMilli(), PID: 100}, {Time: at.UnixMilli(), PID: 3_399_999_971}})
-	if rise := examine(s).ids.curve.Count(); rise != 51 {
+	if rise := examine(s).IDs.Curve.Count(); rise != 51 {
 		t.Errorf("the ids rose by %v, want 51", rise)
 	}
 }
@@ -318,5 +311,31 @@ func TestFullOfSomethingElse(t *testing.T) {
 	if v := Diagnose(s); !strings.HasPrefix(v.Sentence, "ARMED: No leak was seen, but short-lived clients take 8.28 KiB of the heap.") ||
 		!strings.Contains(v.Sentence, "may run out of memory at any moment.") {
 		t.Errorf("%s", v.Sentence)
+	}
+}
+
+// What was not checked of a vendor is marked; what was is not.
+func TestClaimsAboutVendors(t *testing.T) {
+	const mark = "not checked"
+	for _, c := range []struct {
+		vendor evidence.Vendor
+		host   string
+		marked bool
+	}{
+		{evidence.VendorKafka, "kafka1.example.com", false}, {evidence.VendorAutoMQ, "kafka1.example.com", false}, {evidence.VendorKafka, "b-1.x.kafka.eu-west-1.amazonaws.com", false},
+		{evidence.VendorKafka, "pkc-1.eu.confluent.cloud", true}, {evidence.VendorUnknown, "x.servicebus.windows.net", true},
+	} {
+		if l := setup.LifeOf(&evidence.Cluster{Vendor: c.vendor}, []evidence.Broker{{ID: 1, Host: c.host}}, evidence.Given{}); strings.Contains(l.Rule, mark) != c.marked {
+			t.Errorf("%s at %s: %s", c.vendor, c.host, l.Rule)
+		}
+	}
+	s := stormScan()
+	if v := Diagnose(s); v.Worst.BombBytes == 0 {
+		t.Errorf("no replay on Kafka: %+v", v.Worst)
+	}
+	s.Cluster.Vendor = evidence.VendorAutoMQ
+	v := Diagnose(s)
+	if move := remedyOf(v, "R0-move"); v.Worst.BombBytes != 0 || move == nil || strings.Contains(move.Why, "replays") {
+		t.Errorf("AutoMQ reads snapshots: %+v, %+v", v.Worst, move)
 	}
 }

@@ -11,6 +11,9 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"ottla/internal/investigate/diagnose/calc"
+	"ottla/internal/investigate/diagnose/judge"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -105,7 +108,7 @@ var scans = map[string]func() *evidence.Scan{
 		s := stormScan()
 		s.Cluster.Vendor = evidence.VendorRedpanda
 		for i := range s.Brokers {
-			s.Brokers[i].Configs = map[string]evidence.Value{keyRedpandaProducers: {Value: "100000", Source: "default"}}
+			s.Brokers[i].Configs = map[string]evidence.Value{setup.KeyRedpandaProducers: {Value: "100000", Source: "default"}}
 		}
 		return s
 	},
@@ -124,7 +127,7 @@ var scans = map[string]func() *evidence.Scan{
 		h, ev := healthyBase(3)
 		h.topic("dated", 1)
 		for i := range 30 {
-			h.write("dated", 0, stored{at: ago(time.Hour).Add(time.Duration(i) * time.Minute), pid: 3, sequence: int32(7 + i), records: 1, future: 365 * day})
+			h.write("dated", 0, stored{at: ago(time.Hour).Add(time.Duration(i) * time.Minute), pid: 3, sequence: int32(7 + i), records: 1, future: 365 * calc.Day})
 		}
 		h.run(ev)
 		return h.scan()
@@ -227,7 +230,7 @@ func TestOthersHideNoStorm(t *testing.T) {
 	s := h.scan()
 	s.Given.HeapBytes = 1 << 30
 	v := Diagnose(s)
-	if v.Level != Storm || statusOf(v.Horsemen, "H2") != Found || !strings.Contains(horseman(v.Horsemen, "H2").Sentence, "of the suspect topics' batches carry a producer id, including those") {
+	if v.Level != Storm || judge.StatusOf(v.Horsemen, "H2") != Found || !strings.Contains(judge.HorsemanOf(v.Horsemen, "H2").Sentence, "of the suspect topics' batches carry a producer id, including those") {
 		t.Errorf("%s: %s %+v", v.Level, v.Sentence, v.Horsemen[1])
 	}
 }
@@ -251,7 +254,7 @@ func TestTimesBeyondTheCalendar(t *testing.T) {
 		t.Error(err)
 	}
 	end := time.Date(9999, 12, 31, 20, 0, 0, 0, time.UTC)
-	sick := patient{perSecond: 0.5, onset: end.Add(-20 * time.Hour), fixed: end.Add(365 * day), life: 6 * time.Hour, sets: true}
+	sick := patient{perSecond: 0.5, onset: end.Add(-20 * time.Hour), fixed: end.Add(365 * calc.Day), life: 6 * time.Hour, sets: true}
 	cured := sick
 	cured.fixed = end.Add(5 * time.Minute)
 	fix := VerifyFix([]*evidence.Scan{sick.scan(end), cured.scan(end.Add(3 * time.Hour))})
@@ -267,7 +270,7 @@ func TestLivesBeyondTheSample(t *testing.T) {
 	h.topic("orders", 2)
 	h.topic("functions", 4)
 	h.tail = 60
-	ev := h.singletons("orders", 5, ago(30*day), time.Hour, 10*365*day)
+	ev := h.singletons("orders", 5, ago(30*calc.Day), time.Hour, 10*365*calc.Day)
 	end := h.now.Add(25 * time.Second)
 	for at := ago(80 * time.Minute); at.Before(end); at = at.Add(200 * time.Millisecond) {
 		ev = append(ev, event{at, func(at time.Time) {

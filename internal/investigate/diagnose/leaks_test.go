@@ -1,12 +1,15 @@
 package diagnose
 
 import (
+	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"ottla/internal/investigate/diagnose/calc"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -43,7 +46,7 @@ func TestTwoLeaks(t *testing.T) {
 		since time.Time
 	}{{"mail-gateway", h.now.Add(-2 * time.Hour)}, {"billing", h.now.Add(-time.Hour)}} {
 		leak := &v.Suspects[i]
-		if len(leak.Who) == 0 || leak.Who[0].Name != want.who || leak.Who[0].Confidence != Confirmed || leak.Application != want.who {
+		if len(leak.Who) == 0 || leak.Who[0].Name != want.who || leak.Who[0].Confidence != evidence.Confirmed || leak.Application != want.who {
 			t.Errorf("%s: %+v", leak.Name, leak.Who)
 		}
 		if o := leak.Onset; o == nil || !o.Known || o.At.Sub(want.since).Abs() > time.Minute || len(o.NewTopics) != 1 || o.NewTopics[0] != leak.Name {
@@ -80,7 +83,7 @@ func TestClientsWithoutTopicsAreOnlyPossible(t *testing.T) {
 	v := Diagnose(s)
 	for i := range v.Suspects {
 		for _, w := range v.Suspects[i].Who {
-			if w.Confidence != Possible || !strings.Contains(w.Why, "was not seen") {
+			if w.Confidence != evidence.Possible || !strings.Contains(w.Why, "was not seen") {
 				t.Errorf("%s: %+v", v.Suspects[i].Name, w)
 			}
 		}
@@ -128,7 +131,7 @@ func TestBeginning(t *testing.T) {
 
 // A scan cannot distinguish a leak that has stopped from a job between two runs.
 func TestStoppedLeakMayBeAJob(t *testing.T) {
-	p := patient{perSecond: 2, onset: simulatedNow.Add(-3 * time.Hour), fixed: simulatedNow.Add(-30 * time.Minute), life: day}
+	p := patient{perSecond: 2, onset: simulatedNow.Add(-3 * time.Hour), fixed: simulatedNow.Add(-30 * time.Minute), life: calc.Day}
 	v := Diagnose(p.scan(simulatedNow))
 	if !strings.Contains(strings.Join(v.Details, " "), "30 minutes ago. A job that runs less often looks the same.") {
 		t.Errorf("%s %q", v.Sentence, v.Details)
@@ -137,7 +140,7 @@ func TestStoppedLeakMayBeAJob(t *testing.T) {
 
 // Some settings take effect only after a restart, so a report must not call every restart useless.
 func TestOnlyARestartAloneIsUseless(t *testing.T) {
-	if r := find(Diagnose(twoLeaks().scan()).Remedies, "R0-restart"); r == nil || r.Title != "a restart alone" {
+	if r := remedyOf(Diagnose(twoLeaks().scan()), "R0-restart"); r == nil || r.Title != "a restart alone" {
 		t.Errorf("%+v", r)
 	}
 }
@@ -153,14 +156,121 @@ func TestFilesWithOnlyTransactionalIDs(t *testing.T) {
 	}
 }
 
-func TestNoRestartForFewTransactionalIDs(t *testing.T) {
-	for plateau, want := range map[float64]Priority{5 << 20: "", 4 << 30: Now} {
-		s, v := ill("4.3")
-		v.Suspects, v.Horsemen, v.Worst.Bytes, v.Worst.UntilFull = nil, nil, 0, 3600
-		v.Leftovers = []Leftover{{Kind: evidence.TransactionalIDs, Leaks: true, Unattributed: true}}
-		v.Worst.Parts = []HeapPart{{Kind: evidence.TransactionalIDs, Bytes: 1 << 20, Plateau: plateau}}
-		if r := find(advise(s, v), "R1-transactional"); r == nil || r.Priority != want {
-			t.Errorf("%v bytes: want priority %q, got %+v", plateau, want, r)
+// A possible rolling restart gets no step that loses records, also where trimming would help.
+func TestUnsureDeletesNothing(t *testing.T) {
+	s := traps["rolling restart, running now, rare writers"](1)
+	s.Cluster.VersionLeast, s.Cluster.VersionMost = "2.3", "2.3"
+	for i := range s.Brokers {
+		s.Brokers[i].Configs = nil
+	}
+	v := Diagnose(s)
+	if v.Level != Armed || !v.Life.TrimmingHelps || len(v.Remedies) == 0 {
+		t.Fatalf("%s, %+v", v.Level, v.Life)
+	}
+	v.AddRemediesFor(v.Suspects[0].Name)
+	for _, r := range v.Remedies {
+		if r.Kind == "throttle" && r.Command != "" || strings.Contains(r.Command, "--delete ") || strings.Contains(r.Command, "kafka-delete-records") {
+			t.Errorf("%s: %s", r.ID, r.Command)
 		}
 	}
+}
+
+// TestRestartBesideLeak: remedies of a leak leave out a topic whose many producers were only restarted.
+func TestRestartBesideLeak(t *testing.T) {
+	h := newHistory(5, 1)
+	h.topic("pods", 4)
+	h.topic("mails", 4)
+	h.run(append(h.restart("pods", 500, ago(5*time.Minute), 10*time.Minute, 30*time.Minute, 2*calc.Day), h.leak("mails", 1.5, ago(2*time.Hour), 1, 1)...))
+	s := h.scan()
+	s.Given.HeapBytes = 64 << 20
+	v := Diagnose(s)
+	if v.Level != Storm || len(v.Suspects) != 2 || len(v.Remedies) == 0 {
+		t.Fatalf("%s %+v", v.Sentence, v.Suspects)
+	}
+	for _, r := range v.Remedies {
+		if strings.Contains(r.Title+r.Command, "pods") {
+			t.Errorf("%s: %s: %s", r.ID, r.Title, r.Command)
+		}
+	}
+}
+
+// Who is denied does not write, whatever allows it.
+func TestDeniedPrincipalsAreNoSuspects(t *testing.T) {
+	s := stormScan()
+	rule := func(principal, permission string) evidence.ACL {
+		return evidence.ACL{Principal: principal, Host: "*", Operation: "WRITE", Permission: permission, Resource: "topic:payments.audit", Pattern: "literal"}
+	}
+	s.ACLs = &evidence.ACLsSeen{Topics: []string{"payments.audit"}, ACLs: []evidence.ACL{rule("User:a", "ALLOW"), rule("User:b", "ALLOW"), rule("User:b", "DENY")}}
+	who := Diagnose(s).Suspects[0].Who
+	if len(who) == 0 || who[0].Name != "User:a" || who[0].Confidence != evidence.Likely {
+		t.Errorf("%+v, want User:a alone", who)
+	}
+}
+
+// A client that requests thousands of producer ids leaks them, even without other evidence.
+func TestARequestLogAloneNamesTheApplication(t *testing.T) {
+	for inits, want := range map[int64]Level{20_000: Armed, 50: Inconclusive} {
+		s := &evidence.Scan{Remains: true, Attributions: []evidence.Attribution{
+			{From: "log a", ClientID: "invoice-mailer", Inits: inits, Produces: inits}, {From: "log a", ClientID: "orders", Inits: 1, Produces: 90_000},
+		}}
+		if v := Diagnose(s); v.Level != want || (want == Armed) != slices.Contains(v.Details, "Client id invoice-mailer requested 20,000 producer ids.") {
+			t.Errorf("%d producer ids: %s: %s", inits, v.Level, v.Sentence)
+		}
+	}
+	for _, c := range []struct {
+		inits, produces int64
+		addresses       int
+		want            Level
+	}{{50, 50, 1, Armed}, {50, 5000, 1, Inconclusive}, {50, 50, 50, Inconclusive}, {5, 5, 1, Inconclusive}} {
+		s := &evidence.Scan{Remains: true}
+		for i := range c.addresses {
+			n := int64(c.addresses)
+			s.Attributions = append(s.Attributions, evidence.Attribution{From: "log a", ClientID: "invoice-mailer", Address: fmt.Sprint("10.0.0.", i), Inits: c.inits / n, Produces: c.produces / n})
+		}
+		if v := Diagnose(s); v.Level != c.want {
+			t.Errorf("%+v: %s: %s", c, v.Level, v.Sentence)
+		}
+	}
+}
+
+func TestStormOnKafkaOffersMigration(t *testing.T) {
+	if Diagnose(stormScan()).Migration == "" {
+		t.Error("the line is missing")
+	}
+}
+
+func TestDetailsTellSharedClientIDApart(t *testing.T) {
+	v := Diagnose(&evidence.Scan{Remains: true, Attributions: []evidence.Attribution{
+		{From: "log a", ClientID: "shop", Principal: "User:mail", Address: "10.0.0.7", Inits: 2000, Produces: 2000},
+		{From: "log a", ClientID: "shop", Principal: "User:bills", Address: "10.0.1.1", Produces: 2000},
+	}})
+	if !slices.Contains(v.Details, "The client id shop as User:mail at 10.0.0.7 keeps creating producers.") {
+		t.Errorf("the details are %q", v.Details)
+	}
+}
+
+func remedyOf(v *Verdict, id string) *Remedy {
+	if i := slices.IndexFunc(v.Remedies, func(r Remedy) bool { return r.ID == id }); i >= 0 {
+		return &v.Remedies[i]
+	}
+	return nil
+}
+
+// ScanOfTwoLeaks returns a scan of three brokers whose heaps will be full within hours. An unknown application leaks
+// producers into "mail-outbox", and another leaks transactional ids into "invoices". It is exported for
+// TestReportIsShort.
+func ScanOfTwoLeaks() *evidence.Scan {
+	h := newHistory(5, 3)
+	h.topic("mail-outbox", 6)
+	h.topic("invoices", 3)
+	from := h.now.Add(-5 * time.Minute)
+	h.run(append(h.leak("mail-outbox", 70, from, 1, 1), h.leak("invoices", 16, from, 1, 1)...))
+	for _, log := range h.logs["invoices"] {
+		for i := range log {
+			log[i].txn = true
+		}
+	}
+	s := h.scan()
+	s.Bootstrap, s.Given = []string{"kafka1:9092"}, evidence.Given{HeapBytes: 256 << 20, Recorded: "before.json.gz"}
+	return s
 }

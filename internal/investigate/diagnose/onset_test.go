@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/investigate/diagnose/calc"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -25,7 +27,7 @@ func TestOnsetOfWhatIsOver(t *testing.T) {
 
 // TestOnsetOfAYoungLeak: a topic whose first record is young bounds a leak that no search has dated.
 func TestOnsetOfAYoungLeak(t *testing.T) {
-	p := patient{perSecond: 100, onset: simulatedNow.Add(-5 * time.Minute), fixed: simulatedNow.Add(day), life: day}
+	p := patient{perSecond: 100, onset: simulatedNow.Add(-5 * time.Minute), fixed: simulatedNow.Add(calc.Day), life: calc.Day}
 	s := p.scan(simulatedNow)
 	withoutPast(s)
 	v := Diagnose(s)
@@ -40,8 +42,8 @@ func TestOnsetOfAYoungLeak(t *testing.T) {
 
 // TestEntrySizeAfterTheLeak: producers of one batch stay small when no more are born.
 func TestEntrySizeAfterTheLeak(t *testing.T) {
-	over := patient{perSecond: 1, onset: simulatedNow.Add(-2 * time.Hour), fixed: simulatedNow.Add(-time.Hour), life: day, sets: true}
-	one, five := EntryBytes("3.6", 1, 0, false), EntryBytes("3.6", batchesRemembered, 0, false)
+	over := patient{perSecond: 1, onset: simulatedNow.Add(-2 * time.Hour), fixed: simulatedNow.Add(-time.Hour), life: calc.Day, sets: true}
+	one, five := setup.EntryBytes("3.6", 1, 0, false), setup.EntryBytes("3.6", setup.BatchesRemembered, 0, false)
 	for _, c := range []struct {
 		name   string
 		change func(s *evidence.Scan)

@@ -8,6 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/investigate/curve"
+	"ottla/internal/investigate/diagnose/advice"
+	"ottla/internal/investigate/diagnose/calc"
+	"ottla/internal/investigate/diagnose/judge"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -15,7 +20,7 @@ import (
 func withTallies(s *evidence.Scan, groups evidence.Tally) *evidence.Scan {
 	s.Sources = append(s.Sources, evidence.Source{Name: evidence.SourceCoordinators, State: evidence.Seen})
 	for i, t := range []evidence.Tally{{}, groups} {
-		t.Kind, t.Basis, t.RateBasis, t.Seconds = kinds[i+1], evidence.Counted, evidence.Counted, 20
+		t.Kind, t.Basis, t.RateBasis, t.Seconds = curve.Kinds[i+1], evidence.Counted, evidence.Counted, 20
 		s.Tallies = append(s.Tallies, t)
 	}
 	return s
@@ -26,7 +31,7 @@ func calm(after time.Duration) *evidence.Scan {
 	h := newHistory(1, 3)
 	h.now = h.now.Add(after)
 	h.topic("mail", 2)
-	h.run(h.singletons("mail", 20, h.now.Add(-time.Hour), 5*time.Second, day))
+	h.run(h.singletons("mail", 20, h.now.Add(-time.Hour), 5*time.Second, calc.Day))
 	return h.smallHeaps()
 }
 
@@ -45,9 +50,9 @@ func TestHarmlessTopicsLoseNoRecords(t *testing.T) {
 		h.run(h.leak("exports", 0.8, ago(time.Hour), batches, 1))
 		s := h.scan()
 		v := Diagnose(s)
-		AddRemediesFor(s, v, "exports")
-		if r := find(v.Remedies, "R0-withheld"); v.Level != level || r == nil || !strings.Contains(r.Effect, "too few") {
-			t.Errorf("%d batches: %s %s", batches, v.Sentence, ids(v.Remedies))
+		v.AddRemediesFor("exports")
+		if r := remedyOf(v, "R0-withheld"); v.Level != level || r == nil || !strings.Contains(r.Effect, "too few") {
+			t.Errorf("%d batches: %s %+v", batches, v.Sentence, v.Remedies)
 		}
 		wantFix(t, leakUntil(ago(-time.Hour), "exports"), s, 0, "the leak has stopped")
 	}
@@ -72,9 +77,9 @@ func TestBurstsLongerThanTheSample(t *testing.T) {
 // A steady leak keeps adding entries after the broker has listed its producers. Mistaking those for old entries would
 // make the leak look bursty.
 func TestASteadyLeakHasNoBursts(t *testing.T) {
-	s := patient{perSecond: 100, onset: ago(5 * time.Minute), fixed: ago(-day), life: day}.scan(simulatedNow)
+	s := patient{perSecond: 100, onset: ago(5 * time.Minute), fixed: ago(-calc.Day), life: calc.Day}.scan(simulatedNow)
 	s.Sets = []evidence.ProducerSet{{Topic: "t", At: s.Started, Producers: 28_000, Ages: [9]int64{6000, 22_000}}}
-	if examine(s).byName["t"].trend.Bursts {
+	if examine(s).ByName["t"].Trend.Bursts {
 		t.Error("a steady leak is taken for bursts")
 	}
 }
@@ -114,7 +119,7 @@ func TestNewGroups(t *testing.T) {
 		"a leak":       {evidence.Tally{Count: 1525, Settled: 200, PerSecond: 1.25}, Storm},
 	} {
 		v := Diagnose(withTallies(calm(0), c.Tally))
-		if r := find(v.Remedies, "R1-delete-groups"); v.Level != c.level || (r != nil) != (c.level == Storm) || r != nil && r.Priority != Next {
+		if r := remedyOf(v, "R1-delete-groups"); v.Level != c.level || (r != nil) != (c.level == Storm) || r != nil && r.Priority != advice.Next {
 			t.Errorf("%s: %s %+v", name, v.Sentence, r)
 		}
 	}
@@ -126,7 +131,7 @@ func TestVerifyFixCreditsEveryRemedy(t *testing.T) {
 	groups := evidence.Tally{Count: 5000, PerSecond: 27}
 	before, after := withTallies(calm(0), groups), withTallies(calm(time.Hour), groups)
 	wantFix(t, before, after, 2, "consumer groups still leak")
-	after.Brokers[0].Configs[keyOffsetsRetention] = evidence.Value{Value: "1440"}
+	after.Brokers[0].Configs[setup.KeyOffsetsRetention] = evidence.Value{Value: "1440"}
 	wantFix(t, before, after, 1, "consumer groups now expire after 1 day")
 	groups.PerSecond = 4
 	wantFix(t, before, withTallies(calm(time.Hour), groups), 1, "the rate has fallen")
@@ -169,7 +174,7 @@ func TestAYoungTransactionalLeakIsListedOnce(t *testing.T) {
 	}
 	s := withTallies(h.smallHeaps(), evidence.Tally{})
 	s.Tallies[0].Count, s.Tallies[0].PerSecond = 500, 10
-	if v := Diagnose(s); v.Suspects[0].Maybe || v.Leftovers[0].Unattributed || statusOf(v.Horsemen, "H4b") != Found {
+	if v := Diagnose(s); v.Suspects[0].Maybe || v.Leftovers[0].Unattributed || judge.StatusOf(v.Horsemen, "H4b") != Found {
 		t.Errorf("%+v %+v", v.Suspects, v.Leftovers)
 	}
 }

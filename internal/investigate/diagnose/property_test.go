@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"ottla/internal/base/longtest"
+	"ottla/internal/investigate/diagnose/calc"
+	"ottla/internal/investigate/diagnose/judge"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -30,10 +33,10 @@ type stormCase struct {
 }
 
 var storms = []stormCase{
-	{1, 1, 1, 0.1, 7 * day},
-	{1, 1, 1, 0.5, 2 * day},
+	{1, 1, 1, 0.1, 7 * calc.Day},
+	{1, 1, 1, 0.5, 2 * calc.Day},
 	{1, 6, 1, 40, 20 * time.Minute},
-	{3, 6, 1, 0.2, 10 * day},
+	{3, 6, 1, 0.2, 10 * calc.Day},
 	{3, 4, 1, 2, 24 * time.Hour},
 	{3, 12, 3, 5, 4 * time.Hour},
 	{3, 1, 1, 38, 40 * time.Minute},
@@ -58,8 +61,8 @@ func TestStormsAreFoundAndMeasured(t *testing.T) {
 				if truth := h.trueBirths(); v.Births.Source == evidence.SourceCounter && math.Abs(v.Births.PerSecond-truth) > v.Births.Error+1e-9 {
 					t.Errorf("births %.3f +- %.3f a second, truly %.3f (%s)", v.Births.PerSecond, v.Births.Error, truth, v.Births.How)
 				}
-				if f := examine(s); f.counter.Known && math.Abs(f.counter.PerSecond-h.trueBirths()) > f.counter.Error+1e-9 {
-					t.Errorf("counter %.3f +- %.3f a second, truly %.3f", f.counter.PerSecond, f.counter.Error, h.trueBirths())
+				if f := examine(s); f.Counter.Known && math.Abs(f.Counter.PerSecond-h.trueBirths()) > f.Counter.Error+1e-9 {
+					t.Errorf("counter %.3f +- %.3f a second, truly %.3f", f.Counter.PerSecond, f.Counter.Error, h.trueBirths())
 				}
 				topic := v.Suspects[0]
 				off := 5/math.Sqrt(float64(topic.Newborn)) + 0.05
@@ -74,7 +77,7 @@ func TestStormsAreFoundAndMeasured(t *testing.T) {
 
 func checkOnset(t *testing.T, h *history, v *Verdict, c stormCase) {
 	t.Helper()
-	if c.perSecond*c.since.Seconds() < 4*float64(pidError(evidence.IDsInBlocks, c.brokers)) {
+	if c.perSecond*c.since.Seconds() < 4*float64(2*idsInBlock*c.brokers) {
 		return // too few ids to tell from the blocks' error
 	}
 	truth := ago(c.since)
@@ -142,14 +145,14 @@ func TestPlateau(t *testing.T) {
 			h.tail = n
 			s := h.scan()
 			s.Given = evidence.Given{Version: version, HeapBytes: 1 << 30}
-			s.Brokers[0].Configs = map[string]evidence.Value{keyProducerExpiration: {Value: "7200000"}, keyTransactionalExpiration: {Value: "7200000"}}
+			s.Brokers[0].Configs = map[string]evidence.Value{setup.KeyProducerExpiration: {Value: "7200000"}, setup.KeyTransactionalExpiration: {Value: "7200000"}}
 			s.Topics[0].Configs["retention.ms"] = evidence.Value{Value: "-1"}
 			v := Diagnose(s)
 			alive := 0.0
 			for at := 0.0; at < 7200+600; at += 1 / perSecond {
 				alive++
 			}
-			want := alive * EntryBytes(version, 1, 1<<30, false)
+			want := alive * setup.EntryBytes(version, 1, 1<<30, false)
 			if len(v.Heap) != 1 || math.Abs(v.Heap[0].Plateau/want-1) > 0.01 {
 				t.Errorf("%s at %v a second: plateau %+v, want %.0f", version, perSecond, v.Heap, want)
 			}
@@ -167,14 +170,14 @@ func TestAgainstMeasured(t *testing.T) {
 		{"2.3.1", 1, 210}, {"2.3.1", 2, 272}, {"2.3.1", 5, 464}, {"2.8.2", 1, 218}, {"2.8.2", 2, 280}, {"2.8.2", 5, 472}, {"3.3.2", 1, 218}, {"3.3.2", 5, 472},
 		{"3.6.2", 1, 266}, {"3.6.2", 2, 304}, {"3.6.2", 5, 424}, {"4.3.1", 1, 266}, {"4.3.1", 5, 424}, {"", 1, 266}, {"4.3.1", 500, 424}, {"4.3.1", 0, 266},
 	} {
-		if got := EntryBytes(c.version, c.batches, 1<<30, false); math.Abs(got/c.bytes-1) > 0.02 {
+		if got := setup.EntryBytes(c.version, c.batches, 1<<30, false); math.Abs(got/c.bytes-1) > 0.02 {
 			t.Errorf("%s with %v batches: %.0f bytes, measured %.0f", c.version, c.batches, got, c.bytes)
 		}
 	}
-	if wide := EntryBytes("4.2", 1, 32<<30, false); math.Abs(wide-359) > 4 {
+	if wide := setup.EntryBytes("4.2", 1, 32<<30, false); math.Abs(wide-359) > 4 {
 		t.Errorf("without compressed pointers: %.0f bytes, measured 356 to 362", wide)
 	}
-	if compact := EntryBytes("4.2", 1, 1<<30, true); compact != 222 {
+	if compact := setup.EntryBytes("4.2", 1, 1<<30, true); compact != 222 {
 		t.Errorf("with compact headers: %.0f bytes, measured 222", compact)
 	}
 }
@@ -187,7 +190,7 @@ func checkSane(t *testing.T, v *Verdict) {
 	default:
 		t.Errorf("level %q", v.Level)
 	}
-	if v.Exit != v.Level.Exit() || v.Sentence == "" || len(v.Horsemen) != 6 || len(v.Details) > 10 || len(v.Suspects) > SuspectsMax {
+	if v.Exit != v.Level.Exit() || v.Sentence == "" || len(v.Horsemen) != 6 || len(v.Details) > 10 || len(v.Suspects) > judge.SuspectsMax {
 		t.Errorf("exit %d, level %s, %q, %d horsemen, %d details, %d suspects", v.Exit, v.Level, v.Sentence, len(v.Horsemen), len(v.Details), len(v.Suspects))
 	}
 	if v.Explained > 1 || v.Explained < 0 && v.Explained != -1 {

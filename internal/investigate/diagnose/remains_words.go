@@ -9,82 +9,87 @@ import (
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/curve"
+	"ottla/internal/investigate/diagnose/calc"
+	"ottla/internal/investigate/diagnose/forecast"
+	"ottla/internal/investigate/diagnose/judge"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 )
 
 // describeRemains sets the sentences of a verdict on a dead broker's files.
-func (f *findings) describeRemains(v *Verdict) {
-	cause := f.namedByRequests()
-	if v.hasLeak() {
-		cause = []string{prose(f.causeWords(v), lifeWords(v))}
+func (d *diagnosis) describeRemains(v *Verdict) {
+	cause := d.namedByRequests()
+	if d.Leaks() {
+		cause = []string{phrase.Prose(d.causeWords(), d.lifeWords())}
 	}
-	v.Sentence = prefixes[v.Level] + f.remainsHeadline(v)
-	v.Holding = f.takenWords(v)
-	v.Details = slices.Concat(f.remainsDetails(v), f.pauseWords(), cause)
+	v.Sentence = prefixes[d.Level] + d.remainsHeadline()
+	v.Holding = d.takenWords()
+	v.Details = slices.Concat(d.remainsDetails(), d.pauseWords(), cause)
+	v.Details = calc.AppendUnique(v.Details, assumedWords(d.AssumedForStart()))
 }
 
 // remainsHeadline returns the first sentence of a diagnosis made from a dead broker's files. The caller adds the
 // prefix, such as "STORM: ".
-func (f *findings) remainsHeadline(v *Verdict) string {
-	died := f.death() != nil
-	leak := f.leakName(v)
-	_, share := f.taken(v)
+func (d *diagnosis) remainsHeadline() string {
+	died := d.Death() != nil
+	leak := d.leakName()
+	_, share := d.taken()
 	switch {
-	case f.life.Bounded != "":
+	case d.Life.Bounded != "":
 		return "This is a data directory of Ottla, whose memory is not at risk."
-	case v.Level == Healthy:
+	case d.Level == Healthy:
 		return "The files show no producer leak."
-	case v.Level == Inconclusive && !died:
+	case d.Level == Inconclusive && !died:
 		return "The files do not show whether there is a leak."
-	case v.Level == Inconclusive && statusOf(v.Horsemen, "H1") == Absent:
+	case d.Level == Inconclusive && judge.StatusOf(d.Horsemen, "H1") == Absent:
 		return "The broker ran out of memory, and producers do not explain it."
-	case v.Level == Inconclusive && leak == "":
+	case d.Level == Inconclusive && leak == "":
 		return "The broker ran out of memory, but the files do not show why."
 	case leak == "" && died:
-		return "The broker ran out of memory. " + f.warningWords(v)
+		return "The broker ran out of memory. " + d.warningWords()
 	case leak == "":
-		return f.warningWords(v)
-	case died && share > shareFound:
+		return d.warningWords()
+	case died && share > past.ShareFound:
 		return fmt.Sprintf("The broker ran out of memory because of %s.", leak)
-	case died && statusOf(v.Horsemen, "H1") == NotChecked:
+	case died && judge.StatusOf(d.Horsemen, "H1") == NotChecked:
 		return fmt.Sprintf("The broker ran out of memory. The files show %s, but not that it was the cause.", leak)
-	case died && f.allStopped():
+	case died && d.allStopped():
 		return fmt.Sprintf("The broker ran out of memory. The files show %s that had stopped.", leak)
 	case died:
 		return fmt.Sprintf("The broker ran out of memory during %s.", leak)
-	case v.Level == Armed && f.allStopped():
+	case d.Level == Armed && d.allStopped():
 		return fmt.Sprintf("The files show %s that has stopped.", leak)
-	case v.Level == Storm && f.fullWords(v) != "" && !f.mayMissCause(v):
-		if v.leadsWithLikely() {
-			return fmt.Sprintf("The broker is at risk because of %s. %s", leak, likelyFullWords(v))
+	case d.Level == Storm && d.fullWords() != "" && !d.mayMissCause():
+		if d.leadsWithLikely() {
+			return fmt.Sprintf("The broker is at risk because of %s. %s", leak, d.likelyFullWords())
 		}
-		return fmt.Sprintf("The heap %s because of %s.", f.fullWords(v), leak)
-	case share > shareFound && f.allStopped():
+		return fmt.Sprintf("The heap %s because of %s.", d.fullWords(), leak)
+	case share > past.ShareFound && d.allStopped():
 		return fmt.Sprintf("Much of the heap is still taken by %s that has stopped.", leak)
-	case share > shareFound:
+	case share > past.ShareFound:
 		return fmt.Sprintf("The heap is filling up because of %s.", leak)
 	}
 	return fmt.Sprintf("The files show %s.", leak)
 }
 
 // allStopped reports whether a leak was seen to stop, and none may still run.
-func (f *findings) allStopped() bool {
+func (d *diagnosis) allStopped() bool {
 	stopped := func(l Leftover) bool { return l.Leaks && l.Pace != nil && l.Pace.Activity == Stopped }
-	return !f.running() && len(f.openSuspects()) == 0 &&
-		(len(f.leakTopics()) > 0 || slices.ContainsFunc(f.leftovers, stopped))
+	return !d.Running() && len(d.OpenSuspects()) == 0 &&
+		(len(d.LeakTopics()) > 0 || slices.ContainsFunc(d.Leftovers, stopped))
 }
 
 // mayMissCause reports whether the files show a leak, but cannot rule out a larger one of producers.
-func (f *findings) mayMissCause(v *Verdict) bool {
-	return f.leaks() && !slices.Contains([]Status{Found, Absent}, statusOf(v.Horsemen, "H1")) &&
-		(!f.remembered.known || f.remembered.atLeast)
+func (d *diagnosis) mayMissCause() bool {
+	return d.Leaks() && !slices.Contains([]Status{Found, Absent}, judge.StatusOf(d.Horsemen, "H1")) &&
+		(!d.Remembered.Known || d.Remembered.AtLeast)
 }
 
 // leakName describes the definite leaks, as in "a leak of producers and consumer groups". It returns "" if there are
 // none.
-func (f *findings) leakName(v *Verdict) string {
-	what := f.leakedKinds()
-	if (len(f.leakTopics()) == 0 && statusOf(v.Horsemen, "H1") == Found) || (what == nil && v.Level == Storm) {
+func (d *diagnosis) leakName() string {
+	what := d.leakedKinds()
+	if (len(d.LeakTopics()) == 0 && judge.StatusOf(d.Horsemen, "H1") == Found) || (what == nil && d.Level == Storm) {
 		// No leaking topic is known, but broker-wide evidence, such as the number of producer entries, shows a leak.
 		what = slices.Insert(what, 0, "producers")
 	}
@@ -95,29 +100,29 @@ func (f *findings) leakName(v *Verdict) string {
 }
 
 // warningWords returns the report's headline for files that show a warning sign, but no definite leak.
-func (f *findings) warningWords(v *Verdict) string {
-	h1 := statusOf(v.Horsemen, "H1")
-	g := f.remembered.growth
+func (d *diagnosis) warningWords() string {
+	h1 := judge.StatusOf(d.Horsemen, "H1")
+	g := d.Remembered.Growth
 	switch {
-	case h1 == Half && f.growing():
+	case h1 == Half && d.Growing():
 		return fmt.Sprintf("Producer entries grew from %s to %s in %s.",
-			phrase.Count(float64(g.From)), phrase.Count(float64(g.To)), inWords(g.span()))
-	case len(v.Leaks()) > 0 || (h1 == Half && len(v.Suspects) > 0):
-		return fmt.Sprintf("An application that writes to %s may leak producers.", v.Suspects[0].Name)
+			phrase.Count(float64(g.From)), phrase.Count(float64(g.To)), phrase.Duration(g.Span()))
+	case len(d.Ranked) > 0 || (h1 == Half && len(d.Suspects) > 0):
+		return fmt.Sprintf("An application that writes to %s may leak producers.", d.Suspects[0].Name)
 	case h1 == Half:
 		return "An application may leak producers."
-	case statusOf(v.Horsemen, "H4b") == Half || f.leftover(evidence.TransactionalIDs).suspect:
+	case judge.StatusOf(d.Horsemen, "H4b") == Half || d.Leftover(evidence.TransactionalIDs).Suspect:
 		return "An application may leak transactional ids."
-	case f.leftover(evidence.ConsumerGroups).suspect:
+	case d.Leftover(evidence.ConsumerGroups).Suspect:
 		return "An application may leak consumer groups."
-	case statusOf(v.Horsemen, "H5") == Found:
+	case judge.StatusOf(d.Horsemen, "H5") == Found:
 		return "Records are dated in the future, so their producers do not expire."
 	}
 	finding := "files do not show whether a leak is the cause."
 	if h1 == Absent {
 		finding = "files show no leak."
 	}
-	if f.death() != nil {
+	if d.Death() != nil {
 		return "The " + finding
 	}
 	return "The heap is at risk, but the " + finding
@@ -125,55 +130,56 @@ func (f *findings) warningWords(v *Verdict) string {
 
 // fullWords returns a forecast such as "is full in 2 hours". It returns "" if the heap size is unknown, the heap will
 // not fill up, or the broker has already run out of memory.
-func (f *findings) fullWords(v *Verdict) string {
-	switch left := v.TimeLeft(); {
-	case left.Soonest > forecastMax || v.Worst.HeapMax == 0 || f.death() != nil:
+func (d *diagnosis) fullWords() string {
+	switch left := d.Worst.TimeLeft(); {
+	case left.Soonest > forecast.Horizon || d.Worst.HeapMax == 0 || d.Death() != nil:
 		return ""
 	case left.Latest == 0:
 		return "is full now"
-	case left.openEnded():
-		return "may be full " + left.when()
+	case left.OpenEnded():
+		return "may be full " + left.When()
 	default:
-		return "is full " + left.when()
+		return "is full " + left.When()
 	}
 }
 
 // likelyFullWords returns the sentence that replaces fullWords if the heap may never fill.
-func likelyFullWords(v *Verdict) string {
-	return likelyWords(v.Worst, "the heap may be full ", "the heap is full ")
+func (d *diagnosis) likelyFullWords() string {
+	return likelyWords(d.Worst, "the heap may be full ", "the heap is full ")
 }
 
 // taken returns the heap usage of producer entries, and of transactional ids and groups if they leak or are numerous.
 // share is the fraction of the heap that they take together.
-func (f *findings) taken(v *Verdict) (parts []HeapPart, share float64) {
-	w := v.Worst
+func (d *diagnosis) taken() (parts []HeapPart, share float64) {
+	w := d.Worst
 	if w == nil {
 		return nil, 0
 	}
-	if r := &f.remembered; r.known {
+	if r := &d.Remembered; r.Known {
 		parts = append(parts, HeapPart{
 			Kind:  evidence.ProducerEntries,
-			Basis: r.basis(),
-			Count: r.entries,
+			Basis: r.Basis(),
+			Count: r.Entries,
 			Bytes: w.Bytes,
 		})
 	}
 	for _, p := range w.Parts {
-		if p.Kind != evidence.ProducerEntries && p.Count >= 1 && (f.leftover(p.Kind).Leaks || p.Count >= youngBirths) {
+		if p.Kind != evidence.ProducerEntries && p.Count >= 1 &&
+			(d.Leftover(p.Kind).Leaks || p.Count >= past.YoungBirths) {
 			parts = append(parts, p)
 		}
 	}
 	for _, p := range parts {
-		share += shareOf(p.Bytes, w.JudgedMax)
+		share += calc.ShareOf(p.Bytes, w.JudgedMax)
 	}
 	return parts, share
 }
 
 // takenWords returns a sentence on how much of the heap the state of short-lived clients takes.
-func (f *findings) takenWords(v *Verdict) string {
-	parts, share := f.taken(v)
+func (d *diagnosis) takenWords() string {
+	parts, share := d.taken()
 	switch {
-	case f.life.Bounded != "":
+	case d.Life.Bounded != "":
 		return "Ottla keeps producer entries on disk."
 	case len(parts) == 0:
 		return "The files contain no count of producer entries."
@@ -194,11 +200,11 @@ func (f *findings) takenWords(v *Verdict) string {
 	case bytes == 0:
 		return "The broker holds no producer entries."
 	}
-	heapMax := v.Worst.JudgedMax
-	guessed := v.Worst.HeapMax == 0
+	heapMax := d.Worst.JudgedMax
+	guessed := d.Worst.HeapMax == 0
 	of := fmt.Sprintf("the %s heap", phrase.Bytes(heapMax))
 	switch {
-	case guessed && f.remembered.used > 0:
+	case guessed && d.Remembered.Used > 0:
 		of = "the heap in use"
 	case guessed:
 		of = fmt.Sprintf("an assumed heap of %s", phrase.Bytes(heapMax))
@@ -215,48 +221,48 @@ func (f *findings) takenWords(v *Verdict) string {
 
 // remainsDetails returns the sentences that follow the headline in a diagnosis made from a dead broker's files. They
 // describe the crash, the evidence, and the rate of new producers.
-func (f *findings) remainsDetails(v *Verdict) (out []string) {
-	add := func(s string) { out = appendUnique(out, s) }
-	if d := f.death(); d != nil {
+func (d *diagnosis) remainsDetails() (out []string) {
+	add := func(s string) { out = calc.AppendUnique(out, s) }
+	if death := d.Death(); death != nil {
 		at := ""
-		if !d.At.IsZero() {
-			at = " at " + phrase.Clock(d.At)
+		if !death.At.IsZero() {
+			at = " at " + phrase.Clock(death.At)
 		}
-		where, reason, _ := strings.Cut(d.How, ": ")
+		where, reason, _ := strings.Cut(death.How, ": ")
 		if reason != "" {
 			reason = " (" + reason + ")"
 		}
 		add(fmt.Sprintf("The broker logged an %s%s%s.", where, at, reason))
 	}
-	add(otherWords(v))
-	add(f.numbersWords(v))
-	if full := f.fullWords(v); full != "" && (v.Level == Armed || f.mayMissCause(v)) {
-		if v.leadsWithLikely() {
-			add(likelyFullWords(v))
+	add(d.otherWords())
+	add(d.numbersWords())
+	if full := d.fullWords(); full != "" && (d.Level == Armed || d.mayMissCause()) {
+		if d.leadsWithLikely() {
+			add(d.likelyFullWords())
 		} else {
 			add("The heap " + full + ".")
 		}
 	}
 	// With suspects, the report's table of leaks already shows the rates and start times.
-	if len(v.Suspects) == 0 {
-		if rate := f.remainsRateWords(v); rate != "" {
+	if len(d.Suspects) == 0 {
+		if rate := d.remainsRateWords(); rate != "" {
 			add(rate)
 		}
 	}
-	return append(out, f.shortGrowthWords(v)...)
+	return append(out, d.shortGrowthWords()...)
 }
 
 // remainsRateWords returns a sentence on the rate of new producers, or "" if that is unknown or does not matter.
-func (f *findings) remainsRateWords(v *Verdict) string {
-	if v.Onset.Known {
+func (d *diagnosis) remainsRateWords() string {
+	if d.Onset.Known {
 		return fmt.Sprintf("New producers went from %s to %s at %s.",
-			phrase.RateInWords(v.Onset.Before, ""), phrase.RateInWords(v.Onset.After, ""), phrase.Clock(v.Onset.At))
+			phrase.RateInWords(d.Onset.Before, ""), phrase.RateInWords(d.Onset.After, ""), phrase.Clock(d.Onset.At))
 	}
-	b := &v.Births
-	if !b.Known || b.PerSecond < birthsPerSecondMin || v.Level == Healthy {
+	b := &d.Births
+	if !b.Known || b.PerSecond < past.BirthsPerSecondMin || d.Level == Healthy {
 		return ""
 	}
-	if g := f.remembered.growth; g != nil && b.Source == g.Source {
+	if g := d.Remembered.Growth; g != nil && b.Source == g.Source {
 		return fmt.Sprintf("At least %s.", phrase.RateInWords(b.PerSecond, "new entries"))
 	}
 	if b.Source == evidence.SourceClock {
@@ -267,50 +273,62 @@ func (f *findings) remainsRateWords(v *Verdict) string {
 
 // numbersWords returns a sentence on the evidence for a leak whose topic is unknown. It returns "" if there is nothing
 // to add to the rest of the report.
-func (f *findings) numbersWords(v *Verdict) string {
-	h1 := &v.Horsemen[0]
-	r := &f.remembered
+func (d *diagnosis) numbersWords() string {
+	h1 := &d.Horsemen[0]
+	r := &d.Remembered
 	switch {
-	case f.mayMissCause(v):
+	case d.mayMissCause():
 		return "The total of producer entries is unknown. They may take far more heap than this leak."
-	case len(v.Suspects) > 0 || h1.Status == Absent:
+	case len(d.Suspects) > 0 || h1.Status == Absent:
 		return ""
-	case (f.historyShowsLeak() || f.growing()) && !f.manyUsedOnce():
+	case (d.HistoryShowsLeak() || d.Growing()) && !d.ManyUsedOnce():
 		return ""
-	case f.manyUsedOnce() && r.usedOnce() >= allNewborn:
+	case d.ManyUsedOnce() && r.UsedOnce() >= past.AllNewborn:
 		return "Nearly all of the producers wrote only one batch."
-	case f.manyUsedOnce():
-		return fmt.Sprintf("At least %s of the producers wrote only one batch.", phrase.Percent(r.usedOnce()))
+	case d.ManyUsedOnce():
+		return fmt.Sprintf("At least %s of the producers wrote only one batch.", phrase.Percent(r.UsedOnce()))
 	case h1.Status != NotChecked:
 		return phrase.Capital(h1.Sentence) + "."
-	case r.known && !r.atLeast && r.usedOnce() >= newbornShareFound:
+	case r.Known && !r.AtLeast && r.UsedOnce() >= past.NewbornShareFound:
 		return "Most entries have one batch, which a restart of the broker also causes. Add a second histogram from an hour later."
 	}
 	return ""
 }
 
 // shortGrowthWords returns sentences on growth that was observed too briefly for a forecast.
-func (f *findings) shortGrowthWords(v *Verdict) (out []string) {
-	g := f.remembered.growth
-	if len(v.Suspects) > 0 || !f.growing() {
+func (d *diagnosis) shortGrowthWords() (out []string) {
+	g := d.Remembered.Growth
+	if len(d.Suspects) > 0 || !d.Growing() {
 		return nil
 	}
-	hasBetterEvidence := f.manyUsedOnce() || f.remembered.projected() > 0 || f.death() != nil
+	hasBetterEvidence := d.ManyUsedOnce() || d.Remembered.Projected() > 0 || d.Death() != nil
 	if hasBetterEvidence {
 		return nil
 	}
 	if g.Guessed {
 		out = append(out, "This is based on the files' modification times, which copying may have changed.")
 	}
-	heapMax := v.Worst.JudgedMax
+	heapMax := d.Worst.JudgedMax
 	again := 10 * time.Minute
-	grown := f.grownPile(0, v.Worst.EntryBytes)
-	room := Fillable*heapMax - math.Max(v.Worst.Bytes, f.remembered.used)
-	if left := grown.project(curve.Likely).Until(room); room > 0 && left <= forecastMax {
+	grown := d.GrownPile(0, d.Worst.EntryBytes)
+	room := forecast.Fillable*heapMax - math.Max(d.Worst.Bytes, d.Remembered.Used)
+	if left := grown.Project(curve.Likely).Until(room); room > 0 && left <= forecast.Horizon {
 		// Suggest checking again well before the heap is full.
 		again = min(again, max(left/4, time.Minute))
 		out = append(out, fmt.Sprintf("If that continues, a heap of %s is full in %s.",
-			phrase.Bytes(heapMax), inWords(left)))
+			phrase.Bytes(heapMax), phrase.Duration(left)))
 	}
-	return append(out, "Many applications starting together could also cause this. Check again in "+inWords(again)+".")
+	return append(out, "Many applications starting together could also cause this. Check again in "+phrase.Duration(again)+".")
+}
+
+// otherWords returns a sentence on the largest cause of a full heap that is not already reported as a leak, or "" if
+// there is none.
+func (d *diagnosis) otherWords() string {
+	for i := range d.OnHeap {
+		if o := &d.OnHeap[i]; o.Status == Found && !o.CoveredBy(d.Leftovers) {
+			return fmt.Sprintf("%s %s take about %s, %s of the heap in use.",
+				phrase.Count(float64(o.Objects)), o.Name, phrase.Bytes(o.Bytes), phrase.Percent(o.Share))
+		}
+	}
+	return ""
 }

@@ -6,14 +6,16 @@ import (
 	"time"
 
 	"ottla/internal/investigate/curve"
+	"ottla/internal/investigate/diagnose/calc"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
 // A leak that was released on a Friday looks repaired during the weekend.
 func TestFirstRunHasATimeLeft(t *testing.T) {
-	for silence, mayResume := range map[time.Duration]bool{day: true, 5 * day: false} {
+	for silence, mayResume := range map[time.Duration]bool{calc.Day: true, 5 * calc.Day: false} {
 		h := nightly(evidence.ProducerEntries, 1)
-		h.Topic, h.From = "mail", ago(week).UnixMilli()
+		h.Topic, h.From = "mail", ago(calc.Week).UnixMilli()
 		for i := range h.Samples {
 			h.Samples[i].From -= silence.Milliseconds()
 			h.Samples[i].To -= silence.Milliseconds()
@@ -22,7 +24,7 @@ func TestFirstRunHasATimeLeft(t *testing.T) {
 		s := calm(0)
 		s.Histories, s.Sets, s.Given.HeapBytes = []evidence.History{h}, nil, 1<<30
 		for i := range s.Brokers {
-			s.Brokers[i].Configs = map[string]evidence.Value{keyProducerExpiration: {Value: "604800000"}}
+			s.Brokers[i].Configs = map[string]evidence.Value{setup.KeyProducerExpiration: {Value: "604800000"}}
 		}
 		for i := range s.Partitions {
 			s.Partitions[i].End += 1_000_000

@@ -7,8 +7,14 @@ import (
 	"time"
 
 	"ottla/internal/investigate/curve"
+	"ottla/internal/investigate/diagnose/calc"
+	"ottla/internal/investigate/diagnose/past"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
+
+// idsInBlock is how many producer ids a Kafka broker fetches at once.
+const idsInBlock = 1000
 
 // history is a cluster's past, made up: producers come and go, ids are handed out in blocks, batches lie in logs. scan samples
 // it as collectors would. All randomness is the seed's.
@@ -55,9 +61,9 @@ func (h *history) id(at time.Time) int64 { return h.idFrom(at, int32(h.rng.IntN(
 
 func (h *history) idFrom(at time.Time, broker int32) int64 {
 	next, has := h.blocks[broker]
-	if !has || next%blockSize == 0 {
+	if !has || next%idsInBlock == 0 {
 		next = h.next
-		h.next += blockSize
+		h.next += idsInBlock
 	}
 	h.blocks[broker] = next + 1
 	if h.firstID.IsZero() {
@@ -171,8 +177,8 @@ func (h *history) scan() *evidence.Scan {
 	}
 	for b := range h.brokers {
 		s.Brokers = append(s.Brokers, evidence.Broker{ID: int32(b), Answered: true, Configs: map[string]evidence.Value{
-			keyProducerExpiration:      {Value: "86400000", Source: "default"},
-			keyTransactionalExpiration: {Value: "604800000", Source: "default"},
+			setup.KeyProducerExpiration:      {Value: "86400000", Source: "default"},
+			setup.KeyTransactionalExpiration: {Value: "604800000", Source: "default"},
 		}})
 	}
 	for _, name := range []string{evidence.SourceAPIVersions, evidence.SourceMetadata, evidence.SourceConfigs, evidence.SourceOffsets, evidence.SourceCounter, evidence.SourceTails, evidence.SourceClock} {
@@ -196,7 +202,7 @@ func (h *history) scan() *evidence.Scan {
 // findOnsets gives each suspect a history of one sample, its last run of new producers, as a converted recording has
 // it. The tests that use it thus cover the short curve of a leak.
 func (h *history) findOnsets(s *evidence.Scan) {
-	for _, name := range SuspectTopics(s, 5) {
+	for _, name := range past.SuspectTopics(s, 5) {
 		var births []int64
 		for _, log := range h.logs[name] {
 			for _, b := range log {
@@ -239,7 +245,7 @@ func cut(log []stored, at time.Time) int {
 
 func (h *history) scanPartition(s *evidence.Scan, name string, p int, log []stored, later time.Time) {
 	end := cut(log, later)
-	part := evidence.Partition{Topic: name, Index: int32(p), Leader: int32(p % h.brokers), End: int64(end), Since: int64(cut(log, h.now.Add(-day)))}
+	part := evidence.Partition{Topic: name, Index: int32(p), Leader: int32(p % h.brokers), End: int64(end), Since: int64(cut(log, h.now.Add(-calc.Day)))}
 	for r := range min(3, h.brokers) {
 		part.Replicas = append(part.Replicas, int32((p+r)%h.brokers))
 	}

@@ -11,6 +11,7 @@ import (
 
 	"ottla/internal/base/longtest"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/report"
 )
@@ -106,7 +107,7 @@ func TestShortStepsSaveTheBrokers(t *testing.T) {
 			after := follow(c, v)
 			for _, at := range []float64{expiryCheck, hour, 6 * hour, day, 3 * day, 8 * day, 30 * day} {
 				bytes, entries := after.peaks(at)
-				if bytes >= c.heap || (at > expiryCheck && at <= 3*day && entries > diagnose.SnapshotEntriesMax) {
+				if bytes >= c.heap || (at > expiryCheck && at <= 3*day && entries > setup.SnapshotEntriesMax) {
 					t.Fatalf("%.1f hours after the steps, a heap of %.0f MiB has %.0f MiB, and a partition %.0f entries:\n%s",
 						at/hour, c.heap/mib, bytes/mib, entries, &text)
 				}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/investigate/diagnose/advice"
+	"ottla/internal/investigate/diagnose/calc"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -13,14 +15,14 @@ import (
 // to leak at onset.
 func scanOfTwoLeaks(at, onset time.Time) *evidence.Scan {
 	old := patient{
-		perSecond: 20, onset: simulatedNow.Add(-20 * time.Minute), fixed: simulatedNow.Add(time.Minute), life: day, sets: true,
+		perSecond: 20, onset: simulatedNow.Add(-20 * time.Minute), fixed: simulatedNow.Add(time.Minute), life: calc.Day, sets: true,
 	}
 	s := old.scan(at)
 	s.Counter = nil // Each patient has its own.
 	if at.Before(onset) {
 		return s
 	}
-	young := patient{perSecond: 10, onset: onset, fixed: at.Add(day), life: day, sets: true}.scan(at)
+	young := patient{perSecond: 10, onset: onset, fixed: at.Add(calc.Day), life: calc.Day, sets: true}.scan(at)
 	for i := range young.Tails {
 		young.Tails[i].Topic = "young"
 	}
@@ -38,7 +40,7 @@ func TestStoppedLeakDoesNotHideSuspect(t *testing.T) {
 	if !strings.HasPrefix(v.Sentence, "ARMED: young may be leaking producers.") || !strings.Contains(strings.Join(v.Details, " "), "t has had no new") {
 		t.Errorf("verdict: %s %q", v.Sentence, v.Details)
 	}
-	if !slices.ContainsFunc(v.Remedies, func(r Remedy) bool { return r.Kind == KindWho && r.Leak == "young" }) {
+	if !slices.ContainsFunc(v.Remedies, func(r Remedy) bool { return r.Kind == advice.KindWho && r.Leak == "young" }) {
 		t.Error("no step finds the application of young")
 	}
 
@@ -64,7 +66,7 @@ func TestFailedInputIsNamed(t *testing.T) {
 			Name: evidence.SourceMetrics, State: evidence.Partly, Errors: []string{"b: refused", "c: refused"},
 		},
 	} {
-		p := patient{perSecond: 0.5, onset: ago(time.Hour), fixed: simulatedNow.Add(day), life: day}
+		p := patient{perSecond: 0.5, onset: ago(time.Hour), fixed: simulatedNow.Add(calc.Day), life: calc.Day}
 		before, after := p.scan(simulatedNow), p.scan(simulatedNow.Add(time.Minute))
 		after.Sources = slices.Insert(after.Sources, 0, source)
 		for _, details := range [][]string{Diagnose(after).Details, VerifyFix([]*evidence.Scan{before, after}).Details} {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"ottla/internal/base/longtest"
+	"ottla/internal/investigate/diagnose/calc"
+	"ottla/internal/investigate/diagnose/judge"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -15,8 +17,8 @@ func healthyBase(seed uint64) (*history, []event) {
 	h := newHistory(seed, 3)
 	h.topic("orders", 6)
 	h.topic("clicks", 12)
-	ev := h.singletons("orders", 20, ago(30*day), time.Hour, 10*365*day)
-	return h, append(ev, h.singletons("clicks", 8, ago(3*day), time.Minute, 10*365*day)...)
+	ev := h.singletons("orders", 20, ago(30*calc.Day), time.Hour, 10*365*calc.Day)
+	return h, append(ev, h.singletons("clicks", 8, ago(3*calc.Day), time.Minute, 10*365*calc.Day)...)
 }
 
 // transactional producers of the second version bump their epoch each time and begin at sequence 0.
@@ -113,7 +115,7 @@ var traps = map[string]func(seed uint64) *evidence.Scan{
 	"rolling restart, over an hour ago": func(seed uint64) *evidence.Scan {
 		h, ev := healthyBase(seed)
 		h.topic("pods", 4)
-		h.run(append(ev, h.restart("pods", 500, ago(70*time.Minute), 10*time.Minute, 20*time.Minute, 2*day)...))
+		h.run(append(ev, h.restart("pods", 500, ago(70*time.Minute), 10*time.Minute, 20*time.Minute, 2*calc.Day)...))
 		return h.scan()
 	},
 	"rolling restart, running now, busy": func(seed uint64) *evidence.Scan {
@@ -126,20 +128,20 @@ var traps = map[string]func(seed uint64) *evidence.Scan{
 	"rolling restart, running now, rare writers": func(seed uint64) *evidence.Scan {
 		h, ev := healthyBase(seed)
 		h.topic("pods", 4)
-		h.run(append(ev, h.restart("pods", 500, ago(5*time.Minute), 10*time.Minute, 30*time.Minute, 2*day)...))
+		h.run(append(ev, h.restart("pods", 500, ago(5*time.Minute), 10*time.Minute, 30*time.Minute, 2*calc.Day)...))
 		return h.scan()
 	},
 	"streams and connect: few long-lived": func(seed uint64) *evidence.Scan {
 		h, ev := healthyBase(seed)
 		h.topic("app-changelog", 8)
 		h.topics[len(h.topics)-1].Configs["cleanup.policy"] = evidence.Value{Value: "compact"}
-		h.run(append(ev, h.singletons("app-changelog", 8, ago(20*time.Hour), 10*time.Second, 10*365*day)...))
+		h.run(append(ev, h.singletons("app-changelog", 8, ago(20*time.Hour), 10*time.Second, 10*365*calc.Day)...))
 		return h.scan()
 	},
 	"mirrored by a client: the mirror's ids": func(seed uint64) *evidence.Scan {
 		h, ev := healthyBase(seed)
 		h.topic("eu.payments.audit", 4)
-		h.run(append(ev, h.singletons("eu.payments.audit", 2, ago(10*time.Hour), time.Second, 10*365*day)...))
+		h.run(append(ev, h.singletons("eu.payments.audit", 2, ago(10*time.Hour), time.Second, 10*365*calc.Day)...))
 		return h.scan()
 	},
 	"mirrored byte by byte from singletons: ids above the counter": func(seed uint64) *evidence.Scan {
@@ -159,7 +161,7 @@ var traps = map[string]func(seed uint64) *evidence.Scan{
 		h.topic("profiles", 2)
 		h.topics[len(h.topics)-1].Configs["cleanup.policy"] = evidence.Value{Value: "compact"}
 		for i := range 400 {
-			h.write("profiles", i%2, stored{at: ago(20 * day).Add(time.Duration(i) * time.Hour), pid: int64(i), sequence: int32(1 + i*3), records: 1})
+			h.write("profiles", i%2, stored{at: ago(20 * calc.Day).Add(time.Duration(i) * time.Hour), pid: int64(i), sequence: int32(1 + i*3), records: 1})
 		}
 		h.run(ev)
 		return h.scan()
@@ -167,7 +169,7 @@ var traps = map[string]func(seed uint64) *evidence.Scan{
 	"a young topic: the tail holds every producer's beginning": func(seed uint64) *evidence.Scan {
 		h, ev := healthyBase(seed)
 		h.topic("young", 6)
-		h.run(append(ev, h.singletons("young", 80, ago(50*time.Minute), 5*time.Minute, 10*365*day)...))
+		h.run(append(ev, h.singletons("young", 80, ago(50*time.Minute), 5*time.Minute, 10*365*calc.Day)...))
 		return h.scan()
 	},
 	"daily jobs": func(seed uint64) *evidence.Scan {
@@ -175,7 +177,7 @@ var traps = map[string]func(seed uint64) *evidence.Scan{
 		h.topic("reports", 2)
 		for d := range 25 {
 			for range 10 {
-				at := ago(time.Duration(d)*day + 6*time.Hour + time.Duration(h.rng.Int64N(int64(time.Hour))))
+				at := ago(time.Duration(d)*calc.Day + 6*time.Hour + time.Duration(h.rng.Int64N(int64(time.Hour))))
 				ev = append(ev, event{at, func(at time.Time) { h.write("reports", 0, stored{at: at, pid: h.id(at), records: 1}) }})
 			}
 		}
@@ -188,7 +190,7 @@ func TestTrapsAreNotFound(t *testing.T) {
 	for name, make := range traps {
 		for seed := range longtest.Or[uint64](1, 4) {
 			v := Diagnose(make(seed + 1))
-			if got := statusOf(v.Horsemen, "H1"); got == Found {
+			if got := judge.StatusOf(v.Horsemen, "H1"); got == Found {
 				t.Errorf("%s, seed %d: H1 is found: %s", name, seed, v.Sentence)
 			}
 			want := Healthy

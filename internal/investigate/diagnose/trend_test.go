@@ -7,16 +7,19 @@ import (
 	"testing"
 	"time"
 
+	"ottla/internal/investigate/curve"
+	"ottla/internal/investigate/diagnose/advice"
+	"ottla/internal/investigate/diagnose/calc"
 	"ottla/internal/investigate/evidence"
 )
 
 // nightly returns a history of 100,000 new items a night, from 01:00 to 02:00.
 func nightly(kind evidence.Kind, nights int) evidence.History {
-	h := evidence.History{Kind: kind, From: ago(time.Duration(nights) * day).UnixMilli(), To: simulatedNow.UnixMilli(), Complete: true}
+	h := evidence.History{Kind: kind, From: ago(time.Duration(nights) * calc.Day).UnixMilli(), To: simulatedNow.UnixMilli(), Complete: true}
 	const span = 6 * time.Minute
 	for night := range nights {
 		for i := range 10 {
-			at := ago(time.Duration(nights-1-night)*day + 11*time.Hour - time.Duration(i)*span - span/2).UnixMilli()
+			at := ago(time.Duration(nights-1-night)*calc.Day + 11*time.Hour - time.Duration(i)*span - span/2).UnixMilli()
 			h.Samples = append(h.Samples, evidence.Sample{From: at, To: at + 720, New: 20, Weight: 500, Span: span.Milliseconds(), Partition: -1})
 		}
 	}
@@ -24,7 +27,7 @@ func nightly(kind evidence.Kind, nights int) evidence.History {
 }
 
 func TestPausedLeaksOfNames(t *testing.T) {
-	for i, kind := range kinds[1:] {
+	for i, kind := range curve.Kinds[1:] {
 		scan := func(after time.Duration) *evidence.Scan {
 			s := withTallies(calm(after), evidence.Tally{})
 			s.Histories = []evidence.History{nightly(kind, 10)}
@@ -76,15 +79,15 @@ func TestPossibleLeakHasNoUrgentStep(t *testing.T) {
 	s := storm(1, 1, 5, time.Minute, 1, 1).scan()
 	s.Given.HeapBytes = 200 << 20
 	v := Diagnose(s)
-	if !v.Suspects[0].Maybe || v.Worst.Deadline() > day || slices.ContainsFunc(v.Remedies, func(r Remedy) bool { return r.Priority == Now }) {
-		t.Errorf("%s %s %+v", v.Sentence, ids(v.Remedies), v.Worst)
+	if !v.Suspects[0].Maybe || v.Worst.Deadline() > calc.Day || slices.ContainsFunc(v.Remedies, func(r Remedy) bool { return r.Priority == advice.Now }) {
+		t.Errorf("%s %+v %+v", v.Sentence, v.Remedies, v.Worst)
 	}
 }
 
 func TestShortRetentionRulesOutNoLeak(t *testing.T) {
 	s := calm(0)
 	s.Sources = append(s.Sources, evidence.Source{Name: evidence.SourceHistory, State: evidence.Seen})
-	s.Histories = []evidence.History{{Kind: evidence.ProducerEntries, Topic: s.Topics[0].Name, From: ago(day).UnixMilli(), To: simulatedNow.UnixMilli()}}
+	s.Histories = []evidence.History{{Kind: evidence.ProducerEntries, Topic: s.Topics[0].Name, From: ago(calc.Day).UnixMilli(), To: simulatedNow.UnixMilli()}}
 	const many = 5_000_000
 	p := &s.Partitions[0]
 	p.Start, p.Since, p.End = many, p.Since+many, p.End+many
@@ -94,7 +97,7 @@ func TestShortRetentionRulesOutNoLeak(t *testing.T) {
 	if v := Diagnose(s); v.Level != Inconclusive {
 		t.Errorf("with millions of recent ids: %s", v.Sentence)
 	}
-	old := evidence.Sample{From: ago(6 * day).UnixMilli(), To: ago(6 * day).UnixMilli(), Weight: 1, PID: many}
+	old := evidence.Sample{From: ago(6 * calc.Day).UnixMilli(), To: ago(6 * calc.Day).UnixMilli(), Weight: 1, PID: many}
 	s.Histories = append(s.Histories, evidence.History{Kind: evidence.ProducerEntries, Topic: "other", Samples: []evidence.Sample{old}})
 	if v := Diagnose(s); v.Level != Healthy {
 		t.Errorf("with ids that were handed out long ago: %s", v.Sentence)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/history"
 )
@@ -50,7 +50,7 @@ func (l modelLog) Fetch(_ context.Context, reads []history.Request, done func(in
 func (s *scanner) history() {
 	log := modelLog{s, map[*evidence.Partition]*topic{}}
 	s.each(evidence.SourceHistory, 0, func(t *topic, p *evidence.Partition, _ int64) { log.readable[p] = t })
-	suspects := diagnose.SuspectTopics(s.scan, 20)
+	suspects := past.SuspectTopics(s.scan, 20)
 	var topics []history.Topic
 	for _, t := range s.topics {
 		x := history.Topic{Kind: evidence.ProducerEntries, Name: t.name, BatchBytes: t.batchBytes, Suspect: slices.Contains(suspects, t.name)}
@@ -70,7 +70,7 @@ func (s *scanner) history() {
 		Now: instant(s.now), Life: time.Duration(s.expirationAt(s.now)) * time.Second, BytesMax: 64 * mib, ReadsMax: cmp.Or(s.readsMax, reads),
 		Seed: uint64(instant(s.now).Unix()),
 	})
-	for _, name := range diagnose.SuspectTopics(s.scan, 5) {
+	for _, name := range past.SuspectTopics(s.scan, 5) {
 		if h := s.scan.History(evidence.ProducerEntries, name); h != nil {
 			s.burst(h)
 		}

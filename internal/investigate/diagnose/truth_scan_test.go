@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -170,7 +171,7 @@ func (s *scanner) each(source string, except float64, read func(t *topic, p *evi
 }
 
 func (s *scanner) offsets() {
-	since := s.now - diagnose.LifeOf(&s.scan.Cluster, s.scan.Brokers, s.scan.Given).Stay().Seconds()
+	since := s.now - setup.LifeOf(&s.scan.Cluster, s.scan.Brokers, s.scan.Given).Stay().Seconds()
 	s.each(evidence.SourceOffsets, 0, func(t *topic, p *evidence.Partition, index int64) {
 		p.Start, p.End = t.first(index, s.now), t.end(index, s.now)
 		p.Since = max(p.Start, t.end(index, since))
@@ -278,7 +279,7 @@ func (s *scanner) firstTails() {
 }
 
 func (s *scanner) secondTails() {
-	suspects := diagnose.SuspectTopics(s.scan, 20)
+	suspects := past.SuspectTopics(s.scan, 20)
 	s.each(evidence.SourceTails, s.tails, func(t *topic, p *evidence.Partition, index int64) {
 		grew := false
 		for other := range int64(len(t.replicas)) {

@@ -165,7 +165,7 @@ func (tr *trial) countsEntries(v *diagnose.Verdict) {
 func (tr *trial) losesOnlyLeakedRecords(scan *evidence.Scan, v diagnose.Verdict) {
 	for _, t := range tr.topics {
 		v.Remedies = nil
-		diagnose.AddRemediesFor(scan, &v, t.name)
+		v.AddRemediesFor(t.name)
 		for _, r := range v.Remedies {
 			other := slices.ContainsFunc(tr.topics, func(o *topic) bool { return o != t && strings.Contains(r.Command, o.name) })
 			if losesRecords.MatchString(r.Command) && (t.leak() == nil || other || !r.LosesRecords) {

@@ -12,6 +12,7 @@ import (
 
 	"ottla/internal/base/longtest"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/advice"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -188,7 +189,7 @@ func (c *scheduled) score(v *diagnose.Verdict, rh rhythm, course string, claim f
 	case "young":
 		return
 	case "small":
-		urgent := slices.ContainsFunc(v.Remedies, func(r diagnose.Remedy) bool { return r.Priority == diagnose.Now })
+		urgent := slices.ContainsFunc(v.Remedies, func(r diagnose.Remedy) bool { return r.Priority == advice.Now })
 		claim("small load is no storm", v.Level != diagnose.Storm && !urgent, v.Level)
 		return
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"ottla/internal/investigate/curve"
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -38,7 +38,7 @@ func (e *earlier) countsUntil(s *evidence.Scan) (out counts) {
 			continue
 		}
 		interval.Counter = append(interval.Counter, probes...)
-		b := diagnose.BirthsByCounter(&interval)
+		b := past.BirthsByCounter(&interval)
 		if b.Restarted {
 			out = nil
 		}

@@ -17,7 +17,7 @@ import (
 	"ottla/internal/base/phrase"
 	"ottla/internal/base/userfile"
 	"ottla/internal/investigate/collect"
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -182,7 +182,7 @@ func (p *parser) set(c *Cluster, f field) {
 	case "heap":
 		c.Given.HeapBytes = p.size(v, f.key, phrase.ParseHeap)
 	case "version":
-		version, err := diagnose.ParseVersion(p.text(v, f.key))
+		version, err := setup.ParseVersion(p.text(v, f.key))
 		if err != nil {
 			p.wrong(at(v, "%s: %w", f.key, err))
 		}

@@ -10,6 +10,7 @@ import (
 
 	"ottla/internal/investigate/curve"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/forecast"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -90,8 +91,8 @@ func newRow(name string, labels map[string]string) Row {
 func (r *Row) share() float64 { return cmp.Or(r.PeakShare, r.HeapShare) }
 
 // timeLeft returns the range that starts at UntilFull. Rows saved by older versions have no late end.
-func (r *Row) timeLeft() diagnose.Range {
-	return diagnose.RangeOf(r.UntilFull, cmp.Or(r.UntilFullMost, r.UntilFull))
+func (r *Row) timeLeft() forecast.Range {
+	return forecast.RangeOf(r.UntilFull, cmp.Or(r.UntilFullMost, r.UntilFull))
 }
 
 // fills reports whether a heap is known to fill up.

@@ -8,6 +8,7 @@ import (
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -32,7 +33,7 @@ func (r *Row) sweep(s *evidence.Scan, known earlier, most float64) {
 	if now.Cluster.IDs == evidence.IDsUnknown && earlier != nil {
 		now.Cluster.IDs = earlier.IDs
 	}
-	alone := diagnose.BirthsByCounter(&now)
+	alone := past.BirthsByCounter(&now)
 	r.Version = versionOf(&s.Cluster)
 	if !slices.ContainsFunc(s.Counter, func(p evidence.CounterProbe) bool { return p.PID >= 0 }) {
 		r.inconclusive("no broker returned a producer id" + sourceWhy(s, evidence.SourceCounter))
@@ -48,10 +49,10 @@ func (r *Row) sweep(s *evidence.Scan, known earlier, most float64) {
 	if counted {
 		r.Ever = ever
 	}
-	var b diagnose.CounterBirths
+	var b past.CounterBirths
 	if earlier != nil {
 		now.Counter = append(slices.Clone(earlier.Probes), s.Counter...)
-		b = diagnose.BirthsByCounter(&now)
+		b = past.BirthsByCounter(&now)
 	}
 	missed := alone.Model == evidence.IDsInBlocks && missedBrokers(s)
 	switch {
@@ -124,7 +125,7 @@ func missedBrokers(s *evidence.Scan) bool {
 }
 
 // births judges by the rate. A lower bound can exceed the limit, but cannot show that the cluster is below it.
-func (r *Row) births(b *diagnose.CounterBirths, most float64) {
+func (r *Row) births(b *past.CounterBirths, most float64) {
 	r.BirthsKnown, r.BirthsAtLeast, r.BirthsSeconds = true, b.AtLeast, b.Span.Seconds()
 	r.BirthsPerSecond, r.BirthsError = b.PerSecond, b.Error
 	switch {

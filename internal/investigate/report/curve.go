@@ -6,6 +6,7 @@ import (
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 )
 
 // The glyphs of a sparkline, from silence to the highest rate.
@@ -23,13 +24,13 @@ const (
 
 // A leakCurve is the curve of one row in the table of leaks.
 type leakCurve struct {
-	*diagnose.Curve
+	*past.Curve
 	title string // what it counts, such as "New producer entries in orders"
 	words string // its period, rhythm and growth
 }
 
 // newLeakCurve returns nil if the leak has no curve.
-func newLeakCurve(title string, curve *diagnose.Curve, pace diagnose.Pace) *leakCurve {
+func newLeakCurve(title string, curve *past.Curve, pace diagnose.Pace) *leakCurve {
 	if curve == nil || len(curve.PerSecond) == 0 || curve.StepSeconds <= 0 {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -13,7 +14,7 @@ import (
 func officeHours() *diagnose.Verdict {
 	v := storm()
 	v.At, v.Covers = time.Date(2026, 11, 23, 0, 0, 0, 0, time.UTC), "This covers 41 topics."
-	c := &diagnose.Curve{
+	c := &past.Curve{
 		From: v.At.AddDate(0, 0, -14), StepSeconds: 3600, PerSecond: make([]float64, 14*24),
 		Rhythm: "weekdays, 08:00 to 18:00 UTC", WeeklyGrowth: 1,
 	}
@@ -50,7 +51,7 @@ func TestCurveIsUnderItsLeak(t *testing.T) {
 	v.Leftovers = []diagnose.Leftover{{
 		Kind: evidence.ConsumerGroups, Unattributed: true, HeapShare: 0.99, PerSecond: 9, Pace: &diagnose.Pace{Mean: true},
 		Onset: &diagnose.Onset{Known: true, At: v.At.Add(-time.Hour)},
-		Curve: &diagnose.Curve{StepSeconds: 3600, PerSecond: []float64{0, 9}, Rhythm: "hourly"},
+		Curve: &past.Curve{StepSeconds: 3600, PerSecond: []float64{0, 9}, Rhythm: "hourly"},
 	}}
 	wantOnce(t, printed(t, v, Style{}), "22 Nov 23:00 UTC  9 groups a second (mean)", "99 %\n    ▁█  2 hours: hourly\n  payments.audit")
 	var md strings.Builder

@@ -9,6 +9,7 @@ import (
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/forecast"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -209,7 +210,7 @@ func heapTable(v *diagnose.Verdict) Table {
 		}
 		if h.HeapMax > 0 {
 			size = phrase.Bytes(h.HeapMax)
-			full = diagnose.RangeOf(h.UntilFull, h.UntilFullMost).Words()
+			full = forecast.RangeOf(h.UntilFull, h.UntilFullMost).Words()
 		}
 		if v.Partial && h.UntilFull < 0 {
 			full = unknown
@@ -240,12 +241,12 @@ func leaked(h *diagnose.Heap) (rate, bytes, plateau float64) {
 
 func sizeTable(v *diagnose.Verdict) Table {
 	t := Table{Title: "For other heap sizes", Head: []string{"Heap", "Full in"}}
-	fills := func(z diagnose.HeapSize) bool { return z.UntilFull >= 0 }
+	fills := func(z forecast.HeapSize) bool { return z.UntilFull >= 0 }
 	if v.Worst == nil || v.Life.Bounded != "" || !slices.ContainsFunc(v.Worst.Sizes, fills) {
 		return t
 	}
 	for _, z := range v.Worst.Sizes {
-		left := diagnose.RangeOf(z.UntilFull, z.UntilFullMost)
+		left := forecast.RangeOf(z.UntilFull, z.UntilFullMost)
 		t.Rows = append(t.Rows, []string{phrase.Bytes(z.HeapMax), left.Words()})
 	}
 	return t

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -13,11 +14,11 @@ func TestOnlyADefaultExpirationIsCalledTheDefault(t *testing.T) {
 	unread := &evidence.Scan{Cluster: evidence.Cluster{Vendor: evidence.VendorKafka}}
 	given := *unread
 	given.Given.BrokerConfigs = evidence.BrokerConfigs{key: "3600000"}
-	measured := diagnose.LifeOfScan(unread)
+	measured := past.LifeOfScan(unread).StateLife
 	measured.Source = evidence.SourceSets + ": measured from the oldest listed entries"
 	for want, life := range map[string]diagnose.StateLife{
-		"That is the default":           diagnose.LifeOfScan(unread),
-		"That value was given":          diagnose.LifeOfScan(&given),
+		"That is the default":           past.LifeOfScan(unread).StateLife,
+		"That value was given":          past.LifeOfScan(&given).StateLife,
 		"the age of the listed entries": measured,
 	} {
 		if got := lifeText(&life); !strings.Contains(got, want) {

@@ -8,6 +8,7 @@ import (
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/forecast"
 )
 
 // curveFiguresMax is the number of leaks that get a chart.
@@ -81,7 +82,7 @@ func courseFigure(v *diagnose.Verdict) Figure {
 	limit := "assumed heap of " + phrase.Bytes(size)
 	if h.HeapMax > 0 {
 		limit = "heap of " + phrase.Bytes(size)
-		earliest := y.of(diagnose.Fillable*size - h.RestMost)
+		earliest := y.of(forecast.Fillable*size - h.RestMost)
 		latest := y.of(size - h.RestLeast)
 		s.rect("error", x.at, latest, x.until-x.at, earliest-latest)
 		f.Caption += " The red zone is the range in which a leak would fill the heap, which also holds other data."

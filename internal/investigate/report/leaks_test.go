@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/advice"
 )
 
 // The end of a long name tells the application from its namesakes, so a terminal must not lose it.
@@ -15,8 +16,8 @@ func TestLongApplicationsAndRepairsAreNotLost(t *testing.T) {
 		Level:    diagnose.Storm,
 		Suspects: []diagnose.Topic{{Name: "orders", Application: application}},
 		Remedies: []diagnose.Remedy{{
-			Kind:     diagnose.KindRepair,
-			Priority: diagnose.Next,
+			Kind:     advice.KindRepair,
+			Priority: advice.Next,
 			Leak:     "orders",
 			Effect:   change,
 			Command:  "ottla investigate explain H4b",

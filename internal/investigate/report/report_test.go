@@ -12,6 +12,9 @@ import (
 	"unicode/utf8"
 
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/advice"
+	"ottla/internal/investigate/diagnose/judge"
+	"ottla/internal/investigate/diagnose/suspect"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -57,22 +60,22 @@ func storm() *diagnose.Verdict {
 
 func stormRemedies() []diagnose.Remedy {
 	return []diagnose.Remedy{
-		{ID: "R1", Kind: "free memory", Priority: diagnose.Now, Title: "Make the brokers forget idle producers after 1 hour.", Effect: "They then level off at 40 MiB.",
+		{ID: "R1", Kind: "free memory", Priority: advice.Now, Title: "Make the brokers forget idle producers after 1 hour.", Effect: "They then level off at 40 MiB.",
 			Command: "ottla kafka-configs.sh --bootstrap-server kafka.example:9092 --alter --entity-type brokers --entity-default --add-config producer.id.expiration.ms=3600000",
 			Risk:    "A late retry may be stored twice.", Undo: "# Remove the setting.", Check: "ottla investigate --verify-fix before.json"},
-		{ID: "R3", Kind: diagnose.KindRepair, Priority: diagnose.Next, Leak: "payments.audit", Title: "Repair the application.", Effect: "Keep one producer.",
+		{ID: "R3", Kind: advice.KindRepair, Priority: advice.Next, Leak: "payments.audit", Title: "Repair the application.", Effect: "Keep one producer.",
 			Command: "ottla investigate explain H1", Code: "static Producer producer;"},
 		{ID: "R4", Kind: "prevent", Title: "Watch the cluster.", Command: "ottla investigate watch"},
-		{ID: "R0", Kind: diagnose.KindUseless, Priority: diagnose.Next, Title: "lowering retention", Why: "An entry outlives its records."},
+		{ID: "R0", Kind: advice.KindUseless, Priority: advice.Next, Title: "lowering retention", Why: "An entry outlives its records."},
 	}
 }
 
 func stormHorsemen() []diagnose.Horseman {
 	return []diagnose.Horseman{
-		{ID: "H1", Name: "recreated producer", Status: diagnose.Found, Confidence: diagnose.Confirmed, Sentence: "2292 new producers a minute; half of them live less than 12 ms and write 1 batch"},
-		{ID: "H2", Name: "idempotence on", Status: diagnose.Found, Confidence: diagnose.Likely, Sentence: "100 % of their batches carry a producer id"},
-		{ID: "H3", Name: "long life", Status: diagnose.Found, Confidence: diagnose.Likely, Sentence: "an entry lives 7 days: 5.7 GiB when it stops growing, 283 % of the heap"},
-		{ID: "H4", Name: "no stable id", Status: diagnose.Found, Confidence: diagnose.Likely, Sentence: "100 % of the new producers have no transactional.id"},
+		{ID: "H1", Name: "recreated producer", Status: diagnose.Found, Confidence: evidence.Confirmed, Sentence: "2292 new producers a minute; half of them live less than 12 ms and write 1 batch"},
+		{ID: "H2", Name: "idempotence on", Status: diagnose.Found, Confidence: evidence.Likely, Sentence: "100 % of their batches carry a producer id"},
+		{ID: "H3", Name: "long life", Status: diagnose.Found, Confidence: evidence.Likely, Sentence: "an entry lives 7 days: 5.7 GiB when it stops growing, 283 % of the heap"},
+		{ID: "H4", Name: "no stable id", Status: diagnose.Found, Confidence: evidence.Likely, Sentence: "100 % of the new producers have no transactional.id"},
 		{ID: "H5", Name: "immortal producers", Status: diagnose.Absent, Sentence: "no record is dated in the future"},
 	}
 }
@@ -81,10 +84,10 @@ func stormSuspects() []diagnose.Topic {
 	return []diagnose.Topic{
 		{Name: "payments.audit", Partitions: 6, Replicas: 3, Sampled: 6, Batches: 5200, Producers: 5188, Newborn: 5188, NewbornShare: 1, IdempotentShare: 1, BatchesMedian: 1,
 			LifeMedian: 0.012, BirthsPerSecond: 36.9, EntriesPerSecond: 36.9, Explains: 0.966, Live: 3_100_000, LiveBound: 3_200_000, HeapShare: 0.97, PIDLeast: 3000, PIDMost: 3_190_000,
-			Lives: [9]int64{5100, 88}, Application: "User:payments-audit", Confidence: diagnose.Confirmed, Pace: diagnose.Pace{Activity: diagnose.Running},
+			Lives: [9]int64{5100, 88}, Application: "User:payments-audit", Confidence: evidence.Confirmed, Pace: diagnose.Pace{Activity: diagnose.Running},
 			Onset: &diagnose.Onset{Known: true, At: time.Date(2026, 11, 20, 10, 10, 0, 0, time.UTC), NewTopics: []string{"payments.audit"}},
-			Frees: &diagnose.Relief{Broker: 2, Bytes: 818e6, Share: 0.38, Seconds: 605_400},
-			Who:   []diagnose.Suspect{{What: "principal", Name: "User:payments-audit", Confidence: diagnose.Likely, Source: evidence.SourceACLs, Why: "the only one with WRITE on the topic"}}},
+			Frees: &judge.Relief{Broker: 2, Bytes: 818e6, Share: 0.38, Seconds: 605_400},
+			Who:   []suspect.Suspect{{What: "principal", Name: "User:payments-audit", Confidence: evidence.Likely, Source: evidence.SourceACLs, Why: "the only one with WRITE on the topic"}}},
 		{Name: "orders", Partitions: 12, Replicas: 3, Sampled: 12, Batches: 900, Producers: 14, Newborn: 1, NewbornShare: 0.07, IdempotentShare: 1, BatchesMedian: 60,
 			LifeMedian: 3600, BirthsPerSecond: 0.01, Explains: 0.0003, Live: -1, LiveBound: 900, HeapShare: 0.0001, Lives: [9]int64{0, 1, 13}, Minor: true},
 	}

@@ -19,7 +19,8 @@ import (
 
 // TestSchema keeps the documented schemas equal to the types: they are made from the fields, their tags and their comments.
 func TestSchema(t *testing.T) {
-	comments := fieldComments(t, "../diagnose", "../evidence")
+	comments := fieldComments(t, "../diagnose", "../diagnose/setup", "../diagnose/suspect", "../diagnose/past",
+		"../diagnose/forecast", "../diagnose/judge", "../diagnose/advice", "../evidence")
 	for name, v := range map[string]any{
 		"investigate.schema.json": diagnose.Verdict{}, "investigate-fix.schema.json": diagnose.Fix{}, "investigate-scan.schema.json": evidence.Scan{},
 	} {
@@ -63,7 +64,7 @@ func TestSchemaRequiresOnlyFieldsThatAreAlwaysWritten(t *testing.T) {
 }
 
 type schemas struct {
-	comments map[string]string // "Verdict.Sentence" to its comment
+	comments map[string]string // "diagnose.Verdict.Sentence" to its comment
 	defs     map[string]any
 }
 
@@ -100,12 +101,12 @@ func (s *schemas) of(t reflect.Type) map[string]any {
 func (s *schemas) object(t reflect.Type) map[string]any {
 	properties, required := map[string]any{}, []string{}
 	for f := range t.Fields() {
-		if !f.IsExported() {
+		if !f.IsExported() || f.Tag.Get("json") == "-" {
 			continue
 		}
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		p := s.of(f.Type)
-		if c := s.comments[t.Name()+"."+f.Name]; c != "" {
+		if c := s.comments[t.String()+"."+f.Name]; c != "" {
 			p["description"] = c
 		}
 		properties[name] = p
@@ -114,7 +115,7 @@ func (s *schemas) object(t reflect.Type) map[string]any {
 		}
 	}
 	out := map[string]any{"type": "object", "properties": properties, "required": required}
-	if c := s.comments[t.Name()]; c != "" {
+	if c := s.comments[t.String()]; c != "" {
 		out["description"] = c
 	}
 	return out
@@ -135,7 +136,7 @@ func fieldComments(t *testing.T, dirs ...string) map[string]string {
 			}
 			ast.Inspect(parsed, func(n ast.Node) bool {
 				if d, is := n.(*ast.GenDecl); is {
-					typeComments(d, out)
+					typeComments(parsed.Name.Name, d, out)
 				}
 				return true
 			})
@@ -144,20 +145,20 @@ func fieldComments(t *testing.T, dirs ...string) map[string]string {
 	return out
 }
 
-func typeComments(d *ast.GenDecl, out map[string]string) {
+func typeComments(pkg string, d *ast.GenDecl, out map[string]string) {
 	for _, spec := range d.Specs {
 		named, is := spec.(*ast.TypeSpec)
 		if !is {
 			continue
 		}
-		out[named.Name.Name] = oneLine(d.Doc)
+		out[pkg+"."+named.Name.Name] = oneLine(d.Doc)
 		fields, is := named.Type.(*ast.StructType)
 		if !is {
 			continue
 		}
 		for _, f := range fields.Fields.List {
 			for _, name := range f.Names {
-				out[named.Name.Name+"."+name.Name] = strings.TrimSpace(oneLine(f.Doc) + " " + oneLine(f.Comment))
+				out[pkg+"."+named.Name.Name+"."+name.Name] = strings.TrimSpace(oneLine(f.Doc) + " " + oneLine(f.Comment))
 			}
 		}
 	}

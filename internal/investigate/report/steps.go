@@ -6,6 +6,8 @@ import (
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/advice"
+	"ottla/internal/investigate/evidence"
 )
 
 // Step is one numbered action in the report.
@@ -34,14 +36,14 @@ func (out *View) addSteps(v *diagnose.Verdict) map[string]int {
 	out.NoHelp.Title = "Measures that do not help"
 	for i := range v.Remedies {
 		switch r := &v.Remedies[i]; {
-		case r.Kind == diagnose.KindUseless:
+		case r.Kind == advice.KindUseless:
 			out.NoHelp.Rows = append(out.NoHelp.Rows, []string{phrase.Capital(r.Title), r.Why})
 			if r.Priority != "" {
 				useless = append(useless, r.Title)
 			}
 		case r.Priority == "":
 			out.Further = append(out.Further, stepOf(r))
-		case r.Kind == diagnose.KindRepair && r.Leak != "":
+		case r.Kind == advice.KindRepair && r.Leak != "":
 			// All repairs share one step, at the place of the first.
 			if repairs < 0 {
 				repairs = len(out.Steps)
@@ -50,7 +52,7 @@ func (out *View) addSteps(v *diagnose.Verdict) map[string]int {
 			out.Steps[repairs].addRepair(r)
 		default:
 			out.Steps = append(out.Steps, stepOf(r))
-			if r.Kind == diagnose.KindWho && finds[r.Leak] == 0 {
+			if r.Kind == advice.KindWho && finds[r.Leak] == 0 {
 				finds[r.Leak] = len(out.Steps)
 			}
 		}
@@ -74,7 +76,7 @@ func (out *View) addSteps(v *diagnose.Verdict) map[string]int {
 func stepOf(r *diagnose.Remedy) Step {
 	s := Step{id: r.ID, Title: r.Title, Command: r.Command}
 	check := r.Check
-	if r.Priority == diagnose.Now {
+	if r.Priority == advice.Now {
 		s.Title = "NOW: " + uncapital(r.Title)
 	}
 	if r.Needs != "" {
@@ -125,9 +127,9 @@ func furtherNotes(v *diagnose.Verdict) (notes []string) {
 		notes = append(notes, "To use Kafka's own scripts (2.6 and later), remove the word ottla before their names.")
 	}
 	confirmed := slices.ContainsFunc(v.Suspects, func(t diagnose.Topic) bool {
-		return t.Confidence == diagnose.Confirmed && !t.Minor
+		return t.Confidence == evidence.Confirmed && !t.Minor
 	})
-	requested := has(func(r diagnose.Remedy) bool { return r.Priority == diagnose.Requested })
+	requested := has(func(r diagnose.Remedy) bool { return r.Priority == advice.Requested })
 	if confirmed && v.Level != diagnose.Healthy && !requested {
 		notes = append(notes, "Blocking or deleting a topic loses records. --remedies-for TOPIC prints those commands.")
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/advice"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -35,7 +36,7 @@ func TestTableOfLeaks(t *testing.T) {
 			{Kind: evidence.TransactionalIDs, Leaks: true},
 			{Kind: evidence.ConsumerGroups, Leaks: true, Unattributed: true, Prefix: "report-", PerSecond: 9, RateBasis: evidence.Estimated, HeapShare: 0.3},
 		},
-		Remedies: []diagnose.Remedy{{Priority: diagnose.Now, Title: "Free."}, {Priority: diagnose.Next, Kind: diagnose.KindWho, Leak: "a"}},
+		Remedies: []diagnose.Remedy{{Priority: advice.Now, Title: "Free."}, {Priority: advice.Next, Kind: advice.KindWho, Leak: "a"}},
 	}
 	want := [][]string{
 		{"a", "unknown (see step 2)", "13:13 UTC", "70 a second", "50 %"},

@@ -1,7 +1,7 @@
 package watch
 
 import (
-	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -9,7 +9,7 @@ import (
 // of their times, so that its own ids are not counted. The zero value is ready to use.
 type births struct {
 	model   evidence.IDModel
-	walk    diagnose.IDWalk
+	walk    past.IDWalk
 	shown   float64 // never falls
 	carried float64 // the count before walk began
 }
@@ -23,7 +23,7 @@ func (b *births) round(model evidence.IDModel, probes []evidence.CounterProbe) {
 		if model != evidence.IDsUnknown {
 			b.model = model
 		}
-		b.walk, b.carried = diagnose.NewIDWalk(b.model, probes...), b.shown
+		b.walk, b.carried = past.NewIDWalk(b.model, probes...), b.shown
 	}
 	if b.model != evidence.IDsInBlocks && b.model != evidence.IDsGlobal {
 		return
@@ -33,7 +33,7 @@ func (b *births) round(model evidence.IDModel, probes []evidence.CounterProbe) {
 			continue
 		}
 		if b.walk.EndsAt(p) {
-			b.walk, b.carried = diagnose.NewIDWalk(b.model, p), max(b.shown, b.carried+b.walk.Count())
+			b.walk, b.carried = past.NewIDWalk(b.model, p), max(b.shown, b.carried+b.walk.Count())
 		}
 		b.walk.Add(p)
 	}

@@ -13,6 +13,7 @@ import (
 	"ottla/internal/base/longtest"
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/advice"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -247,8 +248,8 @@ func TestStormThatBecomesUrgentIsLogged(t *testing.T) {
 	var log strings.Builder
 	w, _ := watched(t, &scheduled{})
 	w.o.Log = &log
-	for _, left := range []float64{9 * day, 8 * day, 60} {
-		v := &diagnose.Verdict{Level: diagnose.Storm, Exit: 2, Worst: &diagnose.Heap{HeapMax: 1 << 30, UntilFull: left}}
+	for _, urgency := range []advice.Urgency{advice.Waits, advice.Waits, advice.ActNow} {
+		v := &diagnose.Verdict{Level: diagnose.Storm, Exit: 2, CanWait: urgency}
 		v.Suspects = []diagnose.Topic{{Name: "mails"}}
 		v.Sentence = "STORM: " + v.Urgency()
 		w.show(&evidence.Scan{Ended: time.Unix(1, 0)}, v, gauge{}, 0)

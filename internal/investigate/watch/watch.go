@@ -14,6 +14,8 @@ import (
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/curve"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/judge"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/report"
 )
@@ -23,7 +25,7 @@ const (
 	DefaultEvery        = 10 * time.Minute
 	DefaultCounterEvery = time.Minute
 	// TopicsMax bounds Options.Topics: a verdict names no more suspects.
-	TopicsMax = diagnose.SuspectsMax
+	TopicsMax = judge.SuspectsMax
 )
 
 const (
@@ -209,7 +211,7 @@ func (w *Watch) count(scan *evidence.Scan) gauge {
 	// Only a full scan finds out how ids are handed out. Before the first one, the vendor decides.
 	model := w.births.model
 	if scan.Cluster.IDs != evidence.IDsUnknown || model == evidence.IDsUnknown {
-		model = diagnose.BirthsByCounter(scan).Model
+		model = past.BirthsByCounter(scan).Model
 	}
 	w.births.round(model, probes)
 	w.probes = append(w.probes, probes...)
@@ -220,7 +222,7 @@ func (w *Watch) count(scan *evidence.Scan) gauge {
 	w.issued.add(probes[len(probes)-1].At, w.births.shown)
 	was, is := w.reading, reading{probes[len(probes)-1].At, w.births.shown, gauge{}, probes}
 	both := slices.Concat(was.probes, probes)
-	b := diagnose.BirthsByCounter(&evidence.Scan{Cluster: evidence.Cluster{IDs: model}, Brokers: scan.Brokers, Counter: both})
+	b := past.BirthsByCounter(&evidence.Scan{Cluster: evidence.Cluster{IDs: model}, Brokers: scan.Brokers, Counter: both})
 	span := is.at.Sub(was.at)
 	if !was.at.IsZero() && span < rateSpanMin {
 		w.reading.probes = both

@@ -22,6 +22,7 @@ import (
 
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/forecast"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -333,7 +334,7 @@ func TestShownVerdict(t *testing.T) {
 		Births: diagnose.Births{Known: true, PerSecond: 38},
 		Heap: []diagnose.Heap{
 			{Broker: 1, Entries: 1000, Bytes: 264_000, Plateau: 5e8, HeapMax: 4 << 30, UntilFull: 3600},
-			{Broker: 2, Plateau: 5e8, JudgedMax: 6 << 30, UntilFull: -1, Sizes: []diagnose.HeapSize{{HeapMax: 1 << 30, UntilFull: 60}, {HeapMax: 6 << 30, UntilFull: 7200}}},
+			{Broker: 2, Plateau: 5e8, JudgedMax: 6 << 30, UntilFull: -1, Sizes: []forecast.HeapSize{{HeapMax: 1 << 30, UntilFull: 60}, {HeapMax: 6 << 30, UntilFull: 7200}}},
 			{Broker: 3, HeapMax: 4 << 30, UntilFull: -1},
 		},
 		Suspects: []diagnose.Topic{{Name: "payments", NewbornShare: 0.99, Explains: 0.9}},

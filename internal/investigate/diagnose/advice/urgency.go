@@ -1,0 +1,131 @@
+package advice
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"ottla/internal/base/phrase"
+	"ottla/internal/investigate/curve"
+	"ottla/internal/investigate/diagnose/calc"
+	"ottla/internal/investigate/diagnose/forecast"
+	"ottla/internal/investigate/diagnose/judge"
+	"ottla/internal/investigate/diagnose/past"
+	"ottla/internal/investigate/evidence"
+)
+
+const idMeasure = "R0-measure"
+
+// Urgency is whether the cluster can wait until working hours.
+type Urgency int
+
+// The values of Urgency.
+const (
+	NotInQuestion Urgency = iota // the brokers' memory is not at risk
+	ActNow
+	Undecided
+	DependsOnHeapSize
+	DependsOnMeasurement
+	WaitsUnlessRestart
+	LeakWaits // the leak can wait, but the scan has not seen everything else
+	Waits
+)
+
+// MustMeasure reports whether the first step is to measure the heap.
+func MustMeasure(remedies []Remedy) bool { return len(remedies) > 0 && remedies[0].ID == idMeasure }
+
+// urgency agrees with the first of the remedies.
+func (t *treatment) urgency(remedies []Remedy) Urgency {
+	h := t.Worst
+	unmeasured := func(t judge.Topic) bool {
+		return !t.Minor && t.Pace.Activity == past.Unmeasured && !t.Pace.Intermittent()
+	}
+	switch {
+	case t.Level == judge.Healthy || !t.KeepsOnHeap():
+		return NotInQuestion
+	case slices.ContainsFunc(remedies, func(r Remedy) bool { return r.Priority == Now }):
+		return ActNow
+	case t.Level == judge.Inconclusive || h == nil || t.FillsIfResumed():
+		return Undecided
+	case h.HeapMax == 0:
+		return DependsOnHeapSize
+	case h.Deadline() < calc.Day && MustMeasure(remedies):
+		return DependsOnMeasurement
+	case h.Deadline() < calc.Day && (t.Leaks() || t.Level == judge.Storm):
+		return ActNow
+	case h.Deadline() < calc.Day || !t.Leaks():
+		return Undecided
+	case len(t.Missing) > 0 || t.Incomplete() || slices.ContainsFunc(t.Suspects, unmeasured):
+		return Undecided // The forecast rests on incomplete evidence.
+	case len(t.Assumed) > 0 || t.NextRunCanFill():
+		return Undecided
+	case t.Restart.Unsafe():
+		return WaitsUnlessRestart
+	case t.Partial() || (len(h.Parts) > 0 && h.Parts[0].Basis == evidence.AtLeast):
+		return LeakWaits
+	}
+	return Waits
+}
+
+// horizonOf returns the period within which a time falls: a day, a week, or curve.Forever.
+func horizonOf(left time.Duration) time.Duration {
+	for _, horizon := range []time.Duration{calc.Day, calc.Week} {
+		if left < horizon {
+			return horizon
+		}
+	}
+	return curve.Forever
+}
+
+// measure returns the step that measures the heap, if the time left is urgent only in case the broker needs much of its
+// heap for other things. An estimate alone does not justify the risks of a remedy at night.
+func (t *treatment) measure() []Remedy {
+	h := t.Worst
+	allBrokersRun := !t.Scan.Remains && !t.died() && len(t.Missing) == 0
+	if !allBrokersRun || !t.KeepsOnHeap() || !t.sure() || t.FillsIfResumed() {
+		return nil
+	}
+	if h == nil || h.RestLeast >= h.RestMost { // There is no range that a measurement could narrow.
+		return nil
+	}
+	horizon := horizonOf(t.untilFull())
+	if horizon == curve.Forever || h.TimeLeft().Latest < forecast.WideFactor*horizon {
+		return nil // The heap is full soon, whatever the measurement shows.
+	}
+	measuredFills := func(other forecast.Heap) bool {
+		return t.Scan.Given.HeapsUsed[other.Broker] > 0 && other.RestLeast >= other.RestMost &&
+			other.Deadline() < horizon
+	}
+	if slices.ContainsFunc(t.Heaps, measuredFills) { // No measurement of another broker can gain time.
+		return nil
+	}
+	// limit is the most that may be in use now, if the heap is to last until the horizon.
+	limit := forecast.Fillable*h.HeapMax - (h.Load.Project(curve.High).Peak(0, horizon) - h.Taken())
+	if limit <= h.RestLeast+h.Taken() { // Even an idle broker uses more.
+		return nil
+	}
+	broker := phrase.Broker(h.Broker)
+	r := Remedy{
+		ID:       idMeasure,
+		Kind:     kindVerify,
+		Priority: Next,
+		Title:    "Measure the heap of " + broker + ".",
+		Effect: fmt.Sprintf("The scan could not see what connections and requests take. If more than %s is in use, less than %s may be left",
+			phrase.Bytes(min(limit, h.RestMost+h.Taken())), phrase.Duration(horizon)),
+		Command: t.lookMeasured() + " --metrics " + unknown("METRICS", "the Prometheus URL of the broker"),
+	}
+	if horizon == calc.Day {
+		r.Effect += ", and the next step cannot wait"
+	}
+	r.Effect += "."
+	if !t.place.Managed() {
+		r.Command = lines(r.Command,
+			comments("Or, where "+broker+" runs. This pauses the broker, usually for a few seconds."),
+			findBroker(h.Broker),
+			`HEAP_USED=$(jcmd `+brokerPID+` GC.class_histogram | `+
+				`awk '/^Total/ {print int($3 / 1048576) + 1 "MiB"}'); echo "HEAP_USED=$HEAP_USED"`,
+			t.lookMeasured()+fmt.Sprintf(" --heap-used %d=", h.Broker)+
+				unknown("HEAP_USED", "the size that jcmd measured"))
+	}
+	return []Remedy{r}
+}

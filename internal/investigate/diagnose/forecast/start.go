@@ -1,0 +1,379 @@
+package forecast
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ottla/internal/investigate/diagnose/calc"
+	"ottla/internal/investigate/diagnose/past"
+	"ottla/internal/investigate/diagnose/setup"
+	"ottla/internal/investigate/evidence"
+)
+
+// This file computes the heap that a broker needs to start. From 2.3 to 4.4, Kafka loads each partition like this
+// (Log.loadSegments, later LogLoader.load, and ProducerStateManager):
+//
+//  1. After an unclean stop, it deletes the snapshots after the start of the last segment. It reads the newest one that
+//     is left, adds every producer in the log after it without regard to their age, and writes a new snapshot.
+//  2. It reads the newest snapshot as a whole, and only then drops the entries that have expired.
+//  3. A version with SnapshotEntriesMax deletes each snapshot that is larger, and replays the log after the newest one
+//     that is left. Those producers stay until the first check for expired ones, ten minutes after the start.
+//
+// So the expired producers of steps 1 and 2 take heap only while a thread loads their partition. Those of step 3 add up
+// over all partitions.
+
+const (
+	keyRecoveryThreads = "num.recovery.threads.per.data.dir"
+	keyLogDirs         = "log.dirs"
+	// recoveryThreadsAssumed is how many partitions a broker is assumed to load at once if its settings were not read.
+	// Operators often raise the setting to the number of cores.
+	recoveryThreadsAssumed = 8
+
+	// An entry takes these bytes in addition while Kafka reads or writes a snapshot: its 46 bytes in the buffer, and an
+	// object in a list. That is a ProducerSnapshot.ProducerEntry from 4.0 on, and before that a Struct of boxed fields.
+	snapshotCopyBytes = 120
+	structCopyBytes   = 220
+	// replayCopyBytes is the same for step 3, in which Kafka first builds a ProducerAppendInfo for each producer of a
+	// segment (UnifiedLog.loadProducersFromRecords).
+	replayCopyBytes = 260
+
+	// nearLimit is the estimated number of entries from which a snapshot counts as too large.
+	nearLimit = 0.8 * setup.SnapshotEntriesMax
+
+	// StartEntriesMin is the number of entries below which a partition without a leak makes no difference to a start.
+	StartEntriesMin = 10_000
+)
+
+// StartHeap is the smallest -Xmx with which a broker starts, in bytes.
+type StartHeap struct {
+	// CleanBytes applies after a clean stop, and CrashBytes after any other.
+	CleanBytes float64 `json:"clean_bytes"`
+	CrashBytes float64 `json:"crash_bytes"`
+	// AtLeast is set if a start may replay records that were not read.
+	AtLeast bool `json:"at_least,omitempty"`
+}
+
+// A storedPartition has the numbers of producer entries that a starting broker finds in one partition.
+type storedPartition struct {
+	past.PartitionKey
+	replicas []int32
+	size     float64 // the bytes of an entry
+
+	held      float64 // on the heap now, and so already in the broker's load
+	expired   float64 // of held; only the files of a broker have such entries
+	unexpired float64 // by the expiration that applies during a start
+	saved     float64 // in the newest snapshot
+	base      float64 // in the snapshot at the start of the last segment
+	recovered float64 // in the last segment, and unexpired in base
+	logged    float64 // in the newest snapshot within SnapshotEntriesMax, and in the log after it
+
+	exact bool // the numbers are counts of a snapshot or a heap, and no estimates
+}
+
+// A startKind selects the rules for one start.
+type startKind struct {
+	crashed bool
+	limited bool // the version has SnapshotEntriesMax
+}
+
+// read returns the entries of the largest snapshot that a start reads of p.
+func (p *storedPartition) read(kind startKind) float64 {
+	if kind.crashed {
+		return max(p.saved, p.base, p.recovered)
+	}
+	return p.saved
+}
+
+// tooLarge reports whether a snapshot of p with so many entries may exceed SnapshotEntriesMax.
+func (p *storedPartition) tooLarge(entries float64) bool {
+	if p.exact {
+		return entries > setup.SnapshotEntriesMax
+	}
+	return entries >= nearLimit
+}
+
+// load returns the most entries that are on the heap while a broker loads p, and those that remain afterwards.
+func (p *storedPartition) load(kind startKind) (peak, kept float64, discards bool) {
+	read := p.read(kind)
+	if !kind.limited || !p.tooLarge(read) {
+		return read, max(p.held-p.expired, min(read, p.unexpired)), false
+	}
+	// The snapshot that a recovery has just written is too large, but the one before it is not.
+	if !p.tooLarge(max(p.saved, p.base)) {
+		return read, read, true
+	}
+	return max(read, p.logged), max(read, p.logged), true
+}
+
+// A Start is what one broker loads when it starts.
+type Start struct {
+	Broker int32
+	Bytes  float64 // the smallest heap
+	added  float64 // the part of bytes that the running broker does not need
+	kept   float64 // the bytes of leaked state once all partitions are loaded
+	// These describe the partitions of which the start loads expired producers.
+	producers  float64
+	partitions []evidence.Replay
+	topics     []string
+	discards   bool
+	// Largest is the partition with the most entries.
+	Largest        past.PartitionKey
+	LargestEntries float64
+}
+
+// Replays reports whether the start loads clearly more producers than the running broker holds.
+func (s *Start) Replays() bool { return s.producers > 0 }
+
+func (s *Start) replay() StartupReplay {
+	return StartupReplay{Producers: s.producers, Topics: s.topics, Discards: s.discards, Bytes: s.Bytes}
+}
+
+// startOf returns the start of a broker that has replicas of the given partitions.
+func (f *Forecast) startOf(broker int32, partitions []*storedPartition, kind startKind) Start {
+	s := Start{Broker: broker}
+	copyBytes := float64(snapshotCopyBytes)
+	if f.Version.SomeBelow(4, 0) || !f.Version.Known() {
+		copyBytes = structCopyBytes
+	}
+	l := f.Loaded[broker]
+	// the bytes that stay, without and of these partitions
+	others := l.Bytes()
+	loaded := 0.0
+	var passing []float64 // the bytes that each partition takes only while it is loaded
+	for _, p := range partitions {
+		peak, kept, discards := p.load(kind)
+		others -= p.held * p.size
+		loaded += kept * p.size
+		loading := p.size + copyBytes
+		if discards {
+			loading = p.size + replayCopyBytes
+		}
+		passing = append(passing, max(peak*loading-kept*p.size, 0))
+		if peak > s.LargestEntries {
+			s.Largest = p.PartitionKey
+			s.LargestEntries = peak
+		}
+		if discards || peak > NearlySame*(p.held-p.expired)+StartEntriesMin {
+			s.producers = calc.Finite(s.producers + peak)
+			s.partitions = append(s.partitions, evidence.Replay{
+				Topic:     p.Topic,
+				Partition: p.Index,
+				Producers: int64(min(peak, 1e18)),
+			})
+			if p.Topic != "" {
+				s.topics = calc.AppendUnique(s.topics, p.Topic)
+			}
+			s.discards = s.discards || discards
+		}
+	}
+	s.kept = calc.Finite(max(others, 0) + loaded)
+	highest := s.kept
+	// Any of the largest partitions may be loaded at the same time.
+	slices.SortFunc(passing, func(a, b float64) int { return cmp.Compare(b, a) })
+	for _, bytes := range passing[:min(len(passing), f.RecoveryThreads(broker))] {
+		highest += bytes
+	}
+	idle := f.idleHeap() + float64(l.Partitions)*partitionHeap
+	// The cleaner allocates its buffer only after the partitions are loaded. Its size may be an assumption, and a
+	// broker that has run cannot have needed most of its heap for it.
+	running := idle + f.Cleaner
+	if f.HeapMax > 0 {
+		running = min(running, runnable*float64(f.HeapMax))
+	}
+	s.Bytes = calc.Finite(max(idle+highest, running+s.kept) / Fillable)
+	s.added = calc.Finite(max(highest-min(l.Bytes(), s.kept), 0) / Fillable)
+	return s
+}
+
+// RecoveryThreads returns the number of partitions that a broker loads at once.
+func (f *Forecast) RecoveryThreads(broker int32) int {
+	configs, _ := f.RecoverySettings(broker)
+	threads := calc.NumberOf(configs[keyRecoveryThreads].Value)
+	if threads < 1 {
+		threads = 2 // The default has been 2 since 4.0.
+		if f.Version.Most.Below(4, 0) {
+			threads = 1
+		}
+	}
+	directories := 1 + strings.Count(configs[keyLogDirs].Value, ",")
+	return int(min(threads, evidence.PartitionsMax)) * directories
+}
+
+// starts returns the start of each broker that has one of the partitions.
+func (f *Forecast) starts(partitions []storedPartition, kind startKind) map[int32]Start {
+	byBroker := map[int32][]*storedPartition{}
+	for i := range partitions {
+		for _, id := range partitions[i].replicas {
+			byBroker[id] = append(byBroker[id], &partitions[i])
+		}
+	}
+	out := map[int32]Start{}
+	for i := range f.Heaps {
+		id := f.Heaps[i].Broker
+		out[id] = f.startOf(id, byBroker[id], kind)
+	}
+	return out
+}
+
+// hardestStart returns the start that needs the largest share of its broker's heap, and that heap in bytes.
+func (f *Forecast) hardestStart(partitions []storedPartition, kind startKind) (hardest Start, heap float64) {
+	return f.hardestOf(f.starts(partitions, kind))
+}
+
+// hardestOf is like hardestStart, for starts that are already computed.
+func (f *Forecast) hardestOf(starts map[int32]Start) (hardest Start, heap float64) {
+	for i := range f.Heaps {
+		h := &f.Heaps[i]
+		if s := starts[h.Broker]; heap == 0 || s.Bytes/h.JudgedMax > hardest.Bytes/heap {
+			hardest = s
+			heap = h.JudgedMax
+		}
+	}
+	return hardest, heap
+}
+
+// LoadsProducers reports whether the brokers keep producers in snapshots and segments, as Apache Kafka does.
+func (f *Forecast) LoadsProducers() bool {
+	return setup.LikeKafka(f.Scan.Cluster.Vendor) && f.Life.Bounded == ""
+}
+
+// LimitsSnapshots reports whether the brokers may discard a large snapshot, or one has done so.
+func (f *Forecast) limitsSnapshots() bool {
+	return f.Version.MayLimitSnapshots() || len(f.Scan.Replays) > 0
+}
+
+// addStarts sets Start in each broker's heap, and what the hardest start after a crash would load now.
+func (f *Forecast) addStarts() {
+	if !f.LoadsProducers() {
+		return
+	}
+	now := f.logs.from(f.Scan.Ended)(0)
+	clean := f.starts(now, startKind{limited: f.limitsSnapshots()})
+	crash := f.starts(now, startKind{crashed: true, limited: f.limitsSnapshots()})
+	unread := f.MayReplayUnread()
+	for i := range f.Heaps {
+		h := &f.Heaps[i]
+		h.Start = &StartHeap{CleanBytes: clean[h.Broker].Bytes, CrashBytes: crash[h.Broker].Bytes, AtLeast: unread}
+	}
+	hardest, _ := f.hardestOf(crash)
+	f.Replay = hardest.replay()
+	f.Replay.AtLeast = unread
+	f.Replayed = hardest.partitions
+}
+
+// MayReplayUnread reports whether a start may replay a part of a log that the evidence does not cover.
+func (f *Forecast) MayReplayUnread() bool {
+	if f.Scan.Remains {
+		isBound := func(r evidence.Replay) bool { return r.AtLeast }
+		isPartial := func(r evidence.Recovery) bool { return r.AtLeast }
+		lacksFiles := len(f.logs) > len(f.Scan.Recoveries)
+		return len(f.Scan.Recoveries) == 0 || lacksFiles || slices.ContainsFunc(f.Scan.Replays, isBound) ||
+			slices.ContainsFunc(f.Scan.Recoveries, isPartial)
+	}
+	unread := 0.0
+	for _, p := range f.PartitionsWhere(func(p *evidence.Partition) bool { return !f.HasHistory(p.Topic) }) {
+		if p.End < 0 {
+			return true
+		}
+		// Each record can be from another producer, so the records are an upper bound on the entries.
+		unread += float64(p.End - max(p.Start, 0))
+	}
+	return f.CouldMatter(unread) || f.UnreadLeaks() != nil
+}
+
+// storedLogs returns the partitions that matter to a start.
+func (f *Forecast) storedLogs() partitionLogs {
+	switch {
+	case !f.LoadsProducers():
+		return nil
+	case f.Scan.Remains:
+		return f.foundInFiles()
+	}
+	return f.estimateLogs()
+}
+
+// foundInFiles returns the partitions of a broker's remains.
+func (f *Forecast) foundInFiles() (out partitionLogs) {
+	index := map[past.PartitionKey]int{}
+	var replicas []int32
+	size := f.EntryBytes(1)
+	for i := range f.Heaps {
+		replicas = append(replicas, f.Heaps[i].Broker)
+		size = max(size, f.Heaps[i].EntryBytes)
+	}
+	at := func(key past.PartitionKey) *storedPartition {
+		if _, found := index[key]; !found || key.Topic == "" {
+			p := storedPartition{PartitionKey: key, replicas: replicas, size: size, exact: true}
+			if set := f.Sets[key]; set != nil {
+				p.held = float64(set.Producers)
+			}
+			index[key] = len(out)
+			out = append(out, partitionLog{now: p})
+		}
+		return &out[index[key]].now
+	}
+	for _, r := range f.Scan.Recoveries {
+		p := at(past.PartitionKey{Topic: r.Topic, Index: r.Partition})
+		p.exact = r.Producers == 0 // The producers of segments are counted in a sample.
+		p.expired = min(float64(max(r.SavedExpired, 0)), p.held)
+		p.saved = max(float64(r.Saved), p.held-p.expired)
+		p.base = float64(max(r.Base, 0))
+		p.recovered = float64(max(r.Producers-r.BaseExpired, 0))
+		p.logged = float64(max(r.Logged, 0))
+		if r.Base <= setup.SnapshotEntriesMax { // The replay after a discard starts from the same snapshot.
+			p.logged = float64(max(r.Logged-r.BaseExpired, 0))
+		}
+	}
+	for _, r := range f.Scan.Replays {
+		// The files of a partition are newer than a log's warning about it.
+		key := past.PartitionKey{Topic: r.Topic, Index: r.Partition}
+		if _, counted := index[key]; r.AtLeast || !counted {
+			p := at(key)
+			p.saved = max(p.saved, float64(r.Producers))
+		}
+	}
+	for i := range f.Scan.Sets {
+		set := &f.Scan.Sets[i]
+		key := past.PartitionKey{Topic: set.Topic, Index: set.Partition}
+		if _, found := index[key]; !found && set.Producers >= StartEntriesMin {
+			at(key).saved = float64(set.Producers)
+		}
+	}
+	return out
+}
+
+// A StartupReplay is what a broker loads from its logs when it starts. Without producers, it loads no expired ones.
+type StartupReplay struct {
+	Producers float64
+	AtLeast   bool
+	Topics    []string
+	Discards  bool    // Kafka discards a snapshot as too large
+	Bytes     float64 // the smallest heap with which the broker starts
+}
+
+// RecoverySettings returns the settings that decide how many partitions a broker loads at once, and the assumption in
+// them, if any.
+func (f *Forecast) RecoverySettings(broker int32) (configs map[string]evidence.Value, assumed *setup.Assumption) {
+	if i := slices.IndexFunc(f.Scan.Brokers, func(b evidence.Broker) bool { return b.ID == broker }); i >= 0 {
+		configs = f.Scan.Brokers[i].Configs
+	}
+	// A managed service may report a few settings, and hide the others.
+	if configs[keyRecoveryThreads].Value != "" || (len(configs) > 0 && f.Life.Read) {
+		return configs, nil
+	}
+	given := f.Scan.Given.BrokerConfigs
+	threads := given[keyRecoveryThreads]
+	switch {
+	case threads == "":
+		threads = strconv.Itoa(recoveryThreadsAssumed)
+		assumed = &setup.Assumption{Key: keyRecoveryThreads, Value: threads}
+	case given[keyLogDirs] == "":
+		assumed = &setup.Assumption{Key: keyLogDirs, Value: "1 directory"}
+	}
+	return map[string]evidence.Value{
+		keyRecoveryThreads: {Value: threads},
+		keyLogDirs:         {Value: given[keyLogDirs]},
+	}, assumed
+}

@@ -1,0 +1,119 @@
+package diagnose
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"ottla/internal/base/phrase"
+	"ottla/internal/investigate/diagnose/advice"
+	"ottla/internal/investigate/diagnose/forecast"
+	"ottla/internal/investigate/diagnose/setup"
+)
+
+// withWarning returns a copy of a risk that has its sentences, or nil if there is no risk.
+func (d *diagnosis) withWarning(risk *RestartRisk) *RestartRisk {
+	if risk == nil {
+		return nil
+	}
+	out := *risk
+	switch {
+	case risk.Discards && d.Scan.Remains:
+		out.Warning = d.discardWarning(risk)
+	case risk.Discards:
+		out.Warning = phrase.Prose(d.restartAdvice(risk.DiscardsIn), d.restartReason(risk))
+	case !risk.Affected:
+		out.Warning = fmt.Sprintf("%s After a crash, those versions would need %s of heap to start.",
+			d.restartAdvice(risk.Failed.After), phrase.Bytes(risk.Failed.Bytes))
+	case len(risk.Snapshots) > 0:
+		out.Warning = "Do not upgrade to Kafka " + setup.LimitedReleases + "."
+	}
+	if risk.Failed != nil && risk.Affected {
+		out.Warning = phrase.Prose(d.startWarning(risk.Failed), out.Warning)
+	}
+	return &out
+}
+
+// discardWarning describes the snapshots that a dead broker discards when it starts.
+func (d *diagnosis) discardWarning(risk *RestartRisk) string {
+	what := "Do not restart the broker with its usual heap. This version of Kafka may discard"
+	if len(d.Scan.Replays) > 0 {
+		what = "At startup, Kafka discarded"
+	}
+	where := risk.Partition
+	if risk.Partitions > 1 {
+		where = fmt.Sprintf("%d partitions, such as %s", risk.Partitions, where)
+	}
+	bound := cmp.Or(d.countBound(), "about ")
+	return fmt.Sprintf("%s the producer snapshot of %s, because it reads none with more than a million entries. Each start then replays the log, loads %s%s producers, even expired ones, and needs %s%s of heap.",
+		what, where, bound, phrase.Count(risk.Replay.Producers), bound, phrase.Bytes(risk.StartBytes))
+}
+
+// countBound returns the words that precede a figure of a start if the files cover only a part of a log, or else "".
+func (d *diagnosis) countBound() string {
+	if d.Scan.Remains && d.MayReplayUnread() {
+		return "at least "
+	}
+	return ""
+}
+
+// startWarning says which start fails, and why.
+func (d *diagnosis) startWarning(s *forecast.FailedStart) string {
+	when := ""
+	if s.After >= time.Hour {
+		when = " later than " + phrase.Moment(d.Scan.Ended.Add(s.After), d.Scan.Ended)
+	}
+	heap := phrase.Bytes(s.Heap)
+	if d.HeapMax == 0 {
+		heap = "an assumed " + heap
+	}
+	advice := phrase.Sentence(phrase.Broker(s.Broker) + " may not start again after a crash" + when)
+	if s.CleanBytes > s.Heap {
+		advice = "Do not restart " + phrase.Broker(s.Broker) + when + "."
+	}
+	loads := d.countBound() + phrase.Count(s.LargestEntries) + " producers of " + s.Largest.String()
+	if s.Replays() {
+		loads += ", also expired ones"
+	}
+	warning := fmt.Sprintf("%s It would load %s, and need %s of heap instead of %s.",
+		advice, loads, d.countBound()+phrase.Bytes(s.Bytes), heap)
+	if s.Replays() && !d.Scan.Remains && d.ByName[s.Largest.Topic].SegmentAgeSetting().Value == "" {
+		warning += " That assumes a " + setup.KeySegmentAge + " of " + phrase.Duration(setup.SegmentAgeDefault) + "."
+	}
+	return warning
+}
+
+// restartAdvice says what the operator must not do, once a time has passed.
+func (d *diagnosis) restartAdvice(until time.Duration) string {
+	when := ""
+	if until >= time.Hour {
+		when = " after " + phrase.Moment(d.Scan.Ended.Add(until), d.Scan.Ended)
+	}
+	switch {
+	case !d.Version.MayLimitSnapshots():
+		return "Do not upgrade to Kafka " + setup.LimitedReleases + when + "."
+	case d.Version.LimitsSnapshots():
+		return "Do not restart a broker" + when + "."
+	}
+	return "Do not restart a broker" + when + " if it runs Kafka " + setup.LimitedReleases + ", or upgrade to those."
+}
+
+func (d *diagnosis) restartReason(risk *RestartRisk) string {
+	count := phrase.Count(float64(risk.Entries))
+	cause := fmt.Sprintf("%s has about %s producer entries.", risk.Partition, count)
+	if risk.Stale {
+		cause = fmt.Sprintf("The snapshot of %s may still have %s producer entries.", risk.Partition, count)
+	} else if risk.DiscardsIn > 0 {
+		cause = risk.Partition + " is heading for a million producer entries."
+	}
+	effect := "Above a million, a broker that starts replays the log, and also loads the expired producers."
+	if risk.DiscardsIn == 0 && risk.ReplayBytes > forecast.NearlySame*d.Worst.Taken() {
+		effect = "Above a million, a broker that starts replays the log, and needs up to " +
+			phrase.Bytes(risk.StartBytes) + " of heap."
+	}
+	if risk.Stale {
+		sh := advice.NewShell(d.Scan)
+		effect += " Once the entries have expired, renew the snapshot with: " + sh.Roll(risk.Topic)
+	}
+	return cause + " " + effect
+}
