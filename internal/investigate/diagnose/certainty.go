@@ -71,7 +71,7 @@ func (d *diagnosis) narrowingWords() string {
 	byLeak := forecast.Range{Soonest: future.High.Until(limit), Latest: future.Low.Until(limit)}
 	measured := h.RestLeast >= h.RestMost
 	switch {
-	case d.FillsIfResumed():
+	case d.FillsOnlyBy != past.NoReturn:
 		return "Unless the application was repaired, scan again on the next working day."
 	case !measured && byLeak.Wide():
 		return lead + "what else is on the heap, and on the leak's course. To measure both, run ottla investigate watch with --metrics URL."
@@ -128,7 +128,7 @@ func (d *diagnosis) certainty() (out []Certainty) {
 	if onHeap && (d.Worst.Entries > 0 || d.Worst.Parts[0].Basis == evidence.Counted) {
 		add(d.Worst.Parts[0].Basis, "the producer entries")
 	}
-	if d.MayHideEntries() && !d.Scan.Remains {
+	if d.Gaps.Has(judge.UncountedEntries) {
 		add(evidence.Unchecked, "old entries in some partitions")
 	}
 	for _, l := range d.Leftovers {
@@ -142,20 +142,16 @@ func (d *diagnosis) certainty() (out []Certainty) {
 	} else if len(d.Ranked) > 0 {
 		add(evidence.Estimated, "the rate of new producers")
 	}
-	if (d.Covered < 1 && !d.Scan.Remains) || d.Scan.Given.SomeTopics {
+	if d.Gaps.Has(judge.UnreadTopics, judge.ExcludedTopics) {
 		add(evidence.Unchecked, "some topics")
 	}
-	if !d.Scan.Remains {
+	if d.Source.Present {
 		add(evidence.Unchecked, "connections, which can also fill a heap")
 	}
 	if onHeap && d.Leaks() && d.Worst.RestLeast < d.Worst.RestMost {
 		h := d.Worst
-		means := "--metrics"
-		if d.Scan.Remains {
-			means = "a histogram"
-		}
 		add(evidence.Estimated, fmt.Sprintf("the rest of the heap, at %s to %s (%s measures it)",
-			phrase.Bytes(h.RestLeast), phrase.Bytes(h.RestMost), means))
+			phrase.Bytes(h.RestLeast), phrase.Bytes(h.RestMost), d.Source.HeapMeasure))
 	}
 	for _, basis := range []evidence.Basis{evidence.Counted, evidence.Estimated, evidence.Unchecked} {
 		if len(things[basis]) > 0 {
@@ -235,16 +231,4 @@ func (d *diagnosis) ignoredHeapsWords() (out []string) {
 		}
 	}
 	return out
-}
-
-// assumedWords returns the caveat on the assumed settings, or "" if there are none.
-func assumedWords(assumed []Assumption) string {
-	if len(assumed) == 0 {
-		return ""
-	}
-	var values []string
-	for _, a := range assumed {
-		values = append(values, fmt.Sprintf("%s for %s", a.Value, a.Key))
-	}
-	return "Unread settings are assumed: " + phrase.List(values) + ". Specify them with --broker-config KEY=VALUE."
 }

@@ -142,8 +142,10 @@ func examine(s *evidence.Scan) *diagnosis {
 }
 
 // Diagnose gives the verdict on one scan. It does not change the scan.
-func Diagnose(s *evidence.Scan) *Verdict {
-	d := examine(s)
+func Diagnose(s *evidence.Scan) *Verdict { return examine(s).verdict() }
+
+func (d *diagnosis) verdict() *Verdict {
+	s := d.Scan
 	v := &Verdict{
 		Schema: VerdictSchema, Tool: s.Tool, At: s.Ended, Cluster: s.Cluster, Bootstrap: s.Bootstrap, Version: d.Version.String(),
 		Brokers: len(s.Brokers), Topics: cmp.Or(len(s.Topics), len(d.Partitions)), Partitions: len(s.Partitions) + max(s.PartitionsLeftOut, 0),
@@ -152,7 +154,7 @@ func Diagnose(s *evidence.Scan) *Verdict {
 		Level: d.Level, Exit: d.Level.Exit(), Horsemen: d.Horsemen, Suspects: d.Suspects, Explained: d.Explained,
 		Others: d.Others(), OnHeap: d.OnHeap, Assumed: d.Assumed, Partial: d.Partial(),
 		Remedies: slices.Clone(d.advice.Remedies), Blind: d.Blind(), Ledger: d.ledger(), Certainty: d.certainty(),
-		CanWait: d.advice.Urgency, diagnosis: d, mean: d.MeanBirths, afterHoliday: d.FillsIfResumed() && d.OnHoliday(),
+		CanWait: d.advice.Urgency, diagnosis: d, mean: d.MeanBirths, afterHoliday: d.FillsOnlyBy == past.AfterHoliday,
 	}
 	for _, l := range d.Leftovers {
 		l.HeapShare = d.Weights[string(l.Kind)]

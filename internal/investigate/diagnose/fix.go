@@ -11,6 +11,7 @@ import (
 	"ottla/internal/investigate/curve"
 	"ottla/internal/investigate/diagnose/calc"
 	"ottla/internal/investigate/diagnose/forecast"
+	"ottla/internal/investigate/diagnose/judge"
 	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
@@ -231,7 +232,7 @@ func (r *reading) activity(was *past.Topic, prev *reading) past.Activity {
 		(t.Leak != past.NoLeak || t.Watched.Seen >= past.NewbornFew && !t.LivesOn()) {
 		return Running
 	}
-	if was.Transactional && !past.Conclusive(r.Leftover(evidence.TransactionalIDs).RateBasis) && (!r.Counter.Known || r.Unexplained()) {
+	if was.Transactional && !past.Conclusive(r.Leftover(evidence.TransactionalIDs).RateBasis) && (!r.Counter.Known || r.Unexplained.Now) {
 		return Unmeasured // New transactional ids need no record in the topic.
 	}
 	newest, older := r.windows(t, prev)
@@ -244,7 +245,7 @@ func (r *reading) activity(was *past.Topic, prev *reading) past.Activity {
 		since = calc.Earlier(since, before)
 	}
 	// Without any history, a leak may pause for as long as a new application does.
-	if r.silent[t.Name] = since; !was.Trend.Recorded() && r.MissesHistory() && r.since(prev) > past.LongQuiet &&
+	if r.silent[t.Name] = since; !was.Trend.Recorded() && r.Gaps.Has(judge.SparseHistory, judge.MissingHistory) && r.since(prev) > past.LongQuiet &&
 		since.After(calc.Later(prev.Scan.Ended, r.Scan.Ended.Add(-past.FirstPauseMax))) {
 		return Unmeasured
 	}
@@ -277,7 +278,7 @@ func (r *reading) windows(t *past.Topic, prev *reading) (newest, older []past.Wi
 // silentSince returns since when a leak with the given rate has been silent. is is its trend in this scan, or nil, and
 // gone is set if it cannot run now. The older windows may miss the last moments, so they only extend a silence.
 func (r *reading) silentSince(is *past.Trend, rate float64, gone bool, newest, older []past.Window) (time.Time, bool) {
-	if is != nil && (is.Pace.Activity == Stopped || is.Pace.Paused) {
+	if is != nil && is.State() != past.Runs {
 		return is.LastActive(), true
 	}
 	since, silent := r.Scan.Ended, gone && len(r.Missing) == 0
@@ -317,7 +318,7 @@ func (r *reading) idle(earlier *reading, topic string) bool {
 
 // listsAllTopics reports whether a topic that the scan lacks has been deleted.
 func (d *diagnosis) listsAllTopics() bool {
-	if d.Unaccounted.IDs > 0 {
+	if d.Unexplained.IDs > 0 {
 		return false
 	}
 	s := d.Scan.Source(evidence.SourceMetadata)
@@ -417,7 +418,7 @@ func (fix *Fix) judge(first, last *reading) *Fix {
 	if fix.Restart != nil {
 		fix.Details = []string{fix.Restart.Warning}
 	}
-	fix.Details = append(fix.Details, last.doubts(false)...)
+	fix.Details = append(fix.Details, last.caveats()...)
 	fix.Details = append(fix.Details, last.overruled(first), last.safety(first, fix.Restart), last.undoWords(first, fix))
 	fix.Details = slices.DeleteFunc(fix.Details, func(s string) bool { return s == "" })
 	running := last.named("still leaks", "still leak", func(c change) bool { return c.activity == Running && !c.added })
@@ -456,9 +457,9 @@ func (fix *Fix) judge(first, last *reading) *Fix {
 		return fix.say(1, "there are fewer entries, but the last scan does not show whether "+unknown)
 	case unknown != "":
 		return fix.say(3, "the last scan does not show whether "+unknown)
-	case last.Unexplained() && last.Covered < 1, last.Unaccounted.IDs > 0 && last.Unaccounted.Since.After(first.Scan.Ended):
+	case last.Gaps.Has(judge.IDsNow) && last.Gaps.Has(judge.UnreadTopics), last.Gaps.Has(judge.IDsOfWeek) && last.Unexplained.Since.After(first.Scan.Ended):
 		return fix.say(3, stopped+", but topics that were not read may leak")
-	case last.Unexplained():
+	case last.Gaps.Has(judge.IDsNow):
 		return fix.say(1, stopped+", but the cluster still hands out "+phrase.RateInWords(last.Counter.PerSecond, "new producer ids"))
 	case last.forever || first.Life.Bounded != "":
 		return fix.say(0, stopped)
@@ -478,5 +479,20 @@ func (fix *Fix) judge(first, last *reading) *Fix {
 
 // full reports whether the forecast still has a broker run out of memory.
 func (r *reading) full() bool {
-	return r.Worst != nil && r.Worst.Deadline() < forecast.DangerSoon && !r.FillsIfResumed()
+	return r.Worst != nil && r.Worst.Deadline() < forecast.DangerSoon && r.FillsOnlyBy == past.NoReturn
+}
+
+// gapsSince returns the gaps of this scan, and those that only its comparison with the first shows.
+func (r *reading) gapsSince(first *reading) judge.Gaps {
+	gaps := slices.Clone(r.Gaps)
+	if r.basis == evidence.Unchecked || slices.ContainsFunc(r.changes, func(c change) bool { return c.activity == Unmeasured }) {
+		gaps = append(gaps, judge.Gap{Kind: judge.CurrentRate, Hides: judge.Figures})
+	}
+	for _, l := range r.Leftovers {
+		was := first.Leftover(l.Kind)
+		if !l.Growing && !was.Growing && past.Conclusive(was.Basis) && r.Matters(&l, 0, (l.Count-was.Count)/r.since(first).Seconds()) {
+			gaps = append(gaps, judge.Gap{Kind: judge.RateOfNames, Hides: judge.Figures, State: l.Kind})
+		}
+	}
+	return gaps
 }

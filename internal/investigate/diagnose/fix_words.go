@@ -10,7 +10,6 @@ import (
 	"ottla/internal/investigate/diagnose/calc"
 	"ottla/internal/investigate/diagnose/forecast"
 	"ottla/internal/investigate/diagnose/judge"
-	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 )
@@ -81,29 +80,13 @@ func (r *reading) entriesWords() string {
 
 // safety says what becomes of the heaps. It calls them safe only if the forecast covers every kind of state.
 func (r *reading) safety(first *reading, risk *RestartRisk) string {
-	if r.Life.Bounded != "" || r.Worst == nil || r.Scan.Cluster.Vendor == evidence.VendorWarpStream || r.Endangered() {
+	if !r.KeepsOnHeap() || r.Worst == nil || r.Endangered() {
 		return r.forecastWords()
 	}
 	var lacks []string
-	if len(r.Missing) > 0 {
-		lacks = append(lacks, "the figures of a broker")
-	}
-	if r.Worst.HeapMax == 0 {
-		lacks = append(lacks, "the size of the heaps (--heap)")
-	}
-	if r.Life.Assumed || len(r.Assumed) > 0 {
-		lacks = append(lacks, "the brokers' settings")
-	}
-	unmeasured := slices.ContainsFunc(r.changes, func(c change) bool { return c.activity == Unmeasured })
-	if unmeasured || r.basis == evidence.Unchecked || r.MissesProducers() || r.MayHideEntries() {
-		lacks = append(lacks, "some producers")
-	}
-	for _, l := range r.Leftovers {
-		if !past.Conclusive(l.Basis) || !past.Conclusive(l.RateBasis) {
-			lacks = append(lacks, "a count of the "+string(l.Kind))
-		} else if was := first.Leftover(l.Kind); !l.Growing && !was.Growing && past.Conclusive(was.Basis) &&
-			r.Matters(&l, 0, (l.Count-was.Count)/r.since(first).Seconds()) { // too slow to show within one scan
-			lacks = append(lacks, "the rate of the "+string(l.Kind)+", which have grown since the first scan")
+	for _, g := range r.gapsSince(first) {
+		if g.Hides >= judge.Figures {
+			lacks = calc.AppendUnique(lacks, lacked(g))
 		}
 	}
 	if len(lacks) > 0 {
@@ -118,7 +101,7 @@ func (r *reading) safety(first *reading, risk *RestartRisk) string {
 	if risk != nil && risk.Affected {
 		return "Unless a broker restarts, short-lived clients " + peak
 	}
-	if r.LoadsProducers() && (r.MayReplayUnread() || !r.Version.Known()) {
+	if r.Gaps.Hide(judge.Start) {
 		return "The last scan cannot rule out that a broker fails to start after a crash. It lacks the brokers' " +
 			"version or old records. While they run, short-lived clients " + peak
 	}

@@ -10,6 +10,7 @@ import (
 	"ottla/internal/investigate/diagnose/advice"
 	"ottla/internal/investigate/diagnose/calc"
 	"ottla/internal/investigate/diagnose/forecast"
+	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -63,11 +64,11 @@ func (d *diagnosis) forecastWords() string {
 	}
 	words := phrase.Brokers(ids, verb, verb) + " run out of memory "
 	switch {
-	case d.FillsIfResumed() && d.OnHoliday() && (d.Running() || len(d.OpenSuspects()) > 0):
+	case d.FillsOnlyBy == past.AfterHoliday && (d.Running() || len(d.OpenSuspects()) > 0):
 		return "If the leak that has stopped is only on holiday, " + words + left.AtWorst() + "."
-	case d.FillsIfResumed() && d.OnHoliday():
+	case d.FillsOnlyBy == past.AfterHoliday:
 		return "If that is only a holiday, " + words + left.AtWorst() + "."
-	case d.FillsIfResumed():
+	case d.FillsOnlyBy != past.NoReturn:
 		return "If it returns each day, " + words + left.AtWorst() + "."
 	case d.leadsWithLikely():
 		return likelyWords(worst, words, phrase.Brokers(ids, "runs", "run")+" out of memory ")

@@ -2,7 +2,6 @@ package diagnose
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"ottla/internal/base/phrase"
@@ -18,7 +17,7 @@ func (d *diagnosis) ledger() []Number {
 	}
 	if d.Births.Ever >= 0 {
 		ever := Number{Name: "producers ever made, about", Value: float64(d.Births.Ever), Unit: "ids", Source: evidence.SourceCounter, How: "highest producer id that the scan received"}
-		if d.Scan.Remains {
+		if !d.Source.Metadata {
 			ever.Source, ever.How = evidence.SourceClock, "highest producer id in the files"
 		}
 		out = append(out, ever)
@@ -33,15 +32,14 @@ func (d *diagnosis) ledger() []Number {
 			Number{Name: "error of the onset", Value: d.Onset.Latest.Sub(d.Onset.Earliest).Seconds() / 2, Unit: "s", Source: evidence.SourceClock, How: "from the time between samples"})
 	}
 	covered := Number{Name: "covered by sampled topics", Value: d.Covered, Unit: "share", Source: evidence.SourceOffsets, How: "share of the records recent enough to still have a producer entry, excluding internal topics"}
-	if d.Scan.Remains {
+	if !d.Source.Metadata {
 		covered = Number{Name: "entries that were looked into", Value: d.Covered, Unit: "share", Source: "computed", How: "entries found in snapshots, segments and heap dumps, divided by all entries"}
 	}
 	out = append(out, covered)
-	for _, facts := range d.Listed()[:len(d.Suspects)] {
-		t := &d.Suspects[slices.IndexFunc(d.Suspects, func(t Topic) bool { return t.Name == facts.Name })]
+	for _, t := range d.Suspects {
 		out = append(out,
 			Number{Name: t.Name + ": newborn share", Value: t.NewbornShare, Unit: "share", Source: evidence.SourceTails, How: fmt.Sprintf("%d of %d ids", t.Newborn, t.Producers)},
-			Number{Name: t.Name + ": births", Value: t.BirthsPerSecond * 60, Unit: "/min", Source: evidence.SourceTails, How: facts.How},
+			Number{Name: t.Name + ": births", Value: t.BirthsPerSecond * 60, Unit: "/min", Source: evidence.SourceTails, How: d.ByName[t.Name].How},
 			Number{Name: t.Name + ": entries", Value: t.EntriesPerSecond * 60, Unit: "/min", Source: evidence.SourceTails, How: "a producer counts once for each partition"})
 		if t.Live >= 0 {
 			out = append(out, Number{Name: t.Name + ": live entries", Value: float64(t.Live), Unit: "ids", Source: t.LiveSource})

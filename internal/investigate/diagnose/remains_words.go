@@ -74,7 +74,7 @@ func (d *diagnosis) remainsHeadline() string {
 
 // allStopped reports whether a leak was seen to stop, and none may still run.
 func (d *diagnosis) allStopped() bool {
-	stopped := func(l Leftover) bool { return l.Leaks && l.Pace != nil && l.Pace.Activity == Stopped }
+	stopped := func(l Leftover) bool { return l.Leaks && l.Trend.Stopped() }
 	return !d.Running() && len(d.OpenSuspects()) == 0 &&
 		(len(d.LeakTopics()) > 0 || slices.ContainsFunc(d.Leftovers, stopped))
 }
@@ -82,7 +82,7 @@ func (d *diagnosis) allStopped() bool {
 // mayMissCause reports whether the files show a leak, but cannot rule out a larger one of producers.
 func (d *diagnosis) mayMissCause() bool {
 	return d.Leaks() && !slices.Contains([]Status{Found, Absent}, judge.StatusOf(d.Horsemen, "H1")) &&
-		(!d.Remembered.Known || d.Remembered.AtLeast)
+		d.Gaps.Has(judge.PartialFiles)
 }
 
 // leakName describes the definite leaks, as in "a leak of producers and consumer groups". It returns "" if there are

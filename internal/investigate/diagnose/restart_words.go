@@ -18,7 +18,7 @@ func (d *diagnosis) withWarning(risk *RestartRisk) *RestartRisk {
 	}
 	out := *risk
 	switch {
-	case risk.Discards && d.Scan.Remains:
+	case risk.Discards && d.Source.Snapshots:
 		out.Warning = d.discardWarning(risk)
 	case risk.Discards:
 		out.Warning = phrase.Prose(d.restartAdvice(risk.DiscardsIn), d.restartReason(risk))
@@ -51,7 +51,7 @@ func (d *diagnosis) discardWarning(risk *RestartRisk) string {
 
 // countBound returns the words that precede a figure of a start if the files cover only a part of a log, or else "".
 func (d *diagnosis) countBound() string {
-	if d.Scan.Remains && d.MayReplayUnread() {
+	if d.Source.Snapshots && d.MayReplayUnread() {
 		return "at least "
 	}
 	return ""
@@ -77,7 +77,7 @@ func (d *diagnosis) startWarning(s *forecast.FailedStart) string {
 	}
 	warning := fmt.Sprintf("%s It would load %s, and need %s of heap instead of %s.",
 		advice, loads, d.countBound()+phrase.Bytes(s.Bytes), heap)
-	if s.Replays() && !d.Scan.Remains && d.ByName[s.Largest.Topic].SegmentAgeSetting().Value == "" {
+	if s.Replays() && !d.Source.Snapshots && d.ByName[s.Largest.Topic].SegmentAgeSetting().Value == "" {
 		warning += " That assumes a " + setup.KeySegmentAge + " of " + phrase.Duration(setup.SegmentAgeDefault) + "."
 	}
 	return warning

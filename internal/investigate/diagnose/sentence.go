@@ -3,7 +3,6 @@ package diagnose
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -24,13 +23,12 @@ var prefixes = map[Level]string{Storm: "STORM: ", Armed: "ARMED: ", Healthy: "He
 // can wait. The details have the caveats.
 func (d *diagnosis) sentence() (string, []string) {
 	cause, then := d.headline()
-	then = append(append(then, d.narrowingWords()), d.doubts(true)...)
+	then = append(append(then, d.narrowingWords()), d.caveats()...)
+	if w := d.Worst; w != nil && w.BombBytes > 0.1*w.JudgedMax && w.BombBytes > w.Bytes {
+		then = append(then, fmt.Sprintf("Do not move %s. A new replica would need %s of heap at once.", w.BombTopic, phrase.Bytes(w.BombBytes)))
+	}
 	if d.Level == Healthy && !d.Leaks() {
-		_, counted := d.Counter.Ever()
-		deleted, _ := d.UnseenRecords()
-		if then = append(then, d.covers()); len(d.Histories) == 0 && d.MayHideEntries() || !counted && d.CouldMatter(deleted) {
-			then = append(then, "A leak that pauses can be missed.")
-		}
+		then = append(then, d.covers())
 	}
 	ahead := ""
 	if d.Worst.TimeLeft().Soonest <= forecast.Horizon && d.Level != Healthy || d.Level == Storm || d.Running() {
@@ -257,86 +255,6 @@ func (d *diagnosis) pastLeakWords() (first string, then []string) {
 	return first, then
 }
 
-// doubts returns a sentence for each thing that makes the figures doubtful.
-func (d *diagnosis) doubts(ofHeaps bool) (out []string) {
-	out = d.failedInputs()
-	if ofHeaps && len(d.Assumed) > 0 {
-		out = append(out, assumedWords(d.Assumed))
-	}
-	if ids := d.MissingIDs(true); len(ids) > 0 {
-		s := phrase.Sentence(phrase.Brokers(ids, "is", "are") + " down")
-		if len(d.Ranked) > 0 && d.Life.Bounded == "" {
-			s += " A broker loads the entries of its replicas again when it starts."
-		}
-		out = append(out, s)
-	}
-	if ids := d.MissingIDs(false); len(ids) > 0 {
-		out = append(out, phrase.Sentence(phrase.Brokers(ids, "did", "did")+" not respond, so some figures are estimates"))
-	}
-	if d.MissesVolumes() {
-		out = append(out, "A part of the cluster could not be checked, so the figures"+d.ofTopics(d.Leaderless)+" may be too low. -v shows why.")
-	}
-	out = append(out, d.pauseWords()...)
-	if i := slices.IndexFunc(d.Ranked, func(t *past.Topic) bool { return t.Pace.Activity == Unmeasured && !t.Pace.Paused }); i >= 0 {
-		t := d.Ranked[i]
-		out = append(out, "The current rate of "+t.Name+" is unknown. Its last new producer was seen at "+phrase.Moment(t.Pace.To, d.Scan.Ended)+".")
-	}
-	if d.MissesHistory() && len(d.Undecided) > 0 {
-		advice := "Scan it with --topic " + d.Undecided[0] + "."
-		if d.Scan.Given.SomeTopics {
-			advice = "Scan in working hours, or raise --max-bytes."
-		}
-		out = append(out, "Too few of the older records of "+d.Undecided[0]+" were read to rule out a leak among them. "+advice)
-	} else if d.MissesHistory() {
-		advice := "Scan in working hours, or add --metrics."
-		if _, metered := d.Metered(); metered {
-			advice = "Scan in working hours."
-		}
-		out = append(out, "Older records"+d.ofTopics(d.LacksPast)+" are deleted or were not read, so a leak there that pauses can be missed. "+advice)
-	}
-	if names := d.UnreadLeaks(); names != nil {
-		out = append(out, "Many older records of "+phrase.Names(names)+" were not read, so less time may be left. -v shows why.")
-	}
-	if len(d.Ranked) > 0 && (d.Unexplained() || d.Unaccounted.IDs > 0) {
-		out = append(out, "The cluster handed out more producer ids than the topics show. The forecast omits those.")
-	}
-	for _, kind := range d.Unchecked() {
-		if d.SwitchedOff(kind) {
-			out = append(out, fmt.Sprintf("The %s were excluded from the scan. They can also fill a heap.", kind))
-		} else {
-			out = append(out, fmt.Sprintf("The %s could not be checked. -v shows why, and --skip %s omits this check.", kind, judge.SourceOfKind[kind]))
-		}
-	}
-	if !ofHeaps {
-		return out
-	}
-	if d.Worst != nil && d.Level != Storm && d.MayHideEntries() {
-		out = append(out, "Some entries"+d.ofTopics(d.Uncounted)+" were not counted, so an earlier leak may still take heap. --metrics counts them.")
-	}
-	if w := d.Worst; w != nil && w.HeapMax == 0 && d.Leaks() && w.Peak() > 0 {
-		out = append(out, fmt.Sprintf("This assumes heaps of %s. Specify the brokers' -Xmx with --heap.", phrase.Bytes(w.JudgedMax)))
-	}
-	if w := d.Worst; w != nil && w.BombBytes > 0.1*w.JudgedMax && w.BombBytes > w.Bytes {
-		out = append(out, fmt.Sprintf("Do not move %s. A new replica would need %s of heap at once.", w.BombTopic, phrase.Bytes(w.BombBytes)))
-	}
-	return out
-}
-
-// ofTopics returns a phrase such as " of orders and clicks" for a caveat. It names the topics that have a partition to
-// which the caveat applies, those with the most records first. It returns "" if there are none.
-func (d *diagnosis) ofTopics(applies func(*evidence.Partition) bool) string {
-	records := map[string]int64{}
-	for _, p := range d.PartitionsWhere(applies) {
-		records[p.Topic] += max(p.End, 0)
-	}
-	if len(records) == 0 {
-		return ""
-	}
-	return " of " + phrase.Names(slices.SortedFunc(maps.Keys(records), func(a, b string) int {
-		return cmp.Or(cmp.Compare(records[b], records[a]), cmp.Compare(a, b))
-	}))
-}
-
 // failedInputs returns a sentence for each option whose files or URLs could not all be used.
 func (d *diagnosis) failedInputs() (out []string) {
 	for _, name := range []string{evidence.SourceLogs, evidence.SourceMetrics} {
@@ -363,18 +281,18 @@ func (d *diagnosis) pauseWords() []string {
 		if !t.Recorded() || t.Pause < t.Curve.To.Sub(t.End)/2 {
 			s = name + " is silent now, but may come in bursts, so its rate is a mean."
 		}
-		if !d.Scan.Remains {
+		if d.Source.Present {
 			s += " Only a scan after " + phrase.Moment(t.Pace.Recheck, d.Scan.Ended) + " can show that it has stopped."
 		}
 		return []string{s}
 	}
 	for _, t := range d.Ranked {
-		if t.Pace.Paused {
+		if t.Trend.State() == past.Paused {
 			return words("The leak in "+t.Name, t.Trend)
 		}
 	}
 	for _, l := range d.Leftovers {
-		if l.Unattributed && l.Pace != nil && l.Pace.Paused {
+		if l.Unattributed && l.Trend.State() == past.Paused {
 			return words("The leak of "+string(l.Kind), l.Trend)
 		}
 	}

@@ -278,7 +278,7 @@ func (w *Watch) show(scan *evidence.Scan, v *diagnose.Verdict, rate gauge, took 
 		h := &v.Heap[i]
 		missing := slices.ContainsFunc(v.Missing, func(m diagnose.MissingBroker) bool { return m.ID == h.Broker })
 		left := h.Deadline()
-		unsure := v.Level == diagnose.Inconclusive || v.Partial || missing
+		unsure := v.Partial || missing
 		if v.FillsOnlyAfterHoliday() { // A repair looks the same, and must not page for weeks. The level still warns.
 			left = curve.Forever
 			unsure = true
@@ -354,7 +354,7 @@ func nextTopics(old []topicState, v *diagnose.Verdict, most int) []topicState {
 	for _, t := range old {
 		if now := suspects[t.name]; now != nil {
 			t = topicState{name: t.name, newborn: now.NewbornShare, explained: explains(now)}
-		} else if v.Level == diagnose.Inconclusive || v.Partial { // the scan could not show that the topic has recovered
+		} else if v.Partial { // the scan could not show that the topic has recovered
 			t.idle++
 		} else {
 			t.newborn, t.explained.value, t.idle = 0, 0, t.idle+1

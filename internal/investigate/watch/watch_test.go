@@ -484,7 +484,7 @@ func TestTalliesAndUnknownsAreShown(t *testing.T) {
 		{Kind: evidence.ConsumerGroups, Count: 7, Basis: evidence.AtLeast},
 	}}
 	for level, left := range map[diagnose.Level]string{diagnose.Healthy: "+Inf", diagnose.Inconclusive: ""} {
-		w.show(scan, &diagnose.Verdict{Level: level, Heap: []diagnose.Heap{{Broker: 1, HeapMax: 1, UntilFull: -1}}}, gauge{}, 0)
+		w.show(scan, &diagnose.Verdict{Level: level, Partial: level == diagnose.Inconclusive, Heap: []diagnose.Heap{{Broker: 1, HeapMax: 1, UntilFull: -1}}}, gauge{}, 0)
 		want(t, w, `ottla_investigate_time_to_oom_seconds{broker="1",cluster="c"}`, left)
 	}
 	want(t, w, `ottla_investigate_leftovers{basis="at least",cluster="c",kind="consumer groups"}`, "7")

@@ -24,10 +24,10 @@ const IDCrashLoop = "R1-crash-loop"
 // replayed from the log until the first expiry check, ten minutes later.
 func (t *treatment) crashLoop() []Remedy {
 	dead := slices.DeleteFunc(slices.Clone(t.Scan.Brokers), func(b evidence.Broker) bool {
-		return !t.Scan.Remains && !t.unreachable(b.ID)
+		return t.Source.Present && !t.unreachable(b.ID)
 	})
 	mayDie := t.untilFull() < calc.Day || t.Restart.Unsafe()
-	if !t.isKafka() || (len(dead)+len(t.Missing) == 0 && !t.Scan.Remains && !mayDie) {
+	if !t.isKafka() || (len(dead)+len(t.Missing) == 0 && t.Source.Present && !mayDie) {
 		return nil
 	}
 	responded := func(b evidence.Broker) bool { return !t.unreachable(b.ID) }
@@ -47,7 +47,7 @@ func (t *treatment) crashLoop() []Remedy {
 	if replay.Producers == 0 {
 		return []Remedy{r}
 	}
-	if t.Scan.Remains { // A broker whose files are examined is likely to be started next.
+	if !t.Source.Present { // A broker whose files are examined is likely to be started next.
 		r.Priority = Next
 	}
 	return []Remedy{r, t.newSnapshots(r.Priority, replay)}
@@ -74,7 +74,7 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker, replay fore
 	expiries := t.expiries()
 	// Producer entries that the files do not count may take far more heap than the leak that they show.
 	entries := t.entryExpiry(&t.Life)
-	uncounted := t.Scan.Remains && judge.StatusOf(t.Horsemen, "H1") == judge.NotChecked
+	uncounted := !t.Source.Present && judge.StatusOf(t.Horsemen, "H1") == judge.NotChecked
 	included := slices.ContainsFunc(expiries, func(x expiry) bool { return x.key == entries.key })
 	if !included && (replay.Producers > 0 || (uncounted && len(expiries) > 0)) {
 		expiries = append(expiries, entries)

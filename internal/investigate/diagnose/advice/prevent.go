@@ -29,11 +29,12 @@ func (t *treatment) prevent() []Remedy {
 		Why: "This command exports Prometheus metrics. Rules for the brokers' own metrics are in deploy/prometheus/" +
 			rules + ".rules.yml.",
 	}, Remedy{
-		ID:      "R4-gate",
-		Kind:    kindPrevent,
-		Title:   "Fail an application's build if its tests leak producers.",
-		Command: "ottla gate -- sh -c " + unknown("TEST", "the command that runs the integration test"),
-		Why:     "The tests run against a temporary broker, whose address is in KAFKA_BOOTSTRAP_SERVERS. Ottla's repository has steps for GitHub Actions and GitLab in deploy/ci-gate.",
+		ID:    "R4-gate",
+		Kind:  kindPrevent,
+		Title: "Fail an application's build if its tests leak producers.",
+		Command: "ottla gate --max-producers 5 -- sh -c " +
+			unknown("TEST", "the command that runs the integration test"),
+		Why: "The tests run against a temporary broker, whose address is in KAFKA_BOOTSTRAP_SERVERS. Ottla's repository has steps for GitHub Actions and GitLab in deploy/ci-gate.",
 	})
 }
 

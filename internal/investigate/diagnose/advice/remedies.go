@@ -63,7 +63,7 @@ type Remedy struct {
 	Undo    string        `json:"undo,omitempty"`  // takes the command back
 	Check   string        `json:"check,omitempty"` // shows whether it worked
 	Code    string        `json:"code,omitempty"`  // what it looks like in the application
-	Frees   *judge.Relief `json:"frees,omitempty"` // unreachable where it frees nothing, or nothing tells how much
+	Frees   *judge.Relief `json:"frees,omitempty"` // missing where it frees nothing, or nothing tells how much
 	Risk    string        `json:"risk,omitempty"`
 	Why     string        `json:"why,omitempty"`
 }
@@ -82,7 +82,7 @@ const (
 func (t *treatment) remedies() []Remedy {
 	healthy := t.Level == judge.Healthy && (t.Scan.Cluster.Vendor != evidence.VendorOttla || len(t.active()) == 0)
 	switch unknown := len(t.leakers) == 0 && t.Level == judge.Inconclusive; {
-	case unknown && t.died(), len(t.leakers) == 0 && t.Scan.Remains && t.replayAtStart().Producers > 0:
+	case unknown && t.died(), len(t.leakers) == 0 && !t.Source.Present && t.replayAtStart().Producers > 0:
 		return t.crashLoop()
 	case unknown, healthy:
 		return t.renewSnapshots()
@@ -117,7 +117,7 @@ func (t *treatment) remedies() []Remedy {
 
 // mayMigrate reports whether moving topics to Ottla would help. A copy needs a running source of version 2.3 or later.
 func (t *treatment) mayMigrate() bool {
-	copies := t.Scan.Cluster.Vendor == evidence.VendorKafka && !t.Scan.Remains && !t.Version.AllBelow(2, 3)
+	copies := t.Scan.Cluster.Vendor == evidence.VendorKafka && t.Source.Present && !t.Version.AllBelow(2, 3)
 	return copies && t.Level != judge.Healthy && slices.ContainsFunc(t.active(), func(l leaker) bool { return !l.unsure() })
 }
 
@@ -146,7 +146,7 @@ func (t *treatment) pressing() bool {
 // urgent reports whether the first step cannot wait. The forecast of a topic that may be healthy, or of a leak that may
 // be repaired, is no reason for that.
 func (t *treatment) urgent() bool {
-	return t.died() || (t.sure() && !t.FillsIfResumed() && t.untilFull() < calc.Day)
+	return t.died() || (t.sure() && t.FillsOnlyBy == past.NoReturn && t.untilFull() < calc.Day)
 }
 
 func (t *treatment) sure() bool {
@@ -183,7 +183,7 @@ func (t *treatment) isKafka() bool { return setup.LikeKafka(t.Scan.Cluster.Vendo
 
 // verify is the last step of a report. It has a Check and no Command, because it changes nothing.
 func (t *treatment) verify(free []Remedy) []Remedy {
-	if t.Scan.Remains || len(t.active()) == 0 && !t.pressing() {
+	if !t.Source.Present || len(t.active()) == 0 && !t.pressing() {
 		return nil
 	}
 	r := Remedy{ID: "R5-verify", Kind: kindVerify, Priority: Next, Title: "Check the result.", Check: t.follow()}

@@ -64,6 +64,7 @@ func readDefaults(s *evidence.Scan) {
 // withLoad returns a copy of a verdict that was written by hand, in which the leaks continue at their present rates.
 func withLoad(s *evidence.Scan, v *judge.Findings) *judge.Findings {
 	v.Scan, v.Life, v.Version, v.Weights = setup.WithGivenTopics(s), past.LifeOfScan(s), setup.ReleasesOf(&s.Cluster, s.Given), map[string]float64{}
+	v.Source = past.Observe(&evidence.Scan{Remains: s.Remains}).Source
 	for i, l := range v.Leftovers {
 		v.Weights[string(l.Kind)], v.Leftovers[i].Trend = l.HeapShare, v.Tallied(0, 0, 0)
 	}

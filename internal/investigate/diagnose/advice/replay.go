@@ -26,7 +26,7 @@ func (t *treatment) replayAtStart() forecast.StartupReplay {
 		return forecast.StartupReplay{Bytes: t.Replay.Bytes}
 	}
 	r := t.Restart.Replay
-	r.AtLeast = t.Scan.Remains && t.Replay.AtLeast
+	r.AtLeast = t.Source.Snapshots && t.Replay.AtLeast
 	return r
 }
 
@@ -91,7 +91,7 @@ func (sh *shell) Roll(topic string) string {
 
 // discardsAtStart reports whether the verdict is on the files of a broker whose next start discards a snapshot.
 func (t *treatment) discardsAtStart() bool {
-	return t.Scan.Remains && t.Restart.Unsafe() && len(t.Restart.Snapshots) > 0
+	return t.Source.Snapshots && t.Restart.Unsafe() && len(t.Restart.Snapshots) > 0
 }
 
 // beforeRestart returns the comment that precedes every command which restarts a broker, or "" if none is needed.
@@ -110,7 +110,7 @@ func (t *treatment) beforeRestart() string {
 // is not affected.
 func (t *treatment) renewSnapshots() (out []Remedy) {
 	risk := t.Restart
-	if risk == nil || t.Scan.Remains {
+	if risk == nil || t.Source.Snapshots {
 		return nil
 	}
 	if risk.Segments != nil {

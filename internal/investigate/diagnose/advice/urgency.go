@@ -11,7 +11,6 @@ import (
 	"ottla/internal/investigate/diagnose/forecast"
 	"ottla/internal/investigate/diagnose/judge"
 	"ottla/internal/investigate/diagnose/past"
-	"ottla/internal/investigate/evidence"
 )
 
 const idMeasure = "R0-measure"
@@ -37,15 +36,12 @@ func MustMeasure(remedies []Remedy) bool { return len(remedies) > 0 && remedies[
 // urgency agrees with the first of the remedies.
 func (t *treatment) urgency(remedies []Remedy) Urgency {
 	h := t.Worst
-	unmeasured := func(t judge.Topic) bool {
-		return !t.Minor && t.Pace.Activity == past.Unmeasured && !t.Pace.Intermittent()
-	}
 	switch {
 	case t.Level == judge.Healthy || !t.KeepsOnHeap():
 		return NotInQuestion
 	case slices.ContainsFunc(remedies, func(r Remedy) bool { return r.Priority == Now }):
 		return ActNow
-	case t.Level == judge.Inconclusive || h == nil || t.FillsIfResumed():
+	case t.Level == judge.Inconclusive || h == nil || t.FillsOnlyBy != past.NoReturn:
 		return Undecided
 	case h.HeapMax == 0:
 		return DependsOnHeapSize
@@ -53,15 +49,11 @@ func (t *treatment) urgency(remedies []Remedy) Urgency {
 		return DependsOnMeasurement
 	case h.Deadline() < calc.Day && (t.Leaks() || t.Level == judge.Storm):
 		return ActNow
-	case h.Deadline() < calc.Day || !t.Leaks():
-		return Undecided
-	case len(t.Missing) > 0 || t.Incomplete() || slices.ContainsFunc(t.Suspects, unmeasured):
-		return Undecided // The forecast rests on incomplete evidence.
-	case len(t.Assumed) > 0 || t.NextRunCanFill():
+	case h.Deadline() < calc.Day || !t.Leaks() || t.GapsCanFill() || t.NextRunCanFill():
 		return Undecided
 	case t.Restart.Unsafe():
 		return WaitsUnlessRestart
-	case t.Partial() || (len(h.Parts) > 0 && h.Parts[0].Basis == evidence.AtLeast):
+	case t.Gaps.Hide(judge.Figures):
 		return LeakWaits
 	}
 	return Waits
@@ -81,8 +73,8 @@ func horizonOf(left time.Duration) time.Duration {
 // heap for other things. An estimate alone does not justify the risks of a remedy at night.
 func (t *treatment) measure() []Remedy {
 	h := t.Worst
-	allBrokersRun := !t.Scan.Remains && !t.died() && len(t.Missing) == 0
-	if !allBrokersRun || !t.KeepsOnHeap() || !t.sure() || t.FillsIfResumed() {
+	allBrokersRun := t.Source.Present && !t.died() && len(t.Missing) == 0
+	if !allBrokersRun || !t.KeepsOnHeap() || !t.sure() || t.FillsOnlyBy != past.NoReturn {
 		return nil
 	}
 	if h == nil || h.RestLeast >= h.RestMost { // There is no range that a measurement could narrow.

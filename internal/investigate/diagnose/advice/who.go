@@ -59,7 +59,7 @@ func (t *treatment) askBrokers(l *leaker) []Remedy {
 	case vendor == evidence.VendorOttla:
 		r.Command = "ottla producers top" + t.connection()
 		r.Why = ""
-	case t.Scan.Remains:
+	case !t.Source.Present:
 		r.Title += " Run this on the machine of a broker that still runs."
 		r.Command = lines(findAnyBroker(), "jcmd "+brokerPID+" GC.heap_dump -all /tmp/kafka.hprof",
 			"ottla autopsy /tmp/kafka.hprof")

@@ -28,6 +28,8 @@ type Forecast struct {
 	// Replay is what the hardest start after a crash loads, whether or not it fits into the heap.
 	Replay   StartupReplay
 	Replayed []evidence.Replay // the partitions of which it loads expired producers
+	// FillsOnlyBy is the return without which the fullest heap does not fill, if there is one.
+	FillsOnlyBy past.Return
 	// SafeIfRepaired is set if a stopped leak may be on holiday, and no heap is in danger unless it returns.
 	SafeIfRepaired bool
 
@@ -42,12 +44,7 @@ func Foresee(facts *past.Facts) *Forecast {
 	f.logs = f.storedLogs()
 	f.addStarts()
 	f.Restart = f.restartRisk(f.logs)
-	if slices.ContainsFunc(f.trends(), func(t *past.Trend) bool {
-		return t.OnHoliday && t.Pace.Activity == past.Stopped
-	}) {
-		rest := whileRunning(facts.IfRepaired())
-		f.SafeIfRepaired = rest.Worst != nil && !rest.Endangered() && rest.Worst.Deadline() > Horizon
-	}
+	f.FillsOnlyBy, f.SafeIfRepaired = f.weighReturns()
 	return f
 }
 
@@ -129,7 +126,7 @@ func (f *Forecast) LeakTopics() []*past.Topic {
 // OpenSuspects returns the topics that may leak, and have not been seen to stop.
 func (f *Forecast) OpenSuspects() []*past.Topic {
 	return slices.DeleteFunc(slices.Clone(f.Ranked), func(t *past.Topic) bool {
-		return t.Leak != past.MaybeLeak || t.Pace.Activity == past.Stopped
+		return t.Leak != past.MaybeLeak || t.Trend.Stopped()
 	})
 }
 
@@ -140,18 +137,25 @@ func (f *Forecast) Leaks() bool {
 
 // Running reports whether there is a leak that has not been seen to stop.
 func (f *Forecast) Running() bool {
-	return slices.ContainsFunc(f.LeakTopics(), func(t *past.Topic) bool { return t.Pace.Activity != past.Stopped }) ||
+	return slices.ContainsFunc(f.LeakTopics(), func(t *past.Topic) bool { return !t.Trend.Stopped() }) ||
 		slices.ContainsFunc(f.Leftovers, func(l past.Leftover) bool { return l.Leaks && l.Growing })
 }
 
-// FillsIfResumed reports whether the fullest heap fills only if a leak that has stopped resumes.
-func (f *Forecast) FillsIfResumed() bool {
-	mayResume := slices.ContainsFunc(f.trends(), func(t *past.Trend) bool { return t.MayResume || t.OnHoliday })
-	othersMayFill := (f.Running() || len(f.OpenSuspects()) > 0) && !f.SafeIfRepaired
-	if !mayResume || othersMayFill || len(f.Heaps) == 0 {
-		return false
+func (f *Forecast) weighReturns() (fillsOnlyBy past.Return, safeIfRepaired bool) {
+	for _, t := range f.trends() {
+		if t.State() == past.MayReturn && t.Return >= past.NextRun {
+			fillsOnlyBy = max(fillsOnlyBy, t.Return)
+		}
 	}
-	return f.Heaps[0].Deadline() > 0 && f.Heaps[0].Deadline() <= Horizon
+	if fillsOnlyBy == past.AfterHoliday {
+		rest := whileRunning(f.IfRepaired())
+		safeIfRepaired = rest.Worst != nil && !rest.Endangered() && rest.Worst.Deadline() > Horizon
+	}
+	othersMayFill := (f.Running() || len(f.OpenSuspects()) > 0) && !safeIfRepaired
+	if othersMayFill || f.Worst.Deadline() == 0 || f.Worst.Deadline() > Horizon {
+		return past.NoReturn, safeIfRepaired
+	}
+	return fillsOnlyBy, safeIfRepaired
 }
 
 // UnreadLeaks returns the topics that leak, and whose old records the scan has tried to read but largely failed to.
@@ -179,21 +183,10 @@ func (f *Forecast) NextRunCanFill() bool {
 	h := f.Worst
 	return slices.ContainsFunc(f.Ranked, func(t *past.Topic) bool {
 		x := t.Trend
-		if !x.Recorded() {
-			return false
-		}
-		paused := t.Pace.Activity == past.Stopped || x.Pause >= past.LongQuiet
-		firstDay := x.Age() < calc.Day && x.Curve.To.Sub(x.Onset) > calc.Day/2
-		mayReturn := x.Curve.To.Sub(x.End) < past.FirstPauseMax
-		if !paused || !firstDay || !mayReturn {
+		if x.Return != past.NextRun || x.Curve.To.Sub(x.Onset) <= calc.Day/2 {
 			return false
 		}
 		next := max(workingHours*x.Curve.Busiest(time.Hour, x.Onset)/max(x.Count, 1), 1)
 		return (1+next)*h.Taken()+h.RestMost > Fillable*h.HeapMax
 	})
-}
-
-// OnHoliday reports whether the worst case has a leak return from a holiday.
-func (f *Forecast) OnHoliday() bool {
-	return slices.ContainsFunc(f.trends(), func(t *past.Trend) bool { return t.OnHoliday })
 }

@@ -176,7 +176,7 @@ func (f *Forecast) heapOf(id int32, l *curve.Load) Heap {
 		for i := range e.Terms {
 			e.Terms[i].Forecast = past.Corrected(e.Terms[i].Forecast, past.Calibration(m.Entries, e.Count))
 		}
-		e.Count, e.Bytes, e.Doubt, h.Source = m.Entries, calc.Finite(m.Entries*per), 0, h.Source+"; entries now: "+f.MetricsSource()
+		e.Count, e.Bytes, e.Doubt, h.Source = m.Entries, calc.Finite(m.Entries*per), 0, h.Source+"; entries now: "+f.Source.Counts
 		if basis = evidence.Counted; f.Remembered.AtLeast {
 			basis = evidence.AtLeast
 		}
@@ -185,7 +185,7 @@ func (f *Forecast) heapOf(id int32, l *curve.Load) Heap {
 	case f.Scan.Given.HeapBytes > 0:
 		h.HeapMax, h.Source = float64(f.Scan.Given.HeapBytes), h.Source+"; heap size: given"
 	case m.HeapMax > 0:
-		h.HeapMax, h.Source = calc.Finite(m.HeapMax), h.Source+"; heap size: "+f.MetricsSource()
+		h.HeapMax, h.Source = calc.Finite(m.HeapMax), h.Source+"; heap size: "+f.Source.Counts
 	}
 	h.Entries, h.PerSecond = int64(math.Min(e.Count, 1e18)), calc.Finite(e.Rate)
 	if f.Life.Bounded != "" && f.Life.EntriesMax == 0 {
@@ -321,7 +321,7 @@ func (f *Forecast) Endangered() bool {
 	for i := range f.Heaps {
 		h := &f.Heaps[i]
 		part := calc.ShareOf(h.Peak(), h.JudgedMax)
-		if (h.HeapMax == 0 || f.Scan.Remains && h.PerSecond <= 0) && part < past.ShareAbsent {
+		if (h.HeapMax == 0 || !f.Source.Present && h.PerSecond <= 0) && part < past.ShareAbsent {
 			continue // a heap of this size would be, or is, full of something else
 		}
 		if part > past.ShareFound || h.Deadline() < DangerSoon {
@@ -358,7 +358,7 @@ func FreeHeaps(s *evidence.Scan) map[int32]float64 {
 		m := f.Metrics[h.Broker]
 		taken := h.Load.Bytes() + h.Load.All().Doubt
 		if !m.Counted {
-			taken += (f.Omitted + f.Unaccounted.IDs) * f.EntryBytes(1)
+			taken += (f.Omitted + f.Unexplained.IDs) * f.EntryBytes(1)
 		}
 		// The verdict lowers the rest of the heap to what the broker has survived so far, which is not cautious.
 		rest := f.restOf(h.Load, m, h.HeapMax).most

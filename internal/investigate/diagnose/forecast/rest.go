@@ -48,7 +48,7 @@ func (f *Forecast) restOf(l *curve.Load, m past.BrokerMetric, heapMax float64) r
 	if m.AfterGC > entries && m.AfterGC <= heapMax {
 		r.least = math.Max(m.AfterGC-entries, math.Min(r.least, idleHeap))
 		r.most = r.least
-		r.source = f.MetricsSource() + ": heap in use after garbage collection, minus the entries"
+		r.source = f.Source.Counts + ": heap in use after garbage collection, minus the entries"
 		return r
 	}
 	// Assume that a busy broker uses at most half of the space that an idle one leaves free. Otherwise its operator
@@ -61,7 +61,7 @@ func (f *Forecast) restOf(l *curve.Load, m past.BrokerMetric, heapMax float64) r
 	if used := m.Used - entries; m.Used > 0 && used < r.most {
 		r.most = math.Max(used, idleHeap)
 		r.least = math.Min(r.least, r.most)
-		r.source += "; capped at the heap in use according to " + f.MetricsSource()
+		r.source += "; capped at the heap in use according to " + f.Source.Counts
 	}
 	return r
 }
@@ -117,7 +117,7 @@ func (f *Forecast) survived(l *curve.Load, future projection) float64 {
 	)
 	trends := f.trends()
 	unrecorded := func(t *past.Trend) bool { return !t.Recorded() }
-	if f.Scan.Remains || len(f.Missing) > 0 || len(trends) == 0 || slices.ContainsFunc(trends, unrecorded) {
+	if !f.Source.Present || len(f.Missing) > 0 || len(trends) == 0 || slices.ContainsFunc(trends, unrecorded) {
 		return 0
 	}
 	peak := l.Held(proof)

@@ -93,7 +93,7 @@ func (f *Forecast) restartRisk(logs partitionLogs) *RestartRisk {
 		}
 		f.describeFailure(risk, stored, upgraded)
 	}
-	if failed != nil && failed.Replays() && !f.Scan.Remains {
+	if failed != nil && failed.Replays() && !f.Source.Snapshots {
 		risk.Segments = f.planSegments(&failed.Start, failed.Heap)
 		latest, _ := f.hardestStart(stored(restartOutlook), startKind{crashed: true, limited: limited})
 		if latest.Bytes < failed.Bytes {
@@ -116,13 +116,13 @@ type FailedStart struct {
 func (f *Forecast) firstFailedStart(stored func(time.Duration) []storedPartition, limited bool) *FailedStart {
 	for i, after := range outlookTimes {
 		// The verdict already warns of the time after which a heap is full.
-		if after > 0 && (f.Scan.Remains || !f.Running() || after > f.Worst.Deadline()) {
+		if after > 0 && (f.Source.Snapshots || !f.Running() || after > f.Worst.Deadline()) {
 			break
 		}
 		partitions := stored(after)
 		s, heap := f.hardestStart(partitions, startKind{crashed: true, limited: limited})
 		// Without expired producers, a start is only slightly harder than running. That is worth a warning only now.
-		matters := s.Replays() || (after == 0 && s.LargestEntries >= StartEntriesMin && !f.Scan.Remains)
+		matters := s.Replays() || (after == 0 && s.LargestEntries >= StartEntriesMin && !f.Source.Snapshots)
 		if s.Bytes > heap && matters {
 			clean, _ := f.hardestStart(partitions, startKind{limited: limited})
 			failed := &FailedStart{Start: s, Heap: heap, CleanBytes: clean.Bytes}
@@ -140,7 +140,7 @@ func (f *Forecast) firstFailedStart(stored func(time.Duration) []storedPartition
 func (f *Forecast) firstDiscard(logs partitionLogs) *RestartRisk {
 	risk := &RestartRisk{Snapshots: map[past.PartitionKey]curve.Pile{}}
 	// The next start of a dead broker follows a crash, and is with the version that it has. A cluster may be upgraded.
-	kind := startKind{crashed: f.Scan.Remains, limited: !f.Scan.Remains || f.limitsSnapshots()}
+	kind := startKind{crashed: f.Source.Snapshots, limited: !f.Source.Snapshots || f.limitsSnapshots()}
 	first := curve.Forever
 	most := 0.0
 	for i := range logs {

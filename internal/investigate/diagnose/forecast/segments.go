@@ -48,7 +48,7 @@ func (p *segmentPlan) TooCostly() bool {
 // shorter value.
 func (f *Forecast) planSegments(hardest *Start, heap float64) *segmentPlan {
 	logs := slices.DeleteFunc(slices.Clone(f.logs), func(l partitionLog) bool {
-		running := l.topic != nil && l.topic.Pace.Activity != past.Stopped
+		running := l.topic != nil && !l.topic.Trend.Stopped()
 		return !running || !slices.Contains(hardest.topics, l.topic.Name) ||
 			!slices.Contains(l.now.replicas, hardest.Broker)
 	})

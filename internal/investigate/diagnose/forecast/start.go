@@ -265,7 +265,7 @@ func (f *Forecast) addStarts() {
 
 // MayReplayUnread reports whether a start may replay a part of a log that the evidence does not cover.
 func (f *Forecast) MayReplayUnread() bool {
-	if f.Scan.Remains {
+	if f.Source.Snapshots {
 		isBound := func(r evidence.Replay) bool { return r.AtLeast }
 		isPartial := func(r evidence.Recovery) bool { return r.AtLeast }
 		lacksFiles := len(f.logs) > len(f.Scan.Recoveries)
@@ -288,7 +288,7 @@ func (f *Forecast) storedLogs() partitionLogs {
 	switch {
 	case !f.LoadsProducers():
 		return nil
-	case f.Scan.Remains:
+	case f.Source.Snapshots:
 		return f.foundInFiles()
 	}
 	return f.estimateLogs()

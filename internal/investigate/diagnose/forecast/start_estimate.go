@@ -195,7 +195,7 @@ func (f *Forecast) savedEntries(
 	// Kafka writes no new snapshot of a partition that has not grown, so the last one can be as old as its newest
 	// record. The expiration may have been shortened since a leak stopped.
 	stay := t.Stay
-	mayHaveStopped := t.Pace.Activity != past.Running && !t.Pace.Paused
+	mayHaveStopped := t.Pace.Activity != past.Running && t.Trend.State() != past.Paused
 	if mayHaveStopped && written.Sub(t.Trend.End) < f.Life.Check() {
 		stay = max(stay, calc.Day)
 	}
@@ -226,7 +226,7 @@ func (l *partitionLog) at(now time.Time, after time.Duration) storedPartition {
 	created := func(from, to time.Time) float64 { return l.share * l.topic.Forecast.Created(from, to) }
 	then := now.Add(after)
 	end := l.written
-	if l.topic.Pace.Activity != past.Stopped {
+	if !l.topic.Trend.Stopped() {
 		end = then
 	}
 	p.logged += created(now, then)
@@ -237,7 +237,7 @@ func (l *partitionLog) at(now time.Time, after time.Duration) storedPartition {
 
 	// The last segment may be about to close, unless the scan has found its start.
 	age := l.lastAge
-	if after > 0 && l.topic.Pace.Activity != past.Stopped { // The next write applies segment.ms.
+	if after > 0 && !l.topic.Trend.Stopped() { // The next write applies segment.ms.
 		age = l.segmentAge
 	}
 	start := calc.Later(end.Add(-age), l.closed)

@@ -15,11 +15,11 @@ import (
 // stand in for the others.
 
 // assumptions returns Verdict.Assumed. Without a sign of a leak, no default matters.
-func (f *Findings) assumptions() (out []setup.Assumption) {
+func (f *Findings) assumptions(alarmed bool) (out []setup.Assumption) {
 	if !f.KeepsOnHeap() {
 		return nil
 	}
-	for _, a := range slices.Concat(f.assumedForEntries(), f.assumedForNames(), f.AssumedForStart()) {
+	for _, a := range slices.Concat(f.assumedForEntries(alarmed), f.assumedForNames(), f.AssumedForStart()) {
 		if !slices.ContainsFunc(out, func(listed setup.Assumption) bool { return listed.Key == a.Key }) {
 			out = append(out, a)
 		}
@@ -32,8 +32,8 @@ func (f *Findings) assumptions() (out []setup.Assumption) {
 }
 
 // assumedForEntries returns the assumptions on how long producer entries stay.
-func (f *Findings) assumedForEntries() (out []setup.Assumption) {
-	if len(f.Ranked) == 0 && f.Level != Armed && f.Level != Storm {
+func (f *Findings) assumedForEntries(alarmed bool) (out []setup.Assumption) {
+	if len(f.Ranked) == 0 && !alarmed {
 		return nil
 	}
 	if f.Life.Assumed {
@@ -95,7 +95,7 @@ func (f *Findings) AssumedForStart() (out []setup.Assumption) {
 	if !f.LoadsProducers() {
 		return nil
 	}
-	if f.Scan.Remains {
+	if f.Source.Snapshots {
 		return f.assumedForRecovery()
 	}
 	warns := f.Restart != nil

@@ -40,11 +40,11 @@ func (f *Findings) otherLeftover(kind evidence.Kind, name string) Other {
 // LeftoverStatus rules a kind out only if neither its count nor its rate is a lower bound. A dead broker has no rate.
 func (f *Findings) LeftoverStatus(l *past.Leftover) Status {
 	switch {
-	case l.Leaks && (l.Growing || f.Scan.Remains):
+	case l.Leaks && (l.Growing || !f.Source.Present):
 		return Found
 	case l.Leaks, l.Suspect:
 		return Half
-	case past.Conclusive(l.Basis) && (past.Conclusive(l.RateBasis) || f.Scan.Remains):
+	case past.Conclusive(l.Basis) && (past.Conclusive(l.RateBasis) || !f.Source.Present):
 		return Absent
 	}
 	return NotChecked

@@ -66,7 +66,7 @@ func confidence(secondSource bool) evidence.Confidence {
 func (f *Findings) recreated() Horseman {
 	h := Horseman{ID: "H1", Name: "recreated producer", Status: NotChecked}
 	plain := slices.DeleteFunc(slices.Clone(f.Ranked), func(t *past.Topic) bool { return t.Transactional })
-	running := slices.DeleteFunc(slices.Clone(plain), func(t *past.Topic) bool { return t.Leak != past.RealLeak || t.Pace.Activity == past.Stopped })
+	running := slices.DeleteFunc(slices.Clone(plain), func(t *past.Topic) bool { return t.Leak != past.RealLeak || t.Trend.Stopped() })
 	switch {
 	case len(running) > 0:
 		f.recreatedFound(&h, running)
@@ -77,10 +77,10 @@ func (f *Findings) recreated() Horseman {
 	case len(plain) > 0:
 		h.Status, h.Confidence = Half, evidence.Possible
 		h.Sentence = fmt.Sprintf("%s got %s new producers, and %s", plain[0].Name, phrase.Exact(float64(plain[0].Newborn)), plain[0].Why)
-	case f.Unexplained():
+	case f.Unexplained.Now:
 		h.Status, h.Confidence = Half, evidence.Likely
 		h.Sentence = fmt.Sprintf("the cluster hands out %s, and no topic that could be read shows which application uses them", phrase.RateInWords(f.Counter.PerSecond, "new producer ids"))
-	case f.Unaccounted.IDs > 0:
+	case f.Unexplained.IDs > 0:
 		h.Status, h.Confidence, h.Sentence = Half, evidence.Possible, f.unaccountedWords()
 	case f.HistoryShowsLeak():
 		h.Status, h.Confidence = Half, evidence.Likely
@@ -108,7 +108,7 @@ func (f *Findings) recreatedAbsent(h *Horseman) {
 		// A broker that does nothing hands out no producer ids either.
 		h.Sentence = "the brokers did not respond to the requests to read the topics"
 		h.Why = "a full heap can cause that; on a broker's machine, run: jcmd PID GC.class_histogram | ottla autopsy -"
-	case len(f.Topics) > 0 && (f.Covered >= 1 || f.Scan.Remains || f.CounterClears()):
+	case len(f.Topics) > 0 && (f.Covered >= 1 || !f.Source.Metadata || f.CounterClears()):
 		total := int64(0)
 		for _, t := range f.Topics {
 			if total += t.Total - t.NewTransactional; h.Why == "" && t.Why != "" {
@@ -119,7 +119,7 @@ func (f *Findings) recreatedAbsent(h *Horseman) {
 	case f.CounterClears():
 		h.Status = Absent
 		h.Sentence = fmt.Sprintf("%s producer ids were handed out in %s", phrase.Count(f.Counter.Count), phrase.Duration(f.Counter.Span))
-	case f.Scan.Remains:
+	case !f.Source.Metadata:
 		h.Sentence, h.Why = "no producer entry was seen", "add the log directory, a complete class histogram, a heap dump or server.log"
 	case len(f.Topics) > 0:
 		h.Sentence = "some topics could not be read, and the counter of producer ids does not rule out a leak in them"
@@ -173,7 +173,7 @@ func (f *Findings) recreatedFound(h *Horseman, leaks []*past.Topic) {
 
 // setsSayFresh: DescribeProducers shows very many producers that wrote one record.
 func (f *Findings) setsSayFresh() bool {
-	if f.Scan.Remains {
+	if !f.Source.Metadata {
 		return false // tails were made of the same entries
 	}
 	all, fresh := int64(0), int64(0)
@@ -243,7 +243,7 @@ func (f *Findings) longLife() Horseman {
 	case f.Life.Bounded != "":
 		h.Status, h.Sentence, h.Why = Absent, lives, f.Life.Bounded
 		return h
-	case f.Worst == nil || len(f.Topics) == 0 && f.Worst.Bytes == 0 || f.Unexplained() && len(f.Ranked) == 0:
+	case f.Worst == nil || len(f.Topics) == 0 && f.Worst.Bytes == 0 || f.Unexplained.Now && len(f.Ranked) == 0:
 		h.Sentence, h.Why = lives, "the peak size of the entries cannot be computed without the rate of new producers"
 		return h
 	}
@@ -279,7 +279,7 @@ func (f *Findings) noStableID() Horseman {
 		}
 	}
 	if newborn+stable == 0 {
-		if len(f.Topics) > 0 && !f.Unexplained() {
+		if len(f.Topics) > 0 && !f.Unexplained.Now {
 			h.Status = Absent
 		} else {
 			h.Why = f.wouldTell("READ on the topics")
@@ -303,7 +303,7 @@ func (f *Findings) noStableID() Horseman {
 
 // wouldTell is what would have shown more: a permission on a live cluster, files of a dead broker.
 func (f *Findings) wouldTell(permission string) string {
-	if f.Scan.Remains {
+	if !f.Source.Metadata {
 		return "this check needs snapshots, segments or a heap dump"
 	}
 	return permission + " is needed for this check"
@@ -385,7 +385,7 @@ func (f *Findings) immortal() Horseman {
 			h.Sentence += fmt.Sprintf(" (%s entries in memory)", phrase.Exact(float64(held)))
 		}
 		h.Evidence = []Number{{Name: "batches dated over an hour ahead", Value: float64(batches), Source: evidence.SourceTails}, {Name: "live entries with such a date", Value: float64(held), Source: evidence.SourceSets}}
-	case len(f.Topics) > 0 || len(f.Sets) > 0 && !f.Scan.Remains: // of a dead broker's partitions there may be numbers alone
+	case len(f.Topics) > 0 || len(f.Sets) > 0 && f.Source.Metadata: // of a dead broker's partitions there may be numbers alone
 		h.Status, h.Sentence = Absent, "no record that was read is dated in the future"
 	}
 	return h
@@ -393,7 +393,7 @@ func (f *Findings) immortal() Horseman {
 
 func (f *Findings) unaccountedWords() string {
 	return fmt.Sprintf("the cluster has handed out about %s producer ids since %s that no topic visible to the account shows",
-		phrase.Count(f.Unaccounted.IDs), phrase.Moment(calc.Dated(f.Unaccounted.Since), f.Scan.Ended))
+		phrase.Count(f.Unexplained.IDs), phrase.Moment(calc.Dated(f.Unexplained.Since), f.Scan.Ended))
 }
 
 // partWords compares a size with the whole that follows it: "40 % of", "8.1 times".

@@ -2,8 +2,8 @@
 package judge
 
 import (
+	"cmp"
 	"slices"
-	"strings"
 
 	"ottla/internal/investigate/curve"
 	"ottla/internal/investigate/diagnose/forecast"
@@ -17,6 +17,7 @@ import (
 type Findings struct {
 	*forecast.Forecast
 	Level    Level
+	Gaps     Gaps
 	Horsemen []Horseman
 	Onset    past.Onset
 	OnHeap   []HeapCause
@@ -43,22 +44,11 @@ func Judge(ahead *forecast.Forecast) *Findings {
 			f.rankByStart()
 		}
 	}
-	f.Level = f.level()
-	f.Assumed = f.assumptions()
+	alarm := f.alarm()
+	f.Assumed = f.assumptions(alarm != "")
+	f.Gaps = f.gaps()
+	f.Level = f.level(alarm)
 	return f
-}
-
-// Partial reports whether the forecast may omit a leak.
-func (f *Findings) Partial() bool {
-	return !f.Scan.Remains && f.Life.Bounded == "" && (f.MissesProducers() || f.Unchecked() != nil)
-}
-
-// Incomplete reports whether the forecast omits producer ids that the cluster hands out now, groups or transactional
-// ids that could not be checked, or most old records of a leak.
-func (f *Findings) Incomplete() bool {
-	ids := f.Leftover(evidence.TransactionalIDs) // Their producers may have entries in the topics that were not read.
-	return f.Unexplained() || ids.Unattributed && ids.Growing && f.Covered < 1 || f.UnreadLeaks() != nil ||
-		slices.ContainsFunc(f.Unchecked(), func(k evidence.Kind) bool { return !f.SwitchedOff(k) })
 }
 
 // Level is the verdict in one word; its exit codes are those of `ottla investigate`.
@@ -95,18 +85,26 @@ func HorsemanOf(hs []Horseman, id string) Horseman {
 
 func StatusOf(hs []Horseman, id string) Status { return HorsemanOf(hs, id).Status }
 
-// level is the verdict in one word.
+// level is the verdict in one word. Healthy needs evidence that could have shown a leak, or a leak that is harmless.
+func (f *Findings) level(alarm Level) Level {
+	switch {
+	case f.Death() != nil && (alarm == "" || f.Gaps.Has(Producers) && f.Leaks() && !f.Endangered()):
+		return Inconclusive // The files show no leak that is large enough to have killed the broker.
+	case alarm == "" && f.Gaps.Hide(Leak) && !f.Leaks():
+		return Inconclusive
+	}
+	return cmp.Or(alarm, Healthy)
+}
+
+// alarm returns Storm or Armed, or "" if nothing that was seen calls for either.
 //
 // A storm needs a leak and a heap in danger. A leak that has stopped is one only if the heap is full already. Where
 // memory does not grow with producers there is no storm: on Ottla a leak is harmless, and on Redpanda it costs other
-// producers their state. Healthy needs evidence that could have shown a leak.
-func (f *Findings) level() Level {
+// producers their state.
+func (f *Findings) alarm() Level {
 	h1, h4b := StatusOf(f.Horsemen, "H1"), StatusOf(f.Horsemen, "H4b")
 	if f.Scan.Cluster.Vendor == evidence.VendorOttla && f.Life.Bounded != "" {
-		if (h1 == NotChecked || f.MissesVolumes()) && !f.Scan.Remains && !f.Leaks() {
-			return Inconclusive
-		}
-		return Healthy
+		return ""
 	}
 	danger := f.Endangered() && f.Life.Bounded == ""
 	full := f.Death() != nil || f.Worst != nil && f.Worst.Deadline() == 0
@@ -115,59 +113,8 @@ func (f *Findings) level() Level {
 	switch {
 	case storm && danger && !f.SafeIfRepaired && f.Scan.Cluster.Vendor != evidence.VendorWarpStream:
 		return Storm
-	case f.Death() != nil && h1 == NotChecked && f.Leaks() && !danger:
-		return Inconclusive // The leak that the files show is too small to have killed the broker.
 	case f.Leaks(), len(f.Ranked) > 0, young, danger, f.FillsWithin(curve.Outlook), h1 == Found, h1 == Half, h4b == Half, StatusOf(f.Horsemen, "H5") == Found:
 		return Armed
-	case h1 == NotChecked, f.MissesHistory(), f.Death() != nil, len(f.MissingIDs(false)) > 0, len(slices.DeleteFunc(f.Unchecked(), f.SwitchedOff)) > 0:
-		return Inconclusive
 	}
-	return Healthy
-}
-
-// MissesVolumes reports whether a part of a live Ottla cluster could not be seen. A missing broker that leads no
-// partition hides nothing.
-func (f *Findings) MissesVolumes() bool {
-	if f.Scan.Cluster.Vendor != evidence.VendorOttla {
-		return false
-	}
-	if s := f.Scan.Source(evidence.SourceRegistry); s != nil && (s.State == evidence.Partly || s.State == evidence.Failed) {
-		return true
-	}
-	return slices.ContainsFunc(f.Scan.Partitions, func(p evidence.Partition) bool { return p.Leader < 0 || f.IsMissing(p.Leader) })
-}
-
-// MissesProducers reports whether the cluster may get new producers that the forecast omits.
-func (f *Findings) MissesProducers() bool {
-	return f.Unexplained() || f.Unaccounted.IDs > 0 || f.MissesHistory() || f.UnreadLeaks() != nil ||
-		(f.Covered < 1 || f.Scan.Given.SomeTopics) && !f.CounterClears()
-}
-
-// Unchecked returns the kinds of coordinator state of which the scan cannot rule out a leak. Each new transactional id
-// takes a producer id, so the counter covers those too. Sweeps, older scans and clusters without the coordinators' logs
-// never count either kind, and are judged by their producers alone.
-func (f *Findings) Unchecked() (out []evidence.Kind) {
-	s := f.Scan.Source(evidence.SourceCoordinators)
-	if s == nil || s.State == evidence.Unsupported || s.Why == evidence.NotInSweep {
-		return nil
-	}
-	for _, l := range f.Leftovers {
-		few := past.Conclusive(l.Basis) && l.Count < past.YoungBirths
-		if !past.Conclusive(l.RateBasis) && !few && (l.Kind == evidence.ConsumerGroups || !f.Counter.Known) {
-			out = append(out, l.Kind)
-		}
-	}
-	return out
-}
-
-// SourceOfKind names the source whose --skip also excludes a kind from the count.
-var SourceOfKind = map[evidence.Kind]string{
-	evidence.TransactionalIDs: evidence.SourceTransactions, evidence.ConsumerGroups: evidence.SourceGroups,
-}
-
-// SwitchedOff reports whether the user has excluded a kind from the scan. The verdict then covers the rest.
-func (f *Findings) SwitchedOff(kind evidence.Kind) bool {
-	return slices.ContainsFunc(f.Scan.Sources, func(s evidence.Source) bool {
-		return (s.Name == evidence.SourceCoordinators || s.Name == SourceOfKind[kind]) && strings.HasPrefix(s.Why, evidence.SwitchedOff)
-	})
+	return ""
 }

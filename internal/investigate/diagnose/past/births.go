@@ -310,12 +310,6 @@ func (f *Topic) LocalBirths() float64 {
 	return f.current * (1 - calc.Share{Part: float64(f.Foreign), Whole: float64(f.Newborn)}.Of())
 }
 
-// Unexplained reports whether the cluster hands out producer ids that no topic and no transactional id accounts for.
-func (f *Facts) Unexplained() bool {
-	c := &f.Counter
-	return c.Known && c.Count >= counterEnough && c.PerSecond-c.Error >= BirthsPerSecondMin && f.birthsAccounted() < ExplainedEnough*c.PerSecond
-}
-
 // CounterClears reports whether the counter leaves no room for a leak beyond what was seen.
 func (f *Facts) CounterClears() bool {
 	c := &f.Counter

@@ -17,8 +17,6 @@ const (
 	HarmlessRate  = 1.0
 	// severalBatches is the estimated mean from which producers count as writing more than one batch.
 	severalBatches = 1.8
-	// jobMax is the longest run of a job.
-	jobMax = 5 * calc.Day
 
 	whyReused   = "its producers are reused, but new ones have kept appearing for longer than an application restart takes"
 	ShareFound  = 0.25 // of the heap, by the plateau
@@ -37,7 +35,7 @@ type Class struct {
 }
 
 // classify decides which topics, transactional ids and groups leak. No other function assigns a class.
-func (f *Facts) classify(allowHoliday func(*Trend)) {
+func (f *Facts) classify() {
 	for _, t := range f.Topics {
 		if t.Trend != nil {
 			t.Loads = f.topicLoads(t)
@@ -48,7 +46,7 @@ func (f *Facts) classify(allowHoliday func(*Trend)) {
 		t.Class = Class{Leak: RealLeak}
 	}
 	for _, kind := range curve.Kinds[1:] {
-		l, proven := f.leftoverOf(kind, allowHoliday)
+		l, proven := f.leftoverOf(kind)
 		f.Leftovers = append(f.Leftovers, l)
 		if proven != nil {
 			proven.Leak = RealLeak
@@ -105,12 +103,13 @@ func (in *Input) classOf(t *Topic) (c Class) {
 	switch {
 	case !proven:
 		large = in.FillsHeap(t, &live)
-	case t.over && in.canReturn(t):
+	case x.State() == MayReturn && in.filledHeap(t):
 		large = true
 		c.Harmless = false
-	case t.over && x.OnHoliday: // Most such leaks are repaired, so only a dangerous return counts.
+	// Most such leaks are repaired, so only a dangerous return counts.
+	case x.State() == MayReturn && x.Return == AfterHoliday:
 		large = peak > ShareFound
-	case x.MayResume:
+	case x.State() == MayReturn && x.Return == NextRun:
 		fewJobs := producers/calc.Day.Seconds() < HarmlessRate && t.batchesEach() > 1
 		c.Harmless = !large && (c.Harmless || fewJobs)
 	}
@@ -138,7 +137,7 @@ func (in *Input) classOf(t *Topic) (c Class) {
 		}
 	case t.over && !large && live.Count/t.FanOut < YoungBirths:
 		c.Why = "the topic no longer gets new producers, and few of their entries remain"
-		mayContinue := t.Pace.Activity != Stopped && !in.Scan.Remains
+		mayContinue := t.Pace.Activity != Stopped && in.Source.Present
 		likeLeak := t.Newborn >= NewbornEnough && t.BatchesMedian <= setup.BatchesRemembered && !jobs
 		if mayContinue && likeLeak {
 			c.Leak = MaybeLeak
@@ -168,18 +167,9 @@ func (in *Input) classOf(t *Topic) (c Class) {
 	return c
 }
 
-// canReturn reports whether a leak that has stopped filled much of a heap, and has not yet stayed away for longer than
-// a monthly job does, or an application over the holidays.
-func (in *Input) canReturn(t *Topic) bool {
+// filledHeap reports whether a leak took much of a heap in its last week.
+func (in *Input) filledHeap(t *Topic) bool {
 	x := t.Trend
-	mayBeJob := (x.Age() <= jobMax && !x.Bursts) || x.Rhythm.Period >= calc.Week
-	if !mayBeJob && !x.Bursts {
-		return false // A steady leak has no schedule that would bring it back.
-	}
-	patience := curve.Outlook
-	if mayBeJob {
-		patience = curve.Month
-	}
 	shares := map[int32]float64{}
 	fullest := 0.0
 	for _, p := range in.Partitions[t.Name] {
@@ -189,8 +179,7 @@ func (in *Input) canReturn(t *Topic) bool {
 		}
 	}
 	bytes := x.Curve.Busiest(t.Stay, calc.Later(x.Onset, x.End.Add(-calc.Week))) * fullest * in.EntrySize(t)
-	filledHeap := in.Life.Bounded == "" && bytes > ShareFound*in.JudgedHeap(float64(in.HeapMax))
-	return filledHeap && x.Curve.To.Sub(x.End) < patience
+	return in.Life.Bounded == "" && bytes > ShareFound*in.JudgedHeap(float64(in.HeapMax))
 }
 
 // whyLikeRestart returns how the new producers of a topic behave like those of a restarted application, or "" if they

@@ -14,9 +14,24 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
+// A Source is what one kind of evidence can show. A rule asks for the property that it needs.
+type Source struct {
+	Present   bool // the brokers were seen at work, so there are current rates, and commands can reach them
+	Metadata  bool // the brokers reported their ids, offsets and entries, independently of the samples
+	Snapshots bool // the snapshots and segments were counted, and the broker's next step is to load them
+
+	Counts, HeapMeasure string // what counted the entries of a heap, and what would measure the rest of it
+}
+
+var (
+	runningCluster = Source{Present: true, Metadata: true, Counts: evidence.SourceMetrics, HeapMeasure: "--metrics"}
+	brokerFiles    = Source{Snapshots: true, Counts: "the broker's files", HeapMeasure: "a histogram"}
+)
+
 // Input is a scan with its indexes, and with the settings that follow from it directly.
 type Input struct {
 	Scan         *evidence.Scan
+	Source       Source
 	Version      setup.Releases
 	Life         setup.Life
 	HeapMax      int64 // of any broker, given or by metrics: decides the size of pointers
@@ -34,6 +49,7 @@ type Input struct {
 // Facts is what has happened. It does not change after Observe has returned.
 type Facts struct {
 	*Input
+	holidays  holidayRule
 	IDs       idHistory
 	Topics    []*Topic // every sampled topic, in the order of names
 	ByName    map[string]*Topic
@@ -45,7 +61,7 @@ type Facts struct {
 	setsBasis   evidence.Basis
 	Omitted     float64  // the most entries that partitions can have which were neither counted nor estimated
 	Undecided   []string // see undecidedTopics
-	Unaccounted issued
+	Unexplained Unexplained
 }
 
 // brokersOf is how many brokers the cluster has, as far as that is known.
@@ -53,21 +69,21 @@ func brokersOf(s *evidence.Scan) int { return max(len(s.Brokers), s.Cluster.Brok
 
 // Observe returns what has happened by the end of a scan. It does not change the scan.
 func Observe(s *evidence.Scan) *Facts {
-	in := inputOf(setup.WithGivenTopics(s))
 	if s.Remains {
-		return in.observeFiles()
+		return inputOf(s, brokerFiles).observeFiles()
 	}
-	return in.observeCluster(false)
+	return inputOf(s, runningCluster).observeCluster(allHolidays)
 }
 
 // IfRepaired returns the facts under the assumption that no stopped leak is only on holiday.
-func (f *Facts) IfRepaired() *Facts { return f.observeCluster(true) }
+func (f *Facts) IfRepaired() *Facts { return f.observeCluster(pausedHolidays) }
 
-func inputOf(s *evidence.Scan) *Input {
+func inputOf(s *evidence.Scan, source Source) *Input {
+	s = setup.WithGivenTopics(s)
 	in := &Input{
-		Scan: s, Version: setup.ReleasesOf(&s.Cluster, s.Given), Life: LifeOfScan(s), HeapMax: s.Given.HeapBytes,
+		Scan: s, Source: source, Version: setup.ReleasesOf(&s.Cluster, s.Given), Life: LifeOfScan(s), HeapMax: s.Given.HeapBytes,
 		Partitions: partitionsByTopic(s), Sets: exactSets(s), Histories: historiesOf(s), bursts: burstsOf(s),
-		Metrics: metricsOf(s), Missing: missingBrokers(s), Counter: BirthsByCounter(s), Remembered: entryTotalsOf(s),
+		Metrics: metricsOf(s), Missing: missingBrokers(s), Counter: BirthsByCounter(s),
 	}
 	for _, m := range in.Metrics {
 		if s.Given.HeapBytes <= 0 {
@@ -79,8 +95,8 @@ func inputOf(s *evidence.Scan) *Input {
 }
 
 // sample returns facts in which each topic has the curve of its own samples.
-func (in *Input) sample() *Facts {
-	f := &Facts{Input: in, ByName: map[string]*Topic{}}
+func (in *Input) sample(holidays holidayRule) *Facts {
+	f := &Facts{Input: in, holidays: holidays, ByName: map[string]*Topic{}}
 	for _, sample := range samplesOf(in.Scan) {
 		t := in.sampledTopic(sample)
 		f.Topics, f.ByName[t.Name] = append(f.Topics, t), t
@@ -90,24 +106,23 @@ func (in *Input) sample() *Facts {
 }
 
 // observeCluster applies the rules for a running cluster, whose id counter completes the samples.
-func (in *Input) observeCluster(repaired bool) *Facts {
-	f := in.sample()
+func (in *Input) observeCluster(holidays holidayRule) *Facts {
+	f := in.sample(holidays)
 	f.revise(f.limitedByIDs())
 	f.revise(f.followingIDs())
 	f.revise(f.extendedByIDs())
 	f.revise(f.suspectedHideout())
 	f.revise(f.withRetainedPauses())
-	allowHoliday := func(t *Trend) { t.allowHoliday(repaired) }
 	for _, t := range f.Topics {
-		f.settle(t, allowHoliday)
+		f.settle(t)
 	}
 	f.foresee()
 	f.fitHeap()
-	f.classify(allowHoliday)
+	f.classify()
 
 	f.Births = f.birthRate()
 	f.Covered = f.coverage()
-	f.Unaccounted = f.unaccountedIDs()
+	f.Unexplained = f.unexplained()
 	f.Undecided = f.undecidedTopics()
 	f.Omitted = f.omittedEntries()
 	f.setsBasis = f.basisOfSets()

@@ -33,16 +33,16 @@ const (
 
 // observeFiles applies the rules for the files of a broker. They have no present, and no counter to ask.
 func (in *Input) observeFiles() *Facts {
-	f := in.sample()
+	in.Remembered = entryTotalsOf(in.Scan)
+	f := in.sample(noHolidays)
 	f.revise(f.withRetainedPauses())
-	noHoliday := func(*Trend) {} // An autopsy explains the past, so it assumes no return.
 	for _, t := range f.Topics {
-		f.settle(t, noHoliday)
+		f.settle(t)
 		f.latestRate(t)
 		t.current = t.Births
 	}
 	f.foresee()
-	f.classify(noHoliday)
+	f.classify()
 	f.Births = f.birthRateInFiles()
 	f.Covered = f.inspectedShare()
 	f.setsBasis = f.basisOfSets()
@@ -74,12 +74,8 @@ type entryTotals struct {
 	Growth  *Growth // nil unless the entries were counted at two different times
 }
 
-// entryTotalsOf returns the totals found in a broker's files. It returns the zero value for a live cluster, which
-// provides more detailed evidence.
+// entryTotalsOf returns the totals found in a broker's files.
 func entryTotalsOf(s *evidence.Scan) (r entryTotals) {
-	if !s.Remains {
-		return r
-	}
 	first := map[string]*evidence.BrokerMetrics{}
 	for i := range s.Metrics {
 		m := &s.Metrics[i]

@@ -323,10 +323,7 @@ func (f *Facts) followingIDs() (revised []Topic) {
 	if rest < max(least, 10*f.IDs.Off, ownShareMin*ids.Sum(from, ids.To)) || (rest > most && !thinned) {
 		return nil
 	}
-	for i := range slots {
-		slots[i].Count -= others.Sum(slots[i].From, slots[i].To)
-	}
-	slots = f.fromStart(slots, rest/ids.To.Sub(from).Seconds())
+	slots = f.fromStart(without(slots, others), rest/ids.To.Sub(from).Seconds())
 	spare := f.Counter.PerSecond - f.BirthsSeen()
 	for _, t := range faint {
 		spare += t.LocalBirths()
@@ -462,71 +459,6 @@ func (in *Input) records(t *Topic) (n float64) {
 		n += float64(max(p.End, 0))
 	}
 	return n
-}
-
-// issued is the number of producer ids that the cluster has handed out since a time.
-type issued struct {
-	Since time.Time
-	IDs   float64
-}
-
-// accountedIDs returns the producer ids since a time that topics and transactional ids explain.
-func (f *Facts) accountedIDs(since time.Time, ids float64) float64 {
-	span := f.Scan.Ended.Sub(since)
-	for _, t := range f.Topics {
-		entries := t.curve.Rate(calc.Later(since, t.curve.From), t.curve.To) * span.Seconds()
-		if t.Forecast != nil {
-			entries = t.Forecast.Created(since, f.Scan.Ended)
-		}
-		ids += max(entries/t.FanOut, t.Births*span.Seconds())
-	}
-	return ids
-}
-
-// unaccountedIDs returns the producer ids of the last week that no curve accounts for, if their entries could matter to
-// a heap. They reveal a paused leak in a topic that the account cannot see, or that the samples have missed.
-func (f *Facts) unaccountedIDs() issued {
-	c := f.IDs.Curve
-	slots := slices.DeleteFunc(c.Slots(), func(x curve.Slot) bool {
-		return f.Scan.Ended.Sub(x.From) > calc.Week+2*calc.Day
-	})
-	if f.Life.Bounded != "" || f.Scan.Given.SomeTopics || len(slots) == 0 {
-		return issued{}
-	}
-	since := slots[0].From
-	ids := c.Sum(since, c.To) - f.IDs.Off
-	accounted := f.accountedIDs(since, f.Leftover(evidence.TransactionalIDs).Count)
-	if accounted >= ExplainedEnough*ids || !f.CouldMatter(c.Busiest(f.Life.Expiration(), since)*(1-accounted/ids)) {
-		return issued{}
-	}
-	return issued{Since: since, IDs: ids - accounted}
-}
-
-// recentIDs returns the most producer ids that the cluster can have handed out within a long weekend, except to
-// backdated topics. Any id that was in use before shows how far the counter had come.
-func (f *Facts) recentIDs() (ids float64, known bool) {
-	ever, known := f.Counter.Ever()
-	before := f.Scan.Ended.Add(-FirstPauseMax).UnixMilli()
-	reached := int64(0)
-	for i := range f.Scan.Histories {
-		for _, x := range f.Scan.Histories[i].Samples {
-			if x.PID <= ever && x.To < before {
-				reached = max(reached, x.PID)
-			}
-		}
-		for _, p := range f.Scan.Histories[i].IDs {
-			if p.PID <= ever && p.Time+p.Error < before {
-				reached = max(reached, p.PID)
-			}
-		}
-	}
-	ids = float64(ever - reached)
-	for _, t := range f.Topics {
-		if t.backdated() > FirstPauseMax { // Its records do not show its past, so its current rate has to.
-			ids -= t.Births * FirstPauseMax.Seconds()
-		}
-	}
-	return max(ids, 0), known
 }
 
 // Stakes returns what a sampler needs to spend its reads well: the value of the id counter, or 0 if that is unknown,

@@ -136,7 +136,7 @@ func (f *Facts) Leftover(kind evidence.Kind) Leftover {
 
 // leftoverOf estimates the cluster's transactional ids or consumer groups, and decides whether they leak. If they prove
 // the leak of a topic that was only suspected, it also returns that topic.
-func (f *Facts) leftoverOf(kind evidence.Kind, allowHoliday func(*Trend)) (l Leftover, topic *Topic) {
+func (f *Facts) leftoverOf(kind evidence.Kind) (l Leftover, topic *Topic) {
 	l = Leftover{Kind: kind, Basis: evidence.Unchecked, RateBasis: evidence.Unchecked}
 	l.Life, l.LifeAssumed = setup.ReadLifeOfNames(f.Scan, kind)
 	l.Key = setup.KeyOffsetsRetention
@@ -148,7 +148,7 @@ func (f *Facts) leftoverOf(kind evidence.Kind, allowHoliday func(*Trend)) (l Lef
 		ofTopics = f.idsOfTopics(&l)
 	}
 	f.addTally(&l)
-	all := f.traceLeftover(&l, ofTopics, allowHoliday)
+	all := f.traceLeftover(&l, ofTopics)
 	count := all.Count
 	rate := all.Rate
 	l.LifeSeconds = l.Life.Seconds()
@@ -194,7 +194,7 @@ func (in *Input) pileMatters(kind evidence.Kind, p curve.Pile) bool {
 
 // traceLeftover returns the pile of transactional ids or groups, and sets the rate in l to that of its trend. The trend
 // comes from the coordinators' logs, or else from the topics if it has a rhythm there, or else from the tally.
-func (f *Facts) traceLeftover(l *Leftover, ofTopics curve.Pile, allowHoliday func(*Trend)) curve.Pile {
+func (f *Facts) traceLeftover(l *Leftover, ofTopics curve.Pile) curve.Pile {
 	now := present{witnessed: len(f.Missing) == 0 && Conclusive(l.RateBasis)}
 	if l.Growing && f.TalliedRate(l.Kind)*l.Measured.Seconds() >= NewbornFew {
 		now.pace.Activity = Running
@@ -204,8 +204,7 @@ func (f *Facts) traceLeftover(l *Leftover, ofTopics curve.Pile, allowHoliday fun
 	var all curve.Pile
 	c, shape := f.upToNow(curve.Of(f.Histories[HistoryKey{l.Kind, ""}]...), now)
 	if sustained(&shape) {
-		l.Trend = trendOf(c, shape, now, byHistory, true)
-		allowHoliday(l.Trend)
+		l.Trend = f.trendOf(c, shape, now, byHistory, true)
 		forecast := l.Trend.forecast(l.Life)
 		all = l.Trend.Pile(forecast, 1, forecast.Held(0), l.BytesEach)
 	} else if l.Kind == evidence.TransactionalIDs {

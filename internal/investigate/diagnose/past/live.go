@@ -114,7 +114,7 @@ func (in *Input) Distribute(t *Topic, held float64, byRecords bool) LiveEntries 
 			// The offsets were read before the tails, so what came since is allowed on top.
 			if out.Each[i], source = held*t.Shares[p.Index], t.Trend.source; bounded {
 				out.Each[i] = min(out.Each[i], bound+rate*in.scanTime().Seconds())
-			} else if p.End >= 0 && !in.Scan.Remains {
+			} else if p.End >= 0 && in.Source.Metadata {
 				out.Each[i] = min(out.Each[i], float64(p.End))
 			}
 		}
@@ -189,14 +189,6 @@ type BrokerMetric struct {
 	HeapMax, Used, AfterGC float64 // 0: not known
 	inits, produces        float64 // since the start; 0: not known
 	Measured               float64 // from --heap-used; 0: not given
-}
-
-// MetricsSource names the origin of in.metrics. An autopsy passes the figures from a broker's files as metrics.
-func (in *Input) MetricsSource() string {
-	if in.Scan.Remains {
-		return "the broker's files"
-	}
-	return evidence.SourceMetrics
 }
 
 // metricsOf is the last reading of each broker. An endpoint that does not say its broker counts where there is one broker only.
@@ -350,7 +342,7 @@ func retained(t *Topic) float64 {
 // BrokerIDs returns the brokers that are listed or have a replica, in order.
 func (in *Input) BrokerIDs() []int32 {
 	known := brokersIn(in.Scan)
-	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(known)), func(id int32) bool { return id < 0 && !in.Scan.Remains })
+	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(known)), func(id int32) bool { return id < 0 && in.Source.Metadata })
 	return ids[:min(len(ids), evidence.BrokersMax)]
 }
 

@@ -23,17 +23,13 @@ func (f *Facts) HasHistory(topic string) bool {
 // undecidedTopics returns the topics whose samples show no leak, but are too sparse to rule out one that matters to a
 // heap. The id counter or a count of the entries can still do that.
 func (f *Facts) undecidedTopics() (names []string) {
-	ids, counted := f.recentIDs()
-	if !counted {
-		ids = math.Inf(1)
-	}
-	spare := ids - f.accountedIDs(f.Scan.Ended.Add(-FirstPauseMax), 0)/ExplainedEnough
+	ids := f.recentIDs()
 	for _, t := range f.Topics {
 		if t.Trend.Recorded() || t.Leak != NoLeak || t.Minor {
 			continue
 		}
 		seen := min(t.curve.Sum(t.curve.To.Add(-max(t.Stay, FirstPauseMax)), t.curve.To), ids*float64(t.Partitions))
-		if f.CouldMatter(max(seen, min(t.History.Unseen(), spare))) && !f.Live(t).Exact {
+		if f.CouldMatter(max(seen, min(t.History.Unseen(), f.Unexplained.Spare))) && !f.Live(t).Exact {
 			names = append(names, t.Name)
 		}
 	}
@@ -45,33 +41,28 @@ func (in *Input) CouldMatter(entries float64) bool {
 	return entries*in.EntryBytes(1) > ShareAbsent*in.JudgedHeap(float64(in.HeapMax))
 }
 
-// MissesHistory reports whether a paused leak could endanger a heap, because too many records of the last days are
-// deleted or could not be read. It is false if the scan did not try to read them.
-func (f *Facts) MissesHistory() bool {
+// EntriesOfUnseenPast returns the most entries of a paused leak in the records of the last days that are deleted or
+// could not be read. It also reports whether the scan tried to read them.
+func (f *Facts) EntriesOfUnseenPast() (entries float64, tried bool) {
 	s := f.Scan.Source(evidence.SourceHistory)
 	if s == nil || f.Life.Bounded != "" {
-		return false
+		return 0, false
 	}
 	unwanted := s.Why == evidence.NotInSweep || strings.HasPrefix(s.Why, evidence.SwitchedOff)
 	if s.State == evidence.Skipped && unwanted {
-		return false
+		return 0, false
 	}
 	deleted, unknown := f.UnseenRecords()
-	entries := unknown
+	entries = unknown
 	if s.State != evidence.Seen {
 		entries += f.Omitted
 	}
-	if ids, counted := f.recentIDs(); counted {
+	if _, counted := f.Counter.Ever(); counted {
 		entries += deleted
 		if s.State == evidence.Failed {
-			entries = ids // The entries of a leak can all expire during its pause.
+			entries = math.Inf(1) // The entries of a leak can all expire during its pause.
 		}
-		for _, t := range f.Topics { // The ids of a known curve cannot hide anywhere else.
-			if t.Trend.Recorded() {
-				ids -= excessFactor * t.curve.Sum(f.Scan.Ended.Add(-FirstPauseMax), t.curve.To) / t.FanOut
-			}
-		}
-		entries = min(entries, ids)
+		entries = min(entries, f.Unexplained.Spare)
 	}
 	if total, known := f.Metered(); known {
 		if f.Life.Expiration() < FirstPauseMax { // The brokers' count misses what has expired during a pause.
@@ -79,7 +70,7 @@ func (f *Facts) MissesHistory() bool {
 		}
 		entries = min(entries, total)
 	}
-	return f.CouldMatter(entries) || len(f.Undecided) > 0
+	return entries, true
 }
 
 // UnseenRecords returns the records of the topics that seem healthy, but whose last long weekend is not known.

@@ -31,10 +31,10 @@ func (in *Input) sampledTopic(sample *topicSample) *Topic {
 	t := factsOf(sample, counterMost, len(in.Missing) == 0)
 	t.current = t.Births
 	t.Stay = in.stay(t)
-	t.now.witnessed = len(in.Missing) == 0 && !in.Scan.Remains && !in.Scan.Interrupted
+	t.now.witnessed = len(in.Missing) == 0 && in.Source.Present && !in.Scan.Interrupted
 	if t.churns() && !t.LivesOn() {
 		t.now = t.present(t.now.witnessed)
-	} else if t.Sampled >= t.written && !in.Scan.Remains {
+	} else if t.Sampled >= t.written && in.Source.Present {
 		t.now.newest = t.Newest()
 	}
 	if histories := in.Histories[HistoryKey{evidence.ProducerEntries, t.Name}]; len(histories) > 0 {
@@ -87,7 +87,7 @@ func (f *Topic) present(witnessed bool) present {
 func (in *Input) upToNow(c *curve.Curve, now present) (*curve.Curve, curve.Shape) {
 	shape := c.Shape(now.rate)
 	last := in.Scan.Ended
-	if in.Scan.Remains || !c.To.Before(in.Scan.Started) || !sustained(&shape) {
+	if !in.Source.Present || !c.To.Before(in.Scan.Started) || !sustained(&shape) {
 		return c, shape
 	}
 	silent := now.isSilent(shape.Mean)
@@ -138,18 +138,17 @@ func (f *Facts) withRetainedPauses() (revised []Topic) {
 }
 
 // settle sets the trend of a topic, and replaces what its newest records suggest by what follows from that.
-func (in *Input) settle(t *Topic, allowHoliday func(*Trend)) {
+func (f *Facts) settle(t *Topic) {
 	switch {
 	case t.confirmed() || t.hideout || sustained(&t.Shape):
-		t.Trend = trendOf(t.curve, t.Shape, t.now, byHistory, true)
+		t.Trend = f.trendOf(t.curve, t.Shape, t.now, byHistory, true)
 	case t.churns():
-		c, source := in.shortCurve(t)
-		t.Trend = trendOf(c, t.shortShape(c, source), t.present(t.now.witnessed), source, false)
+		c, source := f.shortCurve(t)
+		t.Trend = f.trendOf(c, t.shortShape(c, source), t.present(t.now.witnessed), source, false)
 	default:
 		return
 	}
-	allowHoliday(t.Trend)
-	t.Shares = in.sharesOf(t)
+	t.Shares = f.sharesOf(t)
 	t.Pace = t.Trend.Pace
 	t.over = t.Pace.Activity == Stopped
 	if !t.Trend.Recorded() && !t.Trend.Bursts {
@@ -163,7 +162,7 @@ func (in *Input) settle(t *Topic, allowHoliday func(*Trend)) {
 	t.Entries = t.Trend.rate
 	t.Births = calc.Finite(t.Entries / t.FanOut)
 	t.WhileActive = cmp.Or(t.Entries, t.Trend.Mean)
-	if t.over || t.Pace.Paused {
+	if t.over || t.Trend.State() == Paused {
 		t.current = 0
 	}
 	if t.Pace.Mean || t.Pace.Activity == Unmeasured {
@@ -284,7 +283,7 @@ func (f *Facts) pool() {
 		}
 		members = append(members, old)
 		old.Future = curve.Constant(0) // It continues in another topic.
-		old.OnHoliday = false
+		old.Return = old.returnAsJob()
 		if next[j].rate > 0 && !slices.Contains(continuing, next[j]) {
 			continuing = append(continuing, next[j])
 		}
@@ -308,8 +307,8 @@ func shareFuture(members, continuing []*Trend, spread time.Time) {
 	shape := sum.Shape(0)
 	shape.Onset = calc.Later(shape.Onset, spread)
 	future := sum.Future(&shape, 0)
-	if slices.ContainsFunc(continuing, func(t *Trend) bool { return t.OnHoliday }) {
-		allPaused := !slices.ContainsFunc(continuing, func(t *Trend) bool { return !t.Pace.Paused })
+	if slices.ContainsFunc(continuing, func(t *Trend) bool { return t.Return == AfterHoliday }) {
+		allPaused := !slices.ContainsFunc(continuing, func(t *Trend) bool { return t.State() != Paused })
 		future, _ = sum.AfterHoliday(future, allPaused)
 	}
 	for _, t := range continuing {

@@ -29,10 +29,7 @@ type Trend struct {
 	// The leak creates the given share of the items of future, which it may have in common with others.
 	Future *curve.Future
 	share  float64
-	// MayResume is set if the leak has stopped, but may have been on the first day of a daily schedule.
-	MayResume bool
-	// OnHoliday is set if the leak follows working days, and has missed the latest ones. Its worst case is a return.
-	OnHoliday bool
+	Return Return // see State
 }
 
 // present is what the two readings of a scan show of a leak. It is the newest point of the curve.
@@ -79,7 +76,7 @@ func sustained(s *curve.Shape) bool {
 
 // trendOf returns the trend of a leak, given its curve and the source of that. It is recorded if a history shows the
 // leak for long. Otherwise the curve is too short for a rhythm, so the leak continues at a constant rate.
-func trendOf(c *curve.Curve, shape curve.Shape, now present, source string, recorded bool) *Trend {
+func (f *Facts) trendOf(c *curve.Curve, shape curve.Shape, now present, source string, recorded bool) *Trend {
 	t := &Trend{Shape: shape, Curve: c, basis: evidence.Unchecked, source: source, share: 1}
 	if recorded {
 		t.basis = evidence.Estimated
@@ -88,6 +85,9 @@ func trendOf(c *curve.Curve, shape curve.Shape, now present, source string, reco
 		}
 	}
 	t.settle(now)
+	if recorded {
+		t.Return, t.Future = t.expectReturn(f.holidays)
+	}
 	return t
 }
 
@@ -143,19 +143,8 @@ func (t *Trend) settle(now present) {
 		t.Pace = Pace{Activity: Stopped, From: now.pace.From, To: now.pace.To, Last: calc.Dated(t.Last)}
 		t.rate = 0
 		t.Future = curve.Constant(0)
-		t.MayResume = t.Recorded() && t.Age() < calc.Day && end.Sub(t.Last) < FirstPauseMax
-		if t.MayResume {
-			t.Future = t.Curve.AfterFirstRun(&t.Shape)
-		}
 	default:
 		t.presume(now)
-	}
-}
-
-// allowHoliday lets a leak return that may be on holiday, unless it has stopped and is assumed to be repaired.
-func (t *Trend) allowHoliday(repaired bool) {
-	if t.Recorded() && !t.MayResume && (!repaired || t.Pace.Activity != Stopped) {
-		t.Future, t.OnHoliday = t.Curve.AfterHoliday(t.Future, t.Pace.Paused)
 	}
 }
 
