@@ -12,10 +12,10 @@ import (
 // This file puts the gaps in the evidence into words.
 
 // caveats returns a sentence for each thing that makes the figures doubtful.
-func (d *diagnosis) caveats() []string {
+func (d *diagnosis) caveats(gaps judge.Gaps) []string {
 	out := append(d.failedInputs(), d.pauseWords()...)
-	for i, g := range d.Gaps {
-		repeated := i > 0 && d.Gaps[i-1].Kind == g.Kind && g.State == ""
+	for i, g := range gaps {
+		repeated := i > 0 && gaps[i-1].Kind == g.Kind && g.State == ""
 		if !repeated {
 			out = calc.AppendUnique(out, d.caveat(g))
 		}

@@ -154,7 +154,7 @@ func (d *diagnosis) verdict() *Verdict {
 		Level: d.Level, Exit: d.Level.Exit(), Horsemen: d.Horsemen, Suspects: d.Suspects, Explained: d.Explained,
 		Others: d.Others(), OnHeap: d.OnHeap, Assumed: d.Assumed, Partial: d.Partial(),
 		Remedies: slices.Clone(d.advice.Remedies), Blind: d.Blind(), Ledger: d.ledger(), Certainty: d.certainty(),
-		CanWait: d.advice.Urgency, diagnosis: d, mean: d.MeanBirths, afterHoliday: d.FillsOnlyBy == past.AfterHoliday,
+		CanWait: d.advice.Urgency, diagnosis: d, mean: d.MeanBirths, afterHoliday: d.FillsOnlyBy.Unlikely(),
 	}
 	for _, l := range d.Leftovers {
 		l.HeapShare = d.Weights[string(l.Kind)]

@@ -418,7 +418,7 @@ func (fix *Fix) judge(first, last *reading) *Fix {
 	if fix.Restart != nil {
 		fix.Details = []string{fix.Restart.Warning}
 	}
-	fix.Details = append(fix.Details, last.caveats()...)
+	fix.Details = append(fix.Details, last.caveats(last.gapsSince(first))...)
 	fix.Details = append(fix.Details, last.overruled(first), last.safety(first, fix.Restart), last.undoWords(first, fix))
 	fix.Details = slices.DeleteFunc(fix.Details, func(s string) bool { return s == "" })
 	running := last.named("still leaks", "still leak", func(c change) bool { return c.activity == Running && !c.added })
@@ -484,9 +484,13 @@ func (r *reading) full() bool {
 
 // gapsSince returns the gaps of this scan, and those that only its comparison with the first shows.
 func (r *reading) gapsSince(first *reading) judge.Gaps {
-	gaps := slices.Clone(r.Gaps)
+	// Two scans can show that a leak has stopped where one cannot.
+	gaps := slices.DeleteFunc(slices.Clone(r.Gaps), func(g judge.Gap) bool {
+		stopped := func(c change) bool { return c.activity == Stopped && slices.Contains(g.Topics, c.name) }
+		return g.Kind == judge.CurrentRate && slices.ContainsFunc(r.changes, stopped)
+	})
 	if r.basis == evidence.Unchecked || slices.ContainsFunc(r.changes, func(c change) bool { return c.activity == Unmeasured }) {
-		gaps = append(gaps, judge.Gap{Kind: judge.CurrentRate, Hides: judge.Figures})
+		gaps = append(gaps, judge.Gap{Kind: judge.Producers, Hides: judge.Figures})
 	}
 	for _, l := range r.Leftovers {
 		was := first.Leftover(l.Kind)

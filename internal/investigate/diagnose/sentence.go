@@ -23,7 +23,7 @@ var prefixes = map[Level]string{Storm: "STORM: ", Armed: "ARMED: ", Healthy: "He
 // can wait. The details have the caveats.
 func (d *diagnosis) sentence() (string, []string) {
 	cause, then := d.headline()
-	then = append(append(then, d.narrowingWords()), d.caveats()...)
+	then = append(append(then, d.narrowingWords()), d.caveats(d.Gaps)...)
 	if w := d.Worst; w != nil && w.BombBytes > 0.1*w.JudgedMax && w.BombBytes > w.Bytes {
 		then = append(then, fmt.Sprintf("Do not move %s. A new replica would need %s of heap at once.", w.BombTopic, phrase.Bytes(w.BombBytes)))
 	}

@@ -66,3 +66,14 @@ func TestStagesChangeNoEarlierValue(t *testing.T) {
 		}
 	}
 }
+
+func TestComparisonClosesGapOfStoppedLeak(t *testing.T) {
+	d := examine(stormScan())
+	d.Gaps = judge.Gaps{{Kind: judge.CurrentRate, Hides: judge.Figures, Topics: []string{"mails"}}}
+	for activity, want := range map[past.Activity]bool{Stopped: false, Unmeasured: true} {
+		r := &reading{diagnosis: d, changes: []change{{name: "mails", activity: activity}}}
+		if got := r.gapsSince(r); got.Has(judge.CurrentRate) != want {
+			t.Errorf("%s: got the gaps %+v", activity, got)
+		}
+	}
+}

@@ -147,7 +147,7 @@ func (f *Forecast) weighReturns() (fillsOnlyBy past.Return, safeIfRepaired bool)
 			fillsOnlyBy = max(fillsOnlyBy, t.Return)
 		}
 	}
-	if fillsOnlyBy == past.AfterHoliday {
+	if fillsOnlyBy.Unlikely() {
 		rest := whileRunning(f.IfRepaired())
 		safeIfRepaired = rest.Worst != nil && !rest.Endangered() && rest.Worst.Deadline() > Horizon
 	}

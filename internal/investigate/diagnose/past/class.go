@@ -107,7 +107,7 @@ func (in *Input) classOf(t *Topic) (c Class) {
 		large = true
 		c.Harmless = false
 	// Most such leaks are repaired, so only a dangerous return counts.
-	case x.State() == MayReturn && x.Return == AfterHoliday:
+	case x.State() == MayReturn && x.Return.Unlikely():
 		large = peak > ShareFound
 	case x.State() == MayReturn && x.Return == NextRun:
 		fewJobs := producers/calc.Day.Seconds() < HarmlessRate && t.batchesEach() > 1

@@ -5,7 +5,8 @@ import (
 	"ottla/internal/investigate/diagnose/calc"
 )
 
-// This file decides whether a leak may return. A new rule for that needs a Return, and a case in expectReturn.
+// This file decides whether a leak may return. A new rule for that needs a Return, a case in expectReturn, and its
+// words in forecast_words.go.
 
 // State is what has become of a leak.
 type State int
@@ -21,13 +22,17 @@ const (
 // A Return is the way in which a silent leak may come back.
 type Return int
 
-// The ways to return. From NextRun on, the worst case of the forecast includes the return.
+// The ways to return. From NextRun on, the worst case of the forecast includes them. The unlikely ones come last.
 const (
 	NoReturn     Return = iota
 	RareJob             // it has not stayed away for longer than a monthly job or an irregular one does
 	NextRun             // it may have been on the first day of a daily schedule
 	AfterHoliday        // it follows working days, and has missed the latest ones
 )
+
+// Unlikely reports whether a repair explains most such silences. The return then keeps a cluster armed if it would be
+// dangerous, but makes no storm and raises no alert.
+func (r Return) Unlikely() bool { return r >= AfterHoliday }
 
 // jobMax is the longest run of a job.
 const jobMax = 5 * calc.Day
