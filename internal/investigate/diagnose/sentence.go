@@ -24,9 +24,6 @@ var prefixes = map[Level]string{Storm: "STORM: ", Armed: "ARMED: ", Healthy: "He
 func (d *diagnosis) sentence() (string, []string) {
 	cause, then := d.headline()
 	then = append(append(then, d.narrowingWords()), d.caveats(d.Gaps)...)
-	if w := d.Worst; w != nil && w.BombBytes > 0.1*w.JudgedMax && w.BombBytes > w.Bytes {
-		then = append(then, fmt.Sprintf("Do not move %s. A new replica would need %s of heap at once.", w.BombTopic, phrase.Bytes(w.BombBytes)))
-	}
 	if d.Level == Healthy && !d.Leaks() {
 		then = append(then, d.covers())
 	}
