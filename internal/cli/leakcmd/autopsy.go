@@ -39,6 +39,7 @@ read too.
   log segments         the batch headers of NNN.log
   text logs            server.log, controller.log and GC logs; also as JSON, or as output of docker, kubectl, journalctl or grep
   request logs         kafka-request.log, which shows the applications that requested producer ids
+  kills for memory     output of kubectl describe pod, kubectl get pod -o yaml, docker inspect, dmesg -T or journalctl -k
   the metadata log     segments and checkpoints of __cluster_metadata
   -                    standard input
 

@@ -60,7 +60,9 @@ type Evidence struct {
 
 	read int64 // files that were opened and had anything in them
 
-	timelines timelines
+	timelines  timelines
+	containers []container
+	kills      []Kill
 
 	Histograms []Histogram `json:"histograms,omitempty"`
 	Dumps      []Dump      `json:"dumps,omitempty"`
@@ -321,6 +323,11 @@ type TextLog struct {
 	aside, asideCrashed process // the other processes whose lines were skipped, and those that ran out of memory
 	shared              bool    // a separate controller also wrote to it
 	rival               string  // the path of a GC log that contradicts this one
+
+	launched   bool          // it has the first line of a broker's process
+	expiration time.Duration // the longest of producers that was logged since then
+	host       string        // the first label of the advertised host name
+	kills      []Kill
 
 	names bool // it announces new transactional ids or groups
 

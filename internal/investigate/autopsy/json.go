@@ -33,6 +33,8 @@ type document struct {
 	Births  Births  `json:"births"`
 	// Allocation is the buffer for which the broker had no memory, if a stack trace shows one.
 	Allocation *Allocation `json:"allocation,omitempty"`
+	// Kills are the processes that the kernel has killed for lack of memory, the oldest first.
+	Kills []Kill `json:"kills,omitempty"`
 	// the topics that keep getting new producers, the largest first
 	Leaks      []diagnose.Topic    `json:"leaks,omitempty"`
 	Suspects   []Suspect           `json:"suspects,omitempty"` // the largest first, at most SuspectsMax
@@ -188,6 +190,7 @@ func (r *Report) document() *document {
 		Certainty:  v.Certainty,
 		Course:     v.Course,
 		Allocation: r.files.failed,
+		Kills:      r.files.kills,
 		Births: Births{
 			Known:     v.Births.Known,
 			PerSecond: v.Births.PerSecond,

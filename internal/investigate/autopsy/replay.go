@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -207,19 +206,41 @@ func (p *Partition) recoveryAfter(expiration time.Duration) evidence.Recovery {
 	return out
 }
 
-// expirationAtStart returns the longest expiration with which the broker may load its partitions. It can do so before
-// it applies a dynamic value, and then uses that of server.properties.
-func (r *remains) expirationAtStart() time.Duration {
-	const key = "producer.id.expiration.ms"
-	const byDefault = 24 * time.Hour
-	longest := r.life.LongestExpiration()
-	if !strings.HasPrefix(r.scan.Brokers[0].Configs[key].Source, "dynamic") {
-		return longest
+// unexpired returns the most entries that a start at the time end keeps. found is the result of recoveryAfter.
+func (p *Partition) unexpired(found evidence.Recovery, end int64, expiration time.Duration) int64 {
+	switch {
+	case p.lastWrite() < end-expiration.Milliseconds():
+		return 0
+	case p.current() && p.saved() == p.recoveredFrom.Offset:
+		return p.entries(end, expiration)
 	}
-	for i := range r.e.Logs {
-		if ms, err := strconv.ParseFloat(r.e.Logs[i].Configs[key], 64); err == nil {
-			longest = max(longest, evidence.Duration(ms/1000))
+	// A recovery finds producers whose ages were not read, or that the newest snapshot has dropped.
+	return max(found.Saved-found.SavedExpired, found.Producers-found.BaseExpired)
+}
+
+// loggedExpiration matches the expiration among a broker's settings, and the one that a dynamic value has replaced.
+var loggedExpiration = regexp.MustCompile(`producer\.id\.expiration\.ms (?:=|from) (\d+)`)
+
+// expirationAtStart returns the longest expiration with which the broker may load its partitions. It does so before it
+// applies a dynamic value, and then uses that of server.properties. A broker logs its settings again after each change,
+// so only the log of a start shows that value.
+func (r *remains) expirationAtStart() time.Duration {
+	const byDefault = 24 * time.Hour
+	if !r.life.Dynamic {
+		return r.life.LongestExpiration()
+	}
+	overridden := strings.HasPrefix(r.scan.Brokers[0].Configs[setup.KeyProducerExpiration].Source, "dynamic")
+	longest := r.life.LongestExpiration()
+	showsStart := false
+	for _, l := range slices.Backward(r.e.Logs) {
+		longest = max(longest, l.expiration)
+		if l.expiration > 0 && l.launched {
+			return longest
 		}
+		showsStart = showsStart || (l.expiration > 0 && l.Starts > 0)
+	}
+	if showsStart && !overridden {
+		return longest
 	}
 	return max(longest, byDefault)
 }
@@ -227,10 +248,18 @@ func (r *remains) expirationAtStart() time.Duration {
 // addRecoveries adds what a starting broker finds in its files to the scan, and the snapshots that it has discarded.
 func (r *remains) addRecoveries() {
 	expiration := r.expirationAtStart()
+	end := newestWrite(r.e)
 	hasLog := map[string]bool{}
 	for i := range r.e.Partitions[:min(len(r.e.Partitions), evidence.PartitionsMax)] {
 		p := &r.e.Partitions[i]
-		r.scan.Recoveries = append(r.scan.Recoveries, p.recoveryAfter(expiration))
+		if p.Topic == metadataTopic { // It has snapshot files, but no producers.
+			continue
+		}
+		found := p.recoveryAfter(expiration)
+		if expiration > r.life.LongestExpiration() {
+			found.Unexpired = p.unexpired(found, end, expiration)
+		}
+		r.scan.Recoveries = append(r.scan.Recoveries, found)
 		hasLog[p.name()] = hasLog[p.name()] || p.Segments != nil
 	}
 	discarded := map[string]int64{}

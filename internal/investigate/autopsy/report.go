@@ -35,6 +35,7 @@ func Judge(e *Evidence) *Report {
 		r.partitions = append(r.partitions, s)
 	}
 	r.blameCause()
+	r.blameKill()
 	v.Details = r.details()
 	v.Blind = r.blind()
 	return r
@@ -98,6 +99,7 @@ func (r *Report) details() (out []string) {
 			out = append(out, s)
 		}
 	}
+	out = r.killWords()
 	add(f.unread())
 	add(f.tooSmall)
 	add(f.recovered)
@@ -144,7 +146,7 @@ func (r *remains) loggedHint() string {
 func (r *remains) wanted() string {
 	died := r.crashed()
 	switch {
-	case r.fromHeap && r.gap == "", r.failed != nil && r.failed.Cause:
+	case r.fromHeap && r.gap == "", r.failed != nil && r.failed.Cause, r.kill != nil && !died:
 		return ""
 	case r.gap == "" && r.sawPartitions() && died:
 		return "To see what else filled the heap, add the heap dump."

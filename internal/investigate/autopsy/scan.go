@@ -35,6 +35,8 @@ type remains struct {
 
 	shortage string      // the reason of the OutOfMemoryError, if the broker died for want of something other than heap
 	failed   *Allocation // the allocation that the crash reported, or nil
+	kills    []Kill      // by the kernel, the oldest first
+	kill     *Kill       // the one that may have hit the broker, or nil
 
 	started  time.Time // the last broker startup in the logs; zero if there is none
 	fromHeap bool      // the total number of producer entries comes from the histogram, not from summing the partitions
@@ -57,10 +59,12 @@ func remainsOf(e *Evidence) *remains {
 	r.partitions, r.expired = holdings(e, r.life)
 	r.lastHistogram()
 	r.heapSize()
+	r.judgeKills()
 	// The allocation is judged by the size of the heap, and addReadings needs the result.
 	r.failed = r.allocation()
 	r.addTopics()
 	r.addPartitions()
+	r.addIdlePartitions()
 	r.addRecoveries()
 	r.addClock()
 	r.scan.Ended = r.end()
@@ -291,6 +295,24 @@ func (r *remains) addPartitions() {
 			}
 			r.scan.Tails = append(r.scan.Tails, t)
 		}
+	}
+}
+
+// addIdlePartitions adds the partitions without producers, as empty ones. Each takes heap all the same.
+func (r *remains) addIdlePartitions() {
+	id := r.scan.Brokers[0].ID
+	added := map[string]bool{}
+	for _, h := range r.partitions {
+		added[h.Name] = true
+	}
+	for i := range r.e.Partitions {
+		p := &r.e.Partitions[i]
+		if added[p.name()] || p.Topic == metadataTopic || len(r.scan.Partitions) >= evidence.PartitionsMax {
+			continue
+		}
+		added[p.name()] = true
+		idle := evidence.Partition{Topic: p.topic(), Index: p.Partition, Leader: id, Replicas: []int32{id}}
+		r.scan.Partitions = append(r.scan.Partitions, idle)
 	}
 }
 

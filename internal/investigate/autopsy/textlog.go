@@ -14,6 +14,7 @@ import (
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/clientlog"
+	"ottla/internal/investigate/diagnose/setup"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/logline"
 )
@@ -28,7 +29,8 @@ const unknownTextMax = 2 << 20
 var errUnknownText = fmt.Errorf("nothing was recognised in its first %d MiB, so the rest was not read", unknownTextMax>>20)
 
 // text reads a text file: histograms, logs of a broker or controller, logs of the garbage collector, in any order.
-func (r *reader) text(f *file, walked bool) error {
+func (r *reader) text(f *file, head []byte, walked bool) error {
+	containers := containersIn(f, head)
 	log, hists, err := r.readLines(f, logline.AnyOrder)
 	if err == nil && log.unclear > 0 && log.order != logline.AnyOrder && f.again() { // a later line showed the order
 		log, hists, err = r.readLines(f, log.order)
@@ -43,12 +45,13 @@ func (r *reader) text(f *file, walked bool) error {
 		return nil
 	}
 	r.dates(log)
+	r.addKills(log, containers)
 	own := r.ownHistograms(log, hists)
 	r.out.Histograms = append(r.out.Histograms, own[:min(len(own), HistogramsMax-len(r.out.Histograms))]...)
 	if log.told() || log.aside != 0 {
 		r.bound(log)
 		r.out.Logs = append(r.out.Logs, *log)
-	} else if len(hists) == 0 && !walked && err == nil {
+	} else if len(hists)+len(containers)+len(log.kills) == 0 && !walked && err == nil {
 		r.problem(f.path, "nothing was recognised in this text; expected a class histogram, a broker log or a GC log")
 	}
 	return nil
@@ -150,6 +153,7 @@ type textParser struct {
 	sources map[string]*source
 	plain   source // the lines without a name before them
 	trace   *trace // the OutOfMemoryError whose frames are being read, or nil
+	kill    Kill   // the part of the kernel's report that was read so far
 }
 
 func readText(f *file, in io.Reader, order logline.Order, logged *coordinated, alive func() error) (*TextLog, []Histogram, error) {
@@ -181,11 +185,11 @@ func readText(f *file, in io.Reader, order logline.Order, logged *coordinated, a
 // known says that something was recognised so far, be it only times.
 func (p *textParser) known() bool {
 	return p.hist.cur != nil || len(p.hist.out) > 0 || p.hist.newest > 0 || !p.hist.printed.IsZero() || p.log.unclear > 0 || p.log.told() ||
-		p.trace != nil || p.log.aside != 0
+		p.trace != nil || p.log.aside != 0 || len(p.log.kills) > 0
 }
 
 func (p *textParser) line(l logline.Line) {
-	if p.hist.line(l) || p.setAside(l) {
+	if p.hist.line(l) || p.killLine(l) || p.setAside(l) {
 		return
 	}
 	if !l.At.IsZero() || l.Unclear {
@@ -232,6 +236,7 @@ var (
 	gcHeapMax     = regexp.MustCompile(`(?:Heap Max Capacity|Max Capacity): (\d+)([KMG])`)
 	gcFull        = regexp.MustCompile(`(?:Pause Full|Full GC)[^\d]*(?:\([^)]*\) *)*.*?(\d+)([KMG])->(\d+)([KMG])\((\d+)([KMG])\)`)
 	gcCapacity    = regexp.MustCompile(`->\d+(?:\.\d+)?[BKMG]\((\d+(?:\.\d+)?)([KMG])\)`)
+	listenerHost  = regexp.MustCompile(`://([\w-]{1,63})`)
 	configLine    = regexp.MustCompile(`^\s*([a-z][a-z.]+[a-z]) = (\S+)`)
 )
 
@@ -255,6 +260,13 @@ func (p *textParser) broker(b []byte) {
 			p.log.Starts++
 			p.log.started, p.log.recovered = p.now, p.log.OutOfMem > 0
 		}
+	case bytes.Contains(b, []byte("kafka:type=kafka.Log4jController")): // the first line of a process
+		p.log.launched = true
+		p.log.expiration = 0
+	case bytes.Contains(b, []byte("advertised.listeners = ")):
+		if m := listenerHost.FindSubmatch(b); m != nil {
+			p.log.host = string(m[1])
+		}
 	case bytes.Contains(b, []byte("environment:os.memory.max=")):
 		if mb, ok := find(memoryMax, b); ok {
 			p.log.HeapMax = mb << 20
@@ -277,6 +289,10 @@ func (p *textParser) producers(b []byte) bool {
 			p.dated(b)
 			p.point(string(m[1]), atoi(m[2]), atoi(m[3]))
 		}
+	case bytes.Contains(b, []byte(setup.KeyProducerExpiration)):
+		ms, _ := find(loggedExpiration, b)
+		p.log.expiration = max(p.log.expiration, evidence.Duration(float64(ms)/1000))
+		return false // It may be a line of the settings.
 	case bytes.Contains(b, []byte("Failed to load producer snapshot")):
 		p.discard(b)
 	case bytes.Contains(b, []byte("Replaying ProducerIdsRecord")):

@@ -234,7 +234,7 @@ func (d *diagnosis) remainsDetails() (out []string) {
 		}
 		add(fmt.Sprintf("The broker logged an %s%s%s.", where, at, reason))
 	}
-	add(d.otherWords())
+	out = append(out, d.otherWords()...)
 	add(d.numbersWords())
 	if full := d.fullWords(); full != "" && (d.Level == Armed || d.mayMissCause()) {
 		if d.leadsWithLikely() {
@@ -321,14 +321,20 @@ func (d *diagnosis) shortGrowthWords() (out []string) {
 	return append(out, "Many applications starting together could also cause this. Check again in "+phrase.Duration(again)+".")
 }
 
-// otherWords returns a sentence on the largest cause of a full heap that is not already reported as a leak, or "" if
-// there is none.
-func (d *diagnosis) otherWords() string {
+// otherWords returns a sentence on each possible cause of a full heap that is not already reported as a leak. Weak
+// signs matter only if the broker has died.
+func (d *diagnosis) otherWords() (out []string) {
+	died := d.Death() != nil || d.Scan.Killed
+	matters := func(s Status) bool { return s == Found || (s == Half && died) }
 	for i := range d.OnHeap {
-		if o := &d.OnHeap[i]; o.Status == Found && !o.CoveredBy(d.Leftovers) {
-			return fmt.Sprintf("%s %s take about %s, %s of the heap in use.",
-				phrase.Count(float64(o.Objects)), o.Name, phrase.Bytes(o.Bytes), phrase.Percent(o.Share))
+		if o := &d.OnHeap[i]; matters(o.Status) && !o.CoveredBy(d.Leftovers) {
+			out = append(out, fmt.Sprintf("%s %s take about %s, %s of the heap in use.",
+				phrase.Count(float64(o.Objects)), o.Name, phrase.Bytes(o.Bytes), phrase.Percent(o.Share)))
 		}
 	}
-	return ""
+	if matters(d.ManyPartitions().Status) && d.Life.Bounded == "" {
+		out = append(out, fmt.Sprintf("The broker has %s partitions, which can fill a heap without a leak. Delete unused topics, or add brokers.",
+			phrase.Exact(float64(len(d.Scan.Partitions)))))
+	}
+	return out
 }

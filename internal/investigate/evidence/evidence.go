@@ -50,6 +50,8 @@ type Scan struct {
 	Given       Given    `json:"given"`
 	// Remains: this is what one broker left, read from files. There is one look at each partition, and nothing more can be asked.
 	Remains bool `json:"remains,omitempty"`
+	// Killed is set if the files show that the kernel may have killed the broker for lack of memory.
+	Killed bool `json:"killed,omitempty"`
 	// Replays and Recoveries are set only with Remains.
 	Replays    []Replay   `json:"replays,omitempty"`
 	Recoveries []Recovery `json:"recoveries,omitempty"`
@@ -205,6 +207,9 @@ type Recovery struct {
 	// them once it has read the snapshot.
 	SavedExpired int64 `json:"saved_expired,omitempty"`
 	BaseExpired  int64 `json:"base_expired,omitempty"`
+	// Unexpired is the most entries that a start keeps. It is set only if a start may apply a longer expiration than
+	// the running broker did.
+	Unexpired int64 `json:"unexpired,omitempty"`
 }
 
 // Death is when a broker ran out of memory, and what it said.

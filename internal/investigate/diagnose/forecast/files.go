@@ -30,6 +30,7 @@ func (f *Forecast) foundInFiles() (out partitionLogs) {
 		p.exact = r.Producers == 0 // The producers of segments are counted in a sample.
 		p.expired = min(float64(max(r.SavedExpired, 0)), p.held)
 		p.saved = max(float64(r.Saved), p.held-p.expired)
+		p.unexpired = float64(max(r.Unexpired, 0))
 		p.base = float64(max(r.Base, 0))
 		p.recovered = float64(max(r.Producers-r.BaseExpired, 0))
 		p.logged = float64(max(r.Logged, 0))

@@ -27,7 +27,7 @@ type Other struct {
 // Others says of each other cause what the scan can tell of it.
 func (f *Findings) Others() []Other {
 	return append([]Other{
-		f.otherLeftover(evidence.TransactionalIDs, "transactional ids"), f.otherPartitions(),
+		f.otherLeftover(evidence.TransactionalIDs, "transactional ids"), f.ManyPartitions(),
 		f.otherLeftover(evidence.ConsumerGroups, "consumer groups and their offsets"), f.otherConnections(),
 	}, f.otherOpen()...)
 }
@@ -73,7 +73,8 @@ func Amount(n float64, basis evidence.Basis) string {
 	return string(basis) + " " + phrase.Count(n)
 }
 
-func (f *Findings) otherPartitions() Other {
+// ManyPartitions returns the finding on the number of partitions of the broker that has most.
+func (f *Findings) ManyPartitions() Other {
 	most, broker := 0, int32(-1)
 	for id, l := range f.Loaded {
 		if l.Partitions > most || l.Partitions == most && id < broker {

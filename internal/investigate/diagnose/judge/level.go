@@ -90,7 +90,7 @@ func (f *Findings) level(alarm Level) Level {
 	switch {
 	case f.Death() != nil && (alarm == "" || f.Gaps.Has(Producers) && f.Leaks() && !f.Endangered()):
 		return Inconclusive // The files show no leak that is large enough to have killed the broker.
-	case alarm == "" && f.Gaps.Hide(Leak) && !f.Leaks():
+	case alarm == "" && f.Scan.Killed, alarm == "" && f.Gaps.Hide(Leak) && !f.Leaks():
 		return Inconclusive
 	}
 	return cmp.Or(alarm, Healthy)
