@@ -8,7 +8,7 @@
 //  1. past: what has happened. facts.go lists the rules in their order. They give each topic a curve (recent.go,
 //     trace.go, ids.go), each leak a trend and a state (state.go), and each topic a class (class.go).
 //  2. forecast: what will happen. It adds up the leaks on each broker (heap.go), and finds the time until its heap is
-//     full (rest.go) and the heap that it needs to start (start.go).
+//     full (rest.go), and the heap that it needs to start (start.go) or to copy partitions (copy.go).
 //  3. judge: the causes (horsemen.go), the gaps in the evidence (gaps.go), and the level (level.go).
 //  4. advice: the remedies, and whether they can wait (urgency.go).
 //

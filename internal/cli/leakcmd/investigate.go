@@ -50,11 +50,13 @@ Exit codes:
   64  usage error
 
 With --verify-fix: 0 fixed, 1 partly fixed, 2 not fixed, 3 cannot tell.
+With --before: 0 the event fits into the heap, 2 it does not, 3 cannot tell.
 With --fail-on storm, codes 1 and 3 become 0. With --fail-on armed, 3 becomes 0.`
 
 type investigateFlags struct {
 	connect.Flags
 	remedyFlags
+	beforeFlags
 	o    collect.Options
 	heap string
 
@@ -87,6 +89,7 @@ func NewInvestigate(env *cmdenv.Env) *cobra.Command {
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return exit.Usage64(usage.WrongFlag(cmd, err)) })
 	f.Flags.Add(cmd.Flags())
 	f.addScan(cmd, env)
+	f.addBefore(cmd, env)
 	f.addOutput(cmd, env)
 	cmd.AddCommand(newInvestigateExplain())
 	cmd.AddCommand(newInvestigateFleet(env), newInvestigateWatch(env))
@@ -189,7 +192,7 @@ func (f *investigateFlags) checkTogether() error {
 }
 
 func (f *investigateFlags) run(cmd *cobra.Command, env *cmdenv.Env) error {
-	if err := f.check(); err != nil {
+	if err := cmp.Or(f.checkBefore(cmd), f.check()); err != nil {
 		return exit.Usage64(err)
 	}
 	earlier, err := readScans(f.verifyFix)
@@ -216,6 +219,11 @@ func (f *investigateFlags) run(cmd *cobra.Command, env *cmdenv.Env) error {
 		lost = WriteScan(f.record, scan)
 	}
 	v := diagnose.Diagnose(scan)
+	if f.before != "" {
+		check := f.eventCheck(cmd, v)
+		lost = errors.Join(lost, f.writeReports(v), f.printEventCheck(cmd.OutOrStdout(), check))
+		return exitWith(cmd.ErrOrStderr(), lost, exitOf(check.Exit))
+	}
 	if len(earlier) > 0 {
 		lost = errors.Join(lost, f.writeReports(v))
 		fix := diagnose.VerifyFix(append(earlier, scan))

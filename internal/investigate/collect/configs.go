@@ -31,12 +31,13 @@ var (
 		"log.cleaner.enable", "log.cleaner.dedupe.buffer.size", "num.recovery.threads.per.data.dir", "log.dirs",
 		"default.replication.factor", "num.partitions", "auto.create.topics.enable",
 		"authorizer.class.name", "inter.broker.protocol.version", "process.roles",
+		"follower.replication.throttled.rate",
 		keyOttla, keyAutoMQ,
 	}
 	topicKeys = []string{
 		"retention.ms", "retention.bytes", "cleanup.policy", "message.timestamp.type", "segment.ms", "segment.bytes", "delete.retention.ms", "max.message.bytes",
 		"message.timestamp.difference.max.ms", "message.timestamp.after.max.ms", "remote.storage.enable",
-		"redpanda.remote.read",
+		"redpanda.remote.read", "follower.replication.throttled.replicas",
 	}
 )
 

@@ -98,6 +98,10 @@ func lacked(g judge.Gap) string {
 		return "the size of the heaps (--heap)"
 	case judge.AssumedSettings:
 		return "the brokers' settings"
+	case judge.Segments:
+		return "the brokers' version or the records of the last segments"
+	case judge.OldRecords:
+		return "the old records, which may have the producers of an earlier leak"
 	case judge.UncheckedNames, judge.ExcludedNames, judge.UncountedNames:
 		return "a count of the " + string(g.State)
 	case judge.RateOfNames:

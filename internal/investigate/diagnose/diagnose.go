@@ -31,6 +31,7 @@ type (
 	MissingBroker = past.MissingBroker
 	Onset         = past.Onset
 	Pace          = past.Pace
+	CopyRisk      = forecast.CopyRisk
 	Heap          = forecast.Heap
 	HeapPart      = forecast.HeapPart
 	HeapPoint     = forecast.HeapPoint
@@ -95,6 +96,8 @@ type Verdict struct {
 	Missing   []MissingBroker `json:"missing_brokers,omitempty"`
 	// Restart is set if a restart or an upgrade is unsafe, now or within a week. Details starts with its warning.
 	Restart *RestartRisk `json:"restart_risk,omitempty"`
+	// Copy is set if a new disk or a reassignment needs more heap than a broker has. Details has its warning.
+	Copy *CopyRisk `json:"copy_risk,omitempty"`
 	// Partial is set if the forecast may omit a leak. A time of -1 until a heap is full then means unknown, not never.
 	Partial   bool        `json:"forecast_partial,omitempty"`
 	Certainty []Certainty `json:"certainty,omitempty"`
@@ -169,6 +172,10 @@ func (d *diagnosis) verdict() *Verdict {
 	}
 	if v.Restart != nil {
 		v.Details = slices.Insert(v.Details, 0, v.Restart.Warning)
+	}
+	v.Copy = d.copyRisk("--remedies")
+	if v.Copy != nil {
+		v.Details = append(v.Details, v.Copy.Warning)
 	}
 	if d.advice.MayMigrate {
 		v.Migration = "To move topics to Ottla, see ottla migrate --help."

@@ -39,6 +39,8 @@ type Fix struct {
 	Recheck time.Time `json:"recheck,omitzero"`
 	// Restart is set if a restart or an upgrade is still unsafe. Details starts with its warning.
 	Restart *RestartRisk `json:"restart_risk,omitempty"`
+	// Copy is set if a new disk or a reassignment needs more heap than a broker has. Details has its warning.
+	Copy *CopyRisk `json:"copy_risk,omitempty"`
 }
 
 // FixRow is the number of entries, or the rate of one leak, before and after the remedy. All fields are ready to print.
@@ -420,6 +422,10 @@ func (fix *Fix) judge(first, last *reading) *Fix {
 	}
 	fix.Details = append(fix.Details, last.caveats(last.gapsSince(first))...)
 	fix.Details = append(fix.Details, last.overruled(first), last.safety(first, fix.Restart), last.undoWords(first, fix))
+	fix.Copy = last.copyRisk("--before copy")
+	if fix.Copy != nil {
+		fix.Details = append(fix.Details, fix.Copy.Warning)
+	}
 	fix.Details = slices.DeleteFunc(fix.Details, func(s string) bool { return s == "" })
 	running := last.named("still leaks", "still leak", func(c change) bool { return c.activity == Running && !c.added })
 	added := last.named("leaks", "leak", func(c change) bool { return c.activity == Running && c.added && !c.maybe })

@@ -105,7 +105,7 @@ func (r *reading) safety(first *reading, risk *RestartRisk) string {
 		return "The last scan cannot rule out that a broker fails to start after a crash. It lacks the brokers' " +
 			"version or old records. While they run, short-lived clients " + peak
 	}
-	return "The brokers are safe. Short-lived clients " + peak
+	return r.safeWords() + " Short-lived clients " + peak
 }
 
 // overruled explains a shorter expiration that was set since the first scan, but that another value overrides.

@@ -37,6 +37,7 @@ var BrokerConfigKeys = slices.Concat([]string{
 	keyCleanerEnabled,
 	"num.recovery.threads.per.data.dir",
 	keyLogDirs,
+	"follower.replication.throttled.rate",
 	"transactional_id_expiration_ms",
 	"max_concurrent_producer_ids",
 }, TopicConfigKeys)

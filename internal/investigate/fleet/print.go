@@ -10,6 +10,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose"
@@ -40,8 +41,8 @@ func (r *Row) line() line {
 	if r.Cause != "" {
 		l.Why = report.Clean(r.Cause.before(r.Why))
 	}
-	if r.Restart != nil {
-		l.Why = strings.TrimSuffix(r.restartWords()+"; "+l.Why, "; ")
+	if r.hasRisks() {
+		l.Why = strings.TrimSuffix(r.riskWords()+"; "+l.Why, "; ")
 	}
 	if r.Vendor != "" && r.Vendor != evidence.VendorUnknown || r.Version != "" {
 		l.Broker = report.Clean(strings.TrimSpace(string(r.Vendor) + " " + r.Version))
@@ -58,7 +59,27 @@ func (r *Row) line() line {
 	return l
 }
 
-// restartWords is the short form of the row's warning.
+// riskWords is the short form of the row's warnings.
+func (r *Row) riskWords() string {
+	var risks []string
+	if r.Restart != nil {
+		words := r.restartWords()
+		if safe := evidence.Duration(r.Restart.Seconds); safe >= time.Hour {
+			words += " later than " + phrase.Clock(r.At.Add(safe))
+		}
+		risks = append(risks, words)
+	}
+	if r.Copy != nil {
+		risks = append(risks, "a new replica may need "+phrase.Bytes(r.Copy.Bytes)+" of heap")
+	}
+	words := strings.Join(risks, "; ")
+	if !r.RisksAt.IsZero() {
+		words += " (full scan of " + phrase.Clock(r.RisksAt) + ")"
+	}
+	return words
+}
+
+// restartWords names the start that is unsafe.
 func (r *Row) restartWords() string {
 	if r.Restart.Affected && r.Restart.OnlyAfterCrash {
 		return "a broker may not start after a crash"

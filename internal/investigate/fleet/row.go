@@ -71,6 +71,10 @@ type Row struct {
 	MustMeasure bool `json:"must_measure,omitempty"`
 	// Restart is set if a restart or an upgrade of the brokers is unsafe.
 	Restart *diagnose.RestartRisk `json:"restart_risk,omitempty"`
+	// Copy is set if a new disk or a reassignment needs more heap than a broker has.
+	Copy *diagnose.CopyRisk `json:"copy_risk,omitempty"`
+	// RisksAt is the time of the full scan that found Restart and Copy, if that was an earlier one.
+	RisksAt time.Time `json:"risks_at,omitzero"`
 	// PeakShare is the most that entries, transactional ids and groups together take of that heap, now or later.
 	PeakShare float64 `json:"peak_heap_share,omitempty"`
 
@@ -81,6 +85,7 @@ type Row struct {
 	Requests int64   `json:"requests"`
 
 	counterTellsNothing bool // ids are random, or nobody knows
+	sawLogs             bool // a full scan has read enough to clear the risks of an earlier one
 }
 
 func newRow(name string, labels map[string]string) Row {
@@ -117,6 +122,7 @@ func (r *Row) ofScan(s *evidence.Scan) {
 func (r *Row) ofVerdict(v *diagnose.Verdict) {
 	r.Level, r.Sentence, r.Version, r.Asked = v.Level, v.Sentence, v.Version, LevelFull
 	r.Covers, r.Restart = v.Covers, v.Restart
+	r.Copy = v.Copy
 	if b := cmp.Or(v.MeanBirths(), v.Births); b.Known {
 		r.BirthsKnown, r.BirthsPerSecond, r.BirthsError, r.BirthsSeconds = true, b.PerSecond, b.Error, 0
 		r.BirthsAtLeast, r.BirthsMean = b.AtLeast, v.MeanBirths().Known
@@ -138,6 +144,7 @@ func (r *Row) ofVerdict(v *diagnose.Verdict) {
 		return
 	}
 	h := v.Worst
+	r.sawLogs = h.Start == nil || !h.Start.AtLeast
 	r.Assumed = v.Assumed
 	r.HeapShare, r.MustMeasure = h.Share, v.MustMeasure()
 	r.UntilFull, r.UntilFullMost = v.TimeLeft().Seconds()
@@ -171,6 +178,23 @@ func blindness(v *diagnose.Verdict) string {
 	}
 	return strings.Join(out, "; ")
 }
+
+// keepRisks takes over the risks of the previous row, unless this one has read the logs. They outlast a leak, so the
+// counter cannot show that they have passed.
+func (r *Row) keepRisks(was *Row) {
+	replaced := r.ClusterID != "" && was.ClusterID != "" && r.ClusterID != was.ClusterID
+	if r.sawLogs || r.hasRisks() || !was.hasRisks() || replaced {
+		return
+	}
+	r.RisksAt = cmp.Or(was.RisksAt, was.At)
+	r.Copy = was.Copy
+	if was.Restart != nil {
+		r.Restart = new(*was.Restart)
+		r.Restart.Seconds = max(was.Restart.Seconds-r.At.Sub(was.At).Seconds(), 0)
+	}
+}
+
+func (r *Row) hasRisks() bool { return r.Restart != nil || r.Copy != nil }
 
 // restartUnsafe reports whether a broker may not start again with its present version.
 func (r *Row) restartUnsafe() bool { return r.Restart != nil && r.Restart.Affected }

@@ -22,7 +22,7 @@ const (
 
 // uneventful reports whether a cluster is healthy, has no leak, and has not just recovered from one.
 func (r *Row) uneventful() bool {
-	return r.Level == diagnose.Healthy && r.TopTopic == "" && r.Why == "" && r.Restart == nil &&
+	return r.Level == diagnose.Healthy && r.TopTopic == "" && r.Why == "" && !r.hasRisks() &&
 		r.Was != string(diagnose.Armed) && r.Was != string(diagnose.Storm)
 }
 

@@ -87,6 +87,9 @@ func (v *visit) row(ctx context.Context) Row {
 	default:
 		record.Probes, record.IDs = v.ask(ctx, level, known, &row)
 	}
+	if known.last != nil {
+		row.keepRisks(&known.last.Row)
+	}
 	if v.o.Baseline {
 		var was *Row
 		if known.last != nil {
@@ -129,7 +132,8 @@ func (v *visit) ask(ctx context.Context, level int, before earlier, row *Row) (
 		return probes, ids
 	}
 	row.sweep(scan, before, v.o.BirthsPerDay)
-	if !v.o.Escalate || !row.suspicious() {
+	wasUnsafe := before.last != nil && before.last.Row.restartUnsafe()
+	if !v.o.Escalate || (!row.suspicious() && !wasUnsafe) {
 		return probes, ids
 	}
 	before.readings = append(before.readings, probes)

@@ -36,6 +36,7 @@ type Advice struct {
 func Advise(f *judge.Findings) Advice {
 	t := newTreatment(f)
 	remedies := withEndTransactions(t.remedies(), f.Scan)
+	remedies = append(remedies, t.copySafely()...)
 	markDenied(f.Scan, remedies)
 	return Advice{Remedies: remedies, Urgency: t.urgency(remedies), MayMigrate: t.mayMigrate()}
 }

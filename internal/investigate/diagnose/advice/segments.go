@@ -7,7 +7,6 @@ import (
 
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose/forecast"
-	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/diagnose/setup"
 )
 
@@ -25,7 +24,7 @@ func (t *treatment) shortenSegments(risk *forecast.RestartRisk) Remedy {
 	plan := risk.Segments
 	cost := fmt.Sprintf("Within %s, it adds %s files and %s of snapshots to %s.", phrase.Duration(plan.Period),
 		phrase.Count(plan.Segments*segmentFiles), phrase.Bytes(plan.SnapshotBytes), phrase.Broker(risk.Broker))
-	assumesRetention := func(x *past.Topic) bool { return setup.AssumedRetention(x.Topic, "") != nil }
+	assumesRetention := func(name string) bool { return setup.AssumedRetention(t.ByName[name].Topic, "") != nil }
 	if slices.ContainsFunc(plan.Topics, assumesRetention) {
 		cost += " That retention is assumed."
 	}
@@ -45,7 +44,6 @@ func (t *treatment) shortenSegments(risk *forecast.RestartRisk) Remedy {
 			Check:    t.follow(),
 		}
 	}
-	var names []string
 	millis := strconv.FormatInt(plan.Age.Milliseconds(), 10)
 	unread := false
 	r := Remedy{
@@ -58,8 +56,8 @@ func (t *treatment) shortenSegments(risk *forecast.RestartRisk) Remedy {
 		Undo:     comments("Undo this once the application is repaired, and each partition has had a later write."),
 		Check:    t.follow(),
 	}
-	for _, topic := range plan.Topics {
-		names = append(names, topic.Name)
+	for _, name := range plan.Topics {
+		topic := t.ByName[name]
 		alter := "--alter --entity-type topics --entity-name" + value(topic.Name)
 		set := alter + " --add-config " + setup.KeySegmentAge + "="
 		setting := topic.SegmentAgeSetting()
@@ -78,7 +76,7 @@ func (t *treatment) shortenSegments(risk *forecast.RestartRisk) Remedy {
 	if unread {
 		r.Check = t.followWith(&r, setup.KeySegmentAge, millis)
 	}
-	r.Title = fmt.Sprintf("Make Kafka close the segments of %s after %s. This needs no restart.", phrase.Names(names),
-		phrase.Duration(plan.Age))
+	r.Title = fmt.Sprintf("Make Kafka close the segments of %s after %s. This needs no restart.",
+		phrase.Names(plan.Topics), phrase.Duration(plan.Age))
 	return r
 }

@@ -1,5 +1,5 @@
 // Package forecast is the second stage of a diagnosis: what will happen. It adds up the leaks on each broker, and
-// computes when its heap is full, and how much heap it needs to start.
+// computes when its heap is full, and how much heap it needs to start or to copy partitions.
 package forecast
 
 import (
@@ -23,8 +23,11 @@ type Forecast struct {
 	Ranked  []*past.Topic      // those that leak or may, the largest first
 	Weights map[string]float64 // each leak's share of the leaked memory, by its topic or its evidence.Kind
 	Restart *RestartRisk       // nil if every broker would start
+	Copy    *CopyRisk          // nil if no copy of partitions is known to exceed a heap
 
-	logs partitionLogs
+	logs    partitionLogs
+	copies  map[int32][]copyLoad // by broker
+	traffic []topicTraffic
 	// Replay is what the hardest start after a crash loads, whether or not it fits into the heap.
 	Replay   StartupReplay
 	Replayed []evidence.Replay // the partitions of which it loads expired producers

@@ -2,7 +2,6 @@ package forecast
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -88,7 +87,6 @@ func (f *Forecast) heaps() []Heap {
 		h.JudgedMax = f.JudgedHeap(h.HeapMax)
 		out = append(out, h)
 	}
-	f.bomb(out)
 	// The figures of a missing broker are inferred from the others, so it is never the one that the verdict describes.
 	slices.SortStableFunc(out, func(a, b Heap) int {
 		return cmp.Or(calc.OneIf(f.IsMissing(a.Broker))-calc.OneIf(f.IsMissing(b.Broker)), cmp.Compare(a.Deadline(), b.Deadline()),
@@ -223,27 +221,6 @@ func (f *Forecast) fill(h *Heap, l *curve.Load, m past.BrokerMetric) {
 	}
 	h.RestLeast, h.RestMost, h.RestSource = calc.Finite(rest.least), calc.Finite(rest.most), rest.source
 	h.UntilFull, h.UntilFullMost = rest.untilFull(future, h.HeapMax).Seconds()
-}
-
-// bomb is what replaying the longest-retained suspect partition puts on a new replica at once: a replay looks at no times, so every
-// producer that its log still holds comes back (LogLoader, ProducerStateManager).
-func (f *Forecast) bomb(heaps []Heap) {
-	best, name := 0.0, ""
-	for _, t := range f.Ranked {
-		per := f.EntrySize(t)
-		for _, p := range f.Partitions[t.Name] {
-			bytes := t.LoggedEntries(p) * per
-			if bytes > best {
-				best, name = bytes, fmt.Sprintf("%s-%d", t.Name, p.Index)
-			}
-		}
-	}
-	if f.Life.Bounded != "" || f.Scan.Cluster.Vendor == evidence.VendorAutoMQ { // which reads a snapshot, wherever a partition goes
-		return
-	}
-	for i := range heaps {
-		heaps[i].BombBytes, heaps[i].BombTopic = calc.Finite(best), name
-	}
 }
 
 // Parts splits the heap usage in l by kind of state. Producer entries always come first, followed by transactional ids

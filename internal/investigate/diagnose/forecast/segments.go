@@ -30,7 +30,7 @@ var segmentAges = []time.Duration{
 // A segmentPlan is a shorter segment.ms for the topics that leak, and what it costs one broker.
 type segmentPlan struct {
 	Age    time.Duration
-	Topics []*past.Topic
+	Topics []string
 	Fits   bool // the broker then starts with its heap
 
 	Period        time.Duration // the longest retention of the topics
@@ -99,9 +99,7 @@ func (f *Forecast) segmentCost(logs []partitionLog, age time.Duration) *segmentP
 		if l.segmentAge <= age {
 			continue
 		}
-		if !slices.Contains(plan.Topics, t) {
-			plan.Topics = append(plan.Topics, t)
-		}
+		plan.Topics = calc.AppendUnique(plan.Topics, t.Name)
 		period := retentionOf(t)
 		perSecond := l.share * t.Forecast.Created(f.Scan.Ended, f.Scan.Ended.Add(calc.Week)) / calc.Week.Seconds()
 		segments := max(period.Seconds()/age.Seconds(), 1)

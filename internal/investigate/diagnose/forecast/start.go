@@ -1,7 +1,6 @@
 package forecast
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,9 +19,11 @@ import (
 //  2. It reads the newest snapshot as a whole, and only then drops the entries that have expired.
 //  3. A version with SnapshotEntriesMax deletes each snapshot that is larger, and replays the log after the newest one
 //     that is left. Those producers stay until the first check for expired ones, ten minutes after the start.
+//  4. A former leader then truncates the records that the new leader lacks (Log.truncateTo). That repeats step 1 for
+//     each such partition, but no step 2 follows, so those producers also stay until the first check.
 //
-// So the expired producers of steps 1 and 2 take heap only while a thread loads their partition. Those of step 3 add up
-// over all partitions.
+// So the expired producers of steps 1 and 2 take heap only while a thread loads their partition. Those of steps 3 and 4
+// add up over all partitions. copy.go has the third event that loads producers.
 
 const (
 	keyRecoveryThreads = "num.recovery.threads.per.data.dir"
@@ -46,19 +47,50 @@ const (
 	StartEntriesMin = 10_000
 )
 
-// StartHeap is the smallest -Xmx with which a broker starts, in bytes.
+// An Event makes a broker load producers from snapshots or logs.
+type Event string
+
+// The events.
+const (
+	Restart Event = "restart"
+	Crash   Event = "crash"
+	Copy    Event = "copy"
+)
+
+// Events lists all events.
+var Events = []Event{Restart, Crash, Copy}
+
+// StartHeap is the smallest -Xmx with which a broker survives each event that loads producers, in bytes.
 type StartHeap struct {
 	// CleanBytes applies after a clean stop, and CrashBytes after any other.
 	CleanBytes float64 `json:"clean_bytes"`
 	CrashBytes float64 `json:"crash_bytes"`
 	// AtLeast is set if a start may replay records that were not read.
 	AtLeast bool `json:"at_least,omitempty"`
+	// CopyBytes applies if the broker copies its replicas onto a new disk, or takes over those of the fullest broker.
+	CopyBytes float64 `json:"copy_bytes"`
+	// CopyMost also allows for the producers that can be in old records which were not read.
+	CopyMost float64 `json:"copy_bytes_most"`
+}
+
+// Of returns the heap for an event, or 0 if s is nil.
+func (s *StartHeap) Of(event Event) float64 {
+	switch {
+	case s == nil:
+		return 0
+	case event == Restart:
+		return s.CleanBytes
+	case event == Crash:
+		return s.CrashBytes
+	}
+	return s.CopyBytes
 }
 
 // A storedPartition has the numbers of producer entries that a starting broker finds in one partition.
 type storedPartition struct {
 	past.PartitionKey
 	replicas []int32
+	leader   int32   // unknown in the files of a broker
 	size     float64 // the bytes of an entry
 
 	held      float64 // on the heap now, and so already in the broker's load
@@ -133,29 +165,35 @@ func (s *Start) replay() StartupReplay {
 // startOf returns the start of a broker that has replicas of the given partitions.
 func (f *Forecast) startOf(broker int32, partitions []*storedPartition, kind startKind) Start {
 	s := Start{Broker: broker}
-	copyBytes := float64(snapshotCopyBytes)
-	if f.Version.SomeBelow(4, 0) || !f.Version.Known() {
-		copyBytes = structCopyBytes
-	}
 	l := f.Loaded[broker]
 	// the bytes that stay, without and of these partitions
 	others := l.Bytes()
 	loaded := 0.0
 	var passing []float64 // the bytes that each partition takes only while it is loaded
+	// the bytes that step 4 leaves, and those that it takes only while it truncates each partition
+	truncated := 0.0
+	var truncating []float64
 	for _, p := range partitions {
 		peak, kept, discards := p.load(kind)
 		others -= p.held * p.size
 		loaded += kept * p.size
-		loading := p.size + copyBytes
+		loading := p.size + f.snapshotBytes()
 		if discards {
 			loading = p.size + replayCopyBytes
 		}
 		passing = append(passing, max(peak*loading-kept*p.size, 0))
+		truncates := kind.crashed && f.mayTruncate(broker, p)
+		if truncates {
+			truncated += max(p.recovered-kept, 0) * p.size
+			truncating = append(truncating, max(p.recovered*replayCopyBytes, p.base*loading-p.recovered*p.size))
+		}
 		if peak > s.LargestEntries {
 			s.Largest = p.PartitionKey
 			s.LargestEntries = peak
 		}
-		if discards || peak > NearlySame*(p.held-p.expired)+StartEntriesMin {
+		extra := peak - NearlySame*(p.held-p.expired)
+		addsUp := truncates && f.CouldMatter(extra*float64(len(f.Partitions[p.Topic])))
+		if discards || extra > StartEntriesMin || addsUp {
 			s.producers = calc.Finite(s.producers + peak)
 			s.partitions = append(s.partitions, evidence.Replay{
 				Topic:     p.Topic,
@@ -169,22 +207,72 @@ func (f *Forecast) startOf(broker int32, partitions []*storedPartition, kind sta
 		}
 	}
 	s.kept = calc.Finite(max(others, 0) + loaded)
-	highest := s.kept
 	// Any of the largest partitions may be loaded at the same time.
-	slices.SortFunc(passing, func(a, b float64) int { return cmp.Compare(b, a) })
-	for _, bytes := range passing[:min(len(passing), f.RecoveryThreads(broker))] {
-		highest += bytes
-	}
-	idle := f.idleHeap() + float64(l.Partitions)*partitionHeap
-	// The cleaner allocates its buffer only after the partitions are loaded. Its size may be an assumption, and a
-	// broker that has run cannot have needed most of its heap for it.
-	running := idle + f.Cleaner
-	if f.HeapMax > 0 {
-		running = min(running, runnable*float64(f.HeapMax))
-	}
-	s.Bytes = calc.Finite(max(idle+highest, running+s.kept) / Fillable)
-	s.added = calc.Finite(max(highest-min(l.Bytes(), s.kept), 0) / Fillable)
+	starting := s.kept + sum(largest(passing, f.RecoveryThreads(broker)))
+	following := s.kept + truncated + sum(largest(truncating, f.fetchers()))
+	s.Bytes = calc.Finite(max(f.loadingHeap(broker)+starting, f.runningHeap(broker)+following) / Fillable)
+	s.added = calc.Finite(max(max(starting, following)-min(l.Bytes(), s.kept), 0) / Fillable)
+	s.kept = calc.Finite(s.kept + truncated)
 	return s
+}
+
+// mayTruncate reports whether a broker that crashes may have records of p that the next leader lacks. That takes a
+// partition which it leads, or will lead again as the preferred replica.
+func (f *Forecast) mayTruncate(broker int32, p *storedPartition) bool {
+	if !f.Source.Metadata {
+		return f.Scan.Cluster.BrokersLeast > 1
+	}
+	return len(p.replicas) > 1 && (p.leader == broker || p.replicas[0] == broker)
+}
+
+// fetchers returns the number of partitions that a follower works on at once. It has a thread for each other broker.
+func (f *Forecast) fetchers() int { return max(len(f.Heaps), f.Scan.Cluster.BrokersLeast, 2) - 1 }
+
+// snapshotBytes returns the bytes that an entry takes in addition while its snapshot is read or written.
+func (f *Forecast) snapshotBytes() float64 {
+	if f.Version.SomeBelow(4, 0) || !f.Version.Known() {
+		return structCopyBytes
+	}
+	return snapshotCopyBytes
+}
+
+// loadingHeap returns the heap that a broker without producers uses while it loads its partitions.
+func (f *Forecast) loadingHeap(broker int32) float64 {
+	return f.idleHeap() + float64(f.Loaded[broker].Partitions)*partitionHeap
+}
+
+// runningHeap is like loadingHeap, once the cleaner has allocated its buffer. The size of that may be an assumption,
+// and a broker that has run cannot have needed most of its heap for it.
+func (f *Forecast) runningHeap(broker int32) float64 {
+	running := f.loadingHeap(broker) + f.Cleaner
+	if f.HeapMax > 0 {
+		return min(running, runnable*float64(f.HeapMax))
+	}
+	return running
+}
+
+// largest returns the n largest values. It sorts its argument.
+func largest(values []float64, n int) []float64 {
+	slices.Sort(values)
+	return values[max(len(values)-n, 0):]
+}
+
+func sum(values []float64) (total float64) {
+	for _, v := range values {
+		total += v
+	}
+	return total
+}
+
+// replicasOf returns the partitions of each broker.
+func replicasOf(partitions []storedPartition) map[int32][]*storedPartition {
+	byBroker := map[int32][]*storedPartition{}
+	for i := range partitions {
+		for _, id := range partitions[i].replicas {
+			byBroker[id] = append(byBroker[id], &partitions[i])
+		}
+	}
+	return byBroker
 }
 
 // RecoveryThreads returns the number of partitions that a broker loads at once.
@@ -203,12 +291,7 @@ func (f *Forecast) RecoveryThreads(broker int32) int {
 
 // starts returns the start of each broker that has one of the partitions.
 func (f *Forecast) starts(partitions []storedPartition, kind startKind) map[int32]Start {
-	byBroker := map[int32][]*storedPartition{}
-	for i := range partitions {
-		for _, id := range partitions[i].replicas {
-			byBroker[id] = append(byBroker[id], &partitions[i])
-		}
-	}
+	byBroker := replicasOf(partitions)
 	out := map[int32]Start{}
 	for i := range f.Heaps {
 		id := f.Heaps[i].Broker
@@ -261,6 +344,7 @@ func (f *Forecast) addStarts() {
 	f.Replay = hardest.replay()
 	f.Replay.AtLeast = unread
 	f.Replayed = hardest.partitions
+	f.addCopies()
 }
 
 // MayReplayUnread reports whether a start may replay a part of a log that the evidence does not cover.

@@ -135,6 +135,7 @@ func (f *Forecast) newestSnapshot(
 		now: storedPartition{
 			PartitionKey: past.PartitionKey{Topic: p.Topic, Index: p.Index},
 			replicas:     p.Replicas,
+			leader:       p.Leader,
 			size:         f.EntrySize(t),
 			held:         entries,
 			saved:        saved,

@@ -120,7 +120,8 @@ func (f *Findings) AssumedForStart() (out []setup.Assumption) {
 		}
 	}
 	if warns && f.Restart.Segments != nil {
-		for _, t := range f.Restart.Segments.Topics {
+		for _, name := range f.Restart.Segments.Topics {
+			t := f.ByName[name]
 			out = append(out, setup.AssumedRetention(t.Topic, phrase.Duration(forecast.RetentionAssumed))...)
 		}
 	}

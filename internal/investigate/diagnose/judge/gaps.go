@@ -62,7 +62,8 @@ const (
 	ExcludedTopics
 	Producers // nothing shows whether they are recreated
 	PartialFiles
-	Segments // or the version that loads them
+	Segments   // or the version that loads them
+	OldRecords // which only a copy of partitions loads
 )
 
 // Gaps is a list of gaps.
@@ -99,6 +100,10 @@ func (f *Findings) gaps() (gaps Gaps) {
 	gaps.addIf(len(f.Assumed) > 0 || f.Life.Assumed, Gap{Kind: AssumedSettings, Hides: Figures, Entries: unbounded})
 	gaps.addIf(f.Worst != nil && f.Worst.HeapMax == 0, Gap{Kind: HeapSize, Hides: Figures})
 	gaps.addIf(f.LoadsProducers() && (f.MayReplayUnread() || !f.Version.Known()), Gap{Kind: Segments, Hides: Start})
+	mayNotCopy := func(h forecast.Heap) bool {
+		return h.Start != nil && h.Start.CopyMost > max(h.JudgedMax, h.Start.CopyBytes)
+	}
+	gaps.addIf(slices.ContainsFunc(f.Heaps, mayNotCopy), Gap{Kind: OldRecords})
 	slices.SortStableFunc(gaps, func(a, b Gap) int { return cmp.Compare(a.Kind, b.Kind) })
 	return gaps
 }

@@ -3,6 +3,7 @@ package setup
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -116,6 +117,9 @@ func kafkaLife(v Releases, brokers []evidence.Broker, given evidence.Given, key 
 		// The key is internal, so a broker reports it only if it is set.
 		if check := SettingOf(brokers, given, KeyProducerCheck); check.Found && !(check.given && l.Read) {
 			l.CheckSeconds = check.Number / 1000
+			if slices.ContainsFunc(brokers, hasDefaultCheck) {
+				l.CheckSeconds = max(l.CheckSeconds, CheckInterval.Seconds())
+			}
 		}
 		every := phrase.Duration(l.Check())
 		if l.AssumesCheck() {
