@@ -16,6 +16,8 @@ import (
 
 var urgencyWords = map[advice.Urgency]string{
 	advice.ActNow:               "Act now.",
+	advice.SecureStart:          "Run step 1 now; it needs no restart.",
+	advice.WithinADay:           "Act within a day, even on a weekend.",
 	advice.Undecided:            "Whether this can wait is unknown.",
 	advice.DependsOnHeapSize:    "Whether this can wait depends on the size of the heaps.",
 	advice.DependsOnMeasurement: "Measure the heap to see whether this can wait.",

@@ -83,6 +83,26 @@ func (d *diagnosis) startWarning(s *forecast.FailedStart) string {
 	return warning
 }
 
+// startHeapWords gives the heap that the hardest start needs, if the scan has no heap size to compare it with.
+func (d *diagnosis) startHeapWords() string {
+	var hardest *Heap
+	for i := range d.Heaps {
+		h := &d.Heaps[i]
+		if h.HeapMax == 0 && h.Start != nil && (hardest == nil || h.Start.CrashBytes > hardest.Start.CrashBytes) {
+			hardest = h
+		}
+	}
+	if hardest == nil || len(d.LeakTopics()) == 0 {
+		return ""
+	}
+	bound := "up to"
+	if hardest.Start.AtLeast {
+		bound = "at least"
+	}
+	return fmt.Sprintf("To start now, %s needs a heap of %s %s after a crash, and %s after a clean stop.",
+		phrase.Broker(hardest.Broker), bound, phrase.Bytes(hardest.Start.CrashBytes), phrase.Bytes(hardest.Start.CleanBytes))
+}
+
 // restartAdvice says what the operator must not do, once a time has passed.
 func (d *diagnosis) restartAdvice(until time.Duration) string {
 	when := ""

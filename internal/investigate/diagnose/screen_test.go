@@ -10,6 +10,7 @@ import (
 
 	"ottla/internal/base/longtest"
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/diagnose/advice"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/report"
 )
@@ -38,11 +39,18 @@ func checkScreen(t *testing.T, v *diagnose.Verdict, left float64) {
 	now, waits := strings.Contains(text.String(), "NOW: "), strings.Contains(v.Sentence, "can wait until")
 	want(!timeLeftWords.MatchString(view.Sentence+details), "the time left after the cause, and not among the caveats")
 	want(len(timeLeftWords.FindAllString(view.Outlook, -1)) <= 1, "one range")
-	want(v.Level == diagnose.Healthy || v.Urgency() != "" && strings.HasSuffix(view.Outlook, v.Urgency()), "to know whether this can wait")
-	want(!now || v.Urgency() == "Act now.", "NOW only under a headline that says to act")
+	want(v.Level == diagnose.Healthy || v.Urgency() != "" && strings.Contains(view.Outlook+strings.Join(view.Details, " "), v.Urgency()), "to know whether this can wait")
+	want(!now || v.Urgency() == "Act now." || v.CanWait == advice.SecureStart, "NOW only under a headline that says to act")
 	want(v.Urgency() != "Act now." || timeLeftWords.MatchString(v.Sentence) && !daysAtLeast.MatchString(v.Sentence), "a short time left as the reason to act")
 	want(!waits || !strings.Contains(text.String(), "at any moment"), "no waiting if the heap can be full at any moment")
 	want(!waits || left > 12*hour, "no waiting if a broker dies tonight")
+	want(!waits || v.Worst.Deadline().Seconds() >= 4*day, "no waiting unless the worst case outlasts a long weekend")
+	if lead, _, _ := strings.Cut(text.String(), "\n\n"); len(view.Leaks.Rows) > 0 {
+		want(strings.Count(lead, "\n") < 5 && len(strings.Fields(lead)) <= 50, "at most 5 lines and 50 words above the table")
+	}
+	for _, detail := range v.Details {
+		want(strings.Contains(strings.Join(strings.Fields(text.String()), " "), detail), "every detail in the report")
+	}
 	want(!namelessDoubt.MatchString(details), "each caveat to name its topic")
 	want(!distantTime.MatchString(v.Sentence), "no time beyond 60 days")
 	if r := v.TimeLeft(); timeLeftWords.MatchString(v.Sentence) {
@@ -72,10 +80,28 @@ func TestFirstScreenOfOldLeaks(t *testing.T) {
 		answers[v.Urgency()]++
 	}
 	t.Log(answers)
-	for _, answer := range []string{"Act now.", "Measure the heap to see whether this can wait.", "This can wait until working hours."} {
+	for _, answer := range []string{"Act now.", "Act within a day, even on a weekend.", "Measure the heap to see whether this can wait.", "This can wait until working hours."} {
 		if answers[answer] == 0 {
 			t.Errorf("no verdict said %q, so that case was not tested: %v", answer, answers)
 		}
+	}
+}
+
+func TestUnsafeStartAndItsCureComeFirst(t *testing.T) {
+	s := smallLeak().scan(0, loss{})
+	s.Given.Version = "4.4.0"
+	v := diagnose.Diagnose(s)
+	checkScreen(t, v, week)
+	view := report.NewView(v)
+	if !strings.HasPrefix(view.Outlook, "After a crash, broker 0 may need up to ") ||
+		!strings.HasPrefix(view.Details[0], "Run step 1 now; it needs no restart. The heap itself lasts ") ||
+		!strings.HasPrefix(view.Steps[0].Title, "NOW: make Kafka close the segments") {
+		t.Errorf("got %q %q, and the step %q", view.Outlook, view.Details, view.Steps[0].Title)
+	}
+	s.Given.HeapBytes = 0
+	s.Metrics = nil
+	if got := strings.Join(diagnose.Diagnose(s).Details, " "); !strings.Contains(got, "broker 0 needs a heap of up to 1.") {
+		t.Errorf("want the heap for a start, got %q", got)
 	}
 }
 

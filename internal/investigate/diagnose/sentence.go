@@ -23,15 +23,24 @@ var prefixes = map[Level]string{Storm: "STORM: ", Armed: "ARMED: ", Healthy: "He
 // can wait. The details have the caveats.
 func (d *diagnosis) sentence() (string, []string) {
 	cause, then := d.headline()
-	then = append(append(then, d.narrowingWords()), d.caveats(d.Gaps)...)
+	then = append(append(then, d.startHeapWords(), d.narrowingWords()), d.caveats(d.Gaps)...)
 	if d.Level == Healthy && !d.Leaks() {
 		then = append(then, d.covers())
 	}
-	ahead := ""
-	if d.Worst.TimeLeft().Soonest <= forecast.Horizon && d.Level != Healthy || d.Level == Storm || d.Running() {
-		ahead = d.forecastWords()
+	ahead := d.outlookWords()
+	if d.advice.StartFirst { // The urgency is then that of the start.
+		ahead = phrase.Prose(ahead, d.startNeedWords())
 	}
-	return prefixes[d.Level] + phrase.Prose(cause, ahead, urgencyWords[d.advice.Urgency]), slices.DeleteFunc(then, func(s string) bool { return s == "" })
+	headline := prefixes[d.Level] + phrase.Prose(cause, ahead, urgencyWords[d.advice.Urgency])
+	return headline, slices.DeleteFunc(then, func(s string) bool { return s == "" })
+}
+
+// outlookWords returns the forecast, or "" if nothing grows and no heap fills.
+func (d *diagnosis) outlookWords() string {
+	if d.Worst.TimeLeft().Soonest <= forecast.Horizon && d.Level != Healthy || d.Level == Storm || d.Running() {
+		return d.forecastWords()
+	}
+	return ""
 }
 
 // headline returns a sentence on the cause, and the sentences that explain it.

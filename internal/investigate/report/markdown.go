@@ -28,6 +28,7 @@ func printMarkdown(w io.Writer, v *View) error {
 	for i := range v.Steps {
 		m.step(&v.Steps[i])
 	}
+	m.text(v.Notes...)
 	m.text(v.Useless, v.Migration)
 	for i := range v.Tables {
 		m.table(&v.Tables[i])

@@ -49,6 +49,7 @@ func terminal(w io.Writer, v *View, s Style) error {
 	p.section(&v.Leaks)
 	p.paragraph(2, v.Holding)
 	p.steps(v.Steps)
+	p.paragraph(0, v.Notes...)
 	if s.Remedies || s.Verbose {
 		p.steps(v.Further)
 		p.section(&v.NoHelp)

@@ -17,14 +17,15 @@ type View struct {
 	Word     string         // the verdict, such as "STORM"
 	Level    diagnose.Level // the verdict's severity, which selects the colour of the Word field
 	Sentence string         // the cause
-	Outlook  string         // the time left, and whether that can wait
+	Outlook  string         // the most urgent fact
 	Details  []string
 	Leaks    Table
 	Holding  string
 	Steps    []Step
-	Useless  string  // a sentence that lists ineffective remedies, such as "A restart alone does not help."
-	Tables   []Table // the tables shown by default, such as "Also found"
-	Covers   string  // the scope of the verdict, unless Details has it
+	Notes    []string // the details that would push step 1 off the first screen
+	Useless  string   // a sentence that lists ineffective remedies, such as "A restart alone does not help."
+	Tables   []Table  // the tables shown by default, such as "Also found"
+	Covers   string   // the scope of the verdict, unless Details has it
 	Footer   string
 	// Migration is the sentence on moving topics to Ottla, if any.
 	Migration string
@@ -75,6 +76,12 @@ func newView(v *diagnose.Verdict, files Files) *View {
 		out.Covers = v.Covers
 	}
 	out.Leaks = leakTable(v, out.addSteps(v))
+	if lead := v.Lead(); lead != nil && len(out.Leaks.Rows) > 0 {
+		out.Sentence = lead.Cause
+		out.Outlook = lead.Outlook
+		out.Details = nonEmpty(lead.Caution)
+		out.Notes = append(nonEmpty(lead.Displaced), v.Details...)
+	}
 	blind := blindTable(v)
 	out.Evidence = evidenceTables(v, files)
 	out.Tables = []Table{alsoFound(v, files)}
@@ -95,6 +102,13 @@ func newView(v *diagnose.Verdict, files Files) *View {
 	out.Tables = slices.DeleteFunc(out.Tables, empty)
 	out.Evidence = slices.DeleteFunc(append(out.Evidence, ledgerTable(v)), empty)
 	return out
+}
+
+func nonEmpty(text string) []string {
+	if text == "" {
+		return nil
+	}
+	return []string{text}
 }
 
 // Sentence returns the verdict's headline without a prefix such as "STORM: ".

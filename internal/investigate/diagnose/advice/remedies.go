@@ -30,6 +30,7 @@ type Advice struct {
 	Remedies   []Remedy
 	Urgency    Urgency
 	MayMigrate bool
+	StartFirst bool // an unsafe start is the nearest danger, and the first remedy is for that
 }
 
 // Advise returns the advice on the findings.
@@ -38,7 +39,8 @@ func Advise(f *judge.Findings) Advice {
 	remedies := withEndTransactions(t.remedies(), f.Scan)
 	remedies = append(remedies, t.copySafely()...)
 	markDenied(f.Scan, remedies)
-	return Advice{Remedies: remedies, Urgency: t.urgency(remedies), MayMigrate: t.mayMigrate()}
+	first := t.startFirst(remedies)
+	return Advice{Remedies: remedies, Urgency: t.urgency(remedies, first), MayMigrate: t.mayMigrate(), StartFirst: first}
 }
 
 // Remedy is one thing to do, right for the version that was seen.

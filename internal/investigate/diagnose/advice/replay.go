@@ -58,7 +58,7 @@ func (t *treatment) replayHeap(r forecast.StartupReplay) float64 {
 func (t *treatment) newSnapshots(priority Priority, replay forecast.StartupReplay) Remedy {
 	x := t.entryExpiry(&t.Life)
 	r := Remedy{
-		ID:       "R1-snapshots",
+		ID:       idSnapshots,
 		Kind:     kindFree,
 		Priority: priority,
 		Title:    fmt.Sprintf("Wait %s for the producers to expire. Then make Kafka write new snapshots.", phrase.Duration(x.least+x.check)),

@@ -13,7 +13,9 @@ import (
 // This file has the remedy for a running leak whose last segments a broker could not replay: smaller segments.
 
 const (
-	idSegments = "R1-segments"
+	idSegments  = "R1-segments"
+	idStartHeap = "R1-start-heap"
+	idSnapshots = "R1-snapshots"
 	// A segment has a log, two indexes and a snapshot, and Kafka maps both indexes into memory.
 	segmentFiles = 4
 )
@@ -35,7 +37,7 @@ func (t *treatment) shortenSegments(risk *forecast.RestartRisk) Remedy {
 			why = "Even with a segment.ms of " + phrase.Duration(plan.Age) + ", the replay would not fit into the heap."
 		}
 		return Remedy{
-			ID:       "R1-start-heap",
+			ID:       idStartHeap,
 			Kind:     kindFree,
 			Priority: Next,
 			Title:    "After a crash within a week, start the broker once with a heap of " + heap + ".",

@@ -13,7 +13,11 @@ import (
 	"ottla/internal/investigate/diagnose/past"
 )
 
-const idMeasure = "R0-measure"
+const (
+	idMeasure = "R0-measure"
+	// longWeekend is the longest time until working hours.
+	longWeekend = 4 * calc.Day
+)
 
 // Urgency is whether the cluster can wait until working hours.
 type Urgency int
@@ -22,6 +26,8 @@ type Urgency int
 const (
 	NotInQuestion Urgency = iota // the brokers' memory is not at risk
 	ActNow
+	SecureStart // a start is unsafe within a day, and the first step cures that without a restart
+	WithinADay  // the brokers last a day, but maybe not a long weekend
 	Undecided
 	DependsOnHeapSize
 	DependsOnMeasurement
@@ -34,11 +40,13 @@ const (
 func MustMeasure(remedies []Remedy) bool { return len(remedies) > 0 && remedies[0].ID == idMeasure }
 
 // urgency agrees with the first of the remedies.
-func (t *treatment) urgency(remedies []Remedy) Urgency {
+func (t *treatment) urgency(remedies []Remedy, startFirst bool) Urgency {
 	h := t.Worst
 	switch {
 	case t.Level == judge.Healthy || !t.KeepsOnHeap():
 		return NotInQuestion
+	case startFirst && remedies[0].Priority == Now:
+		return SecureStart
 	case slices.ContainsFunc(remedies, func(r Remedy) bool { return r.Priority == Now }):
 		return ActNow
 	case t.Level == judge.Inconclusive || h == nil || t.FillsOnlyBy != past.NoReturn:
@@ -49,7 +57,11 @@ func (t *treatment) urgency(remedies []Remedy) Urgency {
 		return DependsOnMeasurement
 	case h.Deadline() < calc.Day && (t.Leaks() || t.Level == judge.Storm):
 		return ActNow
-	case h.Deadline() < calc.Day || !t.Leaks() || t.GapsCanFill() || t.NextRunCanFill():
+	case h.Deadline() < calc.Day || !t.Leaks() || t.GapsCanFill(calc.Day) || t.NextRunCanFill():
+		return Undecided
+	case h.Deadline() < longWeekend || t.startUnsafeWithin(longWeekend):
+		return WithinADay
+	case t.GapsCanFill(longWeekend):
 		return Undecided
 	case t.Restart.Unsafe():
 		return WaitsUnlessRestart
@@ -57,6 +69,48 @@ func (t *treatment) urgency(remedies []Remedy) Urgency {
 		return LeakWaits
 	}
 	return Waits
+}
+
+func (t *treatment) startUnsafeWithin(d time.Duration) bool {
+	return t.Restart.Unsafe() && t.Restart.Seconds < d.Seconds()
+}
+
+// startFirst moves the cure of an unsafe start to the front if that is the nearest danger, and reports whether it did.
+// A heap that may be full within a day, or a missing broker, is more urgent than a crash that may never happen.
+func (t *treatment) startFirst(remedies []Remedy) bool {
+	left := t.Worst.Deadline()
+	allBrokersRun := t.Source.Present && !t.died() && len(t.Missing) == 0
+	if !allBrokersRun || t.Level == judge.Healthy || left < calc.Day || !t.startUnsafeWithin(min(left, longWeekend)) {
+		return false
+	}
+	if !slices.ContainsFunc(remedies, t.curesStart) {
+		return false
+	}
+	slices.SortStableFunc(remedies, func(a, b Remedy) int {
+		return calc.OneIf(t.curesStart(b)) - calc.OneIf(t.curesStart(a))
+	})
+	if first := &remedies[0]; first.ID != idStartHeap && t.HeapMax > 0 && t.startUnsafeWithin(calc.Day) {
+		first.Priority = Now
+	}
+	return true
+}
+
+// curesStart reports whether a step of the short report removes the first cause of an unsafe start.
+func (t *treatment) curesStart(r Remedy) bool {
+	if r.Priority == "" || r.Restarts {
+		return false
+	}
+	risk := t.Restart
+	replaysSegments := risk.Failed != nil && risk.Failed.Replays()
+	switch r.ID {
+	case idSegments, idStartHeap:
+		return replaysSegments
+	case idExpiration:
+		return !replaysSegments && !risk.Stale
+	case idSnapshots: // A large snapshot shrinks only after its entries have expired.
+		return risk.Stale || len(risk.Snapshots) == 0
+	}
+	return false
 }
 
 // horizonOf returns the period within which a time falls: a day, a week, or curve.Forever.

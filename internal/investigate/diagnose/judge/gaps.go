@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
-	"ottla/internal/investigate/diagnose/calc"
 	"ottla/internal/investigate/diagnose/forecast"
 	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
@@ -17,7 +17,7 @@ import (
 type Gap struct {
 	Kind  GapKind
 	Hides Hidden
-	// Entries is the most producer entries that the gap can add to a broker within a day. It is infinite if nothing
+	// Entries is the most producer entries that the gap can add to a broker in a few days. It is infinite if nothing
 	// bounds them, and 0 for what the user has excluded, because the verdict then covers only the rest.
 	Entries float64
 	Topics  []string      // those that it concerns, if they are known
@@ -192,14 +192,14 @@ func (f *Findings) topicsWith(condition func(*evidence.Partition) bool) []string
 	})
 }
 
-// GapsCanFill reports whether the entries that the gaps may hide could fill a heap within a day.
-func (f *Findings) GapsCanFill() bool {
+// GapsCanFill reports whether the entries that the gaps may hide could fill a heap within a time.
+func (f *Findings) GapsCanFill(within time.Duration) bool {
 	entries := 0.0
 	for _, g := range f.Gaps {
 		entries += g.Entries
 	}
 	return entries > 0 && slices.ContainsFunc(f.Heaps, func(h forecast.Heap) bool {
-		return h.Load.At(calc.Day)+entries*f.EntryBytes(1)+h.RestMost > forecast.Fillable*h.JudgedMax
+		return h.Load.At(within)+entries*f.EntryBytes(1)+h.RestMost > forecast.Fillable*h.JudgedMax
 	})
 }
 

@@ -50,8 +50,8 @@ func TestGapsDecideLevel(t *testing.T) {
 		s := idle()
 		c.change(s)
 		f := Judge(forecast.Foresee(past.Observe(s)))
-		if !f.Gaps.Has(kind) || f.Level != c.level || f.Partial() != c.partial || f.GapsCanFill() != c.canFill {
-			t.Errorf("kind %d: %s, partial %t, can fill %t, with the gaps %+v", kind, f.Level, f.Partial(), f.GapsCanFill(), f.Gaps)
+		if !f.Gaps.Has(kind) || f.Level != c.level || f.Partial() != c.partial || f.GapsCanFill(24*time.Hour) != c.canFill {
+			t.Errorf("kind %d: %s, partial %t, can fill %t, with the gaps %+v", kind, f.Level, f.Partial(), f.GapsCanFill(24*time.Hour), f.Gaps)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func TestBoundedGapFillsOnlyIfLarge(t *testing.T) {
 	f := Judge(forecast.Foresee(past.Observe(idle())))
 	for entries, want := range map[float64]bool{1e6: false, 3e6: true} {
 		f.Gaps = Gaps{{Kind: MissingHistory, Entries: entries}}
-		if f.GapsCanFill() != want {
+		if f.GapsCanFill(24*time.Hour) != want {
 			t.Errorf("%.0f entries: want %t", entries, want)
 		}
 	}

@@ -1,0 +1,153 @@
+package diagnose
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ottla/internal/base/phrase"
+	"ottla/internal/investigate/diagnose/forecast"
+	"ottla/internal/investigate/diagnose/judge"
+	"ottla/internal/investigate/diagnose/past"
+)
+
+const (
+	// leadWordsMax limits the words above the table of leaks, including the level.
+	leadWordsMax = 50
+	// leadBytesMax is about four lines of a terminal. Line breaks can waste a fifth.
+	leadBytesMax = 300
+)
+
+// A Lead is the text above the table of leaks. Verdict.Sentence and Verdict.Details have all of its facts.
+type Lead struct {
+	Cause string
+	// Outlook has the most urgent fact. Whether that can wait ends it, or starts Caution.
+	Outlook string
+	// Caution has the lesser danger, and what the outlook assumes.
+	Caution string
+	// Displaced is the full forecast if Outlook has only its worst case. It belongs below the table.
+	Displaced string
+}
+
+func (l *Lead) fits() bool {
+	text := phrase.Prose(l.Cause, l.Outlook, l.Caution)
+	return len(strings.Fields(text)) < leadWordsMax && len(text) <= leadBytesMax
+}
+
+// Lead returns the first lines of the report on a running cluster. It returns nil for any other verdict.
+func (v *Verdict) Lead() *Lead {
+	d := v.diagnosis
+	if d == nil || !d.Source.Present {
+		return nil
+	}
+	cause, _ := d.headline()
+	full := d.outlookWords()
+	doubts := phrase.Prose(d.missingWords(), d.premiseWords())
+	if d.advice.StartFirst {
+		l := &Lead{Cause: cause, Outlook: d.startNeedWords(), Displaced: full}
+		if l.Caution = phrase.Prose(v.Urgency(), d.lastsWords(), doubts); !l.fits() {
+			l.Caution = phrase.Prose(v.Urgency(), doubts)
+		}
+		return l
+	}
+	l := &Lead{Cause: cause, Outlook: phrase.Prose(full, v.Urgency()), Caution: phrase.Prose(d.startDangerWords(), doubts)}
+	if !l.fits() {
+		l.Outlook = phrase.Prose(d.worstCaseWords(), v.Urgency())
+		l.Displaced = full
+	}
+	return l
+}
+
+// worstCaseWords is the short form of forecastWords. It returns "" if no heap fills.
+func (d *diagnosis) worstCaseWords() string {
+	left := d.Worst.TimeLeft()
+	if !d.KeepsOnHeap() || left.Soonest > forecast.Horizon {
+		return ""
+	}
+	left.Latest = left.Soonest
+	words := phrase.Broker(d.Worst.Broker) + " may run out of memory " + left.When()
+	if d.FillsOnlyBy != past.NoReturn {
+		words = "if the leak returns, " + words
+	}
+	return phrase.Sentence(words)
+}
+
+// lastsWords says how long a broker that keeps running has. It returns "" if the forecast may omit a leak.
+func (d *diagnosis) lastsWords() string {
+	if d.Partial() {
+		return ""
+	}
+	return "The heap itself lasts " + phrase.Duration(min(d.Worst.Deadline(), forecast.Horizon)) + " or more."
+}
+
+// startNeedWords compares the heap that an unsafe start needs with the one that the broker has.
+func (d *diagnosis) startNeedWords() string {
+	s := d.Restart.Failed
+	if s == nil {
+		return d.startDangerWords() + " A start may replay the whole log."
+	}
+	event := "a crash"
+	if s.CleanBytes > s.Heap {
+		event = "any stop"
+	}
+	if s.After >= time.Hour {
+		event += " from " + phrase.Moment(d.Scan.Ended.Add(s.After), d.Scan.Ended)
+	}
+	// The need is no upper bound if it is that of a later time, or if records were not read.
+	need := phrase.Bytes(s.Bytes)
+	if s.After == 0 && !d.Gaps.Has(judge.Segments) {
+		need = "up to " + need
+	}
+	words := fmt.Sprintf("After %s, %s may need %s to start.", event, phrase.Broker(s.Broker), need)
+	if d.HeapMax > 0 {
+		words += " It has " + phrase.Bytes(s.Heap) + "."
+	}
+	return words
+}
+
+// startDangerWords is the short form of RestartRisk.Warning. It returns "" unless a start is unsafe.
+func (d *diagnosis) startDangerWords() string {
+	risk := d.Restart
+	if !risk.Unsafe() {
+		return ""
+	}
+	soon := ""
+	if risk.Seconds >= time.Hour.Seconds() {
+		soon = "later "
+	}
+	switch {
+	case risk.OnlyAfterCrash:
+		return "A " + soon + "crash may keep a broker down."
+	case soon != "":
+		return "Restarts may become unsafe."
+	}
+	return "Do not restart a broker."
+}
+
+// missingWords counts the brokers that are down or silent. The details name them.
+func (d *diagnosis) missingWords() string {
+	if len(d.Missing) == 0 {
+		return ""
+	}
+	return phrase.Plural(float64(len(d.Missing)), "broker is", "brokers are") + " missing."
+}
+
+// premiseWords says briefly what the outlook assumes. The details have the values.
+func (d *diagnosis) premiseWords() string {
+	var assumed []string
+	if d.Gaps.Has(judge.HeapSize) && d.KeepsOnHeap() {
+		assumed = append(assumed, phrase.Bytes(d.Worst.JudgedMax)+" heaps")
+	}
+	if len(d.Assumed) > 0 {
+		assumed = append(assumed, "unread settings")
+	}
+	hasCaveat := func(g judge.Gap) bool { return g.Hides >= judge.Figures && d.caveat(g) != "" }
+	switch {
+	case assumed != nil:
+		return phrase.Sentence(phrase.List(assumed) + " are assumed")
+	case d.Partial() || slices.ContainsFunc(d.Gaps, hasCaveat):
+		return "The evidence is incomplete."
+	}
+	return ""
+}
