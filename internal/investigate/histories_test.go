@@ -305,6 +305,25 @@ func TestEveningIsNoEnd(t *testing.T) {
 	}
 }
 
+// Six working hours of records suggest far more entries than a whole day has left.
+func TestEntriesWithoutRecordsAreNotStatedAsFact(t *testing.T) {
+	for _, c := range []struct{ leak, others time.Duration }{{6 * hour, 6 * hour}, {6 * hour, 0}, {0, 0}} {
+		s := newStory(1, "4.3", 3)
+		s.now = 6*week + 2*day + 16*hour
+		s.documents(c.leak, s.growing(office, 7))
+		s.background(c.others)
+		s.heap = 1.5*s.peak(s.now-5*week, s.now) + s.idle()
+		scan, _ := s.scan(t, s.now)
+		v := diagnose.Diagnose(scan)
+		words := fmt.Sprintln(v.Sentence, v.Holding, v.Lead().Caution)
+		assumes := strings.Contains(words, " may hold ") && strings.Contains(words, "entries are assumed")
+		claims := strings.Contains(words, " will ") || strings.Contains(words, " about ")
+		if assumes != (c.leak > 0) || (assumes && claims) {
+			t.Errorf("with a retention of %v, and %v for other topics: %s", c.leak, c.others, words)
+		}
+	}
+}
+
 // The leak is silent on this Sunday, and fills the heap on Monday.
 func TestUnseenWeekIsNotQuiet(t *testing.T) {
 	for name, c := range map[string]struct {

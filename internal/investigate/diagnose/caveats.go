@@ -73,6 +73,8 @@ func (d *diagnosis) caveat(g judge.Gap) string {
 		if d.Level != Storm || d.advice.Urgency == advice.Undecided {
 			return fmt.Sprintf("Some entries%s were not counted, so an earlier leak may still take heap. --metrics counts them.", ofTopics)
 		}
+	case judge.ExtrapolatedEntries:
+		return fmt.Sprintf("Many entries%s have outlived their records. Their number assumes a mean rate, and may be far off. --metrics measures the heap.", ofTopics)
 	case judge.UnknownPast:
 		if d.Level == Healthy && !d.Leaks() {
 			return "A leak that pauses can be missed."

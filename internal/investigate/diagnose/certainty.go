@@ -32,16 +32,20 @@ func (d *diagnosis) holding() string {
 	}
 	h := d.Worst
 	var what []string
+	holds, take := "holds", "take"
 	for _, p := range h.Parts {
-		if p.Count >= 1 && (p.Kind == evidence.ProducerEntries || d.Leftover(p.Kind).Leaks) {
+		if p.Count >= 1 && p.Kind == evidence.ProducerEntries && d.Gaps.Has(judge.ExtrapolatedEntries) {
+			holds, take = "may hold", "would take"
+			what = append(what, phrase.Count(p.Count)+" "+string(p.Kind))
+		} else if p.Count >= 1 && (p.Kind == evidence.ProducerEntries || d.Leftover(p.Kind).Leaks) {
 			what = append(what, judge.Amount(p.Count, p.Basis)+" "+string(p.Kind))
 		}
 	}
 	if len(what) == 0 {
 		return ""
 	}
-	s := phrase.Sentence(fmt.Sprintf("%s holds %s", phrase.Broker(h.Broker), phrase.List(what)))
-	s += " They take " + phrase.Bytes(h.Taken())
+	s := phrase.Sentence(fmt.Sprintf("%s %s %s", phrase.Broker(h.Broker), holds, phrase.List(what)))
+	s += " They " + take + " " + phrase.Bytes(h.Taken())
 	if h.HeapMax > 0 {
 		s += " of its " + phrase.Bytes(h.HeapMax) + " heap"
 	}

@@ -10,6 +10,7 @@ import (
 	"ottla/internal/investigate/diagnose/advice"
 	"ottla/internal/investigate/diagnose/calc"
 	"ottla/internal/investigate/diagnose/forecast"
+	"ottla/internal/investigate/diagnose/judge"
 	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/evidence"
 )
@@ -61,7 +62,8 @@ func (d *diagnosis) forecastWords() string {
 	}
 	slices.Sort(ids)
 	verb := "will"
-	if left.OpenEnded() || (!d.Leaks() && d.Level != Storm) {
+	bound := d.Gaps.Has(judge.ExtrapolatedEntries, judge.UncountedEntries)
+	if bound || left.OpenEnded() || (!d.Leaks() && d.Level != Storm) {
 		verb = "may"
 	}
 	words := phrase.Brokers(ids, verb, verb) + " run out of memory "
@@ -72,7 +74,9 @@ func (d *diagnosis) forecastWords() string {
 		return "If that is only a holiday, " + words + left.AtWorst() + "."
 	case d.FillsOnlyBy != past.NoReturn:
 		return "If it returns each day, " + words + left.AtWorst() + "."
-	case d.leadsWithLikely():
+	case d.Gaps.Has(judge.ExtrapolatedEntries) && left.Soonest < time.Minute:
+		return "If the leak's earlier rate was as high as assumed, " + words + left.When() + "."
+	case d.leadsWithLikely() && !d.Gaps.Has(judge.ExtrapolatedEntries):
 		return likelyWords(worst, words, phrase.Brokers(ids, "runs", "run")+" out of memory ")
 	}
 	return phrase.Sentence(words + left.When())

@@ -139,6 +139,9 @@ func (d *diagnosis) premiseWords() string {
 	if d.Gaps.Has(judge.HeapSize) && d.KeepsOnHeap() {
 		assumed = append(assumed, phrase.Bytes(d.Worst.JudgedMax)+" heaps")
 	}
+	if d.Gaps.Has(judge.ExtrapolatedEntries) {
+		assumed = append(assumed, "older entries")
+	}
 	if len(d.Assumed) > 0 {
 		assumed = append(assumed, "unread settings")
 	}

@@ -8,6 +8,7 @@ import (
 	"ottla/internal/base/phrase"
 	"ottla/internal/investigate/diagnose/advice"
 	"ottla/internal/investigate/diagnose/forecast"
+	"ottla/internal/investigate/diagnose/judge"
 	"ottla/internal/investigate/diagnose/setup"
 )
 
@@ -121,6 +122,9 @@ func (d *diagnosis) restartAdvice(until time.Duration) string {
 func (d *diagnosis) restartReason(risk *RestartRisk) string {
 	count := phrase.Count(float64(risk.Entries))
 	cause := fmt.Sprintf("%s has about %s producer entries.", risk.Partition, count)
+	if d.Gaps.Has(judge.ExtrapolatedEntries) {
+		cause = fmt.Sprintf("%s may have %s producer entries.", risk.Partition, count)
+	}
 	if risk.Stale {
 		cause = fmt.Sprintf("The snapshot of %s may still have %s producer entries.", risk.Partition, count)
 	} else if risk.DiscardsIn > 0 {

@@ -56,7 +56,8 @@ const (
 	UncountedNames
 	RateOfNames // too slow to show within one scan
 	UncountedEntries
-	UnknownPast // the scan had no means to see it
+	ExtrapolatedEntries // see past.Input.Extrapolated
+	UnknownPast         // the scan had no means to see it
 	HeapSize
 	UnreadTopics
 	ExcludedTopics
@@ -150,6 +151,7 @@ func (f *Findings) gapsInTopics() (gaps Gaps) {
 			g.Entries = unbounded
 		}
 		gaps.addIf(unmeasured, g)
+		gaps.addIf(f.KeepsOnHeap() && f.Extrapolated(t), Gap{Kind: ExtrapolatedEntries, Topics: g.Topics})
 	}
 	if entries, tried := f.EntriesOfUnseenPast(); tried && f.Undecided != nil {
 		gaps = append(gaps, Gap{Kind: SparseHistory, Hides: Leak, Entries: f.Unexplained.Spare, Topics: f.Undecided})

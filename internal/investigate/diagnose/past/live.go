@@ -144,6 +144,21 @@ func (f *Facts) EntriesBasis(broker int32) evidence.Basis {
 	return f.setsBasis
 }
 
+// Extrapolated reports whether much of a topic's entries are older than its records, and neither a count nor the
+// history of the ids shows how many those are. A mean rate stands in for them, which a daily rhythm can make far off.
+func (in *Input) Extrapolated(t *Topic) bool {
+	const shareMin = 0.25
+	if _, metered := in.Metered(); metered || t.Forecast == nil || t.Topic == nil || in.Live(t).Exact {
+		return false
+	}
+	if (!t.Trend.Older && !t.Trend.Blurred) || !slices.ContainsFunc(in.Partitions[t.Name], in.outlivesRecords) {
+		return false
+	}
+	oldestEntry := in.Scan.Ended.Add(-t.Stay)
+	oldestRecord := calc.Later(time.UnixMilli(t.Topic.FirstTime), t.Trend.Curve.From)
+	return oldestRecord.After(oldestEntry) && t.Forecast.Created(oldestEntry, oldestRecord) > shareMin*t.Forecast.Held(0)
+}
+
 // basisOfSets returns how well the entries of the applications' partitions are known. Without a broker's list, only
 // those of a suspect topic are estimated, and the others are omitted. The figure is a lower bound if both the offsets
 // and the counter leave room for an earlier leak among those.
