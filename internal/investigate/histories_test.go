@@ -334,7 +334,7 @@ func TestUnseenWeekIsNotQuiet(t *testing.T) {
 	}{
 		"unreadable records, no counter": {faults{noCounter: true, broken: "documents", readable: day}, 0, diagnose.Inconclusive, "but not the older records of documents."},
 		"deleted records, no counter":    {faults{noCounter: true}, day, diagnose.Inconclusive, "over at least 1 day."},
-		"four days can be read":          {faults{broken: "documents", readable: 4 * day}, 0, diagnose.Storm, "Whether this can wait is unknown."},
+		"four days can be read":          {faults{broken: "documents", readable: 4 * day}, 0, diagnose.Storm, "The time left is uncertain."},
 		"four days are kept":             {faults{}, 4 * day, diagnose.Storm, "is silent now"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -344,7 +344,7 @@ func TestUnseenWeekIsNotQuiet(t *testing.T) {
 			s.add(&topic{name: "orders", partitions: 3, retention: week}, s.service(7, 20*week, 60, 5, 400))
 			scan, _ := s.scan(t, s.now)
 			v := diagnose.Diagnose(scan)
-			if words := fmt.Sprintln(v.Sentence, v.Details, v.Covers); v.Level != c.level || !strings.Contains(words, c.says) {
+			if words := fmt.Sprintln(v.Sentence, v.Details, v.Covers, v.Lead()); v.Level != c.level || !strings.Contains(words, c.says) {
 				t.Errorf("want the level %s and %q, got: %s", c.level, c.says, words)
 			}
 			if len(v.Leaks()) > 0 && v.Suspects[0].Onset.Known && v.At.Sub(v.Suspects[0].Onset.At) < 2*week {

@@ -32,10 +32,12 @@ func (d *diagnosis) holding() string {
 	}
 	h := d.Worst
 	var what []string
-	holds, take := "holds", "take"
+	holds := "holds"
+	take := "take"
 	for _, p := range h.Parts {
 		if p.Count >= 1 && p.Kind == evidence.ProducerEntries && d.Gaps.Has(judge.ExtrapolatedEntries) {
-			holds, take = "may hold", "would take"
+			holds = "may hold"
+			take = "would take"
 			what = append(what, phrase.Count(p.Count)+" "+string(p.Kind))
 		} else if p.Count >= 1 && (p.Kind == evidence.ProducerEntries || d.Leftover(p.Kind).Leaks) {
 			what = append(what, judge.Amount(p.Count, p.Basis)+" "+string(p.Kind))

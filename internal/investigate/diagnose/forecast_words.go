@@ -62,8 +62,8 @@ func (d *diagnosis) forecastWords() string {
 	}
 	slices.Sort(ids)
 	verb := "will"
-	bound := d.Gaps.Has(judge.ExtrapolatedEntries, judge.UncountedEntries)
-	if bound || left.OpenEnded() || (!d.Leaks() && d.Level != Storm) {
+	extrapolated := d.Gaps.Has(judge.ExtrapolatedEntries)
+	if extrapolated || left.OpenEnded() || (!d.Leaks() && d.Level != Storm) {
 		verb = "may"
 	}
 	words := phrase.Brokers(ids, verb, verb) + " run out of memory "
@@ -74,9 +74,9 @@ func (d *diagnosis) forecastWords() string {
 		return "If that is only a holiday, " + words + left.AtWorst() + "."
 	case d.FillsOnlyBy != past.NoReturn:
 		return "If it returns each day, " + words + left.AtWorst() + "."
-	case d.Gaps.Has(judge.ExtrapolatedEntries) && left.Soonest < time.Minute:
+	case extrapolated && left.Soonest < time.Minute:
 		return "If the leak's earlier rate was as high as assumed, " + words + left.When() + "."
-	case d.leadsWithLikely() && !d.Gaps.Has(judge.ExtrapolatedEntries):
+	case d.leadsWithLikely() && !extrapolated:
 		return likelyWords(worst, words, phrase.Brokers(ids, "runs", "run")+" out of memory ")
 	}
 	return phrase.Sentence(words + left.When())

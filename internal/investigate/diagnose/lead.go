@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"ottla/internal/base/phrase"
+	"ottla/internal/investigate/diagnose/calc"
 	"ottla/internal/investigate/diagnose/forecast"
 	"ottla/internal/investigate/diagnose/judge"
 	"ottla/internal/investigate/diagnose/past"
+	"ottla/internal/investigate/evidence"
 )
 
 const (
@@ -46,12 +48,14 @@ func (v *Verdict) Lead() *Lead {
 	doubts := phrase.Prose(d.missingWords(), d.premiseWords())
 	if d.advice.StartFirst {
 		l := &Lead{Cause: cause, Outlook: d.startNeedWords(), Displaced: full}
-		if l.Caution = phrase.Prose(v.Urgency(), d.lastsWords(), doubts); !l.fits() {
+		l.Caution = phrase.Prose(v.Urgency(), d.lastsWords(), doubts)
+		if !l.fits() {
 			l.Caution = phrase.Prose(v.Urgency(), doubts)
 		}
 		return l
 	}
-	l := &Lead{Cause: cause, Outlook: phrase.Prose(full, v.Urgency()), Caution: phrase.Prose(d.startDangerWords(), doubts)}
+	l := &Lead{Cause: cause, Outlook: phrase.Prose(full, v.Urgency())}
+	l.Caution = phrase.Prose(d.startDangerWords(), doubts)
 	if !l.fits() {
 		l.Outlook = phrase.Prose(d.worstCaseWords(), v.Urgency())
 		l.Displaced = full
@@ -70,13 +74,13 @@ func (d *diagnosis) worstCaseWords() string {
 	if d.FillsOnlyBy != past.NoReturn {
 		words = "if the leak returns, " + words
 	}
-	return phrase.Sentence(words)
+	return phrase.Capital(words) + "."
 }
 
-// lastsWords says how long a broker that keeps running has. It returns "" if the forecast may omit a leak.
+// lastsWords says how long a broker that keeps running has.
 func (d *diagnosis) lastsWords() string {
-	if d.Partial() {
-		return ""
+	if d.Worst.HeapMax == 0 || d.Partial() || d.GapsCanFill(calc.Day) || d.NextRunCanFill() {
+		return "The time left is uncertain."
 	}
 	return "The heap itself lasts " + phrase.Duration(min(d.Worst.Deadline(), forecast.Horizon)) + " or more."
 }
@@ -92,7 +96,7 @@ func (d *diagnosis) startNeedWords() string {
 		event = "any stop"
 	}
 	if s.After >= time.Hour {
-		event += " from " + phrase.Moment(d.Scan.Ended.Add(s.After), d.Scan.Ended)
+		event += " later than " + phrase.Moment(d.Scan.Ended.Add(s.After), d.Scan.Ended)
 	}
 	// The need is no upper bound if it is that of a later time, or if records were not read.
 	need := phrase.Bytes(s.Bytes)
@@ -120,7 +124,9 @@ func (d *diagnosis) startDangerWords() string {
 	case risk.OnlyAfterCrash:
 		return "A " + soon + "crash may keep a broker down."
 	case soon != "":
-		return "Restarts may become unsafe."
+		return "Restarts may fail in " + phrase.Duration(evidence.Duration(risk.Seconds)) + "."
+	case risk.Discards && !d.Version.LimitsSnapshots():
+		return "A restart may be unsafe."
 	}
 	return "Do not restart a broker."
 }
@@ -148,7 +154,7 @@ func (d *diagnosis) premiseWords() string {
 	hasCaveat := func(g judge.Gap) bool { return g.Hides >= judge.Figures && d.caveat(g) != "" }
 	switch {
 	case assumed != nil:
-		return phrase.Sentence(phrase.List(assumed) + " are assumed")
+		return phrase.Capital(phrase.List(assumed)) + " are assumed."
 	case d.Partial() || slices.ContainsFunc(d.Gaps, hasCaveat):
 		return "The evidence is incomplete."
 	}

@@ -101,7 +101,8 @@ func (d *diagnosis) startHeapWords() string {
 		bound = "at least"
 	}
 	return fmt.Sprintf("To start now, %s needs a heap of %s %s after a crash, and %s after a clean stop.",
-		phrase.Broker(hardest.Broker), bound, phrase.Bytes(hardest.Start.CrashBytes), phrase.Bytes(hardest.Start.CleanBytes))
+		phrase.Broker(hardest.Broker), bound,
+		phrase.Bytes(hardest.Start.CrashBytes), phrase.Bytes(hardest.Start.CleanBytes))
 }
 
 // restartAdvice says what the operator must not do, once a time has passed.

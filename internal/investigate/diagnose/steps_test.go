@@ -167,7 +167,7 @@ func TestWarnsAgainstRestartsByVersion(t *testing.T) {
 			t.Errorf("%s: a replay needs %.0f bytes, got %.0f", version, replay, v.Restart.ReplayBytes)
 		}
 		unsafe := strings.Contains(want, "restart")
-		if v.RestartUnsafe() != unsafe || strings.HasPrefix(v.Urgency(), "Unless a broker restarts") != unsafe {
+		if v.RestartUnsafe() != unsafe || strings.HasPrefix(v.Urgency(), "Run step 1 now") != unsafe {
 			t.Errorf("%s: got %s, %+v", version, v.Sentence, v.Restart)
 		}
 		if first := v.Remedies[0]; unsafe && (first.ID != "R1-expiration" || first.Priority == "") {

@@ -83,7 +83,8 @@ func (t *treatment) startFirst(remedies []Remedy) bool {
 	if !allBrokersRun || t.Level == judge.Healthy || left < calc.Day || !t.startUnsafeWithin(min(left, longWeekend)) {
 		return false
 	}
-	if !slices.ContainsFunc(remedies, t.curesStart) {
+	heapMayFillFirst := t.HeapMax == 0 && t.Restart.Seconds > 0
+	if heapMayFillFirst || !slices.ContainsFunc(remedies, t.curesStart) {
 		return false
 	}
 	slices.SortStableFunc(remedies, func(a, b Remedy) int {
