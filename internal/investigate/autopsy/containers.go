@@ -1,7 +1,6 @@
 package autopsy
 
 import (
-	"bytes"
 	"cmp"
 	"regexp"
 	"slices"
@@ -39,6 +38,7 @@ type container struct {
 var (
 	descriptionSign = regexp.MustCompile(`(?m)\b[Cc]ontainers"? ?:|` + oomKilled)
 	manifestStart   = regexp.MustCompile(`(?m)^\s*(\[\s*)?\{|^ *(apiVersion|kind|items|metadata):`)
+	surrogate       = regexp.MustCompile(`(?i)\\ud[89a-f][0-9a-f]{2}`)
 	containerID     = regexp.MustCompile(`[0-9a-f]{64}`)
 	memoryQuantity  = regexp.MustCompile(`^([\d.]+(?:e\d+)?)([a-zA-Z]*)$`)
 	quantityUnits   = map[string]float64{
@@ -47,30 +47,39 @@ var (
 	}
 )
 
-// containersIn returns the containers that a text describes. head is the start of the file. It ignores errors, because
-// the file is also read line by line, which reports them, and finds a kill in a description that does not parse.
-func containersIn(f *file, head []byte) []container {
+// pastedForms undoes what chats, tickets and editors do to a pasted text.
+var pastedForms = strings.NewReplacer("\r\n", "\n", "\r", "\n", "\u00a0", " ", "\t", "  ", "\n```", "\n#")
+
+// descriptionIn returns the text of a file that may describe containers, or "". head is the start of the file. It
+// ignores errors, because the file is also read line by line, which reports them.
+func descriptionIn(f *file, head []byte) string {
 	text, _ := userfile.Text(head[:len(head)&^3])
-	if !descriptionSign.Match(text) || !f.again() {
-		return nil
+	if !descriptionSign.Match(text) {
+		return ""
 	}
-	if len(head) == headBytes {
+	if len(head) == headBytes && f.again() {
 		head, _ = readHead(f, descriptionBytesMax)
 	}
 	text, _ = userfile.Text(head)
-	out := describedContainers(string(text))
-	if start := manifestStart.FindIndex(text); out == nil && start != nil {
-		// JSON is YAML too.
-		documents := yaml.NewDecoder(bytes.NewReader(text[start[0]:]))
-		for {
-			var m manifest
-			if documents.Decode(&m) != nil {
-				break
-			}
-			out = append(out, m.containers()...)
-		}
+	return pastedForms.Replace(string(text))
+}
+
+// containersIn returns the containers that a text describes, up to its first syntax error.
+func containersIn(text string) []container {
+	out := describedContainers(text)
+	start := manifestStart.FindStringIndex(text)
+	if out != nil || start == nil {
+		return out
 	}
-	return out
+	// JSON is YAML too, except for its escapes of surrogates, which no name has.
+	documents := yaml.NewDecoder(strings.NewReader(surrogate.ReplaceAllString(text[start[0]:], `\ufffd`)))
+	for {
+		var m manifest
+		if documents.Decode(&m) != nil {
+			return out
+		}
+		out = append(out, m.containers()...)
+	}
 }
 
 // describedContainers parses the output of kubectl describe pod.

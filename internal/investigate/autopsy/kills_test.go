@@ -2,6 +2,7 @@ package autopsy
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -35,6 +36,8 @@ func TestKills(t *testing.T) {
 		"describe":            {[]string{edited("describe.txt")}, atLimit, false},
 		"YAML":                {[]string{edited("pod.yaml")}, atLimit, false},
 		"JSON after a prompt": {[]string{"$ kubectl get pods -o json\n" + edited("pods.json")}, atLimit, false},
+		"pasted JSON":         {[]string{"```json\n" + edited("pods.json", "not ready", `\ud83d\ude00`) + "```\n"}, atLimit, false},
+		"invalid pod":         {[]string{edited("pods.json", `"kafka-0"`, "[]")}, maybe, false},
 		"docker":              {[]string{edited("inspect.json")}, atLimit, false},
 		"cgroup v2":           {[]string{edited("dmesg.txt")}, atLimit, false},
 		"cgroup v1":           {[]string{edited("journal.txt")}, atLimit, false},
@@ -110,5 +113,23 @@ func TestStartIgnoresADynamicExpiration(t *testing.T) {
 		if got := start(log); (got >= long-1) != keepsAll {
 			t.Errorf("a start needs %.0f bytes, and %.0f with one day, after:\n%s", got, long, log)
 		}
+	}
+}
+
+// A leak of the past is only in an old segment. No start reads it, but a new replica does.
+func TestCopyLoadsTheWholeLog(t *testing.T) {
+	const leaked = 30_000
+	files := quietBroker(t)
+	before := judgeFiles(t, files).Heap.Start
+	var old []batch.Header
+	for i := range int64(leaked) {
+		old = append(old, batch.Header{BaseOffset: i, ProducerID: 100 + i, MaxTimestamp: testNow.AddDate(-1, 0, 0).UnixMilli() + i})
+	}
+	maps.Copy(files, segmentFile(t, "data/old-0", old))
+	files[fmt.Sprintf("data/old-0/%020d.snapshot", leaked)] = buildSnapshot()
+	files[fmt.Sprintf("data/old-0/%020d.log", leaked)] = []byte{}
+	after := judgeFiles(t, files).Heap.Start
+	if after.CopyBytes-before.CopyBytes < leaked*264 || after.CrashBytes-before.CrashBytes > 1<<20 || after.CopyMost != after.CopyBytes {
+		t.Errorf("with the old segment %+v, without it %+v", after, before)
 	}
 }

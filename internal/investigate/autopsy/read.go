@@ -141,6 +141,7 @@ type reader struct {
 	listedBytes    int64
 
 	replays int64 // bytes of segments that countRecovery has read
+	copies  int64 // the same, for the producers of whole logs
 	// recoveryPoints has the saved recovery point of each partition, by data directory.
 	recoveryPoints map[string]map[string]int64
 }

@@ -25,6 +25,8 @@ const (
 	replaySegmentMin = 256 << 10
 	// recountMin is the estimate of a recovery's producers from which its segments are read again to count them.
 	recountMin = 50_000
+	// leakSignMin is the number of entries or new producers from which a partition's old segments are read for a copy.
+	leakSignMin = 1_000
 )
 
 // discardedSnapshot matches the warning of ProducerStateManager.loadFromSnapshot for a snapshot that is too large.
@@ -79,14 +81,14 @@ func (s *segmentProducers) after(offset int64) int64 {
 	return int64(float64(len(s.firstBatches)-older) * s.weight)
 }
 
-// producersIn reads at most budget bytes of a segment, and assumes that the rest is like them.
-func (r *reader) producersIn(f *file, budget int64) *segmentProducers {
-	if r.ctx.Err() != nil || r.replays >= segmentsBudget || !f.again() {
+// producersIn reads at most budget bytes of a segment, adds them to spent, and assumes that the rest is like them.
+func (r *reader) producersIn(f *file, budget int64, spent *int64) *segmentProducers {
+	if r.ctx.Err() != nil || *spent >= segmentsBudget || !f.again() {
 		return &segmentProducers{}
 	}
 	s := newSegmentTally()
 	read, _, err := r.readSegment(f, s, budget) // Kafka, too, replays a corrupt segment only up to the damage.
-	r.replays += read
+	*spent += read
 	out := &segmentProducers{
 		all:    len(s.pids.kept),
 		weight: float64(s.pids.weight()),
@@ -111,7 +113,8 @@ type producerCounter struct {
 	segments []*file   // the newest first
 	end      *Segments // the end of the log, which was read before
 	read     map[*file]*segmentProducers
-	partial  bool // a count is extrapolated
+	spent    *int64 // the bytes that were read for the same purpose, of all partitions
+	partial  bool   // a count is extrapolated
 }
 
 // from returns the number of producers in a snapshot and in the log after it.
@@ -143,7 +146,7 @@ func (c *producerCounter) after(offset int64) (count int64, whole bool) {
 	whole = true
 	for _, f := range segments {
 		if c.read[f] == nil {
-			c.read[f] = c.reader.producersIn(f, budget)
+			c.read[f] = c.reader.producersIn(f, budget, c.spent)
 		}
 		count += c.read[f].after(offset)
 		whole = whole && c.read[f].whole
@@ -155,6 +158,7 @@ func (c *producerCounter) after(offset int64) (count int64, whole bool) {
 // recovers, such as the small one of an earlier clean stop. The segments must be sorted with the newest first.
 func (r *reader) countRecovery(segments []*file, p *Partition) {
 	c := &producerCounter{reader: r, segments: segments, end: p.Segments, read: map[*file]*segmentProducers{}}
+	c.spent = &r.replays
 	active := r.firstRecovered(segments, p)
 	base := p.newestWithin(active, math.MaxInt64)
 	p.recoveredFrom = *base
@@ -170,6 +174,28 @@ func (r *reader) countRecovery(segments []*file, p *Partition) {
 	if n := c.from(p.newestWithin(math.MaxInt64, setup.SnapshotEntriesMax)); n > setup.SnapshotEntriesMax {
 		p.Replayed = n
 	}
+	c.spent = &r.copies // The old segments must not use up the budget for the starts of other partitions.
+	p.Recovery.Copied, p.Recovery.CopiedMost = c.wholeLog(p.Snapshots)
+}
+
+// wholeLog returns the number of producers in all segments, which a new replica loads, and an upper bound on it.
+func (c *producerCounter) wholeLog(snapshots []Snapshot) (count, most int64) {
+	g := c.end
+	start := max(offsetFromName(filepath.Base(c.segments[len(c.segments)-1].path)), 0)
+	if g.From >= 0 && g.From <= start {
+		return g.Producers, g.Producers
+	}
+	count = g.Producers
+	isLarge := func(s Snapshot) bool { return s.Entries >= leakSignMin }
+	if g.began() >= leakSignMin || slices.ContainsFunc(snapshots, isLarge) {
+		// An offset above 0 counts only new producers, so a long-lived one does not count in each segment.
+		began, whole := c.after(max(start, 1))
+		count = max(count, began+g.Producers-g.began())
+		if whole {
+			return count, count
+		}
+	}
+	return count, max(count, g.To-start) // Each record can be from another producer.
 }
 
 // recoveryAfter returns p.Recovery with the entries that are older than an expiration. The snapshot that Kafka writes

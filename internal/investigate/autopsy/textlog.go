@@ -30,7 +30,7 @@ var errUnknownText = fmt.Errorf("nothing was recognised in its first %d MiB, so 
 
 // text reads a text file: histograms, logs of a broker or controller, logs of the garbage collector, in any order.
 func (r *reader) text(f *file, head []byte, walked bool) error {
-	containers := containersIn(f, head)
+	description := descriptionIn(f, head)
 	log, hists, err := r.readLines(f, logline.AnyOrder)
 	if err == nil && log.unclear > 0 && log.order != logline.AnyOrder && f.again() { // a later line showed the order
 		log, hists, err = r.readLines(f, log.order)
@@ -45,6 +45,10 @@ func (r *reader) text(f *file, head []byte, walked bool) error {
 		return nil
 	}
 	r.dates(log)
+	containers := containersIn(description)
+	if len(log.kills) == 0 && killedField.MatchString(description) { // The lines omit JSON that is like a log's.
+		log.kills = []Kill{{Path: f.path, Victim: "a container"}}
+	}
 	r.addKills(log, containers)
 	own := r.ownHistograms(log, hists)
 	r.out.Histograms = append(r.out.Histograms, own[:min(len(own), HistogramsMax-len(r.out.Histograms))]...)

@@ -210,6 +210,9 @@ type Recovery struct {
 	// Unexpired is the most entries that a start keeps. It is set only if a start may apply a longer expiration than
 	// the running broker did.
 	Unexpired int64 `json:"unexpired,omitempty"`
+	// Copied are in the whole log, so a new replica loads them. CopiedMost also allows for records that were not read.
+	Copied     int64 `json:"copied,omitempty"`
+	CopiedMost int64 `json:"copied_most,omitempty"`
 }
 
 // Death is when a broker ran out of memory, and what it said.
