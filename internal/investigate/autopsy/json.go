@@ -33,6 +33,8 @@ type document struct {
 	Births  Births  `json:"births"`
 	// Allocation is the buffer for which the broker had no memory, if a stack trace shows one.
 	Allocation *Allocation `json:"allocation,omitempty"`
+	// Copy is set if a new disk or a reassignment needs more heap than the broker has.
+	Copy *diagnose.CopyRisk `json:"copy_risk,omitempty"`
 	// Kills are the processes that the kernel has killed for lack of memory, the oldest first.
 	Kills []Kill `json:"kills,omitempty"`
 	// the topics that keep getting new producers, the largest first
@@ -191,6 +193,7 @@ func (r *Report) document() *document {
 		Course:     v.Course,
 		Allocation: r.files.failed,
 		Kills:      r.files.kills,
+		Copy:       v.Copy,
 		Births: Births{
 			Known:     v.Births.Known,
 			PerSecond: v.Births.PerSecond,

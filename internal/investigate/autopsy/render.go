@@ -94,6 +94,13 @@ func (r *Report) facts() (out [][2]string) {
 		}
 		add("start", fmt.Sprintf("needs %s %s of heap after a crash", bound, phrase.Bytes(h.Start.CrashBytes)))
 	}
+	if h.Start != nil && r.Copy != nil {
+		bound := "about"
+		if h.Start.CopyMost > h.Start.CopyBytes {
+			bound = "at least"
+		}
+		add("copy", fmt.Sprintf("needs %s %s of heap on a new disk", bound, phrase.Bytes(h.Start.CopyBytes)))
+	}
 	if r.Births.Ever > 0 {
 		add("ids", fmt.Sprintf("this cluster has created about %s producers", phrase.Count(float64(r.Births.Ever))))
 	}

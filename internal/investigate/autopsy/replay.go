@@ -187,7 +187,8 @@ func (c *producerCounter) wholeLog(snapshots []Snapshot) (count, most int64) {
 	}
 	count = g.Producers
 	isLarge := func(s Snapshot) bool { return s.Entries >= leakSignMin }
-	if g.began() >= leakSignMin || slices.ContainsFunc(snapshots, isLarge) {
+	mostlyNew := g.began() > g.Batches/10 // Few large batches fit into the end that was read.
+	if g.began() >= leakSignMin || mostlyNew || slices.ContainsFunc(snapshots, isLarge) {
 		// An offset above 0 counts only new producers, so a long-lived one does not count in each segment.
 		began, whole := c.after(max(start, 1))
 		count = max(count, began+g.Producers-g.began())

@@ -127,7 +127,7 @@ func TestProducersOfAReplay(t *testing.T) {
 		}
 	}
 	r := &reader{ctx: t.Context(), o: Options{Now: testNow}}
-	if got := r.producersIn(files[0], headerWindow); got.after(0) < 950 || got.after(0) > 1050 || got.whole {
+	if got := r.producersIn(files[0], headerWindow, &r.replays); got.after(0) < 950 || got.after(0) > 1050 || got.whole {
 		t.Errorf("%d producers from a part of the segment, want about 1,000; whole: %v", got.after(0), got.whole)
 	}
 }

@@ -2,7 +2,6 @@ package forecast
 
 import (
 	"cmp"
-	"math"
 	"slices"
 
 	"ottla/internal/investigate/diagnose/calc"
@@ -45,10 +44,7 @@ func (f *Forecast) wholeLogs() (out []storedPartition) {
 	for i := range f.logs {
 		p := f.logs[i].now
 		p.held -= p.expired
-		if !f.Source.Snapshots { // Only a leak's newest records stand for the rest of its log.
-			p.logged = 0
-		}
-		p.logged = max(p.logged, p.recovered, p.held)
+		p.logged = max(p.copied, p.recovered, p.held)
 		index[p.PartitionKey] = i
 		out = append(out, p)
 	}
@@ -63,7 +59,9 @@ func (f *Forecast) wholeLogs() (out []storedPartition) {
 				i = len(out)
 				out = append(out, storedPartition{PartitionKey: key, replicas: p.Replicas, size: f.EntrySize(t)})
 			}
-			out[i].logged = calc.Finite(max(out[i].logged, t.LoggedEntries(p)))
+			if out[i].copied == 0 {
+				out[i].logged = calc.Finite(max(out[i].logged, t.LoggedEntries(p)))
+			}
 		}
 	}
 	return out
@@ -149,8 +147,8 @@ func (f *Forecast) addCopies() {
 		}
 	}
 	unseen := f.UnseenInLogs()
-	if f.Source.Snapshots && f.MayReplayUnread() {
-		unseen = math.Inf(1)
+	if f.Source.Snapshots {
+		unseen = f.unseenInFiles()
 	}
 	for i := range f.Heaps {
 		h := &f.Heaps[i]

@@ -1,8 +1,11 @@
 package forecast
 
 import (
+	"math"
+
 	"ottla/internal/investigate/diagnose/past"
 	"ottla/internal/investigate/diagnose/setup"
+	"ottla/internal/investigate/evidence"
 )
 
 // foundInFiles returns the partitions of a broker's remains.
@@ -31,6 +34,7 @@ func (f *Forecast) foundInFiles() (out partitionLogs) {
 		p.expired = min(float64(max(r.SavedExpired, 0)), p.held)
 		p.saved = max(float64(r.Saved), p.held-p.expired)
 		p.unexpired = float64(max(r.Unexpired, 0))
+		p.copied = float64(max(r.Copied, 0))
 		p.base = float64(max(r.Base, 0))
 		p.recovered = float64(max(r.Producers-r.BaseExpired, 0))
 		p.logged = float64(max(r.Logged, 0))
@@ -54,4 +58,15 @@ func (f *Forecast) foundInFiles() (out partitionLogs) {
 		}
 	}
 	return out
+}
+
+// unseenInFiles returns the most producers that a broker's logs can have in addition to those that were counted.
+func (f *Forecast) unseenInFiles() (unseen float64) {
+	if f.MayReplayUnread() || f.Remembered.Basis() != evidence.Counted {
+		return math.Inf(1)
+	}
+	for _, r := range f.Scan.Recoveries {
+		unseen += max(float64(r.CopiedMost)-float64(r.Copied), 0)
+	}
+	return unseen
 }

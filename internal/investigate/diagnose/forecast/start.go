@@ -100,6 +100,7 @@ type storedPartition struct {
 	base      float64 // in the snapshot at the start of the last segment
 	recovered float64 // in the last segment, and unexpired in base
 	logged    float64 // in the newest snapshot within SnapshotEntriesMax, and in the log after it
+	copied    float64 // in the whole log, if its segments were counted
 
 	exact bool // the numbers are counts of a snapshot or a heap, and no estimates
 }
