@@ -175,11 +175,11 @@ func (r *reader) countRecovery(segments []*file, p *Partition) {
 		p.Replayed = n
 	}
 	c.spent = &r.copies // The old segments must not use up the budget for the starts of other partitions.
-	p.Recovery.Copied, p.Recovery.CopiedMost = c.wholeLog(p.Snapshots)
+	p.Recovery.Copied, p.Recovery.CopiedMost = c.wholeLog(p)
 }
 
 // wholeLog returns the number of producers in all segments, which a new replica loads, and an upper bound on it.
-func (c *producerCounter) wholeLog(snapshots []Snapshot) (count, most int64) {
+func (c *producerCounter) wholeLog(p *Partition) (count, most int64) {
 	g := c.end
 	start := max(offsetFromName(filepath.Base(c.segments[len(c.segments)-1].path)), 0)
 	if g.From >= 0 && g.From <= start {
@@ -188,7 +188,7 @@ func (c *producerCounter) wholeLog(snapshots []Snapshot) (count, most int64) {
 	count = g.Producers
 	isLarge := func(s Snapshot) bool { return s.Entries >= leakSignMin }
 	mostlyNew := g.began() > g.Batches/10 // Few large batches fit into the end that was read.
-	if g.began() >= leakSignMin || mostlyNew || slices.ContainsFunc(snapshots, isLarge) {
+	if max(g.began(), p.Recovery.Producers) >= leakSignMin || mostlyNew || slices.ContainsFunc(p.Snapshots, isLarge) {
 		// An offset above 0 counts only new producers, so a long-lived one does not count in each segment.
 		began, whole := c.after(max(start, 1))
 		count = max(count, began+g.Producers-g.began())

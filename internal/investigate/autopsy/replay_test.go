@@ -173,6 +173,7 @@ func TestProducersOfARecovery(t *testing.T) {
 	} {
 		r := &reader{ctx: t.Context(), o: Options{Now: testNow}, out: &Evidence{}}
 		p := &Partition{Snapshots: c.snapshots, Segments: &Segments{From: -1, To: 62_000, Records: 100, Producers: 1}}
+		c.want.Copied, c.want.CopiedMost = 62_000, 62_000 // whatever the snapshots are
 		if r.countRecovery(files, p); *p.Recovery != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, *p.Recovery, c.want)
 		}
