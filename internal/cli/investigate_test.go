@@ -113,6 +113,9 @@ func TestInvestigateUsage(t *testing.T) {
 		args, want string
 	}{
 		{"--heap much", "--heap"},
+		{"--before lunch", "restart, crash, copy"},
+		{"--broker 1", "needs --before"},
+		{"--before copy --fail-on storm", "--fail-on"},
 		{"--output yaml", "--output"},
 		{"--fail-on tuesdays", "--fail-on"},
 		{"--only tea-leaves", "unknown evidence source"},
@@ -259,6 +262,10 @@ func TestInvestigateOutputs(t *testing.T) {
 	}
 	if code, _, errs := command(t, nil, "investigate", "--replay", scan, "--html", filepath.Join(dir, "none", "x.html")); code != exitUsage64 || errs == "" {
 		t.Errorf("a page that cannot be written: exit %d, %s", code, errs)
+	}
+	code, out, errs = command(t, nil, "investigate", "--replay", scan, "--before", "copy", "--broker", "99")
+	if code != 3 || !strings.Contains(out, "no such broker") || !strings.Contains(out, "not the state of the replicas") {
+		t.Errorf("--before: exit %d, %q %s", code, out, errs)
 	}
 	code, out, errs = command(t, nil, "investigate", "--replay", scan, "--verify-fix", scan)
 	if code < 0 || code > 3 || !strings.HasPrefix(out, "CANNOT TELL  ") {

@@ -126,7 +126,7 @@ func (d *diagnosis) paceWords(broker int32) (out []string) {
 	if len(pace.Throttled) > 0 {
 		effect := "may never catch up"
 		if takes, catchesUp := d.CopyTime(pace); catchesUp {
-			effect = "takes about " + phrase.Duration(takes)
+			effect = "takes up to " + phrase.Duration(takes)
 		}
 		out = append(out, fmt.Sprintf("This allows for a throttle of %s a second, with which the copy %s.", phrase.Bytes(pace.Throttle), effect))
 	}

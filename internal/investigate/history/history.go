@@ -102,6 +102,8 @@ const (
 	unreadSlack = 0.1
 	// hideoutFactor is how much less than the busiest topic another one may hide, and still be searched for ids.
 	hideoutFactor = 4
+	// oldLeakFactor times Options.Matters is the size from which a leak of the past endangers a copy of its log.
+	oldLeakFactor = 10
 )
 
 // A span is a window of the past by its age, with the number of its reads.
@@ -163,10 +165,12 @@ func Read(ctx context.Context, log Log, topics []Topic, o Options) []evidence.Hi
 	}
 	r.findOldest(ctx, all)
 	r.pass(ctx, all, coarseSpans(o.Life), 1, coarseBudget)
-	for _, p := range refinements {
+	for i, p := range refinements {
 		r.findHideouts(all)
+		unexplained := r.unexplainedIDs(all)
 		chosen := slices.DeleteFunc(slices.Clone(all), func(s *subject) bool {
-			return !r.needsPass(s, p.hitsMin, p.density)
+			searchesPast := i == 0 && r.mayHaveOldLeak(s, unexplained)
+			return !searchesPast && !r.needsPass(s, p.hitsMin, p.density)
 		})
 		slices.SortStableFunc(chosen, func(a, b *subject) int { return cmp.Compare(b.priority(), a.priority()) })
 		r.pass(ctx, chosen[:min(len(chosen), p.topicsMax)], fineSpans, p.density, p.budget)
@@ -190,6 +194,25 @@ func (r *reader) needsPass(s *subject, hitsMin int, density float64) bool {
 	uncleared := r.NextID == 0 && r.Matters > 0 && s.history != nil && s.history.Unseen() >= r.Matters
 	isLastPass := density == 1
 	return isLastPass && (selected || s.hits > 0 || uncleared)
+}
+
+// unexplainedIDs returns how many of all ids that the cluster has handed out are in no history.
+func (r *reader) unexplainedIDs(all []*subject) float64 {
+	ids := float64(r.NextID)
+	for _, s := range all {
+		ids -= s.items
+	}
+	return ids
+}
+
+// mayHaveOldLeak reports whether the records before the coarse pass can have a large leak, given the unexplained ids.
+// Its entries have expired, but a new replica loads them again.
+func (r *reader) mayHaveOldLeak(s *subject, ids float64) bool {
+	var records int64
+	for p, offset := range s.starts[coarseSpans(r.Life)[0].age] {
+		records += offset - max(p.Start, 0)
+	}
+	return r.Matters > 0 && !s.bulky() && min(float64(records), ids) >= oldLeakFactor*r.Matters
 }
 
 // A subject is a topic, and what has been read of it.

@@ -225,3 +225,18 @@ func TestSequencesDateProducers(t *testing.T) {
 		t.Errorf("got %+v, want producer 1 at %d", ids, ago(6*week))
 	}
 }
+
+func TestFindsALeakThatWasRepairedLongAgo(t *testing.T) {
+	l := &fakeLog{batches: make([][]Batch, 1), fails: func(Batch) bool { return false }}
+	const hours, leaking = 700 * 24, 500 * 24
+	for i := range int64(hours) {
+		b := Batch{Offset: i, Next: i + 1, Time: ago(time.Duration(hours-i) * time.Hour), PID: min(i, leaking), New: i < leaking}
+		l.batches[0] = append(l.batches[0], b)
+	}
+	l.parts = []*evidence.Partition{{End: hours}}
+	o := Options{Now: now, Life: day, BytesMax: 64 << 20, ReadsMax: 10_000, NextID: leaking + 1, Matters: 500}
+	h := Read(t.Context(), l, []Topic{{Partitions: l.parts}}, o)[0]
+	if got := curve.Of(&h).Count(); math.Abs(got/leaking-1) > 0.1 {
+		t.Errorf("got %.0f producers, want %d", got, leaking)
+	}
+}

@@ -64,7 +64,10 @@ func (t *treatment) shortenCheck(r *Remedy, plan *forecast.CopyPlan) {
 		undo = t.patchKafka("config", setup.KeyProducerCheck, t.wasSet(setup.KeyProducerCheck))
 	}
 	r.Restarts = true
-	r.Command = lines(t.beforeRestart()+do, r.Command)
+	if t.Restart.Unsafe() {
+		do = comments("If the broker keeps its disk, first check its restart with --before restart.") + do
+	}
+	r.Command = lines(do, r.Command)
 	r.Undo = lines(undo, r.Undo)
 	r.Risk = phrase.Prose(r.Risk, "The key of the interval is internal to Kafka. Each check briefly locks each partition.")
 }
@@ -82,7 +85,7 @@ func (t *treatment) throttleCopy(r *Remedy, plan *forecast.CopyPlan) {
 	r.Command = lines(comments("While that broker still runs:")+r.Command,
 		comments("Once its replicas are in sync, remove the throttle with:"),
 		comments(strings.Split(r.Undo, "\n")...))
-	r.Effect += fmt.Sprintf(" At %s a second, it takes about %s.",
+	r.Effect += fmt.Sprintf(" At %s a second, it takes up to %s.",
 		phrase.Bytes(plan.Throttle), phrase.Duration(plan.Takes))
 	r.Risk = "The partitions lack a replica for that long. This replaces any other replication throttle, and the options --throttle and --verify of kafka-reassign-partitions.sh replace or remove this one."
 }

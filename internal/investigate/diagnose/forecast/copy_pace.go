@@ -19,8 +19,9 @@ const (
 	// copySpeed is the most producers that an unthrottled broker is assumed to copy in a second. One fetcher on a busy
 	// machine with two cores copied 300,000.
 	copySpeed = 1_000_000
-	// quotaWindow is the period over which Kafka averages a throttled rate. A follower can use all of it at once.
-	quotaWindow = 11 * time.Second
+	// quotaWindow is the period over which Kafka averages a throttled rate, to within a second. It forgets any excess
+	// after that, so each fetcher gets a full response in each window, however low the rate is.
+	quotaWindow = 10 * time.Second
 	// These are the defaults of replica.fetch.max.bytes and replica.fetch.response.max.bytes. A throttle does not make
 	// a response smaller.
 	partitionFetchBytes = 1 << 20
@@ -150,11 +151,12 @@ func (f *Forecast) betweenChecks(c *copyLoad, pace CopyPace, unseen float64) flo
 			free += c.expired[t.name]
 		}
 	}
-	allowed := pace.Throttle*(pace.Check+quotaWindow).Seconds() + f.fetchBytes(c)
+	windows := 1 + pace.Check.Seconds()/quotaWindow.Seconds()
+	allowed := windows * (pace.Throttle*quotaWindow.Seconds() + f.fetchBytes(c))
 	return min(free+min(throttled, allowed/bytesEach), copySpeed*pace.Check.Seconds())
 }
 
-// CopyTime returns how long a throttled copy takes, and whether it is sure to catch up with the new records.
+// CopyTime returns how long a throttled copy can take, and whether it is sure to catch up with the new records.
 func (f *Forecast) CopyTime(pace CopyPace) (takes time.Duration, catchesUp bool) {
 	var stored, written float64
 	for _, t := range f.traffic {

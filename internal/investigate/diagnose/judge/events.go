@@ -28,6 +28,8 @@ func (f *Findings) FitOf(event forecast.Event, h *forecast.Heap) (Fit, Gaps) {
 		return MayFit, Gaps{{Kind: HeapSize}}
 	case h.Start.Of(event) > h.HeapMax:
 		return DoesNotFit, nil
+	case event == forecast.Restart && f.IsMissing(h.Broker) && h.Start.CrashBytes > h.HeapMax: // It may have crashed.
+		return MayFit, Gaps{{Kind: BrokersDown}}
 	}
 	spare := (h.HeapMax - h.Start.Of(event)) * forecast.Fillable / f.EntryBytes(1)
 	open := slices.DeleteFunc(slices.Clone(f.Gaps), func(g Gap) bool {
