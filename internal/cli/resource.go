@@ -267,6 +267,13 @@ var (
 	secretKey  = regexp.MustCompile(`(?i)password|secret|jaas|key$`)
 )
 
+// dynamicOnlyKeys are the keys that Kafka applies, but describes without a type, as it does unknown keys.
+var dynamicOnlyKeys = []string{
+	"leader.replication.throttled.rate",
+	"follower.replication.throttled.rate",
+	"replica.alter.log.dirs.io.max.bytes.per.second",
+}
+
 // warnOfUnknown warns about keys that the broker does not recognise. Kafka silently stores such keys, in case a plugin
 // reads them. The change is already applied, so this check uses a short timeout and ignores errors.
 func (f *clientFlags) warnOfUnknown(ctx context.Context, c connect.Admin, r resource, changes []kadm.AlterConfig) {
@@ -283,7 +290,7 @@ func (f *clientFlags) warnOfUnknown(ctx context.Context, c connect.Admin, r reso
 	if err != nil {
 		return
 	}
-	var known []string
+	known := slices.Clone(dynamicOnlyKeys)
 	for i := range current {
 		if current[i].ConfigType != kmsg.ConfigTypeUnknown || current[i].Untyped {
 			known = append(known, current[i].Name)
