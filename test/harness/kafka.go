@@ -46,8 +46,8 @@ var briefJVM = []string{"-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1
 
 // KafkaOptions describe a broker of Apache Kafka. Only Dir is required.
 //
-// Broker 1 is also the controller. To add a broker to its cluster, specify another ID and the Controller of broker 1.
-// That needs Kafka 3.3 or later. Settings can override those of KafkaSingle.
+// Broker 1 is also the controller, or runs ZooKeeper. To add a broker to its cluster, specify another ID and the
+// Controller of broker 1. Settings can override those of KafkaSingle.
 type KafkaOptions struct {
 	ID         int      // 1 by default
 	Version    string   // 2.3.1 or later; for versions before 3.3, the harness also starts ZooKeeper
@@ -88,8 +88,8 @@ func NewKafka(ctx context.Context, o KafkaOptions) (k *Kafka, err error) {
 	o.Version = cmp.Or(o.Version, KafkaVersion)
 	o.Data = cmp.Or(o.Data, filepath.Join(o.Dir, "data"))
 	o.ID = cmp.Or(o.ID, 1)
-	if o.ID != 1 && (o.Controller == "" || below(o.Version, 3, 3)) {
-		return nil, fmt.Errorf("broker %d needs the Controller of broker 1, and Kafka 3.3 or later", o.ID)
+	if o.ID != 1 && o.Controller == "" {
+		return nil, fmt.Errorf("broker %d needs the Controller of broker 1", o.ID)
 	}
 	if o.JVM == nil {
 		o.JVM = []string{"-Xmx512m"}
@@ -130,7 +130,7 @@ func (k *Kafka) hasZooKeeper() bool { return below(k.Version, 3, 3) }
 
 func (k *Kafka) writeProperties() error {
 	listeners := "listeners=" + strings.Join(append([]string{"PLAINTEXT://" + k.Address}, k.Listeners...), ",")
-	lines := []string{"broker.id=1", "zookeeper.connect=" + k.Controller, listeners}
+	lines := []string{fmt.Sprint("broker.id=", k.ID), "zookeeper.connect=" + k.Controller, listeners}
 	if !k.hasZooKeeper() {
 		roles := "process.roles=broker"
 		if k.ID == 1 {
@@ -161,7 +161,7 @@ func (k *Kafka) Start(ctx context.Context) error {
 func (k *Kafka) Launch(ctx context.Context) error {
 	k.Kill()
 	if k.hasZooKeeper() {
-		if err := k.startZooKeeper(ctx); err != nil {
+		if err := k.awaitZooKeeper(ctx); err != nil {
 			return err
 		}
 	}
@@ -171,6 +171,26 @@ func (k *Kafka) Launch(ctx context.Context) error {
 		k.Process = p
 	}
 	return err
+}
+
+// awaitZooKeeper returns once the broker can register. Broker 1 first starts ZooKeeper.
+func (k *Kafka) awaitZooKeeper(ctx context.Context) error {
+	if k.ID == 1 {
+		return k.startZooKeeper(ctx)
+	}
+	ticker := time.NewTicker(100 * time.Millisecond)
+	defer ticker.Stop()
+	for {
+		err := k.checkUnregistered()
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return errors.Join(context.Cause(ctx), err)
+		}
+	}
 }
 
 func (k *Kafka) startZooKeeper(ctx context.Context) error {
@@ -209,7 +229,7 @@ func (k *Kafka) checkUnregistered() error {
 	if err != nil {
 		return err
 	}
-	if !bytes.Contains(dump, []byte("Ephemerals")) || bytes.Contains(dump, []byte("/brokers/ids/")) {
+	if !bytes.Contains(dump, []byte("Ephemerals")) || bytes.Contains(dump, fmt.Appendf(nil, "/brokers/ids/%d\n", k.ID)) {
 		return fmt.Errorf("ZooKeeper is not ready, or still has the broker's session: %s", dump)
 	}
 	return nil

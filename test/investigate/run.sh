@@ -17,11 +17,13 @@
 #   crash-VERSION     a broker that dies again at each start is brought back by what is printed
 #   replay            a broker that discards a producer snapshot and replays its log is brought back by what is printed
 #   start-VERSION     the predicted heap for a start after kill -9 is enough, and not far too much
+#   story-VERSION     three brokers: the gate, the scan, and the predicted heap for a restart, a crash and a copy
 #   segments          the printed segment.ms lets a broker with a running leak start after kill -9
 #   spare             a scan does not harm a broker at 95 % of its heap
 #   page              the HTML report in a browser
-# --quick runs trial, weeks, who, the oldest and the newest version, ottla, replay and start-4.4.0. The jars come from Maven Central. Results go to $RESULTS,
-# one JSON object a line, as those of test/compat. LANES (2) chains run side by side; KEEP keeps what they leave.
+# --quick runs trial, weeks, who, the oldest and the newest version, ottla, replay, start-4.4.0 and story-4.4.0.
+# The jars come from Maven Central. Results go to $RESULTS, one JSON object a line, as those of test/compat.
+# LANES (2) chains run side by side; KEEP keeps what they leave.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -33,6 +35,7 @@ source "$here/remedies.sh"
 source "$here/crash.sh"
 source "$here/replay.sh"
 source "$here/start.sh"
+source "$here/story.sh"
 source "$here/spare.sh"
 source "$here/who.sh"
 source "$here/suites.sh"
@@ -45,8 +48,8 @@ ottla=$(realpath "${1:?usage: run.sh [--quick] PATH/TO/ottla [STEP...]}")
 shift
 steps=("$@")
 if [ $# = 0 ]; then
-  steps=(trial weeks who 4.4.0 2.3.1 ottla replay start-4.4.0)
-  [ -n "$quick" ] || steps=(trial weeks who 4.4.0 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla slow suites line libraries diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.4.0} crash-{3.3.2,4.4.0} replay start-{2.6.3,3.9.1,4.4.0} segments spare page)
+  steps=(trial weeks who 4.4.0 2.3.1 ottla replay start-4.4.0 story-4.4.0)
+  [ -n "$quick" ] || steps=(trial weeks who 4.4.0 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla slow suites line libraries diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.4.0} crash-{3.3.2,4.4.0} replay start-{2.6.3,3.9.1,4.4.0} story-{2.6.3,4.4.0} segments spare page)
 fi
 lanes=${LANES:-2}
 all=$(mktemp -d "${TMPDIR:-/tmp}/investigate.XXXXXX")
@@ -122,6 +125,7 @@ step() (
     crash-*) crash "${1#crash-}" ;;
     replay) replay ;;
     start-*) start "${1#start-}" ;;
+    story-*) story "${1#story-}" ;;
     segments) segments ;;
     spare) spare ;;
     page) page ;;
@@ -144,18 +148,18 @@ whole() {
   log "$1 took $((SECONDS - at)) s"
 }
 
-go build -o "$all/bin/" "$root"/test/investigate/{backlog,gate,healthy,trial,weeks}
+go build -o "$all/bin/" "$root"/test/investigate/{backlog,gate,healthy,replicas,trial,weeks}
 for name in "${steps[@]}"; do
   case $name in
     trial | slow | who | suites | line | diseases | secured | replay | segments | spare) "$harness" classpath 4.4.0 >/dev/null || true ;; # its step fails
-    [0-9]* | remedies-* | crash-* | start-*) "$harness" classpath "${name##*-}" >/dev/null || true ;;
+    [0-9]* | remedies-* | crash-* | start-* | story-*) "$harness" classpath "${name##*-}" >/dev/null || true ;;
     ottla | page | weeks | libraries) ;;
     *) echo "there is no step $name" >&2; exit 64 ;;
   esac
 done
 for name in "${steps[@]}"; do
   # These steps need both cores.
-  if [[ $name = trial || $name = line || $name = crash-* || $name = start-* || $name = replay || $name = segments || $name = spare || $name = page ]]; then
+  if [[ $name = trial || $name = line || $name = crash-* || $name = start-* || $name = story-* || $name = replay || $name = segments || $name = spare || $name = page ]]; then
     wait
     whole "$name"
     continue

@@ -55,7 +55,8 @@ func startOttla(ctx context.Context, args []string) error {
 
 // startKafka starts Apache Kafka as a daemon, with harness.KafkaSmall and a heap such as 256m. It reuses the addresses
 // and data of an earlier Kafka in DIR. The environment variables LISTENERS and SCRAM_USERS set Listeners and Users of
-// harness.KafkaOptions, as space-separated lists.
+// harness.KafkaOptions, as space-separated lists. With JOIN, the directory of a broker 1, it becomes broker $BROKER_ID
+// of that cluster.
 func startKafka(ctx context.Context, args []string) error {
 	if len(args) < 3 {
 		return errUsage
@@ -72,11 +73,35 @@ func startKafka(ctx context.Context, args []string) error {
 		o.Address = old.Kafka.Address
 		o.Controller = old.Kafka.Controller
 	}
+	if dir := os.Getenv("JOIN"); dir != "" {
+		first, err1 := load(dir)
+		id, err2 := strconv.Atoi(os.Getenv("BROKER_ID"))
+		if err := errors.Join(err1, err2); err != nil || first.Kafka == nil {
+			return errors.Join(errors.New("JOIN needs the directory of a Kafka broker, and a number in BROKER_ID"), err)
+		}
+		o.ID = id
+		o.Controller = first.Kafka.Controller
+	}
 	k, err := harness.NewKafka(ctx, o)
 	if err != nil {
 		return err
 	}
 	return daemon{Kafka: k}.start(ctx, k.Dir, k.Address)
+}
+
+// skipIDs calls harness.Kafka.SkipProducerIDs for a daemon.
+func skipIDs(ctx context.Context, args []string) error {
+	if len(args) != 2 {
+		return errUsage
+	}
+	d, err1 := load(args[0])
+	next, err2 := strconv.ParseInt(args[1], 10, 64)
+	if err := errors.Join(err1, err2); err != nil || d.Kafka == nil {
+		return errors.Join(errors.New("skip-ids needs the directory of a Kafka broker, and a number"), err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	return d.Kafka.SkipProducerIDs(ctx, next)
 }
 
 func (d daemon) start(ctx context.Context, dir, address string) error {

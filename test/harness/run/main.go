@@ -26,6 +26,7 @@ var commands = []struct {
 	{"with", "BINARY [KEY=VALUE...] -- COMMAND...", with},
 	{"ottla", "BINARY DIR [KEY=VALUE...]", startOttla},
 	{"kafka", "VERSION DIR HEAP [KEY=VALUE...]", startKafka},
+	{"skip-ids", "DIR NEXT", skipIDs},
 	{"resume", "DIR", withArgument(resume)},
 	{"stop", "DIR", withArgument(stop)},
 	{"kill", "DIR", withArgument(kill)},

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"os"
@@ -15,27 +14,17 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/test/harness"
 )
 
-const (
-	heapSize = "128m"
-	// allocators is the number of connections that request producer ids. Each request waits for a commit.
-	allocators = 16
-)
-
-//go:embed SetNode.java
-var setNode []byte
+const heapSize = "128m"
 
 var (
 	smallJVM = []string{"-Xmx" + heapSize, "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"}
 
-	brokerEpoch = regexp.MustCompile(`registered broker 1 with broker epoch (\d+)`)
-	entriesRow  = regexp.MustCompile(`(?m)(\d+) +\d+ +\S+\.ProducerStateEntry$`)
+	entriesRow = regexp.MustCompile(`(?m)(\d+) +\d+ +\S+\.ProducerStateEntry$`)
 )
 
 func newKafka(ctx context.Context, version, dir string) (*harness.Kafka, error) {
@@ -88,50 +77,7 @@ func (r *run) prepare(ctx context.Context) error {
 		return err
 	}
 	r.plan = newSchedule(time.Now(), !bytes.Contains(log, []byte("producer.id.expiration.ms = ")))
-	next := idBlock + r.plan.created(leakDays)
-	if epoch, err := findNumber(brokerEpoch, log); err == nil { // Only a broker without ZooKeeper logs this.
-		results := make(chan error)
-		for range allocators {
-			go func() { results <- r.allocateIDs(ctx, epoch, next) }()
-		}
-		for range allocators {
-			err = errors.Join(err, <-results)
-		}
-		return err
-	}
-	program := filepath.Join(r.kafka.Dir, "SetNode.java")
-	if err := os.WriteFile(program, setNode, 0o644); err != nil {
-		return err
-	}
-	block := fmt.Sprintf(`{"version":1,"broker":1,"block_start":"%d","block_end":"%d"}`, next-idBlock, next-1)
-	args := slices.Concat(smallJVM, r.kafka.Java, []string{
-		program, r.kafka.Controller, "/latest_producer_id_block", block,
-	})
-	if out, err := exec.CommandContext(ctx, "java", args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("failed to advance the producer ids in ZooKeeper: %w\n%s", err, out)
-	}
-	return nil
-}
-
-// allocateIDs requests blocks of producer ids from the controller, as the broker would, until it reaches next.
-func (r *run) allocateIDs(ctx context.Context, epoch, next int64) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(r.kafka.Controller))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	for allocated := int64(0); allocated < next; {
-		request := kmsg.AllocateProducerIDsRequest{BrokerID: 1, BrokerEpoch: epoch}
-		response, err := request.RequestWith(ctx, client.SeedBrokers()[0])
-		if err == nil {
-			err = kerr.ErrorForCode(response.ErrorCode)
-		}
-		if err != nil {
-			return fmt.Errorf("failed to allocate producer ids: %w", err)
-		}
-		allocated = response.ProducerIDStart + int64(response.ProducerIDLen)
-	}
-	return nil
+	return r.kafka.SkipProducerIDs(ctx, idBlock+r.plan.created(leakDays))
 }
 
 // awaitPartitions waits until the broker serves all partitions, each with at least minRecords.
