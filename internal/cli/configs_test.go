@@ -149,6 +149,24 @@ func TestBrokerConfigs(t *testing.T) {
 	}
 }
 
+// Kafka describes neither a throttle nor an unknown key with a type.
+func TestThrottleIsNoUnknownKey(t *testing.T) {
+	t.Parallel()
+	c := cluster(t)
+	c.ControlKey(int16(kmsg.IncrementalAlterConfigs), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		resp := request.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
+		resp.Resources = []kmsg.IncrementalAlterConfigsResponseResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "0"}}
+		return resp, nil, true
+	})
+	for key, warns := range map[string]bool{"follower.replication.throttled.rate": false, "follower.replication.throttle.rate": true} {
+		code, text := ottla(t, c, "broker", "alter", "0", "--set", key+"=1000")
+		if code != exitOK || strings.Contains(text, "has no effect") != warns {
+			t.Errorf("%s: exit code %d, want 0, and a warning: %v\n%s", key, code, warns, text)
+		}
+	}
+}
+
 // TestRetry simulates an overloaded broker that fails twice and accepts the third request.
 func TestRetry(t *testing.T) {
 	t.Parallel()
