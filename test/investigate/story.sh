@@ -61,6 +61,9 @@ printed_way() {
   "$harness" resume "$d"
   check "a new disk then works in the usual heap" catches_up
   check "the scan allows for that way" predicts copy 0
+  empty_disk
+  KAFKA_HEAP_OPTS=-Xmx$(predicted_mib)m "$harness" resume "$d"
+  check "that way also works with the predicted $(predicted_mib) MiB" catches_up
   check "the printed way is undone" paste "$(shown R4-copy undo)"
 }
 
@@ -72,10 +75,14 @@ predicts() {
   judge "$work/before.json" '{v["sentence"]}' "$code == $2"
 }
 
+predicted_mib() {
+  python3 -c 'import json, sys; print(int(json.load(sys.stdin)["brokers"][0]["needs_bytes"]) >> 20)' <"$work/before.json"
+}
+
 # as_predicted WHAT FUNCTION causes an event twice, from the present files of the stopped broker 3.
 as_predicted() {
   local need
-  need=$(python3 -c 'import json, sys; print(int(json.load(sys.stdin)["brokers"][0]["needs_bytes"]) >> 20)' <"$work/before.json")
+  need=$(predicted_mib)
   cp -a "$d/data" "$work/saved"
   KAFKA_HEAP_OPTS=-Xmx$((need / 2))m "$2"
   check "$1 runs out of memory with half of the prediction" runs_out
