@@ -229,7 +229,8 @@ func (k *Kafka) checkUnregistered() error {
 	if err != nil {
 		return err
 	}
-	if !bytes.Contains(dump, []byte("Ephemerals")) || bytes.Contains(dump, fmt.Appendf(nil, "/brokers/ids/%d\n", k.ID)) {
+	registered := bytes.Contains(dump, fmt.Appendf(nil, "/brokers/ids/%d\n", k.ID))
+	if !bytes.Contains(dump, []byte("Ephemerals")) || registered {
 		return fmt.Errorf("ZooKeeper is not ready, or still has the broker's session: %s", dump)
 	}
 	return nil
